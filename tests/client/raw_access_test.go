@@ -20,7 +20,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// rawPut writes pairs, written "key=value", one by one.
+// rawPut writes pairs, given as "key=value", one by one.
 func (c *cluster) rawPut(pairs ...string) {
 	c.t.Helper()
 	c.must(func(ctx context.Context) (err error) {
@@ -42,8 +42,8 @@ func (c *cluster) rawScan(raw *app.Raw, opts ...app.ScanOption) string {
 	return formatPairs(found)
 }
 
-// Scans with all kinds of bounds and limits are the same however the keys are cut into
-// regions, also after regions that are known have been split.
+// Scans with any bounds and limits return the same pairs for any region boundaries, also after cached regions have
+// split.
 func TestRawScansDoNotDependOnRegions(t *testing.T) {
 	t.Parallel()
 	var all []string
@@ -76,7 +76,7 @@ func TestRawScansDoNotDependOnRegions(t *testing.T) {
 	}
 }
 
-// checkRawScans scans a range both ways with several limits.
+// checkRawScans scans a range in both directions with several limits.
 func (c *cluster) checkRawScans(all []string, from, to string) {
 	c.t.Helper()
 	within := slices.DeleteFunc(slices.Clone(all), func(p string) bool {
@@ -96,8 +96,8 @@ func (c *cluster) checkRawScans(all []string, from, to string) {
 	}
 }
 
-// Ranges inside one region, over several, without a key and over everything.
-func TestRawDeleteRangeOverRegions(t *testing.T) {
+// The ranges lie within one region, span several regions, contain no key, or cover all keys.
+func TestRawDeleteRangeDeletesExactlyItsRange(t *testing.T) {
 	t.Parallel()
 	for _, r := range []struct{ from, to, left string }{
 		{"b", "d", "a0 a9 d0 d9"}, {"c11", "c12", "a0 a9 b0 b9 c0 c9 d0 d9"}, {"d0", "d0", "a0 a9 b0 b9 c0 c9 d0 d9"},
@@ -110,8 +110,8 @@ func TestRawDeleteRangeOverRegions(t *testing.T) {
 	}
 }
 
-// Batches that need several requests for each of two regions.
-func TestRawBatchesOverRegions(t *testing.T) {
+// Each batch needs several requests for each of two regions.
+func TestRawBatchesAreSplitByRegionAndSize(t *testing.T) {
 	t.Parallel()
 	c := newRawCluster(t, "key0500")
 	var pairs []app.KV
@@ -138,8 +138,8 @@ func TestRawBatchesOverRegions(t *testing.T) {
 	require.Empty(t, found)
 }
 
-// Twenty thousand pairs in twenty regions.
-func TestRawManyRegions(t *testing.T) {
+// The range has 20,480 pairs in 20 regions.
+func TestRawScanAndDeleteRangeSpanManyRegions(t *testing.T) {
 	t.Parallel()
 	const n, limit = 20480, 10240
 	var bounds []string
@@ -171,8 +171,7 @@ func TestRawManyRegions(t *testing.T) {
 	require.Empty(t, c.rawScan(raw))
 }
 
-// A key with a life is there as long as it lives.
-func TestRawLivesEnd(t *testing.T) {
+func TestRawKeyExpiresAfterItsTTL(t *testing.T) {
 	t.Parallel()
 	c := newRawCluster(t)
 	raw := c.db.Raw()
@@ -195,8 +194,7 @@ func TestRawLivesEnd(t *testing.T) {
 	require.Equal(t, error(app.ErrNotFound), err)
 }
 
-// Column families keep their keys apart, for every command.
-func TestRawFamiliesAreApart(t *testing.T) {
+func TestRawColumnFamiliesAreIsolated(t *testing.T) {
 	t.Parallel()
 	c := newRawCluster(t, "k5")
 	write, other := c.db.Raw(app.ColumnFamily("write")), c.db.Raw()
@@ -227,9 +225,8 @@ func TestRawFamiliesAreApart(t *testing.T) {
 	require.Empty(t, c.rawScan(other))
 }
 
-// Stores that come back on other addresses, one of them on that of the other, are
-// found again, whatever is asked of them.
-func TestRawStoresChangeAddresses(t *testing.T) {
+// Two stores restart with each other's addresses. Every kind of call must find them again.
+func TestRawCallsFindStoresAtNewAddresses(t *testing.T) {
 	t.Parallel()
 	c := newRawCluster(t, "m")
 	raw := c.db.Raw()
@@ -265,8 +262,7 @@ func TestRawStoresChangeAddresses(t *testing.T) {
 	require.Empty(t, c.rawScan(raw))
 }
 
-// A region that is led by a store which is no more is served by another one.
-func TestRawLeaderIsReplaced(t *testing.T) {
+func TestRawCallsSurviveALeaderCrash(t *testing.T) {
 	t.Parallel()
 	c := newRawCluster(t)
 	c.rawPut("a=1")
@@ -277,29 +273,28 @@ func TestRawLeaderIsReplaced(t *testing.T) {
 	require.Equal(t, "a=2", c.rawScan(c.db.Raw()))
 }
 
-// TestLifeOnStoresWithoutLives: a store that keeps no times to live is never asked for one, which would end its
-// process.
-func TestLifeOnStoresWithoutLives(t *testing.T) {
+// A store without TTL support never gets a RawGetKeyTTL request, which would crash it.
+func TestTTLIsNotRequestedFromStoresWithoutTTL(t *testing.T) {
 	t.Parallel()
 	for api, want := range map[sim.API]error{sim.APIV1: app.ErrRejected, sim.APIV1TTL: nil} {
 		db, _ := openWall(t, sim.Config{API: api, RawKeys: true})
 		require.NoError(t, db.Raw().Put(t.Context(), []byte("k"), []byte("v")))
 		for range 2 {
-			life, err := db.Raw().TTL(t.Context(), []byte("k"))
+			ttl, err := db.Raw().TTL(t.Context(), []byte("k"))
 			require.ErrorIs(t, err, want)
 			if want != nil {
 				require.ErrorContains(t, err, "ttl is not enabled", "the answer to another question")
 			}
-			require.Zero(t, life)
+			require.Zero(t, ttl)
 		}
 		value, err := db.Raw().Get(t.Context(), []byte("k"))
 		require.NoError(t, err)
 		require.Equal(t, "v", string(value))
 		if want == nil {
 			require.NoError(t, db.Raw().Put(t.Context(), []byte("k"), []byte("v"), app.TTL(time.Hour)))
-			life, err := db.Raw().TTL(t.Context(), []byte("k"))
+			ttl, err := db.Raw().TTL(t.Context(), []byte("k"))
 			require.NoError(t, err)
-			require.Equal(t, time.Hour, life.Round(time.Minute))
+			require.Equal(t, time.Hour, ttl.Round(time.Minute))
 		}
 	}
 }
@@ -318,7 +313,7 @@ func TestRawTTLCountsWholeSeconds(t *testing.T) {
 	})
 }
 
-// rawWrites are all kinds of raw writes.
+// rawWrites returns one call for each kind of raw write.
 func rawWrites() map[string]func(context.Context, *tikvx.Raw) error {
 	return map[string]func(context.Context, *tikvx.Raw) error{
 		"put":    func(ctx context.Context, r *tikvx.Raw) error { return r.Put(ctx, b("k"), b("v")) },
@@ -335,7 +330,7 @@ func rawWrites() map[string]func(context.Context, *tikvx.Raw) error {
 	}
 }
 
-func TestFirstWriteToAFamilyOfTransactionsIsLogged(t *testing.T) {
+func TestFirstRawWriteToATxnColumnFamilyIsLogged(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{RawKeys: true}, func(w *simtest.World, _ *tikvx.Client) {
 		for name, write := range rawWrites() {
@@ -354,7 +349,7 @@ func TestFirstWriteToAFamilyOfTransactionsIsLogged(t *testing.T) {
 	})
 }
 
-func TestStrictSimulatorReportsWritesToFamiliesOfTransactions(t *testing.T) {
+func TestStrictSimulatorReportsRawWritesToTxnFamilies(t *testing.T) {
 	t.Parallel()
 	cfg := sim.Config{RawKeys: true, StrictColumnFamilies: true}
 	for name, write := range rawWrites() {
@@ -370,8 +365,8 @@ func TestStrictSimulatorReportsWritesToFamiliesOfTransactions(t *testing.T) {
 	}
 }
 
-// The first TTL of a client finds out by a swap whether the stores have TTLs.
-func TestReadOfATTLWritesToNoFamilyOfTransactions(t *testing.T) {
+// A client's first TTL call sends a compare-and-swap to detect whether the stores support TTLs.
+func TestTTLProbeWritesToNoTxnColumnFamily(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{RawKeys: true, StrictColumnFamilies: true}, func(w *simtest.World, db *tikvx.Client) {
 		_, err := db.Raw(tikvx.ColumnFamily("lock")).TTL(w.Context(), b("k"))

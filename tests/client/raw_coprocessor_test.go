@@ -16,9 +16,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestRawCoprocessor: a plug-in runs on each pair of the range once, in the order of the regions. When its answer is
-// lost, the call ends and says that it may have run.
-func TestRawCoprocessor(t *testing.T) {
+// A plug-in runs once on each pair of the range, in region order. If a reply is lost, the call fails instead of running
+// the plug-in again.
+func TestRawCoprocessorRunsOnceOnEachPair(t *testing.T) {
 	t.Parallel()
 	ended := map[app.Outcome]int{}
 	rapid.Check(t, func(t *rapid.T) {
@@ -59,8 +59,7 @@ func TestRawCoprocessor(t *testing.T) {
 	require.Positive(t, ended[app.Applied])
 }
 
-// TestRawCoprocessorErrors: what a plug-in refuses reaches the caller, and so does what is wrong with the call.
-func TestRawCoprocessorErrors(t *testing.T) {
+func TestRawCoprocessorReportsPluginAndArgumentErrors(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{RawKeys: true}, func(ctx context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
 		w.InstallPlugin("broken", func([]ports.Pair, []byte) ([]byte, error) { return nil, errors.New("out of order") })
@@ -84,8 +83,7 @@ func TestRawCoprocessorErrors(t *testing.T) {
 	})
 }
 
-// TestMissingPlugin: a plug-in that no store has cannot have written.
-func TestMissingPlugin(t *testing.T) {
+func TestMissingPluginIsNotApplied(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{RawKeys: true}, func(ctx context.Context, db *app.Client, _ *sim.Task, _ *sim.World) {
 		n := 0
@@ -98,10 +96,9 @@ func TestMissingPlugin(t *testing.T) {
 	})
 }
 
-// A plug-in writes one key, and the write of its next key meets a region error: TiKV answers the whole request with
-// that region error (src/coprocessor_v2/endpoint.rs: handle_request_impl, extract_region_error). The plug-in must not
-// run again.
-func TestPluginsRegionErrorIsNoProof(t *testing.T) {
+// A plug-in writes one key, and its next write gets a region error. TiKV returns that region error for the whole
+// request (src/coprocessor_v2/endpoint.rs: handle_request_impl, extract_region_error). The plug-in must not run again.
+func TestRegionErrorFromAPluginIsUnknown(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []ports.FaultKind{
 		ports.FaultNotLeader, ports.FaultServerIsBusy, ports.FaultEpochNotMatch, ports.FaultDiskFull,

@@ -20,7 +20,7 @@ import (
 
 var faultyRaw = sim.Config{RawKeys: true, Faults: sim.AllFaults}
 
-// Swaps of an Atomic view lose no update: each that is applied found the value that it was given.
+// Three clients increment a counter with CompareAndSwap under faults. Every applied swap must count.
 func TestAtomicSwapsLoseNoUpdate(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, faultyRaw, func(w *simtest.World, db *tikvx.Client) {
@@ -62,9 +62,9 @@ func TestAtomicSwapsLoseNoUpdate(t *testing.T) {
 	})
 }
 
-// A plain raw write whose answer is lost is sent again, and can undo another client's later write. With Atomic it is
-// not sent again, and its outcome is unknown.
-func TestPlainRawWritesAreRepeated(t *testing.T) {
+// A plain raw write whose reply is lost is retried, and can overwrite another client's later write. With Atomic it is
+// not retried, and its outcome is unknown.
+func TestOnlyPlainRawWritesAreRetried(t *testing.T) {
 	t.Parallel()
 	for _, atomic := range []bool{false, true} {
 		simtest.Run(t, sim.Config{RawKeys: true}, func(w *simtest.World, db *tikvx.Client) {
@@ -92,7 +92,7 @@ func TestPlainRawWritesAreRepeated(t *testing.T) {
 	}
 }
 
-// A batch of raw keys is not atomic. Here one region never gets its part. The error says what became of each key.
+// One region never receives its part of a batch. The error reports the outcome of each key.
 func TestRawBatchIsNotAtomic(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, sim.Config{RawKeys: true, Splits: regionKeys[1:]}, func(w *simtest.World, db *tikvx.Client) {
@@ -110,23 +110,23 @@ func TestRawBatchIsNotAtomic(t *testing.T) {
 	})
 }
 
-// user is a client of a world with a task of its own.
-type user struct {
+// taskClient is a named client whose calls run as tasks of a world.
+type taskClient struct {
 	t    *testing.T
 	w    *sim.World
 	db   *app.Client
 	name string
 }
 
-func newUser(t *testing.T, w *sim.World, name string) *user {
+func newTaskClient(t *testing.T, w *sim.World, name string) *taskClient {
 	t.Helper()
 	db, _, err := embed.Tasks(w, name, 1)
 	require.NoError(t, err)
-	return &user{t, w, db, name}
+	return &taskClient{t, w, db, name}
 }
 
-// at lets the user do something at an offset from now.
-func (u *user) at(offset time.Duration, do func(context.Context)) {
+// at runs do as a task after the given offset from now.
+func (u *taskClient) at(offset time.Duration, do func(context.Context)) {
 	u.w.Go(u.name, func(task *sim.Task) {
 		task.Sleep(offset)
 		ctx, cancel := embed.Context(u.w, time.Minute)
@@ -135,14 +135,13 @@ func (u *user) at(offset time.Duration, do func(context.Context)) {
 	})
 }
 
-func (u *user) close() {
+func (u *taskClient) close() {
 	u.w.Go(u.name, func(*sim.Task) { require.NoError(u.t, u.db.Close(context.Background())) })
 	u.w.Run(u.w.Now().Add(time.Minute), nil)
 }
 
-// A linearizable write whose answer is lost is not sent again: the second attempt would undo a swap that another client
-// made meanwhile.
-func TestLostWritesUndoNoSwap(t *testing.T) {
+// An atomic write whose reply is lost is not retried: the retry would overwrite another client's later swap.
+func TestAtomicWriteWithLostReplyIsNotRetried(t *testing.T) {
 	t.Parallel()
 	key := []byte("k")
 	for verb, write := range map[string]func(context.Context, *app.Raw) error{
@@ -158,10 +157,10 @@ func TestLostWritesUndoNoSwap(t *testing.T) {
 			require.NoError(t, err)
 			defer w.Close()
 			require.NoError(t, w.Script("lose-reply verb="+verb))
-			writer, swapper := newUser(t, w, "writer"), newUser(t, w, "swapper")
-			var told, read error
+			writer, swapper := newTaskClient(t, w, "writer"), newTaskClient(t, w, "swapper")
+			var writeErr, read error
 			var left []byte
-			writer.at(0, func(ctx context.Context) { told = write(ctx, writer.db.Raw(app.Atomic())) })
+			writer.at(0, func(ctx context.Context) { writeErr = write(ctx, writer.db.Raw(app.Atomic())) })
 			swapper.at(time.Second, func(ctx context.Context) {
 				raw := swapper.db.Raw(app.Atomic())
 				found, err := raw.Get(ctx, key)
@@ -175,7 +174,7 @@ func TestLostWritesUndoNoSwap(t *testing.T) {
 			})
 			swapper.at(2*time.Minute, func(ctx context.Context) { left, read = swapper.db.Raw().Get(ctx, key) })
 			w.Run(w.Now().Add(3*time.Minute), nil)
-			require.Equal(t, app.Unknown, app.OutcomeOf(told))
+			require.Equal(t, app.Unknown, app.OutcomeOf(writeErr))
 			require.NoError(t, read)
 			require.Equal(t, "swapped", string(left))
 			writer.close()
@@ -184,9 +183,9 @@ func TestLostWritesUndoNoSwap(t *testing.T) {
 	}
 }
 
-// A peer that is destroyed answers the proposals that are under way in it with RegionNotFound, although the other peers
-// commit them. A commit whose caller leaves with that answer is Unknown, and no swap fails because of its own value.
-func TestDestroyedPeersProveNothing(t *testing.T) {
+// A destroyed peer fails its in-flight proposals with RegionNotFound, although the other peers commit them. A commit
+// whose deadline passes after this error is Unknown. So is a swap, which a retry would fail on its own value.
+func TestRegionNotFoundFromADestroyedPeerIsUnknown(t *testing.T) {
 	t.Parallel()
 	key := []byte("k")
 	t.Run("commit", func(t *testing.T) {
@@ -194,15 +193,15 @@ func TestDestroyedPeersProveNothing(t *testing.T) {
 		require.NoError(t, err)
 		defer w.Close()
 		require.NoError(t, w.Script("destroy verb=Commit\nbusy verb=Commit nth=2 times=9999"))
-		u := newUser(t, w, "writer")
-		var told, read error
+		u := newTaskClient(t, w, "writer")
+		var writeErr, read error
 		u.at(0, func(context.Context) {
 			ctx, cancel := embed.Context(w, 5*time.Second)
 			defer cancel()
 			tx, err := u.db.Begin(ctx)
 			require.NoError(t, err)
 			require.NoError(t, tx.Put(key, []byte("v")))
-			_, told = tx.Commit(ctx)
+			_, writeErr = tx.Commit(ctx)
 		})
 		u.at(time.Minute, func(ctx context.Context) {
 			s, err := u.db.Snapshot(ctx)
@@ -212,7 +211,7 @@ func TestDestroyedPeersProveNothing(t *testing.T) {
 		w.Run(w.Now().Add(2*time.Minute), nil)
 		require.EqualValues(t, 1, w.Counts()[sim.FaultDestroyPeer])
 		require.NoError(t, read, "it is committed")
-		require.Equal(t, app.Unknown, app.OutcomeOf(told))
+		require.Equal(t, app.Unknown, app.OutcomeOf(writeErr))
 		u.close()
 	})
 	t.Run("swap", func(t *testing.T) {
@@ -220,29 +219,29 @@ func TestDestroyedPeersProveNothing(t *testing.T) {
 		require.NoError(t, err)
 		defer w.Close()
 		require.NoError(t, w.Script("destroy verb=RawCompareAndSwap"))
-		u := newUser(t, w, "swapper")
-		var told error
+		u := newTaskClient(t, w, "swapper")
+		var writeErr error
 		var value []byte
 		u.at(0, func(ctx context.Context) {
 			raw := u.db.Raw(app.Atomic())
-			_, told = raw.PutIfAbsent(ctx, key, []byte("v"))
+			_, writeErr = raw.PutIfAbsent(ctx, key, []byte("v"))
 			value, err = raw.Get(ctx, key)
 		})
 		w.Run(w.Now().Add(2*time.Minute), nil)
 		require.EqualValues(t, 1, w.Counts()[sim.FaultDestroyPeer])
 		require.NoError(t, err)
 		require.Equal(t, "v", string(value))
-		require.Equal(t, app.Unknown, app.OutcomeOf(told))
+		require.Equal(t, app.Unknown, app.OutcomeOf(writeErr))
 		u.close()
 	})
 }
 
-// Whatever stores answer, a raw write that is reported as not applied is never executed, and one that is reported as
-// applied was; for batches that holds for each key.
-func TestRawWritesAreToldTruly(t *testing.T) {
+// Under injected faults, a raw write that is reported as NotApplied is never executed, and a write that is reported as
+// Applied was executed. For batches this holds for each key.
+func TestRawWriteOutcomesAreCorrectUnderFaults(t *testing.T) {
 	t.Parallel()
 	keys := [][]byte{[]byte("a"), []byte("b"), []byte("c")}
-	told := map[app.Outcome]int{}
+	counts := map[app.Outcome]int{}
 	for seed := range uint64(distortedSeeds) {
 		w, err := sim.New(sim.Config{Seed: seed, RawKeys: true, Splits: keys[1:]})
 		require.NoError(t, err)
@@ -255,12 +254,12 @@ func TestRawWritesAreToldTruly(t *testing.T) {
 		w.Go("writer", func(task *sim.Task) {
 			for i := range outcomes {
 				faults.call = i
-				w.Split(fmt.Append(nil, string(keys[i%len(keys)]), i)) // parts of batches are grouped anew
+				w.Split(fmt.Append(nil, string(keys[i%len(keys)]), i)) // makes the client regroup its batches
 				ctx, cancel := randomDeadline(w, random)
 				outcomes[i] = writeRaw(ctx, db, random.IntN(11), keys, fmt.Append(nil, i))
 				cancel()
 				for _, o := range outcomes[i] {
-					told[o]++
+					counts[o]++
 				}
 				task.Sleep(time.Duration(random.IntN(int(time.Second))))
 			}
@@ -280,10 +279,10 @@ func TestRawWritesAreToldTruly(t *testing.T) {
 		}
 		w.Close()
 	}
-	require.Len(t, told, 3, "each outcome is met")
+	require.Len(t, counts, 3, "each outcome is met")
 }
 
-// writeRaw makes one of eleven writes, and returns what became of each key.
+// writeRaw makes one of eleven kinds of raw writes, and returns the outcome of each key.
 func writeRaw(ctx context.Context, db *app.Client, kind int, keys [][]byte, value []byte) map[string]app.Outcome {
 	view, first := db.Raw(), keys[0]
 	if kind%2 == 1 {

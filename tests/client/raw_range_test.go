@@ -18,9 +18,8 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// TestRawScanOfRanges: several ranges give what a scan of each gives, one after the other, whatever the options are and
-// wherever the loop is left.
-func TestRawScanOfRanges(t *testing.T) {
+// ScanRanges returns the same pairs as a Scan of each range in turn, with any options and wherever the loop stops.
+func TestScanRangesEqualsAScanOfEachRange(t *testing.T) {
 	t.Parallel()
 	c := newRawCluster(t, "k2", "k5", "k50")
 	for i := range 70 {
@@ -69,8 +68,7 @@ func TestRawScanOfRanges(t *testing.T) {
 	})
 }
 
-// TestRawScanOfRangesIsOneWait: short ranges are read at the same time, each once.
-func TestRawScanOfRangesIsOneWait(t *testing.T) {
+func TestScanRangesReadsShortRangesConcurrently(t *testing.T) {
 	t.Parallel()
 	c := newRawCluster(t, "k2", "k5")
 	c.rawPut("k1=1", "k3=3", "k6=6")
@@ -96,8 +94,7 @@ func TestRawScanOfRangesIsOneWait(t *testing.T) {
 	require.Less(t, took(scan), 3*took(one))
 }
 
-// TestRawScanOfBadRanges: nothing is sent for them.
-func TestRawScanOfBadRanges(t *testing.T) {
+func TestScanRangesRejectsInvalidArguments(t *testing.T) {
 	t.Parallel()
 	c := newRawCluster(t)
 	down := app.KeyRange{Start: []byte("b"), End: []byte("a")}
@@ -124,8 +121,8 @@ func TestRawScanOfBadRanges(t *testing.T) {
 	}
 }
 
-// TestLaterRangesHideNoPairs: ScanRanges gives what a Scan of each range gives, also if a later range cannot be read.
-func TestLaterRangesHideNoPairs(t *testing.T) {
+// ScanRanges returns the pairs of earlier ranges even if a later range cannot be read.
+func TestScanRangesYieldsPairsBeforeAFailedRange(t *testing.T) {
 	t.Parallel()
 	w, err := sim.New(sim.Config{RawKeys: true, Splits: [][]byte{[]byte("m")}})
 	require.NoError(t, err)
@@ -144,7 +141,7 @@ func TestLaterRangesHideNoPairs(t *testing.T) {
 		raw := db.Raw()
 		require.NoError(t, raw.Put(ctx, []byte("a"), []byte("1")))
 		require.NoError(t, raw.Put(ctx, []byte("z"), []byte("1")))
-		delayReplies(w, 2, time.Hour) // answers nothing
+		delayReplies(w, 2, time.Hour) // store 2 does not reply in time
 		ranges := []app.KeyRange{{Start: []byte("a"), End: []byte("b")}, {Start: []byte("y")}}
 		read := func(scan func(ctx context.Context, yield func(app.KV, error) bool)) (pairs int, first time.Duration) {
 			ctx, cancel := embed.Context(w, 2*time.Second)
@@ -175,8 +172,8 @@ func TestLaterRangesHideNoPairs(t *testing.T) {
 	require.True(t, done)
 }
 
-// TestRawChecksum: the sum of a range is that of its pairs, into whatever regions it is cut, also while it is added up.
-func TestRawChecksum(t *testing.T) {
+// The checksum of a range depends only on its pairs, for any region boundaries and also with a stale region cache.
+func TestRawChecksumDoesNotDependOnRegions(t *testing.T) {
 	t.Parallel()
 	table := crc64.MakeTable(crc64.ECMA)
 	rapid.Check(t, func(t *rapid.T) {
@@ -201,7 +198,7 @@ func TestRawChecksum(t *testing.T) {
 				}
 			}
 			for _, k := range rapid.SliceOfN(letters, 0, 5).Draw(t, "splits") {
-				w.Split([]byte(k)) // the client learns of it when a store refuses a request
+				w.Split([]byte(k)) // the client detects the split when a store returns a region error
 			}
 			sum, err := db.Raw().Checksum(ctx, rng)
 			require.NoError(t, err)
@@ -210,8 +207,7 @@ func TestRawChecksum(t *testing.T) {
 	})
 }
 
-// TestRawChecksumRefused: what cannot be added up is not asked for.
-func TestRawChecksumRefused(t *testing.T) {
+func TestRawChecksumRejectsInvalidArguments(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{RawKeys: true}, func(ctx context.Context, db *app.Client, _ *sim.Task, _ *sim.World) {
 		_, err := db.Raw().Checksum(ctx, keyRange("b", "a"))
@@ -224,8 +220,8 @@ func TestRawChecksumRefused(t *testing.T) {
 	})
 }
 
-// TestRawChecksumOfKeyspace: a keyspace adds up its own pairs, and has the lengths that its users know.
-func TestRawChecksumOfKeyspace(t *testing.T) {
+// The checksum covers only the keyspace's own pairs, and the byte count excludes the keyspace prefix.
+func TestRawChecksumStaysInItsKeyspace(t *testing.T) {
 	t.Parallel()
 	one, wall, err := embed.Open(sim.Config{Keyspaces: testKeyspaces(), API: sim.APIV2}, app.WithKeyspace("app"))
 	require.NoError(t, err)
@@ -244,8 +240,8 @@ func TestRawChecksumOfKeyspace(t *testing.T) {
 	require.NoError(t, one.Close(ctx))
 }
 
-// TestRawRangesPassBoundsInsideKeys: regions of raw keys in a keyspace may end anywhere.
-func TestRawRangesPassBoundsInsideKeys(t *testing.T) {
+// Region boundaries of raw keys in a keyspace can be arbitrary bytes, not only encoded keys.
+func TestRawRangesCrossArbitraryRegionBoundaries(t *testing.T) {
 	t.Parallel()
 	r := simtest.Try(t, sim.Config{Keyspaces: testKeyspaces()}, 1, func(w *simtest.World, _ *app.Client) {
 		db := w.Client("confined", app.WithKeyspace("app")).Raw()

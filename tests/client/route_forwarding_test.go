@@ -14,7 +14,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// proxyOf returns the store through which a client reaches another one, 0 if none.
+// proxyOf returns the store that forwards a client's requests to the store id, or 0 if there is none.
 func proxyOf(db *app.Client, id ports.StoreID) ports.StoreID {
 	for _, s := range db.Health().Stores {
 		if s.ID == id {
@@ -24,10 +24,10 @@ func proxyOf(db *app.Client, id ports.StoreID) ports.StoreID {
 	return 0
 }
 
-// A leader that only the client cannot reach serves it through another store, with one request for each read.
-func TestForwarding(t *testing.T) {
+// Only the client cannot reach the leader. Another store forwards its requests, and each read needs one request.
+func TestUnreachableLeaderIsReachedThroughAProxy(t *testing.T) {
 	t.Parallel()
-	c := zoned(t)
+	c := newZonedCluster(t)
 	leader := c.leader(0)
 	db, process := c.client("forwarding", app.WithForwarding())
 	c.w.Disconnect(c.process, leader, sim.BothWays, time.Minute)
@@ -39,9 +39,9 @@ func TestForwarding(t *testing.T) {
 	require.NotZero(t, proxyOf(db, leader))
 	p := c.readFor(db, 20*time.Second, 20*time.Millisecond)
 	require.Zero(t, p.failed)
-	require.Equal(t, map[ports.StoreID]int{leader: p.reads}, p.asked)
+	require.Equal(t, map[ports.StoreID]int{leader: p.reads}, p.requests)
 	p = c.readFor(db, time.Second, taskTimeout, app.ReplicaRead(app.Mixed))
-	require.Zero(t, p.asked[leader], "replicas that are reached directly come first")
+	require.Zero(t, p.requests[leader], "replicas that are reached directly come first")
 	p = c.readFor(c.db, 20*time.Second, 5*time.Second)
 	require.Equal(t, p.reads, p.failed, "without the option")
 
@@ -49,8 +49,8 @@ func TestForwarding(t *testing.T) {
 	require.Zero(t, proxyOf(db, leader))
 }
 
-// Whatever happens to the leader or to the proxy in use, callers of any patience are served again soon.
-func TestForwardingUnderFaults(t *testing.T) {
+// After any fault of the leader or the current proxy, reads with any timeout succeed again within seconds.
+func TestForwardingRecoversFromLeaderAndProxyFaults(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(r *rapid.T) {
 		c := newClusterWith(t, sim.Config{Stores: 7, Chooser: sim.NewSeeded(rapid.Uint64().Draw(r, "seed"), 0)})
@@ -89,10 +89,10 @@ func TestForwardingUnderFaults(t *testing.T) {
 	})
 }
 
-// Reads from followers begin the search for a proxy too, however soon their callers leave.
-func TestForwardingToFollowers(t *testing.T) {
+// Follower reads also start the search for a proxy, even if their deadlines are very short.
+func TestFollowerReadsAreForwarded(t *testing.T) {
 	t.Parallel()
-	c, followers := zoned(t), app.ReplicaRead(app.Follower)
+	c, followers := newZonedCluster(t), app.ReplicaRead(app.Follower)
 	db, process := c.client("forwarding", app.WithForwarding())
 	c.readFor(db, time.Second, taskTimeout, followers)
 	for _, id := range []ports.StoreID{2, 3} {
@@ -102,7 +102,7 @@ func TestForwardingToFollowers(t *testing.T) {
 	require.Zero(t, c.readFor(db, time.Minute, 20*time.Millisecond, followers).failed)
 }
 
-// No request is forwarded to a store that is down: an atomic write would have an unknown outcome.
+// Forwarding to a store that is down would give an atomic write an unknown outcome.
 func TestNothingIsForwardedToADeadStore(t *testing.T) {
 	t.Parallel()
 	var trace strings.Builder

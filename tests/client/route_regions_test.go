@@ -20,31 +20,31 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// bound returns a transactional key as PD knows it.
-func bound(k string) []byte { return key.AppendMemcomparable(nil, []byte(k)) }
+// regionKey returns a transactional key in the encoding of region boundaries.
+func regionKey(k string) []byte { return key.AppendMemcomparable(nil, []byte(k)) }
 
-// What a store says about a split is enough to go on without PD.
-func TestSplitWithoutPD(t *testing.T) {
+// After a split, the regions in the store's EpochNotMatch error are enough to continue without PD.
+func TestReadsFollowASplitWithoutPD(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.put("a=1", "m=2", "z=3")
 	c.w.SilencePD(ports.Forever)
 	ts := ports.MaxTimestamp
 	require.Equal(t, "a=1 m=2", c.getAt(ts, "a", "m"))
-	require.True(t, c.w.Split(bound("m")))
+	require.True(t, c.w.Split(regionKey("m")))
 	require.Equal(t, "a=1 m=2 z=3", c.getAt(ts, "a", "m", "z"))
-	require.True(t, c.w.Split(bound("t")))
+	require.True(t, c.w.Split(regionKey("t")))
 	require.Equal(t, "z=3 a=1", c.getAt(ts, "z", "a"))
 }
 
-// A batch get whose region is split between the grouping and the request.
-func TestSplitBeforeBatchGet(t *testing.T) {
+// The region splits after it was cached, so BatchGet must regroup its keys.
+func TestBatchGetRegroupsKeysAfterASplit(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	all, pairs := letters()
 	c.put(pairs...)
-	require.True(t, c.w.Split(bound("h")))
-	require.True(t, c.w.Split(bound("q")))
+	require.True(t, c.w.Split(regionKey("h")))
+	require.True(t, c.w.Split(regionKey("q")))
 	ts := c.now()
 	var found app.Pairs
 	c.must(func(ctx context.Context) (err error) {
@@ -58,8 +58,7 @@ func TestSplitBeforeBatchGet(t *testing.T) {
 	require.True(t, faults, "the old region was asked first")
 }
 
-// A store that is busy once is asked again.
-func TestBusyStoreIsAskedAgain(t *testing.T) {
+func TestRequestToABusyStoreIsRetried(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.put("a=1")
@@ -69,9 +68,9 @@ func TestBusyStoreIsAskedAgain(t *testing.T) {
 	require.EqualValues(t, 1, counts[sim.FaultBusy])
 }
 
-// The only store that has a region stops and comes back: calls in between fail at their
-// deadline and say what they met, calls after it are served.
-func TestOnlyStoreRestarts(t *testing.T) {
+// The only store crashes and restarts. Calls during the outage fail at their deadline and report their attempts. Later
+// calls succeed.
+func TestCallsRecoverWhenTheOnlyStoreRestarts(t *testing.T) {
 	t.Parallel()
 	c := newClusterWith(t, sim.Config{Stores: 1})
 	c.put("a=1")
@@ -93,9 +92,9 @@ func TestOnlyStoreRestarts(t *testing.T) {
 	require.Equal(t, "a=1", c.get("a"))
 }
 
-// The leader stands still with its connections open: a commit that has just reached it
-// is given up there and finds the new leader soon after its election.
-func TestHungLeaderIsLeft(t *testing.T) {
+// The leader hangs with its connections open just as a prewrite arrives. The client abandons that request, and finds
+// the new leader soon after the election.
+func TestCommitFailsOverFromAHungLeader(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.put("a=1")
@@ -127,7 +126,7 @@ func (r requestsByStore) OnRequestStart(_ context.Context, s ports.RequestStart)
 
 func (requestsByStore) OnRequestEnd(context.Context, ports.RequestEnd) {}
 
-// The followers of the old region go on naming the busy leader, so that only PD knows where the key is.
+// The old region's followers keep naming the busy leader, so only PD knows the key's new region.
 func TestRegionSplitFromABusyStoreIsFoundWithAnyDeadline(t *testing.T) {
 	t.Parallel()
 	for _, seconds := range []time.Duration{1, 2, 3, 4, 5, 7, 10, 40} {
@@ -144,7 +143,7 @@ func TestRegionSplitFromABusyStoreIsFoundWithAnyDeadline(t *testing.T) {
 				lower := s.Regions()[0]
 				busy, _ := lower.Peer(lower.Leader)
 				require.True(w, s.Transfer(lower.ID, busy.Store%3+1))
-				// Unlike Overload, this leaves the store its leaders.
+				// Unlike Overload, this does not move the store's leaders away.
 				require.NoError(w, s.Script(fmt.Sprintf("busy store=%d times=1000000", busy.Store)))
 			})
 			for failed := 1; !served(); failed++ {
@@ -210,7 +209,7 @@ func (c *probeCounter) Asked(_ *sim.Client, q *ports.Query) {
 	}
 }
 
-func TestDeadStoreIsProbedRarelyUntilACallWantsIt(t *testing.T) {
+func TestDeadStoreIsProbedRarelyUntilACallNeedsIt(t *testing.T) {
 	t.Parallel()
 	for _, address := range []string{"", "elsewhere:20160"} {
 		run(t, sim.Config{}, func(w *simtest.World, db *app.Client) {
@@ -239,7 +238,7 @@ func TestDeadStoreIsProbedRarelyUntilACallWantsIt(t *testing.T) {
 	}
 }
 
-func TestRemovedStoreIsForgotten(t *testing.T) {
+func TestRemovedStoreIsEvictedFromTheStoreCache(t *testing.T) {
 	t.Parallel()
 	for _, record := range []sim.StoreRecord{{State: ports.StoreTombstone}, {Unknown: true}} {
 		run(t, sim.Config{Stores: 4}, func(w *simtest.World, db *app.Client) {
@@ -253,9 +252,9 @@ func TestRemovedStoreIsForgotten(t *testing.T) {
 	}
 }
 
-// TestRegionAfterPartition: PD hears of a region that was split while its leader had no majority, as soon as it has
-// one.
-func TestRegionAfterPartition(t *testing.T) {
+// A region splits, and its leader is briefly isolated. PD must learn about the region once the leader has a quorum
+// again.
+func TestSplitRegionIsFoundAfterAPartition(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{Chooser: sim.Boring{}}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
 		w.Split(key.Codec{}.RegionKey(nil, []byte("m")))
@@ -271,8 +270,8 @@ func TestRegionAfterPartition(t *testing.T) {
 	})
 }
 
-// lagPD makes region lookups fail: always at PD's followers, and before an instant also at the PD leader. With
-// [ports.CauseNone] they get an empty reply.
+// lagPD makes region lookups fail: always at PD followers, and until the given instant also at the PD leader. With
+// [ports.CauseNone] the lookups get an empty reply instead.
 func lagPD(w *sim.World, until ports.Instant, cause ports.CauseKind) {
 	w.InterceptPD(func(x *sim.PDExchange) {
 		q := x.Query
@@ -290,8 +289,8 @@ func lagPD(w *sim.World, until ports.Instant, cause ports.CauseKind) {
 	})
 }
 
-// A call is served soon after PD's leader knows its region, whatever the followers answer.
-func TestFollowersOfPDLag(t *testing.T) {
+// A call succeeds soon after the PD leader knows its region, regardless of the PD followers' replies.
+func TestLaggingPDFollowersDoNotBlockCalls(t *testing.T) {
 	t.Parallel()
 	answers := rapid.SampledFrom([]ports.CauseKind{ports.CauseNone, ports.CauseConnection, ports.CauseNotFound})
 	rapid.Check(t, func(t *rapid.T) {

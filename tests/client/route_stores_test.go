@@ -18,9 +18,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestWritersLeaveABusyStore: a commit or a lock whose caller cannot wait for a busy store asks another peer, as a read
-// does, and so finds the leader.
-func TestWritersLeaveABusyStore(t *testing.T) {
+// If the deadline is too short to wait for a busy store, a commit or lock request tries another peer, as a read does,
+// and so finds the new leader.
+func TestWritesFailOverFromABusyStore(t *testing.T) {
 	t.Parallel()
 	for name, write := range map[string]func(context.Context, *app.Client) error{
 		"commit": func(ctx context.Context, db *app.Client) error { return put(ctx, db, "k", "2") },
@@ -46,20 +46,20 @@ func TestWritersLeaveABusyStore(t *testing.T) {
 	}
 }
 
-// TestIllStoreOfManyRegions: all leaders have left a store that stays ill. A few callers pay for that news, not one for
+// All leaders have moved away from a store that stays unhealthy. At most three calls are delayed by that, not one for
 // each region.
-func TestIllStoreOfManyRegions(t *testing.T) {
+func TestUnhealthyStoreDelaysOnlyAFewCalls(t *testing.T) {
 	t.Parallel()
 	var keys [][]byte
 	for i := range 30 {
 		keys = append(keys, fmt.Appendf(nil, "%02d", i))
 	}
 	cfg := sim.Config{Splits: keys[1:]}
-	for name, fall := range map[string]func(*sim.World, ports.StoreID){
+	for name, fail := range map[string]func(*sim.World, ports.StoreID){
 		"stuck": dropAllRequests, "busy": (*sim.World).Overload,
 	} {
-		for _, patience := range []time.Duration{300 * time.Millisecond, 3 * time.Second, 40 * time.Second} {
-			t.Run(fmt.Sprint(name, ", deadline ", patience), func(t *testing.T) {
+		for _, timeout := range []time.Duration{300 * time.Millisecond, 3 * time.Second, 40 * time.Second} {
+			t.Run(fmt.Sprint(name, ", deadline ", timeout), func(t *testing.T) {
 				runTask(t, cfg, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
 					transferAllLeaders(w, 1)
 					for _, k := range keys {
@@ -67,11 +67,11 @@ func TestIllStoreOfManyRegions(t *testing.T) {
 					}
 					task.Sleep(3 * time.Second)
 					transferAllLeaders(w, 2)
-					fall(w, 1)
+					fail(w, 1)
 					delayed := 0
 					for _, k := range keys {
 						began := w.Now()
-						call, cancel := embed.Context(w, patience)
+						call, cancel := embed.Context(w, timeout)
 						err := put(call, db, string(k), "2")
 						if err != nil || w.Now().Sub(began) > 100*time.Millisecond {
 							delayed++
@@ -85,8 +85,8 @@ func TestIllStoreOfManyRegions(t *testing.T) {
 	}
 }
 
-// TestSilentStores: administrators see since when a store that has crashed or hangs is silent.
-func TestSilentStores(t *testing.T) {
+// The last heartbeat in Admin.Stores shows how long a store has been hung or down.
+func TestStoresReportsTheLastHeartbeat(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
 		silence := func() (list []time.Duration) {
@@ -110,21 +110,21 @@ func TestSilentStores(t *testing.T) {
 	})
 }
 
-// TestCallersOfEveryPatience lets a region's leader fail for good while leadership is, or comes, elsewhere, and sends
-// callers one after the other, whose deadlines lie between 20 ms and 40 s. Once PD has a healthy leader, at most three
-// of them fail, or callers fail for at most two seconds; and PD is asked about once a second at most.
-func TestCallersOfEveryPatience(t *testing.T) {
+// A region's leader fails permanently, and leadership is already on another store or moves there. Calls run one after
+// another, with deadlines between 20 ms and 40 s. Once PD knows a healthy leader, at most three calls fail, or calls
+// fail for at most two seconds. PD gets at most about one query per second.
+func TestCallsWithAnyDeadlineRecoverFromALeaderFailure(t *testing.T) {
 	t.Parallel()
-	for ill := range load.Illness(load.NumIllnesses) {
-		t.Run(ill.String(), func(t *testing.T) {
-			rapid.Check(t, func(t *rapid.T) { endure(t, ill, rapid.Uint64().Draw(t, "seed")) })
+	for failure := range load.Illness(load.NumIllnesses) {
+		t.Run(failure.String(), func(t *testing.T) {
+			rapid.Check(t, func(t *rapid.T) { checkRecovery(t, failure, rapid.Uint64().Draw(t, "seed")) })
 		})
 	}
 }
 
-// endure lets callers come until the illness has lasted for ten minutes, or enough of them were served.
-func endure(t *rapid.T, ill load.Illness, seed uint64) {
-	p := load.NewPatience(ill)
+// checkRecovery makes calls until 30 have succeeded or ten minutes have passed, and checks the client's recovery.
+func checkRecovery(t *rapid.T, failure load.Illness, seed uint64) {
+	p := load.NewPatience(failure)
 	w, err := sim.New(sim.Config{RawKeys: true, Stores: load.IllnessStores, Seed: seed, Splits: p.Splits()})
 	require.NoError(t, err)
 	defer w.Close()
@@ -149,12 +149,12 @@ func endure(t *rapid.T, ill load.Illness, seed uint64) {
 	require.Empty(t, p.Recovery.Wrong())
 }
 
-type points interface {
+type pointReader interface {
 	Get(ctx context.Context, key []byte) ([]byte, error)
 	BatchGet(ctx context.Context, keys [][]byte) (app.Pairs, error)
 }
 
-func commitOne(ctx context.Context, db *app.Client, _ points) error {
+func commitOne(ctx context.Context, db *app.Client, _ pointReader) error {
 	tx, err := db.Begin(ctx)
 	if err != nil {
 		return err
@@ -166,44 +166,44 @@ func commitOne(ctx context.Context, db *app.Client, _ points) error {
 	return err
 }
 
-// The time that a call has by default, or ten seconds, is enough for a call whose first request is never answered,
-// because the store is stuck at its disk, when another store leads meanwhile.
-func TestCallsOutliveAnUnansweredRequest(t *testing.T) {
+// A store is stuck on its disk and never replies to a call's first request. Another store becomes the leader. The call
+// must succeed with a deadline of ten seconds, and with a long one.
+func TestCallsSurviveARequestWithoutReply(t *testing.T) {
 	t.Parallel()
-	get := func(ctx context.Context, _ *app.Client, r points) error {
+	get := func(ctx context.Context, _ *app.Client, r pointReader) error {
 		_, err := r.Get(ctx, []byte("k"))
 		return err
 	}
-	batchGet := func(ctx context.Context, _ *app.Client, r points) error {
+	batchGet := func(ctx context.Context, _ *app.Client, r pointReader) error {
 		_, err := r.BatchGet(ctx, [][]byte{[]byte("k")})
 		return err
 	}
 	for name, c := range map[string]struct {
 		raw  bool
-		read func(ctx context.Context, db *app.Client, r points) error
+		read func(ctx context.Context, db *app.Client, r pointReader) error
 	}{
 		"get":       {false, get},
 		"batch get": {false, batchGet},
-		"scan": {false, func(ctx context.Context, _ *app.Client, r points) error {
+		"scan": {false, func(ctx context.Context, _ *app.Client, r pointReader) error {
 			return loopError(r.(*app.Snapshot).Scan(ctx))
 		}},
-		"reverse scan": {false, func(ctx context.Context, _ *app.Client, r points) error {
+		"reverse scan": {false, func(ctx context.Context, _ *app.Client, r pointReader) error {
 			return loopError(r.(*app.Snapshot).Scan(ctx, app.Reverse()))
 		}},
 		"raw get":       {true, get},
 		"raw batch get": {true, batchGet},
-		"raw scan": {true, func(ctx context.Context, db *app.Client, _ points) error {
+		"raw scan": {true, func(ctx context.Context, db *app.Client, _ pointReader) error {
 			return loopError(db.Raw().Scan(ctx))
 		}},
-		"raw put": {true, func(ctx context.Context, db *app.Client, _ points) error {
+		"raw put": {true, func(ctx context.Context, db *app.Client, _ pointReader) error {
 			return db.Raw().Put(ctx, []byte("k"), []byte("v"))
 		}},
 		"commit": {false, commitOne},
 	} {
-		for _, patience := range []time.Duration{10 * time.Second, time.Hour} {
-			t.Run(fmt.Sprint(name, " ", patience), func(t *testing.T) {
+		for _, timeout := range []time.Duration{10 * time.Second, time.Hour} {
+			t.Run(fmt.Sprint(name, " ", timeout), func(t *testing.T) {
 				r := simtest.Try(t, sim.Config{RawKeys: c.raw}, 1, func(w *simtest.World, db *app.Client) {
-					var r points = db.Raw()
+					var r pointReader = db.Raw()
 					if !c.raw {
 						snapshot, err := db.Snapshot(w.Context())
 						w.NoErr(err)
@@ -221,7 +221,7 @@ func TestCallsOutliveAnUnansweredRequest(t *testing.T) {
 						dropAllRequests(s, old)
 						s.After(s.Now().Add(time.Second), func() { s.Transfer(regionOfK(s).ID, old%3+1) })
 					})
-					ctx, cancel := context.WithTimeout(w.Context(), patience)
+					ctx, cancel := context.WithTimeout(w.Context(), timeout)
 					defer cancel()
 					w.NoErr(found(c.read(ctx, db, r)))
 				})

@@ -17,38 +17,40 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// lives are one for which PD tells the safe point by which stores drop data, and one
-// for which it tells another that clients store.
-var lives = []time.Duration{2 * time.Second, 12 * time.Minute}
+// gcLifeTimes has two GC life times. With the short one, clients check the GC safe point, below which stores drop data.
+// With the long one, they check the safe point that the GC worker publishes in advance.
+var gcLifeTimes = []time.Duration{2 * time.Second, 12 * time.Minute}
 
-// aging plays f on a cluster whose collector leaves nothing older than life.
-func aging(t *testing.T, life time.Duration, seed uint64, f func(ctx context.Context, db *app.Client, task *sim.Task)) {
-	w, err := sim.New(sim.Config{GCLife: life, Seed: seed})
+// runWithGC runs f on a cluster whose GC removes all old versions after the given life time.
+func runWithGC(
+	t *testing.T, lifeTime time.Duration, seed uint64, f func(ctx context.Context, db *app.Client, task *sim.Task),
+) {
+	w, err := sim.New(sim.Config{GCLife: lifeTime, Seed: seed})
 	require.NoError(t, err)
 	defer w.Close()
 	db, process, err := embed.Tasks(w, "reader", seed)
 	require.NoError(t, err)
 	ended := false
 	w.Go("reader", func(task *sim.Task) {
-		ctx, cancel := embed.Context(w, 100*life)
+		ctx, cancel := embed.Context(w, 100*lifeTime)
 		defer cancel()
 		f(ctx, db, task)
 		w.Heal()
 		require.NoError(t, db.Close(ctx))
 		ended = true
 	})
-	w.Run(w.Now().Add(100*life), nil)
+	w.Run(w.Now().Add(100*lifeTime), nil)
 	require.True(t, ended)
 	require.Zero(t, process.Pending())
 }
 
-// What has been removed is never taken for absent: reads of an old snapshot return what
-// was there, or ErrTooOld, and a transaction that old does not commit.
+// Reads of an old snapshot return the correct value or ErrTooOld. They never report a collected key as missing. A
+// transaction below the safe point cannot commit.
 func TestReadsBelowTheSafePointFail(t *testing.T) {
 	t.Parallel()
-	for _, life := range lives {
+	for _, lifeTime := range gcLifeTimes {
 		for seed := range uint64(5) {
-			aging(t, life, seed, func(ctx context.Context, db *app.Client, task *sim.Task) {
+			runWithGC(t, lifeTime, seed, func(ctx context.Context, db *app.Client, task *sim.Task) {
 				for _, k := range []string{"a", "b", "c"} {
 					require.NoError(t, put(ctx, db, k, "old"))
 				}
@@ -96,7 +98,7 @@ func TestReadsBelowTheSafePointFail(t *testing.T) {
 							require.False(t, refused[r], "safe points never go back")
 						}
 					}
-					task.Sleep(life / 8)
+					task.Sleep(lifeTime / 8)
 				}
 				_, err = tx.Commit(ctx)
 				require.ErrorIs(t, err, app.ErrTooOld)
@@ -108,15 +110,14 @@ func TestReadsBelowTheSafePointFail(t *testing.T) {
 	}
 }
 
-// Update begins again when garbage collection has overtaken its transaction.
-func TestUpdateOutlivesItsSnapshot(t *testing.T) {
+func TestUpdateRetriesAfterGCPassesItsStartTS(t *testing.T) {
 	t.Parallel()
-	for _, life := range lives {
-		aging(t, life, 1, func(ctx context.Context, db *app.Client, task *sim.Task) {
+	for _, lifeTime := range gcLifeTimes {
+		runWithGC(t, lifeTime, 1, func(ctx context.Context, db *app.Client, task *sim.Task) {
 			runs := 0
 			err := db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
 				if runs++; runs == 1 {
-					task.Sleep(3 * life)
+					task.Sleep(3 * lifeTime)
 				}
 				return tx.Put([]byte("k"), fmt.Append(nil, runs))
 			})
@@ -128,7 +129,7 @@ func TestUpdateOutlivesItsSnapshot(t *testing.T) {
 	}
 }
 
-// outliveGC waits until the present is older than the GC life time, and collects.
+// outliveGC waits for longer than the GC life time, and then runs GC.
 func outliveGC(ctx context.Context, w *simtest.World) {
 	time.Sleep(11 * time.Minute)
 	_, err := w.Client("collector").Admin().GC(ctx, 10*time.Minute)

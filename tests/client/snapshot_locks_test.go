@@ -16,7 +16,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// letters are the keys of the tests below, each of which has itself as value at first.
+// letters returns the keys "a" to "z", and pairs in which each key is its own value.
 func letters() (keys, pairs []string) {
 	for k := 'a'; k <= 'z'; k++ {
 		keys, pairs = append(keys, string(k)), append(pairs, fmt.Sprintf("%c=%c", k, k))
@@ -24,9 +24,9 @@ func letters() (keys, pairs []string) {
 	return keys, pairs
 }
 
-// litter leaves locks of all kinds on some letters: of an owner that committed, of one
-// that did not and has expired, and of one that did not but wrote last.
-func (c *cluster) litter() (want []string) {
+// plantMixedLocks writes the letters, and leaves locks of committed and uncommitted transactions on some of them. It
+// returns the pairs that a read must see.
+func (c *cluster) plantMixedLocks() (want []string) {
 	_, pairs := letters()
 	c.put(pairs...)
 	c.plantLocks(leftover{primary: "c", keys: []string{"z1"}, value: "C", ttl: 3 * time.Second, commit: true})
@@ -44,9 +44,8 @@ func (c *cluster) litter() (want []string) {
 	return pairs
 }
 
-// What is read is right whatever was left on the keys, whichever way they are read, and
-// soon afterwards nothing is left.
-func TestReadsClearLeftovers(t *testing.T) {
+// Every kind of read returns the correct values despite leftover locks, and the locks are resolved soon afterwards.
+func TestReadsResolveLeftoverLocks(t *testing.T) {
 	t.Parallel()
 	all, _ := letters()
 	whole := app.Range([]byte("a"), []byte("z1"))
@@ -71,25 +70,25 @@ func TestReadsClearLeftovers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, "d", "n", "z")
-			want := c.litter()
+			want := c.plantMixedLocks()
 			require.Equal(t, strings.Join(want, " "), read(c), "while they live")
 			require.NotEmpty(t, c.w.Locks())
 			c.w.Run(c.w.Now().Add(4*time.Second), nil)
 			require.Equal(t, strings.Join(want, " "), read(c))
-			c.scan() // the keys behind the letters
+			c.scan() // reads the keys after "z"
 			c.awaitUnlocked(5 * time.Second)
 			require.Equal(t, strings.Join(want, " "), read(c))
 		})
 	}
 	t.Run("keys only", func(t *testing.T) {
 		c := newCluster(t, "d", "n", "z")
-		c.litter()
+		c.plantMixedLocks()
 		require.Equal(t, strings.Join(all, " "), c.scan(whole, app.KeysOnly()))
 	})
 }
 
-// Locks that their owner left do not stop a writer for longer than they live.
-func TestWritersClearLeftovers(t *testing.T) {
+// Leftover locks block a writer only until their TTL expires.
+func TestWritesResolveLeftoverLocks(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "d", "n", "z")
 	all, pairs := letters()
@@ -100,9 +99,8 @@ func TestWritersClearLeftovers(t *testing.T) {
 	c.awaitUnlocked(time.Second)
 }
 
-// The leftovers of a great transaction are removed region by region, not key by key,
-// and with the timestamp of its commit.
-func TestGreatLeftoversAreClearedByRegion(t *testing.T) {
+// A large transaction's leftover locks are resolved region by region, not key by key, and with its commit_ts.
+func TestLargeTransactionLocksAreResolvedByRegion(t *testing.T) {
 	t.Parallel()
 	for name, commit := range map[string]bool{"committed": true, "rolled back": false} {
 		t.Run(name, func(t *testing.T) {
@@ -113,7 +111,7 @@ func TestGreatLeftoversAreClearedByRegion(t *testing.T) {
 			}
 			l := leftover{primary: "a", keys: all, value: "v", ttl: time.Millisecond, size: 512, commit: commit}
 			start, at := c.plantLocks(l)
-			c.w.Run(c.w.Now().Add(100*time.Millisecond), nil) // they expire
+			c.w.Run(c.w.Now().Add(100*time.Millisecond), nil) // the locks expire
 			read := func(keys ...string) (found app.Pairs) {
 				c.must(func(ctx context.Context) error {
 					return c.db.View(ctx, func(ctx context.Context, s *app.Snapshot) (err error) {
@@ -138,8 +136,7 @@ func TestGreatLeftoversAreClearedByRegion(t *testing.T) {
 	}
 }
 
-// A secondary of a transaction that is committed is read at once, before its lock is
-// gone.
+// A committed transaction's secondary is read immediately, before its lock is resolved.
 func TestCommittedLocksAreReadThrough(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "m")
@@ -160,28 +157,28 @@ func TestCommittedLocksAreReadThrough(t *testing.T) {
 	c.awaitUnlocked(20 * time.Second)
 }
 
-// slowCommit prewrites a transaction whose primary's store is then busy for some
-// seconds, so that its locks can be met while it lives.
+// slowCommit starts a commit whose primary's store is busy after the prewrite, so its locks stay live for a while. It
+// returns a function that waits for the result, and a timestamp from after the prewrite.
 func (c *cluster) slowCommit(pairs ...string) (commit func() (app.Commit, error), prewritten ports.Timestamp) {
 	require.NoError(c.t, c.w.Script("busy verb=Commit client=writer times=1"))
 	db, _ := c.client("writer")
 	tx := c.begin(db, pairs...)
-	var told app.Commit
+	var result app.Commit
 	var err error
-	task := c.start(func(ctx context.Context) { told, err = tx.Commit(ctx) })
+	task := c.start(func(ctx context.Context) { result, err = tx.Commit(ctx) })
 	c.awaitCondition(time.Second, func() bool {
 		counts := c.w.Counts()
 		return counts[sim.FaultBusy] == 1
 	}, "the commit was sent")
 	return func() (app.Commit, error) {
 		c.await(task)
-		return told, err
+		return result, err
 	}, c.now()
 }
 
-// A reader that meets a living lock pushes it instead of waiting: the value is not
-// there for the reader, and the transaction is committed above it.
-func TestReadersPushLivingLocks(t *testing.T) {
+// A reader that meets a live lock pushes its min_commit_ts instead of waiting. The reader does not see the value, and
+// the transaction commits above the read timestamp.
+func TestReadsPushMinCommitTSOfLiveLocks(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "m")
 	c.put("b=1", "y=1")
@@ -207,9 +204,9 @@ func TestReadersPushLivingLocks(t *testing.T) {
 	require.Equal(t, "a=new z=new", c.getAt(commit.TS, "a", "z"))
 }
 
-// Who reads the newest version passes a living lock on a secondary without waiting and
-// without pushing it: the transaction is committed where it meant to be.
-func TestNewestReadsPushNobody(t *testing.T) {
+// A read at MaxTimestamp bypasses a live lock on a secondary. It neither waits nor pushes min_commit_ts, so the
+// transaction keeps its commit_ts.
+func TestReadsAtMaxTimestampDoNotPushMinCommitTS(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "m")
 	wait, ts := c.slowCommit("a=new", "z=new")
@@ -225,15 +222,16 @@ func TestNewestReadsPushNobody(t *testing.T) {
 	require.Equal(t, "z=new", c.getAt(ports.MaxTimestamp, "z"))
 }
 
-// neighbour is a client of another kind: it prewrites with async commit, and commits what was prewritten.
-type neighbour struct {
+// asyncCommitter imitates another client library. When its async commit prewrite succeeds, it commits the keys "m" and
+// "n".
+type asyncCommitter struct {
 	world *sim.World
 	*sim.Client
 	start     ports.Timestamp
 	committed bool
 }
 
-func (n *neighbour) send(req ports.Request) {
+func (n *asyncCommitter) send(req ports.Request) {
 	r := n.world.Regions()[0]
 	leader, _ := r.Peer(r.Leader)
 	to := ports.Endpoint{Store: leader.Store, Address: n.world.Stores()[leader.Store-1].Address}
@@ -241,7 +239,7 @@ func (n *neighbour) send(req ports.Request) {
 }
 
 // Post implements [ports.Sink].
-func (n *neighbour) Post(ev ports.Event) {
+func (n *asyncCommitter) Post(ev ports.Event) {
 	switch r := ev.Reply.(type) {
 	case *ports.PrewriteReply:
 		n.send(&ports.CommitRequest{
@@ -253,9 +251,9 @@ func (n *neighbour) Post(ev ports.Event) {
 	}
 }
 
-// A store that keeps locks in memory fails a whole read for one of them. The client waits for the transaction, and
-// reads what it has written.
-func TestReadsOutlastLocksInMemory(t *testing.T) {
+// A store fails a whole read if the read meets an in-memory lock of an async commit. The client waits for that
+// transaction, and reads its writes.
+func TestReadsWaitForInMemoryLocks(t *testing.T) {
 	t.Parallel()
 	reads := map[string]func(ctx context.Context, s *app.Snapshot) (value string, err error){
 		"Get": func(ctx context.Context, s *app.Snapshot) (string, error) {
@@ -288,7 +286,7 @@ func TestReadsOutlastLocksInMemory(t *testing.T) {
 		require.NoError(t, err)
 		db, _, err := embed.Tasks(w, "reader", 1)
 		require.NoError(t, err)
-		other := &neighbour{world: w, Client: w.Client("neighbour"), start: w.Reserve(1)}
+		other := &asyncCommitter{world: w, Client: w.Client("neighbour"), start: w.Reserve(1)}
 		other.send(&ports.PrewriteRequest{
 			Mutations: []ports.Mutation{{Key: []byte("m"), Value: []byte("m")}, {Key: []byte("n"), Value: []byte("new")}},
 			Primary:   []byte("m"), StartTS: other.start, TTL: 3000, UseAsyncCommit: true, Secondaries: [][]byte{[]byte("n")},
@@ -323,9 +321,9 @@ func TestReadsOutlastLocksInMemory(t *testing.T) {
 	}
 }
 
-// A pipelined transaction that reads a key asks for its own writes first. A lock that the store keeps in memory for
-// another transaction does not make that fail.
-func TestLoadsOutlastLocksInMemory(t *testing.T) {
+// A pipelined transaction's read first requests its own flushed writes. Another transaction's in-memory lock must not
+// fail that request.
+func TestPipelinedReadsWaitForInMemoryLocks(t *testing.T) {
 	t.Parallel()
 	longest := sim.ChooserFunc(func(site sim.Site, n int) int {
 		if site == sim.SiteMemoryLock {
@@ -334,7 +332,7 @@ func TestLoadsOutlastLocksInMemory(t *testing.T) {
 		return 0
 	})
 	runTask(t, sim.Config{Chooser: longest}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
-		other := &neighbour{world: w, Client: w.Client("neighbour"), start: w.Reserve(1)}
+		other := &asyncCommitter{world: w, Client: w.Client("neighbour"), start: w.Reserve(1)}
 		tx, err := db.Begin(ctx, app.Pipelined())
 		require.NoError(t, err)
 		defer func() { _ = tx.Rollback(ctx) }()

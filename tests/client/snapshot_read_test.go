@@ -20,8 +20,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A value is returned with the timestamp of the commit that wrote it, however it is read. A lock that a crashed client
-// has left on a committed key is removed first, since a lock has no commit timestamp.
+// Every kind of versioned read returns the value's commit_ts. A leftover lock of a committed transaction is resolved
+// first, because a lock has no commit_ts.
 func TestValuesComeWithTheirCommitTS(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "b")
@@ -57,7 +57,7 @@ func TestValuesComeWithTheirCommitTS(t *testing.T) {
 	require.Equal(t, []app.Version{{Key: []byte("c1"), TS: last}, {Key: []byte("c"), TS: want[2].TS}}, down)
 }
 
-// committedAt returns when the value of a key was committed.
+// committedAt returns the commit_ts of a key's newest value.
 func (c *cluster) committedAt(key string) ports.Timestamp {
 	c.t.Helper()
 	var v app.Version
@@ -68,9 +68,9 @@ func (c *cluster) committedAt(key string) ports.Timestamp {
 	return v.TS
 }
 
-// A snapshot that caches its reads asks for each key once, and again only when the commit timestamp is wanted that it
-// has not got. What it returns belongs to the caller.
-func TestCachedReads(t *testing.T) {
+// With CacheReads a snapshot requests each key once, and again only if a read needs a commit_ts that is not cached. The
+// caller owns the returned bytes.
+func TestCacheReadsRequestsEachKeyOnce(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.put("a=1", "b=2")
@@ -115,8 +115,8 @@ func TestCachedReads(t *testing.T) {
 	})
 }
 
-// Options that exclude each other are refused by the reads of the snapshot, before anything is sent.
-func TestExcludedSnapshotOptions(t *testing.T) {
+// A snapshot with conflicting options fails its reads before it sends a request.
+func TestConflictingSnapshotOptionsAreMisuse(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.must(func(ctx context.Context) error {
@@ -133,9 +133,9 @@ func TestExcludedSnapshotOptions(t *testing.T) {
 	require.Empty(t, c.seen)
 }
 
-// Read committed passes a lock without looking at its transaction, also one whose commit is decided. With the check the
-// lock and any newer version are conflicts. A plain read removes what is left of an ended transaction.
-func TestReadCommitted(t *testing.T) {
+// ReadCommitted ignores a lock, even if its transaction has committed. With ReadCommittedChecked, a lock or a newer
+// version is a conflict. A plain read resolves the lock of a finished transaction.
+func TestReadCommittedIgnoresLocksUnlessChecked(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.put("a=old", "b=old")
@@ -174,19 +174,19 @@ func TestReadCommitted(t *testing.T) {
 	require.Equal(t, "b", string(e.Key), "TiKV names a version by its stored key")
 }
 
-// faulty is a cluster with a region for each of the keys 0, 1 and 2, in which everything can go wrong.
-var faulty = sim.Config{Splits: [][]byte{[]byte("1"), []byte("2")}, Faults: sim.AllFaults}
+// allFaultsConfig configures all faults, and one region for each of the keys "0", "1" and "2".
+var allFaultsConfig = sim.Config{Splits: [][]byte{[]byte("1"), []byte("2")}, Faults: sim.AllFaults}
 
 var regionKeys = [][]byte{[]byte("0"), []byte("1"), []byte("2")}
 
-// callTimeout bounds the calls of tasks, which try again or give up.
+// callTimeout is the timeout of the tasks' calls. A task retries or skips a call that times out.
 const callTimeout = time.Second
 
-// Each transaction writes the same value to three keys. Snapshots and scans meet one value only: a transaction is seen
-// whole or not at all, and all reads of a snapshot belong to one moment.
-func TestSnapshotIsOneMoment(t *testing.T) {
+// Each transaction writes the same value to three keys. All reads of one snapshot must see the same value: transactions
+// are atomic, and the reads share one timestamp.
+func TestSnapshotReadsAreConsistent(t *testing.T) {
 	t.Parallel()
-	simtest.RunBoth(t, faulty, func(w *simtest.World, db *tikvx.Client) {
+	simtest.RunBoth(t, allFaultsConfig, func(w *simtest.World, db *tikvx.Client) {
 		w.Strict()
 		w.NoErr(writeAll(w.Context(), db, "0"))
 		w.Go("writer", func(ctx context.Context) error {
@@ -199,7 +199,7 @@ func TestSnapshotIsOneMoment(t *testing.T) {
 			reader := w.Client(name)
 			w.Go(name, func(ctx context.Context) error {
 				for range 10 {
-					withCallTimeout(ctx, func(ctx context.Context) { oneMoment(ctx, w, reader) })
+					withCallTimeout(ctx, func(ctx context.Context) { checkConsistentReads(ctx, w, reader) })
 				}
 				return nil
 			})
@@ -207,8 +207,8 @@ func TestSnapshotIsOneMoment(t *testing.T) {
 	})
 }
 
-// oneMoment reads the keys of a snapshot in three ways. A read that fails says nothing.
-func oneMoment(ctx context.Context, w *simtest.World, db *tikvx.Client) {
+// checkConsistentReads checks that Get, BatchGet and Scan of one snapshot see the same value. It ignores failed reads.
+func checkConsistentReads(ctx context.Context, w *simtest.World, db *tikvx.Client) {
 	snapshot, err := db.Snapshot(ctx)
 	if err != nil {
 		return
@@ -217,7 +217,7 @@ func oneMoment(ctx context.Context, w *simtest.World, db *tikvx.Client) {
 	if err != nil {
 		return
 	}
-	time.Sleep(10 * time.Millisecond) // others write
+	time.Sleep(10 * time.Millisecond) // let other clients write
 	pairs, err := snapshot.BatchGet(ctx, regionKeys)
 	if err != nil {
 		return
@@ -234,11 +234,11 @@ func oneMoment(ctx context.Context, w *simtest.World, db *tikvx.Client) {
 	}
 }
 
-// What a client was told to be committed is seen by every snapshot, transaction and newest read that begins later, of
-// all clients.
-func TestAnsweredCommitsAreSeen(t *testing.T) {
+// Once a commit has returned successfully, every later snapshot, transaction and read at MaxTimestamp of any client
+// sees it.
+func TestAcknowledgedCommitsAreVisibleToAllClients(t *testing.T) {
 	t.Parallel()
-	simtest.RunBoth(t, faulty, func(w *simtest.World, db *tikvx.Client) {
+	simtest.RunBoth(t, allFaultsConfig, func(w *simtest.World, db *tikvx.Client) {
 		w.Strict()
 		w.NoErr(writeAll(w.Context(), db, "000"))
 		confirmed := "000"
@@ -259,7 +259,7 @@ func TestAnsweredCommitsAreSeen(t *testing.T) {
 				before, seen := confirmed, ""
 				var err error
 				withCallTimeout(ctx, func(ctx context.Context) {
-					seen, err = newest(ctx, reader, i%3, regionKeys[i%len(regionKeys)])
+					seen, err = readLatest(ctx, reader, i%3, regionKeys[i%len(regionKeys)])
 				})
 				if err == nil {
 					require.GreaterOrEqual(w, seen, before)
@@ -270,8 +270,8 @@ func TestAnsweredCommitsAreSeen(t *testing.T) {
 	})
 }
 
-// newest reads a key in one of three ways.
-func newest(ctx context.Context, db *tikvx.Client, way int, key []byte) (string, error) {
+// readLatest reads a key through View, through Update or at MaxTimestamp, for way 0, 1 or 2.
+func readLatest(ctx context.Context, db *tikvx.Client, way int, key []byte) (string, error) {
 	var v []byte
 	var err error
 	switch way {
@@ -291,7 +291,7 @@ func newest(ctx context.Context, db *tikvx.Client, way int, key []byte) (string,
 	return string(v), err
 }
 
-// A snapshot that is older than the garbage collector allows fails. It does not return data with holes.
+// A snapshot below the GC safe point fails instead of returning incomplete data.
 func TestOldSnapshotsFail(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, sim.Config{GCLife: 10 * time.Minute}, func(w *simtest.World, db *tikvx.Client) {
@@ -319,15 +319,14 @@ func writeAll(ctx context.Context, db *tikvx.Client, value string) error {
 	})
 }
 
-// withCallTimeout calls f with a context that ends soon.
+// withCallTimeout calls f with a context that expires after callTimeout.
 func withCallTimeout(ctx context.Context, f func(context.Context)) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	f(ctx)
 }
 
-// TestScansAreNotKept: a snapshot that keeps what it has read keeps no pairs of scans.
-func TestScansAreNotKept(t *testing.T) {
+func TestCacheReadsDoesNotCacheScans(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{Chooser: sim.Boring{}}, func(ctx context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
 		require.NoError(t, put(ctx, db, "a", "1"))
@@ -350,9 +349,9 @@ func TestScansAreNotKept(t *testing.T) {
 	})
 }
 
-// TestCachedReadsAgainstSnapshots: whatever a snapshot has read before, and whatever is written meanwhile, one that
-// reads each key once returns what another one returns. A snapshot of the newest versions cannot do that, and refuses.
-func TestCachedReadsAgainstSnapshots(t *testing.T) {
+// After any sequence of reads and concurrent writes, a snapshot with CacheReads returns the same as one without. A
+// snapshot at MaxTimestamp cannot guarantee that, and rejects the option.
+func TestCachedReadsEqualUncachedReads(t *testing.T) {
 	t.Parallel()
 	verbs := []string{"write", "get", "batch-get", "keys", "scan", "newest"}
 	rapid.Check(t, func(t *rapid.T) {
@@ -399,17 +398,17 @@ func scannedText(ctx context.Context, s *app.Snapshot, opts ...app.ScanOption) [
 	return list
 }
 
-// reader is what snapshots and raw views have in common.
+// reader is the read interface that snapshots and raw views share.
 type reader interface {
 	Get(ctx context.Context, key []byte) ([]byte, error)
 	BatchGet(ctx context.Context, keys [][]byte) (app.Pairs, error)
 	Scan(ctx context.Context, opts ...app.ScanOption) iter.Seq2[app.KV, error]
 }
 
-// TestKeptPairsStay: programs keep what they have read without a copy, and may change it. Later reads neither change
-// that nor see it, although they use the same lists and operations. The simulated cluster spoils the memory of the
-// replies that it lends.
-func TestKeptPairsStay(t *testing.T) {
+// Applications keep returned pairs without copying them, and may modify them. Later reads reuse the client's buffers,
+// but must neither change the returned pairs nor see the modifications. The simulator overwrites the memory of each
+// reply after use.
+func TestReturnedPairsBelongToTheCaller(t *testing.T) {
 	t.Parallel()
 	var keys [][]byte
 	for i := range 40 {
@@ -462,7 +461,7 @@ func TestKeptPairsStay(t *testing.T) {
 	}
 }
 
-// readsOf returns the calls that read all keys.
+// readsOf returns one function for each way to read all keys.
 func readsOf(w *simtest.World, view reader, keys [][]byte) map[string]func() []app.KV {
 	return map[string]func() []app.KV{
 		"scan": func() (all []app.KV) {

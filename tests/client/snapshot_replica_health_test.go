@@ -17,20 +17,20 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// pace is what reads of one key, 100 ms after one another, have cost.
-type pace struct {
+// readStats summarizes the reads of [cluster.readFor].
+type readStats struct {
 	reads, failed int
-	asked         map[ports.StoreID]int
+	requests      map[ports.StoreID]int
 	longest, sum  time.Duration
 }
 
-// readFor reads a key again and again, each time with so much patience.
-func (c *cluster) readFor(db *app.Client, d, patience time.Duration, opts ...app.SnapshotOption) pace {
-	p := pace{asked: map[ports.StoreID]int{}}
+// readFor reads the key "b" repeatedly for d, with the given timeout for each read and 100 ms between reads.
+func (c *cluster) readFor(db *app.Client, d, timeout time.Duration, opts ...app.SnapshotOption) readStats {
+	p := readStats{requests: map[ports.StoreID]int{}}
 	for began := c.w.Now(); c.w.Now().Sub(began) < d; p.reads++ {
 		at := len(c.seen)
 		took := c.do(func(context.Context) {
-			ctx, cancel := embed.Context(c.w, patience)
+			ctx, cancel := embed.Context(c.w, timeout)
 			defer cancel()
 			err := db.View(ctx, func(ctx context.Context, s *app.Snapshot) error {
 				_, err := s.Get(ctx, []byte("b"))
@@ -42,19 +42,19 @@ func (c *cluster) readFor(db *app.Client, d, patience time.Duration, opts ...app
 		})
 		p.longest, p.sum = max(p.longest, took), p.sum+took
 		for _, a := range c.seen[at:] {
-			p.asked[a.Store]++
+			p.requests[a.Store]++
 		}
 		c.w.Run(c.w.Now().Add(100*time.Millisecond), nil)
 	}
 	return p
 }
 
-// The leader's store is stuck: the first read finds out, and those that prefer the leader ask others from then on,
-// whether another peer leads by then or not.
-func TestPreferLeaderLeavesAStuckLeader(t *testing.T) {
+// The leader's store is stuck. After a read has detected that, PreferLeader reads go to other replicas, whether or not
+// leadership has moved.
+func TestPreferLeaderAvoidsAStuckLeader(t *testing.T) {
 	t.Parallel()
 	for _, moved := range []bool{false, true} {
-		c := zoned(t)
+		c := newZonedCluster(t)
 		old := c.leader(0)
 		db, _ := c.client("reader")
 		c.readFor(db, 3*time.Second, taskTimeout, app.ReplicaRead(app.PreferLeader))
@@ -68,57 +68,55 @@ func TestPreferLeaderLeavesAStuckLeader(t *testing.T) {
 	}
 }
 
-// The leader's store gets too much to do, or is cut off from the others, and another peer leads from then on. Reads
-// that prefer the leader find it.
+// The leader's store is overloaded or isolated, and another peer becomes the leader.
 func TestPreferLeaderFindsTheNewLeader(t *testing.T) {
 	t.Parallel()
-	for name, ail := range map[string]func(*sim.World, ports.StoreID){
+	for name, fail := range map[string]func(*sim.World, ports.StoreID){
 		"overloaded": (*sim.World).Overload, "isolated": (*sim.World).Isolate,
 	} {
-		c := zoned(t)
+		c := newZonedCluster(t)
 		old := c.leader(0)
 		db, _ := c.client("reader")
 		c.readFor(db, 3*time.Second, taskTimeout, app.ReplicaRead(app.PreferLeader))
-		ail(c.w, old)
+		fail(c.w, old)
 		c.readFor(db, 10*time.Minute, taskTimeout, app.ReplicaRead(app.PreferLeader))
 		require.NotEqual(t, old, c.leader(0))
 		p := c.readFor(db, time.Minute, taskTimeout, app.ReplicaRead(app.PreferLeader))
-		assert.Less(t, p.asked[old], p.reads/10, "%s: of %d reads, by store %v", name, p.reads, p.asked)
+		assert.Less(t, p.requests[old], p.reads/10, "%s: of %d reads, by store %v", name, p.reads, p.requests)
 	}
 }
 
-// A near store that answers that it is busy comes after others for a while.
+// For a while after the closest store has replied that it is busy, reads prefer other stores.
 func TestBusyReplicasComeLast(t *testing.T) {
 	t.Parallel()
-	c := zoned(t)
+	c := newZonedCluster(t)
 	near := c.leader(0)%3 + 1
 	db, _ := c.client("reader", app.WithZone(fmt.Sprint("z", near)))
 	c.readFor(db, 3*time.Second, taskTimeout, app.ReplicaRead(app.Closest))
 	c.w.Overload(near)
 	p := c.readFor(db, time.Minute, taskTimeout, app.ReplicaRead(app.Closest))
-	assert.Less(t, p.asked[near], p.reads/2, "of %d reads, by store %v", p.reads, p.asked)
+	assert.Less(t, p.requests[near], p.reads/2, "of %d reads, by store %v", p.reads, p.requests)
 }
 
-// A replica that does not answer delays a read by little: the leader is well, and serves it.
-func TestSilentReplicasDelayLittle(t *testing.T) {
+// A replica that does not reply delays a read only briefly, because the healthy leader serves it.
+func TestUnresponsiveReplicaDelaysReadsOnlyBriefly(t *testing.T) {
 	t.Parallel()
-	for name, ail := range map[string]func(c *cluster, near ports.StoreID){
+	for name, fail := range map[string]func(c *cluster, near ports.StoreID){
 		"isolated": func(c *cluster, near ports.StoreID) { c.w.Isolate(near) },
 		"stuck":    func(c *cluster, id ports.StoreID) { dropAllRequests(c.w, id) },
 	} {
-		c := zoned(t)
+		c := newZonedCluster(t)
 		near := c.leader(0)%3 + 1
 		db, _ := c.client("reader", app.WithZone(fmt.Sprint("z", near)))
 		c.readFor(db, 3*time.Second, taskTimeout, app.ReplicaRead(app.Closest))
-		ail(c, near)
+		fail(c, near)
 		p := c.readFor(db, 2*time.Minute, taskTimeout, app.ReplicaRead(app.Closest))
 		assert.Less(t, p.longest, 5*time.Second, "%s: the longest of %d reads", name, p.reads)
 	}
 }
 
-// A store is stuck on which many regions have their nearest replica. What reads of some regions find out counts for the
-// others.
-func TestAStuckStoreIsLeftByAllRegions(t *testing.T) {
+// The closest store of many regions is stuck. Failed reads in some regions make the other regions avoid it too.
+func TestAStuckStoreIsAvoidedForAllRegions(t *testing.T) {
 	t.Parallel()
 	const regions = 200
 	var bounds, pairs []string
@@ -158,8 +156,9 @@ func TestAStuckStoreIsLeftByAllRegions(t *testing.T) {
 	assert.Less(t, failed, regions/2, "of %d reads", 5*regions)
 }
 
-// With any queues, a read waits no longer than its threshold or the shortest queue, and needs four requests at most.
-func TestBusyThreshold(t *testing.T) {
+// For any read queue lengths, a read waits no longer than its threshold or the shortest queue, whichever is longer. It
+// needs at most four requests.
+func TestBusyThresholdBoundsTheQueueWait(t *testing.T) {
 	t.Parallel()
 	millis := rapid.Map(rapid.IntRange(0, 5000), func(n int) time.Duration { return time.Duration(n) * time.Millisecond })
 	rapid.Check(t, func(r *rapid.T) {
@@ -172,15 +171,15 @@ func TestBusyThreshold(t *testing.T) {
 		p := c.readFor(c.db, 10*time.Second, taskTimeout, app.BusyThreshold(threshold))
 		require.Zero(r, p.failed)
 		require.Less(r, p.longest, max(threshold, slices.Min(queues))+10*time.Millisecond)
-		require.LessOrEqual(r, p.asked[1]+p.asked[2]+p.asked[3], 4*p.reads)
+		require.LessOrEqual(r, p.requests[1]+p.requests[2]+p.requests[3], 4*p.reads)
 		if leader := c.leader(0); queues[leader-1] <= threshold {
-			require.Equal(r, map[ports.StoreID]int{leader: p.reads}, p.asked)
+			require.Equal(r, map[ports.StoreID]int{leader: p.reads}, p.requests)
 		}
 	})
 }
 
-// A cluster that serves all reads without a threshold serves them with one, whatever is wrong with single stores.
-func TestBusyThresholdBesideFaults(t *testing.T) {
+// If reads succeed without BusyThreshold despite the faults of single stores, they also succeed with it.
+func TestBusyThresholdDoesNotReduceAvailability(t *testing.T) {
 	t.Parallel()
 	const ms, long = time.Millisecond, 5 * time.Second
 	for name, x := range map[string]struct {
@@ -199,7 +198,7 @@ func TestBusyThresholdBesideFaults(t *testing.T) {
 		}},
 		"busy followers": {[3]time.Duration{0, long, long}, app.Follower, func(*cluster, *sim.Client) {}},
 	} {
-		c := zoned(t)
+		c := newZonedCluster(t)
 		db, process := c.client("reader", app.WithForwarding())
 		opts := []app.SnapshotOption{app.BusyThreshold(10 * ms), app.ReplicaRead(x.policy)}
 		c.readFor(db, time.Second, taskTimeout, opts...)
@@ -209,14 +208,14 @@ func TestBusyThresholdBesideFaults(t *testing.T) {
 		x.fault(c, process)
 		c.readFor(db, time.Minute, 250*ms, opts...)
 		p := c.readFor(db, 2*time.Minute, 250*ms, opts...)
-		require.Less(t, p.failed, p.reads/50, name) // a silent replica is tried now and then
+		require.Less(t, p.failed, p.reads/50, name) // an unresponsive replica is retried occasionally
 	}
 }
 
-// Reads remember that the leader is busy, and return to it when it is not.
-func TestBusyThresholdRemembersEstimates(t *testing.T) {
+// The client caches the leader's estimated wait, and returns to the leader when it is no longer busy.
+func TestBusyThresholdCachesWaitEstimates(t *testing.T) {
 	t.Parallel()
-	c := zoned(t)
+	c := newZonedCluster(t)
 	leader, threshold := c.leader(0), app.BusyThreshold(50*time.Millisecond)
 	c.w.QueueReads(leader, time.Second)
 	asked := c.readAll(c.db, c.now(), threshold)
@@ -227,7 +226,7 @@ func TestBusyThresholdRemembersEstimates(t *testing.T) {
 	require.Equal(t, []ports.StoreID{leader}, slices.Compact(c.readAll(c.db, c.now(), threshold)))
 }
 
-func TestNegativeBusyThreshold(t *testing.T) {
+func TestNegativeBusyThresholdIsMisuse(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	var err error

@@ -17,8 +17,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// zoned is a cluster of four stores, each in a zone of its own, with three replicas of all data.
-func zoned(t *testing.T) *cluster {
+// newZonedCluster returns a cluster of four stores, each in its own zone. Its one region has three replicas and three
+// keys.
+func newZonedCluster(t *testing.T) *cluster {
 	c := newClusterWith(t, sim.Config{Stores: 4, SafeTSInterval: time.Second})
 	for id := ports.StoreID(1); id <= 4; id++ {
 		c.w.SetStoreRecord(id, sim.StoreRecord{Labels: []ports.Label{{Key: "zone", Value: fmt.Sprint("z", id)}}})
@@ -27,7 +28,7 @@ func zoned(t *testing.T) *cluster {
 	return c
 }
 
-// readAll reads in every way, and returns the stores that were asked.
+// readAll runs Get, BatchGet and a scan in each direction, and returns the store of each request.
 func (c *cluster) readAll(db *app.Client, ts ports.Timestamp, opts ...app.SnapshotOption) []ports.StoreID {
 	c.t.Helper()
 	before := len(c.seen)
@@ -59,10 +60,9 @@ func (c *cluster) readAll(db *app.Client, ts ports.Timestamp, opts ...app.Snapsh
 	return asked
 }
 
-// Each policy asks the replicas that it names, and all return the same.
-func TestReplicaPolicies(t *testing.T) {
+func TestEachReplicaPolicyReadsFromItsReplicas(t *testing.T) {
 	t.Parallel()
-	c := zoned(t)
+	c := newZonedCluster(t)
 	r := c.w.Regions()[0]
 	leader, free := c.leader(0), ports.StoreID(0)
 	var followers []ports.StoreID
@@ -102,10 +102,9 @@ func TestReplicaPolicies(t *testing.T) {
 	}
 }
 
-// A transaction reads from replicas, and writes to the leader.
-func TestReplicaReadsOfTransactions(t *testing.T) {
+func TestTransactionReadsFromReplicasAndWritesToLeader(t *testing.T) {
 	t.Parallel()
-	c := zoned(t)
+	c := newZonedCluster(t)
 	leader := c.leader(0)
 	before := len(c.seen)
 	c.must(func(ctx context.Context) error {
@@ -124,8 +123,8 @@ func TestReplicaReadsOfTransactions(t *testing.T) {
 	}
 }
 
-// Leaders work out from time to time what replicas may serve of the past. Before the first time, none does.
-func TestTimestampsOfThePast(t *testing.T) {
+// Leaders advance the replicas' safe_ts periodically. Before the first advance there is no stale timestamp.
+func TestStaleTimestampIsUnavailableWithoutSafeTS(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.must(func(ctx context.Context) error {
@@ -141,11 +140,11 @@ func TestTimestampsOfThePast(t *testing.T) {
 	})
 }
 
-// A stale read goes to the closest replica, and costs no question to the leader. Where the replica has not reached the
-// timestamp, the leader serves it.
-func TestStaleReads(t *testing.T) {
+// A stale read goes to the closest replica, and needs no read index from the leader. If the replica's safe_ts is below
+// the read timestamp, the leader serves the read.
+func TestStaleReadsUseTheClosestReplica(t *testing.T) {
 	t.Parallel()
-	c := zoned(t)
+	c := newZonedCluster(t)
 	leader := c.leader(0)
 	near := leader%3 + 1
 	db, _ := c.client("reader", app.WithZone(fmt.Sprint("z", near)))
@@ -159,7 +158,7 @@ func TestStaleReads(t *testing.T) {
 		if safe, err = db.StaleTimestamp(ctx); err != nil {
 			return err
 		}
-		all, err := c.db.StaleTimestamp(ctx) // of which one store has no replica
+		all, err := c.db.StaleTimestamp(ctx) // this client has no zone, so it also queries the store without a replica
 		if err != nil {
 			return err
 		}
@@ -183,7 +182,7 @@ func TestStaleReads(t *testing.T) {
 	})
 }
 
-// Reads that go on without a failure find a new replica, and a store with new labels, in about a minute.
+// Even if no read fails, the client finds a new replica or a store's new labels in about a minute.
 func TestReadsFindNewReplicas(t *testing.T) {
 	t.Parallel()
 	join := func(c *cluster) ports.StoreID {
@@ -205,19 +204,19 @@ func TestReadsFindNewReplicas(t *testing.T) {
 		policy app.ReplicaPolicy
 		change func(*cluster) ports.StoreID
 	}{{app.Closest, join}, {app.Learner, join}, {app.Closest, relabel}, {app.Closest, besideTiFlash}} {
-		c, policy := zoned(t), app.ReplicaRead(x.policy)
+		c, policy := newZonedCluster(t), app.ReplicaRead(x.policy)
 		c.db, _ = c.client("reader", app.WithZone("z4"))
 		c.readFor(c.db, 70*time.Second, taskTimeout, policy)
 		want := x.change(c)
 		require.False(t, c.db.CachedRegions(1)[0].Doubted)
 		c.readFor(c.db, time.Minute, taskTimeout, policy)
 		p := c.readFor(c.db, time.Second, taskTimeout, policy)
-		require.Equal(t, map[ports.StoreID]int{want: p.reads}, p.asked, "case %d", i)
+		require.Equal(t, map[ports.StoreID]int{want: p.reads}, p.requests, "case %d", i)
 	}
 }
 
-// TiDB's columnar replicas are learners of the same regions. Their stores serve no keys, so that no policy asks them.
-func TestReadsNeverAskTiFlash(t *testing.T) {
+// TiFlash replicas are learners of the same regions, but do not serve key-value reads.
+func TestReadsNeverGoToTiFlash(t *testing.T) {
 	t.Parallel()
 	c := newClusterWith(t, sim.Config{Stores: 4, SafeTSInterval: time.Second})
 	c.put("a=1", "b=2", "c=3")
@@ -230,7 +229,7 @@ func TestReadsNeverAskTiFlash(t *testing.T) {
 	c.w.Run(c.w.Now().Add(3*time.Second), nil)
 	db, _ := c.client("reader", app.WithZone("here"))
 	c.readAll(db, c.now())
-	c.w.Run(c.w.Now().Add(3*time.Second), nil) // the client gets to know all stores
+	c.w.Run(c.w.Now().Add(3*time.Second), nil) // the client loads all stores
 	for name, opt := range map[string]app.SnapshotOption{
 		"follower": app.ReplicaRead(app.Follower), "mixed": app.ReplicaRead(app.Mixed),
 		"learner": app.ReplicaRead(app.Learner), "closest": app.ReplicaRead(app.Closest), "stale": app.StaleRead(),
@@ -249,7 +248,7 @@ func TestReadsNeverAskTiFlash(t *testing.T) {
 	}
 }
 
-// snapshotTimeouts is a hook that counts the attempts for which a store got no snapshot.
+// snapshotTimeouts is a hook that counts the attempts for which a store timed out getting a snapshot.
 type snapshotTimeouts struct{ count int }
 
 func (*snapshotTimeouts) OnRequestStart(ctx context.Context, _ ports.RequestStart) context.Context {
@@ -262,8 +261,8 @@ func (h *snapshotTimeouts) OnRequestEnd(_ context.Context, r ports.RequestEnd) {
 	}
 }
 
-// Both followers are cut off from their logs, and answer a read with a timeout. The leader serves it.
-func TestReplicaReadGoesOnAfterASnapshotTimeout(t *testing.T) {
+// Both followers lag behind the Raft log, and reply to a read with a timeout error. The leader serves the read.
+func TestReplicaReadFailsOverAfterASnapshotTimeout(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{SnapshotTimeouts: true}, func(w *simtest.World, _ *tikvx.Client) {
 		ctx, seen := w.Context(), &snapshotTimeouts{}
@@ -288,7 +287,8 @@ func TestReplicaReadGoesOnAfterASnapshotTimeout(t *testing.T) {
 	})
 }
 
-// A leader has lost its quorum and its lease. Writes that it answers with a timeout are not applied, and not rejected.
+// A leader has lost its quorum and its lease, and replies to writes with a timeout error. The writes are not applied,
+// and the error is ErrUnavailable rather than ErrRejected.
 func TestWriteAtALeaderWithoutQuorumIsUnavailable(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

@@ -21,9 +21,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TiKV takes any bytes for a region's bound, and refuses scans that reach beyond their region. Scans find all keys in
-// both directions, wherever regions were split.
-func TestScansPassBoundsInsideKeys(t *testing.T) {
+// TiKV accepts arbitrary bytes as a region boundary, and rejects scans that extend beyond their region. Scans must find
+// all keys in both directions for any boundaries.
+func TestScansCrossArbitraryRegionBoundaries(t *testing.T) {
 	t.Parallel()
 	const zeros = "\x00\x00\x00\x00\x00\x00"
 	for name, bounds := range map[string][]string{
@@ -34,13 +34,14 @@ func TestScansPassBoundsInsideKeys(t *testing.T) {
 		"behind fewer zeros":      {"m\x00\x00\x00\xff"},
 	} {
 		for _, prefix := range []string{"", "x\x00\x00\x07"} {
-			t.Run(name+" "+prefix, func(t *testing.T) { scanPast(t, prefix, bounds) })
+			t.Run(name+" "+prefix, func(t *testing.T) { checkScansAcross(t, prefix, bounds) })
 		}
 	}
 }
 
-// scanPast scans the keys of a cluster, or of the keyspace with a prefix, where regions have the given bounds.
-func scanPast(t *testing.T, prefix string, bounds []string) {
+// checkScansAcross splits regions at the given bounds and checks scans across them. A non-empty prefix selects a
+// keyspace.
+func checkScansAcross(t *testing.T, prefix string, bounds []string) {
 	const zeros = "\x00\x00\x00\x00\x00\x00"
 	r := simtest.Try(t, sim.Config{Keyspaces: testKeyspaces()}, 1, func(w *simtest.World, db *app.Client) {
 		if prefix != "" {
@@ -77,8 +78,9 @@ func scanPast(t *testing.T, prefix string, bounds []string) {
 	require.Empty(t, r.Failures)
 }
 
-// A call has its time for each region, not for all: however many regions hold nothing, scans and deletions cross them.
-func TestEmptyRegionsAreCrossedInAnyTime(t *testing.T) {
+// The default timeout applies to each region, not to the whole call. Scans and range deletions can therefore cross any
+// number of empty regions.
+func TestDefaultTimeoutAppliesToEachEmptyRegion(t *testing.T) {
 	t.Parallel()
 	const regions, timeout = 300, 20 * time.Millisecond
 	split := func(s *sim.World) {
@@ -123,7 +125,7 @@ func TestEmptyRegionsAreCrossedInAnyTime(t *testing.T) {
 	}
 }
 
-// boundKeys are sorted. They include direct successors, and prefixes without an end.
+// boundKeys is sorted. It includes immediate successors, and prefixes that have no upper bound.
 var boundKeys = []string{
 	"\x00", "a", "a\x00", "a\x00\x00", "a/", "a/1", "a/2", "a/3", "a0", "a\xff", "b", "b/1", "\xff", "\xff\xff",
 }
@@ -131,7 +133,7 @@ var boundKeys = []string{
 // boundScan runs one of the methods that take scan options, and returns the keys.
 type boundScan func(opts ...tikvx.ScanOption) ([]string, error)
 
-// boundScans stores boundKeys as both kinds of keys, and returns all scans by the names of their methods.
+// boundScans writes boundKeys as raw and as transactional keys, and returns each kind of scan by its method name.
 func boundScans(w *simtest.World) map[string]boundScan {
 	ctx, db := w.Context(), w.Client("shop", tikvx.WithKeyspace("shop"))
 	raw, splits := db.Raw(), [][]byte{b("a/2"), b("b")}
@@ -193,13 +195,13 @@ func iteratedKeys(it *tikvx.Iterator) (keys []string, _ error) {
 	return keys, it.Close()
 }
 
-// boundsConfig has a keyspace, in which one client serves both kinds of keys.
+// boundsConfig has a keyspace, so that one client can use both raw and transactional keys.
 var boundsConfig = sim.Config{API: sim.APIV2, Keyspaces: []ports.Keyspace{{ID: 7, Name: "shop"}}}
 
 // boundsModel is a list of scan options, and their meaning as predicates on keys.
 type boundsModel struct {
 	opts []tikvx.ScanOption
-	// chosen is the predicate of the last Range or Prefix; inverted says that its end is before its start.
+	// chosen is the predicate of the last Range or Prefix. inverted is true if that range ends before it starts.
 	chosen   func(string) bool
 	inverted bool
 	bounds   []func(string) bool
@@ -207,7 +209,7 @@ type boundsModel struct {
 	limit    int
 }
 
-// drawBounds draws a list of options from those with the given names.
+// drawBounds draws a random list of scan options, each with one of the given names.
 func drawBounds(t *rapid.T, names ...string) *boundsModel {
 	m := &boundsModel{chosen: func(string) bool { return true }, limit: len(boundKeys)}
 	keys := rapid.SampledFrom(append([]string{"", "a/15", "c"}, boundKeys...))
@@ -236,13 +238,13 @@ func drawBounds(t *rapid.T, names ...string) *boundsModel {
 		case "PageSize":
 			o = tikvx.PageSize(2)
 		}
-		clear(given) // an option has its own copy
+		clear(given) // the option must have copied the key
 		m.opts = append(m.opts, o)
 	}
 	return m
 }
 
-// keys returns what a scan of a range with the options yields.
+// keys returns the keys that a scan of r with these options must yield.
 func (m *boundsModel) keys(r tikvx.KeyRange) (keys []string) {
 	for _, k := range boundKeys {
 		excludes := func(allows func(string) bool) bool { return !allows(k) }
@@ -321,9 +323,9 @@ func TestPagingStaysWithinThePrefix(t *testing.T) {
 	})
 }
 
-// TestSample: a sample has the first pair of each region and every n-th after it, in both directions and whatever the
-// size of pages. No request asks for more than a page and the pair that the next page begins with.
-func TestSample(t *testing.T) {
+// A sample has the first pair of each region and every nth pair after it, in both directions and for any page size. No
+// request's limit exceeds one page plus the first pair of the next page.
+func TestSampleReturnsEveryNthPairOfEachRegion(t *testing.T) {
 	t.Parallel()
 	name := func(i int) []byte { return fmt.Appendf(nil, "k%03d", i) }
 	rapid.Check(t, func(t *rapid.T) {
@@ -361,7 +363,7 @@ func TestSample(t *testing.T) {
 				}
 				return nil
 			}))
-			task.Sleep(time.Second) // until no lock is left
+			task.Sleep(time.Second) // wait until the secondaries are committed
 			maxLimit := 0
 			w.Intercept(ports.VerbScan, func(x *sim.Exchange) {
 				maxLimit = max(maxLimit, int(x.Request.(*ports.ScanRequest).Limit))
@@ -380,9 +382,8 @@ func TestSample(t *testing.T) {
 	})
 }
 
-// Scans of so many rows that they fill a page, do not, or need several, over regions
-// that were cut somewhere.
-func TestScansOverRegions(t *testing.T) {
+// The rows fill part of a page, exactly one page or several pages, in up to three regions.
+func TestScansReturnAllRowsAcrossPagesAndRegions(t *testing.T) {
 	t.Parallel()
 	row := func(i int) string { return fmt.Sprintf("row%04d", i) }
 	for _, rows := range []int{1, 10, 11, 256, 257, 768} {
@@ -403,8 +404,7 @@ func TestScansOverRegions(t *testing.T) {
 	}
 }
 
-// The letters from either end, and those before i.
-func TestScansOfLetters(t *testing.T) {
+func TestScansRespectBoundsInBothDirections(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "h", "m")
 	_, pairs := letters()

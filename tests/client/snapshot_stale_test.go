@@ -18,19 +18,18 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A snapshot shows the same at any time, however it is read: what a stale read has not seen is never committed at or
-// below its timestamp.
+// A write that a stale read has not seen must never commit at or below that read's timestamp.
 func TestStaleReadsAreRepeatable(t *testing.T) {
 	t.Parallel()
-	t.Run("the leader is known", func(t *testing.T) { repeatable(t, false) })
-	t.Run("another peer has been elected", func(t *testing.T) { repeatable(t, true) })
+	t.Run("the leader is known", func(t *testing.T) { checkStaleReadIsRepeatable(t, false) })
+	t.Run("another peer has been elected", func(t *testing.T) { checkStaleReadIsRepeatable(t, true) })
 }
 
-func repeatable(t *testing.T, moves bool) {
+func checkStaleReadIsRepeatable(t *testing.T, leaderMoves bool) {
 	c := newClusterWith(t, sim.Config{})
 	leader := c.leader(0)
 	near := leader
-	if moves {
+	if leaderMoves {
 		near = leader%3 + 1
 	}
 	for id := ports.StoreID(1); id <= 3; id++ {
@@ -43,7 +42,7 @@ func repeatable(t *testing.T, moves bool) {
 		_, err := reader.SnapshotAt(ports.MaxTimestamp).Get(ctx, []byte("k"))
 		return err
 	})
-	c.w.Run(c.w.Now().Add(2*time.Second), nil) // the reader gets to know all stores
+	c.w.Run(c.w.Now().Add(2*time.Second), nil) // the reader loads all stores
 
 	var ts ports.Timestamp
 	read := func(opts ...app.SnapshotOption) (value string) {
@@ -54,18 +53,18 @@ func repeatable(t *testing.T, moves bool) {
 		})
 		return value
 	}
-	// A stale read that is much too new lets the leader work out what is safe. It does so for the next one only if that
-	// is 200 ms newer again.
+	// A stale read far above safe_ts makes the leader advance safe_ts. The leader does so again only for a read timestamp
+	// that is 200 ms newer.
 	ts = c.now()
 	require.Equal(t, "old", read(app.StaleRead()))
 	c.w.Run(c.w.Now().Add(20*time.Millisecond), nil)
 
-	if moves {
+	if leaderMoves {
 		require.True(t, c.w.Transfer(c.w.Regions()[0].ID, near))
 		c.must(func(ctx context.Context) error { return update(ctx, writer, "k=old") })
 	}
 
-	// The prewrite is on its way for a while.
+	// Delay the prewrite.
 	tx := c.begin(writer, "k=new")
 	c.w.Freeze(process, near, sim.BothWays, 300*time.Millisecond)
 	commit := c.start(func(ctx context.Context) {
@@ -79,10 +78,10 @@ func repeatable(t *testing.T, moves bool) {
 	require.Equal(t, "old", read(), "the same snapshot, read again")
 }
 
-// Stores that do not answer do not count, and those without replicas have nothing to say. What is left is the cluster.
-func TestStaleTimestampOfAZoneThatServesNothing(t *testing.T) {
+// The only store in the client's zone is down or has no replicas. StaleTimestamp then uses the whole cluster.
+func TestStaleTimestampFallsBackFromAnUnusableZone(t *testing.T) {
 	t.Parallel()
-	for name, ail := range map[string]func(c *cluster, near ports.StoreID) ports.StoreID{
+	for name, fail := range map[string]func(c *cluster, near ports.StoreID) ports.StoreID{
 		"crashed": func(c *cluster, near ports.StoreID) ports.StoreID { c.w.Crash(near); return near },
 		"a new store without replicas": func(c *cluster, near ports.StoreID) ports.StoreID {
 			for id, r := ports.StoreID(1), c.w.Regions()[0]; ; id++ {
@@ -92,9 +91,9 @@ func TestStaleTimestampOfAZoneThatServesNothing(t *testing.T) {
 			}
 		},
 	} {
-		c := zoned(t)
+		c := newZonedCluster(t)
 		c.w.Run(c.w.Now().Add(3*time.Second), nil)
-		near := ail(c, c.leader(0)%3+1)
+		near := fail(c, c.leader(0)%3+1)
 		db, _ := c.client("reader", app.WithZone(fmt.Sprint("z", near)))
 		c.do(func(ctx context.Context) {
 			_, err := db.StaleTimestamp(ctx)
@@ -103,10 +102,10 @@ func TestStaleTimestampOfAZoneThatServesNothing(t *testing.T) {
 	}
 }
 
-// A store that hangs costs the first question some time, not each one: programs ask every second.
-func TestStaleTimestampLeavesHungStores(t *testing.T) {
+// A hung store delays only the first StaleTimestamp calls. Applications call it every second.
+func TestStaleTimestampSkipsHungStores(t *testing.T) {
 	t.Parallel()
-	c := zoned(t)
+	c := newZonedCluster(t)
 	c.w.Run(c.w.Now().Add(3*time.Second), nil)
 	db, _ := c.client("reader")
 	c.must(func(ctx context.Context) error { _, err := db.StaleTimestamp(ctx); return err })
@@ -119,7 +118,7 @@ func TestStaleTimestampLeavesHungStores(t *testing.T) {
 	assert.Less(t, took, time.Second, "the tenth question")
 }
 
-// readAtStaleTimestamp reads the key "key", and returns the age of the timestamp.
+// readAtStaleTimestamp reads the key "key" at the stale timestamp, and returns the age of that timestamp.
 func readAtStaleTimestamp(w *simtest.World, db *app.Client) time.Duration {
 	ts, err := db.StaleTimestamp(w.Context())
 	w.NoErr(err)
@@ -153,7 +152,7 @@ func TestIsolatedStoreDoesNotStopTheStaleTimestamp(t *testing.T) {
 	}
 }
 
-// The stores that count say nothing about commits in regions that they have no replica of.
+// The remaining stores' safe_ts says nothing about commits in regions of which they have no replica.
 func TestTimestampAheadOfALaggingStoreIsReadWithTheLeader(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{Epoch: simtest.Epoch}, func(w *simtest.World, db *app.Client) {
@@ -171,7 +170,7 @@ func TestTimestampAheadOfALaggingStoreIsReadWithTheLeader(t *testing.T) {
 	})
 }
 
-// staleRequests is a monitor that counts requests which a replica may serve without its leader.
+// staleRequests is a monitor that counts requests with the stale read flag.
 type staleRequests struct {
 	probeCounter
 	stale int
@@ -183,7 +182,7 @@ func (r *staleRequests) Submitted(a *sim.Attempt) {
 	}
 }
 
-func TestDeadLockThatStopsTheStaleTimestampIsLogged(t *testing.T) {
+func TestLeftoverLockThatStopsTheStaleTimestampIsLogged(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{Epoch: simtest.Epoch}, func(w *simtest.World, _ *app.Client) {
 		var log bytes.Buffer
@@ -208,7 +207,7 @@ func TestDeadLockThatStopsTheStaleTimestampIsLogged(t *testing.T) {
 	})
 }
 
-func TestStaleTimestampAsksKnownStoresWhilePDIsAway(t *testing.T) {
+func TestStaleTimestampUsesCachedStoresWhilePDIsDown(t *testing.T) {
 	t.Parallel()
 	for _, away := range []func(*sim.World, time.Duration){(*sim.World).SilencePD, (*sim.World).RestartPD} {
 		run(t, sim.Config{Epoch: simtest.Epoch}, func(w *simtest.World, db *app.Client) {

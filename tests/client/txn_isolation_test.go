@@ -23,7 +23,7 @@ import (
 // run again. A committed one is applied once, an aborted one never, one with an unknown outcome once or never.
 func TestNoLostUpdates(t *testing.T) {
 	t.Parallel()
-	simtest.RunBoth(t, faulty, func(w *simtest.World, db *tikvx.Client) {
+	simtest.RunBoth(t, allFaultsConfig, func(w *simtest.World, db *tikvx.Client) {
 		w.Strict()
 		committed, unknown := 0, 0
 		for i := range 3 {
@@ -44,7 +44,7 @@ func TestNoLostUpdates(t *testing.T) {
 		}
 		w.Wait()
 		w.NoErr(incrementKey(w.Context(), db, regionKeys[0]))
-		total, err := newest(w.Context(), db, 0, regionKeys[0])
+		total, err := readLatest(w.Context(), db, 0, regionKeys[0])
 		w.NoErr(err)
 		n, err := strconv.Atoi(total)
 		w.NoErr(err)
@@ -67,7 +67,7 @@ func incrementKey(ctx context.Context, db *tikvx.Client, key []byte) error {
 // Of several clients that insert one key, one succeeds, whatever else happens.
 func TestInsertIsUnique(t *testing.T) {
 	t.Parallel()
-	simtest.RunBoth(t, faulty, func(w *simtest.World, db *tikvx.Client) {
+	simtest.RunBoth(t, allFaultsConfig, func(w *simtest.World, db *tikvx.Client) {
 		w.Strict()
 		inserted := map[string]bool{}
 		for _, name := range []string{"ada", "bob", "eve"} {
@@ -85,7 +85,7 @@ func TestInsertIsUnique(t *testing.T) {
 			})
 		}
 		w.Wait()
-		owner, err := newest(w.Context(), db, 0, regionKeys[1])
+		owner, err := readLatest(w.Context(), db, 0, regionKeys[1])
 		if len(inserted) == 0 && errors.Is(err, tikvx.ErrNotFound) {
 			return
 		}
@@ -138,7 +138,7 @@ func TestWriteSkewIsPrevented(t *testing.T) {
 		require.ErrorIs(w, atOnce(w, db, leaveSafely), tikvx.ErrConflict)
 		require.Equal(w, 1, onCall(w, db))
 	})
-	simtest.RunBoth(t, faulty, func(w *simtest.World, db *tikvx.Client) {
+	simtest.RunBoth(t, allFaultsConfig, func(w *simtest.World, db *tikvx.Client) {
 		w.Strict()
 		staff(w, db)
 		for _, pair := range [][2][]byte{{ada, bob}, {bob, ada}} {
@@ -196,7 +196,7 @@ func onCall(w *simtest.World, db *tikvx.Client) (n int) {
 func TestFunctionsErrorAborts(t *testing.T) {
 	t.Parallel()
 	own := errors.New("own")
-	simtest.Run(t, faulty, func(w *simtest.World, db *tikvx.Client) {
+	simtest.Run(t, allFaultsConfig, func(w *simtest.World, db *tikvx.Client) {
 		w.Strict()
 		w.Go("updates", func(ctx context.Context) error {
 			err := db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
@@ -211,7 +211,7 @@ func TestFunctionsErrorAborts(t *testing.T) {
 			return nil
 		})
 		w.Wait()
-		_, err := newest(w.Context(), db, 0, regionKeys[0])
+		_, err := readLatest(w.Context(), db, 0, regionKeys[0])
 		require.ErrorIs(w, err, tikvx.ErrNotFound)
 	})
 }
@@ -244,7 +244,7 @@ func unknownOnce(w *simtest.World, script string, options []tikvx.ClientOption) 
 	})
 	require.Equal(w, 1, runs)
 	w.Do(func(world *sim.World) { world.Heal() })
-	v, err := newest(w.Context(), db, 0, regionKeys[0])
+	v, err := readLatest(w.Context(), db, 0, regionKeys[0])
 	w.NoErr(err)
 	require.Equal(w, "1", v)
 }
@@ -252,7 +252,7 @@ func unknownOnce(w *simtest.World, script string, options []tikvx.ClientOption) 
 // Transactions that lock what they change wait for each other. Each committed one has taken one piece.
 func TestLockedStock(t *testing.T) {
 	t.Parallel()
-	simtest.RunBoth(t, faulty, func(w *simtest.World, db *tikvx.Client) {
+	simtest.RunBoth(t, allFaultsConfig, func(w *simtest.World, db *tikvx.Client) {
 		w.Strict()
 		stock := regionKeys[2]
 		w.NoErr(db.Update(w.Context(), func(_ context.Context, tx *tikvx.Txn) error { return tx.Put(stock, []byte("99")) }))
@@ -274,7 +274,7 @@ func TestLockedStock(t *testing.T) {
 			})
 		}
 		w.Wait()
-		left, err := newest(w.Context(), db, 0, stock)
+		left, err := readLatest(w.Context(), db, 0, stock)
 		w.NoErr(err)
 		n, err := strconv.Atoi(left)
 		w.NoErr(err)
