@@ -14,10 +14,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// asserting are the ways in which a transaction can have the keys that it makes assertions about.
-var asserting = map[string]struct {
+// assertionCases lists the ways in which a transaction can use the keys that it makes assertions about.
+var assertionCases = map[string]struct {
 	opts []app.TxnOption
-	// write and lock say what is done with the keys before.
+	// write and lock are true if the transaction writes or locks the keys before it makes the assertions.
 	write, lock bool
 }{
 	"optimistic":         {write: true},
@@ -30,11 +30,11 @@ var asserting = map[string]struct {
 	"pessimistic, only asserted": {opts: []app.TxnOption{app.Pessimistic()}},
 }
 
-// An assertion that does not hold fails the commit, whatever else the transaction does with the key and on whichever of
-// its regions that is. The error names the key and its version.
-func TestAssertions(t *testing.T) {
+// A failed assertion fails the commit, however else the transaction uses the key and in whichever region the key is.
+// The error names the key and its version.
+func TestFailedAssertionFailsTheCommit(t *testing.T) {
 	t.Parallel()
-	for name, way := range asserting {
+	for name, way := range assertionCases {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, "m")
 			db, _ := c.client("fast", app.FastCommits())
@@ -86,8 +86,7 @@ func TestAssertions(t *testing.T) {
 	}
 }
 
-// Between the beginning of a transaction and its commit no other changes a key that it makes an assertion about.
-func TestAssertedKeysStay(t *testing.T) {
+func TestWriteToAnAssertedKeyIsAConflict(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.put("user=1")
@@ -100,9 +99,9 @@ func TestAssertedKeysStay(t *testing.T) {
 	require.ErrorIs(t, err, app.ErrConflict)
 }
 
-// When a pessimistic transaction has lost a lock and others have written its keys since, it is told so. That its
-// assertions do not hold any more is only the consequence.
-func TestLostLocksAreNoFailedAssertions(t *testing.T) {
+// A pessimistic transaction has lost a lock, and another transaction has written its keys since. The error must report
+// the lost lock, which is retryable. The failed assertions are only a consequence.
+func TestLostLockIsNotReportedAsAFailedAssertion(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "m")
 	tx := c.locker(c.db, "a")
@@ -121,8 +120,8 @@ func TestLostLocksAreNoFailedAssertions(t *testing.T) {
 	require.True(t, app.Retryable(err), "%v", err)
 }
 
-// Assertions that exclude each other, or an insertion, are refused at once.
-func TestExcludedAssertions(t *testing.T) {
+// Assertions that contradict each other or an Insert fail immediately.
+func TestContradictoryAssertionsAreRejected(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	tx := c.begin(c.db)
@@ -140,9 +139,9 @@ func TestExcludedAssertions(t *testing.T) {
 	require.ErrorIs(t, tx.AssertExists(make([]byte, 8000)), app.ErrTooLarge)
 }
 
-// A pessimistic transaction learns that a key which it inserts is there when it locks the key, and with DeferUniqueness
-// when it commits. Whatever the way, it never replaces the value.
-func TestUniqueness(t *testing.T) {
+// A pessimistic transaction detects that an inserted key exists when it locks the key or, with DeferUniqueness, when it
+// commits. It never overwrites the existing value.
+func TestPessimisticInsertNeverOverwritesAKey(t *testing.T) {
 	t.Parallel()
 	insert := func(tx *app.Txn) error { return tx.Insert([]byte("k"), []byte("mine")) }
 	lock := func(ctx context.Context, tx *app.Txn, opts ...app.LockOption) error {
@@ -170,11 +169,11 @@ func TestUniqueness(t *testing.T) {
 			return errors.Join(err, insert(tx), lock(ctx, tx))
 		},
 	} {
-		for _, there := range []bool{true, false} {
+		for _, exists := range []bool{true, false} {
 			for _, deferred := range []bool{true, false} {
 				c := newCluster(t)
 				c.put("x=1")
-				if there {
+				if exists {
 					c.put("k=old")
 				}
 				opts := []app.TxnOption{app.Pessimistic()}
@@ -190,12 +189,12 @@ func TestUniqueness(t *testing.T) {
 					}
 					require.NoError(t, tx.Rollback(ctx))
 				})
-				told := committed
+				reported := committed
 				if !deferred {
-					told = called
+					reported = called
 				}
-				if there {
-					require.ErrorIs(t, told, app.ErrKeyExists, "%s, deferred %v", name, deferred)
+				if exists {
+					require.ErrorIs(t, reported, app.ErrKeyExists, "%s, deferred %v", name, deferred)
 					require.Equal(t, "k=old", c.get("k"), name)
 					continue
 				}
@@ -205,15 +204,15 @@ func TestUniqueness(t *testing.T) {
 	}
 }
 
-// With DeferUniqueness an insertion costs no request but the prewrite, also where the transaction reads a later moment
-// than its beginning. One of a key that others have written since then runs the transaction again.
-func TestDeferredUniquenessAsksForNoLock(t *testing.T) {
+// With DeferUniqueness an Insert needs only the prewrite, even if the read timestamp has advanced beyond start_ts. If
+// another transaction has written the key since start_ts, Update retries.
+func TestDeferUniquenessSendsNoLockRequest(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		opts []app.TxnOption
-		// asked is how many requests for locks there are: two for x, which was written since the beginning. runs is how
-		// often a transaction is run that inserts what others have written meanwhile.
-		asked, runs int
+		// lockRequests is the expected number of lock requests. Two are for "x", which was written after start_ts. runs is
+		// the number of attempts if another transaction has written the inserted key meanwhile.
+		lockRequests, runs int
 	}{
 		{[]app.TxnOption{app.Pessimistic()}, 3, 1},
 		{[]app.TxnOption{app.Pessimistic(), app.DeferUniqueness()}, 2, 2},
@@ -243,7 +242,7 @@ func TestDeferredUniquenessAsksForNoLock(t *testing.T) {
 		asked := c.seen.count(ports.VerbPessimisticLock)
 		require.NoError(t, insert("x=2"))
 		require.Equal(t, "k=2", c.get("k"))
-		require.Equal(t, tt.asked, c.seen.count(ports.VerbPessimisticLock)-asked)
+		require.Equal(t, tt.lockRequests, c.seen.count(ports.VerbPessimisticLock)-asked)
 		require.ErrorIs(t, insert(), app.ErrKeyExists)
 		c.must(func(ctx context.Context) error {
 			return c.db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return tx.Delete([]byte("k")) })
@@ -254,9 +253,9 @@ func TestDeferredUniquenessAsksForNoLock(t *testing.T) {
 	}
 }
 
-// With FailOnLock a commit does not wait for a transaction that is alive, be its lock on a key that is written or was
-// locked before. What a dead one has left is removed.
-func TestFailOnLock(t *testing.T) {
+// With FailOnLock a commit does not wait for a live transaction's prewrite lock or pessimistic lock. It still resolves
+// expired locks.
+func TestFailOnLockDoesNotWaitForLiveLocks(t *testing.T) {
 	t.Parallel()
 	for _, opts := range [][]app.TxnOption{nil, {app.Pessimistic()}} {
 		for _, kind := range []string{"prewritten", "locked"} {
@@ -290,8 +289,7 @@ func TestFailOnLock(t *testing.T) {
 	}
 }
 
-// A store that has hardly any space left does what AllowDiskFull lets it do, and nothing else.
-func TestAllowDiskFull(t *testing.T) {
+func TestWritesToAlmostFullDisksNeedAllowDiskFull(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.put("k=1")

@@ -23,8 +23,8 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// txnKinds are the kinds of transactions. A pipelined one has its earlier writes in the buffer, in flight, or on the
-// stores.
+// txnKinds lists the kinds of transactions. A pipelined transaction's earlier writes are buffered, in flight or
+// flushed.
 var txnKinds = []struct {
 	kind, state string
 	opts        []tikvx.TxnOption
@@ -38,12 +38,12 @@ var txnKinds = []struct {
 
 // txnMethods has a call of each method of Txn. The cluster has a=old, and the transaction has put b=own.
 var txnMethods = map[string]struct {
-	// refusedBy are the kinds of transactions in which the call is ErrMisuse and has no effect.
-	refusedBy string
-	// In the other kinds, returns is the call's result as text, and leaves the data after the commit. The default is
-	// "a=old b=own".
+	// rejectedBy lists the kinds of transactions in which the call fails with ErrMisuse and has no effect.
+	rejectedBy string
+	// For the other kinds, returns is the call's result as text, and leaves is the data after the commit. leaves defaults
+	// to "a=old b=own".
 	returns, leaves string
-	// afterFlush is the result once b is flushed, if that is another one.
+	// afterFlush replaces returns if the result differs once b is flushed.
 	afterFlush string
 	call       func(context.Context, *tikvx.Txn) (any, error)
 }{
@@ -51,10 +51,10 @@ var txnMethods = map[string]struct {
 	"BatchGet": {returns: "a=old b=own", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
 		return tx.BatchGet(ctx, [][]byte{b("a"), b("b"), b("c")})
 	}},
-	"Scan": {refusedBy: "pipelined", returns: "[a b]", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
+	"Scan": {rejectedBy: "pipelined", returns: "[a b]", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
 		return loopedKeys(tx.Scan(ctx), func(kv tikvx.KV) []byte { return kv.Key })
 	}},
-	"Iterator": {refusedBy: "pipelined", returns: "[a b]", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
+	"Iterator": {rejectedBy: "pipelined", returns: "[a b]", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
 		return iteratedKeys(tx.Iterator(ctx))
 	}},
 
@@ -70,40 +70,41 @@ var txnMethods = map[string]struct {
 	"DeleteRange": {leaves: "nothing", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
 		return "", tx.DeleteRange(ctx, tikvx.KeyRange{})
 	}},
-	"Flush": {refusedBy: "optimistic pessimistic", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
+	"Flush": {rejectedBy: "optimistic pessimistic", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
 		return "", tx.Flush(ctx)
 	}},
 
-	"Lock": {refusedBy: "pipelined", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
+	"Lock": {rejectedBy: "pipelined", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
 		return "", errorOf(tx.Lock(ctx, [][]byte{b("a")}))
 	}},
-	"GetForUpdate": {refusedBy: "pipelined", returns: "old", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
+	"GetForUpdate": {rejectedBy: "pipelined", returns: "old", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
 		return tx.GetForUpdate(ctx, b("a"))
 	}},
 	"BatchGetForUpdate": {
-		refusedBy: "pipelined", returns: "a=old b=own",
+		rejectedBy: "pipelined", returns: "a=old b=own",
 		call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
 			return tx.BatchGetForUpdate(ctx, [][]byte{b("a"), b("b")})
 		},
 	},
-	"AssertExists": {refusedBy: "pipelined", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
+	"AssertExists": {rejectedBy: "pipelined", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
 		return "", tx.AssertExists(b("a"))
 	}},
-	"AssertAbsent": {refusedBy: "pipelined", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
+	"AssertAbsent": {rejectedBy: "pipelined", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
 		return "", tx.AssertAbsent(b("c"))
 	}},
-	"Savepoint": {refusedBy: "pipelined", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
+	"Savepoint": {rejectedBy: "pipelined", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
 		return "", tx.Savepoint().Rollback()
 	}},
 	"Statement": {
-		refusedBy: "optimistic pipelined", leaves: "a=old",
+		rejectedBy: "optimistic pipelined", leaves: "a=old",
 		call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
 			return "", tx.Statement(ctx, func(context.Context) error { return tx.Delete(b("b")) })
 		},
 	},
 
 	"ID": {returns: "true", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
-		_, _ = tx.Lock(ctx, [][]byte{b("b")}) // a pessimistic transaction needs a lock; a pipelined one refuses it
+		// a pessimistic transaction needs a lock for its ID; a pipelined one rejects the call
+		_, _ = tx.Lock(ctx, [][]byte{b("b")})
 		id, err := tx.ID()
 		return id.StartTS == tx.StartTS() && string(id.Primary) == "b", err
 	}},
@@ -149,7 +150,7 @@ func committedText(w *simtest.World, db *tikvx.Client) string {
 	return resultText(pairs)
 }
 
-func TestEachKindOfTxnSupportsOrRefusesEachMethod(t *testing.T) {
+func TestEachKindOfTxnSupportsOrRejectsEachMethod(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, methodNames[*tikvx.Txn](), slices.Sorted(maps.Keys(txnMethods)), "each method needs a row")
 	for name, m := range txnMethods {
@@ -169,7 +170,7 @@ func TestEachKindOfTxnSupportsOrRefusesEachMethod(t *testing.T) {
 
 					result, err := m.call(ctx, tx)
 					leaves := "a=old b=own"
-					if strings.Contains(m.refusedBy, k.kind) {
+					if strings.Contains(m.rejectedBy, k.kind) {
 						if !errors.Is(err, tikvx.ErrMisuse) {
 							w.Errorf("the call: %v, want ErrMisuse", err)
 						}
@@ -189,8 +190,8 @@ func TestEachKindOfTxnSupportsOrRefusesEachMethod(t *testing.T) {
 	}
 }
 
-// The flushed keys fill more than one page of locks, in several regions of a keyspace or of the whole cluster. Another
-// transaction, which is older, has flushed a key into the range.
+// The flushed keys fill more than one page of locks, in several regions, with and without a keyspace. An older
+// transaction has also flushed a key into the range.
 func TestPipelinedDeleteRangeDeletesFlushedKeys(t *testing.T) {
 	t.Parallel()
 	for name, opts := range map[string][]tikvx.ClientOption{"cluster": nil, "keyspace": {tikvx.WithKeyspace("DEFAULT")}} {
@@ -239,7 +240,7 @@ func TestFailedPipelinedDeleteRangeDeletesNothing(t *testing.T) {
 	})
 }
 
-// A pipelined transaction commits the same data as an optimistic one with the same writes, whenever it flushes.
+// A pipelined transaction commits the same data as an optimistic one with the same writes, for any buffer size.
 func TestPipelinedWritesEqualOptimisticOnes(t *testing.T) {
 	t.Parallel()
 	type write struct {
@@ -281,7 +282,7 @@ func TestPipelinedWritesEqualOptimisticOnes(t *testing.T) {
 	})
 }
 
-// txnCalls has a call of each method of a transaction, about one key.
+// txnCalls returns a call of each method of Txn on one key.
 func txnCalls(ctx context.Context, key []byte) map[string]func(*app.Txn) error {
 	keys := [][]byte{key}
 	return map[string]func(*app.Txn) error{
@@ -315,9 +316,9 @@ func txnCalls(ctx context.Context, key []byte) map[string]func(*app.Txn) error {
 	}
 }
 
-// A transaction makes parts of its state when they are first needed. Any two calls and a commit, in each kind of
-// transaction, end without a panic or an internal error.
-func TestAnyTwoCallsOfATransaction(t *testing.T) {
+// A transaction creates parts of its state lazily. In each kind of transaction, any two calls and a commit must finish
+// without a panic or an internal error.
+func TestNoPairOfTxnCallsCausesAnInternalError(t *testing.T) {
 	t.Parallel()
 	kinds := map[string]app.TxnOption{"optimistic": nil, "pessimistic": app.Pessimistic(), "pipelined": app.Pipelined()}
 	for kind, option := range kinds {
@@ -338,10 +339,10 @@ func TestAnyTwoCallsOfATransaction(t *testing.T) {
 	}
 }
 
-// A transaction that keeps its locks because it was never ended is reported once, with the line that has locked its
-// first key: when another one locks a key later, or else when the client is closed. Those that were ended, and those
-// of Update, are not.
-func TestUnendedTransactionsAreReported(t *testing.T) {
+// A transaction that keeps its locks because it was never finished is logged once, with the source line that locked its
+// first key. The log entry is written when another transaction locks a key, or when the client is closed. Finished
+// transactions and those of Update are not logged.
+func TestUnfinishedTransactionsAreLogged(t *testing.T) {
 	t.Parallel()
 	for _, closing := range []bool{false, true} {
 		c := newCluster(t)

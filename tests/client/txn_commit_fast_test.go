@@ -19,14 +19,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// layouts are the regions with which "a" and "z" are committed in each fast mode.
-var layouts = map[app.CommitMode][]string{app.OnePhase: nil, app.AsyncCommit: {"m"}}
+// splitsByMode has the region boundaries with which a commit of "a" and "z" uses one-phase commit or async commit.
+var splitsByMode = map[app.CommitMode][]string{app.OnePhase: nil, app.AsyncCommit: {"m"}}
 
-// What a fast commit writes is there from its timestamp on, and not below. Who has read before reads the same again,
-// and no lock needs to be kept alive.
+// The writes of a one-phase or async commit are visible from its commit_ts on, and not below it. Earlier reads stay
+// repeatable, and no heartbeat is sent.
 func TestFastCommitsAreSeenFromTheirTimestamp(t *testing.T) {
 	t.Parallel()
-	for mode, bounds := range layouts {
+	for mode, bounds := range splitsByMode {
 		t.Run(mode.String(), func(t *testing.T) {
 			c := newCluster(t, bounds...)
 			db, _ := c.client("fast", app.FastCommits())
@@ -46,10 +46,10 @@ func TestFastCommitsAreSeenFromTheirTimestamp(t *testing.T) {
 	}
 }
 
-// Of two transactions the one that is committed first has the smaller timestamp, whichever began first.
+// The transaction that commits first gets the lower commit_ts, regardless of which began first.
 func TestFastCommitsAreInOrder(t *testing.T) {
 	t.Parallel()
-	for mode, bounds := range layouts {
+	for mode, bounds := range splitsByMode {
 		t.Run(mode.String(), func(t *testing.T) {
 			c := newCluster(t, bounds...)
 			db, _ := c.client("fast", app.FastCommits())
@@ -64,7 +64,7 @@ func TestFastCommitsAreInOrder(t *testing.T) {
 	}
 }
 
-// An async commit has 256 keys and 4 KiB of keys at most: a client that finds its locks has to check each of them.
+// An async commit has at most 256 keys and 4 KiB of keys, because a client that resolves its locks must check each key.
 func TestAsyncCommitsAreSmall(t *testing.T) {
 	t.Parallel()
 	many := func(n, size int) []string {
@@ -93,8 +93,8 @@ func TestAsyncCommitsAreSmall(t *testing.T) {
 	}
 }
 
-// leaveAsync writes the locks of a transaction that is committed, but whose client has not said so to any store.
-func (c *cluster) leaveAsync(ttl time.Duration, value, primary string, others ...string) {
+// plantAsyncLocks prewrites all keys of an async commit, so the transaction is committed but its keys are still locked.
+func (c *cluster) plantAsyncLocks(ttl time.Duration, value, primary string, others ...string) {
 	c.t.Helper()
 	start := c.now()
 	for _, k := range append([]string{primary}, others...) {
@@ -111,15 +111,15 @@ func (c *cluster) leaveAsync(ttl time.Duration, value, primary string, others ..
 	}
 }
 
-// The keys of an async commit whose client has gone have their new values for every reader as soon as its locks have
-// expired, and while the locks are still there.
-func TestAsyncLeftoversAreRead(t *testing.T) {
+// The client of an async commit has crashed. Once the locks have expired, every reader sees the new values, even before
+// the locks are resolved.
+func TestExpiredAsyncCommitLocksAreReadThrough(t *testing.T) {
 	t.Parallel()
 	for name, newest := range map[string]bool{"newest version": true, "snapshot": false} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, "m")
 			c.put("a=old", "z=old")
-			c.leaveAsync(time.Second, "new", "a", "z")
+			c.plantAsyncLocks(time.Second, "new", "a", "z")
 			c.w.Run(c.w.Now().Add(2*time.Second), nil)
 			require.NoError(t, c.w.Script("busy verb=ResolveLock times=2"))
 			ts := c.now()
@@ -141,13 +141,13 @@ func TestAsyncLeftoversAreRead(t *testing.T) {
 	}
 }
 
-// A writer of any kind that meets an async commit waits while it lives, and then commits above it.
-func TestWritersClearAsyncLeftovers(t *testing.T) {
+// A writer waits until the locks of an async commit expire, commits them, and then commits at a higher timestamp.
+func TestWritesResolveLeftoverAsyncCommitLocks(t *testing.T) {
 	t.Parallel()
 	for name, options := range map[string][]app.TxnOption{"optimistic": nil, "pessimistic": {app.Pessimistic()}} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, "m")
-			c.leaveAsync(3*time.Second, "left", "a", "z")
+			c.plantAsyncLocks(3*time.Second, "left", "a", "z")
 			took := c.must(func(ctx context.Context) error {
 				return c.db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return putPairs(tx, "z=mine") }, options...)
 			})
@@ -158,9 +158,9 @@ func TestWritersClearAsyncLeftovers(t *testing.T) {
 	}
 }
 
-// TestFastCommitsWithLocks: transactions that have locked keys commit with their prewrites, too, at a timestamp above
-// that of every lock, and leave no lock.
-func TestFastCommitsWithLocks(t *testing.T) {
+// Pessimistic transactions also use one-phase and async commit. Their commit_ts is above the for_update_ts of their
+// locks, and they leave no locks.
+func TestPessimisticTransactionsUseFastCommits(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		name   string
@@ -177,7 +177,7 @@ func TestFastCommitsWithLocks(t *testing.T) {
 			runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, _ *app.Client) {
 				db := w.Client("fast", app.FastCommits())
 				require.NoError(w, put(ctx, db, "a", "1", "z", "1"))
-				var told app.Commit
+				var commit app.Commit
 				var at app.Locked
 				err := db.Update(ctx, func(ctx context.Context, tx *app.Txn) (err error) {
 					var keys [][]byte
@@ -193,10 +193,10 @@ func TestFastCommitsWithLocks(t *testing.T) {
 						}
 					}
 					return tx.Put([]byte("a"), []byte("2"))
-				}, app.Pessimistic(), app.ReportCommit(&told))
+				}, app.Pessimistic(), app.ReportCommit(&commit))
 				require.NoError(w, err)
-				require.Equal(w, tt.want, told.Mode, "%v", told.Mode)
-				require.Greater(w, told.TS, at.TS)
+				require.Equal(w, tt.want, commit.Mode, "%v", commit.Mode)
+				require.Greater(w, commit.TS, at.TS)
 				other := w.Client("other")
 				for _, k := range tt.locked {
 					require.NoError(w, put(ctx, other, k, "3"))
@@ -206,7 +206,8 @@ func TestFastCommitsWithLocks(t *testing.T) {
 	}
 }
 
-// dieInCommit writes keys with a client that ends before any Commit request arrives, and waits until its locks expire.
+// dieInCommit commits keys with a client that stops before any Commit request arrives, and waits until the locks
+// expire.
 func dieInCommit(w *simtest.World, keys [][]byte, opts ...tikvx.TxnOption) tikvx.TxnID {
 	dying := w.Client("dying", app.FastCommits())
 	w.Script("lose-request verb=Commit client=dying times=100000")
@@ -221,14 +222,14 @@ func dieInCommit(w *simtest.World, keys [][]byte, opts ...tikvx.TxnOption) tikvx
 	w.NoErr(err)
 	_, _ = tx.Commit(ctx) // the outcome of a two-phase commit is unknown
 	<-ctx.Done()
-	_ = dying.Close(ctx) // it gives up its cleanup
+	_ = dying.Close(ctx) // Close abandons the cleanup
 	time.Sleep(30 * time.Second)
 	return id
 }
 
-// No call has the time to ask all regions of a dead async commit. The client goes on with what the first call has
-// begun, so that the second one is served.
-func TestShortDeadlinesGetPastDeadCommitOfManyRegions(t *testing.T) {
+// No call has enough time to check all regions of a crashed client's async commit. The client continues the first
+// call's check in the background, so the second call succeeds.
+func TestAsyncCommitRecoveryOutlastsShortDeadlines(t *testing.T) {
 	t.Parallel()
 	var keys [][]byte
 	for i := range 250 {
@@ -312,14 +313,14 @@ func stallPrewrites(w *sim.World, delay time.Duration) {
 	})
 }
 
-// A commit in one phase is lost, and found to be aborted. Garbage is collected, the record of that among it. Then the
-// request arrives: nothing of the transaction may take effect.
-func TestLateCommitBehindTheCollector(t *testing.T) {
+// A one-phase commit's prewrite is delayed, and the transaction is reported as aborted. GC then removes the rollback
+// record, and the prewrite arrives. It must not take effect.
+func TestLateOnePhaseCommitAfterGCHasNoEffect(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name       string
 		life, late time.Duration
-		patience   time.Duration
+		timeout    time.Duration
 		collect    time.Duration
 	}{
 		{"life of 15 s", 15 * time.Second, 50 * time.Second, 5 * time.Second, 0},
@@ -340,7 +341,7 @@ func TestLateCommitBehindTheCollector(t *testing.T) {
 			w.Go("writer", func(task *sim.Task) {
 				task.Sleep(5 * c.life)
 				begin := w.Now()
-				ctx, cancel := embed.Context(w, c.patience)
+				ctx, cancel := embed.Context(w, c.timeout)
 				defer cancel()
 				tx, err := writer.Begin(ctx)
 				require.NoError(t, err)
@@ -360,12 +361,12 @@ func TestLateCommitBehindTheCollector(t *testing.T) {
 						w.Compact()
 					})
 				}
-				_, told := tx.Commit(ctx)
+				_, commitErr := tx.Commit(ctx)
 				later, cancel := embed.Context(w, time.Minute)
 				defer cancel()
 				_, err = other.ResolveOutcome(later, id)
 				t.Logf("after %v the commit is %v, and %v when it is asked for",
-					w.Now().Sub(begin), app.OutcomeOf(told), app.OutcomeOf(err))
+					w.Now().Sub(begin), app.OutcomeOf(commitErr), app.OutcomeOf(err))
 				task.Sleep(5 * time.Minute)
 				_, read := other.SnapshotAt(ports.MaxTimestamp).Get(context.Background(), []byte("k"))
 				if (aborted || app.OutcomeOf(err) == app.Aborted) && !errors.Is(read, app.ErrNotFound) {
@@ -378,7 +379,7 @@ func TestLateCommitBehindTheCollector(t *testing.T) {
 	}
 }
 
-// lateRequests holds chosen requests, and reports them to the client as lost.
+// lateRequests holds back selected requests, and reports them to the client as lost.
 type lateRequests struct {
 	// next is true for the command types whose next request is held.
 	next map[ports.Verb]bool
@@ -393,10 +394,10 @@ func (l *lateRequests) intercept(x *sim.Exchange) {
 	}
 }
 
-// TestLateLockBeforeLatePrewrite: a key is locked at a version that is newer than the transaction, and the lock is
-// lost. The store refuses the repetition of a lost commit in one phase. Then a lost request for the lock arrives, and
-// the lost commit after it: the transaction that was reported as aborted is not committed.
-func TestLateLockBeforeLatePrewrite(t *testing.T) {
+// A key is locked at a version newer than start_ts, and the store loses the lock. A one-phase prewrite is delayed, and
+// the store rejects its retry. Then a delayed lock request arrives, followed by the delayed prewrite. The transaction
+// was reported as aborted, so it must not commit.
+func TestLateLockAndPrewriteCannotCommitAnAbortedTxn(t *testing.T) {
 	t.Parallel()
 	for _, lost := range []string{"first lock", "renewed lock"} {
 		t.Run(lost, func(t *testing.T) {
@@ -419,7 +420,7 @@ func TestLateLockBeforeLatePrewrite(t *testing.T) {
 					}, mvcc.Extent{}, &ports.PessimisticRollbackReply{})
 				}
 				require.NoError(t, put(ctx, db, "k", "old"))
-				_, err = tx.Get(ctx, key) // so that the first request for the lock has a new timestamp
+				_, err = tx.Get(ctx, key) // makes the first lock request use a new for_update_ts
 				require.ErrorIs(t, err, app.ErrNotFound)
 				late.next[ports.VerbPessimisticLock] = lost == "first lock"
 				_, err = tx.GetForUpdate(ctx, key)

@@ -18,33 +18,33 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// gauge counts the requests of a verb that are under way. first is how many were sent before one was answered.
-type gauge struct {
-	verb             ports.Verb
-	now, most, first int
-	answered         bool
+// inFlightGauge counts the in-flight requests of one command type. initial is the number sent before the first reply.
+type inFlightGauge struct {
+	verb                   ports.Verb
+	current, peak, initial int
+	answered               bool
 }
 
-func (g *gauge) OnRequestStart(ctx context.Context, r app.RequestStart) context.Context {
+func (g *inFlightGauge) OnRequestStart(ctx context.Context, r app.RequestStart) context.Context {
 	if r.Verb == g.verb {
-		g.now++
-		if g.most = max(g.most, g.now); !g.answered {
-			g.first = g.now
+		g.current++
+		if g.peak = max(g.peak, g.current); !g.answered {
+			g.initial = g.current
 		}
 	}
 	return ctx
 }
 
-func (g *gauge) OnRequestEnd(_ context.Context, r app.RequestEnd) {
+func (g *inFlightGauge) OnRequestEnd(_ context.Context, r app.RequestEnd) {
 	if r.Attempt.Verb == g.verb {
-		g.now--
+		g.current--
 		g.answered = true
 	}
 }
 
-// A transaction in many regions does not send a request to all of them at once: it begins with a few, and goes on with
-// more when the stores answer quickly. After a store was busy, the client's next transaction begins with fewer.
-func TestLargeCommitsKeepPace(t *testing.T) {
+// A transaction in many regions starts with a low concurrency limit, and raises it while the stores reply quickly.
+// After a store was busy, the client's next transaction starts with a lower limit.
+func TestLargeCommitsAdaptTheirConcurrency(t *testing.T) {
 	t.Parallel()
 	var bounds, pairs []string
 	for i := range 400 {
@@ -56,11 +56,11 @@ func TestLargeCommitsKeepPace(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, bounds...)
-			gauges := []*gauge{{verb: ports.VerbPrewrite}, {verb: ports.VerbFlush}, {verb: ports.VerbCommit}}
+			gauges := []*inFlightGauge{{verb: ports.VerbPrewrite}, {verb: ports.VerbFlush}, {verb: ports.VerbCommit}}
 			db, _ := c.client("loader", app.WithHooks(gauges[0], gauges[1], gauges[2]))
 			commit := func(pairs []string) {
 				for _, g := range gauges {
-					*g = gauge{verb: g.verb}
+					*g = inFlightGauge{verb: g.verb}
 				}
 				c.must(func(ctx context.Context) error {
 					return db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
@@ -76,12 +76,12 @@ func TestLargeCommitsKeepPace(t *testing.T) {
 			if opts != nil {
 				locking = gauges[1]
 			}
-			require.LessOrEqual(t, locking.first, fanout.FirstPace)
-			require.Greater(t, locking.most, 2*fanout.FirstPace)
+			require.LessOrEqual(t, locking.initial, fanout.FirstPace)
+			require.Greater(t, locking.peak, 2*fanout.FirstPace)
 			if opts != nil {
 				return
 			}
-			require.Greater(t, gauges[2].most, fanout.FirstPace)
+			require.Greater(t, gauges[2].peak, fanout.FirstPace)
 
 			c.awaitUnlocked(taskTimeout)
 			busy := c.leader(1)
@@ -90,22 +90,21 @@ func TestLargeCommitsKeepPace(t *testing.T) {
 			c.w.Relieve(busy)
 			c.awaitUnlocked(taskTimeout)
 			commit(pairs)
-			require.Less(t, locking.first, fanout.FirstPace)
-			require.Greater(t, locking.most, 2*fanout.FirstPace)
+			require.Less(t, locking.initial, fanout.FirstPace)
+			require.Greater(t, locking.peak, 2*fanout.FirstPace)
 		})
 	}
 }
 
-// TestFewQuickAnswersSlowNothingDown: a large commit on a slow store takes no longer because a few of its regions lie
-// on a quick one.
-func TestFewQuickAnswersSlowNothingDown(t *testing.T) {
+// A large commit on a slow store must not become slower because a few of its regions are on a fast store.
+func TestFewFastRepliesDoNotLowerTheConcurrencyLimit(t *testing.T) {
 	t.Parallel()
 	const regions = 1200
 	var keys [][]byte
 	for i := range regions {
 		keys = append(keys, fmt.Appendf(nil, "k%04d", i))
 	}
-	commit := func(quick int) (took time.Duration, err error) { // quick: every so many regions
+	commit := func(quick int) (took time.Duration, err error) { // one in quick regions is on the fast store
 		w, err := sim.New(sim.Config{Splits: keys})
 		require.NoError(t, err)
 		defer w.Close()
@@ -142,8 +141,9 @@ func TestFewQuickAnswersSlowNothingDown(t *testing.T) {
 	require.Less(t, mixed, 2*slow)
 }
 
-// With SplitLargeWrites no region gets much more than SplitBytes of a transaction. Regions that get less stay whole.
-func TestSplitLargeWrites(t *testing.T) {
+// With SplitLargeWrites no region receives much more than SplitBytes from a transaction. Regions that receive less are
+// not split.
+func TestSplitLargeWritesSplitsOnlyFullRegions(t *testing.T) {
 	t.Parallel()
 	knobs := smallKnobs()
 	knobs.SplitBytes = 100
@@ -170,7 +170,7 @@ func TestSplitLargeWrites(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			c := newCluster(t, tt.bounds...)
 			db, _ := c.client("loader", app.WithKnobs(knobs))
-			for range 2 { // the second time the regions are there
+			for range 2 { // the second run finds the regions already split
 				c.must(func(ctx context.Context) error {
 					return db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
 						return putPairs(tx, load(tt.keys)...)
@@ -183,18 +183,18 @@ func TestSplitLargeWrites(t *testing.T) {
 	}
 }
 
-// jobs records background work.
-type jobs []ports.Background
+// backgroundRecorder is a hook that records background work.
+type backgroundRecorder []ports.Background
 
-func (j *jobs) OnBackground(_ context.Context, b ports.Background) { *j = append(*j, b) }
+func (j *backgroundRecorder) OnBackground(_ context.Context, b ports.Background) { *j = append(*j, b) }
 
-// A commit goes on if its regions cannot be split, and does not wait for that for long.
-func TestSplitsFailNoCommit(t *testing.T) {
+// If its regions cannot be split, a commit waits only briefly and then continues.
+func TestFailedSplitDoesNotFailTheCommit(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	knobs := smallKnobs()
 	knobs.SplitBytes = 10
-	var seen jobs
+	var seen backgroundRecorder
 	db, _ := c.client("loader", app.WithKnobs(knobs), app.WithHooks(&seen))
 	var took time.Duration
 	c.put("z=1")
@@ -219,14 +219,14 @@ func TestSplitsFailNoCommit(t *testing.T) {
 	require.Error(t, seen[0].Err)
 }
 
-// slowResolving is a cluster that takes five minutes to resolve the locks of loadedKeys keys.
+// slowResolving configures a cluster that takes five minutes to resolve the locks of loadedKeys keys.
 var slowResolving = sim.Config{ResolveTime: 500 * time.Millisecond}
 
 const loadedKeys = 600
 
 func loadedKey(i int) []byte { return fmt.Appendf(nil, "k%04d", i) }
 
-// loadAll writes a value to all loaded keys in a pipelined transaction.
+// loadAll writes a value to loadedKeys keys in a pipelined transaction.
 func loadAll(w *simtest.World, db *tikvx.Client, value string) {
 	w.NoErr(db.Update(w.Context(), func(_ context.Context, tx *tikvx.Txn) error {
 		for i := range loadedKeys {
@@ -238,14 +238,14 @@ func loadAll(w *simtest.World, db *tikvx.Client, value string) {
 	}, tikvx.Pipelined(), tikvx.BufferSize(2048)))
 }
 
-// loadAndDie commits a load whose client resolves none of its locks.
+// loadAndDie commits a pipelined transaction with a client that resolves none of its locks.
 func loadAndDie(w *simtest.World) {
 	loader := w.Client("loader")
 	w.Script("lose-request verb=ResolveLock client=loader times=100000")
 	loadAll(w, loader, "loaded")
 	ctx, cancel := context.WithTimeout(w.Context(), time.Millisecond)
 	defer cancel()
-	_ = loader.Close(ctx) // it gives up its cleanup
+	_ = loader.Close(ctx) // Close abandons the cleanup
 	require.Equal(w, loadedKeys-1, storedLocks(w))
 }
 
@@ -272,7 +272,7 @@ func TestWriterWaitsOnlyForItsOwnKeysOfALargeTransaction(t *testing.T) {
 	}
 }
 
-func TestLoadOverTheLocksOfACommittedLoad(t *testing.T) {
+func TestPipelinedWritesResolveLocksOfACommittedOne(t *testing.T) {
 	t.Parallel()
 	run(t, slowResolving, func(w *simtest.World, db *tikvx.Client) {
 		loadAndDie(w)
@@ -287,7 +287,7 @@ func TestLoadOverTheLocksOfACommittedLoad(t *testing.T) {
 	})
 }
 
-func TestLoadResolvesItsLocksWhileTheStoreMakesProgress(t *testing.T) {
+func TestPipelinedCleanupContinuesWhileItMakesProgress(t *testing.T) {
 	t.Parallel()
 	run(t, slowResolving, func(w *simtest.World, db *tikvx.Client) {
 		loadAll(w, db, "loaded")
@@ -298,7 +298,7 @@ func TestLoadResolvesItsLocksWhileTheStoreMakesProgress(t *testing.T) {
 	})
 }
 
-func TestResolveLocksGoesOnWhileTheStoreMakesProgress(t *testing.T) {
+func TestResolveLocksContinuesWhileItMakesProgress(t *testing.T) {
 	t.Parallel()
 	run(t, slowResolving, func(w *simtest.World, db *tikvx.Client) {
 		loadAndDie(w)
@@ -310,7 +310,7 @@ func TestResolveLocksGoesOnWhileTheStoreMakesProgress(t *testing.T) {
 	})
 }
 
-// Each lock repeats the primary key, so that 4,000 locks in one request would exceed the size of a Raft entry.
+// Each lock repeats the primary key, so 4,000 locks in one request would exceed the size limit of a Raft entry.
 func TestLongPrimaryWithManyShortKeysCommits(t *testing.T) {
 	t.Parallel()
 	keys := [][]byte{bytes.Repeat(b("!"), 7200)}
@@ -340,8 +340,8 @@ func TestLongPrimaryWithManyShortKeysCommits(t *testing.T) {
 	}
 }
 
-// One flush over many regions takes longer than the default timeout, but stores accept a batch all the time.
-func TestFlushGoesOnWhileStoresAcceptItsBatches(t *testing.T) {
+// One flush over many regions takes longer than the default timeout, but its batches keep succeeding.
+func TestFlushContinuesWhileStoresAcceptItsBatches(t *testing.T) {
 	t.Parallel()
 	var keys [][]byte
 	for i := range loadedKeys {
@@ -360,6 +360,6 @@ func TestFlushGoesOnWhileStoresAcceptItsBatches(t *testing.T) {
 		require.Greater(w, time.Since(began), 2*timeout)
 		w.NoErr(commitUnless(w, tx, nil))
 		require.Equal(w, "v", newestValue(w, db, string(keys[loadedKeys-1])))
-		time.Sleep(time.Second) // Close would give up the cleanup after the timeout
+		time.Sleep(time.Second) // Close would abandon the cleanup after the timeout
 	})
 }

@@ -21,8 +21,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestCommitModes commits transactions of several sizes with each set of options, on two regions that meet at "m".
-func TestCommitModes(t *testing.T) {
+func TestCommitModeDependsOnSizeAndOptions(t *testing.T) {
 	t.Parallel()
 	large := bytes.Repeat([]byte{1}, 20<<10)
 	fast := []app.ClientOption{app.FastCommits()}
@@ -52,7 +51,7 @@ func TestCommitModes(t *testing.T) {
 			db, _, err := embed.Open(sim.Config{Splits: [][]byte{[]byte("m")}}, tt.client...)
 			require.NoError(t, err)
 			defer func() { require.NoError(t, db.Close(context.Background())) }()
-			var told app.Commit
+			var commit app.Commit
 			before, err := db.Timestamp(t.Context())
 			require.NoError(t, err)
 			err = db.Update(t.Context(), func(_ context.Context, tx *app.Txn) error {
@@ -62,17 +61,17 @@ func TestCommitModes(t *testing.T) {
 					}
 				}
 				return nil
-			}, append(tt.txn, app.ReportCommit(&told))...)
+			}, append(tt.txn, app.ReportCommit(&commit))...)
 			require.NoError(t, err)
-			require.Equal(t, tt.want, told.Mode, "%v", told.Mode)
+			require.Equal(t, tt.want, commit.Mode, "%v", commit.Mode)
 			if tt.keys == 0 {
-				require.Zero(t, told.TS)
+				require.Zero(t, commit.TS)
 				return
 			}
-			require.Greater(t, told.TS, before)
+			require.Greater(t, commit.TS, before)
 			s, err := db.Snapshot(t.Context())
 			require.NoError(t, err)
-			require.GreaterOrEqual(t, s.TS(), told.TS, "a snapshot that begins later shows it")
+			require.GreaterOrEqual(t, s.TS(), commit.TS, "a snapshot that begins later shows it")
 			n := 0
 			for _, err := range s.Scan(t.Context()) {
 				require.NoError(t, err)
@@ -83,9 +82,8 @@ func TestCommitModes(t *testing.T) {
 	}
 }
 
-// A transaction that meets a conflict on one of its keys, in whatever region, changes
-// none of them. What it has locked elsewhere is removed at once, so that readers do
-// not stumble, and the next transaction can write.
+// A write conflict on one key, in any region, leaves all keys unchanged. The locks in other regions are rolled back
+// immediately, so they delay neither readers nor the next writer.
 func TestConflictChangesNothing(t *testing.T) {
 	t.Parallel()
 	for _, key := range []string{"a", "b", "c"} {
@@ -115,8 +113,8 @@ func TestConflictChangesNothing(t *testing.T) {
 	}
 }
 
-// A caller that leaves as soon as the commit has answered does not stop the rest of it.
-func TestCancelAfterTheAnswerStopsNothing(t *testing.T) {
+// Cancelling the context right after Commit returns does not stop the commit of the secondaries.
+func TestSecondariesAreCommittedAfterCancellation(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "b", "c")
 	tx := c.begin(c.db, "a=1", "b=2", "c=3")
@@ -136,8 +134,7 @@ func TestCancelAfterTheAnswerStopsNothing(t *testing.T) {
 	}
 }
 
-// Each lock says how many keys of its transaction are locked in its region, whatever
-// the batches in which they came.
+// A lock's txn_size is the number of its transaction's keys in that region, regardless of batching.
 func TestLocksCountTheKeysOfTheirRegion(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "b")
@@ -159,9 +156,9 @@ func TestLocksCountTheKeysOfTheirRegion(t *testing.T) {
 	require.Greater(t, c.seen.count(ports.VerbPrewrite), 2, "in several batches")
 }
 
-// A key that was inserted and deleted again is not the primary: a reader that meets a
-// lock of the transaction, whose client has died after the commit, finds it committed.
-func TestDeletedInsertIsNoPrimary(t *testing.T) {
+// A key that was inserted and then deleted must not be the primary. The client dies after the commit, and a reader that
+// meets the remaining lock must find the transaction committed.
+func TestDeletedInsertIsNotThePrimary(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "b", "c")
 	require.NoError(t, c.w.Script("lose-request verb=Commit client=writer nth=2 times=1000"))
@@ -181,8 +178,8 @@ func TestDeletedInsertIsNoPrimary(t *testing.T) {
 	require.Equal(t, "b=2 c=3", c.get("a", "b", "c"))
 }
 
-// A transaction of which one key is only checked, and another takes long to lock, is
-// kept alive like any other.
+// One key is inserted and deleted, so it is only checked, and another key's prewrite is slow. The transaction still
+// sends heartbeats.
 func TestDeletedInsertIsKeptAlive(t *testing.T) {
 	t.Parallel()
 	for _, checked := range []string{"a", "b", "z"} {
@@ -200,8 +197,7 @@ func TestDeletedInsertIsKeptAlive(t *testing.T) {
 	}
 }
 
-// Two transactions that write the same keys at the same time, each in many batches:
-// one of them commits, one is told of a conflict.
+// Two transactions write the same keys concurrently, each in many batches. One commits, and the other gets a conflict.
 func TestOppositeWritersDoNotBlockEachOther(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(20) {
@@ -226,9 +222,8 @@ func TestOppositeWritersDoNotBlockEachOther(t *testing.T) {
 	}
 }
 
-// The commit is executed and its answer lost: the outcome is unknown, and later reads
-// find the whole transaction.
-func TestLostCommitIsFound(t *testing.T) {
+// The store applies the commit, but its reply is lost. The outcome is unknown, and later reads see all writes.
+func TestCommitWithLostReplyIsUnknownButVisible(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "b")
 	require.NoError(t, c.w.Script("lose-reply verb=Commit client=writer times=1000"))
@@ -246,8 +241,8 @@ func TestLostCommitIsFound(t *testing.T) {
 	require.Equal(t, "a=1 b=2", c.get("a", "b"))
 }
 
-// Many small pairs, and fewer large ones, over several regions and batches.
-func TestCommitOverManyRegions(t *testing.T) {
+// The transaction has many small pairs or fewer large ones, in several regions and batches.
+func TestCommitWritesAllKeysInManyRegions(t *testing.T) {
 	t.Parallel()
 	for name, shape := range map[string]struct{ pairs, value int }{"small": {100, 3}, "large": {50, 2340}} {
 		t.Run(name, func(t *testing.T) {
@@ -269,16 +264,15 @@ func TestCommitOverManyRegions(t *testing.T) {
 	}
 }
 
-// span is the life of a committed transaction.
-type span struct{ start, commit ports.Timestamp }
+// txnInterval holds the start_ts and commit_ts of a committed transaction.
+type txnInterval struct{ start, commit ports.Timestamp }
 
-// Writers of one key repeat each other until they succeed; no two of those that did
-// overlap.
+// Writers of one key retry until they succeed. The intervals of the committed transactions must not overlap.
 func TestWritersOfOneKeyNeverOverlap(t *testing.T) {
 	t.Parallel()
 	const writers, each = 10, 50
 	c := newClusterWith(t, sim.Config{Chooser: sim.NewSeeded(1, 0)})
-	var spans []span
+	var spans []txnInterval
 	var wrong error
 	increment := func(ctx context.Context) error {
 		tx, err := c.db.Begin(ctx)
@@ -294,7 +288,7 @@ func TestWritersOfOneKeyNeverOverlap(t *testing.T) {
 		}
 		commit, err := tx.Commit(ctx)
 		if err == nil {
-			spans = append(spans, span{tx.StartTS(), commit.TS})
+			spans = append(spans, txnInterval{tx.StartTS(), commit.TS})
 		}
 		return err
 	}
@@ -320,16 +314,14 @@ func TestWritersOfOneKeyNeverOverlap(t *testing.T) {
 	}, "writers starve")
 	require.NoError(t, wrong)
 	require.Len(t, spans, writers*each)
-	slices.SortFunc(spans, func(a, b span) int { return cmp.Compare(a.start, b.start) })
+	slices.SortFunc(spans, func(a, b txnInterval) int { return cmp.Compare(a.start, b.start) })
 	for i := 1; i < len(spans); i++ {
 		require.Greater(t, spans[i].start, spans[i-1].commit)
 	}
 	require.Len(t, c.w.Versions([]byte("n"))[0].Value, writers*each)
 }
 
-// Readers beside a writer see what was committed last before they began, without an
-// error.
-func TestReadersBesideAWriter(t *testing.T) {
+func TestConcurrentReadersSeeTheLastCommitBeforeThem(t *testing.T) {
 	t.Parallel()
 	const readers, writes = 10, 10
 	c := newClusterWith(t, sim.Config{Chooser: sim.NewSeeded(1, 0)})
@@ -368,8 +360,8 @@ func TestReadersBesideAWriter(t *testing.T) {
 	}
 }
 
-// add adds 1 to the numbers of two keys in two regions, and counts its runs.
-func add(ctx context.Context, db *app.Client, runs *int) error {
+// incrementBoth increments two counters in different regions, and counts its attempts in *runs.
+func incrementBoth(ctx context.Context, db *app.Client, runs *int) error {
 	return db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
 		*runs++
 		for _, k := range []string{"a", "z"} {
@@ -386,11 +378,10 @@ func add(ctx context.Context, db *app.Client, runs *int) error {
 	})
 }
 
-// TestYoungCommitsLoseTheirLocks: a young commit may lose its locks while stores cannot elect a leader. Readers roll it
-// back as soon as they can, here a moment before the commit's client reaches the stores again. The client gets that
-// answer, repeats the commit, and each of its additions counts once. Where the outage catches the commit decides which
-// case is met.
-func TestYoungCommitsLoseTheirLocks(t *testing.T) {
+// A commit's locks can expire while the stores cannot elect a leader. A reader rolls the transaction back just before
+// the writer reaches the stores again. The writer then retries, and each increment must count once. The outage starts
+// at 40 different points, so some commits keep their locks and some lose them.
+func TestCommitRolledBackDuringAnOutageIsAppliedOnce(t *testing.T) {
 	t.Parallel()
 	repeated, kept := 0, 0
 	for step := range 40 {
@@ -405,7 +396,7 @@ func TestYoungCommitsLoseTheirLocks(t *testing.T) {
 		w.Go("writer", func(*sim.Task) {
 			ctx, cancel := embed.Context(w, time.Minute)
 			defer cancel()
-			require.NoError(t, add(ctx, writer, &runs))
+			require.NoError(t, incrementBoth(ctx, writer, &runs))
 			began := w.Now()
 			w.After(began.Add(time.Duration(step)*100*time.Microsecond), func() {
 				for id := range ports.StoreID(2) {
@@ -414,7 +405,7 @@ func TestYoungCommitsLoseTheirLocks(t *testing.T) {
 				}
 			})
 			w.After(began.Add(5*time.Second), func() { w.Resume(1); w.Resume(2) })
-			require.NoError(t, add(ctx, writer, &runs))
+			require.NoError(t, incrementBoth(ctx, writer, &runs))
 			done = true
 		})
 		w.Go("reader", func(task *sim.Task) {
@@ -452,9 +443,9 @@ func TestYoungCommitsLoseTheirLocks(t *testing.T) {
 	require.Positive(t, kept, "no commit kept its locks")
 }
 
-// TestLostPrewriteClosesNoCircle: two commits of the same keys do not wait for each other until their deadlines when a
-// prewrite of the older one gets lost.
-func TestLostPrewriteClosesNoCircle(t *testing.T) {
+// Two commits write the same keys, and a prewrite of the older one is lost. They must not wait for each other until
+// their deadlines.
+func TestLostPrewriteCausesNoDeadlock(t *testing.T) {
 	t.Parallel()
 	for name, opts := range map[string][]app.ClientOption{"two-phase": nil, "fast": {app.FastCommits()}} {
 		t.Run(name, func(t *testing.T) {
@@ -500,10 +491,9 @@ func TestLostPrewriteClosesNoCircle(t *testing.T) {
 	}
 }
 
-// TestCircleInDoubt: a transaction that locks its keys one after the other and a commit that locks them at once wait
-// for each other. The commit gives way, also if the answer to one of its requests was lost, so that it may be
-// committed.
-func TestCircleInDoubt(t *testing.T) {
+// A pessimistic transaction locks two keys in turn, and deadlocks with a commit that prewrites both at once. The commit
+// must yield, even if a lost reply means that it may already be committed.
+func TestCommitBreaksADeadlockDespiteALostReply(t *testing.T) {
 	t.Parallel()
 	for _, script := range []string{"", "transfer verb=Prewrite store=2", "crash verb=Prewrite store=2"} {
 		w, err := sim.New(sim.Config{Chooser: sim.Boring{}, Splits: [][]byte{[]byte("m")}})

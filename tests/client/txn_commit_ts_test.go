@@ -16,9 +16,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The program is asked about the timestamp at which a transaction is to be committed, also where the prewrites could
-// commit it. What it refuses, or answers with a panic, is rolled back, and the client goes on.
-func TestCheckCommitTS(t *testing.T) {
+// CheckCommitTS is called with the commit_ts, even if the client could use one-phase commit. If it returns false or
+// panics, the transaction is rolled back and the client remains usable.
+func TestCheckCommitTSCanAbortTheCommit(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	db, _ := c.client("fast", app.FastCommits())
@@ -60,22 +60,22 @@ func TestCheckCommitTS(t *testing.T) {
 	c.must(db.Close)
 }
 
-// TestCommitTimestampWithoutItsCaller: a commit needs another timestamp after its caller, which has to allow it, has
-// left. The transaction is rolled back, and Close does not wait for it.
-func TestCommitTimestampWithoutItsCaller(t *testing.T) {
+// A commit needs a new commit_ts after its context was cancelled, so CheckCommitTS can no longer be called. The
+// transaction is rolled back, and Close does not wait for it.
+func TestCancelledCommitThatNeedsANewCheckIsRolledBack(t *testing.T) {
 	t.Parallel()
 	for _, after := range []time.Duration{20, 50, 80, 100, 200} {
 		runTask(t, sim.Config{Chooser: sim.Boring{}}, func(_ context.Context, db *app.Client, task *sim.Task, w *sim.World) {
 			ctx, cancel := embed.Context(w, 40*time.Second)
 			defer cancel()
 			tx, err := db.Begin(ctx, app.CheckCommitTS(func(ports.Timestamp) bool {
-				w.Go("reader", func(*sim.Task) { // raises the least commit timestamp
+				w.Go("reader", func(*sim.Task) { // pushes min_commit_ts
 					s, err := db.Snapshot(context.Background())
 					require.NoError(t, err)
 					_ = valueText(context.Background(), s, "a")
 				})
 				task.Sleep(10 * time.Millisecond)
-				w.After(w.Now().Add(after*time.Microsecond), cancel) // while the commit is under way
+				w.After(w.Now().Add(after*time.Microsecond), cancel) // while the Commit request is in flight
 				return true
 			}))
 			require.NoError(t, err)
@@ -90,9 +90,9 @@ func TestCommitTimestampWithoutItsCaller(t *testing.T) {
 	}
 }
 
-// A transaction begins at the timestamp that was drawn for it: it reads the data of that moment, and what was written
-// since is a conflict. No other transaction of the client begins there.
-func TestStartAt(t *testing.T) {
+// With StartAt a transaction reads at the given timestamp, and later writes are conflicts. No second transaction of the
+// client can use the same start_ts.
+func TestStartAtSetsTheStartTS(t *testing.T) {
 	t.Parallel()
 	for _, opts := range [][]app.TxnOption{nil, {app.Pessimistic()}} {
 		c := newCluster(t)
@@ -117,8 +117,8 @@ func TestStartAt(t *testing.T) {
 	}
 }
 
-// Update runs a transaction again at the present timestamp when it has met a conflict at the chosen one.
-func TestUpdateStartsAtOnce(t *testing.T) {
+// After a conflict at the StartAt timestamp, Update retries with the current timestamp.
+func TestUpdateUsesStartAtOnlyForTheFirstAttempt(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	drawn := c.now()
@@ -135,9 +135,9 @@ func TestUpdateStartsAtOnce(t *testing.T) {
 	require.Greater(t, starts[1], drawn)
 }
 
-// Timestamps at which nothing can begin, and those of the client's own transactions, are refused before anything is
-// sent to a store.
-func TestWrongTimestampsOfTransactions(t *testing.T) {
+// Invalid timestamps, and the start_ts of another transaction of the client, are rejected before any request to a
+// store.
+func TestInvalidTransactionTimestampsAreMisuse(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	own := c.begin(c.db).StartTS()
@@ -156,8 +156,9 @@ func TestWrongTimestampsOfTransactions(t *testing.T) {
 	require.Len(t, c.seen, before)
 }
 
-// A commit that is to come after a timestamp waits until PD has reached it, in every mode, and without locks.
-func TestCommitAfter(t *testing.T) {
+// In every commit mode, a commit with CommitAfter waits until PD has passed the timestamp, and holds no locks
+// meanwhile.
+func TestCommitAfterWaitsForPDWithoutLocks(t *testing.T) {
 	t.Parallel()
 	for mode, opts := range map[app.CommitMode][]app.TxnOption{
 		app.OnePhase: {app.CausalConsistency()}, app.TwoPhase: {app.TwoPhaseOnly()},
@@ -194,8 +195,8 @@ func TestCommitAfter(t *testing.T) {
 
 var someKeys = rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "y", "z"}), 1, 3)
 
-// With any options, a commit timestamp is above the start, above what was demanded, and below later snapshots.
-func TestCommitTimestampsOfAnyOptions(t *testing.T) {
+// With any options, commit_ts is above start_ts and the CommitAfter timestamp, and not above later timestamps from PD.
+func TestCommitTSIsOrderedWithAnyOptions(t *testing.T) {
 	t.Parallel()
 	options := rapid.SampledFrom([]app.TxnOption{app.CausalConsistency(), app.Pessimistic(), app.TwoPhaseOnly()})
 	rapid.Check(t, func(r *rapid.T) {
@@ -216,8 +217,8 @@ func TestCommitTimestampsOfAnyOptions(t *testing.T) {
 	})
 }
 
-// Whichever calls of several transactions fail, each lock names a primary that its transaction holds.
-func TestPrimariesAreHeld(t *testing.T) {
+// Whichever Lock calls of several transactions fail, each lock names a primary that its transaction has locked.
+func TestEachLockNamesALockedPrimary(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(r *rapid.T) {
 		c := newCluster(t, "m")

@@ -19,7 +19,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// increase adds to the number under a key, in a transaction that reads it with get.
+// increase reads a key's counter with get, and writes it back increased by n.
 func increase(tx *app.Txn, key string, n int, get func() ([]byte, error)) error {
 	value, err := get()
 	if err != nil && !errors.Is(err, app.ErrNotFound) {
@@ -29,38 +29,38 @@ func increase(tx *app.Txn, key string, n int, get func() ([]byte, error)) error 
 	return tx.Put([]byte(key), []byte(strconv.Itoa(old+n)))
 }
 
-func read(ctx context.Context, tx *app.Txn, key string) func() ([]byte, error) {
+func plainGetter(ctx context.Context, tx *app.Txn, key string) func() ([]byte, error) {
 	return func() ([]byte, error) { return tx.Get(ctx, []byte(key)) }
 }
 
-func forUpdate(ctx context.Context, tx *app.Txn, key string) func() ([]byte, error) {
+func lockingGetter(ctx context.Context, tx *app.Txn, key string) func() ([]byte, error) {
 	return func() ([]byte, error) { return tx.GetForUpdate(ctx, []byte(key)) }
 }
 
-// contention is a way in which clients change the same numbers.
-type contention struct {
+// contentionCase is one way in which clients change the same counters.
+type contentionCase struct {
 	change func(ctx context.Context, tx *app.Txn, own string) error
-	// again: some transactions have to run more than once.
-	again bool
+	// mayRetry is true if some transactions need more than one attempt.
+	mayRetry bool
 }
 
-func contentions() map[string]contention {
-	return map[string]contention{
+func contentionCases() map[string]contentionCase {
+	return map[string]contentionCase{
 		"lock the newest version": {change: func(ctx context.Context, tx *app.Txn, _ string) error {
-			return increase(tx, "a", 1, forUpdate(ctx, tx, "a"))
+			return increase(tx, "a", 1, lockingGetter(ctx, tx, "a"))
 		}},
-		"write what was read, then lock": {again: true, change: func(ctx context.Context, tx *app.Txn, _ string) error {
-			if err := increase(tx, "a", 4, read(ctx, tx, "a")); err != nil {
+		"write what was read, then lock": {mayRetry: true, change: func(ctx context.Context, tx *app.Txn, _ string) error {
+			if err := increase(tx, "a", 4, plainGetter(ctx, tx, "a")); err != nil {
 				return err
 			}
-			return increase(tx, "a", -3, forUpdate(ctx, tx, "a"))
+			return increase(tx, "a", -3, lockingGetter(ctx, tx, "a"))
 		}},
 		"lock the pairs that a scan has read": {change: increaseInScan},
 		"lock one key, change another": {change: func(ctx context.Context, tx *app.Txn, _ string) error {
-			return errors.Join(lock(ctx, tx, "a"), increase(tx, "z", 1, read(ctx, tx, "z")))
+			return errors.Join(lock(ctx, tx, "a"), increase(tx, "z", 1, plainGetter(ctx, tx, "z")))
 		}},
-		// The lock record that each commit leaves on "a" is a conflict for a lock without values.
-		"read, lock another key, change a third":             {again: true, change: readLockChange()},
+		// Each commit leaves a lock record on "a", which conflicts with a Lock call that does not return values.
+		"read, lock another key, change a third":             {mayRetry: true, change: readLockChange()},
 		"read, lock another key with values, change a third": {change: readLockChange(app.ReturnValues())},
 	}
 }
@@ -71,11 +71,11 @@ func readLockChange(opts ...app.LockOption) func(context.Context, *app.Txn, stri
 			return err
 		}
 		_, err := tx.Lock(ctx, [][]byte{[]byte("a")}, opts...)
-		return errors.Join(err, increase(tx, own, 1, read(ctx, tx, own)))
+		return errors.Join(err, increase(tx, own, 1, plainGetter(ctx, tx, own)))
 	}
 }
 
-// increaseInScan locks "a" at the key before it, when its page has been read.
+// increaseInScan locks "a" while the scan is at the previous key, after the page with "a" has been read.
 func increaseInScan(ctx context.Context, tx *app.Txn, _ string) error {
 	for kv, err := range tx.Scan(ctx, app.Range(nil, []byte("b"))) {
 		if err != nil {
@@ -93,11 +93,11 @@ func increaseInScan(ctx context.Context, tx *app.Txn, _ string) error {
 	return nil
 }
 
-// TestContention: clients change the same numbers at once, in pessimistic transactions that lock in various ways. Every
-// change counts, and where one lock protects all that is read later, no transaction runs twice.
-func TestContention(t *testing.T) {
+// Clients change the same counters concurrently, in pessimistic transactions that lock in various ways. No update is
+// lost. If one lock protects all later reads, no transaction is retried.
+func TestContendedPessimisticUpdatesAreNotLost(t *testing.T) {
 	t.Parallel()
-	for name, c := range contentions() {
+	for name, c := range contentionCases() {
 		t.Run(name, func(t *testing.T) {
 			w, err := sim.New(sim.Config{Splits: [][]byte{[]byte("m")}})
 			require.NoError(t, err)
@@ -132,18 +132,18 @@ func TestContention(t *testing.T) {
 				})
 			}
 			require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return left == 0 }))
-			w.Run(w.Now().Add(time.Second), func() bool { return false }) // commits end in the background
+			w.Run(w.Now().Add(time.Second), func() bool { return false }) // secondaries are committed in the background
 			require.NoError(t, failure)
-			require.Equal(t, clients*changes, sum(t, w, clients))
-			if !c.again {
+			require.Equal(t, clients*changes, sumCounters(t, w, clients))
+			if !c.mayRetry {
 				require.Equal(t, clients*changes, runs, "runs")
 			}
 		})
 	}
 }
 
-// sum adds up the newest numbers.
-func sum(t *testing.T, w *sim.World, clients int) int {
+// sumCounters returns the sum of the counters' newest values.
+func sumCounters(t *testing.T, w *sim.World, clients int) int {
 	all := 0
 	for i := range clients + 2 {
 		key := strconv.Itoa(i)
@@ -159,9 +159,9 @@ func sum(t *testing.T, w *sim.World, clients int) int {
 	return all
 }
 
-// hotKeys runs tasks for two seconds that write two of twenty keys in four regions, and returns the number of commits
-// and the locks that are left a second later.
-func hotKeys(t *testing.T, patience time.Duration, opts ...app.TxnOption) (int, int) {
+// runHotKeyWriters runs 20 tasks for two seconds. Each transaction writes two of 20 keys in four regions. It returns
+// the number of commits, and the number of locks that remain one second later.
+func runHotKeyWriters(t *testing.T, timeout time.Duration, opts ...app.TxnOption) (int, int) {
 	w, err := sim.New(sim.Config{Splits: [][]byte{[]byte("k05"), []byte("k10"), []byte("k15")}})
 	require.NoError(t, err)
 	defer w.Close()
@@ -173,7 +173,7 @@ func hotKeys(t *testing.T, patience time.Duration, opts ...app.TxnOption) (int, 
 		w.Go(fmt.Sprint(i), func(task *sim.Task) {
 			defer func() { left-- }()
 			for w.Now() < end {
-				ctx, cancel := embed.Context(w, patience)
+				ctx, cancel := embed.Context(w, timeout)
 				err := db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
 					for range 2 {
 						if err := tx.Put(fmt.Appendf(nil, "k%02d", random.IntN(20)), []byte("v")); err != nil {
@@ -195,25 +195,23 @@ func hotKeys(t *testing.T, patience time.Duration, opts ...app.TxnOption) (int, 
 	return commits, len(w.Locks())
 }
 
-// TestWritersOfHotKeys: commits that wait for locks, and hold others meanwhile, do not hold each other up for long.
-func TestWritersOfHotKeys(t *testing.T) {
+// Commits that hold locks while they wait for other locks do not block each other for long.
+func TestWritersOfHotKeysMakeProgress(t *testing.T) {
 	t.Parallel()
-	commits, _ := hotKeys(t, time.Minute)
+	commits, _ := runHotKeyWriters(t, time.Minute)
 	require.Greater(t, commits, 400)
 }
 
-// TestShortDeadlines: a commit whose caller leaves at its deadline leaves no lock behind, as after a cancel.
-func TestShortDeadlines(t *testing.T) {
+func TestCommitsThatTimeOutLeaveNoLocks(t *testing.T) {
 	t.Parallel()
 	for _, opts := range [][]app.TxnOption{nil, {app.TwoPhaseOnly()}, {app.Pessimistic()}} {
-		commits, left := hotKeys(t, 10*time.Millisecond, opts...)
+		commits, left := runHotKeyWriters(t, 10*time.Millisecond, opts...)
 		require.Zero(t, left, "%v", opts)
 		require.Greater(t, commits, 400, "%v", opts)
 	}
 }
 
-// TestDeleteRangeWithHotKey: a key that others lock and change all the time does not hold up the deletion of its range.
-func TestDeleteRangeWithHotKey(t *testing.T) {
+func TestHotKeyDoesNotDelayDeleteRange(t *testing.T) {
 	t.Parallel()
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
@@ -250,12 +248,12 @@ func TestDeleteRangeWithHotKey(t *testing.T) {
 	require.Less(t, took, time.Second)
 }
 
-// TestDeleteRangeWaitsLong: after a conflict a deletion locks its keys. If that takes so long that it has to hold
-// garbage collection back, it succeeds without an internal error and leaves no barrier.
-func TestDeleteRangeWaitsLong(t *testing.T) {
+// After a conflict, DeleteRange locks its keys. If the lock wait is so long that it needs a GC barrier, it must still
+// succeed, log no error and leave no barrier.
+func TestDeleteRangeSurvivesALongLockWait(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
-		for _, key := range []string{"a", "b", "c", "d"} { // after a conflict a batch has half of the keys
+		for _, key := range []string{"a", "b", "c", "d"} { // a conflict halves the batch
 			require.NoError(t, put(ctx, db, key, "1"))
 		}
 		lock := func(key string) *app.Txn {
@@ -287,9 +285,9 @@ func TestDeleteRangeWaitsLong(t *testing.T) {
 	})
 }
 
-// TestBlindCommitOnHotKeyEnds: "z" has a newer version whenever a request of the distant client arrives. Its commit
-// gets a single key by a forced lock, and gives up on several before its prewrite of "a" has blocked readers for long.
-func TestBlindCommitOnHotKeyEnds(t *testing.T) {
+// "z" has a newer version whenever a request of the distant client arrives. The commit acquires a single key with a
+// forced lock. With several keys it fails before its prewrite of "a" has blocked readers for long.
+func TestBlindWriteToAHotKeyFinishesQuickly(t *testing.T) {
 	t.Parallel()
 	for hot, want := range map[string]error{"z": nil, "yz": app.ErrConflict} {
 		w, err := sim.New(sim.Config{Splits: [][]byte{[]byte("m")}})

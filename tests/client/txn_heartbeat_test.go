@@ -14,8 +14,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestDoubtfulHeartbeat: a heartbeat whose effect is unknown is followed by others, and the locks live on.
-func TestDoubtfulHeartbeat(t *testing.T) {
+func TestHeartbeatsContinueAfterAnUndeterminedResult(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{"undetermined write result", "stale command"} {
 		for name, opt := range map[string]app.TxnOption{"pipelined": app.Pipelined(), "pessimistic": app.Pessimistic()} {
@@ -23,7 +22,7 @@ func TestDoubtfulHeartbeat(t *testing.T) {
 				runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
 					heartbeats := 0
 					w.Intercept(ports.VerbTxnHeartBeat, func(x *sim.Exchange) {
-						if heartbeats++; heartbeats == 1 { // it is applied, but the store loses track of its proposal
+						if heartbeats++; heartbeats == 1 { // the heartbeat is applied, but the store cannot confirm its Raft proposal
 							x.OnReply(func(ports.Reply) {
 								x.Answer(&ports.TxnHeartBeatReply{Err: &ports.KeyError{Kind: ports.KeyAbort, Text: text}})
 							})
@@ -47,9 +46,9 @@ func TestDoubtfulHeartbeat(t *testing.T) {
 	}
 }
 
-// TestLoadsHoldNothingBack: stores are told from when on a load may be committed, also if it writes its first key again
-// and again. Otherwise its locks would hold back stale reads and change feeds.
-func TestLoadsHoldNothingBack(t *testing.T) {
+// A pipelined transaction keeps broadcasting a newer min_commit_ts, even if it rewrites its primary key repeatedly.
+// Otherwise its locks would hold back stale reads and change feeds.
+func TestPipelinedTransactionAdvancesMinCommitTS(t *testing.T) {
 	t.Parallel()
 	for _, again := range []string{"first key", "other key"} {
 		t.Run(again, func(t *testing.T) {
@@ -84,8 +83,8 @@ func withKeyspaceTxn(t *testing.T, opt app.TxnOption, test func(context.Context,
 	}, app.FastCommits(), app.WithKeyspace("app"))
 }
 
-// An error of the store says nothing about the lock, so that heartbeats go on.
-func TestRefusedHeartbeat(t *testing.T) {
+// A store error says nothing about the lock, so heartbeats must continue.
+func TestHeartbeatsContinueAfterAStoreError(t *testing.T) {
 	t.Parallel()
 	refusal := &ports.TxnHeartBeatReply{Err: &ports.KeyError{Kind: ports.KeyAbort, Text: "Error(Kv(Error(Timeout(5s))))"}}
 	for pipelined, opt := range map[bool]app.TxnOption{false: app.Pessimistic(), true: app.Pipelined()} {
@@ -104,7 +103,7 @@ func TestRefusedHeartbeat(t *testing.T) {
 	}
 }
 
-// A transaction whose locks are not kept alive any more says so at each call.
+// Once heartbeats have stopped because the transaction is too old, each call fails with ErrTxnTooOld.
 func TestExpiredLocksAreReported(t *testing.T) {
 	t.Parallel()
 	withKeyspaceTxn(t, app.Pessimistic(), func(ctx context.Context, tx *app.Txn, task *sim.Task, _ *sim.World) {
@@ -116,9 +115,9 @@ func TestExpiredLocksAreReported(t *testing.T) {
 	})
 }
 
-// crashes are the ways in which a client works on "a" and "z" when its process ends. Each begins the work, and returns
-// how much later the process ends in the given one of 16 runs.
-var crashes = map[string]func(ctx context.Context, h *holderTest, run int) (time.Duration, error){
+// crashScenarios lists what a client can be doing with "a" and "z" when it crashes. Each function starts the work, and
+// returns the delay until the crash for a run from 0 to 15.
+var crashScenarios = map[string]func(ctx context.Context, h *holderTest, run int) (time.Duration, error){
 	"short commit": func(ctx context.Context, h *holderTest, run int) (time.Duration, error) {
 		h.w.Go("holder", func(*sim.Task) { _ = put(ctx, h.holder, "a", "1", "z", "1") })
 		return time.Duration(run) * 200 * time.Microsecond, nil
@@ -137,11 +136,11 @@ var crashes = map[string]func(ctx context.Context, h *holderTest, run int) (time
 	},
 }
 
-// TestCrashedClientsBlockOthersBriefly ends a client's process while its transaction is younger than three seconds. A
-// write of another client that needs one of its keys has to wait for the life of a new lock, and little more.
+// A client crashes while its transaction is at most three seconds old. Another client's write to one of its keys waits
+// little longer than the TTL of a new lock.
 func TestCrashedClientsBlockOthersBriefly(t *testing.T) {
 	t.Parallel()
-	for name, begin := range crashes {
+	for name, begin := range crashScenarios {
 		t.Run(name, func(t *testing.T) {
 			longest := time.Duration(0)
 			for run := range 32 {

@@ -121,7 +121,7 @@ func TestStatementKeepsPrimaryTold(t *testing.T) {
 			_, err = tx.GetForUpdate(ctx, []byte("p"))
 			return err
 		}))
-		require.NoError(w, increase(tx, "p", 1, forUpdate(ctx, tx, "p")))
+		require.NoError(w, increase(tx, "p", 1, lockingGetter(ctx, tx, "p")))
 		_, err = tx.Commit(ctx)
 		require.NoError(w, err)
 		s, err := db.Snapshot(ctx)
@@ -270,17 +270,17 @@ func TestStatementLocksLate(t *testing.T) {
 	t.Parallel()
 	for name, use := range map[string]func(ctx context.Context, tx *app.Txn) error{
 		"get for update": func(ctx context.Context, tx *app.Txn) error {
-			return increase(tx, "a", 1, forUpdate(ctx, tx, "a"))
+			return increase(tx, "a", 1, lockingGetter(ctx, tx, "a"))
 		},
 		"read, then lock": func(ctx context.Context, tx *app.Txn) error {
-			if err := increase(tx, "a", 1, read(ctx, tx, "a")); err != nil {
+			if err := increase(tx, "a", 1, plainGetter(ctx, tx, "a")); err != nil {
 				return err
 			}
 			return lock(ctx, tx, "a")
 		},
 		"statement": func(ctx context.Context, tx *app.Txn) error {
 			return tx.Statement(ctx, func(ctx context.Context) error {
-				return increase(tx, "a", 1, forUpdate(ctx, tx, "a"))
+				return increase(tx, "a", 1, lockingGetter(ctx, tx, "a"))
 			})
 		},
 		"statement with two keys": func(ctx context.Context, tx *app.Txn) error {
@@ -329,11 +329,11 @@ func TestStatementLockStays(t *testing.T) {
 		short, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		require.ErrorIs(w, tx.Statement(short, func(ctx context.Context) error {
-			return increase(tx, "a", 1, forUpdate(ctx, tx, "a"))
+			return increase(tx, "a", 1, lockingGetter(ctx, tx, "a"))
 		}), context.DeadlineExceeded)
 		time.Sleep(30 * time.Second)
 		w.Do(func(s *sim.World) { s.Heal() })
-		commitsNewest(ctx, w, db, tx, increase(tx, "a", 1, forUpdate(ctx, tx, "a")))
+		commitsNewest(ctx, w, db, tx, increase(tx, "a", 1, lockingGetter(ctx, tx, "a")))
 	})
 }
 

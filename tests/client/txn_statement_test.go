@@ -51,7 +51,7 @@ func TestStatementRunsAgain(t *testing.T) {
 				if runs == 1 {
 					require.NoError(w, put(ctx, db, "index", "b", "a", "2", "b", "2"))
 				}
-				return increase(tx, string(row), 10, forUpdate(ctx, tx, string(row)))
+				return increase(tx, string(row), 10, lockingGetter(ctx, tx, string(row)))
 			})
 		}, app.Pessimistic()))
 		require.Equal(w, 2, runs)
@@ -199,7 +199,7 @@ func TestStatementGivesUpWaiting(t *testing.T) {
 		require.NoError(w, err)
 		short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 		defer cancel()
-		statement := func(ctx context.Context) error { return increase(tx, "a", 1, forUpdate(ctx, tx, "a")) }
+		statement := func(ctx context.Context) error { return increase(tx, "a", 1, lockingGetter(ctx, tx, "a")) }
 		require.ErrorIs(w, tx.Statement(short, statement), context.DeadlineExceeded)
 		blind, err := db.Begin(ctx, app.Pessimistic())
 		require.NoError(w, err)
@@ -246,7 +246,7 @@ func TestStatementIsFair(t *testing.T) {
 				failure = errors.Join(failure, db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
 					runs++
 					return tx.Statement(ctx, func(ctx context.Context) error {
-						err := increase(tx, "a", 1, forUpdate(ctx, tx, "a"))
+						err := increase(tx, "a", 1, lockingGetter(ctx, tx, "a"))
 						order = append(order, tx.StartTS())
 						task.Sleep(20 * time.Millisecond)
 						return err
@@ -356,7 +356,7 @@ func TestStatementBoundsItsWait(t *testing.T) {
 				require.ErrorIs(w, err, app.ErrLocked)
 				_, err = tx.GetForUpdate(ctx, []byte("a"), app.WaitUpTo(2*time.Second))
 				require.ErrorIs(w, err, app.ErrLockTimeout)
-				return increase(tx, "b", 1, forUpdate(ctx, tx, "b"))
+				return increase(tx, "b", 1, lockingGetter(ctx, tx, "b"))
 			})
 		}, app.Pessimistic()))
 		require.NoError(w, holder.Rollback(ctx))
@@ -414,7 +414,7 @@ func TestStatementLosesLocks(t *testing.T) {
 		tx, err := db.Begin(ctx, app.Pessimistic())
 		require.NoError(w, err)
 		require.NoError(w, tx.Statement(ctx, func(ctx context.Context) error {
-			return increase(tx, "a", 1, forUpdate(ctx, tx, "a"))
+			return increase(tx, "a", 1, lockingGetter(ctx, tx, "a"))
 		}))
 		loseLock(w, tx, "a")
 		require.NoError(w, put(ctx, db, "a", "5"))
@@ -434,7 +434,7 @@ func TestStatementLosesLocks(t *testing.T) {
 		runs := 0
 		require.NoError(w, tx.Statement(ctx, func(ctx context.Context) error {
 			if runs++; runs > 1 {
-				return increase(tx, "a", 1, read(ctx, tx, "a"))
+				return increase(tx, "a", 1, plainGetter(ctx, tx, "a"))
 			}
 			_, err := tx.Get(ctx, []byte("b"))
 			require.NoError(w, err)
@@ -555,7 +555,7 @@ func TestStatementLeavesReleases(t *testing.T) {
 		require.Equal(w, 2, runs)
 		require.Less(w, time.Since(end), time.Second)
 		require.NoError(w, tx.Statement(ctx, func(ctx context.Context) error {
-			return increase(tx, "z", 1, forUpdate(ctx, tx, "z"))
+			return increase(tx, "z", 1, lockingGetter(ctx, tx, "z"))
 		}))
 		time.Sleep(15 * time.Second)
 		require.False(w, free(ctx, w, db, "z"), "the late release leaves the second lock alone")
