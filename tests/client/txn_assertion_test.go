@@ -104,7 +104,7 @@ func TestWriteToAnAssertedKeyIsAConflict(t *testing.T) {
 func TestLostLockIsNotReportedAsAFailedAssertion(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "m")
-	tx := c.locker(c.db, "a")
+	tx := c.beginAndLock(c.db, "a")
 	for _, k := range []string{"a", "z"} {
 		require.NoError(t, tx.Put([]byte(k), []byte("1")))
 		require.NoError(t, tx.AssertAbsent([]byte(k)))
@@ -261,7 +261,7 @@ func TestFailOnLockDoesNotWaitForLiveLocks(t *testing.T) {
 		for _, kind := range []string{"prewritten", "locked"} {
 			c := newCluster(t)
 			if kind == "locked" {
-				c.locker(c.db, "k")
+				c.beginAndLock(c.db, "k")
 			} else {
 				c.plantLocks(leftover{primary: "k", value: "v", ttl: 3 * time.Second})
 			}

@@ -348,14 +348,14 @@ func TestUnfinishedTransactionsAreLogged(t *testing.T) {
 		c := newCluster(t)
 		var log bytes.Buffer
 		db, _ := c.client("forgetful", app.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
-		c.must(c.locker(db, "ended").Rollback)
-		c.locker(db, "forgotten")
+		c.must(c.beginAndLock(db, "ended").Rollback)
+		c.beginAndLock(db, "forgotten")
 		c.w.Run(c.w.Now().Add(90*time.Second), nil)
 		if closing {
 			c.must(db.Close)
 		} else {
 			for _, k := range []string{"a", "b"} {
-				c.must(c.locker(db, k).Rollback)
+				c.must(c.beginAndLock(db, k).Rollback)
 			}
 			c.must(func(ctx context.Context) error {
 				return db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {

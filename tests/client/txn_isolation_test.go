@@ -19,8 +19,8 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// No update is lost: of the transactions that read and write a key at the same time, one commits, and the others are
-// run again. A committed one is applied once, an aborted one never, one with an unknown outcome once or never.
+// Three clients increment one key concurrently under faults. A committed increment is applied once, an aborted one
+// never, and one with an unknown outcome at most once.
 func TestNoLostUpdates(t *testing.T) {
 	t.Parallel()
 	simtest.RunBoth(t, allFaultsConfig, func(w *simtest.World, db *tikvx.Client) {
@@ -64,7 +64,7 @@ func incrementKey(ctx context.Context, db *tikvx.Client, key []byte) error {
 	})
 }
 
-// Of several clients that insert one key, one succeeds, whatever else happens.
+// Three clients insert the same key under faults. At most one succeeds, and its value is stored.
 func TestInsertIsUnique(t *testing.T) {
 	t.Parallel()
 	simtest.RunBoth(t, allFaultsConfig, func(w *simtest.World, db *tikvx.Client) {
@@ -95,11 +95,11 @@ func TestInsertIsUnique(t *testing.T) {
 	})
 }
 
-// Two doctors are on call. Each may leave if the other one stays.
+// ada and bob are the keys of two doctors on call. Each may go off call if the other stays.
 var ada, bob = []byte("on-call/ada"), []byte("on-call/bob")
 
-// leave takes a doctor off the list if another one is on it.
-func leave(ctx context.Context, tx *tikvx.Txn, doctor, other []byte) error {
+// goOffCall takes a doctor off call if the other doctor is on call.
+func goOffCall(ctx context.Context, tx *tikvx.Txn, doctor, other []byte) error {
 	v, err := tx.Get(ctx, other)
 	if err != nil {
 		return err
@@ -110,9 +110,9 @@ func leave(ctx context.Context, tx *tikvx.Txn, doctor, other []byte) error {
 	return tx.Put(doctor, []byte("no"))
 }
 
-// leaveSafely also writes what the decision depends on, with the value that it has.
-func leaveSafely(ctx context.Context, tx *tikvx.Txn, doctor, other []byte) error {
-	if err := leave(ctx, tx, doctor, other); err != nil {
+// goOffCallSafely also rewrites the key that it has read, so that concurrent transactions conflict.
+func goOffCallSafely(ctx context.Context, tx *tikvx.Txn, doctor, other []byte) error {
+	if err := goOffCall(ctx, tx, doctor, other); err != nil {
 		return err
 	}
 	return tx.Put(other, []byte("yes"))
@@ -120,46 +120,46 @@ func leaveSafely(ctx context.Context, tx *tikvx.Txn, doctor, other []byte) error
 
 var errAlone = errors.New("nobody else is on call")
 
-type leaving func(ctx context.Context, tx *tikvx.Txn, doctor, other []byte) error
+type offCallFunc func(ctx context.Context, tx *tikvx.Txn, doctor, other []byte) error
 
 // Write skew: two transactions read the same keys and write different ones. They do not conflict, and both commit.
 func TestWriteSkewIsPossible(t *testing.T) {
 	t.Parallel()
 	simtest.RunBoth(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
-		require.NoError(w, atOnce(w, db, leave))
-		require.Equal(w, 0, onCall(w, db))
+		require.NoError(w, runOverlapping(w, db, goOffCall))
+		require.Equal(w, 0, countOnCall(w, db))
 	})
 }
 
-// If both transactions write a common key, they conflict, and one of them is run again.
+// If both transactions write a common key, they conflict, and only one commits.
 func TestWriteSkewIsPrevented(t *testing.T) {
 	t.Parallel()
 	simtest.RunBoth(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
-		require.ErrorIs(w, atOnce(w, db, leaveSafely), tikvx.ErrConflict)
-		require.Equal(w, 1, onCall(w, db))
+		require.ErrorIs(w, runOverlapping(w, db, goOffCallSafely), tikvx.ErrConflict)
+		require.Equal(w, 1, countOnCall(w, db))
 	})
 	simtest.RunBoth(t, allFaultsConfig, func(w *simtest.World, db *tikvx.Client) {
 		w.Strict()
-		staff(w, db)
+		putBothOnCall(w, db)
 		for _, pair := range [][2][]byte{{ada, bob}, {bob, ada}} {
 			client := w.Client(string(pair[0]))
 			w.Go(string(pair[0]), func(ctx context.Context) error {
 				withCallTimeout(ctx, func(ctx context.Context) {
 					_ = client.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
-						return leaveSafely(ctx, tx, pair[0], pair[1])
+						return goOffCallSafely(ctx, tx, pair[0], pair[1])
 					})
 				})
 				return nil
 			})
 		}
 		w.Wait()
-		require.GreaterOrEqual(w, onCall(w, db), 1)
+		require.GreaterOrEqual(w, countOnCall(w, db), 1)
 	})
 }
 
-// atOnce lets both doctors leave in transactions that overlap, and returns the second one's error.
-func atOnce(w *simtest.World, db *tikvx.Client, leave leaving) error {
-	staff(w, db)
+// runOverlapping takes both doctors off call in overlapping transactions, and returns the second commit's error.
+func runOverlapping(w *simtest.World, db *tikvx.Client, leave offCallFunc) error {
+	putBothOnCall(w, db)
 	ctx := w.Context()
 	first, err := db.Begin(ctx)
 	w.NoErr(err)
@@ -173,13 +173,13 @@ func atOnce(w *simtest.World, db *tikvx.Client, leave leaving) error {
 	return err
 }
 
-func staff(w *simtest.World, db *tikvx.Client) {
+func putBothOnCall(w *simtest.World, db *tikvx.Client) {
 	w.NoErr(db.Update(w.Context(), func(_ context.Context, tx *tikvx.Txn) error {
 		return errors.Join(tx.Put(ada, []byte("yes")), tx.Put(bob, []byte("yes")))
 	}))
 }
 
-func onCall(w *simtest.World, db *tikvx.Client) (n int) {
+func countOnCall(w *simtest.World, db *tikvx.Client) (n int) {
 	w.NoErr(db.View(w.Context(), func(ctx context.Context, s *tikvx.Snapshot) error {
 		pairs, err := s.BatchGet(ctx, [][]byte{ada, bob})
 		for _, kv := range pairs {
@@ -192,8 +192,8 @@ func onCall(w *simtest.World, db *tikvx.Client) (n int) {
 	return n
 }
 
-// Update returns the function's own error, and nothing of its transaction is applied.
-func TestFunctionsErrorAborts(t *testing.T) {
+// Update returns the function's own error, and applies none of the transaction's writes.
+func TestUpdateAbortsOnTheFunctionsError(t *testing.T) {
 	t.Parallel()
 	own := errors.New("own")
 	simtest.Run(t, allFaultsConfig, func(w *simtest.World, db *tikvx.Client) {
@@ -216,20 +216,20 @@ func TestFunctionsErrorAborts(t *testing.T) {
 	})
 }
 
-// An unknown outcome stays unknown: Update does not run the function again, since that could apply it twice. The
-// answers to the request that commits are lost here, and the transaction is committed.
-func TestUnknownIsNotRunAgain(t *testing.T) {
+// Update does not retry after an unknown outcome, because that could apply the transaction twice. Here the transaction
+// commits, but the replies are lost.
+func TestUpdateDoesNotRetryAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	for script, options := range map[string][]tikvx.ClientOption{
 		"lose-reply verb=Commit primary times=100": nil,
 		"lose-reply verb=Prewrite times=100":       {app.FastCommits()},
 	} {
-		simtest.Run(t, sim.Config{}, func(w *simtest.World, _ *tikvx.Client) { unknownOnce(w, script, options) })
+		simtest.Run(t, sim.Config{}, func(w *simtest.World, _ *tikvx.Client) { checkUnknownRunsOnce(w, script, options) })
 	}
 }
 
-// unknownOnce lets a script make the outcome of an update unknown.
-func unknownOnce(w *simtest.World, script string, options []tikvx.ClientOption) {
+// checkUnknownRunsOnce runs an Update whose outcome the script makes unknown, and checks that it is not retried.
+func checkUnknownRunsOnce(w *simtest.World, script string, options []tikvx.ClientOption) {
 	w.Strict()
 	w.Script(script)
 	db := w.Client("ada", options...)
@@ -249,8 +249,8 @@ func unknownOnce(w *simtest.World, script string, options []tikvx.ClientOption) 
 	require.Equal(w, "1", v)
 }
 
-// Transactions that lock what they change wait for each other. Each committed one has taken one piece.
-func TestLockedStock(t *testing.T) {
+// Pessimistic transactions decrement a stock count under faults. Each committed transaction must take exactly one item.
+func TestGetForUpdateLosesNoUpdateUnderFaults(t *testing.T) {
 	t.Parallel()
 	simtest.RunBoth(t, allFaultsConfig, func(w *simtest.World, db *tikvx.Client) {
 		w.Strict()
@@ -289,13 +289,13 @@ func buy(ctx context.Context, db *tikvx.Client, stock []byte) error {
 		if err != nil {
 			return err
 		}
-		return tx.Put(stock, less(v))
+		return tx.Put(stock, decrement(v))
 	}, tikvx.Pessimistic())
 	return err
 }
 
-// less is one piece less.
-func less(v []byte) []byte {
+// decrement returns the decimal number v minus one.
+func decrement(v []byte) []byte {
 	n, err := strconv.Atoi(string(v))
 	if err != nil {
 		panic(err)
@@ -303,14 +303,14 @@ func less(v []byte) []byte {
 	return []byte(strconv.Itoa(n - 1))
 }
 
-// informed is a transaction, and the value that it was told last for each key; "" is absent.
-type informed struct {
-	tx   *app.Txn
-	told map[string]string
+// trackedTxn is a transaction, with the last value that it has returned for each key. "" means that the key is absent.
+type trackedTxn struct {
+	tx       *app.Txn
+	lastRead map[string]string
 }
 
-// call reads or locks keys in one of the ways there are.
-func (in *informed) call(ctx context.Context, how string, keys []string) (err error) {
+// call reads or locks keys in the way that how names.
+func (in *trackedTxn) call(ctx context.Context, how string, keys []string) (err error) {
 	var pairs app.Pairs
 	switch list := keyList(keys...); how {
 	case "lock":
@@ -331,12 +331,12 @@ func (in *informed) call(ctx context.Context, how string, keys []string) (err er
 	}
 	for _, k := range keys {
 		value, _ := pairs.Get([]byte(k))
-		in.told[k] = string(value)
+		in.lastRead[k] = string(value)
 	}
 	return nil
 }
 
-// tryToSet writes or deletes a key unless it is locked, and reports whether it did.
+// tryToSet writes a key, or deletes it if value is "", unless the key is locked. It reports whether it succeeded.
 func tryToSet(ctx context.Context, db *app.Client, key, value string) bool {
 	return db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
 		if _, err := tx.Lock(ctx, keyList(key), app.NoWait()); err != nil {
@@ -349,7 +349,7 @@ func tryToSet(ctx context.Context, db *app.Client, key, value string) bool {
 	}, app.Pessimistic()) == nil
 }
 
-// However a pessimistic transaction has read and locked keys, it overwrites only the value that it was told last.
+// However a pessimistic transaction has read and locked a key, it overwrites only the value that it last returned.
 func TestOnlyKnownValuesAreOverwritten(t *testing.T) {
 	t.Parallel()
 	type step struct {
@@ -367,7 +367,7 @@ func TestOnlyKnownValuesAreOverwritten(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		c, data := newCluster(t, "m"), map[string]string{}
 		for _, script := range rapid.SliceOfN(steps, 10, 10).Draw(r, "transactions") {
-			in, err := informed{told: map[string]string{}}, error(nil)
+			in, err := trackedTxn{lastRead: map[string]string{}}, error(nil)
 			c.do(func(ctx context.Context) {
 				if in.tx, err = c.db.Begin(ctx, app.Pessimistic()); err != nil {
 					return
@@ -394,17 +394,17 @@ func TestOnlyKnownValuesAreOverwritten(t *testing.T) {
 				require.ErrorIs(r, err, app.ErrConflict)
 				continue
 			}
-			if told, ok := in.told["a"]; ok {
-				require.Equal(r, data["a"], told, "%+v", script)
+			if last, ok := in.lastRead["a"]; ok {
+				require.Equal(r, data["a"], last, "%+v", script)
 			}
 			data["a"] = ""
 		}
 	})
 }
 
-// GetForUpdate beside a write is ErrConcurrentUse, or returns what the transaction has written. It does not read the
-// write buffer while the other call changes it, which the race detector finds at once.
-func TestGetForUpdateBesideAWrite(t *testing.T) {
+// A GetForUpdate that runs concurrently with a write returns ErrConcurrentUse or the transaction's own value. It must
+// not read the write buffer while the other call modifies it, which the race detector would report.
+func TestGetForUpdateDetectsAConcurrentWrite(t *testing.T) {
 	t.Parallel()
 	db, wall, err := embed.Open(sim.Config{})
 	require.NoError(t, err)
@@ -421,7 +421,7 @@ func TestGetForUpdateBesideAWrite(t *testing.T) {
 		writer.Go(func() {
 			for i := 0; !done.Load(); i++ {
 				_ = tx.Put(fmt.Append(nil, "k", i%1000), key)
-				for range 2000 { // leaves the transaction to the reader most of the time
+				for range 2000 { // spin, so that the reader can use the transaction most of the time
 					done.Load()
 				}
 			}
@@ -435,7 +435,7 @@ func TestGetForUpdateBesideAWrite(t *testing.T) {
 	}
 }
 
-// getOwnForUpdate reads a key that the transaction has written as its own value.
+// getOwnForUpdate checks GetForUpdate on a key that the transaction has written with the key as its value.
 func getOwnForUpdate(ctx context.Context, t *testing.T, tx *app.Txn, key []byte) {
 	value, err := tx.GetForUpdate(ctx, key)
 	if !errors.Is(err, app.ErrConcurrentUse) && string(value) != string(key) {

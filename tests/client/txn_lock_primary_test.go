@@ -17,8 +17,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// primaryLosses are calls that lock "a" as the primary, wait for "busy" in vain, and so give "a" up.
-func primaryLosses() map[string]func(context.Context, *tikvx.Txn) error {
+// primaryReleasers returns calls that lock "a" as the primary, time out waiting for "busy", and so release "a" again.
+func primaryReleasers() map[string]func(context.Context, *tikvx.Txn) error {
 	wait := tikvx.WaitUpTo(1200 * time.Millisecond)
 	return map[string]func(context.Context, *tikvx.Txn) error{
 		"statement": func(ctx context.Context, tx *tikvx.Txn) error {
@@ -35,10 +35,11 @@ func primaryLosses() map[string]func(context.Context, *tikvx.Txn) error {
 	}
 }
 
-// An operator finds the primary with Admin.Locks. Whenever it aborts the transaction, both are told the same outcome.
+// An operator finds the primary with Admin.Locks, and aborts the transaction at various points. The operator and the
+// transaction must get the same outcome.
 func TestAbortedTransactionNeverCommits(t *testing.T) {
 	t.Parallel()
-	for name, giveUp := range primaryLosses() {
+	for name, giveUp := range primaryReleasers() {
 		for _, when := range []string{
 			"at once", "after the release", "after the next lock", "after a shared lock", "after the commit",
 		} {
@@ -47,10 +48,10 @@ func TestAbortedTransactionNeverCommits(t *testing.T) {
 					ctx, operator := w.Context(), w.Client("operator")
 					blocker, tx := beginLocking(w, operator, "busy"), beginLocking(w, db)
 					var id tikvx.TxnID
-					var told error
+					var abortErr error
 					abort := func(now string) {
 						if now == when {
-							_, told = operator.AbortTxn(ctx, id)
+							_, abortErr = operator.AbortTxn(ctx, id)
 						}
 					}
 					w.Go("operator", func(ctx context.Context) error {
@@ -77,7 +78,7 @@ func TestAbortedTransactionNeverCommits(t *testing.T) {
 					time.Sleep(time.Second)
 					abort("after the commit")
 					require.Equal(w, when == "after the commit", err == nil, "%v", err)
-					require.Equal(w, tikvx.OutcomeOf(err), tikvx.OutcomeOf(told), "%v", told)
+					require.Equal(w, tikvx.OutcomeOf(err), tikvx.OutcomeOf(abortErr), "%v", abortErr)
 					w.NoErr(blocker.Rollback(ctx))
 				})
 			})
@@ -104,7 +105,7 @@ func TestOutcomeIsFoundByAFormerPrimaryThatIsStillPrewritten(t *testing.T) {
 	})
 }
 
-// A worker skips a job after it has locked it, and another worker takes that job for long.
+// A worker locks a job and then skips it. Another worker then locks that job for a long time.
 func TestCommitWaitsBrieflyForFormerPrimary(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
@@ -126,7 +127,7 @@ func TestCommitWaitsBrieflyForFormerPrimary(t *testing.T) {
 	})
 }
 
-// A key that the transaction has only waited for was never its primary on a store.
+// The transaction has only waited for the key, so the key was never its primary on a store.
 func TestCommitDoesNotWaitForKeyThatWasNeverLocked(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
@@ -139,7 +140,7 @@ func TestCommitDoesNotWaitForKeyThatWasNeverLocked(t *testing.T) {
 	})
 }
 
-// The transaction is old enough for a GC barrier when it gives up its primary.
+// The transaction is old enough to have a GC barrier when it releases its primary.
 func TestOldTransactionLeavesNoBarrier(t *testing.T) {
 	t.Parallel()
 	for _, commits := range []bool{true, false} {
@@ -150,7 +151,7 @@ func TestOldTransactionLeavesNoBarrier(t *testing.T) {
 				_, err := tx.GetForUpdate(ctx, b("missing"))
 				return err
 			}), tikvx.ErrNotFound)
-			if commits { // otherwise it is left behind without locks
+			if commits { // otherwise the transaction stays open without locks
 				w.NoErr(commitUnless(w, tx, errors.Join(lock(ctx, tx, "k"), tx.Put(b("k"), b("v")))))
 			}
 			time.Sleep(3 * time.Hour)
@@ -161,8 +162,8 @@ func TestOldTransactionLeavesNoBarrier(t *testing.T) {
 	}
 }
 
-// TestLostPrimaryIsLockedAgain: a store loses the lock on the primary. The transaction gets it back, unless the key was
-// written meanwhile, which the next call reports.
+// A store loses the primary lock. The transaction locks the key again, unless it was written meanwhile. In that case
+// the next call reports a conflict.
 func TestLostPrimaryIsLockedAgain(t *testing.T) {
 	t.Parallel()
 	for _, written := range []bool{false, true} {
@@ -195,8 +196,8 @@ func TestLostPrimaryIsLockedAgain(t *testing.T) {
 	}
 }
 
-// TestLostPrimaryRunsAgain: Update runs a transaction again whose read has said that it cannot be committed any more.
-func TestLostPrimaryRunsAgain(t *testing.T) {
+// A read reports that the transaction has lost its primary lock and cannot commit. Update must retry it.
+func TestUpdateRetriesAfterALostPrimary(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 		runs := 0
@@ -224,7 +225,7 @@ func TestLostPrimaryRunsAgain(t *testing.T) {
 	})
 }
 
-// TestLostSecondaryIsReported: all locks are lost. The next read says if any of their keys was written meanwhile.
+// All locks are lost. The next read reports a conflict if one of the locked keys was written meanwhile.
 func TestLostSecondaryIsReported(t *testing.T) {
 	t.Parallel()
 	for written, want := range map[string]error{"z": app.ErrConflict, "unlocked": app.ErrNotFound} {

@@ -21,17 +21,16 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestManyWaitForOneLock: transactions that wait for a lock get it in the order in which they came, with a few requests
-// and a few kilobytes of memory each.
-// It measures the heap, so it does not run in parallel with other tests.
-func TestManyWaitForOneLock(t *testing.T) {
+// Waiting transactions get a lock in arrival order, and each needs only a few requests and a few kilobytes of memory.
+// The test measures the heap, so it does not run in parallel with other tests.
+func TestManyLockWaitersAreServedInOrderAndCheaply(t *testing.T) {
 	for _, waiters := range []int{10, 300, 3000} {
-		t.Run(fmt.Sprint(waiters), func(t *testing.T) { manyWait(t, waiters, false) })
-		t.Run(fmt.Sprint(waiters, " with other locks"), func(t *testing.T) { manyWait(t, waiters, true) })
+		t.Run(fmt.Sprint(waiters), func(t *testing.T) { checkManyWaiters(t, waiters, false) })
+		t.Run(fmt.Sprint(waiters, " with other locks"), func(t *testing.T) { checkManyWaiters(t, waiters, true) })
 	}
 }
 
-func manyWait(t *testing.T, waiters int, holders bool) {
+func checkManyWaiters(t *testing.T, waiters int, holders bool) {
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
 	defer w.Close()
@@ -40,8 +39,8 @@ func manyWait(t *testing.T, waiters int, holders bool) {
 	require.NoError(t, err)
 	var order, want []int
 	var failure error
-	left, before, waiting := waiters, heap(), uint64(0)
-	w.After(w.Now().Add(time.Second+time.Duration(waiters)*time.Millisecond), func() { waiting = heap() })
+	left, before, waiting := waiters, heapInUse(), uint64(0)
+	w.After(w.Now().Add(time.Second+time.Duration(waiters)*time.Millisecond), func() { waiting = heapInUse() })
 	for i := range waiters {
 		want = append(want, i)
 		w.Go(fmt.Sprint(i), func(task *sim.Task) {
@@ -53,7 +52,7 @@ func manyWait(t *testing.T, waiters int, holders bool) {
 			failure = errors.Join(failure, db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
 				if holders {
 					require.NoError(t, lock(ctx, tx, fmt.Sprint("own", i)))
-					task.Sleep(begin.Add(time.Second).Sub(w.Now())) // whatever that lock has taken
+					task.Sleep(begin.Add(time.Second).Sub(w.Now())) // keeps the arrival order, however long that lock took
 				}
 				if _, err := tx.Lock(ctx, [][]byte{[]byte("k")}); err != nil {
 					return err
@@ -67,15 +66,15 @@ func manyWait(t *testing.T, waiters int, holders bool) {
 	require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return left == 0 }))
 	require.NoError(t, failure)
 	require.Equal(t, want, order)
-	require.LessOrEqual(t, requests.count(ports.VerbPessimisticLock), 4*waiters) // also those for other keys
+	require.LessOrEqual(t, requests.count(ports.VerbPessimisticLock), 4*waiters) // includes the requests for other keys
 
-	if waiters > 1000 { // the client itself needs some memory, too
-		require.Less(t, waiting, before+uint64(waiters)*waiterBytes)
+	if waiters > 1000 { // with fewer waiters, the client's own memory would dominate
+		require.Less(t, waiting, before+uint64(waiters)*maxBytesPerWaiter)
 	}
 }
 
-// TestDeadlockInQueue: a deadlock is found soon, also if the transactions in it wait in their clients behind others.
-func TestDeadlockInQueue(t *testing.T) {
+// A deadlock is detected quickly, even if its transactions wait behind others in the client's lock wait queue.
+func TestDeadlockIsDetectedBehindQueuedWaiters(t *testing.T) {
 	t.Parallel()
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
@@ -85,7 +84,8 @@ func TestDeadlockInQueue(t *testing.T) {
 	ctx, cancel := embed.Context(w, time.Minute)
 	defer cancel()
 	begin, deadlocks, left := w.Now().Add(time.Second), 0, 4
-	// The first two wait for "a" and "z", and the holders of these keys wait behind them for each other.
+	// The first two transactions wait for "a" and "z". The holders of these keys queue behind them and wait for each
+	// other.
 	for i, keys := range [][2]string{{"1", "a"}, {"2", "z"}, {"z", "a"}, {"a", "z"}} {
 		w.Go(fmt.Sprint(i), func(task *sim.Task) {
 			defer func() { left-- }()
@@ -104,20 +104,19 @@ func TestDeadlockInQueue(t *testing.T) {
 	require.Equal(t, 1, deadlocks)
 }
 
-// waiterBytes is more than a waiting transaction may have in memory, its task in the simulator included.
-const waiterBytes = 8 << 10
+// maxBytesPerWaiter is the memory limit for one waiting transaction, including its simulator task.
+const maxBytesPerWaiter = 8 << 10
 
-// heap returns the bytes that are in use.
-func heap() uint64 {
+// heapInUse returns the number of live heap bytes.
+func heapInUse() uint64 {
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return m.HeapAlloc
 }
 
-// TestImpatientWaiters: a call that leaves the queue at the end of its patience says whose lock it has waited for, and
-// the others go on.
-func TestImpatientWaiters(t *testing.T) {
+// A call that times out in the lock wait queue names the lock's holder, and does not block the other calls.
+func TestTimedOutWaitersNameTheLockHolder(t *testing.T) {
 	t.Parallel()
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
@@ -131,17 +130,17 @@ func TestImpatientWaiters(t *testing.T) {
 		w.Go(fmt.Sprint(i), func(task *sim.Task) {
 			defer func() { left-- }()
 			task.Sleep(time.Duration(i) * time.Millisecond)
-			patience := time.Duration(1+i%4) * 500 * time.Millisecond
+			timeout := time.Duration(1+i%4) * 500 * time.Millisecond
 			ctx, cancel := embed.Context(w, time.Minute)
 			if i%8 > 3 {
 				cancel()
-				ctx, cancel = embed.Context(w, patience)
+				ctx, cancel = embed.Context(w, timeout)
 			}
 			defer cancel()
 			began := w.Now()
 			tx, err := db.Begin(ctx, app.Pessimistic())
 			if err == nil {
-				_, err = tx.Lock(ctx, [][]byte{[]byte("k")}, app.WaitUpTo(patience))
+				_, err = tx.Lock(ctx, [][]byte{[]byte("k")}, app.WaitUpTo(timeout))
 			}
 			took := w.Now().Sub(began)
 			var e *app.Error
@@ -151,9 +150,9 @@ func TestImpatientWaiters(t *testing.T) {
 				task.Sleep(100 * time.Millisecond)
 				failure = errors.Join(failure, tx.Rollback(context.Background()))
 			case errors.As(err, &e) && e.Awaited.Holder == 0:
-				unaware++ // its turn has come too late
-			case took > patience+20*time.Millisecond:
-				failure = errors.Join(failure, fmt.Errorf("%d has waited for %v of %v: %w", i, took, patience, err))
+				unaware++ // the call reached the front of the queue too late to see the holder
+			case took > timeout+20*time.Millisecond:
+				failure = errors.Join(failure, fmt.Errorf("%d has waited for %v of %v: %w", i, took, timeout, err))
 			}
 		})
 	}
@@ -163,7 +162,7 @@ func TestImpatientWaiters(t *testing.T) {
 	require.Less(t, unaware, callers/10)
 }
 
-// TestFreeKeyIsNotAwaited: a call that waits for one of its keys does not keep others of the client from the rest.
+// A call that waits for one of its keys does not block the client's other calls on its remaining keys.
 func TestFreeKeyIsNotAwaited(t *testing.T) {
 	t.Parallel()
 	runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
@@ -189,8 +188,7 @@ func TestFreeKeyIsNotAwaited(t *testing.T) {
 	})
 }
 
-// TestLostRequestDelaysOthersBriefly: other transactions that want the key do not wait for the answer to a request that
-// was lost.
+// One lock request is lost. Other transactions that need the key do not wait until that request times out.
 func TestLostRequestDelaysOthersBriefly(t *testing.T) {
 	t.Parallel()
 	runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
@@ -214,8 +212,8 @@ func TestLostRequestDelaysOthersBriefly(t *testing.T) {
 	})
 }
 
-// TestWaitersOfACrashedClient: a process that ends while its calls wait for their turn does no harm to the rest.
-func TestWaitersOfACrashedClient(t *testing.T) {
+// A client crashes while its calls are in the lock wait queue. The key must be free for other clients afterwards.
+func TestWaitersOfACrashedClientLeaveNoLock(t *testing.T) {
 	t.Parallel()
 	runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
 		awaited, err := beginAndLock(ctx, h.other, "k")
@@ -238,8 +236,8 @@ func TestWaitersOfACrashedClient(t *testing.T) {
 	})
 }
 
-// TestFreeHotKeyIsNotAwaited: a call that wants a hot key and waits for another one does not hold up the others that
-// want the hot key, whether the other key is kept by one transaction or passes through many.
+// One call needs a hot key and waits for a second key. It must not delay other calls that need the hot key, whether one
+// transaction or many in turn hold the second key.
 func TestFreeHotKeyIsNotAwaited(t *testing.T) {
 	t.Parallel()
 	for _, holders := range []int{1, 100} {
@@ -287,9 +285,9 @@ func TestFreeHotKeyIsNotAwaited(t *testing.T) {
 	}
 }
 
-// TestOrderOfWaiters: callers of one client get a lock in the order in which they have asked for it, however long each
-// of them keeps it, and whenever their transactions have begun.
-func TestOrderOfWaiters(t *testing.T) {
+// Callers of one client get a lock in the order of their calls, regardless of their start_ts and of how long each holds
+// the lock.
+func TestWaitersGetTheLockInCallOrder(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		w, err := sim.New(sim.Config{})
@@ -333,8 +331,8 @@ func TestOrderOfWaiters(t *testing.T) {
 	})
 }
 
-// lockOrder returns the order in which the clients a, b and c, which begin to wait in this order, get a key that is
-// released so long after a has begun.
+// lockOrder returns the order in which the clients a, b and c get a key. They start to wait in that order, and the key
+// is released at the given time after a has started.
 func lockOrder(t *testing.T, release time.Duration) (order string) {
 	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 		holder := beginLocking(w, db, "k")
@@ -359,8 +357,8 @@ func lockOrder(t *testing.T, release time.Duration) (order string) {
 	return order
 }
 
-// A store keeps a waiting request for a second at most. A release before the next request arrives goes to the next
-// waiter, but the first one keeps its place for the release after that.
+// A store keeps a waiting request for at most one second. If the key is released before the client's next request
+// arrives, the second waiter gets it. The first waiter keeps its place for the following release.
 func TestStatementKeepsItsPlaceWhenItsWaitIsRenewed(t *testing.T) {
 	t.Parallel()
 	for late := time.Duration(0); late < 10*time.Millisecond; late += 500 * time.Microsecond {

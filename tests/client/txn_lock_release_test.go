@@ -16,8 +16,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestReleaseIsBounded: a transaction that is given up while no store answers returns after the default time of a call.
-func TestReleaseIsBounded(t *testing.T) {
+// When no store responds, a rollback returns after the default timeout.
+func TestRollbackIsBoundedByTheDefaultTimeout(t *testing.T) {
 	t.Parallel()
 	hang := func(h *holderTest) ports.Instant {
 		for _, s := range h.w.Stores() {
@@ -47,23 +47,23 @@ func TestReleaseIsBounded(t *testing.T) {
 	})
 	runWithHolder(t, opts, func(_ context.Context, h *holderTest) error {
 		var since ports.Instant
-		enough := errors.New("enough")
+		errAbort := errors.New("enough")
 		err := h.holder.Update(context.Background(), func(ctx context.Context, tx *app.Txn) error {
 			if _, err := tx.Lock(ctx, keys); err != nil {
 				return err
 			}
 			since = hang(h)
-			return enough
+			return errAbort
 		}, app.Pessimistic())
-		if !errors.Is(err, enough) {
+		if !errors.Is(err, errAbort) {
 			return fmt.Errorf("the update has returned %w", err)
 		}
 		return bounded(h, since)
 	})
 }
 
-// TestDeadLocksAreMetTogether: locks that a client has left when it died cost a waiting time once, not for each key.
-func TestDeadLocksAreMetTogether(t *testing.T) {
+// A crashed client's expired locks cost one wait in total, not one for each key.
+func TestExpiredLocksCostOneWaitInTotal(t *testing.T) {
 	t.Parallel()
 	runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
 		var keys [][]byte
@@ -95,9 +95,8 @@ func TestDeadLocksAreMetTogether(t *testing.T) {
 	})
 }
 
-// TestPrimaryLivesWhileOthersAreAwaited: the first call that locks keys keeps those that it has while it waits for
-// others.
-func TestPrimaryLivesWhileOthersAreAwaited(t *testing.T) {
+// A transaction's first Lock call keeps its acquired locks alive while it waits for the remaining keys.
+func TestPrimaryIsKeptAliveDuringALockWait(t *testing.T) {
 	t.Parallel()
 	runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
 		h.run(func(ctx context.Context, task *sim.Task) {
@@ -130,8 +129,7 @@ func TestPrimaryLivesWhileOthersAreAwaited(t *testing.T) {
 	})
 }
 
-// TestEndedTransactionHoldsNothing: a goroutine that still uses a transaction when the function of Update has returned
-// does not keep its locks.
+// A goroutine still uses a transaction after Update's function has returned. The transaction must not keep its locks.
 func TestEndedTransactionHoldsNothing(t *testing.T) {
 	t.Parallel()
 	key := []byte("k")
@@ -169,20 +167,20 @@ func TestEndedTransactionHoldsNothing(t *testing.T) {
 	}
 }
 
-// TestFailedLockFreesKeys: a call that fails gives up what it has locked, at whatever timestamp, although its
-// transaction stays open.
+// A failed Lock call releases the locks that it took, at any for_update_ts, although its transaction stays open.
 func TestFailedLockFreesKeys(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		any := rapid.SampledFrom([]string{"a", "b", "c", "x", "y", "z"})
 		keys := rapid.SliceOfNDistinct(any, 2, 6, rapid.ID).Draw(t, "keys")
 		newer := rapid.SliceOf(rapid.SampledFrom(keys[1:])).Draw(t, "newer")
-		runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error { return h.fails(ctx, keys, newer) })
+		runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error { return h.checkFailedLock(ctx, keys, newer) })
 	})
 }
 
-// fails locks keys of which another transaction has the first one, and some have been written since.
-func (h *holderTest) fails(ctx context.Context, keys, newer []string) error {
+// checkFailedLock locks keys while another transaction holds the first one, and after the keys in newer were written.
+// It checks that the call fails and leaves the other keys free.
+func (h *holderTest) checkFailedLock(ctx context.Context, keys, newer []string) error {
 	tx, err := h.holder.Begin(ctx, app.Pessimistic())
 	if err != nil {
 		return err
@@ -214,16 +212,16 @@ func (h *holderTest) fails(ctx context.Context, keys, newer []string) error {
 	return errors.Join(awaited.Rollback(ctx), tx.Rollback(ctx))
 }
 
-// TestUnfinishedLocks: a call that locks keys and ends before it is done gives up what its requests lock, also those
-// whose answers are lost, and those that reach their store after the call has returned. Its transaction stays open.
-func TestUnfinishedLocks(t *testing.T) {
+// A Lock call that times out releases all its locks, including those whose replies were lost and those whose requests
+// arrive after the call has returned. Its transaction stays open.
+func TestTimedOutLockCallReleasesItsLocks(t *testing.T) {
 	t.Parallel()
 	failed := 0
 	rapid.Check(t, func(t *rapid.T) {
 		seed := rapid.Uint64().Draw(t, "seed")
 		share := rapid.SampledFrom([]float64{0, 0.5}).Draw(t, "share of broken connections")
 		detours := rapid.SampledFrom([]float64{0, 0.5}).Draw(t, "share of late requests")
-		patience := time.Duration(rapid.IntRange(1, 100).Draw(t, "ms")) * time.Millisecond
+		timeout := time.Duration(rapid.IntRange(1, 100).Draw(t, "ms")) * time.Millisecond
 		keys := keyList("b", "c", "d", "e", "f")[:rapid.IntRange(1, 5).Draw(t, "keys")]
 		w, err := sim.New(sim.Config{Seed: seed, Splits: keyList("c", "e")})
 		require.NoError(t, err)
@@ -242,10 +240,10 @@ func TestUnfinishedLocks(t *testing.T) {
 			_, err = tx.Lock(ctx, keyList("a"))
 			require.NoError(t, err)
 			faults.rate, faults.detourRate = share, detours
-			if lockSome(w, tx, keys, patience) != nil {
+			if lockWithTimeout(w, tx, keys, timeout) != nil {
 				failed++
 				task.Sleep(time.Minute)
-				require.Len(t, w.Locks(), 1, "the call has failed after %v", patience)
+				require.Len(t, w.Locks(), 1, "the call has failed after %v", timeout)
 			}
 			require.NoError(t, tx.Rollback(ctx))
 		})
@@ -254,34 +252,35 @@ func TestUnfinishedLocks(t *testing.T) {
 	require.Positive(t, failed)
 }
 
-// lockSome locks some keys, and gives up after a time.
-func lockSome(w *sim.World, tx *app.Txn, keys [][]byte, patience time.Duration) error {
-	short, cancel := embed.Context(w, patience)
+// lockWithTimeout locks keys with a context that expires after the given timeout.
+func lockWithTimeout(w *sim.World, tx *app.Txn, keys [][]byte, timeout time.Duration) error {
+	short, cancel := embed.Context(w, timeout)
 	defer cancel()
 	_, err := tx.Lock(short, keys)
 	return err
 }
 
-// TestLocksOfUnknownOutcome: a client removes the locks of a fast commit whose caller left in doubt, as soon as they
-// have expired, though nothing else meets them.
-func TestLocksOfUnknownOutcome(t *testing.T) {
+// A fast commit times out with an unknown outcome. The client resolves its own locks as soon as they have expired,
+// although no other call meets them.
+func TestClientResolvesItsLocksAfterAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	for _, fault := range []string{"lose-reply", "lose-request", "lose-reply times=1000"} {
-		leaveInDoubt(t, fault+" verb=Prewrite client=holder", app.FastCommits())
+		checkUnknownCommitCleanup(t, fault+" verb=Prewrite client=holder", app.FastCommits())
 	}
 }
 
-// TestLostCommitIsRepeated: a client that commits in two phases sends a lost commit again when its caller has left, so
-// that the transaction leaves no locks.
-func TestLostCommitIsRepeated(t *testing.T) {
+// A two-phase commit times out after its Commit request or the reply was lost. The client retries in the background, so
+// the transaction leaves no locks.
+func TestLostCommitIsRetriedInTheBackground(t *testing.T) {
 	t.Parallel()
 	for _, fault := range []string{"lose-reply", "lose-request"} {
-		leaveInDoubt(t, fault+" verb=Commit client=holder")
+		checkUnknownCommitCleanup(t, fault+" verb=Commit client=holder")
 	}
 }
 
-// leaveInDoubt leaves a commit under a fault, so that its outcome is unknown, and waits until no lock is left.
-func leaveInDoubt(t *testing.T, script string, opts ...app.ClientOption) {
+// checkUnknownCommitCleanup runs a commit whose outcome the script makes unknown, and checks that its locks are gone
+// after three seconds.
+func checkUnknownCommitCleanup(t *testing.T, script string, opts ...app.ClientOption) {
 	t.Helper()
 	runWithHolder(t, opts, func(_ context.Context, h *holderTest) error {
 		if err := h.w.Script(script); err != nil {
@@ -302,9 +301,9 @@ func leaveInDoubt(t *testing.T, script string, opts ...app.ClientOption) {
 	})
 }
 
-// TestLocksBesideCheckedKey: a key that was inserted and deleted is only checked. That it has no lock does not keep the
-// locks of the other keys from being removed after an unknown outcome.
-func TestLocksBesideCheckedKey(t *testing.T) {
+// A key that was inserted and deleted is only checked, and has no lock. That must not prevent the cleanup of the other
+// keys' locks after an unknown outcome.
+func TestCheckedKeyDoesNotPreventLockCleanup(t *testing.T) {
 	t.Parallel()
 	runWithHolder(t, []app.ClientOption{app.FastCommits()}, func(_ context.Context, h *holderTest) error {
 		if err := h.w.Script("lose-reply verb=Commit client=holder times=1000"); err != nil {

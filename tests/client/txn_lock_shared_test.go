@@ -22,8 +22,8 @@ import (
 
 var parent = [][]byte{[]byte("parent")}
 
-// child begins a transaction that has inserted a key, and locks the parent with others.
-func child(ctx context.Context, w *simtest.World, db *app.Client, key string, opts ...app.LockOption) *app.Txn {
+// beginChild begins a transaction that inserts a key and takes a shared lock on the parent key.
+func beginChild(ctx context.Context, w *simtest.World, db *app.Client, key string, opts ...app.LockOption) *app.Txn {
 	tx, err := db.Begin(ctx, app.Pessimistic())
 	require.NoError(w, err)
 	require.NoError(w, tx.Insert([]byte(key), []byte("child")))
@@ -32,8 +32,8 @@ func child(ctx context.Context, w *simtest.World, db *app.Client, key string, op
 	return tx
 }
 
-// sharers returns the kinds of the locks on the parent.
-func sharers(w *simtest.World) (kinds []ports.LockKind) {
+// sharedLockKinds returns the kind of each shared lock on the parent key.
+func sharedLockKinds(w *simtest.World) (kinds []ports.LockKind) {
 	w.Do(func(world *sim.World) {
 		for _, l := range world.Engine().Lock(parent[0]).Shared() {
 			kinds = append(kinds, l.Kind)
@@ -42,16 +42,18 @@ func sharers(w *simtest.World) (kinds []ports.LockKind) {
 	return kinds
 }
 
-// TestSharedLocks: transactions lock a key at the same time. One that wants it for itself waits for the last of them,
-// whether they are committed or not, and keeps others out while it waits.
-func TestSharedLocks(t *testing.T) {
+// Three transactions share a lock. An exclusive lock waits until all have committed or rolled back, and blocks new
+// shared locks while it waits.
+func TestExclusiveLockWaitsForAllSharedLocks(t *testing.T) {
 	t.Parallel()
 	for name, commits := range map[string]bool{"commit": true, "rollback": false} {
 		t.Run(name, func(t *testing.T) {
 			runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 				require.NoError(w, put(ctx, db, "parent", "1"))
-				txns := []*app.Txn{child(ctx, w, db, "a"), child(ctx, w, db, "b"), child(ctx, w, w.Client("other"), "z")}
-				require.Equal(w, slices.Repeat([]ports.LockKind{ports.KindPessimisticLock}, 3), sharers(w))
+				txns := []*app.Txn{
+					beginChild(ctx, w, db, "a"), beginChild(ctx, w, db, "b"), beginChild(ctx, w, w.Client("other"), "z"),
+				}
+				require.Equal(w, slices.Repeat([]ports.LockKind{ports.KindPessimisticLock}, 3), sharedLockKinds(w))
 				s, err := db.Snapshot(ctx)
 				require.NoError(w, err)
 				require.Equal(w, "parent=1", scanText(w, s.Scan(ctx)), "reads take no notice")
@@ -64,7 +66,7 @@ func TestSharedLocks(t *testing.T) {
 						return cmp.Or(err, tx.Delete(parent[0]))
 					}, app.Pessimistic())
 				})
-				time.Sleep(30 * time.Second) // the locks are kept alive
+				time.Sleep(30 * time.Second) // heartbeats keep the locks alive
 				late, err := db.Begin(ctx, app.Pessimistic())
 				require.NoError(w, err)
 				require.NoError(w, late.Put([]byte("late"), []byte("1")))
@@ -73,7 +75,7 @@ func TestSharedLocks(t *testing.T) {
 				require.NoError(w, late.Rollback(ctx))
 				for i, tx := range txns {
 					require.Zero(w, freed)
-					require.Len(w, sharers(w), 3-i)
+					require.Len(w, sharedLockKinds(w), 3-i)
 					if !commits {
 						require.NoError(w, tx.Rollback(ctx))
 						continue
@@ -96,8 +98,8 @@ func TestSharedLocks(t *testing.T) {
 	}
 }
 
-// TestSharedLockWaits: a shared lock waits for a transaction that has the key for itself, and finds what it has done.
-func TestSharedLockWaits(t *testing.T) {
+// A shared lock waits for an exclusive lock, and then sees its holder's writes.
+func TestSharedLockWaitsForAnExclusiveLock(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 		require.NoError(w, put(ctx, db, "parent", "1"))
@@ -123,8 +125,8 @@ func TestSharedLockWaits(t *testing.T) {
 	})
 }
 
-// TestSharedLockReturnsValues: the locked version is returned, also when the answer to the request was lost. A store
-// says of a lock that the transaction has already that the key is absent.
+// The call returns the locked version, even if the first reply was lost. A store reports the key as absent if the
+// transaction already holds the shared lock.
 func TestSharedLockReturnsValues(t *testing.T) {
 	t.Parallel()
 	for _, script := range []string{"", "lose-reply verb=PessimisticLock"} {
@@ -153,8 +155,8 @@ func TestSharedLockReturnsValues(t *testing.T) {
 	}
 }
 
-// TestSharedLocksAreNoConflict: a committed shared lock leaves a version behind that has changed nothing. A transaction
-// that has read the key before can lock it nevertheless; one that is overtaken by a write cannot.
+// A committed shared lock leaves a record that changes no value. A transaction that read the key before that can still
+// take a shared lock. After a real write it cannot.
 func TestSharedLocksAreNoConflict(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
@@ -168,7 +170,7 @@ func TestSharedLocksAreNoConflict(t *testing.T) {
 			return tx
 		}
 		lucky, late := begin("b"), begin("c")
-		_, err := child(ctx, w, db, "a").Commit(ctx)
+		_, err := beginChild(ctx, w, db, "a").Commit(ctx)
 		require.NoError(w, err)
 		time.Sleep(time.Second)
 		_, err = lucky.Lock(ctx, parent, app.Shared())
@@ -182,9 +184,9 @@ func TestSharedLocksAreNoConflict(t *testing.T) {
 	})
 }
 
-// TestSharedLockOfDeadClient: the locks of a dead client are removed by the next writer of the key, while those of
-// others stay. If it had committed, the key is left as that says.
-func TestSharedLockOfDeadClient(t *testing.T) {
+// The next writer of a key resolves a crashed client's shared lock, and waits for the live ones. If the crashed client
+// had committed, its writes remain.
+func TestWriterResolvesSharedLockOfACrashedClient(t *testing.T) {
 	t.Parallel()
 	rivals := map[string]func(ctx context.Context, db *app.Client) error{
 		"optimistic": func(ctx context.Context, db *app.Client) error { return put(ctx, db, "parent", "2") },
@@ -208,7 +210,7 @@ func TestSharedLockOfDeadClient(t *testing.T) {
 			t.Run(fmt.Sprint(name, " ", commits), func(t *testing.T) {
 				runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 					require.NoError(w, put(ctx, db, "parent", "1"))
-					dead, alive := child(ctx, w, w.Client("dead"), "a"), child(ctx, w, db, "b")
+					dead, alive := beginChild(ctx, w, w.Client("dead"), "a"), beginChild(ctx, w, db, "b")
 					w.Script("lose-request client=dead verb=TxnHeartBeat times=1000000")
 					if commits {
 						w.Script("lose-request client=dead verb=Commit nth=2 times=1000000")
@@ -223,7 +225,7 @@ func TestSharedLockOfDeadClient(t *testing.T) {
 					})
 					time.Sleep(25 * time.Second)
 					require.False(w, written)
-					require.Len(w, sharers(w), 1)
+					require.Len(w, sharedLockKinds(w), 1)
 					_, err := alive.Commit(ctx)
 					require.NoError(w, err)
 					w.Wait()
@@ -240,9 +242,9 @@ func TestSharedLockOfDeadClient(t *testing.T) {
 	}
 }
 
-// TestOutcomeBehindSharedLocks: the outcome of a transaction is found although a dead client has left a shared lock on
-// its primary key, which keeps TiKV from answering.
-func TestOutcomeBehindSharedLocks(t *testing.T) {
+// A crashed client has left a shared lock on a transaction's primary key, so TiKV does not report the transaction's
+// status. ResolveOutcome must still find the outcome.
+func TestOutcomeIsResolvedDespiteSharedLocksOnThePrimary(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 		tx, err := db.Begin(ctx)
@@ -252,23 +254,22 @@ func TestOutcomeBehindSharedLocks(t *testing.T) {
 		require.NoError(w, err)
 		want, err := tx.Commit(ctx)
 		require.NoError(w, err)
-		child(ctx, w, w.Client("dead"), "a")
+		beginChild(ctx, w, w.Client("dead"), "a")
 		w.Script("lose-request client=dead verb=TxnHeartBeat times=1000000")
 		asking, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
 		commit, err := w.Client("other").ResolveOutcome(asking, id)
 		require.NoError(w, err)
 		require.Equal(w, want.TS, commit.TS)
-		require.Len(w, sharers(w), 1, "the lookup does not wait for the shared lock to go")
+		require.Len(w, sharedLockKinds(w), 1, "the lookup does not wait for the shared lock to go")
 	})
 }
 
-// TestSharedLockIsLost: a transaction whose shared lock is gone is not committed, since others may have changed the
-// key.
-func TestSharedLockIsLost(t *testing.T) {
+// A transaction that has lost a shared lock must not commit, because the key may have changed.
+func TestLostSharedLockAbortsTheCommit(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
-		tx := child(ctx, w, db, "a")
+		tx := beginChild(ctx, w, db, "a")
 		w.Do(func(world *sim.World) {
 			world.Engine().PessimisticRollback(&ports.PessimisticRollbackRequest{
 				Keys: parent, StartTS: tx.StartTS(), ForUpdateTS: ports.MaxTimestamp,
@@ -281,7 +282,6 @@ func TestSharedLockIsLost(t *testing.T) {
 	})
 }
 
-// TestSharedLocksCommitInTwoPhases, also if the client may commit with fewer requests.
 func TestSharedLocksCommitInTwoPhases(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, _ *app.Client) {
@@ -304,9 +304,8 @@ func TestSharedLocksCommitInTwoPhases(t *testing.T) {
 	})
 }
 
-// TestSharedMisuse: what contradicts a shared lock is refused before anything is sent, and leaves the transaction as it
-// is.
-func TestSharedMisuse(t *testing.T) {
+// Calls that contradict a shared lock fail before any request is sent, and leave the transaction unchanged.
+func TestCallsThatContradictASharedLockAreMisuse(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 		refused := func(err error, text string) {
@@ -329,7 +328,7 @@ func TestSharedMisuse(t *testing.T) {
 		refused(lock(tx), "Shared before anything is written")
 		require.NoError(w, tx.Rollback(ctx))
 
-		tx = child(ctx, w, db, "a")
+		tx = beginChild(ctx, w, db, "a")
 		w.Script("lose-request times=1000000")
 		refused(tx.Put(parent[0], []byte("2")), "both locked with Shared and written")
 		refused(tx.Insert(parent[0], []byte("2")), "both locked with Shared and written")
@@ -344,7 +343,7 @@ func TestSharedMisuse(t *testing.T) {
 		_, err = tx.Commit(ctx)
 		require.NoError(w, err)
 
-		// A lock that is not shared is enough, and stays.
+		// An exclusive lock satisfies a call with Shared, and stays exclusive.
 		tx = begin(app.Pessimistic())
 		_, err = tx.Lock(ctx, parent)
 		require.NoError(w, err)
@@ -355,8 +354,10 @@ func TestSharedMisuse(t *testing.T) {
 	})
 }
 
-// holders returns the transactions that share the lock on the parent, up to a timestamp, as it is listed.
-func holders(ctx context.Context, w *simtest.World, db *app.Client, maxTS ports.Timestamp) (list []ports.Timestamp) {
+// sharedLockHolders returns the start_ts of each holder of the parent's shared lock that Admin.Locks lists up to maxTS.
+func sharedLockHolders(
+	ctx context.Context, w *simtest.World, db *app.Client, maxTS ports.Timestamp,
+) (list []ports.Timestamp) {
 	for l, err := range db.Admin().Locks(ctx, app.KeyRange{Start: parent[0], End: []byte("parent0")}, maxTS) {
 		require.NoError(w, err)
 		for _, holder := range l.Shared {
@@ -366,18 +367,18 @@ func holders(ctx context.Context, w *simtest.World, db *app.Client, maxTS ports.
 	return list
 }
 
-// TestSharedLocksAreListedAndResolved: of a key that many have locked, all holders are listed, up to a timestamp, and
-// only the locks of dead clients are removed.
+// Admin.Locks lists all holders of a shared lock up to a timestamp. ResolveLocks removes only the locks of crashed
+// clients.
 func TestSharedLocksAreListedAndResolved(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 		w.Script("lose-request client=dead verb=TxnHeartBeat times=1000000")
 		dead := w.Client("dead")
-		txns := []*app.Txn{child(ctx, w, dead, "a"), child(ctx, w, dead, "b"), child(ctx, w, db, "c")}
+		txns := []*app.Txn{beginChild(ctx, w, dead, "a"), beginChild(ctx, w, dead, "b"), beginChild(ctx, w, db, "c")}
 		var want []ports.Timestamp
 		for _, tx := range txns {
 			want = append(want, tx.StartTS())
-			require.Equal(w, want, holders(ctx, w, db, tx.StartTS()))
+			require.Equal(w, want, sharedLockHolders(ctx, w, db, tx.StartTS()))
 		}
 		time.Sleep(25 * time.Second)
 		now, err := db.Timestamp(ctx)
@@ -385,14 +386,14 @@ func TestSharedLocksAreListedAndResolved(t *testing.T) {
 		report, err := db.Admin().ResolveLocks(ctx, app.KeyRange{Start: parent[0]}, now)
 		require.NoError(w, err)
 		require.EqualValues(w, 2, report.Items)
-		require.Equal(w, want[2:], holders(ctx, w, db, now))
+		require.Equal(w, want[2:], sharedLockHolders(ctx, w, db, now))
 		_, err = txns[2].Commit(ctx)
 		require.NoError(w, err)
 	})
 }
 
-// TestMoreSharersThanAPage: all locks on a key are listed and removed, also if a page of locks is too short for them.
-func TestMoreSharersThanAPage(t *testing.T) {
+// One key has more shared locks than fit in a page of ScanLock.
+func TestSharedLocksBeyondOnePageAreListedAndResolved(t *testing.T) {
 	t.Parallel()
 	const n = 1100
 	var listed, removed int
@@ -422,9 +423,9 @@ func TestMoreSharersThanAPage(t *testing.T) {
 	require.Equal(t, []int{n, n}, []int{listed, removed})
 }
 
-// TestSharedLockClosesNoCircle: a commit that meets a lock whose owner waits for the commit gives way soon, whether the
-// lock is shared or not.
-func TestSharedLockClosesNoCircle(t *testing.T) {
+// A commit meets a lock whose holder is waiting for that commit. The commit must yield quickly, whether the lock is
+// shared or exclusive.
+func TestCommitDoesNotDeadlockWithASharedLock(t *testing.T) {
 	t.Parallel()
 	for name, opts := range map[string][]app.LockOption{"exclusive": nil, "shared": {app.Shared()}} {
 		t.Run(name, func(t *testing.T) {
@@ -436,7 +437,7 @@ func TestSharedLockClosesNoCircle(t *testing.T) {
 				_, err = holder.Lock(ctx, [][]byte{[]byte("b")}, opts...)
 				require.NoError(w, err)
 				w.Go("writer", func(ctx context.Context) error { return put(ctx, db, "b", "1", "z", "1") })
-				time.Sleep(20 * time.Millisecond) // "z" is prewritten, "b" is awaited
+				time.Sleep(20 * time.Millisecond) // "z" is prewritten, and the commit waits for "b"
 				began := time.Now()
 				_, err = holder.Lock(ctx, [][]byte{[]byte("z")})
 				require.NoError(w, err)
@@ -449,8 +450,8 @@ func TestSharedLockClosesNoCircle(t *testing.T) {
 	}
 }
 
-// shareLostPrimaries begins a transaction for each key, which loses its lock there and takes shared locks on the
-// others.
+// shareLostPrimaries begins one transaction for each key. Each loses the lock on its own key, and then takes shared
+// locks on the other keys.
 func shareLostPrimaries(ctx context.Context, h *holderTest, keys ...string) ([]*app.Txn, error) {
 	txns := make([]*app.Txn, len(keys))
 	for i, k := range keys {
@@ -475,10 +476,9 @@ func shareLostPrimaries(ctx context.Context, h *holderTest, keys ...string) ([]*
 	return txns, nil
 }
 
-// TestSharedLocksOnLostPrimaries: dead transactions that have shared locks on each other's primaries keep TiKV from
-// telling the status of any of them. A writer gets the key when the locks have expired, and pauses until then. The same
-// holds if they have died in their commits.
-func TestSharedLocksOnLostPrimaries(t *testing.T) {
+// Crashed transactions have shared locks on each other's primaries, so TiKV reports the status of none of them. A
+// writer backs off until the locks expire, and then gets the key. This also holds if they crashed during their commits.
+func TestSharedLocksOnLostPrimariesExpire(t *testing.T) {
 	t.Parallel()
 	for _, commit := range []bool{false, true} {
 		runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
@@ -492,7 +492,7 @@ func TestSharedLocksOnLostPrimaries(t *testing.T) {
 				require.NoError(t, h.w.Script("lose-request client=holder verb=BatchRollback times=1000"))
 				for i, tx := range txns {
 					require.NoError(t, tx.Put([]byte("az"[i:i+1]), []byte("1")))
-					h.w.Go("commit", func(*sim.Task) { _, _ = tx.Commit(ctx) }) // it fails, or its client does
+					h.w.Go("commit", func(*sim.Task) { _, _ = tx.Commit(ctx) }) // the commit fails, or the client crashes first
 				}
 				h.task.Sleep(time.Second)
 			}
@@ -507,7 +507,7 @@ func TestSharedLocksOnLostPrimaries(t *testing.T) {
 	}
 }
 
-// killLockOwner ends a client so that no further request of it reaches a store.
+// killLockOwner stops a client so that none of its later requests reaches a store.
 func killLockOwner(w *simtest.World, name string, db *tikvx.Client) {
 	w.Script("lose-request client=" + name + " times=1000000")
 	ended, end := context.WithCancel(w.Context())
@@ -515,7 +515,8 @@ func killLockOwner(w *simtest.World, name string, db *tikvx.Client) {
 	_ = db.Close(ended)
 }
 
-// TiKV does not report the status of a transaction whose primary has shared locks, here outside the range.
+// TiKV does not report the status of a transaction whose primary has shared locks. Here the primary is outside the
+// range.
 func TestResolveLocksRemovesLockWhosePrimaryIsShared(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{Splits: [][]byte{b("m")}}, func(w *simtest.World, db *tikvx.Client) {
@@ -546,8 +547,8 @@ func TestResolveLocksRemovesLockWhosePrimaryIsShared(t *testing.T) {
 	})
 }
 
-// prewriteSharedCycle leaves two transactions that have prewritten a shared lock on each other's primary. Another
-// client library can do that; this one prewrites its primary first.
+// prewriteSharedCycle leaves two transactions that have prewritten a shared lock on each other's primary. Only another
+// client library can do that, because this client prewrites its primary first.
 func prewriteSharedCycle(w *simtest.World, db *tikvx.Client) {
 	for _, k := range [][2]string{{"a", "z"}, {"z", "a"}} {
 		ts, err := db.Timestamp(w.Context())
@@ -598,7 +599,8 @@ func TestCycleOfPrewrittenSharedLocksIsResolved(t *testing.T) {
 	}
 }
 
-// A transaction that keeps a shared lock on the primary of a committed one neither hides the commit nor is ended.
+// A live transaction has a shared lock on a committed transaction's primary. A reader must find the commit without
+// aborting the live transaction.
 func TestCommitIsFoundBeneathLiveSharedLock(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{Splits: [][]byte{b("m")}}, func(w *simtest.World, db *tikvx.Client) {

@@ -17,7 +17,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestLockedVersionIsRead: after a lock the transaction reads the version that it has locked, wherever it reads it.
+// After it has locked a key, a transaction sees the locked version in every kind of read.
 func TestLockedVersionIsRead(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
@@ -29,7 +29,7 @@ func TestLockedVersionIsRead(t *testing.T) {
 		require.Equal(w, "1", string(v))
 		require.NoError(w, put(ctx, db, "a", "2", "c", "2", "z", "2"))
 
-		// A value is asked for: the newest version is locked, though the transaction reads an older moment.
+		// A call that returns values locks the newest version, although the read timestamp is older.
 		v, err = tx.GetForUpdate(ctx, []byte("a"))
 		require.NoError(w, err)
 		require.Equal(w, "2", string(v))
@@ -47,7 +47,7 @@ func TestLockedVersionIsRead(t *testing.T) {
 		require.Len(w, all, 2)
 		require.Equal(w, "2", string(all[0].Value))
 
-		// No value is asked for, and the key has changed since it could be read.
+		// This call returns no value, and the key has changed since the read timestamp.
 		_, err = tx.Lock(ctx, [][]byte{[]byte("z")})
 		require.ErrorIs(w, err, app.ErrConflict)
 		require.NoError(w, tx.Put([]byte("a"), []byte("3")))
@@ -59,8 +59,8 @@ func TestLockedVersionIsRead(t *testing.T) {
 	})
 }
 
-// TestFirstLockMovesReads: a transaction that has read nothing yet reads everything at the moment of its lock.
-func TestFirstLockMovesReads(t *testing.T) {
+// If a transaction has not read anything yet, its first lock advances its read timestamp.
+func TestFirstLockAdvancesTheReadTimestamp(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 		require.NoError(w, put(ctx, db, "a", "1", "b", "1"))
@@ -76,7 +76,7 @@ func TestFirstLockMovesReads(t *testing.T) {
 	})
 }
 
-// TestLocksExcludeOthers: a transaction that meets a lock waits, or fails at once or after a time.
+// A transaction that meets a lock waits for it, fails immediately with NoWait, or fails after its lock wait timeout.
 func TestLocksExcludeOthers(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
@@ -116,11 +116,11 @@ func TestLocksExcludeOthers(t *testing.T) {
 	})
 }
 
-// TestDeadlockIsTold: of two transactions that wait for each other one fails with a deadlock, and Update runs it again.
-func TestDeadlockIsTold(t *testing.T) {
+// Two transactions wait for each other. One fails with ErrDeadlock, and Update retries it.
+func TestDeadlockIsReportedAndRetried(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
-		runs, told := 0, 0
+		runs, deadlocks := 0, 0
 		for i := range 2 {
 			w.Go(strconv.Itoa(i), func(ctx context.Context) error {
 				return db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
@@ -128,7 +128,7 @@ func TestDeadlockIsTold(t *testing.T) {
 					for j := range 2 {
 						_, err := tx.Lock(ctx, [][]byte{[]byte("az"[(i+j)%2 : (i+j)%2+1])})
 						if e := (&app.Error{}); errors.Is(err, app.ErrDeadlock) && errors.As(err, &e) && len(e.WaitChain) == 2 {
-							told++
+							deadlocks++
 						}
 						if err != nil {
 							return fmt.Errorf("wrapped: %w", err)
@@ -140,13 +140,13 @@ func TestDeadlockIsTold(t *testing.T) {
 			})
 		}
 		w.Wait()
-		require.Equal(w, 1, told)
+		require.Equal(w, 1, deadlocks)
 		require.Equal(w, 3, runs)
 	})
 }
 
-// TestOptimisticLock: a key that is only read conflicts with transactions that write it.
-func TestOptimisticLock(t *testing.T) {
+// In an optimistic transaction, a locked key that is only read still conflicts with writes to it.
+func TestOptimisticLockConflictsWithWrites(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 		require.NoError(w, put(ctx, db, "a", "1"))
@@ -166,9 +166,8 @@ func TestOptimisticLock(t *testing.T) {
 	})
 }
 
-// TestLockAgain: a call that has locked nothing does not disturb the next one of the same transaction, which reads the
-// newest version and keeps its locks.
-func TestLockAgain(t *testing.T) {
+// A failed Lock call does not affect the transaction's next call, which reads the newest version and keeps its locks.
+func TestLockSucceedsAfterAFailedLock(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(100) {
 		cfg := sim.Config{Splits: [][]byte{[]byte("m")}}
@@ -195,7 +194,7 @@ func TestLockAgain(t *testing.T) {
 			_, err = tx.Lock(ctx, [][]byte{a, z}, app.NoWait())
 			if read && seed%2 == 0 && errors.Is(err, app.ErrConflict) {
 				require.NoError(w, tx.Rollback(ctx))
-				return // the region of a has answered first
+				return // the region of "a" replied first
 			}
 			require.ErrorIs(w, err, app.ErrLocked)
 			if seed%8 < 4 { // without a value
@@ -224,8 +223,8 @@ func TestLockAgain(t *testing.T) {
 	}
 }
 
-// locker begins a pessimistic transaction and locks keys.
-func (c *cluster) locker(db *app.Client, keys ...string) *app.Txn {
+// beginAndLock begins a pessimistic transaction and locks keys.
+func (c *cluster) beginAndLock(db *app.Client, keys ...string) *app.Txn {
 	c.t.Helper()
 	var tx *app.Txn
 	c.must(func(ctx context.Context) (err error) {
@@ -237,8 +236,8 @@ func (c *cluster) locker(db *app.Client, keys ...string) *app.Txn {
 	return tx
 }
 
-// try locks keys in a transaction of its own, and returns how long that took.
-func (c *cluster) try(db *app.Client, keys []string, opts ...app.LockOption) (took time.Duration, err error) {
+// tryLock locks keys in a new transaction and rolls it back. It returns the time taken and the error.
+func (c *cluster) tryLock(db *app.Client, keys []string, opts ...app.LockOption) (took time.Duration, err error) {
 	c.t.Helper()
 	took = c.do(func(ctx context.Context) {
 		var tx *app.Txn
@@ -250,11 +249,10 @@ func (c *cluster) try(db *app.Client, keys []string, opts ...app.LockOption) (to
 	return took, err
 }
 
-// A transaction that locks the same keys again has them already.
-func TestLockingAgainAsksNobody(t *testing.T) {
+func TestLockingHeldKeysSendsNoRequest(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "m")
-	tx := c.locker(c.db, "a", "z")
+	tx := c.beginAndLock(c.db, "a", "z")
 	asked := c.seen.count(ports.VerbPessimisticLock)
 	c.must(func(ctx context.Context) error {
 		_, err := tx.Lock(ctx, keyList("z", "a"))
@@ -265,30 +263,30 @@ func TestLockingAgainAsksNobody(t *testing.T) {
 	c.must(tx.Rollback)
 }
 
-// Only the lock of the primary is kept alive, and the others live with it, however old they are.
+// Heartbeats extend only the primary lock's TTL. Secondary locks of any age stay valid as long as the primary does.
 func TestSecondariesLiveWithTheirPrimary(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "m")
-	tx := c.locker(c.db, "a", "z")
+	tx := c.beginAndLock(c.db, "a", "z")
 	c.w.Run(c.w.Now().Add(40*time.Second), nil)
 	other, _ := c.client("other")
-	took, err := c.try(other, []string{"z"}, app.NoWait())
+	took, err := c.tryLock(other, []string{"z"}, app.NoWait())
 	require.ErrorIs(t, err, app.ErrLocked)
 	require.Less(t, took, 500*time.Millisecond)
-	took, err = c.try(other, []string{"z"}, app.WaitUpTo(200*time.Millisecond))
+	took, err = c.tryLock(other, []string{"z"}, app.WaitUpTo(200*time.Millisecond))
 	require.ErrorIs(t, err, app.ErrLockTimeout)
 	require.InDelta(t, 0.5, took.Seconds(), 0.3)
 	_, err = c.commit(tx)
 	require.NoError(t, err)
-	_, err = c.try(other, []string{"z"}, app.NoWait())
+	_, err = c.tryLock(other, []string{"z"}, app.NoWait())
 	require.NoError(t, err)
 }
 
-// The life of a lock begins when it is taken, not when it was first asked for.
-func TestLocksLiveFromTheEndOfTheWait(t *testing.T) {
+// A lock's TTL counts from when the lock is acquired, not from the first request.
+func TestLockTTLStartsAfterTheWait(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	holder := c.locker(c.db, "k")
+	holder := c.beginAndLock(c.db, "k")
 	second, process := c.client("second")
 	var err error
 	waiting := c.start(func(ctx context.Context) {
@@ -303,25 +301,25 @@ func TestLocksLiveFromTheEndOfTheWait(t *testing.T) {
 	require.NoError(t, err)
 	process.Crash()
 	third, _ := c.client("third")
-	_, err = c.try(third, []string{"k"}, app.WaitUpTo(time.Second))
+	_, err = c.tryLock(third, []string{"k"}, app.WaitUpTo(time.Second))
 	require.ErrorIs(t, err, app.ErrLockTimeout)
-	took, err := c.try(third, []string{"k"})
+	took, err := c.tryLock(third, []string{"k"})
 	require.NoError(t, err)
 	require.Less(t, took, 25*time.Second)
 }
 
-// leaveLocked leaves a transaction that has locked one key and prewritten others.
-func (c *cluster) leaveLocked(ttl time.Duration, size uint64, primary, locked string, prewritten ...string) {
+// plantPessimisticTxn leaves a transaction that has a pessimistic lock on one key and has prewritten others.
+func (c *cluster) plantPessimisticTxn(ttl time.Duration, size uint64, primary, locked string, prewritten ...string) {
 	c.t.Helper()
-	start, life := c.now(), uint64(ttl.Milliseconds())
+	start, ttlMillis := c.now(), uint64(ttl.Milliseconds())
 	var reply ports.PessimisticLockReply
 	c.w.Engine().PessimisticLock(&ports.PessimisticLockRequest{
 		Mutations: []ports.Mutation{{Kind: ports.KindPessimisticLock, Key: []byte(locked)}},
-		Primary:   []byte(primary), StartTS: start, ForUpdateTS: start, TTL: life, MinCommitTS: start + 1,
+		Primary:   []byte(primary), StartTS: start, ForUpdateTS: start, TTL: ttlMillis, MinCommitTS: start + 1,
 	}, &reply)
 	require.Empty(c.t, reply.Errors)
 	req := &ports.PrewriteRequest{
-		Primary: []byte(primary), StartTS: start, ForUpdateTS: start, TTL: life, TxnSize: size, MinCommitTS: start + 1,
+		Primary: []byte(primary), StartTS: start, ForUpdateTS: start, TTL: ttlMillis, TxnSize: size, MinCommitTS: start + 1,
 	}
 	for _, k := range prewritten {
 		req.Mutations = append(req.Mutations, ports.Mutation{Key: []byte(k), Value: []byte("v")})
@@ -332,11 +330,11 @@ func (c *cluster) leaveLocked(ttl time.Duration, size uint64, primary, locked st
 	require.Empty(c.t, prewrite.Errors)
 }
 
-// A reader that meets a secondary whose primary is not prewritten yet does not wait for it.
-func TestReadersPassPessimisticPrimaries(t *testing.T) {
+// A reader does not wait for a prewritten secondary whose primary still has a pessimistic lock.
+func TestReadsDoNotWaitForAPessimisticPrimary(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "m")
-	c.leaveLocked(time.Minute, 1, "a", "a", "z")
+	c.plantPessimisticTxn(time.Minute, 1, "a", "a", "z")
 	ts := c.now()
 	took := c.do(func(ctx context.Context) {
 		_, err := c.db.SnapshotAt(ts).Get(ctx, []byte("z"))
@@ -346,23 +344,23 @@ func TestReadersPassPessimisticPrimaries(t *testing.T) {
 	require.Len(t, c.w.Locks(), 2, "it lives")
 }
 
-// Who removes the locks of a great transaction from a region removes those that it has only locked, too.
-func TestGreatLeftoversHoldNoKeys(t *testing.T) {
+// Resolving a large transaction's locks in a region also removes its pessimistic locks.
+func TestResolvingARegionRemovesPessimisticLocks(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	c.leaveLocked(time.Millisecond, 512, "a", "k", "a", "b")
+	c.plantPessimisticTxn(time.Millisecond, 512, "a", "k", "a", "b")
 	c.w.Run(c.w.Now().Add(100*time.Millisecond), nil)
 	require.Equal(t, "", c.scan())
 	c.awaitUnlocked(5 * time.Second)
-	_, err := c.try(c.db, []string{"k"}, app.NoWait())
+	_, err := c.tryLock(c.db, []string{"k"}, app.NoWait())
 	require.NoError(t, err)
 }
 
-// A savepoint takes back what was written, and no lock.
+// Rolling back to a savepoint undoes writes, but releases no locks.
 func TestSavepointsKeepLocks(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	tx := c.locker(c.db, "a")
+	tx := c.beginAndLock(c.db, "a")
 	savepoint := tx.Savepoint()
 	c.must(func(ctx context.Context) error {
 		_, err := tx.Lock(ctx, keyList("b"))
@@ -370,7 +368,7 @@ func TestSavepointsKeepLocks(t *testing.T) {
 	})
 	other, _ := c.client("other")
 	for _, k := range []string{"a", "b"} {
-		_, err := c.try(other, []string{k}, app.NoWait())
+		_, err := c.tryLock(other, []string{k}, app.NoWait())
 		require.ErrorIs(t, err, app.ErrLocked)
 	}
 	_, err := c.commit(tx)
@@ -378,8 +376,7 @@ func TestSavepointsKeepLocks(t *testing.T) {
 	require.Equal(t, "", c.get("a", "b"))
 }
 
-// A call that locks keys tells which ones exist, with their values or without.
-func TestLocksTellWhatExists(t *testing.T) {
+func TestLockReportsWhichKeysExist(t *testing.T) {
 	t.Parallel()
 	for want, options := range map[string][]app.LockOption{
 		"":        nil,
@@ -398,9 +395,9 @@ func TestLocksTellWhatExists(t *testing.T) {
 	}
 }
 
-// Of the keys that a call wants locked only if they exist, the absent ones stay free for others, and the locks refer to
-// one that exists. When none does, the transaction has no lock and commits all the same.
-func TestLockOnlyIfExists(t *testing.T) {
+// With OnlyIfExists, absent keys stay unlocked, and the primary is a key that exists. If no key exists, the transaction
+// takes no lock and can continue.
+func TestOnlyIfExistsLeavesAbsentKeysUnlocked(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "m")
 	c.put("b=1", "z=2")
@@ -424,7 +421,7 @@ func TestLockOnlyIfExists(t *testing.T) {
 		require.Equal(t, "b", string(l.Primary))
 	}
 	for key, want := range map[string]error{"a": nil, "b": app.ErrLocked, "c": nil, "z": app.ErrLocked} {
-		_, err := c.try(other, []string{key}, app.NoWait())
+		_, err := c.tryLock(other, []string{key}, app.NoWait())
 		require.ErrorIs(t, err, want, key)
 	}
 	require.NoError(t, putPairs(tx, "b=3"))
@@ -434,8 +431,8 @@ func TestLockOnlyIfExists(t *testing.T) {
 	require.Equal(t, "b=3 z=2", c.get("a", "b", "c", "z"))
 }
 
-// An optimistic transaction guards those keys that exist.
-func TestGuardOnlyIfExists(t *testing.T) {
+// In an optimistic transaction, OnlyIfExists checks only the existing keys for conflicts.
+func TestOptimisticOnlyIfExistsIgnoresAbsentKeys(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.put("b=1")
@@ -454,9 +451,9 @@ func TestGuardOnlyIfExists(t *testing.T) {
 	}
 }
 
-// TestOwnLockOfOtherKind: the request of a call that has failed arrives after its release, and locks a key. The
-// transaction then locks the key in the other way, shared or not, and does not wait for itself.
-func TestOwnLockOfOtherKind(t *testing.T) {
+// A failed call's lock request arrives after its rollback, and locks a key. The transaction then requests the other
+// kind of lock (shared or exclusive) on that key, and must not wait for itself.
+func TestTransactionDoesNotWaitForItsOwnLateLock(t *testing.T) {
 	t.Parallel()
 	for left, opts := range map[ports.LockKind][]app.LockOption{
 		ports.KindSharedPessimisticLock: nil, ports.KindPessimisticLock: {app.Shared()},

@@ -26,7 +26,7 @@ func inBothKinds(t *testing.T, test func(w *simtest.World, db *tikvx.Client, m l
 	}
 }
 
-// lockingMode begins transactions of one kind.
+// lockingMode begins either optimistic or pessimistic transactions.
 type lockingMode struct {
 	w           *simtest.World
 	db          *tikvx.Client
@@ -50,7 +50,7 @@ func countPrefix(w *simtest.World, tx *tikvx.Txn, prefix string) (n int) {
 	return n
 }
 
-// Two doctors see each other on the list. The guard key always has the same value.
+// Two doctors each see the other on call, and try to go off call. The guard key's value never changes.
 func TestGuardKeyPreventsWriteSkew(t *testing.T) {
 	t.Parallel()
 	const guard = "on-call/version"
@@ -61,7 +61,7 @@ func TestGuardKeyPreventsWriteSkew(t *testing.T) {
 				ada, bob := m.begin(), m.begin()
 				commitPairs(w, db, "account/bob", "x")
 				if !how.lock && m.pessimistic {
-					w.NoErr(lock(w.Context(), bob, "account/bob")) // moves the read timestamp
+					w.NoErr(lock(w.Context(), bob, "account/bob")) // advances the read timestamp
 				}
 				leave := func(tx *tikvx.Txn, doctor string) (err error) {
 					if how.lock {
@@ -103,7 +103,8 @@ func TestParentWithNewChildIsNotDeleted(t *testing.T) {
 	}
 }
 
-// The call finds "absent" missing and then waits for "parent", whose holder creates it and writes the guard key.
+// The call finds that the key "absent" does not exist, and then waits for "parent". The holder of "parent" creates
+// "absent" and writes the guard key.
 func TestAbsentKeyOfAFirstLockIsProtectedByAGuard(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
@@ -120,7 +121,7 @@ func TestAbsentKeyOfAFirstLockIsProtectedByAGuard(t *testing.T) {
 	})
 }
 
-func TestUniqueIndexByLock(t *testing.T) {
+func TestLockEnforcesAUniqueIndex(t *testing.T) {
 	t.Parallel()
 	inBothKinds(t, func(w *simtest.World, _ *tikvx.Client, m lockingMode) {
 		first, second := m.begin(), m.begin()
@@ -133,7 +134,7 @@ func TestUniqueIndexByLock(t *testing.T) {
 	})
 }
 
-// keyChanges are what another transaction can do to "k", which has the value "1".
+// keyChanges returns the ways in which another transaction can touch the key "k", whose value is "1".
 func keyChanges() map[string]func(w *simtest.World, db *tikvx.Client) {
 	return map[string]func(w *simtest.World, db *tikvx.Client){
 		"equal value": func(w *simtest.World, db *tikvx.Client) { commitPairs(w, db, "k", "1") },
@@ -206,7 +207,8 @@ func TestSharedLockComparesVersions(t *testing.T) {
 	}
 }
 
-// The key is absent at the read timestamp and under the lock. In between a statement has seen it, or has not.
+// The key is absent at the read timestamp and when it is locked. In between, a statement has read it as present or as
+// absent.
 func TestSharedLockComparesWithWhatStatementsHaveRead(t *testing.T) {
 	t.Parallel()
 	for _, value := range []string{"1", ""} {
@@ -244,33 +246,34 @@ func TestSharedLockOfWrittenKeyIsExclusive(t *testing.T) {
 	})
 }
 
-// Each call locks "balance" at its newest version and then fails. The program goes on with the value that it has read.
-func TestFailedLockShowsNoVersion(t *testing.T) {
+// Each call locks the newest version of "balance" and then fails. The application continues with the older value that
+// it has read, so its commit must fail.
+func TestFailedLockDoesNotHideAWriteConflict(t *testing.T) {
 	t.Parallel()
 	both := keyList("balance", "busy")
 	for name, fail := range map[string]func(context.Context, *simtest.World, *tikvx.Txn, func()) error{
-		"OnlyIfExists": func(ctx context.Context, w *simtest.World, tx *tikvx.Txn, goOn func()) error {
+		"OnlyIfExists": func(ctx context.Context, w *simtest.World, tx *tikvx.Txn, proceed func()) error {
 			_, err := tx.BatchGetForUpdate(ctx, both, tikvx.OnlyIfExists(), tikvx.NoWait())
 			require.ErrorIs(w, err, tikvx.ErrLocked)
-			goOn()
+			proceed()
 			return nil
 		},
-		"ErrKeyExists in a Statement": func(ctx context.Context, w *simtest.World, tx *tikvx.Txn, goOn func()) error {
+		"ErrKeyExists in a Statement": func(ctx context.Context, w *simtest.World, tx *tikvx.Txn, proceed func()) error {
 			return tx.Statement(ctx, func(ctx context.Context) error {
 				before := tx.Savepoint()
 				w.NoErr(tx.Insert(b("taken"), b("mine")))
 				_, err := tx.BatchGetForUpdate(ctx, keyList("balance", "taken"))
 				require.ErrorIs(w, err, tikvx.ErrKeyExists)
 				w.NoErr(before.Rollback())
-				goOn()
+				proceed()
 				return nil
 			})
 		},
-		"after a failed Statement": func(ctx context.Context, w *simtest.World, tx *tikvx.Txn, goOn func()) error {
+		"after a failed Statement": func(ctx context.Context, w *simtest.World, tx *tikvx.Txn, proceed func()) error {
 			require.Error(w, tx.Statement(ctx, func(ctx context.Context) error { return lock(ctx, tx, "balance") }))
 			_, err := tx.BatchGetForUpdate(ctx, both, tikvx.NoWait())
 			require.ErrorIs(w, err, tikvx.ErrLocked)
-			goOn()
+			proceed()
 			return nil
 		},
 	} {
@@ -279,10 +282,10 @@ func TestFailedLockShowsNoVersion(t *testing.T) {
 				ctx := w.Context()
 				commitPairs(w, db, "balance", "100", "busy", "x", "taken", "x")
 				holder, tx := beginLocking(w, db, "busy"), beginLocking(w, db)
-				told, err := tx.Get(ctx, b("balance"))
+				balance, err := tx.Get(ctx, b("balance"))
 				w.NoErr(err)
 				commitPairs(w, db, "balance", "100+50")
-				err = fail(ctx, w, tx, func() { w.NoErr(tx.Put(b("balance"), append(told, "+1"...))) })
+				err = fail(ctx, w, tx, func() { w.NoErr(tx.Put(b("balance"), append(balance, "+1"...))) })
 				require.ErrorIs(w, commitUnless(w, tx, err), tikvx.ErrConflict)
 				require.Equal(w, "100+50", newestValue(w, db, "balance"))
 				w.NoErr(holder.Rollback(ctx))
@@ -307,7 +310,7 @@ func TestFailedLockLeavesReadsRepeatable(t *testing.T) {
 	})
 }
 
-// The statement reads at a later timestamp than the transaction, on another store than the one that commits.
+// The statement reads at a later timestamp than the transaction, and on a different store than the one that commits.
 func TestCausalCommitFollowsStatementReads(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{Splits: keyList("m")}, func(w *simtest.World, db *tikvx.Client) {

@@ -17,7 +17,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Twenty transactions put the same keys without a read. Each commits at its first try.
+// Twenty pessimistic transactions write the same keys without reading them. Each commits on its first attempt.
 func TestBlindWritesWait(t *testing.T) {
 	t.Parallel()
 	for _, keys := range [][]string{{"a"}, {"a", "z"}} {
@@ -50,7 +50,7 @@ func TestBlindWritesWait(t *testing.T) {
 	}
 }
 
-// The first key is prewritten when the commit meets the holder of the second one.
+// The commit has prewritten its first key when it meets a lock on the second.
 func TestBlindCommitWaitsWithPrewrites(t *testing.T) {
 	t.Parallel()
 	for _, held := range []time.Duration{2500 * time.Millisecond, time.Minute} {
@@ -76,7 +76,7 @@ func TestBlindCommitWaitsWithPrewrites(t *testing.T) {
 	}
 }
 
-// The blind commit has prewritten "a" and waits for "z". Its holder has prewritten "z" and waits for "a".
+// The blind commit has prewritten "a" and waits for "z". The holder of "z" has prewritten it and waits for "a".
 func TestBlindCommitEndsDeadlockOfPrewrites(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{Splits: keyList("m")}, func(w *simtest.World, db *tikvx.Client) {
@@ -96,7 +96,7 @@ func TestBlindCommitEndsDeadlockOfPrewrites(t *testing.T) {
 	})
 }
 
-func TestBlindCommitFailsWhereAskedTo(t *testing.T) {
+func TestBlindCommitKeepsRequestedConflictChecks(t *testing.T) {
 	t.Parallel()
 	put := func(tx *tikvx.Txn) error { return tx.Put(b("k"), b("v")) }
 	for name, c := range map[string]struct {
@@ -119,7 +119,7 @@ func TestBlindCommitFailsWhereAskedTo(t *testing.T) {
 	}
 }
 
-// The program may have read a snapshot at the timestamp that it has chosen.
+// The application may have read a snapshot at its chosen start_ts, so the write is not blind.
 func TestCommitAtChosenStartKeepsWriteConflicts(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
@@ -192,7 +192,7 @@ func TestWaitersForTheSameKeysSendFewRequests(t *testing.T) {
 	require.LessOrEqual(t, requests(200), 12*requests(20))
 }
 
-// The transactions call in the reverse order of their start timestamps, while another client holds the key.
+// The transactions call in descending order of start_ts, while another client holds the key.
 func TestStatementsOfOneClientWaitInTheOrderOfCalls(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
@@ -253,7 +253,7 @@ func TestUnlimitedLockDoesNotQueueBehindThrottledOnes(t *testing.T) {
 	})
 }
 
-// waitingCalls are the ways in which an Update can wait for the key k.
+// waitingCalls returns the ways in which an Update can wait for the key "k".
 func waitingCalls() map[string]func(ctx context.Context, db *app.Client) error {
 	write := func(keys ...string) func(context.Context, *app.Txn) error {
 		return func(_ context.Context, tx *app.Txn) error {
@@ -291,8 +291,8 @@ func waitingCalls() map[string]func(ctx context.Context, db *app.Client) error {
 	}
 }
 
-// keepers are the ways in which the key k can be held for long.
-func keepers() map[string]func(ctx context.Context, h *holderTest) error {
+// longLockHolders returns the ways in which the key "k" can stay locked for a long time.
+func longLockHolders() map[string]func(ctx context.Context, h *holderTest) error {
 	alive := func(ctx context.Context, h *holderTest) error {
 		_, err := beginAndLock(ctx, h.holder, "k")
 		return err
@@ -336,12 +336,12 @@ func keepers() map[string]func(ctx context.Context, h *holderTest) error {
 	}
 }
 
-// TestWaitsSendFewRequests: a call that waits for a key for minutes sends at most fifteen requests a second on average,
-// whatever transaction holds the key and whatever the stores answer.
+// A call that waits minutes for a key averages at most fifteen requests per second, for any holder and any store
+// replies.
 func TestWaitsSendFewRequests(t *testing.T) {
 	t.Parallel()
-	const wait, most = 2 * time.Minute, 15
-	for held, keep := range keepers() {
+	const wait, maxPerSecond = 2 * time.Minute, 15
+	for held, keep := range longLockHolders() {
 		for name, call := range waitingCalls() {
 			runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
 				requests := countRequests(h.w, "waiter")
@@ -355,7 +355,7 @@ func TestWaitsSendFewRequests(t *testing.T) {
 				if err := call(limited, db); err == nil {
 					return fmt.Errorf("%s: %s has got the key", held, name)
 				}
-				if limit := most * int(wait/time.Second); requests.total() > limit {
+				if limit := maxPerSecond * int(wait/time.Second); requests.total() > limit {
 					return fmt.Errorf("%s: %s has sent %d requests", held, name, requests.total())
 				}
 				return nil
@@ -364,7 +364,7 @@ func TestWaitsSendFewRequests(t *testing.T) {
 	}
 }
 
-// dieWithSharedPrimary leaves a committed transaction's lock on k, and a live shared lock on its primary.
+// dieWithSharedPrimary leaves a committed transaction's lock on "k", and a live shared lock on its primary.
 func dieWithSharedPrimary(ctx context.Context, h *holderTest) error {
 	err := h.w.Script("lose-request client=holder verb=Commit nth=2 times=1000000")
 	tx, locked := beginAndLock(ctx, h.holder, "p")
@@ -382,11 +382,11 @@ func dieWithSharedPrimary(ctx context.Context, h *holderTest) error {
 	return err
 }
 
-// TestSharedPrimaryEndsWaitAtTTL: every kind of call gets the key of a dead transaction with few requests, although
-// another transaction keeps a shared lock on its primary.
+// Every kind of call gets a crashed transaction's key with few requests, although a live transaction has a shared lock
+// on its primary.
 func TestSharedPrimaryEndsWaitAtTTL(t *testing.T) {
 	t.Parallel()
-	const wait, most = 30 * time.Second, 15
+	const wait, maxPerSecond = 30 * time.Second, 15
 	for name, call := range waitingCalls() {
 		runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
 			requests := countRequests(h.w, "waiter")
@@ -396,7 +396,7 @@ func TestSharedPrimaryEndsWaitAtTTL(t *testing.T) {
 			}
 			limited, cancel := embed.Context(h.w, wait)
 			defer cancel()
-			if err := call(limited, db); err != nil || requests.total() > most*int(wait/time.Second) {
+			if err := call(limited, db); err != nil || requests.total() > maxPerSecond*int(wait/time.Second) {
 				return errors.Join(err, fmt.Errorf("%s has sent %d requests", name, requests.total()))
 			}
 			return nil
@@ -404,9 +404,8 @@ func TestSharedPrimaryEndsWaitAtTTL(t *testing.T) {
 	}
 }
 
-// TestBusyStatusDelaysNoFreeLock: a caller gets a lock as soon as it is released, also if a store has too much to do to
-// tell the status of the transaction that has held it.
-func TestBusyStatusDelaysNoFreeLock(t *testing.T) {
+// A caller gets a lock as soon as it is released, even if the store is too busy to report the holder's status.
+func TestBusyStatusCheckDoesNotDelayAFreeLock(t *testing.T) {
 	t.Parallel()
 	runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
 		held, err := beginAndLock(ctx, h.other, "k")
