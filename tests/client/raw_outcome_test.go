@@ -242,7 +242,7 @@ func TestRawWriteOutcomesAreCorrectUnderFaults(t *testing.T) {
 	t.Parallel()
 	keys := [][]byte{[]byte("a"), []byte("b"), []byte("c")}
 	counts := map[app.Outcome]int{}
-	for seed := range uint64(distortedSeeds) {
+	for seed := range uint64(writeFaultSeeds) {
 		w, err := sim.New(sim.Config{Seed: seed, RawKeys: true, Splits: keys[1:]})
 		require.NoError(t, err)
 		faults := injectWriteFaults(w, "writer", seed)

@@ -17,15 +17,15 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// distortedSeeds is how many seeds each test of this file plays.
-const distortedSeeds = 25
+// writeFaultSeeds is the number of seeds for the tests that inject write faults.
+const writeFaultSeeds = 25
 
-// Whatever stores answer, a transaction that is reported as committed is there once, and one that is reported as
-// aborted is not, nor will it be.
-func TestCommitsAreToldTruly(t *testing.T) {
+// Under injected faults, a transaction that is reported as committed is applied exactly once. One that is reported as
+// aborted is never applied.
+func TestCommitOutcomesAreCorrectUnderFaults(t *testing.T) {
 	t.Parallel()
-	told := map[app.Outcome]int{}
-	for seed := range uint64(distortedSeeds) {
+	counts := map[app.Outcome]int{}
+	for seed := range uint64(writeFaultSeeds) {
 		w, err := sim.New(sim.Config{Seed: seed, Splits: [][]byte{[]byte("b"), []byte("u")}, GCLife: 20 * time.Second})
 		require.NoError(t, err)
 		outcomes := map[string]app.Outcome{}
@@ -59,7 +59,7 @@ func TestCommitsAreToldTruly(t *testing.T) {
 					})
 					cancel()
 					outcomes[id] = app.OutcomeOf(err)
-					told[outcomes[id]]++
+					counts[outcomes[id]]++
 					task.Sleep(time.Duration(random.IntN(int(2 * time.Second))))
 				}
 				running--
@@ -74,7 +74,7 @@ func TestCommitsAreToldTruly(t *testing.T) {
 		w.Go("judge", func(*sim.Task) {
 			ctx, cancel := embed.Context(w, time.Minute)
 			defer cancel()
-			judge(ctx, t, clients[0], outcomes, counted)
+			checkOutcomes(ctx, t, clients[0], outcomes, counted)
 			for _, db := range clients {
 				require.NoError(t, db.Close(ctx))
 			}
@@ -84,12 +84,12 @@ func TestCommitsAreToldTruly(t *testing.T) {
 		require.Equal(t, -1, running)
 		w.Close()
 	}
-	require.Len(t, told, 3, "each outcome is met")
+	require.Len(t, counts, 3, "each outcome is met")
 }
 
-// judge compares the data of the cluster with the outcomes that were returned: each transaction has written one pair,
-// whose value is its name, and some have counted "n" up.
-func judge(
+// checkOutcomes compares the cluster's data with the reported outcomes. Each transaction writes one pair whose value is
+// its name, and those in counted also increment "n".
+func checkOutcomes(
 	ctx context.Context, t *testing.T, db *app.Client, outcomes map[string]app.Outcome, counted map[string]bool,
 ) {
 	s, err := db.Snapshot(ctx)
@@ -140,9 +140,9 @@ func loseCommitReply(w *sim.World, outage time.Duration) {
 	})
 }
 
-// TestOutageAfterLostAnswer: whichever way a transaction commits, the caller learns its outcome after an outage if
-// there is time.
-func TestOutageAfterLostAnswer(t *testing.T) {
+// The commit's reply is lost, and the stores are then busy for 70 s. In every commit mode, a caller with a long enough
+// deadline gets the outcome.
+func TestCommitSucceedsAfterALostReplyAndAnOutage(t *testing.T) {
 	t.Parallel()
 	for _, opts := range [][]app.ClientOption{nil, {app.FastCommits()}} {
 		for _, keys := range []string{"a", "az"} {
@@ -174,10 +174,10 @@ func TestOutageAfterLostAnswer(t *testing.T) {
 	}
 }
 
-// loseFirstCommit drops the first commit of a primary key, and reports it as lost once meanwhile has returned. Later
-// commits report a missing lock like stores without the field txn_lock_not_found. The result counts these reports.
-func loseFirstCommit(w *sim.World, meanwhile func(*ports.CommitRequest)) (refusals *int) {
-	commits, refusals := 0, new(int)
+// loseFirstCommit drops the first commit of a primary key, calls meanwhile, and then reports the request as lost. Later
+// commits report a missing lock as stores without the field txn_lock_not_found do. The result counts these reports.
+func loseFirstCommit(w *sim.World, meanwhile func(*ports.CommitRequest)) (rejections *int) {
+	commits, rejections := 0, new(int)
 	intercept(w, "writer", ports.VerbCommit, func(x *sim.Exchange) {
 		commit := x.Request.(*ports.CommitRequest)
 		if !commit.IsPrimary {
@@ -193,17 +193,17 @@ func loseFirstCommit(w *sim.World, meanwhile func(*ports.CommitRequest)) (refusa
 		}
 		x.OnReply(func(reply ports.Reply) {
 			if r := reply.(*ports.CommitReply); r.Err != nil && r.Err.Kind == ports.KeyTxnLockNotFound {
-				*refusals++
+				*rejections++
 				*r.Err = ports.KeyError{Kind: ports.KeyRetryable, Text: "lock not found"}
 			}
 		})
 	})
-	return refusals
+	return rejections
 }
 
-// TestRepeatedCommitIsRefused: a transaction is rolled back by another client while its commit is lost, as in a long
-// election, and the store refuses the repetition with a text only. The transaction runs again within seconds.
-func TestRepeatedCommitIsRefused(t *testing.T) {
+// A Commit request is lost, as in a long election, and another client rolls the transaction back. The store rejects the
+// retry with only a message. Update must retry the transaction within seconds.
+func TestUpdateRetriesWhenARetriedCommitFindsNoLock(t *testing.T) {
 	t.Parallel()
 	kinds := map[string][]app.TxnOption{
 		"optimistic": {app.TwoPhaseOnly()}, "pipelined": {app.Pipelined(), app.BufferSize(64 << 10)},
@@ -217,7 +217,7 @@ func TestRepeatedCommitIsRefused(t *testing.T) {
 			require.NoError(t, err)
 			ctx, cancel := embed.Context(w, time.Minute)
 			defer cancel()
-			refusals := loseFirstCommit(w, func(r *ports.CommitRequest) {
+			rejections := loseFirstCommit(w, func(r *ports.CommitRequest) {
 				_, err := other.AbortTxn(ctx, app.TxnID{StartTS: r.StartTS, Primary: r.Primary})
 				require.ErrorIs(t, err, app.ErrTxnAborted)
 			})
@@ -238,7 +238,7 @@ func TestRepeatedCommitIsRefused(t *testing.T) {
 			})
 			require.True(t, w.Run(w.Now().Add(2*time.Second), func() bool { return done }))
 			require.Equal(t, 2, runs)
-			require.Equal(t, 1, *refusals)
+			require.Equal(t, 1, *rejections)
 		})
 	}
 }
@@ -261,9 +261,9 @@ func abortPrewrites(w *sim.World, text string, applied bool) {
 	})
 }
 
-// TestLastingRefusalInDoubt: a prewrite that can commit is lost, and its repetitions are refused for a reason that
-// stays and proves nothing. The commit asks for its outcome long before its deadline.
-func TestLastingRefusalInDoubt(t *testing.T) {
+// A prewrite that can commit is lost. Its retries fail with a persistent error that does not prove an abort. The commit
+// must query its outcome long before its deadline.
+func TestCommitQueriesItsOutcomeAfterPersistentErrors(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		text    string
@@ -279,19 +279,19 @@ func TestLastingRefusalInDoubt(t *testing.T) {
 		abortPrewrites(w, c.text, c.outcome == app.Committed)
 		db, _, err := embed.Tasks(w, "client", 1, app.FastCommits())
 		require.NoError(t, err)
-		var told error
+		var commitErr error
 		task := w.Go("test", func(*sim.Task) {
 			ctx, cancel := embed.Context(w, 10*time.Second)
 			defer cancel()
-			told = commitPut(ctx, db)
+			commitErr = commitPut(ctx, db)
 		})
 		require.True(t, w.Run(w.Now().Add(time.Minute), task.Done))
 		w.Close()
-		require.Equal(t, c.outcome, app.OutcomeOf(told), "%s: %v", c.text, told)
+		require.Equal(t, c.outcome, app.OutcomeOf(commitErr), "%s: %v", c.text, commitErr)
 	}
 }
 
-// commitPut writes a key in a transaction that is not run again.
+// commitPut writes a key in a transaction without retries.
 func commitPut(ctx context.Context, db *app.Client) error {
 	tx, err := db.Begin(ctx)
 	if err == nil {

@@ -18,9 +18,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestResolveOutcome: whatever happens to the answers of a commit, its outcome can be found out afterwards, also by
-// another client that has only the text of its ID; and it stays so.
-func TestResolveOutcome(t *testing.T) {
+// Whatever happens to a commit's replies, another client can resolve the outcome from the ID's text. The outcome does
+// not change afterwards.
+func TestResolveOutcomeDecidesUnknownCommits(t *testing.T) {
 	t.Parallel()
 	resolved := map[app.Outcome]int{}
 	rapid.Check(t, func(t *rapid.T) {
@@ -49,10 +49,10 @@ func TestResolveOutcome(t *testing.T) {
 				})
 				cancel()
 				if id, ok := app.TxnIDOf(err); ok {
-					outcome := resolve(t, w, other, id.String())
+					outcome := resolveFromText(t, w, other, id.String())
 					resolved[outcome]++
-					task.Sleep(2 * time.Minute) // until no request is late any more
-					found, err := pairs(w, other, keys)
+					task.Sleep(2 * time.Minute) // wait until all delayed requests have arrived
+					found, err := readTwoKeys(w, other, keys)
 					require.NoError(t, err)
 					require.Len(t, found, map[app.Outcome]int{app.Committed: 2}[outcome], "it is %v", outcome)
 				}
@@ -65,9 +65,8 @@ func TestResolveOutcome(t *testing.T) {
 	require.Zero(t, resolved[app.Unknown])
 }
 
-// TestCommitAsksForItsOutcome: a commit whose answer says nothing asks the cluster, if its caller has time, so that
-// it can report what has become of it.
-func TestCommitAsksForItsOutcome(t *testing.T) {
+// After an ambiguous reply, a commit with enough time left queries the cluster and reports a definite outcome.
+func TestCommitQueriesItsOutcomeAfterAnAmbiguousReply(t *testing.T) {
 	t.Parallel()
 	outcomes := map[app.Outcome]int{}
 	for seed := range uint64(60) {
@@ -90,8 +89,8 @@ func TestCommitAsksForItsOutcome(t *testing.T) {
 				outcome := app.OutcomeOf(err)
 				outcomes[outcome]++
 				faults.rate = 0
-				task.Sleep(2 * time.Minute) // until no request is late any more
-				found, err := pairs(w, db, keys)
+				task.Sleep(2 * time.Minute) // wait until all delayed requests have arrived
+				found, err := readTwoKeys(w, db, keys)
 				require.NoError(t, err)
 				if outcome != app.Unknown {
 					require.Len(t, found, map[app.Outcome]int{app.Committed: 2}[outcome], "it is %v", outcome)
@@ -107,8 +106,8 @@ func TestCommitAsksForItsOutcome(t *testing.T) {
 	require.Zero(t, outcomes[app.Unknown], "%v", outcomes)
 }
 
-// resolve finds out what became of a transaction.
-func resolve(t rapid.TB, w *sim.World, db *app.Client, text string) app.Outcome {
+// resolveFromText resolves the outcome of the transaction whose ID has the given text.
+func resolveFromText(t rapid.TB, w *sim.World, db *app.Client, text string) app.Outcome {
 	ctx, cancel := embed.Context(w, time.Minute)
 	defer cancel()
 	id, err := app.ParseTxnID(text)
@@ -122,8 +121,8 @@ func resolve(t rapid.TB, w *sim.World, db *app.Client, text string) app.Outcome 
 	return app.OutcomeOf(err)
 }
 
-// pairs reads keys.
-func pairs(w *sim.World, db *app.Client, keys []string) (app.Pairs, error) {
+// readTwoKeys reads keys[0] and keys[1] in a new snapshot.
+func readTwoKeys(w *sim.World, db *app.Client, keys []string) (app.Pairs, error) {
 	ctx, cancel := embed.Context(w, time.Minute)
 	defer cancel()
 	s, err := db.Snapshot(ctx)
@@ -133,9 +132,9 @@ func pairs(w *sim.World, db *app.Client, keys []string) (app.Pairs, error) {
 	return s.BatchGet(ctx, [][]byte{[]byte(keys[0]), []byte(keys[1])})
 }
 
-// TestOutcomeAfterCrash: an application that has stored the ID of a transaction before its commit learns its outcome,
-// wherever the process has stopped, and whatever was undone before.
-func TestOutcomeAfterCrash(t *testing.T) {
+// An application saves a transaction's ID before the commit. It can resolve the outcome wherever the process crashed,
+// even if the write of the primary key was undone by a savepoint.
+func TestSavedTxnIDResolvesTheOutcomeAfterACrash(t *testing.T) {
 	t.Parallel()
 	resolved := map[app.Outcome]int{}
 	rapid.Check(t, func(t *rapid.T) {
@@ -178,9 +177,9 @@ func TestOutcomeAfterCrash(t *testing.T) {
 		done := false
 		w.Go("other", func(task *sim.Task) {
 			task.Sleep(time.Second)
-			outcome := resolve(t, w, other, id)
+			outcome := resolveFromText(t, w, other, id)
 			resolved[outcome]++
-			found, err := pairs(w, other, []string{"b", "z"})
+			found, err := readTwoKeys(w, other, []string{"b", "z"})
 			require.NoError(t, err)
 			require.Len(t, found, map[app.Outcome]int{app.Committed: 2}[outcome], "it is %v", outcome)
 			done = true
@@ -191,8 +190,7 @@ func TestOutcomeAfterCrash(t *testing.T) {
 	require.Greater(t, resolved[app.Aborted], 5)
 }
 
-// TestUnansweredQuestionIsNoAnswer: what cannot be asked leaves the outcome of the transaction unknown.
-func TestUnansweredQuestionIsNoAnswer(t *testing.T) {
+func TestFailedResolveOutcomeIsUnknown(t *testing.T) {
 	t.Parallel()
 	db, _ := openWall(t, sim.Config{})
 	ended, cancel := context.WithCancel(t.Context())
@@ -224,7 +222,7 @@ func TestUnansweredQuestionIsNoAnswer(t *testing.T) {
 	}
 }
 
-// A loop that asks for as long as TxnIDOf returns a transaction ends when the outcome is known.
+// A loop that calls ResolveOutcome while TxnIDOf returns an ID ends once the outcome is known.
 func TestOnlyUnknownOutcomesHaveATxnID(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
@@ -243,7 +241,7 @@ func TestOnlyUnknownOutcomesHaveATxnID(t *testing.T) {
 	})
 }
 
-// The same holds when the commit has found out by itself that it was rolled back.
+// The commit itself finds that it was rolled back, so its error has no TxnID.
 func TestCommitThatLearnsItsAbortHasNoTxnID(t *testing.T) {
 	t.Parallel()
 	_, err := commitThrough(t, func(x *sim.Exchange) {
@@ -256,8 +254,8 @@ func TestCommitThatLearnsItsAbortHasNoTxnID(t *testing.T) {
 	require.False(t, unknown)
 }
 
-// A commit with an unknown outcome does not repeat a rejected inquiry until its deadline.
-func TestRejectedInquiryIsSoonGivenUp(t *testing.T) {
+// A commit with an unknown outcome does not retry a rejected CheckTxnStatus until its deadline.
+func TestRejectedStatusCheckIsNotRetriedForLong(t *testing.T) {
 	t.Parallel()
 	rejection := &ports.CheckTxnStatusReply{Err: &ports.KeyError{Kind: ports.KeyAbort}}
 	for name, answerStatus := range map[string]func(*sim.Exchange){
@@ -301,9 +299,9 @@ func commitThrough(t *testing.T, f func(*sim.Exchange)) (took time.Duration, err
 	return took, err
 }
 
-// TestAbortTxn: a transaction that is alive is rolled back at once, and its commit says so; one that is committed
-// stays.
-func TestAbortTxn(t *testing.T) {
+// AbortTxn rolls back a live transaction immediately, and its commit reports Aborted. A committed transaction stays
+// committed.
+func TestAbortTxnRollsBackOnlyUncommittedTransactions(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
 		for _, opts := range [][]app.TxnOption{nil, {app.Pessimistic()}} {
@@ -339,8 +337,8 @@ func TestAbortTxn(t *testing.T) {
 	})
 }
 
-// A commit whose answer is lost, and whose next attempt is refused, asks for its outcome also in a keyspace.
-func TestCommitAsksInKeyspace(t *testing.T) {
+// The prewrite's reply is lost, and its retry is rejected. The commit must query its outcome, also in a keyspace.
+func TestCommitQueriesItsOutcomeInAKeyspace(t *testing.T) {
 	t.Parallel()
 	withKeyspaceTxn(t, nil, func(ctx context.Context, tx *app.Txn, _ *sim.Task, w *sim.World) {
 		tooLarge := ports.ReplyHeader{Fault: &ports.RegionFault{Kind: ports.FaultRaftEntryTooLarge}}

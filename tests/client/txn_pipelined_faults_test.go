@@ -19,9 +19,8 @@ import (
 	"github.com/tikvx/tikvx/core/key"
 )
 
-// TestPipelinedLoadUnderFaults: a load of 100,000 keys is there as a whole, although regions are split, their leaders
-// change and stores are busy meanwhile.
-func TestPipelinedLoadUnderFaults(t *testing.T) {
+// A pipelined transaction commits all of its 100,000 keys while regions split, leaders move and stores are busy.
+func TestLargePipelinedTransactionCommitsUnderFaults(t *testing.T) {
 	t.Parallel()
 	const n = 100_000
 	faults := sim.FaultsOf(sim.FaultSplit, sim.FaultTransfer, sim.FaultBusy)
@@ -66,14 +65,14 @@ func TestPipelinedLoadUnderFaults(t *testing.T) {
 	}
 }
 
-// TestPipelinedOutcomes: whatever happens to the answers of stores, a pipelined transaction takes effect as a whole or
-// not at all, and its caller is told nothing that is untrue. Where the stores can be reached it leaves no locks.
-func TestPipelinedOutcomes(t *testing.T) {
+// Under injected faults, a pipelined transaction is atomic and its reported outcome is correct. It leaves no locks if
+// the stores are reachable.
+func TestPipelinedOutcomesAreCorrectUnderFaults(t *testing.T) {
 	t.Parallel()
-	told := map[app.Outcome]int{}
+	counts := map[app.Outcome]int{}
 	rapid.Check(t, func(t *rapid.T) {
 		seed := rapid.Uint64().Draw(t, "seed")
-		patience := time.Duration(rapid.IntRange(1, 200).Draw(t, "ms")) * time.Millisecond
+		timeout := time.Duration(rapid.IntRange(1, 200).Draw(t, "ms")) * time.Millisecond
 		w, err := sim.New(sim.Config{Seed: seed, Splits: [][]byte{[]byte("m")}})
 		require.NoError(t, err)
 		defer w.Close()
@@ -89,12 +88,12 @@ func TestPipelinedOutcomes(t *testing.T) {
 			defer func() { done = true }()
 			for round := range 3 {
 				n := rapid.IntRange(1, 20).Draw(t, "keys")
-				leaves := rapid.IntRange(0, 3).Draw(t, "leaves") == 0
-				outcome := loadOnce(task, w, writer, round, n, patience, leaves)
-				told[outcome]++
-				task.Sleep(2 * time.Minute) // until no request is late any more
+				rollBack := rapid.IntRange(0, 3).Draw(t, "leaves") == 0
+				outcome := runPipelinedRound(task, w, writer, round, n, timeout, rollBack)
+				counts[outcome]++
+				task.Sleep(2 * time.Minute) // wait until all delayed requests have arrived
 				if faults.rate == 0 {
-					require.Empty(t, w.Locks(), "its caller has left after %v", patience)
+					require.Empty(t, w.Locks(), "its caller has left after %v", timeout)
 				}
 				found := countKeys(t, w, other, round)
 				require.Contains(t, []int{0, n}, found)
@@ -106,22 +105,22 @@ func TestPipelinedOutcomes(t *testing.T) {
 		require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return done }))
 	})
 	for _, outcome := range []app.Outcome{app.Committed, app.Aborted, app.Unknown} {
-		require.Positive(t, told[outcome], "%v: %v", outcome, told)
+		require.Positive(t, counts[outcome], "%v: %v", outcome, counts)
 	}
 }
 
-// loadOnce writes n keys in a pipelined transaction, and returns what its caller is told. One that leaves rolls the
-// transaction back after some time, whatever is under way.
-func loadOnce(
-	task *sim.Task, w *sim.World, db *app.Client, round, n int, patience time.Duration, leaves bool,
+// runPipelinedRound writes n keys in a pipelined transaction with the given timeout, and returns the outcome. With
+// rollBack it instead waits that long and rolls back, even while flushes are in flight.
+func runPipelinedRound(
+	task *sim.Task, w *sim.World, db *app.Client, round, n int, timeout time.Duration, rollBack bool,
 ) app.Outcome {
-	limit := patience
-	if leaves {
+	limit := timeout
+	if rollBack {
 		limit = time.Minute
 	}
 	ctx, cancel := embed.Context(w, limit)
 	defer cancel()
-	tx, err := db.Begin(ctx, app.Pipelined(), app.BufferSize(small))
+	tx, err := db.Begin(ctx, app.Pipelined(), app.BufferSize(tinyBufferBytes))
 	if err != nil {
 		return app.Aborted
 	}
@@ -131,15 +130,15 @@ func loadOnce(
 			return app.Aborted
 		}
 	}
-	if leaves {
-		task.Sleep(patience)
+	if rollBack {
+		task.Sleep(timeout)
 		return app.Aborted
 	}
 	_, err = tx.Commit(ctx)
 	return app.OutcomeOf(err)
 }
 
-// countKeys returns how many keys of a round there are.
+// countKeys returns the number of committed keys from one round.
 func countKeys(t *rapid.T, w *sim.World, db *app.Client, round int) (n int) {
 	ctx, cancel := embed.Context(w, time.Minute)
 	defer cancel()
@@ -154,24 +153,26 @@ func countKeys(t *rapid.T, w *sim.World, db *app.Client, round int) (n int) {
 	return n
 }
 
-// loadModel is a pipelined transaction beside a map. Its buffer has room for a few keys, so that it writes the same
-// keys in several generations.
-type loadModel struct {
+// pipelinedModel compares a pipelined transaction with a map. The transaction's buffer holds only a few keys, so it
+// writes the same keys in several generations.
+type pipelinedModel struct {
 	t    *rapid.T
 	db   *app.Client
 	task *sim.Task
 	w    *sim.World
 	tx   *app.Txn
-	// base is what is committed, own what the transaction sees.
+	// base is the committed data, and own is the data that the transaction sees.
 	base, own map[string]string
-	// exists: the transaction has inserted a key that it sees.
+	// exists is true once the transaction has inserted a key that already exists, so its commit must fail.
 	exists bool
 }
 
-func (m *loadModel) letter() string { return string(rune('a' + rapid.IntRange(0, 7).Draw(m.t, "key"))) }
+func (m *pipelinedModel) letter() string {
+	return string(rune('a' + rapid.IntRange(0, 7).Draw(m.t, "key")))
+}
 
-// splitSoon splits regions while the next requests are under way.
-func (m *loadModel) splitSoon() {
+// splitSoon schedules region splits for when the next requests are in flight.
+func (m *pipelinedModel) splitSoon() {
 	for range rapid.IntRange(0, 3).Draw(m.t, "splits") {
 		at := key.Codec{}.RegionKey(nil, []byte(m.letter()))
 		delay := time.Duration(rapid.IntRange(0, 4000).Draw(m.t, "µs")) * time.Microsecond
@@ -179,7 +180,7 @@ func (m *loadModel) splitSoon() {
 	}
 }
 
-func (m *loadModel) step(ctx context.Context) {
+func (m *pipelinedModel) step(ctx context.Context) {
 	k, value := m.letter(), rapid.StringN(1, 9, -1).Draw(m.t, "value")
 	switch rapid.IntRange(0, 9).Draw(m.t, "step") {
 	case 0, 1, 2:
@@ -191,32 +192,33 @@ func (m *loadModel) step(ctx context.Context) {
 	case 4:
 		_, exists := m.own[k]
 		if err := m.tx.Insert([]byte(k), []byte(value)); exists && errors.Is(err, app.ErrKeyExists) {
-			return // before anything was sent
+			return // rejected before any request was sent
 		} else {
 			require.NoError(m.t, err)
 		}
 		m.own[k], m.exists = value, exists
 	case 5:
 		found, err := m.tx.Get(ctx, []byte(k))
-		m.same(m.own, k, found, err)
-	case 6: // others meet the locks
+		m.checkRead(m.own, k, found, err)
+	case 6: // another reader meets the locks
 		s, err := m.db.Snapshot(ctx)
 		require.NoError(m.t, err)
 		found, err := s.Get(ctx, []byte(k))
-		m.same(m.base, k, found, err)
+		m.checkRead(m.base, k, found, err)
 	case 7:
 		m.splitSoon()
 	default:
 		left := time.Duration(rapid.IntRange(0, 20_000).Draw(m.t, "ms")) * time.Millisecond
 		for ; left > 0; left -= time.Second / 2 {
 			m.task.Sleep(min(left, time.Second/2))
-			m.alive(ctx)
+			m.checkPrimaryAlive(ctx)
 		}
 	}
 }
 
-// alive holds that the lock of the primary has not expired: any other client would roll the transaction back.
-func (m *loadModel) alive(ctx context.Context) {
+// checkPrimaryAlive checks that the primary lock has not expired. Otherwise another client could roll the transaction
+// back.
+func (m *pipelinedModel) checkPrimaryAlive(ctx context.Context) {
 	now, err := m.db.Timestamp(ctx)
 	require.NoError(m.t, err)
 	for _, l := range m.w.Locks() {
@@ -226,7 +228,7 @@ func (m *loadModel) alive(ctx context.Context) {
 	}
 }
 
-func (m *loadModel) same(data map[string]string, k string, found []byte, err error) {
+func (m *pipelinedModel) checkRead(data map[string]string, k string, found []byte, err error) {
 	if want, exists := data[k]; exists {
 		require.NoError(m.t, err)
 		require.Equal(m.t, want, string(found))
@@ -235,15 +237,15 @@ func (m *loadModel) same(data map[string]string, k string, found []byte, err err
 	}
 }
 
-// TestLoadsAgainstAMap: a pipelined transaction sees what it has written, lives as long as it runs, and takes effect as
-// a whole or not at all, whatever becomes of regions. It leaves no locks.
-func TestLoadsAgainstAMap(t *testing.T) {
+// A pipelined transaction reads its own writes, keeps its primary lock alive, and is atomic while regions split. It
+// leaves no locks.
+func TestPipelinedTransactionsMatchAMapModel(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		chooser := sim.NewSeeded(rapid.Uint64().Draw(t, "seed"), 0) // requests overtake each other
 		cfg := sim.Config{Chooser: chooser, Splits: keyList("d")}
 		runTask(t, cfg, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
-			m := &loadModel{t: t, db: db, task: task, w: w, base: map[string]string{}}
+			m := &pipelinedModel{t: t, db: db, task: task, w: w, base: map[string]string{}}
 			for range rapid.IntRange(0, 4).Draw(t, "old") {
 				k := m.letter()
 				m.base[k] = "old"

@@ -15,9 +15,9 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// TestPipelined: a load that is larger than its buffer takes effect at once, and reads its own writes wherever they
-// are.
-func TestPipelined(t *testing.T) {
+// A pipelined transaction that is larger than its buffer commits atomically. It reads its own writes, whether they are
+// buffered or flushed.
+func TestPipelinedReadsItsWritesAndCommitsAtomically(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, _ *simtest.World, db *app.Client) {
 		require.NoError(t, put(ctx, db, "k0007", "old", "x", "stays"))
@@ -66,10 +66,10 @@ func TestPipelined(t *testing.T) {
 	})
 }
 
-// keyOf returns the i-th key of a load. The loads of the tests cross the border of two regions.
+// keyOf returns key number i of a pipelined transaction. The keys lie on both sides of the region boundary "m".
 func keyOf(i int) []byte { return fmt.Appendf(nil, "%c%04d", 'a'+i%26, i) }
 
-// fill writes n keys in a pipelined transaction with a small buffer.
+// fill writes the first n keys of [keyOf].
 func fill(tx *app.Txn, n int) error {
 	for i := range n {
 		if err := tx.Put(keyOf(i), []byte("loaded")); err != nil {
@@ -79,8 +79,8 @@ func fill(tx *app.Txn, n int) error {
 	return nil
 }
 
-// left returns how many keys are locked, and how many have a committed value.
-func (h *holderTest) left(n int) (locks, values int) {
+// countLocksAndValues returns the number of locks, and how many of the first n keys have a committed value.
+func (h *holderTest) countLocksAndValues(n int) (locks, values int) {
 	for i := range n {
 		if len(h.w.Versions(keyOf(i))) > 0 {
 			values++
@@ -89,22 +89,24 @@ func (h *holderTest) left(n int) (locks, values int) {
 	return len(h.w.Locks()), values
 }
 
-// leaves checks that no key is locked and that so many have a value.
-func (h *holderTest) leaves(n, values int) error {
+// checkSettled waits a minute. It then checks that no key is locked, and that the given number of the first n keys have
+// a value.
+func (h *holderTest) checkSettled(n, values int) error {
 	h.task.Sleep(time.Minute)
-	if locks, found := h.left(n); locks != 0 || found != values {
+	if locks, found := h.countLocksAndValues(n); locks != 0 || found != values {
 		return fmt.Errorf("%d keys are locked, %d have a value", locks, found)
 	}
 	return nil
 }
 
-const small = 200 // bytes of a buffer
+// tinyBufferBytes is a buffer size that causes a flush every few writes.
+const tinyBufferBytes = 200
 
-// loaded is the number of keys of the loads in TestPipelinedEnds.
-const loaded = 300
+// pipelinedKeys is the number of keys that most pipelined transactions in this file write.
+const pipelinedKeys = 300
 
-// TestPipelinedEnds: whatever ends a load, it leaves no locks, and all of its writes or none.
-func TestPipelinedEnds(t *testing.T) {
+// After a rollback, Close or a crash, a pipelined transaction leaves no locks and none of its writes.
+func TestAbandonedPipelinedTransactionLeavesNothing(t *testing.T) {
 	t.Parallel()
 	values := 0
 	for name, end := range map[string]func(ctx context.Context, h *holderTest, tx *app.Txn) error{
@@ -118,7 +120,7 @@ func TestPipelinedEnds(t *testing.T) {
 		},
 		"close": func(ctx context.Context, h *holderTest, tx *app.Txn) error {
 			err := h.holder.Close(ctx)
-			if locks, _ := h.left(loaded); locks > 0 {
+			if locks, _ := h.countLocksAndValues(pipelinedKeys); locks > 0 {
 				return fmt.Errorf("%d locks are left", locks)
 			}
 			return errors.Join(err, expect(app.ErrClosed, errorOf(tx.Commit(ctx))),
@@ -127,7 +129,7 @@ func TestPipelinedEnds(t *testing.T) {
 		"death": func(ctx context.Context, h *holderTest, _ *app.Txn) error {
 			h.process.Crash()
 			h.task.Sleep(time.Minute)
-			// One key of each region lets another client remove all locks there.
+			// Writing one key in each region makes the other client resolve all locks there.
 			values = 2
 			return put(ctx, h.other, string(keyOf(0)), "1", string(keyOf(25)), "1")
 		},
@@ -135,30 +137,29 @@ func TestPipelinedEnds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			values = 0
 			runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
-				tx, err := h.holder.Begin(ctx, app.Pipelined(), app.BufferSize(small))
+				tx, err := h.holder.Begin(ctx, app.Pipelined(), app.BufferSize(tinyBufferBytes))
 				if err != nil {
 					return err
 				}
-				return errors.Join(fill(tx, loaded), end(ctx, h, tx), h.leaves(loaded, values))
+				return errors.Join(fill(tx, pipelinedKeys), end(ctx, h, tx), h.checkSettled(pipelinedKeys, values))
 			})
 		})
 	}
 }
 
-// TestPipelinedUpdate: Update commits all of a load or nothing.
-func TestPipelinedUpdate(t *testing.T) {
+func TestPipelinedUpdateCommitsAllOrNothing(t *testing.T) {
 	t.Parallel()
-	enough := errors.New("enough")
+	errAbort := errors.New("enough")
 	runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
-		for _, end := range []error{enough, nil} {
-			values, c := loaded, app.Commit{}
+		for _, end := range []error{errAbort, nil} {
+			values, c := pipelinedKeys, app.Commit{}
 			err := h.holder.Update(ctx, func(_ context.Context, tx *app.Txn) error {
-				return errors.Join(fill(tx, loaded), end)
-			}, app.Pipelined(), app.BufferSize(small), app.ReportCommit(&c))
+				return errors.Join(fill(tx, pipelinedKeys), end)
+			}, app.Pipelined(), app.BufferSize(tinyBufferBytes), app.ReportCommit(&c))
 			if end != nil {
 				values, err = 0, expect(end, err)
 			}
-			if err := errors.Join(err, h.leaves(loaded, values)); err != nil {
+			if err := errors.Join(err, h.checkSettled(pipelinedKeys, values)); err != nil {
 				return err
 			}
 		}
@@ -166,21 +167,20 @@ func TestPipelinedUpdate(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		return errorOf(tx.Commit(ctx)) // of nothing
+		return errorOf(tx.Commit(ctx)) // an empty transaction
 	})
 }
 
-// TestPipelinedContext: a load lives under the context that it was begun with.
-func TestPipelinedContext(t *testing.T) {
+func TestPipelinedTransactionEndsWithItsContext(t *testing.T) {
 	t.Parallel()
 	for _, calls := range []bool{true, false} {
 		runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
-			until, cancel := embed.Context(h.w, time.Hour)
-			tx, err := h.holder.Begin(until, app.Pipelined(), app.BufferSize(small))
+			txnCtx, cancel := embed.Context(h.w, time.Hour)
+			tx, err := h.holder.Begin(txnCtx, app.Pipelined(), app.BufferSize(tinyBufferBytes))
 			if err != nil {
 				return err
 			}
-			err = fill(tx, loaded)
+			err = fill(tx, pipelinedKeys)
 			cancel()
 			if calls {
 				_, failed := tx.Commit(ctx)
@@ -189,12 +189,12 @@ func TestPipelinedContext(t *testing.T) {
 					return fmt.Errorf("commit: %w", failed)
 				}
 			}
-			return errors.Join(err, h.leaves(loaded, 0))
+			return errors.Join(err, h.checkSettled(pipelinedKeys, 0))
 		})
 	}
 }
 
-// expect returns an error if err is another one than wanted.
+// expect returns an error unless err matches wanted.
 func expect(wanted, err error) error {
 	if errors.Is(err, wanted) {
 		return nil
@@ -202,13 +202,12 @@ func expect(wanted, err error) error {
 	return fmt.Errorf("expected %w, got: %w", wanted, err)
 }
 
-// TestPipelinedConflict: a conflict is found while the load runs. The next call returns it, and so do all later ones;
-// Update runs the transaction again.
-func TestPipelinedConflict(t *testing.T) {
+// A flush meets a write conflict. The next call and all later calls return it, and Update retries the transaction.
+func TestPipelinedConflictFailsAllLaterCalls(t *testing.T) {
 	t.Parallel()
 	const n = 100
 	runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
-		tx, err := h.holder.Begin(ctx, app.Pipelined(), app.BufferSize(small))
+		tx, err := h.holder.Begin(ctx, app.Pipelined(), app.BufferSize(tinyBufferBytes))
 		if err != nil {
 			return err
 		}
@@ -226,7 +225,7 @@ func TestPipelinedConflict(t *testing.T) {
 				return fmt.Errorf("not a conflict: %w", err)
 			}
 		}
-		if err := h.leaves(n, 1); err != nil {
+		if err := h.checkSettled(n, 1); err != nil {
 			return err
 		}
 		runs := 0
@@ -237,16 +236,16 @@ func TestPipelinedConflict(t *testing.T) {
 				}
 			}
 			return fill(tx, n)
-		}, app.Pipelined(), app.BufferSize(small))
+		}, app.Pipelined(), app.BufferSize(tinyBufferBytes))
 		if runs != 2 {
 			return fmt.Errorf("it ran %d times: %w", runs, err)
 		}
-		return errors.Join(err, h.leaves(n, n))
+		return errors.Join(err, h.checkSettled(n, n))
 	})
 }
 
-// TestPipelinedInsert: what is to be inserted must be absent for the transaction, wherever it has written before.
-func TestPipelinedInsert(t *testing.T) {
+// Insert succeeds only if the key is absent in the transaction's view, which includes its flushed writes.
+func TestPipelinedInsertSeesFlushedWrites(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, _ *simtest.World, db *app.Client) {
 		require.NoError(t, put(ctx, db, "deleted", "1", "there", "1"))
@@ -273,9 +272,9 @@ func TestPipelinedInsert(t *testing.T) {
 	})
 }
 
-// TestPipelinedMisuse: what a pipelined transaction cannot do is refused before anything is sent, and the error names
-// both sides.
-func TestPipelinedMisuse(t *testing.T) {
+// A call or option that pipelined transactions do not support fails before any request is sent. The error names both
+// Pipelined and the call.
+func TestUnsupportedPipelinedCallsAreMisuse(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, _ *simtest.World, db *app.Client) {
 		for _, opts := range [][]app.TxnOption{
@@ -314,30 +313,30 @@ func TestPipelinedMisuse(t *testing.T) {
 	})
 }
 
-// TestPipelinedMemory: what a load of 100,000 keys keeps in memory does not grow with it.
-func TestPipelinedMemory(t *testing.T) {
+// The buffer stays within its limit while the transaction writes 100,000 keys.
+func TestPipelinedBufferIsBounded(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 		const n, buffer = 100_000, 256 << 10
-		most := 0
+		peak := 0
 		require.NoError(t, db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
 			value := make([]byte, 100)
 			for i := range n {
 				if err := tx.Put(fmt.Appendf(nil, "k%07d", i), value); err != nil {
 					return err
 				}
-				most = max(most, tx.Size())
+				peak = max(peak, tx.Size())
 			}
 			return nil
 		}, app.Pipelined(), app.BufferSize(buffer)))
-		require.Greater(t, most, buffer/2)
-		require.LessOrEqual(t, most, buffer+2*(8+100))
+		require.Greater(t, peak, buffer/2)
+		require.LessOrEqual(t, peak, buffer+2*(8+100))
 	})
 }
 
-// TestPipelinedReadsNeverForget: a transaction whose locks were removed by others, because no heartbeat reached the
-// store, does not read old values instead of its own.
-func TestPipelinedReadsNeverForget(t *testing.T) {
+// No heartbeat reaches the store, and another client removes the transaction's locks. A read of a flushed key must fail
+// instead of returning another value.
+func TestPipelinedReadFailsAfterLocksAreLost(t *testing.T) {
 	t.Parallel()
 	runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
 		if err := put(ctx, h.other, "a", "old"); err != nil {
@@ -365,18 +364,17 @@ func TestPipelinedReadsNeverForget(t *testing.T) {
 	})
 }
 
-// TestPipelinedWaits: writes wait while the stores are slow, for as long as the context of the transaction allows, and
-// no longer than the time of a call without one. Then the transaction is given up.
-func TestPipelinedWaits(t *testing.T) {
+// While the stores are unresponsive, writes block until the transaction's context expires. The transaction then fails.
+func TestPipelinedWritesBlockUntilTheDeadline(t *testing.T) {
 	t.Parallel()
 	for _, outage := range []time.Duration{10 * time.Second, time.Minute} {
 		runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
 			if err := put(ctx, h.holder, "a", "1", "z", "1"); err != nil {
 				return err
 			}
-			until, cancel := embed.Context(h.w, 30*time.Second)
+			txnCtx, cancel := embed.Context(h.w, 30*time.Second)
 			defer cancel()
-			tx, err := h.holder.Begin(until, app.Pipelined(), app.BufferSize(small))
+			tx, err := h.holder.Begin(txnCtx, app.Pipelined(), app.BufferSize(tinyBufferBytes))
 			if err != nil {
 				return err
 			}
@@ -385,34 +383,35 @@ func TestPipelinedWaits(t *testing.T) {
 				h.w.After(h.w.Now().Add(outage), func() { h.w.Resume(s.ID) })
 			}
 			begin := h.w.Now()
-			err = fill(tx, loaded)
+			err = fill(tx, pipelinedKeys)
 			took := h.w.Now().Sub(begin)
 			if outage < 30*time.Second {
 				if took < outage {
-					return fmt.Errorf("%d writes took %v while no store answered for %v", loaded, took, outage)
+					return fmt.Errorf("%d writes took %v while no store answered for %v", pipelinedKeys, took, outage)
 				}
-				return errors.Join(err, errorOf(tx.Commit(ctx)), h.leaves(loaded, loaded))
+				return errors.Join(err, errorOf(tx.Commit(ctx)), h.checkSettled(pipelinedKeys, pipelinedKeys))
 			}
 			if took > 31*time.Second {
 				return fmt.Errorf("it took %v", took)
 			}
 			err = errors.Join(expect(context.DeadlineExceeded, err), expect(app.ErrUnavailable, err), tx.Rollback(ctx))
 			h.task.Sleep(time.Minute)
-			// No store could be told. Others find out that the transaction has ended.
-			return errors.Join(err, put(ctx, h.other, string(keyOf(0)), "1", string(keyOf(25)), "1"), h.leaves(loaded, 2))
+			// The rollback reached no store, so the other client must resolve the expired locks.
+			return errors.Join(err, put(ctx, h.other, string(keyOf(0)), "1", string(keyOf(25)), "1"),
+				h.checkSettled(pipelinedKeys, 2))
 		})
 	}
 }
 
-// TestForgottenLoad: a load that is never ended does not hold garbage collection back once it cannot be committed.
-func TestForgottenLoad(t *testing.T) {
+// A pipelined transaction that is never finished stops blocking GC once it can no longer commit.
+func TestFailedPipelinedTransactionStopsBlockingGC(t *testing.T) {
 	t.Parallel()
 	for _, end := range []string{"cancel", "conflict"} {
 		t.Run(end, func(t *testing.T) {
 			runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
-				until, cancel := embed.Context(w, 90*time.Hour)
+				txnCtx, cancel := embed.Context(w, 90*time.Hour)
 				defer cancel()
-				tx, err := db.Begin(until, app.Pipelined())
+				tx, err := db.Begin(txnCtx, app.Pipelined())
 				require.NoError(t, err)
 				require.NoError(t, tx.Put([]byte("a"), []byte("1")))
 				require.NoError(t, tx.Flush(ctx))
@@ -433,8 +432,8 @@ func TestForgottenLoad(t *testing.T) {
 	}
 }
 
-// TestAbortedLoadReadsNothingOld: a load that another client has aborted does not read old values instead of its own.
-func TestAbortedLoadReadsNothingOld(t *testing.T) {
+// Another client has aborted the transaction. Reads of its flushed keys must fail instead of returning other values.
+func TestPipelinedReadFailsAfterAbortTxn(t *testing.T) {
 	t.Parallel()
 	runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
 		if err := put(ctx, h.other, "a", "old", "b", "old", "z", "old"); err != nil {
@@ -460,17 +459,17 @@ func TestAbortedLoadReadsNothingOld(t *testing.T) {
 	})
 }
 
-// TestNoPartOfLoad: when the context of a load ends while it runs, and a write is refused for that, no later commit
-// makes the others permanent, wherever they are.
-func TestNoPartOfLoad(t *testing.T) {
+// The transaction's context expires, and a write fails because of that. A later Commit must not commit the earlier
+// writes, whether they are buffered or flushed.
+func TestExpiredPipelinedTransactionCommitsNothing(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{10, 1000} {
 		for _, written := range []string{"a", ""} {
 			t.Run(fmt.Sprint(size, written), func(t *testing.T) {
 				runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
-					until, cancel := embed.Context(h.w, time.Second)
+					txnCtx, cancel := embed.Context(h.w, time.Second)
 					defer cancel()
-					tx, err := h.holder.Begin(until, app.Pipelined(), app.BufferSize(size))
+					tx, err := h.holder.Begin(txnCtx, app.Pipelined(), app.BufferSize(size))
 					if err == nil && written != "" {
 						err = tx.Put([]byte(written), []byte("first half"))
 					}
@@ -491,16 +490,16 @@ func TestNoPartOfLoad(t *testing.T) {
 	}
 }
 
-// TestCancelledLoadFreesItsKeys: others can write the keys of a load as soon as its context has ended, although no call
-// of it runs. So they can when a timeout has ended it.
-func TestCancelledLoadFreesItsKeys(t *testing.T) {
+// Other clients can write a pipelined transaction's keys as soon as its context is cancelled or expires, even if it has
+// no call in progress.
+func TestCancelledPipelinedTransactionFreesItsKeys(t *testing.T) {
 	t.Parallel()
 	for _, age := range []time.Duration{0, 7 * time.Second, time.Minute, 21 * time.Minute} {
 		for _, late := range []bool{false, true} {
 			t.Run(fmt.Sprint(age, late), func(t *testing.T) {
 				runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
-					until, cancel := embed.Context(h.w, age+time.Second)
-					tx, err := h.holder.Begin(until, app.Pipelined(), app.BufferSize(10))
+					txnCtx, cancel := embed.Context(h.w, age+time.Second)
+					tx, err := h.holder.Begin(txnCtx, app.Pipelined(), app.BufferSize(10))
 					if err != nil {
 						return err
 					}
@@ -518,17 +517,17 @@ func TestCancelledLoadFreesItsKeys(t *testing.T) {
 	}
 }
 
-// TestSlowLoadIsKept: a load is kept from garbage collection from its second minute on, also when its source is so slow
-// that nothing was flushed by then. If it is never ended, it is kept for a day, or until its context ends.
-func TestSlowLoadIsKept(t *testing.T) {
+// A pipelined transaction gets a GC barrier after one minute, even if it has not flushed yet. If it is never finished,
+// the barrier stays for a day or until its context is done.
+func TestSlowPipelinedTransactionIsProtectedFromGC(t *testing.T) {
 	t.Parallel()
 	for _, end := range []string{"commit", "rollback", "cancel", "forget"} {
 		t.Run(end, func(t *testing.T) {
 			runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
 				require.NoError(t, put(ctx, db, "k", "1"))
-				until, cancel := embed.Context(w, 90*time.Hour)
+				txnCtx, cancel := embed.Context(w, 90*time.Hour)
 				defer cancel()
-				tx, err := db.Begin(until, app.Pipelined())
+				tx, err := db.Begin(txnCtx, app.Pipelined())
 				require.NoError(t, err)
 				require.Empty(t, liveBarriers(ctx, t, db), "a young transaction costs PD nothing")
 				for i := range 3 {
@@ -555,9 +554,9 @@ func TestSlowLoadIsKept(t *testing.T) {
 	}
 }
 
-// TestLongLoadRunsAgain: Update runs a load again that met a conflict late, also without a deadline. One that always
-// meets a conflict ends all the same.
-func TestLongLoadRunsAgain(t *testing.T) {
+// Update retries a pipelined transaction that meets a conflict after a long time, even without a deadline. If every
+// attempt conflicts, Update still returns.
+func TestUpdateRetriesALongPipelinedTransaction(t *testing.T) {
 	t.Parallel()
 	for _, always := range []bool{false, true} {
 		runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
@@ -574,14 +573,14 @@ func TestLongLoadRunsAgain(t *testing.T) {
 					}
 				}
 				return fill(tx, 10)
-			}, app.Pipelined(), app.BufferSize(small))
+			}, app.Pipelined(), app.BufferSize(tinyBufferBytes))
 			if always {
 				return expect(app.ErrConflict, err)
 			}
 			if runs != 2 {
 				return fmt.Errorf("%d runs: %w", runs, err)
 			}
-			return errors.Join(err, h.leaves(10, 10))
+			return errors.Join(err, h.checkSettled(10, 10))
 		})
 	}
 }

@@ -18,21 +18,23 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// stale is a transaction whose program writes what it has read of p after others have changed the key.
-type stale struct {
+// staleWriter is a transaction whose application writes "p" based on a value that another transaction has since
+// changed.
+type staleWriter struct {
 	w  *simtest.World
 	db *app.Client
 	tx *app.Txn
 }
 
-// conflicts begins a transaction, lets fn use it, and commits it. Somewhere on the way it must meet a conflict.
-func conflicts(t *testing.T, fn func(ctx context.Context, s *stale) error) {
+// requireConflict begins a transaction, passes it to fn, and commits it. Either fn or the commit must fail with
+// ErrConflict.
+func requireConflict(t *testing.T, fn func(ctx context.Context, s *staleWriter) error) {
 	t.Helper()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 		require.NoError(w, put(ctx, db, "p", "1", "q", "1", "x", "1", "y", "1"))
 		tx, err := db.Begin(ctx, app.Pessimistic())
 		require.NoError(w, err)
-		if err = fn(ctx, &stale{w, db, tx}); err == nil {
+		if err = fn(ctx, &staleWriter{w, db, tx}); err == nil {
 			_, err = tx.Commit(ctx)
 		}
 		require.ErrorIs(w, err, app.ErrConflict)
@@ -40,38 +42,37 @@ func conflicts(t *testing.T, fn func(ctx context.Context, s *stale) error) {
 	})
 }
 
-// others commits values of keys.
-func (s *stale) others(ctx context.Context, pairs ...string) {
+// commitOthers commits pairs in another transaction.
+func (s *staleWriter) commitOthers(ctx context.Context, pairs ...string) {
 	require.NoError(s.w, put(ctx, s.db, pairs...))
 }
 
-// read reads a key.
-func (s *stale) read(ctx context.Context, key string) []byte {
+func (s *staleWriter) read(ctx context.Context, key string) []byte {
 	value, err := s.tx.Get(ctx, []byte(key))
 	require.NoError(s.w, err)
 	return value
 }
 
-// add writes p, one greater than the program knows it.
-func (s *stale) add(p []byte) error {
+// incrementP writes the counter p plus one to the key "p".
+func (s *staleWriter) incrementP(p []byte) error {
 	return increase(s.tx, "p", 1, func() ([]byte, error) { return p, nil })
 }
 
-// move lets the transaction read at a later moment than its beginning.
-func (s *stale) move(ctx context.Context) {
-	s.others(ctx, "q", "2")
+// advanceReadTS advances the transaction's read timestamp beyond its start_ts.
+func (s *staleWriter) advanceReadTS(ctx context.Context) {
+	s.commitOthers(ctx, "q", "2")
 	require.NoError(s.w, lock(ctx, s.tx, "q"))
 }
 
-// TestStatementKeepsPrimaryUnread: the first run of a statement locks p, the last one only q. The lock of p stays,
-// since that of q refers to it. It does not excuse what the program has read of p before.
-func TestStatementKeepsPrimaryUnread(t *testing.T) {
+// A statement's first attempt locks "p", and its last attempt only "q". The lock on "p" stays because it is the
+// primary. It must not hide the conflict with the application's earlier read of "p".
+func TestKeptPrimaryDoesNotHideAConflict(t *testing.T) {
 	t.Parallel()
 	for _, inside := range []bool{false, true} {
 		for _, again := range []string{"", "lock", "statement"} {
-			conflicts(t, func(ctx context.Context, s *stale) error {
+			requireConflict(t, func(ctx context.Context, s *staleWriter) error {
 				old := s.read(ctx, "p")
-				s.others(ctx, "p", "5")
+				s.commitOthers(ctx, "p", "5")
 				runs := 0
 				err := s.tx.Statement(ctx, func(ctx context.Context) error {
 					if runs++; runs == 1 {
@@ -80,7 +81,7 @@ func TestStatementKeepsPrimaryUnread(t *testing.T) {
 						return err
 					}
 					if inside {
-						require.NoError(s.w, s.add(old))
+						require.NoError(s.w, s.incrementP(old))
 					}
 					return lock(ctx, s.tx, "q")
 				})
@@ -88,7 +89,7 @@ func TestStatementKeepsPrimaryUnread(t *testing.T) {
 				require.Equal(s.w, 2, runs)
 				if !inside {
 					require.Equal(s.w, old, s.read(ctx, "p"), "the transaction reads its own moment again")
-					err = s.add(old)
+					err = s.incrementP(old)
 				}
 				switch again {
 				case "lock":
@@ -102,8 +103,8 @@ func TestStatementKeepsPrimaryUnread(t *testing.T) {
 	}
 }
 
-// TestStatementKeepsPrimaryTold: a primary that stays for other locks can be locked with its newest value.
-func TestStatementKeepsPrimaryTold(t *testing.T) {
+// A primary that is kept only for other locks can be locked again, and then returns its newest value.
+func TestKeptPrimaryCanBeLockedAtItsNewestVersion(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 		require.NoError(w, put(ctx, db, "p", "1", "q", "1", "x", "1"))
@@ -130,14 +131,14 @@ func TestStatementKeepsPrimaryTold(t *testing.T) {
 	})
 }
 
-// TestStatementKeepsNamedPrimary: a statement fails after it has locked p, whose lock stays because the program has
-// asked for the transaction's ID. It does not excuse what the program has read of p before.
-func TestStatementKeepsNamedPrimary(t *testing.T) {
+// A statement locks "p" and fails. The lock stays because the application has requested the transaction's ID. It must
+// not hide the conflict with the application's earlier read of "p".
+func TestPrimaryKeptForTheTxnIDDoesNotHideAConflict(t *testing.T) {
 	t.Parallel()
 	for _, named := range []bool{true, false} {
-		conflicts(t, func(ctx context.Context, s *stale) error {
+		requireConflict(t, func(ctx context.Context, s *staleWriter) error {
 			old := s.read(ctx, "p")
-			s.others(ctx, "p", "5")
+			s.commitOthers(ctx, "p", "5")
 			require.ErrorIs(s.w, s.tx.Statement(ctx, func(ctx context.Context) error {
 				_, err := s.tx.GetForUpdate(ctx, []byte("p"))
 				require.NoError(s.w, err)
@@ -147,42 +148,42 @@ func TestStatementKeepsNamedPrimary(t *testing.T) {
 				}
 				return errGivenUp
 			}), errGivenUp)
-			return s.add(old)
+			return s.incrementP(old)
 		})
 	}
 }
 
-// TestStatementReadsCount: what a statement has read of p, 5, is not written over a later version, also if that has the
-// value which the transaction reads otherwise, 1.
-func TestStatementReadsCount(t *testing.T) {
+// A statement reads the value 5 of "p". A write based on it must not overwrite a later version, even if that version
+// has the value 1, which the transaction sees at its own read timestamp.
+func TestStatementReadsAreCheckedForConflicts(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		move bool
-		// first is what the first run locks.
+		// first is the key that the first attempt locks.
 		first string
-		// write: the last run writes p.
+		// write is true if the last attempt writes "p".
 		write bool
-		// then locks p before it is written.
-		then func(ctx context.Context, s *stale) error
+		// then, if set, locks "p" before it is written.
+		then func(ctx context.Context, s *staleWriter) error
 	}{
 		"written in the statement":              {move: true, first: "y", write: true},
 		"written in the statement, locked once": {move: true, first: "p", write: true},
 		"written later":                         {first: "y"},
 		"written later, a later moment":         {move: true, first: "y"},
-		"locked later": {first: "y", then: func(ctx context.Context, s *stale) error {
+		"locked later": {first: "y", then: func(ctx context.Context, s *staleWriter) error {
 			return lock(ctx, s.tx, "p")
 		}},
-		"locked in a second statement": {first: "y", then: func(ctx context.Context, s *stale) error {
+		"locked in a second statement": {first: "y", then: func(ctx context.Context, s *staleWriter) error {
 			return s.tx.Statement(ctx, func(ctx context.Context) error { return lock(ctx, s.tx, "p") })
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			conflicts(t, func(ctx context.Context, s *stale) error {
+			requireConflict(t, func(ctx context.Context, s *staleWriter) error {
 				if c.move {
-					s.move(ctx)
+					s.advanceReadTS(ctx)
 				}
 				s.read(ctx, "x")
-				s.others(ctx, "p", "5", "y", "2")
+				s.commitOthers(ctx, "p", "5", "y", "2")
 				runs := 0
 				var p []byte
 				require.NoError(s.w, s.tx.Statement(ctx, func(ctx context.Context) error {
@@ -192,12 +193,12 @@ func TestStatementReadsCount(t *testing.T) {
 						return err
 					}
 					if p = s.read(ctx, "p"); c.write {
-						return s.add(p)
+						return s.incrementP(p)
 					}
 					return nil
 				}))
 				require.Equal(s.w, "5", string(p))
-				s.others(ctx, "p", "1")
+				s.commitOthers(ctx, "p", "1")
 				if c.then != nil {
 					if err := c.then(ctx, s); err != nil {
 						return err
@@ -206,35 +207,35 @@ func TestStatementReadsCount(t *testing.T) {
 				if c.write {
 					return nil
 				}
-				return s.add(p)
+				return s.incrementP(p)
 			})
 		})
 	}
 }
 
-// TestFailedStatementTellsVersions: a statement that fails has told the program a locked version, and releases the
-// lock. The program does not write what it knows over a later version.
-func TestFailedStatementTellsVersions(t *testing.T) {
+// A statement returns a locked version to the application, fails, and releases the lock. A write based on that version
+// must not overwrite a later one.
+func TestFailedStatementReadsAreCheckedForConflicts(t *testing.T) {
 	t.Parallel()
 	for _, reads := range []bool{false, true} {
-		conflicts(t, func(ctx context.Context, s *stale) error {
-			if s.move(ctx); reads {
+		requireConflict(t, func(ctx context.Context, s *staleWriter) error {
+			if s.advanceReadTS(ctx); reads {
 				s.read(ctx, "x")
 			}
-			s.others(ctx, "p", "5")
+			s.commitOthers(ctx, "p", "5")
 			var p []byte
 			require.ErrorIs(s.w, s.tx.Statement(ctx, func(ctx context.Context) (err error) {
 				p, err = s.tx.GetForUpdate(ctx, []byte("p"))
 				return errors.Join(err, errGivenUp)
 			}), errGivenUp)
-			s.others(ctx, "p", "1")
-			return s.add(p)
+			s.commitOthers(ctx, "p", "1")
+			return s.incrementP(p)
 		})
 	}
 }
 
-// lateForce lets a copy of the request of a statement's lock arrive now.
-func lateForce(w *simtest.World, tx *app.Txn, key string) {
+// deliverLateForceLock executes a statement's forced lock request as if a delayed copy arrived now.
+func deliverLateForceLock(w *simtest.World, tx *app.Txn, key string) {
 	w.Do(func(s *sim.World) {
 		var reply ports.PessimisticLockReply
 		s.Engine().PessimisticLock(&ports.PessimisticLockRequest{
@@ -246,8 +247,9 @@ func lateForce(w *simtest.World, tx *app.Txn, key string) {
 	})
 }
 
-// commitsNewest commits a transaction that has increased a unless err is set. It has added to 5, or has met a conflict.
-func commitsNewest(ctx context.Context, w *simtest.World, db *app.Client, tx *app.Txn, err error) {
+// checkIncrementOrConflict commits, unless err is set, a transaction that has incremented "a". The transaction must
+// either have incremented the newest value, 5, or fail with ErrConflict.
+func checkIncrementOrConflict(ctx context.Context, w *simtest.World, db *app.Client, tx *app.Txn, err error) {
 	want := "6"
 	if err == nil {
 		_, err = tx.Commit(ctx)
@@ -264,9 +266,9 @@ func commitsNewest(ctx context.Context, w *simtest.World, db *app.Client, tx *ap
 	require.Equal(w, want, string(a))
 }
 
-// TestStatementLocksLate: the lock of a call that has failed is taken after its release, on a newer version. The
-// transaction goes on with the newest version, or meets a conflict, in whatever way it uses the key.
-func TestStatementLocksLate(t *testing.T) {
+// A failed call's lock request arrives after its rollback, and locks a newer version. However the transaction then uses
+// the key, it sees the newest version or gets a conflict.
+func TestLateStatementLockLosesNoUpdate(t *testing.T) {
 	t.Parallel()
 	for name, use := range map[string]func(ctx context.Context, tx *app.Txn) error{
 		"get for update": func(ctx context.Context, tx *app.Txn) error {
@@ -309,16 +311,16 @@ func TestStatementLocksLate(t *testing.T) {
 				require.NoError(w, holder.Put([]byte("a"), []byte("5")))
 				_, err = holder.Commit(ctx)
 				require.NoError(w, err)
-				lateForce(w, tx, "a")
-				commitsNewest(ctx, w, db, tx, use(ctx, tx))
+				deliverLateForceLock(w, tx, "a")
+				checkIncrementOrConflict(ctx, w, db, tx, use(ctx, tx))
 			})
 		})
 	}
 }
 
-// TestStatementLockStays: the answer to the request for a lock is lost, and so are the requests that release it. When
-// the transaction locks the key later, it is told the newest version.
-func TestStatementLockStays(t *testing.T) {
+// The reply to a lock request is lost, and so are the requests that release the lock. When the transaction locks the
+// key later, it must see the newest version or get a conflict.
+func TestUnreleasedStatementLockLosesNoUpdate(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 		require.NoError(w, put(ctx, db, "a", "1"))
@@ -333,15 +335,15 @@ func TestStatementLockStays(t *testing.T) {
 		}), context.DeadlineExceeded)
 		time.Sleep(30 * time.Second)
 		w.Do(func(s *sim.World) { s.Heal() })
-		commitsNewest(ctx, w, db, tx, increase(tx, "a", 1, lockingGetter(ctx, tx, "a")))
+		checkIncrementOrConflict(ctx, w, db, tx, increase(tx, "a", 1, lockingGetter(ctx, tx, "a")))
 	})
 }
 
-// TestManyStatements: a statement sends a few requests, however many before it have read at other moments, as those do
-// that follow a failure.
-func TestManyStatements(t *testing.T) {
+// Each statement sends only a few requests, however many earlier statements have read at different timestamps. A
+// statement after a failed one uses a new timestamp.
+func TestRequestsPerStatementAreBounded(t *testing.T) {
 	t.Parallel()
-	const n, most = 200, 5
+	const n, maxRequests = 200, 5
 	runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
 		requests := countRequests(h.w, "counted")
 		db, _, err := embed.Tasks(h.w, "counted", 3)
@@ -364,16 +366,16 @@ func TestManyStatements(t *testing.T) {
 			}
 			return nil
 		}, app.Pessimistic())
-		if err == nil && requests.total() > n*most {
+		if err == nil && requests.total() > n*maxRequests {
 			err = fmt.Errorf("%d statements have sent %d requests", n, requests.total())
 		}
 		return err
 	})
 }
 
-// TestValueThatReturns: a key has its first value again when it is locked. That is a conflict if a statement has seen
-// another one in between, in whatever way.
-func TestValueThatReturns(t *testing.T) {
+// A key has its original value again when it is locked. That is a conflict if a statement has seen a different value in
+// between, through any kind of read.
+func TestRestoredValueIsStillAConflict(t *testing.T) {
 	t.Parallel()
 	key := []byte("k")
 	for name, see := range map[string]func(ctx context.Context, tx *app.Txn) error{
@@ -406,7 +408,7 @@ func TestValueThatReturns(t *testing.T) {
 				_, err = tx.Get(ctx, key)
 				require.NoError(w, err)
 				require.NoError(w, put(ctx, db, "k", "2"))
-				_, err = tx.GetForUpdate(ctx, []byte("a")) // the statement reads at a later moment
+				_, err = tx.GetForUpdate(ctx, []byte("a")) // makes the statement read at a later timestamp
 				require.NoError(w, err)
 				require.ErrorIs(w, tx.Statement(ctx, func(ctx context.Context) error {
 					return cmp.Or(see(ctx, tx), errGivenUp)
@@ -419,7 +421,7 @@ func TestValueThatReturns(t *testing.T) {
 	}
 }
 
-// After one conflict each statement reads at a later timestamp than the loop around it.
+// After one conflict, each statement reads at a later timestamp than the scan around it.
 func TestStatementsInALoopDoNotReadItsPageAgain(t *testing.T) {
 	t.Parallel()
 	const rows = 300

@@ -20,13 +20,13 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// action is one thing that happens in a pessimistic transaction, or beside it.
+// action is one step of a pessimistic transaction, or a concurrent event.
 type action struct {
 	verb string
 	key  string
 }
 
-// The keys s and t are locked with [app.Shared] only.
+// actions generates lists of actions with the given verbs. The keys "s" and "t" are locked only with [app.Shared].
 func actions(verbs ...string) *rapid.Generator[[]action] {
 	return rapid.SliceOfN(rapid.Custom(func(t *rapid.T) action {
 		a := action{verb: rapid.SampledFrom(verbs).Draw(t, "verb")}
@@ -37,54 +37,55 @@ func actions(verbs ...string) *rapid.Generator[[]action] {
 	}), 1, 9)
 }
 
-// absent is a value that no key has.
+// absent stands for the value of a key that does not exist.
 const absent = "-"
 
-// knowledge is what a transaction has of its keys: its own writes, its locks, the versions that these have told, and
+// txnView is a transaction's view of its keys: its own writes, the values that its locks have returned, its locks and
 // its assertions.
-type knowledge struct {
-	own, told      map[string]string
-	held, asserted map[string]bool
-	// inserted are keys that must have been absent before the transaction.
+type txnView struct {
+	own, lockedValues map[string]string
+	held, asserted    map[string]bool
+	// inserted holds the keys that must not have existed before the transaction.
 	inserted map[string]bool
 }
 
-func (k *knowledge) clone() knowledge {
-	return knowledge{
-		maps.Clone(k.own), maps.Clone(k.told), maps.Clone(k.held), maps.Clone(k.asserted), maps.Clone(k.inserted),
+func (k *txnView) clone() txnView {
+	return txnView{
+		maps.Clone(k.own), maps.Clone(k.lockedValues), maps.Clone(k.held), maps.Clone(k.asserted), maps.Clone(k.inserted),
 	}
 }
 
-// steps plays a transaction, and compares what it reads with snapshots of another client.
-type steps struct {
+// statementModel runs a transaction, and compares its reads with snapshots.
+type statementModel struct {
 	ctx    context.Context
 	world  *sim.World
 	task   *sim.Task
 	others *app.Client
 	tx     *app.Txn
-	knowledge
-	// before is what the transaction had before its statement.
-	before knowledge
-	// read: the transaction has read outside of statements, at the moment base.
+	txnView
+	// before is the transaction's view before the current statement.
+	before txnView
+	// read is true once the transaction has read outside a statement. base is the timestamp of those reads.
 	read bool
 	base ports.Timestamp
-	// changed are the keys that others have written since the transaction began; robbed: a lock may be lost.
-	changed map[string]bool
-	robbed  bool
-	// loses: the answer to the next request for a lock is lost.
-	loses  bool
-	writes int
-	wrong  string
+	// changed holds the keys that other transactions have written since start_ts. lockMayBeLost is true if a store may
+	// have lost a lock.
+	changed       map[string]bool
+	lockMayBeLost bool
+	// dropsNextReply is true if the reply to the next lock request will be lost.
+	dropsNextReply bool
+	writes         int
+	failure        string
 }
 
-func (s *steps) fail(format string, args ...any) {
-	if s.wrong == "" {
-		s.wrong = fmt.Sprintf(format, args...)
+func (s *statementModel) fail(format string, args ...any) {
+	if s.failure == "" {
+		s.failure = fmt.Sprintf(format, args...)
 	}
 }
 
 // at returns the value of a key at a timestamp.
-func (s *steps) at(ts ports.Timestamp, key string) string {
+func (s *statementModel) at(ts ports.Timestamp, key string) string {
 	return textAt(s.ctx, s.others.SnapshotAt(ts), key)
 }
 
@@ -104,8 +105,8 @@ func textOf(v []byte, err error) string {
 	return string(v)
 }
 
-// moment returns the timestamp at which the transaction reads.
-func (s *steps) moment() ports.Timestamp {
+// readTS returns the transaction's current read timestamp.
+func (s *statementModel) readTS() ports.Timestamp {
 	none, err := s.tx.Lock(s.ctx, nil)
 	if err != nil {
 		s.fail("no moment: %v", err)
@@ -113,43 +114,44 @@ func (s *steps) moment() ports.Timestamp {
 	return none.TS
 }
 
-// doomed reports whether an error says that the transaction cannot be committed, since a store has lost its lock.
-func (s *steps) doomed(err error) bool {
-	return s.robbed && (errors.Is(err, app.ErrConflict) || errors.Is(err, app.ErrTxnAborted))
+// isLostLockError reports whether err says that the transaction cannot commit because a store has lost its lock.
+func (s *statementModel) isLostLockError(err error) bool {
+	return s.lockMayBeLost && (errors.Is(err, app.ErrConflict) || errors.Is(err, app.ErrTxnAborted))
 }
 
-// get reads a key, which has the transaction's own value, or the locked one, or that of the moment.
-func (s *steps) get(key string) {
+// get reads a key, and expects the transaction's own write, else the locked value, else the value at the read
+// timestamp.
+func (s *statementModel) get(key string) {
 	v, err := s.tx.Get(s.ctx, []byte(key))
-	if s.doomed(err) {
+	if s.isLostLockError(err) {
 		return
 	}
 	got := textOf(v, err)
 	want, known := s.own[key]
 	if !known {
-		want, known = s.told[key]
+		want, known = s.lockedValues[key]
 	}
 	if !known {
-		want = s.at(s.moment(), key)
+		want = s.at(s.readTS(), key)
 	}
 	if got != want {
 		s.fail("%s is %s, not %s", key, got, want)
 	}
 }
 
-// getForUpdate locks keys that were drawn, and compares what that tells with the newest versions.
-func (s *steps) getForUpdate(keys []string, opts ...app.LockOption) error {
+// getForUpdate locks keys, and compares the returned values with the newest versions.
+func (s *statementModel) getForUpdate(keys []string, opts ...app.LockOption) error {
 	var list [][]byte
 	for _, k := range keys {
 		list = append(list, []byte(k))
 	}
-	began, judged := s.world.Now(), !s.robbed
+	began, checked := s.world.Now(), !s.lockMayBeLost
 	pairs, err := s.tx.BatchGetForUpdate(s.ctx, list, opts...)
 	if s.world.Now().Sub(began) > 10*time.Second {
-		s.robbed = true // a lock may expire before the client hears of it
+		s.lockMayBeLost = true // a lock may expire before the client gets the reply
 	}
 	switch {
-	case errors.Is(err, app.ErrConflict) || s.robbed && errors.Is(err, app.ErrTxnAborted):
+	case errors.Is(err, app.ErrConflict) || s.lockMayBeLost && errors.Is(err, app.ErrTxnAborted):
 		return err
 	case errors.Is(err, app.ErrKeyExists) && slices.ContainsFunc(keys, s.mayExist):
 		return err
@@ -158,7 +160,7 @@ func (s *steps) getForUpdate(keys []string, opts ...app.LockOption) error {
 		return err
 	}
 	for _, k := range keys {
-		if s.inserted[k] && judged && s.at(ports.MaxTimestamp, k) != absent {
+		if s.inserted[k] && checked && s.at(ports.MaxTimestamp, k) != absent {
 			s.fail("%s was inserted, exists, and is locked without an error", k)
 		}
 		s.held[k] = true
@@ -169,17 +171,17 @@ func (s *steps) getForUpdate(keys []string, opts ...app.LockOption) error {
 		want, own := s.own[k]
 		if !own {
 			want = s.at(ports.MaxTimestamp, k)
-			s.told[k] = got
+			s.lockedValues[k] = got
 		}
-		if got != want && judged {
+		if got != want && checked {
 			s.fail("%s is locked with the version %s, not %s", k, got, want)
 		}
 	}
 	return nil
 }
 
-// write lets another transaction write a key, which is refused at once when it is locked, and only then.
-func (s *steps) write(key string) {
+// write makes another transaction write a key. That must fail immediately if the key is locked, and succeed otherwise.
+func (s *statementModel) write(key string) {
 	began := s.world.Now()
 	s.writes++
 	err := s.others.Update(s.ctx, func(ctx context.Context, tx *app.Txn) error {
@@ -189,45 +191,45 @@ func (s *steps) write(key string) {
 		return tx.Put([]byte(key), fmt.Append(nil, "other", s.writes))
 	}, app.Pessimistic())
 	switch took := s.world.Now().Sub(began); {
-	case errors.Is(err, app.ErrLocked) && took > 200*time.Millisecond && !s.loses:
+	case errors.Is(err, app.ErrLocked) && took > 200*time.Millisecond && !s.dropsNextReply:
 		s.fail("a lock that does not wait has waited for %s", took)
-	case err == nil && s.held[key] && !s.robbed:
+	case err == nil && s.held[key] && !s.lockMayBeLost:
 		s.fail("%s was locked, and another transaction has written it", key)
 	case err == nil:
 		s.changed[key] = true
 	case !errors.Is(err, app.ErrLocked):
 		s.fail("another transaction: %v", err)
 	}
-	s.loses = false
+	s.dropsNextReply = false
 }
 
-// rob locks a key, takes the lock away, as a store does that fails, and lets another transaction write the key.
-func (s *steps) rob(key string) error {
+// loseLockAndWrite locks a key, removes the lock as a failing store does, and makes another transaction write the key.
+func (s *statementModel) loseLockAndWrite(key string) error {
 	if err := s.getForUpdate([]string{key}); err != nil {
 		return err
 	}
 	s.world.Engine().PessimisticRollback(&ports.PessimisticRollbackRequest{
 		Keys: [][]byte{[]byte(key)}, StartTS: s.tx.StartTS(), ForUpdateTS: ports.MaxTimestamp,
 	}, mvcc.Extent{}, &ports.PessimisticRollbackReply{})
-	s.robbed = true
+	s.lockMayBeLost = true
 	s.write(key)
 	return nil
 }
 
-// overtake lets another transaction write a key between a read and a lock of it. A statement runs again after that.
-func (s *steps) overtake(key string) error {
+// overtake makes another transaction write a key between a read and a lock of that key. This makes a statement retry.
+func (s *statementModel) overtake(key string) error {
 	s.get(key)
 	s.write(key)
 	return s.getForUpdate([]string{key})
 }
 
 // mayExist reports whether an inserted key may have had a value before.
-func (s *steps) mayExist(key string) bool {
+func (s *statementModel) mayExist(key string) bool {
 	return s.inserted[key] && (s.changed[key] || s.at(s.tx.StartTS(), key) != absent)
 }
 
-// insert inserts a key, which is refused if the transaction knows of a value.
-func (s *steps) insert(key string) {
+// insert inserts a key. That must fail if the transaction knows that the key has a value.
+func (s *statementModel) insert(key string) {
 	s.writes++
 	value := fmt.Sprint("own", s.writes)
 	_, own := s.own[key]
@@ -237,20 +239,20 @@ func (s *steps) insert(key string) {
 	case err == nil:
 		s.own[key], s.inserted[key] = value, true
 	case errors.Is(err, app.ErrKeyExists) && (own || s.held[key]), errors.Is(err, app.ErrMisuse) && s.asserted[key]:
-	case !s.doomed(err):
+	case !s.isLostLockError(err):
 		s.fail("insert: %v", err)
 	}
 }
 
-// assert states whether a key exists. What contradicts an earlier assertion is refused.
-func (s *steps) assert(key string, exists bool) {
+// assert asserts whether a key exists. That must fail if it contradicts an earlier assertion.
+func (s *statementModel) assert(key string, exists bool) {
 	call := s.tx.AssertAbsent
 	if exists {
 		call = s.tx.AssertExists
 	}
 	before, claimed := s.asserted[key]
 	err := call([]byte(key))
-	if s.doomed(err) {
+	if s.isLostLockError(err) {
 		return
 	}
 	contradicts := claimed && before != exists || exists && s.inserted[key]
@@ -262,8 +264,8 @@ func (s *steps) assert(key string, exists bool) {
 	}
 }
 
-// act does one thing. Its error is one after which a statement has to end.
-func (s *steps) act(a action) error {
+// act performs one action. It returns an error only if a statement must end.
+func (s *statementModel) act(a action) error {
 	switch a.verb {
 	case "get":
 		s.get(a.key)
@@ -277,7 +279,7 @@ func (s *steps) act(a action) error {
 		switch err := s.tx.Put([]byte(a.key), []byte(value)); {
 		case err == nil:
 			s.own[a.key] = value
-		case !s.doomed(err):
+		case !s.isLostLockError(err):
 			s.fail("put: %v", err)
 		}
 	case "insert":
@@ -285,7 +287,7 @@ func (s *steps) act(a action) error {
 	case "write":
 		s.write(a.key)
 	case "rob":
-		return s.rob(a.key)
+		return s.loseLockAndWrite(a.key)
 	case "overtake":
 		return s.overtake(a.key)
 	case "exists", "absent":
@@ -293,7 +295,7 @@ func (s *steps) act(a action) error {
 	case "rest":
 		s.task.Sleep(25 * time.Second)
 	case "lose":
-		s.loses = true
+		s.dropsNextReply = true
 		if err := s.world.Script("lose-reply verb=PessimisticLock"); err != nil {
 			s.fail("script: %v", err)
 		}
@@ -301,12 +303,12 @@ func (s *steps) act(a action) error {
 	return nil
 }
 
-// statement plays a statement. Runs after the first do what is in again.
-func (s *steps) statement(first, again []action, fails bool) {
+// statement runs a statement. The first attempt performs the actions in first, and retries perform those in again.
+func (s *statementModel) statement(first, again []action, fails bool) {
 	s.before = s.clone()
 	runs := 0
 	err := s.tx.Statement(s.ctx, func(ctx context.Context) error {
-		s.knowledge = s.before.clone()
+		s.txnView = s.before.clone()
 		list := again
 		if runs++; runs == 1 {
 			list = first
@@ -315,7 +317,7 @@ func (s *steps) statement(first, again []action, fails bool) {
 			if runs > 2 && (a.verb == "write" || a.verb == "rob" || a.verb == "overtake") {
 				continue
 			}
-			if err := s.act(a); err != nil || s.wrong != "" {
+			if err := s.act(a); err != nil || s.failure != "" {
 				return err
 			}
 		}
@@ -325,16 +327,16 @@ func (s *steps) statement(first, again []action, fails bool) {
 		return nil
 	})
 	if err != nil {
-		s.knowledge = s.before
+		s.txnView = s.before
 	}
 	expected := errors.Is(err, errGivenUp) || errors.Is(err, app.ErrConflict) || errors.Is(err, app.ErrKeyExists)
-	if err != nil && !expected && !s.robbed {
+	if err != nil && !expected && !s.lockMayBeLost {
 		s.fail("statement: %v", err)
 	}
 }
 
-// outside does something outside of statements, where all reads are of one moment.
-func (s *steps) outside(a action) {
+// outside performs an action outside a statement, and checks that all such reads use one timestamp.
+func (s *statementModel) outside(a action) {
 	if a.verb == "share" {
 		if len(s.held) > 0 {
 			_ = s.getForUpdate([]string{a.key}, app.Shared())
@@ -346,15 +348,15 @@ func (s *steps) outside(a action) {
 	if a.verb != "get" || own || s.held[a.key] {
 		return
 	}
-	now := s.moment()
+	now := s.readTS()
 	if s.read && now != s.base {
 		s.fail("the transaction reads at %d, and has read at %d before", now, s.base)
 	}
 	s.read, s.base = true, now
 }
 
-// commit ends the transaction. It may fail because of what others have done, and of assertions that are wrong.
-func (s *steps) commit() {
+// commit commits the transaction. It may fail only because of other transactions, lost locks or false assertions.
+func (s *statementModel) commit() {
 	start := s.tx.StartTS()
 	commit, err := s.tx.Commit(s.ctx)
 	if err == nil {
@@ -375,7 +377,7 @@ func (s *steps) commit() {
 		}
 		return
 	}
-	if s.robbed {
+	if s.lockMayBeLost {
 		return
 	}
 	excused := false
@@ -391,10 +393,10 @@ func (s *steps) commit() {
 	}
 }
 
-// TestStatementsAgainstSnapshots: whatever happens in the statements of a transaction and beside it, each read returns
-// the transaction's own write, or the version that it has locked, or that of the moment at which it reads. After a
-// statement the transaction reads where it has read before, and of a statement that fails nothing is left.
-func TestStatementsAgainstSnapshots(t *testing.T) {
+// Random actions run inside and outside a transaction's statements. Each read must return the transaction's own write,
+// the locked version, or the version at the read timestamp. After a statement the read timestamp is the same as before,
+// and a failed statement leaves no effect.
+func TestStatementReadsMatchSnapshots(t *testing.T) {
 	t.Parallel()
 	inside := actions(
 		"get", "get", "lock", "lock", "lock-two", "put", "insert", "insert", "write", "overtake", "rob", "exists", "absent",
@@ -407,7 +409,7 @@ func TestStatementsAgainstSnapshots(t *testing.T) {
 			require.NoError(t, put(ctx, db, "s", "first"))
 			tx, err := db.Begin(ctx, app.Pessimistic())
 			require.NoError(t, err)
-			s := steps{ctx: ctx, world: w, task: task, others: db, tx: tx, changed: map[string]bool{}, knowledge: knowledge{
+			s := statementModel{ctx: ctx, world: w, task: task, others: db, tx: tx, changed: map[string]bool{}, txnView: txnView{
 				map[string]string{}, map[string]string{}, map[string]bool{}, map[string]bool{}, map[string]bool{},
 			}}
 			for range rapid.IntRange(1, 3).Draw(t, "statements") {
@@ -415,51 +417,51 @@ func TestStatementsAgainstSnapshots(t *testing.T) {
 					s.outside(a)
 				}
 				s.statement(inside.Draw(t, "first"), inside.Draw(t, "again"), rapid.IntRange(0, 2).Draw(t, "fails") == 0)
-				if s.wrong != "" {
+				if s.failure != "" {
 					break
 				}
 			}
-			if s.wrong == "" {
+			if s.failure == "" {
 				s.get("a")
 				s.commit()
 			}
 			require.NoError(t, tx.Rollback(ctx))
-			wrong = s.wrong
+			wrong = s.failure
 		})
 		require.Empty(t, wrong)
 	})
 }
 
-// memory is a program that writes keys from what it was told last of them. A value has the name of the transaction that
-// wrote it, and that of the version on which it rests.
-type memory struct {
-	w     *simtest.World
-	tx    *app.Txn
-	name  string
-	knows map[string]string
+// chainWriter is an application that writes each key based on the last value that it has read. A value holds the name
+// of the transaction that wrote it, and the name of the version that it is based on.
+type chainWriter struct {
+	w        *simtest.World
+	tx       *app.Txn
+	name     string
+	lastRead map[string]string
 }
 
-func (m *memory) key() string { return fmt.Sprint("k", m.w.Choose(4)) }
+func (m *chainWriter) key() string { return fmt.Sprint("k", m.w.Choose(4)) }
 
-// told notes what a call has returned of a key.
-func (m *memory) told(key string, value []byte, err error) error {
+// recordRead records the version that a call has returned for a key.
+func (m *chainWriter) recordRead(key string, value []byte, err error) error {
 	if err == nil {
-		name, rests, _ := strings.Cut(string(value), ">")
+		name, base, _ := strings.Cut(string(value), ">")
 		if name == m.name {
-			name = rests
+			name = base
 		}
-		m.knows[key] = name
+		m.lastRead[key] = name
 	}
 	return err
 }
 
-func (m *memory) get(ctx context.Context, key string) error {
+func (m *chainWriter) get(ctx context.Context, key string) error {
 	value, err := m.tx.Get(ctx, []byte(key))
-	return m.told(key, value, err)
+	return m.recordRead(key, value, err)
 }
 
-// step reads, locks or writes a key by chance.
-func (m *memory) step(ctx context.Context) error {
+// step randomly reads, locks or writes a key.
+func (m *chainWriter) step(ctx context.Context) error {
 	key := m.key()
 	switch m.w.Choose(6) {
 	case 0, 1:
@@ -468,10 +470,10 @@ func (m *memory) step(ctx context.Context) error {
 		return lock(ctx, m.tx, key)
 	case 3:
 		value, err := m.tx.GetForUpdate(ctx, []byte(key))
-		return m.told(key, value, err)
+		return m.recordRead(key, value, err)
 	case 4:
 		value, err := m.tx.GetForUpdate(ctx, []byte(key), app.NoWait())
-		if err = m.told(key, value, err); errors.Is(err, app.ErrLocked) {
+		if err = m.recordRead(key, value, err); errors.Is(err, app.ErrLocked) {
 			return nil
 		}
 		return err
@@ -479,25 +481,25 @@ func (m *memory) step(ctx context.Context) error {
 	return m.put(key)
 }
 
-// put writes a key of which the program knows a version.
-func (m *memory) put(key string) error {
-	if known := m.knows[key]; known != "" {
+// put writes a key if the application has read a version of it.
+func (m *chainWriter) put(key string) error {
+	if known := m.lastRead[key]; known != "" {
 		return m.tx.Put([]byte(key), []byte(m.name+">"+known))
 	}
 	return nil
 }
 
 // run reads a key, takes steps in one or two statements, and writes the key.
-func (m *memory) run(ctx context.Context) error {
+func (m *chainWriter) run(ctx context.Context) error {
 	key := m.key()
 	if err := m.get(ctx, key); err != nil {
 		return err
 	}
 	time.Sleep(time.Duration(m.w.Choose(20)) * time.Millisecond)
 	for range 1 + m.w.Choose(2) {
-		before, fails := maps.Clone(m.knows), m.w.Choose(6) == 0
+		before, fails := maps.Clone(m.lastRead), m.w.Choose(6) == 0
 		err := m.tx.Statement(ctx, func(ctx context.Context) error {
-			m.knows = maps.Clone(before)
+			m.lastRead = maps.Clone(before)
 			for range 1 + m.w.Choose(4) {
 				if err := m.step(ctx); err != nil {
 					return err
@@ -515,8 +517,8 @@ func (m *memory) run(ctx context.Context) error {
 	return m.put(key)
 }
 
-// TestStatementsLoseNoUpdate: whatever transactions read and lock in statements and around them, each version that they
-// commit rests on the one before it.
+// Transactions read and lock keys at random, inside and outside statements. Each committed version must be based on the
+// previous one.
 func TestStatementsLoseNoUpdate(t *testing.T) {
 	t.Parallel()
 	committed := 0
@@ -530,7 +532,7 @@ func TestStatementsLoseNoUpdate(t *testing.T) {
 						short, cancel := context.WithTimeout(ctx, 10*time.Second)
 						tx, err := db.Begin(short, app.Pessimistic())
 						require.NoError(w, err)
-						m := memory{w: w, tx: tx, name: fmt.Sprint(i, ".", j), knows: map[string]string{}}
+						m := chainWriter{w: w, tx: tx, name: fmt.Sprint(i, ".", j), lastRead: map[string]string{}}
 						if err = m.run(short); err == nil {
 							if _, err = tx.Commit(short); err == nil {
 								committed++
@@ -550,9 +552,9 @@ func TestStatementsLoseNoUpdate(t *testing.T) {
 						if len(v.Value) == 0 {
 							continue // the key was only locked
 						}
-						name, rests, _ := strings.Cut(string(v.Value), ">")
-						if rests != last {
-							w.Errorf("%s: transaction %s has overwritten %s, and knew %s", key, name, last, rests)
+						name, base, _ := strings.Cut(string(v.Value), ">")
+						if base != last {
+							w.Errorf("%s: transaction %s has overwritten %s, and knew %s", key, name, last, base)
 						}
 						last = name
 					}

@@ -20,8 +20,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// free reports whether another transaction can lock a key at once.
-func free(ctx context.Context, w *simtest.World, db *app.Client, key string) bool {
+// isUnlocked reports whether another transaction can lock a key without waiting.
+func isUnlocked(ctx context.Context, w *simtest.World, db *app.Client, key string) bool {
 	tx, err := db.Begin(ctx, app.Pessimistic())
 	require.NoError(w, err)
 	_, err = tx.Lock(ctx, [][]byte{[]byte(key)}, app.NoWait())
@@ -32,9 +32,8 @@ func free(ctx context.Context, w *simtest.World, db *app.Client, key string) boo
 	return err == nil
 }
 
-// TestStatementRunsAgain: a statement that meets a newer version runs again. Its writes are undone, it reads newer
-// data, and it keeps the locks that the last run needs.
-func TestStatementRunsAgain(t *testing.T) {
+// A statement that meets a newer version is retried. Its writes are undone, and the retry reads newer data.
+func TestStatementRetriesAfterANewerVersion(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 		require.NoError(w, put(ctx, db, "index", "a", "a", "1", "b", "1"))
@@ -61,9 +60,8 @@ func TestStatementRunsAgain(t *testing.T) {
 	})
 }
 
-// TestStatementReleases: a statement leaves no locks but those that its last run has asked for, and, if those refer to
-// it, the first lock of the transaction.
-func TestStatementReleases(t *testing.T) {
+// A statement keeps only the locks that its last attempt requested, and the primary lock if those refer to it.
+func TestStatementReleasesUnneededLocks(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 		require.NoError(w, put(ctx, db, "a", "1", "b", "1", "c", "1", "d", "1"))
@@ -71,22 +69,22 @@ func TestStatementReleases(t *testing.T) {
 		require.NoError(w, err)
 		get := func(key string) error { _, err := tx.GetForUpdate(ctx, []byte(key)); return err }
 
-		// Nothing stays of a statement that fails, nor of one that panics.
+		// A statement that fails or panics leaves no locks and no writes.
 		require.ErrorIs(w, tx.Statement(ctx, func(context.Context) error {
 			require.NoError(w, errors.Join(get("a"), get("b"), tx.Put([]byte("a"), []byte("2")), tx.AssertAbsent([]byte("a"))))
 			return errGivenUp
 		}), errGivenUp)
-		require.True(w, free(ctx, w, db, "a") && free(ctx, w, db, "b"))
+		require.True(w, isUnlocked(ctx, w, db, "a") && isUnlocked(ctx, w, db, "b"))
 		require.PanicsWithValue(w, "bug", func() {
 			_ = tx.Statement(ctx, func(context.Context) error {
 				require.NoError(w, errors.Join(get("a"), tx.Put([]byte("a"), []byte("2"))))
 				panic("bug")
 			})
 		})
-		require.True(w, free(ctx, w, db, "a"))
+		require.True(w, isUnlocked(ctx, w, db, "a"))
 		require.Zero(w, tx.Len())
 
-		// The first run locks a, b, c and d, the second one only b.
+		// The first attempt locks a, b and c, and the second only b. The transaction has locked d before.
 		require.NoError(w, get("d"))
 		runs := 0
 		require.NoError(w, tx.Statement(ctx, func(ctx context.Context) error {
@@ -101,20 +99,20 @@ func TestStatementReleases(t *testing.T) {
 			return errors.Join(get("a"), get("b"), get("c"))
 		}))
 		require.Equal(w, 2, runs)
-		require.True(w, free(ctx, w, db, "a") && free(ctx, w, db, "c"))
-		require.False(w, free(ctx, w, db, "b") || free(ctx, w, db, "d"), "d was locked before")
+		require.True(w, isUnlocked(ctx, w, db, "a") && isUnlocked(ctx, w, db, "c"))
+		require.False(w, isUnlocked(ctx, w, db, "b") || isUnlocked(ctx, w, db, "d"), "d was locked before")
 		_, err = tx.Commit(ctx)
 		require.NoError(w, err)
 	})
 }
 
-// TestStatementAfterReads: what the program has read before a statement must not be written back over newer data. The
-// statement itself reads newer data, and the transaction its own moment afterwards.
-func TestStatementAfterReads(t *testing.T) {
+// A value that the application read before a statement must not be written back over newer data. The statement reads
+// newer data, and afterwards the transaction returns to its own read timestamp.
+func TestStatementDoesNotHideConflictsOfEarlierReads(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 		require.NoError(w, put(ctx, db, "a", "1", "b", "1", "c", "1"))
-		for _, told := range []bool{true, false} {
+		for _, returnsValue := range []bool{true, false} {
 			tx, err := db.Begin(ctx, app.Pessimistic())
 			require.NoError(w, err)
 			old, err := tx.Get(ctx, []byte("a"))
@@ -130,14 +128,14 @@ func TestStatementAfterReads(t *testing.T) {
 				if runs > 1 {
 					require.Equal(w, string(old)+"1", string(b))
 				}
-				if told {
+				if returnsValue {
 					_, err = tx.GetForUpdate(ctx, []byte("a"))
 				} else {
 					err = lock(ctx, tx, "a")
 				}
 				return errors.Join(err, tx.Put([]byte("a"), append(old, '2')))
 			})
-			if !told {
+			if !returnsValue {
 				require.ErrorIs(w, err, app.ErrConflict)
 				require.Equal(w, 1, runs, "no run can help")
 				require.NoError(w, tx.Rollback(ctx))
@@ -154,8 +152,8 @@ func TestStatementAfterReads(t *testing.T) {
 	})
 }
 
-// TestStatementMisuse: what a statement excludes is refused, and leaves it as it is.
-func TestStatementMisuse(t *testing.T) {
+// Calls that are not allowed in a statement fail, and leave the statement unchanged.
+func TestInvalidCallsInAStatementAreMisuse(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 		nothing := func(context.Context) error { return nil }
@@ -186,9 +184,9 @@ func TestStatementMisuse(t *testing.T) {
 	})
 }
 
-// TestStatementGivesUpWaiting: a caller that leaves while it waits for a lock leaves none behind, though the store
-// gives it the lock later. The transaction can lock the key again.
-func TestStatementGivesUpWaiting(t *testing.T) {
+// A statement times out while it waits for a lock, and the store grants the lock later. No lock may remain, and the
+// transaction can lock the key again.
+func TestTimedOutStatementLeavesNoLock(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 		require.NoError(w, put(ctx, db, "a", "1"))
@@ -214,18 +212,18 @@ func TestStatementGivesUpWaiting(t *testing.T) {
 		require.NoError(w, err, "it meets its own lock, perhaps, and a newer version, but has read nothing")
 		require.NoError(w, tx.Statement(ctx, statement))
 		time.Sleep(3 * time.Second)
-		require.False(w, free(ctx, w, db, "a"), "the release of the first call leaves the second lock alone")
+		require.False(w, isUnlocked(ctx, w, db, "a"), "the release of the first call leaves the second lock alone")
 		_, err = tx.Commit(ctx)
 		require.NoError(w, err)
-		require.True(w, free(ctx, w, db, "a"))
+		require.True(w, isUnlocked(ctx, w, db, "a"))
 		s, err := db.Snapshot(ctx)
 		require.NoError(w, err)
 		require.Equal(w, "a=10", scanText(w, s.Scan(ctx)))
 	})
 }
 
-// TestStatementIsFair: transactions of several clients that want one key get it in the order in which they began,
-// though others come all the time, and each runs its function once.
+// Transactions of several clients get a key in start_ts order, although new ones keep arriving. Each runs its function
+// once.
 func TestStatementIsFair(t *testing.T) {
 	t.Parallel()
 	w, err := sim.New(sim.Config{})
@@ -263,8 +261,8 @@ func TestStatementIsFair(t *testing.T) {
 	require.Equal(t, strconv.Itoa(clients*each), string(w.Versions([]byte("a"))[0].Value))
 }
 
-// TestStatementKeepsLocksAlive: the locks live while a statement lasts, when it runs again, and after it; the client
-// stops to renew them when the statement fails.
+// Heartbeats keep the locks alive during a statement, during its retry and afterwards. The locks are released if the
+// statement fails.
 func TestStatementKeepsLocksAlive(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
@@ -280,7 +278,7 @@ func TestStatementKeepsLocksAlive(t *testing.T) {
 					require.NoError(w, errors.Join(err, lock(ctx, tx, "a"), put(ctx, db, "b", "2")))
 				}
 				long()
-				require.False(w, free(ctx, w, db, "a"))
+				require.False(w, isUnlocked(ctx, w, db, "a"))
 				if fails {
 					return errGivenUp
 				}
@@ -289,22 +287,22 @@ func TestStatementKeepsLocksAlive(t *testing.T) {
 			})
 			if fails {
 				require.ErrorIs(w, err, errGivenUp)
-				require.True(w, free(ctx, w, db, "a"))
+				require.True(w, isUnlocked(ctx, w, db, "a"))
 				continue
 			}
 			require.NoError(w, err)
 			require.Equal(w, 2, runs)
 		}
 		long()
-		require.False(w, free(ctx, w, db, "a") || free(ctx, w, db, "b"))
+		require.False(w, isUnlocked(ctx, w, db, "a") || isUnlocked(ctx, w, db, "b"))
 		_, err = tx.Commit(ctx)
 		require.NoError(w, err)
 	})
 }
 
-// TestStatementTellsNewestVersions: each way to lock a key tells what it is asked for of the newest version, also if an
-// earlier run has locked the key and was told less.
-func TestStatementTellsNewestVersions(t *testing.T) {
+// Each kind of Lock call returns the requested data from the newest version, even if an earlier attempt locked the key
+// and requested less.
+func TestStatementLocksReturnTheNewestVersions(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 		require.NoError(w, put(ctx, db, "a", "1", "b", "1", "x", "1"))
@@ -330,19 +328,19 @@ func TestStatementTellsNewestVersions(t *testing.T) {
 			locked, err = tx.Lock(ctx, b, app.OnlyIfExists())
 			require.NoError(w, err)
 			require.Empty(w, locked.Pairs)
-			require.True(w, free(ctx, w, db, "b"))
+			require.True(w, isUnlocked(ctx, w, db, "b"))
 			pairs, err := tx.BatchGetForUpdate(ctx, [][]byte{a[0], b[0], []byte("x")})
 			require.NoError(w, err)
 			require.Equal(w, app.Pairs{{Key: a[0], Value: []byte("2")}, {Key: []byte("x"), Value: []byte("1")}}, pairs)
 			return nil
 		}))
 		require.Equal(w, 2, runs)
-		require.False(w, free(ctx, w, db, "a") || free(ctx, w, db, "b") || free(ctx, w, db, "x"))
+		require.False(w, isUnlocked(ctx, w, db, "a") || isUnlocked(ctx, w, db, "b") || isUnlocked(ctx, w, db, "x"))
 		require.NoError(w, tx.Rollback(ctx))
 	})
 }
 
-// TestStatementBoundsItsWait: a lock that is not free in time fails, leaves nothing, and does not end the statement.
+// A Lock call that times out leaves no lock, and does not end the statement.
 func TestStatementBoundsItsWait(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
@@ -360,11 +358,11 @@ func TestStatementBoundsItsWait(t *testing.T) {
 			})
 		}, app.Pessimistic()))
 		require.NoError(w, holder.Rollback(ctx))
-		require.True(w, free(ctx, w, db, "a") && free(ctx, w, db, "b"))
+		require.True(w, isUnlocked(ctx, w, db, "a") && isUnlocked(ctx, w, db, "b"))
 	})
 }
 
-// TestStatementSkipsLockedKeys: a statement that takes the first free key of those that it has found runs once.
+// A statement scans keys and takes the first unlocked one. It needs only one attempt.
 func TestStatementSkipsLockedKeys(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
@@ -395,7 +393,7 @@ func TestStatementSkipsLockedKeys(t *testing.T) {
 	})
 }
 
-// loseLock takes a lock from a transaction, as a store does that fails.
+// loseLock removes a transaction's lock, as a failing store does.
 func loseLock(w *simtest.World, tx *app.Txn, key string) {
 	w.Do(func(s *sim.World) {
 		s.Engine().PessimisticRollback(&ports.PessimisticRollbackRequest{
@@ -404,9 +402,9 @@ func loseLock(w *simtest.World, tx *app.Txn, key string) {
 	})
 }
 
-// TestStatementLosesLocks: a key whose lock was lost is not overwritten, also if the request for the lock arrives a
-// second time and locks a newer version. A statement that runs again without the lock reads the newer version.
-func TestStatementLosesLocks(t *testing.T) {
+// A key whose lock was lost is not overwritten, even if a duplicate lock request locks a newer version. A retried
+// statement that no longer has the lock reads the newer version.
+func TestStatementWithALostLockLosesNoUpdate(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 		a := []byte("a")
@@ -453,13 +451,13 @@ func TestStatementLosesLocks(t *testing.T) {
 	})
 }
 
-// TestStatementGoesOnWithScan: what a statement reads in a loop that began before it counts as read: the statement runs
-// again when a lock finds a newer version.
-func TestStatementGoesOnWithScan(t *testing.T) {
+// A statement continues a scan that started before it. These pairs count as the statement's reads, so it is retried
+// when a lock finds a newer version.
+func TestContinuedScanCountsAsAStatementRead(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 		var rows []string
-		for i := range 3000 { // of several pages
+		for i := range 3000 { // several pages
 			rows = append(rows, fmt.Sprintf("r%04d", i), "1")
 		}
 		require.NoError(w, put(ctx, db, append(rows, "x", "1")...))
@@ -487,9 +485,9 @@ func TestStatementGoesOnWithScan(t *testing.T) {
 	})
 }
 
-// TestStatementReadsPagesAgain: a loop that began before a statement goes on in it at the moment of the run, also with
-// pairs that it had read before, and after it at the moment of the transaction. Its pairs count as read.
-func TestStatementReadsPagesAgain(t *testing.T) {
+// A scan that started before a statement continues inside it at the attempt's read timestamp, and rereads pairs that it
+// had already fetched. After the statement it continues at the transaction's read timestamp.
+func TestStatementRereadsPagesOfAnOpenScan(t *testing.T) {
 	t.Parallel()
 	for _, reverse := range []bool{false, true} {
 		runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
@@ -532,9 +530,9 @@ func TestStatementReadsPagesAgain(t *testing.T) {
 	}
 }
 
-// TestStatementLeavesReleases: a statement does not wait for a store that does not release a lock which it does not
-// need. The transaction can lock the key again meanwhile.
-func TestStatementLeavesReleases(t *testing.T) {
+// A statement does not wait until a store has released a lock that it no longer needs. The transaction can lock the key
+// again meanwhile.
+func TestStatementDoesNotWaitForLockReleases(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 		require.NoError(w, put(ctx, db, "a", "1", "b", "1", "z", "1"))
@@ -558,15 +556,15 @@ func TestStatementLeavesReleases(t *testing.T) {
 			return increase(tx, "z", 1, lockingGetter(ctx, tx, "z"))
 		}))
 		time.Sleep(15 * time.Second)
-		require.False(w, free(ctx, w, db, "z"), "the late release leaves the second lock alone")
+		require.False(w, isUnlocked(ctx, w, db, "z"), "the late release leaves the second lock alone")
 		_, err = tx.Commit(ctx)
 		require.NoError(w, err)
 	})
 }
 
-// TestStatementUsesSparePrimary: a key whose lock was only kept for the others is locked again by a later statement.
-// Its version is that of the statement: it stays when the statement succeeds, and nothing of it when it fails.
-func TestStatementUsesSparePrimary(t *testing.T) {
+// A later statement locks a key that was kept locked only as the primary. The transaction keeps seeing the locked
+// version if that statement succeeds, but not if it fails.
+func TestStatementCanRelockAnUnverifiedPrimary(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
 		require.NoError(w, put(ctx, db, "a", "1", "b", "1", "c", "1"))
@@ -579,8 +577,8 @@ func TestStatementUsesSparePrimary(t *testing.T) {
 		}
 		forUpdate := func(key string) error { _, err := tx.GetForUpdate(ctx, []byte(key)); return err }
 		require.Equal(w, "1", get("a"))
-		// overtaken runs twice: it locks some keys, the last of which another transaction has changed, and then only
-		// one.
+		// overtaken runs a statement with two attempts. The first locks the keys in first, after another transaction has
+		// changed the last of them. The second locks only last.
 		overtaken := func(last string, first ...string) {
 			runs := 0
 			require.NoError(w, tx.Statement(ctx, func(ctx context.Context) error {
@@ -611,8 +609,8 @@ func TestStatementUsesSparePrimary(t *testing.T) {
 	})
 }
 
-// TestStatementsWaitInOrder: transactions of one client get a key in the order in which their statements asked for it,
-// whichever began first, as long as none holds it for long.
+// Transactions of one client get a key in the order of their statements' calls, regardless of start_ts, as long as none
+// holds the key for long.
 func TestStatementsWaitInOrder(t *testing.T) {
 	t.Parallel()
 	for _, held := range []time.Duration{0, 200 * time.Millisecond} {
@@ -627,7 +625,7 @@ func TestStatementsWaitInOrder(t *testing.T) {
 			w.Go(fmt.Sprint(i), func(task *sim.Task) {
 				ctx, cancel := embed.Context(w, time.Minute)
 				defer cancel()
-				task.Sleep(time.Duration(waiters-i) * 5 * time.Millisecond) // the last one begins first
+				task.Sleep(time.Duration(waiters-i) * 5 * time.Millisecond) // the last caller begins first
 				failure = errors.Join(failure, db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
 					task.Sleep(time.Duration(100+(2*i-waiters)*5) * time.Millisecond)
 					return tx.Statement(ctx, func(ctx context.Context) error {
