@@ -283,7 +283,7 @@ func TestTTLIsNotRequestedFromStoresWithoutTTL(t *testing.T) {
 			ttl, err := db.Raw().TTL(t.Context(), []byte("k"))
 			require.ErrorIs(t, err, want)
 			if want != nil {
-				require.ErrorContains(t, err, "ttl is not enabled", "the answer to another question")
+				require.ErrorContains(t, err, "ttl is not enabled", "the error of the probe, not of RawGetKeyTTL")
 			}
 			require.Zero(t, ttl)
 		}

@@ -57,7 +57,7 @@ func TestForwardingRecoversFromLeaderAndProxyFaults(t *testing.T) {
 		c.put("b=2")
 		leader := c.leader(0)
 		db, process := c.client("forwarding", app.WithForwarding())
-		limit := 20 * time.Millisecond << rapid.IntRange(0, 10).Draw(r, "patience")
+		limit := 20 * time.Millisecond << rapid.IntRange(0, 10).Draw(r, "timeout")
 		servedAfter := func(d time.Duration) {
 			c.readFor(db, d, limit)
 			p := c.readFor(db, 2*time.Second, limit)

@@ -115,7 +115,7 @@ func TestStaleTimestampSkipsHungStores(t *testing.T) {
 		took = c.must(func(ctx context.Context) error { _, err := db.StaleTimestamp(ctx); return err })
 		c.w.Run(c.w.Now().Add(time.Second), nil)
 	}
-	assert.Less(t, took, time.Second, "the tenth question")
+	assert.Less(t, took, time.Second, "the tenth call")
 }
 
 // readAtStaleTimestamp reads the key "key" at the stale timestamp, and returns the age of that timestamp.

@@ -127,7 +127,7 @@ func TestSecondariesAreCommittedAfterCancellation(t *testing.T) {
 		cancel()
 	})
 	require.NoError(t, err)
-	require.Equal(t, 2, left, "the secondaries come after the answer")
+	require.Equal(t, 2, left, "the secondaries are committed after Commit returns")
 	c.awaitUnlocked(2 * time.Second)
 	for _, k := range []string{"a", "b", "c"} {
 		require.Len(t, c.w.Versions([]byte(k)), 1)

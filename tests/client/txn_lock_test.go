@@ -341,7 +341,7 @@ func TestReadsDoNotWaitForAPessimisticPrimary(t *testing.T) {
 		require.Equal(t, error(app.ErrNotFound), err)
 	})
 	require.Less(t, took, 500*time.Millisecond)
-	require.Len(t, c.w.Locks(), 2, "it lives")
+	require.Len(t, c.w.Locks(), 2, "the live locks remain")
 }
 
 // Resolving a large transaction's locks in a region also removes its pessimistic locks.

@@ -77,7 +77,7 @@ func TestPipelinedOutcomesAreCorrectUnderFaults(t *testing.T) {
 		require.NoError(t, err)
 		defer w.Close()
 		faults := injectWriteFaults(w, "writer", seed)
-		faults.rate = rapid.SampledFrom([]float64{0, 0.05, 0.2}).Draw(t, "share of distorted answers")
+		faults.rate = rapid.SampledFrom([]float64{0, 0.05, 0.2}).Draw(t, "share of faulty writes")
 		faults.detourRate = rapid.SampledFrom([]float64{0, 0.1, 0.5}).Draw(t, "share of late requests")
 		writer, _, err := embed.Tasks(w, "writer", seed)
 		require.NoError(t, err)
@@ -93,7 +93,7 @@ func TestPipelinedOutcomesAreCorrectUnderFaults(t *testing.T) {
 				counts[outcome]++
 				task.Sleep(2 * time.Minute) // wait until all delayed requests have arrived
 				if faults.rate == 0 {
-					require.Empty(t, w.Locks(), "its caller has left after %v", timeout)
+					require.Empty(t, w.Locks(), "the transaction ended after %v", timeout)
 				}
 				found := countKeys(t, w, other, round)
 				require.Contains(t, []int{0, n}, found)

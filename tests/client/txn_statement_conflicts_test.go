@@ -88,7 +88,7 @@ func TestKeptPrimaryDoesNotHideAConflict(t *testing.T) {
 				require.NoError(s.w, err)
 				require.Equal(s.w, 2, runs)
 				if !inside {
-					require.Equal(s.w, old, s.read(ctx, "p"), "the transaction reads its own moment again")
+					require.Equal(s.w, old, s.read(ctx, "p"), "the transaction's read timestamp is restored")
 					err = s.incrementP(old)
 				}
 				switch again {

@@ -109,7 +109,7 @@ func textOf(v []byte, err error) string {
 func (s *statementModel) readTS() ports.Timestamp {
 	none, err := s.tx.Lock(s.ctx, nil)
 	if err != nil {
-		s.fail("no moment: %v", err)
+		s.fail("no read timestamp: %v", err)
 	}
 	return none.TS
 }
