@@ -59,10 +59,11 @@ var layers = []layer{
 		library: true, api: true, pure: true, tests: []string{"smtest"}},
 	{name: "smtest", folders: []string{"core/sm/smtest"}, imports: []string{"ports", "core"},
 		library: true, api: true, support: true, tests: []string{"core"}},
-	{name: "app", folders: []string{"app"}, imports: []string{"ports", "core"}, library: true, api: true},
+	{name: "textfile", folders: []string{"internal/textfile"}, library: true},
+	{name: "app", folders: []string{"app"}, imports: []string{"ports", "core", "textfile"}, library: true, api: true},
 
 	{name: "clock", folders: []string{"adapters/clock"}, imports: []string{"ports"}, library: true, api: true},
-	{name: "dial", folders: []string{"adapters/dial"}, imports: []string{"ports"}, modules: []string{grpc},
+	{name: "dial", folders: []string{"adapters/dial"}, imports: []string{"ports", "textfile"}, modules: []string{grpc},
 		library: true},
 	{name: "wire", folders: []string{"adapters/wire"}, imports: []string{"ports"},
 		modules: []string{kvproto}, library: true},
@@ -78,7 +79,7 @@ var layers = []layer{
 	{name: "debug", folders: []string{"adapters/debug"}, imports: []string{"ports", "app"}, library: true},
 
 	// The parts of the simulated cluster import each other in one direction only. Package sim composes them.
-	{name: "sim/choose", folders: []string{"adapters/sim/choose"}, library: true},
+	{name: "sim/choose", folders: []string{"adapters/sim/choose"}, imports: []string{"textfile"}, library: true},
 	{name: "sim/kernel", folders: []string{"adapters/sim/kernel"}, imports: []string{"ports", "sim/choose"},
 		library: true},
 	{name: "sim/message", folders: []string{"adapters/sim/message"}, imports: []string{"ports", "sim/kernel"},
@@ -109,8 +110,8 @@ var layers = []layer{
 		"adapters/sim/embed", "adapters/sim/load", "adapters/sim/explore",
 	}, imports: append([]string{"ports", "core", "app", "sim"}, simParts...), library: true, support: true},
 	// simtest registers flags in test binaries, so it is not a library layer.
-	{name: "simtest", folders: []string{"adapters/sim/simtest"}, imports: []string{"ports", "core", "app", "sim"},
-		support: true},
+	{name: "simtest", folders: []string{"adapters/sim/simtest"},
+		imports: []string{"ports", "core", "app", "sim", "textfile"}, support: true},
 	{name: "sim/serve", folders: []string{"adapters/sim/serve"}, imports: []string{"ports", "wire", "sim"},
 		modules: []string{kvproto, grpc}, library: true},
 
