@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/internal/textfile"
 )
 
 // flashbackFlags has the flags of the command "flashback".
@@ -89,6 +90,9 @@ func (f *flashbackFlags) plan(t *target) (flashbackRun, error) {
 	if f.path == "" {
 		return nil, usageError("--job is missing: the file that stores the flashback's progress")
 	}
+	if t.record != "" && sameFile(f.path, t.record) {
+		return nil, usageError("--job and --record are the same file")
+	}
 	stored, err := os.ReadFile(f.path)
 	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
@@ -117,7 +121,11 @@ func (f *flashbackFlags) begin(t *target) (flashbackRun, error) {
 		return nil, err
 	}
 	// Check that the job file is writable first: a job that cannot be saved would leave its GC barrier for an hour.
-	if err := cmp.Or(os.WriteFile(f.path+".new", nil, 0o600), os.Remove(f.path+".new")); err != nil {
+	probe, err := createPartial(f.path)
+	if err == nil {
+		err = cmp.Or(probe.Close(), os.Remove(probe.Name()))
+	}
+	if err != nil {
 		return nil, usageError("--job: " + err.Error())
 	}
 	return func(ctx context.Context, db *tikvx.Client) (tikvx.RangeReport, error) {
@@ -141,7 +149,11 @@ func (f *flashbackFlags) begin(t *target) (flashbackRun, error) {
 
 func (f *flashbackFlags) resume(t *target, stored []byte) (flashbackRun, error) {
 	var j storedFlashback
-	if err := json.Unmarshal(stored, &j); err != nil {
+	text, err := textfile.Decode(stored)
+	if err == nil {
+		err = json.Unmarshal(text, &j)
+	}
+	if err != nil {
 		return nil, usageError(fmt.Sprintf("--job: %q is not a job file: %v", f.path, err))
 	}
 	if err := f.checkSameRange(j.Range); err != nil {
@@ -215,13 +227,19 @@ func storeJob(path string, last *tikvx.FlashbackJob) func(tikvx.FlashbackJob) er
 	}
 }
 
+// writeJobFile saves a job durably. The earlier content of the file stays if that fails.
 func writeJobFile(path string, j storedFlashback) error {
 	text, err := json.Marshal(j)
-	if err == nil {
-		err = os.WriteFile(path+".new", text, 0o600)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = os.Rename(path+".new", path)
+	file, err := createPartial(path)
+	if err != nil {
+		return err
 	}
-	return err
+	_, err = file.Write(text)
+	if err = cmp.Or(err, file.Sync(), file.Close()); err != nil {
+		return errors.Join(err, os.Remove(file.Name()))
+	}
+	return replaceFile(path, file.Name())
 }

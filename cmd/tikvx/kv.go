@@ -35,7 +35,7 @@ func getCommand(t *target) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if err = out.open(t.out); err == nil {
+				if err = out.open(t); err == nil {
 					err = out.value(key, value)
 				}
 				return out.close(err)

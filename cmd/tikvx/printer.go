@@ -2,9 +2,8 @@ package main
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
-	"io"
-	"os"
 
 	"github.com/spf13/cobra"
 )
@@ -17,7 +16,7 @@ type printer struct {
 
 	terminal bool
 	to       *bufio.Writer
-	file     *os.File
+	file     *outputFile
 }
 
 func (p *printer) add(cmd *cobra.Command) {
@@ -35,15 +34,15 @@ func (p *printer) check() error {
 	return nil
 }
 
-// open opens the output. It is called only once there is a result, so that a failed command does not truncate an
-// existing file.
-func (p *printer) open(out io.Writer) error {
+// open opens the output. It is called only once there is a result, so that a failed command creates no file.
+func (p *printer) open(t *target) error {
+	out := t.out
 	switch p.path {
 	case "":
 		p.terminal = isTerminal(out)
 	case "-":
 	default:
-		file, err := os.Create(p.path)
+		file, err := t.createOutput(p.path)
 		if err != nil {
 			return err
 		}
@@ -116,20 +115,18 @@ func pairJSON(key, value []byte, keyOnly bool) []byte {
 	return append(line, '}')
 }
 
-// close flushes and closes the output. An error means that the output is incomplete. writeErr is the error of an
-// earlier write, or nil; it takes precedence, because it causes the later errors.
-func (p *printer) close(writeErr error) error {
+// close flushes and closes the output. failure is the error that has cut the result short, or nil. close returns it,
+// joined with the first write error. After any error an existing file stays unchanged.
+func (p *printer) close(failure error) error {
 	if p.to == nil {
-		return writeErr
+		return failure
 	}
-	err := p.to.Flush()
-	if writeErr != nil {
-		err = writeErr
+	// A bufio.Writer repeats its first error.
+	if err := p.to.Flush(); err != nil && !errors.Is(failure, err) {
+		failure = errors.Join(failure, err)
 	}
-	if p.file != nil {
-		if closed := p.file.Close(); err == nil {
-			err = closed
-		}
+	if p.file == nil {
+		return failure
 	}
-	return err
+	return p.file.finish(failure)
 }

@@ -103,7 +103,7 @@ func rawScanRangesCommand(t *target) *cobra.Command {
 				raw: true, needsPD: true, timeoutPerCall: true,
 				do: func(ctx context.Context, db *tikvx.Client) error {
 					p := s.printPairs(t, db.Raw().ScanRanges(ctx, ranges, append(opts, s.order()...)...), math.MaxInt)
-					return p.err()
+					return p.err
 				},
 			})
 		},
@@ -167,13 +167,13 @@ func rawCoprocessorCommand(t *target) *cobra.Command {
 							break
 						}
 						if !opened {
-							writeErr, opened = out.open(t.out), true
+							writeErr, opened = out.open(t), true
 						}
 						if writeErr == nil {
 							writeErr = out.pluginResponse(response)
 						}
 					}
-					return errors.Join(failure, out.close(writeErr))
+					return out.close(errors.Join(failure, writeErr))
 				},
 			})
 		},

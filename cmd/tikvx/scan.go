@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"math"
@@ -171,56 +170,52 @@ func scan(
 func (s *scanFlags) print(t *target, pairs iter.Seq2[tikvx.KV, error]) error {
 	p := s.printPairs(t, pairs, s.limit)
 	switch {
-	case p.writeErr != nil:
-	case p.scanErr != nil && p.last != nil:
+	case p.interrupted && p.last != nil:
 		t.note("the scan ended early; to resume after the last key, add %s", s.resumeFlags(p.last))
-	case p.more:
+	case p.more && p.err == nil:
 		t.note("there are more keys; to resume, add %s; to print all, --all", s.resumeFlags(p.last))
 	}
-	return p.err()
+	return p.err
 }
 
 // printResult is the result of printPairs.
 type printResult struct {
-	// last is the last printed key, or nil. more is set if the limit cut off further keys.
+	// last is the last printed key, or nil.
 	last []byte
-	more bool
-	// scanErr is the error of the scan, and writeErr the error of the output.
-	scanErr, writeErr error
-}
-
-func (p *printResult) err() error {
-	if p.writeErr == nil {
-		return p.scanErr
-	}
-	return errors.Join(p.scanErr, p.writeErr)
+	// more is set if the limit cut off further keys. interrupted is set if the scan failed, and all pairs before the
+	// failure were written.
+	more, interrupted bool
+	// err has the errors of the scan and of the output.
+	err error
 }
 
 func (s *scanFlags) printPairs(t *target, pairs iter.Seq2[tikvx.KV, error], limit int) (p printResult) {
+	var scanErr, writeErr error
 	n := 0
 	for kv, err := range pairs {
 		if p.more = err == nil && n == limit; p.more {
 			break
 		}
-		if p.scanErr = err; err != nil {
+		if scanErr = err; err != nil {
 			break
 		}
 		if n == 0 {
-			p.writeErr = s.out.open(t.out)
+			writeErr = s.out.open(t)
 		}
-		if p.writeErr == nil {
-			p.writeErr = s.out.pair(kv.Key, kv.Value, s.keysOnly)
+		if writeErr == nil {
+			writeErr = s.out.pair(kv.Key, kv.Value, s.keysOnly)
 		}
-		if p.writeErr != nil {
+		if writeErr != nil {
 			break
 		}
 		p.last = kv.Key
 		n++
 	}
-	if n == 0 && p.scanErr == nil && p.writeErr == nil {
-		p.writeErr = s.out.open(t.out) // an empty result creates an empty file
+	if n == 0 && scanErr == nil && writeErr == nil {
+		writeErr = s.out.open(t) // an empty result creates an empty file
 	}
-	p.writeErr = s.out.close(p.writeErr) // also flushes the pairs read before an error
+	p.err = s.out.close(cmp.Or(scanErr, writeErr)) // also flushes the pairs read before an error
+	p.interrupted = scanErr != nil && p.err == scanErr
 	return p
 }
 

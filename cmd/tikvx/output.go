@@ -1,0 +1,136 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// outputFile is a file that a command writes. If a regular file exists at its path, the output goes to a partial file,
+// which replaces the existing file only after success.
+type outputFile struct {
+	*os.File
+	t *target
+	// replaces is the path of the existing file, or "" if the output is written directly.
+	replaces string
+}
+
+// createOutput opens the file of --output. Call it within [target.run], and end it with [outputFile.finish]. A new
+// file, a device or a pipe is written directly.
+func (t *target) createOutput(path string) (*outputFile, error) {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || isDescriptor(path) {
+		file, err := os.Create(path)
+		if err != nil {
+			return nil, err
+		}
+		return &outputFile{File: file, t: t}, nil
+	}
+	for _, in := range [][2]string{{"--record", t.record}, {"--ca", t.ca}, {"--cert", t.cert}, {"--key", t.key}} {
+		if sameFile(path, in[1]) {
+			return nil, usageError("--output and " + in[0] + " are the same file")
+		}
+	}
+	file, err := createPartial(path)
+	if err != nil {
+		return nil, err
+	}
+	return &outputFile{File: file, t: t, replaces: path}, nil
+}
+
+// sameFile reports whether two paths name one file, which need not exist yet.
+func sameFile(a, b string) bool {
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return filepath.Clean(a) == filepath.Clean(b) || errA == nil && errB == nil && os.SameFile(infoA, infoB)
+}
+
+// isDescriptor reports whether path names an open file descriptor. Its holder would not see a renamed file.
+func isDescriptor(path string) bool {
+	return path == "/dev/stdout" || path == "/dev/stderr" || strings.HasPrefix(path, "/dev/fd/") ||
+		strings.HasPrefix(path, "/proc/") && filepath.Base(filepath.Dir(path)) == "fd"
+}
+
+// finish closes the file. failure is the command's error, or nil if the output is complete; finish returns it, or else
+// its own error. An existing file is replaced only if there is no error and the cluster was named. Otherwise a message
+// names the partial file.
+func (o *outputFile) finish(failure error) error {
+	if o.replaces == "" {
+		return cmp.Or(failure, o.Close())
+	}
+	err := cmp.Or(failure, o.Sync(), o.Close())
+	switch {
+	case err != nil:
+		o.t.note("%s is unchanged; the incomplete output is in %s", o.replaces, o.Name())
+		return err
+	case o.t.simulated:
+		return usageError(fmt.Sprintf("%s is unchanged, because no cluster is named: --pd and %s are missing; "+
+			"the output of an empty simulated cluster is in %s", o.replaces, endpointsVariable, o.Name()))
+	}
+	return replaceFile(o.replaces, o.Name())
+}
+
+// createPartial creates the file for the next content of path, readable only by its owner: path.partial, or
+// path.partial.2 and so on, because an earlier partial file may be the only copy of its data. If path exists in a
+// directory that permits no new file, the partial file is in the temporary directory.
+func createPartial(path string) (*os.File, error) {
+	// A rename would also replace a write-protected file.
+	existing, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err == nil {
+		_ = existing.Close() // nothing was written
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	for name, n := path+".partial", 2; ; name, n = fmt.Sprint(path, ".partial.", n), n+1 {
+		file, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+		switch {
+		case errors.Is(err, fs.ErrExist):
+		case err != nil && existing != nil:
+			return os.CreateTemp("", "tikvx-*.partial")
+		default:
+			return file, err
+		}
+	}
+}
+
+// replaceFile moves the closed file partial to path. It follows a symbolic link at path, and preserves permissions,
+// owner and hard links. If a rename cannot do that, the content is copied, and partial is removed after the copy.
+func replaceFile(path, partial string) error {
+	resolved, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		err = os.Rename(partial, path)
+	} else if !copyAttributes(partial, resolved) || os.Rename(partial, resolved) != nil {
+		if err = overwrite(resolved, partial); err == nil {
+			return os.Remove(partial)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("replace %s: %w; the complete output is in %s", path, err, partial)
+	}
+	return nil
+}
+
+// copyAttributes gives partial the owner and permissions of path, and reports whether it can take the place of path.
+func copyAttributes(partial, path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && copyOwner(partial, info) && os.Chmod(partial, info.Mode().Perm()) == nil
+}
+
+// overwrite copies the content of partial into the existing file at path.
+func overwrite(path, partial string) error {
+	from, err := os.Open(partial)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	to, err := os.OpenFile(path, os.O_WRONLY|os.O_TRUNC, 0)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(to, from)
+	return cmp.Or(err, to.Sync(), to.Close())
+}

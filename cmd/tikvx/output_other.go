@@ -1,0 +1,8 @@
+//go:build !unix
+
+package main
+
+import "io/fs"
+
+// copyOwner does nothing on systems without Unix ownership, where a new file inherits access from its directory.
+func copyOwner(string, fs.FileInfo) bool { return true }

@@ -1,0 +1,106 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+)
+
+// existingBackup creates a file with the content "old" in a directory of its own.
+func existingBackup(t *testing.T) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "backup")
+	require.NoError(t, os.WriteFile(path, []byte("old"), 0o600))
+	return path
+}
+
+// requireDirectory checks the names and contents of all files in the directory of path.
+func requireDirectory(t *testing.T, path string, want map[string]string) {
+	t.Helper()
+	entries, err := os.ReadDir(filepath.Dir(path))
+	require.NoError(t, err)
+	got := map[string]string{}
+	for _, entry := range entries {
+		content, err := os.ReadFile(filepath.Join(filepath.Dir(path), entry.Name()))
+		require.NoError(t, err)
+		got[entry.Name()] = string(content)
+	}
+	require.Equal(t, want, got)
+}
+
+func TestFileIsNotReplacedWithoutNamedCluster(t *testing.T) {
+	path := existingBackup(t)
+	status, _, stderr := call(t, "scan", "--all", "--json", "-o", path)
+	require.Equal(t, statusUsage, status)
+	require.Contains(t, stderr, path+" is unchanged, because no cluster is named")
+	require.Contains(t, stderr, " is in "+path+".partial")
+
+	status, _, stderr = call(t, "scan", "--all", "--json", "-o", path+"-new")
+	require.Zero(t, status, stderr)
+	requireDirectory(t, path, map[string]string{"backup": "old", "backup.partial": "", "backup-new": ""})
+}
+
+func TestInterruptedScanKeepsFileAndEarlierPartialFile(t *testing.T) {
+	path := existingBackup(t)
+	require.NoError(t, os.WriteFile(path+".partial", []byte("earlier"), 0o600))
+	var stderr bytes.Buffer
+	s := scanFlags{out: printer{path: path}, limit: 10, keys: keyFlags{format: string(asBytes)}}
+	err := s.print(&target{streams: streams{stderr: &stderr}}, func(yield func(tikvx.KV, error) bool) {
+		_ = yield(tikvx.KV{Key: []byte("k"), Value: []byte("v")}, nil) && yield(tikvx.KV{}, context.Canceled)
+	})
+	require.Equal(t, context.Canceled, err)
+	require.Contains(t, stderr.String(), path+" is unchanged; the incomplete output is in "+path+".partial.2\n")
+	require.Contains(t, stderr.String(), "add --after k")
+	requireDirectory(t, path, map[string]string{"backup": "old", "backup.partial": "earlier", "backup.partial.2": "k\tv\n"})
+}
+
+func TestFileIsNotReplacedAfterWriteError(t *testing.T) {
+	path := existingBackup(t)
+	var stderr bytes.Buffer
+	p := printer{path: path}
+	require.NoError(t, p.open(&target{streams: streams{stderr: &stderr}}))
+	require.NoError(t, p.value(nil, []byte("new")))
+	require.NoError(t, p.file.Close()) // further writes fail, as on a full disk
+	require.ErrorIs(t, p.close(nil), os.ErrClosed)
+	requireDirectory(t, path, map[string]string{"backup": "old", "backup.partial": ""})
+}
+
+func TestReplacedFileKeepsPermissionsAndLinks(t *testing.T) {
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	u.expect("", "put", "k", "new")
+	for _, link := range []func(string, string) error{os.Symlink, os.Link} {
+		path := existingBackup(t)
+		require.NoError(t, os.Chmod(path, 0o640))
+		require.NoError(t, link(path, path+"-link"))
+		u.expect("", "get", "k", "-o", path+"-link")
+		requireDirectory(t, path, map[string]string{"backup": "new", "backup-link": "new"})
+		require.True(t, sameFile(path, path+"-link"))
+		info, err := os.Stat(path)
+		require.NoError(t, err)
+		require.Equal(t, os.FileMode(0o640), info.Mode())
+	}
+	u.expect("", "get", "k", "-o", os.DevNull)
+
+	path := existingBackup(t)
+	status, _, stderr := call(t, "get", "k", "-o", path, "--record", path, "--pd", u.pd)
+	require.Equal(t, statusUsage, status)
+	require.Contains(t, stderr, "--output and --record are the same file")
+}
+
+func TestJobFileLeavesOtherFilesAlone(t *testing.T) {
+	path := existingBackup(t)
+	require.NoError(t, os.Rename(path, path+".partial"))
+	require.NoError(t, writeJobFile(path, storedFlashback{}))
+	require.NoError(t, writeJobFile(path, storedFlashback{Ended: true}))
+	saved, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.Contains(t, string(saved), `"Ended":true`)
+	requireDirectory(t, path, map[string]string{"backup": string(saved), "backup.partial": "old"})
+}
