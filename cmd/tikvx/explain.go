@@ -62,7 +62,9 @@ func explain(err error, command string, simulated bool) string {
 }
 
 // repeatableCommands lists the commands that can safely be run again after an unknown outcome.
-var repeatableCommands = []string{"tikvx delete-range", "tikvx destroy-range", "tikvx locks", "tikvx split"}
+var repeatableCommands = []string{
+	"tikvx delete-range", "tikvx destroy-range", "tikvx load", "tikvx locks", "tikvx split",
+}
 
 func hintFor(err error, command string, simulated bool) string {
 	var endpoint *pd.EndpointError

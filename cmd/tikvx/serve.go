@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -9,8 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/serve"
+	"github.com/tikvx/tikvx/app/dump"
 )
 
 // serveFlags has the flags of the command "serve".
@@ -19,6 +22,8 @@ type serveFlags struct {
 	config sim.Config
 	api    string
 	faults bool
+	// load is the file with the initial data, or "".
+	load string
 }
 
 // parseAPI parses the value of --api. Without the flag, the cluster accepts requests of every API version.
@@ -58,6 +63,9 @@ func serveCommand(t *target) *cobra.Command {
 		"for raw keys; v1ttl, with enable-ttl, has no transactions; v2 has keyspaces (default: accept all)")
 	flags.BoolVar(&f.faults, "faults", false, "inject faults: lost messages, crashes, splits, elections, …")
 	flags.Uint64Var(&f.config.Seed, "seed", 1, "`N` selects which faults are injected")
+	flags.StringVar(&f.load, "load", "", "start with the keys of a `FILE` that tikvx load reads; the endpoint is\n"+
+		"printed once they are written (with --api v2, to the keyspace DEFAULT)")
+	completeFiles(cmd, "load")
 	return cmd
 }
 
@@ -71,6 +79,9 @@ func (f *serveFlags) serve(cmd *cobra.Command, t *target) error {
 	}
 	if f.config.Stores < 1 {
 		return usageError("--stores must be positive")
+	}
+	if err := rejectEmpty(cmd, "load"); err != nil {
+		return err
 	}
 	api, known := parseAPI(f.api)
 	if !known {
@@ -98,10 +109,38 @@ func (f *serveFlags) serve(cmd *cobra.Command, t *target) error {
 		return err
 	}
 	defer cluster.Close()
+	if f.load != "" {
+		if err := f.loadData(cmd.Context(), t, cluster.PD()); err != nil {
+			return explainLoad(err)
+		}
+	}
 	if _, err := fmt.Fprintln(t.out, cluster.PD()); err != nil {
 		return err
 	}
 	t.note("simulated cluster with PD at %s; it keeps nothing when it ends (Ctrl-C)", cluster.PD())
 	<-cmd.Context().Done()
 	return nil
+}
+
+// loadData writes the file of --load into the served cluster.
+func (f *serveFlags) loadData(ctx context.Context, t *target, pd string) error {
+	in, err := t.openLoadInput(ctx, f.load)
+	if err != nil {
+		return err
+	}
+	defer in.close()
+	opts := []tikvx.ClientOption{withMaxPair(defaultMaxPairMiB)}
+	if f.config.API == sim.APIV2 {
+		opts = append(opts, tikvx.WithKeyspace("DEFAULT"))
+	}
+	db, err := tikvx.Open(ctx, []string{pd}, opts...)
+	if err != nil {
+		return err
+	}
+	report, err := t.load(ctx, db, in, dump.LoadOptions{Raw: f.config.RawKeys})
+	_ = db.Close(ctx) // an error of Close does not change the load's result
+	if err == nil {
+		t.note("%s", describeLoad(&report))
+	}
+	return err
 }

@@ -154,7 +154,9 @@ type job struct {
 	timeoutPerCall bool
 	// longRunning is set if the whole job is limited only by an explicit --timeout, not by the default.
 	longRunning bool
-	do          func(ctx context.Context, db *tikvx.Client) error
+	// options are further options of the client.
+	options []tikvx.ClientOption
+	do      func(ctx context.Context, db *tikvx.Client) error
 }
 
 // run opens a client, runs the job and closes the client.
@@ -175,7 +177,7 @@ func (t *target) run(cmd *cobra.Command, j job) error {
 		defer cancel()
 	}
 	var detector txnKeyDetector
-	opts := []tikvx.ClientOption{tikvx.WithObserver(&detector)}
+	opts := append([]tikvx.ClientOption{tikvx.WithObserver(&detector)}, j.options...)
 	if t.record != "" {
 		to, err := openRecord(t.record)
 		if err != nil {

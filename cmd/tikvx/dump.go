@@ -1,0 +1,140 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"strings"
+
+	"github.com/schollz/progressbar/v3"
+	"github.com/spf13/cobra"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app/dump"
+)
+
+// dumpFlags has the flags of the command "dump".
+type dumpFlags struct {
+	keyRange rangeFlags
+	at       readAtFlag
+	parallel parallelFlag
+	path     string
+	options  dump.WriteOptions
+}
+
+func dumpCommand(t *target) *cobra.Command {
+	var f dumpFlags
+	cmd := &cobra.Command{
+		Use: "dump", Short: "Write a range of keys to a file that load reads", Args: exactArgs(0),
+		Long: "Write the keys of a range, or all keys, with their values as JSON Lines, in key order. The last line has\n" +
+			"a count and a checksum. A dump that failed lacks that line, and tikvx load rejects it.\n\n" +
+			"Transactional keys are read at one timestamp, under a GC barrier. A dump of raw keys is not a snapshot.\n" +
+			"--timeout applies to each page of keys, not to the whole command.",
+		Example: "  tikvx dump -o backup.jsonl.gz\n" +
+			"  tikvx dump --prefix user/ | tikvx load --pd new-pd:2379",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := f.parse(cmd); err != nil {
+				return err
+			}
+			return t.run(cmd, job{
+				raw: f.options.Raw, needsPD: true, timeoutPerCall: true,
+				do: func(ctx context.Context, db *tikvx.Client) error { return f.dump(ctx, db, t) },
+			})
+		},
+	}
+	f.keyRange.add(cmd)
+	f.at.add(cmd)
+	f.parallel.add(cmd, "")
+	flags := cmd.Flags()
+	flags.StringVarP(&f.path, "output", "o", "-", "write to `FILE`, with gzip if its name ends in .gz; an existing file\n"+
+		"is replaced only after success")
+	flags.BoolVar(&f.options.Raw, "raw", false, "dump raw keys")
+	flags.BoolVar(&f.options.TTLs, "ttls", false, "with --raw, store when each key expires; costs one request a key")
+	flags.BoolVar(&f.options.NoBarrier, "no-barrier", false, "set no GC barrier; the GC life time then limits the dump")
+	completeFiles(cmd, "output")
+	return cmd
+}
+
+// parse validates the flags, and completes f.options.
+func (f *dumpFlags) parse(cmd *cobra.Command) (err error) {
+	if f.options.TTLs && !f.options.Raw {
+		return usageError("--ttls needs --raw: transactional keys do not expire")
+	}
+	if err := rejectEmpty(cmd, "output"); err != nil {
+		return err
+	}
+	if f.options.Range, err = f.keyRange.parse(); err != nil {
+		return err
+	}
+	f.options.Parallel, f.options.Gzip = int(f.parallel), strings.EqualFold(filepath.Ext(f.path), ".gz")
+	return f.at.parse(cmd, f.options.Raw)
+}
+
+func (f *dumpFlags) dump(ctx context.Context, db *tikvx.Client, t *target) (err error) {
+	if f.at.input != "" {
+		snapshot, err := f.at.snapshot(ctx, db)
+		if err != nil {
+			return err
+		}
+		f.options.At = snapshot.TS()
+	}
+	var report dump.WriteReport
+	if f.path == "-" {
+		report, err = f.write(ctx, db, t, t.out)
+	} else {
+		var file *outputFile
+		if file, err = t.createOutput(f.path); err != nil {
+			return err
+		}
+		report, err = f.write(ctx, db, t, file)
+		err = file.finish(err)
+	}
+	var failure *tikvx.Error
+	switch keys := formatKeyCount(report.Keys, f.options.Raw); {
+	case errors.As(err, &failure) && failure.Op == "hold" && failure.Code == tikvx.ErrUnsupported:
+		return fmt.Errorf("%w; --no-barrier dumps without a GC barrier", err)
+	case err != nil:
+		return err
+	case !f.options.Raw:
+		t.note("dumped %s at timestamp %d (%s)", keys, report.Header.Timestamp, formatTime(report.Header.Timestamp))
+	case f.options.TTLs:
+		t.note("dumped %s; a raw dump is not a snapshot", keys)
+	default:
+		t.note("dumped %s; a raw dump is not a snapshot, and has TTLs only with --ttls", keys)
+	}
+	return nil
+}
+
+// write dumps to w. It shows a progress bar if standard error is a terminal that does not also show the dump.
+func (f *dumpFlags) write(ctx context.Context, db *tikvx.Client, t *target, w io.Writer) (dump.WriteReport, error) {
+	if isTerminal(t.stderr) && !isTerminal(w) {
+		admin := db.Admin()
+		if f.options.Raw {
+			admin = admin.Raw()
+		}
+		regions := countRegions(ctx, admin, f.options.Range)
+		bar := newBar(t.stderr, regions, progressbar.OptionShowCount(), progressbar.OptionThrottle(redrawInterval))
+		defer func() { _ = bar.Clear() }() // a drawing error does not fail the command
+		f.options.OnProgress = func(r dump.WriteReport) {
+			bar.Describe("dump: " + formatKeyCount(r.Keys, f.options.Raw))
+			if regions < 0 || r.Regions < regions { // regions may have split since they were counted
+				_ = bar.Set(r.Regions)
+			}
+		}
+	}
+	return dump.Write(ctx, db, w, f.options)
+}
+
+// formatKeyCount returns a text such as "1 key" or "2 raw keys".
+func formatKeyCount(n int64, raw bool) string {
+	noun := "key"
+	if raw {
+		noun = "raw key"
+	}
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
+}

@@ -1,0 +1,277 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/schollz/progressbar/v3"
+	"github.com/spf13/cobra"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app/dump"
+)
+
+// loadFlags has the flags of the command "load".
+type loadFlags struct {
+	options        dump.LoadOptions
+	separator      string
+	maxPairMiB     int
+	forCAS, asJSON bool
+}
+
+const (
+	// defaultMaxPairMiB is the default of TiKV's raft-entry-max-size, so that every pair of a default cluster loads.
+	defaultMaxPairMiB = 8
+	// redrawInterval is the least time between two drawings of a progress bar.
+	redrawInterval = 100 * time.Millisecond
+)
+
+const loadHelp = `Write the keys of a file into the cluster. Nothing is deleted.
+
+FILE is a dump, the output of scan --json, or CSV or TSV whose header names the columns key and value. It
+may be compressed with gzip. Without FILE, or with -, standard input is read. A dump states its kind of
+keys; other input is transactional unless --raw is given. If a key occurs twice, its last line wins.
+
+The whole input is verified before the first write. Only a dump from a pipe is written as it arrives.
+Other input from a pipe, and unsorted input, is sorted first; beyond 32 MiB that takes a file in TMPDIR.
+
+The range of the input must be empty, apart from keys that already have the input's values. To finish an
+interrupted load, run the same command again. --timeout applies to each batch, not to the whole command.`
+
+func loadCommand(t *target) *cobra.Command {
+	var f loadFlags
+	cmd := &cobra.Command{
+		Use: "load [FILE]", Short: "Write the keys of a dump, or of a CSV or TSV file", Long: loadHelp,
+		Example: "  tikvx load backup.jsonl.gz\n" +
+			"  tikvx load users.csv --columns id,name --overwrite",
+		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 1 || len(args) == 0 && isTerminal(t.in) {
+				return usageError("usage: " + cmd.UseLine())
+			}
+			if err := f.parse(cmd); err != nil {
+				return err
+			}
+			in, err := t.openLoadInput(cmd.Context(), append(args, "-")[0])
+			if err != nil {
+				return err
+			}
+			defer in.close()
+			return t.run(cmd, job{
+				needsPD: true, timeoutPerCall: true, options: []tikvx.ClientOption{withMaxPair(f.maxPairMiB)},
+				do: func(ctx context.Context, db *tikvx.Client) error {
+					report, err := t.load(ctx, db, in, f.options)
+					if err != nil {
+						return explainLoad(err)
+					}
+					return f.print(t.out, &report)
+				},
+			})
+		},
+	}
+	f.add(cmd)
+	return cmd
+}
+
+func (f *loadFlags) add(cmd *cobra.Command) {
+	flags, o := cmd.Flags(), &f.options
+	flags.BoolVar(&o.Raw, "raw", false, "the input has raw keys; a dump does not need the flag")
+	flags.BoolVar(&f.forCAS, "for-cas", false, "write raw keys in the atomic mode, as the keys of raw cas require")
+	flags.BoolVar(&o.Overwrite, "overwrite", false, "load into a range that has other data; keys of the input get the\n"+
+		"input's values, and other keys stay")
+	flags.BoolVar(&o.Atomic, "atomic", false, "load all keys or none, in one pipelined transaction; not for raw keys")
+	flags.BoolVar(&o.DryRun, "dry-run", false, "write nothing; check the input's format, sizes, count and checksum,\n"+
+		"and without --overwrite that its range has no other data")
+	flags.StringSliceVar(&o.CSV.Columns, "columns", nil, "CSV: the columns of `KEY,VALUE`, by name or by number from 1")
+	flags.BoolVar(&o.CSV.NoHeader, "no-header", false, "CSV: the first row has data")
+	flags.StringVar(&f.separator, "separator", "", "CSV: the `CHARACTER` between fields, or tab (default: detected)")
+	flags.IntVar(&o.Parallel, "parallel", 32, "write `N` batches concurrently, 256 at most")
+	flags.IntVar(&f.maxPairMiB, "max-pair", defaultMaxPairMiB,
+		"reject a pair of more than `N` MiB; raise it for stores with a larger\nraft-entry-max-size")
+	flags.BoolVar(&f.asJSON, "json", false, "print the result as a JSON object")
+}
+
+// parse validates the flags, and completes f.options.
+func (f *loadFlags) parse(cmd *cobra.Command) error {
+	switch o := &f.options; {
+	case o.Atomic && (o.Raw || f.forCAS):
+		return usageError("--atomic needs transactional keys; --for-cas writes raw keys in the atomic mode")
+	case o.Parallel < 1 || o.Parallel > 256:
+		return usageError("--parallel is not a number from 1 to 256")
+	case f.maxPairMiB < 1 || f.maxPairMiB > 256:
+		return usageError("--max-pair is not a number from 1 to 256")
+	case cmd.Flags().Changed("columns") && len(o.CSV.Columns) != 2:
+		return usageError("--columns needs two columns, as id,name or 1,2")
+	case f.separator == "tab" || f.separator == `\t`:
+		o.CSV.Separator = '\t'
+	case utf8.RuneCountInString(f.separator) == 1:
+		o.CSV.Separator, _ = utf8.DecodeRuneInString(f.separator)
+	case cmd.Flags().Changed("separator"):
+		return usageError("--separator needs one character, or tab")
+	}
+	if f.forCAS {
+		f.options.RawOptions = []tikvx.RawOption{tikvx.Atomic()}
+	}
+	return nil
+}
+
+// withMaxPair returns the limits of a client that loads pairs of up to mib MiB.
+func withMaxPair(mib int) tikvx.ClientOption {
+	return tikvx.WithLimits(tikvx.Limits{Entry: mib << 20, Txn: mib << 20, Value: mib << 20})
+}
+
+// loadInput is the open input of a load.
+type loadInput struct {
+	r     io.Reader
+	name  string
+	close func()
+}
+
+// openLoadInput opens a file, or standard input for "-". A read of a pipe or terminal ends when ctx is done.
+func (t *target) openLoadInput(ctx context.Context, path string) (*loadInput, error) {
+	in := &loadInput{r: t.in, name: "standard input", close: func() {}}
+	if path != "-" {
+		file, err := os.Open(path)
+		if err != nil {
+			return nil, usageError(err.Error())
+		}
+		in = &loadInput{r: file, name: path, close: func() { _ = file.Close() }} // the file was only read
+	}
+	if file, ok := in.r.(*os.File); ok {
+		switch info, err := file.Stat(); {
+		case err != nil:
+		case info.Mode().IsRegular():
+			return in, nil
+		case info.IsDir():
+			in.close()
+			return nil, usageError(in.name + " is a directory")
+		}
+	}
+	r, w := io.Pipe()
+	go func() {
+		_, err := io.Copy(w, in.r)
+		w.CloseWithError(err)
+	}()
+	stop := context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })
+	return &loadInput{r: r, name: in.name, close: func() {
+		stop()
+		_ = r.Close() // never fails
+		in.close()
+	}}, nil
+}
+
+// load runs a load with a progress bar, and prints its warnings.
+func (t *target) load(
+	ctx context.Context, db *tikvx.Client, in *loadInput, opts dump.LoadOptions,
+) (dump.LoadReport, error) {
+	endProgress := func() {}
+	if opts.Name = in.name; isTerminal(t.stderr) {
+		opts.OnProgress, endProgress = showLoadProgress(t.stderr)
+	}
+	report, err := dump.Load(ctx, db, in.r, opts)
+	endProgress()
+	for _, warning := range report.Warnings {
+		t.note("warning: %s", strings.ReplaceAll(warning.Error(), "tikvx: ", ""))
+	}
+	if report.Duplicates > 0 {
+		t.note("warning: %s repeats keys; the last line of each wins (ignored lines: %d)", in.name, report.Duplicates)
+	}
+	return report, err
+}
+
+// showLoadProgress returns a callback that draws a bar of keys for each phase. end clears the last bar.
+func showLoadProgress(w io.Writer) (show func(dump.LoadReport), end func()) {
+	var bar *progressbar.ProgressBar
+	end = func() {
+		if bar != nil {
+			_ = bar.Clear() // a drawing error does not fail the command
+		}
+	}
+	return func(r dump.LoadReport) {
+		if r.Read == 0 {
+			end()
+			total := int(r.Keys)
+			if total == 0 {
+				total = -1 // unknown
+			}
+			bar = newBar(w, total, progressbar.OptionSetDescription("load: "+r.Phase.String()),
+				progressbar.OptionShowCount(), progressbar.OptionThrottle(redrawInterval),
+				progressbar.OptionSetRenderBlankState(true), progressbar.OptionSetSpinnerChangeInterval(0))
+		}
+		_ = bar.Set64(r.Read)
+	}, end
+}
+
+// explainLoad converts the errors that the input or a flag can remedy into usage errors, with that remedy.
+func explainLoad(err error) error {
+	var notEmpty *dump.NotEmptyError
+	var format *dump.FormatError
+	switch text := err.Error(); {
+	case errors.As(err, &notEmpty):
+		return usageError(text + "; --overwrite loads regardless, and deletes nothing")
+	case errors.As(err, &format) && errors.Is(format, tikvx.ErrTooLarge) && !strings.Contains(text, "the key has"):
+		return usageError(text + "; --max-pair sets the limit")
+	case format != nil, errors.Is(err, dump.ErrKind):
+		return usageError(text)
+	}
+	return err
+}
+
+// loadResult is the JSON form of a load's report.
+type loadResult struct {
+	Raw        bool  `json:"raw"`
+	DryRun     bool  `json:"dry_run"`
+	Keys       int64 `json:"keys"`
+	Written    int64 `json:"written"`
+	Existing   int64 `json:"existing"`
+	Expired    int64 `json:"expired"`
+	Duplicates int64 `json:"duplicates"`
+	Splits     int   `json:"splits"`
+}
+
+func (f *loadFlags) print(w io.Writer, r *dump.LoadReport) error {
+	if f.asJSON {
+		return printJSON(w, loadResult{
+			Raw: r.Raw, DryRun: f.options.DryRun, Keys: r.Keys, Written: r.Written, Existing: r.Existing,
+			Expired: r.Expired, Duplicates: r.Duplicates, Splits: r.Splits,
+		})
+	}
+	text := describeLoad(r)
+	if f.options.DryRun {
+		text = f.describeDryRun(r)
+	}
+	_, err := fmt.Fprintln(w, text)
+	return err
+}
+
+func describeLoad(r *dump.LoadReport) string {
+	text := "loaded " + formatKeyCount(r.Written, r.Raw)
+	if r.Existing > 0 {
+		text += fmt.Sprintf("; %d already present", r.Existing)
+	}
+	if r.Expired > 0 {
+		text += fmt.Sprintf("; %d expired", r.Expired)
+	}
+	return text
+}
+
+// describeDryRun lists the checks that a dry run has passed.
+func (f *loadFlags) describeDryRun(r *dump.LoadReport) string {
+	text := "dry run: " + formatKeyCount(r.Keys, r.Raw) + "; format and sizes are valid"
+	if r.Header != nil {
+		text += "; count and checksum match"
+	}
+	switch {
+	case f.options.Overwrite:
+		return text + "; the range was not checked"
+	case r.Existing > 0:
+		return text + fmt.Sprintf("; %d already present, and no other data in the range", r.Existing)
+	}
+	return text + "; the range is empty"
+}

@@ -1,0 +1,117 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+)
+
+// oddRows are rows as scan --json prints them, with every kind of escape.
+const oddRows = `{"key":"\u0000\"\\\b\f\n\r\t","value":"<ü>\u007f\u2028😀\udb40\udc01"}
+{"key":"a","value_hex":"ff00"}
+{"key_hex":"ff","value":"1"}
+`
+
+func TestDumpHasTheRowsOfScanAndLoadsElsewhere(t *testing.T) {
+	t.Parallel()
+	from, to := cli{t: t, pd: cluster(t, sim.Config{})}, cli{t: t, pd: cluster(t, sim.Config{})}
+	from.expectWithInput(oddRows, "loaded 3 keys\n", "load")
+	from.expect(oddRows, "scan", "--json")
+	status, text, stderr := call(t, "dump", "--pd", from.pd)
+	require.Zero(t, status, stderr)
+	require.Regexp(t, `^tikvx: dumped 3 keys at timestamp \d+ \(`, stderr)
+	require.Contains(t, text, "}\n"+oddRows+"{")
+
+	path := filepath.Join(t.TempDir(), "backup.gz")
+	status, _, stderr = call(t, "dump", "--pd", from.pd, "--prefix", "a", "-o", path)
+	require.Zero(t, status, stderr)
+	packed, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.Equal(t, "\x1f\x8b", string(packed[:2]))
+	to.expect("dry run: 1 key; format and sizes are valid; count and checksum match; the range is empty\n",
+		"load", path, "--dry-run")
+	to.expect(`{"raw":false,"dry_run":false,"keys":1,"written":1,"existing":0,"expired":0,"duplicates":0,"splits":0}`+"\n",
+		"load", path, "--atomic", "--json")
+	to.expectWithInput(text, "loaded 2 keys; 1 already present\n", "load", "-")
+	to.expect(oddRows, "scan", "--json")
+
+	to.expect("", "put", "a", "other")
+	status, _, stderr = call(t, "load", path, "--pd", to.pd)
+	require.Equal(t, statusUsage, status)
+	require.Regexp(t, `backup.gz: the range is not empty: .*; 0 keys were written; --overwrite `, stderr)
+	to.expect("loaded 1 key\n", "load", path, "--overwrite")
+
+	status, _, stderr = callWith(t, text[:strings.LastIndex(text, "{")], "load", "--pd", to.pd)
+	require.Equal(t, statusUsage, status)
+	require.Contains(t, stderr, "load standard input: the dump is incomplete")
+
+	status, _, stderr = call(t, "dump", "--pd", from.pd, "--at", "2100-01-01T00:00:00Z", "-o", path)
+	require.NotZero(t, status)
+	require.Contains(t, stderr, path+" is unchanged")
+	to.expect("loaded 0 keys; 1 already present\n", "load", path)
+}
+
+func TestServeStartsWithData(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "rows")
+	require.NoError(t, os.WriteFile(path, []byte(`{"key":"k","value":"v","expires":"2200-01-01T00:00:00Z"}`), 0o600))
+	ctx, cancel := context.WithCancel(t.Context())
+	endpoint, out := io.Pipe()
+	ended := make(chan int)
+	go func() {
+		status := run(ctx, []string{"serve", "--listen", "127.0.0.1:0", "--api", "v2", "--raw", "--load", path},
+			streams{out: out, stderr: io.Discard})
+		_ = out.Close()
+		ended <- status
+	}()
+	defer func() {
+		cancel()
+		require.Zero(t, <-ended)
+	}()
+	pd, err := bufio.NewReader(endpoint).ReadString('\n')
+	require.NoError(t, err)
+	status, text, stderr := call(t, "dump", "--raw", "--ttls", "--keyspace", "DEFAULT", "--pd", pd)
+	require.Zero(t, status, stderr)
+	require.Equal(t, "tikvx: dumped 1 raw key; a raw dump is not a snapshot\n", stderr)
+	require.Regexp(t, `"key":"k","value":"v","expires":"(2199|2200)-`, text)
+}
+
+func TestInterruptEndsLoadThatWaitsForInput(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithCancel(t.Context())
+	in, producer := io.Pipe()
+	defer producer.Close()
+	input, err := (&target{streams: streams{in: in}}).openLoadInput(ctx, "-")
+	require.NoError(t, err)
+	defer input.close()
+	cancel()
+	_, err = io.ReadAll(input.r)
+	require.ErrorIs(t, err, context.Canceled)
+}
+
+func TestDumpAndLoadRejectInvalidFlags(t *testing.T) {
+	requireErrors(t, map[string]string{
+		"dump":                 `2 ^no cluster is named`,
+		"dump backup":          `2 ^usage: tikvx dump`,
+		"dump --ttls":          `2 ^--ttls needs --raw`,
+		"dump --output=":       `2 ^--output is empty`,
+		"load":                 `2 ^no cluster is named`,
+		"load a b":             `2 ^usage: tikvx load \[FILE\]`,
+		"load missing":         `2 ^open missing: `,
+		"load .":               `2 ^\. is a directory`,
+		"load --raw --atomic":  `2 ^--atomic needs transactional keys`,
+		"load --columns id":    `2 ^--columns needs two columns`,
+		"load --separator ab":  `2 ^--separator needs one character`,
+		"load --parallel 0":    `2 ^--parallel is not a number from 1 to 256`,
+		"load --max-pair 1000": `2 ^--max-pair is not a number from 1 to 256`,
+		"serve --load=":        `2 ^--load is empty`,
+	})
+}
