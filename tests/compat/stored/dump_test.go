@@ -1,0 +1,49 @@
+package stored
+
+// The dumps of format version 1, in the folder dump-1.
+
+import (
+	"bytes"
+	"os"
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/app/dump"
+)
+
+// A stored dump loads, and a new dump of its keys has the same rows, count and checksum.
+func TestDumpLoadsAndIsWrittenAgain(t *testing.T) {
+	stored, err := os.ReadFile(file("dump-1/transactional.jsonl"))
+	ok(t, err)
+	pd := served(t, sim.Config{}, 2)
+	command(t, 0, "load", pd, file("dump-1/transactional.jsonl"))
+	equal(t, "value", string(command(t, 0, "get", pd, "user/2")), "two\nlines, \"ü\" 😀")
+	firstLine := regexp.MustCompile(`^.*\n`)
+	again := command(t, 0, "dump", pd, "--prefix", "user/")
+	equal(t, "dump", firstLine.ReplaceAllString(string(again), ""), firstLine.ReplaceAllString(string(stored), ""))
+}
+
+func TestRawDumpLoadsWithTimesOfExpiry(t *testing.T) {
+	stored, err := os.ReadFile(file("dump-1/raw.jsonl.gz"))
+	ok(t, err)
+	dayBeforeExpiry := time.Date(2099, time.December, 31, 0, 0, 0, 0, time.UTC)
+	try(t, sim.Config{API: sim.APIV1TTL, Epoch: dayBeforeExpiry.UnixMilli()}, func(w *simtest.World, db *tikvx.Client) {
+		report, err := dump.Load(w.Context(), db, bytes.NewReader(stored), dump.LoadOptions{})
+		w.NoErr(err)
+		ttl, err := db.Raw().TTL(w.Context(), []byte("session"))
+		w.NoErr(err)
+		if report.Written != 2 || report.Expired != 1 || ttl.Round(time.Minute) != 24*time.Hour {
+			w.Errorf("report %+v, TTL %v", report, ttl)
+		}
+	})
+}
+
+func TestExportOfSecondReleaseLoads(t *testing.T) {
+	pd := served(t, sim.Config{}, 2)
+	command(t, 0, "load", pd, second("scan.json"))
+	equal(t, "export", string(command(t, 0, "scan", pd, "--all", "--json")), string(read(t, "scan.json")))
+}
