@@ -72,12 +72,12 @@ func TestHelloWorldIsShort(t *testing.T) {
 // Every method that can block takes a context as its first argument. Methods without a context only access memory.
 func TestContextComesFirst(t *testing.T) {
 	inMemory := map[string][]string{
-		"Client": {"SnapshotAt", "Raw", "Usage", "Admin", "FlightRecord", "Health", "CachedRegions"},
+		"Client": {"SnapshotAt", "Raw", "Usage", "Admin", "FlightRecord", "Health", "CachedRegions", "Limits"},
 		"Txn": {
 			"StartTS", "ID", "Len", "Size", "Put", "Insert", "Delete", "Savepoint", "AssertExists", "AssertAbsent",
 		},
 		"Snapshot": {"TS", "With"},
-		"Raw":      {"With"},
+		"Raw":      {"With", "Limits"},
 	}
 	context := reflect.TypeFor[context.Context]()
 	for _, typ := range []reflect.Type{
