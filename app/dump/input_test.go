@@ -258,6 +258,10 @@ func FuzzInput(f *testing.F) {
 		checkRow(t, text)
 		checkSavedForms(t, seed)
 		checkDamage(t, seed)
+		checkCSV(t, seed)
+		if _, err := readAll(bytes.NewReader(text), LoadOptions{CSV: CSVOptions{NoHeader: true}}); err != nil {
+			require.ErrorIs(t, err, ErrFormat)
+		}
 		d, err := readAll(bytes.NewReader(text), LoadOptions{Raw: true})
 		if err != nil {
 			require.ErrorIs(t, err, ErrFormat)
