@@ -64,23 +64,6 @@ func TestPagesHaveNoBrokenLinks(t *testing.T) {
 	}
 }
 
-// Every test that docs/guarantees.md names exists.
-func TestGuaranteesAreTested(t *testing.T) {
-	var tests string
-	for _, folder := range []string{"tests/client", "app", "app/audit", "examples/transfer"} {
-		files, err := filepath.Glob(folder + "/*_test.go")
-		require.NoError(t, err)
-		for _, file := range files {
-			tests += readFile(t, file)
-		}
-	}
-	named := regexp.MustCompile("`(Test[A-Z]\\w+)`").FindAllStringSubmatch(readFile(t, "docs/guarantees.md"), -1)
-	require.Greater(t, len(named), 10)
-	for _, name := range named {
-		require.True(t, strings.Contains(tests, "func "+name[1]+"(t *testing.T)"), name[1])
-	}
-}
-
 func requireFileExists(t *testing.T, page, path string) {
 	t.Helper()
 	_, err := os.Stat(filepath.FromSlash(path))

@@ -1,5 +1,5 @@
 // Package client holds the scenario tests of the client on the simulated cluster. Each file is named after its subject.
-// docs/guarantees.md and the ledger in tests/parity refer to many of these tests by name.
+// The table in guarantees_test.go and the ledger in tests/parity refer to many of these tests by name.
 //
 // The files harness*_test.go hold the shared code. A test chooses a runner by the kind of control that it needs:
 //

@@ -1,0 +1,222 @@
+package client_test
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// guarantee links a list item of docs/guarantees.md to its tests.
+type guarantee struct {
+	// name is the bold text with which the item begins, without its period.
+	name string
+	// tests are the names of test functions. A test outside this package is prefixed with its package's directory.
+	tests []string
+}
+
+// guarantees lists the guarantees in the order of the page.
+var guarantees = []guarantee{
+	{"Consistent snapshots", []string{"TestSnapshotReadsAreConsistent"}},
+	{"Fresh reads", []string{"TestAcknowledgedCommitsAreVisibleToAllClients"}},
+	{"Read your writes", []string{"app/TestTxnReadsItsOwnWrites"}},
+	{"Latest value", []string{"TestAcknowledgedCommitsAreVisibleToAllClients"}},
+	{"Old snapshots", []string{"TestOldSnapshotsFail", "TestSafePointCheckDetectsGCImmediately"}},
+	{"Read committed", []string{"TestReadCommittedIgnoresLocksUnlessChecked"}},
+	{"Replica reads", []string{"TestEachReplicaPolicyReadsFromItsReplicas", "tests/simrun/run/TestSeedsOfReplicas"}},
+	{"Replica failover", []string{"TestReplicaReadFailsOverAfterASnapshotTimeout"}},
+	{"Atomicity", []string{"TestSnapshotReadsAreConsistent"}},
+	{"No lost updates", []string{"TestNoLostUpdates"}},
+	{"Unique inserts", []string{"TestInsertIsUnique"}},
+	{"Reads do not conflict", []string{"TestWriteSkewIsPossible"}},
+	{"Write back what you read", []string{"TestWriteSkewIsPrevented"}},
+	{"Guard key", []string{"TestGuardKeyPreventsWriteSkew"}},
+	{"Foreign key", []string{"TestParentWithNewChildIsNotDeleted"}},
+	{"Unique index", []string{"TestLockEnforcesAUniqueIndex"}},
+	{"Automatic retries", []string{"TestNoLostUpdates", "TestUpdateRunsAgainAfterAReadThatIsTooOld"}},
+	{"Errors abort", []string{"TestUpdateAbortsOnTheFunctionsError"}},
+	{"No retry after an unknown outcome", []string{"TestUpdateDoesNotRetryAnUnknownOutcome"}},
+	{"Cancellation", []string{"app/TestCancelledPrewriteIsAborted", "app/TestCancelledCommitIsUnknown"}},
+	{"No quorum", []string{"TestWriteAtALeaderWithoutQuorumIsUnavailable"}},
+	{"A commit checks its own outcome", []string{"TestCommitQueriesItsOutcomeAfterAnAmbiguousReply"}},
+	{"Locks are cleaned up", []string{"TestClientResolvesItsLocksAfterAnUnknownOutcome"}},
+	{"Any process can resolve an outcome", []string{"TestResolveOutcomeDecidesUnknownCommits"}},
+	{"Exactly once, with a receipt", []string{"examples/transfer/TestTransfersUnderFaults"}},
+	{"All modes are equally safe", []string{
+		"TestCommitModeDependsOnSizeAndOptions",
+		"TestPessimisticTransactionsUseFastCommits",
+	}},
+	{"Timestamp service", []string{"TestCommitsHaveTwoPhasesWhileThereIsATimestampService"}},
+	{"Mutual exclusion", []string{"TestLocksExcludeOthers"}},
+	{"No unseen overwrites", []string{"TestOnlyKnownValuesAreOverwritten"}},
+	{"Deadlock detection", []string{"TestDeadlockIsReportedAndRetried"}},
+	{"Lock wait timeouts", []string{"TestLocksExcludeOthers"}},
+	{"Maximum lock time", []string{"TestExpiredLocksAreReported"}},
+	{"Uniqueness checks", []string{"TestPessimisticInsertNeverOverwritesAKey"}},
+	{"Optimistic locks", []string{"TestOptimisticLockConflictsWithWrites"}},
+	{"Locking before the first read", []string{"TestFirstLockAdvancesTheReadTimestamp", "TestBlindWritesWait"}},
+	{"Locking with values after a read", []string{"TestLockedVersionIsRead"}},
+	{"Locking without values after a read", []string{
+		"TestNewerRecordIsConflict",
+		"TestCommitAfterAReadDoesNotWaitForALaterHolder",
+	}},
+	{"Shared locks compare versions", []string{
+		"TestSharedLockComparesVersions",
+		"TestSharedLockOfWrittenKeyIsExclusive",
+	}},
+	{"Statements retry", []string{"TestStatementRetriesAfterANewerVersion", "TestStatementsLoseNoUpdate"}},
+	{"Failed calls have no effect", []string{"TestFailedLockDoesNotHideAWriteConflict"}},
+	{"Commits follow reads", []string{"TestCausalCommitFollowsStatementReads"}},
+	{"Aborts are final", []string{"TestAbortedTransactionNeverCommits", "TestCommitWaitsBrieflyForFormerPrimary"}},
+	{"Bounded wait after prewrites", []string{"TestBlindCommitWaitsWithPrewrites"}},
+	{"Prewrite deadlocks end", []string{"TestBlindCommitEndsDeadlockOfPrewrites"}},
+	{"First locks are served in order", []string{"TestWaitersGetTheLockInCallOrder"}},
+	{"Later locks are served in order", []string{
+		"TestManyLockWaitersAreServedInOrderAndCheaply",
+		"TestDeadlockIsDetectedBehindQueuedWaiters",
+	}},
+	{"Queued calls are cheap", []string{
+		"TestManyLockWaitersAreServedInOrderAndCheaply",
+		"TestRequestsPerStatementAreBounded",
+	}},
+	{"Long waits are cheap", []string{"TestWaitsSendFewRequests"}},
+	{"Fair locking in statements", []string{"TestStatementsWaitInOrder", "TestStatementIsFair"}},
+	{"An overtaken statement keeps its rank", []string{"TestStatementKeepsItsPlaceWhenItsWaitIsRenewed"}},
+	{"Lost primary lock", []string{"TestLostPrimaryIsLockedAgain"}},
+	{"Lost secondary lock", []string{"TestLostSecondaryIsReported"}},
+	{"Shared locks block writers", []string{"TestExclusiveLockWaitsForAllSharedLocks"}},
+	{"Shared locks return the same versions", []string{
+		"TestSharedLockWaitsForAnExclusiveLock",
+		"TestSharedLockReturnsValues",
+	}},
+	{"No lock upgrades", []string{"TestCallsThatContradictASharedLockAreMisuse"}},
+	{"Lost shared lock", []string{"TestLostSharedLockAbortsTheCommit"}},
+	{"Pipelined atomicity", []string{
+		"TestPipelinedReadsItsWritesAndCommitsAtomically",
+		"TestAbandonedPipelinedTransactionLeavesNothing",
+	}},
+	{"Bounded memory", []string{"TestPipelinedBufferIsBounded"}},
+	{"Early conflicts", []string{"TestPipelinedConflictFailsAllLaterCalls"}},
+	{"Pipelined inserts", []string{"TestPipelinedInsertSeesFlushedWrites"}},
+	{"Pipelined range deletes", []string{"TestPipelinedDeleteRangeDeletesFlushedKeys"}},
+	{"Unsupported calls", []string{"TestUnsupportedPipelinedCallsAreMisuse"}},
+	{"Writers do not wait for the whole cleanup", []string{
+		"TestWriterWaitsOnlyForItsOwnKeysOfALargeTransaction",
+		"TestPipelinedWritesResolveLocksOfACommittedOne",
+	}},
+	{"Atomic mode", []string{"TestAtomicSwapsLoseNoUpdate"}},
+	{"Plain writes are resent", []string{"TestOnlyPlainRawWritesAreRetried"}},
+	{"TTL precision", []string{"TestRawTTLCountsWholeSeconds"}},
+	{"Batches are not atomic", []string{"TestRawBatchIsNotAtomic"}},
+	{"Checksums", []string{"TestRawChecksumDoesNotDependOnRegions"}},
+	{"Multi-range scans", []string{"TestScanRangesEqualsAScanOfEachRange"}},
+	{"Coprocessor plug-ins", []string{"TestRawCoprocessorRunsOnceOnEachPair"}},
+	{"One kind of keys", []string{"app/TestFirstUseFixesKeyKind"}},
+	{"Keyspace isolation", []string{"TestKeyspacesAreIsolated"}},
+	{"Both kinds of keys", []string{"TestKeyspacesAreIsolated"}},
+	{"Missing keyspaces", []string{"TestOpenRejectsUnusableKeyspaces"}},
+	{"Disabled keyspaces", []string{"TestKeyspaceThatIsNotEnabledIsNotUsed"}},
+	{"GC keeps live data", []string{
+		"TestGCDropsOnlyVersionsBelowTheSafePoint",
+		"TestGCResolvesLocks",
+		"TestGCRollsBackOldTransactions",
+	}},
+	{"One collector at a time", []string{"TestServeGCRunsEachRoundInOneProcess"}},
+	{"Holds", []string{
+		"TestHoldKeepsASnapshotReadableUntilReleased",
+		"TestTransactionWithHoldOutlivesGC",
+		"TestHeldSnapshotsStayReadableDuringGC",
+		"TestExpiredBarriersDoNotBlockGC",
+	}},
+	{"GC barriers", []string{"TestBarrierBlocksGC"}},
+	{"A dump is a snapshot", []string{"app/dump/TestDumpIsSnapshotAndOutlastsGC"}},
+	{"Exact round trip", []string{"app/dump/TestRoundTripKeepsEveryByte"}},
+	{"Damaged dumps are rejected", []string{
+		"app/dump/TestDefectWritesNothingUnlessDumpComesFromPipe",
+		"app/dump/TestFailedDumpHasNoLastLine",
+	}},
+	{"No accidental overwrites", []string{"app/dump/TestOtherDataInRangeNeedsOverwrite"}},
+	{"Interrupted loads can be repeated", []string{"app/dump/TestKilledLoadIsFinishedByRepeatingIt"}},
+	{"Deleting all versions", []string{"TestAdminDeleteRangeRemovesAllVersions"}},
+	{"Destroying a range", []string{"TestDestroyRangeIsBlockedUntilGCHasPassed"}},
+	{"Flashback restores the range", []string{
+		"TestFlashbackRestoresOnlyItsRange",
+		"TestFlashbackRestoresItsRangeUnderFaults",
+		"TestFlashbackKeepsEarlierCommitsAtomic",
+	}},
+	{"Stalled flashbacks are harmless", []string{
+		"TestStalledFlashbackChangesNothingAfterTakeover",
+		"TestFlashbackReopensRegionsPreparedTooLate",
+	}},
+	{"No false success", []string{"TestFlashbackVerifiesOpenRegions"}},
+	{"Cancelling a flashback", []string{
+		"TestCancelFlashbackReopensTheRangeInAnyPhase",
+		"TestFlashbackIsUnaffectedByCallsWithWrongJobOrRange",
+	}},
+	{"No flashback past GC", []string{"TestFlashbackBelowTheSafePointChangesNothing"}},
+	{"Shared quota", []string{"TestClientsShareAQuota", "TestBurstsStayWithinTheQuota"}},
+	{"Fair shares", []string{"TestEqualClientsGetEqualShares", "TestClosedClientsGiveTheirSharesBack"}},
+	{"Anomalies are reported", []string{"app/audit/TestAnomaliesAreClassified", "TestAuditNoticesKeyThatScanMisses"}},
+	{"Gaps are not anomalies", []string{
+		"app/audit/TestGapLeavesReadsUndecided",
+		"app/audit/TestForeignKeysAreSkipped",
+	}},
+	{"No result from damaged records", []string{"app/audit/TestDamagedLineIsNeverOK"}},
+}
+
+// Each list item of docs/guarantees.md has a row in the table, and each row has an item on the page.
+func TestGuaranteesOfThePageAreInTheTable(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../docs/guarantees.md")
+	require.NoError(t, err)
+	var onPage, inTable []string
+	listItem := regexp.MustCompile(`(?m)^ *(?:[-*]|\d+\.) (?:\*\*([^*]+)\.\*\*)?.*`)
+	for _, item := range listItem.FindAllStringSubmatch(string(page), -1) {
+		require.NotEmpty(t, item[1], "a guarantee must begin with a bold name: %s", item[0])
+		require.NotContains(t, onPage, item[1], "two guarantees have the same name")
+		onPage = append(onPage, item[1])
+	}
+	for _, g := range guarantees {
+		inTable = append(inTable, g.name)
+	}
+	require.Equal(t, onPage, inTable)
+}
+
+// Each guarantee has at least one test, and all of its tests exist.
+func TestEveryGuaranteeHasATest(t *testing.T) {
+	t.Parallel()
+	sources := map[string]string{}
+	for _, g := range guarantees {
+		require.NotEmpty(t, g.tests, "%q has no test", g.name)
+		for _, test := range g.tests {
+			dir, name := path.Split(test)
+			if dir == "" {
+				dir = "tests/client/"
+			}
+			if sources[dir] == "" {
+				sources[dir] = readTestSources(t, dir)
+			}
+			exists := strings.Contains(sources[dir], "\nfunc "+name+"(t *testing.T)")
+			require.True(t, exists, "%q: there is no %s in %s", g.name, name, dir)
+		}
+	}
+}
+
+// readTestSources returns the text of all test files in a directory of the repository.
+func readTestSources(t *testing.T, dir string) string {
+	t.Helper()
+	repository := os.DirFS("../..")
+	files, err := fs.Glob(repository, path.Join(dir, "*_test.go"))
+	require.NoError(t, err)
+	var all strings.Builder
+	for _, file := range files {
+		text, err := fs.ReadFile(repository, file)
+		require.NoError(t, err)
+		all.Write(text)
+	}
+	return all.String()
+}
