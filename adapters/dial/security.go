@@ -3,7 +3,6 @@
 package dial
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -12,7 +11,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"strings"
 	"sync/atomic"
 
@@ -43,13 +41,13 @@ func (s Security) Config() (*tls.Config, error) {
 	case s.CA == "":
 		return nil, nil
 	}
-	pem, err := readPEM(s.CA)
+	ca, err := readPEM(s.CA)
 	if err != nil {
 		return nil, err
 	}
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: x509.NewCertPool()}
-	if !cfg.RootCAs.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("%s: no certificate in PEM form", s.CA)
+	if !cfg.RootCAs.AppendCertsFromPEM(ca.text) {
+		return nil, cmp.Or(ca.check(pemCertificate), fmt.Errorf("%s: no certificate in PEM form is valid", s.CA))
 	}
 	if s.Cert == "" {
 		return cfg, nil
@@ -62,18 +60,13 @@ func (s Security) Config() (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	pair, err := tls.X509KeyPair(cert, key)
+	pair, err := tls.X509KeyPair(cert.text, key.text)
 	if err != nil {
-		return nil, fmt.Errorf("%s with %s: %w", s.Cert, s.Key, err)
+		return nil, cmp.Or(cert.check(pemCertificate), key.check(pemPrivateKey),
+			fmt.Errorf("%s with %s: %w", s.Cert, s.Key, err))
 	}
 	cfg.Certificates = []tls.Certificate{pair}
 	return cfg, nil
-}
-
-// readPEM reads a file and removes the byte-order mark that some editors write, which would hide the first block.
-func readPEM(path string) ([]byte, error) {
-	pem, err := os.ReadFile(path)
-	return bytes.TrimPrefix(pem, []byte("\xef\xbb\xbf")), err
 }
 
 // Credentials returns gRPC's credentials for connections.

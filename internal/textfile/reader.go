@@ -22,7 +22,7 @@ func NewReader(src io.Reader) io.Reader {
 
 // Decode converts a whole file as [NewReader] does.
 func Decode(data []byte) ([]byte, error) {
-	text, err := io.ReadAll(NewReader(bytes.NewReader(data)))
+	text, err := io.ReadAll(&reader{src: bytes.NewReader(data), buffer: make([]byte, min(len(data)+1, bufferSize))})
 	if err != nil {
 		return nil, err
 	}
