@@ -54,8 +54,6 @@ type pass struct {
 	begun, open, damaged bool
 	// skipped is set once a line was skipped because it is not part of a record.
 	skipped bool
-	// bareCR is set if lines of a record were found to be separated by CR alone.
-	bareCR bool
 	// incompleteLine is the number of a pending incomplete line, or 0. The line is tolerated if it turns out to be the
 	// last of its record.
 	incompleteLine int
@@ -69,7 +67,10 @@ func (p *pass) run(limit int64) (size int64, err error) {
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
 	rest := &io.LimitedReader{R: file, N: limit}
-	from := bufio.NewReaderSize(rest, maxLine)
+	from, err := withLF(rest)
+	if err != nil {
+		return 0, fmt.Errorf("%s: %w", p.Name, err)
+	}
 	for n := 1; ; n++ {
 		text, failure := from.ReadSlice('\n')
 		if failure == bufio.ErrBufferFull {
@@ -92,7 +93,6 @@ func (p *pass) run(limit int64) (size int64, err error) {
 func (p *pass) onLong(head []byte, from *bufio.Reader, n int) (text []byte, failure error) {
 	const overlap = 128 // bytes shared by consecutive chunks; longer than a number in UTF-16
 	head = bytes.Clone(head)
-	p.bareCR = p.bareCR || startAfterCR.Match(head)
 	_, zeros := cutZeros(head)
 	other, window := p.Log && !hasRecordFragment(normalize(head)), head
 	for failure = bufio.ErrBufferFull; failure == bufio.ErrBufferFull; {
@@ -117,7 +117,6 @@ func (p *pass) onText(text []byte, n int) error {
 	if text = trimEnd(text); p.line.Parse(text) {
 		return p.onLine(n, false)
 	}
-	p.bareCR = p.bareCR || !p.begun && startAfterCR.Match(text)
 	text, zeros := cutZeros(text)
 	if text = normalize(text); len(text) == 0 {
 		if zeros && p.begun { // the zero bytes may have replaced the start of the next record
@@ -175,9 +174,6 @@ func (p *pass) onLine(n int, zeros bool) error {
 func (p *pass) onEnd() error {
 	if err := p.resolveIncomplete(true); err != nil || p.begun || !p.damaged && !p.skipped {
 		return err
-	}
-	if p.bareCR {
-		return &FormatError{p.Name, "its lines end with CR alone; save it with LF or CRLF"}
 	}
 	return &FormatError{p.Name, "no record of a client"}
 }

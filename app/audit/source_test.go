@@ -61,6 +61,8 @@ func TestResavedRecordsGiveTheSameReport(t *testing.T) {
 	for name, saved := range map[string]string{
 		"CRLF":             crlf,
 		"CRLF twice":       strings.ReplaceAll(text, "\n", "\r\r\n"),
+		"CR":               strings.ReplaceAll(text, "\n", "\r"),
+		"CR, UTF-16":       utf16(binary.LittleEndian, strings.ReplaceAll(text, "\n", "\r")),
 		"BOM":              "\ufeff" + crlf,
 		"BOM of a part":    head + "\n\ufeff" + tail,
 		"UTF-16LE":         utf16(binary.LittleEndian, "\ufeff"+crlf),
@@ -250,11 +252,11 @@ func TestRecordWithoutItsBeginningIsRejected(t *testing.T) {
 	require.EqualError(t, err, "x: no record of a client begins before line 2")
 }
 
-func TestLinesThatEndWithCRAreRejected(t *testing.T) {
-	for _, copies := range []int{1, 1000} {
-		_, err := checkText(strings.Repeat(strings.ReplaceAll(textOf(t, anomalous), "\n", "\r"), copies), false)
-		require.EqualError(t, err, "x: its lines end with CR alone; save it with LF or CRLF")
-	}
+func TestLinesMayEndWithCR(t *testing.T) {
+	text, appended := strings.Repeat("\n"+textOf(t, anomalous), 1000), "\n"+textOf(t, "open 60; read 61 a=1; end")
+	require.Greater(t, len(text), 1<<18)
+	saved := strings.ReplaceAll(strings.TrimSuffix(text, "\n"), "\n", "\r")
+	require.Equal(t, reportOf(t, text+appended, false), reportOf(t, saved+"\r\n"+appended, false))
 }
 
 // Both passes check the same lines, even if clients keep appending. A file that shrinks is an error.

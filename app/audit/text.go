@@ -55,8 +55,7 @@ var (
 	// escaped blank such as #011 may have lengthened.
 	recordFragment = regexp.MustCompile(`(^|[^0-9a-f])[0-9a-f]{16,20}([^0-9a-f]|$)|\b[rgw] ?0[0-9a-f]{7}`)
 	// logNumber matches numbers that other programs log: named ones such as span=4bf92f3577b34da6, and decimal times.
-	logNumber    = regexp.MustCompile(`[g-z][a-z_]+"?[=:]"?[0-9a-f]+|\b[1-9][0-9]+\b`)
-	startAfterCR = regexp.MustCompile(`\r[a-z] [0-9a-f]{16}`)
+	logNumber = regexp.MustCompile(`[g-z][a-z_]+"?[=:]"?[0-9a-f]+|\b[1-9][0-9]+\b`)
 )
 
 // hasRecordFragment reports whether a normalized text may contain a part of a record.
