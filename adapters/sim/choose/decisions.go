@@ -1,12 +1,13 @@
 package choose
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"io"
 	"strconv"
 	"strings"
+
+	"github.com/tikvx/tikvx/internal/textfile"
 )
 
 // Decisions is a log of a chooser's decisions, by site. It stores only nonzero choices, so a fault-free run has an
@@ -112,18 +113,14 @@ var ErrDecisions = errors.New("sim: malformed log of decisions")
 // may add. An error includes the line number.
 func ReadDecisions(r io.Reader) (*Decisions, error) {
 	d := &Decisions{}
-	lines := bufio.NewScanner(r)
-	lines.Buffer(nil, 1<<30)
-	for n := 1; lines.Scan(); n++ {
-		line := lines.Text()
-		if n == 1 {
-			line = strings.TrimPrefix(line, "\uFEFF")
-		}
+	lines := textfile.NewScanner(r, 1<<30)
+	for lines.Scan() {
+		line := string(lines.Bytes())
 		if strings.TrimSpace(line) == "" {
 			continue
 		}
 		if err := d.Add(line); err != nil {
-			return nil, fmt.Errorf("line %d: %w", n, err)
+			return nil, fmt.Errorf("line %d: %w", lines.Line(), err)
 		}
 	}
 	return d, lines.Err()

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/internal/textfile"
 )
 
 // Transcript reproduces a run. It holds the run's seed, every injected fault, and every delay above the minimum. Its
@@ -118,12 +119,21 @@ func ReadTranscript(path string) (*Transcript, error) {
 	if err != nil {
 		return nil, err
 	}
-	tr, line, err := parse(decodeText(saved))
+	text, err := textfile.Decode(saved)
+	if enc, _ := textfile.Detect(saved); err != nil && enc == textfile.UTF8 {
+		text = saved // only comments can have characters of another code page
+	} else if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	tr, line, err := parse(string(text))
 	if err != nil {
 		return nil, fmt.Errorf("%s:%d: %w", path, line, err)
 	}
 	return tr, nil
 }
+
+// byteOrderMark is the prefix that some editors add to a text file.
+const byteOrderMark = "\uFEFF"
 
 // errSeed reports a transcript that does not have exactly one seed line.
 var errSeed = errors.New(`a transcript has one line "seed 0x…"`)
@@ -132,7 +142,8 @@ var errSeed = errors.New(`a transcript has one line "seed 0x…"`)
 func parse(text string) (tr *Transcript, n int, err error) {
 	tr = &Transcript{}
 	seeded := false
-	for line := range strings.Lines(strings.TrimPrefix(text, byteOrderMark)) {
+	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(text, byteOrderMark))
+	for line := range strings.Lines(text) {
 		n++
 		line = strings.TrimSpace(line)
 		seed, isSeed := strings.CutPrefix(line, "seed ")

@@ -28,6 +28,8 @@ func TestTranscriptsAsTheyAreSaved(t *testing.T) {
 		"byte-order mark":         []byte(byteOrderMark + text),
 		"byte-order mark at seed": []byte(byteOrderMark + strings.TrimPrefix(text, "# a comment…\n")),
 		"CRLF, no last newline":   []byte(strings.TrimSpace(strings.ReplaceAll(text, "\n", "\r\n"))),
+		"CR":                      []byte(strings.ReplaceAll(text, "\n", "\r")),
+		"Windows-1252":            []byte(strings.Replace(text, "…", "\x85", 1)),
 		"UTF-16 little-endian":    wide(binary.LittleEndian),
 		"UTF-16 big-endian":       wide(binary.BigEndian),
 	} {
