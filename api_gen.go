@@ -1468,7 +1468,9 @@ type TxnID = app.TxnID
 // for use with [app.Client.ResolveOutcome]. It returns false for other errors.
 func TxnIDOf(err error) (TxnID, bool) { return app.TxnIDOf(err) }
 
-// ParseTxnID parses the text that [app.TxnID.String] returns.
+// ParseTxnID parses the text that [app.TxnID.String] returns. The text may be the content
+// of a file: a byte-order mark and surrounding white space are ignored, and UTF-16 is
+// decoded.
 func ParseTxnID(text string) (TxnID, error) { return app.ParseTxnID(text) }
 
 // Awaited describes the lock or PD request that a call was waiting for when it failed. It

@@ -15,6 +15,7 @@ import (
 	"github.com/tikvx/tikvx/core/pessimistic"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/txn"
+	"github.com/tikvx/tikvx/internal/textfile"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -37,15 +38,25 @@ func (id TxnID) String() string {
 	return text
 }
 
-// ParseTxnID parses the text that [TxnID.String] returns.
+// ParseTxnID parses the text that [TxnID.String] returns. The text may be the content of a file: a byte-order mark and
+// surrounding white space are ignored, and UTF-16 is decoded.
 func ParseTxnID(text string) (TxnID, error) {
+	invalid := func(cause string) (TxnID, error) {
+		return TxnID{}, withUnknownOutcome(misuse("parse transaction id", "text", cause))
+	}
+	decoded, err := textfile.Decode([]byte(text))
+	if err != nil {
+		return invalid("not text: " + err.Error())
+	}
+	if text = strings.TrimSpace(string(decoded)); strings.ContainsAny(text, "\r\n") {
+		return invalid("more than one line")
+	}
 	start, rest, _ := strings.Cut(text, "-")
 	primary, keyspace, _ := strings.Cut(rest, "-")
 	ts, err := strconv.ParseUint(start, 10, 64)
 	key, hexErr := hex.DecodeString(primary)
 	if err != nil || hexErr != nil || ts == 0 || len(key) == 0 {
-		e := misuse("parse transaction id", "text", "not a timestamp, a hyphen and a key in hex")
-		return TxnID{}, withUnknownOutcome(e)
+		return invalid("not a timestamp, a hyphen and a key in hex")
 	}
 	return TxnID{StartTS: ports.Timestamp(ts), Primary: key, Keyspace: keyspace}, nil
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/internal/textfile"
 )
 
 func destroyRangeCommand(t *target) *cobra.Command {
@@ -88,8 +88,9 @@ func (t *target) confirm(ctx context.Context, action string) error {
 	t.note("this will %s; type yes to continue", action)
 	answer := make(chan string, 1)
 	go func() {
-		line, _ := bufio.NewReader(t.in).ReadString('\n')
-		answer <- strings.TrimSpace(line)
+		lines := textfile.NewScanner(t.in, 1<<10)
+		lines.Scan() // unreadable input gives an empty answer
+		answer <- strings.TrimSpace(string(lines.Bytes()))
 	}()
 	select {
 	case <-ctx.Done():

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
@@ -12,6 +11,8 @@ import (
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/tikvx/tikvx/internal/textfile"
 )
 
 // notation is an encoding of keys and values in arguments and files.
@@ -53,35 +54,19 @@ func (n notation) parse(input []byte) ([]byte, error) {
 // plainText normalizes text that an editor or shell has saved. It removes a byte-order mark and the final newline,
 // converts UTF-16 to UTF-8, and converts CRLF or CR line endings to LF.
 func plainText(saved []byte) ([]byte, error) {
-	text := saved
-	switch {
-	case bytes.HasPrefix(saved, []byte{0xEF, 0xBB, 0xBF}):
-		text = saved[3:]
-	case bytes.HasPrefix(saved, []byte{0xFF, 0xFE}):
-		text = fromUTF16(saved[2:], binary.LittleEndian)
-	case bytes.HasPrefix(saved, []byte{0xFE, 0xFF}):
-		text = fromUTF16(saved[2:], binary.BigEndian)
+	text, err := textfile.Decode(saved)
+	if err != nil {
+		return nil, fmt.Errorf("not text in UTF-8 or UTF-16: %w", err)
 	}
-	if !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0 {
-		return nil, errors.New("not text in UTF-8, nor in UTF-16 with a byte-order mark")
-	}
-	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
-	if !bytes.Contains(text, []byte("\n")) {
-		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
-	}
-	return bytes.TrimSuffix(text, []byte("\n")), nil
+	return bytes.TrimSuffix(withLF(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))), []byte("\n")), nil
 }
 
-// fromUTF16 converts UTF-16 to UTF-8. For an odd number of bytes it returns invalid text.
-func fromUTF16(b []byte, order binary.ByteOrder) []byte {
-	if len(b)%2 != 0 {
-		return []byte{0} // plainText rejects zero bytes
+// withLF replaces each CR with LF if text has no LF. Otherwise a CR is data.
+func withLF(text []byte) []byte {
+	if bytes.Contains(text, []byte("\n")) {
+		return text
 	}
-	units := make([]uint16, len(b)/2)
-	for i := range units {
-		units[i] = order.Uint16(b[2*i:])
-	}
-	return []byte(string(utf16.Decode(units)))
+	return bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
 }
 
 func parseHex(text []byte) ([]byte, error) {

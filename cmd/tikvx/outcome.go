@@ -34,8 +34,8 @@ func outcomeCommand(t *target) *cobra.Command {
 		Example: "  tikvx outcome 456789012345678901-757365722f37",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := tikvx.ParseTxnID(args[0])
-			if err != nil {
-				return usageError("ID is not a timestamp, a hyphen and a key in hex")
+			if invalid := (*tikvx.Error)(nil); errors.As(err, &invalid) {
+				return usageError("ID is " + invalid.Text)
 			}
 			if cmd.Flags().Changed("keyspace") && t.keyspace != id.Keyspace {
 				return usageError("--keyspace is not the keyspace of the transaction; leave it out")

@@ -110,7 +110,7 @@ func TestSplitCommand(t *testing.T) {
 		require.Equal(t, 2, status)
 		require.Contains(t, stderr, want)
 	}
-	status, _, stderr = callWith(t, "a\n\nb", "split", "-", "--pd", pd)
+	status, _, stderr = callWith(t, "\n\n", "split", "-", "--pd", pd)
 	require.Equal(t, 2, status)
-	require.Contains(t, stderr, "line 2: empty")
+	require.Contains(t, stderr, "standard input is empty")
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -57,26 +56,17 @@ func splitCommand(t *target) *cobra.Command {
 
 // parse returns the split keys from the arguments, or from standard input if the only argument is "-".
 func (s *splitFlags) parse(ctx context.Context, t *target, args []string) ([][]byte, error) {
-	name, words := "KEY", make([][]byte, 0, len(args))
-	for _, a := range args {
-		words = append(words, []byte(a))
-	}
 	if len(args) == 1 && args[0] == "-" {
-		text, err := readAll(ctx, "KEY", t.in)
-		if err != nil {
-			return nil, err
-		}
-		text = bytes.TrimSuffix(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), []byte("\n"))
-		name, words = "line", bytes.Split(text, []byte("\n"))
+		return s.keys.readList(ctx, &t.streams)
 	}
-	keys := make([][]byte, 0, len(words))
-	for i, word := range words {
-		key, err := s.keys.parse(fmt.Sprint(name, " ", i+1), string(word))
+	keys := make([][]byte, 0, len(args))
+	for i, arg := range args {
+		key, err := s.keys.parse(fmt.Sprint("KEY ", i+1), arg)
 		if err != nil {
 			return nil, err
 		}
 		if len(key) == 0 {
-			return nil, usageError(fmt.Sprint(name, " ", i+1, ": empty"))
+			return nil, usageError(fmt.Sprint("KEY ", i+1, ": empty"))
 		}
 		keys = append(keys, key)
 	}

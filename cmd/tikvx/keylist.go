@@ -1,0 +1,64 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"unicode/utf8"
+
+	"github.com/tikvx/tikvx/internal/textfile"
+)
+
+// readList reads keys from standard input, one per line, and skips empty lines. The list is text in any encoding of
+// package textfile, or has binary keys.
+func (k *keyFlags) readList(ctx context.Context, s *streams) ([][]byte, error) {
+	saved, err := readAll(ctx, "KEY", s.in)
+	if err != nil {
+		return nil, err
+	}
+	list, err := decodeKeyList(saved)
+	if err != nil {
+		return nil, usageError("standard input, " + err.Error())
+	}
+	isText := utf8.Valid(list) && bytes.IndexByte(list, 0) < 0
+	if list = bytes.ReplaceAll(list, []byte("\r\n"), []byte("\n")); isText {
+		list = withLF(list)
+		if before, _, found := bytes.Cut(list, []byte("\r")); found {
+			s.note("warning: standard input, line %d: a CR is read as part of the key, because other lines end with LF",
+				1+bytes.Count(before, []byte("\n")))
+		}
+	}
+	var keys [][]byte
+	for i, line := range bytes.Split(list, []byte("\n")) {
+		name := fmt.Sprint("standard input, line ", i+1)
+		key, err := k.parse(name, string(line))
+		switch {
+		case err != nil:
+			return nil, err
+		case len(key) > 0:
+			keys = append(keys, key)
+		case len(bytes.TrimSpace(line)) > 0:
+			return nil, usageError(name + ": empty")
+		}
+	}
+	if len(keys) == 0 {
+		return nil, usageError("standard input is empty: it has no key")
+	}
+	return keys, nil
+}
+
+// decodeKeyList converts UTF-16 to UTF-8 and removes a byte-order mark. It returns other lists unchanged, because a key
+// may have any bytes.
+func decodeKeyList(saved []byte) ([]byte, error) {
+	enc, bom := textfile.Detect(saved)
+	if enc == textfile.UTF8 && !bytes.HasSuffix(saved, []byte("\n\x00")) {
+		return saved[bom:], nil
+	}
+	text, err := textfile.Decode(saved)
+	switch {
+	case bom > 0, bytes.HasSuffix(saved, []byte("\n\x00")), bytes.HasSuffix(saved, []byte("\n\x00\x00\x00")):
+	case err != nil, bytes.Contains(saved, []byte("\n")) && !bytes.Contains(text, []byte("\n")):
+		return saved, nil // the first key only begins like UTF-16
+	}
+	return text, err
+}

@@ -1,0 +1,59 @@
+package main
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// readKeys returns the keys of a list, joined by "|", and the warnings.
+func readKeys(t *testing.T, format notation, list string) (keys, stderr string, err error) {
+	var notes bytes.Buffer
+	flags := keyFlags{format: string(format)}
+	read, err := flags.readList(t.Context(), &streams{in: strings.NewReader(list), stderr: &notes})
+	return string(bytes.Join(read, []byte("|"))), notes.String(), err
+}
+
+func TestResavedKeyListGivesTheSameKeys(t *testing.T) {
+	for format, lists := range map[notation][]string{
+		asBytes: {
+			"a\nü\n", "\ufeffa\r\nü", "a\rü\r", "\na\n\r\nü\n\n", "\xff\xfea\x00\r\x00\n\x00\xfc\x00",
+			"\xfe\xff\x00a\x00\r\x00\xfc", "a\x00\n\x00\xfc\x00\n\x00", "\x00a\x00\n\x00\xfc\x00\n",
+		},
+		asHex: {"\ufeff61\r\n \r\nc3bc\r\n"},
+	} {
+		for _, list := range lists {
+			keys, stderr, err := readKeys(t, format, list)
+			require.NoError(t, err, "%q", list)
+			require.Equal(t, "a|ü", keys, "%q", list)
+			require.Empty(t, stderr)
+		}
+	}
+}
+
+func TestKeyListKeepsBinaryKeys(t *testing.T) {
+	for _, list := range []string{"t\x80\x00\r\x01", "\xff\n \n\x00\x01", "a\x00b\x00c\n", "a\x00\x00\x00\nb\x00\x00\x00\n"} {
+		keys, stderr, err := readKeys(t, asBytes, list)
+		require.NoError(t, err, "%q", list)
+		require.Equal(t, strings.ReplaceAll(strings.TrimSuffix(list, "\n"), "\n", "|"), keys)
+		require.Empty(t, stderr)
+	}
+	keys, stderr, err := readKeys(t, asBytes, "a\nb\rc\n")
+	require.NoError(t, err)
+	require.Equal(t, "a|b\rc", keys)
+	require.Contains(t, stderr, "line 2: a CR is read as part of the key")
+}
+
+func TestUnreadableKeyListIsRejectedWithLineAndCause(t *testing.T) {
+	for list, want := range map[string]string{
+		"\xff\xfe\n\x00a":               "standard input, line 2: the text ends within a character",
+		"\xff\xfe\x00\x00a\x00\x00\x00": "standard input, line 1: the text is in UTF-32",
+		"\x28\x75\x37\x62\n\x00":        "standard input, line 2: a zero byte",
+		"61\n\n0x\n":                    "standard input, line 3: empty",
+	} {
+		_, _, err := readKeys(t, asHex, list)
+		require.ErrorContains(t, err, want)
+	}
+}
