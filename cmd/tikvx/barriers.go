@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -65,19 +66,17 @@ func setBarrierCommand(t *target, asJSON *bool) *cobra.Command {
 			case ttl == 0:
 				b.TTL = tikvx.Forever
 			}
-			if at != "" {
-				var err error
-				if b.TS, err = parseTimestamp("--at", at); err != nil {
-					return err
-				}
+			since, err := parsePastTime("--at", cmp.Or(at, "0s"))
+			if err != nil {
+				return err
 			}
 			return t.run(cmd, job{needsPD: true, do: func(ctx context.Context, db *tikvx.Client) error {
+				if b.TS, err = since.resolve(ctx, db); err != nil {
+					return err
+				}
 				now, err := db.Timestamp(ctx)
 				if err != nil {
 					return err
-				}
-				if at == "" {
-					b.TS = now
 				}
 				if err := db.Admin().SetBarrier(ctx, b); err != nil {
 					return err
@@ -91,8 +90,8 @@ func setBarrierCommand(t *target, asJSON *bool) *cobra.Command {
 			}})
 		},
 	}
-	cmd.Flags().StringVar(&at, "at", "", "`TIME` as 2026-05-04T12:00:00Z, or a timestamp (default: now)")
-	cmd.Flags().DurationVar(&ttl, "ttl", 0, "`TIME` after which the barrier expires, 0 for never")
+	cmd.Flags().StringVar(&at, "at", "", pastTimeHelp+" (default: now)")
+	cmd.Flags().Var(newDurationFlag(&ttl, 0), "ttl", "`TIME` after which the barrier expires, 0 for never")
 	return cmd
 }
 

@@ -58,7 +58,7 @@ func demoCommand(t *target) *cobra.Command {
 			return demo(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), length, seed)
 		},
 	}
-	cmd.Flags().DurationVar(&length, "for", 5*time.Second, "time that the faults last")
+	cmd.Flags().Var(newDurationFlag(&length, 5*time.Second), "for", "time that the faults last")
 	cmd.Flags().Uint64Var(&seed, "seed", 1, "`N` selects the faults; the workers run in\n"+
 		"parallel, so that no run repeats exactly")
 	return cmd

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,22 +33,20 @@ func destroyRangeCommand(t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			var unused tikvx.Timestamp
-			if since != "" {
-				if unused, err = parseTimestamp("--unused-since", since); err != nil {
-					return err
-				}
+			unusedSince, err := parsePastTime("--unused-since", cmp.Or(since, "0s"))
+			if err != nil {
+				return err
 			}
 			return t.run(cmd, job{needsPD: true, longRunning: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				where, err := bounds.scope(ctx, db, t)
 				if err != nil {
 					return err
 				}
-				if since == "" {
-					if unused, err = db.Timestamp(ctx); err != nil {
-						return err
-					}
-				} else if !yes {
+				unused, err := unusedSince.resolve(ctx, db)
+				if err != nil {
+					return err
+				}
+				if since != "" && !yes {
 					if err := t.confirm(ctx, "destroy all keys "+describeRange(r)+where); err != nil {
 						return err
 					}
@@ -65,7 +64,7 @@ func destroyRangeCommand(t *target) *cobra.Command {
 		},
 	}
 	bounds.add(cmd)
-	cmd.Flags().StringVar(&since, "unused-since", "", "`TIMESTAMP` since which nothing has used the range")
+	cmd.Flags().StringVar(&since, "unused-since", "", "nothing has used the range since this\n"+pastTimeHelp)
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object, also for the timestamp that the second call needs")
 	return cmd

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -18,15 +17,6 @@ type usageError string
 
 // Error implements error.
 func (e usageError) Error() string { return string(e) }
-
-// unknownCommand returns a usage error that suggests commands with similar names.
-func unknownCommand(root *cobra.Command, name string) error {
-	text := fmt.Sprintf("unknown command %q", name)
-	if similar := root.SuggestionsFor(name); len(similar) > 0 {
-		text += "; did you mean " + strings.Join(similar, " or ") + "?"
-	}
-	return usageError(text)
-}
 
 // flagError converts a flag parsing error to a usage error. It adds a hint for a key or value that begins with a hyphen
 // and was mistaken for a flag.
@@ -82,8 +72,13 @@ func hintFor(err error, command string, simulated bool) string {
 		return "PD's log has the reason; repeat the command when the traffic has ceased, or the replicas are complete"
 	case isUnknown(err) && slices.Contains(repeatableCommands, command):
 		return "it may be partly done: run the command again to finish"
+	case isUnknown(err) && command == "tikvx raw cas":
+		return "the swap may have happened, or may still happen: read the key before you go on"
 	case isUnknown(err):
 		return unknownOutcomeHint(err, command)
+	case errors.As(err, &clientErr) && clientErr.Awaited.Holder != 0:
+		return `"tikvx locks" shows the transaction's locks; wait for it with a longer --timeout, or end it with ` +
+			`"tikvx locks abort"`
 	case errors.Is(err, context.Canceled):
 		return "interrupted"
 	case errors.As(err, new(usageError)), errors.Is(err, tikvx.ErrMisuse):

@@ -30,14 +30,19 @@ func externalTimestampCommand(t *target) *cobra.Command {
 	}
 	cmd.AddCommand(&cobra.Command{
 		Use: "set TIME", Short: "Raise the external timestamp", Args: exactArgs(1),
-		Long: "Raise the external timestamp to a time such as 2026-05-04T12:00:00Z, or to a timestamp. It cannot be\n" +
-			"lowered. It does not block GC; use a GC barrier for that (see tikvx barriers --help).",
+		Long: "Raise the external timestamp to a time such as 2026-05-04T12:00:00Z, an age such as 5m, or a\n" +
+			"timestamp. It cannot be lowered. It does not block GC; use a GC barrier for that (see tikvx\n" +
+			"barriers --help).",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ts, err := parseTimestamp("TIME", args[0])
+			at, err := parsePastTime("TIME", args[0])
 			if err != nil {
 				return err
 			}
 			return t.run(cmd, job{needsPD: true, do: func(ctx context.Context, db *tikvx.Client) error {
+				ts, err := at.resolve(ctx, db)
+				if err != nil {
+					return err
+				}
 				if err := db.Admin().SetExternalTimestamp(ctx, ts); err != nil {
 					return err
 				}

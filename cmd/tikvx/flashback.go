@@ -69,7 +69,7 @@ func flashbackCommand(t *target) *cobra.Command {
 	f.bounds.add(cmd)
 	f.parallel.add(cmd, "")
 	flags := cmd.Flags()
-	flags.StringVar(&f.at, "at", "", "`TIME` as 2026-05-04T12:00:00Z, or a timestamp")
+	flags.StringVar(&f.at, "at", "", pastTimeHelp)
 	flags.StringVar(&f.path, "job", "", "`FILE` that stores the flashback's progress")
 	flags.BoolVar(&f.end, "end", false, "open regions that are still closed after the end")
 	flags.Uint64Var(&f.cancel, "cancel", 0, "cancel the flashback with this `NUMBER`, whose file is lost")
@@ -116,7 +116,7 @@ func (f *flashbackFlags) begin(t *target) (flashbackRun, error) {
 	if err != nil {
 		return nil, err
 	}
-	at, err := parseTimestamp("--at", f.at)
+	past, err := parsePastTime("--at", f.at)
 	if err != nil {
 		return nil, err
 	}
@@ -130,6 +130,10 @@ func (f *flashbackFlags) begin(t *target) (flashbackRun, error) {
 	}
 	return func(ctx context.Context, db *tikvx.Client) (tikvx.RangeReport, error) {
 		where, err := f.bounds.scope(ctx, db, t)
+		if err != nil {
+			return tikvx.RangeReport{}, err
+		}
+		at, err := past.resolve(ctx, db)
 		if err != nil {
 			return tikvx.RangeReport{}, err
 		}

@@ -45,8 +45,8 @@ func gcCommand(t *target) *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.DurationVar(&c.keep, "keep", 0, "`TIME` for which old versions can be read, as 10m")
-	flags.DurationVar(&c.every, "every", 0, "`TIME` between two rounds (default: --keep, but at most 10m)")
+	flags.Var(newDurationFlag(&c.keep, 0), "keep", "`TIME` for which old versions can be read, as 10m")
+	flags.Var(newDurationFlag(&c.every, 0), "every", "`TIME` between two rounds (default: --keep, but at most 10m)")
 	flags.BoolVar(&c.once, "once", false, "run one GC round, then exit")
 	flags.BoolVar(&c.dryRun, "dry-run", false, "change nothing, and print what a GC round would do")
 	flags.BoolVar(&c.besideTiDB, "beside-tidb", false, "collect although a TiDB uses the cluster, or although PD does\n"+

@@ -45,7 +45,7 @@ func gcEstimateCommand(t *target) *cobra.Command {
 		},
 	}
 	bounds.add(cmd)
-	cmd.Flags().DurationVar(&keep, "keep", 10*time.Minute, "`TIME` for which snapshots are to be readable")
+	cmd.Flags().Var(newDurationFlag(&keep, 10*time.Minute), "keep", "`TIME` for which snapshots are to be readable")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
 	return cmd
 }

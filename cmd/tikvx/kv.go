@@ -63,8 +63,9 @@ func putCommand(t *target) *cobra.Command {
 	var keys keyFlags
 	var values valueFlags
 	var ttl time.Duration
+	var atomic atomicFlag
 	cmd := &cobra.Command{
-		Use: "put KEY VALUE", Short: "Set a key", Args: exactArgs(2),
+		Use: "put KEY VALUE", Aliases: []string{"set"}, Short: "Set a key", Args: exactArgs(2),
 		Long: "Set a key. If VALUE is -, the value is read from standard input; if it is @FILE, from that file. All\n" +
 			"bytes are stored, including a final newline, unless --value-format says otherwise.",
 		Example: "  tikvx put greeting hello\n" +
@@ -74,6 +75,9 @@ func putCommand(t *target) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if ttl != 0 && !keys.raw {
 				return usageError("--ttl needs --raw: transactional keys do not expire")
+			}
+			if err := atomic.check(keys.raw); err != nil {
+				return err
 			}
 			key, err := keys.parse("KEY", args[0])
 			if err != nil {
@@ -85,7 +89,7 @@ func putCommand(t *target) *cobra.Command {
 			}
 			return t.run(cmd, job{raw: keys.raw, write: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				if keys.raw {
-					return db.Raw().Put(ctx, key, value, tikvx.TTL(ttl))
+					return atomic.view(db).Put(ctx, key, value, tikvx.TTL(ttl))
 				}
 				return db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error { return tx.Put(key, value) })
 			}})
@@ -93,28 +97,34 @@ func putCommand(t *target) *cobra.Command {
 	}
 	keys.add(cmd)
 	values.add(cmd)
-	cmd.Flags().DurationVar(&ttl, "ttl", 0, "TTL of a raw key, 0 for none")
+	atomic.add(cmd)
+	cmd.Flags().Var(newDurationFlag(&ttl, 0), "ttl", "TTL of a raw key, 0 for none")
 	return cmd
 }
 
 func delCommand(t *target) *cobra.Command {
+	var atomic atomicFlag
 	var keys keyFlags
 	cmd := &cobra.Command{
-		Use: "del KEY", Short: "Delete a key", Args: exactArgs(1),
+		Use: "del KEY", Aliases: []string{"delete"}, Short: "Delete a key", Args: exactArgs(1),
 		Long: "Delete a key. It is not an error if the key does not exist.",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := atomic.check(keys.raw); err != nil {
+				return err
+			}
 			key, err := keys.parse("KEY", args[0])
 			if err != nil {
 				return err
 			}
 			return t.run(cmd, job{raw: keys.raw, write: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				if keys.raw {
-					return db.Raw().Delete(ctx, key)
+					return atomic.view(db).Delete(ctx, key)
 				}
 				return db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error { return tx.Delete(key) })
 			}})
 		},
 	}
 	keys.add(cmd)
+	atomic.add(cmd)
 	return cmd
 }

@@ -68,7 +68,7 @@ func locksCommand(t *target) *cobra.Command {
 	l.bounds.add(cmd)
 	l.parallel.add(cmd, "with --resolve, ")
 	flags := cmd.Flags()
-	flags.DurationVar(&l.older, "older", 0, "only locks of transactions that began longer than `TIME` ago")
+	flags.Var(newDurationFlag(&l.older, 0), "older", "only locks of transactions that began longer than `TIME` ago")
 	flags.BoolVar(&l.resolve, "resolve", false, "remove the locks of dead clients: committed ones take effect, others\n"+
 		"are rolled back")
 	flags.BoolVar(&l.waits, "waits", false, "print which transactions wait for locks of which others")

@@ -52,3 +52,10 @@ func TestLocksAndVersionsCommands(t *testing.T) {
 	status, _, _ = call(t, "versions", "none", "--pd", pd)
 	require.Equal(t, 1, status)
 }
+
+func TestWaitForLockPointsToLocksCommand(t *testing.T) {
+	err := &tikvx.Error{Code: tikvx.ErrUnavailable, Op: "commit", Outcome: tikvx.Aborted}
+	require.Contains(t, explain(err, "tikvx put", false), "elections")
+	err.Awaited.Holder = 7
+	require.Contains(t, explain(err, "tikvx put", false), `waited for the lock of transaction 7 ("tikvx locks" shows`)
+}

@@ -83,7 +83,8 @@ values are shown with escapes (\x00, \n, \\); in a pipe or a file they are as st
 Exit status:
   0    done
   1    the key was not found; the audit has found anomalies;
-       the transaction that "outcome" asks about is aborted
+       the transaction that "outcome" asks about is aborted;
+       the comparison of "raw cas" failed
   2    wrong command line or input
   3    the cluster was not reached, or did not respond in time
   4    outcome unknown: the write may have happened
@@ -107,8 +108,6 @@ func rootCommand(t *target) *cobra.Command {
 		},
 		SilenceErrors: true,
 		SilenceUsage:  true,
-
-		SuggestionsMinimumDistance: 2,
 	}
 	root.SetFlagErrorFunc(flagError)
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n")
@@ -120,6 +119,7 @@ func rootCommand(t *target) *cobra.Command {
 		versionsCommand(t), deleteRangeCommand(t), destroyRangeCommand(t), flashbackCommand(t),
 		externalTimestampCommand(t), outcomeCommand(t), rawCommand(t), auditCommand(t), serveCommand(t),
 		demoCommand(t))
+	root.AddCommand(countCommand(t))
 	rejectUnknownNames(root)
 	return root
 }

@@ -37,8 +37,10 @@ func TestMain(m *testing.M) {
 	if err := os.Setenv("GORACE", os.Getenv("GORACE")+" atexit_sleep_ms=0"); err != nil {
 		panic(err)
 	}
-	if err := os.Unsetenv(endpointsVariable); err != nil {
-		panic(err)
+	for _, variable := range []string{endpointsVariable, caVariable, certVariable, keyVariable} {
+		if err := os.Unsetenv(variable); err != nil {
+			panic(err)
+		}
 	}
 	goleak.VerifyTestMain(m)
 }

@@ -14,9 +14,9 @@ import (
 
 func rawCommand(t *target) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "raw", Short: "Checksums, scans of several ranges, and plug-ins for raw keys", Args: cobra.ArbitraryArgs,
-		Long: "Operations that exist only for raw keys. The commands get, put, del, scan, regions, split and\n" +
-			"delete-range take raw keys with the flag --raw.",
+		Use: "raw", Short: "TTLs, compare-and-swap, checksums and plug-ins for raw keys", Args: cobra.ArbitraryArgs,
+		Long: "Operations that exist only for raw keys. The commands get, put, del, scan, count, regions, split\n" +
+			"and delete-range take raw keys with the flag --raw.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return cmd.Help()
@@ -24,7 +24,8 @@ func rawCommand(t *target) *cobra.Command {
 			return unknownCommand(cmd, args[0])
 		},
 	}
-	cmd.AddCommand(rawChecksumCommand(t), rawScanRangesCommand(t), rawCoprocessorCommand(t))
+	cmd.AddCommand(rawChecksumCommand(t), rawScanRangesCommand(t), rawCoprocessorCommand(t), rawTTLCommand(t),
+		rawCASCommand(t))
 	return cmd
 }
 

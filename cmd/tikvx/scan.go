@@ -46,16 +46,21 @@ func scanCommand(t *target) *cobra.Command {
 	s.keys.add(cmd)
 	s.out.add(cmd)
 	s.at.add(cmd)
+	s.addRange(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&s.prefix, "prefix", "", "only keys that begin with `KEY`")
-	flags.StringVar(&s.from, "from", "", "first `KEY`")
-	flags.StringVar(&s.to, "to", "", "end before `KEY`")
 	flags.StringVar(&s.after, "after", "", "resume after `KEY`, with --reverse before it")
 	flags.IntVar(&s.limit, "limit", 100, "print at most `N` keys")
 	flags.BoolVar(&s.all, "all", false, "print all keys; --timeout then applies to each page, not to the whole scan")
 	flags.IntVar(&s.sample, "sample", 1, "print one of `N` keys, and the first one of each region; not for raw keys")
 	s.addOrder(cmd)
 	return cmd
+}
+
+func (s *scanFlags) addRange(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringVar(&s.prefix, "prefix", "", "only keys that begin with `KEY`")
+	flags.StringVar(&s.from, "from", "", "first `KEY`")
+	flags.StringVar(&s.to, "to", "", "end before `KEY`")
 }
 
 func (s *scanFlags) addOrder(cmd *cobra.Command) {
@@ -75,7 +80,7 @@ func (s *scanFlags) order() (opts []tikvx.ScanOption) {
 }
 
 func (s *scanFlags) scan(cmd *cobra.Command, t *target) error {
-	bounds, err := s.bounds()
+	r, err := s.keyRange()
 	if err != nil {
 		return err
 	}
@@ -85,7 +90,7 @@ func (s *scanFlags) scan(cmd *cobra.Command, t *target) error {
 	if s.limit <= 0 {
 		return usageError("--limit must be positive; --all prints everything")
 	}
-	opts := append(s.order(), bounds)
+	opts := append(s.order(), tikvx.Range(r.Start, r.End))
 	switch {
 	case s.sample <= 0:
 		return usageError("--sample must be positive")
@@ -108,10 +113,10 @@ func (s *scanFlags) scan(cmd *cobra.Command, t *target) error {
 	}})
 }
 
-// bounds returns the range that the flags describe.
-func (s *scanFlags) bounds() (tikvx.ScanOption, error) {
+// keyRange returns the range that the flags describe.
+func (s *scanFlags) keyRange() (tikvx.KeyRange, error) {
 	if s.prefix != "" && (s.from != "" || s.to != "") {
-		return nil, usageError("--prefix and --from or --to exclude each other")
+		return tikvx.KeyRange{}, usageError("--prefix and --from or --to exclude each other")
 	}
 	var prefix, from, to, after []byte
 	for _, flag := range []struct {
@@ -120,14 +125,14 @@ func (s *scanFlags) bounds() (tikvx.ScanOption, error) {
 	}{{"--prefix", s.prefix, &prefix}, {"--from", s.from, &from}, {"--to", s.to, &to}, {"--after", s.after, &after}} {
 		var err error
 		if *flag.key, err = s.keys.parse(flag.name, flag.written); err != nil {
-			return nil, err
+			return tikvx.KeyRange{}, err
 		}
 	}
 	if len(prefix) > 0 {
 		from, to = prefix, key.PrefixEnd(prefix)
 	}
 	if len(after) == 0 {
-		return tikvx.Range(from, to), nil
+		return tikvx.KeyRange{Start: from, End: to}, nil
 	}
 	if s.reverse {
 		if len(to) == 0 || bytes.Compare(after, to) < 0 {
@@ -142,7 +147,7 @@ func (s *scanFlags) bounds() (tikvx.ScanOption, error) {
 			from = minKey(from, to)
 		}
 	}
-	return tikvx.Range(from, to), nil
+	return tikvx.KeyRange{Start: from, End: to}, nil
 }
 
 // minKey returns the smaller of two keys.

@@ -17,8 +17,9 @@ const (
 	statusUnknown
 	statusFailed
 
-	statusAnomalies = 1
-	statusAborted   = 1
+	statusAnomalies  = 1
+	statusNotSwapped = 1
+	statusAborted    = 1
 )
 
 // statusOf returns the exit status for an error.
@@ -26,6 +27,8 @@ func statusOf(err error) int {
 	switch {
 	case errors.Is(err, tikvx.ErrNotFound):
 		return statusNotFound
+	case errors.Is(err, errNotSwapped):
+		return statusNotSwapped
 	case errors.As(err, new(usageError)), errors.Is(err, tikvx.ErrMisuse), errors.Is(err, tikvx.ErrTooLarge):
 		return statusUsage
 	case isUnknown(err):

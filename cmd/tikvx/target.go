@@ -3,8 +3,10 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,6 +24,8 @@ const (
 	noTimeout = 10 * 365 * 24 * time.Hour
 	// endpointsVariable is the environment variable that is used if --pd is not set.
 	endpointsVariable = "TIKVX_PD"
+	// These environment variables name the TLS files that neither a flag nor a URL names.
+	caVariable, certVariable, keyVariable = "TIKVX_CA", "TIKVX_CERT", "TIKVX_KEY"
 )
 
 // target has the global flags, which select the cluster, and the command's streams.
@@ -48,10 +52,11 @@ func (t *target) flags(root *cobra.Command) {
 	flags.StringSliceVar(&t.pd, "pd", nil, "`ENDPOINTS` of PD, as 127.0.0.1:2379, or several with commas,\n"+
 		"or a URL, as tikv://pd1:2379,pd2:2379?keyspace=app&ca=ca.pem\n"+
 		"(default: the environment variable "+endpointsVariable+")")
-	flags.DurationVar(&t.timeout, "timeout", defaultTimeout, "time to wait for the cluster, 0 for no limit")
-	flags.StringVar(&t.ca, "ca", "", "PEM `FILE` of the authorities that signed the cluster's certificates")
-	flags.StringVar(&t.cert, "cert", "", "PEM `FILE` of the client's certificate")
-	flags.StringVar(&t.key, "key", "", "PEM `FILE` of the client's key")
+	flags.Var(newDurationFlag(&t.timeout, defaultTimeout), "timeout", "time to wait for the cluster, 0 for no limit")
+	flags.StringVar(&t.ca, "ca", "", "PEM `FILE` of the authorities that signed the cluster's certificates\n"+
+		"(default: the environment variable "+caVariable+")")
+	flags.StringVar(&t.cert, "cert", "", "PEM `FILE` of the client's certificate (default: "+certVariable+")")
+	flags.StringVar(&t.key, "key", "", "PEM `FILE` of the client's key (default: "+keyVariable+")")
 	flags.StringVar(&t.record, "record", "", "append a record of what is read and written to a `FILE`, for the\n"+
 		"command audit")
 	flags.StringVar(&t.keyspace, "keyspace", "", "`NAME` of the keyspace that has the keys (stores with API version 2)")
@@ -211,6 +216,7 @@ func (t *target) open(ctx context.Context, raw bool, opts []tikvx.ClientOption) 
 		db, _, err := embed.Open(sim.Config{RawKeys: raw}, opts...)
 		return db, err
 	}
+	variables := t.applyTLSVariables()
 	if t.ca != "" || t.cert != "" || t.key != "" {
 		opts = append(opts, tikvx.WithTLS(tikvx.TLS{CA: t.ca, Cert: t.cert, Key: t.key}))
 	}
@@ -220,5 +226,20 @@ func (t *target) open(ctx context.Context, raw bool, opts []tikvx.ClientOption) 
 	if t.group != "" {
 		opts = append(opts, tikvx.WithResourceGroup(t.group))
 	}
-	return tikvx.Open(ctx, t.pd, opts...)
+	db, err := tikvx.Open(ctx, t.pd, opts...)
+	if e := (*tikvx.Error)(nil); len(variables) > 0 && errors.As(err, &e) && e.Argument == "WithTLS" {
+		return nil, usageError("TLS files, with " + strings.Join(variables, " and ") + ": " + e.Text)
+	}
+	return db, err
+}
+
+// applyTLSVariables takes the TLS files that are still unset from the environment. It returns the variables used.
+func (t *target) applyTLSVariables() (used []string) {
+	for variable, file := range map[string]*string{caVariable: &t.ca, certVariable: &t.cert, keyVariable: &t.key} {
+		if path := os.Getenv(variable); *file == "" && path != "" {
+			*file, used = path, append(used, variable)
+		}
+	}
+	slices.Sort(used)
+	return used
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -24,7 +25,49 @@ func parseTimestamp(name, input string) (tikvx.Timestamp, error) {
 	}
 	at, err := time.Parse(time.RFC3339, input)
 	if err != nil {
-		return 0, usageError(name + ": neither a timestamp nor a time as 2026-05-04T12:00:00Z")
+		return 0, usageError(name + ": neither a timestamp nor a time as 2026-05-04T12:00:00Z, nor an age as 5m or 7d")
+	}
+	return tikvx.TimestampAt(at), nil
+}
+
+// pastTimeHelp describes the forms of a [pastTime] in the help of a flag.
+const pastTimeHelp = "`TIME` as 2026-05-04T12:00:00Z, an age as 5m or 7d, or a timestamp"
+
+// pastTime is a point in time on the command line: a timestamp, or an age.
+type pastTime struct {
+	// name identifies the flag or argument in errors.
+	name string
+	ts   tikvx.Timestamp
+	// age applies if relative is set.
+	age      time.Duration
+	relative bool
+}
+
+// parsePastTime parses an age such as 5m, or one of the forms of [parseTimestamp].
+func parsePastTime(name, input string) (pastTime, error) {
+	age, err := parseDuration(input)
+	switch {
+	case err != nil || strings.Trim(input, "+-") == "0": // a number without a unit is a timestamp
+		ts, err := parseTimestamp(name, input)
+		return pastTime{name: name, ts: ts}, err
+	case age < 0:
+		return pastTime{}, usageError(name + ": an age has no sign; 5m means five minutes ago")
+	}
+	return pastTime{name: name, age: age, relative: true}, nil
+}
+
+// resolve returns the timestamp. An age counts back from PD's current timestamp, since the local clock may differ.
+func (p pastTime) resolve(ctx context.Context, db *tikvx.Client) (tikvx.Timestamp, error) {
+	if !p.relative {
+		return p.ts, nil
+	}
+	now, err := db.Timestamp(ctx)
+	if err != nil || p.age == 0 {
+		return now, err
+	}
+	at := now.Time().Add(-p.age)
+	if at.UnixMilli() <= 0 {
+		return 0, usageError(p.name + ": the age reaches back before 1970")
 	}
 	return tikvx.TimestampAt(at), nil
 }
@@ -32,11 +75,11 @@ func parseTimestamp(name, input string) (tikvx.Timestamp, error) {
 // readAtFlag is the flag --at of the commands that read.
 type readAtFlag struct {
 	input string
-	ts    tikvx.Timestamp
+	time  pastTime
 }
 
 func (p *readAtFlag) add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&p.input, "at", "", "read the data of a `TIME` as 2026-05-04T12:00:00Z, or of a timestamp")
+	cmd.Flags().StringVar(&p.input, "at", "", "read at a "+pastTimeHelp)
 }
 
 func (p *readAtFlag) parse(cmd *cobra.Command, raw bool) (err error) {
@@ -46,7 +89,7 @@ func (p *readAtFlag) parse(cmd *cobra.Command, raw bool) (err error) {
 	case raw:
 		return usageError("--at and --raw exclude each other: raw keys have no old versions")
 	}
-	p.ts, err = parseTimestamp("--at", p.input)
+	p.time, err = parsePastTime("--at", p.input)
 	return err
 }
 
@@ -55,5 +98,9 @@ func (p *readAtFlag) snapshot(ctx context.Context, db *tikvx.Client) (*tikvx.Sna
 	if p.input == "" {
 		return db.Snapshot(ctx)
 	}
-	return db.SnapshotAt(p.ts), nil
+	ts, err := p.time.resolve(ctx, db)
+	if err != nil {
+		return nil, err
+	}
+	return db.SnapshotAt(ts), nil
 }

@@ -70,3 +70,22 @@ func TestAtReadsOldVersions(t *testing.T) {
 	_, out, _ = call(t, "barriers", "--pd", u.pd)
 	require.NotContains(t, out, "flashback")
 }
+
+// The simulated PD's clock is years away from the local one.
+func TestAgeCountsBackFromClockOfPD(t *testing.T) {
+	u := cli{t: t, pd: cluster(t, sim.Config{Epoch: time.Date(2020, 3, 10, 12, 0, 0, 0, time.UTC).UnixMilli()})}
+	u.expect("", "put", "k", "v")
+	u.expect("k\tv\n", "scan", "--at", "0s")
+	u.expect("", "scan", "--at", "1h")
+	for _, line := range []string{"barriers set b --ttl 1d --at 7d --json", "external-timestamp set 7d"} {
+		status, out, stderr := call(t, append(strings.Fields(line), "--pd", u.pd)...)
+		require.Zero(t, status, stderr)
+		require.Contains(t, out, "2020-03-03T12:")
+	}
+	for _, age := range []string{"0", "-5m", "5", "30000d"} {
+		status, _, stderr := call(t, "get", "k", "--at="+age, "--pd", u.pd)
+		require.Equal(t, statusUsage, status, stderr)
+	}
+	u.expect("", "flashback", "--all", "--at", "1h", "--yes", "--job", filepath.Join(t.TempDir(), "job.json"))
+	u.expect("", "scan")
+}

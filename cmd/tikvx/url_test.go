@@ -3,6 +3,7 @@ package main
 import (
 	"testing"
 
+	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/adapters/sim"
@@ -32,4 +33,18 @@ func TestURLNamesTheCluster(t *testing.T) {
 	require.Equal(t, "v", out, stderr)
 	_, _, stderr = call(t, "get", "k", "--keyspace", "other")
 	require.Contains(t, stderr, "not found", "a flag overrides the environment")
+}
+
+func TestTLSFilesComeFromFlagThenURLThenEnvironment(t *testing.T) {
+	t.Setenv(caVariable, "variable-ca.pem")
+	t.Setenv(certVariable, "variable-cert.pem")
+	t.Setenv(keyVariable, "variable-key.pem")
+	target := target{cert: "flag-cert.pem"}
+	require.NoError(t, target.resolveURL(&cobra.Command{}, endpointsVariable, "tikv://pd:2379?ca=url-ca.pem"))
+	require.Equal(t, []string{keyVariable}, target.applyTLSVariables())
+	require.Equal(t, "url-ca.pem flag-cert.pem variable-key.pem", target.ca+" "+target.cert+" "+target.key)
+
+	status, _, stderr := call(t, "ping", "--pd", cluster(t, sim.Config{}))
+	require.Equal(t, statusUsage, status, stderr)
+	require.Regexp(t, `^tikvx: TLS files, with TIKVX_CA and TIKVX_CERT and TIKVX_KEY: .*variable-`, stderr)
 }
