@@ -181,6 +181,8 @@ func (s *layoutSearch) notFound(lines []string) error {
 		return formatError(0, "the input has only empty rows at its start")
 	case strings.TrimSpace(lines[0]) == "[" || strings.HasPrefix(lines[0], "[{"):
 		return formatError(0, "the input is a JSON array; convert it to JSON Lines, with one object a line")
+	case lines[0][0] != '{' && len(lines) > 1 && strings.HasPrefix(lines[len(lines)/2], `{"`):
+		return formatError(0, "the input looks like JSON Lines, but does not begin with an object; remove the other text")
 	case len(s.opts.Columns) > 0:
 		return formatError(0, "no header has the columns %q and %q, separated by one of %q; check --columns and "+
 			"--separator", s.names[0], s.names[1], s.separators)

@@ -85,6 +85,7 @@ func TestAmbiguousCSVIsRejectedWithLineAndCause(t *testing.T) {
 	}{
 		{text: "id,name\nsecret,1", want: `no CSV header names the columns "key" and "value"; name other columns`},
 		{text: "[\n{}]", want: "the input is a JSON array"},
+		{text: "# export\n" + rowsOf(data{"secret": "1"}), want: "looks like JSON Lines"},
 		{text: ",,\n", want: "only empty rows"},
 		{text: "k\xe9y,value\n", want: "line 1: the text is not valid UTF-8"},
 		{text: "key,value\r\na,1\r\nb,s\xe9cret", want: "line 3: the text is not valid UTF-8"},

@@ -157,6 +157,9 @@ func (f *flashbackFlags) resume(t *target, stored []byte) (flashbackRun, error) 
 	if err == nil {
 		err = json.Unmarshal(text, &j)
 	}
+	if syntax := (*json.SyntaxError)(nil); errors.As(err, &syntax) {
+		err = fmt.Errorf("line %d: %w", 1+bytes.Count(withLF(text)[:max(syntax.Offset-1, 0)], []byte("\n")), err)
+	}
 	if err != nil {
 		return nil, usageError(fmt.Sprintf("--job: %q is not a job file: %v", f.path, err))
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // readList reads keys from standard input, one per line, and skips empty lines. The list is text in any encoding of
-// package textfile, or has binary keys.
+// package textfile, or has binary keys. In text, a line of only white space is empty.
 func (k *keyFlags) readList(ctx context.Context, s *streams) ([][]byte, error) {
 	saved, err := readAll(ctx, "KEY", s.in)
 	if err != nil {
@@ -23,23 +23,27 @@ func (k *keyFlags) readList(ctx context.Context, s *streams) ([][]byte, error) {
 	isText := utf8.Valid(list) && bytes.IndexByte(list, 0) < 0
 	if list = bytes.ReplaceAll(list, []byte("\r\n"), []byte("\n")); isText {
 		list = withLF(list)
-		if before, _, found := bytes.Cut(list, []byte("\r")); found {
-			s.note("warning: standard input, line %d: a CR is read as part of the key, because other lines end with LF",
-				1+bytes.Count(before, []byte("\n")))
-		}
 	}
 	var keys [][]byte
+	warned := false
 	for i, line := range bytes.Split(list, []byte("\n")) {
+		trimmed := bytes.TrimSpace(line)
+		if len(line) == 0 || isText && len(trimmed) == 0 {
+			continue
+		}
 		name := fmt.Sprint("standard input, line ", i+1)
 		key, err := k.parse(name, string(line))
 		switch {
 		case err != nil:
 			return nil, err
-		case len(key) > 0:
-			keys = append(keys, key)
-		case len(bytes.TrimSpace(line)) > 0:
+		case len(key) == 0:
 			return nil, usageError(name + ": empty")
+		case !isText || warned || notation(k.format) == asHex:
+		case len(trimmed) < len(line), bytes.Contains(line, []byte("\r")):
+			s.note("warning: %s: the key has a CR, or white space around it; it is used unchanged", name)
+			warned = true
 		}
+		keys = append(keys, key)
 	}
 	if len(keys) == 0 {
 		return nil, usageError("standard input is empty: it has no key")

@@ -19,7 +19,7 @@ func readKeys(t *testing.T, format notation, list string) (keys, stderr string, 
 func TestResavedKeyListGivesTheSameKeys(t *testing.T) {
 	for format, lists := range map[notation][]string{
 		asBytes: {
-			"a\nü\n", "\ufeffa\r\nü", "a\rü\r", "\na\n\r\nü\n\n", "\xff\xfea\x00\r\x00\n\x00\xfc\x00",
+			"a\nü\n", "\ufeffa\r\nü", "a\rü\r", "\na\n  \r\nü\n\n", "\xff\xfea\x00\r\x00\n\x00\xfc\x00",
 			"\xfe\xff\x00a\x00\r\x00\xfc", "a\x00\n\x00\xfc\x00\n\x00", "\x00a\x00\n\x00\xfc\x00\n",
 		},
 		asHex: {"\ufeff61\r\n \r\nc3bc\r\n"},
@@ -34,16 +34,23 @@ func TestResavedKeyListGivesTheSameKeys(t *testing.T) {
 }
 
 func TestKeyListKeepsBinaryKeys(t *testing.T) {
-	for _, list := range []string{"t\x80\x00\r\x01", "\xff\n \n\x00\x01", "a\x00b\x00c\n", "a\x00\x00\x00\nb\x00\x00\x00\n"} {
+	for _, list := range []string{
+		"t\x80\x00\r\x01", "\xff\n \n\x00\x01", "a\x00b\x00c\n", "a\x00\x00\x00\nb\x00\x00\x00\n",
+	} {
 		keys, stderr, err := readKeys(t, asBytes, list)
 		require.NoError(t, err, "%q", list)
 		require.Equal(t, strings.ReplaceAll(strings.TrimSuffix(list, "\n"), "\n", "|"), keys)
 		require.Empty(t, stderr)
 	}
-	keys, stderr, err := readKeys(t, asBytes, "a\nb\rc\n")
-	require.NoError(t, err)
-	require.Equal(t, "a|b\rc", keys)
-	require.Contains(t, stderr, "line 2: a CR is read as part of the key")
+}
+
+func TestKeyWithInvisibleCharactersIsKeptWithWarning(t *testing.T) {
+	for _, key := range []string{"b\rc", "b "} {
+		keys, stderr, err := readKeys(t, asBytes, "a\n"+key+"\n")
+		require.NoError(t, err)
+		require.Equal(t, "a|"+key, keys)
+		require.Contains(t, stderr, "line 2: the key has a CR, or white space around it")
+	}
 }
 
 func TestUnreadableKeyListIsRejectedWithLineAndCause(t *testing.T) {

@@ -58,7 +58,8 @@ func TestInterruptedScanKeepsFileAndEarlierPartialFile(t *testing.T) {
 	require.Equal(t, context.Canceled, err)
 	require.Contains(t, stderr.String(), path+" is unchanged; the incomplete output is in "+path+".partial.2\n")
 	require.Contains(t, stderr.String(), "add --after k")
-	requireDirectory(t, path, map[string]string{"backup": "old", "backup.partial": "earlier", "backup.partial.2": "k\tv\n"})
+	requireDirectory(t, path,
+		map[string]string{"backup": "old", "backup.partial": "earlier", "backup.partial.2": "k\tv\n"})
 }
 
 func TestFileIsNotReplacedAfterWriteError(t *testing.T) {
@@ -103,4 +104,18 @@ func TestJobFileLeavesOtherFilesAlone(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, string(saved), `"Ended":true`)
 	requireDirectory(t, path, map[string]string{"backup": string(saved), "backup.partial": "old"})
+}
+
+func TestResavedJobFileIsRead(t *testing.T) {
+	path := existingBackup(t)
+	for saved, want := range map[string]string{
+		"\ufeff{\r\n\"Ended\": true}\r\n": "the flashback has ended",
+		"{\r\"Ended\": true,\r}":          "is not a job file: line 3: invalid character",
+		"":                                "is not a job file: line 1: unexpected end",
+	} {
+		require.NoError(t, os.WriteFile(path, []byte(saved), 0o600))
+		status, _, stderr := call(t, "flashback", "--job", path)
+		require.Equal(t, statusUsage, status)
+		require.Contains(t, stderr, want)
+	}
 }
