@@ -58,7 +58,7 @@ func scanCommand(t *target) *cobra.Command {
 
 func (s *scanFlags) addRange(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&s.prefix, "prefix", "", "only keys that begin with `KEY`")
+	flags.StringVar(&s.prefix, "prefix", "", "keys that begin with `KEY`")
 	flags.StringVar(&s.from, "from", "", "first `KEY`")
 	flags.StringVar(&s.to, "to", "", "end before `KEY`")
 }
