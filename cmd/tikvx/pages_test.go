@@ -223,7 +223,8 @@ func (r *pageRun) serve(line string) {
 // endpoint returns the endpoint of a cluster, which it starts at the first use.
 func (r *pageRun) endpoint(name clusterName) string {
 	if r.clusters[name] == "" {
-		r.clusters[name] = startServer(r.t, r.folder, r.path, fmt.Sprint("tikvx serve --listen 127.0.0.1:0 --raw=", name.raw))
+		line := fmt.Sprint("tikvx serve --listen 127.0.0.1:0 --raw=", name.raw)
+		r.clusters[name] = startServer(r.t, r.folder, r.path, line)
 	}
 	return r.clusters[name]
 }

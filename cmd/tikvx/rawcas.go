@@ -136,7 +136,7 @@ func (c *casFlags) report(t *target, swap tikvx.Swap) error {
 type atomicFlag bool
 
 func (a *atomicFlag) add(cmd *cobra.Command) {
-	cmd.Flags().BoolVar((*bool)(a), "atomic", false, "with --raw, write in the atomic mode, as the keys of raw cas require")
+	cmd.Flags().BoolVar((*bool)(a), "atomic", false, "with --raw, write in the atomic mode, as raw cas requires")
 }
 
 func (a *atomicFlag) check(raw bool) error {
