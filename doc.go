@@ -17,6 +17,7 @@
 //
 // # Everyday use
 //
+// The repository's docs/guide.md has recipes for common tasks, and a table of all errors.
 // Most programs need these ten names:
 //
 //   - [Open] connects to a cluster through its PD.
@@ -38,8 +39,11 @@
 // # Connections
 //
 // [ClientOption] lists the options of Open, such as [WithTLS], [WithKeyspace] and
-// [WithLimits]. [ParseURL] reads endpoints and options from one string. The package has no
-// global state.
+// [WithLimits]. [ParseURL] reads endpoints and options from one string.
+//
+// Clients share no options, connections or caches. The package's dependencies do have
+// process-wide state: PD's client library has one logger per process (see [WithLogger]) and
+// imports Prometheus. Prometheus and gRPC add handlers under /debug/ to http.DefaultServeMux.
 //
 // Every call that can block takes a context and respects its deadline. If the context has no
 // deadline, the call times out after [DefaultTimeout].

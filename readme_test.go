@@ -77,8 +77,8 @@ func readFile(t *testing.T, name string) string {
 	return string(text)
 }
 
-// The README states the required Go version, shows only commands that exist, and gives the duration of each make
-// target.
+// The README states the required Go version and shows only commands that exist. CONTRIBUTING.md gives the duration of
+// each make target that it lists.
 func TestReadmeSetupMatchesRepository(t *testing.T) {
 	readme, makefile := readFile(t, "README.md"), readFile(t, "Makefile")
 	version := regexp.MustCompile(`(?m)^go (\S+)$`).FindStringSubmatch(readFile(t, "go.mod"))
@@ -89,7 +89,8 @@ func TestReadmeSetupMatchesRepository(t *testing.T) {
 	require.Contains(t, readme, "\ngo install ./cmd/tikvx ")
 	require.Contains(t, readme, "\ngo mod edit -replace github.com/tikvx/tikvx=")
 	require.Contains(t, readme, "`go get github.com/tikvx/tikvx`")
-	rows := regexp.MustCompile("(?m)^\\| `make (\\w+)[^`]*` \\| [^|]+ \\| ([^|]*)\\|$").FindAllStringSubmatch(readme, -1)
+	targetRow := regexp.MustCompile("(?m)^\\| `make (\\w+)[^`]*` \\| [^|]+ \\| ([^|]*)\\|$")
+	rows := targetRow.FindAllStringSubmatch(readFile(t, "CONTRIBUTING.md"), -1)
 	require.Greater(t, len(rows), 4)
 	for _, row := range rows {
 		require.Contains(t, makefile, "\n"+row[1]+": ", row[0])

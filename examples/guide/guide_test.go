@@ -1,0 +1,202 @@
+package guide
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/serve"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+)
+
+// simulate runs a test once, on a simulated cluster without random faults.
+func simulate(t *testing.T, test simtest.Test) {
+	t.Helper()
+	result := simtest.Try(t, sim.Config{}, 1, test)
+	require.False(t, result.Failed(), "%v", result.Failures)
+}
+
+func put(w *simtest.World, db *tikvx.Client, key []byte, value string) {
+	ts, err := putOnce(w.Context(), db, key, []byte(value))
+	w.NoErr(err)
+	require.NotZero(w, ts)
+}
+
+func snapshot(w *simtest.World, db *tikvx.Client) *tikvx.Snapshot {
+	s, err := db.Snapshot(w.Context())
+	w.NoErr(err)
+	return s
+}
+
+func TestExamplesConnectAndShutDownWithCancelledContext(t *testing.T) {
+	world, err := sim.New(sim.Config{})
+	require.NoError(t, err)
+	cluster, err := serve.Start(world, serve.Config{})
+	require.NoError(t, err)
+	defer cluster.Close()
+	_, err = connect(t.Context(), "tikv://"+cluster.PD()+"?keyspac=shop")
+	require.ErrorIs(t, err, tikvx.ErrMisuse)
+	db, err := connect(t.Context(), "tikv://"+cluster.PD())
+	require.NoError(t, err)
+	require.NoError(t, setEmail(t.Context(), db, "1", "ada@example.com"))
+
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	require.NoError(t, shutdown(ctx, new(http.Server), db))
+	require.ErrorIs(t, db.Ping(t.Context()), tikvx.ErrClosed)
+}
+
+func TestExamplesSortOrdersByCustomerAndNumber(t *testing.T) {
+	simulate(t, func(w *simtest.World, db *tikvx.Client) {
+		for _, n := range []uint64{10, 256, 9, 1} {
+			put(w, db, orderKey("ada", n), fmt.Sprint(n))
+		}
+		put(w, db, orderKey("adam", 999), "999")
+		orders, err := latestOrders(w.Context(), snapshot(w, db), "ada", 3)
+		w.NoErr(err)
+		require.Equal(w, []string{"256", "10", "9"}, orders)
+	})
+}
+
+func TestExamplesPageThroughEachKeyOnce(t *testing.T) {
+	simulate(t, func(w *simtest.World, db *tikvx.Client) {
+		for _, key := range []string{"a", "p/1", "p/2", "p/3", "p/4", "q"} {
+			put(w, db, []byte(key), key[len(key)-1:])
+		}
+		for size, want := range []string{1: "1|2|3|4|", 2: "12|34|", 3: "123|4|", 4: "1234|", 5: "1234|"} {
+			got, cursor := "", []byte(nil)
+			for more := size > 0; more; more = cursor != nil {
+				pairs, next, err := page(w.Context(), db, []byte("p/"), cursor, size)
+				w.NoErr(err)
+				for _, kv := range pairs {
+					got += string(kv.Value)
+				}
+				got, cursor = got+"|", next
+			}
+			require.Equal(w, want, got)
+		}
+		pairs, _, err := page(w.Context(), db, []byte("p/"), []byte("0"), 9)
+		w.NoErr(err)
+		require.Len(w, pairs, 4, "a cursor cannot leave the prefix")
+	})
+}
+
+func TestExamplesMoveAtomically(t *testing.T) {
+	simulate(t, func(w *simtest.World, db *tikvx.Client) {
+		ctx, a, b, c := w.Context(), []byte("a"), []byte("b"), []byte("c")
+		put(w, db, a, "1")
+		put(w, db, b, "2")
+		require.Equal(w, http.StatusConflict, httpStatus(move(ctx, db, a, b)))
+		require.Equal(w, http.StatusOK, httpStatus(move(ctx, db, a, c)))
+		require.Equal(w, http.StatusNotFound, httpStatus(move(ctx, db, a, c)))
+		require.Equal(w, http.StatusInternalServerError, httpStatus(move(ctx, db, b, nil)), "an empty key")
+		_, err := putOnce(ctx, db, a, nil)
+		require.ErrorIs(w, err, tikvx.ErrMisuse, "an empty value")
+		pairs, err := readAll(ctx, db, c, b, a)
+		w.NoErr(err)
+		require.Equal(w, tikvx.Pairs{{Key: b, Value: []byte("2")}, {Key: c, Value: []byte("1")}}, pairs)
+	})
+}
+
+func TestExamplesTellTimeoutFromUnknownOutcome(t *testing.T) {
+	write := func(_ context.Context, tx *tikvx.Txn) error { return tx.Put([]byte("k"), []byte("v")) }
+	for script, status := range map[string]int{
+		"lose-request verb=Prewrite times=1000": http.StatusServiceUnavailable,
+		"lose-reply verb=Commit times=1000":     http.StatusGatewayTimeout,
+	} {
+		simulate(t, func(w *simtest.World, db *tikvx.Client) {
+			w.Script(script)
+			ctx, cancel := context.WithTimeout(w.Context(), time.Second)
+			defer cancel()
+			err := db.Update(ctx, write)
+			require.ErrorIs(w, err, tikvx.ErrUnavailable)
+			require.ErrorIs(w, err, context.DeadlineExceeded)
+			require.Equal(w, status, httpStatus(err))
+			w.Do(func(world *sim.World) { world.Heal() })
+		})
+	}
+	simulate(t, func(w *simtest.World, db *tikvx.Client) {
+		w.Strict()
+		w.Script("lose-reply verb=Commit times=1000")
+		w.NoErr(updateWithin(w.Context(), db, time.Second, write))
+		w.Do(func(world *sim.World) { world.Heal() })
+	})
+}
+
+func TestExamplesKeepIndexInStep(t *testing.T) {
+	simulate(t, func(w *simtest.World, db *tikvx.Client) {
+		ctx := w.Context()
+		for _, email := range []string{"old", "new", "new"} {
+			w.NoErr(setEmail(ctx, db, "1", email))
+		}
+		w.NoErr(setEmail(ctx, db, "2", "old"))
+		require.ErrorIs(w, setEmail(ctx, db, "2", "new"), tikvx.ErrKeyExists)
+		for email, want := range map[string]string{"new": "1", "old": "2"} {
+			id, err := userByEmail(ctx, snapshot(w, db), email)
+			w.NoErr(err)
+			require.Equal(w, want, id)
+		}
+	})
+}
+
+func TestExamplesNeverReturnNumberTwice(t *testing.T) {
+	simtest.RunBoth(t, sim.Config{Faults: sim.AllFaults}, func(w *simtest.World, db *tikvx.Client) {
+		w.Strict() // fail if no fault could happen
+		seen := map[int]bool{}
+		for i := range 4 {
+			w.Go(fmt.Sprint("caller-", i), func(ctx context.Context) error {
+				if n, err := nextNumber(ctx, db, []byte("counter")); err == nil {
+					require.False(w, seen[n], "%d was returned twice", n)
+					seen[n] = true
+				}
+				return nil
+			})
+		}
+		w.Wait() // the faults end here
+		n, err := nextNumber(w.Context(), db, []byte("counter"))
+		w.NoErr(err)
+		require.Greater(w, n, len(seen))
+	})
+}
+
+func TestExamplesImportMoreThanTheBuffer(t *testing.T) {
+	simulate(t, func(w *simtest.World, db *tikvx.Client) {
+		const count = 20
+		value := make([]byte, 512<<10)
+		w.NoErr(importRows(w.Context(), db, func(yield func(key, value []byte) bool) {
+			for n := range uint64(count) {
+				if !yield(orderKey("ada", n), value) {
+					return
+				}
+			}
+		}))
+		found := 0
+		for _, err := range snapshot(w, db).Scan(w.Context(), tikvx.KeysOnly()) {
+			w.NoErr(err)
+			found++
+		}
+		require.Equal(w, count, found)
+	})
+}
+
+func TestExamplesExpireAndClaimRawKeys(t *testing.T) {
+	simulate(t, func(w *simtest.World, db *tikvx.Client) {
+		ctx := w.Context()
+		w.NoErr(saveSession(ctx, db, "t", []byte("ada")))
+		ttl, err := db.Raw().TTL(ctx, []byte("session/t"))
+		w.NoErr(err)
+		require.InDelta(w, time.Hour, ttl, float64(time.Second))
+		for _, worker := range []string{"first", "second"} {
+			won, err := claim(ctx, db, "job", worker)
+			w.NoErr(err)
+			require.Equal(w, worker == "first", won)
+		}
+		require.ErrorIs(w, setEmail(ctx, db, "1", "a"), tikvx.ErrMisuse, "the client serves only raw keys now")
+	})
+}

@@ -1,0 +1,74 @@
+package guide
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"strconv"
+
+	"github.com/tikvx/tikvx"
+)
+
+// move gives a value a new key. It fails with ErrKeyExists if that key is taken.
+func move(ctx context.Context, db *tikvx.Client, from, to []byte) error {
+	return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+		v, err := tx.Get(ctx, from)
+		if err != nil {
+			return err
+		}
+		return errors.Join(tx.Delete(from), tx.Insert(to, v))
+	})
+}
+
+// readAll reads several keys at one timestamp. Missing keys have no pair.
+func readAll(ctx context.Context, db *tikvx.Client, keys ...[]byte) (pairs tikvx.Pairs, err error) {
+	err = db.View(ctx, func(ctx context.Context, s *tikvx.Snapshot) error {
+		pairs, err = s.BatchGet(ctx, keys)
+		return err
+	})
+	return pairs, err
+}
+
+// putOnce commits a write without retrying it after a conflict, and returns the commit timestamp.
+func putOnce(ctx context.Context, db *tikvx.Client, key, value []byte) (tikvx.Timestamp, error) {
+	tx, err := db.Begin(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer tx.Rollback(ctx) // does nothing after Commit
+	if err := tx.Put(key, value); err != nil {
+		return 0, err
+	}
+	commit, err := tx.Commit(ctx)
+	return commit.TS, err
+}
+
+// nextNumber increments a counter that many clients use concurrently.
+func nextNumber(ctx context.Context, db *tikvx.Client, key []byte) (n int, err error) {
+	err = db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+		v, err := tx.GetForUpdate(ctx, key) // waits for the key's lock
+		if errors.Is(err, tikvx.ErrNotFound) {
+			v = []byte("0")
+		} else if err != nil {
+			return err
+		}
+		if n, err = strconv.Atoi(string(v)); err != nil {
+			return err
+		}
+		n++
+		return tx.Put(key, []byte(strconv.Itoa(n)))
+	}, tikvx.Pessimistic())
+	return n, err
+}
+
+// importRows writes all rows or none. After a conflict it loops over rows again.
+func importRows(ctx context.Context, db *tikvx.Client, rows iter.Seq2[[]byte, []byte]) error {
+	return db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
+		for key, value := range rows {
+			if err := tx.Put(key, value); err != nil {
+				return err
+			}
+		}
+		return nil
+	}, tikvx.Pipelined())
+}
