@@ -11,7 +11,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// InspectSpec specifies what an [Inspect] reads.
+// InspectSpec specifies the request that an [Inspect] sends.
 type InspectSpec struct {
 	// Verb is the command: VerbScanLock or VerbMvccGetByKey.
 	Verb ports.Verb
@@ -142,8 +142,8 @@ func textFailure(text string) sm.Failure {
 }
 
 // acceptPage stores the locks of a page. TiKV counts each shared lock of a key separately and may end a page in the
-// middle of them (src/storage/mvcc/reader: scan_locks). Such a key is scanned again with the next page, unless it fills
-// the whole page.
+// middle of one key's shared locks (src/storage/mvcc/reader: scan_locks). Such a key is scanned again with the next
+// page, unless its locks fill the whole page.
 func (m *Inspect) acceptPage(locks []ports.Lock) {
 	count := 0
 	for i := range locks {

@@ -170,8 +170,8 @@ func (m *Request) onRefused(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	m.backOff(env, ev.Now, out)
 }
 
-// Unanswered reports whether PD may have executed an attempt before the one that it responded to. That attempt may be
-// the cause of a rejection.
+// Unanswered reports whether PD may have executed an attempt earlier than the attempt that got the response. If the
+// response is a rejection, the earlier attempt may have caused it.
 func (m *Request) Unanswered() bool { return m.mayBeApplied }
 
 func (m *Request) backOff(env *sm.Env, now ports.Instant, out *sm.Effects) {

@@ -209,7 +209,8 @@ func (m *Split) onReply(env *sm.Env, i int, reply ports.Reply, out *sm.Effects) 
 	m.mayBeApplied = true
 	done := w.Batch.From + d.first + d.keyCount
 	if m.recordRegions(env, w.Call.Divided(split.Regions, out), done-d.keyCount, done) != d.keyCount {
-		// TiKV strips the suffix of an encoded key that it takes for a timestamp (raftstore: coprocessor/split_observer.rs).
+		// TiKV strips the suffix of an encoded key if it mistakes that suffix for a timestamp (raftstore:
+		// coprocessor/split_observer.rs).
 		m.fan.Fail(sm.Failure{Code: sm.FailRejected, Text: "a region was split, but not at the key"})
 		m.fan.Release(i)
 		return

@@ -15,9 +15,9 @@ import (
 // Kind is the reason for a backoff. Each kind grows independently.
 type Kind uint8
 
-// The kinds of backoff. Base, limit and jitter follow client-go, with two exceptions. A store that demands no specific
-// backoff is waited for no longer than the curve says. Writers recheck a lock early and at least twice a second,
-// because they may hold locks that other transactions are waiting for.
+// The kinds of backoff. Base, limit and jitter follow client-go, with two exceptions. If a store demands no specific
+// backoff, the client waits no longer than the kind's curve says. Writers recheck a lock early and at least twice a
+// second, because they may hold locks that other transactions are waiting for.
 const (
 	// TiKVRPC means that no available replica responded.
 	TiKVRPC Kind = iota

@@ -44,7 +44,8 @@ type arena struct {
 	number int
 }
 
-// sealed returns a copy of the arena without free space, because another copy may have filled that space.
+// sealed returns a copy of the arena without free space, because a different copy of the same arena may already have
+// appended entries there.
 func (a *arena) sealed() arena {
 	s := *a
 	s.chunks, s.free = a.chunks[:len(a.chunks):len(a.chunks)], 0

@@ -6,7 +6,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Want is the status that [Overlay.Next] returns.
+// Want tells the caller of [Overlay.Next] what the overlay needs in order to continue.
 type Want uint8
 
 // The results of [Overlay.Next].

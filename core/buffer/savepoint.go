@@ -2,9 +2,9 @@ package buffer
 
 import "slices"
 
-// Savepoint is a state of a buffer that it can be rolled back to any number of times, until a rollback to an older
-// savepoint invalidates it. The zero Savepoint belongs to no buffer. A savepoint needs no release; an unreferenced one
-// costs nothing.
+// Savepoint records a state of a buffer. The buffer can be rolled back to that state any number of times, until a
+// rollback to an older savepoint invalidates this savepoint. The zero Savepoint belongs to no buffer. A savepoint needs
+// no release, and costs nothing once it is unreferenced.
 type Savepoint struct {
 	owner       *Buffer
 	serial      uint64
@@ -57,7 +57,7 @@ func (b *Buffer) RollbackTo(s Savepoint) Refusal {
 
 // restoreArena switches back to the arena of a savepoint taken before a compaction. Later arena numbers can be reused,
 // because their savepoints are invalid. If the arena has much garbage, it is compacted immediately, and only once per
-// savepoint. Otherwise every following write and rollback would compact it again.
+// savepoint. Without this, every following write and rollback would compact the arena again.
 func (b *Buffer) restoreArena(s Savepoint) {
 	b.arena, b.compactedSavepoint = s.arena.sealed(), nil
 	if garbage, limit := b.garbage(); garbage > limit/2 {

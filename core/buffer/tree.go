@@ -240,7 +240,7 @@ func (n *node) recomputeHeads(a *arena, prefixLen int) {
 	}
 }
 
-// mutable returns n if it belongs to the current epoch, and otherwise a copy that does.
+// mutable returns n if it belongs to the current epoch, and otherwise a copy of n in the current epoch.
 func (t *tree) mutable(n *node) *node {
 	if n.epoch == t.epoch {
 		return n

@@ -23,8 +23,8 @@ import (
 // D is the parent's per-worker state. Engine is a child machine, and its zero value has no keys. Not safe for
 // concurrent use.
 type Engine[D any] struct {
-	// needsGrouping means that grouping holds the keys from Start, which are not being grouped yet. isGrouping means that
-	// groups is splitting grouping by region.
+	// needsGrouping means that the grouping field holds the keys from Start, and that their grouping has not begun.
+	// isGrouping means that the groups machine is splitting the keys of the grouping field by region.
 	needsGrouping, isGrouping bool
 	// hopWorkers is the address of the first worker's call below the parent.
 	hopWorkers uint8
@@ -52,8 +52,8 @@ type Worker[D any] struct {
 const hopGroups = 1
 
 // Start sets the keys, which must be sorted and distinct, and are borrowed until the next Start or Forget. The parent
-// reserves hop 1, and [MaxWorkers] hops starting at hopWorkers, for the engine. Nothing is requested before
-// [Engine.Next].
+// reserves these child addresses (hops) for the engine: 1, and [MaxWorkers] addresses starting at hopWorkers. Nothing
+// is requested before [Engine.Next].
 func (e *Engine[D]) Start(keys [][]byte, hopWorkers uint8) {
 	e.Forget()
 	e.hopWorkers = hopWorkers
@@ -281,7 +281,8 @@ func (e *Engine[D]) Regroup(i int) {
 // Doubtful reports whether a request with any of the worker's keys may have been applied.
 func (w *Worker[D]) Doubtful() bool { return w.Batch.Doubt || w.Call.MayBeApplied() }
 
-// group groups stale batches and queues the results, until it has to wait for a region lookup or none is left.
+// group groups stale batches and queues the results, until it has to wait for a region lookup or no stale batch is
+// left.
 func (e *Engine[D]) group(env *sm.Env, now ports.Instant, r *Rules, out *sm.Effects) {
 	for !e.failure.Failed() {
 		if !e.isGrouping {

@@ -13,7 +13,8 @@ import (
 type Pace struct {
 	limit int
 	// usualLatency is the baseline for slow responses. It moves only a little towards each faster response, so that a few
-	// from one store do not make all other stores look slow. It doubles whenever the limit is halved.
+	// fast responses from one store do not make all other stores look slow. The baseline doubles whenever the limit is
+	// halved.
 	usualLatency time.Duration
 	// halvedAt is when the limit was last halved. Requests sent earlier cannot halve it again.
 	halvedAt ports.Instant

@@ -6,7 +6,8 @@ import (
 	"github.com/tikvx/tikvx/core/sm"
 )
 
-// MaxWorkers limits the workers of one machine regardless of [sm.Knobs.Workers], because each worker needs an address.
+// MaxWorkers limits the workers of one machine regardless of [sm.Knobs.Workers], because each worker needs its own
+// address for event routing.
 const MaxWorkers = 128
 
 // Limit returns the maximum number of workers of a machine, which is at least 1.

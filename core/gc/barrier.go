@@ -17,7 +17,8 @@ const BarrierPrefix = "tikvx-"
 const (
 	// barrierTTL is the TTL of a GC barrier, and so the longest time that a crashed client holds back GC.
 	barrierTTL = 5 * time.Minute
-	// barrierMargin is the last part of the TTL, on which no holder relies because the PD servers' clocks differ.
+	// barrierMargin is the last part of the TTL. Holders do not count as protected during it, because the PD servers'
+	// clocks differ.
 	barrierMargin  = 30 * time.Second
 	barrierRenewal = barrierTTL / 3
 	// barrierLinger is how long a barrier may stay in place after its oldest holder is released, so that consecutive
@@ -73,8 +74,8 @@ type Verdict struct {
 //	                   └──────────────────response, or timeout───────────────────────┘
 //
 // PD may execute a timed-out request late. If such a request could still move the barrier up, the machine does not move
-// that barrier down: it creates one with a new name and deletes the old one. For the same reason a deleted name is
-// never reused.
+// that barrier down: it creates a barrier with a new name and deletes the old barrier. For the same reason a deleted
+// name is never reused.
 type Barrier struct {
 	state barrierState
 	// gen is the generation of the request in flight, which was sent at sentAt.
@@ -245,7 +246,8 @@ func (b *Barrier) onCancel(now ports.Instant) {
 	b.closeDeadline, b.backoffUntil, b.adjustAt = now.Add(closeTimeout), 0, now
 }
 
-// drop removes the holders that which selects. Waiting holders get the given state, and protected ones HolderLost.
+// drop removes the holders for which the predicate returns true. Waiting holders get the given state, and protected
+// holders get HolderLost.
 func (b *Barrier) drop(now ports.Instant, which func(holder) bool, waiting HolderState, cause ports.Cause) {
 	b.holders = slices.DeleteFunc(b.holders, func(h holder) bool {
 		switch {
@@ -455,8 +457,8 @@ func (b *Barrier) repeatInKeyspace(env *sm.Env, ev *ports.Event, out *sm.Effects
 	return true
 }
 
-// armTimer arms a timer for the next instant at which something is due, at the latest for until. A timer that fires
-// early is harmless.
+// armTimer arms a timer for the next instant at which something is due, or for the instant until if that is earlier. A
+// timer that fires early is harmless.
 func (b *Barrier) armTimer(env *sm.Env, until ports.Instant, out *sm.Effects) {
 	if len(b.holders) > 0 {
 		until = min(until, max(b.renewAt, b.backoffUntil))

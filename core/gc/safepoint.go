@@ -24,7 +24,7 @@ const refreshInterval = ports.SafePointAge / 3
 //	                 └──Refused──▶ pausing ──Timer──▶ asking
 //
 // An operation that cannot use the cached safe point sends a lookup to this machine. All lookups that arrive during a
-// request to PD share the next request, because the safe point may have moved after the current one was sent.
+// request to PD share the next request, because the safe point may have moved after the request in flight was sent.
 //
 // Only a txn safe point may be cached, because collectors publish it and then wait before stores may drop data. A PD
 // without the GC state API returns the GC safe point, and keeps the txn safe point in an etcd key, which is read once
@@ -36,12 +36,13 @@ type SafePoint struct {
 	gen         uint32
 	requestedAt ports.Instant
 	backoff     backoff.Backoff
-	// served are the lookups that the request in flight will answer. waiting need the next request.
+	// served holds the lookups that the request in flight will answer. waiting holds the lookups that need the next
+	// request.
 	served, waiting []ports.Waiter
 	view            sm.SafePoint
 	saved           savedSafePoint
 	// movedAt is when the safe point's current value was first seen. stalled is set if that was stallAge or longer ago,
-	// and reported once the warning was published.
+	// and reported is set once the warning was published.
 	movedAt           ports.Instant `fp:"-"`
 	stalled, reported bool          `fp:"-"`
 	// warning is logged with the next view. warned is set once the log has explained why each read queries PD.

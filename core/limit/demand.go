@@ -124,8 +124,8 @@ func (p *group) tokensToRequest(now ports.Instant) float64 {
 	return max(units+queued-supply, 0)
 }
 
-// ramping reports whether the next token request may ignore requestInterval. Such requests are few, because each must
-// be larger than the previous one, and incoming tokens reduce its size.
+// ramping reports whether the next token request may ignore requestInterval. Such early requests are few: each must be
+// larger than the previous request, while incoming tokens make the next request smaller.
 func (p *group) ramping(now ports.Instant) bool {
 	return !p.scarce() && len(p.queue) > 0 && p.tokensToRequest(now) > p.requested
 }

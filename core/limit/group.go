@@ -297,8 +297,8 @@ func (p *group) onSettings(a *ports.AdminReply) {
 	}
 }
 
-// onTokens records a grant, and adds the previous grant's pending tokens to it. A deleted group falls back to the
-// default group, which is unlimited.
+// onTokens records a grant, and adds the previous grant's pending tokens to the new grant. A deleted group falls back
+// to the default group, which is unlimited.
 func (p *group) onTokens(now ports.Instant, a *ports.AdminReply) {
 	grant, pending := &a.Tokens, p.pendingTokens(now)
 	p.sent, p.rate, p.trickleEnd = ports.Consumption{}, 0, now

@@ -58,8 +58,8 @@ func Limits(env *sm.Env, group string) bool {
 	return v.enabled && !v.group(group).free
 }
 
-// Scheduling returns the group priority and the penalty that a request carries to a store, which schedules the request
-// by them. The priority must be sent because stores know it only for groups outside a keyspace.
+// Scheduling returns the group priority and the penalty that a request carries to a store. The store schedules the
+// request by these two values. The priority must be sent because stores know it only for groups outside a keyspace.
 func Scheduling(env *sm.Env, group string, store ports.StoreID) (priority uint32, penalty ports.Penalty) {
 	v := sm.ViewOf[View](env)
 	g := v.group(group)

@@ -50,7 +50,7 @@ type statusQuery struct {
 	pessimistic bool
 	txnFile     bool
 	// followPrimary allows one retry with the primary named in a PrimaryMismatch error. The transaction may have abandoned
-	// its first primary and prewritten that key as a secondary.
+	// its first primary and prewritten the abandoned key as a secondary.
 	followPrimary bool
 	// ttl is the TTL of the blocking lock, or 0 if TiKV returned none.
 	ttl uint64
@@ -77,7 +77,8 @@ var checkStates = [...]string{
 }
 
 // maxNotFound is the number of TxnNotFound responses after which the transaction is treated as alive. With
-// backoff.TxnNotFound they span about 60 ms, which gives an in-flight prewrite of the primary time to arrive.
+// backoff.TxnNotFound these responses span about 60 ms, which gives an in-flight prewrite of the primary time to
+// arrive.
 const maxNotFound = 6
 
 // hopCall is the address of a routed call within its parent machine.
@@ -185,8 +186,8 @@ func (c *statusCheck) onKeyError(env *sm.Env, now ports.Instant, e *ports.KeyErr
 			c.checkPrimary(env, now, out)
 			return
 		}
-		// A pessimistic lock can point to an abandoned primary. A prewrite lock cannot, so for a prewrite lock the mismatch
-		// is an error and the status stays unknown.
+		// A pessimistic lock can point to an abandoned primary. A prewrite lock always points to the final primary, so its
+		// mismatch is an error and the status stays unknown.
 		if q.pessimistic {
 			c.finish(txnStatus{kind: statusOrphaned})
 			return

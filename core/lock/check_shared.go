@@ -17,8 +17,8 @@ import (
 // rollback record (txn/commands/check_secondary_locks.rs). On the primary, either record decides the outcome.
 
 // sharedByOthers reports whether l is a set of shared locks that contains no prewrite lock of the given transaction. If
-// it does contain one, the key is not that transaction's primary, and a rollback record would not prevent the lock from
-// being committed.
+// the set contains such a prewrite lock, the key is not that transaction's primary, and a rollback record would not
+// prevent the lock from being committed.
 func sharedByOthers(l *ports.Lock, startTS ports.Timestamp) bool {
 	return len(l.Shared) > 0 && !slices.ContainsFunc(l.Shared, func(member ports.Lock) bool {
 		return member.StartTS == startTS && !member.Pessimistic()

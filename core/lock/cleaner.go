@@ -11,10 +11,11 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Cleaner is the shared machine that removes, in the background, the locks of finished transactions that requests have
-// met. All operations of a client share it, so a lock that currently cannot be removed costs the same however often it
-// is read. If a caller stops before the check of an expired async commit transaction's secondaries is complete, the
-// Cleaner repeats the check, reports the outcome to the [Cache], and removes the locks. Each worker has these states:
+// Cleaner is the shared machine that removes locks in the background, after requests have met them and their
+// transactions have finished. All operations of a client share the Cleaner, so a lock that currently cannot be removed
+// costs the same however often it is read. If a caller stops before the check of an expired async commit transaction's
+// secondaries is complete, the Cleaner repeats the check, reports the outcome to the [Cache], and removes the locks.
+// Each worker has these states:
 //
 //	idle ──locks left──▶ removing ──all removed, or given up──▶ idle
 //	  │                     ▲
@@ -54,8 +55,8 @@ const (
 	// maxQueuedKeys limits the number of keys that wait for a worker.
 	maxQueuedKeys = 16 << 10
 	// cleanupTimeout limits the removal of one transaction's locks. It is short so that a region that rejects writes does
-	// not tie up the workers. A check of secondaries gets this time per region, because unlike a removal it loses its
-	// progress when it is dropped.
+	// not tie up the workers. A check of secondaries gets this time per region, because a dropped check loses its
+	// progress, whereas a dropped removal does not.
 	cleanupTimeout = 5 * time.Second
 	// extendedCleanupTimeout applies after cleanupTimeout if the store is making progress. Each attempt scans the region
 	// from its start, so short attempts would resolve fewer and fewer locks.

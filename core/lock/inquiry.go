@@ -15,10 +15,10 @@ import (
 //	                   ▲                    │ └────rolled back──▶ verifying ──▶ finished
 //	                   └───────waiting ◀────┘ may still be committed
 //
-// A commit record proves that the transaction committed. Without one, the transaction was rolled back or GC has removed
-// the record. The GC safe point, read after the status, tells which. The check is repeated while the transaction may
-// still commit. If the primary is neither locked nor committed by the time a lock would have expired, the transaction
-// is rolled back. An Inquiry is not safe for concurrent use.
+// A commit record proves that the transaction committed. Without a commit record, the transaction was rolled back or GC
+// has removed the record. The GC safe point, read after the status, distinguishes these two cases. The check is
+// repeated while the transaction may still commit. If the primary is neither locked nor committed by the time a lock
+// would have expired, the transaction is rolled back. An Inquiry is not safe for concurrent use.
 type Inquiry struct {
 	state    inquiryState
 	startTS  ports.Timestamp

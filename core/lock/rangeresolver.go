@@ -92,7 +92,8 @@ const scanLockLimit = 1024
 // maxRejections is how often resolving a page may be rejected before the job fails.
 const maxRejections = 3
 
-// hopResolver is the address of a worker's resolver. The worker's call has hopCall.
+// hopResolver is the address component that routes events to a worker's resolver. hopCall routes them to the worker's
+// call.
 const hopResolver = 2
 
 // Init prepares the machine, and EventStart starts it.
@@ -255,8 +256,8 @@ func (m *RangeResolver) onReply(env *sm.Env, now ports.Instant, i int, out *sm.E
 func (w *rangeWorker) limit() int { return scanLockLimit << w.pageDoublings }
 
 // acceptPage counts the locks of a page and returns those to resolve now. TiKV counts each shared lock of a key
-// separately and may end a page in the middle of them (src/storage/mvcc/reader: scan_locks). Such a key is scanned
-// again with the next page.
+// separately and may end a page in the middle of one key's shared locks (src/storage/mvcc/reader: scan_locks). Such a
+// key is scanned again with the next page.
 func (w *rangeWorker) acceptPage(locks []ports.Lock) []ports.Lock {
 	w.pageLocks, w.nextKey = 0, nil
 	for i := range locks {

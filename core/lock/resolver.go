@@ -303,8 +303,9 @@ func (r *Resolver) deferToCleaner(j *job, out *sm.Effects) {
 	})
 }
 
-// handOver hands a worker's unfinished check of secondaries to the client's [Cleaner]. GC does not do so: its keys
-// include the keyspace prefix, which the cleaner would add again, and its next round has time to finish the check.
+// handOver hands a worker's unfinished check of secondaries to the client's [Cleaner]. A resolver that works for GC
+// hands nothing over. GC's keys include the keyspace prefix, which the cleaner would add again, and the next GC round
+// has time to finish the check.
 func (r *Resolver) handOver(w *worker, out *sm.Effects) {
 	if w.job.stage == needsCheck && r.pool.spec.Purpose != Collect {
 		w.check.handOver(out)
@@ -338,7 +339,7 @@ func (r *Resolver) blocker(j *job) sm.Wait {
 // failFor ends the round with a failure, and records the job's transaction as the lock holder.
 func (r *Resolver) failFor(env *sm.Env, j *job, f sm.Failure, out *sm.Effects) {
 	by := r.blocker(j)
-	if by.Seen == 0 { // without a current timestamp, the client's newest gives a lower bound on the lock's age
+	if by.Seen == 0 { // without a current timestamp, the client's newest timestamp bounds the lock's age from below
 		by.Seen = env.Clock.TS
 	}
 	f.Wait.Holder, f.Wait.Seen = by.Holder, by.Seen

@@ -10,7 +10,8 @@ import (
 )
 
 // job resolves the locks of one transaction within one round. Pessimistic locks get separate jobs, because the status
-// found through them must never be applied to prewrite locks of the same transaction (pingcap/tidb#21689).
+// found through a pessimistic lock must never be applied to prewrite locks of the same transaction
+// (pingcap/tidb#21689).
 type job struct {
 	startTS     ports.Timestamp
 	primary     []byte `fp:"shared"`

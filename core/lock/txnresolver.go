@@ -16,8 +16,8 @@ import (
 //	                  └──its locks expire── waiting ◀──may still be committed┘
 //
 // It resolves the locks as a blocked writer would, so that no writer has to. Once the GC safe point has passed
-// start_ts, a committed transaction can look rolled back, because its commit records may be gone. GC has resolved its
-// locks by then, so the machine does nothing. A TxnResolver is not safe for concurrent use.
+// start_ts, a committed transaction can look rolled back, because its commit records may be gone. GC has resolved the
+// transaction's locks by then, so the machine does nothing. A TxnResolver is not safe for concurrent use.
 type TxnResolver struct {
 	state     txnResolverState
 	params    TxnResolverParams

@@ -103,7 +103,8 @@ type End struct {
 	Key []byte `fp:"shared"`
 	// Argument and Text describe Misuse.
 	Argument, Text string `fp:"-"`
-	// EndsRun is set if the statement's current run can no longer succeed. Its later Lock calls end in the same way.
+	// EndsRun is set if the statement's current run can no longer succeed. Later Lock calls of that run end in the same
+	// way.
 	EndsRun bool
 }
 
