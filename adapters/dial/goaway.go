@@ -9,10 +9,11 @@ import (
 // RewordGoAway returns credentials whose connections rewrite "too_many_pings" to "too many pings" in a server's GOAWAY
 // frame.
 //
-// gRPC logs an error for the original text, to standard error unless the application has set another logger. That
-// logger is process-wide and cannot be read back, so a library can neither change it for its own connections nor
-// restore it. The original text also makes gRPC double its ping interval, which would still be too short for most
-// servers that enforce a limit. Calls fail with the server's reason in either case.
+// The rewrite keeps gRPC from logging an error, which it does for the original text. The error would go to standard
+// error unless the application has set another logger. That logger is process-wide and cannot be read back, so a
+// library can neither change it for its own connections nor restore it. The original text also makes gRPC double its
+// ping interval, which would still be too short for most servers that enforce a limit. Calls fail with the server's
+// reason in either case.
 func RewordGoAway(c credentials.TransportCredentials) credentials.TransportCredentials {
 	return WrapConns(c, func(conn net.Conn) net.Conn { return &rewordingConn{Conn: conn} })
 }

@@ -54,8 +54,8 @@ func (c *ListeningClock) Limit(deadline ports.Instant) Limit {
 	return Limit{deadline: deadline, listeningDeadline: deadline.Add(-c.paused)}
 }
 
-// Left returns an upper bound of the listening time from the clock's last reading until l expires, or 0 if l has
-// expired.
+// Left returns the maximum listening time that remains until l expires, counted from the clock's last reading. It
+// returns 0 if l has expired.
 func (c *ListeningClock) Left(l *Limit) time.Duration {
 	if c.last < l.deadline {
 		return l.deadline.Sub(c.last)

@@ -6,16 +6,16 @@ import (
 )
 
 const (
-	// monitorPeriod is twice the time after which the runtime preempts a goroutine.
+	// monitorPeriod is the delay of the monitorTimer. It is twice the time after which the runtime preempts a goroutine.
 	monitorPeriod = 20 * time.Millisecond
-	// busyCalls is the minimum number of system calls in a period for which the timer is rearmed.
+	// busyCalls is the number of system calls that one monitorPeriod must have for the timer to be rearmed.
 	busyCalls = 16
 )
 
 // monitorTimer limits how long the Go runtime's monitor thread (sysmon) sleeps while raw system calls are in use.
 //
 // sysmon preempts long-running goroutines. When the program is idle, sysmon sleeps until the next ordinary system call
-// or timer. Without either, goroutines woken by a response could run for a minute and starve other goroutines. All
+// or timer. If neither occurs, goroutines woken by a response could run for a minute and starve other goroutines. All
 // connections of an adapter share one timer.
 type monitorTimer struct {
 	timer *time.Timer

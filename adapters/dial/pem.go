@@ -15,13 +15,14 @@ import (
 // pemFile is a file of certificates or keys.
 type pemFile struct {
 	path string
-	// saved is the content of the file, and text its conversion to UTF-8 with LF.
+	// saved is the content of the file. text is that content converted to UTF-8 with LF line endings.
 	saved, text []byte
 	// textErr is set if the file is not valid text. Its blocks may still be usable, since they are ASCII.
 	textErr error
 }
 
-// readPEM reads a file. It also accepts files that were concatenated with a byte-order mark or without a last newline.
+// readPEM reads a file. The file may be a concatenation of files that start with a byte-order mark or lack a final
+// newline.
 func readPEM(path string) (*pemFile, error) {
 	saved, err := os.ReadFile(path)
 	if err != nil {
@@ -37,7 +38,7 @@ func readPEM(path string) (*pemFile, error) {
 	return f, nil
 }
 
-// pemKind is the kind of a block: the end of its type, in lower case.
+// pemKind is the kind of a PEM block: the end of the block's type name, in lower case.
 type pemKind string
 
 const (
@@ -62,7 +63,8 @@ func (f *pemFile) check(kind pemKind) error {
 	return fmt.Errorf("%s: no %s in PEM form%s", f.path, kind, f.describe(kind, slices.Compact(types)))
 }
 
-// describe explains, after a colon, why the file has no block of the kind. types has the types of its other blocks.
+// describe explains why the file has no block of the kind. The result starts with a colon. types lists the types of the
+// file's other blocks.
 func (f *pemFile) describe(kind pemKind, types []string) string {
 	begins := bytes.Count(f.text, []byte("-----BEGIN "))
 	switch {

@@ -7,8 +7,8 @@ import (
 )
 
 // rawCalls returns credentials whose TCP connections read and write with raw system calls while they are busy. It has
-// no effect outside Linux. It also has none under the race detector, which relies on ordinary system calls to order a
-// read after a write.
+// no effect outside Linux. It also has no effect under the race detector, which relies on ordinary system calls to
+// order a read after a write.
 //
 // The sockets are non-blocking, so the Go scheduler need not know about these calls. An ordinary system call after an
 // idle period wakes the runtime's monitor thread (sysmon), which then polls every 20 µs. This polling costs a mostly

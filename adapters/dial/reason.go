@@ -93,9 +93,9 @@ func Garbled(err error) bool {
 	return strings.Contains(status.Convert(err).Message(), "server preface")
 }
 
-// Encrypted reports whether a server speaks TLS. It makes a connection of its own for the handshake and sends nothing
-// over it. It explains why a connection in plain text has failed, and returns false if the connection would go through
-// a proxy.
+// Encrypted reports whether a server speaks TLS, which helps to explain why a plain-text connection has failed. It
+// opens a separate connection for the handshake and sends no data over it. It returns false if the connection would go
+// through a proxy.
 func (t Transport) Encrypted(ctx context.Context, address string) bool {
 	if t.Dialer == nil {
 		if ProxyOf(address) != "" {

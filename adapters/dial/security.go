@@ -138,8 +138,8 @@ func alertOf(err error) string {
 	return ""
 }
 
-// lacksHTTP2 reports whether a handshake failed because the server did not negotiate HTTP/2. gRPC's own message for
-// this case is about older gRPC versions, and does not help users.
+// lacksHTTP2 reports whether a handshake failed because the server did not negotiate HTTP/2. This case gets its own
+// error, because gRPC's message is about older gRPC versions and does not help users.
 func lacksHTTP2(err error) bool {
 	return alertOf(err) == "tls: no application protocol" ||
 		strings.Contains(err.Error(), "missing selected ALPN property")
@@ -181,8 +181,9 @@ func (c *withoutClientCert) Write(data []byte) (int, error) {
 	return n, c.explain(err)
 }
 
-// explain replaces an error that occurs before any data is received, if the missing certificate is or may be its cause.
-// EOF and timeouts are kept, because they also occur with servers that accept the client.
+// explain replaces err with an error about the missing client certificate, if no data has been received yet and the
+// missing certificate may have caused err. EOF and timeouts are kept, because they also occur with servers that accept
+// the client.
 func (c *withoutClientCert) explain(err error) error {
 	var network net.Error
 	switch {

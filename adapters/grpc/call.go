@@ -17,7 +17,7 @@ type call struct {
 	tok      ports.Tok
 	sink     ports.Sink
 	deadline ports.Instant
-	// limit replaces deadline once the request is sent. Unlike deadline, it is extended by process pauses.
+	// limit replaces deadline once the request is sent. Unlike deadline, limit is extended by process pauses.
 	limit dial.Limit
 	// body is the encoded request. It is kept until the response arrives: if the server has no batch form of the command,
 	// the request is sent again as a unary call.

@@ -40,9 +40,9 @@ func causeOf(err error) ports.Cause {
 }
 
 // parseClusterMismatch recognizes the errors with which TiKV rejects a request for another cluster. Other errors with
-// the same gRPC code do not prove that nothing was executed. A stream's error contains TiKV's cluster ID, but a unary
-// call's error does not (src/server/service/kv.rs: reject_if_cluster_id_mismatch; src/server/errors.rs:
-// ClusterIDMisMatch).
+// the same gRPC code are not matched, because the store may have executed the request. A stream's error contains TiKV's
+// cluster ID, but a unary call's error does not (src/server/service/kv.rs: reject_if_cluster_id_mismatch;
+// src/server/errors.rs: ClusterIDMisMatch).
 func parseClusterMismatch(text string) (ports.Cause, bool) {
 	const name = "cluster id"
 	at := strings.LastIndex(text, name)

@@ -35,8 +35,8 @@ const (
 	// minOwned is the minimum length of a message whose replies can be marked Owned, which lets the application keep their
 	// values without a copy. For shorter messages, copying is cheaper than allocating.
 	minOwned = 4 << 10
-	// maxPooled is the maximum length of a message that gets a pooled buffer. A longer message would get a 1 MiB buffer,
-	// which gRPC would zero first.
+	// maxPooled is the maximum length of a message that gets a pooled buffer. For a longer message, gRPC's pool would
+	// supply a 1 MiB buffer and zero it first.
 	maxPooled = 32 << 10
 )
 

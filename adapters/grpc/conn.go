@@ -125,8 +125,8 @@ func (c *conn) close(cause ports.Cause) {
 }
 
 // drop ends the current link, if any, and returns the calls that fail: queued calls as Unsent, sent calls as Lost. It
-// skips the calls in the frame that is being sent; the writer fails them once gRPC has accepted or rejected the frame.
-// c.mu must be held.
+// skips the calls in the frame that is being sent; the writer fails those calls once gRPC has accepted or rejected the
+// frame. c.mu must be held.
 func (c *conn) drop(cause ports.Cause) []failure {
 	var failed []failure
 	for _, list := range [][]*call{c.urgent, c.queue} {

@@ -37,9 +37,9 @@ type link struct {
 	// VerbNone stands for a ping.
 	unbatched, answeredVerbs, sentVerbs [ports.Verbs]bool
 	createdAt                           ports.Instant
-	// silentSince is the time since which the link has waited for a response without receiving anything, or 0 if it is not
-	// waiting. pingedAt is the time of the ping during this silence, or 0. Both, and probedAt, are times on
-	// conn.listening.
+	// silentSince is the time since which the link has waited for a response without receiving anything, or 0 if the link
+	// is not waiting. pingedAt is the time of the ping during this silence, or 0. silentSince, pingedAt and probedAt are
+	// measured on conn.listening.
 	silentSince, pingedAt ports.Instant
 	// pingNext is true if the next frame must contain a ping. probing is true while a probe of the store is in flight.
 	// probedAt is the time at which the last probe finished.
@@ -253,8 +253,8 @@ func (l *link) read() {
 }
 
 // onStreamEnd ends the link after a stream error. Some servers end the stream on an unsupported command, but still
-// execute the other commands. CauseUnimplemented promises that nothing was executed, so it is kept only if the stream
-// has delivered no reply and carried only one command type.
+// execute the other commands. CauseUnimplemented promises that nothing was executed, so that cause is reported only if
+// the stream has delivered no reply and carried only one command type.
 func (l *link) onStreamEnd(err error) {
 	cause := causeOf(err)
 	if cause.Kind == ports.CauseUnimplemented {

@@ -14,8 +14,8 @@ import (
 //	    └────────── anything is received on the stream ────────────┘
 //
 // The ping is an empty command on the stream itself. TiKV responds to it at once, even during a long scan or while its
-// disk is stuck. The probe is a health check over another connection. Its result decides why the link ends: the stream
-// is stuck if the store responds to the probe, and otherwise the store hangs. Calls that expire do not reset the
+// disk is stuck. The probe is a health check over another connection. The probe's result decides why the link ends: the
+// stream is stuck if the store responds to the probe, and otherwise the store hangs. Calls that expire do not reset the
 // silence, because their responses are still due.
 //
 // All these durations are measured on a [dial.ListeningClock], so a pause of the client process does not count as
@@ -25,8 +25,8 @@ import (
 // probe thus begins after ports.SilenceLimit.
 const pingAfter = ports.SilenceLimit / 2
 
-// stuckAfter is how long a stream may stay silent after the ping while its store responds to probes. It leaves TCP time
-// to retransmit a few consecutive lost packets.
+// stuckAfter is how long a stream may stay silent after the ping while its store responds to probes. This duration
+// gives TCP time to retransmit a few consecutive lost packets.
 const stuckAfter = ports.SilenceLimit + pingAfter
 
 // minUploadRate is the lowest rate, in bytes a second, at which requests are expected to reach a store.

@@ -48,7 +48,7 @@ func (n *Network) resetBackoff(p path) {
 // SERVICE_UNKNOWN; TiKV reports the latter while one of its modules is stuck (components/health_controller). A store
 // that responds but has no health service counts as serving.
 //
-// The timeout begins with the health check, so that a pause of the process before it does not fail the probe.
+// The timeout begins with the health check, so that a pause of the process before the check does not fail the probe.
 func (n *Network) probe(p path, timeout time.Duration) ports.Cause {
 	cc, err := n.dial(p.address(), new(readProgress), func() {})
 	if err != nil {

@@ -70,8 +70,8 @@ func answeredByStore(err error) bool {
 }
 
 // endUnary records the end of a unary call, and returns the link's cause if the link has ended. It replaces
-// CauseUnimplemented with unknownCommand, because a server that rejected the stream may still have executed unary
-// calls.
+// CauseUnimplemented, which promises that nothing was executed, with unknownCommand: a server that rejected the stream
+// may still have executed unary calls.
 func (l *link) endUnary(cl *call, now ports.Instant, answered bool) ports.Cause {
 	c := l.conn
 	c.mu.Lock()

@@ -117,8 +117,9 @@ func (a *adminCall) send(ctx context.Context, reply *ports.AdminReply) error {
 	}
 }
 
-// tidbServers is the etcd prefix under which running TiDB servers register. The servers of a keyspace use it below the
-// keyspace's own prefix (tidb: pkg/domain/infosync, ServerInformationPath; pkg/keyspace, MakeKeyspaceEtcdNamespace).
+// tidbServers is the etcd prefix under which running TiDB servers register. The servers of a keyspace register under
+// the keyspace's own prefix followed by tidbServers (tidb: pkg/domain/infosync, ServerInformationPath; pkg/keyspace,
+// MakeKeyspaceEtcdNamespace).
 const tidbServers = "/tidb/server/info/"
 
 func (a *adminCall) findTiDB(ctx context.Context, reply *ports.AdminReply) error {
@@ -154,7 +155,7 @@ func (a *adminCall) scatter(ctx context.Context, reply *ports.AdminReply) error 
 
 // findUnscattered adds the regions without a running or successful scatter operator to reply.Failed. It is needed
 // because PD before 8.5.5 only reports the percentage of finished regions. Regions that need no move have no operator
-// either, so they are reported as failed whenever any other region fails.
+// either, so such regions are reported as failed whenever any other region fails.
 func (a *adminCall) findUnscattered(ctx context.Context, reply *ports.AdminReply) error {
 	for _, id := range a.req.Regions {
 		r, err := a.pd.GetOperator(ctx, &pdpb.GetOperatorRequest{Header: a.header, RegionId: uint64(id)})
@@ -329,8 +330,8 @@ var rejectionReasons = []struct {
 	{"PD:gc:ErrGCBarrierTSBehindTxnSafePoint", ports.AdminRefusedBehindTxn},
 	{"PD:gc:ErrGlobalGCBarrierTSBehindTxnSafePoint", ports.AdminRefusedBehindTxn},
 	{"PD:gc:ErrGCOnInvalidKeyspace", ports.AdminRefusedSharedGC},
-	// The resource manager only knows keyspaces that have a resource group (manager.go:
-	// accessKeyspaceResourceGroupManager).
+	// This error means that the group is missing: the resource manager only knows keyspaces that have a resource group
+	// (manager.go: accessKeyspaceResourceGroupManager).
 	{"PD:resourcemanager:ErrKeyspaceNotExists", ports.AdminRefusedNoGroup},
 	{"PD:keyspace:ErrKeyspaceNotFound", ports.AdminRefusedNoKeyspace},
 	{"keyspace does not exist", ports.AdminRefusedNoKeyspace},

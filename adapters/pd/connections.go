@@ -32,7 +32,7 @@ const connectTimeout = 10 * time.Second
 // soon as a response names its server, so that PD's client library never dials. The library would allow only 1 to 3 s
 // for connecting, and would keep using the CA certificates that were read when the client was opened.
 type connections struct {
-	// options are the dial options of the connections in list. baseOptions are the same without the interceptors.
+	// options are the dial options of the connections in list. baseOptions are the same options without the interceptors.
 	options, baseOptions []grpc.DialOption
 	// relayed, if set, is returned as the response to the next GetMembers call, which is then not sent.
 	relayed atomic.Pointer[pdpb.GetMembersResponse]

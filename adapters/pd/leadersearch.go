@@ -16,7 +16,8 @@ import (
 )
 
 // leaderSearch finds the PD leader before PD's client library is started. It concurrently polls all endpoints and the
-// leaders that they name. It stops when a leader responds, or when all of them have failed for gracePeriod.
+// leaders that they name. The search stops when a leader responds, or when all polled servers have failed for
+// gracePeriod.
 type leaderSearch struct {
 	conns     *connections
 	transport dial.Transport

@@ -61,7 +61,7 @@ func discoveryOptions(cfg *Config, c *connections) *opt.Option {
 }
 
 // openMembers finds the PD leader through addresses, and starts the service discovery of PD's client library. ctx
-// limits the call. memberCtx, which cancel cancels, is the lifetime of the returned members.
+// limits the call. memberCtx sets the lifetime of the returned members, and cancel cancels memberCtx.
 func openMembers(
 	ctx, memberCtx context.Context, cancel context.CancelFunc, addresses []string, cfg Config,
 ) (*members, error) {
@@ -109,7 +109,8 @@ func (m *members) leader() *grpc.ClientConn { return m.sd.GetServingEndpointClie
 // recordResponse records that a leader has responded.
 func (m *members) recordResponse(now ports.Instant) { m.lastResponse.Store(int64(now)) }
 
-// unresponsive reports whether the request timeout has passed since both sent and the last response from a leader.
+// unresponsive reports whether the request timeout has passed since the later of two times: sent, and the last response
+// from a leader.
 func (m *members) unresponsive(sent ports.Instant) bool {
 	return m.clock.Now().Sub(max(sent, ports.Instant(m.lastResponse.Load()))) >= m.timeout
 }
@@ -118,7 +119,8 @@ func (m *members) unresponsive(sent ports.Instant) bool {
 func (m *members) reconnect(conn *grpc.ClientConn) { m.conns.replace(conn) }
 
 // findLeader refreshes the leader after a call on failedConn has failed. Concurrent callers share one search, which
-// must start after their calls. The result of an earlier search is accepted only if it found a different connection.
+// must start after they have called findLeader. The result of an earlier search is accepted only if it found a
+// different connection.
 func (m *members) findLeader(failedConn *grpc.ClientConn) error {
 	next, before := m.searchesBegun.Load()+1, m.searchesEnded.Load()
 	m.searching <- struct{}{}

@@ -56,7 +56,8 @@ func (m *members) queryEndpoints() {
 }
 
 // queryEndpoint calls GetMembers over a new connection, which a load balancer may route to a different server. PD's
-// client library only accepts members from its own calls, so the response is saved and relayed to its next call.
+// client library only accepts members from its own calls, so the response is saved and relayed to the library's next
+// GetMembers call.
 func (m *members) queryEndpoint(at string) {
 	conn, err := grpc.NewClient(targetPrefix+hostOf(at), m.conns.baseOptions...)
 	if err != nil {
@@ -119,8 +120,8 @@ func (m *members) isParked(conn *grpc.ClientConn) bool {
 }
 
 // prune closes the connections to servers that are neither in r nor in the library's URL list, which reflects the
-// previous response. Unless a leader search is running, it also stops gRPC from reconnecting to unreachable followers:
-// their connections are replaced with new connections, which stay idle until they are used.
+// previous response. Unless a leader search is running, prune also stops gRPC from reconnecting to unreachable
+// followers: their connections are replaced with new connections, which stay idle until they are used.
 func (m *members) prune(r *pdpb.GetMembersResponse) {
 	leader := m.conns.leader(r)
 	current := append(slices.Clone(m.sd.GetServiceURLs()), leader, m.sd.GetServingURL())

@@ -25,7 +25,7 @@ func (q *unaryCalls) safePoint(ctx context.Context, conn *grpc.ClientConn, ev *p
 			if q.noGCStates.record(conn, err) {
 				break
 			}
-			// After an upgrade from a PD without GC states only the GC safe point is set.
+			// Use the maximum, because only the GC safe point is set after an upgrade from a PD without GC states.
 			point := max(r.GetGcState().GetTxnSafePoint(), r.GetGcState().GetGcSafePoint())
 			ev.TS = max(ev.TS, ports.Timestamp(point))
 			if err = responseError(err, r); err != nil {
@@ -42,8 +42,9 @@ func (q *unaryCalls) safePoint(ctx context.Context, conn *grpc.ClientConn, ev *p
 }
 
 // setBarrier sets a GC barrier, but rejects a barrier below the cluster's GC safe point. PD only compares barriers with
-// the txn safe point (pkg/gc/gc_state_manager.go: setGCBarrierImpl), which is lower than the GC safe point between an
-// upgrade and the next GC round. The GC safe point does not move during that time, so reading it first is not a race.
+// the txn safe point (pkg/gc/gc_state_manager.go: setGCBarrierImpl). Between an upgrade and the next GC round, the txn
+// safe point is lower than the GC safe point. The GC safe point does not move during that time, so reading it first is
+// not a race.
 func (a *adminCall) setBarrier(ctx context.Context, reply *ports.AdminReply) error {
 	if ordered := &a.client.calls.orderedSafePoints; !ordered.Load() {
 		r, err := a.pd.GetGCState(ctx, &pdpb.GetGCStateRequest{

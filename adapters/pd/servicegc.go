@@ -116,7 +116,7 @@ func (a *adminCall) publishSafePoint(ctx context.Context, reply *ports.AdminRepl
 }
 
 // minStartTS finds the minimum start_ts that any TiDB server has registered. It includes the TiDB servers of keyspaces,
-// because stores garbage-collect their data by the cluster's safe point too.
+// because stores garbage-collect the data of keyspaces by the cluster's safe point too.
 func (a *adminCall) minStartTS(ctx context.Context, reply *ports.AdminReply) error {
 	for _, prefix := range []string{wire.MinStartTSPrefix, wire.TiDBKeyspacesPrefix} {
 		pairs, err := a.etcdPrefix(ctx, prefix)

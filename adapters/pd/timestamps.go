@@ -13,8 +13,8 @@ import (
 )
 
 // tsoClient batches timestamp requests over one TSO stream. Calls that arrive while a request is in flight share the
-// next request. That request is sent once the response has been posted, or earlier if the response is late. When a
-// stream ends, the calls of its unanswered requests are retried on the next stream.
+// next request. The next request is sent once the response to the request in flight has been posted, or earlier if that
+// response is late. When a stream ends, the calls of its unanswered requests are retried on the next stream.
 //
 // If no request is in flight, the calling goroutine sends the request itself. One background goroutine opens streams
 // and receives responses. One timer serves all deadlines.
@@ -54,8 +54,8 @@ type tsoClient struct {
 type tsoCall struct {
 	deadline ports.Instant
 	// earlyDeadline is the time from which the call fails with the cause of a stream failure, if a cause is known. It is 0
-	// unless the call has waited without a stream. It precedes deadline, because at its deadline the caller gives up and
-	// would not see the cause.
+	// unless the call has waited without a stream. earlyDeadline precedes deadline, because the caller gives up at
+	// deadline and would not see the cause.
 	earlyDeadline ports.Instant
 	tok           ports.Tok
 	sink          ports.Sink
@@ -138,9 +138,9 @@ func (t *tsoClient) request(deadline ports.Instant, tok ports.Tok, sink ports.Si
 	t.sendAndUnlock(check)
 }
 
-// sendAndUnlock sends a request if one is due, and releases t.mu. It ensures that the timer fires by check, and also
-// when the last request's response becomes late. The latter is needed because a timer that fired with no request in
-// flight was only rearmed for the deadlines.
+// sendAndUnlock sends a request if one is due, and releases t.mu. It ensures that the timer fires no later than check,
+// and also when the last request's response becomes late. The timer may not cover a late response yet: if it fired with
+// no request in flight, it was rearmed only for the calls' deadlines.
 func (t *tsoClient) sendAndUnlock(check ports.Instant) {
 	t.send(t.stream)
 	if n := len(t.requests); n > 0 {
@@ -420,7 +420,8 @@ func (t *tsoClient) receive(s *tsoStream) (answered bool, err error) {
 	t.mu.Lock()
 	t.send(s)
 	idle := len(t.requests) == 0
-	// The armed timer may only cover the calls' deadlines. A missing response must be detected earlier.
+	// Set the timer to detect a missing response. The timer that is already armed may fire only at the calls' deadlines,
+	// which is too late.
 	check := t.clock.Now().Add(t.checkInterval())
 	arm := !idle && t.setAlarm(check)
 	t.mu.Unlock()

@@ -82,8 +82,8 @@ func (s *tsoService) discover() error {
 }
 
 // reconnect replaces an unresponsive connection. With a TSO service, it also replaces the connections to the service's
-// other servers, and to the PD leader if the leader is unresponsive. They may be broken too, and each broken connection
-// would delay discovery.
+// other servers, and to the PD leader if the leader is unresponsive. Those connections may be broken too, and each
+// broken connection would delay discovery.
 func (s *tsoService) reconnect(from *members, conn *grpc.ClientConn) {
 	from.reconnect(conn)
 	if !s.pd.hasTSOService.Load() {
@@ -105,8 +105,8 @@ func (s *tsoService) close() {
 	}
 }
 
-// noStorage is a [metastorage.Client] that always fails. PD's client library falls back to meta storage if PD returns
-// no TSO servers.
+// noStorage is a [metastorage.Client] that always fails. It is needed because PD's client library falls back to meta
+// storage if PD returns no TSO servers.
 type noStorage struct{}
 
 var errNoStorage = errors.New("PD has returned no servers of its timestamp service")

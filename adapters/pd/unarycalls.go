@@ -108,7 +108,7 @@ func (q *unaryCalls) work() {
 	}
 }
 
-// execute sends a request to PD's leader. If the leader has changed, the request is sent again to the new one.
+// execute sends a request to PD's leader. If the leader has changed, the request is sent again to the new leader.
 func (q *unaryCalls) execute(c *unaryCall) {
 	m := q.members
 	for {

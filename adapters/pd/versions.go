@@ -179,7 +179,8 @@ func (q *unaryCalls) versions(ctx context.Context, conn *grpc.ClientConn) ([]str
 	return slices.Compact(list), responseError(err, r)
 }
 
-// isTiFlash reports whether a label marks a TiFlash store, whose versions have other features.
+// isTiFlash reports whether a label marks a TiFlash store. TiFlash versions do not have the same features as TiKV
+// versions.
 func isTiFlash(l *metapb.StoreLabel) bool {
 	return l.GetKey() == "engine" && strings.HasPrefix(l.GetValue(), "tiflash")
 }

@@ -204,7 +204,7 @@ func (n *varints) store(f *field) bool {
 }
 
 // decodeTxn decodes a reply that consists of a region error, key errors and varint fields. A single key error is stored
-// in one. If one is nil, key errors are appended to many.
+// in *one. If the parameter one is nil, key errors are appended to *many.
 func decodeTxn(body []byte, hdr *ports.ReplyHeader, one **ports.KeyError, many *[]ports.KeyError, n varints) error {
 	var f field
 	var ok bool

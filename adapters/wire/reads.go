@@ -79,7 +79,7 @@ var readCodecs = codecTable{
 }
 
 // aboveAllKeys is greater than every key that TiKV accepts (storage.max-key-size, 8 KiB). It replaces the empty upper
-// bound of a reverse scan, with which TiKV would find nothing (src/server/service/kv.rs, future_scan).
+// bound of a reverse scan, because TiKV finds nothing if that bound is empty (src/server/service/kv.rs, future_scan).
 var aboveAllKeys = strings.Repeat("\xff", 8<<10+1)
 
 // scanBounds returns the bounds of a scan in the order of the protocol: a reverse scan starts at its upper bound.

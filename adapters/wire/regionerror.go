@@ -59,8 +59,8 @@ func faultFromProto(e *errorpb.Error) *ports.RegionFault {
 	return f
 }
 
-// faultKind returns the kind of a region error. If several variants are set, a variant after which a write may have
-// been applied takes precedence.
+// faultKind returns the kind of a region error. If several variants are set, it prefers a variant that means that a
+// write may have been applied.
 func faultKind(e *errorpb.Error) ports.FaultKind {
 	switch {
 	case e.UndeterminedResult != nil:

@@ -17,8 +17,9 @@ var detailFields = [...]uint32{
 	ports.VerbResolveLock: 3, ports.VerbFlush: 3, ports.VerbBufferBatchGet: 4,
 }
 
-// StoreTimes sets Queued, Served, Locked and Read in e from the execution details of an encoded reply. They are 0 if
-// the reply has no details. This is separate from decoding, because only observers and resource groups need it.
+// StoreTimes sets Queued, Served, Locked and Read in e from the execution details of an encoded reply. These fields are
+// 0 if the reply has no details. This is separate from decoding, because only observers and resource groups need the
+// details.
 func StoreTimes(verb ports.Verb, reply []byte, e *ports.Expense) {
 	// Field numbers in ExecDetailsV2, and in its TimeDetailV2, WriteDetail and ScanDetailV2.
 	const fieldTimes, fieldWrite, fieldScan = 4, 3, 2
