@@ -20,7 +20,8 @@ type Admin struct {
 func (c *Client) Admin() *Admin { return &Admin{client: c} }
 
 // Raw returns an Admin for raw keys: the keys and ranges that its calls take, and the region bounds that they return,
-// are raw keys. By default they are of the kind that the client serves, or transactional if it has served none yet.
+// are raw keys. Without Raw, keys are of the kind that the client serves, or transactional if the client has served no
+// keys yet.
 //
 // Raw keys have no versions and no locks. Calls on the versions or locks of a key or range, such as
 // [Admin.DeleteRange], [Admin.Flashback] and [Admin.Locks], fail with [ErrMisuse] and change nothing. Calls that take

@@ -54,11 +54,11 @@ type FlashbackJob struct {
 //
 // During the flashback the range cannot be written, and can be read only at timestamps before the flashback began.
 // Transactions with locks in the range are rolled back. If the call ends early, the range stays closed until
-// [Admin.ResumeFlashback] has finished the job. For that, save must store the job: it is called before any data
-// changes, and after each step. An error from save ends the call.
+// [Admin.ResumeFlashback] has finished the job. To allow resuming, save must store the job; save is called before any
+// data changes, and after each step. An error from save ends the call.
 //
-// The call fails with [ErrTooOld] if GC has passed to. A GC barrier then protects that timestamp until the job ends.
-// Only ctx limits the call's duration.
+// The call fails with [ErrTooOld] if GC has passed the timestamp to. Otherwise a GC barrier protects that timestamp
+// until the job ends. Only ctx limits the call's duration.
 func (a *Admin) Flashback(
 	ctx context.Context, r KeyRange, to ports.Timestamp, save func(FlashbackJob) error, opts ...RangeOption,
 ) (report RangeReport, err error) {
@@ -158,8 +158,8 @@ func (a *Admin) ResumeFlashback(
 //
 // Keys keep their current values: the restored values where the flashback had finished, and the newer values elsewhere.
 // A new [Admin.Flashback] can restore them afterwards. The range must contain all regions that the flashback has
-// closed; otherwise the call fails with [ErrMisuse] and changes nothing. To check this, it reads every region of the
-// keyspace. A wider range is harmless: regions closed by other flashbacks stay closed.
+// closed; otherwise the call fails with [ErrMisuse] and changes nothing. To check this, the call reads every region of
+// the keyspace. A wider range is harmless: regions closed by other flashbacks stay closed.
 //
 // Only ctx limits the call's duration. After an error the call can be repeated.
 func (a *Admin) CancelFlashback(
@@ -328,8 +328,8 @@ func (f *flashback) prepare(ctx context.Context) error {
 	if err := f.runPhase(ctx, admin.RangeSpec{Verb: ports.VerbPrepareFlashbackToVersion}); err != nil {
 		return err
 	}
-	// Take the second timestamp. A store may have committed a transaction at max_ts + 1, which can equal PD's next
-	// timestamp, and that transaction's writes would be mistaken for the flashback's.
+	// Fetch two timestamps and use the second as commit_ts. A store may have committed another transaction at max_ts + 1,
+	// which can equal the first timestamp. That transaction's writes would then be mistaken for the flashback's.
 	for range 2 {
 		commit, err := f.admin.client.timestamp(ctx, f.op, f.admin.client.deadline(ctx))
 		if err != nil {
@@ -398,7 +398,7 @@ func (f *flashback) splitAtBounds(ctx context.Context, region KeyRange) error {
 
 // verify checks the data of regions that were already open when the job came to restore them. Usually an attempt whose
 // response was lost has restored them, but a request of any other flashback also opens a region. If the data differs
-// from that at job.To, the job fails for good, and its barrier keeps the old versions for flashbackStartTTL.
+// from the data at job.To, the job fails for good, and its barrier keeps the old versions for flashbackStartTTL.
 func (f *flashback) verify(ctx context.Context) error {
 	for ; len(f.job.Unsure) > 0; f.job.Unsure = f.job.Unsure[1:] {
 		want, err := f.digest(ctx, f.job.Unsure[0], f.job.To)

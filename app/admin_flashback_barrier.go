@@ -12,9 +12,9 @@ import (
 )
 
 // A flashback's GC barrier protects the old versions, and also identifies the call that owns the job. To take a job
-// over, a call sets a barrier with a new name and deletes the current one. PD reports a successful deletion to exactly
-// one caller, so only one of several competing calls gets the job. A finished job has no barrier, so a call that finds
-// none must stop, however long it was suspended.
+// over, a call sets a barrier with a new name and deletes the current barrier. PD reports a successful deletion to
+// exactly one caller, so only one of several competing calls gets the job. A finished job has no barrier, so a call
+// that finds no barrier must stop, however long the call was suspended.
 
 // flashbackStartTTL is the TTL of a flashback's barrier before any region is closed. Later barriers never expire,
 // because the job cannot finish without the old versions.
@@ -168,8 +168,8 @@ func (f *flashback) checkOwner(ctx context.Context) error {
 	return err
 }
 
-// stopIfNotOwner checks ownership after a step over r. If the job has ended or was cancelled meanwhile, it reopens the
-// regions that the step has closed, since no other call knows of them.
+// stopIfNotOwner checks ownership after a step over r. If the job has ended or was cancelled meanwhile, stopIfNotOwner
+// reopens the regions that the step has closed, since no other call knows of them.
 func (f *flashback) stopIfNotOwner(ctx context.Context, r KeyRange) (lost bool, err error) {
 	names, err := f.barriers(ctx)
 	if err != nil || slices.Contains(names, f.barrier) {

@@ -15,8 +15,8 @@ import (
 // TiKV treats every PrepareFlashbackToVersion request as the start of a flashback, however late it arrives. If the
 // region is already restored, the request closes it again, and locks a key that the flashback has committed. Rolling
 // that lock back would make the store panic (src/storage/txn/actions/cleanup.rs), as would restoring the region again
-// after new writes (flashback_to_version.rs). But TiKV rejects requests with a stale region epoch, so a split fences
-// them off.
+// after new writes (flashback_to_version.rs). But TiKV rejects requests with a stale region epoch, so splitting the
+// region fences off a late request.
 
 // markInterrupted adds to job.Late the regions that an earlier call may have been preparing when it stopped.
 func (f *flashback) markInterrupted(ctx context.Context) error {
@@ -59,8 +59,8 @@ func (f *flashback) isPending(r KeyRange) bool {
 	return slices.ContainsFunc(f.job.Rest, r.Overlaps)
 }
 
-// openRegions ends the flashback state of closed regions without changing their data, and resolves the job's locks. It
-// flashes back to a current timestamp, so that TiKV writes nothing.
+// openRegions ends the flashback state of closed regions without changing their data, and resolves the job's locks. To
+// do so, it flashes back to a current timestamp, so that TiKV writes nothing.
 func (f *flashback) openRegions(ctx context.Context, r KeyRange) error {
 	c := f.admin.client
 	open := admin.RangeSpec{Verb: ports.VerbFlashbackToVersion}
@@ -97,7 +97,7 @@ func (f *flashback) openRegions(ctx context.Context, r KeyRange) error {
 
 // Any FlashbackToVersion request reopens a region, even if another flashback closed it (src/server/service/kv.rs:
 // future_flashback_to_version). That other job would then consider the region restored. A job must therefore reopen
-// only its own regions, and only the error of a read reveals which flashback has closed a region.
+// only its own regions. Only the error of a read reveals which flashback has closed a region.
 
 // closedState says whether a region is open, or closed by this job or by another flashback.
 type closedState uint8

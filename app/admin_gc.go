@@ -66,7 +66,8 @@ func (a *Admin) ServeGC(ctx context.Context, keep time.Duration, opts ...GCOptio
 	for unfinished := false; ; {
 		r.report = GCReport{}
 		var err error
-		if !unfinished { // retry at once: the failed round may have advanced the safe point, so none would be due
+		// an unfinished round is retried without this wait: it may have advanced the safe point, so no round would be due
+		if !unfinished {
 			err = r.waitUntilDue(ctx, interval, last, &random)
 		}
 		if err == nil {
@@ -197,9 +198,10 @@ const Forever = ports.Forever
 // the keyspace, and only a client of that keyspace can delete it there.
 //
 // On PD 8.5 a barrier is a service safe point. Its name is a path: no part between slashes may be empty, "." or "..". A
-// collector that ignores service safe points, such as client-go's, can pass the barrier. If it has already passed TS,
-// the call also deletes the previous barrier with this name. After a barrier that held back TiDB's GC is deleted, such
-// a PD can reject a TS that is still readable, so set the next barrier before you delete the previous one.
+// collector that ignores service safe points, such as client-go's, can pass the barrier. If such a collector has
+// already passed TS, the call also deletes the previous barrier with this name. After a barrier that held back TiDB's
+// GC is deleted, PD 8.5 can reject a TS that is still readable, so set the next barrier before you delete the previous
+// barrier.
 //
 // Each barrier adds work to GC, and very many barriers stop it. A service needs only one, at its oldest read timestamp.
 func (a *Admin) SetBarrier(ctx context.Context, b Barrier) (err error) {

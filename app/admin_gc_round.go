@@ -17,8 +17,9 @@ import (
 // gcRound is the state of one GC round.
 //
 // Safety depends on the order of the steps. First PD advances the txn safe point, after which clients start no older
-// reads or commits. Once all clients have seen it, the locks of all older transactions are resolved. Only then does the
-// GC safe point advance, since stores then drop the commit records that lock resolution needs.
+// reads or commits. Once all clients have seen the new txn safe point, the locks of all older transactions are
+// resolved. Only then does the GC safe point advance, since stores then drop the commit records that lock resolution
+// needs.
 //
 // A PD without the GC state API keeps the txn safe point in etcd (see [gc.Fallback]). A PD with that API caches the
 // etcd key, and may hide from clients a value that was written directly. A round therefore restarts if PD is upgraded
@@ -159,10 +160,11 @@ const (
 	expiryRecheckDelay = 5 * time.Second
 )
 
-// deleteExpiredBarriers deletes the expired barriers of clients, one at a time. PD deletes them itself when the txn
-// safe point advances, but in a single etcd transaction of at most 128 operations; with more barriers, GC stops for
-// good. A barrier with less than a second of TTL also looks expired, but may still be renewed. So a barrier is deleted
-// only if it looked expired in the previous query, too. A PD without the GC state API does not have this problem.
+// deleteExpiredBarriers deletes the expired barriers of clients, one at a time. PD deletes expired barriers itself when
+// the txn safe point advances, but in a single etcd transaction of at most 128 operations; with more barriers, GC stops
+// for good. A barrier with less than a second of TTL also looks expired, but may still be renewed. So a barrier is
+// deleted only if it looked expired in the previous query, too. A PD without the GC state API does not have this
+// problem.
 func (r *gcRound) deleteExpiredBarriers(ctx context.Context, state *GCState) error {
 	for !r.noGCStates {
 		before, left := r.expired, 0
@@ -205,8 +207,9 @@ func (r *gcRound) collect(ctx context.Context, safePoint ports.Timestamp) error 
 		if err != nil {
 			return err
 		}
-		// TiDB may overwrite the published safe point with a lower one, and clients may have seen only that value
-		// (pkg/store/gcworker/gc_worker.go: saveSafePoint). This PD does not check the GC safe point against it.
+		// Check the published txn safe point again. TiDB may have overwritten it with a lower value, and clients may have
+		// seen only the lower value (pkg/store/gcworker/gc_worker.go: saveSafePoint). A PD without the GC state API does not
+		// check the GC safe point against the txn safe point.
 		if state.TxnSafePoint < safePoint {
 			safePoint, r.report.BlockedBy = state.TxnSafePoint, "the safe point that a TiDB has published"
 		}
@@ -250,8 +253,9 @@ func (r *gcRound) reportProgress(p GCProgress, safePoint ports.Timestamp) {
 	}
 }
 
-// resolveLocks resolves the locks of all transactions that began before a timestamp, or only counts them. It includes
-// keyspaces with keyspace-level GC, because stores drop their versions by the cluster's safe point, too.
+// resolveLocks resolves the locks of all transactions that began before a timestamp, or only counts the locks. It
+// includes keyspaces with keyspace-level GC, because stores drop the versions in those keyspaces by the cluster's safe
+// point, too.
 func (r *gcRound) resolveLocks(ctx context.Context, before ports.Timestamp, count bool) error {
 	attributes := r.admin.client.settings.attributes
 	attributes.Priority = ports.PriorityLow
@@ -284,8 +288,8 @@ const (
 )
 
 // waitUntilDue waits until the txn safe point is older than keep plus interval plus a random jitter. All collectors
-// share that safe point, which staggers their rounds. It also waits for interval after last, the start of this
-// collector's previous round, since a barrier may have held that round back.
+// share that safe point, which staggers their rounds. waitUntilDue also waits until interval has passed since last, the
+// start of this collector's previous round, because a barrier may have kept that round from advancing the safe point.
 func (r *gcRound) waitUntilDue(ctx context.Context, interval time.Duration, last ports.Instant, random *sm.Rand) error {
 	c := r.admin.client
 	jitter := time.Duration(random.Below(uint64(interval/4 + 1)))

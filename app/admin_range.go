@@ -20,8 +20,8 @@ import (
 // meanwhile. A part may therefore span several regions by the time fn receives it.
 //
 // The first error from fn stops the job and is returned unchanged: the context of the running calls is cancelled, and
-// no new calls start. The report's Rest holds all parts for which fn has not returned nil, and Regions counts the
-// others.
+// no new calls start. The report's Rest holds all parts for which fn has not returned nil, and Regions counts the parts
+// for which fn has returned nil.
 func (a *Admin) ForEachRegion(
 	ctx context.Context, r KeyRange, fn func(context.Context, KeyRange) error, opts ...RangeOption,
 ) (_ RangeReport, err error) {
@@ -104,8 +104,8 @@ const destroyTimeout = 5 * time.Minute
 // call still has the data when it comes back. [Admin.DeleteRange] has none of these problems, but takes longer.
 //
 // Snapshots and transactions that began while the range was in use may still read it, so the call fails with
-// [ErrBlocked] until GC has passed the end of that use. It therefore takes two calls: the error of the first gives a
-// timestamp, which you pass to the second with [UnusedSince] after GC has passed it.
+// [ErrBlocked] until GC has passed the end of that use. Destroying a range therefore takes two calls. The first call's
+// error gives a timestamp. Once GC has passed that timestamp, call again with the timestamp in [UnusedSince].
 //
 // The client never retries the request. After an error some stores may have destroyed the range; the call can be
 // repeated.
@@ -141,8 +141,8 @@ func (a *Admin) DestroyRange(ctx context.Context, r KeyRange, opts ...DestroyOpt
 	return a.sendToAllStores(ctx, op, spec, destroyTimeout, func(*admin.Stores) {})
 }
 
-// checkUnused returns ErrBlocked until the GC safe point has reached since, because older snapshots and transactions
-// can still read the range. A zero since means the current timestamp.
+// checkUnused returns ErrBlocked until the GC safe point has reached the timestamp since. Until then, older snapshots
+// and transactions can still read the range. If since is 0, the current timestamp is used.
 func (a *Admin) checkUnused(ctx context.Context, op string, since ports.Timestamp) error {
 	now, err := a.client.timestamp(ctx, op, a.client.deadline(ctx))
 	switch {

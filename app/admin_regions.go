@@ -17,7 +17,7 @@ type Store = ports.Store
 
 // Stores returns the cluster's stores, except those that were permanently removed, with their disk usage and last
 // heartbeat. Only the heartbeat shows that a store has failed: its state does not change. PD does not know how much of
-// the data is garbage, since stores find that out during compaction.
+// the data is garbage, since stores identify garbage only during compaction.
 func (a *Admin) Stores(ctx context.Context) (_ []Store, err error) {
 	const op = "stores"
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
@@ -215,7 +215,7 @@ func (l *regionPager) nextOrGap(ctx context.Context) ([]Region, error) {
 // election timeout (10 s by default) if a new region's first election fails.
 const reportTimeout = 10 * time.Second
 
-// reportBackoff is the backoff between requests for regions that PD does not have yet.
+// reportBackoff is the backoff between requests for new regions that their leaders have not reported to PD yet.
 type reportBackoff struct{ left, last time.Duration }
 
 // wait backs off before the next request. It returns false if no time is left. All waits together take at most half of
@@ -232,7 +232,8 @@ func (w *reportBackoff) wait(ctx context.Context, c *Client) (again bool, _ erro
 	return true, c.driver.Await(ctx, w.last)
 }
 
-// endsBefore reports whether the range end is less than the other range end. An empty end is greater than all keys.
+// endsBefore reports whether end is less than other. Both are end keys of ranges; an empty end key is greater than all
+// keys.
 func endsBefore(end, other []byte) bool {
 	return len(end) > 0 && (len(other) == 0 || bytes.Compare(end, other) < 0)
 }

@@ -26,8 +26,9 @@ func (a *Admin) callPD(ctx context.Context, op string, r ports.AdminRequest) (*p
 	return nil, e
 }
 
-// requestPD sends a request to PD and returns the reply, which may be a rejection. It repeats a barrier request for a
-// keyspace with keyspace-level GC. mayBeApplied reports that PD may have executed an attempt whose response was lost.
+// requestPD sends a request to PD and returns the reply, which may be a rejection. If the client's keyspace has
+// keyspace-level GC, a barrier request is sent a second time, for that keyspace. mayBeApplied reports that PD may have
+// executed an attempt whose response was lost.
 func (a *Admin) requestPD(
 	ctx context.Context, op string, r ports.AdminRequest,
 ) (reply *ports.AdminReply, mayBeApplied bool, err error) {
@@ -47,7 +48,8 @@ func (a *Admin) requestPD(
 	if err != nil || reply.Refusal != ports.AdminAccepted || reply.NoGCStates || !barrier || k == nil || !k.OwnGC {
 		return reply, mayBeApplied, err
 	}
-	// Stores drop versions by the cluster's safe point, but reads also check the keyspace's, so both need the barrier.
+	// Both the cluster and the keyspace need the barrier: stores drop versions by the cluster's safe point, but reads also
+	// check the keyspace's safe point.
 	first := *reply
 	r.Keyspace = k.ID
 	if reply, _, err = a.sendToPD(ctx, op, r); err != nil {

@@ -72,8 +72,8 @@ func (a *Admin) SplitRegions(ctx context.Context, keys [][]byte, opts ...SplitOp
 	return regions, a.scatter(ctx, op, regions, s.wait)
 }
 
-// awaitReported waits until PD knows the new regions and their leaders, and replaces them with PD's records. The split
-// has already succeeded, so an error only ends the wait.
+// awaitReported waits until PD knows the new regions and their leaders, and replaces the elements of regions with PD's
+// records. The split has already succeeded, so an error only ends the wait.
 func (a *Admin) awaitReported(ctx context.Context, op string, regions []Region) {
 	bounded := &Admin{client: a.client, keyKind: a.keyKind, deadline: a.client.driver.Now().Add(reportTimeout)}
 	codec, backoff := a.client.codecs[a.kind()], reportBackoff{left: reportTimeout}
@@ -95,8 +95,8 @@ func (a *Admin) awaitReported(ctx context.Context, op string, regions []Region) 
 	}
 }
 
-// takeReported counts the leading regions that a page from PD shows as split and with a leader, and replaces them with
-// PD's records.
+// takeReported returns the number of leading elements of regions that page, a response from PD, shows as split and as
+// having a leader. It replaces those elements with PD's records.
 func (a *Admin) takeReported(regions []Region, page []ports.Region) (n int) {
 	for _, known := range page {
 		known = a.decodeRegion(known)
@@ -165,8 +165,8 @@ const (
 	// progress.
 	minScatterBackoff = 50 * time.Millisecond
 	maxScatterBackoff = time.Second
-	// briefScatterTimeout is how long rejected regions are retried if the caller does not wait for the scatter. It covers
-	// the first heartbeat of a new region; PD rejects a hot region for minutes.
+	// briefScatterTimeout is how long rejected regions are retried if the caller does not wait for the scatter. It is long
+	// enough for the first heartbeat of a new region, but not for a hot region, which PD rejects for minutes.
 	briefScatterTimeout = 3 * time.Second
 )
 

@@ -65,7 +65,7 @@ type keyState struct {
 	// commits has the committed writes and the committed locks of the key, in commit order.
 	commits []write
 	// initialRead is a read that shows the key's value before its first recorded version. suspectRead is a read before the
-	// first version that returned a recorded write; it is an anomaly if initialRead has another value.
+	// first version that returned a recorded write; suspectRead is an anomaly if initialRead has a different value.
 	initialRead, suspectRead keyRead
 	// unrecordedRead is a read of a value that no recorded transaction has written.
 	unrecordedRead keyRead

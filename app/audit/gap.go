@@ -11,12 +11,13 @@ import (
 // gap is an interval of timestamps in which unrecorded writes may have happened.
 type gap struct{ from, to ports.Timestamp }
 
-// gapMargin widens each gap by ten seconds. A causally consistent commit can have a commit_ts below timestamps that
-// were allocated earlier, and a store may execute a process's requests after the process has exited.
+// gapMargin widens each gap by ten seconds, for two reasons. A causally consistent commit can have a commit_ts below
+// timestamps that were allocated earlier, and a store may execute a process's requests after the process has exited.
 const gapMargin = ports.Timestamp(10_000 << ports.LogicalBits)
 
 // rangeChange is a non-transactional deletion or flashback of a range. It can explain any read of a key that was last
-// written before the timestamp to, except the reads that precede line in the same source.
+// written before the timestamp to, except the reads that come before the line number in the field line, in the same
+// source.
 type rangeChange struct {
 	source, line int
 	to           ports.Timestamp
@@ -28,7 +29,7 @@ type section struct {
 	// newest is the highest timestamp in this section, and previousNewest the highest in all earlier sections.
 	newest, previousNewest ports.Timestamp
 	// firstChangeLine is the line at which the section's first range change began, or 0. A record does not pair the starts
-	// and ends of range changes, so any of them may have begun at this line.
+	// and ends of range changes, so any range change of the section may have begun at this line.
 	firstChangeLine int
 	// concurrent is set if the client started before an earlier client of the source had finished, as happens in
 	// concatenated files.

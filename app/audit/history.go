@@ -128,7 +128,7 @@ func mergeAdjacent[T any](list []T, same func(a, b *T) bool, join func(to, with 
 	return kept
 }
 
-// mergeWrites merges a later line for the same key and transaction into an earlier one.
+// mergeWrites merges two lines for the same key and transaction: the later line is merged into the earlier line.
 func mergeWrites(to, with *write) {
 	to.conflictTS, to.inCommit = max(to.conflictTS, with.conflictTS), to.inCommit || with.inCommit
 	if with.value != record.Unseen {
@@ -136,8 +136,8 @@ func mergeWrites(to, with *write) {
 	}
 }
 
-// mergeOutcomes merges a later outcome of a transaction into an earlier one. A known outcome replaces an unknown one;
-// two different known outcomes are an anomaly.
+// mergeOutcomes merges a transaction's later outcome into its earlier outcome. A known outcome replaces an unknown
+// outcome. Two different known outcomes are an anomaly.
 func (h *history) mergeOutcomes(to, with *txn) {
 	switch {
 	case with.outcome == record.Unknown:

@@ -11,8 +11,9 @@ import (
 // recordAfterCR matches a text in which the start of a record line follows a CR.
 var recordAfterCR = regexp.MustCompile(`\r.*\b[a-z] [0-9a-f]{16}`)
 
-// withLF returns a buffered reader of file in which lines end with LF. A CR alone ends a line only before the first LF,
-// and only if lines of a record follow it there: a client may have appended to a file that was saved with CR.
+// withLF returns a buffered reader of file in which lines end with LF. A lone CR counts as a line ending only in the
+// text before the first LF, and only if a record line follows a CR in that text. Such text results when a client
+// appends to a file that was saved with CR line endings.
 func withLF(file io.Reader) (*bufio.Reader, error) {
 	from := bufio.NewReaderSize(file, maxLine)
 	head, err := from.Peek(maxLine)

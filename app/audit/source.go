@@ -49,7 +49,7 @@ type pass struct {
 	report *Report
 
 	line record.Line
-	// begun is set once handle has been called, open while the current record has not ended, and damaged once a line was
+	// begun is set once handle has been called. open is true until the current record ends. damaged is set once a line was
 	// unreadable.
 	begun, open, damaged bool
 	// skipped is set once a line was skipped because it is not part of a record.
