@@ -2,7 +2,7 @@ package sim
 
 import "time"
 
-// alarm wakes one goroutine at a time that other goroutines can change.
+// alarm wakes one waiting goroutine at a set time. Other goroutines can change that time.
 type alarm interface {
 	// set makes wait return after d. It replaces the previous setting. Calls must not be concurrent.
 	set(d time.Duration)

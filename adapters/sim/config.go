@@ -37,9 +37,9 @@ type Config struct {
 	// GCLife/6 later, or after 100 s at most. GC barriers and locks hold both safe points back. The minimum is
 	// [MinInterval].
 	//
-	// With a GCLife of up to nine minutes, that delay is shorter than the time for which clients cache safe points. PD
-	// then responds as if the GC worker published no safe point ([ports.SafePointSource]). GC is not a fault class,
-	// because a client that does not check safe points gets wrong results from it.
+	// With a GCLife of up to nine minutes, the delay between the two safe points is shorter than the time for which
+	// clients cache safe points. PD then responds as if the GC worker published no safe point ([ports.SafePointSource]).
+	// GC is not a fault class, because a client that does not check safe points gets wrong results after GC.
 	GCLife time.Duration
 	// NoGCStates simulates PD 8.5, which has service safe points and etcd keys instead of GC states ([ports.ServiceGC]).
 	// [World.SetGCStates] upgrades PD.
@@ -83,8 +83,8 @@ type Config struct {
 	// text "Timeout" is then returned by a replica that lags or has no leader, and by a leader without a quorum whose
 	// lease has expired. If false, such a request waits until the client abandons it.
 	SnapshotTimeouts bool
-	// StrictColumnFamilies makes each raw write to the column families "write" and "lock" a [Violation]. TiKV panics at
-	// some of them, unless its resolved-ts.enable is false.
+	// StrictColumnFamilies makes each raw write to the column families "write" and "lock" a [Violation]. If
+	// resolved-ts.enable is true, TiKV panics at some of these writes.
 	StrictColumnFamilies bool
 	// TimestampService makes PD's separate timestamp service allocate timestamps (microservice mode). Clients of another
 	// keyspace group, which is 20 ms ahead, are assumed to read from all stores. The commit timestamps that stores

@@ -47,7 +47,7 @@ func (w *World) Crash(id ports.StoreID) {
 	w.regions.Rearrange()
 }
 
-// Restart starts a crashed store again, on the given address, or on its old one when address is empty.
+// Restart starts a crashed store again at the given address. If address is empty, the store keeps its old address.
 func (w *World) Restart(id ports.StoreID, address string) {
 	s := w.store(id)
 	if s.Up {

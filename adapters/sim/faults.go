@@ -66,7 +66,7 @@ func (w *World) injectFault() {
 	}
 }
 
-// slowFaultFactor multiplies the duration of faults that only slow down the clients that wait for them to end.
+// slowFaultFactor multiplies the duration of a fault that only delays the clients that wait for its end.
 const slowFaultFactor = 4
 
 // minOutage is the minimum duration of an injected outage.

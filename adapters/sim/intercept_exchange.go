@@ -38,7 +38,7 @@ type exchange struct {
 	callbacks, replyCallbacks []func()
 	// response is the server's reply, from phaseReply on.
 	response ports.Event
-	// holds counts the calls of Hold, so that the timer of a Delay does not end a later hold.
+	// holds counts the calls of Hold. The timer of a Delay checks the count, so that it does not end a later hold.
 	holds                     int
 	held, dropped, inCallback bool
 	// completed is set once the client's result is decided.
@@ -183,8 +183,8 @@ func (x *exchange) override(ev ports.Event) {
 	x.completeSoon(ev)
 }
 
-// completeSoon gives the client a copy of a result, unless it has one. The result is posted in a step of its own,
-// because the caller may run inside the client's Submit, or outside any step.
+// completeSoon gives the client a copy of a result, unless the client already has a result. The result is posted in a
+// step of its own, because the caller may run inside the client's Submit, or outside any step.
 func (x *exchange) completeSoon(ev ports.Event) {
 	if x.markCompleted() {
 		w, result := x.chain.world, cloneEvent(ev)
@@ -192,7 +192,7 @@ func (x *exchange) completeSoon(ev ports.Event) {
 	}
 }
 
-// markCompleted reports whether the client had no result so far.
+// markCompleted marks the client's result as decided. It returns false if the result was already decided.
 func (x *exchange) markCompleted() bool {
 	if x.completed {
 		return false

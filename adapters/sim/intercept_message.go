@@ -157,7 +157,7 @@ func (x *PDExchange) checkReply(reply PDReply) {
 	}
 }
 
-// cloneEvent returns a copy of a result that shares no memory with it.
+// cloneEvent returns a deep copy of a result.
 func cloneEvent(ev ports.Event) ports.Event {
 	switch {
 	case ev.Kind == ports.EventPlaced:

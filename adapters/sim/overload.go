@@ -7,9 +7,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Overload makes a store reject every request with ServerIsBusy until [World.Relieve], before it checks leadership
-// (src/read_pool.rs: check_busy_threshold; src/storage/txn/scheduler.rs: too_busy). Raft keeps running: the store's
-// leaders transfer their leadership (PD: pkg/schedule/schedulers/evict_slow_store.go), and clients are not notified.
+// Overload makes a store reject every request with ServerIsBusy until [World.Relieve]. The store rejects a request
+// before it checks leadership (src/read_pool.rs: check_busy_threshold; src/storage/txn/scheduler.rs: too_busy). Raft
+// keeps running: the store's leaders transfer their leadership (PD: pkg/schedule/schedulers/evict_slow_store.go), and
+// clients are not notified.
 func (w *World) Overload(id ports.StoreID) {
 	s := w.store(id)
 	if !s.Up || s.Overloaded {

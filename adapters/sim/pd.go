@@ -15,8 +15,8 @@ func (w *World) SilencePD(d time.Duration) { w.pd.Silence(d) }
 // RestartPD makes PD reject all requests for d, or until [World.ResumePD] if d is [ports.Forever].
 func (w *World) RestartPD(d time.Duration) { w.pd.Restart(d) }
 
-// LagPD stops updating PD's followers for d, or until [World.ResumePD] if d is [ports.Forever]. They respond with stale
-// data, unless a request demands fresh data (pkg/syncer/client.go).
+// LagPD stops updating PD's followers for d, or until [World.ResumePD] if d is [ports.Forever]. The followers respond
+// with stale data, unless a request demands fresh data (pkg/syncer/client.go).
 func (w *World) LagPD(d time.Duration) { w.pd.Lag(d) }
 
 // ResumePD ends an outage of PD.

@@ -9,8 +9,8 @@ import (
 // The methods below change regions, their peers, the connections between stores, and disks. Package region implements
 // them.
 
-// Split splits the region that contains key, which is in PD's key space and starts the upper part. It returns false if
-// key is already a region boundary.
+// Split splits the region that contains key. The key is in PD's key space, and becomes the start of the upper part.
+// Split returns false if key is already a region boundary.
 func (w *World) Split(key []byte) bool { return w.regions.Split(key) }
 
 // Transfer transfers a region's leadership to its peer on a store. It returns false if that peer does not exist, is
@@ -23,8 +23,8 @@ func (w *World) Transfer(id ports.RegionID, to ports.StoreID) bool { return w.re
 func (w *World) Merge(source, target ports.RegionID) bool { return w.regions.Merge(source, target) }
 
 // ChangePeers changes a region's membership. A single change applies at once, several changes enter joint consensus,
-// and an empty list leaves it. ChangePeers returns false if the changes are invalid or not allowed in the region's
-// current state.
+// and an empty list leaves joint consensus. ChangePeers returns false if the changes are invalid or not allowed in the
+// region's current state.
 func (w *World) ChangePeers(id ports.RegionID, changes ...PeerChange) bool {
 	return w.regions.ChangePeers(id, changes...)
 }

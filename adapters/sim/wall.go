@@ -11,8 +11,8 @@ import (
 // Wall runs a world in real time: one goroutine executes each event when it is due. Events are tens of microseconds
 // late on Linux, and as late as Go's timers elsewhere. A Wall is safe for concurrent use.
 //
-// That goroutine calls the sinks of a [WallClient] with no lock held. Tasks and each [Client] of the world run inside
-// the world's steps.
+// The Wall's goroutine calls the sinks of a [WallClient] with no lock held. Tasks and each [Client] of the world run
+// inside the world's steps.
 type Wall struct {
 	start     time.Time
 	origin    ports.Instant

@@ -14,8 +14,8 @@ type staleEpoch struct {
 	lookups, sent int
 }
 
-// maxStaleSends is how often a client may send a rejected epoch before PD has responded. Concurrent calls may be about
-// to send it.
+// maxStaleSends is how often a client may send a rejected epoch before PD has responded. It is not 0, because
+// concurrent calls may be about to send that epoch when the rejection arrives.
 const maxStaleSends = 2
 
 // provesStale reports whether a region error proves that a region version is stale: the store returned a newer epoch,
@@ -42,8 +42,8 @@ func (m *Stores) checkStaleEpoch(a *clientState, t *sim.Attempt) {
 	switch {
 	case !refused || t.Sent.Sub(r.at) <= reactionTime:
 	case a.lookups > r.lookups && !t.Client.Locating(), m.regionTTL > 0 && t.Sent.Sub(r.at) >= m.regionTTL:
-		// Either PD has responded since, or the newer region has expired from the region cache and a long-running call has
-		// only the old epoch.
+		// The old epoch is allowed again. Either PD has responded since the rejection, or the newer region has expired from
+		// the region cache and a long-running call has only the old epoch.
 		delete(a.stale, t.Header.Region)
 	default:
 		r.sent++

@@ -5,9 +5,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// checkFatalRequest reports, at send time, a request that can crash a real store (23): a request with a timestamp that
-// PD has not allocated yet, or a write with a duplicate key. It is stricter than the stores, which tolerate some of
-// these requests ([sim.Violation]).
+// checkFatalRequest reports, at send time, a request that can crash a real store (invariant 23): a request with a
+// timestamp that PD has not allocated yet, or a write with a duplicate key. The check is stricter than the stores,
+// which tolerate some of these requests ([sim.Violation]).
 func (m *Invariants) checkFatalRequest(req ports.Request) {
 	m.checkAllocated("request", sim.RaisesMaxTS(req))
 	if isSingleKey(req) || !req.Verb().Proposes() {

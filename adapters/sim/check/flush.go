@@ -8,7 +8,7 @@ import (
 )
 
 // onFlushSent checks a flush that a client sends. Generations must not decrease, and no flush may follow the commit
-// (20).
+// (invariant 20).
 func (m *Invariants) onFlushSent(q *ports.FlushRequest) {
 	t := m.txn(q.StartTS)
 	t.sent++
@@ -24,7 +24,7 @@ func (m *Invariants) onFlushSent(q *ports.FlushRequest) {
 }
 
 // checkBroadcast checks the min_commit_ts that is broadcast for a running transaction. Stores let readers below that
-// timestamp bypass the transaction's locks, so the primary lock must forbid a commit below it.
+// timestamp bypass the transaction's locks, so the primary lock must forbid a commit below that min_commit_ts.
 func (m *Invariants) checkBroadcast(q *ports.BroadcastTxnStatusRequest) {
 	for _, s := range q.Statuses {
 		t := m.txn(s.StartTS)

@@ -82,7 +82,7 @@ func (g *dependencies) cycle(kinds dependency) []edge {
 	return rotate(best, kinds)
 }
 
-// rotate rotates a cycle so that it begins at a transaction. Time nodes have only real-time edges.
+// rotate rotates a cycle so that it begins at a transaction. The nodes for points in time have only real-time edges.
 func rotate(path []edge, kinds dependency) []edge {
 	if kinds&realTime == 0 {
 		return path

@@ -7,8 +7,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// checkKeysInRegion checks that a request's keys belong to its region. A store does not reject a batch with keys of
-// other regions: it responds as if these keys did not exist.
+// checkKeysInRegion checks that a request's keys belong to the request's region. A store does not reject a batch with
+// keys of other regions: the store responds as if these keys did not exist.
 func (m *Stores) checkKeysInRegion(t *sim.Attempt) {
 	r := m.region(t.Header.Region.ID)
 	if r == nil || r.RegionVersion != t.Header.Region {

@@ -49,7 +49,8 @@ type Invariants struct {
 	violations []string
 	// recent is a direct-mapped cache of transaction lookups.
 	recent [1 << recentBits]*txnState
-	// readUntil has the highest read timestamp of each key class. Most commits are above it and need no lookup in reads.
+	// readUntil has the highest read timestamp of each key class, which is a hash bucket of keys (classOf). Most commits
+	// are above their class's timestamp and need no lookup in reads.
 	readUntil [keyClasses]ports.Timestamp
 }
 
@@ -222,7 +223,7 @@ func (m *Invariants) Executed(hdr *ports.Header, req ports.Request, reply ports.
 	}
 }
 
-// checkAllocated reports a timestamp that PD has not allocated yet (23).
+// checkAllocated reports a timestamp that PD has not allocated yet (invariant 23).
 func (m *Invariants) checkAllocated(what string, ts ports.Timestamp) {
 	if ts == 0 || ts == ports.MaxTimestamp {
 		return
@@ -240,7 +241,7 @@ func (m *Invariants) sourceTS(start, commit ports.Timestamp) ports.Timestamp {
 	return commit
 }
 
-// onRead records the keys that were read and the read timestamp (8).
+// onRead records the keys that were read and the read timestamp (invariant 8).
 func (m *Invariants) onRead(hdr *ports.Header, req ports.Request, reply ports.Reply) {
 	switch q := req.(type) {
 	case *ports.GetRequest:
@@ -317,7 +318,8 @@ func (m *Invariants) onPrewrite(q *ports.PrewriteRequest, reply ports.Reply) {
 	}
 }
 
-// checkPrimary reports a request that names a different primary than earlier requests of the transaction (12).
+// checkPrimary reports a request that names a different primary than earlier requests of the transaction (invariant
+// 12).
 func (m *Invariants) checkPrimary(t *txnState, primary []byte, what string) {
 	switch {
 	case t.primary.empty():
@@ -342,7 +344,7 @@ func (m *Invariants) onStatus(q *ports.CheckTxnStatusRequest, reply ports.Reply)
 	m.checkKey(t, q.Primary, false)
 }
 
-// onResolve checks that a ResolveLock request agrees with the transaction's outcome (11, 16).
+// onResolve checks that a ResolveLock request agrees with the transaction's outcome (invariants 11 and 16).
 func (m *Invariants) onResolve(q *ports.ResolveLockRequest) {
 	t := m.txn(q.StartTS)
 	switch {
@@ -473,19 +475,19 @@ func hasOverlappedRollback(writes []mvcc.Write, start ports.Timestamp) bool {
 // onCommitted checks a newly committed version against earlier reads, locks and versions.
 func (m *Invariants) onCommitted(t *txnState, k *keyState, writes []mvcc.Write, record *mvcc.Write, prewrite bool) {
 	c, key := record.CommitTS, m.name(k)
-	if c <= t.start || c < t.minCommit || c <= t.forUpdate { // 4
+	if c <= t.start || c < t.minCommit || c <= t.forUpdate { // invariant 4
 		m.report("%d is committed at %d: its locks were taken until %d and forbid less than %d", t.start, c, t.forUpdate,
 			t.minCommit)
 	}
-	if last, ok := m.readSince(key, c); ok && record.Kind != ports.KindLock { // 8
+	if last, ok := m.readSince(key, c); ok && record.Kind != ports.KindLock { // invariant 8
 		m.report("%d is committed on %q at %d, which was read at %d", t.start, key, c, last)
 	}
-	if k.inserted { // 7
+	if k.inserted { // invariant 7
 		if at := m.visiblePutBelow(key, c); at != 0 {
 			m.report("%d is committed on %q, which it inserted, and which was there since %d", t.start, key, at)
 		}
 	}
-	if t.aborted { // 3
+	if t.aborted { // invariant 3
 		m.report("%d is rolled back, and committed on %q", t.start, key)
 	}
 	// Invariants 5 and 6: no other transaction has written the key since start_ts or for_update_ts.
@@ -504,13 +506,13 @@ func (m *Invariants) onCommitted(t *txnState, k *keyState, writes []mvcc.Write, 
 	case t.commit == 0:
 		t.commit = c
 		m.onFirstCommit(t, k, prewrite)
-	case t.commit != c: // 2
+	case t.commit != c: // invariant 2
 		m.report("%d is committed at %d, and on %q at %d", t.start, t.commit, key, c)
 	}
 }
 
-// onFirstCommit checks the first committed key of a transaction (1). The key must be the primary, and all other keys
-// must be locked. Async commit and one-phase commit are exempt.
+// onFirstCommit checks the first committed key of a transaction (invariant 1). The key must be the primary, and all
+// other keys must be locked. Async commit and one-phase commit are exempt.
 func (m *Invariants) onFirstCommit(t *txnState, k *keyState, prewrite bool) {
 	if t.primary.empty() || t.async || prewrite {
 		return
@@ -536,7 +538,7 @@ func (m *Invariants) holdsLock(t *txnState, key []byte) bool {
 	return l != nil && l.StartTS == t.start
 }
 
-// onAborted checks a new rollback record against the transaction's outcome (3, 11).
+// onAborted checks a new rollback record against the transaction's outcome (invariants 3 and 11).
 func (m *Invariants) onAborted(t *txnState, k *keyState) {
 	t.aborted = true
 	switch {
@@ -548,7 +550,7 @@ func (m *Invariants) onAborted(t *txnState, k *keyState) {
 }
 
 // Answered checks a reply against earlier replies. No transaction may be reported as both committed and rolled back
-// (10).
+// (invariant 10).
 func (m *Invariants) Answered(req ports.Request, reply ports.Reply) {
 	if reply.Region() != nil {
 		return
@@ -592,7 +594,7 @@ func (m *Invariants) Answered(req ports.Request, reply ports.Reply) {
 }
 
 // belowSafePoint reports whether the GC safe point has passed a start_ts. Stores may then delete the transaction's
-// records, and respond as if it had never existed.
+// records, and respond as if the transaction had never existed.
 func (m *Invariants) belowSafePoint(start ports.Timestamp) bool {
 	return start <= m.safePoints[ports.NullKeyspace].GCSafePoint
 }
@@ -609,8 +611,8 @@ func (m *Invariants) recordOutcome(start ports.Timestamp, outcome Outcome) {
 	t.answered = outcome
 }
 
-// AtRest reports every transaction that is committed on only some of its keys (1). Call it when no request is in flight
-// and no lock remains.
+// AtRest reports every transaction that is committed on only some of its keys (invariant 1). Call it when no request is
+// in flight and no lock remains.
 func (m *Invariants) AtRest() []string {
 	var wrong []string
 	for t := range m.each {

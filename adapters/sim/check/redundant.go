@@ -17,7 +17,8 @@ type lockHit struct {
 }
 
 // maxLockHits is how often a lock may block a read of one key after the client has pushed the lock's min_commit_ts. A
-// request may already have been in flight, and a later read of the key may resolve the lock again.
+// few hits are allowed, because a request may already have been in flight, and a later read of the key may resolve the
+// lock again.
 const maxLockHits = 3
 
 // recordPush records that CheckTxnStatus has pushed a lock's min_commit_ts for a reader.
@@ -88,7 +89,7 @@ func (m *Invariants) clearLockHits(reader ports.Timestamp, key []byte) {
 }
 
 // Asked reports a PD query that duplicates a query that the same client has in flight. Queries for the store list are
-// exempt, because application calls send them independently.
+// exempt, because application calls send these queries independently.
 func (m *Invariants) Asked(client string, q *ports.Query, waiting bool) {
 	if waiting && q.Kind != ports.QueryStores {
 		m.report("%s asks PD for %v of %q, and waits for that answer already", client, q.Kind, q.Key)

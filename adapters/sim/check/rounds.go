@@ -15,7 +15,7 @@ import (
 // lock request need not wait for a store that is too busy to return a transaction's status.
 type Rounds struct {
 	data Columns
-	// sent tracks the attempts of routed calls. If shared is set, a [Stores] updates it.
+	// sent tracks the attempts of routed calls. If shared is set, a [Stores] monitor updates sent.
 	sent       *attempts
 	shared     bool
 	blocked    map[sim.Caller]*blockedCall
@@ -69,7 +69,7 @@ func (m *Rounds) Submitted(a *sim.Attempt) {
 // checkRetry reports the blocking locks that should have been resolved before the retry.
 func (m *Rounds) checkRetry(a *sim.Attempt, e *blockedCall) {
 	if !a.Header.IsRetry {
-		return // a new call that reuses the address of a finished call
+		return // skip a new call that reuses the address of a finished call
 	}
 	_, acquires := a.Request.(*ports.PessimisticLockRequest)
 	prewrite, _ := a.Request.(*ports.PrewriteRequest)

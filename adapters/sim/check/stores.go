@@ -26,7 +26,8 @@ import (
 type Stores struct {
 	// region returns a region's current state, or nil if it does not exist. The result is valid until the next call.
 	region func(ports.RegionID) *ports.Region
-	// clients holds the first clients, for which a linear search is faster than the map others.
+	// clients holds the first few clients, because a linear search is faster than a map lookup. The field others holds the
+	// remaining clients.
 	clients []*clientState
 	others  map[*sim.Client]*clientState
 	// regionTTL is how long an unused region stays in a client's region cache, or 0 if it never expires.
@@ -45,8 +46,8 @@ const (
 	minTimeout = time.Second
 	// skipStoreTime is how long a call may skip a store after PD returned no address for it.
 	skipStoreTime = 5 * time.Second
-	// maxMisrouted is how many requests may go to a peer other than the one that last served the region. Calls that were
-	// backing off may still use an older leader.
+	// maxMisrouted is how many requests may go to a peer other than the one that last served the region. A few are
+	// allowed, because calls that were backing off may still use an older leader.
 	maxMisrouted = 8
 	// maxBusy is how often the first store that a call tries may return ServerIsBusy before the call must try another.
 	maxBusy = 2
@@ -115,8 +116,8 @@ type leaderQuery struct {
 	followers int
 }
 
-// callState is the retry state of a routed call. tried lists the stores that it has tried, and answered those that
-// responded to their latest attempt.
+// callState is the retry state of a routed call. tried lists the stores that the call has tried. answered lists the
+// stores that responded to the call's latest attempt at them.
 type callState struct {
 	tried, answered []ports.StoreID
 	lost            bool
@@ -150,8 +151,8 @@ func NewStoresInPlace(region func(ports.RegionID) *ports.Region) *Stores {
 // RegionsLive sets how long an unused region stays in a client's region cache. By default it never expires.
 func (m *Stores) RegionsLive(d time.Duration) { m.regionTTL = d }
 
-// ClientsForward declares that clients forward requests. Such clients also probe a store after a call that it did not
-// serve.
+// ClientsForward declares that clients forward requests. Such clients also probe a store after the store has failed to
+// serve a call.
 func (m *Stores) ClientsForward() { m.forwarding = true }
 
 // Wrong returns the violations found so far, at most 32.
@@ -214,7 +215,7 @@ func (m *Stores) Submitted(t *sim.Attempt) {
 		m.checkStaleEpoch(a, t)
 	}
 	var e *callState
-	if len(a.calls) > 0 { // a lookup in an empty map still checks that the key is hashable
+	if len(a.calls) > 0 { // saves time: a lookup in an empty map still checks that the key is hashable
 		e = a.calls[t.Caller]
 	}
 	m.sent.begin(t)
@@ -295,8 +296,8 @@ func (m *Stores) checkDeadStore(a *clientState, e *callState, t *sim.Attempt) {
 	}
 }
 
-// checkBusyStore reports another attempt at a repeatedly busy store if an alternative was available at its last
-// response. A call that had no alternative then may start its next round with the leader.
+// checkBusyStore reports another attempt at a repeatedly busy store, if another store was available at the time of the
+// last ServerIsBusy. A call that had no alternative at that time may start its next retry round with the leader.
 func (m *Stores) checkBusyStore(a *clientState, e *callState, t *sim.Attempt) {
 	r := m.region(t.Header.Region.ID)
 	if r == nil || r.RegionVersion != t.Header.Region {
@@ -378,11 +379,12 @@ func (m *Stores) onRegionError(a *clientState, t *sim.Attempt, f *ports.RegionFa
 	}
 }
 
-// isForwarded reports whether an attempt goes through a proxy store. Its result says nothing about the direct
-// connection.
+// isForwarded reports whether an attempt goes through a proxy store. The result of such an attempt says nothing about
+// the direct connection to the target store.
 func isForwarded(t *sim.Attempt) bool { return t.Header.Via.Store != 0 }
 
-// isReplicaRead reports whether any replica may serve an attempt. Its result says nothing about the leader.
+// isReplicaRead reports whether any replica may serve an attempt. The result of such an attempt says nothing about the
+// leader.
 func isReplicaRead(t *sim.Attempt) bool { return t.Header.ReplicaRead || t.Header.StaleRead }
 
 // Unanswered records that an attempt got no reply.

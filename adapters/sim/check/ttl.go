@@ -53,8 +53,8 @@ func (m *Invariants) recordReplyLocks(reply ports.Reply) {
 		for i := range r.Errors {
 			m.recordLockError(&r.Errors[i])
 			if l := &r.Errors[i].Lock; r.Errors[i].Kind == ports.KeyLocked && l.TTL == 0 {
-				// The key is guarded by another key that the prewriting transaction has locked. The lock's owner has therefore
-				// finished or must be rolled back.
+				// A TTL of 0 means that the prewriting transaction holds another lock that guards this key. The owner of the
+				// blocking lock has therefore finished or must be rolled back, so its lock counts as expired.
 				m.expiries[l.StartTS] = lockExpiry(l.StartTS.Physical())
 			}
 		}
@@ -85,8 +85,9 @@ const defaultLockTTL = 3 * time.Second
 func (m *Invariants) LocksLive(ttl time.Duration) { m.minTTL = ttl }
 
 // checkRollbackIfNotExist reports a request that sets RollbackIfNotExist before any lock of the transaction has
-// expired. The primary's prewrite may still be in flight (client-go: getTxnStatusFromLock). A client that queries the
-// outcome of a commit has seen no lock, and must wait for the minimum TTL.
+// expired. Such a request is premature, because the primary's prewrite may still be in flight (client-go:
+// getTxnStatusFromLock). A client that queries the outcome of a commit has seen no lock, and must wait for the minimum
+// TTL.
 func (m *Invariants) checkRollbackIfNotExist(q *ports.CheckTxnStatusRequest) {
 	if !q.RollbackIfNotExist {
 		return
@@ -118,8 +119,8 @@ func (m *Invariants) Acquiring(q *ports.PessimisticLockRequest, at ports.Instant
 	m.Locking(&ports.PrewriteRequest{StartTS: q.StartTS, TTL: q.TTL}, at)
 }
 
-// heartbeatGrace is how long after its locks expire a transaction may still be without a heartbeat. The client may have
-// to locate the primary's region first.
+// heartbeatGrace is how long after its locks expire a transaction may still be without a heartbeat. The client needs
+// this time, because it may have to locate the primary's region first.
 const heartbeatGrace = 600 * time.Millisecond
 
 // Locked records the reply to a prewrite. Once the primary is locked, the client must extend its TTL with heartbeats.

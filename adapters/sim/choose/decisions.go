@@ -11,7 +11,7 @@ import (
 )
 
 // Decisions is a log of a chooser's decisions, by site. It stores only nonzero choices, so a fault-free run has an
-// empty log. A log stays valid across code changes that keep the number of decisions at its sites.
+// empty log. A log stays valid across code changes that do not alter the number of decisions at the logged sites.
 type Decisions struct {
 	sites [numSites]siteLog
 }

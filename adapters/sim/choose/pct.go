@@ -10,7 +10,7 @@ import (
 
 // PCT is a chooser based on probabilistic concurrency testing (Burckhardt et al., A Randomized Scheduler with
 // Probabilistic Guarantees of Finding Bugs, ASPLOS 2010). Most bugs need only a few events in an unusual order, and
-// injecting faults everywhere masks them. The paper's scheduler therefore runs threads by priority, and lowers a
+// injecting faults everywhere masks these bugs. The paper's scheduler therefore runs threads by priority, and lowers a
 // priority at a few points that are drawn before the run. Here the fault-free run replaces the priority order: all
 // choices are 0, except at depth points. Each point is one decision at one site. At a point, either a fault is injected
 // or a delay takes its maximum, so that other in-flight messages overtake the delayed event.

@@ -81,8 +81,8 @@ var trafficSites = [...]Site{
 }
 
 // Rarer divides the rates of per-message and per-timestamp faults by divisor, and returns s. A divisor of 0 counts as
-// 1. The default rates suit short runs with little traffic. When many callers share a few connections, each delayed
-// message also delays the others.
+// 1. The default rates suit short runs with little traffic. Lower rates suit many callers that share a few connections,
+// because each delayed message also delays the other callers.
 func (s *Seeded) Rarer(divisor uint32) *Seeded {
 	for _, site := range trafficSites {
 		s.rates[site] /= max(divisor, 1)

@@ -21,8 +21,8 @@ func Open(cfg sim.Config, opts ...app.ClientOption) (*app.Client, *sim.Wall, err
 	return db, wall, nil
 }
 
-// Client opens another client on a running cluster. Closing it leaves the cluster running. Close it before the client
-// that [Open] returned.
+// Client opens another client on a running cluster. Closing this client leaves the cluster running. Close this client
+// before closing the client that [Open] returned.
 func Client(wall *sim.Wall, name string, opts ...app.ClientOption) (*app.Client, error) {
 	return open(wall, name, func() {}, opts)
 }

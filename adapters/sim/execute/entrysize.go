@@ -6,7 +6,7 @@ import (
 )
 
 // entrySize returns the size of the keys and values in a request's Raft entry. The request has the primary key once,
-// but every lock repeats it (components/txn_types/src/lock.rs: Lock::to_bytes). A 1PC prewrite writes no locks.
+// but every lock repeats that key (components/txn_types/src/lock.rs: Lock::to_bytes). A 1PC prewrite writes no locks.
 func entrySize(c *network.Call) int {
 	var primary []byte
 	locks := 0

@@ -21,7 +21,7 @@ func RaisesMaxTS(req ports.Request) ports.Timestamp {
 }
 
 // maxTSUpdate returns the timestamp to which a request raises max_ts, or 0 if it does not. If exact is true, the
-// timestamp must not be ahead of PD at all, unless TiDB sent the request (components/concurrency_manager:
+// timestamp must not be ahead of PD at all. TiDB's requests are exempt from that check (components/concurrency_manager:
 // require_request_origin_check).
 func maxTSUpdate(req ports.Request) (ts ports.Timestamp, exact bool) {
 	switch q := req.(type) {

@@ -32,7 +32,7 @@ func (srv *Server) holdMemoryLocks(h *pendingRequest) bool {
 }
 
 // prewriteState returns the store state that a prewrite sees. A prewrite that was delayed with in-memory locks sees the
-// max_ts from when it took them.
+// max_ts from the time at which it took these locks.
 func (srv *Server) prewriteState(s *store.Store, hdr *ports.Header, q *ports.PrewriteRequest) mvcc.StoreState {
 	maxTS := s.MaxTS
 	if s.Applying {

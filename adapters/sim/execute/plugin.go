@@ -10,8 +10,8 @@ import (
 )
 
 // Plugin is a read-only raw coprocessor plug-in. It receives the request's data and the raw pairs of the request's
-// ranges in one region, and must not modify the pairs. The store returns its error in the same way as TiKV returns a
-// plug-in's error.
+// ranges in one region, and must not modify the pairs. The store returns the function's error in the same way as TiKV
+// returns a plug-in's error.
 type Plugin func(pairs []ports.Pair, data []byte) ([]byte, error)
 
 // runPlugin executes a plug-in (src/coprocessor_v2/endpoint.rs: handle_request_impl).

@@ -18,8 +18,8 @@ type rareCommand interface {
 	perform(at execution, req ports.Request, reply ports.Reply)
 }
 
-// execution is the context in which a rare command runs. x is the peer's view of the region's range, and data is its
-// view of the data. For a store-level command they cover all data.
+// execution is the context in which a rare command runs. x is the peer's view of the region's range, and data is the
+// peer's view of the data. For a store-level command both views cover all data.
 type execution struct {
 	*Server
 	store *store.Store

@@ -9,7 +9,7 @@ import (
 )
 
 // readPoolWait returns how long a request waits in a store's read pool. If the wait exceeds the request's busy
-// threshold, it is returned as rejectedWait instead (src/read_pool.rs: check_busy_threshold).
+// threshold, the wait is returned as rejectedWait instead (src/read_pool.rs: check_busy_threshold).
 func readPoolWait(s *store.Store, c *network.Call) (wait, rejectedWait time.Duration) {
 	switch threshold := c.Header.BusyThreshold; {
 	case s.ReadQueue == 0 || c.Verb.Proposes() || c.Verb.StoreLevel():

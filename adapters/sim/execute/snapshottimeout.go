@@ -14,7 +14,8 @@ import (
 const coarseTick = ports.Instant(4 * time.Millisecond)
 
 // snapshotCanTimeOut reports whether MaxExecution limits the request's wait for a region snapshot
-// (components/tikv_kv/src/lib.rs: snapshot). A request that may have been proposed already has its snapshot.
+// (components/tikv_kv/src/lib.rs: snapshot). A request that may have been proposed cannot time out in this way, because
+// it has its snapshot.
 func (srv *Server) snapshotCanTimeOut(h *pendingRequest) bool {
 	return srv.Config.SnapshotTimeouts && h.call.Header.MaxExecution > 0 && !h.duplicate && !h.stalled &&
 		!h.awaitingMerge && !h.store.Memory.Has(h.call)
@@ -45,7 +46,7 @@ func (srv *Server) awaitSnapshot(h *pendingRequest) {
 }
 
 // takesSnapshot reports whether a store gets a snapshot of the region before it executes a request. Plain raw writes
-// and range commands are proposed without one (src/storage/mod.rs).
+// and range commands are proposed without a snapshot (src/storage/mod.rs).
 func takesSnapshot(req ports.Request) bool {
 	switch q := req.(type) {
 	case *ports.RawPutRequest:

@@ -8,8 +8,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// reportTimes adds the request's queue time, processing time and bytes read to its reply. TiKV reports them for
-// transactional commands other than scans (src/server/service/kv.rs: set_time_detail, txn_command_future). It batches
+// reportTimes adds the request's queue time, processing time and bytes read to its reply. TiKV reports these values for
+// transactional commands other than scans (src/server/service/kv.rs: set_time_detail, txn_command_future). TiKV batches
 // gets that queue up, and then reports no processing time for them (src/server/service/batch.rs).
 func (srv *Server) reportTimes(h *pendingRequest, b *message.Reply) {
 	verb, total := h.call.Verb, srv.Now().Sub(h.arrived)

@@ -215,8 +215,8 @@ func (t *transition) commit(p txn.Params) {
 	t.start(m)
 }
 
-// recordOutcome records a commit's outcome once it returns to its caller. Contention is not an outcome, because the
-// session continues.
+// recordOutcome records a commit's outcome once the commit returns to its caller. Contention is not an outcome, because
+// the session continues.
 func (t *transition) recordOutcome(m *txn.Commit) {
 	c := t.c
 	if c.answered || !m.Answered() || len(m.Contention().Keys) > 0 {
@@ -238,8 +238,9 @@ func (t *transition) checkFailure(what string, f *sm.Failure) {
 	case f.Code == sm.FailConflict:
 		t.recordConflict()
 	case f.Code == sm.FailTxnAborted:
-		// A client that meets a lock under a former primary treats the lock as stale. Its rollback also removes a later lock
-		// of that key with the same for_update_ts.
+		// An abort is expected if the transaction has abandoned a primary. Another client that meets a lock under the former
+		// primary rolls that lock back as stale. The rollback also removes a later lock of that key with the same
+		// for_update_ts.
 		t.edge.aborted = c.primaries < 2
 	case f.Code != sm.FailLocked || c.program.Ops[c.op].Kind != TryLock:
 		t.report(fmt.Sprintf("%s failed for no good reason: %d %s", what, f.Code, f.Text))

@@ -8,8 +8,9 @@ import (
 )
 
 // A client's cleaner (core/lock.Cleaner) resolves the locks that the client's reads have met. It runs concurrently with
-// the client's operations and after them. In a state it is a separate member with its own state machine and requests.
-// The machine exists only while there are locks to resolve, because an idle cleaner is equivalent to a new one.
+// the client's operations and after them. In a state the cleaner is a separate member, that is, an actor with its own
+// state machine and requests. The machine exists only while there are locks to resolve, because an idle cleaner is
+// equivalent to a new one.
 
 // cleanerOf returns the member index of a client's cleaner. clientOf returns the index of the client that a member
 // belongs to.
@@ -21,7 +22,7 @@ func (x *Explorer) idle(p *Program) *client {
 	return x.internClient(&client{program: p, phase: finished}, false)
 }
 
-// queueCleanup records leftover locks in the edge, for the cleaner. It copies the fact, whose memory belongs to the
+// queueCleanup records leftover locks in the edge, for the cleaner. It copies f, because the memory of f belongs to the
 // state machine.
 func (t *transition) queueCleanup(f *ports.Fact) {
 	kept, left := *f, *f.Left

@@ -33,8 +33,8 @@ type client struct {
 	layout *layout
 	// polls and beats count the lock checks and heartbeats made so far, up to Config.Polls and Config.Beats.
 	polls, beats uint8
-	// retriedAmbiguous is set once an ambiguousBackoff has ended. Only the deadline stops such retries, so it passes
-	// during the next such backoff.
+	// retriedAmbiguous is set once an ambiguousBackoff has ended. Only the deadline stops such retries, so the explorer
+	// lets the deadline pass during the second ambiguousBackoff.
 	retriedAmbiguous bool
 	// late is set once the deadline has passed, and canceled once the call's context is cancelled. mayBeUnknown is set
 	// after a cancellation or a lost message, which justify an unknown outcome.
@@ -234,7 +234,7 @@ func (x *Explorer) internClient(c *client, stepped bool) *client {
 	return c
 }
 
-// hashMachines computes base.
+// hashMachines computes c.base, the hash of the client's state machines and session.
 func (c *client) hashMachines() {
 	c.base = *sm.NewHash()
 	if c.machine != nil {
@@ -257,7 +257,7 @@ func (c *client) awaits(it *item) bool {
 	return hashedGen(c.base, it.tok.Gen)
 }
 
-// hashedGen reports whether h has already hashed a token generation, which means that the machine waits for it.
+// hashedGen reports whether h has already hashed a token generation, which means that the machine waits for that token.
 func hashedGen(h sm.Hash, gen uint32) bool {
 	unknown := h
 	h.Gen(gen)

@@ -6,7 +6,7 @@ import "slices"
 type scenario struct {
 	name    string
 	clients []Program
-	// single is the suite that searches each fault alone, and pairs the suite that searches each pair of faults.
+	// single selects the suite that searches each fault alone. pairs selects the suite that searches each pair of faults.
 	single, pairs suite
 	// bounds are the start keys of all regions but the first. Nil means "b".
 	bounds []string
@@ -118,7 +118,7 @@ func statementScenarios() []scenario {
 	}
 }
 
-// fastLockingScenarios have pessimistic transactions that their prewrites commit.
+// fastLockingScenarios have pessimistic transactions that use one-phase or async commit.
 func fastLockingScenarios() []scenario {
 	lockBoth := Program{
 		Name: "lock a b, write a b fast", Ops: []Op{{Lock, []string{"a", "b"}}, {Write, []string{"a", "b"}}}, Fast: true,
@@ -191,8 +191,8 @@ func (c *scenario) singleFaults() []Config {
 	return list
 }
 
-// pairwise returns the scenario's configurations with each pair of faults. It does not split a region that holds all
-// keys, because the scenarios with two regions cover that case.
+// pairwise returns the scenario's configurations with each pair of faults. These configurations do not split a region
+// that holds all keys, because the scenarios with two regions cover that case.
 func (c *scenario) pairwise() []Config {
 	var list []Config
 	faults := singles()

@@ -20,7 +20,8 @@ func digestText[T string | []byte](text T) uint64 {
 	return mix(d)
 }
 
-// fingerprintSet is a hash set with open addressing. A zero slot is empty, so the value 0 is stored in the field zero.
+// fingerprintSet is a hash set with open addressing. A zero slot is empty, so a separate field, zero, records whether
+// the set contains the value 0.
 type fingerprintSet struct {
 	table []uint64
 	size  int

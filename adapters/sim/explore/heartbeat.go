@@ -6,8 +6,8 @@ import (
 )
 
 // A client's heartbeat (core/txn.KeepAlive) extends the TTL of a pessimistic transaction concurrently with the client's
-// calls, and locks the primary again if a store has lost the lock. The session starts and stops it. In a state it is a
-// separate member, like the cleaner. Transcripts call it the keeper.
+// calls, and locks the primary again if a store has lost the lock. The session starts and stops the heartbeat. In a
+// state the heartbeat is a separate member, like the cleaner. Transcripts call it the keeper.
 
 // heartbeatOf returns the member index of a client's heartbeat.
 func heartbeatOf(client int) int { return client + 2*maxClients }

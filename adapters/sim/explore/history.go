@@ -10,8 +10,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// history records a program's operations and the results of its calls. The invariants compare it with the versions in
-// the engine, and never consult the session. States share its slices, so they must not be modified in place.
+// history records a program's operations and the results of its calls. The invariants compare the history with the
+// versions in the engine, and never consult the session. States share the history's slices, so the slices must not be
+// modified in place.
 type history struct {
 	view
 	// reads lists the reads from the stores, including those of statement runs that were retried.
@@ -28,8 +29,8 @@ type view struct {
 	// locked lists the keys that a call has reported as locked.
 	locked []string
 	conds  []precondition
-	// snapshot is the timestamp of the first unlocked read, or 0 before it. All unlocked reads must use this timestamp.
-	// Each run of a statement has its own snapshot.
+	// snapshot is the timestamp of the first unlocked read, or 0 before that read. All unlocked reads must use this
+	// timestamp. Each run of a statement has its own snapshot.
 	snapshot ports.Timestamp
 	// unprotected is set if a call other than a read has returned a version that is not locked.
 	unprotected bool
@@ -134,7 +135,7 @@ func (h *history) read(o observation, ts ports.Timestamp) {
 }
 
 // readLocked records a read that the session served from a locked version. If no call has reported that lock, the read
-// is checked like any other.
+// is checked like a read from the stores.
 func (h *history) readLocked(o observation, ts ports.Timestamp) {
 	if slices.Contains(h.locked, o.key) {
 		h.assume(precondition{o, sameValue})
@@ -244,7 +245,7 @@ func (h *history) setCommitKeys(primary []byte, locked [][]byte) {
 	}
 }
 
-// close clears the view of a transaction that never started a commit, because no check depends on it.
+// close clears the view of a transaction that never started a commit, because no check depends on that view.
 func (h *history) close() {
 	if h.keys == nil {
 		h.view = view{}

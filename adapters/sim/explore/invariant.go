@@ -43,8 +43,8 @@ func (e *engine) checkOverlap() string {
 }
 
 // checkTransition checks that a request has not removed a version, committed below a lock's min_commit_ts, or locked a
-// key that the transaction has committed. Only a late request that locks with conflict may do the last, and that lock
-// expires.
+// key that the transaction has committed. As an exception, a late request that locks with conflict may lock a committed
+// key, and that lock expires.
 func checkTransition(before, after *engine) string {
 	if before == after {
 		return ""
@@ -129,7 +129,7 @@ func (x *Explorer) checkInvariants(s *state) string {
 }
 
 // outcomeData returns the data in which the primary shows the outcome of a program's transaction. The outcome of an
-// async commit depends on all its locks, so they are resolved first.
+// async commit depends on all its locks, so these locks are resolved first.
 func (x *Explorer) outcomeData(e *engine, p *Program) *engine {
 	if p.Fast {
 		return x.resolveAll(e)
@@ -137,7 +137,8 @@ func (x *Explorer) outcomeData(e *engine, p *Program) *engine {
 	return e
 }
 
-// checkInvariants checks a transaction that writes keys, primary first. Its outcome is read from decided.
+// checkInvariants checks a transaction that writes keys, primary first. The transaction's outcome is read from the
+// engine decided.
 func (s *slot) checkInvariants(e, decided *engine, keys []string) string {
 	c := s.client
 	primary := decided.committed(keys[0], c.start)
@@ -187,8 +188,9 @@ func (x *Explorer) checkCachedStatuses(s *state, facts []ports.Fact) string {
 // each transaction must be committed on all of its keys or on none, and each read must have returned the visible
 // version.
 func (x *Explorer) checkTerminal(s *state) string {
-	// BatchRollback writes no record next to a commit record of the same timestamp, so that a late prewrite can still
-	// lock the key. Only timestamps that stores choose can coincide in this way.
+	// Locks may remain after one-phase or async commits even without faults. BatchRollback writes no record next to a
+	// commit record of the same timestamp, so a late prewrite can still lock the key. Only timestamps that stores choose
+	// can coincide in this way.
 	tidy := !x.fast && s.spent[Lose]+s.spent[Duplicate]+s.spent[Crash]+s.spent[Late] == 0
 	if l := s.engine.locks; len(l) > 0 && tidy {
 		return fmt.Sprintf("%s has ended and left its lock on %s", tsName(l[0].start), l[0].key)

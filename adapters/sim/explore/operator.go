@@ -10,8 +10,8 @@ import (
 )
 
 // An operator is a client without a transaction. Its first step reads the lock on a key. At any later time it aborts
-// the lock's transaction (core/lock.Inquiry) through the primary that it saw, which the transaction may have abandoned
-// by then.
+// the lock's transaction (core/lock.Inquiry) through the primary that the lock named. The transaction may have
+// abandoned that primary by then.
 
 // target identifies a transaction by the start_ts and primary in one of its locks. The zero value means no transaction.
 type target struct {

@@ -23,7 +23,7 @@ func (k OpKind) lockOptions() (pessimistic.LockOptions, bool) {
 }
 
 // session returns the client's session for modification. It clones the session on first use, because earlier states
-// share it.
+// share the session.
 func (t *transition) session() *pessimistic.Session {
 	if !t.ownsSession {
 		s := &pessimistic.Session{}

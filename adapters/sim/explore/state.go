@@ -381,7 +381,7 @@ func (x *Explorer) apply(s *state, st step) string {
 	case stepTransfer:
 		s.spent[Transfer]++
 		s.layout = x.transfer(s.layout, item)
-		// A new leader gets its max_ts from PD, which is above all read timestamps on the old leader.
+		// A new leader gets its max_ts from PD. That timestamp is above all read timestamps on the old leader.
 		leader, _ := s.layout.regions[item].Peer(s.layout.regions[item].Leader)
 		x.updateMaxTS(s, leader.Store, s.now())
 	case stepForget:

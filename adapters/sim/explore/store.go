@@ -37,7 +37,7 @@ type lockInfo struct {
 	key, primary       string
 	start, minCommitTS ports.Timestamp
 	ttl                uint64
-	// pessimistic is set for a pessimistic lock, and forced if it was locked with conflict.
+	// pessimistic is set for a pessimistic lock, and forced is set if the key was locked with conflict.
 	pessimistic, forced bool
 }
 

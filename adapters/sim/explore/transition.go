@@ -102,7 +102,8 @@ type transition struct {
 	edge  *edge
 	queue []queuedEvent
 	out   sm.Effects
-	// stepped is set once the client's machines have been cloned for this step, and ownsSession once its session has.
+	// stepped is set once the client's machines have been cloned for this step, and ownsSession is set once the client's
+	// session has been cloned.
 	stepped, ownsSession bool
 }
 
@@ -347,7 +348,7 @@ func (t *transition) lookUp(ask *ports.Ask) ports.Event {
 func (t *transition) learn(f *ports.Fact) {
 	switch f.Kind {
 	case ports.FactEpoch, ports.FactLeader:
-		// Stores report the truth, so the region cache adopts the current regions.
+		// A store's report is always correct, so the region cache adopts the current regions.
 		t.edge.readRegions, t.c.layout = true, t.world
 	case ports.FactTxn:
 		t.edge.statuses = append(t.edge.statuses, *f)
