@@ -14,8 +14,8 @@ type Event interface {
 type eventQueue struct {
 	sequence uint64
 	heap     []queuedEvent
-	// heapMin caches the time of the heap's first event, if there is one. It is read for every event, while the heap is
-	// rarely accessed.
+	// heapMin caches the time of the heap's first event, if there is one. The cache saves time, because every event needs
+	// this value and few events need the heap itself.
 	heapMin ports.Instant
 	wheel   wheel
 }

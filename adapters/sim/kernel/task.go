@@ -76,7 +76,7 @@ func (t *Task) finish() {
 // Current returns the running task, or nil if no task is running.
 func (k *Kernel) Current() *Task { return k.running }
 
-// Park suspends the task until Unpark is called. Only the task itself may call it. If the simulation is closed in the
+// Park suspends the task until Unpark is called. Only the task itself may call Park. If the simulation is closed in the
 // meantime, Park does not return: it unwinds the task with a panic that [Kernel.Go] recovers.
 func (t *Task) Park() {
 	if t.wakePending {

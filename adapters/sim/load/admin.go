@@ -110,7 +110,7 @@ func (l *AdminLoad) Step(t *Task) error {
 	return err
 }
 
-// fill writes the initial values of the area and its fences.
+// fill writes the initial values of the area and of its two adjacent keys (the fences).
 func (a *area) fill(ctx context.Context) error {
 	return a.t.DB.Update(ctx, func(_ context.Context, tx *app.Txn) error {
 		for _, k := range a.fences() {
@@ -278,8 +278,8 @@ func (a *area) change(ctx context.Context) (err error) {
 	})
 }
 
-// compare checks the newest stored versions of the area against want, and checks the fences. Leftover locks of the
-// step's commits count as committed.
+// compare checks the newest stored versions of the area against want, and checks the two adjacent keys (the fences).
+// Leftover locks of the step's commits count as committed.
 func (a *area) compare(after string, want map[string]string) {
 	for i := range areaKeys + 3 {
 		k := a.key(i)

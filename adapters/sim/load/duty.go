@@ -13,8 +13,8 @@ import (
 
 // DutyLoad stores pairs of doctors, at least one of whom must always be on call. A doctor goes off call only if the
 // other is on call, and locks the other's key. An optimistic transaction detects a change of that key at commit, and a
-// pessimistic transaction prevents it. Some pessimistic transactions sleep for seconds between their two locks, but
-// only while faults are injected.
+// pessimistic transaction prevents the change. Some pessimistic transactions sleep for seconds between their two locks,
+// but only while faults are injected.
 type DutyLoad struct {
 	resultLog
 	pairs int

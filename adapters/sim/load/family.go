@@ -114,8 +114,8 @@ func skipIfNotFound(err error) error {
 	return err
 }
 
-// deleteParent deletes a parent together with its children, or only if it has none. It locks the parent before it reads
-// the children.
+// deleteParent either deletes a parent together with its children, or deletes a parent only if it has no children. The
+// parent is locked before the children are read.
 func (f *FamilyLoad) deleteParent(ctx context.Context, t *Task, e recordedTxn, i, variant int) error {
 	k := []byte(parent(i))
 	if variant > 0 {

@@ -28,8 +28,8 @@ func (x *IndexLoad) Name() string { return "index" }
 // Splits implements [Workload].
 func (x *IndexLoad) Splits() [][]byte { return [][]byte{[]byte("receipt/"), []byte("row/")} }
 
-// Setup implements [Workload]. It names all rows in one transaction, which pre-splits regions if it is large by the
-// client's limits.
+// Setup implements [Workload]. It names all rows in one transaction. If the client's limits classify that transaction
+// as large, its commit pre-splits regions.
 func (x *IndexLoad) Setup(ctx context.Context, db *app.Client) error {
 	return db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
 		for i := range x.rows {
@@ -63,7 +63,7 @@ func (x *IndexLoad) Step(t *Task) error {
 	return err
 }
 
-// rename gives a row another name, if no row has it.
+// rename gives a row another name, if no row has that name.
 func rename(ctx context.Context, tx *app.Txn, row, name string, variant int) error {
 	read := tx.Get
 	if variant%2 == 1 {

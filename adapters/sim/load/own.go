@@ -14,7 +14,7 @@ import (
 
 // OwnLoad checks that transactions read their own writes. Each transaction performs random puts, deletions, inserts,
 // savepoints, rollbacks to savepoints, and reads of every kind. A map that starts as the transaction's snapshot is the
-// model: each read must match it, and so must the committed data.
+// model: each read must match the map, and so must the committed data.
 type OwnLoad struct {
 	resultLog
 	keys  int
@@ -246,7 +246,8 @@ func (s *ownTxn) batchGet(ctx context.Context) error {
 	return nil
 }
 
-// scan scans a range in either direction, and may write during the scan. The scan must return the state at its start.
+// scan scans a range in either direction, and may write during the scan. The scan must return the state as of the start
+// of the scan.
 func (s *ownTxn) scan(ctx context.Context) error {
 	keys := s.load.all()
 	from := s.t.choose(len(keys))

@@ -10,8 +10,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// maxTTL is the longest TTL of a raw value. maxDelay limits how long after it was sent a request or its duplicate can
-// arrive.
+// maxTTL is the longest TTL of a raw value. maxDelay limits the time from the sending of a request to the arrival of
+// the request or its duplicate.
 const (
 	maxTTL   = 3 * time.Second
 	maxDelay = 10 * time.Second
@@ -106,8 +106,8 @@ func (r *rawValues) checkRead(key int, text string, began ports.Instant) {
 	}
 }
 
-// checkOwnRead checks a task's read of its own key with a TTL against its last write. Stores count whole seconds, so a
-// value may expire up to a second early.
+// checkOwnRead checks a task's read of its own key with a TTL against the task's last write. Stores count whole
+// seconds, so a value may expire up to a second early.
 func (r *rawValues) checkOwnRead(key int, text string, at ports.Instant) {
 	last := r.known[r.owned[key]]
 	switch {
@@ -119,7 +119,7 @@ func (r *rawValues) checkOwnRead(key int, text string, at ports.Instant) {
 	}
 }
 
-// checkTTL checks the remaining TTL of a task's own key against its last write.
+// checkTTL checks the remaining TTL of a task's own key against the task's last write.
 func (r *rawValues) checkTTL(key int, left time.Duration) {
 	last := r.known[r.owned[key]]
 	switch {

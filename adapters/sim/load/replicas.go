@@ -12,8 +12,9 @@ import (
 )
 
 // ReplicaLoad is a [RegisterLoad] whose transactions and snapshots use replica reads with every policy. These calls
-// must be linearizable, like leader reads. It also makes stale reads, which any replica may serve whose safe timestamp
-// is high enough. Reads are sometimes queued at a store, and some of them then move to another replica.
+// must be linearizable, like leader reads. The workload also makes stale reads. Any replica may serve a stale read if
+// the replica's safe timestamp is high enough. Reads are sometimes queued at a store, and some of them then move to
+// another replica.
 type ReplicaLoad struct{ *RegisterLoad }
 
 // NewReplicas returns the workload on the given number of keys, at least 2.
@@ -23,7 +24,7 @@ func NewReplicas(registers int) *ReplicaLoad { return &ReplicaLoad{NewRegister(r
 func (p *ReplicaLoad) Name() string { return "replicas" }
 
 // SafeTSInterval is the interval at which leaders advance the safe timestamp for stale reads. It is shorter than TiKV's
-// default, so that short runs reach it.
+// default, so that the safe timestamp advances even in short runs.
 const SafeTSInterval = 50 * time.Millisecond
 
 // Step implements [Workload].

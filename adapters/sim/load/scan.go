@@ -76,8 +76,8 @@ type pairWrite struct {
 	pair int
 	// If the pair exists, remove deletes it, and reinsert deletes it and inserts it again.
 	remove, reinsert bool
-	// probe is a pair whose left key the transaction inserts and deletes, which asserts that the key is absent. -1 means
-	// none.
+	// probe selects a pair for an existence check, or is -1. The transaction inserts and then deletes that pair's left
+	// key, and thereby asserts that the key is absent.
 	probe int
 	reads []check.Read
 }

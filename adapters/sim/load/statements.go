@@ -58,7 +58,8 @@ func (s *StatementsLoad) Step(t *Task) error {
 	if causal { // a causal commit need not be ordered after earlier acknowledged commits
 		s.history.Txns[len(s.history.Txns)-1].Closed = 0
 	}
-	// an aborted transaction may have lost a lock, so others could change the key
+	// An inconsistent read counts only after a commit. An aborted transaction may have lost a lock, so other transactions
+	// could change the key.
 	if done.Outcome == check.Committed && torn != "" {
 		s.violations = append(s.violations, torn)
 	}

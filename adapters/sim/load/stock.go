@@ -67,8 +67,9 @@ func (s *StockLoad) Step(t *Task) error {
 	return err
 }
 
-// take reads counters in one of several ways. Either no other transaction may change them until this transaction
-// finishes, or its commit must fail. A call that failed to lock is often retried with a longer lock wait timeout.
+// take reads counters in one of several ways. If another transaction changes these counters before this transaction
+// finishes, this transaction's commit must fail. A call that failed to lock is often retried with a longer lock wait
+// timeout.
 func take(ctx context.Context, t *Task, tx *app.Txn, variant int, items []string) (map[string]int, error) {
 	counts := map[string]int{}
 	retry := t.choose(2) == 0

@@ -10,7 +10,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// SwapLoad runs compare-and-swap on raw keys, concurrently with single and batch writes, in atomic mode, which
+// SwapLoad runs compare-and-swap on raw keys, concurrently with single and batch writes. It uses atomic mode, which
 // guarantees linearizability. Every value but the empty one is written only once, so that a value that reappears is
 // detected.
 type SwapLoad struct {
@@ -102,8 +102,8 @@ func (r *SwapLoad) recordSeen(value string, at ports.Instant) {
 	}
 }
 
-// write unconditionally puts or deletes the register of op, or puts it and the next register in a batch. Like a swap,
-// the write is recorded as unknown until it returns.
+// write unconditionally puts or deletes the register of op, or puts that register and the next register in a batch.
+// Like a swap, the write is recorded as unknown until it returns.
 func (r *SwapLoad) write(ctx context.Context, t *Task, raw *app.Raw, op RegisterOp) error {
 	op.Kind, op.Found, op.Unknown, op.Began = RegisterWrite, "", true, t.World.Now()
 	at, how := len(r.Ops), t.choose(4)
@@ -151,8 +151,8 @@ func (r *SwapLoad) value(t *Task, register int) string {
 	return t.unique()
 }
 
-// swap replaces the value that was read. It is recorded as unknown until it returns, because a client that crashes
-// meanwhile may have written.
+// swap replaces the value that was read. The swap is recorded as unknown until it returns, because a client that
+// crashes meanwhile may have written.
 func (r *SwapLoad) swap(ctx context.Context, t *Task, raw *app.Raw, op RegisterOp) error {
 	op.Kind, op.Old, op.New, op.Began = RegisterSwap, op.Found, r.value(t, op.Register), t.World.Now()
 	op.Found, op.Unknown = "", true

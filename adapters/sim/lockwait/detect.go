@@ -37,7 +37,7 @@ func (w *Waits) detector() *store.Store {
 }
 
 // sendToDetector delivers a message from s to the deadlock detector and runs f there. The message is lost if there is
-// no detector, if it is unreachable, or if it moves before the message arrives. The wait then ends by timeout
+// no detector, or if the detector is unreachable or moves before the message arrives. The wait then ends by timeout
 // (Detector::handle_detect).
 func (w *Waits) sendToDetector(s *store.Store, f func(to *store.Store)) {
 	to := w.detector()

@@ -13,15 +13,17 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// AtStore holds the requests that wait for locks at one store. Only that store wakes them. If it loses the leadership
-// of their region, they wait until they time out (src/server/lock_manager/waiter_manager.rs: Waiter).
+// AtStore holds the requests that wait for locks at one store. Only that store wakes them. If the store loses the
+// leadership of their region, the requests wait until they time out (src/server/lock_manager/waiter_manager.rs:
+// Waiter).
 type AtStore struct {
 	Queues mvcc.WaitQueues
 	// blocked is set if the most recently executed request must wait for a lock.
 	blocked bool
 	// List is in the order in which the waits began.
 	List []*Wait
-	// Reported is the arrival time of the store's last message to the deadlock detector. It keeps these messages in order.
+	// Reported is the arrival time of the store's last message to the deadlock detector. Later messages never arrive
+	// before this time.
 	Reported ports.Instant
 }
 
@@ -95,7 +97,7 @@ func (w *Waits) Park(c *network.Call, s *store.Store, duplicate bool, key []byte
 	w.At(s).Queues.Push(l.waiter)
 	s.Plan(w.Kernel, w.Now().Add(waitTimeout(q)), func() { w.onWaitTimeout(s, l) })
 	if !q.IsFirstLock {
-		// The first lock of a transaction cannot be part of a cycle.
+		// Only later locks need deadlock detection, because the first lock of a transaction cannot be part of a cycle.
 		w.detect(s, l)
 	}
 }
@@ -279,7 +281,7 @@ func (w *Waits) scheduleDelayedWakeUp(s *store.Store, a mvcc.Alarm) {
 }
 
 // updateLockHolder updates the waiters on a key that another transaction has locked. Only ForceLock requests repeat
-// deadlock detection, because the clients of the others will retry (lock_waiting_queue.rs: update_lock_wait;
+// deadlock detection, because the clients of the other waiters will retry (lock_waiting_queue.rs: update_lock_wait;
 // waiter_manager.rs: handle_update_wait_for).
 func (w *Waits) updateLockHolder(s *store.Store, key []byte) {
 	lock := w.Engine.Lock(key)

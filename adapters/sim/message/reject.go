@@ -4,8 +4,8 @@ import "github.com/tikvx/tikvx/ports"
 
 // Refuse sets the error for a request that fails the API version checks. It returns false, and changes nothing, for a
 // command that TiKV does not check. TiKV checks only raw commands and the commands that can start a transaction,
-// because the other commands depend on these. A reply with a key error gets abort as its message, and a reply with an
-// error string gets text (src/storage/errors.rs: ErrorInner).
+// because the other commands depend on the checked commands. A reply with a key error gets abort as its message, and a
+// reply with an error string gets text (src/storage/errors.rs: ErrorInner).
 func (b *Reply) Refuse(abort, text string) bool {
 	err := ports.KeyError{Kind: ports.KeyAbort, Text: abort}
 	switch r := b.Reply.(type) {

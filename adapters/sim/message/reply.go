@@ -14,7 +14,7 @@ type Reply struct {
 	// The fields that every reply needs come first, so that most replies touch few cache lines.
 	pool  *Pool
 	Reply ports.Reply
-	// memory holds the reply's byte strings. When it is full, it moves to fullChunks and a larger chunk replaces it.
+	// memory holds the reply's byte strings. A full chunk moves to fullChunks, and a larger chunk takes its place.
 	memory []byte
 	// Locked is how long the request waited for a lock.
 	Locked time.Duration

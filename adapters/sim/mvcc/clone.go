@@ -16,7 +16,7 @@ func (e *Engine) Clone() *Engine {
 	return c
 }
 
-// owner identifies, by its address, the map that may modify an entry in place.
+// owner marks the entries that one map may modify in place. Owners are compared by address.
 type owner struct{ _ byte }
 
 // clone returns a copy-on-write copy of the map. Afterwards both maps must modify entries only through mutable.

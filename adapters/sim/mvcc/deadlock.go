@@ -148,7 +148,7 @@ func (d *Detector) find(waiter, holder ports.Timestamp) *edge {
 }
 
 // Deadlock returns the error for a request whose wait would close a cycle. The deadlock key hash comes from the second
-// to last wait in chain. It identifies the key that the requesting transaction must release to unblock another
+// to last wait in chain. The hash identifies the key that the requesting transaction must release to unblock another
 // transaction (deadlock.rs: do_detect; src/storage/errors.rs: extract_key_error).
 func Deadlock(chain []ports.WaitFor) *ports.KeyError {
 	last := &chain[len(chain)-1]

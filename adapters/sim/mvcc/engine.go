@@ -4,7 +4,8 @@ import "github.com/tikvx/tikvx/ports"
 
 // Engine stores transactional and raw data. The zero Engine is empty. It is not safe for concurrent use.
 //
-// The keys and values in replies belong to the engine. It never modifies them, and callers must not either.
+// The keys and values in replies belong to the engine. The engine never modifies them, and callers must not modify them
+// either.
 type Engine struct {
 	keys orderedMap[columns]
 	raw  [rawFamilies]orderedMap[rawValue]
@@ -67,7 +68,7 @@ func (e *Engine) begin() *batch {
 }
 
 // entry returns a key's entry. For an unknown key it returns a new entry, which [Engine.apply] inserts if the command
-// modifies it.
+// modifies the entry.
 func (e *Engine) entry(key []byte) *entry[columns] {
 	if found := e.keys.get(key); found != nil {
 		return found

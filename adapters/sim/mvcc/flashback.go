@@ -29,7 +29,7 @@ func (e *Engine) PrepareFlashback(q *ports.PrepareFlashbackToVersionRequest, x E
 	if first == nil || first.value.lock != nil {
 		return
 	}
-	// TiKV uses the encoded key as the primary. No key matches it, so a rollback of this lock is unprotected.
+	// TiKV uses the encoded key as the primary. No key matches that primary, so a rollback of this lock is unprotected.
 	l := Lock{Kind: ports.KindDelete, Primary: AppendEncoded(nil, first.key), StartTS: q.StartTS, TxnSize: 1}
 	if w := first.value.visible(q.Version); w != nil {
 		l.Kind, l.Value = ports.KindPut, w.Value
@@ -84,8 +84,8 @@ func (e *Engine) BeginFlashback(q *ports.FlashbackToVersionRequest, x Extent, in
 	return true
 }
 
-// restore writes the target version's value for each key that changed after that version, except for first. If onlyOne
-// is set, it stops after one key. It reports whether it wrote any key.
+// restore writes the target version's value for each key that changed after that version, except for the entry first.
+// If onlyOne is set, it stops after one key. It reports whether it wrote any key.
 func (e *Engine) restore(
 	b *batch, q *ports.FlashbackToVersionRequest, x Extent, first *entry[columns], onlyOne bool,
 ) (wrote bool) {

@@ -8,8 +8,9 @@ import (
 
 // Collect drops the extent's obsolete write records at or below the safe point, and returns their number
 // (src/server/gc_worker/compaction_filter.rs: do_filter). It keeps each key's newest version at or below the safe
-// point. If deletions is set, it also drops that version if it is a Delete. TiKV does so later, once no older version
-// remains (txn/actions/gc.rs). Lock and Rollback records are dropped, even protected ones. Locks are kept.
+// point. If deletions is set, Collect also drops that version if the version is a Delete. TiKV drops such a Delete
+// later, once no older version remains (txn/actions/gc.rs). Lock and Rollback records are dropped, even protected ones.
+// Locks are kept.
 //
 // Afterwards a read below the safe point may miss versions. A late request of a transaction that old no longer detects
 // write conflicts or its own rollback.

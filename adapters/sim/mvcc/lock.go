@@ -144,7 +144,7 @@ func (k *keyLock) run() *ports.KeyError {
 		}
 		return nil
 	}
-	k.put(k.conflict != nil)
+	k.writeLock(k.conflict != nil)
 	return nil
 }
 
@@ -178,11 +178,11 @@ func (k *keyLock) handleExisting(l *Lock) (done bool, err *ports.KeyError) {
 // handle_existing_shared_lock).
 func (k *keyLock) handleOwnShared(l *Lock) {
 	if k.forUpdateTS > l.ForUpdateTS {
-		k.put(l.WithConflict)
+		k.writeLock(l.WithConflict)
 	}
 }
 
-// handleExclusive handles an existing exclusive lock. The request succeeds only if that is the transaction's own
+// handleExclusive handles an existing exclusive lock. The request succeeds only if that lock is the transaction's own
 // pessimistic lock (acquire_pessimistic_lock.rs: handle_existing_exclusive_lock).
 func (k *keyLock) handleExclusive(l *Lock) *ports.KeyError {
 	switch {
@@ -203,7 +203,7 @@ func (k *keyLock) handleExclusive(l *Lock) *ports.KeyError {
 		return alreadyExists(k.entry.key)
 	}
 	if k.forUpdateTS > l.ForUpdateTS {
-		k.put(l.WithConflict)
+		k.writeLock(l.WithConflict)
 	}
 	return nil
 }
@@ -234,7 +234,7 @@ func (k *keyLock) checkWrites(newest *Write) *ports.KeyError {
 	return nil
 }
 
-func (k *keyLock) put(withConflict bool) {
+func (k *keyLock) writeLock(withConflict bool) {
 	l := Lock{
 		Kind: ports.KindPessimisticLock, Primary: k.primary, StartTS: k.req.StartTS, TTL: k.req.TTL,
 		ForUpdateTS: k.forUpdateTS, MinCommitTS: k.req.MinCommitTS, WithConflict: withConflict,

@@ -2,7 +2,7 @@ package mvcc
 
 import "github.com/tikvx/tikvx/ports"
 
-// MemoryLock is the lock of a prewrite that has calculated its min_commit_ts but is not applied yet. It is in the
+// MemoryLock is the lock of a prewrite that has calculated its min_commit_ts but is not applied yet. The lock is in the
 // leader's in-memory lock table, which reads check before they read the data (components/concurrency_manager).
 type MemoryLock struct {
 	Key []byte

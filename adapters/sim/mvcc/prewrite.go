@@ -323,7 +323,8 @@ func (k *keyPrewrite) lockNotFound(reason string) *ports.KeyError {
 }
 
 // skipsConstraintCheck reports whether the check for newer versions is skipped. A retried prewrite of a key without a
-// pessimistic lock does check, so that it does not rewrite a committed key (prewrite.rs: skip_constraint_check).
+// pessimistic lock never skips the check, so that the retry does not rewrite a committed key (prewrite.rs:
+// skip_constraint_check).
 func (k *keyPrewrite) skipsConstraintCheck() bool {
 	switch {
 	case !k.pessimistic():
@@ -363,8 +364,8 @@ func (k *keyPrewrite) checkNewerVersion() (*Write, *ports.KeyError) {
 	return nil, nil
 }
 
-// checkAssertion checks the mutation's assertion against the newest write record w. If that record was not read, it
-// checks only at the strict assertion level (prewrite.rs: check_assertion).
+// checkAssertion checks the mutation's assertion against the newest write record w. If that record was not read, the
+// assertion is checked only at the strict assertion level (prewrite.rs: check_assertion).
 func (k *keyPrewrite) checkAssertion(w *Write, read bool) *ports.KeyError {
 	wanted, level := k.mutation.Assertion, k.req.AssertionLevel
 	if wanted == ports.AssertNothing || level == ports.AssertionsOff || level != ports.AssertionsStrict && !read {
@@ -432,8 +433,8 @@ func (k *keyPrewrite) writeLock() (ports.Timestamp, *ports.KeyError) {
 }
 
 // calculateMinCommitTS returns the lock's min_commit_ts. It is above the store's max_ts and the request's
-// for_update_ts, which can be lower than the for_update_ts of a lock taken with conflict (prewrite.rs:
-// async_commit_timestamps).
+// for_update_ts. The request's for_update_ts can be lower than the for_update_ts of a lock taken with conflict
+// (prewrite.rs: async_commit_timestamps).
 func (k *keyPrewrite) calculateMinCommitTS() (ports.Timestamp, *ports.KeyError) {
 	ts := max(k.lockMinCommitTS, max(k.state.MaxTS, k.req.StartTS, k.req.ForUpdateTS)+1)
 	if k.req.MaxCommitTS != 0 && ts > k.req.MaxCommitTS {

@@ -25,8 +25,8 @@ func (v *rawValue) alive(now uint64) bool { return v.expires == 0 || v.expires >
 
 // Raw is a view of an engine's raw data at one time. TTLs use the store's clock, in Unix seconds
 // (components/api_version/src/api_v1ttl.rs, components/engine_traits/src/raw_ttl.rs). Raw implements API v1 with TTL.
-// API v2 also keeps timestamps and writes tombstones, which reads do not show. It has only the default column family,
-// which its requests do not name.
+// API v2 also keeps timestamps and writes tombstones, which reads do not show. API v2 has only the default column
+// family, and its requests do not name a column family.
 type Raw struct {
 	engine *Engine
 	now    uint64

@@ -26,8 +26,8 @@ func (r Raw) BatchScan(req *ports.RawBatchScanRequest, x Extent, reply *ports.Ra
 	}
 }
 
-// effectiveRange returns the i-th range to scan. If the range is unbounded in the scan's direction, it ends where the
-// next range begins.
+// effectiveRange returns the i-th range to scan. If the range is unbounded in the scan's direction, the range ends
+// where the next range begins.
 func effectiveRange(req *ports.RawBatchScanRequest, i int) ports.KeyRange {
 	span := req.Ranges[i]
 	switch last := i+1 == len(req.Ranges); {

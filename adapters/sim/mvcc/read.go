@@ -152,7 +152,7 @@ func (e *Engine) BatchGet(keys [][]byte, s *Snapshot, reply *ports.BatchGetReply
 	}
 }
 
-// toPair converts one key's result to a pair. An error pair has no key, because the error contains it
+// toPair converts one key's result to a pair. An error pair has no key, because the error contains the key
 // (src/storage/errors.rs: entry_result_to_kv_pair).
 func toPair(key []byte, v readResult, err *ports.KeyError) ports.Pair {
 	if err != nil {
@@ -208,7 +208,7 @@ func (x Extent) reachesStart(key []byte) bool { return compareEncoded(key, x.Sta
 // reachesEnd reports whether a transactional key is at or after the extent's end.
 func (x Extent) reachesEnd(key []byte) bool { return len(x.End) > 0 && compareEncoded(key, x.End) >= 0 }
 
-// scanForward calls visit for the entries in the range and the region, in ascending order, until it returns false.
+// scanForward calls visit for the entries in the range and the region, in ascending order, until visit returns false.
 // atStart must report whether a key is at or after the region's start.
 func scanForward[T any](
 	o *orderedMap[T], r ports.KeyRange, inRegion func([]byte) bool, atStart func([]byte) bool, visit func(*entry[T]) bool,

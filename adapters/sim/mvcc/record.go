@@ -13,7 +13,7 @@ type Lock struct {
 	AsyncCommit bool
 	// WithConflict marks a pessimistic lock that was acquired despite a newer version.
 	WithConflict bool
-	// forEachInMemoryLock marks an in-memory pessimistic lock, which is not replicated.
+	// inMemory marks an in-memory pessimistic lock, which is not replicated.
 	inMemory bool
 
 	Primary                           []byte

@@ -50,8 +50,8 @@ func (e *Engine) ResolveLock(
 	return known
 }
 
-// SecondResolved returns the second key of an extent whose lock a request without keys would remove, nil if there is
-// none.
+// SecondResolved returns the second key in the extent whose lock a ResolveLock request without keys would remove. It
+// returns nil if there is no such key.
 func (e *Engine) SecondResolved(req *ports.ResolveLockRequest, x Extent) (second []byte) {
 	n := 0
 	e.scanLocks(x, func(at *entry[columns]) bool {

@@ -38,8 +38,8 @@ func cleanup(b *batch, at *entry[columns], start ports.Timestamp) *ports.KeyErro
 	return nil
 }
 
-// rollbackLock replaces a transaction's own lock by a rollback record, which is protected on the primary and on flushed
-// keys (txn/actions/check_txn_status.rs: rollback_lock).
+// rollbackLock replaces a transaction's own lock by a rollback record. The record is protected on the primary and on
+// flushed keys (txn/actions/check_txn_status.rs: rollback_lock).
 func rollbackLock(b *batch, at *entry[columns], l *Lock) {
 	record := at.value.commitRecord(l.StartTS)
 	if record.committed() {
@@ -49,8 +49,8 @@ func rollbackLock(b *batch, at *entry[columns], l *Lock) {
 	if record.write == nil && !record.rolledBack {
 		// A shared lock is never a primary (rollback_shared_lock).
 		primary := !at.value.lock.isShared() && string(at.key) == string(l.Primary)
-		// A flushed key is protected too: a late flush could lock it again, and be checked against other transactions' newer
-		// writes.
+		// A flushed key's rollback is protected too. Otherwise a late flush could lock the key again, and be checked against
+		// other transactions' newer writes.
 		writeRollback(b, at, l.StartTS, primary || l.generation > 0, record.overlapped)
 		collapse(b, at, l.StartTS)
 	}
@@ -83,8 +83,8 @@ func writeRollback(b *batch, at *entry[columns], start ports.Timestamp, protecte
 	}
 }
 
-// collapse removes the rollback record before start, unless it is protected
-// (check_txn_status.rs: collapse_prev_rollback).
+// collapse removes the rollback record before start, unless that record is protected (check_txn_status.rs:
+// collapse_prev_rollback).
 func collapse(b *batch, at *entry[columns], start ports.Timestamp) {
 	i := at.value.newest(start)
 	if i < 0 {
@@ -95,8 +95,8 @@ func collapse(b *batch, at *entry[columns], start ports.Timestamp) {
 	}
 }
 
-// markRollback notes a protected rollback in the async-commit lock of another transaction, whose calculated commit
-// timestamp could overwrite it (mvcc/txn.rs: mark_rollback_on_mismatching_lock).
+// markRollback records a protected rollback in another transaction's async-commit lock, because that transaction's
+// commit record could overwrite the rollback record (mvcc/txn.rs: mark_rollback_on_mismatching_lock).
 func markRollback(b *batch, at *entry[columns], start ports.Timestamp) {
 	l := *at.value.lock
 	if start < l.MinCommitTS || !l.AsyncCommit {
@@ -106,8 +106,8 @@ func markRollback(b *batch, at *entry[columns], start ports.Timestamp) {
 	b.putLock(at, &l)
 }
 
-// PessimisticRollback releases pessimistic locks of a transaction that are not newer than ForUpdateTS: those of the
-// given keys, or, with no keys, all in the extent (txn/commands/pessimistic_rollback.rs and its read phase).
+// PessimisticRollback releases a transaction's pessimistic locks that are not newer than ForUpdateTS. It covers the
+// given keys, or the whole extent if the request has no keys (txn/commands/pessimistic_rollback.rs and its read phase).
 func (e *Engine) PessimisticRollback(
 	req *ports.PessimisticRollbackRequest, x Extent, reply *ports.PessimisticRollbackReply,
 ) {

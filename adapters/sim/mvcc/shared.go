@@ -101,8 +101,8 @@ func (k *keyPrewrite) lockToCheck(l *Lock) (*Lock, *ports.KeyError) {
 	return own, nil
 }
 
-// putLock adds the mutation's lock to the batch, as a member if the key has a shared lock. A shared lock rejects 1PC
-// and async commit, unless this key has made the batch fall back to 2PC (prewrite.rs: write_lock).
+// putLock adds the mutation's lock to the batch, as a member if the key has a shared lock. 1PC and async commit are
+// rejected on a shared lock. The exception is a key that has made the batch fall back to 2PC (prewrite.rs: write_lock).
 func (k *keyPrewrite) putLock(l *Lock, noFallback bool) *ports.KeyError {
 	switch {
 	case !k.entry.value.lock.isShared():

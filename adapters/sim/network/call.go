@@ -29,8 +29,8 @@ type Call struct {
 	Verb ports.Verb
 	// sent is set once the request has been written to the connection.
 	sent bool
-	// Underway is set while the original request has not been executed yet. Duplicates run after it, because only the
-	// first execution sends a reply.
+	// Underway is set while the original request has not been executed yet. Duplicates run after the original, because
+	// only the first execution sends a reply.
 	Underway bool
 	// Decided is set once duplicates of the request must no longer take effect.
 	Decided bool
@@ -189,7 +189,7 @@ func (n *Network) maybeDuplicate(c *Call, at ports.Instant) {
 	}
 }
 
-// Limit schedules the call's deadline. It is called only when the reply may arrive too late.
+// Limit schedules the call's deadline. Limit is called only when the reply may arrive too late.
 func (n *Network) Limit(c *Call) {
 	if !c.deadlineScheduled && c.deadline != ports.Never {
 		c.deadlineScheduled = true

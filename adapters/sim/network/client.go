@@ -108,7 +108,7 @@ func (c *Client) Probe(to ports.Endpoint, deadline ports.Instant, tok ports.Tok,
 	}
 }
 
-// newQuery registers an in-flight query, which gets exactly one result.
+// newQuery registers an in-flight query. Each query gets exactly one result.
 func (c *Client) newQuery(deadline ports.Instant, tok ports.Tok, sink ports.Sink) *pendingQuery {
 	q := c.network.queries.Take()
 	q.client, q.deadline, q.tok, q.sink, q.index, q.refs = c, deadline, tok, sink, len(c.queries), 1

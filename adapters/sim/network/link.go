@@ -9,7 +9,7 @@ import (
 )
 
 // link is the connection of a client to an address. Requests and replies keep their order on it, but a store may
-// execute in another order.
+// execute the requests in another order.
 type link struct {
 	client  *Client
 	address string
@@ -21,7 +21,8 @@ type link struct {
 	requestArrival, replyArrival ports.Instant
 	// blockedUntil is the end of a network partition between the client and the store.
 	blockedUntil ports.Instant
-	// listener caches the store that runs at the address, or nil. It is valid while topologyGen equals the network's.
+	// listener caches the store that runs at the address, or nil. It is valid while topologyGen equals the network's
+	// topologyGen.
 	listener    *store.Store
 	topologyGen uint64
 }

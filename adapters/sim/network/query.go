@@ -69,7 +69,7 @@ func (n *Network) scheduleQuery(q *pendingQuery, at ports.Instant, kind querySte
 	return h
 }
 
-// failQuery schedules the failure of a query. It has no effect if the query has a result by then.
+// failQuery schedules the failure of a query. The failure has no effect if the query has a result by then.
 func (n *Network) failQuery(q *pendingQuery, at ports.Instant, cause ports.CauseKind) {
 	if at == ports.Never {
 		return
@@ -231,7 +231,7 @@ func (h *queryStep) Happen() {
 // onAdminRequest executes an admin request in PD. The response may still miss the deadline.
 func (n *Network) onAdminRequest(q *pendingQuery) {
 	// Without GC states, one GC operation takes several requests. The delay lets other clients' requests interleave with
-	// them.
+	// these requests.
 	if q.admin.Kind.ServiceGC() && !q.delayed && n.Fault(choose.SiteOracleSlow, choose.FaultOracleSlow) {
 		q.delayed = true
 		n.scheduleQuery(q, min(q.deadline, n.Now()+kernel.SlowTime*ports.Instant(1+n.Choose(choose.SiteOutage, 12))),

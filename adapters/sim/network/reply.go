@@ -10,8 +10,8 @@ import (
 // Conclude sends the reply of an executed request, unless the call has ended.
 func (n *Network) Conclude(c *Call, b *message.Reply, duplicate bool) {
 	// A duplicate must not take effect after a region error that proves the request was not applied. Real transports never
-	// execute a request twice. TiKV's transactional commands are idempotent and tolerate duplicates anyway. Raw writes do
-	// not, and neither does a rejected async commit or 1PC prewrite.
+	// execute a request twice. TiKV's transactional commands are idempotent and tolerate duplicates anyway. Raw writes and
+	// rejected async commit or 1PC prewrites do not tolerate duplicates.
 	f := b.Reply.Region()
 	once := c.Verb.Raw()
 	if q, ok := c.Request.(*ports.PrewriteRequest); ok && (q.UseAsyncCommit || q.TryOnePC) {
@@ -25,7 +25,7 @@ func (n *Network) Conclude(c *Call, b *message.Reply, duplicate bool) {
 	n.sendReply(c, b)
 }
 
-// Seal copies the data that a reply refers to. With shared replies that data never changes, so no copy is made.
+// Seal copies the data that a reply refers to. After [Network.Share] that data never changes, so Seal makes no copy.
 func (n *Network) Seal(b *message.Reply) {
 	if !n.shared {
 		b.Seal()

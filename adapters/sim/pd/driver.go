@@ -27,11 +27,12 @@ type Driver struct {
 	lastTS ports.Timestamp
 	// snapshots holds the recent versions of PD's region and store metadata, newest last.
 	snapshots []metaSnapshot
-	// unresponsive makes PD ignore requests. restarting makes PD refuse them, because it has no leader.
+	// unresponsive makes PD ignore requests. restarting makes PD refuse requests, because PD has no leader.
 	unresponsive, restarting bool
 	// followerSnapshot is the metadata of lagging PD followers, or nil if they are up to date.
 	followerSnapshot *metaSnapshot
-	// outageGen and lagGen number the outages and lags, so that an earlier one's timer does not end a later one.
+	// outageGen and lagGen number the outages and lags, so that the timer of an earlier outage or lag does not end a later
+	// outage or lag.
 	outageGen, lagGen uint64
 	// heartbeatPending is set while a region heartbeat is in flight.
 	heartbeatPending bool
@@ -53,7 +54,7 @@ type Driver struct {
 	hotUntil map[ports.RegionID]ports.Instant
 }
 
-// Config is the part of the cluster configuration that PD uses. The fields have the same meaning as there.
+// Config is the part of the cluster configuration that PD uses. The fields have the same meaning as in package sim.
 type Config struct {
 	Epoch                      int64
 	GCLife                     time.Duration

@@ -16,7 +16,7 @@ type gcState struct {
 }
 
 // stateFor returns the GC state that applies to a keyspace, or nil and the reason for the rejection. A keyspace without
-// keyspace-level GC uses the null keyspace's state, but may not manage it (redirectKeyspace).
+// keyspace-level GC uses the null keyspace's state, but may not manage that state (redirectKeyspace).
 func (d *Driver) stateFor(id ports.KeyspaceID, manage bool) (*gcState, ports.AdminRefusal) {
 	if id <= maxKeyspace {
 		switch k := d.keyspaceByID(id); {
@@ -93,7 +93,7 @@ func (d *Driver) getGCState(req *ports.AdminRequest, a *ports.AdminReply) {
 }
 
 // advanceTxnSafePoint advances the txn safe point towards req.TS, up to the lowest barrier. The safe point never
-// decreases, even if a barrier is below it.
+// decreases, even if a barrier is below the current safe point.
 func (d *Driver) advanceTxnSafePoint(req *ports.AdminRequest, a *ports.AdminReply) {
 	s, rejection := d.stateFor(req.Keyspace, true)
 	switch {
@@ -193,8 +193,8 @@ func (d *Driver) deleteBarrier(req *ports.AdminRequest, a *ports.AdminReply) {
 	}
 }
 
-// setGlobalBarrier sets a global GC barrier, unless the txn safe point of an enabled keyspace has passed it. No name is
-// reserved.
+// setGlobalBarrier sets a global GC barrier, unless the txn safe point of an enabled keyspace has passed the barrier's
+// timestamp. No name is reserved.
 func (d *Driver) setGlobalBarrier(req *ports.AdminRequest, a *ports.AdminReply) {
 	switch {
 	case req.TTL <= 0 || req.Name == "":

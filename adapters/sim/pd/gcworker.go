@@ -55,9 +55,9 @@ func (d *Driver) CollectLater() {
 	}
 }
 
-// gcSafePointDelay is the time that the GC worker waits between advancing the txn safe point and the GC safe point. It
-// lets clients see the new txn safe point before data is deleted (tidb: store/gcworker waits for 100 s, a sixth of the
-// default GC life time).
+// gcSafePointDelay is the time that the GC worker waits between advancing the txn safe point and the GC safe point. The
+// delay lets clients see the new txn safe point before data is deleted (tidb: store/gcworker waits for 100 s, a sixth
+// of the default GC life time).
 func (d *Driver) gcSafePointDelay() time.Duration { return min(d.config.GCLife/6, 100*time.Second) }
 
 // runGCRound advances the txn safe point as far as allowed, and schedules the GC safe point to follow.

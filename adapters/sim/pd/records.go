@@ -57,8 +57,8 @@ func (d *Driver) applyHeartbeats(known Regions, reported []ports.Region) Regions
 }
 
 // electNewLeader makes another PD member the leader after a restart. The new leader has the possibly stale records that
-// it received as a follower. If it loaded them from disk, they name no region leaders (PD: pkg/syncer/client.go,
-// pkg/storage/region_storage.go). The region leaders reconnect and send heartbeats soon after.
+// it received as a follower. If the new leader loaded its records from disk, the records name no region leaders (PD:
+// pkg/syncer/client.go, pkg/storage/region_storage.go). The region leaders reconnect and send heartbeats soon after.
 func (d *Driver) electNewLeader() {
 	regions := d.Known()
 	if d.followerSnapshot != nil {

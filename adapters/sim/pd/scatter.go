@@ -38,9 +38,9 @@ func (d *Driver) scatter(req *ports.AdminRequest, a *ports.AdminReply) {
 	}
 }
 
-// scatterRegion starts to scatter one region and reports whether PD accepts it. Choice 0 means that the region is
-// already well placed, as most are. PD decides from its record. If the region has since been removed or lost its
-// leader, it is accepted but does not move.
+// scatterRegion starts to scatter one region and reports whether PD accepts it. The chooser's choice 0 means that the
+// region is already well placed, as most regions are. PD decides from its record of the region. If the region has since
+// been removed or lost its leader, PD accepts the scatter but moves nothing.
 func (d *Driver) scatterRegion(record *ports.Region, group string) bool {
 	r := d.Regions.ByID[record.ID]
 	switch running := d.runningScatter(record.ID); {

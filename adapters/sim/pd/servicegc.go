@@ -104,8 +104,8 @@ func (d *Driver) administerServiceGC(req *ports.AdminRequest, a *ports.AdminRepl
 	}
 }
 
-// updateGCSafePoint advances the GC safe point and ignores service safe points. Only a PD with GC states checks it
-// against the txn safe point.
+// updateGCSafePoint advances the GC safe point and ignores service safe points. Only a PD with GC states checks the new
+// value against the txn safe point.
 func (d *Driver) updateGCSafePoint(s *gcState, ts ports.Timestamp, a *ports.AdminReply) {
 	switch {
 	case ts <= s.gc:
@@ -168,7 +168,7 @@ func (d *Driver) updateServiceAsBarrier(s *gcState, req *ports.AdminRequest, a *
 }
 
 // publishSafePoint simulates the etcd transaction that raises the saved safe point. If PD has cached the previous
-// value, its clients do not see the new one.
+// value, PD's clients do not see the new value.
 func (d *Driver) publishSafePoint(s *gcState, ts ports.Timestamp, a *ports.AdminReply) {
 	switch {
 	case ts <= s.txn:

@@ -171,7 +171,7 @@ func (b *slottedBucket) ratesByDemand(total float64) []float64 {
 // take grants the slot's tokens and lends the shortfall (assignSlotTokens). A slot whose burst limit is at most its
 // rate may owe one period's worth of tokens. Any other slot may first owe twice that amount, at twice its rate.
 // Regardless of its debt, a slot can borrow half a period's worth. If the slot had no tokens, the grant trickles in
-// over the whole period, however small it is.
+// over the whole period, even if the grant is small.
 func (s *slot) take(units float64, period time.Duration) ports.TokenGrant {
 	if s.tokens >= units {
 		s.tokens -= units

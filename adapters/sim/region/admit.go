@@ -134,8 +134,8 @@ func NotFound(hdr *ports.Header, f *ports.RegionFault) {
 // maxSiblings limits the sibling regions in an EpochNotMatch error (peer.rs: MAX_REGIONS_IN_ERROR).
 const maxSiblings = 10
 
-// siblings returns r and the regions that were split off it since the requested version. They precede r, or follow it
-// with LeftDerive (peer.rs: collect_sibling_region).
+// siblings returns r and the regions that were split off r since the requested version. These regions precede r, or
+// follow r if LeftDerive is set (peer.rs: collect_sibling_region).
 func (g *Groups) siblings(r *Region, requested uint64) []ports.Region {
 	list := []ports.Region{Described(r.Region)}
 	newest := r.Epoch.Version

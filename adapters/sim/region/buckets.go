@@ -161,9 +161,9 @@ func (g *Groups) keysIn(r ports.KeyRange) [][]byte {
 // earlier term, but PD rejects their version.
 func (r *Region) clearBuckets() { r.buckets.current = nil }
 
-// reportBuckets sends a region's buckets to PD. PD accepts them if it knows the region and they are newer than its own
-// (raftstore: store/fsm/peer.rs: on_report_region_buckets_tick; PD: server/cluster/cluster.go: processRegionBuckets,
-// pkg/core/region.go: CompareAndSetReportBuckets).
+// reportBuckets sends a region's buckets to PD. PD accepts the report if PD knows the region and the reported buckets
+// are newer than its stored buckets (raftstore: store/fsm/peer.rs: on_report_region_buckets_tick; PD:
+// server/cluster/cluster.go: processRegionBuckets, pkg/core/region.go: CompareAndSetReportBuckets).
 func (g *Groups) reportBuckets(r *Region) {
 	_, hasLeader := g.Serving(r)
 	if b := r.buckets.current; hasLeader && b != nil && g.ByID[r.ID] == r && g.PD.Serves() {

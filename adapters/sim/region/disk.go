@@ -23,9 +23,9 @@ func (g *Groups) SetDisk(id ports.StoreID, usage store.DiskUsage) {
 	g.Note(kernel.NoteDisk, uint64(id), uint64(usage), 0)
 }
 
-// rejectsForDiskFull reports whether the leader rejects a write with DiskFull, and sets the error. It does so if its
-// own disk is full, or if no quorum has space. A leader with a full disk transfers leadership to a peer with space
-// (raftstore: store/peer.rs: check_normal_proposal_with_disk_full_opt, refill_disk_full_peers).
+// rejectsForDiskFull reports whether the leader rejects a write with DiskFull, and sets the error. The leader rejects
+// the write if its own disk is full, or if no quorum has space. A leader with a full disk transfers leadership to a
+// peer with space (raftstore: store/peer.rs: check_normal_proposal_with_disk_full_opt, refill_disk_full_peers).
 func (g *Groups) rejectsForDiskFull(
 	r *Region, s *store.Store, hdr *ports.Header, verb ports.Verb, f *ports.RegionFault,
 ) bool {

@@ -24,8 +24,8 @@ type Groups struct {
 	// Severed counts the disconnected store pairs. Cut counts the regions whose leader has lost its quorum. Full counts
 	// the stores whose disk is almost or completely full.
 	Severed, Cut, Full int
-	// pendingSplits maps a lagging peer to the regions that were split off while it lagged. Each of them has a peer that
-	// is created only when the lagging peer applies the split.
+	// pendingSplits maps a lagging peer to the regions that were split off while it lagged. Each of these regions has a
+	// peer that is created only when the lagging peer applies the split.
 	pendingSplits map[ports.PeerID][]*Region
 	// Outside is set if the last admitted request has keys outside its region.
 	Outside bool
@@ -59,7 +59,7 @@ func (g *Groups) unindex(r *Region) {
 	}
 }
 
-// Config is the part of the cluster configuration that regions use. The fields have the same meaning as there.
+// Config is the part of the cluster configuration that regions use. The fields have the same meaning as in package sim.
 type Config struct {
 	LeftDerive, RawKeys bool
 	// Mixed places both raw and transactional keys in regions by their memcomparable encoding, as API v2 does.

@@ -168,7 +168,7 @@ func (r *Region) canLead(p ports.Peer) bool {
 	return p.Role != ports.RoleLearner && !p.Witness && r.Lateness(p.ID) == nil
 }
 
-// inheritLag gives the i-th peer of a newly split region the lag of the peer that it was split from.
+// inheritLag copies the lag of the old region's i-th peer to the i-th peer of the newly split region.
 func (g *Groups) inheritLag(lower, old *Region, i int) {
 	oldPeer, newPeer := old.Peers[i].ID, lower.Peers[i].ID
 	switch l := old.Lateness(oldPeer); {
@@ -182,7 +182,8 @@ func (g *Groups) inheritLag(lower, old *Region, i int) {
 	}
 }
 
-// deferPeerCreation keeps a peer of a newly split region absent until the peer parent has caught up.
+// deferPeerCreation keeps a peer of a newly split region absent until parent, a lagging peer of the old region, has
+// caught up.
 func (g *Groups) deferPeerCreation(r *Region, peer, parent ports.PeerID) {
 	r.Late = append(r.Late, Late{Peer: peer, Stage: lateAbsent, splitParent: parent})
 	g.pendingSplits[parent] = append(g.pendingSplits[parent], r)

@@ -154,9 +154,10 @@ func (g *Groups) rollbackMerge(s *Region) {
 }
 
 // rejectsWhileMerging reports whether a merge's source region rejects a request, and sets the error. A fenced region
-// rejects all proposals. A prepared region also rejects reads, because the target may already own its range: its lease
-// is suspect, and there is no read index (store/peer.rs: propose_normal, on_leader_commit_idx_changed, pre_read_index).
-// Transactional writes start with a read (storage/txn/scheduler.rs); plain raw writes do not (storage/mod.rs: raw_put).
+// rejects all proposals. A prepared region also rejects reads, because the target may already own the source's range:
+// the source's lease is suspect, and there is no read index (store/peer.rs: propose_normal,
+// on_leader_commit_idx_changed, pre_read_index). Transactional writes start with a read (storage/txn/scheduler.rs);
+// plain raw writes do not (storage/mod.rs: raw_put).
 func (g *Groups) rejectsWhileMerging(r *Region, req ports.Request, f *ports.RegionFault) bool {
 	switch {
 	case !r.Merging.Prepared && !req.Verb().Proposes():

@@ -67,8 +67,8 @@ func (g *Groups) Rearrange() {
 }
 
 // updateConnectivity checks whether a region's leader has a quorum. If so, unreachable peers fall behind, and
-// reconnected peers catch up. A peer that falls behind serves stale reads from a copy of the data, which view caches
-// for further peers. since is the time of that peer's last message from a leader, or 0 if there was none.
+// reconnected peers catch up. A peer that falls behind serves stale reads from a copy of the data. view caches that
+// copy for further peers. since is the time of such a peer's last message from a leader, or 0 if there was none.
 func (g *Groups) updateConnectivity(r *Region, view **mvcc.Engine, since ports.Instant) {
 	leader, ok := r.Leading()
 	if !ok || g.Stores.Get(leader.Store).Hung || r.Recovering {
@@ -111,14 +111,14 @@ func (g *Groups) onReconnected(r *Region, p ports.Peer) {
 	}
 }
 
-// reachesQuorum reports whether a candidate can reach a quorum of running peers, which it needs to become or remain the
-// leader.
+// reachesQuorum reports whether a candidate can reach a quorum of running peers. The candidate needs a quorum to become
+// or remain the leader.
 func (g *Groups) reachesQuorum(r *Region, peers []ports.Peer, candidate ports.Peer) bool {
 	return isQuorum(peers, func(p ports.Peer) bool { return g.isActive(r, p) && g.Stores.Reach(candidate.Store, p.Store) })
 }
 
-// isQuorum reports whether the peers that satisfy holds form a quorum. In joint consensus, they must be a majority of
-// both the old and the new voters.
+// isQuorum reports whether the peers for which holds returns true form a quorum. In joint consensus, they must be a
+// majority of both the old and the new voters.
 func isQuorum(peers []ports.Peer, holds func(ports.Peer) bool) bool {
 	var votes, voters [2]int // old and new configuration
 	for _, p := range peers {

@@ -28,8 +28,8 @@ const (
 )
 
 // ChangePeers applies a configuration change to a region. A single change applies directly, several changes enter joint
-// consensus, and an empty list leaves it. It returns false if the changes are invalid or the region cannot accept them
-// now.
+// consensus, and an empty list leaves joint consensus. ChangePeers returns false if the changes are invalid or the
+// region cannot accept them now.
 func (g *Groups) ChangePeers(id ports.RegionID, changes ...PeerChange) bool {
 	r := g.ByID[id]
 	if r == nil || !g.canChangePeers(r, changes) {

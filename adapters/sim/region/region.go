@@ -194,9 +194,9 @@ func (g *Groups) Lead(r *Region, peer ports.PeerID) {
 	g.Report(r)
 }
 
-// syncMaxTS raises a new leader's max_ts from PD, because it does not know the highest read timestamp that the previous
-// leader served. Until the sync finishes, the leader rejects async commit and 1PC (raftstore: store/worker/pd.rs:
-// handle_update_max_timestamp).
+// syncMaxTS raises a new leader's max_ts from PD, because the new leader does not know the highest read timestamp that
+// the previous leader served. Until the sync finishes, the leader rejects async commit and 1PC (raftstore:
+// store/worker/pd.rs: handle_update_max_timestamp).
 func (g *Groups) syncMaxTS(r *Region) {
 	r.Synced = g.Now() + 16*kernel.TravelTime
 	if leader, ok := r.Leading(); ok {

@@ -14,7 +14,7 @@ func (g *Groups) Report(r *Region) {
 }
 
 // Reported returns the regions that have changed since their last heartbeat, in key order. A region without a serving
-// leader is reported only once it has one. Until then, PD keeps the old record with the old leader.
+// leader is reported only after it gets a serving leader. Until then, PD keeps the old record with the old leader.
 func (g *Groups) Reported() []ports.Region {
 	var list []ports.Region
 	leaderless := g.unreported[:0]

@@ -9,7 +9,7 @@ import (
 )
 
 // safeTSState holds a region's safe-ts, the highest timestamp that stale reads may use. No transaction can commit at or
-// below TS any more. It is computed lazily, in place of the leader's last tick.
+// below TS any more. The simulator computes safe-ts on demand, instead of at each of the leader's ticks.
 type safeTSState struct {
 	TS ports.Timestamp
 	At ports.Instant

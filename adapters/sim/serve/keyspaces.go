@@ -51,7 +51,7 @@ func keyspaceMeta(k *ports.Keyspace) *keyspacepb.KeyspaceMeta {
 	return meta
 }
 
-// maxListed is the maximum number of keyspaces that PD can list in one call, because it compares all of them in one
+// maxListed is the maximum number of keyspaces that PD can list in one call, because PD compares all of them in one
 // etcd transaction (PD: pkg/keyspace/keyspace.go: LoadRangeKeyspace; etcd: max-txn-ops).
 const maxListed = 128
 

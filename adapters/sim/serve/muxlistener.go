@@ -37,7 +37,8 @@ func (t *muxListener) accept() {
 	}
 }
 
-// dispatch routes a connection by its first bytes. A gRPC server cannot do this, because it writes before it reads.
+// dispatch routes a connection by its first bytes. A gRPC server cannot do this, because such a server writes before it
+// reads.
 func (t *muxListener) dispatch(conn net.Conn) {
 	buffered := &peekedConn{Conn: conn, reader: bufio.NewReader(conn)}
 	_ = conn.SetReadDeadline(time.Now().Add(time.Second)) // a connection that sends nothing goes to gRPC

@@ -200,7 +200,8 @@ func (s *storeServer) receive(stream grpc.ServerStream, client *sim.WallClient, 
 			out.addInFlight()
 			tok := ports.Tok{Addr: ports.Addr(command.ID)}
 			if !command.Known {
-				// An unknown command gets an empty response. A probe withholds that response while the store hangs.
+				// An unknown command gets an empty response. The response waits for a simulated probe of the store, so that a hung
+				// store does not respond.
 				if deadline := client.Now().Add(defaultTimeout); via.Store != 0 {
 					client.ProbeVia(to, via, deadline, tok, out)
 				} else {

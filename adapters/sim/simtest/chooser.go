@@ -15,7 +15,7 @@ type runChooser struct {
 	world       *sim.World
 	begun       bool
 	// requests counts the requests that stores received while faults were enabled. chances counts the opportunities for a
-	// fault in that time or, if searched is set for an exhaustive search, the injected faults.
+	// fault in that time. In an exhaustive search, searched is set and chances counts the injected faults instead.
 	requests, chances int
 	searched          bool
 	// choices records all choices, if they are to be compared with another run.

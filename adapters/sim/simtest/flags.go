@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// seedsVariable is the environment variable that can replace -sim.seeds. "go test ./... -sim.seeds=3" fails in packages
-// whose tests do not import this package.
+// seedsVariable is the environment variable that can replace -sim.seeds. It exists because "go test ./... -sim.seeds=3"
+// fails in packages whose tests do not import this package.
 const seedsVariable = "TIKVX_SIM_SEEDS"
 
 // The flags of a test binary that imports this package.

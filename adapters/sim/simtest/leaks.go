@@ -9,7 +9,7 @@ import (
 )
 
 // A synctest bubble can end only when all its goroutines have exited. Package testing/synctest reports that goroutines
-// remain, but not which ones.
+// remain, but does not identify them, so this file finds them in stack traces.
 
 // bubble returns the name of the calling goroutine's bubble in stack traces, or "" if there is none.
 func bubble() string {
@@ -49,8 +49,8 @@ func leakedGoroutines(bubble string, test Test) []Failure {
 }
 
 // framesOf formats a stack trace like [callers], with the go statement last. It omits calls in the standard library,
-// whose package paths have no host name. Some modules have no host name either, so it keeps functions whose path starts
-// with testRoot, the first path element of the test's package.
+// whose package paths have no host name. Some modules have no host name either, so framesOf keeps functions whose path
+// starts with testRoot, the first path element of the test's package.
 func framesOf(stack, testRoot string) string {
 	var all, kept []string
 	ofUser := false

@@ -138,8 +138,9 @@ func (s *scheduler) self() *actor {
 	return a
 }
 
-// caller is a faster self for an actor that has called enter. That actor holds the turn, unless it has blocked
-// elsewhere since. self needs a stack trace, which costs more than most steps of the world.
+// caller returns the same actor as self, but faster, if that actor has called enter. Such an actor holds the turn,
+// unless it has blocked elsewhere since. caller avoids self where possible, because self needs a stack trace, which
+// costs more than most steps of the world.
 func (s *scheduler) caller() *actor {
 	s.mu.Lock()
 	holder := s.holder
@@ -232,8 +233,8 @@ func (s *scheduler) scheduleQueued() {
 	}
 }
 
-// orderStrays assigns an order to new stray goroutines. It uses their start order, because their arrival order depends
-// on the Go scheduler.
+// orderStrays assigns an order to new stray goroutines, which World.Go did not start. It uses their start order,
+// because their arrival order depends on the Go scheduler.
 func (s *scheduler) orderStrays(arrived []*actor) {
 	var fresh []*actor
 	for _, a := range arrived {

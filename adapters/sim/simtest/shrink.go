@@ -35,8 +35,8 @@ type shrinker struct {
 	best *Transcript
 }
 
-// try runs the test with the given decisions, and reports whether it fails in the same way. If so, the run's transcript
-// becomes best, without the decisions that the run did not use.
+// try runs the test with the given decisions, and reports whether the test fails in the same way. If so, the run's
+// transcript becomes best, without the decisions that the run did not use.
 func (s *shrinker) try(made []decision) bool {
 	if s.runs == 0 {
 		return false

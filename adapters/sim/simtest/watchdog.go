@@ -17,7 +17,7 @@ const (
 
 // watchdog detects, in real time, a run whose virtual clock has stopped. A goroutine that waits for a mutex does not
 // count as blocked in a synctest bubble. A task that holds the mutex while it waits for the cluster therefore stops the
-// run, because its response is delivered only when all other goroutines are blocked.
+// run, because the task's response is delivered only when all other goroutines are blocked.
 type watchdog struct {
 	progress atomic.Uint64
 	quit     chan struct{}

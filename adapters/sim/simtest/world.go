@@ -277,7 +277,8 @@ func (w *World) fail(kind, format string, args ...any) {
 	w.failAt(callers(), kind, format, args...)
 }
 
-// failAt records a failure with the given call stack, unless the message contains testify's own stack.
+// failAt records a failure with the call stack trace. If the message contains testify's own call stack, failAt records
+// that stack instead.
 func (w *World) failAt(trace, kind, format string, args ...any) {
 	text, own := splitTestifyOutput(fmt.Sprintf(format, args...))
 	f := Failure{Kind: kind, Text: text, Trace: cmp.Or(own, trace)}

@@ -5,7 +5,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Plan schedules f to run in the store's process. It is deferred while the store hangs, and dropped if the store stops
+// Plan schedules f to run in the store's process. f is deferred while the store hangs, and dropped if the store stops
 // or restarts first.
 func (s *Store) Plan(k *kernel.Kernel, at ports.Instant, f func()) {
 	k.Add(at, &processEvent{store: s, incarnation: s.Incarnation, run: f})

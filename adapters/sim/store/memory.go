@@ -9,7 +9,7 @@ import (
 
 // memoryLocks holds the async commit and 1PC prewrites that a store has accepted but not applied yet. Their in-memory
 // locks block reads, and their latches block other writes to the keys (components/concurrency_manager; txn/latch.rs).
-// They are lost when the process stops.
+// The pending prewrites are lost when the process stops.
 //
 //	prewrite ──▶ commit timestamp chosen, locks in memory ──▶ applied, locks in the data, memory free ──▶ answered
 type memoryLocks []pendingPrewrite
