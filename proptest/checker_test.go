@@ -26,7 +26,8 @@ type checker struct {
 	// transaction that has been checked.
 	attempts  []attempt
 	committed map[ports.Timestamp]bool
-	// late marks the transactions that committed although Commit failed. They may have taken effect at any later time.
+	// late marks the transactions that committed although Commit failed. These transactions may have taken effect at any
+	// later time.
 	late map[ports.Timestamp]bool
 	// usedStartTS holds the timestamps at which a transaction has begun with StartAt.
 	usedStartTS map[ports.Timestamp]bool

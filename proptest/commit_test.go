@@ -11,7 +11,7 @@ import (
 )
 
 // attempt is a call that may have locked or written keys: a commit with any outcome, or a lock call. Other transactions
-// may meet its locks, its writes and its rollback records; TiKV reports those records as conflicts, too.
+// may meet the call's locks, writes and rollback records. TiKV reports a rollback record as a conflict, too.
 type attempt struct {
 	txn int
 	// until is the maximum timestamp that the call can have used.
@@ -39,8 +39,8 @@ func (tx *txnModel) keys() []string {
 	return slices.AppendSeq(keys, maps.Keys(tx.assertions))
 }
 
-// touched reports whether another transaction may have locked or written k after the given timestamp, or still holds
-// its lock. With fault injection, every transaction that ever used k counts.
+// touched reports whether another transaction may have locked or written k after the given timestamp, or still holds a
+// lock on k. With fault injection, every transaction that ever used k counts.
 func (ck *checker) touched(txn int, after ports.Timestamp, k string) bool {
 	return slices.ContainsFunc(ck.attempts, func(a attempt) bool {
 		return a.txn != txn && a.has(k) && (a.until > after || ck.txns[a.txn] != nil || ck.faults)
@@ -73,9 +73,10 @@ func (ck *checker) checkCommit(r *result, tx *txnModel) string {
 }
 
 // checkNoConflict looks for conflicting commits up to ts, the transaction's commit_ts. A locked key must not have
-// changed since it was locked, and any other written key not since the read timestamp. If the transaction has read only
-// locked keys, an unlocked key may have any version in two cases, because the commit locks it: the read timestamp has
-// advanced, or the key is a plain write.
+// changed since it was locked. Any other written key must not have changed since the read timestamp.
+//
+// There is an exception if the transaction has read only locked keys, and either the read timestamp has advanced or the
+// unlocked key is a plain write. The commit then locks that key itself, so the key may have any version.
 func (ck *checker) checkNoConflict(tx *txnModel, ts ports.Timestamp) string {
 	for _, k := range tx.keys() {
 		since := max(tx.start, tx.readTS)
@@ -189,7 +190,7 @@ func (ck *checker) insertedKeyExisted(tx *txnModel) bool {
 	return false
 }
 
-// checkUpdate checks the last try of an Update. Earlier tries must have been aborted, which checkHistory verifies.
+// checkUpdate checks the last try of an Update. checkHistory verifies that the earlier tries were aborted.
 func (ck *checker) checkUpdate(r *result) string {
 	from, to := r.step.args[0], r.step.args[1]
 	ck.attempts = append(ck.attempts, attempt{r.txn, r.locksGoneBy(), r.step.hasArg}) // covers the earlier tries

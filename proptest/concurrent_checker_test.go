@@ -92,7 +92,7 @@ func (o *txnChecker) checkOutcome(e *event, committed ports.Timestamp) {
 }
 
 // checkKey checks one key of a committed transaction. The stores must have the transaction's write, and the write must
-// replace the version that it was based on. A locked key must still have the version that the caller saw.
+// replace the version on which the write was based. A locked key must still have the version that the caller saw.
 func (o *txnChecker) checkKey(k string, committed ports.Timestamp) {
 	w, written := o.writes[k]
 	var stored write
@@ -118,8 +118,8 @@ func (o *txnChecker) checkKey(k string, committed ports.Timestamp) {
 }
 
 // checkGuard checks the guarantee that all recipes rely on. If a transaction writes k or holds a guarding lock on it,
-// none of its reads was already stale when an earlier holder of k committed. For a shared lock, only earlier holders
-// that changed the value count.
+// none of the transaction's reads was already stale when an earlier holder of k committed. For a shared lock, only
+// earlier holders that changed the value count.
 func (r *run) checkGuard(o *txnChecker, k string, committed ports.Timestamp) {
 	w, written := o.writes[k]
 	l, locked := o.locks[k]

@@ -115,8 +115,8 @@ func drawOperator(t *rapid.T, key string) action {
 }
 
 // drawLostUpdate draws callers that could cause a lost update: a pessimistic transaction reads a key, tries to lock it,
-// and writes it. Concurrently, other transactions write that key and lock a second key, and an operator may abort the
-// first transaction.
+// and writes it. Concurrently, other transactions write the same key and lock a second key, and an operator may abort
+// the first transaction.
 func drawLostUpdate(t *rapid.T) []action {
 	keys := pick(t, "ab", "ac", "bc", "bd", "cd", "ca")
 	p := program{key: keys[:1], busy: keys[1:], pessimistic: true}
@@ -133,16 +133,16 @@ func drawLostUpdate(t *rapid.T) []action {
 	first := later(0, pick(t, p.read, p.read, p.read, p.lock, p.nested)(t))
 	second, third := later(20*ms, attempt(t)), later(pick(t, 0, 25*ms), attempt(t))
 	callers := []action{{}, txn("o", 8*ms, p.write(t))}
-	if oneIn(t, 3) { // ABA: the initial value is restored, perhaps after a statement read the other one
+	if oneIn(t, 3) { // ABA: the initial value is restored, perhaps after a statement has read the intermediate value
 		callers = append(callers, txn("o", 35*ms,
 			[]action{act(pick(t, "put", "put", "delete"), []string{p.key}, initialValue)}))
 		if oneIn(t, 2) {
-			second = []action{act("get-for-update", []string{p.busy}), act("statement", nil)} // which reads at a later timestamp
+			second = []action{act("get-for-update", []string{p.busy}), act("statement", nil)} // reads at a later timestamp
 			second[0].delay, second[1].body, third = 20*ms, p.read(t), later(25*ms, p.lock(t))
 		}
 	}
 	last := p
-	if oneIn(t, 5) { // the transaction reads the key but writes another one
+	if oneIn(t, 5) { // the transaction reads p.key but writes p.busy
 		last.key = p.busy
 	}
 	callers[0] = txn("p", 0, first, second, third, drawUpTo(t, 1, attempt), last.write(t))

@@ -44,10 +44,10 @@ type intent struct {
 type heldLock struct {
 	shared bool
 	// returned is set once a call has returned the locked version; the transaction reads that version from then on.
-	// examined is set once a call has returned the version or its existence.
+	// examined is set once a call has returned the version, or has reported whether the key exists.
 	returned, examined bool
-	// guards is set if the lock protects all reads of the transaction, because it was acquired without values or before
-	// the first read.
+	// guards is set if the lock protects all reads of the transaction. A lock does so if it was acquired without values,
+	// or before the first read.
 	guards bool
 	// newest is the commit timestamp of the key's newest version when it was locked.
 	newest ports.Timestamp
@@ -204,7 +204,7 @@ func (o *txnChecker) checkOwnWrite(e *event, k string) {
 }
 
 // matchVersion finds the version of k that a call returned, among the versions visible between from and to. If several
-// have the returned value, each check uses the version that is most favourable to the client.
+// versions have the returned value, each check uses the version that is most favourable to the client.
 func (o *txnChecker) matchVersion(e *event, k string, from, to ports.Timestamp) {
 	var fitting []ports.Timestamp
 	for ts := from; ts <= max(from, to); ts = o.history.next(k, ts) {
@@ -297,7 +297,8 @@ func (o *txnChecker) errorAllowed(e *event) bool {
 	case is(app.ErrDeadlock):
 		return e.pessimistic()
 	case is(app.ErrTxnAborted):
-		// If a commit waits a whole TTL for its primary, a transaction that meets its other locks rolls it back.
+		// If a commit waits a whole TTL for its primary, another transaction may meet the commit's secondary locks and roll
+		// the commit back.
 		return o.mayLoseLocks || e.verb == "commit" && e.ended.Sub(e.began) >= 3000*ms
 	case is(app.ErrMisuse):
 		return o.misuseAllowed(e)

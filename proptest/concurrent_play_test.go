@@ -110,7 +110,7 @@ func (r *run) finish(task *sim.Task) error {
 	r.w.Heal()
 	ctx, cancel := embed.Context(r.w, settleTime+defaultTimeout)
 	defer cancel()
-	for _, db := range r.dbs { // start the GC barrier operation, the only one that lives as long as its client
+	for _, db := range r.dbs { // start the GC barrier operation; no other operation lives as long as its client
 		if err := db.Update(ctx, func(context.Context, *app.Txn) error { return nil }, app.HoldGC()); err != nil {
 			return err
 		}
@@ -193,7 +193,7 @@ func (r *run) queryOutcome(verb string, id app.TxnID, ask func(context.Context, 
 	r.record(&e)
 }
 
-// record adds an event to the history, and overwrites the keys in its error.
+// record adds an event to the history, and overwrites the keys in the event's error.
 func (r *run) record(e *event) {
 	var failure *app.Error
 	if errors.As(e.err, &failure) {
@@ -278,8 +278,8 @@ func (r *run) runTxn(task *sim.Task, a *action) {
 	}
 }
 
-// perform makes the calls in order, omitting those that have the flag skip. It stops at the first call that ends the
-// statement or the transaction.
+// perform makes the calls in order, except calls that have the flag named by skip. It stops at the first call that ends
+// the statement or the transaction.
 func (c *caller) perform(calls []action, skip string) error {
 	for _, a := range calls {
 		if a.has(skip) {
@@ -306,7 +306,7 @@ func (c *caller) perform(calls []action, skip string) error {
 	return nil
 }
 
-// report records an event together with the read timestamp, which it gets from a Lock call without keys.
+// report records an event together with the read timestamp. It gets that timestamp from a Lock call without keys.
 func (c *caller) report(e *event) {
 	if none, err := c.tx.Lock(context.Background(), nil); err == nil {
 		c.readTS = none.TS

@@ -33,8 +33,8 @@ func TestConcurrent(t *testing.T) {
 	})
 }
 
-// shrink removes the callers and calls that the failure does not need. rapid leaves many of them, because they are
-// generated in groups. It keeps the calls of a recipe, and each commit or rollback.
+// shrink removes the callers and calls that the failure does not need. rapid's own shrinking leaves many such calls,
+// because calls are generated in groups. shrink keeps the calls of a recipe, and each commit or rollback.
 func (w *workload) shrink(list *[]action) {
 	for i := len(*list) - 1; i >= 0; i-- {
 		all := *list

@@ -111,7 +111,7 @@ func (s *step) draw(t *rapid.T, letter rune, keys *rapid.Generator[string]) {
 		if rapid.IntRange(0, 3).Draw(t, "mortal") == 3 {
 			s.ttl = time.Duration(rapid.IntRange(1, 9000).Draw(t, "life")) * time.Millisecond
 		}
-	case 'o': // fillExpectedValues replaces it with the key's likely value
+	case 'o': // fillExpectedValues replaces "old" with the key's likely value
 		s.args = append(s.args, "old")
 	case 'r':
 		bounds := rapid.OneOf(keys, keys, rapid.Just(""))

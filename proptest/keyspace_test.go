@@ -44,7 +44,7 @@ func TestKeyspaceChangesNothing(t *testing.T) {
 }
 
 // code returns the code of an error, with ErrConflict mapped to ErrUnavailable. A call that waits for a lock until its
-// deadline returns either of them, depending on whether its last attempt had just ended with a conflict.
+// deadline returns either code, depending on whether its last attempt had just ended with a conflict.
 func code(err error) app.Code {
 	var e *app.Error
 	switch {

@@ -136,7 +136,7 @@ func (ck *checker) checkLock(r *result, tx *txnModel) string {
 }
 
 // addLock adds a locked key to the model. If a key was locked without its value, a later call that needs the value
-// reads it at the read timestamp that the transaction had before that call.
+// reads the value at the timestamp reads: the transaction's read timestamp before that later call.
 func (tx *txnModel) addLock(k string, reads ports.Timestamp, r *result, ck *checker) {
 	s := &r.step
 	v, held := tx.locks[k]

@@ -31,7 +31,7 @@ const (
 type result struct {
 	step step
 	// began and ended are the start and end times of the call. before and after are the last timestamps that PD had
-	// allocated at those times.
+	// allocated when the call began and ended.
 	began, ended  ports.Instant
 	before, after ports.Timestamp
 	// txn is the number of the call's transaction, counted from 1. ts is its start_ts, or the snapshot's timestamp.
@@ -107,7 +107,7 @@ func newPlayer(s *setup, trace io.Writer) (*player, error) {
 	}
 	for i := range p.dbs {
 		opts := []app.ClientOption{app.WithDefaultTimeout(defaultTimeout), app.WithKnobs(s.knobs()), app.WithHooks(&p.costs)}
-		if i == 0 { // a logger enables code of its own, which must not change any result
+		if i == 0 { // a logger enables extra code in the client, and that code must not change any result
 			opts = append(opts, app.WithLogger(slog.New(slog.NewTextHandler(io.Discard, nil))))
 		}
 		if s.fast {

@@ -16,7 +16,7 @@ type rawChecker struct {
 	// faults is set if messages can be lost or delayed. A plain view then resends writes, and a duplicate can be applied
 	// after later writes to the key.
 	faults bool
-	// errors is set if stores fail some commands with an error string, which the calls return.
+	// errors is set if stores fail some commands with an error string. The calls return that error.
 	errors bool
 	keys   map[rawName]*rawKey
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// second is a time or a duration on the stores' clocks, which expire raw keys.
+// second is a time or a duration, in seconds, on the clocks by which stores expire raw keys.
 type second int64
 
 // never is the expiry time of a key without a TTL.
@@ -111,8 +111,8 @@ func (k *rawKey) advance(until second) {
 	}
 }
 
-// filter keeps the states that consistent accepts, and reports whether there are any. If there are none, it leaves the
-// set unchanged.
+// filter keeps the states for which consistent returns true, and reports whether any such state exists. If none exists,
+// filter leaves the set unchanged.
 func (k *rawKey) filter(consistent func(*possibleState) bool) bool {
 	var left []possibleState
 	for _, p := range k.states {
@@ -139,7 +139,7 @@ type observation struct {
 }
 
 // observe reports whether the observation was possible at some time during a call, and drops the states that contradict
-// it.
+// the observation.
 func (k *rawKey) observe(a observation, began, ended second) bool {
 	k.advance(ended)
 	return k.filter(func(p *possibleState) bool { return p.consistentWith(a, began) })

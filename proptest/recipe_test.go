@@ -50,8 +50,9 @@ var recipes = []*recipe{{
 	},
 }}
 
-// drawCalls draws the calls of a transaction that follows the recipe. It locks c either before its first read, in any
-// way, or after that read and without returning values.
+// drawCalls draws the calls of a transaction that follows the recipe. The transaction locks c either before or after
+// its first read. Before the read it may use any kind of lock call. After the read it uses a call that returns no
+// values.
 func (r *recipe) drawCalls(t *rapid.T, p program) []action {
 	rows := pick(t, "ab", "ba")
 	c := pick(t, r.changes(rows[:1], rows[1:])...)

@@ -122,7 +122,7 @@ func (ck *checker) checkRCCheckTS(r *result) (done bool, wrong string) {
 }
 
 // mayMiss reports whether a read that ignores locks can have missed commits that continued in the background, and
-// returned only valid earlier versions.
+// whether the read returned only valid earlier versions.
 func (ck *checker) mayMiss(r *result) bool {
 	recent := func(k string) bool { return ck.touched(0, r.before, k) }
 	if r.err != nil && !errors.Is(r.err, app.ErrNotFound) || !slices.ContainsFunc(ck.keysInScope(r), recent) {
