@@ -72,8 +72,8 @@ func TestStalledFlashbackChangesNothingAfterTakeover(t *testing.T) {
 	})
 }
 
-// A process stalls while it prepares regions, and prepares some after another process has finished the job. It must
-// reopen these regions without changing a value.
+// A process stalls while it prepares regions, and prepares some regions after another process has finished the job. The
+// stalled process must reopen these regions without changing a value.
 func TestFlashbackReopensRegionsPreparedTooLate(t *testing.T) {
 	t.Parallel()
 	w, err := sim.New(sim.Config{Splits: keyList("c", "g")})
@@ -264,7 +264,8 @@ func TestFlashbackIsUnaffectedByCallsWithWrongJobOrRange(t *testing.T) {
 	})
 }
 
-// The cancellation has already reopened a region. A resumed job would mistake that region for a finished one.
+// The cancellation has already reopened a region. A resumed job would mistake that region for a finished region, so the
+// job must not be resumed.
 func TestCancelledFlashbackIsNotResumed(t *testing.T) {
 	t.Parallel()
 	runOnInterruptedFlashback(t, "new", func(ctx context.Context, x *interruptedFlashback) {
@@ -308,7 +309,8 @@ func TestFlashbackVerifiesOpenRegions(t *testing.T) {
 	})
 }
 
-// Only a client of the flashback's keyspace can cancel it. The flashback's GC barrier also blocks keyspace-level GC.
+// Only a client of the flashback's keyspace can cancel the flashback. The flashback's GC barrier also blocks
+// keyspace-level GC.
 func TestCancelFlashbackFromAnotherKeyspaceIsMisuse(t *testing.T) {
 	t.Parallel()
 	cfg := sim.Config{API: sim.APIV2, Keyspaces: []ports.Keyspace{{ID: 7, Name: "a", OwnGC: true}, {ID: 77, Name: "b"}}}
@@ -339,7 +341,8 @@ func TestCancelFlashbackFromAnotherKeyspaceIsMisuse(t *testing.T) {
 	})
 }
 
-// A store receives a PrepareFlashbackToVersion request after the flashback has finished.
+// A store receives a PrepareFlashbackToVersion request after the flashback has finished. The request must have no
+// effect.
 func TestLateFlashbackPrepareHasNoEffect(t *testing.T) {
 	t.Parallel()
 	w, err := sim.New(sim.Config{Splits: keyList("c", "g")})
@@ -382,7 +385,8 @@ func TestLateFlashbackPrepareHasNoEffect(t *testing.T) {
 	require.True(t, done)
 }
 
-// Regions are prepared again after the flashback has finished. EndFlashback reopens them and keeps later writes.
+// Regions are prepared again after the flashback has finished. EndFlashback reopens these regions and keeps later
+// writes.
 func TestEndFlashbackReopensRegionsPreparedLate(t *testing.T) {
 	t.Parallel()
 	cfg := sim.Config{Splits: keyList("c", "g")}

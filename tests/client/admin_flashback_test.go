@@ -129,11 +129,12 @@ func writeCounter(ctx context.Context, db *app.Client) error {
 }
 
 // A range is flashed back while another client writes inside and outside it, and regions split, merge and move. The
-// process dies at random, and another one resumes the job. The range must get its old contents back, and the old
-// snapshot must not change.
+// process that runs the flashback dies at random, and a new process resumes the job. The range must get its old
+// contents back, and the old snapshot must not change.
 func TestFlashbackRestoresItsRangeUnderFaults(t *testing.T) {
 	t.Parallel()
-	// A duplicate prepare request that a store executes after the flashback would block its region again.
+	// A duplicate prepare request that a store executes after the flashback would block its region again, so requests are
+	// not duplicated.
 	faults := sim.AllFaults &^ (1<<sim.FaultDuplicate | 1<<sim.FaultLateDuplicate)
 	stop := errors.New("the process dies")
 	// Clients use two-phase commit: an async or one-phase commit after the flashback can get a lower commit_ts than the
@@ -304,8 +305,8 @@ func TestFlashbackStaysInItsKeyspace(t *testing.T) {
 	require.True(t, done)
 }
 
-// If regions are not split at keyspace boundaries, a flashback of a whole keyspace splits them first. Otherwise it
-// would also restore old values of the neighbouring keyspaces.
+// If regions are not split at keyspace boundaries, a flashback of a whole keyspace splits the regions first. Otherwise
+// the flashback would also restore old values of the neighbouring keyspaces.
 func TestFlashbackSplitsRegionsAtKeyspaceBounds(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"app", "other"} {

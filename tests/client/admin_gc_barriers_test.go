@@ -221,8 +221,8 @@ func (c *holdWorkload) hold(ctx context.Context, task *sim.Task, db *app.Client,
 	}
 }
 
-// startBackground runs GC until all tasks have finished. It also injects PD outages or, if there are none, checks the
-// number of GC barriers.
+// startBackground runs GC until all tasks have finished. It also injects PD outages. In a run without outages it checks
+// the number of GC barriers instead.
 func (c *holdWorkload) startBackground(admin *app.Client, clients int) {
 	repeat := func(name string, f func(ctx context.Context, task *sim.Task)) {
 		c.w.Go(name, func(task *sim.Task) {
@@ -252,8 +252,8 @@ func (c *holdWorkload) startBackground(admin *app.Client, clients int) {
 	})
 }
 
-// Holds are taken and released at random while GC runs. A snapshot is readable until its hold is lost, which requires a
-// PD outage of minutes. No client has two GC barriers, and none remains at the end.
+// Holds are taken and released at random while GC runs. A snapshot is readable until its hold is lost. Only a PD outage
+// of minutes can cause that loss. No client has two GC barriers, and no barrier remains at the end.
 func TestHeldSnapshotsStayReadableDuringGC(t *testing.T) {
 	t.Parallel()
 	reads, lost := 0, 0
@@ -348,7 +348,8 @@ func underBothPDs(t *testing.T, test func(*simtest.World, *tikvx.Client)) {
 	t.Run("no GC states", func(t *testing.T) { run(t, pdWithoutGCStates, test) })
 }
 
-// The first job's GC barrier has stopped the txn safe point, and is deleted before the second job sets its barrier.
+// The first job's GC barrier has stopped the txn safe point. Cancelling the job deletes the barrier. A second job must
+// still be able to flash back to the same timestamp.
 func TestCancelledFlashbackCanRestartAfterGC(t *testing.T) {
 	t.Parallel()
 	underBothPDs(t, func(w *simtest.World, db *tikvx.Client) {
@@ -382,7 +383,8 @@ func TestCancelledFlashbackCanRestartAfterGC(t *testing.T) {
 	})
 }
 
-// PD would list the barrier under a different name, which cannot be used to delete it.
+// A name that is not UTF-8 is rejected. PD would list the barrier under a different name, and the listed name could not
+// be used to delete the barrier.
 func TestBarrierNameMustBeUTF8(t *testing.T) {
 	t.Parallel()
 	underBothPDs(t, func(w *simtest.World, db *tikvx.Client) {

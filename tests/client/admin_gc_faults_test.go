@@ -75,7 +75,7 @@ func (o *foreignClient) commitPrimary(primary, secondary string) {
 }
 
 // TiKV's limit for a page of ScanLock counts each holder of a shared lock. GC must also resolve the locks on later
-// pages, before the commit records of their primaries are dropped.
+// pages. It must do so before the commit records of those locks' primaries are dropped.
 func TestGCResolvesSharedLocks(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
@@ -97,7 +97,8 @@ func TestGCResolvesSharedLocks(t *testing.T) {
 	})
 }
 
-// The primary lock is an async commit lock, but a secondary in another region has fallen back to two-phase commit.
+// The primary lock is an async commit lock, but a secondary in another region has fallen back to two-phase commit. GC
+// must roll the transaction back.
 func TestGCRollsBackAsyncCommitThatFellBack(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{Splits: keyList("m")}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
@@ -181,7 +182,7 @@ func TestGCIsBlockedIfTiDBLookupFails(t *testing.T) {
 	}
 }
 
-// A change to a GC barrier may have been applied although PD's reply was lost. A request that PD rejects because its
+// A change to a GC barrier may have been applied although PD's reply was lost. A request that PD rejects because PD's
 // own storage was slow is retried.
 func TestBarrierChangeWithLostReplyIsUnknown(t *testing.T) {
 	t.Parallel()
@@ -217,7 +218,7 @@ func TestBarrierChangeWithLostReplyIsUnknown(t *testing.T) {
 	})
 }
 
-// Once ServeGC has started, only its caller can stop it. It does not flood a PD that rejects its requests.
+// Once ServeGC has started, only its caller can stop it. ServeGC does not flood a PD that rejects its requests.
 func TestServeGCSurvivesPDErrors(t *testing.T) {
 	t.Parallel()
 	for name, inject := range map[string]func(*sim.PDExchange, *ports.AdminReply){

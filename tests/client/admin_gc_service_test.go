@@ -137,7 +137,8 @@ func TestGCWithoutGCStatesStopsAtAHold(t *testing.T) {
 	})
 }
 
-// PD accepts a service safe point below a GC safe point that client-go has set, so the client must delete it again.
+// PD accepts a service safe point below a GC safe point that client-go has set, so the client must delete such a
+// service safe point again.
 func TestBarrierBelowTheGCSafePointIsDeleted(t *testing.T) {
 	t.Parallel()
 	run(t, pdWithoutGCStates, func(w *simtest.World, db *tikvx.Client) {
@@ -191,7 +192,7 @@ func TestReservedOrPathLikeBarrierNamesAreMisuse(t *testing.T) {
 	})
 }
 
-// With a short GCLife, the simulated PD's etcd cannot be read.
+// With a short GCLife, the simulated PD's etcd cannot be read. Holds, GC barriers and GC then fail with ErrUnsupported.
 func TestBarriersAndGCAreUnsupportedWithoutEtcd(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{NoGCStates: true, GCLife: time.Minute}, func(w *simtest.World, _ *tikvx.Client) {

@@ -132,7 +132,7 @@ func TestGCResolvesLocks(t *testing.T) {
 			left := len(w.Locks())
 			report, err := db.Admin().GC(ctx, time.Second)
 			require.NoError(t, err)
-			// Resolving one lock can resolve other locks of its transaction, which the scan then does not count.
+			// Resolving one lock can also resolve other locks of the same transaction. The scan does not count those locks.
 			require.LessOrEqual(t, report.Locks, left)
 			require.Equal(t, left > 0, report.Locks > 0)
 			require.Empty(t, w.Locks())
@@ -171,7 +171,7 @@ func TestGCRollsBackOldTransactions(t *testing.T) {
 	})
 }
 
-// Of several processes, only one runs each GC round. The others continue when one stops.
+// Of several processes, only one runs each GC round. When a process stops, the remaining processes continue.
 func TestServeGCRunsEachRoundInOneProcess(t *testing.T) {
 	t.Parallel()
 	w, err := sim.New(sim.Config{})
@@ -298,7 +298,8 @@ func TestGCReportsItsPhaseAndProgress(t *testing.T) {
 	})
 }
 
-// GC also resolves the locks of crashed clients when the disks are almost full. Stores reports the available space.
+// GC also resolves the locks of crashed clients when the disks are almost full. Admin.Stores reports the available
+// space.
 func TestGCWorksOnAlmostFullDisks(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
@@ -324,7 +325,7 @@ func TestGCWorksOnAlmostFullDisks(t *testing.T) {
 	})
 }
 
-// Raw keys in a keyspace have versions. A client that uses only raw keys can collect them.
+// Raw keys in a keyspace have versions. A client that uses only raw keys can collect the old versions.
 func TestGCDropsOldRawVersions(t *testing.T) {
 	t.Parallel()
 	cfg := sim.Config{Keyspaces: testKeyspaces(), API: sim.APIV2}

@@ -239,7 +239,8 @@ func TestAdminTouchesOnlyTheChosenKindOfKeys(t *testing.T) {
 	}
 }
 
-// Outside a keyspace, a client that has not used any keys yet would accept transactional keys.
+// Outside a keyspace, a client that has not used any keys yet would accept transactional keys. Its Admin for raw keys
+// must still leave them unchanged.
 func TestRawAdminOfANewClientLeavesTransactionalKeys(t *testing.T) {
 	t.Parallel()
 	for name, m := range adminMethods {

@@ -271,7 +271,7 @@ func TestDeleteRangeWithoutKeyspaceIsRejectedInAPIV2(t *testing.T) {
 }
 
 // A plug-in has run in the first region, and the second region is busy until the deadline. The call has had an effect,
-// so it must not be retried from the start.
+// so the call must not be retried from the start.
 func TestPartlyRunPluginCallIsNotRetryable(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{RawKeys: true, Chooser: sim.Boring{}, Splits: keyList("m")},
@@ -293,7 +293,8 @@ func TestPartlyRunPluginCallIsNotRetryable(t *testing.T) {
 		})
 }
 
-// The regions of the first step are deleted, and then the next region is busy until the deadline.
+// The regions of the first step are deleted, and then the next region is busy until the deadline. The outcome must not
+// be NotApplied.
 func TestPartlyDoneRangeJobNeverReportsNotApplied(t *testing.T) {
 	t.Parallel()
 	cfg := sim.Config{Chooser: sim.Boring{}}

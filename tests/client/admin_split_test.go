@@ -203,8 +203,8 @@ func TestRegionsOfASplitAreKnownWhenItReturns(t *testing.T) {
 	})
 }
 
-// gapsInPD configures four regions, and a PD that omits the region at index from its replies while answers is positive.
-// Each such reply decrements answers.
+// gapsInPD configures four regions, and a PD that omits the region at index from its replies. answers is the number of
+// replies that still omit the region; each such reply decrements it.
 func gapsInPD(index int, answers *atomic.Int32) sim.Config {
 	return sim.Config{
 		Splits: keyList("c", "f", "k"), Faults: sim.FaultsOf(sim.FaultGapPD),

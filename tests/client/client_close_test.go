@@ -20,8 +20,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// An Update locks a key and then commits or rolls back. The client is closed at the start of each of its operations in
-// turn.
+// An Update locks a key and then commits or rolls back. The client is closed when the Update starts an operation; the
+// test tries each operation in turn.
 func TestCloseAtAnyStepLeavesNoLocks(t *testing.T) {
 	t.Parallel()
 	for _, commits := range []bool{true, false} {
@@ -33,8 +33,8 @@ func TestCloseAtAnyStepLeavesNoLocks(t *testing.T) {
 	}
 }
 
-// closeAtStep closes the client when the Update starts its operation number at. It returns false if the Update has
-// fewer operations.
+// closeAtStep closes the client when the Update starts the operation with the number given by at. It returns false if
+// the Update has fewer operations.
 func closeAtStep(t *testing.T, commits bool, at int32) bool {
 	_, wall := openWall(t, sim.Config{})
 	var db *app.Client
@@ -148,7 +148,7 @@ func TestCloseCancelsLockWaits(t *testing.T) {
 	})
 }
 
-// When stores do not respond, Close takes no longer for six transactions with locks than for one.
+// When stores do not respond, Close takes no longer for six transactions with locks than for one such transaction.
 func TestCloseRollsBackTransactionsConcurrently(t *testing.T) {
 	t.Parallel()
 	took := map[int]time.Duration{}

@@ -117,7 +117,8 @@ func TestRejectionHasTheStoreMessageWithoutTheKey(t *testing.T) {
 		defer statusRejected.Close(context.Background())
 		check(t, statusRejected, writeCalls())
 		for name := range snapshotCalls(0) {
-			// Use a new timestamp: after CheckTxnStatus for a read timestamp, the store lets reads at it bypass the lock.
+			// Use a new timestamp: after CheckTxnStatus for a read timestamp, the store lets reads at that timestamp bypass the
+			// lock.
 			ts, err := holder.Timestamp(t.Context())
 			require.NoError(t, err)
 			check(t, statusRejected, calls{name: snapshotCalls(ts)[name]})
@@ -159,7 +160,7 @@ func TestLargeEntriesAreTooLarge(t *testing.T) {
 	}
 }
 
-// If the API version or key mode does not match, the error names both the cluster's and the request's.
+// If the API version or key mode does not match, the error names both the cluster's setting and the request's setting.
 func TestAPIMismatchErrorsNameClusterAndRequest(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -303,7 +304,7 @@ func (*attemptsByStore) OnRegionLoad(int, time.Duration) {}
 func (*attemptsByStore) OnCommit(string, int, time.Duration) {}
 
 // checkTimeouts runs each call on a new client until its deadline or the default timeout passes, and checks the error.
-// It calls fault after the client, which is named "caller", has fetched a timestamp.
+// The client is named "caller". checkTimeouts calls fault after the client has fetched a timestamp.
 func checkTimeouts(
 	t *testing.T, wall *sim.Wall, all calls, fault func(w *sim.World), check func(*app.Error, *attemptsByStore),
 ) {
@@ -322,8 +323,8 @@ func runUntilTimeout(
 	timeout time.Duration,
 ) (e *app.Error, seen *attemptsByStore) {
 	seen = &attemptsByStore{stores: map[ports.StoreID]int{}}
-	// The seed fixes the backoffs. With others, the deadline can pass while a blocked call queries PD, and the error then
-	// names PD too.
+	// The seed fixes the backoffs. With other seeds, the deadline can pass while a blocked call queries PD, and the error
+	// then names PD too.
 	db, err := embed.Client(wall, "caller", app.WithObserver(seen), app.WithSeed(1))
 	require.NoError(t, err)
 	defer db.Close(context.Background())
@@ -374,7 +375,7 @@ func TestTimeoutNamesTheLock(t *testing.T) {
 			}
 		}
 		checkTimeouts(t, wall, writeCalls(), func(*sim.World) {}, check)
-		// Readers bypass the lock unless they cannot check its transaction's status.
+		// Readers bypass the lock if they can check its transaction's status, so the status checks are dropped.
 		script("lose-request client=caller verb=CheckTxnStatus times=1000000")
 		checkTimeouts(t, wall, snapshotCalls(ts), func(*sim.World) {}, check)
 	})

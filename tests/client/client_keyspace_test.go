@@ -95,8 +95,8 @@ type eventSink struct{ ports.Event }
 // Post implements [ports.Sink].
 func (a *eventSink) Post(ev ports.Event) { a.Event = ev }
 
-// A keyspace with keyspace-level GC has two safe points: its own and the cluster's. Reads check the higher one, and a
-// hold blocks both.
+// A keyspace with keyspace-level GC has two safe points: its own and the cluster's. Reads check the higher safe point,
+// and a hold blocks both safe points.
 func TestHoldBlocksKeyspaceAndClusterSafePoints(t *testing.T) {
 	t.Parallel()
 	w, err := sim.New(sim.Config{Chooser: sim.Boring{}, Keyspaces: testKeyspaces()})
@@ -269,7 +269,8 @@ func TestPipelinedWritesStopInADisabledKeyspace(t *testing.T) {
 	})
 }
 
-// A client of another keyspace must get an error. It would otherwise report a committed transaction as aborted.
+// A client of another keyspace must get an error. Without the error, that client would report a committed transaction
+// as aborted.
 func TestResolveOutcomeFromAnotherKeyspaceIsMisuse(t *testing.T) {
 	t.Parallel()
 	w, err := sim.New(sim.Config{Chooser: sim.Boring{}, Keyspaces: testKeyspaces(), API: sim.APIV2})
@@ -306,8 +307,8 @@ func TestResolveOutcomeFromAnotherKeyspaceIsMisuse(t *testing.T) {
 	require.True(t, done)
 }
 
-// The reply to CreateKeyspace is lost, and the retry finds that the keyspace exists. This call has created it, so the
-// outcome must not be NotApplied.
+// The reply to CreateKeyspace is lost, and the retry finds that the keyspace exists. The first attempt has created the
+// keyspace, so the outcome must not be NotApplied.
 func TestRetriedCreateKeyspaceNeverReportsNotApplied(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{Chooser: sim.Boring{}}, func(ctx context.Context, other *app.Client, _ *sim.Task, w *sim.World) {

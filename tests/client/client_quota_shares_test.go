@@ -111,8 +111,9 @@ func (w *quotaWorld) rates(d time.Duration, clients ...*quotaClient) (each []flo
 	return each, sum
 }
 
-// Thirty seconds after the last of several equal clients has started, each gets an equal share within 25%, and their
-// sum stays within the quota. This also holds without a burst limit, where PD's own client gets two thirds.
+// Thirty seconds after the last of several equal clients has started, each client gets an equal share within 25%, and
+// the sum of the shares stays within the quota. This also holds for a group without a burst limit. In such a group,
+// PD's own client gets two thirds.
 func TestEqualClientsGetEqualShares(t *testing.T) {
 	t.Parallel()
 	for name, rule := range quotaRules {
@@ -173,7 +174,7 @@ func TestClosedClientsGiveTheirSharesBack(t *testing.T) {
 	}
 }
 
-// A client that stops using a resource group leaves its share to the others, and regains it when it resumes.
+// A client that stops using a resource group leaves its share to the others, and regains the share when it resumes.
 func TestIdleClientsGiveTheirSharesBack(t *testing.T) {
 	t.Parallel()
 	for name, rule := range quotaRules {

@@ -271,7 +271,8 @@ func TestCloseDoesNotWaitLongForPD(t *testing.T) {
 	})
 }
 
-// After Close has returned its quota shares, later steps such as finishing the record still need a live context.
+// Close returns the client's quota shares to PD. An unresponsive PD must not use up the deadline, because later steps
+// of Close, such as finishing the record, still need a live context.
 func TestUnresponsivePDDoesNotExhaustCloseDeadline(t *testing.T) {
 	t.Parallel()
 	runWithQuota(t, 1000, func(w *simtest.World, db *tikvx.Client) {

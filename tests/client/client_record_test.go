@@ -233,8 +233,8 @@ func TestAuditAcceptsDeletedRanges(t *testing.T) {
 	require.Equal(t, 1, report.Undecided)
 }
 
-// auditAfterLoss commits five keys, deletes "n" without recording that if lose is true, calls read, and audits the
-// record.
+// auditAfterLoss commits five keys, calls read, and audits the record. If lose is true, it deletes the key "n" before
+// the read, and does not record the deletion.
 func auditAfterLoss(t *testing.T, lose bool, read func(context.Context, *tikvx.Snapshot) error) audit.Report {
 	var log bytes.Buffer
 	run(t, sim.Config{Splits: [][]byte{b("m"), b("o")}}, func(w *simtest.World, unrecorded *tikvx.Client) {
@@ -303,8 +303,8 @@ func TestAuditNoticesKeyThatScanMisses(t *testing.T) {
 	}
 }
 
-// A scan checks the safe point only on a page with pairs and on its last page. If the check fails, its empty pages
-// prove nothing.
+// A scan checks the safe point only on a page with pairs and on its last page. If the check fails, the scan's empty
+// pages prove nothing, so the audit must ignore them.
 func TestAuditIgnoresEmptyPagesOfAScanThatIsTooOld(t *testing.T) {
 	t.Parallel()
 	var log bytes.Buffer

@@ -79,8 +79,8 @@ type sinkFunc func(ports.Event)
 
 func (f sinkFunc) Post(ev ports.Event) { f(ev) }
 
-// answerNth answers the nth request of the reply's command type in place of the store. It returns the number of these
-// requests so far.
+// answerNth answers the nth request of the reply's command type in place of the store. It returns a counter of the
+// requests of that type.
 func answerNth(w *sim.World, nth int, reply ports.Reply) *int {
 	seen := new(int)
 	w.Intercept(reply.Verb(), func(x *sim.Exchange) {

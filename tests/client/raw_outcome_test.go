@@ -183,8 +183,9 @@ func TestAtomicWriteWithLostReplyIsNotRetried(t *testing.T) {
 	}
 }
 
-// A destroyed peer fails its in-flight proposals with RegionNotFound, although the other peers commit them. A commit
-// whose deadline passes after this error is Unknown. So is a swap, which a retry would fail on its own value.
+// A destroyed peer fails its in-flight proposals with RegionNotFound, although the other peers commit the proposals. A
+// commit whose deadline passes after this error is Unknown. A swap is Unknown too, because its retry would fail on the
+// value that the first attempt wrote.
 func TestRegionNotFoundFromADestroyedPeerIsUnknown(t *testing.T) {
 	t.Parallel()
 	key := []byte("k")

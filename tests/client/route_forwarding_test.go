@@ -24,7 +24,8 @@ func proxyOf(db *app.Client, id ports.StoreID) ports.StoreID {
 	return 0
 }
 
-// Only the client cannot reach the leader. Another store forwards its requests, and each read needs one request.
+// The leader is reachable from other stores, but not from the client. Another store forwards the client's requests, and
+// each read needs one request.
 func TestUnreachableLeaderIsReachedThroughAProxy(t *testing.T) {
 	t.Parallel()
 	c := newZonedCluster(t)
@@ -102,7 +103,8 @@ func TestFollowerReadsAreForwarded(t *testing.T) {
 	require.Zero(t, c.readFor(db, time.Minute, 20*time.Millisecond, followers).failed)
 }
 
-// Forwarding to a store that is down would give an atomic write an unknown outcome.
+// Forwarding to a store that is down would give an atomic write an unknown outcome, so the client must not forward to
+// it.
 func TestNothingIsForwardedToADeadStore(t *testing.T) {
 	t.Parallel()
 	var trace strings.Builder

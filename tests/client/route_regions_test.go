@@ -186,7 +186,7 @@ func TestClosestReadsFollowAReplicaWithinItsZone(t *testing.T) {
 	}
 }
 
-// probeCounter is a monitor that counts probes and queries for single stores.
+// probeCounter is a monitor that counts probes, and PD queries for a single store.
 type probeCounter struct {
 	probes, queries int
 }
@@ -252,8 +252,8 @@ func TestRemovedStoreIsEvictedFromTheStoreCache(t *testing.T) {
 	}
 }
 
-// A region splits, and its leader is briefly isolated. PD must learn about the region once the leader has a quorum
-// again.
+// A region splits, and the region's leader is briefly isolated. PD must learn about the region once the leader has a
+// quorum again.
 func TestSplitRegionIsFoundAfterAPartition(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{Chooser: sim.Boring{}}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
@@ -270,8 +270,8 @@ func TestSplitRegionIsFoundAfterAPartition(t *testing.T) {
 	})
 }
 
-// lagPD makes region lookups fail: always at PD followers, and until the given instant also at the PD leader. With
-// [ports.CauseNone] the lookups get an empty reply instead.
+// lagPD makes region lookups fail. They always fail at PD followers, and they fail at the PD leader until the given
+// instant. With [ports.CauseNone] the lookups get an empty reply instead.
 func lagPD(w *sim.World, until ports.Instant, cause ports.CauseKind) {
 	w.InterceptPD(func(x *sim.PDExchange) {
 		q := x.Query
@@ -289,7 +289,7 @@ func lagPD(w *sim.World, until ports.Instant, cause ports.CauseKind) {
 	})
 }
 
-// A call succeeds soon after the PD leader knows its region, regardless of the PD followers' replies.
+// A call succeeds soon after the PD leader knows the call's region, regardless of the PD followers' replies.
 func TestLaggingPDFollowersDoNotBlockCalls(t *testing.T) {
 	t.Parallel()
 	answers := rapid.SampledFrom([]ports.CauseKind{ports.CauseNone, ports.CauseConnection, ports.CauseNotFound})

@@ -46,8 +46,8 @@ func TestWritesFailOverFromABusyStore(t *testing.T) {
 	}
 }
 
-// All leaders have moved away from a store that stays unhealthy. At most three calls are delayed by that, not one for
-// each region.
+// All leaders have moved away from a store that stays unhealthy. That store delays at most three calls in total, not
+// one call for each region.
 func TestUnhealthyStoreDelaysOnlyAFewCalls(t *testing.T) {
 	t.Parallel()
 	var keys [][]byte
@@ -167,7 +167,7 @@ func commitOne(ctx context.Context, db *app.Client, _ pointReader) error {
 }
 
 // A store is stuck on its disk and never replies to a call's first request. Another store becomes the leader. The call
-// must succeed with a deadline of ten seconds, and with a long one.
+// must succeed with a deadline of ten seconds, and with a long deadline.
 func TestCallsSurviveARequestWithoutReply(t *testing.T) {
 	t.Parallel()
 	get := func(ctx context.Context, _ *app.Client, r pointReader) error {

@@ -17,8 +17,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// gcLifeTimes has two GC life times. With the short one, clients check the GC safe point, below which stores drop data.
-// With the long one, they check the safe point that the GC worker publishes in advance.
+// gcLifeTimes has two GC life times. With the short life time, clients check the GC safe point, below which stores drop
+// data. With the long life time, clients check the safe point that the GC worker publishes in advance.
 var gcLifeTimes = []time.Duration{2 * time.Second, 12 * time.Minute}
 
 // runWithGC runs f on a cluster whose GC removes all old versions after the given life time.

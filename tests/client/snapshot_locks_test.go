@@ -157,8 +157,8 @@ func TestCommittedLocksAreReadThrough(t *testing.T) {
 	c.awaitUnlocked(20 * time.Second)
 }
 
-// slowCommit starts a commit whose primary's store is busy after the prewrite, so its locks stay live for a while. It
-// returns a function that waits for the result, and a timestamp from after the prewrite.
+// slowCommit starts a commit whose primary's store is busy after the prewrite, so the commit's locks stay live for a
+// while. It returns a function that waits for the result, and a timestamp from after the prewrite.
 func (c *cluster) slowCommit(pairs ...string) (commit func() (app.Commit, error), prewritten ports.Timestamp) {
 	require.NoError(c.t, c.w.Script("busy verb=Commit client=writer times=1"))
 	db, _ := c.client("writer")
@@ -176,8 +176,8 @@ func (c *cluster) slowCommit(pairs ...string) (commit func() (app.Commit, error)
 	}, c.now()
 }
 
-// A reader that meets a live lock pushes its min_commit_ts instead of waiting. The reader does not see the value, and
-// the transaction commits above the read timestamp.
+// A reader that meets a live lock pushes the lock's min_commit_ts instead of waiting. The reader does not see the
+// value, and the transaction commits above the read timestamp.
 func TestReadsPushMinCommitTSOfLiveLocks(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "m")

@@ -68,8 +68,8 @@ func (c *cluster) committedAt(key string) ports.Timestamp {
 	return v.TS
 }
 
-// With CacheReads a snapshot requests each key once, and again only if a read needs a commit_ts that is not cached. The
-// caller owns the returned bytes.
+// With CacheReads a snapshot requests each key once, and requests a key again only if a read needs a commit_ts that is
+// not cached. The caller owns the returned bytes.
 func TestCacheReadsRequestsEachKeyOnce(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
@@ -349,8 +349,8 @@ func TestCacheReadsDoesNotCacheScans(t *testing.T) {
 	})
 }
 
-// After any sequence of reads and concurrent writes, a snapshot with CacheReads returns the same as one without. A
-// snapshot at MaxTimestamp cannot guarantee that, and rejects the option.
+// After any sequence of reads and concurrent writes, a snapshot with CacheReads returns the same results as a snapshot
+// without it. A snapshot at MaxTimestamp cannot guarantee that, and rejects the option.
 func TestCachedReadsEqualUncachedReads(t *testing.T) {
 	t.Parallel()
 	verbs := []string{"write", "get", "batch-get", "keys", "scan", "newest"}

@@ -115,7 +115,8 @@ func TestUnresponsiveReplicaDelaysReadsOnlyBriefly(t *testing.T) {
 	}
 }
 
-// The closest store of many regions is stuck. Failed reads in some regions make the other regions avoid it too.
+// The closest store of many regions is stuck. Failed reads in some regions make reads in the other regions avoid that
+// store too.
 func TestAStuckStoreIsAvoidedForAllRegions(t *testing.T) {
 	t.Parallel()
 	const regions = 200
@@ -178,7 +179,7 @@ func TestBusyThresholdBoundsTheQueueWait(t *testing.T) {
 	})
 }
 
-// If reads succeed without BusyThreshold despite the faults of single stores, they also succeed with it.
+// Single stores have faults. Reads that succeed without BusyThreshold must also succeed with BusyThreshold.
 func TestBusyThresholdDoesNotReduceAvailability(t *testing.T) {
 	t.Parallel()
 	const ms, long = time.Millisecond, 5 * time.Second
@@ -212,7 +213,7 @@ func TestBusyThresholdDoesNotReduceAvailability(t *testing.T) {
 	}
 }
 
-// The client caches the leader's estimated wait, and returns to the leader when it is no longer busy.
+// The client caches the leader's estimated wait, and returns to the leader when the leader is no longer busy.
 func TestBusyThresholdCachesWaitEstimates(t *testing.T) {
 	t.Parallel()
 	c := newZonedCluster(t)

@@ -152,7 +152,8 @@ func TestIsolatedStoreDoesNotStopTheStaleTimestamp(t *testing.T) {
 	}
 }
 
-// The remaining stores' safe_ts says nothing about commits in regions of which they have no replica.
+// One store is isolated, so the stale timestamp comes from the remaining stores. Their safe_ts says nothing about
+// commits in regions of which they have no replica, so the read must not be sent as a stale read.
 func TestTimestampAheadOfALaggingStoreIsReadWithTheLeader(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{Epoch: simtest.Epoch}, func(w *simtest.World, db *app.Client) {

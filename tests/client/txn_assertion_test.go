@@ -30,8 +30,8 @@ var assertionCases = map[string]struct {
 	"pessimistic, only asserted": {opts: []app.TxnOption{app.Pessimistic()}},
 }
 
-// A failed assertion fails the commit, however else the transaction uses the key and in whichever region the key is.
-// The error names the key and its version.
+// A failed assertion fails the commit, regardless of the key's region and of how else the transaction uses the key. The
+// error names the key and its version.
 func TestFailedAssertionFailsTheCommit(t *testing.T) {
 	t.Parallel()
 	for name, way := range assertionCases {
@@ -99,8 +99,8 @@ func TestWriteToAnAssertedKeyIsAConflict(t *testing.T) {
 	require.ErrorIs(t, err, app.ErrConflict)
 }
 
-// A pessimistic transaction has lost a lock, and another transaction has written its keys since. The error must report
-// the lost lock, which is retryable. The failed assertions are only a consequence.
+// A pessimistic transaction has lost a lock, and another transaction has since written the first transaction's keys.
+// The error must report the lost lock, because that error is retryable. The failed assertions are only a consequence.
 func TestLostLockIsNotReportedAsAFailedAssertion(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "m")
@@ -210,8 +210,8 @@ func TestDeferUniquenessSendsNoLockRequest(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		opts []app.TxnOption
-		// lockRequests is the expected number of lock requests. Two are for "x", which was written after start_ts. runs is
-		// the number of attempts if another transaction has written the inserted key meanwhile.
+		// lockRequests is the expected number of lock requests. Two of them are for "x", which was written after start_ts.
+		// runs is the number of attempts if another transaction has written the inserted key meanwhile.
 		lockRequests, runs int
 	}{
 		{[]app.TxnOption{app.Pessimistic()}, 3, 1},

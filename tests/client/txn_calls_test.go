@@ -103,7 +103,7 @@ var txnMethods = map[string]struct {
 	},
 
 	"ID": {returns: "true", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
-		// a pessimistic transaction needs a lock for its ID; a pipelined one rejects the call
+		// a pessimistic transaction needs a lock to have an ID; a pipelined transaction rejects Lock
 		_, _ = tx.Lock(ctx, [][]byte{b("b")})
 		id, err := tx.ID()
 		return id.StartTS == tx.StartTS() && string(id.Primary) == "b", err
@@ -341,7 +341,7 @@ func TestNoPairOfTxnCallsCausesAnInternalError(t *testing.T) {
 
 // A transaction that keeps its locks because it was never finished is logged once, with the source line that locked its
 // first key. The log entry is written when another transaction locks a key, or when the client is closed. Finished
-// transactions and those of Update are not logged.
+// transactions and transactions that Update runs are not logged.
 func TestUnfinishedTransactionsAreLogged(t *testing.T) {
 	t.Parallel()
 	for _, closing := range []bool{false, true} {

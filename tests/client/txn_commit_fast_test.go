@@ -298,8 +298,8 @@ func TestAsyncCommitRecoveryOutlastsShortDeadlines(t *testing.T) {
 	})
 }
 
-// stallPrewrites simulates a hung connection of the client "writer". Each prewrite fails after a second. The first one
-// reaches its store after delay, right after a compaction, and the others never do.
+// stallPrewrites simulates a hung connection of the client "writer". Each prewrite fails after a second. The first
+// prewrite reaches its store after delay, right after a compaction. Later prewrites never arrive.
 func stallPrewrites(w *sim.World, delay time.Duration) {
 	sent := 0
 	intercept(w, "writer", ports.VerbPrewrite, func(x *sim.Exchange) {
@@ -314,7 +314,7 @@ func stallPrewrites(w *sim.World, delay time.Duration) {
 }
 
 // A one-phase commit's prewrite is delayed, and the transaction is reported as aborted. GC then removes the rollback
-// record, and the prewrite arrives. It must not take effect.
+// record, and the prewrite arrives. The prewrite must not take effect.
 func TestLateOnePhaseCommitAfterGCHasNoEffect(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

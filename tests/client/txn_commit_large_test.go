@@ -104,7 +104,7 @@ func TestFewFastRepliesDoNotLowerTheConcurrencyLimit(t *testing.T) {
 	for i := range regions {
 		keys = append(keys, fmt.Appendf(nil, "k%04d", i))
 	}
-	commit := func(quick int) (took time.Duration, err error) { // one in quick regions is on the fast store
+	commit := func(quick int) (took time.Duration, err error) { // every quick-th region is on the fast store
 		w, err := sim.New(sim.Config{Splits: keys})
 		require.NoError(t, err)
 		defer w.Close()
@@ -310,7 +310,8 @@ func TestResolveLocksContinuesWhileItMakesProgress(t *testing.T) {
 	})
 }
 
-// Each lock repeats the primary key, so 4,000 locks in one request would exceed the size limit of a Raft entry.
+// Each lock repeats the primary key, so 4,000 locks in one request would exceed the size limit of a Raft entry. The
+// commit must still succeed.
 func TestLongPrimaryWithManyShortKeysCommits(t *testing.T) {
 	t.Parallel()
 	keys := [][]byte{bytes.Repeat(b("!"), 7200)}
@@ -340,7 +341,8 @@ func TestLongPrimaryWithManyShortKeysCommits(t *testing.T) {
 	}
 }
 
-// One flush over many regions takes longer than the default timeout, but its batches keep succeeding.
+// One flush over many regions takes longer than the default timeout, but its batches keep succeeding, so the flush must
+// continue.
 func TestFlushContinuesWhileStoresAcceptItsBatches(t *testing.T) {
 	t.Parallel()
 	var keys [][]byte

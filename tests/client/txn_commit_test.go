@@ -178,8 +178,8 @@ func TestDeletedInsertIsNotThePrimary(t *testing.T) {
 	require.Equal(t, "b=2 c=3", c.get("a", "b", "c"))
 }
 
-// One key is inserted and deleted, so it is only checked, and another key's prewrite is slow. The transaction still
-// sends heartbeats.
+// One key is inserted and deleted, so the commit only checks that the key is absent. Another key's prewrite is slow.
+// The transaction must still send heartbeats.
 func TestDeletedInsertIsKeptAlive(t *testing.T) {
 	t.Parallel()
 	for _, checked := range []string{"a", "b", "z"} {
@@ -443,8 +443,8 @@ func TestCommitRolledBackDuringAnOutageIsAppliedOnce(t *testing.T) {
 	require.Positive(t, kept, "no commit kept its locks")
 }
 
-// Two commits write the same keys, and a prewrite of the older one is lost. They must not wait for each other until
-// their deadlines.
+// Two commits write the same keys, and a prewrite of the older commit is lost. The commits must not wait for each other
+// until their deadlines.
 func TestLostPrewriteCausesNoDeadlock(t *testing.T) {
 	t.Parallel()
 	for name, opts := range map[string][]app.ClientOption{"two-phase": nil, "fast": {app.FastCommits()}} {
@@ -492,7 +492,7 @@ func TestLostPrewriteCausesNoDeadlock(t *testing.T) {
 }
 
 // A pessimistic transaction locks two keys in turn, and deadlocks with a commit that prewrites both at once. The commit
-// must yield, even if a lost reply means that it may already be committed.
+// must yield, even if a lost reply means that its transaction may already be committed.
 func TestCommitBreaksADeadlockDespiteALostReply(t *testing.T) {
 	t.Parallel()
 	for _, script := range []string{"", "transfer verb=Prewrite store=2", "crash verb=Prewrite store=2"} {

@@ -248,8 +248,8 @@ func TestHotKeyDoesNotDelayDeleteRange(t *testing.T) {
 	require.Less(t, took, time.Second)
 }
 
-// After a conflict, DeleteRange locks its keys. If the lock wait is so long that it needs a GC barrier, it must still
-// succeed, log no error and leave no barrier.
+// After a conflict, DeleteRange locks its keys. If the lock wait is so long that the transaction needs a GC barrier,
+// DeleteRange must still succeed, log no error and leave no barrier.
 func TestDeleteRangeSurvivesALongLockWait(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
@@ -285,8 +285,8 @@ func TestDeleteRangeSurvivesALongLockWait(t *testing.T) {
 	})
 }
 
-// "z" has a newer version whenever a request of the distant client arrives. The commit acquires a single key with a
-// forced lock. With several keys it fails before its prewrite of "a" has blocked readers for long.
+// "z" has a newer version whenever a request of the distant client arrives. A commit of a single key acquires it with a
+// forced lock. A commit of several keys fails before its prewrite of "a" has blocked readers for long.
 func TestBlindWriteToAHotKeyFinishesQuickly(t *testing.T) {
 	t.Parallel()
 	for hot, want := range map[string]error{"z": nil, "yz": app.ErrConflict} {

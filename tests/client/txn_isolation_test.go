@@ -19,8 +19,8 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// Three clients increment one key concurrently under faults. A committed increment is applied once, an aborted one
-// never, and one with an unknown outcome at most once.
+// Three clients increment one key concurrently under faults. A committed increment is applied once, and an aborted
+// increment is never applied. An increment with an unknown outcome is applied at most once.
 func TestNoLostUpdates(t *testing.T) {
 	t.Parallel()
 	simtest.RunBoth(t, allFaultsConfig, func(w *simtest.World, db *tikvx.Client) {
@@ -336,7 +336,8 @@ func (in *trackedTxn) call(ctx context.Context, how string, keys []string) (err 
 	return nil
 }
 
-// tryToSet writes a key, or deletes it if value is "", unless the key is locked. It reports whether it succeeded.
+// tryToSet writes a key, or deletes the key if value is "". It does nothing if the key is locked. It reports whether it
+// succeeded.
 func tryToSet(ctx context.Context, db *app.Client, key, value string) bool {
 	return db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
 		if _, err := tx.Lock(ctx, keyList(key), app.NoWait()); err != nil {
@@ -349,7 +350,8 @@ func tryToSet(ctx context.Context, db *app.Client, key, value string) bool {
 	}, app.Pessimistic()) == nil
 }
 
-// However a pessimistic transaction has read and locked a key, it overwrites only the value that it last returned.
+// A pessimistic transaction overwrites only the value that it last returned, regardless of how it has read and locked
+// the key.
 func TestOnlyKnownValuesAreOverwritten(t *testing.T) {
 	t.Parallel()
 	type step struct {
@@ -402,8 +404,9 @@ func TestOnlyKnownValuesAreOverwritten(t *testing.T) {
 	})
 }
 
-// A GetForUpdate that runs concurrently with a write returns ErrConcurrentUse or the transaction's own value. It must
-// not read the write buffer while the other call modifies it, which the race detector would report.
+// A GetForUpdate that runs concurrently with a write returns ErrConcurrentUse or the transaction's own value.
+// GetForUpdate must not read the write buffer while the write modifies the buffer. The race detector would report such
+// a read.
 func TestGetForUpdateDetectsAConcurrentWrite(t *testing.T) {
 	t.Parallel()
 	db, wall, err := embed.Open(sim.Config{})

@@ -105,7 +105,8 @@ func TestOutcomeIsFoundByAFormerPrimaryThatIsStillPrewritten(t *testing.T) {
 	})
 }
 
-// A worker locks a job and then skips it. Another worker then locks that job for a long time.
+// A worker locks a job's key as its primary, and then skips the job. Another worker then locks that key for a long
+// time. The first worker's commit must wait only briefly.
 func TestCommitWaitsBrieflyForFormerPrimary(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
@@ -162,8 +163,8 @@ func TestOldTransactionLeavesNoBarrier(t *testing.T) {
 	}
 }
 
-// A store loses the primary lock. The transaction locks the key again, unless it was written meanwhile. In that case
-// the next call reports a conflict.
+// A store loses the primary lock. The transaction locks the key again, unless the key was written meanwhile. In that
+// case the next call reports a conflict.
 func TestLostPrimaryIsLockedAgain(t *testing.T) {
 	t.Parallel()
 	for _, written := range []bool{false, true} {
@@ -196,7 +197,7 @@ func TestLostPrimaryIsLockedAgain(t *testing.T) {
 	}
 }
 
-// A read reports that the transaction has lost its primary lock and cannot commit. Update must retry it.
+// A read reports that the transaction has lost its primary lock and cannot commit. Update must retry the transaction.
 func TestUpdateRetriesAfterALostPrimary(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {

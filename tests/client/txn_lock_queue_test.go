@@ -84,8 +84,8 @@ func TestDeadlockIsDetectedBehindQueuedWaiters(t *testing.T) {
 	ctx, cancel := embed.Context(w, time.Minute)
 	defer cancel()
 	begin, deadlocks, left := w.Now().Add(time.Second), 0, 4
-	// The first two transactions wait for "a" and "z". The holders of these keys queue behind them and wait for each
-	// other.
+	// The first two transactions wait for "a" and "z". The holders of these keys queue behind the first two transactions,
+	// and wait for each other.
 	for i, keys := range [][2]string{{"1", "a"}, {"2", "z"}, {"z", "a"}, {"a", "z"}} {
 		w.Go(fmt.Sprint(i), func(task *sim.Task) {
 			defer func() { left-- }()
@@ -236,8 +236,8 @@ func TestWaitersOfACrashedClientLeaveNoLock(t *testing.T) {
 	})
 }
 
-// One call needs a hot key and waits for a second key. It must not delay other calls that need the hot key, whether one
-// transaction or many in turn hold the second key.
+// One call needs a hot key and waits for a second key. The waiting call must not delay other calls that need the hot
+// key. The second key is held either by one transaction or by many in turn.
 func TestFreeHotKeyIsNotAwaited(t *testing.T) {
 	t.Parallel()
 	for _, holders := range []int{1, 100} {
@@ -332,7 +332,7 @@ func TestWaitersGetTheLockInCallOrder(t *testing.T) {
 }
 
 // lockOrder returns the order in which the clients a, b and c get a key. They start to wait in that order, and the key
-// is released at the given time after a has started.
+// is released at the given time after client a has started.
 func lockOrder(t *testing.T, release time.Duration) (order string) {
 	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 		holder := beginLocking(w, db, "k")
@@ -358,7 +358,7 @@ func lockOrder(t *testing.T, release time.Duration) (order string) {
 }
 
 // A store keeps a waiting request for at most one second. If the key is released before the client's next request
-// arrives, the second waiter gets it. The first waiter keeps its place for the following release.
+// arrives, the second waiter gets the key. The first waiter keeps its place for the following release.
 func TestStatementKeepsItsPlaceWhenItsWaitIsRenewed(t *testing.T) {
 	t.Parallel()
 	for late := time.Duration(0); late < 10*time.Millisecond; late += 500 * time.Microsecond {

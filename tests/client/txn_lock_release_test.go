@@ -178,8 +178,8 @@ func TestFailedLockFreesKeys(t *testing.T) {
 	})
 }
 
-// checkFailedLock locks keys while another transaction holds the first one, and after the keys in newer were written.
-// It checks that the call fails and leaves the other keys free.
+// checkFailedLock locks keys while another transaction holds the first key. The keys in newer are written before the
+// Lock call. It checks that the call fails and leaves the other keys free.
 func (h *holderTest) checkFailedLock(ctx context.Context, keys, newer []string) error {
 	tx, err := h.holder.Begin(ctx, app.Pessimistic())
 	if err != nil {
@@ -212,7 +212,7 @@ func (h *holderTest) checkFailedLock(ctx context.Context, keys, newer []string) 
 	return errors.Join(awaited.Rollback(ctx), tx.Rollback(ctx))
 }
 
-// A Lock call that times out releases all its locks, including those whose replies were lost and those whose requests
+// A Lock call that times out releases all its locks, including locks whose replies were lost and locks whose requests
 // arrive after the call has returned. Its transaction stays open.
 func TestTimedOutLockCallReleasesItsLocks(t *testing.T) {
 	t.Parallel()

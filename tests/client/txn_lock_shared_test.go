@@ -155,8 +155,8 @@ func TestSharedLockReturnsValues(t *testing.T) {
 	}
 }
 
-// A committed shared lock leaves a record that changes no value. A transaction that read the key before that can still
-// take a shared lock. After a real write it cannot.
+// A committed shared lock leaves a record that changes no value. A transaction that read the key before that commit can
+// still take a shared lock. After a real write to the key, the transaction cannot.
 func TestSharedLocksAreNoConflict(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
@@ -184,8 +184,8 @@ func TestSharedLocksAreNoConflict(t *testing.T) {
 	})
 }
 
-// The next writer of a key resolves a crashed client's shared lock, and waits for the live ones. If the crashed client
-// had committed, its writes remain.
+// The next writer of a key resolves a crashed client's shared lock, and waits for the shared locks of live clients. If
+// the crashed client had committed, its writes remain.
 func TestWriterResolvesSharedLockOfACrashedClient(t *testing.T) {
 	t.Parallel()
 	rivals := map[string]func(ctx context.Context, db *app.Client) error{
@@ -477,7 +477,8 @@ func shareLostPrimaries(ctx context.Context, h *holderTest, keys ...string) ([]*
 }
 
 // Crashed transactions have shared locks on each other's primaries, so TiKV reports the status of none of them. A
-// writer backs off until the locks expire, and then gets the key. This also holds if they crashed during their commits.
+// writer backs off until the locks expire, and then gets the key. This also holds if the transactions crashed during
+// their commits.
 func TestSharedLocksOnLostPrimariesExpire(t *testing.T) {
 	t.Parallel()
 	for _, commit := range []bool{false, true} {

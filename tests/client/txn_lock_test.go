@@ -197,7 +197,7 @@ func TestLockSucceedsAfterAFailedLock(t *testing.T) {
 				return // the region of "a" replied first
 			}
 			require.ErrorIs(w, err, app.ErrLocked)
-			if seed%8 < 4 { // without a value
+			if seed%8 < 4 { // lock "a" without reading its value
 				_, err = tx.Lock(ctx, [][]byte{a})
 				if read && seed%2 == 0 {
 					require.ErrorIs(w, err, app.ErrConflict)
@@ -451,8 +451,8 @@ func TestOptimisticOnlyIfExistsIgnoresAbsentKeys(t *testing.T) {
 	}
 }
 
-// A failed call's lock request arrives after its rollback, and locks a key. The transaction then requests the other
-// kind of lock (shared or exclusive) on that key, and must not wait for itself.
+// A failed call's lock request arrives after the call's pessimistic rollback, and locks a key. The transaction then
+// requests the other kind of lock (shared or exclusive) on that key, and must not wait for itself.
 func TestTransactionDoesNotWaitForItsOwnLateLock(t *testing.T) {
 	t.Parallel()
 	for left, opts := range map[ports.LockKind][]app.LockOption{

@@ -76,7 +76,8 @@ func TestBlindCommitWaitsWithPrewrites(t *testing.T) {
 	}
 }
 
-// The blind commit has prewritten "a" and waits for "z". The holder of "z" has prewritten it and waits for "a".
+// The blind commit has prewritten "a" and waits for "z". The holder of "z" has prewritten "z" and waits for "a". The
+// blind commit must end this deadlock.
 func TestBlindCommitEndsDeadlockOfPrewrites(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{Splits: keyList("m")}, func(w *simtest.World, db *tikvx.Client) {
@@ -192,7 +193,8 @@ func TestWaitersForTheSameKeysSendFewRequests(t *testing.T) {
 	require.LessOrEqual(t, requests(200), 12*requests(20))
 }
 
-// The transactions call in descending order of start_ts, while another client holds the key.
+// The transactions call Statement in descending order of start_ts, while another client holds the key. They must get
+// the key in the order of their calls.
 func TestStatementsOfOneClientWaitInTheOrderOfCalls(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
@@ -383,7 +385,7 @@ func dieWithSharedPrimary(ctx context.Context, h *holderTest) error {
 }
 
 // Every kind of call gets a crashed transaction's key with few requests, although a live transaction has a shared lock
-// on its primary.
+// on the crashed transaction's primary.
 func TestSharedPrimaryEndsWaitAtTTL(t *testing.T) {
 	t.Parallel()
 	const wait, maxPerSecond = 30 * time.Second, 15

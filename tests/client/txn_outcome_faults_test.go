@@ -20,8 +20,8 @@ import (
 // writeFaultSeeds is the number of seeds for the tests that inject write faults.
 const writeFaultSeeds = 25
 
-// Under injected faults, a transaction that is reported as committed is applied exactly once. One that is reported as
-// aborted is never applied.
+// Under injected faults, a transaction that is reported as committed is applied exactly once. A transaction that is
+// reported as aborted is never applied.
 func TestCommitOutcomesAreCorrectUnderFaults(t *testing.T) {
 	t.Parallel()
 	counts := map[app.Outcome]int{}
@@ -88,7 +88,7 @@ func TestCommitOutcomesAreCorrectUnderFaults(t *testing.T) {
 }
 
 // checkOutcomes compares the cluster's data with the reported outcomes. Each transaction writes one pair whose value is
-// its name, and those in counted also increment "n".
+// the transaction's name. The transactions in counted also increment "n".
 func checkOutcomes(
 	ctx context.Context, t *testing.T, db *app.Client, outcomes map[string]app.Outcome, counted map[string]bool,
 ) {
@@ -174,8 +174,9 @@ func TestCommitSucceedsAfterALostReplyAndAnOutage(t *testing.T) {
 	}
 }
 
-// loseFirstCommit drops the first commit of a primary key, calls meanwhile, and then reports the request as lost. Later
-// commits report a missing lock as stores without the field txn_lock_not_found do. The result counts these reports.
+// loseFirstCommit drops the first commit of a primary key, calls the function meanwhile, and then reports the request
+// as lost. Later commits get the missing-lock error of a store that lacks the field txn_lock_not_found. The result
+// counts these errors.
 func loseFirstCommit(w *sim.World, meanwhile func(*ports.CommitRequest)) (rejections *int) {
 	commits, rejections := 0, new(int)
 	intercept(w, "writer", ports.VerbCommit, func(x *sim.Exchange) {
@@ -243,8 +244,8 @@ func TestUpdateRetriesWhenARetriedCommitFindsNoLock(t *testing.T) {
 	}
 }
 
-// abortPrewrites loses the first prewrite, or only its reply if applied is set. It answers all later prewrites with an
-// abort error that has the given text.
+// abortPrewrites loses the first prewrite. If applied is set, it loses only that prewrite's reply. It answers all later
+// prewrites with an abort error that has the given text.
 func abortPrewrites(w *sim.World, text string, applied bool) {
 	const latency = 10 * time.Millisecond
 	abort, sent := &ports.PrewriteReply{Errors: []ports.KeyError{{Kind: ports.KeyAbort, Text: text}}}, 0

@@ -109,8 +109,8 @@ func TestPipelinedOutcomesAreCorrectUnderFaults(t *testing.T) {
 	}
 }
 
-// runPipelinedRound writes n keys in a pipelined transaction with the given timeout, and returns the outcome. With
-// rollBack it instead waits that long and rolls back, even while flushes are in flight.
+// runPipelinedRound writes n keys in a pipelined transaction with the given timeout, and returns the outcome. If
+// rollBack is set, it does not commit: it waits for the timeout and rolls back, even while flushes are in flight.
 func runPipelinedRound(
 	task *sim.Task, w *sim.World, db *app.Client, round, n int, timeout time.Duration, rollBack bool,
 ) app.Outcome {

@@ -202,7 +202,8 @@ func expect(wanted, err error) error {
 	return fmt.Errorf("expected %w, got: %w", wanted, err)
 }
 
-// A flush meets a write conflict. The next call and all later calls return it, and Update retries the transaction.
+// A flush meets a write conflict. The next call and all later calls return the conflict, and Update retries the
+// transaction.
 func TestPipelinedConflictFailsAllLaterCalls(t *testing.T) {
 	t.Parallel()
 	const n = 100
@@ -490,8 +491,8 @@ func TestExpiredPipelinedTransactionCommitsNothing(t *testing.T) {
 	}
 }
 
-// Other clients can write a pipelined transaction's keys as soon as its context is cancelled or expires, even if it has
-// no call in progress.
+// Other clients can write a pipelined transaction's keys as soon as the transaction's context is cancelled or expires,
+// even if the transaction has no call in progress.
 func TestCancelledPipelinedTransactionFreesItsKeys(t *testing.T) {
 	t.Parallel()
 	for _, age := range []time.Duration{0, 7 * time.Second, time.Minute, 21 * time.Minute} {
@@ -517,8 +518,8 @@ func TestCancelledPipelinedTransactionFreesItsKeys(t *testing.T) {
 	}
 }
 
-// A pipelined transaction gets a GC barrier after one minute, even if it has not flushed yet. If it is never finished,
-// the barrier stays for a day or until its context is done.
+// A pipelined transaction gets a GC barrier after one minute, even if it has not flushed yet. If the transaction is
+// never finished, the barrier stays for a day or until the transaction's context is done.
 func TestSlowPipelinedTransactionIsProtectedFromGC(t *testing.T) {
 	t.Parallel()
 	for _, end := range []string{"commit", "rollback", "cancel", "forget"} {

@@ -64,8 +64,8 @@ func (s *staleWriter) advanceReadTS(ctx context.Context) {
 	require.NoError(s.w, lock(ctx, s.tx, "q"))
 }
 
-// A statement's first attempt locks "p", and its last attempt only "q". The lock on "p" stays because it is the
-// primary. It must not hide the conflict with the application's earlier read of "p".
+// A statement's first attempt locks "p", and its last attempt locks only "q". The lock on "p" stays because it is the
+// primary. That lock must not hide the conflict with the application's earlier read of "p".
 func TestKeptPrimaryDoesNotHideAConflict(t *testing.T) {
 	t.Parallel()
 	for _, inside := range []bool{false, true} {
@@ -131,8 +131,8 @@ func TestKeptPrimaryCanBeLockedAtItsNewestVersion(t *testing.T) {
 	})
 }
 
-// A statement locks "p" and fails. The lock stays because the application has requested the transaction's ID. It must
-// not hide the conflict with the application's earlier read of "p".
+// A statement locks "p" and fails. The lock stays because the application has requested the transaction's ID. That lock
+// must not hide the conflict with the application's earlier read of "p".
 func TestPrimaryKeptForTheTxnIDDoesNotHideAConflict(t *testing.T) {
 	t.Parallel()
 	for _, named := range []bool{true, false} {
@@ -153,8 +153,8 @@ func TestPrimaryKeptForTheTxnIDDoesNotHideAConflict(t *testing.T) {
 	}
 }
 
-// A statement reads the value 5 of "p". A write based on it must not overwrite a later version, even if that version
-// has the value 1, which the transaction sees at its own read timestamp.
+// A statement reads the value 5 of "p". A write based on that value must not overwrite a later version. This holds even
+// if the later version has the value 1, the same value that the transaction sees at its own read timestamp.
 func TestStatementReadsAreCheckedForConflicts(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -247,8 +247,8 @@ func deliverLateForceLock(w *simtest.World, tx *app.Txn, key string) {
 	})
 }
 
-// checkIncrementOrConflict commits, unless err is set, a transaction that has incremented "a". The transaction must
-// either have incremented the newest value, 5, or fail with ErrConflict.
+// checkIncrementOrConflict takes a transaction that has incremented "a", and commits it if err is nil. The transaction
+// must either have incremented the newest value, 5, or fail with ErrConflict.
 func checkIncrementOrConflict(ctx context.Context, w *simtest.World, db *app.Client, tx *app.Txn, err error) {
 	want := "6"
 	if err == nil {
@@ -266,8 +266,8 @@ func checkIncrementOrConflict(ctx context.Context, w *simtest.World, db *app.Cli
 	require.Equal(w, want, string(a))
 }
 
-// A failed call's lock request arrives after its rollback, and locks a newer version. However the transaction then uses
-// the key, it sees the newest version or gets a conflict.
+// A failed call's lock request arrives after the call's pessimistic rollback, and locks a newer version. The
+// transaction must see the newest version or get a conflict, regardless of how it then uses the key.
 func TestLateStatementLockLosesNoUpdate(t *testing.T) {
 	t.Parallel()
 	for name, use := range map[string]func(ctx context.Context, tx *app.Txn) error{

@@ -303,7 +303,8 @@ func (s *statementModel) act(a action) error {
 	return nil
 }
 
-// statement runs a statement. The first attempt performs the actions in first, and retries perform those in again.
+// statement runs a statement. The first attempt performs the actions in first, and retries perform the actions in
+// again.
 func (s *statementModel) statement(first, again []action, fails bool) {
 	s.before = s.clone()
 	runs := 0
@@ -518,7 +519,7 @@ func (m *chainWriter) run(ctx context.Context) error {
 }
 
 // Transactions read and lock keys at random, inside and outside statements. Each committed version must be based on the
-// previous one.
+// previous version.
 func TestStatementsLoseNoUpdate(t *testing.T) {
 	t.Parallel()
 	committed := 0

@@ -60,7 +60,8 @@ func TestStatementRetriesAfterANewerVersion(t *testing.T) {
 	})
 }
 
-// A statement keeps only the locks that its last attempt requested, and the primary lock if those refer to it.
+// A statement keeps only the locks that its last attempt requested, and also the primary lock if the kept locks refer
+// to it.
 func TestStatementReleasesUnneededLocks(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
@@ -222,8 +223,8 @@ func TestTimedOutStatementLeavesNoLock(t *testing.T) {
 	})
 }
 
-// Transactions of several clients get a key in start_ts order, although new ones keep arriving. Each runs its function
-// once.
+// Transactions of several clients get a key in start_ts order, although new transactions keep arriving. Each
+// transaction runs its function once.
 func TestStatementIsFair(t *testing.T) {
 	t.Parallel()
 	w, err := sim.New(sim.Config{})
@@ -301,7 +302,7 @@ func TestStatementKeepsLocksAlive(t *testing.T) {
 }
 
 // Each kind of Lock call returns the requested data from the newest version, even if an earlier attempt locked the key
-// and requested less.
+// and requested less data.
 func TestStatementLocksReturnTheNewestVersions(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
@@ -451,8 +452,8 @@ func TestStatementWithALostLockLosesNoUpdate(t *testing.T) {
 	})
 }
 
-// A statement continues a scan that started before it. These pairs count as the statement's reads, so it is retried
-// when a lock finds a newer version.
+// A statement continues a scan that started before the statement. The scanned pairs count as the statement's reads, so
+// the statement is retried when a lock finds a newer version.
 func TestContinuedScanCountsAsAStatementRead(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
@@ -485,8 +486,8 @@ func TestContinuedScanCountsAsAStatementRead(t *testing.T) {
 	})
 }
 
-// A scan that started before a statement continues inside it at the attempt's read timestamp, and rereads pairs that it
-// had already fetched. After the statement it continues at the transaction's read timestamp.
+// A scan that started before a statement continues inside the statement at the attempt's read timestamp, and rereads
+// pairs that it had already fetched. After the statement the scan continues at the transaction's read timestamp.
 func TestStatementRereadsPagesOfAnOpenScan(t *testing.T) {
 	t.Parallel()
 	for _, reverse := range []bool{false, true} {
@@ -530,8 +531,8 @@ func TestStatementRereadsPagesOfAnOpenScan(t *testing.T) {
 	}
 }
 
-// A statement does not wait until a store has released a lock that it no longer needs. The transaction can lock the key
-// again meanwhile.
+// A statement does not wait until a store has released a lock that the statement no longer needs. The transaction can
+// lock the key again meanwhile.
 func TestStatementDoesNotWaitForLockReleases(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
@@ -577,8 +578,8 @@ func TestStatementCanRelockAnUnverifiedPrimary(t *testing.T) {
 		}
 		forUpdate := func(key string) error { _, err := tx.GetForUpdate(ctx, []byte(key)); return err }
 		require.Equal(w, "1", get("a"))
-		// overtaken runs a statement with two attempts. The first locks the keys in first, after another transaction has
-		// changed the last of them. The second locks only last.
+		// overtaken runs a statement with two attempts. The first attempt locks the keys in first, after another transaction
+		// has changed the final key of that list. The second attempt locks only the key last.
 		overtaken := func(last string, first ...string) {
 			runs := 0
 			require.NoError(w, tx.Statement(ctx, func(ctx context.Context) error {
