@@ -1,6 +1,6 @@
 // Command simrun runs workloads on the simulated cluster, one run per seed, with all kinds of injected faults. It
-// checks the results that the clients got against the data in the stores. It prints each failing seed, which -replay
-// runs again with a trace.
+// checks the results that the clients got against the data in the stores. It prints each failing seed. The flag -replay
+// runs a seed again with a trace.
 package main
 
 import (

@@ -2,7 +2,7 @@
 // search state grows with the number of concurrent calls, not with the number of earlier calls, so a history can be
 // long.
 //
-// The search processes events in time order. A call takes effect no later than its return. At that point it is
+// The search processes events in time order. A call takes effect no later than its return. At its return the call is
 // linearized, after other in-flight calls if necessary. The search keeps a set of configurations, each with the model's
 // state and the calls that have taken effect but not yet returned. (Lowe, Testing for linearizability, 2017:
 // just-in-time linearization.)
@@ -189,8 +189,8 @@ type key struct {
 	done  string
 }
 
-// add records s. It returns false if s is redundant: a known configuration has the same state and done calls, and has
-// used only a subset of the calls that s has used.
+// add records s. It returns false if s is redundant: a known configuration has the same state and done calls, and its
+// used calls are a subset of the used calls of s.
 func (k visitedSet) add(s *configuration) bool {
 	var done []byte
 	for _, call := range s.done {

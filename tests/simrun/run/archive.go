@@ -75,7 +75,7 @@ const (
 )
 
 // runsGC reports whether GC runs during the workload. Such a run must not duplicate requests: a duplicate could arrive
-// after GC has removed the record that would reject it.
+// after GC has removed the record that makes a store reject the duplicate.
 func (r *simulation) runsGC() bool {
 	return r.report.Seed%workloadGCSeeds == 4 && r.profile.stepTimeout == 0 && !r.workload.RawKeys()
 }

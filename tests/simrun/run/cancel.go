@@ -21,12 +21,13 @@ func decidesCommit(req ports.Request) bool {
 	return false
 }
 
-// maxCancelDelay is the maximum time from a deciding request to the cancellation of its call. It is about one round
-// trip.
+// maxCancelDelay is the maximum time from a request that can commit (see decidesCommit) to the cancellation of its
+// call. It is about one round trip.
 const maxCancelDelay = 2 * time.Millisecond
 
-// cancelAtCommitPoint cancels the call that has just sent its deciding request, if the workload selected that call for
-// cancellation. It cancels immediately, while the request or the response is in flight, or just after the response.
+// cancelAtCommitPoint cancels the call that has just sent a request that can commit its transaction, if the workload
+// selected that call for cancellation. It cancels immediately, while the request or the response is in flight, or just
+// after the response.
 func (r *simulation) cancelAtCommitPoint() {
 	task := r.observer.committer
 	r.observer.committer = nil

@@ -78,7 +78,8 @@ func (r *simulation) finishedTxns() map[ports.Timestamp]bool {
 		gone[t.Name()] = true
 	}
 	once := counts[sim.FaultDuplicate]+counts[sim.FaultLateDuplicate] == 0
-	// A repeated commit that finds no lock needs PD to tell a rollback from a collected commit record.
+	// If a repeated commit finds no lock, the client needs PD to tell a rollback from a commit record that GC has removed.
+	// After PD faults, unknown outcomes are therefore skipped.
 	unverifiable := r.runsGC() && counts[sim.FaultSilentPD]+counts[sim.FaultRestartPD] > 0
 	for _, t := range r.workload.Txns() {
 		if unverifiable && t.Outcome == check.Unknown {
@@ -104,8 +105,8 @@ func lockHolder(l *ports.Lock, txns map[ports.Timestamp]bool) ports.Timestamp {
 	return 0
 }
 
-// awaitLockCleanup waits until the finished transactions hold no locks. Their own clients must remove the locks, since
-// no other call meets them.
+// awaitLockCleanup waits until the finished transactions hold no locks. Each transaction's own client must remove its
+// locks, because no other call meets those locks.
 func (r *simulation) awaitLockCleanup(ended map[ports.Timestamp]bool) {
 	held := func() int {
 		return slices.IndexFunc(r.world.Locks(), func(l ports.Lock) bool {

@@ -30,8 +30,8 @@ type callChecker struct {
 }
 
 const (
-	// deadlineGrace is how long after its deadline a call may return, since it waits for no response then. callbackGrace
-	// replaces it for a call that may have to wait for the application's function.
+	// deadlineGrace is how long after its deadline a call may return, and is short because the call then waits for no
+	// response. callbackGrace replaces deadlineGrace for a call that may have to wait for the application's function.
 	deadlineGrace, callbackGrace = 10 * time.Millisecond, 100 * time.Millisecond
 	// A call may send baseRequests requests, plus requestsPerKey for each key, plus requestsPerSecond for each second that
 	// it takes.

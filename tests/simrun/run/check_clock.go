@@ -10,7 +10,8 @@ import (
 const epoch = 1767225600000
 
 // Limits on the error of a client's estimate of the current timestamp. After a PD leader change, timestamps run up to 3
-// s ahead of the clock, and they can be delayed as much. In a healthy cluster the only error is network latency.
+// s ahead of the clock, and they can also be delayed by up to 3 s. In a healthy cluster the only error is network
+// latency.
 const (
 	drift        = 4 * time.Second
 	healthyDrift = 100 * time.Millisecond

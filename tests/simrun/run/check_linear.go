@@ -57,9 +57,9 @@ var register = linear.Model{
 	Equal: func(a, b any) bool { return a.(string) == b.(string) },
 }
 
-// resolveUnknown decides the calls with an unknown outcome that write a unique value, because each of them slows the
-// search down. If no call observed the value, the write need not have happened. Otherwise it happened before the first
-// observation.
+// resolveUnknown decides the calls with an unknown outcome that write a unique value, because each unknown outcome
+// slows the search down. If no call observed the value, the write need not have happened. Otherwise the write happened
+// before the first observation.
 func resolveUnknown(ops []load.RegisterOp) []load.RegisterOp {
 	writers, found, expected := map[string]int{}, map[string]ports.Instant{}, map[string]bool{}
 	for _, op := range ops {

@@ -30,7 +30,8 @@ func (t Triple) String() string { return t.Machine + "/" + t.State + " " + kindN
 type Coverage map[Triple]uint64
 
 // tripleCounter is an [sm.Visitor] that counts triples. Its hash table hashes only the event kind and the lengths of
-// the names. Strings with the same pointer compare equal without reading their bytes, so most visits read none.
+// the names. Strings with the same pointer compare equal without reading their bytes, so most visits read no bytes of
+// the names.
 type tripleCounter struct {
 	buckets [256]*tripleCount
 }

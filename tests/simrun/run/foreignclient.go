@@ -217,7 +217,7 @@ func (f *foreignClient) prewriteAndCommit(kind foreignKind, forUpdate ports.Time
 			return true
 		}
 		if commitTS = max(commitTS, r.MinCommitTS); async && r.MinCommitTS == 0 {
-			return true // the store fell back to 2PC; the client crashes instead of following
+			return true // the store fell back to 2PC; this client crashes instead of continuing with 2PC
 		}
 	}
 	if !async {

@@ -2,8 +2,9 @@ package run
 
 import "github.com/tikvx/tikvx/ports"
 
-// lateLocks detects pessimistic lock requests that a store executes after the client has abandoned them and released
-// the key. PessimisticRollback leaves no record, so no client can prevent such a lock. It stays until its TTL expires.
+// lateLocks detects pessimistic lock requests that a store executes after the client has abandoned the requests and
+// released the key. PessimisticRollback leaves no record, so no client can prevent such a lock. The lock stays until
+// its TTL expires.
 type lateLocks map[lockID]lateLock
 
 // lockID identifies a transaction's lock on a key.
@@ -53,7 +54,8 @@ func (l lateLocks) advance(start ports.Timestamp, key []byte, to lateLock) {
 	}
 }
 
-// isLate reports whether the transaction's lock on key was acquired by an abandoned request after its release.
+// isLate reports whether the transaction's lock on key was acquired by an abandoned request after the client had
+// released the key.
 func (l lateLocks) isLate(start ports.Timestamp, key []byte) bool {
 	return l[lockID{start, string(key)}] == lockTakenLate
 }

@@ -148,7 +148,7 @@ func (r *simulation) prepare(trace io.Writer, wrap func(sim.Chooser) sim.Chooser
 	r.observer.mustSucceed = r.profile.stepTimeout > 0
 	r.knobs = knobs(world, r.profile.stepTimeout > 0)
 	if _, large := r.workload.(*load.BulkLoad); large && r.knobs.LockTTL < shortLockTTL {
-		// A transaction that runs longer than its lock TTL would never finish.
+		// A transaction that runs longer than its lock TTL would never finish, so large transactions get a longer TTL.
 		r.knobs.LockTTL, r.knobs.MaxLockTTL = shortLockTTL*5, shortLockTTL*5
 	}
 	if r.forwards() {
@@ -216,8 +216,8 @@ func (r *simulation) work(db *app.Client, name string, end ports.Instant) {
 	r.users[name] = t
 	limit := r.profile.stepTimeout
 	if usesLocks(r.workload) && limit > 0 {
-		// A duplicated request can lock a key for a finished transaction. Also, optimistic transactions meet many conflicts
-		// with pessimistic transactions.
+		// Allow more time: a duplicated request can lock a key for a finished transaction, and optimistic transactions meet
+		// many conflicts with pessimistic transactions.
 		limit += r.knobs.LockTTL + r.profile.stepTimeout
 	}
 	for r.world.Now() < end {
@@ -243,8 +243,8 @@ func (r *simulation) step(t *load.Task, limit time.Duration) {
 	}
 }
 
-// setUp writes the initial data, and retries while faults make that fail. If it does not succeed within faultPeriod, it
-// must succeed after the cluster is healed.
+// setUp writes the initial data, and retries while faults make that fail. If the write does not succeed within
+// faultPeriod, the write must succeed after the cluster is healed.
 func (r *simulation) setUp() bool {
 	done := false
 	db, _ := r.open("setup", r.report.Seed)
@@ -279,7 +279,7 @@ func (r *simulation) open(name string, seed uint64) (*app.Client, *sim.Client) {
 	if r.fastCommits() {
 		opts = append(opts, app.FastCommits())
 	}
-	if r.report.Seed%7 == 5 { // never a seed with a timestamp service
+	if r.report.Seed%7 == 5 { // none of these seeds uses a timestamp service
 		opts = append(opts, app.WithTiDBOrigin())
 	}
 	db, process, err := embed.Tasks(r.world, name, seed, opts...)

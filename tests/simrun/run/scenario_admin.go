@@ -26,8 +26,9 @@ const (
 	adminTasks = 3
 	// adminMaxDelay is the maximum delay between two transactions of a bank task.
 	adminMaxDelay = 4 * time.Second
-	// adminGCLifeTime is the GC life time, and longGCLifeTime replaces it in every other run. The collector advances the
-	// GC safe point once its stores execute no older commits, or no client relies on an older safe point.
+	// adminGCLifeTime is the GC life time, and longGCLifeTime replaces it in every second run. The client that runs GC
+	// advances the GC safe point once the stores execute no older commits, or once no client relies on an older safe
+	// point.
 	adminGCLifeTime, longGCLifeTime = 30 * time.Second, 4 * time.Minute
 	// adminDisturbanceInterval is the mean time between two disturbances.
 	adminDisturbanceInterval = 2 * time.Second

@@ -17,8 +17,8 @@ import (
 // Parameters of the GC outcome scenario, in which GC removes commit records before the client learns the outcome of its
 // commits. Unlike the workloads' checkers, its checks need no old versions.
 const (
-	// 1PC and async commit rely on a GC life time of minutes. Their runs cover fewer GC life times, and sleep between
-	// commits.
+	// 1PC and async commit rely on a GC life time of minutes. Runs with these commit modes cover fewer GC life times, and
+	// sleep between commits.
 	shortGCLifeTime, fastGCLifeTime  = 300 * time.Millisecond, 10 * time.Minute
 	gcOutcomeTime, fastGCOutcomeTime = 30 * time.Second, 20 * fastGCLifeTime
 	gcOutcomeTasks                   = 3
@@ -26,8 +26,8 @@ const (
 	gcOutcomeSeeds = 8
 )
 
-// counter is a key that counts the commits of its transactions. The primary of each transaction is a key that it
-// deletes, so GC removes the primary's commit record completely.
+// counter is a key that counts the commits of its transactions. The primary of each transaction is a key that the
+// transaction deletes, so GC removes the primary's commit record completely.
 type counter struct {
 	world *sim.World
 	db    *app.Client
@@ -59,7 +59,7 @@ func runGCOutcomeScenario(seed uint64, trace io.Writer, opts ...app.ClientOption
 	var splits [][]byte
 	if r.fast {
 		r.gcLifeTime, duration, opts = fastGCLifeTime, fastGCOutcomeTime, append(opts, app.FastCommits())
-		splits = [][]byte{[]byte("a1")} // the keys of counter 0 lie in two regions, those of the others in one
+		splits = [][]byte{[]byte("a1")} // counter 0 has keys in two regions; every other counter has keys in one
 	}
 	faults := sim.FaultsOf(sim.FaultReplyLost, sim.FaultRequestLost, sim.FaultTransfer)
 	w, err := sim.New(sim.Config{
@@ -156,7 +156,7 @@ func (c *counter) increment(t *sim.Task) {
 		if n < c.low || n > c.high {
 			c.run.report("counter %s is %d, but was told to be %d to %d", c.name, n, c.low, c.high)
 		}
-		c.low, read = n, true // an earlier commit may still take effect until a later one has
+		c.low, read = n, true // an earlier commit may still take effect until a later commit succeeds
 		if c.run.fast && c.world.Choose(sim.SiteWorkload, 8) == 1 {
 			c.run.disconnect() // commits are too rare for a random disconnection to hit one
 		}

@@ -33,8 +33,8 @@ const (
 // gcRaceScenario holds the state and the results of the scenario.
 type gcRaceScenario struct {
 	violations []string
-	// rounds counts GC rounds, barriers the accepted barriers, rejected the barriers that were too old, and crashes the
-	// crashed GC workers.
+	// rounds counts GC rounds. barriers counts the accepted barriers, and rejected counts the barriers that were too old.
+	// crashes counts the crashed GC workers.
 	rounds, barriers, rejected, crashes int
 	upgraded                            bool
 
@@ -160,7 +160,8 @@ func (r *gcRaceScenario) startGCWorker() {
 	})
 }
 
-// gcWorker is the process of a GC worker. It is also its client's [sm.Visitor], so it runs between any two PD requests.
+// gcWorker is the process of a GC worker. It is also its client's [sm.Visitor], so its Visit method runs between any
+// two PD requests.
 type gcWorker struct {
 	run     *gcRaceScenario
 	process *sim.Client

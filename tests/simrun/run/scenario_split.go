@@ -39,7 +39,8 @@ type splitScenario struct {
 	splits int
 	// resolving is set when the client has just sent a lock resolution request.
 	resolving bool
-	// reported holds the keys for which a read received a lock error. A read bypasses the other locks without seeing them.
+	// reported holds the keys for which a read received a lock error. A read bypasses the locks on all other keys without
+	// seeing those locks.
 	reported map[string]bool
 }
 

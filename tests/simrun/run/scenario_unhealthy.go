@@ -24,8 +24,8 @@ const (
 var unhealthyFaults = sim.FaultsOf(sim.FaultDuplicate, sim.FaultLateDuplicate, sim.FaultSplit, sim.FaultTransfer,
 	sim.FaultOracleGap, sim.FaultOracleSlow, sim.FaultStaleCommand)
 
-// fixedTimeouts are the timeouts of applications that use the same timeout for all calls. They are close to the backoff
-// for a busy store.
+// fixedTimeouts are the timeouts of applications that use the same timeout for all calls. The values are close to the
+// backoff for a busy store.
 var fixedTimeouts = [...]time.Duration{
 	3 * time.Second, 100 * time.Millisecond, 5 * time.Second, time.Second, 10 * time.Second,
 }

@@ -16,8 +16,9 @@ var workloads = [...]func() load.Workload{
 	func() load.Workload { return load.NewBatch() },
 }
 
-// workloadOf returns the workload of a seed. Workloads outside the workloads table have their own residues, so that
-// other seeds keep their workloads: tests refer to seeds by number.
+// workloadOf returns the workload of a seed. Each workload outside the workloads table is selected by its own remainder
+// of the seed. Adding such a workload leaves the workloads of all other seeds unchanged, which matters because tests
+// refer to seeds by number.
 func workloadOf(seed uint64) load.Workload {
 	switch {
 	case seed%19 == 15:
