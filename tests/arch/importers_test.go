@@ -14,7 +14,7 @@ var ownMachines = regexp.MustCompile(`(?m) T github\.com/tikvx/tikvx/core/.*\[.*
 
 // TestImportersCompileNoMachines checks that importing the client instantiates no generic code of core. The compiler
 // instantiates every generic type reachable from an imported type, with all its methods. A reachable state machine
-// would add seconds to the build of every importing package.
+// would add seconds to the build of every package that imports the client.
 func TestImportersCompileNoMachines(t *testing.T) {
 	const user = "github.com/tikvx/tikvx/examples/transfer"
 	exports, err := exportData("../..", []string{user})

@@ -42,10 +42,10 @@ type layer struct {
 	api bool
 	// pure marks layers of state machines, which must not use I/O, clocks, randomness or concurrency.
 	pure bool
-	// support marks test support layers, which may import package testing.
-	support bool
-	// tests, if set, lists the only layers that tests may import in addition to imports. If it is nil, tests may import
-	// every layer.
+	// isTestSupport marks test support layers, which may import package testing.
+	isTestSupport bool
+	// tests lists the only layers that this layer's test files may import in addition to imports. If the list is nil, test
+	// files may import every layer.
 	tests []string
 	// unrestricted marks layers that may import anything.
 	unrestricted bool
@@ -54,11 +54,11 @@ type layer struct {
 var layers = []layer{
 	{name: "ports", folders: []string{"ports"}, library: true, api: true, tests: []string{"porttest"}},
 	{name: "porttest", folders: []string{"ports/porttest"}, imports: []string{"ports"},
-		library: true, api: true, support: true, tests: []string{"ports"}},
+		library: true, api: true, isTestSupport: true, tests: []string{"ports"}},
 	{name: "core", folders: []string{"core"}, imports: []string{"ports"},
 		library: true, api: true, pure: true, tests: []string{"smtest"}},
 	{name: "smtest", folders: []string{"core/sm/smtest"}, imports: []string{"ports", "core"},
-		library: true, api: true, support: true, tests: []string{"core"}},
+		library: true, api: true, isTestSupport: true, tests: []string{"core"}},
 	{name: "textfile", folders: []string{"internal/textfile"}, library: true},
 	{name: "app", folders: []string{"app"}, imports: []string{"ports", "core", "textfile"}, library: true, api: true},
 
@@ -108,10 +108,10 @@ var layers = []layer{
 		modules: []string{sys}, library: true},
 	{name: "sim with client", folders: []string{
 		"adapters/sim/embed", "adapters/sim/load", "adapters/sim/explore",
-	}, imports: append([]string{"ports", "core", "app", "sim"}, simParts...), library: true, support: true},
+	}, imports: append([]string{"ports", "core", "app", "sim"}, simParts...), library: true, isTestSupport: true},
 	// simtest registers flags in test binaries, so it is not a library layer.
 	{name: "simtest", folders: []string{"adapters/sim/simtest"},
-		imports: []string{"ports", "core", "app", "sim", "textfile"}, support: true},
+		imports: []string{"ports", "core", "app", "sim", "textfile"}, isTestSupport: true},
 	{name: "sim/serve", folders: []string{"adapters/sim/serve"}, imports: []string{"ports", "wire", "sim"},
 		modules: []string{kvproto, grpc}, library: true},
 
@@ -176,7 +176,7 @@ func checkImports(p *pkg) []violation {
 			for _, spec := range f.ast.Imports {
 				path, err := strconv.Unquote(spec.Path.Value)
 				if err != nil {
-					continue // the parser has accepted it
+					continue // cannot happen: the parser has accepted the import path
 				}
 				if why := list.refuse(p.layer, path); why != "" {
 					violations = append(violations, p.at(spec, "%s imports %s: %s", p.layer.name, path, why))
@@ -212,7 +212,7 @@ func importError(l *layer, path string) string {
 		}
 	case l.library && slices.Contains([]string{"log", "flag", "expvar"}, path):
 		return "global state or output"
-	case l.library && !l.support && within(path, "testing"):
+	case l.library && !l.isTestSupport && within(path, "testing"):
 		return "package testing belongs in tests"
 	}
 	return ""

@@ -98,8 +98,8 @@ func skipDir(dir string) bool {
 	return dir == "testdata" || dir == "out" || dir == "bin" || strings.HasPrefix(dir, ".")
 }
 
-// splitSources separates the files that `go list` assigns to the module's packages from the others, which belong to
-// nested modules or are excluded by a build constraint.
+// splitSources separates the files that `go list` assigns to the module's packages from the remaining files. The
+// remaining files belong to nested modules or are excluded by a build constraint.
 func splitSources(top string, g graph, sources map[string][]byte) (in, others map[string][]byte) {
 	in, others = map[string][]byte{}, maps.Clone(sources)
 	for path, n := range g {

@@ -24,7 +24,7 @@ func checkNames(p *pkg) []violation {
 	}
 	for _, f := range p.files {
 		for _, id := range exported(f.ast) {
-			if id.Name == "Helper" && p.layer != nil && p.layer.support {
+			if id.Name == "Helper" && p.layer != nil && p.layer.isTestSupport {
 				continue // the method of testing.TB
 			}
 			if word := vagueWord(id.Name); word != "" {

@@ -65,7 +65,7 @@ func (a *args) keys(name string) [][]byte {
 }
 
 // keyRange returns the range given by from= and to=. Without to=, the range ends after the script's own keys. With the
-// flag "infinite" it is unbounded.
+// flag "infinite" the range is unbounded.
 func (a *args) keyRange() ports.KeyRange {
 	r := ports.KeyRange{Start: a.key("from"), End: a.key("to")}
 	switch {

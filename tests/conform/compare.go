@@ -32,7 +32,7 @@ func (d *Difference) String() string {
 // Failed reports whether the other store did not respond, which usually means that it crashed.
 func (d *Difference) Failed() bool { return strings.HasPrefix(d.Other, "failed: ") }
 
-// Play runs the sequence generated from seed. It returns nil if both targets respond alike. Otherwise it shrinks the
+// Play runs the sequence generated from seed. It returns nil if both targets respond alike. Otherwise Play shrinks the
 // sequence until no command can be removed. A sequence is not shrunk if the other store stopped responding.
 func (c *Comparison) Play(g Generator, seed uint64) (*Difference, error) {
 	found, err := c.Differ(g.sequence(seed))

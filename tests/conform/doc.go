@@ -18,9 +18,9 @@
 //	----
 //	what that store answers
 //
-// and the store must give exactly that response, so a difference that has disappeared fails like a new one. A following
-// command with on=NAME and why=(…) runs only on that store. It can bring the store's data back in line with the other
-// targets.
+// and the store must give exactly that response, so a difference that has disappeared fails like a new difference. A
+// following command with on=NAME and why=(…) runs only on that store. Such a command can bring the store's data back in
+// line with the other targets.
 //
 // A command that a store does not support is explained once, in testdata/lacking. The store's response to it is probed
 // before the scripts run. On that store, a script stops before the first unsupported command. "end on=NAME why=(…)"

@@ -145,8 +145,8 @@ func committedAt(value []byte, ts ports.Timestamp) []byte {
 	return fmt.Appendf(nil, "%s commit=%s", value, formatTS(ts))
 }
 
-// keyOf returns the key of a pair or of its lock. BatchGet replies are sorted by it, because their order is
-// unspecified.
+// keyOf returns the key of a pair or of its lock. BatchGet replies are sorted by this key, because the order of their
+// pairs is unspecified.
 func keyOf(p ports.Pair) []byte {
 	if p.Err != nil && p.Err.Kind == ports.KeyLocked {
 		return p.Err.Lock.Key

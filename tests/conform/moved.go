@@ -7,8 +7,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Moved returns a copy of the target that adds by to each timestamp in a request and subtracts it from each timestamp
-// in a reply. Scripts use timestamps near zero, whereas a real store computes its results from PD's timestamps.
+// Moved returns a copy of the target that shifts timestamps. The copy adds the offset by to each timestamp in a
+// request, and subtracts the offset from each timestamp in a reply. Scripts use timestamps near zero, whereas a real
+// store computes its results from PD's timestamps.
 func (t *Target) Moved(by time.Duration) *Target {
 	moved := *t
 	moved.Network = movedNetwork{Network: t.Network, by: ports.ComposeTimestamp(by.Milliseconds(), 0)}
@@ -47,7 +48,7 @@ func (s movedSink) Post(ev ports.Event) {
 }
 
 // moveTimestamps shifts every timestamp in v up or down. Zero and the maximum timestamp have special meanings and are
-// not shifted. A timestamp below by is not shifted down.
+// not shifted. A timestamp that is smaller than the offset by is not shifted down.
 func moveTimestamps(v reflect.Value, by ports.Timestamp, up bool) {
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:

@@ -125,8 +125,8 @@ func (p *player) step(s *step, i int) {
 	}
 }
 
-// allowsTargetOnly reports whether step i may be restricted to this target. It must be a probe, or follow a difference
-// on this target or another restricted step.
+// allowsTargetOnly reports whether step i may be restricted to this target. The step must be a probe, follow a
+// difference on this target, or follow another restricted step.
 func (p *player) allowsTargetOnly(i int) bool {
 	if p.probing || i == 0 {
 		return p.probing
@@ -195,6 +195,6 @@ func shortenPadding(text string) string { return padding.ReplaceAllString(text, 
 
 var (
 	padding = regexp.MustCompile("z{30,}")
-	// hashes matches key hashes. Recordings that were made with different keys omit them.
+	// hashes matches key hashes. Recordings that were made with different keys omit the hashes.
 	hashes = regexp.MustCompile(` (Deadlock)?KeyHash=\d+`)
 )

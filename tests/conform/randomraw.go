@@ -11,7 +11,7 @@ func (d randomizer) raw() []string {
 	return append(list, "raw-scan")
 }
 
-// ttl returns a TTL in seconds. The comparison ignores its last three digits, because a second may pass between
+// ttl returns a TTL in seconds. The comparison ignores the TTL's last three digits, because a second may pass between
 // commands.
 func (d randomizer) ttl() int { return 1500 + 1000*d.IntN(3) }
 

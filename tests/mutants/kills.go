@@ -20,7 +20,7 @@ func (k kill) String() string {
 	return k.killer
 }
 
-// kills maps each mutant to its killer in the last full run; it is stored in kills.tsv. It only saves time. If a
+// kills maps each mutant to its killer in the last full run; it is stored in kills.tsv. The map only saves time. If a
 // recorded seed no longer kills because the simulator has changed, the other seeds are tried.
 type kills map[string]kill
 

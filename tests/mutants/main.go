@@ -100,9 +100,9 @@ func runMutants(ctx context.Context, name string, quick, update bool) (ok bool, 
 	return result.ok(), ctx.Err()
 }
 
-// tally summarizes a run. known counts the selected mutants, hunted those that were tested, and blind those that were
-// skipped because no test detects them. waiting counts the bugs that need code that does not exist yet. general counts
-// the kills by general checks, which excludes unit tests.
+// tally summarizes a run. known counts the selected mutants, hunted counts the tested mutants, and blind counts the
+// mutants that were skipped because no test detects them. waiting counts the bugs that need code that does not exist
+// yet. general counts the kills by general checks, which excludes unit tests.
 type tally struct {
 	killed, general, hunted, known, blind, waiting int
 	quick                                          bool
@@ -117,8 +117,8 @@ func (t tally) ok() bool {
 	return t.killed == t.known && (t.known < fullRunSize || 100*t.general >= minGeneralPercent*t.known)
 }
 
-// minGeneralPercent is the minimum percentage of mutants that general checks must kill. It does not apply to runs of
-// fewer than fullRunSize mutants, which were selected by name.
+// minGeneralPercent is the minimum percentage of mutants that general checks must kill. It does not apply to a run of
+// fewer than fullRunSize mutants, because such a run selects mutants by name.
 const (
 	minGeneralPercent = 95
 	fullRunSize       = 100
@@ -197,7 +197,7 @@ func (rn *runner) testAll(ctx context.Context, selected []*entry) (killed, gener
 	return killed, general, survivors, used
 }
 
-// checkBaseline runs every successful killer on the unmutated tree, where it must pass.
+// checkBaseline runs every successful killer on the unmutated tree. Each killer must pass there.
 func (rn *runner) checkBaseline(ctx context.Context, used kills) error {
 	killers := map[kill]bool{}
 	for _, k := range used {

@@ -111,7 +111,7 @@ func (t *tree) seeds(ctx context.Context, k kill, mutant string, left time.Durat
 }
 
 // explore runs the model checker on the configurations whose names contain the killer's text. If the search exceeds the
-// time limit, the mutant survives it.
+// time limit, the mutant survives this killer.
 func (t *tree) explore(ctx context.Context, k kill, mutant string, left time.Duration) (verdict, error) {
 	p, err := t.program(ctx, "tests/explore")
 	if err != nil {

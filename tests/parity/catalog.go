@@ -31,7 +31,7 @@ type testIndex struct {
 func newCatalog(root string) *catalog { return &catalog{root: root, folders: map[string]*testIndex{}} }
 
 // namePattern matches a test reference in the ledger: folder, test, subtest or script, and the opening words of a
-// conversation.
+// conversation (a commented group of commands in a script).
 var namePattern = regexp.MustCompile(`^\./([\w/-]*)\.((?:Test|Fuzz|Example|Benchmark)\w*)(?:/([^#]+))?(?:#(.+))?$`)
 
 // checkName returns an error message if a test reference does not resolve, and "" if it does.

@@ -16,8 +16,9 @@ import (
 const pipelined = "pipelined"
 
 // comparePipelined measures one pipelined transaction per round and client, each in a new process. On a shared cluster
-// all transactions write the same keys, so each meets the locks left by the previous one. unistore does not support
-// pipelined transactions, so there each transaction runs on a new simulated cluster (tikvx serve) instead.
+// all transactions write the same keys, so each transaction meets the locks left by the previous transaction. unistore
+// does not support pipelined transactions, so with unistore each transaction runs on a new simulated cluster (tikvx
+// serve) instead.
 func comparePipelined(ctx context.Context, root string, programs []executable, on target, o options) error {
 	server := ""
 	if !on.supportsPipelined {

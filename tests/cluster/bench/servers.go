@@ -20,7 +20,8 @@ type target struct {
 	supportsPipelined bool
 }
 
-// withTarget calls measure with the cluster given by -pd, or else starts a cluster for it. A store panic is an error.
+// withTarget calls measure with the cluster given by -pd, or else with a cluster that it starts. A store panic is an
+// error.
 func withTarget(ctx context.Context, root string, o options, measure func(target) error) error {
 	if o.pd != "" {
 		return measure(target{pd: o.pd, name: "the cluster at " + o.pd, supportsPipelined: true})

@@ -24,8 +24,8 @@ func (c *comparison) print(other string) {
 	fmt.Printf("  random commands on the simulator and %s: sequences=%d differences=%d\n", other, c.played, c.differences)
 }
 
-// play runs random RawKV or transaction commands. Each sequence uses later timestamps than the previous one, whose
-// reads would otherwise affect it through max_ts.
+// play runs random RawKV or transaction commands. Each sequence uses later timestamps than the previous sequence.
+// Otherwise the previous sequence's reads would affect the results through max_ts.
 func (c *comparison) play(ctx context.Context, target *conform.Target, raw bool) error {
 	const later = 10 * time.Second
 	pair := conform.Comparison{
@@ -57,8 +57,8 @@ func (c *comparison) play(ctx context.Context, target *conform.Target, raw bool)
 	return nil
 }
 
-// futureTimestamps returns settings that let TiKV accept timestamps ahead of PD's, and reject those too far ahead
-// instead of panicking. A RawKV store has TTL enabled and serves no transactions.
+// futureTimestamps returns settings that let TiKV accept timestamps ahead of PD's, and make TiKV reject timestamps that
+// are too far ahead instead of panicking. A RawKV store has TTL enabled and serves no transactions.
 func futureTimestamps(raw bool) rig.Settings {
 	return rig.Settings{
 		"storage.max-ts.max-drift": "3650d", "storage.max-ts.action-on-invalid-update": "error",
@@ -67,8 +67,8 @@ func futureTimestamps(raw bool) rig.Settings {
 }
 
 // onTiKV compares the simulated cluster with a real TiKV. The commands' timestamps are a day ahead of PD's, because
-// otherwise the store would compute its results from PD's timestamps. They would crash a store without the
-// [futureTimestamps] settings, so onTiKV starts its own cluster and accepts no address.
+// otherwise the store would compute its results from PD's timestamps. Such future timestamps would crash a store
+// without the [futureTimestamps] settings, so onTiKV starts its own cluster and accepts no address.
 func onTiKV(ctx context.Context, tikv, pd string, first, sequences uint64) (bool, error) {
 	if tikv == "" || pd == "" {
 		return false, errors.New("-tikv and -pd go together")

@@ -16,8 +16,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// unaryNetwork sends each request to one store as a unary gRPC call. unistore serves some commands only in this form,
-// and a request that crashes a store fails with its own error.
+// unaryNetwork sends each request to one store as a unary gRPC call. unistore serves some commands only in this form.
+// Also, if a request crashes a store, the error is reported for that request.
 type unaryNetwork struct {
 	conn    *grpc.ClientConn
 	cluster uint64
@@ -63,8 +63,9 @@ func (u *unaryNetwork) Submit(
 	})
 }
 
-// withOrigin sets the request origin to TiDB in the request's context, which is its first field. For other origins,
-// TiKV rejects CheckTxnStatus and ScanLock with a timestamp ahead of PD's (components/concurrency_manager/src/lib.rs).
+// withOrigin sets the request origin to TiDB in the request's context, the first field of the request. For other
+// origins, TiKV rejects CheckTxnStatus and ScanLock with a timestamp ahead of PD's
+// (components/concurrency_manager/src/lib.rs).
 func withOrigin(body []byte) []byte {
 	const contextField, originField = 1, 29
 	start := len(protowire.AppendTag(nil, contextField, protowire.BytesType))

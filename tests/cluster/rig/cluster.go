@@ -21,7 +21,7 @@ type Config struct {
 	Tick time.Duration
 	// Proxied puts a [Proxy] in front of PD.
 	Proxied bool
-	// PD and TiKV override or add to the servers' configuration. The stand-in stores ignore TiKV.
+	// PD and TiKV override or add to the servers' configuration. The stand-in stores ignore the TiKV settings.
 	PD, TiKV Settings
 }
 
@@ -133,8 +133,8 @@ func (c *Cluster) addRaftStores(ctx context.Context, program string, tick time.D
 			return err
 		}
 	}
-	// PD would request splits at keyspace boundaries, which these stores do not support. The label rule that causes them
-	// can be deleted only after the first store has bootstrapped the cluster.
+	// PD would request splits at keyspace boundaries, and these stores do not support such splits. The label rule that
+	// causes the splits can be deleted only after the first store has bootstrapped the cluster.
 	err := await(ctx, "the cluster is bootstrapped", func() (bool, error) {
 		err := c.callAPI(ctx, http.MethodDelete, "config/region-label/rule/keyspaces%2F0", nil, nil)
 		return err == nil, errors.Join(err, c.checkRunning())

@@ -148,8 +148,8 @@ func (c *Cluster) LeadEverything(ctx context.Context, p *Process) error {
 	if err != nil {
 		return err
 	}
-	// PD evicts all leaders from a store that it considers slow, such as one that was stopped. Removing the scheduler
-	// prevents that. The call fails if the scheduler has already been removed.
+	// PD evicts all leaders from a store that it considers slow, such as a stopped store. Removing the scheduler prevents
+	// the eviction. The call fails if the scheduler has already been removed.
 	_ = c.callAPI(ctx, http.MethodDelete, "schedulers/evict-slow-store-scheduler", nil, nil)
 	return await(ctx, "one store leads every region", func() (bool, error) {
 		list, err := c.regions(ctx)
@@ -160,7 +160,7 @@ func (c *Cluster) LeadEverything(ctx context.Context, p *Process) error {
 		for _, r := range list {
 			if r.Leader.Store != store {
 				all = false
-				// PD rejects the operator if another is running. The next poll retries it.
+				// PD rejects the operator if another operator is running. The next poll submits it again.
 				_ = c.callAPI(ctx, http.MethodPost, "operators", map[string]any{
 					"name": "transfer-leader", "region_id": r.ID, "to_store_id": store,
 				}, nil)
@@ -188,7 +188,7 @@ func (c *Cluster) AwaitLeadersElsewhere(ctx context.Context, store uint64) (time
 }
 
 // AdvanceSafePoint sets the GC safe point to ts, which allows the stores to drop versions that no snapshot at or after
-// ts sees. The stores of these clusters do not actually drop them.
+// ts sees. The stores of these clusters do not actually drop any versions.
 func (c *Cluster) AdvanceSafePoint(ctx context.Context, ts uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()

@@ -27,8 +27,8 @@ type Process struct {
 	logs    string
 	running *exec.Cmd
 	exited  chan struct{}
-	// ready is the log message that marks the server as serving, for servers that listen long before that. starts counts
-	// the server's starts.
+	// ready is the log message that marks the server as serving, for servers that listen long before they serve. starts
+	// counts the server's starts.
 	ready  string
 	starts int
 	// crashed is true if the server had already exited when Kill was called.

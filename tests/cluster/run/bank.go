@@ -146,8 +146,8 @@ func onRaft(ctx context.Context, t *test, sum *result) error {
 	})
 }
 
-// timedElections configures three stores for measuring election times. It disables Hibernate Region, with which idle
-// regions would elect a leader long after the active ones.
+// timedElections configures three stores for measuring election times. It disables Hibernate Region, because
+// hibernating regions would elect a leader long after the active regions.
 func timedElections(tick time.Duration) rig.Config {
 	return rig.Config{Stores: 3, Tick: tick, TiKV: rig.Settings{"raftstore.hibernate-regions": false}}
 }
@@ -162,7 +162,7 @@ func onRaftCluster(ctx context.Context, t *test, name string, sum *result, event
 	if err != nil {
 		return err
 	}
-	defer record.Close() //nolint:errcheck // what is missing there is found
+	defer record.Close() // the audit detects missing lines
 	client, err := tikvx.Open(ctx, []string{cluster.PD.Address}, tikvx.WithRecord(record, 1),
 		tikvx.WithFlightRecorder(lastEvents, nil))
 	if err != nil {
@@ -319,9 +319,9 @@ func rate(commits []time.Time, from, to time.Time) float64 {
 	return float64(last-first) * float64(window) / float64(to.Sub(from))
 }
 
-// fullRate returns the first time after broken at which throughput stays at half of before, or more, for a whole
-// second. The threshold is half because losing one of three stores changes the cost of a commit. The period is a second
-// because the servers themselves can stall for 200 ms.
+// fullRate returns the first time after broken at which throughput stays at or above half of the earlier rate, before,
+// for a whole second. The threshold is half because losing one of three stores changes the cost of a commit. The period
+// is a second because the servers themselves can stall for 200 ms.
 func fullRate(commits []time.Time, broken time.Time, before float64) (time.Time, bool) {
 	if len(commits) == 0 {
 		return time.Time{}, false

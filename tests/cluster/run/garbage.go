@@ -18,7 +18,7 @@ import (
 const simulatedAge = 10 * time.Minute
 
 // collectGarbage runs GC on the servers under test and, concurrently, on a served simulator. The simulator's PD always
-// supports the GC state API, which the PD under test may lack.
+// supports the GC state API. The PD under test may lack that API.
 func collectGarbage(ctx context.Context, t *test, sum *result) error {
 	served := sum.runConcurrently(func(*result) error { return collectServed(ctx, t) })
 	began := time.Now()
@@ -56,7 +56,8 @@ func collectOnServers(ctx context.Context, t *test) error {
 	if err != nil {
 		return err
 	}
-	// The held snapshot must be older than the GC life time, or the first round's safe point would not reach it.
+	// The held snapshot must be older than the GC life time, or the first round's safe point would not reach the
+	// snapshot's timestamp.
 	if err := sleep(ctx, time.Until(past.second.Time().Add(2*time.Second))); err != nil {
 		return err
 	}
@@ -66,7 +67,7 @@ func collectOnServers(ctx context.Context, t *test) error {
 }
 
 // run starts two GC processes and kills the first after it has advanced the txn safe point. The second must finish the
-// round. Meanwhile a snapshot older than the GC life time is protected by a GC barrier and read. Without -quick, the
+// round. Meanwhile a snapshot older than the GC life time is read while a GC barrier protects it. Without -quick, the
 // barrier is then released and the snapshot's versions must be collected too.
 func (c *gcTest) run(ctx context.Context, t *test) error {
 	client, err := tikvx.Open(ctx, []string{c.pd})
@@ -168,7 +169,7 @@ func (c *gcTest) failOver(ctx context.Context) (*rig.Program, error) {
 	}
 }
 
-// awaitRound waits until collector has finished a GC round. If held is not zero, the GC safe point must equal it. The
+// awaitRound waits until collector has finished a GC round. If held is not zero, the GC safe point must equal held. The
 // test key must have the given number of versions left.
 func (c *gcTest) awaitRound(ctx context.Context, collector *rig.Program, held tikvx.Timestamp, versions int) error {
 	line, err := collector.Line()

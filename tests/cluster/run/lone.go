@@ -76,7 +76,7 @@ func measureFreeze(ctx context.Context, cluster *rig.Cluster, timeout time.Durat
 	if err != nil {
 		return errors.Join(err, victim.Continue())
 	}
-	// Only responses after the election count. An earlier one may have been in flight when the store froze.
+	// Only responses after the election count. An earlier response may have been in flight when the store froze.
 	err = ours.await(ctx, elected)
 	own := max(ours.first(elected).Sub(elected), 0)
 	bounded, cancel := context.WithTimeout(ctx, timeout+5*time.Second)

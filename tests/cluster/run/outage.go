@@ -54,7 +54,7 @@ func runOutages(ctx context.Context, t *test, tick time.Duration, outages []outa
 		return err
 	}
 	defer client.Close(ctx) //nolint:errcheck // the run is over
-	// The deadlines are shorter than an election, about as long, and longer.
+	// One deadline is shorter than an election, one is about as long, and one is longer.
 	callers, err := startCallers(ctx, client, 4*tick, 10*tick, 40*time.Second)
 	if err != nil {
 		return err
@@ -92,7 +92,7 @@ func (o outage) run(ctx context.Context, cluster *rig.Cluster, leader int, tick 
 		}
 	}
 	if o.followers {
-		// The leader's lease ends after 9 ticks, and it steps down after 20 at the latest.
+		// The leader's lease ends after 9 ticks, and the leader steps down after 20 ticks at the latest.
 		err = errors.Join(err, sleep(ctx, 25*tick))
 	} else {
 		err = errors.Join(err, c.awaitServed(ctx))

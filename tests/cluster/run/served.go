@@ -36,7 +36,8 @@ func onServed(ctx context.Context, t *test, _ *result) error {
 	return suite.RunNewest(ctx, pd, progress("served"))
 }
 
-// splitAlphabet creates the regions of an empty unistore. The suite and the bank workloads rely on them.
+// splitAlphabet splits the cluster into the regions that an empty unistore starts with. The suite and the bank
+// workloads rely on these regions.
 func splitAlphabet(ctx context.Context, pd string) error {
 	client, err := tikvx.Open(ctx, []string{pd})
 	if err != nil {

@@ -89,7 +89,8 @@ func RunNewest(ctx context.Context, pd string, progress func(name string)) error
 	return run(ctx, pd, Kind{Name: "newest"}, newestChecks, progress)
 }
 
-// SplitAlphabet creates the regions of an empty unistore. The checks rely on these boundaries.
+// SplitAlphabet splits the cluster into the regions that an empty unistore starts with. The checks rely on these
+// boundaries.
 func SplitAlphabet(ctx context.Context, db *tikvx.Client) error {
 	_, err := db.Admin().SplitRegions(ctx, [][]byte{[]byte("m"), []byte("n"), []byte("t"), []byte("u")})
 	return err

@@ -86,7 +86,8 @@ func checkDeleteRange(ctx context.Context, s *tikv.KVStore) error {
 	return nil
 }
 
-// checkGC checks that a GC barrier stops both safe points, and that they advance once it is deleted.
+// checkGC checks that a GC barrier stops both safe points, and that the safe points advance once the barrier is
+// deleted.
 func checkGC(ctx context.Context, s *tikv.KVStore) error {
 	if err := put(ctx, s, "old", "gc/a"); err != nil {
 		return err

@@ -38,7 +38,7 @@ func loadPage(root string) (*page, error) {
 		}
 		p.entries = append(p.entries, entries)
 	}
-	// The original of an alias gets the alias's name, unless it is listed itself.
+	// The original of an alias gets the alias's name, unless the original is listed itself.
 	for _, d := range all {
 		p.rootNames[p.original(d).symbol] = d.name
 	}

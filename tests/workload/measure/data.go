@@ -6,8 +6,8 @@ import (
 	"math/rand/v2"
 )
 
-// Keys is the number of keys that are loaded and read, ValueSize the size of every
-// value in bytes, and BatchSize the number of keys of a batch get.
+// Keys is the number of keys that are loaded and read. ValueSize is the size of every value in bytes. BatchSize is the
+// number of keys in a batch get.
 const (
 	Keys      = 10_000
 	ValueSize = 100
