@@ -1,4 +1,4 @@
-// Package faults holds one fault for each check that the linters are trusted with.
+// Package faults holds one violation of each check that the linters must enforce.
 package faults
 
 // Kind is an enum; numKinds counts its constants and need not be listed.
@@ -12,7 +12,7 @@ const (
 	numKinds
 )
 
-// Count is every kind there is.
+// Count is the number of kinds.
 const Count = int(numKinds)
 
 // Missing lists two of three kinds and has no default.
@@ -26,7 +26,7 @@ func Missing(k Kind) int {
 	return 3
 }
 
-// Defaulted hides two kinds behind a default.
+// Defaulted lists one kind and leaves the other two to a default case.
 func Defaulted(k Kind) int {
 	switch k {
 	case A:
@@ -36,7 +36,7 @@ func Defaulted(k Kind) int {
 	}
 }
 
-// Complete is as it should be.
+// Complete lists all kinds, so it must not be reported.
 func Complete(k Kind) int {
 	switch k {
 	case A, B:

@@ -1,4 +1,4 @@
-// Package faults holds what only some platforms take.
+// Package faults holds declarations that compile only on some platforms.
 package faults
 
 import "syscall"
@@ -6,5 +6,5 @@ import "syscall"
 // Wide does not fit into an int of 32 bits.
 const Wide int = 1 << 40
 
-// Stop is what Windows does not have.
+// Stop is a signal that Windows does not have.
 const Stop = syscall.SIGSTOP

@@ -3,7 +3,7 @@ package faults_test
 import "testing"
 
 func TestWide(t *testing.T) {
-	// Nor does this fit.
+	// This constant does not fit into a 32-bit int either.
 	const wide int = 1 << 41
 	t.Log(wide)
 }
