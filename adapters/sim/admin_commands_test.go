@@ -169,7 +169,7 @@ func TestFlashbackBlocksRegionUntilFinished(t *testing.T) {
 	}
 }
 
-// Flashback drops in-memory locks without a rollback record, whereas replicated locks get one.
+// Flashback drops in-memory locks without a rollback record, whereas replicated locks get a rollback record.
 func TestFlashbackDropsInMemoryLocks(t *testing.T) {
 	s := newHarness(t, Config{Chooser: choiceMap{SiteKeep: {0, 1}}, Faults: FaultsOf(FaultLostLock)})
 	lock := func(key string, start ports.Timestamp) {

@@ -17,7 +17,7 @@ import (
 func TestBucketVersionGrowsWithTerm(t *testing.T) {
 	for _, c := range []struct{ term, last, next uint64 }{
 		{5, 0, 5 << 32},             // the first version
-		{5, 5 << 32, 5<<32 + 1},     // the same leader increments it
+		{5, 5 << 32, 5<<32 + 1},     // the same leader increments the version
 		{5, 5<<32 + 7, 5<<32 + 8},   //
 		{6, 5<<32 + 7, 6 << 32},     // a new term starts a higher sequence
 		{1 << 20, 3 << 32, 1 << 52}, //
@@ -83,7 +83,7 @@ func joinKeys(keys [][]byte) string {
 }
 
 // For any data, bucket boundaries ascend from the region's start to its end. CutBuckets reports a change exactly when
-// they differ.
+// the new boundaries differ from the old boundaries.
 func TestBucketsAscend(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		bounds := ports.KeyRange{Start: []byte("b")}
@@ -147,7 +147,7 @@ func (s *harness) pdBuckets(key string, fresh bool) *ports.Buckets {
 	return ev.Buckets[0]
 }
 
-// A region starts without buckets. The leader has new buckets before PD does, and PD returns the old ones meanwhile.
+// A region starts without buckets. The leader has new buckets before PD does, and PD returns the old buckets meanwhile.
 func TestBucketsAreReported(t *testing.T) {
 	s := newBucketHarness(t)
 	require.Nil(t, s.w.Buckets(s.w.regions.Ordered[0].ID))
@@ -191,7 +191,8 @@ func TestSplitResetsBuckets(t *testing.T) {
 	require.Equal(t, lower, s.pdBuckets("a", true))
 }
 
-// After a merge, the surviving region has no buckets. PD returns its old buckets, which are narrower than the region.
+// After a merge, the surviving region has no buckets. PD returns that region's old buckets, which are narrower than the
+// region.
 func TestMergeResetsBuckets(t *testing.T) {
 	s := newBucketHarness(t, "e")
 	lower, upper := s.reportBuckets(0), s.reportBuckets(1)

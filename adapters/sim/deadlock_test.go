@@ -97,8 +97,8 @@ func TestFinishedWaitClosesNoCycle(t *testing.T) {
 	s.requireNoEdges()
 }
 
-// A force-lock request reruns deadlock detection when the key gets a new holder. Other requests do not, because their
-// clients retry (waiter_manager.rs: handle_update_wait_for).
+// A force-lock request reruns deadlock detection when the key gets a new holder. Other requests skip that detection,
+// because their clients retry (waiter_manager.rs: handle_update_wait_for).
 func TestDeadlockWithNextHolderIsDetected(t *testing.T) {
 	s := newHarness(t, Config{Chooser: Boring{}})
 	s.mustLock(lockOf(10, "k"))
@@ -174,7 +174,7 @@ func TestDetectorLosesWaitsOnFaults(t *testing.T) {
 	}
 }
 
-// Messages to a hanging detector arrive in order when it resumes.
+// Messages to a hanging detector arrive in order when the detector resumes.
 func TestHangingDetectorCatchesUp(t *testing.T) {
 	s := newHarness(t, Config{Chooser: Boring{}, Splits: [][]byte{[]byte("j")}})
 	s.mustLockKey(10, "k")
@@ -191,7 +191,7 @@ func TestHangingDetectorCatchesUp(t *testing.T) {
 	s.requireNoEdges()
 }
 
-// A message is lost if its target store is no longer the detector when it arrives.
+// A message is lost if its target store is no longer the detector when the message arrives.
 func TestReportToFormerDetectorIsLost(t *testing.T) {
 	s := newHarness(t, Config{Chooser: Boring{}, Splits: [][]byte{[]byte("j")}})
 	s.mustLockKey(10, "k")
@@ -228,7 +228,8 @@ func TestMessagesToTheDetectorKeepTheirOrder(t *testing.T) {
 	s.requirePending(gen)
 }
 
-// A crash drops a store's scheduled work. A hanging store runs all of it, in order, when it resumes.
+// A crash drops a store's scheduled work. A hanging store keeps its scheduled work, and runs that work in order after
+// resuming.
 func TestCrashDropsScheduledWork(t *testing.T) {
 	s := newHarness(t, Config{Chooser: choiceMap{SiteExecute: {7, 0}}})
 	var did []int

@@ -9,7 +9,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// writeToDestroyedPeer sends a write to a peer that is destroyed before it responds, and returns the region error.
+// writeToDestroyedPeer sends a write to a peer that is destroyed before responding, and returns the region error.
 func writeToDestroyedPeer(t *testing.T, choice int, splits ...[]byte) (*harness, *ports.RegionFault) {
 	t.Helper()
 	config := rawConfig(choiceMap{SiteStale: {choice}},

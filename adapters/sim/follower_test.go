@@ -12,9 +12,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// twoVersions returns a cluster in which key k has the value "old" at timestamp 10, and "new" above the safe timestamp.
-// If behind is set, the peer on store 2 has not applied "new".
-func twoVersions(t *testing.T, chooser Chooser, behind bool) *harness {
+// harnessWithTwoVersions returns a cluster in which key k has the value "old" at timestamp 10, and "new" above the safe
+// timestamp. If behind is set, the peer on store 2 has not applied "new".
+func harnessWithTwoVersions(t *testing.T, chooser Chooser, behind bool) *harness {
 	s := newHarness(t, Config{Chooser: chooser, Stores: 4})
 	s.commitAt("k", "old", 10)
 	r := s.w.regions.Ordered[0]
@@ -57,7 +57,7 @@ var (
 )
 
 func TestReplicaReadSeesLatestAndRaisesMaxTS(t *testing.T) {
-	s := twoVersions(t, Boring{}, false)
+	s := harnessWithTwoVersions(t, Boring{}, false)
 	now := s.w.pd.Last() + 100
 	require.Equal(t, "new", s.awaitValue(s.read(2, replica, get(now))))
 	require.Equal(t, now, s.w.MaxTS(1), "the leader commits nothing below it any more")
@@ -75,13 +75,13 @@ func TestReplicaReadSeesLatestAndRaisesMaxTS(t *testing.T) {
 
 // A lagging follower waits until it has applied everything that was committed when the read arrived.
 func TestReplicaReadWaitsForApply(t *testing.T) {
-	s := twoVersions(t, Boring{}, true)
+	s := harnessWithTwoVersions(t, Boring{}, true)
 	asked := s.w.Now()
 	require.Equal(t, "new", s.awaitValue(s.read(2, replica, get(s.w.pd.Last()+100))))
 	require.Greater(t, s.w.Now(), asked+ports.Instant(30*time.Millisecond))
 
 	// The follower rejects the read if it lags too far behind.
-	s = twoVersions(t, Boring{}, true)
+	s = harnessWithTwoVersions(t, Boring{}, true)
 	s.w.regions.Ordered[0].Late[0].Missed = region.ReadIndexGap - 1
 	first := s.read(2, replica, get(s.w.pd.Last()+100))
 	s.w.Run(s.w.Now()+20*kernel.TravelTime, nil)
@@ -91,12 +91,12 @@ func TestReplicaReadWaitsForApply(t *testing.T) {
 	require.Equal(t, "new", s.awaitValue(first))
 
 	// A waiting read is lost if the store crashes, and fails if the peer is removed.
-	s = twoVersions(t, Boring{}, true)
+	s = harnessWithTwoVersions(t, Boring{}, true)
 	gen := s.read(2, replica, get(s.w.pd.Last()+100))
 	s.w.Run(s.w.Now()+20*kernel.TravelTime, nil)
 	s.w.Crash(2)
 	require.Equal(t, ports.EventLost, s.await(gen).Kind)
-	s = twoVersions(t, Boring{}, true)
+	s = harnessWithTwoVersions(t, Boring{}, true)
 	gen = s.read(2, replica, get(s.w.pd.Last()+100))
 	s.w.Run(s.w.Now()+20*kernel.TravelTime, nil)
 	require.True(t, s.w.ChangePeers(s.w.regions.Ordered[0].ID, PeerChange{Store: 2, Kind: ChangeToNothing}))
@@ -104,13 +104,13 @@ func TestReplicaReadWaitsForApply(t *testing.T) {
 }
 
 func TestReplicaReadNeedsLeader(t *testing.T) {
-	s := twoVersions(t, Boring{}, false)
+	s := harnessWithTwoVersions(t, Boring{}, false)
 	s.w.Hang(1)
 	asked := s.w.Now()
 	require.Equal(t, "new", s.awaitValue(s.read(2, replica, get(s.w.pd.Last()+100))), "the next leader answers")
 	require.Greater(t, s.w.Now(), asked+kernel.ElectionTime-kernel.HeartbeatTime)
 
-	s = twoVersions(t, Boring{}, false)
+	s = harnessWithTwoVersions(t, Boring{}, false)
 	s.w.Crash(1)
 	f := s.regionErr(s.read(2, replica, get(s.w.pd.Last()+100)))
 	require.Equal(t, ports.FaultNotLeader, f.Kind)
@@ -125,7 +125,7 @@ func TestMergingRegionRejectsReplicaRead(t *testing.T) {
 
 // A lagging peer serves stale reads from its old data, up to its old safe timestamp.
 func TestStaleReadIsLimitedBySafeTS(t *testing.T) {
-	s := twoVersions(t, Boring{}, true)
+	s := harnessWithTwoVersions(t, Boring{}, true)
 	r := s.w.regions.Ordered[0]
 	safe := r.Safe.TS
 	high := s.w.MaxTS(2)
@@ -138,7 +138,7 @@ func TestStaleReadIsLimitedBySafeTS(t *testing.T) {
 	s.w.Isolate(1)
 	s.w.Run(s.w.Now()+region.LeaseTime, nil)
 	require.Equal(t, ports.FaultDataIsNotReady, s.regionErr(s.read(1, stale, get(safe+1))).Kind, "its lease has expired")
-	s = twoVersions(t, Boring{}, true)
+	s = harnessWithTwoVersions(t, Boring{}, true)
 	r = s.w.regions.Ordered[0]
 	safe = r.Safe.TS
 
@@ -242,7 +242,7 @@ func TestLaggingPeerKeepsPreSplitRegion(t *testing.T) {
 
 // A peer stops lagging when it becomes the leader or when the world is healed.
 func TestLagEnds(t *testing.T) {
-	s := twoVersions(t, choiceMap{SiteCandidate: {0, 0}}, true)
+	s := harnessWithTwoVersions(t, choiceMap{SiteCandidate: {0, 0}}, true)
 	r := s.w.regions.Ordered[0]
 	require.False(t, s.w.Transfer(r.ID, 2), "a peer that lags cannot lead")
 	s.w.regions.Lead(r, r.Peers[1].ID)
@@ -288,7 +288,7 @@ func TestWitnessesDoNotRead(t *testing.T) {
 }
 
 func TestReplicaReadNeedsItsPeer(t *testing.T) {
-	s := twoVersions(t, Boring{}, false)
+	s := harnessWithTwoVersions(t, Boring{}, false)
 	to, hdr := s.address(s.w.regions.Ordered[0], 2)
 	hdr.ReplicaRead = true
 	hdr.Peer.ID = 99
@@ -302,7 +302,7 @@ func TestReplicaReadNeedsItsPeer(t *testing.T) {
 }
 
 func TestStaleBatchGetAndScanObeySafeTS(t *testing.T) {
-	s := twoVersions(t, Boring{}, true)
+	s := harnessWithTwoVersions(t, Boring{}, true)
 	safe := s.w.regions.Ordered[0].Safe.TS
 	batch := &ports.BatchGetRequest{Keys: [][]byte{[]byte("k")}, TS: safe}
 	require.Equal(t, "old", string(s.await(s.read(2, stale, batch)).Reply.(*ports.BatchGetReply).Pairs[0].Value))

@@ -45,8 +45,8 @@ type safePointRecorder struct {
 // SafePointMoved implements [SafePointMonitor].
 func (m *safePointRecorder) SafePointMoved(s ports.GCState) { m.states = append(m.states, s) }
 
-// Regions drop old versions some time after the GC safe point advances. The chooser decides for each region whether it
-// does.
+// Regions drop old versions some time after the GC safe point advances. The chooser decides for each region whether
+// that region drops them.
 func TestGarbageIsDropped(t *testing.T) {
 	for depth, old := range map[int]string{0: "one", 1: ""} {
 		m := &safePointRecorder{}
@@ -98,7 +98,8 @@ func TestKeyspaceSafePointDropsNothing(t *testing.T) {
 	require.Equal(t, "one", s.getAt("k", first))
 }
 
-// The simulated GC worker advances the safe points until the world is healed. Barriers and locks hold them back.
+// The simulated GC worker advances the safe points until the world is healed. Barriers and locks hold the safe points
+// back.
 func TestGCWorkerAdvancesSafePoints(t *testing.T) {
 	s := newHarness(t, Config{Chooser: Boring{}, GCLife: 10 * time.Second})
 	state := func() ports.GCState { return s.w.pd.State(ports.NullKeyspace) }

@@ -174,8 +174,8 @@ func TestRemainingWaitersWakeAfterDelay(t *testing.T) {
 	s.release(20, "k")
 	require.EqualValues(t, 20, s.lockError(late[0]).ConflictTS)
 	s.requireNoWaits()
-	// The waiters were updated to the second holder, but the detector was not. Its edges to the first holder stay until
-	// they expire (waiter_manager.rs: handle_update_wait_for, handle_remove_lock_wait).
+	// The waiters now name the second holder, but the detector was not updated. The detector's edges to the first holder
+	// stay until they expire (waiter_manager.rs: handle_update_wait_for, handle_remove_lock_wait).
 	require.Equal(t, []ports.WaitFor{waitFor(30, 10, "k"), waitFor(40, 10, "k")}, s.w.server.Waits.Detected())
 }
 
@@ -272,8 +272,8 @@ func TestCrashEndsWaits(t *testing.T) {
 	s.requireNoWaits()
 }
 
-// A hanging store wakes no waiters, and its clients eventually abandon it. When it resumes, it responds to the clients
-// that are still waiting.
+// A hanging store wakes no waiters, and its clients eventually abandon it. After resuming, the store responds to the
+// clients that are still waiting.
 func TestHangingStoreWakesNoWaiter(t *testing.T) {
 	s := newHarness(t, Config{Chooser: Boring{}})
 	s.mustLock(lockOf(10, "k"))
@@ -332,8 +332,8 @@ func TestDuplicateWaiterLocksAgain(t *testing.T) {
 	s.requireNoWaits()
 }
 
-// A release that ends in StaleCommand wakes the non-resumable waiters, which happens before the proposal. Resumable
-// waiters keep waiting (scheduler.rs: on_write_finished).
+// A release that ends in StaleCommand wakes the non-resumable waiters, because the store wakes them before the
+// proposal. Resumable waiters keep waiting (scheduler.rs: on_write_finished).
 func TestStaleReleaseResumesNoWaiter(t *testing.T) {
 	s := newHarness(t, Config{Chooser: Boring{}, Faults: FaultsOf(FaultStaleCommand)})
 	s.mustLock(lockOf(10, "k"))

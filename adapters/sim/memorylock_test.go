@@ -83,7 +83,7 @@ func TestMemoryLocksBlockReads(t *testing.T) {
 	locked(s.await(buffer).Reply.(*ports.BufferBatchGetReply).Err, "n")
 	require.EqualValues(t, 10, store.Memory.Oldest())
 
-	// The applied prewrite keeps the min_commit_ts that the readers saw, although they have raised max_ts since.
+	// The applied prewrite keeps the min_commit_ts that the readers saw, although these readers have raised max_ts since.
 	reply := s.await(gen).Reply.(*ports.PrewriteReply)
 	require.EqualValues(t, 21, reply.MinCommitTS)
 	require.EqualValues(t, 30, store.MaxTS)

@@ -160,7 +160,8 @@ func TestMergeFenceRejectsOnlyWrites(t *testing.T) {
 	require.Equal(t, "||", bounds(s.w))
 }
 
-// The target's leader does not know the source's max_ts. It rejects async commit until it has fetched a new timestamp.
+// The target's leader does not know the source's max_ts. That leader rejects async commit until it has fetched a new
+// timestamp.
 func TestMergeSyncsMaxTS(t *testing.T) {
 	s := newHarness(t, Config{Chooser: choiceMap{SiteDelay: {0}}, Splits: [][]byte{[]byte("m")}})
 	source, target := s.w.regions.Ordered[0], s.w.regions.Ordered[1]

@@ -12,8 +12,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// An isolated leader serves reads for the rest of its lease and commits nothing. After another peer is elected, its
-// NotLeader errors have no leader hint.
+// An isolated leader serves reads for the rest of its lease and commits nothing. After another peer is elected, the old
+// leader's NotLeader errors have no leader hint.
 func TestIsolatedLeaderServesOnlyLeaseReads(t *testing.T) {
 	s := newHarness(t, rawConfig(Boring{}, 0))
 	r := s.w.regions.Ordered[0]

@@ -64,7 +64,7 @@ func TestPDOutagesFailRequests(t *testing.T) {
 	require.Equal(t, ports.EventRefused, ev.Kind)
 	require.Equal(t, ports.CauseConnection, ev.Cause.Kind)
 	s.w.SilencePD(time.Millisecond)
-	s.w.SilencePD(ports.Forever) // the end of the first outage must not end this one
+	s.w.SilencePD(ports.Forever) // the end of the first outage must not end this second outage
 	s.drain()
 	require.Equal(t, ports.CauseTimeout, s.timestamp().Cause.Kind)
 	s.w.ResumePD()

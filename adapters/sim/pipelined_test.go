@@ -60,7 +60,7 @@ func (s *harness) latePrewriteLocks(start ports.Timestamp) bool {
 }
 
 // A late pessimistic prewrite skips the version check, unless the transaction status cache has the transaction as
-// committed. In that case it finds its own commit and does nothing (txn/commands/prewrite.rs:
+// committed. In that case the prewrite finds its own commit and does nothing (txn/commands/prewrite.rs:
 // Prewriter::process_write).
 func TestStatusCacheStopsLatePrewrite(t *testing.T) {
 	commit := &ports.CommitRequest{Keys: [][]byte{[]byte("i")}, StartTS: 10, CommitTS: 12}
@@ -134,9 +134,9 @@ func TestStatusesAreFinal(t *testing.T) {
 	}
 }
 
-// A pipelined transaction's locks hold the safe timestamp below its start_ts while the store has no status for it.
-// After a broadcast the limit is its min_commit_ts, and after it has finished there is no limit
-// (components/resolved_ts/src/resolver.rs: oldest_transaction).
+// A pipelined transaction's locks hold the safe timestamp below its start_ts while the store has no status for the
+// transaction. After a broadcast the limit is the transaction's min_commit_ts, and after the transaction has finished
+// there is no limit (components/resolved_ts/src/resolver.rs: oldest_transaction).
 func TestSafeTSFollowsPipelinedTxnStatus(t *testing.T) {
 	s := newHarness(t, Config{Chooser: Boring{}})
 	r := s.w.regions.Ordered[0]

@@ -9,8 +9,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A request that makes a real store exit is reported when it is sent, or when it meets the lock that makes it fatal.
-// The requests include those of the "ends-…" probes, which run on a real TiKV.
+// A request that makes a real store exit is reported when it is sent, or, if it is fatal only with a certain lock, when
+// it meets that lock. The requests include those of the "ends-…" probes, which run on a real TiKV.
 func TestFatalRequestsAreViolations(t *testing.T) {
 	a, b := []byte("a"), []byte("b")
 	twice := [][]byte{b, a, b}

@@ -12,7 +12,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// History.Wrong reads receipts in its own way, but must find the same violations as the individual checkers.
+// History.Wrong reads receipts only once for all checkers, but must find the same violations as the individual
+// checkers.
 func TestHistoryFindsWhatEachCheckFinds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		keys, store := []string{"a", "b"}, fakeStore{versions: map[string][]check.Version{}}

@@ -18,7 +18,8 @@ type mailbox struct{ _ [64]byte }
 
 func (*mailbox) Post(ports.Event) {}
 
-// Rounds does not retain finished calls, even if an attempt got no response, which Rounds is not notified of.
+// Rounds does not retain finished calls, even if an attempt got no response. Rounds is not notified of a missing
+// response.
 func TestRoundsForgetEndedCalls(t *testing.T) {
 	const calls = 10_000
 	m := check.NewRounds(newDisk())

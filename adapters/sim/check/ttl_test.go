@@ -10,7 +10,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A client that has seen no expired lock of a transaction must not set RollbackIfNotExist for it.
+// A client that has seen no expired lock of a transaction must not set RollbackIfNotExist for that transaction.
 func TestRollbackIfNotExistNeedsExpiredLock(t *testing.T) {
 	const start = 100 // ms
 	ts := func(ms int64) ports.Timestamp { return ports.ComposeTimestamp(ms, 0) }
@@ -63,7 +63,7 @@ func TestRollbackIfNotExistNeedsExpiredLock(t *testing.T) {
 	require.Len(t, m.Wrong(), 1, "no client has seen a lock")
 }
 
-// A lock must not be expired when it is written, however late that is.
+// A lock must not be expired when it is written, even if the write happens long after start_ts.
 func TestNewLockMustNotBeExpired(t *testing.T) {
 	prewrite := func(ttl uint64) *ports.PrewriteRequest { return &ports.PrewriteRequest{StartTS: 10, TTL: ttl} }
 	at := func(ms int) ports.Instant { return ports.Instant(1).Add(time.Duration(ms) * time.Millisecond) }

@@ -63,7 +63,7 @@ func TestPCTDeviatesAtItsPoints(t *testing.T) {
 }
 
 // The simulated bug has depth 2: exactly two given messages out of eight must be overtaken by their successors. Random
-// seeds find it at least as often as PCT's bound predicts.
+// seeds find the bug at least as often as PCT's bound predicts.
 func TestPCTMeetsItsProbabilityBound(t *testing.T) {
 	const runs = 300_000
 	found := 0

@@ -36,7 +36,7 @@ var bugs = map[string]injectedBug{
 	},
 	"store forgets reads": {config: named("one-phase writer and reader"), store: Execute, want: "read"},
 	"store loses secondaries": {
-		config: named("async and one-phase writer", Crash), store: endSecondaries,
+		config: named("async and one-phase writer", Crash), store: reportSecondariesRolledBack,
 		want: "a store has said that it is rolled back",
 	},
 	"store locks what has changed": {config: named("locks of two keys"), store: lockAnyway, want: "was committed after"},
@@ -49,7 +49,7 @@ var bugs = map[string]injectedBug{
 		config: config(0, 0, Lose, Cancel), event: unsent, want: "aborted, and it is committed",
 	},
 	"locks are forever":        {config: config(3, 0, Crash), store: neverExpire, want: "waits for ever"},
-	"cleaner hears no answers": {config: config(3, 0), event: muteCleaning, want: "c2's cleaner waits for ever"},
+	"cleaner hears no answers": {config: config(3, 0), event: hideResolvedLocks, want: "c2's cleaner waits for ever"},
 	"cleaner rolls everything back": {
 		config: config(3, 0), event: cleanAsRolledBack, want: "the primary is committed, a secondary is lost",
 	},
@@ -89,8 +89,8 @@ func replaceShared(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.R
 	return Execute(e, x, hdr, req)
 }
 
-// endSecondaries responds to every CheckSecondaryLocks request as if the transaction were rolled back.
-func endSecondaries(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Request) ports.Reply {
+// reportSecondariesRolledBack responds to every CheckSecondaryLocks request as if the transaction were rolled back.
+func reportSecondariesRolledBack(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Request) ports.Reply {
 	if _, ok := req.(*ports.CheckSecondaryLocksRequest); ok {
 		return &ports.CheckSecondaryLocksReply{}
 	}
@@ -177,7 +177,7 @@ func readThrough(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Req
 	return Execute(e, x, &open, req)
 }
 
-// fakePush reports that min_commit_ts was pushed above the reader without pushing it.
+// fakePush reports that min_commit_ts was pushed above the reader but leaves the lock unchanged.
 func fakePush(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Request) ports.Reply {
 	if q, ok := req.(*ports.CheckTxnStatusRequest); ok {
 		probe := e.Clone()
@@ -216,8 +216,8 @@ func cleanAsRolledBack(ev *ports.Event) {
 	}
 }
 
-// muteCleaning hides from clients that a lock was resolved.
-func muteCleaning(ev *ports.Event) {
+// hideResolvedLocks hides from clients that a lock was resolved.
+func hideResolvedLocks(ev *ports.Event) {
 	if _, ok := ev.Reply.(*ports.ResolveLockReply); ok {
 		ev.Kind = ports.EventStart
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // maxTestStates is the size of the largest committed configuration that the tests search. `make explore` searches all
-// of them.
+// committed configurations.
 const maxTestStates = 5_000
 
 // searchResult is the result of searching a committed configuration.
@@ -297,8 +297,8 @@ func TestCancelledCommitRollsBack(t *testing.T) {
 	require.Equal(t, txn.Aborted, c.outcome)
 }
 
-// A cleaner continues after its client's program has ended, and stops when the client crashes. Its requests may still
-// arrive later.
+// A cleaner continues after its client's program has ended, and stops when the client crashes. The cleaner's requests
+// may still arrive later.
 func TestCleanerOutlivesProgram(t *testing.T) {
 	met := []string{
 		"c1 begins", "c1: prewrite a of T1 → ok", "c1 hears: prewrite a of T1 → ok", "c1: prewrite b of T1 → ok",
@@ -328,8 +328,8 @@ func TestCleanerOutlivesProgram(t *testing.T) {
 	require.Same(t, x.idle(x.cleanerProgram), cleaner())
 }
 
-// The heartbeat locks the primary again after a store has lost the lock. It stops when the commit begins or its client
-// crashes.
+// The heartbeat locks the primary again after a store has lost the lock. The heartbeat stops when the commit begins or
+// its client crashes.
 func TestHeartbeatRelocksLostPrimary(t *testing.T) {
 	config := lostLockConfigs(short)[3]
 	config.Budget[Crash] = 1

@@ -16,7 +16,7 @@ func TestClientSeesTheAbortOfEveryCommand(t *testing.T) {
 		}
 		b := &Reply{Reply: ports.NewReply(v)}
 		require.True(t, b.Abort("Error(DeadlineExceeded)", "Deadline is exceeded"), v.Command().Name)
-		// The client takes the error text of a RawCoprocessor reply for the plug-in's own.
+		// The client treats the error text of a RawCoprocessor reply as an error of the plug-in itself.
 		require.Equal(t, v != ports.VerbRawCoprocessor, ports.FaultOf(b.Reply) != nil, v.Command().Name)
 	}
 }

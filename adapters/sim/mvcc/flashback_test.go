@@ -89,7 +89,7 @@ func TestFlashbackLeavesNewerVersions(t *testing.T) {
 	require.Equal(t, "60:put", history(e.Writes([]byte("b"))))
 }
 
-// Flashback ignores keys outside the range or the region. Inside them it also rolls back shared locks.
+// Flashback ignores keys outside the range or the region. Within both, Flashback also rolls back shared locks.
 func TestFlashbackStaysInRangeAndRegion(t *testing.T) {
 	e := engineWith("a 20 new", "b 20 new", "c 20 new", "d 20 new")
 	for _, key := range []string{"a", "b", "d"} {

@@ -12,7 +12,7 @@ import (
 )
 
 // lockModel is a reference model for pessimistic transactions, which take exclusive or shared locks before they write.
-// Their primary is another key, so no rollback is protected.
+// Their primary is a key outside the model, so no rollback is protected.
 type lockModel struct {
 	model
 	// held holds the locks by key and start_ts. closed marks the keys whose shared lock is shrink-only.
@@ -151,8 +151,8 @@ type lockParams struct {
 	start, forUpdate ports.Timestamp
 }
 
-// draw picks a command's key and transaction. committed is true if the transaction has committed the key, after which
-// it sends no lock or prewrite requests.
+// draw picks a command's key and transaction. committed is true if the transaction has committed the key. Such a
+// transaction sends no lock or prewrite requests.
 func (w *lockComparison) draw(t *rapid.T) (l lockParams, committed bool) {
 	l = lockParams{key: rapid.SampledFrom([]string{"a", "b"}).Draw(t, "key"), start: drawTS(t, "start")}
 	l.forUpdate = l.start + ports.ComposeTimestamp(int64(rapid.IntRange(0, 8).Draw(t, "for update")), 0)

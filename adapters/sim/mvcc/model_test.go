@@ -220,10 +220,10 @@ func (m *model) rollback(keys []string, start ports.Timestamp) string {
 	return "ok"
 }
 
-// writeRollback writes a rollback record. If erase is set, it removes the previous record if that is an unprotected
-// rollback.
-func (m *model) writeRollback(key string, start ports.Timestamp, protected, erase bool) {
-	if erase {
+// writeRollback writes a rollback record. If collapses is set, it removes the previous record if that record is an
+// unprotected rollback.
+func (m *model) writeRollback(key string, start ports.Timestamp, protected, collapses bool) {
+	if collapses {
 		for _, f := range m.records(key) {
 			if f.recordTS() < start || f.recordTS() == start && f.commit != 0 {
 				if f.commit == 0 && !f.protected {

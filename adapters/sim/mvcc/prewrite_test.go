@@ -85,7 +85,7 @@ func TestOnlyPrimaryLockListsSecondaries(t *testing.T) {
 	require.Empty(t, lockOf(&e, "b").Secondaries)
 }
 
-// A 2PC lock from an earlier attempt makes the whole request fall back to 2PC. The keys before it keep their
+// A 2PC lock from an earlier attempt makes the whole request fall back to 2PC. The keys before that lock keep their
 // async-commit locks.
 func TestPrewriteFallsBackMidBatch(t *testing.T) {
 	var e Engine
@@ -146,7 +146,8 @@ func TestConstraintIndexOutOfRangeIsRejected(t *testing.T) {
 }
 
 // CheckSecondaryLocks releases a secondary's pessimistic lock and writes a protected rollback. The rollback is also
-// recorded in another transaction's async-commit lock, whose commit could overwrite it.
+// recorded in another transaction's async-commit lock, because that transaction's commit could overwrite the rollback
+// record.
 func TestUnprewrittenSecondaryIsRolledBack(t *testing.T) {
 	var e Engine
 	check := func(key string, start ports.Timestamp) ports.CheckSecondaryLocksReply {

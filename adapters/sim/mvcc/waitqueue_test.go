@@ -18,18 +18,18 @@ type testQueue struct {
 	alarms []Alarm
 }
 
-func (q *testQueue) push(starts ...ports.Timestamp) {
-	for _, start := range starts {
+func (q *testQueue) push(timestamps ...ports.Timestamp) {
+	for _, start := range timestamps {
 		q.Push(Waiter{Token: uint64(start), Key: []byte("k"), StartTS: start})
 	}
 }
 
-func startsOf(list []Waiter) []ports.Timestamp {
-	var starts []ports.Timestamp
+func startTimestampsOf(list []Waiter) []ports.Timestamp {
+	var timestamps []ports.Timestamp
 	for _, w := range list {
-		starts = append(starts, w.StartTS)
+		timestamps = append(timestamps, w.StartTS)
 	}
-	return starts
+	return timestamps
 }
 
 func (q *testQueue) release(by ports.Timestamp) []ports.Timestamp {
@@ -37,7 +37,7 @@ func (q *testQueue) release(by ports.Timestamp) []ports.Timestamp {
 	if alarm.At != 0 {
 		q.alarms = append(q.alarms, alarm)
 	}
-	return startsOf(woken)
+	return startTimestampsOf(woken)
 }
 
 // ring advances time until the oldest alarm fires, following any postponements.
@@ -48,25 +48,25 @@ func (q *testQueue) ring() ([]ports.Timestamp, Release) {
 		q.now = max(q.now, a.At)
 		woken, last, again := q.Ring(a, q.now)
 		if again.At == 0 {
-			return startsOf(woken), last
+			return startTimestampsOf(woken), last
 		}
 		a = again
 	}
 }
 
-type starts = []ports.Timestamp
+type startTimestamps = []ports.Timestamp
 
 // The scenario is the example in lock_waiting_queue.rs: KeyLockWaitState.
 func TestAlarmSkipsLaterWaiters(t *testing.T) {
 	q := &testQueue{now: 1}
 	q.push(40, 20, 30)
-	require.Equal(t, starts{20}, q.release(10), "the transaction that began first is first")
+	require.Equal(t, startTimestamps{20}, q.release(10), "the transaction that began first is first")
 	q.push(60, 50)
-	require.Equal(t, starts{20 + 10, 40, 50, 60}, startsOf(q.At([]byte("k"))))
+	require.Equal(t, startTimestamps{20 + 10, 40, 50, 60}, startTimestampsOf(q.At([]byte("k"))))
 	woken, last := q.ring()
-	require.Equal(t, starts{30, 40}, woken)
+	require.Equal(t, startTimestamps{30, 40}, woken)
 	require.EqualValues(t, 10, last.StartTS)
-	require.Equal(t, starts{50, 60}, startsOf(q.At([]byte("k"))))
+	require.Equal(t, startTimestamps{50, 60}, startTimestampsOf(q.At([]byte("k"))))
 	require.Equal(t, ports.Instant(1).Add(20*time.Millisecond), q.now)
 	require.Equal(t, 2, q.Len())
 }
@@ -75,11 +75,11 @@ func TestAlarmSkipsLaterWaiters(t *testing.T) {
 func TestAlarmStopsAtLaterWaiter(t *testing.T) {
 	q := &testQueue{now: 1}
 	q.push(20, 30)
-	require.Equal(t, starts{20}, q.release(10))
+	require.Equal(t, startTimestamps{20}, q.release(10))
 	q.push(25)
 	woken, _ := q.ring()
 	require.Empty(t, woken)
-	require.Equal(t, starts{25, 30}, startsOf(q.At([]byte("k"))))
+	require.Equal(t, startTimestamps{25, 30}, startTimestampsOf(q.At([]byte("k"))))
 }
 
 // Every release postpones the alarm, and the alarm reports the latest release.
@@ -88,10 +88,10 @@ func TestReleasePostponesAlarm(t *testing.T) {
 	q.push(20, 30, 40)
 	q.release(10)
 	q.now = q.now.Add(15 * time.Millisecond)
-	require.Equal(t, starts{30}, q.release(11))
+	require.Equal(t, startTimestamps{30}, q.release(11))
 	require.Len(t, q.alarms, 1, "there is one already")
 	woken, last := q.ring()
-	require.Equal(t, starts{40}, woken)
+	require.Equal(t, startTimestamps{40}, woken)
 	require.EqualValues(t, 11, last.StartTS)
 	require.Equal(t, ports.Instant(1).Add(35*time.Millisecond), q.now)
 }
@@ -109,7 +109,7 @@ func TestStaleAlarmIsIgnored(t *testing.T) {
 	woken, _ := q.ring()
 	require.Empty(t, woken)
 	woken, _ = q.ring()
-	require.Equal(t, starts{30}, woken)
+	require.Equal(t, startTimestamps{30}, woken)
 	require.Empty(t, q.At([]byte("k")))
 	require.Empty(t, q.release(12), "no request waits")
 	require.Empty(t, q.alarms)
@@ -123,14 +123,14 @@ func TestResumableWaiterIsWokenAlone(t *testing.T) {
 	}
 	force(20)
 	q.push(30)
-	require.Equal(t, starts{20}, q.release(10))
+	require.Equal(t, startTimestamps{20}, q.release(10))
 	require.Empty(t, q.alarms)
 	force(40)
 	q.push(50)
-	require.Equal(t, starts{30}, q.release(10))
+	require.Equal(t, startTimestamps{30}, q.release(10))
 	woken, _ := q.ring()
-	require.Equal(t, starts{40}, woken)
-	require.Equal(t, starts{50}, startsOf(q.At([]byte("k"))))
+	require.Equal(t, startTimestamps{40}, woken)
+	require.Equal(t, startTimestamps{50}, startTimestampsOf(q.At([]byte("k"))))
 }
 
 func TestSharedWaitersAreWokenTogether(t *testing.T) {
@@ -142,10 +142,10 @@ func TestSharedWaitersAreWokenTogether(t *testing.T) {
 	share(30)
 	q.push(40)
 	share(50)
-	require.Equal(t, starts{20, 30}, q.release(10))
+	require.Equal(t, startTimestamps{20, 30}, q.release(10))
 	require.Len(t, q.alarms, 1)
-	require.Equal(t, starts{40}, q.release(10))
-	require.Equal(t, starts{50}, q.release(10))
+	require.Equal(t, startTimestamps{40}, q.release(10))
+	require.Equal(t, startTimestamps{50}, q.release(10))
 }
 
 // queueModel is a reference model of one key's queue. early marks the waiters that were queued when a non-resumable

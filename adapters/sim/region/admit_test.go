@@ -12,8 +12,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// twoStores returns the Groups of a cluster with two stores and no regions.
-func twoStores() *Groups {
+// groupsWithTwoStores returns the Groups of a cluster with two stores and no regions.
+func groupsWithTwoStores() *Groups {
 	stores := store.Set{{ID: 1, Up: true}, {ID: 2, Up: true}}
 	return New(kernel.New(choose.Boring{}, 0), &mvcc.Engine{}, stores, nil, Config{})
 }
@@ -35,7 +35,7 @@ func TestAdmitFastPathAgreesWithFullChecks(t *testing.T) {
 		"not synced":    func(g *Groups, r *Region, _ *ports.Header) { r.Synced = g.Now() + 1 },
 		"disk full":     func(g *Groups, _ *Region, _ *ports.Header) { g.Full, g.Stores[0].Disk = 1, store.DiskAlreadyFull },
 	} {
-		g := twoStores()
+		g := groupsWithTwoStores()
 		g.Populate(nil)
 		r := g.Ordered[0]
 		hdr := ports.Header{Region: r.RegionVersion, Peer: r.Peers[0]}
@@ -50,7 +50,7 @@ func TestAdmitFastPathAgreesWithFullChecks(t *testing.T) {
 
 // A stale read takes the slow path even on the leader, because its timestamp may be above safe-ts.
 func TestStaleReadsSkipAdmitFastPath(t *testing.T) {
-	g := twoStores()
+	g := groupsWithTwoStores()
 	g.Populate(nil)
 	r := g.Ordered[0]
 	hdr := ports.Header{Region: r.RegionVersion, Peer: r.Peers[0]}
@@ -62,7 +62,7 @@ func TestStaleReadsSkipAdmitFastPath(t *testing.T) {
 // Find agrees with ByID while regions that share a cache slot are added and removed.
 func TestFindAgreesWithByID(t *testing.T) {
 	ids := []ports.RegionID{5, 5 + idCacheSize, 6, 5 + 2*idCacheSize}
-	g := twoStores()
+	g := groupsWithTwoStores()
 	agree := func() {
 		for _, id := range ids {
 			require.Same(t, g.ByID[id], g.Find(id), "region %d", id)

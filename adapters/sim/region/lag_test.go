@@ -18,7 +18,7 @@ func (noopPD) Hear() {}
 
 // When a lagging peer catches up, so do the peers that were split from it, in key order. Other regions are unaffected.
 func TestSplitPeersCatchUp(t *testing.T) {
-	g := twoStores()
+	g := groupsWithTwoStores()
 	g.PD = noopPD{}
 	g.Populate([][]byte{[]byte("m")})
 	lower, upper := g.Ordered[0], g.Ordered[1]

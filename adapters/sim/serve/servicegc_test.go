@@ -23,7 +23,8 @@ func TestServiceGCContract(t *testing.T) {
 	porttest.ServiceGC(t, rig)
 }
 
-// The test runs a GC round over gRPC, up to the point at which it waits for the clients' cached safe points to expire.
+// The test runs a GC round over gRPC, up to the point at which the round waits for the clients' cached safe points to
+// expire.
 func TestGCWithoutGCStatesRespectsTiDBAndUpgrades(t *testing.T) {
 	c, _ := start(t, sim.Config{NoGCStates: true})
 	db, err := tikvx.Open(t.Context(), []string{c.PD()})
@@ -49,7 +50,8 @@ func TestGCWithoutGCStatesRespectsTiDBAndUpgrades(t *testing.T) {
 	require.Equal(t, oldest, report.SafePoint)
 	require.Contains(t, report.BlockedBy, "TiDB")
 
-	// Simulate a PD member with GC states that is the leader for a while.
+	// A PD member that supports GC states becomes the leader and changes a GC state. Then a member without GC states leads
+	// again, and GC must be rejected.
 	c.Do(func(w *sim.World) {
 		w.SetTiDBMinStartTS(0)
 		w.SetGCStates(true)

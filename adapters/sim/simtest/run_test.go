@@ -75,8 +75,9 @@ func TestAFailureIsShrunkReportedAndReplayed(t *testing.T) {
 }
 
 // incrementOnce returns a test that increments a counter, with a timeout too short for the client to recover from every
-// fault. Unless honest is set, the test treats an unknown outcome as an abort, which one lost message exposes.
-func incrementOnce(honest bool) Test {
+// fault. Unless handlesUnknown is set, the test wrongly treats an unknown outcome as an abort. One lost message exposes
+// that bug.
+func incrementOnce(handlesUnknown bool) Test {
 	return func(w *World, db *app.Client) {
 		var outcome app.Outcome
 		w.Go("adder", func(ctx context.Context) error {
@@ -89,7 +90,7 @@ func incrementOnce(honest bool) Test {
 		snap, err := db.Snapshot(w.Context())
 		w.NoErr(err)
 		_, err = snap.Get(w.Context(), []byte("k"))
-		if outcome == app.Aborted || !honest && outcome == app.Unknown {
+		if outcome == app.Aborted || !handlesUnknown && outcome == app.Unknown {
 			require.ErrorIs(w, err, app.ErrNotFound)
 		}
 	}
@@ -99,8 +100,8 @@ func TestEverySequenceIsRun(t *testing.T) {
 	bounds := sim.Bounds{Sites: []sim.Site{sim.SiteRequestLost, sim.SiteReplyLost}, Depth: 20, Most: 2}
 	file := filepath.Join(t.TempDir(), "x.log")
 	out := &fakeReporter{}
-	sequences := func(out reporter, s settings, file string, honest bool) int {
-		run := newTestSession(t, out, messages, s, file, incrementOnce(honest))
+	sequences := func(out reporter, s settings, file string, handlesUnknown bool) int {
+		run := newTestSession(t, out, messages, s, file, incrementOnce(handlesUnknown))
 		run.exhaust(bounds)
 		return run.sequences
 	}

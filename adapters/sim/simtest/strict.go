@@ -131,16 +131,16 @@ const layoutFaults = sim.FaultSet(1<<sim.FaultSplit | 1<<sim.FaultTransfer | 1<<
 // findings returns the findings for a test whose configuration enables the allowed faults.
 func (y *exposureTotals) findings(allowed sim.FaultSet, searched bool) []finding {
 	var list []finding
-	made := false // set if the test injected a fault itself
+	testInjected := false // set if the test injected a fault itself
 	for i := range y.lines {
 		if line := &y.lines[i]; line.Struck == 0 {
 			list = append(list, finding{line.describeUnused(), line.Never != ""})
 		} else {
-			made = true
+			testInjected = true
 		}
 	}
 	for f := range sim.Fault(sim.NumFaults) {
-		made = made || y.counts[f] > 0 && (allowed == 0 || !y.begun && !layoutFaults.Has(f))
+		testInjected = testInjected || y.counts[f] > 0 && (allowed == 0 || !y.begun && !layoutFaults.Has(f))
 	}
 	add := func(text string, sure bool) { list = append(list, finding{text, sure}) }
 	if allowed != 0 && y.lateGo != "" && !y.injected {
@@ -148,7 +148,7 @@ func (y *exposureTotals) findings(allowed sim.FaultSet, searched bool) []finding
 			"test each round in a run of its own", position(y.lateGo)), true)
 	}
 	switch {
-	case made || allowed == 0 && len(y.lines) > 0: // the findings for the script lines suffice
+	case testInjected || allowed == 0 && len(y.lines) > 0: // the findings for the script lines suffice
 	case allowed == 0:
 		add("no fault could happen: Config.Faults is empty, and the test makes none with World.Script or World.Do", true)
 	case !y.begun:

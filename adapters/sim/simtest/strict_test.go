@@ -157,7 +157,7 @@ func TestScriptLinesThatStrikeNothing(t *testing.T) {
 		require.Equal(t, want, failed)
 		require.Contains(t, logged, "faults that happened: busy=5\n"+want)
 	}
-	// The same holds for a script that is passed directly to the cluster.
+	// An ineffective line is also reported if its script is passed directly to the cluster.
 	failed, _ := runToEnd(t, sim.Config{}, settings{seeds: 1}, func(w *World, db *app.Client) {
 		at = here(1)
 		w.Do(func(world *sim.World) { w.NoErr(world.Script("crash store=9")) })

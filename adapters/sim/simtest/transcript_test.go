@@ -61,7 +61,7 @@ func TestErrorsOfTranscriptsNameTheLine(t *testing.T) {
 		_, err = ParseTranscript(text)
 		require.EqualError(t, err, "simtest: transcript: line "+want[1:])
 
-		// The same holds when a test replays its own file, or a file from -sim.replay.
+		// These encodings are also accepted when a test replays its own file, or a file from -sim.replay.
 		for _, s := range []settings{{seeds: 1}, {replay: file}} {
 			out := &fakeReporter{}
 			require.Nil(t, newTestSession(t, out, sim.Config{}, s, file, nil).search())
