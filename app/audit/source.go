@@ -180,8 +180,8 @@ func (p *pass) onEnd() error {
 
 const reasonIncomplete = "it is incomplete, and not the last line of a record"
 
-// resolveIncomplete handles the pending incomplete line, if any. The line is tolerated if last is set, meaning that its
-// record ends with it. Otherwise it is unreadable.
+// resolveIncomplete handles the pending incomplete line, if any. The line is tolerated if last is set, meaning that it
+// is the last line of its record. Otherwise the line is unreadable.
 func (p *pass) resolveIncomplete(last bool) error {
 	n := p.incompleteLine
 	if n == 0 {

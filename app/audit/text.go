@@ -48,13 +48,14 @@ func onlyZeros(text []byte) bool { return len(bytes.TrimLeft(text, "\x00\r\n")) 
 
 var (
 	// lineAtEnd matches a complete or truncated record line at the end of a text. The line's first number must begin with
-	// 0: timestamps do until the year 2109, whereas a log's decimal time does not. Only a read can have a later timestamp.
+	// 0: timestamps begin with 0 until the year 2109, whereas a log's decimal time does not. Read lines are exempt,
+	// because only a read can have a later timestamp.
 	lineAtEnd = regexp.MustCompile(`\b(r [0-9a-f]|[ogwcauxle] 0)[0-9a-f]{15}( [0-9a-f]{16})*( [0-9a-f]{1,15})?$` +
 		`|\b[orgwcauxle] 0[0-9a-f]{0,14}$`)
-	// recordFragment matches a fragment of a damaged line: either the start of a line with pairs, or a number, which an
-	// escaped blank such as #011 may have lengthened.
+	// recordFragment matches a fragment of a damaged line: either the start of a line with pairs, or a number. The number
+	// may have extra digits from an escaped blank, such as #011.
 	recordFragment = regexp.MustCompile(`(^|[^0-9a-f])[0-9a-f]{16,20}([^0-9a-f]|$)|\b[rgw] ?0[0-9a-f]{7}`)
-	// logNumber matches numbers that other programs log: named ones such as span=4bf92f3577b34da6, and decimal times.
+	// logNumber matches numbers that other programs log: named values such as span=4bf92f3577b34da6, and decimal times.
 	logNumber = regexp.MustCompile(`[g-z][a-z_]+"?[=:]"?[0-9a-f]+|\b[1-9][0-9]+\b`)
 )
 
@@ -63,8 +64,8 @@ func hasRecordFragment(text []byte) bool {
 	return recordFragment.Match(text) && recordFragment.Match(logNumber.ReplaceAll(text, []byte(" ")))
 }
 
-// withoutPrefix returns the part of a normalized log line that belongs to a record, or nil if there is none. It keeps a
-// prefix that may itself contain a part of a record, which makes the line unreadable.
+// withoutPrefix returns the part of a normalized log line that belongs to a record, or nil if there is none. If the
+// log's prefix may itself contain a part of a record, the prefix is kept, so that the line counts as unreadable.
 func withoutPrefix(text []byte) []byte {
 	if at := lineAtEnd.FindIndex(text); at != nil && !hasRecordFragment(text[:at[0]]) {
 		return text[at[0]:]

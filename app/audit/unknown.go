@@ -133,8 +133,8 @@ func (a *checker) checkUnknownTxn(start ports.Timestamp, d *unknownTxn) {
 			until, key = s, p.key
 		}
 	}
-	// Each read that missed the transaction raises the lower bound of its commit_ts, if the read's interval contains that
-	// bound.
+	// A read that missed the transaction excludes an interval for the transaction's commit_ts. If that interval contains
+	// the current lower bound of commit_ts, the read raises the bound.
 	var last keyRead
 	missed := slices.SortedFunc(maps.Keys(d.missed), func(x, y keyVersion) int {
 		return cmp.Or(cmp.Compare(x.after, y.after), cmp.Compare(x.key, y.key))

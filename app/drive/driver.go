@@ -95,8 +95,8 @@ type Driver struct {
 
 	// activeOps counts the running operations, including those in the background.
 	activeOps atomic.Int64
-	// draining cancels kept operations, closing also rejects new operations, and aborted stops the running ones. None of
-	// them is ever reset.
+	// Once draining is set, kept operations (see [Op.Keep]) are cancelled. Once closing is set, new operations are also
+	// rejected. Once aborted is set, running operations are stopped. These flags are never reset.
 	draining, closing, aborted atomic.Bool
 	// closeWaiter blocks Drain and Close until activeOps is 0.
 	closeWaiter Waiter
@@ -104,7 +104,7 @@ type Driver struct {
 	lastProgress atomic.Int64
 	// abandonedOps describes the operations that Close stopped waiting for. It is nil until that happens.
 	abandonedOps atomic.Pointer[[]string]
-	// failure is the internal error of a table or loop that aborted the driver.
+	// failure is the internal error that aborted the driver. It comes from a table (see tableSet) or a loop.
 	failure atomic.Pointer[BrokenError]
 }
 
@@ -118,7 +118,7 @@ func New(cfg Config) *Driver {
 	return d
 }
 
-// startLoops starts a goroutine for each loop, unless the host is direct.
+// startLoops starts a goroutine for each loop, unless Host.Direct is set.
 func (d *Driver) startLoops() {
 	if d.cfg.Host.Direct {
 		return
@@ -183,15 +183,15 @@ func (n noAdmin) AdministerServiceGC(r *ports.AdminRequest, deadline ports.Insta
 	n.Administer(r, deadline, tok, sink)
 }
 
-// Drain cancels kept operations and waits until no operation is running. It returns early if ctx is done, or with a
-// [StalledError]. Drain does not reject new operations: the caller must limit them, for example to those that release
-// locks.
+// Drain cancels kept operations (see [Op.Keep]) and waits until no operation is running. It returns early if ctx is
+// done, or with a [StalledError]. Drain does not reject new operations: the caller must limit new operations, for
+// example to operations that release locks.
 func (d *Driver) Drain(ctx context.Context) error {
 	d.draining.Store(true)
 	return d.drainOperations(ctx)
 }
 
-// drainOperations cancels kept operations and waits until no operation is running.
+// drainOperations cancels kept operations (see [Op.Keep]) and waits until no operation is running.
 func (d *Driver) drainOperations(ctx context.Context) error {
 	for _, o := range d.registry.all() {
 		o.mu.Lock()
@@ -283,7 +283,8 @@ func (d *Driver) closedError() error {
 	return ErrClosed
 }
 
-// fail aborts all operations because a table violated an invariant and is no longer reliable. The loops stop at once.
+// fail aborts all operations because a table, such as the region cache, violated an invariant and is no longer
+// reliable. The loops stop at once.
 func (d *Driver) fail(broken *BrokenError) {
 	d.failure.Store(broken)
 	d.aborted.Store(true)

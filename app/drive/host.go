@@ -26,8 +26,8 @@ type InlineWaiter interface {
 }
 
 // Host defines how callers wait and where background operations are stepped. With the zero Host, callers block their
-// goroutines, and background operations run on a few goroutines of the driver. It is used in production, in synctest
-// bubbles, and for a simulated cluster that runs in real time.
+// goroutines, and background operations run on a few goroutines of the driver. The zero Host is used in production, in
+// synctest bubbles, and for a simulated cluster that runs in real time.
 //
 // A simulated host that owns the only running goroutine sets all fields. Its callers are coroutines: Wait yields to the
 // host's scheduler, and Wake marks the coroutine as runnable. Its contexts must expire in simulated time, and the host

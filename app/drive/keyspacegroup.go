@@ -10,9 +10,9 @@ import (
 // event.
 //
 // Only timestamps of keyspace group 0 may be used. A store checks the timestamps of lock resolution against the
-// allocator of group 0, and exits if a timestamp is ahead of it, as those of another group can be (tikv:
-// components/concurrency_manager: double_check; PD: server/forward.go). Every timestamp is checked, because a keyspace
-// can be moved to another group at any time.
+// allocator of group 0, and exits if a timestamp is ahead of that allocator. Another group's timestamps can be ahead of
+// it (tikv: components/concurrency_manager: double_check; PD: server/forward.go). Every timestamp is checked, because a
+// keyspace can be moved to another group at any time.
 func AdmitTimestamp(ev *ports.Event) bool {
 	if ev.KeyspaceGroup == 0 {
 		return true

@@ -2,8 +2,8 @@ package drive
 
 import "sync"
 
-// loop steps background operations one at a time. In production it has its own goroutine. On a direct host, it is run
-// by the caller that adds an operation to an idle loop.
+// loop steps background operations one at a time. In production it has its own goroutine. If Host.Direct is set, the
+// caller that adds an operation to an idle loop runs the loop.
 type loop struct {
 	driver *Driver
 	direct bool
@@ -11,7 +11,8 @@ type loop struct {
 
 	mu    sync.Mutex
 	queue []*operation
-	// running is set while a direct loop processes its queue. An operation that is added meanwhile is only queued.
+	// running is set while the loop processes its queue with Host.Direct. An operation that is added meanwhile is only
+	// queued.
 	running bool
 }
 
@@ -41,8 +42,9 @@ func (l *loop) signal() {
 	}
 }
 
-// run is the loop's goroutine. It exits after the driver has been aborted. A call of runtime.Goexit on it, for example
-// by t.FailNow in an observer, aborts the driver, because the operations that the loop had dequeued are lost.
+// run is the loop's goroutine. The goroutine exits after the driver has been aborted. A call of runtime.Goexit on this
+// goroutine, for example by t.FailNow in an observer, aborts the driver, because the operations that the loop had
+// dequeued are lost.
 func (l *loop) run(done *sync.WaitGroup) {
 	defer done.Done()
 	defer func() {

@@ -11,7 +11,8 @@ import (
 type Nap struct {
 	mu    sync.Mutex
 	woken bool
-	// op is the sleeping operation. Wake posts EventCancel to it with tok, so that a later reuse of op ignores the event.
+	// op is the sleeping operation. Wake posts EventCancel to op with the token tok, so that a later reuse of op ignores
+	// the event.
 	op  *operation
 	tok ports.Tok
 }

@@ -155,7 +155,7 @@ func (o *operation) finishActivity(ev *ports.Event) {
 	switch ev.Kind {
 	case ports.EventReply, ports.EventLost, ports.EventUnsent, ports.EventPlaced, ports.EventRefused, ports.EventTimer,
 		ports.EventTell:
-	default: // the token of another kind of event may match a request's by coincidence
+	default: // ignore other kinds of events, whose tokens may match a request's token by coincidence
 		return
 	}
 	i := slices.IndexFunc(o.inFlight, func(act activity) bool { return act.gen == ev.Tok.Gen })

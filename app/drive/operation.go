@@ -35,7 +35,7 @@ type operation struct {
 	id      uint64
 	env     sm.Env
 	out     sm.Effects
-	// views is the snapshot of the tables that env currently uses.
+	// views is the snapshot that env currently uses of the shared tables, such as the region cache.
 	views *views
 	// now is the latest time that the state machine has seen.
 	now ports.Instant
@@ -46,9 +46,10 @@ type operation struct {
 	next  int
 	// entered is set while the operation is counted in Driver.activeOps.
 	entered, answered, cancelled, closed bool
-	// waitedForTable is set if the state machine has waited for a table with [sm.Effects.Await].
+	// waitedForTable is set if the state machine has waited for a shared table, such as the region cache, with
+	// [sm.Effects.Await].
 	waitedForTable bool
-	// unseeded is set for a table that uses no random numbers.
+	// unseeded is set if the operation runs a shared table (see tableSet) that uses no random numbers.
 	unseeded bool
 
 	broken *BrokenError
@@ -77,7 +78,8 @@ type mailbox struct {
 	waitDeadline ports.Instant
 	// queued is set while the operation is in its loop's queue or is being stepped by the loop.
 	queued bool
-	// staleGen is the last token generation of the operation's previous uses.
+	// Operations are reused. staleGen is the last token generation before the current use; it identifies late events for
+	// earlier uses.
 	staleGen uint32
 	// kept is set if the operation runs until it is cancelled.
 	kept bool
@@ -94,8 +96,8 @@ func (o *operation) init(d *Driver, machine sm.Machine, codec key.Codec) {
 	o.env.SetGen(firstGen(d.cfg.Seed, o.id))
 }
 
-// firstGen returns the initial token generation of an operation, which is at most 63 below math.MaxUint32. The counter
-// therefore wraps around early, in every test and simulation, instead of after days in production.
+// firstGen returns the initial token generation of an operation, a value at most 63 below math.MaxUint32. The
+// generation counter therefore wraps around early, in every test and simulation, instead of after days in production.
 func firstGen(seed, id uint64) uint32 {
 	r := sm.NewRand(seed ^ id<<32)
 	return math.MaxUint32 - uint32(r.Uint64()%64)
@@ -130,8 +132,8 @@ func (o *operation) Post(ev ports.Event) {
 
 // staleToken reports whether a token comes from a previous use of the operation. The state machine would ignore such an
 // event, but only after its caller was woken. These events are frequent: every commit arms a timer for its first
-// heartbeat, which cannot be stopped and usually fires after the operation has been reused. Tables are never reused.
-// o.mu must be held.
+// heartbeat. That timer cannot be stopped, and usually fires after the operation has been reused. Tables are never
+// reused. o.mu must be held.
 func (o *operation) staleToken(tok ports.Tok) bool {
 	return o.owner != nil && int32(tok.Gen-o.staleGen) <= 0
 }
@@ -146,8 +148,8 @@ func (o *operation) run(ctx context.Context) error {
 	return o.runGuarded(ctx, true)
 }
 
-// resume steps a state machine that has returned an intermediate result until it returns the next one. After the events
-// that were already taken from the mailbox, the machine gets another EventStart, or EventCancel if ctx is done.
+// resume steps a state machine that has returned an intermediate result until it returns the next result. After the
+// events that were already taken from the mailbox, the machine gets another EventStart, or EventCancel if ctx is done.
 func (o *operation) resume(ctx context.Context) error {
 	o.answered = false
 	o.startObserving(ctx)
@@ -187,8 +189,8 @@ func (o *operation) keep() uint32 {
 	return o.staleGen + 1
 }
 
-// hostKept starts a kept operation in the background. The caller must add it to its loop. It returns a token generation
-// that is valid for the current use.
+// hostKept starts a background operation that runs until it is cancelled. The caller must add the operation to its
+// loop. hostKept returns a token generation that is valid for the current use.
 func (o *operation) hostKept(ctx context.Context) uint32 {
 	o.startObserving(ctx)
 	o.begin(hosted)
@@ -199,8 +201,8 @@ func (o *operation) hostKept(ctx context.Context) uint32 {
 	return o.staleGen + 1
 }
 
-// unwind finishes an operation after a panic or runtime.Goexit in run. The program may recover and never call release,
-// and Close must not wait for the operation forever.
+// unwind finishes an operation after a panic or runtime.Goexit in run. Without unwind, Close would wait for the
+// operation forever if the program recovered and never called release.
 func (o *operation) unwind() {
 	o.closed = true
 	o.finish()
@@ -249,7 +251,7 @@ func (o *operation) stepPosted(ctx context.Context) (done bool, err error) {
 }
 
 // begin opens the mailbox and queues EventStart as the first event. If Drain has already been called, a kept operation
-// is cancelled at once.
+// (see [Op.Keep]) is cancelled at once.
 func (o *operation) begin(by runner) {
 	if !o.unseeded {
 		o.env.Rand = sm.NewRand(o.driver.Draw())

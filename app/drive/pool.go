@@ -17,7 +17,8 @@ const maxIdle = 256
 //
 // It is a plain list instead of a sync.Pool, so that simulations reuse operations in a deterministic order. An idle
 // operation references no application memory: its machine is zeroed. If the machine has a Forget method, the pool calls
-// that instead; Forget must drop parameters and results, and may keep the machine's own buffers.
+// Forget instead of zeroing the machine; Forget must drop parameters and results, and may keep the machine's own
+// buffers.
 type Pool[T any] struct {
 	driver  *Driver
 	codec   key.Codec
@@ -93,7 +94,7 @@ type Op[T any] struct {
 
 	pool *Pool[T]
 	op   operation
-	// forgetter is Machine if that has a Forget method, and nil otherwise.
+	// forgetter refers to Machine if Machine has a Forget method, and is nil otherwise.
 	forgetter interface{ Forget() }
 }
 
@@ -116,7 +117,7 @@ func (o *Op[T]) Endable() { o.op.keep() }
 func (o *Op[T]) Release() { o.op.release() }
 
 // Keep is like Release, but returns a handle that cancels the state machine. The machine must keep running after it has
-// returned its result, until it is cancelled. Drain and Close cancel it, too.
+// returned its result, until it is cancelled. Drain and Close also cancel the machine.
 func (o *Op[T]) Keep() Kept {
 	k := Kept{op: &o.op, gen: o.op.keep()}
 	o.op.release()

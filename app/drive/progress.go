@@ -82,8 +82,8 @@ func (d *Driver) recordProgress() {
 }
 
 // Unfinished describes the running operations, without keys or values. After Close it returns the operations that Close
-// abandoned. Before Close it may be called only on a direct host. On other hosts a call's state cannot be read safely,
-// so it is described as "a call".
+// abandoned. Before Close it may be called only if Host.Direct is set. On other hosts a call's state cannot be read
+// safely, so the call is described as "a call".
 func (d *Driver) Unfinished() []string {
 	if abandoned := d.abandonedOps.Load(); abandoned != nil {
 		return *abandoned

@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// registry maps IDs to operations, so that tables can respond to lookups. IDs are never reused, so a response to a
-// removed operation is dropped.
+// registry maps IDs to operations, so that shared tables, such as the region cache, can respond to an operation's
+// lookups. IDs are never reused, so a response to a removed operation is dropped.
 type registry struct {
 	mu   sync.RWMutex
 	last uint64

@@ -106,8 +106,9 @@ func (d *Driver) postLookup(ask *ports.Ask, from ports.Waiter, now ports.Instant
 	d.postLookupResult(from, ports.Cause{Kind: ports.CauseUnimplemented}, now)
 }
 
-// notifyDeparture notifies the tables that an operation that has waited for a table has finished. The operation may
-// have stopped waiting without telling the table, after a cancellation or after another request failed.
+// notifyDeparture notifies the tables that the operation has finished, if it has waited for a table. This is needed
+// because the operation may have stopped waiting without telling the table, after a cancellation or after another
+// request failed.
 func (o *operation) notifyDeparture() {
 	o.waitedForTable = false
 	o.driver.postFact(&o.env, &ports.Fact{Kind: ports.FactValue, Value: &sm.Departure{Op: o.id}}, o.now)
@@ -136,7 +137,7 @@ func (w *networkSink) Post(ev ports.Event) {
 	w.driver.postFact(&env, ev.Fact, ev.Now)
 }
 
-// tableMessage holds a copy of a fact or lookup on its way to a table. It is the lease of the event that carries it,
+// tableMessage holds a copy of a fact or lookup on its way to a table. The message is the [ports.Lease] of its event,
 // and is recycled after the table's step.
 type tableMessage struct {
 	fact ports.Fact

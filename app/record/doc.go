@@ -16,5 +16,5 @@
 //
 // START is a transaction's start_ts, which identifies it. KEY is the [Hash] of a key, including its keyspace prefix.
 // VALUE is a [Value]. A record always covers a prefix of its client's history, without holes. Empty lines are ignored.
-// Each record starts with one, so that it can be appended to a file that ends in a truncated line.
+// Each record starts with an empty line, so that the record can be appended to a file that ends in a truncated line.
 package record

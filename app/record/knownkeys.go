@@ -15,7 +15,8 @@ type knownKeys struct {
 	mu     sync.Mutex
 	sorted []*knownKey
 	byHash map[uint64]*knownKey
-	// size is the total cost of the keys. clock is a logical clock that advances by a key's cost at each use.
+	// size is the total cost of the keys, an estimate of their memory use in bytes. clock is a logical clock that advances
+	// by a key's cost at each use.
 	size, clock uint64
 	// committing maps the start_ts of each commit in flight to its keys.
 	committing map[ports.Timestamp][]*knownKey
@@ -27,8 +28,8 @@ type knownKey struct {
 	// lastUse is the value of knownKeys.clock at the key's last use.
 	lastUse uint64
 	// newest is the highest timestamp at which the key is known to have been used. commits counts the commits in flight
-	// that write the key. A scan page may lack a key that later pages must have if it is older than newest, or if a commit
-	// is in flight.
+	// that write the key. If a scan page is older than newest, or if a commit is in flight, the page may lack the key
+	// although later pages must have it.
 	newest  ports.Timestamp
 	commits int
 }
@@ -112,7 +113,8 @@ func (s *knownKeys) trackCommit(l *Line, pairs []Pair) {
 }
 
 // missing appends, as absent, the known keys in the covered range that a scan page at ts lacks. It removes such a key
-// if the page reflects its latest state, so that later scans do not record a deleted key again.
+// from the known keys if the page reflects the key's latest state, so that later scans do not record a deleted key
+// again.
 func (s *knownKeys) missing(pairs []Pair, covered ports.KeyRange, ts ports.Timestamp) []Pair {
 	found := make(map[uint64]bool, len(pairs))
 	for _, p := range pairs {

@@ -78,9 +78,9 @@ func (l *Log) Selects(key []byte) (hash uint64, selected bool) {
 	return hash, selected
 }
 
-// Missing appends the known keys that a scan page lacks to the page's pairs, as absent. The page has read the range
-// covered at ts. Known keys are those that [Log.Selects] has sampled recently: at least the last MiB of keys, counting
-// 128 bytes of overhead for each.
+// Missing appends the known keys that a scan page lacks to the page's pairs, as absent. covered is the key range of the
+// page, and ts is its read timestamp. Known keys are those that [Log.Selects] has sampled recently: at least the last
+// MiB of keys, counting 128 bytes of overhead for each.
 func (l *Log) Missing(pairs []Pair, covered ports.KeyRange, ts ports.Timestamp) []Pair {
 	return l.known.missing(pairs, covered, ts)
 }
