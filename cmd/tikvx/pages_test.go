@@ -262,8 +262,8 @@ func TestExamplesOfHelp(t *testing.T) {
 	cli{t: t, pd: pd}.expect("", "put", "user\x00", "ada")
 	examples := 0
 	for _, name := range []string{
-		"", "put", "get", "del", "scan", "count", "gc", "gc status", "barriers", "barriers set", "external-timestamp", "keyspaces",
-		"regions", "stores", "split", "locks", "delete-range", "serve", "demo",
+		"", "put", "get", "del", "scan", "count", "gc", "gc status", "barriers", "barriers set", "external-timestamp",
+		"keyspaces", "regions", "stores", "split", "locks", "delete-range", "serve", "demo",
 	} {
 		cmd, _, err := rootCommand(&target{}).Find(strings.Fields(name))
 		require.NoError(t, err)
