@@ -167,7 +167,7 @@ type TLS = app.TLS
 func WithTLS(files TLS) ClientOption { return app.WithTLS(files) }
 
 // WithTLSConfig encrypts the connections to PD and TiKV, using cfg. It overrides an
-// earlier [WithTLS]. A nil cfg causes [ErrMisuse]; an empty one verifies servers against
+// earlier [WithTLS]. A nil cfg causes [ErrMisuse]; an empty cfg verifies servers against
 // the operating system's CAs. Each connection uses a copy of cfg with its server's name,
 // unless ServerName is set. To rotate certificates while the client runs, set callbacks
 // such as GetClientCertificate, or use WithTLS.
@@ -271,10 +271,10 @@ func WithSafePointCheck() ClientOption { return app.WithSafePointCheck() }
 // this, and accepts timestamps up to a minute ahead (TiKV: storage.max-ts.max-drift).
 //
 // The client never sends a timestamp that is ahead of PD. With this option a store would
-// not notice if it did: the store could then choose commit timestamps in the future, and
-// reads could miss committed transactions. By default requests declare no origin. The
-// option causes [ErrMisuse] on a cluster with PD's timestamp service, where one keyspace
-// group's clock can be ahead of another's.
+// not notice such a timestamp: the store could then choose commit timestamps in the
+// future, and reads could miss committed transactions. By default requests declare no
+// origin. The option causes [ErrMisuse] on a cluster with PD's timestamp service, where
+// one keyspace group's clock can be ahead of another's.
 func WithTiDBOrigin() ClientOption { return app.WithTiDBOrigin() }
 
 // ---- Keys and timestamps ----
@@ -520,10 +520,10 @@ type TxnOption = app.TxnOption
 
 // StartAt sets a transaction's start timestamp; the default is the current timestamp. ts
 // must come from [app.Client.Timestamp], and must be used for this transaction only: TiKV
-// identifies transactions by start timestamp, so two transactions that share one destroy
-// each other's writes. In particular, ts must not come from [app.Txn.StartTS] or
-// [app.Snapshot.TS]. The client rejects a timestamp that it has used recently with
-// [ErrMisuse].
+// identifies transactions by start timestamp, so two transactions that share a start
+// timestamp destroy each other's writes. In particular, ts must not come from
+// [app.Txn.StartTS] or [app.Snapshot.TS]. The client rejects a timestamp that it has used
+// recently with [ErrMisuse].
 //
 // The commit conflicts with any write to its keys since ts. A [Pessimistic] transaction
 // advances its read timestamp with its first lock, as usual. A transaction that is more
@@ -659,8 +659,8 @@ func SplitLargeWrites() TxnOption { return app.SplitLargeWrites() }
 // Put, Insert and Delete block when the stores are slower than the application. They wait
 // under the context of [app.Client.Begin] or [app.Client.Update]; when that context is
 // done, the transaction is rolled back. A write conflict is detected when the writes reach
-// the stores: the next call and all later calls return it, and Update retries the
-// transaction. An Insert of an existing key is detected and returned in the same way.
+// the stores: the next call and all later calls return the conflict, and Update retries
+// the transaction. An Insert of an existing key is detected and returned in the same way.
 //
 // The stores' throughput, and the quota of the resource group if there is one, limit the
 // flush rate. If the context has no deadline, the default timeout counts from the last
@@ -760,7 +760,7 @@ func CheckExistence() LockOption { return app.CheckExistence() }
 // values. Finding a key absent counts as a read: if another transaction creates the key,
 // this transaction cannot overwrite it without having seen it. A later [app.Txn.Get] of
 // the key reads at the read timestamp. A transaction without locks requests the keys one
-// by one until it has locked one.
+// by one until it has locked a key.
 func OnlyIfExists() LockOption { return app.OnlyIfExists() }
 
 // Shared takes shared locks: other transactions can lock the same keys with Shared, but
@@ -774,14 +774,16 @@ func OnlyIfExists() LockOption { return app.OnlyIfExists() }
 //
 // A key that the transaction has written or has locked without Shared gets an exclusive
 // lock, and so does a primary that a failed call has released. Writing a key that has a
-// shared lock, or locking it again without Shared, fails with [ErrMisuse]. So does Shared
-// with [OnlyIfExists], in a [app.Txn.Statement], or without [Pessimistic], where a lock is
-// a commit-time check that cannot be shared.
+// shared lock, or locking it again without Shared, fails with [ErrMisuse]. Shared also
+// fails with ErrMisuse together with [OnlyIfExists], in a [app.Txn.Statement], and without
+// [Pessimistic]. In an optimistic transaction a lock is a commit-time check that cannot be
+// shared.
 //
 // The stores require the transaction's primary to have an exclusive lock. If the
-// transaction has none yet, the call locks the first key that it has written; if it has
-// written nothing, the call fails with [ErrMisuse]. The transaction uses two-phase commit.
-// Before TiKV 8.5.6 the call fails with [ErrUnsupported].
+// transaction has no exclusive lock yet, the call locks the first key that the transaction
+// has written; if the transaction has written nothing, the call fails with [ErrMisuse].
+// The transaction uses two-phase commit. Before TiKV 8.5.6 the call fails with
+// [ErrUnsupported].
 func Shared() LockOption { return app.Shared() }
 
 // ---- Snapshots and replica reads ----
@@ -925,8 +927,8 @@ func RequestSource(label string) ReadOption { return app.RequestSource(label) }
 // ReplicaRead allows replicas other than the leader to serve Get, BatchGet and Scan
 // (follower read). The results are the same as the leader's: a replica first requests the
 // read index from its leader, and applies the region's log up to that index. This costs a
-// round trip to the leader's store, which carries no data. If the selected replicas cannot
-// serve a read, the client tries the others, and finally the leader.
+// round trip to the leader's store, but that round trip carries no data. If the selected
+// replicas cannot serve a read, the client tries the others, and finally the leader.
 //
 // Stores that report being slow or busy, and replicas that were recently unresponsive, are
 // tried last. A read that has met a lock is retried on the leader. Reads at
@@ -1643,7 +1645,7 @@ func LowPriority() PriorityOption { return app.LowPriority() }
 // in PD's configuration, within ten seconds.
 //
 // Requests that finish a transaction, and heartbeats, never wait for tokens, because other
-// transactions wait for them. The group is still charged.
+// transactions wait for these requests. The group is still charged.
 func WithResourceGroup(name string) ClientOption { return app.WithResourceGroup(name) }
 
 // ResourceGroup sets the resource group that is charged for requests; see
@@ -2321,8 +2323,8 @@ const Forever = app.Forever
 //
 // Records from PD's client library keep their level, and a repeated record is logged once
 // every ten seconds. That library has one logger per process. If several clients are open,
-// each client's logger receives its records. If the program has set a pingcap/log logger
-// itself, only that logger receives them.
+// each client's logger receives the library's records. If the program has set a
+// pingcap/log logger itself, only that logger receives them.
 func WithLogger(l *slog.Logger) ClientOption { return app.WithLogger(l) }
 
 // WithFlightRecorder keeps the client's most recent events in memory: calls, requests,
@@ -2333,8 +2335,8 @@ func WithLogger(l *slog.Logger) ClientOption { return app.WithLogger(l) }
 // dump, which may be nil, receives the events as text, one per line and oldest first,
 // after a write whose outcome is [Unknown] and after an internal error. It runs on the
 // failing call's goroutine before that call returns, and must not send requests through
-// the client. Calls that fail meanwhile wait for it, and share the next dump.
-// [app.Client.FlightRecord] returns the events at any other time.
+// the client. Calls that fail meanwhile wait for the running dump, and share the next
+// dump. [app.Client.FlightRecord] returns the events at any other time.
 func WithFlightRecorder(events int, dump func(io.Reader)) ClientOption {
 	return app.WithFlightRecorder(events, dump)
 }

@@ -100,7 +100,8 @@ func (c *Client) Close(ctx context.Context) error {
 		defer c.closePorts() // deferred, since a hook may call runtime.Goexit
 	}
 	c.reportUnfinished(c.driver.Now())
-	// A cancelled context makes each transaction release its locks in the background: its stores may be unresponsive.
+	// Use a cancelled context, so that each transaction releases its locks in the background. Its stores may be
+	// unresponsive.
 	cancelled, cancel := context.WithCancel(context.WithoutCancel(ctx)) // WithoutCancel avoids a goroutine
 	cancel()
 	c.openTxns.abortIdle(cancelled)
@@ -123,7 +124,7 @@ func (c *Client) Close(ctx context.Context) error {
 }
 
 // Timestamp returns a new timestamp from PD. It is at least the commit timestamp of every commit that returned before
-// the call, and less than that of every commit that starts afterwards.
+// the call, and less than the commit timestamp of every commit that starts afterwards.
 func (c *Client) Timestamp(ctx context.Context) (_ ports.Timestamp, err error) {
 	const op = "timestamp"
 	defer c.observe(&ctx, &err, op, 0, nil).end(&err)
@@ -208,8 +209,8 @@ func (c *Client) deadline(ctx context.Context) ports.Instant {
 // cleanupGrace is how long an operation that may leave locks continues in the background after its caller's deadline.
 const cleanupGrace = 5 * time.Second
 
-// cleanupDeadline returns the deadline of an operation that may leave locks: the deadline of ctx plus cleanupGrace, or
-// the default deadline unchanged. The caller still returns when ctx is done.
+// cleanupDeadline returns the deadline of an operation that may leave locks: the deadline of ctx plus cleanupGrace. If
+// ctx has no deadline, it returns the default deadline unchanged. The caller still returns when ctx is done.
 func (c *Client) cleanupDeadline(ctx context.Context, deadline ports.Instant) ports.Instant {
 	if _, hasDeadline := ctx.Deadline(); hasDeadline && c.driver.Now() < deadline {
 		return deadline.Add(cleanupGrace)

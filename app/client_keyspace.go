@@ -108,9 +108,9 @@ func findKeyspace(ctx context.Context, p *Ports, s *clientSettings) (*ports.Keys
 			return &ev.Admin.Keyspace, nil
 		}
 		if isAdminReply(&ev, ports.AdminRefusedNoKeyspace) {
-			// PD's master branch also reports "not found" for a keyspace whose regions are not split yet, but includes it in the
-			// list (PD: server/keyspace_service.go, LoadKeyspace). Every PD version lists no keyspace until the first store has
-			// started.
+			// Look for the keyspace in PD's list, because "not found" is not conclusive. PD's master branch also reports "not
+			// found" for a keyspace whose regions are not split yet, but includes that keyspace in the list (PD:
+			// server/keyspace_service.go, LoadKeyspace). No PD version lists any keyspace until the first store has started.
 			ev, err = query(ports.AdminRequest{Kind: ports.AdminKeyspaces})
 			k := listedKeyspace(&ev, s.keyspace)
 			empty := isAdminReply(&ev, ports.AdminAccepted) && len(ev.Admin.Keyspaces) == 0

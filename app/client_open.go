@@ -59,8 +59,9 @@ func Open(ctx context.Context, dial Dial, opts ...ClientOption) (*Client, error)
 	return c, err
 }
 
-// New starts a client on ports that are already connected. It sends no request other than those that keep its clock up
-// to date and, with [WithKeyspace], the keyspace lookup, for which it waits. The caller must close the client.
+// New starts a client on ports that are already connected. The new client only sends the requests that keep its clock
+// up to date. With [WithKeyspace], New also looks up the keyspace and waits for the result. The caller must close the
+// client.
 func New(p Ports, opts ...ClientOption) (*Client, error) {
 	s, err := settingsOf(opts)
 	switch {
@@ -80,7 +81,8 @@ type Connection struct {
 	TLS *TLS
 	// Logger receives the ports' log records; nil disables logging. Its handler may panic.
 	Logger *slog.Logger
-	// TLSConfig is the configuration given to [WithTLSConfig]. If it and TLS are nil, connections are not encrypted.
+	// TLSConfig is the configuration given to [WithTLSConfig]. If TLSConfig and TLS are both nil, connections are not
+	// encrypted.
 	TLSConfig *tls.Config
 	// Dialer calls the function of [WithDialer]; nil without that option.
 	Dialer interface {
@@ -108,7 +110,7 @@ func (o tlsOption) applyClient(s *clientSettings) {
 }
 
 // WithTLSConfig encrypts the connections to PD and TiKV, using cfg. It overrides an earlier [WithTLS]. A nil cfg causes
-// [ErrMisuse]; an empty one verifies servers against the operating system's CAs. Each connection uses a copy of cfg
+// [ErrMisuse]; an empty cfg verifies servers against the operating system's CAs. Each connection uses a copy of cfg
 // with its server's name, unless ServerName is set. To rotate certificates while the client runs, set callbacks such as
 // GetClientCertificate, or use WithTLS.
 func WithTLSConfig(cfg *tls.Config) ClientOption { return tlsConfigOption{cfg} }

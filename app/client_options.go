@@ -90,8 +90,8 @@ func (o limitsOption) applyClient(s *clientSettings) { s.limits = Limits(o) }
 // panics, only that record is lost.
 //
 // Records from PD's client library keep their level, and a repeated record is logged once every ten seconds. That
-// library has one logger per process. If several clients are open, each client's logger receives its records. If the
-// program has set a pingcap/log logger itself, only that logger receives them.
+// library has one logger per process. If several clients are open, each client's logger receives the library's records.
+// If the program has set a pingcap/log logger itself, only that logger receives them.
 func WithLogger(l *slog.Logger) ClientOption { return loggerOption{l} }
 
 type loggerOption struct{ logger *slog.Logger }
@@ -204,8 +204,8 @@ func (safePointCheck) applyClient(s *clientSettings) { s.checkEachRead = true }
 // a scheduler worker blocks for seconds, which also delays writes of other keys. For TiDB's requests the store skips
 // all this, and accepts timestamps up to a minute ahead (TiKV: storage.max-ts.max-drift).
 //
-// The client never sends a timestamp that is ahead of PD. With this option a store would not notice if it did: the
-// store could then choose commit timestamps in the future, and reads could miss committed transactions. By default
+// The client never sends a timestamp that is ahead of PD. With this option a store would not notice such a timestamp:
+// the store could then choose commit timestamps in the future, and reads could miss committed transactions. By default
 // requests declare no origin. The option causes [ErrMisuse] on a cluster with PD's timestamp service, where one
 // keyspace group's clock can be ahead of another's.
 func WithTiDBOrigin() ClientOption { return tidbOrigin{} }
@@ -247,8 +247,8 @@ func (unlimitedOption) applyRange(s *rangeSettings)   { s.attributes.Unlimited =
 // client returns its share when it is closed, or has not used the group for a few seconds. It picks up changes to the
 // group, and to the costs in PD's configuration, within ten seconds.
 //
-// Requests that finish a transaction, and heartbeats, never wait for tokens, because other transactions wait for them.
-// The group is still charged.
+// Requests that finish a transaction, and heartbeats, never wait for tokens, because other transactions wait for these
+// requests. The group is still charged.
 func WithResourceGroup(name string) ClientOption { return withResourceGroup(name) }
 
 type withResourceGroup string

@@ -180,8 +180,8 @@ func (d *rangeDeletion) deleteBatch(ctx context.Context) error {
 	}
 }
 
-// deleteBatchMode makes a batch's transaction pessimistic after a conflict, and optimistic otherwise. It overrides the
-// client's transaction defaults.
+// deleteBatchMode makes a batch's transaction pessimistic after a conflict, and optimistic otherwise. This option
+// overrides the client's transaction defaults.
 type deleteBatchMode struct{ contended bool }
 
 func (o deleteBatchMode) applyTxn(t *Txn) {

@@ -183,9 +183,9 @@ func serverMessage(f *sm.Failure) string {
 	return f.Cause.Text
 }
 
-// explain stores a server's error message in e, and refines the code and text of a rejection from it. TiKV reports some
-// errors only as text (tikv: src/storage/errors.rs, src/storage/mvcc/mod.rs), in Rust's Display format for raw commands
-// and in Debug format for the others.
+// explain stores a server's error message in e, and refines the code and text of a rejection from that message. TiKV
+// reports some errors only as text (tikv: src/storage/errors.rs, src/storage/mvcc/mod.rs), in Rust's Display format for
+// raw commands and in Debug format for the others.
 func (e *Error) explain(reason string) {
 	e.Detail = ports.Redact(reason)
 	if e.Code != ErrRejected {

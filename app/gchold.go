@@ -21,13 +21,14 @@ type Hold struct {
 	ts     ports.Timestamp
 	// lost is the channel that Lost returns. It is nil for a transaction's hold, which the application never sees.
 	lost chan struct{}
-	// waiter wakes the call that waits for the barrier machine's verdict. verdict is valid once hasVerdict is set.
+	// waiter wakes the call that waits for verdict, the barrier machine's response to the acquisition or release of the
+	// hold. verdict is valid once hasVerdict is set.
 	waiter     *drive.Nap
 	verdict    gc.Verdict
 	hasVerdict bool
 	// released is set as soon as the release of the hold begins.
 	released bool
-	// delayed is the lateHold machine of a pipelined transaction, which acquires the hold after gcHoldAge.
+	// delayed is the lateHold machine that acquires this hold once a pipelined transaction is gcHoldAge old.
 	delayed drive.Kept
 }
 
@@ -129,7 +130,8 @@ func (h *Hold) acquireAsync() {
 func (h *Hold) notifyBarrier() {
 	set := &h.client.gcHolds
 	set.machine.Learn(&gc.Need{ID: h.id, TS: h.ts})
-	if set.isReleased(h) { // the release may have reached the machine first
+	// send the release again, because the first may have reached the machine before the registration
+	if set.isReleased(h) {
 		set.machine.Learn(&gc.Leave{ID: h.id, TS: h.ts})
 	}
 }
@@ -165,7 +167,7 @@ func (h *Hold) releaseAsync() {
 }
 
 // unregister removes the hold from the barrier machine. Unlike releaseAsync, it does not cancel the lateHold machine,
-// which can therefore call it.
+// so that machine can call unregister.
 func (h *Hold) unregister() {
 	if set := &h.client.gcHolds; set.beginRelease(h) != nil {
 		set.remove(h)
@@ -312,8 +314,8 @@ func (set *gcHolds) setVerdict(h *Hold, v gc.Verdict) {
 }
 
 // lateHold is the state machine that acquires a pipelined transaction's GC hold once the transaction is gcHoldAge old,
-// whether or not it has written anything. The application may never finish the transaction, so the machine releases the
-// hold when the transaction is too old to commit.
+// whether or not the transaction has written anything. The application may never finish the transaction, so the machine
+// releases the hold when the transaction is too old to commit.
 //
 //	idle ──Start──▶ young ──Timer──▶ old ──Timer──▶ ended
 //	                  └────Cancel─────┴──────────────▲

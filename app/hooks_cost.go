@@ -147,8 +147,8 @@ type observedCall struct {
 	// meter accumulates the cost of the call's own operations.
 	meter drive.Meter
 	mu    sync.Mutex
-	// nestedCost is the total cost of nested calls. reportedCost is the part of it that they have already added to the
-	// same targets. mu guards both.
+	// nestedCost is the total cost of nested calls. reportedCost is the part of nestedCost that the nested calls have
+	// already added to the same targets. mu guards both.
 	nestedCost, reportedCost Cost
 }
 
@@ -166,7 +166,8 @@ func (k *observedCall) Value(key any) any {
 }
 
 // withValues combines a call's context with the values of the context that hooks returned. The hooks' context need not
-// derive from the call's, so the call, its meter and its cancellation cause are looked up in the call's context.
+// derive from the call's context, so the observedCall, its meter and the cancellation cause are looked up in the call's
+// context.
 type withValues struct {
 	context.Context
 	values context.Context
@@ -295,7 +296,8 @@ func (c *Client) sleep(ctx context.Context, reason string, pause time.Duration) 
 // yieldPair is the yield function of a range loop over pairs.
 type yieldPair = func(KV, error) bool
 
-// observeSeq returns an iterator whose items run yields. Each loop over it is observed as one call.
+// observeSeq returns an iterator that calls run to yield its items. Each loop over the iterator is observed as one
+// call.
 func observeSeq[T any](
 	c *Client, ctx context.Context, op string, to *costTargets, run func(context.Context, func(T, error) bool),
 ) iter.Seq2[T, error] {

@@ -19,7 +19,7 @@ import (
 //
 // dump, which may be nil, receives the events as text, one per line and oldest first, after a write whose outcome is
 // [Unknown] and after an internal error. It runs on the failing call's goroutine before that call returns, and must not
-// send requests through the client. Calls that fail meanwhile wait for it, and share the next dump.
+// send requests through the client. Calls that fail meanwhile wait for the running dump, and share the next dump.
 // [Client.FlightRecord] returns the events at any other time.
 func WithFlightRecorder(events int, dump func(io.Reader)) ClientOption {
 	return recorderOption{events, dump}

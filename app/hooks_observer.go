@@ -156,8 +156,8 @@ func (o *safeObserver) OnCommit(outcome string, keys int, elapsed time.Duration)
 	o.next.OnCommit(outcome, keys, elapsed)
 }
 
-// safeHandler wraps a log handler and recovers its panics. It logs them through the same handler, which may have failed
-// on only one record. If the handler panics again, the report is dropped.
+// safeHandler wraps a log handler and recovers its panics. It logs each panic through the same handler, because the
+// handler may have failed on only one record. If the handler panics again, the report is dropped.
 type safeHandler struct {
 	next   slog.Handler
 	panics *panicCounter

@@ -241,8 +241,8 @@ func (r *Raw) swap(
 }
 
 // checkTTLEnabled returns an error if the stores run without enable-ttl, which is TiKV's default. A RawGetKeyTTL
-// request would crash such a store. The probe is a compare-and-swap with a TTL that expects a random value: a store
-// without TTLs rejects it, and on other stores it changes nothing.
+// request would crash such a store. The probe is a compare-and-swap that has a TTL and expects a random old value. A
+// store without TTLs rejects the probe, and on other stores the probe changes nothing.
 func (r *Raw) checkTTLEnabled(ctx context.Context, op string, key []byte) error {
 	c := r.client
 	if c.ttlEnabled.Load() {

@@ -38,7 +38,7 @@ func (r *Raw) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err error) 
 
 // BatchPut sets many keys, each with the TTL of its pair. If a key occurs more than once, the last pair is written. The
 // call is not atomic: if it fails, [Error.Keys] has each key's outcome, and the overall outcome is [Unknown] unless all
-// keys have the same.
+// keys have the same outcome.
 func (r *Raw) BatchPut(ctx context.Context, pairs []KV) (err error) {
 	const op = "raw batch put"
 	defer r.client.observe(&ctx, &err, op, len(pairs), r.settings.cost).end(&err)

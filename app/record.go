@@ -69,8 +69,8 @@ func (c *Client) openRecord(o recordOption) *record.Log {
 	})
 }
 
-// recordsReads reports whether the snapshot's reads go into the audit record. Only snapshot isolation reads at a fixed
-// timestamp do; other reads are marked as skipped.
+// recordsReads reports whether the snapshot's reads go into the audit record. Only reads with snapshot isolation at a
+// fixed timestamp are recorded; other reads are marked as skipped.
 func (s *Snapshot) recordsReads() bool {
 	l := s.client.record
 	if l == nil {
@@ -120,9 +120,10 @@ func (s *Snapshot) recordBatch(keys [][]byte, found []ports.KV) {
 	s.recordRead(pairs)
 }
 
-// recordPage records the pairs of a scan page, and records known keys of its range that it lacks as absent. sc.rest is
-// the remaining range before the page, and rest the remaining range after it. An empty page, unless it is the last, is
-// recorded with the next page, whose check of the GC safe point covers both.
+// recordPage records the pairs of a scan page, and records the known keys (see [record.Log.Missing]) in the page's
+// range that the page lacks as absent. sc.rest is the remaining range before the page, and rest the remaining range
+// after it. An empty page that is not the last is recorded together with the next page, because the next page's GC safe
+// point check covers both pages.
 func (s *Snapshot) recordPage(found []ports.KV, sc *scan, rest ports.KeyRange, more bool) {
 	if !s.recordsReads() {
 		return

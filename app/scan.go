@@ -125,8 +125,8 @@ type scan struct {
 	// rest is the part of the range that has not been read yet. It is valid only if more is set.
 	rest ports.KeyRange
 	more bool
-	// unrecorded is the value of rest before the empty pages that the audit record does not cover yet. It is nil if there
-	// are no such pages.
+	// unrecorded is the value that rest had before the latest empty pages, which are not in the audit record yet. It is
+	// nil if there are no such pages.
 	unrecorded *ports.KeyRange
 	// pageBuf is the previous page's slice, which the next page reuses.
 	pageBuf []ports.KV

@@ -38,8 +38,8 @@ const (
 
 // ReplicaRead allows replicas other than the leader to serve Get, BatchGet and Scan (follower read). The results are
 // the same as the leader's: a replica first requests the read index from its leader, and applies the region's log up to
-// that index. This costs a round trip to the leader's store, which carries no data. If the selected replicas cannot
-// serve a read, the client tries the others, and finally the leader.
+// that index. This costs a round trip to the leader's store, but that round trip carries no data. If the selected
+// replicas cannot serve a read, the client tries the others, and finally the leader.
 //
 // Stores that report being slow or busy, and replicas that were recently unresponsive, are tried last. A read that has
 // met a lock is retried on the leader. Reads at [ports.MaxTimestamp], writes and lock requests always go to the leader.
@@ -157,7 +157,8 @@ func (c *Client) StaleTimestamp(ctx context.Context) (_ ports.Timestamp, err err
 		storeMax(&c.resolvedTS.cluster, all.oldest)
 		return ts, nil
 	case ts != 0:
-		// PD is unresponsive, and a read above the client's newest timestamp would have to validate it with PD.
+		// Cap the result at the client's newest timestamp. A read above that timestamp would need validation by PD, which is
+		// unresponsive.
 		return min(ts, cmp.Or(c.driver.Reached(), ts)), nil
 	case all.oldest != 0:
 		return 0, newError(op, ErrUnavailable, "", "all stores that answer are behind the GC safe point")
@@ -219,8 +220,9 @@ func (s *readSettings) setReplicaOptions(requested ports.Replicas) {
 }
 
 const (
-	// safeTSTimeout limits a store's response to StoreSafeTS, and PD's response with the store list if the client already
-	// knows stores. Both respond from memory, so it is little more than a long-distance round trip.
+	// safeTSTimeout is the timeout of a StoreSafeTS request. If the client already knows stores, it is also the timeout of
+	// the request for PD's store list. Stores and PD respond to these requests from memory, so the timeout is little more
+	// than a long-distance round trip.
 	safeTSTimeout = 500 * time.Millisecond
 	// maxSafeTSLag is the maximum tolerated lag of a safe timestamp: three times TiKV's default
 	// resolved-ts.advance-ts-interval.
@@ -339,7 +341,8 @@ const resolvedAge = 30 * time.Second
 // resolvedTS tracks the newest timestamps that stores have reported as resolved: no transaction can commit at or below
 // them any more.
 type resolvedTS struct {
-	// cluster is resolved on all stores, and zone on the stores in the client's zone.
+	// cluster is a timestamp that is resolved on all stores. zone is a timestamp that is resolved on the stores in the
+	// client's zone.
 	cluster, zone atomic.Uint64
 	// stores is the last store list that PD returned to [Client.StaleTimestamp].
 	stores atomic.Pointer[[]ports.Store]
@@ -360,7 +363,7 @@ func storeMax(newest *atomic.Uint64, ts ports.Timestamp) {
 // readOptions returns the options of a read request at the snapshot's timestamp. With withTS the response includes each
 // value's commit_ts.
 //
-// A stale read must not reach a leader before its timestamp is resolved: the leader would serve it without raising
+// A stale read must not reach a leader before the read timestamp is resolved: the leader would serve it without raising
 // max_ts, so an async commit could still get a lower commit_ts (tikv: store/worker/read.rs; src/storage/mod.rs:
 // prepare_snap_ctx). The client never knows for certain which peer is the leader. It therefore sends a read at an
 // unresolved timestamp as a replica read, whose read index request does raise max_ts.

@@ -40,8 +40,9 @@ type Txn struct {
 	firstLock *lockSite
 	// flusher is nil unless the transaction is pipelined.
 	flusher *flusher
-	// gcHold is the transaction's GC barrier. With holdsGC ([HoldGC]) it is acquired when the transaction begins; a
-	// pipelined transaction otherwise acquires it after gcHoldAge. It is nil in other transactions.
+	// gcHold is the transaction's GC barrier. If holdsGC is set ([HoldGC]), the barrier is acquired when the transaction
+	// begins. Otherwise a pipelined transaction acquires the barrier after gcHoldAge. gcHold is nil in all other
+	// transactions.
 	gcHold  *Hold
 	holdsGC bool
 	// explicitStart is set if startTS comes from [StartAt].
@@ -320,8 +321,8 @@ func (t *Txn) assignStartTS(ctx context.Context, op string, deadline ports.Insta
 	if err := c.checkNotFuture(ctx, op, t.startTS, deadline); err != nil {
 		return err
 	}
-	// The current instant is an upper bound of the real start. It keeps the locks' TTL long enough even if PD's clock has
-	// jumped.
+	// Use the current instant as the start, although the real start may be earlier. This keeps the locks' TTL long enough
+	// even if PD's clock has jumped.
 	t.began = c.driver.Now()
 	if !c.recentStarts.add(t.startTS) {
 		return misuse(op, "StartAt", "another transaction has begun at this timestamp")

@@ -69,7 +69,7 @@ func (t *Txn) ensureChecks() *commitChecks {
 // empty reports whether there are no keys to check.
 func (c *commitChecks) empty() bool { return c == nil || c.assertions.Len()+c.locked.Len() == 0 }
 
-// asserted returns Present for a key that was asserted to exist, and Deleted for one that was asserted to be absent.
+// asserted returns Present for a key that was asserted to exist, and Deleted for a key that was asserted to be absent.
 func (c *commitChecks) asserted(key []byte) buffer.State {
 	if c == nil {
 		return buffer.Absent

@@ -160,12 +160,12 @@ type commitAttempt struct {
 	flushed *txn.Flushed
 	// abort makes the machine roll back the keys that an earlier attempt has prewritten.
 	abort bool
-	// contention returns the keys that a pessimistic transaction must lock before the next attempt.
+	// contention is the result: the keys that a pessimistic transaction must lock before the next attempt.
 	contention txn.Contention
 }
 
-// driveCommit runs the commit machine once. If the attempt ends with r.contention set, the outcome is still open and
-// the error is nil.
+// runCommit runs the commit machine once. If the attempt ends with r.contention set, the outcome is still open and the
+// error is nil.
 func (t *Txn) runCommit(
 	ctx context.Context, op string, deadline ports.Instant, o *txn.Outcome, r *commitAttempt,
 ) (CommitMode, error) {

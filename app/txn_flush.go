@@ -13,8 +13,8 @@ import (
 )
 
 // flusher sends the writes of a pipelined transaction to the stores, one buffer at a time. The transaction fills one
-// buffer while the flush machine flushes the previous buffer. Other transactions have a nil flusher; the methods that
-// they call accept a nil receiver.
+// buffer while the flush machine flushes the previous buffer. A transaction that is not pipelined has a nil flusher;
+// the methods that such a transaction calls accept a nil receiver.
 //
 // Calls that write use the flusher one at a time. Reads run concurrently with each other, and the flush machine runs on
 // an event loop of the client; mu guards the state that they share.
@@ -50,7 +50,7 @@ type flusher struct {
 	err     *Error
 	// regionErr explains the error of a call that times out before the flush does.
 	regionErr flushRegionError
-	// aborted is set once other transactions can no longer see this one as alive; see [txn.Load.Ended].
+	// aborted is set once other transactions can no longer see this transaction as alive; see [txn.Load.Ended].
 	aborted bool
 	// waiters wake the calls that are blocked in await.
 	waiters []*drive.Nap
@@ -90,7 +90,7 @@ func (p *flusher) beginFinish() {
 }
 
 // resetBuffer empties the transaction's write buffer. The buffer has no limit on its total size, since [BufferSize]
-// bounds it.
+// already bounds that size.
 func (p *flusher) resetBuffer() {
 	s := &p.txn.snapshot.client.settings
 	p.txn.buffer.Reset(&buffer.Limits{Key: s.maxTxnKeyLen, Entry: s.limits.Entry})
@@ -326,9 +326,9 @@ func (p *flusher) finalFlush(ctx context.Context, op string, o *txn.Outcome) (*t
 	return nil, err
 }
 
-// rollback rolls the transaction back. It returns once other transactions no longer see it as alive; the remaining
-// locks are removed in the background. If ctx is done or the default timeout passes first, the whole rollback continues
-// in the background.
+// rollback rolls the transaction back. It returns once other transactions no longer see this transaction as alive; the
+// remaining locks are removed in the background. If ctx is done or the default timeout passes first, the whole rollback
+// continues in the background.
 func (p *flusher) rollback(ctx context.Context) {
 	p.beginFinish()
 	defer p.chargeCall(ctx)

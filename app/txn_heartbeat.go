@@ -19,7 +19,8 @@ const gcHoldAge = time.Minute
 
 // heartbeat is the state shared by a pessimistic transaction and the machine that extends its primary's TTL. Garbage
 // collection resolves the locks of all transactions below the safe point, including live transactions. A long
-// transaction therefore sets a GC barrier at its start_ts, and keeps it until it has no locks or is too old to commit.
+// transaction therefore sets a GC barrier at its start_ts, and keeps the barrier until the transaction has no locks or
+// is too old to commit.
 type heartbeat struct {
 	locks   *txnLocks
 	machine drive.Kept
@@ -40,8 +41,9 @@ type heartbeatMachine struct {
 
 // Step implements [sm.Machine].
 func (m *heartbeatMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	// The cancel event arrives some time after stop is called. A commit that begins in between must either know that the
-	// primary may be locked again, or be sure that it will not be.
+	// The cancel event arrives some time after stop is called, and a commit may begin in between. The flags stopped and
+	// stepping ensure that such a commit either knows that the primary may be locked again, or can be sure that it will
+	// not be.
 	h := m.shared
 	h.stepping.Store(true)
 	defer h.stepping.Store(false)
@@ -170,8 +172,8 @@ func (t *Txn) retryAfterLostLock(err error, fallback *retryCause) *retryCause {
 }
 
 // checkLostLocks checks whether a locked key has a new version, if the primary's lock was lost since the last check.
-// Other clients consider such a transaction dead, and remove its locks when they meet them. The check only reports
-// early a conflict that the commit would also detect. The caller has entered the guard.
+// Other clients consider such a transaction dead, and remove its locks when they meet them. The commit would detect the
+// conflict too; this check only reports it earlier. The caller has entered the guard.
 func (t *Txn) checkLostLocks(ctx context.Context, op string) error {
 	l := t.locks
 	if l == nil || !l.unverified.Load() || !l.unverified.Swap(false) || withSession(l, (*pessimistic.Session).Len) < 2 {

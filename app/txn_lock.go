@@ -153,7 +153,7 @@ func (checkExistence) applyLock(s *lockSettings) { s.Existence = true }
 // [ReturnValues], it returns the existing keys with their newest values. Finding a key absent counts as a read: if
 // another transaction creates the key, this transaction cannot overwrite it without having seen it. A later [Txn.Get]
 // of the key reads at the read timestamp. A transaction without locks requests the keys one by one until it has locked
-// one.
+// a key.
 func OnlyIfExists() LockOption { return onlyIfExists{} }
 
 type onlyIfExists struct{}
@@ -170,12 +170,12 @@ func (onlyIfExists) applyLock(s *lockSettings) { s.Values, s.OnlyIfExists = true
 //
 // A key that the transaction has written or has locked without Shared gets an exclusive lock, and so does a primary
 // that a failed call has released. Writing a key that has a shared lock, or locking it again without Shared, fails with
-// [ErrMisuse]. So does Shared with [OnlyIfExists], in a [Txn.Statement], or without [Pessimistic], where a lock is a
-// commit-time check that cannot be shared.
+// [ErrMisuse]. Shared also fails with ErrMisuse together with [OnlyIfExists], in a [Txn.Statement], and without
+// [Pessimistic]. In an optimistic transaction a lock is a commit-time check that cannot be shared.
 //
-// The stores require the transaction's primary to have an exclusive lock. If the transaction has none yet, the call
-// locks the first key that it has written; if it has written nothing, the call fails with [ErrMisuse]. The transaction
-// uses two-phase commit. Before TiKV 8.5.6 the call fails with [ErrUnsupported].
+// The stores require the transaction's primary to have an exclusive lock. If the transaction has no exclusive lock yet,
+// the call locks the first key that the transaction has written; if the transaction has written nothing, the call fails
+// with [ErrMisuse]. The transaction uses two-phase commit. Before TiKV 8.5.6 the call fails with [ErrUnsupported].
 func Shared() LockOption { return shared{} }
 
 type shared struct{}

@@ -21,7 +21,7 @@ import (
 // so that they do not keep those locks while they wait behind all other transactions. A wait in that queue may be part
 // of a deadlock, which only the stores can detect. If the queue does not move for queueStallTimeout, its calls
 // therefore leave it and send their requests. A transaction that holds locks does not queue in a statement or for
-// shared locks: it waits at the store, which grants it the lock.
+// shared locks: it waits at the store, and the store grants it the lock.
 //
 // A call queues only behind calls with exactly the same keys and resource group, so the queue adds no dependency that
 // the call would not have anyway. Three more kinds of calls do not queue: a call that must lock the version at the read
@@ -74,7 +74,7 @@ type lockWaiter struct {
 
 const (
 	// activeTimeout is how long the active call may block its queue without getting a response, since its request may be
-	// lost. A store responds sooner even while the key stays locked ([txn.LockWait]).
+	// lost. A store responds within this time even while the key stays locked ([txn.LockWait]).
 	activeTimeout = time.Second
 	// queueStallTimeout is how long a queue of lock holders may stall before its calls go to the store. It is the delay
 	// that the queue adds to deadlock detection.
@@ -167,7 +167,7 @@ func (q *lockQueue) admitFirst(now ports.Instant) *lockWaiter {
 }
 
 // wakeFirst wakes the new first waiter in a queue of lock holders. Only the first waiter checks whether the queue has
-// stalled, and it wakes its successor when it leaves.
+// stalled, so a first waiter that leaves must wake its successor.
 func (q *lockQueue) wakeFirst() {
 	if len(q.waiting) > 0 && q.waiting[0].id.holdsLocks {
 		q.waiting[0].wakeup.Wake()

@@ -27,7 +27,7 @@ type txnLocks struct {
 	// heartbeat is the running heartbeat, or nil. Once finished is set, no new heartbeat may run.
 	heartbeat *heartbeat
 	finished  bool
-	// gcHold is the GC barrier that the heartbeat acquires after gcHoldAge. It is nil while there is no primary.
+	// gcHold is the GC barrier that the heartbeat acquires after gcHoldAge. gcHold is nil while there is no primary.
 	gcHold *Hold
 
 	// cleanups has the machines that are releasing keys in the background, by ID. lastCleanupID is the last ID assigned.
@@ -64,8 +64,8 @@ func withSession[T any](l *txnLocks, f func(*pessimistic.Session) T) (result T) 
 
 func (l *txnLocks) primary() []byte { return withSession(l, (*pessimistic.Session).Primary) }
 
-// get records that the application reads a key that it has not written. It returns the key's locked version if that is
-// known.
+// get records that the application reads a key that it has not written. It returns the key's locked version if that
+// version is known.
 func (l *txnLocks) get(key []byte) ([]byte, buffer.State) {
 	if l == nil {
 		return nil, buffer.Absent
@@ -103,8 +103,8 @@ func (t *Txn) checkNotShared(op string, key []byte) error {
 	return nil
 }
 
-// checkInsert rejects the insertion of a key that the transaction has not written, if it has asserted that the key
-// exists, or has locked the key and found a value.
+// checkInsert rejects the insertion of a key that the transaction has not written, if the transaction has asserted that
+// the key exists, or has locked the key and found a value.
 func (t *Txn) checkInsert(op string, key []byte) error {
 	if t.checks == nil && t.locks == nil {
 		return nil
@@ -296,8 +296,8 @@ func (c *lockCall) errorOf(end *pessimistic.End) (err error) {
 	return nil
 }
 
-// lockError returns the error of a failed lock call. If the failure is retryable, it also stores it in t.retry for
-// Update.
+// lockError returns the error of a failed lock call. If the failure is retryable, lockError also stores the failure in
+// t.retry for Update.
 func (t *Txn) lockError(ctx context.Context, op string, runErr error, f *sm.Failure) error {
 	e := opError(ctx, op, NotApplied, runErr, f)
 	e.StartTS = t.startTS

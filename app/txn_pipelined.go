@@ -18,8 +18,8 @@ import (
 //
 // Put, Insert and Delete block when the stores are slower than the application. They wait under the context of
 // [Client.Begin] or [Client.Update]; when that context is done, the transaction is rolled back. A write conflict is
-// detected when the writes reach the stores: the next call and all later calls return it, and Update retries the
-// transaction. An Insert of an existing key is detected and returned in the same way.
+// detected when the writes reach the stores: the next call and all later calls return the conflict, and Update retries
+// the transaction. An Insert of an existing key is detected and returned in the same way.
 //
 // The stores' throughput, and the quota of the resource group if there is one, limit the flush rate. If the context has
 // no deadline, the default timeout counts from the last write that a store has accepted, and excludes time spent
@@ -215,7 +215,7 @@ func (p *flusher) bufferBatchGet(ctx context.Context, op string, keys [][]byte) 
 }
 
 // eachFlushed calls fn for each key of a range that a flush has put. The client does not remember these keys, and a
-// scan skips them, so they are found by their locks. The caller has entered the guard as a writer.
+// scan skips them, so eachFlushed finds them by their locks. The caller has entered the guard as a writer.
 func (p *flusher) eachFlushed(ctx context.Context, op string, r KeyRange, fn func(key []byte) error) error {
 	t, c := p.txn, p.txn.snapshot.client
 	if !p.hasStarted() {

@@ -14,22 +14,23 @@ import (
 // directly to a waiting transaction, so no other transaction can take it in between. Waiters are served in the order
 // that [Txn.Lock] describes.
 //
-// If [Txn.Lock] or [Txn.GetForUpdate] in fn finds that the key has changed since fn's reads, it keeps the lock and
-// fails with [ErrConflict]. Statement then undoes fn's writes and calls fn again, regardless of fn's result. The new
-// attempt reads newer data and still holds the earlier locks, so it cannot be overtaken on them again. Retries continue
-// until ctx is done or, if ctx has no deadline, for the duration of [WithDefaultTimeout]. fn may therefore be called
-// several times, and should have no side effects outside the transaction. For reads before the statement, see below.
+// If [Txn.Lock] or [Txn.GetForUpdate] in fn finds that the key has changed since fn's reads, that call keeps the lock
+// and fails with [ErrConflict]. Statement then undoes fn's writes and calls fn again, regardless of fn's result. The
+// new attempt reads newer data and still holds the earlier locks, so it cannot be overtaken on those keys again.
+// Retries continue until ctx is done or, if ctx has no deadline, for the duration of [WithDefaultTimeout]. fn may
+// therefore be called several times, and should have no side effects outside the transaction. For reads before the
+// statement, see below.
 //
 // When Statement returns, it releases the locks that the last attempt did not request. The transaction's first lock
-// (the primary) is kept if there are other locks, since they refer to it. If fn returns an error or panics, its writes
-// and assertions are undone, and all locks that only this statement took are released. The transaction can continue,
-// and fn's reads still count as its reads. fn's error is returned unchanged. If the primary was released, the commit
-// locks it again, as [Txn.Lock] describes.
+// (the primary) is kept if there are other locks, since those locks refer to the primary. If fn returns an error or
+// panics, its writes and assertions are undone, and all locks that only this statement took are released. The
+// transaction can continue, and fn's reads still count as its reads. fn's error is returned unchanged. If the primary
+// was released, the commit locks it again, as [Txn.Lock] describes.
 //
-// If the transaction has read before the statement, it returns to that read timestamp afterwards. Values from those
-// earlier reads may be stale in fn, so use GetForUpdate or [ReturnValues] for keys that fn modifies. If a key has
-// changed since that read timestamp, locking it without its value or writing it without a lock is a conflict of the
-// whole transaction. [Client.Update] then retries the transaction.
+// If the transaction has read before the statement, it returns to its earlier read timestamp after the statement.
+// Values from those earlier reads may be stale in fn, so use GetForUpdate or [ReturnValues] for keys that fn modifies.
+// If a key has changed since that read timestamp, locking it without its value or writing it without a lock is a
+// conflict of the whole transaction. [Client.Update] then retries the transaction.
 //
 // A store keeps a request waiting for at most a second. Until the next request arrives, a few round trips later, a
 // transaction of another client can overtake the statement.

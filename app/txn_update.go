@@ -15,10 +15,10 @@ import (
 // count against that timeout. fn may therefore be called several times, and should have no side effects outside the
 // transaction.
 //
-// If fn returns an error, Update rolls the transaction back and returns the error unchanged. The exceptions, which it
-// retries, are a conflict or deadlock of a lock call, and [ErrTooOld] if garbage collection has passed the
-// transaction's start timestamp. If fn panics, the transaction is rolled back and the panic continues. Update never
-// retries after an [Unknown] outcome.
+// If fn returns an error, Update rolls the transaction back and returns the error unchanged. Update retries instead
+// after a conflict or deadlock of a lock call, and after [ErrTooOld] if garbage collection has passed the transaction's
+// start timestamp. If fn panics, the transaction is rolled back and the panic continues. Update never retries after an
+// [Unknown] outcome.
 //
 // Only Update may finish the transaction: Commit and Rollback fail with [ErrMisuse] inside fn. After Update has
 // returned, calls of the transaction fail with [ErrFinished].
