@@ -179,7 +179,7 @@ func TestFailedLockFreesKeys(t *testing.T) {
 }
 
 // checkFailedLock locks keys while another transaction holds the first key. The keys in newer are written before the
-// Lock call. It checks that the call fails and leaves the other keys free.
+// Lock call. checkFailedLock checks that the call fails and leaves the other keys free.
 func (h *holderTest) checkFailedLock(ctx context.Context, keys, newer []string) error {
 	tx, err := h.holder.Begin(ctx, app.Pessimistic())
 	if err != nil {

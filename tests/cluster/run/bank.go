@@ -162,7 +162,7 @@ func onRaftCluster(ctx context.Context, t *test, name string, sum *result, event
 	if err != nil {
 		return err
 	}
-	defer record.Close() // the audit detects missing lines
+	defer record.Close() //nolint:errcheck // the audit detects missing lines
 	client, err := tikvx.Open(ctx, []string{cluster.PD.Address}, tikvx.WithRecord(record, 1),
 		tikvx.WithFlightRecorder(lastEvents, nil))
 	if err != nil {
