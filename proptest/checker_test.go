@@ -43,7 +43,7 @@ func checkResults(s *script, p *player) []string {
 		return checkRawResults(s, p)
 	}
 	ck := &checker{
-		player: p, faults: s.faulty(), txns: map[int]*txnModel{}, committed: map[ports.Timestamp]bool{},
+		player: p, faults: s.hasFaults(), txns: map[int]*txnModel{}, committed: map[ports.Timestamp]bool{},
 		late: map[ports.Timestamp]bool{}, usedStartTS: map[ports.Timestamp]bool{},
 	}
 	for i := range p.results {
@@ -58,7 +58,7 @@ func checkResults(s *script, p *player) []string {
 
 // checkCall checks a call. It returns a description of the violation, or "" if the result is correct.
 func (ck *checker) checkCall(r *result) string {
-	if r.err != nil && !documented(r.err) {
+	if r.err != nil && !isDocumentedError(r.err) {
 		return fmt.Sprintf("an error that no call may return: %v", r.err)
 	}
 	if late := r.checkDeadline(); late != "" {
@@ -91,7 +91,7 @@ func (ck *checker) checkCall(r *result) string {
 		defer delete(ck.txns, r.txn)
 	}
 	if tx := ck.txns[r.txn]; tx != nil {
-		if !r.step.locks() && r.lockLost() {
+		if !r.step.locks() && r.isLockLost() {
 			return ck.checkLockLost(r, tx)
 		}
 		return cmp.Or(ck.checkTxnCall(r, tx), tx.checkSize(r))
@@ -111,8 +111,8 @@ func (ck *checker) checkCall(r *result) string {
 	return ck.checkTxnCall(r, ck.txns[r.txn])
 }
 
-// documented reports whether a correct client can return err.
-func documented(err error) bool {
+// isDocumentedError reports whether a correct client can return err.
+func isDocumentedError(err error) bool {
 	var e *app.Error
 	return errors.Is(err, app.ErrNotFound) || errors.As(err, &e) && e.Code != app.ErrInternal && e.Code != app.ErrProtocol
 }
@@ -213,7 +213,7 @@ func formatPairs(pairs []app.KV) string {
 func (ck *checker) committedBefore(r *result) history {
 	var before history
 	for _, c := range ck.history {
-		if ck.committed[c.start] || c.start <= r.after && !slices.Contains(ck.begun, c.start) {
+		if ck.committed[c.start] || c.start <= r.after && !slices.Contains(ck.startTimestamps, c.start) {
 			before = append(before, c)
 		}
 	}

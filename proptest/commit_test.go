@@ -39,9 +39,9 @@ func (tx *txnModel) keys() []string {
 	return slices.AppendSeq(keys, maps.Keys(tx.assertions))
 }
 
-// touched reports whether another transaction may have locked or written k after the given timestamp, or still holds a
-// lock on k. With fault injection, every transaction that ever used k counts.
-func (ck *checker) touched(txn int, after ports.Timestamp, k string) bool {
+// touchedByOthers reports whether another transaction may have locked or written k after the given timestamp, or still
+// holds a lock on k. With fault injection, every transaction that ever used k counts.
+func (ck *checker) touchedByOthers(txn int, after ports.Timestamp, k string) bool {
 	return slices.ContainsFunc(ck.attempts, func(a attempt) bool {
 		return a.txn != txn && a.has(k) && (a.until > after || ck.txns[a.txn] != nil || ck.faults)
 	})
@@ -165,7 +165,7 @@ func (ck *checker) checkCommitted(r *result, tx *txnModel, stored *commit) strin
 // checkCommitError checks a commit's error. An error that depends on the data must agree with the model. Any other
 // error requires fault injection or a short deadline.
 func (ck *checker) checkCommitError(r *result, tx *txnModel) string {
-	touched := slices.ContainsFunc(tx.keys(), func(k string) bool { return ck.touched(tx.number, tx.start, k) })
+	touched := slices.ContainsFunc(tx.keys(), func(k string) bool { return ck.touchedByOthers(tx.number, tx.start, k) })
 	switch {
 	case errors.Is(r.err, app.ErrConflict) && touched, errors.Is(r.err, app.ErrKeyExists) && ck.insertedKeyExisted(tx),
 		errors.Is(r.err, app.ErrTxnAborted) && ck.faults, errors.Is(r.err, app.ErrUnavailable) && touched,
@@ -195,7 +195,7 @@ func (ck *checker) checkUpdate(r *result) string {
 	from, to := r.step.args[0], r.step.args[1]
 	ck.attempts = append(ck.attempts, attempt{r.txn, r.locksGoneBy(), r.step.hasArg}) // covers the earlier tries
 	if len(r.pairs) == 0 {
-		if errors.Is(r.err, app.ErrUnavailable) && (ck.touched(r.txn, 0, from) || ck.touched(r.txn, 0, to)) {
+		if errors.Is(r.err, app.ErrUnavailable) && (ck.touchedByOthers(r.txn, 0, from) || ck.touchedByOthers(r.txn, 0, to)) {
 			return ""
 		}
 		return r.checkError()

@@ -124,7 +124,7 @@ func (r *run) checkGuard(o *txnChecker, k string, committed ports.Timestamp) {
 	w, written := o.writes[k]
 	l, locked := o.locks[k]
 	_, value := o.history.version(k, committed-1)
-	if locked && !l.guards || !locked && (!written || w.inserted && w.deleted) || l.shared && value == "" {
+	if locked && !l.guardsReads || !locked && (!written || w.inserted && w.deleted) || l.shared && value == "" {
 		return
 	}
 	for _, earlier := range r.records[k] {

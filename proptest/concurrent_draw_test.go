@@ -203,7 +203,7 @@ func (p program) any(t *rapid.T) []action {
 	}
 	return slices.Concat(first, drawUpTo(t, 4, func(t *rapid.T) []action {
 		calls := pick(t, p.lock, p.lock, p.lock, p.lock, p.nested, p.nested, p.nested, p.read, p.write,
-			p.undoneWrite, p.other)(t)
+			p.drawUndoneWrite, p.other)(t)
 		if p.statement {
 			flags := strings.Fields(pick(t, "", "", "", "first", "again", "must"))
 			for i := range calls {
@@ -259,13 +259,13 @@ func (p program) nested(t *rapid.T) []action {
 	}
 	a := withTiming(t, act("statement", nil, pick(t, "", "fail")))
 	p.statement = true
-	a.body = append(pick(t, p.lock, p.lock, p.lock, p.read, p.read, p.undoneWrite, p.any, p.any)(t),
+	a.body = append(pick(t, p.lock, p.lock, p.lock, p.read, p.read, p.drawUndoneWrite, p.any, p.any)(t),
 		drawUpTo(t, 1, p.write)...)
 	return []action{a}
 }
 
-// undoneWrite draws a write that is locked and then rolled back to a savepoint.
-func (p program) undoneWrite(t *rapid.T) []action {
+// drawUndoneWrite draws a write that is locked and then rolled back to a savepoint.
+func (p program) drawUndoneWrite(t *rapid.T) []action {
 	k := pick(t, p.busy, pick(t, hotKeys...))
 	write, lock := act(pick(t, "insert", "insert", "put"), []string{k}), pick(t, p.lock, p.lockBoth)(t)[0]
 	if lock.verb != "get-for-update" && !lock.hasArg(k) {

@@ -46,9 +46,9 @@ type heldLock struct {
 	// returned is set once a call has returned the locked version; the transaction reads that version from then on.
 	// examined is set once a call has returned the version, or has reported whether the key exists.
 	returned, examined bool
-	// guards is set if the lock protects all reads of the transaction. A lock does so if it was acquired without values,
-	// or before the first read.
-	guards bool
+	// guardsReads is set if the lock protects all reads of the transaction. A lock does so if it was acquired without
+	// values, or before the first read.
+	guardsReads bool
 	// newest is the commit timestamp of the key's newest version when it was locked.
 	newest ports.Timestamp
 }
@@ -261,7 +261,7 @@ func (o *txnChecker) lock(e *event) {
 		l, locked := o.locks[k]
 		if !locked {
 			l.shared, l.newest = e.has("shared") && !written, e.after[k]
-			l.guards = !e.pessimistic() || !e.wantsValues() || !misses && (written || !hadRead)
+			l.guardsReads = !e.pessimistic() || !e.wantsValues() || !misses && (written || !hadRead)
 		}
 		l.returned = l.returned || e.wantsValues() && !hidden(k)
 		l.examined = l.examined || e.wantsValues() || e.has("existence")
@@ -284,7 +284,7 @@ func (o *txnChecker) errorAllowed(e *event) bool {
 	case is(errGivenUp, app.ErrUnavailable), is(app.ErrCancelled) && e.cancel > 0:
 		return true
 	case e.verb == "statement": // a statement returns the errors of its calls
-		return documented(e.err)
+		return isDocumentedError(e.err)
 	case is(app.ErrConflict): // a pessimistic transaction that has read nothing waits for its keys
 		return !e.pessimistic() || o.mayHaveRead || e.has("if-exists") || o.hasInserts || o.mayLoseLocks ||
 			e.verb == "commit" && (o.begin.has("fail-on-lock") || o.prewriteWaitExpired(e))

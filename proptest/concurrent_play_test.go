@@ -173,7 +173,7 @@ func (r *run) runOperator(task *sim.Task, a *action) {
 			if len(l.Shared) == 0 {
 				ids = append(ids, app.TxnID{StartTS: l.StartTS, Primary: []byte(take(l.Primary))})
 			}
-			scribble(append(l.Secondaries, l.Key)...)
+			overwriteBuffers(append(l.Secondaries, l.Key)...)
 		}
 	}
 	task.Sleep(a.wait)
@@ -189,7 +189,7 @@ func (r *run) queryOutcome(verb string, id app.TxnID, ask func(context.Context, 
 	e := event{txn: id.StartTS, began: r.w.Now()}
 	e.step = step{who: "operator", verb: verb, args: []string{r.names[id.StartTS], string(id.Primary)}}
 	e.commit, e.err = ask(ctx, id)
-	scribble(id.Primary)
+	overwriteBuffers(id.Primary)
 	r.record(&e)
 }
 
@@ -197,9 +197,9 @@ func (r *run) queryOutcome(verb string, id app.TxnID, ask func(context.Context, 
 func (r *run) record(e *event) {
 	var failure *app.Error
 	if errors.As(e.err, &failure) {
-		scribble(failure.Key)
+		overwriteBuffers(failure.Key)
 		for _, w := range failure.WaitChain {
-			scribble(w.Key)
+			overwriteBuffers(w.Key)
 		}
 	}
 	e.ended, e.after = r.w.Now(), r.newest(e)
@@ -224,8 +224,8 @@ func (e *event) keys() []string {
 	return e.args
 }
 
-// scribble overwrites buffers, as the application that owns them may do.
-func scribble(owned ...[]byte) {
+// overwriteBuffers overwrites buffers, as the application that owns them may do.
+func overwriteBuffers(owned ...[]byte) {
 	for _, b := range owned {
 		for i := range b {
 			b[i] = '#'
@@ -236,7 +236,7 @@ func scribble(owned ...[]byte) {
 
 // take copies a buffer that a call returned, and overwrites the original.
 func take(b []byte) string {
-	defer scribble(b)
+	defer overwriteBuffers(b)
 	return string(b)
 }
 
@@ -323,14 +323,14 @@ func (c *caller) remember(id app.TxnID) {
 // call makes one call, and then overwrites all buffers that it passed and received.
 func (c *caller) call(ctx context.Context, a *action, e *event) (err error) {
 	keys := bytesOf(a.args)
-	defer scribble(keys...)
+	defer overwriteBuffers(keys...)
 	switch a.verb {
 	case "put", "insert":
 		value := []byte(initialValue)
 		if !a.has(initialValue) {
 			value = fmt.Appendf(nil, "v%d", len(c.events))
 		}
-		defer scribble(value)
+		defer overwriteBuffers(value)
 		e.args, e.flags = []string{a.args[0], string(value)}, nil
 		if a.verb == "insert" {
 			return c.tx.Insert(keys[0], value)
@@ -341,7 +341,7 @@ func (c *caller) call(ctx context.Context, a *action, e *event) (err error) {
 		return c.tx.Delete(keys[0])
 	case "delete-range":
 		r := app.PrefixRange(keys[0])
-		defer scribble(r.Start, r.End)
+		defer overwriteBuffers(r.Start, r.End)
 		return c.tx.DeleteRange(ctx, r)
 	case "savepoint":
 		savepoint := c.tx.Savepoint()

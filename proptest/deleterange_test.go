@@ -18,7 +18,7 @@ func (ck *checker) checkDeleteRange(r *result) string {
 	}()
 	if r.err != nil {
 		touched := slices.ContainsFunc(keysOf(ck.player), func(k string) bool {
-			return r.step.covers(k) && ck.touched(0, 0, k)
+			return r.step.covers(k) && ck.touchedByOthers(0, 0, k)
 		})
 		if r.step.invertedRange() && errors.Is(r.err, app.ErrMisuse) || touched && errors.Is(r.err, app.ErrUnavailable) {
 			return ck.checkRangeReport(r)
@@ -63,7 +63,7 @@ func (ck *checker) fromDeleteRange(c *commit) bool {
 // deletedBy reports whether r is a DeleteRange call that can have made commit c.
 func (ck *checker) deletedBy(r *result, c *commit) bool {
 	if r.step.who != "all" || r.step.verb != "delete-range" || c.start <= r.before || c.start > r.after ||
-		slices.Contains(ck.begun, c.start) {
+		slices.Contains(ck.startTimestamps, c.start) {
 		return false
 	}
 	for k, w := range c.writes {

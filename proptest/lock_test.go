@@ -61,9 +61,9 @@ func (s *step) locks() bool {
 	return s.verb == "lock" || s.verb == "get-for-update" || s.verb == "batch-get-for-update"
 }
 
-// lockLost reports whether the call's error means that a store lost the transaction's first lock and the key was then
+// isLockLost reports whether the call's error means that a store lost the transaction's first lock and the key was then
 // written.
-func (r *result) lockLost() bool {
+func (r *result) isLockLost() bool {
 	return r.step.pessimistic() && r.step.verb != "commit" &&
 		(errors.Is(r.err, app.ErrConflict) || errors.Is(r.err, app.ErrTxnAborted))
 }
@@ -71,7 +71,7 @@ func (r *result) lockLost() bool {
 // checkLockLost checks a call that reported a lost lock.
 func (ck *checker) checkLockLost(r *result, tx *txnModel) string {
 	for k := range tx.locks {
-		if ck.faults && ck.touched(r.txn, tx.start, k) {
+		if ck.faults && ck.touchedByOthers(r.txn, tx.start, k) {
 			ck.attempts = append(ck.attempts, tx.attempt(r))
 			return ""
 		}
@@ -85,7 +85,7 @@ func (r *result) lockFailed() bool {
 	if r.step.locks() {
 		return r.err != nil && !errors.Is(r.err, app.ErrNotFound)
 	}
-	return r.lockLost()
+	return r.isLockLost()
 }
 
 // lockedVersion is the version of a key at the time when a transaction locked it.
@@ -196,7 +196,7 @@ func (tx *txnModel) checkReadTS(r *result) string {
 
 // checkLockError checks the error of a failed lock call.
 func (ck *checker) checkLockError(r *result, tx *txnModel) string {
-	touched := slices.ContainsFunc(r.step.args, func(k string) bool { return ck.touched(r.txn, tx.readTS, k) })
+	touched := slices.ContainsFunc(r.step.args, func(k string) bool { return ck.touchedByOthers(r.txn, tx.readTS, k) })
 	waits := touched && r.step.pessimistic()
 	written := slices.ContainsFunc(r.step.args, func(k string) bool { _, w := tx.writes[k]; return w })
 	switch {
@@ -208,7 +208,7 @@ func (ck *checker) checkLockError(r *result, tx *txnModel) string {
 		errors.Is(r.err, app.ErrKeyExists) && r.step.pessimistic() && written && ck.insertedKeyExisted(tx),
 		errors.Is(r.err, app.ErrTxnAborted) && ck.faults:
 		return ""
-	case r.lockLost():
+	case r.isLockLost():
 		return ck.checkLockLost(r, tx)
 	}
 	return r.checkError()

@@ -65,12 +65,12 @@ type player struct {
 	setup     *setup
 	txns      map[string]*openTxn
 	cached    map[ports.Timestamp]*app.Snapshot
-	// begun holds the start_ts of each transaction, readTimestamps the timestamp of each snapshot and transaction, and
-	// allocated the timestamps that were fetched for use with StartAt.
-	begun, readTimestamps, allocated []ports.Timestamp
-	results                          []result
-	traffic                          traffic
-	costs                            costChecker
+	// startTimestamps holds the start_ts of each transaction, readTimestamps the timestamp of each snapshot and
+	// transaction, and allocated the timestamps that were fetched for use with StartAt.
+	startTimestamps, readTimestamps, allocated []ports.Timestamp
+	results                                    []result
+	traffic                                    traffic
+	costs                                      costChecker
 	// history holds the transactions that are committed when the script ends.
 	history history
 	ended   bool
@@ -314,8 +314,8 @@ func (p *player) callClient(ctx context.Context, s *step, r *result) {
 	}
 	// The update appends to one key's value, and writes the result to that key and to a second key.
 	r.err = p.dbs[1].Update(ctx, func(ctx context.Context, tx *app.Txn) error {
-		p.begun = append(p.begun, tx.StartTS())
-		r.txn, r.ts, r.pairs = len(p.begun), tx.StartTS(), nil
+		p.startTimestamps = append(p.startTimestamps, tx.StartTS())
+		r.txn, r.ts, r.pairs = len(p.startTimestamps), tx.StartTS(), nil
 		value, err := tx.Get(ctx, []byte(s.args[0]))
 		if err != nil && !errors.Is(err, app.ErrNotFound) {
 			return err
@@ -345,7 +345,7 @@ func (p *player) timestampOptions(ctx context.Context, s *step, r *result) []app
 
 // begin begins the transaction of a step.
 func (p *player) begin(ctx context.Context, s *step, r *result) (*openTxn, error) {
-	opts, db := p.timestampOptions(ctx, s, r), p.dbs[len(p.begun)%2]
+	opts, db := p.timestampOptions(ctx, s, r), p.dbs[len(p.startTimestamps)%2]
 	if s.has("causal") {
 		opts = append(opts, app.CausalConsistency())
 	}
@@ -365,9 +365,9 @@ func (p *player) begin(ctx context.Context, s *step, r *result) (*openTxn, error
 	if err != nil {
 		return nil, err
 	}
-	p.begun = append(p.begun, begun.StartTS())
+	p.startTimestamps = append(p.startTimestamps, begun.StartTS())
 	p.readTimestamps = append(p.readTimestamps, begun.StartTS())
-	tx := &openTxn{Txn: begun, number: len(p.begun)}
+	tx := &openTxn{Txn: begun, number: len(p.startTimestamps)}
 	p.txns[s.who] = tx
 	return tx, nil
 }

@@ -29,7 +29,7 @@ type rawName struct {
 
 // checkRawResults returns one line for each call on raw keys that returned a wrong result.
 func checkRawResults(s *script, p *player) []string {
-	ck := &rawChecker{faults: s.faulty(), errors: s.setup.faults.Has(sim.FaultRawError), keys: map[rawName]*rawKey{}}
+	ck := &rawChecker{faults: s.hasFaults(), errors: s.setup.faults.Has(sim.FaultRawError), keys: map[rawName]*rawKey{}}
 	for _, k := range keysOf(p) {
 		ck.keys[rawName{false, k}], ck.keys[rawName{true, k}] = newRawKey(), newRawKey()
 	}
@@ -46,7 +46,7 @@ func checkRawResults(s *script, p *player) []string {
 // checkCall checks a call. It returns a description of the violation, or "" if the result is correct.
 func (ck *rawChecker) checkCall(r *result) string {
 	s := &r.step
-	if r.err != nil && !documented(r.err) {
+	if r.err != nil && !isDocumentedError(r.err) {
 		return fmt.Sprintf("an error that no call may return: %v", r.err)
 	}
 	if late := r.checkDeadline(); late != "" || s.who == "cluster" {
@@ -66,7 +66,7 @@ func (ck *rawChecker) checkCall(r *result) string {
 	case "ttl":
 		return ck.checkTTL(r)
 	}
-	if s.swaps() && r.err == nil {
+	if s.isSwap() && r.err == nil {
 		return ck.checkSwap(r)
 	}
 	return ck.checkWrite(r)
@@ -107,7 +107,7 @@ func (ck *rawChecker) checkRead(r *result) string {
 	}
 	whole := !failed && (s.limit == 0 || len(r.pairs) < s.limit)
 	for name, k := range ck.keys {
-		if name.family != s.has("lock-family") || !r.reached(name.key, whole) {
+		if name.family != s.has("lock-family") || !r.coversKey(name.key, whole) {
 			continue
 		}
 		if a := answers[name.key]; !k.observe(a, secondOf(r.began), secondOf(r.ended)) {
@@ -120,7 +120,7 @@ func (ck *rawChecker) checkRead(r *result) string {
 // ordered reports whether a read returned only requested keys, in key order and within its limit.
 func (r *result) ordered() bool {
 	for i, kv := range r.pairs {
-		if !r.reached(string(kv.Key), true) {
+		if !r.coversKey(string(kv.Key), true) {
 			return false
 		}
 		if i > 0 && bytes.Compare(r.pairs[i-1].Key, kv.Key) >= 0 != r.step.has("reverse") {
@@ -130,8 +130,8 @@ func (r *result) ordered() bool {
 	return r.step.limit == 0 || len(r.pairs) <= r.step.limit
 }
 
-// reached reports whether a read covered k. An incomplete scan covers only the keys up to its last pair.
-func (r *result) reached(k string, whole bool) bool {
+// coversKey reports whether a read covered k. An incomplete scan covers only the keys up to its last pair.
+func (r *result) coversKey(k string, whole bool) bool {
 	s := &r.step
 	switch {
 	case s.verb != "scan":
@@ -169,8 +169,8 @@ func (ck *rawChecker) checkTTL(r *result) string {
 	return ""
 }
 
-// swaps reports whether the call is a compare-and-swap.
-func (s *step) swaps() bool {
+// isSwap reports whether the call is a compare-and-swap.
+func (s *step) isSwap() bool {
 	return s.verb == "swap" || s.verb == "put-if-absent" || s.verb == "swap-out"
 }
 

@@ -16,8 +16,8 @@ type script struct {
 	steps []step
 }
 
-// faulty reports whether the script injects faults or outages. Region changes between calls do not count.
-func (s *script) faulty() bool {
+// hasFaults reports whether the script injects faults or outages. Region changes between calls do not count.
+func (s *script) hasFaults() bool {
 	return s.setup.faults != 0 || slices.ContainsFunc(s.steps, func(s step) bool { return s.isOutage() })
 }
 

@@ -108,7 +108,7 @@ func (ck *checker) keysInScope(r *result) []string {
 // checkRCCheckTS checks a ReadCommittedChecked read, which must fail if it meets a newer version. done reports that no
 // further check is needed.
 func (ck *checker) checkRCCheckTS(r *result) (done bool, wrong string) {
-	newer := func(k string) bool { return ck.touched(0, min(r.ts, r.before), k) } // a lock counts at any timestamp
+	newer := func(k string) bool { return ck.touchedByOthers(0, min(r.ts, r.before), k) } // a lock counts at any timestamp
 	if errors.Is(r.err, app.ErrConflict) && slices.ContainsFunc(ck.keysInScope(r), newer) {
 		return true, ""
 	}
@@ -124,7 +124,7 @@ func (ck *checker) checkRCCheckTS(r *result) (done bool, wrong string) {
 // mayMiss reports whether a read that ignores locks can have missed commits that continued in the background, and
 // whether the read returned only valid earlier versions.
 func (ck *checker) mayMiss(r *result) bool {
-	recent := func(k string) bool { return ck.touched(0, r.before, k) }
+	recent := func(k string) bool { return ck.touchedByOthers(0, r.before, k) }
 	if r.err != nil && !errors.Is(r.err, app.ErrNotFound) || !slices.ContainsFunc(ck.keysInScope(r), recent) {
 		return false
 	}

@@ -34,7 +34,7 @@ func checkPure(p *pkg) []violation {
 	var violations []violation
 	for _, f := range p.files {
 		ast.Inspect(f.ast, func(n ast.Node) bool {
-			if why := impure(p, n); why != "" {
+			if why := describeImpurity(p, n); why != "" {
 				violations = append(violations, p.at(n, "%s in core", why))
 			}
 			return true
@@ -55,8 +55,8 @@ func checkHidden(p *pkg) []violation {
 	return violations
 }
 
-// impure describes the impure construct at n, or returns "".
-func impure(p *pkg, n ast.Node) string {
+// describeImpurity describes the impure construct at n, or returns "".
+func describeImpurity(p *pkg, n ast.Node) string {
 	switch n := n.(type) {
 	case *ast.GoStmt:
 		return "go statement"

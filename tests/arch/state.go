@@ -57,7 +57,7 @@ func checkVars(p *pkg, d *ast.GenDecl) []violation {
 			case id.IsExported():
 				violations = append(violations, p.at(id, "exported variable %s", id.Name))
 			default:
-				if why := mutable(p.info.TypeOf(value), nil); why != "" {
+				if why := describeMutablePart(p.info.TypeOf(value), nil); why != "" {
 					violations = append(violations, p.at(id, "variable %s holds %s", id.Name, why))
 				}
 			}
@@ -75,8 +75,9 @@ func isSentinel(name string, t types.Type) bool {
 // immutablePointers lists pointer types whose targets never change after construction.
 var immutablePointers = []string{"*regexp.Regexp", "*hash/crc32.Table", "*hash/crc64.Table"}
 
-// mutable describes the part of type t that can change without an assignment to the variable, or returns "".
-func mutable(t types.Type, seen []types.Type) string {
+// describeMutablePart describes the part of type t that can change without an assignment to the variable, or returns
+// "".
+func describeMutablePart(t types.Type, seen []types.Type) string {
 	if slices.Contains(immutablePointers, t.String()) || slices.Contains(seen, t) {
 		return ""
 	}
@@ -92,14 +93,14 @@ func mutable(t types.Type, seen []types.Type) string {
 	case *types.Chan:
 		return "a channel"
 	case *types.Array:
-		return mutable(u.Elem(), seen)
+		return describeMutablePart(u.Elem(), seen)
 	case *types.Slice:
-		return mutable(u.Elem(), seen)
+		return describeMutablePart(u.Elem(), seen)
 	case *types.Map:
-		return mutable(u.Elem(), seen)
+		return describeMutablePart(u.Elem(), seen)
 	case *types.Struct:
 		for i := range u.NumFields() {
-			if why := mutable(u.Field(i).Type(), seen); why != "" {
+			if why := describeMutablePart(u.Field(i).Type(), seen); why != "" {
 				return why
 			}
 		}

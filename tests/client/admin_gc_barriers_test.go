@@ -342,8 +342,8 @@ func TestExpiredBarriersDoNotBlockGC(t *testing.T) {
 	})
 }
 
-// underBothPDs runs a test twice: on a PD with the GC state API, and on a PD without it.
-func underBothPDs(t *testing.T, test func(*simtest.World, *tikvx.Client)) {
+// runOnBothPDs runs a test twice: on a PD with the GC state API, and on a PD without it.
+func runOnBothPDs(t *testing.T, test func(*simtest.World, *tikvx.Client)) {
 	t.Run("GC states", func(t *testing.T) { run(t, sim.Config{}, test) })
 	t.Run("no GC states", func(t *testing.T) { run(t, pdWithoutGCStates, test) })
 }
@@ -352,7 +352,7 @@ func underBothPDs(t *testing.T, test func(*simtest.World, *tikvx.Client)) {
 // still be able to flash back to the same timestamp.
 func TestCancelledFlashbackCanRestartAfterGC(t *testing.T) {
 	t.Parallel()
-	underBothPDs(t, func(w *simtest.World, db *tikvx.Client) {
+	runOnBothPDs(t, func(w *simtest.World, db *tikvx.Client) {
 		ctx, admin, keys := w.Context(), db.Admin(), tikvx.PrefixRange(b("k"))
 		good := overwrite(w, db, "good")
 		overwrite(w, db, "mistake")
@@ -387,7 +387,7 @@ func TestCancelledFlashbackCanRestartAfterGC(t *testing.T) {
 // be used to delete the barrier.
 func TestBarrierNameMustBeUTF8(t *testing.T) {
 	t.Parallel()
-	underBothPDs(t, func(w *simtest.World, db *tikvx.Client) {
+	runOnBothPDs(t, func(w *simtest.World, db *tikvx.Client) {
 		barrier := tikvx.Barrier{Name: "backup\xff", TS: overwrite(w, db, "v").TS(), TTL: tikvx.Forever}
 		require.ErrorIs(w, db.Admin().SetBarrier(w.Context(), barrier), tikvx.ErrMisuse)
 		state, err := db.Admin().GCState(w.Context())

@@ -203,9 +203,9 @@ func TestRegionsOfASplitAreKnownWhenItReturns(t *testing.T) {
 	})
 }
 
-// gapsInPD configures four regions, and a PD that omits the region at index from its replies. answers is the number of
-// replies that still omit the region; each such reply decrements it.
-func gapsInPD(index int, answers *atomic.Int32) sim.Config {
+// configWithGapsInPD configures four regions, and a PD that omits the region at index from its replies. answers is the
+// number of replies that still omit the region; each such reply decrements it.
+func configWithGapsInPD(index int, answers *atomic.Int32) sim.Config {
 	return sim.Config{
 		Splits: keyList("c", "f", "k"), Faults: sim.FaultsOf(sim.FaultGapPD),
 		Chooser: sim.ChooserFunc(func(site sim.Site, n int) int {
@@ -226,7 +226,7 @@ func TestRegionsWaitsForGapsInPD(t *testing.T) {
 	for index := range 4 {
 		t.Run(fmt.Sprint(index), func(t *testing.T) {
 			var answers atomic.Int32
-			runOnWall(t, gapsInPD(index, &answers), func(t *testing.T, _ *sim.Wall, db *tikvx.Client) {
+			runOnWall(t, configWithGapsInPD(index, &answers), func(t *testing.T, _ *sim.Wall, db *tikvx.Client) {
 				answers.Store(5)
 				starts, err := listRegionStarts(t.Context(), db)
 				require.NoError(t, err)
@@ -240,7 +240,7 @@ func TestRegionsWaitsForGapsInPD(t *testing.T) {
 func TestRegionsReportsAPersistentGap(t *testing.T) {
 	t.Parallel()
 	var answers atomic.Int32
-	runOnWall(t, gapsInPD(3, &answers), func(t *testing.T, _ *sim.Wall, db *tikvx.Client) {
+	runOnWall(t, configWithGapsInPD(3, &answers), func(t *testing.T, _ *sim.Wall, db *tikvx.Client) {
 		answers.Store(1000)
 		starts, err := listRegionStarts(t.Context(), db)
 		require.ErrorIs(t, err, tikvx.ErrUnavailable)
@@ -251,7 +251,7 @@ func TestRegionsReportsAPersistentGap(t *testing.T) {
 func TestForEachRegionCoversAGapBeforeItsDeadline(t *testing.T) {
 	t.Parallel()
 	var answers atomic.Int32
-	runOnWall(t, gapsInPD(1, &answers), func(t *testing.T, _ *sim.Wall, db *tikvx.Client) {
+	runOnWall(t, configWithGapsInPD(1, &answers), func(t *testing.T, _ *sim.Wall, db *tikvx.Client) {
 		answers.Store(1000)
 		for _, limit := range []time.Duration{20 * time.Millisecond, time.Second, 10 * time.Second} {
 			ctx, cancel := context.WithTimeout(t.Context(), limit)

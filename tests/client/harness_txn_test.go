@@ -68,9 +68,9 @@ func lock(ctx context.Context, tx *tikvx.Txn, keys ...string) error {
 	return err
 }
 
-// commitUnless commits the transaction if err is nil, and rolls it back otherwise. It returns err or the commit's
+// finishTxn commits the transaction if err is nil, and rolls it back otherwise. It returns err or the commit's
 // error.
-func commitUnless(w *simtest.World, tx *tikvx.Txn, err error) error {
+func finishTxn(w *simtest.World, tx *tikvx.Txn, err error) error {
 	if err == nil {
 		_, err = tx.Commit(w.Context())
 	}
@@ -149,9 +149,9 @@ func scanText(w *simtest.World, pairs func(func(app.KV, error) bool)) string {
 	return text[min(1, len(text)):]
 }
 
-// everyCall calls each method that can report that the transaction has lost its locks, and returns the errors by
-// method.
-func everyCall(ctx context.Context, tx *app.Txn) map[string]error {
+// errorsOfEveryCall calls each method that can report that the transaction has lost its locks, and returns the errors
+// by method.
+func errorsOfEveryCall(ctx context.Context, tx *app.Txn) map[string]error {
 	key := []byte("b")
 	_, get := tx.Get(ctx, key)
 	_, batchGet := tx.BatchGet(ctx, [][]byte{key})

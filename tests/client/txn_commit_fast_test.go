@@ -206,9 +206,9 @@ func TestPessimisticTransactionsUseFastCommits(t *testing.T) {
 	}
 }
 
-// dieInCommit commits keys with a client that stops before any Commit request arrives, and waits until the locks
+// crashDuringCommit commits keys with a client that stops before any Commit request arrives, and waits until the locks
 // expire.
-func dieInCommit(w *simtest.World, keys [][]byte, opts ...tikvx.TxnOption) tikvx.TxnID {
+func crashDuringCommit(w *simtest.World, keys [][]byte, opts ...tikvx.TxnOption) tikvx.TxnID {
 	dying := w.Client("dying", app.FastCommits())
 	w.Script("lose-request verb=Commit client=dying times=100000")
 	ctx, cancel := context.WithTimeout(w.Context(), 500*time.Millisecond)
@@ -268,7 +268,7 @@ func TestAsyncCommitRecoveryOutlastsShortDeadlines(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, sim.Config{Splits: keys[1:]}, func(w *simtest.World, db *tikvx.Client) {
-				id := dieInCommit(w, keys)
+				id := crashDuringCommit(w, keys)
 				hurried := func() error {
 					ctx, cancel := context.WithTimeout(w.Context(), 20*time.Millisecond)
 					defer cancel()
@@ -286,7 +286,7 @@ func TestAsyncCommitRecoveryOutlastsShortDeadlines(t *testing.T) {
 	}
 	t.Run("two phases need no second call", func(t *testing.T) {
 		run(t, sim.Config{Splits: keys[1:]}, func(w *simtest.World, db *tikvx.Client) {
-			dieInCommit(w, keys, tikvx.TwoPhaseOnly())
+			crashDuringCommit(w, keys, tikvx.TwoPhaseOnly())
 			ctx, cancel := context.WithTimeout(w.Context(), 20*time.Millisecond)
 			defer cancel()
 			err := db.View(ctx, func(ctx context.Context, s *tikvx.Snapshot) error {

@@ -238,8 +238,8 @@ func loadAll(w *simtest.World, db *tikvx.Client, value string) {
 	}, tikvx.Pipelined(), tikvx.BufferSize(2048)))
 }
 
-// loadAndDie commits a pipelined transaction with a client that resolves none of its locks.
-func loadAndDie(w *simtest.World) {
+// loadAndCrash commits a pipelined transaction with a client that resolves none of its locks.
+func loadAndCrash(w *simtest.World) {
 	loader := w.Client("loader")
 	w.Script("lose-request verb=ResolveLock client=loader times=100000")
 	loadAll(w, loader, "loaded")
@@ -254,7 +254,7 @@ func TestWriterWaitsOnlyForItsOwnKeysOfALargeTransaction(t *testing.T) {
 	for name, opt := range map[string]tikvx.TxnOption{"optimistic": nil, "pessimistic": tikvx.Pessimistic()} {
 		t.Run(name, func(t *testing.T) {
 			run(t, slowResolving, func(w *simtest.World, db *tikvx.Client) {
-				loadAndDie(w)
+				loadAndCrash(w)
 				began := time.Now()
 				for i := loadedKeys - 10; i < loadedKeys; i++ {
 					w.NoErr(db.Update(w.Context(), func(_ context.Context, tx *tikvx.Txn) error {
@@ -275,7 +275,7 @@ func TestWriterWaitsOnlyForItsOwnKeysOfALargeTransaction(t *testing.T) {
 func TestPipelinedWritesResolveLocksOfACommittedOne(t *testing.T) {
 	t.Parallel()
 	run(t, slowResolving, func(w *simtest.World, db *tikvx.Client) {
-		loadAndDie(w)
+		loadAndCrash(w)
 		began := time.Now()
 		loadAll(w, db, "again")
 		require.Less(w, time.Since(began), 5*time.Second)
@@ -301,7 +301,7 @@ func TestPipelinedCleanupContinuesWhileItMakesProgress(t *testing.T) {
 func TestResolveLocksContinuesWhileItMakesProgress(t *testing.T) {
 	t.Parallel()
 	run(t, slowResolving, func(w *simtest.World, db *tikvx.Client) {
-		loadAndDie(w)
+		loadAndCrash(w)
 		now, err := db.Timestamp(w.Context())
 		w.NoErr(err)
 		_, err = db.Admin().ResolveLocks(w.Context(), tikvx.KeyRange{}, now)
@@ -360,7 +360,7 @@ func TestFlushContinuesWhileStoresAcceptItsBatches(t *testing.T) {
 		began := time.Now()
 		w.NoErr(tx.Flush(w.Context()))
 		require.Greater(w, time.Since(began), 2*timeout)
-		w.NoErr(commitUnless(w, tx, nil))
+		w.NoErr(finishTxn(w, tx, nil))
 		require.Equal(w, "v", newestValue(w, db, string(keys[loadedKeys-1])))
 		time.Sleep(time.Second) // Close would abandon the cleanup after the timeout
 	})

@@ -109,7 +109,7 @@ func TestExpiredLocksAreReported(t *testing.T) {
 	withKeyspaceTxn(t, app.Pessimistic(), func(ctx context.Context, tx *app.Txn, task *sim.Task, _ *sim.World) {
 		require.NoError(t, lock(ctx, tx, "k"))
 		task.Sleep(61 * time.Minute)
-		for call, err := range everyCall(ctx, tx) {
+		for call, err := range errorsOfEveryCall(ctx, tx) {
 			require.ErrorIs(t, err, app.ErrTxnTooOld, call)
 		}
 	})

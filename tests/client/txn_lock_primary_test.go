@@ -74,7 +74,7 @@ func TestAbortedTransactionNeverCommits(t *testing.T) {
 						w.NoErr(err)
 						abort(when)
 					}
-					err := commitUnless(w, tx, nil)
+					err := finishTxn(w, tx, nil)
 					time.Sleep(time.Second)
 					abort("after the commit")
 					require.Equal(w, when == "after the commit", err == nil, "%v", err)
@@ -136,7 +136,7 @@ func TestCommitDoesNotWaitForKeyThatWasNeverLocked(t *testing.T) {
 		ctx, cancel := context.WithCancel(w.Context())
 		defer time.AfterFunc(300*time.Millisecond, cancel).Stop()
 		require.ErrorIs(w, lock(ctx, tx, "busy"), tikvx.ErrCancelled)
-		w.NoErr(commitUnless(w, tx, errors.Join(lock(w.Context(), tx, "free"), tx.Put(b("free"), b("v")))))
+		w.NoErr(finishTxn(w, tx, errors.Join(lock(w.Context(), tx, "free"), tx.Put(b("free"), b("v")))))
 		w.NoErr(holder.Rollback(w.Context()))
 	})
 }
@@ -153,7 +153,7 @@ func TestOldTransactionLeavesNoBarrier(t *testing.T) {
 				return err
 			}), tikvx.ErrNotFound)
 			if commits { // otherwise the transaction stays open without locks
-				w.NoErr(commitUnless(w, tx, errors.Join(lock(ctx, tx, "k"), tx.Put(b("k"), b("v")))))
+				w.NoErr(finishTxn(w, tx, errors.Join(lock(ctx, tx, "k"), tx.Put(b("k"), b("v")))))
 			}
 			time.Sleep(3 * time.Hour)
 			report, err := w.Client("collector").Admin().GC(ctx, 10*time.Minute)
@@ -180,7 +180,7 @@ func TestLostPrimaryIsLockedAgain(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			w.Do(func(world *sim.World) { require.Len(w, world.Locks(), map[bool]int{false: 1}[written]) })
 			if written {
-				calls := everyCall(ctx, tx)
+				calls := errorsOfEveryCall(ctx, tx)
 				require.Len(w, calls, 10)
 				for call, err := range calls {
 					require.ErrorIs(w, err, app.ErrConflict, call)

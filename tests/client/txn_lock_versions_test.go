@@ -16,8 +16,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// inBothKinds runs a scenario with optimistic and with pessimistic transactions.
-func inBothKinds(t *testing.T, test func(w *simtest.World, db *tikvx.Client, m lockingMode)) {
+// runInBothLockingModes runs a scenario with optimistic and with pessimistic transactions.
+func runInBothLockingModes(t *testing.T, test func(w *simtest.World, db *tikvx.Client, m lockingMode)) {
 	t.Helper()
 	for _, pessimistic := range []bool{false, true} {
 		t.Run(fmt.Sprint("pessimistic=", pessimistic), func(t *testing.T) {
@@ -56,7 +56,7 @@ func TestGuardKeyPreventsWriteSkew(t *testing.T) {
 	const guard = "on-call/version"
 	for _, how := range []struct{ lock, write bool }{{true, false}, {true, true}, {false, true}} {
 		t.Run(fmt.Sprintf("%+v", how), func(t *testing.T) {
-			inBothKinds(t, func(w *simtest.World, db *tikvx.Client, m lockingMode) {
+			runInBothLockingModes(t, func(w *simtest.World, db *tikvx.Client, m lockingMode) {
 				commitPairs(w, db, "doctor/ada", "x", "doctor/bob", "x", guard, "x")
 				ada, bob := m.begin(), m.begin()
 				commitPairs(w, db, "account/bob", "x")
@@ -70,7 +70,7 @@ func TestGuardKeyPreventsWriteSkew(t *testing.T) {
 					if how.write {
 						w.NoErr(tx.Put(b(guard), b("x")))
 					}
-					return commitUnless(w, tx, errors.Join(err, tx.Delete(b("doctor/"+doctor))))
+					return finishTxn(w, tx, errors.Join(err, tx.Delete(b("doctor/"+doctor))))
 				}
 				require.Equal(w, 4, countPrefix(w, ada, "doctor/")+countPrefix(w, bob, "doctor/"))
 				w.NoErr(leave(ada, "ada"))
@@ -84,7 +84,7 @@ func TestGuardKeyPreventsWriteSkew(t *testing.T) {
 func TestParentWithNewChildIsNotDeleted(t *testing.T) {
 	t.Parallel()
 	for _, explicit := range []bool{false, true} {
-		inBothKinds(t, func(w *simtest.World, db *tikvx.Client, m lockingMode) {
+		runInBothLockingModes(t, func(w *simtest.World, db *tikvx.Client, m lockingMode) {
 			commitPairs(w, db, "customer/7", "ada")
 			deleter := m.begin()
 			require.Zero(w, countPrefix(w, deleter, "order/7/"))
@@ -92,12 +92,12 @@ func TestParentWithNewChildIsNotDeleted(t *testing.T) {
 			buyer := beginLocking(w, db)
 			w.NoErr(buyer.Insert(b("order/7/1"), b("bolts")))
 			_, err := buyer.GetForUpdate(w.Context(), b("customer/7"), tikvx.Shared())
-			w.NoErr(commitUnless(w, buyer, err))
+			w.NoErr(finishTxn(w, buyer, err))
 
 			if explicit {
 				err = lock(w.Context(), deleter, "customer/7")
 			}
-			require.ErrorIs(w, commitUnless(w, deleter, errors.Join(err, deleter.Delete(b("customer/7")))), tikvx.ErrConflict)
+			require.ErrorIs(w, finishTxn(w, deleter, errors.Join(err, deleter.Delete(b("customer/7")))), tikvx.ErrConflict)
 			require.Equal(w, "ada", newestValue(w, db, "customer/7"))
 		})
 	}
@@ -112,22 +112,22 @@ func TestAbsentKeyOfAFirstLockIsProtectedByAGuard(t *testing.T) {
 		holder, tx := beginLocking(w, db, "parent"), beginLocking(w, db)
 		w.Go("holder", func(context.Context) error {
 			time.Sleep(300 * time.Millisecond)
-			return commitUnless(w, holder, errors.Join(holder.Put(b("absent"), b("1")), holder.Put(b("guard"), b("1"))))
+			return finishTxn(w, holder, errors.Join(holder.Put(b("absent"), b("1")), holder.Put(b("guard"), b("1"))))
 		})
 		pairs, err := tx.BatchGetForUpdate(w.Context(), keyList("absent", "parent"), tikvx.OnlyIfExists())
 		w.NoErr(err)
 		require.Len(w, pairs, 1)
-		require.ErrorIs(w, commitUnless(w, tx, lock(w.Context(), tx, "guard")), tikvx.ErrConflict)
+		require.ErrorIs(w, finishTxn(w, tx, lock(w.Context(), tx, "guard")), tikvx.ErrConflict)
 	})
 }
 
 func TestLockEnforcesAUniqueIndex(t *testing.T) {
 	t.Parallel()
-	inBothKinds(t, func(w *simtest.World, _ *tikvx.Client, m lockingMode) {
+	runInBothLockingModes(t, func(w *simtest.World, _ *tikvx.Client, m lockingMode) {
 		first, second := m.begin(), m.begin()
 		require.Zero(w, countPrefix(w, first, "name/ada/")+countPrefix(w, second, "name/ada/"))
 		take := func(tx *tikvx.Txn, user string) error {
-			return commitUnless(w, tx, errors.Join(lock(w.Context(), tx, "name/ada"), tx.Put(b("name/ada/"+user), b("x"))))
+			return finishTxn(w, tx, errors.Join(lock(w.Context(), tx, "name/ada"), tx.Put(b("name/ada/"+user), b("x"))))
 		}
 		w.NoErr(take(first, "1"))
 		require.ErrorIs(w, take(second, "2"), tikvx.ErrConflict)
@@ -139,7 +139,7 @@ func keyChanges() map[string]func(w *simtest.World, db *tikvx.Client) {
 	return map[string]func(w *simtest.World, db *tikvx.Client){
 		"equal value": func(w *simtest.World, db *tikvx.Client) { commitPairs(w, db, "k", "1") },
 		"deletion":    func(w *simtest.World, db *tikvx.Client) { commitPairs(w, db, "k", "") },
-		"lock record": func(w *simtest.World, db *tikvx.Client) { w.NoErr(commitUnless(w, beginLocking(w, db, "k"), nil)) },
+		"lock record": func(w *simtest.World, db *tikvx.Client) { w.NoErr(finishTxn(w, beginLocking(w, db, "k"), nil)) },
 		"rollback record": func(w *simtest.World, db *tikvx.Client) {
 			ts, err := db.Timestamp(w.Context())
 			w.NoErr(err)
@@ -165,7 +165,7 @@ func TestNewerRecordIsConflict(t *testing.T) {
 				commitPairs(w, db, "k", "1")
 				tx := beginReading(w, db)
 				change(w, db)
-				if err := commitUnless(w, tx, lock(w.Context(), tx, "k")); name == "released lock" {
+				if err := finishTxn(w, tx, lock(w.Context(), tx, "k")); name == "released lock" {
 					w.NoErr(err)
 				} else {
 					require.ErrorIs(w, err, tikvx.ErrConflict)
@@ -180,7 +180,7 @@ func TestCommitAfterAReadDoesNotWaitForALaterHolder(t *testing.T) {
 	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 		tx := beginReading(w, db)
 		holder := beginLocking(w, db, "k")
-		require.ErrorIs(w, commitUnless(w, tx, tx.Put(b("k"), b("v"))), tikvx.ErrConflict)
+		require.ErrorIs(w, finishTxn(w, tx, tx.Put(b("k"), b("v"))), tikvx.ErrConflict)
 		w.NoErr(holder.Rollback(w.Context()))
 	})
 }
@@ -197,7 +197,7 @@ func TestSharedLockComparesVersions(t *testing.T) {
 				change(w, db)
 				w.NoErr(tx.Put(b("child"), b("x")))
 				_, err := tx.Lock(w.Context(), keyList("absent", "k"), tikvx.Shared())
-				if err = commitUnless(w, tx, err); name == "equal value" || name == "deletion" || name == "creation" {
+				if err = finishTxn(w, tx, err); name == "equal value" || name == "deletion" || name == "creation" {
 					require.ErrorIs(w, err, tikvx.ErrConflict)
 				} else {
 					w.NoErr(err)
@@ -223,7 +223,7 @@ func TestSharedLockComparesWithWhatStatementsHaveRead(t *testing.T) {
 			})))
 			commitPairs(w, db, "parent", "")
 			_, err = tx.Lock(ctx, keyList("parent"), tikvx.Shared())
-			if err = commitUnless(w, tx, err); value == "" {
+			if err = finishTxn(w, tx, err); value == "" {
 				w.NoErr(err)
 			} else {
 				require.ErrorIs(w, err, tikvx.ErrConflict)
@@ -241,8 +241,8 @@ func TestSharedLockOfWrittenKeyIsExclusive(t *testing.T) {
 		w.NoErr(err)
 		require.Equal(w, "new address", string(value))
 		_, err = other.Lock(ctx, keyList("customer/7"), tikvx.Shared(), tikvx.NoWait())
-		require.ErrorIs(w, commitUnless(w, other, err), tikvx.ErrLocked)
-		w.NoErr(commitUnless(w, tx, tx.Put(b("customer/7"), b("newer address"))))
+		require.ErrorIs(w, finishTxn(w, other, err), tikvx.ErrLocked)
+		w.NoErr(finishTxn(w, tx, tx.Put(b("customer/7"), b("newer address"))))
 	})
 }
 
@@ -286,7 +286,7 @@ func TestFailedLockDoesNotHideAWriteConflict(t *testing.T) {
 				w.NoErr(err)
 				commitPairs(w, db, "balance", "100+50")
 				err = fail(ctx, w, tx, func() { w.NoErr(tx.Put(b("balance"), append(balance, "+1"...))) })
-				require.ErrorIs(w, commitUnless(w, tx, err), tikvx.ErrConflict)
+				require.ErrorIs(w, finishTxn(w, tx, err), tikvx.ErrConflict)
 				require.Equal(w, "100+50", newestValue(w, db, "balance"))
 				w.NoErr(holder.Rollback(ctx))
 			})
@@ -353,7 +353,7 @@ func TestReturnedKeysBelongToTheCaller(t *testing.T) {
 		}
 		value, err := tx.Get(ctx, b("b"))
 		require.Equal(w, "1", string(value))
-		w.NoErr(commitUnless(w, tx, err))
+		w.NoErr(finishTxn(w, tx, err))
 		require.Equal(w, "2", newestValue(w, db, "a"))
 		time.Sleep(time.Second)
 		require.Zero(w, storedLocks(w))

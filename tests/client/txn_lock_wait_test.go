@@ -39,7 +39,7 @@ func TestBlindWritesWait(t *testing.T) {
 							for _, k := range keys {
 								w.NoErr(tx.Put(b(k), fmt.Append(nil, i)))
 							}
-							return commitUnless(w, tx, nil)
+							return finishTxn(w, tx, nil)
 						})
 					}
 					w.Wait()
@@ -59,7 +59,7 @@ func TestBlindCommitWaitsWithPrewrites(t *testing.T) {
 			w.NoErr(errors.Join(tx.Put(b("a"), b("blind")), tx.Put(b("z"), b("blind"))))
 			w.Go("holder", func(context.Context) error {
 				time.Sleep(held)
-				return commitUnless(w, holder, holder.Put(b("z"), b("holder")))
+				return finishTxn(w, holder, holder.Put(b("z"), b("holder")))
 			})
 			begin := time.Now()
 			_, err := tx.Commit(w.Context())
@@ -89,9 +89,9 @@ func TestBlindCommitEndsDeadlockOfPrewrites(t *testing.T) {
 		begin := time.Now()
 		w.Go("holder", func(context.Context) error {
 			time.Sleep(50 * time.Millisecond)
-			return commitUnless(w, holder, nil)
+			return finishTxn(w, holder, nil)
 		})
-		require.ErrorIs(w, commitUnless(w, blind, nil), tikvx.ErrConflict)
+		require.ErrorIs(w, finishTxn(w, blind, nil), tikvx.ErrConflict)
 		w.Wait()
 		require.Less(w, time.Since(begin), time.Second)
 	})
@@ -114,7 +114,7 @@ func TestBlindCommitKeepsRequestedConflictChecks(t *testing.T) {
 				w.NoErr(err)
 				commitPairs(w, db, "k", "newer")
 				w.NoErr(errors.Join(c.write(tx), tx.Put(b("plain"), b("v"))))
-				require.ErrorIs(w, commitUnless(w, tx, nil), tikvx.ErrConflict)
+				require.ErrorIs(w, finishTxn(w, tx, nil), tikvx.ErrConflict)
 			})
 		})
 	}
@@ -129,7 +129,7 @@ func TestCommitAtChosenStartKeepsWriteConflicts(t *testing.T) {
 		commitPairs(w, db, "k", "newer")
 		tx, err := db.Begin(w.Context(), tikvx.Pessimistic(), tikvx.StartAt(ts))
 		w.NoErr(err)
-		require.ErrorIs(w, commitUnless(w, tx, tx.Put(b("k"), b("v"))), tikvx.ErrConflict)
+		require.ErrorIs(w, finishTxn(w, tx, tx.Put(b("k"), b("v"))), tikvx.ErrConflict)
 	})
 }
 
@@ -152,7 +152,7 @@ func TestLargeLockIsOneRequestAfterALostReply(t *testing.T) {
 		before := cost.Requests
 		w.NoErr(lock(w.Context(), tx, keys...))
 		require.LessOrEqual(w, cost.Requests-before, 3)
-		w.NoErr(commitUnless(w, tx, nil))
+		w.NoErr(finishTxn(w, tx, nil))
 	})
 }
 
@@ -366,8 +366,8 @@ func TestWaitsSendFewRequests(t *testing.T) {
 	}
 }
 
-// dieWithSharedPrimary leaves a committed transaction's lock on "k", and a live shared lock on its primary.
-func dieWithSharedPrimary(ctx context.Context, h *holderTest) error {
+// crashWithSharedPrimary leaves a committed transaction's lock on "k", and a live shared lock on its primary.
+func crashWithSharedPrimary(ctx context.Context, h *holderTest) error {
 	err := h.w.Script("lose-request client=holder verb=Commit nth=2 times=1000000")
 	tx, locked := beginAndLock(ctx, h.holder, "p")
 	if err := errors.Join(err, locked); err != nil {
@@ -393,7 +393,7 @@ func TestSharedPrimaryEndsWaitAtTTL(t *testing.T) {
 		runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
 			requests := countRequests(h.w, "waiter")
 			db, _, err := embed.Tasks(h.w, "waiter", 3)
-			if err := errors.Join(err, dieWithSharedPrimary(ctx, h)); err != nil {
+			if err := errors.Join(err, crashWithSharedPrimary(ctx, h)); err != nil {
 				return err
 			}
 			limited, cancel := embed.Context(h.w, wait)

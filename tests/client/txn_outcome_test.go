@@ -244,7 +244,7 @@ func TestOnlyUnknownOutcomesHaveATxnID(t *testing.T) {
 // The commit itself finds that it was rolled back, so its error has no TxnID.
 func TestCommitThatLearnsItsAbortHasNoTxnID(t *testing.T) {
 	t.Parallel()
-	_, err := commitThrough(t, func(x *sim.Exchange) {
+	_, err := commitIntercepted(t, func(x *sim.Exchange) {
 		if x.Request.Verb() == ports.VerbPrewrite {
 			x.AnswerMalformed() // the store never sees the prewrite, but the client cannot know that
 		}
@@ -263,7 +263,7 @@ func TestRejectedStatusCheckIsNotRetriedForLong(t *testing.T) {
 		"malformed": (*sim.Exchange).AnswerMalformed,
 	} {
 		t.Run(name, func(t *testing.T) {
-			took, err := commitThrough(t, func(x *sim.Exchange) {
+			took, err := commitIntercepted(t, func(x *sim.Exchange) {
 				x.OnReply(func(reply ports.Reply) {
 					switch reply.(type) {
 					case *ports.PrewriteReply:
@@ -281,8 +281,8 @@ func TestRejectedStatusCheckIsNotRetriedForLong(t *testing.T) {
 	}
 }
 
-// commitThrough commits one key with fast commits, while f intercepts all requests.
-func commitThrough(t *testing.T, f func(*sim.Exchange)) (took time.Duration, err error) {
+// commitIntercepted commits one key with fast commits, while f intercepts all requests.
+func commitIntercepted(t *testing.T, f func(*sim.Exchange)) (took time.Duration, err error) {
 	t.Helper()
 	runOnWall(t, sim.Config{}, func(t *testing.T, wall *sim.Wall, _ *tikvx.Client) {
 		wall.Do(func(w *sim.World) { w.Intercept(ports.VerbNone, f) })

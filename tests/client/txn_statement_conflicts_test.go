@@ -42,8 +42,8 @@ func requireConflict(t *testing.T, fn func(ctx context.Context, s *staleWriter) 
 	})
 }
 
-// commitOthers commits pairs in another transaction.
-func (s *staleWriter) commitOthers(ctx context.Context, pairs ...string) {
+// commitInOtherTxn commits pairs in another transaction.
+func (s *staleWriter) commitInOtherTxn(ctx context.Context, pairs ...string) {
 	require.NoError(s.w, put(ctx, s.db, pairs...))
 }
 
@@ -60,7 +60,7 @@ func (s *staleWriter) incrementP(p []byte) error {
 
 // advanceReadTS advances the transaction's read timestamp beyond its start_ts.
 func (s *staleWriter) advanceReadTS(ctx context.Context) {
-	s.commitOthers(ctx, "q", "2")
+	s.commitInOtherTxn(ctx, "q", "2")
 	require.NoError(s.w, lock(ctx, s.tx, "q"))
 }
 
@@ -72,7 +72,7 @@ func TestKeptPrimaryDoesNotHideAConflict(t *testing.T) {
 		for _, again := range []string{"", "lock", "statement"} {
 			requireConflict(t, func(ctx context.Context, s *staleWriter) error {
 				old := s.read(ctx, "p")
-				s.commitOthers(ctx, "p", "5")
+				s.commitInOtherTxn(ctx, "p", "5")
 				runs := 0
 				err := s.tx.Statement(ctx, func(ctx context.Context) error {
 					if runs++; runs == 1 {
@@ -138,7 +138,7 @@ func TestPrimaryKeptForTheTxnIDDoesNotHideAConflict(t *testing.T) {
 	for _, named := range []bool{true, false} {
 		requireConflict(t, func(ctx context.Context, s *staleWriter) error {
 			old := s.read(ctx, "p")
-			s.commitOthers(ctx, "p", "5")
+			s.commitInOtherTxn(ctx, "p", "5")
 			require.ErrorIs(s.w, s.tx.Statement(ctx, func(ctx context.Context) error {
 				_, err := s.tx.GetForUpdate(ctx, []byte("p"))
 				require.NoError(s.w, err)
@@ -183,7 +183,7 @@ func TestStatementReadsAreCheckedForConflicts(t *testing.T) {
 					s.advanceReadTS(ctx)
 				}
 				s.read(ctx, "x")
-				s.commitOthers(ctx, "p", "5", "y", "2")
+				s.commitInOtherTxn(ctx, "p", "5", "y", "2")
 				runs := 0
 				var p []byte
 				require.NoError(s.w, s.tx.Statement(ctx, func(ctx context.Context) error {
@@ -198,7 +198,7 @@ func TestStatementReadsAreCheckedForConflicts(t *testing.T) {
 					return nil
 				}))
 				require.Equal(s.w, "5", string(p))
-				s.commitOthers(ctx, "p", "1")
+				s.commitInOtherTxn(ctx, "p", "1")
 				if c.then != nil {
 					if err := c.then(ctx, s); err != nil {
 						return err
@@ -222,13 +222,13 @@ func TestFailedStatementReadsAreCheckedForConflicts(t *testing.T) {
 			if s.advanceReadTS(ctx); reads {
 				s.read(ctx, "x")
 			}
-			s.commitOthers(ctx, "p", "5")
+			s.commitInOtherTxn(ctx, "p", "5")
 			var p []byte
 			require.ErrorIs(s.w, s.tx.Statement(ctx, func(ctx context.Context) (err error) {
 				p, err = s.tx.GetForUpdate(ctx, []byte("p"))
 				return errors.Join(err, errGivenUp)
 			}), errGivenUp)
-			s.commitOthers(ctx, "p", "1")
+			s.commitInOtherTxn(ctx, "p", "1")
 			return s.incrementP(p)
 		})
 	}

@@ -41,8 +41,8 @@ func (e *entry) record() string {
 	return id
 }
 
-// invented reports whether the entry is a plausible bug that no client is known to have had.
-func (e *entry) invented() bool { return strings.HasPrefix(e.line, "plausible.diff:") }
+// isInvented reports whether the entry is a plausible bug that no client is known to have had.
+func (e *entry) isInvented() bool { return strings.HasPrefix(e.line, "plausible.diff:") }
 
 // readRecords returns the IDs of all bug records.
 func readRecords() ([]string, error) {
@@ -74,7 +74,7 @@ func TestEveryRecordHasItsEntry(t *testing.T) {
 			}
 		}
 		require.Equal(t, 1, kinds, "%s: %s has hunks, or waits, or is moot", e.line, e.name)
-		known := slices.Contains(records, e.record()) || e.record() == "CLASSIC" || e.invented()
+		known := slices.Contains(records, e.record()) || e.record() == "CLASSIC" || e.isInvented()
 		require.True(t, known, "%s: no record %s", e.line, e.record())
 		require.Equal(t, e.isMutant(), strings.Contains(e.name, "/"), "%s: mutants have a name behind the record", e.line)
 		require.Equal(t, e.isMutant(), e.description != "", "%s: mutants say what they are", e.line)
@@ -120,13 +120,13 @@ func TestKillersAreGeneral(t *testing.T) {
 			}
 			words := strings.Fields(k)
 			require.Contains(t, []int{2, 3}, len(words), "%s: %s", e.line, k)
-			_, draws := drawsCases(t, filepath.Join(moduleRoot, words[0]), words[1])
+			_, draws := isGeneralTest(t, filepath.Join(moduleRoot, words[0]), words[1])
 			require.True(t, draws, "%s: %s is no property", e.line, k)
 		}
 		for _, k := range e.units {
 			words := strings.Fields(k)
 			require.Len(t, words, 2, "%s: %s", e.line, k)
-			found, draws := drawsCases(t, filepath.Join(moduleRoot, words[0]), words[1])
+			found, draws := isGeneralTest(t, filepath.Join(moduleRoot, words[0]), words[1])
 			require.True(t, found && !draws, "%s: %s is no test, or a general one", e.line, k)
 		}
 		by, ok := known[e.name]
@@ -141,10 +141,10 @@ func TestKillersAreGeneral(t *testing.T) {
 	require.Empty(t, known, "kills of mutants that are no more")
 }
 
-// drawsCases reports whether folder has the test, and whether the test is general. A general test generates its cases,
-// runs every schedule of an operation (app/drive), checks the contract of a port or of all state machines, or covers
-// all messages (core/key).
-func drawsCases(t *testing.T, folder, test string) (found, draws bool) {
+// isGeneralTest reports whether folder has the test, and whether the test is general. A general test generates its
+// cases, runs every schedule of an operation (app/drive), checks the contract of a port or of all state machines, or
+// covers all messages (core/key).
+func isGeneralTest(t *testing.T, folder, test string) (found, draws bool) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(folder, "*_test.go"))
 	require.NoError(t, err)

@@ -285,7 +285,7 @@ func (f *faults) recover(ctx context.Context, victim *rig.Process, broken time.T
 		if err := sleep(ctx, 4*time.Second); err != nil {
 			return err
 		}
-		full, back = fullRate(f.bank.Committed(), broken, before)
+		full, back = recoveryTime(f.bank.Committed(), broken, before)
 	}
 	f.timeline(broken, elected)
 	if full.IsZero() {
@@ -319,10 +319,10 @@ func rate(commits []time.Time, from, to time.Time) float64 {
 	return float64(last-first) * float64(window) / float64(to.Sub(from))
 }
 
-// fullRate returns the first time after broken at which throughput stays at or above half of the earlier rate, before,
-// for a whole second. The threshold is half because losing one of three stores changes the cost of a commit. The period
-// is a second because the servers themselves can stall for 200 ms.
-func fullRate(commits []time.Time, broken time.Time, before float64) (time.Time, bool) {
+// recoveryTime returns the first time after broken at which throughput stays at or above half of the earlier rate,
+// before, for a whole second. The threshold is half because losing one of three stores changes the cost of a commit.
+// The period is a second because the servers themselves can stall for 200 ms.
+func recoveryTime(commits []time.Time, broken time.Time, before float64) (time.Time, bool) {
 	if len(commits) == 0 {
 		return time.Time{}, false
 	}

@@ -20,9 +20,9 @@ func spreadKeys(prefix string) [][]byte {
 	return keys
 }
 
-// commitsIn returns a check that writes keys and expects the given commit mode. The keys must become visible exactly at
-// the reported commit_ts.
-func commitsIn(
+// commitModeCheck returns a check that writes keys and expects the given commit mode. The keys must become visible
+// exactly at the reported commit_ts.
+func commitModeCheck(
 	keysOf func(prefix string) [][]byte, mode tikvx.CommitMode, options ...tikvx.TxnOption,
 ) func(ctx context.Context, db *tikvx.Client, prefix string) error {
 	return func(ctx context.Context, db *tikvx.Client, prefix string) error {

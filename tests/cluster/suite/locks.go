@@ -191,9 +191,9 @@ func deadlock(ctx context.Context, db *tikvx.Client, prefix string) error {
 	return err
 }
 
-// changedKey locks a key that was written after start_ts. GetForUpdate must return the newest version, and the commit
-// must succeed.
-func changedKey(ctx context.Context, db *tikvx.Client, prefix string) error {
+// lockChangedKey locks a key that was written after start_ts. GetForUpdate must return the newest version, and the
+// commit must succeed.
+func lockChangedKey(ctx context.Context, db *tikvx.Client, prefix string) error {
 	key, read := []byte(prefix+"k"), []byte(prefix+"read")
 	if err := errors.Join(put(ctx, db, string(key), "old"), put(ctx, db, string(read), "r")); err != nil {
 		return err

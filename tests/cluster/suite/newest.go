@@ -47,8 +47,8 @@ func sharedLock(ctx context.Context, db *tikvx.Client, prefix string) error {
 	return err
 }
 
-// listedWait checks that Admin.LockWaits reports a transaction that waits for a lock.
-func listedWait(ctx context.Context, db *tikvx.Client, prefix string) error {
+// checkLockWaitIsListed checks that Admin.LockWaits reports a transaction that waits for a lock.
+func checkLockWaitIsListed(ctx context.Context, db *tikvx.Client, prefix string) error {
 	key := []byte(prefix + "k")
 	holder, err := db.Begin(ctx, tikvx.Pessimistic())
 	if err != nil {

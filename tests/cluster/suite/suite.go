@@ -54,26 +54,26 @@ func (k Kind) checks() []check {
 		{"Update retries until every increment counts", increments},
 		{
 			"writes to one region are committed in the mode " + k.singleRegionMode.String(),
-			commitsIn(singleKey, k.singleRegionMode),
+			commitModeCheck(singleKey, k.singleRegionMode),
 		},
 		{
 			"writes to many regions are committed in the mode " + k.multiRegionMode.String(),
-			commitsIn(spreadKeys, k.multiRegionMode),
+			commitModeCheck(spreadKeys, k.multiRegionMode),
 		},
-		{"two phases on demand", commitsIn(spreadKeys, tikvx.TwoPhase, tikvx.TwoPhaseOnly())},
+		{"two phases on demand", commitModeCheck(spreadKeys, tikvx.TwoPhase, tikvx.TwoPhaseOnly())},
 		{"a snapshot reads the same again while others commit", repeatableReads},
 		{"a locked key fails with NoWait, times out, and is locked after its release", lockContention},
 		{"every increment under a lock counts", lockedIncrements},
 		{"locks prevent write skew", writeSkew},
 		{"one of two deadlocked transactions continues", deadlock},
-		{"a lock finds the newest version", changedKey},
+		{"a lock finds the newest version", lockChangedKey},
 	}
 }
 
 // newestChecks cover features that unistore does not support.
 var newestChecks = []check{
 	{"a shared lock blocks exclusive locks", sharedLock},
-	{"a transaction that waits for a lock is listed", listedWait},
+	{"a transaction that waits for a lock is listed", checkLockWaitIsListed},
 	{"statements that lock several keys lose no increment", statements},
 	{"a transaction that is larger than its buffer takes effect at once", pipelined},
 }

@@ -7,8 +7,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// forwards reports whether the clients use request forwarding. They do in some of the runs that inject all faults.
-func (r *simulation) forwards() bool { return r.report.Seed%16 == 14 }
+// usesForwarding reports whether the clients use request forwarding. They do in some of the runs that inject all
+// faults.
+func (r *simulation) usesForwarding() bool { return r.report.Seed%16 == 14 }
 
 // allowForwarding enables forwarding and shortens the probes, so that proxies are found, lost and replaced within one
 // run.

@@ -151,7 +151,7 @@ func (r *simulation) prepare(trace io.Writer, wrap func(sim.Chooser) sim.Chooser
 		// A transaction that runs longer than its lock TTL would never finish, so large transactions get a longer TTL.
 		r.knobs.LockTTL, r.knobs.MaxLockTTL = shortLockTTL*5, shortLockTTL*5
 	}
-	if r.forwards() {
+	if r.usesForwarding() {
 		r.allowForwarding()
 	}
 	r.observer.invariants.LocksLive(r.knobs.LockTTL)
@@ -167,14 +167,14 @@ func (r *simulation) safeTSInterval() time.Duration {
 	return 0
 }
 
-// fastCommits reports whether the clients may use 1PC and async commit. These require that GC does not touch young
+// usesFastCommits reports whether the clients may use 1PC and async commit. These require that GC does not touch young
 // transactions.
-func (r *simulation) fastCommits() bool { return r.report.Seed/16%2 == 1 && !r.runsGC() }
+func (r *simulation) usesFastCommits() bool { return r.report.Seed/16%2 == 1 && !r.runsGC() }
 
 // splits returns the initial region boundaries. Half of the runs with fast commits start with one region, so that
 // transactions use 1PC until the region splits.
 func (r *simulation) splits() [][]byte {
-	if r.fastCommits() && r.report.Seed/32%2 == 1 {
+	if r.usesFastCommits() && r.report.Seed/32%2 == 1 {
 		return nil
 	}
 	return r.workload.Splits()
@@ -186,7 +186,7 @@ func (r *simulation) runFaultPhase() {
 	end := w.Now().Add(r.profile.duration) // shorter with few faults, because more steps complete
 	for c := range clients {
 		db, process := r.open(fmt.Sprintf("c%d", c+1), r.report.Seed+uint64(c))
-		if r.forwards() {
+		if r.usesForwarding() {
 			r.disconnectStore(process)
 		}
 		var own []*sim.Task
@@ -276,7 +276,7 @@ func (r *simulation) open(name string, seed uint64) (*app.Client, *sim.Client) {
 		opts = append(opts, app.WithLogger(slog.New(slog.NewTextHandler(io.Discard, nil))),
 			app.WithFlightRecorder(64, func(io.Reader) {}))
 	}
-	if r.fastCommits() {
+	if r.usesFastCommits() {
 		opts = append(opts, app.FastCommits())
 	}
 	if r.report.Seed%7 == 5 { // none of these seeds uses a timestamp service
