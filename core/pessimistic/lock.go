@@ -53,7 +53,7 @@ const (
 	// awaiting waits for earlier calls that are releasing a key, because their release would remove the new lock, too.
 	awaiting stage = iota
 	acquiring
-	// moving compares the locks' for_update_ts with the read timestamp, and decides whether that advances.
+	// moving compares the locks' for_update_ts with the read timestamp, and decides whether the read timestamp advances.
 	moving
 	// comparing and comparingAbsent check that the versions under shared locks are the ones that the transaction reads.
 	comparing
@@ -75,8 +75,8 @@ type lockTarget struct {
 	checksConflict bool
 	// inserted is set if the transaction has inserted the key, which must therefore be absent.
 	inserted bool
-	// requested is set if the application has named the key. onlyIfFormer is set if the commit needs the key only if it is
-	// a former primary.
+	// requested is set if the application has named the key. onlyIfFormer is set for a key that the commit needs only if
+	// the key is a former primary.
 	requested, onlyIfFormer bool
 	// brief limits the lock wait. The key is not written, so a new transaction is likelier to succeed than a long wait.
 	brief bool
@@ -224,8 +224,8 @@ func (s *Session) baseTS(key []byte) ports.Timestamp {
 	return ts
 }
 
-// conflicts reports whether an exclusive lock with the for_update_ts ts may cover a version that the application has
-// not seen but must.
+// conflicts reports whether an exclusive lock with the for_update_ts ts may cover a version that the application should
+// have seen, but has not.
 func (s *Session) conflicts(w *lockTarget, ts ports.Timestamp) bool {
 	return w.checksConflict && !w.shared && ts > s.baseTS(w.key)
 }
@@ -396,8 +396,8 @@ func (s *Session) grant() {
 	c.stage = finishing
 }
 
-// fail ends the call and releases its locks. In a statement they are kept until the statement ends, because the next
-// run may need them.
+// fail ends the call and releases its locks. In a statement the locks are kept until the statement ends, because the
+// next run may need them.
 func (s *Session) fail(end End) {
 	c, st := &s.call, &s.statement
 	end.EndsRun = st.running && (end.EndsRun || end.Verdict == Conflict || end.Verdict == Rerun)

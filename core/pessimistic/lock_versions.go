@@ -6,8 +6,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// timestampBounds returns the highest timestamp among the call's locks and absent keys, and the key that has it. absent
-// is the lowest timestamp at which a key was absent.
+// timestampBounds returns the highest timestamp among the call's locks and absent keys, and the key with that
+// timestamp. absent is the lowest timestamp at which a key was absent.
 func (s *Session) timestampBounds() (ts ports.Timestamp, key []byte, absent ports.Timestamp) {
 	absent = ports.MaxTimestamp
 	for i := range s.call.targets {
@@ -49,13 +49,15 @@ func (s *Session) chooseReadTS() (Action, bool) {
 	return Action{}, false
 }
 
-// lacksVersion reports whether the application has requested the key's locked version, and that is not known yet.
+// lacksVersion reports whether the application has requested the key's locked version, and that version is not known
+// yet.
 func (s *Session) lacksVersion(w *lockTarget) bool {
 	k, o := s.locks.keys[string(w.key)], &s.call.options
 	return (o.Values || o.Existence) && w.requested && k.state != unlocked && !k.known
 }
 
-// readKeys returns a read of the targets that selects accepts. If there are none, it moves to the next stage.
+// readKeys returns a read of the targets for which the predicate selects is true. If there is no such target, it moves
+// to the next stage.
 func (s *Session) readKeys(kind Kind, ts ports.Timestamp, selects func(*lockTarget) bool) (Action, bool) {
 	c := &s.call
 	c.request = nil

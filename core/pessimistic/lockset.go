@@ -17,11 +17,12 @@ type lockSet struct {
 	count int
 	// versions holds the locked versions of the visible keys, for reads and scans. Absent keys are tombstones.
 	versions buffer.Buffer `fp:"-"`
-	// primary is the key to which all locks refer. If pinned is set, its lock is kept until the transaction ends.
+	// primary is the key to which all locks refer. If pinned is set, the primary's lock is kept until the transaction
+	// ends.
 	primary []byte `fp:"shared"`
 	pinned  bool
-	// forUpdateTS is the highest for_update_ts at which a key was, or may have been, locked. releasedTS is the highest one
-	// at which keys were released.
+	// forUpdateTS is the highest for_update_ts at which a key was, or may have been, locked. releasedTS is the highest
+	// for_update_ts at which keys were released.
 	forUpdateTS, releasedTS ports.Timestamp
 	// releasing are the keys of the next or the current Release.
 	releasing [][]byte `fp:"shared"`
@@ -61,7 +62,8 @@ type lock struct {
 	value         []byte `fp:"shared"`
 	// seen is set if a call has returned the locked version to the application.
 	seen bool
-	// stateBefore is the state before the statement's current run granted the lock, or unlocked if it has not granted it.
+	// stateBefore is the state before the statement's current run granted the lock, or unlocked if that run has not
+	// granted the lock.
 	stateBefore lockState
 }
 
@@ -123,7 +125,7 @@ func put[V any](m *map[string]V, key []byte, v V) {
 	(*m)[string(key)] = v
 }
 
-// grant marks a lock as returned to the application, and makes its version visible if that is known.
+// grant marks a lock as returned to the application, and makes the locked version visible if the version is known.
 func (l *lockSet) grant(k *lockedKey) {
 	switch {
 	case k.state == visible:
@@ -167,8 +169,8 @@ func (l *lockSet) onRelease(c Cleanup) {
 	l.releasing = nil
 }
 
-// maxOrphanProbes is the largest call, in keys, whose orphan locks are looked for, at one request per key. The commit
-// detects the orphan locks of larger calls.
+// maxOrphanProbes is the maximum number of keys in a call for which the session looks for orphan locks, at one request
+// per key. The commit detects the orphan locks of larger calls.
 const maxOrphanProbes = 8
 
 // recordCleanup records what an Acquire or a Release has left behind on unlocked keys. If the machine still runs, it
@@ -196,7 +198,7 @@ func (l *lockSet) recordCleanup(keys [][]byte, c Cleanup) {
 	}
 }
 
-// sorted returns the entries that selects accepts, in key order.
+// sorted returns the entries for which the predicate selects is true, in key order.
 func (l *lockSet) sorted(selects func(*lockedKey) bool) []*lockedKey {
 	var list []*lockedKey
 	for _, k := range l.all {

@@ -28,8 +28,8 @@ type Session struct {
 	readTS, maxReadTS ports.Timestamp
 	// statementReads are the timestamps above readTS at which statements have read, in ascending order.
 	statementReads []ports.Timestamp
-	// issuedTS is the highest timestamp that PD is known to have issued. A forced lock may have a higher one, at which no
-	// store may read yet.
+	// issuedTS is the highest timestamp that PD is known to have issued. A forced lock may have a higher for_update_ts, at
+	// which no store may read yet.
 	issuedTS ports.Timestamp
 	// hasRead is set once the transaction has read at readTS. During a statement it refers to the current run.
 	hasRead   bool

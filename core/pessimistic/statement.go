@@ -21,7 +21,8 @@ type statement struct {
 	readTS  ports.Timestamp
 	// reservedKeys are the keys that any run of the statement has reserved.
 	reservedKeys [][]byte `fp:"shared"`
-	// granted are the keys that the current run was granted. versions marks the versions that were visible before it.
+	// granted are the keys that the current run was granted. versions marks the versions that were visible before that
+	// run.
 	granted  [][]byte         `fp:"shared"`
 	versions buffer.Savepoint `fp:"-"`
 	// end is the reason why the current run cannot succeed.
@@ -42,7 +43,7 @@ func (st *statement) saveState(k *lockedKey) {
 	}
 }
 
-// BeginStatement begins the first run of a statement. None may be running.
+// BeginStatement begins the first run of a statement. No other statement may be running.
 func (s *Session) BeginStatement() Action {
 	c := call{stage: beginning}
 	if l := &s.locks; l.forUpdateTS <= s.maxReadTS && l.releasedTS < s.maxReadTS {

@@ -149,8 +149,8 @@ func (b *Batch) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 }
 
-// rules returns the limits of one request. It has at most RawBatchKeys keys. It is full at RawBatchBytes if it has
-// values, and at BatchKeyBytes otherwise.
+// rules returns the limits of one request. A request has at most RawBatchKeys keys. It is full at RawBatchBytes if it
+// has values, and at BatchKeyBytes otherwise.
 func (b *Batch) rules(k *sm.Knobs) fanout.Rules {
 	r := fanout.Rules{
 		Call: route.Spec{

@@ -46,7 +46,7 @@ func (s *ScanPage) Reuse(list []ports.KV) {
 }
 
 // Pairs returns the pairs in scan order, or none after a failure. The caller owns them. They share allocations, so
-// retaining one retains others.
+// retaining one pair keeps other pairs in memory.
 func (s *ScanPage) Pairs() []ports.KV { return s.pairs }
 
 // Next returns the part of the range after this page. It returns false if nothing remains or the read failed.

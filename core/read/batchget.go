@@ -42,9 +42,9 @@ type BatchGet struct {
 	valueBuf []byte `fp:"-"`
 	// commitTSs is parallel to pairs, and is set only with Options.CommitTS.
 	commitTSs []ports.Timestamp
-	// safePoint checks at the end that the GC safe point has not passed the read timestamp.
-	safePoint gc.Check
-	failure   sm.Failure
+	// safePointCheck verifies at the end that the GC safe point has not passed the read timestamp.
+	safePointCheck gc.Check
+	failure        sm.Failure
 }
 
 // batchGetRequest is a worker's request, which is rebuilt for each attempt.
@@ -78,7 +78,8 @@ func (m *BatchGet) Forget() {
 }
 
 // Pairs returns the pairs in key order. Absent keys have no pair. The slice is valid until Forget. The keys are those
-// passed to Init, and the caller owns the values. Values share allocations, so retaining one retains others.
+// passed to Init, and the caller owns the values. Values share allocations, so retaining one value keeps other values
+// in memory.
 func (m *BatchGet) Pairs() []ports.KV {
 	if m.failure.Failed() || m.state == batchWorking || m.state == batchChecking {
 		return nil
@@ -170,23 +171,23 @@ func (m *BatchGet) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 func (m *BatchGet) checkSafePoint(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	m.state = batchChecking
 	env.Enter(hopSafePoint)
-	m.safePoint.Start(env, now, m.readTS, m.deadline, out)
+	m.safePointCheck.Start(env, now, m.readTS, m.deadline, out)
 	env.Leave()
-	if m.safePoint.Done() {
-		m.complete(m.safePoint.Failure(), out)
+	if m.safePointCheck.Done() {
+		m.complete(m.safePointCheck.Failure(), out)
 	}
 }
 
 func (m *BatchGet) onChecking(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	switch hop := env.Hop(ev); {
 	case ev.Kind == ports.EventCancel:
-		m.complete(m.safePoint.Failure(), out)
+		m.complete(m.safePointCheck.Failure(), out)
 	case hop == hopSafePoint:
 		env.Enter(hopSafePoint)
-		m.safePoint.Step(env, ev, out)
+		m.safePointCheck.Step(env, ev, out)
 		env.Leave()
-		if m.safePoint.Done() {
-			m.complete(m.safePoint.Failure(), out)
+		if m.safePointCheck.Done() {
+			m.complete(m.safePointCheck.Failure(), out)
 		}
 	}
 }
@@ -322,7 +323,7 @@ func (m *BatchGet) Fingerprint(h *sm.Hash) {
 	m.resolver.Fingerprint(h)
 	hashPairs(h, m.pairs)
 	h.Timestamps(m.commitTSs)
-	m.safePoint.Fingerprint(h)
+	m.safePointCheck.Fingerprint(h)
 	m.failure.Fingerprint(h)
 }
 

@@ -117,7 +117,7 @@ func (m *Get) onReply(env *sm.Env, now ports.Instant, reply *ports.GetReply, out
 }
 
 // onLocked handles a lock. A read at MaxTimestamp waits only for the first transaction that it meets. Any other
-// transaction's lock was written after the read began, so the read can be ordered before it (client-go:
+// transaction's lock was written after the read began, so the read can be ordered before that transaction (client-go:
 // KVSnapshot.get).
 func (m *Get) onLocked(env *sm.Env, now ports.Instant, l *ports.Lock, out *sm.Effects) {
 	switch {

@@ -21,7 +21,7 @@ const (
 )
 
 // reader is the part shared by [Get] and [ScanPage]. It sends one request at a time and resolves the locks that block
-// it.
+// the request.
 type reader struct {
 	readTS   ports.Timestamp
 	options  Options
@@ -29,9 +29,9 @@ type reader struct {
 	state    readerState
 	call     route.Call
 	resolver lock.Resolver
-	// safePoint checks at the end that the GC safe point has not passed the read timestamp.
-	safePoint gc.Check
-	failure   sm.Failure
+	// safePointCheck verifies at the end that the GC safe point has not passed the read timestamp.
+	safePointCheck gc.Check
+	failure        sm.Failure
 }
 
 type readerState uint8
@@ -95,12 +95,12 @@ func (r *reader) onResolving(a readCommand, env *sm.Env, ev *ports.Event, out *s
 
 func (r *reader) onChecking(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if ev.Kind == ports.EventCancel {
-		r.complete(r.safePoint.Failure(), out)
+		r.complete(r.safePointCheck.Failure(), out)
 		return
 	}
 	r.step(env, ev, out)
-	if r.safePoint.Done() {
-		r.complete(r.safePoint.Failure(), out)
+	if r.safePointCheck.Done() {
+		r.complete(r.safePointCheck.Failure(), out)
 	}
 }
 
@@ -156,7 +156,7 @@ func (r *reader) step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		env.Leave()
 	case hop == hopSafePoint:
 		env.Enter(hopSafePoint)
-		r.safePoint.Step(env, ev, out)
+		r.safePointCheck.Step(env, ev, out)
 		env.Leave()
 	}
 }
@@ -214,13 +214,13 @@ func (r *reader) cancel(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 func (r *reader) checkSafePoint(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	r.state = readerChecking
 	env.Enter(hopSafePoint)
-	r.safePoint.Start(env, now, r.readTS, r.deadline, out)
+	r.safePointCheck.Start(env, now, r.readTS, r.deadline, out)
 	env.Leave()
 	switch {
-	case r.safePoint.Passed():
+	case r.safePointCheck.Passed():
 		r.finish(out)
-	case r.safePoint.Done():
-		r.complete(r.safePoint.Failure(), out)
+	case r.safePointCheck.Done():
+		r.complete(r.safePointCheck.Failure(), out)
 	}
 }
 
@@ -274,7 +274,7 @@ func (r *reader) fingerprint(h *sm.Hash) {
 	h.Uint(uint64(r.state))
 	r.call.Fingerprint(h)
 	r.resolver.Fingerprint(h)
-	r.safePoint.Fingerprint(h)
+	r.safePointCheck.Fingerprint(h)
 	r.failure.Fingerprint(h)
 }
 
@@ -295,7 +295,7 @@ func (r *reader) describe(name string) string {
 	case readerResolving:
 		b.WriteString(": " + r.resolver.String())
 	case readerChecking:
-		b.WriteString(": " + r.safePoint.String())
+		b.WriteString(": " + r.safePointCheck.String())
 	case readerIdle, readerFinished:
 	}
 	return b.String()

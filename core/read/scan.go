@@ -64,7 +64,8 @@ func (m *ScanPage) Reuse(list []ports.KV) {
 // Sample makes each request return its first pair and then every step-th pair. Call it after Init.
 func (m *ScanPage) Sample(step uint32) { m.sampleStep = step }
 
-// Pairs returns the pairs in scan order. The caller owns them. They share allocations, so retaining one retains others.
+// Pairs returns the pairs in scan order. The caller owns them. They share allocations, so retaining one pair keeps
+// other pairs in memory.
 func (m *ScanPage) Pairs() []ports.KV {
 	if m.failure.Failed() {
 		return nil
@@ -153,8 +154,8 @@ func (m *ScanPage) onReady(env *sm.Env, now ports.Instant, out *sm.Effects) {
 }
 
 // sendInKeyspace sends a request for the keys below a region end that is not a complete encoded key. In a keyspace a
-// range cannot be unbounded. If no end key fits between the region's last possible key and its end, that key is read
-// with a BatchGet after the keys before it.
+// range cannot be unbounded. If no end key fits between the region's last possible key and the region's end, the last
+// possible key is read with a BatchGet after the keys before it.
 func (m *ScanPage) sendInKeyspace(env *sm.Env, now ports.Instant, bound []byte, out *sm.Effects) {
 	end := env.Codec.UserEnd(nil, bound)
 	if exceedsRegionEnd(env, end, bound) {
@@ -187,7 +188,8 @@ func (m *ScanPage) clipToRegion(env *sm.Env, region ports.KeyRange) {
 		m.clipped.End = end
 	}
 	if m.reverse && exceedsRegionEnd(env, m.clipped.End, region.End) {
-		// No end key fits between the region's last possible key and its end, so that key is read on its own.
+		// No end key fits between the region's last possible key and the region's end, so the last possible key is read on
+		// its own.
 		if last := m.clipped.End[:len(m.clipped.End)-1]; bytes.Compare(last, m.clipped.Start) > 0 {
 			m.clipped.Start = last
 		}
@@ -321,7 +323,7 @@ func (m *ScanPage) advance(env *sm.Env, now ports.Instant, full bool, out *sm.Ef
 		m.more = len(m.clipped.End) > 0 && !m.remaining.Empty()
 	}
 	if m.more && len(m.pairs) == 0 {
-		// An empty page skips the safe point check. The safe point never decreases, so a later page's check covers this one.
+		// An empty page skips the safe point check. The safe point never decreases, so a later page's check covers this page.
 		m.complete(sm.Failure{}, out)
 		return
 	}

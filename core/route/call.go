@@ -152,7 +152,7 @@ func (c *Call) Forget() {
 }
 
 // background reports whether the request is background work: other transactions wait for it, but no caller does. The
-// resource group is charged for the request, but neither its priority nor its tokens delay it.
+// resource group is charged for the request, but neither the group's priority nor a lack of tokens delays the request.
 func (c *Call) background() bool { return c.spec.Background || c.spec.Verb.Upkeep() }
 
 // Step handles one event. The parent forwards the events addressed to the call's hop, and cancellation.

@@ -169,8 +169,8 @@ func (c *Call) onNotLeader(env *sm.Env, now ports.Instant, hint ports.Peer, out 
 		c.backOff(env, now, backoff.RegionScheduling, ceiling, out)
 	default:
 		t := c.editState(i)
-		// The hinted peer has already returned NotLeader or failed to respond. Either it was elected since, or the hint is
-		// wrong.
+		// The hinted peer has already returned NotLeader or failed to respond. Either that peer was elected since, or the
+		// hint is wrong.
 		again := t.notLeader || t.failed
 		if t.attempts >= leaderAttempts || t.spent >= leaderTime {
 			if again {
@@ -206,10 +206,10 @@ func (c *Call) hasUntried(env *sm.Env) bool {
 	return false
 }
 
-// onNewPeer follows a hint to a leader that PD has not reported yet. The cached region epoch is still accepted there,
-// because a membership change does not alter the part of the epoch that stores compare (tikv: components/raftstore
-// store/util.rs, check_region_epoch). The leader's store must be known. Only one such peer is followed at a time, so
-// that contradictory hints cannot make a call spin.
+// onNewPeer follows a hint to a leader that PD has not reported yet. The cached region epoch is still accepted by that
+// leader, because a membership change does not alter the part of the epoch that stores compare (tikv:
+// components/raftstore store/util.rs, check_region_epoch). The leader's store must be known. Only one such peer is
+// followed at a time, so that contradictory hints cannot make a call spin.
 func (c *Call) onNewPeer(env *sm.Env, now ports.Instant, leader ports.Peer, out *sm.Effects) {
 	known := statusOf(env.Stores.Store(leader.Store)) == reachable
 	if !known || !canLead(&leader) || c.region == c.localEntry {
@@ -228,7 +228,7 @@ func (c *Call) onNewPeer(env *sm.Env, now ports.Instant, leader ports.Peer, out 
 }
 
 // isPlausibleLeader reports whether peer i can be the leader: it is not a learner, and its store is not known to be
-// unhealthy. Followers keep naming a lost leader until they elect another.
+// unhealthy. Followers keep naming a lost leader until they elect a new leader.
 func (c *Call) isPlausibleLeader(env *sm.Env, i int) bool {
 	if !canLead(&c.region.Peers[i]) {
 		return false

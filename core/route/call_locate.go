@@ -14,7 +14,7 @@ const (
 	// unreachable store, and between two rounds.
 	electionWait = 500 * time.Millisecond
 	// newerRegionWait bounds the wait for a newer version of a region that failed. Afterwards the old version is tried
-	// again, because PD may never get a newer one.
+	// again, because PD may never get a newer version.
 	newerRegionWait = 5 * time.Second
 	// maxLookups is the number of cache lookups without an attempt after which a call backs off before the next lookup.
 	maxLookups = 4
@@ -41,7 +41,8 @@ func (c *Call) locate(env *sm.Env, now ports.Instant, out *sm.Effects) bool {
 }
 
 // sameRange reports whether two versions of a region cover the same keys. It ignores conf_ver: a membership change
-// keeps the range, and the entry with the newer peers may be evicted while PD still has only the older one.
+// keeps the range, and the entry with the newer peers may be evicted while PD still has only the version with the older
+// peers.
 func sameRange(a, b ports.RegionVersion) bool {
 	return a.ID == b.ID && a.Epoch.Version == b.Epoch.Version
 }
@@ -168,7 +169,7 @@ func (c *Call) adopt(r *sm.Region) {
 	c.region = r
 	switch {
 	case old == nil || c.state != callFinished && len(c.peerStates) == 0 && c.round == round{}:
-		// No round is in progress, so the cached leader is more recent than the call's.
+		// No round is in progress, so the cached leader is more recent than the call's presumed leader.
 		c.leader = r.Leading
 		return
 	case old.RegionVersion != r.RegionVersion:

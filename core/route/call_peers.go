@@ -18,7 +18,7 @@ const (
 	// then on, each such error makes the call check with other peers whether the leader has changed, because a store can
 	// report busy before it checks leadership (tikv: src/read_pool.rs, before the Raft check).
 	suspectAfterBusy = 2
-	// Once in unreachableRounds rounds, a read is sent to a store that probes do not reach even though other peers
+	// A read is sent to a store that probes do not reach once in unreachableRounds rounds, even though other peers
 	// respond.
 	unreachableRounds = 4
 )
@@ -169,8 +169,8 @@ func (c *Call) choose(env *sm.Env, now ports.Instant) (i int, unreached bool) {
 }
 
 // canTryLeader reports whether the presumed leader can be tried right away. It is false if the leader's store has
-// failed since the leader was cached. A peer on another store can then tell whether leadership has moved, and unless it
-// has a long queue it responds sooner than a store that may be hung.
+// failed since the leader was cached. A peer on another store can then tell whether leadership has moved. Unless that
+// peer has a long queue, it responds sooner than a store that may be hung.
 func (c *Call) canTryLeader(env *sm.Env) bool {
 	t := c.stateOf(c.leader)
 	if t.attempts >= leaderAttempts || t.spent >= leaderTime || t.notLeader || t.failed || t.suspect {
@@ -264,8 +264,8 @@ func (c *Call) unreachablePeer(env *sm.Env) int {
 }
 
 // unreachableTimeout returns the timeout of an attempt at a store that probes do not reach. It starts short, because
-// the store may be hung. While no peer responds it doubles each round, so that requests eventually get through to a
-// store that is merely slow.
+// the store may be hung. While no peer responds, the timeout doubles each round, so that requests eventually get
+// through to a store that is merely slow.
 func (c *Call) unreachableTimeout() time.Duration {
 	if c.round.answered {
 		return electionWait

@@ -77,8 +77,9 @@ func (c *Call) chooseReplica(env *sm.Env, now ports.Instant) (int, accessMode) {
 		}
 	}
 	if best < 0 || best == c.leader {
-		// The leader never gets a stale read. It would serve one before the timestamp is safe without updating max_ts, so a
-		// later commit could get a smaller commit_ts (tikv: store/worker/read.rs, src/storage/mod.rs: update_max_ts).
+		// The leader never gets a stale read. It would serve the read even before the timestamp is safe, and would not update
+		// max_ts. So a later commit could get a smaller commit_ts (tikv: store/worker/read.rs, src/storage/mod.rs:
+		// update_max_ts).
 		return -1, asLeader
 	}
 	if mode == asStale && !hasLabels(env.Stores.Store(c.region.Peers[best].Store), r.StaleOn) {
@@ -190,7 +191,8 @@ func (c *Call) presumedLeaderStore() ports.StoreID {
 	return c.region.Peers[c.leader].Store
 }
 
-// storeIsBehind reports whether an EpochNotMatch error shows the region at a version that is not newer than the call's.
+// storeIsBehind reports whether an EpochNotMatch error shows the region at a version that is not newer than the version
+// that the call uses.
 func (c *Call) storeIsBehind(f *ports.RegionFault) bool {
 	failed := c.region.RegionVersion
 	return slices.ContainsFunc(f.Regions, func(r ports.Region) bool {

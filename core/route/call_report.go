@@ -17,9 +17,9 @@ const maxTrackedPeers = 64
 // reportUnservedPeers tells the region cache which peers failed to serve the call in its final round. Otherwise the
 // next call would repeat the same attempts, and calls with short deadlines would never get past them.
 //
-// The leader is not reported if another peer confirmed it in this round. The detour may be why time ran out, so the
-// next call goes straight to the leader with its full timeout. The region is still reloaded from PD: a follower returns
-// NotLeader before it compares epochs, so the key may belong to another region by now.
+// The leader is not reported if another peer confirmed it in this round. The detour through that peer may be why time
+// ran out, so the next call goes straight to the leader with its full timeout. The region is still reloaded from PD: a
+// follower returns NotLeader before it compares epochs, so the key may belong to another region by now.
 func (c *Call) reportUnservedPeers(out *sm.Effects) {
 	if c.region == nil {
 		return
@@ -65,7 +65,8 @@ func (c *Call) reportSilent(i int, store ports.StoreID, out *sm.Effects) {
 }
 
 // reportStalled reports that the target was unresponsive or busy, if it was tried as the presumed leader. An attempt
-// after a detour is not reported: the detour may have used up its time, and the report would cause more detours.
+// after a detour through another peer is not reported: the detour may have used up the attempt's time, and the report
+// would cause more detours.
 func (c *Call) reportStalled(out *sm.Effects) {
 	if !c.replaceable() && c.target == c.leader && !c.stateOf(c.target).confirmed {
 		reportFact(ports.Fact{
@@ -126,7 +127,8 @@ func (c *Call) reportStoreFailed(out *sm.Effects) {
 const maxLateness = 100 * time.Millisecond
 
 // processPaused reports whether the client process was suspended during the attempt in flight, which shows as a
-// deadline noticed late. The response may then be unread in a socket, so its absence is no evidence against the peer.
+// deadline noticed late. The response may then be unread in a socket, so the missing response is no evidence against
+// the peer.
 func (c *Call) processPaused(now ports.Instant) bool {
 	return now.Sub(c.sentAt)-c.Allowance(c.sentAt) > maxLateness
 }

@@ -21,8 +21,8 @@ import (
 //
 // Entries never overlap. A newer region replaces every entry that it overlaps, and a region that is older than an
 // overlapping entry is rejected. TiKV increases the epoch's version with every split and merge, so of two regions that
-// contain the same key, the one with the greater version is newer. As an exception, an older region replaces an entry
-// whose leader has not served calls for a while, because the cluster may have been restored from a backup.
+// contain the same key, the region with the greater version is newer. As an exception, an older region replaces an
+// entry whose leader has not served calls for a while, because the cluster may have been restored from a backup.
 //
 // The zero value is an empty cache. Not safe for concurrent use; its views are.
 type RegionTable struct {

@@ -158,8 +158,8 @@ func storeEpoch(env *sm.Env, id ports.StoreID) uint32 {
 	return 0
 }
 
-// sweepChunks is the minimum number of chunks that a sweep visits; in a large cache it visits a sixteenth of them. With
-// one sweep a second, every entry is visited long before its TTL runs out.
+// sweepChunks is the minimum number of chunks that a sweep visits; in a large cache it visits a sixteenth of all
+// chunks. With one sweep a second, every entry is visited long before its TTL runs out.
 const sweepChunks = 32
 
 // onSweep extends the TTL of used entries and evicts expired entries. The event's access bits are kept until the sweep
@@ -227,8 +227,8 @@ func (t *RegionTable) takeAccessBit(slot uint32) bool {
 	return true
 }
 
-// renewable reports whether use extends an entry's TTL. It does not if the leader has failed or not served a call, or
-// if a peer is down or on an unhealthy store. Such an entry must expire, or a hot region would never get its
+// renewable reports whether use extends an entry's TTL. The TTL is not extended if the leader has failed or not served
+// a call, or if a peer is down or on an unhealthy store. Such an entry must expire, or a hot region would never get its
 // replacement peers.
 func renewable(env *sm.Env, r *sm.Region) bool {
 	if len(r.Down) > 0 || unserved(r, r.Leading) {

@@ -169,7 +169,7 @@ const (
 	silentDoublings = 4
 	// silentRegions is the number of regions in which a store must leave reads unanswered, without serving any request in
 	// between, before it is marked for all regions. One region is not enough, because a peer may be silent only because
-	// its leader is.
+	// its leader is unresponsive.
 	silentRegions = 3
 )
 
@@ -197,8 +197,8 @@ func (t *RegionTable) onSilent(now ports.Instant, f *ports.Fact) {
 	t.changed = true
 }
 
-// inheritedSilence returns the silent marks that a new entry for r inherits from the old one, or nil if there are none.
-// A region from PD does not carry these marks.
+// inheritedSilence returns the silent marks that a new entry for r inherits from the old entry, or nil if there are
+// none. A region from PD does not carry these marks.
 func (t *RegionTable) inheritedSilence(r *ports.Region) *sm.Doubt {
 	_, old := t.entry(&ports.Fact{Region: r.RegionVersion, Key: r.Range.Start})
 	if old == nil || doubtOf(old).Silent == 0 || !slices.Equal(old.Peers, r.Peers) {

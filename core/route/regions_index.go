@@ -9,7 +9,7 @@ import (
 )
 
 // chunkSize is the maximum number of entries in a chunk. An update copies one chunk and the chunk list. With a million
-// regions each is 8 KiB of pointers, which minimizes their sum.
+// regions the chunk and the list are each 8 KiB of pointers, which minimizes the bytes copied.
 const chunkSize = 1024
 
 // chunk is a run of entries in key order.

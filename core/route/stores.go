@@ -261,8 +261,8 @@ func (t *StoreTable) onRefused(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 }
 
-// retry schedules another PD query if a lookup for the store is pending. Without one, a known store is resolved again
-// only if its probes keep failing.
+// retry schedules another PD query if a lookup for the store is pending. Without a pending lookup, a known store is
+// resolved again only if its probes keep failing.
 func (t *StoreTable) retry(env *sm.Env, now ports.Instant, s *store, out *sm.Effects) {
 	if t.hasLookups(s.entry.ID) {
 		s.backOff(env, now, out)

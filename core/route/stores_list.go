@@ -80,9 +80,9 @@ func (t *StoreTable) onStoreList(env *sm.Env, ev *ports.Event, out *sm.Effects) 
 	}
 }
 
-// forgetUnlisted handles the cached stores that are missing from PD's list. The list may be incomplete, so each is
-// queried separately. If PD reports a tombstone or has no record, the store's connections are closed, and the next
-// listing drops it.
+// forgetUnlisted handles the cached stores that are missing from PD's list. The list may be incomplete, so each missing
+// store is queried separately. If PD reports a tombstone or has no record, the store's connections are closed, and the
+// next listing drops the store.
 func (t *StoreTable) forgetUnlisted(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if len(ev.Stores) == 0 {
 		return

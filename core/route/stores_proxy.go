@@ -55,8 +55,8 @@ func (s *store) onUnserved(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 }
 
-// checkProxy runs after a failed direct probe. It probes the store's proxy, or searches for one. A store that rejected
-// the probe gets no proxy, because it would reject forwarded requests too.
+// checkProxy runs after a failed direct probe. It probes the store's proxy, or searches for a proxy. A store that
+// rejected the probe gets no proxy, because that store would reject forwarded requests too.
 func (t *StoreTable) checkProxy(env *sm.Env, now ports.Instant, s *store, cause ports.CauseKind, out *sm.Effects) {
 	switch p := &s.proxy; {
 	case !env.Knobs.Forwarding:
@@ -88,7 +88,7 @@ func (t *StoreTable) searchProxy(env *sm.Env, now ports.Instant, s *store, out *
 	}
 }
 
-// canForward reports whether the store may be the proxy of another one.
+// canForward reports whether the store may be the proxy of another store.
 func (s *store) canForward() bool {
 	e := s.entry
 	return s.resolved && statusOf(e) == reachable && !forwarded(e) && !slices.ContainsFunc(e.Labels, Columnar)
@@ -123,7 +123,7 @@ func (t *StoreTable) onProbedVia(env *sm.Env, ev *ports.Event, out *sm.Effects) 
 	}
 }
 
-// onProxyFailed searches for another proxy if the failed one is the proxy in use.
+// onProxyFailed searches for another proxy if the failed proxy is the proxy in use.
 func (t *StoreTable) onProxyFailed(env *sm.Env, now ports.Instant, s *store, via ports.StoreID, out *sm.Effects) {
 	if via == s.entry.Via.Store {
 		t.searchProxy(env, now, s, out)

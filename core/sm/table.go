@@ -7,9 +7,9 @@ import (
 )
 
 // Table is a machine shared by all operations of a client, such as the region cache. One loop steps all tables.
-// Operations report facts and send lookups as effects, which the runner routes to the tables. They read the views that
-// the tables last published. A lookup goes to one table; a fact may go to several. core/tables lists the tables of a
-// client.
+// Operations report facts and send lookups as effects, which the runner routes to the tables. Operations read the views
+// that the tables last published. A lookup goes to one table; a fact may go to several. core/tables lists the tables of
+// a client.
 //
 // A table also receives an EventSweep every second.
 type Table interface {

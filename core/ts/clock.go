@@ -6,8 +6,9 @@ import (
 )
 
 // Clock is the shared machine that maintains the client's low-resolution timestamp: the highest timestamp that any
-// operation has received. It requests a new one from PD when that is older than [sm.Knobs].ClockInterval. The zero
-// value is ready to use. A Clock is not safe for concurrent use, but its views are plain values.
+// operation has received. It requests a new timestamp from PD when the stored timestamp is older than
+// [sm.Knobs].ClockInterval. The zero value is ready to use. A Clock is not safe for concurrent use, but its views are
+// plain values.
 //
 //	idle ──Start──▶ asked ──Timestamp, Refused──▶ asleep
 //	                  ▲                             │

@@ -29,9 +29,9 @@ import (
 // The machine finishes at once if there is nothing to write, or if it fails before any key could be locked.
 //
 // Fetching gets commit_ts and checks the GC safe point, because a prewrite misses a conflicting version that GC has
-// removed. A fast commit does both before its prewrites, in preparing, since nothing can stop it afterwards.
+// removed. A fast commit does both before its prewrites, in preparing, since nothing can stop the commit afterwards.
 //
-// The caller gets the outcome on the transition to sweeping, rolling back or finished. If it cancels while the
+// The caller gets the outcome on the transition to sweeping, rolling back or finished. If the caller cancels while the
 // transaction may already be committed, it gets Unknown. See the package comment. Not safe for concurrent use.
 type Commit struct {
 	commitData
@@ -185,8 +185,8 @@ func (c *Commit) Init(p Params) {
 	}
 	c.checkTS, c.abortOnly = p.Check, p.Abort
 	if p.Locks.Prewritten {
-		// The primary may have the min_commit_ts of the earlier commit, and a forced lock a timestamp that PD has yet
-		// to issue.
+		// The primary may have the min_commit_ts of the earlier commit, and a forced lock may have a timestamp that PD has
+		// yet to issue.
 		c.minCommitTS = c.common.floorTS + 1
 	}
 	if p.Flushed != nil {
@@ -199,8 +199,8 @@ func (c *Commit) Init(p Params) {
 	}
 }
 
-// Forget drops all references to the transaction's data, but keeps buffers for the next one. The machine must be Done,
-// and the next call must be Init.
+// Forget drops all references to the transaction's data, but keeps buffers for the next transaction. The machine must
+// be Done, and the next call must be Init.
 func (c *Commit) Forget() {
 	c.reset()
 	c.prewrite.forget()

@@ -20,7 +20,7 @@ type writes struct {
 	// expectedTS has, by index, the for_update_ts that a key's lock must have, or 0 for any. It may be shorter than keys.
 	expectedTS []ports.Timestamp `fp:"shared"`
 	// hasAssertions is set if a mutation has an assertion. assertionMayFail is set if the locked version of such a key is
-	// not known to satisfy it.
+	// not known to satisfy the assertion.
 	hasAssertions, assertionMayFail bool
 	// hasSharedLocks is set if a key has a shared lock, and primaryLocked if the primary has a pessimistic lock.
 	// assertedKeys are the keys of the application's assertions.
@@ -55,8 +55,8 @@ type Locks struct {
 	// Shared is the subset of Keys with shared locks. These keys were not written.
 	Shared map[string]struct{}
 	// Expected has the for_update_ts of each lock that another request of the transaction may have replaced by a lock on a
-	// newer version. That is a forced request that arrives twice (see [AcquireParams.Force]), or a request of an earlier
-	// call. The prewrite fails if the lock has a different for_update_ts.
+	// newer version. The replacing request is a forced request that arrives twice (see [AcquireParams.Force]), or a
+	// request of an earlier call. The prewrite fails if the lock has a different for_update_ts.
 	Expected map[string]ports.Timestamp
 	// Seen are the locked versions that are known: values, and tombstones of absent keys.
 	Seen buffer.View
@@ -91,7 +91,7 @@ func collectWrites(v *buffer.View, l *Locks) writes {
 		w.mutations = append(w.mutations, m)
 		w.keys = append(w.keys, m.Key)
 	}
-	// A prewrite needs a primary. If no key is locked, the first CheckNotExists key serves.
+	// A prewrite needs a primary. If no key is locked, the first CheckNotExists key is the primary.
 	w.primary = max(w.primary, 0)
 	w.locked = w.keys
 	if checks > 0 {
@@ -165,8 +165,9 @@ func collectLockedWrites(v *buffer.View, l *Locks) writes {
 	return w
 }
 
-// provesAssertion reports whether the locked version of m's key is known to satisfy m's assertion. That stays true
-// while the lock exists, and the stores reject a prewrite if the lock was lost and the key has changed.
+// provesAssertion reports whether the locked version of m's key is known to satisfy m's assertion. If so, the assertion
+// cannot fail in the prewrite: the key cannot change while the lock exists, and the stores reject the prewrite if the
+// lock was lost and the key has changed.
 func (l *Locks) provesAssertion(m *ports.Mutation) bool {
 	if !l.pessimistic() || l.Seen.Len() == 0 {
 		return false
@@ -262,8 +263,8 @@ func (t *keyIterator) next() bool {
 	return t.key != nil
 }
 
-// addAssertion adds the application's assertion about a key to the key's mutation. An insert needs none, since it
-// checks itself that the key is absent.
+// addAssertion adds the application's assertion about a key to the key's mutation. An insert needs no assertion, since
+// the insert already checks that the key is absent.
 func (w *writes) addAssertion(m *ports.Mutation, t *keyIterator) {
 	if t.assertion != ports.AssertNothing && !(t.written && t.writes.Inserted()) {
 		m.Assertion, w.assertedKeys = t.assertion, append(w.assertedKeys, m.Key)

@@ -12,7 +12,7 @@ import (
 )
 
 // primaryCommit is the state machine of the commit point. It commits the primary and, in the same request, the keys
-// that follow it in its region.
+// that follow the primary in its region.
 //
 //	idle ──begin──▶ calling ──committed, rolled back, CommitTSExpired, or certainly not applied──▶ decided
 //	                  ├──the deadline, or a permanent error──▶ decided
@@ -28,7 +28,7 @@ import (
 type primaryCommit struct {
 	common commonParams
 	state  primaryState
-	// locked are the locked keys from the primary on, and before are the locked keys that sort before it.
+	// locked holds the locked keys from the primary on. before holds the locked keys that sort before the primary.
 	locked, before [][]byte `fp:"shared"`
 	commitTS       ports.Timestamp
 	// request is rebuilt for each attempt. Its keys are locked[:batchLen].

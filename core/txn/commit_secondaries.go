@@ -31,7 +31,8 @@ type finisherData struct {
 	// verb is Commit, BatchRollback or PessimisticRollback.
 	verb     ports.Verb
 	keyCount int
-	// commitTS is set for a commit. forUpdateTS is set for a release, which removes pessimistic locks up to it.
+	// commitTS is set for a commit. forUpdateTS is set for a release, which removes pessimistic locks up to that
+	// for_update_ts.
 	commitTS, forUpdateTS ports.Timestamp
 	// primaryIndex is the index of the primary, with which a rollback starts.
 	primaryIndex int

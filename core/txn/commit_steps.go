@@ -167,8 +167,8 @@ func (c *Commit) afterVerifying(env *sm.Env, now ports.Instant, out *sm.Effects)
 	}
 }
 
-// fetchCommitTS requests commit_ts and, if the cached GC safe point is unusable, a fresh one concurrently. It must not
-// be called while an earlier attempt to commit may still be applied.
+// fetchCommitTS requests commit_ts. If the cached GC safe point is unusable, it also requests the safe point
+// concurrently. It must not be called while an earlier attempt to commit may still be applied.
 func (c *Commit) fetchCommitTS(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	c.state, c.lagTimer = commitFetching, 0
 	c.startFetch(env, now, out)
@@ -231,7 +231,7 @@ func (c *Commit) onFetched(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	case c.fetch.TS() < c.minCommitTS:
 		c.awaitTimestamp(env, now, c.fetch.TS(), c.minCommitTS, out)
 	case c.checkTS && c.answered:
-		// The caller has cancelled and cannot accept a new commit_ts. The previous one can never succeed.
+		// The caller has cancelled and cannot accept a new commit_ts. The previous commit_ts can never succeed.
 		c.abort(env, now, sm.Failure{Code: sm.FailCancelled}, out)
 	case c.checkTS:
 		c.state, c.allowed = commitAsking, false
@@ -290,7 +290,7 @@ func (c *Commit) onDeciding(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	c.afterPrimary(env, ev.Now, out)
 }
 
-// afterPrimary acts on the outcome of the primary's commit, once that machine is done.
+// afterPrimary acts on the outcome of the primary's commit, once the [primaryCommit] is done.
 func (c *Commit) afterPrimary(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if !c.primary.Done() {
 		return

@@ -10,14 +10,14 @@ import (
 
 // heartbeat is the state machine that extends the TTL of the primary's lock with TxnHeartBeat requests. A heartbeat is
 // due when half of the current TTL has passed, so most commits need none. The first heartbeat grants the initial TTL
-// again, and each later one doubles it, up to [sm.Knobs].HeartbeatTTL. A crashed client's locks thus block others for
-// the initial TTL, or for at most three times the time that its transaction had run.
+// again, and each later heartbeat doubles the TTL, up to [sm.Knobs].HeartbeatTTL. A crashed client's locks thus block
+// others for the initial TTL, or for at most three times the time that its transaction had run.
 //
 //	idle ──begin──▶ resting ──Timer──▶ beating ──response, or timeout──▶ resting
 //	                    └─ too old ─▶ stopped ◀─ the lock is gone ─┘
 //
 // Only the primary needs heartbeats, since its lock decides for all keys. A failed heartbeat is retried, because the
-// next one may still be in time (tikv: src/storage/txn/commands/txn_heart_beat.rs).
+// next heartbeat may still be in time (tikv: src/storage/txn/commands/txn_heart_beat.rs).
 type heartbeat struct {
 	heartbeatData
 	call route.Call
@@ -31,7 +31,7 @@ type heartbeatData struct {
 	// timer is the generation of the next heartbeat's timer, which fires at due.
 	timer uint32
 	due   ports.Instant
-	// ttl is the TTL that the lock or the last heartbeat has granted. nextTTL is the one that the next heartbeat requests.
+	// ttl is the TTL that the lock or the last heartbeat has granted. nextTTL is the TTL that the next heartbeat requests.
 	ttl, nextTTL time.Duration
 	// sentAt is when the last heartbeat was sent. Its TTL counts from then.
 	sentAt ports.Instant
@@ -179,8 +179,8 @@ func (b *heartbeat) scheduleRetry(env *sm.Env, now ports.Instant, out *sm.Effect
 	b.schedule(env, now.Add(max(b.ttl/8, minHeartbeatBackoff)), out)
 }
 
-// onLockRewritten records that a flush has rewritten the lock, no earlier than written. That resets the TTL and may
-// shorten it. The next heartbeat is never postponed, because it also advances min_commit_ts.
+// onLockRewritten records that a flush has rewritten the lock, no earlier than written. The rewrite resets the TTL and
+// may shorten it. The next heartbeat is never postponed, because it also advances min_commit_ts.
 func (b *heartbeat) onLockRewritten(env *sm.Env, now, written ports.Instant, out *sm.Effects) {
 	b.ttl = b.common.lockTTL(env)
 	b.nextTTL, b.aliveUntil, b.sentAt = b.ttl, 0, min(b.sentAt, written)

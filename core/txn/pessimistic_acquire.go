@@ -18,8 +18,8 @@ import (
 //
 // A key that was written after ForUpdateTS is a write conflict. With Move it is locked at a newer for_update_ts from PD
 // instead. Keys that are locked by then keep their locks, since no other transaction can change them. A transaction's
-// first call locks the primary before all other keys, and sends heartbeats while it waits for them. After a failure the
-// caller gets the error, and the call's keys are unlocked in the background. Not safe for concurrent use.
+// first call locks the primary before all other keys, and sends heartbeats while it waits for the other keys. After a
+// failure the caller gets the error, and the call's keys are unlocked in the background. Not safe for concurrent use.
 type Acquire struct {
 	acquireData
 	fetch     ts.Fetch
@@ -325,8 +325,8 @@ func (a *Acquire) abandon() {
 	}
 }
 
-// reportFailure returns f to the caller and releases the call's locks. They are released once more when a request in
-// flight may have succeeded, because a store may execute the release before that request.
+// reportFailure returns f to the caller and releases the call's locks. If a request in flight may have succeeded, the
+// locks are released a second time, because a store may execute the first release before that request.
 func (a *Acquire) reportFailure(env *sm.Env, now ports.Instant, f sm.Failure, out *sm.Effects) {
 	a.failure, a.state = f, acquireReleasing
 	a.heartbeat.stop()

@@ -14,14 +14,14 @@ import (
 )
 
 // acquireBatch is the state of one batch of an Acquire. The store lets the batch's request wait for other transactions'
-// locks. When that wait times out, the client checks the status of their owners and resends the request. The check
+// locks. When that wait times out, the client checks the status of the locks' owners and resends the request. The check
 // rolls back a transaction whose client has crashed.
 type acquireBatch struct {
 	// noWait is set if the next request must not wait for locks. A finished transaction's lock was just removed, and the
-	// store would report its next lock only after the wait.
+	// store would report that transaction's next lock only after the wait.
 	noWait bool
 	// blocker is the start_ts of the last lock that blocked the batch, or 0 for a shared lock. blockedSince is when that
-	// transaction first blocked it.
+	// transaction first blocked the batch.
 	blocker      ports.Timestamp
 	blockedSince ports.Instant
 	// blockerCommitting is set, with Brief only, if blocker is a later transaction and has prewritten the key. Its other
@@ -52,9 +52,9 @@ const minQueuedTime = 100 * time.Millisecond
 // response within that time shows the client's other callers that the request is not lost.
 const LockWait = 900 * time.Millisecond
 
-// deadlockCheckInterval is the wait_timeout of a transaction that holds locks, unless a tenth of the time that it has
-// waited is longer. Stores detect deadlocks only when a request arrives, and do not notice that the awaited lock has
-// passed to another transaction.
+// deadlockCheckInterval is the wait_timeout of a transaction that holds locks. If a tenth of the time already waited is
+// longer, that tenth is used instead. Requests are resent this often because stores detect deadlocks only when a
+// request arrives, and do not notice that the awaited lock has passed to another transaction.
 const deadlockCheckInterval = 100 * time.Millisecond
 
 // keyInUse is the failure text of a call with Brief that has stopped waiting.
@@ -181,7 +181,7 @@ func (a *Acquire) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.K
 			a.onWorker(env, now, i, out)
 			return
 		case a.params.Brief && now >= a.params.Patience:
-			a.failure = failureOf(err) // also for a write conflict: a hot key may have one at each attempt
+			a.failure = failureOf(err) // also for a write conflict: each attempt on a hot key may conflict
 			return
 		case a.params.Move && err.Kind == ports.KeyWriteConflict && err.Reason != ports.ConflictSelfRolledBack:
 			a.needsNewTS, a.mayHoldLocks = true, a.mayHoldLocks || w.Call.MayBeApplied()

@@ -8,9 +8,9 @@ import (
 )
 
 // KeepAlive is the root state machine that sends heartbeats for a pessimistic transaction from its first lock on. It
-// runs until it is cancelled or the transaction is too old. If a store has lost the primary's lock, it locks the
-// primary again. That must not happen once prewrites have started; the commit sends its own heartbeats. The machine
-// runs in the background and does not block its caller. Not safe for concurrent use.
+// runs until it is cancelled or the transaction is too old. If a store has lost the primary's lock, the machine locks
+// the primary again. The primary must not be locked again once prewrites have started; the commit sends its own
+// heartbeats. The machine runs in the background and does not block its caller. Not safe for concurrent use.
 //
 //	idle ──Start──▶ beating ──the lock is gone──▶ locking again ──its key was written──▶ ended
 //	                   ▲                              │
@@ -107,8 +107,8 @@ func (k *KeepAlive) startRelock(env *sm.Env, now ports.Instant, out *sm.Effects)
 	}
 }
 
-// failIfTooOld ends the machine with a failure if the transaction is too old to be kept alive, and reports whether it
-// is.
+// failIfTooOld ends the machine with a failure if the transaction is too old to be kept alive, and reports whether the
+// transaction was too old.
 func (k *KeepAlive) failIfTooOld(env *sm.Env, now ports.Instant) bool {
 	if k.heartbeat.common.age(env, now) > env.Knobs.MaxTxnLife {
 		k.ended, k.relock.failure = true, sm.Failure{Code: sm.FailTxnTooOld}

@@ -9,9 +9,9 @@ import (
 )
 
 // statusBroadcast sends BroadcastTxnStatus to the stores with peers of the regions in which a pipelined transaction has
-// locks. They get the transaction's min_commit_ts, and later its outcome. Otherwise its locks would hold back the
-// resolved timestamp, which stale reads and change feeds depend on (tikv: components/resolved_ts/src/resolver.rs). No
-// response is awaited, and correctness does not depend on the broadcast.
+// locks. Those stores get the transaction's min_commit_ts, and later its outcome. Otherwise the transaction's locks
+// would hold back the resolved timestamp, which stale reads and change feeds depend on (tikv:
+// components/resolved_ts/src/resolver.rs). No response is awaited, and correctness does not depend on the broadcast.
 type statusBroadcast struct {
 	stores []ports.StoreID
 }

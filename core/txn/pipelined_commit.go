@@ -205,7 +205,7 @@ func (s *rangeFinisher) onResult(env *sm.Env, now ports.Instant, i int, out *sm.
 		s.broadcast.add(w.call.Region())
 		s.broadcastOutcome(env, now, false, out)
 	case result.Kind != route.Replied:
-		// The region's bounds are unknown. If the worker was looking for the next region, later ones are skipped, too.
+		// The region's bounds are unknown. If the worker was looking for the next region, later regions are skipped, too.
 		s.parts.Drop(i)
 	default:
 		s.broadcast.add(w.call.Region())

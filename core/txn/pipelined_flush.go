@@ -87,7 +87,8 @@ func (b flushBatch) fingerprint(h *sm.Hash) {
 // pipelined transaction has more work to lose, and most owners finish within it.
 const flushLockWait = 5 * time.Second
 
-// begin starts to lock the keys of w. hasPrimary says that w's primary is the transaction's and is not locked yet.
+// begin starts to lock the keys of w. hasPrimary says that w's primary is the transaction's primary and is not locked
+// yet.
 func (f *flush) begin(
 	env *sm.Env, now ports.Instant, t commonParams, w *writes, generation uint64, workers int,
 	hasPrimary bool, out *sm.Effects,
@@ -150,7 +151,7 @@ func (f *flush) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 }
 
 // waitsForTokens reports whether a request waits for resource group tokens. No other request starts meanwhile: tokens
-// are granted in order, so the client's other calls would queue behind all of them.
+// are granted in order, so the client's other calls would queue behind all of the flush's requests.
 func (f *flush) waitsForTokens() bool {
 	if f.common.attributes.ResourceGroup == "" {
 		return false

@@ -20,7 +20,7 @@ import (
 //	                ▼                          │
 //	             finished ◀──no lock is left───┘
 //
-// One generation is flushed at a time, so a store has all earlier writes of a key when it gets the next one. A
+// One generation is flushed at a time, so a store has all earlier writes of a key when it gets the key's next write. A
 // transaction that can no longer commit is rolled back at once, the primary first. The transaction's [Commit] takes
 // over from this machine. Not safe for concurrent use.
 type Load struct {
@@ -34,7 +34,8 @@ type Load struct {
 type loadData struct {
 	params LoadParams
 	state  loadState
-	// generation is the number of the last generation that was started, and flushed the last one that is fully locked.
+	// generation is the number of the last generation that was started, and flushed is the number of the last generation
+	// that is fully locked.
 	generation, flushed uint64
 	// closing is set once the transaction has started to commit.
 	closing bool
@@ -45,7 +46,8 @@ type loadData struct {
 	// minKey and maxKey are the smallest and the largest key of all generations.
 	minKey, maxKey []byte `fp:"shared"`
 	// aliveUntil is the earliest instant at which the primary's lock can expire. rewrittenAt is the start of the current
-	// generation if that rewrites the primary, else 0. A rewrite resets the TTL, possibly after later heartbeats.
+	// generation if that generation rewrites the primary, else 0. A rewrite resets the TTL, possibly after later
+	// heartbeats.
 	aliveUntil, rewrittenAt ports.Instant
 	// broadcastTS is the last min_commit_ts that was broadcast to the stores.
 	broadcastTS ports.Timestamp
@@ -98,7 +100,8 @@ type Generation struct {
 	Timeout time.Duration
 }
 
-// Closing tells a [Load] that the transaction has started to commit. Cancelling the machine then no longer aborts it.
+// Closing tells a [Load] that the transaction has started to commit. Cancelling the machine then no longer aborts the
+// transaction.
 type Closing struct{}
 
 // Handover tells a [Load] to finish, because a [Commit] takes over the transaction.
@@ -245,7 +248,7 @@ func (l *Load) commonParams() commonParams {
 	}
 }
 
-// afterFlush starts the heartbeat once the primary is locked, and returns to resting once all keys are.
+// afterFlush starts the heartbeat once the primary is locked, and returns to resting once all keys are locked.
 func (l *Load) afterFlush(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if l.state == loadUndoing {
 		l.continueRollback(env, now, out)

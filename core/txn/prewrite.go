@@ -56,7 +56,8 @@ type prewriteData struct {
 	// mayHoldLocks is set if a finished request has locked its keys, or may have.
 	mayHoldLocks bool
 	// tokensPaid is set once the first request was sent, which takes the resource group's tokens for all keys. The other
-	// batches wait for that, so a partly sent transaction never fails on a quota. It stays false without a quota.
+	// batches wait for that first request, so a partly sent transaction never fails on a quota. It stays false without a
+	// quota.
 	tokensPaid bool
 	// mode is the mode of the next request. fastSent is set if a one-phase or async prewrite was sent, and the transaction
 	// has not fallen back to two-phase commit since.
@@ -142,7 +143,7 @@ func (p *prewrite) outcome() knownOutcomeKind {
 func (p *prewrite) useTwoPhase() { p.mode, p.fastSent = TwoPhase, false }
 
 // leaveOnePhase falls back from one-phase commit when the keys lie in several regions. If an earlier request may have
-// committed them, it chooses async commit, whose responses then carry that commit_ts.
+// committed the keys, leaveOnePhase chooses async commit, whose responses then carry that commit_ts.
 func (p *prewrite) leaveOnePhase(mayBeApplied bool) {
 	if p.fitsAsync || mayBeApplied {
 		p.mode = AsyncCommit

@@ -27,7 +27,7 @@ func (b prewriteBatch) fingerprint(h *sm.Hash) {
 }
 
 // prewriteLockWait is how long a prewrite waits for a pessimistic lock while its transaction may hold other locks. The
-// lock's owner may be waiting for those, and stores detect deadlocks only among pessimistic lock requests.
+// lock's owner may be waiting for those other locks, and stores detect deadlocks only among pessimistic lock requests.
 const prewriteLockWait = 100 * time.Millisecond
 
 // undeterminedWait replaces prewriteLockWait for a prewrite that may have committed the transaction.
@@ -195,8 +195,8 @@ func (p *prewrite) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.
 }
 
 // recordBlocking starts the limited wait if one of the locks has an owner that may be waiting for this transaction, and
-// clears it otherwise. That applies to a pessimistic lock and, if the batch may have been applied, to a later
-// transaction's lock. With failOnLock it applies to every lock.
+// clears the wait otherwise. The wait is limited for a pessimistic lock and, if the batch may have been applied, for a
+// later transaction's lock. With failOnLock the wait is limited for every lock.
 func (b *prewriteBatch) recordBlocking(now ports.Instant, t *commonParams, locks []ports.Lock, mayBeApplied bool) {
 	for i := range locks {
 		owners := locks[i].Shared
@@ -242,7 +242,8 @@ func (p *prewrite) onKeyError(env *sm.Env, now ports.Instant, i int, e *ports.Ke
 }
 
 // retriesExpired reports whether a batch that may have been applied has failed for so long that the outcome is left
-// unknown. The error may be permanent, and a transaction that has taken over a key may be waiting for this one's locks.
+// unknown. The error may be permanent, and a transaction that has taken over a key may be waiting for this
+// transaction's locks.
 func (p *prewrite) retriesExpired(now ports.Instant, b *prewriteBatch) bool {
 	if b.blockedSince == 0 {
 		b.blockedSince = now

@@ -11,7 +11,7 @@ import (
 )
 
 // lockFanout sends the batches of a command that locks keys to their regions, and resolves the locks of other
-// transactions that block them. Each worker has these states:
+// transactions that block those batches. Each worker has these states:
 //
 //	calling ──locked by others──▶ resolving ──resolved, or a backoff──▶ calling
 //	   ├─ locked: free
@@ -142,7 +142,7 @@ func holderAge(by *sm.Wait) time.Duration {
 }
 
 // maxLockBackoff returns a writer's maximum backoff for a lock: a tenth of the age of the lock's owner. Most
-// transactions finish soon, and the longer a writer backs off, the longer others wait for its own locks.
+// transactions finish soon, and the longer a writer backs off, the longer others wait for the writer's locks.
 func maxLockBackoff(r *lock.Result) time.Duration {
 	return min(r.Wait, max(holderAge(&r.By)/10, youngLockBackoff))
 }

@@ -9,8 +9,8 @@ import (
 
 // The backoff before retry n (from 1) is drawn from [0, min(retryBase·2ⁿ⁻¹, retryCap)). The jitter keeps conflicting
 // transactions from colliding again, and the winner needs very little time (TiDB: pkg/kv/txn.go). If the blocking
-// transaction is old, it is unlikely to finish soon: the backoff is then between a twentieth and a tenth of its age, at
-// most [maxRetryBackoff].
+// transaction is old, it is unlikely to finish soon: the backoff is then between a twentieth and a tenth of that
+// transaction's age, at most [maxRetryBackoff].
 const (
 	retryBase = time.Millisecond
 	retryCap  = 100 * time.Millisecond
