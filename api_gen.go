@@ -2144,8 +2144,8 @@ const (
 //		// AdminStoreSpace.
 //		Space Space
 //		// LastHeartbeat is the time of the store's last heartbeat to PD. It is 0 if unknown, and
-//		// in the result of a Query. Stores send a heartbeat every 10 seconds, so a store without
-//		// one for a minute is down or cannot reach PD.
+//		// in the result of a Query. Stores send a heartbeat every 10 seconds, so a store without a
+//		// heartbeat for a minute is down or cannot reach PD.
 //		LastHeartbeat Timestamp
 //	}
 type Store = app.Store

@@ -42,9 +42,10 @@ func (s KeyspaceState) String() string {
 	return "unknown"
 }
 
-// KeyspaceUser is notified of the keyspace that a client uses. A [Placement] may implement it; its [Oracle] and
-// [SafePointSource] then respond for that keyspace. Stores drop data by the cluster's safe point, so for a keyspace
-// with [Keyspace.OwnGC] the reported safe point is the maximum of the cluster's and the keyspace's.
+// KeyspaceUser is notified of the keyspace that a client uses. A [Placement] may implement KeyspaceUser; that
+// Placement's [Oracle] and [SafePointSource] then respond for that keyspace. Stores drop data by the cluster's safe
+// point, so for a keyspace with [Keyspace.OwnGC] the reported safe point is the maximum of the cluster's and the
+// keyspace's.
 type KeyspaceUser interface {
 	// UseKeyspace is called once, before any request other than the lookup of the keyspace itself.
 	UseKeyspace(k Keyspace)
@@ -205,7 +206,8 @@ type AdminReply struct {
 	Old, New Timestamp
 	Blocker  string
 	// Barrier is the GC barrier that was set or deleted. Found is false if there was no barrier to delete. Found is also
-	// the result of AdminFindTiDB, and reports that the external timestamp was already equal to TS.
+	// the result of AdminFindTiDB, and for AdminSetExternalTimestamp it reports that the external timestamp was already
+	// equal to TS.
 	Barrier Barrier
 	Found   bool
 	// Keyspace is the result of every request for a single keyspace. Keyspaces is the result of AdminKeyspaces, sorted by

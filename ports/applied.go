@@ -71,8 +71,8 @@ func afterProposal(text string) bool {
 }
 
 // RawTextMayBeApplied reports whether a raw write or a range deletion that failed with this error message may still
-// take effect. Only two kinds of message prove that it does not: an invalid argument, and an outage before the write
-// began (see [FaultOf]).
+// take effect. Only two kinds of message prove that the write takes no effect: an invalid argument, and an outage
+// before the write began (see [FaultOf]).
 func RawTextMayBeApplied(text string) bool {
 	if f := parseOutage(text); f != nil {
 		return f.MayBeApplied()

@@ -65,7 +65,7 @@ const EventKinds = int(eventKinds)
 // state machines have no other clock.
 type Event struct {
 	Kind EventKind
-	// Collected is set in the response of a [SafePointSource], which documents it.
+	// Collected is set in the response of a [SafePointSource]. See that interface for its meaning.
 	Collected bool
 	// KeyspaceGroup is the keyspace group of PD's timestamp service that allocated TS, or 0 without that service.
 	KeyspaceGroup uint32

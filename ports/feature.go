@@ -2,8 +2,8 @@ package ports
 
 import "context"
 
-// Features is a set of capabilities that old TiKV versions lack. An old store does not reject a request that needs one:
-// it ignores the unknown request fields and does something else.
+// Features is a set of capabilities that old TiKV versions lack. An old store does not reject a request that needs a
+// missing feature: it ignores the unknown request fields and does something else.
 type Features uint16
 
 // The features of raw commands, commits and locks.
@@ -34,8 +34,8 @@ const (
 	FeatureAssertions
 )
 
-// FeatureSource reports the features that the cluster's stores are too old for. A [Placement] may implement it. If it
-// does not, all stores are assumed to have all features.
+// FeatureSource reports the features that the cluster's stores are too old for. A [Placement] may implement
+// FeatureSource. If the Placement does not, all stores are assumed to have all features.
 type FeatureSource interface {
 	// Lacking returns a short description of a feature in f that some store lacks, with the store's version. It returns ""
 	// if all stores have the features, and that result is final. It waits for PD until ctx ends, and is safe for

@@ -202,7 +202,7 @@ func mapField[T any](field *T, fn func(T) T) {
 	}
 }
 
-// mapList replaces a list with a new one, because the original request still refers to the old one.
+// mapList replaces a list with a new list, because the original request still refers to the old list.
 func mapList[T any](field *[]T, fn func(T) T) {
 	if field == nil || len(*field) == 0 {
 		return

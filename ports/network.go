@@ -2,9 +2,10 @@ package ports
 
 import "time"
 
-// SilenceLimit is how long an endpoint with requests in flight may send nothing before it is probed. It is also the
-// timeout of that probe. A request to a hung store therefore fails after about twice this time, well before the
-// region's other peers elect a new leader (TiKV: raft-store.raft-election-timeout-ticks, 10 s by default).
+// SilenceLimit is how long an endpoint with requests in flight may send nothing before the endpoint is probed.
+// SilenceLimit is also the timeout of that probe. A request to a hung store therefore fails after about twice this
+// time, well before the region's other peers elect a new leader (TiKV: raft-store.raft-election-timeout-ticks, 10 s by
+// default).
 const SilenceLimit = time.Second
 
 // Network sends requests to stores.

@@ -8,7 +8,7 @@ type Oracle interface {
 
 // TimestampServiceSource is implemented by an [Oracle] whose timestamps may come from PD's separate timestamp service
 // (microservice mode). That service has one allocator for each keyspace group, and the allocators are not synchronized.
-// A store has a single max_ts for all groups, and validates it against group 0.
+// A store has a single max_ts for all groups, and validates that max_ts against group 0.
 type TimestampServiceSource interface {
 	// HasTimestampService reports whether the timestamp service currently allocates the cluster's timestamps. It does not
 	// block, and is safe for concurrent use.

@@ -103,7 +103,7 @@ type Store struct {
 	// Space is the store's disk space. It is zero in the result of a [Query]; see [AdminStoreSpace].
 	Space Space
 	// LastHeartbeat is the time of the store's last heartbeat to PD. It is 0 if unknown, and in the result of a [Query].
-	// Stores send a heartbeat every 10 seconds, so a store without one for a minute is down or cannot reach PD.
+	// Stores send a heartbeat every 10 seconds, so a store without a heartbeat for a minute is down or cannot reach PD.
 	LastHeartbeat Timestamp
 }
 

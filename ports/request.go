@@ -61,8 +61,8 @@ type Header struct {
 	Isolation Isolation
 	// MaxExecution limits the request's execution time in the store. 0 sends no limit.
 	MaxExecution time.Duration
-	// IsRetry marks a request that may have reached a store before. TiKV uses it to distinguish a duplicate prewrite from
-	// a new one.
+	// IsRetry marks a request that may have reached a store before. TiKV uses the flag to distinguish a duplicate prewrite
+	// from a new prewrite.
 	IsRetry bool
 	// NotFillCache keeps the read out of the store's block cache.
 	NotFillCache bool
@@ -213,8 +213,8 @@ type PrewriteRequest struct {
 	Secondaries    [][]byte
 	// TryOnePC asks the store to commit in one phase. The batch must be the whole transaction.
 	TryOnePC bool
-	// MaxCommitTS is the maximum commit_ts that the store may choose for async commit or 1PC, or 0 for no limit. If it
-	// would be exceeded, the store falls back to ordinary 2PC locks.
+	// MaxCommitTS is the maximum commit_ts that the store may choose for async commit or 1PC, or 0 for no limit. If
+	// commit_ts would exceed it, the store falls back to ordinary 2PC locks.
 	MaxCommitTS    Timestamp
 	AssertionLevel AssertionLevel
 }
@@ -280,13 +280,13 @@ type CheckTxnStatusRequest struct {
 	Primary []byte
 	// LockTS is the start_ts of the transaction to check.
 	LockTS Timestamp
-	// CallerStartTS is the caller's start_ts. The store pushes the lock's min_commit_ts above it, unless it is 0 or
-	// [MaxTimestamp].
+	// CallerStartTS is the caller's start_ts. The store pushes the lock's min_commit_ts above CallerStartTS, unless
+	// CallerStartTS is 0 or [MaxTimestamp].
 	CallerStartTS Timestamp
 	// CurrentTS is the current timestamp, against which the store checks the lock's TTL.
 	CurrentTS Timestamp
-	// RollbackIfNotExist rolls back a transaction that has neither a lock nor a write record on the primary. Without it,
-	// the store returns TxnNotFound.
+	// RollbackIfNotExist rolls back a transaction that has neither a lock nor a write record on the primary. Without this
+	// flag, the store returns TxnNotFound.
 	RollbackIfNotExist bool
 	// ForceSyncCommit treats an async commit lock as an ordinary 2PC lock.
 	ForceSyncCommit bool

@@ -37,7 +37,7 @@ func locksOf(keys string) *ports.ScanLockReply {
 	return reply
 }
 
-// The next page starts after the last lock, or at its key if that key's shared locks may be incomplete.
+// The next page starts after the last lock, or at the last lock's key if that key's shared locks may be incomplete.
 func TestInspectPagesThroughLocks(t *testing.T) {
 	for locks, want := range map[string]string{
 		"":        `[] [m,z)`,

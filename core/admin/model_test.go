@@ -189,7 +189,7 @@ func (c *fakeCluster) serve(e *sm.Effect) ports.Reply {
 	return &ports.RangeReply{Of: e.Request.Verb()}
 }
 
-// covers reports whether one range contains another one.
+// covers reports whether the range whole contains the range part.
 func covers(whole, part ports.KeyRange) bool {
 	return bytes.Compare(whole.Start, part.Start) <= 0 &&
 		(len(whole.End) == 0 || len(part.End) > 0 && bytes.Compare(part.End, whole.End) <= 0)
@@ -224,8 +224,8 @@ func (c *fakeCluster) scan(keys []byte, limit int) *ports.ScanLockReply {
 	return reply
 }
 
-// Under splits and merges, a job covers exactly the keys of its range and counts each once. With Whole set, it sends no
-// request to a region that extends beyond the range.
+// Under splits and merges, a job covers exactly the keys of its range and counts each key once. With Whole set, it
+// sends no request to a region that extends beyond the range.
 func TestRangeJobMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := newFakeCluster(t)

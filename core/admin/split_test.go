@@ -27,7 +27,7 @@ func newSplit(keys string) (*admin.Split, *smtest.Runner) {
 	r.Env.Regions = smtest.Regions{smtest.Entry("1:1.1 [,m) 11@1*"), smtest.Entry("2:1.1 [m,) 21@2*")}
 	r.Env.Stores = smtest.Up(1, 2)
 	r.Commands = map[string]func([]string) (ports.Event, error){
-		// "split #1 REGION | REGION" responds with the regions that replace the old one.
+		// "split #1 REGION | REGION" responds with the regions that replace the old region.
 		"split": func(a []string) (ports.Event, error) {
 			reply := &ports.SplitRegionReply{}
 			for text := range strings.SplitSeq(strings.Join(a, " "), " | ") {

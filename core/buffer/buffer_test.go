@@ -173,8 +173,8 @@ var insertOrders = map[string]func(n int) [][]byte{
 	},
 }
 
-// edgeKeys returns keys at one edge of the tree: first n that share a long prefix with the very first key, then n that
-// share only a short one.
+// edgeKeys returns keys at one edge of the tree: first n that share a long prefix with the very first key, then n keys
+// that share only a short prefix with that first key.
 func edgeKeys(n int, other, near, far string) [][]byte {
 	keys := [][]byte{fmt.Appendf(nil, near, 0), key(other)}
 	for i := range n {
@@ -360,8 +360,8 @@ func TestOverwrittenValuesAreFreed(t *testing.T) {
 	}
 }
 
-// Repeated writes and rollbacks have a constant amortized cost: the buffer is compacted about once for each time that
-// its own size has been written.
+// Repeated writes and rollbacks have a constant amortized cost: the buffer is compacted about once each time the bytes
+// written add up to the buffer's size.
 func TestRollbacksRarelyCompact(t *testing.T) {
 	const rows, tries = 1000, 20_000
 	value := make([]byte, 100)

@@ -48,8 +48,8 @@ func shapesOfKeys() map[string][]string {
 	return shapes
 }
 
-// For every key set, Get finds the keys and not their neighbours, and cursors with all kinds of bounds return them in
-// order in both directions.
+// For every key set, Get finds the keys and not their neighbours, and cursors with all kinds of bounds return the keys
+// in order in both directions.
 func TestAllKeyShapesAreFoundInOrder(t *testing.T) {
 	for name, keys := range shapesOfKeys() {
 		t.Run(name, func(t *testing.T) {
@@ -145,7 +145,8 @@ func randomKey(rnd *rand.Rand) string {
 	return string(key)
 }
 
-// TestDeepSavepoints nests a hundred savepoints, and rolls back to some while creating them and to others afterwards.
+// TestDeepSavepoints nests a hundred savepoints, and rolls back to some savepoints during the nesting and to other
+// savepoints afterwards.
 func TestDeepSavepoints(t *testing.T) {
 	const depth = 100
 	rnd := rand.New(rand.NewPCG(1, 3))

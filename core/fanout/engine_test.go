@@ -33,7 +33,7 @@ var situations = map[string]struct {
 	"done":   {"start\nserved #1\nserved #2", nil},
 }
 
-// The test feeds every kind of event in every situation, with the awaited token and with an unknown one.
+// The test feeds every kind of event in every situation, with the awaited token and with an unknown token.
 func TestTransitions(t *testing.T) {
 	for name, s := range situations {
 		for kind := range ports.EventKind(ports.EventKinds) {
@@ -116,7 +116,7 @@ func manyRegions(n int) (smtest.Regions, [][]byte) {
 	return view, keys
 }
 
-// The number of workers is capped at MaxWorkers, however many the knobs allow, so that each has its own address.
+// The number of workers is capped at MaxWorkers, however many the knobs allow, so that each worker has its own address.
 func TestMoreWorkersThanAddresses(t *testing.T) {
 	view, keys := manyRegions(MaxWorkers + 22)
 	m := newCommand(Rules{})

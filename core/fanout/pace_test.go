@@ -11,9 +11,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// simulateLoad sends requests to simulated stores and returns the peak number in flight. Up to capacity requests in
-// flight, the stores respond with the given latency; above that, the latency grows. Above twice the capacity they
-// return ServerIsBusy.
+// simulateLoad sends requests to simulated stores and returns the peak number in flight. While at most capacity
+// requests are in flight, the stores respond with the given latency. With more requests, the latency grows. Above twice
+// the capacity the stores return ServerIsBusy.
 func simulateLoad(p *Pace, requests, capacity int, latency time.Duration) (peak int) {
 	for now := ports.Instant(time.Hour); requests > 0; {
 		inFlight := min(p.Limit(), requests)

@@ -16,8 +16,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// barrierPD is a model of PD with GC barriers and a txn safe point. It executes requests at any time, even after they
-// have timed out on the client.
+// barrierPD is a model of PD with GC barriers and a txn safe point. It executes requests at any time, even after the
+// requests have timed out on the client.
 type barrierPD struct {
 	*smtest.Runner
 	t            *rapid.T
@@ -181,7 +181,8 @@ func (p *barrierPD) advanceTime(d time.Duration) {
 	}
 }
 
-// collect deletes expired barriers, and advances the txn safe point toward target as far as the others allow.
+// collect deletes expired barriers, and advances the txn safe point toward target as far as the remaining barriers
+// allow.
 func (p *barrierPD) collect(target ports.Timestamp) {
 	for name, b := range p.barriers {
 		if p.Now > b.expires {

@@ -129,7 +129,8 @@ type cluster struct {
 	// legacyPD makes PD return the GC safe point and keep the txn safe point in etcd. unsafeGC makes the collector neither
 	// wait nor publish.
 	legacyPD, unsafeGC bool
-	// lag delays the cache's requests and timers: the higher it is, the less often they are chosen to run.
+	// lag delays the cache's requests and timers: the higher the lag, the less often the requests and timers are chosen to
+	// run.
 	lag     int
 	cache   gc.SafePoint
 	env     sm.Env
@@ -185,7 +186,7 @@ func (c *cluster) stepReader(i int, step func(r *reader, out *sm.Effects)) {
 	}
 }
 
-// runEffect advances one pending effect. PD computes a response in one step, and the cache receives it in a later one.
+// runEffect advances one pending effect. PD computes a response in one step, and the cache receives it in a later step.
 func (c *cluster) runEffect() {
 	i := rapid.IntRange(0, len(c.waiting)-1).Draw(c.t, "effect")
 	e := c.waiting[i]
@@ -233,7 +234,8 @@ func (c *cluster) answer(kind sm.EffectKind, tok ports.Tok) *ports.Event {
 	return &ports.Event{Kind: ports.EventPlaced, Tok: tok, TS: c.txnSafePoint}
 }
 
-// advance moves the safe points. The collector waits 100 s between the two, unless unsafeGC is set.
+// advance moves the safe points. The collector waits 100 s between advancing the txn safe point and advancing the GC
+// safe point, unless unsafeGC is set.
 func (c *cluster) advance() {
 	if c.now >= c.nextGC || c.unsafeGC {
 		c.gcSafePoint, c.txnSafePoint, c.nextGC = c.txnSafePoint, c.txnSafePoint+1, c.now.Add(100*time.Second)

@@ -144,7 +144,7 @@ func TestUserBoundSeparates(t *testing.T) {
 		check(append(slices.Clone(user), 0))
 		check(user[:len(user)-1])
 		if bytes.Compare(referenceEncode(end), bound) > 0 {
-			// This is allowed only if end has a trailing zero, so that no smaller end key includes the key without it.
+			// This is allowed only if end has a trailing zero, so that no smaller end key includes the key without that zero.
 			require.Equal(t, user, end)
 			require.Zero(t, end[len(end)-1], "TiKV refuses %q", end)
 			require.True(t, len(end) == 1 || bytes.Compare(referenceEncode(end[:len(end)-1]), bound) < 0)

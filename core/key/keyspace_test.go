@@ -83,8 +83,8 @@ var nonKeyFields = []string{
 	"StoreSafeTSRequest.Range",
 }
 
-// visitBytes calls fn for every reachable byte slice, and tells it whether the slice is a user key. If grow is true, it
-// first gives empty slices one element and allocates nil pointers.
+// visitBytes calls fn for every reachable byte slice, and tells fn whether the slice is a user key. If grow is true,
+// visitBytes first gives empty slices one element and allocates nil pointers.
 func visitBytes(v reflect.Value, path string, isKey, grow bool, fn func(path string, v reflect.Value, isKey bool)) {
 	switch v.Kind() {
 	case reflect.Struct:

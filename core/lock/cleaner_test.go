@@ -67,7 +67,7 @@ func TestCleanerRemovesReportedLocks(t *testing.T) {
 	}
 }
 
-// A lock that currently cannot be removed causes the same number of requests however often it is read.
+// A lock that currently cannot be removed causes the same number of requests however often its key is read.
 func TestReadsOfALockedKeyShareItsRemoval(t *testing.T) {
 	costs := map[int]int{}
 	for _, reads := range []int{10, 5000} {
@@ -261,8 +261,8 @@ func TestCleanerDropsUndecidedCheck(t *testing.T) {
 	}
 }
 
-// The report of an unfinished check has no commit_ts. Merging it with a known commit, in either order, must not cause a
-// rollback.
+// The report of an unfinished check has no commit_ts. Merging the report with a known commit, in either order, must not
+// cause a rollback.
 func TestKnownOutcomeReplacesQueuedCheck(t *testing.T) {
 	for _, facts := range [][]ports.Event{
 		{unfinishedCheckEvent(), locksLeftEvent(10, false, "a")},

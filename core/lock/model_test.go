@@ -198,7 +198,7 @@ func runRound(t *rapid.T, p *resolverRunner, s server) {
 	}
 }
 
-// copyEffect returns e with copies of its request and header, which the machine would otherwise overwrite.
+// copyEffect returns e with copies of its request and header, because the machine overwrites the originals.
 func copyEffect(e sm.Effect) sm.Effect {
 	switch req := e.Request.(type) {
 	case *ports.CheckTxnStatusRequest:

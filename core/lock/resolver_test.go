@@ -41,8 +41,8 @@ func (s scenario) run(t testing.TB) *resolverRunner {
 	return p
 }
 
-// The test feeds every event kind in every scenario, with the awaited token and with a stray one. Unlisted events must
-// leave the state unchanged and have no effects.
+// The test feeds every event kind in every scenario, with the awaited token and with a stray token. Unlisted events
+// must leave the state unchanged and have no effects.
 func TestResolverTransitions(t *testing.T) {
 	moves := map[string]map[ports.EventKind]string{
 		"fetching": {

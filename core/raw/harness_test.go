@@ -210,9 +210,9 @@ func keysOf(names ...string) [][]byte {
 	return keys
 }
 
-// checkTransitions plays a script and then feeds every event kind, with the newest token and with a stray one. moves
-// lists the events that the machine handles, and whether it is done afterwards. Other events must change nothing and
-// have no effects.
+// checkTransitions plays a script and then feeds every event kind, with the newest token and with a stray token. moves
+// lists the events that the machine handles, and whether the machine is done afterwards. Other events must change
+// nothing and have no effects.
 func checkTransitions[M sm.Machine](t *testing.T, name string, newMachine func() (M, *smtest.Runner), text string,
 	answer ports.Reply, moves map[ports.EventKind]bool) {
 	t.Helper()

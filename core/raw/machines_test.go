@@ -209,7 +209,7 @@ func TestHugePageLimitIsCapped(t *testing.T) {
 	require.EqualValues(t, largest, r.Effects[0].Request.(*ports.RawScanRequest).Limit)
 }
 
-// Equal outcomes combine to the same outcome, and different ones to Unknown.
+// Equal outcomes combine to the same outcome. Different outcomes combine to Unknown.
 func TestJoinOutcomes(t *testing.T) {
 	all := []Outcome{NotApplied, Applied, Unknown}
 	for _, a := range all {

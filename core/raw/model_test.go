@@ -70,7 +70,7 @@ func (c *fakeCluster) view() smtest.Regions {
 	return v
 }
 
-// serve executes a request, unless its region differs from the one in the header.
+// serve executes a request, unless the current region differs from the region in the request's header.
 func (c *fakeCluster) serve(hdr *ports.Header, req ports.Request) ports.Reply {
 	for i := range c.regions {
 		if c.regions[i].RegionVersion == hdr.Region {
@@ -449,8 +449,8 @@ func TestScanMatchesModel(t *testing.T) {
 	})
 }
 
-// An Applied deletion empties its range, and a NotApplied one deletes nothing. After an Unknown one, the keys before
-// Rest are deleted. Keys outside the range are never deleted.
+// An Applied deletion empties its range, and a NotApplied deletion deletes nothing. After an Unknown deletion, the keys
+// before Rest are deleted. Keys outside the range are never deleted.
 func TestDeleteRangeMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := newFakeCluster()

@@ -13,7 +13,7 @@ import (
 )
 
 // TestTranscripts plays the scripts in testdata/conversations. The commands "get", "batchget", "scan" and "timestamp"
-// each create a machine, and "go on" continues with the previous one.
+// each create a machine, and "go on" continues with the previous machine.
 func TestTranscripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/conversations", func(t *testing.T, path string) {
 		var r *smtest.Runner

@@ -52,7 +52,7 @@ var scenarios = map[string]scenario{
 }
 
 // transitions lists, for each scenario, the events that change the state or cause effects. The test's replies have the
-// wrong command type, which every read must reject, and its Tell events report that the client is closed.
+// wrong command type, which every read must reject, and the test's Tell events report that the client is closed.
 var transitions = map[string]map[ports.EventKind]string{
 	"get":          {ports.EventStart: "reading"},
 	"get sent":     inFlightTransitions("reading", "finished"),
@@ -85,7 +85,7 @@ var transitions = map[string]map[ports.EventKind]string{
 }
 
 // inFlightTransitions returns the transitions of a machine with a request in flight. A reply of the wrong type or a
-// cancel finishes it; a lost request does not.
+// cancel finishes the machine; a lost request does not.
 func inFlightTransitions(lost, ended string) map[ports.EventKind]string {
 	return map[ports.EventKind]string{
 		ports.EventReply: ended, ports.EventLost: lost, ports.EventUnsent: lost, ports.EventCancel: ended,
@@ -127,8 +127,8 @@ func stateOf(m rootMachine) string {
 	return strings.FieldsFunc(m.String(), func(c rune) bool { return strings.ContainsRune(" :;", c) })[1]
 }
 
-// The test feeds every event kind in every scenario, with the awaited token and with a stray one. Unlisted events must
-// change nothing and have no effects.
+// The test feeds every event kind in every scenario, with the awaited token and with a stray token. Unlisted events
+// must change nothing and have no effects.
 func TestTransitions(t *testing.T) {
 	for name, s := range scenarios {
 		for kind := range ports.EventKind(ports.EventKinds) {

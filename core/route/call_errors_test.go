@@ -125,8 +125,8 @@ func TestCyclicLeaderHintsEndInReload(t *testing.T) {
 	require.Greater(t, attempts, leaderAttempts)
 }
 
-// The leader uses up its attempts, and another peer confirms it. It is tried once more, and the region is reloaded when
-// that attempt fails too.
+// The leader uses up its attempts, and another peer confirms that it is the leader. The leader is tried once more, and
+// the region is reloaded when that attempt fails too.
 func TestExhaustedLeaderGetsOneMoreAttempt(t *testing.T) {
 	r, _ := startCall(t)
 	r.Env.Regions = smtest.Regions{smtest.Entry("2:1.1 [a,z) 21@1* 22@2")}
@@ -171,7 +171,7 @@ func startCall(t *testing.T) (*smtest.Runner, *parent) {
 	return r, p
 }
 
-// A call retries after any number of retryable region errors, and fails on the first permanent one.
+// A call retries after any number of retryable region errors, and fails on the first permanent error.
 func TestPermanentRegionErrorFailsTheCall(t *testing.T) {
 	retryable := []ports.RegionFault{
 		{Kind: ports.FaultStaleCommand}, {Kind: ports.FaultMaxTimestampNotSynced}, {Kind: ports.FaultDiskFull},

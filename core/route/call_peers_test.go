@@ -16,7 +16,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// anyPeers draws an entry whose peers are on some of the stores 1 to 5, in any order. A peer's ID equals its store's.
+// anyPeers draws an entry whose peers are on some of the stores 1 to 5, in any order. A peer's ID equals its store's
+// ID.
 func anyPeers(t *rapid.T) *sm.Region {
 	r := &sm.Region{Expiry: ports.Never}
 	for _, id := range rapid.SliceOfNDistinct(rapid.IntRange(1, 5), 1, 5, rapid.ID).Draw(t, "peers") {

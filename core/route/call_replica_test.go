@@ -150,7 +150,8 @@ func TestReplicaReadsHaveShortTimeouts(t *testing.T) {
 	}
 }
 
-// A get that is rejected because of another get's busy threshold in the same batch is retried after a short backoff.
+// A get may be rejected because of the busy threshold of another get in the same batch. The rejected get is retried
+// after a short backoff.
 func TestRejectionForAnotherReadsThresholdIsRetried(t *testing.T) {
 	p := &parent{spec: readSpec()}
 	r := smtest.NewRunner(p)

@@ -118,8 +118,8 @@ func (p *fakePD) find(q *ports.Query) (found []ports.Region) {
 	return found
 }
 
-// A region that PD does not know delays no lookup for other regions. It costs only a few PD queries, however many of
-// its keys are looked up.
+// A region that PD does not know delays no lookup for other regions. The unknown region costs only a few PD queries,
+// however many of its keys are looked up.
 func TestUnknownRegionBlocksNoOther(t *testing.T) {
 	for name, ask := range map[string]func(i int) ports.Ask{
 		"one key each": func(i int) ports.Ask { return ports.Ask{Key: fmt.Appendf(nil, "k0005/%04d", i*7919%1000)} },

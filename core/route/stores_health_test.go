@@ -32,7 +32,7 @@ func TestStalledStoreIncrementsFailEpoch(t *testing.T) {
 	require.True(t, s.isCurrentEpoch(0))
 }
 
-// Unanswered reads in several regions mark a store for all regions, unless it serves a request in between.
+// Unanswered reads in several regions mark a store for all regions, unless the store serves a request in between.
 func TestStoreSilentInSeveralRegionsIsDegraded(t *testing.T) {
 	now := ports.Instant(time.Hour)
 	s := store{entry: &sm.Store{}}

@@ -11,7 +11,7 @@ import (
 )
 
 // TestStoreTableTransitions feeds every event to a store cache in every state. Afterwards each lookup must have a query
-// and a timer pending, and each unhealthy store a probe.
+// and a timer pending, and each unhealthy store must have a probe pending.
 func TestStoreTableTransitions(t *testing.T) {
 	ask := func(b *harness, id ports.StoreID) {
 		b.feed(ports.Event{Kind: ports.EventAsk, Ask: &ports.Ask{Kind: ports.AskStore, Store: id, Deadline: ports.Never}})

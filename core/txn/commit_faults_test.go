@@ -209,7 +209,7 @@ func respond(t *rapid.T, w *fakeCluster, i int) {
 	lost := ports.Event{Kind: ports.EventLost, Tok: p.tok, Cause: ports.Cause{Kind: ports.CauseConnection}}
 	fault := rapid.IntRange(0, 11).Draw(t, "fault")
 	if w.mayBeUnknown && p.canDecide() && rapid.Bool().Draw(t, "refused") {
-		fault = 10 // an error after a lost request must not hide that it may have been applied
+		fault = 10 // an error after a lost request must not hide that the request may have been applied
 	}
 	switch fault {
 	case 10: // TiKV returns a transient Abort error

@@ -211,7 +211,7 @@ func TestChildMachinesKeepMachineContract(t *testing.T) {
 	smtest.Contract(t, &p.c.finisher)
 }
 
-// A reused machine behaves like a new one, whatever state the previous transaction has left in it.
+// A reused machine behaves like a new machine, whatever state the previous transaction has left in it.
 func TestReusedCommitBehavesLikeNew(t *testing.T) {
 	first := params(view(t, "put a 1", "put b 2", "put x 4"))
 	script := "start\nprewritten #1 locked a<p@T10\npresent #3 T5000\nstatus #4 rolledback\nremoved #5\nprewritten #2"
@@ -278,7 +278,7 @@ func (s *stubStore) commitOnce(c *Commit, env *sm.Env, out *sm.Effects, p Params
 	return steps
 }
 
-// Committing one key takes at most 2 allocations in a reused machine, and 12 in a new one.
+// Committing one key takes at most 2 allocations in a reused machine, and 12 in a new machine.
 func TestAllocations(t *testing.T) {
 	p := params(view(t, "put k 1"))
 	r := newRunner(&Commit{})

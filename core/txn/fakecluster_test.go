@@ -39,7 +39,7 @@ type fakeCluster struct {
 	// late are requests that were reported as lost, but arrive later.
 	late []pendingEffect
 	// answers counts how often the caller was unblocked. mayBeUnknown is set if a request that can commit the transaction
-	// was lost, or the caller cancelled during one.
+	// was lost, or the caller cancelled during such a request.
 	answers      int
 	mayBeUnknown bool
 	violation    string
@@ -313,7 +313,7 @@ func (w *fakeCluster) prewrite(r *ports.PrewriteRequest) *ports.PrewriteReply {
 	if errs := w.prewriteErrors(r); len(errs) > 0 {
 		return &ports.PrewriteReply{Errors: errs}
 	}
-	// chosen is the min_commit_ts of new locks, and minCommitTS the highest one among the request's keys.
+	// chosen is the min_commit_ts of new locks, and minCommitTS is the highest min_commit_ts among the request's keys.
 	chosen, minCommitTS := max(r.MinCommitTS, w.maxTS+1), ports.Timestamp(0)
 	fast := r.TryOnePC || r.UseAsyncCommit
 	for _, m := range r.Mutations {
@@ -489,7 +489,7 @@ func (w *fakeCluster) checkTxnStatus(r *ports.CheckTxnStatusRequest) ports.Reply
 	return &ports.CheckTxnStatusReply{Action: ports.ActionTTLExpireRollback}
 }
 
-// resolveExpiredPrimary commits or rolls back the primary, as another client may once its lock has expired.
+// resolveExpiredPrimary commits or rolls back the primary, as another client may once the primary's lock has expired.
 func (w *fakeCluster) resolveExpiredPrimary() {
 	primary := string(w.c.common.primary)
 	if l, ok := w.locks[primary]; ok && l.start == w.c.common.startTS && ts.Expired(l.start, l.ttl, w.timestamp()) {

@@ -63,7 +63,7 @@ func (r *AdminRig) calls(t *testing.T) *pdCalls {
 	}
 }
 
-// send sends a request to PD and returns the reply. It fails the test if there is none.
+// send sends a request to PD and returns the reply. It fails the test if there is no reply.
 func (r *AdminRig) send(t *testing.T, req ports.AdminRequest) *ports.AdminReply {
 	t.Helper()
 	box := newInbox(t, r.Host)

@@ -51,8 +51,8 @@ func (s *sender) send(hdr *ports.Header, req ports.Request, part reflect.Value) 
 	return s.rig.Received()
 }
 
-// checkFields toggles each field of typ twice: once with all other fields zero, and once with all of them set. Some
-// fields matter only together with others, so the store must see at least one of the two changes.
+// checkFields toggles each field of typ twice: once with all other fields zero, and once with all other fields set.
+// Some fields matter only together with others, so the store must see at least one of the two changes.
 func (s *sender) checkFields(typ reflect.Type, send func(reflect.Value) string) {
 	filled := func(f filler) (string, filler) {
 		v := reflect.New(typ)

@@ -6,7 +6,7 @@ import (
 )
 
 // Refusing returns a loopback address that refuses connections. It is the local address of a client socket that stays
-// open until the test ends, so no other program can listen on it.
+// open until the test ends, so no other program can listen on that address.
 func Refusing(t testing.TB) string {
 	t.Helper()
 	server, err := net.Listen("tcp", "127.0.0.1:0")
