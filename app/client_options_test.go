@@ -182,7 +182,7 @@ func TestThrottledCallFailsAtOnce(t *testing.T) {
 	})
 }
 
-// Stores do not know the priority of a keyspace's resource group, so each request carries it.
+// Stores do not know the priority of a keyspace's resource group, so each request carries the priority.
 func TestRequestsHaveThePriorityOfTheirGroup(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, _ *Client) {
 		db, _ := c.openThrottled(t, 100)

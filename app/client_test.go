@@ -271,7 +271,7 @@ func TestClientsOfTwoClustersShareNothing(t *testing.T) {
 	})
 }
 
-// Close waits for a commit whose Commit request hangs, and abandons it when the context ends.
+// Close waits for a commit whose Commit request hangs, and abandons the commit when the context ends.
 func TestCloseDuringCommitIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster()

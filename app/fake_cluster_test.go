@@ -18,8 +18,8 @@ type behavior uint8
 
 const (
 	served behavior = iota
-	// requestLost: the request never arrives. replyLost: it is executed, but its response is lost. unsent: it fails before
-	// it is sent.
+	// With requestLost, the request never arrives. With replyLost, the request is executed but its response is lost. With
+	// unsent, the request fails before it is sent.
 	requestLost
 	replyLost
 	unsent

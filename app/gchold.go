@@ -130,7 +130,7 @@ func (h *Hold) acquireAsync() {
 func (h *Hold) notifyBarrier() {
 	set := &h.client.gcHolds
 	set.machine.Learn(&gc.Need{ID: h.id, TS: h.ts})
-	// send the release again, because the first may have reached the machine before the registration
+	// Send the release again, because an earlier release may have reached the machine before the registration.
 	if set.isReleased(h) {
 		set.machine.Learn(&gc.Leave{ID: h.id, TS: h.ts})
 	}

@@ -226,7 +226,8 @@ func TestCloseWorksAfterPanicOrGoexit(t *testing.T) {
 	}
 }
 
-// brokenContext allows after calls of Err. The next call panics, or calls runtime.Goexit if exit is set.
+// brokenContext is a context whose Err method works for the number of calls in the field after. The next call panics,
+// or calls runtime.Goexit if exit is set.
 type brokenContext struct {
 	context.Context
 	after int

@@ -12,7 +12,7 @@ import (
 )
 
 // A store panics on a timestamp that PD has not reached, so the client must not send a read at such a timestamp. Once
-// PD has reached it, the read succeeds, even if this client did not allocate the timestamp.
+// PD has reached the timestamp, the read succeeds, even if this client did not allocate the timestamp.
 func TestReadAtFutureTimestampIsNotSent(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		reads := map[string]func(ctx context.Context, at ports.Timestamp) error{

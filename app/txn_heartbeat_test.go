@@ -12,8 +12,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A heartbeat sends no request between stop and the cancel event of its machine. The commit would not know about a
-// request that locks the primary again.
+// A heartbeat sends no request between stop and the cancel event of its machine. Otherwise the commit would not know
+// about a request that locks the primary again.
 func TestStoppedHeartbeatSendsNothing(t *testing.T) {
 	for _, stopped := range []bool{false, true} {
 		k := &heartbeatMachine{shared: &heartbeat{locks: &txnLocks{}, holdAt: ports.Never}}

@@ -27,8 +27,8 @@ func TestListeningClockStandsStillInPauses(t *testing.T) {
 	require.Less(t, c.Read(now.Add(time.Hour)).Sub(began), 52*dial.ListenInterval)
 }
 
-// Without a process pause, a limit expires on time. After a pause, the limit's remaining time still applies, but at
-// most one second beyond the deadline.
+// Without a process pause, a limit expires on time. After a pause, the limit's remaining time still applies, but the
+// limit is extended by at most one second beyond its deadline.
 func TestPausesExtendLimits(t *testing.T) {
 	for _, c := range []struct{ limit, pause, runs time.Duration }{
 		{30 * time.Millisecond, 0, 30 * time.Millisecond},

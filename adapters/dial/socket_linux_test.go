@@ -26,7 +26,7 @@ func tcpPair(t *testing.T) (near, far *net.TCPConn) {
 }
 
 // TestSocketsTransferAllBytes writes and reads pieces of all sizes through a kernel buffer that is smaller than many of
-// them.
+// the pieces.
 func TestSocketsTransferAllBytes(t *testing.T) {
 	near, far := tcpPair(t)
 	require.NoError(t, near.SetWriteBuffer(16<<10))

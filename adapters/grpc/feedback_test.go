@@ -11,7 +11,7 @@ import (
 	"github.com/tikvx/tikvx/ports/porttest"
 )
 
-// A store that stays slow is reported every ten seconds, a healthy one once.
+// The score of a store that stays slow is reported every ten seconds. A healthy store's score is reported once.
 func TestLastingScoreIsRepeated(t *testing.T) {
 	for score, want := range map[int32]int{100: 6, 1: 1} {
 		c, _ := newLinkedConn(t, nil)

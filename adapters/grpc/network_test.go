@@ -86,7 +86,7 @@ func newFixture(t *testing.T, cfg grpc.Config) *fixture {
 	n := grpc.New(cfg)
 	t.Cleanup(func() {
 		n.Close()
-		// An alarm of the clock may still be running code of the network.
+		// Close the clock too, because one of its alarms may still be running code of the network.
 		c.Close()
 		networks.Lock()
 		defer networks.Unlock()
@@ -254,7 +254,7 @@ func TestInvalidResponsesFailTheRequest(t *testing.T) {
 }
 
 // TestUnknownCommandEndsAStreamOnce: if a server ends the stream because of an unknown command, the command is not sent
-// on the next stream, where it would make other requests fail.
+// on the next stream, because the command would make other requests fail.
 func TestUnknownCommandEndsAStreamOnce(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, s *store, r *fixture) {
 		requireServed(t, r.send(s.address, get("k"), time.Minute))
@@ -347,7 +347,7 @@ func TestRequestsMayBeAppliedAfterUnknownCommand(t *testing.T) {
 	}
 }
 
-// retryUntilServed sends requests until the store replies to one.
+// retryUntilServed sends requests until the store replies to one of them.
 func (r *fixture) retryUntilServed(address string) {
 	r.t.Helper()
 	for end := time.Now().Add(20 * time.Second); ; {

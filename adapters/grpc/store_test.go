@@ -69,7 +69,7 @@ type store struct {
 	clogged bool
 	// lastRequest is the command type and the encoded body of the last executed request.
 	lastRequest string
-	// executed, when set, receives a value for each executed request, unless it is full.
+	// executed, when set, receives a value for each executed request, unless the channel is full.
 	executed chan<- struct{}
 }
 

@@ -16,7 +16,8 @@ import (
 	"github.com/tikvx/tikvx/ports/porttest"
 )
 
-// net/http keeps dialing after a request is cancelled, unless its transport is told to stop.
+// net/http keeps dialing after a request is cancelled, unless its transport is told to stop. The dial must end when the
+// call ends.
 func TestDialForKeyspaceCreationEndsWithTheCall(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, n *network) {
 		var hang atomic.Bool

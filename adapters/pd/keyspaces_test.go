@@ -59,7 +59,8 @@ func TestKeyspacesAreListedInPages(t *testing.T) {
 	require.Equal(t, all, reply.Keyspaces)
 }
 
-// PD responds to a keyspace creation only after splitting its regions, which it waits for up to 30 s.
+// PD responds to a keyspace creation only after splitting the keyspace's regions. PD waits up to 30 s for the split,
+// and the call must not time out meanwhile.
 func TestSlowKeyspaceCreationSucceeds(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, n *network) {
 		r := n.open(t, n.pd(t))

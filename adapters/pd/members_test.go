@@ -55,7 +55,7 @@ func TestStoppedPDIsReportedWithAddress(t *testing.T) {
 		r.requireServed(r.requestAll(time.Minute))
 		delete(n.listeners, p.address)
 		p.stop()
-		for box := r.requestAll(5 * time.Second); len(box) < cap(box); { // these may fail with the old connection
+		for box := r.requestAll(5 * time.Second); len(box) < cap(box); { // these requests may fail with the old connection
 			time.Sleep(time.Second)
 		}
 		box := r.requestAll(5 * time.Second)

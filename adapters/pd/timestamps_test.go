@@ -209,7 +209,7 @@ type timestampService struct {
 	tsopb.UnimplementedTSOServer
 	pd      *fakePD
 	address string
-	// keyspaces receives the keyspace of each request, unless it is full.
+	// keyspaces receives the keyspace of each request, unless the channel is full.
 	keyspaces chan uint32
 }
 
@@ -365,8 +365,8 @@ type sinkFunc func(ports.Event)
 // Post implements [ports.Sink].
 func (f sinkFunc) Post(ev ports.Event) { f(ev) }
 
-// The timer fires between a response and the next request, to which the leader does not respond. The call must get its
-// timestamp from the new leader, long before its deadline.
+// The timer fires between a response and the next request. The leader does not respond to that request. The call must
+// get its timestamp from the new leader, long before its deadline.
 func TestTimerIsRearmedForNextRequest(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, n *network) {
 		first, second := n.pair(t)

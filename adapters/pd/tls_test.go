@@ -17,7 +17,7 @@ import (
 	"github.com/tikvx/tikvx/tests/support/certs"
 )
 
-// Connections are encrypted if a CA is set. The client presents a certificate if it has one.
+// Connections are encrypted if a CA is set. The client presents a certificate if a certificate is configured.
 func TestConnectionsUseConfiguredTLS(t *testing.T) {
 	authority := certs.New(t)
 	files := certs.In(t.TempDir())

@@ -136,6 +136,7 @@ func TestCommitsAreCountedByMode(t *testing.T) {
 }
 
 // A Prometheus server sets the labels "job" and "instance" itself, and would rename a metric's label of the same name.
+// No metric may therefore use these labels.
 func TestNoMetricHasAJobLabel(t *testing.T) {
 	descriptions := make(chan *prometheus.Desc, 100)
 	metrics.New().Describe(descriptions)

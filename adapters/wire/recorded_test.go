@@ -24,8 +24,8 @@ var rewrite = flag.Bool("rewrite", false, "record the messages in testdata again
 //	what it is
 //	  bytes  the message as kvproto's own code has encoded it
 //	  proto  its fields by kvproto's names
-//	  ports  what the decoder makes of it
-//	  again  what becomes of that when it is encoded, if these are not the same bytes
+//	  ports  the decoded message
+//	  again  the decoded message encoded again, if the bytes differ
 const recordedFile = "testdata/messages.txt"
 
 // recording is one message in recordedFile.

@@ -56,8 +56,8 @@ func TestBatchedGetTimeCountsAsQueued(t *testing.T) {
 	require.Equal(t, ports.Expense{Queued: 64e6}, e)
 }
 
-// Resource groups are charged for the bytes that a store reports. One absurd number would use up their tokens for
-// years.
+// Resource groups are charged for the bytes that a store reports. An absurd number must be ignored, because it would
+// use up a group's tokens for years.
 func TestAbsurdExpensesAreIgnored(t *testing.T) {
 	for _, n := range []uint64{1 << 50, 1 << 63, 1<<64 - 1} {
 		var e ports.Expense

@@ -137,7 +137,7 @@ func TestAnomaliesAreClassified(t *testing.T) {
 	}
 }
 
-// A read in one record is checked against the writes in another.
+// A read in one record is checked against the writes in another record.
 func TestRecordsAreJoined(t *testing.T) {
 	report := check(t, "open 1; read 21 a=1; end", twoCommits+"end")
 	require.Equal(t, 1, report.Anomalies)

@@ -7,7 +7,7 @@ import (
 )
 
 // A client that started before the last line of an unclosed record ran concurrently with that record's client, so its
-// start does not bound the gap.
+// start does not end the gap, the interval in which unrecorded writes may have happened.
 func TestConcurrentClientDoesNotBoundGap(t *testing.T) {
 	const killed = "open 5; write 10 a=1; commit 10 11; write 20 a=2; commit 20 21"
 	for _, began := range []string{"1", "5", "15", "20"} {

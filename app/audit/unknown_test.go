@@ -10,7 +10,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A read is compared with every write of unknown outcome that it may see, and with only a few others.
+// A read is compared with every write of unknown outcome that it may see, and with only a few other writes.
 func TestReadIsComparedWithFewUnknownWrites(t *testing.T) {
 	const n = 500
 	a := checker{keys: map[uint64]*keyState{}}

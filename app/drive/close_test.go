@@ -235,7 +235,7 @@ type panickingStringer struct{ sm.Machine }
 
 func (panickingStringer) String() string { panic("no words") }
 
-// A table that has panicked is unreliable, so current and new operations fail.
+// A shared table, such as the region cache, that has panicked is unreliable, so current and new operations fail.
 func TestPanicInTableFailsAllOperations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, f, _ := startWithPanic(&panicVisitor{machine: "route.StoreTable", kind: ports.EventLearn})

@@ -182,7 +182,7 @@ func runWorkload(t *testing.T, seed uint64) string {
 	return w.trace.String()
 }
 
-// On a direct host, equal seeds give identical traces.
+// With Host.Direct, equal seeds give identical traces.
 func TestDirectIsDeterministic(t *testing.T) {
 	first := runWorkload(t, 7)
 	require.Contains(t, first, "route.RegionTable")

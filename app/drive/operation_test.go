@@ -71,7 +71,7 @@ func TestCancelFollowsPostedEvents(t *testing.T) {
 	})
 }
 
-// A state machine that ignores EventCancel does not get a second one, and its caller keeps waiting.
+// A state machine that ignores EventCancel does not get a second EventCancel, and its caller keeps waiting.
 func TestCancelIsDeliveredOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, f := startDriver(nil)

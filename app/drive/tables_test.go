@@ -144,8 +144,8 @@ func TestUnusedRegionIsEvicted(t *testing.T) {
 	})
 }
 
-// The low-resolution timestamp is refreshed periodically. A reported timestamp updates it only if it is newer and the
-// last update is not recent.
+// The low-resolution timestamp is refreshed periodically. A reported timestamp replaces it only if the reported
+// timestamp is newer and the last update is not recent.
 func TestLowResolutionTimestampAdvances(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, f := startDriver(nil)
