@@ -74,11 +74,11 @@ func (d *demand) usageRate() float64 { return max(d.avgUsage, d.recentUsage) }
 // measure updates the moving average. It is called every second.
 func (d *demand) measure() { d.avgUsage, d.recentUsage = (d.avgUsage+d.recentUsage)/2, 0 }
 
-// scarce reports whether PD granted fewer tokens than requested, ignoring rounding.
-func (d *demand) scarce() bool { return d.granted < d.requested*0.999 }
+// isUndersupplied reports whether PD granted fewer tokens than requested, ignoring rounding.
+func (d *demand) isUndersupplied() bool { return d.granted < d.requested*0.999 }
 
-// paced reports whether token requests must be at least requestInterval apart.
-func (d *demand) paced() bool { return d.lent || d.scarce() }
+// isPaced reports whether token requests must be at least requestInterval apart.
+func (d *demand) isPaced() bool { return d.lent || d.isUndersupplied() }
 
 func (d *demand) onGrant(g *ports.TokenGrant) {
 	d.granted, d.lent, d.hasSlot = g.Units, g.Over >= Period, d.requested > 0
@@ -112,7 +112,7 @@ func (p *group) tokensToRequest(now ports.Instant) float64 {
 		return 0
 	}
 	queued, supply := p.queued(), p.supply(now)
-	if p.starved && p.scarce() {
+	if p.starved && p.isUndersupplied() {
 		// All clients that are short of tokens request the same amount, regardless of their queues. The amount is at least
 		// one second of the group's fill rate, so that a small share grows quickly.
 		return max(max(surplusFactor*p.granted, p.quota.FillRate)-max(p.tokens-queued-p.rejected, 0), 0)
@@ -124,16 +124,16 @@ func (p *group) tokensToRequest(now ports.Instant) float64 {
 	return max(units+queued-supply, 0)
 }
 
-// ramping reports whether the next token request may ignore requestInterval. Such early requests are few: each must be
-// larger than the previous request, while incoming tokens make the next request smaller.
-func (p *group) ramping(now ports.Instant) bool {
-	return !p.scarce() && len(p.queue) > 0 && p.tokensToRequest(now) > p.requested
+// isRampingUp reports whether the next token request may ignore requestInterval. Such early requests are few: each must
+// be larger than the previous request, while incoming tokens make the next request smaller.
+func (p *group) isRampingUp(now ports.Instant) bool {
+	return !p.isUndersupplied() && len(p.queue) > 0 && p.tokensToRequest(now) > p.requested
 }
 
 // rateIsStable reports whether no imminent PD response can change the rate at which tokens arrive.
 func (p *group) rateIsStable(now ports.Instant) bool {
 	return p.request == 0 && p.state == groupLimited && !p.settingsDue(now) &&
-		(p.degraded || p.paced() && now < p.requestedAt.Add(requestInterval) && !p.ramping(now))
+		(p.degraded || p.isPaced() && now < p.requestedAt.Add(requestInterval) && !p.isRampingUp(now))
 }
 
 // tokensDue reports whether a token request, which also reports consumption, is due now.
@@ -148,20 +148,20 @@ func (p *group) tokensDue(now ports.Instant) bool {
 		return (p.hasSlot || unreported) && since >= Period
 	case p.degraded && since < retryDelay:
 		return false
-	case p.paced() && since < requestInterval:
-		return since >= rampTime && p.ramping(now)
+	case p.isPaced() && since < requestInterval:
+		return since >= rampTime && p.isRampingUp(now)
 	}
-	return p.starved && p.paced() || p.supply(now) < p.queued()+p.usageRate()*requestAhead.Seconds() ||
+	return p.starved && p.isPaced() || p.supply(now) < p.queued()+p.usageRate()*requestAhead.Seconds() ||
 		(unreported || p.degraded) && since >= Period
 }
 
 // nextRequest returns when a starved client's next token request is due, or Never. Other requests can wait for the next
 // sweep.
 func (p *group) nextRequest(now ports.Instant) ports.Instant {
-	if p.request != 0 || p.state != groupLimited || !p.starved || !p.paced() {
+	if p.request != 0 || p.state != groupLimited || !p.starved || !p.isPaced() {
 		return ports.Never
 	}
-	if at := p.requestedAt.Add(rampTime); now < at && p.ramping(now) {
+	if at := p.requestedAt.Add(rampTime); now < at && p.isRampingUp(now) {
 		return at
 	}
 	if at := p.requestedAt.Add(requestInterval); now < at {

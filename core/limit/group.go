@@ -182,7 +182,7 @@ func (p *group) timeToAccrue(now ports.Instant, units float64) time.Duration {
 	seconds, rate := 0.0, p.rate
 	if pending := p.pendingTokens(now); units > pending {
 		seconds, units, rate = max(p.trickleEnd.Sub(now).Seconds(), 0), units-pending, p.degradedRate()
-		if p.scarce() && !p.degraded { // expect a similar grant every requestInterval
+		if p.isUndersupplied() && !p.degraded { // expect a similar grant every requestInterval
 			rate = max(rate, min(p.granted/requestInterval.Seconds(), p.quota.FillRate))
 		}
 	}

@@ -25,10 +25,10 @@ type Inquiry struct {
 	primary  []byte `fp:"shared"`
 	deadline ports.Instant
 	// abort rolls the transaction back if it is still alive.
-	abort     bool
-	fetch     ts.Fetch
-	check     statusCheck
-	safePoint gc.Check
+	abort          bool
+	fetch          ts.Fetch
+	check          statusCheck
+	safePointCheck gc.Check
 	// gen is the generation of the awaited timer.
 	gen      uint32
 	commitTS ports.Timestamp
@@ -115,7 +115,7 @@ func (q *Inquiry) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case inquiryVerifying:
 		if cancelled || hop == hopSafePoint {
 			env.Enter(hopSafePoint)
-			q.safePoint.Step(env, ev, out)
+			q.safePointCheck.Step(env, ev, out)
 			env.Leave()
 			q.afterSafePoint(cancelled, out)
 		}
@@ -169,7 +169,7 @@ func (q *Inquiry) afterCheck(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	case v.kind == statusRolledBack:
 		q.state = inquiryVerifying
 		env.Enter(hopSafePoint)
-		q.safePoint.StartAnew(env, q.startTS, q.deadline, out)
+		q.safePointCheck.StartAnew(env, q.startTS, q.deadline, out)
 		env.Leave()
 		q.afterSafePoint(false, out)
 	default:
@@ -186,7 +186,7 @@ func (q *Inquiry) wait(env *sm.Env, now ports.Instant, remaining time.Duration, 
 }
 
 func (q *Inquiry) afterSafePoint(cancelled bool, out *sm.Effects) {
-	if f := q.safePoint.Failure(); q.safePoint.Done() || cancelled {
+	if f := q.safePointCheck.Failure(); q.safePointCheck.Done() || cancelled {
 		q.finish(f, out)
 	}
 }
@@ -218,7 +218,7 @@ func (q *Inquiry) Fingerprint(h *sm.Hash) {
 	h.Bool(q.abort)
 	q.fetch.Fingerprint(h)
 	q.check.Fingerprint(h)
-	q.safePoint.Fingerprint(h)
+	q.safePointCheck.Fingerprint(h)
 	h.Uint(uint64(q.gen))
 	h.TS(q.commitTS)
 	q.failure.Fingerprint(h)
@@ -231,7 +231,7 @@ func (q *Inquiry) String() string {
 	case inquiryAsking:
 		text += ": " + q.check.String()
 	case inquiryVerifying:
-		text += ": " + q.safePoint.String()
+		text += ": " + q.safePointCheck.String()
 	case inquiryIdle, inquiryFetching, inquiryWaiting, inquiryFinished:
 	}
 	return text

@@ -19,10 +19,10 @@ import (
 // start_ts, a committed transaction can look rolled back, because its commit records may be gone. GC has resolved the
 // transaction's locks by then, so the machine does nothing. A TxnResolver is not safe for concurrent use.
 type TxnResolver struct {
-	state     txnResolverState
-	params    TxnResolverParams
-	safePoint gc.Check
-	resolver  Resolver
+	state          txnResolverState
+	params         TxnResolverParams
+	safePointCheck gc.Check
+	resolver       Resolver
 	// gen is the generation of the awaited timer.
 	gen uint32
 }
@@ -75,7 +75,7 @@ func (t *TxnResolver) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		t.checkSafePoint(env, ev.Now, out)
 	case t.state == txnResolverChecking && env.Hop(ev) == hopSafePoint:
 		env.Enter(hopSafePoint)
-		t.safePoint.Step(env, ev, out)
+		t.safePointCheck.Step(env, ev, out)
 		env.Leave()
 		t.afterCheck(env, ev.Now, out)
 	case t.state == txnResolverResolving && env.Hop(ev) == hopResolving:
@@ -90,14 +90,14 @@ func (t *TxnResolver) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 func (t *TxnResolver) checkSafePoint(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	t.state = txnResolverChecking
 	env.Enter(hopSafePoint)
-	t.safePoint.Start(env, now, t.params.StartTS, t.params.Deadline, out)
+	t.safePointCheck.Start(env, now, t.params.StartTS, t.params.Deadline, out)
 	env.Leave()
 	t.afterCheck(env, now, out)
 }
 
 func (t *TxnResolver) afterCheck(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	switch f := t.safePoint.Failure(); {
-	case !t.safePoint.Done():
+	switch f := t.safePointCheck.Failure(); {
+	case !t.safePointCheck.Done():
 	case f.Failed():
 		t.state = txnResolverFinished
 	default:
@@ -156,7 +156,7 @@ func (t *TxnResolver) Fingerprint(h *sm.Hash) {
 	h.Keys(t.params.Keys)
 	h.Attributes(&t.params.Attributes)
 	h.Instant(t.params.Deadline)
-	t.safePoint.Fingerprint(h)
+	t.safePointCheck.Fingerprint(h)
 	t.resolver.Fingerprint(h)
 	h.Gen(t.gen)
 }

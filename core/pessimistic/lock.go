@@ -95,7 +95,7 @@ func (s *Session) Lock(keys [][]byte, o LockOptions, writes *buffer.Buffer) Acti
 		w := s.newTarget(key, o.Values, writes)
 		_, state := writes.Get(key)
 		w.requested = true
-		w.shared = o.Shared && state == buffer.Absent && s.locks.sharable(key)
+		w.shared = o.Shared && state == buffer.Absent && s.locks.isSharable(key)
 		c.targets, exclusive = append(c.targets, w), exclusive || !w.shared
 	}
 	if o.Shared && !exclusive && len(keys) > 0 { // a shared lock cannot be the primary

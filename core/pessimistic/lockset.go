@@ -96,9 +96,9 @@ func (l *lockSet) state(key []byte) lockState {
 	return unlocked
 }
 
-// sharable reports whether a key may get a shared lock. A former primary may not: a rollback of that key leaves shared
-// locks in place, so the commit would not notice the rollback.
-func (l *lockSet) sharable(key []byte) bool {
+// isSharable reports whether a key may get a shared lock. A former primary may not: a rollback of that key leaves
+// shared locks in place, so the commit would not notice the rollback.
+func (l *lockSet) isSharable(key []byte) bool {
 	k := l.keys[string(key)]
 	return k == nil || k.shared || k.state == unlocked && k.history == neverPrimary
 }

@@ -293,10 +293,10 @@ func (c *Call) onCancel(env *sm.Env, now ports.Instant, out *sm.Effects) {
 
 // onAbandoned counts a cancelled in-flight attempt against its peer, unless the peer had too little time to respond.
 func (c *Call) onAbandoned(now ports.Instant, out *sm.Effects) {
-	if now < c.spec.Deadline && now.Sub(c.sentAt) < minUnansweredTime || !c.overdue(now) {
+	if now < c.spec.Deadline && now.Sub(c.sentAt) < minUnansweredTime || !c.isOverdue(now) {
 		return
 	}
-	if c.replaceable() {
+	if c.hasFallbackPeer() {
 		c.reportSilent(c.target, c.endpoint.Store, out)
 	}
 	c.reportStalled(out)

@@ -126,8 +126,8 @@ func (c *Call) onRegionError(env *sm.Env, now ports.Instant, f *ports.RegionFaul
 // timeout, it proves that the store is up.
 func (c *Call) onSnapshotTimeout(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	c.editState(c.target).failed = true
-	if now.Sub(c.sentAt) >= minUnansweredTime && c.overdue(now) {
-		if c.replaceable() {
+	if now.Sub(c.sentAt) >= minUnansweredTime && c.isOverdue(now) {
+		if c.hasFallbackPeer() {
 			c.reportSilent(c.target, 0, out)
 		}
 		c.reportStalled(out)
@@ -337,7 +337,7 @@ func (c *Call) onBusy(env *sm.Env, now ports.Instant, f *ports.RegionFault, out 
 	t.retryAt = now.Add(demanded)
 	if f.Wait > 0 {
 		reportFact(ports.Fact{Kind: ports.FactStoreBusy, Store: c.endpoint.Store, Wait: f.Wait}, out)
-	} else if c.replaceable() {
+	} else if c.hasFallbackPeer() {
 		reportFact(ports.Fact{Kind: ports.FactStoreBusy, Store: c.endpoint.Store, Wait: busyTime}, out)
 	}
 	if f.Wait == 0 && c.target == c.leader {
@@ -361,7 +361,7 @@ func (c *Call) onStoreNotMatch(env *sm.Env, now ports.Instant, out *sm.Effects) 
 
 // onUnanswered handles Lost and Unsent. It reports the store to the store cache and tries the next peer immediately.
 func (c *Call) onUnanswered(env *sm.Env, now ports.Instant, cause ports.Cause, out *sm.Effects) {
-	if cause.Kind == ports.CauseTimeout && (now >= c.spec.Deadline && !c.overdue(now) || c.processPaused(now)) {
+	if cause.Kind == ports.CauseTimeout && (now >= c.spec.Deadline && !c.isOverdue(now) || c.processPaused(now)) {
 		c.record(ports.FaultNone, cause) // this timeout is no evidence against the peer
 		c.route(env, now, out)
 		return
@@ -382,7 +382,7 @@ func (c *Call) onUnanswered(env *sm.Env, now ports.Instant, cause ports.Cause, o
 		}
 		c.preferLeader() // the store does not serve key reads, like TiFlash
 	case ports.CauseTimeout:
-		if c.replaceable() {
+		if c.hasFallbackPeer() {
 			c.reportSilent(c.target, c.endpoint.Store, out)
 		}
 		c.reportStalled(out)

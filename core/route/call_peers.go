@@ -91,7 +91,7 @@ func statusOf(s *sm.Store) storeStatus {
 		return unresolved
 	case s.State == ports.StoreTombstone || s.Address == "":
 		return removed
-	case forwarded(s):
+	case isForwarded(s):
 		return reachable
 	}
 	switch s.Liveness {
@@ -241,7 +241,7 @@ func (c *Call) untriedFollower(env *sm.Env, now ports.Instant) int {
 
 // isDegraded reports whether a store is slow, busy, or reachable only through a proxy.
 func isDegraded(s *sm.Store, now ports.Instant) bool {
-	return s != nil && (s.SlowUntil > now || s.BusyUntil > now || forwarded(s))
+	return s != nil && (s.SlowUntil > now || s.BusyUntil > now || isForwarded(s))
 }
 
 // unreachablePeer returns a peer on a store that is not known to be healthy, or -1 if none is worth trying. While other

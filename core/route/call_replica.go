@@ -88,12 +88,12 @@ func (c *Call) chooseReplica(env *sm.Env, now ports.Instant) (int, accessMode) {
 	return best, mode
 }
 
-// replaceable reports whether another peer can serve the read if the target does not.
-func (c *Call) replaceable() bool { return c.mode != asLeader || c.hasAlternatives }
+// hasFallbackPeer reports whether another peer can serve the read if the target does not.
+func (c *Call) hasFallbackPeer() bool { return c.mode != asLeader || c.hasAlternatives }
 
 // replicaTimeout returns the timeout of a read attempt at peer i, or 0 if only the leader can serve the request.
 func (c *Call) replicaTimeout(i int) time.Duration {
-	if !c.replaceable() {
+	if !c.hasFallbackPeer() {
 		return 0
 	}
 	limit := replicaTime << min(c.round.count, 6)
@@ -231,7 +231,7 @@ func (c *Call) expectedDelay(s *sm.Store, now ports.Instant, i int, selected boo
 	switch {
 	case silent(c.region, i, now) || s != nil && s.SlowUntil > now:
 		return max(wait, replicaTime)
-	case !selected || s != nil && forwarded(s):
+	case !selected || s != nil && isForwarded(s):
 		return max(wait, time.Millisecond)
 	}
 	return wait

@@ -203,7 +203,7 @@ func (t *RegionTable) sweepChunk(env *sm.Env, now ports.Instant, chunk int) {
 			t.drop(at)
 			continue
 		}
-		if !t.takeAccessBit(old.Slot) || !renewable(env, old) {
+		if !t.takeAccessBit(old.Slot) || !isRenewable(env, old) {
 			continue
 		}
 		// Avoid copying an entry that still has its full TTL.
@@ -227,16 +227,16 @@ func (t *RegionTable) takeAccessBit(slot uint32) bool {
 	return true
 }
 
-// renewable reports whether use extends an entry's TTL. The TTL is not extended if the leader has failed or not served
-// a call, or if a peer is down or on an unhealthy store. Such an entry must expire, or a hot region would never get its
-// replacement peers.
-func renewable(env *sm.Env, r *sm.Region) bool {
+// isRenewable reports whether use extends an entry's TTL. The TTL is not extended if the leader has failed or not
+// served a call, or if a peer is down or on an unhealthy store. Such an entry must expire, or a hot region would never
+// get its replacement peers.
+func isRenewable(env *sm.Env, r *sm.Region) bool {
 	if len(r.Down) > 0 || unserved(r, r.Leading) {
 		return false
 	}
 	for i := range r.Peers {
 		s := env.Stores.Store(r.Peers[i].Store)
-		if s != nil && (s.Liveness != sm.Reachable && !forwarded(s) || i == r.Leading && s.FailEpoch != r.FailEpoch) {
+		if s != nil && (s.Liveness != sm.Reachable && !isForwarded(s) || i == r.Leading && s.FailEpoch != r.FailEpoch) {
 			return false
 		}
 	}

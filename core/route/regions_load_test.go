@@ -38,8 +38,8 @@ func newFakePD(regions []ports.Region) *fakePD {
 	return &fakePD{harness: newHarness(table), table: table, regions: regions, results: map[uint64]ports.CauseKind{}}
 }
 
-// cells returns n adjacent regions, which start at the keys "k0000", "k0001", and so on.
-func cells(n int) (regions []ports.Region) {
+// adjacentRegions returns n adjacent regions, which start at the keys "k0000", "k0001", and so on.
+func adjacentRegions(n int) (regions []ports.Region) {
 	for i := range n {
 		regions = append(regions, ports.Region{
 			RegionVersion: ports.RegionVersion{ID: ports.RegionID(i + 1), Epoch: ports.Epoch{ConfVer: 1, Version: 1}},
@@ -128,7 +128,7 @@ func TestUnknownRegionBlocksNoOther(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newFakePD(slices.Delete(cells(10), 5, 6))
+			p := newFakePD(slices.Delete(adjacentRegions(10), 5, 6))
 			for i := range 1000 {
 				p.ask(i, ask(i))
 			}
@@ -144,7 +144,7 @@ func TestUnknownRegionBlocksNoOther(t *testing.T) {
 			}
 			require.Len(t, p.results, 1)
 			require.Less(t, p.queries, 100)
-			p.regions = cells(10)
+			p.regions = adjacentRegions(10)
 			for len(p.results) < 1001 {
 				p.advance()
 			}
@@ -155,7 +155,7 @@ func TestUnknownRegionBlocksNoOther(t *testing.T) {
 
 // Lookups that need a region version that PD does not have yet share one load, and delay no lookup for other regions.
 func TestStaleRegionBlocksNoOther(t *testing.T) {
-	p := newFakePD(cells(10))
+	p := newFakePD(adjacentRegions(10))
 	for i := range 1000 {
 		p.ask(i, ports.Ask{Key: fmt.Appendf(nil, "k0005/%04d", i*7919%1000), Newer: p.regions[5].RegionVersion})
 	}
@@ -176,7 +176,7 @@ func TestStaleRegionBlocksNoOther(t *testing.T) {
 // The work per lookup does not depend on the number of pending lookups.
 func TestColdCacheVisitsEachLookupAFewTimes(t *testing.T) {
 	for _, n := range []int{500, 5000} {
-		p := newFakePD(cells(n))
+		p := newFakePD(adjacentRegions(n))
 		for i := range n {
 			p.ask(i, ports.Ask{Key: fmt.Appendf(nil, "k%04d", i*7919%n)})
 		}
@@ -191,10 +191,10 @@ func TestColdCacheVisitsEachLookupAFewTimes(t *testing.T) {
 // succeed once PD has every region.
 func TestLookupsSucceedOncePDHasAllRegions(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		all := cells(12)
+		all := adjacentRegions(12)
 		p := newFakePD(nil)
 		if rapid.Bool().Draw(t, "follower") {
-			p.outdated = cells(rapid.IntRange(1, 12).Draw(t, "known to the follower"))
+			p.outdated = adjacentRegions(rapid.IntRange(1, 12).Draw(t, "known to the follower"))
 		}
 		p.env.Knobs.RegionsPerLoad = rapid.IntRange(1, 4).Draw(t, "regions per load")
 		name := func() []byte {

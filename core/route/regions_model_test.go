@@ -98,14 +98,14 @@ func (m *cellModel) step() {
 	case 4:
 		m.views = append(m.views, cellView{m.table.View(), m.snapshot(), m.now})
 	default:
-		from := rapid.OneOf(rapid.IntRange(0, len(m.cells)-1), rapid.SampledFrom(m.borders())).Draw(m.t, "from")
+		from := rapid.OneOf(rapid.IntRange(0, len(m.cells)-1), rapid.SampledFrom(m.chunkBorderCells())).Draw(m.t, "from")
 		size := rapid.IntRange(1, min(len(m.cells)-from, rapid.SampledFrom([]int{1, 3, len(m.cells)}).Draw(m.t, "most")))
 		m.insert(from, from+size.Draw(m.t, "size"), m.anyVersion(), rapid.Uint64Range(0, 2).Draw(m.t, "store"))
 	}
 }
 
-// borders returns the cells around the chunk boundaries of the initial cache.
-func (m *cellModel) borders() []int {
+// chunkBorderCells returns the cells around the chunk boundaries of the initial cache.
+func (m *cellModel) chunkBorderCells() []int {
 	list := []int{0}
 	for i := 2 * chunkSize; i < len(m.cells)-1; i += 2 * chunkSize {
 		list = append(list, i-1, i, i+1)

@@ -144,7 +144,7 @@ func (t *StoreTable) onAsk(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 
 // wake wakes the calls that are backing off for a store, if the store is reachable.
 func (t *StoreTable) wake(now ports.Instant, s *store, out *sm.Effects) {
-	if s.entry.Liveness == sm.Reachable || forwarded(s.entry) {
+	if s.entry.Liveness == sm.Reachable || isForwarded(s.entry) {
 		t.sleepers.wake(s.entry.ID, now, out)
 	}
 }

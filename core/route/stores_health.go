@@ -37,7 +37,7 @@ type stall struct {
 func (s *store) onStalled(now ports.Instant, region ports.RegionID) {
 	q, e := &s.stall, *s.entry
 	switch {
-	case e.Liveness != sm.Reachable && !forwarded(&e), e.Stalled > 0 && q.region == region:
+	case e.Liveness != sm.Reachable && !isForwarded(&e), e.Stalled > 0 && q.region == region:
 		return
 	case e.Stalled == 0:
 		q.due = max(q.due, now.Add(stallTime))

@@ -43,8 +43,8 @@ type proxyProbe struct {
 	via ports.Endpoint
 }
 
-// forwarded reports whether requests to a store go through a proxy.
-func forwarded(s *sm.Store) bool { return s.Via.Store != 0 }
+// isForwarded reports whether requests to a store go through a proxy.
+func isForwarded(s *sm.Store) bool { return s.Via.Store != 0 }
 
 // onUnserved probes a store whose peer failed to serve a call; the store stays in use meanwhile. Calls with short
 // deadlines end before the network declares a store hung, so nothing else would start a proxy search for them.
@@ -63,7 +63,7 @@ func (t *StoreTable) checkProxy(env *sm.Env, now ports.Instant, s *store, cause 
 	case cause != ports.CauseTimeout && cause != ports.CauseConnection && cause != ports.CauseHung:
 		s.dropProxy()
 	case p.probes != [proxyProbes]proxyProbe{}:
-	case forwarded(s.entry):
+	case isForwarded(s.entry):
 		p.probes[0] = s.probeVia(env, now, s.entry.Via, out)
 	case p.searches < eagerSearches || s.failures%searchPeriod == 0:
 		t.searchProxy(env, now, s, out)
@@ -91,7 +91,7 @@ func (t *StoreTable) searchProxy(env *sm.Env, now ports.Instant, s *store, out *
 // canForward reports whether the store may be the proxy of another store.
 func (s *store) canForward() bool {
 	e := s.entry
-	return s.resolved && statusOf(e) == reachable && !forwarded(e) && !slices.ContainsFunc(e.Labels, Columnar)
+	return s.resolved && statusOf(e) == reachable && !isForwarded(e) && !slices.ContainsFunc(e.Labels, Columnar)
 }
 
 func (s *store) probeVia(env *sm.Env, now ports.Instant, via ports.Endpoint, out *sm.Effects) proxyProbe {

@@ -178,7 +178,7 @@ func (s *store) onUnreachable(env *sm.Env, now ports.Instant, cause ports.CauseK
 func (s *store) probeAgain(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	s.probeTimer = 0
 	s.sendProbe(env, now, out)
-	if s.failures%probesPerResolve == 0 && s.query == 0 && !forwarded(s.entry) {
+	if s.failures%probesPerResolve == 0 && s.query == 0 && !isForwarded(s.entry) {
 		s.resolve(env, now, out)
 	}
 }
@@ -242,7 +242,7 @@ type probeBackoff struct {
 // scheduleProbe arms the timer for the next probe after a failed one. The interval is measured from last.
 func (s *store) scheduleProbe(env *sm.Env, last ports.Instant, out *sm.Effects) {
 	d := &s.probeBackoff
-	if forwarded(s.entry) {
+	if isForwarded(s.entry) {
 		d.probes = 0
 	}
 	d.probes = min(d.probes+1, steadyProbes+dormantDoublings)

@@ -35,12 +35,12 @@ import (
 // transaction may already be committed, it gets Unknown. See the package comment. Not safe for concurrent use.
 type Commit struct {
 	commitData
-	prewrite  prewrite
-	fetch     ts.Fetch
-	safePoint gc.Check
-	primary   primaryCommit
-	finisher  keyFinisher
-	heartbeat heartbeat
+	prewrite       prewrite
+	fetch          ts.Fetch
+	safePointCheck gc.Check
+	primary        primaryCommit
+	finisher       keyFinisher
+	heartbeat      heartbeat
 	// rangeFinisher commits or rolls back the locks of a pipelined transaction.
 	rangeFinisher rangeFinisher
 	// flushed is a copy of [Params].Flushed, or the zero value if that is nil.
@@ -216,7 +216,7 @@ func (c *Commit) reset() {
 	c.commitData = commitData{}
 	c.prewrite.reset()
 	c.fetch = ts.Fetch{}
-	c.safePoint = gc.Check{}
+	c.safePointCheck = gc.Check{}
 	c.primary.reset()
 	c.finisher.reset()
 	c.heartbeat.reset()
@@ -326,9 +326,9 @@ func (c *Commit) onCancel(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		c.prewrite.cancel(env, ev, out)
 		c.abort(env, ev.Now, c.prewrite.failure.Get(), out)
 	case commitVerifying:
-		c.answerUnknown(c.safePoint.Failure(), out)
+		c.answerUnknown(c.safePointCheck.Failure(), out)
 	case commitPreparing, commitFetching:
-		failure := c.safePoint.Failure()
+		failure := c.safePointCheck.Failure()
 		if asked := c.state == commitFetching || !c.causal; asked && !c.fetch.Done() {
 			c.fetch.Step(env, ev, out)
 			failure = c.fetch.Failure().Get()
@@ -390,7 +390,7 @@ func (c *Commit) Fingerprint(h *sm.Hash) {
 	c.lagBackoff.Fingerprint(h)
 	c.prewrite.Fingerprint(h)
 	c.fetch.Fingerprint(h)
-	c.safePoint.Fingerprint(h)
+	c.safePointCheck.Fingerprint(h)
 	c.primary.Fingerprint(h)
 	c.finisher.Fingerprint(h)
 	c.heartbeat.Fingerprint(h)
@@ -405,7 +405,7 @@ func (c *Commit) String() string {
 	case commitPrewriting:
 		s += "; " + c.prewrite.String()
 	case commitPreparing, commitVerifying, commitFetching:
-		s += "; " + c.fetch.String() + "; " + c.safePoint.String()
+		s += "; " + c.fetch.String() + "; " + c.safePointCheck.String()
 	case commitDeciding:
 		s += "; " + c.primary.String()
 	case commitSweeping, commitRollingBack:

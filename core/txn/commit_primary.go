@@ -41,9 +41,9 @@ type primaryCommit struct {
 	// and a new commit_ts may be tried.
 	expiredErr *ports.KeyError `fp:"shared"`
 	// failure is final in the state decided.
-	failure   sm.FailureRef
-	safePoint gc.Check
-	call      route.Call
+	failure        sm.FailureRef
+	safePointCheck gc.Check
+	call           route.Call
 }
 
 // hopCall is the address of the routed call within a machine that has a single one.
@@ -115,7 +115,7 @@ func (p *primaryCommit) onVerifying(env *sm.Env, ev *ports.Event, out *sm.Effect
 		return
 	}
 	env.Enter(hopSafePoint)
-	p.safePoint.Step(env, ev, out)
+	p.safePointCheck.Step(env, ev, out)
 	env.Leave()
 	p.afterVerifying()
 }
@@ -126,8 +126,8 @@ const commitRecordCollected = "garbage collection may have removed the record of
 // afterVerifying concludes that the transaction is rolled back if GC has not passed start_ts. If the check fails, the
 // outcome stays unknown.
 func (p *primaryCommit) afterVerifying() {
-	switch f := p.safePoint.Failure(); {
-	case !p.safePoint.Done():
+	switch f := p.safePointCheck.Failure(); {
+	case !p.safePointCheck.Done():
 	case f.Failed():
 		f.Text = commitRecordCollected
 		p.fail(f)
@@ -211,7 +211,7 @@ func (p *primaryCommit) onError(env *sm.Env, now ports.Instant, r *ports.CommitR
 		if e == primaryRolledBack && p.outcome.mayBeApplied {
 			p.state, p.failure = primaryVerifying, sm.Refer(failure)
 			env.Enter(hopSafePoint)
-			p.safePoint.StartAnew(env, p.common.startTS, p.common.deadline, out)
+			p.safePointCheck.StartAnew(env, p.common.startTS, p.common.deadline, out)
 			env.Leave()
 			p.afterVerifying()
 			return
@@ -270,7 +270,7 @@ func (p *primaryCommit) fail(f sm.Failure) { p.state, p.failure = primaryDecided
 // out whether an attempt was applied.
 func (p *primaryCommit) cancelFailure(env *sm.Env, cancel *ports.Event, out *sm.Effects) sm.Failure {
 	if p.state == primaryVerifying {
-		return p.safePoint.Failure()
+		return p.safePointCheck.Failure()
 	}
 	var call route.Call
 	p.call.CloneInto(&call)
@@ -307,7 +307,7 @@ func (p *primaryCommit) Fingerprint(h *sm.Hash) {
 	p.outcome.fingerprint(h)
 	h.KeyError(p.expiredErr)
 	p.failure.Fingerprint(h)
-	p.safePoint.Fingerprint(h)
+	p.safePointCheck.Fingerprint(h)
 }
 
 // String implements [sm.Machine].

@@ -71,10 +71,10 @@ func (c *Commit) afterPreparing(env *sm.Env, now ports.Instant, out *sm.Effects)
 		}
 		floor = c.fetch.TS()
 	}
-	if !c.safePoint.Done() {
+	if !c.safePointCheck.Done() {
 		return
 	}
-	failure := c.safePoint.Failure()
+	failure := c.safePointCheck.Failure()
 	if !failure.Failed() {
 		failure = checkCommitTS(env, &c.common, floor+1)
 	}
@@ -148,7 +148,7 @@ func (c *Commit) afterPrewriteFailure(env *sm.Env, now ports.Instant, out *sm.Ef
 	if p.outcome() == outcomeMaybe && p.abortProof == abortedUnlessGC {
 		c.state = commitVerifying
 		env.Enter(hopSafePoint)
-		c.safePoint.StartAnew(env, c.common.startTS, c.common.deadline, out)
+		c.safePointCheck.StartAnew(env, c.common.startTS, c.common.deadline, out)
 		env.Leave()
 		c.afterVerifying(env, now, out)
 		return
@@ -157,8 +157,8 @@ func (c *Commit) afterPrewriteFailure(env *sm.Env, now ports.Instant, out *sm.Ef
 }
 
 func (c *Commit) afterVerifying(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	switch f := c.safePoint.Failure(); {
-	case !c.safePoint.Done():
+	switch f := c.safePointCheck.Failure(); {
+	case !c.safePointCheck.Done():
 	case f.Failed():
 		f.Text = commitRecordCollected
 		c.endUncommitted(env, now, outcomeMaybe, f, out)
@@ -184,7 +184,7 @@ func (c *Commit) startFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 
 func (c *Commit) checkSafePoint(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	env.Enter(hopSafePoint)
-	c.safePoint.Start(env, now, c.common.startTS, c.common.deadline, out)
+	c.safePointCheck.Start(env, now, c.common.startTS, c.common.deadline, out)
 	env.Leave()
 }
 
@@ -193,7 +193,7 @@ func (c *Commit) onFetching(env *sm.Env, ev *ports.Event, hop uint8, out *sm.Eff
 	if hop == hopFetch {
 		c.fetch.Step(env, ev, out)
 	} else {
-		c.safePoint.Step(env, ev, out)
+		c.safePointCheck.Step(env, ev, out)
 	}
 	env.Leave()
 	switch c.state {
@@ -209,7 +209,7 @@ func (c *Commit) onFetching(env *sm.Env, ev *ports.Event, hop uint8, out *sm.Eff
 }
 
 func (c *Commit) afterFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if c.fetch.Failure().Failed() || c.fetch.Done() && c.safePoint.Done() {
+	if c.fetch.Failure().Failed() || c.fetch.Done() && c.safePointCheck.Done() {
 		c.onFetched(env, now, out)
 	}
 }
@@ -220,8 +220,8 @@ func (c *Commit) onFetched(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	switch {
 	case c.fetch.Failure().Failed():
 		failure = c.fetch.Failure().Get()
-	case !c.safePoint.Passed():
-		failure = c.safePoint.Failure()
+	case !c.safePointCheck.Passed():
+		failure = c.safePointCheck.Failure()
 	default:
 		failure = checkCommitTS(env, &c.common, c.fetch.TS())
 	}

@@ -31,7 +31,7 @@ func (v visits) seen(machine, state string, kind ports.EventKind) bool {
 // aborted a commit that may have been submitted.
 func TestCommitSurvivesAnyEvent(t *testing.T) {
 	seen, known := visits{}, map[uint64]bool{}
-	for _, script := range scripts(t) {
+	for _, script := range readCommitScripts(t) {
 		params := params(script.view)
 		params.Fast, params.Causal, params.Locks.Claims = script.fast, script.causal, script.assertions
 		params.Check = script.check
@@ -98,8 +98,8 @@ type commitScript struct {
 	lines            []string
 }
 
-// scripts reads the scripts in testdata/commit.
-func scripts(t *testing.T) []commitScript {
+// readCommitScripts reads the scripts in testdata/commit.
+func readCommitScripts(t *testing.T) []commitScript {
 	files, err := filepath.Glob("testdata/commit/*.txt")
 	require.NoError(t, err)
 	var list []commitScript
@@ -131,8 +131,8 @@ func scripts(t *testing.T) []commitScript {
 	return list
 }
 
-// fork is a copy of a commit and its pending effects.
-type fork struct {
+// commitFork is a copy of a commit and its pending effects.
+type commitFork struct {
 	c       Commit
 	env     sm.Env
 	now     ports.Instant
@@ -141,8 +141,8 @@ type fork struct {
 	answers int
 }
 
-func newFork(p *commitRunner) *fork {
-	f := &fork{env: p.Env, now: p.Now}
+func newFork(p *commitRunner) *commitFork {
+	f := &commitFork{env: p.Env, now: p.Now}
 	f.env.Scratch = nil
 	p.c.CloneInto(&f.c)
 	for n := 1; n <= p.Pending(); n++ {
@@ -152,7 +152,7 @@ func newFork(p *commitRunner) *fork {
 	return f
 }
 
-func (f *fork) feed(ev ports.Event) {
+func (f *commitFork) feed(ev ports.Event) {
 	ev.Now = f.now
 	f.out.Reset()
 	f.c.Step(&f.env, &ev, &f.out)
@@ -171,7 +171,7 @@ func (f *fork) feed(ev ports.Event) {
 
 // failAll fails every pending effect with a cause, at its deadline, until the machine is done. The caller rejects every
 // commit_ts.
-func (f *fork) failAll(cause ports.CauseKind) bool {
+func (f *commitFork) failAll(cause ports.CauseKind) bool {
 	for n := 0; (len(f.waits) > 0 || f.c.state == commitAsking) && n < 1000; n++ {
 		if f.c.Done() {
 			return true
@@ -237,7 +237,7 @@ func feedEveryEvent(t *testing.T, p *commitRunner) {
 }
 
 // finish runs a fork to its end with failures only, and checks the outcome that its caller gets.
-func finish(t *testing.T, p *commitRunner, f *fork, ev ports.Event, reported Outcome) {
+func finish(t *testing.T, p *commitRunner, f *commitFork, ev ports.Event, reported Outcome) {
 	t.Helper()
 	inDoubt := f.c.state == commitDeciding && f.c.primary.outcome.kind == outcomeMaybe
 	cause := ports.CauseTimeout
