@@ -66,7 +66,7 @@ func (a *Admin) ServeGC(ctx context.Context, keep time.Duration, opts ...GCOptio
 	for unfinished := false; ; {
 		r.report = GCReport{}
 		var err error
-		// an unfinished round is retried without this wait: it may have advanced the safe point, so no round would be due
+		// Retry an unfinished round at once. It may have advanced the safe point, so no round would be due.
 		if !unfinished {
 			err = r.waitUntilDue(ctx, interval, last, &random)
 		}

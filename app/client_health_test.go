@@ -16,7 +16,7 @@ func TestUsageDropsWhenCallsEnd(t *testing.T) {
 		advanceTime(time.Second)
 		require.Equal(t, Usage{Regions: db.Usage().Regions}, db.Usage())
 		require.Positive(t, db.Usage().Regions)
-		c.onAll(hung)
+		c.setBehaviorForAll(hung)
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() {

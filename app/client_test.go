@@ -172,7 +172,7 @@ func TestCallsReturnAtTheirDeadline(t *testing.T) {
 				}
 				call := callsByName(db, tx)[name]
 				c.setPDDown(true)
-				c.onAll(hung)
+				c.setBehaviorForAll(hung)
 				began := time.Now()
 				ctx, cancel := context.WithTimeout(t.Context(), 700*time.Millisecond)
 				err := call(ctx)
@@ -182,7 +182,7 @@ func TestCallsReturnAtTheirDeadline(t *testing.T) {
 				require.Equal(t, 700*time.Millisecond, time.Since(began), name)
 				require.Equal(t, OutcomeOf(err) == NotApplied, Retryable(err), name)
 				c.setPDDown(false)
-				c.onAll(served)
+				c.setBehaviorForAll(served)
 			}
 		})
 	}
@@ -216,7 +216,7 @@ func TestTimeoutErrorListsAttempts(t *testing.T) {
 func TestDeadlineErrorListsAttempts(t *testing.T) {
 	for _, raw := range []bool{false, true} {
 		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
-			c.onAll(busy)
+			c.setBehaviorForAll(busy)
 			var tx *Txn
 			if !raw {
 				tx = txnWithWrite(t, db)
@@ -238,7 +238,7 @@ func TestDeadlineErrorListsAttempts(t *testing.T) {
 				require.Equal(t, ports.FaultServerIsBusy, e.Last[0].Fault, name)
 				require.True(t, Retryable(err), "%s: nothing was applied", name)
 			}
-			c.onAll(served)
+			c.setBehaviorForAll(served)
 		})
 	}
 }
@@ -325,7 +325,7 @@ func TestCloseDuringRawWriteIsUnknown(t *testing.T) {
 		db, err := New(c.ports())
 		require.NoError(t, err)
 		raw := db.Raw()
-		c.onAll(hung)
+		c.setBehaviorForAll(hung)
 		writes := map[string]func() error{
 			"put":          func() error { return raw.Put(t.Context(), b("a"), b("1")) },
 			"batch put":    func() error { return raw.BatchPut(t.Context(), []KV{{Key: b("a")}}) },

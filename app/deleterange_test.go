@@ -146,7 +146,7 @@ func TestFailedTxnDeleteRangeChangesNothing(t *testing.T) {
 		}
 		c.mu.Unlock()
 		require.ErrorIs(t, tx.DeleteRange(ctx, KeyRange{End: b("k006")}), context.DeadlineExceeded)
-		c.onAll(served)
+		c.setBehaviorForAll(served)
 		require.Equal(t, before, formatScan(tx.Scan(t.Context())))
 
 		require.NoError(t, tx.DeleteRange(t.Context(), KeyRange{End: b("k004")}), "the transaction can be used further")
@@ -293,7 +293,7 @@ func TestDeleteRangeResumesAfterOutage(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				report, err := db.DeleteRange(ctx, rest[0])
 				cancel()
-				c.onAll(served)
+				c.setBehaviorForAll(served)
 				require.Equal(t, err == nil, len(report.Rest) == 0)
 				if err != nil {
 					require.ErrorIs(t, err, ErrUnavailable)

@@ -89,8 +89,8 @@ func (c *cluster) setPDDown(down bool) {
 	c.pdDown = down
 }
 
-// onAll sets the behavior for all requests.
-func (c *cluster) onAll(f behavior) {
+// setBehaviorForAll sets the behavior for all requests.
+func (c *cluster) setBehaviorForAll(f behavior) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.behaviorOf = func(ports.Request) behavior { return f }

@@ -28,8 +28,8 @@ type Hold struct {
 	hasVerdict bool
 	// released is set as soon as the release of the hold begins.
 	released bool
-	// delayed is the lateHold machine that acquires this hold once a pipelined transaction is gcHoldAge old.
-	delayed drive.Kept
+	// lateAcquirer is the lateHold machine that acquires this hold once a pipelined transaction is gcHoldAge old.
+	lateAcquirer drive.Kept
 }
 
 // Hold sets a GC barrier at the snapshot's timestamp, so that the snapshot stays readable until [Hold.Release] is
@@ -161,7 +161,7 @@ func holdError(ctx context.Context, op string, v *gc.Verdict) error {
 // releaseAsync releases the hold without waiting for the GC barrier to advance. It does nothing if h is nil.
 func (h *Hold) releaseAsync() {
 	if h != nil {
-		h.delayed.End()
+		h.lateAcquirer.End()
 		h.unregister()
 	}
 }
@@ -384,5 +384,5 @@ func (l *lateHold) String() string { return "app.lateHold " + lateHoldStates[l.s
 // acquireWhenOld starts a lateHold machine for a transaction that began at the given instant. It does nothing if the
 // client is closing.
 func (h *Hold) acquireWhenOld(began ports.Instant) {
-	h.delayed, _ = poolsOf(h.client).lateHolds.Host(func(l *lateHold) { l.hold, l.began = h, began })
+	h.lateAcquirer, _ = poolsOf(h.client).lateHolds.Host(func(l *lateHold) { l.hold, l.began = h, began })
 }

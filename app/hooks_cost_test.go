@@ -57,7 +57,7 @@ func TestCostCountsUnansweredRequests(t *testing.T) {
 				}
 				return tx.Put(b("k"), b("v"))
 			}, opts...), ErrUnavailable)
-			c.onAll(served)
+			c.setBehaviorForAll(served)
 		})
 		if cost.Requests == 0 || cost.Network < 900*time.Millisecond {
 			t.Errorf("%s: %+v", verb.Command().Name, cost)

@@ -74,7 +74,7 @@ func TestFlightRecorderSharesDumps(t *testing.T) {
 			calls.Go(func() { _, _ = tx.Commit(t.Context()) })
 		}
 		advanceTime(2 * time.Second)
-		c.onAll(served)
+		c.setBehaviorForAll(served)
 		close(free)
 		calls.Wait()
 		require.Equal(t, 2, len(dumps), "one for the first commit, one for those that have ended during it")
@@ -92,7 +92,7 @@ func TestRecorderNamesUnansweredRequest(t *testing.T) {
 		defer cancel()
 		err := db.Update(ctx, func(_ context.Context, tx *Txn) error { return tx.Put(b("k"), b("v")) })
 		require.Equal(t, Unknown, OutcomeOf(err))
-		c.onAll(served)
+		c.setBehaviorForAll(served)
 		require.Contains(t, dump, "request Commit")
 	}, WithFlightRecorder(100, func(r io.Reader) {
 		text, _ := io.ReadAll(r)

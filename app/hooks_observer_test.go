@@ -75,7 +75,7 @@ func TestLocksLeftBehindAreLogged(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx := begin(t, db)
 		require.NoError(t, tx.Put(b("secret"), b("hidden")))
-		c.onAll(hung)
+		c.setBehaviorForAll(hung)
 		_, err := tx.Commit(t.Context())
 		require.Equal(t, Aborted, OutcomeOf(err))
 	}, WithLogger(slog.New(slog.NewTextHandler(&text, nil))), WithDefaultTimeout(time.Second))

@@ -116,7 +116,7 @@ func TestHooksSeeCallsRequestsAndLocks(t *testing.T) {
 			read <- err
 		}()
 		time.Sleep(100 * latency)
-		c.onAll(served)
+		c.setBehaviorForAll(served)
 		require.NoError(t, <-done)
 		require.NoError(t, <-read)
 		require.Contains(t, seen.lines, "/commit pause tikvRPC")
@@ -182,12 +182,12 @@ func TestHooksSeeBackgroundWork(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx := begin(t, db)
 		require.NoError(t, tx.Put(b("a"), b("v")))
-		c.onAll(hung)
+		c.setBehaviorForAll(hung)
 		_, err := tx.Commit(t.Context())
 		require.Equal(t, Aborted, OutcomeOf(err))
 		synctest.Wait()
 		time.Sleep(time.Minute)
-		c.onAll(served)
+		c.setBehaviorForAll(served)
 	}, WithHooks(seen), WithDefaultTimeout(time.Second))
 	require.Contains(t, seen.lines, "/commit work finish commit items=0 failed=true")
 }
@@ -279,7 +279,7 @@ func TestErrorsOfHooksDoNotChange(t *testing.T) {
 			return tx.Put(b("k"), b("second"))
 		})
 		require.ErrorContains(t, err, "ran 2 times")
-		c.onAll(served)
+		c.setBehaviorForAll(served)
 	}, WithHooks(kept), WithDefaultTimeout(time.Second))
 	require.NotEmpty(t, kept.texts)
 	for err, text := range kept.texts {
@@ -490,7 +490,7 @@ func TestCommitHookSeesFailedLocking(t *testing.T) {
 		seen.commits = nil
 		_, err = tx.Commit(t.Context())
 		require.Error(t, err)
-		c.onAll(served)
+		c.setBehaviorForAll(served)
 		require.Len(t, seen.commits, 1)
 	}, WithHooks(seen), WithDefaultTimeout(time.Second))
 }

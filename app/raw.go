@@ -138,7 +138,7 @@ func (r *Raw) Put(ctx context.Context, key, value []byte, opts ...PutOption) (er
 	if err != nil {
 		return err
 	}
-	if err := r.admitWrite(ctx, op, r.features(seconds, ports.FeatureRawLife)); err != nil {
+	if err := r.admitWrite(ctx, op, r.requiredFeatures(seconds, ports.FeatureRawLife)); err != nil {
 		return err
 	}
 	o := poolsOf(r.client).rawPoints.Op()
@@ -153,7 +153,7 @@ func (r *Raw) Delete(ctx context.Context, key []byte) (err error) {
 	if err := r.checkKeyCall(ctx, op, key); err != nil {
 		return err
 	}
-	if err := r.admitWrite(ctx, op, r.features(0, 0)); err != nil {
+	if err := r.admitWrite(ctx, op, r.requiredFeatures(0, 0)); err != nil {
 		return err
 	}
 	o := poolsOf(r.client).rawPoints.Op()
@@ -218,7 +218,7 @@ func (r *Raw) swap(
 	if s.TTL, err = putTTL(op, opts); err != nil {
 		return Swap{}, err
 	}
-	needs := r.features(s.TTL, ports.FeatureRawLife)
+	needs := r.requiredFeatures(s.TTL, ports.FeatureRawLife)
 	if s.Delete {
 		needs |= ports.FeatureRawCompareAndDelete
 	}
@@ -296,8 +296,8 @@ func (r *Raw) checkKeyCall(ctx context.Context, op string, key []byte) error {
 	return r.client.checkKey(op, key)
 }
 
-// features returns the store features that a raw write needs. They include ttlFeature if ttl is not 0.
-func (r *Raw) features(ttl uint64, ttlFeature ports.Features) ports.Features {
+// requiredFeatures returns the store features that a raw write needs. They include ttlFeature if ttl is not 0.
+func (r *Raw) requiredFeatures(ttl uint64, ttlFeature ports.Features) ports.Features {
 	var f ports.Features
 	if ttl != 0 {
 		f |= ttlFeature

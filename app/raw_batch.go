@@ -53,7 +53,7 @@ func (r *Raw) BatchPut(ctx context.Context, pairs []KV) (err error) {
 	for i := range sorted {
 		maxTTL = max(maxTTL, sorted[i].TTL)
 	}
-	if err := r.admitWrite(ctx, op, r.features(maxTTL, ports.FeatureRawLives)); err != nil {
+	if err := r.admitWrite(ctx, op, r.requiredFeatures(maxTTL, ports.FeatureRawLives)); err != nil {
 		return err
 	}
 	o := poolsOf(r.client).rawBatches.Op()
@@ -69,7 +69,7 @@ func (r *Raw) BatchDelete(ctx context.Context, keys [][]byte) (err error) {
 	if err != nil || len(sorted) == 0 {
 		return err
 	}
-	if err := r.admitWrite(ctx, op, r.features(0, 0)); err != nil {
+	if err := r.admitWrite(ctx, op, r.requiredFeatures(0, 0)); err != nil {
 		return err
 	}
 	o := poolsOf(r.client).rawBatches.Op()

@@ -30,8 +30,8 @@ type flusher struct {
 	stopWatch func() bool
 	// meter accumulates the cost of the flush machine's requests.
 	meter drive.Meter
-	// sealed counts the buffers handed to the flush machine. keys and bytes are their totals.
-	sealed      uint64
+	// sealedCount counts the buffers handed to the flush machine. keys and bytes are their totals.
+	sealedCount uint64
 	keys, bytes int
 
 	mu sync.Mutex
@@ -97,7 +97,7 @@ func (p *flusher) resetBuffer() {
 }
 
 // hasStarted reports whether any buffer was handed to the flush machine.
-func (p *flusher) hasStarted() bool { return p != nil && p.sealed > 0 }
+func (p *flusher) hasStarted() bool { return p != nil && p.sealedCount > 0 }
 
 // measure applies stat to the in-flight buffer. It returns 0 if no flush is in flight.
 func (p *flusher) measure(stat func(*buffer.Buffer) int) int {
@@ -135,7 +135,7 @@ func (p *flusher) await(ctx context.Context, deadline ports.Instant, cond func()
 }
 
 // idle reports whether no flush is in flight, or the transaction has failed or was aborted.
-func (p *flusher) idle() bool { return p.flushed == p.sealed || p.failure.Failed() || p.aborted }
+func (p *flusher) idle() bool { return p.flushed == p.sealedCount || p.failure.Failed() || p.aborted }
 
 // waitForSpace blocks until the write buffer has space. It also checks that the keyspace is enabled, because the write
 // will be flushed to the stores.
@@ -207,7 +207,7 @@ func (p *flusher) maybeFlush() {
 // must be complete.
 func (p *flusher) startFlush(callCtx context.Context, deadline ports.Instant) {
 	t, c := p.txn, p.txn.snapshot.client
-	if p.sealed == 0 {
+	if p.sealedCount == 0 {
 		var ctx context.Context = meteredContext{p.ctx, &p.meter}
 		machine, err := poolsOf(c).flushers.HostFor(ctx, func(l *flushMachine) {
 			l.flusher = p
@@ -236,7 +236,7 @@ func (p *flusher) startFlush(callCtx context.Context, deadline ports.Instant) {
 	t.recordWrites(&full, nil)
 	p.resetBuffer()
 	p.mu.Lock()
-	p.sealed++
+	p.sealedCount++
 	p.keys, p.bytes = p.keys+full.Len(), p.bytes+full.Size()
 	p.inFlight, p.flushStart = &full, c.driver.Now()
 	p.mu.Unlock()
@@ -470,7 +470,7 @@ func (l *flushMachine) publish() {
 		p.failure = *f
 	}
 	done := p.inFlight
-	if p.flushed < p.sealed {
+	if p.flushed < p.sealedCount {
 		done = nil
 	}
 	if done != nil {

@@ -26,10 +26,10 @@ type delayingConn struct {
 	mu     sync.Mutex
 	frames Frames
 	// replies holds the delayed acknowledgements, which are sent when timer fires. If a frame is partly written at that
-	// time, due is set and they are sent after the frame.
-	replies []byte
-	timer   *time.Timer
-	due     bool
+	// time, repliesDue is set and the acknowledgements are sent after the frame.
+	replies    []byte
+	timer      *time.Timer
+	repliesDue bool
 }
 
 const (
@@ -57,7 +57,7 @@ func (c *delayingConn) Write(b []byte) (int, error) {
 		parsed, _ := c.frames.Next(rest)
 		rest = rest[parsed:]
 	}
-	if err == nil && c.due && c.frames.atBoundary() {
+	if err == nil && c.repliesDue && c.frames.atBoundary() {
 		err = c.sendReplies()
 	}
 	return n, err
@@ -79,7 +79,7 @@ func (c *delayingConn) onTimer() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.frames.atBoundary() {
-		c.due = true
+		c.repliesDue = true
 		return
 	}
 	// gRPC sees a connection error on its next read or write.
@@ -89,7 +89,7 @@ func (c *delayingConn) onTimer() {
 // sendReplies writes the delayed acknowledgements. It must be called at a frame boundary, with c.mu held.
 func (c *delayingConn) sendReplies() error {
 	_, err := c.Conn.Write(c.replies)
-	c.replies, c.due = c.replies[:0], false
+	c.replies, c.repliesDue = c.replies[:0], false
 	return err
 }
 

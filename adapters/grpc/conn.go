@@ -99,7 +99,7 @@ func (c *conn) onSlotsFreed() {
 func (c *conn) inFlight() int {
 	n := len(c.urgent) + len(c.queue)
 	if c.link != nil {
-		n += c.link.slots.used + c.link.unary
+		n += c.link.slots.used + c.link.unaryCount
 	}
 	return n
 }

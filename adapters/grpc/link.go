@@ -30,8 +30,8 @@ type link struct {
 	sending []uint64
 	// awaitingWrite is true if gRPC has not written to the socket since it got the last frame.
 	awaitingWrite bool
-	// unary counts the unary calls in flight. unaryBytes is the total size of their requests.
-	unary, unaryBytes int
+	// unaryCount counts the unary calls in flight. unaryBytes is the total size of their requests.
+	unaryCount, unaryBytes int
 	// unbatched marks the command types that are sent as unary calls, because the server does not support them in
 	// BatchCommands. answeredVerbs and sentVerbs mark the command types that were answered and sent on the stream.
 	// VerbNone stands for a ping.
@@ -41,10 +41,10 @@ type link struct {
 	// is not waiting. pingedAt is the time of the ping during this silence, or 0. silentSince, pingedAt and probedAt are
 	// measured on conn.listening.
 	silentSince, pingedAt ports.Instant
-	// pingNext is true if the next frame must contain a ping. probing is true while a probe of the store is in flight.
+	// pingDue is true if the next frame must contain a ping. probing is true while a probe of the store is in flight.
 	// probedAt is the time at which the last probe finished.
-	pingNext, probing bool
-	probedAt          ports.Instant
+	pingDue, probing bool
+	probedAt         ports.Instant
 	// seenProgress is the value of progress when received data was last noticed.
 	seenProgress uint64
 	// responded is true once the store has sent any response. ended is true once the link has ended; cause is the reason.
@@ -119,7 +119,7 @@ func (l *link) awaitWork() bool {
 	c := l.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for !l.ended && !l.pingNext && (l.awaitingWrite || !l.canSend(c.urgent) && !l.canSend(c.queue)) {
+	for !l.ended && !l.pingDue && (l.awaitingWrite || !l.canSend(c.urgent) && !l.canSend(c.queue)) {
 		c.work.Wait()
 	}
 	return !l.ended
@@ -160,7 +160,7 @@ func (l *link) nextFrame() (frame outgoing, unary []*call) {
 		n := 0
 		for _, cl := range *queue {
 			if !l.batchable(cl.verb) {
-				unary, l.unary, n = append(unary, cl), l.unary+1, n+1
+				unary, l.unaryCount, n = append(unary, cl), l.unaryCount+1, n+1
 				l.unaryBytes += len(cl.body)
 				continue
 			}
@@ -179,8 +179,8 @@ func (l *link) nextFrame() (frame outgoing, unary []*call) {
 		*queue = slices.Delete(*queue, 0, n)
 	}
 	ids := l.sending
-	if l.pingNext {
-		l.pingNext = false
+	if l.pingDue {
+		l.pingDue = false
 		*data = wire.AppendEmpty(*data)
 		ids = append(ids, 0) // ID 0 is reserved for pings
 		l.sentVerbs[ports.VerbNone] = true

@@ -47,7 +47,7 @@ func (c *conn) checkSilence(now ports.Instant) (silent *link, due ports.Instant)
 	listened := c.listening.Read(now)
 	l.checkProgress(listened)
 	if l.pingedAt == 0 && listened >= l.silentSince.Add(pingAfter) {
-		l.pingedAt, l.pingNext = listened, true
+		l.pingedAt, l.pingDue = listened, true
 		c.work.Signal()
 	}
 	next := l.silentSince.Add(pingAfter)

@@ -42,11 +42,11 @@ func requireCheck(t *testing.T, c *conn, at ports.Instant, probes bool) ports.In
 // requirePing expects that a link is pinged at an instant, and not before.
 func requirePing(t *testing.T, c *conn, at ports.Instant) {
 	t.Helper()
-	c.link.pingNext = false
+	c.link.pingDue = false
 	require.Equal(t, at, requireCheck(t, c, at-1, false))
-	require.False(t, c.link.pingNext)
+	require.False(t, c.link.pingDue)
 	requireCheck(t, c, at, false)
-	require.True(t, c.link.pingNext)
+	require.True(t, c.link.pingDue)
 }
 
 // requireProbe expects that the store of a link is probed at an instant, and not before.
@@ -122,7 +122,7 @@ func TestPingIsSentWithOrWithoutRequests(t *testing.T) {
 	c, l := newLinkedConn(t, nil)
 	submitAt(c, second(0))
 	for _, want := range []int{2, 1} {
-		l.pingNext = true
+		l.pingDue = true
 		data, _ := l.nextFrame()
 		var frame wire.Frame
 		require.NoError(t, frame.Parse(*data.data))

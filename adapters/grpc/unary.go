@@ -76,7 +76,7 @@ func (l *link) endUnary(cl *call, now ports.Instant, answered bool) ports.Cause 
 	c := l.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	l.unary--
+	l.unaryCount--
 	l.unaryBytes -= len(cl.body)
 	c.lastUsed = now
 	if answered {

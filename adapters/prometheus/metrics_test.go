@@ -136,7 +136,7 @@ func TestCommitsAreCountedByMode(t *testing.T) {
 }
 
 // A Prometheus server sets the labels "job" and "instance" itself, and would rename a metric's label of the same name.
-// No metric may therefore use these labels.
+// No metric may therefore have a "job" label.
 func TestNoMetricHasAJobLabel(t *testing.T) {
 	descriptions := make(chan *prometheus.Desc, 100)
 	metrics.New().Describe(descriptions)
