@@ -165,10 +165,12 @@ func TestExamplesNeverReturnNumberTwice(t *testing.T) {
 	})
 }
 
-func TestExamplesImportMoreThanTheBuffer(t *testing.T) {
-	simulate(t, func(w *simtest.World, db *tikvx.Client) {
+func TestExamplesImportMoreThanTheTransactionLimit(t *testing.T) {
+	simulate(t, func(w *simtest.World, _ *tikvx.Client) {
+		db := w.Client("importer",
+			tikvx.WithLimits(tikvx.Limits{Txn: 32 << 10}), tikvx.WithTxnDefaults(tikvx.BufferSize(16<<10)))
 		const count = 20
-		value := make([]byte, 512<<10)
+		value := make([]byte, 4<<10)
 		w.NoErr(importRows(w.Context(), db, func(yield func(key, value []byte) bool) {
 			for n := range uint64(count) {
 				if !yield(orderKey("ada", n), value) {
