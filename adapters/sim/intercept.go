@@ -102,7 +102,7 @@ func (c *interceptorChain) Intercept(s network.Submission) bool {
 			}
 		})
 	}
-	x.advance()
+	x.start()
 	return true
 }
 

@@ -106,6 +106,18 @@ func (x *exchange) addReplyCallback(isNil bool, callback func()) {
 	x.replyCallbacks = append(x.replyCallbacks, callback)
 }
 
+// start runs the callbacks of a new request. It runs inside the client's Submit, where the client would turn a panic
+// into an error of the call, and the test could pass. The panic is therefore raised again in a step of its own.
+func (x *exchange) start() {
+	defer func() {
+		if p := recover(); p != nil {
+			w := x.chain.world
+			w.After(w.Now(), func() { panic(p) })
+		}
+	}()
+	x.advance()
+}
+
 // advance runs the remaining callbacks of the phase, and passes the message on unless one of them holds it.
 func (x *exchange) advance() {
 	x.inCallback = true
@@ -172,6 +184,15 @@ func (x *exchange) onResult(ev ports.Event) {
 	if ev.Lease != nil {
 		ev.Lease.Release()
 	}
+}
+
+// answer gives the client a reply in place of the server's. It cancels an earlier Delay of the request, which would
+// let the server apply a request that the test has answered.
+func (x *exchange) answer(ev ports.Event) {
+	if x.phase == phaseRequest {
+		x.holds++
+	}
+	x.override(ev)
 }
 
 // override gives the client a result that does not come from the server.

@@ -28,7 +28,7 @@ type Exchange struct {
 	// Client is the name of the client that sends the request.
 	Client string
 	// To, Header and Request are the destination and the message. The test may change them until the request is sent,
-	// but must keep the command type.
+	// but must keep the command type. In a keyspace, keys have the keyspace's prefix, as on the wire.
 	To      ports.Endpoint
 	Header  ports.Header
 	Request ports.Request
@@ -66,10 +66,11 @@ func (x *Exchange) OnReply(f func(ports.Reply)) {
 }
 
 // Answer gives the client a copy of reply in place of the store's reply. If the request has not been sent, Answer holds
-// it. Answer panics if reply is nil or belongs to another command type.
+// it, and cancels an earlier Delay. For a slow answer, call Hold, and Answer inside [World.After]. Answer panics if
+// reply is nil or belongs to another command type.
 func (x *Exchange) Answer(reply ports.Reply) {
 	x.checkVerb("reply", reply)
-	x.override(ports.Event{Kind: ports.EventReply, Reply: reply})
+	x.answer(ports.Event{Kind: ports.EventReply, Reply: reply})
 }
 
 // AnswerRegionError is like [Exchange.Answer] with a reply that holds only a region error.
@@ -86,7 +87,7 @@ func (x *Exchange) AnswerMalformed() {
 	if x.verb == reply.Verb() {
 		reply = &ports.CommitReply{}
 	}
-	x.override(ports.Event{Kind: ports.EventReply, Reply: reply})
+	x.answer(ports.Event{Kind: ports.EventReply, Reply: reply})
 }
 
 // FailUnsent drops the request and reports to the client that it was never sent, so the client knows that it was not
@@ -106,7 +107,7 @@ type PDExchange struct {
 	// Client is the name of the client that sends the request.
 	Client string
 	// Query is set for a region or store lookup, and Admin for an administrative request. The other one is nil. The
-	// test may change the request's fields until it is sent.
+	// test may change the request's fields until it is sent. Keys are encoded as PD stores them.
 	Query *ports.Query
 	Admin *ports.AdminRequest
 }
@@ -148,7 +149,7 @@ func (x *PDExchange) OnReply(f func(*PDReply)) {
 // Answer is like [Exchange.Answer]. It panics unless reply.Admin is set exactly for an administrative request.
 func (x *PDExchange) Answer(reply PDReply) {
 	x.checkReply(reply)
-	x.override(reply.event())
+	x.answer(reply.event())
 }
 
 func (x *PDExchange) checkReply(reply PDReply) {

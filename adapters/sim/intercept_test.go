@@ -169,6 +169,17 @@ func TestInterceptorsRunInOrderUntilRemoved(t *testing.T) {
 	require.Equal(t, "133", calls)
 }
 
+func TestAnswerCancelsTheDelayOfTheRequest(t *testing.T) {
+	f := newInterceptFixture(t)
+	before := f.get()
+	f.w.Intercept(ports.VerbRawPut, func(x *sim.Exchange) {
+		x.Delay(time.Millisecond)
+		x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultStaleCommand})
+	})
+	require.Equal(t, ports.EventReply, f.put("v").Kind)
+	require.Equal(t, before, f.get())
+}
+
 func TestEarlierDelayDoesNotReleaseTheReply(t *testing.T) {
 	f := newInterceptFixture(t)
 	f.w.Intercept(ports.VerbRawPut, func(x *sim.Exchange) {
@@ -270,7 +281,8 @@ func TestInterceptorMisusePanics(t *testing.T) {
 	} {
 		f := newInterceptFixture(t)
 		f.w.Intercept(ports.VerbRawPut, action)
-		require.PanicsWithValue(t, "sim: "+text, func() { f.put("v") })
+		f.submitPut("v") // a client would recover a panic here
+		require.PanicsWithValue(t, "sim: "+text, func() { f.result(time.Minute) })
 	}
 	f := newInterceptFixture(t)
 	var sent *sim.Exchange
