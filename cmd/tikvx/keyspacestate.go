@@ -21,7 +21,8 @@ func keyspaceStateCommand(t *target, asJSON *bool) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "state NAME STATE", Short: "Take a keyspace out of service, or into it again", Args: exactArgs(2),
 		Long: "Change the state of a keyspace. New clients can only open an enabled keyspace; clients that are\n" +
-			"already open keep working. An enabled keyspace can become disabled, and a disabled one enabled or\n" +
+			"already open reject its keys about a minute later.\n\n" +
+			"An enabled keyspace can become disabled, and a disabled one enabled or\n" +
 			"archived. An archived keyspace can only become a tombstone, which is final. The command asks for\n" +
 			"confirmation before it sets archived or tombstone. No state removes data.",
 		Example: "  tikvx keyspaces state app disabled\n" +
