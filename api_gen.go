@@ -113,6 +113,11 @@ import (
 //
 // [app.Client.Usage] returns the client's current memory usage.
 //
+//	func (*Client) Limits() Limits
+//
+// [app.Client.Limits] returns the size limits of the client's transactions, with the
+// defaults filled in.
+//
 //	func (*Client) FlightRecord() io.Reader
 //
 // [app.Client.FlightRecord] returns the events kept by [WithFlightRecorder], as text.
@@ -1171,6 +1176,11 @@ type Iterator = app.Iterator
 //	func (*Raw) With(opts ...RawOption) *Raw
 //
 // [app.Raw.With] returns a copy of the view with the given options applied.
+//
+//	func (*Raw) Limits() Limits
+//
+// [app.Raw.Limits] returns the client's size limits for raw keys and values, with the
+// defaults filled in.
 type Raw = app.Raw
 
 // RawOption configures a raw view; see [app.Client.Raw].

@@ -5,7 +5,7 @@
 // creates. This package gets timestamps over its own TSO stream, and everything else with unary calls on those
 // connections. It does not use the library's full client, which terminates the process when PD's clock goes backwards.
 //
-// The package has one process-wide effect. The library logs through pingcap/log's global logger, which writes to
+// The package changes one process-wide setting. The library logs through pingcap/log's global logger, which writes to
 // standard output unless the application has replaced it. While a client is open, a filter in front of that logger
 // redirects the library's log lines to [Config.Logger].
 package pd

@@ -67,7 +67,7 @@ var methodGroups = map[string][]methodGroup{
 		{"snapshots", "View Snapshot SnapshotAt"},
 		{"timestamps", "Timestamp TimestampBefore StaleTimestamp"},
 		{"raw keys and administration", "Raw Admin"},
-		{"diagnostics", "Ping Health CachedRegions Usage FlightRecord"},
+		{"diagnostics", "Ping Health CachedRegions Usage Limits FlightRecord"},
 		{"shutdown", "Close"},
 	},
 	"Txn": {
@@ -87,7 +87,7 @@ var methodGroups = map[string][]methodGroup{
 		{"writes", "Put BatchPut Delete BatchDelete DeleteRange"},
 		{"atomic writes", "CompareAndSwap PutIfAbsent CompareAndDelete"},
 		{"computation on the stores", "Checksum Coprocessor"},
-		{"options", "With"},
+		{"options", "With Limits"},
 	},
 	"Admin": {
 		{"cluster", "ClusterID Stores ExternalTimestamp SetExternalTimestamp"},
