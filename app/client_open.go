@@ -29,10 +29,10 @@ type Ports struct {
 	Close func()
 }
 
-// Dial connects the ports of a client. It must return soon after ctx ends.
+// Dial connects to a cluster and returns the [Ports] that a client uses. It must return soon after ctx ends.
 type Dial func(ctx context.Context, c Connection) (Ports, error)
 
-// Open connects the ports by calling dial, and starts a client as [New] does. If ctx has no deadline, the default
+// Open connects to a cluster by calling dial, and starts a client as [New] does. If ctx has no deadline, the default
 // timeout applies. An error from dial that is not an [*Error] is wrapped in an [ErrUnavailable].
 func Open(ctx context.Context, dial Dial, opts ...ClientOption) (*Client, error) {
 	const op = "open"

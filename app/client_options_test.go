@@ -118,16 +118,16 @@ func TestClientResourceGroupIsTheDefault(t *testing.T) {
 	})
 }
 
-// groupPD is a fake PD with the resource group "web". It grants at most fill request units per second of the requested
-// period.
-type groupPD struct {
+// resourceGroupPD is a fake PD with the resource group "web". It grants at most fill request units per second of the
+// requested period.
+type resourceGroupPD struct {
 	*cluster
 	fill float64
 	mu   sync.Mutex
 	used ports.Consumption
 }
 
-func (p *groupPD) Administer(req *ports.AdminRequest, _ ports.Instant, tok ports.Tok, sink ports.Sink) {
+func (p *resourceGroupPD) Administer(req *ports.AdminRequest, _ ports.Instant, tok ports.Tok, sink ports.Sink) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	a := &ports.AdminReply{}
@@ -146,8 +146,8 @@ func (p *groupPD) Administer(req *ports.AdminRequest, _ ports.Instant, tok ports
 }
 
 // openThrottled opens a client whose resource group "web" gets fill request units per second.
-func (c *cluster) openThrottled(t *testing.T, fill float64, opts ...ClientOption) (*Client, *groupPD) {
-	p := &groupPD{cluster: c, fill: fill}
+func (c *cluster) openThrottled(t *testing.T, fill float64, opts ...ClientOption) (*Client, *resourceGroupPD) {
+	p := &resourceGroupPD{cluster: c, fill: fill}
 	all := c.ports()
 	all.Placement = p
 	db, err := New(all, append(opts, WithResourceGroup("web"))...)

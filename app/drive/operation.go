@@ -56,7 +56,8 @@ type operation struct {
 	waiter Waiter
 	loop   *loop
 	observation
-	// afterStep, if not nil, runs after each step and before its effects. Tables use it to publish their views.
+	// afterStep, if not nil, runs after each step, before the step's effects are executed. Shared state machines, such as
+	// the region cache, use it to publish a read-only snapshot.
 	afterStep func()
 	// owner recycles the operation when its state machine is done. It is nil for tables.
 	owner recycler

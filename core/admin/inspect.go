@@ -30,10 +30,10 @@ type Inspect struct {
 	spec  InspectSpec
 	state inspectState
 	call  route.Call
-	// clipped is the part of the range that lies in the region.
-	clipped     ports.KeyRange            `fp:"shared"`
-	scanRequest ports.ScanLockRequest     `fp:"-"`
-	mvccRequest ports.MvccGetByKeyRequest `fp:"-"`
+	// rangeInRegion is the part of the range that lies in the region.
+	rangeInRegion ports.KeyRange            `fp:"shared"`
+	scanRequest   ports.ScanLockRequest     `fp:"-"`
+	mvccRequest   ports.MvccGetByKeyRequest `fp:"-"`
 	// locks and info are the results. remaining is the unread part of the range, and is valid if more is true.
 	locks     []ports.Lock   `fp:"-"`
 	info      ports.MvccInfo `fp:"-"`
@@ -101,12 +101,12 @@ func (m *Inspect) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 }
 
 func (m *Inspect) request(env *sm.Env) ports.Request {
-	m.clipped = fanout.Clip(env, m.spec.Range, m.call.Region().Range)
+	m.rangeInRegion = fanout.Clip(env, m.spec.Range, m.call.Region().Range)
 	if m.spec.Verb == ports.VerbMvccGetByKey {
 		m.mvccRequest = ports.MvccGetByKeyRequest{Key: m.spec.Range.Start}
 		return &m.mvccRequest
 	}
-	m.scanRequest = ports.ScanLockRequest{Range: m.clipped, MaxTS: m.spec.MaxTS, Limit: uint32(m.spec.Limit)}
+	m.scanRequest = ports.ScanLockRequest{Range: m.rangeInRegion, MaxTS: m.spec.MaxTS, Limit: uint32(m.spec.Limit)}
 	return &m.scanRequest
 }
 
@@ -149,7 +149,7 @@ func (m *Inspect) acceptPage(locks []ports.Lock) {
 	for i := range locks {
 		count += max(len(locks[i].Shared), 1)
 	}
-	m.remaining, m.more = fanout.Behind(m.spec.Range, m.clipped)
+	m.remaining, m.more = fanout.Behind(m.spec.Range, m.rangeInRegion)
 	if count >= m.spec.Limit {
 		last := &locks[len(locks)-1]
 		m.remaining, m.more = ports.KeyRange{Start: bytes.Clone(last.Key), End: m.spec.Range.End}, true
@@ -181,7 +181,7 @@ func (m *Inspect) Fingerprint(h *sm.Hash) {
 	h.Instant(m.spec.Deadline)
 	h.Uint(uint64(m.state))
 	m.call.Fingerprint(h)
-	h.Range(m.clipped)
+	h.Range(m.rangeInRegion)
 	h.Range(m.remaining)
 	h.Bool(m.more)
 	m.failure.Fingerprint(h)

@@ -217,7 +217,8 @@ func commonPrefixLen(a, b []byte) int {
 	return n
 }
 
-// shortenPrefix truncates the tree's common prefix to n bytes, and recomputes the heads of the nodes on both edges.
+// shortenPrefix truncates the tree's common prefix to n bytes. It recomputes the heads (the cached key bytes after the
+// prefix) in the nodes on the leftmost and rightmost paths.
 func (t *tree) shortenPrefix(a *arena, n int) {
 	t.common = t.common[:n:n]
 	t.root = t.mutable(t.root)

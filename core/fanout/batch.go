@@ -15,14 +15,14 @@ type Batch struct {
 	// Region is the region that contains all of the keys. In a batch that is waiting to be regrouped, it is the region
 	// version that failed.
 	Region ports.RegionVersion
-	// Share is the number of the engine's keys in the region. After regrouping it is unknown, and set to MaxUint64.
+	// Share is the number of the operation's keys in the region. After regrouping it is unknown, and set to MaxUint64.
 	Share uint64
 	// Resent means that some of the keys may already have reached a store. Doubt means that an earlier request with these
 	// keys may have been applied; the parent may also set it.
 	Resent, Doubt bool
 }
 
-// Scattered is the [Batch.From] of a batch whose keys are not contiguous among the engine's keys.
+// Scattered is the [Batch.From] of a batch whose keys are not contiguous among the operation's keys.
 const Scattered = -1
 
 // To returns the index after the batch's last key. The batch must not be scattered.
@@ -70,7 +70,7 @@ type Rules struct {
 	// [Pace] also applies.
 	Workers int
 	Paced   bool
-	// Pairs or Mutations, parallel to the engine's keys, is set if values count towards a batch's size.
+	// Pairs or Mutations, parallel to the operation's keys, is set if values count towards a batch's size.
 	Pairs     []ports.KV
 	Mutations []ports.Mutation
 	// Backwards processes the regions in descending key order.

@@ -28,7 +28,7 @@ const (
 	// A response is slow if it takes more than slowFactor times the usual latency, and more than minSlowLatency.
 	slowFactor     = 4
 	minSlowLatency = 50 * time.Millisecond
-	// Each faster response moves usualLatency by 1/latencySmoothing of the difference.
+	// Each response that is not slow moves usualLatency toward its own latency, by 1/latencySmoothing of the gap.
 	latencySmoothing = 16
 )
 

@@ -13,9 +13,9 @@ type release struct{}
 // ReleaseTime is the maximum time that a [Release] waits for PD.
 const ReleaseTime = 2 * time.Second
 
-// Release is the root machine that gives up a closing client's shares of all resource groups, and reports their final
-// consumption. Otherwise PD would keep the shares for ten minutes. The zero value is ready to use. Not safe for
-// concurrent use.
+// Release is the state machine that runs when a client closes. It reports the client's final consumption and gives up
+// its share of each resource group's quota, which PD would otherwise reserve for ten minutes. The zero value is ready
+// to use. Not safe for concurrent use.
 //
 //	idle ──Start──▶ waiting ──Tell, Timer, Cancel──▶ finished
 //	  └──Start, no group was used──────────────────────▲

@@ -290,7 +290,7 @@ func (r *Resolver) onStatus(env *sm.Env, j job, v txnStatus, out *sm.Effects) {
 // tryBypass records that a read may bypass the locks of a finished transaction. It returns false if the read cannot
 // bypass them or has already tried to.
 func (r *Resolver) tryBypass(v *txnStatus, start ports.Timestamp) bool {
-	list := r.setFor(v)
+	list := r.txnSetForStatus(v)
 	return !(r.pool.spec.Records && list == &r.committed) && list.add(start)
 }
 
@@ -312,8 +312,8 @@ func (r *Resolver) handOver(w *worker, out *sm.Effects) {
 	}
 }
 
-// setFor returns the set that a transaction with the given final status belongs in.
-func (r *Resolver) setFor(v *txnStatus) *txnSet {
+// txnSetForStatus returns the set that a transaction with the given final status belongs in.
+func (r *Resolver) txnSetForStatus(v *txnStatus) *txnSet {
 	if v.kind == statusCommitted && v.commitTS <= r.pool.spec.CallerTS {
 		return &r.committed
 	}

@@ -43,8 +43,8 @@ func checkPure(p *pkg) []violation {
 	return violations
 }
 
-// checkHidden rejects files that a build constraint hides from the other rules.
-func checkHidden(p *pkg) []violation {
+// checkHiddenFiles rejects files that a build constraint hides from the other rules.
+func checkHiddenFiles(p *pkg) []violation {
 	if p.layer == nil || !p.layer.pure {
 		return nil
 	}

@@ -166,7 +166,7 @@ func checkAll(pkgs map[string]*pkg) []violation { return apply(rules, pkgs) }
 // checkUntyped applies the rules that need no type information.
 func checkUntyped(pkgs map[string]*pkg) []violation {
 	return apply([]rule{
-		{"imports", checkImports}, {"pure", checkHidden}, {"size", checkSize}, {"names", checkNames},
+		{"imports", checkImports}, {"pure", checkHiddenFiles}, {"size", checkSize}, {"names", checkNames},
 	}, pkgs)
 }
 

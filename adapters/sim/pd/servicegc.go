@@ -18,8 +18,8 @@ type serviceGC struct {
 	workerSafePoint ports.Timestamp
 	// stateModified is set once a GC state has been changed through a PD that supports GC states.
 	stateModified bool
-	// cachedTxnSafePoint is the value that a PD with GC states has cached, if cacheValid is set. A direct write to etcd
-	// bypasses the cache.
+	// cachedTxnSafePoint is PD's cached txn safe point, if cacheValid is set. Only a PD with the GC state API has this
+	// cache. A direct write to etcd bypasses it.
 	cachedTxnSafePoint ports.Timestamp
 	cacheValid         bool
 	// minStartTS is the minimum start_ts that TiDB has reported, or 0.

@@ -65,11 +65,11 @@ func startCallers(ctx context.Context, client *tikvx.Client, deadlines ...time.D
 	ctx, c.cancel = context.WithCancel(ctx)
 	for _, deadline := range deadlines {
 		for kind, call := range map[string]call{
-			"leader read":        c.reader(),
-			"follower read":      c.reader(tikvx.ReplicaRead(tikvx.Follower)),
-			"mixed read":         c.reader(tikvx.ReplicaRead(tikvx.Mixed)),
-			"prefer-leader read": c.reader(tikvx.ReplicaRead(tikvx.PreferLeader)),
-			"young stale read":   c.reader(tikvx.StaleRead()),
+			"leader read":        c.snapshotReadCall(),
+			"follower read":      c.snapshotReadCall(tikvx.ReplicaRead(tikvx.Follower)),
+			"mixed read":         c.snapshotReadCall(tikvx.ReplicaRead(tikvx.Mixed)),
+			"prefer-leader read": c.snapshotReadCall(tikvx.ReplicaRead(tikvx.PreferLeader)),
+			"young stale read":   c.snapshotReadCall(tikvx.StaleRead()),
 			"old stale read": func(ctx context.Context, _ int64) error {
 				return readAtLeast(ctx, client.SnapshotAt(first.TS, tikvx.StaleRead()), constantKey, 1)
 			},
@@ -88,8 +88,9 @@ func startCallers(ctx context.Context, client *tikvx.Client, deadlines ...time.D
 	return c, nil
 }
 
-// reader returns a call that reads from a new snapshot. Every fourth call reads a counter; the others read constantKey.
-func (c *callers) reader(options ...tikvx.SnapshotOption) call {
+// snapshotReadCall returns a call that reads from a new snapshot. Every fourth call reads a counter; the others read
+// constantKey.
+func (c *callers) snapshotReadCall(options ...tikvx.SnapshotOption) call {
 	return func(ctx context.Context, n int64) error {
 		key, minimum := constantKey, int64(1)
 		if n%4 == 0 {
