@@ -67,8 +67,9 @@ const (
 // dump of raw keys is not a snapshot: it may or may not contain concurrent writes.
 //
 // Regions are read concurrently, and rows are written in key order. Each region is read at most about 8 MiB ahead of w,
-// or 16 pairs if they are larger, so a slow writer slows the dump down and costs no memory. Only ctx limits the call's
-// duration; the client's default timeout applies to each request.
+// or 16 pairs if they are larger, so a slow writer slows the dump down and costs no memory. For the same reason,
+// regions that are much larger are read mostly one after the other; dump several ranges at once to speed that up. Only
+// ctx limits the call's duration; the client's default timeout applies to each request.
 //
 // After any error, including [ErrBarrierLost], the output lacks its last line, and [Load] rejects it. The report then
 // describes the part that was written. Write does not close w.

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
@@ -66,20 +67,30 @@ func TestDumpOfEmptyRangeLoads(t *testing.T) {
 
 func TestDumpPipesIntoAnotherKeyspace(t *testing.T) {
 	cfg := sim.Config{API: sim.APIV2, Keyspaces: []ports.Keyspace{{ID: 1, Name: "from"}, {ID: 2, Name: "to"}}}
-	simulate(t, cfg, 1, func(w *simtest.World, _ *app.Client) {
-		from, to := w.Client("from", app.WithKeyspace("from")), w.Client("to", app.WithKeyspace("to"))
-		for i, raw := range []bool{false, true} {
-			store(w, from, raw, numbered(20+i))
-			r, out := io.Pipe()
-			go func() {
-				_, err := Write(w.Context(), from, out, WriteOptions{Raw: raw})
-				out.CloseWithError(err)
-			}()
-			_, err := Load(w.Context(), to, r, LoadOptions{})
-			w.NoErr(err)
-			require.Equal(w, numbered(20+i), contents(w, to, raw))
-		}
-	})
+	ctx := t.Context()
+	from, wall, err := embed.Open(cfg, app.WithKeyspace("from"))
+	require.NoError(t, err)
+	defer from.Close(ctx)
+	to, err := embed.Client(wall, "to", app.WithKeyspace("to"))
+	require.NoError(t, err)
+	defer to.Close(ctx)
+	for i, raw := range []bool{false, true} {
+		pairs := numbered(20 + i)
+		_, err := Load(ctx, from, file(rowsOf(pairs)), LoadOptions{Raw: raw})
+		require.NoError(t, err)
+		r, out := io.Pipe()
+		go func() {
+			_, err := Write(ctx, from, out, WriteOptions{Raw: raw})
+			out.CloseWithError(err)
+		}()
+		report, err := Load(ctx, to, r, LoadOptions{})
+		require.NoError(t, err)
+		require.EqualValues(t, len(pairs), report.Written)
+		var text strings.Builder
+		_, err = Write(ctx, to, &text, WriteOptions{Raw: raw})
+		require.NoError(t, err)
+		require.Equal(t, pairs, mustRead(t, text.String()))
+	}
 }
 
 func TestRawPairsKeepTheirTimeOfExpiry(t *testing.T) {
