@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
 	"github.com/tikvx/tikvx"
@@ -115,7 +114,7 @@ func (f *dumpFlags) write(ctx context.Context, db *tikvx.Client, t *target, w io
 			admin = admin.Raw()
 		}
 		regions := countRegions(ctx, admin, f.options.Range)
-		bar := newBar(t.stderr, regions, progressbar.OptionShowCount(), progressbar.OptionThrottle(redrawInterval))
+		bar := newCountBar(t.stderr, regions, "dump")
 		defer func() { _ = bar.Clear() }() // a drawing error does not fail the command
 		f.options.OnProgress = func(r dump.WriteReport) {
 			bar.Describe("dump: " + formatKeyCount(r.Keys, f.options.Raw))

@@ -200,12 +200,17 @@ func showLoadProgress(w io.Writer) (show func(dump.LoadReport), end func()) {
 			if total == 0 {
 				total = -1 // unknown
 			}
-			bar = newBar(w, total, progressbar.OptionSetDescription("load: "+r.Phase.String()),
-				progressbar.OptionShowCount(), progressbar.OptionThrottle(redrawInterval),
-				progressbar.OptionSetRenderBlankState(true), progressbar.OptionSetSpinnerChangeInterval(0))
+			bar = newCountBar(w, total, "load: "+r.Phase.String())
 		}
 		_ = bar.Set64(r.Read)
 	}, end
+}
+
+// newCountBar returns a bar that shows a count, of an unknown total if that is -1. It is drawn only when it is set.
+func newCountBar(w io.Writer, total int, description string) *progressbar.ProgressBar {
+	return newBar(w, total, progressbar.OptionSetDescription(description), progressbar.OptionShowCount(),
+		progressbar.OptionThrottle(redrawInterval), progressbar.OptionSetRenderBlankState(true),
+		progressbar.OptionSetSpinnerChangeInterval(0))
 }
 
 // explainLoad converts the errors that the input or a flag can remedy into usage errors, with that remedy.
@@ -217,8 +222,10 @@ func explainLoad(err error) error {
 		return usageError(text + "; --overwrite loads regardless, and deletes nothing")
 	case errors.As(err, &format) && errors.Is(format, tikvx.ErrTooLarge) && !strings.Contains(text, "the key has"):
 		return usageError(text + "; --max-pair sets the limit")
-	case format != nil, errors.Is(err, dump.ErrKind):
+	case format != nil:
 		return usageError(text)
+	case errors.Is(err, dump.ErrKind):
+		return usageError(text + "; use another cluster, or a keyspace")
 	}
 	return err
 }

@@ -59,6 +59,18 @@ func TestDumpHasTheRowsOfScanAndLoadsElsewhere(t *testing.T) {
 	to.expect("loaded 0 keys; 1 already present\n", "load", path)
 }
 
+func TestLoadReadsTheColumnsOfCSV(t *testing.T) {
+	t.Parallel()
+	u := cli{t: t, pd: cluster(t, sim.Config{RawKeys: true})}
+	u.expectWithInput("Ada|1\n", "loaded 1 raw key\n",
+		"load", "--raw", "--for-cas", "--no-header", "--columns", "2,1", "--separator", "|")
+	status, out, stderr := callWith(t, "Key;Value\r\n2;old\r\n2;Grace", "load", "--raw", "--pd", u.pd)
+	require.Zero(t, status, stderr)
+	require.Equal(t, "loaded 1 raw key\n", out)
+	require.Contains(t, stderr, "warning: standard input repeats keys")
+	u.expect("1\tAda\n2\tGrace\n", "scan", "--raw")
+}
+
 func TestServeStartsWithData(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "rows")
