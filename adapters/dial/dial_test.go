@@ -250,8 +250,8 @@ func TestErrorNamesUnusableFileOnce(t *testing.T) {
 	cfg, err := s.Config()
 	require.NoError(t, err)
 	require.Len(t, cfg.Certificates, 1)
-	s.Key = files.CA
-	requireErrorNames(files.Cert)
+	s.Key = files.CA // the file that holds no key
+	requireErrorNames(files.CA)
 
 	s.Key = files.Key
 	for _, path := range []string{files.CA, files.Cert, files.Key} {
