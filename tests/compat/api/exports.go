@@ -39,6 +39,7 @@ var promised = []string{
 	module + "/adapters/sim/serve",
 	module + "/adapters/sim/simtest",
 	module + "/app",
+	module + "/app/dump",
 	module + "/core/sm",
 	module + "/core/sm/smtest",
 	module + "/ports",
