@@ -167,3 +167,21 @@ func openWithSessions(ctx context.Context) (*tikvx.Client, *sim.Wall) {
 	}
 	return db, wall
 }
+
+// A program can check its data against the client's size limits before it writes anything.
+func ExampleWithLimits_raw() {
+	ctx := context.Background()
+	db, _, err := embed.Open(sim.Config{RawKeys: true}, tikvx.WithLimits(tikvx.Limits{Value: 1 << 20}))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer db.Close(ctx)
+
+	raw := db.Raw().Limits()
+	fmt.Println("raw key:", raw.Key, "raw value:", raw.Value)
+	fmt.Println("transactional key:", db.Limits().Key)
+	// Output:
+	// raw key: 65535 raw value: 1048576
+	// transactional key: 7279
+}
