@@ -171,7 +171,7 @@ func TestClaimsAreGrantedInOrderWithinQuota(t *testing.T) {
 		for range rapid.IntRange(1, 100).Draw(t, "claims") {
 			b.run(time.Duration(rapid.IntRange(0, 2000).Draw(t, "pause")) * time.Millisecond)
 			units := fill * float64(rapid.IntRange(1, 300).Draw(t, "units")) / 100
-			timeout := time.Duration(rapid.IntRange(1, 10_000).Draw(t, "patience")) * time.Millisecond
+			timeout := time.Duration(rapid.IntRange(1, 10_000).Draw(t, "timeout")) * time.Millisecond
 			n := b.claim("g", units, timeout)
 			deadlines[n], served[n] = b.now.Add(timeout), units
 			sum := 0.0

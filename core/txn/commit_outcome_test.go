@@ -15,7 +15,7 @@ func TestOutcomeFollowsEvidence(t *testing.T) {
 		doubt   bool
 	}{
 		{"nothing was submitted", nil, outcomeImpossible, false},
-		{"under way", []evidence{attemptSubmitted}, outcomeMaybe, false},
+		{"in flight", []evidence{attemptSubmitted}, outcomeMaybe, false},
 		{"not sent", []evidence{attemptSubmitted, attemptUnapplied}, outcomeImpossible, false},
 		{"a region error", []evidence{attemptSubmitted, attemptUnapplied, attemptSubmitted, attemptUnapplied},
 			outcomeImpossible, false},

@@ -43,11 +43,11 @@ func (c *clientScript) send(call ports.Addr, store ports.StoreID) {
 	c.sendFor(call, store, time.Second)
 }
 
-func (c *clientScript) sendFor(call ports.Addr, store ports.StoreID, patience time.Duration) {
+func (c *clientScript) sendFor(call ports.Addr, store ports.StoreID, timeout time.Duration) {
 	c.wait(10 * time.Millisecond)
 	now := c.world.Now()
 	c.sent[call] = &sim.Attempt{
-		Client: c.client, To: endpoint(store), Request: &ports.GetRequest{}, Sent: now, Deadline: now.Add(patience),
+		Client: c.client, To: endpoint(store), Request: &ports.GetRequest{}, Sent: now, Deadline: now.Add(timeout),
 		Header: &ports.Header{IsRetry: c.sent[call] != nil, Region: c.version, Peer: c.region.Peers[store-1]},
 		Caller: sim.Caller{Addr: call},
 	}
