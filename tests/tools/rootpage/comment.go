@@ -26,7 +26,7 @@ func (p *page) typeDoc(d *declaration) (string, error) {
 		// An indented block directly after a list or after code would become part of that block.
 		doc += "\n" + p.link(original.symbol) + " is declared as:\n\n" + indent(code)
 	}
-	for _, group := range methodGroups[d.name] {
+	for _, group := range groupsOf(d.name) {
 		if group.title == "" {
 			doc += "\nMethods:\n"
 		} else {
@@ -84,7 +84,7 @@ var sentenceEnd = regexp.MustCompile(`\.\s|\n\n`)
 func (p *page) methodSummary(d *declaration) string {
 	method := d.node.(*ast.FuncDecl)
 	receiver := types.ExprString(method.Recv.List[0].Type)
-	signature := fmt.Sprintf("func (%s) %s%s\n", receiver, method.Name.Name, p.signature(method.Type))
+	signature := fmt.Sprintf("func (%s) %s%s\n", receiver, method.Name.Name, p.qualify(d.pkg, p.signature(method.Type)))
 	sentence := strings.TrimPrefix(sentenceEnd.Split(d.doc, 2)[0], method.Name.Name)
 	return indent(signature) + "\n" + wrap(p.link(d.symbol)+p.rewriteLinks(d.pkg, strings.TrimRight(sentence, ":\n"))+".")
 }

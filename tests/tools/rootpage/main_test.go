@@ -45,7 +45,8 @@ func TestOutputDoesNotDependOnFileOrder(t *testing.T) {
 	require.True(t, generateFrom(t, moduleRoot) == generateFrom(t, root))
 }
 
-// Every exported name of app, and every method of a listed type, is either listed once or omitted on purpose.
+// Every exported name of app, and every method of a listed type, is listed once: for all users, for query engines, or
+// as omitted on purpose.
 func TestListIsComplete(t *testing.T) {
 	p, err := loadPage(moduleRoot)
 	require.NoError(t, err)
@@ -54,13 +55,23 @@ func TestListIsComplete(t *testing.T) {
 		assert.Contains(t, p.decls, s, "an omitted name is not declared")
 		listed[s]++
 	}
+	for name := range strings.FieldsSeq(strings.Join(engineNames, " ")) {
+		e, err := p.resolve(name)
+		require.NoError(t, err)
+		for _, d := range e {
+			listed[d.symbol]++
+		}
+	}
+	for _, method := range engineMethods {
+		assert.Contains(t, p.decls, symbol{"app", method}, "a method in engines.go is not declared")
+	}
 	originals, typesWithMethods := map[symbol]bool{}, 0
 	for _, d := range slices.Concat(slices.Concat(p.entries...)...) {
 		listed[d.symbol]++
 		original := p.original(d)
 		originals[original.symbol] = true
 		typesWithMethods += min(1, len(methodGroups[d.name]))
-		for _, group := range methodGroups[d.name] {
+		for _, group := range groupsOf(d.name) {
 			for name := range strings.FieldsSeq(group.names) {
 				listed[symbol{original.pkg, original.name + "." + name}]++
 			}
@@ -70,9 +81,16 @@ func TestListIsComplete(t *testing.T) {
 	for s := range p.decls {
 		receiver, _, isMethod := strings.Cut(s.name, ".")
 		if isMethod && originals[symbol{s.pkg, receiver}] || !isMethod && s.pkg == "app" {
-			assert.Equal(t, 1, listed[s], "%s must be in names.go once", s)
+			assert.Equal(t, 1, listed[s], "%s must be in names.go or engines.go once", s)
 		}
 	}
+}
+
+func TestTypesWithoutAliasAreQualifiedInSignatures(t *testing.T) {
+	p, err := loadPage(moduleRoot)
+	require.NoError(t, err)
+	assert.Equal(t, "(ctx context.Context, p *app.Ports) (iter.Seq[app.Ports], KV)",
+		p.qualify("app", "(ctx context.Context, p *Ports) (iter.Seq[Ports], KV)"))
 }
 
 func TestLinksAreRewrittenForRootPackage(t *testing.T) {

@@ -57,7 +57,7 @@ func (p *page) resolve(listed string) (entry, error) {
 	}
 	d := p.decls[sym]
 	if d == nil || wholeBlock && d.block == nil {
-		return nil, fmt.Errorf("names.go lists %s, which is not declared", listed)
+		return nil, fmt.Errorf("%s is listed, but not declared", listed)
 	}
 	if !wholeBlock {
 		return entry{d}, nil

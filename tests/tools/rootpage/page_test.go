@@ -183,13 +183,15 @@ func (r reachableTypes) addNamed(t *types.Named, via string) {
 	r[t] = via
 	r.add(t.Underlying(), name)
 	for method := range t.Methods() {
-		if s := (symbol{pkg.Name(), name + "." + method.Name()}); method.Exported() && !slices.Contains(omitted, s) {
+		s := symbol{pkg.Name(), name + "." + method.Name()}
+		if method.Exported() && !slices.Contains(omitted, s) && !slices.Contains(engineMethods, s.name) {
 			r.add(method.Type(), s.name)
 		}
 	}
 }
 
 // A caller needs no other import to name a type that the root package's API exposes, or a constant of such a type.
+// The methods for query engines are exempt.
 func TestReachableTypesAndConstantsAreExported(t *testing.T) {
 	imp := newImporter(t)
 	root, err := imp.Import(module)
