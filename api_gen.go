@@ -2157,6 +2157,10 @@ const (
 //		// in the result of a Query. Stores send a heartbeat every 10 seconds, so a store without a
 //		// heartbeat for a minute is down or cannot reach PD.
 //		LastHeartbeat Timestamp
+//		// StatusAddress is the host:port of the store's HTTP server, which has its metrics and
+//		// configuration. Version is the store's version, such as "8.5.4". Each is empty if the
+//		// store has not reported it.
+//		StatusAddress, Version string
 //	}
 type Store = app.Store
 

@@ -99,7 +99,8 @@ func isMutating(r *ports.AdminRequest) bool {
 		return true
 	case ports.AdminGCState, ports.AdminKeyspace, ports.AdminKeyspaceByID, ports.AdminScattering, ports.AdminFindTiDB,
 		ports.AdminKeyspaces, ports.AdminExternalTimestamp, ports.AdminResourceGroup, ports.AdminStoreSpace,
-		ports.AdminGetGCSafePoint, ports.AdminServices, ports.AdminSavedSafePoint, ports.AdminTiDBMinStartTS:
+		ports.AdminGetGCSafePoint, ports.AdminServices, ports.AdminSavedSafePoint, ports.AdminTiDBMinStartTS,
+		ports.AdminMinTimestamp:
 	}
 	return false
 }
@@ -159,6 +160,8 @@ func unsupportedText(kind ports.AdminKind) string {
 		return "PD is too old for keyspaces"
 	case ports.AdminExternalTimestamp, ports.AdminSetExternalTimestamp:
 		return "PD is too old for external timestamps"
+	case ports.AdminMinTimestamp:
+		return "PD is too old for the minimum timestamp"
 	default:
 		return noGCStatesText
 	}

@@ -127,6 +127,9 @@ const (
 	AdminAcquireTokens
 	// AdminStoreSpace requests the disk space that Store last reported, and the time of that heartbeat.
 	AdminStoreSpace
+	// AdminMinTimestamp requests a new timestamp from each keyspace group of PD's timestamp service, and returns the
+	// smallest in New. Without that service it returns a new timestamp of the PD leader.
+	AdminMinTimestamp
 )
 
 // Wait returns how long PD may wait for the stores before it responds to this type of request. PD creates a keyspace
@@ -202,7 +205,7 @@ type AdminReply struct {
 	// NoGCStates is true if PD has no GC states, and the request was carried out through [ServiceGC].
 	NoGCStates bool
 	// Old and New are the safe point before and after a request to advance it. Blocker is PD's description of why the safe
-	// point did not reach its target. New also returns the external timestamp.
+	// point did not reach its target. New also returns the external timestamp and the minimum timestamp.
 	Old, New Timestamp
 	Blocker  string
 	// Barrier is the GC barrier that was set or deleted. Found is false if there was no barrier to delete. Found is also

@@ -105,6 +105,9 @@ type Store struct {
 	// LastHeartbeat is the time of the store's last heartbeat to PD. It is 0 if unknown, and in the result of a [Query].
 	// Stores send a heartbeat every 10 seconds, so a store without a heartbeat for a minute is down or cannot reach PD.
 	LastHeartbeat Timestamp
+	// StatusAddress is the host:port of the store's HTTP server, which has its metrics and configuration. Version is the
+	// store's version, such as "8.5.4". Each is empty if the store has not reported it.
+	StatusAddress, Version string
 }
 
 // Space is a store's disk space, in bytes.

@@ -96,6 +96,8 @@ func (a *adminCall) send(ctx context.Context, reply *ports.AdminReply) error {
 		return a.externalTimestamp(ctx, reply)
 	case ports.AdminSetExternalTimestamp:
 		return a.setExternalTimestamp(ctx, reply)
+	case ports.AdminMinTimestamp:
+		return a.minTimestamp(ctx, reply)
 	case ports.AdminResourceGroup:
 		return a.resourceGroup(ctx, reply)
 	case ports.AdminAcquireTokens:

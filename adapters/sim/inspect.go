@@ -12,7 +12,7 @@ import (
 func (w *World) Stores() []ports.Store {
 	list := make([]ports.Store, 0, len(w.stores))
 	for _, s := range w.stores {
-		list = append(list, ports.Store{ID: s.ID, Address: s.Address})
+		list = append(list, s.Meta())
 	}
 	return list
 }

@@ -69,7 +69,9 @@ func roleFromProto(role metapb.PeerRole) ports.PeerRole {
 
 // Store converts a metapb.Store.
 func Store(m *metapb.Store) ports.Store {
-	store := ports.Store{ID: ports.StoreID(m.GetId()), Address: m.GetAddress()}
+	store := ports.Store{
+		ID: ports.StoreID(m.GetId()), Address: m.GetAddress(), StatusAddress: m.GetStatusAddress(), Version: m.GetVersion(),
+	}
 	switch m.GetState() {
 	case metapb.StoreState_Up:
 		store.State = ports.StoreUp
@@ -86,7 +88,10 @@ func Store(m *metapb.Store) ports.Store {
 
 // StoreMeta is the inverse of [Store].
 func StoreMeta(s *ports.Store) *metapb.Store {
-	m := &metapb.Store{Id: uint64(s.ID), Address: s.Address, State: metapb.StoreState(s.State)}
+	m := &metapb.Store{
+		Id: uint64(s.ID), Address: s.Address, State: metapb.StoreState(s.State), StatusAddress: s.StatusAddress,
+		Version: s.Version,
+	}
 	for _, l := range s.Labels {
 		m.Labels = append(m.Labels, &metapb.StoreLabel{Key: l.Key, Value: l.Value})
 	}

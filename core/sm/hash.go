@@ -303,6 +303,8 @@ func (s *Store) Fingerprint(h *Hash) {
 	h.Uint(s.Space.Used)
 	h.Uint(s.Space.Available)
 	h.TS(s.LastHeartbeat)
+	h.Text(s.StatusAddress)
+	h.Text(s.Version)
 	h.Int(len(s.Labels))
 	for _, l := range s.Labels {
 		h.Text(l.Key)

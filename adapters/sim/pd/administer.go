@@ -50,6 +50,8 @@ func (d *Driver) Administer(req *ports.AdminRequest) *ports.AdminReply {
 		d.acquireTokens(req, a)
 	case ports.AdminStoreSpace:
 		a.Space, a.Heartbeat = d.diskSpace(req.Store), d.lastHeartbeat(req.Store)
+	case ports.AdminMinTimestamp:
+		a.New = d.Allocate() // keyspace group 0 is behind all others
 	default:
 		d.administerServiceGC(req, a)
 	}

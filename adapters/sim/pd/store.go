@@ -32,10 +32,10 @@ func (d *Driver) SetStoreRecord(id ports.StoreID, record StoreRecord) {
 func (d *Driver) registeredStores() []ports.Store {
 	list := make([]ports.Store, 0, len(d.storeRecords))
 	for i, record := range d.storeRecords {
-		s := d.Regions.Stores[i]
-		list = append(list, ports.Store{ID: s.ID, Address: s.Address, State: record.State, Labels: record.Labels})
+		list = append(list, d.Regions.Stores[i].Meta())
+		list[i].State, list[i].Labels = record.State, record.Labels
 		if record.NoAddress {
-			list[i].Address = ""
+			list[i].Address, list[i].StatusAddress = "", ""
 		}
 	}
 	return slices.DeleteFunc(list, func(s ports.Store) bool { return d.storeRecords[s.ID-1].Unknown })

@@ -237,10 +237,8 @@ func (d *pdServer) GetStore(ctx context.Context, req *pdpb.GetStoreRequest) (*pd
 
 // storeMeta converts a store to protobuf, with its gRPC server's address and the configured version.
 func (d *pdServer) storeMeta(s ports.Store) *metapb.Store {
-	s.Address = d.cluster.Store(s.ID)
-	m := wire.StoreMeta(&s)
-	m.Version = d.version
-	return m
+	s.Address, s.StatusAddress, s.Version = d.cluster.Store(s.ID), "", d.version
+	return wire.StoreMeta(&s)
 }
 
 // GetAllStores lists the stores.

@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim/kernel"
@@ -37,6 +38,19 @@ type Store struct {
 	// prewrite derived its commit timestamp.
 	Applying bool
 	Chosen   ports.Timestamp
+}
+
+// Version is the version of TiKV that the simulated stores behave like and report.
+const Version = "9.0.0-beta.2"
+
+// Meta returns the metadata with which the store registers in PD. Its status address is TiKV's default status port on
+// the store's host.
+func (s *Store) Meta() ports.Store {
+	host := s.Address
+	if colon := strings.LastIndexByte(host, ':'); colon >= 0 {
+		host = host[:colon]
+	}
+	return ports.Store{ID: s.ID, Address: s.Address, StatusAddress: host + ":20180", Version: Version}
 }
 
 // Alone reports whether the store is disconnected from at least one other store.
