@@ -1,6 +1,8 @@
 package app
 
 import (
+	"sync"
+
 	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/admin"
 	"github.com/tikvx/tikvx/core/key"
@@ -49,6 +51,9 @@ type pools struct {
 	plugins    *drive.Pool[raw.Plugin]
 	rawSplits  *drive.Pool[admin.Split]
 	checksums  *drive.Pool[admin.RangeJob]
+
+	// shared holds the values of [Access.Shared].
+	shared sync.Map
 }
 
 // newPools creates a client's pools, given the codecs for transactional and raw keys.

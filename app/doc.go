@@ -35,6 +35,7 @@
 //	admin*       Admin: regions, splits, ranges, locks, GC, flashback
 //	errors*      Error, its codes and outcomes, and the conversion of failures
 //	hooks*       hooks, the observer and logging, Cost, the flight recorder
+//	access       the access of package app/query to a client
 //	rangejob     ranges, options and progress of jobs over key ranges
 //	deleterange  transactional deletion of ranges
 //	gchold       GC barriers for snapshots and transactions

@@ -67,6 +67,8 @@ type Event struct {
 	Kind EventKind
 	// Collected is set in the response of a [SafePointSource]. See that interface for its meaning.
 	Collected bool
+	// EndOfStream marks the empty reply that follows the last reply of a [Stream].
+	EndOfStream bool
 	// KeyspaceGroup is the keyspace group of PD's timestamp service that allocated TS, or 0 without that service.
 	KeyspaceGroup uint32
 	Tok           Tok

@@ -63,6 +63,8 @@ type operation struct {
 	owner recycler
 	// job is the name under which hooks see the operation's background work. It is empty if that work is not reported.
 	job string
+	// streams has the open server streams. They are cancelled when the operation finishes.
+	streams []stream
 
 	mailbox
 }
@@ -84,6 +86,8 @@ type mailbox struct {
 	staleGen uint32
 	// kept is set if the operation runs until it is cancelled.
 	kept bool
+	// parked is set while the caller runs application code: see [Op.Park]. Only the caller changes it.
+	parked bool
 }
 
 type recycler interface{ recycle() }
@@ -152,6 +156,9 @@ func (o *operation) run(ctx context.Context) error {
 // resume steps a state machine that has returned an intermediate result until it returns the next result. After the
 // events that were already taken from the mailbox, the machine gets another EventStart, or EventCancel if ctx is done.
 func (o *operation) resume(ctx context.Context) error {
+	if err := o.unpark(); err != nil {
+		return err
+	}
 	o.answered = false
 	o.startObserving(ctx)
 	now := o.driver.cfg.Timers.Now()
@@ -283,6 +290,7 @@ func (o *operation) take() bool {
 
 // release ends the caller's use of the operation. An unfinished state machine continues in the background.
 func (o *operation) release() {
+	_ = o.unpark() // a failure sets o.closed
 	switch {
 	case !o.entered && o.closed: // unwind has already finished it
 	case !o.entered:
@@ -356,6 +364,7 @@ func (o *operation) finish() {
 	dropEvents(o.batch[o.next:])
 	dropEvents(pending)
 	o.batch, o.events, o.next = o.batch[:0], pending[:0], 0
+	o.cancelStreams()
 	if o.waitedForTable {
 		o.notifyDeparture()
 	}

@@ -52,7 +52,7 @@ func (d *Driver) lastActive(now ports.Instant) ports.Instant {
 	for _, o := range d.registry.all() {
 		o.mu.Lock()
 		switch {
-		case o.runner != caller:
+		case o.runner != caller, o.parked:
 		case o.waiting:
 			last = max(last, o.waitDeadline)
 		default:
@@ -91,10 +91,10 @@ func (d *Driver) Unfinished() []string {
 	var list []string
 	for _, o := range d.registry.all() {
 		o.mu.Lock()
-		by := o.runner
+		by, parked := o.runner, o.parked
 		o.mu.Unlock()
 		switch {
-		case by == unused, o.owner == nil:
+		case by == unused, parked, o.owner == nil:
 		case by == caller && !d.cfg.Host.Direct:
 			list = append(list, "a call")
 		default:

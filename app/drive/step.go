@@ -39,6 +39,9 @@ func (o *operation) handle(ev *ports.Event) {
 	if len(o.inFlight) > 0 {
 		o.finishActivity(ev)
 	}
+	if len(o.streams) > 0 {
+		o.dropEndedStream(ev)
+	}
 	if ev.Kind == ports.EventTimestamp && AdmitTimestamp(ev) {
 		o.driver.recordTimestamp(ev.TS)
 	}
@@ -72,6 +75,12 @@ func (o *operation) perform() {
 				o.onSend(e)
 			}
 			d.cfg.Network.Submit(e.To, e.Header, e.Request, e.At, e.Tok, o)
+		case sm.EffectOpen:
+			o.openStream(e)
+		case sm.EffectMore:
+			o.receive(e)
+		case sm.EffectCancel:
+			o.cancelStream(e.Stream)
 		case sm.EffectTimestamp:
 			d.cfg.Oracle.Timestamp(e.At, e.Tok, o)
 		case sm.EffectArm:

@@ -71,6 +71,8 @@ type Call struct {
 	endpoint  ports.Endpoint
 	failEpoch uint32
 	sentAt    ports.Instant
+	// stream is the stream of the last attempt, if the spec asks for streams.
+	stream sm.Stream
 	// localEntry is a region entry, built from responses to this call, that is newer than the cached one. staleVersion is
 	// the region version that failed; only a newer version may replace it.
 	localEntry   *sm.Region `fp:"shared"`
@@ -174,6 +176,9 @@ func (c *Call) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		c.onPaying(env, ev, out)
 	case callSending:
 		c.onSending(env, ev, out)
+		if c.spec.Stream && ev.Kind == ports.EventReply && (c.state != callFinished || c.result.kind != Replied) {
+			out.Cancel(c.stream)
+		}
 	case callPausing:
 		c.onPausing(env, ev, out)
 	case callIdle, callReady, callFinished:
@@ -231,7 +236,12 @@ func (c *Call) Send(env *sm.Env, now ports.Instant, req ports.Request, out *sm.E
 	c.attempts++
 	c.lookups, c.backedOff, c.sentAt = 0, false, now
 	c.state = callSending
-	out.Send(c.token(env), c.endpoint, &c.header, env.Codec.Request(req, &out.Encoded), at)
+	req = env.Codec.Request(req, &out.Encoded)
+	if c.spec.Stream {
+		c.stream = out.Open(c.token(env), c.endpoint, &c.header, req, at)
+		return
+	}
+	out.Send(c.token(env), c.endpoint, &c.header, req, at)
 }
 
 // Again routes the same spec again after a reply. It keeps the attempt history and the backoff counts.
@@ -282,6 +292,9 @@ func (c *Call) onCancel(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if c.state == callSending {
 		c.mayBeApplied = true
 		c.onAbandoned(now, out)
+		if c.spec.Stream {
+			out.Cancel(c.stream)
+		}
 	}
 	c.reportUnservedPeers(out)
 	if c.state == callPaying && now >= c.callerDeadline() {

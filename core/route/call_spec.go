@@ -47,6 +47,9 @@ type Spec struct {
 	By   By
 	// Once marks a request that the parent does not retry after a lost response. One attempt may last until the deadline.
 	Once bool
+	// Stream sends each attempt as a server stream, whose first reply is the attempt's response. If the call finishes
+	// with [Replied], the parent takes over [Call.Stream]: it receives the other replies or cancels the stream.
+	Stream bool
 	// Background means that no caller waits for the request, but other transactions may. [ports.Verb.Upkeep] implies it.
 	Background bool
 	// Paid means that the request's tokens were acquired together with another request's.

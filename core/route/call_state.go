@@ -56,6 +56,12 @@ func (c *Call) Failure() sm.FailureRef { return c.result.failure }
 // Reply returns the reply of a call that has finished with [Replied].
 func (c *Call) Reply() ports.Reply { return c.result.reply }
 
+// Stream returns the stream of a call that has finished with [Replied]; see [Spec].Stream.
+func (c *Call) Stream() sm.Stream { return c.stream }
+
+// Endpoint returns the store of the last attempt.
+func (c *Call) Endpoint() ports.Endpoint { return c.endpoint }
+
 // MayBeApplied reports whether any attempt since Start may have been applied although it was not reported as served.
 // Later attempts do not clear the flag: the parent decides whether a later success settles the outcome.
 func (c *Call) MayBeApplied() bool { return c.mayBeApplied }
@@ -97,6 +103,8 @@ func (c *Call) Fingerprint(h *sm.Hash) {
 	h.Uint(uint64(c.spec.Timeout))
 	h.Uint(uint64(c.spec.Verb))
 	h.Bool(c.spec.Once)
+	h.Bool(c.spec.Stream)
+	h.Gen(uint32(c.stream))
 	h.Bool(c.spec.Background)
 	h.Int(c.spec.Bytes)
 	h.Bool(c.spec.Paid)

@@ -34,12 +34,19 @@ const (
 	EffectSafePoint
 	// EffectAdminister sends Admin to [ports.Admin] (Placed or Refused).
 	EffectAdminister
+	// EffectOpen opens Stream with Request to To, and receives its first reply (Reply, Lost or Unsent).
+	EffectOpen
+	// EffectMore receives the next reply of Stream (Reply, Lost or Unsent).
+	EffectMore
+	// EffectCancel ends Stream. No event follows.
+	EffectCancel
 )
 
 // Effect is one request from a machine to its runner. Only the fields of its kind are set. Pointers are valid until the
 // runner has performed the effect.
 type Effect struct {
 	Kind    EffectKind
+	Stream  Stream
 	Tok     ports.Tok
 	To      ports.Endpoint
 	Header  *ports.Header

@@ -61,6 +61,7 @@ var layers = []layer{
 		library: true, api: true, isTestSupport: true, tests: []string{"core"}},
 	{name: "textfile", folders: []string{"internal/textfile"}, library: true},
 	{name: "app", folders: []string{"app"}, imports: []string{"ports", "core", "textfile"}, library: true, api: true},
+	{name: "query", folders: []string{"app/query"}, imports: []string{"ports", "core", "app"}, library: true, api: true},
 
 	{name: "clock", folders: []string{"adapters/clock"}, imports: []string{"ports"}, library: true, api: true},
 	{name: "dial", folders: []string{"adapters/dial"}, imports: []string{"ports", "textfile"}, modules: []string{grpc},
@@ -108,7 +109,7 @@ var layers = []layer{
 		modules: []string{sys}, library: true},
 	{name: "sim with client", folders: []string{
 		"adapters/sim/embed", "adapters/sim/load", "adapters/sim/explore",
-	}, imports: append([]string{"ports", "core", "app", "sim"}, simParts...), library: true, isTestSupport: true},
+	}, imports: append([]string{"ports", "core", "app", "query", "sim"}, simParts...), library: true, isTestSupport: true},
 	// simtest registers flags in test binaries, so it is not a library layer.
 	{name: "simtest", folders: []string{"adapters/sim/simtest"},
 		imports: []string{"ports", "core", "app", "sim", "textfile"}, isTestSupport: true},
@@ -124,7 +125,7 @@ var layers = []layer{
 }
 
 var belowRoot = []string{
-	"ports", "core", "app", "clock", "dial", "wire", "grpc", "pd", "prometheus", "otel", "debug",
+	"ports", "core", "app", "query", "clock", "dial", "wire", "grpc", "pd", "prometheus", "otel", "debug",
 	"sim", "sim with client", "sim/serve", "textfile",
 }
 

@@ -327,6 +327,8 @@ func (t *transition) perform(job int, e *sm.Effect) {
 	case sm.EffectAnswer, sm.EffectForget:
 	case sm.EffectTell, sm.EffectProbe, sm.EffectQuery, sm.EffectSafePoint, sm.EffectAdminister:
 		t.report("an operation does what only tables do")
+	case sm.EffectOpen, sm.EffectMore, sm.EffectCancel:
+		t.report("streams are not modelled")
 	}
 }
 

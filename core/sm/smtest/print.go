@@ -305,6 +305,13 @@ func formatEffect(e *sm.Effect, label string) string {
 	case sm.EffectSend:
 		return fmt.Sprintf("send %s to store %d, %s: %s by %s", label, e.To.Store, formatHeader(e.Header),
 			Value(e.Request), formatInstant(e.At))
+	case sm.EffectOpen:
+		return fmt.Sprintf("open %s to store %d, %s: %s by %s", label, e.To.Store, formatHeader(e.Header),
+			Value(e.Request), formatInstant(e.At))
+	case sm.EffectMore:
+		return fmt.Sprintf("receive %s from stream %d by %s", label, e.Stream, formatInstant(e.At))
+	case sm.EffectCancel:
+		return fmt.Sprintf("cancel stream %d", e.Stream)
 	case sm.EffectTimestamp:
 		return fmt.Sprintf("ask %s the oracle by %s", label, formatInstant(e.At))
 	case sm.EffectArm:

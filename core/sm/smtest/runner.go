@@ -61,10 +61,10 @@ func (r *Runner) Collect(out *sm.Effects) string {
 		label := ""
 		switch e.Kind {
 		case sm.EffectSend, sm.EffectTimestamp, sm.EffectArm, sm.EffectQuery, sm.EffectSafePoint, sm.EffectProbe,
-			sm.EffectAsk, sm.EffectAdminister:
+			sm.EffectAsk, sm.EffectAdminister, sm.EffectOpen, sm.EffectMore:
 			r.sent = append(r.sent, Sent{Tok: e.Tok, At: e.At, Kind: e.Kind})
 			label = "#" + strconv.Itoa(len(r.sent))
-		case sm.EffectLearn, sm.EffectTell, sm.EffectForget, sm.EffectAnswer:
+		case sm.EffectLearn, sm.EffectTell, sm.EffectForget, sm.EffectAnswer, sm.EffectCancel:
 		}
 		b.WriteString(formatEffect(e, label))
 		b.WriteByte('\n')

@@ -129,6 +129,8 @@ var omitted = []symbol{
 	{"app", "New"}, {"app", "Open"}, {"app", "Ports"}, {"app", "Dial"}, {"app", "Connection"}, {"app", "FastCommits"},
 	// These options are for the simulator.
 	{"app", "WithHost"}, {"app", "WithKnobs"}, {"app", "WithPanics"}, {"app", "WithSeed"}, {"app", "WithVisitor"},
+	// Package app/query reaches the client through these.
+	{"app", "Access"}, {"app", "AccessOf"},
 	// The table of commands is for transports.
 	{"ports", "Verb.Command"},
 }

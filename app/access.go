@@ -1,0 +1,110 @@
+package app
+
+import (
+	"context"
+	"iter"
+
+	"github.com/tikvx/tikvx/app/drive"
+	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/core/read"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// Access lets package app/query run state machines for a client, with the timestamp and the options of a snapshot.
+// Applications do not need it, and its methods may change in any release. It is safe for concurrent use.
+type Access struct{ snapshot *Snapshot }
+
+// AccessOf returns the access to a snapshot and its client. A caller that needs only the options passes a snapshot at
+// timestamp 0.
+func AccessOf(s *Snapshot) Access { return Access{s} }
+
+// Client returns the snapshot's client.
+func (a Access) Client() *Client { return a.snapshot.client }
+
+// Driver returns the client's driver.
+func (a Access) Driver() *drive.Driver { return a.snapshot.client.driver }
+
+// TS returns the snapshot's timestamp.
+func (a Access) TS() ports.Timestamp { return a.snapshot.ts }
+
+// ReadOptions returns the options of a read at the snapshot's timestamp.
+func (a Access) ReadOptions() read.Options { return a.snapshot.readOptions(false) }
+
+// Codec returns the codec for transactional or raw keys.
+func (a Access) Codec(mode key.Mode) key.Codec { return a.snapshot.client.codecs[kindOfMode(mode)] }
+
+// Mode returns the kind of keys that the client serves. It is transactional in a keyspace, and if the client has served
+// no keys yet.
+func (a Access) Mode() key.Mode {
+	if keyKind(a.snapshot.client.keyKind.Load()) == rawKeys {
+		return key.Raw
+	}
+	return key.Txn
+}
+
+func kindOfMode(mode key.Mode) keyKind {
+	if mode == key.Raw {
+		return rawKeys
+	}
+	return txnKeys
+}
+
+// Shared returns the client's value for id, such as a pool of operations. The first call for an id creates the value.
+func (a Access) Shared(id any, create func() any) any {
+	shared := &poolsOf(a.snapshot.client).shared
+	value, found := shared.Load(id)
+	if !found {
+		value, _ = shared.LoadOrStore(id, create())
+	}
+	return value
+}
+
+// Deadline returns the deadline of ctx, or the end of the client's default timeout if ctx has none.
+func (a Access) Deadline(ctx context.Context) ports.Instant { return a.snapshot.client.deadline(ctx) }
+
+// CheckCall checks the preconditions of a call without keys: ctx is not done, and the client is open.
+func (a Access) CheckCall(ctx context.Context, op string) error {
+	return a.snapshot.client.checkCall(ctx, op, anyKeys)
+}
+
+// CheckKeys is like CheckCall for a call with keys. It also checks that the client's keyspace is enabled, and that the
+// client serves this kind of keys.
+func (a Access) CheckKeys(ctx context.Context, op string, mode key.Mode) error {
+	return a.snapshot.client.checkCall(ctx, op, kindOfMode(mode))
+}
+
+// CheckRead is like CheckKeys for a read of ranges. It also validates the snapshot's options and its timestamp, and
+// asks PD if the timestamp may lie in the future. The state machine checks the GC safe point, with gc.Check.
+func (a Access) CheckRead(ctx context.Context, op string) error {
+	s := a.snapshot
+	if err := s.client.checkCall(ctx, op, txnKeys); err != nil {
+		return err
+	}
+	if err := s.checkTS(op, true); err != nil {
+		return err
+	}
+	return s.client.checkNotFuture(ctx, op, s.ts, s.client.deadline(ctx))
+}
+
+// Observe runs fn as one call for hooks and for [ReportCost]. fn must pass its context to the operations.
+func (a Access) Observe(ctx context.Context, op string, fn func(context.Context) error) (err error) {
+	defer a.snapshot.client.observe(&ctx, &err, op, 0, a.snapshot.options.cost).end(&err)
+	return fn(ctx)
+}
+
+// ObserveSeq returns a sequence whose items run yields. Each loop over the sequence is observed as one call.
+func (a Access) ObserveSeq(
+	ctx context.Context, op string, run func(context.Context, func(any, error) bool),
+) iter.Seq2[any, error] {
+	return observeSeq(a.snapshot.client, ctx, op, a.snapshot.options.cost, run)
+}
+
+// Error returns the error of an operation: from the driver's error runErr if that is not nil, and otherwise from the
+// state machine's failure. An operation that was cancelled although ctx is not done fails with [ErrClosed].
+func (a Access) Error(ctx context.Context, op string, outcome Outcome, runErr error, f *sm.Failure) *Error {
+	return opError(ctx, op, outcome, closedIfCancelled(ctx, runErr, f), f)
+}
+
+// Misuse returns an [ErrMisuse] for an argument.
+func (a Access) Misuse(op, argument, text string) *Error { return misuse(op, argument, text) }
