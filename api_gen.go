@@ -2639,6 +2639,10 @@ type RequestHook = app.RequestHook
 //		// returned, for example to finish a commit or a rollback. Such a request is not part of
 //		// the call's cost.
 //		Cleanup bool
+//		// Address is the store's address, as host:port.
+//		Address string
+//		// Keyspace is the name of the client's keyspace, or "" if the client has none.
+//		Keyspace string
 //	}
 type RequestStart = app.RequestStart
 
@@ -2676,8 +2680,44 @@ type RequestEnd = app.RequestEnd
 //		// Read is the size in bytes of the versions that the store read. Stores report it for most
 //		// commands.
 //		Read int
+//		// Work has the store's execution details.
+//		Work Work
 //	}
 type Expense = app.Expense
+
+// Work holds the execution details that stores report, such as the versions read and the
+// stages of a write.
+//
+// [ports.Work] is declared as:
+//
+//	type Work struct {
+//		// Keys counts the keys whose values the store read. Versions counts the MVCC versions that
+//		// it visited for them, including old versions and deletions. Many more Versions than Keys
+//		// indicate data that GC has not yet removed.
+//		Keys, Versions int64
+//		// Skipped counts the entries that the storage engine's iterators stepped over. Tombstones
+//		// counts the engine's deletion marks that they stepped over.
+//		Skipped, Tombstones int64
+//		// CachedBlocks counts the blocks that were found in the block cache. Blocks counts those
+//		// that were read from disk. BlockBytes is the size of the latter, and BlockRead is the
+//		// time that reading them took.
+//		CachedBlocks, Blocks, BlockBytes int64
+//		BlockRead                        time.Duration
+//		// Snapshot is the time to obtain a snapshot of the region. ReadIndex is the part of it in
+//		// which the leader confirmed its leadership; a read within the leader's lease has none.
+//		Snapshot, ReadIndex time.Duration
+//		// PoolWait is the time until a thread of the read pool started the request. Suspended is
+//		// the time for which the started request gave way to others.
+//		PoolWait, Suspended time.Duration
+//		// Latch is the time that a write waited for other writes of the same keys. Throttled is
+//		// the time for which the store's flow control or quota delayed it.
+//		Latch, Throttled time.Duration
+//		// Persist is the time to write a Raft entry to the leader's log, and Replicate is the time
+//		// until a quorum had the entry. These two overlap. Apply is the time from then until the
+//		// entry was applied.
+//		Persist, Replicate, Apply time.Duration
+//	}
+type Work = app.Work
 
 // LockHook is notified when a call encounters another transaction's lock.
 //

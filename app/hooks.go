@@ -71,6 +71,8 @@ type (
 	RequestEnd = ports.RequestEnd
 	// Expense is the time and traffic of a single request ([Cost] is the total for whole calls).
 	Expense = ports.Expense
+	// Work holds the execution details that stores report, such as the versions read and the stages of a write.
+	Work = ports.Work
 	// LockHook is notified when a call encounters another transaction's lock.
 	LockHook = ports.LockHook
 	// LockMet describes a lock that blocked a call.

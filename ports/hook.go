@@ -29,6 +29,10 @@ type RequestStart struct {
 	// Cleanup is true if the request is sent in the background after the API call has returned, for example to finish a
 	// commit or a rollback. Such a request is not part of the call's cost.
 	Cleanup bool
+	// Address is the store's address, as host:port.
+	Address string
+	// Keyspace is the name of the client's keyspace, or "" if the client has none.
+	Keyspace string
 }
 
 // RequestEnd describes a request that got a response, failed or was abandoned.
@@ -54,6 +58,8 @@ type Expense struct {
 	Queued, Served, Locked time.Duration
 	// Read is the size in bytes of the versions that the store read. Stores report it for most commands.
 	Read int
+	// Work has the store's execution details.
+	Work Work
 }
 
 // Metered is implemented by the [Lease] of a reply whose expense is known.

@@ -46,6 +46,17 @@ type Attributes struct {
 	TxnSource uint64
 	// Replicas selects the replicas that serve gets, batch gets and scans. If it is nil, the leader serves them.
 	Replicas *Replicas
+	// IDs names the requests' task and trace, or is nil.
+	IDs *RequestIDs
+}
+
+// RequestIDs names the task and the trace that requests belong to. It is immutable.
+type RequestIDs struct {
+	// Task is shared by the requests that a store schedules as one task. 0 means no task.
+	Task uint64
+	// Trace identifies the requests in the store's trace events, and TraceFlags selects these events.
+	Trace      string
+	TraceFlags uint64
 }
 
 // Header is the context that is sent with every request (TiKV: kvrpcpb.Context). The adapter adds the cluster ID.
@@ -59,8 +70,6 @@ type Header struct {
 	Priority Priority
 	// Isolation is the isolation level of a read.
 	Isolation Isolation
-	// MaxExecution limits the request's execution time in the store. 0 sends no limit.
-	MaxExecution time.Duration
 	// IsRetry marks a request that may have reached a store before. TiKV uses the flag to distinguish a duplicate prewrite
 	// from a new prewrite.
 	IsRetry bool
@@ -72,17 +81,19 @@ type Header struct {
 	// DataIsNotReady if a transaction can still commit at or below the read timestamp. StaleRead takes precedence over
 	// ReplicaRead.
 	StaleRead bool
+	// AllowedOnAlmostFull allows the write on a store whose disk is almost full (kvrpcpb.DiskFullOpt).
+	AllowedOnAlmostFull bool
+	// FromTiDB names TiDB as the origin of the request (kvrpcpb.RequestOrigin). The store then lets the timestamps of
+	// CheckTxnStatus, CheckSecondaryLocks and ScanLock be a minute ahead of PD, instead of asking PD.
+	FromTiDB bool
+	// MaxExecution limits the request's execution time in the store. 0 sends no limit.
+	MaxExecution time.Duration
 	// BusyThreshold lets the store reject a read whose estimated queue time is longer. The store then returns ServerIsBusy
 	// with the estimate. 0 disables the check.
 	BusyThreshold time.Duration
 	// ResolvedLocks lists the transactions whose locks the read may ignore. CommittedLocks lists the committed
 	// transactions whose values the read may take from their locks.
 	ResolvedLocks, CommittedLocks []Timestamp
-	// AllowedOnAlmostFull allows the write on a store whose disk is almost full (kvrpcpb.DiskFullOpt).
-	AllowedOnAlmostFull bool
-	// FromTiDB names TiDB as the origin of the request (kvrpcpb.RequestOrigin). The store then lets the timestamps of
-	// CheckTxnStatus, CheckSecondaryLocks and ScanLock be a minute ahead of PD, instead of asking PD.
-	FromTiDB bool
 	// RequestSource is the label under which TiKV accounts the request.
 	RequestSource string
 	// TxnSource is stored with a prewrite's mutations, for change data capture (tikv: components/txn_types/src/write.rs).
@@ -95,6 +106,8 @@ type Header struct {
 	// consumption on other stores.
 	GroupPriority uint32
 	Penalty       Penalty
+	// IDs names the request's task and trace, or is nil.
+	IDs *RequestIDs
 	// API is the API version of the request's keys. Keyspace is their keyspace, if API is API2.
 	API      APIVersion
 	Keyspace KeyspaceID

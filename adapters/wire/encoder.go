@@ -29,6 +29,7 @@ type Encoder struct {
 	peer      metapb.Peer
 	resolved  []uint64
 	committed []uint64
+	trace     []byte
 	keyspace  kvrpcpb.Context_KeyspaceId
 	control   kvrpcpb.ResourceControlContext
 	penalty   resource_manager.Consumption
@@ -101,6 +102,11 @@ func (e *Encoder) fillContext(cluster uint64, hdr *ports.Header) *kvrpcpb.Contex
 	c.ResolvedLocks, c.CommittedLocks = e.resolved, e.committed
 	c.RequestSource, c.ClusterId, c.Keyspace = hdr.RequestSource, cluster, &e.keyspace
 	c.ResourceGroupTag, c.ApiVersion = hdr.ResourceGroupTag, kvrpcpb.APIVersion(hdr.API)
+	c.TaskId, c.TraceId, c.TraceControlFlags = 0, nil, 0
+	if ids := hdr.IDs; ids != nil {
+		e.trace = append(e.trace[:0], ids.Trace...)
+		c.TaskId, c.TraceId, c.TraceControlFlags = ids.Task, e.trace, ids.TraceFlags
+	}
 	c.ResourceControlContext = nil
 	if hdr.ResourceGroup != "" || hdr.GroupPriority != 0 || hdr.Penalty != (ports.Penalty{}) {
 		e.control.ResourceGroupName, e.control.OverridePriority = hdr.ResourceGroup, uint64(hdr.GroupPriority)

@@ -54,6 +54,9 @@ func headerFromProto(c *kvrpcpb.Context) ports.Header {
 			WriteBytes: roundAmount(control.GetPenalty().GetWriteBytes()),
 		}
 	}
+	if task, trace, flags := c.GetTaskId(), c.GetTraceId(), c.GetTraceControlFlags(); task|flags != 0 || len(trace) > 0 {
+		h.IDs = &ports.RequestIDs{Task: task, Trace: string(trace), TraceFlags: flags}
+	}
 	if h.API == ports.API2 {
 		h.Keyspace = ports.KeyspaceID(c.GetKeyspaceId())
 	}

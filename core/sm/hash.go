@@ -142,6 +142,7 @@ func (h *Hash) Attributes(a *ports.Attributes) {
 	h.Text(a.ResourceGroup)
 	h.Bool(a.Unlimited)
 	h.Bool(a.AllowedOnAlmostFull)
+	h.requestIDs(a.IDs)
 	if r := a.Replicas; r != nil {
 		h.Uint(1 + uint64(r.Policy))
 		h.Bool(r.Stale)
@@ -181,6 +182,15 @@ func (h *Hash) Header(hdr *ports.Header) {
 	h.Penalty(hdr.Penalty)
 	h.Uint(uint64(hdr.API))
 	h.Uint(uint64(hdr.Keyspace))
+	h.requestIDs(hdr.IDs)
+}
+
+func (h *Hash) requestIDs(ids *ports.RequestIDs) {
+	if ids != nil {
+		h.Uint(ids.Task)
+		h.Text(ids.Trace)
+		h.Uint(ids.TraceFlags)
+	}
 }
 
 // Penalty writes a resource group's consumption on other stores.

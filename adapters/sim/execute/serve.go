@@ -46,9 +46,7 @@ func (srv *Server) onExecute(h *pendingRequest) {
 		srv.Drop(b)
 		return
 	}
-	if srv.Config.StoreTimes {
-		srv.reportTimes(h, b)
-	}
+	srv.reportDetails(h, b)
 	srv.Conclude(c, b, h.duplicate)
 }
 

@@ -8,14 +8,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// reportTimes adds the request's queue time, processing time and bytes read to its reply. TiKV reports these values for
-// transactional commands other than scans (src/server/service/kv.rs: set_time_detail, txn_command_future). TiKV batches
-// gets that queue up, and then reports no processing time for them (src/server/service/batch.rs).
-func (srv *Server) reportTimes(h *pendingRequest, b *message.Reply) {
-	verb, total := h.call.Verb, srv.Now().Sub(h.arrived)
-	if verb.Raw() || verb.StoreLevel() || verb == ports.VerbScan || b.Reply.Region() != nil {
+// reportDetails adds the request's execution details to its reply. TiKV reports them for transactional commands other
+// than scans (src/server/service/kv.rs: set_time_detail, txn_command_future).
+func (srv *Server) reportDetails(h *pendingRequest, b *message.Reply) {
+	if verb := h.call.Verb; verb.Raw() || verb.StoreLevel() || verb == ports.VerbScan || b.Reply.Region() != nil {
 		return
 	}
+	if srv.Config.StoreTimes {
+		srv.reportTimes(h, b)
+	}
+	reportWork(h.call.Request, b)
+}
+
+// reportTimes adds the request's queue time, processing time and bytes read to its reply. TiKV batches gets that queue
+// up, and then reports no processing time for them (src/server/service/batch.rs).
+func (srv *Server) reportTimes(h *pendingRequest, b *message.Reply) {
+	verb, total := h.call.Verb, srv.Now().Sub(h.arrived)
 	switch {
 	case verb.Proposes():
 		b.Served = total

@@ -21,6 +21,8 @@ type Reply struct {
 	// Queued, Served and Read are the fields of [ports.Expense]. They are zero unless the store reports them.
 	Queued, Served time.Duration
 	Read           int
+	// Work has the request's execution details.
+	Work ports.Work
 	// sealed is true once the reply shares no memory with the engine or the cluster.
 	sealed     bool
 	fullChunks [][]byte
@@ -48,7 +50,7 @@ type Reply struct {
 
 // Expense implements [ports.Metered].
 func (b *Reply) Expense() ports.Expense {
-	return ports.Expense{Queued: b.Queued, Served: b.Served, Locked: b.Locked, Read: b.Read}
+	return ports.Expense{Queued: b.Queued, Served: b.Served, Locked: b.Locked, Read: b.Read, Work: b.Work}
 }
 
 // Reported is a [ports.Lease] that only carries the expense that the store reported. Its reply stays valid after
@@ -87,7 +89,7 @@ func (b *Reply) clearFrequent() bool {
 		return false
 	}
 	b.Reply, b.memory, b.Locked, b.sealed = nil, b.memory[:0], 0, false
-	b.Queued, b.Served, b.Read = 0, 0, 0
+	b.Queued, b.Served, b.Read, b.Work = 0, 0, 0, ports.Work{}
 	return true
 }
 

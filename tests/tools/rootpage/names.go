@@ -48,7 +48,7 @@ var subjects = []subject{
 	{"Observability", `
 		WithLogger WithFlightRecorder WithRecord Health StoreHealth CachedRegion Usage ReportCost Cost Pauses
 		WithHooks Hook CallHook CallStart CallEnd CommitHook CommitEnd RequestHook RequestStart RequestEnd Expense
-		LockHook LockMet PauseHook Pause BackgroundHook Background
+		Work LockHook LockMet PauseHook Pause BackgroundHook Background
 		WithObserver ports.Observer ports.Attempt ports.Verb ports.VerbNone...`},
 }
 
