@@ -91,6 +91,8 @@ func (f *filler) fill(v reflect.Value, name string) {
 	switch {
 	case name == "Header.Via":
 		return // Via selects the connection, and is not sent to the store
+	case name == "Header.IDs":
+		return // a network need not send the IDs, on which no result depends
 	case v.Kind() == reflect.Struct:
 		for i := range v.NumField() {
 			f.fill(v.Field(i), name+"."+v.Type().Field(i).Name)
