@@ -88,7 +88,7 @@ func checkTimestampService(ctx context.Context, p *Ports, s *clientSettings) err
 	case !s.hasKeyspace || p.Keyspace != nil:
 		return nil
 	}
-	ev, err := awaitEvent(ctx, func(sink ports.Sink) {
+	ev, err := awaitEvent(ctx, &s.host, func(sink ports.Sink) {
 		p.Oracle.Timestamp(p.Timers.Now().Add(s.knobs.PDTimeout), ports.Tok{Gen: 1}, sink)
 	})
 	switch {

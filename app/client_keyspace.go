@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -73,10 +74,18 @@ func enterKeyspace(ctx context.Context, p *Ports, s *clientSettings) (*ports.Key
 }
 
 // eventSink receives the event for one PD request or timer, before the driver exists.
-type eventSink chan ports.Event
+type eventSink struct {
+	event chan ports.Event
+	// waiter is the host's waiter, or nil if callers block their goroutines.
+	waiter drive.Waiter
+}
 
 // Post implements [ports.Sink].
-func (a eventSink) Post(ev ports.Event) { a <- ev }
+func (s eventSink) Post(ev ports.Event) {
+	if s.event <- ev; s.waiter != nil {
+		s.waiter.Wake()
+	}
+}
 
 // findKeyspace queries PD for the keyspace until PD responds or ctx ends. It cannot use a state machine, because the
 // driver does not exist yet.
@@ -96,7 +105,7 @@ func findKeyspace(ctx context.Context, p *Ports, s *clientSettings) (*ports.Keys
 	gen := uint32(0)
 	query := func(r ports.AdminRequest) (ports.Event, error) {
 		gen++
-		return awaitEvent(ctx, func(sink ports.Sink) {
+		return awaitEvent(ctx, &s.host, func(sink ports.Sink) {
 			admin.Administer(&r, p.Timers.Now().Add(s.knobs.PDTimeout), ports.Tok{Gen: gen}, sink)
 		})
 	}
@@ -129,7 +138,7 @@ func findKeyspace(ctx context.Context, p *Ports, s *clientSettings) (*ports.Keys
 			return nil, newError(op, ErrUnsupported, "WithKeyspace", "PD is too old for keyspaces")
 		}
 		gen++
-		_, _ = awaitEvent(ctx, func(sink ports.Sink) { // fails only if ctx ends
+		_, _ = awaitEvent(ctx, &s.host, func(sink ports.Sink) { // fails only if ctx ends
 			p.Timers.Arm(p.Timers.Now().Add(keyspaceBackoff), ports.Tok{Gen: gen}, sink)
 		})
 	}
@@ -160,12 +169,23 @@ func listedKeyspace(ev *ports.Event, name string) *ports.Keyspace {
 	return &k
 }
 
-// awaitEvent calls submit with a new sink and waits for one event, or until ctx ends.
-func awaitEvent(ctx context.Context, submit func(ports.Sink)) (ports.Event, error) {
-	sink := make(eventSink, 1)
+// awaitEvent calls submit with a new sink and waits for one event, or until ctx ends. It waits through the host,
+// because a simulated host must know when its caller continues: only one goroutine may use a simulated cluster at a
+// time.
+func awaitEvent(ctx context.Context, host *drive.Host, submit func(ports.Sink)) (ports.Event, error) {
+	sink := eventSink{event: make(chan ports.Event, 1)}
+	if host.NewWaiter != nil {
+		sink.waiter = host.NewWaiter()
+	}
 	submit(sink)
+	for sink.waiter != nil && len(sink.event) == 0 && ctx.Err() == nil {
+		sink.waiter.Wait(ctx)
+	}
+	if len(sink.event) > 0 { // the select would choose at random if ctx has ended, too
+		return <-sink.event, nil
+	}
 	select {
-	case ev := <-sink:
+	case ev := <-sink.event:
 		return ev, nil
 	case <-ctx.Done():
 		return ports.Event{}, ctx.Err()
