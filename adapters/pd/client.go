@@ -51,7 +51,16 @@ type Config struct {
 	Dialer Dialer
 	// NoRawSyscalls disables raw system calls, so that package net does all socket reads and writes.
 	NoRawSyscalls bool
-	// RouterClient has no effect: PD's leader answers all requests.
+	// Followers sends region queries to PD's followers, unless a query needs a fresh result or buckets. The leader
+	// serves a query if the follower fails or has no region.
+	Followers bool
+	// TimestampProxy requests timestamps through a follower, unless no follower serves or PD has a TSO service.
+	TimestampProxy bool
+	// Forwarding sends requests through a follower while the PD leader is unreachable.
+	Forwarding bool
+	// BatchWait is the minimum time between two timestamp requests.
+	BatchWait time.Duration
+	// RouterClient has no effect: PD's router service is not used.
 	//
 	// Deprecated: leave it unset.
 	RouterClient bool

@@ -27,7 +27,7 @@ type members struct {
 	conns *connections
 	clock ports.Timers
 	ctx   context.Context
-	// loops waits for the goroutines of PD's client library and of queryEndpoints.
+	// loops waits for the goroutines of PD's client library, of queryEndpoints and of probeLeader.
 	loops   sync.WaitGroup
 	cluster uint64
 	timeout time.Duration
@@ -41,6 +41,13 @@ type members struct {
 	searching                    chan struct{}
 	searchesBegun, searchesEnded atomic.Uint64
 	searchErr                    error
+
+	// readers chooses the followers that serve region queries. relays chooses those that pass requests on to the leader.
+	readers, relays followers
+	// forwarding enables requests through followers while the leader is unreachable. unreachable is then that leader's
+	// URL, and otherwise nil.
+	forwarding  bool
+	unreachable atomic.Pointer[string]
 
 	clusterIDs clusterIDs
 	bootstrap  bootstrap
@@ -70,7 +77,9 @@ func openMembers(
 		return nil, err
 	}
 	m := &members{clock: cfg.Clock, ctx: memberCtx, timeout: cfg.Timeout, searching: make(chan struct{}, 1)}
-	m.clusterIDs.clusters = map[string]uint64{}
+	m.clusterIDs.clusters, m.forwarding = map[string]uint64{}, cfg.Forwarding
+	m.readers.init(m)
+	m.relays.init(m)
 	m.conns = newConnections(&cfg, new(sync.Map), m.intercept)
 	search := leaderSearch{conns: m.conns, transport: cfg.transport(), detectTLS: tlsConfig == nil}
 	for _, address := range addresses {

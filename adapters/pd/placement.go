@@ -14,12 +14,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Ask implements [ports.Placement]. All queries go to PD's leader, because followers may return stale regions.
+// Ask implements [ports.Placement]. Queries go to PD's leader, except as [Config.Followers] allows.
 func (c *Client) Ask(query *ports.Query, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
 	kept := *query
 	kept.Key, kept.End = slices.Clone(query.Key), slices.Clone(query.End)
 	c.calls.add(&unaryCall{
-		deadline: deadline, tok: tok, sink: sink,
+		deadline: deadline, tok: tok, sink: sink, followerFirst: c.calls.useFollowers && followerMayServe(query),
 		invoke: func(ctx context.Context, conn *grpc.ClientConn, ev *ports.Event) error {
 			p := placementCall{unaryCalls: &c.calls, pd: pdpb.NewPDClient(conn), conn: conn, query: &kept}
 			return p.send(ctx, ev)

@@ -46,6 +46,8 @@ type tsoClient struct {
 	maxTS ports.Timestamp
 	// avgLatency is a moving average of the request latency.
 	avgLatency time.Duration
+	// nextRequest is the earliest time of the next request, if [Config.BatchWait] is set.
+	nextRequest ports.Instant
 	// failure is the cause of the last stream failure. The next response resets it to the zero cause.
 	failure ports.Cause
 }
@@ -146,6 +148,7 @@ func (t *tsoClient) sendAndUnlock(check ports.Instant) {
 	if n := len(t.requests); n > 0 {
 		check = min(check, t.requests[n-1].sent.Add(t.checkInterval()))
 	}
+	check = min(check, t.batchDue())
 	arm := check < ports.Never && t.setAlarm(check)
 	t.mu.Unlock()
 	if arm {
@@ -185,6 +188,7 @@ func (t *tsoClient) Post(ev ports.Event) {
 	if len(t.requests) > 0 {
 		check = min(check, ev.Now.Add(t.checkInterval()))
 	}
+	check = min(check, t.batchDue())
 	arm := check < ports.Never && t.setAlarm(check)
 	t.mu.Unlock()
 	for i := range expired {
@@ -236,6 +240,9 @@ func (t *tsoClient) send(s *tsoStream) {
 		t.listening.Read(now)
 		limit := t.listening.Limit(now.Add(t.members.timeout))
 		t.requests = append(t.requests, tsoRequest{calls: calls, sent: now, limit: limit, maxTSBefore: t.maxTS})
+		if wait := t.service.cfg.BatchWait; wait > 0 {
+			t.nextRequest = now.Add(wait)
+		}
 		s.sending = true
 		t.mu.Unlock()
 		// If the send fails, the receiving goroutine gets the stream's error.
@@ -248,12 +255,21 @@ func (t *tsoClient) send(s *tsoStream) {
 	}
 }
 
-// mustSend reports whether a request is due: calls are waiting, and either no request is in flight or the last response
-// is late.
+// batchDue returns the time at which the calls that [Config.BatchWait] holds back are sent, or [ports.Never] if there
+// are none. t.mu must be held.
+func (t *tsoClient) batchDue() ports.Instant {
+	if t.nextRequest == 0 || t.stream == nil || t.stream.sending || len(t.waiting) == 0 || len(t.requests) > 0 {
+		return ports.Never
+	}
+	return t.nextRequest
+}
+
+// mustSend reports whether a request is due: calls are waiting, [Config.BatchWait] has passed, and either no request is
+// in flight or the last response is late.
 func (t *tsoClient) mustSend() bool {
 	n := len(t.requests)
 	switch {
-	case len(t.waiting) == 0 || n == maxRequests:
+	case len(t.waiting) == 0 || n == maxRequests || t.nextRequest != 0 && t.clock.Now() < t.nextRequest:
 		return false
 	case n == 0:
 		return true
@@ -352,21 +368,26 @@ func (t *tsoClient) serve() bool {
 	t.stop = stop
 	t.mu.Unlock()
 	stopTimer := dial.AfterLimit(t.clock, t.members.timeout, func() { stop(errNoResponse) })
-	from, conn, s, err := t.service.open(ctx)
+	from, r, s, err := t.service.open(ctx)
 	stopTimer()
 	answered := false
 	if err == nil {
 		answered, err = t.receive(s)
 	}
 	t.requeue(s)
-	if t.members.ctx.Err() != nil || err == nil || errors.Is(err, errModeChanged) {
+	if t.members.ctx.Err() != nil || err == nil || errors.Is(err, errOutdatedStream) {
 		return answered
 	}
-	if errors.Is(context.Cause(ctx), errNoResponse) {
-		err = errNoResponse
-		t.service.reconnect(from, conn)
+	hung := errors.Is(context.Cause(ctx), errNoResponse)
+	// A follower that fails from the start may be unable to reach the leader.
+	if hung || isSilence(r.conn, err) || r.relayed() && !answered {
+		from.recordSilence(r)
 	}
-	searchErr := from.findLeader(conn)
+	if hung {
+		err = errNoResponse
+		t.service.reconnect(from, r.conn)
+	}
+	searchErr := from.findLeader(r.direct)
 	t.fail(clusterErrorOr(searchErr, err))
 	return answered
 }
@@ -392,7 +413,7 @@ func (t *tsoClient) fail(err error) {
 func (t *tsoClient) requeue(s *tsoStream) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.stream, t.stop = nil, nil
+	t.stream, t.stop, t.nextRequest = nil, nil, 0
 	if s != nil {
 		s.ended = true
 	}
@@ -438,7 +459,7 @@ func (t *tsoClient) receive(s *tsoStream) (answered bool, err error) {
 			return answered, err
 		}
 		now := t.clock.Now()
-		t.members.recordResponse(now)
+		t.members.recordServed(s.route, now)
 		t.mu.Lock()
 		if len(t.requests) == 0 || len(t.requests[0].calls) != count {
 			t.mu.Unlock()
@@ -455,8 +476,8 @@ func (t *tsoClient) receive(s *tsoStream) (answered bool, err error) {
 		t.mu.Lock()
 		t.sendAndUnlock(ports.Never)
 		done = r.calls
-		if s.fromService != t.members.hasTSOService.Load() {
-			return answered, errModeChanged
+		if t.service.outdated(s, now) {
+			return answered, errOutdatedStream
 		}
 	}
 }

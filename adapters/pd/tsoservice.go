@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/pingcap/kvproto/pkg/meta_storagepb"
 	"github.com/pingcap/kvproto/pkg/pdpb"
@@ -27,28 +28,47 @@ type tsoService struct {
 	servers *members
 }
 
-// errModeChanged reports that timestamp allocation has moved between the PD leader and the TSO service.
-var errModeChanged = errors.New("timestamps are allocated by another service")
+// errOutdatedStream reports that a working stream must be replaced; see [tsoService.outdated].
+var errOutdatedStream = errors.New("timestamps are requested from another server")
 
-// open opens a TSO stream. It also returns the members and the connection that it used, even on failure.
-func (s *tsoService) open(ctx context.Context) (*members, *grpc.ClientConn, *tsoStream, error) {
+// routeReviewInterval is the time between two checks whether a stream should go through a follower.
+const routeReviewInterval = time.Second
+
+// outdated reports whether a stream must be replaced: timestamp allocation has moved between the PD leader and the TSO
+// service, or the route to the leader has changed between direct and relayed.
+func (s *tsoService) outdated(stream *tsoStream, now ports.Instant) bool {
+	switch {
+	case stream.fromService != s.pd.hasTSOService.Load():
+		return true
+	case stream.fromService || now < stream.reviewAt:
+		return false
+	}
+	stream.reviewAt = now.Add(routeReviewInterval)
+	return stream.route.relayed() != s.pd.route(s.cfg.TimestampProxy).relayed()
+}
+
+// open opens a TSO stream. It also returns the members and the route that it used, even on failure.
+func (s *tsoService) open(ctx context.Context) (*members, route, *tsoStream, error) {
 	if !s.pd.hasTSOService.Load() {
 		s.close()
-		conn := s.pd.leader()
-		if conn == nil {
-			return s.pd, nil, nil, errNoLeader
+		r := s.pd.route(s.cfg.TimestampProxy)
+		if r.conn == nil {
+			return s.pd, r, nil, errNoLeader
 		}
-		opened, err := openStream(ctx, conn, methodPD, &pdpb.RequestHeader{ClusterId: s.pd.cluster})
-		return s.pd, conn, opened, err
+		opened, err := openStream(r.outgoing(ctx), r.conn, methodPD, &pdpb.RequestHeader{ClusterId: s.pd.cluster})
+		if err == nil {
+			opened.route = r
+		}
+		return s.pd, r, opened, err
 	}
 	if s.servers == nil {
 		if err := s.discover(); err != nil {
-			return s.pd, nil, nil, err
+			return s.pd, route{}, nil, err
 		}
 	}
 	conn := s.servers.leader()
 	if conn == nil {
-		return s.servers, nil, nil, errNoLeader
+		return s.servers, route{}, nil, errNoLeader
 	}
 	sd := s.servers.sd
 	header := serviceHeader(s.pd.cluster, ports.KeyspaceID(s.keyspace.Load()), sd.GetKeyspaceGroupID(), sd.GetServingURL())
@@ -56,7 +76,7 @@ func (s *tsoService) open(ctx context.Context) (*members, *grpc.ClientConn, *tso
 	if err == nil {
 		opened.fromService = true
 	}
-	return s.servers, conn, opened, err
+	return s.servers, route{conn: conn, direct: conn}, opened, err
 }
 
 // discover gets the TSO service's servers from PD, and queries one of them for the server that serves the keyspace. If

@@ -20,6 +20,10 @@ type tsoStream struct {
 	grpc grpc.ClientStream
 	// fromService is true if the stream is connected to the TSO service.
 	fromService bool
+	// route is the way to PD's leader, unless fromService is set. reviewAt is the time at which to check whether it is
+	// still the right way.
+	route    route
+	reviewAt ports.Instant
 	// sending is true while a goroutine writes a request. ended is true once no more requests may be sent.
 	sending, ended bool
 	// header is the encoded header field, with which every request begins.

@@ -22,6 +22,8 @@ type unaryCalls struct {
 	members *members
 	clock   ports.Timers
 	header  header
+	// useFollowers is [Config.Followers].
+	useFollowers bool
 	// scopes holds the keyspaces whose safe points apply to the client. SafePoint returns their maximum.
 	scopes atomic.Pointer[[]scope]
 
@@ -46,6 +48,8 @@ type unaryCall struct {
 	tok      ports.Tok
 	// extraTimeout is added to [Config.Timeout] for requests that PD is slow to serve.
 	extraTimeout time.Duration
+	// followerFirst tries a follower before the leader.
+	followerFirst bool
 	// invoke sends the request and stores the response in ev.
 	invoke func(ctx context.Context, conn *grpc.ClientConn, ev *ports.Event) error
 
@@ -58,7 +62,7 @@ type unaryCall struct {
 const maxWorkers = 8
 
 func (q *unaryCalls) start(m *members, cfg Config) {
-	q.members, q.clock, q.header = m, cfg.Clock, newHeader(m.cluster)
+	q.members, q.clock, q.header, q.useFollowers = m, cfg.Clock, newHeader(m.cluster), cfg.Followers
 	q.scopes.Store(&[]scope{scopeOf(keyspaceOf(&cfg))})
 }
 
@@ -102,21 +106,25 @@ func (q *unaryCalls) work() {
 		q.queue[0] = nil
 		q.queue = q.queue[1:]
 		q.mu.Unlock()
+		if next.followerFirst && next.waiting() {
+			q.askFollower(next)
+		}
 		if next.waiting() {
 			q.execute(next)
 		}
 	}
 }
 
-// execute sends a request to PD's leader. If the leader has changed, the request is sent again to the new leader.
+// execute sends a request to PD's leader. If the leader has changed, or forwarding has begun, the request is sent
+// again.
 func (q *unaryCalls) execute(c *unaryCall) {
 	m := q.members
 	for {
 		ev := ports.Event{Kind: ports.EventPlaced, Tok: c.tok}
-		conn, sent := m.leader(), q.clock.Now()
-		err := errNoLeader
+		r, sent := m.route(false), q.clock.Now()
+		conn, err := r.conn, errNoLeader
 		if conn != nil {
-			err = dial.Within(m.ctx, q.clock, m.timeout+c.extraTimeout, func(ctx context.Context) error {
+			err = dial.Within(r.outgoing(m.ctx), q.clock, m.timeout+c.extraTimeout, func(ctx context.Context) error {
 				return c.invoke(ctx, conn, &ev)
 			})
 		}
@@ -125,14 +133,17 @@ func (q *unaryCalls) execute(c *unaryCall) {
 			return
 		}
 		if err == nil || !otherMemberMayServe(err) {
-			m.recordResponse(q.clock.Now())
+			m.recordServed(r, q.clock.Now())
 			c.finish(&ev, err)
 			return
 		}
-		if status.Code(err) == codes.DeadlineExceeded && m.unresponsive(sent) {
+		if isSilence(conn, err) {
+			m.recordSilence(r)
+		}
+		if status.Code(err) == codes.DeadlineExceeded && !r.relayed() && m.unresponsive(sent) {
 			m.reconnect(conn)
 		}
-		if searchErr := m.findLeader(conn); searchErr != nil || m.leader() == conn || !c.waiting() {
+		if searchErr := m.findLeader(r.direct); searchErr != nil || !m.hasOtherRoute(r) || !c.waiting() {
 			c.finish(&ev, clusterErrorOr(searchErr, err))
 			return
 		}
