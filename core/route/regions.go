@@ -44,11 +44,16 @@ type RegionTable struct {
 	pdError ports.Cause
 	// pdErrorAt is when a PD query last failed.
 	pdErrorAt ports.Instant
+	breaker   breaker
+	preload   preload
 }
 
 // Step implements [sm.Machine].
 func (t *RegionTable) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Visit("route.RegionTable", t.stateName(), ev.Kind)
+	if t.stepPreload(env, ev, out) {
+		return
+	}
 	switch ev.Kind {
 	case ports.EventAsk:
 		t.onAsk(env, ev, out)
@@ -315,6 +320,8 @@ func (t *RegionTable) Fingerprint(h *sm.Hash) {
 	h.Int(t.cursor)
 	h.Cause(t.pdError)
 	h.Instant(t.pdErrorAt)
+	t.breaker.fingerprint(h)
+	t.preload.fingerprint(h)
 }
 
 // String implements [sm.Machine].

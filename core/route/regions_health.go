@@ -109,7 +109,7 @@ func (t *RegionTable) reload(env *sm.Env, now ports.Instant, r *sm.Region, out *
 		return false
 	}
 	l := load{kind: ports.QueryRegions, key: r.Range.Start, end: r.Range.End, fresh: true}
-	l.query(env, now, out)
+	t.query(env, now, &l, out)
 	t.loads = append(t.loads, l)
 	return true
 }

@@ -72,7 +72,7 @@ func (t *RegionTable) ensureLoad(env *sm.Env, now ports.Instant, ask *ports.Ask,
 	if t.atLoadLimit() {
 		return false
 	}
-	if len(t.loads) == 0 && now.Sub(t.pdErrorAt) > env.Knobs.PDTimeout {
+	if len(t.loads) == 0 && now.Sub(t.pdErrorAt) > env.Knobs.PDTimeout && !t.breaker.isOpen() {
 		t.pdError = ports.Cause{} // the error is from an earlier outage
 	}
 	l := load{kind: ports.QueryRegion, key: ask.Key, fresh: ask.Newer != ports.RegionVersion{}}
@@ -82,7 +82,7 @@ func (t *RegionTable) ensureLoad(env *sm.Env, now ports.Instant, ask *ports.Ask,
 	case ask.Until != nil && beforeEnd(ask.Key, ask.Until):
 		l.kind, l.end = ports.QueryRegions, ask.Until
 	}
-	l.query(env, now, out)
+	t.query(env, now, &l, out)
 	t.loads = append(t.loads, l)
 	return true
 }
@@ -101,8 +101,8 @@ func (t *RegionTable) atLoadLimit() bool {
 	return queries >= maxQueries || queries+waiting >= maxLoads
 }
 
-// query sends the load's query to PD.
-func (l *load) query(env *sm.Env, now ports.Instant, out *sm.Effects) {
+// query sends a load's query to PD. If the circuit breaker holds the query back, the load backs off instead.
+func (t *RegionTable) query(env *sm.Env, now ports.Instant, l *load, out *sm.Effects) {
 	q := &ports.Query{Kind: l.kind, Key: l.key, Fresh: l.fresh}
 	switch {
 	case l.gap:
@@ -110,9 +110,8 @@ func (l *load) query(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	case l.kind == ports.QueryRegions:
 		q.End, q.Limit = l.end, max(env.Knobs.RegionsPerLoad, 1)
 	}
-	tok := env.Token()
-	l.gen, l.inBackoff, l.stalled = tok.Gen, false, false
-	out.Query(tok, q, now.Add(env.Knobs.PDTimeout))
+	l.gen, l.inBackoff = t.send(env, now, q, out)
+	l.stalled = false
 }
 
 // backOff arms the timer for the next query.
@@ -132,7 +131,7 @@ func (t *RegionTable) onPlaced(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if i < 0 {
 		return
 	}
-	t.pdError = ports.Cause{}
+	t.recordResult(env, ev)
 	l := &t.loads[i]
 	reached, further := l.key, false
 	for j := range ev.Regions {
@@ -157,7 +156,7 @@ func (t *RegionTable) onPlaced(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case l.kind == ports.QueryRegions && further && len(reached) > 0 && bytes.Compare(reached, key) <= 0:
 		// The response hit its region limit before the key, so fetch the next page.
 		l.key = key
-		l.query(env, ev.Now, out)
+		t.query(env, ev.Now, l, out)
 	default:
 		t.stall(env, ev, i, key, out)
 	}
@@ -184,7 +183,7 @@ func (t *RegionTable) stall(env *sm.Env, ev *ports.Event, i int, key []byte, out
 		t.narrow(env, ev.Now, i, ports.KeyRange{Start: key, End: next}, out)
 	case l.kind == ports.QueryRegion && !asked:
 		l.gap, l.fresh = true, true
-		l.query(env, ev.Now, out)
+		t.query(env, ev.Now, l, out)
 	default:
 		// PD has no region there: its region tree has a gap, or it has just started.
 		if l.kind == ports.QueryRegions {
@@ -225,7 +224,7 @@ func (t *RegionTable) narrow(env *sm.Env, now ports.Instant, i int, rng ports.Ke
 		return
 	}
 	t.loads[last].key = key
-	t.loads[last].query(env, now, out)
+	t.query(env, now, &t.loads[last], out)
 }
 
 // matches reports whether r is the region that the load needs for key.
@@ -241,18 +240,26 @@ func (t *RegionTable) onRefused(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if i < 0 {
 		return
 	}
-	t.pdError, t.pdErrorAt = ev.Cause, ev.Now
-	switch ev.Cause.Kind {
-	case ports.CauseClosed, ports.CauseRejected, ports.CauseMalformed, ports.CauseUnimplemented,
-		ports.CauseOtherCluster:
-		// No retry can succeed.
+	t.recordResult(env, ev)
+	if isPermanent(ev.Cause.Kind) {
 		t.failLookups(&t.loads[i], ev.Cause, out)
 		t.loads = slices.Delete(t.loads, i, i+1)
 		t.startQueuedLoads(env, ev.Now, out)
-	case ports.CauseNone, ports.CauseTimeout, ports.CauseConnection, ports.CauseNotFound, ports.CauseHung:
-		t.loads[i].backOff(env, ev.Now, backoff.PDRPC, out)
-		t.pruneLoads(env, ev.Now, out)
+		return
 	}
+	t.loads[i].backOff(env, ev.Now, backoff.PDRPC, out)
+	t.pruneLoads(env, ev.Now, out)
+}
+
+// isPermanent reports whether no retry of a query that failed with this cause can succeed.
+func isPermanent(cause ports.CauseKind) bool {
+	switch cause {
+	case ports.CauseClosed, ports.CauseRejected, ports.CauseMalformed, ports.CauseUnimplemented,
+		ports.CauseOtherCluster:
+		return true
+	case ports.CauseNone, ports.CauseTimeout, ports.CauseConnection, ports.CauseNotFound, ports.CauseHung:
+	}
+	return false
 }
 
 // failLookups fails all lookups that the load covers.
@@ -283,7 +290,7 @@ func (t *RegionTable) onLoadTimer(env *sm.Env, ev *ports.Event, out *sm.Effects)
 	if _, needed := t.neededKey(i); !needed {
 		t.loads = slices.Delete(t.loads, i, i+1)
 	} else {
-		t.loads[i].query(env, ev.Now, out)
+		t.query(env, ev.Now, &t.loads[i], out)
 	}
 	t.startQueuedLoads(env, ev.Now, out)
 }

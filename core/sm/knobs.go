@@ -14,6 +14,10 @@ type Knobs struct {
 	RequestTimeout, ScanTimeout time.Duration
 	// PDTimeout bounds one request to PD.
 	PDTimeout time.Duration
+	// BreakAt is the share of failed region queries at which the region cache pauses its queries. 0 means never.
+	BreakAt float64
+	// Preload, if not nil, makes the region cache load ranges that no lookup has asked for.
+	Preload *Preload
 	// RegionTTL is the TTL of an unused region cache entry. RegionTTLJitter is the maximum random addition to it
 	// (client-go: 600 s and 60 s).
 	RegionTTL, RegionTTLJitter time.Duration
@@ -56,6 +60,14 @@ type Knobs struct {
 	HeartbeatTTL, MaxTxnLife time.Duration
 	// MaxCommitAge is the age of start_ts at which a commit is rejected before anything is sent (24 h).
 	MaxCommitAge time.Duration
+}
+
+// Preload lists the ranges that the region cache loads in the background. It is immutable.
+type Preload struct {
+	// Ranges are in PD's key space. There is at least one.
+	Ranges []ports.KeyRange
+	// Every is the pause after which the ranges are loaded again, or 0 if they are loaded once.
+	Every time.Duration
 }
 
 // LongPage returns the maximum number of pairs that one scan request asks for.
