@@ -105,6 +105,11 @@ import (
 //
 // [app.Client.Health] returns the client's current view of the cluster.
 //
+//	func (*Client) Waiting() []Wait
+//
+// [app.Client.Waiting] returns the locks of other transactions that the client's calls
+// wait for now, ordered by key.
+//
 //	func (*Client) CachedRegions(n int) []CachedRegion
 //
 // [app.Client.CachedRegions] returns up to n entries of the region cache, in key order.
@@ -207,8 +212,8 @@ func WithoutRawSyscalls() ClientOption { return app.WithoutRawSyscalls() }
 //
 // Forwarding starts about three seconds after a store became unresponsive, and only if the
 // store responds to a forwarded probe. It stops within about a second after the store
-// responds directly again. [app.Client.Health] shows whether it is in use. Requests to PD
-// are not forwarded, nor are requests addressed to a whole store:
+// responds directly again. [app.Client.Health] shows whether it is in use. [PDOptions] has
+// the forwarding of requests to PD. Requests addressed to a whole store are not forwarded:
 // [app.Admin.DestroyRange], [app.Admin.LockWaits], [app.Client.Ping] and
 // [app.Client.StaleTimestamp].
 //
@@ -281,6 +286,70 @@ func WithSafePointCheck() ClientOption { return app.WithSafePointCheck() }
 // origin. The option causes [ErrMisuse] on a cluster with PD's timestamp service, where
 // one keyspace group's clock can be ahead of another's.
 func WithTiDBOrigin() ClientOption { return app.WithTiDBOrigin() }
+
+// PDOptions configure how a client uses PD; see [WithPD]. A zero field selects its
+// default. Followers, TimestampProxy, Forwarding and BatchWait apply to the connections
+// that the client opens; a simulated cluster ignores them.
+//
+// [app.PDOptions] is declared as:
+//
+//	type PDOptions struct {
+//		// Timeout limits one request to PD, from 10 ms to an hour; the default is 3 s. After it
+//		// the client looks for the PD leader again, and retries until the call's deadline. A
+//		// longer timeout suits a slow PD, but delays the failover from a leader that hangs.
+//		Timeout time.Duration
+//		// BatchWait is the minimum time between two requests for timestamps, at most 10 ms. Calls
+//		// that arrive in between share the next request, which lowers PD's load and delays each
+//		// timestamp by up to this time. By default a request is sent as soon as the previous one
+//		// has its response.
+//		BatchWait time.Duration
+//		// ClockInterval is how often an idle client fetches a timestamp, from 10 ms to a minute;
+//		// the default is 2 s. The newest timestamp appears in Health, and the heartbeats of a
+//		// Pipelined transaction let stale reads advance to it. Reads and commits fetch their own
+//		// timestamps, so the interval does not affect their results.
+//		ClockInterval time.Duration
+//		// Followers sends the first query for a region to PD's followers, which unloads the
+//		// leader. A follower may return an outdated region; the stores reject requests for such a
+//		// region, so that only costs a retry. The leader serves every later query: after a store's
+//		// rejection, after a follower has failed or has no region, and for buckets. The methods of
+//		// Admin always ask the leader.
+//		Followers bool
+//		// TimestampProxy requests timestamps through a follower, which merges the requests of its
+//		// clients into one stream to the leader. That unloads a leader with very many clients, and
+//		// adds a hop to each timestamp. If no follower serves, the client asks the leader. The
+//		// field has no effect with PD's timestamp service.
+//		TimestampProxy bool
+//		// Forwarding sends requests through a follower while the client cannot reach the PD
+//		// leader, but the follower can. It ends about a second after the leader responds again.
+//		// Opening a client needs the leader, and so do keyspaces and resource groups, whose
+//		// requests PD does not forward. WithForwarding is the corresponding option for stores.
+//		Forwarding bool
+//		// BreakAt enables a circuit breaker, which lets an overloaded PD recover. It is a share
+//		// between 0 and 1. If the region cache sends at least ten queries within ten seconds and
+//		// this share of them fails, it sends none for ten seconds. It then tries one query, and
+//		// pauses again if that fails. Meanwhile calls use the cached regions, and calls that need
+//		// another region wait until their deadlines. By default queries are never paused.
+//		BreakAt float64
+//	}
+type PDOptions = app.PDOptions
+
+// WithPD sets how the client uses PD. It replaces an earlier WithPD as a whole. A value
+// outside its range causes [ErrMisuse].
+func WithPD(o PDOptions) ClientOption { return app.WithPD(o) }
+
+// WithPreload fills the region cache with the regions of a range, so that the first call
+// for a region need not ask PD. The zero range covers all keys, or those of the client's
+// keyspace. The range applies to both transactional and raw keys. By default regions are
+// loaded on demand.
+//
+// Loading starts when the client opens, and runs in the background with one query at a
+// time; no call waits for it. [app.Client.Usage] shows the number of cached regions.
+// Loading is repeated after each pause of the length every, or never if every is 0. With a
+// pause below ten minutes, the regions stay cached even if no call uses them.
+//
+// A range whose end is not after its start, or a pause that is neither 0 nor at least a
+// second, causes [ErrMisuse].
+func WithPreload(r KeyRange, every time.Duration) ClientOption { return app.WithPreload(r, every) }
 
 // ---- Keys and timestamps ----
 
@@ -1688,6 +1757,11 @@ func Unlimited() RequestOption { return app.Unlimited() }
 // [app.Admin.Stores] returns the cluster's stores, except those that were permanently
 // removed, with their disk usage and last heartbeat.
 //
+//	func (*Admin) MinTimestamp(ctx context.Context) (Timestamp, error)
+//
+// [app.Admin.MinTimestamp] returns a timestamp that all keyspace groups of PD's timestamp
+// service have reached: every timestamp that any client gets afterwards is greater.
+//
 //	func (*Admin) ExternalTimestamp(ctx context.Context) (Timestamp, error)
 //
 // [app.Admin.ExternalTimestamp] returns the cluster's external timestamp, or 0 if it was
@@ -1711,6 +1785,11 @@ func Unlimited() RequestOption { return app.Unlimited() }
 //
 // [app.Admin.SplitRegions] splits regions so that a region starts at each key, and returns
 // those regions in key order.
+//
+//	func (*Admin) Scattering(ctx context.Context, id RegionID) (bool, error)
+//
+// [app.Admin.Scattering] reports whether PD is still moving a region that was scattered,
+// as after [ScatterWithoutWaiting].
 //
 //	func (*Admin) ForEachRegion(ctx context.Context, r KeyRange, fn func(context.Context, KeyRange) error, opts ...RangeOption) (RangeReport, error)
 //
@@ -1753,6 +1832,11 @@ func Unlimited() RequestOption { return app.Unlimited() }
 // [app.Admin.LockWaits] returns the cluster's current lock waits: which transaction waits
 // for which.
 //
+//	func (*Admin) TxnStatus(ctx context.Context, id TxnID) (TxnStatus, error)
+//
+// [app.Admin.TxnStatus] returns the current state of a transaction, without waiting for it
+// to end as [app.Client.ResolveOutcome] does.
+//
 //	func (*Admin) ResolveLocks(ctx context.Context, r KeyRange, maxTS Timestamp, opts ...RangeOption) (RangeReport, error)
 //
 // [app.Admin.ResolveLocks] resolves the abandoned locks in a range whose transactions
@@ -1788,6 +1872,15 @@ func Unlimited() RequestOption { return app.Unlimited() }
 //	func (*Admin) DeleteBarrier(ctx context.Context, name string) error
 //
 // [app.Admin.DeleteBarrier] removes a GC barrier.
+//
+//	func (*Admin) SetGlobalBarrier(ctx context.Context, b Barrier) error
+//
+// [app.Admin.SetGlobalBarrier] is like [app.Admin.SetBarrier], but the barrier also holds
+// back every keyspace with keyspace-level GC; see [OwnKeyspace].
+//
+//	func (*Admin) DeleteGlobalBarrier(ctx context.Context, name string) error
+//
+// [app.Admin.DeleteGlobalBarrier] removes a barrier of [app.Admin.SetGlobalBarrier].
 //
 // # Admin methods: removal of all versions
 //
@@ -1919,6 +2012,24 @@ const (
 	KindSharedLock            LockKind = ports.KindSharedLock
 	KindSharedPessimisticLock LockKind = ports.KindSharedPessimisticLock
 )
+
+// TxnStatus is the state of a transaction at one moment; see [app.Admin.TxnStatus].
+//
+// [app.TxnStatus] is declared as:
+//
+//	type TxnStatus struct {
+//		// Outcome is Committed or Aborted if the transaction has ended, and Unknown if it may
+//		// still commit.
+//		Outcome Outcome
+//		// CommitTS is the commit timestamp of a committed transaction.
+//		CommitTS Timestamp
+//		// TTL is the time until the lock on the primary key expires, unless a heartbeat extends
+//		// it. It is 0 if the transaction has ended. With the outcome Unknown, 0 means that the
+//		// stores show no such lock: the transaction has not locked its primary key yet, or other
+//		// transactions' shared locks on that key hide its state.
+//		TTL time.Duration
+//	}
+type TxnStatus = app.TxnStatus
 
 // Keyspace is a separate namespace of keys for one application; see [WithKeyspace].
 //
@@ -2106,6 +2217,12 @@ func Scatter() SplitOption { return app.Scatter() }
 // Regions that PD rejects are retried for 3 seconds; the call then fails as with
 // [Scatter].
 func ScatterWithoutWaiting() SplitOption { return app.ScatterWithoutWaiting() }
+
+// ScatterGroup names the group within which PD balances the scattered regions. Use one
+// name for the splits of one table or job, so that the regions of many small calls are
+// spread evenly together. By default each call is its own group. An empty name, or the
+// option without [Scatter] or [ScatterWithoutWaiting], causes [ErrMisuse].
+func ScatterGroup(name string) SplitOption { return app.ScatterGroup(name) }
 
 // Peer is one replica of a region.
 //
@@ -2312,6 +2429,22 @@ type GCState = app.GCState
 //		Versions, Bytes int64
 //	}
 type Garbage = app.Garbage
+
+// UpTo keeps [app.Admin.GC] from advancing a safe point beyond safePoint. With this option
+// keep may be 0, which makes safePoint the round's target. A timestamp that PD has not
+// reached causes [ErrMisuse]. Safe points never decrease, so the report has a greater safe
+// point if an earlier round has passed safePoint.
+func UpTo(safePoint Timestamp) GCOption { return app.UpTo(safePoint) }
+
+// OwnKeyspace makes [app.Admin.GC] and [app.Admin.ServeGC] advance the safe points of the
+// client's keyspace instead of the cluster's, and resolve only that keyspace's locks.
+// Older snapshots of the keyspace then fail with [ErrTooOld]. TiKV drops versions only by
+// the cluster's safe point, so the cluster still needs its own GC to free space.
+//
+// The keyspace must have keyspace-level GC (OwnGC in [Keyspace]), or the call fails with
+// [ErrRejected]. It fails with [ErrMisuse] without [WithKeyspace], and with
+// [ErrUnsupported] on PD 8.5.
+func OwnKeyspace() GCOption { return app.OwnKeyspace() }
 
 // Barrier is a GC barrier: it keeps the GC safe point from passing TS until TTL expires.
 //

@@ -69,7 +69,9 @@ func connect(ctx context.Context, endpoints []string, c app.Connection) (app.Por
 	timers := clock.New()
 	placement, err := pd.Open(ctx, pd.Config{
 		Endpoints: endpoints, CA: security.CA, Cert: security.Cert, Key: security.Key, TLS: security.TLS, Clock: timers,
-		Logger: c.Logger, Dialer: c.Dialer, NoRawSyscalls: c.NoRawSyscalls,
+		Logger: c.Logger, Dialer: c.Dialer, NoRawSyscalls: c.NoRawSyscalls, Timeout: c.PD.Timeout,
+		BatchWait: c.PD.BatchWait, Followers: c.PD.Followers, TimestampProxy: c.PD.TimestampProxy,
+		Forwarding: c.PD.Forwarding,
 	})
 	if err != nil {
 		timers.Close()

@@ -14,6 +14,8 @@ type Admin struct {
 	keyKind keyKind
 	// deadline, if not 0, is an additional deadline for PD requests and splits.
 	deadline ports.Instant
+	// keyspaceGC makes the requests for safe points refer to the client's keyspace instead of the cluster.
+	keyspaceGC bool
 }
 
 // Admin returns the administrative interface to the client's cluster.
@@ -118,6 +120,26 @@ func (a *Admin) SetExternalTimestamp(ctx context.Context, ts ports.Timestamp) (e
 	}
 	_, err = a.callPD(ctx, op, ports.AdminRequest{Kind: ports.AdminSetExternalTimestamp, TS: ts})
 	return err
+}
+
+// MinTimestamp returns a timestamp that all keyspace groups of PD's timestamp service have reached: every timestamp
+// that any client gets afterwards is greater. A tool that reads or protects all keyspaces at one timestamp needs it,
+// because each group has its own clock. Without that service the call is the same as [Client.Timestamp].
+func (a *Admin) MinTimestamp(ctx context.Context) (_ ports.Timestamp, err error) {
+	const op = "minimum timestamp"
+	c := a.client
+	defer c.observe(&ctx, &err, op, 0, nil).end(&err)
+	if err := c.checkCall(ctx, op, anyKeys); err != nil {
+		return 0, err
+	}
+	if !hasTimestampService(c.oracle) {
+		return c.timestamp(ctx, op, c.deadline(ctx))
+	}
+	reply, err := a.callPD(ctx, op, ports.AdminRequest{Kind: ports.AdminMinTimestamp})
+	if err != nil {
+		return 0, err
+	}
+	return reply.New, nil
 }
 
 // kind returns the kind of the keys that calls take and return.

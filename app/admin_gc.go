@@ -24,7 +24,7 @@ import (
 func (a *Admin) GC(ctx context.Context, keep time.Duration, opts ...GCOption) (_ GCReport, err error) {
 	const op = "GC"
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
-	r := gcRound{admin: a, op: op, keep: keep, settings: gcSettingsOf(opts)}
+	r := a.newGCRound(op, keep, opts)
 	if err := r.check(ctx); err != nil {
 		return GCReport{}, err
 	}
@@ -48,11 +48,13 @@ type GCReport struct {
 // on one cluster; they stagger their rounds.
 func (a *Admin) ServeGC(ctx context.Context, keep time.Duration, opts ...GCOption) error {
 	const op = "serve GC"
-	r := gcRound{admin: a, op: op, keep: keep, settings: gcSettingsOf(opts)}
+	r := a.newGCRound(op, keep, opts)
 	interval := r.settings.interval
 	switch {
 	case r.settings.dryRun:
 		return misuse(op, "DryRun", "not with ServeGC; see GC")
+	case r.settings.hasUpTo:
+		return misuse(op, "UpTo", "not with ServeGC; see GC")
 	case interval < 0:
 		return misuse(op, "Every", "negative")
 	case interval == 0:
@@ -109,6 +111,10 @@ type gcSettings struct {
 	interval           time.Duration
 	onRound            func(GCReport, error)
 	onProgress         func(GCProgress)
+	ownKeyspace        bool
+	// upTo is the highest safe point that a round may set. It is the maximum timestamp unless hasUpTo is set.
+	upTo    ports.Timestamp
+	hasUpTo bool
 }
 
 type gcOption func(*gcSettings)
@@ -118,6 +124,21 @@ func (o gcOption) applyGC(s *gcSettings) { o(s) }
 // DryRun makes [Admin.GC] change nothing. The report has the safe point that GC would reach, the barrier that would
 // block it, and the number of locks that it would resolve.
 func DryRun() GCOption { return gcOption(func(s *gcSettings) { s.dryRun = true }) }
+
+// UpTo keeps [Admin.GC] from advancing a safe point beyond safePoint. With this option keep may be 0, which makes
+// safePoint the round's target. A timestamp that PD has not reached causes [ErrMisuse]. Safe points never decrease, so
+// the report has a greater safe point if an earlier round has passed safePoint.
+func UpTo(safePoint ports.Timestamp) GCOption {
+	return gcOption(func(s *gcSettings) { s.upTo, s.hasUpTo = safePoint, true })
+}
+
+// OwnKeyspace makes [Admin.GC] and [Admin.ServeGC] advance the safe points of the client's keyspace instead of the
+// cluster's, and resolve only that keyspace's locks. Older snapshots of the keyspace then fail with [ErrTooOld]. TiKV
+// drops versions only by the cluster's safe point, so the cluster still needs its own GC to free space.
+//
+// The keyspace must have keyspace-level GC (OwnGC in [Keyspace]), or the call fails with [ErrRejected]. It fails with
+// [ErrMisuse] without [WithKeyspace], and with [ErrUnsupported] on PD 8.5.
+func OwnKeyspace() GCOption { return gcOption(func(s *gcSettings) { s.ownKeyspace = true }) }
 
 // Every sets the interval between rounds of [Admin.ServeGC]. The default is the keep duration, but at most ten minutes.
 func Every(d time.Duration) GCOption { return gcOption(func(s *gcSettings) { s.interval = d }) }
@@ -204,8 +225,19 @@ const Forever = ports.Forever
 // barrier.
 //
 // Each barrier adds work to GC, and very many barriers stop it. A service needs only one, at its oldest read timestamp.
-func (a *Admin) SetBarrier(ctx context.Context, b Barrier) (err error) {
-	const op = "set barrier"
+func (a *Admin) SetBarrier(ctx context.Context, b Barrier) error {
+	return a.setBarrier(ctx, "set barrier", ports.AdminSetBarrier, b)
+}
+
+// SetGlobalBarrier is like [Admin.SetBarrier], but the barrier also holds back every keyspace with keyspace-level GC;
+// see [OwnKeyspace]. A backup of all keyspaces needs such a barrier. Global barriers have their own names, and
+// [Admin.GCState] lists them after the other barriers. The call fails with [ErrTooOld] if the GC of any keyspace has
+// passed TS, and with [ErrUnsupported] on PD 8.5.
+func (a *Admin) SetGlobalBarrier(ctx context.Context, b Barrier) error {
+	return a.setBarrier(ctx, "set global barrier", ports.AdminSetGlobalBarrier, b)
+}
+
+func (a *Admin) setBarrier(ctx context.Context, op string, kind ports.AdminKind, b Barrier) (err error) {
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
 	switch {
 	case b.Name == "":
@@ -217,18 +249,27 @@ func (a *Admin) SetBarrier(ctx context.Context, b Barrier) (err error) {
 	case !b.TS.Readable() || b.TS == ports.MaxTimestamp:
 		return misuse(op, "timestamp", "no snapshot has it")
 	}
-	_, err = a.callPD(ctx, op, ports.AdminRequest{Kind: ports.AdminSetBarrier, Name: b.Name, TS: b.TS, TTL: b.TTL})
+	_, err = a.callPD(ctx, op, ports.AdminRequest{Kind: kind, Name: b.Name, TS: b.TS, TTL: b.TTL})
 	return err
 }
 
 // DeleteBarrier removes a GC barrier. It succeeds if no barrier has this name.
-func (a *Admin) DeleteBarrier(ctx context.Context, name string) (err error) {
-	const op = "delete barrier"
+func (a *Admin) DeleteBarrier(ctx context.Context, name string) error {
+	return a.deleteBarrier(ctx, "delete barrier", ports.AdminDeleteBarrier, name)
+}
+
+// DeleteGlobalBarrier removes a barrier of [Admin.SetGlobalBarrier]. It succeeds if no global barrier has this name,
+// and fails with [ErrUnsupported] on PD 8.5.
+func (a *Admin) DeleteGlobalBarrier(ctx context.Context, name string) error {
+	return a.deleteBarrier(ctx, "delete global barrier", ports.AdminDeleteGlobalBarrier, name)
+}
+
+func (a *Admin) deleteBarrier(ctx context.Context, op string, kind ports.AdminKind, name string) (err error) {
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
 	if name == "" {
 		return misuse(op, "name", "empty")
 	}
-	_, err = a.callPD(ctx, op, ports.AdminRequest{Kind: ports.AdminDeleteBarrier, Name: name})
+	_, err = a.callPD(ctx, op, ports.AdminRequest{Kind: kind, Name: name})
 	return err
 }
 
@@ -352,7 +393,7 @@ func gcStateOf(s *ports.GCState) GCState {
 }
 
 func gcSettingsOf(opts []GCOption) gcSettings {
-	var s gcSettings
+	s := gcSettings{upTo: ports.MaxTimestamp}
 	for _, o := range opts {
 		if o != nil {
 			o.applyGC(&s)

@@ -36,6 +36,12 @@ type gcRound struct {
 	noGCStates bool
 }
 
+func (a *Admin) newGCRound(op string, keep time.Duration, opts []GCOption) gcRound {
+	scoped, settings := *a, gcSettingsOf(opts)
+	scoped.keyspaceGC = settings.ownKeyspace
+	return gcRound{admin: &scoped, op: op, keep: keep, settings: settings}
+}
+
 // errUpgraded restarts a round during which PD gained the GC state API.
 var errUpgraded = errors.New("PD was upgraded")
 
@@ -47,11 +53,14 @@ func (r *gcRound) check(ctx context.Context) error {
 	if err := r.admin.client.checkCall(ctx, r.op, txnKeys); err != nil {
 		return err
 	}
-	if r.keep <= 0 {
+	switch s := &r.settings; {
+	case r.keep < 0 || r.keep == 0 && !s.hasUpTo:
 		return misuse(r.op, "keep", "not above 0")
+	case s.hasUpTo && (!s.upTo.Readable() || s.upTo == ports.MaxTimestamp):
+		return misuse(r.op, "UpTo", "no snapshot has the timestamp")
 	}
-	if r.settings.besideTiDB {
-		return nil
+	if err := r.checkKeyspace(ctx); err != nil || r.settings.besideTiDB {
+		return err
 	}
 	reply, _, err := r.admin.requestPD(ctx, r.op, ports.AdminRequest{Kind: ports.AdminFindTiDB})
 	var e *Error
@@ -64,6 +73,34 @@ func (r *gcRound) check(ctx context.Context) error {
 		return newError(r.op, ErrBlocked, "", "a TiDB collects garbage in this cluster; see BesideTiDB")
 	}
 	return nil
+}
+
+// checkKeyspace checks that the client's keyspace has its own safe points, if the round needs them.
+func (r *gcRound) checkKeyspace(ctx context.Context) error {
+	switch k := r.admin.client.keyspace; {
+	case !r.settings.ownKeyspace:
+		return nil
+	case k == nil:
+		return misuse(r.op, "OwnKeyspace", "the client has no keyspace")
+	case !k.OwnGC:
+		return newError(r.op, ErrRejected, "OwnKeyspace", rejectionTexts[ports.AdminRefusedSharedGC])
+	}
+	_, err := r.admin.gcState(ctx, r.op)
+	return err
+}
+
+// target returns the safe point that the round aims at, given the current timestamp.
+func (r *gcRound) target(now ports.Timestamp) (ports.Timestamp, error) {
+	switch s := &r.settings; {
+	case s.hasUpTo && s.upTo > now:
+		return 0, misuse(r.op, "UpTo", "PD has not reached the timestamp yet")
+	case precedesTiKV(s.upTo, now):
+		return 0, misuse(r.op, "UpTo", precedesTiKVText)
+	case r.keep == 0:
+		return s.upTo, nil
+	default:
+		return min(ports.ComposeTimestamp(max(now.Physical()-r.keep.Milliseconds(), 1), 0), s.upTo), nil
+	}
 }
 
 func (r *gcRound) run(ctx context.Context) error {
@@ -98,12 +135,16 @@ func (r *gcRound) attempt(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	target, err := r.target(now)
+	if err != nil {
+		return err
+	}
 	state, err := r.fetchState(ctx)
 	if err != nil {
 		return err
 	}
 	// After an upgrade from a PD without the GC state API, the GC safe point can be ahead of the txn safe point.
-	target := max(ports.ComposeTimestamp(max(now.Physical()-r.keep.Milliseconds(), 1), 0), state.SafePoint)
+	target = max(target, state.SafePoint)
 	if r.settings.dryRun {
 		return r.dryRun(ctx, target, &state)
 	}
@@ -116,6 +157,7 @@ func (r *gcRound) attempt(ctx context.Context) error {
 		}
 	}
 	r.report.SafePoint = state.SafePoint
+	state.TxnSafePoint = min(state.TxnSafePoint, r.settings.upTo) // another round may have advanced it further
 	if state.TxnSafePoint <= state.SafePoint {
 		return nil
 	}
@@ -234,6 +276,7 @@ func (r *gcRound) dryRun(ctx context.Context, target ports.Timestamp, state *GCS
 			r.report.SafePoint, r.report.BlockedBy = max(b.TS, state.TxnSafePoint), b.Name
 		}
 	}
+	r.report.SafePoint = min(r.report.SafePoint, max(r.settings.upTo, state.SafePoint))
 	return r.resolveLocks(ctx, r.report.SafePoint, true)
 }
 
@@ -253,13 +296,16 @@ func (r *gcRound) reportProgress(p GCProgress, safePoint ports.Timestamp) {
 	}
 }
 
-// resolveLocks resolves the locks of all transactions that began before a timestamp, or only counts the locks. It
-// includes keyspaces with keyspace-level GC, because stores drop the versions in those keyspaces by the cluster's safe
-// point, too.
+// resolveLocks resolves the locks of all transactions that began before a timestamp, or only counts the locks. A round
+// for the cluster includes keyspaces with keyspace-level GC, because stores drop the versions in those keyspaces by the
+// cluster's safe point, too.
 func (r *gcRound) resolveLocks(ctx context.Context, before ports.Timestamp, count bool) error {
 	attributes := r.admin.client.settings.attributes
 	attributes.Priority = ports.PriorityLow
 	progress, pool := GCProgress{Phase: GCResolving}, poolsOf(r.admin.client).clusterLocks
+	if r.settings.ownKeyspace {
+		pool = poolsOf(r.admin.client).lockRanges
+	}
 	r.reportProgress(progress, before)
 	for rest := []KeyRange{{}}; len(rest) > 0; {
 		regions, locks, left, err := resolveRange(ctx, r.admin.client, r.op, pool, lock.RangeSpec{

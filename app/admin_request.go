@@ -32,7 +32,10 @@ func (a *Admin) callPD(ctx context.Context, op string, r ports.AdminRequest) (*p
 func (a *Admin) requestPD(
 	ctx context.Context, op string, r ports.AdminRequest,
 ) (reply *ports.AdminReply, mayBeApplied bool, err error) {
-	if r.Kind != ports.AdminSetKeyspaceState {
+	switch {
+	case a.usesKeyspaceGC(r.Kind):
+		r.Keyspace = a.client.keyspace.ID
+	case r.Kind != ports.AdminSetKeyspaceState:
 		r.Keyspace = ports.NullKeyspace
 	}
 	reply, mayBeApplied, err = a.sendToPD(ctx, op, r)
@@ -68,7 +71,11 @@ func (a *Admin) sendToPD(
 		return nil, false, err
 	}
 	o := poolsOf(c).pdRequests.Op()
-	o.Machine.Init(r, a.capDeadline(c.deadline(ctx)))
+	if deadline := a.capDeadline(c.deadline(ctx)); a.usesKeyspaceGC(r.Kind) {
+		o.Machine.InitWithoutFallback(r, deadline)
+	} else {
+		o.Machine.Init(r, deadline)
+	}
 	o.Endable()
 	runErr := o.Run(ctx)
 	reply, mayBeApplied = o.Machine.Reply(), o.Machine.Unanswered()
@@ -82,11 +89,17 @@ func (a *Admin) sendToPD(
 		}
 		e := opError(ctx, op, outcome, runErr, &failure)
 		if e.Code == ErrUnsupported {
-			e.Text = unsupportedText(r.Kind)
+			e.Text = a.unsupportedText(r.Kind)
 		}
 		return nil, mayBeApplied, e
 	}
 	return reply, mayBeApplied, nil
+}
+
+// usesKeyspaceGC reports whether a request of this kind refers to the safe points of the client's keyspace.
+func (a *Admin) usesKeyspaceGC(kind ports.AdminKind) bool {
+	return a.keyspaceGC &&
+		(kind == ports.AdminGCState || kind == ports.AdminAdvanceTxnSafePoint || kind == ports.AdminAdvanceGCSafePoint)
 }
 
 // isMutating reports whether a request changes PD's state.
@@ -153,13 +166,18 @@ var rejectionTexts = [...]string{
 const noGCStatesText = "PD has no GC states, and its etcd, which takes their place, is not accessible"
 
 // unsupportedText returns the error text for a request that PD does not implement.
-func unsupportedText(kind ports.AdminKind) string {
+func (a *Admin) unsupportedText(kind ports.AdminKind) string {
+	if a.usesKeyspaceGC(kind) {
+		return "PD is too old for the GC of one keyspace"
+	}
 	switch kind {
 	case ports.AdminKeyspace, ports.AdminKeyspaceByID, ports.AdminKeyspaces, ports.AdminCreateKeyspace,
 		ports.AdminSetKeyspaceState:
 		return "PD is too old for keyspaces"
 	case ports.AdminExternalTimestamp, ports.AdminSetExternalTimestamp:
 		return "PD is too old for external timestamps"
+	case ports.AdminSetGlobalBarrier, ports.AdminDeleteGlobalBarrier:
+		return "PD is too old for global barriers"
 	case ports.AdminMinTimestamp:
 		return "PD is too old for the minimum timestamp"
 	default:

@@ -2,6 +2,7 @@ package app
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -16,20 +17,46 @@ import (
 // SplitOption configures [Admin.SplitRegions].
 type SplitOption interface{ applySplit(*splitSettings) }
 
-type splitSettings struct{ scatter, wait bool }
+type splitSettings struct {
+	scatter, wait bool
+	// group is the name given to ScatterGroup. It is valid if hasGroup is set.
+	group    string
+	hasGroup bool
+}
 
-type splitOption splitSettings
+type scatterOption struct{ wait bool }
 
-func (o splitOption) applySplit(s *splitSettings) { *s = splitSettings(o) }
+func (o scatterOption) applySplit(s *splitSettings) { s.scatter, s.wait = true, o.wait }
 
 // Scatter spreads the new regions over the stores, and waits until they have moved. PD rejects regions that are hot, as
 // after recent traffic, or that have fewer replicas than max-replicas. If PD accepts no region for 100 seconds, the
 // call fails with [ErrRejected], but the regions stay split. With a single store the option has no effect.
-func Scatter() SplitOption { return splitOption{scatter: true, wait: true} }
+func Scatter() SplitOption { return scatterOption{wait: true} }
 
 // ScatterWithoutWaiting makes PD spread the new regions over the stores in the background. Regions that PD rejects are
 // retried for 3 seconds; the call then fails as with [Scatter].
-func ScatterWithoutWaiting() SplitOption { return splitOption{scatter: true} }
+func ScatterWithoutWaiting() SplitOption { return scatterOption{} }
+
+// ScatterGroup names the group within which PD balances the scattered regions. Use one name for the splits of one table
+// or job, so that the regions of many small calls are spread evenly together. By default each call is its own group. An
+// empty name, or the option without [Scatter] or [ScatterWithoutWaiting], causes [ErrMisuse].
+func ScatterGroup(name string) SplitOption { return scatterGroup(name) }
+
+type scatterGroup string
+
+func (o scatterGroup) applySplit(s *splitSettings) { s.group, s.hasGroup = string(o), true }
+
+// Scattering reports whether PD is still moving a region that was scattered, as after [ScatterWithoutWaiting]. It
+// returns false once the move has finished or was given up, and for a region that does not exist.
+func (a *Admin) Scattering(ctx context.Context, id ports.RegionID) (_ bool, err error) {
+	const op = "scattering"
+	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
+	if id == 0 {
+		return false, misuse(op, "region", "no region has the ID 0")
+	}
+	reply, err := a.callPD(ctx, op, ports.AdminRequest{Kind: ports.AdminScattering, Region: id})
+	return err == nil && reply.Scattering, err
+}
 
 // SplitRegions splits regions so that a region starts at each key, and returns those regions in key order. Use it to
 // pre-split a range that will soon receive much data: TiKV splits regions only after they have grown large. A key that
@@ -59,6 +86,12 @@ func (a *Admin) SplitRegions(ctx context.Context, keys [][]byte, opts ...SplitOp
 			o.applySplit(&s)
 		}
 	}
+	switch {
+	case s.hasGroup && s.group == "":
+		return nil, misuse(op, "ScatterGroup", "empty")
+	case s.hasGroup && !s.scatter:
+		return nil, misuse(op, "ScatterGroup", "it needs Scatter or ScatterWithoutWaiting")
+	}
 	keys = slices.Clone(keys)
 	slices.SortFunc(keys, bytes.Compare)
 	regions, err := a.split(ctx, op, slices.CompactFunc(keys, bytes.Equal))
@@ -69,7 +102,7 @@ func (a *Admin) SplitRegions(ctx context.Context, keys [][]byte, opts ...SplitOp
 	if !s.scatter {
 		return regions, nil
 	}
-	return regions, a.scatter(ctx, op, regions, s.wait)
+	return regions, a.scatter(ctx, op, regions, s)
 }
 
 // awaitReported waits until PD knows the new regions and their leaders, and replaces the elements of regions with PD's
@@ -170,21 +203,22 @@ const (
 	briefScatterTimeout = 3 * time.Second
 )
 
-// scatter spreads regions evenly over the stores. If wait is set, it polls PD until they have moved.
-func (a *Admin) scatter(ctx context.Context, op string, regions []Region, wait bool) error {
+// scatter spreads regions evenly over the stores. If s.wait is set, it polls PD until they have moved.
+func (a *Admin) scatter(ctx context.Context, op string, regions []Region, s splitSettings) error {
 	ids := make([]ports.RegionID, len(regions))
 	for i := range regions {
 		ids[i] = regions[i].ID
 	}
 	timeout := briefScatterTimeout
-	if wait {
+	if s.wait {
 		timeout = jobStepTimeout
 	}
-	if err := a.beginScatter(ctx, op, ids, timeout); err != nil {
+	group := cmp.Or(s.group, "tikvx-"+strconv.FormatUint(uint64(ids[0]), 10))
+	if err := a.beginScatter(ctx, op, ids, group, timeout); err != nil {
 		return withUnknownOutcome(err)
 	}
 	for _, id := range ids {
-		for backoff := minScatterBackoff; wait; backoff = min(2*backoff, maxScatterBackoff) {
+		for backoff := minScatterBackoff; s.wait; backoff = min(2*backoff, maxScatterBackoff) {
 			reply, err := a.callPD(ctx, op, ports.AdminRequest{Kind: ports.AdminScattering, Region: id})
 			if err != nil {
 				return withUnknownOutcome(err)
@@ -203,8 +237,9 @@ func (a *Admin) scatter(ctx context.Context, op string, regions []Region, wait b
 // beginScatter asks PD to scatter regions. PD rejects new regions until their leaders have reported them, and regions
 // that are hot, lack replicas or have another operator. Each round retries all remaining regions, so that one rejected
 // region does not block the others. The call fails if PD accepts no region within timeout.
-func (a *Admin) beginScatter(ctx context.Context, op string, ids []ports.RegionID, timeout time.Duration) error {
-	group := "tikvx-" + strconv.FormatUint(uint64(ids[0]), 10)
+func (a *Admin) beginScatter(
+	ctx context.Context, op string, ids []ports.RegionID, group string, timeout time.Duration,
+) error {
 	lastProgress := a.client.driver.Now()
 	for backoff := minScatterBackoff; ; backoff = min(2*backoff, maxScatterBackoff) {
 		left, err := a.scatterOnce(ctx, op, ids, group)

@@ -90,6 +90,8 @@ type Connection struct {
 	}
 	// NoRawSyscalls is set by [WithoutRawSyscalls].
 	NoRawSyscalls bool
+	// PD holds the options given to [WithPD].
+	PD PDOptions
 }
 
 // TLS names PEM files: the CA that signed the servers' certificates, and the client's certificate and key. Cert and Key
@@ -217,8 +219,8 @@ func startClient(ctx context.Context, p Ports, s clientSettings) (*Client, error
 	c.cluster, _ = p.Placement.(ports.ClusterSource)
 	c.driver = drive.New(drive.Config{
 		Network: p.Network, Oracle: p.Oracle, Placement: p.Placement, Timers: p.Timers,
-		Observer: c.observer, Hooks: driverHooks, Knobs: s.knobs, TxnCodec: c.codec(key.Txn), Seed: s.seed, Zone: s.zone,
-		Logger: s.logger, Trouble: s.cleanupLogger(), Visitor: s.visitor, Host: s.host, LetPanic: s.letPanic,
+		Observer: c.observer, Hooks: driverHooks, Knobs: c.driverKnobs(), TxnCodec: c.codec(key.Txn), Seed: s.seed,
+		Zone: s.zone, Logger: s.logger, Trouble: s.cleanupLogger(), Visitor: s.visitor, Host: s.host, LetPanic: s.letPanic,
 		StallTimeout: max(s.timeout, DefaultTimeout), // a short call timeout must not cut cleanup short
 	})
 	c.record = c.openRecord(s.record)

@@ -172,8 +172,8 @@ func zoneLabel(name string) ports.Label { return ports.Label{Key: "zone", Value:
 //
 // Forwarding starts about three seconds after a store became unresponsive, and only if the store responds to a
 // forwarded probe. It stops within about a second after the store responds directly again. [Client.Health] shows
-// whether it is in use. Requests to PD are not forwarded, nor are requests addressed to a whole store:
-// [Admin.DestroyRange], [Admin.LockWaits], [Client.Ping] and [Client.StaleTimestamp].
+// whether it is in use. [PDOptions] has the forwarding of requests to PD. Requests addressed to a whole store are not
+// forwarded: [Admin.DestroyRange], [Admin.LockWaits], [Client.Ping] and [Client.StaleTimestamp].
 //
 // Forwarding is off by default, because the forwarding store carries the traffic of both stores. If the network does
 // not implement [ports.Forwarder], the option causes [ErrMisuse].
@@ -309,6 +309,8 @@ type clientSettings struct {
 	// recorder is nil without a flight recorder.
 	recorder *recorderOption
 	record   recordOption
+	// preload is nil without WithPreload.
+	preload *preloadOption
 	// zone is the client's availability zone, or empty if it is unknown.
 	zone string
 	// forwarding allows requests for an unreachable store to be forwarded by another store.
@@ -371,7 +373,8 @@ func settingsOf(opts []ClientOption) (clientSettings, error) {
 	case s.limits.Key > buffer.MaxKeySize:
 		return s, tooLarge(op, "WithLimits", s.limits.Key, buffer.MaxKeySize)
 	}
-	return s, nil
+	err := s.applyPD(op)
+	return s, err
 }
 
 func (l *Limits) setDefaults() {

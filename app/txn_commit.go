@@ -354,7 +354,7 @@ func (t *Txn) splitRegions(ctx context.Context, op string, deadline ports.Instan
 	if err == nil && len(keys) > 0 {
 		var regions []Region
 		if regions, err = a.split(ctx, op, keys); err == nil {
-			err = a.scatter(ctx, op, regions, false)
+			err = a.scatter(ctx, op, regions, splitSettings{})
 		}
 	}
 	if err != nil || len(keys) > 0 {

@@ -70,6 +70,9 @@ type lockWaiter struct {
 	id       queueID
 	wakeup   *drive.Nap
 	admitted bool
+	// startTS and keys describe the call for [Client.Waiting].
+	startTS ports.Timestamp
+	keys    [][]byte
 }
 
 const (
@@ -94,7 +97,7 @@ func (c *Client) enterQueue(ctx context.Context, p *txn.AcquireParams, inStateme
 	}
 	end := p.Patience.Add(-max(p.Patience.Sub(now)/reserveDivisor, time.Millisecond))
 	qs := &c.lockQueues
-	w := &lockWaiter{queues: qs, id: queueOf(p), wakeup: &drive.Nap{}}
+	w := &lockWaiter{queues: qs, id: queueOf(p), wakeup: &drive.Nap{}, startTS: p.StartTS, keys: p.Keys}
 	qs.join(w, now)
 	admitted := false
 	defer c.recordWait(ctx, "txnTurn", now)

@@ -153,12 +153,7 @@ func (c *Client) resolveOutcome(ctx context.Context, q outcomeQuery) (commit Com
 // that reports a rollback.
 func (c *Client) queryOutcome(ctx context.Context, q outcomeQuery) (Commit, error) {
 	op, id := q.op, q.id
-	err := cmp.Or(c.checkCall(ctx, op, txnKeys), c.checkSameKeyspace(op, "transaction", id.Keyspace),
-		c.checkKey(op, id.Primary))
-	if err == nil && (!id.StartTS.Readable() || id.StartTS == ports.MaxTimestamp) {
-		err = misuse(op, "timestamp", "no transaction begins at it")
-	}
-	if err != nil {
+	if err := cmp.Or(c.checkCall(ctx, op, txnKeys), c.checkTxnID(op, id)); err != nil {
 		return Commit{}, withUnknownOutcome(err)
 	}
 	o := poolsOf(c).statusChecks.Op()
@@ -177,6 +172,15 @@ func (c *Client) queryOutcome(ctx context.Context, q outcomeQuery) (Commit, erro
 		return Commit{}, newError(op, ErrTxnAborted, "", "")
 	}
 	return Commit{TS: commitTS, Mode: ModeUnknown}, nil
+}
+
+// checkTxnID rejects an ID that no transaction of the client's keyspace can have.
+func (c *Client) checkTxnID(op string, id TxnID) error {
+	err := cmp.Or(c.checkSameKeyspace(op, "transaction", id.Keyspace), c.checkKey(op, id.Primary))
+	if err == nil && (!id.StartTS.Readable() || id.StartTS == ports.MaxTimestamp) {
+		return misuse(op, "timestamp", "no transaction begins at it")
+	}
+	return err
 }
 
 // withUnknownOutcome sets the outcome of err to Unknown.

@@ -86,6 +86,8 @@ type mailbox struct {
 	staleGen uint32
 	// kept is set if the operation runs until it is cancelled.
 	kept bool
+	// blocked lists the locks that the operation waits for. Only the runner changes it.
+	blocked []blockedCall
 	// parked is set while the caller runs application code: see [Op.Park]. Only the caller changes it.
 	parked bool
 }
@@ -97,6 +99,7 @@ type recycler interface{ recycle() }
 func (o *operation) init(d *Driver, machine sm.Machine, codec key.Codec) {
 	o.driver, o.machine = d, machine
 	o.env.Codec, o.env.Knobs, o.env.Visitor = codec, &d.cfg.Knobs, d.cfg.Visitor
+	o.env.NoteBlockers = true
 	d.registry.add(o)
 	o.env.SetGen(firstGen(d.cfg.Seed, o.id))
 }
@@ -312,6 +315,7 @@ func (o *operation) handOver() {
 		o.batch = o.batch[:last] // the caller has its result, and the remaining work must not be cancelled
 	}
 	o.mu.Lock()
+	o.dropBlockers()
 	dropped := o.driver.aborted.Load() // Close sets aborted before it looks for background operations
 	if !dropped {
 		o.runner, o.waiting = hosted, false
@@ -360,6 +364,7 @@ func (o *operation) finish() {
 	onLoop := o.runner == hosted
 	o.runner, o.waiting, o.queued, o.kept = unused, false, false, false
 	pending := o.events
+	o.dropBlockers()
 	o.mu.Unlock()
 	dropEvents(o.batch[o.next:])
 	dropEvents(pending)

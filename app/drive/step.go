@@ -47,6 +47,9 @@ func (o *operation) handle(ev *ports.Event) {
 	}
 	o.env.Locks, o.env.Units = o.env.Locks[:0], 0
 	o.machine.Step(&o.env, ev, &o.out)
+	if len(o.env.Blockers)+len(o.blocked) > 0 {
+		o.updateBlockers(ev)
+	}
 	if o.afterStep != nil {
 		o.afterStep()
 	}

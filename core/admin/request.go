@@ -29,8 +29,10 @@ type Request struct {
 	// gen is the generation of the awaited token.
 	gen      uint32
 	fallback gc.Fallback
-	backoff  backoff.Backoff
-	cause    ports.Cause
+	// noFallback makes a request fail if PD lacks the GC state API.
+	noFallback bool
+	backoff    backoff.Backoff
+	cause      ports.Cause
 	// mayBeApplied is true if PD may have executed an earlier attempt.
 	mayBeApplied bool
 	// unknownErrors counts the rejections without a known reason.
@@ -56,6 +58,12 @@ var requestStates = [...]string{"idle", "asked", "paused", "finished"}
 // Init prepares an administrative request. The memory that r refers to is borrowed until the machine is Done.
 func (m *Request) Init(r ports.AdminRequest, deadline ports.Instant) {
 	*m = Request{request: r, deadline: deadline}
+}
+
+// InitWithoutFallback is like Init, but the request fails if PD lacks the GC state API. A request for the safe points
+// of one keyspace needs this, because [gc.Fallback] would apply it to the whole cluster.
+func (m *Request) InitWithoutFallback(r ports.AdminRequest, deadline ports.Instant) {
+	*m = Request{request: r, deadline: deadline, noFallback: true}
 }
 
 // InitQuery prepares a query. Its keys are borrowed until the machine is Done.
@@ -103,7 +111,7 @@ func (m *Request) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		out.Answer()
 	case ev.Kind == ports.EventPlaced && ev.Admin != nil:
 		m.onReply(env, ev, out)
-	case !m.isQuery && gc.FallsBack(m.request.Kind, ev):
+	case !m.isQuery && !m.noFallback && gc.FallsBack(m.request.Kind, ev):
 		m.fallback.Start(env, ev.Now, &m.request, m.deadline, out)
 		m.onFallback(env, out)
 	case ev.Kind == ports.EventRefused:
@@ -232,6 +240,7 @@ func (m *Request) Fingerprint(h *sm.Hash) {
 	h.Uint(uint64(m.state))
 	h.Gen(m.gen)
 	m.fallback.Fingerprint(h)
+	h.Bool(m.noFallback)
 	m.backoff.Fingerprint(h)
 	h.Bool(m.mayBeApplied)
 	h.Cause(m.cause)

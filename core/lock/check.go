@@ -52,6 +52,8 @@ type statusQuery struct {
 	// followPrimary allows one retry with the primary named in a PrimaryMismatch error. The transaction may have abandoned
 	// its first primary and prewritten the abandoned key as a secondary.
 	followPrimary bool
+	// keepMissing never rolls back a transaction whose primary has no lock. Its status is then statusUnknown.
+	keepMissing bool
 	// ttl is the TTL of the blocking lock, or 0 if TiKV returned none.
 	ttl uint64
 	// TiKV pushes the transaction's min_commit_ts above callerTS, unless callerTS is 0. currentTS is the current timestamp
@@ -202,6 +204,10 @@ func (c *statusCheck) onKeyError(env *sm.Env, now ports.Instant, e *ports.KeyErr
 // onTxnNotFound handles a primary that has neither a lock nor a commit or rollback record.
 func (c *statusCheck) onTxnNotFound(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	q := &c.query
+	if q.keepMissing {
+		c.finish(txnStatus{kind: statusUnknown})
+		return
+	}
 	ttl := c.lockTTL(env)
 	if ts.Expired(q.startTS, ttl, q.currentTS) {
 		if c.rollbackIfNotExist {
@@ -326,6 +332,7 @@ func (q *statusQuery) fingerprint(h *sm.Hash) {
 	h.Bool(q.pessimistic)
 	h.Bool(q.txnFile)
 	h.Bool(q.followPrimary)
+	h.Bool(q.keepMissing)
 	h.Uint(q.ttl)
 	h.TS(q.callerTS)
 	h.TS(q.currentTS)

@@ -30,6 +30,8 @@ func sharedByOthers(l *ports.Lock, startTS ports.Timestamp) bool {
 func (c *statusCheck) onSharedPrimary(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	q := &c.query
 	switch ttl := c.lockTTL(env); {
+	case q.keepMissing:
+		c.finish(txnStatus{kind: statusUnknown})
 	case !ts.Expired(q.startTS, ttl, q.currentTS):
 		c.finish(txnStatus{kind: statusAlive, remainingTTL: c.remainingTTL(ttl)})
 	case q.pessimistic:

@@ -25,7 +25,9 @@ type Inquiry struct {
 	primary  []byte `fp:"shared"`
 	deadline ports.Instant
 	// abort rolls the transaction back if it is still alive.
-	abort          bool
+	abort bool
+	// once finishes after the first status check, even if the transaction may still commit.
+	once           bool
 	fetch          ts.Fetch
 	check          statusCheck
 	safePointCheck gc.Check
@@ -71,7 +73,20 @@ func (q *Inquiry) InitAbort(startTS ports.Timestamp, primary []byte, deadline po
 	q.abort = true
 }
 
-// CommitTS returns the commit timestamp; 0 if the transaction was rolled back, or after a failure.
+// InitOnce is like Init, but the machine does not wait for a live transaction, and does not roll back a transaction
+// whose primary has no lock. [Inquiry.Undecided] reports these cases.
+func (q *Inquiry) InitOnce(startTS ports.Timestamp, primary []byte, deadline ports.Instant) {
+	q.Init(startTS, primary, deadline)
+	q.once = true
+}
+
+// Undecided reports whether a machine that has finished without a failure has found neither a commit nor a rollback.
+// ttl is the remaining TTL of the primary lock, or 0 if there is no such lock.
+func (q *Inquiry) Undecided() (ttl time.Duration, undecided bool) {
+	return q.check.status.remainingTTL, !q.check.status.isFinal()
+}
+
+// CommitTS returns the commit timestamp; 0 if the transaction is not committed, or after a failure.
 func (q *Inquiry) CommitTS() ports.Timestamp { return q.commitTS }
 
 // Failure returns the reason why the outcome is unknown, or the zero Failure if it is known.
@@ -148,7 +163,7 @@ func (q *Inquiry) afterFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		env.Enter(hopAsking)
 		q.check.Start(env, now, statusQuery{
 			startTS: q.startTS, primary: q.primary, currentTS: currentTS, deadline: q.deadline,
-			ttl: uint64(env.Knobs.LockTTL / time.Millisecond), followPrimary: true,
+			ttl: uint64(env.Knobs.LockTTL / time.Millisecond), followPrimary: true, keepMissing: q.once,
 		}, out)
 		env.Leave()
 		q.afterCheck(env, now, out)
@@ -166,7 +181,9 @@ func (q *Inquiry) afterCheck(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	case v.kind == statusCommitted:
 		q.commitTS = v.commitTS
 		q.finish(sm.Failure{}, out)
-	case v.kind == statusRolledBack:
+	case q.once && v.kind == statusAlive:
+		q.finish(sm.Failure{}, out)
+	case v.kind == statusRolledBack, q.once: // GC may have removed a commit record
 		q.state = inquiryVerifying
 		env.Enter(hopSafePoint)
 		q.safePointCheck.StartAnew(env, q.startTS, q.deadline, out)
@@ -216,6 +233,7 @@ func (q *Inquiry) Fingerprint(h *sm.Hash) {
 	h.Bytes(q.primary)
 	h.Instant(q.deadline)
 	h.Bool(q.abort)
+	h.Bool(q.once)
 	q.fetch.Fingerprint(h)
 	q.check.Fingerprint(h)
 	q.safePointCheck.Fingerprint(h)

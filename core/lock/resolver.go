@@ -65,6 +65,9 @@ func (r *Resolver) Start(env *sm.Env, now ports.Instant, spec Spec, locks []port
 		return
 	}
 	for _, j := range jobs {
+		if spec.CallerTS != 0 && spec.CallerTS != j.startTS { // the caller is a transaction or a read, not GC
+			env.BlockedBy(sm.Blocker{Waiter: spec.CallerTS, Holder: j.startTS, Keys: j.keys})
+		}
 		if spec.Purpose == Write && j.pessimistic && j.startTS == spec.CallerTS {
 			// The lock is left over from a failed call of the writer itself. A status check would report it as alive.
 			r.onStatus(env, j, txnStatus{kind: statusOrphaned}, out)

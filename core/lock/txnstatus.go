@@ -18,7 +18,7 @@ type txnStatus struct {
 type statusKind uint8
 
 const (
-	// statusUnknown: the status has not been checked.
+	// statusUnknown: the status has not been checked, or the primary shows none (see statusQuery.keepMissing).
 	statusUnknown statusKind = iota
 	// statusCommitted and statusRolledBack are final.
 	statusCommitted

@@ -40,6 +40,9 @@ type Env struct {
 	// NoteLocks makes [Env.MetLock] append to Locks. The runner empties Locks before each step.
 	NoteLocks bool
 	Locks     []MetLock
+	// NoteBlockers makes [Env.BlockedBy] append to Blockers. The runner empties Blockers after each step.
+	NoteBlockers bool
+	Blockers     []Blocker
 	// Units is the cost of resource group requests, in request units. The runner resets it to 0 before each step.
 	Units float64
 	// Scratch is memory for keys in PD's key space, valid until the next use.
@@ -84,6 +87,20 @@ type MetLock struct {
 func (e *Env) MetLock(holder ports.Timestamp, ended bool) {
 	if e.NoteLocks {
 		e.Locks = append(e.Locks, MetLock{holder, ended})
+	}
+}
+
+// Blocker describes the locks of the transaction Holder that have blocked a request. Waiter is the request's start_ts
+// or read timestamp. Keys are immutable.
+type Blocker struct {
+	Waiter, Holder ports.Timestamp
+	Keys           [][]byte
+}
+
+// BlockedBy reports locks that the operation now waits for. It never affects the behaviour of a machine.
+func (e *Env) BlockedBy(b Blocker) {
+	if e.NoteBlockers {
+		e.Blockers = append(e.Blockers, b)
 	}
 }
 

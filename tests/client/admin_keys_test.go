@@ -80,6 +80,14 @@ var adminMethods = map[string]struct {
 	"Versions": {takesTxnKeys, false, func(s *adminFixture) error {
 		return errorOf(s.admin.Versions(s.ctx, b("user/1")))
 	}},
+	"TxnStatus": {takesTxnKeys, false, func(s *adminFixture) error {
+		tx, err := s.db.Begin(s.ctx)
+		s.w.NoErr(err)
+		s.w.NoErr(tx.Put(b("user/2"), b("account")))
+		id, err := tx.ID()
+		s.w.NoErr(errors.Join(err, tx.Rollback(s.ctx)))
+		return errorOf(s.admin.TxnStatus(s.ctx, id))
+	}},
 	"Locks": {takesTxnKeys, false, func(s *adminFixture) error {
 		return errorOfLoop(s.admin.Locks(s.ctx, adminRange, tikvx.MaxTimestamp))
 	}},
@@ -138,6 +146,12 @@ var adminMethods = map[string]struct {
 	"SetBarrier": {call: func(s *adminFixture) error {
 		return s.admin.SetBarrier(s.ctx, tikvx.Barrier{Name: "backup", TS: s.past, TTL: time.Minute})
 	}},
+	"SetGlobalBarrier": {call: func(s *adminFixture) error {
+		return s.admin.SetGlobalBarrier(s.ctx, tikvx.Barrier{Name: "backup", TS: s.past, TTL: time.Minute})
+	}},
+	"DeleteGlobalBarrier":  {call: func(s *adminFixture) error { return s.admin.DeleteGlobalBarrier(s.ctx, "backup") }},
+	"MinTimestamp":         {call: func(s *adminFixture) error { return errorOf(s.admin.MinTimestamp(s.ctx)) }},
+	"Scattering":           {call: func(s *adminFixture) error { return errorOf(s.admin.Scattering(s.ctx, 1)) }},
 	"DeleteBarrier":        {call: func(s *adminFixture) error { return s.admin.DeleteBarrier(s.ctx, "backup") }},
 	"ExternalTimestamp":    {call: func(s *adminFixture) error { return errorOf(s.admin.ExternalTimestamp(s.ctx)) }},
 	"SetExternalTimestamp": {call: func(s *adminFixture) error { return s.admin.SetExternalTimestamp(s.ctx, s.past) }},

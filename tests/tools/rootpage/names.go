@@ -12,7 +12,8 @@ type subject struct {
 var subjects = []subject{
 	{"Clients", `
 		Client ClientOption DefaultTimeout WithDefaultTimeout WithKeyspace TLS WithTLS WithTLSConfig WithDialer
-		WithoutRawSyscalls WithForwarding WithZone Limits WithLimits WithTxnDefaults WithSafePointCheck WithTiDBOrigin`},
+		WithoutRawSyscalls WithForwarding WithZone Limits WithLimits WithTxnDefaults WithSafePointCheck WithTiDBOrigin
+		PDOptions WithPD WithPreload`},
 	{"Keys and timestamps", `
 		KV Pairs Version KeyRange PrefixRange ports.Timestamp ports.MaxTimestamp ports.TimestampAt`},
 	{"Transactions", `
@@ -35,16 +36,17 @@ var subjects = []subject{
 		RequestOption PriorityOption HighPriority LowPriority WithResourceGroup ResourceGroup ResourceTag Unlimited`},
 	{"Administration", `
 		Admin RangeOption RangeReport OnProgress Parallel DeleteOnFullDisk DestroyOption UnusedSince
-		Lock ports.LockKind ports.KindPut...
+		Lock ports.LockKind ports.KindPut... TxnStatus
 		Keyspace ports.KeyspaceID ports.DefaultKeyspace... KeyspaceState ports.KeyspaceEnabled...
 		FlashbackJob FlashbackPhase FlashbackBegun... SaveFlashback`},
 	{"Regions and stores", `
 		Region ports.RegionID ports.RegionVersion ports.Epoch Bucket SplitOption Scatter ScatterWithoutWaiting
+		ScatterGroup
 		ports.Peer ports.PeerID ports.PeerRole ports.RoleVoter...
 		Store ports.StoreID ports.StoreState ports.StoreUp... ports.Label ports.Space`},
 	{"Garbage collection", `
 		GCOption DryRun Every OnRound OnGCProgress BesideTiDB GCReport GCProgress GCPhase GCWaiting... GCState Garbage
-		Barrier Forever`},
+		UpTo OwnKeyspace Barrier Forever`},
 	{"Observability", `
 		WithLogger WithFlightRecorder WithRecord Health StoreHealth CachedRegion Usage ReportCost Cost Pauses
 		WithHooks Hook CallHook CallStart CallEnd CommitHook CommitEnd RequestHook RequestStart RequestEnd Expense
@@ -67,7 +69,7 @@ var methodGroups = map[string][]methodGroup{
 		{"snapshots", "View Snapshot SnapshotAt"},
 		{"timestamps", "Timestamp TimestampBefore StaleTimestamp"},
 		{"raw keys and administration", "Raw Admin"},
-		{"diagnostics", "Ping Health CachedRegions Usage Limits FlightRecord"},
+		{"diagnostics", "Ping Health Waiting CachedRegions Usage Limits FlightRecord"},
 		{"shutdown", "Close"},
 	},
 	"Txn": {
@@ -90,11 +92,12 @@ var methodGroups = map[string][]methodGroup{
 		{"options", "With Limits"},
 	},
 	"Admin": {
-		{"cluster", "ClusterID Stores ExternalTimestamp SetExternalTimestamp"},
-		{"regions", "Regions Buckets SplitRegions ForEachRegion Raw"},
+		{"cluster", "ClusterID Stores MinTimestamp ExternalTimestamp SetExternalTimestamp"},
+		{"regions", "Regions Buckets SplitRegions Scattering ForEachRegion Raw"},
 		{"keyspaces", "Keyspaces CreateKeyspace SetKeyspaceState"},
-		{"versions and locks", "Versions Locks LockWaits ResolveLocks"},
-		{"garbage collection", "GC ServeGC GCState EstimateGarbage SetBarrier DeleteBarrier"},
+		{"versions and locks", "Versions Locks LockWaits TxnStatus ResolveLocks"},
+		{"garbage collection", "GC ServeGC GCState EstimateGarbage SetBarrier DeleteBarrier " +
+			"SetGlobalBarrier DeleteGlobalBarrier"},
 		{"removal of all versions", "DeleteRange DestroyRange"},
 		{"flashback", "Flashback ResumeFlashback CancelFlashback EndFlashback"},
 	},

@@ -1,0 +1,140 @@
+package app
+
+import (
+	"bytes"
+	"cmp"
+	"time"
+
+	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// PDOptions configure how a client uses PD; see [WithPD]. A zero field selects its default. Followers, TimestampProxy,
+// Forwarding and BatchWait apply to the connections that the client opens; a simulated cluster ignores them.
+type PDOptions struct {
+	// Timeout limits one request to PD, from 10 ms to an hour; the default is 3 s. After it the client looks for the PD
+	// leader again, and retries until the call's deadline. A longer timeout suits a slow PD, but delays the failover
+	// from a leader that hangs.
+	Timeout time.Duration
+	// BatchWait is the minimum time between two requests for timestamps, at most 10 ms. Calls that arrive in between
+	// share the next request, which lowers PD's load and delays each timestamp by up to this time. By default a request
+	// is sent as soon as the previous one has its response.
+	BatchWait time.Duration
+	// ClockInterval is how often an idle client fetches a timestamp, from 10 ms to a minute; the default is 2 s. The
+	// newest timestamp appears in [Health], and the heartbeats of a [Pipelined] transaction let stale reads advance to
+	// it. Reads and commits fetch their own timestamps, so the interval does not affect their results.
+	ClockInterval time.Duration
+	// Followers sends the first query for a region to PD's followers, which unloads the leader. A follower may return
+	// an outdated region; the stores reject requests for such a region, so that only costs a retry. The leader serves
+	// every later query: after a store's rejection, after a follower has failed or has no region, and for buckets.
+	// The methods of [Admin] always ask the leader.
+	Followers bool
+	// TimestampProxy requests timestamps through a follower, which merges the requests of its clients into one stream
+	// to the leader. That unloads a leader with very many clients, and adds a hop to each timestamp. If no follower
+	// serves, the client asks the leader. The field has no effect with PD's timestamp service.
+	TimestampProxy bool
+	// Forwarding sends requests through a follower while the client cannot reach the PD leader, but the follower can.
+	// It ends about a second after the leader responds again. Opening a client needs the leader, and so do keyspaces and
+	// resource groups, whose requests PD does not forward. [WithForwarding] is the corresponding option for stores.
+	Forwarding bool
+	// BreakAt enables a circuit breaker, which lets an overloaded PD recover. It is a share between 0 and 1. If the
+	// region cache sends at least ten queries within ten seconds and this share of them fails, it sends none for ten
+	// seconds. It then tries one query, and pauses again if that fails. Meanwhile calls use the cached regions, and
+	// calls that need another region wait until their deadlines. By default queries are never paused.
+	BreakAt float64
+}
+
+// WithPD sets how the client uses PD. It replaces an earlier WithPD as a whole. A value outside its range causes
+// [ErrMisuse].
+func WithPD(o PDOptions) ClientOption { return pdOption(o) }
+
+type pdOption PDOptions
+
+func (o pdOption) applyClient(s *clientSettings) { s.connection.PD = PDOptions(o) }
+
+// Limits of the durations in [PDOptions] and [WithPreload].
+const (
+	minPDInterval      = 10 * time.Millisecond
+	maxPDTimeout       = time.Hour
+	maxBatchWait       = 10 * time.Millisecond
+	maxClockInterval   = time.Minute
+	minPreloadInterval = time.Second
+)
+
+// check describes an invalid field, or returns "".
+func (o *PDOptions) check() string {
+	switch {
+	case o.Timeout != 0 && (o.Timeout < minPDInterval || o.Timeout > maxPDTimeout):
+		return "Timeout is not between 10 ms and an hour"
+	case o.BatchWait < 0 || o.BatchWait > maxBatchWait:
+		return "BatchWait is not between 0 and 10 ms"
+	case o.ClockInterval != 0 && (o.ClockInterval < minPDInterval || o.ClockInterval > maxClockInterval):
+		return "ClockInterval is not between 10 ms and a minute"
+	case !(o.BreakAt >= 0 && o.BreakAt <= 1): // also NaN
+		return "BreakAt is not between 0 and 1"
+	}
+	return ""
+}
+
+// WithPreload fills the region cache with the regions of a range, so that the first call for a region need not ask PD.
+// The zero range covers all keys, or those of the client's keyspace. The range applies to both transactional and raw
+// keys. By default regions are loaded on demand.
+//
+// Loading starts when the client opens, and runs in the background with one query at a time; no call waits for it.
+// [Client.Usage] shows the number of cached regions. Loading is repeated after each pause of the length every, or never
+// if every is 0. With a pause below ten minutes, the regions stay cached even if no call uses them.
+//
+// A range whose end is not after its start, or a pause that is neither 0 nor at least a second, causes [ErrMisuse].
+func WithPreload(r KeyRange, every time.Duration) ClientOption {
+	return &preloadOption{keys: cloneRange(r), every: every}
+}
+
+type preloadOption struct {
+	keys  KeyRange
+	every time.Duration
+}
+
+func (o *preloadOption) applyClient(s *clientSettings) { s.preload = o }
+
+// applyPD validates [WithPD] and [WithPreload], and copies the PD options that state machines use into the knobs.
+func (s *clientSettings) applyPD(op string) error {
+	o, p := &s.connection.PD, s.preload
+	switch {
+	case o.check() != "":
+		return misuse(op, "WithPD", o.check())
+	case p != nil && p.keys.Empty():
+		return misuse(op, "WithPreload", "the range has no keys")
+	case p != nil && p.every != 0 && p.every < minPreloadInterval:
+		return misuse(op, "WithPreload", "the pause is neither 0 nor at least a second")
+	}
+	k := &s.knobs
+	k.PDTimeout, k.ClockInterval = cmp.Or(o.Timeout, k.PDTimeout), cmp.Or(o.ClockInterval, k.ClockInterval)
+	k.BreakAt = cmp.Or(o.BreakAt, k.BreakAt)
+	return nil
+}
+
+// driverKnobs returns the knobs of the client's driver. They include the ranges to preload, which depend on the
+// keyspace.
+func (c *Client) driverKnobs() sm.Knobs {
+	k, p := c.settings.knobs, c.settings.preload
+	if p == nil {
+		return k
+	}
+	encode := func(mode key.Mode) ports.KeyRange {
+		codec := c.codec(mode)
+		return ports.KeyRange{Start: codec.RegionKey(nil, p.keys.Start), End: codec.RegionBound(nil, p.keys.End)}
+	}
+	txn, raw := encode(key.Txn), encode(key.Raw)
+	k.Preload = &sm.Preload{Ranges: []ports.KeyRange{txn, raw}, Every: p.every}
+	if txn.Overlaps(raw) { // outside keyspaces, both encodings of a short key are close together
+		if bytes.Compare(raw.Start, txn.Start) < 0 {
+			txn.Start = raw.Start
+		}
+		if endsBefore(txn.End, raw.End) {
+			txn.End = raw.End
+		}
+		k.Preload.Ranges = []ports.KeyRange{txn}
+	}
+	return k
+}

@@ -1,0 +1,138 @@
+package client_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+func TestGCStopsAtUpTo(t *testing.T) {
+	t.Parallel()
+	for _, noGCStates := range []bool{false, true} {
+		cfg := sim.Config{NoGCStates: noGCStates}
+		runTask(t, cfg, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
+			var snapshots []*app.Snapshot
+			for _, v := range []string{"0", "1", "2"} {
+				require.NoError(t, put(ctx, db, "k", v))
+				s, err := db.Snapshot(ctx)
+				require.NoError(t, err)
+				snapshots = append(snapshots, s)
+				task.Sleep(5 * time.Minute)
+			}
+			admin, bound := db.Admin(), snapshots[1].TS()
+			for _, ts := range []ports.Timestamp{0, ports.MaxTimestamp, 2 * bound, ports.Timestamp(bound.Physical())} {
+				require.ErrorIs(t, errorOf(admin.GC(ctx, 0, app.UpTo(ts))), app.ErrMisuse)
+			}
+			require.ErrorIs(t, admin.ServeGC(ctx, time.Hour, app.UpTo(bound)), app.ErrMisuse)
+			report, err := admin.GC(ctx, 12*time.Minute, app.UpTo(bound), app.DryRun())
+			require.NoError(t, err)
+			require.Less(t, report.SafePoint, bound, "keep still applies")
+
+			for _, opts := range [][]app.GCOption{{app.UpTo(bound), app.DryRun()}, {app.UpTo(bound)}} {
+				report, err = admin.GC(ctx, 0, opts...)
+				require.NoError(t, err)
+				require.Equal(t, bound, report.SafePoint)
+			}
+			w.Compact()
+			require.ErrorIs(t, errorOf(snapshots[0].Get(ctx, b("k"))), app.ErrTooOld)
+			require.Equal(t, "1", valueText(ctx, snapshots[1], "k"))
+
+			// A cancelled round leaves the txn safe point beyond the bound of the next round.
+			short, cancel := embed.Context(w, time.Second)
+			defer cancel()
+			require.Error(t, errorOf(admin.GC(short, time.Minute)))
+			report, err = admin.GC(ctx, 0, app.UpTo(snapshots[2].TS()))
+			require.NoError(t, err)
+			require.Equal(t, snapshots[2].TS(), report.SafePoint)
+		})
+	}
+}
+
+// inKeyspaces runs f with clients of a keyspace with its own GC and of a keyspace that shares the cluster's.
+func inKeyspaces(t *testing.T, f func(ctx context.Context, own, shared *app.Client, task *sim.Task, w *sim.World)) {
+	cfg := sim.Config{API: sim.APIV2, Keyspaces: testKeyspaces()}
+	runTask(t, cfg, func(ctx context.Context, own *app.Client, task *sim.Task, w *sim.World) {
+		shared, _, err := embed.Tasks(w, "shared", 1, app.WithKeyspace("app"))
+		require.NoError(t, err)
+		f(ctx, own, shared, task, w)
+	}, app.WithKeyspace("other"))
+}
+
+func TestGCOfOwnKeyspaceLeavesOtherKeyspaces(t *testing.T) {
+	t.Parallel()
+	inKeyspaces(t, func(ctx context.Context, own, shared *app.Client, task *sim.Task, w *sim.World) {
+		require.ErrorIs(t, errorOf(shared.Admin().GC(ctx, time.Minute, app.OwnKeyspace())), app.ErrRejected)
+		for _, name := range []string{"app", "other"} {
+			crashing, process, err := embed.Tasks(w, "crashing in "+name, 1, app.WithKeyspace(name))
+			require.NoError(t, err)
+			tx, err := crashing.Begin(ctx, app.Pessimistic())
+			require.NoError(t, err)
+			require.NoError(t, errorOf(tx.Lock(ctx, keyList("locked"))))
+			process.Crash()
+		}
+		old, err := own.Timestamp(ctx)
+		require.NoError(t, err)
+		task.Sleep(10 * time.Minute)
+
+		report, err := own.Admin().GC(ctx, 5*time.Minute, app.OwnKeyspace())
+		require.NoError(t, err)
+		require.Equal(t, 1, report.Locks)
+		require.Len(t, w.Locks(), 1)
+		require.Contains(t, w.GCStates(),
+			ports.GCState{Keyspace: 8, TxnSafePoint: report.SafePoint, GCSafePoint: report.SafePoint})
+		require.Contains(t, w.GCStates(), ports.GCState{Keyspace: ports.NullKeyspace})
+		require.ErrorIs(t, errorOf(own.SnapshotAt(old).Get(ctx, b("k"))), app.ErrTooOld)
+		require.ErrorIs(t, errorOf(shared.SnapshotAt(old).Get(ctx, b("k"))), app.ErrNotFound)
+	})
+	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, _ *sim.Task, _ *sim.World) {
+		require.ErrorIs(t, db.Admin().ServeGC(ctx, time.Minute, app.OwnKeyspace()), app.ErrMisuse)
+	})
+}
+
+// PD 8.5 has only the cluster's safe point. A round that has resolved the locks of one keyspace must never advance it,
+// even if such a PD becomes the leader during the round.
+func TestGCOfOwnKeyspaceNeverAdvancesTheClustersSafePoint(t *testing.T) {
+	t.Parallel()
+	inKeyspaces(t, func(ctx context.Context, own, _ *app.Client, task *sim.Task, w *sim.World) {
+		task.Sleep(10 * time.Minute)
+		downgrade := app.OnGCProgress(func(app.GCProgress) { w.SetGCStates(false) })
+		require.ErrorIs(t, errorOf(own.Admin().GC(ctx, 5*time.Minute, app.OwnKeyspace(), downgrade)), app.ErrUnsupported)
+		require.ErrorIs(t, own.Admin().ServeGC(ctx, 5*time.Minute, app.OwnKeyspace()), app.ErrUnsupported)
+		state, err := own.Admin().GCState(ctx)
+		require.NoError(t, err)
+		require.Zero(t, state.SafePoint)
+	})
+}
+
+func TestGlobalBarrierHoldsBackEveryKeyspace(t *testing.T) {
+	t.Parallel()
+	inKeyspaces(t, func(ctx context.Context, own, shared *app.Client, task *sim.Task, w *sim.World) {
+		admin := shared.Admin()
+		ts, err := admin.MinTimestamp(ctx)
+		require.NoError(t, err)
+		barrier := app.Barrier{Name: "backup", TS: ts, TTL: app.Forever}
+		require.NoError(t, admin.SetGlobalBarrier(ctx, barrier))
+		require.NoError(t, admin.DeleteBarrier(ctx, barrier.Name), "global barriers have their own names")
+		task.Sleep(10 * time.Minute)
+		for _, scope := range []app.GCOption{nil, app.OwnKeyspace()} {
+			report, err := own.Admin().GC(ctx, 5*time.Minute, scope)
+			require.NoError(t, err)
+			require.Equal(t, ts, report.SafePoint)
+			require.Contains(t, report.BlockedBy, barrier.Name)
+		}
+		require.NoError(t, admin.DeleteGlobalBarrier(ctx, barrier.Name))
+		require.NoError(t, errorOf(own.Admin().GC(ctx, 5*time.Minute, app.OwnKeyspace())))
+		require.ErrorIs(t, admin.SetGlobalBarrier(ctx, barrier), app.ErrTooOld)
+
+		w.SetGCStates(false)
+		require.ErrorIs(t, admin.SetGlobalBarrier(ctx, barrier), app.ErrUnsupported)
+		require.ErrorContains(t, admin.DeleteGlobalBarrier(ctx, barrier.Name), "too old for global barriers")
+	})
+}
