@@ -91,6 +91,7 @@ type Config struct {
 	// calculate are therefore ahead of group 0. See [World.SetKeyspaceGroup].
 	TimestampService bool
 	// Trace receives one line for each event. If nil, no lines are formatted. Tracing does not affect the hash.
+	// If Trace is also a view.Recorder, it receives the events as after [World.Record].
 	Trace io.Writer
 	// Epoch is the physical part of the oracle at instant 0, in milliseconds since 1970; zero means 2026-01-01.
 	Epoch int64

@@ -5,82 +5,96 @@ import (
 	"fmt"
 
 	"github.com/tikvx/tikvx/adapters/sim/kernel"
-	"github.com/tikvx/tikvx/adapters/sim/message"
-	"github.com/tikvx/tikvx/adapters/sim/network"
+	"github.com/tikvx/tikvx/adapters/sim/view"
 	"github.com/tikvx/tikvx/ports"
 )
 
-// describeNote returns the trace line of an event other than a store request.
-func (w *World) describeNote(n kernel.Note, a, b, c uint64) string {
+// describeNote returns the event of a note other than a request's, or the zero Event if the trace omits the note.
+func (w *World) describeNote(n kernel.Note, a, b, c uint64) view.Event {
+	ofStore := func(state, text string) view.Event {
+		return view.Event{Kind: view.Cluster, Store: a, State: state, Text: fmt.Sprintf("store %d %s", a, text)}
+	}
 	switch n {
 	case kernel.NoteFault:
-		return fmt.Sprintf("!! %s", Fault(a))
-	case kernel.NoteSplit:
-		return fmt.Sprintf("-- region %d: region %d takes half of it", a, b)
-	case kernel.NoteLeader:
-		return fmt.Sprintf("-- region %d: peer %d leads in term %d", a, b, c)
+		f := Fault(a)
+		onPD := f == FaultSilentPD || f == FaultRestartPD || f == FaultLagPD
+		return view.Event{Kind: view.Fault, Fault: f.String(), PD: onPD}
 	case kernel.NoteCrash:
-		return fmt.Sprintf("-- store %d crashes", a)
+		return ofStore("crashed", "crashes")
 	case kernel.NoteRestart:
-		return fmt.Sprintf("-- store %d restarts on %s", a, w.store(ports.StoreID(a)).Address)
+		return ofStore("running", "restarts on "+w.store(ports.StoreID(a)).Address)
 	case kernel.NoteHang:
-		return fmt.Sprintf("-- store %d hangs", a)
+		return ofStore("hung", "hangs")
 	case kernel.NoteResume:
-		return fmt.Sprintf("-- store %d goes on", a)
-	case kernel.NoteHeal:
-		return "-- healed"
-	case kernel.NoteTimestamp:
-		return fmt.Sprintf("%s ← timestamp %s", w.network.ClientName(a), message.FormatTS(ports.Timestamp(c)))
-	case kernel.NotePlaced:
-		return fmt.Sprintf("%s ← PD: %d regions, %d stores", w.network.ClientName(a), b, c)
-	case kernel.NoteRefused:
-		return fmt.Sprintf("%s ← PD: %s", w.network.ClientName(a), network.CauseText(ports.CauseKind(b)))
-	case kernel.NoteFlashback:
-		return fmt.Sprintf("-- region %d is in flashback: %t", a, b == 1)
-	case kernel.NoteCompact:
-		return fmt.Sprintf("-- region %d: %d records are garbage", a, b)
-	case kernel.NoteAdmin:
-		return fmt.Sprintf("      PD is administered: request %d, refusal %d, %s", a, b, message.FormatTS(ports.Timestamp(c)))
-	case kernel.NoteProbed:
-		return fmt.Sprintf("%s ← probe: %s", w.network.ClientName(a), cmp.Or(network.CauseText(ports.CauseKind(b)), "alive"))
+		return ofStore("running", "goes on")
+	case kernel.NoteOverload:
+		return ofStore("overloaded", "is busy, whatever it is asked")
+	case kernel.NoteRelief:
+		return ofStore("running", "has time again")
 	default:
-		return w.describeChange(n, a, b)
+		if text := w.describeChange(n, a, b, c); text != "" {
+			return view.Event{Kind: view.Cluster, Text: text}
+		}
+		return view.Event{}
 	}
 }
 
-// describeChange returns the trace line of a change to a region, a peer or a store.
-func (w *World) describeChange(n kernel.Note, a, b uint64) string {
+// describeChange returns the text of a change to a region, a peer or a store, or "" for another note.
+func (w *World) describeChange(n kernel.Note, a, b, c uint64) string {
 	switch n {
+	case kernel.NoteSplit:
+		return fmt.Sprintf("region %d: region %d takes half of it", a, b)
+	case kernel.NoteLeader:
+		return fmt.Sprintf("region %d: peer %d leads in term %d", a, b, c)
+	case kernel.NoteHeal:
+		return "healed"
+	case kernel.NoteFlashback:
+		return fmt.Sprintf("region %d is in flashback: %t", a, b == 1)
+	case kernel.NoteCompact:
+		return fmt.Sprintf("region %d: %d records are garbage", a, b)
 	case kernel.NoteMerging:
-		return fmt.Sprintf("-- region %d merges into region %d", a, b)
+		return fmt.Sprintf("region %d merges into region %d", a, b)
 	case kernel.NoteMerged:
-		return fmt.Sprintf("-- region %d is part of region %d", a, b)
+		return fmt.Sprintf("region %d is part of region %d", a, b)
 	case kernel.NoteMergedBack:
-		return fmt.Sprintf("-- region %d stays alone", a)
+		return fmt.Sprintf("region %d stays alone", a)
 	case kernel.NotePeers:
-		return fmt.Sprintf("-- region %d has other peers: %s", a, formatPeers(w.regions.ByID[ports.RegionID(a)].Peers))
+		return fmt.Sprintf("region %d has other peers: %s", a, formatPeers(w.regions.ByID[ports.RegionID(a)].Peers))
 	case kernel.NoteBuckets:
-		return fmt.Sprintf("-- region %d has buckets of version %d.%d", a, b>>32, uint32(b))
+		return fmt.Sprintf("region %d has buckets of version %d.%d", a, b>>32, uint32(b))
 	case kernel.NoteBucketsKnown:
-		return fmt.Sprintf("-- PD knows the buckets of region %d, version %d.%d", a, b>>32, uint32(b))
+		return fmt.Sprintf("PD knows the buckets of region %d, version %d.%d", a, b>>32, uint32(b))
 	case kernel.NoteDisk:
-		return fmt.Sprintf("-- the disk of store %d is %s", a, [...]string{"normal", "almost full", "full"}[b])
+		return fmt.Sprintf("the disk of store %d is %s", a, [...]string{"normal", "almost full", "full"}[b])
 	case kernel.NoteSevered:
-		return fmt.Sprintf("-- stores %d and %d do not hear each other", a, b)
+		return fmt.Sprintf("stores %d and %d do not hear each other", a, b)
 	case kernel.NoteMended:
-		return fmt.Sprintf("-- stores %d and %d hear each other again", a, b)
+		return fmt.Sprintf("stores %d and %d hear each other again", a, b)
 	case kernel.NoteBehind:
-		return fmt.Sprintf("-- region %d: peer %d falls behind", a, b)
-	case kernel.NoteOverload:
-		return fmt.Sprintf("-- store %d is busy, whatever it is asked", a)
-	case kernel.NoteRelief:
-		return fmt.Sprintf("-- store %d has time again", a)
+		return fmt.Sprintf("region %d: peer %d falls behind", a, b)
 	case kernel.NoteReady:
-		return fmt.Sprintf("-- region %d: peer %d is up to date", a, b)
+		return fmt.Sprintf("region %d: peer %d is up to date", a, b)
 	default:
 		return ""
 	}
 }
+
+// Record passes all later events to r, for a picture of the run. It replaces the previous recorder, and a nil r removes
+// it. r is called on the world's goroutine, and must not use the world. Recording does not change the hash.
+func (w *World) Record(r view.Recorder) { w.kernel.Record(r) }
+
+// Report adds an event with the current time to the trace and the recorder, such as a failed check. An event without a
+// task belongs to the running task. Report does not change the hash.
+func (w *World) Report(e view.Event) {
+	if w.kernel.Trace != nil {
+		e.Task = cmp.Or(e.Task, w.kernel.TaskName())
+		w.kernel.Emit(e)
+	}
+}
+
+// NameTask attributes the following requests and messages to a task, until it is called with "". It is for schedulers
+// that run their own goroutines, as package simtest does. The tasks of [World.Go] are named without it.
+func (w *World) NameTask(name string) { w.kernel.NameTask(name) }
 
 // Logf writes a line of the trace, for workloads and checkers. It does not change the hash.
 func (w *World) Logf(format string, args ...any) { w.kernel.Printf(format, args...) }

@@ -12,6 +12,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/pd"
 	"github.com/tikvx/tikvx/adapters/sim/region"
 	"github.com/tikvx/tikvx/adapters/sim/store"
+	"github.com/tikvx/tikvx/adapters/sim/view"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -40,6 +41,9 @@ func New(config Config) (*World, error) {
 	}
 	w := &World{config: config, kernel: kernel.New(config.Chooser, config.Faults)}
 	w.kernel.Trace, w.kernel.Describe = config.Trace, w.describeNote
+	if r, ok := config.Trace.(view.Recorder); ok {
+		w.Record(r)
+	}
 	for i := range config.Stores {
 		w.stores = append(w.stores, &store.Store{
 			ID: ports.StoreID(i + 1), Address: fmt.Sprintf("store-%d:20160", i+1), Up: true, Incarnation: 1,

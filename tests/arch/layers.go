@@ -81,14 +81,15 @@ var layers = []layer{
 
 	// The parts of the simulated cluster import each other in one direction only. Package sim composes them.
 	{name: "sim/choose", folders: []string{"adapters/sim/choose"}, imports: []string{"textfile"}, library: true},
-	{name: "sim/kernel", folders: []string{"adapters/sim/kernel"}, imports: []string{"ports", "sim/choose"},
+	{name: "sim/view", folders: []string{"adapters/sim/view"}, library: true},
+	{name: "sim/kernel", folders: []string{"adapters/sim/kernel"}, imports: []string{"ports", "sim/choose", "sim/view"},
 		library: true},
-	{name: "sim/message", folders: []string{"adapters/sim/message"}, imports: []string{"ports", "sim/kernel"},
+	{name: "sim/message", folders: []string{"adapters/sim/message"}, imports: []string{"ports", "sim/kernel", "sim/view"},
 		library: true},
 	{name: "sim/script", folders: []string{"adapters/sim/script"},
-		imports: []string{"ports", "sim/choose", "sim/kernel", "sim/message"}, library: true},
+		imports: []string{"ports", "sim/choose", "sim/kernel", "sim/message", "textfile"}, library: true},
 	{name: "sim/network", folders: []string{"adapters/sim/network"}, imports: []string{
-		"ports", "sim/choose", "sim/kernel", "sim/message", "sim/script", "sim/store", "sim/pd",
+		"ports", "sim/choose", "sim/kernel", "sim/message", "sim/script", "sim/store", "sim/pd", "sim/view",
 	}, library: true},
 	{name: "sim/lockwait", folders: []string{"adapters/sim/lockwait"}, imports: []string{
 		"ports", "sim/choose", "sim/kernel", "sim/message", "sim/mvcc", "sim/store", "sim/region", "sim/network",
@@ -112,8 +113,8 @@ var layers = []layer{
 	}, imports: append([]string{"ports", "core", "app", "query", "sim"}, simParts...), library: true, isTestSupport: true},
 	// simtest registers flags in test binaries, so it is not a library layer.
 	{name: "simtest", folders: []string{"adapters/sim/simtest"},
-		imports: []string{"ports", "core", "app", "sim", "textfile"}, isTestSupport: true},
-	{name: "sim/serve", folders: []string{"adapters/sim/serve"}, imports: []string{"ports", "wire", "sim"},
+		imports: []string{"ports", "core", "app", "sim", "sim/view", "textfile"}, isTestSupport: true},
+	{name: "sim/serve", folders: []string{"adapters/sim/serve"}, imports: []string{"ports", "wire", "sim", "sim/view"},
 		modules: []string{kvproto, grpc}, library: true},
 
 	{name: "root", folders: []string{"."}, imports: belowRoot, library: true, api: true},
@@ -126,13 +127,13 @@ var layers = []layer{
 
 var belowRoot = []string{
 	"ports", "core", "app", "query", "clock", "dial", "wire", "grpc", "pd", "prometheus", "otel", "debug",
-	"sim", "sim with client", "sim/serve", "textfile",
+	"sim", "sim with client", "sim/serve", "sim/view", "textfile",
 }
 
 // simParts lists the layers that make up the simulated cluster.
 var simParts = []string{
 	"sim/choose", "sim/kernel", "sim/message", "sim/script", "sim/mvcc", "sim/store",
-	"sim/region", "sim/pd", "sim/network", "sim/lockwait", "sim/execute",
+	"sim/region", "sim/pd", "sim/network", "sim/lockwait", "sim/execute", "sim/view",
 }
 
 // layerOf returns the layer of a package path relative to the module, "." being the root; nil if it has none.

@@ -42,7 +42,9 @@ func (h *pendingRequest) retain() *pendingRequest {
 // Happen implements [kernel.Event].
 func (h *pendingRequest) Happen() {
 	srv, c := h.server, h.call
+	srv.Focus(c)
 	srv.onExecute(h)
+	srv.Focus(nil)
 	srv.Leave(c)
 	*h = pendingRequest{}
 	srv.freeRequests.Give(h)

@@ -150,7 +150,7 @@ func (srv *Server) rejectIfBusy(c *network.Call, s *store.Store, f *ports.Region
 // finishExecution completes a request that was executed: it notifies the monitor, seals the reply and wakes lock
 // waiters.
 func (srv *Server) finishExecution(s *store.Store, c *network.Call, b *message.Reply) {
-	srv.CallNote(kernel.NoteExecute, c, uint64(s.ID))
+	srv.NoteExecution(c, s.ID, b.Reply)
 	srv.Monitor.Executed(&c.Header, c.Request, b.Reply)
 	srv.Seal(b)
 	srv.Waits.Wake(s, true)
@@ -225,7 +225,7 @@ func (srv *Server) failStaleCommand(h *pendingRequest, f *ports.RegionFault, app
 		}
 		srv.perform(target, &hdr, c.Request, discarded)
 		srv.Waits.At(target).TakeMet() // a request that met a lock was never proposed, so it does not wait
-		srv.CallNote(kernel.NoteExecute, c, uint64(target.ID))
+		srv.NoteExecution(c, target.ID, discarded.Reply)
 		srv.Monitor.Executed(&hdr, c.Request, discarded.Reply)
 		srv.Waits.Wake(target, false)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim/choose"
+	"github.com/tikvx/tikvx/adapters/sim/view"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -17,9 +18,9 @@ type Kernel struct {
 	Faults  choose.FaultSet
 	// Healed stops the injection of new faults.
 	Healed bool
-	// Trace receives a line for each note for which Describe returns text. A nil Trace disables tracing.
+	// Trace receives a line for each note for which Describe returns an event. A nil Trace disables tracing.
 	Trace    io.Writer
-	Describe func(n Note, a, b, c uint64) string
+	Describe func(n Note, a, b, c uint64) view.Event
 
 	now     ports.Instant
 	events  uint64
@@ -28,6 +29,7 @@ type Kernel struct {
 	queue   eventQueue
 	counts  choose.Counts
 	tasks   []*Task
+	tracer  tracer
 }
 
 // New returns a kernel. Its clock starts above 0.

@@ -138,7 +138,7 @@ func (w *Waits) failWait(s *store.Store, l *Wait, err *ports.KeyError) {
 func (w *Waits) answerWait(s *store.Store, l *Wait, b *message.Reply) {
 	c := l.call
 	if b.Reply.Region() == nil {
-		w.CallNote(kernel.NoteExecute, c, uint64(s.ID))
+		w.NoteExecution(c, s.ID, b.Reply)
 		w.Monitor.Executed(&c.Header, c.Request, b.Reply)
 	}
 	b.Locked = w.Now().Sub(l.since)

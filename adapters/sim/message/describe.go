@@ -24,6 +24,9 @@ func Describe(to ports.StoreID, hdr *ports.Header, req ports.Request) string {
 	case *ports.PrewriteRequest:
 		return fmt.Sprintf("%s start %s primary %q keys%s", head, FormatTS(r.StartTS), r.Primary,
 			describeMutations(r.Mutations))
+	case *ports.PessimisticLockRequest:
+		return fmt.Sprintf("%s start %s for update %s primary %q keys%s", head, FormatTS(r.StartTS),
+			FormatTS(r.ForUpdateTS), r.Primary, describeMutations(r.Mutations))
 	case *ports.CommitRequest:
 		return fmt.Sprintf("%s start %s commit %s %q", head, FormatTS(r.StartTS), FormatTS(r.CommitTS), r.Keys)
 	case *ports.BatchRollbackRequest:
@@ -44,11 +47,11 @@ func Describe(to ports.StoreID, hdr *ports.Header, req ports.Request) string {
 }
 
 func describeMutations(list []ports.Mutation) string {
-	text := ""
+	var text strings.Builder
 	for i := range list {
-		text += fmt.Sprintf(" %q", list[i].Key)
+		fmt.Fprintf(&text, " %q", list[i].Key)
 	}
-	return text
+	return text.String()
 }
 
 func describeRaw(req ports.Request) string {
@@ -78,6 +81,9 @@ func DescribeReply(reply ports.Reply) string {
 	head := reply.Verb().Command().Name
 	switch r := reply.(type) {
 	case *ports.GetReply:
+		if r.NotFound && r.Err == nil {
+			return head + " not found"
+		}
 		return fmt.Sprintf("%s %q%s", head, r.Value, describeError(r.Err))
 	case *ports.BatchGetReply:
 		return fmt.Sprintf("%s %d pairs%s", head, len(r.Pairs), describeError(r.Err))
@@ -149,6 +155,13 @@ var actionTexts = [...]string{
 	ports.ActionLockNotExistDoNothing:        " no lock",
 }
 
+var lockKindNames = map[ports.LockKind]string{
+	ports.KindPut: "put", ports.KindDelete: "delete", ports.KindLock: "lock", ports.KindRollback: "rollback",
+	ports.KindInsert: "insert", ports.KindPessimisticLock: "pessimistic-lock",
+	ports.KindCheckNotExists: "check-not-exists", ports.KindSharedLock: "shared-lock",
+	ports.KindSharedPessimisticLock: "shared-pessimistic-lock",
+}
+
 var keyErrorNames = [...]string{
 	ports.KeyErrorNone: "none", ports.KeyErrorOther: "other", ports.KeyLocked: "locked",
 	ports.KeyWriteConflict: "write conflict", ports.KeyAlreadyExists: "already exists",
@@ -169,7 +182,7 @@ var regionErrorNames = [ports.FaultKinds]string{
 func describeFields(v reflect.Value) string {
 	text := ""
 	for i := range v.NumField() {
-		if f := v.Field(i); !f.IsZero() {
+		if f := v.Field(i); !f.IsZero() && f.CanInterface() {
 			text += " " + v.Type().Field(i).Name + describeValue(f)
 		}
 	}
@@ -184,11 +197,16 @@ func describeValue(v reflect.Value) string {
 		return describeErrors(x)
 	case ports.Timestamp:
 		return " " + FormatTS(x)
+	case ports.LockKind:
+		return " " + lockKindNames[x]
 	case []byte, [][]byte, string:
 		return fmt.Sprintf(" %q", x)
 	}
 	switch v.Kind() {
 	case reflect.Pointer:
+		if v.IsNil() {
+			return " none"
+		}
 		return describeValue(v.Elem())
 	case reflect.Struct:
 		return " (" + strings.TrimPrefix(describeFields(v), " ") + ")"

@@ -44,6 +44,8 @@ type Call struct {
 	tok         ports.Tok
 	sink        ports.Sink
 	Header      ports.Header
+	// task names the call's task in the trace. It is set only while tracing is on.
+	task string
 	// requestBuf holds the copy of the request. It is the last field because it is large and mostly unused.
 	requestBuf message.Request
 }
@@ -88,6 +90,7 @@ func (n *Network) submit(
 	c.submittedAt = n.Now()
 	n.Monitor.Submitted(n.attempt(c))
 	n.Server.Check(c)
+	previous := n.Focus(c)
 	switch {
 	case client.closed:
 		n.failCall(c, n.Now(), ports.EventUnsent, ports.CauseClosed)
@@ -97,6 +100,7 @@ func (n *Network) submit(
 	default:
 		n.send(c)
 	}
+	n.Focus(previous)
 }
 
 // dial opens the call's connection. If that fails, it schedules the call's failure and returns false.
@@ -155,8 +159,11 @@ func (n *Network) injectSendFaults(c *Call) ports.Instant {
 	l := c.link
 	if broken := n.Choice(choose.SiteReset, 3); broken > 0 {
 		// With choice 2, in-flight requests still reach the store. With choice 1, they are lost with the connection.
+		struck := n.remember(c)
 		n.After(n.Now()+n.Travel(), func() {
+			n.Focus(struck)
 			n.Count(choose.FaultReset)
+			n.Focus(nil)
 			n.reset(l, broken == 2, ports.CauseConnection)
 		})
 	}

@@ -1,7 +1,6 @@
 package network
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/tikvx/tikvx/adapters/sim/kernel"
@@ -30,6 +29,8 @@ type Client struct {
 	keyspace *ports.Keyspace
 	// addressMissingAt holds, for each store, the time of the last PD response that lacked the store's address.
 	addressMissingAt map[ports.StoreID]ports.Instant
+	// fetchedBy names, while tracing is on, the task that fetched each timestamp.
+	fetchedBy map[ports.Timestamp]string
 }
 
 var (
@@ -67,16 +68,6 @@ func (n *Network) Living() []*Client {
 // finished reports whether the client is closed and has no in-flight requests. Its timers may still fire.
 func (c *Client) finished() bool { return c.closed && c.Pending() == 0 }
 
-// ClientName returns the name of the client with an id.
-func (n *Network) ClientName(id uint64) string {
-	for _, c := range n.Clients {
-		if uint64(c.id) == id {
-			return c.name
-		}
-	}
-	return fmt.Sprintf("client %d", id)
-}
-
 // Submit implements [ports.Network].
 func (c *Client) Submit(
 	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
@@ -94,6 +85,9 @@ func (c *Client) Probe(to ports.Endpoint, deadline ports.Instant, tok ports.Tok,
 	n.Monitor.Probing(c, to)
 	q := c.newDetailedQuery(deadline, tok, sink)
 	q.isProbe, q.to = true, to
+	if n.Trace != nil {
+		n.traceQuery(q)
+	}
 	switch s := n.Stores.Listener(to.Address); {
 	case c.closed:
 		n.failQuery(q, n.Now(), ports.CauseClosed)

@@ -14,6 +14,9 @@ func (c *Client) ProbeVia(to, via ports.Endpoint, deadline ports.Instant, tok po
 	n, l := c.network, c.linkVia(to.Address, via.Address)
 	q := c.newDetailedQuery(deadline, tok, sink)
 	q.isProbe, q.forwarded, q.to = true, true, to
+	if n.Trace != nil {
+		n.traceQuery(q)
+	}
 	switch {
 	case c.closed:
 		n.failQuery(q, n.Now(), ports.CauseClosed)

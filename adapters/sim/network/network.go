@@ -51,6 +51,8 @@ type Network struct {
 	// lastClient and lastCall are the most recently assigned client ID and call ID.
 	lastClient int
 	lastCall   uint64
+	// lastQuery is the number of the last query in the trace.
+	lastQuery uint64
 }
 
 // Server handles requests on behalf of the stores.

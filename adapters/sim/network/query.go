@@ -24,6 +24,8 @@ type pendingQuery struct {
 	*queryDetails
 	// step is inline storage for one scheduled step. Most queries have only one at a time.
 	step queryStep
+	// trace is nil while tracing is off.
+	trace *queryTrace
 }
 
 // queryDetails holds the fields that timestamp requests do not need.
@@ -46,6 +48,9 @@ type queryDetails struct {
 
 // sendToPD schedules a query's arrival at PD. If PD does not respond, the query fails at its deadline.
 func (n *Network) sendToPD(q *pendingQuery, kind queryStepKind) {
+	if n.Trace != nil {
+		n.traceQuery(q)
+	}
 	switch {
 	case q.client.closed:
 		n.failQuery(q, n.Now(), ports.CauseClosed)
@@ -147,6 +152,9 @@ func (n *Network) deliverResult(q *pendingQuery, cause ports.CauseKind) {
 	} else {
 		n.fillResultEvent(&ev, q, cause)
 	}
+	if n.Trace != nil {
+		n.traceResult(q, &ev)
+	}
 	queries := q.client.queries
 	last := len(queries) - 1
 	queries[q.index] = queries[last]
@@ -212,13 +220,10 @@ func (h *queryStep) Happen() {
 	h.query = nil // frees the inline storage for the next step
 	n := q.client.network
 	if q.index >= 0 {
-		switch kind {
-		case stepTimestampRequest:
-			n.onTimestampRequest(q)
-		case stepPDRequest:
-			n.onPDRequest(q)
-		default:
+		if kind == stepDeliverResult {
 			n.deliverResult(q, cause)
+		} else {
+			n.onQueryArrival(q, kind)
 		}
 	}
 	q.refs--
@@ -226,6 +231,20 @@ func (h *queryStep) Happen() {
 		*q = pendingQuery{}
 		n.queries.Give(q)
 	}
+}
+
+// onQueryArrival hands a query to PD.
+func (n *Network) onQueryArrival(q *pendingQuery, kind queryStepKind) {
+	if n.Trace != nil {
+		n.traceArrival(q)
+	}
+	n.Focus(q)
+	if kind == stepTimestampRequest {
+		n.onTimestampRequest(q)
+	} else {
+		n.onPDRequest(q)
+	}
+	n.Focus(nil)
 }
 
 // onAdminRequest executes an admin request in PD. The response may still miss the deadline.

@@ -50,7 +50,7 @@ func (n *Network) sendReply(c *Call, b *message.Reply) {
 		n.scheduleTimeouts(c)
 		return
 	}
-	if !n.Calm() && (n.Scripted(c, script.LoseReply) || n.Fault(choose.SiteReplyLost, choose.FaultReplyLost)) {
+	if !n.Calm() && n.losesReply(c) {
 		n.Drop(b)
 		n.Limit(c)
 		return
@@ -61,6 +61,14 @@ func (n *Network) sendReply(c *Call, b *message.Reply) {
 		n.Limit(c)
 	}
 	n.schedule(c, at, stepReply).reply = b
+}
+
+// losesReply reports whether a script rule or an injected fault drops the reply to a call.
+func (n *Network) losesReply(c *Call) bool {
+	previous := n.Focus(c)
+	lost := n.Scripted(c, script.LoseReply) || n.Fault(choose.SiteReplyLost, choose.FaultReplyLost)
+	n.Focus(previous)
+	return lost
 }
 
 // onReply posts a reply to the client, unless the call has already ended.

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/adapters/sim/kernel"
+	"github.com/tikvx/tikvx/adapters/sim/view"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -32,11 +33,11 @@ func TestSplitPeersCatchUp(t *testing.T) {
 	require.Len(t, g.pendingSplits[upper.Peers[1].ID], 1)
 
 	var ready []ports.RegionID
-	g.Trace, g.Describe = io.Discard, func(n kernel.Note, region, _, _ uint64) string {
+	g.Trace, g.Describe = io.Discard, func(n kernel.Note, region, _, _ uint64) view.Event {
 		if n == kernel.NoteReady {
 			ready = append(ready, ports.RegionID(region))
 		}
-		return ""
+		return view.Event{}
 	}
 	g.OnTime(lower, lower.Peers[1].ID)
 	want := []ports.RegionID{lower.ID}

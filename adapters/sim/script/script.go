@@ -3,12 +3,14 @@ package script
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/tikvx/tikvx/adapters/sim/choose"
 	"github.com/tikvx/tikvx/adapters/sim/kernel"
 	"github.com/tikvx/tikvx/adapters/sim/message"
+	"github.com/tikvx/tikvx/internal/textfile"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -68,8 +70,14 @@ type Rules struct {
 // New returns an empty set of rules.
 func New(k *kernel.Kernel) *Rules { return &Rules{kernel: k} }
 
-// Add parses text, which has one rule per line, and activates the rules.
+// Add parses text, which has one rule per line, and activates the rules. If a line is invalid, it activates none. The
+// text may be a file as an editor has saved it: in UTF-8 or UTF-16, with a byte-order mark and any line ending.
 func (l *Rules) Add(text string) error {
+	if decoded, err := textfile.Decode([]byte(text)); err == nil { // otherwise a comment may be in another code page
+		text = string(decoded)
+	}
+	text = strings.NewReplacer("\r\n", "\n", "\r", "\n", "\uFEFF", "").Replace(text)
+	var rules []rule
 	for i, line := range strings.Split(text, "\n") {
 		words := strings.Fields(line)
 		if len(words) == 0 || strings.HasPrefix(words[0], "#") {
@@ -80,8 +88,9 @@ func (l *Rules) Add(text string) error {
 			return fmt.Errorf("%w: line %d: %w", ErrScript, i+1, err)
 		}
 		r.line, r.text = i+1, strings.Join(words, " ")
-		l.active = append(l.active, r)
+		rules = append(rules, r)
 	}
+	l.active = append(l.active, rules...)
 	return nil
 }
 
@@ -92,53 +101,66 @@ func (l *Rules) End() { l.ended, l.active = append(l.ended, l.active...), nil }
 func (l *Rules) Empty() bool { return len(l.active) == 0 }
 
 func parseRule(words []string) (rule, error) {
-	r := rule{action: numActions, nth: 1, times: 1}
-	for a := range numActions {
-		if actionNames[a] == words[0] {
-			r.action = a
-		}
+	action := slices.Index(actionNames[:], words[0])
+	if action < 0 {
+		return rule{}, fmt.Errorf("no action %q; the actions are %s", words[0], strings.Join(actionNames[:], ", "))
 	}
-	if r.action == numActions {
-		return r, fmt.Errorf("no action %q", words[0])
-	}
+	r := rule{action: Action(action), nth: 1, times: 1}
+	seen := map[string]bool{}
 	for _, word := range words[1:] {
 		name, value, _ := strings.Cut(word, "=")
-		number, err := strconv.Atoi(value)
-		switch name {
-		case "verb":
-			if r.verb = verbNamed(value); r.verb == ports.VerbNone {
-				return r, fmt.Errorf("no verb %q", value)
-			}
-			continue
-		case "client":
-			r.client = value
-			continue
-		case "primary":
-			r.primary = true
-			continue
-		case "store":
-			r.store = ports.StoreID(number)
-		case "nth":
-			r.nth = number
-		case "times":
-			r.times = number
-		default:
-			return r, fmt.Errorf("no condition %q", name)
+		if seen[name] {
+			return r, fmt.Errorf("the condition %q is given twice; write a line for each", name)
 		}
-		if err != nil || number < 1 {
-			return r, fmt.Errorf("%s is no positive number: %q", name, value)
+		seen[name] = true
+		if err := r.setCondition(name, value); err != nil {
+			return r, err
 		}
 	}
 	return r, nil
 }
 
-func verbNamed(name string) ports.Verb {
-	for v := range ports.Verb(ports.Verbs) {
-		if v.Command().Name == name {
-			return v
+func (r *rule) setCondition(name, value string) error {
+	number, err := strconv.Atoi(value)
+	switch name {
+	case "verb":
+		names := verbNames()
+		if r.verb = ports.Verb(slices.Index(names, value) + 1); r.verb == ports.VerbNone {
+			slices.Sort(names)
+			return fmt.Errorf("no verb %q; the verbs are %s", value, strings.Join(names, ", "))
 		}
+		return nil
+	case "client":
+		r.client = value
+		return nil
+	case "primary":
+		if on, err := strconv.ParseBool(value); err == nil && !on {
+			return errors.New("primary cannot be negated; omit it to match every request")
+		}
+		r.primary = true
+		return nil
+	case "store":
+		r.store = ports.StoreID(number)
+	case "nth":
+		r.nth = number
+	case "times":
+		r.times = number
+	default:
+		return fmt.Errorf("no condition %q; the conditions are verb, store, client, primary, nth, times", name)
 	}
-	return ports.VerbNone
+	if err != nil || number < 1 {
+		return fmt.Errorf("%s is no positive number: %q", name, value)
+	}
+	return nil
+}
+
+// verbNames returns the names of the command types in the order of their values, which begin at 1.
+func verbNames() []string {
+	var names []string
+	for v := ports.VerbNone + 1; int(v) < ports.Verbs; v++ {
+		names = append(names, v.Command().Name)
+	}
+	return names
 }
 
 // Strikes reports whether a rule applies action a to a client's request now. It counts the request towards the matching

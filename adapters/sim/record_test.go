@@ -1,0 +1,86 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim/view"
+	"github.com/tikvx/tikvx/ports"
+)
+
+func TestRecordingChangesNeitherTheRunNorItsTrace(t *testing.T) {
+	run := func(config Config, r view.Recorder) uint64 {
+		config.Chooser, config.Splits = Boring{}, [][]byte{[]byte("m")}
+		s := newHarness(t, config)
+		s.w.Record(r)
+		require.NoError(t, s.w.Script("lose-reply verb=Commit primary"))
+		commitScenario(s)
+		return s.w.Hash()
+	}
+	var trace, lines strings.Builder
+	var log view.Log
+	plain := run(Config{}, nil)
+	require.Equal(t, plain, run(Config{Trace: &trace}, nil))
+	require.Equal(t, plain, run(Config{}, &log))
+	for _, e := range log.Events() {
+		if line := e.String(); line != "" {
+			lines.WriteString(line + "\n")
+		}
+	}
+	require.Equal(t, trace.String(), lines.String())
+}
+
+func TestFaultIsRecordedOnTheRequestThatItStruck(t *testing.T) {
+	for action, fault := range map[string]Fault{
+		"lose-request": FaultRequestLost, "lose-reply": FaultReplyLost, "busy": FaultBusy, "crash": FaultCrash,
+	} {
+		s := newHarness(t, Config{Chooser: Boring{}})
+		var log view.Log
+		s.w.Record(&log)
+		require.NoError(t, s.w.Script(action+" nth=2"))
+		var last uint32
+		for _, task := range []string{"ada", "bob"} {
+			s.w.NameTask(task)
+			last = s.send(&ports.GetRequest{Key: []byte("key of " + task), TS: 1})
+		}
+		s.w.NameTask("")
+		s.await(last)
+		s.w.Hang(2)
+		faults := slices.DeleteFunc(log.Events(), func(e view.Event) bool { return e.Kind != view.Fault })
+		require.Len(t, faults, 2, action)
+		require.Contains(t, faults[0].String(), "!! "+fault.String()+`: bob@c's Get "key of bob" to s1 (request 2)`)
+		require.Empty(t, faults[1].Request, "a later fault of the cluster struck no request")
+	}
+}
+
+func TestScriptIsReadAsEditorsSaveIt(t *testing.T) {
+	utf16 := "\xff\xfe"
+	for _, r := range "busy\r\nhang\r\n" {
+		utf16 += string(r) + "\x00"
+	}
+	for _, text := range []string{"\uFEFFbusy\r\nhang\r\n", "busy\rhang", "\uFEFF# caf\xe9\nbusy\nhang", utf16} {
+		w := newHarness(t, Config{}).w
+		require.NoError(t, w.Script(text), "%q", text)
+		require.Len(t, w.ScriptLines(), 2, "%q", text)
+	}
+}
+
+func TestInvalidScriptListsTheValidWordsAndAddsNoRule(t *testing.T) {
+	for line, want := range map[string]string{
+		"lose":                      `no action "lose"; the actions are lose-request, lose-reply, busy,`,
+		"busy verb=get":             `no verb "get"; the verbs are BatchGet, BatchRollback,`,
+		"busy verb=None":            `no verb "None"`,
+		"busy key=a":                `no condition "key"; the conditions are verb, store, client, primary, nth, times`,
+		"busy verb=Get verb=Commit": `the condition "verb" is given twice`,
+		"busy primary=false":        "primary cannot be negated",
+	} {
+		w := newHarness(t, Config{}).w
+		err := w.Script("crash\n" + line)
+		require.ErrorIs(t, err, ErrScript)
+		require.ErrorContains(t, err, "line 2: "+want)
+		require.Empty(t, w.ScriptLines())
+	}
+}

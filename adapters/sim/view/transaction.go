@@ -1,0 +1,197 @@
+package view
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Transaction summarizes the requests with one start timestamp. The reads of a snapshot count as a transaction too.
+type Transaction struct {
+	// Name is "T1" for the first transaction of a run, and so on. StartTS is the Txn of its events.
+	Name    string `json:"name"`
+	StartTS string `json:"txn"`
+	// Task and Client are those of its first request.
+	Task   string `json:"task,omitempty"`
+	Client string `json:"client,omitempty"`
+	// Began is the time at which it got its start timestamp, or sent its first request.
+	Began time.Duration `json:"began"`
+	// Reads has the first value that it read of each key, and Writes the last value that it sent. Each has at most 64
+	// keys. Partial is set if there were more.
+	Reads   []Pair `json:"reads,omitempty"`
+	Writes  []Pair `json:"writes,omitempty"`
+	Partial bool   `json:"partial,omitempty"`
+	// Outcome is the outcome in the stores. Told is the outcome that its commit returned, if a [Result] has reported it.
+	Outcome Outcome `json:"outcome"`
+	Told    Outcome `json:"told,omitempty"`
+	// Error is the last error in a reply to the transaction, if it has aborted.
+	Error string `json:"error,omitempty"`
+	// First and Last are the indexes of the events with which it begins and ends for its task.
+	First int `json:"first"`
+	Last  int `json:"last"`
+
+	// ended is set once the task has learnt the outcome. Later requests are background work.
+	ended bool
+}
+
+// maxPairs limits the reads and the writes that a [Transaction] lists.
+const maxPairs = 64
+
+// String describes the transaction in one line of a transcript:
+//
+//	t=1.0001s      ada T1: reads "a"="1" "b" absent; writes "a"="2"; committed
+func (t Transaction) String() string {
+	var parts []string
+	if len(t.Reads) > 0 {
+		parts = append(parts, "reads "+describePairs(t.Reads, " absent", t.Partial))
+	}
+	if len(t.Writes) > 0 {
+		parts = append(parts, "writes "+describePairs(t.Writes, " deleted", t.Partial))
+	}
+	outcome := string(t.Outcome)
+	if t.Error != "" {
+		outcome += " (" + t.Error + ")"
+	}
+	if t.Told != "" && t.Told != t.Outcome {
+		outcome += ", reported as " + string(t.Told)
+	}
+	sender := Event{Task: t.Task, Client: t.Client}.Sender()
+	return fmt.Sprintf("%s%s %s: %s", stamp(t.Began), sender, t.Name, strings.Join(append(parts, outcome), "; "))
+}
+
+func describePairs(pairs []Pair, absent string, partial bool) string {
+	const shownPairs, shownRunes = 6, 32
+	words := make([]string, len(pairs))
+	for i, p := range pairs {
+		if value := []rune(p.Value); len(value) > shownRunes {
+			p.Value = string(value[:shownRunes]) + "…"
+		}
+		if words[i] = `"` + p.Key + `"="` + p.Value + `"`; p.Absent {
+			words[i] = `"` + p.Key + `"` + absent
+		}
+	}
+	if partial && len(pairs) == maxPairs {
+		return strings.Join(words[:shownPairs], " ") + " and many more"
+	}
+	return strings.Join(abridge(words, shownPairs), " ")
+}
+
+// Transactions is a [Recorder] that finds the transactions of a run. The zero value is ready to use.
+type Transactions struct {
+	list    []*Transaction
+	byStart map[string]*Transaction
+	// issued has the time and index of the event that delivered each timestamp that no request has used yet.
+	issued map[string]origin
+	// writing has, for each sender, the transaction that last sent a write and whose commit has not returned.
+	writing map[string]*Transaction
+	events  int
+}
+
+type origin struct {
+	at    time.Duration
+	index int
+}
+
+// Record implements [Recorder].
+func (ts *Transactions) Record(e Event) {
+	if ts.events == 0 {
+		ts.byStart, ts.issued, ts.writing = map[string]*Transaction{}, map[string]origin{}, map[string]*Transaction{}
+	}
+	here := origin{e.At, ts.events}
+	ts.events++
+	t := ts.byStart[e.Txn]
+	switch {
+	case e.Kind == Result:
+		if t = ts.writing[e.Sender()]; t != nil {
+			delete(ts.writing, e.Sender())
+			t.Told, t.Last, t.ended = e.Outcome, here.index, true
+		}
+	case e.Txn == "":
+	case e.PD:
+		ts.issued[e.Txn] = here
+	case t == nil && e.Kind == Send && !e.Foreign:
+		ts.update(ts.begin(&e, here), &e, here.index)
+	case t != nil:
+		ts.update(t, &e, here.index)
+	}
+}
+
+// begin adds the transaction whose first request is e.
+func (ts *Transactions) begin(e *Event, here origin) *Transaction {
+	from, ok := ts.issued[e.Txn]
+	if !ok {
+		from = here
+	}
+	delete(ts.issued, e.Txn)
+	t := &Transaction{
+		StartTS: e.Txn, Task: e.Task, Client: e.Client, Began: from.at, Outcome: ReadOnly, First: from.index,
+	}
+	ts.list, ts.byStart[e.Txn] = append(ts.list, t), t
+	return t
+}
+
+// update applies an event of a request that acts on t.
+func (ts *Transactions) update(t *Transaction, e *Event, index int) {
+	// A commit is final. An abort is not, because a pessimistic transaction can repeat a rejected request.
+	if e.Outcome != "" && t.Outcome != Committed {
+		t.Outcome = e.Outcome
+	}
+	if e.Foreign || t.ended {
+		return
+	}
+	if e.Locks && (t.Outcome == ReadOnly || t.Outcome == Aborted && e.Kind == Send) {
+		t.Outcome = Undecided
+	}
+	if len(e.Writes) > 0 {
+		ts.writing[e.Sender()] = t
+	}
+	for _, p := range e.Reads {
+		t.Reads = t.add(t.Reads, p, false)
+	}
+	for _, p := range e.Writes {
+		t.Writes = t.add(t.Writes, p, true)
+	}
+	if e.Kind == Reply && e.Error != "" {
+		t.Error = e.Error
+	}
+	if e.Kind == Send || e.Kind == Reply || e.Kind == Lost || e.Kind == Unsent {
+		t.Last, t.ended = index, e.Kind == Reply && e.Outcome == Committed
+	}
+}
+
+// add adds a pair to a list of t. If the list has the key, the pair replaces it or is ignored.
+func (t *Transaction) add(list []Pair, p Pair, replace bool) []Pair {
+	switch i := slices.IndexFunc(list, func(q Pair) bool { return q.Key == p.Key }); {
+	case i >= 0 && replace:
+		list[i] = p
+	case i < 0 && len(list) == maxPairs:
+		t.Partial = true
+	case i < 0:
+		list = append(list, p)
+	}
+	return list
+}
+
+// List returns the transactions in the order in which they began.
+func (ts *Transactions) List() []Transaction {
+	list := make([]Transaction, len(ts.list))
+	for i, t := range ts.list {
+		list[i] = *t
+		list[i].Reads, list[i].Writes = slices.Clone(t.Reads), slices.Clone(t.Writes)
+	}
+	slices.SortStableFunc(list, func(a, b Transaction) int { return cmp.Compare(a.First, b.First) })
+	for i := range list {
+		t := &list[i]
+		t.Name = fmt.Sprint("T", i+1)
+		// The caller may know more than the events show, as after an async commit whose keys are still locked.
+		if t.Outcome == Undecided && t.Told != "" && t.Told != Unknown {
+			t.Outcome = t.Told
+		}
+		if t.Outcome != Aborted {
+			t.Error = ""
+		}
+	}
+	return list
+}
