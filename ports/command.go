@@ -44,6 +44,7 @@ const (
 	VerbLockWaitInfo
 	VerbStoreSafeTS
 	VerbRawCoprocessor
+	VerbCoprocessor
 	verbs
 )
 
@@ -134,6 +135,11 @@ var commands = [verbs]commandEntry{
 	VerbScan: describe[ScanReply](
 		Command{Name: "Scan", Method: "KvScan", Batch: 2, Long: true, Snapshot: true},
 		func(r *ScanRequest) requestFields { return requestFields{keyRange: &r.Range, ts: r.TS} }),
+	VerbCoprocessor: describe[CoprocessorReply](
+		Command{Name: "Coprocessor", Method: "Coprocessor", Batch: 22, Long: true, Snapshot: true},
+		func(r *CoprocessorRequest) requestFields {
+			return requestFields{ranges: &r.Ranges, tasks: &r.Tasks, ts: r.TS}
+		}),
 	VerbScanLock: describe[ScanLockReply](
 		Command{Name: "ScanLock", Method: "KvScanLock", Batch: 9, Long: true, Upkeep: true},
 		func(r *ScanLockRequest) requestFields { return requestFields{keyRange: &r.Range} }),

@@ -12,6 +12,8 @@ type requestFields struct {
 	// The ranges that the request reads or writes. At most one of these two is set.
 	keyRange *KeyRange
 	ranges   *[]KeyRange
+	// tasks have the ranges that the request reads in other regions.
+	tasks *[]CoprocessorTask
 	// Keys that the request only refers to. An empty optionalPrimary means that the request names no primary.
 	primary, optionalPrimary *[]byte
 	otherKeys                *[][]byte
@@ -188,6 +190,10 @@ func MapKeys(req Request, mapKey func(key []byte) []byte, mapRange func(r KeyRan
 	})
 	mapField(f.keyRange, mapRange)
 	mapList(f.ranges, mapRange)
+	mapList(f.tasks, func(t CoprocessorTask) CoprocessorTask {
+		mapList(&t.Ranges, mapRange)
+		return t
+	})
 	mapField(f.primary, mapKey)
 	if f.optionalPrimary != nil && len(*f.optionalPrimary) > 0 {
 		mapField(f.optionalPrimary, mapKey)

@@ -26,6 +26,9 @@ var keyFields = map[string]string{
 	"Ask.Key": "pd", "Ask.Until": "pd", "Query.Key": "pd", "Query.End": "pd", "Fact.Key": "pd",
 	"LeftLocks.Keys": "user",
 
+	"CoprocessorRequest.Ranges": "user", "CoprocessorTask.Ranges": "user", "CoprocessorRequest.Data": "value",
+	"CoprocessorResult.Data": "value",
+
 	"GetRequest.Key": "user", "BatchGetRequest.Keys": "user", "ScanRequest.Range": "user",
 	"PrewriteRequest.Secondaries": "user", "CheckSecondaryLocksRequest.Keys": "user",
 	"PessimisticLockRequest.Primary": "user", "PessimisticLockReply.Values": "value", "LockResult.Value": "value",

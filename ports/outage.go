@@ -105,6 +105,8 @@ func errorText(reply Reply) string {
 		return r.Err.text()
 	case *ScanLockReply:
 		return r.Err.text()
+	case *CoprocessorReply:
+		return r.Text
 	}
 	return rawErrorText(reply)
 }

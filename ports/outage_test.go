@@ -24,6 +24,7 @@ func repliesWith(text string) []ports.Reply {
 		&ports.RawGetKeyTTLReply{Text: text}, &ports.RawChecksumReply{Text: text}, &ports.RawBatchGetReply{Pairs: pairs},
 		&ports.RawScanReply{Pairs: pairs}, &ports.RawBatchScanReply{Pairs: pairs}, &ports.RangeReply{Text: text},
 		&ports.MvccGetByKeyReply{Text: text}, &ports.MvccGetByStartTSReply{Text: text},
+		&ports.CoprocessorReply{CoprocessorResult: ports.CoprocessorResult{Text: text}},
 	}
 }
 

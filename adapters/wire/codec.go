@@ -22,6 +22,7 @@ type codecTable [ports.Verbs]codec
 // codecs has the codecs of all commands. Each partial table is in the file of its commands.
 var codecs = mergeCodecTables(
 	readCodecs, writeCodecs, lockCodecs, pipelinedCodecs, rawReadCodecs, rawWriteCodecs, adminCodecs, mvccCodecs,
+	coprocessorCodecs,
 )
 
 func mergeCodecTables(tables ...codecTable) codecTable {

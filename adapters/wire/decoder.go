@@ -29,6 +29,7 @@ type Decoder struct {
 	rawScan        ports.RawScanReply
 	rawTTL         ports.RawGetKeyTTLReply
 	rawCAS         ports.RawCompareAndSwapReply
+	coprocessor    ports.CoprocessorReply
 
 	pairs []ports.Pair
 	// lastVerb is the verb of the current reply, or VerbNone if there is none.
@@ -78,7 +79,7 @@ func (d *Decoder) Decode(verb ports.Verb, body []byte) (ports.Reply, error) {
 	return nil, malformed("reply to an unknown command")
 }
 
-// Own marks the last reply as Owned if it is the reply to a get, a batch get or a scan, whose keys and values the
+// Own marks the last reply as Owned if it is the reply to a get, a batch get, a scan or a plan, whose data the
 // client keeps. The caller must then not reuse the input bytes.
 func (d *Decoder) Own() {
 	switch d.lastVerb {
@@ -94,6 +95,8 @@ func (d *Decoder) Own() {
 		d.rawBatchGet.Owned = true
 	case ports.VerbRawScan:
 		d.rawScan.Owned = true
+	case ports.VerbCoprocessor:
+		d.coprocessor.Owned = true
 	default:
 	}
 }

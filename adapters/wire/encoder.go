@@ -44,6 +44,8 @@ type Encoder struct {
 	resolveLock    kvrpcpb.ResolveLockRequest
 	rawGet         kvrpcpb.RawGetRequest
 	rawPut         kvrpcpb.RawPutRequest
+	// coprocessor is allocated for the first plan.
+	coprocessor *coprocessorEncoder
 
 	mutations    []kvrpcpb.Mutation
 	mutationPtrs []*kvrpcpb.Mutation
@@ -175,4 +177,5 @@ func (e *Encoder) forget() {
 	e.commit.Keys, e.commit.PrimaryKey = nil, nil
 	e.batchRollback.Keys, e.checkTxnStatus.PrimaryKey, e.resolveLock.Keys = nil, nil, nil
 	e.rawPut.Key, e.rawPut.Value = nil, nil
+	e.coprocessor.forget()
 }

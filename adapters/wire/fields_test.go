@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pingcap/kvproto/pkg/coprocessor"
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
 	"github.com/pingcap/kvproto/pkg/tikvpb"
 	"github.com/stretchr/testify/require"
@@ -90,6 +91,7 @@ func exchanges() []exchange {
 			verb: ports.VerbMvccGetByStartTS, request: &kvrpcpb.MvccGetByStartTsRequest{},
 			response: &kvrpcpb.MvccGetByStartTsResponse{},
 		},
+		{verb: ports.VerbCoprocessor, request: &coprocessor.Request{}, response: &coprocessor.Response{}},
 	}, adminExchanges()...)
 }
 
@@ -144,6 +146,18 @@ var unused = map[string]string{
 	"Deadlock.DeadlockKey":                      "TiKV does not set it",
 	"PessimisticLockRequest.Force":              "deprecated: TiKV ignores it",
 	"WaitForEntry.WaitTime":                     "TiKV does not set it",
+
+	"Request.IsTraceEnabled":               "TiKV ignores it",
+	"Request.ConnectionId":                 "names a session of TiDB in TiFlash's log",
+	"Request.ConnectionAlias":              "names a session of TiDB in TiFlash's log",
+	"Request.TableShardInfos":              "for TiDB's full-text search",
+	"Request.VersionedRanges":              "for TiDB's full-text search",
+	"Request.MaxKeysRead":                  "ends a page like PagingSizeBytes, and is wrong for plans with state",
+	"StoreBatchTask.VersionedRanges":       "for TiDB's full-text search",
+	"StoreBatchTask.BucketsVersion":        "TiKV uses the version in the request's context",
+	"Response.ExecDetails":                 "replaced by ExecDetailsV2",
+	"Response.ExecDetailsV2":               "StoreTimes reads it for observers",
+	"StoreBatchTaskResponse.ExecDetailsV2": "StoreTimes reads it for observers",
 
 	"RawBatchPutRequest.Ttl": "deprecated: each pair has its own",
 	"KeyError.DebugInfo":     "debugging information, which contains keys",
@@ -243,7 +257,7 @@ func checkFields(
 		require.NoError(t, got.Unmarshal(back))
 		survived := reflect.DeepEqual(get(reflect.ValueOf(got).Elem(), path), get(reflect.ValueOf(sent).Elem(), path))
 		switch {
-		case unused[last] != "":
+		case unused[last] != "" && (last != "Context.BucketsVersion" || names[0] != "Request.Context"):
 			require.False(t, survived, "%v is converted, but listed as unused", names)
 		case slices.Contains(mappedToText, last):
 			require.Contains(t, string(back), "x", "%v", names)

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pingcap/kvproto/pkg/coprocessor"
 	"github.com/pingcap/kvproto/pkg/errorpb"
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
 	"github.com/pingcap/kvproto/pkg/tikvpb"
@@ -92,6 +91,8 @@ func fillKind(t *rapid.T, v reflect.Value, depth int) {
 		for i := range v.NumField() {
 			switch v.Type().Field(i).Name {
 			case "Leader", "Down": // metapb.Region does not contain them
+				continue
+			case "Conflict", "Work": // the first follows from the text, and the second has its own test
 				continue
 			case "Owned": // describes the receiver's memory, and is not sent
 				continue
@@ -315,7 +316,7 @@ func TestFramesMatchKvproto(t *testing.T) {
 	answer := &tikvpb.BatchCommandsResponse{
 		Responses: []*tikvpb.BatchCommandsResponse_Response{
 			{Cmd: &tikvpb.BatchCommandsResponse_Response_Get{Get: &kvrpcpb.GetResponse{Value: []byte("v")}}},
-			{Cmd: &tikvpb.BatchCommandsResponse_Response_Coprocessor{Coprocessor: &coprocessor.Response{}}},
+			{Cmd: &tikvpb.BatchCommandsResponse_Response_GC{GC: &kvrpcpb.GCResponse{}}},
 			{},
 		},
 		RequestIds: ids, TransportLayerLoad: 7, TikvSendTimeNs: 9,
@@ -392,6 +393,9 @@ func TestMalformedMessagesAreRejected(t *testing.T) {
 			if x.verb == ports.VerbStoreSafeTS && name == "region error as number" {
 				require.NoError(t, err, "field 1 of this reply is a number")
 				continue
+			}
+			if x.verb == ports.VerbCoprocessor && name == "malformed region error" {
+				_, err = decoder.Decode(x.verb, []byte{0x12, 1, 0xFF}) // its region error is field 2
 			}
 			require.ErrorIs(t, err, ErrMalformed, "%T %s", x.response, name)
 		}

@@ -14,6 +14,7 @@ var detailFields = [...]uint32{
 	ports.VerbPessimisticRollback: 3, ports.VerbTxnHeartBeat: 4, ports.VerbCheckTxnStatus: 7,
 	ports.VerbCheckSecondaryLocks: 5, ports.VerbCommit: 4, ports.VerbBatchRollback: 3, ports.VerbScanLock: 4,
 	ports.VerbResolveLock: 3, ports.VerbFlush: 3, ports.VerbBufferBatchGet: 4,
+	ports.VerbCoprocessor: fieldPlanDetails,
 }
 
 // StoreTimes sets Queued, Served, Locked, Read and Work in e from the execution details of an encoded reply. These
@@ -22,6 +23,11 @@ var detailFields = [...]uint32{
 func StoreTimes(verb ports.Verb, reply []byte, e *ports.Expense) {
 	if int(verb) < len(detailFields) && detailFields[verb] != 0 {
 		decodeDetails(verb, submessage(reply, detailFields[verb]), e)
+	}
+	if verb == ports.VerbCoprocessor {
+		tasks := tasksExpense(reply)
+		e.Served, e.Read = e.Served+tasks.Served, addBytes(e.Read, tasks.Read)
+		e.Work.Add(tasks.Work)
 	}
 }
 
@@ -50,6 +56,9 @@ func decodeDetails(verb ports.Verb, details []byte, e *ports.Expense) {
 // details for the command.
 func AppendStoreTimes(reply []byte, verb ports.Verb, e ports.Expense) []byte {
 	e.Sent, e.Received = 0, 0
+	if verb == ports.VerbCoprocessor {
+		e.Work = e.Work.Less(tasksExpense(reply).Work) // the tasks have their own details
+	}
 	if int(verb) >= len(detailFields) || detailFields[verb] == 0 || e == (ports.Expense{}) {
 		return reply
 	}

@@ -1,6 +1,7 @@
 package key
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 )
@@ -33,6 +34,11 @@ type Codec struct {
 // DefaultLongest is the maximum length in bytes of a transactional key under TiKV's default limit
 // (storage.max-key-size, 8 KiB), which applies to the encoded form.
 const DefaultLongest = 7279
+
+// AboveAll returns a user key that is greater than every stored key.
+func (c Codec) AboveAll() []byte {
+	return bytes.Repeat([]byte{0xFF}, cmp.Or(c.Longest, DefaultLongest)+1)
+}
 
 // RegionKey appends the key in PD's key space.
 func (c Codec) RegionKey(dst, user []byte) []byte {

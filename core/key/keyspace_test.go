@@ -79,6 +79,7 @@ func allMessages() (requests []ports.Request, replies []ports.Reply) {
 
 // nonKeyFields are the fields that hold no user keys: values, tags, and keys in PD's key space.
 var nonKeyFields = []string{
+	"CoprocessorTaskReply.Fault",
 	"Value", "Values", "Data", "Previous", "ShortValue", "ResourceGroupTag", "ReplyHeader", "Regions",
 	"StoreSafeTSRequest.Range",
 }

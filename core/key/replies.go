@@ -44,6 +44,8 @@ func (c Codec) Reply(reply ports.Reply) bool {
 		return c.decodeErrors(r.Errors)
 	case *ports.BufferBatchGetReply:
 		return c.decodePairs(r.Pairs) && c.decodeError(r.Err)
+	case *ports.CoprocessorReply:
+		return c.decodePlanReply(r)
 	case *ports.RawBatchGetReply:
 		return c.decodePairs(r.Pairs)
 	case *ports.RawScanReply:
@@ -76,6 +78,23 @@ func (c Codec) decodeInspection(reply ports.Reply) bool {
 		r.Waits = c.decodeWaits(r.Waits)
 	}
 	return true
+}
+
+// decodePlanReply decodes the locks and the scanned range of a coprocessor reply. Keys in the results keep their prefix.
+func (c Codec) decodePlanReply(r *ports.CoprocessorReply) bool {
+	r.Tasks = slices.Clone(r.Tasks)
+	for i := range r.Tasks {
+		if !c.decodeLockCopy(&r.Tasks[i].Lock) {
+			return false
+		}
+	}
+	if r.Scanned != nil {
+		scanned := *r.Scanned
+		if r.Scanned = &scanned; !c.stripOptional(&scanned.Start) || !c.stripOptional(&scanned.End) {
+			return false
+		}
+	}
+	return c.decodeLockCopy(&r.Lock)
 }
 
 // stripOptional is like strip, but accepts an empty key.
