@@ -86,8 +86,8 @@ func sizeOfMutations(list []ports.Mutation) int {
 	return n
 }
 
-// sizeOfReply returns the bytes of keys and values in a reply. It is the fallback when the store does not report the
-// bytes that it has read.
+// sizeOfReply returns the bytes of keys, values and results in a reply. It is the fallback when the store does not
+// report the bytes that it has read.
 func sizeOfReply(reply ports.Reply) int {
 	switch r := reply.(type) {
 	case *ports.GetReply:
@@ -102,6 +102,16 @@ func sizeOfReply(reply ports.Reply) int {
 		return sizeOfPairs(r.Pairs)
 	case *ports.RawScanReply:
 		return sizeOfPairs(r.Pairs)
+	case *ports.RawBatchScanReply:
+		return sizeOfPairs(r.Pairs)
+	case *ports.RawCoprocessorReply:
+		return len(r.Data)
+	case *ports.CoprocessorReply:
+		n := len(r.Data)
+		for i := range r.Tasks {
+			n += len(r.Tasks[i].Data)
+		}
+		return n
 	}
 	return 0
 }

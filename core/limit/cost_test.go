@@ -32,7 +32,7 @@ func TestEveryCommandIsChargedBySizeOrExempt(t *testing.T) {
 		ports.VerbBatchRollback, ports.VerbCheckTxnStatus, ports.VerbResolveLock, ports.VerbTxnHeartBeat,
 		ports.VerbPessimisticLock, ports.VerbPessimisticRollback, ports.VerbCheckSecondaryLocks, ports.VerbScanLock,
 		ports.VerbBufferBatchGet, ports.VerbMvccGetByKey, ports.VerbMvccGetByStartTS, ports.VerbRawDeleteRange,
-		ports.VerbRawGetKeyTTL, ports.VerbRawChecksum, ports.VerbRawBatchScan, ports.VerbRawCoprocessor,
+		ports.VerbRawGetKeyTTL, ports.VerbRawChecksum,
 		ports.VerbDeleteRange, ports.VerbPrepareFlashbackToVersion, ports.VerbFlashbackToVersion, ports.VerbSplitRegion,
 	}
 	for v := ports.VerbNone + 1; int(v) < ports.Verbs; v++ {
@@ -40,7 +40,7 @@ func TestEveryCommandIsChargedBySizeOrExempt(t *testing.T) {
 		fillBytes(reflect.ValueOf(req).Elem())
 		fillBytes(reflect.ValueOf(reply).Elem())
 		size := sizeOfReply(reply)
-		if v.Proposes() {
+		if v.Proposes() && v != ports.VerbRawCoprocessor { // a plug-in reports its result, and not its writes
 			size = SizeOf(req)
 		}
 		require.Equal(t, v.StoreLevel() || slices.Contains(exempt, v), size == 0, v.Command().Name)
