@@ -14,9 +14,8 @@ import (
 
 // unreachableErrors lists the region errors that no cluster operation causes, each with the reason.
 var unreachableErrors = map[ports.FaultKind]string{
-	ports.FaultNone:                  "it is no error",
-	ports.FaultUndeterminedResult:    "no engine fails half-way here (components/tikv_kv/src/lib.rs: Undetermined)",
-	ports.FaultBucketVersionNotMatch: "only the coprocessor compares versions of buckets (src/coprocessor/endpoint.rs)",
+	ports.FaultNone:               "it is no error",
+	ports.FaultUndeterminedResult: "no engine fails half-way here (components/tikv_kv/src/lib.rs: Undetermined)",
 }
 
 // errorScenarios holds, for each region error, a scenario that causes it through cluster operations.
@@ -32,6 +31,11 @@ var errorScenarios = map[ports.FaultKind]func(s *harness) *ports.RegionFault{
 		to, hdr := s.address(s.mergeFirst(), 0)
 		s.drain()
 		return s.regionErr(s.sendTo(to, &hdr, get(5)))
+	},
+	ports.FaultBucketVersionNotMatch: func(s *harness) *ports.RegionFault {
+		s.w.regions.Config.BucketKeys = 1
+		require.True(s.t, s.w.RefreshBuckets(s.w.regions.Ordered[0].ID))
+		return s.regionErr(s.send(&ports.CoprocessorRequest{TS: 5, BucketVersion: 1}))
 	},
 	ports.FaultKeyNotInRegion: func(s *harness) *ports.RegionFault {
 		return s.regionErr(s.send(put("z", "1")))

@@ -97,6 +97,7 @@ var rareCommands = [ports.Verbs]rareCommand{
 	ports.VerbSplitRegion: newHandler(func(at execution, q *ports.SplitRegionRequest, reply *ports.SplitRegionReply) {
 		at.Regions.SplitAt(q, at.region(), q.Raw && at.hdr.API != ports.API2, reply)
 	}),
+	ports.VerbCoprocessor:               newHandler(execution.coprocess),
 	ports.VerbDeleteRange:               newHandler(execution.deleteRange),
 	ports.VerbUnsafeDestroyRange:        newHandler(execution.destroyRange),
 	ports.VerbPrepareFlashbackToVersion: newHandler(execution.prepareFlashback),

@@ -70,6 +70,9 @@ func (srv *Server) serve(h *pendingRequest, b *message.Reply) (parked bool) {
 	if !h.duplicate {
 		s.Release(c)
 	}
+	if q, ok := c.Request.(*ports.CoprocessorRequest); ok && h.rejectedWait == 0 {
+		srv.serveTasks(h, q, b.Rare.(*ports.CoprocessorReply))
+	}
 	switch {
 	case h.rejectedWait > 0:
 		*f = busyThresholdError(h.rejectedWait)
@@ -93,7 +96,7 @@ func (srv *Server) serve(h *pendingRequest, b *message.Reply) (parked bool) {
 	case len(s.Memory) > 0 && s.Memory.Meets(&c.Header, c.Request, b.Reply):
 		srv.finishExecution(s, c, b)
 		return false
-	case !srv.Regions.Admit(s, &c.Header, c.Request, f):
+	case !srv.Regions.Admit(s, &c.Header, c.Request, f), srv.checkBuckets(&c.Header, c.Request, f):
 	case proposes && srv.raiseMaxTSOrReject(s, c, f):
 	case proposes && entrySize(c) > srv.Config.RaftEntryMaxSize:
 		// TiKV checks the entry size when it proposes the write (store/peer.rs: propose_normal).

@@ -22,6 +22,11 @@ func reportWork(req ports.Request, b *message.Reply) {
 			}
 		}
 		w.Versions = countKeys(req)
+	case *ports.CoprocessorReply:
+		*w = planWork(r.Data)
+		for i := range r.Tasks {
+			w.Add(r.Tasks[i].Work)
+		}
 	default:
 		w.Versions = countKeys(req)
 	}

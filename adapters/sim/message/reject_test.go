@@ -11,7 +11,7 @@ import (
 // A store can time out any command of a region, so Abort must know every reply that has a place for an error text.
 func TestClientSeesTheAbortOfEveryCommand(t *testing.T) {
 	for v := ports.VerbNone + 1; int(v) < ports.Verbs; v++ {
-		if v.StoreLevel() || v == ports.VerbSplitRegion {
+		if v.StoreLevel() || v == ports.VerbSplitRegion || v == ports.VerbCoprocessor { // a plan gets ServerIsBusy
 			continue
 		}
 		b := &Reply{Reply: ports.NewReply(v)}
@@ -21,10 +21,10 @@ func TestClientSeesTheAbortOfEveryCommand(t *testing.T) {
 	}
 }
 
-// A store checks the API version and the key mode of every snapshot read and of every raw command.
+// A store checks the API version and the key mode of every raw command, and of every snapshot read except plans.
 func TestSnapshotReadsAndRawCommandsCanBeRejected(t *testing.T) {
 	for v := ports.VerbNone + 1; int(v) < ports.Verbs; v++ {
-		if v.ReadsSnapshot() || v.Raw() {
+		if v.ReadsSnapshot() && v != ports.VerbCoprocessor || v.Raw() {
 			b := &Reply{Reply: ports.NewReply(v)}
 			require.True(t, b.Refuse("abort", "text"), v.Command().Name)
 		}

@@ -168,6 +168,9 @@ func (b *Reply) Seal() {
 	b.sealed = true
 	if b.Reply.Region() != nil {
 		deepCopy(reflect.ValueOf(&b.Fault).Elem(), b.copyBytes) // the error refers to the cluster's own regions
+		if r, ok := b.Reply.(*ports.CoprocessorReply); ok {
+			deepCopy(reflect.ValueOf(&r.Tasks).Elem(), b.copyBytes)
+		}
 		return
 	}
 	switch r := b.Reply.(type) {

@@ -61,7 +61,7 @@ func inRegionSlow(x mvcc.Extent, req ports.Request) bool {
 	case *ports.RawDeleteRangeRequest:
 		// apply.rs: handle_delete_range
 		return q.Range.Empty() || x.ContainsRaw(q.Range.Start) && x.TouchesRaw(q.Range.End, true)
-	case *ports.RawCoprocessorRequest, *ports.UnsafeDestroyRangeRequest:
+	case *ports.CoprocessorRequest, *ports.RawCoprocessorRequest, *ports.UnsafeDestroyRangeRequest:
 		return true // the region does not check their ranges
 	case *ports.DeleteRangeRequest:
 		return deleteRangeInRegion(x, q)

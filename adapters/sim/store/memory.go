@@ -116,6 +116,9 @@ func (m memoryLocks) Meets(hdr *ports.Header, req ports.Request, reply ports.Rep
 		r.Err = m.checkRange(q.Range, view.Meets)
 		r.Pairs = appendErrorPair(r.Pairs, r.Err)
 		return r.Err != nil
+	case *ports.CoprocessorRequest:
+		view.TS = q.TS
+		return m.meetsPlan(view, q.Ranges, reply.(*ports.CoprocessorReply))
 	case *ports.BufferBatchGetRequest:
 		view.TS, view.Resolved = q.StartTS, nil
 		r := reply.(*ports.BufferBatchGetReply)
