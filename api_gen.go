@@ -3053,4 +3053,5 @@ const (
 	VerbLockWaitInfo              Verb = ports.VerbLockWaitInfo
 	VerbStoreSafeTS               Verb = ports.VerbStoreSafeTS
 	VerbRawCoprocessor            Verb = ports.VerbRawCoprocessor
+	VerbCoprocessor               Verb = ports.VerbCoprocessor
 )

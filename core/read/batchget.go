@@ -200,7 +200,7 @@ func (m *BatchGet) onCallState(env *sm.Env, now ports.Instant, i int, out *sm.Ef
 	case route.Ready:
 		req := &w.Data.BatchGetRequest
 		*req = ports.BatchGetRequest{Keys: w.Batch.Keys, TS: m.readTS, NeedCommitTS: m.options.CommitTS}
-		m.options.fillHeader(w.Call.Header(), &m.resolver)
+		m.options.FillHeader(w.Call.Header(), &m.resolver)
 		m.fan.Send(env, now, i, req, out)
 	case route.Finished:
 		switch r := w.Call.Result(); r.Kind {
@@ -247,7 +247,7 @@ func (m *BatchGet) resolve(env *sm.Env, now ports.Instant, out *sm.Effects) bool
 	}
 	for i := workers.Next(0); i >= 0 && m.state == batchWorking; i = workers.Next(i + 1) {
 		m.fan.Enter(env, i)
-		retry(env, now, &m.fan.Worker(i).Call, result, out)
+		Retry(env, now, &m.fan.Worker(i).Call, result, out)
 		env.Leave()
 		m.onCallState(env, now, i, out)
 	}
@@ -310,7 +310,7 @@ func (m *BatchGet) CloneInto(dst *BatchGet) {
 func (m *BatchGet) Fingerprint(h *sm.Hash) {
 	h.Keys(m.keys)
 	h.TS(m.readTS)
-	m.options.fingerprint(h)
+	m.options.Fingerprint(h)
 	h.Instant(m.deadline)
 	h.Uint(uint64(m.state))
 	m.fan.Fingerprint(h)

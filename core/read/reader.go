@@ -190,7 +190,7 @@ func (r *reader) resume(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 	r.state = readerReading
 	env.Enter(hopCall)
-	retry(env, now, &r.call, result, out)
+	Retry(env, now, &r.call, result, out)
 	env.Leave()
 }
 
@@ -239,14 +239,14 @@ func (r *reader) finish(out *sm.Effects) {
 	out.Answer()
 }
 
-// fillHeader sets the read options and the resolved and committed locks in a request header.
-func (o *Options) fillHeader(hdr *ports.Header, locks *lock.Resolver) {
+// FillHeader sets the read options and the resolved and committed locks in a request header.
+func (o *Options) FillHeader(hdr *ports.Header, locks *lock.Resolver) {
 	hdr.NotFillCache, hdr.Isolation = o.NotFillCache, o.Isolation
 	hdr.ResolvedLocks, hdr.CommittedLocks = locks.ResolvedLocks(), locks.CommittedLocks()
 }
 
-// retry sends a finished call's request again, after a backoff if a lock's transaction is alive.
-func retry(env *sm.Env, now ports.Instant, call *route.Call, locks *lock.Result, out *sm.Effects) {
+// Retry sends a finished call's request again, after a backoff if a lock's transaction is alive.
+func Retry(env *sm.Env, now ports.Instant, call *route.Call, locks *lock.Result, out *sm.Effects) {
 	if locks.Wait > 0 {
 		call.Blocked(locks.By)
 		call.Pause(env, now, backoff.TxnLockFast, locks.Wait, out)
@@ -269,7 +269,7 @@ func (r *reader) cloneInto(dst *reader) {
 
 func (r *reader) fingerprint(h *sm.Hash) {
 	h.TS(r.readTS)
-	r.options.fingerprint(h)
+	r.options.Fingerprint(h)
 	h.Instant(r.deadline)
 	h.Uint(uint64(r.state))
 	r.call.Fingerprint(h)
@@ -278,7 +278,8 @@ func (r *reader) fingerprint(h *sm.Hash) {
 	r.failure.Fingerprint(h)
 }
 
-func (o *Options) fingerprint(h *sm.Hash) {
+// Fingerprint adds the options to h.
+func (o *Options) Fingerprint(h *sm.Hash) {
 	h.Attributes(&o.Attributes)
 	h.Bool(o.NotFillCache)
 	h.Uint(uint64(o.Isolation))

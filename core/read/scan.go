@@ -137,7 +137,7 @@ func (m *ScanPage) onReady(env *sm.Env, now ports.Instant, out *sm.Effects) {
 			// reverse scan covers a single key here, so it can be sent as a forward scan; see clipToRegion.
 			m.request.Range.End, m.request.Reverse = nil, false
 		}
-		m.options.fillHeader(m.call.Header(), &m.resolver)
+		m.options.FillHeader(m.call.Header(), &m.resolver)
 		m.send(env, now, &m.request, out)
 	case m.advanced:
 		// The region was split during lock resolution, and the call's region no longer overlaps the remaining range.
