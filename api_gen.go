@@ -156,8 +156,8 @@ func WithDefaultTimeout(d time.Duration) ClientOption { return app.WithDefaultTi
 // client polls the keyspace's state once a minute. While the keyspace is not enabled,
 // calls on its keys fail with ErrRejected.
 //
-// Garbage collection, including [app.Admin.GC], covers the whole cluster. A transactional
-// key may have up to 7,275 bytes.
+// Garbage collection, including [app.Admin.GC], covers the whole cluster, except with
+// [OwnKeyspace]. A transactional key may have up to 7,275 bytes.
 func WithKeyspace(name string) ClientOption { return app.WithKeyspace(name) }
 
 // TLS names PEM files: the CA that signed the servers' certificates, and the client's

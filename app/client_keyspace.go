@@ -21,7 +21,8 @@ import (
 // If PD has not split the keyspace's regions yet, as in the first seconds of a cluster, opening waits. An open client
 // polls the keyspace's state once a minute. While the keyspace is not enabled, calls on its keys fail with ErrRejected.
 //
-// Garbage collection, including [Admin.GC], covers the whole cluster. A transactional key may have up to 7,275 bytes.
+// Garbage collection, including [Admin.GC], covers the whole cluster, except with [OwnKeyspace]. A transactional key
+// may have up to 7,275 bytes.
 func WithKeyspace(name string) ClientOption { return keyspaceOption(name) }
 
 type keyspaceOption string

@@ -26,7 +26,7 @@ import (
 
 // capabilities lists the missing features that a row may wait for. Once a feature exists, its rows must name tests.
 var capabilities = []string{
-	"concurrency limits", "PD followers",
+	"concurrency limits",
 }
 
 // Headers of the two tables.

@@ -19,6 +19,13 @@ func TestLedgerMatchesUpstreamAndNamesExistingTests(t *testing.T) {
 	t.Log(summary(ledger))
 }
 
+// allowWaitingFor makes name the only missing capability until the test ends.
+func allowWaitingFor(t *testing.T, name string) {
+	before := capabilities
+	capabilities = []string{name}
+	t.Cleanup(func() { capabilities = before })
+}
+
 func readTable(t *testing.T, file, header string) []row {
 	t.Helper()
 	text, err := os.ReadFile(file)
@@ -90,6 +97,7 @@ func ledgerRow(name, tests, status, note string) row {
 }
 
 func TestCheckLedgerReportsInvalidRows(t *testing.T) {
+	allowWaitingFor(t, "a feature")
 	upstream := []row{{"a_test.go", "TestA", "raw", "does a"}, {"b_test.go", "TestB", "raw", "does b"}}
 	find := func(name string) string {
 		if name == "Get" || name == "Open" || name == "raw.BenchmarkGet" {
@@ -105,9 +113,9 @@ func TestCheckLedgerReportsInvalidRows(t *testing.T) {
 	}{
 		"tested":      {[]row{ledgerRow("a", "Get", "tested", ""), good}, ""},
 		"two tests":   {[]row{ledgerRow("a", "Get; Open", "tested", ""), good}, ""},
-		"waits":       {[]row{ledgerRow("a", "", "waits", "PD followers"), good}, ""},
+		"waits":       {[]row{ledgerRow("a", "", "waits", "a feature"), good}, ""},
 		"differs":     {[]row{ledgerRow("a", "Get", "tested", "differs: later"), good}, ""},
-		"rest waits":  {[]row{ledgerRow("a", "Get", "tested", "rest waits: PD followers"), good}, ""},
+		"rest waits":  {[]row{ledgerRow("a", "Get", "tested", "rest waits: a feature"), good}, ""},
 		"rest n/a":    {[]row{ledgerRow("a", "Get", "tested", "rest n/a: no handles"), good}, ""},
 		"row missing": {[]row{good}, "a_test.go TestA raw: 0 rows, not 1"},
 		"row twice":   {[]row{good, good, ledgerRow("a", "", "n/a", "x")}, "b_test.go TestB raw: 2 rows, not 1"},
@@ -138,13 +146,14 @@ func TestCheckLedgerReportsInvalidRows(t *testing.T) {
 }
 
 func TestSummaryCountsRowsByStatus(t *testing.T) {
+	allowWaitingFor(t, "a feature")
 	ledger := []row{
 		ledgerRow("a", "Get; Open", "tested", ""), ledgerRow("b", "Get", "tested", "differs: later"),
 		ledgerRow("c", "", "n/a", "x"),
-		ledgerRow("d", "", "waits", "PD followers"), ledgerRow("e", "Put", "tested", "rest waits: PD followers"),
+		ledgerRow("d", "", "waits", "a feature"), ledgerRow("e", "Put", "tested", "rest waits: a feature"),
 	}
 	require.Equal(t, "parity: rows=5 tested=3 (differs=1 partly=1 ours=3) n/a=1 waits=1 (capabilities=1)", summary(ledger))
-	require.NotContains(t, unusedCapabilities(ledger), "PD followers")
+	require.NotContains(t, unusedCapabilities(ledger), "a feature")
 	require.Len(t, unusedCapabilities(ledger), len(capabilities)-1)
 }
 
