@@ -38,7 +38,7 @@ func lockKindOf(lock *tikvx.Lock) lockKind {
 // killPeer kills client-go processes during transfers until they have left locks of every kind. It returns a check that
 // can run concurrently with other steps: tikvx reads and writes every account, and the total balance is unchanged.
 func killPeer(ctx context.Context, client *tikvx.Client, pd string) (survive func(*result) error, _ error) {
-	peer, err := buildPeer(ctx)
+	peer, err := buildPeer(ctx, "bank")
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,7 @@ func runKinds(ctx context.Context, client *tikvx.Client, pd string, length time.
 		"two-phase":   {Client: client, options: []tikvx.TxnOption{tikvx.TwoPhaseOnly()}, modes: new(modes)},
 		"pessimistic": {Client: client, options: []tikvx.TxnOption{tikvx.Pessimistic()}, lockReads: true, modes: new(modes)},
 	}
-	peer, err := buildPeer(ctx)
+	peer, err := buildPeer(ctx, "bank")
 	if err != nil {
 		return err
 	}

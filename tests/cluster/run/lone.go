@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -168,12 +167,8 @@ func startOurCaller(ctx context.Context, pd string, timeout time.Duration) (a *r
 
 // startPeerCaller runs a single client-go caller until stop is called.
 func startPeerCaller(ctx context.Context, pd string, timeout time.Duration) (a *responseLog, stop func(), err error) {
-	root, err := rig.Root()
+	binary, err := buildPeer(ctx, "lone")
 	if err != nil {
-		return nil, nil, err
-	}
-	binary := filepath.Join(root, "out", "client-go-lone")
-	if err := rig.BuildProgram(ctx, filepath.Join(root, "tests", "peer"), binary, "./lone"); err != nil {
 		return nil, nil, err
 	}
 	cmd := exec.CommandContext(ctx, binary, "-pd", pd, "-timeout", timeout.String())

@@ -34,6 +34,9 @@ func main() {
 	if len(result.violations) > 0 {
 		status = "failed"
 	}
+	if result.dumpedKeys > 0 {
+		fmt.Printf("dump: ok keys=%d equal\n", result.dumpedKeys)
+	}
 	fmt.Printf("cluster: on %v\n", t.servers)
 	fmt.Printf("cluster: %s transfers=%d %s unknown=%d wrong=%d longest_stall=%v after_election=%v lone_caller=%v"+
 		" dead_locks=%d/%v gc=%v\n",

@@ -13,14 +13,14 @@ import (
 	"github.com/tikvx/tikvx/tests/workload/bank"
 )
 
-// buildPeer builds the client-go bank program and returns its path.
-func buildPeer(ctx context.Context) (binary string, err error) {
+// buildPeer builds a client-go program of tests/peer and returns its path.
+func buildPeer(ctx context.Context, name string) (binary string, err error) {
 	root, err := rig.Root()
 	if err != nil {
 		return "", err
 	}
-	binary = filepath.Join(root, "out", "client-go-bank")
-	return binary, rig.BuildProgram(ctx, filepath.Join(root, "tests", "peer"), binary, "./bank")
+	binary = filepath.Join(root, "out", "client-go-"+name)
+	return binary, rig.BuildProgram(ctx, filepath.Join(root, "tests", "peer"), binary, "./"+name)
 }
 
 // runPeer runs client-go's transfers on the same accounts for the given duration.

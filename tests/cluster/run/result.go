@@ -24,6 +24,8 @@ type result struct {
 	resolveTime time.Duration
 	// gcTime is the duration of the GC test.
 	gcTime time.Duration
+	// dumpedKeys is the number of keys that were equal after a dump and a load.
+	dumpedKeys int
 }
 
 // add logs a bank workload's report and records its violations.

@@ -15,18 +15,27 @@ func buildCommand(ctx context.Context, root string) (binary string, err error) {
 	return binary, rig.BuildProgram(ctx, root, binary, "./cmd/tikvx")
 }
 
+// serve starts tikvx serve, and returns its PD endpoint.
+func (t *test) serve(ctx context.Context) (pd string, stop func(), _ error) {
+	server, err := rig.StartProgram(ctx, t.command, "serve", "--listen", "127.0.0.1:0")
+	if err != nil {
+		return "", nil, err
+	}
+	if pd, err = server.Line(); err != nil {
+		server.Kill()
+		return "", nil, err
+	}
+	return pd, server.Kill, nil
+}
+
 // onServed runs the suite against tikvx serve, including the checks that unistore does not support.
 func onServed(ctx context.Context, t *test, _ *result) error {
 	logf("tikvx serve")
-	server, err := rig.StartProgram(ctx, t.command, "serve", "--listen", "127.0.0.1:0")
+	pd, stop, err := t.serve(ctx)
 	if err != nil {
 		return err
 	}
-	defer server.Kill()
-	pd, err := server.Line()
-	if err != nil {
-		return err
-	}
+	defer stop()
 	if err := splitAlphabet(ctx, pd); err != nil {
 		return err
 	}

@@ -50,6 +50,7 @@ var steps = []step{
 	{name: "keyspaces", lane: duringElections, needsTiKV: true, run: onKeyspaces},
 	{name: "outage", lane: last, needsTiKV: true, run: onOutages},
 	{name: "frozen", lane: last, run: onFrozen},
+	{name: "dump", lane: last, run: dumpAndLoad},
 	{name: "quota", lane: last, needsTiKV: true, run: shareQuotas},
 }
 

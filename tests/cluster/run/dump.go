@@ -1,0 +1,246 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/tests/cluster/rig"
+)
+
+const (
+	dumpPrefix    = "dump/"
+	dumpKeys      = 1_000_000
+	quickDumpKeys = 50_000
+)
+
+func dumpKey(prefix string, i int) string { return fmt.Sprintf("%s%08d", prefix, i) }
+
+// dumpRow is a line of a dump that holds a pair.
+type dumpRow struct {
+	Key   string `json:"key"`
+	Value string `json:"value"`
+}
+
+// dumpTest is the step that dumps one cluster and loads the dump into another.
+type dumpTest struct {
+	*test
+	keys int
+	// peer is the path of the client-go program, and input the path of the pairs that each cluster starts with.
+	peer, input string
+	// want holds the pairs that the dump must contain.
+	want map[string]string
+}
+
+// dumpAndLoad backs up a cluster and restores the backup into another one, while transactions commit and regions split
+// in both. It compares the dump and the restored keys with the writers' own log. It also times both commands, with
+// nothing else running, beside plain client-go loops.
+func dumpAndLoad(ctx context.Context, t *test, sum *result) (err error) {
+	d := dumpTest{test: t, keys: dumpKeys, input: filepath.Join(t.dir, "input.jsonl")}
+	if t.quick {
+		d.keys = quickDumpKeys
+	}
+	logf("dump and load of %d keys", d.keys)
+	if d.peer, err = buildPeer(ctx, "bulk"); err != nil {
+		return err
+	}
+	if err := d.writeInput(); err != nil {
+		return err
+	}
+	backup := filepath.Join(t.dir, "backup.jsonl")
+	load, err := d.backUp(ctx, backup)
+	if err != nil {
+		return err
+	}
+	if err := d.restore(ctx, backup); err != nil {
+		return err
+	}
+	if err := d.compareLoad(ctx, load); err != nil {
+		return err
+	}
+	sum.dumpedKeys = len(d.want)
+	return nil
+}
+
+// startEmpty starts one TiKV store, or else tikvx serve, since unistore does not split regions on request.
+func (d *dumpTest) startEmpty(ctx context.Context, name string) (pd string, stop func(), _ error) {
+	if !d.servers.Real() {
+		return d.serve(ctx)
+	}
+	cluster, err := d.start(ctx, name, rig.Config{Stores: 1})
+	if err != nil {
+		return "", nil, err
+	}
+	return cluster.Endpoint, cluster.Close, nil
+}
+
+func (d *dumpTest) writeInput() error {
+	file, err := os.Create(d.input)
+	if err != nil {
+		return err
+	}
+	out := bufio.NewWriter(file)
+	d.want = make(map[string]string, d.keys)
+	for i := range d.keys {
+		key, value := dumpKey(dumpPrefix, i), fmt.Sprintf("%0100d", i)
+		d.want[key] = value
+		fmt.Fprintf(out, "{\"key\":%q,\"value\":%q}\n", key, value)
+	}
+	return errors.Join(out.Flush(), file.Close())
+}
+
+// backUp loads the input into a new cluster, and dumps it to the file backup while its keys change. It returns the cost
+// of the load.
+func (d *dumpTest) backUp(ctx context.Context, backup string) (load usage, _ error) {
+	pd, stop, err := d.startEmpty(ctx, "dump-source")
+	if err != nil {
+		return load, err
+	}
+	defer stop()
+	if load, err = timed(exec.CommandContext(ctx, d.command, "load", "--pd", pd, d.input)); err != nil {
+		return load, err
+	}
+	ours, err := timed(exec.CommandContext(ctx, d.command, "dump", "--pd", pd, "--prefix", dumpPrefix))
+	if err != nil {
+		return load, err
+	}
+	theirs, err := timed(exec.CommandContext(ctx, d.peer, "-pd", pd, "-prefix", dumpPrefix))
+	if err != nil {
+		return load, err
+	}
+	logRatio("dump", ours, theirs)
+	commits, err := whileChanging(ctx, pd, dumpPrefix, d.keys,
+		exec.CommandContext(ctx, d.command, "dump", "--pd", pd, "--prefix", dumpPrefix, "-o", backup))
+	if err != nil {
+		return load, err
+	}
+	at, got, err := readDump(backup)
+	if err != nil {
+		return load, err
+	}
+	if err := commits.applyUpTo(at, d.want); err != nil {
+		return load, err
+	}
+	return load, d.compare("the dump", got)
+}
+
+// restore loads the backup into a new cluster, while writers use other keys and the backup's regions split.
+func (d *dumpTest) restore(ctx context.Context, backup string) error {
+	pd, stop, err := d.startEmpty(ctx, "dump-target")
+	if err != nil {
+		return err
+	}
+	defer stop()
+	load := exec.CommandContext(ctx, d.command, "load", "--pd", pd, backup)
+	if _, err := whileChanging(ctx, pd, "other/", d.keys, load); err != nil {
+		return err
+	}
+	client, err := tikvx.Open(ctx, []string{pd})
+	if err != nil {
+		return err
+	}
+	defer client.Close(ctx) //nolint:errcheck // the client only reads
+	got := make(map[string]string, len(d.want))
+	err = db{Client: client}.Scan(ctx, []byte(dumpPrefix), false, func(key, value []byte) error {
+		got[string(key)] = string(value)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return d.compare("the restored cluster", got)
+}
+
+// compareLoad times client-go's load of the input into a new cluster.
+func (d *dumpTest) compareLoad(ctx context.Context, ours usage) error {
+	pd, stop, err := d.startEmpty(ctx, "dump-peer")
+	if err != nil {
+		return err
+	}
+	defer stop()
+	input, err := os.Open(d.input)
+	if err != nil {
+		return err
+	}
+	defer input.Close()
+	cmd := exec.CommandContext(ctx, d.peer, "-pd", pd, "-load")
+	cmd.Stdin = input
+	theirs, err := timed(cmd)
+	if err == nil {
+		logRatio("load", ours, theirs)
+	}
+	return err
+}
+
+func (d *dumpTest) compare(name string, got map[string]string) error {
+	for key, value := range d.want {
+		if got[key] != value {
+			return fmt.Errorf("%s has %s=%q, want %q", name, key, got[key], value)
+		}
+	}
+	if !maps.Equal(got, d.want) {
+		return fmt.Errorf("%s has %d keys, want %d", name, len(got), len(d.want))
+	}
+	return nil
+}
+
+// readDump parses a dump without package dump, and returns its timestamp and its pairs.
+func readDump(path string) (at tikvx.Timestamp, pairs map[string]string, _ error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return 0, nil, err
+	}
+	defer file.Close()
+	lines := json.NewDecoder(bufio.NewReader(file))
+	var header struct{ Timestamp string }
+	if err := lines.Decode(&header); err != nil {
+		return 0, nil, err
+	}
+	ts, err := strconv.ParseUint(header.Timestamp, 10, 64)
+	if err != nil {
+		return 0, nil, err
+	}
+	pairs = map[string]string{}
+	for previous := ""; ; {
+		var row dumpRow
+		switch err := lines.Decode(&row); {
+		case err != nil:
+			return 0, nil, err
+		case !lines.More(): // the line with the count and the checksum
+			return tikvx.Timestamp(ts), pairs, nil
+		case row.Key <= previous:
+			return 0, nil, fmt.Errorf("the dump has %q after %q", row.Key, previous)
+		}
+		pairs[row.Key], previous = row.Value, row.Key
+	}
+}
+
+// usage is the wall time and the CPU time of a process.
+type usage struct{ wall, cpu time.Duration }
+
+// timed runs a command, and discards its output unless it fails.
+func timed(cmd *exec.Cmd) (usage, error) {
+	var messages strings.Builder
+	cmd.Stderr = &messages
+	began := time.Now()
+	if err := cmd.Run(); err != nil {
+		return usage{}, fmt.Errorf("%s: %w: %s", cmd, err, &messages)
+	}
+	return usage{time.Since(began), cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()}, nil
+}
+
+func logRatio(name string, ours, theirs usage) {
+	logf("  %s: %.1f s with %.1f s of CPU; client-go %.1f s with %.1f s of CPU; %.2f times as fast", name,
+		ours.wall.Seconds(), ours.cpu.Seconds(), theirs.wall.Seconds(), theirs.cpu.Seconds(),
+		theirs.wall.Seconds()/ours.wall.Seconds())
+}
