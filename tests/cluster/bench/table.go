@@ -49,7 +49,7 @@ func printTable(w io.Writer, rows []row) {
 		printMetrics(w, r.name(), "ours", r.ours)
 		printMetrics(w, "", "client-go", r.peer)
 		if r.limit.Throughput > 0 {
-			printMetrics(w, "", "limit", r.limit)
+			printMetrics(w, "", "baseline", r.limit)
 		}
 	}
 }
@@ -61,14 +61,14 @@ func printMetrics(w io.Writer, label, name string, f metrics) {
 
 // printRatios prints the ratios to client-go, as a table for docs/performance.md.
 func printRatios(w io.Writer, rows []row) {
-	fmt.Fprintln(w, "| operation | in flight | throughput | median latency | CPU | allocations, ours / client-go |"+
-		" the limit: throughput, CPU | budget |\n|---|---|---|---|---|---|---|---|")
+	fmt.Fprintln(w, "| operation | in flight | throughput | median latency | CPU | allocations |"+
+		" client-go's allocations | baseline throughput | baseline CPU | target |\n|"+strings.Repeat("---|", 10))
 	for _, r := range rows {
-		limit := ""
+		limit := " | "
 		if r.limit.Throughput > 0 {
-			limit = fmt.Sprintf("×%.2f, ×%.2f", r.limit.Throughput/r.peer.Throughput, r.limit.CPU/r.peer.CPU)
+			limit = fmt.Sprintf("%.2f | %.2f", r.limit.Throughput/r.peer.Throughput, r.limit.CPU/r.peer.CPU)
 		}
-		fmt.Fprintf(w, "| %s | %d | ×%.2f | ×%.2f | ×%.2f | %.0f / %.0f | %s | %s |\n", r.operation, r.concurrency,
+		fmt.Fprintf(w, "| `%s` | %d | %.2f | %.2f | %.2f | %.0f | %.0f | %s | %s |\n", r.operation, r.concurrency,
 			r.ours.Throughput/r.peer.Throughput, r.ours.P50/r.peer.P50, r.ours.CPU/r.peer.CPU, r.ours.Allocs,
 			r.peer.Allocs, limit, verdict(r))
 	}
