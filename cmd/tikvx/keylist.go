@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"unicode/utf8"
 
 	"github.com/tikvx/tikvx/internal/textfile"
@@ -12,7 +13,7 @@ import (
 // readList reads keys from standard input, one per line, and skips empty lines. The list is text in any encoding of
 // package textfile, or has binary keys. In text, a line of only white space is empty.
 func (k *keyFlags) readList(ctx context.Context, s *streams) ([][]byte, error) {
-	saved, err := readAll(ctx, "KEY", s.in)
+	saved, err := readAll(ctx, "KEY", &lineLimiter{from: s.in})
 	if err != nil {
 		return nil, err
 	}
@@ -49,6 +50,34 @@ func (k *keyFlags) readList(ctx context.Context, s *streams) ([][]byte, error) {
 		return nil, usageError("standard input is empty: it has no key")
 	}
 	return keys, nil
+}
+
+// maxKeyLine is the size of the longest key, with four characters for each byte and two bytes for each character.
+const maxKeyLine = 8 << 16
+
+// lineLimiter fails as soon as a line exceeds maxKeyLine. It does not decode the text, so any CR or LF byte ends a line.
+type lineLimiter struct {
+	from io.Reader
+	// lines counts the finished lines, and length the bytes after them. last is the byte that ended the last line.
+	lines, length int
+	last          byte
+}
+
+func (l *lineLimiter) Read(p []byte) (int, error) {
+	n, err := l.from.Read(p[:min(len(p), maxKeyLine)])
+	for _, b := range p[:n] {
+		if b != '\r' && b != '\n' {
+			if l.length++; l.length > maxKeyLine {
+				return 0, fmt.Errorf("standard input, line %d: longer than any key", l.lines+1)
+			}
+			continue
+		}
+		if crlf := b == '\n' && l.last == '\r' && l.length <= 1; !crlf {
+			l.lines++
+		}
+		l.length, l.last = 0, b
+	}
+	return n, err
 }
 
 // decodeKeyList converts UTF-16 to UTF-8 and removes a byte-order mark. It returns other lists unchanged, because a key

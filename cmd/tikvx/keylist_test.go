@@ -53,6 +53,13 @@ func TestKeyWithInvisibleCharactersIsKeptWithWarning(t *testing.T) {
 	}
 }
 
+func TestLongLineOfKeyListIsRejectedBeforeItsEnd(t *testing.T) {
+	input := strings.NewReader("a\r\nb\n" + strings.Repeat("k", 4*maxKeyLine))
+	_, err := new(keyFlags).readList(t.Context(), &streams{in: input})
+	require.ErrorContains(t, err, "standard input, line 3: longer than any key")
+	require.Greater(t, input.Len(), maxKeyLine)
+}
+
 func TestUnreadableKeyListIsRejectedWithLineAndCause(t *testing.T) {
 	for list, want := range map[string]string{
 		"\xff\xfe\n\x00a":               "standard input, line 2: the text ends within a character",
