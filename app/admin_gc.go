@@ -225,20 +225,23 @@ const Forever = ports.Forever
 // barrier.
 //
 // Each barrier adds work to GC, and very many barriers stop it. A service needs only one, at its oldest read timestamp.
-func (a *Admin) SetBarrier(ctx context.Context, b Barrier) error {
-	return a.setBarrier(ctx, "set barrier", ports.AdminSetBarrier, b)
+func (a *Admin) SetBarrier(ctx context.Context, b Barrier) (err error) {
+	const op = "set barrier"
+	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
+	return a.setBarrier(ctx, op, ports.AdminSetBarrier, b)
 }
 
 // SetGlobalBarrier is like [Admin.SetBarrier], but the barrier also holds back every keyspace with keyspace-level GC;
 // see [OwnKeyspace]. A backup of all keyspaces needs such a barrier. Global barriers have their own names, and
 // [Admin.GCState] lists them after the other barriers. The call fails with [ErrTooOld] if the GC of any keyspace has
 // passed TS, and with [ErrUnsupported] on PD 8.5.
-func (a *Admin) SetGlobalBarrier(ctx context.Context, b Barrier) error {
-	return a.setBarrier(ctx, "set global barrier", ports.AdminSetGlobalBarrier, b)
+func (a *Admin) SetGlobalBarrier(ctx context.Context, b Barrier) (err error) {
+	const op = "set global barrier"
+	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
+	return a.setBarrier(ctx, op, ports.AdminSetGlobalBarrier, b)
 }
 
-func (a *Admin) setBarrier(ctx context.Context, op string, kind ports.AdminKind, b Barrier) (err error) {
-	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
+func (a *Admin) setBarrier(ctx context.Context, op string, kind ports.AdminKind, b Barrier) error {
 	switch {
 	case b.Name == "":
 		return misuse(op, "name", "empty")
@@ -249,27 +252,30 @@ func (a *Admin) setBarrier(ctx context.Context, op string, kind ports.AdminKind,
 	case !b.TS.Readable() || b.TS == ports.MaxTimestamp:
 		return misuse(op, "timestamp", "no snapshot has it")
 	}
-	_, err = a.callPD(ctx, op, ports.AdminRequest{Kind: kind, Name: b.Name, TS: b.TS, TTL: b.TTL})
+	_, err := a.callPD(ctx, op, ports.AdminRequest{Kind: kind, Name: b.Name, TS: b.TS, TTL: b.TTL})
 	return err
 }
 
 // DeleteBarrier removes a GC barrier. It succeeds if no barrier has this name.
-func (a *Admin) DeleteBarrier(ctx context.Context, name string) error {
-	return a.deleteBarrier(ctx, "delete barrier", ports.AdminDeleteBarrier, name)
+func (a *Admin) DeleteBarrier(ctx context.Context, name string) (err error) {
+	const op = "delete barrier"
+	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
+	return a.deleteBarrier(ctx, op, ports.AdminDeleteBarrier, name)
 }
 
 // DeleteGlobalBarrier removes a barrier of [Admin.SetGlobalBarrier]. It succeeds if no global barrier has this name,
 // and fails with [ErrUnsupported] on PD 8.5.
-func (a *Admin) DeleteGlobalBarrier(ctx context.Context, name string) error {
-	return a.deleteBarrier(ctx, "delete global barrier", ports.AdminDeleteGlobalBarrier, name)
+func (a *Admin) DeleteGlobalBarrier(ctx context.Context, name string) (err error) {
+	const op = "delete global barrier"
+	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
+	return a.deleteBarrier(ctx, op, ports.AdminDeleteGlobalBarrier, name)
 }
 
-func (a *Admin) deleteBarrier(ctx context.Context, op string, kind ports.AdminKind, name string) (err error) {
-	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
+func (a *Admin) deleteBarrier(ctx context.Context, op string, kind ports.AdminKind, name string) error {
 	if name == "" {
 		return misuse(op, "name", "empty")
 	}
-	_, err = a.callPD(ctx, op, ports.AdminRequest{Kind: kind, Name: name})
+	_, err := a.callPD(ctx, op, ports.AdminRequest{Kind: kind, Name: name})
 	return err
 }
 

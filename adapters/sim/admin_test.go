@@ -186,10 +186,16 @@ func TestPDReturnsStoreRecords(t *testing.T) {
 	s.w.SetStoreRecord(1, StoreRecord{State: ports.StoreOffline, Labels: labels})
 	s.w.SetStoreRecord(2, StoreRecord{NoAddress: true})
 	s.w.SetStoreRecord(3, StoreRecord{State: ports.StoreTombstone})
-	offline := ports.Store{ID: 1, Address: "store-1:20160", State: ports.StoreOffline, Labels: labels}
-	require.Equal(t, []ports.Store{offline, {ID: 2}}, s.query(ports.Query{Kind: ports.QueryStores}).Stores)
+	const version = "9.0.0-beta.2"
+	offline := ports.Store{
+		ID: 1, Address: "store-1:20160", State: ports.StoreOffline, Labels: labels, StatusAddress: "store-1:20180",
+		Version: version,
+	}
+	require.Equal(t, []ports.Store{offline, {ID: 2, Version: version}}, s.query(ports.Query{Kind: ports.QueryStores}).Stores)
 	tombstone := s.query(ports.Query{Kind: ports.QueryStore, Store: 3}).Stores
-	require.Equal(t, []ports.Store{{ID: 3, Address: "store-3:20160", State: ports.StoreTombstone}}, tombstone)
+	require.Equal(t, []ports.Store{
+		{ID: 3, Address: "store-3:20160", State: ports.StoreTombstone, StatusAddress: "store-3:20180", Version: version},
+	}, tombstone)
 	s.w.SetStoreRecord(2, StoreRecord{})
 	require.Equal(t, "store-2:20160", s.query(ports.Query{Kind: ports.QueryStore, Store: 2}).Stores[0].Address)
 }
