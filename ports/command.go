@@ -45,6 +45,11 @@ const (
 	VerbStoreSafeTS
 	VerbRawCoprocessor
 	VerbCoprocessor
+	// VerbOpaqueRead, VerbOpaqueWrite and VerbOpaqueStore are requests that the application has encoded: a read of a
+	// region, a write to a region, and any request to a store.
+	VerbOpaqueRead
+	VerbOpaqueWrite
+	VerbOpaqueStore
 	verbs
 )
 
@@ -56,7 +61,7 @@ type Command struct {
 	// Name is the command's name in traces and scripts: the name of its constant without the prefix "Verb".
 	Name string
 	// Method is the command's method in TiKV's gRPC service. Batch is its field number in the requests and responses of
-	// BatchCommands, or 0 if the command is only sent as a unary call.
+	// BatchCommands, or 0 if the command is only sent as a unary call. An opaque command has neither.
 	Method string
 	Batch  uint32
 	// Effect is the kind of change that a request may have made if its response is lost.
@@ -281,6 +286,12 @@ var commands = [verbs]commandEntry{
 	VerbStoreSafeTS: describe[StoreSafeTSReply](
 		Command{Name: "StoreSafeTS", Method: "GetStoreSafeTS", StoreLevel: true},
 		func(*StoreSafeTSRequest) requestFields { return requestFields{} }),
+
+	// An opaque request names its method.
+	VerbOpaqueRead:  describe[OpaqueReply](Command{Name: "OpaqueRead", Long: true}, noFields),
+	VerbOpaqueWrite: describe[OpaqueReply](Command{Name: "OpaqueWrite", Effect: EffectProposed, Long: true}, noFields),
+	VerbOpaqueStore: describe[OpaqueReply](
+		Command{Name: "OpaqueStore", Effect: EffectLocal, StoreLevel: true, Once: true}, noFields),
 }
 
 // Command returns the properties of the verb's command, or the zero value for an invalid verb.
@@ -317,6 +328,9 @@ func NewRequest(v Verb) Request {
 	if v == VerbNone || v >= verbs {
 		return nil
 	}
+	if v.Opaque() {
+		return &OpaqueRequest{Of: v}
+	}
 	return commands[v].newRequest()
 }
 
@@ -328,6 +342,8 @@ func NewReply(v Verb) Reply {
 	reply := commands[v].newReply()
 	switch r := reply.(type) { // several commands share these types
 	case *RawWriteReply:
+		r.Of = v
+	case *OpaqueReply:
 		r.Of = v
 	case *RangeReply:
 		r.Of = v

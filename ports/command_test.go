@@ -15,8 +15,8 @@ func TestEveryCommandIsDescribed(t *testing.T) {
 	for v := ports.VerbNone + 1; int(v) < ports.Verbs; v++ {
 		c := v.Command()
 		require.NotEmpty(t, c.Name, "verb %d", v)
-		require.NotEmpty(t, c.Method, c.Name)
-		require.False(t, names[c.Name] || methods[c.Method], "%s is described twice", c.Name)
+		require.Equal(t, v.Opaque(), c.Method == "", c.Name)
+		require.False(t, names[c.Name] || methods[c.Method] && !v.Opaque(), "%s is described twice", c.Name)
 		require.False(t, c.Batch != 0 && numbers[c.Batch], "%s has the number of another command", c.Name)
 		names[c.Name], methods[c.Method], numbers[c.Batch] = true, true, true
 		require.Equal(t, c.Raw, v.Raw(), c.Name)
@@ -29,7 +29,9 @@ func TestEveryCommandIsDescribed(t *testing.T) {
 	}
 	for _, req := range requests {
 		name := reflect.TypeOf(req).Elem().Name()
-		require.Equal(t, name, req.Verb().Command().Name+"Request")
+		if !req.Verb().Opaque() { // these commands share one type
+			require.Equal(t, name, req.Verb().Command().Name+"Request")
+		}
 	}
 	invalid := ports.Verb(ports.Verbs)
 	require.Zero(t, invalid.Command())

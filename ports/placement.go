@@ -16,6 +16,8 @@ const (
 	QueryStore
 	// QueryStores lists all stores except tombstones.
 	QueryStores
+	// QueryRegionByID looks up Region. The result is empty if PD has no such region.
+	QueryRegionByID
 )
 
 // Query is a request to PD for region or store metadata. Keys are in PD's key space. Fresh rules out responses from PD
@@ -27,6 +29,7 @@ type Query struct {
 	End     []byte
 	Limit   int
 	Store   StoreID
+	Region  RegionID
 	Fresh   bool
 	Buckets bool
 }

@@ -46,6 +46,8 @@ type Region struct {
 	Leader PeerID
 	// Down lists peers that PD reports as down.
 	Down []PeerID
+	// Pending lists peers that PD reports as lagging behind the leader's log.
+	Pending []PeerID
 }
 
 // Buckets divide a region into parts for parallel scans (TiKV: metapb.Buckets). Leaders compute buckets periodically

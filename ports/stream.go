@@ -4,8 +4,9 @@ package ports
 // replies.
 type Streamer interface {
 	// Open sends req with the header hdr, and returns the stream of its replies. Both are borrowed until Open returns.
-	// Open does not block and posts no event: the first [Stream.More] reports a failure. The caller must receive until
-	// the stream ends, or cancel it. A stream never uses BatchCommands, so a command is sent to its streaming method.
+	// Open does not block and posts no event. The request may wait for the first [Stream.More], which also reports a
+	// failure to send it. The caller must receive until the stream ends, or cancel it. A stream never uses BatchCommands,
+	// so a command is sent to its streaming method.
 	Open(to Endpoint, hdr *Header, req Request) Stream
 }
 
@@ -23,7 +24,7 @@ type Stream interface {
 	//   - [EventUnsent], if the request was never written to the connection.
 	//   - [EventLost], if the stream has failed or was cancelled, or if the deadline has passed.
 	//
-	// Every event except the first kind ends the stream. More on an ended stream posts Lost.
+	// Every event except the first kind ends the stream. More on an ended stream posts Lost or Unsent.
 	More(deadline Instant, tok Tok, sink Sink)
 	// Cancel ends the stream, and tells the store to stop. A pending More posts Lost or Unsent, unless its reply is
 	// already on the way. Cancel does nothing if the stream has ended.

@@ -44,6 +44,8 @@ func (p *placementCall) send(ctx context.Context, ev *ports.Event) (err error) {
 		found, err = p.regionByEnd(ctx)
 	case ports.QueryRegions:
 		found, err = p.scan(ctx)
+	case ports.QueryRegionByID:
+		found, err = p.regionByID(ctx)
 	case ports.QueryStore:
 		ev.Stores, err = p.store(ctx)
 	case ports.QueryStores:
@@ -68,10 +70,23 @@ type getRegion func(
 
 func (p *placementCall) getRegions(ctx context.Context, get getRegion, key []byte) ([]*pdpb.Region, error) {
 	r, err := get(ctx, &pdpb.GetRegionRequest{Header: p.header, RegionKey: key, NeedBuckets: p.query.Buckets})
+	return regionIn(r, err)
+}
+
+func (p *placementCall) regionByID(ctx context.Context) ([]*pdpb.Region, error) {
+	return regionIn(p.pd.GetRegionByID(ctx, &pdpb.GetRegionByIDRequest{
+		Header: p.header, RegionId: uint64(p.query.Region), NeedBuckets: p.query.Buckets,
+	}))
+}
+
+// regionIn returns a list with the region of a response, or an empty list if it has none.
+func regionIn(r *pdpb.GetRegionResponse, err error) ([]*pdpb.Region, error) {
 	if err = responseError(err, r); err != nil || r.GetRegion() == nil {
 		return nil, err
 	}
-	return []*pdpb.Region{{Region: r.Region, Leader: r.Leader, DownPeers: r.DownPeers, Buckets: r.Buckets}}, nil
+	return []*pdpb.Region{{
+		Region: r.Region, Leader: r.Leader, DownPeers: r.DownPeers, PendingPeers: r.PendingPeers, Buckets: r.Buckets,
+	}}, nil
 }
 
 // regionByEnd returns the region with the keys just below the query's key. This is the region that contains the key, or
@@ -138,6 +153,9 @@ func convertRegion(r *pdpb.Region) ports.Region {
 	region.Leader = ports.PeerID(r.GetLeader().GetId())
 	for _, p := range r.GetDownPeers() {
 		region.Down = append(region.Down, ports.PeerID(p.GetPeer().GetId()))
+	}
+	for _, p := range r.GetPendingPeers() {
+		region.Pending = append(region.Pending, ports.PeerID(p.GetId()))
 	}
 	return region
 }

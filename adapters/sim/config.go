@@ -21,6 +21,10 @@ type Config struct {
 	Chooser Chooser
 	// Stores is the number of TiKV stores, 3 when zero. A region has peers on at most three of them.
 	Stores int
+	// TiFlash is the number of TiFlash stores, whose IDs follow those of the TiKV stores. They have the label
+	// engine=tiflash and a learner of every region. They serve plans, IsAlive and the methods of [World.InstallMethod],
+	// and no key-value requests. PD reports their lagging peers as pending. Faults strike them like other stores.
+	TiFlash int
 	// Splits are the initial region boundaries, in ascending order. They are unencoded transactional keys, or raw keys if
 	// RawKeys is set.
 	Splits [][]byte
@@ -125,6 +129,9 @@ func (c *Config) applyDefaults() error {
 	}
 	if c.Stores < 0 || c.Stores > 64 {
 		return fmt.Errorf("%w: %d stores", ErrConfig, c.Stores)
+	}
+	if c.TiFlash < 0 || c.TiFlash > 64-c.Stores {
+		return fmt.Errorf("%w: %d TiFlash stores", ErrConfig, c.TiFlash)
 	}
 	if c.Disturbance < 0 || c.Epoch < 0 || c.GCLife < 0 || c.SafeTSInterval < 0 {
 		return fmt.Errorf("%w: a time below zero", ErrConfig)

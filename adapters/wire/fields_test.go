@@ -417,7 +417,8 @@ func TestVerbsMatchTheService(t *testing.T) {
 	_, ok = VerbOf("")
 	require.False(t, ok)
 	require.Empty(t, Method(ports.VerbNone))
-	require.Equal(t, ports.Verbs-1, len(exchanges()))
+	const opaqueVerbs = 3
+	require.Equal(t, ports.Verbs-1-opaqueVerbs, len(exchanges()))
 }
 
 // collectCommands adds the message type of each command in BatchCommands, by field number.

@@ -21,6 +21,9 @@ import (
 // types that several commands share. Replies without a field for a region error are left out.
 var requestTypes, replyTypes = func() (requests []ports.Request, replies []ports.Reply) {
 	for v := ports.VerbNone + 1; int(v) < ports.Verbs; v++ {
+		if v.Opaque() { // see opaque_test.go
+			continue
+		}
 		requests = append(requests, ports.NewRequest(v))
 		switch reply := ports.NewReply(v); reply.(type) {
 		case *ports.RawWriteReply, *ports.RangeReply, *ports.BroadcastTxnStatusReply, *ports.StoreSafeTSReply:
@@ -90,7 +93,7 @@ func fillKind(t *rapid.T, v reflect.Value, depth int) {
 	case reflect.Struct:
 		for i := range v.NumField() {
 			switch v.Type().Field(i).Name {
-			case "Leader", "Down": // metapb.Region does not contain them
+			case "Leader", "Down", "Pending": // metapb.Region does not contain them
 				continue
 			case "Conflict", "Work": // the first follows from the text, and the second has its own test
 				continue

@@ -234,6 +234,7 @@ func (m *Request) Fingerprint(h *sm.Hash) {
 	h.Bytes(q.End)
 	h.Int(q.Limit)
 	h.Uint(uint64(q.Store))
+	h.Uint(uint64(q.Region))
 	h.Bool(q.Fresh)
 	h.Bool(q.Buckets)
 	h.Instant(m.deadline)

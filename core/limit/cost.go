@@ -60,6 +60,8 @@ func SizeOf(req ports.Request) int {
 			n += len(r.Pairs[i].Key) + len(r.Pairs[i].Value)
 		}
 		return n
+	case *ports.OpaqueRequest:
+		return len(r.Data)
 	case *ports.RawDeleteRequest:
 		return len(r.Key)
 	case *ports.RawBatchDeleteRequest:
@@ -96,6 +98,8 @@ func sizeOfReply(reply ports.Reply) int {
 		return sizeOfPairs(r.Pairs)
 	case *ports.ScanReply:
 		return sizeOfPairs(r.Pairs)
+	case *ports.OpaqueReply:
+		return len(r.Data)
 	case *ports.RawGetReply:
 		return len(r.Value)
 	case *ports.RawBatchGetReply:

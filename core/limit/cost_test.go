@@ -43,6 +43,6 @@ func TestEveryCommandIsChargedBySizeOrExempt(t *testing.T) {
 		if v.Proposes() && v != ports.VerbRawCoprocessor { // a plug-in reports its result, and not its writes
 			size = SizeOf(req)
 		}
-		require.Equal(t, v.StoreLevel() || slices.Contains(exempt, v), size == 0, v.Command().Name)
+		require.Equal(t, v.StoreLevel() && !v.Opaque() || slices.Contains(exempt, v), size == 0, v.Command().Name)
 	}
 }

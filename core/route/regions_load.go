@@ -44,7 +44,7 @@ func (l *load) covers(ask *ports.Ask) bool {
 		return ask.Kind == ports.AskRegionByEnd && bytes.Equal(ask.Key, l.key)
 	case ports.QueryRegions:
 		return ask.Kind == ports.AskRegion && bytes.Compare(l.key, ask.Key) <= 0 && beforeEnd(ask.Key, l.end)
-	case ports.QueryStore, ports.QueryStores:
+	case ports.QueryStore, ports.QueryStores, ports.QueryRegionByID:
 	}
 	return false
 }
@@ -58,7 +58,7 @@ func (l *load) touches(rng ports.KeyRange) bool {
 		return containsByEnd(rng, l.key)
 	case ports.QueryRegions:
 		return overlap(rng, ports.KeyRange{Start: l.key, End: l.end})
-	case ports.QueryStore, ports.QueryStores:
+	case ports.QueryStore, ports.QueryStores, ports.QueryRegionByID:
 	}
 	return false
 }

@@ -17,7 +17,7 @@ func checkAllFieldsArrive(t *testing.T, r *NetworkRig) {
 	}
 	s := &sender{t: t, rig: r, box: newInbox(t, r.Host)}
 	for verb := ports.VerbNone + 1; int(verb) < ports.Verbs; verb++ {
-		if req := ports.NewRequest(verb); rpcMode(verb.Command().Batch == 0) == r.mode {
+		if req := ports.NewRequest(verb); rpcMode(verb.Command().Batch == 0) == r.mode && !verb.Opaque() {
 			s.checkFields(reflect.TypeOf(req).Elem(), func(v reflect.Value) string {
 				return s.send(&ports.Header{}, v.Interface().(ports.Request), v)
 			})

@@ -98,6 +98,9 @@ var rareCommands = [ports.Verbs]rareCommand{
 		at.Regions.SplitAt(q, at.region(), q.Raw && at.hdr.API != ports.API2, reply)
 	}),
 	ports.VerbCoprocessor:               newHandler(execution.coprocess),
+	ports.VerbOpaqueRead:                newHandler(execution.invoke),
+	ports.VerbOpaqueWrite:               newHandler(execution.invoke),
+	ports.VerbOpaqueStore:               newHandler(execution.invoke),
 	ports.VerbDeleteRange:               newHandler(execution.deleteRange),
 	ports.VerbUnsafeDestroyRange:        newHandler(execution.destroyRange),
 	ports.VerbPrepareFlashbackToVersion: newHandler(execution.prepareFlashback),

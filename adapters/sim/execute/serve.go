@@ -74,6 +74,8 @@ func (srv *Server) serve(h *pendingRequest, b *message.Reply) (parked bool) {
 		srv.serveTasks(h, q, b.Rare.(*ports.CoprocessorReply))
 	}
 	switch {
+	case c.Verb == ports.VerbOpaqueStore: // its reply has no place for a region error
+		return srv.serveOpaque(s, c, b)
 	case h.rejectedWait > 0:
 		*f = busyThresholdError(h.rejectedWait)
 	case h.awaitingMerge:
@@ -118,6 +120,9 @@ func (srv *Server) serve(h *pendingRequest, b *message.Reply) (parked bool) {
 		}
 		if !srv.Faultless() && srv.injectRawError(s, c, b) {
 			return false
+		}
+		if c.Verb.Opaque() {
+			return srv.serveOpaque(s, c, b)
 		}
 		srv.perform(s, &c.Header, c.Request, b)
 		if srv.Waits.At(s).TakeMet() {

@@ -27,7 +27,11 @@ type Server struct {
 	Violated func(Violation)
 	// Plugins are the stores' raw coprocessor plug-ins, by name.
 	Plugins map[string]Plugin
+	// Methods are the stores' methods for opaque requests, by name.
+	Methods map[string]Method
 
+	// opaque is the result of the opaque request that is being executed.
+	opaque opaqueResult
 	// freeRequests is a free list of pendingRequest objects.
 	freeRequests kernel.Spare[pendingRequest]
 }
@@ -57,10 +61,16 @@ func (srv *Server) Check(c *network.Call) {
 	if reason := srv.crashReason(c.Request); reason != "" {
 		srv.reportViolation(c, reason)
 	}
+	if c.Verb.Opaque() {
+		srv.checkMethod(c)
+	}
 }
 
 // Accept implements [network.Server].
 func (srv *Server) Accept(c *network.Call, s *store.Store, duplicate bool, fault choose.Fault) {
+	if (s.TiFlash || c.Verb.Opaque()) && !srv.admitSpecial(c, duplicate) {
+		return
+	}
 	c.Keep()
 	h := srv.freeRequests.Take()
 	h.server, h.call, h.store, h.incarnation = srv, c, s, s.Incarnation

@@ -18,6 +18,8 @@ func QueryName(k ports.QueryKind) string {
 		return "ScanRegions"
 	case ports.QueryStore:
 		return "GetStore"
+	case ports.QueryRegionByID:
+		return "GetRegionByID"
 	case ports.QueryStores:
 		return "GetAllStores"
 	default:

@@ -13,9 +13,15 @@ func (n *Network) failCall(c *Call, at ports.Instant, event ports.EventKind, cau
 
 // onFailure posts the failure to the client, unless the call has already ended.
 func (n *Network) onFailure(c *Call, event ports.EventKind, cause ports.CauseKind) {
+	n.postFailure(c, event, causeOf(cause))
+}
+
+// postFailure is onFailure for a cause with its own text.
+func (n *Network) postFailure(c *Call, event ports.EventKind, why ports.Cause) {
 	if c.Answered() {
 		return
 	}
+	cause := why.Kind
 	if event == ports.EventUnsent {
 		n.CallNote(kernel.NoteUnsent, c, uint64(cause))
 	} else {
@@ -29,7 +35,7 @@ func (n *Network) onFailure(c *Call, event ports.EventKind, cause ports.CauseKin
 	}
 	n.finishCall(c)
 	if !dead {
-		n.post(client, sink, &ports.Event{Kind: event, Tok: tok, Now: n.Now(), Cause: causeOf(cause)})
+		n.post(client, sink, &ports.Event{Kind: event, Tok: tok, Now: n.Now(), Cause: why})
 	}
 }
 
@@ -47,6 +53,7 @@ func (n *Network) onSilence(c *Call) {
 // requests that have not reached the store yet are dropped.
 func (n *Network) reset(l *link, arrives bool, cause ports.CauseKind) {
 	l.open = false
+	l.failStreams(cause)
 	for _, c := range l.calls {
 		if !arrives {
 			c.incarnation = 0

@@ -17,6 +17,8 @@ type link struct {
 	via   string
 	open  bool
 	calls []*Call
+	// streams are the open streams that have delivered their first reply.
+	streams []*Stream
 	// requestArrival and replyArrival are the arrival times of the last message in each direction.
 	requestArrival, replyArrival ports.Instant
 	// blockedUntil is the end of a network partition between the client and the store.

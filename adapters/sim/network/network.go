@@ -107,7 +107,7 @@ func (n *Network) Outbox(next []Posting) []Posting {
 // post delivers an event to a client's sink, or queues it in the outbox of a concurrent client. The sink of a client
 // that is not concurrent accesses the simulation directly, so post calls that sink within the current step.
 func (n *Network) post(to *Client, sink ports.Sink, ev *ports.Event) {
-	if _, inline := sink.(InlineSink); to.concurrent && !inline {
+	if to.concurrent && !isInline(sink) {
 		n.outbox = append(n.outbox, Posting{sink, *ev})
 		return
 	}

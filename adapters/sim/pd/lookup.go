@@ -29,6 +29,8 @@ func (d *Driver) Answer(query *ports.Query) (q Answer, found bool) {
 	switch query.Kind {
 	case ports.QueryRegion, ports.QueryRegionByEnd, ports.QueryRegions:
 		q.Regions = d.findRegions(query, k.regions)
+	case ports.QueryRegionByID:
+		q.Regions = k.regions.FindByID(query.Region)
 	case ports.QueryStore:
 		i := slices.IndexFunc(k.stores, func(s ports.Store) bool { return s.ID == query.Store })
 		if i < 0 {
@@ -38,7 +40,9 @@ func (d *Driver) Answer(query *ports.Query) (q Answer, found bool) {
 	case ports.QueryStores:
 		q.Stores = withoutTombstones(k.stores)
 	}
-	d.injectBlankResponse(&q)
+	if query.Kind != ports.QueryRegionByID { // an empty response means that the region is gone
+		d.injectBlankResponse(&q)
+	}
 	if query.Buckets {
 		q.Buckets = d.bucketsOf(q.Regions, k == &d.snapshots[len(d.snapshots)-1])
 	}

@@ -50,6 +50,16 @@ func (s Regions) Report(reported []ports.Region) (next Regions, gone []ports.Reg
 	return next, withoutReported(gone, reported)
 }
 
+// FindByID returns a list with the record of a region, or an empty list if there is none.
+func (s Regions) FindByID(id ports.RegionID) []ports.Region {
+	for _, chunk := range s.chunks {
+		if i := slices.IndexFunc(chunk, func(r ports.Region) bool { return r.ID == id }); i >= 0 {
+			return chunk[i : i+1 : i+1]
+		}
+	}
+	return nil
+}
+
 // withoutReported removes the IDs of the reported regions from ids.
 func withoutReported(ids []ports.RegionID, reported []ports.Region) []ports.RegionID {
 	if len(ids) == 0 {

@@ -33,7 +33,7 @@ func (d *Driver) registeredStores() []ports.Store {
 	list := make([]ports.Store, 0, len(d.storeRecords))
 	for i, record := range d.storeRecords {
 		list = append(list, d.Regions.Stores[i].Meta())
-		list[i].State, list[i].Labels = record.State, record.Labels
+		list[i].State, list[i].Labels = record.State, append(list[i].Labels, record.Labels...)
 		if record.NoAddress {
 			list[i].Address, list[i].StatusAddress = "", ""
 		}

@@ -88,6 +88,7 @@ func (g *Groups) fallBehind(r *Region, peer ports.PeerID, view *mvcc.Engine) boo
 		Peer: peer, Stage: LateBehind, appliedData: view, appliedRegion: r.Region, safeTS: r.Safe.TS,
 	})
 	g.Note(kernel.NoteBehind, uint64(r.ID), uint64(peer), 0)
+	g.reportLag(r, peer)
 	return true
 }
 
@@ -100,6 +101,7 @@ func (g *Groups) OnTime(r *Region, peer ports.PeerID) {
 	l := r.Late[i]
 	r.Late = slices.Delete(r.Late, i, i+1)
 	g.Note(kernel.NoteReady, uint64(r.ID), uint64(peer), 0)
+	g.reportLag(r, peer)
 	g.releaseWaiters(&l)
 }
 

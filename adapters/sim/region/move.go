@@ -26,7 +26,7 @@ type Mover struct {
 // progress.
 func (g *Groups) MovePeer(id ports.RegionID, from, to ports.StoreID) bool {
 	r := g.ByID[id]
-	if r == nil || !g.Stores.Has(to) || r.Moving != nil || r.Merging != nil {
+	if r == nil || !g.Stores.Rows().Has(to) || r.Moving != nil || r.Merging != nil {
 		return false
 	}
 	old, ok := r.PeerOn(from)
@@ -130,7 +130,7 @@ func (g *Groups) MovePeerSomewhere() {
 // Vacant returns the stores to which the region's peer on from can move. The last element is from itself.
 func (g *Groups) Vacant(r *Region, from ports.StoreID) []ports.StoreID {
 	var list []ports.StoreID
-	for _, s := range g.Stores {
+	for _, s := range g.Stores.Rows() {
 		if _, taken := r.PeerOn(s.ID); !taken {
 			list = append(list, s.ID)
 		}

@@ -73,7 +73,7 @@ func (g *Groups) canChangePeers(r *Region, changes []PeerChange) bool {
 func (g *Groups) peersAfter(r *Region, changes []PeerChange) []ports.Peer {
 	peers, joint, votes := slices.Clone(r.Peers), len(changes) > 1, false
 	for n, c := range changes {
-		if !g.Stores.Has(c.Store) ||
+		if !g.Stores.Has(c.Store) || c.Kind == ChangeToVoter && g.Stores.Get(c.Store).TiFlash ||
 			slices.ContainsFunc(changes[:n], func(o PeerChange) bool { return o.Store == c.Store }) {
 			return nil
 		}

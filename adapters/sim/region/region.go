@@ -104,10 +104,14 @@ func (g *Groups) Populate(bounds [][]byte) {
 		}
 		r.ID = ports.RegionID(g.newID())
 		r.Epoch = ports.Epoch{ConfVer: 1, Version: 1}
-		for p := range min(3, len(g.Stores)) {
+		rows := g.Stores.Rows()
+		for p := range min(3, len(rows)) {
 			r.Peers = append(r.Peers, ports.Peer{
-				ID: ports.PeerID(g.newID()), Store: g.Stores[(i+p)%len(g.Stores)].ID,
+				ID: ports.PeerID(g.newID()), Store: rows[(i+p)%len(rows)].ID,
 			})
+		}
+		for _, s := range g.Stores[len(rows):] {
+			r.Peers = append(r.Peers, ports.Peer{ID: ports.PeerID(g.newID()), Store: s.ID, Role: ports.RoleLearner})
 		}
 		r.Leader = r.Peers[0].ID
 		g.Ordered = append(g.Ordered, r)

@@ -14,6 +14,8 @@ type Store struct {
 	ID      ports.StoreID
 	Address string
 	Up      bool
+	// TiFlash marks a store that has only learner peers, and serves only plans and opaque requests.
+	TiFlash bool
 	// Hung is set while the process is frozen with its sockets open.
 	Hung bool
 	// Silent is the time at which the store crashed or hung. It is meaningful only while the store is down or hung.
@@ -50,7 +52,11 @@ func (s *Store) Meta() ports.Store {
 	if colon := strings.LastIndexByte(host, ':'); colon >= 0 {
 		host = host[:colon]
 	}
-	return ports.Store{ID: s.ID, Address: s.Address, StatusAddress: host + ":20180", Version: Version}
+	meta := ports.Store{ID: s.ID, Address: s.Address, StatusAddress: host + ":20180", Version: Version}
+	if s.TiFlash {
+		meta.Labels = []ports.Label{{Key: "engine", Value: "tiflash"}}
+	}
+	return meta
 }
 
 // Alone reports whether the store is disconnected from at least one other store.
@@ -71,6 +77,14 @@ func (l Set) Get(id ports.StoreID) *Store {
 		panic(fmt.Sprintf("sim: there is no store %d: the cluster has stores 1 to %d", id, len(l)))
 	}
 	return l[id-1]
+}
+
+// Rows returns the stores that are not TiFlash. They come first in the set.
+func (l Set) Rows() Set {
+	for len(l) > 0 && l[len(l)-1].TiFlash {
+		l = l[:len(l)-1]
+	}
+	return l
 }
 
 // Has reports whether a store with the given ID exists.

@@ -279,6 +279,8 @@ func formatQuery(q *ports.Query) string {
 		fmt.Fprintf(&b, "%d regions of %s", q.Limit, quoteRange(ports.KeyRange{Start: q.Key, End: q.End}))
 	case ports.QueryStore:
 		fmt.Fprintf(&b, "store %d", q.Store)
+	case ports.QueryRegionByID:
+		fmt.Fprintf(&b, "region %d", q.Region)
 	case ports.QueryStores:
 		b.WriteString("stores")
 	}

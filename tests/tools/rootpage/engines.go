@@ -23,6 +23,7 @@ var engineMethods = []string{
 	// Transactions.
 
 	// Requests of one's own.
+	"Store.Engine", "Verb.Opaque",
 
 	// Interceptors.
 }
