@@ -2145,6 +2145,8 @@ func SaveFlashback(save func(FlashbackJob) error) RangeOption { return app.SaveF
 //		Leader PeerID
 //		// Down lists peers that PD reports as down.
 //		Down []PeerID
+//		// Pending lists peers that PD reports as lagging behind the leader's log.
+//		Pending []PeerID
 //	}
 //
 // Methods:
@@ -2279,6 +2281,13 @@ const (
 //		// store has not reported it.
 //		StatusAddress, Version string
 //	}
+//
+// # Store methods: for query engines
+//
+//	func (*Store) Engine() ports.Engine
+//
+// [ports.Store.Engine] returns the kind of server that the store runs, according to its
+// labels "engine" and "engine_role".
 type Store = app.Store
 
 // StoreID identifies a TiKV store; PD allocates it.
@@ -3010,6 +3019,13 @@ type Attempt = ports.Attempt
 //
 // [ports.Verb.Upkeep] reports whether the command finishes transactions or extends lock
 // TTLs.
+//
+// # Verb methods: for query engines
+//
+//	func (Verb) Opaque() bool
+//
+// [ports.Verb.Opaque] reports whether the requests are messages that the application has
+// encoded, for a method that it names.
 type Verb = ports.Verb
 
 // The supported command types. Each has a request struct and a reply struct.
@@ -3054,4 +3070,9 @@ const (
 	VerbStoreSafeTS               Verb = ports.VerbStoreSafeTS
 	VerbRawCoprocessor            Verb = ports.VerbRawCoprocessor
 	VerbCoprocessor               Verb = ports.VerbCoprocessor
+	// VerbOpaqueRead, VerbOpaqueWrite and VerbOpaqueStore are requests that the application
+	// has encoded: a read of a region, a write to a region, and any request to a store.
+	VerbOpaqueRead  Verb = ports.VerbOpaqueRead
+	VerbOpaqueWrite Verb = ports.VerbOpaqueWrite
+	VerbOpaqueStore Verb = ports.VerbOpaqueStore
 )

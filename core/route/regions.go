@@ -107,7 +107,7 @@ func (t *RegionTable) Learns(_ *sm.Env, _ ports.Instant, fact *ports.Fact) bool 
 
 // Answers implements [sm.Table].
 func (t *RegionTable) Answers(ask *ports.Ask) bool {
-	return ask.Kind == ports.AskRegion || ask.Kind == ports.AskRegionByEnd
+	return ask.Kind == ports.AskRegion || ask.Kind == ports.AskRegionByEnd || asks[ForgetRegions](ask)
 }
 
 // Publish implements [sm.Table].
@@ -125,6 +125,10 @@ func (t *RegionTable) Done() bool { return false }
 func (t *RegionTable) onAsk(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	ask := ev.Ask
 	if ask == nil || !t.Answers(ask) {
+		return
+	}
+	if asks[ForgetRegions](ask) {
+		t.forget(ask, out)
 		return
 	}
 	if t.canServe(ask, ev.Now) {

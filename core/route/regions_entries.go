@@ -22,6 +22,7 @@ func (t *RegionTable) insert(env *sm.Env, now ports.Instant, r *ports.Region, le
 		// list.
 		t.adoptPDLeader(env, r)
 		t.updateDownPeers(r)
+		t.updatePendingPeers(r)
 		return true
 	default:
 		return false

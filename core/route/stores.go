@@ -105,7 +105,8 @@ func (t *StoreTable) Learns(env *sm.Env, _ ports.Instant, fact *ports.Fact) bool
 
 // Answers implements [sm.Table].
 func (t *StoreTable) Answers(ask *ports.Ask) bool {
-	return ask.Kind == ports.AskStore || ask.Kind == ports.AskStoreAgain || ask.Kind == ports.AskStoreBack
+	return ask.Kind == ports.AskStore || ask.Kind == ports.AskStoreAgain || ask.Kind == ports.AskStoreBack ||
+		asks[ForgetStore](ask)
 }
 
 // Publish implements [sm.Table].
@@ -123,6 +124,10 @@ func (t *StoreTable) Done() bool { return false }
 func (t *StoreTable) onAsk(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	ask := ev.Ask
 	if ask == nil || !t.Answers(ask) {
+		return
+	}
+	if asks[ForgetStore](ask) {
+		t.forget(env, ev.Now, ask, out)
 		return
 	}
 	s := t.record(ask.Store)
