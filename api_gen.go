@@ -54,6 +54,11 @@ import (
 //
 // # Client methods: snapshots
 //
+//	func (*Client) Get(ctx context.Context, key []byte, opts ...SnapshotOption) ([]byte, error)
+//
+// [app.Client.Get] returns the newest committed value of a key, or [ErrNotFound] if the
+// key does not exist.
+//
 //	func (*Client) View(ctx context.Context, fn func(context.Context, *Snapshot) error, opts ...SnapshotOption) error
 //
 // [app.Client.View] calls fn with a snapshot at the current timestamp and returns fn's
@@ -286,6 +291,48 @@ func WithSafePointCheck() ClientOption { return app.WithSafePointCheck() }
 // origin. The option causes [ErrMisuse] on a cluster with PD's timestamp service, where
 // one keyspace group's clock can be ahead of another's.
 func WithTiDBOrigin() ClientOption { return app.WithTiDBOrigin() }
+
+// WithStoreLimit limits the requests that the client has in flight to each store. The
+// default is 0, no limit; a negative n causes [ErrMisuse].
+//
+// Further requests wait in the client: those with [HighPriority] first, those with
+// [LowPriority] last, and otherwise in the order of their arrival. A request whose call is
+// cancelled or reaches its deadline meanwhile is certainly not sent, and
+// [app.Error.Awaited] names the store. A read that other replicas may serve tries the next
+// of them when it has waited for the timeout of an attempt. Hooks and [Cost] see the wait
+// as a pause with the reason "storeLimit".
+//
+// These requests neither wait nor count, so that a full store cannot keep a transaction
+// from finishing: the commits of prewritten keys, rollbacks, heartbeats, lock resolution,
+// and pessimistic lock requests, which wait for other transactions in the store. Nor do
+// requests that address a whole store instead of a region. Prewrites count.
+func WithStoreLimit(n int) ClientOption { return app.WithStoreLimit(n) }
+
+// WithConnections sets the maximum number of connections that carry requests to one store,
+// from 1 to 64. The default, which 0 selects, is 4. The option has no effect on a client
+// from [Open], whose ports are already connected.
+//
+// The client begins with one connection. It opens another when each has about 4 MiB of
+// requests and expected responses in flight, or 4,096 small requests. A connection is
+// closed after a minute without requests.
+func WithConnections(most int) ClientOption { return app.WithConnections(most) }
+
+// WithCompression compresses requests to stores with gzip, and accepts compressed
+// responses. A store compresses its responses only if its server.grpc-compression-type is
+// "gzip". Compression saves traffic between zones for values that compress well, and costs
+// CPU time on both sides. It is off by default. [Cost] counts bytes before compression.
+// The option has no effect on requests to PD, or on a client from [Open].
+func WithCompression() ClientOption { return app.WithCompression() }
+
+// WithKeepalive sets after how long without data a connection to a store gets an HTTP/2
+// ping, and how long the client waits for the acknowledgement before it closes the
+// connection. interval is at least 10 s and timeout at least 50 ms; 0 selects the
+// defaults, 10 s and 3 s. The pings find idle connections that are broken. A store that
+// hangs while requests are in flight is detected within about two seconds, whatever the
+// values. The option has no effect on connections to PD, or on a client from [Open].
+func WithKeepalive(interval, timeout time.Duration) ClientOption {
+	return app.WithKeepalive(interval, timeout)
+}
 
 // PDOptions configure how a client uses PD; see [WithPD]. A zero field selects its
 // default. Followers, TimestampProxy, Forwarding and BatchWait apply to the connections
@@ -1052,6 +1099,23 @@ func PreferStores(labels map[string]string) ReadOption { return app.PreferStores
 // default is 0, no threshold. A negative d causes [ErrMisuse].
 func BusyThreshold(d time.Duration) ReadOption { return app.BusyThreshold(d) }
 
+// AttemptTimeout makes Get, BatchGet and Scan try another replica when one has not
+// responded within d. After each replica that [ReplicaRead] selects has had its attempt,
+// the read continues at the leader without this limit, so a d that is too short slows
+// reads down but does not fail them. The option does not change the results.
+//
+// The default policy, [Leader], becomes [PreferLeader]. Such a timeout is no evidence
+// against the store, so the next read tries the same replica first. The default is 0: a
+// read from the leader alone is not limited, and a replica read moves on after a second,
+// or two for BatchGet and Scan. A negative d causes [ErrMisuse].
+func AttemptTimeout(d time.Duration) ReadOption { return app.AttemptTimeout(d) }
+
+// VotersOnly keeps replica reads and stale reads away from learners, even if no voter
+// responds. Use it where learners lag behind or are reserved for reports. By default every
+// policy but [Leader] may use learners. Together with the policy [Learner] it causes
+// [ErrMisuse].
+func VotersOnly() ReadOption { return app.VotersOnly() }
+
 // ---- Scans ----
 
 // ScanOption configures a scan; see [app.Snapshot.Scan], [app.Txn.Scan] and
@@ -1349,7 +1413,8 @@ type Checksum = app.Checksum
 //		// Fault and Cause are the region error and the transport error of the last failed attempt.
 //		Fault FaultKind
 //		Cause CauseKind
-//		// Awaited is the lock or PD request that the call was waiting for when it failed.
+//		// Awaited is the lock, PD request or store limit that the call was waiting for when it
+//		// failed.
 //		Awaited Awaited
 //		// Detail is the error message from the store, PD or the connection, cut to about 300
 //		// bytes. Keys and values in it are replaced by "?".
@@ -1554,8 +1619,9 @@ func TxnIDOf(err error) (TxnID, bool) { return app.TxnIDOf(err) }
 // decoded.
 func ParseTxnID(text string) (TxnID, error) { return app.ParseTxnID(text) }
 
-// Awaited describes the lock or PD request that a call was waiting for when it failed. It
-// is zero if the call was waiting only for stores, or not at all.
+// Awaited describes the lock, PD request or store limit that a call was waiting for when
+// it failed. It is zero if the call was waiting only for responses of stores, or not at
+// all.
 //
 // [app.Awaited] is declared as:
 //
@@ -1569,6 +1635,8 @@ func ParseTxnID(text string) (TxnID, error) { return app.ParseTxnID(text) }
 //		// Age is that transaction's age when its lock was last checked, or 0 if it was never
 //		// checked.
 //		Age time.Duration
+//		// Store is the store to which a request was not sent yet because of WithStoreLimit, or 0.
+//		Store StoreID
 //	}
 type Awaited = app.Awaited
 
@@ -2643,7 +2711,8 @@ type Cost = app.Cost
 //		Locks time.Duration
 //		// Regions is the backoff time for regions that had no leader or were being moved, split,
 //		// merged or recovered. Stores is the backoff time for stores that were busy, full or
-//		// unresponsive.
+//		// unresponsive, plus the time spent waiting at the client's limit of requests in flight to
+//		// a store.
 //		Regions, Stores time.Duration
 //		// PD is the backoff time before requests to PD were retried.
 //		PD time.Duration

@@ -79,7 +79,8 @@ func connect(ctx context.Context, endpoints []string, c app.Connection) (app.Por
 	}
 	network := grpc.New(grpc.Config{
 		ClusterID: placement.ClusterID(), CA: security.CA, Cert: security.Cert, Key: security.Key, TLS: security.TLS,
-		Clock: timers, Dialer: c.Dialer, NoRawSyscalls: c.NoRawSyscalls,
+		Clock: timers, Dialer: c.Dialer, NoRawSyscalls: c.NoRawSyscalls, Connections: c.Connections,
+		Compression: c.Compression, KeepaliveInterval: c.KeepaliveInterval, KeepaliveTimeout: c.KeepaliveTimeout,
 	})
 	return app.Ports{
 		Network: network, Oracle: placement, Placement: placement, Timers: timers,

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"time"
 
 	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/buffer"
@@ -90,6 +91,12 @@ type Connection struct {
 	}
 	// NoRawSyscalls is set by [WithoutRawSyscalls].
 	NoRawSyscalls bool
+	// Connections is the number given to [WithConnections], or 0.
+	Connections int
+	// Compression is set by [WithCompression].
+	Compression bool
+	// KeepaliveInterval and KeepaliveTimeout are the durations given to [WithKeepalive], or 0.
+	KeepaliveInterval, KeepaliveTimeout time.Duration
 	// PD holds the options given to [WithPD].
 	PD PDOptions
 }

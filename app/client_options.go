@@ -315,6 +315,8 @@ type clientSettings struct {
 	zone string
 	// forwarding allows requests for an unreachable store to be forwarded by another store.
 	forwarding bool
+	// storeLimit is the limit of requests in flight to one store, or 0.
+	storeLimit int
 	// checkEachRead makes the client query PD for the GC safe point after each read.
 	checkEachRead bool
 	// tidbOrigin makes requests declare TiDB as their origin.
@@ -345,6 +347,10 @@ func settingsOf(opts []ClientOption) (clientSettings, error) {
 	s.knobs.Forwarding = s.knobs.Forwarding || s.forwarding
 	s.knobs.CheckEachRead = s.knobs.CheckEachRead || s.checkEachRead
 	s.knobs.FromTiDB = s.knobs.FromTiDB || s.tidbOrigin
+	s.knobs.StoreLimit = cmp.Or(s.storeLimit, s.knobs.StoreLimit)
+	if err := s.checkStoreOptions(op); err != nil {
+		return s, err
+	}
 	longest := key.DefaultLongest
 	if s.hasKeyspace {
 		longest -= key.PrefixLen

@@ -168,7 +168,7 @@ type Error struct {
 	// Fault and Cause are the region error and the transport error of the last failed attempt.
 	Fault ports.FaultKind
 	Cause ports.CauseKind
-	// Awaited is the lock or PD request that the call was waiting for when it failed.
+	// Awaited is the lock, PD request or store limit that the call was waiting for when it failed.
 	Awaited Awaited
 	// Detail is the error message from the store, PD or the connection, cut to about 300 bytes. Keys and values in it are
 	// replaced by "?".
@@ -291,8 +291,8 @@ func (e *Error) Unwrap() error { return e.Err }
 // Retryable returns the result of the function [Retryable] for e.
 func (e *Error) Retryable() bool { return Retryable(e) }
 
-// Awaited describes the lock or PD request that a call was waiting for when it failed. It is zero if the call was
-// waiting only for stores, or not at all.
+// Awaited describes the lock, PD request or store limit that a call was waiting for when it failed. It is zero if the
+// call was waiting only for responses of stores, or not at all.
 type Awaited struct {
 	// PD describes the pending PD request, such as "a timestamp" or "the region of a key", or is empty. [Error.Detail] has
 	// PD's error message, if there was one.
@@ -302,6 +302,8 @@ type Awaited struct {
 	Holder ports.Timestamp
 	// Age is that transaction's age when its lock was last checked, or 0 if it was never checked.
 	Age time.Duration
+	// Store is the store to which a request was not sent yet because of [WithStoreLimit], or 0.
+	Store ports.StoreID
 }
 
 // text returns the suffix that describes the wait in an error message.
@@ -315,6 +317,9 @@ func (w *Awaited) text() string {
 	}
 	if w.PD != "" {
 		s += "; waited for " + w.PD + " from PD"
+	}
+	if w.Store != 0 {
+		s += "; waited at the limit of requests in flight to store " + strconv.FormatUint(uint64(w.Store), 10)
 	}
 	return s
 }

@@ -272,7 +272,7 @@ func awaitedOf(f *sm.Failure) Awaited {
 	default:
 		return Awaited{}
 	}
-	w := Awaited{PD: f.Wait.PD, Holder: f.Wait.Holder}
+	w := Awaited{PD: f.Wait.PD, Holder: f.Wait.Holder, Store: f.Wait.Store}
 	if f.Wait.Seen > f.Wait.Holder {
 		w.Age = ts.Sub(f.Wait.Seen, f.Wait.Holder)
 	}

@@ -40,8 +40,8 @@ func (c *Client) Snapshot(ctx context.Context, opts ...SnapshotOption) (_ *Snaps
 
 // SnapshotAt returns the snapshot at ts. It sees every commit whose commit timestamp is at most ts.
 //
-// At [ports.MaxTimestamp] only Get is allowed: it reads the newest version without first requesting a timestamp from
-// PD. Use [Client.Snapshot] for other reads of current data.
+// At [ports.MaxTimestamp] only Get is allowed: it reads the newest version, as [Client.Get] does.
+// Use [Client.Snapshot] for other reads of current data.
 //
 // The reads validate ts. They return [ErrMisuse] if it is not a valid timestamp or PD has not reached it yet, and
 // [ErrTooOld] if it is below the GC safe point.
@@ -329,14 +329,12 @@ func (s *Snapshot) checkTS(op string, multiKey bool) error {
 		return misuse(op, "timestamp", "only Get reads at ports.MaxTimestamp; db.Snapshot returns a snapshot of the present")
 	case s.ts == ports.MaxTimestamp && s.options.replicaOptions().Stale:
 		return misuse(op, "timestamp", "StaleRead cannot read the newest version")
-	case s.options.replicaOptions().BusyThreshold < 0:
-		return misuse(op, "BusyThreshold", "negative")
 	case !s.ts.Readable():
 		return misuse(op, "timestamp", "nothing can be read at it")
 	case s.cacheConflict() != "":
 		return misuse(op, "options", "both CacheReads and "+s.cacheConflict())
 	}
-	return nil
+	return s.options.checkReplicaOptions(op)
 }
 
 // readOptions returns the options of a read request. With withTS the response includes each value's commit_ts.

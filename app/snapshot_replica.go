@@ -115,6 +115,38 @@ func (o busyThreshold) applySnapshot(s *readSettings) {
 	s.setReplicaOptions(r)
 }
 
+// AttemptTimeout makes Get, BatchGet and Scan try another replica when one has not responded within d. After each
+// replica that [ReplicaRead] selects has had its attempt, the read continues at the leader without this limit, so a d
+// that is too short slows reads down but does not fail them. The option does not change the results.
+//
+// The default policy, [Leader], becomes [PreferLeader]. Such a timeout is no evidence against the store, so the next
+// read tries the same replica first. The default is 0: a read from the leader alone is not limited, and a replica read
+// moves on after a second, or two for BatchGet and Scan. A negative d causes [ErrMisuse].
+func AttemptTimeout(d time.Duration) ReadOption { return attemptTimeout(d) }
+
+type attemptTimeout time.Duration
+
+func (o attemptTimeout) applyTxn(t *Txn) { o.applySnapshot(&t.snapshot.options) }
+func (o attemptTimeout) applySnapshot(s *readSettings) {
+	r := s.replicaOptions()
+	r.AttemptTimeout = time.Duration(o)
+	s.setReplicaOptions(r)
+}
+
+// VotersOnly keeps replica reads and stale reads away from learners, even if no voter responds. Use it where learners
+// lag behind or are reserved for reports. By default every policy but [Leader] may use learners. Together with the
+// policy [Learner] it causes [ErrMisuse].
+func VotersOnly() ReadOption { return votersOnly{} }
+
+type votersOnly struct{}
+
+func (o votersOnly) applyTxn(t *Txn) { o.applySnapshot(&t.snapshot.options) }
+func (votersOnly) applySnapshot(s *readSettings) {
+	r := s.replicaOptions()
+	r.VotersOnly = true
+	s.setReplicaOptions(r)
+}
+
 // StaleTimestamp returns the newest timestamp at which all replicas can currently serve a [StaleRead]: the minimum of
 // the stores' safe timestamps. It considers the stores in the zone of [WithZone] if that zone serves stale reads, and
 // otherwise the whole cluster. It ignores a store that does not respond within half a second, lags more than a minute
@@ -203,6 +235,20 @@ func (s *readSettings) replicaOptions() ports.Replicas {
 	return *s.replicas
 }
 
+// checkReplicaOptions rejects a replica selection that is invalid or contradicts itself.
+func (s *readSettings) checkReplicaOptions(op string) error {
+	switch r := s.replicas; {
+	case r == nil:
+	case r.BusyThreshold < 0:
+		return misuse(op, "BusyThreshold", "negative")
+	case r.AttemptTimeout < 0:
+		return misuse(op, "AttemptTimeout", "negative")
+	case r.VotersOnly && r.Policy == Learner:
+		return misuse(op, "options", "both VotersOnly and ReplicaRead(Learner)")
+	}
+	return nil
+}
+
 // setReplicaOptions stores the requested replica selection, and derives the effective selection for requests by filling
 // in defaults.
 func (s *readSettings) setReplicaOptions(requested ports.Replicas) {
@@ -210,7 +256,7 @@ func (s *readSettings) setReplicaOptions(requested ports.Replicas) {
 	if r.Stale && !s.replicaRead {
 		r.Policy = Closest
 	}
-	if r.Policy == Leader && r.BusyThreshold > 0 {
+	if r.Policy == Leader && (r.BusyThreshold > 0 || r.AttemptTimeout > 0) {
 		r.Policy = PreferLeader
 	}
 	if r.Policy == Closest && len(r.Labels) == 0 && s.zone != "" {

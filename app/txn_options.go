@@ -175,8 +175,9 @@ func (t *Txn) checkOptions(op string) error {
 		return misuse(op, "StartAt", "no transaction can begin at it")
 	case t.commitOpts.after != 0 && !t.commitOpts.after.Readable() || t.commitOpts.after == ports.MaxTimestamp:
 		return misuse(op, "CommitAfter", "no timestamp comes after it")
-	case t.snapshot.options.replicaOptions().BusyThreshold < 0:
-		return misuse(op, "BusyThreshold", "negative")
+	}
+	if err := t.snapshot.options.checkReplicaOptions(op); err != nil {
+		return err
 	}
 	return t.checkPipelined(op)
 }

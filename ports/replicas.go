@@ -33,4 +33,8 @@ type Replicas struct {
 	Labels []Label
 	// BusyThreshold is how long a read may be queued in a store if another replica can serve it. 0 means no limit.
 	BusyThreshold time.Duration
+	// AttemptTimeout is the timeout of an attempt while another replica is left to try. 0 selects the default.
+	AttemptTimeout time.Duration
+	// VotersOnly excludes learners.
+	VotersOnly bool
 }

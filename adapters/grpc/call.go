@@ -22,6 +22,9 @@ type call struct {
 	// body is the encoded request. It is kept until the response arrives: if the server has no batch form of the command,
 	// the request is sent again as a unary call.
 	body []byte
+	// load is the call's share of the load of lane. lane is nil once the call has its result.
+	lane *conn
+	load int64
 
 	decoder wire.Decoder
 	// response is the encoded reply, a slice of received. The decoded reply refers to the bytes in received.
@@ -34,6 +37,8 @@ const maxKeptBody = 64 << 10
 
 // reply decodes a response and posts it to the call's sink. body is a slice of the message in.
 func (c *call) reply(body []byte, in *incoming, now ports.Instant) {
+	c.removeLoad()
+	c.network.replySizes.record(c.verb, len(body))
 	reply, err := c.decoder.Decode(c.verb, body)
 	if err != nil {
 		c.fail(ports.EventLost, now, malformedResponse)
@@ -62,6 +67,7 @@ func (c *call) Expense() ports.Expense {
 
 // fail posts an event that the call ended without a response, and recycles the call.
 func (c *call) fail(kind ports.EventKind, now ports.Instant, cause ports.Cause) {
+	c.removeLoad()
 	sink, ev := c.sink, failureEvent(kind, c.tok, now, cause)
 	c.recycle()
 	sink.Post(ev)

@@ -3,13 +3,14 @@ package grpc
 import (
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/ports"
 )
 
-// conn is the logical connection to one store. It holds the queued calls and the current link (a gRPC connection), if
+// conn is a logical connection to a store. It holds the queued calls and the current link (a gRPC connection), if
 // there is one.
 //
 //	no link ──submit──▶ link ──error, silence, idle timeout──▶ no link
@@ -17,6 +18,8 @@ import (
 type conn struct {
 	network *Network
 	path
+	// load is the size of the unfinished calls; see fullLoad.
+	load atomic.Int64
 
 	mu sync.Mutex
 	// work wakes the writer when a call is queued, when slots are freed, and when the link ends.

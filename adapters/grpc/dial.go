@@ -1,6 +1,8 @@
 package grpc
 
 import (
+	"cmp"
+	"compress/gzip"
 	"math"
 	"net"
 	"slices"
@@ -27,15 +29,31 @@ const (
 	maxWait = 24 * time.Hour
 )
 
-func dialOptions(transport dial.Transport) []grpc.DialOption {
-	return []grpc.DialOption{
+func dialOptions(transport dial.Transport, cfg *Config) []grpc.DialOption {
+	options := []grpc.DialOption{
 		transport.Option(),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32), grpc.MaxCallSendMsgSize(math.MaxInt32)),
 		grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(), grpc.WithIdleTimeout(0),
 		grpc.WithInitialWindowSize(window), grpc.WithInitialConnWindowSize(window),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: maxWait}),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{
+			Time: cmp.Or(cfg.KeepaliveInterval, keepaliveTime), Timeout: cmp.Or(cfg.KeepaliveTimeout, keepaliveTimeout),
+		}),
 	}
+	if cfg.Compression {
+		options = append(options, gzipOptions()...)
+	}
+	return options
+}
+
+// gzipOptions returns the options that compress the messages of one connection. They are deprecated in favour of
+// package encoding/gzip, but importing that package would make every gRPC client and server of the process offer gzip.
+// gRPC supports them in all versions 1.x.
+func gzipOptions() []grpc.DialOption {
+	//lint:ignore SA1019 the replacement is global
+	compressor, _ := grpc.NewGZIPCompressorWithLevel(gzip.BestSpeed) // the level is valid
+	//lint:ignore SA1019 the replacement is global
+	return []grpc.DialOption{grpc.WithCompressor(compressor), grpc.WithDecompressor(grpc.NewGZIPDecompressor())}
 }
 
 // dial creates a gRPC client connection, which connects on first use. The operating system resolves the address on each

@@ -1,8 +1,10 @@
 // Package grpc sends requests to TiKV over gRPC. It implements [ports.Network].
 //
-// Each store has one connection with one BatchCommands stream. The connection is opened on first use and closed when
-// idle. Submit encodes its request at once and queues it. A writer goroutine sends all queued requests as one frame as
-// soon as gRPC writes the previous frame to the socket; it never waits for more. A reader goroutine decodes replies and
+// Each store has one connection, and more while that is full (lanes.go). A connection has one BatchCommands stream. It
+// is opened on first use and closed when idle.
+//
+// Submit encodes its request at once and queues it. A writer goroutine sends all queued requests as one frame as soon
+// as gRPC writes the previous frame to the socket; it never waits for more. A reader goroutine decodes replies and
 // posts them. Commands that BatchCommands does not support, or for which the server returns an empty batch response,
 // are sent as unary calls. gRPC's own retries are off.
 //

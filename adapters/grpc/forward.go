@@ -13,7 +13,11 @@ import (
 var _ ports.Forwarder = (*Network)(nil)
 
 // path is the route to a store: the target store to, and the proxy store via, which is zero for a direct connection.
-type path struct{ to, via ports.Endpoint }
+type path struct {
+	to, via ports.Endpoint
+	// lane distinguishes the connections on one route. It is 0 for the first.
+	lane int
+}
 
 func (p path) forwarded() bool { return p.via.Address != "" }
 

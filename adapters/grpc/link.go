@@ -25,7 +25,9 @@ type link struct {
 
 	// conn.mu guards the fields below.
 
-	slots slots
+	// streaming is true once the stream is open.
+	streaming bool
+	slots     slots
 	// sending holds the request IDs of the frame that is being passed to gRPC.
 	sending []uint64
 	// awaitingWrite is true if gRPC has not written to the socket since it got the last frame.
@@ -83,6 +85,7 @@ func (l *link) run() {
 		c.fail(l, c.network.dialCause(c.address(), err))
 		return
 	}
+	l.onStreamOpened()
 	var reading sync.WaitGroup
 	reading.Go(l.read)
 	l.write()

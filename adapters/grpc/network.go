@@ -1,6 +1,7 @@
 package grpc
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"sync"
@@ -33,6 +34,13 @@ type Config struct {
 	Dialer Dialer
 	// NoRawSyscalls disables raw system calls, so that package net does all socket reads and writes.
 	NoRawSyscalls bool
+	// Connections is the maximum number of connections that carry requests to one store; 0 means 4.
+	Connections int
+	// Compression compresses requests with gzip, and accepts responses that are compressed with it.
+	Compression bool
+	// KeepaliveInterval is the time without data after which a connection is pinged; 0 means 10 s. KeepaliveTimeout is how
+	// long the acknowledgement may take; 0 means 3 s.
+	KeepaliveInterval, KeepaliveTimeout time.Duration
 }
 
 // Dialer makes connections. Its DialContext method works like that of net.Dialer, and is called with the network "tcp".
@@ -43,6 +51,9 @@ type Network struct {
 	clusterID   uint64
 	clock       ports.Timers
 	idleTimeout time.Duration
+	// connections is the maximum number of lanes of a path.
+	connections int
+	replySizes  replySizes
 	// transport, options and security apply to every connection.
 	transport dial.Transport
 	options   []grpc.DialOption
@@ -71,7 +82,8 @@ func New(cfg Config) *Network {
 	security := dial.Security{CA: cfg.CA, Cert: cfg.Cert, Key: cfg.Key, TLS: cfg.TLS}
 	n := &Network{
 		clusterID: cfg.ClusterID, clock: cfg.Clock, idleTimeout: cfg.IdleTimeout, conns: map[path]*conn{},
-		transport: transport, options: dialOptions(transport), security: transport.Credentials(security.Credentials()),
+		transport: transport, security: transport.Credentials(security.Credentials()),
+		options: dialOptions(transport, &cfg), connections: cmp.Or(cfg.Connections, defaultConnections),
 	}
 	if n.idleTimeout <= 0 {
 		n.idleTimeout = time.Minute
@@ -104,14 +116,16 @@ func (n *Network) Submit(
 	c.body = encoder.Append(c.body[:0], n.clusterID, hdr, req)
 	n.encoders.Put(encoder)
 	for {
-		conn := n.conn(path{to: to, via: hdr.Via})
+		conn := n.lane(path{to: to, via: hdr.Via}, now)
 		if conn == nil {
 			c.fail(ports.EventUnsent, now, networkClosed)
 			return
 		}
+		c.addLoad(conn)
 		if conn.submit(c, now) {
 			return
 		}
+		c.removeLoad()
 	}
 }
 

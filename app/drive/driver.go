@@ -84,6 +84,8 @@ type Driver struct {
 	messages   messagePool
 	sleeps     *Pool[sleep]
 	draws      atomic.Uint64
+	// slots is nil without Knobs.StoreLimit.
+	slots *storeSlots
 	// metered is set once a call has used a [Meter].
 	metered atomic.Bool
 	// newestTS is the highest timestamp that this client has received from the oracle.
@@ -150,6 +152,9 @@ func build(cfg Config, list []sm.Table) *Driver {
 	d.serviceGC = noAdmin{}
 	if calls, ok := cfg.Placement.(ports.ServiceGC); ok {
 		d.serviceGC = calls
+	}
+	if n := cfg.Knobs.StoreLimit; n > 0 {
+		d.slots = newStoreSlots(n, cfg.Timers)
 	}
 	d.sleeps = NewPool[sleep](d, key.Codec{})
 	d.closeWaiter = cfg.Host.NewWaiter()

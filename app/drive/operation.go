@@ -56,6 +56,7 @@ type operation struct {
 	waiter Waiter
 	loop   *loop
 	observation
+	slotClaims
 	// afterStep, if not nil, runs after each step, before the step's effects are executed. Shared state machines, such as
 	// the region cache, use it to publish a read-only snapshot.
 	afterStep func()
@@ -117,6 +118,9 @@ func (o *operation) Post(ev ports.Event) {
 	if ev.Now == 0 {
 		ev.Now = o.driver.cfg.Timers.Now()
 	}
+	if slots := o.driver.slots; slots != nil && isResult(ev.Kind) {
+		defer slots.onResult(o, ev.Tok) // afterwards, so that news of a failed store can reach the next request in time
+	}
 	o.mu.Lock()
 	if o.runner == unused || o.staleToken(ev.Tok) {
 		o.mu.Unlock()
@@ -164,6 +168,7 @@ func (o *operation) resume(ctx context.Context) error {
 	}
 	o.answered = false
 	o.startObserving(ctx)
+	o.resumeClaims()
 	now := o.driver.cfg.Timers.Now()
 	if ctx.Err() != nil && !o.cancelled {
 		o.cancelled = true
@@ -188,6 +193,7 @@ func (o *operation) runGuarded(ctx context.Context, begin bool) error {
 	}
 	err := o.stepUntilResult(ctx)
 	returned = true
+	o.suspendClaims()
 	return err
 }
 
@@ -308,6 +314,7 @@ func (o *operation) release() {
 // handOver moves the operation and its pending events to a background loop.
 func (o *operation) handOver() {
 	o.detach()
+	o.resumeClaims()
 	o.driver.recordProgress()
 	o.loop, o.hostedAt = o.driver.loopFor(o.id), o.now
 	if last := len(o.batch) - 1; o.next <= last && o.batch[last].Kind == ports.EventCancel {
@@ -368,6 +375,7 @@ func (o *operation) finish() {
 	o.mu.Unlock()
 	dropEvents(o.batch[o.next:])
 	dropEvents(pending)
+	o.dropClaims()
 	o.batch, o.events, o.next = o.batch[:0], pending[:0], 0
 	o.cancelStreams()
 	if o.waitedForTable {

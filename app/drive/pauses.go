@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/core/backoff"
+	"github.com/tikvx/tikvx/core/limit"
 )
 
 // Pauses is the time that calls have spent in backoffs and other client-side waits, by cause.
@@ -12,7 +13,8 @@ type Pauses struct {
 	// undecided.
 	Locks time.Duration
 	// Regions is the backoff time for regions that had no leader or were being moved, split, merged or recovered. Stores
-	// is the backoff time for stores that were busy, full or unresponsive.
+	// is the backoff time for stores that were busy, full or unresponsive, plus the time spent waiting at the client's
+	// limit of requests in flight to a store.
 	Regions, Stores time.Duration
 	// PD is the backoff time before requests to PD were retried.
 	PD time.Duration
@@ -58,6 +60,8 @@ func (p *Pauses) fieldFor(reason string) *time.Duration {
 		return &p.Txns
 	case "tokens":
 		return &p.Tokens
+	case limit.SlotPause:
+		return &p.Stores
 	case "undecided", "outcomeUnknown":
 		return &p.Locks
 	}

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"runtime/debug"
 
+	"github.com/tikvx/tikvx/core/limit"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -23,7 +24,11 @@ func (o *operation) step() {
 	if o.driver.lastProgress.Load() != 0 {
 		o.noteProgress(ev)
 	}
-	o.handle(ev)
+	if len(o.claims) > 0 && ev.Kind == ports.EventTell {
+		o.handleTell(ev)
+	} else {
+		o.handle(ev)
+	}
 	if ev.Lease != nil {
 		ev.Lease.Release()
 	}
@@ -77,6 +82,9 @@ func (o *operation) perform() {
 			if o.observed {
 				o.onSend(e)
 			}
+			if o.granted != nil {
+				o.useGrantedSlot(e)
+			}
 			d.cfg.Network.Submit(e.To, e.Header, e.Request, e.At, e.Tok, o)
 		case sm.EffectOpen:
 			o.openStream(e)
@@ -111,6 +119,10 @@ func (o *operation) perform() {
 				d.cfg.Network.Probe(e.To, e.At, e.Tok, o)
 			}
 		case sm.EffectAsk:
+			if claim, ok := e.Ask.Value.(*limit.SlotClaim); ok {
+				o.claimSlot(e, claim)
+				continue
+			}
 			if o.observed && e.Pause != "" {
 				o.inFlight = append(o.inFlight, activity{gen: e.Tok.Gen, kind: backoffActivity, startedAt: o.now, reason: e.Pause})
 			}

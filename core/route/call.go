@@ -21,6 +21,8 @@ import (
 //	                  resolving              │ Pause                       ▼
 //	                                         └──────────────────────── finished
 //
+// Between picking a peer and ready, a call may wait for tokens (paying) and for a slot of the store (queued).
+//
 // Peers are tried in rounds. A round starts with the presumed leader and continues with ordinary leader requests to the
 // other peers, whose NotLeader errors name the leader. When no peer is left, the call backs off, the region is
 // reloaded, and the next round starts. Every round includes at least one exponential backoff, so that no failure makes
@@ -110,6 +112,7 @@ const (
 	callLocating
 	callResolving
 	callPaying
+	callQueued
 	callReady
 	callSending
 	callPausing
@@ -174,6 +177,8 @@ func (c *Call) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		c.onResolving(env, ev, out)
 	case callPaying:
 		c.onPaying(env, ev, out)
+	case callQueued:
+		c.onQueued(env, ev, out)
 	case callSending:
 		c.onSending(env, ev, out)
 		if c.spec.Stream && ev.Kind == ports.EventReply && (c.state != callFinished || c.result.kind != Replied) {
@@ -218,8 +223,11 @@ func (c *Call) Allowance(now ports.Instant) time.Duration {
 // Send submits the request; the call must be Ready. req stays in place and
 // unchanged until the call is Ready again or Finished.
 func (c *Call) Send(env *sm.Env, now ports.Instant, req ports.Request, out *sm.Effects) {
-	if c.state != callReady {
+	if c.state != callReady || !c.KeepsSlot(env, now, out) {
 		return
+	}
+	if env.HasSlot(c.endpoint.Store) {
+		env.DropSlot()
 	}
 	at := now.Add(c.Allowance(now))
 	c.header.Region, c.header.Peer = c.region.RegionVersion, c.region.Peers[c.target]
@@ -297,6 +305,9 @@ func (c *Call) onCancel(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		}
 	}
 	c.reportUnservedPeers(out)
+	if c.state == callQueued {
+		c.returnTokens(env, out)
+	}
 	if c.state == callPaying && now >= c.callerDeadline() {
 		c.fail(sm.FailThrottled)
 		return
@@ -420,6 +431,8 @@ func (c *Call) waitReason() sm.Wait {
 		wait.PD = sm.WaitRegion
 	case c.state == callPaying:
 		wait.PD = sm.WaitTokens
+	case c.state == callQueued:
+		wait.Store = c.endpoint.Store
 	case c.state == callResolving, c.endpoint.Address == "":
 		wait.PD = sm.WaitStore
 	}

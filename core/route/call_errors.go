@@ -88,6 +88,10 @@ func (c *Call) onRegionError(env *sm.Env, now ports.Instant, f *ports.RegionFaul
 		c.onOverThreshold(env, now, f, out)
 		return
 	}
+	if f.Deadline && c.hasAttemptLimit() {
+		c.onAttemptLimit(env, now, f.Kind, ports.Cause{Text: f.Text}, out)
+		return
+	}
 	c.countFailure(now, f.Kind, ports.Cause{Text: f.Text})
 	c.mayBeApplied = c.mayBeApplied || f.MayBeApplied()
 	if c.spec.Verb.Command().Several {
@@ -361,6 +365,10 @@ func (c *Call) onStoreNotMatch(env *sm.Env, now ports.Instant, out *sm.Effects) 
 
 // onUnanswered handles Lost and Unsent. It reports the store to the store cache and tries the next peer immediately.
 func (c *Call) onUnanswered(env *sm.Env, now ports.Instant, cause ports.Cause, out *sm.Effects) {
+	if cause.Kind == ports.CauseTimeout && c.hasAttemptLimit() {
+		c.onAttemptLimit(env, now, ports.FaultNone, cause, out)
+		return
+	}
 	if cause.Kind == ports.CauseTimeout && (now >= c.spec.Deadline && !c.isOverdue(now) || c.processPaused(now)) {
 		c.record(ports.FaultNone, cause) // this timeout is no evidence against the peer
 		c.route(env, now, out)

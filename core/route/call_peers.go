@@ -33,7 +33,8 @@ type peerState struct {
 	// notLeader means that the peer denied being the leader. failed means that it gave no usable response. suspect means
 	// that its store stays busy, so the call checks with other peers whether it is still the leader.
 	notLeader, failed, suspect bool
-	// triedAsReplica means that the peer got a replica read or stale read. These do not count in attempts and spent.
+	// triedAsReplica means that the peer got a replica read or stale read, or was skipped because the read could not wait
+	// for it. These do not count in attempts and spent.
 	triedAsReplica bool
 	// rejected means that the server at the store's address rejected the request at the transport level.
 	rejected bool
@@ -50,6 +51,9 @@ type round struct {
 	count uint8
 	// answered means that some peer has responded.
 	answered bool
+	// limitReached means that an attempt has ended at the read's AttemptTimeout, in this round or an earlier one.
+	// unlimited means that this happened in an earlier round, so that the limit no longer applies.
+	limitReached, unlimited bool
 	// busyCount counts the ServerIsBusy errors without a wait estimate from busyPeer as the presumed leader, up to
 	// suspectAfterBusy. It carries over to later rounds.
 	busyCount uint8
@@ -105,7 +109,8 @@ func statusOf(s *sm.Store) storeStatus {
 	return removed
 }
 
-// pick chooses a peer and makes the call Ready. It may first have to wait for the store's address, a backoff or tokens.
+// pick chooses a peer and makes the call Ready. It may first have to wait for the store's address, a backoff, tokens or
+// a slot.
 func (c *Call) pick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	i, unreached := c.choose(env, now)
 	c.reportDormantStores(env, i, out)
@@ -135,6 +140,10 @@ func (c *Call) pick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	c.header.Via = s.Via
 	if c.needsTokens(env) {
 		c.acquireTokens(env, out)
+		return
+	}
+	if c.needsSlot(env) {
+		c.claimSlot(env, now, out)
 		return
 	}
 	c.state, c.waitGen = callReady, 0
@@ -359,5 +368,8 @@ func (c *Call) endRound(env *sm.Env, now ports.Instant, out *sm.Effects) {
 // last round's reports has produced a newer one.
 func (c *Call) nextRound() {
 	c.peerStates = c.peerStates[:0]
-	c.round = round{count: c.round.count + 1, busyCount: c.round.busyCount, busyPeer: c.round.busyPeer}
+	c.round = round{
+		count: c.round.count + 1, busyCount: c.round.busyCount, busyPeer: c.round.busyPeer,
+		limitReached: c.round.limitReached, unlimited: c.round.limitReached,
+	}
 }

@@ -96,6 +96,9 @@ func (c *Call) replicaTimeout(i int) time.Duration {
 	if !c.hasFallbackPeer() {
 		return 0
 	}
+	if limit := c.attemptLimit(i); limit > 0 {
+		return limit
+	}
 	limit := replicaTime << min(c.round.count, 6)
 	if c.spec.Verb.Long() {
 		limit *= 2
@@ -122,6 +125,7 @@ func (c *Call) rank(env *sm.Env, now ports.Instant, r *ports.Replicas, i int) in
 	case t.triedAsReplica || t.failed || t.retryAt > now || !holdsRows(p, s) || c.isDown(i) ||
 		status != reachable && status != unresolved,
 		leads && (t.attempts > 0 || !c.canTryLeader(env)),
+		excludes(r, p),
 		!selected && !(leads && r.BusyThreshold > 0):
 		return -1
 	}
@@ -145,6 +149,11 @@ func (c *Call) rank(env *sm.Env, now ports.Instant, r *ports.Replicas, i int) in
 // holdsRows reports whether a peer can serve key reads: it is neither a witness nor on TiFlash.
 func holdsRows(p *ports.Peer, s *sm.Store) bool {
 	return !p.Witness && (s == nil || !slices.ContainsFunc(s.Labels, Columnar))
+}
+
+// excludes reports whether a read must not use the peer, even if no other replica is left.
+func excludes(r *ports.Replicas, p *ports.Peer) bool {
+	return r.VotersOnly && p.Role == ports.RoleLearner
 }
 
 // policySelects reports whether a replica policy includes the peer.

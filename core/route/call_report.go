@@ -171,7 +171,7 @@ func (c *Call) hasWantedReplica(env *sm.Env, now ports.Instant, r *ports.Replica
 	for i := range c.region.Peers {
 		p := &c.region.Peers[i]
 		s := env.Stores.Store(p.Store)
-		if !holdsRows(p, s) || !hasLabels(s, r.Labels) || !policySelects(r.Policy, p, i == c.leader) {
+		if !holdsRows(p, s) || excludes(r, p) || !hasLabels(s, r.Labels) || !policySelects(r.Policy, p, i == c.leader) {
 			continue
 		}
 		switch status := statusOf(s); {

@@ -11,7 +11,7 @@ import (
 
 var callStates = [...]string{
 	callIdle: "idle", callLocating: "locating", callResolving: "resolving", callPaying: "paying",
-	callReady: "ready", callSending: "sending", callPausing: "pausing", callFinished: "finished",
+	callQueued: "queued", callReady: "ready", callSending: "sending", callPausing: "pausing", callFinished: "finished",
 }
 
 // State returns the call's state, which tells the parent what to do next.
@@ -19,7 +19,7 @@ func (c *Call) State() State {
 	switch c.state {
 	case callIdle:
 		return Idle
-	case callLocating, callResolving, callPaying, callSending, callPausing:
+	case callLocating, callResolving, callPaying, callQueued, callSending, callPausing:
 		return Waiting
 	case callReady:
 		return Ready
@@ -164,6 +164,8 @@ func (t *peerState) fingerprint(h *sm.Hash) {
 func (r *round) fingerprint(h *sm.Hash) {
 	h.Uint(uint64(r.count))
 	h.Bool(r.answered)
+	h.Bool(r.limitReached)
+	h.Bool(r.unlimited)
 	h.Uint(uint64(r.timeout))
 	h.Uint(uint64(r.busyCount))
 	h.Uint(uint64(r.busyPeer))

@@ -31,6 +31,9 @@ func callIn(state callState) *harness {
 		p.spec.Attributes.ResourceGroup = "g"
 		b.enableLimits(regions)
 		b.feed(start)
+	case callQueued:
+		b.env.Regions, b.env.Knobs.StoreLimit, p.spec.Verb = regions, 1, ports.VerbGet
+		b.feed(start)
 	case callReady:
 		b.env.Regions = regions
 		b.env.Enter(1)

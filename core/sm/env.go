@@ -49,6 +49,7 @@ type Env struct {
 	Scratch []byte
 
 	extraViews []any
+	slot       grantedSlot
 }
 
 // Clock is a timestamp together with its arrival time.

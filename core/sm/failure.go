@@ -97,6 +97,8 @@ type Wait struct {
 	// Holder is the start_ts of the transaction whose lock blocked the operation, or 0. Seen is the current timestamp at
 	// the time the lock was checked, or 0 if it was not checked yet.
 	Holder, Seen ports.Timestamp
+	// Store is the store for which the operation waited because of [Knobs].StoreLimit, or 0.
+	Store ports.StoreID
 }
 
 // Fingerprint implements part of [Machine].
@@ -104,6 +106,7 @@ func (w *Wait) Fingerprint(x *Hash) {
 	x.Text(w.PD)
 	x.TS(w.Holder)
 	x.TS(w.Seen)
+	x.Uint(uint64(w.Store))
 }
 
 // Failure describes why an operation failed. The zero Failure is no failure.

@@ -147,6 +147,8 @@ func (h *Hash) Attributes(a *ports.Attributes) {
 		h.Uint(1 + uint64(r.Policy))
 		h.Bool(r.Stale)
 		h.Uint(uint64(r.BusyThreshold))
+		h.Uint(uint64(r.AttemptTimeout))
+		h.Bool(r.VotersOnly)
 		for _, labels := range [...][]ports.Label{r.Labels, r.StaleOn} {
 			h.Int(len(labels))
 			for _, l := range labels {

@@ -35,6 +35,9 @@ type Knobs struct {
 	ClockInterval time.Duration
 	// Workers bounds the requests that one operation has in flight (at most 128).
 	Workers int
+	// StoreLimit bounds the requests that the client has in flight to one store. 0 means no limit. Package limit says
+	// which requests count.
+	StoreLimit int
 	// CommitBatchBytes is the size at which a prewrite or commit batch is full (client-go: 16 KiB).
 	CommitBatchBytes int
 	// SplitBytes is the size of a transaction's writes to one region at which the region is split, if the transaction's

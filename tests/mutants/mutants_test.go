@@ -41,8 +41,11 @@ func (e *entry) record() string {
 	return id
 }
 
-// isInvented reports whether the entry is a plausible bug that no client is known to have had.
-func (e *entry) isInvented() bool { return strings.HasPrefix(e.line, "plausible.diff:") }
+// isInvented reports whether the entry is a plausible bug that no client is known to have had. Such an entry is
+// named after its subject, as in ROUTE/idle, and not after a numbered record.
+func (e *entry) isInvented() bool {
+	return !strings.Contains(e.record(), "-") && e.record() != "CLASSIC"
+}
 
 // readRecords returns the IDs of all bug records.
 func readRecords() ([]string, error) {

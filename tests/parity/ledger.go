@@ -25,9 +25,7 @@ import (
 )
 
 // capabilities lists the missing features that a row may wait for. Once a feature exists, its rows must name tests.
-var capabilities = []string{
-	"concurrency limits",
-}
+var capabilities = []string{}
 
 // Headers of the two tables.
 const (

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim/check"
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/ports"
 )
 
 // Bank is a set of accounts that start with the same balance. Each transfer between accounts also writes a receipt key,
@@ -122,7 +121,7 @@ func (t *Transfer) read(ctx context.Context, tx *app.Txn, i int) (uint64, error)
 // Newest reads the newest balance of an account. The caller sets Began in the result.
 func (b *Bank) Newest(ctx context.Context, db *app.Client, i int) (r check.Latest, err error) {
 	r.Key = string(account(i))
-	value, err := db.SnapshotAt(ports.MaxTimestamp).Get(ctx, account(i))
+	value, err := db.Get(ctx, account(i))
 	if err != nil && !errors.Is(err, app.ErrNotFound) {
 		return r, err
 	}

@@ -98,6 +98,9 @@ func Start(w *sim.World, cfg Config) (*Cluster, error) {
 		grpc.WaitForHandlers(true), grpc.MaxRecvMsgSize(math.MaxInt32),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Nanosecond, PermitWithoutStream: true}),
 	}
+	// The servers accept gzip, and like TiKV with its default settings do not compress their responses.
+	//lint:ignore SA1019 the replacement registers gzip for the whole process
+	options = append(options, grpc.RPCDecompressor(grpc.NewGZIPDecompressor()))
 	if c.secure {
 		options = append(options, grpc.Creds(credentials.NewTLS(cfg.TLS)))
 	}

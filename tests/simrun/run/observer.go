@@ -37,12 +37,14 @@ type observer struct {
 	gcSafePoint ports.Timestamp
 	// committer is the task that has just sent a request that can commit its transaction.
 	committer *sim.Task
+	// slots has the checkers of the clients with a store limit.
+	slots map[*sim.Client]*slotChecker
 }
 
 func observe(w *sim.World) *observer {
 	o := &observer{
 		world: w, archive: &archive{w, map[string][]mvcc.Write{}}, stores: check.NewStoresInPlace(w.RegionInPlace),
-		lateLocks: lateLocks{},
+		lateLocks: lateLocks{}, slots: map[*sim.Client]*slotChecker{},
 	}
 	o.invariants, o.rounds = check.NewInvariants(o.archive, w.Allocated), check.NewRoundsBeside(o.stores, o.archive)
 	w.Watch(o)
@@ -65,6 +67,7 @@ func (o *observer) Submitted(a *sim.Attempt) {
 	o.invariants.Submitted(a.Request)
 	o.stores.Submitted(a)
 	o.rounds.Submitted(a)
+	o.slots[a.Client].count(a, 1)
 	if decidesCommit(a.Request) {
 		o.committer = o.world.Current()
 	}
@@ -162,6 +165,7 @@ func (o *observer) Answered(a *sim.Attempt, reply ports.Reply) {
 	o.invariants.Answered(req, reply)
 	o.rounds.Answered(a, reply)
 	o.stores.Answered(a, reply)
+	o.slots[a.Client].count(a, -1)
 	if f := reply.Region(); f != nil {
 		o.markRegionError(req, f)
 		return
@@ -287,6 +291,7 @@ func (o *observer) Asked(client *sim.Client, query *ports.Query) {
 // Unanswered implements [sim.Monitor].
 func (o *observer) Unanswered(a *sim.Attempt, cause ports.CauseKind) {
 	o.stores.Unanswered(a, cause)
+	o.slots[a.Client].count(a, -1)
 	o.lateLocks.onUnanswered(a.Request)
 }
 

@@ -282,9 +282,13 @@ func (r *simulation) open(name string, seed uint64) (*app.Client, *sim.Client) {
 	if r.report.Seed%7 == 5 { // none of these seeds uses a timestamp service
 		opts = append(opts, app.WithTiDBOrigin())
 	}
-	db, process, err := embed.Tasks(r.world, name, seed, opts...)
+	limits, slots := r.limitOptions()
+	db, process, err := embed.Tasks(r.world, name, seed, append(opts, limits...)...)
 	if err != nil {
 		panic(err)
+	}
+	if slots != nil {
+		r.observer.slots[process] = slots
 	}
 	r.opened = append(r.opened, openClient{db, process, record})
 	return db, process

@@ -13,6 +13,7 @@ var subjects = []subject{
 	{"Clients", `
 		Client ClientOption DefaultTimeout WithDefaultTimeout WithKeyspace TLS WithTLS WithTLSConfig WithDialer
 		WithoutRawSyscalls WithForwarding WithZone Limits WithLimits WithTxnDefaults WithSafePointCheck WithTiDBOrigin
+		WithStoreLimit WithConnections WithCompression WithKeepalive
 		PDOptions WithPD WithPreload`},
 	{"Keys and timestamps", `
 		KV Pairs Version KeyRange PrefixRange ports.Timestamp ports.MaxTimestamp ports.TimestampAt`},
@@ -24,7 +25,8 @@ var subjects = []subject{
 		Pessimistic DeferUniqueness Locked LockOption NoWait WaitUpTo ReturnValues CheckExistence OnlyIfExists Shared`},
 	{"Snapshots and replica reads", `
 		Snapshot Hold SnapshotOption ReadCommitted ReadCommittedChecked CacheReads StaleRead
-		ReadOption NotFillCache RequestSource ReplicaRead ReplicaPolicy Leader... PreferStores BusyThreshold`},
+		ReadOption NotFillCache RequestSource ReplicaRead ReplicaPolicy Leader... PreferStores BusyThreshold
+		AttemptTimeout VotersOnly`},
 	{"Scans", `
 		ScanOption Range Prefix From After Before Limit Reverse KeysOnly PageSize Sample Iterator`},
 	{"Raw keys", `
@@ -66,7 +68,7 @@ type methodGroup struct {
 var methodGroups = map[string][]methodGroup{
 	"Client": {
 		{"transactions", "Update Begin ResolveOutcome AbortTxn DeleteRange"},
-		{"snapshots", "View Snapshot SnapshotAt"},
+		{"snapshots", "Get View Snapshot SnapshotAt"},
 		{"timestamps", "Timestamp TimestampBefore StaleTimestamp"},
 		{"raw keys and administration", "Raw Admin"},
 		{"diagnostics", "Ping Health Waiting CachedRegions Usage Limits FlightRecord"},

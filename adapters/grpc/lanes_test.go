@@ -1,0 +1,166 @@
+package grpc_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	gogrpc "google.golang.org/grpc"
+	"google.golang.org/grpc/encoding"
+
+	"github.com/tikvx/tikvx/adapters/dial/dialtest"
+	"github.com/tikvx/tikvx/adapters/grpc"
+	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/porttest"
+)
+
+// countingDialer counts the connections of an in-memory network, and their bytes.
+type countingDialer struct {
+	dialtest.Network
+	open, written, read atomic.Int64
+	// refusing makes new connections fail.
+	refusing atomic.Bool
+}
+
+func (d *countingDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	if d.refusing.Load() {
+		return nil, errors.New("too many connections")
+	}
+	conn, err := d.Network.DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	d.open.Add(1)
+	return &countedConn{Conn: conn, dialer: d}, nil
+}
+
+type countedConn struct {
+	net.Conn
+	dialer *countingDialer
+	closed atomic.Bool
+}
+
+func (c *countedConn) Write(b []byte) (int, error) {
+	c.dialer.written.Add(int64(len(b)))
+	return c.Conn.Write(b)
+}
+
+func (c *countedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.dialer.read.Add(int64(n))
+	return n, err
+}
+
+func (c *countedConn) Close() error {
+	if !c.closed.Swap(true) {
+		c.dialer.open.Add(-1)
+	}
+	return c.Conn.Close()
+}
+
+// laneRig is a network with one store, which has served a request.
+type laneRig struct {
+	*fixture
+	store  *store
+	dialer *countingDialer
+}
+
+func withLanes(t *testing.T, cfg grpc.Config, test func(t *testing.T, r *laneRig), options ...gogrpc.ServerOption) {
+	synctest.Test(t, func(t *testing.T) {
+		dialer := new(countingDialer)
+		s := serveOn(dialer.Listen(), options...)
+		t.Cleanup(s.stop)
+		cfg.Dialer = dialer
+		r := &laneRig{fixture: newFixture(t, cfg), store: s, dialer: dialer}
+		requireServed(t, r.send(s.address, get("absent"), time.Minute))
+		test(t, r)
+	})
+}
+
+// burst has n requests in flight at once, and requires that all are served.
+func (r *laneRig) burst(n int, req ports.Request) {
+	r.store.hang()
+	box := make(porttest.Mailbox, n)
+	for range n {
+		to := ports.Endpoint{Store: 1, Address: r.store.address}
+		r.network.Submit(to, &header, req, r.clock.Now().Add(time.Minute), ports.Tok{Gen: 1}, box)
+		synctest.Wait()
+	}
+	r.store.resume()
+	for range n {
+		ev := box.Next(r.t)
+		require.Equal(r.t, ports.EventReply, ev.Kind, "%v", ev.Cause)
+	}
+}
+
+func largePut() ports.Request {
+	return &ports.RawPutRequest{Key: []byte("large"), Value: bytes.Repeat([]byte("tikv"), 256<<10)}
+}
+
+func TestConnectionsFollowTheLoad(t *testing.T) {
+	withLanes(t, grpc.Config{Connections: 3}, func(t *testing.T, r *laneRig) {
+		r.burst(300, get("absent"))
+		r.burst(4, largePut())
+		require.EqualValues(t, 1, r.dialer.open.Load())
+		r.burst(9, largePut())
+		require.EqualValues(t, 2, r.dialer.open.Load())
+		r.burst(16, largePut())
+		require.EqualValues(t, 3, r.dialer.open.Load())
+
+		for range 3 {
+			<-time.After(25 * time.Second) // virtual time
+			requireServed(t, r.send(r.store.address, get("absent"), time.Minute))
+		}
+		require.EqualValues(t, 1, r.dialer.open.Load())
+	})
+}
+
+func TestLargeResponsesCountAsLoad(t *testing.T) {
+	withLanes(t, grpc.Config{}, func(t *testing.T, r *laneRig) {
+		r.burst(1, largePut())
+		r.burst(6, get("large"))
+		require.EqualValues(t, 1, r.dialer.open.Load())
+		r.burst(7, get("large"))
+		require.EqualValues(t, 2, r.dialer.open.Load())
+	})
+}
+
+func TestRefusedAdditionalConnectionFailsNoRequest(t *testing.T) {
+	withLanes(t, grpc.Config{}, func(t *testing.T, r *laneRig) {
+		r.dialer.refusing.Store(true)
+		r.burst(7, largePut())
+	})
+}
+
+func TestCompressionShrinksRequestsAndResponses(t *testing.T) {
+	//lint:ignore SA1019 the replacement registers gzip for the whole process
+	send, accept := gogrpc.RPCCompressor(gogrpc.NewGZIPCompressor()), gogrpc.RPCDecompressor(gogrpc.NewGZIPDecompressor())
+	withLanes(t, grpc.Config{Compression: true}, func(t *testing.T, r *laneRig) {
+		put := largePut().(*ports.RawPutRequest)
+		r.burst(1, put)
+		ev := r.send(r.store.address, get("large"), time.Minute)
+		require.True(t, bytes.Equal(put.Value, ev.Reply.(*ports.RawGetReply).Value))
+		ev = r.send(r.store.address, &ports.RawCompareAndSwapRequest{Key: put.Key, Previous: put.Value}, time.Minute)
+		require.True(t, ev.Reply.(*ports.RawCompareAndSwapReply).Succeeded, "a unary call")
+		require.Less(t, r.dialer.written.Load()+r.dialer.read.Load(), int64(len(put.Value)/10))
+		require.Nil(t, encoding.GetCompressor("gzip"), "gzip is registered for the whole process")
+	}, send, accept)
+}
+
+func TestKeepaliveIntervalDecidesWhenAnIdleConnectionIsPinged(t *testing.T) {
+	cfg := grpc.Config{KeepaliveInterval: 30 * time.Second}
+	withLanes(t, cfg, func(t *testing.T, r *laneRig) {
+		<-time.After(time.Second) // virtual time
+		written := r.dialer.written.Load()
+		<-time.After(25 * time.Second)
+		require.Equal(t, written, r.dialer.written.Load())
+		<-time.After(10 * time.Second)
+		require.Greater(t, r.dialer.written.Load(), written)
+	})
+}

@@ -1,0 +1,90 @@
+package drive
+
+import (
+	"slices"
+
+	"github.com/tikvx/tikvx/core/limit"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// slotClaims are an operation's claims for slots of stores. Only the operation's runner accesses them.
+type slotClaims struct {
+	// claims have not been answered to the state machine yet.
+	claims []*slotClaim
+	// granted is the claim whose slot the current step may use, or nil.
+	granted *slotClaim
+}
+
+// claimSlot performs a lookup that claims a slot.
+func (o *operation) claimSlot(e *sm.Effect, claim *limit.SlotClaim) {
+	c := &slotClaim{op: o, tok: e.Tok, store: e.Ask.Store, priority: claim.Priority, deadline: e.At}
+	o.claims = append(o.claims, c)
+	if o.driver.slots.enter(c) && o.observed {
+		o.inFlight = append(o.inFlight,
+			activity{gen: e.Tok.Gen, kind: backoffActivity, startedAt: o.now, reason: limit.SlotPause})
+	}
+}
+
+// handleTell is like handle, for a Tell that may concern a claim. The claim's state decides what the state machine is
+// told, because the claim may have been suspended since the event was posted.
+func (o *operation) handleTell(ev *ports.Event) {
+	i := slices.IndexFunc(o.claims, func(c *slotClaim) bool { return c.tok == ev.Tok })
+	if i < 0 {
+		o.handle(ev)
+		return
+	}
+	switch c := o.claims[i]; o.driver.slots.stateOf(c) {
+	case claimSuspended, claimWaiting:
+		return
+	case claimExpired:
+		ev.Cause = ports.Cause{Kind: ports.CauseTimeout}
+	case claimGranted:
+		o.granted = c
+		defer o.freeGrantedSlot()
+	}
+	o.claims = slices.Delete(o.claims, i, i+1)
+	o.handle(ev)
+}
+
+// useGrantedSlot gives the granted slot to a request if it was claimed for that request.
+func (o *operation) useGrantedSlot(send *sm.Effect) {
+	if c := o.granted; send.Tok.Addr == c.tok.Addr && send.To.Store == c.store {
+		o.granted = nil
+		o.driver.slots.occupy(c, send.Tok)
+	}
+}
+
+func (o *operation) freeGrantedSlot() {
+	o.env.DropSlot()
+	if c := o.granted; c != nil {
+		o.granted = nil
+		o.driver.slots.suspend(c)
+	}
+}
+
+// suspendClaims withdraws the claims while nothing steps the operation. Otherwise their slots would stay unused while
+// the caller handles an intermediate result, and a call that it makes meanwhile could wait for them forever.
+func (o *operation) suspendClaims() {
+	for _, c := range slices.Backward(o.claims) { // later claims first, so that they are not granted the freed slots
+		o.driver.slots.suspend(c)
+	}
+}
+
+// resumeClaims undoes suspendClaims.
+func (o *operation) resumeClaims() {
+	for _, c := range o.claims {
+		o.driver.slots.enter(c)
+	}
+}
+
+// dropClaims withdraws the claims of an operation that has ended.
+func (o *operation) dropClaims() {
+	o.suspendClaims()
+	o.claims = nil
+}
+
+// isResult reports whether an event ends a request to a store.
+func isResult(kind ports.EventKind) bool {
+	return kind == ports.EventReply || kind == ports.EventLost || kind == ports.EventUnsent
+}

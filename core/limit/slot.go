@@ -1,0 +1,26 @@
+package limit
+
+import "github.com/tikvx/tikvx/ports"
+
+// SlotClaim asks for one of the [sm.Knobs].StoreLimit slots of the store that the lookup names. The runner answers it
+// itself, because only the runner sees the results of requests whose operations have ended.
+//
+// A Tell without a cause grants the slot for the step that handles the Tell. If that step sends a request from the
+// claim's address to the store, the request keeps the slot until its result arrives. Otherwise the slot is free again
+// after the step. The claim fails with [ports.CauseTimeout] at the lookup's deadline.
+type SlotClaim struct {
+	// Priority orders the waiting claims. Claims of equal priority are granted in the order of their arrival.
+	Priority ports.Priority
+}
+
+// SlotPause is the name under which observers see the wait for a slot.
+const SlotPause = "storeLimit"
+
+// NeedsSlot reports whether requests of a command count towards the limit of a store.
+//
+// No request may keep a slot while it waits for another transaction, because that transaction may need a slot to
+// finish. Lock requests do wait in the store, which also detects a deadlock only if all of its requests are there.
+// Commits and upkeep release or protect locks, so their delay would hold up other transactions, or abort their own.
+func NeedsSlot(verb ports.Verb) bool {
+	return !verb.Upkeep() && verb != ports.VerbCommit && verb != ports.VerbPessimisticLock
+}

@@ -1,0 +1,52 @@
+package route
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/core/limit"
+	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/ports"
+)
+
+func TestCallThatIsSentInALaterStepClaimsItsSlotAgain(t *testing.T) {
+	b := callIn(callQueued)
+	call := &b.m.(*parent).call
+	b.env.Enter(1)
+	call.Step(&b.env, &ports.Event{Kind: ports.EventTell, Tok: b.lastToken(), Now: b.now}, &b.out)
+	require.Equal(t, Ready, call.State())
+	require.True(t, call.KeepsSlot(&b.env, b.now, &b.out))
+
+	b.env.DropSlot()
+	b.out.Reset()
+	call.Send(&b.env, b.now, &ports.GetRequest{}, &b.out)
+	b.env.Leave()
+	require.Len(t, b.out.List, 1)
+	require.Equal(t, &limit.SlotClaim{}, b.out.List[0].Ask.Value)
+	b.feed(ports.Event{Kind: ports.EventTell, Tok: b.lastToken()})
+	require.True(t, call.Sending())
+}
+
+func TestCallClaimsAnotherSlotIfTheLeaderChangedWhileItWaited(t *testing.T) {
+	b := callIn(callQueued)
+	b.env.Regions = smtest.Regions{smtest.Entry("2:1.1 [a,z) 21@1 22@2* 23@3")}
+	b.feed(ports.Event{Kind: ports.EventTell, Tok: b.lastToken()})
+	require.Len(t, b.out.List, 1)
+	require.EqualValues(t, 2, b.out.List[0].Ask.Store)
+}
+
+func TestCallThatEndsInTheQueueReturnsItsTokens(t *testing.T) {
+	timeout := ports.Event{Kind: ports.EventTell, Cause: ports.Cause{Kind: ports.CauseTimeout}}
+	for _, end := range []ports.Event{{Kind: ports.EventCancel}, timeout} {
+		b := callIn(callPaying)
+		b.env.Knobs.StoreLimit = 1
+		b.feed(ports.Event{Kind: ports.EventTell, Tok: b.lastToken()})
+		call := &b.m.(*parent).call
+		end.Tok, b.now = b.lastToken(), call.Deadline()
+		b.feed(end)
+		_, spent := b.tokenEffects()
+		require.Equal(t, []limit.Spent{{Group: "g", Paid: 0.475}}, spent)
+		require.False(t, call.MayBeApplied())
+	}
+}

@@ -1,0 +1,165 @@
+package run
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/core/limit"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// In one of storeLimitSeeds runs the clients have a store limit, and in one of attemptTimeoutSeeds their transactions
+// have an attempt timeout. The first client of each run has neither.
+const (
+	storeLimitSeeds, storeLimitRemainder         = 11, 9
+	attemptTimeoutSeeds, attemptTimeoutRemainder = 13, 8
+)
+
+// attemptTimeouts range from less than any round trip to more than an ordinary one.
+var attemptTimeouts = [...]time.Duration{10 * time.Microsecond, time.Millisecond, 20 * time.Millisecond}
+
+// limitOptions returns the limits of the next client, and the checker of its store limit if it has one. The values
+// come from the seed, so that they do not shift the chooser's decisions.
+func (r *simulation) limitOptions() (opts []app.ClientOption, checker *slotChecker) {
+	seed, nth := r.report.Seed, uint64(len(r.opened))
+	if nth == 1 { // the setup client is 0
+		return nil, nil
+	}
+	if seed%attemptTimeoutSeeds == attemptTimeoutRemainder {
+		d := attemptTimeouts[(seed/attemptTimeoutSeeds+nth)%uint64(len(attemptTimeouts))]
+		opts = append(opts, app.WithTxnDefaults(app.AttemptTimeout(d)))
+	}
+	if seed%storeLimitSeeds == storeLimitRemainder {
+		checker = &slotChecker{
+			Visitor: &r.triples, observer: r.observer, limit: 1 + int((seed/storeLimitSeeds+nth)%3),
+			inFlight: map[ports.StoreID]int{},
+		}
+		opts = append(opts, app.WithStoreLimit(checker.limit), app.WithVisitor(checker))
+	}
+	return opts, checker
+}
+
+// slotChecker checks the store limit of one client:
+//
+//   - the requests in flight to a store never exceed the limit;
+//   - the requests that are exempt do not wait;
+//   - no request starves: none is overtaken by a later one of the same or a lower priority, and none waits while its
+//     store has room.
+type slotChecker struct {
+	sm.Visitor
+	observer *observer
+	limit    int
+	inFlight map[ports.StoreID]int
+	// waits are the claims that their machines have no answer to, oldest first.
+	waits []slotWait
+}
+
+// slotWait is a claim for a slot.
+type slotWait struct {
+	env      *sm.Env
+	tok      ports.Tok
+	store    ports.StoreID
+	priority ports.Priority
+	// dueAt is when the claim should have been granted, and why is the reason. why is empty if it is not due yet.
+	dueAt ports.Instant
+	why   string
+}
+
+var _ sm.Inspector = (*slotChecker)(nil)
+
+// exempt reports whether a request bypasses the store limit.
+func exempt(hdr *ports.Header, verb ports.Verb) bool {
+	return hdr.Region.ID == 0 || verb.Upkeep() || verb == ports.VerbCommit || verb == ports.VerbPessimisticLock
+}
+
+func (c *slotChecker) report(format string, args ...any) {
+	if o := c.observer; len(o.violations) < 32 {
+		o.violations = append(o.violations,
+			fmt.Sprintf("at %v: ", time.Duration(o.world.Now()))+fmt.Sprintf(format, args...))
+	}
+}
+
+// count adds n to the requests in flight to an attempt's store. It does nothing for a nil checker.
+func (c *slotChecker) count(a *sim.Attempt, n int) {
+	if c == nil || exempt(a.Header, a.Request.Verb()) {
+		return
+	}
+	if c.inFlight[a.To.Store] += n; c.inFlight[a.To.Store] > c.limit {
+		c.report("%s has more than %d requests in flight to store %d", a.Client.Name(), c.limit, a.To.Store)
+	}
+	for i := range c.waits {
+		if w := &c.waits[i]; w.store == a.To.Store && w.why == hasRoom && c.inFlight[w.store] >= c.limit {
+			w.why = ""
+		}
+	}
+}
+
+// Inspect implements [sm.Inspector].
+func (c *slotChecker) Inspect(m sm.Machine, env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	c.checkOverdue()
+	answered := func(w slotWait) bool { return ev.Kind == ports.EventTell && w.env == env && w.tok == ev.Tok }
+	if i := slices.IndexFunc(c.waits, answered); i >= 0 {
+		if ev.Cause.Kind == ports.CauseNone {
+			c.onGranted(i, out)
+		}
+		c.waits = slices.Delete(c.waits, i, i+1)
+	}
+	withdrawn := m.Done()
+	for i := range out.List {
+		e := &out.List[i]
+		withdrawn = withdrawn || e.Kind == sm.EffectAnswer // the claims rest until the machine is stepped again
+		if e.Kind != sm.EffectAsk {
+			continue
+		}
+		if claim, ok := e.Ask.Value.(*limit.SlotClaim); ok {
+			c.waits = append(c.waits, slotWait{env: env, tok: e.Tok, store: e.Ask.Store, priority: claim.Priority})
+		}
+	}
+	if withdrawn {
+		c.waits = slices.DeleteFunc(c.waits, func(w slotWait) bool { return w.env == env })
+	}
+}
+
+// onGranted checks the step in which claim i is granted.
+func (c *slotChecker) onGranted(i int, out *sm.Effects) {
+	granted := c.waits[i]
+	for j := range c.waits[:i] {
+		w := &c.waits[j]
+		ahead := w.priority == granted.priority || w.priority == ports.PriorityHigh || granted.priority == ports.PriorityLow
+		if w.store == granted.store && ahead && w.why != overtaken {
+			w.dueAt, w.why = c.observer.world.Now(), overtaken
+		}
+	}
+	for j := range out.List {
+		e := &out.List[j]
+		if e.Kind == sm.EffectSend && e.Tok.Addr == granted.tok.Addr && exempt(e.Header, e.Request.Verb()) {
+			c.report("%s has waited at the store limit", e.Request.Verb().Command().Name)
+		}
+	}
+}
+
+// The reasons why a claim is due.
+const (
+	overtaken = "a later request was sent"
+	hasRoom   = "the store has room"
+)
+
+// checkOverdue reports the claims that were due at an earlier instant. Within one instant, operations are stepped in
+// any order.
+func (c *slotChecker) checkOverdue() {
+	now := c.observer.world.Now()
+	for i := range c.waits {
+		w := &c.waits[i]
+		switch {
+		case w.why == "" && c.inFlight[w.store] < c.limit:
+			w.dueAt, w.why = now, hasRoom
+		case w.why != "" && now.Sub(w.dueAt) > time.Millisecond:
+			c.report("a request still waits for store %d, although %s", w.store, w.why)
+			w.dueAt = now
+		}
+	}
+}
