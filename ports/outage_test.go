@@ -91,6 +91,7 @@ func TestEveryReplyWithAnErrorTextIsTested(t *testing.T) {
 	for _, reply := range replies {
 		switch reply.Verb() {
 		case ports.VerbRawCoprocessor, ports.VerbSplitRegion: // the plug-in's own text; no text
+		case ports.VerbOpaqueRead, ports.VerbOpaqueWrite: // the client does not read the message
 		default:
 			require.True(t, tested[reflect.TypeOf(reply)] || reply.Verb().StoreLevel(), "%T", reply)
 		}

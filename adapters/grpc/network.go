@@ -65,6 +65,8 @@ type Network struct {
 
 	mu    sync.RWMutex
 	conns map[path]*conn
+	// plainConns has the connections without a BatchCommands stream.
+	plainConns map[path]*plainConn
 	// watcher receives store health notifications. Watch sets it.
 	watcher ports.Sink
 	closed  bool
@@ -107,6 +109,10 @@ func (n *Network) Submit(
 	now := n.clock.Now()
 	if deadline <= now {
 		sink.Post(failureEvent(ports.EventUnsent, tok, now, deadlinePassed))
+		return
+	}
+	if needsPlainConn(hdr, req.Verb()) {
+		n.newStream(to, hdr, req, true).More(deadline, tok, sink)
 		return
 	}
 	c := n.calls.Get().(*call)
@@ -169,6 +175,7 @@ func (n *Network) notify(fact *ports.Fact) {
 
 // Forget implements [ports.Network].
 func (n *Network) Forget(to ports.Endpoint) {
+	n.forgetPlainConns(to)
 	var forgotten []*conn
 	n.mu.Lock()
 	for p, c := range n.conns {

@@ -1,0 +1,210 @@
+package grpc
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/tikvx/tikvx/ports"
+)
+
+// plainConn is a connection to a store without a BatchCommands stream. It carries server streams, opaque requests, and
+// coprocessor requests to learners. TiFlash, whose peers are learners, does not support BatchCommands.
+//
+// There is no stream to ping, and a call may rightly be silent for hours. Only probes decide whether the store hangs.
+type plainConn struct {
+	network *Network
+	path    path
+	client  *grpc.ClientConn
+	// ctx is the parent of all calls. It ends with the connection.
+	ctx    context.Context
+	cancel context.CancelFunc
+
+	mu sync.Mutex
+	// calls counts the calls that have not ended, and receiving counts those that wait for a reply.
+	calls, receiving int
+	lastUsed         ports.Instant
+	// probeAt is when the store is probed unless it responds first. It is 0 if no response is due. quiet counts the
+	// successful probes since the last response.
+	probeAt ports.Instant
+	quiet   int
+	// retired means that the connection takes no new calls, and ends with its last one.
+	retired bool
+	// cause is the reason why the connection has ended.
+	cause ports.Cause
+}
+
+const (
+	// streamWindow is the flow control window of a call on a plain connection. It limits how far a store gets ahead of
+	// the receiver of a stream. gRPC extends it for a longer message.
+	streamWindow = 1 << 20
+	// maxProbeDoublings limits how often the interval between the probes of a silent store doubles.
+	maxProbeDoublings = 2
+)
+
+// needsPlainConn reports whether a unary request must avoid the connection with the BatchCommands stream.
+func needsPlainConn(hdr *ports.Header, verb ports.Verb) bool {
+	return verb.Opaque() || verb == ports.VerbCoprocessor && hdr.Peer.Role == ports.RoleLearner
+}
+
+// usePlainConn returns the plain connection for a path, and counts a call on it until release. It returns nil and the
+// reason if there can be no connection.
+func (n *Network) usePlainConn(p path) (*plainConn, ports.Cause) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.closed {
+		return nil, networkClosed
+	}
+	if c := n.plainConns[p]; c != nil && c.use() {
+		return c, ports.Cause{}
+	}
+	client, err := grpc.NewClient("passthrough:///"+p.address(), append(slices.Clip(n.options),
+		grpc.WithTransportCredentials(n.security), grpc.WithInitialWindowSize(streamWindow))...)
+	if err != nil {
+		return nil, malformedAddress
+	}
+	c := &plainConn{network: n, path: p, client: client, calls: 1}
+	c.ctx, c.cancel = context.WithCancel(p.context(n.ctx))
+	if n.plainConns == nil {
+		n.plainConns = map[path]*plainConn{}
+	}
+	n.plainConns[p] = c
+	n.goroutines.Go(c.run)
+	return c, ports.Cause{}
+}
+
+// forgetPlainConns ends the plain connections to and through an endpoint.
+func (n *Network) forgetPlainConns(to ports.Endpoint) {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	for p, c := range n.plainConns {
+		if p.to == to || p.forwarded() && p.via == to {
+			c.end(storeMoved)
+		}
+	}
+}
+
+// run probes the store while it is silent, and closes the connection when it has ended or is idle.
+func (c *plainConn) run() {
+	n := c.network
+	ticker := time.NewTicker(ports.SilenceLimit / 4)
+	defer ticker.Stop()
+	for c.ctx.Err() == nil {
+		select {
+		case <-c.ctx.Done():
+		case <-ticker.C:
+			if due := c.check(n.clock.Now()); due != 0 {
+				c.onProbed(due, probeAnswered(n.probe(c.path, ports.SilenceLimit)))
+			}
+		}
+	}
+	n.mu.Lock()
+	if n.plainConns[c.path] == c {
+		delete(n.plainConns, c.path)
+	}
+	n.mu.Unlock()
+	_ = c.client.Close() // fails only if it is closed twice
+}
+
+// check ends an idle connection. It returns probeAt if a probe is due, and otherwise 0.
+func (c *plainConn) check(now ports.Instant) ports.Instant {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.calls == 0 && (c.retired || now >= c.lastUsed.Add(c.network.idleTimeout)):
+		c.retired = true
+		c.cancel()
+	case now >= c.probeAt:
+		return c.probeAt
+	}
+	return 0
+}
+
+// onProbed ends the connection if the store has responded neither to the probe that was due, nor to a call meanwhile.
+func (c *plainConn) onProbed(due ports.Instant, answered bool) {
+	c.mu.Lock()
+	silent := c.probeAt == due
+	if silent && answered {
+		c.scheduleProbe(min(c.quiet+1, maxProbeDoublings))
+	}
+	c.mu.Unlock()
+	if silent && !answered && c.ctx.Err() == nil {
+		c.end(storeHung)
+	}
+}
+
+// scheduleProbe sets the time of the next probe, after the store has shown that it is alive. c.mu must be held.
+func (c *plainConn) scheduleProbe(quiet int) {
+	c.probeAt, c.quiet = 0, quiet
+	if c.receiving > 0 {
+		c.probeAt = c.network.clock.Now().Add(ports.SilenceLimit << quiet)
+	}
+}
+
+// use counts a new call, and returns false if the connection takes none.
+func (c *plainConn) use() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.retired {
+		c.calls++
+	}
+	return !c.retired
+}
+
+// release ends the count of a call.
+func (c *plainConn) release() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.calls--
+	c.lastUsed = c.network.clock.Now()
+}
+
+// beginReceive records that a call waits for a reply.
+func (c *plainConn) beginReceive() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.receiving++
+	if at := c.network.clock.Now().Add(ports.SilenceLimit); c.probeAt == 0 || at < c.probeAt {
+		c.probeAt = at
+	}
+}
+
+// endReceive records the end of the wait. A wait without a response leaves the probe due, so that callers with short
+// deadlines do not hide a hung store.
+func (c *plainConn) endReceive(responded bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.receiving--; responded {
+		c.scheduleProbe(0)
+	}
+}
+
+// retire makes the next call dial again. gRPC would reject calls until the end of its own reconnect backoff.
+func (c *plainConn) retire() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.retired = true
+}
+
+// end fails all calls with a cause.
+func (c *plainConn) end(cause ports.Cause) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ctx.Err() == nil {
+		c.retired, c.cause = true, cause
+		c.cancel()
+	}
+}
+
+// endCause returns why the connection has ended, or the zero cause if it has not.
+func (c *plainConn) endCause() ports.Cause {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.cause.Kind == ports.CauseNone && c.ctx.Err() != nil {
+		return networkClosed
+	}
+	return c.cause
+}
