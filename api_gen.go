@@ -2213,8 +2213,6 @@ func SaveFlashback(save func(FlashbackJob) error) RangeOption { return app.SaveF
 //		Leader PeerID
 //		// Down lists peers that PD reports as down.
 //		Down []PeerID
-//		// Pending lists peers that PD reports as lagging behind the leader's log.
-//		Pending []PeerID
 //	}
 //
 // Methods:
@@ -2303,6 +2301,9 @@ func ScatterGroup(name string) SplitOption { return app.ScatterGroup(name) }
 //		Store   StoreID
 //		Role    PeerRole
 //		Witness bool
+//		// Pending is true if PD reports that the peer's log lags behind the leader's. It is not
+//		// sent to stores.
+//		Pending bool
 //	}
 type Peer = ports.Peer
 

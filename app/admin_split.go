@@ -147,7 +147,7 @@ func (a *Admin) takeReported(regions []Region, page []ports.Region) (n int) {
 
 // cloneRegion copies the peers of a decoded region, since PD's response is shared.
 func cloneRegion(r Region) Region {
-	r.Peers, r.Down, r.Pending = slices.Clone(r.Peers), slices.Clone(r.Down), slices.Clone(r.Pending)
+	r.Peers, r.Down = slices.Clone(r.Peers), slices.Clone(r.Down)
 	return r
 }
 

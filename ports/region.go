@@ -34,6 +34,8 @@ type Peer struct {
 	Store   StoreID
 	Role    PeerRole
 	Witness bool
+	// Pending is true if PD reports that the peer's log lags behind the leader's. It is not sent to stores.
+	Pending bool
 }
 
 // Region describes a region. Range is in PD's key space: it has the bounds as PD and TiKV store them, which are
@@ -46,8 +48,6 @@ type Region struct {
 	Leader PeerID
 	// Down lists peers that PD reports as down.
 	Down []PeerID
-	// Pending lists peers that PD reports as lagging behind the leader's log.
-	Pending []PeerID
 }
 
 // Buckets divide a region into parts for parallel scans (TiKV: metapb.Buckets). Leaders compute buckets periodically

@@ -154,8 +154,9 @@ func convertRegion(r *pdpb.Region) ports.Region {
 	for _, p := range r.GetDownPeers() {
 		region.Down = append(region.Down, ports.PeerID(p.GetPeer().GetId()))
 	}
-	for _, p := range r.GetPendingPeers() {
-		region.Pending = append(region.Pending, ports.PeerID(p.GetId()))
+	for i := range region.Peers {
+		p := &region.Peers[i]
+		p.Pending = slices.ContainsFunc(r.GetPendingPeers(), func(m *metapb.Peer) bool { return m.GetId() == uint64(p.ID) })
 	}
 	return region
 }

@@ -50,7 +50,7 @@ func TestDivideBalancesAroundRegionsWithoutChoice(t *testing.T) {
 func TestDividePrefersPeersThatAreUpToDateToLabels(t *testing.T) {
 	near := []ports.Label{{Key: "zone", Value: "a"}}
 	pending, down, only := on(1, 2), on(1, 2), on(2)
-	pending.Pending, down.Down, only.Pending = []ports.PeerID{2}, []ports.PeerID{2}, []ports.PeerID{2}
+	pending.Peers[2].Pending, down.Down, only.Peers[1].Pending = true, []ports.PeerID{2}, true
 	regions := []*ports.Region{on(1, 2), on(1, 2), on(1, 2), pending, down, only}
 	require.Equal(t, []int{1, 1, 1, 0, 0, 1}, Divide(regions, []ports.Store{{ID: 1}, {ID: 2, Labels: near}}, near))
 }

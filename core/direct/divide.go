@@ -57,7 +57,7 @@ func bestStores(r *ports.Region, stores []ports.Store, index map[ports.StoreID]i
 			continue
 		}
 		rank := 0
-		if slices.Contains(r.Pending, p.ID) || slices.Contains(r.Down, p.ID) {
+		if p.Pending || slices.Contains(r.Down, p.ID) {
 			rank += behind
 		}
 		if slices.ContainsFunc(labels, func(l ports.Label) bool { return !slices.Contains(stores[i].Labels, l) }) {

@@ -111,7 +111,7 @@ func (m *Locate) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 			m.lookUp(env, first.Start, out)
 			return
 		}
-		if m.spec.Review && len(r.Down)+len(r.Pending) > 0 {
+		if m.spec.Review {
 			route.ReviewPeers(r, now, out)
 		}
 		m.cut(env.Codec, r)
@@ -154,7 +154,7 @@ func (m *Locate) cut(codec key.Codec, r *sm.Region) {
 func UserRegion(codec key.Codec, r *ports.Region) ports.Region {
 	c := *r
 	c.Range = ports.KeyRange{Start: codec.UserBound(nil, r.Range.Start), End: codec.UserBound(nil, r.Range.End)}
-	c.Peers, c.Down, c.Pending = slices.Clone(r.Peers), slices.Clone(r.Down), slices.Clone(r.Pending)
+	c.Peers, c.Down = slices.Clone(r.Peers), slices.Clone(r.Down)
 	return c
 }
 

@@ -51,26 +51,34 @@ func (t *StoreTable) forget(env *sm.Env, now ports.Instant, ask *ports.Ask, out 
 	out.Tell(ask.Waiter, ports.Cause{})
 }
 
-// ReviewPeers makes the region cache reload a region from time to time while the caller keeps reporting it. A caller
-// reports a region whose suitable peers are missing, down or pending, since that can change without a new version.
+// ReviewPeers makes the region cache reload a region with down or pending peers from time to time, as long as callers
+// report it. Those peers can recover without a new version of the region.
 func ReviewPeers(r *sm.Region, now ports.Instant, out *sm.Effects) {
-	if now >= doubtOf(r).Review {
+	behind := len(r.Down) > 0 || slices.ContainsFunc(r.Peers, func(p ports.Peer) bool { return p.Pending })
+	if behind && now >= doubtOf(r).Review {
 		reportFact(ports.Fact{
 			Kind: ports.FactValue, Region: r.RegionVersion, Key: r.Range.Start, Value: &replicaMissed{},
 		}, out)
 	}
 }
 
-// updatePendingPeers replaces an entry's pending peers with those that PD reports. Such a change does not affect the
+// updatePendingPeers marks those peers of an entry as pending that PD reports so. Such a change does not affect the
 // epoch.
 func (t *RegionTable) updatePendingPeers(reported *ports.Region) {
 	at, old := t.entry(&ports.Fact{Region: reported.RegionVersion, Key: reported.Range.Start})
+	changed := func(p ports.Peer) bool {
+		now, _ := reported.Peer(p.ID)
+		return now.Pending != p.Pending
+	}
 	// PD knows the pending peers only from a region heartbeat, which also names the leader.
-	if old == nil || reported.Leader == 0 || slices.Equal(old.Pending, reported.Pending) {
+	if old == nil || reported.Leader == 0 || !slices.ContainsFunc(old.Peers, changed) {
 		return
 	}
 	r := *old
-	r.Pending = reported.Pending
+	r.Peers = slices.Clone(old.Peers)
+	for i, p := range old.Peers {
+		r.Peers[i].Pending = p.Pending != changed(p)
+	}
 	t.index.replace(at, &r)
 	t.changed = true
 }

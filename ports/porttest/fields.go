@@ -2,6 +2,7 @@ package porttest
 
 import (
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -89,6 +90,8 @@ type filler struct {
 
 func (f *filler) fill(v reflect.Value, name string) {
 	switch {
+	case strings.HasSuffix(name, "Peer.Pending"):
+		return // only PD reports it
 	case name == "Header.Via":
 		return // Via selects the connection, and is not sent to the store
 	case name == "Header.IDs":

@@ -173,8 +173,7 @@ func expectRegions(t *testing.T, ev ports.Event, want ...ports.Region) {
 
 func sameRegion(a, b ports.Region) bool {
 	return a.RegionVersion == b.RegionVersion && a.Leader == b.Leader && slices.Equal(a.Peers, b.Peers) &&
-		slices.Equal(a.Down, b.Down) && slices.Equal(a.Pending, b.Pending) &&
-		bytes.Equal(a.Range.Start, b.Range.Start) && bytes.Equal(a.Range.End, b.Range.End)
+		slices.Equal(a.Down, b.Down) && bytes.Equal(a.Range.Start, b.Range.Start) && bytes.Equal(a.Range.End, b.Range.End)
 }
 
 func checkRegionByKey(t *testing.T, r *PlacementRig) {

@@ -1,19 +1,24 @@
 package region
 
-import "github.com/tikvx/tikvx/ports"
+import (
+	"slices"
+
+	"github.com/tikvx/tikvx/ports"
+)
 
 // A leader's heartbeat lists the peers whose log lags as pending (raftstore: store/peer.rs: collect_pending_peers). The
 // simulator lists only those on TiFlash, since clients use the list for no other peers.
 
-// pendingPeers returns the region's lagging peers on TiFlash.
-func (g *Groups) pendingPeers(r *Region) []ports.PeerID {
-	var pending []ports.PeerID
-	for i := range r.Late {
-		if id := r.Late[i].Peer; g.onTiFlash(r, id) {
-			pending = append(pending, id)
+// reportedPeers returns the region's peers, with those that lag on TiFlash marked as pending.
+func (g *Groups) reportedPeers(r *Region) []ports.Peer {
+	peers := r.Peers
+	for i, p := range r.Peers {
+		if r.Lateness(p.ID) != nil && g.onTiFlash(r, p.ID) {
+			peers = slices.Clone(peers)
+			peers[i].Pending = true
 		}
 	}
-	return pending
+	return peers
 }
 
 // reportLag reports a region to PD after a peer on TiFlash has fallen behind or caught up.

@@ -28,7 +28,7 @@ func (g *Groups) Reported() []ports.Region {
 		}
 		r.needsReport = false
 		list = append(list, r.Region)
-		list[len(list)-1].Pending = g.pendingPeers(r)
+		list[len(list)-1].Peers = g.reportedPeers(r)
 	}
 	clear(g.unreported[len(leaderless):])
 	g.unreported = leaderless
