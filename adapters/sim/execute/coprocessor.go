@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/tikvx/tikvx/adapters/sim/choose"
+	"github.com/tikvx/tikvx/adapters/sim/message"
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/adapters/sim/store"
 	"github.com/tikvx/tikvx/ports"
@@ -59,11 +60,7 @@ func planWork(data []byte) ports.Work {
 // checkBuckets sets a region error and returns true if a coprocessor request was cut by older buckets than the leader's
 // (src/coprocessor/endpoint.rs: handle_unary_request_impl).
 func (srv *Server) checkBuckets(hdr *ports.Header, req ports.Request, f *ports.RegionFault) bool {
-	q, ok := req.(*ports.CoprocessorRequest)
-	if !ok {
-		return false
-	}
-	b := srv.bucketsAt(hdr)
+	q, b := req.(*ports.CoprocessorRequest), srv.bucketsAt(hdr)
 	if b == nil || q.BucketVersion == 0 || b.Version <= q.BucketVersion {
 		return false
 	}
@@ -94,7 +91,8 @@ func (at execution) coprocess(q *ports.CoprocessorRequest, reply *ports.Coproces
 			return
 		}
 	}
-	scan := mvcc.PlanScan{Ranges: q.Ranges, Reverse: string(q.Data) == PlanDescending, Rows: q.PageRows, Bytes: q.PageBytes}
+	reverse := string(q.Data) == PlanDescending
+	scan := mvcc.PlanScan{Ranges: q.Ranges, Reverse: reverse, Rows: q.PageRows, Bytes: q.PageBytes}
 	switch page := at.data.ScanPlan(&scan, at.x, store.Snapshot(at.hdr, q.TS)); {
 	case page.Outside:
 		reply.Text = "Request range exceeds bound" // src/storage/txn/mod.rs: InvalidReqRange
@@ -108,8 +106,11 @@ func (at execution) coprocess(q *ports.CoprocessorRequest, reply *ports.Coproces
 
 // serveTasks runs the tasks of a coprocessor request. Each task is checked like a request of its own, with the header
 // and the options of the enclosing request (src/coprocessor/endpoint.rs: process_batch_tasks).
-func (srv *Server) serveTasks(h *pendingRequest, q *ports.CoprocessorRequest, reply *ports.CoprocessorReply) {
-	s := h.store
+func (srv *Server) serveTasks(h *pendingRequest, b *message.Reply) {
+	if h.rejectedWait > 0 { // the busy threshold rejects the request as a whole
+		return
+	}
+	s, q, reply := h.store, h.call.Request.(*ports.CoprocessorRequest), b.Rare.(*ports.CoprocessorReply)
 	for _, t := range q.Tasks {
 		hdr, own := h.call.Header, *q
 		hdr.Region, hdr.Peer = t.Region, t.Peer

@@ -70,8 +70,8 @@ func (srv *Server) serve(h *pendingRequest, b *message.Reply) (parked bool) {
 	if !h.duplicate {
 		s.Release(c)
 	}
-	if q, ok := c.Request.(*ports.CoprocessorRequest); ok && h.rejectedWait == 0 {
-		srv.serveTasks(h, q, b.Rare.(*ports.CoprocessorReply))
+	if c.Verb == ports.VerbCoprocessor {
+		srv.serveTasks(h, b)
 	}
 	switch {
 	case c.Verb == ports.VerbOpaqueStore: // its reply has no place for a region error
@@ -98,7 +98,8 @@ func (srv *Server) serve(h *pendingRequest, b *message.Reply) (parked bool) {
 	case len(s.Memory) > 0 && s.Memory.Meets(&c.Header, c.Request, b.Reply):
 		srv.finishExecution(s, c, b)
 		return false
-	case !srv.Regions.Admit(s, &c.Header, c.Request, f), srv.checkBuckets(&c.Header, c.Request, f):
+	case !srv.Regions.Admit(s, &c.Header, c.Request, f):
+	case c.Verb == ports.VerbCoprocessor && network.StreamOf(c) == nil && srv.checkBuckets(&c.Header, c.Request, f):
 	case proposes && srv.raiseMaxTSOrReject(s, c, f):
 	case proposes && entrySize(c) > srv.Config.RaftEntryMaxSize:
 		// TiKV checks the entry size when it proposes the write (store/peer.rs: propose_normal).
@@ -124,7 +125,7 @@ func (srv *Server) serve(h *pendingRequest, b *message.Reply) (parked bool) {
 		if c.Verb.Opaque() {
 			return srv.serveOpaque(s, c, b)
 		}
-		srv.perform(s, &c.Header, c.Request, b)
+		srv.performCall(h, b)
 		if srv.Waits.At(s).TakeMet() {
 			srv.Waits.Park(c, s, h.duplicate, b.Reply.(*ports.PessimisticLockReply).Errors[0].Lock.Key)
 			srv.Executed(c, s)
