@@ -92,6 +92,9 @@ func (c *Call) onRegionError(env *sm.Env, now ports.Instant, f *ports.RegionFaul
 		c.onAttemptLimit(env, now, f.Kind, ports.Cause{Text: f.Text}, out)
 		return
 	}
+	if c.runsPlan() && c.onPlanError(env, now, f, out) {
+		return
+	}
 	c.countFailure(now, f.Kind, ports.Cause{Text: f.Text})
 	c.mayBeApplied = c.mayBeApplied || f.MayBeApplied()
 	if c.spec.Verb.Command().Several {

@@ -82,7 +82,7 @@ func (c *Call) newestEntry(view *sm.Region) *sm.Region {
 	case view == nil:
 		return c.localEntry
 	case view.RegionVersion == c.localEntry.RegionVersion:
-		if len(view.Peers) < len(c.localEntry.Peers) {
+		if len(view.Peers) < len(c.localEntry.Peers) || BucketVersion(view) < BucketVersion(c.localEntry) {
 			return c.localEntry
 		}
 	case newer(c.localEntry.RegionVersion, view.RegionVersion):

@@ -103,6 +103,9 @@ func (c *Call) replicaTimeout(i int) time.Duration {
 	if c.spec.Verb.Long() {
 		limit *= 2
 	}
+	if c.runsPlan() {
+		limit *= planReplicaFactor
+	}
 	return limit + max(c.stateOf(i).estimatedWait, min(c.spec.Attributes.Replicas.BusyThreshold, maxEstimatedWait))
 }
 

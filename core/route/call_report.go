@@ -68,7 +68,7 @@ func (c *Call) reportSilent(i int, store ports.StoreID, out *sm.Effects) {
 // after a detour through another peer is not reported: the detour may have used up the attempt's time, and the report
 // would cause more detours.
 func (c *Call) reportStalled(out *sm.Effects) {
-	if !c.hasFallbackPeer() && c.target == c.leader && !c.stateOf(c.target).confirmed {
+	if !c.hasFallbackPeer() && c.target == c.leader && !c.stateOf(c.target).confirmed && !c.runsPlan() {
 		reportFact(ports.Fact{
 			Kind: ports.FactValue, Region: c.region.RegionVersion, Store: c.endpoint.Store, Value: &leaderStalled{},
 		}, out)
@@ -134,9 +134,9 @@ func (c *Call) processPaused(now ports.Instant) bool {
 }
 
 // isOverdue reports whether the attempt has outlasted its store's estimated wait, if any, while the client process was
-// running.
+// running. A plan is never overdue, because its duration is unknown.
 func (c *Call) isOverdue(now ports.Instant) bool {
-	return now.Sub(c.sentAt) >= c.stateOf(c.target).estimatedWait && !c.processPaused(now)
+	return now.Sub(c.sentAt) >= c.stateOf(c.target).estimatedWait && !c.processPaused(now) && !c.runsPlan()
 }
 
 // refreshInterval is how often reads that select replicas by label or role make the caches query PD: for all stores,

@@ -81,6 +81,13 @@ func (c *Call) spendOnReply(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	c.spend(env, limit.Spent{Used: used, Store: c.endpoint.Store}, out)
 }
 
+// Charge reports the cost of a further reply of the call's stream to the resource group.
+func (c *Call) Charge(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	if c.spec.Attributes.ResourceGroup != "" {
+		c.spendOnReply(env, ev, out)
+	}
+}
+
 // expense returns the execution details that the network has recorded for a reply, if any.
 func expense(l ports.Lease) ports.Expense {
 	if m, ok := l.(ports.Metered); ok {

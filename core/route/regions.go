@@ -30,6 +30,8 @@ type RegionTable struct {
 	view    *regionView `fp:"-"`
 	changed bool        `fp:"-"`
 	loads   []load
+	// bucketLoads are the queries for buckets in flight.
+	bucketLoads []bucketLoad
 	// lookups are the pending lookups. Each is either covered by a load or queued.
 	lookups regionLookups
 	// Each entry has a slot, which is the index of its access bit. slots is the number of slots allocated so far, and free
@@ -61,8 +63,10 @@ func (t *RegionTable) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		t.onLearn(env, ev, out)
 	case ports.EventPlaced:
 		t.onPlaced(env, ev, out)
+		t.onBucketsLoaded(env, ev, out)
 	case ports.EventRefused:
 		t.onRefused(env, ev, out)
+		t.onBucketsLoaded(env, ev, out)
 	case ports.EventTimer:
 		t.onTimer(env, ev, out)
 	case ports.EventSweep:
@@ -99,15 +103,18 @@ func (t *RegionTable) Learns(_ *sm.Env, _ ports.Instant, fact *ports.Fact) bool 
 	case ports.FactStoreFailed, ports.FactStoreMismatch, ports.FactStoreBusy,
 		ports.FactTxn, ports.FactTimestamp, ports.FactStoreScore, ports.FactLocksLeft:
 	case ports.FactValue:
-		_, ok := fact.Value.(*replicaMissed)
-		return ok
+		switch fact.Value.(type) {
+		case *replicaMissed, *bucketsChanged:
+			return true
+		}
 	}
 	return false
 }
 
 // Answers implements [sm.Table].
 func (t *RegionTable) Answers(ask *ports.Ask) bool {
-	return ask.Kind == ports.AskRegion || ask.Kind == ports.AskRegionByEnd || asks[ForgetRegions](ask)
+	return ask.Kind == ports.AskRegion || ask.Kind == ports.AskRegionByEnd || asks[ForgetRegions](ask) ||
+		asks[BucketLookup](ask)
 }
 
 // Publish implements [sm.Table].
@@ -129,6 +136,10 @@ func (t *RegionTable) onAsk(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 	if asks[ForgetRegions](ask) {
 		t.forget(ask, out)
+		return
+	}
+	if want, ok := ask.Value.(*BucketLookup); ok {
+		t.onBucketLookup(env, ev, want, out)
 		return
 	}
 	if t.canServe(ask, ev.Now) {
@@ -193,6 +204,10 @@ func (t *RegionTable) onLearn(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ports.FactStoreFailed, ports.FactStoreMismatch, ports.FactStoreBusy,
 		ports.FactTxn, ports.FactTimestamp, ports.FactStoreScore, ports.FactLocksLeft:
 	case ports.FactValue:
+		if changed, ok := f.Value.(*bucketsChanged); ok {
+			t.onBucketsChanged(f, changed)
+			return
+		}
 		t.onReplicaMissed(env, ev.Now, f, out)
 	}
 }
@@ -296,7 +311,7 @@ func (t *RegionTable) CloneInto(dst *RegionTable) {
 	for i := range t.loads {
 		dst.loads = append(dst.loads, t.loads[i].clone())
 	}
-	dst.lookups = t.lookups.clone()
+	dst.lookups, dst.bucketLoads = t.lookups.clone(), cloneBucketLoads(t.bucketLoads)
 	dst.free = append(free, t.free...)
 	dst.accessBits = append(marks, t.accessBits...)
 }
@@ -310,6 +325,9 @@ func (t *RegionTable) Fingerprint(h *sm.Hash) {
 	h.Int(len(t.loads))
 	for i := range t.loads {
 		t.loads[i].fingerprint(h)
+	}
+	for i := range t.bucketLoads {
+		t.bucketLoads[i].fingerprint(h)
 	}
 	t.lookups.fingerprint(h)
 	h.Uint(uint64(t.slots))

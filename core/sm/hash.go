@@ -300,6 +300,15 @@ func (r *Region) Fingerprint(h *Hash) {
 	}
 	h.Instant(r.Expiry)
 	h.Uint(uint64(r.Slot))
+	h.Buckets(r.Buckets)
+}
+
+// Buckets writes a region's buckets, which may be nil.
+func (h *Hash) Buckets(b *ports.Buckets) {
+	if b != nil {
+		h.Uint(b.Version)
+		h.Keys(b.Keys)
+	}
 }
 
 // Fingerprint writes the entry, which may be nil.

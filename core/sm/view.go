@@ -12,6 +12,8 @@ type Region struct {
 	FailEpoch uint32
 	// Doubt records failed requests to the region. It is nil if there are none.
 	Doubt *Doubt
+	// Buckets are the region's buckets. They are nil until a caller has asked for them, and empty if PD had none.
+	Buckets *ports.Buckets
 	// Slot is the index of the entry's access bit, which the eviction sweep reads.
 	Slot uint32
 	// Expiry is the time after which the entry must be reloaded.
