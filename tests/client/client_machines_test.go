@@ -19,6 +19,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/query"
 	"github.com/tikvx/tikvx/core/fanout"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
@@ -63,9 +64,8 @@ func TestAllStateMachinesKeepTheContractUnderFaults(t *testing.T) {
 
 // awaitsItsCaller reports whether a state machine is in one of the few states that only its caller can advance.
 func awaitsItsCaller(m sm.Machine) bool {
-	return slices.ContainsFunc([]string{"gc.Barrier resting", "txn.Load resting"}, func(state string) bool {
-		return strings.HasPrefix(m.String(), state)
-	})
+	idle := []string{"gc.Barrier resting", "txn.Load resting", "copr.Query yielding"}
+	return slices.ContainsFunc(idle, func(state string) bool { return strings.HasPrefix(m.String(), state) })
 }
 
 // machinesInSource returns the sorted names of all state machines that report their steps in app and core.
@@ -169,7 +169,9 @@ var transactionalCalls = []randomCall{
 			return err
 		}
 		_, err = s.Get(ctx, keys[0])
-		return errors.Join(err, loopError(s.Scan(ctx, tikvx.PageSize(2))), db.Ping(ctx))
+		plan := query.Plan{Kind: query.PlanDAG, Data: b(sim.PlanAscending)}
+		parts := query.Coprocess(ctx, s, plan, []tikvx.KeyRange{contractRange}, query.Pages(1, 2), query.ByBucket())
+		return errors.Join(err, loopError(s.Scan(ctx, tikvx.PageSize(2))), loopError(parts), db.Ping(ctx))
 	},
 	func(ctx context.Context, db *tikvx.Client, keys [][]byte) error {
 		_, split := db.Admin().SplitRegions(ctx, keys)

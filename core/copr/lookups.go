@@ -1,0 +1,103 @@
+package copr
+
+import (
+	"bytes"
+
+	"github.com/tikvx/tikvx/core/route"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// lookups fills the region cache ahead of the calls, which would load one region at a time and no buckets.
+type lookups struct {
+	// bucketGen is the generation of the lookup of buckets in flight, or 0.
+	bucketGen uint32
+	// answered means that a lookup of buckets has ended, and the next task starts with whatever the cache has. failed means
+	// that PD did not respond, and the query continues without further lookups of buckets.
+	answered, failed bool
+	// preloaded is the bound in PD's key space up to which a descending query has found its regions in the cache. It is
+	// nil until the query has missed a region.
+	preloaded []byte `fp:"shared"`
+}
+
+func (l *lookups) onEvent(ev *ports.Event) {
+	if ev.Kind == ports.EventTell && l.bucketGen != 0 && ev.Tok.Gen == l.bucketGen {
+		l.bucketGen, l.answered, l.failed = 0, true, ev.Cause.Kind != ports.CauseNone
+	}
+}
+
+// cachedRegion returns the cached region in which the scan of a span begins, or nil.
+func (m *Query) cachedRegion(env *sm.Env, now ports.Instant, s *span) *sm.Region {
+	if !m.spec.Descending {
+		return env.Locate(s.firstKey(), now)
+	}
+	env.Scratch = env.Codec.RegionBound(env.Scratch[:0], s.end)
+	return env.Regions.FindByEnd(env.Scratch, now)
+}
+
+// lookUp loads the regions of a span that is about to be routed, if the first is not cached. It returns false if the
+// task must wait for its buckets.
+func (m *Query) lookUp(env *sm.Env, now ports.Instant, s *span, out *sm.Effects) bool {
+	l := &m.lookups
+	if l.bucketGen != 0 {
+		return false
+	}
+	region, answered := m.cachedRegion(env, now, s), l.answered
+	l.answered = false
+	needsBuckets := m.spec.ByBucket && !l.failed && !answered && (region == nil || region.Buckets == nil)
+	if region != nil && !needsBuckets {
+		return true
+	}
+	start, end := env.Codec.RegionKey(nil, s.firstKey()), env.Codec.RegionBound([]byte{}, s.end)
+	ask := &ports.Ask{Kind: ports.AskRegion, Key: start, Until: end}
+	switch {
+	case needsBuckets && m.spec.Descending:
+		ask = &ports.Ask{Kind: ports.AskValue, Value: &route.BucketLookup{Key: end, ByEnd: true}}
+	case needsBuckets:
+		ask = &ports.Ask{Kind: ports.AskValue, Value: &route.BucketLookup{Key: start, Until: end}}
+	case m.spec.Descending:
+		if ask.Key = l.nextUncached(env, now, start, end); ask.Key == nil {
+			return true
+		}
+	}
+	env.Enter(hopLookups)
+	ask.Waiter.Tok, ask.Deadline = env.Token(), min(m.deadlineFrom(now), now.Add(env.Knobs.PDTimeout))
+	env.Leave()
+	out.Ask(ask.Waiter.Tok, ask)
+	if needsBuckets {
+		l.bucketGen = ask.Waiter.Tok.Gen
+	}
+	return !needsBuckets // the task's call waits for its own region
+}
+
+// maxWalk limits the cached regions that one call of nextUncached visits.
+const maxWalk = 1024
+
+// nextUncached returns the first bound in [start, end) whose region is not cached, or nil. PD lists regions only in
+// ascending order, so a descending query loads a page of them from the start whenever it misses a region at the end. The
+// first miss loads nothing more, because the query may have a single region.
+func (l *lookups) nextUncached(env *sm.Env, now ports.Instant, start, end []byte) []byte {
+	if l.preloaded == nil {
+		l.preloaded = start
+		return nil
+	}
+	for range maxWalk {
+		if len(l.preloaded) == 0 || len(end) > 0 && bytes.Compare(l.preloaded, end) >= 0 {
+			return nil
+		}
+		region := env.Regions.Find(l.preloaded, now)
+		if region == nil {
+			return l.preloaded
+		}
+		l.preloaded = append([]byte{}, region.Range.End...)
+	}
+	return nil
+}
+
+func (l *lookups) fingerprint(h *sm.Hash) {
+	h.Gen(l.bucketGen)
+	h.Bool(l.answered)
+	h.Bool(l.failed)
+	h.Bool(l.preloaded != nil)
+	h.Bytes(l.preloaded)
+}

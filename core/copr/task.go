@@ -1,0 +1,169 @@
+package copr
+
+import (
+	"bytes"
+	"slices"
+	"sort"
+
+	"github.com/tikvx/tikvx/core/route"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// task is a span for which no part exists yet.
+type task struct {
+	span span
+	// rows is the row limit of the next page, or 0.
+	rows uint64
+	// restarted means that the task has timed out once; see [Query.restarts].
+	restarted bool
+	// alone means that the task has failed as a batched task, and needs a call of its own.
+	alone bool
+	// store is the store of the task's leader, or 0 if no batch has looked for it.
+	store ports.StoreID
+	// lock is the lock that must be resolved before the task is sent again, or nil.
+	lock *ports.Lock `fp:"shared"`
+}
+
+// position returns the bound at which the scan of a span begins.
+func (m *Query) position(s *span) []byte {
+	if m.spec.Descending {
+		return s.end
+	}
+	return s.start
+}
+
+// precedes reports whether a scan reaches the position a before the position b.
+func precedes(a, b []byte, descending bool) bool {
+	if descending {
+		return len(b) > 0 && (len(a) == 0 || bytes.Compare(a, b) > 0)
+	}
+	return bytes.Compare(a, b) < 0
+}
+
+// isFirst reports whether no unfinished task begins before a position.
+func (m *Query) isFirst(position []byte) bool {
+	before := func(t *task) bool { return precedes(m.position(&t.span), position, m.spec.Descending) }
+	if len(m.pending) > 0 && before(&m.pending[0]) {
+		return false
+	}
+	for i := m.busy.Next(0); i >= 0; i = m.busy.Next(i + 1) {
+		if before(&m.workers[i].task) {
+			return false
+		}
+	}
+	return true
+}
+
+// maySend reports whether the memory limit allows a request for a task. Above the limit, only the task that the caller
+// waits for is sent.
+func (m *Query) maySend(t *task) bool {
+	return m.unread.bytes < m.spec.Unread || !m.hasNextPart() && m.isFirst(m.position(&t.span))
+}
+
+// queue adds a task to the pending tasks, unless it is empty.
+func (m *Query) queue(t task) {
+	if t.span.empty() {
+		return
+	}
+	position := m.position(&t.span)
+	at := sort.Search(len(m.pending), func(i int) bool {
+		return precedes(position, m.position(&m.pending[i].span), m.spec.Descending)
+	})
+	m.pending = slices.Insert(m.pending, at, t)
+}
+
+// startTask gives the first pending task to a free worker, and reports whether it did.
+func (m *Query) startTask(env *sm.Env, now ports.Instant, out *sm.Effects) bool {
+	i := m.busy.Free(env.Knobs)
+	if len(m.pending) == 0 || i < 0 || i >= m.spec.Tasks || !m.maySend(&m.pending[0]) ||
+		!m.lookUp(env, now, &m.pending[0].span, out) {
+		return false
+	}
+	if i == len(m.workers) {
+		m.workers = append(m.workers, new(worker))
+	}
+	w := m.workers[i]
+	w.task, w.advanced = m.pending[0], false
+	m.pending = slices.Delete(m.pending, 0, 1)
+	m.busy.Add(i)
+	switch {
+	case w.task.lock != nil:
+		w.call.Forget()
+		m.locked.Add(i)
+	case m.spec.Descending:
+		m.startCall(env, now, i, route.ByEnd, w.task.span.end, out)
+	default:
+		m.startCall(env, now, i, route.ByKey, w.task.span.firstKey(), out)
+	}
+	return true
+}
+
+// release frees a worker, and queues the rest of its task.
+func (m *Query) release(i int) {
+	w := m.workers[i]
+	m.busy.Remove(i)
+	m.queue(w.task)
+	w.task = task{}
+}
+
+// divide splits a span into the keys that one request to a region covers, and the others. The scan of the span must
+// begin in the region. With buckets, the first result is limited to one bucket. The first result is empty if a
+// descending scan finds no valid key in the region.
+func (m *Query) divide(env *sm.Env, s *span, region ports.KeyRange, buckets *ports.Buckets) (piece, rest span) {
+	var bounds [][]byte
+	if m.spec.ByBucket && buckets != nil {
+		bounds = buckets.Keys
+	}
+	if m.spec.Descending {
+		return divideDescending(env, s, region.Start, bounds)
+	}
+	end := region.End
+	if len(bounds) > 0 {
+		from := env.RegionKey(s.firstKey())
+		at := sort.Search(len(bounds), func(i int) bool {
+			return i > 0 && len(bounds[i]) == 0 || bytes.Compare(bounds[i], from) > 0
+		})
+		// The buckets may be those of a larger region.
+		if at < len(bounds) && len(bounds[at]) > 0 && (len(end) == 0 || bytes.Compare(bounds[at], end) < 0) {
+			end = bounds[at]
+		}
+	}
+	if k := env.Codec.UserBound(nil, end); len(k) > 0 {
+		return s.cut(k)
+	}
+	return *s, span{}
+}
+
+// divideDescending is divide for a descending scan. start and the bounds of the buckets are in PD's key space.
+func divideDescending(env *sm.Env, s *span, start []byte, bounds [][]byte) (piece, rest span) {
+	if len(bounds) > 0 {
+		env.Scratch = env.Codec.RegionBound(env.Scratch[:0], s.end)
+		from := env.Scratch
+		at := sort.Search(len(bounds), func(i int) bool {
+			return i > 0 && len(bounds[i]) == 0 || len(from) > 0 && bytes.Compare(bounds[i], from) >= 0
+		})
+		if at > 0 && bytes.Compare(bounds[at-1], start) > 0 {
+			if piece, rest = divideDescending(env, s, bounds[at-1], nil); !piece.empty() {
+				return piece, rest
+			}
+		}
+	}
+	k := env.Codec.UserBound(nil, start)
+	if len(k) == 0 && len(start) > 0 { // the bound is past the keyspace
+		return span{}, *s
+	}
+	rest, piece = s.cut(k)
+	return piece, rest
+}
+
+func (t *task) fingerprint(h *sm.Hash) {
+	t.span.fingerprint(h)
+	h.Uint(t.rows)
+	h.Bool(t.restarted)
+	h.Bool(t.alone)
+	h.Uint(uint64(t.store))
+	if h.Bool(t.lock != nil); t.lock != nil {
+		h.Lock(t.lock)
+	}
+}
