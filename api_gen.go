@@ -1420,7 +1420,7 @@ type Checksum = app.Checksum
 //		// bytes. Keys and values in it are replaced by "?".
 //		Detail string
 //
-//		// Err is the context's cause or an adapter's error, or nil.
+//		// Err is the context's cause, or the error of an adapter or an AdmitHook, or nil.
 //		Err error
 //	}
 //
@@ -1531,6 +1531,9 @@ const (
 	// ErrThrottled means that the resource group will not have enough request units before the
 	// call's deadline. The call fails at once, without sending its request.
 	ErrThrottled Code = app.ErrThrottled
+	// ErrRefused means that an AdmitHook refused a request, which was not sent. The error
+	// wraps the hook's error.
+	ErrRefused Code = app.ErrRefused
 )
 
 // Retryable reports whether it is useful and safe to retry the transaction (from its
@@ -1637,6 +1640,8 @@ func ParseTxnID(text string) (TxnID, error) { return app.ParseTxnID(text) }
 //		Age time.Duration
 //		// Store is the store to which a request was not sent yet because of WithStoreLimit, or 0.
 //		Store StoreID
+//		// Admission is true if a request was not sent yet because an AdmitHook had not returned.
+//		Admission bool
 //	}
 type Awaited = app.Awaited
 
@@ -2693,13 +2698,22 @@ func ReportCost(to *Cost) RequestOption { return app.ReportCost(to) }
 //		OtherZone int64
 //		// RequestUnits is the amount charged to the resource group, or 0 without a group.
 //		RequestUnits float64
+//		// Work is the sum of the execution details that the stores have reported.
+//		Work Work
+//		// Phases is the time spent in locking keys and in the phases of commits. Locking counts
+//		// pessimistic lock requests.
+//		Phases  Phases
+//		Locking Locking
+//		// Slowest is the request that took longest, with its store, region and execution details.
+//		// It is zero if there was no request.
+//		Slowest RequestEnd
 //	}
 //
 // Methods:
 //
 //	func (*Cost) Add(o Cost)
 //
-// [app.Cost.Add] adds o to c.
+// [app.Cost.Add] adds o to c, and keeps the slower of their slowest requests.
 type Cost = app.Cost
 
 // Pauses breaks down the time that calls waited, by cause.
@@ -2722,6 +2736,8 @@ type Cost = app.Cost
 //		Txns time.Duration
 //		// Tokens is the time spent waiting for the resource group's tokens.
 //		Tokens time.Duration
+//		// Admission is the time spent waiting for hooks that admit requests.
+//		Admission time.Duration
 //		// Other is the remaining time, such as waiting for the flushes of a pipelined transaction.
 //		Other time.Duration
 //	}
@@ -2740,17 +2756,18 @@ type Pauses = app.Pauses
 // WithHooks adds hooks, which follow individual calls with their contexts ([WithObserver]
 // gets client-wide events instead). Hooks are called in the given order, and in reverse
 // order at the end of a call or request. They are called concurrently, on callers'
-// goroutines and on the client's own. They must not block or call back into the client. A
-// panic in a hook is recovered and logged. By default there are no hooks. A value that
-// implements no hook, or only one of a hook's two methods, causes [ErrMisuse].
+// goroutines and on the client's own. Except for an [app.AdmitHook], they must not block
+// or call back into the client. A panic in a hook is recovered and logged. By default
+// there are no hooks. A value that implements no hook, or only one of a hook's two
+// methods, causes [ErrMisuse].
 //
 // Hooks receive the call's context, which may already be done.
 func WithHooks(list ...Hook) ClientOption { return app.WithHooks(list...) }
 
 // Hook follows individual calls with their contexts, as tracing needs (an observer, see
 // [WithObserver], gets client-wide events without a context). It must implement at least
-// one of [CallHook], [CommitHook], [RequestHook], [LockHook], [PauseHook] and
-// [BackgroundHook]. See [WithHooks].
+// one of [CallHook], [CommitHook], [RequestHook], [LockHook], [PauseHook],
+// [BackgroundHook] and [app.AdmitHook]. See [WithHooks] and [Hooks].
 //
 // [app.Hook] is declared as:
 //
@@ -2780,6 +2797,8 @@ type CallHook = app.CallHook
 //		Op string
 //		// Keys is the number of keys passed to the call.
 //		Keys int
+//		// Keyspace is the name of the client's keyspace, or "" if the client has none.
+//		Keyspace string
 //	}
 type CallStart = app.CallStart
 
@@ -2930,6 +2949,49 @@ type Expense = app.Expense
 //		Persist, Replicate, Apply time.Duration
 //	}
 type Work = app.Work
+
+// Phases breaks down the time of transactions into locking, prewrite, the wait for PD, and
+// the commit of the primary.
+//
+// [github.com/tikvx/tikvx/app/drive.Phases] is declared as:
+//
+//	type Phases struct {
+//		// Lock is the time to acquire pessimistic locks, without the wait for other transactions
+//		// of the same client.
+//		Lock time.Duration
+//		// Prewrite is the time to prewrite all keys. It includes the commit itself in one-phase
+//		// and async commit.
+//		Prewrite time.Duration
+//		// Timestamp is the time that commits waited for PD, mainly for the commit timestamp.
+//		Timestamp time.Duration
+//		// Commit is the time to commit the primary key in two-phase commit. No call waits for the
+//		// other keys.
+//		Commit time.Duration
+//	}
+type Phases = app.Phases
+
+// Locking counts pessimistic lock requests, with their keys, conflicts and lock waits.
+//
+// [github.com/tikvx/tikvx/app/drive.Locking] is declared as:
+//
+//	type Locking struct {
+//		// Requests counts the requests, including those that were repeated after a lock wait. Keys
+//		// counts the keys that they locked.
+//		Requests, Keys int
+//		// Conflicts counts the requests that found a version newer than their timestamp. In a
+//		// statement, such a request locks its key anyway.
+//		Conflicts int
+//		// Waited is the time that the requests waited in the stores for other transactions' locks.
+//		Waited time.Duration
+//	}
+type Locking = app.Locking
+
+// Hooks adds hooks for the calls of one transaction, snapshot, raw view or job, and for
+// the background work that these calls cause. They are called after the hooks of
+// [WithHooks], and follow the same rules. They do not see the calls of other transactions
+// or views, even if these use the same context. If a value is no valid hook, the calls
+// fail with [ErrMisuse].
+func Hooks(list ...Hook) RequestOption { return app.Hooks(list...) }
 
 // LockHook is notified when a call encounters another transaction's lock.
 //

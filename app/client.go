@@ -30,6 +30,8 @@ type Client struct {
 	oracle ports.Oracle
 	// hooks is nil if the client has no hooks.
 	hooks *hooks
+	// scoped is set once a call has had its own hooks or an invalid option; see [Client.scopedCall].
+	scoped atomic.Bool
 	// recorder is nil without [WithFlightRecorder].
 	recorder *recorder
 	closed   atomic.Bool
@@ -163,8 +165,8 @@ func (c *Client) checkNotFuture(ctx context.Context, op string, ts ports.Timesta
 	return nil
 }
 
-// checkCall checks the preconditions of every call: the context is not done, the client is open, its keyspace is
-// enabled, and it serves this kind of keys.
+// checkCall checks the preconditions of every call: the context is not done, the client is open, the options are
+// valid, the client's keyspace is enabled, and it serves this kind of keys.
 func (c *Client) checkCall(ctx context.Context, op string, kind keyKind) error {
 	switch {
 	case ctx == nil:
@@ -175,6 +177,9 @@ func (c *Client) checkCall(ctx context.Context, op string, kind keyKind) error {
 		e := newError(op, ErrCancelled, "", "")
 		e.setContextError(ctx)
 		return e
+	}
+	if k := c.scopedCall(ctx); k != nil && k.settings.invalid != "" {
+		return misuse(op, k.settings.invalid, k.settings.problem)
 	}
 	if kind != anyKeys && c.keyspace != nil {
 		if err := c.checkKeyspaceState(op); err != nil {

@@ -402,8 +402,8 @@ type readSettings struct {
 	replicas *ports.Replicas
 	// zone is the client's availability zone.
 	zone string
-	// cost lists the targets of ReportCost, or is nil.
-	cost *costTargets
+	// cost holds the options ReportCost and Hooks, or is nil.
+	cost *callSettings
 }
 
 // readDefaults returns the settings of a read without options.

@@ -74,6 +74,8 @@ const (
 	// ErrThrottled means that the resource group will not have enough request units before the call's deadline. The call
 	// fails at once, without sending its request.
 	ErrThrottled
+	// ErrRefused means that an [AdmitHook] refused a request, which was not sent. The error wraps the hook's error.
+	ErrRefused
 	numCodes
 )
 
@@ -101,6 +103,7 @@ var codeTexts = [numCodes]string{
 	ErrAssertion:     "assertion failed",
 	ErrBlocked:       "blocked",
 	ErrThrottled:     "throttled",
+	ErrRefused:       "refused by a hook",
 }
 
 // Error implements error.
@@ -118,7 +121,7 @@ func (c Code) transient() bool {
 		ErrThrottled:
 		return true
 	case ErrNotFound, ErrKeyExists, ErrTooLarge, ErrMisuse, ErrConcurrentUse, ErrFinished, ErrClosed, ErrCancelled,
-		ErrUnsupported, ErrRejected, ErrProtocol, ErrInternal, ErrAssertion, ErrBlocked, numCodes:
+		ErrUnsupported, ErrRejected, ErrProtocol, ErrInternal, ErrAssertion, ErrBlocked, ErrRefused, numCodes:
 	}
 	return false
 }
@@ -174,7 +177,7 @@ type Error struct {
 	// replaced by "?".
 	Detail string
 
-	// Err is the context's cause or an adapter's error, or nil.
+	// Err is the context's cause, or the error of an adapter or an [AdmitHook], or nil.
 	Err error
 
 	// primary is the primary key of the transaction StartTS, if its outcome is Unknown. keyspace names its keyspace.
@@ -304,6 +307,8 @@ type Awaited struct {
 	Age time.Duration
 	// Store is the store to which a request was not sent yet because of [WithStoreLimit], or 0.
 	Store ports.StoreID
+	// Admission is true if a request was not sent yet because an [AdmitHook] had not returned.
+	Admission bool
 }
 
 // text returns the suffix that describes the wait in an error message.
@@ -314,6 +319,9 @@ func (w *Awaited) text() string {
 		if w.Age > 0 {
 			s += ", " + w.Age.String() + " old"
 		}
+	}
+	if w.Admission {
+		s += "; waited for a hook to admit a request"
 	}
 	if w.PD != "" {
 		s += "; waited for " + w.PD + " from PD"

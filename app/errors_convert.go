@@ -54,6 +54,8 @@ func opError(ctx context.Context, op string, outcome Outcome, runErr error, f *s
 		if e.Cause == ports.CauseUnimplemented {
 			e.Code, e.Text = ErrUnsupported, "the server is too old for this"
 		}
+	case sm.FailRefused:
+		e.Err = refusalOf(f.Refusal)
 	case sm.FailThrottled:
 		e.Text = "the resource group gets too few request units before the deadline"
 	case sm.FailConflict, sm.FailKeyExists, sm.FailTxnAborted, sm.FailTxnTooOld,
@@ -82,6 +84,7 @@ var failureCodes = [...]Code{
 	sm.FailDeadlock:    ErrDeadlock,
 	sm.FailAssertion:   ErrAssertion,
 	sm.FailThrottled:   ErrThrottled,
+	sm.FailRefused:     ErrRefused,
 }
 
 // driverError converts an error from the driver: the client was closed, the context ended, or a state machine violated
@@ -273,6 +276,9 @@ func awaitedOf(f *sm.Failure) Awaited {
 		return Awaited{}
 	}
 	w := Awaited{PD: f.Wait.PD, Holder: f.Wait.Holder, Store: f.Wait.Store}
+	if w.PD == sm.WaitAdmission {
+		w.PD, w.Admission = "", true
+	}
 	if f.Wait.Seen > f.Wait.Holder {
 		w.Age = ts.Sub(f.Wait.Seen, f.Wait.Holder)
 	}

@@ -13,7 +13,7 @@ import (
 
 // Hook follows individual calls with their contexts, as tracing needs (an observer, see [WithObserver], gets
 // client-wide events without a context). It must implement at least one of [CallHook], [CommitHook], [RequestHook],
-// [LockHook], [PauseHook] and [BackgroundHook]. See [WithHooks].
+// [LockHook], [PauseHook], [BackgroundHook] and [AdmitHook]. See [WithHooks] and [Hooks].
 type Hook any
 
 // CallHook is notified of every call that sends requests. A call inside the function of [Client.Update] or
@@ -36,6 +36,8 @@ type CallStart struct {
 	Op string
 	// Keys is the number of keys passed to the call.
 	Keys int
+	// Keyspace is the name of the client's keyspace, or "" if the client has none.
+	Keyspace string
 }
 
 // CallEnd describes a call that is returning.
@@ -89,9 +91,9 @@ type (
 
 // WithHooks adds hooks, which follow individual calls with their contexts ([WithObserver] gets client-wide events
 // instead). Hooks are called in the given order, and in reverse order at the end of a call or request. They are called
-// concurrently, on callers' goroutines and on the client's own. They must not block or call back into the client. A
-// panic in a hook is recovered and logged. By default there are no hooks. A value that implements no hook, or only one
-// of a hook's two methods, causes [ErrMisuse].
+// concurrently, on callers' goroutines and on the client's own. Except for an [AdmitHook], they must not block or
+// call back into the client. A panic in a hook is recovered and logged. By default there are no hooks. A value that
+// implements no hook, or only one of a hook's two methods, causes [ErrMisuse].
 //
 // Hooks receive the call's context, which may already be done.
 func WithHooks(list ...Hook) ClientOption { return hooksOption(list) }
@@ -100,7 +102,7 @@ type hooksOption []Hook
 
 func (o hooksOption) applyClient(s *clientSettings) { s.hooks = append(s.hooks, o...) }
 
-// hooks holds a client's hooks by interface, and dispatches events to them.
+// hooks holds the hooks of a client or of a call by interface, and dispatches events to them.
 type hooks struct {
 	logger     *slog.Logger
 	calls      []hookEntry[CallHook]
@@ -109,6 +111,7 @@ type hooks struct {
 	locks      []hookEntry[ports.LockHook]
 	pauses     []hookEntry[ports.PauseHook]
 	background []hookEntry[ports.BackgroundHook]
+	admits     []hookEntry[AdmitHook]
 }
 
 // hookEntry is a hook with its panic counter.
@@ -135,11 +138,12 @@ func hooksOf(list []Hook, logger *slog.Logger) (h *hooks, problem string) {
 		known = addHook(&h.locks, v, p) || known
 		known = addHook(&h.pauses, v, p) || known
 		known = addHook(&h.background, v, p) || known
+		known = addHook(&h.admits, v, p) || known
 		if !known {
 			return nil, fmt.Sprintf("%T implements no hook", v)
 		}
 	}
-	if len(h.calls)+len(h.commits)+len(h.requests)+len(h.locks)+len(h.pauses)+len(h.background) == 0 {
+	if len(h.calls)+len(h.commits)+len(h.requests)+len(h.locks)+len(h.pauses)+len(h.background)+len(h.admits) == 0 {
 		return nil, ""
 	}
 	return h, ""
@@ -305,15 +309,15 @@ func (h *hooks) OnBroken(_ context.Context, err *drive.BrokenError) {
 
 // notifyCommit reports a commit's result to the commit hooks.
 func (c *Client) notifyCommit(ctx context.Context, e CommitEnd) {
-	if c.hooks != nil {
+	if h := c.hooksFor(ctx); h != nil {
 		e.Cost, e.Err = callOf(ctx).cost(), cloneError(e.Err)
-		notifyAll(c.hooks, c.hooks.commits, func(k CommitHook) { k.OnCommitEnd(ctx, e) })
+		notifyAll(h, h.commits, func(k CommitHook) { k.OnCommitEnd(ctx, e) })
 	}
 }
 
 // notifyWork reports finished background work to the hooks.
 func (c *Client) notifyWork(ctx context.Context, b ports.Background) {
-	if c.hooks != nil {
-		c.hooks.OnBackground(ctx, b)
+	if h := c.hooksFor(ctx); h != nil {
+		h.OnBackground(ctx, b)
 	}
 }

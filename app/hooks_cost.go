@@ -41,12 +41,34 @@ type Cost struct {
 	OtherZone int64
 	// RequestUnits is the amount charged to the resource group, or 0 without a group.
 	RequestUnits float64
+	// Work is the sum of the execution details that the stores have reported.
+	Work Work
+	// Phases is the time spent in locking keys and in the phases of commits. Locking counts pessimistic lock requests.
+	Phases  Phases
+	Locking Locking
+	// Slowest is the request that took longest, with its store, region and execution details. It is zero if there was no
+	// request.
+	Slowest RequestEnd
+}
+
+// Phases breaks down the time of transactions into locking, prewrite, the wait for PD, and the commit of the primary.
+type Phases = drive.Phases
+
+// Locking counts pessimistic lock requests, with their keys, conflicts and lock waits.
+type Locking = drive.Locking
+
+func (c *Cost) details() *drive.Details {
+	return &drive.Details{Work: c.Work, Phases: c.Phases, Locking: c.Locking, Slowest: c.Slowest}
+}
+
+func (c *Cost) setDetails(d *drive.Details) {
+	c.Work, c.Phases, c.Locking, c.Slowest = d.Work, d.Phases, d.Locking, d.Slowest
 }
 
 // Pauses breaks down the time that calls waited, by cause.
 type Pauses = drive.Pauses
 
-// Add adds o to c.
+// Add adds o to c, and keeps the slower of their slowest requests.
 func (c *Cost) Add(o Cost) {
 	c.Elapsed += o.Elapsed
 	c.Queued += o.Queued
@@ -63,11 +85,14 @@ func (c *Cost) Add(o Cost) {
 	c.Received += o.Received
 	c.OtherZone += o.OtherZone
 	c.RequestUnits += o.RequestUnits
+	sum := c.details()
+	sum.Add(o.details())
+	c.setDetails(sum)
 }
 
 // minus returns c without part, which must be included in c.
 func (c Cost) minus(part *Cost) Cost {
-	return Cost{
+	rest := Cost{
 		Elapsed: max(c.Elapsed-part.Elapsed, 0), Queued: c.Queued - part.Queued, Network: c.Network - part.Network,
 		Store: c.Store - part.Store, Paused: c.Paused - part.Paused, Requests: c.Requests - part.Requests,
 		Retries: c.Retries - part.Retries, Locks: c.Locks - part.Locks, Sent: c.Sent - part.Sent,
@@ -75,15 +100,20 @@ func (c Cost) minus(part *Cost) Cost {
 		RequestUnits: max(c.RequestUnits-part.RequestUnits, 0),
 		Pauses:       c.Pauses.Less(&part.Pauses), Resolved: c.Resolved - part.Resolved, Replicas: c.Replicas - part.Replicas,
 	}
+	details := c.details().Less(part.details())
+	rest.setDetails(&details)
+	return rest
 }
 
 // costOf converts the driver's measurements to a Cost.
 func costOf(s drive.Spending) Cost {
-	return Cost{
+	c := Cost{
 		Queued: s.Queued, Network: s.Network, Store: s.Served, Paused: s.Paused, Requests: s.Requests, Retries: s.Retries,
 		Locks: s.Locks, Sent: s.Sent, Received: s.Received, OtherZone: s.OtherZone,
 		RequestUnits: s.Units, Pauses: s.Pauses, Resolved: s.Resolved, Replicas: s.Replicas,
 	}
+	c.setDetails(&s.Details)
+	return c
 }
 
 // ReportCost adds the cost of each call of a transaction, view or job to *to when the call returns. This includes
@@ -93,45 +123,15 @@ func ReportCost(to *Cost) RequestOption { return reportCost{to} }
 
 type reportCost struct{ to *Cost }
 
-func (o reportCost) applyTxn(t *Txn)               { o.add(&t.snapshot.options.cost) }
-func (o reportCost) applySnapshot(s *readSettings) { o.add(&s.cost) }
-func (o reportCost) applyRaw(s *rawSettings)       { o.add(&s.cost) }
-func (o reportCost) applyRange(s *rangeSettings)   { o.add(&s.cost) }
+func (o reportCost) applyTxn(t *Txn)               { o.applyCall(&t.snapshot.options.cost) }
+func (o reportCost) applySnapshot(s *readSettings) { o.applyCall(&s.cost) }
+func (o reportCost) applyRaw(s *rawSettings)       { o.applyCall(&s.cost) }
+func (o reportCost) applyRange(s *rangeSettings)   { o.applyCall(&s.cost) }
 
-// costTargets lists the Costs that were passed to ReportCost. It is immutable, so settings can share it.
-type costTargets struct{ list []*Cost }
-
-// add replaces *to with a list that also contains the option's target.
-func (o reportCost) add(to **costTargets) {
-	var list []*Cost
-	if *to != nil {
-		list = (*to).list
+func (o reportCost) applyCall(to **callSettings) {
+	if o.to != nil && !slices.Contains((*to).costTargets(), o.to) {
+		callOption(func(s *callSettings) { s.costs = append(slices.Clip(s.costs), o.to) }).applyCall(to)
 	}
-	if o.to != nil && !slices.Contains(list, o.to) {
-		*to = &costTargets{append(slices.Clip(list), o.to)}
-	}
-}
-
-// txnCostTargets returns the ReportCost targets in a transaction's options and the client's defaults, or nil.
-func (c *Client) txnCostTargets(opts []TxnOption) (to *costTargets) {
-	for _, list := range [][]TxnOption{c.settings.txnDefaults, opts} {
-		for _, o := range list {
-			if r, ok := o.(reportCost); ok {
-				r.add(&to)
-			}
-		}
-	}
-	return to
-}
-
-// snapshotCostTargets returns the ReportCost targets in a snapshot's options, or nil.
-func snapshotCostTargets(opts []SnapshotOption) (to *costTargets) {
-	for _, o := range opts {
-		if r, ok := o.(reportCost); ok {
-			r.add(&to)
-		}
-	}
-	return to
 }
 
 // observedCall is an API call that is reported to hooks or to ReportCost. It also serves as the call's context, so that
@@ -143,24 +143,34 @@ type observedCall struct {
 	begin  ports.Instant
 	// hookCtx is the context that the OnCallStart hooks returned.
 	hookCtx context.Context
-	targets *costTargets
+	// settings are the options of the call's transaction or view, or nil. hooks are all of the call's hooks, or nil.
+	settings *callSettings
+	hooks    *hooks
 	// meter accumulates the cost of the call's own operations.
 	meter drive.Meter
 	mu    sync.Mutex
-	// nestedCost is the total cost of nested calls. reportedCost is the part of nestedCost that the nested calls have
-	// already added to the same targets. mu guards both.
-	nestedCost, reportedCost Cost
+	// nested is nil until a nested call has ended. mu guards it.
+	nested *nestedCosts
 }
+
+// nestedCosts holds the total cost of a call's nested calls, and the part of it that these calls have already added to
+// the same targets.
+type nestedCosts struct{ total, reported Cost }
 
 type callKey struct{}
 
 // Value implements [context.Context].
 func (k *observedCall) Value(key any) any {
-	switch key.(type) {
+	switch key := key.(type) {
 	case callKey:
 		return k
 	case drive.MeterKey:
 		return &k.meter
+	case drive.HooksKey:
+		if k.hooks == nil || key.Driver != k.client.driver {
+			return nil
+		}
+		return k.hooks
 	}
 	return k.Context.Value(key)
 }
@@ -176,7 +186,7 @@ type withValues struct {
 // Value implements [context.Context].
 func (c withValues) Value(key any) any {
 	switch key.(type) {
-	case callKey, drive.MeterKey:
+	case callKey, drive.MeterKey, drive.HooksKey:
 		return c.Context.Value(key)
 	case *int:
 		if isCauseKey(key) {
@@ -197,23 +207,26 @@ func isCauseKey(key any) bool {
 // errUnwound is the result that hooks see for a call that ended with a panic or runtime.Goexit.
 var errUnwound = errors.New("left by a panic or by runtime.Goexit")
 
-// observe starts reporting a call to the hooks and to the cost targets. It returns nil if there are neither. Otherwise
-// it replaces *ctx, and presets *result to errUnwound, which a normal return overwrites. The caller must defer
-// [observedCall.end].
-func (c *Client) observe(ctx *context.Context, result *error, op string, keys int, to *costTargets) *observedCall {
-	if c.hooks == nil && to == nil || *ctx == nil {
+// observe starts reporting a call to the hooks and to the cost targets. It returns nil if there are neither, and if
+// *ctx has no hooks of another call to hide. Otherwise it replaces *ctx, and presets *result to errUnwound, which a
+// normal return overwrites. The caller must defer [observedCall.end].
+func (c *Client) observe(ctx *context.Context, result *error, op string, keys int, to *callSettings) *observedCall {
+	if c.hooks == nil && to == nil && c.scopedCall(*ctx) == nil || *ctx == nil {
 		return nil
 	}
 	*result = errUnwound
 	return c.startCall(ctx, op, keys, to)
 }
 
-func (c *Client) startCall(ctx *context.Context, op string, keys int, to *costTargets) *observedCall {
+func (c *Client) startCall(ctx *context.Context, op string, keys int, to *callSettings) *observedCall {
 	c.driver.UseMeters()
-	k := &observedCall{Context: *ctx, client: c, op: op, begin: c.driver.Now(), targets: to}
+	k := &observedCall{Context: *ctx, client: c, op: op, begin: c.driver.Now(), settings: to, hooks: to.hooksOn(c)}
+	if to.scoped() && !c.scoped.Load() {
+		c.scoped.Store(true)
+	}
 	k.hookCtx = k
-	if c.hooks != nil {
-		k.hookCtx = c.hooks.callStart(k, CallStart{Op: op, Keys: keys})
+	if k.hooks != nil {
+		k.hookCtx = k.hooks.callStart(k, CallStart{Op: op, Keys: keys, Keyspace: c.keyspaceName()})
 	}
 	if *ctx = k; k.hookCtx != k {
 		*ctx = withValues{k, k.hookCtx}
@@ -226,24 +239,30 @@ func (k *observedCall) end(err *error) {
 	if k == nil {
 		return
 	}
-	total := k.cost()
-	if k.targets != nil {
+	total, targets := k.cost(), k.settings.costTargets()
+	if len(targets) > 0 {
+		own := total
 		k.mu.Lock()
-		own := total.minus(&k.reportedCost)
+		if k.nested != nil {
+			own = total.minus(&k.nested.reported)
+		}
 		k.mu.Unlock()
-		for _, to := range k.targets.list {
+		for _, to := range targets {
 			to.Add(own)
 		}
 	}
 	if outer := callOf(k.Context); outer != nil {
 		outer.mu.Lock()
-		outer.nestedCost.Add(total)
-		if k.targets != nil && outer.targets != nil && slices.Equal(k.targets.list, outer.targets.list) {
-			outer.reportedCost.Add(total)
+		if outer.nested == nil {
+			outer.nested = new(nestedCosts)
+		}
+		outer.nested.total.Add(total)
+		if len(targets) > 0 && slices.Equal(targets, outer.settings.costTargets()) {
+			outer.nested.reported.Add(total)
 		}
 		outer.mu.Unlock()
 	}
-	if h := k.client.hooks; h != nil {
+	if h := k.hooks; h != nil {
 		h.callEnd(k.hookCtx, CallEnd{Op: k.op, Err: *err, Cost: total})
 	}
 }
@@ -255,7 +274,9 @@ func (k *observedCall) cost() Cost {
 	}
 	c := costOf(k.meter.Read())
 	k.mu.Lock()
-	c.Add(k.nestedCost)
+	if k.nested != nil {
+		c.Add(k.nested.total)
+	}
 	k.mu.Unlock()
 	c.Elapsed = k.client.driver.Now().Sub(k.begin)
 	return c
@@ -273,16 +294,16 @@ func callOf(ctx context.Context) *observedCall {
 // recordWait adds a wait that began at since to the call's cost, and reports it to the hooks. It is for waits outside
 // an operation; the driver reports the backoffs of operations.
 func (c *Client) recordWait(ctx context.Context, reason string, since ports.Instant) {
-	k := callOf(ctx)
-	if k == nil && c.hooks == nil {
+	k, h := callOf(ctx), c.hooksFor(ctx)
+	if k == nil && h == nil {
 		return
 	}
 	elapsed := c.driver.Now().Sub(since)
 	if k != nil {
 		k.meter.Add(drive.Pause(reason, elapsed))
 	}
-	if c.hooks != nil && elapsed > 0 {
-		c.hooks.OnPause(ctx, ports.Pause{Reason: reason, Elapsed: elapsed})
+	if h != nil && elapsed > 0 {
+		h.OnPause(ctx, ports.Pause{Reason: reason, Elapsed: elapsed})
 	}
 }
 
@@ -299,7 +320,7 @@ type yieldPair = func(KV, error) bool
 // observeSeq returns an iterator that calls run to yield its items. Each loop over the iterator is observed as one
 // call.
 func observeSeq[T any](
-	c *Client, ctx context.Context, op string, to *costTargets, run func(context.Context, func(T, error) bool),
+	c *Client, ctx context.Context, op string, to *callSettings, run func(context.Context, func(T, error) bool),
 ) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		ctx := ctx // a copy, since each loop is a separate call

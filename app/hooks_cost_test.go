@@ -18,9 +18,11 @@ func TestCostArithmeticCoversAllFields(t *testing.T) {
 	var each func(v reflect.Value, visit func(reflect.Value))
 	each = func(v reflect.Value, visit func(reflect.Value)) {
 		for i := range v.NumField() {
-			if f := v.Field(i); f.Kind() == reflect.Struct {
+			switch f := v.Field(i); {
+			case f.Type() == reflect.TypeFor[RequestEnd](): // Slowest is no sum
+			case f.Kind() == reflect.Struct:
 				each(f, visit)
-			} else {
+			default:
 				visit(f)
 			}
 		}
@@ -37,6 +39,20 @@ func TestCostArithmeticCoversAllFields(t *testing.T) {
 		require.EqualValues(t, 2*n, f.Interface())
 	})
 	require.Equal(t, one, sum.minus(&one))
+}
+
+func TestCostKeepsTheSlowestRequestInAnyOrder(t *testing.T) {
+	request := func(store ports.StoreID, elapsed time.Duration) Cost {
+		return Cost{Slowest: RequestEnd{Attempt: ports.Attempt{Store: store, Elapsed: elapsed}}}
+	}
+	slowest := request(2, time.Second)
+	for _, other := range []Cost{{}, request(3, time.Millisecond), request(1, time.Second)} {
+		first, second := slowest, other
+		first.Add(other)
+		second.Add(slowest)
+		require.Equal(t, slowest, first)
+		require.Equal(t, slowest, second)
+	}
 }
 
 // A prewrite or lock request that hangs counts in Requests, and its duration counts in Network.

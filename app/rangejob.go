@@ -35,8 +35,8 @@ type RangeOption interface{ applyRange(*rangeSettings) }
 type rangeSettings struct {
 	progress   func(RangeReport)
 	attributes ports.Attributes
-	// cost lists the targets of ReportCost, or is nil.
-	cost *costTargets
+	// cost holds the options ReportCost and Hooks, or is nil.
+	cost *callSettings
 	// parallel is the number of regions processed concurrently; 0 selects the default.
 	parallel int
 	save     func(FlashbackJob) error

@@ -34,8 +34,8 @@ type Raw struct {
 
 type rawSettings struct {
 	options raw.Options
-	// cost lists the targets of ReportCost, or is nil.
-	cost *costTargets
+	// cost holds the options ReportCost and Hooks, or is nil.
+	cost *callSettings
 }
 
 // Raw returns a view of the raw keys.

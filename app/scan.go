@@ -142,7 +142,7 @@ type scan struct {
 	// client is set for an [Iterator], which reports each page as a separate call to hooks and to cost. It is nil for a
 	// loop, which is reported as one call.
 	client *Client
-	cost   *costTargets
+	cost   *callSettings
 }
 
 // begin applies and validates the options.

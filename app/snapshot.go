@@ -27,7 +27,7 @@ type Snapshot struct {
 // Snapshot returns a snapshot at the current timestamp, which it requests from PD.
 func (c *Client) Snapshot(ctx context.Context, opts ...SnapshotOption) (_ *Snapshot, err error) {
 	const op = "snapshot"
-	defer c.observe(&ctx, &err, op, 0, snapshotCostTargets(opts)).end(&err)
+	defer c.observe(&ctx, &err, op, 0, callSettingsOf(nil, opts)).end(&err)
 	if err := c.checkCall(ctx, op, txnKeys); err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func (c *Client) View(
 	ctx context.Context, fn func(context.Context, *Snapshot) error, opts ...SnapshotOption,
 ) (err error) {
 	const op = "view"
-	defer c.observe(&ctx, &err, op, 0, snapshotCostTargets(opts)).end(&err)
+	defer c.observe(&ctx, &err, op, 0, callSettingsOf(nil, opts)).end(&err)
 	if fn == nil {
 		return misuse(op, "function", "nil")
 	}

@@ -56,7 +56,7 @@ func (l *flushMachine) publish() {
 	}
 	flushStart := p.flushStart
 	p.unlockAndWake()
-	if c := p.txn.snapshot.client; done != nil && c.hooks != nil {
+	if c := p.txn.snapshot.client; done != nil && c.hooksFor(p.ctx) != nil {
 		c.notifyWork(p.ctx, ports.Background{Job: "flush writes", Items: done.Len(), Elapsed: c.driver.Now().Sub(flushStart)})
 	}
 }

@@ -32,6 +32,7 @@ func (t *Tracer) OnCallStart(ctx context.Context, c app.CallStart) context.Conte
 	if span.IsRecording() {
 		span.SetAttributes(
 			attribute.String("db.system.name", "tikv"), attribute.String("db.operation.name", c.Op))
+		setNamespace(span, c.Keyspace)
 		if c.Keys > 0 {
 			span.SetAttributes(attribute.Int("tikvx.keys", c.Keys))
 		}
@@ -100,6 +101,8 @@ func (t *Tracer) OnRequestStart(ctx context.Context, r ports.RequestStart) conte
 	if span.IsRecording() {
 		span.SetAttributes(
 			attribute.Int64("tikv.store", int64(r.Store)), attribute.Int64("tikv.region", int64(r.Region)))
+		setServer(span, r.Address)
+		setNamespace(span, r.Keyspace)
 	}
 	return context.WithValue(ctx, spanKey{t, true}, span)
 }
@@ -120,6 +123,7 @@ func (t *Tracer) OnRequestEnd(ctx context.Context, r ports.RequestEnd) {
 			attribute.Int64("tikv.queued_us", r.Expense.Queued.Microseconds()),
 			attribute.Int64("tikv.served_us", r.Expense.Served.Microseconds()),
 		)
+		setWork(span, &r.Expense.Work)
 	}
 }
 

@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -86,6 +87,8 @@ type Driver struct {
 	draws      atomic.Uint64
 	// slots is nil without Knobs.StoreLimit.
 	slots *storeSlots
+	// admissions has the calls of admitters that have not returned.
+	admissions admissionSet
 	// metered is set once a call has used a [Meter].
 	metered atomic.Bool
 	// newestTS is the highest timestamp that this client has received from the oracle.
@@ -213,8 +216,9 @@ func (d *Driver) drainOperations(ctx context.Context) error {
 // ctx is done first, waiting callers get ErrClosed, background operations are abandoned, and Close returns the
 // context's error. If the operations stall, Close does the same and returns a [StalledError].
 //
-// No goroutine of the driver outlives Close. Events that the ports post afterwards are ignored. Close does not close
-// the ports. A second Close returns ErrClosed at once.
+// No goroutine of the driver outlives Close, except that of an [Admitter] that has not returned within the same limits.
+// Events that the ports post afterwards are ignored. Close does not close the ports. A second Close returns
+// ErrClosed at once.
 func (d *Driver) Close(ctx context.Context) error {
 	if !d.closing.CompareAndSwap(false, true) {
 		return ErrClosed
@@ -233,7 +237,7 @@ func (d *Driver) Close(ctx context.Context) error {
 	for d.activeOps.Load() > 0 {
 		d.closeWaiter.Wait(context.Background())
 	}
-	return err
+	return cmp.Or(err, d.stopAdmissions(ctx))
 }
 
 // abandon wakes the waiting callers after the driver was aborted. If loopsStopped is set, it also discards the

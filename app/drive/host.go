@@ -48,6 +48,9 @@ type Host struct {
 	// AfterFunc calls f after ctx is done, unless stop was called first; nil means [context.AfterFunc]. On a simulated
 	// host whose callers are coroutines, f must not run on another goroutine.
 	AfterFunc func(ctx context.Context, f func()) (stop func() bool)
+	// Go runs f, which may block, concurrently with its caller. It is used for an [Admitter]. nil means a new goroutine
+	// or, if Direct is set, a plain call.
+	Go func(f func())
 	// CanWait reports whether the current caller can block; nil means that every caller can. A simulated host whose
 	// callers are coroutines cannot suspend the goroutine that schedules them, but that goroutine may still close an idle
 	// client.

@@ -22,6 +22,8 @@ type Spending struct {
 	Sent, Received, OtherZone int64
 	// Units is the number of request units charged to the resource group.
 	Units float64
+	// Details has the stores' work, the phases, the lock counters and the slowest request.
+	Details Details
 }
 
 // Add adds o to s.
@@ -40,6 +42,7 @@ func (s *Spending) Add(o *Spending) {
 	s.Received += o.Received
 	s.OtherZone += o.OtherZone
 	s.Units += o.Units
+	s.Details.Add(&o.Details)
 }
 
 // Meter accumulates the cost of one call. It is safe for concurrent use.
@@ -119,5 +122,13 @@ func (m *Meter) addRequest(r *ports.RequestEnd) {
 	if m.recordPeer(peer{r.Attempt.Region, r.Attempt.Store}) {
 		s.Replicas = 1
 	}
+	s.Details.addRequest(r)
+	m.Add(s)
+}
+
+// addUnfinished adds the cost so far of a request that is still in flight when its call returns.
+func (m *Meter) addUnfinished(r *ports.RequestEnd) {
+	s := Spending{Requests: 1, Network: r.Attempt.Elapsed}
+	s.Details.addRequest(r)
 	m.Add(s)
 }

@@ -23,6 +23,10 @@ type Hooks interface {
 	OnBroken(ctx context.Context, err *BrokenError)
 }
 
+// HooksKey is the context key for a call's own [Hooks], which replace Config.Hooks in the operations of Driver. It is
+// ignored until [Driver.UseMeters] has been called.
+type HooksKey struct{ Driver *Driver }
+
 // observation is the state that an operation needs to report to the observer, the hooks and the call's meter.
 type observation struct {
 	// observed is set if there is an observer, a hook or a meter to report to.
@@ -30,6 +34,11 @@ type observation struct {
 	// ctx is the call's context.
 	ctx   context.Context
 	meter *Meter
+	// hooks are the call's hooks, or nil.
+	hooks Hooks
+	// phase is the phase that the machine has been in since phaseStart. It is tracked only with a meter.
+	phase      sm.Phase
+	phaseStart ports.Instant
 	// detached is set once the caller no longer waits for the operation.
 	detached bool
 	// inFlight has the requests, PD queries and backoffs that have not finished.
@@ -52,12 +61,16 @@ type activity struct {
 	otherZone bool
 	// deadline is the time at which the request times out.
 	deadline ports.Instant
+	// lockKeys is the number of keys of a pessimistic lock request.
+	lockKeys int
 	ctx      context.Context
 
 	// reason is the reason for a backoff. If the backoff waits for a lock, holder is the start_ts of the lock's
 	// transaction.
 	reason string
 	holder ports.Timestamp
+	// admission is set if the wait is for an [Admitter].
+	admission *admission
 }
 
 type activityKind uint8
@@ -71,13 +84,18 @@ const (
 // startObserving sets up reporting for the call with the context ctx.
 func (o *operation) startObserving(ctx context.Context) {
 	cfg := &o.driver.cfg
+	o.hooks = cfg.Hooks
 	if o.driver.metered.Load() {
 		o.meter, _ = ctx.Value(MeterKey{}).(*Meter)
+		if own, ok := ctx.Value(HooksKey{o.driver}).(Hooks); ok {
+			o.hooks = own
+		}
 	}
-	o.observed = o.meter != nil || cfg.Observer != nil || cfg.Hooks != nil
-	o.env.NoteLocks, o.detached = o.observed, false
+	o.observed = o.meter != nil || cfg.Observer != nil || o.hooks != nil
+	o.env.NoteLocks, o.env.Admits, o.detached = o.observed, false, false
 	if o.observed {
-		o.ctx = ctx
+		admitter, ok := o.hooks.(Admitter)
+		o.ctx, o.env.Admits = ctx, ok && admitter.Admits()
 	}
 }
 
@@ -87,13 +105,27 @@ func (o *operation) onSend(e *sm.Effect) {
 		gen: e.Tok.Gen, verb: e.Request.Verb(), store: e.To.Store, region: e.Header.Region.ID, startedAt: o.now,
 		deadline: e.At, ctx: o.ctx, otherZone: o.otherZone(e.To.Store) || o.otherZone(e.Header.Via.Store),
 	}
-	if h := o.driver.cfg.Hooks; h != nil {
+	if o.hooks != nil || o.meter != nil {
 		act.txn = ports.TxnOf(e.Request)
-		act.ctx = h.OnRequestStart(o.ctx, ports.RequestStart{
-			Verb: act.verb, Store: act.store, Region: act.region, Txn: act.txn, Cleanup: o.detached,
-		})
+	}
+	if lock, ok := e.Request.(*ports.PessimisticLockRequest); ok {
+		act.lockKeys = len(lock.Mutations)
+	}
+	if o.hooks != nil {
+		r := o.requestStart(act.verb, e.To, act.region)
+		r.Txn = act.txn
+		act.ctx = o.hooks.OnRequestStart(o.ctx, r)
 	}
 	o.inFlight = append(o.inFlight, act)
+}
+
+// requestStart describes a request of the operation, except for its transaction.
+func (o *operation) requestStart(verb ports.Verb, to ports.Endpoint, region ports.RegionID) ports.RequestStart {
+	r := ports.RequestStart{Verb: verb, Store: to.Store, Region: region, Cleanup: o.detached, Address: to.Address}
+	if k := o.env.Codec.Keyspace; k != nil {
+		r.Keyspace = k.Name
+	}
+	return r
 }
 
 // otherZone reports whether a store is known to be in another zone than the client.
@@ -141,7 +173,7 @@ func (o *operation) reportLocks() {
 		}
 		o.meter.Add(s)
 	}
-	if h := o.driver.cfg.Hooks; h != nil {
+	if h := o.hooks; h != nil {
 		for _, l := range o.env.Locks {
 			if l.Holder != 0 {
 				h.OnLockMet(o.ctx, ports.LockMet{Holder: l.Holder, Resolved: l.Ended})
@@ -176,6 +208,9 @@ func (o *operation) finishActivity(ev *ports.Event) {
 			if m, ok := ev.Lease.(ports.Metered); ok {
 				r.Expense = m.Expense()
 			}
+			if lock, ok := ev.Reply.(*ports.PessimisticLockReply); ok && o.meter != nil {
+				o.meter.addLockReply(lock, act.lockKeys)
+			}
 		}
 		o.reportRequest(&act, &r)
 	case queryActivity:
@@ -199,14 +234,13 @@ func (o *operation) reportRequest(act *activity, r *ports.RequestEnd) {
 		}
 		cfg.Observer.OnAttempt(a)
 	}
-	if cfg.Hooks != nil {
-		r.Txn = act.txn
-		cfg.Hooks.OnRequestEnd(act.ctx, *r)
+	if r.Txn = act.txn; o.hooks != nil {
+		o.hooks.OnRequestEnd(act.ctx, *r)
 	}
 	if o.meter != nil {
 		o.meter.addRequest(r)
 	}
-	if h := cfg.Hooks; h != nil && r.Expense.Locked > 0 {
+	if h := o.hooks; h != nil && r.Expense.Locked > 0 {
 		h.OnLockMet(o.ctx, ports.LockMet{Waited: r.Expense.Locked})
 	}
 }
@@ -220,8 +254,8 @@ func (o *operation) reportRegionLoad(act *activity, ev *ports.Event) {
 	if cfg.Observer != nil {
 		cfg.Observer.OnRegionLoad(len(ev.Regions), elapsed)
 	}
-	if cfg.Hooks != nil {
-		cfg.Hooks.OnBackground(o.ctx, ports.Background{Job: "load regions", Items: len(ev.Regions), Elapsed: elapsed})
+	if o.hooks != nil {
+		o.hooks.OnBackground(o.ctx, ports.Background{Job: "load regions", Items: len(ev.Regions), Elapsed: elapsed})
 	}
 }
 
@@ -231,7 +265,7 @@ func (o *operation) reportBackoff(act *activity, now ports.Instant) {
 	if o.meter != nil {
 		o.meter.Add(Pause(act.reason, elapsed))
 	}
-	if h := o.driver.cfg.Hooks; h != nil {
+	if h := o.hooks; h != nil {
 		h.OnPause(o.ctx, ports.Pause{Reason: act.reason, Elapsed: elapsed})
 		if act.holder != 0 {
 			h.OnLockMet(o.ctx, ports.LockMet{Holder: act.holder, Waited: elapsed})
@@ -240,16 +274,20 @@ func (o *operation) reportBackoff(act *activity, now ports.Instant) {
 }
 
 // detach stops charging the call's meter, because the caller no longer waits for the operation. Unfinished requests and
-// backoffs are charged up to now.
+// backoffs are charged up to now. The remaining work finishes or cleans up after the call, so it needs no admission.
 func (o *operation) detach() {
-	if o.detached = true; o.meter == nil {
+	o.cancelAdmissions()
+	if o.detached, o.env.Admits = true, false; o.meter == nil {
 		return
 	}
 	now := o.driver.cfg.Timers.Now()
+	o.enterPhase(sm.PhaseNone, now)
 	for i := range o.inFlight {
 		switch act := &o.inFlight[i]; act.kind {
 		case requestActivity:
-			o.meter.Add(Spending{Requests: 1, Network: now.Sub(act.startedAt)})
+			o.meter.addUnfinished(&ports.RequestEnd{
+				Attempt: act.attempt(now, ports.CauseNone), Txn: act.txn, Abandoned: true, OtherZone: act.otherZone,
+			})
 		case backoffActivity:
 			o.meter.Add(Pause(act.reason, now.Sub(act.startedAt)))
 		case queryActivity:
@@ -262,6 +300,8 @@ func (o *operation) detach() {
 // it also calls OnHosted.
 func (o *operation) reportEnd(hosted bool) {
 	now := max(o.now, o.driver.cfg.Timers.Now())
+	o.cancelAdmissions()
+	o.enterPhase(sm.PhaseNone, now)
 	for i := range o.inFlight {
 		switch a := &o.inFlight[i]; a.kind {
 		case requestActivity:
@@ -275,7 +315,7 @@ func (o *operation) reportEnd(hosted bool) {
 		case queryActivity:
 		}
 	}
-	if h := o.driver.cfg.Hooks; h != nil && hosted && o.job != "" {
+	if h := o.hooks; h != nil && hosted && o.job != "" {
 		h.OnHosted(o.ctx, o.job, now.Sub(o.hostedAt), o.lateFailure())
 	}
 }

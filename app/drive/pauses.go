@@ -5,6 +5,7 @@ import (
 
 	"github.com/tikvx/tikvx/core/backoff"
 	"github.com/tikvx/tikvx/core/limit"
+	"github.com/tikvx/tikvx/core/sm"
 )
 
 // Pauses is the time that calls have spent in backoffs and other client-side waits, by cause.
@@ -23,6 +24,8 @@ type Pauses struct {
 	Txns time.Duration
 	// Tokens is the time spent waiting for the resource group's tokens.
 	Tokens time.Duration
+	// Admission is the time spent waiting for hooks that admit requests.
+	Admission time.Duration
 	// Other is the remaining time, such as waiting for the flushes of a pipelined transaction.
 	Other time.Duration
 }
@@ -35,6 +38,7 @@ func (p *Pauses) Add(o *Pauses) {
 	p.PD += o.PD
 	p.Txns += o.Txns
 	p.Tokens += o.Tokens
+	p.Admission += o.Admission
 	p.Other += o.Other
 }
 
@@ -42,7 +46,8 @@ func (p *Pauses) Add(o *Pauses) {
 func (p Pauses) Less(part *Pauses) Pauses {
 	return Pauses{
 		Locks: p.Locks - part.Locks, Regions: p.Regions - part.Regions, Stores: p.Stores - part.Stores, PD: p.PD - part.PD,
-		Txns: p.Txns - part.Txns, Tokens: p.Tokens - part.Tokens, Other: p.Other - part.Other,
+		Txns: p.Txns - part.Txns, Tokens: p.Tokens - part.Tokens, Admission: p.Admission - part.Admission,
+		Other: p.Other - part.Other,
 	}
 }
 
@@ -58,6 +63,8 @@ func (p *Pauses) fieldFor(reason string) *time.Duration {
 	switch reason {
 	case "txnRetry", "txnTurn":
 		return &p.Txns
+	case sm.PauseAdmission:
+		return &p.Admission
 	case "tokens":
 		return &p.Tokens
 	case limit.SlotPause:

@@ -65,8 +65,11 @@ func (o *operation) handle(ev *ports.Event) {
 	if len(o.env.Locks) > 0 {
 		o.reportLocks()
 	}
-	if o.env.Units > 0 && o.meter != nil {
-		o.meter.Add(Spending{Units: o.env.Units})
+	if o.meter != nil {
+		o.trackPhase()
+		if o.env.Units > 0 {
+			o.meter.Add(Spending{Units: o.env.Units})
+		}
 	}
 }
 
@@ -119,6 +122,10 @@ func (o *operation) perform() {
 				d.cfg.Network.Probe(e.To, e.At, e.Tok, o)
 			}
 		case sm.EffectAsk:
+			if offer, ok := e.Ask.Value.(*sm.Offer); ok {
+				o.startAdmission(e, offer)
+				break
+			}
 			if claim, ok := e.Ask.Value.(*limit.SlotClaim); ok {
 				o.claimSlot(e, claim)
 				continue

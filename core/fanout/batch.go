@@ -57,7 +57,7 @@ func hashBatches(h *sm.Hash, batches []Batch) {
 
 // Rules are the parameters that all requests of a command share.
 type Rules struct {
-	// Call is the spec for each batch's call. The engine overwrites By, Key, Region and Bytes in place.
+	// Call is the spec for each batch's call. The engine overwrites By, Key, Region, Admitted and Bytes in place.
 	Call route.Spec
 	// Pays is the number of bytes for which the next request acquires resource group tokens, if that exceeds the request's
 	// own size.

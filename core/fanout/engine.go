@@ -237,6 +237,8 @@ func (e *Engine[D]) Next(env *sm.Env, now ports.Instant, r *Rules, out *sm.Effec
 	if spec.Attributes.ResourceGroup != "" {
 		spec.Bytes = max(r.size(&w.Batch), r.Pays)
 	}
+	// A write that may have been applied is repeated without admission, because a refusal would leave its outcome unknown.
+	spec.Admitted = w.Batch.Doubt && spec.Verb.Proposes()
 	e.Enter(env, i)
 	w.Call.Start(env, now, *spec, out)
 	env.Leave()

@@ -21,7 +21,8 @@ import (
 //	                  resolving              │ Pause                       ▼
 //	                                         └──────────────────────── finished
 //
-// Between picking a peer and ready, a call may wait for tokens (paying) and for a slot of the store (queued).
+// Between picking a peer and ready, a call may wait for the application (admitting), for tokens (paying) and for a slot
+// of the store (queued).
 //
 // Peers are tried in rounds. A round starts with the presumed leader and continues with ordinary leader requests to the
 // other peers, whose NotLeader errors name the leader. When no peer is left, the call backs off, the region is
@@ -111,6 +112,7 @@ const (
 	callIdle callState = iota
 	callLocating
 	callResolving
+	callAdmitting
 	callPaying
 	callQueued
 	callReady
@@ -134,7 +136,7 @@ func (c *Call) start(env *sm.Env, now ports.Instant, spec *Spec, out *sm.Effects
 	a := &c.spec.Attributes
 	c.header.Priority, c.header.RequestSource = a.Priority, a.RequestSource
 	c.header.TxnSource, c.header.AllowedOnAlmostFull = a.TxnSource, a.AllowedOnAlmostFull
-	c.header.FromTiDB = env.Knobs.FromTiDB
+	c.header.FromTiDB, c.header.IDs = env.Knobs.FromTiDB, a.IDs
 	if a.ResourceGroupTag != "" {
 		c.header.ResourceGroupTag = []byte(a.ResourceGroupTag)
 	}
@@ -175,6 +177,8 @@ func (c *Call) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		c.onLocating(env, ev, out)
 	case callResolving:
 		c.onResolving(env, ev, out)
+	case callAdmitting:
+		c.onAdmitting(env, ev, out)
 	case callPaying:
 		c.onPaying(env, ev, out)
 	case callQueued:
@@ -294,7 +298,7 @@ func (c *Call) onCancel(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if c.state == callIdle || c.state == callFinished {
 		return
 	}
-	if c.waitReason().PD != "" {
+	if c.state != callAdmitting && c.waitReason().PD != "" {
 		c.cause = pdCause(env, c.cause)
 	}
 	if c.state == callSending {
@@ -429,6 +433,8 @@ func (c *Call) waitReason() sm.Wait {
 	switch {
 	case c.state == callLocating, c.region == nil:
 		wait.PD = sm.WaitRegion
+	case c.state == callAdmitting:
+		wait.PD = sm.WaitAdmission
 	case c.state == callPaying:
 		wait.PD = sm.WaitTokens
 	case c.state == callQueued:

@@ -109,8 +109,8 @@ func statusOf(s *sm.Store) storeStatus {
 	return removed
 }
 
-// pick chooses a peer and makes the call Ready. It may first have to wait for the store's address, a backoff, tokens or
-// a slot.
+// pick chooses a peer and makes the call Ready. It may first have to wait for the store's address, a backoff,
+// admission, tokens or a slot.
 func (c *Call) pick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	i, unreached := c.choose(env, now)
 	c.reportDormantStores(env, i, out)
@@ -138,6 +138,10 @@ func (c *Call) pick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	c.target, c.failEpoch = i, s.FailEpoch
 	c.endpoint = ports.Endpoint{Store: s.ID, Address: s.Address}
 	c.header.Via = s.Via
+	if c.needsAdmission(env) {
+		c.offer(env, out)
+		return
+	}
 	if c.needsTokens(env) {
 		c.acquireTokens(env, out)
 		return

@@ -54,6 +54,8 @@ type Spec struct {
 	Background bool
 	// Paid means that the request's tokens were acquired together with another request's.
 	Paid bool
+	// Admitted means that the request is not, or not again, offered to the application; see [sm.Offer].
+	Admitted bool
 	// Bytes is the write size for which resource group tokens are acquired before the request is sent.
 	Bytes int
 	// Attributes go into the header of each request.

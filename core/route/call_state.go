@@ -12,6 +12,7 @@ import (
 var callStates = [...]string{
 	callIdle: "idle", callLocating: "locating", callResolving: "resolving", callPaying: "paying",
 	callQueued: "queued", callReady: "ready", callSending: "sending", callPausing: "pausing", callFinished: "finished",
+	callAdmitting: "admitting",
 }
 
 // State returns the call's state, which tells the parent what to do next.
@@ -19,7 +20,7 @@ func (c *Call) State() State {
 	switch c.state {
 	case callIdle:
 		return Idle
-	case callLocating, callResolving, callPaying, callQueued, callSending, callPausing:
+	case callLocating, callResolving, callAdmitting, callPaying, callQueued, callSending, callPausing:
 		return Waiting
 	case callReady:
 		return Ready
@@ -108,6 +109,7 @@ func (c *Call) Fingerprint(h *sm.Hash) {
 	h.Bool(c.spec.Background)
 	h.Int(c.spec.Bytes)
 	h.Bool(c.spec.Paid)
+	h.Bool(c.spec.Admitted)
 	h.Attributes(&c.spec.Attributes)
 	h.Uint(uint64(c.state))
 	h.Gen(c.waitGen)

@@ -27,6 +27,9 @@ func callIn(state callState) *harness {
 	case callResolving:
 		b.env.Regions, b.env.Stores = regions, smtest.Stores{}
 		b.feed(start)
+	case callAdmitting:
+		b.env.Regions, b.env.Admits = regions, true
+		b.feed(start)
 	case callPaying:
 		p.spec.Attributes.ResourceGroup = "g"
 		b.enableLimits(regions)

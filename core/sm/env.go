@@ -37,6 +37,8 @@ type Env struct {
 	Trouble ports.Cause
 	// Visitor counts visited transitions; nil in production.
 	Visitor Visitor
+	// Admits makes routed calls offer their requests to the application; see [Offer].
+	Admits bool
 	// NoteLocks makes [Env.MetLock] append to Locks. The runner empties Locks before each step.
 	NoteLocks bool
 	Locks     []MetLock

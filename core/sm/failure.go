@@ -42,6 +42,8 @@ const (
 	FailAssertion
 	// FailThrottled: the resource group cannot get enough tokens before the deadline. Nothing was sent.
 	FailThrottled
+	// FailRefused: the application has refused a request, which was not sent. Refusal has the reason.
+	FailRefused
 )
 
 // Attempt is one entry of an operation's history.
@@ -90,6 +92,9 @@ const (
 	WaitTokens    = "tokens of the resource group"
 )
 
+// WaitAdmission is the value of Wait.PD while the operation waits for an [Admission], although PD has no part in that.
+const WaitAdmission = "admission"
+
 // Wait describes what an operation was waiting for when it ended, other than responses from stores.
 type Wait struct {
 	// PD describes the pending request to PD. It is empty if there was none.
@@ -122,6 +127,8 @@ type Failure struct {
 	// KeyError is set if a key error caused the failure. It owns its byte slices and is immutable, so copies of a Failure
 	// share it.
 	KeyError *ports.KeyError `fp:"shared"`
+	// Refusal is set for FailRefused. No machine's behaviour depends on its content.
+	Refusal *Admission `fp:"-"`
 	// Text is a short message written by this client. It contains no keys.
 	Text string
 }
@@ -132,10 +139,10 @@ func (f *Failure) Failed() bool { return f.Code != FailNone }
 // Join merges in the failure of another part of the same operation. It keeps f's code, takes the details of the failure
 // with more attempts, and prefers f's Wait if that is set.
 func (f *Failure) Join(other *Failure) {
-	code, wait := f.Code, f.Wait
+	code, wait, refusal := f.Code, f.Wait, f.Refusal
 	if other.History.Count > f.History.Count || f.History.Count == 0 && f.Cause.Kind == ports.CauseNone {
 		*f = *other
-		f.Code = code
+		f.Code, f.Refusal = code, refusal
 	}
 	if wait != (Wait{}) {
 		f.Wait = wait

@@ -50,7 +50,7 @@ func Retryable(f *sm.Failure) bool {
 		return true
 	case sm.FailNone, sm.FailCancelled, sm.FailDeadline, sm.FailLost, sm.FailRejected, sm.FailKeyExists,
 		sm.FailUnsupported, sm.FailMisuse, sm.FailProtocol, sm.FailLocked, sm.FailLockTimeout,
-		sm.FailAssertion, sm.FailThrottled:
+		sm.FailAssertion, sm.FailThrottled, sm.FailRefused:
 	}
 	return false
 }

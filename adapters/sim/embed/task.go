@@ -13,7 +13,7 @@ import (
 
 // Tasks opens a client that only the tasks of a world may use, with contexts from [Context]. It also returns the
 // client's simulated process. The world's chooser and seed determine everything that the client does. The client panics
-// if one of its invariants is violated.
+// if one of its invariants is violated. An [app.AdmitHook] runs as a task, and waits with w.Current().Sleep.
 func Tasks(w *sim.World, name string, seed uint64, opts ...app.ClientOption) (*app.Client, *sim.Client, error) {
 	process := w.Client(name)
 	host := drive.Host{
@@ -21,6 +21,7 @@ func Tasks(w *sim.World, name string, seed uint64, opts ...app.ClientOption) (*a
 		Direct:    true,
 		Until:     func(deadline time.Time) time.Duration { return until(deadline, w.Now()) },
 		AfterFunc: afterDone,
+		Go:        func(f func()) { w.Go(name+".admit", func(*sim.Task) { f() }) },
 		CanWait:   func() bool { return w.Current() != nil },
 	}
 	defaults := []app.ClientOption{app.WithHost(host), app.WithSeed(seed), app.WithPanics()}

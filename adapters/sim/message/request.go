@@ -92,13 +92,17 @@ func (c *Request) Header(hdr *ports.Header) ports.Header {
 	c.committed = append(c.committed[:0], hdr.CommittedLocks...)
 	h.ResolvedLocks, h.CommittedLocks = c.resolved, c.committed
 	h.ResourceGroupTag = slices.Clone(hdr.ResourceGroupTag)
+	if hdr.IDs != nil {
+		ids := *hdr.IDs
+		h.IDs = &ids
+	}
 	return h
 }
 
 // SetHeader stores a deep copy of hdr in dst. A header without lists, which is the common case, needs only one struct
 // copy.
 func (c *Request) SetHeader(dst, hdr *ports.Header) {
-	if len(hdr.ResolvedLocks) > 0 || len(hdr.CommittedLocks) > 0 || hdr.ResourceGroupTag != nil {
+	if len(hdr.ResolvedLocks) > 0 || len(hdr.CommittedLocks) > 0 || hdr.ResourceGroupTag != nil || hdr.IDs != nil {
 		*dst = c.Header(hdr)
 		return
 	}

@@ -103,6 +103,19 @@ func (s *scheduler) runActor(a *actor, f func() error, ended func(err error, pan
 	err = f()
 }
 
+// spawn runs f as a short-lived actor on a new goroutine. Only the turn's holder and the world goroutine may call it.
+func (s *scheduler) spawn(f func()) {
+	a := s.addActor("an AdmitHook")
+	go s.runActor(a, func() error { f(); return nil }, func(_ error, panicked any, _ []byte) {
+		if panicked != nil {
+			panic(panicked)
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.actors = slices.DeleteFunc(s.actors, func(other *actor) bool { return other == a })
+	})
+}
+
 // all returns the actors in the order in which they were started.
 func (s *scheduler) all() []*actor {
 	s.mu.Lock()

@@ -108,6 +108,7 @@ func (w *World) Client(name string, opts ...app.ClientOption) *app.Client {
 		NewWaiter: func() drive.Waiter { return &waiter{sched: w.sched} },
 		Direct:    true,
 		Enter:     w.sched.enter,
+		Go:        w.sched.spawn,
 		Started:   func(d *drive.Driver) { c.driver = d },
 	}
 	own := []app.ClientOption{

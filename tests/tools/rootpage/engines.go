@@ -15,6 +15,7 @@ var engineNames = []string{
 	// Requests of one's own.
 
 	// Interceptors.
+	"AdmitHook TaskID TraceID TraceImmediately...",
 }
 
 // engineMethods lists the methods that only query engines need, of the types in subjects, as "Type.Method". The page

@@ -52,7 +52,7 @@ var subjects = []subject{
 	{"Observability", `
 		WithLogger WithFlightRecorder WithRecord Health StoreHealth CachedRegion Usage ReportCost Cost Pauses
 		WithHooks Hook CallHook CallStart CallEnd CommitHook CommitEnd RequestHook RequestStart RequestEnd Expense
-		Work LockHook LockMet PauseHook Pause BackgroundHook Background
+		Work Phases Locking Hooks LockHook LockMet PauseHook Pause BackgroundHook Background
 		WithObserver ports.Observer ports.Attempt ports.Verb ports.VerbNone...`},
 }
 
