@@ -37,4 +37,7 @@ type Replicas struct {
 	AttemptTimeout time.Duration
 	// VotersOnly excludes learners.
 	VotersOnly bool
+	// TiFlash sends plans only to the replicas on TiFlash stores. Of the other fields only Labels applies to such plans,
+	// and Policy must be ReplicaLeader.
+	TiFlash bool
 }

@@ -35,6 +35,7 @@ type planSettings struct {
 	caching             bool
 	cache               *ResultCache
 	byBucket, streamed  bool
+	onTiFlash           bool
 }
 
 // InOrder yields the parts in the order of their keys. Later tasks still run ahead, as far as [Unread] allows. By
@@ -84,6 +85,15 @@ func ByStore(n int) PlanOption {
 // rows, as a stream aggregation does. The option needs a [PlanDAG], and excludes [Pages], [PageBytes], [ByStore] and
 // [CacheResults].
 func Streamed() PlanOption { return planOption(func(s *planSettings) { s.streamed = true }) }
+
+// OnTiFlash lets TiFlash's replicas run the plan, one request for each region. If a replica fails, the next one is tried;
+// TiKV never runs the plan. Replicas that PD reports as pending or down are tried last. [app.PreferStores] applies, and
+// the snapshot's other replica options do not. A region without such a replica is [app.ErrRejected], after the client
+// has waited a few seconds for PD to report one.
+//
+// The option needs a [PlanDAG], and excludes [Pages], [PageBytes], [ByBucket], [ByStore], [Streamed] and [CacheResults].
+// To send one request to each store, use [Direct.Assign] and [Direct.Stream].
+func OnTiFlash() PlanOption { return planOption(func(s *planSettings) { s.onTiFlash = true }) }
 
 // CacheResults keeps results in c, which must not be nil. If a region has not changed since a cached result was read, its
 // store confirms that result instead of running the plan. The plan must be deterministic. Snapshots with
@@ -137,6 +147,8 @@ func (s *planSettings) conflict(kind PlanKind, replicas *ports.Replicas) string 
 	case kind != PlanDAG && (paged || s.streamed):
 		// TiKV panics if it is asked to stream another kind (src/coprocessor/mod.rs: handle_streaming_request).
 		return "only a PlanDAG has pages and streams"
+	case s.onTiFlash && (kind != PlanDAG || paged || s.byBucket || s.batched || s.streamed || s.caching):
+		return "OnTiFlash needs a PlanDAG, and excludes pages, ByBucket, ByStore, Streamed and CacheResults"
 	case s.streamed && (paged || s.batched || s.caching):
 		return "Streamed excludes pages, ByStore and CacheResults"
 	case s.batched && (paged || s.ordered):
@@ -152,6 +164,13 @@ func (s *planSettings) fill(spec *copr.Spec) {
 	spec.Ordered, spec.Descending, spec.Tasks, spec.Unread = s.ordered, s.descending, s.tasks, s.unread
 	spec.FirstRows, spec.MostRows, spec.PageBytes = uint64(s.firstRows), uint64(s.mostRows), uint64(s.pageBytes)
 	spec.ByBucket, spec.ByStore, spec.Streamed = s.byBucket, s.byStore, s.streamed
+	if s.onTiFlash {
+		replicas := &ports.Replicas{TiFlash: true}
+		if own := spec.Options.Attributes.Replicas; own != nil {
+			replicas.Labels = own.Labels
+		}
+		spec.Options.Attributes.Replicas = replicas
+	}
 	if s.caching {
 		plan := binary.AppendVarint(binary.AppendVarint(nil, spec.Kind), spec.SchemaVersion)
 		spec.Cache, spec.PlanID = (*cacheView)(s.cache), sha256.Sum256(append(plan, spec.Plan...))

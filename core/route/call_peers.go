@@ -114,6 +114,9 @@ func statusOf(s *sm.Store) storeStatus {
 func (c *Call) pick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	i, unreached := c.choose(env, now)
 	c.reportDormantStores(env, i, out)
+	if c.onTiFlash() {
+		ReviewPeers(c.region, now, out)
+	}
 	if i < 0 {
 		c.endRound(env, now, out)
 		return
@@ -156,6 +159,10 @@ func (c *Call) pick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 // choose returns the index of the next peer to try, or -1 if none is left. unreached means that probes do not reach the
 // peer's store.
 func (c *Call) choose(env *sm.Env, now ports.Instant) (i int, unreached bool) {
+	if c.onTiFlash() {
+		c.mode = asReplica
+		return c.chooseTiFlash(env, now), false
+	}
 	if i, c.mode = c.chooseReplica(env, now); i >= 0 {
 		return i, false
 	}
@@ -334,6 +341,10 @@ func (c *Call) onResolving(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 // endRound backs off, unless a backoff has just ended, and starts the next round. A backoff that the presumed leader
 // demands takes precedence over those of other peers.
 func (c *Call) endRound(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if c.onTiFlash() {
+		c.endTiFlashRound(env, now, out)
+		return
+	}
 	if c.allRejected() {
 		if c.rejectedRounds++; c.rejectedRounds == maxRejectedRounds {
 			c.failPermanently(c.cause)

@@ -93,7 +93,7 @@ func (c *Call) hasFallbackPeer() bool { return c.mode != asLeader || c.hasAltern
 
 // replicaTimeout returns the timeout of a read attempt at peer i, or 0 if only the leader can serve the request.
 func (c *Call) replicaTimeout(i int) time.Duration {
-	if !c.hasFallbackPeer() {
+	if !c.hasFallbackPeer() || c.onTiFlash() { // an analytic plan can take long on any replica
 		return 0
 	}
 	if limit := c.attemptLimit(i); limit > 0 {

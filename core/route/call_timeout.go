@@ -18,7 +18,9 @@ import (
 // is not so on a detour, which asks a follower only for the leader's name.
 func (c *Call) canSkipTarget() bool { return c.canSkip(c.target) }
 
-func (c *Call) canSkip(i int) bool { return c.mode != asLeader || c.hasAlternatives && i == c.leader }
+func (c *Call) canSkip(i int) bool {
+	return c.mode != asLeader && !c.onTiFlash() || c.hasAlternatives && i == c.leader
+}
 
 // attemptLimit returns the application's limit for an attempt at peer i, or 0 if none applies.
 func (c *Call) attemptLimit(i int) time.Duration {

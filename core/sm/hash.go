@@ -111,6 +111,7 @@ func (h *Hash) Peer(p ports.Peer) {
 	h.Uint(uint64(p.Store))
 	h.Uint(uint64(p.Role))
 	h.Bool(p.Witness)
+	h.Bool(p.Pending)
 }
 
 // Endpoint writes a store with its address.
@@ -149,6 +150,7 @@ func (h *Hash) Attributes(a *ports.Attributes) {
 		h.Uint(uint64(r.BusyThreshold))
 		h.Uint(uint64(r.AttemptTimeout))
 		h.Bool(r.VotersOnly)
+		h.Bool(r.TiFlash)
 		for _, labels := range [...][]ports.Label{r.Labels, r.StaleOn} {
 			h.Int(len(labels))
 			for _, l := range labels {

@@ -25,8 +25,5 @@ func directCalls(ctx context.Context, db *tikvx.Client, keys [][]byte) error {
 	if err == nil {
 		_, err = d.Resolve(ctx, start, []tikvx.Lock{{Key: keys[0], Primary: keys[0], StartTS: start}})
 	}
-	_, sent := d.CallStore(ctx, 1, sim.MethodEcho, nil)
-	return errors.Join(append(errs, assigned, err, sent)...)
+	return errors.Join(append(errs, assigned, err, loopError(d.Stream(ctx, 1, sim.MethodSpell, b("abc"))))...)
 }
-
-func init() { transactionalCalls = append(transactionalCalls, directCalls) }

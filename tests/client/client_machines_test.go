@@ -64,7 +64,7 @@ func TestAllStateMachinesKeepTheContractUnderFaults(t *testing.T) {
 
 // awaitsItsCaller reports whether a state machine is in one of the few states that only its caller can advance.
 func awaitsItsCaller(m sm.Machine) bool {
-	idle := []string{"gc.Barrier resting", "txn.Load resting", "copr.Query yielding"}
+	idle := []string{"gc.Barrier resting", "direct.StoreCall yielded", "txn.Load resting", "copr.Query yielding"}
 	return slices.ContainsFunc(idle, func(state string) bool { return strings.HasPrefix(m.String(), state) })
 }
 
@@ -122,6 +122,7 @@ var spreadKeys = func() (keys [][]byte) {
 }()
 
 var transactionalCalls = []randomCall{
+	directCalls,
 	updateWith(readAndWrite),
 	updateWith(func(_ context.Context, tx *tikvx.Txn, _ [][]byte) error { return putAll(tx, spreadKeys) }),
 	updateWith(func(ctx context.Context, tx *tikvx.Txn, _ [][]byte) error {
