@@ -55,6 +55,8 @@ type Command struct {
 	// Known is false if this package has no verb for the command.
 	Known bool
 	Verb  ports.Verb
+	// Field is the number of the command's field in the frame, or 0 if the command has none.
+	Field uint32
 	Body  []byte
 }
 
@@ -158,7 +160,7 @@ func parseCommand(b []byte) (Command, error) {
 		if f.kind != typeBytes {
 			continue
 		}
-		c.Body = f.bytes
+		c.Field, c.Body = f.number, f.bytes
 		c.Verb, c.Known = verbOfField(f.number)
 	}
 	return c, nil

@@ -2,23 +2,21 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/adapters/sim/serve"
 	"github.com/tikvx/tikvx/app/dump"
 )
 
 // serveFlags has the flags of the command "serve".
 type serveFlags struct {
-	listen string
+	listen serveListenFlags
 	config sim.Config
 	api    string
 	faults bool
@@ -47,16 +45,18 @@ func serveCommand(t *target) *cobra.Command {
 		Use: "serve", Short: "Serve a simulated cluster to clients in any language", Args: exactArgs(0),
 		Long: "Serve a simulated cluster, PD and stores, over their own protocols to clients in any language, until the\n" +
 			"process is interrupted. It keeps its data in memory only. The endpoint of PD is printed once clients can\n" +
-			"connect; they learn from PD where the stores listen, which is on free ports of the same host.",
+			"connect; they learn from PD where the stores listen, which is on the ports after PD's if these are free.",
 		Example: "  tikvx serve\n" +
 			"  tikvx --pd 127.0.0.1:2379 put greeting hello   # in another terminal",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			t.warnIgnored(cmd, "the command serves a simulated cluster", "pd", "timeout", "ca", "cert", "key")
+			t.warnIgnored(cmd, "the command serves a simulated cluster",
+				"pd", "timeout", "record", "keyspace", "resource-group")
+			t.warnIgnored(cmd, "the servers use --tls-ca, --tls-cert and --tls-key", "ca", "cert", "key")
 			return f.serve(cmd, t)
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.listen, "listen", "127.0.0.1:2379", "`HOST:PORT` of PD; port 0 is a free one")
+	f.listen.register(cmd)
 	flags.IntVar(&f.config.Stores, "stores", 3, "number of stores")
 	flags.BoolVar(&f.config.RawKeys, "raw", false, "for clients that use raw keys")
 	flags.StringVar(&f.api, "api", "", "accept only what TiKV accepts with this `API`: v1, its default, has no TTL\n"+
@@ -69,23 +69,14 @@ func serveCommand(t *target) *cobra.Command {
 	return cmd
 }
 
-func (f *serveFlags) serve(cmd *cobra.Command, t *target) error {
-	host, _, err := net.SplitHostPort(f.listen)
-	if err != nil {
-		return usageError(fmt.Sprintf("--listen %q is not host:port", f.listen))
-	}
-	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
-		return usageError("--listen needs the host under which clients reach it, since PD's responses contain it")
-	}
+// newWorld validates the flags that describe the cluster, and creates it.
+func (f *serveFlags) newWorld() (*sim.World, error) {
 	if f.config.Stores < 1 {
-		return usageError("--stores must be positive")
-	}
-	if err := rejectEmpty(cmd, "load"); err != nil {
-		return err
+		return nil, usageError("--stores must be positive")
 	}
 	api, known := parseAPI(f.api)
 	if !known {
-		return usageError(fmt.Sprintf("--api %q is none of v1, v1ttl and v2", f.api))
+		return nil, usageError(fmt.Sprintf("--api %q is none of v1, v1ttl and v2", f.api))
 	}
 	f.config.API = api
 	// Clients may derive read timestamps from their own clocks, so PD's clock must match real time. A simulated world
@@ -97,20 +88,27 @@ func (f *serveFlags) serve(cmd *cobra.Command, t *target) error {
 	}
 	world, err := sim.New(f.config)
 	if err != nil {
-		return usageError(err.Error())
+		return nil, usageError(err.Error())
+	}
+	return world, nil
+}
+
+func (f *serveFlags) serve(cmd *cobra.Command, t *target) error {
+	if err := rejectEmpty(cmd, "load", "advertise", "store-ports", "tls-ca", "tls-cert", "tls-key"); err != nil {
+		return err
+	}
+	world, err := f.newWorld()
+	if err != nil {
+		return err
 	}
 	world.OnViolation(func(v sim.Violation) { t.note("%s", v) })
-	cluster, err := serve.Start(world, serve.Config{PD: f.listen})
+	cluster, err := f.listen.start(t, world)
 	if err != nil {
-		if errors.Is(err, syscall.EADDRINUSE) {
-			free := net.JoinHostPort(host, "0")
-			err = fmt.Errorf("%s is in use by another program; --listen %s takes a free port", f.listen, free)
-		}
 		return err
 	}
 	defer cluster.Close()
 	if f.load != "" {
-		if err := f.loadData(cmd.Context(), t, cluster.PD()); err != nil {
+		if err := f.loadData(cmd.Context(), t, cluster); err != nil {
 			return explainLoad(err)
 		}
 	}
@@ -122,8 +120,9 @@ func (f *serveFlags) serve(cmd *cobra.Command, t *target) error {
 	return nil
 }
 
-// loadData writes the file of --load into the served cluster.
-func (f *serveFlags) loadData(ctx context.Context, t *target, pd string) error {
+// loadData writes the file of --load into the served cluster. It bypasses the network, because this process may lack a
+// client certificate or a route to the advertised host.
+func (f *serveFlags) loadData(ctx context.Context, t *target, cluster *serve.Cluster) error {
 	in, err := t.openLoadInput(ctx, f.load)
 	if err != nil {
 		return err
@@ -133,7 +132,7 @@ func (f *serveFlags) loadData(ctx context.Context, t *target, pd string) error {
 	if f.config.API == sim.APIV2 {
 		opts = append(opts, tikvx.WithKeyspace("DEFAULT"))
 	}
-	db, err := tikvx.Open(ctx, []string{pd}, opts...)
+	db, err := embed.Client(cluster.Wall(), "load", opts...)
 	if err != nil {
 		return err
 	}

@@ -39,7 +39,7 @@ func (d *pdServer) administer(
 	ctx context.Context, req ports.AdminRequest,
 ) (*ports.AdminReply, *pdpb.ResponseHeader, error) {
 	ev := make(eventChan, 1)
-	d.cluster.caller.Administer(&req, d.cluster.deadline(ctx), ports.Tok{}, ev)
+	d.cluster.caller.Administer(&req, d.deadline(ctx), ports.Tok{}, ev)
 	got, err := awaitPD(ctx, ev)
 	if got.Cause.Kind == ports.CauseUnimplemented {
 		err = status.Error(codes.Unimplemented, "unknown method")

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/pingcap/kvproto/pkg/meta_storagepb"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -108,24 +107,8 @@ func (d *pdServer) otherKeys(ctx context.Context, add func(key, value string)) e
 	return err
 }
 
-// registerEtcd registers an etcd service that supports the two transactions that a client uses for GC without GC
-// states.
-func (d *pdServer) registerEtcd(server *grpc.Server) {
-	handler := func(_ any, ctx context.Context, decode func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
-		var txn wire.EtcdTxn
-		if err := decode(&txn); err != nil {
-			return nil, err
-		}
-		succeeded, err := d.etcdTxn(ctx, &txn)
-		return &wire.EtcdTxnResponse{Succeeded: &succeeded}, err
-	}
-	server.RegisterService(&grpc.ServiceDesc{
-		ServiceName: wire.EtcdService, Methods: []grpc.MethodDesc{{MethodName: wire.EtcdTxnMethod, Handler: handler}},
-	}, nil)
-}
-
-// etcdTxn identifies a transaction by its operation, and applies the conditions that [ports.ServiceGC] specifies for
-// it.
+// etcdTxn supports the two transactions that a client uses for GC without GC states. It identifies a transaction by its
+// operation, and applies the conditions that [ports.ServiceGC] specifies for it.
 func (d *pdServer) etcdTxn(ctx context.Context, txn *wire.EtcdTxn) (succeeded bool, err error) {
 	if len(txn.Success) == 1 && txn.Success[0].Put != nil {
 		put := txn.Success[0].Put

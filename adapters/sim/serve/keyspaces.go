@@ -1,9 +1,12 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
+	"strconv"
 
 	"github.com/pingcap/kvproto/pkg/keyspacepb"
 	"github.com/pingcap/kvproto/pkg/pdpb"
@@ -94,28 +97,74 @@ func (k *keyspaceServer) UpdateKeyspaceState(
 	return &keyspacepb.UpdateKeyspaceStateResponse{Header: h, Keyspace: keyspaceMeta(&a.Keyspace)}, nil
 }
 
-// ServeHTTP creates a keyspace. PD offers this only in its HTTP API v2 (PD: server/apiv2/handlers/keyspace.go).
-func (k *keyspaceServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	respond := func(status int, body any) {
-		w.Header().Set("Content-Type", "application/json")
-		w.WriteHeader(status)
-		_ = json.NewEncoder(w).Encode(body) // fails only if the client has disconnected
-	}
+// The methods below implement PD's HTTP API v2 (PD: server/apiv2/handlers/keyspace.go).
+
+// httpCreate creates a keyspace, which PD's gRPC service cannot.
+func (k *keyspaceServer) httpCreate(r *http.Request) (any, error) {
 	var params struct{ Name string }
 	if err := json.NewDecoder(r.Body).Decode(&params); err != nil {
-		respond(http.StatusBadRequest, "[PD:gin:ErrBindJSON]bind JSON error")
-		return
+		return nil, badRequest("[PD:gin:ErrBindJSON]bind JSON error")
 	}
-	a, h, err := k.pd.administer(r.Context(), ports.AdminRequest{Kind: ports.AdminCreateKeyspace, Name: params.Name})
-	switch {
-	case err != nil:
-		respond(http.StatusInternalServerError, err.Error())
-	case a.Refusal != ports.AdminAccepted:
-		respond(http.StatusInternalServerError, h.GetError().GetMessage())
-	default:
-		meta := keyspaceMeta(&a.Keyspace)
-		respond(http.StatusOK, map[string]any{
-			"id": meta.GetId(), "name": meta.GetName(), "state": meta.GetState().String(), "config": meta.GetConfig(),
-		})
+	return k.loadJSON(r.Context(), ports.AdminRequest{Kind: ports.AdminCreateKeyspace, Name: params.Name})
+}
+
+// httpLoad returns the keyspace with the name or the ID in the path.
+func (k *keyspaceServer) httpLoad(r *http.Request) (any, error) {
+	if name := r.PathValue("name"); name != "" {
+		return k.loadJSON(r.Context(), ports.AdminRequest{Kind: ports.AdminKeyspace, Name: name})
 	}
+	id, err := strconv.ParseUint(r.PathValue("id"), 10, 32)
+	if err != nil {
+		return nil, badRequest("invalid keyspace id")
+	}
+	return k.loadJSON(r.Context(), ports.AdminRequest{Kind: ports.AdminKeyspaceByID, Keyspace: ports.KeyspaceID(id)})
+}
+
+func (k *keyspaceServer) loadJSON(ctx context.Context, req ports.AdminRequest) (any, error) {
+	resp, err := k.load(ctx, req)
+	if err = cmp.Or(err, headerError(resp.GetHeader())); err != nil {
+		return nil, err
+	}
+	return keyspaceJSON(resp.Keyspace), nil
+}
+
+// httpList lists keyspaces from the ID in the parameter page_token. If the parameter limit cuts the list, the response
+// has the next ID.
+func (k *keyspaceServer) httpList(r *http.Request) (any, error) {
+	start, errStart := strconv.ParseUint(cmp.Or(r.URL.Query().Get("page_token"), "0"), 10, 32)
+	limit, errLimit := strconv.ParseUint(cmp.Or(r.URL.Query().Get("limit"), "0"), 10, 31)
+	if err := cmp.Or(errStart, errLimit); err != nil {
+		return nil, badRequest(err.Error())
+	}
+	req := &keyspacepb.GetAllKeyspacesRequest{
+		StartKeyspace: &keyspacepb.GetAllKeyspacesRequest_StartId{StartId: uint32(start)},
+	}
+	if limit > 0 {
+		req.Limit = uint32(limit) + 1
+	}
+	resp, err := k.GetAllKeyspaces(r.Context(), req)
+	if err = cmp.Or(err, headerError(resp.GetHeader())); err != nil {
+		return nil, err
+	}
+	list, next := []object{}, ""
+	for i, meta := range resp.Keyspaces {
+		if limit > 0 && i == int(limit) {
+			next = strconv.FormatUint(uint64(meta.GetId()), 10)
+			break
+		}
+		list = append(list, keyspaceJSON(meta))
+	}
+	return object{"keyspaces": list, "next_page_token": next}, nil
+}
+
+func keyspaceJSON(meta *keyspacepb.KeyspaceMeta) object {
+	return object{"id": meta.GetId(), "name": meta.GetName(), "state": meta.GetState().String(), "config": meta.GetConfig()}
+}
+
+// headerError returns the rejection in a response header, or nil.
+func headerError(h *pdpb.ResponseHeader) error {
+	if h.GetError() == nil {
+		return nil
+	}
+	return errors.New(h.GetError().GetMessage())
 }

@@ -2,9 +2,12 @@ package serve
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/pingcap/kvproto/pkg/meta_storagepb"
 	"github.com/pingcap/kvproto/pkg/metapb"
@@ -28,13 +31,20 @@ type pdServer struct {
 
 func header() *pdpb.ResponseHeader { return &pdpb.ResponseHeader{ClusterId: ClusterID} }
 
-// GetMembers returns a single member, which is the leader.
-func (d *pdServer) GetMembers(context.Context, *pdpb.GetMembersRequest) (*pdpb.GetMembersResponse, error) {
+// pdMemberID is the ID of PD's only member.
+const pdMemberID = 1
+
+func (d *pdServer) member() *pdpb.Member {
 	scheme := "http://"
 	if d.cluster.secure {
 		scheme = "https://"
 	}
-	m := &pdpb.Member{Name: "pd", MemberId: 1, ClientUrls: []string{scheme + d.cluster.pd}}
+	return &pdpb.Member{Name: "pd", MemberId: pdMemberID, ClientUrls: []string{scheme + d.cluster.pd}}
+}
+
+// GetMembers returns a single member, which is the leader.
+func (d *pdServer) GetMembers(context.Context, *pdpb.GetMembersRequest) (*pdpb.GetMembersResponse, error) {
+	m := d.member()
 	return &pdpb.GetMembersResponse{Header: header(), Members: []*pdpb.Member{m}, Leader: m, EtcdLeader: m}, nil
 }
 
@@ -47,50 +57,93 @@ func (d *pdServer) GetClusterInfo(
 	}, nil
 }
 
-// Tso allocates timestamps in batches.
-func (d *pdServer) Tso(stream pdpb.PD_TsoServer) error {
+// pdStream is a stream on which each request has one response.
+type pdStream[Req, Resp any] interface {
+	Context() context.Context
+	Recv() (Req, error)
+	Send(Resp) error
+}
+
+// respondToEach serves a stream. The stream ends with OK when the client closes its side.
+func respondToEach[Req, Resp any](stream pdStream[Req, Resp], respond func(context.Context, Req) (Resp, error)) error {
 	for {
 		req, err := stream.Recv()
-		if err != nil {
+		if errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
 			return err
 		}
-		// Request one timestamp through a simulated client first, so that injected delays and outages apply to the batch.
-		c, ctx := d.cluster, stream.Context()
-		ev := make(eventChan, 1)
-		c.caller.Timestamp(c.deadline(ctx), ports.Tok{}, ev)
-		if _, err := awaitPD(ctx, ev); err != nil {
-			return err
+		resp, err := respond(stream.Context(), req)
+		if err == nil {
+			err = stream.Send(resp)
 		}
-		var last ports.Timestamp
-		c.Do(func(w *sim.World) { last = w.Reserve(int(req.GetCount())) })
-		if last == 0 {
-			return status.Error(codes.InvalidArgument, "a batch of no or of too many timestamps")
-		}
-		err = stream.Send(&pdpb.TsoResponse{
-			Header: header(), Count: req.GetCount(),
-			Timestamp: &pdpb.Timestamp{Physical: last.Physical(), Logical: last.Logical()},
-		})
 		if err != nil {
 			return err
 		}
 	}
 }
 
-// awaitPD waits for the simulated PD's response. If the simulated request times out, it blocks until ctx is done.
+// Tso allocates timestamps in batches.
+func (d *pdServer) Tso(stream pdpb.PD_TsoServer) error { return respondToEach(stream, d.timestamps) }
+
+func (d *pdServer) timestamps(ctx context.Context, req *pdpb.TsoRequest) (*pdpb.TsoResponse, error) {
+	// Request one timestamp through a simulated client first, so that injected delays and outages apply to the batch.
+	ev := make(eventChan, 1)
+	d.cluster.caller.Timestamp(d.deadline(ctx), ports.Tok{}, ev)
+	if _, err := awaitPD(ctx, ev); err != nil {
+		return nil, err
+	}
+	var last ports.Timestamp
+	d.cluster.Do(func(w *sim.World) { last = w.Reserve(int(req.GetCount())) })
+	if last == 0 {
+		return nil, status.Error(codes.InvalidArgument, "a batch of no or of too many timestamps")
+	}
+	return &pdpb.TsoResponse{Header: header(), Count: req.GetCount(), Timestamp: timestampToProto(last)}, nil
+}
+
+// GetMinTS returns a new timestamp that is not ahead of any keyspace group.
+func (d *pdServer) GetMinTS(ctx context.Context, _ *pdpb.GetMinTSRequest) (*pdpb.GetMinTSResponse, error) {
+	a, h, err := d.administer(ctx, ports.AdminRequest{Kind: ports.AdminMinTimestamp})
+	if err != nil {
+		return nil, err
+	}
+	return &pdpb.GetMinTSResponse{Header: h, Timestamp: timestampToProto(a.New)}, nil
+}
+
+func timestampToProto(ts ports.Timestamp) *pdpb.Timestamp {
+	return &pdpb.Timestamp{Physical: ts.Physical(), Logical: ts.Logical()}
+}
+
+// lostResponseTimeout is how long a call or stream without a deadline waits for a response of the simulated PD. A real
+// failure of PD also breaks the connection eventually, and some clients rely on that.
+const lostResponseTimeout = 5 * time.Second
+
+// deadline returns the deadline of the simulated request for a call.
+func (d *pdServer) deadline(ctx context.Context) ports.Instant {
+	if _, ok := ctx.Deadline(); ok {
+		return d.cluster.deadline(ctx)
+	}
+	return d.cluster.caller.Now().Add(d.cluster.lostResponseTimeout)
+}
+
+// awaitPD waits for the simulated PD's response. If the response is lost, a call with a deadline blocks until that
+// deadline, and any other call fails after lostResponseTimeout.
 func awaitPD(ctx context.Context, a eventChan) (ports.Event, error) {
 	ev, err := a.wait(ctx)
-	switch {
+	switch _, hasDeadline := ctx.Deadline(); {
 	case err != nil || ev.Kind != ports.EventRefused || ev.Cause.Kind == ports.CauseNotFound:
 		return ev, err
-	case ev.Cause.Kind == ports.CauseTimeout:
+	case ev.Cause.Kind == ports.CauseTimeout && hasDeadline:
 		return ev, hangUntilDone(ctx)
+	case ev.Cause.Kind == ports.CauseTimeout:
+		return ev, status.Error(codes.Unavailable, "PD has stopped responding")
 	}
 	return ev, status.Error(codes.Unavailable, "PD has no leader")
 }
 
 func (d *pdServer) query(ctx context.Context, q ports.Query) (ports.Event, error) {
 	ev := make(eventChan, 1)
-	d.cluster.caller.Ask(&q, d.cluster.deadline(ctx), ports.Tok{}, ev)
+	d.cluster.caller.Ask(&q, d.deadline(ctx), ports.Tok{}, ev)
 	return awaitPD(ctx, ev)
 }
 
@@ -235,9 +288,9 @@ func (d *pdServer) GetStore(ctx context.Context, req *pdpb.GetStoreRequest) (*pd
 	return resp, nil
 }
 
-// storeMeta converts a store to protobuf, with its gRPC server's address and the configured version.
+// storeMeta converts a store to protobuf, with the configured version. One port serves gRPC and the status API.
 func (d *pdServer) storeMeta(s ports.Store) *metapb.Store {
-	s.Address, s.StatusAddress, s.Version = d.cluster.Store(s.ID), "", d.version
+	s.Address, s.StatusAddress, s.Version = d.cluster.Store(s.ID), d.cluster.Store(s.ID), d.version
 	return wire.StoreMeta(&s)
 }
 

@@ -1,22 +1,21 @@
 // Package serve makes a simulated cluster available over the protocols of PD and TiKV, for clients in any language and
 // for the test suites of other clients. PD and each store listen on a port of their own, by default on 127.0.0.1. The
-// command tikvx serve does the same without a program.
+// command tikvx serve does the same without a program, and docs/serve.md lists the calls that are served. Each port
+// serves both gRPC and HTTP. A call that is not served fails at once with Unimplemented or 404.
 //
 // Clients connect over the real network, and the simulated faults apply in addition. A request that the simulation
 // loses gets no response. A store crash or connection reset ends the stream. A hung store responds to nothing, not even
-// to health checks.
+// to health checks. If a response of PD is lost, a call or stream without a deadline fails after five seconds.
 package serve
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
-	"errors"
-	"fmt"
+	"log/slog"
 	"math"
 	"net"
-	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pingcap/kvproto/pkg/keyspacepb"
@@ -24,7 +23,7 @@ import (
 	"github.com/pingcap/kvproto/pkg/pdpb"
 	"github.com/pingcap/kvproto/pkg/resource_manager"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/tikvx/tikvx/adapters/sim"
@@ -37,11 +36,23 @@ const ClusterID = sim.ClusterID
 // defaultTimeout is the timeout of a request that has no deadline.
 const defaultTimeout = time.Minute
 
-// Config says where and how the servers listen.
+// Config says where and how the servers listen. Without client certificates the servers have no authentication.
 type Config struct {
-	// PD is PD's listen address as host:port. If it is empty, PD uses a free port on 127.0.0.1. The stores use free ports
-	// on the same host. Clients must be able to reach that host, because PD returns it in store addresses.
+	// PD is PD's listen address as host:port. If it is empty, PD uses a free port on 127.0.0.1. The stores listen on the
+	// same host, by default on free ports. Unless Advertise is set, clients must be able to reach that host, because PD
+	// returns it in store addresses.
 	PD string
+	// Advertise, if set, is the host name or IP address that replaces the host of PD in all addresses that clients get.
+	// It has no port.
+	Advertise string
+	// StorePorts, if set, has one port for each store, in the order of their IDs: "20160,20170,20180" or "20160-20162".
+	// [Start] fails if one is in use.
+	StorePorts string
+	// NextPorts gives store n the nth port after PD's, if that port is free. It has no effect if StorePorts is set or if
+	// PD's port is 0.
+	NextPorts bool
+	// Logger, if set, gets one warning for each call in [Cluster.Unsupported].
+	Logger *slog.Logger
 	// TLS, if set, enables TLS on PD and the stores.
 	TLS *tls.Config
 	// Version is the TiKV version that PD reports, such as "8.5.4". If it is empty, PD reports none, and clients assume
@@ -55,7 +66,7 @@ type Cluster struct {
 	pd      string
 	secure  bool
 	servers []*grpc.Server
-	// addresses holds the address of each store's gRPC server.
+	// addresses holds the advertised address of each store.
 	addresses map[ports.StoreID]string
 	// disconnected holds the IDs of the stores whose servers reject clients.
 	disconnected sync.Map
@@ -63,6 +74,12 @@ type Cluster struct {
 	caller     *sim.WallClient
 	goroutines sync.WaitGroup
 	closed     sync.Once
+
+	// lostResponseTimeout is the constant of that name, except in tests.
+	lostResponseTimeout time.Duration
+	unsupported         unsupportedCalls
+	// feedbacks is the sequence number of the last health feedback.
+	feedbacks atomic.Uint64
 }
 
 // Start serves a world, which runs in real time from then on. Afterwards, access the world only through [Cluster.Do].
@@ -70,41 +87,22 @@ type Cluster struct {
 // the current time with [sim.World.Run]. This allows tests with old versions, or with locks of clients that crashed
 // long ago.
 func Start(w *sim.World, cfg Config) (*Cluster, error) {
-	c := &Cluster{secure: cfg.TLS != nil, addresses: map[ports.StoreID]string{}}
 	stores := w.Stores()
-	var listeners []net.Listener
-	address := cmp.Or(cfg.PD, "127.0.0.1:0")
-	for range len(stores) + 1 {
-		l, err := net.Listen("tcp", address)
-		if err != nil {
-			for _, l := range listeners {
-				err = errors.Join(err, l.Close())
-			}
-			return nil, fmt.Errorf("serve: %w", err)
-		}
-		listeners = append(listeners, l)
-		host, _, _ := net.SplitHostPort(l.Addr().String()) // a listener's address always has a host and a port
-		address = net.JoinHostPort(host, "0")
+	listeners, err := cfg.listen(len(stores))
+	if err != nil {
+		return nil, err
 	}
+	c := &Cluster{pd: cfg.advertised(listeners[0]), secure: cfg.TLS != nil, addresses: map[ports.StoreID]string{}}
+	for i := range stores {
+		c.addresses[stores[i].ID] = cfg.advertised(listeners[i+1])
+	}
+	c.lostResponseTimeout, c.unsupported.logger = lostResponseTimeout, cfg.Logger
+	// As in TiKV, the numbers start at the current time, so that clients also accept them after a restart.
+	c.feedbacks.Store(uint64(time.Now().UnixMilli()))
 	c.wall = sim.NewWall(w)
 	c.caller = c.wall.Client("caller")
-	c.pd = listeners[0].Addr().String()
-	for i := range stores {
-		c.addresses[stores[i].ID] = listeners[i+1].Addr().String()
-	}
-	// Like TiKV, the servers limit neither the message size nor the rate of keepalive pings (tikv: src/server/server.rs:
-	// max_receive_message_len, http2_max_ping_strikes).
-	options := []grpc.ServerOption{
-		grpc.WaitForHandlers(true), grpc.MaxRecvMsgSize(math.MaxInt32),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Nanosecond, PermitWithoutStream: true}),
-	}
-	// The servers accept gzip, and like TiKV with its default settings do not compress their responses.
-	//lint:ignore SA1019 the replacement registers gzip for the whole process
-	options = append(options, grpc.RPCDecompressor(grpc.NewGZIPDecompressor()))
-	if c.secure {
-		options = append(options, grpc.Creds(credentials.NewTLS(cfg.TLS)))
-	}
-	pd := grpc.NewServer(options...)
+
+	pd := c.newServer(grpc.UnknownServiceHandler(rejectUnknown))
 	pdService := &pdServer{cluster: c, version: cfg.Version}
 	pdpb.RegisterPDServer(pd, pdService)
 	meta_storagepb.RegisterMetaStorageServer(pd, pdService)
@@ -112,18 +110,28 @@ func Start(w *sim.World, cfg Config) (*Cluster, error) {
 	spaces := &keyspaceServer{pd: pdService}
 	keyspacepb.RegisterKeyspaceServer(pd, spaces)
 	resource_manager.RegisterResourceManagerServer(pd, &resourceManager{pd: pdService})
-	if !c.secure {
-		web := http.NewServeMux()
-		web.Handle("POST /pd/api/v2/keyspaces", spaces)
-		listeners[0] = newMuxListener(listeners[0], web)
-	}
-	c.serve(pd, listeners[0])
+	grpc_health_v1.RegisterHealthServer(pd, &pdHealth{cluster: c})
+	c.serve(pd, newMuxListener(listeners[0], cfg.TLS, pdService.httpAPI(spaces)))
 	for i := range stores {
 		service := &storeServer{cluster: c, id: stores[i].ID}
-		own := []grpc.ServerOption{grpc.ForceServerCodecV2(passthroughCodec{}), grpc.UnknownServiceHandler(service.handle)}
-		c.serve(grpc.NewServer(append(own, options...)...), listeners[i+1])
+		server := c.newServer(grpc.ForceServerCodecV2(passthroughCodec{}), grpc.UnknownServiceHandler(service.handle))
+		c.serve(server, newMuxListener(listeners[i+1], cfg.TLS, service.httpAPI()))
 	}
 	return c, nil
+}
+
+// newServer returns a gRPC server with the options that PD and the stores share. Its listener terminates TLS.
+func (c *Cluster) newServer(options ...grpc.ServerOption) *grpc.Server {
+	// Like TiKV, the servers limit neither the message size nor the rate of keepalive pings (tikv: src/server/server.rs:
+	// max_receive_message_len, http2_max_ping_strikes).
+	options = append(options,
+		grpc.WaitForHandlers(true), grpc.MaxRecvMsgSize(math.MaxInt32),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Nanosecond, PermitWithoutStream: true}),
+	)
+	// The servers accept gzip, and like TiKV with its default settings do not compress their responses.
+	//lint:ignore SA1019 the replacement registers gzip for the whole process
+	options = append(options, grpc.RPCDecompressor(grpc.NewGZIPDecompressor()))
+	return grpc.NewServer(append(options, c.unsupported.interceptors()...)...)
 }
 
 func (c *Cluster) serve(s *grpc.Server, l net.Listener) {
@@ -140,6 +148,10 @@ func (c *Cluster) Store(id ports.StoreID) string { return c.addresses[id] }
 
 // Do calls f with exclusive access to the world. f must not block.
 func (c *Cluster) Do(f func(w *sim.World)) { c.wall.Do(f) }
+
+// Wall returns the running world, so that package embed can open a client that bypasses the network. Close that client
+// before the cluster, and do not close the Wall.
+func (c *Cluster) Wall() *sim.Wall { return c.wall }
 
 // Close stops all streams, the servers and the world, and waits until they have finished. Later and concurrent calls
 // only wait for the first.

@@ -156,7 +156,7 @@ func TestPlacementContract(t *testing.T) {
 		require.NoError(t, err)
 		t.Cleanup(c.Close)
 		for i := range stores {
-			stores[i] = ports.Store{ID: stores[i].ID, Address: c.Store(stores[i].ID)}
+			stores[i] = ports.Store{ID: stores[i].ID, Address: c.Store(stores[i].ID), StatusAddress: c.Store(stores[i].ID)}
 		}
 		timers := newClock(t)
 		client := openPD(t, c, timers)

@@ -3,9 +3,11 @@ package serve
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"sync"
 
+	"github.com/pingcap/kvproto/pkg/kvrpcpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -21,12 +23,6 @@ type storeServer struct {
 	id      ports.StoreID
 }
 
-// healthCheckMethod is the name of the gRPC health check method.
-const healthCheckMethod = "/grpc.health.v1.Health/Check"
-
-// servingResponse is the encoded health check response with status SERVING.
-const servingResponse = "\x08\x01"
-
 // errUnreachable fails a call or stream whose simulated connection is broken.
 var errUnreachable = status.Error(codes.Unavailable, "the store cannot be reached")
 
@@ -38,37 +34,18 @@ func (s *storeServer) handle(_ any, stream grpc.ServerStream) error {
 	if method == wire.BatchCommands {
 		return s.serveBatch(stream)
 	}
+	verb, ok := wire.VerbOf(method)
+	if !ok && method != healthCheckMethod && method != wire.GetHealthFeedback {
+		return status.Error(codes.Unimplemented, "the simulated store has no "+method)
+	}
 	var body []byte
 	if err := stream.RecvMsg(&body); err != nil {
 		return err
 	}
-	if method == healthCheckMethod {
-		return s.serveHealthCheck(stream)
-	}
-	verb, ok := wire.VerbOf(method)
 	if !ok {
-		return status.Error(codes.Unimplemented, "the simulated store has no "+method)
+		return s.serveHealth(stream, method)
 	}
 	return s.serveUnary(stream, verb, body)
-}
-
-func (s *storeServer) serveHealthCheck(stream grpc.ServerStream) error {
-	c, ctx := s.cluster, stream.Context()
-	ev := make(eventChan, 1)
-	c.caller.Probe(c.endpoint(s.id), c.deadline(ctx), ports.Tok{}, ev)
-	got, err := ev.wait(ctx)
-	if err != nil {
-		return err
-	}
-	switch got.Cause.Kind {
-	case ports.CauseNone:
-		yes := []byte(servingResponse)
-		return stream.SendMsg(&yes)
-	case ports.CauseTimeout, ports.CauseHung:
-		return hangUntilDone(ctx)
-	default:
-		return errUnreachable
-	}
 }
 
 // wait returns the event, or the error of the context if that ends first.
@@ -200,12 +177,12 @@ func (s *storeServer) receive(stream grpc.ServerStream, client *sim.WallClient, 
 			out.addInFlight()
 			tok := ports.Tok{Addr: ports.Addr(command.ID)}
 			if !command.Known {
-				// An unknown command gets an empty response. The response waits for a simulated probe of the store, so that a hung
-				// store does not respond.
+				// The response waits for a simulated probe of the store, so that a hung store does not respond.
+				sink := s.sinkWithoutVerb(command.Field, to.Store, out)
 				if deadline := client.Now().Add(defaultTimeout); via.Store != 0 {
-					client.ProbeVia(to, via, deadline, tok, out)
+					client.ProbeVia(to, via, deadline, tok, sink)
 				} else {
-					client.Probe(to, deadline, tok, out)
+					client.Probe(to, deadline, tok, sink)
 				}
 				continue
 			}
@@ -217,6 +194,18 @@ func (s *storeServer) receive(stream grpc.ServerStream, client *sim.WallClient, 
 			(&streamRequest{client: client, to: to, request: r, tok: tok, out: out}).submit()
 		}
 	}
+}
+
+// sinkWithoutVerb returns the sink that responds to a command without a verb. An unknown command gets an empty response.
+func (s *storeServer) sinkWithoutVerb(field uint32, store ports.StoreID, out *outbox) ports.Sink {
+	switch field {
+	case wire.FieldGetHealthFeedback:
+		return feedbackRequest{cluster: s.cluster, store: store, out: out}
+	case 0, wire.FieldEmpty:
+	default:
+		s.cluster.unsupported.add(fmt.Sprintf("%s, command %d", wire.BatchCommands, field))
+	}
+	return out
 }
 
 // streamRequest is a request that was received on a BatchCommands stream.
@@ -288,6 +277,15 @@ func (o *outbox) drop(err error) {
 func (o *outbox) add(id uint64, verb ports.Verb, reply []byte) {
 	o.mu.Lock()
 	o.commands = wire.AppendCommand(o.commands, verb, reply)
+	o.ids = append(o.ids, id)
+	o.inFlight--
+	o.mu.Unlock()
+	o.signal()
+}
+
+func (o *outbox) addFeedback(id uint64, feedback *kvrpcpb.HealthFeedback) {
+	o.mu.Lock()
+	o.commands = wire.AppendHealthFeedback(o.commands, feedback)
 	o.ids = append(o.ids, id)
 	o.inFlight--
 	o.mu.Unlock()

@@ -1,0 +1,107 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/tests/support/certs"
+)
+
+// lockedBuffer is a buffer that is safe for concurrent use.
+type lockedBuffer struct {
+	mu  sync.Mutex
+	buf bytes.Buffer
+}
+
+func (b *lockedBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.buf.Write(p)
+}
+
+func (b *lockedBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.buf.String()
+}
+
+// serveInProcess runs "serve" on a free port until stop is called or the test ends. It returns PD's address.
+func serveInProcess(t *testing.T, flags ...string) (pd string, stderr *lockedBuffer, stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	endpoint, out := io.Pipe()
+	stderr, ended := &lockedBuffer{}, make(chan int, 1)
+	go func() {
+		ended <- run(ctx, append([]string{"serve", "--listen", "127.0.0.1:0"}, flags...), streams{out: out, stderr: stderr})
+		_ = out.Close()
+	}()
+	stop = sync.OnceFunc(func() {
+		cancel()
+		require.Zero(t, <-ended, stderr.String())
+	})
+	t.Cleanup(stop)
+	pd, err := bufio.NewReader(endpoint).ReadString('\n')
+	require.NoError(t, err, stderr.String())
+	return strings.TrimSpace(pd), stderr, stop
+}
+
+func TestServeLoadsItsDataAndDemandsClientCertificates(t *testing.T) {
+	t.Parallel()
+	authority, files, rows := certs.New(t), certs.In(t.TempDir()), filepath.Join(t.TempDir(), "rows")
+	authority.WriteCA(files)
+	authority.WritePair(files)
+	require.NoError(t, os.WriteFile(rows, []byte(`{"key":"k","value":"v"}`), 0o600))
+	pd, _, _ := serveInProcess(t, "--tls-cert", files.Cert, "--tls-key", files.Key, "--tls-ca", files.CA, "--load", rows)
+	status, out, stderr := call(t, "get", "k", "--pd", pd, "--ca", files.CA, "--cert", files.Cert, "--key", files.Key)
+	require.Zero(t, status, stderr)
+	require.Equal(t, "v", out)
+	status, _, _ = call(t, "get", "k", "--pd", pd, "--ca", files.CA, "--timeout", "50ms")
+	require.NotZero(t, status)
+
+	pd, _, _ = serveInProcess(t, "--tls-cert", files.Cert, "--tls-key", files.Key)
+	status, _, stderr = call(t, "put", "k", "v", "--pd", pd, "--ca", files.CA)
+	require.Zero(t, status, stderr)
+}
+
+func TestServeNamesIgnoredFlags(t *testing.T) {
+	t.Parallel()
+	pd, stderr, stop := serveInProcess(t, "--keyspace", "app", "--timeout", "1s", "--ca", "ca.pem", "--advertise=localhost")
+	stop()
+	require.Regexp(t, `^localhost:\d+$`, pd)
+	require.Contains(t, stderr.String(), "--timeout, --keyspace ignored")
+	require.Contains(t, stderr.String(), "--ca ignored: the servers use --tls-ca")
+	require.NotContains(t, stderr.String(), "authentication")
+}
+
+func TestOnlyAddressesBeyondLoopbackGetTheWarning(t *testing.T) {
+	for address, warned := range map[string]bool{
+		"127.0.0.1:1": false, "[::1]:1": false, "localhost:1": false, ":1": true, "0.0.0.0:1": true, "tikv:1": true,
+	} {
+		var stderr bytes.Buffer
+		warnExposed(&target{streams: streams{stderr: &stderr}}, address, "write")
+		require.Equal(t, warned, strings.Contains(stderr.String(), "there is no authentication"), address)
+	}
+}
+
+func TestServeRejectsBadListenFlags(t *testing.T) {
+	for flags, reason := range map[string]string{
+		"--store-ports 26001":              `store ports "26001": 3 stores need 3 ports, not 1`,
+		"--advertise tikv:2379":            "without a port",
+		"--advertise=":                     "--advertise is empty",
+		"--tls-ca ca.pem":                  "TLS needs both --tls-cert and --tls-key",
+		"--tls-cert none --tls-key absent": "none",
+	} {
+		status, out, stderr := call(t, strings.Fields("serve --listen 127.0.0.1:0 "+flags)...)
+		require.Equal(t, 2, status, flags)
+		require.Empty(t, out)
+		require.Contains(t, stderr, reason)
+	}
+}
