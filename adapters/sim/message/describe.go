@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"strings"
 
+	"github.com/tikvx/tikvx/adapters/sim/view"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -59,14 +60,14 @@ func describeRaw(req ports.Request) string {
 	case *ports.RawGetRequest:
 		return fmt.Sprintf(" %q", r.Key)
 	case *ports.RawPutRequest:
-		return fmt.Sprintf(" %q=%q", r.Key, r.Value)
+		return fmt.Sprintf(" %q=%s", r.Key, quote(r.Value))
 	case *ports.RawDeleteRequest:
 		return fmt.Sprintf(" %q", r.Key)
 	case *ports.RawCompareAndSwapRequest:
 		if r.PreviousAbsent {
-			return fmt.Sprintf(" %q absent → %q", r.Key, r.Value)
+			return fmt.Sprintf(" %q absent → %s", r.Key, quote(r.Value))
 		}
-		return fmt.Sprintf(" %q %q → %q", r.Key, r.Previous, r.Value)
+		return fmt.Sprintf(" %q %s → %s", r.Key, quote(r.Previous), quote(r.Value))
 	case *ports.RawScanRequest:
 		return fmt.Sprintf(" [%q, %q) limit %d", r.Range.Start, r.Range.End, r.Limit)
 	}
@@ -84,7 +85,7 @@ func DescribeReply(reply ports.Reply) string {
 		if r.NotFound && r.Err == nil {
 			return head + " not found"
 		}
-		return fmt.Sprintf("%s %q%s", head, r.Value, describeError(r.Err))
+		return fmt.Sprintf("%s %s%s", head, quote(r.Value), describeError(r.Err))
 	case *ports.BatchGetReply:
 		return fmt.Sprintf("%s %d pairs%s", head, len(r.Pairs), describeError(r.Err))
 	case *ports.ScanReply:
@@ -104,13 +105,13 @@ func DescribeReply(reply ports.Reply) string {
 	case *ports.ResolveLockReply:
 		return head + describeError(r.Err)
 	case *ports.RawGetReply:
-		return fmt.Sprintf("%s %q%s", head, r.Value, r.Text)
+		return fmt.Sprintf("%s %s%s", head, quote(r.Value), r.Text)
 	case *ports.RawWriteReply:
 		return head + r.Text
 	case *ports.RawScanReply:
 		return fmt.Sprintf("%s %d pairs", head, len(r.Pairs))
 	case *ports.RawCompareAndSwapReply:
-		return fmt.Sprintf("%s swapped %t found %q%s", head, r.Succeeded, r.Previous, r.Text)
+		return fmt.Sprintf("%s swapped %t found %s%s", head, r.Succeeded, quote(r.Previous), r.Text)
 	}
 	return head + describeFields(reflect.ValueOf(reply).Elem())
 }
@@ -189,6 +190,12 @@ func describeFields(v reflect.Value) string {
 	return text
 }
 
+// maxListText is the length, in bytes, after which the text of a list omits the remaining items.
+const maxListText = 8 << 10
+
+// quote quotes a value, and omits the end of a long one. A cluster that runs in real time waits for its trace.
+func quote(value []byte) string { return `"` + view.Printable(value) + `"` }
+
 func describeValue(v reflect.Value) string {
 	switch x := v.Interface().(type) {
 	case *ports.KeyError:
@@ -199,7 +206,9 @@ func describeValue(v reflect.Value) string {
 		return " " + FormatTS(x)
 	case ports.LockKind:
 		return " " + lockKindNames[x]
-	case []byte, [][]byte, string:
+	case []byte:
+		return " " + quote(x)
+	case [][]byte, string:
 		return fmt.Sprintf(" %q", x)
 	}
 	switch v.Kind() {
@@ -213,6 +222,10 @@ func describeValue(v reflect.Value) string {
 	case reflect.Slice:
 		var text strings.Builder
 		for i := range v.Len() {
+			if text.Len() > maxListText {
+				fmt.Fprintf(&text, " and %d more", v.Len()-i)
+				break
+			}
 			text.WriteString(describeValue(v.Index(i)))
 		}
 		return text.String()
