@@ -5,6 +5,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim/kernel"
 	"github.com/tikvx/tikvx/adapters/sim/region"
+	"github.com/tikvx/tikvx/adapters/sim/script"
 	"github.com/tikvx/tikvx/adapters/sim/store"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -114,6 +115,19 @@ func (w *World) Resume(id ports.StoreID) {
 func (w *World) Heal() {
 	w.kernel.Healed = true
 	w.network.Rules.End()
+	w.endFaults()
+}
+
+// Repair ends all faults like [World.Heal], but not for good: [World.SetFaults] can switch random faults on again, and
+// simulated garbage collection and buckets continue. Repair also removes all lines of scripts.
+func (w *World) Repair() {
+	w.SetFaults(0, nil)
+	w.network.Rules = script.New(w.kernel)
+	w.endFaults()
+}
+
+// endFaults makes PD and all stores healthy and reachable.
+func (w *World) endFaults() {
 	w.note(kernel.NoteHeal, 0, 0, 0)
 	w.ResumePD()
 	for _, s := range w.stores {

@@ -11,18 +11,39 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
+// Faults returns the fault classes that may be injected at random: [Config.Faults], or the last value of
+// [World.SetFaults]. After [World.Heal] there are none.
+func (w *World) Faults() FaultSet {
+	if w.kernel.Healed {
+		return 0
+	}
+	return w.config.Faults
+}
+
+// SetFaults replaces [Config.Faults] and, unless chooser is nil, [Config.Chooser]. A [Seeded] chooser injects only the
+// classes that it was created for. Faults in progress end at their usual time. SetFaults does not undo [World.Heal].
+func (w *World) SetFaults(faults FaultSet, chooser Chooser) {
+	if chooser != nil {
+		w.config.Chooser, w.kernel.Chooser = chooser, chooser
+	}
+	w.config.Faults, w.kernel.Faults = faults, faults
+	w.config.Disturbance = max(w.config.Disturbance, MinInterval)
+	w.scheduleFault()
+}
+
 // scheduleFault schedules the next cluster-level fault.
 func (w *World) scheduleFault() {
-	if w.kernel.Healed || w.config.Faults&choose.Disturbances == 0 {
+	if w.faultScheduled || w.kernel.Healed || w.config.Faults&choose.Disturbances == 0 {
 		return
 	}
+	w.faultScheduled = true
 	delay := ports.Instant(w.config.Disturbance) / 4 * ports.Instant(1+w.choose(SiteOutage, 7))
 	w.After(w.Now()+delay, w.injectFault)
 }
 
 // injectFault injects one of the allowed cluster-level faults, or none, and schedules the next.
 func (w *World) injectFault() {
-	if w.kernel.Healed {
+	if w.faultScheduled = false; w.kernel.Healed {
 		return
 	}
 	defer w.scheduleFault()

@@ -9,7 +9,7 @@ type StoreStatus struct {
 	Crashed, Hung, Overloaded bool
 	// Isolated is true if there are other stores, and the store can reach none of them.
 	Isolated bool
-	Disk        DiskUsage
+	Disk     DiskUsage
 }
 
 // StoreStatus returns the state of a store's process.

@@ -32,6 +32,8 @@ type World struct {
 	server  *execute.Server
 	// formerAddresses are the addresses that stores have moved away from.
 	formerAddresses []string
+	// faultScheduled is set while the next cluster-level fault is scheduled.
+	faultScheduled bool
 }
 
 // New returns a cluster in which all stores are up, all regions have leaders, and PD has records of both.

@@ -1,14 +1,18 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"net"
+	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/control"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/adapters/sim/serve"
 	"github.com/tikvx/tikvx/app/dump"
@@ -22,6 +26,9 @@ type serveFlags struct {
 	faults bool
 	// load is the file with the initial data, or "".
 	load string
+	// control is the address of the control port, or "".
+	control string
+	trace   bool
 }
 
 // parseAPI parses the value of --api. Without the flag, the cluster accepts requests of every API version.
@@ -65,6 +72,9 @@ func serveCommand(t *target) *cobra.Command {
 	flags.Uint64Var(&f.config.Seed, "seed", 1, "`N` selects which faults are injected")
 	flags.StringVar(&f.load, "load", "", "start with the keys of a `FILE` that tikvx load reads; the endpoint is\n"+
 		"printed once they are written (with --api v2, to the keyspace DEFAULT)")
+	flags.StringVar(&f.control, "control", "", "open a control port at `ADDRESS` (PORT on 127.0.0.1, or HOST:PORT), with a\n"+
+		"page and a JSON API that inject faults")
+	flags.BoolVar(&f.trace, "trace", false, "print each request, response and fault to standard error")
 	completeFiles(cmd, "load")
 	return cmd
 }
@@ -82,9 +92,10 @@ func (f *serveFlags) newWorld() (*sim.World, error) {
 	// Clients may derive read timestamps from their own clocks, so PD's clock must match real time. A simulated world
 	// starts one second after its epoch.
 	f.config.Epoch = time.Now().Add(-time.Second).UnixMilli()
+	f.config.Disturbance = demoFaultInterval
 	if f.faults {
 		f.config.Chooser = sim.NewSeeded(f.config.Seed, sim.AllFaults).Rarer(demoFaultRateDivisor)
-		f.config.Faults, f.config.Disturbance = sim.AllFaults, demoFaultInterval
+		f.config.Faults = sim.AllFaults
 	}
 	world, err := sim.New(f.config)
 	if err != nil {
@@ -94,8 +105,16 @@ func (f *serveFlags) newWorld() (*sim.World, error) {
 }
 
 func (f *serveFlags) serve(cmd *cobra.Command, t *target) error {
-	if err := rejectEmpty(cmd, "load", "advertise", "store-ports", "tls-ca", "tls-cert", "tls-key"); err != nil {
+	err := rejectEmpty(cmd, "load", "control", "advertise", "store-ports", "tls-ca", "tls-cert", "tls-key")
+	if err != nil {
 		return err
+	}
+	controlAddress, err := parseControlAddress(f.control)
+	if err != nil {
+		return err
+	}
+	if f.trace {
+		f.config.Trace = t.stderr
 	}
 	world, err := f.newWorld()
 	if err != nil {
@@ -112,12 +131,46 @@ func (f *serveFlags) serve(cmd *cobra.Command, t *target) error {
 			return explainLoad(err)
 		}
 	}
+	where := "PD at " + cluster.PD()
+	if f.control != "" {
+		port, err := f.openControl(t, cluster, controlAddress)
+		if err != nil {
+			return err
+		}
+		defer port.Close()
+		where += " and the control port at " + port.URL()
+	}
 	if _, err := fmt.Fprintln(t.out, cluster.PD()); err != nil {
 		return err
 	}
-	t.note("simulated cluster with PD at %s; it keeps nothing when it ends (Ctrl-C)", cluster.PD())
+	t.note("simulated cluster with %s; it keeps nothing when it ends (Ctrl-C)", where)
 	<-cmd.Context().Done()
 	return nil
+}
+
+// parseControlAddress converts the value of --control to host:port. The default host is 127.0.0.1.
+func parseControlAddress(flag string) (string, error) {
+	host, port, err := net.SplitHostPort(flag)
+	if err != nil {
+		host, port = "", cmp.Or(flag, "0")
+	}
+	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
+		return "", usageError(fmt.Sprintf("--control %q is neither a port nor host:port", flag))
+	}
+	return net.JoinHostPort(cmp.Or(host, "127.0.0.1"), port), nil
+}
+
+// openControl opens the control port.
+func (f *serveFlags) openControl(t *target, cluster *serve.Cluster, address string) (*control.Server, error) {
+	cfg := control.Config{Address: address, Seed: f.config.Seed}
+	if f.faults {
+		cfg.Rarer = demoFaultRateDivisor
+	}
+	port, err := control.Start(cluster, cfg)
+	if err == nil {
+		warnExposed(t, address, "inject faults, see keys and delete them")
+	}
+	return port, err
 }
 
 // loadData writes the file of --load into the served cluster. It bypasses the network, because this process may lack a

@@ -5,8 +5,10 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -96,6 +98,7 @@ func TestServeRejectsBadListenFlags(t *testing.T) {
 		"--store-ports 26001":              `store ports "26001": 3 stores need 3 ports, not 1`,
 		"--advertise tikv:2379":            "without a port",
 		"--advertise=":                     "--advertise is empty",
+		"--control localhost":              "neither a port nor host:port",
 		"--tls-ca ca.pem":                  "TLS needs both --tls-cert and --tls-key",
 		"--tls-cert none --tls-key absent": "none",
 	} {
@@ -104,4 +107,23 @@ func TestServeRejectsBadListenFlags(t *testing.T) {
 		require.Empty(t, out)
 		require.Contains(t, stderr, reason)
 	}
+}
+
+func TestServeOpensTheControlPortAndPrintsRequestsAndFaults(t *testing.T) {
+	t.Parallel()
+	pd, stderr, stop := serveInProcess(t, "--control", "0", "--trace")
+	status, _, failure := call(t, "put", "k", "v", "--pd", pd)
+	require.Zero(t, status, failure)
+	var url []string
+	for url == nil { // the note follows PD's address
+		url = regexp.MustCompile(`control port at (http://127\.0\.0\.1:\d+);`).FindStringSubmatch(stderr.String())
+	}
+	resp, err := http.Post(url[1]+"/api/stores/2/crash", "", nil)
+	require.NoError(t, err)
+	require.NoError(t, resp.Body.Close())
+	require.Equal(t, http.StatusOK, resp.StatusCode)
+	stop()
+	require.Regexp(t, `Prewrite .*"k"`, stderr.String())
+	require.Contains(t, stderr.String(), "!! crash")
+	require.NotContains(t, stderr.String(), "authentication")
 }

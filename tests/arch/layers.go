@@ -116,6 +116,8 @@ var layers = []layer{
 		imports: []string{"ports", "core", "app", "sim", "sim/view", "textfile"}, isTestSupport: true},
 	{name: "sim/serve", folders: []string{"adapters/sim/serve"}, imports: []string{"ports", "wire", "sim", "sim/view"},
 		modules: []string{kvproto, grpc}, library: true},
+	{name: "sim/control", folders: []string{"adapters/sim/control"},
+		imports: []string{"ports", "core", "sim", "sim/script", "sim/serve", "sim/view"}, library: true},
 
 	{name: "root", folders: []string{"."}, imports: belowRoot, library: true, api: true},
 	{name: "cmd", folders: []string{"cmd"}, imports: append([]string{"root"}, belowRoot...),
@@ -127,7 +129,7 @@ var layers = []layer{
 
 var belowRoot = []string{
 	"ports", "core", "app", "query", "clock", "dial", "wire", "grpc", "pd", "prometheus", "otel", "debug",
-	"sim", "sim with client", "sim/serve", "sim/view", "textfile",
+	"sim", "sim with client", "sim/serve", "sim/control", "sim/view", "textfile",
 }
 
 // simParts lists the layers that make up the simulated cluster.

@@ -46,7 +46,17 @@ func clip(text string) string {
 func (l *Log) Total() uint64 { return l.total }
 
 // Events returns a copy of the events that the log keeps, oldest first.
-func (l *Log) Events() []Event { return slices.Concat(l.ring[l.oldest:], l.ring[:l.oldest]) }
+func (l *Log) Events() []Event { return l.Latest(len(l.ring)) }
+
+// Latest returns a copy of the last n events, oldest first, or of all events if the log keeps fewer.
+func (l *Log) Latest(n int) []Event {
+	older, newer := l.ring[l.oldest:], l.ring[:l.oldest]
+	n = min(max(n, 0), len(l.ring))
+	if n <= len(newer) {
+		return slices.Clone(newer[len(newer)-n:])
+	}
+	return slices.Concat(older[len(l.ring)-n:], newer)
+}
 
 // Picture returns a picture of the events that the log keeps now.
 func (l *Log) Picture(title string) *Picture {
