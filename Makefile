@@ -3,7 +3,7 @@ SHELL       := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 MAKEFLAGS   += --no-print-directory
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-serial test-raced props compat sim explore replay mutants conform cluster bench allocs cover dashboard docs lint fuzz ci
+.PHONY: help demo test test-serial test-raced props compat sim explore replay mutants conform clients cluster bench allocs cover dashboard docs lint fuzz ci
 
 SEEDS    ?= 200
 CHECKS   ?= 20000
@@ -85,6 +85,9 @@ conform:     ## the same scripts on the simulated store and on other implementat
 	@go -C tests/cluster/storeserver test -count=1 ./...
 	@go run ./tests/tools/both
 	@go -C tests/cluster run ./conform
+
+clients:     ## client-go, Python's and Java's clients on tikvx serve; a language without its tools is left out, unless REQUIRE_CLIENTS=1
+	@go run ./tests/clients
 
 cluster:     ## end-to-end tests and faults on the rig, or on TIKV_SERVER=PATH PD_SERVER=PATH; QUICK=1 is the short form, ONLY=STEP one step
 	@go -C tests/cluster run ./run
