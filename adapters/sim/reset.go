@@ -16,8 +16,8 @@ func (w *World) DeleteAll() {
 // later in that case.
 func (w *World) RestoreRegions() bool { return w.regions.Restore(w.initialBounds()) }
 
-// Boundary converts a key to PD's key space, in which [World.Split] takes its key. The key is raw if [Config.RawKeys] is
-// set. With [APIV2] it includes the mode prefix and the keyspace.
+// Boundary converts a key to PD's key space, in which [World.Split] takes its key. The key is raw if [Config.RawKeys]
+// is set. With [APIV2] it includes the mode prefix and the keyspace.
 func (w *World) Boundary(key []byte) []byte {
 	if w.config.API == APIV2 {
 		return mvcc.AppendEncoded(nil, key)

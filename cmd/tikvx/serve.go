@@ -72,8 +72,8 @@ func serveCommand(t *target) *cobra.Command {
 	flags.Uint64Var(&f.config.Seed, "seed", 1, "`N` selects which faults are injected")
 	flags.StringVar(&f.load, "load", "", "start with the keys of a `FILE` that tikvx load reads; the endpoint is\n"+
 		"printed once they are written (with --api v2, to the keyspace DEFAULT)")
-	flags.StringVar(&f.control, "control", "", "open a control port at `ADDRESS` (PORT on 127.0.0.1, or HOST:PORT), with a\n"+
-		"page and a JSON API that inject faults")
+	flags.StringVar(&f.control, "control", "", "open a control port at `ADDRESS` (PORT on 127.0.0.1, or HOST:PORT),\n"+
+		"with a page and a JSON API that inject faults")
 	flags.BoolVar(&f.trace, "trace", false, "print each request, response and fault to standard error")
 	completeFiles(cmd, "load")
 	return cmd

@@ -75,7 +75,7 @@ func TestServeLoadsItsDataAndDemandsClientCertificates(t *testing.T) {
 
 func TestServeNamesIgnoredFlags(t *testing.T) {
 	t.Parallel()
-	pd, stderr, stop := serveInProcess(t, "--keyspace", "app", "--timeout", "1s", "--ca", "ca.pem", "--advertise=localhost")
+	pd, stderr, stop := serveInProcess(t, "--keyspace", "app", "--timeout=1s", "--ca", "ca.pem", "--advertise=localhost")
 	stop()
 	require.Regexp(t, `^localhost:\d+$`, pd)
 	require.Contains(t, stderr.String(), "--timeout, --keyspace ignored")

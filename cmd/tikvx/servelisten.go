@@ -26,8 +26,8 @@ type serveListenFlags struct {
 func (f *serveListenFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.pd, "listen", "127.0.0.1:2379", "`HOST:PORT` of PD; port 0 is a free one")
-	flags.StringVar(&f.advertise, "advertise", "", "`HOST` under which clients reach PD and the stores; needed to listen\n"+
-		"on 0.0.0.0 or ::")
+	flags.StringVar(&f.advertise, "advertise", "", "`HOST` under which clients reach PD and the stores; needed to\n"+
+		"listen on 0.0.0.0 or ::")
 	flags.StringVar(&f.storePorts, "store-ports", "", "`PORTS` of the stores, as 20160-20162 or with commas (default:\n"+
 		"the ports after PD's, or free ones)")
 	flags.StringVar(&f.cert, "tls-cert", "", "PEM `FILE` of the servers' certificate; switches TLS on")

@@ -12,6 +12,7 @@ var exceptions = []exception{
 	{"adapters/pd/log.go", "variable libraryLogger", pdLogger},
 	{"adapters/pd/log.go", "variable capture", pdLogger},
 	{"adapters/debug/page.go", "variable pageTemplate", "the compiler fills it with the embedded page; nothing writes it"},
+	{"adapters/sim/control/page.go", "variable page", "the compiler embeds the page in them; nothing writes them"},
 	{"adapters/sim/view/picture.go", "variable page", "the compiler embeds the page in them; nothing writes them"},
 }
 

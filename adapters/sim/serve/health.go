@@ -104,7 +104,7 @@ func (c *Cluster) healthFeedback(id ports.StoreID) *kvrpcpb.HealthFeedback {
 	return &kvrpcpb.HealthFeedback{StoreId: uint64(id), FeedbackSeqNo: c.feedbacks.Add(1), SlowScore: healthySlowScore}
 }
 
-// feedbackRequest is a GetHealthFeedback command on a BatchCommands stream. It waits for a simulated probe of the store.
+// feedbackRequest is a GetHealthFeedback command on a BatchCommands stream. It waits for a probe of the store.
 type feedbackRequest struct {
 	cluster *Cluster
 	store   ports.StoreID

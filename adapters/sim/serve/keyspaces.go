@@ -158,7 +158,9 @@ func (k *keyspaceServer) httpList(r *http.Request) (any, error) {
 }
 
 func keyspaceJSON(meta *keyspacepb.KeyspaceMeta) object {
-	return object{"id": meta.GetId(), "name": meta.GetName(), "state": meta.GetState().String(), "config": meta.GetConfig()}
+	return object{
+		"id": meta.GetId(), "name": meta.GetName(), "state": meta.GetState().String(), "config": meta.GetConfig(),
+	}
 }
 
 // headerError returns the rejection in a response header, or nil.

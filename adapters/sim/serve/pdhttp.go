@@ -172,8 +172,8 @@ func (d *pdServer) httpRegions(r *http.Request) (any, error) {
 	return object{"count": len(regions), "regions": regions}, nil
 }
 
-// httpMinResolvedTS returns the minimum resolved timestamp of the cluster, of the store in the path, or of the stores in
-// the parameter scope. An unknown store has the maximum timestamp (PD: server/api/min_resolved_ts.go).
+// httpMinResolvedTS returns the minimum resolved timestamp of the cluster, of the store in the path, or of the stores
+// in the parameter scope. An unknown store has the maximum timestamp (PD: server/api/min_resolved_ts.go).
 func (d *pdServer) httpMinResolvedTS(r *http.Request) (any, error) {
 	if _, err := d.query(r.Context(), ports.Query{Kind: ports.QueryStores}); err != nil {
 		return nil, err // PD is unavailable

@@ -196,7 +196,7 @@ func (s *storeServer) receive(stream grpc.ServerStream, client *sim.WallClient, 
 	}
 }
 
-// sinkWithoutVerb returns the sink that responds to a command without a verb. An unknown command gets an empty response.
+// sinkWithoutVerb returns the sink for a command without a verb. An unknown command gets an empty response.
 func (s *storeServer) sinkWithoutVerb(field uint32, store ports.StoreID, out *outbox) ports.Sink {
 	switch field {
 	case wire.FieldGetHealthFeedback:
