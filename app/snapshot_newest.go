@@ -15,6 +15,12 @@ import (
 //
 // Get reads at [ports.MaxTimestamp], and the options are those of such a snapshot: the leader always serves the read,
 // and [StaleRead] and [CacheReads] cause [ErrMisuse].
-func (c *Client) Get(ctx context.Context, key []byte, opts ...SnapshotOption) ([]byte, error) {
-	return c.SnapshotAt(ports.MaxTimestamp, opts...).Get(ctx, key)
+func (c *Client) Get(ctx context.Context, key []byte, opts ...SnapshotOption) (_ []byte, err error) {
+	const op = "get"
+	s := c.SnapshotAt(ports.MaxTimestamp, opts...)
+	defer c.observe(&ctx, &err, op, 1, s.options.cost).end(&err)
+	if err := s.checkGet(ctx, op, key); err != nil {
+		return nil, err
+	}
+	return s.get(ctx, op, key)
 }
