@@ -305,7 +305,8 @@ func WithTiDBOrigin() ClientOption { return app.WithTiDBOrigin() }
 // These requests neither wait nor count, so that a full store cannot keep a transaction
 // from finishing: the commits of prewritten keys, rollbacks, heartbeats, lock resolution,
 // and pessimistic lock requests, which wait for other transactions in the store. Nor do
-// requests that address a whole store instead of a region. Prewrites count.
+// requests that address a whole store instead of a region. Prewrites count. A streamed
+// coprocessor request waits, but does not count while its stream is open.
 func WithStoreLimit(n int) ClientOption { return app.WithStoreLimit(n) }
 
 // WithConnections sets the maximum number of connections that carry requests to one store,
