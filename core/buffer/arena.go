@@ -3,24 +3,33 @@ package buffer
 import "encoding/binary"
 
 // The flags of an entry. Both flags together mark a key that was inserted and then deleted: nothing is written, but the
-// commit checks that the key does not exist.
+// commit checks that the key does not exist. The lower bits hold the entry's [Marks].
 const (
-	flagDeleted uint8 = 1 << iota
+	flagDeleted uint16 = 1 << (14 + iota)
 	flagInserted
 )
 
 // entryRef locates an entry in an arena: the chunk index in the upper 32 bits, and the offset in the lower.
 type entryRef uint64
 
-// entry is a decoded arena entry. Its slices point into the arena.
+// entry is a decoded arena entry. Its slices point into the arena. The value of a tombstone is empty, or is the
+// last value of an inserted key; see [Buffer.LastValue].
 type entry struct {
 	key, value []byte
-	flags      uint8
+	flags      uint16
+}
+
+// retained returns the size of the value that a tombstone keeps.
+func (e *entry) retained() int {
+	if e.flags&flagDeleted == 0 {
+		return 0
+	}
+	return len(e.value)
 }
 
 const (
-	// entryHeader is the size of the header before each entry, which holds the key length (16 bits), the flags and the
-	// value length (32 bits).
+	// entryHeader is the size of the header before each entry, which holds the key length (16 bits), the flags (16
+	// bits) and the value length (32 bits).
 	entryHeader    = 8
 	firstChunkSize = 256
 	// smallChunkSize is the size of the first chunk if the first entry fits. That chunk shares one allocation with the
@@ -42,6 +51,9 @@ type arena struct {
 	used int
 	// number distinguishes the arenas of one buffer.
 	number int
+	// origins lists the entries that a compaction has copied here, by ascending ref. It is nil if the buffer had no
+	// savepoint then.
+	origins *[]origin
 }
 
 // sealed returns a copy of the arena without free space, because a different copy of the same arena may already have
@@ -53,7 +65,7 @@ func (a *arena) sealed() arena {
 }
 
 // append stores an entry.
-func (a *arena) append(key, value []byte, flags uint8) entryRef {
+func (a *arena) append(key, value []byte, flags uint16) entryRef {
 	need := entryHeader + len(key) + len(value)
 	if a.free < need {
 		a.grow(need)
@@ -62,7 +74,7 @@ func (a *arena) append(key, value []byte, flags uint8) entryRef {
 	at := len(a.chunks[last]) - a.free
 	c := a.chunks[last][at:]
 	binary.LittleEndian.PutUint16(c, uint16(len(key)))
-	c[2] = flags
+	binary.LittleEndian.PutUint16(c[2:], flags)
 	binary.LittleEndian.PutUint32(c[4:], uint32(len(value)))
 	copy(c[entryHeader:], key)
 	copy(c[entryHeader+len(key):], value)
@@ -102,5 +114,5 @@ func (a *arena) read(r entryRef) entry {
 	c := a.chunks[r>>32][uint32(r):]
 	k := entryHeader + int(binary.LittleEndian.Uint16(c))
 	v := k + int(binary.LittleEndian.Uint32(c[4:]))
-	return entry{key: c[entryHeader:k:k], value: c[k:v:v], flags: c[2]}
+	return entry{key: c[entryHeader:k:k], value: c[k:v:v], flags: binary.LittleEndian.Uint16(c[2:])}
 }

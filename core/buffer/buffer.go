@@ -41,13 +41,17 @@ const (
 	TxnTooLarge
 	// KeyExists: this transaction has already put the key that it tries to insert.
 	KeyExists
-	// SavepointGone: the savepoint belongs to another transaction, or a rollback to an older savepoint has invalidated it.
+	// SavepointGone: the savepoint belongs to another transaction, or a rollback or a release has invalidated it.
 	SavepointGone
+	// NotWritten: only a key with an entry can have marks.
+	NotWritten
+	// InsertUnchanged: an inserted key cannot be marked as [Unchanged].
+	InsertUnchanged
 )
 
 var refusals = [...]string{
 	"accepted", "empty key", "key too large", "empty value", "entry too large", "transaction too large",
-	"key exists", "savepoint gone",
+	"key exists", "savepoint gone", "not written", "inserted and unchanged",
 }
 
 // String implements [fmt.Stringer].
@@ -94,6 +98,10 @@ type data struct {
 	// tree indexes the current entries. count is their number, and size is their total size in bytes.
 	tree        tree
 	count, size int
+	// retained is the size of the values in tombstones, which size does not include.
+	retained int
+	// marked is set once an entry has had a mark.
+	marked bool
 	// slack is the number of bytes of overwritten entries that are tolerated in addition to the live size. 0 means
 	// defaultSlack.
 	slack int
@@ -159,7 +167,7 @@ func (b *Buffer) Insert(key, value []byte) Refusal {
 // exist.
 func (b *Buffer) Delete(key []byte) Refusal { return b.write(key, nil, flagDeleted) }
 
-func (b *Buffer) write(key, value []byte, flags uint8) Refusal {
+func (b *Buffer) write(key, value []byte, flags uint16) Refusal {
 	var limits Limits
 	if b.limits != nil {
 		limits = *b.limits
@@ -170,34 +178,46 @@ func (b *Buffer) write(key, value []byte, flags uint8) Refusal {
 	b.ensureData()
 	var pos position
 	b.tree.seek(&b.arena, key, &pos)
-	size := b.size + len(key) + len(value)
+	size, retained := b.size+len(key)+len(value), b.retained
 	if pos.found {
 		old := b.arena.read(pos.ref)
 		if flags&flagInserted != 0 && old.flags&flagDeleted == 0 {
 			return KeyExists
 		}
 		flags = flags&flagDeleted | old.flags&flagInserted
-		size -= len(old.key) + len(old.value)
+		flags |= old.flags & lastingMarks
+		size, retained = size-len(old.key)-len(old.value)+old.retained(), retained-old.retained()
+		if flags&flagDeleted != 0 && flags&flagInserted != 0 && len(old.value) <= limits.maxRetained()-retained {
+			value, retained = old.value, retained+len(old.value)
+		}
 	}
 	if limits.Total > 0 && size > limits.Total && size > b.size {
 		return TxnTooLarge
 	}
-	b.size = size
+	b.size, b.retained = size, retained
 	if !pos.found {
 		b.count++
 	}
-	b.tree.put(&b.arena, key, b.arena.append(key, value, flags), &pos)
+	b.store(key, value, flags, &pos)
+	return Accepted
+}
+
+// store adds an entry at the position that seek found for its key, and compacts the buffer if it has too much garbage.
+func (b *Buffer) store(key, value []byte, flags uint16, pos *position) {
+	b.tree.put(&b.arena, key, b.arena.append(key, value, flags), pos)
 	if garbage, limit := b.garbage(); garbage > limit {
 		b.compact()
 	}
-	return Accepted
 }
+
+// maxRetained returns the limit on the total size of the values in tombstones.
+func (l *Limits) maxRetained() int { return cmp.Or(l.Total, defaultSlack) }
 
 const defaultSlack = 1 << 20
 
 // garbage returns the size of the overwritten entries in the arena, and the size above which the buffer is compacted.
 func (b *Buffer) garbage() (bytes, limit int) {
-	live := b.size + b.count*entryHeader
+	live := b.size + b.retained + b.count*entryHeader
 	return b.arena.used - live, live + cmp.Or(b.slack, defaultSlack)
 }
 
@@ -208,11 +228,19 @@ func (b *Buffer) compact() {
 	old := b.View()
 	b.tree = tree{epoch: b.tree.epoch}
 	b.arena, b.compactedSavepoint = arena{number: b.arena.number + 1}, nil
+	if b.serial > 0 {
+		origins := make([]origin, 0, b.count)
+		b.arena.origins = &origins
+	}
 	for c := old.Ascend(ports.KeyRange{}); c.Valid(); c.Next() {
 		e := c.arena.read(c.leaf.refs[c.at])
 		var pos position
 		b.tree.seek(&b.arena, e.key, &pos)
-		b.tree.put(&b.arena, e.key, b.arena.append(e.key, e.value, e.flags), &pos)
+		ref := b.arena.append(e.key, e.value, e.flags)
+		b.tree.put(&b.arena, e.key, ref, &pos)
+		if origins := b.arena.origins; origins != nil {
+			*origins = append(*origins, origin{ref, c.arena.stampOf(c.leaf.refs[c.at])})
+		}
 	}
 }
 
@@ -247,11 +275,18 @@ func (b *Buffer) Get(key []byte) ([]byte, State) {
 
 // Inserted reports whether the commit must check that the key does not exist.
 func (b *Buffer) Inserted(key []byte) bool {
-	if b.data == nil {
-		return false
+	e, _ := b.find(key)
+	return e.flags&flagInserted != 0
+}
+
+// LastValue returns the newest value that the transaction has written to a key, or nil. If the key was inserted, the
+// value outlasts its deletion, as long as all such values together fit into [Limits].Total, or into 1 MiB without
+// that limit.
+func (b *Buffer) LastValue(key []byte) []byte {
+	if e, _ := b.find(key); len(e.value) > 0 {
+		return e.value
 	}
-	ref, found := b.tree.get(&b.arena, key)
-	return found && b.arena.read(ref).flags&flagInserted != 0
+	return nil
 }
 
 // Len returns the number of keys written, tombstones included.
@@ -268,4 +303,16 @@ func (b *Buffer) Size() int {
 		return 0
 	}
 	return b.size
+}
+
+// indexBytesPerKey estimates the tree's memory for one key: a head and a ref, in nodes that are two thirds full.
+const indexBytesPerKey = 24
+
+// Memory estimates the bytes that the buffer has allocated for its entries, overwritten ones included, and for its
+// index. It does not count memory that only views and savepoints refer to.
+func (b *Buffer) Memory() int {
+	if b.data == nil {
+		return 0
+	}
+	return b.arena.used + b.arena.free + b.count*indexBytesPerKey
 }

@@ -3,8 +3,8 @@ package buffer
 import "slices"
 
 // Savepoint records a state of a buffer. The buffer can be rolled back to that state any number of times, until a
-// rollback to an older savepoint invalidates this savepoint. The zero Savepoint belongs to no buffer. A savepoint needs
-// no release, and costs nothing once it is unreferenced.
+// rollback to an older savepoint or a release invalidates this savepoint. The zero Savepoint belongs to no buffer. A
+// savepoint needs no release, and costs nothing once it is unreferenced.
 type Savepoint struct {
 	owner       *Buffer
 	serial      uint64
@@ -12,6 +12,9 @@ type Savepoint struct {
 	common      []byte
 	arena       arena
 	count, size int
+	retained    int
+	// epoch is the tree's epoch for the writes that follow the savepoint.
+	epoch uint64
 }
 
 // serialRange is the set of savepoints with a serial number in (after, upTo].
@@ -29,30 +32,64 @@ func (s Savepoint) Before(other Savepoint) bool { return s.serial < other.serial
 
 func (b *Buffer) savepointAt(serial uint64) Savepoint {
 	b.tree.freeze()
-	return Savepoint{b, serial, b.tree.root, b.tree.common, b.arena, b.count, b.size}
+	return Savepoint{b, serial, b.tree.root, b.tree.common, b.arena, b.count, b.size, b.retained, b.tree.epoch}
 }
 
 // RollbackTo undoes all writes since the savepoint and invalidates all later savepoints. The savepoint itself stays
 // valid. RollbackTo returns [SavepointGone] if the savepoint is invalid or belongs to another transaction.
 func (b *Buffer) RollbackTo(s Savepoint) Refusal {
-	if s.owner != b || b.data == nil || b.isInvalidated(s.serial) {
+	if !b.isValid(s) {
 		return SavepointGone
 	}
-	for len(b.invalidated) > 0 && b.invalidated[len(b.invalidated)-1].after >= s.serial {
-		b.invalidated = b.invalidated[:len(b.invalidated)-1]
-	}
-	if s.serial < b.serial {
-		b.invalidated = append(b.invalidated, serialRange{s.serial, b.serial})
-	}
-	if b.compactedSavepoint != nil && s.serial == b.compactedSavepoint.serial {
-		s = *b.compactedSavepoint
-	}
-	b.tree.root, b.tree.common = s.root, s.common
+	b.invalidateAfter(s.serial)
+	s = b.relocated(s)
+	b.tree.root, b.tree.common, b.retained = s.root, s.common, s.retained
 	b.count, b.size = s.count, s.size
 	if s.arena.number != b.arena.number {
 		b.restoreArena(s)
 	}
 	return Accepted
+}
+
+// Release invalidates the savepoint and all later ones, and keeps the writes.
+func (b *Buffer) Release(s Savepoint) Refusal {
+	if !b.isValid(s) {
+		return SavepointGone
+	}
+	b.invalidateAfter(s.serial - 1)
+	return Accepted
+}
+
+// ViewAt returns the buffer's contents as they were at a savepoint.
+func (b *Buffer) ViewAt(s Savepoint) (View, Refusal) {
+	if !b.isValid(s) {
+		return View{}, SavepointGone
+	}
+	return View{s.root, s.common, s.arena, s.count, s.size}, Accepted
+}
+
+func (b *Buffer) isValid(s Savepoint) bool {
+	return s.owner == b && b.data != nil && !b.isInvalidated(s.serial)
+}
+
+// invalidateAfter invalidates the savepoints with a number above serial. It merges intervals that touch, so that a
+// series of released savepoints takes no memory.
+func (b *Buffer) invalidateAfter(serial uint64) {
+	if serial == b.serial {
+		return
+	}
+	for n := len(b.invalidated); n > 0 && b.invalidated[n-1].upTo >= serial; n-- {
+		serial, b.invalidated = min(serial, b.invalidated[n-1].after), b.invalidated[:n-1]
+	}
+	b.invalidated = append(b.invalidated, serialRange{serial, b.serial})
+}
+
+// relocated returns the form of a savepoint in the current arena, if a rollback has compacted its entries.
+func (b *Buffer) relocated(s Savepoint) Savepoint {
+	if b.compactedSavepoint != nil && s.serial == b.compactedSavepoint.serial {
+		return *b.compactedSavepoint
+	}
+	return s
 }
 
 // restoreArena switches back to the arena of a savepoint taken before a compaction. Later arena numbers can be reused,
