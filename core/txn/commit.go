@@ -20,7 +20,8 @@ import (
 //	    └─failed       ├─committed by the prewrites ──▶ sweeping
 //	                   └─write conflict after a lost fast prewrite──▶ verifying ──▶ rolling back, or unknown
 //
-// With Params.Check, fetching leads to asking, where the caller accepts or rejects commit_ts.
+// With Params.Check, fetching leads to asking, where the caller accepts or rejects commit_ts. With Params.Bounded,
+// asking also precedes prewriting, and follows fetching if commit_ts exceeds the caller's bound.
 //
 // With [Locks].Blind, prewriting may lead to finished with a [Contention].
 //
@@ -69,6 +70,9 @@ type commitData struct {
 	commitAfter  ports.Timestamp
 	// checkTS is [Params].Check. allowed is set if the caller has accepted commit_ts.
 	checkTS, allowed bool
+	// bounded is [Params].Bounded. boundAskedAt is the timestamp of [Commit.AsksBound] while the machine asks, else 0.
+	bounded      bool
+	boundAskedAt ports.Timestamp
 	// abortOnly is [Params].Abort. contended is set if the commit has ended with a [Contention].
 	abortOnly, contended bool
 }
@@ -126,6 +130,8 @@ type Params struct {
 	CommitAfter ports.Timestamp
 	// Check lets the caller reject a commit_ts; see [Commit.Asks].
 	Check bool
+	// Bounded lets the caller set an upper bound on commit_ts, also in a fast commit; see [Commit.AsksBound].
+	Bounded bool
 	// FailOnLock treats a live transaction's lock as a write conflict instead of waiting for it.
 	FailOnLock bool
 	// Abort rolls the transaction back instead of committing it. This removes the prewrites that a [Contention] has left.
@@ -183,7 +189,7 @@ func (c *Commit) Init(p Params) {
 		floorTS:    max(p.StartTS, p.Locks.ForUpdateTS, p.Locks.ReadTS), forUpdateTS: p.Locks.ForUpdateTS,
 		lateLocks: p.Locks.Late, failOnLock: p.FailOnLock, blind: p.Locks.Blind, concurrency: p.Pace,
 	}
-	c.checkTS, c.abortOnly = p.Check, p.Abort
+	c.checkTS, c.bounded, c.abortOnly = p.Check, p.Bounded, p.Abort
 	if p.Locks.Prewritten {
 		// The primary may have the min_commit_ts of the earlier commit, and a forced lock may have a timestamp that PD has
 		// yet to issue.
@@ -234,7 +240,9 @@ func (c *Commit) Locked() [][]byte { return c.writes.locked }
 
 // Asks returns the proposed commit_ts, and true if the machine has paused for the caller to accept or reject it. The
 // caller then calls [Commit.Allow] and resumes the machine. The machine asks once for each commit_ts.
-func (c *Commit) Asks() (ports.Timestamp, bool) { return c.fetch.TS(), c.state == commitAsking }
+func (c *Commit) Asks() (ports.Timestamp, bool) {
+	return c.fetch.TS(), c.state == commitAsking && c.boundAskedAt == 0
+}
 
 // Allow accepts or rejects the commit_ts that [Commit.Asks] has returned.
 func (c *Commit) Allow(ok bool) { c.allowed = ok }
@@ -385,6 +393,8 @@ func (c *Commit) Fingerprint(h *sm.Hash) {
 	h.TS(c.commitAfter)
 	h.Bool(c.checkTS)
 	h.Bool(c.allowed)
+	h.Bool(c.bounded)
+	h.TS(c.boundAskedAt)
 	h.Bool(c.abortOnly)
 	h.Bool(c.contended)
 	c.lagBackoff.Fingerprint(h)

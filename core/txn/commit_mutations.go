@@ -63,12 +63,16 @@ type Locks struct {
 	// Claims are the application's assertions: a value for a key that must exist before the commit, and a tombstone for a
 	// key that must not.
 	Claims buffer.View
+	// FastAssertions drops the assertions that would cost a store an additional read: those about keys with a pessimistic
+	// lock, unless the locked version is known to contradict the assertion. It does not affect the checks of inserts.
+	FastAssertions bool
 }
 
 // pessimistic reports whether there are locks on the stores.
 func (l *Locks) pessimistic() bool { return l.ForUpdateTS != 0 }
 
-// collectWrites turns a view of the write buffer into mutations (kvrpcpb.Op).
+// collectWrites turns a view of the write buffer into mutations (kvrpcpb.Op). Entries that the buffer marks as omitted
+// count as not written.
 func collectWrites(v *buffer.View, l *Locks) writes {
 	if len(l.Keys)+l.Claims.Len() > 0 || l.pessimistic() && v.Len() > 0 {
 		return collectLockedWrites(v, l)
@@ -77,10 +81,10 @@ func collectWrites(v *buffer.View, l *Locks) writes {
 	if n == 0 {
 		return writes{}
 	}
-	w := writes{primary: -1, size: v.Size()}
+	w := writes{primary: -1}
 	w.mutations, w.keys = allocMutations(n)
 	checks := 0
-	for c := v.Ascend(ports.KeyRange{}); c.Valid(); c.Next() {
+	for c := v.Ascend(ports.KeyRange{}); c.SkipOmitted(); c.Next() {
 		m := ports.Mutation{Kind: mutationKind(&c), Key: c.Key(), Value: c.Value()}
 		switch {
 		case m.Kind == ports.KindCheckNotExists:
@@ -89,7 +93,7 @@ func collectWrites(v *buffer.View, l *Locks) writes {
 			w.primary = len(w.keys)
 		}
 		w.mutations = append(w.mutations, m)
-		w.keys = append(w.keys, m.Key)
+		w.keys, w.size = append(w.keys, m.Key), w.size+len(m.Key)+len(m.Value)
 	}
 	// A prewrite needs a primary. If no key is locked, the first CheckNotExists key is the primary.
 	w.primary = max(w.primary, 0)
@@ -134,19 +138,23 @@ func mutationKind(c *buffer.Cursor) ports.LockKind {
 }
 
 // collectLockedWrites is collectWrites for a transaction with locked keys or assertions. Keys that it has not written
-// get Lock mutations, so that no other transaction can change them before the commit.
+// get Lock mutations, so that no other transaction can change them before the commit. That includes a locked key whose
+// entry is omitted: without a mutation its pessimistic lock would stay.
 func collectLockedWrites(v *buffer.View, l *Locks) writes {
 	n := v.Len() + len(l.Keys) + l.Claims.Len()
-	w := writes{mutations: make([]ports.Mutation, 0, n), keys: make([][]byte, 0, n), primary: -1, size: v.Size()}
+	w := writes{mutations: make([]ports.Mutation, 0, n), keys: make([][]byte, 0, n), primary: -1}
 	for k := l.iterate(v); k.next(); {
 		m := ports.Mutation{Kind: ports.KindLock, Key: k.key}
 		if k.written {
 			m = w.mutation(&k.writes, l, k.locked)
+			w.size += len(m.Key) + len(m.Value)
 		}
 		if _, shared := l.Shared[string(k.key)]; shared && k.locked {
 			m.Kind, w.hasSharedLocks = ports.KindSharedLock, true
 		}
-		w.addAssertion(&m, &k)
+		if !l.skipsAssertion(&k) {
+			w.addAssertion(&m, &k)
+		}
 		w.hasAssertions = w.hasAssertions || m.Assertion != ports.AssertNothing
 		w.assertionMayFail = w.assertionMayFail || m.Assertion != ports.AssertNothing && !l.provesAssertion(&m)
 		w.mutations, w.keys = append(w.mutations, m), append(w.keys, m.Key)
@@ -169,11 +177,31 @@ func collectLockedWrites(v *buffer.View, l *Locks) writes {
 // cannot fail in the prewrite: the key cannot change while the lock exists, and the stores reject the prewrite if the
 // lock was lost and the key has changed.
 func (l *Locks) provesAssertion(m *ports.Mutation) bool {
-	if !l.pessimistic() || l.Seen.Len() == 0 {
+	return l.lockedExistence(m.Key) == m.Assertion
+}
+
+// skipsAssertion reports whether FastAssertions drops the application's assertion about the iterator's key.
+func (l *Locks) skipsAssertion(k *keyIterator) bool {
+	if !l.FastAssertions || !l.pessimistic() || !k.locked {
 		return false
 	}
-	c := l.Seen.Ascend(ports.KeyRange{Start: m.Key})
-	return c.Valid() && bytes.Equal(c.Key(), m.Key) && c.Deleted() == (m.Assertion == ports.AssertNotExist)
+	known := l.lockedExistence(k.key)
+	return known == ports.AssertNothing || known == k.assertion
+}
+
+// lockedExistence returns the assertion that holds for a key's locked version, or AssertNothing if that version is not
+// known.
+func (l *Locks) lockedExistence(key []byte) ports.Assertion {
+	if !l.pessimistic() || l.Seen.Len() == 0 {
+		return ports.AssertNothing
+	}
+	switch c := l.Seen.Ascend(ports.KeyRange{Start: key}); {
+	case !c.Valid() || !bytes.Equal(c.Key(), key):
+		return ports.AssertNothing
+	case c.Deleted():
+		return ports.AssertNotExist
+	}
+	return ports.AssertExist
 }
 
 // mutation returns the mutation for a buffer entry. TiKV's prewrite checks that a key does not exist only in optimistic
@@ -242,7 +270,7 @@ func (t *keyIterator) next() bool {
 		t.assertions.Next()
 	}
 	t.key = nil
-	if t.writes.Valid() {
+	if t.writes.SkipOmitted() {
 		t.key = t.writes.Key()
 	}
 	if t.assertions.Valid() && (t.key == nil || bytes.Compare(t.assertions.Key(), t.key) < 0) {

@@ -36,7 +36,7 @@ func (c *Commit) onStart(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		c.prepare(env, now, out)
 		return
 	}
-	c.startPrewrite(env, now, TwoPhase, out)
+	c.chooseMode(env, now, c.common.floorTS, out)
 }
 
 // mayBeFast reports whether one-phase or async commit is possible. Params.Check rules them out, because the application
@@ -84,6 +84,15 @@ func (c *Commit) afterPreparing(env *sm.Env, now ports.Instant, out *sm.Effects)
 	}
 	if floor < c.commitAfter {
 		c.awaitTimestamp(env, now, floor, c.commitAfter, out)
+		return
+	}
+	c.chooseMode(env, now, floor, out)
+}
+
+// chooseMode starts the prewrites in the fastest mode that is allowed. commit_ts will exceed floor.
+func (c *Commit) chooseMode(env *sm.Env, now ports.Instant, floor ports.Timestamp, out *sm.Effects) {
+	if c.exceedsBound(floor + 1) {
+		c.askBound(env, now, floor+1, out)
 		return
 	}
 	mode := TwoPhase
@@ -230,6 +239,8 @@ func (c *Commit) onFetched(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		c.abort(env, now, failure, out)
 	case c.fetch.TS() < c.minCommitTS:
 		c.awaitTimestamp(env, now, c.fetch.TS(), c.minCommitTS, out)
+	case c.exceedsBound(c.fetch.TS()):
+		c.askBound(env, now, c.fetch.TS(), out)
 	case c.checkTS && c.answered:
 		// The caller has cancelled and cannot accept a new commit_ts. The previous commit_ts can never succeed.
 		c.abort(env, now, sm.Failure{Code: sm.FailCancelled}, out)
@@ -241,8 +252,12 @@ func (c *Commit) onFetched(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 }
 
-// onAsked continues after the caller has accepted or rejected commit_ts.
+// onAsked continues after the caller has accepted or rejected commit_ts, or has named its bound.
 func (c *Commit) onAsked(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if c.boundAskedAt != 0 {
+		c.onBound(env, now, out)
+		return
+	}
 	if !c.allowed {
 		c.abort(env, now, sm.Failure{Code: sm.FailAssertion, Text: "the commit timestamp was refused"}, out)
 		return
@@ -275,8 +290,13 @@ func (c *Commit) awaitTimestamp(env *sm.Env, now ports.Instant, current, target 
 	out.Arm(tok, backoff.Until(now, delay, c.common.deadline), backoff.CommitTSLag.String())
 }
 
+// beforePrewrite reports whether the transaction has yet to lock its keys.
+func (c *Commit) beforePrewrite() bool {
+	return c.prewrite.state == prewriteIdle && !c.common.pipelined
+}
+
 func (c *Commit) onLagging(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if c.prewrite.state == prewriteIdle && !c.common.pipelined {
+	if c.beforePrewrite() {
 		c.prepare(env, now, out)
 		return
 	}

@@ -53,6 +53,10 @@
 // Nothing can stop a fast commit once a prewrite was sent. The state preparing therefore fetches the timestamp and the
 // GC safe point first. If GC could pass start_ts during the commit, the transaction uses two-phase commit.
 //
+// The caller's bound on commit_ts (commit_bound.go) is therefore requested before the prewrites, and sent with them as
+// max_commit_ts. A store that would exceed it writes two-phase locks, and the caller is asked again for the commit_ts
+// from PD.
+//
 // A transaction falls back to a slower mode, never to a faster one. It does so when its keys turn out to lie in several
 // regions, and when a store responds without a timestamp because it has written ordinary two-phase locks. A prewrite
 // may be resent in two-phase mode only if it has certainly locked nothing. If an earlier attempt may have committed the

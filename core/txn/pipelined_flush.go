@@ -265,6 +265,9 @@ func (f *flush) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	if b.rewritten != nil {
 		b.flush.Mutations = b.rewritten
 	}
+	if slices.ContainsFunc(b.flush.Mutations, func(m ports.Mutation) bool { return m.Assertion != ports.AssertNothing }) {
+		b.flush.AssertionLevel = ports.AssertionsStrict
+	}
 	f.fan.Send(env, now, i, &b.flush, out)
 	if f.primarySentAt == 0 && f.primaryPending {
 		f.primarySentAt = now
@@ -302,6 +305,9 @@ func (f *flush) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.Key
 	for e := range errs {
 		failure := f.common.unresolvable(&errs[e], false)
 		f.mayHoldLocks = f.mayHoldLocks || errs[e].MayBeApplied()
+		if errs[e].Kind == ports.KeyAssertionFailed {
+			failure.Code = sm.FailAssertion // in a flush no assertion stands for an insert
+		}
 		switch {
 		case failure.Code == sm.FailKeyExists && f.generation > 1 && b.rewritten == nil:
 			b.existsFailure = failure

@@ -92,7 +92,10 @@ type LoadParams struct {
 // Generation tells a resting [Load] to flush writes. All memory is borrowed until the machine has flushed them, or has
 // failed and is Done.
 type Generation struct {
-	View     buffer.View
+	View buffer.View
+	// Claims are the assertions, as in [Locks]. View must have each of their keys: a Lock mutation would replace the write
+	// of an earlier generation.
+	Claims   buffer.View
 	Deadline ports.Instant
 	// Patient extends the deadline by the time that requests wait for resource group tokens.
 	Patient bool
@@ -200,7 +203,7 @@ func (l *Load) onFact(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 
 func (l *Load) onGeneration(env *sm.Env, now ports.Instant, g *Generation, out *sm.Effects) {
 	l.generation++
-	w := collectWrites(&g.View, &Locks{})
+	w := collectWrites(&g.View, &Locks{Claims: g.Claims})
 	if len(w.keys) == 0 {
 		l.flushed = l.generation
 		return

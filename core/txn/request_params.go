@@ -25,6 +25,8 @@ type commonParams struct {
 	attributes ports.Attributes
 	// commit_ts must exceed floorTS, which is at least start_ts. maxCommitTS is the max_commit_ts of a fast commit.
 	floorTS, maxCommitTS ports.Timestamp
+	// validUntil is the highest commit_ts that the caller accepts, or 0 if it has named none; see [Params].Bounded.
+	validUntil ports.Timestamp
 	// forUpdateTS is the highest for_update_ts of the transaction's locks, or 0 if the transaction is optimistic.
 	forUpdateTS ports.Timestamp
 	// lateLocks is set if a pessimistic lock request may still arrive at a store.
@@ -114,6 +116,7 @@ func (t *commonParams) fingerprint(h *sm.Hash) {
 	h.Attributes(&t.attributes)
 	h.TS(t.floorTS)
 	h.TS(t.maxCommitTS)
+	h.TS(t.validUntil)
 	h.TS(t.forUpdateTS)
 	h.Bool(t.lateLocks)
 	h.Bool(t.failOnLock)
