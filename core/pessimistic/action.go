@@ -11,7 +11,7 @@ import (
 type Action struct {
 	Kind Kind
 	// Keys are sorted and distinct. TS is the read timestamp of a read, the for_update_ts of a release or a heartbeat,
-	// and, for Done, the timestamp of the locked versions.
+	// and, for Done, the timestamp of the locked versions, or the read timestamp if the call has no keys.
 	Keys [][]byte
 	TS   ports.Timestamp
 	// Acquire has the parameters of an Acquire action. The driver fills in Began, Patience, Leaves, Deadline and

@@ -19,7 +19,7 @@ func (s *Session) CloneInto(dst *Session) {
 	}
 	st.reservedKeys, st.granted = slices.Clone(st.reservedKeys), slices.Clone(st.granted)
 	c.targets, c.reservedKeys = slices.Clone(c.targets), slices.Clone(c.reservedKeys)
-	dst.statementReads = slices.Clone(s.statementReads)
+	dst.statementReads, l.seenUnlocked = slices.Clone(s.statementReads), slices.Clone(l.seenUnlocked)
 
 	// A buffer cannot be copied, so versions is rebuilt: first the keys that were visible before the statement, then,
 	// after a savepoint, the rest.
@@ -90,6 +90,8 @@ func (st *statement) fingerprint(h *sm.Hash) {
 func (c *call) fingerprint(h *sm.Hash) {
 	h.Uint(uint64(c.stage))
 	hashBools(h, c.options.Values, c.options.Existence, c.options.OnlyIfExists, c.options.Shared)
+	h.TS(c.options.At)
+	h.Bytes(c.addedPrimary)
 	h.Int(len(c.targets))
 	for i := range c.targets {
 		w := &c.targets[i]

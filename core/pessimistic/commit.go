@@ -20,12 +20,12 @@ func (s *Session) Commit(writes, assertions *buffer.Buffer) Action {
 	// read.
 	lockAll := s.readTS > s.config.StartTS || s.config.LockWrites
 	needsLock := func(key []byte) bool {
-		deferred := s.config.DeferUniqueness && writes.Inserted(key)
+		deferred := writes.Inserted(key) && s.defersUniqueness(key, writes)
 		return lockAll && l.state(key) == unlocked && !deferred
 	}
 	for _, b := range []*buffer.Buffer{writes, assertions} {
 		view := b.View()
-		for at := view.Ascend(ports.KeyRange{}); lockAll && at.Valid(); at.Next() {
+		for at := view.Ascend(ports.KeyRange{}); lockAll && at.SkipOmitted(); at.Next() {
 			if needsLock(at.Key()) {
 				c.targets = append(c.targets, s.newTarget(at.Key(), false, writes))
 			}
@@ -37,9 +37,8 @@ func (s *Session) Commit(writes, assertions *buffer.Buffer) Action {
 		if k.state >= granted {
 			continue
 		}
-		_, written := writes.Get(k.key)
 		_, asserted := assertions.Get(k.key)
-		touched := written != buffer.Absent || asserted != buffer.Absent
+		touched := writes.Commits(k.key) || asserted != buffer.Absent
 		if touched && !needsLock(k.key) || !touched && k.history != neverPrimary {
 			w := s.newTarget(k.key, !touched, writes)
 			w.onlyIfFormer, w.brief = k.state == unlocked, !touched

@@ -18,6 +18,9 @@ type LockOptions struct {
 	OnlyIfExists bool
 	// Shared acquires shared locks, which other transactions can hold at the same time.
 	Shared bool
+	// At, if not 0, is a timestamp at which the application has read the keys. It replaces the read timestamp in the check
+	// for write conflicts. PD must have reached it.
+	At ports.Timestamp
 }
 
 // call is the state of the running call. Lock and Commit go through these stages, most of which usually need no action:
@@ -30,6 +33,8 @@ type call struct {
 	// targets are the keys of the call. next is the index of the first target that the stage has not handled.
 	targets []lockTarget
 	next    int
+	// addedPrimary is the written key that a call for shared locks takes as the primary, or nil.
+	addedPrimary []byte `fp:"shared"`
 	// request are the keys of the Acquire or the read in flight.
 	request [][]byte `fp:"shared"`
 	// first, shared, values and absent are First, Shared, Values and Absent of the Acquire in flight.
@@ -65,6 +70,8 @@ const (
 	// The stages of statement.go.
 	beginning
 	rewinding
+	// The stage of advance.go.
+	advancing
 )
 
 // lockTarget is a key that a call has to lock.
@@ -91,15 +98,17 @@ func (s *Session) Lock(keys [][]byte, o LockOptions, writes *buffer.Buffer) Acti
 	}
 	c := call{options: o, targets: make([]lockTarget, 0, len(keys)+1)}
 	exclusive := s.locks.primary != nil
+	s.maxReadTS, s.issuedTS = max(s.maxReadTS, o.At), max(s.issuedTS, o.At)
 	for _, key := range keys {
 		w := s.newTarget(key, o.Values, writes)
 		_, state := writes.Get(key)
-		w.requested = true
+		w.requested, w.checksConflict = true, w.checksConflict || o.At != 0 && s.locks.state(key) < granted
 		w.shared = o.Shared && state == buffer.Absent && s.locks.isSharable(key)
 		c.targets, exclusive = append(c.targets, w), exclusive || !w.shared
 	}
 	if o.Shared && !exclusive && len(keys) > 0 { // a shared lock cannot be the primary
-		c.targets = append(c.targets, s.newTarget(FirstWritten(writes), false, writes))
+		c.addedPrimary = FirstWritten(writes)
+		c.targets = append(c.targets, s.newTarget(c.addedPrimary, false, writes))
 	}
 	return s.begin(c)
 }
@@ -114,8 +123,14 @@ func (s *Session) newTarget(key []byte, values bool, writes *buffer.Buffer) lock
 	}
 	return lockTarget{
 		key: key, checksConflict: read && (!values || state != buffer.Absent) && s.locks.state(key) < granted,
-		inserted: !s.config.DeferUniqueness && writes.Inserted(key),
+		inserted: writes.Inserted(key) && !s.defersUniqueness(key, writes),
 	}
+}
+
+// defersUniqueness reports whether the prewrite, instead of a lock request, checks that an inserted key is absent.
+func (s *Session) defersUniqueness(key []byte, writes *buffer.Buffer) bool {
+	e, _ := writes.Entry(key)
+	return s.config.DeferUniqueness || e.Marks&buffer.CheckLate != 0
 }
 
 // checkLock rejects a call that contradicts what the transaction has done before.
@@ -125,6 +140,10 @@ func (s *Session) checkLock(keys [][]byte, o LockOptions, writes *buffer.Buffer)
 		return End{Verdict: Misuse, Argument: "key", Text: "locked both with Shared and without it"}
 	case o.Shared && s.statement.running:
 		return End{Verdict: Misuse, Argument: "transaction", Text: "Shared in a Statement"}
+	case o.At != 0 && s.statement.running:
+		return End{Verdict: Misuse, Argument: "transaction", Text: "LockAt in a Statement"}
+	case o.At != 0 && o.At < s.config.StartTS:
+		return End{Verdict: Misuse, Argument: "LockAt", Text: "before the transaction's start"}
 	case o.Shared && len(keys) > 0 && s.locks.primary == nil && FirstWritten(writes) == nil:
 		return End{
 			Verdict: Misuse, Argument: "transaction", Text: "Shared before anything is written, or locked without Shared",
@@ -138,7 +157,7 @@ func (s *Session) checkLock(keys [][]byte, o LockOptions, writes *buffer.Buffer)
 // FirstWritten returns the smallest key that a transaction changes, or nil if there is none.
 func FirstWritten(writes *buffer.Buffer) []byte {
 	view := writes.View()
-	for c := view.Ascend(ports.KeyRange{}); c.Valid(); c.Next() {
+	for c := view.Ascend(ports.KeyRange{}); c.SkipOmitted(); c.Next() {
 		if !c.Deleted() || !c.Inserted() {
 			return c.Key()
 		}
@@ -163,7 +182,7 @@ func (s *Session) advance() (Action, bool) {
 		return s.readKeys(ReadCommitTS, c.ts, func(w *lockTarget) bool { return w.shared && w.checksConflict })
 	case comparingAbsent:
 		// An absent key has no commit_ts to compare, so it is read at each timestamp at which the application has read.
-		ts := s.readTS
+		ts := cmp.Or(c.options.At, s.readTS)
 		if c.absentReads > 0 {
 			ts = s.statementReads[c.absentReads-1]
 		}
@@ -176,6 +195,8 @@ func (s *Session) advance() (Action, bool) {
 		return s.finish()
 	case beginning, rewinding:
 		return s.beginRun()
+	case advancing:
+		return s.advanceReadTS()
 	}
 	return Action{}, false
 }
@@ -213,7 +234,11 @@ func (s *Session) onCleanup(r *Result) {
 }
 
 // baseTS returns the timestamp at which the transaction reads an unlocked key, ignoring the running statement.
+// [LockOptions].At replaces that timestamp for the keys that the call has requested.
 func (s *Session) baseTS(key []byte) ports.Timestamp {
+	if at := s.call.options.At; at != 0 && !bytes.Equal(key, s.call.addedPrimary) {
+		return at
+	}
 	ts := s.readTS
 	if s.statement.running {
 		ts = s.statement.readTS
@@ -290,6 +315,7 @@ func (s *Session) acquire() (Action, bool) {
 		// A store that gets the request for a shared lock twice returns no value.
 		Values: (c.options.Values || c.options.Existence) && !m.shared, OnlyIfExists: c.options.OnlyIfExists,
 	}
+	p.Values = p.Values || s.locksAheadOfReads() && !m.shared
 	if p.First {
 		p.Primary = keys[0]
 	}
@@ -382,6 +408,7 @@ func (s *Session) grant() {
 	for i := range c.targets {
 		k := l.keys[string(c.targets[i].key)]
 		if k.state < granted && c.options.OnlyIfExists && !k.exists { // even if an earlier call has reserved the key
+			l.listSeen(k)
 			s.hasRead, k.seenTS = true, cmp.Or(k.seenTS, k.ts, c.targets[i].absentTS)
 			continue
 		}

@@ -2,6 +2,7 @@ package pessimistic
 
 import (
 	"bytes"
+	"cmp"
 
 	"github.com/tikvx/tikvx/ports"
 )
@@ -49,11 +50,16 @@ func (s *Session) chooseReadTS() (Action, bool) {
 	return Action{}, false
 }
 
-// lacksVersion reports whether the application has requested the key's locked version, and that version is not known
-// yet.
+// locksAheadOfReads reports whether the call may lock versions that are newer than the read timestamp, although it
+// returns no values. Later reads of these keys must return the locked versions, so the session needs their values.
+func (s *Session) locksAheadOfReads() bool { return s.hasRead && s.call.options.At > s.readTS }
+
+// lacksVersion reports whether the application or its later reads need the key's locked version, and that version is
+// not known yet.
 func (s *Session) lacksVersion(w *lockTarget) bool {
 	k, o := s.locks.keys[string(w.key)], &s.call.options
-	return (o.Values || o.Existence) && w.requested && k.state != unlocked && !k.known
+	needed := o.Values || o.Existence || k.state == reserved && s.locksAheadOfReads()
+	return needed && w.requested && k.state != unlocked && !k.known
 }
 
 // readKeys returns a read of the targets for which the predicate selects is true. If there is no such target, it moves
@@ -93,7 +99,7 @@ func (s *Session) onRead(r *Result) {
 			return
 		}
 	}
-	if c.stage == comparingAbsent && c.absentReads < len(s.statementReads) {
+	if c.stage == comparingAbsent && c.options.At == 0 && c.absentReads < len(s.statementReads) {
 		c.absentReads++
 		return
 	}
@@ -105,7 +111,7 @@ func (s *Session) onRead(r *Result) {
 func (s *Session) recordVersion(w *lockTarget, v *Version) bool {
 	c, k := &s.call, s.locks.keys[string(w.key)]
 	if c.stage == comparingAbsent {
-		return v == nil && s.baseTS(w.key) == s.readTS
+		return v == nil && s.baseTS(w.key) == cmp.Or(c.options.At, s.readTS)
 	}
 	if k.known, k.exists = true, v != nil; v != nil {
 		k.value = v.Value

@@ -13,6 +13,8 @@ type lockSet struct {
 	// keys indexes the entries by key. all lists them in the order of their first requests.
 	keys map[string]*lockedKey `fp:"-"`
 	all  []*lockedKey
+	// seenUnlocked lists the keys that have a seenTS.
+	seenUnlocked [][]byte `fp:"-"`
 	// count is the number of keys that are locked, whether reserved or granted.
 	count int
 	// versions holds the locked versions of the visible keys, for reads and scans. Absent keys are tombstones.
@@ -111,6 +113,13 @@ func (l *lockSet) recordRequest(key []byte, forced bool) {
 		return
 	}
 	k.verifyTS, k.mayHaveOrphan = true, k.mayHaveOrphan || forced
+}
+
+// listSeen must be called before a key gets a seenTS.
+func (l *lockSet) listSeen(k *lockedKey) {
+	if k.seenTS == 0 {
+		l.seenUnlocked = append(l.seenUnlocked, k.key)
+	}
 }
 
 func (l *lockSet) add(k *lockedKey) {

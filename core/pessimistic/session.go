@@ -1,6 +1,9 @@
 package pessimistic
 
 import (
+	"bytes"
+	"slices"
+
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -20,8 +23,8 @@ type Config struct {
 }
 
 // Session is the client-side state of a pessimistic transaction. A call starts with [Session.Lock],
-// [Session.BeginStatement], [Session.EndStatement], [Session.AbortStatement] or [Session.Commit], and continues with
-// [Session.Next] until the action is Done. One call runs at a time. Not safe for concurrent use.
+// [Session.Advance], [Session.BeginStatement], [Session.EndStatement], [Session.AbortStatement] or [Session.Commit],
+// and continues with [Session.Next] until the action is Done. One call runs at a time. Not safe for concurrent use.
 type Session struct {
 	config Config
 	// readTS is the read timestamp for unlocked keys. maxReadTS is the highest value that readTS has had.
@@ -168,6 +171,18 @@ func (s *Session) Versions() buffer.View { return s.locks.versions.View() }
 func (s *Session) Shares(key []byte) bool {
 	k := s.locks.keys[string(key)]
 	return k != nil && k.shared
+}
+
+// Granted reports whether a call has returned a lock on the key to the application.
+func (s *Session) Granted(key []byte) bool { return s.locks.state(key) >= granted }
+
+// Keeps reports whether a key is locked, and would stay locked if the running statement failed.
+func (s *Session) Keeps(key []byte) bool {
+	l, undone := &s.locks, s.statement.reservedKeys
+	if !slices.ContainsFunc(undone, func(k []byte) bool { return bytes.Equal(k, key) }) {
+		return l.state(key) != unlocked
+	}
+	return bytes.Equal(key, l.primary) && (l.pinned || l.count > len(undone))
 }
 
 // Exists reports whether a locked key is known to have a value, so that an insertion fails at once.

@@ -170,6 +170,9 @@ func (d *driver) lock() {
 		{}, {Values: true}, {Existence: true}, {Values: true, OnlyIfExists: true},
 		{Shared: true}, {Shared: true, Values: true},
 	}).Draw(d.t, "options")
+	if d.chance("at") {
+		o.At = d.now()
+	}
 	versions, readTS, held := visibleVersions(d.session), d.session.ReadTS(), len(d.held)
 	if done := d.run(d.session.Lock(d.keys(), o, &d.writes)); done.Verdict != OK && !d.ended {
 		require.Equal(d.t, versions, visibleVersions(d.session))
@@ -179,7 +182,7 @@ func (d *driver) lock() {
 }
 
 func (d *driver) step() {
-	switch rapid.IntRange(0, 5).Draw(d.t, "step") {
+	switch rapid.IntRange(0, 6).Draw(d.t, "step") {
 	case 0:
 		for _, k := range d.keys() {
 			d.session.Get(k)
@@ -194,6 +197,11 @@ func (d *driver) step() {
 		} else {
 			d.statement = d.run(d.session.BeginStatement()).Verdict == OK
 		}
+	case 3:
+		versions, before := visibleVersions(d.session), d.session.ReadTS()
+		done := d.run(d.session.Advance())
+		require.Equal(d.t, done.Verdict == OK, d.session.ReadTS() > before)
+		require.Equal(d.t, versions, visibleVersions(d.session))
 	default:
 		d.lock()
 	}

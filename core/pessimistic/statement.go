@@ -106,6 +106,7 @@ func (s *Session) leaveStatement(succeeded bool) {
 		case succeeded:
 			k.stateBefore = unlocked
 		case k.seen && k.stateBefore == reserved: // the application may keep using a version whose lock is released now
+			s.locks.listSeen(k)
 			s.hasRead, k.seenTS = true, cmp.Or(k.seenTS, k.ts)
 		}
 	}

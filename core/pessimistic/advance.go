@@ -1,0 +1,25 @@
+package pessimistic
+
+// Advance starts to move the read timestamp to a new timestamp from PD, which the call returns. The transaction then
+// counts as not having read. Its locks and their versions stay. A call that fails changes nothing.
+func (s *Session) Advance() Action {
+	if s.statement.running {
+		return Action{End: End{Verdict: Misuse, Argument: "transaction", Text: "Advance in a Statement"}}
+	}
+	return s.begin(call{stage: advancing})
+}
+
+// advanceReadTS moves the read timestamp to the call's timestamp, and discards every record of an unlocked read.
+func (s *Session) advanceReadTS() (Action, bool) {
+	c := &s.call
+	if c.ts == 0 {
+		return Action{Kind: GetTS}, true
+	}
+	s.setReadTS(c.ts)
+	s.hasRead, s.statementReads, c.stage = false, nil, finishing
+	for _, key := range s.locks.seenUnlocked {
+		s.locks.keys[string(key)].seenTS = 0
+	}
+	s.locks.seenUnlocked = nil
+	return Action{}, false
+}
