@@ -1,6 +1,7 @@
 package explore
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -65,9 +66,18 @@ func (t *transition) call(op *Op) {
 			return
 		}
 		t.drive(t.session().Commit(c.history.buffer(), &buffer.Buffer{}))
-	case Lock, Guard, TryLock, LockIfExists, CheckExistence, Share, ShareValues:
-		options, _ := op.Kind.lockOptions()
+	case Lock, Guard, TryLock, LockIfExists, CheckExistence, Share, ShareValues, GuardAt, ShareAt:
+		options, _ := c.lockOptions()
 		t.drive(t.session().Lock(keyBytes(op.Keys), options, c.history.buffer()))
+	case Advance:
+		t.drive(t.session().Advance())
+	case Timestamp:
+		m := &read.Timestamp{}
+		m.Init(deadline)
+		t.start(m)
+	case Touch:
+		c.history.touch(op.Keys)
+		t.complete(false)
 	case BeginStatement:
 		t.drive(t.session().BeginStatement())
 	case EndStatement, FailStatement:
@@ -134,6 +144,10 @@ func (t *transition) collect(m sm.Machine) {
 		t.finishRead(pairs, m.Failure())
 	case *read.BatchGet:
 		t.finishRead(m.Pairs(), m.Failure())
+	case *read.Timestamp:
+		t.checkFailure("the request for a timestamp", m.Failure())
+		c.history.lockTS = cmp.Or(m.TS(), c.start)
+		t.complete(m.Failure().Failed())
 	case *txn.Commit:
 		t.complete(false)
 	case *txn.Load:
@@ -169,7 +183,8 @@ func (t *transition) unread() []string {
 		keys = keys[c.part : c.part+1]
 	}
 	return slices.DeleteFunc(slices.Clone(keys), func(k string) bool {
-		if buffered := c.history.wrote(k) && !c.history.sealed; buffered || c.session == nil {
+		buffered := (c.history.wrote(k) || slices.Contains(c.history.unchanged, k)) && !c.history.sealed
+		if buffered || c.session == nil {
 			return buffered
 		}
 		value, state := t.session().Get([]byte(k))
@@ -209,10 +224,25 @@ func (t *transition) finishRead(pairs []ports.KV, f *sm.Failure) {
 func (t *transition) commit(p txn.Params) {
 	c := t.c
 	p.StartTS, p.Deadline, p.Fast, p.Causal = c.start, deadline, c.program.Fast, c.program.Causal
+	p.Bounded = c.program.Bounds > 0
 	m := &txn.Commit{}
 	m.Init(p)
 	c.history.setCommitKeys(m.Primary(), m.Locked())
 	t.start(m)
+}
+
+// grantBound resumes a commit that asks for a bound on its timestamp.
+func (t *transition) grantBound(m *txn.Commit) {
+	h := &t.c.history
+	at, asks := m.AsksBound()
+	if !asks {
+		return
+	}
+	if h.bounds < t.c.program.Bounds && at > h.bound {
+		h.bounds, h.bound = h.bounds+1, at
+	}
+	m.Bound(h.bound)
+	t.post(ports.Event{Kind: ports.EventStart})
 }
 
 // recordOutcome records a commit's outcome once the commit returns to its caller. Contention is not an outcome, because
@@ -235,6 +265,7 @@ func (t *transition) checkFailure(what string, f *sm.Failure) {
 	c := t.c
 	switch {
 	case !f.Failed(), c.canceled, c.late:
+	case f.Code == sm.FailAssertion && c.program.Bounds > 0 && c.history.bounds == c.program.Bounds:
 	case f.Code == sm.FailConflict:
 		t.recordConflict()
 	case f.Code == sm.FailTxnAborted:
@@ -255,6 +286,11 @@ func (t *transition) recordConflict() {
 		before = &c.statement.outer
 	}
 	t.edge.conflict = before.horizon(c.start)
+	if c.op < len(c.program.Ops) {
+		if o, _ := c.lockOptions(); o.At != 0 {
+			t.edge.conflict = min(t.edge.conflict, o.At)
+		}
+	}
 }
 
 func keyBytes(keys []string) [][]byte {

@@ -210,7 +210,7 @@ func pipelinedScenarios() []ruleScenario {
 func ruleConfigs(f suite) []Config {
 	var list []Config
 	all := slices.Concat(readScenarios(), failureScenarios(), sharedScenarios(), rerunScenarios(),
-		blindWriteScenarios(), pipelinedScenarios())
+		blindWriteScenarios(), pipelinedScenarios(), advanceScenarios(), unchangedScenarios(), boundScenarios())
 	for _, c := range all {
 		if f == short {
 			list = append(list, c.config(0))

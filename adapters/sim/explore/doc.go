@@ -50,11 +50,13 @@
 // Isolation is checked against the versions in the engine and the results of the program's calls, never against the
 // session's state (history.go):
 //
-//   - Reads of keys that are not locked return the versions of one timestamp; each run of a statement has its own.
+//   - Reads of keys that are not locked return the versions of one timestamp; each run of a statement has its own,
+//     and Advance begins a new one.
 //   - A committed write or lock follows the version that the program last saw of the key, or that it has locked.
 //   - After a read, no record of another transaction lies between the read timestamp and the commit of a key that was
 //     written, or locked exclusively without its value. Under a shared lock no other version does.
-//   - The commit timestamp is above every timestamp at which the transaction has read.
+//   - The commit timestamp is above every timestamp at which the transaction has read, and within the program's bound.
+//   - A key that is marked as unchanged gets no new version.
 //   - Without faults, operators and expired locks, a transaction loses no lock unless it has given up a primary. A
 //     write conflict then needs a read, and another transaction that was not committed before it.
 //

@@ -11,7 +11,7 @@ import (
 // drawCall draws a read, a write or an exclusive lock. Key c is reserved for reads and shared locks.
 func drawCall(t *rapid.T) Op {
 	kind := rapid.SampledFrom([]OpKind{
-		Get, Lock, Guard, Put, LockIfExists, CheckExistence, TryLock, Delete, BatchGet, PinPrimary,
+		Get, Lock, Guard, Put, LockIfExists, CheckExistence, TryLock, Delete, BatchGet, PinPrimary, Touch,
 	}).Draw(t, "kind")
 	keys := []string{"a", "b", "ab"}
 	if kind == Get {
@@ -20,9 +20,9 @@ func drawCall(t *rapid.T) Op {
 	return kind.on(rapid.SampledFrom(keys).Draw(t, "keys"))
 }
 
-// drawStep draws a call, a statement, or a shared lock with the write that it needs.
+// drawStep draws a call, a statement, a shared lock with the write that it needs, an advance, or a lock at a timestamp.
 func drawStep(t *rapid.T) []Op {
-	switch rapid.IntRange(0, 6).Draw(t, "step") {
+	switch rapid.IntRange(0, 8).Draw(t, "step") {
 	case 4, 5:
 		ops := []Op{{Kind: BeginStatement}}
 		for range rapid.IntRange(1, 3).Draw(t, "calls") {
@@ -34,6 +34,10 @@ func drawStep(t *rapid.T) []Op {
 		return append(ops, Op{Kind: rapid.SampledFrom([]OpKind{EndStatement, FailStatement}).Draw(t, "end")})
 	case 6:
 		return []Op{Put.on("b"), rapid.SampledFrom([]OpKind{Share, ShareValues}).Draw(t, "share").on("c")}
+	case 7:
+		return []Op{{Kind: Advance}}
+	case 8:
+		return []Op{{Kind: Timestamp}, GuardAt.on(rapid.SampledFrom([]string{"a", "b", "ab"}).Draw(t, "keys"))}
 	}
 	return []Op{drawCall(t)}
 }

@@ -20,12 +20,19 @@ type history struct {
 	// sealed is set once the program has called Commit. keys lists the keys that the commit must cover, primary first.
 	sealed bool
 	keys   []string
+	// lockTS is the result of the last Timestamp operation.
+	lockTS ports.Timestamp
+	// bound is the highest commit_ts that the program has accepted, and bounds is the number of bounds that it has named.
+	bound  ports.Timestamp
+	bounds int
 }
 
 // view is the part of a history that a statement can undo.
 type view struct {
 	// writes is the write buffer: the last write of each key.
 	writes []observation
+	// unchanged lists the keys that are marked as unchanged in the write buffer, unless they are among writes.
+	unchanged []string
 	// locked lists the keys that a call has reported as locked.
 	locked []string
 	conds  []precondition
@@ -100,6 +107,12 @@ func (v *view) write(keys []string, value string, put bool) {
 	}
 }
 
+func (v *view) touch(keys []string) {
+	for _, k := range keys {
+		v.unchanged = with(v.unchanged, k, func(other string) bool { return other == k })
+	}
+}
+
 func (v *view) wrote(key string) bool {
 	return slices.ContainsFunc(v.writes, func(o observation) bool { return o.key == key })
 }
@@ -107,6 +120,10 @@ func (v *view) wrote(key string) bool {
 // buffer returns a new buffer with the writes.
 func (v *view) buffer() *buffer.Buffer {
 	b := &buffer.Buffer{}
+	for _, k := range v.unchanged {
+		b.Put([]byte(k), []byte("unchanged"))
+		b.Mark([]byte(k), buffer.Unchanged, 0)
+	}
 	for _, w := range v.writes {
 		if w.found {
 			b.Put([]byte(w.key), []byte(w.value))
@@ -165,6 +182,10 @@ func (v *view) recordLock(o observation, options pessimistic.LockOptions, ts por
 	}
 	v.locked = with(v.locked, o.key, nil)
 	snapshot := v.snapshot
+	if options.At != 0 { // the program vouches for the version at that timestamp, whatever it has read before
+		v.conds = slices.DeleteFunc(slices.Clone(v.conds), func(p precondition) bool { return p.key == o.key })
+		snapshot = options.At
+	}
 	if st.running {
 		v.assumeSince(o.key, noRecord, v.snapshot)
 		snapshot = st.outer.snapshot
@@ -178,6 +199,14 @@ func (v *view) recordLock(o observation, options pessimistic.LockOptions, ts por
 	} else {
 		v.assumeSince(o.key, noRecord, snapshot)
 	}
+}
+
+// advance discards the observations of unlocked keys, and lets the next read choose a new snapshot.
+func (v *view) advance() {
+	v.snapshot, v.unprotected = 0, false
+	v.conds = slices.DeleteFunc(slices.Clone(v.conds), func(p precondition) bool {
+		return !slices.Contains(v.locked, p.key)
+	})
 }
 
 // beginRun discards the effects of a statement's earlier runs.
@@ -196,7 +225,7 @@ func (v *view) endStatement(outer *view, succeeded bool) {
 		return
 	}
 	seen := v.conds
-	v.writes, v.locked, v.conds = outer.writes, outer.locked, outer.conds
+	v.writes, v.unchanged, v.locked, v.conds = outer.writes, outer.unchanged, outer.locked, outer.conds
 	for _, p := range seen {
 		if p.kind <= sameExistence && !slices.Contains(v.conds, p) {
 			v.assume(p)
@@ -266,6 +295,14 @@ func (h *history) check(e *engine, start ports.Timestamp) string {
 	if commit == 0 {
 		return ""
 	}
+	if h.bounds > 0 && commit > h.bound {
+		return fmt.Sprintf("is valid until %s, and was committed at %s", tsName(h.bound), tsName(commit))
+	}
+	for _, k := range h.unchanged {
+		if !h.wrote(k) && e.visible(k, commit).start == start {
+			return fmt.Sprintf("marked %s as unchanged, and a new version was committed", k)
+		}
+	}
 	for _, w := range h.writes {
 		if v := e.visible(w.key, commit); v.start != start || v.value != w.value {
 			return fmt.Sprintf("wrote %q to %s, and %q was committed", w.value, w.key, v.value)
@@ -304,10 +341,14 @@ func (h *history) fingerprint(hash *sm.Hash) {
 	hashObservations(hash, h.reads)
 	hash.Bool(h.sealed)
 	hashKeys(hash, h.keys)
+	hash.TS(h.lockTS)
+	hash.TS(h.bound)
+	hash.Int(h.bounds)
 }
 
 func (v *view) fingerprint(h *sm.Hash) {
 	hashObservations(h, v.writes)
+	hashKeys(h, v.unchanged)
 	hashKeys(h, v.locked)
 	h.Int(len(v.conds))
 	for i := range v.conds {

@@ -50,6 +50,15 @@ const (
 	// Abort is a complete program: an operator reads the lock on a key, and aborts its transaction through the lock's
 	// primary. It does nothing if the key is not locked.
 	Abort
+	// Advance moves the read timestamp to a new one, outside a statement.
+	Advance
+	// Timestamp gets a timestamp from the oracle. GuardAt and ShareAt are a Guard and a Share at the last such timestamp,
+	// outside a statement.
+	Timestamp
+	GuardAt
+	ShareAt
+	// Touch puts the keys that the transaction has not written into the write buffer, and marks them as unchanged.
+	Touch
 )
 
 // Op is one operation of a program.
@@ -76,6 +85,9 @@ type Program struct {
 	GoesOn bool
 	// Value is the value that the program writes, if not empty. With [StoredValue] it rewrites keys with equal bytes.
 	Value string
+	// Bounds, if not 0, makes the commit ask for a bound on its timestamp. The program accepts the timestamp in question,
+	// and no higher one, this many times. Then it refuses.
+	Bounds int
 }
 
 // expand returns the program with Statement and Attempt expanded, and with the keys of each request sorted.
@@ -97,7 +109,7 @@ func (p *Program) expand() Program {
 	}
 	full.Pessimistic = p.Pessimistic || slices.ContainsFunc(full.Ops, func(op Op) bool {
 		_, locks := op.Kind.lockOptions()
-		return locks || op.Kind == BeginStatement || op.Kind == PinPrimary
+		return locks || op.Kind == BeginStatement || op.Kind == PinPrimary || op.Kind == Advance
 	})
 	return full
 }

@@ -17,9 +17,20 @@ import (
 func (k OpKind) lockOptions() (pessimistic.LockOptions, bool) {
 	o := pessimistic.LockOptions{
 		Values:    k == Lock || k == TryLock || k == LockIfExists || k == ShareValues,
-		Existence: k == CheckExistence, OnlyIfExists: k == LockIfExists, Shared: k == Share || k == ShareValues,
+		Existence: k == CheckExistence, OnlyIfExists: k == LockIfExists,
+		Shared: k == Share || k == ShareValues || k == ShareAt,
 	}
-	return o, k == Guard || o != pessimistic.LockOptions{}
+	return o, k == Guard || k == GuardAt || o != pessimistic.LockOptions{}
+}
+
+// lockOptions returns the options of the current operation, or false if it locks no keys.
+func (c *client) lockOptions() (pessimistic.LockOptions, bool) {
+	kind := c.program.Ops[c.op].Kind
+	o, locks := kind.lockOptions()
+	if kind == GuardAt || kind == ShareAt {
+		o.At = c.history.lockTS
+	}
+	return o, locks
 }
 
 // session returns the client's session for modification. It clones the session on first use, because earlier states
@@ -139,11 +150,13 @@ func (t *transition) finishCall(a *pessimistic.Action) {
 	case v == pessimistic.Misuse, v == pessimistic.KeyExists, v == pessimistic.Ended:
 		t.report(fmt.Sprintf("a call was rejected: %d %s", v, a.Text))
 	}
-	switch options, locks := op.Kind.lockOptions(); {
+	switch options, locks := c.lockOptions(); {
 	case locks && ok:
 		for _, k := range op.Keys {
 			c.history.recordLock(observe(k, a.Pairs), options, a.TS, &c.statement)
 		}
+	case op.Kind == Advance && ok:
+		c.history.advance()
 	case op.Kind == Write && !ok:
 		c.answered, c.outcome = true, txn.Aborted
 	case op.Kind == BeginStatement && ok:

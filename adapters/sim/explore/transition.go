@@ -278,6 +278,7 @@ func (t *transition) afterStep(m sm.Machine) {
 		}
 		return
 	case *txn.Commit:
+		t.grantBound(m)
 		t.recordOutcome(m)
 	case *txn.Load:
 		t.advanceLoad(m)

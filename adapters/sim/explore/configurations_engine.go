@@ -1,0 +1,49 @@
+package explore
+
+// The scenarios in this file target the calls that query engines make.
+
+// advanceScenarios move the read timestamp, or lock at a timestamp of their own.
+func advanceScenarios() []ruleScenario {
+	advance, stamp := Advance.on(""), Timestamp.on("")
+	forgets := program("forgets", Get.on("a"), advance, Guard.on("a"), Write.on("ab"))
+	rereads := program("rereads", Get.on("a"), advance, Get.on("a"), Guard.on("b"), Write.on("a"))
+	keeps := program("keeps", Guard.on("a"), Get.on("a"), Get.on("b"), advance, Get.on("a"), Write.on("ab"))
+	absent := program("absent", LockIfExists.on("a"), advance, Get.on("a"), Guard.on("a"), Write.on("a"))
+	at := program("at", Get.on("a"), stamp, GuardAt.on("a"), Get.on("a"), Write.on("a"))
+	first := program("first", stamp, GuardAt.on("a"), Get.on("ab"), Write.on("a"))
+	again := program("again", Get.on("b"), stamp, GuardAt.on("a"), stamp, GuardAt.on("a"), Write.on("a")).goingOn()
+	share := program("share", Get.on("ac"), Put.on("a"), stamp, ShareAt.on("c"), Get.on("c"), Write.on(""))
+	return []ruleScenario{
+		inOneRegion("engine: advance, then guard", "", forgets, writer("ab")).with(Lose),
+		inOneRegion("engine: advance, then read", "", rereads, writer("ab")),
+		inOneRegion("engine: advance with a lock", "", keeps, writer("ab")).with(Forget),
+		inOneRegion("engine: advance after an absent key", "", absent, writer("a")),
+		inOneRegion("engine: lock at a timestamp", "a", at, writer("a")).with(Lose, Forget),
+		inOneRegion("engine: lock at a timestamp before a read", "", first, writer("ab")),
+		inOneRegion("engine: lock at a second timestamp", "", again, writer("a")).with(Cancel),
+		inOneRegion("engine: share at a timestamp", "c", share, writer("ac")),
+		inOneRegion("engine: share at a timestamp, deleted", "c", share, deleter("c")),
+	}
+}
+
+// unchangedScenarios have entries in the write buffer that the commit omits.
+func unchangedScenarios() []ruleScenario {
+	locked := program("locked", Guard.on("ab"), Touch.on("ab"), Write.on("b"))
+	unlocked := program("unlocked", Lock.on("b"), Get.on("c"), Touch.on("a"), Write.on("b")).fast()
+	return []ruleScenario{
+		inOneRegion("engine: unchanged and locked", "a", locked, writer("a")).with(Lose),
+		inOneRegion("engine: unchanged and not locked", "a", unlocked, writer("a")),
+	}
+}
+
+// boundScenarios have a fast commit with a bound on its timestamp, and a reader that raises the stores' max_ts.
+func boundScenarios() []ruleScenario {
+	once, twice := writer("ab"), writer("ab")
+	once.Bounds, twice.Bounds = 1, 2
+	reader := program("reader", Get.on("b"))
+	return []ruleScenario{
+		inOneRegion("engine: bound, one-phase", "", once, reader).with(Lose, Cancel),
+		inTwoRegions("engine: bound, async", "", once, reader).with(Lose, Crash),
+		inTwoRegions("engine: bound that is renewed", "", twice, reader).with(Cancel),
+	}
+}
