@@ -78,7 +78,7 @@ func (a *Admin) LockWaits(ctx context.Context) (_ []Wait, err error) {
 	spec := admin.StoresSpec{Verb: ports.VerbLockWaitInfo}
 	err = a.sendToAllStores(ctx, op, spec, lockWaitsTimeout, func(m *admin.Stores) {
 		for _, w := range m.Waits() {
-			waits = append(waits, Wait{Waiter: w.Txn, Holder: w.WaitForTxn, Key: w.Key})
+			waits = append(waits, Wait{Waiter: w.Txn, Holder: w.WaitForTxn, Key: w.Key, Tag: w.ResourceGroupTag})
 		}
 	})
 	slices.SortFunc(waits, func(x, y Wait) int { return bytes.Compare(x.Key, y.Key) })

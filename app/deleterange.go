@@ -44,7 +44,7 @@ func (t *Txn) DeleteRange(ctx context.Context, r KeyRange) (err error) {
 	if err := t.enterWrite(op); err != nil {
 		return err
 	}
-	defer t.guard.leaveWrite()
+	defer t.leaveWrite()
 	t.locks.recordScan()
 	before, view := t.buffer.Savepoint(), t.buffer.View()
 	err = nil // clear observe's placeholder, which an empty range would not overwrite

@@ -67,7 +67,7 @@ const (
 	// transaction; [Client.Update] does so.
 	ErrDeadlock
 	// ErrAssertion means that [Txn.AssertExists] or [Txn.AssertAbsent] failed for [Error.Key], or that [CheckCommitTS]
-	// rejected the commit timestamp.
+	// or [ValidUntil] rejected the commit timestamp.
 	ErrAssertion
 	// ErrBlocked means that the cluster's current state forbids an administrative call. The text gives the reason.
 	ErrBlocked
@@ -154,11 +154,19 @@ type Error struct {
 	// Key is the key on which a transaction failed (ErrConflict, ErrKeyExists),
 	// nil when TiKV did not name it. It never appears in the text.
 	Key []byte
+	// Value is the last value that the transaction has written, or has tried to insert, for the Key of an ErrKeyExists. It
+	// is set also if the transaction has deleted the key again, unless all such values together exceed [Limits].Txn (1 MiB
+	// for each flush of a [Pipelined] transaction). It never appears in the text.
+	Value []byte
 	// StartTS is the transaction's start timestamp. For ErrConflict, ConflictTS and ConflictCommitTS are the start and
 	// commit timestamps of the conflicting transaction.
 	StartTS, ConflictTS, ConflictCommitTS ports.Timestamp
 	// WaitChain is the deadlock cycle, for ErrDeadlock.
 	WaitChain []Wait
+	// CallOnly is set for ErrDeadlock if the cycle waits for a lock that the failed call, or its [Txn.Statement], has
+	// taken and now releases. Repeating that call or statement can then succeed. Otherwise the cycle waits for an earlier
+	// lock, and ends only with the transaction.
+	CallOnly bool
 	// Keys has the outcome for each key of a raw batch, in key order.
 	Keys []KeyOutcome
 
@@ -192,6 +200,8 @@ type Error struct {
 type Wait struct {
 	Waiter, Holder ports.Timestamp
 	Key            []byte
+	// Tag is the [ResourceTag] of the waiting request, or nil. [Client.Waiting] does not set it.
+	Tag []byte
 }
 
 // FailedAttempt is one request that a store did not serve.

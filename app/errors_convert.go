@@ -136,7 +136,7 @@ func (e *Error) setKeyError(k *ports.KeyError) {
 	e.Key = k.Key
 	e.StartTS, e.ConflictTS, e.ConflictCommitTS = k.StartTS, k.ConflictTS, k.ConflictCommitTS
 	for _, w := range k.WaitChain {
-		e.WaitChain = append(e.WaitChain, Wait{Waiter: w.Txn, Holder: w.WaitForTxn, Key: w.Key})
+		e.WaitChain = append(e.WaitChain, Wait{Waiter: w.Txn, Holder: w.WaitForTxn, Key: w.Key, Tag: w.ResourceGroupTag})
 	}
 }
 

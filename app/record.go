@@ -193,7 +193,7 @@ func (t *Txn) recordWrites(b *buffer.Buffer, locked [][]byte) {
 	}
 	var pairs []record.Pair
 	v := b.View()
-	for c := v.Ascend(ports.KeyRange{}); c.Valid(); c.Next() {
+	for c := v.Ascend(ports.KeyRange{}); c.SkipOmitted(); c.Next() {
 		h, ok := l.Selects(c.Key())
 		switch {
 		case !ok, c.Deleted() && c.Inserted(): // inserted and deleted again: checked, not written
@@ -204,8 +204,7 @@ func (t *Txn) recordWrites(b *buffer.Buffer, locked [][]byte) {
 		}
 	}
 	for _, k := range locked {
-		_, written := b.Get(k)
-		if h, ok := l.Selects(k); ok && written == buffer.Absent {
+		if h, ok := l.Selects(k); ok && !b.Commits(k) {
 			pairs = append(pairs, record.Pair{Key: h, Value: record.Unseen})
 		}
 	}

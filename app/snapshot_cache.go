@@ -77,13 +77,20 @@ func (c *readCache) put(keys [][]byte, found []Version, withTS bool) []Version {
 
 // cachedVersions implements getVersions for a snapshot with [CacheReads].
 func (s *Snapshot) cachedVersions(ctx context.Context, op string, sorted [][]byte, withTS bool) ([]Version, error) {
-	versions, misses := s.cache.lookup(sorted, withTS)
+	return s.cache.read(sorted, withTS, func(misses [][]byte) ([]Version, error) {
+		return s.fetchVersions(ctx, op, misses, withTS)
+	})
+}
+
+// read returns copies of the versions of those sorted keys that exist. It calls fetch for the keys that are not cached.
+func (c *readCache) read(sorted [][]byte, withTS bool, fetch func([][]byte) ([]Version, error)) ([]Version, error) {
+	versions, misses := c.lookup(sorted, withTS)
 	if len(misses) > 0 {
-		read, err := s.fetchVersions(ctx, op, misses, withTS)
+		read, err := fetch(misses)
 		if err != nil {
 			return nil, err
 		}
-		versions = append(versions, s.cache.put(misses, read, withTS)...)
+		versions = append(versions, c.put(misses, read, withTS)...)
 		slices.SortFunc(versions, func(a, b Version) int { return bytes.Compare(a.Key, b.Key) })
 	}
 	versions = slices.DeleteFunc(versions, func(v Version) bool { return v.Value == nil })

@@ -2,6 +2,7 @@ package app
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"iter"
 	"sync"
@@ -19,7 +20,8 @@ import (
 // Several goroutines may read concurrently. A write, savepoint, commit or rollback that runs concurrently with any
 // other call causes [ErrConcurrentUse].
 type Txn struct {
-	// snapshot serves the reads. Its timestamp is the read timestamp: startTS, until a pessimistic lock advances it.
+	// snapshot serves the reads. Its timestamp is the read timestamp: startTS, until a pessimistic transaction advances
+	// it.
 	snapshot Snapshot
 	startTS  ports.Timestamp
 	began    ports.Instant
@@ -32,7 +34,9 @@ type Txn struct {
 	// statement is the running Statement, or nil.
 	statement  atomic.Pointer[statement]
 	commitOpts commitSettings
-	buffer     buffer.Buffer
+	// engine is nil unless the transaction has an option for query engines.
+	engine *engineSettings
+	buffer buffer.Buffer
 	// viewMu serializes calls of buffer.View, since scans may start concurrently.
 	viewMu sync.Mutex
 	// firstLock records when and where the first key was locked, for reportUnfinished. It is nil if the transaction is
@@ -66,9 +70,13 @@ func (c *Client) Begin(ctx context.Context, opts ...TxnOption) (_ *Txn, err erro
 	return c.begin(ctx, op, c.deadline(ctx), opts, 1)
 }
 
-// StartTS returns the transaction's start timestamp. It is also the read timestamp, unless [Txn.Lock] has advanced the
-// read timestamp.
+// StartTS returns the transaction's start timestamp. It is also the read timestamp, unless [Txn.Lock] or
+// [Txn.Advance] has advanced the read timestamp.
 func (t *Txn) StartTS() ports.Timestamp { return t.startTS }
+
+// Finished reports whether a commit or rollback has finished the transaction. It is false while a commit is running,
+// and for a transaction that can no longer commit but was not rolled back yet. It may run concurrently with any call.
+func (t *Txn) Finished() bool { return !t.guard.isOpen() }
 
 // Len returns the number of keys that the transaction has written or deleted. It remains valid after the transaction
 // has finished. It returns 0 while another goroutine is writing. A [Pipelined] transaction counts only the keys in
@@ -169,7 +177,7 @@ func (t *Txn) Put(key, value []byte) error {
 	if err := t.enterKeyWrite(op); err != nil {
 		return err
 	}
-	defer t.leaveKeyWrite()
+	defer t.leaveKeyWrite(key)
 	if err := t.checkNotShared(op, key); err != nil {
 		return err
 	}
@@ -185,11 +193,11 @@ func (t *Txn) Insert(key, value []byte) error {
 	if err := t.enterKeyWrite(op); err != nil {
 		return err
 	}
-	defer t.leaveKeyWrite()
+	defer t.leaveKeyWrite(key)
 	if err := t.checkNotShared(op, key); err != nil {
 		return err
 	}
-	if err := t.checkInsert(op, key); err != nil {
+	if err := t.checkInsert(op, key, value); err != nil {
 		return err
 	}
 	return t.bufferError(op, key, value, t.buffer.Insert(key, value))
@@ -201,7 +209,7 @@ func (t *Txn) Delete(key []byte) error {
 	if err := t.enterKeyWrite(op); err != nil {
 		return err
 	}
-	defer t.leaveKeyWrite()
+	defer t.leaveKeyWrite(key)
 	if err := t.checkNotShared(op, key); err != nil {
 		return err
 	}
@@ -234,47 +242,6 @@ func (t *Txn) Rollback(ctx context.Context) (err error) {
 	return nil
 }
 
-// Savepoint is a point in a transaction to which its writes can be rolled back.
-type Savepoint struct {
-	txn   *Txn
-	point buffer.Savepoint
-	err   error
-}
-
-// Savepoint returns a savepoint at the transaction's current state. If the transaction cannot be used now, the
-// savepoint's Rollback returns the error.
-func (t *Txn) Savepoint() Savepoint {
-	const op = "savepoint"
-	if err := t.checkNotPipelined(op, "Savepoint"); err != nil {
-		return Savepoint{err: err}
-	}
-	if err := t.enterWrite(op); err != nil {
-		return Savepoint{err: err}
-	}
-	defer t.guard.leaveWrite()
-	return Savepoint{txn: t, point: t.buffer.Savepoint()}
-}
-
-// Rollback undoes all writes since the savepoint, and invalidates all later savepoints. The savepoint itself stays
-// valid, and can be rolled back to again.
-func (s Savepoint) Rollback() error {
-	const op = "roll back to savepoint"
-	if s.txn == nil {
-		if s.err != nil {
-			return s.err
-		}
-		return misuse(op, "savepoint", "of no transaction")
-	}
-	if err := s.txn.enterWrite(op); err != nil {
-		return err
-	}
-	defer s.txn.guard.leaveWrite()
-	if running := s.txn.statement.Load(); running != nil && s.point.Before(running.writes) {
-		return misuse(op, "savepoint", "older than the Statement that runs")
-	}
-	return s.txn.bufferError(op, nil, nil, s.txn.buffer.RollbackTo(s.point))
-}
-
 // begin starts a transaction. attempt counts the attempts of Update from 1; only the first attempt uses [StartAt].
 func (c *Client) begin(
 	ctx context.Context, op string, deadline ports.Instant, opts []TxnOption, attempt int,
@@ -284,14 +251,14 @@ func (c *Client) begin(
 	if t.explicitStart && attempt > 1 {
 		t.startTS, t.explicitStart = 0, false
 	}
-	if err := t.checkOptions(op); err != nil {
+	if err := cmp.Or(t.checkOptions(op), t.engine.check(op)); err != nil {
 		return nil, err
 	}
 	if err := t.assignStartTS(ctx, op, deadline); err != nil {
 		return nil, err
 	}
 	t.snapshot.ts = t.startTS
-	t.buffer.Reset(&c.bufferLimits)
+	t.buffer.Reset(t.limits())
 	if t.commitOpts.pessimistic {
 		t.locks = newTxnLocks(t)
 	}
@@ -434,7 +401,7 @@ func (t *Txn) page(ctx context.Context, s *scan, limit int) ([]ports.KV, error) 
 
 // bufferError converts the write buffer's result for a write into an error, or nil if the write was accepted.
 func (t *Txn) bufferError(op string, key, value []byte, r buffer.Refusal) error {
-	limits := &t.snapshot.client.settings.limits
+	limits := t.limits()
 	size := len(key) + len(value)
 	switch r {
 	case buffer.Accepted:
@@ -442,19 +409,23 @@ func (t *Txn) bufferError(op string, key, value []byte, r buffer.Refusal) error 
 	case buffer.KeyEmpty:
 		return misuse(op, "key", "empty")
 	case buffer.KeyTooLarge:
-		return tooLarge(op, "key", len(key), t.snapshot.client.settings.maxTxnKeyLen)
+		return tooLarge(op, "key", len(key), limits.Key)
 	case buffer.ValueEmpty:
 		return misuse(op, "value", "empty")
 	case buffer.EntryTooLarge:
 		return tooLarge(op, "entry", size, limits.Entry)
 	case buffer.TxnTooLarge:
-		return tooLarge(op, "transaction", t.buffer.Size()+size, limits.Txn)
+		return tooLarge(op, "transaction", t.buffer.Size()+size, limits.Total)
 	case buffer.KeyExists:
 		e := newError(op, ErrKeyExists, "", "put by this transaction")
-		e.Key = bytes.Clone(key)
+		e.Key, e.Value = bytes.Clone(key), bytes.Clone(value)
 		return e
 	case buffer.SavepointGone:
-		return misuse(op, "savepoint", "undone by a rollback to an older one")
+		return misuse(op, "savepoint", "released, or undone by a rollback to an older one")
+	case buffer.NotWritten:
+		return misuse(op, "key", "not written by this transaction")
+	case buffer.InsertUnchanged:
+		return misuse(op, "key", "both Insert and Unchanged")
 	}
 	return newError(op, ErrInternal, "", "unknown refusal")
 }

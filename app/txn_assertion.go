@@ -15,16 +15,50 @@ import (
 // The commit also checks that the key is unchanged: a change since the read timestamp causes [ErrConflict]. The
 // transaction uses two-phase commit. In a [Pessimistic] transaction, other transactions can change a key that is only
 // asserted until this transaction commits; lock the key to prevent that. Savepoints do not undo assertions. Before TiKV
-// 5.4 the commit fails with [ErrUnsupported].
+// 5.4 the commit fails with [ErrUnsupported]. A [Pipelined] transaction needs the option [Assertions].
 func (t *Txn) AssertExists(key []byte) error { return t.assert("assert exists", key, true) }
 
 // AssertAbsent asserts that a key does not exist before the transaction takes effect; see [Txn.AssertExists]. For a key
 // that other transactions may create concurrently, use [Txn.Insert], whose error reports that case.
 func (t *Txn) AssertAbsent(key []byte) error { return t.assert("assert absent", key, false) }
 
+// Assertions selects which of a transaction's [Txn.AssertExists] and [Txn.AssertAbsent] the commit checks. No level
+// affects [Txn.Insert].
+//
+//   - [ports.AssertionsStrict], the default, checks all of them.
+//   - [ports.AssertionsFast] skips those that would cost a store an additional read: assertions about a key with a
+//     pessimistic lock, unless a lock call has returned whether the key exists. The commit may take such locks itself.
+//     If all asserted keys have them, the transaction can use one-phase and async commit.
+//   - [ports.AssertionsOff] ignores all of them.
+//
+// The option also allows assertions in a [Pipelined] transaction, where each is flushed together with its key. An
+// assertion must therefore directly follow the Put, Insert or Delete of its key; otherwise it fails with [ErrMisuse].
+// The stores ignore an assertion about a key that an earlier flush has written. A failed assertion is returned like a
+// write conflict of that flush.
+func Assertions(level ports.AssertionLevel) TxnOption { return assertionLevel(level) }
+
+type assertionLevel ports.AssertionLevel
+
+func (o assertionLevel) applyTxn(t *Txn) {
+	e := t.ensureEngine()
+	e.assertionLevel, e.hasAssertionLevel = ports.AssertionLevel(o), true
+}
+
+func (t *Txn) assertionLevel() ports.AssertionLevel {
+	if t.engine == nil || !t.engine.hasAssertionLevel {
+		return ports.AssertionsStrict
+	}
+	return t.engine.assertionLevel
+}
+
+// flushesAssertions reports whether the transaction is pipelined and allows assertions.
+func (t *Txn) flushesAssertions() bool {
+	return t.flusher != nil && t.engine != nil && t.engine.hasAssertionLevel
+}
+
 func (t *Txn) assert(op string, key []byte, exists bool) error {
-	if err := t.checkNotPipelined(op, "assertions"); err != nil {
-		return err
+	if t.flusher != nil && !t.flushesAssertions() {
+		return t.checkNotPipelined(op, "assertions without the option Assertions")
 	}
 	if err := t.enterWrite(op); err != nil {
 		return err
@@ -37,8 +71,12 @@ func (t *Txn) assert(op string, key []byte, exists bool) error {
 		return misuse(op, "key", "both AssertExists and AssertAbsent")
 	case exists && t.buffer.Inserted(key):
 		return misuse(op, "key", "both AssertExists and Insert")
-	case len(key) > t.snapshot.client.settings.maxTxnKeyLen:
+	case len(key) > t.limits().Key:
 		return t.bufferError(op, key, nil, buffer.KeyTooLarge)
+	case t.flusher != nil && (!bytes.Equal(key, t.engine.lastWritten) || !t.buffer.Commits(key)):
+		return misuse(op, "key", "with Pipelined, an assertion must directly follow the write of its key")
+	case t.assertionLevel() == ports.AssertionsOff && len(key) > 0:
+		return nil
 	}
 	if exists {
 		return t.bufferError(op, key, nil, assertions.Put(key, []byte{1}))
@@ -80,6 +118,18 @@ func (c *commitChecks) asserted(key []byte) buffer.State {
 
 // addLocked makes the commit of an optimistic transaction lock a key, and fail if the key has a newer version.
 func (c *commitChecks) addLocked(key []byte) { c.locked.Delete(key) }
+
+// isLocked reports whether an optimistic transaction has locked a key.
+func (c *commitChecks) isLocked(key []byte) bool { return c != nil && c.locked.Commits(key) }
+
+// takeAssertions removes and returns the assertions, for a flush.
+func (c *commitChecks) takeAssertions() buffer.View {
+	if c == nil {
+		return buffer.View{}
+	}
+	taken := c.assertions.Take()
+	return taken.View()
+}
 
 // pinPrimary makes key the primary of an optimistic transaction, regardless of later writes and savepoint rollbacks.
 func (c *commitChecks) pinPrimary(key []byte) {

@@ -91,7 +91,7 @@ func (t *Txn) commit(ctx context.Context, op string, deadline ports.Instant, o *
 	}
 	defer t.gcHold.releaseAsync()
 	t.flusher.beginFinish()
-	empty := t.buffer.Len() == 0 && t.checks.empty() && withSession(t.locks, (*pessimistic.Session).Len) == 0 &&
+	empty := t.buffer.CommitsNothing() && t.checks.empty() && withSession(t.locks, (*pessimistic.Session).Len) == 0 &&
 		!t.flusher.hasStarted()
 	// A failed transaction is not committed as empty: its buffer may be empty only because writes were rejected.
 	if empty && t.flusher.checkCommittable(op) == nil && t.checkCommittable(op) == nil {
@@ -100,6 +100,7 @@ func (t *Txn) commit(ctx context.Context, op string, deadline ports.Instant, o *
 		return t.reportResult(Commit{}), nil
 	}
 	commit, err := t.commitNonEmpty(ctx, op, deadline, o)
+	err = t.explainAssertion(ctx, op, deadline, err)
 	t.flusher.chargeCall(ctx)
 	if c.hooks != nil {
 		keys, bytes := t.writeTotals()
@@ -178,7 +179,7 @@ func (t *Txn) runCommit(
 		Leaves: deadline, Attributes: t.snapshot.options.attributes,
 		Fast: !t.commitOpts.twoPhaseOnly && c.canFastCommit(ctx), Causal: t.commitOpts.causal,
 		CommitAfter: t.commitOpts.after, FailOnLock: t.commitOpts.failOnLock, Check: t.commitOpts.checkTS != nil,
-		Flushed: flushed, Pace: concurrency, Abort: r.abort,
+		Bounded: t.engine.bounded(), Flushed: flushed, Pace: concurrency, Abort: r.abort,
 	})
 	runErr := driveCommit(ctx, t, operation)
 	commitResult(&operation.Machine, runErr, o)
@@ -208,36 +209,41 @@ func (t *Txn) runCommit(
 	}
 	e := opError(ctx, op, outcome, runErr, &o.Failure)
 	e.StartTS, e.primary, e.keyspace = t.startTS, primary, t.snapshot.client.keyspaceName()
+	e.setInsertedValue(&t.buffer)
 	return 0, e
 }
 
-// driveCommit runs the commit machine until it has a result, and passes each commit_ts to the callback of
-// [CheckCommitTS].
+// driveCommit runs the commit machine until it has a result, and passes its requests to the callbacks of [ValidUntil]
+// and [CheckCommitTS].
 func driveCommit(ctx context.Context, t *Txn, o *drive.Op[txn.Commit]) error {
 	runErr := o.Run(ctx)
 	for runErr == nil {
-		ts, pending := o.Machine.Asks()
-		if !pending {
+		_, asksBound := o.Machine.AsksBound()
+		if _, asks := o.Machine.Asks(); !asks && !asksBound {
 			return nil
 		}
-		runErr = approveCommitTS(ctx, t, o, ts)
+		runErr = approveCommitTS(ctx, t, o)
 	}
 	return runErr
 }
 
-// approveCommitTS calls the callback of [CheckCommitTS], and resumes the commit machine with its result. A panic counts
-// as a rejection.
-func approveCommitTS(ctx context.Context, t *Txn, o *drive.Op[txn.Commit], ts ports.Timestamp) (runErr error) {
-	ok, returned := false, false
+// approveCommitTS calls the callback that the commit machine waits for, and resumes the machine with its result. After
+// a panic the machine resumes without a result, and aborts the transaction.
+func approveCommitTS(ctx context.Context, t *Txn, o *drive.Op[txn.Commit]) (runErr error) {
+	returned := false
 	defer func() {
-		o.Machine.Allow(ok)
 		runErr = o.Resume(ctx)
 		if !returned {
 			o.Release()
 			t.guard.finish(Aborted)
 		}
 	}()
-	ok = t.commitOpts.checkTS(ts)
+	if at, asks := o.Machine.AsksBound(); asks {
+		o.Machine.Bound(t.engine.askBound(ctx, at))
+	} else {
+		ts, _ := o.Machine.Asks()
+		o.Machine.Allow(t.commitOpts.checkTS(ts))
+	}
 	returned = true
 	return nil
 }
@@ -313,6 +319,7 @@ func (t *Txn) commitPessimistic(
 func (c *lockCall) commit(a *pessimistic.Action) (_ pessimistic.Result, err error) {
 	t := c.txn
 	a.Locks.Late, a.Locks.Claims = a.Locks.Late || t.locks.relockInFlight.Load(), t.checks.assertions.View()
+	a.Locks.FastAssertions = t.assertionLevel() == ports.AssertionsFast
 	c.lockedAt = t.began // a restarted heartbeat does not know when the TTL was last extended
 	attempt := commitAttempt{locks: a.Locks, abort: a.Kind == pessimistic.Rollback}
 	c.contendedAt = t.snapshot.client.driver.Now()

@@ -33,6 +33,8 @@ type flusher struct {
 	// sealedCount counts the buffers handed to the flush machine. keys and bytes are their totals.
 	sealedCount uint64
 	keys, bytes int
+	// cache has the results of reads of flushed keys since the last flush began. It is nil without [CacheTxnReads].
+	cache *readCache
 
 	mu sync.Mutex
 	// machine is the flush machine. The writing goroutine starts it with the first buffer.
@@ -92,8 +94,8 @@ func (p *flusher) beginFinish() {
 // resetBuffer empties the transaction's write buffer. The buffer has no limit on its total size, since [BufferSize]
 // already bounds that size.
 func (p *flusher) resetBuffer() {
-	s := &p.txn.snapshot.client.settings
-	p.txn.buffer.Reset(&buffer.Limits{Key: s.maxTxnKeyLen, Entry: s.limits.Entry})
+	limits := p.txn.limits()
+	p.txn.buffer.Reset(&buffer.Limits{Key: limits.Key, Entry: limits.Entry})
 }
 
 // hasStarted reports whether any buffer was handed to the flush machine.
@@ -235,12 +237,17 @@ func (p *flusher) startFlush(callCtx context.Context, deadline ports.Instant) {
 	full := t.buffer.Take()
 	t.recordWrites(&full, nil)
 	p.resetBuffer()
+	if t.snapshot.cache != nil {
+		p.cache = &readCache{}
+	}
 	p.mu.Lock()
 	p.sealedCount++
 	p.keys, p.bytes = p.keys+full.Len(), p.bytes+full.Size()
 	p.inFlight, p.flushStart = &full, c.driver.Now()
 	p.mu.Unlock()
-	g := &txn.Generation{View: full.View(), Deadline: deadline, Patient: p.extendsDeadline(callCtx)}
+	g := &txn.Generation{
+		View: full.View(), Claims: t.checks.takeAssertions(), Deadline: deadline, Patient: p.extendsDeadline(callCtx),
+	}
 	if g.Patient {
 		g.Timeout = c.settings.timeout
 	}
@@ -356,6 +363,7 @@ func (p *flusher) checkCommittable(op string) error {
 		p.err = newError(op, ErrClosed, "", "")
 	case p.failure.Failed():
 		p.err = opError(p.ctx, op, Aborted, nil, &p.failure)
+		p.err.setInsertedValue(p.inFlight)
 	case p.ctx.Err() != nil:
 		p.err = newError(op, ErrCancelled, "", "")
 		p.err.setContextError(p.ctx)

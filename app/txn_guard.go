@@ -149,11 +149,15 @@ func (t *Txn) enterKeyWrite(op string) error {
 	return nil
 }
 
-func (t *Txn) leaveKeyWrite() {
-	if t.flusher != nil {
+func (t *Txn) leaveKeyWrite(key []byte) {
+	switch {
+	case t.flusher == nil:
+	case t.flushesAssertions(): // the next write starts the flush, because an assertion about key may follow
+		t.engine.lastWritten = append(t.engine.lastWritten[:0], key...)
+	default:
 		t.flusher.maybeFlush()
 	}
-	t.guard.leaveWrite()
+	t.leaveWrite()
 }
 
 // leaveLockCall leaves the guard after a call that may have taken locks. If the client was closed during the call, it

@@ -184,8 +184,8 @@ func (shared) applyLock(s *lockSettings) { s.Shared = true }
 
 type lockSettings struct {
 	pessimistic.LockOptions
-	noWait, hasTimeout bool
-	timeout            time.Duration
+	noWait, hasTimeout, hasAt bool
+	timeout                   time.Duration
 }
 
 // apply applies and validates the options of a lock call.
@@ -200,6 +200,8 @@ func (s *lockSettings) apply(op string, opts []LockOption) error {
 		return misuse(op, "wait", "not positive; NoWait does not wait")
 	case s.hasTimeout && s.noWait:
 		return misuse(op, "wait", "both NoWait and WaitUpTo")
+	case s.hasAt && (!s.At.Readable() || s.At == ports.MaxTimestamp):
+		return misuse(op, "LockAt", "not a timestamp from PD")
 	case s.Shared && s.OnlyIfExists:
 		return misuse(op, "option", "both Shared and OnlyIfExists; shared locks are taken on absent keys, too")
 	}
@@ -219,8 +221,8 @@ func (t *Txn) lock(ctx context.Context, op string, keys [][]byte, opts []LockOpt
 		return Locked{}, err
 	}
 	for _, k := range sorted {
-		if len(k) > c.settings.maxTxnKeyLen {
-			return Locked{}, tooLarge(op, "key", len(k), c.settings.maxTxnKeyLen)
+		if limit := t.limits().Key; len(k) > limit {
+			return Locked{}, tooLarge(op, "key", len(k), limit)
 		}
 	}
 	if e := t.guard.enterWrite(); e != guardOK {
@@ -261,6 +263,9 @@ func (t *Txn) lockOptimistic(ctx context.Context, op string, keys [][]byte, s *l
 	if s.Shared {
 		return Locked{}, misuse(op, "transaction", "Shared without Pessimistic")
 	}
+	if s.hasAt {
+		return Locked{}, misuse(op, "transaction", "LockAt without Pessimistic")
+	}
 	locked := Locked{TS: t.snapshot.ts}
 	if s.Values || s.Existence {
 		pairs, err := t.snapshot.batchGet(ctx, op, slices.Clone(keys))
@@ -294,10 +299,14 @@ func (t *Txn) lockPessimistic(ctx context.Context, op string, keys [][]byte, s *
 	}
 	defer c.driver.Leave()
 	call := t.newLockCall(ctx, op, c.deadline(ctx), s)
+	if err := c.checkNotFuture(ctx, op, s.At, call.deadline); err != nil {
+		return Locked{}, err
+	}
 	done := call.run(func(session *pessimistic.Session) pessimistic.Action {
 		return session.Lock(keys, s.LockOptions, &t.buffer)
 	})
 	if err := call.errorOf(&done.End); err != nil {
+		t.markCallOnly(err)
 		return Locked{}, err
 	}
 	return Locked{TS: done.TS, Pairs: pairsOf(done.Pairs)}, nil

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -105,7 +106,7 @@ func (t *Txn) checkNotShared(op string, key []byte) error {
 
 // checkInsert rejects the insertion of a key that the transaction has not written, if the transaction has asserted that
 // the key exists, or has locked the key and found a value.
-func (t *Txn) checkInsert(op string, key []byte) error {
+func (t *Txn) checkInsert(op string, key, value []byte) error {
 	if t.checks == nil && t.locks == nil {
 		return nil
 	}
@@ -114,7 +115,7 @@ func (t *Txn) checkInsert(op string, key []byte) error {
 	case t.checks.asserted(key) == buffer.Present:
 		return misuse(op, "key", "both AssertExists and Insert")
 	case withSession(t.locks, func(s *pessimistic.Session) bool { return s.Exists(key) }):
-		return lockedKeyExists(op, key)
+		return lockedKeyExists(op, key, value)
 	}
 	return nil
 }
@@ -179,7 +180,7 @@ func (c *lockCall) run(begin func(*pessimistic.Session) pessimistic.Action) pess
 		a = withSession(t.locks, func(s *pessimistic.Session) pessimistic.Action { return s.Next(&r) })
 	}
 	if ts := withSession(t.locks, (*pessimistic.Session).ReadTS); ts != t.snapshot.ts {
-		t.snapshot.ts = ts
+		t.setReadTS(ts)
 	}
 	return a
 }
@@ -287,7 +288,7 @@ func (c *lockCall) errorOf(end *pessimistic.End) (err error) {
 		e.StartTS = t.startTS
 		return e
 	case pessimistic.KeyExists:
-		return lockedKeyExists(c.op, end.Key)
+		return lockedKeyExists(c.op, end.Key, t.buffer.LastValue(end.Key))
 	case pessimistic.Misuse:
 		return misuse(c.op, end.Argument, end.Text)
 	case pessimistic.Ended:
@@ -301,10 +302,23 @@ func (c *lockCall) errorOf(end *pessimistic.End) (err error) {
 func (t *Txn) lockError(ctx context.Context, op string, runErr error, f *sm.Failure) error {
 	e := opError(ctx, op, NotApplied, runErr, f)
 	e.StartTS = t.startTS
+	e.setInsertedValue(&t.buffer)
 	if runErr == nil && txn.Retryable(f) {
 		t.retry = &retryCause{err: e, outcome: txn.Outcome{Kind: txn.Aborted, Failure: *f}}
 	}
 	return e
+}
+
+// markCallOnly sets [Error].CallOnly in the deadlock error of a lock call that has ended.
+func (t *Txn) markCallOnly(err error) {
+	var e *Error
+	if !errors.As(err, &e) || e.Code != ErrDeadlock {
+		return
+	}
+	if i := slices.IndexFunc(e.WaitChain, func(w Wait) bool { return w.Holder == t.startTS }); i >= 0 {
+		awaited := e.WaitChain[i].Key
+		e.CallOnly = len(awaited) > 0 && !withSession(t.locks, func(s *pessimistic.Session) bool { return s.Keeps(awaited) })
+	}
 }
 
 // writeConflict returns the failure for a key that has a version newer than the transaction's read timestamp.
@@ -316,9 +330,9 @@ func (t *Txn) writeConflict(key []byte) *sm.Failure {
 }
 
 // lockedKeyExists returns the error for inserting a key that the transaction has locked and found to exist.
-func lockedKeyExists(op string, key []byte) error {
+func lockedKeyExists(op string, key, value []byte) error {
 	e := newError(op, ErrKeyExists, "", "locked by this transaction")
-	e.Key = bytes.Clone(key)
+	e.Key, e.Value = bytes.Clone(key), bytes.Clone(value)
 	return e
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/fanout"
+	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -29,7 +30,8 @@ import (
 // only briefly. A pipelined transaction should therefore write keys that others do not write concurrently. It can run
 // for 24 hours. The client protects it with a GC barrier meanwhile; see [Snapshot.Hold] for the requirements on PD.
 //
-// Scans, iterators, savepoints, statements, locks, assertions and the option [Pessimistic] cause [ErrMisuse].
+// Scans, iterators, savepoints, statements, locks and the option [Pessimistic] cause [ErrMisuse], and so do assertions
+// without the option [Assertions].
 func Pipelined() TxnOption { return pipelined{} }
 
 type pipelined struct{}
@@ -70,7 +72,7 @@ func (t *Txn) Flush(ctx context.Context) (err error) {
 	if err := t.enterWrite(op); err != nil {
 		return err
 	}
-	defer t.guard.leaveWrite()
+	defer t.leaveWrite()
 	return t.flusher.flush(ctx, op)
 }
 
@@ -177,14 +179,13 @@ func (p *flusher) lookup(ctx context.Context, op string, keys [][]byte) (own Pai
 
 // readFlushed reads keys that the transaction may have flushed from the stores. Its results are the same as lookup's.
 func (p *flusher) readFlushed(ctx context.Context, op string, keys [][]byte) (own Pairs, rest [][]byte, err error) {
-	pairs, err := p.bufferBatchGet(ctx, op, keys)
+	read := p.fetchFlushed
+	if p.cache != nil {
+		read = p.cachedFlushed
+	}
+	pairs, err := read(ctx, op, keys)
 	if err != nil {
 		return nil, nil, err
-	}
-	if len(pairs) < len(keys) {
-		if err := p.checkAlive(ctx, op); err != nil {
-			return nil, nil, err
-		}
 	}
 	for _, k := range keys {
 		switch {
@@ -197,6 +198,47 @@ func (p *flusher) readFlushed(ctx context.Context, op string, keys [][]byte) (ow
 		pairs = pairs[1:]
 	}
 	return own, rest, nil
+}
+
+// fetchFlushed is like bufferBatchGet, but fails if a key may be missing only because the transaction was rolled back.
+func (p *flusher) fetchFlushed(ctx context.Context, op string, keys [][]byte) ([]ports.KV, error) {
+	pairs, err := p.bufferBatchGet(ctx, op, keys)
+	if err == nil && len(pairs) < len(keys) {
+		err = p.checkAlive(ctx, op)
+	}
+	return pairs, err
+}
+
+// cachedFlushed is fetchFlushed with [CacheTxnReads]. The cache has an empty value for a flushed deletion, and a nil
+// value for a key that was not flushed.
+func (p *flusher) cachedFlushed(ctx context.Context, op string, keys [][]byte) ([]ports.KV, error) {
+	keys = key.Sorted(keys) // the cache keeps this copy
+	versions, err := p.cache.read(keys, false, func(misses [][]byte) ([]Version, error) {
+		pairs, err := p.fetchFlushed(ctx, op, misses)
+		found := make([]Version, len(pairs))
+		for i, kv := range pairs {
+			found[i] = Version{Key: kv.Key, Value: nonNil(kv.Value)}
+		}
+		return found, err
+	})
+	pairs := make([]ports.KV, len(versions))
+	for i, v := range versions {
+		pairs[i] = ports.KV{Key: v.Key, Value: v.Value}
+	}
+	return pairs, err
+}
+
+// entryInFlight returns a key's entry in the buffer that is being flushed.
+func (p *flusher) entryInFlight(key []byte) (buffer.Entry, bool) {
+	if p == nil {
+		return buffer.Entry{}, false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.inFlight == nil {
+		return buffer.Entry{}, false
+	}
+	return p.inFlight.Entry(key)
 }
 
 // bufferBatchGet reads the transaction's flushed writes of sorted keys from the stores. A deleted key has an empty

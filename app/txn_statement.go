@@ -36,7 +36,8 @@ import (
 // transaction of another client can overtake the statement.
 //
 // Lock calls with several keys are not fair, and no call is fair while a store is older than TiKV 7.2. Inside fn, a
-// nested Statement, a Commit, a Rollback, and a rollback to an older savepoint fail with [ErrMisuse].
+// nested Statement, a Commit, a Rollback, [Txn.Advance], and a rollback to an older savepoint or its release fail
+// with [ErrMisuse].
 func (t *Txn) Statement(ctx context.Context, fn func(context.Context) error) (err error) {
 	const op = "statement"
 	c := t.snapshot.client

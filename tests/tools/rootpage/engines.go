@@ -11,6 +11,7 @@ import (
 // subjects. The root package has no alias for them, and its page links to package app instead.
 var engineNames = []string{
 	// Transactions.
+	"LockAt Write Marks Unchanged... ValidUntil OnMemory TxnLimits Assertions",
 
 	// Requests of one's own.
 
@@ -22,6 +23,7 @@ var engineNames = []string{
 // shows them last. Their parameters and results may have types that the root package does not export.
 var engineMethods = []string{
 	// Transactions.
+	"Txn.Snapshot", "Txn.Written", "Txn.Writes", "Txn.Mark", "Savepoint.Writes", "Savepoint.Before",
 
 	// Requests of one's own.
 	"Store.Engine", "Verb.Opaque",

@@ -18,7 +18,7 @@ var subjects = []subject{
 	{"Keys and timestamps", `
 		KV Pairs Version KeyRange PrefixRange ports.Timestamp ports.MaxTimestamp ports.TimestampAt`},
 	{"Transactions", `
-		Txn Savepoint TxnOption StartAt HoldGC TxnSource AllowDiskFull
+		Txn Savepoint TxnOption CacheTxnReads StartAt HoldGC TxnSource AllowDiskFull
 		Commit CommitMode NothingToCommit... ReportCommit TwoPhaseOnly CausalConsistency CommitAfter CheckCommitTS
 		FailOnLock SplitLargeWrites Pipelined MaxFlushes BufferSize`},
 	{"Pessimistic locks", `
@@ -75,14 +75,14 @@ var methodGroups = map[string][]methodGroup{
 		{"shutdown", "Close"},
 	},
 	"Txn": {
-		{"reads", "Get BatchGet Scan Iterator"},
+		{"reads", "Get BatchGet Exists Scan Iterator"},
 		{"writes", "Put Insert Delete DeleteRange Flush"},
-		{"locks and assertions", "GetForUpdate BatchGetForUpdate Lock Statement AssertExists AssertAbsent"},
+		{"locks and assertions", "GetForUpdate BatchGetForUpdate Lock Statement Advance AssertExists AssertAbsent"},
 		{"commit and rollback", "Commit Rollback Savepoint"},
-		{"properties", "StartTS ID Len Size"},
+		{"properties", "StartTS ID Len Size Finished"},
 	},
 	"Snapshot": {
-		{"reads", "Get BatchGet Scan Iterator"},
+		{"reads", "Get BatchGet Exists Scan Iterator"},
 		{"reads with commit timestamps", "GetVersion BatchGetVersions ScanVersions"},
 		{"timestamp, options and GC", "TS With Hold"},
 	},
@@ -122,7 +122,7 @@ var methodGroups = map[string][]methodGroup{
 	"Pairs":         {{"", "Get"}},
 	"Pauses":        {{"", "Add Less"}},
 	"Region":        {{"", "Peer PeerOn"}},
-	"Savepoint":     {{"", "Rollback"}},
+	"Savepoint":     {{"", "Rollback Release"}},
 	"Timestamp":     {{"", "Time Physical Logical Readable"}},
 	"TxnID":         {{"", "String"}},
 	"Verb":          {{"", "Raw ReadsSnapshot Proposes Once Long StoreLevel Upkeep"}},

@@ -1,0 +1,194 @@
+package app
+
+import (
+	"bytes"
+	"cmp"
+	"iter"
+
+	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/core/pessimistic"
+)
+
+// Write is an entry of a transaction's write buffer. The caller owns its key and value.
+type Write struct {
+	// Value is nil if the key is deleted, and with [KeysOnly].
+	Key, Value []byte
+	// Locked reports whether a lock call has locked the key.
+	Deleted, Locked bool
+	Marks           Marks
+}
+
+// Marks are flags on a written key; see [Txn.Mark]. The low byte belongs to the application, and has no effect on the
+// commit.
+type Marks uint16
+
+// The marks that affect the commit. A later write of the key clears Unchanged and CheckLate, and keeps all other marks.
+const (
+	// Unchanged says that the entry equals the stored version. Reads see the entry, but the commit does not write it, and
+	// checks the key for conflicts only if it is locked. An inserted key cannot have this mark.
+	Unchanged = Marks(buffer.Unchanged)
+	// Fresh says that the key did not exist before the transaction. If its last write is a deletion, the commit treats it
+	// as Unchanged. The client does not verify the mark. It does not cancel the check of [Txn.Insert].
+	Fresh = Marks(buffer.Fresh)
+	// CheckLate applies [DeferUniqueness] to one inserted key.
+	CheckLate = Marks(buffer.CheckLate)
+)
+
+// Mark clears the marks in unset, and then sets those in set, on a key that the transaction has written or deleted. A
+// rollback to a savepoint restores the marks with the writes. Mark fails with [ErrMisuse] for any other key, and in a
+// [Pipelined] transaction.
+func (t *Txn) Mark(key []byte, set, unset Marks) error {
+	const op = "mark"
+	if buffer.Marks(set|unset)&^buffer.AllMarks != 0 {
+		return misuse(op, "marks", "unknown bits")
+	}
+	if err := t.checkNotPipelined(op, "Mark"); err != nil {
+		return err
+	}
+	if err := t.enterWrite(op); err != nil {
+		return err
+	}
+	defer t.leaveWrite()
+	return t.bufferError(op, key, nil, t.buffer.Mark(key, buffer.Marks(set), buffer.Marks(unset)))
+}
+
+// Written returns the transaction's own write of a key, or [ErrNotFound] if it has none. It sends no request, and does
+// not count as a read. A [Pipelined] transaction knows only the writes that it has not finished flushing.
+func (t *Txn) Written(key []byte) (Write, error) {
+	const op = "written"
+	if err := t.enterRead(op); err != nil {
+		return Write{}, err
+	}
+	defer t.guard.leaveRead()
+	e, found := t.buffer.Entry(key)
+	if !found {
+		e, found = t.flusher.entryInFlight(key)
+	}
+	if !found {
+		return Write{}, ErrNotFound
+	}
+	return t.writeOf(e, false), nil
+}
+
+// Writes returns a sequence of the transaction's own writes and deletions in key order, as they were when the loop
+// began. It sends no request, and does not count as a read. The loop body may write and lock. The options select
+// entries as they select the pairs of [Txn.Scan]. An error is the last item of the sequence. In a [Pipelined]
+// transaction that error is [ErrMisuse].
+func (t *Txn) Writes(opts ...ScanOption) iter.Seq2[Write, error] {
+	return t.scanBuffer("writes", opts, func() (buffer.View, buffer.Refusal) { return t.buffer.View(), buffer.Accepted })
+}
+
+// scanBuffer returns a sequence of the entries that opts select from a view of the write buffer.
+func (t *Txn) scanBuffer(
+	op string, opts []ScanOption, viewOf func() (buffer.View, buffer.Refusal),
+) iter.Seq2[Write, error] {
+	return func(yield func(Write, error) bool) {
+		s := scan{op: op}
+		if err := cmp.Or(t.checkNotPipelined(op, "Writes"), s.begin(t.snapshot.client, opts)); err != nil {
+			yield(Write{}, err)
+			return
+		}
+		view, err := freezeBuffer(t, op, viewOf)
+		if err != nil {
+			yield(Write{}, err)
+			return
+		}
+		at := view.Ascend(s.rest)
+		if s.settings.reverse {
+			at = view.Descend(s.rest)
+		}
+		for n := 0; at.Valid() && (!s.settings.hasLimit || n < s.settings.limit); n++ {
+			if !t.yieldWrite(op, at.Entry(), s.settings.keysOnly, yield) {
+				return
+			}
+			at.Next()
+		}
+	}
+}
+
+// freezeBuffer calls freeze, which takes an immutable snapshot of the write buffer, as a read of the transaction.
+func freezeBuffer[T any](t *Txn, op string, freeze func() (T, buffer.Refusal)) (frozen T, _ error) {
+	if err := t.enterRead(op); err != nil {
+		return frozen, err
+	}
+	defer t.guard.leaveRead()
+	t.viewMu.Lock()
+	defer t.viewMu.Unlock()
+	frozen, r := freeze()
+	return frozen, t.bufferError(op, nil, nil, r)
+}
+
+// yieldWrite yields an entry, or an error if the transaction cannot be read. It reports whether the loop continues.
+func (t *Txn) yieldWrite(op string, e buffer.Entry, keysOnly bool, yield func(Write, error) bool) bool {
+	if err := t.enterRead(op); err != nil {
+		yield(Write{}, err)
+		return false
+	}
+	w := t.writeOf(e, keysOnly)
+	t.guard.leaveRead()
+	return yield(w, nil)
+}
+
+// writeOf copies an entry for the application. The caller has entered the guard.
+func (t *Txn) writeOf(e buffer.Entry, keysOnly bool) Write {
+	w := Write{Key: bytes.Clone(e.Key), Deleted: e.Value == nil, Marks: Marks(e.Marks)}
+	if !keysOnly {
+		w.Value = bytes.Clone(e.Value)
+	}
+	w.Locked = t.checks.isLocked(e.Key) ||
+		withSession(t.locks, func(s *pessimistic.Session) bool { return s.Granted(e.Key) })
+	return w
+}
+
+// setInsertedValue stores in an [ErrKeyExists] the value that b has for the duplicate key. b may be nil.
+func (e *Error) setInsertedValue(b *buffer.Buffer) {
+	if e.Code == ErrKeyExists && b != nil {
+		e.Value = bytes.Clone(b.LastValue(e.Key))
+	}
+}
+
+// OnMemory calls fn with the memory of the transaction's write buffer, in bytes, after each call that has written,
+// marked, flushed or rolled back to a savepoint and has thereby changed that figure. Unlike [Txn.Size], the figure
+// includes overwritten entries, reserved space and an estimate for the index. fn runs on the goroutine of that call,
+// just before it returns, and may use the transaction. It is not called when the transaction finishes.
+func OnMemory(fn func(bytes int)) TxnOption { return onMemory(fn) }
+
+type onMemory func(int)
+
+func (o onMemory) applyTxn(t *Txn) { t.ensureEngine().onMemory = o }
+
+// leaveWrite leaves the guard after a call that may have changed the write buffer, and then notifies [OnMemory].
+func (t *Txn) leaveWrite() {
+	e := t.engine
+	if e == nil || e.onMemory == nil {
+		t.guard.leaveWrite()
+		return
+	}
+	before, now := e.memory, t.buffer.Memory()+t.flusher.measure((*buffer.Buffer).Memory)
+	e.memory = now
+	if t.guard.leaveWrite(); now != before {
+		e.onMemory(now)
+	}
+}
+
+// TxnLimits replaces the client's [Limits] on the keys, entries and total size that one transaction writes. A zero
+// field keeps the client's limit, and Value is ignored. The client's limit on the keys of reads and lock calls still
+// applies.
+func TxnLimits(l Limits) TxnOption { return txnLimits(l) }
+
+type txnLimits Limits
+
+func (o txnLimits) applyTxn(t *Txn) {
+	client := &t.snapshot.client.bufferLimits
+	t.ensureEngine().limits = &buffer.Limits{
+		Key: cmp.Or(o.Key, client.Key), Entry: cmp.Or(o.Entry, client.Entry), Total: cmp.Or(o.Txn, client.Total),
+	}
+}
+
+// limits returns the size limits of the transaction's writes.
+func (t *Txn) limits() *buffer.Limits {
+	if t.engine != nil && t.engine.limits != nil {
+		return t.engine.limits
+	}
+	return &t.snapshot.client.bufferLimits
+}

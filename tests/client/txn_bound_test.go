@@ -1,0 +1,124 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+var errSchemaChanged = errors.New("the schema has changed")
+
+func TestValidUntilKeepsFastCommits(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "m")
+	c.db, _ = c.client("fast", app.FastCommits())
+	for mode, pairs := range map[app.CommitMode][]string{app.OnePhase: {"a=1"}, app.AsyncCommit: {"b=1", "z=1"}} {
+		var asked []ports.Timestamp
+		c.inTxn(func(ctx context.Context, tx *app.Txn) {
+			require.NoError(t, putPairs(tx, pairs...))
+			commit, err := tx.Commit(ctx)
+			require.NoError(t, err)
+			require.Equal(t, mode, commit.Mode)
+			require.Len(t, asked, 1)
+			require.LessOrEqual(t, asked[0], commit.TS)
+		}, app.ValidUntil(func(_ context.Context, at ports.Timestamp) (ports.Timestamp, error) {
+			asked = append(asked, at)
+			return ports.MaxTimestamp, nil
+		}))
+	}
+}
+
+// A read between the first answer and the prewrite raises the store's max_ts above the bound.
+func TestCommitAboveTheBoundAsksAgain(t *testing.T) {
+	t.Parallel()
+	for name, second := range map[string]func(ports.Timestamp) (ports.Timestamp, error){
+		"renewed": func(at ports.Timestamp) (ports.Timestamp, error) { return at, nil },
+		"expired": func(at ports.Timestamp) (ports.Timestamp, error) { return at - 1, nil },
+		"failed":  func(at ports.Timestamp) (ports.Timestamp, error) { return at, errSchemaChanged },
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, "m")
+			db, _ := c.client("fast", app.FastCommits())
+			var asked []ports.Timestamp
+			var commit app.Commit
+			var err error
+			bound := app.ValidUntil(func(ctx context.Context, at ports.Timestamp) (ports.Timestamp, error) {
+				if asked = append(asked, at); len(asked) > 1 {
+					return second(at)
+				}
+				return at, c.db.View(ctx, func(ctx context.Context, s *app.Snapshot) error {
+					return errorOf(s.BatchGet(ctx, keyList("z")))
+				})
+			})
+			c.do(func(ctx context.Context) {
+				err = db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return putPairs(tx, "a=1", "z=1") },
+					app.ReportCommit(&commit), bound)
+			})
+			c.awaitUnlocked(time.Second)
+			require.Len(t, asked, 2)
+			if name == "renewed" {
+				require.NoError(t, err)
+				require.Equal(t, app.Commit{TS: asked[1], Mode: app.TwoPhase}, commit)
+				return
+			}
+			require.ErrorIs(t, err, app.ErrAssertion)
+			require.Equal(t, name == "failed", errors.Is(err, errSchemaChanged))
+			require.Equal(t, app.Aborted, app.OutcomeOf(err))
+			require.Empty(t, c.get("a", "z"))
+		})
+	}
+}
+
+func TestRefusedOrPanickingBoundLeavesNoLock(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "m")
+	for _, kind := range []app.TxnOption{nil, app.Pessimistic(), app.Pipelined()} {
+		for _, panics := range []bool{false, true} {
+			c.seen = nil
+			c.inTxn(func(ctx context.Context, tx *app.Txn) {
+				require.NoError(t, putPairs(tx, "a=1", "z=1"))
+				if lock(ctx, tx, "a") != nil { // a pipelined transaction locks by flushing
+					require.NoError(t, tx.Flush(ctx))
+				}
+				if panics {
+					require.PanicsWithValue(t, errSchemaChanged, func() { _, _ = tx.Commit(ctx) })
+				} else {
+					require.ErrorIs(t, errorOf(tx.Commit(ctx)), errSchemaChanged)
+				}
+				require.True(t, tx.Finished())
+			}, kind, app.ValidUntil(func(context.Context, ports.Timestamp) (ports.Timestamp, error) {
+				if panics {
+					panic(errSchemaChanged)
+				}
+				return 0, errSchemaChanged
+			}))
+			c.awaitUnlocked(time.Second)
+			require.Zero(t, c.seen.count(ports.VerbPrewrite)+c.seen.count(ports.VerbCommit))
+		}
+	}
+}
+
+func TestChangedSchemaIsReportedInPlaceOfAnAssertion(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	for _, later := range []error{nil, errSchemaChanged} {
+		answers := []error{nil, later}
+		c.inTxn(func(ctx context.Context, tx *app.Txn) {
+			require.NoError(t, tx.AssertExists(b("a")))
+			var e *app.Error
+			require.ErrorAs(t, errorOf(tx.Commit(ctx)), &e)
+			require.Equal(t, app.ErrAssertion, e.Code)
+			require.Equal(t, later, e.Err)
+			require.Equal(t, later == nil, e.Key != nil)
+		}, app.ValidUntil(func(context.Context, ports.Timestamp) (_ ports.Timestamp, err error) {
+			err, answers = answers[0], answers[1:]
+			return ports.MaxTimestamp, err
+		}))
+	}
+}
