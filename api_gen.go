@@ -525,6 +525,11 @@ func TimestampAt(t time.Time) Timestamp { return ports.TimestampAt(t) }
 //
 // [app.Txn.BatchGet] returns the values of several keys as the transaction sees them.
 //
+//	func (*Txn) Exists(ctx context.Context, key []byte) (bool, error)
+//
+// [app.Txn.Exists] reports whether a key has a value as the transaction sees it; see
+// [app.Snapshot.Exists].
+//
 //	func (*Txn) Scan(ctx context.Context, opts ...ScanOption) iter.Seq2[KV, error]
 //
 // [app.Txn.Scan] reads a range as the transaction sees it; see [app.Snapshot.Scan].
@@ -582,6 +587,11 @@ func TimestampAt(t time.Time) Timestamp { return ports.TimestampAt(t) }
 // locking: the store grants a released key directly to a waiting transaction, so no other
 // transaction can take it in between.
 //
+//	func (*Txn) Advance(ctx context.Context) (Timestamp, error)
+//
+// [app.Txn.Advance] moves the read timestamp of a [Pessimistic] transaction to the current
+// timestamp, which it requests from PD and returns.
+//
 //	func (*Txn) AssertExists(key []byte) error
 //
 // [app.Txn.AssertExists] asserts that a key exists before the transaction takes effect,
@@ -625,6 +635,32 @@ func TimestampAt(t time.Time) Timestamp { return ports.TimestampAt(t) }
 //
 // [app.Txn.Size] returns the bytes of the keys that [app.Txn.Len] counts and of their
 // values.
+//
+//	func (*Txn) Finished() bool
+//
+// [app.Txn.Finished] reports whether a commit or rollback has finished the transaction.
+//
+// # Txn methods: for query engines
+//
+//	func (*Txn) Snapshot(opts ...SnapshotOption) *Snapshot
+//
+// [app.Txn.Snapshot] returns a snapshot at the transaction's current read timestamp, with
+// the transaction's options and then opts.
+//
+//	func (*Txn) Written(key []byte) (app.Write, error)
+//
+// [app.Txn.Written] returns the transaction's own write of a key, or [ErrNotFound] if it
+// has none.
+//
+//	func (*Txn) Writes(opts ...ScanOption) iter.Seq2[app.Write, error]
+//
+// [app.Txn.Writes] returns a sequence of the transaction's own writes and deletions in key
+// order, as they were when the loop began.
+//
+//	func (*Txn) Mark(key []byte, set, unset app.Marks) error
+//
+// [app.Txn.Mark] clears the marks in unset, and then sets those in set, on a key that the
+// transaction has written or deleted.
 type Txn = app.Txn
 
 // Savepoint is a point in a transaction to which its writes can be rolled back.
@@ -635,10 +671,34 @@ type Txn = app.Txn
 //
 // [app.Savepoint.Rollback] undoes all writes since the savepoint, and invalidates all
 // later savepoints.
+//
+//	func (Savepoint) Release() error
+//
+// [app.Savepoint.Release] keeps the writes since the savepoint, and invalidates the
+// savepoint and all later ones, whose methods then fail with [ErrMisuse].
+//
+// # Savepoint methods: for query engines
+//
+//	func (Savepoint) Writes() iter.Seq2[app.Write, error]
+//
+// [app.Savepoint.Writes] returns a sequence of the keys that the transaction has written,
+// deleted or marked since the savepoint, with their newest entries; see [app.Txn.Writes].
+//
+//	func (Savepoint) Before(opts ...ScanOption) iter.Seq2[app.Write, error]
+//
+// [app.Savepoint.Before] returns a sequence of the transaction's writes as they were at
+// the savepoint; see [app.Txn.Writes].
 type Savepoint = app.Savepoint
 
 // TxnOption configures a transaction; see [app.Client.Begin] and [app.Client.Update].
 type TxnOption = app.TxnOption
+
+// CacheTxnReads makes a transaction read each key from the stores only once, as
+// [CacheReads] does for a snapshot. The cache is emptied whenever the read timestamp
+// changes, as it does in [app.Txn.Advance]. It does not count against [Limits] or
+// [BufferSize]. A [Pipelined] transaction also caches its reads of flushed keys, until its
+// next flush. By default every Get and BatchGet of an unwritten key reads from the stores.
+func CacheTxnReads() TxnOption { return app.CacheTxnReads() }
 
 // StartAt sets a transaction's start timestamp; the default is the current timestamp. ts
 // must come from [app.Client.Timestamp], and must be used for this transaction only: TiKV
@@ -794,8 +854,8 @@ func SplitLargeWrites() TxnOption { return app.SplitLargeWrites() }
 // protects it with a GC barrier meanwhile; see [app.Snapshot.Hold] for the requirements on
 // PD.
 //
-// Scans, iterators, savepoints, statements, locks, assertions and the option [Pessimistic]
-// cause [ErrMisuse].
+// Scans, iterators, savepoints, statements, locks and the option [Pessimistic] cause
+// [ErrMisuse], and so do assertions without the option [app.Assertions].
 func Pipelined() TxnOption { return app.Pipelined() }
 
 // MaxFlushes sets the maximum number of flush requests that a [Pipelined] transaction has
@@ -924,6 +984,10 @@ func Shared() LockOption { return app.Shared() }
 //	func (*Snapshot) BatchGet(ctx context.Context, keys [][]byte) (Pairs, error)
 //
 // [app.Snapshot.BatchGet] returns the values of several keys.
+//
+//	func (*Snapshot) Exists(ctx context.Context, key []byte) (bool, error)
+//
+// [app.Snapshot.Exists] reports whether a key has a value.
 //
 //	func (*Snapshot) Scan(ctx context.Context, opts ...ScanOption) iter.Seq2[KV, error]
 //
@@ -1397,11 +1461,21 @@ type Checksum = app.Checksum
 //		// Key is the key on which a transaction failed (ErrConflict, ErrKeyExists), nil when TiKV
 //		// did not name it. It never appears in the text.
 //		Key []byte
+//		// Value is the last value that the transaction has written, or has tried to insert, for
+//		// the Key of an ErrKeyExists. It is set also if the transaction has deleted the key again,
+//		// unless all such values together exceed Limits.Txn (1 MiB for each flush of a Pipelined
+//		// transaction). It never appears in the text.
+//		Value []byte
 //		// StartTS is the transaction's start timestamp. For ErrConflict, ConflictTS and
 //		// ConflictCommitTS are the start and commit timestamps of the conflicting transaction.
 //		StartTS, ConflictTS, ConflictCommitTS Timestamp
 //		// WaitChain is the deadlock cycle, for ErrDeadlock.
 //		WaitChain []Wait
+//		// CallOnly is set for ErrDeadlock if the cycle waits for a lock that the failed call, or
+//		// its Txn.Statement, has taken and now releases. Repeating that call or statement can then
+//		// succeed. Otherwise the cycle waits for an earlier lock, and ends only with the
+//		// transaction.
+//		CallOnly bool
 //		// Keys has the outcome for each key of a raw batch, in key order.
 //		Keys []KeyOutcome
 //
@@ -1524,7 +1598,7 @@ const (
 	// cycle. Retry the transaction; Client.Update does so.
 	ErrDeadlock Code = app.ErrDeadlock
 	// ErrAssertion means that Txn.AssertExists or Txn.AssertAbsent failed for Error.Key, or
-	// that CheckCommitTS rejected the commit timestamp.
+	// that CheckCommitTS or ValidUntil rejected the commit timestamp.
 	ErrAssertion Code = app.ErrAssertion
 	// ErrBlocked means that the cluster's current state forbids an administrative call. The
 	// text gives the reason.
@@ -1654,6 +1728,8 @@ type Awaited = app.Awaited
 //	type Wait struct {
 //		Waiter, Holder Timestamp
 //		Key            []byte
+//		// Tag is the ResourceTag of the waiting request, or nil. Client.Waiting does not set it.
+//		Tag []byte
 //	}
 type Wait = app.Wait
 

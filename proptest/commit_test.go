@@ -1,6 +1,7 @@
 package proptest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -54,7 +55,7 @@ func (ck *checker) checkCommit(r *result, tx *txnModel) string {
 	if stored != nil {
 		ck.late[r.ts] = app.OutcomeOf(r.err) != app.Committed
 		ck.committed[r.ts] = true
-		if wrong := stored.diff(tx.writes); wrong != "" {
+		if wrong := cmp.Or(stored.diff(tx.writes), r.lease.checkCommit(stored.ts)); wrong != "" {
 			return wrong
 		}
 		if wrong := ck.checkNoConflict(tx, stored.ts); wrong != "" {
@@ -169,7 +170,8 @@ func (ck *checker) checkCommitError(r *result, tx *txnModel) string {
 	switch {
 	case errors.Is(r.err, app.ErrConflict) && touched, errors.Is(r.err, app.ErrKeyExists) && ck.insertedKeyExisted(tx),
 		errors.Is(r.err, app.ErrTxnAborted) && ck.faults, errors.Is(r.err, app.ErrUnavailable) && touched,
-		errors.Is(r.err, app.ErrAssertion) && (ck.assertionMayFail(tx) || tx.begin.has("refuse-commit")):
+		errors.Is(r.err, app.ErrAssertion) && (ck.assertionMayFail(tx) || tx.begin.has("refuse-commit")),
+		errors.Is(r.err, errLeaseOver) && r.lease.refused:
 		return ""
 	}
 	return r.checkError()

@@ -44,6 +44,9 @@ func (r *run) checkTxn(begin *event) []string {
 	if committed == 0 {
 		return o.violations
 	}
+	if wrong := begin.lease.checkCommit(committed); wrong != "" {
+		o.fail("late commit: %s", wrong)
+	}
 	if committed <= o.newest {
 		o.fail("early commit: at %s, although it has read %s", formatTS(committed), formatTS(o.newest))
 	}

@@ -89,7 +89,8 @@ func (o *txnChecker) observe(e *event) {
 		}
 		o.errs = append(o.errs, e.err)
 	}
-	moves := e.verb == "run" || o.pinned == 0 && (e.verb == "statement" || e.locks() && e.err == nil)
+	moves := e.verb == "run" || e.verb == "advance" && e.err == nil ||
+		o.pinned == 0 && (e.verb == "statement" || e.locks() && e.err == nil)
 	if want := cmp.Or(o.pinned, o.readTS); e.readTS != want && !moves || e.readTS < e.txn {
 		o.fail("unrepeatable read: %s moves the read timestamp from %s to %s", e.verb, formatTS(want), formatTS(e.readTS))
 	}
@@ -109,7 +110,17 @@ func (o *txnChecker) observe(e *event) {
 		o.pinned = 0
 	case e.verb == "get", e.verb == "batch-get", e.verb == "scan", e.verb == "delete-range":
 		o.read(e)
+	case e.verb == "commit":
+		maps.DeleteFunc(o.writes, func(_ string, w intent) bool { return w.omitted() })
 	case e.err != nil:
+	case e.verb == "advance":
+		o.advance(e)
+	case e.verb == "unchanged":
+		w := o.writes[e.args[0]]
+		w.marks = app.Unchanged
+		o.writes[e.args[0]] = w
+	case e.has("at"):
+		o.lockAt(e)
 	case e.locks():
 		o.lock(e)
 	case e.verb == "put", e.verb == "insert":
@@ -286,8 +297,10 @@ func (o *txnChecker) errorAllowed(e *event) bool {
 	case e.verb == "statement": // a statement returns the errors of its calls
 		return isDocumentedError(e.err)
 	case is(app.ErrConflict): // a pessimistic transaction that has read nothing waits for its keys
-		return !e.pessimistic() || o.mayHaveRead || e.has("if-exists") || o.hasInserts || o.mayLoseLocks ||
+		return !e.pessimistic() || o.mayHaveRead || e.has("if-exists") || e.has("at") || o.hasInserts || o.mayLoseLocks ||
 			e.verb == "commit" && (o.begin.has("fail-on-lock") || o.prewriteWaitExpired(e))
+	case is(errLeaseOver):
+		return o.begin.lease.refused
 	case is(app.ErrKeyExists):
 		return o.hasInserts || e.verb == "insert"
 	case is(app.ErrLocked):
@@ -310,7 +323,7 @@ func (o *txnChecker) errorAllowed(e *event) bool {
 func (o *txnChecker) misuseAllowed(e *event) bool {
 	if !e.has("shared") {
 		shared := slices.ContainsFunc(e.args, func(k string) bool { return o.locks[k].shared })
-		return shared || e.verb == "undo" || e.verb == "id"
+		return shared || e.verb == "undo" || e.verb == "id" || e.verb == "unchanged" && o.writes[e.args[0]].inserted
 	}
 	return len(o.locks) == 0 && !o.hasWrites() // no key can be the primary
 }
@@ -319,7 +332,7 @@ func (o *txnChecker) misuseAllowed(e *event) bool {
 // for existence.
 func (o *txnChecker) hasWrites() bool {
 	for _, w := range o.writes {
-		if !w.inserted || !w.deleted {
+		if (!w.inserted || !w.deleted) && !w.omitted() {
 			return true
 		}
 	}

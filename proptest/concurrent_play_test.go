@@ -265,13 +265,14 @@ func (r *run) runTxn(task *sim.Task, a *action) {
 	ctx, cancel := embed.Context(r.w, time.Hour) // a pipelined transaction ends when this context ends
 	defer cancel()
 	began := r.w.Now()
-	tx, err := r.dbs[a.at].Begin(ctx, append(opts, app.BufferSize(16))...)
+	engineOpts, lease := a.engineOptions()
+	tx, err := r.dbs[a.at].Begin(ctx, append(slices.Concat(opts, engineOpts), app.BufferSize(16))...)
 	if err != nil {
 		r.violations = append(r.violations, fmt.Sprintf("%s cannot begin: %v", a.who, err))
 		return
 	}
 	r.names[tx.StartTS()] = a.who
-	r.record(&event{step: a.step, txn: tx.StartTS(), began: began, readTS: tx.StartTS()})
+	r.record(&event{step: a.step, txn: tx.StartTS(), began: began, readTS: tx.StartTS(), lease: lease})
 	c := caller{run: r, task: task, name: a.who, tx: tx, readTS: tx.StartTS()}
 	if c.perform(a.body, "") != nil {
 		_ = c.perform([]action{act("rollback", nil)}, "")
@@ -356,6 +357,10 @@ func (c *caller) call(ctx context.Context, a *action, e *event) (err error) {
 		if id, err = c.tx.ID(); err == nil {
 			c.remember(id)
 		}
+	case "advance":
+		_, err = c.tx.Advance(ctx)
+	case "unchanged":
+		return c.tx.Mark(keys[0], app.Unchanged, 0)
 	case "flush":
 		return c.tx.Flush(ctx)
 	case "statement":
@@ -384,6 +389,9 @@ func (c *caller) statement(ctx context.Context, a *action) error {
 
 // fetch makes a call that reads or locks keys. An absent key is not an error.
 func (c *caller) fetch(ctx context.Context, keys [][]byte, e *event) (err error) {
+	if e.has("at") {
+		return c.lockAt(ctx, keys, e)
+	}
 	var pairs app.Pairs
 	var value []byte
 	note := func(kv app.KV) { e.pairs[take(kv.Key)] = cmp.Or(take(kv.Value), unknownValue) }

@@ -15,22 +15,26 @@ import (
 
 // TestConcurrent runs transactions of every kind concurrently on a few keys, and checks their results against the MVCC
 // versions in the stores.
-func TestConcurrent(t *testing.T) {
+func TestConcurrent(t *testing.T) { rapid.Check(t, workloadProperty(t, drawWorkload)) }
+
+// workloadProperty returns the property that a drawn workload violates no guarantee. When the test ends, it logs the
+// last failed workload in reduced form.
+func workloadProperty(t *testing.T, draw func(*rapid.T) *workload) func(*rapid.T) {
 	var failed *workload
-	defer func() {
+	t.Cleanup(func() {
 		if failed != nil {
 			failed.shrink(&failed.callers)
 			r := runWorkload(failed)
 			t.Logf("reduced:\n%s\nin this history:\n%s", strings.Join(r.check(), "\n"), r)
 		}
-	}()
-	rapid.Check(t, func(t *rapid.T) {
-		w := rapid.Custom(drawWorkload).Draw(t, "workload")
+	})
+	return func(t *rapid.T) {
+		w := rapid.Custom(draw).Draw(t, "workload")
 		if wrong := runWorkload(w).check(); len(wrong) > 0 {
 			failed = w
 			t.Fatal(strings.Join(wrong, "\n"))
 		}
-	})
+	}
 }
 
 // shrink removes the callers and calls that the failure does not need. rapid's own shrinking leaves many such calls,
@@ -76,6 +80,7 @@ func (w *workload) GoString() string { return w.setup.String() }
 //	present, absent  a read that contradicts the flag ends it, too
 //	first, again     the call is made only in the first run of its statement, or only in later ones
 //	fail             the function of the statement returns an error
+//	at               the lock call has LockAt, with a new timestamp
 type action struct {
 	step
 	delay time.Duration
@@ -97,6 +102,9 @@ type event struct {
 	readTS ports.Timestamp
 	// before and after hold the commit_ts of each key's newest stored version, at the start and the end of the call.
 	before, after map[string]ports.Timestamp
+	// lockTS is the timestamp of LockAt. lease is the lease of a transaction that begins, or nil.
+	lockTS ports.Timestamp
+	lease  *lease
 }
 
 // unknownValue is the placeholder for the value of a key that exists, when the call did not return the value.

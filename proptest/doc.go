@@ -16,6 +16,9 @@
 // printed as a history. Each line has the start time and the duration of a call in milliseconds. Names of pessimistic
 // transactions begin with p.
 //
+// TestEngineCalls and TestConcurrentEngines add the calls of query engines to scripts and workloads: Advance, LockAt,
+// marks, listings of the write buffer, cached reads, and bounds on commit_ts. They generate fewer cases.
+//
 // Every test run generates the same 1000 scripts for each property. To generate other scripts, and to replay a script
 // with a trace of the cluster:
 //

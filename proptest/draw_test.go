@@ -139,6 +139,8 @@ func (s *step) draw(t *rapid.T, letter rune, keys *rapid.Generator[string]) {
 		flag("values", "existence", "if-exists")
 	case 'm':
 		s.drawTxn(t)
+	case 'a', 'e':
+		s.drawEngineOptions(t, letter)
 	case 'i':
 		flag(snapshotFlags[:2]...)
 		flag(snapshotFlags[2])
@@ -150,14 +152,18 @@ func (s *step) draw(t *rapid.T, letter rune, keys *rapid.Generator[string]) {
 	case 'u':
 		s.within = rapid.SampledFrom([]time.Duration{time.Second, 5 * time.Second, maxOutage}).Draw(t, "outage")
 	case 'p':
-		// One call in four has a short deadline or is cancelled early, so it may succeed or fail.
-		short := 100 * time.Microsecond << rapid.IntRange(0, 12).Draw(t, "short")
-		switch rapid.IntRange(0, 7).Draw(t, "context") {
-		case 6:
-			s.within = short
-		case 7:
-			s.cancel = short
-		}
+		s.drawContext(t)
+	}
+}
+
+// drawContext gives one call in four a short deadline or an early cancellation, so that it may succeed or fail.
+func (s *step) drawContext(t *rapid.T) {
+	short := 100 * time.Microsecond << rapid.IntRange(0, 12).Draw(t, "short")
+	switch rapid.IntRange(0, 7).Draw(t, "context") {
+	case 6:
+		s.within = short
+	case 7:
+		s.cancel = short
 	}
 }
 

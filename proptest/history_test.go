@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -14,6 +15,9 @@ type write struct {
 	value string
 	// deleted is set if the key is removed. inserted is set if the key must be absent before the transaction.
 	deleted, inserted bool
+	// marks and serial are set in a model's write buffer only. serial numbers the writes of one transaction from 1.
+	marks  app.Marks
+	serial int
 }
 
 // commit is a transaction that the stores have committed.

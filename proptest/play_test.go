@@ -48,6 +48,11 @@ type result struct {
 	// commitTSs are the commit timestamps of the pairs, if the read returns them.
 	commitTSs []ports.Timestamp
 	commit    app.Commit
+	// writes are the entries that a listing of the write buffer returned, and exists is the result of Exists.
+	writes []string
+	exists bool
+	// lease is the transaction's lease, or nil.
+	lease *lease
 	// report is the report of a Client.DeleteRange.
 	report app.RangeReport
 	// swap and ttl are the results of calls on raw keys.
@@ -81,6 +86,7 @@ type openTxn struct {
 	*app.Txn
 	number     int
 	savepoints []app.Savepoint
+	lease      *lease
 }
 
 // newPlayer starts a cluster and its clients. The caller closes the world.
@@ -361,13 +367,14 @@ func (p *player) begin(ctx context.Context, s *step, r *result) (*openTxn, error
 	if r.startAt != 0 {
 		db = p.dbs[0] // a client rejects only a start_ts that it has used itself
 	}
-	begun, err := db.Begin(ctx, opts...)
+	engineOpts, lease := s.engineOptions()
+	begun, err := db.Begin(ctx, append(opts, engineOpts...)...)
 	if err != nil {
 		return nil, err
 	}
 	p.startTimestamps = append(p.startTimestamps, begun.StartTS())
 	p.readTimestamps = append(p.readTimestamps, begun.StartTS())
-	tx := &openTxn{Txn: begun, number: len(p.startTimestamps)}
+	tx := &openTxn{Txn: begun, number: len(p.startTimestamps), lease: lease}
 	p.txns[s.who] = tx
 	return tx, nil
 }
@@ -380,7 +387,7 @@ func (p *player) callTxn(ctx context.Context, s *step, r *result) {
 			return
 		}
 	}
-	r.txn, r.ts = tx.number, tx.StartTS()
+	r.txn, r.ts, r.lease = tx.number, tx.StartTS(), tx.lease
 	defer func() { r.keys, r.bytes = tx.Len(), tx.Size() }()
 	switch s.verb {
 	case "begin":
@@ -404,6 +411,8 @@ func (p *player) callTxn(ctx context.Context, s *step, r *result) {
 		}
 	case "lock", "get-for-update", "batch-get-for-update":
 		tx.lock(ctx, r)
+	case "mark", "release", "writes", "writes-since", "writes-before", "exists", "advance":
+		tx.engineCall(ctx, r)
 	case "commit":
 		r.commit, r.err = tx.Commit(ctx)
 		delete(p.txns, s.who)

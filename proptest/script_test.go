@@ -67,7 +67,8 @@ type bound struct{ name, key string }
 var flagNames = []string{
 	"reverse", "keys-only", "iterator", "prefix", "lock-family", "causal", "two-phase", "no-wait", "values", "existence",
 	"delete-each", "copy-each", "split-each", "merge-each", "transfer-each", "committed", "checked", "cached", "dated",
-	"start-at", "commit-after", "allow-commit", "refuse-commit", "if-exists",
+	"start-at", "commit-after", "allow-commit", "refuse-commit", "if-exists", "unchanged", "fresh", "own", "unset",
+	"leased", "renewed",
 }
 
 func (s *step) has(flag string) bool {

@@ -27,6 +27,8 @@ type txnModel struct {
 	// readTS is the read timestamp. hasRead is set once the transaction has read from its snapshot.
 	readTS  ports.Timestamp
 	hasRead bool
+	// serial is the number of the last write.
+	serial int
 }
 
 func newTxnModel(r *result) *txnModel {
@@ -49,15 +51,19 @@ func (tx *txnModel) data(h history) map[string]string {
 	return data
 }
 
-// savepointModel is a savepoint. gone is set after a rollback to an older savepoint.
+// savepointModel is a savepoint. gone is set after a rollback to an older savepoint, or a release. serial is the number
+// of the last write before it.
 type savepointModel struct {
 	writes map[string]write
 	gone   bool
+	serial int
 }
 
 // put buffers a write. A key that was inserted earlier keeps the requirement that it was absent.
 func (tx *txnModel) put(k string, w write) {
 	w.inserted = w.inserted || tx.writes[k].inserted
+	tx.serial++
+	w.marks, w.serial = tx.writes[k].marks&^app.Unchanged, tx.serial
 	tx.writes[k] = w
 }
 
@@ -79,13 +85,15 @@ func (ck *checker) checkTxnCall(r *result, tx *txnModel) string {
 	case "delete-range":
 		return tx.deleteRange(r, data)
 	case "savepoint":
-		tx.savepoints = append(tx.savepoints, savepointModel{writes: maps.Clone(tx.writes)})
+		tx.savepoints = append(tx.savepoints, savepointModel{writes: maps.Clone(tx.writes), serial: tx.serial})
 	case "undo":
 		return tx.undo(r)
 	case "lock", "get-for-update", "batch-get-for-update":
 		return ck.checkLock(r, tx)
+	case "mark", "release", "writes", "writes-since", "writes-before", "exists", "advance":
+		return tx.checkEngineCall(r, data)
 	case "commit":
-		return ck.checkCommit(r, tx)
+		return ck.checkCommit(r, tx.committing())
 	default:
 		wrong := ck.checkRead(r, data)
 		tx.hasRead = tx.hasRead || tx.readsSnapshot(r)
