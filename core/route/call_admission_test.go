@@ -24,7 +24,7 @@ func TestAnswerToAnOfferDecidesTheCall(t *testing.T) {
 	call = &b.m.(*parent).call
 	b.feed(refusal.Event(b.lastToken()))
 	require.Equal(t, sm.Failure{Code: sm.FailRefused, Refusal: refusal}, call.Result().Failure)
-	require.Empty(t, b.out.List)
+	require.Zero(t, call.attempts)
 	require.False(t, call.MayBeApplied())
 
 	b = callIn(callAdmitting)

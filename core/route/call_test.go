@@ -244,6 +244,8 @@ func TestAttributesAreSent(t *testing.T) {
 			field.SetUint(1)
 		case reflect.Int, reflect.Int8, reflect.Int32, reflect.Int64:
 			field.SetInt(1)
+		case reflect.Pointer:
+			field.Set(reflect.New(field.Type().Elem()))
 		default:
 			t.Fatalf("%s: a kind that this test does not set", name)
 		}
