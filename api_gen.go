@@ -3015,7 +3015,8 @@ type Expense = app.Expense
 //		// which the leader confirmed its leadership; a read within the leader's lease has none.
 //		Snapshot, ReadIndex time.Duration
 //		// PoolWait is the time until a thread of the read pool started the request. Suspended is
-//		// the time for which the started request gave way to others.
+//		// the time for which the started request did not run: it gave way to others, or waited for
+//		// a snapshot or for Raft.
 //		PoolWait, Suspended time.Duration
 //		// Latch is the time that a write waited for other writes of the same keys. Throttled is
 //		// the time for which the store's flow control or quota delayed it.

@@ -70,8 +70,8 @@ func callSettingsOf[O any](to *callSettings, opts []O) *callSettings {
 	return to
 }
 
-// txnCostTargets returns the callSettings from the client's defaults and a transaction's options.
-func (c *Client) txnCostTargets(opts []TxnOption) *callSettings {
+// txnCallSettings returns the callSettings from the client's defaults and a transaction's options.
+func (c *Client) txnCallSettings(opts []TxnOption) *callSettings {
 	return callSettingsOf(callSettingsOf(nil, c.settings.txnDefaults), opts)
 }
 

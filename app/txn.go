@@ -63,7 +63,7 @@ type Txn struct {
 // commit.
 func (c *Client) Begin(ctx context.Context, opts ...TxnOption) (_ *Txn, err error) {
 	const op = "begin"
-	defer c.observe(&ctx, &err, op, 0, c.txnCostTargets(opts)).end(&err)
+	defer c.observe(&ctx, &err, op, 0, c.txnCallSettings(opts)).end(&err)
 	if err := c.checkCall(ctx, op, txnKeys); err != nil {
 		return nil, err
 	}

@@ -102,7 +102,7 @@ func (t *Txn) commit(ctx context.Context, op string, deadline ports.Instant, o *
 	commit, err := t.commitNonEmpty(ctx, op, deadline, o)
 	err = t.explainAssertion(ctx, op, deadline, err)
 	t.flusher.chargeCall(ctx)
-	if c.hooks != nil {
+	if c.hooksFor(ctx) != nil {
 		keys, bytes := t.writeTotals()
 		c.notifyCommit(ctx, CommitEnd{Outcome: OutcomeOf(err), Commit: commit, Keys: keys, Bytes: bytes, Err: err})
 	}

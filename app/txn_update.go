@@ -26,7 +26,7 @@ func (c *Client) Update(
 	ctx context.Context, fn func(context.Context, *Txn) error, opts ...TxnOption,
 ) (err error) {
 	const op = "update"
-	defer c.observe(&ctx, &err, op, 0, c.txnCostTargets(opts)).end(&err)
+	defer c.observe(&ctx, &err, op, 0, c.txnCallSettings(opts)).end(&err)
 	if fn == nil {
 		return misuse(op, "function", "nil")
 	}

@@ -72,7 +72,7 @@ func TestHooksOfATransactionSeeOnlyItsOwnWork(t *testing.T) {
 	c.put("k=later")
 	require.Equal(t, []string{
 		"txn update", "txn get", "txn Get", "txn end of get", "txn Prewrite", "txn Prewrite", "txn Commit", "txn Commit",
-		"txn end of update",
+		"txn committed", "txn end of update",
 	}, events)
 }
 
