@@ -34,15 +34,6 @@ func (a Access) ReadOptions() read.Options { return a.snapshot.readOptions(false
 // Codec returns the codec for transactional or raw keys.
 func (a Access) Codec(mode key.Mode) key.Codec { return a.snapshot.client.codecs[kindOfMode(mode)] }
 
-// Mode returns the kind of keys that the client serves. It is transactional in a keyspace, and if the client has served
-// no keys yet.
-func (a Access) Mode() key.Mode {
-	if keyKind(a.snapshot.client.keyKind.Load()) == rawKeys {
-		return key.Raw
-	}
-	return key.Txn
-}
-
 func kindOfMode(mode key.Mode) keyKind {
 	if mode == key.Raw {
 		return rawKeys

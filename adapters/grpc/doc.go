@@ -13,6 +13,9 @@
 // stuck (see liveness.go), and on Forget and Close. The next request opens a new connection, after a backoff that grows
 // with the number of consecutive failures.
 //
+// Server streams, opaque requests and plans for learners use a further connection to the store, without BatchCommands
+// (plain.go, stream.go). It has a small window for each call, and a goroutine that probes the store while it is silent.
+//
 // Requests that are forwarded through a proxy store use a separate connection for each pair of proxy and target
 // (forward.go).
 //

@@ -35,7 +35,7 @@ func (w *World) InstallMethod(m Method) {
 	w.server.Methods[m.Name] = m
 }
 
-// Method returns the installed method or toy method with a name, and false if there is none.
+// Method returns the installed or built-in method with a name, and false if there is none.
 func (w *World) Method(name string) (Method, bool) { return w.server.MethodNamed(name) }
 
 // Open implements [ports.Streamer].

@@ -46,9 +46,10 @@ func New(config Config) (*World, error) {
 	if r, ok := config.Trace.(view.Recorder); ok {
 		w.Record(r)
 	}
-	for i := range config.Stores {
+	for i := range config.Stores + config.TiFlash {
 		w.stores = append(w.stores, &store.Store{
 			ID: ports.StoreID(i + 1), Address: fmt.Sprintf("store-%d:20160", i+1), Up: true, Incarnation: 1,
+			TiFlash: i >= config.Stores,
 		})
 	}
 	w.pd = pd.New(w.kernel, w.stores, pd.Config{

@@ -69,8 +69,8 @@ var ErrRegionChanged = errors.New("the region has split or merged")
 //
 // Call follows the leader and retries region errors like any other call. A response that it returns has no region
 // error, but may have other errors, which the client does not read. If r has split or merged, Call fails with
-// [ErrRegionChanged]. A gRPC error of the store and a key outside the region are ErrRejected, and a method that the
-// store lacks is ErrUnsupported.
+// [ErrRegionChanged]. A gRPC error of the store is ErrRejected, as is a region error that no retry can fix, such as
+// KeyNotInRegion. A method that the store lacks is ErrUnsupported.
 //
 // The outcome of an error is NotApplied if no attempt can have changed data, and otherwise Unknown. An invalid method,
 // a method of TiFlash, and the options of replica reads are ErrMisuse.

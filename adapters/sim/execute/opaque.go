@@ -59,15 +59,18 @@ func (srv *Server) MethodNamed(name string) (Method, bool) {
 	if m, ok := srv.Methods[name]; ok {
 		return m, true
 	}
+	m := Method{Name: name}
 	switch name {
 	case MethodEcho:
-		return Method{Name: name, Serve: func(i Invocation) Response { return Response{Messages: [][]byte{i.Request}} }}, true
+		m.Serve = func(i Invocation) Response { return Response{Messages: [][]byte{i.Request}} }
 	case MethodSpell:
-		return Method{Name: name, Serve: func(i Invocation) Response {
-			return Response{Messages: slices.Collect(slices.Chunk(i.Request, 1))}
-		}}, true
+		m.Serve = func(i Invocation) Response { return Response{Messages: slices.Collect(slices.Chunk(i.Request, 1))} }
+	case isAlive:
+		m.Serve = func(Invocation) Response { return Response{Messages: [][]byte{[]byte(available)}} }
+	default:
+		return Method{}, false
 	}
-	return Method{}, false
+	return m, true
 }
 
 // endsTiKV reports whether a method ends the process of a TiKV (src/server/service/kv.rs: unimplemented!()).
@@ -121,10 +124,7 @@ type opaqueResult struct {
 // invoke executes an opaque request. It puts the first message into the reply, and the rest into Server.opaque.
 func (at execution) invoke(q *ports.OpaqueRequest, reply *ports.OpaqueReply) {
 	m, found := at.MethodNamed(q.Method)
-	if !found && q.Method == isAlive && at.store.TiFlash {
-		m.Serve, found = func(Invocation) Response { return Response{Messages: [][]byte{[]byte(available)}} }, true
-	}
-	if !found || endsTiKV(q.Method) && !at.store.TiFlash {
+	if !found || (endsTiKV(q.Method) || q.Method == isAlive) && !at.store.TiFlash {
 		cause := ports.Cause{Kind: ports.CauseUnimplemented, Text: "the simulated store has no " + q.Method}
 		at.opaque = opaqueResult{failure: cause}
 		return

@@ -19,11 +19,13 @@ import (
 
 // DirectLoad sends requests of its own to regions and stores, reads streams, and cuts ranges. The stores count how often
 // they execute each request. A request that is not repeatable must run at most once, and its outcome must be true. On a
-// cluster with TiFlash stores, the workload also assigns ranges to them.
+// cluster with TiFlash stores, the workload also assigns ranges to them, and runs plans there.
 type DirectLoad struct {
 	world *sim.World
 	keys  int
-	tally Tally
+	// loaded is true once the keys are written.
+	loaded bool
+	tally  Tally
 	// requests are in the order in which they were sent, and executed counts their executions by message.
 	requests   []*directRequest
 	executed   map[string]int
@@ -82,12 +84,14 @@ func (d *DirectLoad) Splits() [][]byte { return [][]byte{directKey(d.keys / 2)} 
 
 // Setup implements [Workload]. It writes the keys, so that regions can split at them.
 func (d *DirectLoad) Setup(ctx context.Context, db *app.Client) error {
-	return db.Update(ctx, func(_ context.Context, tx *app.Txn) (err error) {
+	err := db.Update(ctx, func(_ context.Context, tx *app.Txn) (err error) {
 		for i := range d.keys {
 			err = errors.Join(err, tx.Put(directKey(i), []byte("x")))
 		}
 		return err
 	})
+	d.loaded = err == nil
+	return err
 }
 
 // Done implements [Workload].
@@ -124,6 +128,10 @@ func (d *DirectLoad) Step(t *Task) error {
 	case 3:
 		if t.choose(8) == 0 {
 			return q.ForgetStore(ctx, store.ID)
+		}
+	case 4:
+		if store.Engine() != ports.EngineTiKV && d.loaded {
+			return d.plan(ctx, t)
 		}
 	}
 	return d.call(ctx, t, q)
@@ -237,6 +245,34 @@ func (d *DirectLoad) cut(ctx context.Context, t *Task, q *query.Direct, assign b
 	}
 	for i := range d.keys {
 		d.checkKey(directKey(i), ranges, pieces)
+	}
+	return nil
+}
+
+// plan reads all keys with a plan on TiFlash. Each key must come once, and from a TiFlash store.
+func (d *DirectLoad) plan(ctx context.Context, t *Task) error {
+	s, err := t.DB.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	n, plan := 0, query.Plan{Kind: query.PlanDAG, Data: []byte(sim.PlanAscending)}
+	all := []app.KeyRange{app.PrefixRange([]byte("direct/"))}
+	for part, err := range query.Coprocess(ctx, s, plan, all, query.OnTiFlash(), query.InOrder()) {
+		if err != nil {
+			return err
+		}
+		if d.world.Stores()[part.Store-1].Engine() == ports.EngineTiKV {
+			d.failf("store %d has run a plan for TiFlash", part.Store)
+		}
+		pairs, _ := sim.PlanPairs(part.Data) // the count below shows a failure
+		for _, p := range pairs {
+			if n++; !bytes.Equal(p.Key, directKey(n-1)) {
+				d.failf("a plan on TiFlash has returned %s as row %d", p.Key, n)
+			}
+		}
+	}
+	if n != d.keys {
+		d.failf("a plan on TiFlash has returned %d of %d keys", n, d.keys)
 	}
 	return nil
 }

@@ -186,6 +186,7 @@ func regionResponse(list []*pdpb.Region) *pdpb.GetRegionResponse {
 	if len(list) > 0 {
 		r := list[0]
 		resp.Region, resp.Leader, resp.DownPeers, resp.Buckets = r.Region, r.Leader, r.DownPeers, r.Buckets
+		resp.PendingPeers = r.PendingPeers
 	}
 	return resp
 }
@@ -208,6 +209,11 @@ func regionToProto(r *ports.Region) *pdpb.Region {
 	m := &pdpb.Region{Region: wire.RegionMeta(r)}
 	if leader, ok := r.Peer(r.Leader); ok {
 		m.Leader = wire.PeerMeta(leader)
+	}
+	for _, p := range r.Peers {
+		if p.Pending {
+			m.PendingPeers = append(m.PendingPeers, wire.PeerMeta(p))
+		}
 	}
 	for _, id := range r.Down {
 		if p, ok := r.Peer(id); ok {

@@ -36,7 +36,7 @@ func (s *storeServer) handle(_ any, stream grpc.ServerStream) error {
 	}
 	verb, ok := wire.VerbOf(method)
 	if !ok && method != healthCheckMethod && method != wire.GetHealthFeedback {
-		return status.Error(codes.Unimplemented, "the simulated store has no "+method)
+		return s.serveOther(stream, method)
 	}
 	var body []byte
 	if err := stream.RecvMsg(&body); err != nil {
@@ -67,7 +67,11 @@ func hangUntilDone(ctx context.Context) error {
 // decode decodes a request. It rejects a request for another cluster with the error that TiKV uses on its stream
 // (src/server/errors.rs).
 func decode(verb ports.Verb, body []byte) (wire.Request, error) {
-	r, err := wire.DecodeRequest(verb, body)
+	return checkRequest(wire.DecodeRequest(verb, body))
+}
+
+// checkRequest returns the gRPC error for a request that is malformed or belongs to another cluster.
+func checkRequest(r wire.Request, err error) (wire.Request, error) {
 	switch {
 	case err != nil:
 		return r, status.Error(codes.InvalidArgument, err.Error())

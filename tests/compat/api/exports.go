@@ -40,6 +40,7 @@ var promised = []string{
 	module + "/adapters/sim/simtest",
 	module + "/app",
 	module + "/app/dump",
+	module + "/app/query",
 	module + "/core/sm",
 	module + "/core/sm/smtest",
 	module + "/ports",

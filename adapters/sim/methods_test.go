@@ -1,0 +1,53 @@
+package sim_test
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/porttest"
+)
+
+func TestStreamer(t *testing.T) {
+	porttest.Streamer(t, nil, func(t *testing.T) *porttest.StreamRig {
+		w, c := oneClient(t, sim.Config{})
+		spell := func(name string, r sim.Response) string {
+			w.InstallMethod(sim.Method{Name: name, Serve: func(i sim.Invocation) sim.Response {
+				r.Messages = slices.Collect(slices.Chunk(i.Request, 1))
+				return r
+			}})
+			return name
+		}
+		return &porttest.StreamRig{
+			Host: porttest.Host{Clock: c, Step: w.Step}, Network: c,
+			Endpoint: endpoint(w, 1), Nowhere: ports.Endpoint{Store: 9, Address: "nowhere:1"},
+			Echo: sim.MethodEcho, Spell: sim.MethodSpell,
+			Slow: spell("/test.Test/Slow", sim.Response{Interval: porttest.SlowInterval}),
+			Fail: spell("/test.Test/Fail", sim.Response{Err: errors.New("no more")}),
+			Hang: func() { w.Hang(1) }, Crash: func() { w.Crash(1) }, Close: c.Close,
+		}
+	})
+}
+
+func TestMethodsOfTiFlashAreViolationsAtTiKV(t *testing.T) {
+	w, c := oneClient(t, sim.Config{TiFlash: 1})
+	var violations int
+	w.OnViolation(func(sim.Violation) { violations++ })
+	req := &ports.OpaqueRequest{Of: ports.VerbOpaqueStore, Method: "/tikvpb.Tikv/DispatchMPPTask"}
+	c.Submit(endpoint(w, 4), &ports.Header{}, req, ports.Never, ports.Tok{}, nil)
+	require.Zero(t, violations)
+	c.Submit(endpoint(w, 1), &ports.Header{}, req, ports.Never, ports.Tok{}, nil)
+	require.Equal(t, 1, violations)
+}
+
+func TestTiFlashPeersStayLearners(t *testing.T) {
+	w, _ := oneClient(t, sim.Config{TiFlash: 1})
+	id := w.Regions()[0].ID
+	require.False(t, w.ChangePeers(id, sim.PeerChange{Store: 4, Kind: sim.ChangeToVoter}))
+	require.True(t, w.ChangePeers(id, sim.PeerChange{Store: 4, Kind: sim.ChangeToNothing}))
+	require.False(t, w.MovePeer(id, 2, 4))
+}
