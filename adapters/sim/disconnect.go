@@ -21,6 +21,7 @@ const (
 // keep working, so the store appears healthy.
 func (w *World) Freeze(c *Client, id ports.StoreID, way Way, d time.Duration) {
 	w.count(FaultFreeze)
+	w.kernel.Printf("-- the connection of %s to store %d stalls for %v", c.Name(), id, d)
 	w.network.Freeze(c, w.store(id).Address, way, w.Now().Add(d))
 }
 
@@ -28,5 +29,6 @@ func (w *World) Freeze(c *Client, id ports.StoreID, way Way, d time.Duration) {
 // considers the store unreachable after [ports.SilenceLimit] without a message.
 func (w *World) Disconnect(c *Client, id ports.StoreID, way Way, d time.Duration) {
 	w.count(FaultDisconnect)
+	w.kernel.Printf("-- %s is cut off from store %d for %v", c.Name(), id, d)
 	w.network.Disconnect(c, w.store(id).Address, way, w.Now().Add(d))
 }

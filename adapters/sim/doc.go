@@ -19,7 +19,8 @@
 //
 // Faults come from the chooser ([Fault]), from a script ([World.Script]), or from methods of the world such as
 // [World.Crash], [World.Split] and [World.Isolate]. Durations that these take as a [ports.Instant] are in nanoseconds.
-// A [Monitor] sees every event. [World.Versions] and [World.Locks] return the stored data.
+// A [Monitor] sees every event, and [World.Record] collects the events for a picture of the run. [World.Versions] and
+// [World.Locks] return the stored data.
 //
 // # What is modelled
 //

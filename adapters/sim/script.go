@@ -32,6 +32,9 @@ var ErrScript = script.ErrScript
 //   - move-peer moves the peer to a store without one, or replaces it on the same store;
 //   - destroy removes the peer that executes a write from its region, so that it responds with RegionNotFound.
 //
+// A condition may stand only once in a line. If a line is invalid, Script adds no rule, and the error lists the valid
+// words. The text may have a byte-order mark.
+//
 // A line that matches no request has no effect. [World.ScriptLines] reports which lines have matched.
 func (w *World) Script(text string) error { return w.network.Rules.Add(text) }
 

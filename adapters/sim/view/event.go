@@ -197,10 +197,7 @@ func (e Event) describeFault() string {
 	if e.Request == "" {
 		return cmp.Or(e.Text, e.Fault)
 	}
-	words := quoteKeys(e.Keys)
-	for _, r := range e.Ranges {
-		words = append(words, `["`+r[0]+`", "`+r[1]+`")`)
-	}
+	words := append(quoteKeys(e.Keys), quoteRanges(e.Ranges)...)
 	what := strings.Join(append([]string{e.Verb}, abridge(words, 3)...), " ")
 	if e.PD {
 		return fmt.Sprintf("%s: %s's %s to PD", e.Fault, e.Sender(), what)
@@ -212,6 +209,14 @@ func quoteKeys(keys []string) []string {
 	quoted := make([]string, len(keys))
 	for i, key := range keys {
 		quoted[i] = `"` + key + `"`
+	}
+	return quoted
+}
+
+func quoteRanges(ranges [][2]string) []string {
+	quoted := make([]string, len(ranges))
+	for i, r := range ranges {
+		quoted[i] = `["` + r[0] + `", "` + r[1] + `")`
 	}
 	return quoted
 }

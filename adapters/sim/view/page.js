@@ -54,7 +54,11 @@ function buildModel() {
   events.forEach((e, index) => {
     Object.assign(e, {index, sender: senderOf(e), server: serverOf(e)});
     e.item = e.request && e.sender && e.server ? addToRequest(e) : addItem({type: "event", first: e});
-    if (e.kind === "fault" || e.state === "held") faults.push(e);
+    const cause = events[index - 1];
+    if (e.kind === "cluster" && cause?.fault && cause.kind === "fault" && !cause.request && cause.at === e.at) {
+      e.fault = faults.pop().fault, cause.merged = true; // one row shows a fault of the cluster and its effect
+    }
+    if (e.kind === "fault" || e.fault || e.state === "held") faults.push(e);
     if (e.kind === "failure") failures.push(e);
     const lane = e.state && (e.server || e.sender);
     if (!lane) return;
@@ -80,6 +84,7 @@ const abridge = (words, n) => words.slice(0, n).join(" ") + (words.length > n ? 
 const pairText = (p, absent) => quote(p.key) + (p.absent ? " " + absent : "=" + quote(p.value));
 const readTexts = list => (list || []).map(p => pairText(p, "absent"));
 const writeTexts = list => (list || []).map(p => pairText(p, "deleted"));
+const rangeTexts = list => (list || []).map(([start, end]) => `[${quote(start)}, ${quote(end)})`);
 const outcomeText = t => t.outcome + (t.told && t.told !== t.outcome ? ", reported as " + t.told : "");
 
 function outcomeTone(t) {
@@ -97,8 +102,7 @@ function requestTone(r) {
 // subjectText returns the keys of a request, with their values if it writes.
 function subjectText(e) {
   if (e.writes) return abridge(writeTexts(e.writes).map(w => clip(w, 40)), 3);
-  const ranges = (e.ranges || []).map(([start, end]) => `[${quote(start)}, ${quote(end)})`);
-  return abridge([...(e.keys || []).map(quote), ...ranges].map(w => clip(w, 40)), 3);
+  return abridge([...(e.keys || []).map(quote), ...rangeTexts(e.ranges)].map(w => clip(w, 40)), 3);
 }
 
 // resultText returns the data that a request has read.
@@ -133,7 +137,7 @@ function touchesKey(e, key) {
 function passes(item, filter) {
   const e = item.first;
   if (item.type === "event") {
-    if (e.kind === "result") return false; // the transaction's band shows it
+    if (e.kind === "result" || e.merged) return false; // another row shows it
     if (e.kind === "failure" || e.kind === "cluster" || e.kind === "fault") return true;
     return !filter.key && !filter.txn && (!filter.sender || e.sender === filter.sender);
   }
@@ -144,7 +148,7 @@ function passes(item, filter) {
 
 // ---- Layout: x for each lane, and y for each event that passes the filter
 
-const gutter = run.untimed ? 10 : 84, minGap = 5e6;
+const gutter = run.untimed ? 24 : 84, minGap = 5e6;
 let lanes = [], shown = [], rows = [], gaps = [], width = 0, height = 0, selected = null;
 
 // rowSpace returns the pixels that an event needs above and below its y.
@@ -170,19 +174,23 @@ function layOutRows(filter) {
     if (item.top === undefined) shown.push(item), item.top = to;
     item.bottom = to;
   };
+  const reach = e => {
+    if (previous && e.at - previous.at >= minGap) gaps.push({y: y + 14, length: e.at - previous.at}), y += 22;
+    previous = e;
+  };
   for (const e of events) {
     e.y = undefined;
     if (e.item.passes) {
-      if (previous && e.at - previous.at >= minGap) gaps.push({y: y + 14, length: e.at - previous.at}), y += 22;
+      reach(e);
       const [above, below] = rowSpace(e);
-      e.y = y + above, y = e.y + below, previous = e;
+      e.y = y + above, y = e.y + below;
       rows.push(e);
       extend(e.item, e.y);
       const txn = txnByStart.get(e.item.txn);
       if (txn && !e.foreign && e.index <= txn.last.index) extend(txn, e.y);
     }
     const ended = txnByLast.get(e.index);
-    if (ended?.top !== undefined) extend(ended, y + 16), y += 28;
+    if (ended?.top !== undefined) reach(e), extend(ended, y + 16), y += 28;
   }
   height = y + 30;
   for (const e of rows) if (e.state && e.state !== "running") e.item.bottom = e.until?.y ?? height;
@@ -206,21 +214,24 @@ function layOutLanes() {
   const left = [...senders.values()].filter(lane => used.has(lane));
   left.sort((a, b) => (a.kind === "client") - (b.kind === "client"));
   lanes = [...left, ...[...servers.values()].sort((a, b) => a.order - b.order)];
-  const weight = lane => lane.kind === "server" ? 1 : left.length > 3 ? 1.25 : 2.4;
-  const total = lanes.reduce((sum, lane) => sum + weight(lane), 0), margin = 44;
-  const unit = Math.max(76, Math.min(150, ($("scroller").clientWidth - gutter - margin) / total));
+  // The senders get the room for their labels first, and the servers share the rest.
+  const margin = 44, room = $("scroller").clientWidth - gutter - margin, serverShares = Math.max(servers.size - 0.4, 0.6);
+  const between = (least, most, value) => Math.max(least, Math.min(most, value));
+  const senderWidth = between(100, 380, (room - 82 * serverShares) / Math.max(left.length, 1));
+  const serverWidth = between(82, 170, (room - senderWidth * left.length) / serverShares);
   let x = gutter + margin;
   $("lanes").replaceChildren();
   for (const lane of lanes) {
     lane.x = Math.round(x);
-    x += unit * weight(lane);
+    const laneWidth = lane.kind === "server" ? serverWidth : senderWidth;
+    x += laneWidth;
     const head = element("div", "lane " + lane.kind, lane.name);
     head.title = lane.kind === "client" ? `Requests of ${lane.name} that belong to no task` : lane.name;
-    Object.assign(head.style, {left: lane.x + "px", maxWidth: Math.min(unit * weight(lane), 2 * unit) - 4 + "px"});
+    Object.assign(head.style, {left: lane.x + "px", maxWidth: Math.min(laneWidth, 170) - 4 + "px"});
     if (lane.id) head.onclick = () => setFilter("task", $("task").value === lane.id ? "" : lane.id);
     $("lanes").append(head);
   }
-  width = Math.max($("scroller").clientWidth, Math.floor(x - unit / 2));
+  width = Math.max($("scroller").clientWidth, Math.floor(x - 0.4 * serverWidth) - 1);
   $("lanes").style.width = $("sheet").style.width = width + "px";
   $("sheet").style.height = Math.max(height, $("scroller").clientHeight - $("lanes").offsetHeight) + "px";
 }
@@ -263,8 +274,10 @@ function box(g, className, x, top, boxWidth, bottom, rx) {
 // label writes parts of the form [class, text] from x on, as far as they fit.
 function label(g, x, y, parts, className = "label") {
   if (!inView(y)) return;
-  const text = shape(g, "text", className, {x, y: y - origin});
   let room = Math.floor((width - x - 8) / charWidth);
+  const length = Math.min(room, parts.reduce((sum, [, part]) => sum + (part || "").length, 0));
+  if (className === "label" && length > 0) box(g, "backdrop", x - 2, y - 10, length * charWidth + 4, y + 3, 3);
+  const text = shape(g, "text", className, {x, y: y - origin});
   for (const [partClass, part] of parts) {
     if (part && room > 0) shape(text, "tspan", partClass).textContent = clip(part, room), room -= part.length;
   }
@@ -327,8 +340,10 @@ function drawStrike(g, r, e) {
   if (e.fault === "request-lost" && r.send) {
     arrow(g, "", from, r.send.y, x = from + (to - from) * 0.6, e.y, true);
   } else if (e.fault === "reply-lost" && atServer) {
-    arrow(g, "back", to, atServer.y, x = from + (to - from) * 0.4, e.y, true);
-    return tag(mark, x - 24 - e.fault.length * charWidth, e.y, e.fault);
+    const size = e.fault.length * charWidth + 24;
+    x = Math.min(Math.max(from + (to - from) * 0.4, from + 6 + size), to - 24);
+    arrow(g, "back", to, atServer.y, x, e.y, true);
+    return tag(mark, x - size, e.y, e.fault);
   } else {
     const flying = r.send && r.arrive?.index > e.index;
     if (!atServer) x = flying ? from + (to - from) * (e.y - r.send.y) / (r.arrive.y - r.send.y) : from + 60;
@@ -342,7 +357,7 @@ function drawTransaction(t) {
   box(group("bands", t, outcomeTone(t)), "band", x, t.top - 12, 12, t.bottom + 9, 6);
   if (!inView(t.bottom)) return;
   const edge = tag(words, x + 18 + 9 * t.slot, t.bottom, `${t.name} ${outcomeText(t)}`);
-  label(words, edge + 8, t.bottom + 4, [["dim", t.error]]);
+  label(words, edge + 8, t.bottom + 4, [["error", t.error]]);
 }
 
 function drawEvent(item) {
@@ -355,7 +370,7 @@ function drawEvent(item) {
     const g = group("labels", item, "failure bad");
     box(g, "tag", gutter, e.y - 16, width - gutter - 12, e.y + 16, 8);
     label(g, gutter + 14, e.y + 4, [["verb", "FAILED  "], ["", e.text.replaceAll("\n", " ")]], "");
-  } else if (e.kind === "fault") {
+  } else if (e.kind === "fault" || e.fault) {
     tag(group("labels", item, "fault bad solid"), lane?.x ?? middle, e.y, text, true);
   } else if (e.kind === "cluster") {
     tag(group("labels", item, "plain"), lane?.x ?? middle, e.y, text, true);
@@ -401,7 +416,7 @@ function drawOverview() {
   canvas.width = canvas.clientWidth, canvas.height = canvas.clientHeight;
   const pen = canvas.getContext("2d"), scale = canvas.height / scroller.scrollHeight;
   pen.fillStyle = style.getPropertyValue("--rule");
-  pen.fillRect(0, scroller.scrollTop * scale, canvas.width, Math.max(scroller.clientHeight * scale, 3));
+  if (scale < 1) pen.fillRect(0, scroller.scrollTop * scale, canvas.width, Math.max(canvas.height * scale, 3));
   const colours = {hold: style.getPropertyValue("--warn"), other: style.getPropertyValue("--bad")};
   for (const e of [...faults, ...failures].filter(e => e.y !== undefined)) {
     pen.fillStyle = colours[e.kind] || colours.other;
@@ -427,7 +442,7 @@ function card(tone, heading, aside, body, item, e) {
 }
 
 function txnCard(t) {
-  const lines = [["reads  ", readTexts(t.reads)], ["writes ", writeTexts(t.writes)]]
+  const lines = [["scans  ", rangeTexts(t.scans)], ["reads  ", readTexts(t.reads)], ["writes ", writeTexts(t.writes)]]
     .flatMap(([verb, words]) => words.slice(0, 4).map((word, i) =>
       (i ? "       " : verb) + clip(word, 60) + (i === 3 && words.length > 4 ? " …" : "")));
   return card(outcomeTone(t), `${t.name} · ${t.sender.name}`, outcomeText(t), lines.join("\n"), t, t.first);
@@ -469,12 +484,13 @@ function requestDetails(r) {
   };
   const history = r.events.map(step => `${time(step)}  ${steps[step.kind] || "fault: " + step.fault}`.trim());
   return [
-    element("h3", "", `${e.verb} ${subjectText(e)}`),
+    element("h3", "", `${e.verb} ${subjectText(e)}`.trim()),
     element("p", "", `${r.sender.name} → ${r.server.name} · request ${e.request}` +
-      (e.task && e.client ? ` of ${e.client}` : "")),
+      (e.task && e.client && e.client !== "client" ? ` · client ${e.client}` : "")),
     ...section("Faults", r.faults, faultCard), ...block("History", history.join("\n")),
     ...block("Request", both(r.send)?.join("\n\n")),
-    ...(r.end?.kind === "reply" ? block("Reply", both(r.end).join("\n\n")) :
+    ...(r.end?.kind === "reply" ? block("Reply", both(r.end).join("\n\n") +
+      (r.end.text === e.verb ? ": no error" : "")) :
       [...block("No reply", r.end?.error), ...block("Result in the store", r.execute?.text)]),
     ...section("Transaction", txn ? [txn] : [], txnCard),
   ];
@@ -485,14 +501,15 @@ function txnDetails(t) {
   return [
     button("Show only this", () => setFilter("txn", t.name)),
     element("h3", "", `${t.name} of ${t.sender.name}: ${outcomeText(t)}`), element("p", "", "start_ts " + t.txn),
-    ...block("Error", t.error), ...block("Reads", all(readTexts(t.reads))), ...block("Writes", all(writeTexts(t.writes))),
+    ...block("Error", t.error), ...block("Scans", rangeTexts(t.scans).join("\n")),
+    ...block("Reads", all(readTexts(t.reads))), ...block("Writes", all(writeTexts(t.writes))),
   ];
 }
 
 function eventDetails({first: e}) {
   const titles = {failure: "Failure", fault: "Fault", cluster: "Change in the cluster", hold: "Reordering"};
   return [
-    element("h3", "", titles[e.kind] || "Message"),
+    element("h3", "", e.fault ? "Fault: " + e.fault : titles[e.kind] || "Message"),
     element("p", "", [e.sender?.name, time(e) && `at ${time(e)} s`].filter(Boolean).join(" ")),
     ...block("Text", e.text || e.fault), ...block("Call stack", e.detail),
   ];

@@ -10,7 +10,8 @@ import (
 
 // Transaction summarizes the requests with one start timestamp. The reads of a snapshot count as a transaction too.
 type Transaction struct {
-	// Name is "T1" for the first transaction of a run, and so on. StartTS is the Txn of its events.
+	// Name is "T1" for the first transaction of a run, and so on. StartTS is the Txn of its events. A StartTS that
+	// begins with "T", as in the model checker, is also the name.
 	Name    string `json:"name"`
 	StartTS string `json:"txn"`
 	// Task and Client are those of its first request.
@@ -23,6 +24,8 @@ type Transaction struct {
 	Reads   []Pair `json:"reads,omitempty"`
 	Writes  []Pair `json:"writes,omitempty"`
 	Partial bool   `json:"partial,omitempty"`
+	// Scans has the first 64 different ranges that it has requested.
+	Scans [][2]string `json:"scans,omitempty"`
 	// Outcome is the outcome in the stores. Told is the outcome that its commit returned, if a [Result] has reported it.
 	Outcome Outcome `json:"outcome"`
 	Told    Outcome `json:"told,omitempty"`
@@ -44,6 +47,9 @@ const maxPairs = 64
 //	t=1.0001s      ada T1: reads "a"="1" "b" absent; writes "a"="2"; committed
 func (t Transaction) String() string {
 	var parts []string
+	if len(t.Scans) > 0 {
+		parts = append(parts, "scans "+strings.Join(abridge(quoteRanges(t.Scans), 2), " "))
+	}
 	if len(t.Reads) > 0 {
 		parts = append(parts, "reads "+describePairs(t.Reads, " absent", t.Partial))
 	}
@@ -147,6 +153,9 @@ func (ts *Transactions) update(t *Transaction, e *Event, index int) {
 	if len(e.Writes) > 0 {
 		ts.writing[e.Sender()] = t
 	}
+	for _, r := range e.Ranges {
+		t.addScan(r)
+	}
 	for _, p := range e.Reads {
 		t.Reads = t.add(t.Reads, p, false)
 	}
@@ -158,6 +167,20 @@ func (ts *Transactions) update(t *Transaction, e *Event, index int) {
 	}
 	if e.Kind == Send || e.Kind == Reply || e.Kind == Lost || e.Kind == Unsent {
 		t.Last, t.ended = index, e.Kind == Reply && e.Outcome == Committed
+	}
+}
+
+// addScan adds a range to the scans of t. A range that repeats or continues the last one is another page of its scan.
+func (t *Transaction) addScan(r [2]string) {
+	if n := len(t.Scans); n > 0 {
+		last := &t.Scans[n-1]
+		if r[1] == last[1] && r[0] >= last[0] || r[0] == last[1] && r[0] != "" {
+			last[1] = r[1]
+			return
+		}
+	}
+	if len(t.Scans) < maxPairs && !slices.Contains(t.Scans, r) {
+		t.Scans = append(t.Scans, r)
 	}
 }
 
@@ -179,12 +202,14 @@ func (ts *Transactions) List() []Transaction {
 	list := make([]Transaction, len(ts.list))
 	for i, t := range ts.list {
 		list[i] = *t
-		list[i].Reads, list[i].Writes = slices.Clone(t.Reads), slices.Clone(t.Writes)
+		list[i].Reads, list[i].Writes, list[i].Scans = slices.Clone(t.Reads), slices.Clone(t.Writes), slices.Clone(t.Scans)
 	}
 	slices.SortStableFunc(list, func(a, b Transaction) int { return cmp.Compare(a.First, b.First) })
 	for i := range list {
 		t := &list[i]
-		t.Name = fmt.Sprint("T", i+1)
+		if t.Name = t.StartTS; !strings.HasPrefix(t.Name, "T") {
+			t.Name = fmt.Sprint("T", i+1)
+		}
 		// The caller may know more than the events show, as after an async commit whose keys are still locked.
 		if t.Outcome == Undecided && t.Told != "" && t.Told != Unknown {
 			t.Outcome = t.Told

@@ -54,7 +54,8 @@ func TestTransactionsShowReadsWritesAndOutcomes(t *testing.T) {
 		{Kind: Send, Task: "bob", Txn: "9.0", Foreign: true},
 		{At: 3000, Kind: Send, Task: "eve", Txn: "3.0", Writes: put[:1], Locks: true},
 		{Kind: Reply, Task: "eve", Txn: "3.0", Outcome: Aborted, Error: "write conflict"},
-		{At: 4000, Kind: Send, Client: "shop", Txn: "4.0", Locks: true},
+		{At: 4000, Kind: Send, Client: "shop", Txn: "4.0", Ranges: [][2]string{{"a", "m"}, {"c", "m"}, {"m", ""}}},
+		{Kind: Send, Client: "shop", Txn: "4.0", Locks: true},
 	} {
 		txns.Record(e)
 	}
@@ -66,7 +67,7 @@ func TestTransactionsShowReadsWritesAndOutcomes(t *testing.T) {
 		`t=1µs ada T1: writes "a"="2" "b" deleted; committed, reported as unknown`,
 		`t=2µs bob T2: reads "a"="1" "c" absent; read only`,
 		`t=3µs eve T3: writes "a"="2"; aborted (write conflict)`,
-		`t=4µs shop T4: undecided`,
+		`t=4µs shop T4: scans ["a", ""); undecided`,
 	}, lines)
 	require.Equal(t, [2]int{0, 5}, [2]int{txns.List()[0].First, txns.List()[0].Last})
 }
