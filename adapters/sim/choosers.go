@@ -22,6 +22,8 @@ type (
 	Exhaustive = choose.Exhaustive
 	// Bounds limit the decisions that an [Exhaustive] chooser varies.
 	Bounds = choose.Bounds
+	// Coverage describes the runs that an [Exhaustive] chooser has finished.
+	Coverage = choose.Coverage
 	// Bytes reads its decisions from a byte string, such as a fuzzer's input.
 	Bytes = choose.Bytes
 	// Recorder logs the decisions of another chooser. Replay repeats the decisions of a log.
@@ -76,6 +78,7 @@ const (
 	SiteBlankPD     = choose.SiteBlankPD
 	SiteBuckets     = choose.SiteBuckets
 	SiteRawError    = choose.SiteRawError
+	SiteReorder     = choose.SiteReorder
 
 	// Sites is the number of sites.
 	Sites = choose.Sites

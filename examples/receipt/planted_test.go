@@ -16,6 +16,7 @@ func TestPlantedMistakeIsFound(t *testing.T) {
 	require.NoError(t, err)
 	search := exec.CommandContext(t.Context(), self, "-test.run=^TestDepositedOnce$", "-planted")
 	search.Dir = t.TempDir()
+	search.Args = append(search.Args, "-sim.html=run.html")
 	out, err := search.CombinedOutput()
 	require.Error(t, err, "%s", out)
 	require.Contains(t, string(out), "coins after one deposit")

@@ -69,6 +69,8 @@ const (
 	// SiteRawError fails a raw command with an error text. With choice 1 the command does not start, with 2 and 4 it has
 	// no effect, and with 3 and 5 it takes effect.
 	SiteRawError
+	// SiteReorder picks the task that overtakes the calling task, or none. Only package simtest consults it.
+	SiteReorder
 	numSites
 )
 
@@ -80,6 +82,7 @@ var siteNames = [numSites]string{
 	"request-lost", "reply-lost", "duplicate", "slow", "reset", "dial", "busy", "stale-command",
 	"oracle-gap", "oracle-slow", "stale-pd", "gap-pd", "disturb", "victim", "outage", "split", "workload", "scatter",
 	"merge", "move-peer", "catch-up", "compaction", "keep", "hand-over", "memory-lock", "blank-pd", "buckets", "raw-error",
+	"reorder",
 }
 
 // String returns the site's name.

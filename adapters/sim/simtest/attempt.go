@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/view"
 	"github.com/tikvx/tikvx/app"
 )
 
@@ -38,6 +39,9 @@ type Result struct {
 	unordered bool
 	// bubble is the name of the run's synctest bubble in stack traces.
 	bubble string
+	// log has the events of a run whose plan asks for a picture. reported is the number of failures among them.
+	log      *view.Log
+	reported int
 }
 
 // Failed reports whether the run has any failure.
@@ -51,19 +55,27 @@ type plan struct {
 	seed uint64
 	// fast enables one-phase and async commit in the clients.
 	fast bool
+	// reorders lets the chooser vary the order of tasks.
+	reorders bool
 	// transcript supplies the decisions. If it is nil, they come from the seed.
 	transcript *Transcript
 	// exhaustive, if set, supplies the decisions instead of the seed.
 	exhaustive *sim.Exhaustive
-	// trace, if set, receives the trace in addition to the configuration's writer. summary enables the trace summary.
-	trace   io.Writer
-	summary bool
+	// trace, if set, receives the trace in addition to the configuration's writer. summary enables the comments of
+	// the transcript, and draw keeps the events for a picture.
+	trace         io.Writer
+	summary, draw bool
 	// logChoices records every choice, for comparing two runs.
 	logChoices bool
 }
 
 // replayPlan returns the plan that replays a transcript.
-func replayPlan(tr *Transcript) plan { return plan{seed: tr.Seed, fast: tr.fast, transcript: tr} }
+func replayPlan(tr *Transcript) plan {
+	return plan{seed: tr.Seed, fast: tr.fast, reorders: tr.reorders, transcript: tr}
+}
+
+// recorded reports whether the run needs a recorder.
+func (p plan) recorded() bool { return p.summary || p.draw || p.trace != nil }
 
 // Try runs a test once with the faults that a seed selects.
 func Try(t *testing.T, cfg sim.Config, seed uint64, test Test) *Result {
@@ -118,19 +130,24 @@ func attempt(t *testing.T, cfg sim.Config, p plan, test Test) (r *Result) {
 func (r *Result) run(cfg sim.Config, p plan, alive *watchdog, test Test) {
 	r.bubble = bubble()
 	chooser, err := p.newChooser(cfg)
+	events := r.newSummary(cfg, p)
 	if err == nil {
 		cfg.Chooser = chooser
-		if p.summary || p.trace != nil {
-			summary := &traceSummary{to: [2]io.Writer{cfg.Trace, p.trace}}
-			cfg.Trace = summary
-			defer func() { r.Transcript.Story = summary.lines }()
+		if cfg.Trace != nil && p.trace != nil {
+			cfg.Trace = io.MultiWriter(cfg.Trace, p.trace)
+		} else if p.trace != nil {
+			cfg.Trace = p.trace
 		}
 		chooser.world, err = sim.New(cfg)
 	}
-	r.Transcript = &Transcript{Seed: p.seed, fast: p.fast}
+	r.Transcript = &Transcript{Seed: p.seed, fast: p.fast, reorders: p.reorders}
 	if err != nil {
 		r.Failures = []Failure{{Kind: "check", Text: err.Error()}}
 		return
+	}
+	if p.recorded() {
+		chooser.world.Record(events)
+		defer events.describe(r.Transcript)
 	}
 	sched := newScheduler(chooser.world, &alive.progress)
 	w := newWorld(chooser.world, sched, chooser, p)
@@ -138,14 +155,34 @@ func (r *Result) run(cfg sim.Config, p plan, alive *watchdog, test Test) {
 	w.cancel()
 	r.Failures, r.Dealt, r.Searched = w.failures, chooser.description, p.exhaustive != nil
 	r.Counts, r.Events, r.Hash, r.unordered = w.sim.Counts(), w.sim.Events(), w.sim.Hash(), sched.unordered
-	r.Transcript.record(chooser.record.Log(), r.Failures)
 	r.exposure = exposure{
 		strict: w.strict, begun: chooser.begun, requests: chooser.requests, chances: chooser.chances,
 		lines: w.scriptLines(), lateGo: w.lateGo, injected: w.injected(),
 	}
+	if w.order != nil {
+		r.exposure.reorderings = w.order.made
+		if w.order.impossible {
+			r.Failures, r.exposure.impossible = nil, 1
+		}
+	}
+	r.reported = len(r.Failures)
+	r.Transcript.record(chooser.record.Log(), r.Failures)
 	if chooser.choices != nil {
 		r.choices = *chooser.choices
 	}
+}
+
+// newSummary returns the recorder of a run, and sets the run's log if the plan asks for a picture.
+func (r *Result) newSummary(cfg sim.Config, p plan) *summary {
+	s := &summary{}
+	if own, ok := cfg.Trace.(view.Recorder); ok {
+		s.others = append(s.others, own)
+	}
+	if p.draw {
+		r.log = &view.Log{}
+		s.others = append(s.others, r.log)
+	}
+	return s
 }
 
 // newChooser returns the chooser of a run.

@@ -43,7 +43,8 @@
 //
 // [Run] reports the line of each failed check. It then shrinks the run, removing faults and delays as long as the test
 // still fails, and writes the result as a [Transcript] with comments that describe the events. Commit the transcript
-// with the fix: [Run] replays it first from then on. [Replay] runs any transcript.
+// with the fix: [Run] replays it first from then on. [Replay] runs any transcript. Run also prints the path of an HTML
+// file that shows the shrunk run as a diagram.
 //
 // See docs/simulation.md for details.
 package simtest

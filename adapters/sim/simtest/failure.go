@@ -3,6 +3,8 @@ package simtest
 import (
 	"fmt"
 	"strings"
+
+	"github.com/tikvx/tikvx/adapters/sim/view"
 )
 
 // Failure is one failure of a run.
@@ -28,6 +30,15 @@ func (f Failure) brief() string {
 		text, _, _ = strings.Cut(text, "\n")
 	}
 	return text
+}
+
+// event returns the failure as an event of the trace.
+func (f Failure) event() view.Event {
+	e := view.Event{Kind: view.Failure, Text: f.brief(), Detail: f.Trace}
+	if f.Kind == "panic" {
+		_, e.Detail, _ = strings.Cut(f.Text, "\n")
+	}
+	return e
 }
 
 // report formats the failure as [Run] prints it: the check's position first, like package testing, and the call stack

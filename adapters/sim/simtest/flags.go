@@ -20,21 +20,24 @@ var (
 	flagReplay = flag.String("sim.replay", "", "run simulations with the decisions of this transcript only")
 	flagShrink = flag.Int("sim.shrink", 1000, "number of runs that shrinking a failure may take; 0 leaves it as it is")
 	flagTrace  = flag.String("sim.trace", "", "write the trace of the last run to this file")
+	flagHTML   = flag.String("sim.html", "", "write the picture of the failed run, or else of the last run, to this file")
 )
 
 // settings holds the values of the flags. This package's tests set them directly.
 type settings struct {
 	// only is set if seed is the only seed to run.
-	only          bool
-	seed          uint64
-	seeds, shrink int
-	check         bool
-	replay, trace string
+	only                bool
+	seed                uint64
+	seeds, shrink       int
+	check               bool
+	replay, trace, html string
 }
 
 func flags(t *testing.T) settings {
 	t.Helper()
-	s := settings{seeds: *flagSeeds, check: *flagCheck, replay: *flagReplay, shrink: *flagShrink, trace: *flagTrace}
+	s := settings{
+		seeds: *flagSeeds, check: *flagCheck, replay: *flagReplay, shrink: *flagShrink, trace: *flagTrace, html: *flagHTML,
+	}
 	if err := s.complete(*flagSeed, os.Getenv(seedsVariable)); err != nil {
 		t.Fatal(err)
 	}

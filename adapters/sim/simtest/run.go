@@ -15,10 +15,12 @@ import (
 
 // Run runs a test in one simulated world per seed, starting at cfg.Seed. At the first failing seed it fails t, prints
 // the seed and the command to reproduce it, shrinks the run, and writes the transcript to testdata/sim/<name of the
-// test>.log. As long as that file exists, Run replays it first. Commit it with the fix.
+// test>.log. As long as that file exists, Run replays it first. Commit it with the fix. Run also writes a picture of
+// the shrunk run to a new HTML file in [os.TempDir], and prints its path.
 //
 // Each seed enables a subset of the fault classes in cfg.Faults ([sim.NewSwarm]). cfg.Chooser must be nil. The flags
-// -sim.seed, -sim.seeds, -sim.check, -sim.replay, -sim.shrink and -sim.trace change what is run.
+// -sim.seed, -sim.seeds, -sim.check, -sim.replay and -sim.shrink change what is run. -sim.trace and -sim.html name
+// files for the trace and the picture.
 func Run(t *testing.T, cfg sim.Config, test Test) {
 	t.Helper()
 	s := session{t: t, out: t, cfg: cfg, settings: flags(t), file: transcriptFile(t), test: test}
@@ -71,6 +73,11 @@ type session struct {
 	// search.
 	totals    exposureTotals
 	sequences int
+	// bounds and coverage describe a finished exhaustive search. bounds is nil if there was none.
+	bounds   *sim.Bounds
+	coverage sim.Coverage
+	// last is the last run.
+	last *Result
 }
 
 // run implements [Run].
@@ -125,7 +132,7 @@ func onlyFailed(r *Result) *Result {
 // runPlan makes one run. With -sim.check it makes two runs, which must be identical.
 func (s *session) runPlan(p plan) *Result {
 	s.t.Helper()
-	p.logChoices = s.check
+	p.logChoices, p.draw = s.check, s.html != ""
 	if s.trace != "" {
 		file, err := os.Create(s.trace)
 		if err != nil {
@@ -154,6 +161,7 @@ func (s *session) runPlan(p plan) *Result {
 		r = run()
 	}
 	s.totals.add(r)
+	s.last = r
 	return r
 }
 
@@ -164,9 +172,12 @@ func (s *session) conclude() {
 		return
 	}
 	few := s.sequences == 0 && s.totals.runs < shortSeeds
-	findings := s.totals.findings(s.cfg.Faults, s.sequences > 0)
+	findings := s.totals.findings(s.cfg.Faults, s.bounds)
 	message := fmt.Sprintf("%s passed; faults that happened: %s", s.describeRuns(),
 		cmp.Or(s.totals.counts.String(), "none"))
+	if s.bounds != nil {
+		message += "\n" + s.describeCoverage()
+	}
 	for _, f := range findings {
 		if s.totals.strict && (f.certain || !few) {
 			s.out.Errorf("%s", f.text)
@@ -175,6 +186,7 @@ func (s *session) conclude() {
 		}
 	}
 	s.out.Logf("%s", message)
+	s.drawLast()
 }
 
 // describeRuns describes the runs for the log.
@@ -216,10 +228,11 @@ func (s *session) report(r *Result) {
 		fmt.Fprintf(&b, "run it again:   go test -run '%s' -sim.seed=%#x\n", name, r.Transcript.Seed)
 	}
 	if s.replay != "" || len(r.Failures) == 0 || r.Failures[0].Kind == "diverged" {
-		s.out.Errorf("%s", b.String())
+		s.out.Errorf("%s%s", b.String(), s.drawFailure(r, r.Transcript))
 		return
 	}
 	small := Shrink(s.t, s.cfg, r.Transcript, s.shrink, s.test)
+	b.WriteString(s.drawFailure(r, small))
 	if err := small.Write(s.file); err != nil {
 		fmt.Fprintf(&b, "no transcript:  %v\n", err)
 	} else {

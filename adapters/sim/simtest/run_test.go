@@ -28,6 +28,10 @@ func (s *fakeReporter) failed(t *testing.T, r *Result) { require.NotNil(t, r, s.
 
 // newTestSession returns a session like that of Run or Exhaust, with the given settings and transcript file.
 func newTestSession(t *testing.T, out reporter, cfg sim.Config, s settings, file string, test Test) *session {
+	pictures := t.TempDir()
+	for _, variable := range []string{"TMPDIR", "TMP"} {
+		t.Setenv(variable, pictures)
+	}
 	return &session{t: t, out: out, cfg: cfg, settings: s, file: file, test: test}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"runtime"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing/synctest"
@@ -35,8 +36,10 @@ type scheduler struct {
 	actors []*actor
 	// nextOrder is the position in the start order that the next actor gets.
 	nextOrder int
-	queue     []*actor
-	holder    *actor
+	// named counts the actors of each name.
+	named  map[string]int
+	queue  []*actor
+	holder *actor
 	// closing makes actors exit when they next call enter.
 	closing bool
 	// unordered is set if stray goroutines arrived together and their start order is uncertain.
@@ -50,6 +53,12 @@ const noOrder = -1
 // start.
 type actor struct {
 	name string
+	// lane is the actor's name in traces and pictures, which is unique in the run.
+	lane string
+	// task is set if World.Go has started the actor. calls counts its running calls of a client, which can be nested,
+	// while the order of tasks is varied.
+	task  bool
+	calls int
 	// started is the call stack of the World.Go call that started a task.
 	started   string
 	order     int
@@ -66,7 +75,10 @@ type actor struct {
 }
 
 func newScheduler(w *sim.World, progress *atomic.Uint64) *scheduler {
-	return &scheduler{world: w, start: time.Now(), origin: w.Now(), kick: make(chan struct{}, 1), progress: progress}
+	return &scheduler{
+		world: w, start: time.Now(), origin: w.Now(), kick: make(chan struct{}, 1), progress: progress,
+		named: map[string]int{},
+	}
 }
 
 // now returns the bubble's time as an instant of the world.
@@ -76,10 +88,19 @@ func (s *scheduler) now() ports.Instant { return s.origin.Add(time.Since(s.start
 func (s *scheduler) addActor(name string) *actor {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a := &actor{name: name, order: s.nextOrder, granted: make(chan struct{}, 1)}
+	a := &actor{name: name, lane: s.newLane(name), order: s.nextOrder, granted: make(chan struct{}, 1)}
 	s.nextOrder++
 	s.actors = append(s.actors, a)
 	return a
+}
+
+// newLane returns a name that no actor has yet: "worker", then "worker#2". The caller must hold the mutex.
+func (s *scheduler) newLane(name string) string {
+	name = cmp.Or(name, "task")
+	if s.named[name]++; s.named[name] == 1 {
+		return name
+	}
+	return s.newLane(name + "#" + strconv.Itoa(s.named[name]))
 }
 
 // runActor runs f as an actor on the calling goroutine, starting with a turn. However f ends, runActor calls ended
@@ -106,6 +127,7 @@ func (s *scheduler) runActor(a *actor, f func() error, ended func(err error, pan
 // spawn runs f as a short-lived actor on a new goroutine. Only the turn's holder and the world goroutine may call it.
 func (s *scheduler) spawn(f func()) {
 	a := s.addActor("an AdmitHook")
+	a.lane = "" // the requests that it releases belong to other tasks
 	go s.runActor(a, func() error { f(); return nil }, func(_ error, panicked any, _ []byte) {
 		if panicked != nil {
 			panic(panicked)
@@ -165,8 +187,18 @@ func (s *scheduler) caller() *actor {
 }
 
 // enter blocks until the caller holds the turn.
-func (s *scheduler) enter() {
-	a := s.self()
+func (s *scheduler) enter() { s.enterAs(s.self()) }
+
+// holdsTurn reports whether the caller holds the turn.
+func (s *scheduler) holdsTurn() bool {
+	id := goroutineID()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.holder != nil && s.holder.goroutine == id
+}
+
+// enterAs is enter for a caller that knows its actor.
+func (s *scheduler) enterAs(a *actor) {
 	s.mu.Lock()
 	holds, closing := s.holder == a, s.closing
 	if !holds && !closing {
@@ -225,8 +257,10 @@ func (s *scheduler) grant(a *actor) {
 		return
 	}
 	s.world.Note(uint64(a.order))
+	s.world.NameTask(a.lane)
 	a.granted <- struct{}{}
 	synctest.Wait()
+	s.world.NameTask("")
 	s.mu.Lock()
 	s.holder = nil
 	s.mu.Unlock()
@@ -257,8 +291,10 @@ func (s *scheduler) orderStrays(arrived []*actor) {
 	}
 	slices.SortFunc(fresh, func(a, b *actor) int { return cmp.Compare(a.goroutine, b.goroutine) })
 	s.unordered = s.unordered || !startedInOrder(fresh)
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, a := range fresh {
-		a.order = s.nextOrder
+		a.order, a.lane = s.nextOrder, s.newLane("goroutine")
 		s.nextOrder++
 	}
 }

@@ -42,7 +42,7 @@ func (s *shrinker) try(made []decision) bool {
 		return false
 	}
 	s.runs--
-	next := &Transcript{Seed: s.best.Seed, fast: s.best.fast, made: made}
+	next := &Transcript{Seed: s.best.Seed, fast: s.best.fast, reorders: s.best.reorders, made: made}
 	r := attempt(s.t, s.cfg, replayPlan(next), s.test)
 	if !r.Failed() || s.best.Failure.Kind != "" && s.best.Failure.Kind != r.Transcript.Failure.Kind {
 		return false

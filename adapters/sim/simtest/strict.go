@@ -10,7 +10,9 @@ import (
 
 // Strict makes [Run] and [Exhaust] fail a test that passes without exercising faults. That is the case if no fault
 // could affect a store request in any run, if the test starts tasks after [World.Wait] has stopped all faults, or if a
-// script line affected no request in any run. Call Strict at the start of the test.
+// script line affected no request in any run. With [sim.Bounds].Reorderings it is also the case if no
+// task could be reordered, and a search that varies only the order needs no fault. Call Strict at the start of the
+// test.
 //
 // Conditions that depend on the seed are checked only if at least 5 seeds were run.
 func (w *World) Strict() {
@@ -79,6 +81,8 @@ type exposure struct {
 	// after that Wait.
 	lateGo   string
 	injected bool
+	// reorderings counts the times that a task was held back. impossible counts the runs with an impossible order.
+	reorderings, impossible int
 }
 
 // exposureTotals accumulates the exposure of all runs of a test.
@@ -98,6 +102,8 @@ func (y *exposureTotals) add(r *Result) {
 	y.begun = y.begun || r.exposure.begun
 	y.requests += r.exposure.requests
 	y.chances += r.exposure.chances
+	y.reorderings += r.exposure.reorderings
+	y.impossible += r.exposure.impossible
 	y.lateGo = cmp.Or(y.lateGo, r.exposure.lateGo)
 	y.injected = y.injected || r.exposure.injected
 	if y.lineIndex == nil {
@@ -128,8 +134,9 @@ type finding struct {
 // layoutFaults are the fault classes that tests also use to set up regions before faults start.
 const layoutFaults = sim.FaultSet(1<<sim.FaultSplit | 1<<sim.FaultTransfer | 1<<sim.FaultMerge | 1<<sim.FaultMovePeer)
 
-// findings returns the findings for a test whose configuration enables the allowed faults.
-func (y *exposureTotals) findings(allowed sim.FaultSet, searched bool) []finding {
+// findings returns the findings for a test whose configuration enables the allowed faults. bounds is nil unless
+// the test was an exhaustive search.
+func (y *exposureTotals) findings(allowed sim.FaultSet, bounds *sim.Bounds) []finding {
 	var list []finding
 	testInjected := false // set if the test injected a fault itself
 	for i := range y.lines {
@@ -147,7 +154,12 @@ func (y *exposureTotals) findings(allowed sim.FaultSet, searched bool) []finding
 		add(fmt.Sprintf("%s: this task could meet no fault: World.Wait had ended them all; "+
 			"test each round in a run of its own", position(y.lateGo)), true)
 	}
+	reorders := bounds != nil && bounds.Reorderings > 0
+	if reorders && y.reorderings == 0 {
+		add("no task could be reordered: none called the client while another task was running", true)
+	}
 	switch {
+	case reorders && (allowed == 0 || bounds.Depth == 0): // the search is meant to inject no faults
 	case testInjected || allowed == 0 && len(y.lines) > 0: // the findings for the script lines suffice
 	case allowed == 0:
 		add("no fault could happen: Config.Faults is empty, and the test makes none with World.Script or World.Do", true)
@@ -156,7 +168,9 @@ func (y *exposureTotals) findings(allowed sim.FaultSet, searched bool) []finding
 			"(go statements do not count)", true)
 	case y.requests == 0:
 		add("no request could meet a fault: no store got one between the first World.Go and the end of World.Wait", false)
-	case y.chances == 0 && searched:
+	case y.chances == 0 && bounds != nil && bounds.Depth == 0:
+		add("no fault could happen: Bounds.Depth is 0, so no decision is varied", true)
+	case y.chances == 0 && bounds != nil:
 		add("no fault could happen: the Bounds leave out whatever Config.Faults allows", true)
 	case y.chances == 0:
 		add("no fault could happen: the tasks had ended before the first", false)

@@ -215,7 +215,7 @@ func TestSequencesWithoutFaults(t *testing.T) {
 		want   string
 	}{
 		"faults":          {messages, sim.Bounds{Sites: lost, Depth: 5, Most: 1}, ""},
-		"no depth":        {messages, sim.Bounds{Sites: lost}, "the Bounds leave out"},
+		"no depth":        {messages, sim.Bounds{Sites: lost}, "Bounds.Depth is 0"},
 		"another fault":   {messages, sim.Bounds{Sites: []sim.Site{sim.SiteReset}, Depth: 5}, "the Bounds leave out"},
 		"none is allowed": {sim.Config{}, sim.Bounds{Sites: lost, Depth: 5}, "Config.Faults is empty"},
 	} {

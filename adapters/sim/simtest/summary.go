@@ -1,41 +1,57 @@
 package simtest
 
 import (
-	"bytes"
-	"io"
+	"context"
 	"strings"
+
+	"github.com/tikvx/tikvx/adapters/sim/view"
+	"github.com/tikvx/tikvx/app"
 )
 
-// traceSummary copies the trace of a run to its writers, and keeps the lines for [Transcript].Story.
-type traceSummary struct {
-	to    [2]io.Writer
-	part  []byte
-	lines []string
+// summary is the recorder of a run. It collects the comments of the transcript.
+type summary struct {
+	story []string
+	txns  view.Transactions
+	// others also receive the events: the log for a picture, and a Config.Trace that is a recorder.
+	others []view.Recorder
 }
 
-// Write implements [io.Writer].
-func (s *traceSummary) Write(p []byte) (int, error) {
-	for _, w := range s.to {
-		if w != nil {
-			_, _ = w.Write(p)
-		}
+// Brief reports whether the events need no details: see [view.Recorder].
+func (s *summary) Brief() bool { return len(s.others) == 0 }
+
+// Record implements [view.Recorder].
+func (s *summary) Record(e view.Event) {
+	for _, r := range s.others {
+		r.Record(e)
 	}
-	s.part = append(s.part, p...)
-	for {
-		line, rest, whole := bytes.Cut(s.part, []byte("\n"))
-		if !whole {
-			return len(p), nil
-		}
-		s.keep(string(line))
-		s.part = append(s.part[:0], rest...)
+	s.txns.Record(e)
+	switch e.Kind {
+	case view.Fault, view.Cluster, view.Message, view.Hold, view.Failure:
+		line, _, _ := strings.Cut(e.String(), "\n")
+		s.story = append(s.story, line)
+	default:
 	}
 }
 
-// keep keeps a line such as "t=1.0014s !! reply-lost" if it describes a fault, a cluster event or a task's message.
-func (s *traceSummary) keep(line string) {
-	_, what, _ := strings.Cut(line, " ")
-	what = strings.TrimSpace(what)
-	if strings.HasPrefix(what, "!!") || strings.HasPrefix(what, "--") || strings.HasPrefix(what, "##") {
-		s.lines = append(s.lines, line)
+// describe sets the comments of a transcript.
+func (s *summary) describe(tr *Transcript) {
+	tr.Story = s.story
+	for _, t := range s.txns.List() {
+		tr.Transactions = append(tr.Transactions, t.String())
+	}
+}
+
+// commitReporter is a hook that reports the outcome that each commit returns, which can differ from the outcome in the
+// stores.
+type commitReporter struct {
+	w      *World
+	client string
+}
+
+// OnCommitEnd implements [app.CommitHook]. It does not wait for the turn, because recording must not change a run. A
+// commit that returns without the turn has sent nothing.
+func (c commitReporter) OnCommitEnd(_ context.Context, end app.CommitEnd) {
+	if c.w.sched.holdsTurn() {
+		c.w.sim.Report(view.Event{Kind: view.Result, Client: c.client, Outcome: view.Outcome(end.Outcome.String())})
 	}
 }

@@ -15,9 +15,9 @@ import (
 // Transcript reproduces a run. It holds the run's seed, every injected fault, and every delay above the minimum. Its
 // text also describes the failure and the events for human readers, and these comments are not parsed.
 //
-// The text consists of a line "seed 0x…", a line "commits fast" if the clients had [app.FastCommits], one line per
-// decision site in the format of [sim.Decisions], and comments that begin with #. Seed is the seed of the original run.
-// The clients' own random numbers still come from it.
+// The text consists of a line "seed 0x…", a line "commits fast" if the clients had [app.FastCommits], a line "order
+// varied" if the search could reorder tasks, one line per decision site in the format of [sim.Decisions], and comments
+// that begin with #. Seed is the seed of the original run. The clients' own random numbers still come from it.
 type Transcript struct {
 	Seed uint64
 	// Failure is the run's first failure, or empty if the run passed.
@@ -25,14 +25,21 @@ type Transcript struct {
 	// Story is the trace summary: the lines that begin with !! for faults, -- for cluster events, and ## for messages of
 	// tasks.
 	Story []string
+	// Transactions has a line for each transaction, with its task, its reads, its writes and its outcome.
+	Transactions []string
 
 	// fast is set if the clients had fast commits.
 	fast bool
-	made []decision
+	// reorders is set if the order of tasks could be varied.
+	reorders bool
+	made     []decision
 }
 
 // fastLine marks a transcript with fast commits.
 const fastLine = "commits fast"
+
+// reordersLine marks a transcript of a run in which the order of tasks could be varied.
+const reordersLine = "order varied"
 
 // decision is the value of the index-th choice at a site.
 type decision struct {
@@ -76,7 +83,7 @@ func (tr *Transcript) log() string {
 	return b.String()
 }
 
-// maxStoryLines limits the lines of Story in a transcript's text.
+// maxStoryLines limits the lines of Story, and those of Transactions, in a transcript's text.
 const maxStoryLines = 100
 
 // String returns the transcript as text.
@@ -84,23 +91,36 @@ func (tr *Transcript) String() string {
 	var b strings.Builder
 	if tr.Failure.Text != "" {
 		for line := range strings.Lines(tr.Failure.brief()) {
-			fmt.Fprintf(&b, "# %s\n", strings.TrimSpace(line))
+			writeComments(&b, strings.TrimSpace(line))
 		}
 		b.WriteString("#\n")
 	}
-	for i, line := range tr.Story {
-		if i == maxStoryLines {
-			fmt.Fprintf(&b, "# … and %d more\n", len(tr.Story)-i)
-			break
-		}
-		fmt.Fprintf(&b, "# %s\n", line)
+	writeComments(&b, tr.Story...)
+	if len(tr.Transactions) > 0 {
+		b.WriteString("#\n")
+		writeComments(&b, tr.Transactions...)
 	}
 	fmt.Fprintf(&b, "seed %#x\n", tr.Seed)
 	if tr.fast {
 		b.WriteString(fastLine + "\n")
 	}
+	if tr.reorders {
+		b.WriteString(reordersLine + "\n")
+	}
 	b.WriteString(tr.log())
 	return b.String()
+}
+
+// writeComments writes up to maxStoryLines comments. It replaces line breaks, such as one in a task's name, because the
+// rest of the line would be read as decisions.
+func writeComments(b *strings.Builder, lines ...string) {
+	for i, line := range lines {
+		if i == maxStoryLines {
+			fmt.Fprintf(b, "# … and %d more\n", len(lines)-i)
+			break
+		}
+		fmt.Fprintf(b, "# %s\n", strings.ReplaceAll(strings.ReplaceAll(line, "\n", " "), "\r", " "))
+	}
 }
 
 // ParseTranscript parses the output of [Transcript.String]. An error includes the line number.
@@ -158,6 +178,8 @@ func parse(text string) (tr *Transcript, n int, err error) {
 			seeded = true
 		case line == fastLine:
 			tr.fast = true
+		case line == reordersLine:
+			tr.reorders = true
 		default:
 			made, err := parseDecisions(line)
 			if err != nil {

@@ -33,9 +33,12 @@ type World struct {
 	chooser *runChooser
 	seed    uint64
 	// fast enables one-phase and async commit in the clients.
-	fast   bool
-	ctx    context.Context
-	cancel context.CancelFunc
+	fast bool
+	// recorded is set if the run has a recorder. order is nil unless the order of tasks is varied.
+	recorded bool
+	order    *reorderer
+	ctx      context.Context
+	cancel   context.CancelFunc
 	// tasks is the set of running tasks.
 	tasks map[*actor]bool
 	// main is the actor that runs the test. parked is set while it waits for the tasks.
@@ -89,7 +92,10 @@ func newWorld(w *sim.World, sched *scheduler, chooser *runChooser, p plan) *Worl
 	ctx, cancel := context.WithCancel(context.Background())
 	world := &World{
 		sched: sched, sim: w, chooser: chooser, seed: p.seed, fast: p.fast, ctx: ctx, cancel: cancel,
-		tasks: map[*actor]bool{},
+		tasks: map[*actor]bool{}, recorded: p.recorded(),
+	}
+	if p.reorders {
+		world.order = &reorderer{w: world}
 	}
 	w.OnViolation(func(v sim.Violation) {
 		world.fail("violation", "%s", v)
@@ -99,7 +105,7 @@ func newWorld(w *sim.World, sched *scheduler, chooser *runChooser, p plan) *Worl
 }
 
 // Client opens another client, which acts as a separate process with its own connections and caches. It is closed at
-// the end of the run. The name appears in traces.
+// the end of the run. The name appears in traces and pictures.
 func (w *World) Client(name string, opts ...app.ClientOption) *app.Client {
 	w.sched.enter()
 	process := w.sim.Client(name)
@@ -116,6 +122,12 @@ func (w *World) Client(name string, opts ...app.ClientOption) *app.Client {
 	}
 	if w.fast {
 		own = append(own, app.FastCommits())
+	}
+	if w.order != nil {
+		own = append(own, app.WithHooks(w.order))
+	}
+	if w.recorded {
+		own = append(own, app.WithHooks(commitReporter{w, name}))
 	}
 	db, err := app.New(app.Ports{
 		Network: process, Oracle: process, Placement: process, Timers: process, Close: process.Close,
@@ -139,7 +151,7 @@ func (w *World) Go(name string, f func(ctx context.Context) error) {
 	w.chooser.begin()
 	byTest := w.sched.self() == w.main
 	a := w.sched.addActor(name)
-	a.started = callers()
+	a.started, a.task = callers(), true
 	if w.waited && byTest {
 		w.lateGo = cmp.Or(w.lateGo, a.started)
 	}
@@ -155,6 +167,9 @@ func (w *World) Go(name string, f func(ctx context.Context) error) {
 			w.aborted = true
 		default:
 			w.sim.Logf("## %s has ended", name)
+		}
+		if w.order != nil {
+			w.order.ended(a)
 		}
 		w.unpark()
 	})
@@ -176,7 +191,7 @@ func (w *World) WaitFor(turmoil, calm time.Duration) {
 	if !w.sim.Healed() {
 		w.sim.Heal()
 	}
-	if w.park(calm) {
+	if w.park(calm) || w.order != nil && w.order.giveUp() && w.park(calm) {
 		if !w.waited {
 			w.waited, w.healedCounts = true, w.sim.Counts()
 		}
@@ -243,7 +258,7 @@ func (w *World) Do(f func(*sim.World)) {
 	w.attributeScripts()
 }
 
-// Logf writes a line to the trace and to the transcript's Story.
+// Logf writes a line to the trace, to the picture and to the transcript's Story.
 func (w *World) Logf(format string, args ...any) {
 	w.sched.enter()
 	w.sim.Logf("## "+format, args...)
@@ -284,7 +299,7 @@ func (w *World) failAt(trace, kind, format string, args ...any) {
 	text, own := splitTestifyOutput(fmt.Sprintf(format, args...))
 	f := Failure{Kind: kind, Text: text, Trace: cmp.Or(own, trace)}
 	w.failures = append(w.failures, f)
-	w.sim.Logf("## FAILED %s", strings.ReplaceAll(f.brief(), "\n", " "))
+	w.sim.Report(f.event())
 }
 
 // conclude runs after the test has returned. All remaining tasks must finish, and all clients must close.

@@ -1,0 +1,45 @@
+// Package election elects at most one leader among candidates. Its tests show how simtest.Exhaust finds a write skew by
+// varying the order of tasks.
+package election
+
+import (
+	"context"
+
+	"github.com/tikvx/tikvx"
+)
+
+// Election is one election. Each candidate that wins writes a claim under the election's prefix.
+type Election struct {
+	db *tikvx.Client
+	// unguarded plants a bug: Campaign omits its write of the guard key.
+	unguarded bool
+}
+
+// New returns the election that is stored in db.
+func New(db *tikvx.Client) *Election { return &Election{db: db} }
+
+const (
+	claims = "claim/"
+	guard  = "guard"
+)
+
+// Campaign makes name the leader unless there is one, and returns the leader. It can be repeated after any error.
+func (e *Election) Campaign(ctx context.Context, name string) (leader string, err error) {
+	err = e.db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+		for claim, err := range tx.Scan(ctx, tikvx.Prefix([]byte(claims)), tikvx.Limit(1)) {
+			leader = string(claim.Value)
+			return err
+		}
+		leader = name
+		if err := tx.Put([]byte(claims+name), []byte(name)); err != nil || e.unguarded {
+			return err
+		}
+		// Two candidates can both find no claim, and their claims have different keys. Snapshot isolation would commit
+		// both. A write to a common key makes them conflict.
+		return tx.Put([]byte(guard), []byte(name))
+	})
+	if err != nil {
+		return "", err
+	}
+	return leader, nil
+}

@@ -1,0 +1,53 @@
+package election
+
+import (
+	"context"
+	"flag"
+	"testing"
+	"time"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+)
+
+var (
+	planted     = flag.Bool("planted", false, "omit the write of the guard key, which allows write skew")
+	reorderings = flag.Int("reorderings", 1, "number of reorderings in one run")
+)
+
+func TestOneLeader(t *testing.T) {
+	lossy := sim.Config{Faults: sim.FaultsOf(sim.FaultRequestLost, sim.FaultReplyLost)}
+	bounds := sim.Bounds{
+		Reorderings: *reorderings,
+		Sites:       []sim.Site{sim.SiteRequestLost, sim.SiteReplyLost}, Depth: 100, Most: 1,
+	}
+	for _, apart := range []time.Duration{0, 20 * time.Millisecond, 200 * time.Millisecond} {
+		t.Run(apart.String(), func(t *testing.T) { simtest.Exhaust(t, lossy, bounds, twoCandidates(apart)) })
+	}
+}
+
+// twoCandidates starts bob later than ada, and checks that both name the same leader.
+func twoCandidates(apart time.Duration) simtest.Test {
+	return func(w *simtest.World, db *tikvx.Client) {
+		w.Strict()
+		election := New(db)
+		election.unguarded = *planted
+		var leaders [2]string
+		for i, name := range []string{"ada", "bob"} {
+			w.Go(name, func(ctx context.Context) error {
+				time.Sleep(time.Duration(i) * apart)
+				for leaders[i] == "" && ctx.Err() == nil {
+					call, cancel := context.WithTimeout(ctx, time.Second)
+					leaders[i], _ = election.Campaign(call, name)
+					cancel()
+				}
+				return nil
+			})
+		}
+		w.Wait()
+		if leaders[0] != leaders[1] {
+			w.Errorf("two leaders: ada follows %s, and bob follows %s", leaders[0], leaders[1])
+		}
+	}
+}

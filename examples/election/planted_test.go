@@ -1,0 +1,46 @@
+package election
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// search runs the search for the planted bug in a subprocess, because the search fails its test. It returns the output
+// and the directory of the transcripts.
+func search(t *testing.T, args ...string) (out, transcripts string) {
+	self, err := os.Executable()
+	require.NoError(t, err)
+	cmd := exec.CommandContext(t.Context(), self, append([]string{"-test.v", "-planted"}, args...)...)
+	cmd.Dir = t.TempDir()
+	pictures := t.TempDir()
+	cmd.Env = append(os.Environ(), "TMPDIR="+pictures, "TMP="+pictures)
+	text, _ := cmd.CombinedOutput() // the output shows the result
+	return string(text), filepath.Join(cmd.Dir, "testdata", "sim", "TestOneLeader")
+}
+
+func TestWriteSkewIsFoundHoweverFarApartTheCandidatesStart(t *testing.T) {
+	out, transcripts := search(t, "-test.run=^TestOneLeader$")
+	pictures := regexp.MustCompile(`picture: +(.*\.html)`).FindAllStringSubmatch(out, -1)
+	require.Len(t, pictures, 3, out)
+	for i, apart := range []string{"0s", "20ms", "200ms"} {
+		require.Contains(t, out, "--- FAIL: TestOneLeader/"+apart)
+		picture, err := os.ReadFile(pictures[i][1])
+		require.NoError(t, err)
+		require.Contains(t, string(picture), "two leaders: ada follows ada, and bob follows bob")
+	}
+	transcript, err := os.ReadFile(filepath.Join(transcripts, "200ms.log"))
+	require.NoError(t, err)
+	page, err := os.ReadFile("../../docs/modelchecking.md")
+	require.NoError(t, err)
+	require.Contains(t, string(page), "```\n"+string(transcript)+"```", "the page shows another transcript")
+}
+
+func TestWriteSkewOfLateCandidatesIsMissedWithoutReorderings(t *testing.T) {
+	out, _ := search(t, "-test.run=^TestOneLeader$/^200ms$", "-reorderings=0")
+	require.Contains(t, out, "--- PASS: TestOneLeader/200ms")
+}
