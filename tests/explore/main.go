@@ -105,6 +105,25 @@ func inParallel(n int, which []int, configs []explore.Config, results []explore.
 	workers.Wait()
 }
 
+// showCounterexample prints a shortest path to a violation, and writes its picture.
+func showCounterexample(config explore.Config) {
+	x := explore.New(config)
+	transcript := x.Shortest(maxTranscriptStates)
+	if fmt.Println(transcript); transcript == "" {
+		return
+	}
+	path := ""
+	picture, err := x.Picture(transcript)
+	if err == nil {
+		path, err = picture.WriteTemp()
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "explore: no picture:", err)
+		return
+	}
+	fmt.Fprintln(os.Stderr, "explore: picture", path)
+}
+
 // report prints a transcript for each violation and returns the failures, or prints the summary line if there are none.
 // If rows is nil, it does not compare the numbers of states.
 func report(configs []explore.Config, results []explore.Result, rows *ledger.Table) error {
@@ -117,7 +136,7 @@ func report(configs []explore.Config, results []explore.Result, rows *ledger.Tab
 		switch name := configs[i].Name; {
 		case r.Violation != "":
 			failures = append(failures, fmt.Errorf("%s: %s", name, r.Violation))
-			fmt.Println(explore.New(configs[i]).Shortest(maxTranscriptStates))
+			showCounterexample(configs[i])
 		case !r.Exhausted:
 			failures = append(failures, fmt.Errorf("%s: not exhausted after %d states", name, r.States))
 		case rows != nil:

@@ -1,6 +1,6 @@
 // Command simrun runs workloads on the simulated cluster, one run per seed, with all kinds of injected faults. It
 // checks the results that the clients got against the data in the stores. It prints each failing seed. The flag -replay
-// runs a seed again with a trace.
+// runs a seed again with a trace and a picture.
 package main
 
 import (
@@ -38,9 +38,11 @@ func main() {
 	runSeeds(*first, *seeds, *triples)
 }
 
-// replaySeed runs one seed and writes its trace to standard output.
+// replaySeed runs one seed and writes its trace to standard output and its pictures to files.
 func replaySeed(seed uint64) {
-	report := run.Seed(seed, os.Stdout)
+	trace := &recordedTrace{Writer: os.Stdout}
+	report := run.Seed(seed, trace)
+	trace.draw(report)
 	fmt.Fprintf(os.Stderr, "sim: seed=%d %s\n", seed, report.Dealt)
 	for _, w := range report.Wrong {
 		fmt.Fprintln(os.Stderr, "wrong:", w)

@@ -139,6 +139,11 @@ func (x *Explorer) describeOwn(s *state, st step) string {
 // Replay takes the steps of a transcript and returns the violation that they lead to, "" if there is none. A step
 // that cannot be taken is an error.
 func (x *Explorer) Replay(transcript string) (violation string, err error) {
+	return x.replay(transcript, func(*state, step, *state) {})
+}
+
+// replay implements [Explorer.Replay]. It calls visit after each step, with the states before and after the step.
+func (x *Explorer) replay(transcript string, visit func(*state, step, *state)) (violation string, err error) {
 	x.reset()
 	s := x.initialState()
 	for _, line := range strings.Split(transcript, "\n") {
@@ -149,7 +154,9 @@ func (x *Explorer) Replay(transcript string) (violation string, err error) {
 		taken := false
 		for _, st := range list {
 			if taken = x.name(&s, list, st) == line; taken {
-				if wrong := x.apply(&s, st); wrong != "" {
+				before := s
+				wrong := x.apply(&s, st)
+				if visit(&before, st, &s); wrong != "" {
 					return wrong, nil
 				}
 				break
