@@ -3,7 +3,7 @@ SHELL       := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 MAKEFLAGS   += --no-print-directory
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-serial test-raced props compat sim explore replay mutants conform clients cluster bench allocs cover dashboard docs lint fuzz ci
+.PHONY: help demo test test-serial test-raced props compat sim explore replay mutants conform pages picture clients cluster bench allocs cover dashboard docs lint fuzz ci
 
 SEEDS    ?= 200
 CHECKS   ?= 20000
@@ -34,7 +34,7 @@ LIBRARY   = $(filter-out %/smtest %/porttest,$(call below,ports core app adapter
 below     = $(filter $(foreach l,$1,$(ROOT)/$l $(ROOT)/$l/%),$(PACKAGES))
 
 SERIAL    = $(filter-out %/serve,$(call below,ports core adapters/sim proptest \
-            $(addprefix examples/,counter jobqueue receipt transfer) \
+            $(addprefix examples/,counter election jobqueue receipt transfer) \
             $(addprefix tests/,arch client conform mutants parity simrun tools/cover tools/platforms tools/rootpage)))
 RACED     = $(filter-out $(SERIAL),$(PACKAGES))
 
@@ -74,7 +74,7 @@ sim:         ## simulated workloads with all faults: make sim SEEDS=200
 explore:     ## every behaviour of small configurations, exhaustively; QUICK=1 is the short form
 	@go run ./tests/explore
 
-replay:      ## one simulated run again, with its trace: make replay SEED=7
+replay:      ## one simulated run again, with its trace and its picture: make replay SEED=7
 	@: $${SEED:?make replay SEED=…}; go run ./tests/simrun -replay "$$SEED"
 
 mutants:     ## mutation tests: bugs of other TiKV clients are found when this one has them; QUICK=1 is the short form
@@ -85,6 +85,14 @@ conform:     ## the same scripts on the simulated store and on other implementat
 	@go -C tests/cluster/storeserver test -count=1 ./...
 	@go run ./tests/tools/both
 	@go -C tests/cluster run ./conform
+
+pages:       ## the web pages in headless Chromium, from PATH or CHROMIUM=PATH; leaves screenshots in out/pages
+	@go -C tests/pages test -vet=off -count=1 .
+	@echo "pages: ok"
+
+picture:     ## draws the README's picture of a failing run anew; needs Chromium
+	@go -C tests/pages test -vet=off -count=1 -run Election . -readme
+	@echo "picture: ok docs/failing-run.png"
 
 clients:     ## client-go, Python's and Java's clients on tikvx serve; a language without its tools is left out, unless REQUIRE_CLIENTS=1
 	@go run ./tests/clients
