@@ -20,7 +20,9 @@ func (x *Explorer) Picture(transcript string) (*diagram.Picture, error) {
 	if violation != "" {
 		d.events = append(d.events, diagram.Event{Kind: diagram.Failure, Text: violation})
 	}
-	return &diagram.Picture{Title: x.config.Name, Caption: "a path of the model checker", Untimed: true, Events: d.events}, nil
+	return &diagram.Picture{
+		Title: x.config.Name, Caption: "a path of the model checker", Untimed: true, Events: d.events,
+	}, nil
 }
 
 // drawing converts the steps of a path to events.
@@ -53,9 +55,9 @@ func (d *drawing) add(from *state, st step, to *state) {
 	case stepExecute, stepDuplicate, stepLate, stepArrive, stepLose:
 		d.addMessage(from, st)
 	case stepCrash, stepCancel, stepDeadline:
-		d.events = append(d.events, diagram.Event{Kind: diagram.Fault, Task: memberName(member), Text: d.x.describe(from, st)})
+		d.emit(diagram.Event{Task: memberName(member), Text: d.x.describe(from, st)}, diagram.Fault)
 	default:
-		d.events = append(d.events, diagram.Event{Kind: diagram.Message, Task: memberName(member), Text: d.x.describe(from, st)})
+		d.emit(diagram.Event{Task: memberName(member), Text: d.x.describe(from, st)}, diagram.Message)
 	}
 	for m := range to.clients {
 		if c := to.clients[m].client; c != nil {

@@ -101,9 +101,10 @@ func (l *Rules) End() { l.ended, l.active = append(l.ended, l.active...), nil }
 func (l *Rules) Empty() bool { return len(l.active) == 0 }
 
 func parseRule(words []string) (rule, error) {
-	action := slices.Index(actionNames[:], words[0])
+	actions := actionNames
+	action := slices.Index(actions[:], words[0])
 	if action < 0 {
-		return rule{}, fmt.Errorf("no action %q; the actions are %s", words[0], strings.Join(actionNames[:], ", "))
+		return rule{}, fmt.Errorf("no action %q; the actions are %s", words[0], strings.Join(actions[:], ", "))
 	}
 	r := rule{action: Action(action), nth: 1, times: 1}
 	seen := map[string]bool{}

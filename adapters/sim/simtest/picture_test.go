@@ -31,8 +31,8 @@ func pictureIn(t *testing.T, out *fakeReporter) string {
 func fails(w *World, _ *app.Client) { w.Errorf("it fails") }
 
 func TestFailureIsDrawnAfterShrinking(t *testing.T) {
-	out := &fakeReporter{}
-	newTestSession(t, out, messages, settings{seeds: 50, shrink: 100}, filepath.Join(t.TempDir(), "x.log"), failOnLoss).run()
+	out, file := &fakeReporter{}, filepath.Join(t.TempDir(), "x.log")
+	newTestSession(t, out, messages, settings{seeds: 50, shrink: 100}, file, failOnLoss).run()
 	path := pictureIn(t, out)
 	require.Equal(t, os.TempDir(), filepath.Dir(path))
 	page := readFile(t, path)
