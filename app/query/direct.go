@@ -136,7 +136,8 @@ func (d *Direct) callSpec(
 }
 
 // CallStore sends a request to a unary method of any gRPC service of a store, and returns the response. method is the
-// full name, such as "/debugpb.Debug/RegionInfo". The message is sent unchanged, once. Resource groups do not charge it.
+// full name, such as "/debugpb.Debug/RegionInfo". The message is sent unchanged, once. Resource groups do not charge
+// it.
 //
 // The outcome of an error is NotApplied if the store has certainly not executed the request, and otherwise Unknown. A
 // store that cannot be reached is ErrUnavailable at once. A gRPC error of the store and a store that PD does not know
@@ -230,7 +231,9 @@ func (d *Direct) storeError(ctx context.Context, op string, runErr error, m *dir
 }
 
 // requestError returns the error of an opaque request.
-func (d *Direct) requestError(ctx context.Context, op string, mayBeApplied bool, runErr error, f *sm.Failure) *app.Error {
+func (d *Direct) requestError(
+	ctx context.Context, op string, mayBeApplied bool, runErr error, f *sm.Failure,
+) *app.Error {
 	outcome := app.NotApplied
 	if mayBeApplied {
 		outcome = app.Unknown

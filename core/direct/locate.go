@@ -158,7 +158,8 @@ func UserRegion(codec key.Codec, r *ports.Region) ports.Region {
 	return c
 }
 
-// lookUp asks for the region of a key. The lookup extends to the end of the ranges, so that one load serves many regions.
+// lookUp asks for the region of a key. The lookup extends to the end of the ranges, so that one load serves many
+// regions.
 func (m *Locate) lookUp(env *sm.Env, from []byte, out *sm.Effects) {
 	tok := env.Token()
 	m.state, m.gen = waiting, tok.Gen

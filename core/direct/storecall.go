@@ -18,8 +18,8 @@ type StoreSpec struct {
 	Deadline ports.Instant
 }
 
-// StoreCall sends an opaque request to a store, once. For a stream it answers its caller with each message, and receives
-// the next message at the next EventStart.
+// StoreCall sends an opaque request to a store, once. For a stream it answers its caller with each message, and
+// receives the next message at the next EventStart.
 //
 //	idle ──Start──▶ resolving ──Tell──▶ receiving ──reply of a unary call, end, failure──▶ finished
 //	  └──the store is cached──────────────▲  │ ▲

@@ -8,7 +8,8 @@ import (
 )
 
 // ForgetRegions is the value of a [ports.AskValue] that drops entries from the region cache. The cache answers once its
-// view lacks them. An entry stays if a split or a merge has already replaced the region. The keys are in PD's key space.
+// view lacks them. An entry stays if a split or a merge has already replaced the region. The keys are in PD's key
+// space.
 type ForgetRegions struct{ Regions []RegionAt }
 
 // RegionAt is a version of a region, with one of its keys.
@@ -17,9 +18,9 @@ type RegionAt struct {
 	Key []byte
 }
 
-// ForgetStore is the value of a [ports.AskValue] that puts a store's cached state in doubt. The next call to each region
-// that was led from the store asks another peer for the leader, and the store's address is resolved again. Requests in
-// flight are not affected.
+// ForgetStore is the value of a [ports.AskValue] that puts a store's cached state in doubt. The next call to each
+// region that was led from the store asks another peer for the leader, and the store's address is resolved again.
+// Requests in flight are not affected.
 type ForgetStore struct{ Store ports.StoreID }
 
 // asks reports whether a lookup is a [ports.AskValue] with a value of type *T.

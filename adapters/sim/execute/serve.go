@@ -113,32 +113,38 @@ func (srv *Server) serve(h *pendingRequest, b *message.Reply) (parked bool) {
 				break
 			}
 		}
-		if srv.holdMemoryLocks(h) || srv.Config.ResolveTime > 0 && srv.resolveStep(h) {
-			return true
-		}
-		if reason := srv.lockCrashReason(&c.Header, c.Request); reason != "" {
-			srv.reportViolation(c, reason)
-		}
-		if !srv.Faultless() && srv.injectRawError(s, c, b) {
-			return false
-		}
-		if c.Verb.Opaque() {
-			return srv.serveOpaque(s, c, b)
-		}
-		srv.performCall(h, b)
-		if srv.Waits.At(s).TakeMet() {
-			srv.Waits.Park(c, s, h.duplicate, b.Reply.(*ports.PessimisticLockReply).Errors[0].Lock.Key)
-			srv.Executed(c, s)
-			return true
-		}
-		srv.finishExecution(s, c, b)
-		return false
+		return srv.serveAdmitted(h, b)
 	}
 	header.Fault = f
 	srv.Seal(b)
 	if f.MayBeApplied() {
 		srv.Doubt(c)
 	}
+	return false
+}
+
+// serveAdmitted is serve for a request that has passed all checks of its region.
+func (srv *Server) serveAdmitted(h *pendingRequest, b *message.Reply) (parked bool) {
+	c, s := h.call, h.store
+	if srv.holdMemoryLocks(h) || srv.Config.ResolveTime > 0 && srv.resolveStep(h) {
+		return true
+	}
+	if reason := srv.lockCrashReason(&c.Header, c.Request); reason != "" {
+		srv.reportViolation(c, reason)
+	}
+	if !srv.Faultless() && srv.injectRawError(s, c, b) {
+		return false
+	}
+	if c.Verb.Opaque() {
+		return srv.serveOpaque(s, c, b)
+	}
+	srv.performCall(h, b)
+	if srv.Waits.At(s).TakeMet() {
+		srv.Waits.Park(c, s, h.duplicate, b.Reply.(*ports.PessimisticLockReply).Errors[0].Lock.Key)
+		srv.Executed(c, s)
+		return true
+	}
+	srv.finishExecution(s, c, b)
 	return false
 }
 

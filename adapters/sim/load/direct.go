@@ -17,9 +17,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// DirectLoad sends requests of its own to regions and stores, reads streams, and cuts ranges. The stores count how often
-// they execute each request. A request that is not repeatable must run at most once, and its outcome must be true. On a
-// cluster with TiFlash stores, the workload also assigns ranges to them, and runs plans there.
+// DirectLoad sends requests of its own to regions and stores, reads streams, and cuts ranges. The stores count how
+// often they execute each request. A request that is not repeatable must run at most once, and its outcome must be
+// true. On a cluster with TiFlash stores, the workload also assigns ranges to them, and runs plans there.
 type DirectLoad struct {
 	world *sim.World
 	keys  int

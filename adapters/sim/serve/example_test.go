@@ -177,7 +177,8 @@ func installMPP(w *sim.World) map[tikvx.StoreID]*mpp.DispatchTaskRequest {
 		delete(tasks, i.Store)
 		return sim.Response{Messages: [][]byte{nil}}
 	}})
-	w.InstallMethod(sim.Method{Name: "/tikvpb.Tikv/EstablishMPPConnection", Serve: func(i sim.Invocation) (r sim.Response) {
+	const establish = "/tikvpb.Tikv/EstablishMPPConnection"
+	w.InstallMethod(sim.Method{Name: establish, Serve: func(i sim.Invocation) (r sim.Response) {
 		for _, region := range tasks[i.Store].Regions {
 			text := fmt.Appendf(nil, "%d: %s-%s", i.Store, region.Ranges[0].Start, region.Ranges[0].End)
 			packet, _ := (&mpp.MPPDataPacket{Data: text}).Marshal()
