@@ -13,7 +13,7 @@ import "time"
 // These requests neither wait nor count, so that a full store cannot keep a transaction from finishing: the commits of
 // prewritten keys, rollbacks, heartbeats, lock resolution, and pessimistic lock requests, which wait for other
 // transactions in the store. Nor do requests that address a whole store instead of a region. Prewrites count. A
-// streamed coprocessor request waits, but does not count while its stream is open.
+// streamed coprocessor request counts only until its first reply.
 func WithStoreLimit(n int) ClientOption { return storeLimit(n) }
 
 type storeLimit int

@@ -90,6 +90,9 @@ func (o *operation) perform() {
 			}
 			d.cfg.Network.Submit(e.To, e.Header, e.Request, e.At, e.Tok, o)
 		case sm.EffectOpen:
+			if o.granted != nil { // until the first reply, since a stream can stay open for any time
+				o.useGrantedSlot(e)
+			}
 			o.openStream(e)
 		case sm.EffectMore:
 			o.receive(e)
