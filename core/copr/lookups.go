@@ -12,8 +12,8 @@ import (
 type lookups struct {
 	// bucketGen is the generation of the lookup of buckets in flight, or 0.
 	bucketGen uint32
-	// answered means that a lookup of buckets has ended, and the next task starts with whatever the cache has. failed means
-	// that PD did not respond, and the query continues without further lookups of buckets.
+	// answered means that a lookup of buckets has ended, and the next task starts with whatever the cache has. failed
+	// means that PD did not respond, and the query continues without further lookups of buckets.
 	answered, failed bool
 	// preloaded is the bound in PD's key space up to which a descending query has found its regions in the cache. It is
 	// nil until the query has missed a region.
@@ -74,8 +74,8 @@ func (m *Query) lookUp(env *sm.Env, now ports.Instant, s *span, out *sm.Effects)
 const maxWalk = 1024
 
 // nextUncached returns the first bound in [start, end) whose region is not cached, or nil. PD lists regions only in
-// ascending order, so a descending query loads a page of them from the start whenever it misses a region at the end. The
-// first miss loads nothing more, because the query may have a single region.
+// ascending order, so a descending query loads a page of them from the start whenever it misses a region at the end.
+// The first miss loads nothing more, because the query may have a single region.
 func (l *lookups) nextUncached(env *sm.Env, now ports.Instant, start, end []byte) []byte {
 	if l.preloaded == nil {
 		l.preloaded = start

@@ -17,8 +17,8 @@ import (
 //	   the last part,▼                       │
 //	 failure, cancel finished ◀──────────────┘
 //
-// While it is yielding, the machine takes replies but sends no plan, because the caller steps it with the events of that
-// period only afterwards. Each worker passes through these states:
+// While it is yielding, the machine takes replies but sends no plan, because the caller steps it with the events of
+// that period only afterwards. Each worker passes through these states:
 //
 //	free ──a task──▶ calling ──reply──▶ free, and the rest of the task is queued
 //	                  │  ▲ └──first reply of a stream──▶ paused ⇄ receiving ──end──▶ free
@@ -35,8 +35,8 @@ type Query struct {
 	// pending has the tasks without a worker, in scan order.
 	pending []task
 	workers []*worker
-	// busy is the set of workers with a task. Of these, ready have a call that is Ready, and paused have a stream without a
-	// receive in flight.
+	// busy is the set of workers with a task. Of these, ready have a call that is Ready, and paused have a stream without
+	// a receive in flight.
 	busy, ready, paused fanout.Set
 	lookups             lookups
 
@@ -92,6 +92,9 @@ func (m *Query) Stop() { m.stopped = true }
 // Yielding reports whether the machine waits for its caller.
 func (m *Query) Yielding() bool { return m.state == queryYielding }
 
+// Txn implements [sm.Transactional].
+func (m *Query) Txn() ports.Timestamp { return m.spec.TS }
+
 // Done implements [sm.Machine].
 func (m *Query) Done() bool { return m.state == queryFinished }
 
@@ -104,6 +107,7 @@ func (m *Query) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		m.cancel(env, ev.Now, out)
 	case ev.Kind == ports.EventStart && m.state != queryWaiting:
 		m.state, m.part, m.waitDeadline = queryWaiting, nil, m.deadlineFrom(ev.Now)
+		m.reroute(env, ev.Now, out)
 	case m.state != queryIdle:
 		m.stepChild(env, ev, out)
 	}

@@ -29,8 +29,8 @@ type Spec struct {
 	Tasks int
 	// Unread is the size in bytes of unread parts at which only the task that the caller waits for is sent.
 	Unread int
-	// FirstRows is the row limit of a task's first page. The limit doubles with each page, up to MostRows. PageBytes limits
-	// the bytes that a page scans. 0 means no limit.
+	// FirstRows is the row limit of a task's first page. The limit doubles with each page, up to MostRows. PageBytes
+	// limits the bytes that a page scans. 0 means no limit.
 	FirstRows, MostRows, PageBytes uint64
 	// ByBucket cuts tasks at the bounds of buckets.
 	ByBucket bool

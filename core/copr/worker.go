@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/tikvx/tikvx/core/fanout"
 	"github.com/tikvx/tikvx/core/route"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
@@ -86,6 +87,18 @@ func (m *Query) onCallState(env *sm.Env, now ports.Instant, i int, out *sm.Effec
 	}
 }
 
+// reroute routes the calls again that have become Ready while the machine was yielding.
+func (m *Query) reroute(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	ready := m.ready
+	m.ready = fanout.Set{}
+	for i := ready.Next(0); i >= 0 && m.state == queryWaiting; i = ready.Next(i + 1) {
+		env.Enter(hopWorkers + uint8(i))
+		m.workers[i].call.Reroute(env, now, out)
+		env.Leave()
+		m.onCallState(env, now, i, out)
+	}
+}
+
 // restart queues a worker's task again after a timeout.
 func (m *Query) restart(i int) {
 	m.workers[i].task.restarted = true
@@ -96,10 +109,6 @@ func (m *Query) restart(i int) {
 func (m *Query) onReady(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w, spec := m.workers[i], &m.spec
 	region := w.call.Region()
-	if now >= w.call.Deadline() { // the call has been ready since the caller took the last part
-		m.restart(i)
-		return
-	}
 	env.Enter(hopWorkers + uint8(i))
 	hasSlot := w.call.KeepsSlot(env, now, out)
 	env.Leave()

@@ -80,7 +80,8 @@ func (c Codec) decodeInspection(reply ports.Reply) bool {
 	return true
 }
 
-// decodePlanReply decodes the locks and the scanned range of a coprocessor reply. Keys in the results keep their prefix.
+// decodePlanReply decodes the locks and the scanned range of a coprocessor reply. Keys in the results keep their
+// prefix.
 func (c Codec) decodePlanReply(r *ports.CoprocessorReply) bool {
 	r.Tasks = slices.Clone(r.Tasks)
 	for i := range r.Tasks {

@@ -241,6 +241,8 @@ func (c *Call) Send(env *sm.Env, now ports.Instant, req ports.Request, out *sm.E
 	c.header.MaxExecution = max(at.Sub(now), time.Millisecond)
 	if c.spec.Verb.Proposes() {
 		c.header.MaxExecution = max(at.Sub(now)*2/3, time.Millisecond)
+	} else if c.runsPlan() {
+		c.header.MaxExecution = planExecution(at.Sub(now))
 	}
 	if c.spec.Attributes.ResourceGroup != "" {
 		c.spendOnRequest(env, req, out)

@@ -2,6 +2,7 @@ package route
 
 import (
 	"slices"
+	"time"
 
 	"github.com/tikvx/tikvx/core/backoff"
 	"github.com/tikvx/tikvx/core/sm"
@@ -17,6 +18,12 @@ func (c *Call) runsPlan() bool { return c.spec.Verb == ports.VerbCoprocessor }
 
 // planReplicaFactor extends the short timeout of a read that another replica can serve, if the read is a plan.
 const planReplicaFactor = 5
+
+// planExecution returns the execution limit of a plan whose attempt has the given timeout. The limit is shorter, so
+// that the store reports a heavy plan before the attempt times out.
+func planExecution(timeout time.Duration) time.Duration {
+	return max(timeout-timeout/10, time.Millisecond)
+}
 
 // onPlanError handles the region errors that are specific to plans. It returns false for all others.
 func (c *Call) onPlanError(env *sm.Env, now ports.Instant, f *ports.RegionFault, out *sm.Effects) bool {
@@ -39,6 +46,14 @@ func (c *Call) onPlanError(env *sm.Env, now ports.Instant, f *ports.RegionFault,
 		return false
 	}
 	return true
+}
+
+// Reroute chooses the region and the peer of a Ready call again. A parent that has held the call back for a while calls
+// it before it sends, because the caches may have changed, or the deadline may have passed.
+func (c *Call) Reroute(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if c.state == callReady {
+		c.route(env, now, out)
+	}
 }
 
 // BucketVersion returns the version of an entry's buckets, or 0 if it has none.
