@@ -23,8 +23,8 @@ func (srv *Server) performCall(h *pendingRequest, b *message.Reply) {
 }
 
 // streamPlan executes a plan that opens a stream. It puts the first reply into b, and gives the others to the stream.
-// Each reply with rows names its interval, and a lock or an error ends the stream. A stream has no pages, tasks or cache
-// (src/coprocessor/endpoint.rs: handle_stream_request_impl; runner.rs: handle_streaming_request).
+// Each reply with rows names its interval, and a lock or an error ends the stream. A stream has no pages, tasks or
+// cache (src/coprocessor/endpoint.rs: handle_stream_request_impl; runner.rs: handle_streaming_request).
 func (srv *Server) streamPlan(h *pendingRequest, stream *network.Stream, b *message.Reply) {
 	hdr, q := &h.call.Header, *h.call.Request.(*ports.CoprocessorRequest)
 	q.PageRows, q.PageBytes, q.Cache, q.Ranges = streamRows, 0, false, slices.Clone(q.Ranges)
@@ -44,6 +44,8 @@ func (srv *Server) streamPlan(h *pendingRequest, stream *network.Stream, b *mess
 			break
 		}
 		q.Ranges, reply = withoutScanned(q.Ranges, scanned), new(ports.CoprocessorReply)
+		// Nothing is left of a point at the end of the region.
+		q.Ranges = slices.DeleteFunc(q.Ranges, func(r ports.KeyRange) bool { return !x.Contains(r.Start) })
 		execution{Server: srv, store: h.store, hdr: hdr, x: x, data: data}.coprocess(&q, reply)
 	}
 	if !h.duplicate {

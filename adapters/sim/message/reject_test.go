@@ -11,7 +11,8 @@ import (
 // A store can time out any command of a region, so Abort must know every reply that has a place for an error text.
 func TestClientSeesTheAbortOfEveryCommand(t *testing.T) {
 	for v := ports.VerbNone + 1; int(v) < ports.Verbs; v++ {
-		if v.StoreLevel() || v.Opaque() || v == ports.VerbSplitRegion || v == ports.VerbCoprocessor { // a plan gets ServerIsBusy
+		// A plan that times out gets ServerIsBusy.
+		if v.StoreLevel() || v.Opaque() || v == ports.VerbSplitRegion || v == ports.VerbCoprocessor {
 			continue
 		}
 		b := &Reply{Reply: ports.NewReply(v)}

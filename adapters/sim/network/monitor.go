@@ -48,6 +48,9 @@ func (n *Network) attempt(c *Call) *Attempt {
 	a := &n.attemptBuf // assigned field by field, because a literal would be built on the stack and copied
 	a.Client, a.To, a.Header, a.Request = c.Client, c.To, &c.Header, c.Request
 	a.Sent, a.Deadline, a.Caller = c.submittedAt, c.deadline, Caller{c.sink, c.tok.Addr}
+	if s := StreamOf(c); s != nil {
+		a.Caller = s.opener
+	}
 	return a
 }
 

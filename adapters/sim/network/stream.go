@@ -37,6 +37,8 @@ type Stream struct {
 	sink     ports.Sink
 	tok      ports.Tok
 	receives int
+	// opener is the routed call that has opened the stream.
+	opener Caller
 }
 
 var streamEnded = ports.Cause{Kind: ports.CauseConnection, Text: "the stream has ended"}
@@ -61,7 +63,7 @@ func (s *Stream) More(deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
 	case s.ended.Kind != ports.CauseNone:
 		s.failSoon(s.ended)
 	case !s.sent:
-		s.sent = true
+		s.sent, s.opener = true, Caller{sink, tok.Addr}
 		n.submit(s.client, s.to, &s.header, s.request, deadline, ports.Tok{}, s)
 	default:
 		at := n.Now().Add(s.Interval) + n.linkLatency(s.link)
@@ -74,8 +76,21 @@ func (s *Stream) More(deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
 
 // Cancel implements [ports.Stream].
 func (s *Stream) Cancel() {
-	if s.ended.Kind == ports.CauseNone {
-		s.failSoon(streamEnded)
+	if s.ended.Kind != ports.CauseNone {
+		return
+	}
+	if n := s.client.network; s.sent && s.link == nil {
+		n.After(n.Now(), s.abandonCall)
+	}
+	s.failSoon(streamEnded)
+}
+
+// abandonCall ends the call that opens a cancelled stream, so that monitors no longer count it as in flight. The store
+// may still execute it.
+func (s *Stream) abandonCall() {
+	calls := s.client.linkTo(s.to, s.header.Via.Address).calls
+	if i := slices.IndexFunc(calls, func(c *Call) bool { return StreamOf(c) == s }); i >= 0 {
+		s.client.network.postFailure(calls[i], ports.EventLost, causeOf(ports.CauseClosed))
 	}
 }
 
