@@ -4,6 +4,7 @@
 //
 //	bank         money moves between accounts                                [BankLoad]
 //	scan         pairs of keys, scanned in both directions                   [ScanLoad]
+//	query        the same pairs, read by coprocessor plans                   [QueryLoad]
 //	raw-cas      registers of raw keys, compared and swapped                 [SwapLoad]
 //	list-append  lists that grow; reads show the order of appends            [AppendLoad]
 //	cycle        a ring whose nodes change places                            [CycleLoad]

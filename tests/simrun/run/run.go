@@ -138,7 +138,7 @@ func (r *simulation) prepare(trace io.Writer, wrap func(sim.Chooser) sim.Chooser
 		Stores:     3 + int(r.report.Seed%3),
 		RawKeys:    r.workload.RawKeys(), Trace: trace, Epoch: epoch, GCLife: garbage, SafeTSInterval: r.safeTSInterval(),
 		ResolveTime: time.Duration(r.report.Seed/2%2) * time.Millisecond, MaxReplicas: 3,
-		HotTime: time.Duration(r.report.Seed/4%2) * time.Second,
+		HotTime: time.Duration(r.report.Seed/4%2) * time.Second, BucketKeys: r.bucketKeys(),
 	})
 	if err != nil {
 		return err
@@ -161,8 +161,17 @@ func (r *simulation) prepare(trace io.Writer, wrap func(sim.Chooser) sim.Chooser
 
 // safeTSInterval returns the cluster's interval for advancing safe_ts. 0 selects TiKV's default.
 func (r *simulation) safeTSInterval() time.Duration {
-	if _, past := r.workload.(*load.ReplicaLoad); past {
+	switch r.workload.(type) {
+	case *load.ReplicaLoad, *load.QueryLoad:
 		return load.SafeTSInterval
+	}
+	return 0
+}
+
+// bucketKeys returns the size of the regions' buckets, or 0 if the workload needs none.
+func (r *simulation) bucketKeys() int {
+	if _, queries := r.workload.(*load.QueryLoad); queries {
+		return load.BucketKeys
 	}
 	return 0
 }

@@ -37,6 +37,8 @@ func workloadOf(seed uint64) load.Workload {
 		return load.NewReplicas(4)
 	case seed%47 == 46:
 		return load.NewQueue()
+	case seed%43 == 42:
+		return load.NewQuery(12)
 	}
 	return workloads[seed%uint64(len(workloads))]()
 }
