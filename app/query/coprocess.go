@@ -56,12 +56,12 @@ type Part struct {
 const coprocessOp = "coprocess"
 
 // Coprocess runs a plan on ranges of a snapshot, and yields the results as they arrive. The ranges must ascend and must
-// not overlap. Region changes, locks and failed stores are handled as in [app.Snapshot.Scan], and the snapshot's options
-// apply. A plan does not see the writes of an open transaction.
+// not overlap. Region changes, locks and failed stores are handled as in [app.Snapshot.Scan], and the snapshot's
+// options apply. A plan does not see the writes of an open transaction.
 //
-// An error is the last item of the sequence. It is [app.ErrRejected], with the store's message in [app.Error].Detail, if
-// a store rejects the plan. It is [app.ErrMisuse] for invalid ranges and options. If ctx has no deadline, the client's
-// default timeout limits each request with its retries; time in the body of the loop does not count.
+// An error is the last item of the sequence. It is [app.ErrRejected], with the store's message in [app.Error].Detail,
+// if a store rejects the plan. It is [app.ErrMisuse] for invalid ranges and options. If ctx has no deadline, the
+// client's default timeout limits each request with its retries; time in the body of the loop does not count.
 //
 // Requests are sent only while the loop asks for its next part, so a slow loop slows the stores' work. Leaving the loop
 // abandons the requests in flight. Each loop over the sequence runs the plan again. The plan and the ranges are copied

@@ -22,8 +22,8 @@ type ResultCache struct {
 // maxEntryShare is the number of the largest entries that fill a cache.
 const maxEntryShare = 4
 
-// NewResultCache returns an empty cache of the given size in bytes, which must be positive. A result that is larger than
-// a quarter of the size is not cached.
+// NewResultCache returns an empty cache of the given size in bytes, which must be positive. A result that is larger
+// than a quarter of the size is not cached.
 func NewResultCache(bytes int) *ResultCache {
 	return &ResultCache{capacity: bytes, byKey: map[copr.Key]*list.Element{}}
 }

@@ -97,6 +97,18 @@ func TestBucketsOfALargerRegionAreClamped(t *testing.T) {
 	})
 }
 
+func TestBucketsBeyondTheEndOfARegionAreIgnored(t *testing.T) {
+	t.Parallel()
+	withTable(t, sim.Config{BucketKeys: 4, LeftDerive: true}, 12, func(w *planWorld) {
+		w.Heal()
+		require.True(t, w.RefreshBuckets(w.region(0).ID))
+		w.sleep(time.Second)
+		w.splitAt(rowKey(6)) // PD keeps the old buckets for the lower half
+		w.sleep(time.Second)
+		require.Equal(t, []int{4, 2, 6}, w.sizes(w.parts(w.run(query.ByBucket(), query.InOrder()))))
+	})
+}
+
 func TestQueryRunsWithoutBucketsIfPDIsSilent(t *testing.T) {
 	t.Parallel()
 	withTable(t, regionsOf(5, 1), 5, func(w *planWorld) {

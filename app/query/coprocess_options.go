@@ -63,8 +63,8 @@ func Pages(first, most int) PlanOption {
 }
 
 // PageBytes ends a part once the store has scanned about n bytes for it, with or without [Pages]. n must be positive.
-// The limit is a hint: TiKV ignores it for plans that keep state, such as aggregations and top-N, and TiKV 8.5 ignores it
-// altogether.
+// The limit is a hint: TiKV ignores it for plans that keep state, such as aggregations and top-N, and TiKV 8.5 ignores
+// it altogether.
 func PageBytes(n int) PlanOption {
 	return planOption(func(s *planSettings) { s.pagedByBytes, s.pageBytes = true, n })
 }
@@ -86,17 +86,17 @@ func ByStore(n int) PlanOption {
 // [CacheResults].
 func Streamed() PlanOption { return planOption(func(s *planSettings) { s.streamed = true }) }
 
-// OnTiFlash lets TiFlash's replicas run the plan, one request for each region. If a replica fails, the next one is tried;
-// TiKV never runs the plan. Replicas that PD reports as pending or down are tried last. [app.PreferStores] applies, and
-// the snapshot's other replica options do not. A region without such a replica is [app.ErrRejected], after the client
-// has waited a few seconds for PD to report one.
+// OnTiFlash lets TiFlash's replicas run the plan, one request for each region. If a replica fails, the next one is
+// tried; TiKV never runs the plan. Replicas that PD reports as pending or down are tried last. [app.PreferStores]
+// applies, and the snapshot's other replica options do not. A region without such a replica is [app.ErrRejected], after
+// the client has waited a few seconds for PD to report one.
 //
-// The option needs a [PlanDAG], and excludes [Pages], [PageBytes], [ByBucket], [ByStore], [Streamed] and [CacheResults].
-// To send one request to each store, use [Direct.Assign] and [Direct.Stream].
+// The option needs a [PlanDAG], and excludes [Pages], [PageBytes], [ByBucket], [ByStore], [Streamed] and
+// [CacheResults]. To send one request to each store, use [Direct.Assign] and [Direct.Stream].
 func OnTiFlash() PlanOption { return planOption(func(s *planSettings) { s.onTiFlash = true }) }
 
-// CacheResults keeps results in c, which must not be nil. If a region has not changed since a cached result was read, its
-// store confirms that result instead of running the plan. The plan must be deterministic. Snapshots with
+// CacheResults keeps results in c, which must not be nil. If a region has not changed since a cached result was read,
+// its store confirms that result instead of running the plan. The plan must be deterministic. Snapshots with
 // [app.ReadCommitted] or [app.ReadCommittedChecked] do not use the cache, nor do the further regions of a request with
 // [ByStore].
 func CacheResults(c *ResultCache) PlanOption {

@@ -254,8 +254,8 @@ func TestResourceGroupPaysForEveryResult(t *testing.T) {
 		cfg.Stores = 1
 		withTable(t, cfg, 30, func(w *planWorld) {
 			w.SetResourceGroup(ports.ResourceGroup{Name: "reports", FillRate: 1e6})
-			size := 0
-			for _, p := range w.parts(query.Coprocess(w.ctx, w.snapshot(app.ResourceGroup("reports")), ascending, everything, opt)) {
+			s, size := w.snapshot(app.ResourceGroup("reports")), 0
+			for _, p := range w.parts(query.Coprocess(w.ctx, s, ascending, everything, opt)) {
 				size += len(p.Data)
 			}
 			w.sleep(time.Minute)
@@ -276,6 +276,7 @@ func TestHeavyPlanIsNotTakenForAFailedLeader(t *testing.T) {
 	} {
 		withTable(t, regionsOf(12, 1), 12, func(w *planWorld) {
 			w.watch(func(x *sim.Exchange, _ *ports.CoprocessorRequest) {
+				require.Less(t, x.Header.MaxExecution, x.Deadline().Sub(w.Now()), "the store gives up first")
 				heavy(x)
 			})
 			s := w.snapshot()
