@@ -306,7 +306,7 @@ func WithTiDBOrigin() ClientOption { return app.WithTiDBOrigin() }
 // from finishing: the commits of prewritten keys, rollbacks, heartbeats, lock resolution,
 // and pessimistic lock requests, which wait for other transactions in the store. Nor do
 // requests that address a whole store instead of a region. Prewrites count. A streamed
-// coprocessor request waits, but does not count while its stream is open.
+// coprocessor request counts only until its first reply.
 func WithStoreLimit(n int) ClientOption { return app.WithStoreLimit(n) }
 
 // WithConnections sets the maximum number of connections that carry requests to one store,

@@ -363,6 +363,14 @@ func TestFrameRoundTrip(t *testing.T) {
 	})
 }
 
+// malformedRegionError returns a reply whose region error cannot be decoded.
+func malformedRegionError(verb ports.Verb) []byte {
+	if verb == ports.VerbCoprocessor {
+		return appendBytes(nil, fieldPlanRegionError, []byte{0xFF})
+	}
+	return appendBytes(nil, fieldRegionError, []byte{0xFF})
+}
+
 func TestMalformedMessagesAreRejected(t *testing.T) {
 	frames := map[string][]byte{
 		"a command without an id":          AppendCommand(nil, ports.VerbGet, nil),
@@ -386,7 +394,7 @@ func TestMalformedMessagesAreRejected(t *testing.T) {
 	decoder := &Decoder{}
 	for _, x := range exchanges() {
 		for name, body := range map[string][]byte{
-			"cut": {0x80}, "malformed region error": {0x0A, 1, 0xFF}, "region error as number": {0x08, 1},
+			"cut": {0x80}, "malformed region error": malformedRegionError(x.verb), "region error as number": {0x08, 1},
 		} {
 			_, err := decoder.Decode(x.verb, body)
 			if x.verb == ports.VerbBroadcastTxnStatus && name != "cut" {
@@ -396,9 +404,6 @@ func TestMalformedMessagesAreRejected(t *testing.T) {
 			if x.verb == ports.VerbStoreSafeTS && name == "region error as number" {
 				require.NoError(t, err, "field 1 of this reply is a number")
 				continue
-			}
-			if x.verb == ports.VerbCoprocessor && name == "malformed region error" {
-				_, err = decoder.Decode(x.verb, []byte{0x12, 1, 0xFF}) // its region error is field 2
 			}
 			require.ErrorIs(t, err, ErrMalformed, "%T %s", x.response, name)
 		}

@@ -125,19 +125,7 @@ func (o *operation) perform() {
 				d.cfg.Network.Probe(e.To, e.At, e.Tok, o)
 			}
 		case sm.EffectAsk:
-			if offer, ok := e.Ask.Value.(*sm.Offer); ok {
-				o.startAdmission(e, offer)
-				break
-			}
-			if claim, ok := e.Ask.Value.(*limit.SlotClaim); ok {
-				o.claimSlot(e, claim)
-				continue
-			}
-			if o.observed && e.Pause != "" {
-				o.inFlight = append(o.inFlight, activity{gen: e.Tok.Gen, kind: backoffActivity, startedAt: o.now, reason: e.Pause})
-			}
-			o.waitedForTable = o.waitedForTable || e.Pause != ""
-			d.postLookup(e.Ask, ports.Waiter{Op: o.id, Tok: e.Tok}, o.now)
+			o.ask(e)
 		case sm.EffectLearn:
 			d.postFact(&o.env, e.Fact, o.now)
 		case sm.EffectTell:
@@ -149,6 +137,22 @@ func (o *operation) perform() {
 		}
 	}
 	o.out.Reset()
+}
+
+// ask performs an [sm.EffectAsk]. The driver itself answers offers and claims for slots, and a table all other lookups.
+func (o *operation) ask(e *sm.Effect) {
+	switch value := e.Ask.Value.(type) {
+	case *sm.Offer:
+		o.startAdmission(e, value)
+	case *limit.SlotClaim:
+		o.claimSlot(e, value)
+	default:
+		if o.observed && e.Pause != "" {
+			o.inFlight = append(o.inFlight, activity{gen: e.Tok.Gen, kind: backoffActivity, startedAt: o.now, reason: e.Pause})
+		}
+		o.waitedForTable = o.waitedForTable || e.Pause != ""
+		o.driver.postLookup(e.Ask, ports.Waiter{Op: o.id, Tok: e.Tok}, o.now)
+	}
 }
 
 // recoverPanic converts a panic into a [BrokenError]. Some of the step's effects may not have been performed.
