@@ -6,8 +6,8 @@ import (
 )
 
 // reportWork adds the request's execution details to its reply. The simulated engine has no disk: it finds the newest
-// visible version of each key with one seek, in a cached block. The stages of a write share its processing time, so they
-// are zero unless the store reports that time.
+// visible version of each key with one seek, in a cached block. The stages of a write share its processing time, so
+// they are zero unless the store reports that time.
 func reportWork(req ports.Request, b *message.Reply) {
 	w := &b.Work
 	switch r := b.Reply.(type) {

@@ -107,6 +107,8 @@ const (
 	MarkStaleRead
 	// MarkForwarded: a request was served through another store.
 	MarkForwarded
+	// MarkRefused: a hook refused a request.
+	MarkRefused
 	// MarkIllness is the first of one mark per [load.Illness]: calls succeeded while a store was unhealthy.
 	MarkIllness
 	// MarkAdmin is the first of one mark per [load.AdminJob]: the job finished concurrently with a workload.
@@ -151,6 +153,7 @@ var markNames = [MarkIllness]string{
 	"committed in two keyspaces", "region split while its locks were resolved",
 	"safe point moved past a lock",
 	"replica read served", "stale read served", "served through another store",
+	"request refused by a hook",
 }
 
 // String returns the mark's name.

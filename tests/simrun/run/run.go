@@ -285,6 +285,9 @@ func (r *simulation) open(name string, seed uint64) (*app.Client, *sim.Client) {
 		opts = append(opts, app.WithLogger(slog.New(slog.NewTextHandler(io.Discard, nil))),
 			app.WithFlightRecorder(64, func(io.Reader) {}))
 	}
+	if r.usesAdmission() {
+		opts = append(opts, app.WithHooks(randomAdmission{r}))
+	}
 	if r.usesFastCommits() {
 		opts = append(opts, app.FastCommits())
 	}
