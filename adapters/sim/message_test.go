@@ -295,6 +295,9 @@ func TestRepliesAreInTheHash(t *testing.T) {
 				if change, ok := b.Reply.(*ports.RangeReply); ok {
 					change.Of = verb
 				}
+				if opaque, ok := b.Reply.(*ports.OpaqueReply); ok {
+					opaque.Of = verb
+				}
 				header.Fault = nil
 			case "fault":
 				header.Fault = &ports.RegionFault{Kind: ports.FaultNotLeader}

@@ -19,6 +19,7 @@
 //	raw-batch    batches of raw keys, some with a TTL                        [BatchLoad]
 //	admin        ranges that are split, deleted, destroyed and flashed back  [AdminLoad]
 //	patience     sequential calls during a lasting store fault               [PatienceLoad]
+//	direct       requests of one's own, streams, and plans on TiFlash        [DirectLoad]
 //
 // A [Workload] defines how to prepare its data, one step of a [Task], and the invariants to check at the end.
 package load

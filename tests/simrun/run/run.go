@@ -82,6 +82,10 @@ func runSeed(seed uint64, trace io.Writer, wrap func(sim.Chooser) sim.Chooser) R
 		crossings, committed = runKeyspaceScenario(seed, trace, app.WithVisitor(&r.triples))
 		r.observer.marks[MarkNeighbours] = uint64(committed)
 	}
+	if seed%directSeeds == 0 {
+		wrong, _ := runDirectScenario(seed, trace, app.WithVisitor(&r.triples))
+		r.report.Wrong = append(r.report.Wrong, wrong...)
+	}
 	unhealthy := runUnhealthyScenario(seed, trace, app.WithVisitor(&r.triples))
 	if seed%longLivedSeeds == 6 {
 		unhealthy.violations = append(unhealthy.violations, runLongLivedScenario(seed, trace, app.WithVisitor(&r.triples))...)
