@@ -217,7 +217,8 @@ function layOutLanes() {
   // The senders get the room for their labels first, and the servers share the rest.
   const margin = 44, room = $("scroller").clientWidth - gutter - margin, serverShares = Math.max(servers.size - 0.4, 0.6);
   const between = (least, most, value) => Math.max(least, Math.min(most, value));
-  const senderWidth = between(100, 380, (room - 82 * serverShares) / Math.max(left.length, 1));
+  const nameWidth = between(56, 110, left.reduce((most, lane) => Math.max(most, lane.name.length), 0) * 8 + 26);
+  const senderWidth = between(nameWidth, 380, (room - 82 * serverShares) / Math.max(left.length, 1));
   const serverWidth = between(82, 170, (room - senderWidth * left.length) / serverShares);
   let x = gutter + margin;
   $("lanes").replaceChildren();

@@ -37,6 +37,8 @@ type Transaction struct {
 
 	// ended is set once the task has learnt the outcome. Later requests are background work.
 	ended bool
+	// locking has the requests that may have left a lock: those that were not rejected.
+	locking map[string]bool
 }
 
 // maxPairs limits the reads and the writes that a [Transaction] lists.
@@ -133,6 +135,7 @@ func (ts *Transactions) begin(e *Event, here origin) *Transaction {
 	delete(ts.issued, e.Txn)
 	t := &Transaction{
 		StartTS: e.Txn, Task: e.Task, Client: e.Client, Began: from.at, Outcome: ReadOnly, First: from.index,
+		locking: map[string]bool{},
 	}
 	ts.list, ts.byStart[e.Txn] = append(ts.list, t), t
 	return t
@@ -149,6 +152,11 @@ func (ts *Transactions) update(t *Transaction, e *Event, index int) {
 	}
 	if e.Locks && (t.Outcome == ReadOnly || t.Outcome == Aborted && e.Kind == Send) {
 		t.Outcome = Undecided
+	}
+	if e.Locks {
+		t.locking[e.Request] = true
+	} else if e.Kind == Unsent || e.Kind == Reply && e.Error != "" {
+		delete(t.locking, e.Request)
 	}
 	if len(e.Writes) > 0 {
 		ts.writing[e.Sender()] = t
@@ -205,6 +213,10 @@ func (ts *Transactions) List() []Transaction {
 		list[i].Reads, list[i].Writes, list[i].Scans = slices.Clone(t.Reads), slices.Clone(t.Writes), slices.Clone(t.Scans)
 	}
 	slices.SortStableFunc(list, func(a, b Transaction) int { return cmp.Compare(a.First, b.First) })
+	latest := map[string]int{}
+	for i, t := range list {
+		latest[t.Task] = i
+	}
 	for i := range list {
 		t := &list[i]
 		if t.Name = t.StartTS; !strings.HasPrefix(t.Name, "T") {
@@ -214,7 +226,11 @@ func (ts *Transactions) List() []Transaction {
 		if t.Outcome == Undecided && t.Told != "" && t.Told != Unknown {
 			t.Outcome = t.Told
 		}
-		if t.Outcome != Aborted {
+		// A client sends no rollback if all its lock requests were rejected. Its task then goes on to the next transaction.
+		if t.Outcome == Undecided && t.Told == "" && len(t.locking) == 0 && t.Task != "" && latest[t.Task] > i {
+			t.Outcome = Aborted
+		}
+		if t.locking = nil; t.Outcome != Aborted {
 			t.Error = ""
 		}
 	}

@@ -72,6 +72,18 @@ func TestTransactionsShowReadsWritesAndOutcomes(t *testing.T) {
 	require.Equal(t, [2]int{0, 5}, [2]int{txns.List()[0].First, txns.List()[0].Last})
 }
 
+func TestRejectedTransactionIsAbortedOnceItsTaskGoesOn(t *testing.T) {
+	var txns Transactions
+	txns.Record(Event{Kind: Send, Task: "ada", Txn: "1.0", Request: "1", Locks: true})
+	txns.Record(Event{Kind: Reply, Task: "ada", Txn: "1.0", Request: "1", Error: "locked"})
+	require.Equal(t, Undecided, txns.List()[0].Outcome)
+	txns.Record(Event{Kind: Send, Task: "ada", Txn: "2.0", Request: "2", Locks: true})
+	txns.Record(Event{Kind: Lost, Task: "ada", Txn: "2.0", Request: "2", Error: "no answer in time"})
+	txns.Record(Event{Kind: Send, Task: "ada", Txn: "3.0", Request: "3"})
+	require.Equal(t, Aborted, txns.List()[0].Outcome)
+	require.Equal(t, Undecided, txns.List()[1].Outcome, "a lost request may have been applied")
+}
+
 func TestPageKeepsTextOutOfItsMarkup(t *testing.T) {
 	const markup = `</title></script><!--<script>alert(1)</script>`
 	p := Picture{Title: markup, Events: []Event{{Kind: Message, Task: markup, Text: markup}}}

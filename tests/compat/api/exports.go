@@ -38,6 +38,7 @@ var promised = []string{
 	module + "/adapters/sim/load",
 	module + "/adapters/sim/serve",
 	module + "/adapters/sim/simtest",
+	module + "/adapters/sim/view",
 	module + "/app",
 	module + "/app/dump",
 	module + "/app/query",
