@@ -3,10 +3,13 @@
 // upstream.tsv lists every test and benchmark of client-go at b75f6efa (August 2026) with the behaviour that it
 // verifies. ledger.tsv has the same rows in the same order, and gives each a status:
 //
-//	tested  our_test names the tests of the behaviour. note is empty, or has "differs: " and a deliberate difference,
-//	        "rest n/a: " and why a part does not apply, or "rest waits: " and the capability that a part needs
-//	n/a     the behaviour does not apply; note says why
-//	waits   note names the capability that must be implemented first
+//	tested    our_test names the tests of the behaviour. note is empty, or begins with "differs: " (a deliberate
+//	          difference), "rest n/a: " or "rest declined: " (the note of that status, for a part of the test)
+//	n/a       the test is a suite runner, checks client-go's internals, or covers a feature that client-go has
+//	          deprecated; note says which
+//	declined  tikvx deliberately lacks the feature; note gives the reason, then "; instead: " and the alternative
+//
+// No row may wait for a missing feature: the feature is either built and tested, or declined.
 //
 // Several names are separated by "; ". A name is one of
 //
@@ -23,9 +26,6 @@ import (
 	"slices"
 	"strings"
 )
-
-// capabilities lists the missing features that a row may wait for. Once a feature exists, its rows must name tests.
-var capabilities = []string{}
 
 // Headers of the two tables.
 const (
@@ -86,6 +86,9 @@ func checkLedger(upstream, ledger []row, checkName func(name string) string) []s
 	return problems
 }
 
+// waitingRow is the error message for a row that waits for a missing feature, wholly or in part.
+const waitingRow = "no row may wait: build and test the feature, or decline it"
+
 // checkRow returns an error message for a ledger row, or "" if the row is valid.
 func checkRow(r row, checkName func(name string) string) string {
 	status, note := r[4], r[5]
@@ -96,10 +99,12 @@ func checkRow(r row, checkName func(name string) string) string {
 		if r[3] != "" || note == "" {
 			return "n/a needs a reason and no test"
 		}
-	case "waits":
-		if r[3] != "" || !slices.Contains(capabilities, note) {
-			return fmt.Sprintf("waits needs a known capability, not %q, and no test", note)
+	case "declined":
+		if r[3] != "" || !namesAlternative(note) {
+			return "declined needs a reason, an alternative and no test"
 		}
+	case "waits":
+		return waitingRow
 	default:
 		return fmt.Sprintf("status %q", status)
 	}
@@ -124,43 +129,39 @@ func checkTestedRow(r row, checkName func(name string) string) string {
 	switch {
 	case r[5] == "", (kind == "differs" || kind == "rest n/a") && text != "":
 		return ""
-	case kind == "rest waits" && slices.Contains(capabilities, text):
+	case kind == "rest declined" && namesAlternative(text):
 		return ""
+	case kind == "rest waits":
+		return waitingRow
 	}
 	return fmt.Sprintf("note %q", r[5])
 }
 
-// unusedCapabilities returns the capabilities that no row waits for.
-func unusedCapabilities(ledger []row) []string {
-	return slices.DeleteFunc(slices.Clone(capabilities), func(c string) bool {
-		return slices.ContainsFunc(ledger, func(r row) bool { return r[4] == "waits" && r[5] == c })
-	})
+// namesAlternative reports whether the note of a declined feature has a reason and an alternative.
+func namesAlternative(note string) bool {
+	reason, alternative, _ := strings.Cut(note, "; instead: ")
+	return strings.TrimSpace(reason) != "" && strings.TrimSpace(alternative) != ""
 }
 
 // summary returns one line with the ledger's row counts by status.
 func summary(ledger []row) string {
-	var tested, differ, partly, waiting, other int
-	ours, wanted := map[string]bool{}, map[string]bool{}
+	var differ, partly int
+	count, ours := map[string]int{}, map[string]bool{}
 	for _, r := range ledger {
-		switch r[4] {
-		case "tested":
-			tested++
-			for _, name := range r.names() {
-				ours[name] = true
-			}
-			switch kind, _, _ := strings.Cut(r[5], ": "); kind {
-			case "differs":
-				differ++
-			case "rest n/a", "rest waits":
-				partly++
-			}
-		case "waits":
-			waiting++
-			wanted[r[5]] = true
-		default:
-			other++
+		count[r[4]]++
+		if r[4] != "tested" {
+			continue
+		}
+		for _, name := range r.names() {
+			ours[name] = true
+		}
+		switch kind, _, _ := strings.Cut(r[5], ": "); kind {
+		case "differs":
+			differ++
+		case "rest n/a", "rest declined":
+			partly++
 		}
 	}
-	return fmt.Sprintf("parity: rows=%d tested=%d (differs=%d partly=%d ours=%d) n/a=%d waits=%d (capabilities=%d)",
-		len(ledger), tested, differ, partly, len(ours), other, waiting, len(wanted))
+	return fmt.Sprintf("parity: rows=%d tested=%d (differs=%d partly=%d ours=%d) n/a=%d declined=%d waits=%d",
+		len(ledger), count["tested"], differ, partly, len(ours), count["n/a"], count["declined"], count["waits"])
 }

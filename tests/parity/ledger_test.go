@@ -15,15 +15,7 @@ func TestLedgerMatchesUpstreamAndNamesExistingTests(t *testing.T) {
 	for _, wrong := range checkLedger(upstream, ledger, newCatalog("../..").checkName) {
 		t.Error(wrong)
 	}
-	require.Empty(t, unusedCapabilities(ledger), "nothing waits for these")
 	t.Log(summary(ledger))
-}
-
-// allowWaitingFor makes name the only missing capability until the test ends.
-func allowWaitingFor(t *testing.T, name string) {
-	before := capabilities
-	capabilities = []string{name}
-	t.Cleanup(func() { capabilities = before })
 }
 
 func readTable(t *testing.T, file, header string) []row {
@@ -97,7 +89,6 @@ func ledgerRow(name, tests, status, note string) row {
 }
 
 func TestCheckLedgerReportsInvalidRows(t *testing.T) {
-	allowWaitingFor(t, "a feature")
 	upstream := []row{{"a_test.go", "TestA", "raw", "does a"}, {"b_test.go", "TestB", "raw", "does b"}}
 	find := func(name string) string {
 		if name == "Get" || name == "Open" || name == "raw.BenchmarkGet" {
@@ -111,14 +102,16 @@ func TestCheckLedgerReportsInvalidRows(t *testing.T) {
 		ledger []row
 		want   string
 	}{
-		"tested":      {[]row{ledgerRow("a", "Get", "tested", ""), good}, ""},
-		"two tests":   {[]row{ledgerRow("a", "Get; Open", "tested", ""), good}, ""},
-		"waits":       {[]row{ledgerRow("a", "", "waits", "a feature"), good}, ""},
-		"differs":     {[]row{ledgerRow("a", "Get", "tested", "differs: later"), good}, ""},
-		"rest waits":  {[]row{ledgerRow("a", "Get", "tested", "rest waits: a feature"), good}, ""},
-		"rest n/a":    {[]row{ledgerRow("a", "Get", "tested", "rest n/a: no handles"), good}, ""},
-		"row missing": {[]row{good}, "a_test.go TestA raw: 0 rows, not 1"},
-		"row twice":   {[]row{good, good, ledgerRow("a", "", "n/a", "x")}, "b_test.go TestB raw: 2 rows, not 1"},
+		"tested":        {[]row{ledgerRow("a", "Get", "tested", ""), good}, ""},
+		"two tests":     {[]row{ledgerRow("a", "Get; Open", "tested", ""), good}, ""},
+		"waits":         {[]row{ledgerRow("a", "", "waits", "a feature"), good}, "no row may wait"},
+		"declined":      {[]row{ledgerRow("a", "", "declined", "slow; instead: Get"), good}, ""},
+		"rest declined": {[]row{ledgerRow("a", "Get", "tested", "rest declined: slow; instead: Get"), good}, ""},
+		"differs":       {[]row{ledgerRow("a", "Get", "tested", "differs: later"), good}, ""},
+		"rest waits":    {[]row{ledgerRow("a", "Get", "tested", "rest waits: a feature"), good}, "no row may wait"},
+		"rest n/a":      {[]row{ledgerRow("a", "Get", "tested", "rest n/a: no handles"), good}, ""},
+		"row missing":   {[]row{good}, "a_test.go TestA raw: 0 rows, not 1"},
+		"row twice":     {[]row{good, good, ledgerRow("a", "", "n/a", "x")}, "b_test.go TestB raw: 2 rows, not 1"},
 		"row invented": {
 			[]row{ledgerRow("a", "", "n/a", "x"), good, ledgerRow("c", "", "n/a", "x")}, "no such test upstream",
 		},
@@ -130,9 +123,11 @@ func TestCheckLedgerReportsInvalidRows(t *testing.T) {
 		"no benchmark": {[]row{benchmark, good}, "a benchmark is answered by a benchmark"},
 		"remark":       {[]row{ledgerRow("a", "Get", "tested", "fine"), good}, `note "fine"`},
 		"empty remark": {[]row{ledgerRow("a", "Get", "tested", "differs: "), good}, `note "differs: "`},
-		"rest unknown": {[]row{ledgerRow("a", "Get", "tested", "rest waits: time"), good}, `note "rest waits: time"`},
+		"rest, no way": {[]row{ledgerRow("a", "Get", "tested", "rest declined: x"), good}, `note "rest declined: x"`},
 		"no reason":    {[]row{ledgerRow("a", "", "n/a", ""), good}, "n/a needs a reason and no test"},
-		"unknown":      {[]row{ledgerRow("a", "", "waits", "time"), good}, `waits needs a known capability, not "time"`},
+		"only reason":  {[]row{ledgerRow("a", "", "declined", "slow"), good}, "declined needs"},
+		"only way":     {[]row{ledgerRow("a", "", "declined", "; instead: Get"), good}, "declined needs"},
+		"with a test":  {[]row{ledgerRow("a", "Get", "declined", "slow; instead: Get"), good}, "declined needs"},
 		"status":       {[]row{ledgerRow("a", "", "done", ""), good}, `a_test.go TestA raw: status "done"`},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -146,15 +141,13 @@ func TestCheckLedgerReportsInvalidRows(t *testing.T) {
 }
 
 func TestSummaryCountsRowsByStatus(t *testing.T) {
-	allowWaitingFor(t, "a feature")
 	ledger := []row{
 		ledgerRow("a", "Get; Open", "tested", ""), ledgerRow("b", "Get", "tested", "differs: later"),
 		ledgerRow("c", "", "n/a", "x"),
-		ledgerRow("d", "", "waits", "a feature"), ledgerRow("e", "Put", "tested", "rest waits: a feature"),
+		ledgerRow("d", "", "declined", "x; instead: y"),
+		ledgerRow("e", "Put", "tested", "rest declined: x; instead: y"),
 	}
-	require.Equal(t, "parity: rows=5 tested=3 (differs=1 partly=1 ours=3) n/a=1 waits=1 (capabilities=1)", summary(ledger))
-	require.NotContains(t, unusedCapabilities(ledger), "a feature")
-	require.Len(t, unusedCapabilities(ledger), len(capabilities)-1)
+	require.Equal(t, "parity: rows=5 tested=3 (differs=1 partly=1 ours=3) n/a=1 declined=1 waits=0", summary(ledger))
 }
 
 func TestParseTableChecksHeaderAndColumns(t *testing.T) {
