@@ -74,6 +74,12 @@ func TestFailedAssertionFailsTheCommit(t *testing.T) {
 				require.Equal(t, key, string(e.Key))
 				require.Equal(t, start, e.StartTS)
 				require.Equal(t, commit, e.ConflictCommitTS)
+				for _, v := range c.w.Versions(e.Key) {
+					if v.CommitTS == commit {
+						require.Equal(t, v.StartTS, e.ConflictTS)
+					}
+				}
+				require.Equal(t, commit == 0, e.ConflictTS == 0)
 			}
 			start, err := try("a", "y")
 			fails("y", version, start, err)
