@@ -109,3 +109,25 @@ func TestStaleTimestampIsTheLowestSafeTSAboveZero(t *testing.T) {
 		remove()
 	}
 }
+
+// Get caches a value and an absent key. The cached value has no commit_ts, so GetVersion requests it once more.
+func TestGetFillsTheCacheOfASnapshot(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.put("k=v")
+	s, committed := c.db.SnapshotAt(c.now(), app.CacheReads()), c.committedAt("k")
+	c.seen = nil
+	c.do(func(ctx context.Context) {
+		for range 2 {
+			require.Equal(t, "v", valueText(ctx, s, "k"))
+			require.ErrorIs(t, errorOf(s.Get(ctx, b("absent"))), app.ErrNotFound)
+		}
+		require.Len(t, c.seen, 2)
+		for range 2 {
+			version, err := s.GetVersion(ctx, b("k"))
+			require.NoError(t, err)
+			require.Equal(t, app.Version{Key: b("k"), Value: b("v"), TS: committed}, version)
+		}
+		require.Len(t, c.seen, 3)
+	})
+}

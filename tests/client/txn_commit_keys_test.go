@@ -145,3 +145,19 @@ func TestLostLockOutranksAnAssertionInAnyOrderOfReplies(t *testing.T) {
 		})
 	}
 }
+
+// The primary is a key that does not exist. It stays locked although a later call with OnlyIfExists names it.
+func TestOnlyIfExistsKeepsEarlierLocksAndTheirPrimary(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "m")
+	c.put("a=1", "z=2")
+	c.inTxn(func(ctx context.Context, tx *app.Txn) {
+		require.NoError(t, lock(ctx, tx, "p"))
+		locked, err := tx.Lock(ctx, keyList("z", "p", "b", "a"), app.OnlyIfExists())
+		require.NoError(t, err)
+		require.Equal(t, "a=1 z=2", formatPairs(locked.Pairs))
+		require.Equal(t, "a>p p>p z>p", c.primariesByKey())
+		require.NoError(t, errorOf(tx.Commit(ctx)))
+	}, app.Pessimistic())
+	c.awaitUnlocked(time.Second)
+}
