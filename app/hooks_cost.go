@@ -220,7 +220,8 @@ func (c *Client) observe(ctx *context.Context, result *error, op string, keys in
 
 func (c *Client) startCall(ctx *context.Context, op string, keys int, to *callSettings) *observedCall {
 	c.driver.UseMeters()
-	k := &observedCall{Context: *ctx, client: c, op: op, begin: c.driver.Now(), settings: to, hooks: to.hooksOn(c)}
+	k := &observedCall{Context: *ctx, client: c, op: op, settings: to, hooks: to.hooksOn(c)}
+	k.begin = c.driver.Stopwatch()
 	if to.scoped() && !c.scoped.Load() {
 		c.scoped.Store(true)
 	}
@@ -278,7 +279,7 @@ func (k *observedCall) cost() Cost {
 		c.Add(k.nested.total)
 	}
 	k.mu.Unlock()
-	c.Elapsed = k.client.driver.Now().Sub(k.begin)
+	c.Elapsed = k.client.driver.Stopwatch().Sub(k.begin)
 	return c
 }
 

@@ -3,6 +3,8 @@ package drive
 import (
 	"context"
 	"time"
+
+	"github.com/tikvx/tikvx/ports"
 )
 
 // Waiter blocks the caller of an operation until an event arrives. It is reused for consecutive operations.
@@ -45,6 +47,9 @@ type Host struct {
 	// Enter, if not nil, is called at the start of every use of the driver, before shared state is accessed. A simulated
 	// host whose callers are ordinary goroutines blocks them in Enter, and releases them one at a time.
 	Enter func()
+	// Stopwatch returns the time by which hooks and costs measure a call; nil means [ports.Timers].Now. It is called
+	// outside Enter, on any goroutine.
+	Stopwatch func() ports.Instant
 	// AfterFunc calls f after ctx is done, unless stop was called first; nil means [context.AfterFunc]. On a simulated
 	// host whose callers are coroutines, f must not run on another goroutine.
 	AfterFunc func(ctx context.Context, f func()) (stop func() bool)
@@ -58,6 +63,15 @@ type Host struct {
 	// Started, if not nil, is called with the new driver. A simulated host keeps it to call [Driver.Unfinished] when a run
 	// is stuck.
 	Started func(*Driver)
+}
+
+// Stopwatch returns the current time for the measurement of a call. Unlike [Driver.Now], it may precede the call's
+// first use of the driver.
+func (d *Driver) Stopwatch() ports.Instant {
+	if now := d.cfg.Host.Stopwatch; now != nil {
+		return now()
+	}
+	return d.Now()
 }
 
 // CanWait reports whether the host can suspend the current caller.

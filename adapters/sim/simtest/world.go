@@ -114,6 +114,7 @@ func (w *World) Client(name string, opts ...app.ClientOption) *app.Client {
 		NewWaiter: func() drive.Waiter { return &waiter{sched: w.sched} },
 		Direct:    true,
 		Enter:     w.sched.enter,
+		Stopwatch: w.sched.now,
 		Go:        w.sched.spawn,
 		Started:   func(d *drive.Driver) { c.driver = d },
 	}

@@ -216,6 +216,19 @@ func TestEpochAlignsClocks(t *testing.T) {
 	require.Empty(t, r.Failures)
 }
 
+// The world's clock lags while a task sleeps. The task's next call must not be measured from that earlier time.
+func TestCostOfACallExcludesTheSleepBeforeIt(t *testing.T) {
+	r := Try(t, sim.Config{}, 1, func(w *World, db *app.Client) {
+		var cost app.Cost
+		raw := db.Raw(app.ReportCost(&cost))
+		time.Sleep(777 * time.Millisecond)
+		began := time.Now()
+		w.NoErr(raw.Put(w.Context(), []byte("k"), []byte("v")))
+		require.Equal(w, time.Since(began), cost.Elapsed)
+	})
+	require.Empty(t, r.Failures)
+}
+
 // A mutex that is held across a call stops the run. After its timeout, the watchdog reports all stacks and the time
 // without progress.
 func TestWatchdogReportsHang(t *testing.T) {
