@@ -55,7 +55,7 @@ type Command struct {
 	// Known is false if this package has no verb for the command.
 	Known bool
 	Verb  ports.Verb
-	// Field is the number of the command's field in the frame, or 0 if the command has none.
+	// Field is the field number of a command that is not Known. It is 0 for known and for empty commands.
 	Field uint32
 	Body  []byte
 }
@@ -160,8 +160,10 @@ func parseCommand(b []byte) (Command, error) {
 		if f.kind != typeBytes {
 			continue
 		}
-		c.Field, c.Body = f.number, f.bytes
-		c.Verb, c.Known = verbOfField(f.number)
+		c = Command{Body: f.bytes}
+		if c.Verb, c.Known = verbOfField(f.number); !c.Known {
+			c.Field = f.number
+		}
 	}
 	return c, nil
 }
