@@ -3026,6 +3026,16 @@ type Expense = app.Expense
 //		// entry was applied.
 //		Persist, Replicate, Apply time.Duration
 //	}
+//
+// # Work methods: for query engines
+//
+//	func (*Work) Add(o Work)
+//
+// [ports.Work.Add] adds o to w.
+//
+//	func (Work) Less(part Work) Work
+//
+// [ports.Work.Less] returns w minus part.
 type Work = app.Work
 
 // Phases breaks down the time of transactions into locking, prewrite, the wait for PD, and

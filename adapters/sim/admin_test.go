@@ -191,7 +191,8 @@ func TestPDReturnsStoreRecords(t *testing.T) {
 		ID: 1, Address: "store-1:20160", State: ports.StoreOffline, Labels: labels, StatusAddress: "store-1:20180",
 		Version: version,
 	}
-	require.Equal(t, []ports.Store{offline, {ID: 2, Version: version}}, s.query(ports.Query{Kind: ports.QueryStores}).Stores)
+	listed := s.query(ports.Query{Kind: ports.QueryStores}).Stores
+	require.Equal(t, []ports.Store{offline, {ID: 2, Version: version}}, listed)
 	tombstone := s.query(ports.Query{Kind: ports.QueryStore, Store: 3}).Stores
 	require.Equal(t, []ports.Store{
 		{ID: 3, Address: "store-3:20160", State: ports.StoreTombstone, StatusAddress: "store-3:20180", Version: version},

@@ -325,8 +325,10 @@ func TestCopiesOfHeadersAreComplete(t *testing.T) {
 		n := 0
 		fill(reflect.ValueOf(&hdr).Elem().Field(i), &n)
 		c.SetHeader(&copied, &hdr)
-		require.Equal(t, fmt.Sprint(hdr), fmt.Sprint(copied))
 		require.Empty(t, sharedMemory(&hdr, &copied))
+		require.Equal(t, hdr.IDs, copied.IDs)
+		hdr.IDs, copied.IDs = nil, nil // their addresses differ
+		require.Equal(t, fmt.Sprint(hdr), fmt.Sprint(copied))
 	}
 }
 

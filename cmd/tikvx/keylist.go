@@ -55,7 +55,8 @@ func (k *keyFlags) readList(ctx context.Context, s *streams) ([][]byte, error) {
 // maxKeyLine is the size of the longest key, with four characters for each byte and two bytes for each character.
 const maxKeyLine = 8 << 16
 
-// lineLimiter fails as soon as a line exceeds maxKeyLine. It does not decode the text, so any CR or LF byte ends a line.
+// lineLimiter fails as soon as a line exceeds maxKeyLine. It does not decode the text, so any CR or LF byte ends a
+// line.
 type lineLimiter struct {
 	from io.Reader
 	// lines counts the finished lines, and length the bytes after them. last is the byte that ended the last line.

@@ -80,6 +80,10 @@ var guarantees = []guarantee{
 	{"Failed calls have no effect", []string{"TestFailedLockDoesNotHideAWriteConflict"}},
 	{"Commits follow reads", []string{"TestCausalCommitFollowsStatementReads"}},
 	{"Aborts are final", []string{"TestAbortedTransactionNeverCommits", "TestCommitWaitsBrieflyForFormerPrimary"}},
+	{"Advance starts over", []string{
+		"TestAdvanceReadsNewCommitsAndForgetsEarlierReads",
+		"TestAdvanceSeesACommitWhoseLockWasPassed",
+	}},
 	{"Bounded wait after prewrites", []string{"TestBlindCommitWaitsWithPrewrites"}},
 	{"Prewrite deadlocks end", []string{"TestBlindCommitEndsDeadlockOfPrewrites"}},
 	{"First locks are served in order", []string{"TestWaitersGetTheLockInCallOrder"}},

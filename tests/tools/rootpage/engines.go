@@ -13,8 +13,6 @@ var engineNames = []string{
 	// Transactions.
 	"LockAt Write Marks Unchanged... ValidUntil OnMemory TxnLimits Assertions",
 
-	// Requests of one's own.
-
 	// Interceptors.
 	"AdmitHook TaskID TraceID TraceImmediately...",
 }
@@ -28,7 +26,8 @@ var engineMethods = []string{
 	// Requests of one's own.
 	"Store.Engine", "Verb.Opaque",
 
-	// Interceptors.
+	// Details of a cost.
+	"Work.Add", "Work.Less",
 }
 
 // groupsOf returns the method groups of a type, in the order in which the page shows them.

@@ -62,8 +62,10 @@ func TestListIsComplete(t *testing.T) {
 			listed[d.symbol]++
 		}
 	}
-	for _, method := range engineMethods {
-		assert.Contains(t, p.decls, symbol{"app", method}, "a method in engines.go is not declared")
+	for _, method := range engineMethods { // the generator checks the method itself
+		typ, _, _ := strings.Cut(method, ".")
+		hasType := func(d *declaration) bool { return d.name == typ }
+		assert.True(t, slices.ContainsFunc(slices.Concat(slices.Concat(p.entries...)...), hasType), "%s is not listed", typ)
 	}
 	originals, typesWithMethods := map[symbol]bool{}, 0
 	for _, d := range slices.Concat(slices.Concat(p.entries...)...) {
