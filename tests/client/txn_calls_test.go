@@ -57,6 +57,22 @@ var txnMethods = map[string]struct {
 	"Iterator": {rejectedBy: "pipelined", returns: "[a b]", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
 		return iteratedKeys(tx.Iterator(ctx))
 	}},
+	"Exists": {returns: "true", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
+		return tx.Exists(ctx, b("b"))
+	}},
+	"Snapshot": {returns: "a=old", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
+		return tx.Snapshot().BatchGet(ctx, [][]byte{b("a"), b("b")})
+	}},
+	"Written": {returns: "own", afterFlush: "nothing", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
+		w, err := tx.Written(b("b"))
+		if errors.Is(err, tikvx.ErrNotFound) {
+			return "nothing", nil
+		}
+		return w.Value, err
+	}},
+	"Writes": {rejectedBy: "pipelined", returns: "[b]", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
+		return loopedKeys(tx.Writes(), func(w app.Write) []byte { return w.Key })
+	}},
 
 	"Put": {leaves: "a=old b=new", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
 		return "", tx.Put(b("b"), b("new"))
@@ -69,6 +85,9 @@ var txnMethods = map[string]struct {
 	}},
 	"DeleteRange": {leaves: "nothing", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
 		return "", tx.DeleteRange(ctx, tikvx.KeyRange{})
+	}},
+	"Mark": {rejectedBy: "pipelined", leaves: "a=old", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
+		return "", tx.Mark(b("b"), app.Unchanged, 0)
 	}},
 	"Flush": {rejectedBy: "optimistic pessimistic", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
 		return "", tx.Flush(ctx)
@@ -101,7 +120,17 @@ var txnMethods = map[string]struct {
 			return "", tx.Statement(ctx, func(context.Context) error { return tx.Delete(b("b")) })
 		},
 	},
+	"Advance": {
+		rejectedBy: "optimistic pipelined", returns: "true",
+		call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
+			ts, err := tx.Advance(ctx)
+			return ts > tx.StartTS(), err
+		},
+	},
 
+	"Finished": {returns: "false", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
+		return tx.Finished(), nil
+	}},
 	"ID": {returns: "true", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
 		// a pessimistic transaction needs a lock to have an ID; a pipelined transaction rejects Lock
 		_, _ = tx.Lock(ctx, [][]byte{b("b")})
@@ -286,6 +315,7 @@ func TestPipelinedWritesEqualOptimisticOnes(t *testing.T) {
 func txnCalls(ctx context.Context, key []byte) map[string]func(*app.Txn) error {
 	keys := [][]byte{key}
 	return map[string]func(*app.Txn) error{
+		"Advance":           func(tx *app.Txn) error { _, err := tx.Advance(ctx); return err },
 		"AssertAbsent":      func(tx *app.Txn) error { return tx.AssertAbsent(key) },
 		"AssertExists":      func(tx *app.Txn) error { return tx.AssertExists(key) },
 		"BatchGet":          func(tx *app.Txn) error { _, err := tx.BatchGet(ctx, keys); return err },
@@ -293,6 +323,8 @@ func txnCalls(ctx context.Context, key []byte) map[string]func(*app.Txn) error {
 		"Commit":            func(tx *app.Txn) error { _, err := tx.Commit(ctx); return err },
 		"Delete":            func(tx *app.Txn) error { return tx.Delete(key) },
 		"DeleteRange":       func(tx *app.Txn) error { return tx.DeleteRange(ctx, app.KeyRange{Start: key}) },
+		"Exists":            func(tx *app.Txn) error { _, err := tx.Exists(ctx, key); return err },
+		"Finished":          func(tx *app.Txn) error { tx.Finished(); return nil },
 		"Flush":             func(tx *app.Txn) error { return tx.Flush(ctx) },
 		"Get":               func(tx *app.Txn) error { _, err := tx.Get(ctx, key); return err },
 		"GetForUpdate":      func(tx *app.Txn) error { _, err := tx.GetForUpdate(ctx, key); return err },
@@ -301,6 +333,7 @@ func txnCalls(ctx context.Context, key []byte) map[string]func(*app.Txn) error {
 		"Iterator":          func(tx *app.Txn) error { it := tx.Iterator(ctx); it.Next(); it.Close(); return it.Err() },
 		"Len":               func(tx *app.Txn) error { tx.Len(); return nil },
 		"Lock":              func(tx *app.Txn) error { _, err := tx.Lock(ctx, keys); return err },
+		"Mark":              func(tx *app.Txn) error { return tx.Mark(key, app.Unchanged, 0) },
 		"Put":               func(tx *app.Txn) error { return tx.Put(key, key) },
 		"Rollback":          func(tx *app.Txn) error { return tx.Rollback(ctx) },
 		"Savepoint":         func(tx *app.Txn) error { return tx.Savepoint().Rollback() },
@@ -311,8 +344,16 @@ func txnCalls(ctx context.Context, key []byte) map[string]func(*app.Txn) error {
 			return err
 		},
 		"Size":      func(tx *app.Txn) error { tx.Size(); return nil },
+		"Snapshot":  func(tx *app.Txn) error { _, err := tx.Snapshot().Get(ctx, key); return err },
 		"StartTS":   func(tx *app.Txn) error { tx.StartTS(); return nil },
 		"Statement": func(tx *app.Txn) error { return tx.Statement(ctx, func(context.Context) error { return nil }) },
+		"Writes": func(tx *app.Txn) (err error) {
+			for _, err = range tx.Writes() {
+				tx.Len()
+			}
+			return err
+		},
+		"Written": func(tx *app.Txn) error { _, err := tx.Written(key); return err },
 	}
 }
 
