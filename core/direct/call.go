@@ -137,7 +137,7 @@ func (m *Call) startCall(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	s := &m.spec
 	spec := route.Spec{
 		By: route.ByRegion, Region: s.Region, Key: s.Key, Verb: s.Request.Of, Once: m.once(),
-		Attributes: s.Attributes, Deadline: s.Deadline,
+		NoProxy: !isForwarded(s.Request.Method), Attributes: s.Attributes, Deadline: s.Deadline,
 	}
 	if spec.Verb.Proposes() {
 		spec.Bytes = len(s.Request.Data)

@@ -31,6 +31,13 @@ func writesRepeatedly(method string) bool {
 		"RawCoprocessor")
 }
 
+// isForwarded reports whether a proxy store passes a request to a region on to its destination. It executes the other
+// methods itself (tikv: src/server/service/kv.rs: forward_unary).
+func isForwarded(method string) bool {
+	return strings.HasPrefix(method, tikvService) &&
+		!isOneOf(method, "RawCoprocessor", "KvFlashbackToVersion", "KvPrepareFlashbackToVersion", "CoprocessorStream")
+}
+
 func isOneOf(method string, names ...string) bool {
 	name, ok := strings.CutPrefix(method, tikvService)
 	return ok && slices.Contains(names, name)

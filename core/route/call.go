@@ -130,6 +130,9 @@ func (c *Call) start(env *sm.Env, now ports.Instant, spec *Spec, out *sm.Effects
 	c.Forget()
 	c.spec = *spec
 	c.spec.Timeout = env.Knobs.AttemptTimeout(spec.Verb)
+	if spec.Once && spec.Verb.Opaque() {
+		c.spec.Timeout = onlyAttemptTimeout
+	}
 	if spec.Timeout > 0 {
 		c.spec.Timeout = min(c.spec.Timeout, spec.Timeout)
 	}
@@ -185,6 +188,9 @@ func (c *Call) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		c.onQueued(env, ev, out)
 	case callSending:
 		c.onSending(env, ev, out)
+		if c.state != callSending {
+			c.extendTimeout(ev.Now)
+		}
 		if c.spec.Stream && ev.Kind == ports.EventReply && (c.state != callFinished || c.result.kind != Replied) {
 			out.Cancel(c.stream)
 		}

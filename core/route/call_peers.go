@@ -140,7 +140,7 @@ func (c *Call) pick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 	c.target, c.failEpoch = i, s.FailEpoch
 	c.endpoint = ports.Endpoint{Store: s.ID, Address: s.Address}
-	c.header.Via = s.Via
+	c.header.Via = c.proxyFor(s)
 	if c.needsAdmission(env) {
 		c.offer(env, out)
 		return
@@ -154,6 +154,14 @@ func (c *Call) pick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		return
 	}
 	c.state, c.waitGen = callReady, 0
+}
+
+// proxyFor returns the proxy store through which the request goes to a store, or the zero endpoint.
+func (c *Call) proxyFor(s *sm.Store) ports.Endpoint {
+	if c.spec.NoProxy || c.spec.Stream {
+		return ports.Endpoint{}
+	}
+	return s.Via
 }
 
 // choose returns the index of the next peer to try, or -1 if none is left. unreached means that probes do not reach the

@@ -25,6 +25,18 @@ func planExecution(timeout time.Duration) time.Duration {
 	return max(timeout-timeout/10, time.Millisecond)
 }
 
+// onlyAttemptTimeout is the timeout of an opaque request that has a single attempt. The deadline is its real limit.
+const onlyAttemptTimeout = 24 * time.Hour
+
+// extendTimeout doubles the timeout of a plan or an opaque request after an attempt that has used most of it. The
+// client cannot divide such a request, so only a longer attempt can serve it. The first timeout stays short, because
+// the store may be stuck.
+func (c *Call) extendTimeout(now ports.Instant) {
+	if (c.runsPlan() || c.spec.Verb.Opaque()) && now.Sub(c.sentAt) > c.spec.Timeout/2 {
+		c.spec.Timeout *= 2
+	}
+}
+
 // onPlanError handles the region errors that are specific to plans. It returns false for all others.
 func (c *Call) onPlanError(env *sm.Env, now ports.Instant, f *ports.RegionFault, out *sm.Effects) bool {
 	switch {

@@ -84,9 +84,14 @@ func (c *Call) reportDormantStores(env *sm.Env, picked int, out *sm.Effects) {
 		}
 	}
 	for _, p := range c.region.Peers {
-		if s := env.Stores.Store(p.Store); s != nil && s.Dormant {
-			reportFact(ports.Fact{Kind: ports.FactValue, Store: p.Store, Value: &storeWanted{}}, out)
-		}
+		ReportWanted(env.Stores.Store(p.Store), out)
+	}
+}
+
+// ReportWanted reports that a caller could use a store, if the store is dormant. s may be nil.
+func ReportWanted(s *sm.Store, out *sm.Effects) {
+	if s != nil && s.Dormant {
+		reportFact(ports.Fact{Kind: ports.FactValue, Store: s.ID, Value: &storeWanted{}}, out)
 	}
 }
 
@@ -134,9 +139,11 @@ func (c *Call) processPaused(now ports.Instant) bool {
 }
 
 // isOverdue reports whether the attempt has outlasted its store's estimated wait, if any, while the client process was
-// running. A plan is never overdue, because its duration is unknown.
+// running. A plan may take any time up to its execution limit, at which a healthy store ends it with an error.
 func (c *Call) isOverdue(now ports.Instant) bool {
-	return now.Sub(c.sentAt) >= c.stateOf(c.target).estimatedWait && !c.processPaused(now) && !c.runsPlan()
+	elapsed := now.Sub(c.sentAt)
+	return elapsed >= c.stateOf(c.target).estimatedWait && !c.processPaused(now) &&
+		(!c.runsPlan() || elapsed >= c.header.MaxExecution)
 }
 
 // refreshInterval is how often reads that select replicas by label or role make the caches query PD: for all stores,

@@ -27,6 +27,9 @@ func (c *Call) KeepsSlot(env *sm.Env, now ports.Instant, out *sm.Effects) bool {
 	return false
 }
 
+// Queued reports whether the call waits for a slot.
+func (c *Call) Queued() bool { return c.state == callQueued }
+
 // claimSlot waits for a slot. A read that another replica can serve waits only as long as its attempt could take.
 func (c *Call) claimSlot(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	c.state = callQueued
@@ -65,7 +68,7 @@ func (c *Call) onQueued(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 func (c *Call) targetIsCurrent(env *sm.Env, now ports.Instant) bool {
 	s := env.Stores.Store(c.endpoint.Store)
 	return statusOf(s) == reachable && s.FailEpoch == c.failEpoch && s.Address == c.endpoint.Address &&
-		s.Via == c.header.Via && c.newestEntry(c.find(env, c.encodeKey(env), now)) == c.region
+		c.proxyFor(s) == c.header.Via && c.newestEntry(c.find(env, c.encodeKey(env), now)) == c.region
 }
 
 // returnTokens gives the resource group's tokens back if the call has acquired them and sent nothing.

@@ -50,6 +50,9 @@ type Spec struct {
 	// Stream sends each attempt as a server stream, whose first reply is the attempt's response. If the call finishes
 	// with [Replied], the parent takes over [Call.Stream]: it receives the other replies or cancels the stream.
 	Stream bool
+	// NoProxy means that TiKV does not forward the request's method. A proxy store would execute the request itself.
+	// Stream implies it (tikv: src/server/service/kv.rs: forward_unary).
+	NoProxy bool
 	// Background means that no caller waits for the request, but other transactions may. [ports.Verb.Upkeep] implies it.
 	Background bool
 	// Paid means that the request's tokens were acquired together with another request's.

@@ -105,6 +105,7 @@ func (c *Call) Fingerprint(h *sm.Hash) {
 	h.Uint(uint64(c.spec.Verb))
 	h.Bool(c.spec.Once)
 	h.Bool(c.spec.Stream)
+	h.Bool(c.spec.NoProxy)
 	h.Gen(uint32(c.stream))
 	h.Bool(c.spec.Background)
 	h.Int(c.spec.Bytes)

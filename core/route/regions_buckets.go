@@ -34,8 +34,13 @@ type bucketsChanged struct {
 	keys    [][]byte
 }
 
-// onBucketLookup starts a load for a lookup, or adds the lookup to the load of its key.
+// onBucketLookup starts a load for a lookup, or adds the lookup to the load of its key. The lookup fails while the
+// circuit breaker pauses queries.
 func (t *RegionTable) onBucketLookup(env *sm.Env, ev *ports.Event, want *BucketLookup, out *sm.Effects) {
+	if ev.Now < t.breaker.openUntil {
+		out.Tell(ev.Ask.Waiter, ports.Cause{Kind: ports.CauseTimeout})
+		return
+	}
 	for i := range t.bucketLoads {
 		if l := &t.bucketLoads[i]; l.byEnd == want.ByEnd && bytes.Equal(l.key, want.Key) {
 			l.waiters = append(l.waiters, ev.Ask.Waiter)
