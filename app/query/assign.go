@@ -24,8 +24,9 @@ type Share struct {
 // A replica that PD reports as pending or down is used only if its region has no other. Among the rest, stores with the
 // labels of PreferStores come first. Compute nodes have no replicas and get no shares; Admin.Stores lists them.
 //
-// Assign sends IsAlive to each candidate, and waits up to two seconds for the responses. If a region has no available
-// replica even according to PD's current data, Assign fails with ErrUnavailable.
+// Assign sends IsAlive to each candidate, and waits up to two seconds for the responses. A store that is known to be
+// unreachable is asked only if a region has no other replica. If a region has no available replica even according to
+// PD's current data, Assign fails with ErrUnavailable.
 func (d *Direct) Assign(ctx context.Context, tables ...[]app.KeyRange) (shares []Share, err error) {
 	const op = "assign"
 	err = d.access.Observe(ctx, op, func(ctx context.Context) error {
@@ -34,10 +35,10 @@ func (d *Direct) Assign(ctx context.Context, tables ...[]app.KeyRange) (shares [
 				return err
 			}
 		}
-		assigned, missing, err := d.assign(ctx, op, tables)
+		assigned, missing, err := d.assign(ctx, op, tables, false)
 		if err == nil && len(missing) > 0 {
 			if err = d.Forget(ctx, missing...); err == nil {
-				assigned, missing, err = d.assign(ctx, op, tables)
+				assigned, missing, err = d.assign(ctx, op, tables, true)
 			}
 		}
 		switch {
@@ -53,9 +54,10 @@ func (d *Direct) Assign(ctx context.Context, tables ...[]app.KeyRange) (shares [
 	return shares, err
 }
 
-// assign divides the cached regions. missing lists the regions that no store can take.
+// assign divides the cached regions. missing lists the regions that no store can take. With all, even the
+// stores that have failed their probes are asked.
 func (d *Direct) assign(
-	ctx context.Context, op string, tables [][]app.KeyRange,
+	ctx context.Context, op string, tables [][]app.KeyRange, all bool,
 ) (shares []Share, missing []app.Region, err error) {
 	var pieces []*Piece
 	var regions []*app.Region
@@ -69,7 +71,7 @@ func (d *Direct) assign(
 			return nil, nil, err
 		}
 	}
-	stores, err := d.survey(ctx, op, direct.Learners(regions))
+	stores, err := d.survey(ctx, op, direct.Learners(regions), all)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -94,10 +96,10 @@ func (d *Direct) assign(
 }
 
 // survey returns those of the stores that are TiFlash and available.
-func (d *Direct) survey(ctx context.Context, op string, ids []ports.StoreID) ([]app.Store, error) {
+func (d *Direct) survey(ctx context.Context, op string, ids []ports.StoreID, all bool) ([]app.Store, error) {
 	o := poolOf[direct.Survey](d.access, d.mode).Op()
 	defer o.Release()
-	o.Machine.Init(ids, d.access.Deadline(ctx))
+	o.Machine.Init(ids, all, d.access.Deadline(ctx))
 	if err := d.readError(ctx, op, o.Run(ctx), o.Machine.Failure()); err != nil {
 		return nil, err
 	}

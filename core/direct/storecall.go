@@ -63,7 +63,7 @@ func (m *StoreCall) Yielded() bool { return m.state == storeYielded }
 // SetDeadline sets the deadline of the next receive.
 func (m *StoreCall) SetDeadline(at ports.Instant) { m.spec.Deadline = at }
 
-// Stop finishes a machine that has yielded. The runner cancels the stream of a finished operation.
+// Stop finishes a machine that is idle or has yielded. The runner cancels the stream of a finished operation.
 func (m *StoreCall) Stop() { m.state = storeFinished }
 
 // Failure returns why the call or the stream has failed.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tikvx/tikvx/core/route"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -15,7 +16,9 @@ import (
 //
 //	idle ──Start──▶ waiting ──each store has answered or failed, cancel──▶ finished
 type Survey struct {
-	calls    []StoreCall
+	calls []StoreCall
+	// all means that stores are asked even if the store cache has found them unreachable.
+	all      bool
 	deadline ports.Instant
 	state    waitState
 	failure  sm.Failure
@@ -29,9 +32,10 @@ const (
 	aliveTimeout = 2 * time.Second
 )
 
-// Init prepares the machine, and EventStart starts it.
-func (m *Survey) Init(stores []ports.StoreID, deadline ports.Instant) {
-	*m = Survey{calls: make([]StoreCall, len(stores)), deadline: deadline}
+// Init prepares the machine, and EventStart starts it. Unless all is set, a store that has failed its probes counts as
+// not available, so that a store that hangs does not delay every survey.
+func (m *Survey) Init(stores []ports.StoreID, all bool, deadline ports.Instant) {
+	*m = Survey{calls: make([]StoreCall, len(stores)), all: all, deadline: deadline}
 	for i, id := range stores {
 		m.calls[i].Init(StoreSpec{Store: id, Method: isAlive})
 	}
@@ -67,15 +71,27 @@ func (m *Survey) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	for i := range m.calls {
 		c := &m.calls[i]
 		if ev.Kind == ports.EventStart {
-			// Half of the time is left for another round with fresh regions.
-			c.SetDeadline(ev.Now.Add(min(aliveTimeout, m.deadline.Sub(ev.Now)/2)))
+			m.prepare(env, ev.Now, c, out)
 		}
+		asked := c.state == storeReceiving
 		if c.step(env, ev, out); !c.Done() {
 			m.state = waiting
+		} else if asked && c.failure.Code == sm.FailDeadline {
+			c.report(ports.FactStoreFailed, out) // IsAlive takes no time, so the store is probed
 		}
 	}
 	if m.state == finished {
 		out.Answer()
+	}
+}
+
+// prepare sets the deadline of a call that is about to start, or ends the call if its store is skipped.
+func (m *Survey) prepare(env *sm.Env, now ports.Instant, c *StoreCall, out *sm.Effects) {
+	// Half of the time is left for another round with fresh regions.
+	c.SetDeadline(now.Add(min(aliveTimeout, m.deadline.Sub(now)/2)))
+	if s := env.Stores.Store(c.spec.Store); !m.all && s != nil && s.Liveness == sm.Unreachable {
+		route.ReportWanted(s, out)
+		c.Stop()
 	}
 }
 
@@ -94,6 +110,7 @@ func (m *Survey) Fingerprint(h *sm.Hash) {
 	for i := range m.calls {
 		m.calls[i].Fingerprint(h)
 	}
+	h.Bool(m.all)
 	h.Instant(m.deadline)
 	h.Uint(uint64(m.state))
 	m.failure.Fingerprint(h)
