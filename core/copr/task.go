@@ -61,6 +61,21 @@ func (m *Query) maySend(t *task) bool {
 	return m.unread.bytes < m.spec.Unread || !m.hasNextPart() && m.isFirst(m.position(&t.span))
 }
 
+// mayQueue reports whether the store limit allows a call for a task. While a call waits for a slot, only the first
+// task is started. Its pages would otherwise wait behind those of all later tasks, and so would the client's other
+// calls.
+func (m *Query) mayQueue(env *sm.Env, t *task) bool {
+	if env.Knobs.StoreLimit == 0 {
+		return true
+	}
+	for i := m.busy.Next(0); i >= 0; i = m.busy.Next(i + 1) {
+		if m.workers[i].call.Queued() {
+			return m.isFirst(m.position(&t.span))
+		}
+	}
+	return true
+}
+
 // queue adds a task to the pending tasks, unless it is empty.
 func (m *Query) queue(t task) {
 	if t.span.empty() {
@@ -77,7 +92,7 @@ func (m *Query) queue(t task) {
 func (m *Query) startTask(env *sm.Env, now ports.Instant, out *sm.Effects) bool {
 	i := m.busy.Free(env.Knobs)
 	if len(m.pending) == 0 || i < 0 || i >= m.spec.Tasks || !m.maySend(&m.pending[0]) ||
-		!m.lookUp(env, now, &m.pending[0].span, out) {
+		!m.mayQueue(env, &m.pending[0]) || !m.lookUp(env, now, &m.pending[0].span, out) {
 		return false
 	}
 	if i == len(m.workers) {

@@ -81,7 +81,11 @@ func (m *Query) onCallState(env *sm.Env, now ports.Instant, i int, out *sm.Effec
 	case route.Ready:
 		m.ready.Add(i)
 	case route.Finished:
-		if m.restarts(env, now, call.Failure().OrZero(), out) {
+		f := call.Failure().OrZero()
+		// The resource group refuses at once if the tokens would come after the call's deadline, of which the caller may
+		// have used a part.
+		shortened := m.state == queryYielding || call.Deadline() < m.waitDeadline
+		if f.Code == sm.FailThrottled && shortened || m.restarts(env, now, f, out) {
 			m.restart(i)
 		}
 	}
