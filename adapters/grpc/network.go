@@ -112,7 +112,7 @@ func (n *Network) Submit(
 		return
 	}
 	if needsPlainConn(hdr, req.Verb()) {
-		n.newStream(to, hdr, req, true).More(deadline, tok, sink)
+		n.SubmitCancellable(to, hdr, req, deadline, tok, sink)
 		return
 	}
 	c := n.calls.Get().(*call)

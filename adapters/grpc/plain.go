@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
 
 	"github.com/tikvx/tikvx/ports"
 )
@@ -124,6 +125,8 @@ func (c *plainConn) check(now ports.Instant) ports.Instant {
 }
 
 // onProbed ends the connection if the store has responded neither to the probe that was due, nor to a call meanwhile.
+// It also ends a connection that is still not established although the probe's later connection was: gRPC would wait
+// for the handshake forever.
 func (c *plainConn) onProbed(due ports.Instant, answered bool) {
 	c.mu.Lock()
 	silent := c.probeAt == due
@@ -131,8 +134,12 @@ func (c *plainConn) onProbed(due ports.Instant, answered bool) {
 		c.scheduleProbe(min(c.quiet+1, maxProbeDoublings))
 	}
 	c.mu.Unlock()
-	if silent && !answered && c.ctx.Err() == nil {
+	switch {
+	case !silent:
+	case !answered:
 		c.end(storeHung)
+	case c.client.GetState() == connectivity.Connecting:
+		c.end(dialTimedOut(c.path.address()))
 	}
 }
 
@@ -158,8 +165,10 @@ func (c *plainConn) use() bool {
 func (c *plainConn) release() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.calls--
 	c.lastUsed = c.network.clock.Now()
+	if c.calls--; c.calls == 0 && c.retired {
+		c.cancel()
+	}
 }
 
 // beginReceive records that a call waits for a reply.

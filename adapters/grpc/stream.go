@@ -44,6 +44,20 @@ func (n *Network) Open(to ports.Endpoint, hdr *ports.Header, req ports.Request) 
 	return n.newStream(to, hdr, req, false)
 }
 
+// SubmitCancellable is like Submit. If the request has a gRPC call of its own, the result cancels that call, which
+// tells the store to stop. Otherwise the result is nil: BatchCommands cannot cancel a request.
+func (n *Network) SubmitCancellable(
+	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
+) ports.Stream {
+	if !needsPlainConn(hdr, req.Verb()) {
+		n.Submit(to, hdr, req, deadline, tok, sink)
+		return nil
+	}
+	s := n.newStream(to, hdr, req, true)
+	s.More(deadline, tok, sink)
+	return s
+}
+
 func (n *Network) newStream(to ports.Endpoint, hdr *ports.Header, req ports.Request, unary bool) *stream {
 	s := &stream{network: n, verb: req.Verb(), method: wire.MethodOf(req, !unary), unary: unary, end: func() {}}
 	encoder := n.encoders.Get().(*wire.Encoder)

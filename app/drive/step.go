@@ -88,7 +88,7 @@ func (o *operation) perform() {
 			if o.granted != nil {
 				o.useGrantedSlot(e)
 			}
-			d.cfg.Network.Submit(e.To, e.Header, e.Request, e.At, e.Tok, o)
+			o.submit(e)
 		case sm.EffectOpen:
 			if o.granted != nil { // until the first reply, since a stream can stay open for any time
 				o.useGrantedSlot(e)

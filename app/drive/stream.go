@@ -7,8 +7,16 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// stream is a server stream that an operation has opened and that has not ended.
+// canceller is a [ports.Network] that can cancel some unary requests. SubmitCancellable is like Submit, and returns nil
+// or a stream whose only receive is pending.
+type canceller interface {
+	SubmitCancellable(ports.Endpoint, *ports.Header, ports.Request, ports.Instant, ports.Tok, ports.Sink) ports.Stream
+}
+
+// stream is a server stream that an operation has opened and that has not ended, or a unary request in flight that can
+// be cancelled.
 type stream struct {
+	// id is 0 for a unary request.
 	id     sm.Stream
 	handle ports.Stream
 	// awaited is the generation of the latest receive.
@@ -17,6 +25,21 @@ type stream struct {
 	to     ports.Endpoint
 	region ports.RegionVersion
 	verb   ports.Verb
+}
+
+// submit performs an [sm.EffectSend]. Plans and opaque requests can keep a store busy for a long time, so they are
+// cancelled when the operation ends, if the network can do that.
+func (o *operation) submit(e *sm.Effect) {
+	network := o.driver.cfg.Network
+	if verb := e.Request.Verb(); verb == ports.VerbCoprocessor || verb.Opaque() {
+		if c, ok := network.(canceller); ok {
+			if handle := c.SubmitCancellable(e.To, e.Header, e.Request, e.At, e.Tok, o); handle != nil {
+				o.streams = append(o.streams, stream{handle: handle, awaited: e.Tok.Gen})
+			}
+			return
+		}
+	}
+	network.Submit(e.To, e.Header, e.Request, e.At, e.Tok, o)
 }
 
 // openStream performs an [sm.EffectOpen].
@@ -72,8 +95,10 @@ func (o *operation) cancelStreams() {
 
 // dropEndedStream forgets the stream that ev ends, if there is one.
 func (o *operation) dropEndedStream(ev *ports.Event) {
-	if ev.Kind == ports.EventLost || ev.Kind == ports.EventUnsent || ev.EndOfStream {
-		o.streams = slices.DeleteFunc(o.streams, func(s stream) bool { return s.awaited == ev.Tok.Gen })
+	if isResult(ev.Kind) {
+		last := ev.Kind != ports.EventReply || ev.EndOfStream
+		ended := func(s stream) bool { return s.awaited == ev.Tok.Gen && (last || s.id == 0) }
+		o.streams = slices.DeleteFunc(o.streams, ended)
 	}
 }
 
