@@ -315,7 +315,8 @@ func WithStoreLimit(n int) ClientOption { return app.WithStoreLimit(n) }
 //
 // The client begins with one connection. It opens another when each has about 4 MiB of
 // requests and expected responses in flight, or 4,096 small requests. A connection is
-// closed after a minute without requests.
+// closed after a minute without requests. Streams, plans for TiFlash and requests of one's
+// own (package app/query) share one further connection, which does not count.
 func WithConnections(most int) ClientOption { return app.WithConnections(most) }
 
 // WithCompression compresses requests to stores with gzip, and accepts compressed

@@ -54,6 +54,11 @@
 // default. Stores temporarily cache which transactions are committed, and the status that clients report for large
 // transactions.
 //
+// Coprocessor: the stores do not read tipb. They run two toy plans, [PlanAscending] and [PlanDescending], which return
+// the pairs of their ranges ([PlanPairs]), and reject any other plan. Pages, batched tasks, buckets, streams and the
+// cache of results work as in TiKV. [Config.TiFlash] adds stores with learners that serve only plans, and
+// [World.InstallMethod] adds gRPC methods of the test's own.
+//
 // Garbage collection: when PD's GC safe point advances, regions drop old versions, including the records of old
 // conflicts and rollbacks. A client advances the safe point, or a simulated GC worker does ([Config.GCLife]). A region
 // in flashback serves only flashback requests and older reads.

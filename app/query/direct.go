@@ -72,6 +72,9 @@ var ErrRegionChanged = errors.New("the region has split or merged")
 // [ErrRegionChanged]. A gRPC error of the store is ErrRejected, as is a region error that no retry can fix, such as
 // KeyNotInRegion. A method that the store lacks is ErrUnsupported.
 //
+// A request that is sent only once may take until the deadline. Any other request is sent again if it takes a minute,
+// and then gets twice the time. If ctx is cancelled, so is the gRPC call.
+//
 // The outcome of an error is NotApplied if no attempt can have changed data, and otherwise Unknown. An invalid method,
 // a method of TiFlash, and the options of replica reads are ErrMisuse.
 func (d *Direct) Call(ctx context.Context, r app.Region, m Method, request []byte) (response []byte, err error) {
