@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/jsonbytes"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -49,8 +50,8 @@ func kindName(raw bool) string {
 
 func appendHeader(dst []byte, h *Header) []byte {
 	dst = fmt.Appendf(dst, `{"%s":%d,"keys":"%s",`, headerMember, h.Version, kindName(h.Raw))
-	dst = append(appendMember(dst, "from", h.Range.Start), ',')
-	dst = appendMember(dst, "to", h.Range.End)
+	dst = append(jsonbytes.AppendMember(dst, "from", h.Range.Start), ',')
+	dst = jsonbytes.AppendMember(dst, "to", h.Range.End)
 	dst = fmt.Appendf(dst, `,"timestamp":"%d","time":"%s","snapshot":%t`,
 		uint64(h.Timestamp), h.Timestamp.Time().UTC().Format(time.RFC3339), !h.Raw)
 	if h.Raw {

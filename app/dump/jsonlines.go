@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 
+	"github.com/tikvx/tikvx/internal/jsonbytes"
 	"github.com/tikvx/tikvx/internal/textfile"
 )
 
@@ -27,12 +28,12 @@ const rowSlack = 1 << 10
 // openJSON returns a source of pairs that have at most maxPair bytes. header is the first line of text, or nil.
 func openJSON(text io.Reader, header *Header, maxPair int) source {
 	s := &jsonSource{header: header}
-	maxLine := unitLen*maxPair + rowSlack
+	maxLine := jsonbytes.UnitLen*maxPair + rowSlack
 	if header == nil {
 		s.lines = textfile.NewScanner(text, maxLine)
 		return s
 	}
-	maxLine += unitLen * (len(header.Range.Start) + len(header.Range.End))
+	maxLine += jsonbytes.UnitLen * (len(header.Range.Start) + len(header.Range.End))
 	s.lines, s.sum = textfile.NewScanner(text, maxLine), newChecksum()
 	nextLine(s.lines) // skip the header
 	return s

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/internal/jsonbytes"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -98,8 +99,9 @@ func (l *locksFlags) print(
 			if l.asJSON {
 				line := fmt.Appendf(nil, `{"txn":"%d","time":"%s","kind":"%s",`, k.StartTS, formatTime(k.StartTS),
 					lockKinds[k.Kind])
-				line = append(appendJSON(line, "key", k.Key), ',')
-				if _, err := t.out.Write(append(appendJSON(line, "primary", k.Primary), "}\n"...)); err != nil {
+				line = append(jsonbytes.AppendMember(line, "key", k.Key), ',')
+				line = append(jsonbytes.AppendMember(line, "primary", k.Primary), "}\n"...)
+				if _, err := t.out.Write(line); err != nil {
 					return err
 				}
 				continue
@@ -160,7 +162,7 @@ func (l *locksFlags) printWaits(ctx context.Context, db *tikvx.Client, t *target
 	for _, w := range waits {
 		if l.asJSON {
 			line := fmt.Appendf(nil, `{"txn":"%d","waits_for":"%d",`, w.Waiter, w.Holder)
-			_, _ = out.Write(append(appendJSON(line, "key", w.Key), "}\n"...))
+			_, _ = out.Write(append(jsonbytes.AppendMember(line, "key", w.Key), "}\n"...))
 			continue
 		}
 		fmt.Fprintf(out, "%d\t%d\t%s\n", w.Waiter, w.Holder, escaped(string(w.Key)))

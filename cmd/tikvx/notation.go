@@ -131,15 +131,6 @@ func appendPrintable(dst, b []byte, except string) []byte {
 	return dst
 }
 
-// appendJSON appends a member of a JSON object. If b is valid UTF-8, the member is name with b as a string, in which
-// unprintable characters are escaped. Otherwise it is name_hex with b in hexadecimal.
-func appendJSON(dst []byte, name string, b []byte) []byte {
-	if !utf8.Valid(b) {
-		return fmt.Appendf(dst, `"%s_hex":"%x"`, name, b)
-	}
-	return appendEncoded(fmt.Appendf(dst, `"%s":`, name), string(b))
-}
-
 // printJSON writes v as one line of JSON.
 func printJSON(w io.Writer, v any) error {
 	_, err := w.Write(append(appendEncoded(nil, v), '\n'))

@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
+
+	"github.com/tikvx/tikvx/internal/jsonbytes"
 )
 
 // printer writes keys and values in the format that the flags select. By default it escapes them on a terminal, and
@@ -63,7 +65,7 @@ func (p *printer) value(key, value []byte) error {
 // pluginResponse prints the response of a coprocessor plug-in, in the same formats as a value.
 func (p *printer) pluginResponse(b []byte) error {
 	if p.json {
-		return p.line(append(appendJSON([]byte("{"), "answer", b), '}'))
+		return p.line(append(jsonbytes.AppendMember([]byte("{"), "answer", b), '}'))
 	}
 	return p.printBytes(b)
 }
@@ -108,9 +110,9 @@ func (p *printer) pair(key, value []byte, keyOnly bool) error {
 }
 
 func pairJSON(key, value []byte, keyOnly bool) []byte {
-	line := appendJSON([]byte("{"), "key", key)
+	line := jsonbytes.AppendMember([]byte("{"), "key", key)
 	if !keyOnly {
-		line = appendJSON(append(line, ','), "value", value)
+		line = jsonbytes.AppendMember(append(line, ','), "value", value)
 	}
 	return append(line, '}')
 }

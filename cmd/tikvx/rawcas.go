@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/internal/jsonbytes"
 )
 
 // errNotSwapped means that the comparison of "raw cas" failed, so that nothing was written.
@@ -115,7 +116,7 @@ func (c *casFlags) report(t *target, swap tikvx.Swap) error {
 	if c.asJSON {
 		line := fmt.Appendf(nil, `{"swapped":%t`, swap.Swapped)
 		if swap.Previous != nil {
-			line = appendJSON(append(line, ','), "previous", swap.Previous)
+			line = jsonbytes.AppendMember(append(line, ','), "previous", swap.Previous)
 		}
 		if _, err := t.out.Write(append(line, "}\n"...)); err != nil {
 			t.note("the result was not printed: %v", err)

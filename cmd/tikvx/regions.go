@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/internal/jsonbytes"
 )
 
 func regionsCommand(t *target) *cobra.Command {
@@ -119,8 +120,8 @@ func printRegionsJSON(t *target, regions iter.Seq2[tikvx.Region, error]) error {
 		line := fmt.Appendf(nil, `{"region":%d,"version":%d,"conf_ver":%d,"leader":%d,"stores":`,
 			r.ID, r.Epoch.Version, r.Epoch.ConfVer, leader)
 		line = append(appendEncoded(line, stores), ',')
-		line = append(appendJSON(line, "start", r.Range.Start), ',')
-		line = append(appendJSON(line, "end", r.Range.End), "}\n"...)
+		line = append(jsonbytes.AppendMember(line, "start", r.Range.Start), ',')
+		line = append(jsonbytes.AppendMember(line, "end", r.Range.End), "}\n"...)
 		if _, err := t.out.Write(line); err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/internal/jsonbytes"
 )
 
 func versionsCommand(t *target) *cobra.Command {
@@ -59,7 +60,7 @@ func printVersions(ctx context.Context, db *tikvx.Client, t *target, key []byte,
 			if v.Deleted {
 				line = append(line, `"deleted":true}`...)
 			} else {
-				line = append(appendJSON(line, "value", v.Value), '}')
+				line = append(jsonbytes.AppendMember(line, "value", v.Value), '}')
 			}
 			if _, err := t.out.Write(append(line, '\n')); err != nil {
 				return err
