@@ -11,7 +11,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Access lets package app/query run state machines for a client, with the timestamp and the options of a snapshot.
+// Access lets the subpackages of app run state machines for a client, with the timestamp and the options of a snapshot.
 // Applications do not need it, and its methods may change in any release. It is safe for concurrent use.
 type Access struct{ snapshot *Snapshot }
 
@@ -39,6 +39,14 @@ func kindOfMode(mode key.Mode) keyKind {
 		return rawKeys
 	}
 	return txnKeys
+}
+
+// RawProbe returns a raw view that works whichever kind of keys the client serves, and does not fix that kind. Use it
+// only to read.
+func (a Access) RawProbe(opts ...RawOption) *Raw {
+	view := a.snapshot.client.Raw(opts...)
+	view.settings.isProbe = true
+	return view
 }
 
 // Shared returns the client's value for id, such as a pool of operations. The first call for an id creates the value.

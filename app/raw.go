@@ -36,6 +36,8 @@ type rawSettings struct {
 	options raw.Options
 	// cost holds the options ReportCost and Hooks, or is nil.
 	cost *callSettings
+	// isProbe is set for the view of [Access.RawProbe].
+	isProbe bool
 }
 
 // Raw returns a view of the raw keys.
@@ -279,7 +281,11 @@ const ttlProbeBackoff = 10 * time.Millisecond
 
 // checkCall checks the preconditions of every raw call.
 func (r *Raw) checkCall(ctx context.Context, op string) error {
-	if err := r.client.checkCall(ctx, op, rawKeys); err != nil {
+	kind := rawKeys
+	if r.settings.isProbe {
+		kind = anyKeys
+	}
+	if err := r.client.checkCall(ctx, op, kind); err != nil {
 		return err
 	}
 	if r.client.keyspace != nil && r.settings.options.CF != "" {

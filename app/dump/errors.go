@@ -17,7 +17,7 @@ var (
 	ErrIncomplete = errors.New("the dump is incomplete: its last line is missing")
 	// ErrChecksum means that the pairs of a dump do not match the count or the checksum in its last line.
 	ErrChecksum = errors.New("the dump is damaged or was edited")
-	// ErrKind means that raw and transactional keys would be mixed.
+	// ErrKind means that raw and transactional keys would be mixed, or that one kind was mistaken for the other.
 	ErrKind = errors.New("the other kind of keys")
 	// ErrNotEmpty means that the cluster has other data in the range of the input. See [NotEmptyError].
 	ErrNotEmpty = errors.New("the range is not empty")

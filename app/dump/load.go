@@ -19,10 +19,14 @@ type LoadOptions struct {
 	// option causes [ErrKind]. Other input is transactional by default.
 	Raw bool
 	// RawOptions configure the writes of raw keys. Pass [app.Atomic] if other clients use compare-and-swap on these
-	// keys. A write whose response is lost is then not retried, and ends the load.
+	// keys. A write whose response is lost is then not retried, and ends the load. With transactional input they
+	// cause [app.ErrMisuse].
 	RawOptions []app.RawOption
 	// Overwrite allows other data in the range. The input's keys get the input's values, and other keys stay.
 	Overwrite bool
+	// MixKinds loads although the cluster has keys of the other kind, such as deleted transactional keys that garbage
+	// collection has not removed yet. Keys of the two kinds can corrupt each other.
+	MixKinds bool
 	// Atomic writes all pairs in one [app.Pipelined] transaction, so that all or none of them are loaded. It is not
 	// available for raw keys.
 	Atomic bool
@@ -124,8 +128,11 @@ const (
 // process was killed, so repeating the call finishes it. Load keeps no state of its own, in the cluster or elsewhere.
 //
 // A transactional key that another client creates during the load is not overwritten either: the load ends with a
-// NotEmptyError. Raw writes are unconditional, and have no such protection. Raw keys are not loaded into a cluster with
-// transactional keys ([ErrKind]) without Overwrite, because the two kinds corrupt each other outside keyspaces.
+// NotEmptyError. Raw writes are unconditional, and have no such protection. Only values are compared, so without
+// Overwrite an existing raw key keeps its TTL.
+//
+// Outside keyspaces, raw and transactional keys corrupt each other. Load therefore fails with [ErrKind] if [HasKeys]
+// finds the other kind there, unless MixKinds is set.
 //
 // # Writes
 //
@@ -229,26 +236,23 @@ func (l *loader) prepare(ctx context.Context, in *input) error {
 	if in.header != nil {
 		l.report.Range = in.header.Range
 	}
-	if !in.raw {
+	switch {
+	case in.raw && l.opts.Atomic:
+		return misuse("load", "Atomic", "the input has raw keys, which have no transactions")
+	case !in.raw && len(l.opts.RawOptions) > 0:
+		return misuse("load", "RawOptions", "the input has transactional keys")
+	case in.raw:
+		now, err := l.db.Timestamp(ctx)
+		if err != nil {
+			return err
+		}
+		l.raw, l.clock = l.db.Raw(l.opts.RawOptions...), newClock(now)
+	}
+	if l.opts.MixKinds || inKeyspace(l.db) || !HasKeys(ctx, l.db, !in.raw) {
 		return nil
 	}
-	if l.opts.Atomic {
-		return misuse("load", "Atomic", "raw keys have no transactions")
-	}
-	now, err := l.db.Timestamp(ctx)
-	if err != nil {
-		return err
-	}
-	l.raw, l.clock = l.db.Raw(l.opts.RawOptions...), newClock(now)
-	if !l.hasTxnKeys(ctx) {
-		return nil
-	}
-	mixed := fmt.Errorf("%w: the cluster has transactional keys, which raw keys can corrupt", ErrKind)
-	if !l.opts.Overwrite {
-		return mixed
-	}
-	l.report.Warnings = append(l.report.Warnings, mixed)
-	return nil
+	return fmt.Errorf("%w: the cluster has %s keys, which the input's %s keys can corrupt",
+		ErrKind, kindName(!in.raw), kindName(in.raw))
 }
 
 // loadStream loads a dump that can be read only once. While the range has further keys, the pairs that it lacks wait in

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"iter"
-	"time"
 
 	"github.com/tikvx/tikvx/app"
 )
@@ -58,21 +57,6 @@ func (l *loader) scanCurrent(ctx context.Context, opts ...app.ScanOption) iter.S
 		return func(yield func(app.KV, error) bool) { yield(app.KV{}, err) }
 	}
 	return snapshot.Scan(ctx, opts...)
-}
-
-// txnKeysTimeout limits the search for transactional keys, which visits every region of a cluster that has none.
-const txnKeysTimeout = 2 * time.Second
-
-// hasTxnKeys reports whether transactional keys are found outside a keyspace. With API version 1 a raw scan of the
-// column family "write" returns their MVCC records. In all other cases the kinds cannot mix, and the scan is empty or
-// fails.
-func (l *loader) hasTxnKeys(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, txnKeysTimeout)
-	defer cancel()
-	for _, err := range l.db.Raw(app.ColumnFamily("write")).Scan(ctx, app.Limit(1), app.KeysOnly()) {
-		return err == nil
-	}
-	return false
 }
 
 // withoutExisting returns the pairs of a batch that the cluster lacks. It fails if a key has another value there.

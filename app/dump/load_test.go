@@ -211,18 +211,6 @@ func TestBatchesRespectTheLimitsOfTheClient(t *testing.T) {
 	})
 }
 
-func TestRawKeysAreNotLoadedBesideTransactionalKeys(t *testing.T) {
-	simulate(t, sim.Config{API: sim.APIV1}, 1, func(w *simtest.World, db *app.Client) {
-		store(w, db, false, data{"a": "1"})
-		raw := w.Client("raw")
-		_, err := Load(w.Context(), raw, file(dumpText(numbered(1), true)), LoadOptions{})
-		require.ErrorIs(w, err, ErrKind)
-		report, err := Load(w.Context(), raw, file(dumpText(numbered(1), true)), LoadOptions{Overwrite: true})
-		w.NoErr(err)
-		require.ErrorIs(w, errors.Join(report.Warnings...), ErrKind)
-	})
-}
-
 func TestFileThatChangesDuringLoadIsRejected(t *testing.T) {
 	for _, n := range []int{2, 4} {
 		simulate(t, sim.Config{}, 1, func(w *simtest.World, db *app.Client) {

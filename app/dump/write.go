@@ -48,6 +48,8 @@ type WriteReport struct {
 	Regions int
 	// Checksum is the checksum in the last line. It is empty until the dump is complete.
 	Checksum string
+	// OtherKind is set if [HasKeys] has found keys of the other kind, which the dump does not cover.
+	OtherKind bool
 }
 
 const (
@@ -71,6 +73,9 @@ const (
 // regions that are much larger are read mostly one after the other; dump several ranges at once to speed that up. Only
 // ctx limits the call's duration; the client's default timeout applies to each request.
 //
+// Outside keyspaces, a dump that finds no keys of its kind fails with [ErrKind] if the cluster has only the other kind.
+// A wrong Raw option therefore does not yield a valid, empty backup.
+//
 // After any error, including [ErrBarrierLost], the output lacks its last line, and [Load] rejects it. The report then
 // describes the part that was written. Write does not close w.
 func Write(ctx context.Context, db *app.Client, w io.Writer, opts WriteOptions) (WriteReport, error) {
@@ -85,6 +90,7 @@ func Write(ctx context.Context, db *app.Client, w io.Writer, opts WriteOptions) 
 	d.clock = newClock(now)
 	ts := cmp.Or(opts.At, now)
 	d.report.Header = Header{Version: Version, Raw: opts.Raw, TTLs: opts.TTLs, Range: opts.Range, Timestamp: ts}
+	d.report.OtherKind = HasKeys(ctx, db, !opts.Raw)
 	if opts.Raw {
 		d.scan, d.admin = db.Raw().Scan, db.Admin().Raw()
 	} else {
@@ -144,6 +150,8 @@ type dumper struct {
 	out    io.Writer
 	sum    *checksum
 	report WriteReport
+	// hasOwnKind is set once a key is written that cannot be of the other kind.
+	hasOwnKind bool
 }
 
 // page is a sequence of pairs with their output.
@@ -173,7 +181,8 @@ func (d *dumper) run(parent context.Context) error {
 			return err
 		}
 	}
-	if err := d.failure(ctx); err != nil {
+	kindErr := d.checkKind(ctx)
+	if err := cmp.Or(d.failure(ctx), kindErr); err != nil {
 		return err
 	}
 	if err := d.write(d.compress(appendTrailer(nil, d.sum))); err != nil {
@@ -181,6 +190,15 @@ func (d *dumper) run(parent context.Context) error {
 	}
 	d.report.Checksum = d.sum.text()
 	return nil
+}
+
+// checkKind fails if the finished dump has evidently read the wrong kind of keys.
+func (d *dumper) checkKind(ctx context.Context) error {
+	if !d.report.OtherKind || d.hasOwnKind || inKeyspace(d.db) || HasKeys(ctx, d.db, d.opts.Raw) {
+		return nil
+	}
+	return fmt.Errorf("tikvx: dump: %w: the cluster has %s keys, and no %s keys were found",
+		ErrKind, kindName(!d.opts.Raw), kindName(d.opts.Raw))
 }
 
 // plan queues the regions in key order, and starts their readers. A reader that fails calls fail before it closes its
@@ -225,6 +243,7 @@ func (d *dumper) writeRegion(ctx context.Context, pages <-chan page) error {
 		for i := range p.pairs {
 			d.sum.add(&p.pairs[i])
 			d.report.Bytes += int64(p.pairs[i].size())
+			d.hasOwnKind = d.hasOwnKind || !d.opts.Raw || !isVersionKey(p.pairs[i].key)
 		}
 		d.report.Keys = d.sum.count
 		d.progress()

@@ -157,7 +157,11 @@ func TestSlowWriterLimitsTheReadAhead(t *testing.T) {
 		}
 		store(w, db, true, pairs)
 		scans := 0
-		w.Intercept(ports.VerbRawScan, func(*sim.Exchange) { scans++ })
+		w.Intercept(ports.VerbRawScan, func(x *sim.Exchange) {
+			if x.Request.(*ports.RawScanRequest).CF == "" { // not the search for transactional keys
+				scans++
+			}
+		})
 		full := errors.New("disk full")
 		_, err := Write(w.Context(), db, writerFunc(func([]byte) error {
 			time.Sleep(10 * time.Second)

@@ -1,0 +1,101 @@
+package dump
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// withOtherKind runs a test for each kind of keys, on a cluster that has a key of the other kind.
+func withOtherKind(t *testing.T, test func(w *simtest.World, db *app.Client, raw bool)) {
+	for _, raw := range []bool{false, true} {
+		simulate(t, sim.Config{API: sim.APIV1}, 1, func(w *simtest.World, db *app.Client) {
+			store(w, w.Client("other"), !raw, data{"a": "1"})
+			test(w, db, raw)
+		})
+	}
+}
+
+func TestKeysAreNotLoadedBesideTheOtherKind(t *testing.T) {
+	withOtherKind(t, func(w *simtest.World, db *app.Client, raw bool) {
+		text := dumpText(numbered(1), raw)
+		for _, opts := range []LoadOptions{{}, {Overwrite: true}, {DryRun: true}} {
+			_, err := Load(w.Context(), db, file(text), opts)
+			require.ErrorIs(w, err, ErrKind)
+		}
+		require.Empty(w, contents(w, db, raw))
+		_, err := Load(w.Context(), db, file(text), LoadOptions{MixKinds: true})
+		w.NoErr(err)
+		require.Equal(w, numbered(1), contents(w, db, raw))
+	})
+}
+
+func TestDumpOfTheWrongKindIsNotValid(t *testing.T) {
+	withOtherKind(t, func(w *simtest.World, db *app.Client, raw bool) {
+		var text strings.Builder
+		_, err := Write(w.Context(), db, &text, WriteOptions{Raw: raw})
+		require.ErrorIs(w, err, ErrKind)
+		require.NotContains(w, text.String(), trailerMember)
+
+		store(w, db, raw, data{"b": "2"})
+		for _, prefix := range []string{"b", "none"} {
+			report, err := Write(w.Context(), db, io.Discard, WriteOptions{Raw: raw, Range: app.PrefixRange([]byte(prefix))})
+			require.NoError(w, err, "a cluster with both kinds can be dumped")
+			require.True(w, report.OtherKind)
+		}
+	})
+}
+
+// TiKV stores a long transactional value where raw scans see it. The simulator does not, so the test writes that key.
+func TestLongTransactionalValuesAreNotTakenForRawKeys(t *testing.T) {
+	simulate(t, sim.Config{API: sim.APIV1}, 1, func(w *simtest.World, db *app.Client) {
+		raw := w.Client("raw")
+		store(w, db, false, data{"a": "long"})
+		store(w, raw, true, data{string(key.AppendMemcomparable(nil, []byte("a"))) + "start-ts": "long"})
+		require.False(w, HasKeys(w.Context(), db, true))
+		_, err := Write(w.Context(), raw, io.Discard, WriteOptions{Raw: true})
+		require.ErrorIs(w, err, ErrKind)
+		store(w, raw, true, data{"b": "raw"})
+		require.True(w, HasKeys(w.Context(), db, true))
+	})
+}
+
+func TestKeyspaceTakesBothKindsAndDumpReportsTheOther(t *testing.T) {
+	cfg := sim.Config{API: sim.APIV2, Keyspaces: []ports.Keyspace{{ID: 1, Name: "a"}, {ID: 2, Name: "b"}}}
+	simulate(t, cfg, 1, func(w *simtest.World, _ *app.Client) {
+		for _, name := range []string{"a", "b"} {
+			db, raw := w.Client(name, app.WithKeyspace(name)), name == "b"
+			store(w, db, !raw, data{"a": "1"})
+			require.False(w, HasKeys(w.Context(), db, raw))
+			report, err := Write(w.Context(), db, io.Discard, WriteOptions{Raw: raw})
+			w.NoErr(err)
+			require.True(w, report.OtherKind)
+			_, err = Load(w.Context(), db, file(dumpText(numbered(1), raw)), LoadOptions{})
+			w.NoErr(err)
+		}
+	})
+}
+
+func TestSearchForKeysIsBoundedAndFixesNoKind(t *testing.T) {
+	var splits [][]byte
+	for i := range 3 * probeRegions {
+		splits = append(splits, fmt.Appendf(nil, "%02d", i))
+	}
+	simulate(t, sim.Config{Splits: splits}, 1, func(w *simtest.World, db *app.Client) {
+		scans := 0
+		w.Intercept(ports.VerbRawScan, func(*sim.Exchange) { scans++ })
+		require.False(w, HasKeys(w.Context(), db, true))
+		require.Equal(w, probeRegions, scans)
+		store(w, db, false, data{"0": "1"})
+		require.True(w, HasKeys(w.Context(), db, false))
+	})
+}
