@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app/dump"
 )
 
 // countFlags has the flags of the command "count". Of scanFlags it uses the keys, the range and --at.
@@ -46,6 +47,10 @@ func countCommand(t *target) *cobra.Command {
 				raw: c.keys.raw, needsPD: true, timeoutPerCall: true,
 				do: func(ctx context.Context, db *tikvx.Client) error {
 					report, err := c.count(ctx, db, t, r)
+					// Outside keyspaces, a raw count includes long transactional values, so it need not be 0.
+					if err == nil && (report.Keys == 0 || t.keyspace == "") && dump.HasKeys(ctx, db, !c.keys.raw) {
+						t.noteOtherKind(c.keys.raw)
+					}
 					switch {
 					case err != nil:
 					case c.asJSON:

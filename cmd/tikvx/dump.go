@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"os/signal"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -26,17 +29,24 @@ type dumpFlags struct {
 func dumpCommand(t *target) *cobra.Command {
 	var f dumpFlags
 	cmd := &cobra.Command{
-		Use: "dump", Short: "Write a range of keys to a file that load reads", Args: exactArgs(0),
+		Use: "dump", Short: "Back up a range of keys to a file that load reads", SuggestFor: []string{"backup", "export"},
 		Long: "Write the keys of a range, or all keys, with their values as JSON Lines, in key order. The last line has\n" +
 			"a count and a checksum. A dump that failed lacks that line, and tikvx load rejects it.\n\n" +
 			"Transactional keys are read at one timestamp, under a GC barrier. A dump of raw keys is not a snapshot.\n" +
 			"--timeout applies to each page of keys, not to the whole command.",
 		Example: "  tikvx dump -o backup.jsonl.gz\n" +
 			"  tikvx dump --prefix user/ | tikvx load --pd new-pd:2379",
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return usageError("usage: " + cmd.UseLine() + "; -o FILE names the output, and --prefix the keys")
+			}
 			if err := f.parse(cmd); err != nil {
 				return err
 			}
+			// If the reader of standard output exits, the write must fail, so that the dump removes its GC barrier.
+			brokenPipe := make(chan os.Signal, 1)
+			signal.Notify(brokenPipe, syscall.SIGPIPE)
+			defer signal.Stop(brokenPipe)
 			return t.run(cmd, job{
 				raw: f.options.Raw, needsPD: true, timeoutPerCall: true,
 				do: func(ctx context.Context, db *tikvx.Client) error { return f.dump(ctx, db, t) },
@@ -87,13 +97,15 @@ func (f *dumpFlags) dump(ctx context.Context, db *tikvx.Client, t *target) (err 
 		if file, err = t.createOutput(f.path); err != nil {
 			return err
 		}
-		report, err = f.write(ctx, db, t, file)
+		report, err = f.write(ctx, db, t, file.Writer)
 		err = file.finish(err)
 	}
 	var failure *tikvx.Error
 	switch keys := formatKeyCount(report.Keys, f.options.Raw); {
 	case errors.As(err, &failure) && failure.Op == "hold" && failure.Code == tikvx.ErrUnsupported:
 		return fmt.Errorf("%w; --no-barrier dumps without a GC barrier", err)
+	case errors.Is(err, dump.ErrKind):
+		return usageError(err.Error() + "; " + otherKindHint(f.options.Raw))
 	case err != nil:
 		return err
 	case !f.options.Raw:
@@ -103,7 +115,23 @@ func (f *dumpFlags) dump(ctx context.Context, db *tikvx.Client, t *target) (err 
 	default:
 		t.note("dumped %s; a raw dump is not a snapshot, and has TTLs only with --ttls", keys)
 	}
+	if report.OtherKind {
+		t.noteOtherKind(f.options.Raw)
+	}
 	return nil
+}
+
+// otherKindHint says how to read the other kind of keys. raw is the value of --raw.
+func otherKindHint(raw bool) string {
+	if raw {
+		return "leave out --raw for transactional keys"
+	}
+	return "add --raw for raw keys"
+}
+
+// noteOtherKind warns that there are keys of the other kind. raw is the value of --raw.
+func (t *target) noteOtherKind(raw bool) {
+	t.note("warning: keys of the other kind were found; %s", otherKindHint(raw))
 }
 
 // write dumps to w. It shows a progress bar if standard error is a terminal that does not also show the dump.

@@ -79,8 +79,12 @@ func hintFor(err error, command string, simulated bool) string {
 	case errors.As(err, &clientErr) && clientErr.Awaited.Holder != 0:
 		return `"tikvx locks" shows the transaction's locks; wait for it with a longer --timeout, or end it with ` +
 			`"tikvx locks abort"`
+	case errors.Is(err, tikvx.ErrRejected) && strings.Contains(err.Error(), "V1ttl, the request is of version V1"):
+		return "with enable-ttl and API version 1 a cluster has only raw keys, which need --raw"
 	case errors.Is(err, context.Canceled):
 		return "interrupted"
+	case command == "tikvx serve" && errors.As(err, new(usageError)) && strings.HasPrefix(err.Error(), "tikvx: load "):
+		return "see tikvx load --help; for its flags, start the cluster first and then run tikvx load"
 	case errors.As(err, new(usageError)), errors.Is(err, tikvx.ErrMisuse):
 		return "see " + command + " --help"
 	case errors.As(err, &endpoint):

@@ -209,22 +209,6 @@ func TestRawWriteWarnsOfTxnKeys(t *testing.T) {
 	u.expect("", "scan")
 }
 
-// The search for transactional keys sends a bounded number of requests, regardless of the number of regions.
-func TestTxnKeySearchIsBounded(t *testing.T) {
-	var splits [][]byte
-	for i := range 50 {
-		splits = append(splits, fmt.Appendf(nil, "%02d", i))
-	}
-	pd := cluster(t, sim.Config{RawKeys: true, Splits: splits})
-	var m txnKeyDetector
-	db, err := tikvx.Open(t.Context(), []string{pd}, tikvx.WithObserver(&m))
-	require.NoError(t, err)
-	require.False(t, m.hasTxnKeys(t.Context(), db))
-	require.LessOrEqual(t, m.requests.Load(), int32(maxProbes+1))
-	require.NoError(t, db.Raw().Put(t.Context(), []byte("k"), []byte("v")), "the client is usable")
-	require.NoError(t, db.Close(t.Context()))
-}
-
 func TestPing(t *testing.T) {
 	w, err := sim.New(sim.Config{Stores: 1})
 	require.NoError(t, err)

@@ -14,15 +14,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/app/dump"
 )
 
 // loadFlags has the flags of the command "load".
 type loadFlags struct {
-	options        dump.LoadOptions
-	separator      string
-	maxPairMiB     int
-	forCAS, asJSON bool
+	options                dump.LoadOptions
+	separator              string
+	maxPairMiB             int
+	forCAS, asJSON, verify bool
 }
 
 const (
@@ -47,8 +49,10 @@ interrupted load, run the same command again. --timeout applies to each batch, n
 func loadCommand(t *target) *cobra.Command {
 	var f loadFlags
 	cmd := &cobra.Command{
-		Use: "load [FILE]", Short: "Write the keys of a dump, or of a CSV or TSV file", Long: loadHelp,
+		Use: "load [FILE]", Short: "Restore a dump, or import a CSV or TSV file", Long: loadHelp,
+		SuggestFor: []string{"restore", "import"},
 		Example: "  tikvx load backup.jsonl.gz\n" +
+			"  tikvx load backup.jsonl.gz --verify   # checks the file, without a cluster\n" +
 			"  tikvx load users.csv --columns id,name --overwrite",
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -63,20 +67,34 @@ func loadCommand(t *target) *cobra.Command {
 				return err
 			}
 			defer in.close()
-			return t.run(cmd, job{
-				needsPD: true, timeoutPerCall: true, options: []tikvx.ClientOption{withMaxPair(f.maxPairMiB)},
-				do: func(ctx context.Context, db *tikvx.Client) error {
-					report, err := t.load(ctx, db, in, f.options)
-					if err != nil {
-						return explainLoad(err)
-					}
-					return f.print(t.out, &report)
-				},
-			})
+			do := func(ctx context.Context, db *tikvx.Client) error {
+				report, err := t.load(ctx, db, in, f.options)
+				if err != nil {
+					return explainLoad(err)
+				}
+				return f.print(t.out, &report)
+			}
+			limits := withMaxPair(f.maxPairMiB)
+			if f.verify {
+				return withEmptyCluster(cmd.Context(), limits, do)
+			}
+			return t.run(cmd, job{needsPD: true, timeoutPerCall: true, options: []tikvx.ClientOption{limits}, do: do})
 		},
 	}
 	f.add(cmd)
 	return cmd
+}
+
+// withEmptyCluster runs do with a client of an empty simulated cluster, whichever cluster the flags name.
+func withEmptyCluster(
+	ctx context.Context, opt tikvx.ClientOption, do func(context.Context, *tikvx.Client) error,
+) error {
+	db, _, err := embed.Open(sim.Config{Stores: 1}, opt)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = db.Close(ctx) }() // an error of Close does not change the result
+	return do(ctx, db)
 }
 
 func (f *loadFlags) add(cmd *cobra.Command) {
@@ -86,8 +104,11 @@ func (f *loadFlags) add(cmd *cobra.Command) {
 	flags.BoolVar(&o.Overwrite, "overwrite", false, "load into a range that has other data; keys of the input get the\n"+
 		"input's values, and other keys stay")
 	flags.BoolVar(&o.Atomic, "atomic", false, "load all keys or none, in one pipelined transaction; not for raw keys")
-	flags.BoolVar(&o.DryRun, "dry-run", false, "write nothing; check the input's format, sizes, count and checksum,\n"+
-		"and without --overwrite that its range has no other data")
+	flags.BoolVar(&f.verify, "verify", false, "only check the input's format, sizes, count and checksum; uses no cluster")
+	flags.BoolVar(&o.DryRun, "dry-run", false, "write nothing; verify the input, and check that the cluster has no\n"+
+		"other kind of keys and, without --overwrite, no other data in the range")
+	flags.BoolVar(&o.MixKinds, "mix-kinds", false, "load although the cluster has the other kind of keys, raw or\n"+
+		"transactional; the two kinds can corrupt each other")
 	flags.StringSliceVar(&o.CSV.Columns, "columns", nil, "CSV: the columns of `KEY,VALUE`, by name or by number from 1")
 	flags.BoolVar(&o.CSV.NoHeader, "no-header", false, "CSV: the first row has data")
 	flags.StringVar(&f.separator, "separator", "", "CSV: the `CHARACTER` between fields, or tab (default: detected)")
@@ -115,6 +136,7 @@ func (f *loadFlags) parse(cmd *cobra.Command) error {
 	case cmd.Flags().Changed("separator"):
 		return usageError("--separator needs one character, or tab")
 	}
+	f.options.DryRun = f.options.DryRun || f.verify
 	if f.forCAS {
 		f.options.RawOptions = []tikvx.RawOption{tikvx.Atomic()}
 	}
@@ -137,8 +159,10 @@ type loadInput struct {
 func (t *target) openLoadInput(ctx context.Context, path string) (*loadInput, error) {
 	in := &loadInput{r: t.in, name: "standard input", close: func() {}}
 	if path != "-" {
-		file, err := os.Open(path)
-		if err != nil {
+		file, err := openFile(ctx.Done(), path, os.O_RDONLY)
+		if errors.Is(err, context.Canceled) {
+			return nil, err
+		} else if err != nil {
 			return nil, usageError(err.Error())
 		}
 		in = &loadInput{r: file, name: path, close: func() { _ = file.Close() }} // the file was only read
@@ -179,6 +203,9 @@ func (t *target) load(
 	for _, warning := range report.Warnings {
 		t.note("warning: %s", strings.ReplaceAll(warning.Error(), "tikvx: ", ""))
 	}
+	if notEmpty := (*dump.NotEmptyError)(nil); errors.As(err, &notEmpty) {
+		t.note("the key in the way is %.200q", notEmpty.Key)
+	}
 	if report.Duplicates > 0 {
 		t.note("warning: %s repeats keys; the last line of each wins (ignored lines: %d)", in.name, report.Duplicates)
 	}
@@ -213,19 +240,28 @@ func newCountBar(w io.Writer, total int, description string) *progressbar.Progre
 		progressbar.OptionSetSpinnerChangeInterval(0))
 }
 
+// loadFlagOf maps the options in the errors of a load to their flags.
+var loadFlagOf = map[string]string{
+	"Atomic": "--atomic", "RawOptions": "--for-cas without --raw",
+	"CSV.Columns": "--columns", "CSV.Separator": "--separator",
+}
+
 // explainLoad converts the errors that the input or a flag can remedy into usage errors, with that remedy.
 func explainLoad(err error) error {
 	var notEmpty *dump.NotEmptyError
 	var format *dump.FormatError
+	var misuse *tikvx.Error
 	switch text := err.Error(); {
+	case errors.As(err, &misuse) && loadFlagOf[misuse.Argument] != "":
+		return usageError(loadFlagOf[misuse.Argument] + ": " + misuse.Text)
 	case errors.As(err, &notEmpty):
-		return usageError(text + "; --overwrite loads regardless, and deletes nothing")
+		return usageError(text + "; --overwrite replaces the values of the input's keys, and keeps other keys")
 	case errors.As(err, &format) && errors.Is(format, tikvx.ErrTooLarge) && !strings.Contains(text, "the key has"):
 		return usageError(text + "; --max-pair sets the limit")
 	case format != nil:
 		return usageError(text)
 	case errors.Is(err, dump.ErrKind):
-		return usageError(text + "; use another cluster, or a keyspace")
+		return usageError(text + "; check --raw, or use another cluster or a keyspace; --mix-kinds loads anyway")
 	}
 	return err
 }
@@ -270,11 +306,14 @@ func describeLoad(r *dump.LoadReport) string {
 
 // describeDryRun lists the checks that a dry run has passed.
 func (f *loadFlags) describeDryRun(r *dump.LoadReport) string {
-	text := "dry run: " + formatKeyCount(r.Keys, r.Raw) + "; format and sizes are valid"
+	text := formatKeyCount(r.Keys, r.Raw) + "; format and sizes are valid"
 	if r.Header != nil {
 		text += "; count and checksum match"
 	}
-	switch {
+	if f.verify {
+		return "verified: " + text
+	}
+	switch text = "dry run: " + text; {
 	case f.options.Overwrite:
 		return text + "; the range was not checked"
 	case r.Existing > 0:

@@ -47,6 +47,7 @@ func TestDumpHasTheRowsOfScanAndLoadsElsewhere(t *testing.T) {
 	status, _, stderr = call(t, "load", path, "--pd", to.pd)
 	require.Equal(t, statusUsage, status)
 	require.Regexp(t, `backup.gz: the range is not empty: .*; 0 keys were written; --overwrite `, stderr)
+	require.Contains(t, stderr, `the key in the way is "a"`)
 	to.expect("loaded 1 key\n", "load", path, "--overwrite")
 
 	status, _, stderr = callWith(t, text[:strings.LastIndex(text, "{")], "load", "--pd", to.pd)
@@ -112,7 +113,7 @@ func TestInterruptEndsLoadThatWaitsForInput(t *testing.T) {
 func TestDumpAndLoadRejectInvalidFlags(t *testing.T) {
 	requireErrors(t, map[string]string{
 		"dump":                 `2 ^no cluster is named`,
-		"dump backup":          `2 ^usage: tikvx dump`,
+		"dump backup":          `2 ^usage: tikvx dump .*; -o FILE names the output`,
 		"dump --ttls":          `2 ^--ttls needs --raw`,
 		"dump --output=":       `2 ^--output is empty`,
 		"load":                 `2 ^no cluster is named`,
@@ -126,4 +127,60 @@ func TestDumpAndLoadRejectInvalidFlags(t *testing.T) {
 		"load --max-pair 1000": `2 ^--max-pair is not a number from 1 to 256`,
 		"serve --load=":        `2 ^--load is empty`,
 	})
+}
+
+func TestVerifyUsesNoCluster(t *testing.T) {
+	t.Parallel()
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	u.expect("", "put", "a", "1")
+	_, text, _ := call(t, "dump", "--pd", u.pd)
+	status, out, stderr := callWith(t, text, "load", "--verify")
+	require.Zero(t, status, stderr)
+	require.Equal(t, "verified: 1 key; format and sizes are valid; count and checksum match\n", out+stderr)
+	status, _, stderr = callWith(t, strings.Replace(text, `"1"}`, `"2"}`, 1), "load", "--verify")
+	require.Equal(t, statusUsage, status)
+	require.Contains(t, stderr, "the checksum does not match")
+	u.expectWithInput("key,value\na,2\nb,3", "verified: 2 keys; format and sizes are valid\n", "load", "--verify")
+	u.expect("a\t1\n", "scan")
+}
+
+func TestLoadErrorsNameFlags(t *testing.T) {
+	t.Parallel()
+	for flag, want := range map[string]string{
+		"--for-cas":     "--for-cas without --raw: the input has transactional keys",
+		"--separator=x": "--separator: not a tab",
+		"--columns=0,1": "--columns: a column is neither",
+	} {
+		status, _, stderr := callWith(t, "key,value\na,1", "load", "--verify", flag)
+		require.Equal(t, statusUsage, status)
+		require.Contains(t, stderr, "tikvx: "+want)
+	}
+	status, _, stderr := callWith(t, "id,name\na,1", "serve", "--listen", "127.0.0.1:0", "--load", "-")
+	require.Equal(t, statusUsage, status)
+	require.Regexp(t, `--columns .*\(see tikvx load --help`, stderr)
+}
+
+func TestForgottenRawFlagLosesNothing(t *testing.T) {
+	t.Parallel()
+	u := cli{t: t, pd: cluster(t, sim.Config{RawKeys: true})}
+	u.expect("", "put", "--raw", "a", "1")
+	path := existingBackup(t)
+	status, _, stderr := call(t, "dump", "--pd", u.pd, "-o", path)
+	require.Equal(t, statusUsage, status)
+	require.Contains(t, stderr, "the cluster has raw keys, and no transactional keys were found; add --raw")
+	content, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.Equal(t, "old", string(content))
+
+	status, out, stderr := call(t, "count", "--pd", u.pd)
+	require.Zero(t, status)
+	require.Equal(t, "0\n", out)
+	require.Contains(t, stderr, "add --raw")
+
+	status, _, stderr = callWith(t, "key,value\na,2", "load", "--overwrite", "--pd", u.pd)
+	require.Equal(t, statusUsage, status)
+	require.Contains(t, stderr, "0 keys were written; check --raw")
+
+	_, _, stderr = call(t, "count", "--pd", cluster(t, sim.Config{RawKeys: true, API: sim.APIV1TTL}))
+	require.Contains(t, stderr, "only raw keys, which need --raw")
 }

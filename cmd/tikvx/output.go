@@ -14,8 +14,10 @@ import (
 // outputFile is a file that a command writes. If a regular file exists at its path, the output goes to a partial file,
 // which replaces the existing file only after success.
 type outputFile struct {
-	*os.File
-	t *target
+	// Writer writes to file.
+	io.Writer
+	file *os.File
+	t    *target
 	// replaces is the path of the existing file, or "" if the output is written directly.
 	replaces string
 }
@@ -24,11 +26,12 @@ type outputFile struct {
 // file, a device or a pipe is written directly.
 func (t *target) createOutput(path string) (*outputFile, error) {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || isDescriptor(path) {
-		file, err := os.Create(path)
+		// A process that also opened a pipe for reading would neither wait for its reader nor notice the reader's exit.
+		file, err := openFile(t.interrupted, path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC)
 		if err != nil {
 			return nil, err
 		}
-		return &outputFile{File: file, t: t}, nil
+		return &outputFile{Writer: interruptibleWriter(t.interrupted, file), file: file, t: t}, nil
 	}
 	for _, in := range [][2]string{{"--record", t.record}, {"--ca", t.ca}, {"--cert", t.cert}, {"--key", t.key}} {
 		if sameFile(path, in[1]) {
@@ -39,7 +42,7 @@ func (t *target) createOutput(path string) (*outputFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &outputFile{File: file, t: t, replaces: path}, nil
+	return &outputFile{Writer: file, file: file, t: t, replaces: path}, nil
 }
 
 // sameFile reports whether two paths name one file, which need not exist yet.
@@ -60,18 +63,18 @@ func isDescriptor(path string) bool {
 // names the partial file.
 func (o *outputFile) finish(failure error) error {
 	if o.replaces == "" {
-		return cmp.Or(failure, o.Close())
+		return cmp.Or(failure, o.file.Close())
 	}
-	err := cmp.Or(failure, o.Sync(), o.Close())
+	err := cmp.Or(failure, o.file.Sync(), o.file.Close())
 	switch {
 	case err != nil:
-		o.t.note("%s is unchanged; the incomplete output is in %s", o.replaces, o.Name())
+		o.t.note("%s is unchanged; the incomplete output is in %s", o.replaces, o.file.Name())
 		return err
 	case o.t.simulated:
 		return usageError(fmt.Sprintf("%s is unchanged, because no cluster is named: --pd and %s are missing; "+
-			"the output of an empty simulated cluster is in %s", o.replaces, endpointsVariable, o.Name()))
+			"the output of an empty simulated cluster is in %s", o.replaces, endpointsVariable, o.file.Name()))
 	}
-	return replaceFile(o.replaces, o.Name())
+	return replaceFile(o.replaces, o.file.Name())
 }
 
 // createPartial creates the file for the next content of path, readable only by its owner: path.partial, or

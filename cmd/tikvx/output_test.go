@@ -68,7 +68,7 @@ func TestFileIsNotReplacedAfterWriteError(t *testing.T) {
 	p := printer{path: path}
 	require.NoError(t, p.open(&target{streams: streams{stderr: &stderr}}))
 	require.NoError(t, p.value(nil, []byte("new")))
-	require.NoError(t, p.file.Close()) // further writes fail, as on a full disk
+	require.NoError(t, p.file.file.Close()) // further writes fail, as on a full disk
 	require.ErrorIs(t, p.close(nil), os.ErrClosed)
 	requireDirectory(t, path, map[string]string{"backup": "old", "backup.partial": ""})
 }

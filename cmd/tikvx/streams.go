@@ -13,6 +13,8 @@ import (
 type streams struct {
 	in          io.Reader
 	out, stderr io.Writer
+	// interrupted is closed when a signal asks the command to end.
+	interrupted <-chan struct{}
 }
 
 // note prints a one-line message to standard error, with control characters escaped.

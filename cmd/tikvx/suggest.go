@@ -23,13 +23,17 @@ func unknownCommand(parent *cobra.Command, name string) error {
 }
 
 // suggestions returns the subcommands of parent whose names or aliases are nearest to typed. A destructive command is
-// suggested only for a single typing error, and only if no other command is as near.
+// suggested only for a single typing error, and only if no other command is as near. A command whose SuggestFor has
+// the typed word is the only suggestion.
 func suggestions(parent *cobra.Command, typed string) []string {
 	const maxDistance = 2
 	var harmless, destructive [maxDistance + 1][]string
 	for _, cmd := range parent.Commands() {
 		if !cmd.IsAvailableCommand() {
 			continue
+		}
+		if slices.Contains(cmd.SuggestFor, typed) {
+			return []string{cmd.Name()}
 		}
 		for _, name := range append([]string{cmd.Name()}, cmd.Aliases...) {
 			switch d := editDistance(typed, name); {

@@ -16,6 +16,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/pd"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/app/dump"
 )
 
 const (
@@ -181,8 +182,7 @@ func (t *target) run(cmd *cobra.Command, j job) error {
 		ctx, cancel = context.WithTimeout(ctx, t.timeout)
 		defer cancel()
 	}
-	var detector txnKeyDetector
-	opts := append([]tikvx.ClientOption{tikvx.WithObserver(&detector)}, j.options...)
+	opts := slices.Clone(j.options)
 	if t.record != "" {
 		to, err := openRecord(t.record)
 		if err != nil {
@@ -195,7 +195,7 @@ func (t *target) run(cmd *cobra.Command, j job) error {
 	if err != nil {
 		return err
 	}
-	if j.raw && j.write && detector.hasTxnKeys(ctx, db) {
+	if j.raw && j.write && t.keyspace == "" && dump.HasKeys(ctx, db, false) {
 		t.note("warning: this cluster has transactional keys; raw and transactional keys destroy each other")
 	}
 	err = j.do(ctx, db)

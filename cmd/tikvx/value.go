@@ -64,8 +64,10 @@ func (v *valueFlags) parse(ctx context.Context, s *streams, arg string) ([]byte,
 }
 
 func readFile(ctx context.Context, path string) ([]byte, error) {
-	file, err := os.Open(path)
-	if err != nil {
+	file, err := openFile(ctx.Done(), path, os.O_RDONLY)
+	if errors.Is(err, context.Canceled) {
+		return nil, err
+	} else if err != nil {
 		var reason *fs.PathError
 		if errors.As(err, &reason) {
 			err = reason.Err
