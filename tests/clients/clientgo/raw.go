@@ -17,6 +17,7 @@ func (s *session) connectRaw() func() {
 		s.rawRanges(c)
 		s.rawTTL(c)
 		s.rawSwaps(atomic)
+		s.unportedClaim(atomic)
 	}
 }
 

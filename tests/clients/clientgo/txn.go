@@ -34,6 +34,7 @@ func (s *session) connectTxn() func() {
 		t.concurrentTransfers()
 		t.lostCommit()
 		t.administration()
+		t.unportedFunctions()
 	}
 }
 

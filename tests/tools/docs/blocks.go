@@ -21,6 +21,7 @@ var (
 	sourcePatterns = []string{
 		"example*_test.go", "adapters/*/example_test.go", "adapters/sim/*/example_test.go",
 		"examples/*/*.go", "tests/client/*_test.go", "app/query/example*_test.go",
+		"tests/clients/clientgo/unported.go",
 	}
 	goBlock = regexp.MustCompile("(?s)```go\n(.*?)```")
 	// notRunMarker matches the comment that excludes a block from the tests in cmd/tikvx/pages_test.go.
@@ -41,7 +42,7 @@ type unrunExample struct {
 }
 
 // checkCodeBlocks checks that each Go code block in the pages appears line by line in a source file, outside examples
-// that are not run. It returns the packages, other than the root, that contain the blocks.
+// that are not run. It returns the packages of this module, other than the root, that contain the blocks.
 func checkCodeBlocks(root string) (packages []string, err error) {
 	files := os.DirFS(root)
 	var sources []source
@@ -59,7 +60,7 @@ func checkCodeBlocks(root string) (packages []string, err error) {
 			file, err := findBlock(strings.TrimSpace(unindent(block[1])), sources)
 			if err != nil {
 				problems = append(problems, fmt.Errorf("%s: %w:\n%s", page, err, block[1]))
-			} else if folder := path.Dir(file); folder != "." {
+			} else if folder := path.Dir(file); folder != "." && !isModule(files, folder) {
 				packages = append(packages, "./"+folder)
 			}
 		}
@@ -67,6 +68,12 @@ func checkCodeBlocks(root string) (packages []string, err error) {
 	})
 	slices.Sort(packages)
 	return slices.Compact(packages), err
+}
+
+// isModule reports whether a folder is a module of its own. Its code runs in other targets, such as "make clients".
+func isModule(files fs.FS, folder string) bool {
+	_, err := fs.Stat(files, path.Join(folder, "go.mod"))
+	return err == nil
 }
 
 // listNotRun returns the number of pages, and the position and reason of each block that is marked as not run.

@@ -77,8 +77,9 @@ func checkMigrationPage(files fs.FS, list string) (string, error) {
 			counts[v]++
 		}
 	}
-	return fmt.Sprintf("names=%d functions=%d (replaced=%d unreplaced=%d deprecated=%d internal=%d)", len(upstream),
-		functions, counts[replaced], counts[unreplaced], counts[deprecated], counts[internal]), errors.Join(c.problems...)
+	summary := fmt.Sprintf("names=%d functions=%d (replaced=%d unreplaced=%d deprecated=%d internal=%d)",
+		len(upstream), functions, counts[replaced], counts[unreplaced], counts[deprecated], counts[internal])
+	return summary, errors.Join(c.problems...)
 }
 
 func (c *migrationCheck) failf(format string, args ...any) {

@@ -1,18 +1,12 @@
 package main
 
 import (
-	"os"
 	"strings"
 	"testing"
 	"testing/fstest"
 
 	"github.com/stretchr/testify/require"
 )
-
-func TestMigrationPageAnswersForEveryNameOfClientGo(t *testing.T) {
-	_, err := checkMigrationPage(os.DirFS("../../.."), clientGoList)
-	require.NoError(t, err)
-}
 
 // checkSample checks a page for a small client-go and a small tikvx. Code spans are written in single quotes.
 func checkSample(page string) (string, error) {
@@ -27,11 +21,13 @@ rawkv.Client.Get func public
 rawkv.Client.Put func public
 rawkv.Client.Sync func public
 `
+	file := func(lines ...string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(strings.Join(lines, "\n"))} }
 	return checkMigrationPage(fstest.MapFS{
-		migrationPage: {Data: []byte(strings.ReplaceAll(page, "'", "`"))},
-		"api.go":      {Data: []byte("package tikvx\ntype Raw = app.Raw\nconst Max = 1\nfunc After() { var Local int }")},
-		"api_test.go": {Data: []byte("package tikvx\nfunc Helper() {}")},
-		"app/raw.go":  {Data: []byte("package app\ntype Raw struct{ Size int }\nfunc (*Raw) Get() {}\nfunc (Raw) Put() {}")},
+		migrationPage: file(strings.ReplaceAll(page, "'", "`")),
+		"api.go":      file("package tikvx", "type Raw = app.Raw", "const Max = 1", "func After() { var Local int }"),
+		"api_test.go": file("package tikvx", "func Helper() {}"),
+		"app/raw.go": file("package app", "type Raw struct{ Size int }", "func (*Raw) Get() {}", "func (Raw) Put() {}",
+			"func (*Pool[T]) Delete() {}"),
 	}, list)
 }
 

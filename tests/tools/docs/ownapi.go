@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// ownPackages maps the package names that the migration page uses to their folders.
+// ownPackages maps the packages that the migration page uses, directly or through aliases, to their folders.
 var ownPackages = map[string]string{
-	"tikvx": ".", "app": "app", "ports": "ports", "query": "app/query", "otel": "adapters/otel",
+	"tikvx": ".", "app": "app", "drive": "app/drive", "ports": "ports", "query": "app/query", "otel": "adapters/otel",
 	"prometheus": "adapters/prometheus", "debug": "adapters/debug", "sim": "adapters/sim",
 	"embed": "adapters/sim/embed", "serve": "adapters/sim/serve", "simtest": "adapters/sim/simtest",
 }
@@ -98,6 +98,10 @@ func members(typ ast.Expr) []*ast.Field {
 func typeName(pkg string, typ ast.Expr) string {
 	switch t := typ.(type) {
 	case *ast.StarExpr:
+		return typeName(pkg, t.X)
+	case *ast.IndexExpr:
+		return typeName(pkg, t.X)
+	case *ast.IndexListExpr:
 		return typeName(pkg, t.X)
 	case *ast.Ident:
 		return pkg + "." + t.Name
