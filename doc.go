@@ -109,6 +109,11 @@
 // hooks for metrics and traces. [ReportCost] measures the [Cost] of calls,
 // [WithFlightRecorder] keeps the latest events, and [app.Client.Ping] checks the cluster.
 //
+// # Query engines and tools
+//
+// Package [github.com/tikvx/tikvx/app/query] runs coprocessor plans, and sends requests that
+// the program has encoded to TiKV and TiFlash. The repository's docs/query.md describes it.
+//
 // # Testing
 //
 // Tests need no cluster. Package [github.com/tikvx/tikvx/adapters/sim/simtest] tests an
