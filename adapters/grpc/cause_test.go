@@ -28,6 +28,7 @@ func TestGRPCErrorsMapToCauses(t *testing.T) {
 		{codes.Unavailable, "cluster id=7", "gRPC: Unavailable: cluster id=7", ports.CauseConnection},
 		{codes.Unimplemented, "unknown service", "gRPC: Unimplemented: unknown service", ports.CauseUnimplemented},
 		{codes.Unauthenticated, "who are you", "gRPC: Unauthenticated: who are you", ports.CauseRejected},
+		{codes.Canceled, "context canceled", "gRPC: Canceled: context canceled", ports.CauseConnection},
 		{codes.Aborted, "", "gRPC: Aborted", ports.CauseConnection},
 		{codes.Internal, "bad key: [107, 101, 121]", "gRPC: Internal: bad key: [?]", ports.CauseConnection},
 	} {

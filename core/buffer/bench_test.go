@@ -48,6 +48,15 @@ func tableRows(n int) [][]byte {
 	return keys
 }
 
+// longKeys returns keys of 1 KiB that differ only at their ends.
+func longKeys(n int) [][]byte {
+	keys := make([][]byte, n)
+	for i := range keys {
+		keys[i] = binary.BigEndian.AppendUint32(make([]byte, 1020, 1024), uint32(i))
+	}
+	return keys
+}
+
 func newFilledBuffer(keys [][]byte) *Buffer {
 	b := new(Buffer)
 	value := make([]byte, benchValue)
@@ -109,6 +118,21 @@ func BenchmarkIterate(b *testing.B) {
 			}
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*view.Len()), "ns/entry")
 		})
+	}
+}
+
+// BenchmarkLongKeys overwrites and reads keys that are expensive to compare.
+func BenchmarkLongKeys(b *testing.B) {
+	keys, value := longKeys(10_000), make([]byte, benchValue)
+	buf := newFilledBuffer(keys)
+	b.ReportAllocs()
+	b.ResetTimer()
+	for i := range b.N {
+		k := keys[i%len(keys)]
+		buf.Put(k, value)
+		if _, state := buf.Get(k); state != Present {
+			b.Fatal(state)
+		}
 	}
 }
 

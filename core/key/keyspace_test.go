@@ -171,6 +171,8 @@ func TestOpenRangesEndWithTheKeyspace(t *testing.T) {
 		r := c.Request(&ports.ScanRequest{}, &m).(*ports.ScanRequest).Range
 		require.Equal(t, []string{string(prefix[:]), end}, []string{string(r.Start), string(r.End)})
 	}
+	lastRaw := Codec{Mode: Raw, Keyspace: &Keyspace{ID: LastKeyspace}}
+	require.Equal(t, "s", string(lastRaw.Request(&ports.RawScanRequest{}, &m).(*ports.RawScanRequest).Range.End))
 	c := Codec{Keyspace: &Keyspace{ID: 7}}
 	// An empty key list means all of a transaction's keys, and an empty primary means none. Both must stay empty.
 	require.Empty(t, c.Request(&ports.ResolveLockRequest{}, &m).(*ports.ResolveLockRequest).Keys)

@@ -91,8 +91,8 @@ func BenchmarkRegionTable(b *testing.B) {
 	})
 }
 
-// BenchmarkCall measures a call that is served on its first attempt, without its parent.
-func BenchmarkCall(b *testing.B) {
+// cachedCluster returns a harness whose views have 1,000 regions and their stores, and a key of one of the regions.
+func cachedCluster() (*harness, []byte) {
 	bench := filledRegionCache(1000)
 	stores := sm.StoreView(&storeView{})
 	for id := range ports.StoreID(10) {
@@ -100,9 +100,34 @@ func BenchmarkCall(b *testing.B) {
 	}
 	bench.env.Regions, bench.env.Stores = bench.m.(*RegionTable).View(), stores
 	bench.env.Codec = key.Codec{}
+	return bench, []byte("t\x00\x00\x00\x00\x00\x00\x00\x00_r\x00\x00\x00\x00\x01")
+}
+
+// BenchmarkRegionErrors measures a call up to its reaction to a region error, with every kind of error in turn.
+func BenchmarkRegionErrors(b *testing.B) {
+	bench, user := cachedCluster()
+	cases, req := regionErrorCases(), &ports.GetRequest{}
+	b.ReportAllocs()
+	b.ResetTimer()
+	for i := range b.N {
+		var c Call
+		bench.out.Reset()
+		c.Start(&bench.env, bench.now, Spec{Key: user, Deadline: ports.Never}, &bench.out)
+		c.Send(&bench.env, bench.now, req, &bench.out)
+		ev := errorReply(cases[i%len(cases)].fault)
+		ev.Tok, ev.Now = ports.Tok{Gen: c.waitGen}, bench.now
+		c.Step(&bench.env, &ev, &bench.out)
+		if c.Sending() {
+			b.Fatal(c.String())
+		}
+	}
+}
+
+// BenchmarkCall measures a call that is served on its first attempt, without its parent.
+func BenchmarkCall(b *testing.B) {
+	bench, user := cachedCluster()
 	var c Call
 	req, reply := &ports.GetRequest{}, &ports.GetReply{}
-	user := []byte("t\x00\x00\x00\x00\x00\x00\x00\x00_r\x00\x00\x00\x00\x01")
 	b.ReportAllocs()
 	for range b.N {
 		bench.out.Reset()

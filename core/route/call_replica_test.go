@@ -1,9 +1,6 @@
 package route
 
 import (
-	"fmt"
-	"maps"
-	"slices"
 	"testing"
 	"time"
 
@@ -52,22 +49,7 @@ func TestReadPrefersHealthyReplicas(t *testing.T) {
 		}, []string{"1"}},
 		{"the leader alone, of the past", ports.ReplicaLeader, true, nil, []string{"1"}},
 	} {
-		asked := map[string]bool{}
-		for seed := range uint64(32) {
-			p := &parent{spec: readSpec()}
-			p.spec.Attributes.Replicas = &ports.Replicas{Policy: x.policy, Stale: x.stale}
-			r := smtest.NewRunner(p)
-			rawEnv(r)
-			r.Env.Rand = sm.NewRand(seed)
-			entry, stores := smtest.Entry("2:1.1 [a,z) 21@1* 22@2 23@3"), smtest.Up(1, 2, 3)
-			if x.change != nil {
-				x.change(entry, stores)
-			}
-			r.Env.Regions, r.Env.Stores = smtest.Regions{entry}, stores
-			r.Feed(ports.Event{Kind: ports.EventStart})
-			asked[fmt.Sprint(p.call.endpoint.Store)+modeSuffix(&p.call.header)] = true
-		}
-		require.Equal(t, x.want, slices.Sorted(maps.Keys(asked)), x.name)
+		require.Equal(t, x.want, firstTargets(ports.Replicas{Policy: x.policy, Stale: x.stale}, x.change), x.name)
 	}
 }
 
