@@ -26,11 +26,11 @@ func (w *World) describeNote(n kernel.Note, a, b, c uint64) view.Event {
 	case kernel.NoteHang:
 		return ofStore("hung", "hangs")
 	case kernel.NoteResume:
-		return ofStore("running", "goes on")
+		return ofStore("running", "resumes")
 	case kernel.NoteOverload:
-		return ofStore("overloaded", "is busy, whatever it is asked")
+		return ofStore("overloaded", "is overloaded")
 	case kernel.NoteRelief:
-		return ofStore("running", "has time again")
+		return ofStore("running", "is no longer overloaded")
 	default:
 		if text := w.describeChange(n, a, b, c); text != "" {
 			return view.Event{Kind: view.Cluster, Text: text}
@@ -43,9 +43,12 @@ func (w *World) describeNote(n kernel.Note, a, b, c uint64) view.Event {
 func (w *World) describeChange(n kernel.Note, a, b, c uint64) string {
 	switch n {
 	case kernel.NoteSplit:
-		return fmt.Sprintf("region %d: region %d takes half of it", a, b)
+		return fmt.Sprintf("region %d splits; the new region is %d", a, b)
 	case kernel.NoteLeader:
-		return fmt.Sprintf("region %d: peer %d leads in term %d", a, b, c)
+		if leader, ok := w.regions.ByID[ports.RegionID(a)].Peer(ports.PeerID(b)); ok {
+			return fmt.Sprintf("store %d leads region %d (peer %d, term %d)", leader.Store, a, b, c)
+		}
+		return fmt.Sprintf("region %d has no leader", a)
 	case kernel.NoteHeal:
 		return "healed"
 	case kernel.NoteFlashback:
@@ -55,9 +58,9 @@ func (w *World) describeChange(n kernel.Note, a, b, c uint64) string {
 	case kernel.NoteMerging:
 		return fmt.Sprintf("region %d merges into region %d", a, b)
 	case kernel.NoteMerged:
-		return fmt.Sprintf("region %d is part of region %d", a, b)
+		return fmt.Sprintf("region %d has merged into region %d", a, b)
 	case kernel.NoteMergedBack:
-		return fmt.Sprintf("region %d stays alone", a)
+		return fmt.Sprintf("the merge of region %d is rolled back", a)
 	case kernel.NotePeers:
 		return fmt.Sprintf("region %d has other peers: %s", a, formatPeers(w.regions.ByID[ports.RegionID(a)].Peers))
 	case kernel.NoteBuckets:
@@ -67,9 +70,9 @@ func (w *World) describeChange(n kernel.Note, a, b, c uint64) string {
 	case kernel.NoteDisk:
 		return fmt.Sprintf("the disk of store %d is %s", a, [...]string{"normal", "almost full", "full"}[b])
 	case kernel.NoteSevered:
-		return fmt.Sprintf("stores %d and %d do not hear each other", a, b)
+		return fmt.Sprintf("stores %d and %d are partitioned", a, b)
 	case kernel.NoteMended:
-		return fmt.Sprintf("stores %d and %d hear each other again", a, b)
+		return fmt.Sprintf("stores %d and %d are connected again", a, b)
 	case kernel.NoteBehind:
 		return fmt.Sprintf("region %d: peer %d falls behind", a, b)
 	case kernel.NoteReady:
