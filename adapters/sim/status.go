@@ -34,6 +34,13 @@ func (w *World) API() API { return w.config.API }
 // RaftEntryMaxSize returns the stores' size limit for one write, in bytes; see [Config.RaftEntryMaxSize].
 func (w *World) RaftEntryMaxSize() int { return w.config.RaftEntryMaxSize }
 
+// AdvanceSafeTS makes all leaders advance their safe timestamps now, without waiting for [Config.SafeTSInterval].
+func (w *World) AdvanceSafeTS() {
+	for _, r := range w.regions.Ordered {
+		w.regions.Resolve(r)
+	}
+}
+
 // SafeTS returns the minimum safe timestamp of a store's peers, or 0 if none has one. Like a stale read, the call can
 // make leaders advance their safe timestamps.
 func (w *World) SafeTS(id ports.StoreID) ports.Timestamp {

@@ -131,6 +131,8 @@ func (f *serveFlags) serve(cmd *cobra.Command, t *target) error {
 			return explainLoad(err)
 		}
 	}
+	// Clients connect at once, and expect a cluster that has been running: one whose safe timestamp is not 0.
+	cluster.Do((*sim.World).AdvanceSafeTS)
 	where := "PD at " + cluster.PD()
 	if f.control != "" {
 		port, err := f.openControl(t, cluster, controlAddress)

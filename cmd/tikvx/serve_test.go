@@ -73,6 +73,17 @@ func TestServeLoadsItsDataAndDemandsClientCertificates(t *testing.T) {
 	require.Zero(t, status, stderr)
 }
 
+func TestServeHasASafeTimestampFromTheStart(t *testing.T) {
+	t.Parallel()
+	pd, _, _ := serveInProcess(t)
+	resp, err := http.Get("http://" + pd + "/pd/api/v1/min-resolved-ts")
+	require.NoError(t, err)
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	require.NoError(t, err)
+	require.Regexp(t, `"min_resolved_ts":[1-9]`, string(body))
+}
+
 func TestServeNamesIgnoredFlags(t *testing.T) {
 	t.Parallel()
 	pd, stderr, stop := serveInProcess(t, "--keyspace", "app", "--timeout=1s", "--ca", "ca.pem", "--advertise=localhost")
@@ -123,7 +134,7 @@ func TestServeOpensTheControlPortAndPrintsRequestsAndFaults(t *testing.T) {
 	require.NoError(t, resp.Body.Close())
 	require.Equal(t, http.StatusOK, resp.StatusCode)
 	stop()
-	require.Regexp(t, `Prewrite .*"k"`, stderr.String())
+	require.Regexp(t, `(?s)client ← timestamp.*client → \d+ s\d Prewrite .*"k"`, stderr.String())
 	require.Contains(t, stderr.String(), "!! crash")
 	require.NotContains(t, stderr.String(), "authentication")
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
+	"github.com/pingcap/kvproto/pkg/metapb"
 	"github.com/pingcap/kvproto/pkg/pdpb"
 	"github.com/pingcap/kvproto/pkg/tikvpb"
 	"github.com/stretchr/testify/require"
@@ -45,6 +46,34 @@ func TestTsoStreamEndsWithOKWhenTheClientClosesItsSide(t *testing.T) {
 	require.NoError(t, err)
 	compose := func(ts *pdpb.Timestamp) ports.Timestamp { return ports.ComposeTimestamp(ts.Physical, ts.Logical) }
 	require.Greater(t, compose(second.Timestamp), compose(first.Timestamp))
+}
+
+func TestScriptFindsThePrimaryOfACommitThatNamesNone(t *testing.T) {
+	c, _ := start(t, sim.Config{Stores: 1})
+	var region ports.Region
+	var start uint64
+	c.Do(func(w *sim.World) {
+		region, start = w.Regions()[0], uint64(w.Reserve(2))-1
+		require.NoError(t, w.Script("busy verb=Commit primary nth=2"))
+	})
+	header := &kvrpcpb.Context{
+		RegionId: uint64(region.ID), Peer: &metapb.Peer{Id: uint64(region.Leader), StoreId: 1},
+		RegionEpoch: &metapb.RegionEpoch{Version: region.Epoch.Version, ConfVer: region.Epoch.ConfVer},
+	}
+	store := tikvpb.NewTikvClient(connect(t, c.Store(1)))
+	_, err := store.KvPrewrite(t.Context(), &kvrpcpb.PrewriteRequest{
+		Context: header, StartVersion: start, PrimaryLock: []byte("a"), LockTtl: 3000,
+		Mutations: []*kvrpcpb.Mutation{{Key: []byte("a"), Value: []byte("1")}, {Key: []byte("b"), Value: []byte("2")}},
+	})
+	require.NoError(t, err)
+	for i, key := range []string{"a", "b", "a"} { // the last commit is a retry, and finds no lock
+		resp, err := store.KvCommit(t.Context(), &kvrpcpb.CommitRequest{
+			Context: header, StartVersion: start, CommitVersion: start + 1, Keys: [][]byte{[]byte(key)},
+		})
+		require.NoError(t, err)
+		require.Nil(t, resp.Error)
+		require.Equal(t, i == 2, resp.RegionError != nil, "commit %d: %v", i, resp)
+	}
 }
 
 func TestLostResponseOfPDEndsAStreamWithoutDeadline(t *testing.T) {

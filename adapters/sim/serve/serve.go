@@ -36,6 +36,10 @@ const ClusterID = sim.ClusterID
 // defaultTimeout is the timeout of a request that has no deadline.
 const defaultTimeout = time.Minute
 
+// clientName names all network clients in traces, pictures and fault scripts. A server cannot tell which connections
+// belong to one client, and a transaction's timestamps and requests must share a lane in a picture.
+const clientName = "client"
+
 // Config says where and how the servers listen. Without client certificates the servers have no authentication.
 type Config struct {
 	// PD is PD's listen address as host:port. If it is empty, PD uses a free port on 127.0.0.1. The stores listen on the
@@ -78,6 +82,7 @@ type Cluster struct {
 	// lostResponseTimeout is the constant of that name, except in tests.
 	lostResponseTimeout time.Duration
 	unsupported         unsupportedCalls
+	primaries           primaries
 	// feedbacks is the sequence number of the last health feedback.
 	feedbacks atomic.Uint64
 }
@@ -100,7 +105,7 @@ func Start(w *sim.World, cfg Config) (*Cluster, error) {
 	// As in TiKV, the numbers start at the current time, so that clients also accept them after a restart.
 	c.feedbacks.Store(uint64(time.Now().UnixMilli()))
 	c.wall = sim.NewWall(w)
-	c.caller = c.wall.Client("caller")
+	c.caller = c.wall.Client(clientName)
 
 	pd := c.newServer(grpc.UnknownServiceHandler(rejectUnknown))
 	pdService := &pdServer{cluster: c, version: cfg.Version}

@@ -98,6 +98,7 @@ func (s *storeServer) serveUnary(stream grpc.ServerStream, verb ports.Verb, body
 		return err
 	}
 	c, ctx := s.cluster, stream.Context()
+	c.primaries.complete(r.Request)
 	var got ports.Event
 	for again := true; again; {
 		ev := make(eventChan, 1)
@@ -130,7 +131,7 @@ func breaksConnection(cause ports.CauseKind) bool {
 
 // serveBatch serves one BatchCommands stream through its own simulated client. It sends responses as they become ready.
 func (s *storeServer) serveBatch(stream grpc.ServerStream) error {
-	client := s.cluster.wall.Client("stream")
+	client := s.cluster.wall.Client(clientName)
 	defer client.Close()
 	out := &outbox{wake: make(chan struct{}, 1)}
 	received := make(chan error, 1)
@@ -195,6 +196,7 @@ func (s *storeServer) receive(stream grpc.ServerStream, client *sim.WallClient, 
 				return err
 			}
 			r.Header.Via = via
+			s.cluster.primaries.complete(r.Request)
 			(&streamRequest{client: client, to: to, request: r, tok: tok, out: out}).submit()
 		}
 	}

@@ -177,7 +177,7 @@ public class Check {
     post("split", "{\"key\": \"e\"}");
     session.splitRegionAndScatter(List.of(b("c").toByteArray()));
     inject("busy verb=Prewrite");
-    inject("transfer verb=Commit");
+    inject("transfer verb=Commit primary");
     commit(session, now(session), "a=1 b=2 c=3 d=4 e=5");
     long old = now(session);
     commit(session, now(session), "a=9 e=8");

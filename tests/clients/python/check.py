@@ -94,7 +94,7 @@ def txn(c):
     post("split", key="c")
     post("split", key="e")
     inject("transfer verb=Prewrite")
-    inject("transfer verb=Commit")
+    inject("transfer verb=Commit primary")
     write("a=1 b=2 c=3 d=4 e=5").commit()
     old = snapshot()
     write("a=9 d=").commit()
