@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"reflect"
 	"strings"
 	"time"
 
@@ -97,13 +98,25 @@ func decode(body io.Reader, params any) error {
 	case text[0] != '{':
 		return invalid("the body must be a JSON object")
 	case errors.As(err, &wrongType):
-		return invalid("the field %q cannot be this %s", wrongType.Field, wrongType.Value)
+		return invalid("the field %q needs %s, not this %s", wrongType.Field, describeType(wrongType.Type), wrongType.Value)
 	case err != nil:
 		return invalid("the body is invalid: %s", strings.TrimPrefix(err.Error(), "json: "))
 	case d.InputOffset() < int64(len(text)):
 		return invalid("the body has text after its JSON object")
 	}
 	return nil
+}
+
+// describeType says which JSON values a parameter accepts.
+func describeType(t reflect.Type) string {
+	switch t.Kind() {
+	case reflect.String:
+		return "a string"
+	case reflect.Slice:
+		return "a list of strings"
+	default:
+		return fmt.Sprintf("an unsigned integer of %d bits", t.Size()*8)
+	}
 }
 
 func (s *Server) routes() http.Handler {

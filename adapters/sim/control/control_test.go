@@ -274,12 +274,14 @@ func TestBadRequestsGetTheReasonAndChangeNothing(t *testing.T) {
 		`split {"key": "a", "key_hex": "61"}`:     `give either`,
 		`split {"key_hex": "6"}`:                  "hexadecimal",
 		`split {"kye": "a"}`:                      `unknown field "kye"`,
-		`split {"key": 1}`:                        `the field "key" cannot be this number`,
+		`split {"key": 1}`:                        `the field "key" needs a string, not this number`,
 		`split {"key": "a"`:                       "unexpected EOF",
 		`split {"key": "a"} {}`:                   "text after",
 		`split null`:                              "must be a JSON object",
 		`merge`:                                   `"region" is missing`,
-		`merge {"region": -1}`:                    `the field "region"`,
+		`merge {"region": -1}`:                    `"region" needs an unsigned integer of 64 bits, not this number -1`,
+		`faults {"on": "all"}`:                    `"on" needs a list of strings`,
+		`faults {"rarer": 4294967296}`:            "integer of 32 bits",
 		`transfer {"region": 999, "store": 1}`:    "no region 999",
 		`stores/4/crash`:                          `no store "4", only 1 to 3`,
 		`stores/0/crash`:                          `no store "0"`,
@@ -293,6 +295,7 @@ func TestBadRequestsGetTheReasonAndChangeNothing(t *testing.T) {
 		`faults {"rarer": 0}`:                     "at least 1",
 
 		fmt.Sprintf(`merge {"region": %d}`, region):                "the only region",
+		fmt.Sprintf(`transfer {"region": %d}`, region):             `"store" is missing`,
 		fmt.Sprintf(`transfer {"region": %d, "store": 9}`, region): "no peer",
 	} {
 		r.fails("POST /api/"+request, 400, reason)

@@ -154,24 +154,41 @@ function showState(state) {
 const log = { events: [], last: 0 };
 const marks = { send: '→', reply: '←', lost: '×', unsent: '×', fault: '!', cluster: '•', wait: '…' };
 
-// isListed omits the steps of a request inside a store, which the diagram shows.
-const isListed = event => event.kind in marks && event.line;
+// listed omits the steps of a request inside a store, which the diagram shows, and each fault that the change in the
+// cluster at the same time describes better.
+function listed(events) {
+  const changes = new Set(events.filter(e => e.kind === 'cluster').map(e => e.at));
+  return events.filter(e => e.kind in marks && e.line && !(e.kind === 'fault' && !e.request && changes.has(e.at)));
+}
 
-// textOf removes the time and the parts that have their own column from an event's line in the trace.
-const textOf = event => event.line.replace(/^t=\S+\s+(\S+ [→←] |!! |-- )?/, '');
+// isRoutine includes timestamps, because idle clients poll for them.
+const isRoutine = event => event.kind !== 'fault' && Boolean(event.routine || event.verb === 'Timestamp');
+
+// lineOf removes the time and the parts that have their own column from an event's line in the trace.
+const lineOf = event => event.line.replace(/^t=\S+\s+(\S+ [→←] |!! |-- )?/, '');
+
+// headlineOf shortens a request to its keys and values. They come last in its line, where a row would cut them off.
+function headlineOf(event) {
+  if (event.kind !== 'send') return lineOf(event);
+  const subject = event.writes?.map(w => `"${w.key}"` + (w.absent ? ' deleted' : `="${w.value ?? ''}"`)) ??
+    event.keys?.map(key => `"${key}"`) ?? event.ranges?.map(([start, end]) => `["${start}", "${end}")`) ?? [];
+  return [event.request, 's' + event.store, event.verb, ...subject].join(' ');
+}
 
 function eventRow(event) {
-  const tone = event.kind === 'fault' || event.kind === 'lost' || event.kind === 'unsent' ? 'bad' :
+  const detail = [event.kind === 'send' && lineOf(event), event.detail].filter(Boolean).join('\n');
+  const tone = ['fault', 'lost', 'unsent'].includes(event.kind) || (event.state ?? 'running') !== 'running' ? 'bad' :
     event.kind === 'cluster' ? 'change' : event.error ? 'warn' : '';
   return el('li', { className: tone }, el('details', {},
     el('summary', {}, el('time', {}, (event.at / 1e9).toFixed(3)), el('span', {}, marks[event.kind]),
-      el('span', {}, textOf(event))),
-    Boolean(event.detail) && el('pre', {}, event.detail)));
+      el('span', {}, headlineOf(event))),
+    detail !== '' && el('pre', {}, detail)));
 }
 
 function showEvents() {
   const filter = byId('filter').value.toLowerCase(), routine = byId('routine').checked;
-  const shown = log.events.filter(e => (routine || !e.routine) && e.line.toLowerCase().includes(filter));
+  const shown = log.events.filter(e => (routine || !isRoutine(e)) &&
+    (filter === '' || `${e.line} ${headlineOf(e)}`.toLowerCase().includes(filter)));
   const rows = shown.slice(-maxRows).reverse().map(event => event.row ??= eventRow(event));
   if (rows.length === 0) {
     rows.push(el('li', { className: 'empty' }, filter ? 'No event matches.' : 'Requests and faults appear here, newest first.'));
@@ -188,9 +205,9 @@ function showEvents() {
 
 function addEvents({ events, last, cleared }) {
   const restarted = last < log.last;
-  const all = restarted ? [] : log.events.filter(e => e.seq > cleared).concat(events.filter(isListed));
+  const all = restarted ? [] : log.events.filter(e => e.seq > cleared).concat(listed(events));
   // An idle client's routine requests must not push the other events out.
-  const latest = routine => all.filter(e => Boolean(e.routine) === routine).slice(-maxEvents / 2);
+  const latest = routine => all.filter(e => isRoutine(e) === routine).slice(-maxEvents / 2);
   log.events = latest(true).concat(latest(false)).sort((a, b) => a.seq - b.seq);
   log.last = restarted ? 0 : last;
   showEvents();

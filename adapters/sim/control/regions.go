@@ -95,8 +95,10 @@ func (s *Server) transfer(_ *http.Request, p *transferParams) error {
 		}
 		i := slices.IndexFunc(r.Peers, func(peer ports.Peer) bool { return peer.Store == p.Store })
 		switch {
+		case p.Store == 0:
+			return invalid(`"store" is missing`)
 		case i < 0:
-			return invalid(`region %d has no peer on "store" %d`, p.Region, p.Store)
+			return invalid("region %d has no peer on store %d", p.Region, p.Store)
 		case r.Peers[i].ID != r.Leader && !w.Transfer(p.Region, p.Store):
 			return conflict("store %d cannot take region %d over now: the region has no working leader, or the store is "+
 				"down, isolated or behind", p.Store, p.Region)

@@ -70,6 +70,10 @@ function buildModel() {
     txnByStart.set(t.txn, item);
     txnByLast.set(t.last, item);
   }
+  // Without tasks, as in a served cluster, idle clients would fill the diagram with their polls for timestamps.
+  for (const {first, txn} of requests.values()) {
+    if (first.verb === "Timestamp" && !first.task && !txnByStart.has(txn)) first.routine = true;
+  }
 }
 
 // ---- Texts
@@ -114,6 +118,9 @@ function resultText(r) {
   if (e.reads.length > 1 || r.first.ranges) return abridge(readTexts(e.reads).map(w => clip(w, 32)), 3);
   return e.reads[0].absent ? "absent" : clip(quote(e.reads[0].value), 40);
 }
+
+// errorText replaces the start timestamp of a lock's owner with the name of that transaction.
+const errorText = text => text?.replace(/(?<=" by )\d+\.\d+/g, start => txnByStart.get(start)?.name ?? start);
 
 function faultText(e) {
   if (!e.request) return e.text || e.fault;
@@ -217,7 +224,7 @@ function layOutLanes() {
   // The senders get the room for their labels first, and the servers share the rest.
   const margin = 44, room = $("scroller").clientWidth - gutter - margin, serverShares = Math.max(servers.size - 0.4, 0.6);
   const between = (least, most, value) => Math.max(least, Math.min(most, value));
-  const nameWidth = between(56, 110, left.reduce((most, lane) => Math.max(most, lane.name.length), 0) * 8 + 26);
+  const nameWidth = between(56, 110, left.reduce((most, lane) => Math.max(most, lane.name.length), 0) * 7 + 28);
   const senderWidth = between(nameWidth, 380, (room - 82 * serverShares) / Math.max(left.length, 1));
   const serverWidth = between(82, 170, (room - senderWidth * left.length) / serverShares);
   let x = gutter + margin;
@@ -328,7 +335,7 @@ function drawRequest(r) {
       ["dim", other && " of " + other.name], ["dim", result && " → " + result]]);
   }
   if (end?.error) {
-    const text = end.kind === "reply" ? end.error : `${end.verb} ${end.kind}: ${end.error}`;
+    const text = end.kind === "reply" ? errorText(end.error) : `${end.verb} ${end.kind}: ${end.error}`;
     label(words, from + 6, end.y + (end.kind === "reply" ? 13 : 4), [["error", text]]);
   }
 }
@@ -358,7 +365,7 @@ function drawTransaction(t) {
   box(group("bands", t, outcomeTone(t)), "band", x, t.top - 12, 12, t.bottom + 9, 6);
   if (!inView(t.bottom)) return;
   const edge = tag(words, x + 18 + 9 * t.slot, t.bottom, `${t.name} ${outcomeText(t)}`);
-  label(words, edge + 8, t.bottom + 4, [["error", t.error]]);
+  label(words, edge + 8, t.bottom + 4, [["error", errorText(t.error)]]);
 }
 
 function drawEvent(item) {
