@@ -112,10 +112,21 @@ func eval[T any](p *tab, expression string) T {
 func (p *tab) await(expression string) {
 	p.t.Helper()
 	for !eval[bool](p, "Boolean("+expression+")") {
-		_, err := chromedp.Run(p.ctx, chromedp.Evaluate[bool](
-			"new Promise(done => requestAnimationFrame(() => done(true)))", chromedp.EvalAwaitPromise))
-		require.NoError(p.t, err, expression)
+		require.NoError(p.t, p.nextFrame(), expression)
 	}
+}
+
+// awaitText waits until an element that a selector matches contains a text.
+func (p *tab) awaitText(selector, text string) {
+	p.t.Helper()
+	p.await(fmt.Sprintf("[...document.querySelectorAll(%q)].some(e => e.textContent.includes(%q))", selector, text))
+}
+
+// nextFrame waits until the page is drawn again.
+func (p *tab) nextFrame() error {
+	_, err := chromedp.Run(p.ctx, chromedp.Evaluate[bool](
+		"new Promise(done => requestAnimationFrame(() => done(true)))", chromedp.EvalAwaitPromise))
+	return err
 }
 
 // texts returns the text of each element that a selector matches.
@@ -143,6 +154,7 @@ func (p *tab) capture(scheme string) []byte {
 		Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}},
 	})
 	require.NoError(p.t, err)
+	require.NoError(p.t, p.nextFrame()) // a canvas changes its colours only then
 	image, err := chromedp.Run(p.ctx, chromedp.CaptureScreenshot())
 	require.NoError(p.t, err)
 	return image

@@ -154,6 +154,7 @@ func TestViewerDrawsARunWithAllFaults(t *testing.T) {
 		}
 	})
 	require.NotEmpty(t, p.texts("#diagram .fault"))
+	require.Regexp(t, `locked "page/\d" by T\d`, p.diagram())
 	p.screenshot("viewer-faults")
 	// An exception in any row or in the details of any item fails the test.
 	require.Greater(t, eval[int](p, `
