@@ -31,7 +31,8 @@ type Exhaustive struct {
 type Bounds struct {
 	// Sites lists the sites to vary. If it is empty, all sites are varied. [SiteReorder] depends only on Reorderings.
 	Sites []Site
-	// Depth is the number of decisions at these sites, from the first, that are varied. With 0, none is varied.
+	// Depth is the number of decisions at these sites, from the first, that are varied. With 0, none is varied; a
+	// negative value means no limit.
 	Depth int
 	// Most is the maximum number of nonzero choices at these sites in one run; 0 means no limit. Code that survives every
 	// pair of faults usually survives three faults as well.
