@@ -72,7 +72,7 @@ func lockWrites(ctx context.Context, tx *tikvx.Txn, since tikvx.Savepoint, ts ti
 		if err != nil {
 			return err
 		}
-		if !w.Locked && w.Marks&app.Unchanged == 0 {
+		if w.Marks&app.Unchanged == 0 {
 			keys = append(keys, w.Key)
 		}
 	}

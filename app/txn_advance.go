@@ -69,7 +69,8 @@ func (t *Txn) Snapshot(opts ...SnapshotOption) *Snapshot {
 //
 // For these keys ts replaces the transaction's read timestamp in the check that [Txn.Lock] or [Shared] describes. The
 // check also applies with [ReturnValues], and before the transaction's first read. Later reads of the keys return the
-// locked versions, so the call fetches their values if the transaction keeps reading at an older timestamp.
+// locked versions, so the call fetches their values if the transaction keeps reading at an older timestamp. A key that
+// the transaction has itself locked at a later timestamp than ts also causes ErrConflict, and stays locked.
 //
 // ts must come from PD, and must not be before the start timestamp. The option fails with [ErrMisuse] without
 // Pessimistic, and in a [Txn.Statement].

@@ -22,7 +22,8 @@
 //  9. Advance moves the read timestamp to a new timestamp. The transaction has then not read: its earlier reads of
 //     unlocked keys are no longer protected.
 //  10. A lock with [LockOptions].At follows rule 3 or 4 with that timestamp as the read timestamp of its keys, whether
-//     or not the transaction has read, and also if it returns values. Later reads return the locked version.
+//     or not the transaction has read, and also if it returns values. Later reads return the locked version. A key
+//     that the transaction has itself locked above that timestamp is a conflict too.
 //
 // # Why they suffice
 //

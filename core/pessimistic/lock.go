@@ -96,6 +96,9 @@ func (s *Session) Lock(keys [][]byte, o LockOptions, writes *buffer.Buffer) Acti
 	if end := s.checkLock(keys, o, writes); end.Verdict != OK {
 		return Action{End: end}
 	}
+	if key := s.grantedAfter(keys, o.At); key != nil {
+		return Action{End: End{Verdict: Conflict, Key: key}}
+	}
 	c := call{options: o, targets: make([]lockTarget, 0, len(keys)+1)}
 	exclusive := s.locks.primary != nil
 	s.maxReadTS, s.issuedTS = max(s.maxReadTS, o.At), max(s.issuedTS, o.At)
@@ -111,6 +114,20 @@ func (s *Session) Lock(keys [][]byte, o LockOptions, writes *buffer.Buffer) Acti
 		c.targets = append(c.targets, s.newTarget(c.addedPrimary, false, writes))
 	}
 	return s.begin(c)
+}
+
+// grantedAfter returns one of the keys whose granted lock has a for_update_ts above at, or nil. That lock may cover a
+// version that a read at that timestamp has not seen, and no store would check the key again. at may be 0.
+func (s *Session) grantedAfter(keys [][]byte, at ports.Timestamp) []byte {
+	if at == 0 {
+		return nil
+	}
+	for _, key := range keys {
+		if k := s.locks.keys[string(key)]; k != nil && k.state >= granted && k.ts > at {
+			return key
+		}
+	}
+	return nil
 }
 
 // newTarget returns the target for a key; values says whether the call returns its value. A written key is checked for

@@ -289,6 +289,10 @@ func (t *transition) recordConflict() {
 	if c.op < len(c.program.Ops) {
 		if o, _ := c.lockOptions(); o.At != 0 {
 			t.edge.conflict = min(t.edge.conflict, o.At)
+			held := func(k string) bool { return slices.Contains(c.history.locked, k) }
+			if slices.ContainsFunc(c.program.Ops[c.op].Keys, held) { // any commit may have moved that lock above o.At
+				t.edge.conflict = c.start
+			}
 		}
 	}
 }

@@ -12,6 +12,7 @@ func advanceScenarios() []ruleScenario {
 	at := program("at", Get.on("a"), stamp, GuardAt.on("a"), Get.on("a"), Write.on("a"))
 	first := program("first", stamp, GuardAt.on("a"), Get.on("ab"), Write.on("a"))
 	again := program("again", Get.on("b"), stamp, GuardAt.on("a"), stamp, GuardAt.on("a"), Write.on("a")).goingOn()
+	held := program("held", stamp, Guard.on("a"), GuardAt.on("a"), Write.on("a"))
 	share := program("share", Get.on("ac"), Put.on("a"), stamp, ShareAt.on("c"), Get.on("c"), Write.on(""))
 	return []ruleScenario{
 		inOneRegion("engine: advance, then guard", "", forgets, writer("ab")).with(Lose),
@@ -21,6 +22,7 @@ func advanceScenarios() []ruleScenario {
 		inOneRegion("engine: lock at a timestamp", "a", at, writer("a")).with(Lose, Forget),
 		inOneRegion("engine: lock at a timestamp before a read", "", first, writer("ab")),
 		inOneRegion("engine: lock at a second timestamp", "", again, writer("a")).with(Cancel),
+		inOneRegion("engine: lock at a timestamp before a held lock", "", held, writer("a")),
 		inOneRegion("engine: share at a timestamp", "c", share, writer("ac")),
 		inOneRegion("engine: share at a timestamp, deleted", "c", share, deleter("c")),
 	}

@@ -176,6 +176,9 @@ func (v *view) recordLock(o observation, options pessimistic.LockOptions, ts por
 	case options.Existence && !written:
 		v.assume(precondition{o, sameExistence})
 	}
+	if held && options.At != 0 { // the program has read the key at that timestamp, which may be before the lock
+		v.assumeSince(o.key, sameVersion, options.At)
+	}
 	if held || absent {
 		v.unprotected = v.unprotected || !held
 		return
