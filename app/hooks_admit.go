@@ -28,8 +28,9 @@ type AdmitHook interface {
 	// the first error ends the round, and the last tag wins.
 	//
 	// Unlike other hooks, Admit may block. It runs on its own goroutine, concurrently for the requests of one call, and
-	// the transaction's heartbeats continue. ctx has the values and the deadline of the call's context, and is done when
-	// the answer is no longer needed. The call does not wait for Admit beyond its own deadline, but [Client.Close] does.
+	// the transaction's heartbeats continue. A commit offers its other prewrites only after that of its primary key was
+	// admitted. ctx has the values and the deadline of the call's context, and is done when the answer is no longer
+	// needed. The call does not wait for Admit beyond its own deadline, but [Client.Close] does.
 	Admit(ctx context.Context, r RequestStart, firstKey []byte) (tag []byte, err error)
 }
 
@@ -57,7 +58,11 @@ func refusalOf(answer *sm.Admission) error {
 	if answer == nil {
 		return nil
 	}
-	err := answer.Err
+	return withoutCodes(answer.Err)
+}
+
+// withoutCodes prepares the error of an application's callback for wrapping: see [foreignError]. err may be nil.
+func withoutCodes(err error) error {
 	var code Code
 	var e *Error
 	if errors.As(err, &code) || errors.As(err, &e) {
@@ -66,20 +71,20 @@ func refusalOf(answer *sm.Admission) error {
 	return err
 }
 
-// foreignError wraps a hook's error that comes from another call of a client. It hides that call's code. Otherwise a
-// refused read could match [ErrNotFound], and a refused commit [ErrConflict].
+// foreignError wraps a callback's error that comes from another call of a client. It hides that call's code. Otherwise
+// a refused read could match [ErrNotFound], and a refused commit [ErrConflict].
 type foreignError struct{ err error }
 
 // Error implements error.
 func (f foreignError) Error() string { return f.err.Error() }
 
-// Is matches the errors that the hook's error matches, except codes.
+// Is matches the errors that the callback's error matches, except codes.
 func (f foreignError) Is(target error) bool {
 	_, isCode := target.(Code)
 	return !isCode && errors.Is(f.err, target)
 }
 
-// As finds the types that the hook's error wraps, except the client's own.
+// As finds the types that the callback's error wraps, except the client's own.
 func (f foreignError) As(target any) bool {
 	switch target.(type) {
 	case *Code, **Error:

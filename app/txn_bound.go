@@ -59,6 +59,6 @@ func (t *Txn) explainAssertion(ctx context.Context, op string, deadline ports.In
 		e = newError(op, ErrAssertion, "", "the transaction is no longer valid")
 		e.StartTS = t.startTS
 	}
-	e.Err = t.engine.boundErr
+	e.Err = withoutCodes(t.engine.boundErr)
 	return e
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app/drive"
+	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -26,7 +27,8 @@ import (
 // A call queues only behind calls with exactly the same keys and resource group, so the queue adds no dependency that
 // the call would not have anyway. Three more kinds of calls do not queue: a call that must lock the version at the read
 // timestamp, since waiting makes a conflict more likely; a call with a lock wait timeout below a second, which would
-// expire in the queue; and a commit that may wait only briefly ([txn.AcquireParams].Brief).
+// expire in the queue; and a commit that may wait only briefly ([txn.AcquireParams].Brief). A call that an [AdmitHook]
+// delays loses its turn after offerTimeout, because the delay is meant for that call alone.
 type lockQueues struct {
 	mu     sync.Mutex
 	queues map[queueID]*lockQueue
@@ -70,6 +72,10 @@ type lockWaiter struct {
 	id       queueID
 	wakeup   *drive.Nap
 	admitted bool
+	// offers counts the call's requests that wait for an [AdmitHook]. While it is positive, offeredAt is the start of
+	// that wait.
+	offers    int
+	offeredAt ports.Instant
 	// startTS and keys describe the call for [Client.Waiting].
 	startTS ports.Timestamp
 	keys    [][]byte
@@ -79,6 +85,8 @@ const (
 	// activeTimeout is how long the active call may block its queue without getting a response, since its request may be
 	// lost. A store responds within this time even while the key stays locked ([txn.LockWait]).
 	activeTimeout = time.Second
+	// offerTimeout is how long the active call may block its queue while it waits for an [AdmitHook].
+	offerTimeout = 10 * time.Millisecond
 	// queueStallTimeout is how long a queue of lock holders may stall before its calls go to the store. It is the delay
 	// that the queue adds to deadlock detection.
 	queueStallTimeout = 100 * time.Millisecond
@@ -139,7 +147,7 @@ func (qs *lockQueues) join(w *lockWaiter, now ports.Instant) {
 }
 
 // nextWait returns a new wakeup signal for a waiter, and the instant until which it should sleep. The signal is nil if
-// the waiter is admitted. The first waiter is admitted here if the active call has exceeded activeTimeout.
+// the waiter is admitted. The first waiter is admitted here if the active call has lost its turn.
 func (qs *lockQueues) nextWait(w *lockWaiter, now, end ports.Instant) (*drive.Nap, ports.Instant) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
@@ -149,7 +157,7 @@ func (qs *lockQueues) nextWait(w *lockWaiter, now, end ports.Instant) (*drive.Na
 	q := qs.queues[w.id]
 	until := now.Add(activeTimeout)
 	if q.waiting[0] == w {
-		if until = q.lastReply.Add(activeTimeout); until <= now {
+		if until = q.turnEnd(); until <= now {
 			q.admitFirst(now)
 			return nil, 0
 		}
@@ -159,6 +167,14 @@ func (qs *lockQueues) nextWait(w *lockWaiter, now, end ports.Instant) (*drive.Na
 	}
 	w.wakeup = &drive.Nap{}
 	return w.wakeup, min(until, end)
+}
+
+// turnEnd returns the instant at which the active call loses its turn, unless it gets a response before.
+func (q *lockQueue) turnEnd() ports.Instant {
+	if q.active.offers > 0 {
+		return q.active.offeredAt.Add(offerTimeout)
+	}
+	return q.lastReply.Add(activeTimeout)
 }
 
 // admitFirst makes the first waiter the active call.
@@ -204,4 +220,30 @@ func (w *lockWaiter) recordReply(now ports.Instant) {
 	if q := w.queues.queues[w.id]; q != nil && q.active == w {
 		q.lastReply = max(q.lastReply, now)
 	}
+}
+
+// recordOffers records the offers that a step of the call's machine has made, and the answer that the step has handled.
+// It wakes the first waiter when the active call begins to wait for an [AdmitHook].
+func (w *lockWaiter) recordOffers(ev *ports.Event, out *sm.Effects) {
+	change := 0
+	for i := range out.List {
+		if e := &out.List[i]; e.Kind == sm.EffectAsk && e.Pause == sm.PauseAdmission {
+			change++
+		}
+	}
+	if sm.AdmissionOf(ev) != nil {
+		change--
+	}
+	if change == 0 {
+		return
+	}
+	w.queues.mu.Lock()
+	defer w.queues.mu.Unlock()
+	if w.offers == 0 {
+		w.offeredAt = ev.Now
+		if q := w.queues.queues[w.id]; q != nil && q.active == w && len(q.waiting) > 0 {
+			q.waiting[0].wakeup.Wake()
+		}
+	}
+	w.offers += change
 }

@@ -247,8 +247,8 @@ func (c *lockCall) acquire(p *txn.AcquireParams) (pessimistic.Result, error) {
 	return r, t.lockError(c.ctx, c.op, runErr, &failure)
 }
 
-// acquireMachine wraps [txn.Acquire]. It reports responses to the lock wait queue, and signals the end of its
-// background cleanup.
+// acquireMachine wraps [txn.Acquire]. It reports responses and offers to the lock wait queue, and signals the end of
+// its background cleanup.
 type acquireMachine struct {
 	txn.Acquire
 	waiter  *lockWaiter
@@ -260,7 +260,10 @@ func (a *acquireMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if a.waiter != nil && (ev.Kind == ports.EventReply || ev.Kind == ports.EventTimestamp) {
 		a.waiter.recordReply(ev.Now)
 	}
-	if a.Acquire.Step(env, ev, out); a.cleanup != nil && a.Done() {
+	if a.Acquire.Step(env, ev, out); a.waiter != nil && env.Admits {
+		a.waiter.recordOffers(ev, out)
+	}
+	if a.cleanup != nil && a.Done() {
 		a.cleanup.result = pessimistic.AcquireResult(&a.Acquire).Cleanup
 		a.cleanup.done.Wake()
 		a.cleanup = nil

@@ -239,6 +239,9 @@ func (p *prewrite) distribute(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		switch {
 		case p.primaryFirst && !p.primaryLocked:
 			rules.Leads = fanout.Alone
+		case env.Admits && p.primarySentAt == 0:
+			// The application may delay the primary's request. No heartbeat could keep the other locks alive meanwhile.
+			rules.Leads = fanout.Alone
 		case !p.primaryAssigned:
 			rules.Leads = fanout.Early
 		default:

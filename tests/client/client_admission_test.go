@@ -320,12 +320,12 @@ func TestDelayingHookIsDeterministicUnderSimtest(t *testing.T) {
 					return nil, nil
 				})))
 			began := time.Now()
-			w.NoErr(put(w.Context(), db, "a", "1", "i", "2", "x", "3"))
+			w.NoErr(put(w.Context(), db, "a", "1", "i", "2", "y", "3"))
 			total = time.Since(began)
 		})
 		return total
 	}
 	first := took()
-	require.InDelta(t, time.Second, first, float64(100*time.Millisecond), "the requests wait concurrently")
+	require.InDelta(t, 2*time.Second, first, float64(100*time.Millisecond), "the secondaries wait concurrently")
 	require.Equal(t, first, took())
 }
