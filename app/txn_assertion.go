@@ -14,8 +14,9 @@ import (
 //
 // The commit also checks that the key is unchanged: a change since the read timestamp causes [ErrConflict]. The
 // transaction uses two-phase commit. In a [Pessimistic] transaction, other transactions can change a key that is only
-// asserted until this transaction commits; lock the key to prevent that. Savepoints do not undo assertions. Before TiKV
-// 5.4 the commit fails with [ErrUnsupported]. A [Pipelined] transaction needs the option [Assertions].
+// asserted until this transaction commits; lock the key to prevent that. Before TiKV 5.4 the commit fails with
+// [ErrUnsupported]. Without the option [Assertions], savepoints do not undo assertions, and a [Pipelined] transaction
+// accepts none.
 func (t *Txn) AssertExists(key []byte) error { return t.assert("assert exists", key, true) }
 
 // AssertAbsent asserts that a key does not exist before the transaction takes effect; see [Txn.AssertExists]. For a key
@@ -31,6 +32,9 @@ func (t *Txn) AssertAbsent(key []byte) error { return t.assert("assert absent", 
 //     If all asserted keys have them, the transaction can use one-phase and async commit.
 //   - [ports.AssertionsOff] ignores all of them.
 //
+// At every level, [Savepoint.Rollback] then undoes assertions together with the writes, so that a statement that is
+// repeated on newer data does not keep the assertions of its earlier run.
+//
 // The option also allows assertions in a [Pipelined] transaction, where each is flushed together with its key. An
 // assertion must therefore directly follow the Put, Insert or Delete of its key; otherwise it fails with [ErrMisuse].
 // The stores ignore an assertion about a key that an earlier flush has written. A failed assertion is returned like a
@@ -44,17 +48,18 @@ func (o assertionLevel) applyTxn(t *Txn) {
 	e.assertionLevel, e.hasAssertionLevel = ports.AssertionLevel(o), true
 }
 
+// hasAssertionLevel reports whether the transaction has the option [Assertions].
+func (t *Txn) hasAssertionLevel() bool { return t.engine != nil && t.engine.hasAssertionLevel }
+
 func (t *Txn) assertionLevel() ports.AssertionLevel {
-	if t.engine == nil || !t.engine.hasAssertionLevel {
+	if !t.hasAssertionLevel() {
 		return ports.AssertionsStrict
 	}
 	return t.engine.assertionLevel
 }
 
 // flushesAssertions reports whether the transaction is pipelined and allows assertions.
-func (t *Txn) flushesAssertions() bool {
-	return t.flusher != nil && t.engine != nil && t.engine.hasAssertionLevel
-}
+func (t *Txn) flushesAssertions() bool { return t.flusher != nil && t.hasAssertionLevel() }
 
 func (t *Txn) assert(op string, key []byte, exists bool) error {
 	if t.flusher != nil && !t.flushesAssertions() {
@@ -84,8 +89,7 @@ func (t *Txn) assert(op string, key []byte, exists bool) error {
 	return t.bufferError(op, key, nil, assertions.Delete(key))
 }
 
-// commitChecks holds the keys that a commit checks in addition to the keys that it writes. Savepoints do not affect
-// them.
+// commitChecks holds the keys that a commit checks in addition to the keys that it writes.
 type commitChecks struct {
 	// assertions has a value for each key asserted to exist, and a tombstone for each key asserted to be absent.
 	assertions buffer.Buffer

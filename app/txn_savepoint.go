@@ -10,7 +10,9 @@ import (
 type Savepoint struct {
 	txn   *Txn
 	point buffer.Savepoint
-	err   error
+	// assertions is nil unless the transaction has the option [Assertions].
+	assertions *buffer.Savepoint
+	err        error
 }
 
 // Savepoint returns a savepoint at the transaction's current state. If the transaction cannot be used now, the
@@ -24,11 +26,16 @@ func (t *Txn) Savepoint() Savepoint {
 		return Savepoint{err: err}
 	}
 	defer t.guard.leaveWrite()
-	return Savepoint{txn: t, point: t.buffer.Savepoint()}
+	s := Savepoint{txn: t, point: t.buffer.Savepoint()}
+	if t.hasAssertionLevel() {
+		assertions := t.ensureChecks().assertions.Savepoint()
+		s.assertions = &assertions
+	}
+	return s
 }
 
 // Rollback undoes all writes since the savepoint, and invalidates all later savepoints. The savepoint itself stays
-// valid, and can be rolled back to again.
+// valid, and can be rolled back to again. Locks stay, and so do assertions without the option [Assertions].
 func (s Savepoint) Rollback() error {
 	return s.apply("roll back to savepoint", (*buffer.Buffer).RollbackTo)
 }
@@ -88,5 +95,9 @@ func (s *Savepoint) apply(op string, change func(*buffer.Buffer, buffer.Savepoin
 	if running := s.txn.statement.Load(); running != nil && s.point.Before(running.writes) {
 		return misuse(op, "savepoint", "older than the Statement that runs")
 	}
-	return s.txn.bufferError(op, nil, nil, change(&s.txn.buffer, s.point))
+	result := change(&s.txn.buffer, s.point)
+	if result == buffer.Accepted && s.assertions != nil {
+		result = change(&s.txn.checks.assertions, *s.assertions)
+	}
+	return s.txn.bufferError(op, nil, nil, result)
 }
