@@ -88,19 +88,37 @@ func (d *Details) addRequest(r *ports.RequestEnd) {
 	}
 }
 
-// addLockReply counts the keys and the conflicts in the reply to a pessimistic lock request for the given number of
-// keys.
-func (m *Meter) addLockReply(r *ports.PessimisticLockReply, keys int) {
+// addLockReply counts the keys and the conflicts in the reply to a pessimistic lock request.
+func (m *Meter) addLockReply(r *ports.PessimisticLockReply, request *activity) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	l := &m.sum.Details.Locking
 	if r.Fault == nil && len(r.Errors) == 0 {
-		l.Keys += keys
+		l.Keys += request.lockedKeys(r)
 	}
 	if len(r.Errors) > 0 && r.Errors[0].Kind == ports.KeyWriteConflict ||
 		len(r.Results) > 0 && r.Results[0].Kind == ports.LockResultWithConflict {
 		l.Conflicts++
 	}
+}
+
+// lockedKeys returns the number of keys that a successful pessimistic lock request has locked.
+func (a *activity) lockedKeys(r *ports.PessimisticLockReply) int {
+	if !a.onlyIfExists {
+		return a.lockKeys
+	}
+	n := 0
+	for _, absent := range r.NotFounds {
+		if !absent {
+			n++
+		}
+	}
+	for i := range r.Results {
+		if r.Results[i].Existence {
+			n++
+		}
+	}
+	return n
 }
 
 // trackPhase follows the phase of a metered machine after a step.

@@ -61,9 +61,10 @@ type activity struct {
 	otherZone bool
 	// deadline is the time at which the request times out.
 	deadline ports.Instant
-	// lockKeys is the number of keys of a pessimistic lock request.
-	lockKeys int
-	ctx      context.Context
+	// lockKeys is the number of keys of a pessimistic lock request. onlyIfExists is set if the request skips absent keys.
+	lockKeys     int
+	onlyIfExists bool
+	ctx          context.Context
 
 	// reason is the reason for a backoff. If the backoff waits for a lock, holder is the start_ts of the lock's
 	// transaction.
@@ -109,7 +110,7 @@ func (o *operation) onSend(e *sm.Effect) {
 		act.txn = ports.TxnOf(e.Request)
 	}
 	if lock, ok := e.Request.(*ports.PessimisticLockRequest); ok {
-		act.lockKeys = len(lock.Mutations)
+		act.lockKeys, act.onlyIfExists = len(lock.Mutations), lock.LockOnlyIfExists
 	}
 	if o.hooks != nil {
 		r := o.requestStart(act.verb, e.To, act.region)
@@ -209,7 +210,7 @@ func (o *operation) finishActivity(ev *ports.Event) {
 				r.Expense = m.Expense()
 			}
 			if lock, ok := ev.Reply.(*ports.PessimisticLockReply); ok && o.meter != nil {
-				o.meter.addLockReply(lock, act.lockKeys)
+				o.meter.addLockReply(lock, &act)
 			}
 		}
 		o.reportRequest(&act, &r)
