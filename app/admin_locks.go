@@ -70,7 +70,8 @@ func (a *Admin) ResolveLocks(
 
 // LockWaits returns the cluster's current lock waits: which transaction waits for which. If some stores do not respond,
 // it returns the other stores' results together with an error. Holder is 0 for a transaction that waits for shared
-// locks, whose holders TiKV does not report; [Admin.Locks] lists them.
+// locks, whose holders TiKV does not report; [Admin.Locks] lists them. A waiting call repeats its request, as
+// often as every 100 ms, and is not listed between two requests.
 func (a *Admin) LockWaits(ctx context.Context) (_ []Wait, err error) {
 	const op = "lock waits"
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
