@@ -83,7 +83,7 @@ func TestResolutionOfALockGetsANewTimeoutAfterALongPause(t *testing.T) {
 func TestWaitForTokensGetsANewTimeoutAfterALongPause(t *testing.T) {
 	t.Parallel()
 	withTable(t, regionsOf(2, 1), 2, func(w *planWorld) {
-		w.SetResourceGroup(ports.ResourceGroup{Name: "reports", FillRate: 1})
+		w.SetResourceGroup(ports.ResourceGroup{Name: "reports", FillRate: 1, BurstLimit: 1})
 		w.put(string(make([]byte, 1<<20)), "large")
 		s := w.snapshot(app.ResourceGroup("reports"))
 		w.rows = append([]string{"large"}, w.rows...)
@@ -95,7 +95,7 @@ func TestWaitForTokensGetsANewTimeoutAfterALongPause(t *testing.T) {
 			}
 		})
 		w.pauseAfterFirst(s, func() {
-			w.sleep(time.Hour)
+			w.sleep(time.Minute)
 			for began := w.Now(); w.Now().Sub(began) < time.Second; {
 				require.NoError(t, errorOf(s.Get(w.ctx, []byte("large"))))
 			}
