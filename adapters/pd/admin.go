@@ -86,8 +86,7 @@ func (a *adminCall) send(ctx context.Context, reply *ports.AdminReply) error {
 	case ports.AdminScatter:
 		return a.scatter(ctx, reply)
 	case ports.AdminScattering:
-		// The header is ignored, because PD reports "region not found" there if the region has no operator.
-		r, err := a.pd.GetOperator(ctx, &pdpb.GetOperatorRequest{Header: a.header, RegionId: uint64(req.Region)})
+		r, err := a.operator(ctx, req.Region)
 		reply.Scattering = string(r.GetDesc()) == scatterRegion && r.GetStatus() == pdpb.OperatorStatus_RUNNING
 		return err
 	case ports.AdminFindTiDB:
@@ -140,12 +139,35 @@ func (a *adminCall) findTiDB(ctx context.Context, reply *ports.AdminReply) error
 // scatterRegion is the name of PD's operators that scatter a region on demand (pkg/schedule/scatter).
 const scatterRegion = "scatter-region"
 
+// errNotScheduling replaces the error NOT_BOOTSTRAPPED of ScatterRegion and GetOperator. A member that does not lead
+// returns that error before it checks its role or forwards the request (PD: server/grpc_service.go).
+var errNotScheduling = status.Error(codes.Unavailable, "the member is not the leader, or has not started scheduling")
+
+// operator returns the current or the last operator of a region, or nil if PD knows none. Any other error in the
+// response header says nothing about the region, and is transient.
+func (a *adminCall) operator(ctx context.Context, id ports.RegionID) (*pdpb.GetOperatorResponse, error) {
+	r, err := a.pd.GetOperator(ctx, &pdpb.GetOperatorRequest{Header: a.header, RegionId: uint64(id)})
+	switch e := r.GetHeader().GetError(); {
+	case e == nil:
+		return r, err
+	case e.GetType() == pdpb.ErrorType_REGION_NOT_FOUND:
+		return nil, nil
+	case e.GetType() == pdpb.ErrorType_NOT_BOOTSTRAPPED:
+		return nil, errNotScheduling
+	default:
+		return nil, status.Error(codes.Unavailable, e.GetMessage())
+	}
+}
+
 func (a *adminCall) scatter(ctx context.Context, reply *ports.AdminReply) error {
 	ids := make([]uint64, len(a.req.Regions))
 	for i, id := range a.req.Regions {
 		ids[i] = uint64(id)
 	}
 	r, err := a.pd.ScatterRegion(ctx, &pdpb.ScatterRegionRequest{Header: a.header, RegionsId: ids, Group: a.req.Group})
+	if r.GetHeader().GetError().GetType() == pdpb.ErrorType_NOT_BOOTSTRAPPED {
+		return errNotScheduling
+	}
 	for _, id := range r.GetFailedRegionsId() {
 		reply.Failed = append(reply.Failed, ports.RegionID(id))
 	}
@@ -160,7 +182,7 @@ func (a *adminCall) scatter(ctx context.Context, reply *ports.AdminReply) error 
 // either, so such regions are reported as failed whenever any other region fails.
 func (a *adminCall) findUnscattered(ctx context.Context, reply *ports.AdminReply) error {
 	for _, id := range a.req.Regions {
-		r, err := a.pd.GetOperator(ctx, &pdpb.GetOperatorRequest{Header: a.header, RegionId: uint64(id)})
+		r, err := a.operator(ctx, id)
 		if err != nil {
 			return err
 		}
