@@ -19,7 +19,8 @@ type Check struct {
 	state    checkState
 	// gen is the generation of the lookup in flight.
 	gen uint32
-	// timer is the generation of the deadline's timer, which is armed after the first failed lookup.
+	// timer is the generation of the deadline's timer, which is armed after the first failed lookup, or with a lookup that
+	// may take long.
 	timerArmed bool
 	timer      uint32
 	// cause is the reason why the last lookup failed.
@@ -113,12 +114,17 @@ func (c *Check) onResponse(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		c.state = checkLate
 		return
 	}
+	c.armTimer(env, out)
+	c.lookUp(env, out)
+}
+
+// armTimer arms the deadline's timer, unless it is armed.
+func (c *Check) armTimer(env *sm.Env, out *sm.Effects) {
 	if !c.timerArmed {
 		tok := env.Token()
 		c.timerArmed, c.timer = true, tok.Gen
 		out.Arm(tok, c.deadline, "")
 	}
-	c.lookUp(env, out)
 }
 
 func (c *Check) compare(safePoint ports.Timestamp) {
@@ -128,7 +134,12 @@ func (c *Check) compare(safePoint ports.Timestamp) {
 	}
 }
 
+// lookUp asks the cache for a fresh safe point. The cache answers only when its request to PD has ended, so a long PD
+// timeout needs the timer from the start.
 func (c *Check) lookUp(env *sm.Env, out *sm.Effects) {
+	if env.Knobs.PDTimeout > sm.DefaultKnobs().PDTimeout {
+		c.armTimer(env, out)
+	}
 	c.state = checkAsking
 	tok := env.Token()
 	c.gen = tok.Gen

@@ -13,8 +13,9 @@ import (
 
 // A check ends at its deadline while PD is unresponsive, and its failure names the wait for the safe point.
 func TestCheckEndsAtDeadline(t *testing.T) {
+	knobs := sm.DefaultKnobs()
 	start := func() (*gc.Check, *sm.Env, *sm.Effects) {
-		env, out := &sm.Env{SafePoint: sm.SafePoint{Checked: true}}, &sm.Effects{}
+		env, out := &sm.Env{Knobs: &knobs, SafePoint: sm.SafePoint{Checked: true}}, &sm.Effects{}
 		c := &gc.Check{}
 		c.Start(env, 1, 50, 100, out)
 		require.False(t, c.Done())
@@ -54,6 +55,7 @@ func TestCheckEndsAtDeadline(t *testing.T) {
 }
 
 func TestCheckUsesValidCachedSafePoint(t *testing.T) {
+	knobs := sm.DefaultKnobs()
 	for _, tt := range []struct {
 		point sm.SafePoint
 		ts    ports.Timestamp
@@ -69,7 +71,7 @@ func TestCheckUsesValidCachedSafePoint(t *testing.T) {
 	} {
 		var c gc.Check
 		var out sm.Effects
-		c.Start(&sm.Env{SafePoint: tt.point}, 10, tt.ts, 100, &out)
+		c.Start(&sm.Env{Knobs: &knobs, SafePoint: tt.point}, 10, tt.ts, 100, &out)
 		require.Equal(t, tt.done, c.Done(), "%+v", tt)
 		require.Equal(t, tt.code, c.Failure().Code, "%+v", tt)
 		require.Equal(t, tt.done, len(out.List) == 0)

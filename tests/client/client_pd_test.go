@@ -276,3 +276,31 @@ func TestMinTimestampAsksPDOnlyWithATimestampService(t *testing.T) {
 		})
 	}
 }
+
+// A call without a deadline ends at the default timeout, even if one request to PD may take much longer.
+func TestLongPDTimeoutDoesNotExtendCalls(t *testing.T) {
+	t.Parallel()
+	cfg := sim.Config{Splits: keyList("m")}
+	runTask(t, cfg, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
+		require.NoError(t, put(ctx, db, "a", "1"))
+		snapshot, err := db.Snapshot(ctx)
+		require.NoError(t, err)
+		w.SilencePD(10 * time.Hour)
+		task.Sleep(2 * time.Minute) // the cached safe point expires
+		endless := context.Background()
+		for i, call := range []func() error{
+			func() error { return errorOf(snapshot.Get(endless, b("a"))) },
+			func() error { return errorOf(snapshot.BatchGet(endless, keyList("a", "b"))) },
+			func() error { return loopError(snapshot.Scan(endless, app.Prefix(b("a")))) },
+			func() error { return errorOf(snapshot.Hold(endless)) },
+			func() error { return errorOf(db.Get(endless, b("z"))) },
+			func() error { return errorOf(db.Timestamp(endless)) },
+			func() error { return errorOf(db.Admin().GCState(endless)) },
+		} {
+			began := w.Now()
+			require.ErrorIs(t, call(), app.ErrUnavailable, i)
+			require.LessOrEqual(t, w.Now().Sub(began), app.DefaultTimeout+time.Second, i)
+		}
+		w.ResumePD()
+	}, app.WithPD(app.PDOptions{Timeout: time.Hour}))
+}
