@@ -134,7 +134,8 @@ func UpTo(safePoint ports.Timestamp) GCOption {
 
 // OwnKeyspace makes [Admin.GC] and [Admin.ServeGC] advance the safe points of the client's keyspace instead of the
 // cluster's, and resolve only that keyspace's locks. Older snapshots of the keyspace then fail with [ErrTooOld]. TiKV
-// drops versions only by the cluster's safe point, so the cluster still needs its own GC to free space.
+// drops versions only by the cluster's safe point, so the cluster still needs its own GC to free space, and a keep
+// longer than that of the cluster's GC preserves nothing.
 //
 // The keyspace must have keyspace-level GC (OwnGC in [Keyspace]), or the call fails with [ErrRejected]. It fails with
 // [ErrMisuse] without [WithKeyspace], and with [ErrUnsupported] on PD 8.5.

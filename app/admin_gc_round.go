@@ -30,6 +30,8 @@ type gcRound struct {
 	keep     time.Duration
 	settings gcSettings
 	report   GCReport
+	// barriers are those of the last GC state, without the global barriers, which have their own names.
+	barriers []Barrier
 	// expired names the client barriers that looked expired in the previous GC state.
 	expired []string
 	// noGCStates is set if PD has served a request of this round without the GC state API.
@@ -125,7 +127,7 @@ func (r *gcRound) fetchState(ctx context.Context) (GCState, error) {
 	case r.noGCStates && !reply.NoGCStates:
 		return GCState{}, errUpgraded
 	}
-	r.noGCStates = reply.NoGCStates
+	r.noGCStates, r.barriers = reply.NoGCStates, reply.GC.Barriers
 	return gcStateOf(&reply.GC), nil
 }
 
@@ -148,7 +150,7 @@ func (r *gcRound) attempt(ctx context.Context) error {
 	if r.settings.dryRun {
 		return r.dryRun(ctx, target, &state)
 	}
-	if err := r.deleteExpiredBarriers(ctx, &state); err != nil {
+	if err := r.deleteExpiredBarriers(ctx); err != nil {
 		return err
 	}
 	if target > state.TxnSafePoint {
@@ -207,11 +209,11 @@ const (
 // for good. A barrier with less than a second of TTL also looks expired, but may still be renewed. So a barrier is
 // deleted only if it looked expired in the previous query, too. A PD without the GC state API does not have this
 // problem.
-func (r *gcRound) deleteExpiredBarriers(ctx context.Context, state *GCState) error {
+func (r *gcRound) deleteExpiredBarriers(ctx context.Context) error {
 	for !r.noGCStates {
 		before, left := r.expired, 0
 		r.expired = nil
-		for _, b := range state.Barriers {
+		for _, b := range r.barriers {
 			switch {
 			case b.TTL > 0 || !strings.HasPrefix(b.Name, gc.BarrierPrefix):
 				continue
@@ -230,11 +232,9 @@ func (r *gcRound) deleteExpiredBarriers(ctx context.Context, state *GCState) err
 		if err := r.admin.client.driver.Await(ctx, expiryRecheckDelay); err != nil {
 			return driverError(ctx, r.op, NotApplied, err)
 		}
-		next, err := r.fetchState(ctx)
-		if err != nil {
+		if _, err := r.fetchState(ctx); err != nil {
 			return err
 		}
-		state = &next
 	}
 	return nil
 }

@@ -136,3 +136,53 @@ func TestGlobalBarrierHoldsBackEveryKeyspace(t *testing.T) {
 		require.ErrorContains(t, admin.DeleteGlobalBarrier(ctx, barrier.Name), "too old for global barriers")
 	})
 }
+
+// GC deletes the expired barriers that have the prefix of a client's holds. Global barriers have their own names.
+func TestExpiredGlobalBarrierLeavesTheBarrierWithTheSameName(t *testing.T) {
+	t.Parallel()
+	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
+		admin := db.Admin()
+		ts, err := db.Timestamp(ctx)
+		require.NoError(t, err)
+		require.NoError(t, admin.SetBarrier(ctx, app.Barrier{Name: "tikvx-backup", TS: ts, TTL: app.Forever}))
+		require.NoError(t, admin.SetGlobalBarrier(ctx, app.Barrier{Name: "tikvx-backup", TS: ts, TTL: time.Minute}))
+		task.Sleep(time.Hour)
+		// The first round fails before PD has deleted the expired barrier, so the second round sees it again.
+		heal := w.InterceptPD(func(x *sim.PDExchange) {
+			if x.Admin != nil && x.Admin.Kind == ports.AdminAdvanceTxnSafePoint {
+				x.Fail(ports.CauseRejected)
+			}
+		})
+		serving, stop := embed.Context(w, time.Hour)
+		defer stop()
+		var reached ports.Timestamp
+		require.Error(t, admin.ServeGC(serving, 10*time.Minute, app.OnRound(func(r app.GCReport, err error) {
+			if heal(); err == nil {
+				reached = r.SafePoint
+				stop()
+			}
+		})))
+		require.Equal(t, ts, reached)
+	})
+}
+
+// Stores drop versions by the cluster's safe point, so a longer keep of one keyspace protects nothing. A barrier does.
+func TestClustersGCAlsoLimitsAKeyspaceWithItsOwnGC(t *testing.T) {
+	t.Parallel()
+	inKeyspaces(t, func(ctx context.Context, own, shared *app.Client, task *sim.Task, w *sim.World) {
+		var snapshots []*app.Snapshot
+		for _, v := range []string{"0", "1", "2"} {
+			require.NoError(t, put(ctx, own, "k", v))
+			s, err := own.Snapshot(ctx)
+			require.NoError(t, err)
+			snapshots = append(snapshots, s)
+		}
+		require.NoError(t, own.Admin().SetBarrier(ctx, app.Barrier{Name: "job", TS: snapshots[1].TS(), TTL: app.Forever}))
+		task.Sleep(10 * time.Minute)
+		require.NoError(t, errorOf(own.Admin().GC(ctx, time.Hour, app.OwnKeyspace())))
+		require.NoError(t, errorOf(shared.Admin().GC(ctx, 5*time.Minute)))
+		w.Compact()
+		require.ErrorIs(t, errorOf(snapshots[0].Get(ctx, b("k"))), app.ErrTooOld)
+		require.Equal(t, "1", valueText(ctx, snapshots[1], "k"))
+	})
+}
