@@ -18,7 +18,7 @@ func (d *pdServer) queryRegions(ctx context.Context, req *pdpb.QueryRegionReques
 		id := r.GetRegion().GetId()
 		if id != 0 && resp.RegionsById[id] == nil {
 			resp.RegionsById[id] = &pdpb.RegionResponse{
-				Region: r.Region, Leader: r.Leader, DownPeers: r.DownPeers, Buckets: r.Buckets,
+				Region: r.Region, Leader: r.Leader, DownPeers: r.DownPeers, PendingPeers: r.PendingPeers, Buckets: r.Buckets,
 			}
 		}
 		return id
