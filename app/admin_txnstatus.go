@@ -15,7 +15,8 @@ type TxnStatus struct {
 	CommitTS ports.Timestamp
 	// TTL is the time until the lock on the primary key expires, unless a heartbeat extends it. It is 0 if the
 	// transaction has ended. With the outcome Unknown, 0 means that the stores show no such lock: the transaction has not
-	// locked its primary key yet, or other transactions' shared locks on that key hide its state.
+	// locked its primary key yet, has ended without leaving a record there, or other transactions' shared locks on that
+	// key hide its state. That status can last for good; [Client.ResolveOutcome] decides such a transaction.
 	TTL time.Duration
 }
 

@@ -28,15 +28,17 @@ type PDOptions struct {
 	// Followers sends the first query for a region to PD's followers, which unloads the leader. A follower may return
 	// an outdated region; the stores reject requests for such a region, so that only costs a retry. The leader serves
 	// every later query: after a store's rejection, after a follower has failed or has no region, and for buckets.
-	// The methods of [Admin] always ask the leader.
+	// [Admin.Regions] always asks the leader. Followers know no down or pending peers, so replica reads and TiFlash
+	// queries may try such a peer first.
 	Followers bool
 	// TimestampProxy requests timestamps through a follower, which merges the requests of its clients into one stream
 	// to the leader. That unloads a leader with very many clients, and adds a hop to each timestamp. If no follower
 	// serves, the client asks the leader. The field has no effect with PD's timestamp service.
 	TimestampProxy bool
 	// Forwarding sends requests through a follower while the client cannot reach the PD leader, but the follower can.
-	// It ends about a second after the leader responds again. Opening a client needs the leader, and so do keyspaces and
-	// resource groups, whose requests PD does not forward. [WithForwarding] is the corresponding option for stores.
+	// It ends about a second after the leader responds again. Opening a client needs the leader, and so do the requests
+	// that PD does not forward: those for keyspaces, resource groups, scattering and its etcd. GC needs the etcd, and on
+	// PD 8.5 barriers and holds do too. [WithForwarding] is the corresponding option for stores.
 	Forwarding bool
 	// BreakAt enables a circuit breaker, which lets an overloaded PD recover. It is a share between 0 and 1. If the
 	// region cache sends at least ten queries within ten seconds and this share of them fails, it sends none for ten
