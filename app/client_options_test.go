@@ -72,7 +72,9 @@ func TestRequestsOfATransactionNameItsResourceGroup(t *testing.T) {
 			if _, err := tx.Lock(ctx, [][]byte{b("a")}); err != nil {
 				return err
 			}
-			_, err := tx.BatchGet(ctx, [][]byte{b("b"), b("c")})
+			_, err := tx.Get(ctx, b("d"))
+			require.ErrorIs(t, err, ErrNotFound)
+			_, err = tx.BatchGet(ctx, [][]byte{b("b"), b("c")})
 			for _, err := range tx.Scan(ctx) {
 				require.NoError(t, err)
 			}
@@ -82,7 +84,7 @@ func TestRequestsOfATransactionNameItsResourceGroup(t *testing.T) {
 		}
 		require.NoError(t, db.Update(t.Context(), write, Pessimistic(), TwoPhaseOnly(), ResourceGroup("etl")))
 		require.NoError(t, db.Close(t.Context()))
-		for _, verb := range []ports.Verb{ports.VerbPessimisticLock, ports.VerbBatchGet, ports.VerbScan} {
+		for _, verb := range []ports.Verb{ports.VerbPessimisticLock, ports.VerbGet, ports.VerbBatchGet, ports.VerbScan} {
 			require.Equal(t, []string{"etl"}, c.groupsOf(verb), verb.Command().Name)
 		}
 		require.Equal(t, []string{"etl", "etl"}, c.groupsOf(ports.VerbPrewrite))

@@ -241,7 +241,9 @@ func TestDeadlockHasTagsAndSaysWhetherTheCallCanBeRepeated(t *testing.T) {
 			w.Wait()
 			require.Len(w, failure.WaitChain, n)
 			require.False(w, failure.CallOnly)
-			for _, wait := range failure.WaitChain {
+			for i, wait := range failure.WaitChain {
+				require.Equal(w, fmt.Sprint(i), keyOf[wait.Waiter], "the rejected wait comes last")
+				require.Equal(w, failure.WaitChain[(i+1)%n].Waiter, wait.Holder)
 				require.Equal(w, keyOf[wait.Holder], string(wait.Key))
 				require.Equal(w, "tag "+keyOf[wait.Waiter], string(wait.Tag))
 			}
