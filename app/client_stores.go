@@ -40,7 +40,7 @@ type connectionsOption int
 func (o connectionsOption) applyClient(s *clientSettings) { s.connection.Connections = int(o) }
 
 // WithCompression compresses requests to stores with gzip, and accepts compressed responses. A store compresses its
-// responses only if its server.grpc-compression-type is "gzip". Compression saves traffic between zones for values
+// responses only if its server.grpc-compression-type is not "none". Compression saves traffic between zones for values
 // that compress well, and costs CPU time on both sides. It is off by default. [Cost] counts bytes before compression.
 // The option has no effect on requests to PD, or on a client from [New].
 func WithCompression() ClientOption { return compressionOption{} }
@@ -52,8 +52,9 @@ func (compressionOption) applyClient(s *clientSettings) { s.connection.Compressi
 // WithKeepalive sets after how long without data a connection to a store gets an HTTP/2 ping, and how long the client
 // waits for the acknowledgement before it closes the connection. interval is at least 10 s and timeout at least 50 ms;
 // 0 selects the defaults, 10 s and 3 s. The pings find idle connections that are broken. A store that hangs while
-// requests are in flight is detected within about two seconds, whatever the values. The option has no effect on
-// connections to PD, or on a client from [New].
+// requests are in flight is detected within about two seconds, whatever the values. On Linux, the connection also
+// closes when TCP has no acknowledgement for sent data within timeout, so a very short timeout makes one lost packet
+// end it. The option has no effect on connections to PD, or on a client from [New].
 func WithKeepalive(interval, timeout time.Duration) ClientOption {
 	return keepaliveOption{interval, timeout}
 }
