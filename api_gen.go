@@ -321,9 +321,9 @@ func WithConnections(most int) ClientOption { return app.WithConnections(most) }
 
 // WithCompression compresses requests to stores with gzip, and accepts compressed
 // responses. A store compresses its responses only if its server.grpc-compression-type is
-// "gzip". Compression saves traffic between zones for values that compress well, and costs
-// CPU time on both sides. It is off by default. [Cost] counts bytes before compression.
-// The option has no effect on requests to PD, or on a client from [Open].
+// not "none". Compression saves traffic between zones for values that compress well, and
+// costs CPU time on both sides. It is off by default. [Cost] counts bytes before
+// compression. The option has no effect on requests to PD, or on a client from [Open].
 func WithCompression() ClientOption { return app.WithCompression() }
 
 // WithKeepalive sets after how long without data a connection to a store gets an HTTP/2
@@ -331,7 +331,9 @@ func WithCompression() ClientOption { return app.WithCompression() }
 // connection. interval is at least 10 s and timeout at least 50 ms; 0 selects the
 // defaults, 10 s and 3 s. The pings find idle connections that are broken. A store that
 // hangs while requests are in flight is detected within about two seconds, whatever the
-// values. The option has no effect on connections to PD, or on a client from [Open].
+// values. On Linux, the connection also closes when TCP has no acknowledgement for sent
+// data within timeout, so a very short timeout makes one lost packet end it. The option
+// has no effect on connections to PD, or on a client from [Open].
 func WithKeepalive(interval, timeout time.Duration) ClientOption {
 	return app.WithKeepalive(interval, timeout)
 }
@@ -360,8 +362,9 @@ func WithKeepalive(interval, timeout time.Duration) ClientOption {
 //		// Followers sends the first query for a region to PD's followers, which unloads the
 //		// leader. A follower may return an outdated region; the stores reject requests for such a
 //		// region, so that only costs a retry. The leader serves every later query: after a store's
-//		// rejection, after a follower has failed or has no region, and for buckets. The methods of
-//		// Admin always ask the leader.
+//		// rejection, after a follower has failed or has no region, and for buckets. Admin.Regions
+//		// always asks the leader. Followers know no down or pending peers, so replica reads and
+//		// TiFlash queries may try such a peer first.
 //		Followers bool
 //		// TimestampProxy requests timestamps through a follower, which merges the requests of its
 //		// clients into one stream to the leader. That unloads a leader with very many clients, and
@@ -370,8 +373,9 @@ func WithKeepalive(interval, timeout time.Duration) ClientOption {
 //		TimestampProxy bool
 //		// Forwarding sends requests through a follower while the client cannot reach the PD
 //		// leader, but the follower can. It ends about a second after the leader responds again.
-//		// Opening a client needs the leader, and so do keyspaces and resource groups, whose
-//		// requests PD does not forward. WithForwarding is the corresponding option for stores.
+//		// Opening a client needs the leader, and so do the requests that PD does not forward:
+//		// those for keyspaces, resource groups, scattering and its etcd. GC needs the etcd, and on
+//		// PD 8.5 barriers and holds do too. WithForwarding is the corresponding option for stores.
 //		Forwarding bool
 //		// BreakAt enables a circuit breaker, which lets an overloaded PD recover. It is a share
 //		// between 0 and 1. If the region cache sends at least ten queries within ten seconds and
@@ -2176,8 +2180,9 @@ const (
 //		CommitTS Timestamp
 //		// TTL is the time until the lock on the primary key expires, unless a heartbeat extends
 //		// it. It is 0 if the transaction has ended. With the outcome Unknown, 0 means that the
-//		// stores show no such lock: the transaction has not locked its primary key yet, or other
-//		// transactions' shared locks on that key hide its state.
+//		// stores show no such lock: the transaction has not locked its primary key yet, has ended
+//		// without leaving a record there, or other transactions' shared locks on that key hide its
+//		// state. That status can last for good; Client.ResolveOutcome decides such a transaction.
 //		TTL time.Duration
 //	}
 type TxnStatus = app.TxnStatus
@@ -2600,7 +2605,8 @@ func UpTo(safePoint Timestamp) GCOption { return app.UpTo(safePoint) }
 // OwnKeyspace makes [app.Admin.GC] and [app.Admin.ServeGC] advance the safe points of the
 // client's keyspace instead of the cluster's, and resolve only that keyspace's locks.
 // Older snapshots of the keyspace then fail with [ErrTooOld]. TiKV drops versions only by
-// the cluster's safe point, so the cluster still needs its own GC to free space.
+// the cluster's safe point, so the cluster still needs its own GC to free space, and a
+// keep longer than that of the cluster's GC preserves nothing.
 //
 // The keyspace must have keyspace-level GC (OwnGC in [Keyspace]), or the call fails with
 // [ErrRejected]. It fails with [ErrMisuse] without [WithKeyspace], and with
