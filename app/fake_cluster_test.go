@@ -159,7 +159,7 @@ func (c *cluster) Ask(q *ports.Query, deadline ports.Instant, tok ports.Tok, sin
 	}
 	ev := ports.Event{Kind: ports.EventPlaced, Tok: tok}
 	switch q.Kind {
-	case ports.QueryRegion, ports.QueryRegionByEnd, ports.QueryRegions:
+	case ports.QueryRegion, ports.QueryRegionByEnd, ports.QueryRegionByID, ports.QueryRegions:
 		ev.Regions = []ports.Region{{
 			RegionVersion: ports.RegionVersion{ID: 1, Epoch: ports.Epoch{ConfVer: 1, Version: 1}},
 			Peers:         []ports.Peer{{ID: 2, Store: 3}}, Leader: 2,

@@ -248,6 +248,8 @@ func TestFullCacheDropsTheLeastRecentlyUsedResult(t *testing.T) {
 			hits = append(hits, cached(i, i+1))
 		}
 		require.Equal(t, []bool{false, false, false, false, true, false, true, true, false}, hits)
-		require.False(t, cached(0, 2) || cached(0, 2), "a large result is not cached")
+		for range 2 {
+			require.False(t, cached(0, 2), "a large result is not cached")
+		}
 	})
 }

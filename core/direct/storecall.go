@@ -146,9 +146,11 @@ func (m *StoreCall) onResolved(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		m.resolve(env, ev.Now, out)
 	case ports.CauseNotFound:
 		m.fail(sm.Failure{Code: sm.FailRejected, Text: "PD has no such store"})
-	case ports.CauseTimeout:
+	case ports.CauseTimeout, ports.CauseConnection, ports.CauseHung: // the store cache retries until the deadline
 		m.fail(sm.Failure{Code: sm.FailDeadline, Cause: ev.Cause})
-	default:
+	case ports.CauseMalformed:
+		m.fail(sm.Failure{Code: sm.FailProtocol, Cause: ev.Cause})
+	case ports.CauseClosed, ports.CauseRejected, ports.CauseUnimplemented, ports.CauseOtherCluster:
 		m.fail(sm.Failure{Code: sm.FailRejected, Cause: ev.Cause})
 	}
 }

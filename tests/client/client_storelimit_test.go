@@ -99,7 +99,8 @@ func TestWriteThatEndsAtTheStoreLimitIsCertainlyNotApplied(t *testing.T) {
 		tx := c.begin(db, "a=2")
 		slow, sent := c.occupySlot(db, 5*patience), countRequests(c.w, "limited")
 		var err error
-		took := c.do(func(ctx context.Context) {
+		took := c.do(func(context.Context) {
+			var ctx context.Context
 			switch name {
 			case "cancel":
 				var cancel context.CancelFunc

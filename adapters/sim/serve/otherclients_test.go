@@ -115,6 +115,7 @@ func TestSplitRegionsReturnsWhenPDHasTheNewRegions(t *testing.T) {
 	split, err := pd.SplitRegions(t.Context(), &pdpb.SplitRegionsRequest{SplitKeys: [][]byte{[]byte("m"), []byte("f")}})
 	require.NoError(t, err)
 	require.EqualValues(t, 100, split.FinishedPercentage)
+	//lint:ignore SA1019 the clients of other languages still call it
 	scan, err := pd.ScanRegions(t.Context(), &pdpb.ScanRegionsRequest{StartKey: []byte("f")})
 	require.NoError(t, err)
 	require.Len(t, scan.Regions, 2)

@@ -11,7 +11,9 @@ import (
 )
 
 // usesAdmission reports whether the clients have a randomAdmission. Only runs in which steps may fail do.
-func (r *simulation) usesAdmission() bool { return r.report.Seed%11 == 10 && r.profile.stepTimeout == 0 }
+func (r *simulation) usesAdmission() bool {
+	return r.report.Seed%11 == 10 && r.profile.stepTimeout == 0
+}
 
 // randomAdmission is an [app.AdmitHook] that refuses, delays and tags requests at random until the cluster is healed.
 type randomAdmission struct{ run *simulation }
