@@ -108,32 +108,72 @@ func sizeOfRanges(ranges []ports.KeyRange) int {
 // given in PD's key space. The coprocessor knows no unbounded range, and rejects a range that exceeds its region (tikv:
 // src/coprocessor/dag/storage_impl.rs: begin_scan; src/storage/txn/store.rs: verify_range).
 func (s *span) appendRequest(dst []ports.KeyRange, env *sm.Env, regionEnd []byte) []ports.KeyRange {
-	first := len(dst)
-	for i := range s.list {
-		dst = append(dst, s.at(i))
+	var point []byte
+	for i, given := range s.list {
+		r := s.at(i)
+		if i == 0 {
+			r.Start = s.firstKey()
+		}
+		if i == len(s.list)-1 {
+			r.End, point = fitEnd(env, r.End, regionEnd)
+		}
+		switch {
+		case bytes.Compare(r.Start, r.End) >= 0: // only the point is left
+		case isFalsePoint(r, given):
+			next := key.Next(r.Start)
+			dst = append(dst, ports.KeyRange{Start: r.Start, End: next}, ports.KeyRange{Start: next, End: r.End})
+		default:
+			dst = append(dst, r)
+		}
 	}
-	dst[first].Start = s.firstKey()
-	last := &dst[len(dst)-1]
-	if len(last.End) == 0 {
-		last.End = env.Codec.AboveAll()
+	if point != nil {
+		dst = append(dst, ports.KeyRange{Start: point, End: pointEnd(point)})
 	}
-	exceeds := func() bool { return len(regionEnd) > 0 && bytes.Compare(env.RegionKey(last.End), regionEnd) > 0 }
+	return dst
+}
+
+// fitEnd returns the end of a request's last interval. If no end key fits between the region's last possible key and
+// the region's end, the interval ends before that key, which is also returned as point. A table scan reads it alone.
+func fitEnd(env *sm.Env, end, regionEnd []byte) (fitted, point []byte) {
+	if len(end) == 0 {
+		end = env.Codec.AboveAll()
+	}
+	exceeds := func() bool { return len(regionEnd) > 0 && bytes.Compare(env.RegionKey(end), regionEnd) > 0 }
 	if !exceeds() {
-		return dst
+		return end, nil
 	}
 	// The region's end is not a complete encoded key.
-	if end := env.Codec.UserEnd(nil, regionEnd); len(end) > 0 {
-		last.End = end
+	if k := env.Codec.UserEnd(nil, regionEnd); len(k) > 0 {
+		end = k
 	}
 	if !exceeds() {
-		return dst
+		return end, nil
 	}
-	// No end key fits between the region's last possible key and its end. A table scan reads that key as a point.
-	k := last.End[:len(last.End)-1]
-	if last.End = k; bytes.Compare(last.Start, k) >= 0 {
-		dst = dst[:len(dst)-1]
+	return end[:len(end)-1], end[:len(end)-1]
+}
+
+// mayBePoint reports whether k can be a whole row key or index key, and not only the prefix of a table or an index. A
+// row key has "t", the table's ID, "_r" and the handle; an index's prefix is as long (tikv:
+// components/tidb_query_datatype/src/codec/table.rs).
+func mayBePoint(k []byte) bool {
+	const rowKeyLength, kindAt = 19, 10
+	return len(k) > rowKeyLength || len(k) == rowKeyLength && k[kindAt] == 'r'
+}
+
+// isFalsePoint reports whether a store would read only the first key of r, although the caller needs all keys. r is a
+// part of the caller's range given. A store takes each range that ends at [pointEnd] of its start for a single key,
+// such as the range of a table's prefix, or the range between two short region bounds (tikv:
+// components/tidb_query_common/src/storage/range.rs: from_pb_range).
+func isFalsePoint(r, given ports.KeyRange) bool {
+	if len(r.Start) != len(r.End) ||
+		mayBePoint(r.Start) && bytes.Equal(r.Start, given.Start) && bytes.Equal(r.End, given.End) {
+		return false
 	}
-	return append(dst, ports.KeyRange{Start: k, End: pointEnd(k)})
+	i := len(r.Start) - 1
+	for i > 0 && r.Start[i] == 0xFF && r.End[i] == 0 {
+		i--
+	}
+	return r.Start[i]+1 == r.End[i] && bytes.Equal(r.Start[:i], r.End[:i])
 }
 
 // pointEnd returns the end of the range that the coprocessor takes for a single key: the key plus one, as a big-endian

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/adapters/sim/message"
+	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/adapters/sim/network"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -27,7 +28,7 @@ func (srv *Server) performCall(h *pendingRequest, b *message.Reply) {
 // cache (src/coprocessor/endpoint.rs: handle_stream_request_impl; runner.rs: handle_streaming_request).
 func (srv *Server) streamPlan(h *pendingRequest, stream *network.Stream, b *message.Reply) {
 	hdr, q := &h.call.Header, *h.call.Request.(*ports.CoprocessorRequest)
-	q.PageRows, q.PageBytes, q.Cache, q.Ranges = streamRows, 0, false, slices.Clone(q.Ranges)
+	q.PageRows, q.PageBytes, q.Cache = streamRows, 0, false
 	srv.perform(h.store, hdr, &q, b)
 	reply := b.Rare.(*ports.CoprocessorReply)
 	empty, rest := isEmptyResult(reply), []ports.Reply(nil)
@@ -44,8 +45,6 @@ func (srv *Server) streamPlan(h *pendingRequest, stream *network.Stream, b *mess
 			break
 		}
 		q.Ranges, reply = withoutScanned(q.Ranges, scanned), new(ports.CoprocessorReply)
-		// Nothing is left of a point at the end of the region.
-		q.Ranges = slices.DeleteFunc(q.Ranges, func(r ports.KeyRange) bool { return !x.Contains(r.Start) })
 		execution{Server: srv, store: h.store, hdr: hdr, x: x, data: data}.coprocess(&q, reply)
 	}
 	if !h.duplicate {
@@ -57,17 +56,25 @@ func isEmptyResult(r *ports.CoprocessorReply) bool {
 	return len(r.Data) == 0 && r.Lock == nil && r.Text == ""
 }
 
-// withoutScanned removes an interval from one end of ranges, in place.
-func withoutScanned(ranges []ports.KeyRange, scanned *ports.KeyRange) []ports.KeyRange {
-	rest := ranges[:0]
+// withoutScanned returns ranges without an interval at one of their ends. TiKV tells points from intervals once for a
+// whole stream, so the rest of an interval must not look like a point.
+func withoutScanned(ranges []ports.KeyRange, scanned *ports.KeyRange) (rest []ports.KeyRange) {
 	for _, r := range ranges {
 		switch {
+		case mvcc.IsPoint(r):
+			if !scanned.Contains(r.Start) {
+				rest = append(rest, r)
+			}
+			continue
 		case bytes.Compare(r.Start, scanned.Start) < 0:
 			r.End = slices.MinFunc([][]byte{r.End, scanned.Start}, bytes.Compare)
 		case bytes.Compare(r.End, scanned.End) > 0:
 			r.Start = slices.MaxFunc([][]byte{r.Start, scanned.End}, bytes.Compare)
 		default:
 			continue
+		}
+		if next := append(slices.Clip(r.Start), 0); mvcc.IsPoint(r) && !bytes.Equal(next, r.End) {
+			rest, r.Start = append(rest, ports.KeyRange{Start: r.Start, End: next}), next
 		}
 		rest = append(rest, r)
 	}

@@ -53,11 +53,11 @@ func (e *Engine) ScanPlan(q *PlanScan, x Extent, s *Snapshot) (page PlanPage) {
 			r = q.Ranges[len(q.Ranges)-1-i]
 		}
 		// A table scan reads a point range with a get, which does not compare the range's end with the region's
-		// (storage/range.rs: from_pb_range). The toy plan does so only where a scan would fail, so that it finds all keys.
-		if x.Exceeded(r, false) && !(isPoint(r) && x.Contains(r.Start)) {
+		// (storage/range.rs: from_pb_range).
+		if x.Exceeded(r, false) && !(IsPoint(r) && x.Contains(r.Start)) {
 			return PlanPage{Outside: true}
 		}
-		switch {
+		switch r = scannedKeys(r); {
 		case len(r.End) == 0: // TiKV encodes an empty end like any other key (src/coprocessor/dag/storage_impl.rs)
 		case q.Reverse:
 			scanBackward(&e.keys, r, x.Contains, x.reachesEnd, visit)
@@ -71,14 +71,23 @@ func (e *Engine) ScanPlan(q *PlanScan, x Extent, s *Snapshot) (page PlanPage) {
 // scannedUpTo returns the interval from the beginning of the scan up to and including a key.
 func (q *PlanScan) scannedUpTo(key []byte) *ports.KeyRange {
 	if q.Reverse {
-		return &ports.KeyRange{Start: key, End: q.Ranges[len(q.Ranges)-1].End}
+		return &ports.KeyRange{Start: key, End: scannedKeys(q.Ranges[len(q.Ranges)-1]).End}
 	}
 	return &ports.KeyRange{Start: q.Ranges[0].Start, End: append(slices.Clip(key), 0)}
 }
 
-// isPoint reports whether a range's end is its start plus one, as a big-endian number
+// scannedKeys returns the keys of a range that a table scan reads. For a point, this excludes the longer keys that
+// begin with its start.
+func scannedKeys(r ports.KeyRange) ports.KeyRange {
+	if IsPoint(r) {
+		r.End = append(slices.Clip(r.Start), 0)
+	}
+	return r
+}
+
+// IsPoint reports whether a range's end is its start plus one, as a big-endian number
 // (components/tidb_query_common/src/util.rs: is_prefix_next).
-func isPoint(r ports.KeyRange) bool {
+func IsPoint(r ports.KeyRange) bool {
 	next := slices.Clone(r.Start)
 	for i := len(next) - 1; i >= 0; i-- {
 		if next[i]++; next[i] != 0 {
