@@ -12,6 +12,7 @@ const module = "github.com/tikvx/tikvx"
 // Paths of the external modules that the layer table can allow.
 const (
 	kvproto     = "github.com/pingcap/kvproto"
+	tipb        = "github.com/pingcap/tipb"
 	grpc        = "google.golang.org/grpc"
 	pdClient    = "github.com/tikv/pd/client"
 	pingcapLog  = "github.com/pingcap/log"
@@ -123,6 +124,9 @@ var layers = []layer{
 	{name: "cmd", folders: []string{"cmd"}, imports: append([]string{"root"}, belowRoot...),
 		modules: []string{cobra, progressbar, term}},
 	{name: "examples", folders: []string{"examples"}, imports: append([]string{"root"}, belowRoot...)},
+	// A module of its own, so that the library does not depend on tipb.
+	{name: "pushdown", folders: []string{"examples/pushdown"}, imports: []string{"root", "query"},
+		modules: []string{tipb}},
 	{name: "proptest", folders: []string{"proptest"}, unrestricted: true},
 	{name: "tests", folders: []string{"tests"}, unrestricted: true},
 }

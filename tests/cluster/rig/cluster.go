@@ -21,6 +21,8 @@ type Config struct {
 	Tick time.Duration
 	// Proxied puts a [Proxy] in front of PD.
 	Proxied bool
+	// UnistoreRegionSize is the size in bytes from which unistore splits a region. Zero means 64 MiB.
+	UnistoreRegionSize int
 	// PD and TiKV override or add to the servers' configuration. The stand-in stores ignore the TiKV settings.
 	PD, TiKV Settings
 }
@@ -63,7 +65,7 @@ func Start(ctx context.Context, s Servers, dir string, config Config) (*Cluster,
 		case s.Real():
 			err = c.addTiKVs(ctx, s.TiKV, config)
 		case config.Stores == 1:
-			err = c.addUnistore(ctx, s.Unistore)
+			err = c.addUnistore(ctx, s.Unistore, cmp.Or(config.UnistoreRegionSize, 64<<20))
 		default:
 			err = c.addRaftStores(ctx, s.Raft, cmp.Or(config.Tick, SlowTick))
 		}
@@ -112,9 +114,10 @@ func retryStart(
 // unistoreRegions is the number of regions that unistore creates in an empty cluster.
 const unistoreRegions = 5
 
-func (c *Cluster) addUnistore(ctx context.Context, program string) error {
+func (c *Cluster) addUnistore(ctx context.Context, program string, regionSize int) error {
 	_, err := c.addStore("unistore", func(address, data string) *exec.Cmd {
-		return exec.Command(program, "-pd", c.PD.Address, "-addr", address, "-data-dir", data)
+		return exec.Command(program, "-pd", c.PD.Address, "-addr", address, "-data-dir", data,
+			"-region-size", fmt.Sprint(regionSize))
 	})
 	if err != nil {
 		return err

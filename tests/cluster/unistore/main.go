@@ -36,7 +36,7 @@ func main() {
 	if err != nil {
 		log.Fatal("reach PD: ", err)
 	}
-	store, err := server.New(&conf, pdClient)
+	store, err := server.New(&conf, &splitReporter{Client: pdClient})
 	if err != nil {
 		log.Fatal("start store: ", err)
 	}
