@@ -48,6 +48,15 @@ func compare(ctx context.Context, o options) error {
 		if err != nil {
 			return err
 		}
+		if o.wants(coprocess) {
+			r, err := compareCoprocess(ctx, root, programs, on, o)
+			if err != nil {
+				return err
+			}
+			if rows = append(rows, r); !on.isTiKV {
+				on.name += "; " + coprocess + " on " + simulatorName
+			}
+		}
 		printTable(os.Stdout, rows)
 		fmt.Printf("\nOn %s. Medians of %d rounds of %g s; %s.\n\n", on.name, o.rounds, o.seconds, machine())
 		printRatios(os.Stdout, rows)
@@ -59,22 +68,39 @@ func compare(ctx context.Context, o options) error {
 	})
 }
 
-// compareOperations loads the data and measures all selected operations except the pipelined transaction.
+// compareOperations loads the data and measures the selected ones of [operations].
 func compareOperations(ctx context.Context, list []executable, on target, o options) ([]row, error) {
-	var programs []*program
-	for _, b := range list {
-		p, err := start(ctx, b.name, b.binary, "-pd", on.pd)
-		if err != nil {
-			return nil, err
-		}
-		defer p.stop()
-		programs = append(programs, p)
-	}
-	var loaded map[string]int
-	if err := programs[0].command("load", &loaded); err != nil {
+	programs, stop, err := startAndLoad(ctx, list, "load", "-pd", on.pd)
+	if err != nil {
 		return nil, err
 	}
+	defer stop()
 	return measureAll(programs, o)
+}
+
+// startAndLoad starts programs, and sends the command load to the first.
+func startAndLoad(
+	ctx context.Context, list []executable, load string, args ...string,
+) (_ []*program, stop func(), _ error) {
+	var programs []*program
+	stop = func() {
+		for _, p := range programs {
+			p.stop()
+		}
+	}
+	for _, b := range list {
+		p, err := start(ctx, b.name, b.binary, args...)
+		if err != nil {
+			stop()
+			return nil, nil, err
+		}
+		programs = append(programs, p)
+	}
+	if err := programs[0].command(load, new(map[string]int)); err != nil {
+		stop()
+		return nil, nil, err
+	}
+	return programs, stop, nil
 }
 
 // executable is a built benchmark program.
@@ -102,30 +128,38 @@ func buildPrograms(ctx context.Context, root string) ([]executable, error) {
 func measureAll(programs []*program, o options) ([]row, error) {
 	var rows []row
 	for _, compared := range operations {
-		operation := compared.name
-		if !o.wants(operation) {
+		if !o.wants(compared.name) {
 			continue
 		}
 		for _, concurrency := range compared.concurrencies {
-			measured := make([][]metrics, len(programs))
-			fmt.Fprintf(os.Stderr, "bench: %s@%d\n", operation, concurrency)
-			for range o.rounds {
-				for i, p := range programs {
-					if p.name == "limit" && !slices.Contains(limitOperations, operation) {
-						continue
-					}
-					f, err := p.run(operation, concurrency, o.seconds)
-					if err != nil {
-						return nil, err
-					}
-					measured[i] = append(measured[i], f)
-				}
+			r, err := measureRow(programs, compared.name, concurrency, o)
+			if err != nil {
+				return nil, err
 			}
-			rows = append(rows, row{
-				operation: operation, concurrency: concurrency,
-				ours: medians(measured[0]), peer: medians(measured[1]), limit: medians(measured[2]),
-			})
+			rows = append(rows, r)
 		}
 	}
 	return rows, nil
+}
+
+// measureRow measures one operation in interleaved rounds. The programs are in the order of [buildPrograms].
+func measureRow(programs []*program, operation string, concurrency int, o options) (row, error) {
+	var measured [3][]metrics
+	fmt.Fprintf(os.Stderr, "bench: %s@%d\n", operation, concurrency)
+	for range o.rounds {
+		for i, p := range programs {
+			if p.name == "limit" && !slices.Contains(limitOperations, operation) {
+				continue
+			}
+			f, err := p.run(operation, concurrency, o.seconds)
+			if err != nil {
+				return row{}, err
+			}
+			measured[i] = append(measured[i], f)
+		}
+	}
+	return row{
+		operation: operation, concurrency: concurrency,
+		ours: medians(measured[0]), peer: medians(measured[1]), limit: medians(measured[2]),
+	}, nil
 }

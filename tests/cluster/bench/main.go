@@ -55,7 +55,7 @@ func (o options) wants(operation string) bool {
 
 // check validates the options.
 func (o options) check() error {
-	names := []string{pipelined}
+	names := []string{pipelined, coprocess}
 	for _, operation := range operations {
 		names = append(names, operation.name)
 	}

@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 
-	"github.com/tikvx/tikvx/tests/cluster/rig"
 	"github.com/tikvx/tikvx/tests/workload/measure"
 )
 
@@ -21,11 +19,12 @@ const pipelined = "pipelined"
 // serve) instead.
 func comparePipelined(ctx context.Context, root string, programs []executable, on target, o options) error {
 	server := ""
-	if !on.supportsPipelined {
-		server, on.name = filepath.Join(root, "out", "bench-tikvx"), "the simulator (`tikvx serve`)"
-		if err := rig.BuildProgram(ctx, root, server, "./cmd/tikvx"); err != nil {
+	if !on.isTiKV {
+		binary, err := buildSimulator(ctx, root)
+		if err != nil {
 			return err
 		}
+		server, on.name = binary, simulatorName
 	}
 	keys := max(int(o.mib*(1<<20))/measure.ValueSize, 1)
 	measured := make([][]measure.Single, 2)
@@ -50,14 +49,12 @@ func comparePipelined(ctx context.Context, root string, programs []executable, o
 func writeOnce(ctx context.Context, b executable, server, pd string, keys int) (measure.Single, error) {
 	var s measure.Single
 	if server != "" {
-		cluster, err := rig.StartProgram(ctx, server, "serve", "--listen", "127.0.0.1:0")
+		address, stop, err := startSimulator(ctx, server)
 		if err != nil {
 			return s, err
 		}
-		defer cluster.Kill()
-		if pd, err = cluster.Line(); err != nil {
-			return s, err
-		}
+		defer stop()
+		pd = address
 	}
 	args := []string{"-pd", pd}
 	if server != "" && b.name == "client-go" {

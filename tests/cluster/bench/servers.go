@@ -16,15 +16,15 @@ type target struct {
 	pd string
 	// name describes the servers and their versions.
 	name string
-	// supportsPipelined is true if the stores support pipelined transactions. unistore does not.
-	supportsPipelined bool
+	// isTiKV is false for unistore, which has no pipelined transactions and does not split on request.
+	isTiKV bool
 }
 
 // withTarget calls measure with the cluster given by -pd, or else with a cluster that it starts. A store panic is an
 // error.
 func withTarget(ctx context.Context, root string, o options, measure func(target) error) error {
 	if o.pd != "" {
-		return measure(target{pd: o.pd, name: "the cluster at " + o.pd, supportsPipelined: true})
+		return measure(target{pd: o.pd, name: "the cluster at " + o.pd, isTiKV: true})
 	}
 	servers, err := rig.FromEnvironment(ctx, root)
 	if err != nil {
@@ -44,7 +44,7 @@ func withTarget(ctx context.Context, root string, o options, measure func(target
 	}
 	cluster, err := rig.Start(ctx, servers, dir, rig.Config{Stores: o.stores})
 	if err == nil {
-		err = measure(target{pd: cluster.Endpoint, name: name, supportsPipelined: cluster.Real})
+		err = measure(target{pd: cluster.Endpoint, name: name, isTiKV: cluster.Real})
 		cluster.Close()
 		panics, failure := cluster.Panics()
 		for _, text := range panics {

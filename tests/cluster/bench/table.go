@@ -115,6 +115,8 @@ func budgets(r row) []budget {
 		return []budget{{"CPU", cpu <= 0.5}, {"allocations", r.ours.Allocs <= 40}}
 	case r.operation == "scan-10000":
 		return []budget{{"CPU", cpu <= 0.4}, {"allocations", r.ours.Allocs <= 0.1*measure.Keys}}
+	case r.operation == coprocess:
+		return []budget{{"CPU", cpu <= 0.6}}
 	}
 	return nil
 }

@@ -19,6 +19,8 @@ func TestReportNamesTheBudgetsThatAreMissed(t *testing.T) {
 		{"txn-put-fast", 1, metrics{P50: 101, CPU: 47}, "missed: latency, CPU"},
 		{"batchget-100", 32, metrics{CPU: 50, Allocs: 41}, "missed: allocations"},
 		{"scan-10000", 8, metrics{CPU: 41, Allocs: 1000}, "missed: CPU"},
+		{"coprocess-100", 1, metrics{CPU: 60, Allocs: 1000}, "kept"},
+		{"coprocess-100", 1, metrics{CPU: 61}, "missed: CPU"},
 		{"lock", 32, metrics{}, ""},
 	} {
 		r := row{operation: c.operation, concurrency: c.concurrency, ours: c.ours, peer: peer, limit: metrics{CPU: 40}}

@@ -26,7 +26,7 @@ func load(ctx context.Context, db *tikvx.Client) error {
 	return nil
 }
 
-func prepare(ctx context.Context, db *tikvx.Client, name string) (measure.Operation, error) {
+func prepare(ctx context.Context, db *tikvx.Client, name string, plan []byte) (measure.Operation, error) {
 	ts, err := db.Timestamp(ctx)
 	if err != nil {
 		return nil, err
@@ -69,6 +69,8 @@ func prepare(ctx context.Context, db *tikvx.Client, name string) (measure.Operat
 			_, err := db.SnapshotAt(ts).BatchGet(ctx, keys.Batch(random))
 			return err
 		}, nil
+	case "coprocess-100":
+		return coprocessOperation(db, ts, plan), nil
 	case "scan-10000":
 		return func(ctx context.Context, _ *rand.Rand, _ int) error {
 			rows := 0

@@ -20,7 +20,7 @@ import (
 
 func main() {
 	pd := flag.String("pd", "127.0.0.1:2379", "PD endpoint")
-	simulated := flag.Bool("simulated", false, "PD is that of tikvx serve, which has no etcd")
+	simulated := flag.Bool("simulated", false, "the cluster is that of tikvx serve, which has no etcd and only toy plans")
 	flag.Parse()
 	log.ReplaceGlobals(zap.NewNop(), nil)
 	open := func(pd string) (*txnkv.Client, error) { return txnkv.NewClient([]string{pd}) }
@@ -32,7 +32,7 @@ func main() {
 		err = measure.Serve(context.Background(), measure.Program{
 			Load: func(ctx context.Context) error { return load(ctx, client) },
 			Prepare: func(_ context.Context, name string) (measure.Operation, error) {
-				return prepare(client, name)
+				return prepare(client, name, measure.Plan(*simulated))
 			},
 			Large: func(ctx context.Context, keys int) error { return writeLarge(ctx, client, keys) },
 		}, os.Stdin, os.Stdout)
@@ -74,7 +74,7 @@ func load(ctx context.Context, client *txnkv.Client) error {
 	return nil
 }
 
-func prepare(client *txnkv.Client, name string) (measure.Operation, error) {
+func prepare(client *txnkv.Client, name string, plan []byte) (measure.Operation, error) {
 	ts, err := client.CurrentTimestamp("global")
 	if err != nil {
 		return nil, err
@@ -113,6 +113,8 @@ func prepare(client *txnkv.Client, name string) (measure.Operation, error) {
 			_, err := client.GetSnapshot(ts).BatchGet(ctx, keys.Batch(random))
 			return err
 		}, nil
+	case "coprocess-100":
+		return coprocessOperation(client, ts, plan), nil
 	case "scan-10000":
 		return func(context.Context, *rand.Rand, int) error { return scan(client, ts) }, nil
 	}

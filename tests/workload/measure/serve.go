@@ -20,14 +20,16 @@ type Operation func(ctx context.Context, random *rand.Rand, worker int) error
 type Program struct {
 	// Load writes the keys that are read later.
 	Load func(ctx context.Context) error
+	// LoadTable writes and splits the table that plans read. It is nil if the program does not support that.
+	LoadTable func(ctx context.Context) error
 	// Prepare returns the operation of that name.
 	Prepare func(ctx context.Context, name string) (Operation, error)
 	// Large commits a pipelined transaction with the given number of keys. It is nil if the program does not support that.
 	Large func(ctx context.Context, keys int) error
 }
 
-// Serve reads one command per line and responds to each with one line of JSON. "load" writes the keys, "run OPERATION
-// CONCURRENCY SECONDS" measures an operation, and "large KEYS" measures one large transaction.
+// Serve reads one command per line and responds to each with one line of JSON. "load" writes the keys, and "table"
+// the table. "run OPERATION CONCURRENCY SECONDS" measures an operation, and "large KEYS" one large transaction.
 func Serve(ctx context.Context, p Program, in io.Reader, out io.Writer) error {
 	lines := bufio.NewScanner(in)
 	answers := json.NewEncoder(out)
@@ -46,6 +48,9 @@ func Serve(ctx context.Context, p Program, in io.Reader, out io.Writer) error {
 func execute(ctx context.Context, p Program, line string) (any, error) {
 	if strings.TrimSpace(line) == "load" {
 		return map[string]int{"keys": Keys}, p.Load(ctx)
+	}
+	if strings.TrimSpace(line) == "table" && p.LoadTable != nil {
+		return map[string]int{"regions": TableRegions}, p.LoadTable(ctx)
 	}
 	var keys int
 	if _, err := fmt.Sscanf(line, "large %d", &keys); err == nil && p.Large != nil {
