@@ -2,6 +2,7 @@ package migration
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -132,5 +133,71 @@ func TestPagesAreRightAboutRawResultsAndArguments(t *testing.T) {
 			require.ErrorIs(w, it.Err(), tikvx.ErrMisuse)
 		}
 		require.ErrorIs(w, db.Raw(tikvx.Atomic()).DeleteRange(ctx, nil, nil), tikvx.ErrMisuse)
+	})
+}
+
+func TestPagesAreRightThatATransactionOfLengthZeroCanNeedItsCommit(t *testing.T) {
+	simulate(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		ctx := w.Context()
+		flushed, err := db.Begin(ctx, tikvx.Pipelined())
+		w.NoErr(err)
+		w.NoErr(errors.Join(flushed.Put(key, []byte("v")), flushed.Flush(ctx)))
+		require.Zero(w, flushed.Len())
+		_, err = flushed.Commit(ctx)
+		w.NoErr(err)
+		_, err = db.Get(ctx, key)
+		w.NoErr(err)
+
+		locked, err := db.Begin(ctx)
+		w.NoErr(err)
+		_, err = locked.Lock(ctx, [][]byte{key})
+		w.NoErr(err)
+		require.Zero(w, locked.Len())
+		w.NoErr(put(ctx, db, "k", "newer"))
+		_, err = locked.Commit(ctx)
+		require.ErrorIs(w, err, tikvx.ErrConflict)
+	})
+}
+
+func TestPagesAreRightThatOnlySnapshotsShareATimestampAndOutliveACommit(t *testing.T) {
+	simulate(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		ctx := w.Context()
+		w.NoErr(put(ctx, db, "k", "v"))
+		ts, err := db.Timestamp(ctx)
+		w.NoErr(err)
+		tx, err := db.Begin(ctx, tikvx.StartAt(ts))
+		w.NoErr(err)
+		_, err = db.Begin(ctx, tikvx.StartAt(ts))
+		require.ErrorIs(w, err, tikvx.ErrMisuse)
+
+		it, snapshots := tx.Iterator(ctx), []*tikvx.Snapshot{tx.Snapshot(), db.SnapshotAt(ts)}
+		commit, err := tx.Commit(ctx)
+		w.NoErr(err)
+		require.Equal(w, tikvx.NothingToCommit, commit.Mode)
+		require.False(w, it.Next())
+		require.ErrorIs(w, it.Err(), tikvx.ErrFinished)
+		for _, snap := range snapshots {
+			_, err = snap.Get(ctx, key)
+			w.NoErr(err)
+		}
+	})
+}
+
+func TestPagesAreRightThatTheDefaultTimeoutEndsALongerLockWait(t *testing.T) {
+	simulate(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		ctx, keys := w.Context(), [][]byte{key}
+		holder, err := db.Begin(ctx, tikvx.Pessimistic())
+		w.NoErr(err)
+		_, err = holder.Lock(ctx, keys)
+		w.NoErr(err)
+		waiter, err := db.Begin(ctx, tikvx.Pessimistic())
+		w.NoErr(err)
+		start := time.Now()
+		_, err = waiter.Lock(ctx, keys, tikvx.WaitUpTo(5000))
+		require.ErrorIs(w, err, tikvx.ErrLockTimeout)
+		_, err = waiter.Lock(ctx, keys, tikvx.WaitUpTo(50*time.Second))
+		require.ErrorIs(w, err, tikvx.ErrUnavailable)
+		require.InDelta(w, 40, time.Since(start).Seconds(), 1)
+		w.NoErr(errors.Join(waiter.Rollback(ctx), holder.Rollback(ctx)))
 	})
 }
