@@ -18,7 +18,7 @@ import (
 
 // The cluster is served over gRPC, so the work of the store passes through TiKV's protocol.
 func TestSpansNameTheServerTheKeyspaceAndTheWork(t *testing.T) {
-	world, err := sim.New(sim.Config{Stores: 1, Keyspaces: []ports.Keyspace{{ID: 7, Name: "shop"}}})
+	world, err := sim.New(sim.Config{Stores: 1, StoreTimes: true, Keyspaces: []ports.Keyspace{{ID: 7, Name: "shop"}}})
 	require.NoError(t, err)
 	cluster, err := serve.Start(world, serve.Config{})
 	require.NoError(t, err)
@@ -47,5 +47,6 @@ func TestSpansNameTheServerTheKeyspaceAndTheWork(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, stores[0].Address, net.JoinHostPort(request["server.address"], request["server.port"]))
 	require.Equal(t, "1", request["tikv.versions_visited"])
+	require.Contains(t, request, "tikv.replicate_us")
 	require.NotContains(t, request, "tikv.blocks_read")
 }
