@@ -42,13 +42,14 @@ func (e *engineSettings) askBound(ctx context.Context, at ports.Timestamp) (unti
 }
 
 // explainAssertion completes the [ErrAssertion] of a commit with [ValidUntil]. If a store has reported the failed
-// assertion, it first asks whether the transaction is still valid. It returns other errors unchanged.
+// assertion, it first asks whether the transaction is still valid. It returns other errors unchanged, and so one whose
+// outcome is unknown: the transaction's own commit can make the assertion of a retried prewrite fail.
 func (t *Txn) explainAssertion(ctx context.Context, op string, deadline ports.Instant, err error) error {
 	if !t.engine.bounded() {
 		return err
 	}
 	var e *Error
-	if !errors.As(err, &e) || e.Code != ErrAssertion {
+	if !errors.As(err, &e) || e.Code != ErrAssertion || e.Outcome != Aborted {
 		return err
 	}
 	if e.Key != nil {
