@@ -192,8 +192,9 @@ func (o *operation) runGuarded(ctx context.Context, begin bool) error {
 		o.begin(caller)
 	}
 	err := o.stepUntilResult(ctx)
-	returned = true
 	o.suspendClaims()
+	o.reportSlotWaits()
+	returned = true
 	return err
 }
 

@@ -20,9 +20,14 @@ type slotClaims struct {
 func (o *operation) claimSlot(e *sm.Effect, claim *limit.SlotClaim) {
 	c := &slotClaim{op: o, tok: e.Tok, store: e.Ask.Store, priority: claim.Priority, deadline: e.At}
 	o.claims = append(o.claims, c)
+	o.enterClaim(c, o.now)
+}
+
+// enterClaim asks for a claim's slot, and records the start of the wait if none is free.
+func (o *operation) enterClaim(c *slotClaim, now ports.Instant) {
 	if o.driver.slots.enter(c) && o.observed {
 		o.inFlight = append(o.inFlight,
-			activity{gen: e.Tok.Gen, kind: backoffActivity, startedAt: o.now, reason: limit.SlotPause})
+			activity{gen: c.tok.Gen, kind: backoffActivity, startedAt: now, reason: limit.SlotPause})
 	}
 }
 
@@ -71,10 +76,17 @@ func (o *operation) suspendClaims() {
 	}
 }
 
+// reportSlotWaits ends the waits of the suspended claims, so that the caller's own time does not count as a pause.
+func (o *operation) reportSlotWaits() {
+	for _, c := range o.claims {
+		o.finishActivity(&ports.Event{Kind: ports.EventTell, Tok: c.tok, Now: o.driver.Now()})
+	}
+}
+
 // resumeClaims undoes suspendClaims.
 func (o *operation) resumeClaims() {
 	for _, c := range o.claims {
-		o.driver.slots.enter(c)
+		o.enterClaim(c, o.driver.Now())
 	}
 }
 
