@@ -72,14 +72,17 @@ func (e *NotEmptyError) Error() string {
 func (e *NotEmptyError) Is(target error) bool { return target == ErrNotEmpty }
 
 // LoadError is the type of all errors of [Load]. [app.OutcomeOf] returns [app.NotApplied] for it if nothing was
-// written, and [app.Unknown] otherwise.
+// written, and [app.Unknown] otherwise. Only an Atomic load is one transaction, whose ID [app.TxnIDOf] then returns.
 type LoadError struct {
 	// Name is [LoadOptions.Name].
 	Name string
 	// Written is the number of pairs that the call wrote. InDoubt is the number of further pairs that may be written.
 	Written, InDoubt int64
-	// Err is the cause.
+	// Err is the cause. Unless the load is Atomic, its outcome concerns only the batch that failed.
 	Err error
+
+	// atomic is [LoadOptions.Atomic].
+	atomic bool
 }
 
 // Error implements error.
@@ -100,17 +103,17 @@ func (e *LoadError) Error() string {
 	return text
 }
 
-// Unwrap returns Err. After a partial load it adds an [*app.Error] with the outcome Unknown, unless Err has that
-// outcome.
+// Unwrap returns Err. After a partial load an [*app.Error] with the outcome Unknown precedes it, so that errors.As does
+// not find the outcome or the transaction of one batch.
 func (e *LoadError) Unwrap() []error {
-	if e.Written+e.InDoubt == 0 || app.OutcomeOf(e.Err) == app.Unknown {
+	if e.Written+e.InDoubt == 0 || e.atomic {
 		return []error{e.Err}
 	}
 	partial := &app.Error{Code: app.ErrRejected, Op: "load", Outcome: app.Unknown, Text: "a part is written"}
 	if cause := (*app.Error)(nil); errors.As(e.Err, &cause) {
 		partial.Code = cause.Code
 	}
-	return []error{e.Err, partial}
+	return []error{partial, e.Err}
 }
 
 // misuse returns the error for an invalid argument.

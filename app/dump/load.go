@@ -148,7 +148,9 @@ func Load(ctx context.Context, db *app.Client, r io.Reader, opts LoadOptions) (L
 	err := l.load(ctx, r)
 	report := l.currentReport()
 	if err != nil {
-		return report, &LoadError{Name: opts.Name, Written: report.Written, InDoubt: report.InDoubt, Err: err}
+		return report, &LoadError{
+			Name: opts.Name, Written: report.Written, InDoubt: report.InDoubt, Err: err, atomic: opts.Atomic,
+		}
 	}
 	return report, nil
 }

@@ -246,8 +246,15 @@ var loadFlagOf = map[string]string{
 	"CSV.Columns": "--columns", "CSV.Separator": "--separator",
 }
 
-// explainLoad converts the errors that the input or a flag can remedy into usage errors, with that remedy.
+// explainLoad converts the errors that the input or a flag can remedy into usage errors, with that remedy. A
+// partial load is no usage error, since its exit status must say that keys were written.
 func explainLoad(err error) error {
+	withRemedy := func(remedy string) error {
+		if isPartialLoad(err) {
+			return fmt.Errorf("%w%s", err, remedy)
+		}
+		return usageError(err.Error() + remedy)
+	}
 	var notEmpty *dump.NotEmptyError
 	var format *dump.FormatError
 	var misuse *tikvx.Error
@@ -255,16 +262,19 @@ func explainLoad(err error) error {
 	case errors.As(err, &misuse) && loadFlagOf[misuse.Argument] != "":
 		return usageError(loadFlagOf[misuse.Argument] + ": " + misuse.Text)
 	case errors.As(err, &notEmpty):
-		return usageError(text + "; --overwrite replaces the values of the input's keys, and keeps other keys")
+		return withRemedy("; --overwrite replaces the values of the input's keys, and keeps other keys")
 	case errors.As(err, &format) && errors.Is(format, tikvx.ErrTooLarge) && !strings.Contains(text, "the key has"):
-		return usageError(text + "; --max-pair sets the limit")
+		return withRemedy("; --max-pair sets the limit")
 	case format != nil:
-		return usageError(text)
+		return withRemedy("")
 	case errors.Is(err, dump.ErrKind):
-		return usageError(text + "; check --raw, or use another cluster or a keyspace; --mix-kinds loads anyway")
+		return withRemedy("; check --raw, or use another cluster or a keyspace; --mix-kinds loads anyway")
 	}
 	return err
 }
+
+// isPartialLoad reports whether err comes from a load that has written keys, or may have.
+func isPartialLoad(err error) bool { return errors.As(err, new(*dump.LoadError)) && isUnknown(err) }
 
 // loadResult is the JSON form of a load's report.
 type loadResult struct {

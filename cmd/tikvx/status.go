@@ -29,6 +29,8 @@ func statusOf(err error) int {
 		return statusNotFound
 	case errors.Is(err, errNotSwapped):
 		return statusNotSwapped
+	case isPartialLoad(err):
+		return statusUnknown
 	case errors.As(err, new(usageError)), errors.Is(err, tikvx.ErrMisuse), errors.Is(err, tikvx.ErrTooLarge):
 		return statusUsage
 	case isUnknown(err):
