@@ -4,10 +4,12 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/network"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/ports/porttest"
 )
@@ -42,6 +44,20 @@ func TestMethodsOfTiFlashAreViolationsAtTiKV(t *testing.T) {
 	require.Zero(t, violations)
 	c.Submit(endpoint(w, 1), &ports.Header{}, req, ports.Never, ports.Tok{}, nil)
 	require.Equal(t, 1, violations)
+}
+
+func TestProxyExecutesAStreamItself(t *testing.T) {
+	w, c := oneClient(t, sim.Config{})
+	var executedBy []ports.StoreID
+	w.InstallMethod(sim.Method{Name: "/test.Test/Where", Serve: func(i sim.Invocation) sim.Response {
+		executedBy = append(executedBy, i.Store)
+		return sim.Response{}
+	}})
+	req, ended := &ports.OpaqueRequest{Of: ports.VerbOpaqueStore, Method: "/test.Test/Where"}, false
+	stream := c.Open(endpoint(w, 1), &ports.Header{Via: endpoint(w, 2)}, req)
+	stream.More(ports.Never, ports.Tok{}, network.InlineSink(func(ev ports.Event) { ended = ev.EndOfStream }))
+	require.True(t, w.Run(w.Now().Add(time.Second), func() bool { return ended }))
+	require.Equal(t, []ports.StoreID{2}, executedBy)
 }
 
 func TestTiFlashPeersStayLearners(t *testing.T) {

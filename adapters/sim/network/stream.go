@@ -44,8 +44,15 @@ type Stream struct {
 var streamEnded = ports.Cause{Kind: ports.CauseConnection, Text: "the stream has ended"}
 
 // Open implements [ports.Streamer]. The first More sends the request. Interceptors do not see streams.
+//
+// A proxy store executes a stream itself (tikv: src/server/service/kv.rs: forward_unary). Opaque requests to a region
+// are forwarded, because they are unary calls, which package serve relays as streams.
 func (c *Client) Open(to ports.Endpoint, hdr *ports.Header, req ports.Request) ports.Stream {
-	return &Stream{client: c, to: to, header: message.Clone(*hdr), request: message.Clone(req)}
+	s := &Stream{client: c, to: to, header: message.Clone(*hdr), request: message.Clone(req)}
+	if verb := req.Verb(); hdr.Via.Store != 0 && verb != ports.VerbOpaqueRead && verb != ports.VerbOpaqueWrite {
+		s.to, s.header.Via = hdr.Via, ports.Endpoint{}
+	}
+	return s
 }
 
 // StreamOf returns the stream that a call opens, or nil for a unary call.
