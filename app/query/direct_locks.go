@@ -29,6 +29,9 @@ type Resolution struct {
 // allows this, and the locks of finished transactions are removed in the background. With a reader of 0, as for a
 // write, Resolve removes the locks of finished transactions before it returns, and the result has no lists.
 //
+// Resolving locks changes no committed data, so the outcome of an error is NotApplied, as for a read. Some of the
+// transactions may be rolled back nevertheless. The call can be repeated.
+//
 // A lock without a key, a primary or a start timestamp, a reader that PD has not reached, and raw keys are ErrMisuse.
 func (d *Direct) Resolve(ctx context.Context, reader ports.Timestamp, locks []app.Lock) (r Resolution, err error) {
 	const op = "resolve"
