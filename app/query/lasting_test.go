@@ -190,6 +190,12 @@ func TestOnlyCallsThatTiKVForwardsUseAProxy(t *testing.T) {
 		for _, sent := range w.sent {
 			w.Zero(sent.header.Via)
 		}
+
+		w.sent = nil
+		brief, cancel := embed.Context(w.World, 100*time.Millisecond)
+		defer cancel()
+		w.Error(errorOf(w.direct.Call(brief, r, echoRead, nil)))
+		w.NotEqualValues(1, w.sent[0].header.Peer.Store, "a reachable peer is asked first, since the leader may have changed")
 	}, app.WithForwarding())
 }
 

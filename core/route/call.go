@@ -470,7 +470,7 @@ func (c *Call) requestWakeup(env *sm.Env, now ports.Instant, tok ports.Tok, unti
 		return
 	}
 	id := c.region.Peers[c.leader].Store
-	switch statusOf(env.Stores.Store(id)) {
+	switch c.storeStatus(env.Stores.Store(id)) {
 	case suspected, unreachable:
 		c.wakeable = true
 		out.Ask(tok, &ports.Ask{

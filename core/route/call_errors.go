@@ -206,7 +206,7 @@ const maxPeerBackoff = 10 * time.Millisecond
 func (c *Call) hasUntried(env *sm.Env) bool {
 	for i := range c.region.Peers {
 		if c.eligible(i) && c.stateOf(i).attempts == 0 && !c.isDown(i) &&
-			statusOf(env.Stores.Store(c.region.Peers[i].Store)) == reachable {
+			c.peerStatus(env, i) == reachable {
 			return true
 		}
 	}
@@ -218,7 +218,7 @@ func (c *Call) hasUntried(env *sm.Env) bool {
 // components/raftstore store/util.rs, check_region_epoch). The leader's store must be known. Only one such peer is
 // followed at a time, so that contradictory hints cannot make a call spin.
 func (c *Call) onNewPeer(env *sm.Env, now ports.Instant, leader ports.Peer, out *sm.Effects) {
-	known := statusOf(env.Stores.Store(leader.Store)) == reachable
+	known := c.storeStatus(env.Stores.Store(leader.Store)) == reachable
 	if !known || !canLead(&leader) || c.region == c.localEntry {
 		c.reload(env, now, backoff.RegionMiss, out)
 		return
@@ -240,7 +240,7 @@ func (c *Call) isPlausibleLeader(env *sm.Env, i int) bool {
 	if !canLead(&c.region.Peers[i]) {
 		return false
 	}
-	switch statusOf(env.Stores.Store(c.region.Peers[i].Store)) {
+	switch c.peerStatus(env, i) {
 	case unresolved, reachable:
 		return true
 	case suspected, unreachable, removed:

@@ -89,13 +89,27 @@ const (
 	removed
 )
 
-func statusOf(s *sm.Store) storeStatus {
+// statusOf returns a store's status for requests that a proxy store can forward.
+func statusOf(s *sm.Store) storeStatus { return statusVia(s, s != nil && isForwarded(s)) }
+
+// storeStatus returns a store's status for this call. A proxy does not make a store reachable for a call that cannot
+// use it.
+func (c *Call) storeStatus(s *sm.Store) storeStatus {
+	return statusVia(s, s != nil && c.proxyFor(s).Store != 0)
+}
+
+// peerStatus returns the status of peer i's store.
+func (c *Call) peerStatus(env *sm.Env, i int) storeStatus {
+	return c.storeStatus(env.Stores.Store(c.region.Peers[i].Store))
+}
+
+func statusVia(s *sm.Store, hasProxy bool) storeStatus {
 	switch {
 	case s == nil:
 		return unresolved
 	case s.State == ports.StoreTombstone || s.Address == "":
 		return removed
-	case isForwarded(s):
+	case hasProxy:
 		return reachable
 	}
 	switch s.Liveness {
@@ -122,7 +136,7 @@ func (c *Call) pick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		return
 	}
 	s := env.Stores.Store(c.region.Peers[i].Store)
-	if statusOf(s) == unresolved {
+	if c.storeStatus(s) == unresolved {
 		c.resolve(env, now, i, out)
 		return
 	}
@@ -189,8 +203,7 @@ func (c *Call) choose(env *sm.Env, now ports.Instant) (i int, unreached bool) {
 	if lead.suspect {
 		return -1, false // no peer names another leader: wait for the busy store and reload the region
 	}
-	if lead.attempts == 0 && !lead.notLeader && !lead.failed &&
-		statusOf(env.Stores.Store(c.region.Peers[c.leader].Store)) == reachable {
+	if lead.attempts == 0 && !lead.notLeader && !lead.failed && c.peerStatus(env, c.leader) == reachable {
 		return c.leader, false // the leader's store has failed since it was cached, but no other peer is available
 	}
 	return c.unreachablePeer(env), true
@@ -205,7 +218,7 @@ func (c *Call) canTryLeader(env *sm.Env) bool {
 		return false
 	}
 	s := env.Stores.Store(c.region.Peers[c.leader].Store)
-	switch statusOf(s) {
+	switch c.storeStatus(s) {
 	case unresolved:
 		return true
 	case reachable:
@@ -225,7 +238,7 @@ func (c *Call) detour(env *sm.Env, now ports.Instant) int {
 		return -1
 	}
 	i := c.untriedFollower(env, now)
-	if i >= 0 && (c.stateOf(i).estimatedWait > 0 || statusOf(env.Stores.Store(c.region.Peers[i].Store)) == unresolved) {
+	if i >= 0 && (c.stateOf(i).estimatedWait > 0 || c.peerStatus(env, i) == unresolved) {
 		return -1
 	}
 	return i
@@ -242,7 +255,7 @@ func (c *Call) untriedFollower(env *sm.Env, now ports.Instant) int {
 			continue
 		}
 		s := env.Stores.Store(c.region.Peers[i].Store)
-		switch statusOf(s) {
+		switch c.storeStatus(s) {
 		case unresolved:
 			if unknown < 0 {
 				unknown = i
@@ -284,7 +297,7 @@ func (c *Call) unreachablePeer(env *sm.Env) int {
 		if !c.eligible(i) || c.stateOf(i).attempts > 0 {
 			continue
 		}
-		if s := statusOf(env.Stores.Store(c.region.Peers[i].Store)); s < rank {
+		if s := c.peerStatus(env, i); s < rank {
 			best, rank = i, s
 		}
 	}

@@ -122,7 +122,7 @@ const (
 func (c *Call) rank(env *sm.Env, now ports.Instant, r *ports.Replicas, i int) int {
 	p, t := &c.region.Peers[i], c.stateOf(i)
 	s := env.Stores.Store(p.Store)
-	status, leads := statusOf(s), i == c.leader
+	status, leads := c.storeStatus(s), i == c.leader
 	selected := c.leaderFirst || policySelects(r.Policy, p, leads)
 	switch {
 	case t.triedAsReplica || t.failed || t.retryAt > now || !holdsRows(p, s) || c.isDown(i) ||

@@ -181,7 +181,7 @@ func (c *Call) hasWantedReplica(env *sm.Env, now ports.Instant, r *ports.Replica
 		if !holdsRows(p, s) || excludes(r, p) || !hasLabels(s, r.Labels) || !policySelects(r.Policy, p, i == c.leader) {
 			continue
 		}
-		switch status := statusOf(s); {
+		switch status := c.storeStatus(s); {
 		case i == c.target:
 			return true
 		case status != reachable && status != unresolved, c.isDown(i), isDegraded(s, now), silent(c.region, i, now):

@@ -67,7 +67,7 @@ func (c *Call) onQueued(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 // targetIsCurrent reports whether the caches still have the region entry and the store that the target was picked from.
 func (c *Call) targetIsCurrent(env *sm.Env, now ports.Instant) bool {
 	s := env.Stores.Store(c.endpoint.Store)
-	return statusOf(s) == reachable && s.FailEpoch == c.failEpoch && s.Address == c.endpoint.Address &&
+	return c.storeStatus(s) == reachable && s.FailEpoch == c.failEpoch && s.Address == c.endpoint.Address &&
 		c.proxyFor(s) == c.header.Via && c.newestEntry(c.find(env, c.encodeKey(env), now)) == c.region
 }
 
