@@ -30,11 +30,12 @@ func (e *callState) recordStall(t *sim.Attempt, f *ports.RegionFault) {
 const maxIdleBackoff = 20 * time.Millisecond
 
 // checkIdleBackoff reports a call that backed off after a stall without having tried a voter on a healthy store. Time
-// spent on a PD query does not count as backoff.
+// spent on a PD query does not count as backoff. A wait at a store limit looks like a backoff, so a client with such a
+// limit is exempt.
 func (m *Stores) checkIdleBackoff(a *clientState, e *callState, t *sim.Attempt) {
 	s := e.stall
 	if s.at == 0 || t.Sent.Sub(s.at) <= maxIdleBackoff || s.version != t.Header.Region || a.queriedAt >= s.at ||
-		t.Client.Locating() {
+		t.Client.Locating() || a.limited {
 		return
 	}
 	r := m.region(t.Header.Region.ID)

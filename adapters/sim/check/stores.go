@@ -65,6 +65,8 @@ const (
 type clientState struct {
 	client *sim.Client
 	stores []storeState
+	// limited is set if the client has a store limit.
+	limited bool
 	// served has the peer that last served each region.
 	served servedPeers
 	// lastErrorAt is the maximum of errorAt. An attempt that was sent later needs no lookup in that map.
@@ -154,6 +156,10 @@ func (m *Stores) RegionsLive(d time.Duration) { m.regionTTL = d }
 // ClientsForward declares that clients forward requests. Such clients also probe a store after the store has failed to
 // serve a call.
 func (m *Stores) ClientsForward() { m.forwarding = true }
+
+// HasStoreLimit declares that a client limits its requests in flight to a store. Its calls may then pause before any
+// attempt.
+func (m *Stores) HasStoreLimit(c *sim.Client) { m.stateOf(c).limited = true }
 
 // Wrong returns the violations found so far, at most 32.
 func (m *Stores) Wrong() []string { return m.violations }

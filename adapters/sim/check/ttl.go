@@ -89,14 +89,12 @@ func (m *Invariants) LocksLive(ttl time.Duration) { m.minTTL = ttl }
 // getTxnStatusFromLock). A client that queries the outcome of a commit has seen no lock, and must wait for the minimum
 // TTL.
 func (m *Invariants) checkRollbackIfNotExist(q *ports.CheckTxnStatusRequest) {
-	if !q.RollbackIfNotExist {
-		return
-	}
 	end, met := m.expiries[q.LockTS]
-	if !met {
+	if !met { // a lock that another client sees later does not bind the sender of this query
 		end = lockExpiry(q.LockTS.Physical() + m.minTTL.Milliseconds())
+		m.expiries[q.LockTS] = end
 	}
-	if int64(end) >= m.allocated().Physical() {
+	if q.RollbackIfNotExist && int64(end) >= m.allocated().Physical() {
 		m.report("%d is to be rolled back unless it is found, and no client has seen an expired lock of it", q.LockTS)
 	}
 }
@@ -160,7 +158,8 @@ const ttlTolerance = 20 * time.Millisecond
 // Renewed records a heartbeat and checks its TTL. It reports a TTL that has already expired: a store keeps the larger
 // TTL, so the heartbeat would have no effect (src/storage/txn/commands/txn_heart_beat.rs). It also reports a remaining
 // TTL that exceeds both a new lock's TTL and three times the transaction's age: if the client crashed, its locks would
-// block other transactions for that long.
+// block other transactions for that long. A new lock's TTL counts as at least the minimum, because a slow response of
+// PD makes the client underestimate the age at its first lock.
 func (m *Invariants) Renewed(q *ports.TxnHeartBeatRequest, at ports.Instant) {
 	t := m.txn(q.StartTS)
 	t.beatPending = true
@@ -169,7 +168,7 @@ func (m *Invariants) Renewed(q *ports.TxnHeartBeatRequest, at ports.Instant) {
 	}
 	age := m.age(q.StartTS, at)
 	ttl := time.Duration(q.AdviseLockTTL)*time.Millisecond - age
-	if t.newLockTTL > 0 && ttl > max(t.newLockTTL, 3*age)+ttlTolerance {
+	if t.newLockTTL > 0 && ttl > max(t.newLockTTL, m.minTTL, 3*age)+ttlTolerance {
 		m.report("%d asks for another %v, %v after its start; its new locks live for %v", q.StartTS, ttl, age, t.newLockTTL)
 	}
 }

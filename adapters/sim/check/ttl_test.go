@@ -61,6 +61,13 @@ func TestRollbackIfNotExistNeedsExpiredLock(t *testing.T) {
 	m := monitor()
 	m.Submitted(order)
 	require.Len(t, m.Wrong(), 1, "no client has seen a lock")
+
+	m = monitor()
+	m.LocksLive(899 * time.Millisecond)
+	m.Submitted(&ports.CheckTxnStatusRequest{LockTS: ts(start), CurrentTS: now})
+	shown(m, 900)["get"]()
+	m.Submitted(order)
+	require.Empty(t, m.Wrong(), "a query of the outcome began before any lock was seen")
 }
 
 // A lock must not be expired when it is written, even if the write happens long after start_ts.
