@@ -14,9 +14,10 @@ import (
 // TestServersKeepTheContractOfServiceGC runs the service safe point contract, which the simulator also implements,
 // against a real PD 8.x.
 func TestServersKeepTheContractOfServiceGC(t *testing.T) {
+	built := servers(t) // the first build takes minutes, which must not count against the timeout
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	c, err := Start(ctx, servers(t), t.TempDir(), Config{Stores: 1})
+	c, err := Start(ctx, built, t.TempDir(), Config{Stores: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
