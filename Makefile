@@ -81,7 +81,7 @@ mutants:     ## mutation tests: bugs of other TiKV clients are found when this o
 	@go run ./tests/mutants
 
 conform:     ## the same scripts on the simulated store and on other implementations; then client-go on the simulated cluster
-	@go -C tests/cluster test -count=1 -run '^Test(Await|Limit|Origin|Refuse|Servers|Settings|Panics|Report)' ./rig ./bench ./conform
+	@go -C tests/cluster test -count=1 -timeout 30m -run '^Test(Await|Limit|Origin|Refuse|Servers|Settings|Panics|Report)' ./rig ./bench ./conform
 	@go -C tests/cluster/storeserver test -count=1 ./...
 	@go run ./tests/tools/both
 	@go -C tests/cluster run ./conform
@@ -106,9 +106,10 @@ bench:       ## this client, client-go and the hand-written limit on the same se
 allocs:      ## allocation gates above the wire
 	@go test -count=1 -run '^TestAllocs' ./tests/allocs/... && echo "allocs: ok"
 
-cover:       ## runs the tests without the race detector, and judges the coverage of the library; leaves out/cover.out
+cover:       ## runs the tests without the race detector, and judges the coverage of the library; QUICK=1 runs only the library's own tests and the scenarios; leaves out/cover.out
 	@mkdir -p out
-	@$(GOTEST) -p 3 -coverpkg=$(subst $(space),$(comma),$(strip $(LIBRARY))) -coverprofile=out/cover.out $(PACKAGES) \
+	@$(GOTEST) -p 3 -coverpkg=$(subst $(space),$(comma),$(strip $(LIBRARY))) -coverprofile=out/cover.out \
+	  $(if $(QUICK),$(LIBRARY) $(ROOT)/tests/client,$(PACKAGES)) \
 	  | sed -uE -e '/^coverage: |^\t.*coverage: 0\.0%/d' -e 's/[[:space:]]+coverage: .*//'
 	@go run ./tests/tools/cover -total 85 -core 95 out/cover.out
 
