@@ -15,6 +15,10 @@ import (
 // replaced.
 const storeSeriesTTL = time.Hour
 
+// maxSeriesAge is the greatest age of a time series that can be true. A simulated run has a virtual clock that starts in
+// the year 2000, so its requests look decades old to a collection after the run.
+const maxSeriesAge = 365 * 24 * time.Hour
+
 // storeFailures counts failed requests by store and reason. Safe for concurrent use.
 type storeFailures struct {
 	*prometheus.CounterVec
@@ -45,7 +49,7 @@ func (f *storeFailures) expire(known map[ports.StoreID]bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for store, last := range f.lastRequest {
-		if !known[store] && time.Since(last) >= storeSeriesTTL {
+		if age := time.Since(last); !known[store] && age >= storeSeriesTTL && age <= maxSeriesAge {
 			f.DeletePartialMatch(prometheus.Labels{"store": storeLabel(store)})
 			delete(f.lastRequest, store)
 		}

@@ -41,4 +41,5 @@ func TestSeriesOfFormerStoresAreDeleted(t *testing.T) {
 		require.ElementsMatch(w, []string{"1", "9"}, stores())
 	})
 	require.Empty(t, result.Failures)
+	require.ElementsMatch(t, []string{"1", "9"}, stores(), "the real clock expires no series of a simulated run")
 }
