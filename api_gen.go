@@ -139,7 +139,7 @@ import (
 // [app.Client.Close] shuts the client down.
 type Client = app.Client
 
-// ClientOption configures a client; see [Open].
+// ClientOption configures a client; see [Open] and [app.New].
 type ClientOption = app.ClientOption
 
 // DefaultTimeout is the timeout of a call whose context has no deadline.
@@ -177,7 +177,7 @@ type TLS = app.TLS
 
 // WithTLS encrypts the connections to PD and TiKV, using certificates from files. By
 // default connections are not encrypted. The option is valid for [Open], but not for
-// [Open], whose ports are already connected. A file that is missing or holds no
+// [app.New], whose ports are already connected. A file that is missing or holds no
 // certificate causes [ErrMisuse].
 func WithTLS(files TLS) ClientOption { return app.WithTLS(files) }
 
@@ -311,7 +311,7 @@ func WithStoreLimit(n int) ClientOption { return app.WithStoreLimit(n) }
 
 // WithConnections sets the maximum number of connections that carry requests to one store,
 // from 1 to 64. The default, which 0 selects, is 4. The option has no effect on a client
-// from [Open], whose ports are already connected.
+// from [app.New], whose ports are already connected.
 //
 // The client begins with one connection. It opens another when each has about 4 MiB of
 // requests and expected responses in flight, or 4,096 small requests. A connection is
@@ -323,7 +323,7 @@ func WithConnections(most int) ClientOption { return app.WithConnections(most) }
 // responses. A store compresses its responses only if its server.grpc-compression-type is
 // not "none". Compression saves traffic between zones for values that compress well, and
 // costs CPU time on both sides. It is off by default. [Cost] counts bytes before
-// compression. The option has no effect on requests to PD, or on a client from [Open].
+// compression. The option has no effect on requests to PD, or on a client from [app.New].
 func WithCompression() ClientOption { return app.WithCompression() }
 
 // WithKeepalive sets after how long without data a connection to a store gets an HTTP/2
@@ -333,7 +333,7 @@ func WithCompression() ClientOption { return app.WithCompression() }
 // hangs while requests are in flight is detected within about two seconds, whatever the
 // values. On Linux, the connection also closes when TCP has no acknowledgement for sent
 // data within timeout, so a very short timeout makes one lost packet end it. The option
-// has no effect on connections to PD, or on a client from [Open].
+// has no effect on connections to PD, or on a client from [app.New].
 func WithKeepalive(interval, timeout time.Duration) ClientOption {
 	return app.WithKeepalive(interval, timeout)
 }

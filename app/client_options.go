@@ -16,7 +16,7 @@ import (
 // Options are applied when a client, transaction, snapshot, scan or raw view is created, and cannot be changed later.
 // If options conflict, the last one wins. Nil options are ignored.
 
-// ClientOption configures a client; see [New].
+// ClientOption configures a client; see [Open] and [New].
 type ClientOption interface{ applyClient(*clientSettings) }
 
 // TxnOption configures a transaction; see [Client.Begin] and [Client.Update].

@@ -103,7 +103,7 @@ func TestLinksAreRewrittenForRootPackage(t *testing.T) {
 		{"app", "[Txn.Get]", "[app.Txn.Get]"},
 		{"app", "[KeyRange.Contains]", "[ports.KeyRange.Contains]"},
 		{"app", "[Pauses.Add]", "[" + module + "/app/drive.Pauses.Add]"},
-		{"app", "[New] and [FastCommits]", "[Open] and [app.FastCommits]"},
+		{"app", "[Open], not [New] or [FastCommits]", "[Open], not [app.New] or [app.FastCommits]"},
 		{"app", "[context.Canceled], []KV, keys[N] and [a, b]", "[context.Canceled], []KV, keys[N] and [a, b]"},
 		{"ports", "[ReplicaMixed]", "[Mixed]"},
 		{"ports", "[KV] is not the KV of app", "[ports.KV] is not the KV of app"},

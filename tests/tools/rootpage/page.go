@@ -24,8 +24,8 @@ func loadPage(root string) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Comments in app refer to its two constructors. Users of the root package call tikvx.Open instead.
-	p := &page{source: src, rootNames: map[symbol]string{{"app", "New"}: "Open", {"app", "Open"}: "Open"}}
+	// Users of the root package call tikvx.Open in place of app.Open. Comments contrast app.New with it, so that name stays.
+	p := &page{source: src, rootNames: map[symbol]string{{"app", "Open"}: "Open"}}
 	var all []*declaration
 	for _, s := range subjects {
 		var entries []entry
