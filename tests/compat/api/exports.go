@@ -33,8 +33,10 @@ var promised = []string{
 	module + "/adapters/prometheus",
 	module + "/adapters/sim",
 	module + "/adapters/sim/check",
+	module + "/adapters/sim/control",
 	module + "/adapters/sim/embed",
 	module + "/adapters/sim/explore",
+	module + "/adapters/sim/explore/ledger",
 	module + "/adapters/sim/load",
 	module + "/adapters/sim/serve",
 	module + "/adapters/sim/simtest",
@@ -58,8 +60,8 @@ var growing = map[string]bool{
 	"adapters/sim.NumFaults": true, "adapters/sim.Sites": true, "adapters/sim.AllFaults": true,
 	"adapters/sim.OptimisticFaults": true, "adapters/sim.Counts": true, "adapters/sim/explore.Budget": true,
 	"adapters/sim/load.NumAdminJobs": true, "adapters/sim/load.NumIllnesses": true,
-	"adapters/sim/load.AdminLoad.Jobs": true,
-	"ports.EventKinds":                 true, "ports.FactKinds": true, "ports.FaultKinds": true, "ports.Verbs": true,
+	"adapters/sim/load.AdminLoad.Jobs": true, "app/dump.Version": true,
+	"ports.EventKinds": true, "ports.FactKinds": true, "ports.FaultKinds": true, "ports.Verbs": true,
 }
 
 // load reads the types of packages from the compiler's export data; dir is a folder of the module.
