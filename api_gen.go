@@ -292,6 +292,12 @@ func WithSafePointCheck() ClientOption { return app.WithSafePointCheck() }
 // one keyspace group's clock can be ahead of another's.
 func WithTiDBOrigin() ClientOption { return app.WithTiDBOrigin() }
 
+// WithEmptyValues lets [app.Txn.Put] and [app.Txn.Insert] write an empty value, which is
+// [ErrMisuse] by default. TiKV stores such a key, and this client finds it with or without
+// the option. Get and BatchGet of client-go, and therefore TiDB, report it as absent,
+// while their scans return it.
+func WithEmptyValues() ClientOption { return app.WithEmptyValues() }
+
 // WithStoreLimit limits the requests that the client has in flight to each store. The
 // default is 0, no limit; a negative n causes [ErrMisuse].
 //
@@ -1544,7 +1550,7 @@ type Code = app.Code
 
 // The error codes.
 const (
-	// ErrNotFound means that the key does not exist. A raw key with an empty value does exist.
+	// ErrNotFound means that the key does not exist. A key with an empty value does exist.
 	ErrNotFound Code = app.ErrNotFound
 	// ErrConflict means a write conflict: another transaction wrote one of the keys after this
 	// transaction began. Retry the transaction; Client.Update does so.

@@ -239,7 +239,9 @@ func (c *Client) initCodecsAndPools() {
 	txnCodec, rawCodec := c.codec(key.Txn), c.codec(key.Raw)
 	c.codecs = [...]key.Codec{anyKeys: txnCodec, txnKeys: txnCodec, rawKeys: rawCodec}
 	s := &c.settings
-	c.bufferLimits = buffer.Limits{Key: s.maxTxnKeyLen, Entry: s.limits.Entry, Total: s.limits.Txn}
+	c.bufferLimits = buffer.Limits{
+		Key: s.maxTxnKeyLen, Entry: s.limits.Entry, Total: s.limits.Txn, EmptyValues: s.emptyValues,
+	}
 	c.pools = newPools(c.driver, txnCodec, rawCodec)
 }
 

@@ -84,6 +84,15 @@ type limitsOption Limits
 
 func (o limitsOption) applyClient(s *clientSettings) { s.limits = Limits(o) }
 
+// WithEmptyValues lets [Txn.Put] and [Txn.Insert] write an empty value, which is [ErrMisuse] by default. TiKV stores
+// such a key, and this client finds it with or without the option. Get and BatchGet of client-go, and therefore TiDB,
+// report it as absent, while their scans return it.
+func WithEmptyValues() ClientOption { return emptyValues{} }
+
+type emptyValues struct{}
+
+func (emptyValues) applyClient(s *clientSettings) { s.emptyValues = true }
+
 // WithLogger sets the client's logger. By default nothing is logged. Unknown outcomes, locks left behind, transactions
 // that were never finished, a PD that returns no safe point, and servers too old for a feature are logged as warnings.
 // Broken invariants and panics in hooks are logged as errors, and everything else at debug level. If the handler
@@ -300,6 +309,8 @@ type clientSettings struct {
 	limits  Limits
 	// maxTxnKeyLen is the maximum length of a key that a transaction writes.
 	maxTxnKeyLen int
+	// emptyValues allows transactions to write empty values.
+	emptyValues bool
 	// keyspace is the name given to WithKeyspace. It is valid if hasKeyspace is set.
 	keyspace    string
 	hasKeyspace bool

@@ -15,7 +15,7 @@ type Code uint8
 
 // The error codes.
 const (
-	// ErrNotFound means that the key does not exist. A raw key with an empty value does exist.
+	// ErrNotFound means that the key does not exist. A key with an empty value does exist.
 	ErrNotFound Code = iota + 1
 	// ErrConflict means a write conflict: another transaction wrote one of the keys after this transaction began. Retry
 	// the transaction; [Client.Update] does so.

@@ -80,7 +80,7 @@ func (s *Snapshot) With(opts ...SnapshotOption) *Snapshot {
 	return view
 }
 
-// Get returns the value of a key, or [ErrNotFound] if the key does not exist.
+// Get returns the value of a key, or [ErrNotFound] if the key does not exist. An empty value is not nil.
 func (s *Snapshot) Get(ctx context.Context, key []byte) (_ []byte, err error) {
 	const op = "get"
 	defer s.client.observe(&ctx, &err, op, 1, s.options.cost).end(&err)

@@ -171,7 +171,7 @@ func (t *Txn) Scan(ctx context.Context, opts ...ScanOption) iter.Seq2[KV, error]
 	})
 }
 
-// Put sets a key when the transaction commits. It rejects an empty value, which TiKV's transactions cannot store.
+// Put sets a key when the transaction commits. An empty value causes [ErrMisuse] without [WithEmptyValues].
 func (t *Txn) Put(key, value []byte) error {
 	const op = "put"
 	if err := t.enterKeyWrite(op); err != nil {
@@ -411,7 +411,7 @@ func (t *Txn) bufferError(op string, key, value []byte, r buffer.Refusal) error 
 	case buffer.KeyTooLarge:
 		return tooLarge(op, "key", len(key), limits.Key)
 	case buffer.ValueEmpty:
-		return misuse(op, "value", "empty")
+		return misuse(op, "value", "empty; WithEmptyValues allows it")
 	case buffer.EntryTooLarge:
 		return tooLarge(op, "entry", size, limits.Entry)
 	case buffer.TxnTooLarge:

@@ -182,6 +182,7 @@ func (o txnLimits) applyTxn(t *Txn) {
 	client := &t.snapshot.client.bufferLimits
 	t.ensureEngine().limits = &buffer.Limits{
 		Key: cmp.Or(o.Key, client.Key), Entry: cmp.Or(o.Entry, client.Entry), Total: cmp.Or(o.Txn, client.Total),
+		EmptyValues: client.EmptyValues,
 	}
 }
 

@@ -47,6 +47,8 @@ type flusher struct {
 	// flushed counts the buffers whose keys are all locked on the stores. extent has their key range and the primary.
 	flushed uint64
 	extent  txn.Flushed
+	// emptyValues is set if these buffers may have an empty value.
+	emptyValues bool
 	// failure is the reason why the transaction cannot commit, and err is the error that calls return for it.
 	failure sm.Failure
 	err     *Error
@@ -94,8 +96,9 @@ func (p *flusher) beginFinish() {
 // resetBuffer empties the transaction's write buffer. The buffer has no limit on its total size, since [BufferSize]
 // already bounds that size.
 func (p *flusher) resetBuffer() {
-	limits := p.txn.limits()
-	p.txn.buffer.Reset(&buffer.Limits{Key: limits.Key, Entry: limits.Entry})
+	limits := *p.txn.limits()
+	limits.Total = 0
+	p.txn.buffer.Reset(&limits)
 }
 
 // hasStarted reports whether any buffer was handed to the flush machine.

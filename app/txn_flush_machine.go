@@ -41,7 +41,7 @@ func (l *flushMachine) publish() {
 		return
 	}
 	if m.Flushed() != p.flushed {
-		p.extent = m.Extent()
+		p.extent, p.emptyValues = m.Extent(), m.EmptyValues()
 	}
 	p.flushed, p.aborted, p.extent.Alive = m.Flushed(), m.Ended(), m.Alive()
 	if f.Failed() {

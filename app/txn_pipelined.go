@@ -183,49 +183,78 @@ func (p *flusher) readFlushed(ctx context.Context, op string, keys [][]byte) (ow
 	if p.cache != nil {
 		read = p.cachedFlushed
 	}
-	pairs, err := read(ctx, op, keys)
+	writes, err := read(ctx, op, keys)
 	if err != nil {
 		return nil, nil, err
 	}
 	for _, k := range keys {
 		switch {
-		case len(pairs) == 0 || !bytes.Equal(pairs[0].Key, k):
+		case len(writes) == 0 || !bytes.Equal(writes[0].Key, k):
 			rest = append(rest, k)
 			continue
-		case len(pairs[0].Value) > 0:
-			own = append(own, KV{Key: k, Value: pairs[0].Value})
+		case !writes[0].Deleted:
+			own = append(own, KV{Key: k, Value: writes[0].Value})
 		}
-		pairs = pairs[1:]
+		writes = writes[1:]
 	}
 	return own, rest, nil
 }
 
-// fetchFlushed is like bufferBatchGet, but fails if a key may be missing only because the transaction was rolled back.
-func (p *flusher) fetchFlushed(ctx context.Context, op string, keys [][]byte) ([]ports.KV, error) {
+// fetchFlushed returns the flushed writes of sorted keys. Their values are not nil, also for deletions. It fails if a
+// key may be missing only because the transaction was rolled back.
+func (p *flusher) fetchFlushed(ctx context.Context, op string, keys [][]byte) ([]Version, error) {
 	pairs, err := p.bufferBatchGet(ctx, op, keys)
-	if err == nil && len(pairs) < len(keys) {
+	if err != nil {
+		return nil, err
+	}
+	writes := make([]Version, len(pairs))
+	for i, kv := range pairs {
+		writes[i] = Version{Key: kv.Key, Value: nonNil(kv.Value), Deleted: len(kv.Value) == 0}
+	}
+	p.mu.Lock()
+	emptyValues := p.emptyValues
+	p.mu.Unlock()
+	complete := true
+	if emptyValues {
+		complete, err = p.findEmptyValues(ctx, op, writes)
+	}
+	if err == nil && (!complete || len(writes) < len(keys)) {
 		err = p.checkAlive(ctx, op)
 	}
-	return pairs, err
+	return writes, err
 }
 
-// cachedFlushed is fetchFlushed with [CacheTxnReads]. The cache has an empty value for a flushed deletion, and a nil
-// value for a key that was not flushed.
-func (p *flusher) cachedFlushed(ctx context.Context, op string, keys [][]byte) ([]ports.KV, error) {
-	keys = key.Sorted(keys) // the cache keeps this copy
-	versions, err := p.cache.read(keys, false, func(misses [][]byte) ([]Version, error) {
-		pairs, err := p.fetchFlushed(ctx, op, misses)
-		found := make([]Version, len(pairs))
-		for i, kv := range pairs {
-			found[i] = Version{Key: kv.Key, Value: nonNil(kv.Value)}
+// findEmptyValues clears Deleted in those writes whose locks are puts. It reports whether it found all their locks.
+// Each scan begins at a key in question and ends after one page, so the locks between distant keys are not read.
+func (p *flusher) findEmptyValues(ctx context.Context, op string, writes []Version) (complete bool, err error) {
+	var open []*Version
+	for i := range writes {
+		if writes[i].Deleted {
+			open = append(open, &writes[i])
 		}
-		return found, err
-	})
-	pairs := make([]ports.KV, len(versions))
-	for i, v := range versions {
-		pairs[i] = ports.KV{Key: v.Key, Value: v.Value}
 	}
-	return pairs, err
+	admin, startTS := p.txn.snapshot.client.Admin(), p.txn.startTS
+	for len(open) > 0 {
+		before, scanned := len(open), 0
+		r := KeyRange{Start: open[0].Key, End: key.Next(open[len(open)-1].Key)}
+		admin.scanLocks(ctx, op, r, startTS, func(l Lock, scanErr error) bool {
+			if err = scanErr; err == nil && l.StartTS == startTS && bytes.Equal(l.Key, open[0].Key) {
+				open[0].Deleted, open = l.Kind != ports.KindPut, open[1:]
+			}
+			scanned++
+			return len(open) > 0 && scanned < lockPageSize
+		})
+		if err != nil || len(open) == before {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// cachedFlushed is fetchFlushed with [CacheTxnReads]. The cache has a nil value for a key that was not flushed.
+func (p *flusher) cachedFlushed(ctx context.Context, op string, keys [][]byte) ([]Version, error) {
+	keys = key.Sorted(keys) // the cache keeps this copy
+	return p.cache.read(keys, false, func(misses [][]byte) ([]Version, error) { return p.fetchFlushed(ctx, op, misses) })
 }
 
 // entryInFlight returns a key's entry in the buffer that is being flushed.

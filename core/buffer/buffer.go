@@ -25,6 +25,8 @@ const maxEntrySize = math.MaxInt32
 // Total the size of all entries. Zero means no limit, except for Key, where it means [MaxKeySize].
 type Limits struct {
 	Key, Entry, Total int
+	// EmptyValues lets Put and Insert accept an empty value.
+	EmptyValues bool
 }
 
 // Refusal is the reason why a buffer rejected an operation. A rejected operation changes nothing.
@@ -35,7 +37,7 @@ const (
 	Accepted Refusal = iota
 	KeyEmpty
 	KeyTooLarge
-	// ValueEmpty: TiKV transactions do not store empty values.
+	// ValueEmpty: the value is empty, and the limits do not allow that.
 	ValueEmpty
 	EntryTooLarge
 	TxnTooLarge
@@ -148,16 +150,23 @@ func (b *Buffer) Reset(limits *Limits) {
 
 // Put sets a key. If this transaction has inserted the key, the commit still checks that it did not exist before.
 func (b *Buffer) Put(key, value []byte) Refusal {
-	if len(value) == 0 {
+	if b.rejects(value) {
 		return ValueEmpty
 	}
-	return b.write(key, value, 0)
+	return b.Set(key, value)
+}
+
+// Set is like [Buffer.Put], but always accepts an empty value. It is for values that were read from a store.
+func (b *Buffer) Set(key, value []byte) Refusal { return b.write(key, value, 0) }
+
+func (b *Buffer) rejects(value []byte) bool {
+	return len(value) == 0 && (b.limits == nil || !b.limits.EmptyValues)
 }
 
 // Insert sets a key that must not exist when the transaction commits. TiKV checks this (Op.Insert in prewrite). The
 // check is skipped for a key that the transaction has deleted. A key that the transaction has put cannot be inserted.
 func (b *Buffer) Insert(key, value []byte) Refusal {
-	if len(value) == 0 {
+	if b.rejects(value) {
 		return ValueEmpty
 	}
 	return b.write(key, value, flagInserted)

@@ -148,7 +148,7 @@ func (l *lockSet) grant(k *lockedKey) {
 
 func (l *lockSet) publishVersion(k *lockedKey) {
 	if k.exists {
-		l.versions.Put(k.key, k.value)
+		l.versions.Set(k.key, k.value)
 	} else {
 		l.versions.Delete(k.key)
 	}

@@ -388,16 +388,14 @@ func (m *BatchGet) storePairs(b *fanout.Batch, pairs []ports.Pair, owned bool) (
 		if !found {
 			return nil, false
 		}
-		switch {
-		case p.Err != nil:
-			if locked == nil {
-				locked = make([][]byte, 0, len(pairs)-i)
-			}
-			locked = append(locked, b.Keys[at])
-		case len(p.Value) > 0:
-			// As in Get, an empty value means that the key is absent.
-			m.storeValue(b, at, p, owned)
+		if p.Err == nil {
+			m.storeValue(b, at, p, owned) // an absent key has no pair, so an empty value is a value
+			continue
 		}
+		if locked == nil {
+			locked = make([][]byte, 0, len(pairs)-i)
+		}
+		locked = append(locked, b.Keys[at])
 	}
 	if !places.Ordered() {
 		slices.SortFunc(locked, bytes.Compare)
@@ -406,7 +404,7 @@ func (m *BatchGet) storePairs(b *fanout.Batch, pairs []ports.Pair, owned bool) (
 }
 
 // lacksCommitTS reports whether a pair has a value but no commit_ts.
-func lacksCommitTS(p ports.Pair) bool { return p.Err == nil && len(p.Value) > 0 && p.CommitTS == 0 }
+func lacksCommitTS(p ports.Pair) bool { return p.Err == nil && p.CommitTS == 0 }
 
 // storeValue stores the value of the batch's key at index at. It copies the value unless the reply is owned.
 func (m *BatchGet) storeValue(b *fanout.Batch, at int, p *ports.Pair, owned bool) {
@@ -417,6 +415,8 @@ func (m *BatchGet) storeValue(b *fanout.Batch, at int, p *ports.Pair, owned bool
 	value := p.Value
 	if !owned {
 		value, m.valueBuf = rows.Carve(m.valueBuf, value)
+	} else if value == nil {
+		value = []byte{}
 	}
 	m.pairs[index].Key, m.pairs[index].Value = m.keys[index], value
 	if m.commitTSs != nil {

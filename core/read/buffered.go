@@ -54,7 +54,8 @@ func (m *Buffered) Init(keys [][]byte, startTS ports.Timestamp, a ports.Attribut
 	m.fan.Start(keys, hopWorkers)
 }
 
-// Pairs returns the flushed pairs in key order. A deleted key has an empty value. The caller owns the memory.
+// Pairs returns the flushed pairs in key order. A deleted key has an empty value, like a key that was put with one.
+// The caller owns the memory.
 func (m *Buffered) Pairs() []ports.KV { return m.pairs }
 
 // Failure returns the reason why the read failed, or the zero Failure.

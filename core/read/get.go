@@ -45,7 +45,7 @@ func (m *Get) Init(key []byte, ts ports.Timestamp, opt Options, deadline ports.I
 	m.request.Key, m.request.TS, m.request.NeedCommitTS = key, ts, opt.CommitTS
 }
 
-// Value returns the value and whether the key exists. The caller owns the value.
+// Value returns the value and whether the key exists. The caller owns the value, which is not nil if the key exists.
 func (m *Get) Value() ([]byte, bool) {
 	if m.failure.Failed() {
 		return nil, false
@@ -101,15 +101,14 @@ func (m *Get) onReply(env *sm.Env, now ports.Instant, reply *ports.GetReply, out
 	case reply.Err != nil:
 		m.complete(keyErrorFailure(reply.Err), out)
 		return
-	case !reply.NotFound && len(reply.Value) > 0:
-		// An empty value means that the key is absent. Transactions never store empty values, and a store may omit not_found
-		// (client-go: KVSnapshot.get; unistore never sets it).
+	case !reply.NotFound:
+		// Only not_found means that the key is absent; a value may be empty (tikv: src/server/service/kv.rs, future_get).
 		if m.options.CommitTS && reply.CommitTS == 0 {
 			m.complete(commitTSUnsupported(), out)
 			return
 		}
 		m.found, m.commitTS = true, reply.CommitTS
-		if m.value = reply.Value; !reply.Owned {
+		if m.value = reply.Value; !reply.Owned || m.value == nil {
 			m.value = append(make([]byte, 0, len(reply.Value)), reply.Value...)
 		}
 	}

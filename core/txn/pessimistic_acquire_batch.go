@@ -159,7 +159,7 @@ func (a *Acquire) recordValues(b *fanout.Batch, r *ports.PessimisticLockReply) b
 	for i := range n {
 		version := &a.found[b.From+i]
 		if version.Exists = !r.NotFounds[i]; version.Exists {
-			version.Value = bytes.Clone(r.Values[i])
+			version.Value = append([]byte{}, r.Values[i]...) // an empty value is not nil
 		}
 	}
 	return true
@@ -275,7 +275,7 @@ func (a *Acquire) onForced(worker int, results []ports.LockResult) {
 		return
 	}
 	if version.Exists = r.Existence; version.Exists && a.params.Values {
-		version.Value = bytes.Clone(r.Value)
+		version.Value = append([]byte{}, r.Value...)
 	}
 	a.markLocked(worker)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tikvx/tikvx/core/backoff"
 	"github.com/tikvx/tikvx/core/fanout"
+	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/lock"
 	"github.com/tikvx/tikvx/core/route"
 	"github.com/tikvx/tikvx/core/sm"
@@ -26,6 +27,9 @@ type flush struct {
 	fan lockFanout[flushBatch]
 	// broadcast collects the stores that any flush of the transaction has written to.
 	broadcast statusBroadcast
+	// emptyValues is set once any flush of the transaction has put an empty value. BufferBatchGet returns the same for a
+	// deletion (tikv: src/storage/mod.rs, buffer_batch_get), so only the kind of the lock tells the two apart.
+	emptyValues bool
 }
 
 // flushData holds the fields that a reset clears. Reusable buffers are in flush.
@@ -73,6 +77,7 @@ type flushBatch struct {
 	abandoned route.Attempt
 	flush     ports.FlushRequest          `fp:"-"`
 	read      ports.BufferBatchGetRequest `fp:"-"`
+	scan      ports.ScanLockRequest       `fp:"-"`
 }
 
 func (b flushBatch) fingerprint(h *sm.Hash) {
@@ -87,6 +92,9 @@ func (b flushBatch) fingerprint(h *sm.Hash) {
 // pipelined transaction has more work to lose, and most owners finish within it.
 const flushLockWait = 5 * time.Second
 
+// flushScanLimit is the number of locks among which a flush looks for earlier deletions at a time.
+const flushScanLimit = 1024
+
 // begin starts to lock the keys of w. hasPrimary says that w's primary is the transaction's primary and is not locked
 // yet.
 func (f *flush) begin(
@@ -96,9 +104,14 @@ func (f *flush) begin(
 	f.reset()
 	f.common, f.state, f.mutations, f.generation, f.workers = t, flushWorking, w.mutations, generation, workers
 	f.primaryPending, f.primaryIndex = hasPrimary, w.primary
+	f.emptyValues = f.emptyValues || slices.ContainsFunc(w.mutations, putsEmptyValue)
 	f.fan.Start(w.keys, hopWorkers)
 	f.fan.SetPace(t.concurrency)
 	f.advance(env, now, out)
+}
+
+func putsEmptyValue(m ports.Mutation) bool {
+	return len(m.Value) == 0 && (m.Kind == ports.KindPut || m.Kind == ports.KindInsert)
 }
 
 // reset clears the state of an earlier flush and keeps its buffers.
@@ -251,6 +264,12 @@ func (f *flush) onFailure(now ports.Instant, i int, e *sm.Failure) {
 func (f *flush) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := f.fan.Worker(i)
 	b := &w.Data.batch
+	if b.existsFailure.Failed() && f.emptyValues {
+		rest := ports.KeyRange{Start: b.existsFailure.KeyError.Key, End: key.Next(w.Batch.Keys[len(w.Batch.Keys)-1])}
+		b.scan = ports.ScanLockRequest{Range: rest, MaxTS: f.common.startTS, Limit: flushScanLimit}
+		f.fan.Send(env, now, i, &b.scan, out)
+		return
+	}
 	if b.existsFailure.Failed() {
 		b.read = ports.BufferBatchGetRequest{Keys: w.Batch.Keys, StartTS: f.common.startTS}
 		f.fan.Send(env, now, i, &b.read, out)
@@ -289,6 +308,8 @@ func (f *flush) onReply(env *sm.Env, now ports.Instant, i int, reply ports.Reply
 		f.fan.Release(i)
 	case *ports.BufferBatchGetReply:
 		f.onRead(env, now, i, r, out)
+	case *ports.ScanLockReply:
+		f.onLocks(env, now, i, r, out)
 	default:
 		f.mayHoldLocks = true
 		f.fail(wrongReplyType())
@@ -309,7 +330,7 @@ func (f *flush) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.Key
 			failure.Code = sm.FailAssertion // in a flush no assertion stands for an insert
 		}
 		switch {
-		case failure.Code == sm.FailKeyExists && f.generation > 1 && b.rewritten == nil:
+		case failure.Code == sm.FailKeyExists && f.generation > 1 && (b.rewritten == nil || f.emptyValues):
 			b.existsFailure = failure
 			f.fan.Again(env, now, i, out)
 			f.onWorker(env, now, i, out)
@@ -331,20 +352,57 @@ func (f *flush) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.Key
 	f.onResolving(env, now, i, out)
 }
 
-// onRead drops the existence check of keys that the transaction deleted in an earlier generation. Such keys are absent
-// for the transaction, but a store checks an insert against the newest committed version (tikv:
-// src/storage/txn/actions/prewrite.rs, check_for_newer_version).
+// onRead finds the keys that an earlier generation deleted, in a transaction without empty values.
 func (f *flush) onRead(env *sm.Env, now ports.Instant, i int, r *ports.BufferBatchGetReply, out *sm.Effects) {
-	w := f.fan.Worker(i)
-	b := &w.Data.batch
 	if r.Err != nil {
 		f.fail(failureOf(r.Err))
 		return
 	}
-	rewritten, wasDeleted := slices.Clone(f.mutations[w.Batch.From:w.Batch.To()]), false
+	var deleted [][]byte
 	for p := range r.Pairs {
-		at, found := slices.BinarySearchFunc(w.Batch.Keys, r.Pairs[p].Key, bytes.Compare)
-		if !found || r.Pairs[p].Err != nil || len(r.Pairs[p].Value) > 0 {
+		if r.Pairs[p].Err == nil && len(r.Pairs[p].Value) == 0 {
+			deleted = append(deleted, r.Pairs[p].Key)
+		}
+	}
+	f.dropChecks(env, now, i, deleted, out)
+}
+
+// onLocks finds the keys that an earlier generation deleted, by their locks. The page begins at the key that the store
+// has rejected. If it ends before the batch does, the store may reject another key, which begins the next page.
+func (f *flush) onLocks(env *sm.Env, now ports.Instant, i int, r *ports.ScanLockReply, out *sm.Effects) {
+	switch {
+	case r.Err != nil && r.Err.Kind == ports.KeyLocked:
+		// Another transaction's prewrite is in flight (tikv: src/storage/mod.rs, scan_lock).
+		f.fan.Pause(env, now, i, backoff.TxnLock, 0, out)
+		f.onWorker(env, now, i, out)
+		return
+	case r.Err != nil:
+		f.fail(failureOf(r.Err))
+		return
+	}
+	var deleted [][]byte
+	for l := range r.Locks {
+		if r.Locks[l].StartTS == f.common.startTS && r.Locks[l].Kind == ports.KindDelete {
+			deleted = append(deleted, r.Locks[l].Key)
+		}
+	}
+	f.dropChecks(env, now, i, deleted, out)
+}
+
+// dropChecks drops the existence check of keys that the transaction deleted in an earlier generation, and sends the
+// batch again. Such keys are absent for the transaction, but a store checks an insert against the newest committed
+// version (tikv: src/storage/txn/actions/prewrite.rs, check_for_newer_version).
+func (f *flush) dropChecks(env *sm.Env, now ports.Instant, i int, deleted [][]byte, out *sm.Effects) {
+	w := f.fan.Worker(i)
+	b := &w.Data.batch
+	rewritten, wasDeleted := b.rewritten, false
+	if rewritten == nil {
+		rewritten = f.mutations[w.Batch.From:w.Batch.To()]
+	}
+	rewritten = slices.Clone(rewritten)
+	for _, k := range deleted {
+		at, found := slices.BinarySearchFunc(w.Batch.Keys, k, bytes.Compare)
+		if !found {
 			continue
 		}
 		m := &rewritten[at]
@@ -356,7 +414,7 @@ func (f *flush) onRead(env *sm.Env, now ports.Instant, i int, r *ports.BufferBat
 		} else {
 			m.Kind = ports.KindDelete
 		}
-		wasDeleted = wasDeleted || bytes.Equal(r.Pairs[p].Key, b.existsFailure.KeyError.Key)
+		wasDeleted = wasDeleted || bytes.Equal(k, b.existsFailure.KeyError.Key)
 	}
 	if !wasDeleted {
 		f.fail(b.existsFailure)
@@ -398,7 +456,7 @@ func (f *flush) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Effec
 // CloneInto implements [sm.Cloneable].
 func (f *flush) CloneInto(dst *flush) {
 	f.fan.CloneInto(&dst.fan)
-	dst.flushData, dst.broadcast = f.flushData, f.broadcast.clone()
+	dst.flushData, dst.broadcast, dst.emptyValues = f.flushData, f.broadcast.clone(), f.emptyValues
 }
 
 // Fingerprint implements [sm.Machine].
@@ -416,6 +474,7 @@ func (f *flush) Fingerprint(h *sm.Hash) {
 	f.failure.Fingerprint(h)
 	f.fan.Fingerprint(h)
 	f.broadcast.fingerprint(h)
+	h.Bool(f.emptyValues)
 }
 
 // String implements [sm.Machine].

@@ -131,6 +131,10 @@ func (l *Load) Ended() bool {
 	return l.state == loadFinished || l.state == loadUndoing && l.rangeFinisher.state > rangeLeading
 }
 
+// EmptyValues reports whether a generation has put an empty value. A read of the flushed writes then cannot tell such a
+// key from a deleted one without the kind of its lock.
+func (l *Load) EmptyValues() bool { return l.flush.emptyValues }
+
 // Extent describes the transaction's locks. Its Primary is nil if there are none.
 func (l *Load) Extent() Flushed {
 	if l.minKey == nil {

@@ -15,8 +15,7 @@ func format(reply ports.Reply) string {
 	var b strings.Builder
 	switch r := reply.(type) {
 	case *ports.GetReply:
-		// Transactions cannot store empty values. unistore reports an absent key as an empty value without not_found.
-		writePointRead(&b, r.Err, r.NotFound || len(r.Value) == 0, committedAt(r.Value, r.CommitTS))
+		writePointRead(&b, r.Err, r.NotFound, committedAt(r.Value, r.CommitTS))
 	case *ports.BatchGetReply:
 		slices.SortFunc(r.Pairs, func(a, b ports.Pair) int { return bytes.Compare(keyOf(a), keyOf(b)) })
 		writePairs(&b, r.Err, r.Pairs)

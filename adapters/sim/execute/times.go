@@ -33,7 +33,7 @@ func (srv *Server) reportTimes(h *pendingRequest, b *message.Reply) {
 	b.Queued = total - b.Served
 	switch r := b.Reply.(type) {
 	case *ports.GetReply:
-		if q, ok := h.call.Request.(*ports.GetRequest); ok && len(r.Value) > 0 {
+		if q, ok := h.call.Request.(*ports.GetRequest); ok && r.Fault == nil && r.Err == nil && !r.NotFound {
 			b.Read = len(q.Key) + len(r.Value)
 		}
 	case *ports.BatchGetReply:

@@ -52,7 +52,7 @@ func (w *Write) encode() []byte {
 	if w.Kind == ports.KindRollback && w.Protected {
 		value = []byte("p")
 	}
-	if len(value) > 0 && len(value) <= shortValueMaxLen {
+	if (len(value) > 0 || w.Kind == ports.KindPut) && len(value) <= shortValueMaxLen {
 		b = append(append(b, 'v', byte(len(value))), value...)
 	}
 	return b

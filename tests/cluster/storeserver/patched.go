@@ -8,13 +8,14 @@ import (
 	"github.com/pingcap/kvproto/pkg/tikvpb"
 )
 
-// patchedStore wraps unistore to provide two behaviours of TiKV that unistore lacks:
+// patchedStore wraps unistore to provide three behaviours of TiKV that unistore lacks:
 //
 //   - BatchCommands streams accept CheckSecondaryLocks. unistore returns a nil response for it there, which crashes the
 //     process.
 //   - An async or one-phase commit gets a commit_ts above every read that did not see it. unistore fetches commit_ts
 //     from PD and applies the write later, so a read in between causes a lost update. TiKV prevents this with max_ts
 //     and in-memory locks. Here such prewrites and the reads of the same region exclude each other.
+//   - A Get of an absent key sets not_found. unistore returns only an empty value.
 type patchedStore struct {
 	tikvpb.TikvServer
 	regions *sync.Map // region ID (uint64) to *phaseLock
@@ -41,7 +42,11 @@ func (c patchedStore) KvPrewrite(ctx context.Context, r *kvrpcpb.PrewriteRequest
 // KvGet implements tikvpb.TikvServer.
 func (c patchedStore) KvGet(ctx context.Context, r *kvrpcpb.GetRequest) (*kvrpcpb.GetResponse, error) {
 	defer c.enter(r.Context, reads)()
-	return c.TikvServer.KvGet(ctx, r)
+	reply, err := c.TikvServer.KvGet(ctx, r)
+	if reply != nil && reply.RegionError == nil && reply.Error == nil {
+		reply.NotFound = len(reply.Value) == 0
+	}
+	return reply, err
 }
 
 // KvBatchGet implements tikvpb.TikvServer.

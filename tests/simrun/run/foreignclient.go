@@ -152,7 +152,7 @@ func (f *foreignClient) send(at []byte, req ports.Request) ports.Reply {
 func (f *foreignClient) runTxn() (kind foreignKind, abandoned bool) {
 	f.began = f.client.Now()
 	f.start = f.timestamp()
-	f.value = fmt.Append(nil, "foreign", f.start)
+	f.value = f.chooseValue()
 	// Any key can be the primary.
 	i := f.world.Choose(sim.SiteWorkload, len(f.keys))
 	f.keys[0], f.keys[i] = f.keys[i], f.keys[0]
@@ -163,6 +163,19 @@ func (f *foreignClient) runTxn() (kind foreignKind, abandoned bool) {
 		return kind, f.lockAndCommit(kind)
 	}
 	return kind, f.prewriteAndCommit(kind, 0)
+}
+
+// chooseValue returns the transaction's value. Half of the values are ones that TiKV accepts and that the client under
+// test would not write: empty, or above its limit.
+func (f *foreignClient) chooseValue() []byte {
+	value := fmt.Append(nil, "foreign", f.start)
+	switch f.world.Choose(sim.SiteWorkload, 4) {
+	case 1:
+		return nil
+	case 2:
+		return append(value, make([]byte, ownEntryLimit)...)
+	}
+	return value
 }
 
 // lockAndCommit acquires pessimistic locks, and then prewrites and commits the keys.

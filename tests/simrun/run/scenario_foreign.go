@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
+	"maps"
 	"slices"
 	"time"
 
@@ -22,6 +24,8 @@ const (
 	foreignUsers = 2
 	// One seed in foreignSeeds also runs this scenario.
 	foreignSeeds = 4
+	// ownEntryLimit is the entry size limit of the client under test, which the foreign client exceeds.
+	ownEntryLimit = 256
 )
 
 // foreignFaults are faults that lose no response, so every call can resolve the locks that it meets.
@@ -61,7 +65,7 @@ func runForeignScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) 
 	if seed/foreignSeeds%2 == 1 {
 		opts = append(opts, app.FastCommits())
 	}
-	db, _, err := embed.Tasks(w, "own", seed, opts...)
+	db, _, err := embed.Tasks(w, "own", seed, append(opts, app.WithLimits(app.Limits{Entry: ownEntryLimit}))...)
 	if err != nil {
 		r.report("%v", err)
 		return r
@@ -118,7 +122,7 @@ func (r *foreignScenario) access(w *sim.World, db *app.Client, group [][]byte) {
 		opts := []app.TxnOption{app.Pessimistic()}
 		value := fmt.Append(nil, "own", w.Now())
 		err := db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
-			if _, err := tx.BatchGet(ctx, group); err != nil {
+			if err := r.checkOwnView(ctx, w, tx, group, how == 4); err != nil {
 				return err
 			}
 			for _, k := range group {
@@ -138,48 +142,99 @@ func (r *foreignScenario) access(w *sim.World, db *app.Client, group [][]byte) {
 		r.report("no timestamp: %v", err)
 		return
 	}
-	r.checkAtomic(ctx, snap, group, how)
+	r.checkSnapshot(ctx, w, snap, group)
 }
 
-// checkAtomic reads a group and checks that its keys all have the same value or are all absent.
-func (r *foreignScenario) checkAtomic(ctx context.Context, snap *app.Snapshot, group [][]byte, how int) {
-	found, n := map[string]int{}, 0
-	add := func(value []byte) { found[string(value)], n = found[string(value)]+1, n+1 }
+// groupReader is a snapshot or a transaction.
+type groupReader interface {
+	Get(context.Context, []byte) ([]byte, error)
+	BatchGet(context.Context, [][]byte) (app.Pairs, error)
+	Scan(context.Context, ...app.ScanOption) iter.Seq2[app.KV, error]
+}
+
+// groupReads names the calls with which readGroup can read.
+var groupReads = [...]string{"batch get", "get", "scan"}
+
+// readGroup returns the values of a group's existing keys. how is an index of groupReads.
+func readGroup(ctx context.Context, from groupReader, group [][]byte, how int) (map[string]string, error) {
+	found := map[string]string{}
 	switch how {
 	case 0:
-		pairs, err := snap.BatchGet(ctx, group)
-		if err != nil {
-			r.report("a batch get failed: %v", err)
-			return
-		}
-		for _, kv := range pairs {
-			add(kv.Value)
-		}
+		pairs, err := from.BatchGet(ctx, group)
+		return valuesOf(pairs), err
 	case 1:
 		for _, k := range group {
-			value, err := snap.Get(ctx, k)
-			if err != nil && !errors.Is(err, app.ErrNotFound) {
-				r.report("a get failed: %v", err)
-				return
-			}
-			if err == nil {
-				add(value)
+			switch value, err := from.Get(ctx, k); {
+			case err == nil:
+				found[string(k)] = string(value)
+			case !errors.Is(err, app.ErrNotFound):
+				return nil, err
 			}
 		}
 	default:
-		for kv, err := range snap.Scan(ctx) {
+		for kv, err := range from.Scan(ctx) {
 			if err != nil {
-				r.report("a scan failed: %v", err)
-				return
+				return nil, err
 			}
 			if slices.ContainsFunc(group, func(k []byte) bool { return string(k) == string(kv.Key) }) {
-				add(kv.Value)
+				found[string(kv.Key)] = string(kv.Value)
 			}
 		}
 	}
-	if len(found) > 1 || n != 0 && n != len(group) {
-		r.report("at %d a transaction is there in part: %v", snap.TS(), found)
+	return found, nil
+}
+
+func valuesOf(pairs app.Pairs) map[string]string {
+	found := map[string]string{}
+	for _, kv := range pairs {
+		found[string(kv.Key)] = string(kv.Value)
 	}
+	return found
+}
+
+// checkSnapshot reads a group twice, with any calls and possibly through a read cache. Its keys must all have the same
+// value or all be absent, and both reads must agree.
+func (r *foreignScenario) checkSnapshot(ctx context.Context, w *sim.World, snap *app.Snapshot, group [][]byte) {
+	if w.Choose(sim.SiteWorkload, 4) == 1 {
+		snap = snap.With(app.CacheReads())
+	}
+	var first map[string]string
+	for range 2 {
+		how := w.Choose(sim.SiteWorkload, len(groupReads))
+		found, err := readGroup(ctx, snap, group, how)
+		values := slices.Compact(slices.Sorted(maps.Values(found)))
+		switch {
+		case err != nil:
+			r.report("a %s failed: %v", groupReads[how], err)
+			return
+		case len(values) > 1 || len(found) != 0 && len(found) != len(group):
+			r.report("at %d a transaction is there in part: %.20q", snap.TS(), found)
+		case first != nil && !maps.Equal(first, found):
+			r.report("at %d a %s found %.20q, and the read before it %.20q", snap.TS(), groupReads[how], found, first)
+		}
+		first = found
+	}
+}
+
+// checkOwnView reads a group in a transaction. A pessimistic one may lock the group first, and must then read the
+// values that it has locked.
+func (r *foreignScenario) checkOwnView(
+	ctx context.Context, w *sim.World, tx *app.Txn, group [][]byte, pessimistic bool,
+) error {
+	if !pessimistic || w.Choose(sim.SiteWorkload, 2) == 0 {
+		_, err := tx.BatchGet(ctx, group)
+		return err
+	}
+	locked, err := tx.BatchGetForUpdate(ctx, group)
+	if err != nil {
+		return err
+	}
+	how := w.Choose(sim.SiteWorkload, len(groupReads))
+	found, err := readGroup(ctx, tx, group, how)
+	if err == nil && !maps.Equal(valuesOf(locked), found) {
+		r.report("transaction %d locked %.20q, and a %s found %.20q", tx.StartTS(), valuesOf(locked), groupReads[how], found)
+	}
+	return err
 }
 
 // runGC runs GC while abandoned foreign transactions hold locks and the client keeps reading and writing one group.
@@ -221,7 +276,7 @@ func (r *foreignScenario) settle(w *sim.World, db *app.Client) {
 			ctx, cancel := embed.Context(w, load.CallTimeout)
 			if snap, err := db.Snapshot(ctx); err == nil {
 				for _, group := range groups {
-					r.checkAtomic(ctx, snap, group, w.Choose(sim.SiteWorkload, 3))
+					r.checkSnapshot(ctx, w, snap, group)
 				}
 			}
 			cancel()

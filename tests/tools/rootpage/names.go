@@ -13,7 +13,7 @@ var subjects = []subject{
 	{"Clients", `
 		Client ClientOption DefaultTimeout WithDefaultTimeout WithKeyspace TLS WithTLS WithTLSConfig WithDialer
 		WithoutRawSyscalls WithForwarding WithZone Limits WithLimits WithTxnDefaults WithSafePointCheck WithTiDBOrigin
-		WithStoreLimit WithConnections WithCompression WithKeepalive
+		WithEmptyValues WithStoreLimit WithConnections WithCompression WithKeepalive
 		PDOptions WithPD WithPreload`},
 	{"Keys and timestamps", `
 		KV Pairs Version KeyRange PrefixRange ports.Timestamp ports.MaxTimestamp ports.TimestampAt`},
