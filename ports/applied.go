@@ -1,6 +1,9 @@
 package ports
 
-import "strings"
+import (
+	"strconv"
+	"strings"
+)
 
 // This file decides whether a failed write may have been applied. All rules follow TiKV's source: a write is certainly
 // not applied if the store responds before it proposes the write to Raft, or if every replica rejects the entry. Each
@@ -61,6 +64,29 @@ func (e *KeyError) MayBeApplied() bool {
 	case KeyErrorNone, KeyErrorOther:
 	}
 	return true
+}
+
+// MissingLock reports whether a commit found neither the lock nor a commit record of a key, and returns that key. TiKV
+// 8.5 has no field for this error and reports it as a retryable text (src/storage/errors.rs: extract_key_error). A key
+// that comes from the text has its keyspace prefix; it is nil if the text does not list its bytes.
+func (e *KeyError) MissingLock() (key []byte, missing bool) {
+	if e.Kind != KeyRetryable {
+		return e.Key, e.Kind == KeyTxnLockNotFound
+	}
+	fields, missing := strings.CutPrefix(innermostError(e.Text), "TxnLockNotFound {")
+	_, list, _ := strings.Cut(fields, " key: [")
+	list, _, closed := strings.Cut(list, "]")
+	if !missing || !closed {
+		return nil, missing
+	}
+	for number := range strings.SplitSeq(list, ", ") {
+		b, err := strconv.ParseUint(number, 10, 8)
+		if err != nil {
+			return nil, true
+		}
+		key = append(key, byte(b))
+	}
+	return key, true
 }
 
 // afterProposal reports whether an error message means that TiKV proposed the write and does not know its outcome

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 
@@ -178,12 +179,12 @@ func (p *primaryCommit) send(env *sm.Env, now ports.Instant, out *sm.Effects) {
 // countBatchKeys returns the number of keys in the request: the primary and the following keys in its region, up to the
 // batch size.
 func (p *primaryCommit) countBatchKeys(env *sm.Env) int {
-	n, bytes, end := 1, len(p.locked[0]), p.call.Region().Range.End
-	for n < len(p.locked) && bytes < env.Knobs.CommitBatchBytes {
+	n, size, end := 1, len(p.locked[0]), p.call.Region().Range.End
+	for n < len(p.locked) && size < env.Knobs.CommitBatchBytes {
 		if len(end) > 0 && string(env.RegionKey(p.locked[n])) >= string(end) {
 			break
 		}
-		bytes += len(p.locked[n])
+		size += len(p.locked[n])
 		n++
 	}
 	return n
@@ -207,7 +208,7 @@ func (p *primaryCommit) onError(env *sm.Env, now ports.Instant, r *ports.CommitR
 		p.outcome, failure = p.outcome.fold(attemptLost), wrongReplyType()
 	} else {
 		failure = failureOf(r.Err)
-		e := p.evidenceOf(r.Err)
+		e := p.evidenceOf(env, r.Err)
 		if e == primaryRolledBack && p.outcome.mayBeApplied {
 			p.state, p.failure = primaryVerifying, sm.Refer(failure)
 			env.Enter(hopSafePoint)
@@ -235,21 +236,13 @@ func (p *primaryCommit) onError(env *sm.Env, now ports.Instant, r *ports.CommitR
 
 // evidenceOf classifies a key error of the commit. Only errors about the primary key say anything about earlier
 // attempts.
-func (p *primaryCommit) evidenceOf(e *ports.KeyError) evidence {
-	onPrimary := string(e.Key) == string(p.common.primary)
-	switch e.Kind {
-	case ports.KeyTxnLockNotFound:
-		if onPrimary {
-			return primaryRolledBack
-		}
-	case ports.KeyCommitTSExpired:
-		if onPrimary {
-			p.expiredErr = e.Clone()
-			return commitTSExpired
-		}
-	case ports.KeyErrorNone, ports.KeyErrorOther, ports.KeyLocked, ports.KeyWriteConflict, ports.KeyAlreadyExists,
-		ports.KeyRetryable, ports.KeyAbort, ports.KeyDeadlock, ports.KeyTxnNotFound, ports.KeyCommitTSTooLarge,
-		ports.KeyAssertionFailed, ports.KeyPrimaryMismatch:
+func (p *primaryCommit) evidenceOf(env *sm.Env, e *ports.KeyError) evidence {
+	if p.primaryLockMissing(env, e) {
+		return primaryRolledBack
+	}
+	if e.Kind == ports.KeyCommitTSExpired && string(e.Key) == string(p.common.primary) {
+		p.expiredErr = e.Clone()
+		return commitTSExpired
 	}
 	if e.MayBeApplied() {
 		return attemptLost
@@ -257,9 +250,16 @@ func (p *primaryCommit) evidenceOf(e *ports.KeyError) evidence {
 	return attemptRejected
 }
 
+// primaryLockMissing reports whether e says that the primary has neither its lock nor a commit record.
+func (p *primaryCommit) primaryLockMissing(env *sm.Env, e *ports.KeyError) bool {
+	key, missing := e.MissingLock()
+	if missing && e.Kind == ports.KeyRetryable { // the key comes from the text of TiKV 8.5
+		key, missing = bytes.CutPrefix(key, env.Codec.Prefix())
+	}
+	return missing && bytes.Equal(key, p.common.primary)
+}
+
 // isPermanent reports whether a retry of the commit would fail again, because a lock is missing and cannot return.
-// Stores without the field txn_lock_not_found report that only as a retryable error, whose text does not name the key
-// in a stable form (tikv: src/storage/errors.rs, extract_key_error).
 func isPermanent(e *ports.KeyError) bool {
 	return e.Kind == ports.KeyRetryable || e.Kind == ports.KeyTxnLockNotFound
 }

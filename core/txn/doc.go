@@ -97,9 +97,10 @@
 // src/storage/txn/actions/commit.rs):
 //
 //   - No error: the transaction is committed.
-//   - TxnLockNotFound: TiKV found neither the lock nor a commit record. The transaction was therefore rolled back, and
-//     the rollback record stops attempts in flight. But GC removes commit records, too. If start_ts is below the GC
-//     safe point that PD reports after this response, an earlier attempt may still have been applied.
+//   - TxnLockNotFound for the primary, which TiKV 8.5 reports as a text: TiKV found neither the lock nor a commit
+//     record. The transaction was therefore rolled back, and the rollback record stops attempts in flight. But GC
+//     removes commit records, too. If start_ts is below the GC safe point that PD reports after this response, an
+//     earlier attempt may still have been applied.
 //   - CommitTSExpired for the primary: the lock exists and will always reject this commit_ts.
 //   - Unsent, or a region error that TiKV returns only before a Raft proposal ([ports.RegionFault.MayBeApplied]): this
 //     attempt was not applied. Unless an earlier attempt may have been applied, none was.
