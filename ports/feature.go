@@ -32,6 +32,10 @@ const (
 	// FeatureAssertions means that a prewrite checks assertions on the existence of keys. A store without the feature
 	// ignores the assertions.
 	FeatureAssertions
+	// FeatureSharedLockDeadlocks means that a wait for a shared lock goes to the deadlock detector. A store without the
+	// feature lets the transactions of such a deadlock wait until they time out. See [Store.Lacks]; a [FeatureSource] does
+	// not report it.
+	FeatureSharedLockDeadlocks
 )
 
 // FeatureSource reports the features that the cluster's stores are too old for. A [Placement] may implement

@@ -45,6 +45,7 @@ func drawWorkload(t *rapid.T) *workload {
 	w := &workload{setup: setup{
 		fast: pick(t, false, true, true), splits: pick(t, nil, hotKeys[2:3], hotKeys[1:], hotKeys[1:]),
 		batch: pick(t, 0, 0, 0, 1), workers: pick(t, 0, 0, 0, 1), seed: pick[uint64](t, 0, 1, 1, 1),
+		tikv85: rapid.Bool().Draw(t, "8.5"),
 	}}
 	if w.setup.seed != 0 {
 		w.setup.seed = rapid.Uint64Range(1, 1<<20).Draw(t, "seed")

@@ -25,7 +25,7 @@ func (d *scriptGenerator) setup(t *rapid.T, keys *rapid.Generator[string]) setup
 	s := setup{
 		fast: rapid.Bool().Draw(t, "fast"), splits: rapid.SliceOfNDistinct(keys, 0, 2, rapid.ID).Draw(t, "splits"),
 		page: rapid.IntRange(0, 4).Draw(t, "page"), batch: rapid.IntRange(0, 4).Draw(t, "batch"),
-		workers: rapid.IntRange(0, 3).Draw(t, "workers"),
+		workers: rapid.IntRange(0, 3).Draw(t, "workers"), tikv85: rapid.Bool().Draw(t, "8.5"),
 	}
 	slices.Sort(s.splits)
 	switch rapid.IntRange(0, 3).Draw(t, "faults") {

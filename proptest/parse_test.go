@@ -73,6 +73,8 @@ func (s *setup) parse(words []word) error {
 			s.raw, err = true, nil
 		case w.text == "keyspace":
 			s.inKeyspace, err = true, nil
+		case w.text == "tikv=8.5":
+			s.tikv85, err = true, nil
 		case name == "seed":
 			s.seed, err = strconv.ParseUint(value, 10, 64)
 		case name == "page":

@@ -93,7 +93,7 @@ type openTxn struct {
 func newPlayer(s *setup, trace io.Writer) (*player, error) {
 	cfg := sim.Config{
 		Chooser: sim.Boring{}, Trace: trace, Disturbance: 20 * time.Millisecond, Faults: s.faults,
-		RawKeys: s.raw,
+		RawKeys: s.raw, TiKV85: s.tikv85,
 	}
 	if s.seed != 0 {
 		cfg.Chooser = sim.NewSeeded(s.seed, s.faults)

@@ -16,6 +16,8 @@ type rawChecker struct {
 	// faults is set if messages can be lost or delayed. A plain view then resends writes, and a duplicate can be applied
 	// after later writes to the key.
 	faults bool
+	// tikv85 is set if the stores cannot compare and delete.
+	tikv85 bool
 	// errors is set if stores fail some commands with an error string. The calls return that error.
 	errors bool
 	keys   map[rawName]*rawKey
@@ -30,6 +32,7 @@ type rawName struct {
 // checkRawResults returns one line for each call on raw keys that returned a wrong result.
 func checkRawResults(s *script, p *player) []string {
 	ck := &rawChecker{faults: s.hasFaults(), errors: s.setup.faults.Has(sim.FaultRawError), keys: map[rawName]*rawKey{}}
+	ck.tikv85 = s.setup.tikv85
 	for _, k := range keysOf(p) {
 		ck.keys[rawName{false, k}], ck.keys[rawName{true, k}] = newRawKey(), newRawKey()
 	}
@@ -46,6 +49,13 @@ func checkRawResults(s *script, p *player) []string {
 // checkCall checks a call. It returns a description of the violation, or "" if the result is correct.
 func (ck *rawChecker) checkCall(r *result) string {
 	s := &r.step
+	if ck.tikv85 && s.verb == "swap-out" {
+		if app.OutcomeOf(r.err) != app.NotApplied {
+			return fmt.Sprintf("TiKV 8.5 cannot compare and delete, and the call returned %v", r.err)
+		} else if errors.Is(r.err, app.ErrUnsupported) {
+			return ""
+		}
+	}
 	if r.err != nil && !isDocumentedError(r.err) {
 		return fmt.Sprintf("an error that no call may return: %v", r.err)
 	}

@@ -27,6 +27,8 @@ type setup struct {
 	fast bool
 	// raw is set if the cluster stores raw keys instead of transactional keys.
 	raw bool
+	// tikv85 is set if the stores behave like TiKV 8.5.
+	tikv85 bool
 	// inKeyspace is set if the clients use a keyspace.
 	inKeyspace bool
 	faults     sim.FaultSet
@@ -124,6 +126,9 @@ func (s setup) String() string {
 	words := []string{"setup", fmt.Sprintf("seed=%d", s.seed)}
 	if s.fast {
 		words = append(words, "fast")
+	}
+	if s.tikv85 {
+		words = append(words, "tikv=8.5")
 	}
 	if s.inKeyspace {
 		words = append(words, "keyspace")

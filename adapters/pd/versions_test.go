@@ -29,6 +29,8 @@ func TestOldVersionsAreLoggedOnce(t *testing.T) {
 		{true, "None", "x.y.z", nil},
 		{false, "", "", nil}, // PD 8.5 lacks nothing
 		{true, "8.5.7", "8.5.7", []string{`version=8.5.7 missing="[compare-and-delete of raw keys]"`}},
+		{true, "8.5.5", "", []string{`missing="[compare-and-delete of raw keys shared locks commit timestamps of reads]"`}},
+		{true, "8.5.1", "", []string{`missing="[reliable pipelined transactions compare-and-delete`}},
 		{true, "9.0.0-beta.1", "v9.0.0-alpha", []string{"version=9.0.0-beta.1", "version=v9.0.0-alpha"}},
 		{true, "5.0.0", "", []string{`missing="[compare-and-swap of raw keys reliable outcomes of`}},
 		{false, "3.0.1", "8.5.4-20260812-784eac0", []string{

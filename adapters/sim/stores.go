@@ -1,5 +1,15 @@
 package sim
 
+import "github.com/tikvx/tikvx/ports"
+
+// SetStoreVersion sets the version that a store reports to PD, such as "8.5.5". Between [World.Crash] and
+// [World.Restart] this simulates a change of the store's binary. A shared lock that reaches a store before 8.5.6 is a
+// [Violation]. In all other respects [Config.TiKV85] determines the store's behaviour.
+func (w *World) SetStoreVersion(id ports.StoreID, version string) {
+	w.store(id).Version = version
+	w.pd.Learn()
+}
+
 // OnViolation sets the function that is called at each violation, replacing any previous one. Without such a function
 // the world panics at the first violation, unless a [Wall] runs it in real time.
 func (w *World) OnViolation(f func(Violation)) { w.server.Violated = f }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"sync"
 	"time"
 
@@ -122,6 +123,7 @@ var (
 	_ ports.Timers    = (*WallClient)(nil)
 
 	_ ports.SafePointSource = (*WallClient)(nil)
+	_ ports.FeatureSource   = (*WallClient)(nil)
 	_ ports.ClusterSource   = (*WallClient)(nil)
 )
 
@@ -160,6 +162,12 @@ func (c *WallClient) Timestamp(deadline ports.Instant, tok ports.Tok, sink ports
 // Ask implements [ports.Placement].
 func (c *WallClient) Ask(q *ports.Query, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
 	c.wall.Do(func(*World) { c.client.Ask(q, deadline, tok, sink) })
+}
+
+// Lacking implements [ports.FeatureSource].
+func (c *WallClient) Lacking(ctx context.Context, f ports.Features) (text string, err error) {
+	c.wall.Do(func(*World) { text, err = c.client.Lacking(ctx, f) })
+	return text, err
 }
 
 // Now implements [ports.Timers].

@@ -42,6 +42,11 @@ func New(config Config) (*World, error) {
 		return nil, err
 	}
 	w := &World{config: config, kernel: kernel.New(config.Chooser, config.Faults)}
+	w.engine.TiKV85 = config.TiKV85
+	version := store.Version
+	if config.TiKV85 {
+		version = store.Version85
+	}
 	w.kernel.Trace, w.kernel.Describe = config.Trace, w.describeNote
 	if r, ok := config.Trace.(view.Recorder); ok {
 		w.Record(r)
@@ -49,7 +54,7 @@ func New(config Config) (*World, error) {
 	for i := range config.Stores + config.TiFlash {
 		w.stores = append(w.stores, &store.Store{
 			ID: ports.StoreID(i + 1), Address: fmt.Sprintf("store-%d:20160", i+1), Up: true, Incarnation: 1,
-			TiFlash: i >= config.Stores,
+			TiFlash: i >= config.Stores, Version: version,
 		})
 	}
 	w.pd = pd.New(w.kernel, w.stores, pd.Config{

@@ -71,6 +71,7 @@ func (srv *Server) Accept(c *network.Call, s *store.Store, duplicate bool, fault
 	if (s.TiFlash || c.Verb.Opaque()) && !srv.admitSpecial(c, duplicate) {
 		return
 	}
+	srv.checkVersion(c, s)
 	c.Keep()
 	h := srv.freeRequests.Take()
 	h.server, h.call, h.store, h.incarnation = srv, c, s, s.Incarnation

@@ -18,6 +18,9 @@ func (srv *Server) reportDetails(h *pendingRequest, b *message.Reply) {
 		srv.reportTimes(h, b)
 	}
 	reportWork(h.call.Request, b)
+	if srv.Engine.TiKV85 && h.call.Verb.Proposes() {
+		b.Work.Versions = 0 // components/tracker/src/lib.rs: write_scan_detail
+	}
 }
 
 // reportTimes adds the request's queue time, processing time and bytes read to its reply. TiKV batches gets that queue

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim/message"
 	"github.com/tikvx/tikvx/adapters/sim/network"
+	"github.com/tikvx/tikvx/adapters/sim/store"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -73,6 +74,20 @@ func (srv *Server) crashReason(req ports.Request) string {
 		}
 	}
 	return ""
+}
+
+// checkVersion reports a request for shared locks that reaches a store without them. Such a store panics while it
+// converts the request, before it looks at the region (v8.5.5: src/storage/txn/commands/mod.rs).
+func (srv *Server) checkVersion(c *network.Call, s *store.Store) {
+	q, ok := c.Request.(*ports.PessimisticLockRequest)
+	if !ok || !slices.ContainsFunc(q.Mutations, func(m ports.Mutation) bool {
+		return m.Kind == ports.KindSharedPessimisticLock
+	}) {
+		return
+	}
+	if meta := s.Meta(); meta.Lacks(ports.FeatureSharedLocks) {
+		srv.reportViolation(c, meta.Lacking(ports.FeatureSharedLocks))
+	}
 }
 
 // WritesTxnFamily reports whether a request is a raw write to the column family "write" or "lock". TiKV's resolved-ts

@@ -322,7 +322,8 @@ func (c *rawCall) swap(ctx context.Context) error {
 	}
 	c.load.ops[at] = op
 	c.load.values.end(op.New, outcome, op.Ended)
-	if op.Unknown {
+	stores := c.t.World.Stores()
+	if op.Unknown || remove && errors.Is(err, app.ErrUnsupported) && stores[0].Lacks(ports.FeatureRawCompareAndDelete) {
 		return nil
 	}
 	return err

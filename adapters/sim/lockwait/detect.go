@@ -58,7 +58,7 @@ func (w *Waits) sendToDetector(s *store.Store, f func(to *store.Store)) {
 
 // detect reports to the detector that a request waits (Detector::handle_detect_locally, handle_detect_rpc).
 func (w *Waits) detect(s *store.Store, l *Wait) {
-	waits := l.waitForEdges()
+	waits := w.waitForEdges(l)
 	w.sendToDetector(s, func(to *store.Store) {
 		for _, wait := range waits {
 			chain := w.deadlocks.table.Detect(w.Now(), wait)
@@ -80,7 +80,7 @@ func (w *Waits) detect(s *store.Store, l *Wait) {
 
 // Forget removes a finished wait from the deadlock detector.
 func (w *Waits) Forget(s *store.Store, l *Wait) {
-	waits := l.waitForEdges()
+	waits := w.waitForEdges(l)
 	w.sendToDetector(s, func(*store.Store) {
 		for _, wait := range waits {
 			w.deadlocks.table.Forget(wait)

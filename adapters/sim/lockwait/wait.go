@@ -61,11 +61,14 @@ func (l *Wait) request() *ports.PessimisticLockRequest {
 	return l.call.Request.(*ports.PessimisticLockRequest)
 }
 
-// waitForEdges returns the edges to report to the deadlock detector, one per lock holder.
-func (l *Wait) waitForEdges() []ports.WaitFor {
+// waitForEdges returns the edges to report to the deadlock detector, one per lock holder. TiKV 8.5 reports none for a
+// shared lock (src/server/lock_manager/mod.rs: wait_for).
+func (w *Waits) waitForEdges(l *Wait) []ports.WaitFor {
 	holders := l.lock.Shared
 	if l.lock.Kind != ports.KindSharedLock {
 		holders = []ports.Lock{l.lock}
+	} else if w.Engine.TiKV85 {
+		return nil
 	}
 	var list []ports.WaitFor
 	for i := range holders {
@@ -293,7 +296,7 @@ func (w *Waits) updateLockHolder(s *store.Store, key []byte) {
 		l.updated = w.Now()
 		info := lock.Info(l.waiter.Key)
 		shared := info.Kind == ports.KindSharedLock && l.lock.Kind == info.Kind
-		if l.lock.StartTS == info.StartTS && !shared {
+		if l.lock.StartTS == info.StartTS && (!shared || w.Engine.TiKV85) {
 			continue
 		}
 		detects := waiter.Resumable && !l.request().IsFirstLock

@@ -164,7 +164,9 @@ func Outcome(req ports.Request, reply ports.Reply) view.Outcome {
 	case *ports.PrewriteReply:
 		committed, aborted = r.OnePCCommitTS != 0, len(r.Errors) > 0 && r.Errors[0].Kind != ports.KeyLocked
 	case *ports.CommitReply:
-		committed, aborted = r.Err == nil, r.Err != nil && r.Err.Kind == ports.KeyTxnLockNotFound
+		if committed = r.Err == nil; !committed {
+			_, aborted = r.Err.MissingLock()
+		}
 	case *ports.BatchRollbackReply:
 		aborted = r.Err == nil
 	case *ports.PessimisticRollbackReply:

@@ -9,7 +9,9 @@ import (
 
 // Clone returns a copy-on-write copy of the engine. Both engines share the data that neither has modified.
 func (e *Engine) Clone() *Engine {
-	c := &Engine{hadMemoryLocks: e.hadMemoryLocks, keys: e.keys.clone(), supersededAt: slices.Clip(e.supersededAt)}
+	c := &Engine{
+		TiKV85: e.TiKV85, hadMemoryLocks: e.hadMemoryLocks, keys: e.keys.clone(), supersededAt: slices.Clip(e.supersededAt),
+	}
 	for i := range e.raw {
 		c.raw[i] = e.raw[i].clone()
 	}

@@ -20,11 +20,11 @@ func (e *Engine) Commit(req *ports.CommitRequest, reply *ports.CommitReply) {
 		if !ascending && contains(req.Keys[:i], key) && txnLock(at, req.StartTS) != nil {
 			// The key is a duplicate. This request has already removed its lock, and the write record is not readable yet
 			// (actions/commit.rs: commit).
-			reply.Err = txnLockNotFound(at.key)
+			reply.Err = e.txnLockNotFound(at.key, req.StartTS, req.CommitTS)
 			return
 		}
 		if reply.Err = e.checkInRegion(key); reply.Err == nil {
-			reply.Err = commitKey(b, at, req.StartTS, req.CommitTS)
+			reply.Err = e.commitKey(b, at, req.StartTS, req.CommitTS)
 		}
 		if reply.Err != nil {
 			return
@@ -49,13 +49,13 @@ func contains(keys [][]byte, key []byte) bool {
 }
 
 // commitKey commits one key (txn/actions/commit.rs: commit).
-func commitKey(b *batch, at *entry[columns], start, commit ports.Timestamp) *ports.KeyError {
+func (e *Engine) commitKey(b *batch, at *entry[columns], start, commit ports.Timestamp) *ports.KeyError {
 	l := txnLock(at, start)
 	if l == nil {
 		if record := at.value.commitRecord(start); record.committed() {
 			return nil
 		}
-		return txnLockNotFound(at.key)
+		return e.txnLockNotFound(at.key, start, commit)
 	}
 	if commit < l.MinCommitTS {
 		return commitTSExpired(at.key, start, commit, l.MinCommitTS)

@@ -7,6 +7,9 @@ import "github.com/tikvx/tikvx/ports"
 // The keys and values in replies belong to the engine. The engine never modifies them, and callers must not modify them
 // either.
 type Engine struct {
+	// TiKV85 makes the engine respond like TiKV 8.5.7 instead of TiKV's master branch.
+	TiKV85 bool
+
 	keys orderedMap[columns]
 	raw  [rawFamilies]orderedMap[rawValue]
 	// supersededAt holds the Unix time in seconds at which each old version of a raw key was replaced, oldest first.

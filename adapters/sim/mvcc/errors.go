@@ -27,7 +27,13 @@ func alreadyExists(key []byte) *ports.KeyError {
 	return &ports.KeyError{Kind: ports.KeyAlreadyExists, Key: key}
 }
 
-func txnLockNotFound(key []byte) *ports.KeyError {
+// txnLockNotFound returns the error of a commit that finds no lock. TiKV 8.5 has only a text for it.
+func (e *Engine) txnLockNotFound(key []byte, start, commit ports.Timestamp) *ports.KeyError {
+	if e.TiKV85 {
+		return &ports.KeyError{Kind: ports.KeyRetryable, Text: fmt.Sprintf(
+			"Error(Txn(Error(Mvcc(Error(TxnLockNotFound { start_ts: TimeStamp(%d), commit_ts: TimeStamp(%d), key: %s })))))",
+			start, commit, debugBytes(key))}
+	}
 	return &ports.KeyError{Kind: ports.KeyTxnLockNotFound, Key: key}
 }
 

@@ -13,7 +13,7 @@ const shortValueMaxLen = 255
 // MvccGetByKey returns a key's lock, write records and values (txn/commands/mvcc_by_key.rs).
 func (e *Engine) MvccGetByKey(req *ports.MvccGetByKeyRequest, reply *ports.MvccGetByKeyReply) {
 	if at := e.keys.get(req.Key); at != nil {
-		reply.Info = at.value.info()
+		reply.Info = e.info(&at.value)
 	}
 }
 
@@ -25,16 +25,16 @@ func (e *Engine) MvccGetByStartTS(req *ports.MvccGetByStartTSRequest, x Extent, 
 		if own < 0 {
 			return true
 		}
-		reply.Key, reply.Info = at.key, at.value.info()
+		reply.Key, reply.Info = at.key, e.info(&at.value)
 		reply.Info.Writes = reply.Info.Writes[len(at.value.writes)-1-own:]
 		return false
 	})
 }
 
 // info returns a key's MVCC information as TiKV reports it. TiKV reports only some fields of a lock, only the first
-// member of a shared lock, and never a write record's last change (src/storage/types.rs: into_proto;
-// txn/actions/mvcc.rs).
-func (c *columns) info() ports.MvccInfo {
+// member of a shared lock, and never a write record's last change. TiKV 8.5 also omits overlapped
+// rollbacks and GC fences (src/storage/types.rs: into_proto; txn/actions/mvcc.rs).
+func (e *Engine) info(c *columns) ports.MvccInfo {
 	var info ports.MvccInfo
 	if l := c.lock; l != nil {
 		if l.shared != nil {
@@ -42,15 +42,17 @@ func (c *columns) info() ports.MvccInfo {
 		}
 		info.Lock = &ports.MvccLock{Kind: l.Kind, StartTS: l.StartTS, Primary: l.Primary}
 		info.Lock.ShortValue = placeValue(&info, l.StartTS, l.Value)
-		if l.pessimistic() || l.Kind == ports.KindLock {
+		if l.pessimistic() || l.Kind == ports.KindLock && !l.lastChangeUnknown {
 			info.Lock.LastChangeTS, info.Lock.VersionsToLastChange = c.lastChange()
 		}
 	}
 	for i := len(c.writes) - 1; i >= 0; i-- {
 		w := &c.writes[i]
 		record := ports.MvccWrite{
-			Kind: w.Kind, StartTS: w.StartTS, CommitTS: w.CommitTS, HasOverlappedRollback: w.OverlappedRollback,
-			HasGCFence: w.hasGCFence, GCFence: w.gcFence, ShortValue: placeValue(&info, w.StartTS, w.Value),
+			Kind: w.Kind, StartTS: w.StartTS, CommitTS: w.CommitTS, ShortValue: placeValue(&info, w.StartTS, w.Value),
+		}
+		if !e.TiKV85 {
+			record.HasOverlappedRollback, record.HasGCFence, record.GCFence = w.OverlappedRollback, w.hasGCFence, w.gcFence
 		}
 		if w.Protected {
 			record.ShortValue = []byte("p") // components/txn_types/src/write.rs: PROTECTED_ROLLBACK_SHORT_VALUE

@@ -242,7 +242,7 @@ func (k *keyPrewrite) run() (ports.Timestamp, *ports.KeyError) {
 		}
 		return 0, nil
 	}
-	return k.writeLock()
+	return k.writeLock(skipped && !amended && k.entry.value.lock == nil)
 }
 
 // checkKind rejects mutation kinds that are invalid in a prewrite.
@@ -397,11 +397,12 @@ func (k *keyPrewrite) checkAssertion(w *Write, read bool) *ports.KeyError {
 }
 
 // writeLock builds the mutation's lock and adds it to the batch (prewrite.rs: write_lock).
-func (k *keyPrewrite) writeLock() (ports.Timestamp, *ports.KeyError) {
+func (k *keyPrewrite) writeLock(lastChangeUnknown bool) (ports.Timestamp, *ports.KeyError) {
 	m := k.mutation
 	l := Lock{
 		Kind: m.Kind, Primary: k.primaryCopy(), StartTS: k.req.StartTS, TTL: k.ttl, TxnSize: k.req.TxnSize,
 		MinCommitTS: k.lockMinCommitTS, ForUpdateTS: k.forUpdateTS, generation: k.generation,
+		lastChangeUnknown: lastChangeUnknown && m.Kind == ports.KindLock,
 	}
 	switch m.Kind {
 	case ports.KindInsert:

@@ -266,7 +266,8 @@ func (r Raw) GetKeyTTL(req *ports.RawGetKeyTTLRequest, reply *ports.RawGetKeyTTL
 	}
 }
 
-// CompareAndSwap writes or deletes a key if its value is the expected one (txn/commands/compare_and_swap.rs).
+// CompareAndSwap writes or deletes a key if its value is the expected one (txn/commands/compare_and_swap.rs). TiKV
+// 8.5 does not know the request's Delete, and writes the value.
 func (r Raw) CompareAndSwap(req *ports.RawCompareAndSwapRequest, reply *ports.RawCompareAndSwapReply) {
 	family, text := r.family(req.CF)
 	if reply.Text = text; family == nil {
@@ -279,7 +280,7 @@ func (r Raw) CompareAndSwap(req *ports.RawCompareAndSwapRequest, reply *ports.Ra
 	reply.Succeeded = req.PreviousAbsent == (v == nil) && (v == nil || bytes.Equal(v.value, req.Previous))
 	switch {
 	case !reply.Succeeded:
-	case req.Delete:
+	case req.Delete && !r.engine.TiKV85:
 		r.remove(family, req.Key)
 	default:
 		r.put(family, req.Key, req.Value, req.TTL)

@@ -15,6 +15,9 @@ type Lock struct {
 	WithConflict bool
 	// inMemory marks an in-memory pessimistic lock, which is not replicated.
 	inMemory bool
+	// lastChangeUnknown marks a lock whose prewrite has read neither the key's write records nor a pessimistic lock
+	// (types.rs: LastChange::Unknown). Only MVCC information shows it.
+	lastChangeUnknown bool
 
 	Primary                           []byte
 	StartTS, ForUpdateTS, MinCommitTS ports.Timestamp

@@ -12,7 +12,7 @@ func (e *Engine) ResolveLock(
 	if len(req.Keys) > 0 {
 		for _, key := range req.Keys {
 			if reply.Err = e.checkInRegion(key); reply.Err == nil {
-				reply.Err = resolveKey(b, e.entry(key), req.StartTS, req.CommitTS)
+				reply.Err = e.resolveKey(b, e.entry(key), req.StartTS, req.CommitTS)
 			}
 			if reply.Err != nil {
 				return nil
@@ -30,7 +30,7 @@ func (e *Engine) ResolveLock(
 		case commit != 0 && commit <= start:
 			reply.Err = invalidTxnTSO(start, commit)
 		default:
-			reply.Err = resolveKey(b, at, start, commit)
+			reply.Err = e.resolveKey(b, at, start, commit)
 			known = appendCommitted(known, start, commit)
 		}
 	}
@@ -89,9 +89,9 @@ func requestedStatus(req *ports.ResolveLockRequest, start ports.Timestamp) (comm
 	return 0, false
 }
 
-func resolveKey(b *batch, at *entry[columns], start, commit ports.Timestamp) *ports.KeyError {
+func (e *Engine) resolveKey(b *batch, at *entry[columns], start, commit ports.Timestamp) *ports.KeyError {
 	if commit != 0 {
-		return commitKey(b, at, start, commit)
+		return e.commitKey(b, at, start, commit)
 	}
 	return cleanup(b, at, start)
 }

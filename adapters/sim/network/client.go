@@ -1,6 +1,7 @@
 package network
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
@@ -42,6 +43,7 @@ var (
 	_ ports.Timers    = (*Client)(nil)
 
 	_ ports.SafePointSource = (*Client)(nil)
+	_ ports.FeatureSource   = (*Client)(nil)
 	_ ports.KeyspaceUser    = (*Client)(nil)
 )
 
@@ -163,6 +165,16 @@ func (c *Client) submitQuery(query *ports.Query, deadline ports.Instant, tok por
 	}
 	q.query.Key, q.query.End = slices.Clone(query.Key), slices.Clone(query.End)
 	c.network.sendToPD(q, stepPDRequest)
+}
+
+// Lacking implements [ports.FeatureSource]. It takes no time and cannot fail.
+func (c *Client) Lacking(_ context.Context, f ports.Features) (string, error) {
+	for _, s := range c.network.Stores.Rows() {
+		if text := (&ports.Store{Version: s.Version}).Lacking(f); text != "" {
+			return text, nil
+		}
+	}
+	return "", nil
 }
 
 // Now implements [ports.Timers].

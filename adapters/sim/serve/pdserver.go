@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/store"
 	"github.com/tikvx/tikvx/adapters/wire"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -296,7 +297,10 @@ func (d *pdServer) GetStore(ctx context.Context, req *pdpb.GetStoreRequest) (*pd
 
 // storeMeta converts a store to protobuf, with the configured version. One port serves gRPC and the status API.
 func (d *pdServer) storeMeta(s ports.Store) *metapb.Store {
-	s.Address, s.StatusAddress, s.Version = d.cluster.Store(s.ID), d.cluster.Store(s.ID), d.version
+	s.Address, s.StatusAddress = d.cluster.Store(s.ID), d.cluster.Store(s.ID)
+	if d.version != "" || s.Version == store.Version {
+		s.Version = d.version
+	}
 	return wire.StoreMeta(&s)
 }
 

@@ -59,8 +59,9 @@ type Config struct {
 	Logger *slog.Logger
 	// TLS, if set, enables TLS on PD and the stores.
 	TLS *tls.Config
-	// Version is the TiKV version that PD reports, such as "8.5.4". If it is empty, PD reports none, and clients assume
-	// the newest. The stores always behave like the newest version.
+	// Version is the TiKV version that PD reports, such as "8.5.4". It does not change the stores' behaviour. If it is
+	// empty, PD reports the version of [sim.Config.TiKV85] or [sim.World.SetStoreVersion]. Without these it reports none,
+	// and clients assume the newest.
 	Version string
 }
 

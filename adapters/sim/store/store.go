@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -14,6 +15,8 @@ type Store struct {
 	ID      ports.StoreID
 	Address string
 	Up      bool
+	// Version is the version that the store reports to PD, [Version] if empty.
+	Version string
 	// TiFlash marks a store that has only learner peers, and serves only plans and opaque requests.
 	TiFlash bool
 	// Hung is set while the process is frozen with its sockets open.
@@ -42,8 +45,11 @@ type Store struct {
 	Chosen   ports.Timestamp
 }
 
-// Version is the version of TiKV that the simulated stores behave like and report.
-const Version = "9.0.0-beta.2"
+// The versions of TiKV that simulated stores can behave like: its master branch, which is the default, and its release.
+const (
+	Version   = "9.0.0-beta.2"
+	Version85 = "8.5.7"
+)
 
 // Meta returns the metadata with which the store registers in PD. Its status address is TiKV's default status port on
 // the store's host.
@@ -52,7 +58,7 @@ func (s *Store) Meta() ports.Store {
 	if colon := strings.LastIndexByte(host, ':'); colon >= 0 {
 		host = host[:colon]
 	}
-	meta := ports.Store{ID: s.ID, Address: s.Address, StatusAddress: host + ":20180", Version: Version}
+	meta := ports.Store{ID: s.ID, Address: s.Address, StatusAddress: host + ":20180", Version: cmp.Or(s.Version, Version)}
 	if s.TiFlash {
 		meta.Labels = []ports.Label{{Key: "engine", Value: "tiflash"}}
 	}

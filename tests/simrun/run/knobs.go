@@ -1,6 +1,7 @@
 package run
 
 import (
+	"math/bits"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
@@ -39,6 +40,10 @@ func knobs(w *sim.World, mustSucceed bool) sm.Knobs {
 	}
 	return k
 }
+
+// onTiKV85 reports whether the stores of a seed behave like TiKV 8.5. The parity of the seed's bits selects half of the
+// seeds, independently of the remainders that select workloads, faults and scenarios.
+func onTiKV85(seed uint64) bool { return bits.OnesCount64(seed)%2 == 1 }
 
 func draw[T any](w *sim.World, values ...T) T {
 	return values[w.Choose(sim.SiteWorkload, len(values))]

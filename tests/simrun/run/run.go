@@ -143,6 +143,7 @@ func (r *simulation) prepare(trace io.Writer, wrap func(sim.Chooser) sim.Chooser
 		RawKeys:    r.workload.RawKeys(), Trace: trace, Epoch: epoch, GCLife: garbage, SafeTSInterval: r.safeTSInterval(),
 		ResolveTime: time.Duration(r.report.Seed/2%2) * time.Millisecond, MaxReplicas: 3,
 		HotTime: time.Duration(r.report.Seed/4%2) * time.Second, BucketKeys: r.bucketKeys(),
+		TiKV85: onTiKV85(r.report.Seed),
 	})
 	if err != nil {
 		return err

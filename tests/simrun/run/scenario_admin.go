@@ -72,6 +72,7 @@ func runAdminScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *a
 		Splits: slices.Concat(bank.Splits()[:1], ranges.Splits(), bank.Splits()[2:]), Trace: trace,
 		NoGCStates: seed/adminSeeds/2%2 == 1, StoreTimes: true,
 		Quotas: [...]sim.QuotaRule{sim.QuotaByDemand, sim.QuotaByRequests}[seed/adminSeeds/2%2],
+		TiKV85: onTiKV85(seed),
 	})
 	if err != nil {
 		r.report("%v", err)

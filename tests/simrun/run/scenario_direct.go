@@ -31,6 +31,7 @@ func runDirectScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) (
 	w, err := sim.New(sim.Config{
 		Chooser: chooser, Faults: chooser.Faults(), Stores: 3 + int(seed/directSeeds%2), TiFlash: 2, Trace: trace,
 		SnapshotTimeouts: seed%3 == 0,
+		TiKV85:           onTiKV85(seed),
 	})
 	if err != nil {
 		return []string{err.Error()}, done

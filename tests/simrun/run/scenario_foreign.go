@@ -55,6 +55,7 @@ func runForeignScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) 
 	chooser := sim.NewSwarm(seed, foreignFaults)
 	w, err := sim.New(sim.Config{
 		Chooser: chooser, Faults: chooser.Faults(), Splits: [][]byte{[]byte("m"), []byte("x")}, Trace: trace,
+		TiKV85: onTiKV85(seed),
 	})
 	if err != nil {
 		r.report("%v", err)

@@ -65,6 +65,7 @@ func runGCOutcomeScenario(seed uint64, trace io.Writer, opts ...app.ClientOption
 	w, err := sim.New(sim.Config{
 		Chooser: sim.NewSeeded(seed, faults), Faults: faults, GCLife: r.gcLifeTime, Splits: splits, Trace: trace,
 		NoGCStates: seed/gcOutcomeSeeds/2%2 == 1,
+		TiKV85:     onTiKV85(seed),
 	})
 	if err != nil {
 		r.report("%v", err)

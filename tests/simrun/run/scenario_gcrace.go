@@ -70,7 +70,10 @@ func runGCRaceScenario(seed uint64, trace io.Writer, visitor sm.Visitor) *gcRace
 		}
 		return seeded.Choose(site, n)
 	})
-	w, err := sim.New(sim.Config{Chooser: often, Faults: faults, NoGCStates: true, Trace: trace})
+	w, err := sim.New(sim.Config{
+		Chooser: often, Faults: faults, NoGCStates: true, Trace: trace,
+		TiKV85: onTiKV85(seed),
+	})
 	if err != nil {
 		r.report("%v", err)
 		return r

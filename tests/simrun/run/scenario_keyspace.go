@@ -44,6 +44,7 @@ func runKeyspaceScenario(seed uint64, trace io.Writer, opts ...app.ClientOption)
 	chooser := sim.NewSwarm(seed, sim.AllFaults)
 	w, err := sim.New(sim.Config{
 		Chooser: chooser, Faults: chooser.Faults(), Keyspaces: bankKeyspaces, Trace: trace,
+		TiKV85: onTiKV85(seed),
 	})
 	if err != nil {
 		return []string{err.Error()}, 0

@@ -90,7 +90,7 @@ func runLastingFaultScenario(seed uint64, trace io.Writer, opts ...app.ClientOpt
 }
 
 func (r *lastingFaultScenario) run(seed uint64, trace io.Writer, opts ...app.ClientOption) *lastingFaultScenario {
-	cfg := sim.Config{Chooser: sim.NewSeeded(seed, 0), Trace: trace}
+	cfg := sim.Config{Chooser: sim.NewSeeded(seed, 0), Trace: trace, TiKV85: onTiKV85(seed)}
 	if r.fault == unknownRegion {
 		seeded := cfg.Chooser
 		cfg.Faults = sim.FaultsOf(sim.FaultGapPD)

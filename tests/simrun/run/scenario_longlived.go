@@ -50,6 +50,7 @@ func runLongLivedScenario(seed uint64, trace io.Writer, opts ...app.ClientOption
 	w, err := sim.New(sim.Config{
 		Chooser: sim.NewSeeded(seed, 0), Trace: trace, Stores: 4, API: sim.APIV2,
 		Keyspaces: []ports.Keyspace{{ID: 1, Name: "shop"}},
+		TiKV85:    onTiKV85(seed),
 	})
 	if err != nil {
 		return []string{err.Error()}

@@ -75,7 +75,10 @@ func (r *splitScenario) Submitted(a *sim.Attempt) {
 func runSplitScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *splitScenario {
 	r := &splitScenario{reported: map[string]bool{}}
 	faults := sim.FaultsOf(sim.FaultTransfer, sim.FaultStalePD, sim.FaultLagPD)
-	w, err := sim.New(sim.Config{Chooser: sim.NewSeeded(seed, faults), Faults: faults, Trace: trace})
+	w, err := sim.New(sim.Config{
+		Chooser: sim.NewSeeded(seed, faults), Faults: faults, Trace: trace,
+		TiKV85: onTiKV85(seed),
+	})
 	if err != nil {
 		r.report("%v", err)
 		return r

@@ -54,6 +54,7 @@ func runUnhealthyScenario(seed uint64, trace io.Writer, opts ...app.ClientOption
 	w, err := sim.New(sim.Config{
 		Chooser: chooser, Faults: chooser.Faults(), Stores: load.IllnessStores, Splits: p.Splits(),
 		RawKeys: p.RawKeys(), Trace: trace,
+		TiKV85: onTiKV85(seed),
 	})
 	if err != nil {
 		r.report("%v", err)
