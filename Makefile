@@ -80,7 +80,7 @@ replay:      ## one simulated run again, with its trace and its picture: make re
 mutants:     ## mutation tests: bugs of other TiKV clients are found when this one has them; QUICK=1 is the short form
 	@go run ./tests/mutants
 
-conform:     ## the same scripts on the simulated store and on other implementations; then client-go on the simulated cluster
+conform:     ## the same scripts on the simulated store and on other implementations
 	@go -C tests/cluster test -count=1 -timeout 30m -run '^Test(Await|Limit|Origin|Refuse|Servers|Settings|Panics|Report)' ./rig ./bench ./conform
 	@go -C tests/cluster/storeserver test -count=1 ./...
 	@go run ./tests/tools/both

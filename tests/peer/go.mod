@@ -1,16 +1,15 @@
 module github.com/tikvx/tikvx/tests/peer
 
-go 1.25.10
+go 1.25.12
 
 require (
 	github.com/pingcap/log v1.1.1-0.20221110025148-ca232912c9f3
-	github.com/tikv/client-go/v2 v2.0.8-0.20250528090949-e84f1a780fa6
+	github.com/tikv/client-go/v2 v2.0.8-0.20260803075849-c3b50791b9fb
 	go.uber.org/zap v1.26.0
-	golang.org/x/sync v0.12.0
+	golang.org/x/sync v0.21.0
 )
 
 require (
-	github.com/VividCortex/ewma v1.2.0 // indirect
 	github.com/beorn7/perks v1.0.1 // indirect
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
 	github.com/cloudfoundry/gosigar v1.3.6 // indirect
@@ -43,20 +42,21 @@ require (
 	go.etcd.io/etcd/client/v3 v3.5.10 // indirect
 	go.uber.org/atomic v1.11.0 // indirect
 	go.uber.org/multierr v1.11.0 // indirect
-	golang.org/x/net v0.38.0 // indirect
-	golang.org/x/sys v0.31.0 // indirect
-	golang.org/x/text v0.23.0 // indirect
-	google.golang.org/genproto/googleapis/api v0.0.0-20240304212257-790db918fca8 // indirect
-	google.golang.org/genproto/googleapis/rpc v0.0.0-20240401170217-c3f982113cda // indirect
-	google.golang.org/protobuf v1.34.2 // indirect
+	golang.org/x/exp v0.0.0-20230711005742-c3f37128e5a4 // indirect
+	golang.org/x/net v0.56.0 // indirect
+	golang.org/x/sys v0.46.0 // indirect
+	golang.org/x/text v0.39.0 // indirect
+	google.golang.org/genproto/googleapis/api v0.0.0-20260414002931-afd174a4e478 // indirect
+	google.golang.org/genproto/googleapis/rpc v0.0.0-20260414002931-afd174a4e478 // indirect
+	google.golang.org/protobuf v1.36.11 // indirect
 	gopkg.in/natefinch/lumberjack.v2 v2.2.1 // indirect
 )
 
 require (
-	github.com/pingcap/kvproto v0.0.0-20250521074834-db74bf0e3ac1
-	github.com/tikv/pd/client v0.0.0-20250528071146-6cd8a77df2fa
+	github.com/pingcap/kvproto v0.0.0-20260608025309-50b863799195
+	github.com/tikv/pd/client v0.0.0-20260609141937-b01426f6b08b
 	github.com/tikvx/tikvx/tests/workload v0.0.0
-	google.golang.org/grpc v1.63.2
+	google.golang.org/grpc v1.82.1
 )
 
 replace github.com/tikvx/tikvx/tests/workload => ../workload

@@ -3,18 +3,14 @@ package main
 import (
 	"errors"
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	tikverr "github.com/tikv/client-go/v2/error"
 	"github.com/tikv/client-go/v2/kv"
-	"github.com/tikv/client-go/v2/oracle"
 	"github.com/tikv/client-go/v2/tikv"
 	"github.com/tikv/client-go/v2/txnkv"
-	"github.com/tikv/client-go/v2/util/codec"
 )
 
 // txnChecks has the checks of the transactional client.
@@ -31,9 +27,14 @@ func (s *session) connectTxn() func() {
 		t.commitModes()
 		t.conflicts()
 		t.pessimisticLocks()
+		t.lockWaits()
+		t.deadlock()
+		t.lockedCounter()
+		t.crashedClients()
 		t.concurrentTransfers()
 		t.lostCommit()
 		t.administration()
+		t.garbageCollection()
 		t.unportedFunctions()
 	}
 }
@@ -94,9 +95,12 @@ func (t txnChecks) reads() {
 	t.check("get of a deleted key", tikverr.IsErrNotFound(err), "true")
 	ok(txn.Rollback())
 
-	follower := t.c.GetSnapshot(t.now())
-	follower.SetReplicaRead(kv.ReplicaReadFollower)
-	t.check("follower read", string(must(follower.Get(t.ctx, []byte("b"))).Value), "2")
+	for i, from := range []kv.ReplicaReadType{kv.ReplicaReadMixed, kv.ReplicaReadPreferLeader, kv.ReplicaReadFollower} {
+		ok(t.write(fmt.Sprint("b=", i)).Commit(t.ctx))
+		replica := t.c.GetSnapshot(t.now())
+		replica.SetReplicaRead(from)
+		t.check("replica read of the last commit", string(must(replica.Get(t.ctx, []byte("b"))).Value), strconv.Itoa(i))
+	}
 	stale := t.c.GetSnapshot(t.now())
 	stale.SetIsStalenessReadOnly(true)
 	stale.SetReplicaRead(kv.ReplicaReadMixed)
@@ -111,9 +115,12 @@ func (t txnChecks) commitModes() {
 	txn = t.write("b=1pc")
 	txn.SetEnable1PC(true)
 	ok(txn.Commit(t.ctx))
-	txn = t.write("c=pipelined f=pipelined", tikv.WithPipelinedMemDB())
+	txn = t.write("c=pipelined f=early", tikv.WithPipelinedMemDB())
+	must(txn.GetMemBuffer().Flush(true))
+	ok(txn.Set([]byte("f"), []byte("pipelined")))
 	must(txn.GetMemBuffer().Flush(true))
 	ok(txn.GetMemBuffer().FlushWait())
+	t.check("read of a flushed key", string(must(txn.Get(t.ctx, []byte("c"))).Value), "pipelined")
 	ok(txn.Commit(t.ctx))
 	t.check("commit modes", t.scan("", ""), "a=async b=1pc c=pipelined e=async f=pipelined")
 }
@@ -128,34 +135,6 @@ func (t txnChecks) conflicts() {
 	t.check("the key after conflicts", t.scan("g", "h"), "g=first")
 }
 
-func (t txnChecks) pessimistic() *txnkv.KVTxn {
-	txn := t.write("")
-	txn.SetPessimistic(true)
-	return txn
-}
-
-// lock locks keys, and returns their values.
-func (t txnChecks) lock(txn *txnkv.KVTxn, wait int64, keys string) (map[string]kv.ReturnedValue, error) {
-	call := kv.NewLockCtx(t.now(), wait, time.Now())
-	call.InitReturnValues(2)
-	return call.Values, txn.LockKeys(t.ctx, call, list(keys)...)
-}
-
-func (t txnChecks) pessimisticLocks() {
-	holder, other := t.pessimistic(), t.pessimistic()
-	t.inject("busy verb=PessimisticLock")
-	t.check("the value of a lock", string(must(t.lock(holder, kv.LockNoWait, "g"))["g"].Value), "first")
-	_, err := t.lock(other, kv.LockNoWait, "g")
-	t.check("lock without waiting", errors.Is(err, tikverr.ErrLockAcquireFailAndNoWaitSet), "true")
-	_, err = t.lock(other, 50, "g")
-	t.check("lock wait timeout", errors.Is(err, tikverr.ErrLockWaitTimeout), "true")
-	t.check("read of a locked key", t.scan("g", "h"), "g=first")
-	ok(holder.Set([]byte("g"), []byte("locked")))
-	ok(holder.Commit(t.ctx))
-	t.check("lock after the commit", string(must(t.lock(other, kv.LockAlwaysWait, "g"))["g"].Value), "locked")
-	ok(other.Rollback())
-}
-
 func (t txnChecks) concurrentTransfers() {
 	ok(t.write("p=100 q=0").Commit(t.ctx))
 	t.post("split", `{"key": "q"}`)
@@ -163,8 +142,10 @@ func (t txnChecks) concurrentTransfers() {
 		t.post("faults", `{"on": ["split", "transfer", "merge", "duplicate", "stale-command", "stale-pd"]}`)
 		defer t.post("faults", `{"off": ["all"]}`)
 	}
-	transfer := func() error {
+	transfer := func(fast bool) error {
 		txn := t.write("")
+		txn.SetEnableAsyncCommit(fast)
+		txn.SetEnable1PC(fast)
 		values := must(txn.BatchGet(t.ctx, list("p q")))
 		for key, change := range map[string]int{"p": -1, "q": 1} {
 			ok(txn.Set([]byte(key), []byte(strconv.Itoa(must(strconv.Atoi(string(values[key].Value)))+change))))
@@ -172,10 +153,10 @@ func (t txnChecks) concurrentTransfers() {
 		return txn.Commit(t.ctx)
 	}
 	var workers sync.WaitGroup
-	for range 4 {
+	for worker := range 4 {
 		workers.Go(func() {
 			for done := 0; done < 10; {
-				if err := transfer(); err == nil {
+				if err := transfer(worker%2 == 0); err == nil {
 					done++
 				} else if !tikverr.IsErrWriteConflict(err) && !errors.As(err, new(*tikverr.ErrRetryable)) {
 					ok(err)
@@ -196,27 +177,4 @@ func (t txnChecks) lostCommit() {
 	defer cancel()
 	t.check("a commit whose response is lost fails", t.write("lost=1").Commit(ctx) != nil, "true")
 	t.check("that commit was applied", t.scan("lost", "m"), "lost=1")
-}
-
-func (t txnChecks) administration() {
-	first := t.now()
-	t.check("minimum timestamp", must(t.c.CurrentAllTSOKeyspaceGroupMinTs()) > first, "true")
-	t.check("PD's clock", time.Since(oracle.GetTimeFromTS(first)).Abs() < time.Minute, "true")
-	stores := must(t.c.GetPDClient().GetAllStores(t.ctx))
-	t.check("stores", []any{len(stores), stores[0].Version != "", stores[0].StatusAddress != ""}, "[3 true true]")
-	// The client passes these keys to PD without encoding them.
-	keys := [][]byte{codec.EncodeBytes(nil, []byte("x")), codec.EncodeBytes(nil, []byte("y"))}
-	split := must(t.c.GetPDClient().SplitAndScatterRegions(t.ctx, keys))
-	t.check("split and scatter by PD", len(split.RegionsId), "2")
-	t.check("the new region", string(must(t.c.GetPDClient().GetRegion(t.ctx, []byte("xx"))).Meta.StartKey), "x")
-	t.check("the previous region", string(must(t.c.GetPDClient().GetPrevRegion(t.ctx, []byte("y"))).Meta.StartKey), "x")
-
-	must(t.c.DeleteRange(t.ctx, []byte("b"), []byte("z"), 2))
-	t.check("delete range", t.scan("", ""), "a=async")
-	safePoint := t.now()
-	must(t.c.GetPDClient().UpdateServiceGCSafePoint(t.ctx, "gc_worker", math.MaxInt64, safePoint))
-	t.check("GC", must(t.c.GC(t.ctx, safePoint)), fmt.Sprint(safePoint))
-	t.check("the keys after GC", t.scan("", ""), "a=async")
-	ok(t.c.GetSafePointKV().Put(tikv.GcSavedSafePoint, fmt.Sprint(safePoint)))
-	t.check("the saved safe point", must(t.c.GetSafePointKV().Get(tikv.GcSavedSafePoint)), fmt.Sprint(safePoint))
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"debug/buildinfo"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,22 +11,30 @@ import (
 	"github.com/tikvx/tikvx/tests/cluster/rig"
 )
 
-// operations lists the benchmarked operations and the numbers of concurrent calls for each.
-var operations = []struct {
+// operation is a benchmarked operation with its numbers of concurrent calls.
+type operation struct {
 	name          string
 	concurrencies []int
-}{
-	{"snapshot-get", []int{1, 32, 256}},
-	{"txn-get", []int{1, 32, 256}},
-	{"txn-put", []int{1, 32, 256}},
-	{"txn-put-fast", []int{1, 32, 256}},
-	{"lock", []int{32}},
-	{"batchget-100", []int{1, 32, 256}},
-	{"scan-10000", []int{1, 8}},
 }
 
-// limitOperations lists the operations that the minimal loop in tests/peer/limit supports.
-var limitOperations = []string{"snapshot-get", "txn-get", "txn-put-fast"}
+var (
+	txnOperations = []operation{
+		{"snapshot-get", []int{1, 32, 256}},
+		{"txn-get", []int{1, 32, 256}},
+		{"txn-put", []int{1, 32, 256}},
+		{"txn-put-fast", []int{1, 32, 256}},
+		{"lock", []int{32}},
+		{"batchget-100", []int{1, 32, 256}},
+		{"scan-10000", []int{1, 8}},
+	}
+	rawOperations = []operation{
+		{"raw-get", []int{1, 32, 256}},
+		{"raw-put", []int{1, 32, 256}},
+		{"raw-batchget-100", []int{1, 32}},
+	}
+	// limitOperations lists the operations that the minimal loop in tests/peer/limit supports.
+	limitOperations = []string{"snapshot-get", "txn-get", "txn-put-fast", "raw-get", "raw-put"}
+)
 
 func compare(ctx context.Context, o options) error {
 	if err := o.check(); err != nil {
@@ -36,46 +45,111 @@ func compare(ctx context.Context, o options) error {
 		return err
 	}
 	fmt.Fprintln(os.Stderr, "bench: building programs")
-	return withTarget(ctx, root, o, func(on target) error {
-		programs, err := buildPrograms(ctx, root)
-		if err != nil {
-			return err
-		}
-		if slices.Equal(o.only, []string{pipelined}) {
-			return comparePipelined(ctx, root, programs, on, o)
-		}
-		rows, err := compareOperations(ctx, programs, on, o)
-		if err != nil {
-			return err
-		}
-		if o.wants(coprocess) {
-			r, err := compareCoprocess(ctx, root, programs, on, o)
-			if err != nil {
-				return err
-			}
-			if rows = append(rows, r); !on.isTiKV {
-				on.name += "; " + coprocess + " on " + simulatorName
-			}
-		}
-		printTable(os.Stdout, rows)
-		fmt.Printf("\nOn %s. Medians of %d rounds of %g s; %s.\n\n", on.name, o.rounds, o.seconds, machine())
-		printRatios(os.Stdout, rows)
-		if o.wants(pipelined) {
-			err = comparePipelined(ctx, root, programs, on, o)
-		}
-		printSummary(os.Stdout, rows)
+	programs, err := buildPrograms(ctx, root)
+	if err != nil {
+		return err
+	}
+	var rows []row
+	var servers target
+	err = withTarget(ctx, root, o, func(on target) error {
+		servers = on
+		rows, err = compareTransactions(ctx, root, programs, on, o)
 		return err
 	})
+	if err != nil {
+		return err
+	}
+	rawRows, err := compareRaw(ctx, root, programs, servers.isTiKV, o)
+	if err != nil {
+		return err
+	}
+	rows = append(rows, rawRows...)
+	if !servers.isTiKV {
+		servers.name += "; raw keys, " + coprocess + " and " + pipelined + " on the simulator (`tikvx serve`)"
+	}
+	printTable(os.Stdout, rows)
+	fmt.Printf("\nOn %s, beside client-go %s. Medians of %d rounds of %g s; %s.\n\n", servers.name,
+		clientGoVersion(programs[1].binary), o.rounds, o.seconds, machine())
+	printRatios(os.Stdout, rows)
+	if i := slices.IndexFunc(rows, func(r row) bool { return r.operation == pipelined }); i >= 0 {
+		fmt.Printf("%s writes %g MiB. Peak memory: %.0f MiB, client-go %.0f MiB.\n\n", pipelined, o.mib,
+			rows[i].ours.Peak/(1<<20), rows[i].peer.Peak/(1<<20))
+	}
+	printSummary(os.Stdout, rows)
+	return nil
 }
 
-// compareOperations loads the data and measures the selected ones of [operations].
-func compareOperations(ctx context.Context, list []executable, on target, o options) ([]row, error) {
-	programs, stop, err := startAndLoad(ctx, list, "load", "-pd", on.pd)
+// clientGoVersion returns the version of client-go that a program was built with.
+func clientGoVersion(binary string) string {
+	if info, err := buildinfo.ReadFile(binary); err == nil {
+		for _, m := range info.Deps {
+			if m.Path == "github.com/tikv/client-go/v2" {
+				return m.Version
+			}
+		}
+	}
+	return "of an unknown version"
+}
+
+// compareTransactions measures the selected operations on transactional keys.
+func compareTransactions(ctx context.Context, root string, programs []executable, on target, o options) ([]row, error) {
+	rows, err := compareOperations(ctx, programs, o.selected(txnOperations), o, "-pd", on.pd)
+	if err == nil && o.wants(coprocess) {
+		var r row
+		r, err = compareCoprocess(ctx, root, programs, on, o)
+		rows = append(rows, r)
+	}
+	if err == nil && o.wants(pipelined) {
+		var r row
+		r, err = comparePipelined(ctx, root, programs, on, o)
+		rows = append(rows, r)
+	}
+	return rows, err
+}
+
+// compareRaw measures the selected operations on raw keys. With API v1 they cannot share a cluster with transactions, so
+// they get a new one. On the cluster of the flag -pd they run only if they are selected by name.
+func compareRaw(ctx context.Context, root string, programs []executable, isTiKV bool, o options) (rows []row, _ error) {
+	operations := o.selected(rawOperations)
+	if len(operations) == 0 || o.pd != "" && len(o.only) == 0 {
+		return nil, nil
+	}
+	measure := func(pd string) (err error) {
+		rows, err = compareOperations(ctx, programs, operations, o, "-pd", pd, "-raw")
+		return err
+	}
+	var err error
+	if isTiKV {
+		err = withTarget(ctx, root, o, func(on target) error { return measure(on.pd) })
+	} else {
+		err = withSimulator(ctx, root, true, measure)
+	}
+	return rows, err
+}
+
+// compareOperations starts the programs with args, loads the data and measures the operations.
+func compareOperations(
+	ctx context.Context, list []executable, operations []operation, o options, args ...string,
+) ([]row, error) {
+	if len(operations) == 0 {
+		return nil, nil
+	}
+	programs, stop, err := startAndLoad(ctx, list, "load", args...)
 	if err != nil {
 		return nil, err
 	}
 	defer stop()
-	return measureAll(programs, o)
+	var rows []row
+	for _, compared := range operations {
+		for _, concurrency := range compared.concurrencies {
+			r, err := measureRow(programs, compared.name, concurrency, o)
+			if err != nil {
+				return nil, err
+			}
+			rows = append(rows, r)
+		}
+	}
+	return rows, nil
 }
 
 // startAndLoad starts programs, and sends the command load to the first.
@@ -123,23 +197,6 @@ func buildPrograms(ctx context.Context, root string) ([]executable, error) {
 		programs = append(programs, executable{b.name, binary})
 	}
 	return programs, nil
-}
-
-func measureAll(programs []*program, o options) ([]row, error) {
-	var rows []row
-	for _, compared := range operations {
-		if !o.wants(compared.name) {
-			continue
-		}
-		for _, concurrency := range compared.concurrencies {
-			r, err := measureRow(programs, compared.name, concurrency, o)
-			if err != nil {
-				return nil, err
-			}
-			rows = append(rows, r)
-		}
-	}
-	return rows, nil
 }
 
 // measureRow measures one operation in interleaved rounds. The programs are in the order of [buildPrograms].

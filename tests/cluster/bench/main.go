@@ -53,10 +53,15 @@ func (o options) wants(operation string) bool {
 	return len(o.only) == 0 || slices.Contains(o.only, operation)
 }
 
+// selected returns the operations of a list that are to be measured.
+func (o options) selected(list []operation) []operation {
+	return slices.DeleteFunc(slices.Clone(list), func(op operation) bool { return !o.wants(op.name) })
+}
+
 // check validates the options.
 func (o options) check() error {
 	names := []string{pipelined, coprocess}
-	for _, operation := range operations {
+	for _, operation := range slices.Concat(txnOperations, rawOperations) {
 		names = append(names, operation.name)
 	}
 	for _, name := range o.only {

@@ -26,6 +26,7 @@ type metrics struct {
 	CPU        float64 `json:"cpu_us_per_op"`
 	Allocs     float64 `json:"allocs_per_op"`
 	Bytes      float64 `json:"bytes_per_op"`
+	Peak       float64 `json:"peak"`
 }
 
 func start(ctx context.Context, name, path string, args ...string) (*program, error) {

@@ -16,7 +16,7 @@ type target struct {
 	pd string
 	// name describes the servers and their versions.
 	name string
-	// isTiKV is false for unistore, which has no pipelined transactions and does not split on request.
+	// isTiKV is false for unistore, for which the simulator stands in where it lacks something.
 	isTiKV bool
 }
 

@@ -3,28 +3,34 @@ package main
 import (
 	"context"
 	"path/filepath"
+	"strconv"
 
 	"github.com/tikvx/tikvx/tests/cluster/rig"
 )
 
-// simulatorName describes the server of the benchmarks that unistore cannot run.
-const simulatorName = "the simulator (`tikvx serve`)"
-
-// buildSimulator builds the command tikvx, and returns its path.
-func buildSimulator(ctx context.Context, root string) (string, error) {
-	server := filepath.Join(root, "out", "bench-tikvx")
-	return server, rig.BuildProgram(ctx, root, server, "./cmd/tikvx")
+// onTiKVOrSimulator calls measure with the programs' arguments for the target if that is a TiKV, and otherwise for a new
+// simulated cluster. unistore has no raw keys or pipelined transactions, and does not split on request.
+func onTiKVOrSimulator(ctx context.Context, root string, on target, measure func(args ...string) error) error {
+	if on.isTiKV {
+		return measure("-pd", on.pd)
+	}
+	return withSimulator(ctx, root, false, func(pd string) error { return measure("-pd", pd, "-simulated") })
 }
 
-// startSimulator starts a new simulated cluster, and returns PD's address.
-func startSimulator(ctx context.Context, server string) (pd string, stop func(), _ error) {
-	cluster, err := rig.StartProgram(ctx, server, "serve", "--listen", "127.0.0.1:0")
+// withSimulator calls measure with PD's address of a new cluster of tikvx serve.
+func withSimulator(ctx context.Context, root string, raw bool, measure func(pd string) error) error {
+	server := filepath.Join(root, "out", "bench-tikvx")
+	if err := rig.BuildProgram(ctx, root, server, "./cmd/tikvx"); err != nil {
+		return err
+	}
+	cluster, err := rig.StartProgram(ctx, server, "serve", "--listen", "127.0.0.1:0", "--raw="+strconv.FormatBool(raw))
 	if err != nil {
-		return "", nil, err
+		return err
 	}
-	if pd, err = cluster.Line(); err != nil {
-		cluster.Kill()
-		return "", nil, err
+	defer cluster.Kill()
+	pd, err := cluster.Line()
+	if err != nil {
+		return err
 	}
-	return pd, cluster.Kill, nil
+	return measure(pd)
 }

@@ -29,6 +29,7 @@ func medians(rounds []metrics) metrics {
 		CPU:        median(rounds, func(f metrics) float64 { return f.CPU }),
 		Allocs:     median(rounds, func(f metrics) float64 { return f.Allocs }),
 		Bytes:      median(rounds, func(f metrics) float64 { return f.Bytes }),
+		Peak:       median(rounds, func(f metrics) float64 { return f.Peak }),
 	}
 }
 
@@ -43,7 +44,7 @@ func (r row) name() string { return fmt.Sprintf("%s@%d", r.operation, r.concurre
 
 // printTable prints each program's metrics.
 func printTable(w io.Writer, rows []row) {
-	fmt.Fprintf(w, "%-16s %-10s %10s %10s %10s %10s %10s\n",
+	fmt.Fprintf(w, "%-20s %-10s %10s %10s %10s %10s %10s\n",
 		"operation", "", "op/s", "p50 µs", "CPU µs", "allocs", "bytes")
 	for _, r := range rows {
 		printMetrics(w, r.name(), "ours", r.ours)
@@ -55,7 +56,7 @@ func printTable(w io.Writer, rows []row) {
 }
 
 func printMetrics(w io.Writer, label, name string, f metrics) {
-	fmt.Fprintf(w, "%-16s %-10s %10.0f %10.0f %10.1f %10.1f %10.0f\n",
+	fmt.Fprintf(w, "%-20s %-10s %10.2f %10.0f %10.1f %10.1f %10.0f\n",
 		label, name, f.Throughput, f.P50, f.CPU, f.Allocs, f.Bytes)
 }
 
@@ -101,7 +102,8 @@ type budget struct {
 // budgets compares a row with the budgets that docs/performance.md lists.
 func budgets(r row) []budget {
 	cpu := r.ours.CPU / r.peer.CPU
-	switch oneKey := slices.Contains([]string{"snapshot-get", "txn-get", "txn-put", "txn-put-fast"}, r.operation); {
+	oneKey := slices.Contains([]string{"snapshot-get", "txn-get", "txn-put", "txn-put-fast", "raw-get", "raw-put"}, r.operation)
+	switch {
 	case oneKey && r.concurrency == 1:
 		return []budget{
 			{"latency", r.ours.P50 <= r.peer.P50}, {"CPU", r.limit.CPU == 0 || r.ours.CPU <= 1.15*r.limit.CPU},
@@ -111,12 +113,14 @@ func budgets(r row) []budget {
 			{"CPU", cpu <= 0.45}, {"allocations", r.ours.Allocs <= 0.25*r.peer.Allocs},
 			{"throughput", r.ours.Throughput >= r.peer.Throughput},
 		}
-	case r.operation == "batchget-100" && r.concurrency == 32:
+	case strings.HasSuffix(r.operation, "batchget-100") && r.concurrency == 32:
 		return []budget{{"CPU", cpu <= 0.5}, {"allocations", r.ours.Allocs <= 40}}
 	case r.operation == "scan-10000":
 		return []budget{{"CPU", cpu <= 0.4}, {"allocations", r.ours.Allocs <= 0.1*measure.Keys}}
 	case r.operation == coprocess:
 		return []budget{{"CPU", cpu <= 0.6}}
+	case r.operation == pipelined:
+		return []budget{{"throughput", r.ours.Throughput >= r.peer.Throughput}}
 	}
 	return nil
 }

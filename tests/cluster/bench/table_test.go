@@ -21,6 +21,9 @@ func TestReportNamesTheBudgetsThatAreMissed(t *testing.T) {
 		{"scan-10000", 8, metrics{CPU: 41, Allocs: 1000}, "missed: CPU"},
 		{"coprocess-100", 1, metrics{CPU: 60, Allocs: 1000}, "kept"},
 		{"coprocess-100", 1, metrics{CPU: 61}, "missed: CPU"},
+		{"raw-put", 32, metrics{Throughput: 100, CPU: 46, Allocs: 25}, "missed: CPU"},
+		{"raw-batchget-100", 32, metrics{CPU: 50, Allocs: 41}, "missed: allocations"},
+		{"pipelined", 1, metrics{Throughput: 99}, "missed: throughput"},
 		{"lock", 32, metrics{}, ""},
 	} {
 		r := row{operation: c.operation, concurrency: c.concurrency, ours: c.ours, peer: peer, limit: metrics{CPU: 40}}

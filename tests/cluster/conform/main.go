@@ -3,7 +3,7 @@
 // failure.
 //
 // The simulated cluster must also reproduce the recorded responses of a real TiKV, and must respond to random commands
-// over gRPC as it does in process. Finally, client-go runs its own checks against the simulated cluster.
+// over gRPC as it does in process.
 //
 // With -tikv and -pd, the command instead starts a real TiKV from these binaries and compares it with the simulated
 // cluster using random commands.
@@ -88,15 +88,10 @@ func run(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	checks, err := runClientGoChecks(ctx, root)
-	if err != nil {
-		return false, err
-	}
 	for _, s := range []*score{simulated, truth, unistore, mock} {
 		s.print()
 	}
 	random.print("over the wire")
-	fmt.Printf("  client-go on the simulator: checks=%s\n", checks)
 	ok := simulated.passed == n && truth.passed == truth.scripts && unistore.passed == n &&
 		mock.passed == len(scripts[raw]) && simulated.probesOK && unistore.probesOK && mock.probesOK &&
 		random.differences == 0

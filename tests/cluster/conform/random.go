@@ -7,6 +7,8 @@ import (
 	"os"
 	"time"
 
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/serve"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/tests/cluster/rig"
 	"github.com/tikvx/tikvx/tests/conform"
@@ -139,4 +141,16 @@ func onServed(ctx context.Context) (*comparison, error) {
 		}
 	}
 	return c, nil
+}
+
+func serveSimulator(config sim.Config) (*serve.Cluster, error) {
+	w, err := sim.New(config)
+	if err != nil {
+		return nil, err
+	}
+	c, err := serve.Start(w, serve.Config{})
+	if err != nil {
+		w.Close()
+	}
+	return c, err
 }

@@ -16,14 +16,15 @@ func main() {
 	pd := flag.String("pd", "127.0.0.1:2379", "PD endpoint")
 	profile := flag.String("cpuprofile", "", "write a CPU profile of everything to this file")
 	simulated := flag.Bool("simulated", false, "the stores are those of tikvx serve, which run only toy plans")
+	raw := flag.Bool("raw", false, "the cluster has raw keys")
 	flag.Parse()
-	if err := serve(*pd, *profile, measure.Plan(*simulated)); err != nil {
+	if err := serve(*pd, *profile, measure.Plan(*simulated), *raw); err != nil {
 		fmt.Fprintln(os.Stderr, "ours:", err)
 		os.Exit(1)
 	}
 }
 
-func serve(pd, profile string, plan []byte) error {
+func serve(pd, profile string, plan []byte, raw bool) error {
 	ctx := context.Background()
 	open, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -37,12 +38,15 @@ func serve(pd, profile string, plan []byte) error {
 		return err
 	}
 	defer stop()
+	if raw {
+		return measure.Serve(ctx, rawProgram(db.Raw()), os.Stdin, os.Stdout)
+	}
 	return measure.Serve(ctx, measure.Program{
 		Load:      func(ctx context.Context) error { return load(ctx, db) },
 		LoadTable: func(ctx context.Context) error { return loadTable(ctx, db) },
 		Prepare: func(ctx context.Context, name string) (measure.Operation, error) {
 			return prepare(ctx, db, name, plan)
 		},
-		Large: func(ctx context.Context, keys int) error { return writeLarge(ctx, db, keys) },
+		Large: func(ctx context.Context, name string, keys int) error { return writeLarge(ctx, db, name, keys) },
 	}, os.Stdin, os.Stdout)
 }

@@ -100,14 +100,14 @@ func putOperation(db *tikvx.Client, value []byte, options ...tikvx.TxnOption) me
 	}
 }
 
-// writeLarge commits a transaction that is larger than its buffer.
-func writeLarge(ctx context.Context, db *tikvx.Client, keys int) error {
-	tx, err := db.Begin(ctx, tikvx.Pipelined(), tikvx.BufferSize(measure.LargeBuffer))
+// writeLarge commits a pipelined transaction with the default buffer.
+func writeLarge(ctx context.Context, db *tikvx.Client, name string, keys int) error {
+	tx, err := db.Begin(ctx, tikvx.Pipelined())
 	if err != nil {
 		return err
 	}
 	for i := range keys {
-		if err := tx.Put(measure.LargeKey(i), measure.Value()); err != nil {
+		if err := tx.Put(measure.LargeKey(name, i), measure.Value()); err != nil {
 			return err
 		}
 	}

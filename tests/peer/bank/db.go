@@ -98,6 +98,12 @@ type optimisticTxn struct {
 	*transaction.KVTxn
 }
 
+// Get implements [bank.Txn].
+func (w optimisticTxn) Get(ctx context.Context, key []byte) ([]byte, error) {
+	entry, err := w.KVTxn.Get(ctx, key)
+	return entry.Value, err
+}
+
 // Put implements [bank.Txn].
 func (w optimisticTxn) Put(key, value []byte) error { return w.Set(key, value) }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pingcap/log"
 	"github.com/tikv/client-go/v2/kv"
+	"github.com/tikv/client-go/v2/rawkv"
 	"github.com/tikv/client-go/v2/tikv"
 	"github.com/tikv/client-go/v2/txnkv"
 	"github.com/tikv/client-go/v2/txnkv/transaction"
@@ -20,58 +21,34 @@ import (
 
 func main() {
 	pd := flag.String("pd", "127.0.0.1:2379", "PD endpoint")
-	simulated := flag.Bool("simulated", false, "the cluster is that of tikvx serve, which has no etcd and only toy plans")
+	simulated := flag.Bool("simulated", false, "the stores are those of tikvx serve, which run only toy plans")
+	raw := flag.Bool("raw", false, "the cluster has raw keys")
 	flag.Parse()
-	log.ReplaceGlobals(zap.NewNop(), nil)
-	open := func(pd string) (*txnkv.Client, error) { return txnkv.NewClient([]string{pd}) }
-	if *simulated {
-		open = openSimulated
-	}
-	client, err := open(*pd)
-	if err == nil {
-		err = measure.Serve(context.Background(), measure.Program{
-			Load: func(ctx context.Context) error { return load(ctx, client) },
-			Prepare: func(_ context.Context, name string) (measure.Operation, error) {
-				return prepare(client, name, measure.Plan(*simulated))
-			},
-			Large: func(ctx context.Context, keys int) error { return writeLarge(ctx, client, keys) },
-		}, os.Stdin, os.Stdout)
-	}
-	if err != nil {
+	log.ReplaceGlobals(zap.NewNop(), &log.ZapProperties{Level: zap.NewAtomicLevel()})
+	if err := serve(context.Background(), []string{*pd}, measure.Plan(*simulated), *raw); err != nil {
 		fmt.Fprintln(os.Stderr, "client-go:", err)
 		os.Exit(1)
 	}
-	_ = client.Close() // the process ends
 }
 
-// openSimulated is like txnkv.NewClient, but mocks the GC safe point, which client-go would read from etcd.
-func openSimulated(pd string) (*txnkv.Client, error) {
-	client, err := tikv.NewPDClient([]string{pd})
-	if err != nil {
-		return nil, err
-	}
-	codec := tikv.NewCodecPDClient(tikv.ModeTxn, client)
-	rpc := tikv.NewRPCClient(tikv.WithCodec(codec.GetCodec()))
-	store, err := tikv.NewKVStore("bench", codec, tikv.NewMockSafePointKV(), rpc)
-	return &txnkv.Client{KVStore: store}, err
-}
-
-func load(ctx context.Context, client *txnkv.Client) error {
-	for first := 0; first < measure.Keys; first += 500 {
-		tx, err := client.Begin()
+func serve(ctx context.Context, pd []string, plan []byte, raw bool) error {
+	if raw {
+		client, err := rawkv.NewClientWithOpts(ctx, pd)
 		if err != nil {
 			return err
 		}
-		for i := first; i < first+500; i++ {
-			if err := tx.Set(measure.Key(i), measure.Value()); err != nil {
-				return err
-			}
-		}
-		if err := tx.Commit(ctx); err != nil {
-			return err
-		}
+		defer client.Close() //nolint:errcheck // the process ends
+		return measure.Serve(ctx, rawProgram(client), os.Stdin, os.Stdout)
 	}
-	return nil
+	client, err := txnkv.NewClient(pd)
+	if err != nil {
+		return err
+	}
+	defer client.Close() //nolint:errcheck // the process ends
+	return measure.Serve(ctx, measure.Program{
+		Prepare: func(_ context.Context, name string) (measure.Operation, error) { return prepare(client, name, plan) },
+		Large:   func(ctx context.Context, name string, keys int) error { return writeLarge(ctx, client, name, keys) },
+	}, os.Stdin, os.Stdout)
 }
 
 func prepare(client *txnkv.Client, name string, plan []byte) (measure.Operation, error) {
@@ -121,14 +98,14 @@ func prepare(client *txnkv.Client, name string, plan []byte) (measure.Operation,
 	return nil, fmt.Errorf("unknown operation %q", name)
 }
 
-// writeLarge commits a pipelined transaction that exceeds client-go's buffer. The buffer is fixed at 16 MiB.
-func writeLarge(ctx context.Context, client *txnkv.Client, keys int) error {
-	tx, err := client.Begin(tikv.WithDefaultPipelinedTxn())
+// writeLarge commits a pipelined transaction. client-go flushes its buffer from 16 MiB on.
+func writeLarge(ctx context.Context, client *txnkv.Client, name string, keys int) error {
+	tx, err := client.Begin(tikv.WithPipelinedMemDB())
 	if err != nil {
 		return err
 	}
 	for i := range keys {
-		if err := tx.Set(measure.LargeKey(i), measure.Value()); err != nil {
+		if err := tx.Set(measure.LargeKey(name, i), measure.Value()); err != nil {
 			return err
 		}
 		if _, err := tx.GetMemBuffer().Flush(false); err != nil { // flushes only if the buffer is full

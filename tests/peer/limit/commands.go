@@ -43,3 +43,31 @@ func (r *regionCache) commit(ctx context.Context, key, value []byte, startTS, cu
 		return reply.GetRegionError(), err
 	})
 }
+
+// rawGet gets a raw key that exists.
+func (r *regionCache) rawGet(ctx context.Context, key []byte) error {
+	return r.try(ctx, key, func(at *region) (*errorpb.Error, error) {
+		answer, err := at.leader.do(tikvpb.BatchCommandsRequest_Request{Cmd: &tikvpb.BatchCommandsRequest_Request_RawGet{
+			RawGet: &kvrpcpb.RawGetRequest{Context: at.header, Key: key},
+		}})
+		reply := answer.GetRawGet()
+		if err == nil && (reply == nil || reply.Error != "" || reply.NotFound) {
+			err = fmt.Errorf("bad reply: %v", answer)
+		}
+		return reply.GetRegionError(), err
+	})
+}
+
+// rawPut writes a raw key.
+func (r *regionCache) rawPut(ctx context.Context, key, value []byte) error {
+	return r.try(ctx, key, func(at *region) (*errorpb.Error, error) {
+		answer, err := at.leader.do(tikvpb.BatchCommandsRequest_Request{Cmd: &tikvpb.BatchCommandsRequest_Request_RawPut{
+			RawPut: &kvrpcpb.RawPutRequest{Context: at.header, Key: key, Value: value},
+		}})
+		reply := answer.GetRawPut()
+		if err == nil && (reply == nil || reply.Error != "") {
+			err = fmt.Errorf("bad reply: %v", answer)
+		}
+		return reply.GetRegionError(), err
+	})
+}

@@ -11,8 +11,6 @@ import (
 
 	"github.com/pingcap/log"
 	pd "github.com/tikv/pd/client"
-	"github.com/tikv/pd/client/opt"
-	"github.com/tikv/pd/client/pkg/caller"
 	"go.uber.org/zap"
 
 	"github.com/tikvx/tikvx/tests/workload/measure"
@@ -20,31 +18,30 @@ import (
 
 func main() {
 	endpoint := flag.String("pd", "127.0.0.1:2379", "PD endpoint")
+	raw := flag.Bool("raw", false, "the cluster has raw keys")
 	flag.Parse()
 	log.ReplaceGlobals(zap.NewNop(), nil)
-	if err := serve(context.Background(), *endpoint); err != nil {
+	if err := serve(context.Background(), *endpoint, *raw); err != nil {
 		fmt.Fprintln(os.Stderr, "limit:", err)
 		os.Exit(1)
 	}
 }
 
-func serve(ctx context.Context, endpoint string) error {
-	client, err := pd.NewClientWithContext(ctx, caller.Component("limit"), []string{endpoint}, pd.SecurityOption{},
-		opt.WithInitMetricsOption(false))
+func serve(ctx context.Context, endpoint string, raw bool) error {
+	client, err := pd.NewClientWithContext(ctx, []string{endpoint}, pd.SecurityOption{})
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	return measure.Serve(ctx, measure.Program{
-		Load: func(context.Context) error { return nil },
 		Prepare: func(ctx context.Context, name string) (measure.Operation, error) {
-			return prepare(ctx, client, name)
+			return prepare(ctx, client, name, raw)
 		},
 	}, os.Stdin, os.Stdout)
 }
 
-func prepare(ctx context.Context, client pd.Client, name string) (measure.Operation, error) {
-	at := &regionCache{client: client, streams: map[string]*batchStream{}}
+func prepare(ctx context.Context, client pd.Client, name string, raw bool) (measure.Operation, error) {
+	at := &regionCache{client: client, raw: raw, streams: map[string]*batchStream{}}
 	if err := at.reload(ctx, nil); err != nil {
 		return nil, err
 	}
@@ -60,6 +57,12 @@ func prepare(ctx context.Context, client pd.Client, name string) (measure.Operat
 	case "txn-get":
 		return func(ctx context.Context, random *rand.Rand, _ int) error {
 			return at.read(ctx, keys.One(random), oracle.next())
+		}, nil
+	case "raw-get":
+		return func(ctx context.Context, random *rand.Rand, _ int) error { return at.rawGet(ctx, keys.One(random)) }, nil
+	case "raw-put":
+		return func(ctx context.Context, random *rand.Rand, worker int) error {
+			return at.rawPut(ctx, measure.OwnKey(random, worker), value)
 		}, nil
 	case "txn-put-fast":
 		return func(ctx context.Context, random *rand.Rand, worker int) error {

@@ -32,7 +32,9 @@ type region struct {
 // leader transfer.
 type regionCache struct {
 	client pd.Client
-	table  atomic.Pointer[[]region]
+	// raw is set for raw keys, which PD stores without an encoding.
+	raw   bool
+	table atomic.Pointer[[]region]
 
 	mu      sync.Mutex
 	streams map[string]*batchStream
@@ -83,7 +85,7 @@ func (r *regionCache) reload(ctx context.Context, old *[]region) error {
 		return nil
 	}
 	var table []region
-	for next := encode(nil); next != nil; {
+	for next := []byte{}; next != nil; {
 		found, err := r.client.GetRegion(ctx, next)
 		if err != nil {
 			return err
@@ -99,7 +101,11 @@ func (r *regionCache) reload(ctx context.Context, old *[]region) error {
 		if len(next) == 0 {
 			next = nil
 		}
-		table = append(table, region{end: decode(next), leader: leader, header: &kvrpcpb.Context{
+		end := next
+		if !r.raw {
+			end = decode(next)
+		}
+		table = append(table, region{end: end, leader: leader, header: &kvrpcpb.Context{
 			RegionId: found.Meta.Id, RegionEpoch: found.Meta.RegionEpoch, Peer: found.Leader,
 		}})
 	}
@@ -127,23 +133,8 @@ func (r *regionCache) connect(ctx context.Context, id uint64) (*batchStream, err
 // groupSize is the number of key bytes in each group of the memcomparable encoding.
 const groupSize = 8
 
-// encode returns the memcomparable form in which PD stores keys: groups of eight bytes, each followed by 0xFF minus the
-// number of padding bytes.
-func encode(key []byte) []byte {
-	var out []byte
-	for {
-		var group [groupSize + 1]byte
-		n := copy(group[:groupSize], key)
-		group[groupSize] = 0xFF - byte(groupSize-n)
-		out = append(out, group[:]...)
-		if n < groupSize {
-			return out
-		}
-		key = key[groupSize:]
-	}
-}
-
-// decode is the reverse of encode; nil stays nil.
+// decode returns the key of a region bound. PD stores it in memcomparable form: groups of eight bytes, each followed by
+// 0xFF minus the number of padding bytes. nil stays nil.
 func decode(encoded []byte) []byte {
 	var key []byte
 	for len(encoded) > groupSize {

@@ -4,33 +4,28 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"runtime"
 	"time"
 )
 
-// LargeBuffer is the client's buffer size for a large transaction, in bytes.
-const LargeBuffer = 8 << 20
+// LargeKey returns the i-th key of a large transaction. Transactions with different names share no key.
+func LargeKey(name string, i int) []byte { return fmt.Appendf(nil, "large/%s/%08d", name, i) }
 
-// LargeKey returns the i-th key of a large transaction.
-func LargeKey(i int) []byte { return fmt.Appendf(nil, "large/%08d", i) }
-
-// Single is the measurement of one call in a process that has done nothing else.
-type Single struct {
-	Seconds float64 `json:"seconds"`
-	// CPU is the process's CPU time in seconds. Peak is its maximum resident memory in bytes.
-	CPU  float64 `json:"cpu"`
-	Peak int64   `json:"peak"`
-}
-
-// Once measures the duration, CPU time and peak memory of one long operation.
-func Once(op func() error) (Single, error) {
+// Once measures one long operation in a process that has done nothing else.
+func Once(name string, op func() error) (Result, error) {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
 	cpuBefore, start := cpuTime(), time.Now()
 	if err := op(); err != nil {
-		return Single{}, err
+		return Result{}, err
 	}
-	s := Single{Seconds: time.Since(start).Seconds(), CPU: (cpuTime() - cpuBefore).Seconds()}
-	var err error
-	s.Peak, err = peakRSS()
-	return s, err
+	elapsed, cpuUsed := time.Since(start), cpuTime()-cpuBefore
+	runtime.ReadMemStats(&after)
+	peak, err := peakRSS()
+	return Result{
+		Operation: name, Concurrency: 1, Throughput: 1 / elapsed.Seconds(), P50: micros(elapsed), CPU: micros(cpuUsed),
+		Allocs: float64(after.Mallocs - before.Mallocs), Bytes: float64(after.TotalAlloc - before.TotalAlloc), Peak: float64(peak),
+	}, err
 }
 
 // peakRSS returns the process's maximum resident memory. It reads /proc because getrusage's value also covers the

@@ -19,6 +19,8 @@ type Result struct {
 	CPU         float64 `json:"cpu_us_per_op"`
 	Allocs      float64 `json:"allocs_per_op"`
 	Bytes       float64 `json:"bytes_per_op"`
+	// Peak is the process's maximum resident memory in bytes. Only [Once] measures it.
+	Peak float64 `json:"peak"`
 }
 
 // warmUp is the length of the warm-up as a fraction of the measured time.

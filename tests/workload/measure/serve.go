@@ -18,18 +18,19 @@ type Operation func(ctx context.Context, random *rand.Rand, worker int) error
 
 // Program is one of the compared programs.
 type Program struct {
-	// Load writes the keys that are read later.
+	// Load writes the keys that are read later. It is nil in a program that reads the keys of another.
 	Load func(ctx context.Context) error
 	// LoadTable writes and splits the table that plans read. It is nil if the program does not support that.
 	LoadTable func(ctx context.Context) error
 	// Prepare returns the operation of that name.
 	Prepare func(ctx context.Context, name string) (Operation, error)
-	// Large commits a pipelined transaction with the given number of keys. It is nil if the program does not support that.
-	Large func(ctx context.Context, keys int) error
+	// Large commits a pipelined transaction with the given number of keys of [LargeKey], and returns when its commit
+	// does. It is nil if the program does not support that.
+	Large func(ctx context.Context, name string, keys int) error
 }
 
 // Serve reads one command per line and responds to each with one line of JSON. "load" writes the keys, and "table"
-// the table. "run OPERATION CONCURRENCY SECONDS" measures an operation, and "large KEYS" one large transaction.
+// the table. "run OPERATION CONCURRENCY SECONDS" measures an operation, and "large NAME KEYS" one large transaction.
 func Serve(ctx context.Context, p Program, in io.Reader, out io.Writer) error {
 	lines := bufio.NewScanner(in)
 	answers := json.NewEncoder(out)
@@ -46,18 +47,17 @@ func Serve(ctx context.Context, p Program, in io.Reader, out io.Writer) error {
 }
 
 func execute(ctx context.Context, p Program, line string) (any, error) {
-	if strings.TrimSpace(line) == "load" {
+	if strings.TrimSpace(line) == "load" && p.Load != nil {
 		return map[string]int{"keys": Keys}, p.Load(ctx)
 	}
 	if strings.TrimSpace(line) == "table" && p.LoadTable != nil {
 		return map[string]int{"regions": TableRegions}, p.LoadTable(ctx)
 	}
-	var keys int
-	if _, err := fmt.Sscanf(line, "large %d", &keys); err == nil && p.Large != nil {
-		return Once(func() error { return p.Large(ctx, keys) })
-	}
 	var name string
-	var concurrency int
+	var keys, concurrency int
+	if _, err := fmt.Sscanf(line, "large %s %d", &name, &keys); err == nil && p.Large != nil {
+		return Once(name, func() error { return p.Large(ctx, name, keys) })
+	}
 	var seconds float64
 	if _, err := fmt.Sscanf(line, "run %s %d %g", &name, &concurrency, &seconds); err != nil {
 		return nil, fmt.Errorf("unknown command: %w", err)

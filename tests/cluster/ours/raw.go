@@ -1,0 +1,43 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/tests/workload/measure"
+)
+
+// rawProgram returns the operations on raw keys.
+func rawProgram(raw *tikvx.Raw) measure.Program {
+	keys, value := measure.LoadedKeys(), measure.Value()
+	operations := map[string]measure.Operation{
+		"raw-get": func(ctx context.Context, random *rand.Rand, _ int) error {
+			_, err := raw.Get(ctx, keys.One(random))
+			return err
+		},
+		"raw-put": func(ctx context.Context, random *rand.Rand, worker int) error {
+			return raw.Put(ctx, measure.OwnKey(random, worker), value)
+		},
+		"raw-batchget-100": func(ctx context.Context, random *rand.Rand, _ int) error {
+			_, err := raw.BatchGet(ctx, keys.Batch(random))
+			return err
+		},
+	}
+	return measure.Program{
+		Load: func(ctx context.Context) error {
+			pairs := make([]tikvx.KV, len(keys))
+			for i, key := range keys {
+				pairs[i] = tikvx.KV{Key: key, Value: value}
+			}
+			return raw.BatchPut(ctx, pairs)
+		},
+		Prepare: func(_ context.Context, name string) (measure.Operation, error) {
+			if operations[name] == nil {
+				return nil, fmt.Errorf("unknown operation %q", name)
+			}
+			return operations[name], nil
+		},
+	}
+}
