@@ -48,7 +48,8 @@ type slotClaim struct {
 	tok      ports.Tok
 	store    ports.StoreID
 	priority ports.Priority
-	deadline ports.Instant
+	// since is when the call made its first claim.
+	since, deadline ports.Instant
 
 	state   claimState
 	arrival uint64
@@ -108,7 +109,7 @@ func (s *storeSlots) enter(c *slotClaim) (waits bool) {
 	return true
 }
 
-// suspend takes a claim out of its queue, or frees its slot.
+// suspend stops a call's wait for the store limit, or gives back the slot that it was granted.
 func (s *storeSlots) suspend(c *slotClaim) {
 	var next *slotClaim
 	s.mu.Lock()
@@ -233,7 +234,7 @@ func (c *slotClaim) rank() int {
 	}
 }
 
-// claimQueue is a heap of the waiting claims of one store, by priority and then by arrival.
+// claimQueue is a heap of the waiting claims of one store, by priority, by the age of the call, and by arrival.
 type claimQueue []*slotClaim
 
 // Len implements [heap.Interface].
@@ -242,7 +243,7 @@ func (q *claimQueue) Len() int { return len(*q) }
 // Less implements [heap.Interface].
 func (q *claimQueue) Less(i, j int) bool {
 	a, b := (*q)[i], (*q)[j]
-	return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(a.arrival, b.arrival)) < 0
+	return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(a.since, b.since), cmp.Compare(a.arrival, b.arrival)) < 0
 }
 
 // Swap implements [heap.Interface].

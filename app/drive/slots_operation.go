@@ -18,7 +18,7 @@ type slotClaims struct {
 
 // claimSlot performs a lookup that claims a slot.
 func (o *operation) claimSlot(e *sm.Effect, claim *limit.SlotClaim) {
-	c := &slotClaim{op: o, tok: e.Tok, store: e.Ask.Store, priority: claim.Priority, deadline: e.At}
+	c := &slotClaim{op: o, tok: e.Tok, store: e.Ask.Store, priority: claim.Priority, since: claim.Since, deadline: e.At}
 	o.claims = append(o.claims, c)
 	o.enterClaim(c, o.now)
 }

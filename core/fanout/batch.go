@@ -90,6 +90,8 @@ const (
 	Early
 	// Alone takes only a batch that starts with the lead key. No other batch is started.
 	Alone
+	// Only takes the same batch as Early, with any keys before the lead key that fit. No other batch is started.
+	Only
 )
 
 // size returns a batch's size in bytes.

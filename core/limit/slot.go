@@ -9,8 +9,11 @@ import "github.com/tikvx/tikvx/ports"
 // claim's address to the store, the request keeps the slot until its result arrives. Otherwise the slot is free again
 // after the step. The claim fails with [ports.CauseTimeout] at the lookup's deadline.
 type SlotClaim struct {
-	// Priority orders the waiting claims. Claims of equal priority are granted in the order of their arrival.
+	// Priority orders the waiting claims. Claims of equal priority are granted in the order of Since, and then of their
+	// arrival.
 	Priority ports.Priority
+	// Since is when the call made its first claim, so that a call that claims again keeps its place.
+	Since ports.Instant
 }
 
 // SlotPause is the name under which observers see the wait for a slot.

@@ -74,6 +74,8 @@ type Call struct {
 	endpoint  ports.Endpoint
 	failEpoch uint32
 	sentAt    ports.Instant
+	// queuedAt is when the call first asked for a slot, or 0. It is the call's place in the queue of any store.
+	queuedAt ports.Instant
 	// stream is the stream of the last attempt, if the spec asks for streams.
 	stream sm.Stream
 	// localEntry is a region entry, built from responses to this call, that is newer than the cached one. staleVersion is
@@ -316,6 +318,9 @@ func (c *Call) onCancel(env *sm.Env, now ports.Instant, out *sm.Effects) {
 			out.Cancel(c.stream)
 		}
 	}
+	if c.state == callQueued && now.Sub(c.queuedAt) >= minUnansweredTime {
+		c.onNoSlot(out)
+	}
 	c.reportUnservedPeers(out)
 	if c.state == callQueued {
 		c.returnTokens(env, out)
@@ -397,7 +402,7 @@ func (c *Call) onServed(env *sm.Env, now ports.Instant, reply ports.Reply, out *
 		c.reportStoreAlive(out)
 	}
 	c.peerStates, c.round = c.peerStates[:0], round{}
-	c.blockedBy = sm.Wait{}
+	c.blockedBy, c.queuedAt = sm.Wait{}, 0
 	c.state, c.waitGen = callFinished, 0
 	c.result = callResult{kind: Replied, reply: reply}
 }

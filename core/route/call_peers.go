@@ -189,7 +189,7 @@ func (c *Call) choose(env *sm.Env, now ports.Instant) (i int, unreached bool) {
 		return i, false
 	}
 	if c.canTryLeader(env) {
-		if unserved(c.region, c.leader) {
+		if unserved(c.region, c.leader) && !env.HasSlot(c.region.Peers[c.leader].Store) {
 			if i := c.detour(env, now); i >= 0 {
 				return i, false
 			}

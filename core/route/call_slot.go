@@ -1,14 +1,24 @@
 package route
 
 import (
+	"cmp"
+	"time"
+
 	"github.com/tikvx/tikvx/core/limit"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
 
 // With a store limit, a call waits for a slot of the target's store before each attempt. It becomes Ready only when it
-// has the slot. So the wait is not part of the attempt: nothing has been sent, the parent builds and checks the request
-// afterwards, and the waiting time is no evidence against the store.
+// has the slot. So the wait is not part of the attempt: nothing has been sent, and the parent builds and checks the
+// request afterwards.
+//
+// A stuck store never frees its slots, and a call that only waited would never learn that the leader has moved. So each
+// wait is limited. Afterwards the call reports the peer as it would after an unanswered request, and picks a peer
+// again. It keeps its place in the queues.
+
+// A wait for a slot lasts as long as the call has been queued so far, within these bounds.
+const minSlotWait, maxSlotWait = time.Second, 8 * time.Second
 
 // needsSlot reports whether the call must wait for a slot of the target's store.
 func (c *Call) needsSlot(env *sm.Env) bool {
@@ -30,17 +40,46 @@ func (c *Call) KeepsSlot(env *sm.Env, now ports.Instant, out *sm.Effects) bool {
 // Queued reports whether the call waits for a slot.
 func (c *Call) Queued() bool { return c.state == callQueued }
 
-// claimSlot waits for a slot. A read that another replica can serve waits only as long as its attempt could take.
+// claimSlot waits for a slot.
 func (c *Call) claimSlot(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	c.state = callQueued
-	tok, deadline := c.token(env), c.spec.Deadline
-	if c.canSkipTarget() {
-		deadline = min(deadline, now.Add(c.round.timeout))
-	}
+	c.state, c.queuedAt = callQueued, cmp.Or(c.queuedAt, now)
+	tok := c.token(env)
 	out.Ask(tok, &ports.Ask{
-		Kind: ports.AskValue, Store: c.endpoint.Store, Waiter: ports.Waiter{Tok: tok}, Deadline: deadline,
-		Value: &limit.SlotClaim{Priority: c.spec.Attributes.Priority},
+		Kind: ports.AskValue, Store: c.endpoint.Store, Waiter: ports.Waiter{Tok: tok},
+		Deadline: min(c.spec.Deadline, now.Add(c.slotWait(now))),
+		Value:    &limit.SlotClaim{Priority: c.spec.Attributes.Priority, Since: c.queuedAt},
 	})
+}
+
+// slotWait returns how long the call waits for a slot of the target's store. A read that another replica can serve
+// waits as long as its attempt could take. A request that probably only finds the leader leaves most of the caller's
+// time for that leader.
+func (c *Call) slotWait(now ports.Instant) time.Duration {
+	wait := min(max(now.Sub(c.queuedAt), minSlotWait), maxSlotWait)
+	switch {
+	case c.canSkipTarget():
+		return c.round.timeout
+	case c.mode == asLeader && !c.AtLeader():
+		return min(wait, max(c.callerDeadline().Sub(now)/4, minUnansweredTime))
+	}
+	return wait
+}
+
+// onNoSlot counts a wait that has ended without a slot against the target. The store's liveness is not in doubt.
+func (c *Call) onNoSlot(out *sm.Effects) {
+	switch {
+	case c.canSkipTarget():
+		if c.editState(c.target).triedAsReplica = true; c.attemptLimit(c.target) == 0 {
+			c.reportSilent(c.target, c.endpoint.Store, out)
+		}
+	case c.onTiFlash():
+		c.reportSilent(c.target, c.endpoint.Store, out)
+	case c.AtLeader():
+		c.reportUnserved(c.leader, out)
+		c.reportStalled(out)
+	default:
+		c.editState(c.target).failed = true
+	}
 }
 
 func (c *Call) onQueued(env *sm.Env, ev *ports.Event, out *sm.Effects) {
@@ -48,9 +87,7 @@ func (c *Call) onQueued(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ev.Kind != ports.EventTell:
 		return
 	case ev.Cause.Kind != ports.CauseNone:
-		if c.canSkipTarget() {
-			c.editState(c.target).triedAsReplica = true
-		}
+		c.onNoSlot(out)
 	default:
 		env.GrantSlot(c.endpoint.Store)
 		if ev.Now < c.spec.Deadline && c.targetIsCurrent(env, ev.Now) {

@@ -63,6 +63,9 @@ func (c *Call) Stream() sm.Stream { return c.stream }
 // Endpoint returns the store of the last attempt.
 func (c *Call) Endpoint() ports.Endpoint { return c.endpoint }
 
+// AtLeader reports whether the chosen peer is the presumed leader. Any other peer probably only names the leader.
+func (c *Call) AtLeader() bool { return c.target == c.leader }
+
 // MayBeApplied reports whether any attempt since Start may have been applied although it was not reported as served.
 // Later attempts do not clear the flag: the parent decides whether a later success settles the outcome.
 func (c *Call) MayBeApplied() bool { return c.mayBeApplied }
@@ -140,6 +143,7 @@ func (c *Call) Fingerprint(h *sm.Hash) {
 	h.Uint(uint64(c.rejectedRounds))
 	h.Bool(c.verifyingAddress)
 	h.Instant(c.sentAt)
+	h.Instant(c.queuedAt)
 	h.Uint(uint64(c.attempts))
 	h.Uint(uint64(c.reached))
 	h.Bool(c.mayBeApplied)

@@ -19,8 +19,11 @@ func (b *harness) tokenEffects() (claims []limit.Claim, spent []limit.Spent) {
 		if e.Ask != nil && e.Ask.Kind == ports.AskValue {
 			claims = append(claims, *e.Ask.Value.(*limit.Claim))
 		}
-		if e.Fact != nil && e.Fact.Kind == ports.FactValue {
-			spent = append(spent, *e.Fact.Value.(*limit.Spent))
+		if e.Fact == nil {
+			continue
+		}
+		if s, ok := e.Fact.Value.(*limit.Spent); ok {
+			spent = append(spent, *s)
 		}
 	}
 	return claims, spent

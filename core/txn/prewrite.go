@@ -44,6 +44,8 @@ type prewriteData struct {
 	// primaryAssigned is set once a worker has the primary's batch. That batch goes first, so that a client that meets a
 	// secondary lock finds the primary's lock.
 	primaryAssigned bool
+	// primaryAtLeader is set once the primary's batch was sent to the presumed leader, or was served by another peer.
+	primaryAtLeader bool
 	primaryLocked   bool
 	// primaryFirst holds back all other batches until the primary is locked. There are two reasons:
 	//   - Shared locks. TiKV returns no status while a primary has shared locks of others. If transactions had lost their
@@ -239,9 +241,10 @@ func (p *prewrite) distribute(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		switch {
 		case p.primaryFirst && !p.primaryLocked:
 			rules.Leads = fanout.Alone
-		case env.Admits && p.primarySentAt == 0:
-			// The application may delay the primary's request. No heartbeat could keep the other locks alive meanwhile.
-			rules.Leads = fanout.Alone
+		case env.Admits && p.primarySentAt == 0, env.Knobs.StoreLimit > 0 && !p.primaryAtLeader:
+			// The application or the store limit may delay the primary's request. No heartbeat could keep the other locks
+			// alive meanwhile.
+			rules.Leads = fanout.Only
 		case !p.primaryAssigned:
 			rules.Leads = fanout.Early
 		default:
@@ -282,6 +285,7 @@ func (p *prewrite) Fingerprint(h *sm.Hash) {
 	h.Int(p.primary)
 	p.fan.Fingerprint(h)
 	h.Bool(p.primaryAssigned)
+	h.Bool(p.primaryAtLeader)
 	h.Instant(p.primarySentAt)
 	h.Bool(p.primaryLocked)
 	h.Bool(p.primaryFirst)

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/tikvx/tikvx/core/backoff"
@@ -87,8 +88,9 @@ func (p *prewrite) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) 
 	p.setFastCommit(&w.Batch, req)
 	p.fan.Send(env, now, i, req, out)
 	p.tokensPaid = p.tokensPaid || needsTokens(env, &p.common)
-	if p.primarySentAt == 0 && w.Batch.Holds(p.primary) {
-		p.primarySentAt = now
+	if w.Batch.Holds(p.primary) {
+		p.primarySentAt = cmp.Or(p.primarySentAt, now)
+		p.primaryAtLeader = p.primaryAtLeader || w.Call.AtLeader()
 	}
 }
 
@@ -141,6 +143,7 @@ func (p *prewrite) setFastCommit(b *fanout.Batch, req *ports.PrewriteRequest) {
 
 func (p *prewrite) onReply(env *sm.Env, now ports.Instant, i int, reply ports.Reply, out *sm.Effects) {
 	w := p.fan.Worker(i)
+	p.primaryAtLeader = p.primaryAtLeader || w.Batch.Holds(p.primary)
 	r, ok := reply.(*ports.PrewriteReply)
 	switch {
 	case !ok:

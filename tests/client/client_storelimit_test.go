@@ -238,6 +238,96 @@ func TestReadThatWaitsAtTheStoreLimitTriesAnotherReplica(t *testing.T) {
 	require.InDelta(t, 60*time.Millisecond, took, float64(10*time.Millisecond))
 }
 
+// No heartbeat can keep a secondary lock alive before the primary is locked, so a reader would roll it back.
+func TestCommitLocksNothingWhileItsPrimaryWaitsAtTheStoreLimit(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "t")
+	for i, r := range c.w.Regions() {
+		c.w.Transfer(r.ID, ports.StoreID(i+1))
+	}
+	c.put("a=0", "z=0")
+	db := c.limitedClient(1)
+	tx := c.begin(db, "a=2", "z=2")
+	c.occupySlot(db, 6*time.Second)
+	var err error
+	commit := c.start(func(ctx context.Context) { _, err = tx.Commit(ctx) })
+	for range 10 { // the wait outlasts the locks' TTL, and the primary's prewrite asks a follower for the leader
+		c.do(func(context.Context) { c.w.Current().Sleep(500 * time.Millisecond) })
+		require.Empty(t, c.w.Locks())
+	}
+	c.await(commit)
+	require.NoError(t, err)
+	require.Equal(t, "a=2 z=2", c.scan())
+}
+
+func TestStoreLimitKeepsOnePhaseCommitIfThePrimaryIsNotTheFirstKey(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	db := c.limitedClient(1, app.FastCommits())
+	sent := countRequests(c.w, "limited")
+	c.must(func(ctx context.Context) error {
+		return db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+			return errors.Join(errorOf(tx.Lock(ctx, keyList("z"))), putPairs(tx, "a=2", "z=2"))
+		}, app.Pessimistic())
+	})
+	require.Equal(t, 1, sent.count(ports.VerbPrewrite))
+}
+
+// The store passes its probes, and a read that never ends has its only slot.
+func TestCallsLeaveTheQueueOfAFormerLeader(t *testing.T) {
+	t.Parallel()
+	for _, x := range []struct {
+		deadline time.Duration
+		silentPD bool
+		failures int
+	}{
+		{200 * time.Millisecond, false, 1}, {200 * time.Millisecond, true, 1}, {time.Second, false, 1},
+		{3 * time.Second, false, 0}, {3 * time.Second, true, 0},
+	} {
+		c := newCluster(t)
+		db, old := c.limitedClient(1), c.leader(0)
+		s, failures := db.SnapshotAt(c.now()), 0
+		c.must(func(ctx context.Context) error { return errorOf(s.Get(ctx, b("a"))) })
+		c.occupySlot(db, time.Minute)
+		c.do(func(context.Context) {
+			c.w.Current().Sleep(3 * time.Second)
+			transferAllLeaders(c.w, old%3+1)
+			if c.w.Current().Sleep(time.Second); x.silentPD {
+				c.w.SilencePD(time.Minute)
+			}
+			for range 10 {
+				ctx, cancel := embed.Context(c.w, x.deadline)
+				if errorOf(s.Get(ctx, b("a"))) != nil {
+					failures++
+				}
+				cancel()
+			}
+		})
+		require.Equal(t, x.failures, failures, "%+v", x)
+		c.w.ResumePD()
+	}
+}
+
+func TestCallKeepsItsPlaceWhileItChecksTheLeader(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	db, leader := c.limitedClient(1), c.leader(0)
+	tasks := []*sim.Task{c.occupySlot(db, 5*time.Second)}
+	var order []string
+	intercept(c.w, "limited", ports.VerbGet, func(x *sim.Exchange) {
+		if x.To.Store == leader {
+			order = append(order, string(x.Request.(*ports.GetRequest).Key))
+		}
+	})
+	keys := []string{"1", "2", "3", "4", "5", "6"}
+	for _, key := range keys {
+		tasks = append(tasks, c.start(func(ctx context.Context) { _, _ = db.Get(ctx, b(key)) }))
+		c.do(func(context.Context) { c.w.Current().Sleep(700 * time.Millisecond) })
+	}
+	c.await(tasks...)
+	require.Equal(t, keys, order)
+}
+
 func TestInvalidOptionsForStoresAreRejected(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
