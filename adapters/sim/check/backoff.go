@@ -13,6 +13,8 @@ import (
 type stall struct {
 	at      ports.Instant
 	version ports.RegionVersion
+	// queued is how long the call has waited at the store limit since.
+	queued time.Duration
 }
 
 // recordStall records how an attempt failed. f is nil if there was no response.
@@ -22,7 +24,21 @@ func (e *callState) recordStall(t *sim.Attempt, f *ports.RegionFault) {
 		return // the call may be waiting for the PD query in flight
 	}
 	if f == nil || f.Kind == ports.FaultNotLeader && f.Leader == (ports.Peer{}) {
-		e.stall = stall{t.Client.Now(), t.Header.Region}
+		e.stall = stall{at: t.Client.Now(), version: t.Header.Region}
+	}
+}
+
+// Queued records what the call of attempt t has spent at its client's store limit since its previous attempt: it has
+// waited for d in total, and has got no slot of the skipped stores. Call it before [Stores.Submitted].
+func (m *Stores) Queued(t *sim.Attempt, d time.Duration, skipped []ports.StoreID) {
+	a := m.stateOf(t.Client)
+	if a.calls[t.Caller] == nil && len(skipped) == 0 {
+		return
+	}
+	e := a.callOf(t)
+	e.stall.queued += d
+	for _, id := range skipped {
+		e.recordTried(id)
 	}
 }
 
@@ -30,12 +46,11 @@ func (e *callState) recordStall(t *sim.Attempt, f *ports.RegionFault) {
 const maxIdleBackoff = 20 * time.Millisecond
 
 // checkIdleBackoff reports a call that backed off after a stall without having tried a voter on a healthy store. Time
-// spent on a PD query does not count as backoff. A wait at a store limit looks like a backoff, so a client with such a
-// limit is exempt.
+// spent on a PD query or at the store limit does not count as backoff.
 func (m *Stores) checkIdleBackoff(a *clientState, e *callState, t *sim.Attempt) {
 	s := e.stall
-	if s.at == 0 || t.Sent.Sub(s.at) <= maxIdleBackoff || s.version != t.Header.Region || a.queriedAt >= s.at ||
-		t.Client.Locating() || a.limited {
+	if s.at == 0 || t.Sent.Sub(s.at)-s.queued <= maxIdleBackoff || s.version != t.Header.Region ||
+		a.queriedAt >= s.at || t.Client.Locating() || a.limited {
 		return
 	}
 	r := m.region(t.Header.Region.ID)
@@ -46,7 +61,7 @@ func (m *Stores) checkIdleBackoff(a *clientState, e *callState, t *sim.Attempt) 
 		o := a.store(p.Store)
 		if !slices.Contains(e.tried, p.Store) && o.isAlternative(p, t) && o.since < s.at {
 			m.report(t.Client, "pauses for %v before it asks for region %d again, and has not asked store %d",
-				t.Sent.Sub(s.at), r.ID, p.Store)
+				t.Sent.Sub(s.at)-s.queued, r.ID, p.Store)
 			return
 		}
 	}

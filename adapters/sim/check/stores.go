@@ -65,7 +65,7 @@ const (
 type clientState struct {
 	client *sim.Client
 	stores []storeState
-	// limited is set if the client has a store limit.
+	// limited is set by [Stores.HasStoreLimit].
 	limited bool
 	// served has the peer that last served each region.
 	served servedPeers
@@ -159,6 +159,8 @@ func (m *Stores) ClientsForward() { m.forwarding = true }
 
 // HasStoreLimit declares that a client limits its requests in flight to a store. Its calls may then pause before any
 // attempt.
+//
+// Deprecated: It turns the check of backoffs off for the client. Report each wait with [Stores.Queued] instead.
 func (m *Stores) HasStoreLimit(c *sim.Client) { m.stateOf(c).limited = true }
 
 // Wrong returns the violations found so far, at most 32.

@@ -422,6 +422,28 @@ func TestNeedlessBackoffIsReported(t *testing.T) {
 	}
 }
 
+func TestStoresDiscountOnlyTheWaitAtTheStoreLimit(t *testing.T) {
+	for name, tt := range map[string]struct {
+		queued  time.Duration
+		skipped []ports.StoreID
+		wrong   int
+	}{
+		"all of the pause":     {queued: 500 * time.Millisecond},
+		"a part of the pause":  {queued: 300 * time.Millisecond, wrong: 1},
+		"the peer has no slot": {queued: 300 * time.Millisecond, skipped: []ports.StoreID{2}},
+	} {
+		c := newClientScript(t)
+		c.send(1, 2)
+		c.answer(1, ports.FaultNone)
+		c.send(2, 1)
+		c.answer(2, ports.FaultNotLeader)
+		c.wait(500 * time.Millisecond)
+		c.Queued(c.sent[2], tt.queued, tt.skipped)
+		c.send(2, 1)
+		require.Len(t, c.Wrong(), tt.wrong, name)
+	}
+}
+
 // The result of a finished call's attempt does not affect the call that reuses its address.
 func TestRepliesToFinishedCallsAreIgnored(t *testing.T) {
 	c := newClientScript(t)

@@ -2,6 +2,7 @@ package run
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -36,7 +37,7 @@ func (r *simulation) limitOptions() (opts []app.ClientOption, checker *slotCheck
 	if seed%storeLimitSeeds == storeLimitRemainder {
 		checker = &slotChecker{
 			Visitor: &r.triples, observer: r.observer, limit: 1 + int((seed/storeLimitSeeds+nth)%3),
-			inFlight: map[ports.StoreID]int{},
+			inFlight: map[ports.StoreID]int{}, queued: map[callAddress]*queueTime{},
 		}
 		opts = append(opts, app.WithStoreLimit(checker.limit), app.WithVisitor(checker))
 	}
@@ -54,8 +55,29 @@ type slotChecker struct {
 	observer *observer
 	limit    int
 	inFlight map[ports.StoreID]int
-	// waits are the claims that their machines have no answer to, oldest first.
+	// waits are the claims that their machines have no answer to, oldest call first.
 	waits []slotWait
+	// queued has the calls that have claimed a slot since their last attempt. stepped is the operation of the last step,
+	// whose requests are being submitted.
+	queued  map[callAddress]*queueTime
+	stepped *sm.Env
+}
+
+// callAddress identifies a routed call by its operation and its address in the state machine.
+type callAddress struct {
+	env  *sm.Env
+	addr ports.Addr
+}
+
+// queueTime is what a call has spent at the store limit.
+type queueTime struct {
+	// claim, store and claimedAt describe the last claim.
+	claim     ports.Tok
+	store     ports.StoreID
+	claimedAt ports.Instant
+	total     time.Duration
+	// skipped are the stores of the claims that have expired.
+	skipped []ports.StoreID
 }
 
 // slotWait is a claim for a slot.
@@ -64,6 +86,8 @@ type slotWait struct {
 	tok      ports.Tok
 	store    ports.StoreID
 	priority ports.Priority
+	// since is the place that the call has asked for, and claimedAt is the time of this claim.
+	since, claimedAt ports.Instant
 	// dueAt is when the claim should have been granted, and why is the reason. why is empty if it is not due yet.
 	dueAt ports.Instant
 	why   string
@@ -98,9 +122,44 @@ func (c *slotChecker) count(a *sim.Attempt, n int) {
 	}
 }
 
+// reportQueued tells the checker of backoffs how long an attempt has waited. It does nothing for a nil checker.
+func (c *slotChecker) reportQueued(a *sim.Attempt) {
+	if c == nil {
+		return
+	}
+	call := callAddress{c.stepped, a.Caller.Addr}
+	if q := c.queued[call]; q != nil {
+		c.observer.stores.Queued(a, q.total, q.skipped)
+		delete(c.queued, call)
+	}
+}
+
+// onClaim records a new claim.
+func (c *slotChecker) onClaim(env *sm.Env, e *sm.Effect, claim *limit.SlotClaim) {
+	now, call := c.observer.world.Now(), callAddress{env, e.Tok.Addr}
+	at := len(c.waits)
+	for at > 0 && c.waits[at-1].since > claim.Since {
+		at--
+	}
+	c.waits = slices.Insert(c.waits, at, slotWait{
+		env: env, tok: e.Tok, store: e.Ask.Store, priority: claim.Priority, since: claim.Since, claimedAt: now,
+	})
+	if c.queued[call] == nil {
+		c.queued[call] = &queueTime{}
+	}
+	q := c.queued[call]
+	q.claim, q.store, q.claimedAt = e.Tok, e.Ask.Store, now
+}
+
 // Inspect implements [sm.Inspector].
 func (c *slotChecker) Inspect(m sm.Machine, env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	c.checkOverdue()
+	c.stepped = env
+	if q := c.queued[callAddress{env, ev.Tok.Addr}]; q != nil && ev.Kind == ports.EventTell && q.claim == ev.Tok {
+		if q.total += c.observer.world.Now().Sub(q.claimedAt); ev.Cause.Kind != ports.CauseNone {
+			q.skipped = append(q.skipped, q.store)
+		}
+	}
 	answered := func(w slotWait) bool { return ev.Kind == ports.EventTell && w.env == env && w.tok == ev.Tok }
 	if i := slices.IndexFunc(c.waits, answered); i >= 0 {
 		if ev.Cause.Kind == ports.CauseNone {
@@ -116,11 +175,14 @@ func (c *slotChecker) Inspect(m sm.Machine, env *sm.Env, ev *ports.Event, out *s
 			continue
 		}
 		if claim, ok := e.Ask.Value.(*limit.SlotClaim); ok {
-			c.waits = append(c.waits, slotWait{env: env, tok: e.Tok, store: e.Ask.Store, priority: claim.Priority})
+			c.onClaim(env, e, claim)
 		}
 	}
 	if withdrawn {
 		c.waits = slices.DeleteFunc(c.waits, func(w slotWait) bool { return w.env == env })
+	}
+	if m.Done() {
+		maps.DeleteFunc(c.queued, func(call callAddress, _ *queueTime) bool { return call.env == env })
 	}
 }
 
@@ -130,8 +192,9 @@ func (c *slotChecker) onGranted(i int, out *sm.Effects) {
 	for j := range c.waits[:i] {
 		w := &c.waits[j]
 		ahead := w.priority == granted.priority || w.priority == ports.PriorityHigh || granted.priority == ports.PriorityLow
-		if w.store == granted.store && ahead && w.why != overtaken {
-			w.dueAt, w.why = c.observer.world.Now(), overtaken
+		// A slot may be granted between the expiry of a claim and its renewal, at the same instant.
+		if now := c.observer.world.Now(); w.store == granted.store && ahead && w.why != overtaken && w.claimedAt < now {
+			w.dueAt, w.why = now, overtaken
 		}
 	}
 	for j := range out.List {

@@ -65,6 +65,7 @@ func (o *observer) Submitted(a *sim.Attempt) {
 		return // the original request was already checked
 	}
 	o.invariants.Submitted(a.Request)
+	o.slots[a.Client].reportQueued(a)
 	o.stores.Submitted(a)
 	o.rounds.Submitted(a)
 	o.slots[a.Client].count(a, 1)

@@ -306,7 +306,6 @@ func (r *simulation) open(name string, seed uint64) (*app.Client, *sim.Client) {
 	}
 	if slots != nil {
 		r.observer.slots[process] = slots
-		r.observer.stores.HasStoreLimit(process)
 	}
 	r.opened = append(r.opened, openClient{db, process, record})
 	return db, process
