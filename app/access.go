@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"errors"
 	"iter"
 
 	"github.com/tikvx/tikvx/app/drive"
@@ -47,6 +48,45 @@ func (a Access) RawProbe(opts ...RawOption) *Raw {
 	view := a.snapshot.client.Raw(opts...)
 	view.settings.isProbe = true
 	return view
+}
+
+// GivenLimits returns the limits of [WithLimits], in which a default is 0.
+func (a Access) GivenLimits() Limits { return a.snapshot.client.settings.givenLimits }
+
+// AllowsEmptyValues reports whether the client has [WithEmptyValues].
+func (a Access) AllowsEmptyValues() bool { return a.snapshot.client.settings.emptyValues }
+
+// ForeignTxn returns the option of a transaction that writes pairs of other clients: it has the given limits, and
+// accepts empty values.
+func (a Access) ForeignTxn(l Limits) TxnOption { return foreignTxn(l) }
+
+type foreignTxn Limits
+
+func (o foreignTxn) applyTxn(t *Txn) {
+	txnLimits(o).applyTxn(t)
+	t.engine.limits.EmptyValues = true
+}
+
+// ForeignRaw returns a raw view for pairs of other clients. It accepts the empty key, and has no size limits.
+func (a Access) ForeignRaw(opts ...RawOption) *Raw {
+	view := a.snapshot.client.Raw(opts...)
+	view.settings.anyPair = true
+	return view
+}
+
+// HasEmptyKey reports whether the snapshot has the empty transactional key. TiKV stores it, but no other call reads or
+// writes it. A lock on that key is ignored.
+func (a Access) HasEmptyKey(ctx context.Context, op string) (bool, error) {
+	if err := a.CheckRead(ctx, op); err != nil {
+		return false, err
+	}
+	s := Snapshot{client: a.snapshot.client, ts: a.snapshot.ts, options: a.snapshot.options}
+	s.options.isolation = ports.IsolationRC
+	_, err := s.get(ctx, op, nil)
+	if errors.Is(err, ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // Shared returns the client's value for id, such as a pool of operations. The first call for an id creates the value.

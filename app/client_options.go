@@ -307,6 +307,8 @@ type clientSettings struct {
 	nilTLS  bool
 	timeout time.Duration
 	limits  Limits
+	// givenLimits are the limits of WithLimits, without the defaults.
+	givenLimits Limits
 	// maxTxnKeyLen is the maximum length of a key that a transaction writes.
 	maxTxnKeyLen int
 	// emptyValues allows transactions to write empty values.
@@ -367,6 +369,7 @@ func settingsOf(opts []ClientOption) (clientSettings, error) {
 		longest -= key.PrefixLen
 	}
 	s.maxTxnKeyLen = cmp.Or(s.limits.Key, longest)
+	s.givenLimits = s.limits
 	s.limits.setDefaults()
 	s.logger = safeLogger(s.logger)
 	_, hookProblem := hooksOf(s.hooks, nil)

@@ -38,6 +38,8 @@ type rawSettings struct {
 	cost *callSettings
 	// isProbe is set for the view of [Access.RawProbe].
 	isProbe bool
+	// anyPair is set for the view of [Access.ForeignRaw].
+	anyPair bool
 }
 
 // Raw returns a view of the raw keys.
@@ -299,7 +301,18 @@ func (r *Raw) checkKeyCall(ctx context.Context, op string, key []byte) error {
 	if err := r.checkCall(ctx, op); err != nil {
 		return err
 	}
-	return r.client.checkKey(op, key)
+	return r.checkPair(op, key, nil)
+}
+
+// checkPair checks a key and a value against the client's limits.
+func (r *Raw) checkPair(op string, key, value []byte) error {
+	if r.settings.anyPair {
+		return nil
+	}
+	if err := r.client.checkKey(op, key); err != nil {
+		return err
+	}
+	return r.client.checkValue(op, value)
 }
 
 // requiredFeatures returns the store features that a raw write needs. They include ttlFeature if ttl is not 0.

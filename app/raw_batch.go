@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/app/drive"
+	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/raw"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -99,6 +100,9 @@ func (r *Raw) checkAndSortKeys(ctx context.Context, op string, keys [][]byte) ([
 	if err := r.checkCall(ctx, op); err != nil {
 		return nil, err
 	}
+	if r.settings.anyPair {
+		return key.Sorted(keys), nil
+	}
 	return r.client.sortKeys(op, keys)
 }
 
@@ -106,10 +110,7 @@ func (r *Raw) checkAndSortKeys(ctx context.Context, op string, keys [][]byte) ([
 func (r *Raw) sortPairs(op string, pairs []KV) ([]ports.KV, error) {
 	sorted := make([]ports.KV, len(pairs))
 	for i, p := range pairs {
-		if err := r.client.checkKey(op, p.Key); err != nil {
-			return nil, err
-		}
-		if err := r.client.checkValue(op, p.Value); err != nil {
+		if err := r.checkPair(op, p.Key, p.Value); err != nil {
 			return nil, err
 		}
 		ttl, err := ttlSeconds(op, p.TTL)

@@ -100,7 +100,15 @@ func (e *LoadError) Error() string {
 	if e.InDoubt > 0 {
 		text += ", and " + strconv.FormatInt(e.InDoubt, 10) + " more may have been"
 	}
+	if e.Written+e.InDoubt > 0 && isDamage(e.Err) {
+		text += "; written keys and values may be wrong"
+	}
 	return text
+}
+
+// isDamage reports whether err shows that the bytes of the input were changed. A dump that is cut off is not damaged.
+func isDamage(err error) bool {
+	return errors.Is(err, ErrFormat) && !errors.Is(err, ErrIncomplete) && !errors.Is(err, app.ErrTooLarge)
 }
 
 // Unwrap returns Err. After a partial load an [*app.Error] with the outcome Unknown precedes it, so that errors.As does

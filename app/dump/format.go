@@ -9,16 +9,25 @@ import (
 	"errors"
 	"fmt"
 	"hash"
+	"math"
 	"strconv"
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/internal/jsonbytes"
 	"github.com/tikvx/tikvx/ports"
 )
 
 // Version is the version of the format that [Write] writes, and the newest that [Load] reads.
 const Version = 1
+
+// The largest key, and the largest key with its value, that a dump can hold. A transaction writes no longer key, and a
+// line stays shorter than 2 GiB.
+const (
+	maxKeySize  = buffer.MaxKeySize
+	maxPairSize = math.MaxInt32 / 8
+)
 
 // Header is the first line of a dump.
 type Header struct {

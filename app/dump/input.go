@@ -8,26 +8,36 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"math"
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/internal/textfile"
 )
 
-// input is the source of a load in any format. It rejects the pairs that the client would reject.
+// input is the source of a load in any format. It rejects the pairs that its rules do not allow.
 type input struct {
 	src source
-	// header is nil unless the input is a dump.
+	// header is nil unless the input is a dump that was not edited.
 	header *Header
 	raw    bool
-	limits app.Limits
+	pairRules
+	// largestSize is the size of the largest pair so far, which is in line largestLine.
+	largestSize, largestLine int
 }
+
+// pairRules say which pairs a load accepts.
+type pairRules struct {
+	limits                app.Limits
+	emptyKey, emptyValues bool
+}
+
+// rulesFunc returns the rules for a kind of keys, in a dump or in other input.
+type rulesFunc func(raw, isDump bool) pairRules
 
 // maxHeadBytes limits the search for the first line. The longest first line of a dump fits, even in UTF-16.
 const maxHeadBytes = 2 << 20
 
-// openInput recognizes the compression and the format of r. limits returns the size limits of a kind of keys.
-func openInput(r io.Reader, opts *LoadOptions, limits func(raw bool) app.Limits) (*input, error) {
+// openInput recognizes the compression and the format of r.
+func openInput(r io.Reader, opts *LoadOptions, rules rulesFunc) (*input, error) {
 	file, err := decompress(r)
 	if err != nil {
 		return nil, inputError(err)
@@ -53,13 +63,15 @@ func openInput(r io.Reader, opts *LoadOptions, limits func(raw bool) app.Limits)
 			return nil, formatError(lines.Line(), "%w: the dump has transactional keys, not raw keys", ErrKind)
 		}
 	}
-	in.limits = limits(in.raw)
+	in.pairRules = rules(in.raw, in.header != nil)
 	file = io.MultiReader(&head, file)
 	if in.header == nil && isCSV(first, &opts.CSV) {
 		in.src, err = openCSV(file, &opts.CSV, in.maxPair())
 		return in, inputError(err)
 	}
-	in.src = openJSON(file, in.header, in.maxPair())
+	if in.src = openJSON(file, in.header, opts.Edited, in.maxPair()); opts.Edited {
+		in.header = nil
+	}
 	return in, nil
 }
 
@@ -91,13 +103,12 @@ func inputError(err error) error {
 	return err
 }
 
-// maxPair returns the greatest size of a key with its value. The cap keeps the length of a line within 31 bits.
+// maxPair returns the greatest size of a key with its value.
 func (in *input) maxPair() int {
-	const most = math.MaxInt32 / 8
 	if in.raw {
-		return in.limits.Key + min(in.limits.Value, most)
+		return in.limits.Key + min(in.limits.Value, maxPairSize)
 	}
-	return min(in.limits.Entry, in.limits.Txn, most)
+	return min(in.limits.Entry, in.limits.Txn, maxPairSize)
 }
 
 func (in *input) next() (pair, error) {
@@ -105,7 +116,7 @@ func (in *input) next() (pair, error) {
 	switch {
 	case err != nil:
 		return pair{}, inputError(err)
-	case len(p.key) == 0:
+	case len(p.key) == 0 && !in.emptyKey:
 		err = formatError(p.line, "the key is empty")
 	case len(p.key) > in.limits.Key:
 		err = tooLarge(p.line, "key", len(p.key), in.limits.Key)
@@ -113,10 +124,12 @@ func (in *input) next() (pair, error) {
 		err = tooLarge(p.line, "value", len(p.value), in.limits.Value)
 	case p.size() > in.maxPair():
 		err = tooLarge(p.line, "key with its value", p.size(), in.maxPair())
-	case !in.raw && len(p.value) == 0:
-		err = formatError(p.line, "the value is empty, which only a raw key allows")
+	case len(p.value) == 0 && !in.emptyValues:
+		err = formatError(p.line, "the value is empty; WithEmptyValues allows that for a transactional key")
 	case !in.raw && p.expires != 0:
 		err = formatError(p.line, "%w: only a raw key can expire", ErrKind)
+	case p.size() > in.largestSize:
+		in.largestSize, in.largestLine = p.size(), p.line
 	}
 	return p, err
 }

@@ -37,7 +37,10 @@ func dumpText(d data, raw bool) string {
 	return string(appendHeader(nil, &Header{Version: Version, Raw: raw})) + rowsOf(d) + string(appendTrailer(nil, sum))
 }
 
-func smallLimits(bool) app.Limits { return app.Limits{Key: 100, Entry: 200, Txn: 1000, Value: 300} }
+func smallLimits(raw, isDump bool) pairRules {
+	limits := app.Limits{Key: 100, Entry: 200, Txn: 1000, Value: 300}
+	return pairRules{limits: limits, emptyKey: raw && isDump, emptyValues: raw || isDump}
+}
 
 // readAll returns the pairs of an input under smallLimits.
 func readAll(r io.Reader, opts LoadOptions) (data, error) {

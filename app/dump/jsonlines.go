@@ -13,7 +13,7 @@ import (
 type jsonSource struct {
 	lines *textfile.Scanner
 	rows  rowParser
-	// header and sum are nil unless the input is a dump.
+	// header is nil unless the input is a dump. sum is also nil if the dump was edited.
 	header *Header
 	sum    *checksum
 	// last is the previous key of a dump.
@@ -25,8 +25,9 @@ type jsonSource struct {
 // rowSlack is the room in a line for member names, white space and the time of expiry.
 const rowSlack = 1 << 10
 
-// openJSON returns a source of pairs that have at most maxPair bytes. header is the first line of text, or nil.
-func openJSON(text io.Reader, header *Header, maxPair int) source {
+// openJSON returns a source of pairs that have at most maxPair bytes. header is the first line of text, or nil. The
+// rows of an edited dump may be any rows.
+func openJSON(text io.Reader, header *Header, edited bool, maxPair int) source {
 	s := &jsonSource{header: header}
 	maxLine := jsonbytes.UnitLen*maxPair + rowSlack
 	if header == nil {
@@ -34,7 +35,9 @@ func openJSON(text io.Reader, header *Header, maxPair int) source {
 		return s
 	}
 	maxLine += jsonbytes.UnitLen * (len(header.Range.Start) + len(header.Range.End))
-	s.lines, s.sum = textfile.NewScanner(text, maxLine), newChecksum()
+	if s.lines = textfile.NewScanner(text, maxLine); !edited {
+		s.sum = newChecksum()
+	}
 	nextLine(s.lines) // skip the header
 	return s
 }
@@ -67,11 +70,11 @@ func (s *jsonSource) next() (pair, error) {
 			return pair{}, err
 		}
 	}
-	if p.line = s.lines.Line(); s.header == nil {
+	if p.line = s.lines.Line(); s.sum == nil {
 		return p, nil
 	}
 	switch {
-	case bytes.Compare(p.key, s.last) <= 0:
+	case s.sum.count > 0 && bytes.Compare(p.key, s.last) <= 0:
 		return pair{}, formatError(p.line, "%w: the keys are not in ascending order", ErrChecksum)
 	case !s.header.Range.Contains(p.key):
 		return pair{}, formatError(p.line, "%w: the key is outside its range", ErrChecksum)
@@ -93,6 +96,8 @@ func (s *jsonSource) parseOther(line []byte) (p pair, _ error) {
 		err = errors.New("a dump begins within the input; load each dump by itself")
 	case o[trailerMember] != nil && s.header == nil:
 		err = errors.New("the last line of a dump whose first line is missing")
+	case o[trailerMember] != nil && s.sum == nil:
+		return pair{}, s.checkEnd()
 	case o[trailerMember] != nil:
 		if err = checkTrailer(o, s.sum); err == nil {
 			return pair{}, s.checkEnd()

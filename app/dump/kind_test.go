@@ -76,11 +76,14 @@ func TestKeyspaceTakesBothKindsAndDumpReportsTheOther(t *testing.T) {
 			db, raw := w.Client(name, app.WithKeyspace(name)), name == "b"
 			store(w, db, !raw, data{"a": "1"})
 			require.False(w, HasKeys(w.Context(), db, raw))
-			report, err := Write(w.Context(), db, io.Discard, WriteOptions{Raw: raw})
-			w.NoErr(err)
-			require.True(w, report.OtherKind)
+			_, err := Write(w.Context(), db, io.Discard, WriteOptions{Raw: raw})
+			require.ErrorIs(w, err, ErrKind)
+			require.ErrorContains(w, err, "the keyspace has")
 			_, err = Load(w.Context(), db, file(dumpText(numbered(1), raw)), LoadOptions{})
 			w.NoErr(err)
+			report, err := Write(w.Context(), db, io.Discard, WriteOptions{Raw: raw, Range: app.PrefixRange([]byte("none"))})
+			w.NoErr(err)
+			require.True(w, report.OtherKind)
 		}
 	})
 }

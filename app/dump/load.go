@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync/atomic"
 
 	"github.com/tikvx/tikvx/app"
@@ -32,6 +33,12 @@ type LoadOptions struct {
 	Atomic bool
 	// DryRun verifies the input and checks the range. It splits no region and writes no key.
 	DryRun bool
+	// Edited accepts a dump whose rows were changed, added or removed. It still needs its first and its last line, and
+	// keeps its kind of keys. Its count and checksum are ignored, and its rows load like those of other input.
+	Edited bool
+	// AnyValueSize exempts a dump from the limits on values that the client has from [app.WithLimits]. The default
+	// limits never apply to a dump.
+	AnyValueSize bool
 	// CSV describes CSV and TSV input.
 	CSV CSVOptions
 	// Parallel is the number of batches in flight, at most 256. The default is 32. An Atomic load ignores it.
@@ -112,11 +119,15 @@ const (
 // # Verification
 //
 // Load reads the whole input before the first write, and fails with a [*FormatError] for a wrong count or checksum, a
-// missing last line, a malformed line, an empty key, an empty transactional value, or a pair that exceeds the client's
-// [app.Limits]. It then splits the regions of the range; a failed split or scatter is a warning.
+// missing last line, a malformed line, or a pair that the client would reject. It then splits the regions of the range;
+// a failed split or scatter is a warning.
 //
-// The exception is a dump that can be read only once, such as one from a pipe. Load writes it as it arrives, without
-// splits, so a defect may end the load after a part was written.
+// A dump may have pairs that only other clients write: an empty transactional value, the empty raw key, or a pair above
+// the default [app.Limits]. Load writes them. Only limits that were set with [app.WithLimits] apply to a dump.
+//
+// A dump that can be read only once, such as one from a pipe, is written as it arrives, without splits. A defect may
+// then end the load after a part was written. The checksum is in the last line, so after [ErrChecksum] the written
+// keys and values may be wrong: delete the range, and load an intact dump.
 //
 // Other input that can be read only once, or whose keys are not ascending, is sorted first. Beyond 32 MiB this needs a
 // temporary file of about the input's uncompressed size. If a key occurs more than once, its last line wins.
@@ -162,12 +173,14 @@ type loader struct {
 	// raw is nil for transactional keys.
 	raw    *app.Raw
 	limits app.Limits
-	clock  clusterClock
-	sorter sorter
+	// txnRules lets a transaction write every pair that the input has accepted.
+	txnRules app.TxnOption
+	clock    clusterClock
+	sorter   sorter
 	// reopen returns the pairs from the start, in key order. It is nil for a dump that can be read only once.
 	reopen func() (source, error)
 	// lastExisting is the greatest key of the input that the comparison has found in the cluster and that the writers
-	// will meet, or nil.
+	// will meet. It is nil if there is none, and not nil for the empty key.
 	lastExisting []byte
 
 	// report belongs to the caller's goroutine, and lacks the counters that the writers share.
@@ -183,7 +196,7 @@ func (l *loader) load(ctx context.Context, r io.Reader) error {
 		return misuse("load", "Parallel", "not between 1 and 256")
 	}
 	rewind := rewinder(r)
-	in, err := openInput(r, &l.opts, l.limitsOf)
+	in, err := openInput(r, &l.opts, l.rulesOf)
 	if err != nil {
 		return err
 	}
@@ -206,7 +219,7 @@ func (l *loader) load(ctx context.Context, r io.Reader) error {
 	}
 	isEmpty, err := l.checkRange(ctx, src, func(p pair, exists bool) error {
 		if exists {
-			l.lastExisting = append(l.lastExisting[:0], p.key...)
+			l.lastExisting = append(slices.Grow(l.lastExisting[:0], 1), p.key...)
 		}
 		if exists && l.opts.DryRun {
 			l.existing.Add(1)
@@ -225,16 +238,29 @@ func (l *loader) load(ctx context.Context, r io.Reader) error {
 	return l.write(ctx, src)
 }
 
-func (l *loader) limitsOf(raw bool) app.Limits {
-	if raw {
-		return l.db.Raw().Limits()
+// rulesOf is the loader's rulesFunc. The pairs of a dump were in a cluster, so only explicit limits restrict them.
+func (l *loader) rulesOf(raw, isDump bool) pairRules {
+	access := accessOf(l.db)
+	switch {
+	case !isDump && raw:
+		return pairRules{limits: l.db.Raw().Limits(), emptyValues: true}
+	case !isDump:
+		return pairRules{limits: l.db.Limits(), emptyValues: access.AllowsEmptyValues()}
 	}
-	return l.db.Limits()
+	given := access.GivenLimits()
+	if l.opts.AnyValueSize {
+		given = app.Limits{Key: given.Key}
+	}
+	return pairRules{emptyKey: raw, emptyValues: true, limits: app.Limits{
+		Key: cmp.Or(given.Key, maxKeySize), Entry: cmp.Or(given.Entry, maxPairSize), Txn: cmp.Or(given.Txn, maxPairSize),
+		Value: cmp.Or(given.Value, maxPairSize),
+	}}
 }
 
 // prepare sets the loader up for the input's kind of keys.
 func (l *loader) prepare(ctx context.Context, in *input) error {
 	l.report.Header, l.report.Raw, l.limits = in.header, in.raw, in.limits
+	l.txnRules = accessOf(l.db).ForeignTxn(in.limits)
 	if in.header != nil {
 		l.report.Range = in.header.Range
 	}
@@ -248,7 +274,7 @@ func (l *loader) prepare(ctx context.Context, in *input) error {
 		if err != nil {
 			return err
 		}
-		l.raw, l.clock = l.db.Raw(l.opts.RawOptions...), newClock(now)
+		l.raw, l.clock = accessOf(l.db).ForeignRaw(l.opts.RawOptions...), newClock(now)
 	}
 	if l.opts.MixKinds || inKeyspace(l.db) || !HasKeys(ctx, l.db, !in.raw) {
 		return nil
@@ -274,6 +300,7 @@ func (l *loader) loadStream(ctx context.Context, in *input) error {
 		return err
 	}
 	if l.opts.DryRun {
+		defer l.warnOfSize(in)
 		return drain(l.begin(ctx, Verifying, src), nil)
 	}
 	missing, err := l.sorter.sorted()

@@ -26,7 +26,7 @@ func (l *loader) verify(ctx context.Context, in *input, r io.Reader, rewind func
 			if err := rewind(); err != nil {
 				return nil, err
 			}
-			again, err := openInput(r, &l.opts, l.limitsOf)
+			again, err := openInput(r, &l.opts, l.rulesOf)
 			if err == nil && again.raw != in.raw {
 				err = errChanged
 			}
@@ -34,6 +34,7 @@ func (l *loader) verify(ctx context.Context, in *input, r io.Reader, rewind func
 		}
 		splits, err := l.survey(ctx, in)
 		if !errors.Is(err, errUnsorted) {
+			l.warnOfSize(in)
 			l.reopen = func() (source, error) {
 				again, err := reopen()
 				return &verifiedSource{src: again, left: l.report.Keys, keys: l.report.Range}, err
@@ -47,6 +48,7 @@ func (l *loader) verify(ctx context.Context, in *input, r io.Reader, rewind func
 	if err := drain(l.begin(ctx, Verifying, in), l.sorter.add); err != nil {
 		return nil, err
 	}
+	l.warnOfSize(in)
 	pairs := l.report.Read
 	l.reopen = l.sorter.sorted
 	sorted, err := l.reopen()
@@ -58,6 +60,18 @@ func (l *loader) verify(ctx context.Context, in *input, r io.Reader, rewind func
 		l.report.Duplicates = pairs - l.report.Keys
 	}
 	return splits, err
+}
+
+// defaultRaftEntrySize is the default of TiKV's raftstore.raft-entry-max-size, which limits the size of a write.
+const defaultRaftEntrySize = 8 << 20
+
+// warnOfSize warns of a dump's pair that stores reject by default. Other input has passed the client's limits.
+func (l *loader) warnOfSize(in *input) {
+	if in.header != nil && in.largestSize > defaultRaftEntrySize {
+		l.report.Warnings = append(l.report.Warnings, fmt.Errorf(
+			"line %d: the key with its value has %d bytes; the stores need a raft-entry-max-size above that",
+			in.largestLine, in.largestSize))
+	}
 }
 
 // survey reads ascending pairs to their end, and returns the split keys.
@@ -86,10 +100,10 @@ func (s *surveyor) next() (pair, error) {
 		return pair{}, err
 	case err != nil:
 		return pair{}, err
-	case bytes.Compare(p.key, s.last) <= 0:
-		return pair{}, errUnsorted
 	case s.keys == 0:
 		s.first = bytes.Clone(p.key)
+	case bytes.Compare(p.key, s.last) <= 0:
+		return pair{}, errUnsorted
 	}
 	s.splits.offer(p.key, s.bytes)
 	s.keys, s.bytes, s.last = s.keys+1, s.bytes+int64(p.size()), append(s.last[:0], p.key...)
@@ -101,7 +115,9 @@ type verifiedSource struct {
 	src  source
 	left int64
 	keys app.KeyRange
-	last []byte
+	// last is the previous key, if started is set.
+	last    []byte
+	started bool
 }
 
 func (s *verifiedSource) next() (pair, error) {
@@ -111,10 +127,10 @@ func (s *verifiedSource) next() (pair, error) {
 		return pair{}, errChanged
 	case err != nil:
 		return pair{}, err
-	case s.left == 0 || !s.keys.Contains(p.key) || bytes.Compare(p.key, s.last) <= 0:
+	case s.left == 0 || !s.keys.Contains(p.key) || s.started && bytes.Compare(p.key, s.last) <= 0:
 		return pair{}, errChanged
 	}
-	s.left, s.last = s.left-1, append(s.last[:0], p.key...)
+	s.left, s.last, s.started = s.left-1, append(s.last[:0], p.key...), true
 	return p, nil
 }
 

@@ -105,7 +105,9 @@ func (l *loader) batches(chunk []pair) iter.Seq[[]pair] {
 }
 
 // mayExist reports whether the comparison may have found keys of a batch in the cluster.
-func (l *loader) mayExist(batch []pair) bool { return bytes.Compare(batch[0].key, l.lastExisting) <= 0 }
+func (l *loader) mayExist(batch []pair) bool {
+	return l.lastExisting != nil && bytes.Compare(batch[0].key, l.lastExisting) <= 0
+}
 
 func (l *loader) writeBatch(ctx context.Context, batch []pair) error {
 	if l.raw != nil {
@@ -115,7 +117,7 @@ func (l *loader) writeBatch(ctx context.Context, batch []pair) error {
 		err = l.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
 			n = putCount{}
 			return l.put(ctx, tx, batch, compare, &n)
-		})
+		}, l.txnRules)
 		return n, err
 	})
 }
@@ -133,7 +135,7 @@ func (l *loader) writeAtomically(ctx context.Context, src source) error {
 				return n, err
 			}
 		}
-		tx, err := l.db.Begin(ctx, app.Pipelined())
+		tx, err := l.db.Begin(ctx, app.Pipelined(), l.txnRules)
 		if err != nil {
 			return n, err
 		}

@@ -153,15 +153,16 @@ func (s *runSource) next() (pair, error) {
 // merger merges sorted sources, and returns the first pair of each key.
 type merger struct {
 	cursors cursorHeap
-	// last is the key of the previous pair, or empty.
-	last []byte
+	// last is the key of the previous pair, if started is set.
+	last    []byte
+	started bool
 }
 
 func (m *merger) next() (pair, error) {
 	for len(m.cursors) > 0 {
 		c := m.cursors[0]
-		if !bytes.Equal(c.pair.key, m.last) {
-			m.last = append(m.last[:0], c.pair.key...)
+		if !m.started || !bytes.Equal(c.pair.key, m.last) {
+			m.last, m.started = append(m.last[:0], c.pair.key...), true
 			return c.pair, nil
 		}
 		var err error

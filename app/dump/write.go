@@ -50,6 +50,16 @@ type WriteReport struct {
 	Checksum string
 	// OtherKind is set if [HasKeys] has found keys of the other kind, which the dump does not cover.
 	OtherKind bool
+	// Omitted lists the pairs of the range that the dump lacks, because Load could not write them.
+	Omitted []Omission
+}
+
+// Omission names a pair that a dump cannot hold: the empty transactional key, a key of more than 65,535 bytes, or a
+// pair of 256 MiB or more. Only other clients write such pairs.
+type Omission struct {
+	Key []byte
+	// Reason contains neither the key nor the value.
+	Reason string
 }
 
 const (
@@ -61,6 +71,10 @@ const (
 	ttlRequests = 16
 	// cleanupTimeout limits requests that are sent after the caller's context may have ended.
 	cleanupTimeout = 10 * time.Second
+	// maxOutage is how long a read is repeated after its first failure, with retryBackoff between the attempts. TiKV's
+	// elections take 10 to 20 seconds.
+	maxOutage    = 2 * time.Minute
+	retryBackoff = 500 * time.Millisecond
 )
 
 // Write dumps a key range to w.
@@ -71,10 +85,13 @@ const (
 // Regions are read concurrently, and rows are written in key order. Each region is read at most about 8 MiB ahead of w,
 // or 16 pairs if they are larger, so a slow writer slows the dump down and costs no memory. For the same reason,
 // regions that are much larger are read mostly one after the other; dump several ranges at once to speed that up. Only
-// ctx limits the call's duration; the client's default timeout applies to each request.
+// ctx limits the call's duration; the client's default timeout applies to each request. A read that fails for a
+// transient reason, such as an election, is repeated for two minutes.
 //
-// Outside keyspaces, a dump that finds no keys of its kind fails with [ErrKind] if the cluster has only the other kind.
-// A wrong Raw option therefore does not yield a valid, empty backup.
+// [Load] restores every pair that Write writes. The report's Omitted names the pairs for which that is impossible.
+//
+// A dump that finds no keys of its kind fails with [ErrKind] if the cluster, or the client's keyspace, has only the
+// other kind. A wrong Raw option therefore does not yield a valid, empty backup.
 //
 // After any error, including [ErrBarrierLost], the output lacks its last line, and [Load] rejects it. The report then
 // describes the part that was written. Write does not close w.
@@ -103,6 +120,9 @@ func Write(ctx context.Context, db *app.Client, w io.Writer, opts WriteOptions) 
 			}
 			defer release(ctx, hold)
 			d.barrierLost = hold.Lost()
+		}
+		if err := d.omitEmptyKey(ctx, snapshot); err != nil {
+			return d.report, err
 		}
 	}
 	err = d.run(ctx)
@@ -156,8 +176,23 @@ type dumper struct {
 
 // page is a sequence of pairs with their output.
 type page struct {
-	pairs  []pair
-	output []byte
+	pairs   []pair
+	output  []byte
+	omitted []Omission
+}
+
+// omitEmptyKey reports the empty transactional key, which scans skip, if it exists in the range.
+func (d *dumper) omitEmptyKey(ctx context.Context, snapshot *app.Snapshot) error {
+	if len(d.opts.Range.Start) > 0 {
+		return nil
+	}
+	return d.retry(ctx, func() error {
+		exists, err := app.AccessOf(snapshot).HasEmptyKey(ctx, "dump")
+		if exists {
+			d.report.Omitted = []Omission{{Key: []byte{}, Reason: "a transaction cannot write the empty key"}}
+		}
+		return err
+	})
 }
 
 func (d *dumper) run(parent context.Context) error {
@@ -194,17 +229,28 @@ func (d *dumper) run(parent context.Context) error {
 
 // checkKind fails if the finished dump has evidently read the wrong kind of keys.
 func (d *dumper) checkKind(ctx context.Context) error {
-	if !d.report.OtherKind || d.hasOwnKind || inKeyspace(d.db) || HasKeys(ctx, d.db, d.opts.Raw) {
+	if d.hasOwnKind || d.failure(ctx) != nil {
 		return nil
 	}
-	return fmt.Errorf("tikvx: dump: %w: the cluster has %s keys, and no %s keys were found",
-		ErrKind, kindName(!d.opts.Raw), kindName(d.opts.Raw))
+	// The first search may have met an outage that the dump has outlasted.
+	d.report.OtherKind = d.report.OtherKind || HasKeys(ctx, d.db, !d.opts.Raw)
+	if !d.report.OtherKind || HasKeys(ctx, d.db, d.opts.Raw) {
+		return nil
+	}
+	scope := "cluster"
+	if inKeyspace(d.db) {
+		scope = "keyspace"
+	}
+	return fmt.Errorf("tikvx: dump: %w: the %s has %s keys, and no %s keys were found",
+		ErrKind, scope, kindName(!d.opts.Raw), kindName(d.opts.Raw))
 }
 
 // plan queues the regions in key order, and starts their readers. A reader that fails calls fail before it closes its
 // channel, so the writer never mistakes a part of a region for the whole.
 func (d *dumper) plan(ctx context.Context, regions chan<- chan page, tasks *sync.WaitGroup, fail func(error)) error {
-	_, err := d.admin.ForEachRegion(ctx, d.opts.Range, func(_ context.Context, part app.KeyRange) error {
+	rest := d.opts.Range
+	var outage outage
+	queue := func(_ context.Context, part app.KeyRange) error {
 		pages := make(chan page, readAheadPages)
 		select {
 		case regions <- pages:
@@ -217,15 +263,66 @@ func (d *dumper) plan(ctx context.Context, regions chan<- chan page, tasks *sync
 				fail(err)
 			}
 		})
+		rest.Start, outage.began = part.End, time.Time{}
 		return nil
-	}, app.Parallel(1))
-	return err
+	}
+	for {
+		// An error always precedes the last region, so rest does not begin at an unbounded end.
+		_, err := d.admin.ForEachRegion(ctx, rest, queue, app.Parallel(1))
+		if err == nil {
+			return nil
+		}
+		if err := d.await(ctx, &outage, err); err != nil {
+			return err
+		}
+	}
+}
+
+// outage is a sequence of failed attempts.
+type outage struct {
+	// began is the time of the first failure, or zero.
+	began time.Time
+}
+
+// retry repeats a read until it succeeds, or until await gives up.
+func (d *dumper) retry(ctx context.Context, read func() error) error {
+	for o := (outage{}); ; {
+		err := read()
+		if err == nil {
+			return nil
+		}
+		if err := d.await(ctx, &o, err); err != nil {
+			return err
+		}
+	}
+}
+
+// await backs off after a read has failed with err. It returns an error if the read must not be repeated. A dump cannot
+// be resumed, so it outlasts elections and restarts; its GC barrier keeps the snapshot readable meanwhile.
+func (d *dumper) await(ctx context.Context, o *outage, err error) error {
+	if o.began.IsZero() {
+		o.began = time.Now()
+	}
+	if !app.Retryable(err) || errors.Is(err, app.ErrTooOld) || time.Since(o.began) >= maxOutage {
+		return err
+	}
+	backoff := time.NewTimer(retryBackoff)
+	defer backoff.Stop()
+	select {
+	case <-backoff.C:
+	case <-ctx.Done():
+	case <-d.barrierLost:
+	}
+	return d.failure(ctx)
 }
 
 // failure returns the reason why the dump must end, or nil.
 func (d *dumper) failure(ctx context.Context) error {
 	select {
 	case <-d.barrierLost:
+		if err := accessOf(d.db).CheckCall(ctx, "dump"); errors.Is(err, app.ErrClosed) {
+			return err // closing a client ends its barrier
+		}
 		return ErrBarrierLost
 	default:
 		return contextError(ctx, "dump")
@@ -245,7 +342,7 @@ func (d *dumper) writeRegion(ctx context.Context, pages <-chan page) error {
 			d.report.Bytes += int64(p.pairs[i].size())
 			d.hasOwnKind = d.hasOwnKind || !d.opts.Raw || !isVersionKey(p.pairs[i].key)
 		}
-		d.report.Keys = d.sum.count
+		d.report.Keys, d.report.Omitted = d.sum.count, append(d.report.Omitted, p.omitted...)
 		d.progress()
 	}
 	if err := d.failure(ctx); err != nil {
@@ -271,7 +368,12 @@ func (d *dumper) write(output []byte) error {
 
 func (d *dumper) readRegion(ctx context.Context, r app.KeyRange, pages chan<- page) error {
 	for pager := newPager(d.scan, r); ; {
-		pairs, size, err := pager.next(ctx)
+		var pairs []pair
+		var size int
+		err := d.retry(ctx, func() (err error) {
+			pairs, size, err = pager.next(ctx)
+			return err
+		})
 		if err != nil || len(pairs) == 0 {
 			return err
 		}
@@ -289,7 +391,16 @@ func (d *dumper) readRegion(ctx context.Context, r app.KeyRange, pages chan<- pa
 
 // encode returns the page for pairs whose keys and values have the given size.
 func (d *dumper) encode(ctx context.Context, pairs []pair, size int) (_ page, err error) {
-	if d.opts.TTLs {
+	var omitted []Omission
+	pairs = slices.DeleteFunc(pairs, func(p pair) bool {
+		if len(p.key) <= maxKeySize && p.size() <= maxPairSize {
+			return false
+		}
+		reason := fmt.Sprintf("too large: the key has %d bytes, and the value %d", len(p.key), len(p.value))
+		omitted, size = append(omitted, Omission{Key: bytes.Clone(p.key), Reason: reason}), size-p.size()
+		return true
+	})
+	if d.opts.TTLs && len(pairs) > 0 {
 		if pairs, err = d.addExpiry(ctx, pairs); err != nil {
 			return page{}, err
 		}
@@ -298,7 +409,7 @@ func (d *dumper) encode(ctx context.Context, pairs []pair, size int) (_ page, er
 	for i := range pairs {
 		text = appendRow(text, &pairs[i])
 	}
-	return page{pairs: pairs, output: d.compress(text)}, nil
+	return page{pairs: pairs, output: d.compress(text), omitted: omitted}, nil
 }
 
 // addExpiry reads the TTL of each pair. It drops the pairs that have expired or were deleted since the scan.
@@ -306,13 +417,19 @@ func (d *dumper) addExpiry(ctx context.Context, pairs []pair) ([]pair, error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var tasks sync.WaitGroup
-	raw := d.db.Raw()
+	const gone = -1 // the time of expiry of a pair that is dropped
+	raw := accessOf(d.db).ForeignRaw()
 	for share := range slices.Chunk(pairs, (len(pairs)+ttlRequests-1)/ttlRequests) {
 		tasks.Go(func() {
 			for i := range share {
-				switch ttl, err := raw.TTL(ctx, share[i].key); {
+				var ttl time.Duration
+				err := d.retry(ctx, func() (err error) {
+					ttl, err = raw.TTL(ctx, share[i].key)
+					return err
+				})
+				switch {
 				case errors.Is(err, app.ErrNotFound):
-					share[i].key = nil
+					share[i].expires = gone
 				case err != nil:
 					fail(err)
 					return
@@ -323,7 +440,7 @@ func (d *dumper) addExpiry(ctx context.Context, pairs []pair) ([]pair, error) {
 		})
 	}
 	tasks.Wait()
-	return slices.DeleteFunc(pairs, func(p pair) bool { return p.key == nil }), context.Cause(ctx)
+	return slices.DeleteFunc(pairs, func(p pair) bool { return p.expires == gone }), context.Cause(ctx)
 }
 
 // compress returns text as a gzip member if the options ask for it. A gzip file is a sequence of members (RFC 1952),

@@ -3,6 +3,7 @@ package dump
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -194,6 +195,59 @@ func TestFailedDumpHasNoLastLine(t *testing.T) {
 			require.Empty(w, report.Checksum)
 			_, err = Load(w.Context(), db, file(text.String()), LoadOptions{})
 			require.ErrorIs(w, err, ErrIncomplete)
+		})
+	}
+}
+
+func TestDumpOutlastsAnOutageOfTwoMinutes(t *testing.T) {
+	for verb, opts := range map[ports.Verb]WriteOptions{
+		ports.VerbScan: {}, ports.VerbGet: {}, ports.VerbRawScan: {Raw: true}, ports.VerbRawGetKeyTTL: {Raw: true, TTLs: true},
+	} {
+		simulate(t, sim.Config{RawKeys: opts.Raw, Splits: splitsAt("k0002")}, 1, func(w *simtest.World, db *app.Client) {
+			store(w, db, opts.Raw, numbered(4))
+			elected := time.Now().Add(2 * time.Minute)
+			w.Intercept(verb, func(x *sim.Exchange) {
+				if time.Now().Before(elected) {
+					x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultNotLeader})
+				}
+			})
+			backup := w.Client("backup", app.WithDefaultTimeout(10*time.Second))
+			require.Equal(w, numbered(4), mustRead(w, dumpOf(w, backup, opts)))
+			require.False(w, time.Now().Before(elected))
+		})
+	}
+}
+
+// PD lists the regions in pages. The dump continues after the last region that it has read.
+func TestDumpOutlastsAnOutageOfPD(t *testing.T) {
+	var splits [][]byte
+	for i := range 520 {
+		splits = append(splits, fmt.Appendf(nil, "k%04d", i))
+	}
+	simulate(t, sim.Config{RawKeys: true, Splits: splits}, 1, func(w *simtest.World, db *app.Client) {
+		want := data{"k0000": "1", "k0510": "2", "k0511": "3", "k0519": "4"}
+		store(w, db, true, want)
+		var text strings.Builder
+		silenced := false
+		_, err := Write(w.Context(), db, &text, WriteOptions{Raw: true, OnProgress: func(r WriteReport) {
+			if r.Regions == 100 && !silenced {
+				silenced = true
+				w.Do(func(world *sim.World) { world.SilencePD(90 * time.Second) })
+			}
+		}})
+		w.NoErr(err)
+		require.Equal(w, want, mustRead(w, text.String()))
+	})
+}
+
+func TestClosingTheClientEndsADumpWithErrClosed(t *testing.T) {
+	for _, raw := range []bool{false, true} {
+		simulate(t, sim.Config{RawKeys: raw, Splits: splitsAt("k0005")}, 1, func(w *simtest.World, db *app.Client) {
+			store(w, db, raw, numbered(10))
+			closeClient := func() { w.NoErr(db.Close(w.Context())) }
+			_, err := Write(w.Context(), db, beforeRows(&strings.Builder{}, closeClient), WriteOptions{Raw: raw, Parallel: 1})
+			require.ErrorIs(w, err, app.ErrClosed)
+			require.NotErrorIs(w, err, ErrBarrierLost)
 		})
 	}
 }

@@ -33,7 +33,8 @@ func dumpCommand(t *target) *cobra.Command {
 		Long: "Write the keys of a range, or all keys, with their values as JSON Lines, in key order. The last line has\n" +
 			"a count and a checksum. A dump that failed lacks that line, and tikvx load rejects it.\n\n" +
 			"Transactional keys are read at one timestamp, under a GC barrier. A dump of raw keys is not a snapshot.\n" +
-			"--timeout applies to each page of keys, not to the whole command.",
+			"--timeout applies to each page of keys, not to the whole command. A page that times out is read again\n" +
+			"for two minutes.",
 		Example: "  tikvx dump -o backup.jsonl.gz\n" +
 			"  tikvx dump --prefix user/ | tikvx load --pd new-pd:2379",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -91,7 +92,9 @@ func (f *dumpFlags) dump(ctx context.Context, db *tikvx.Client, t *target) (err 
 	}
 	var report dump.WriteReport
 	if f.path == "-" {
-		report, err = f.write(ctx, db, t, t.out)
+		if report, err = f.write(ctx, db, t, t.out); err == nil {
+			err = syncIfRegular(t.out)
+		}
 	} else {
 		var file *outputFile
 		if file, err = t.createOutput(f.path); err != nil {
@@ -99,6 +102,9 @@ func (f *dumpFlags) dump(ctx context.Context, db *tikvx.Client, t *target) (err 
 		}
 		report, err = f.write(ctx, db, t, file.Writer)
 		err = file.finish(err)
+	}
+	for _, o := range report.Omitted {
+		t.note("warning: the dump lacks the key %.200q, which load could not restore: %s", o.Key, o.Reason)
 	}
 	var failure *tikvx.Error
 	switch keys := formatKeyCount(report.Keys, f.options.Raw); {

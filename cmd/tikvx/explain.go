@@ -41,7 +41,7 @@ func explain(err error, command string, simulated bool) string {
 	if errors.As(err, &clientErr) && clientErr.Code == tikvx.ErrMisuse && flagOf[clientErr.Argument] != "" {
 		text = flagOf[clientErr.Argument] + ": " + clientErr.Text
 	}
-	text = strings.NewReplacer("tikvx: ", "", "BesideTiDB", "--beside-tidb",
+	text = strings.NewReplacer("tikvx: ", "", "BesideTiDB", "--beside-tidb", "WithEmptyValues", "--allow-empty",
 		"ResumeFlashback", "flashback --job", "CancelFlashback", "flashback --cancel",
 		"open the client with WithKeyspace", "name a keyspace with --keyspace", "WithKeyspace", "--keyspace",
 		"UnusedSince(", "--unused-since ", ") when", " when").Replace(text)
@@ -50,6 +50,8 @@ func explain(err error, command string, simulated bool) string {
 	}
 	return text
 }
+
+const repeatHint = "it may be partly done: run the command again to finish"
 
 // repeatableCommands lists the commands that can safely be run again after an unknown outcome.
 var repeatableCommands = []string{
@@ -70,8 +72,10 @@ func hintFor(err error, command string, simulated bool) string {
 		return "the range may be closed: resume with --job alone, or repeat --cancel or --end"
 	case isUnknown(err) && errors.Is(err, tikvx.ErrRejected) && strings.Contains(err.Error(), "does not scatter"):
 		return "PD's log has the reason; repeat the command when the traffic has ceased, or the replicas are complete"
+	case isPartialLoad(err) && command == "tikvx load":
+		return partialLoadHint(err)
 	case isUnknown(err) && slices.Contains(repeatableCommands, command):
-		return "it may be partly done: run the command again to finish"
+		return repeatHint
 	case isUnknown(err) && command == "tikvx raw cas":
 		return "the swap may have happened, or may still happen: read the key before you go on"
 	case isUnknown(err):

@@ -64,6 +64,7 @@ func putCommand(t *target) *cobra.Command {
 	var values valueFlags
 	var ttl time.Duration
 	var atomic atomicFlag
+	var allowEmpty allowEmptyFlag
 	cmd := &cobra.Command{
 		Use: "put KEY VALUE", Aliases: []string{"set"}, Short: "Set a key", Args: exactArgs(2),
 		Long: "Set a key. If VALUE is -, the value is read from standard input; if it is @FILE, from that file. All\n" +
@@ -87,17 +88,19 @@ func putCommand(t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.run(cmd, job{raw: keys.raw, write: true, do: func(ctx context.Context, db *tikvx.Client) error {
+			put := func(ctx context.Context, db *tikvx.Client) error {
 				if keys.raw {
 					return atomic.view(db).Put(ctx, key, value, tikvx.TTL(ttl))
 				}
 				return db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error { return tx.Put(key, value) })
-			}})
+			}
+			return t.run(cmd, job{raw: keys.raw, write: true, options: []tikvx.ClientOption{allowEmpty.option()}, do: put})
 		},
 	}
 	keys.add(cmd)
 	values.add(cmd)
 	atomic.add(cmd)
+	allowEmpty.add(cmd)
 	cmd.Flags().Var(newDurationFlag(&ttl, 0), "ttl", "TTL of a raw key, 0 for none")
 	return cmd
 }

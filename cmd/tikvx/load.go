@@ -25,6 +25,7 @@ type loadFlags struct {
 	separator              string
 	maxPairMiB             int
 	forCAS, asJSON, verify bool
+	allowEmpty             allowEmptyFlag
 }
 
 const (
@@ -74,11 +75,11 @@ func loadCommand(t *target) *cobra.Command {
 				}
 				return f.print(t.out, &report)
 			}
-			limits := withMaxPair(f.maxPairMiB)
+			opts := []tikvx.ClientOption{withMaxPair(f.maxPairMiB), f.allowEmpty.option()}
 			if f.verify {
-				return withEmptyCluster(cmd.Context(), limits, do)
+				return withEmptyCluster(cmd.Context(), opts, do)
 			}
-			return t.run(cmd, job{needsPD: true, timeoutPerCall: true, options: []tikvx.ClientOption{limits}, do: do})
+			return t.run(cmd, job{needsPD: true, timeoutPerCall: true, options: opts, do: do})
 		},
 	}
 	f.add(cmd)
@@ -87,9 +88,9 @@ func loadCommand(t *target) *cobra.Command {
 
 // withEmptyCluster runs do with a client of an empty simulated cluster, whichever cluster the flags name.
 func withEmptyCluster(
-	ctx context.Context, opt tikvx.ClientOption, do func(context.Context, *tikvx.Client) error,
+	ctx context.Context, opts []tikvx.ClientOption, do func(context.Context, *tikvx.Client) error,
 ) error {
-	db, _, err := embed.Open(sim.Config{Stores: 1}, opt)
+	db, _, err := embed.Open(sim.Config{Stores: 1}, opts...)
 	if err != nil {
 		return err
 	}
@@ -114,7 +115,10 @@ func (f *loadFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.separator, "separator", "", "CSV: the `CHARACTER` between fields, or tab (default: detected)")
 	flags.IntVar(&o.Parallel, "parallel", 32, "write `N` batches concurrently, 256 at most")
 	flags.IntVar(&f.maxPairMiB, "max-pair", defaultMaxPairMiB,
-		"reject a pair of more than `N` MiB; raise it for stores with a larger\nraft-entry-max-size")
+		"reject a pair of more than `N` MiB; raise it for stores with a larger\n"+
+			"raft-entry-max-size; the default does not apply to a dump")
+	flags.BoolVar(&o.Edited, "edited", false, "accept a dump whose rows were changed; its first and last line must stay")
+	f.allowEmpty.add(cmd)
 	flags.BoolVar(&f.asJSON, "json", false, "print the result as a JSON object")
 }
 
@@ -137,6 +141,7 @@ func (f *loadFlags) parse(cmd *cobra.Command) error {
 		return usageError("--separator needs one character, or tab")
 	}
 	f.options.DryRun = f.options.DryRun || f.verify
+	f.options.AnyValueSize = !cmd.Flags().Changed("max-pair")
 	if f.forCAS {
 		f.options.RawOptions = []tikvx.RawOption{tikvx.Atomic()}
 	}
@@ -271,6 +276,18 @@ func explainLoad(err error) error {
 		return withRemedy("; check --raw, or use another cluster or a keyspace; --mix-kinds loads anyway")
 	}
 	return err
+}
+
+// partialLoadHint says how to finish a load that has written keys and then failed with err.
+func partialLoadHint(err error) string {
+	switch {
+	case errors.Is(err, dump.ErrIncomplete):
+		return "it is partly done: load a complete dump, with --overwrite if that has newer values"
+	case errors.Is(err, dump.ErrFormat) && !errors.Is(err, tikvx.ErrTooLarge):
+		return "to repair what the damaged input wrote, check an intact copy with --verify, delete the range with " +
+			"tikvx delete-range, and load that copy"
+	}
+	return repeatHint
 }
 
 // isPartialLoad reports whether err comes from a load that has written keys, or may have.

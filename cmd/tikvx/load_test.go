@@ -60,6 +60,34 @@ func TestDumpHasTheRowsOfScanAndLoadsElsewhere(t *testing.T) {
 	to.expect("loaded 0 keys; 1 already present\n", "load", path)
 }
 
+func TestEmptyValuesNeedAFlagExceptInADump(t *testing.T) {
+	t.Parallel()
+	from, to := cli{t: t, pd: cluster(t, sim.Config{})}, cli{t: t, pd: cluster(t, sim.Config{})}
+	const row = `{"key":"b","value":""}`
+	for _, args := range [][]string{{"put", "a", ""}, {"load"}} {
+		status, _, stderr := callWith(t, row, append(args, "--pd", from.pd)...)
+		require.Equal(t, statusUsage, status)
+		require.Contains(t, stderr, "empty; --allow-empty allows")
+		status, _, stderr = callWith(t, row, append(args, "--pd", from.pd, "--allow-empty")...)
+		require.Zero(t, status, stderr)
+	}
+	_, text, _ := call(t, "dump", "--pd", from.pd)
+	to.expectWithInput(text, "loaded 2 keys\n", "load")
+	to.expectWithInput(strings.Replace(text, `"a"`, `"c"`, 1), "loaded 1 key; 1 already present\n", "load", "--edited")
+	to.expect("", "get", "c")
+}
+
+func TestMaxPairAppliesToADumpOnlyIfGiven(t *testing.T) {
+	t.Parallel()
+	text := `{"tikvx_dump":1,"keys":"raw","from":"","to":"","timestamp":"1"}` + "\n" +
+		`{"key":"a","value":"` + strings.Repeat("v", defaultMaxPairMiB<<20+1) + `"}` + "\n" + `{"tikvx_dump_end":true}`
+	status, _, stderr := callWith(t, text, "load", "--verify", "--edited")
+	require.Zero(t, status, stderr)
+	status, _, stderr = callWith(t, text, "load", "--verify", "--edited", "--max-pair", "8")
+	require.Equal(t, statusUsage, status)
+	require.Contains(t, stderr, "--max-pair sets the limit")
+}
+
 func TestLoadReadsTheColumnsOfCSV(t *testing.T) {
 	t.Parallel()
 	u := cli{t: t, pd: cluster(t, sim.Config{RawKeys: true})}
@@ -171,6 +199,12 @@ func TestForgottenRawFlagLosesNothing(t *testing.T) {
 	content, err := os.ReadFile(path)
 	require.NoError(t, err)
 	require.Equal(t, "old", string(content))
+
+	v2 := cli{t: t, pd: cluster(t, sim.Config{API: sim.APIV2})}
+	v2.expect("", "put", "--raw", "--keyspace", "DEFAULT", "a", "1")
+	status, _, stderr = call(t, "dump", "--pd", v2.pd, "--keyspace", "DEFAULT", "-o", path)
+	require.Equal(t, statusUsage, status)
+	require.Regexp(t, `backup is unchanged(.|\n)*the keyspace has raw keys.*add --raw`, stderr)
 
 	status, out, stderr := call(t, "count", "--pd", u.pd)
 	require.Zero(t, status)

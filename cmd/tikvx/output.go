@@ -58,12 +58,17 @@ func isDescriptor(path string) bool {
 		strings.HasPrefix(path, "/proc/") && filepath.Base(filepath.Dir(path)) == "fd"
 }
 
-// finish closes the file. failure is the command's error, or nil if the output is complete; finish returns it, or else
-// its own error. An existing file is replaced only if there is no error and the cluster was named. Otherwise a message
-// names the partial file.
+// finish syncs and closes the file. failure is the command's error, or nil if the output is complete; finish returns
+// it, or else its own error. An existing file is replaced only if there is no error and the cluster was named.
+// Otherwise a message names the partial file.
 func (o *outputFile) finish(failure error) error {
 	if o.replaces == "" {
-		return cmp.Or(failure, o.file.Close())
+		info, statErr := o.file.Stat()
+		err := cmp.Or(failure, statErr, syncIfRegular(o.file), o.file.Close())
+		if err != nil || !info.Mode().IsRegular() || isDescriptor(o.file.Name()) {
+			return err
+		}
+		return syncName(o.file.Name())
 	}
 	err := cmp.Or(failure, o.file.Sync(), o.file.Close())
 	switch {
@@ -75,6 +80,27 @@ func (o *outputFile) finish(failure error) error {
 			"the output of an empty simulated cluster is in %s", o.replaces, endpointsVariable, o.file.Name()))
 	}
 	return replaceFile(o.replaces, o.file.Name())
+}
+
+// syncIfRegular syncs w if it is a regular file. Pipes and devices cannot be synced.
+func syncIfRegular(w io.Writer) error {
+	file, ok := w.(*os.File)
+	if !ok {
+		return nil
+	}
+	if info, err := file.Stat(); err != nil || !info.Mode().IsRegular() {
+		return err
+	}
+	return file.Sync()
+}
+
+// syncName syncs the directory of the file at path, so that a crash does not undo the file's creation or renaming.
+func syncName(path string) error {
+	resolved, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return err
+	}
+	return syncDirectory(filepath.Dir(resolved))
 }
 
 // createPartial creates the file for the next content of path, readable only by its owner: path.partial, or
@@ -114,7 +140,7 @@ func replaceFile(path, partial string) error {
 	if err != nil {
 		return fmt.Errorf("replace %s: %w; the complete output is in %s", path, err, partial)
 	}
-	return nil
+	return syncName(path)
 }
 
 // copyAttributes gives partial the owner and permissions of path, and reports whether it can take the place of path.

@@ -119,3 +119,21 @@ func TestResavedJobFileIsRead(t *testing.T) {
 		require.Contains(t, stderr, want)
 	}
 }
+
+// A failed sync must fail the command. Outputs that cannot be synced must not.
+func TestOutputIsSyncedWherePossible(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "new")
+	file, err := new(target).createOutput(path)
+	require.NoError(t, err)
+	require.NoError(t, syncIfRegular(file.Writer))
+	require.NoError(t, syncName(path))
+	if os.Remove(path) == nil { // Windows cannot remove an open file
+		require.ErrorIs(t, file.finish(nil), os.ErrNotExist, "the file's name is gone")
+	} else {
+		require.NoError(t, file.finish(nil))
+	}
+	device, err := new(target).createOutput(os.DevNull)
+	require.NoError(t, err)
+	require.NoError(t, device.finish(nil))
+}

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/tikvx/tikvx"
 )
 
 // maxValue is the largest value size that a client can accept: see [tikvx.Limits].
@@ -102,4 +104,20 @@ func readAll(ctx context.Context, argName string, from io.Reader) ([]byte, error
 		}
 		return r.data, nil
 	}
+}
+
+// allowEmptyFlag is the flag --allow-empty.
+type allowEmptyFlag bool
+
+func (f *allowEmptyFlag) add(cmd *cobra.Command) {
+	cmd.Flags().BoolVar((*bool)(f), "allow-empty", false,
+		"write empty transactional values, which client-go's Get does not see")
+}
+
+// option returns the client option of the flag, or nil.
+func (f *allowEmptyFlag) option() tikvx.ClientOption {
+	if *f {
+		return tikvx.WithEmptyValues()
+	}
+	return nil
 }

@@ -6,12 +6,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/tikvx/tikvx"
@@ -22,6 +24,8 @@ const (
 	dumpPrefix    = "dump/"
 	dumpKeys      = 1_000_000
 	quickDumpKeys = 50_000
+	// emptyValueKey has an empty value, as other clients write it.
+	emptyValueKey = dumpPrefix + "00000001/empty"
 )
 
 func dumpKey(prefix string, i int) string { return fmt.Sprintf("%s%08d", prefix, i) }
@@ -43,8 +47,9 @@ type dumpTest struct {
 }
 
 // dumpAndLoad backs up a cluster and restores the backup into another one, while transactions commit and regions split
-// in both. It compares the dump and the restored keys with the writers' own log. It also times both commands, with
-// nothing else running, beside plain client-go loops.
+// in both. It compares the dump and the restored keys with the writers' own log. On TiKV it dumps the restored keys
+// once more, while one of three stores is killed. It also times both commands, with nothing else running, beside plain
+// client-go loops.
 func dumpAndLoad(ctx context.Context, t *test, sum *result) (err error) {
 	d := dumpTest{test: t, keys: dumpKeys, input: filepath.Join(t.dir, "input.jsonl")}
 	if t.quick {
@@ -119,6 +124,9 @@ func (d *dumpTest) backUp(ctx context.Context, backup string) (load usage, _ err
 		return load, err
 	}
 	logRatio("dump", ours, theirs)
+	if err := d.putEmptyValue(ctx, pd); err != nil {
+		return load, err
+	}
 	commits, err := whileChanging(ctx, pd, dumpPrefix, d.keys,
 		exec.CommandContext(ctx, d.command, "dump", "--pd", pd, "--prefix", dumpPrefix, "-o", backup))
 	if err != nil {
@@ -136,11 +144,26 @@ func (d *dumpTest) backUp(ctx context.Context, backup string) (load usage, _ err
 
 // restore loads the backup into a new cluster, while writers use other keys and the backup's regions split.
 func (d *dumpTest) restore(ctx context.Context, backup string) error {
-	pd, stop, err := d.startEmpty(ctx, "dump-target")
+	if !d.servers.Real() {
+		pd, stop, err := d.serve(ctx)
+		if err != nil {
+			return err
+		}
+		defer stop()
+		return d.restoreInto(ctx, pd, backup)
+	}
+	cluster, err := d.start(ctx, "dump-target", rig.Config{Stores: 3})
 	if err != nil {
 		return err
 	}
-	defer stop()
+	defer cluster.Close()
+	if err := d.restoreInto(ctx, cluster.Endpoint, backup); err != nil {
+		return err
+	}
+	return d.dumpDuringElection(ctx, cluster)
+}
+
+func (d *dumpTest) restoreInto(ctx context.Context, pd, backup string) error {
 	load := exec.CommandContext(ctx, d.command, "load", "--pd", pd, backup)
 	if _, err := whileChanging(ctx, pd, "other/", d.keys, load); err != nil {
 		return err
@@ -158,7 +181,59 @@ func (d *dumpTest) restore(ctx context.Context, backup string) error {
 	if err != nil {
 		return err
 	}
+	if value, err := client.Get(ctx, []byte(emptyValueKey)); err != nil || len(value) > 0 {
+		return errors.Join(fmt.Errorf("the restored cluster lacks the empty value, and has %q", value), err)
+	}
 	return d.compare("the restored cluster", got)
+}
+
+// dumpDuringElection kills the leader of all regions once a dump has begun. The dump reads one region at a time and
+// blocks on its pipe, so it has most regions still to read. Its timeout is shorter than an election.
+func (d *dumpTest) dumpDuringElection(ctx context.Context, cluster *rig.Cluster) error {
+	victim := cluster.Stores[0]
+	if err := errors.Join(cluster.AwaitReplicas(ctx), cluster.LeadEverything(ctx, victim)); err != nil {
+		return err
+	}
+	file, err := os.Create(filepath.Join(d.dir, "election.jsonl"))
+	if err != nil {
+		return err
+	}
+	cmd := exec.CommandContext(ctx, d.command, "dump", "--pd", cluster.Endpoint, "--prefix", dumpPrefix,
+		"--parallel", "1", "--timeout", "5s")
+	cmd.Stdout = &triggerWriter{w: file, trigger: victim.Kill}
+	took, err := timed(cmd)
+	if err = errors.Join(err, file.Close()); err != nil {
+		return err
+	}
+	logf("  dump beside a killed store: %.1f s", took.wall.Seconds())
+	_, got, err := readDump(file.Name())
+	if err != nil {
+		return err
+	}
+	return d.compare("the dump beside a killed store", got)
+}
+
+// triggerWriter calls trigger before its first write to w.
+type triggerWriter struct {
+	w       io.Writer
+	trigger func()
+	once    sync.Once
+}
+
+func (t *triggerWriter) Write(p []byte) (int, error) {
+	t.once.Do(t.trigger)
+	return t.w.Write(p)
+}
+
+// putEmptyValue adds emptyValueKey to the cluster. It is not in the input, which client-go must also load.
+func (d *dumpTest) putEmptyValue(ctx context.Context, pd string) error {
+	client, err := tikvx.Open(ctx, []string{pd}, tikvx.WithEmptyValues())
+	if err != nil {
+		return err
+	}
+	d.want[emptyValueKey] = ""
+	err = client.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error { return tx.Put([]byte(emptyValueKey), nil) })
+	return errors.Join(err, client.Close(ctx))
 }
 
 // compareLoad times client-go's load of the input into a new cluster.
