@@ -130,10 +130,41 @@ func (c Codec) decodeError(e *ports.KeyError) bool {
 	if e == nil {
 		return true
 	}
-	c.stripOrDrop(&e.Key)
+	if !c.stripVersionKey(e) {
+		c.stripOrDrop(&e.Key)
+	}
 	c.stripOrDrop(&e.Primary)
 	e.WaitChain = c.decodeWaits(e.WaitChain)
 	return c.decodeLock(&e.Lock)
+}
+
+// timestampSize is the length of the timestamp at the end of a version's key.
+const timestampSize = 8
+
+// OfVersion returns the key of the version that a checked read has met, and false for any other error. TiKV names such
+// a version by its encoded key and its timestamp, while all other errors have plain keys (tikv:
+// src/storage/mvcc/reader/point_getter.rs: load_data; scanner/forward.rs and backward.rs).
+func OfVersion(e *ports.KeyError) ([]byte, bool) {
+	if e.Reason != ports.ConflictRCCheckTS || e.ConflictCommitTS == 0 || len(e.Key) <= timestampSize {
+		return nil, false
+	}
+	plain, err := AppendDecoded(nil, e.Key[:len(e.Key)-timestampSize])
+	return plain, err == nil
+}
+
+// stripVersionKey removes the prefix from the key of a version, which stays encoded; see [OfVersion]. It reports
+// whether the error has such a key.
+func (c Codec) stripVersionKey(e *ports.KeyError) bool {
+	plain, isVersion := OfVersion(e)
+	switch {
+	case !isVersion:
+		return false
+	case c.strip(&plain):
+		e.Key = append(AppendMemcomparable(nil, plain), e.Key[len(e.Key)-timestampSize:]...)
+	default:
+		e.Key = nil
+	}
+	return true
 }
 
 // decodeWaits returns the waits for keys in the keyspace, without their prefix.

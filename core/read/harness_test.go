@@ -216,7 +216,9 @@ func parseGet(args []string) (ports.Event, error) {
 		r.Value = []byte{}
 	case args[0] == "newer":
 		stored := append(key.AppendMemcomparable(nil, []byte("k")), make([]byte, 8)...)
-		r.Err = &ports.KeyError{Kind: ports.KeyWriteConflict, Key: stored, ConflictCommitTS: ms(120)}
+		r.Err = &ports.KeyError{
+			Kind: ports.KeyWriteConflict, Reason: ports.ConflictRCCheckTS, Key: stored, ConflictCommitTS: ms(120),
+		}
 	case args[0] == "written":
 		r.Err = &ports.KeyError{Kind: ports.KeyWriteConflict, Key: []byte("k"), ConflictTS: ms(120)}
 	default:

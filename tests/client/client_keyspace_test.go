@@ -365,3 +365,29 @@ func TestKeyspaceThatIsNotEnabledIsNotUsed(t *testing.T) {
 		require.ErrorIs(w, put(ctx, tenant, "key", "3"), app.ErrRejected)
 	})
 }
+
+// The conflict of a checked read names the key as the caller has given it, although TiKV reports a newer version by its
+// encoded key. The second key is longer than one group of the encoding, and the third begins like the keyspace's prefix.
+func TestConflictOfCheckedReadNamesItsKey(t *testing.T) {
+	t.Parallel()
+	for _, k := range keyList("a", "account/1", "x\x00\x00\x07a") {
+		c := newClusterWith(t, sim.Config{Keyspaces: testKeyspaces()})
+		db, _ := c.client("confined", app.WithKeyspace("app"))
+		snap := db.SnapshotAt(c.now(), app.ReadCommittedChecked())
+		var failures []error
+		c.must(func(ctx context.Context) error {
+			err := db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return tx.Put(k, []byte("1")) })
+			failures = []error{
+				errorOf(snap.Get(ctx, k)), errorOf(snap.BatchGet(ctx, [][]byte{k})), errorOfLoop(snap.Scan(ctx)),
+				errorOfLoop(snap.Scan(ctx, app.Reverse())),
+			}
+			return err
+		})
+		for _, err := range failures {
+			var e *app.Error
+			require.ErrorAs(t, err, &e)
+			require.Equal(t, app.ErrConflict, e.Code)
+			require.Equal(t, k, e.Key)
+		}
+	}
+}
