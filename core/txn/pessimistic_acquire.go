@@ -17,9 +17,10 @@ import (
 //	                   └─ a newer version, which may be locked
 //
 // A key that was written after ForUpdateTS is a write conflict. With Move it is locked at a newer for_update_ts from PD
-// instead. Keys that are locked by then keep their locks, since no other transaction can change them. A transaction's
-// first call locks the primary before all other keys, and sends heartbeats while it waits for the other keys. After a
-// failure the caller gets the error, and the call's keys are unlocked in the background. Not safe for concurrent use.
+// instead, and with MayForce by a forced request if that fails too. Keys that are locked by then keep their locks,
+// since no other transaction can change them. A transaction's first call locks the primary before all other keys, and
+// sends heartbeats while it waits for the other keys. After a failure the caller gets the error, and the call's keys
+// are unlocked in the background. Not safe for concurrent use.
 type Acquire struct {
 	acquireData
 	fetch     ts.Fetch
@@ -38,6 +39,11 @@ type acquireData struct {
 	forUpdateTS ports.Timestamp
 	// needsNewTS is set if a key has a version above forUpdateTS.
 	needsNewTS bool
+	// escalation decides when requests are forced although the parameters do not demand it.
+	escalation escalation
+	// forcedTS is the highest commit_ts at which a forced request has locked its key. PD may not have issued it yet, so no
+	// request uses it.
+	forcedTS ports.Timestamp
 	// mayHoldLocks is set if a finished request has locked its keys, or may have.
 	mayHoldLocks bool
 	// unanswered is set if a request got no response, so that a store may still execute it.
@@ -97,6 +103,11 @@ type AcquireParams struct {
 	// Force locks the newest version even if it is above ForUpdateTS (WakeUpModeForceLock), so that a waiting request gets
 	// the lock as soon as it is woken. It needs a single key, and Move.
 	Force bool
+	// MayForce allows forced requests for keys that keep conflicting. It needs Move, and excludes Shared.
+	MayForce bool
+	// Exact, with MayForce, forces the requests of changed keys at once, without a newer for_update_ts. [Held].TS is then
+	// ForUpdateTS, or the timestamp of the key's newest record. It excludes OnlyIfExists.
+	Exact bool
 	// Ended is the start_ts of a finished transaction whose locks the previous call met; see [Acquire.Ended].
 	Ended ports.Timestamp
 	// Values requests the values of the keys.
@@ -126,6 +137,8 @@ type Held struct {
 	Exists bool
 	// TS is the for_update_ts of the lock. The key has no newer record.
 	TS ports.Timestamp
+	// Forced is set if the request was forced. PD may then not have issued TS yet.
+	Forced bool
 }
 
 // Init prepares the machine; EventStart begins it. Keys must not be empty; all memory is borrowed until it is Done.
@@ -133,6 +146,7 @@ func (a *Acquire) Init(p AcquireParams) {
 	*a = Acquire{acquireData: acquireData{
 		params: p, forUpdateTS: p.ForUpdateTS, finishedTxn: p.Ended, found: make([]Held, len(p.Keys)),
 	}}
+	a.escalation.init(&p)
 	a.common = commonParams{
 		startTS: p.StartTS, startedAt: p.Began, deadline: p.Deadline, callerDeadline: p.Leaves, primary: p.Primary,
 		attributes: p.Attributes,
@@ -153,8 +167,8 @@ func (a *Acquire) Init(p AcquireParams) {
 // Failure returns the reason why the keys are not locked, or the zero failure if they are.
 func (a *Acquire) Failure() *sm.Failure { return &a.failure }
 
-// ForUpdateTS returns the timestamp at which the last key was locked.
-func (a *Acquire) ForUpdateTS() ports.Timestamp { return a.forUpdateTS }
+// ForUpdateTS returns the highest timestamp at which a key was locked or requested.
+func (a *Acquire) ForUpdateTS() ports.Timestamp { return max(a.forUpdateTS, a.forcedTS) }
 
 // FirstTS returns the timestamp at which the first key was locked, 0 if it is not.
 func (a *Acquire) FirstTS() ports.Timestamp { return a.firstTS }
@@ -266,7 +280,7 @@ func (a *Acquire) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		if rules.Leads = fanout.NoLead; a.params.First && !a.firstLocked {
 			rules.Leads = fanout.Alone
 		}
-		i := a.fan.Next(env, now, &rules, out)
+		i := a.nextBatch(env, now, rules, out)
 		if i < 0 {
 			a.failure = a.fan.Failure().Get()
 			break
@@ -280,6 +294,7 @@ func (a *Acquire) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		a.fail(env, now, a.failure, out)
 	case !a.fan.Idle():
 	case a.needsNewTS:
+		a.escalation.onMove(&a.params)
 		a.fetchForUpdateTS(env, now, out)
 	case a.fan.Done():
 		a.heartbeat.stop()
@@ -399,6 +414,8 @@ func (a *Acquire) Fingerprint(h *sm.Hash) {
 	hashMutations(h, a.mutations)
 	h.TS(a.forUpdateTS)
 	h.Bool(a.needsNewTS)
+	a.escalation.fingerprint(h)
+	h.TS(a.forcedTS)
 	h.Bool(a.mayHoldLocks)
 	h.Bool(a.unanswered)
 	h.Bool(a.firstLocked)
@@ -411,6 +428,7 @@ func (a *Acquire) Fingerprint(h *sm.Hash) {
 		h.Bytes(a.found[i].Value)
 		h.Bool(a.found[i].Exists)
 		h.TS(a.found[i].TS)
+		h.Bool(a.found[i].Forced)
 	}
 	a.failure.Fingerprint(h)
 	a.fetch.Fingerprint(h)
@@ -428,6 +446,8 @@ func (p *AcquireParams) fingerprint(h *sm.Hash) {
 	h.TS(p.ForUpdateTS)
 	h.Bool(p.Move)
 	h.Bool(p.Force)
+	h.Bool(p.MayForce)
+	h.Bool(p.Exact)
 	h.TS(p.Ended)
 	h.Bool(p.Values)
 	h.Int(len(p.Absent))

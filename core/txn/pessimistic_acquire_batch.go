@@ -92,7 +92,7 @@ func (a *Acquire) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 		Mutations: a.mutations[w.Batch.From:w.Batch.To()], Primary: p.Primary, StartTS: p.StartTS,
 		TTL: a.common.wireTTL(env, now, a.common.lockTTL(env)), ForUpdateTS: a.forUpdateTS, MinCommitTS: a.forUpdateTS + 1,
 		IsFirstLock: p.First && len(p.Keys) == 1, WaitTimeout: a.waitTimeout(i, now),
-		ReturnValues: p.Values, LockOnlyIfExists: p.OnlyIfExists, ForceLock: p.Force,
+		ReturnValues: p.Values, LockOnlyIfExists: p.OnlyIfExists, ForceLock: a.isForced(&w.Batch),
 	}
 	b.sentAt = now
 	a.fan.Send(env, now, i, &b.request, out)
@@ -125,24 +125,24 @@ func (a *Acquire) onReply(env *sm.Env, now ports.Instant, i int, reply ports.Rep
 		a.failure = wrongReplyType()
 	case len(r.Errors) > 0:
 		a.onErrors(env, now, i, r.Errors, out)
-	case a.params.Force && len(r.Results) > 0:
+	case a.isForced(&w.Batch) && len(r.Results) > 0:
 		a.onForced(i, r.Results)
 	case !a.recordValues(&w.Batch, r): // also for a store without WakeUpModeForceLock
 		a.failure = sm.Failure{Code: sm.FailProtocol, Text: "fewer values than locked keys"}
 	default:
-		a.markLocked(i)
+		a.markLocked(i, a.forUpdateTS)
 	}
 }
 
-// markLocked records that worker i's batch is locked, and frees the worker.
-func (a *Acquire) markLocked(i int) {
+// markLocked records that worker i's batch is locked at the for_update_ts ts, and frees the worker.
+func (a *Acquire) markLocked(i int, ts ports.Timestamp) {
 	w := a.fan.Worker(i)
 	a.mayHoldLocks = true
 	for k := w.Batch.From; k < w.Batch.To(); k++ {
-		a.found[k].TS = a.forUpdateTS
+		a.found[k].TS, a.found[k].Forced = ts, a.isForced(&w.Batch)
 	}
 	if a.fan.Release(i); w.Batch.From == 0 {
-		a.firstLocked, a.firstLockedAt, a.firstTS = true, w.Data.batch.sentAt, a.forUpdateTS
+		a.firstLocked, a.firstLockedAt, a.firstTS = true, w.Data.batch.sentAt, ts
 	}
 }
 
@@ -184,7 +184,9 @@ func (a *Acquire) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.K
 			a.failure = failureOf(err) // also for a write conflict: each attempt on a hot key may conflict
 			return
 		case a.params.Move && err.Kind == ports.KeyWriteConflict && err.Reason != ports.ConflictSelfRolledBack:
-			a.needsNewTS, a.mayHoldLocks = true, a.mayHoldLocks || w.Call.MayBeApplied()
+			a.needsNewTS = a.needsNewTS || !a.params.Exact || !a.params.MayForce || len(w.Batch.Keys) == 1
+			a.mayHoldLocks = a.mayHoldLocks || w.Call.MayBeApplied()
+			a.escalation.onConflict(&w.Batch)
 			w.Batch.Region = ports.RegionVersion{} // regroup without invalidating the region
 			a.fan.Regroup(i)
 			return
@@ -265,11 +267,11 @@ func (a *Acquire) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Eff
 // onForced records the result of a request with WakeUpModeForceLock. If the key was written after for_update_ts, the
 // lock's for_update_ts is that version's commit_ts. The returned value belongs to the locked version.
 func (a *Acquire) onForced(worker int, results []ports.LockResult) {
-	r, version := &results[0], &a.found[0]
+	r, version, ts := &results[0], &a.found[a.fan.Worker(worker).Batch.From], a.forUpdateTS
 	switch {
 	case len(results) == 1 && r.Kind == ports.LockResultNormal:
 	case len(results) == 1 && r.Kind == ports.LockResultWithConflict && r.ConflictTS > a.forUpdateTS:
-		a.forUpdateTS = r.ConflictTS
+		ts, a.forcedTS = r.ConflictTS, max(a.forcedTS, r.ConflictTS)
 	default: // a store reports a key that it has not locked as a key error
 		a.failure, a.mayHoldLocks = sm.Failure{Code: sm.FailProtocol, Text: "not the result of a forced lock"}, true
 		return
@@ -277,13 +279,13 @@ func (a *Acquire) onForced(worker int, results []ports.LockResult) {
 	if version.Exists = r.Existence; version.Exists && a.params.Values {
 		version.Value = append([]byte{}, r.Value...)
 	}
-	a.markLocked(worker)
+	a.markLocked(worker, ts)
 }
 
 // releaseTS returns the for_update_ts up to which a failed call's locks are removed. An unanswered forced request may
 // have locked at the commit_ts of a version that the client does not know.
 func (a *Acquire) releaseTS() ports.Timestamp {
-	if a.params.Force {
+	if a.params.Force || a.escalation.active() {
 		return ports.MaxTimestamp
 	}
 	return a.forUpdateTS

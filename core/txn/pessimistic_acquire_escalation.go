@@ -1,0 +1,66 @@
+package txn
+
+import (
+	"github.com/tikvx/tikvx/core/fanout"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// escalation keeps an Acquire from starving. If a key is written more often than a request takes from PD to the store,
+// every new for_update_ts is stale when it arrives. A forced request cannot conflict, but it has a single key, and
+// costs the transaction another timestamp. It is therefore used only after a new timestamp has not helped.
+type escalation struct {
+	// moves counts the timestamps that were fetched because of write conflicts, up to movesBeforeForce.
+	moves uint8
+	// singles is the number of keys that are still to be requested one at a time, because their batches have conflicted.
+	singles int
+}
+
+// movesBeforeForce is the number of new timestamps with the last of which requests are forced.
+const movesBeforeForce = 2
+
+func (e *escalation) init(p *AcquireParams) {
+	if p.MayForce && p.Exact {
+		e.moves = movesBeforeForce
+	}
+}
+
+func (e *escalation) active() bool { return e.moves == movesBeforeForce }
+
+// onMove records that a new for_update_ts is fetched. No request is in flight.
+func (e *escalation) onMove(p *AcquireParams) {
+	if p.MayForce && !e.active() {
+		e.moves++
+	}
+}
+
+// onConflict records that a batch has met a newer version, and will be retried.
+func (e *escalation) onConflict(b *fanout.Batch) {
+	if e.moves >= movesBeforeForce-1 {
+		e.singles += len(b.Keys)
+	}
+}
+
+func (e *escalation) fingerprint(h *sm.Hash) {
+	h.Uint(uint64(e.moves))
+	h.Int(e.singles)
+}
+
+// isForced reports whether a batch's request has WakeUpModeForceLock.
+func (a *Acquire) isForced(b *fanout.Batch) bool {
+	return a.params.Force || a.escalation.active() && len(b.Keys) == 1
+}
+
+// nextBatch assigns a batch to a worker, and returns the worker or -1. The engine takes retried batches first. Their
+// keys are requested one after the other, so that two calls that a single request would have served do not deadlock.
+func (a *Acquire) nextBatch(env *sm.Env, now ports.Instant, rules fanout.Rules, out *sm.Effects) int {
+	single := a.escalation.singles > 0
+	if single {
+		rules.Keys, rules.Workers = 1, 1
+	}
+	i := a.fan.Next(env, now, &rules, out)
+	if single && i >= 0 {
+		a.escalation.singles--
+	}
+	return i
+}
