@@ -979,8 +979,9 @@ func OnlyIfExists() LockOption { return app.OnlyIfExists() }
 // The stores require the transaction's primary to have an exclusive lock. If the
 // transaction has no exclusive lock yet, the call locks the first key that the transaction
 // has written; if the transaction has written nothing, the call fails with [ErrMisuse].
-// The transaction uses two-phase commit. Before TiKV 8.5.6 the call fails with
-// [ErrUnsupported].
+// With [app.LockAt], a conflict of that key is left to the call that locks it by name, or
+// to the commit. The transaction uses two-phase commit. Before TiKV 8.5.6 the call fails
+// with [ErrUnsupported].
 func Shared() LockOption { return app.Shared() }
 
 // ---- Snapshots and replica reads ----
@@ -1489,7 +1490,9 @@ type Checksum = app.Checksum
 //		// CallOnly is set for ErrDeadlock if the cycle waits for a lock that the failed call, or
 //		// its Txn.Statement, has taken and now releases. Repeating that call or statement can then
 //		// succeed. Otherwise the cycle waits for an earlier lock, and ends only with the
-//		// transaction.
+//		// transaction. For ErrConflict it is set if a lock call outside a Statement has failed,
+//		// and the transaction can still commit: the call can succeed after Txn.Advance, or with a
+//		// newer LockAt.
 //		CallOnly bool
 //		// Keys has the outcome for each key of a raw batch, in key order.
 //		Keys []KeyOutcome
@@ -1562,7 +1565,8 @@ const (
 	// ErrKeyExists means that a key to be inserted already exists.
 	ErrKeyExists Code = app.ErrKeyExists
 	// ErrTxnAborted means that another operation rolled the transaction back, such as a reader
-	// that found its locks expired. Retry the transaction.
+	// that found its locks expired, or that an entry marked as Unchanged has hidden a newer
+	// version. Retry the transaction.
 	ErrTxnAborted Code = app.ErrTxnAborted
 	// ErrTxnTooOld means that the transaction has run too long to commit, regardless of GC
 	// (for which see ErrTooOld). Retry it, and finish sooner.

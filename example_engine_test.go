@@ -59,22 +59,22 @@ func runStatement(ctx context.Context, db *tikvx.Client, tx *tikvx.Txn, execute 
 		if err == nil {
 			return start.Release()
 		}
-		if undoErr := start.Rollback(); undoErr != nil || !errors.Is(err, tikvx.ErrConflict) {
+		var e *tikvx.Error
+		if undoErr := start.Rollback(); undoErr != nil || !errors.As(err, &e) || e.Code != tikvx.ErrConflict || !e.CallOnly {
 			return errors.Join(err, undoErr)
 		}
+		_, _ = tx.GetForUpdate(ctx, e.Key) // the next attempt cannot be overtaken on this key, and reports any failure
 	}
 }
 
-// lockWrites locks the keys that were changed since a savepoint, unless another transaction has written them after ts.
+// lockWrites locks the keys that were written since a savepoint, unless another transaction has written them after ts.
 func lockWrites(ctx context.Context, tx *tikvx.Txn, since tikvx.Savepoint, ts tikvx.Timestamp) error {
 	var keys [][]byte
 	for w, err := range since.Writes() {
 		if err != nil {
 			return err
 		}
-		if w.Marks&app.Unchanged == 0 {
-			keys = append(keys, w.Key)
-		}
+		keys = append(keys, w.Key)
 	}
 	_, err := tx.Lock(ctx, keys, app.LockAt(ts))
 	return err
@@ -115,7 +115,7 @@ func ExampleTxn_sqlStatement() {
 	// read a
 	// read b
 	// <nil>
-	// index/1=row/1 locked=false <nil>
+	// index/1=row/1 locked=true <nil>
 	// row/1=b+ locked=true <nil>
 	// <nil> true
 }

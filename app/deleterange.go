@@ -37,7 +37,7 @@ const (
 func (t *Txn) DeleteRange(ctx context.Context, r KeyRange) (err error) {
 	const op = "delete range"
 	defer t.snapshot.client.observe(&ctx, &err, op, 0, t.snapshot.options.cost).end(&err)
-	s := scan{op: op, pages: guardedPager{t}}
+	s := scan{op: op, pages: guardedPager{&t.snapshot}, locks: t.locks}
 	if err := t.snapshot.beginScan(ctx, &s, []ScanOption{rangeOption(r), KeysOnly()}); err != nil {
 		return err
 	}
@@ -232,7 +232,7 @@ func (b *deletionBatch) collect(ctx context.Context, t *Txn, n int) error {
 }
 
 // guardedPager is the pager for a call that has already entered its transaction's guard.
-type guardedPager struct{ *Txn }
+type guardedPager struct{ *Snapshot }
 
 // check implements pager.
 func (guardedPager) check(string) error { return nil }

@@ -23,7 +23,7 @@ const (
 	// ErrKeyExists means that a key to be inserted already exists.
 	ErrKeyExists
 	// ErrTxnAborted means that another operation rolled the transaction back, such as a reader that found its locks
-	// expired. Retry the transaction.
+	// expired, or that an entry marked as [Unchanged] has hidden a newer version. Retry the transaction.
 	ErrTxnAborted
 	// ErrTxnTooOld means that the transaction has run too long to commit, regardless of GC (for which see [ErrTooOld]).
 	// Retry it, and finish sooner.
@@ -165,7 +165,8 @@ type Error struct {
 	WaitChain []Wait
 	// CallOnly is set for ErrDeadlock if the cycle waits for a lock that the failed call, or its [Txn.Statement], has
 	// taken and now releases. Repeating that call or statement can then succeed. Otherwise the cycle waits for an earlier
-	// lock, and ends only with the transaction.
+	// lock, and ends only with the transaction. For ErrConflict it is set if a lock call outside a Statement has failed,
+	// and the transaction can still commit: the call can succeed after [Txn.Advance], or with a newer [LockAt].
 	CallOnly bool
 	// Keys has the outcome for each key of a raw batch, in key order.
 	Keys []KeyOutcome

@@ -3,10 +3,10 @@ package app
 import (
 	"bytes"
 	"context"
-	"slices"
 
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/core/pessimistic"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -136,9 +136,11 @@ type scan struct {
 	locks  *txnLocks
 	pageTS ports.Timestamp
 	// view holds the transaction's own writes, and lastKey is the last key visited. A pessimistic transaction's scan needs
-	// both to restart when the read timestamp changes.
+	// both to merge its locked versions, and to restart when the read timestamp changes. ahead is the overlay's next pair
+	// while locked versions precede it; otherwise its key is nil.
 	view    buffer.View
 	lastKey []byte
+	ahead   ports.KV
 	// client is set for an [Iterator], which reports each page as a separate call to hooks and to cost. It is nil for a
 	// loop, which is reported as one call.
 	client *Client
@@ -240,38 +242,82 @@ func (s *scan) nextPair(ctx context.Context, n int, overlay *buffer.Overlay) (KV
 		if s.locks != nil && s.pageTS != 0 && s.pageTS != s.locks.recordScan() {
 			s.restart(overlay)
 		}
-		pair, want := overlay.Next()
-		switch want {
-		case buffer.WantEnd:
-			return KV{}, false, nil
-		case buffer.WantPage:
+		pair, want := s.ahead, buffer.WantNothing
+		if pair.Key == nil {
+			pair, want = overlay.Next()
+		}
+		if want == buffer.WantPage {
 			page, err := s.fetchPage(ctx, n, overlay)
 			if err != nil {
 				return KV{}, false, err
 			}
 			overlay.Feed(page, s.more)
-		case buffer.WantNothing:
-			if err := s.pages.check(s.op); err != nil {
-				return KV{}, false, err
-			}
-			if s.locks == nil {
-				return s.toKV(pair, overlay.FromView()), true, nil
-			}
-			s.lastKey = append(s.lastKey[:0], pair.Key...)
-			if overlay.FromView() {
-				return s.toKV(pair, true), true, nil
-			}
-			if found, exists := s.locks.applyLocked(pair); exists {
-				return s.toKV(found, false), true, nil
+			continue
+		}
+		borrowed, exists := overlay.FromView(), want == buffer.WantNothing
+		if s.locks != nil {
+			if pair, borrowed, exists = s.mergeLocked(pair, borrowed); !exists && pair.Key != nil {
+				continue
 			}
 		}
+		if !exists {
+			return KV{}, false, nil
+		}
+		if err := s.pages.check(s.op); err != nil {
+			return KV{}, false, err
+		}
+		return s.toKV(pair, borrowed), true, nil
 	}
+}
+
+// mergeLocked visits the next key of a pessimistic transaction's scan. That is the key of the overlay's next pair,
+// unless the transaction has locked an earlier key, in which case the pair is kept in s.ahead. The locks are consulted
+// for each pair, since the loop's body may take and release them. The pair's key is nil at the end of the range, and so
+// is the result's. The result is borrowed unless it is from a page, and does not exist if the locked version is absent.
+func (s *scan) mergeLocked(pair ports.KV, fromView bool) (_ ports.KV, borrowed, exists bool) {
+	s.ahead, borrowed, exists = ports.KV{}, fromView, pair.Key != nil
+	if locked := withSession(s.locks, (*pessimistic.Session).Versions); locked.Len() > 0 {
+		if c := s.nextLocked(&locked, pair.Key); c.Valid() {
+			if !bytes.Equal(c.Key(), pair.Key) {
+				s.ahead = pair
+			}
+			pair, borrowed, exists = ports.KV{Key: c.Key(), Value: c.Value()}, true, !c.Deleted()
+		}
+	}
+	if pair.Key != nil {
+		s.lastKey = append(s.lastKey[:0], pair.Key...)
+	}
+	return pair, borrowed, exists
+}
+
+// nextLocked returns a cursor at the first locked version after lastKey that no own write hides. The cursor is invalid
+// if there is none up to the key last, or up to the end of the range if last is nil.
+func (s *scan) nextLocked(locked *buffer.View, last []byte) buffer.Cursor {
+	rng, beyond := s.settings.keyRange, 1
+	var c buffer.Cursor
+	if s.settings.reverse {
+		if len(s.lastKey) > 0 {
+			rng.End = s.lastKey
+		}
+		c, beyond = locked.Descend(rng), -1
+	} else {
+		if len(s.lastKey) > 0 {
+			rng.Start = s.lastKey
+		}
+		c = locked.Ascend(rng)
+	}
+	for ; c.Valid() && (last == nil || bytes.Compare(c.Key(), last) != beyond); c.Next() {
+		if !bytes.Equal(c.Key(), s.lastKey) && !s.view.Has(c.Key()) {
+			return c
+		}
+	}
+	return buffer.Cursor{}
 }
 
 // restart discards the rest of the current page, because the transaction's read timestamp has changed since the page
 // was read. The scan resumes after lastKey.
 func (s *scan) restart(overlay *buffer.Overlay) {
-	s.rest, s.pageTS = s.settings.keyRange, 0
+	s.rest, s.pageTS, s.ahead = s.settings.keyRange, 0, ports.KV{}
 	switch {
 	case len(s.lastKey) == 0:
 	case s.settings.reverse:
@@ -340,58 +386,16 @@ func (s *scan) deferLastPair(page []ports.KV) []ports.KV {
 	return page[:len(page)-1]
 }
 
-// toKV converts a pair into a KV that the caller owns. It copies pairs that come from the write buffer.
-func (s *scan) toKV(kv ports.KV, fromView bool) KV {
+// toKV converts a pair into a KV that the caller owns. It copies pairs that are borrowed from a buffer.
+func (s *scan) toKV(kv ports.KV, borrowed bool) KV {
 	out := KV{Key: kv.Key}
 	if !s.settings.keysOnly {
 		out.Value = nonNil(kv.Value)
 	}
-	if fromView {
+	if borrowed {
 		out.Key, out.Value = bytes.Clone(out.Key), bytes.Clone(out.Value)
 	}
 	return out
-}
-
-// mergeLocked overlays a page with the versions that a pessimistic transaction has locked. covered is the key range of
-// the page.
-func (s *scan) mergeLocked(page []ports.KV, covered ports.KeyRange, locked *buffer.View) []ports.KV {
-	c := locked.Ascend(covered)
-	if !c.Valid() {
-		return page
-	}
-	if s.settings.reverse {
-		slices.Reverse(page)
-	}
-	merged := make([]ports.KV, 0, len(page)+1)
-	for _, kv := range page {
-		for ; c.Valid() && bytes.Compare(c.Key(), kv.Key) < 0; c.Next() {
-			merged = appendLocked(merged, &c, s)
-		}
-		if c.Valid() && bytes.Equal(c.Key(), kv.Key) {
-			merged = appendLocked(merged, &c, s)
-			c.Next()
-			continue
-		}
-		merged = append(merged, kv)
-	}
-	for ; c.Valid(); c.Next() {
-		merged = appendLocked(merged, &c, s)
-	}
-	if s.settings.reverse {
-		slices.Reverse(merged)
-	}
-	return merged
-}
-
-func appendLocked(list []ports.KV, c *buffer.Cursor, s *scan) []ports.KV {
-	if c.Deleted() {
-		return list
-	}
-	kv := ports.KV{Key: bytes.Clone(c.Key())}
-	if !s.settings.keysOnly {
-		kv.Value = bytes.Clone(c.Value())
-	}
-	return append(list, kv)
 }
 
 // coveredRange returns the key range that a page has read, given the remaining range before and after the page.

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 
 	"github.com/tikvx/tikvx/core/buffer"
-	"github.com/tikvx/tikvx/core/pessimistic"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -378,7 +377,7 @@ func (p *txnPager) page(ctx context.Context, s *scan, limit int) ([]ports.KV, er
 	}
 	defer p.txn.guard.leaveRead()
 	s.pageTS = p.txn.locks.recordScan()
-	return p.txn.page(ctx, s, limit)
+	return p.txn.snapshot.page(ctx, s, limit)
 }
 
 func (p *txnPager) check(op string) error {
@@ -386,17 +385,6 @@ func (p *txnPager) check(op string) error {
 		return p.txn.guardError(op, guardFinished)
 	}
 	return nil
-}
-
-// page reads a page from the snapshot, and overlays it with the versions that the transaction has locked.
-func (t *Txn) page(ctx context.Context, s *scan, limit int) ([]ports.KV, error) {
-	before := s.rest
-	page, err := t.snapshot.page(ctx, s, limit)
-	if err != nil || t.locks == nil {
-		return page, err
-	}
-	locked := withSession(t.locks, (*pessimistic.Session).Versions)
-	return s.mergeLocked(page, coveredRange(before, s.rest, s.more, s.settings.reverse), &locked), nil
 }
 
 // bufferError converts the write buffer's result for a write into an error, or nil if the write was accepted.

@@ -26,6 +26,10 @@ type Marks uint16
 const (
 	// Unchanged says that the entry equals the stored version. Reads see the entry, but the commit does not write it, and
 	// checks the key for conflicts only if it is locked. An inserted key cannot have this mark.
+	//
+	// Unless the key is locked, the entry hides later changes by other transactions, also after [Txn.Advance]. If a
+	// [Pessimistic] transaction later locks or writes a key whose change was hidden, that lock call or the commit aborts
+	// the transaction with [ErrTxnAborted]. Lock the key to prevent this.
 	Unchanged = Marks(buffer.Unchanged)
 	// Fresh says that the key did not exist before the transaction. If its last write is a deletion, the commit treats it
 	// as Unchanged. The client does not verify the mark. It does not cancel the check of [Txn.Insert].
@@ -49,7 +53,12 @@ func (t *Txn) Mark(key []byte, set, unset Marks) error {
 		return err
 	}
 	defer t.leaveWrite()
-	return t.bufferError(op, key, nil, t.buffer.Mark(key, buffer.Marks(set), buffer.Marks(unset)))
+	if t.locks == nil {
+		return t.bufferError(op, key, nil, t.buffer.Mark(key, buffer.Marks(set), buffer.Marks(unset)))
+	}
+	return t.bufferError(op, key, nil, withSession(t.locks, func(s *pessimistic.Session) buffer.Refusal {
+		return s.Mark(key, buffer.Marks(set), buffer.Marks(unset), &t.buffer)
+	}))
 }
 
 // Written returns the transaction's own write of a key, or [ErrNotFound] if it has none. It sends no request, and does

@@ -13,6 +13,7 @@ import (
 	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/pessimistic"
+	"github.com/tikvx/tikvx/core/read"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
@@ -36,7 +37,7 @@ type txnLocks struct {
 	lastCleanupID int
 
 	// lost is the reason why the transaction can no longer commit: it is too old, or another transaction has written a key
-	// whose lock was lost. The heartbeat sets this field and the next two.
+	// whose lock was lost or whose entry is omitted. The heartbeat sets this field and the next two.
 	lost atomic.Pointer[sm.Failure]
 	// unverified is set if the primary's lock was lost since checkLostLocks last checked the other locks.
 	unverified atomic.Bool
@@ -84,18 +85,6 @@ func (l *txnLocks) recordScan() ports.Timestamp {
 	})
 }
 
-// applyLocked replaces the value of a scanned pair with the key's locked version, if there is one. It returns false if
-// the key does not exist in the locked version.
-func (l *txnLocks) applyLocked(kv ports.KV) (ports.KV, bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	value, state := l.session.Version(kv.Key)
-	if state == buffer.Present {
-		kv.Value = bytes.Clone(value)
-	}
-	return kv, state != buffer.Deleted
-}
-
 // checkNotShared rejects a write of a key whose lock is shared.
 func (t *Txn) checkNotShared(op string, key []byte) error {
 	if withSession(t.locks, func(s *pessimistic.Session) bool { return s.Shares(key) }) {
@@ -125,12 +114,30 @@ func (t *Txn) versionsAt(
 	ctx context.Context, op string, keys [][]byte, ts ports.Timestamp, withTS bool,
 ) ([]pessimistic.Version, error) {
 	s := Snapshot{client: t.snapshot.client, ts: ts, options: t.snapshot.options}
-	read, err := s.getVersions(ctx, op, slices.Clone(keys), withTS)
-	versions := make([]pessimistic.Version, len(read))
-	for i, v := range read {
+	found, err := s.getVersions(ctx, op, slices.Clone(keys), withTS)
+	versions := make([]pessimistic.Version, len(found))
+	for i, v := range found {
 		versions[i] = pessimistic.Version{Key: v.Key, Value: v.Value, CommitTS: v.TS}
 	}
 	return versions, err
+}
+
+// raiseMaxTSWait is how long a failed statement waits for its RaiseMaxTS, unless its context is done.
+const raiseMaxTSWait = time.Second
+
+// raiseMaxTS performs [pessimistic.RaiseMaxTS], and reports whether it has succeeded. The read is not the
+// application's, so it is neither recorded nor served by a replica.
+func (t *Txn) raiseMaxTS(ctx context.Context, keys [][]byte, ts ports.Timestamp) bool {
+	c := t.snapshot.client
+	now := c.driver.Now()
+	deadline := max(min(c.deadline(ctx), now.Add(raiseMaxTSWait)), now.Add(releaseWait))
+	if ctx.Err() != nil {
+		deadline = now.Add(releaseWait)
+	}
+	o := poolsOf(c).batchGets.Op()
+	defer o.Release()
+	o.Machine.Init(keys, ts, read.Options{Attributes: t.snapshot.options.attributes}, deadline)
+	return o.Run(context.WithoutCancel(ctx)) == nil && !o.Machine.Failure().Failed()
 }
 
 // lockCall performs the actions of one call of a [pessimistic.Session]. Its caller has entered the guard as a writer.
@@ -176,7 +183,7 @@ func (c *lockCall) run(begin func(*pessimistic.Session) pessimistic.Action) pess
 	a := withSession(t.locks, begin)
 	for a.Kind != pessimistic.Done {
 		r, err := c.perform(&a)
-		r.Failed, c.err = err != nil, cmp.Or(c.err, err)
+		r.Failed, c.err = r.Failed || err != nil, cmp.Or(c.err, err)
 		a = withSession(t.locks, func(s *pessimistic.Session) pessimistic.Action { return s.Next(&r) })
 	}
 	if ts := withSession(t.locks, (*pessimistic.Session).ReadTS); ts != t.snapshot.ts {
@@ -192,6 +199,8 @@ func (c *lockCall) perform(a *pessimistic.Action) (r pessimistic.Result, err err
 		r.TS, err = t.snapshot.client.timestamp(c.ctx, c.op, c.deadline)
 	case pessimistic.Read, pessimistic.ReadCommitTS:
 		r.Versions, err = t.versionsAt(c.ctx, c.op, a.Keys, a.TS, a.Kind == pessimistic.ReadCommitTS)
+	case pessimistic.RaiseMaxTS:
+		r.Failed = !t.raiseMaxTS(c.ctx, a.Keys, a.TS) // the call goes on, and returns the statement's own error
 	case pessimistic.Acquire:
 		return c.acquire(&a.Acquire)
 	case pessimistic.Release:
@@ -217,7 +226,10 @@ func (c *lockCall) acquire(p *txn.AcquireParams) (pessimistic.Result, error) {
 	if err := client.checkFeatures(c.ctx, c.op, c.features); err != nil {
 		return pessimistic.Result{}, err
 	}
-	p.Began, p.Attributes, p.Force = t.began, t.snapshot.options.attributes, p.Force && client.canForceLock(c.ctx)
+	if (p.Force || p.MayForce) && !client.canForceLock(c.ctx) {
+		p.Force, p.MayForce = false, false
+	}
+	p.Began, p.Attributes = t.began, t.snapshot.options.attributes
 	p.Patience, p.Leaves, p.Deadline = c.waitDeadline, c.deadline, client.cleanupDeadline(c.ctx, c.deadline)
 	c.lockedAt = client.driver.Now()
 	waiter := client.enterQueue(c.ctx, p, t.statement.Load() != nil)
@@ -292,6 +304,12 @@ func (c *lockCall) errorOf(end *pessimistic.End) (err error) {
 		return e
 	case pessimistic.KeyExists:
 		return lockedKeyExists(c.op, end.Key, t.buffer.LastValue(end.Key))
+	case pessimistic.StaleEntry:
+		f := &sm.Failure{Code: sm.FailTxnAborted, Text: "an entry that is marked Unchanged or Fresh hides a newer version"}
+		t.locks.lost.CompareAndSwap(nil, f)
+		e := t.lockError(c.ctx, c.op, nil, f)
+		e.Key = bytes.Clone(end.Key)
+		return e
 	case pessimistic.Misuse:
 		return misuse(c.op, end.Argument, end.Text)
 	case pessimistic.Ended:
@@ -302,7 +320,7 @@ func (c *lockCall) errorOf(end *pessimistic.End) (err error) {
 
 // lockError returns the error of a failed lock call. If the failure is retryable, lockError also stores the failure in
 // t.retry for Update.
-func (t *Txn) lockError(ctx context.Context, op string, runErr error, f *sm.Failure) error {
+func (t *Txn) lockError(ctx context.Context, op string, runErr error, f *sm.Failure) *Error {
 	e := opError(ctx, op, NotApplied, runErr, f)
 	e.StartTS = t.startTS
 	e.setInsertedValue(&t.buffer)
@@ -312,12 +330,13 @@ func (t *Txn) lockError(ctx context.Context, op string, runErr error, f *sm.Fail
 	return e
 }
 
-// markCallOnly sets [Error].CallOnly in the deadlock error of a lock call that has ended.
+// markCallOnly sets [Error].CallOnly in the deadlock or conflict error of a lock call that has ended.
 func (t *Txn) markCallOnly(err error) {
 	var e *Error
-	if !errors.As(err, &e) || e.Code != ErrDeadlock {
+	if !errors.As(err, &e) {
 		return
 	}
+	e.CallOnly = e.Code == ErrConflict && t.statement.Load() == nil && t.locks.lost.Load() == nil
 	if i := slices.IndexFunc(e.WaitChain, func(w Wait) bool { return w.Holder == t.startTS }); i >= 0 {
 		awaited := e.WaitChain[i].Key
 		e.CallOnly = len(awaited) > 0 && !withSession(t.locks, func(s *pessimistic.Session) bool { return s.Keeps(awaited) })

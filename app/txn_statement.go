@@ -25,7 +25,8 @@ import (
 // (the primary) is kept if there are other locks, since those locks refer to the primary. If fn returns an error or
 // panics, its writes and assertions are undone, and all locks that only this statement took are released. The
 // transaction can continue, and fn's reads still count as its reads. fn's error is returned unchanged. If the primary
-// was released, the commit locks it again, as [Txn.Lock] describes.
+// was released, the commit locks it again, as [Txn.Lock] describes. To keep fn's reads repeatable, the client may read
+// their keys once more before the release; if that read fails, those keys stay locked until the transaction finishes.
 //
 // If the transaction has read before the statement, it returns to its earlier read timestamp after the statement.
 // Values from those earlier reads may be stale in fn, so use GetForUpdate or [ReturnValues] for keys that fn modifies.
@@ -35,9 +36,9 @@ import (
 // A store keeps a request waiting for at most a second. Until the next request arrives, a few round trips later, a
 // transaction of another client can overtake the statement.
 //
-// Lock calls with several keys are not fair, and no call is fair while a store is older than TiKV 7.2. Inside fn, a
-// nested Statement, a Commit, a Rollback, [Txn.Advance], and a rollback to an older savepoint or its release fail
-// with [ErrMisuse].
+// Lock calls with several keys are fair only after two write conflicts, and no call is fair while a store is older than
+// TiKV 7.2. Inside fn, a nested Statement, a Commit, a Rollback, [Txn.Advance], and a rollback to an older savepoint or
+// its release fail with [ErrMisuse].
 func (t *Txn) Statement(ctx context.Context, fn func(context.Context) error) (err error) {
 	const op = "statement"
 	c := t.snapshot.client

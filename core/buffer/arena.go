@@ -2,10 +2,12 @@ package buffer
 
 import "encoding/binary"
 
-// The flags of an entry. Both flags together mark a key that was inserted and then deleted: nothing is written, but the
-// commit checks that the key does not exist. The lower bits hold the entry's [Marks].
+// The flags of an entry. flagDeleted with flagInserted marks a key that was inserted and then deleted: nothing is
+// written, but the commit checks that the key does not exist. The lower bits hold the entry's [Marks].
 const (
-	flagDeleted uint16 = 1 << (14 + iota)
+	// flagWasOmitted is set if the entry, or an earlier entry of its key, is one that the commit omits.
+	flagWasOmitted uint16 = 1 << (13 + iota)
+	flagDeleted
 	flagInserted
 )
 

@@ -213,6 +213,9 @@ func (b *Buffer) write(key, value []byte, flags uint16) Refusal {
 
 // store adds an entry at the position that seek found for its key, and compacts the buffer if it has too much garbage.
 func (b *Buffer) store(key, value []byte, flags uint16, pos *position) {
+	if e := (entry{flags: flags}); e.omitted() {
+		flags |= flagWasOmitted
+	}
 	b.tree.put(&b.arena, key, b.arena.append(key, value, flags), pos)
 	if garbage, limit := b.garbage(); garbage > limit {
 		b.compact()

@@ -16,8 +16,8 @@ const (
 
 	// AllMarks has every valid mark.
 	AllMarks = CheckLate<<1 - 1
-	// lastingMarks are the marks that a write keeps.
-	lastingMarks = uint16(AllMarks &^ (Unchanged | CheckLate))
+	// lastingMarks are the marks and flags that a write keeps.
+	lastingMarks = uint16(AllMarks&^(Unchanged|CheckLate)) | flagWasOmitted
 )
 
 // Entry is a key's entry in a buffer. Its slices are borrowed.
@@ -82,6 +82,13 @@ func (b *Buffer) Entry(key []byte) (Entry, bool) {
 func (b *Buffer) Commits(key []byte) bool {
 	e, found := b.find(key)
 	return found && !e.omitted()
+}
+
+// WasOmitted reports whether the key has had an entry that the commit omits. Such an entry stands for the stored
+// version, so later writes of the key may depend on that version. Only a rollback to a savepoint resets the result.
+func (b *Buffer) WasOmitted(key []byte) bool {
+	e, _ := b.find(key)
+	return e.flags&flagWasOmitted != 0
 }
 
 // CommitsNothing reports whether the buffer is empty, or the commit omits all its entries.

@@ -29,6 +29,12 @@ func (v *View) Len() int { return v.count }
 // Size returns the bytes of all keys and values.
 func (v *View) Size() int { return v.size }
 
+// Has reports whether a key has an entry, which may be a tombstone.
+func (v *View) Has(key []byte) bool {
+	c := v.Ascend(ports.KeyRange{Start: key})
+	return c.Valid() && bytes.Equal(c.Key(), key)
+}
+
 // Ascend returns a cursor at the first entry of the range, for ascending keys.
 func (v *View) Ascend(rng ports.KeyRange) (c Cursor) {
 	c.arena = v.arena

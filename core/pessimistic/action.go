@@ -15,7 +15,7 @@ type Action struct {
 	Keys [][]byte
 	TS   ports.Timestamp
 	// Acquire has the parameters of an Acquire action. The driver fills in Began, Patience, Leaves, Deadline and
-	// Attributes, and clears Force if the stores lack fair locking.
+	// Attributes, and clears Force and MayForce if the stores lack fair locking.
 	Acquire txn.AcquireParams
 	// Cleanup is the ID of the cleanup to await.
 	Cleanup int
@@ -39,6 +39,9 @@ const (
 	Read
 	// ReadCommitTS reads Keys at TS with the commit timestamps of their values.
 	ReadCommitTS
+	// RaiseMaxTS reads Keys at TS from their leaders, so that no commit of them can get a timestamp up to TS any more. The
+	// values are not needed. It precedes a release, so the driver also performs it for a cancelled call, but briefly.
+	RaiseMaxTS
 	// Acquire runs [txn.Acquire].
 	Acquire
 	// Release runs [txn.Release]. The driver need not wait for it to finish.
@@ -99,7 +102,7 @@ func AcquireResult(m *txn.Acquire) Result {
 // End says how a call has ended.
 type End struct {
 	Verdict Verdict
-	// Key is the key that caused Conflict, Rerun or KeyExists.
+	// Key is the key that caused Conflict, Rerun, KeyExists or StaleEntry.
 	Key []byte `fp:"shared"`
 	// Argument and Text describe Misuse.
 	Argument, Text string `fp:"-"`
@@ -126,4 +129,7 @@ const (
 	Misuse
 	// Ended means that [Session.Close] was called.
 	Ended
+	// StaleEntry means that an omitted entry of the write buffer has hidden a newer version. Repeating a statement does
+	// not help, because it would read the entry again.
+	StaleEntry
 )

@@ -20,6 +20,7 @@ func (s *Session) CloneInto(dst *Session) {
 	st.reservedKeys, st.granted = slices.Clone(st.reservedKeys), slices.Clone(st.granted)
 	c.targets, c.reservedKeys = slices.Clone(c.targets), slices.Clone(c.reservedKeys)
 	dst.statementReads, l.seenUnlocked = slices.Clone(s.statementReads), slices.Clone(l.seenUnlocked)
+	dst.entryReads = maps.Clone(s.entryReads)
 
 	// A buffer cannot be copied, so versions is rebuilt: first the keys that were visible before the statement, then,
 	// after a savepoint, the rest.
@@ -52,6 +53,17 @@ func (s *Session) Fingerprint(h *sm.Hash) {
 	hashBools(h, s.hasRead, s.heartbeat)
 	h.Uint(uint64(s.awaited))
 	h.Uint(uint64(s.phase))
+	h.Int(len(s.entryReads))
+	for _, key := range slices.Sorted(maps.Keys(s.entryReads)) {
+		read := s.entryReads[key]
+		h.Text(key)
+		h.TS(read.ts)
+		h.Bool(read.exists)
+		h.Bytes(read.value)
+	}
+	h.Keys(s.undone.keys)
+	h.Keys(s.undone.seen)
+	h.TS(s.undone.readTS)
 	s.locks.fingerprint(h)
 	s.statement.fingerprint(h)
 	s.call.fingerprint(h)
@@ -97,6 +109,7 @@ func (c *call) fingerprint(h *sm.Hash) {
 		w := &c.targets[i]
 		h.Bytes(w.key)
 		hashBools(h, w.shared, w.checksConflict, w.inserted, w.requested, w.onlyIfFormer, w.brief)
+		hashBools(h, w.hasEntryRead, w.tentative)
 		h.TS(w.absentTS)
 	}
 	h.Int(c.next)

@@ -42,6 +42,7 @@ func (s *Session) Commit(writes, assertions *buffer.Buffer) Action {
 		if touched && !needsLock(k.key) || !touched && k.history != neverPrimary {
 			w := s.newTarget(k.key, !touched, writes)
 			w.onlyIfFormer, w.brief = k.state == unlocked, !touched
+			w.hasEntryRead = w.hasEntryRead && touched
 			c.targets = append(c.targets, w)
 		}
 	}
@@ -91,6 +92,7 @@ func (s *Session) onCommit(r *Result) {
 		s.phase, l.primary, l.forUpdateTS = prewritten, contention.Primary, max(l.forUpdateTS, s.config.StartTS)
 	}
 	for _, key := range contention.Keys {
-		s.call.targets = append(s.call.targets, lockTarget{key: key})
+		_, marked := s.entryReads[string(key)]
+		s.call.targets = append(s.call.targets, lockTarget{key: key, hasEntryRead: marked})
 	}
 }

@@ -23,7 +23,11 @@
 //     unlocked keys are no longer protected.
 //  10. A lock with [LockOptions].At follows rule 3 or 4 with that timestamp as the read timestamp of its keys, whether
 //     or not the transaction has read, and also if it returns values. Later reads return the locked version. A key
-//     that the transaction has itself locked above that timestamp is a conflict too.
+//     that the transaction has itself locked above that timestamp is a conflict too. If a call for shared locks adds a
+//     written key as the primary, a newer version of that key leaves its lock reserved, for a later call to check.
+//  11. An entry of the write buffer that the commit omits is a read of its key, which rules 9 and 10 do not discard. A
+//     later lock of the key, also the commit's, fails if the key has a newer record and differs from that entry.
+//  12. A failed statement releases a key that it has read only after the key's store has seen the read timestamp.
 //
 // # Why they suffice
 //

@@ -80,6 +80,11 @@ type lockTarget struct {
 	shared bool
 	// checksConflict is set if a version newer than the one that the transaction reads is a write conflict.
 	checksConflict bool
+	// tentative is set if a conflict does not fail the call, but leaves the lock reserved. The application is about to
+	// lock the key with [LockOptions].At, and only that call, or else the commit, knows the timestamp to check.
+	tentative bool
+	// hasEntryRead is set if the key has had an omitted entry in the write buffer; see [entryRead].
+	hasEntryRead bool
 	// inserted is set if the transaction has inserted the key, which must therefore be absent.
 	inserted bool
 	// requested is set if the application has named the key. onlyIfFormer is set for a key that the commit needs only if
@@ -111,7 +116,9 @@ func (s *Session) Lock(keys [][]byte, o LockOptions, writes *buffer.Buffer) Acti
 	}
 	if o.Shared && !exclusive && len(keys) > 0 { // a shared lock cannot be the primary
 		c.addedPrimary = FirstWritten(writes)
-		c.targets = append(c.targets, s.newTarget(c.addedPrimary, false, writes))
+		w := s.newTarget(c.addedPrimary, false, writes)
+		w.tentative = o.At != 0 && w.checksConflict
+		c.targets = append(c.targets, w)
 	}
 	return s.begin(c)
 }
@@ -140,7 +147,8 @@ func (s *Session) newTarget(key []byte, values bool, writes *buffer.Buffer) lock
 	}
 	return lockTarget{
 		key: key, checksConflict: read && (!values || state != buffer.Absent) && s.locks.state(key) < granted,
-		inserted: writes.Inserted(key) && !s.defersUniqueness(key, writes),
+		inserted:     writes.Inserted(key) && !s.defersUniqueness(key, writes),
+		hasEntryRead: s.entryReads != nil && writes.WasOmitted(key) && s.locks.state(key) < granted,
 	}
 }
 
@@ -269,7 +277,7 @@ func (s *Session) baseTS(key []byte) ports.Timestamp {
 // conflicts reports whether an exclusive lock with the for_update_ts ts may cover a version that the application should
 // have seen, but has not.
 func (s *Session) conflicts(w *lockTarget, ts ports.Timestamp) bool {
-	return w.checksConflict && !w.shared && ts > s.baseTS(w.key)
+	return w.checksConflict && !w.shared && !w.tentative && ts > s.baseTS(w.key)
 }
 
 // lockMode holds the request options that all keys of one Acquire share.
@@ -280,12 +288,15 @@ type lockMode struct {
 	// force gives the key its own WakeUpModeForceLock request. The response also reveals an orphan lock with a higher
 	// for_update_ts.
 	force bool
+	// checksEntry requests the values, for [Session.hidesChange]. exact is set if ts is that of an [entryRead]: the call
+	// then has to learn the timestamp of a newer record, because only some are conflicts.
+	checksEntry, exact bool
 }
 
 // lockModeOf returns the request options for a key, and false if the key needs no request.
 func (s *Session) lockModeOf(w *lockTarget) (lockMode, bool) {
 	k := s.locks.keys[string(w.key)]
-	m := lockMode{brief: w.brief}
+	m := lockMode{brief: w.brief, checksEntry: w.hasEntryRead}
 	switch {
 	case w.absentTS != 0 || k != nil && k.state != unlocked:
 		return m, false
@@ -296,12 +307,16 @@ func (s *Session) lockModeOf(w *lockTarget) (lockMode, bool) {
 	case s.statement.running:
 		m.ts = s.readTS
 	case s.call.contended && len(s.call.targets) == 1:
-		m.ts, m.force = s.readTS, true // on a hot key, each new timestamp may be stale when it arrives
-		return m, true
+		m.ts, m.force = s.readTS, true // the key is hot, so a request that is not forced would conflict
 	case !s.hasRead && s.locks.releasedTS < s.readTS && !s.call.contended:
 		m.ts = s.readTS // saves a request to PD unless the key has changed
 	}
-	m.force = m.ts != 0 && k != nil && k.mayHaveOrphan
+	// A store reports no timestamp for an absent key that it does not lock, so OnlyIfExists compares only the values.
+	read := s.entryReads[string(w.key)]
+	if w.hasEntryRead && (m.ts == 0 || read.ts < m.ts) && !s.call.options.OnlyIfExists {
+		m.ts, m.checksConflict, m.exact = read.ts, false, true
+	}
+	m.force = m.force || w.tentative || m.ts != 0 && k != nil && k.mayHaveOrphan
 	return m, true
 }
 
@@ -332,7 +347,8 @@ func (s *Session) acquire() (Action, bool) {
 		// A store that gets the request for a shared lock twice returns no value.
 		Values: (c.options.Values || c.options.Existence) && !m.shared, OnlyIfExists: c.options.OnlyIfExists,
 	}
-	p.Values = p.Values || s.locksAheadOfReads() && !m.shared
+	p.Values = p.Values || m.checksEntry || s.locksAheadOfReads() && !m.shared
+	p.MayForce, p.Exact = p.Move && !force && !m.shared, m.exact
 	if p.First {
 		p.Primary = keys[0]
 	}
@@ -392,6 +408,9 @@ func (s *Session) reserve(r *Result) {
 		if conflict == nil && s.conflicts(&c.targets[w], held.TS) {
 			conflict = key
 		}
+		if held.Forced {
+			k.verifyTS, k.mayHaveOrphan = true, true
+		}
 		if !k.mayHaveOrphan {
 			s.issuedTS = max(s.issuedTS, held.TS)
 		}
@@ -412,13 +431,17 @@ func (s *Session) reserve(r *Result) {
 	}
 }
 
-// grant hands the call's locks to the application, unless an inserted key exists. It is the only step of a call that
-// changes the versions that the application sees.
+// grant hands the call's locks to the application, unless an inserted key exists or an omitted entry has hidden a
+// change. It is the only step of a call that changes the versions that the application sees.
 func (s *Session) grant() {
 	c, l := &s.call, &s.locks
 	for i := range c.targets {
 		if k := l.keys[string(c.targets[i].key)]; c.targets[i].inserted && k.known && k.exists {
 			s.fail(End{Verdict: KeyExists, Key: k.key})
+			return
+		}
+		if w := &c.targets[i]; !s.staysReserved(w) && s.hidesChange(w) {
+			s.fail(End{Verdict: StaleEntry, Key: w.key})
 			return
 		}
 	}
@@ -427,6 +450,9 @@ func (s *Session) grant() {
 		if k.state < granted && c.options.OnlyIfExists && !k.exists { // even if an earlier call has reserved the key
 			l.listSeen(k)
 			s.hasRead, k.seenTS = true, cmp.Or(k.seenTS, k.ts, c.targets[i].absentTS)
+			continue
+		}
+		if s.staysReserved(&c.targets[i]) {
 			continue
 		}
 		s.statement.saveState(k)
@@ -440,11 +466,17 @@ func (s *Session) grant() {
 	c.stage = finishing
 }
 
+// staysReserved reports whether a tentative target has a newer version than the transaction reads.
+func (s *Session) staysReserved(w *lockTarget) bool {
+	return w.tentative && s.locks.keys[string(w.key)].ts > s.baseTS(w.key)
+}
+
 // fail ends the call and releases its locks. In a statement the locks are kept until the statement ends, because the
 // next run may need them.
 func (s *Session) fail(end End) {
 	c, st := &s.call, &s.statement
-	end.EndsRun = st.running && (end.EndsRun || end.Verdict == Conflict || end.Verdict == Rerun)
+	changed := end.Verdict == Conflict || end.Verdict == Rerun || end.Verdict == StaleEntry
+	end.EndsRun = st.running && (end.EndsRun || changed)
 	switch {
 	case c.stage == rewinding:
 		s.leaveStatement(false)

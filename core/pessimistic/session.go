@@ -35,7 +35,12 @@ type Session struct {
 	// which no store may read yet.
 	issuedTS ports.Timestamp
 	// hasRead is set once the transaction has read at readTS. During a statement it refers to the current run.
-	hasRead   bool
+	hasRead bool
+	// entryReads has the reads for which omitted entries stand, by key. An element is valid while
+	// [buffer.Buffer.WasOmitted] is true for its key.
+	entryReads map[string]entryRead `fp:"-"`
+	// undone has the locks of a failed statement until they can be released.
+	undone    undoneLocks
 	locks     lockSet
 	statement statement
 	call      call
@@ -69,6 +74,8 @@ func (s *Session) Next(r *Result) Action {
 		s.onTS(r)
 	case Read, ReadCommitTS:
 		s.onRead(r)
+	case RaiseMaxTS:
+		s.releaseUndone(!r.Failed)
 	case Acquire:
 		s.onAcquire(r)
 	case Release:
@@ -114,6 +121,9 @@ func (s *Session) housekeeping() (Action, bool) {
 			a.TS = l.keys[string(l.primary)].ts
 		}
 		return a, true
+	}
+	if u := &s.undone; u.seen != nil {
+		return Action{Kind: RaiseMaxTS, Keys: u.seen, TS: u.readTS}, true
 	}
 	if l.releasing != nil {
 		return Action{Kind: Release, Keys: l.releasing, TS: l.forUpdateTS}, true

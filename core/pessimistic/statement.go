@@ -1,7 +1,9 @@
 package pessimistic
 
 import (
+	"bytes"
 	"cmp"
+	"slices"
 
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/ports"
@@ -108,6 +110,9 @@ func (s *Session) leaveStatement(succeeded bool) {
 		case k.seen && k.stateBefore == reserved: // the application may keep using a version whose lock is released now
 			s.locks.listSeen(k)
 			s.hasRead, k.seenTS = true, cmp.Or(k.seenTS, k.ts)
+			if k.ts < s.readTS && s.phase == open {
+				s.undone.seen, s.undone.readTS = append(s.undone.seen, key), s.readTS
+			}
 		}
 	}
 	if !succeeded {
@@ -119,8 +124,35 @@ func (s *Session) leaveStatement(succeeded bool) {
 		}
 		s.hasRead, s.readTS = true, st.readTS
 	}
-	if s.phase == open {
-		s.locks.release(st.reservedKeys)
+	slices.SortFunc(s.undone.seen, bytes.Compare)
+	if s.undone.keys = st.reservedKeys; s.undone.seen == nil {
+		s.releaseUndone(true)
 	}
 	*st = statement{}
+}
+
+// undoneLocks are the locks that a finished statement has reserved.
+//
+// The application has read the keys in seen at readTS, but from their locks, so their stores only know of a lower
+// for_update_ts. Without the lock, a one-phase or async commit could still get a commit_ts below readTS. A RaiseMaxTS
+// therefore precedes the release.
+type undoneLocks struct {
+	keys, seen [][]byte `fp:"shared"`
+	readTS     ports.Timestamp
+}
+
+// releaseUndone releases the locks of a finished statement that are not granted. Unless max_ts was raised, the keys
+// that the application has seen stay reserved until the transaction ends.
+func (s *Session) releaseUndone(raised bool) {
+	u := s.undone
+	if s.undone = (undoneLocks{}); s.phase != open {
+		return
+	}
+	if !raised {
+		u.keys = slices.DeleteFunc(slices.Clone(u.keys), func(key []byte) bool {
+			_, seen := slices.BinarySearchFunc(u.seen, key, bytes.Compare)
+			return seen
+		})
+	}
+	s.locks.release(u.keys)
 }

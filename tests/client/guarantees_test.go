@@ -84,6 +84,10 @@ var guarantees = []guarantee{
 		"TestAdvanceReadsNewCommitsAndForgetsEarlierReads",
 		"TestAdvanceSeesACommitWhoseLockWasPassed",
 	}},
+	{"Omitted entries are reads", []string{
+		"TestOmittedEntryThatHidesAChangeAbortsTheTransaction",
+		"TestOmittedEntryThatHidesNothingCanBeOverwritten",
+	}},
 	{"Bounded wait after prewrites", []string{"TestBlindCommitWaitsWithPrewrites"}},
 	{"Prewrite deadlocks end", []string{"TestBlindCommitEndsDeadlockOfPrewrites"}},
 	{"First locks are served in order", []string{"TestWaitersGetTheLockInCallOrder"}},
@@ -91,6 +95,7 @@ var guarantees = []guarantee{
 		"TestManyLockWaitersAreServedInOrderAndCheaply",
 		"TestDeadlockIsDetectedBehindQueuedWaiters",
 	}},
+	{"Distant clients do not starve", []string{"TestDistantClientGetsHotKeys"}},
 	{"Queued calls are cheap", []string{
 		"TestManyLockWaitersAreServedInOrderAndCheaply",
 		"TestRequestsPerStatementAreBounded",

@@ -202,3 +202,117 @@ func TestExistsFollowsWritesAndTransfersNoValue(t *testing.T) {
 		require.True(t, found)
 	})
 }
+
+// lockAtNow locks keys at a new timestamp, as a statement does that has read at that timestamp.
+func lockAtNow(ctx context.Context, db *app.Client, tx *app.Txn, keys ...string) error {
+	ts, err := db.Timestamp(ctx)
+	if err != nil {
+		return err
+	}
+	return errorOf(tx.Lock(ctx, keyList(keys...), app.LockAt(ts)))
+}
+
+func TestOmittedEntryThatHidesAChangeAbortsTheTransaction(t *testing.T) {
+	t.Parallel()
+	entries := map[string]func(*app.Txn) error{
+		"same": func(tx *app.Txn) error {
+			return errors.Join(putPairs(tx, "same=1"), tx.Mark(b("same"), app.Unchanged, 0))
+		},
+		"absent": func(tx *app.Txn) error {
+			return errors.Join(tx.Delete(b("absent")), tx.Mark(b("absent"), app.Unchanged, 0))
+		},
+		"fresh": func(tx *app.Txn) error {
+			return errors.Join(putPairs(tx, "fresh=1"), tx.Mark(b("fresh"), app.Fresh, 0), tx.Delete(b("fresh")))
+		},
+	}
+	uses := map[string]func(ctx context.Context, db *app.Client, tx *app.Txn, key string) error{
+		"LockAt": func(ctx context.Context, db *app.Client, tx *app.Txn, key string) error {
+			return errors.Join(tx.Delete(b(key)), tx.Insert(b(key), b("own")), lockAtNow(ctx, db, tx, key))
+		},
+		"GetForUpdate": func(ctx context.Context, _ *app.Client, tx *app.Txn, key string) error {
+			return errors.Join(errorOf(tx.Advance(ctx)), errorOf(tx.GetForUpdate(ctx, b(key))))
+		},
+		"Statement": func(ctx context.Context, _ *app.Client, tx *app.Txn, key string) error {
+			return tx.Statement(ctx, func(ctx context.Context) error { return lock(ctx, tx, key) })
+		},
+		"commit after Advance": func(ctx context.Context, _ *app.Client, tx *app.Txn, key string) error {
+			return errors.Join(errorOf(tx.Advance(ctx)), tx.Put(b(key), b("own")))
+		},
+		"blind commit": func(_ context.Context, _ *app.Client, tx *app.Txn, key string) error {
+			return tx.Put(b(key), b("own"))
+		},
+	}
+	for key, omit := range entries {
+		for name, use := range uses {
+			t.Run(key+"/"+name, func(t *testing.T) {
+				c := newCluster(t)
+				c.put("same=1")
+				c.inTxn(func(ctx context.Context, tx *app.Txn) {
+					require.NoError(t, errors.Join(omit(tx), update(ctx, c.db, key+"=other")))
+					if err := use(ctx, c.db, tx, key); err != nil {
+						require.ErrorIs(t, err, app.ErrTxnAborted)
+					}
+					require.ErrorIs(t, errorOf(tx.Commit(ctx)), app.ErrTxnAborted)
+				}, app.Pessimistic())
+				require.Equal(t, key+"=other", c.get(key))
+			})
+		}
+	}
+}
+
+func TestOmittedEntryThatHidesNothingCanBeOverwritten(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.inTxn(func(ctx context.Context, tx *app.Txn) {
+		unchanged := func(key string) error { return errors.Join(putPairs(tx, key+"=1"), tx.Mark(b(key), app.Unchanged, 0)) }
+		require.NoError(t, update(ctx, c.db, "newer=1")) // the statement reads a later snapshot than the transaction
+		require.NoError(t, errors.Join(unchanged("newer"), unchanged("not stored")))
+		attempt := tx.Savepoint()
+		require.NoError(t, errors.Join(unchanged("undone"), attempt.Rollback(), update(ctx, c.db, "undone=1")))
+		require.NoError(t, putPairs(tx, "newer=2", "not stored=2", "undone=2"))
+		require.NoError(t, lockAtNow(ctx, c.db, tx, "newer", "not stored", "undone"))
+		require.NoError(t, errorOf(tx.Commit(ctx)))
+	}, app.Pessimistic())
+	require.Equal(t, "newer=2 not stored=2 undone=2", c.get("newer", "not stored", "undone"))
+}
+
+// The attempt's rollback removes the entry, so the next attempt reads the new version.
+func TestChangeAfterLockAtRepeatsAStatementWithAnOmittedEntry(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.put("a=1")
+	c.inTxn(func(ctx context.Context, tx *app.Txn) {
+		attempt := tx.Savepoint()
+		ts, err := c.db.Timestamp(ctx)
+		require.NoError(t, errors.Join(err, putPairs(tx, "a=1"), tx.Mark(b("a"), app.Unchanged, 0), update(ctx, c.db, "a=2")))
+		var e *app.Error
+		require.ErrorAs(t, errorOf(tx.Lock(ctx, keyList("a"), app.LockAt(ts))), &e)
+		require.True(t, e.Code == app.ErrConflict && e.CallOnly, "%v", e)
+
+		require.NoError(t, errors.Join(attempt.Rollback(), putPairs(tx, "a=2"), tx.Mark(b("a"), app.Unchanged, 0)))
+		require.NoError(t, lockAtNow(ctx, c.db, tx, "a"))
+		require.NoError(t, errorOf(tx.Commit(ctx)))
+	}, app.Pessimistic())
+}
+
+func TestSharedLockAtLeavesTheCheckOfThePrimaryToItsOwnLock(t *testing.T) {
+	t.Parallel()
+	for _, locksChild := range []bool{true, false} {
+		c := newCluster(t)
+		c.put("parent=p", "child=a")
+		c.inTxn(func(ctx context.Context, tx *app.Txn) {
+			require.Equal(t, "child=a", readText(t, ctx, tx, "child"))
+			require.NoError(t, update(ctx, c.db, "child=b"))
+			ts, err := c.db.Timestamp(ctx)
+			require.NoError(t, errors.Join(err, putPairs(tx, "child=c")))
+			require.NoError(t, errorOf(tx.Lock(ctx, keyList("parent"), app.Shared(), app.LockAt(ts))))
+			if !locksChild { // the write then rests on the transaction's own read
+				require.ErrorIs(t, errorOf(tx.Commit(ctx)), app.ErrConflict)
+				return
+			}
+			require.NoError(t, errorOf(tx.Lock(ctx, keyList("child"), app.LockAt(ts))))
+			require.NoError(t, errorOf(tx.Commit(ctx)))
+		}, app.Pessimistic())
+		c.awaitUnlocked(time.Second)
+	}
+}

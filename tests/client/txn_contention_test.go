@@ -285,11 +285,11 @@ func TestDeleteRangeSurvivesALongLockWait(t *testing.T) {
 	})
 }
 
-// "z" has a newer version whenever a request of the distant client arrives. A commit of a single key acquires it with a
-// forced lock. A commit of several keys fails before its prewrite of "a" has blocked readers for long.
+// "z" has a newer version whenever a request of the distant client arrives. The commit acquires it with a forced lock,
+// before its prewrite of "a" has blocked readers for long.
 func TestBlindWriteToAHotKeyFinishesQuickly(t *testing.T) {
 	t.Parallel()
-	for hot, want := range map[string]error{"z": nil, "yz": app.ErrConflict} {
+	for _, hot := range []string{"z", "yz"} {
 		w, err := sim.New(sim.Config{Splits: [][]byte{[]byte("m")}})
 		require.NoError(t, err)
 		intercept(w, "far", ports.VerbNone, func(x *sim.Exchange) { x.Delay(20 * time.Millisecond) })
@@ -312,7 +312,7 @@ func TestBlindWriteToAHotKeyFinishesQuickly(t *testing.T) {
 			}
 			begin := w.Now()
 			_, err = tx.Commit(ctx)
-			require.True(t, errors.Is(err, want), "%s: %v", hot, err)
+			require.NoError(t, err, hot)
 			require.Less(t, w.Now().Sub(begin), 4*time.Second)
 		})
 		require.True(t, w.Run(w.Now().Add(time.Hour), writer.Done))

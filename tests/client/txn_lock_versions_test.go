@@ -359,3 +359,29 @@ func TestReturnedKeysBelongToTheCaller(t *testing.T) {
 		require.Zero(w, storedLocks(w))
 	})
 }
+
+func TestScanFollowsTheLocksOfItsLoopWithAnyPageSize(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{1, 2, 100} {
+		for want, order := range map[string]app.ScanOption{
+			"a=1 b=2 c=2 e=own f=2 g=1": nil, "g=1 f=2 e=own c=2 b=2 a=1": app.Reverse(),
+		} {
+			c := newCluster(t)
+			c.put("a=1", "c=1", "d=1", "g=1")
+			c.inTxn(func(ctx context.Context, tx *app.Txn) {
+				require.NoError(t, errors.Join(putPairs(tx, "e=own"), lock(ctx, tx, "e")))
+				require.NoError(t, c.db.Update(ctx, func(_ context.Context, other *app.Txn) error {
+					return errors.Join(putPairs(other, "b=2", "c=2", "f=2"), other.Delete(b("d")))
+				}))
+				var pairs app.Pairs
+				for kv, err := range tx.Scan(ctx, app.PageSize(size), order) {
+					require.NoError(t, err)
+					if pairs = append(pairs, kv); len(pairs) == 1 {
+						require.NoError(t, errorOf(tx.BatchGetForUpdate(ctx, keyList("b", "c", "d", "e", "f"))))
+					}
+				}
+				require.Equal(t, want, formatPairs(pairs), "pages of %d", size)
+			}, app.Pessimistic())
+		}
+	}
+}

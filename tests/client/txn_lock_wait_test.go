@@ -428,3 +428,43 @@ func TestBusyStatusCheckDoesNotDelayAFreeLock(t *testing.T) {
 		return held.Rollback(ctx)
 	})
 }
+
+// Each lock request of the distant client arrives after the near client has committed a newer version.
+func TestDistantClientGetsHotKeys(t *testing.T) {
+	t.Parallel()
+	for _, keys := range [][]string{{"hot"}, {"a", "hot", "z"}} {
+		run(t, sim.Config{}, func(w *simtest.World, _ *tikvx.Client) {
+			appendTo := func(ctx context.Context, db *tikvx.Client, mark byte, keys ...string) error {
+				return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+					pairs, err := tx.BatchGetForUpdate(ctx, keyList(keys...))
+					value, _ := pairs.Get(b("hot"))
+					return errors.Join(err, tx.Put(b("hot"), append(value, mark)))
+				}, tikvx.Pessimistic())
+			}
+			near, far := w.Client("near", app.FastCommits()), w.Client("far", app.FastCommits())
+			requests, commits, done := 0, 0, false
+			w.Intercept(ports.VerbPessimisticLock, func(x *sim.Exchange) {
+				if x.Client == "far" {
+					requests++
+					x.Delay(5 * time.Millisecond)
+				}
+			})
+			w.Go("near", func(ctx context.Context) (err error) {
+				for ; !done && err == nil; commits++ {
+					err = appendTo(ctx, near, 'n', "hot")
+				}
+				return err
+			})
+			w.Go("far", func(ctx context.Context) error {
+				defer func() { done = true }()
+				time.Sleep(20 * time.Millisecond)
+				ctx, cancel := context.WithTimeout(ctx, time.Second)
+				defer cancel()
+				return appendTo(ctx, far, 'f', keys...)
+			})
+			w.Wait()
+			require.LessOrEqual(w, requests, 3+len(keys))
+			require.Len(w, newestValue(w, near, "hot"), commits+1)
+		})
+	}
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
@@ -207,5 +208,44 @@ func TestFastCommitsRejectALockOfADuplicateRequest(t *testing.T) {
 				require.Equal(w, "other", newestValue(w, db, "a"))
 			})
 		}
+	}
+}
+
+// The statement reads its key from the lock. A one-phase commit with an earlier timestamp is on its way to the store.
+func TestReadOfAFailedStatementIsRepeatable(t *testing.T) {
+	t.Parallel()
+	for _, fault := range []string{"none", "cancelled", "no reads"} {
+		run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+			writer, tx := w.Client("writer", app.FastCommits()), beginLocking(w, db)
+			commitPairs(w, db, "k", "1")
+			w.Intercept(ports.VerbPrewrite, func(x *sim.Exchange) { x.Delay(100 * time.Millisecond) })
+			w.Intercept(ports.VerbBatchGet, func(x *sim.Exchange) {
+				if fault == "no reads" {
+					x.Delay(time.Minute)
+				}
+			})
+			w.Go("writer", func(ctx context.Context) error { return update(ctx, writer, "k=2") })
+			time.Sleep(50 * time.Millisecond)
+
+			ctx, cancel := context.WithCancel(w.Context())
+			defer cancel()
+			errRule := errors.New("a rule of the application is violated")
+			require.Equal(w, errRule, tx.Statement(ctx, func(ctx context.Context) error {
+				value, err := tx.GetForUpdate(ctx, b("k"))
+				require.NoError(w, err)
+				require.Equal(w, "1", string(value))
+				if fault == "cancelled" {
+					cancel()
+				}
+				return errRule
+			}))
+			time.Sleep(200 * time.Millisecond)
+			require.Equal(w, fault == "no reads", storedLocks(w) > 0, fault)
+			value, err := tx.Get(w.Context(), b("k"))
+			require.NoError(w, err)
+			require.Equal(w, "1", string(value), fault)
+			require.NoError(w, tx.Rollback(w.Context()))
+			w.Wait()
+		})
 	}
 }

@@ -76,11 +76,12 @@ func (t *transition) call(op *Op) {
 		m.Init(deadline)
 		t.start(m)
 	case Touch:
-		c.history.touch(op.Keys)
+		t.touch(op.Keys)
 		t.complete(false)
 	case BeginStatement:
 		t.drive(t.session().BeginStatement())
 	case EndStatement, FailStatement:
+		c.statement.readTS = c.readTS()
 		t.drive(t.session().EndStatement(op.Kind == EndStatement && !c.statement.failed))
 	case FirstRun:
 		if c.statement.repeated {
@@ -96,6 +97,21 @@ func (t *transition) call(op *Op) {
 		t.startInquiry()
 	case Statement, Attempt: // expanded by New
 		t.complete(false)
+	}
+}
+
+// touch gives an omitted entry to each of the keys that has no entry yet.
+func (t *transition) touch(keys []string) {
+	c := t.c
+	for _, k := range keys {
+		if c.history.wrote(k) || c.history.touched(k) {
+			continue
+		}
+		entry, writes := c.history.lastSeen(k, c.readTS()), c.history.buffer()
+		if c.history.unchanged = with(c.history.unchanged, entry, nil); c.session != nil {
+			entry.writeTo(writes)
+			t.session().Mark([]byte(k), buffer.Unchanged, 0, writes)
+		}
 	}
 }
 
@@ -183,7 +199,7 @@ func (t *transition) unread() []string {
 		keys = keys[c.part : c.part+1]
 	}
 	return slices.DeleteFunc(slices.Clone(keys), func(k string) bool {
-		buffered := (c.history.wrote(k) || slices.Contains(c.history.unchanged, k)) && !c.history.sealed
+		buffered := (c.history.wrote(k) || c.history.touched(k)) && !c.history.sealed
 		if buffered || c.session == nil {
 			return buffered
 		}
@@ -288,7 +304,7 @@ func (t *transition) recordConflict() {
 	t.edge.conflict = before.horizon(c.start)
 	if c.op < len(c.program.Ops) {
 		if o, _ := c.lockOptions(); o.At != 0 {
-			t.edge.conflict = min(t.edge.conflict, o.At)
+			t.edge.conflict = o.At // whatever the transaction has read before
 			held := func(k string) bool { return slices.Contains(c.history.locked, k) }
 			if slices.ContainsFunc(c.program.Ops[c.op].Keys, held) { // any commit may have moved that lock above o.At
 				t.edge.conflict = c.start

@@ -14,7 +14,9 @@ func advanceScenarios() []ruleScenario {
 	again := program("again", Get.on("b"), stamp, GuardAt.on("a"), stamp, GuardAt.on("a"), Write.on("a")).goingOn()
 	held := program("held", stamp, Guard.on("a"), GuardAt.on("a"), Write.on("a"))
 	share := program("share", Get.on("ac"), Put.on("a"), stamp, ShareAt.on("c"), Get.on("c"), Write.on(""))
+	child := program("child", Get.on("c"), stamp, Put.on("a"), ShareAt.on("c"), GuardAt.on("a"), Write.on(""))
 	return []ruleScenario{
+		inOneRegion("engine: share, then lock the primary", "c", child, writer("a")).with(Lose),
 		inOneRegion("engine: advance, then guard", "", forgets, writer("ab")).with(Lose),
 		inOneRegion("engine: advance, then read", "", rereads, writer("ab")),
 		inOneRegion("engine: advance with a lock", "", keeps, writer("ab")).with(Forget),
@@ -32,7 +34,26 @@ func advanceScenarios() []ruleScenario {
 func unchangedScenarios() []ruleScenario {
 	locked := program("locked", Guard.on("ab"), Touch.on("ab"), Write.on("b"))
 	unlocked := program("unlocked", Lock.on("b"), Get.on("c"), Touch.on("a"), Write.on("b")).fast()
+	behind := func(name string, ops ...Op) Program {
+		return program(name, append([]Op{Get.on("a"), Touch.on("a")}, ops...)...).fast()
+	}
+	advance, stamp, write := Advance.on(""), Timestamp.on(""), Write.on("a")
+	at := behind("at", stamp, Put.on("a"), GuardAt.on("a"), write)
+	again := behind("again", stamp, GuardAt.on("a"), stamp, GuardAt.on("a"), write).goingOn()
+	advances := behind("advances", advance, Lock.on("a"), write)
+	blind := program("blind", Touch.on("a"), write).blind().fast()
+	statement := program("statement", Touch.on("a"), Statement.on("a"), write).fast()
+	both := behind("both", Touch.on("b"), stamp, GuardAt.on("ab"), Write.on("b"))
+	rewriter := writer("a")
+	rewriter.Value = StoredValue
 	return []ruleScenario{
+		inOneRegion("engine: unchanged, then lock at a timestamp", "a", at, writer("a")).with(Lose),
+		inOneRegion("engine: unchanged, then advance and lock", "a", advances, writer("a")),
+		inOneRegion("engine: unchanged, then advance and write", "a", behind("write", advance, write), deleter("a")),
+		inOneRegion("engine: unchanged, then lock two keys", "a", both, writer("b")).with(Lose, Cancel),
+		inOneRegion("engine: unchanged, equal bytes", "a", again, rewriter),
+		inOneRegion("engine: unchanged, then a blind write", "", blind, writer("a")),
+		inOneRegion("engine: unchanged, then a statement", "", statement, writer("a")),
 		inOneRegion("engine: unchanged and locked", "a", locked, writer("a")).with(Lose),
 		inOneRegion("engine: unchanged and not locked", "a", unlocked, writer("a")),
 	}

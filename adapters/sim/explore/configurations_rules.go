@@ -89,7 +89,9 @@ func readScenarios() []ruleScenario {
 	existsFirst := program("exists first", CheckExistence.on("ab"), Get.on("a"), Write.on("ab"))
 	absent := program("absent", LockIfExists.on("a"), Lock.on("b"), Write.on("ab"))
 	some := program("some", LockIfExists.on("abc"), Write.on("ab"))
+	overtaken := program("overtaken", Lock.on("ab"), Write.on("a")).fast()
 	return []ruleScenario{
+		inOneRegion("lock that is overtaken twice", "", overtaken, writer("b"), writer("b")),
 		inOneRegion("read, then guard, and writer", "", guard, writer("b")).with(Lose, Forget).lossy(),
 		inOneRegion("read, then guard, and lock record", "b", guard, locker("b")),
 		inOneRegion("read, then guard, two doctors", "ab", doctor("a", "b"), doctor("b", "a")),
@@ -166,7 +168,9 @@ func rerunScenarios() []ruleScenario {
 	causal := program("causal", begin, Get.on("b"), Guard.on("a"), end, Write.on("a")).fast()
 	causal.Causal = true
 	spare := program("spare", Get.on("a"), begin, Lock.on("a"), PinPrimary.on(""), fail, Guard.on("a"), Write.on("a"))
+	repeats := program("repeats", begin, Lock.on("a"), Lock.on("b"), fail, Get.on("a"))
 	return []ruleScenario{
+		inOneRegion("statement that fails, then a read", "", repeats, writer("a"), writer("b")),
 		inOneRegion("statement run again", "", rerun, writer("ab")).lossy(),
 		inOneRegion("statement that fails", "", failed, writer("a")).with(Lose, Forget).lossy(),
 		inOneRegion("statement that fails after two locks", "", lost, writer("ab")).with(Forget),

@@ -31,8 +31,9 @@ type history struct {
 type view struct {
 	// writes is the write buffer: the last write of each key.
 	writes []observation
-	// unchanged lists the keys that are marked as unchanged in the write buffer, unless they are among writes.
-	unchanged []string
+	// unchanged lists the entries that were marked as unchanged, with the read timestamp at that time. writes may have
+	// replaced them.
+	unchanged []observation
 	// locked lists the keys that a call has reported as locked.
 	locked []string
 	conds  []precondition
@@ -107,10 +108,23 @@ func (v *view) write(keys []string, value string, put bool) {
 	}
 }
 
-func (v *view) touch(keys []string) {
-	for _, k := range keys {
-		v.unchanged = with(v.unchanged, k, func(other string) bool { return other == k })
+func (v *view) touched(key string) bool {
+	return slices.ContainsFunc(v.unchanged, func(o observation) bool { return o.key == key })
+}
+
+// lastSeen returns the content of an omitted entry that the program makes at the read timestamp ts: the value that it
+// has seen last, or else absence.
+func (v *view) lastSeen(key string, ts ports.Timestamp) observation {
+	o := observation{key: key, at: ts}
+	for _, p := range v.conds {
+		if p.key == key && p.kind == sameValue {
+			o.value, o.found = p.value, p.found
+		}
 	}
+	if slices.Contains(v.locked, key) {
+		o.at = 0 // the lock protects the entry
+	}
+	return o
 }
 
 func (v *view) wrote(key string) bool {
@@ -120,18 +134,22 @@ func (v *view) wrote(key string) bool {
 // buffer returns a new buffer with the writes.
 func (v *view) buffer() *buffer.Buffer {
 	b := &buffer.Buffer{}
-	for _, k := range v.unchanged {
-		b.Put([]byte(k), []byte("unchanged"))
-		b.Mark([]byte(k), buffer.Unchanged, 0)
+	for _, o := range v.unchanged {
+		o.writeTo(b)
+		b.Mark([]byte(o.key), buffer.Unchanged, 0)
 	}
 	for _, w := range v.writes {
-		if w.found {
-			b.Put([]byte(w.key), []byte(w.value))
-		} else {
-			b.Delete([]byte(w.key))
-		}
+		w.writeTo(b)
 	}
 	return b
+}
+
+func (o *observation) writeTo(b *buffer.Buffer) {
+	if o.found {
+		b.Put([]byte(o.key), []byte(o.value))
+	} else {
+		b.Delete([]byte(o.key))
+	}
 }
 
 // read records a read from the stores at ts. A read of an unlocked key is checked as a read at the snapshot, because
@@ -218,6 +236,19 @@ func (v *view) beginRun(outer *view) {
 	v.snapshot, v.unprotected = 0, false
 }
 
+// keepReads records the values that a failed statement has seen under its locks as reads at its read timestamp.
+func (h *history) keepReads(st *statement) {
+	for _, p := range h.conds {
+		own := slices.Contains(h.locked, p.key) && !slices.Contains(st.outer.locked, p.key)
+		if p.kind != sameValue || p.at != 0 || !own || slices.Contains(st.outer.conds, p) {
+			continue
+		}
+		if p.at = st.readTS; !slices.Contains(h.reads, p.observation) {
+			h.reads = with(h.reads, p.observation, nil)
+		}
+	}
+}
+
 // endStatement restores the transaction's snapshot if it had read before the statement. A failed statement's writes and
 // locks are undone, but its observations are kept.
 func (v *view) endStatement(outer *view, succeeded bool) {
@@ -301,9 +332,13 @@ func (h *history) check(e *engine, start ports.Timestamp) string {
 	if h.bounds > 0 && commit > h.bound {
 		return fmt.Sprintf("is valid until %s, and was committed at %s", tsName(h.bound), tsName(commit))
 	}
-	for _, k := range h.unchanged {
-		if !h.wrote(k) && e.visible(k, commit).start == start {
-			return fmt.Sprintf("marked %s as unchanged, and a new version was committed", k)
+	for _, o := range h.unchanged {
+		if !h.wrote(o.key) && e.visible(o.key, commit).start == start {
+			return fmt.Sprintf("marked %s as unchanged, and a new version was committed", o.key)
+		}
+		before, uses := e.visible(o.key, commit-1), h.wrote(o.key) || slices.Contains(h.locked, o.key)
+		if uses && o.at != 0 && before.commit > o.at && before.value != o.value {
+			return fmt.Sprintf("kept %q of %s as unchanged, and was committed after %q", o.value, o.key, before.value)
 		}
 	}
 	for _, w := range h.writes {
@@ -351,7 +386,7 @@ func (h *history) fingerprint(hash *sm.Hash) {
 
 func (v *view) fingerprint(h *sm.Hash) {
 	hashObservations(h, v.writes)
-	hashKeys(h, v.unchanged)
+	hashObservations(h, v.unchanged)
 	hashKeys(h, v.locked)
 	h.Int(len(v.conds))
 	for i := range v.conds {

@@ -57,7 +57,8 @@ const (
 	Timestamp
 	GuardAt
 	ShareAt
-	// Touch puts the keys that the transaction has not written into the write buffer, and marks them as unchanged.
+	// Touch puts the keys that the transaction has not written into the write buffer, and marks them as unchanged. An
+	// entry has the value that the program has seen last, or is a deletion.
 	Touch
 )
 

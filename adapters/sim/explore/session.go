@@ -8,6 +8,7 @@ import (
 	"github.com/tikvx/tikvx/core/read"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/txn"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // The session of a pessimistic transaction (core/pessimistic) makes all decisions on locking and committing. This file
@@ -57,7 +58,7 @@ func (t *transition) drive(a pessimistic.Action) {
 			m := &read.Timestamp{}
 			m.Init(deadline)
 			t.start(m)
-		case pessimistic.Read, pessimistic.ReadCommitTS:
+		case pessimistic.Read, pessimistic.ReadCommitTS, pessimistic.RaiseMaxTS:
 			m := &read.BatchGet{}
 			m.Init(a.Keys, a.TS, read.Options{CommitTS: a.Kind == pessimistic.ReadCommitTS}, deadline)
 			t.start(m)
@@ -147,6 +148,8 @@ func (t *transition) finishCall(a *pessimistic.Action) {
 	switch v := a.Verdict; {
 	case v == pessimistic.Conflict:
 		t.recordConflict()
+	case v == pessimistic.StaleEntry:
+		t.edge.conflict = c.start
 	case v == pessimistic.Misuse, v == pessimistic.KeyExists, v == pessimistic.Ended:
 		t.report(fmt.Sprintf("a call was rejected: %d %s", v, a.Text))
 	}
@@ -166,13 +169,23 @@ func (t *transition) finishCall(a *pessimistic.Action) {
 		c.op = c.endOfStatement()
 	case op.endsStatement() && a.Verdict == pessimistic.Rerun:
 		c.op, c.statement.failed, c.statement.repeated = c.statement.first, false, true
+		c.statement.readTS = 0
 		c.history.beginRun(&c.statement.outer)
 		return
 	case op.endsStatement():
+		if !ok && t.keepsLocks() {
+			c.history.keepReads(&c.statement)
+		}
 		c.history.endStatement(&c.statement.outer, ok)
 		ok, c.statement = ok || op.Kind == FailStatement && !c.statement.failed, statement{}
 	}
 	t.complete(!ok)
+}
+
+// keepsLocks reports whether the client cannot have lost a lock. Most faults can remove one, and so can another client
+// that rolls back a former primary.
+func (t *transition) keepsLocks() bool {
+	return t.x.config.Budget == Budget{} && !t.x.aborting && t.c.primaries < 2
 }
 
 // statement is a program's progress within a statement.
@@ -183,6 +196,8 @@ type statement struct {
 	first int
 	// outer is the program's view before the statement.
 	outer view
+	// readTS is the read timestamp of a run that is ending, and 0 before.
+	readTS ports.Timestamp
 }
 
 func (s *statement) fingerprint(h *sm.Hash) {
@@ -190,6 +205,7 @@ func (s *statement) fingerprint(h *sm.Hash) {
 		h.Bool(s.failed)
 		h.Bool(s.repeated)
 		s.outer.fingerprint(h)
+		h.TS(s.readTS)
 	}
 }
 

@@ -1,0 +1,51 @@
+package pessimistic
+
+import (
+	"bytes"
+
+	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// entryRead is the read for which an omitted entry of the write buffer stands (rule 11). The application reads the
+// entry instead of the stored version, at whatever timestamp, so neither Advance nor [LockOptions].At discards it.
+type entryRead struct {
+	// ts is a timestamp at or before which the application has read the key.
+	ts ports.Timestamp
+	// exists and value describe the version that the entry claims to equal.
+	exists bool
+	value  []byte `fp:"shared"`
+}
+
+// Mark changes the marks of a written key, as [buffer.Buffer.Mark] does, and records the read that Unchanged and Fresh
+// imply. writes is the write buffer.
+func (s *Session) Mark(key []byte, set, unset buffer.Marks, writes *buffer.Buffer) buffer.Refusal {
+	recorded := writes.WasOmitted(key) // the entry may derive from the earlier one, so the earlier read stays
+	refusal := writes.Mark(key, set, unset)
+	if refusal == buffer.Accepted && !recorded && set&(buffer.Unchanged|buffer.Fresh) != 0 {
+		read := entryRead{ts: s.baseTS(key)}
+		if s.statement.running && !s.statement.hadRead {
+			read.ts = s.readTS
+		}
+		value, state := writes.Get(key)
+		if e, _ := writes.Entry(key); e.Marks&buffer.Fresh == 0 && state == buffer.Present {
+			read.exists, read.value = true, value
+		}
+		put(&s.entryReads, key, read)
+	}
+	return refusal
+}
+
+// hidesChange reports whether the omitted entry of a target that the call has locked, or found absent, has hidden a
+// change: the key has a record since the read, and differs from the entry. Either alone proves nothing, because the
+// application may have read the key at a later timestamp than the session knows, and the client does not verify marks.
+func (s *Session) hidesChange(w *lockTarget) bool {
+	if !w.hasEntryRead {
+		return false
+	}
+	read, l := s.entryReads[string(w.key)], s.locks.keys[string(w.key)].lock
+	if w.absentTS != 0 {
+		l = lock{ts: w.absentTS, known: true}
+	}
+	return l.ts > read.ts && (!l.known || l.exists != read.exists || !bytes.Equal(l.value, read.value))
+}
