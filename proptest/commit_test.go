@@ -169,6 +169,7 @@ func (ck *checker) checkCommitError(r *result, tx *txnModel) string {
 	touched := slices.ContainsFunc(tx.keys(), func(k string) bool { return ck.touchedByOthers(tx.number, tx.start, k) })
 	switch {
 	case errors.Is(r.err, app.ErrConflict) && touched, errors.Is(r.err, app.ErrKeyExists) && ck.insertedKeyExisted(tx),
+		ck.hidesChange(r, tx),
 		errors.Is(r.err, app.ErrTxnAborted) && ck.faults, errors.Is(r.err, app.ErrUnavailable) && touched,
 		errors.Is(r.err, app.ErrAssertion) && (ck.assertionMayFail(tx) || tx.begin.has("refuse-commit")),
 		errors.Is(r.err, errLeaseOver) && r.lease.refused:

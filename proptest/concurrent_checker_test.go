@@ -27,6 +27,7 @@ func (r *run) checkTxn(begin *event) []string {
 			staleAt: ports.MaxTimestamp,
 		},
 		history: r.history, begin: begin, readTS: begin.txn, maybeLocked: map[string]bool{}, usedKeys: map[string]bool{},
+		lastRecord: r.lastRecord,
 		mayLoseLocks: r.setup.faults != 0 ||
 			slices.ContainsFunc(r.events, func(e event) bool { return e.txn == begin.txn && e.verb == "abort-txn" }),
 	}
@@ -109,6 +110,9 @@ func (o *txnChecker) checkKey(k string, committed ports.Timestamp) {
 	previous, value := o.history.version(k, committed-1)
 	if written && !checkedOnly && !w.blind && w.basis != previous {
 		o.fail("lost update: its write of %s rests on version %s, and replaces %s", k, formatTS(w.basis), formatTS(previous))
+	}
+	if u := w.entry; u != nil && previous > u.readTS && value != u.value {
+		o.fail("lost update: its unchanged entry of %s has hidden version %s", k, formatTS(previous))
 	}
 	if w.inserted && !checkedOnly && value != "" {
 		o.fail("wrong write: %s is inserted over version %s", k, formatTS(previous))

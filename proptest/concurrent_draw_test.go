@@ -216,8 +216,11 @@ func (p program) any(t *rapid.T) []action {
 }
 
 func (p program) read(t *rapid.T) []action {
-	one := act("get", p.oneKey(t))
-	return []action{withTiming(t, pick(t, one, one, act("batch-get", p.someKeys(t)), act("scan", nil)))}
+	one, scan := act("get", p.oneKey(t)), act("scan", nil)
+	if p.pessimistic && oneIn(t, 2) { // the loop locks keys that the scan has yet to return
+		scan.body = []action{withLockWait(t, act("batch-get-for-update", hotKeys[pick(t, 1, 2, 3):]))}
+	}
+	return []action{withTiming(t, pick(t, one, one, act("batch-get", p.someKeys(t)), scan))}
 }
 
 func (p program) write(t *rapid.T) []action {

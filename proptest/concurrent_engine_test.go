@@ -50,7 +50,32 @@ func drawEngineCalls(t *rapid.T, pessimistic bool, near []string) []action {
 	advance := withTiming(t, act("advance", nil))
 	lock := withLockWait(t, act("lock", key, "at", pick(t, "", "", "", "shared")))
 	return pick(t, []action{advance}, []action{advance}, []action{advance, act("get", key)}, []action{lock},
-		[]action{lock, act("get", key), act("put", key)}, unchanged)
+		[]action{lock, act("get", key), act("put", key)}, unchanged,
+		append(unchanged, pick(t, advance, lock), act("put", key)))
+}
+
+// unchangedEntry is an entry that was marked as unchanged while the transaction read at readTS.
+type unchangedEntry struct {
+	value  string
+	readTS ports.Timestamp
+}
+
+func (o *txnChecker) markUnchanged(e *event) {
+	k := e.args[0]
+	w := o.writes[k]
+	if _, locked := o.locks[k]; w.entry == nil && !locked && !o.maybeLocked[k] {
+		w.entry = &unchangedEntry{value: w.value, readTS: e.readTS}
+	}
+	w.marks = app.Unchanged
+	o.writes[k], o.hasMarks = w, true
+}
+
+// mayHideChange reports whether the transaction has marked an entry as unchanged, and one of its keys has a record
+// above its start_ts. A store reports a newer record for all keys of a request.
+func (o *txnChecker) mayHideChange() bool {
+	return o.hasMarks && slices.ContainsFunc(hotKeys, func(k string) bool {
+		return o.usedKeys[k] && o.lastRecord[k] > o.begin.txn
+	})
 }
 
 // lockAt gets a timestamp, pauses as for a read at it, and locks the keys at that timestamp.

@@ -38,6 +38,8 @@ type intent struct {
 	write
 	basis ports.Timestamp
 	blind bool
+	// entry is the key's first entry that was marked as unchanged, or nil.
+	entry *unchangedEntry
 }
 
 // heldLock is a lock that a call has acquired.
@@ -67,6 +69,9 @@ type txnChecker struct {
 	// usedKeys holds the keys that calls have written or tried to lock.
 	usedKeys   map[string]bool
 	hasInserts bool
+	hasMarks   bool
+	// lastRecord is [run].lastRecord.
+	lastRecord map[string]ports.Timestamp
 	// mayLoseLocks is set if an injected fault or an operator can have removed the transaction's locks.
 	mayLoseLocks bool
 	errs         []error
@@ -116,9 +121,7 @@ func (o *txnChecker) observe(e *event) {
 	case e.verb == "advance":
 		o.advance(e)
 	case e.verb == "unchanged":
-		w := o.writes[e.args[0]]
-		w.marks = app.Unchanged
-		o.writes[e.args[0]] = w
+		o.markUnchanged(e)
 	case e.has("at"):
 		o.lockAt(e)
 	case e.locks():
@@ -149,9 +152,9 @@ func (o *txnChecker) endStatement(e *event) {
 			}
 		}
 		o.writes, o.locks = o.outer.writes, o.outer.locks
-		// A value read under a released lock belongs to the lock's for_update_ts, not to the read timestamp. The lock may
-		// have been lost, and a 1PC or async commit that waited for it can commit between the two timestamps.
-		o.staleAt = o.outer.staleAt
+		if o.mayLoseLocks { // no commit finds out whether one of these locks was lost
+			o.staleAt = o.outer.staleAt
+		}
 	}
 	if o.outer.mayHaveRead { // the transaction returns to its earlier read timestamp
 		o.pinned = o.outer.pinned
@@ -164,7 +167,7 @@ func (o *txnChecker) write(k string, w write) {
 	o.hasInserts, o.usedKeys[k] = o.hasInserts || w.inserted, true
 	w.inserted = before.inserted || w.inserted && !written
 	basis, seen := o.seen[k]
-	o.writes[k] = intent{write: w, basis: basis, blind: !seen}
+	o.writes[k] = intent{write: w, basis: basis, blind: !seen, entry: before.entry}
 }
 
 // read checks a read that takes no lock. A failed scan covers the keys up to its last returned pair.
@@ -309,6 +312,8 @@ func (o *txnChecker) errorAllowed(e *event) bool {
 		return e.wait > 0
 	case is(app.ErrDeadlock):
 		return e.pessimistic()
+	case is(app.ErrTxnAborted) && o.mayHideChange():
+		return true
 	case is(app.ErrTxnAborted):
 		// If a commit waits a whole TTL for its primary, another transaction may meet the commit's secondary locks and roll
 		// the commit back.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -35,6 +36,8 @@ type run struct {
 	ids   []app.TxnID
 	// records holds each key's final commit records, including records of kind Lock.
 	records map[string][]mvcc.Write
+	// lastRecord holds the timestamp of each key's newest record, which may also be a rollback.
+	lastRecord map[string]ports.Timestamp
 	// violations holds the problems that only the running cluster shows: illegal requests, and leftovers at the end.
 	violations []string
 }
@@ -48,7 +51,7 @@ func runWorkload(w *workload) *run {
 	defer p.w.Close()
 	r := &run{
 		player: p, present: w.present, recipe: w.recipe, names: map[ports.Timestamp]string{},
-		records: map[string][]mvcc.Write{},
+		records: map[string][]mvcc.Write{}, lastRecord: map[string]ports.Timestamp{},
 	}
 	p.w.OnViolation(func(v sim.Violation) { r.violations = append(r.violations, v.String()) })
 	p.w.After(p.w.Now().Add(workloadFaultPeriod), p.w.Heal)
@@ -64,6 +67,9 @@ func runWorkload(w *workload) *run {
 	}
 	p.history = historyOf(p, hotKeys)
 	for _, k := range hotKeys {
+		for _, w := range p.w.Engine().Writes([]byte(k)) {
+			r.lastRecord[k] = max(r.lastRecord[k], w.CommitTS)
+		}
 		r.records[k] = slices.DeleteFunc(slices.Clone(p.w.Engine().Writes([]byte(k))),
 			func(w mvcc.Write) bool { return w.Kind == ports.KindRollback })
 	}
@@ -370,7 +376,7 @@ func (c *caller) call(ctx context.Context, a *action, e *event) (err error) {
 	case "rollback":
 		return c.tx.Rollback(ctx)
 	default:
-		return c.fetch(ctx, keys, e)
+		return c.fetch(ctx, keys, a.body, e)
 	}
 	return err
 }
@@ -387,8 +393,20 @@ func (c *caller) statement(ctx context.Context, a *action) error {
 	})
 }
 
-// fetch makes a call that reads or locks keys. An absent key is not an error.
-func (c *caller) fetch(ctx context.Context, keys [][]byte, e *event) (err error) {
+// performInScan makes calls after the first pair of a scan, if their keys lie ahead of it. It first reports the scan so
+// far as one that was abandoned, so that the history has that read before these calls.
+func (c *caller) performInScan(calls []action, scan *event) {
+	if len(calls) == 0 || len(scan.pairs) != 1 || calls[0].args[0] <= slices.Collect(maps.Keys(scan.pairs))[0] {
+		return
+	}
+	begun := *scan
+	begun.pairs, begun.err = maps.Clone(scan.pairs), errGivenUp
+	c.report(&begun)
+	_ = c.perform(calls, "") // these calls have no flag that ends the transaction
+}
+
+// fetch makes a call that reads or locks keys. An absent key is not an error. body holds the calls of a scan's loop.
+func (c *caller) fetch(ctx context.Context, keys [][]byte, body []action, e *event) (err error) {
 	if e.has("at") {
 		return c.lockAt(ctx, keys, e)
 	}
@@ -413,6 +431,7 @@ func (c *caller) fetch(ctx context.Context, keys [][]byte, e *event) (err error)
 		for kv, failure := range c.tx.Scan(ctx) {
 			if err = failure; err == nil {
 				note(kv)
+				c.performInScan(body, e)
 			}
 		}
 	}

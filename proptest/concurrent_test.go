@@ -84,7 +84,7 @@ func (w *workload) GoString() string { return w.setup.String() }
 type action struct {
 	step
 	delay time.Duration
-	// body holds the calls of a transaction or a statement.
+	// body holds the calls of a transaction, a statement, or the loop of a scan.
 	body []action
 }
 

@@ -19,6 +19,9 @@
 // TestEngineCalls and TestConcurrentEngines add the calls of query engines to scripts and workloads: Advance, LockAt,
 // marks, listings of the write buffer, cached reads, and bounds on commit_ts. They generate fewer cases.
 //
+// TestRecipesMakeProgress judges progress: on a healthy cluster the manual's counter, SQL statements and recipes
+// against write skew must succeed within a bound, also for a distant client beside a writer that never pauses.
+//
 // Every test run generates the same 1000 scripts for each property. To generate other scripts, and to replay a script
 // with a trace of the cluster:
 //

@@ -222,12 +222,21 @@ func (tx *txnModel) mark(r *result) string {
 	set, unset := r.step.marks()
 	w, written := tx.writes[r.step.args[0]]
 	misused := !written || w.inserted && set&app.Unchanged != 0
+	tx.hasMarks = tx.hasMarks || !misused && set&(app.Unchanged|app.Fresh) != 0
 	if marks := w.marks&^unset | set; !misused && marks != w.marks {
 		tx.serial++
 		w.marks, w.serial = marks, tx.serial
 		tx.writes[r.step.args[0]] = w
 	}
 	return r.checkMisuse(misused)
+}
+
+// hidesChange reports whether a call has aborted a pessimistic transaction whose omitted entry may hide another
+// transaction's change.
+func (ck *checker) hidesChange(r *result, tx *txnModel) bool {
+	keys := slices.Concat(tx.keys(), r.step.args)
+	return errors.Is(r.err, app.ErrTxnAborted) && tx.hasMarks && r.step.pessimistic() &&
+		slices.ContainsFunc(keys, func(k string) bool { return ck.touchedByOthers(r.txn, tx.start, k) })
 }
 
 func (tx *txnModel) advance(r *result) string {

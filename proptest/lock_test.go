@@ -206,7 +206,7 @@ func (ck *checker) checkLockError(r *result, tx *txnModel) string {
 		errors.Is(r.err, app.ErrUnavailable) && waits,
 		errors.Is(r.err, app.ErrDeadlock) && waits,
 		errors.Is(r.err, app.ErrKeyExists) && r.step.pessimistic() && written && ck.insertedKeyExisted(tx),
-		errors.Is(r.err, app.ErrTxnAborted) && ck.faults:
+		errors.Is(r.err, app.ErrTxnAborted) && ck.faults, ck.hidesChange(r, tx):
 		return ""
 	case r.isLockLost():
 		return ck.checkLockLost(r, tx)

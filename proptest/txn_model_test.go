@@ -29,6 +29,8 @@ type txnModel struct {
 	hasRead bool
 	// serial is the number of the last write.
 	serial int
+	// hasMarks is set once an entry has been marked as unchanged or fresh.
+	hasMarks bool
 }
 
 func newTxnModel(r *result) *txnModel {
