@@ -2,6 +2,7 @@ package wire
 
 import (
 	"math"
+	"time"
 
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
 
@@ -46,10 +47,29 @@ func decodeDetails(verb ports.Verb, details []byte, e *ports.Expense) {
 		// Resource groups are charged for a read's CPU time, so only the process time counts as Served. TiKV's wait time does
 		// not include the gRPC queue. Gets that a loaded store executes as a batch report neither time.
 		e.Served = times.duration(fieldProcess)
-		e.Queued = max(total-e.Served, times.duration(fieldWait))
+		wait := times.duration(fieldWait)
+		if verb == ports.VerbBatchGet || verb == ports.VerbBufferBatchGet {
+			wait, e.Served = batchGetTimes(wait, e.Served, &times, &scan)
+		}
+		e.Queued = max(total-e.Served, wait)
 	}
 	e.Read = int(scan.count(fieldRead, math.MaxInt32))
 	e.Work = workOf(&scan, &write, &times)
+}
+
+// batchGetTimes corrects the wait and process times of a batch get. TiKV puts whole milliseconds into their fields for
+// nanoseconds (src/storage/mod.rs: batch_get, buffer_batch_get). Times that would then exceed the time of the whole read
+// are taken as nanoseconds. The fraction of a millisecond is recovered from the read's time without its waits for a
+// thread and for the snapshot, which are all exact.
+func batchGetTimes(wait, process time.Duration, times, scan *detailValues) (_, _ time.Duration) {
+	const fieldRead, fieldSnapshot, fieldPoolWait = 4, 10, 13 // in TimeDetailV2 and ScanDetailV2
+	read := times.duration(fieldRead)
+	if read == 0 || wait+process > read/time.Millisecond {
+		return wait, process
+	}
+	wait, process = wait*time.Millisecond, process*time.Millisecond
+	busy := read - max(wait, scan.duration(fieldPoolWait)+scan.duration(fieldSnapshot))
+	return wait, min(max(busy, process), process+time.Millisecond-1)
 }
 
 // AppendStoreTimes appends the times, the bytes read and the work of e to an encoded reply, if TiKV reports execution

@@ -3,6 +3,7 @@ package wire
 import (
 	"reflect"
 	"testing"
+	"time"
 
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
 	"github.com/stretchr/testify/require"
@@ -67,5 +68,37 @@ func TestAbsurdExpensesAreIgnored(t *testing.T) {
 			TimeDetailV2: &kvrpcpb.TimeDetailV2{WaitWallTimeNs: n, ProcessWallTimeNs: n, TotalRpcWallTimeNs: n},
 		}}), &e)
 		require.Zero(t, e)
+	}
+}
+
+// TiKV reports the wait and process times of a batch get in milliseconds. A store that reports nanoseconds is read
+// correctly, too.
+func TestBatchGetTimesAreMilliseconds(t *testing.T) {
+	const us = time.Microsecond
+	for _, c := range []struct {
+		wait, process        uint64
+		read, served, queued time.Duration
+	}{
+		{2, 455, 457_600 * us, 455_600 * us, 2_400 * us},
+		{0, 455, 903_000 * us, 456_000*us - 1, 447_400*us + 1},
+		{0, 0, 250 * us, 200 * us, 450 * us},
+		{50_000, 190_000, 250 * us, 190 * us, 460 * us},
+	} {
+		details := &kvrpcpb.ExecDetailsV2{
+			ScanDetailV2: &kvrpcpb.ScanDetailV2{ReadPoolScheduleWaitNanos: 30_000, GetSnapshotNanos: 20_000},
+			TimeDetailV2: &kvrpcpb.TimeDetailV2{
+				WaitWallTimeNs: c.wait, ProcessWallTimeNs: c.process, KvReadWallTimeNs: uint64(c.read),
+				TotalRpcWallTimeNs: uint64(c.read + 400*us),
+			},
+		}
+		for verb, body := range map[ports.Verb][]byte{
+			ports.VerbBatchGet:       marshal(t, &kvrpcpb.BatchGetResponse{ExecDetailsV2: details}),
+			ports.VerbBufferBatchGet: marshal(t, &kvrpcpb.BufferBatchGetResponse{ExecDetailsV2: details}),
+		} {
+			var e ports.Expense
+			StoreTimes(verb, body, &e)
+			require.Equal(t, c.served, e.Served, c)
+			require.Equal(t, c.queued, e.Queued, c)
+		}
 	}
 }
