@@ -12,6 +12,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
 )
 
 func TestFlushedWritesAreInvisibleToSnapshots(t *testing.T) {
@@ -74,4 +75,36 @@ func TestPipelinedCommitIsAtomicWheneverItIsCancelled(t *testing.T) {
 		}
 		require.Len(t, outcomes, 3, "the instants cover each outcome")
 	})
+}
+
+// The first commit request is lost after another client has aborted the transaction. The second finds no lock, which
+// TiKV 8.5 reports only as a text. The client removes the transaction's other locks.
+func TestCommitOfAbortedLoadRemovesItsLocks(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ release, keyspace bool }{{false, false}, {true, false}, {true, true}} {
+		cfg := sim.Config{TiKV85: c.release}
+		var opts []app.ClientOption
+		if c.keyspace {
+			cfg.Keyspaces, opts = []ports.Keyspace{{ID: 7, Name: "app"}}, append(opts, app.WithKeyspace("app"))
+		}
+		runTask(t, cfg, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
+			tx, err := db.Begin(ctx, app.Pipelined())
+			require.NoError(t, err)
+			require.NoError(t, errors.Join(putPairs(tx, "a=1", "b=1", "c=1"), tx.Flush(ctx)))
+			_, err = db.AbortTxn(ctx, app.TxnID{StartTS: tx.StartTS(), Primary: b("a")})
+			require.ErrorIs(t, err, app.ErrTxnAborted)
+			commits := 0
+			w.Intercept(ports.VerbCommit, func(x *sim.Exchange) {
+				if commits++; commits == 1 {
+					x.Fail(ports.CauseConnection)
+				}
+			})
+			_, err = tx.Commit(ctx)
+			require.ErrorIs(t, err, app.ErrTxnAborted, c)
+			require.Equal(t, app.Aborted, app.OutcomeOf(err), c)
+			require.Greater(t, commits, 1, c)
+			task.Sleep(time.Second)
+			require.Empty(t, w.Locks(), c)
+		}, opts...)
+	}
 }

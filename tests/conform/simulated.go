@@ -1,6 +1,8 @@
 package conform
 
 import (
+	"strings"
+
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/core/key"
@@ -22,8 +24,14 @@ func Configuration(raw bool) sim.Config {
 }
 
 // Simulated returns a new cluster with [Configuration], and a function that closes it.
-func Simulated(raw bool) (*Target, func(), error) {
-	w, err := sim.New(Configuration(raw))
+func Simulated(raw bool) (*Target, func(), error) { return SimulatedLike("", raw) }
+
+// SimulatedLike is like [Simulated], with a store that behaves like the given version of TiKV: like 8.5.7 for a version
+// of 8.5, and otherwise like TiKV's master branch.
+func SimulatedLike(version string, raw bool) (*Target, func(), error) {
+	config := Configuration(raw)
+	config.TiKV85 = strings.HasPrefix(strings.TrimPrefix(version, "v"), "8.5.")
+	w, err := sim.New(config)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -42,6 +42,17 @@ const (
 	requestTimeout = 10 * time.Second
 )
 
+// Version returns the version of the target's first store, as PD reports it.
+func (t *Target) Version() (string, error) {
+	answer := make(mailbox, 1)
+	t.Placement.Ask(&ports.Query{Kind: ports.QueryStores}, t.Timers.Now().Add(requestTimeout), ports.Tok{Gen: 1}, answer)
+	ev := t.Wait(answer)
+	if len(ev.Stores) == 0 {
+		return "", fmt.Errorf("PD lists no store: %s", ev.Cause.Text)
+	}
+	return ev.Stores[0].Version, nil
+}
+
 // pending is a request in flight.
 type pending struct {
 	target   *Target

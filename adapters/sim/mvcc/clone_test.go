@@ -156,6 +156,7 @@ func TestAppendStateCoversEveryField(t *testing.T) {
 		"async": func(l *Lock) { l.AsyncCommit = true }, "conflict": func(l *Lock) { l.WithConflict = true },
 		"secondaries": func(l *Lock) { l.Secondaries = [][]byte{[]byte("b")} },
 		"memory":      func(l *Lock) { l.inMemory = true },
+		"last change": func(l *Lock) { l.lastChangeUnknown = true },
 		"generation":  func(l *Lock) { l.generation = 1 },
 		"shared":      func(l *Lock) { l.shared = l.shared.with(Lock{StartTS: 9}) },
 		"rollbacks":   func(l *Lock) { l.rollbacks = []ports.Timestamp{4} },

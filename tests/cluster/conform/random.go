@@ -27,11 +27,16 @@ func (c *comparison) print(other string) {
 }
 
 // play runs random RawKV or transaction commands. Each sequence uses later timestamps than the previous sequence.
-// Otherwise the previous sequence's reads would affect the results through max_ts.
+// Otherwise the previous sequence's reads would affect the results through max_ts. The simulated store behaves like the
+// target's version.
 func (c *comparison) play(ctx context.Context, target *conform.Target, raw bool) error {
 	const later = 10 * time.Second
+	version, err := target.Version()
+	if err != nil {
+		return err
+	}
 	pair := conform.Comparison{
-		Simulated: func() (*conform.Target, func(), error) { return conform.Simulated(raw) },
+		Simulated: func() (*conform.Target, func(), error) { return conform.SimulatedLike(version, raw) },
 		Other: func() (*conform.Target, func(), error) {
 			c.now += later
 			return target.Moved(c.now), func() {}, nil
@@ -126,19 +131,24 @@ func (c *comparison) onStore(ctx context.Context, pd, store string, raw bool) er
 	return c.play(ctx, target, raw)
 }
 
-// onServed compares the in-process simulator with a simulator served over gRPC.
+// onServed compares the in-process simulator with a simulator served over gRPC, for both versions of TiKV.
 func onServed(ctx context.Context) (*comparison, error) {
-	c := &comparison{sequences: 5}
-	for _, raw := range []bool{false, true} {
-		cluster, err := serveSimulator(conform.Configuration(raw))
-		if err != nil {
-			return nil, err
+	c := &comparison{sequences: 3}
+	for _, release := range []bool{false, true} {
+		for _, raw := range []bool{false, true} {
+			config := conform.Configuration(raw)
+			config.TiKV85 = release
+			cluster, err := serveSimulator(config)
+			if err != nil {
+				return nil, err
+			}
+			err = c.onStore(ctx, cluster.PD(), cluster.Store(1), raw)
+			cluster.Close()
+			if err != nil {
+				return nil, err
+			}
 		}
-		err = c.onStore(ctx, cluster.PD(), cluster.Store(1), raw)
-		cluster.Close()
-		if err != nil {
-			return nil, err
-		}
+		c.first += c.sequences
 	}
 	return c, nil
 }
