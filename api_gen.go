@@ -871,6 +871,9 @@ func SplitLargeWrites() TxnOption { return app.SplitLargeWrites() }
 //
 // Scans, iterators, savepoints, statements, locks and the option [Pessimistic] cause
 // [ErrMisuse], and so do assertions without the option [app.Assertions].
+//
+// Use TiKV 8.5.2 or later: in 8.5.0 and 8.5.1 a pipelined transaction can deadlock a store
+// until it is restarted.
 func Pipelined() TxnOption { return app.Pipelined() }
 
 // MaxFlushes sets the maximum number of flush requests that a [Pipelined] transaction has
@@ -1614,7 +1617,9 @@ const (
 	// of WaitUpTo.
 	ErrLockTimeout Code = app.ErrLockTimeout
 	// ErrDeadlock means that transactions wait for each other's locks. Error.WaitChain has the
-	// cycle. Retry the transaction; Client.Update does so.
+	// cycle. Retry the transaction; Client.Update does so. TiKV 8.5 detects no deadlock
+	// through a shared lock. There a transaction that holds locks also gets ErrDeadlock after
+	// waiting two or three seconds for a shared lock, with only that wait in WaitChain.
 	ErrDeadlock Code = app.ErrDeadlock
 	// ErrAssertion means that Txn.AssertExists or Txn.AssertAbsent failed for Error.Key, or
 	// that CheckCommitTS or ValidUntil rejected the commit timestamp.

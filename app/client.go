@@ -53,6 +53,7 @@ type Client struct {
 	cluster ports.ClusterSource
 	// knownFeatures holds the [ports.Features] that all stores are known to support.
 	knownFeatures atomic.Uint32
+	versionReport atomic.Pointer[versionReport]
 	// ttlEnabled is set once a probe has shown that the stores support TTLs of raw keys.
 	ttlEnabled atomic.Bool
 	// warnedCF is set once the client has logged a warning about a raw write to the write or lock column family.
@@ -149,9 +150,9 @@ func (c *Client) timestamp(ctx context.Context, op string, deadline ports.Instan
 	return ts, err
 }
 
-// checkNotFuture rejects a timestamp that is ahead of PD. By default, a store that receives such a timestamp panics
-// (TiKV: storage.max-ts.action-on-invalid-update). The check sends a request only if ts is newer than every timestamp
-// that the client has received. The PD adapter batches the requests of concurrent calls.
+// checkNotFuture rejects a timestamp that is ahead of PD. By default, TiKV 8.5.7 rejects such a timestamp and its master
+// branch panics (storage.max-ts.action-on-invalid-update). The check sends a request only if ts is newer than every
+// timestamp that the client has received. The PD adapter batches the requests of concurrent calls.
 func (c *Client) checkNotFuture(ctx context.Context, op string, ts ports.Timestamp, deadline ports.Instant) error {
 	if ts <= c.driver.Reached() || ts == ports.MaxTimestamp {
 		return nil

@@ -7,15 +7,43 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app/drive"
+	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
 
+// patchFeatures are the features that a store loses if it restarts with an older patch of its minor version, which PD
+// admits. versionTTL is how long the client relies on PD's report of them.
+const (
+	patchFeatures = ports.FeatureSharedLocks
+	versionTTL    = time.Second
+)
+
+// versionReport records that all stores had the patchFeatures. It is valid until expires, and only while the store
+// cache is unchanged: a store that fails or comes back may have another version.
+type versionReport struct {
+	expires ports.Instant
+	stores  sm.StoreView
+}
+
+// knowsFeatures reports whether all stores are known to support the features f.
+func (c *Client) knowsFeatures(f ports.Features) bool {
+	if uint32(f)&^c.knownFeatures.Load() != 0 {
+		return false
+	}
+	if f&patchFeatures == 0 {
+		return true
+	}
+	r := c.versionReport.Load()
+	return r != nil && c.driver.Now() < r.expires && r.stores == c.driver.Views().Stores
+}
+
 // checkFeatures returns ErrUnsupported if a store is too old for the features f, since such a store would execute the
-// write with other semantics. A positive result is cached, because stores never lose a feature.
+// write with other semantics, or crash. A positive result is cached; for the patchFeatures, see [versionReport].
 func (c *Client) checkFeatures(ctx context.Context, op string, f ports.Features) error {
-	if c.features == nil || uint32(f)&^c.knownFeatures.Load() == 0 {
+	if c.features == nil || c.knowsFeatures(f) {
 		return nil
 	}
+	report := &versionReport{expires: c.driver.Now().Add(versionTTL), stores: c.driver.Views().Stores}
 	ctx, cancel := context.WithTimeout(ctx, c.settings.timeout)
 	defer cancel()
 	lacking, err := c.features.Lacking(ctx, f)
@@ -25,6 +53,9 @@ func (c *Client) checkFeatures(ctx context.Context, op string, f ports.Features)
 		e.Cause = ports.CauseUnimplemented
 		return e
 	case err == nil:
+		if f&patchFeatures != 0 {
+			c.versionReport.Store(report)
+		}
 		c.knownFeatures.Or(uint32(f))
 		return nil
 	case ctx.Err() == nil:
@@ -58,7 +89,7 @@ func (c *Client) hasFeature(ctx context.Context, f ports.Features, lacking *atom
 	if lacking.Load() {
 		return false
 	}
-	if c.features == nil || c.knownFeatures.Load()&uint32(f) != 0 {
+	if c.features == nil || c.knowsFeatures(f) {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, versionTimeout)

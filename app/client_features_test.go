@@ -253,3 +253,33 @@ func TestOldStoresGetNoForceLock(t *testing.T) {
 		})
 	}
 }
+
+// A store can lose shared locks, so PD's report of them expires. Other features are final.
+func TestReportOfSharedLocksExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old := &oldCluster{cluster: newCluster()}
+		p := old.ports()
+		p.Placement = old
+		db, err := New(p)
+		require.NoError(t, err)
+		defer db.Close(context.Background())
+		check := func(f ports.Features) error { return db.checkFeatures(t.Context(), "lock", f) }
+		const both = ports.FeaturePessimisticLocks | ports.FeatureSharedLocks
+		synctest.Wait()
+		require.NoError(t, errors.Join(check(both), check(both)))
+		require.Equal(t, 1, old.queries)
+
+		old.lacks = ports.FeatureSharedLocks
+		time.Sleep(versionTTL)
+		require.NoError(t, check(ports.FeaturePessimisticLocks))
+		require.Equal(t, 1, old.queries)
+		require.ErrorIs(t, check(both), ErrUnsupported)
+
+		old.lacks = 0
+		require.NoError(t, check(both))
+		old.lacks = ports.FeatureSharedLocks
+		require.NoError(t, db.Raw().Put(t.Context(), b("a"), nil)) // adds a store to the store cache
+		synctest.Wait()
+		require.ErrorIs(t, check(both), ErrUnsupported)
+	})
+}

@@ -64,7 +64,9 @@ const (
 	// ErrLockTimeout means that another transaction held the lock for longer than the timeout of [WaitUpTo].
 	ErrLockTimeout
 	// ErrDeadlock means that transactions wait for each other's locks. [Error.WaitChain] has the cycle. Retry the
-	// transaction; [Client.Update] does so.
+	// transaction; [Client.Update] does so. TiKV 8.5 detects no deadlock through a shared lock. There a transaction that
+	// holds locks also gets ErrDeadlock after waiting two or three seconds for a shared lock, with only that wait in
+	// WaitChain.
 	ErrDeadlock
 	// ErrAssertion means that [Txn.AssertExists] or [Txn.AssertAbsent] failed for [Error.Key], or that [CheckCommitTS]
 	// or [ValidUntil] rejected the commit timestamp.

@@ -32,6 +32,8 @@ import (
 //
 // Scans, iterators, savepoints, statements, locks and the option [Pessimistic] cause [ErrMisuse], and so do assertions
 // without the option [Assertions].
+//
+// Use TiKV 8.5.2 or later: in 8.5.0 and 8.5.1 a pipelined transaction can deadlock a store until it is restarted.
 func Pipelined() TxnOption { return pipelined{} }
 
 type pipelined struct{}

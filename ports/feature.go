@@ -42,7 +42,7 @@ const (
 // FeatureSource. If the Placement does not, all stores are assumed to have all features.
 type FeatureSource interface {
 	// Lacking returns a short description of a feature in f that some store lacks, with the store's version. It returns ""
-	// if all stores have the features, and that result is final. It waits for PD until ctx ends, and is safe for
-	// concurrent use.
+	// if all stores have the features. That result is final, except for [FeatureSharedLocks] (see [Store.MayLack]). It
+	// waits for PD until ctx ends, and is safe for concurrent use.
 	Lacking(ctx context.Context, f Features) (string, error)
 }

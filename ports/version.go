@@ -117,6 +117,16 @@ func (s *Store) Lacks(f Features) bool {
 	return ok && slices.ContainsFunc(all[:], func(old feature) bool { return old.flag&f != 0 && !old.supportedBy(v) })
 }
 
+// MayLack reports whether the store lacks one of the features f, or would lack it after a restart with another patch of
+// its minor version. PD admits such a store (PD: pkg/versioninfo, IsCompatible).
+func (s *Store) MayLack(f Features) bool {
+	v, ok := parseVersion(s.Version)
+	all := features()
+	return ok && slices.ContainsFunc(all[:], func(old feature) bool {
+		return old.flag&f != 0 && slices.Compare(v[:], old.since[:]) < 0
+	})
+}
+
 // Lacking returns a message about the first of the features f that the store is too old for, as a [FeatureSource]
 // reports it. It returns "" if there is none.
 func (s *Store) Lacking(f Features) string {

@@ -58,8 +58,8 @@ func (v *storeListing) fingerprint(h *sm.Hash) {
 	h.Instant(v.next)
 }
 
-// onStoreList adds the stores that are not resolved yet. Resolved stores only get their labels updated; their other
-// metadata comes from single-store queries.
+// onStoreList adds the stores that are not resolved yet. Resolved stores only get their labels and version updated;
+// their other metadata comes from single-store queries.
 func (t *StoreTable) onStoreList(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	t.listing.gen = 0
 	t.forgetUnlisted(env, ev, out)
@@ -72,9 +72,9 @@ func (t *StoreTable) onStoreList(env *sm.Env, ev *ports.Event, out *sm.Effects) 
 			s.onMeta(env, ev.Now, meta, out)
 			t.changed = true
 			t.completeLookups(meta.ID, ports.Cause{}, out)
-		} else if !slices.Equal(s.entry.Labels, meta.Labels) {
+		} else if !slices.Equal(s.entry.Labels, meta.Labels) || s.entry.Version != meta.Version {
 			e := *s.entry
-			e.Labels = meta.Labels
+			e.Labels, e.Version = meta.Labels, meta.Version
 			s.entry, t.changed = &e, true
 		}
 	}

@@ -79,7 +79,8 @@ func (s *store) onMeta(env *sm.Env, now ports.Instant, meta *ports.Store, out *s
 	old, first := s.entry, !s.resolved
 	moved := old.Address != "" && old.Address != meta.Address
 	s.resolved = true
-	if !first && !moved && old.State == meta.State && slices.Equal(old.Labels, meta.Labels) {
+	if !first && !moved && old.State == meta.State && old.Version == meta.Version &&
+		slices.Equal(old.Labels, meta.Labels) {
 		return
 	}
 	e := *old

@@ -86,6 +86,7 @@ const (
 	WaitRegion    = "the region of a key"
 	WaitRegions   = "the list of regions"
 	WaitStore     = "the address of a store"
+	WaitVersion   = "the version of a store"
 	WaitStores    = "the list of stores"
 	WaitSafePoint = "the garbage collector's safe point"
 	WaitAdmin     = "an administrative request"

@@ -55,6 +55,9 @@ type acquireData struct {
 	firstTS       ports.Timestamp
 	// finishedTxn is the start_ts of a finished transaction that has left locks behind.
 	finishedTxn ports.Timestamp
+	// sharedSince is when the call first waited for a shared lock without deadlock detection, or 0. sharingSince is when a
+	// call with Shared began to lock its keys.
+	sharedSince, sharingSince ports.Instant
 	// abandoned counts the requests that are still in flight after the call has failed. needsRelease is set if a key may
 	// have been locked since the last release started.
 	abandoned    int
@@ -233,7 +236,13 @@ func (a *Acquire) onStart(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		a.fetchForUpdateTS(env, now, out)
 		return
 	}
-	a.state = acquireLocking
+	a.startLocking(env, now, out)
+}
+
+func (a *Acquire) startLocking(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if a.state = acquireLocking; a.params.Shared && a.sharingSince == 0 {
+		a.sharingSince = now
+	}
 	a.advance(env, now, out)
 }
 
@@ -261,13 +270,15 @@ func (a *Acquire) afterFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		a.fail(env, now, f.Get(), out)
 		return
 	}
-	a.state, a.forUpdateTS = acquireLocking, a.fetch.TS()
-	a.advance(env, now, out)
+	a.forUpdateTS = a.fetch.TS()
+	a.startLocking(env, now, out)
 }
 
 func (a *Acquire) onLocking(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if i := a.fan.step(env, ev, out); i >= 0 {
 		a.onWorker(env, ev.Now, i, out)
+	} else if a.params.Shared {
+		a.onVersion(env, ev, out)
 	}
 	a.advance(env, ev.Now, out)
 }
@@ -422,6 +433,8 @@ func (a *Acquire) Fingerprint(h *sm.Hash) {
 	h.Instant(a.firstLockedAt)
 	h.TS(a.firstTS)
 	h.TS(a.finishedTxn)
+	h.Instant(a.sharedSince)
+	h.Instant(a.sharingSince)
 	h.Int(a.abandoned)
 	h.Bool(a.needsRelease)
 	for i := range a.found {

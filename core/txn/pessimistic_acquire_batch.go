@@ -27,6 +27,9 @@ type acquireBatch struct {
 	// blockerCommitting is set, with Brief only, if blocker is a later transaction and has prewritten the key. Its other
 	// prewrites may be waiting for this transaction's locks.
 	blockerCommitting bool
+	// sharedKey is the key whose shared lock has blocked the last request, if no store checks that wait for a deadlock.
+	sharedKey []byte `fp:"shared"`
+	version   versionCheck
 	// abandoned is the request that was in flight when the Acquire failed, until its result arrives.
 	abandoned route.Attempt
 	// sentAt is when the last request was sent.
@@ -40,6 +43,8 @@ func (b acquireBatch) fingerprint(h *sm.Hash) {
 	h.TS(b.blocker)
 	h.Instant(b.blockedSince)
 	h.Bool(b.blockerCommitting)
+	h.Bytes(b.sharedKey)
+	b.version.fingerprint(h)
 	b.abandoned.Fingerprint(h)
 	h.Instant(b.sentAt)
 }
@@ -70,11 +75,14 @@ func (a *Acquire) onWorker(env *sm.Env, now ports.Instant, i int, out *sm.Effect
 	switch w.Call.State() {
 	case route.Idle, route.Waiting:
 	case route.Ready:
-		a.send(env, now, i, out)
+		if !a.checksVersion(env, now, i, out) {
+			a.send(env, now, i, out)
+		}
 	case route.Finished:
 		a.unanswered = a.unanswered || w.Call.MayBeApplied()
 		switch r := w.Call.Result(); r.Kind {
 		case route.Replied:
+			a.noteResponse(env, i)
 			a.onReply(env, now, i, r.Reply, out)
 		case route.Regroup:
 			a.mayHoldLocks = a.mayHoldLocks || w.Call.MayBeApplied()
@@ -95,7 +103,9 @@ func (a *Acquire) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 		ReturnValues: p.Values, LockOnlyIfExists: p.OnlyIfExists, ForceLock: a.isForced(&w.Batch),
 	}
 	b.sentAt = now
-	a.fan.Send(env, now, i, &b.request, out)
+	if a.fan.Send(env, now, i, &b.request, out); w.Call.Sending() {
+		b.version = versionCheck{}
+	}
 }
 
 // waitTimeout returns a request's wait_timeout in milliseconds; a negative value does not wait. The wait ends long
@@ -103,7 +113,7 @@ func (a *Acquire) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 func (a *Acquire) waitTimeout(i int, now ports.Instant) int64 {
 	w := a.fan.Worker(i)
 	maxWait := min(min(w.Call.Allowance(now), a.params.Leaves.Sub(now))/2, LockWait)
-	if !a.params.First || a.firstLocked {
+	if a.holdsLocks() {
 		blockedFor := time.Duration(0)
 		if b := &w.Data.batch; b.blockedSince != 0 {
 			blockedFor = now.Sub(b.blockedSince)
@@ -201,6 +211,7 @@ func (a *Acquire) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.K
 	if b := &w.Data.batch; b.blockedSince == 0 || b.blocker != locks[0].StartTS {
 		b.blocker, b.blockedSince = locks[0].StartTS, now
 	}
+	a.noteUndetectedWait(env, now, i, &locks[0])
 	w.Data.batch.blockerCommitting = a.params.Brief && !locks[0].Pessimistic() && locks[0].StartTS > a.params.StartTS
 	a.fan.resolve(env, now, i, lock.Spec{
 		Purpose: lock.Write, CallerTS: a.common.startTS, Attributes: a.common.attributes, Deadline: a.common.deadline,
@@ -247,6 +258,9 @@ func (a *Acquire) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Eff
 		return
 	case r.Wait > 0 && now >= a.params.Patience && a.params.Patience < a.params.Leaves:
 		a.failure = sm.Failure{Code: sm.FailLockTimeout, Wait: r.By}
+		return
+	case r.Wait > 0 && a.presumesDeadlock(now, b, r.By.Holder):
+		a.failure = a.deadlockFailure(b.sharedKey, r.By)
 		return
 	}
 	a.finishedTxn = 0

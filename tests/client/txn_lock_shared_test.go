@@ -626,3 +626,117 @@ func TestCommitIsFoundBeneathLiveSharedLock(t *testing.T) {
 		w.NoErr(err)
 	})
 }
+
+// Two transactions wait for each other, through one shared lock or through two. TiKV 8.5 detects neither deadlock. On
+// both versions one transaction gives way, Update retries it, and both commit.
+func TestDeadlockThroughSharedLockEnds(t *testing.T) {
+	t.Parallel()
+	shared := []app.LockOption{app.Shared()}
+	for _, c := range []struct {
+		release bool
+		// older and younger are the options of each transaction's first lock.
+		older, younger []app.LockOption
+		within         time.Duration
+	}{
+		{false, shared, nil, time.Second}, {false, shared, shared, time.Second},
+		{true, shared, nil, 3 * time.Second}, {true, nil, shared, 4 * time.Second},
+		{true, shared, shared, 3 * time.Second},
+	} {
+		run(t, sim.Config{TiKV85: c.release}, func(w *simtest.World, _ *app.Client) {
+			began, deadlocks := time.Now(), 0
+			update := func(own, first, second string, opts []app.LockOption) {
+				db, pause := w.Client(own), 100*time.Millisecond
+				w.Go(own, func(ctx context.Context) error {
+					return db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+						require.NoError(w, tx.Put(b(own), b("row")))
+						_, err := tx.Lock(ctx, keyList(first), opts...)
+						require.NoError(w, err)
+						time.Sleep(pause)
+						pause = 0
+						var e *app.Error
+						if _, err = tx.Lock(ctx, keyList(second)); errors.Is(err, app.ErrDeadlock) && errors.As(err, &e) {
+							deadlocks++
+							own := e.WaitChain[len(e.WaitChain)-1]
+							require.Equal(w, tx.StartTS(), own.Waiter)
+							require.Equal(w, second, string(own.Key))
+						}
+						return err
+					}, app.Pessimistic())
+				})
+				time.Sleep(10 * time.Millisecond)
+			}
+			update("older", "parent", "counter", c.older)
+			update("younger", "counter", "parent", c.younger)
+			w.Wait()
+			require.Equal(w, 1, deadlocks, c)
+			require.Less(w, time.Since(began), c.within, c)
+		})
+	}
+}
+
+// A long wait for a shared lock is given up only on TiKV 8.5, and only by a transaction that holds a lock.
+func TestLongWaitForSharedLockIsNoDeadlockWithoutLocks(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ release, holds bool }{{true, false}, {true, true}, {false, true}} {
+		run(t, sim.Config{TiKV85: c.release}, func(w *simtest.World, db *app.Client) {
+			ctx := w.Context()
+			holder := beginChild(ctx, w, w.Client("holder"), "child")
+			w.Go("holder", func(ctx context.Context) error {
+				time.Sleep(20 * time.Second)
+				return holder.Rollback(ctx)
+			})
+			tx, err := db.Begin(ctx, app.Pessimistic())
+			require.NoError(w, err)
+			if c.holds {
+				_, err = tx.Lock(ctx, keyList("other"))
+				require.NoError(w, err)
+			}
+			if _, err = tx.Lock(ctx, parent); c.release && c.holds {
+				require.ErrorIs(w, err, app.ErrDeadlock)
+				require.ErrorContains(w, err, "presumed")
+			} else {
+				require.NoError(w, err, c)
+			}
+			require.NoError(w, tx.Rollback(ctx))
+			w.Wait()
+		})
+	}
+}
+
+// A store restarts with a patch that panics at shared locks, before a call or while the call waits for the store. It
+// gets no such request, which would be a violation. After its upgrade shared locks work again.
+func TestStoreThatGoesBackGetsNoSharedLock(t *testing.T) {
+	t.Parallel()
+	const ms = time.Millisecond
+	for name, c := range map[string]struct{ before, outage time.Duration }{
+		"before the call":                 {2000 * ms, 50 * ms},
+		"while the call retries":          {0, 50 * ms},
+		"while the call waits for probes": {0, 5000 * ms},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, sim.Config{TiKV85: true, Stores: 1}, func(w *simtest.World, db *app.Client) {
+				ctx := w.Context()
+				tx := beginChild(ctx, w, db, "child")
+				restartAs := func(version string) {
+					w.Do(func(world *sim.World) {
+						world.Crash(1)
+						world.After(world.Now().Add(c.outage), func() {
+							world.SetStoreVersion(1, version)
+							world.Restart(1, "")
+						})
+					})
+				}
+				restartAs("8.5.5")
+				time.Sleep(c.before)
+				_, err := tx.Lock(ctx, keyList("k"), app.Shared())
+				require.ErrorIs(w, err, app.ErrUnsupported)
+				require.ErrorContains(w, err, "TiKV 8.5.5 is too old for shared locks")
+				require.NoError(w, tx.Rollback(ctx))
+
+				restartAs("8.5.7")
+				time.Sleep(c.outage + ms)
+				require.NoError(w, beginChild(ctx, w, db, "child").Rollback(ctx))
+			})
+		})
+	}
+}

@@ -86,6 +86,9 @@ func runSeed(seed uint64, trace io.Writer, wrap func(sim.Chooser) sim.Chooser) R
 		wrong, _ := runDirectScenario(seed, trace, app.WithVisitor(&r.triples))
 		r.report.Wrong = append(r.report.Wrong, wrong...)
 	}
+	if seed%deadlockSeeds == 1 {
+		r.report.Wrong = append(r.report.Wrong, runDeadlockScenario(seed, trace, app.WithVisitor(&r.triples)).violations...)
+	}
 	unhealthy := runUnhealthyScenario(seed, trace, app.WithVisitor(&r.triples))
 	if seed%longLivedSeeds == 6 {
 		unhealthy.violations = append(unhealthy.violations, runLongLivedScenario(seed, trace, app.WithVisitor(&r.triples))...)

@@ -1,0 +1,176 @@
+package txn
+
+import (
+	"bytes"
+	"time"
+
+	"github.com/tikvx/tikvx/core/backoff"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// This file has the rules of an [Acquire] for shared locks on TiKV 8.5, which got them in a patch release.
+
+// TiKV 8.5 does not pass a wait for a shared lock to its deadlock detector (tikv: src/server/lock_manager/mod.rs,
+// wait_for). A transaction that holds locks therefore presumes a deadlock if a shared lock still blocks its call this
+// long after it first met one. A transaction that is older than all holders waits longer, so that only one of two
+// transactions gives way if each waits for the other's shared lock.
+const (
+	sharedLockWait       = 2 * time.Second
+	oldestSharedLockWait = 3 * time.Second
+)
+
+// presumedDeadlock is the failure text of a call that has stopped waiting for a shared lock.
+const presumedDeadlock = "presumed after a long wait for a shared lock, which TiKV 8.5 does not check for deadlocks"
+
+// holdsLocks reports whether the transaction holds a lock, so that its wait can be part of a deadlock.
+func (a *Acquire) holdsLocks() bool { return !a.params.First || a.firstLocked }
+
+// noteUndetectedWait records whether the lock that has blocked worker i can be part of a deadlock that no store
+// detects. A call with Brief needs no such record, because its wait is short.
+func (a *Acquire) noteUndetectedWait(env *sm.Env, now ports.Instant, i int, met *ports.Lock) {
+	w := a.fan.Worker(i)
+	w.Data.batch.sharedKey = nil
+	if met.Kind != ports.KindSharedLock || !a.holdsLocks() || a.params.Brief {
+		return
+	}
+	if s := env.Stores.Store(w.Call.Endpoint().Store); s == nil || !s.Lacks(ports.FeatureSharedLockDeadlocks) {
+		return
+	}
+	if w.Data.batch.sharedKey = bytes.Clone(met.Key); a.sharedSince == 0 {
+		a.sharedSince = now
+	}
+}
+
+// presumesDeadlock reports whether the call has waited too long for a shared lock. holder is the oldest transaction
+// that blocks the batch.
+func (a *Acquire) presumesDeadlock(now ports.Instant, b *acquireBatch, holder ports.Timestamp) bool {
+	limit := sharedLockWait
+	if a.params.StartTS < holder {
+		limit = oldestSharedLockWait
+	}
+	return b.sharedKey != nil && now >= a.sharedSince.Add(limit)
+}
+
+// deadlockFailure returns the failure for a presumed deadlock. Its wait chain has only the transaction's own wait.
+func (a *Acquire) deadlockFailure(key []byte, by sm.Wait) sm.Failure {
+	return sm.Failure{Code: sm.FailDeadlock, Text: presumedDeadlock, Wait: by, KeyError: &ports.KeyError{
+		Kind: ports.KeyDeadlock, Key: key, LockTS: by.Holder,
+		WaitChain: []ports.WaitFor{{Txn: a.params.StartTS, WaitForTxn: by.Holder, KeyHash: ports.KeyHash(key), Key: key}},
+	}}
+}
+
+// versionCheck asks PD for a store's version before a batch sends it a request for shared locks. The caller of an
+// Acquire has checked the versions before the call. But a store can restart with an older patch while the call waits
+// for it, and such a store panics at the request. A store registers its version before it serves.
+//
+//	idle ──the store may have restarted──▶ asked ──a version with shared locks──▶ idle, and the request is sent
+//	                                        │ ▲ └──an older version──▶ the call fails
+//	                                        ▼ │
+//	                                       paused
+type versionCheck struct {
+	// store and failEpoch identify the store that is known to support shared locks, from PD or from its last response. While
+	// gen is set, they identify the store that PD is asked about.
+	store     ports.StoreID
+	failEpoch uint32
+	// gen is the generation of the query in flight or of the backoff's timer, or 0.
+	gen     uint32
+	backoff backoff.Backoff
+}
+
+// hopVersion is the address of a versionCheck within its worker.
+const hopVersion = hopResolver + 1
+
+func (v *versionCheck) fingerprint(h *sm.Hash) {
+	h.Uint(uint64(v.store))
+	h.Uint(uint64(v.failEpoch))
+	h.Gen(v.gen)
+	v.backoff.Fingerprint(h)
+}
+
+// sharedLockStore returns the store of worker i's call if the request is for shared locks and the store can lose them.
+// Otherwise it returns nil.
+func (a *Acquire) sharedLockStore(env *sm.Env, i int) *sm.Store {
+	if !a.params.Shared {
+		return nil
+	}
+	if s := env.Stores.Store(a.fan.Worker(i).Call.Endpoint().Store); s != nil && s.MayLack(ports.FeatureSharedLocks) {
+		return s
+	}
+	return nil
+}
+
+// noteResponse records that worker i's store has executed the request, so that the next one needs no check.
+func (a *Acquire) noteResponse(env *sm.Env, i int) {
+	if s := a.sharedLockStore(env, i); s != nil {
+		a.fan.Worker(i).Data.batch.version = versionCheck{store: s.ID, failEpoch: s.FailEpoch}
+	}
+}
+
+// checksVersion reports whether worker i must hold its request back, and then asks PD. That is the case if the store
+// may have restarted since the call began: the request is being retried, or the call has waited and the store has
+// failed before.
+func (a *Acquire) checksVersion(env *sm.Env, now ports.Instant, i int, out *sm.Effects) bool {
+	w, s := a.fan.Worker(i), a.sharedLockStore(env, i)
+	v := &w.Data.batch.version
+	if s == nil || v.store == s.ID && v.failEpoch == s.FailEpoch ||
+		!w.Batch.Resent && (s.FailEpoch == 0 || now == a.sharingSince) {
+		return false
+	}
+	*v = versionCheck{store: s.ID, failEpoch: s.FailEpoch}
+	a.askVersion(env, now, i, out)
+	return true
+}
+
+// versionToken returns the token for the next wait of worker i's version check.
+func (a *Acquire) versionToken(env *sm.Env, i int) ports.Tok {
+	a.fan.Enter(env, i)
+	env.Enter(hopVersion)
+	tok := env.Token()
+	env.Leave()
+	env.Leave()
+	a.fan.Worker(i).Data.batch.version.gen = tok.Gen
+	return tok
+}
+
+// versionDeadline returns the time after which the call no longer waits for PD.
+func (a *Acquire) versionDeadline() ports.Instant {
+	if a.params.Leaves > 0 {
+		return min(a.params.Leaves, a.params.Deadline)
+	}
+	return a.params.Deadline
+}
+
+func (a *Acquire) askVersion(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
+	q := &ports.Query{Kind: ports.QueryStore, Store: a.fan.Worker(i).Data.batch.version.store, Fresh: true}
+	out.Query(a.versionToken(env, i), q, min(a.versionDeadline(), now.Add(env.Knobs.PDTimeout)))
+}
+
+// onVersion handles an event if it belongs to a worker's version check.
+func (a *Acquire) onVersion(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	i, hop := a.fan.Addressee(env, ev)
+	if i < 0 || hop != hopVersion {
+		return
+	}
+	v := &a.fan.Worker(i).Data.batch.version
+	if v.gen == 0 || v.gen != ev.Tok.Gen {
+		return
+	}
+	v.gen = 0
+	found := ev.Kind == ports.EventPlaced && len(ev.Stores) > 0
+	switch {
+	case found && ev.Stores[0].Lacks(ports.FeatureSharedLocks):
+		a.failure = sm.Failure{Code: sm.FailUnsupported, Text: ev.Stores[0].Lacking(ports.FeatureSharedLocks)}
+	case found || ev.Cause.Kind == ports.CauseNotFound: // a store that PD does not know has not started again
+		a.onWorker(env, ev.Now, i, out)
+	case ev.Cause.Kind == ports.CauseClosed:
+		a.failure = sm.Failure{Code: sm.FailRejected, Cause: ev.Cause}
+	case ev.Now >= a.versionDeadline():
+		a.failure = sm.Failure{Code: sm.FailDeadline, Cause: ev.Cause, Wait: sm.Wait{PD: sm.WaitVersion}}
+	case ev.Kind == ports.EventTimer:
+		a.askVersion(env, ev.Now, i, out)
+	default:
+		delay := v.backoff.Next(backoff.PDRPC, &env.Rand, 0)
+		out.Arm(a.versionToken(env, i), backoff.Until(ev.Now, delay, a.versionDeadline()), backoff.PDRPC.String())
+	}
+}
