@@ -150,9 +150,9 @@ func (c *Client) timestamp(ctx context.Context, op string, deadline ports.Instan
 	return ts, err
 }
 
-// checkNotFuture rejects a timestamp that is ahead of PD. By default, TiKV 8.5.7 rejects such a timestamp and its master
-// branch panics (storage.max-ts.action-on-invalid-update). The check sends a request only if ts is newer than every
-// timestamp that the client has received. The PD adapter batches the requests of concurrent calls.
+// checkNotFuture rejects a timestamp that is ahead of PD. By default, TiKV 8.5.7 rejects such a timestamp and its
+// master branch panics (storage.max-ts.action-on-invalid-update). The check sends a request only if ts is newer than
+// every timestamp that the client has received. The PD adapter batches the requests of concurrent calls.
 func (c *Client) checkNotFuture(ctx context.Context, op string, ts ports.Timestamp, deadline ports.Instant) error {
 	if ts <= c.driver.Reached() || ts == ports.MaxTimestamp {
 		return nil

@@ -55,8 +55,8 @@ type acquireData struct {
 	firstTS       ports.Timestamp
 	// finishedTxn is the start_ts of a finished transaction that has left locks behind.
 	finishedTxn ports.Timestamp
-	// sharedSince is when the call first waited for a shared lock without deadlock detection, or 0. sharingSince is when a
-	// call with Shared began to lock its keys.
+	// sharedSince is when the call first waited for a shared lock without deadlock detection, or 0. sharingSince is when
+	// a call with Shared began to lock its keys.
 	sharedSince, sharingSince ports.Instant
 	// abandoned counts the requests that are still in flight after the call has failed. needsRelease is set if a key may
 	// have been locked since the last release started.

@@ -69,8 +69,8 @@ func (a *Acquire) deadlockFailure(key []byte, by sm.Wait) sm.Failure {
 //	                                        ▼ │
 //	                                       paused
 type versionCheck struct {
-	// store and failEpoch identify the store that is known to support shared locks, from PD or from its last response. While
-	// gen is set, they identify the store that PD is asked about.
+	// store and failEpoch identify the store that is known to support shared locks, from PD or from its last response.
+	// While gen is set, they identify the store that PD is asked about.
 	store     ports.StoreID
 	failEpoch uint32
 	// gen is the generation of the query in flight or of the backoff's timer, or 0.

@@ -84,6 +84,8 @@ type Config struct {
 	Limit int
 	// Stored are the keys that exist before the first transaction begins.
 	Stored []string
+	// TiKV85 makes the stores respond like TiKV 8.5 instead of TiKV's master branch.
+	TiKV85 bool
 
 	// noReduction disables all state-space reductions. noMemo disables memoization.
 	noReduction, noMemo bool

@@ -149,7 +149,7 @@ const stateLimit = 30_000_000
 // Configurations returns the committed configurations: each scenario without faults and with each single fault, and
 // most scenarios with each pair of faults. quick omits the slow configurations.
 func Configurations(quick bool) []Config {
-	list := slices.Concat(suiteConfigs(short), heartbeats(), lostLockConfigs(short), ruleConfigs(short))
+	list := slices.Concat(suiteConfigs(short), heartbeats(), releaseConfigs(), lostLockConfigs(short), ruleConfigs(short))
 	if quick {
 		return list
 	}
@@ -240,6 +240,19 @@ func heartbeats() []Config {
 		config.Beats = 1
 		config.Name += ", heartbeat"
 		list = append(list, config)
+	}
+	return list
+}
+
+// releaseConfigs are the configurations on TiKV 8.5, which reports a missing lock in another form. A commit meets that
+// error after its locks have expired, and may have lost a response before.
+func releaseConfigs() []Config {
+	twoRegions := scenarios()[3]
+	oneRegion := scenario{name: "writer and reader in one region", clients: twoRegions.clients, bounds: []string{}}
+	list := []Config{twoRegions.config(0, Lose, Expire), oneRegion.config(0, Lose, Expire)}
+	for i := range list {
+		list[i].TiKV85 = true
+		list[i].Name += ", TiKV 8.5"
 	}
 	return list
 }

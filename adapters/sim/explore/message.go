@@ -104,6 +104,9 @@ func errorText(e *ports.KeyError) string {
 	if e == nil {
 		return "ok"
 	}
+	if _, missing := e.MissingLock(); missing {
+		return "lock not found"
+	}
 	switch e.Kind {
 	case ports.KeyLocked:
 		return "locked by " + holders(&e.Lock)
@@ -111,8 +114,6 @@ func errorText(e *ports.KeyError) string {
 		return "write conflict"
 	case ports.KeyTxnNotFound:
 		return "not found"
-	case ports.KeyTxnLockNotFound:
-		return "lock not found"
 	case ports.KeyCommitTSExpired:
 		return "commit timestamp expired"
 	default:

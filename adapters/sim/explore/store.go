@@ -43,7 +43,7 @@ type lockInfo struct {
 
 // firstEngine returns the data before the first transaction.
 func (x *Explorer) firstEngine() *engine {
-	data := &mvcc.Engine{}
+	data := &mvcc.Engine{TiKV85: x.config.TiKV85}
 	start, commit := ports.ComposeTimestamp(epoch-2, 0), ports.ComposeTimestamp(epoch-1, 0)
 	for _, key := range keyBytes(x.config.Stored) {
 		data.Prewrite(&ports.PrewriteRequest{
