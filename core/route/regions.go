@@ -21,8 +21,9 @@ import (
 //
 // Entries never overlap. A newer region replaces every entry that it overlaps, and a region that is older than an
 // overlapping entry is rejected. TiKV increases the epoch's version with every split and merge, so of two regions that
-// contain the same key, the region with the greater version is newer. As an exception, an older region replaces an
-// entry whose leader has not served calls for a while, because the cluster may have been restored from a backup.
+// contain the same key, the region with the greater version is newer. But versions start again after an unsafe recovery
+// or a restore from a backup. So an entry is in doubt from when its leader fails to serve a call, or PD contradicts it,
+// until it serves a call. After newerRegionWait in doubt, any region that overlaps the entry is accepted.
 //
 // The zero value is an empty cache. Not safe for concurrent use; its views are.
 type RegionTable struct {
@@ -48,6 +49,8 @@ type RegionTable struct {
 	pdErrorAt ports.Instant
 	breaker   breaker
 	preload   preload
+	// aheadGen is the generation of the read-ahead query in flight, or 0.
+	aheadGen uint32
 }
 
 // Step implements [sm.Machine].
@@ -64,9 +67,11 @@ func (t *RegionTable) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ports.EventPlaced:
 		t.onPlaced(env, ev, out)
 		t.onBucketsLoaded(env, ev, out)
+		t.onReadAhead(env, ev, out)
 	case ports.EventRefused:
 		t.onRefused(env, ev, out)
 		t.onBucketsLoaded(env, ev, out)
+		t.onReadAhead(env, ev, out)
 	case ports.EventTimer:
 		t.onTimer(env, ev, out)
 	case ports.EventSweep:
@@ -238,8 +243,7 @@ func (t *RegionTable) onLeader(env *sm.Env, f *ports.Fact) {
 		return
 	}
 	epoch := storeEpoch(env, old.Peers[leading].Store)
-	if leading == old.Leading && epoch == old.FailEpoch && !unserved(old, leading) &&
-		doubtOf(old).Since == 0 {
+	if leading == old.Leading && epoch == old.FailEpoch && !unserved(old, leading) {
 		return
 	}
 	r := *old
@@ -344,6 +348,7 @@ func (t *RegionTable) Fingerprint(h *sm.Hash) {
 	h.Instant(t.pdErrorAt)
 	t.breaker.fingerprint(h)
 	t.preload.fingerprint(h)
+	h.Gen(t.aheadGen)
 }
 
 // String implements [sm.Machine].

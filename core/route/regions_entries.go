@@ -71,22 +71,25 @@ func peerIndex(peers []ports.Peer, id ports.PeerID) int {
 }
 
 // conflictingEntry returns an entry that prevents inserting r: a newer overlapping entry, or one with the same version.
-// It returns nil if there is none.
-func (t *RegionTable) conflictingEntry(now ports.Instant, r *ports.Region) *sm.Region {
+// It returns nil if there is none, or if any overlapping entry has been in doubt for newerRegionWait. The versions in
+// that range may then have started again, so those of the other entries prove nothing either.
+func (t *RegionTable) conflictingEntry(now ports.Instant, r *ports.Region) (conflict *sm.Region) {
 	for at, ok := t.firstOverlap(r.Range); ok; at, ok = t.index.chunks.after(at) {
 		old := t.index.chunks.at(at)
 		if !overlap(old.Range, r.Range) {
 			break
 		}
-		if since := doubtOf(old).Since; expired(old, now) || since != 0 && since.Add(newerRegionWait) <= now {
-			continue
-		}
-		if old.RegionVersion == r.RegionVersion || old.Epoch.Version > r.Epoch.Version ||
-			old.ID == r.ID && old.Epoch.ConfVer > r.Epoch.ConfVer {
-			return old
+		switch since := doubtOf(old).Since; {
+		case expired(old, now):
+		case since != 0 && since.Add(newerRegionWait) <= now:
+			return nil
+		case conflict != nil:
+		case old.RegionVersion == r.RegionVersion || old.Epoch.Version > r.Epoch.Version ||
+			old.ID == r.ID && old.Epoch.ConfVer > r.Epoch.ConfVer:
+			conflict = old
 		}
 	}
-	return nil
+	return conflict
 }
 
 // firstOverlap returns the position of the first entry that may overlap a range.

@@ -63,6 +63,20 @@ func (t *RegionTable) onUnserved(env *sm.Env, now ports.Instant, f *ports.Fact, 
 	}
 }
 
+// doubtConflict starts the doubt about the entry that has kept PD's region r out of the cache, although a lookup needs
+// r. Otherwise an entry that no call uses would block the lookup's key until its TTL ends.
+func (t *RegionTable) doubtConflict(now ports.Instant, r *ports.Region) {
+	old := t.conflictingEntry(now, r)
+	if old == nil || old.RegionVersion == r.RegionVersion || doubtOf(old).Since != 0 {
+		return
+	}
+	at, _ := t.index.chunks.floor(old.Range.Start)
+	e, d := *old, doubtOf(old)
+	d.Since, e.Doubt = now, &d
+	t.index.replace(at, &e)
+	t.changed = true
+}
+
 // doubtOf returns an entry's failure marks, or the zero value if it has none.
 func doubtOf(r *sm.Region) sm.Doubt {
 	if r.Doubt == nil {
@@ -76,12 +90,13 @@ func unserved(r *sm.Region, i int) bool {
 	return r.Doubt != nil && i < maxTrackedPeers && r.Doubt.Unserved>>i&1 != 0
 }
 
-// setLeader makes a peer the entry's leader and clears that peer's failure marks. The reload rate limit is kept.
+// setLeader makes a peer the entry's leader and clears that peer's failure marks. The reload rate limit is kept, and so
+// is the doubt about the entry's version: a follower names its leader before it compares epochs.
 func setLeader(env *sm.Env, r *sm.Region, leading int) {
 	r.Leading, r.FailEpoch = leading, storeEpoch(env, r.Peers[leading].Store)
 	if r.Doubt != nil {
 		d := *r.Doubt
-		d.Unserved, d.Since = d.Unserved&^(1<<leading), 0
+		d.Unserved &^= 1 << leading
 		unmarkSilent(&d, leading)
 		r.Doubt = &d
 	}
@@ -227,25 +242,27 @@ func unmarkSilent(d *sm.Doubt, i int) {
 	}
 }
 
-// hasFailureMarks reports whether peer i or its store is marked as silent or stalled. A successful response must then
-// be reported, so that the caches clear the marks.
+// hasFailureMarks reports whether the entry is in doubt, or peer i or its store is marked as silent or stalled. A
+// successful response must then be reported, so that the caches clear the marks.
 func hasFailureMarks(r *sm.Region, i int, s *sm.Store) bool {
-	return r.Doubt != nil && i < maxTrackedPeers && r.Doubt.Silent>>i&1 != 0 || s != nil && s.Silent+s.Stalled > 0
+	return r.Doubt != nil && (r.Doubt.Since != 0 || i < maxTrackedPeers && r.Doubt.Silent>>i&1 != 0) ||
+		s != nil && s.Silent+s.Stalled > 0
 }
 
-// onServed clears the silent mark of a peer that has served a request.
+// onServed ends the doubt about an entry whose peer has served a request, and clears the peer's silent mark.
 func (t *RegionTable) onServed(f *ports.Fact) {
 	at, old := t.entry(f)
 	if old == nil || old.Doubt == nil {
 		return
 	}
-	i := peerIndex(old.Peers, f.Peer.ID)
-	if i < 0 || i >= maxTrackedPeers || old.Doubt.Silent>>i&1 == 0 {
-		return
-	}
 	r, d := *old, *old.Doubt
-	unmarkSilent(&d, i)
-	r.Doubt = &d
-	t.index.replace(at, &r)
-	t.changed = true
+	d.Since = 0
+	if i := peerIndex(old.Peers, f.Peer.ID); i >= 0 && i < maxTrackedPeers && d.Silent>>i&1 != 0 {
+		unmarkSilent(&d, i)
+	}
+	if d != *old.Doubt {
+		r.Doubt = &d
+		t.index.replace(at, &r)
+		t.changed = true
+	}
 }

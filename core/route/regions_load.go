@@ -140,6 +140,7 @@ func (t *RegionTable) onPlaced(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 			continue
 		}
 		t.completeLookups(r.Range, ev.Now, out)
+		t.readAhead(env, ev.Now, l, r.Range, out)
 		// The response covers the keys only as far as its regions are contiguous.
 		if !r.Range.Contains(reached) {
 			continue
@@ -173,7 +174,8 @@ func (t *RegionTable) stall(env *sm.Env, ev *ports.Event, i int, key []byte, out
 	l.gap = false
 	switch {
 	case at >= 0:
-		// PD does not have the newer region yet.
+		// PD does not have the newer region yet, or the cache has a region that no longer exists.
+		t.doubtConflict(ev.Now, &ev.Regions[at])
 		l.stalled = true
 		l.backOff(env, ev.Now, backoff.RegionMiss, out)
 		t.narrow(env, ev.Now, i, ev.Regions[at].Range, out)

@@ -3,6 +3,7 @@ package route
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -51,7 +52,8 @@ type cell struct {
 	version ports.RegionVersion
 	leader  ports.StoreID
 	expiry  ports.Instant
-	// unserved means that the leader is marked as unserved. unservedSince is when it was first marked.
+	// unserved means that the leader is marked as unserved. unservedSince is when it was first marked after the
+	// region last served a call.
 	unserved      bool
 	unservedSince ports.Instant
 }
@@ -85,7 +87,7 @@ func (m *cellModel) bound(i int) []byte {
 }
 
 func (m *cellModel) step() {
-	switch rapid.IntRange(0, 9).Draw(m.t, "action") {
+	switch rapid.IntRange(0, 10).Draw(m.t, "action") {
 	case 0:
 		steps := []time.Duration{time.Second, newerRegionWait, m.env.Knobs.RegionTTL}
 		m.now = m.now.Add(rapid.SampledFrom(steps).Draw(m.t, "time"))
@@ -94,8 +96,10 @@ func (m *cellModel) step() {
 	case 2:
 		m.fact(ports.FactLeader)
 	case 3:
-		m.sweep()
+		m.fact(ports.FactStoreAlive)
 	case 4:
+		m.sweep()
+	case 5:
 		m.views = append(m.views, cellView{m.table.View(), m.snapshot(), m.now})
 	default:
 		from := rapid.OneOf(rapid.IntRange(0, len(m.cells)-1), rapid.SampledFrom(m.chunkBorderCells())).Draw(m.t, "from")
@@ -130,15 +134,18 @@ func (m *cellModel) anyCell() *cell {
 	return m.cells[rapid.IntRange(0, len(m.cells)-1).Draw(m.t, "cell")]
 }
 
-// insert adds a region as a store would report it, unless a newer region overlaps it. The leader is the peer on the
-// reporting store, or else the first peer.
+// insert adds a region as a store would report it, unless a newer region overlaps it and no overlapping region has long
+// been in doubt. The leader is the peer on the reporting store, or else the first peer.
 func (m *cellModel) insert(from, to int, v ports.RegionVersion, store uint64) {
 	r := ports.Region{RegionVersion: v, Range: ports.KeyRange{Start: m.bound(from), End: m.bound(to)},
 		Peers: []ports.Peer{{ID: 1, Store: 1}, {ID: 2, Store: 2}}}
 	m.feed(ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{
 		Kind: ports.FactEpoch, Key: r.Range.Start, Regions: []ports.Region{r}, Store: ports.StoreID(store)}})
+	doubted := slices.ContainsFunc(m.cells[from:to], func(old *cell) bool {
+		return old != nil && old.expiry > m.now && old.unservedSince != 0 && old.unservedSince.Add(newerRegionWait) <= m.now
+	})
 	for _, old := range m.cells[from:to] {
-		if old == nil || old.expiry <= m.now || old.unservedSince != 0 && old.unservedSince.Add(newerRegionWait) <= m.now {
+		if old == nil || old.expiry <= m.now || doubted {
 			continue
 		}
 		newer := old.version.Epoch.Version > v.Epoch.Version ||
@@ -183,10 +190,12 @@ func (m *cellModel) fact(kind ports.FactKind) {
 	if c == nil || uncached {
 		return
 	}
-	// The fact says that peer 2 is the leader, or that it failed to serve a call.
+	// The fact says that peer 2 is the leader, that it has served a call, or that it failed to serve a call.
 	switch kind {
 	case ports.FactLeader:
-		c.leader, c.unserved, c.unservedSince = 2, false, 0
+		c.leader, c.unserved = 2, false
+	case ports.FactStoreAlive:
+		c.unservedSince = 0
 	default:
 		if c.unserved = c.leader == 2; c.unserved && c.unservedSince == 0 {
 			c.unservedSince = m.now

@@ -25,7 +25,8 @@ type Doubt struct {
 	// Unserved is a bitmap over the first 64 Peers. A bit is set if the peer failed to serve its last request and no other
 	// peer has named it as the leader since.
 	Unserved uint64
-	// Since is the time at which the leader stopped serving requests, or 0 if it is serving.
+	// Since is when the leader failed to serve a request, or PD first contradicted the entry. It is 0 if the region has
+	// served a request since.
 	Since ports.Instant
 	// Reload is the earliest time of the next background reload of the region from PD.
 	Reload ports.Instant

@@ -310,3 +310,28 @@ func TestLaggingPDFollowersDoNotBlockCalls(t *testing.T) {
 		require.NoError(t, err)
 	})
 }
+
+func TestColdScanLoadsRegionsTogether(t *testing.T) {
+	t.Parallel()
+	var bounds []string
+	for i := 1; i < 500; i++ {
+		bounds = append(bounds, fmt.Sprintf("row/%03d", i))
+	}
+	for _, raw := range []bool{false, true} {
+		for _, order := range []app.ScanOption{nil, app.Reverse()} {
+			c := newClusterWith(t, sim.Config{RawKeys: raw}, bounds...)
+			lookups := 0
+			c.w.InterceptPD(func(x *sim.PDExchange) {
+				if x.Query != nil {
+					lookups++
+				}
+			})
+			if raw {
+				c.must(func(ctx context.Context) error { return loopError(c.db.Raw().Scan(ctx, order)) })
+			} else {
+				require.Empty(t, c.scan(order))
+			}
+			require.Less(t, lookups, 30, "raw: %v, order: %v", raw, order)
+		}
+	}
+}

@@ -1,0 +1,96 @@
+package route
+
+import (
+	"bytes"
+
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// Scans and other calls that walk over a range look up one region at a time, each at the bound of the one before. The
+// region cache recognizes such a walk by its own entries, and loads a page of the next regions in the background. No
+// lookup waits for that query, and it is not retried.
+
+// walkRegions is the number of adjacent regions that a walk must have crossed before the cache reads ahead.
+const walkRegions = 4
+
+// readAhead loads the regions after loaded, if the load l of that one region looks like a step of a walk.
+func (t *RegionTable) readAhead(env *sm.Env, now ports.Instant, l *load, loaded ports.KeyRange, out *sm.Effects) {
+	if t.aheadGen != 0 || t.breaker.isOpen() {
+		return
+	}
+	var next ports.KeyRange
+	var walks bool
+	page := max(env.Knobs.RegionsPerLoad, 1)
+	switch {
+	case l.kind == ports.QueryRegion && bytes.HasPrefix(l.key, loaded.Start): // a bound may be a part of an encoded key
+		next, walks = t.index.chunks.gapAbove(loaded)
+	case l.kind == ports.QueryRegionByEnd && bytes.Equal(l.key, loaded.End):
+		next, walks = t.index.chunks.gapBelow(loaded, page)
+	}
+	if walks {
+		t.aheadGen, _ = t.send(env, now, &ports.Query{
+			Kind: ports.QueryRegions, Key: next.Start, End: next.End, Limit: page,
+		}, out)
+	}
+}
+
+// gapAbove returns the uncached keys that follow the entry for rng, if an ascending walk has arrived at that entry.
+func (cs chunks) gapAbove(rng ports.KeyRange) (gap ports.KeyRange, walks bool) {
+	at, _ := cs.floor(rng.Start)
+	for p, n := at, 0; n < walkRegions; n++ {
+		before, ok := cs.before(p)
+		if !ok || !bytes.Equal(cs.at(before).Range.End, cs.at(p).Range.Start) {
+			return gap, false
+		}
+		p = before
+	}
+	gap.Start = rng.End
+	if after, ok := cs.after(at); ok {
+		gap.End = cs.at(after).Range.Start
+	}
+	return gap, len(gap.Start) > 0 && !gap.Empty()
+}
+
+// gapBelow returns uncached keys that precede the entry for rng, if a descending walk has arrived at that entry. PD
+// lists regions only in ascending order, so a page from the start of a large gap would be far from the walk. The result
+// is therefore limited to the prefix that the walk's last regions, at most a page of them, have in common.
+func (cs chunks) gapBelow(rng ports.KeyRange, page int) (gap ports.KeyRange, walks bool) {
+	at, _ := cs.floor(rng.Start)
+	top, crossed := at, 0
+	for ; crossed < max(page, walkRegions); crossed++ {
+		after, ok := cs.after(top)
+		if !ok || !bytes.Equal(cs.at(top).Range.End, cs.at(after).Range.Start) {
+			break
+		}
+		top = after
+	}
+	gap = ports.KeyRange{Start: commonPrefix(rng.Start, cs.at(top).Range.Start), End: rng.Start}
+	if before, ok := cs.before(at); ok && bytes.Compare(cs.at(before).Range.End, gap.Start) > 0 {
+		gap.Start = cs.at(before).Range.End
+	}
+	return gap, crossed >= walkRegions && bytes.Compare(gap.Start, gap.End) < 0
+}
+
+func commonPrefix(a, b []byte) []byte {
+	n := 0
+	for n < min(len(a), len(b)) && a[n] == b[n] {
+		n++
+	}
+	return a[:n:n]
+}
+
+// onReadAhead handles PD's response to the read-ahead query. It ignores the responses to other queries.
+func (t *RegionTable) onReadAhead(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	if t.aheadGen == 0 || ev.Tok.Gen != t.aheadGen {
+		return
+	}
+	t.aheadGen = 0
+	t.recordResult(env, ev)
+	for i := range ev.Regions {
+		if r := &ev.Regions[i]; t.insert(env, ev.Now, r, r.Leader) {
+			t.completeLookups(r.Range, ev.Now, out)
+		}
+	}
+	t.pruneLoads(env, ev.Now, out)
+}
