@@ -1,10 +1,13 @@
 package query_test
 
 import (
+	"bytes"
 	"context"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/adapters/sim"
@@ -195,4 +198,72 @@ func TestColdCacheLoadsManyRegionsWithEachLookup(t *testing.T) {
 			require.Less(t, lookups, 15)
 		})
 	}
+}
+
+func TestOrderedQueryYieldsThePartsBeforeAFailedRegion(t *testing.T) {
+	t.Parallel()
+	for name, fail := range map[string]func(*sim.Exchange){
+		"region error": func(x *sim.Exchange) {
+			x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultFlashbackInProgress})
+		},
+		"plan error": func(x *sim.Exchange) {
+			x.OnReply(func(r ports.Reply) { r.(*ports.CoprocessorReply).Text = "overflow" })
+		},
+	} {
+		withTable(t, regionsOf(8, 2), 16, func(w *planWorld) {
+			w.watch(func(x *sim.Exchange, _ *ports.CoprocessorRequest) {
+				if id := x.Header.Region.ID; id == w.region(10).ID || id == w.region(14).ID {
+					fail(x)
+					return
+				}
+				x.Delay(10 * time.Millisecond)
+			})
+			parts, err := collectParts(w.run(query.InOrder(), query.Pages(1, 1)))
+			require.ErrorIs(t, err, app.ErrRejected, name)
+			require.Equal(t, w.rows[:10], w.keys(parts...), name)
+		})
+	}
+}
+
+func TestRangesOfARequestAreBounded(t *testing.T) {
+	t.Parallel()
+	withTable(t, regionsOf(3, 11_000), 3, func(w *planWorld) {
+		var ranges []app.KeyRange
+		for i := range 25_000 {
+			ranges = append(ranges, app.KeyRange{Start: rowKey(i), End: append(rowKey(i), 0)})
+		}
+		w.watch(func(_ *sim.Exchange, q *ports.CoprocessorRequest) {
+			n := len(q.Ranges)
+			for _, task := range q.Tasks {
+				n += len(task.Ranges)
+			}
+			assert.LessOrEqual(t, n, 10_000)
+		})
+		for i, opt := range []query.PlanOption{query.Pages(128, 50_000), query.ByStore(4), query.Descending()} {
+			var covered []app.KeyRange
+			plan := []query.Plan{ascending, ascending, descending}[i]
+			for _, p := range w.parts(query.Coprocess(w.ctx, w.snapshot(), plan, ranges, opt)) {
+				covered = append(covered, p.Ranges...)
+			}
+			slices.SortFunc(covered, func(a, b app.KeyRange) int { return bytes.Compare(a.Start, b.Start) })
+			require.True(t, slices.EqualFunc(ranges, covered, func(a, b app.KeyRange) bool {
+				return bytes.Equal(a.Start, b.Start) && bytes.Equal(a.End, b.End)
+			}), "each range is covered once")
+		}
+	})
+}
+
+func TestDescendingQueryLoadsBucketsTogether(t *testing.T) {
+	t.Parallel()
+	withTable(t, regionsOf(300, 1), 1, func(w *planWorld) {
+		lookups := 0
+		w.InterceptPD(func(x *sim.PDExchange) {
+			if x.Query != nil {
+				lookups++
+			}
+		})
+		require.Len(t, w.parts(query.Coprocess(w.ctx, w.snapshot(), descending, everything, query.Descending(),
+			query.ByBucket())), 300)
+		require.Less(t, lookups, 20)
+	})
 }

@@ -38,8 +38,8 @@ type planSettings struct {
 	onTiFlash           bool
 }
 
-// InOrder yields the parts in the order of their keys. Later tasks still run ahead, as far as [Unread] allows. By
-// default the parts come in the order of their arrival.
+// InOrder yields the parts in the order of their keys. Later tasks still run ahead, as far as [Unread] allows. The
+// error of a task is yielded after the parts before it. By default the parts come in the order of their arrival.
 func InOrder() PlanOption { return planOption(func(s *planSettings) { s.ordered = true }) }
 
 // Descending is like [InOrder], from the last key to the first. The plan itself must scan backwards, and a plan that

@@ -222,3 +222,59 @@ func TestOpenCircuitBreakerAlsoPausesLookupsOfBuckets(t *testing.T) {
 		require.Equal(t, 10, queries)
 	}, app.WithPD(app.PDOptions{BreakAt: 0.5}))
 }
+
+// The store passes its probes, its reads never end, and PD has moved its leaders away.
+func TestQueryGivesUpAStuckStoreAfterOneTimeout(t *testing.T) {
+	t.Parallel()
+	withTable(t, regionsOf(90, 1), 90, func(w *planWorld) {
+		lead := func(id ports.StoreID) {
+			for _, r := range w.Regions() {
+				w.Transfer(r.ID, id)
+			}
+			w.sleep(2 * time.Second)
+		}
+		lead(1)
+		w.parts(w.run())
+		w.QueueReads(1, time.Hour)
+		lead(2)
+		ctx, cancel := embed.Context(w.World, 30*time.Minute)
+		defer cancel()
+		began := w.Now()
+		w.requireTable(w.parts(query.Coprocess(ctx, w.snapshot(), ascending, everything)))
+		require.Less(t, w.Now().Sub(began), 70*time.Second)
+	})
+}
+
+func TestHeavyPlanGetsNoHopelessAttempt(t *testing.T) {
+	t.Parallel()
+	for _, x := range []struct {
+		deadline, needs time.Duration
+		policy          app.SnapshotOption
+		attempts        int
+		served          bool
+	}{
+		{deadline: 2 * time.Minute, needs: 70 * time.Second, attempts: 1, served: true},
+		{deadline: 2 * time.Minute, needs: 100 * time.Second, attempts: 1},
+		{deadline: 5 * time.Minute, needs: 150 * time.Second, attempts: 2, served: true},
+		{deadline: 5 * time.Minute, needs: 200 * time.Second, attempts: 2},
+		{needs: 30 * time.Second, attempts: 1},
+		{deadline: 3 * time.Minute, needs: time.Minute, policy: app.ReplicaRead(app.PreferLeader), attempts: 4, served: true},
+	} {
+		withTable(t, sim.Config{}, 3, func(w *planWorld) {
+			w.work(ports.VerbCoprocessor, x.needs)
+			ctx, cancel := w.ctx, func() {}
+			if x.deadline > 0 {
+				ctx, cancel = embed.Context(w.World, x.deadline)
+			}
+			defer cancel()
+			_, err := collectParts(query.Coprocess(ctx, w.snapshot(x.policy), ascending, everything))
+			require.Len(t, w.sent, x.attempts, "%+v", x)
+			if x.served {
+				require.NoError(t, err)
+				return
+			}
+			require.ErrorIs(t, err, app.ErrUnavailable)
+			require.ErrorContains(t, err, "the plan needs more time than the deadline leaves")
+		})
+	}
+}

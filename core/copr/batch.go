@@ -21,7 +21,7 @@ func (m *Query) addBatch(env *sm.Env, now ports.Instant, w *worker) {
 	if w.call.SentAt() != 0 {
 		return
 	}
-	store := w.call.Endpoint().Store
+	store, ranges := w.call.Endpoint().Store, len(w.task.span.list)
 	for j := 0; j < len(m.pending) && j/lookahead < m.spec.ByStore && len(w.batched) < m.spec.ByStore-1; j++ {
 		if t := &m.pending[j]; t.alone || t.store != 0 && t.store != store {
 			continue
@@ -39,7 +39,8 @@ func (m *Query) addBatch(env *sm.Env, now ports.Instant, w *worker) {
 		if !rest.empty() {
 			m.pending = slices.Insert(m.pending, j+1, task{span: rest})
 		}
-		if leader.Store == store {
+		if leader.Store == store && ranges+len(piece.list) <= maxRanges {
+			ranges += len(piece.list)
 			w.batched = append(w.batched, m.pending[j])
 			w.request.Tasks = append(w.request.Tasks, ports.CoprocessorTask{
 				ID: uint64(len(w.batched)), Region: region.RegionVersion, Peer: leader,

@@ -11,5 +11,6 @@
 //     the caller waits for can therefore always be sent.
 //   - No other task is sent while the unread parts exceed [Spec].Unread, or started while a call waits for a slot
 //     of its store.
+//   - An ordered query fails for a task only after the parts before that task.
 //   - A part is returned only after a check of the GC safe point that began after the part's reply arrived.
 package copr

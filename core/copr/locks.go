@@ -24,11 +24,11 @@ func (m *Query) resolve(env *sm.Env, now ports.Instant, out *sm.Effects) bool {
 	}
 	workers, result := m.resolving, m.resolver.Result()
 	m.resolving = fanout.Set{}
-	if result.Failure.Failed() && !m.restarts(env, now, &result.Failure, out) {
-		return true
-	}
+	final := result.Failure.Failed() && !m.mayRestart(now, &result.Failure)
 	for i := workers.Next(0); i >= 0 && m.state == queryWaiting; i = workers.Next(i + 1) {
 		switch w := m.workers[i]; {
+		case final:
+			m.failTask(env, now, i, result.Failure, out)
 		case result.Failure.Failed():
 			m.restart(i)
 		case w.advanced || w.call.State() == route.Idle:

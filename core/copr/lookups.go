@@ -49,34 +49,42 @@ func (m *Query) lookUp(env *sm.Env, now ports.Instant, s *span, out *sm.Effects)
 		return true
 	}
 	start, end := env.Codec.RegionKey(nil, s.firstKey()), env.Codec.RegionBound([]byte{}, s.end)
-	ask := &ports.Ask{Kind: ports.AskRegion, Key: start, Until: end}
-	switch {
-	case needsBuckets && m.spec.Descending:
-		ask = &ports.Ask{Kind: ports.AskValue, Value: &route.BucketLookup{Key: end, ByEnd: true}}
-	case needsBuckets:
-		ask = &ports.Ask{Kind: ports.AskValue, Value: &route.BucketLookup{Key: start, Until: end}}
-	case m.spec.Descending:
-		if ask.Key = l.nextUncached(env, now, start, end); ask.Key == nil {
-			return true
-		}
+	if m.spec.Descending {
+		start = l.nextUncached(env, now, start, end, needsBuckets)
 	}
+	switch {
+	case start == nil:
+	case needsBuckets:
+		l.bucketGen = m.ask(env, now, bucketLookup(&route.BucketLookup{Key: start, Until: end}), out)
+	default:
+		m.ask(env, now, &ports.Ask{Kind: ports.AskRegion, Key: start, Until: end}, out)
+	}
+	if needsBuckets && m.spec.Descending { // the task waits only for the buckets of its own region
+		l.bucketGen = m.ask(env, now, bucketLookup(&route.BucketLookup{Key: end, ByEnd: true}), out)
+	}
+	return !needsBuckets // the task's call waits for its own region
+}
+
+func bucketLookup(want *route.BucketLookup) *ports.Ask {
+	return &ports.Ask{Kind: ports.AskValue, Value: want}
+}
+
+// ask sends a lookup to the region cache, and returns its generation.
+func (m *Query) ask(env *sm.Env, now ports.Instant, ask *ports.Ask, out *sm.Effects) uint32 {
 	env.Enter(hopLookups)
 	ask.Waiter.Tok, ask.Deadline = env.Token(), min(m.deadlineFrom(now), now.Add(env.Knobs.PDTimeout))
 	env.Leave()
 	out.Ask(ask.Waiter.Tok, ask)
-	if needsBuckets {
-		l.bucketGen = ask.Waiter.Tok.Gen
-	}
-	return !needsBuckets // the task's call waits for its own region
+	return ask.Waiter.Tok.Gen
 }
 
 // maxWalk limits the cached regions that one call of nextUncached visits.
 const maxWalk = 1024
 
-// nextUncached returns the first bound in [start, end) whose region is not cached, or nil. PD lists regions only in
-// ascending order, so a descending query loads a page of them from the start whenever it misses a region at the end.
-// The first miss loads nothing more, because the query may have a single region.
-func (l *lookups) nextUncached(env *sm.Env, now ports.Instant, start, end []byte) []byte {
+// nextUncached returns the first bound in [start, end) whose region is not cached, or lacks the buckets that are
+// needed, or nil. PD lists regions only in ascending order, so a descending query loads a page of them from the start
+// whenever it misses a region at the end. The first miss loads nothing more, because the query may have one region.
+func (l *lookups) nextUncached(env *sm.Env, now ports.Instant, start, end []byte, needsBuckets bool) []byte {
 	if l.preloaded == nil {
 		l.preloaded = start
 		return nil
@@ -86,7 +94,7 @@ func (l *lookups) nextUncached(env *sm.Env, now ports.Instant, start, end []byte
 			return nil
 		}
 		region := env.Regions.Find(l.preloaded, now)
-		if region == nil {
+		if region == nil || needsBuckets && region.Buckets == nil {
 			return l.preloaded
 		}
 		l.preloaded = append([]byte{}, region.Range.End...)

@@ -80,7 +80,8 @@ func (m *Query) checkSafePoint(env *sm.Env, now ports.Instant, out *sm.Effects) 
 	for u := &m.unread; u.check.Done() && u.passed < u.arrived; {
 		deadline := m.deadlineFrom(now)
 		if f := u.check.Failure(); f.Failed() {
-			if !m.restarts(env, now, &f, out) {
+			if !m.mayRestart(now, &f) {
+				m.fail(env, now, f, out)
 				return
 			}
 			deadline = m.waitDeadline

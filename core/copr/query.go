@@ -145,6 +145,8 @@ func (m *Query) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 	switch {
 	case m.state != queryWaiting:
+	case m.part == nil && m.reachedFailure():
+		m.fail(env, now, m.pending[0].failure.Get(), out)
 	case len(m.pending) == 0 && m.busy.Empty() && len(m.unread.heap) == 0:
 		m.state = queryFinished
 		out.Answer()
@@ -172,15 +174,14 @@ func (m *Query) deadlineFrom(now ports.Instant) ports.Instant {
 	return min(m.spec.Deadline, now.Add(m.spec.Timeout))
 }
 
-// restarts handles the failure of a child, and reports whether the child must be started again with waitDeadline. That
+// mayRestart notes the failure of a child, and reports whether the child must be started again with waitDeadline. That
 // is the case if the child has timed out before the caller has waited for a whole timeout: the caller may have used up
-// the child's time between two parts. Any other failure ends the query.
-func (m *Query) restarts(env *sm.Env, now ports.Instant, f *sm.Failure, out *sm.Effects) bool {
+// the child's time between two parts. Any other failure is final.
+func (m *Query) mayRestart(now ports.Instant, f *sm.Failure) bool {
 	if f.Code == sm.FailDeadline && (m.state == queryYielding || now < m.waitDeadline) {
 		m.expired = sm.Refer(*f)
 		return true
 	}
-	m.fail(env, now, *f, out)
 	return false
 }
 

@@ -68,7 +68,7 @@ func (m *Query) onStreamed(env *sm.Env, ev *ports.Event, i int, reply *ports.Cop
 		return
 	}
 	if reply.Scanned != nil && !w.advanced && len(w.held) == 0 && m.scansOtherWay(w, reply.Scanned) {
-		m.fail(env, ev.Now, otherWayFailure(), out)
+		m.failTask(env, ev.Now, i, otherWayFailure(), out)
 		return
 	}
 	m.hold(w, w.newPart(ev, reply))

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 	"sort"
+	"time"
 
 	"github.com/tikvx/tikvx/core/route"
 	"github.com/tikvx/tikvx/core/sm"
@@ -15,7 +16,7 @@ type task struct {
 	span span
 	// rows is the row limit of the next page, or 0.
 	rows uint64
-	// restarted means that the task has timed out once; see [Query.restarts].
+	// restarted means that the task has timed out once; see [Query.mayRestart].
 	restarted bool
 	// alone means that the task has failed as a batched task, and needs a call of its own.
 	alone bool
@@ -23,6 +24,10 @@ type task struct {
 	store ports.StoreID
 	// lock is the lock that must be resolved before the task is sent again, or nil.
 	lock *ports.Lock `fp:"shared"`
+	// outlasted is the execution limit that was too short for the task, or 0.
+	outlasted time.Duration
+	// failure ends an ordered query once the parts before the task have been taken; see [Query.failTask].
+	failure sm.FailureRef
 }
 
 // position returns the bound at which the scan of a span begins.
@@ -91,7 +96,7 @@ func (m *Query) queue(t task) {
 // startTask gives the first pending task to a free worker, and reports whether it did.
 func (m *Query) startTask(env *sm.Env, now ports.Instant, out *sm.Effects) bool {
 	i := m.busy.Free(env.Knobs)
-	if len(m.pending) == 0 || i < 0 || i >= m.spec.Tasks || !m.maySend(&m.pending[0]) ||
+	if len(m.pending) == 0 || i < 0 || i >= m.spec.Tasks || m.pending[0].failure.Failed() || !m.maySend(&m.pending[0]) ||
 		!m.mayQueue(env, &m.pending[0]) || !m.lookUp(env, now, &m.pending[0].span, out) {
 		return false
 	}
@@ -122,10 +127,45 @@ func (m *Query) release(i int) {
 	w.task = task{}
 }
 
+// failTask ends the query because a worker's task has failed. An ordered query first yields the parts before the task,
+// as a scan does, so that its result does not depend on how far it has read ahead. It starts no later task.
+func (m *Query) failTask(env *sm.Env, now ports.Instant, i int, f sm.Failure, out *sm.Effects) {
+	if !m.spec.Ordered {
+		m.fail(env, now, f, out)
+		return
+	}
+	m.closeStream(i, out)
+	m.workers[i].task.failure = sm.Refer(f)
+	m.release(i)
+}
+
+// reachedFailure reports whether the task that the caller needs next has failed.
+func (m *Query) reachedFailure() bool {
+	return len(m.pending) > 0 && m.pending[0].failure.Failed() && !m.hasNextPart() &&
+		m.isFirst(m.position(&m.pending[0].span))
+}
+
+// maxRanges limits the caller's ranges in one request, and so its size and the work of one attempt. A store may get
+// twice as many; see [isFalsePoint].
+const maxRanges = 10_000
+
 // divide splits a span into the keys that one request to a region covers, and the others. The scan of the span must
-// begin in the region. With buckets, the first result is limited to one bucket. The first result is empty if a
-// descending scan finds no valid key in the region.
+// begin in the region. The first result has at most maxRanges ranges and, with buckets, is limited to one bucket. It is
+// empty if a descending scan finds no valid key in the region.
 func (m *Query) divide(env *sm.Env, s *span, region ports.KeyRange, buckets *ports.Buckets) (piece, rest span) {
+	piece, rest = m.divideAtBound(env, s, region, buckets)
+	switch n := len(piece.list); {
+	case n <= maxRanges:
+	case m.spec.Descending:
+		rest, piece = s.cut(piece.list[n-maxRanges].Start)
+	default:
+		piece, rest = s.cut(piece.list[maxRanges].Start)
+	}
+	return piece, rest
+}
+
+// divideAtBound is divide without the limit of ranges.
+func (m *Query) divideAtBound(env *sm.Env, s *span, region ports.KeyRange, buckets *ports.Buckets) (piece, rest span) {
 	var bounds [][]byte
 	if m.spec.ByBucket && buckets != nil {
 		bounds = buckets.Keys
@@ -150,7 +190,7 @@ func (m *Query) divide(env *sm.Env, s *span, region ports.KeyRange, buckets *por
 	return *s, span{}
 }
 
-// divideDescending is divide for a descending scan. start and the bounds of the buckets are in PD's key space.
+// divideDescending is divideAtBound for a descending scan. start and the bounds of the buckets are in PD's key space.
 func divideDescending(env *sm.Env, s *span, start []byte, bounds [][]byte) (piece, rest span) {
 	if len(bounds) > 0 {
 		env.Scratch = env.Codec.RegionBound(env.Scratch[:0], s.end)
@@ -181,4 +221,6 @@ func (t *task) fingerprint(h *sm.Hash) {
 	if h.Bool(t.lock != nil); t.lock != nil {
 		h.Lock(t.lock)
 	}
+	h.Uint(uint64(t.outlasted))
+	t.failure.Fingerprint(h)
 }

@@ -55,6 +55,9 @@ func (m *Query) stepWorker(env *sm.Env, ev *ports.Event, i int, out *sm.Effects)
 	}
 	attempt := w.call.Attempt()
 	settled := attempt.Settle(ev)
+	if settled && len(w.batched) == 0 {
+		w.task.outlasted = max(w.task.outlasted, w.call.Outlasted(ev))
+	}
 	env.Enter(hopWorkers + uint8(i))
 	w.call.Step(env, ev, out)
 	env.Leave()
@@ -85,9 +88,11 @@ func (m *Query) onCallState(env *sm.Env, now ports.Instant, i int, out *sm.Effec
 		// The resource group refuses at once if the tokens would come after the call's deadline, of which the caller may
 		// have used a part.
 		shortened := m.state == queryYielding || call.Deadline() < m.waitDeadline
-		if f.Code == sm.FailThrottled && shortened || m.restarts(env, now, f, out) {
+		if f.Code == sm.FailThrottled && shortened || m.mayRestart(now, f) {
 			m.restart(i)
+			return
 		}
+		m.failTask(env, now, i, *f, out)
 	}
 }
 
@@ -125,6 +130,13 @@ func (m *Query) onReady(env *sm.Env, now ports.Instant, i int, out *sm.Effects) 
 		m.startCall(env, now, i, route.ByBound, region.Range.Start, out)
 		return
 	}
+	if !rest.empty() {
+		w.task.outlasted = 0 // the region has split, and the piece may need less time
+	}
+	if w.task.outlasted > 0 && !w.call.AllowsMoreThan(w.task.outlasted, now) {
+		m.onTooHeavy(env, now, i, out)
+		return
+	}
 	m.queue(task{span: rest, rows: w.task.rows})
 	w.task.span = piece
 	w.request = ports.CoprocessorRequest{
@@ -146,19 +158,35 @@ func (m *Query) onReady(env *sm.Env, now ports.Instant, i int, out *sm.Effects) 
 	env.Leave()
 }
 
+// onTooHeavy ends a Ready call whose attempt would be no longer than one that the plan has outlasted. The task is
+// restarted if the caller's wait has a later deadline than the call.
+func (m *Query) onTooHeavy(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
+	w := m.workers[i]
+	env.Enter(hopWorkers + uint8(i))
+	w.call.Step(env, &ports.Event{Kind: ports.EventCancel, Now: now}, out)
+	env.Leave()
+	f := w.call.Result().Failure
+	f.Code, f.Text = sm.FailDeadline, "the plan needs more time than the deadline leaves"
+	if w.call.Deadline() < m.waitDeadline && m.mayRestart(now, &f) {
+		m.restart(i)
+		return
+	}
+	m.failTask(env, now, i, f, out)
+}
+
 // onReply handles a reply without a region error, from a call or from a stream.
 func (m *Query) onReply(env *sm.Env, ev *ports.Event, i int, out *sm.Effects) {
 	w := m.workers[i]
 	reply, ok := ev.Reply.(*ports.CoprocessorReply)
 	switch {
 	case !ok:
-		m.fail(env, ev.Now, protocolFailure("a plan was answered with another verb"), out)
+		m.failTask(env, ev.Now, i, protocolFailure("a plan was answered with another verb"), out)
 	case reply.Lock != nil:
 		m.closeStream(i, out)
 		w.task.lock = cloneLock(reply.Lock)
 		m.locked.Add(i)
 	case reply.Text != "":
-		m.fail(env, ev.Now, planFailure(&reply.CoprocessorResult), out)
+		m.failTask(env, ev.Now, i, planFailure(&reply.CoprocessorResult), out)
 	case m.spec.Streamed:
 		m.onStreamed(env, ev, i, reply, out)
 	default:
@@ -166,7 +194,7 @@ func (m *Query) onReply(env *sm.Env, ev *ports.Event, i int, out *sm.Effects) {
 			w.call.SawBuckets(reply.BucketVersion, out)
 		}
 		if f := m.onPage(ev, i, reply); f.Failed() {
-			m.fail(env, ev.Now, f, out)
+			m.failTask(env, ev.Now, i, f, out)
 		}
 	}
 }

@@ -225,7 +225,9 @@ func (c *Call) Allowance(now ports.Instant) time.Duration {
 	if !c.spec.Once {
 		at = min(at, now.Add(max(left/4*3, minAttempt)))
 	}
-	at = min(at, now.Add(c.spec.Timeout))
+	if !c.isLastChance(left) {
+		at = min(at, now.Add(c.spec.Timeout))
+	}
 	if c.round.timeout > 0 {
 		at = min(at, now.Add(c.round.timeout))
 	}

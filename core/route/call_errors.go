@@ -348,7 +348,9 @@ func (c *Call) onBusy(env *sm.Env, now ports.Instant, f *ports.RegionFault, out 
 		reportFact(ports.Fact{Kind: ports.FactStoreBusy, Store: c.endpoint.Store, Wait: busyTime}, out)
 	}
 	if f.Wait == 0 && c.target == c.leader {
-		c.reportStalled(out)
+		if !c.runsPlan() {
+			c.reportStalled(out)
+		}
 		if id := c.region.Peers[c.target].ID; c.round.busyPeer != id {
 			c.round.busyPeer, c.round.busyCount = id, 0
 		}

@@ -11,7 +11,8 @@ import (
 
 // A coprocessor plan can keep a healthy store busy for its whole timeout, and the coprocessor has its own queue and
 // memory quota. A slow or rejected plan therefore says nothing about the region's leader, and must not make other calls
-// avoid it (tikv: src/coprocessor/endpoint.rs, make_error_response_common).
+// avoid it (tikv: src/coprocessor/endpoint.rs, make_error_response_common). A plan that gets no response even after its
+// execution limit does count against the store.
 
 // runsPlan reports whether the call sends a coprocessor plan.
 func (c *Call) runsPlan() bool { return c.spec.Verb == ports.VerbCoprocessor }
@@ -32,14 +33,46 @@ const onlyAttemptTimeout = 24 * time.Hour
 // client cannot divide such a request, so only a longer attempt can serve it. The first timeout stays short, because
 // the store may be stuck.
 func (c *Call) extendTimeout(now ports.Instant) {
-	if (c.runsPlan() || c.spec.Verb.Opaque()) && now.Sub(c.sentAt) > c.spec.Timeout/2 {
+	if c.isIndivisible() && now.Sub(c.sentAt) > c.spec.Timeout/2 {
 		c.spec.Timeout *= 2
 	}
+}
+
+// isIndivisible reports whether the request is a plan or opaque.
+func (c *Call) isIndivisible() bool { return c.runsPlan() || c.spec.Verb.Opaque() }
+
+// isLastChance reports whether an indivisible request has so little time left that no attempt with twice its timeout
+// could follow this one. The timeout then does not apply, because it would waste the time that the request may need.
+func (c *Call) isLastChance(left time.Duration) bool {
+	return left/4 < c.spec.Timeout && c.isIndivisible()
+}
+
+// Outlasted returns the execution limit of the plan in flight if its result ev shows that the plan needs longer, and 0
+// otherwise. The short limit of an attempt that is followed by one at another replica does not count.
+func (c *Call) Outlasted(ev *ports.Event) time.Duration {
+	limit := c.header.MaxExecution
+	if ev.Kind != ports.EventReply || ev.Reply == nil || c.round.timeout > 0 || ev.Now.Sub(c.sentAt) < limit-limit/10 {
+		return 0
+	}
+	if f := ports.FaultOf(ev.Reply); f == nil || f.Kind != ports.FaultServerIsBusy || !f.Deadline {
+		return 0
+	}
+	return limit
+}
+
+// AllowsMoreThan reports whether the deadline leaves a Ready call's plan a longer execution limit than the given one.
+func (c *Call) AllowsMoreThan(limit time.Duration, now ports.Instant) bool {
+	return c.round.timeout > 0 || planExecution(c.Allowance(now)) > limit
 }
 
 // onPlanError handles the region errors that are specific to plans. It returns false for all others.
 func (c *Call) onPlanError(env *sm.Env, now ports.Instant, f *ports.RegionFault, out *sm.Effects) bool {
 	switch {
+	case f.Kind == ports.FaultServerIsBusy && f.Deadline && c.mode == asLeader && c.hasAlternatives:
+		// The leader gets the full timeout only after the other replicas.
+		c.record(f.Kind, ports.Cause{Text: f.Text})
+		c.editState(c.target).triedAsReplica = true
+		c.backOff(env, now, backoff.StaleCommand, 0, out)
 	case f.Kind == ports.FaultServerIsBusy && f.Deadline && c.mode == asLeader:
 		c.record(f.Kind, ports.Cause{Text: f.Text})
 		c.backOff(env, now, backoff.StaleCommand, 0, out)

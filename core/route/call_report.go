@@ -68,11 +68,16 @@ func (c *Call) reportSilent(i int, store ports.StoreID, out *sm.Effects) {
 // after a detour through another peer is not reported: the detour may have used up the attempt's time, and the report
 // would cause more detours.
 func (c *Call) reportStalled(out *sm.Effects) {
-	if !c.hasFallbackPeer() && c.target == c.leader && !c.stateOf(c.target).confirmed && !c.runsPlan() {
-		reportFact(ports.Fact{
-			Kind: ports.FactValue, Region: c.region.RegionVersion, Store: c.endpoint.Store, Value: &leaderStalled{},
-		}, out)
+	if c.hasFallbackPeer() || c.target != c.leader || c.stateOf(c.target).confirmed {
+		return
 	}
+	f := ports.Fact{
+		Kind: ports.FactValue, Region: c.region.RegionVersion, Store: c.endpoint.Store, Value: &leaderStalled{},
+	}
+	if c.runsPlan() && c.state == callSending {
+		f.Wait = c.header.MaxExecution
+	}
+	reportFact(f, out)
 }
 
 // reportDormantStores reports that the region's dormant stores are needed. A call that goes straight to a leader on a

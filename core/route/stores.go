@@ -208,7 +208,7 @@ func (t *StoreTable) onLearn(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ports.FactValue:
 		switch f.Value.(type) {
 		case *leaderStalled:
-			s.onStalled(ev.Now, f.Region.ID)
+			s.onStalled(ev.Now, f.Region.ID, f.Wait)
 		case *storeWanted:
 			s.onWanted(env, ev.Now, out)
 		case *labelsUsed:

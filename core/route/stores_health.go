@@ -20,7 +20,9 @@ const (
 	stallInterval = time.Second
 )
 
-// leaderStalled is the fact that a region's presumed leader was unresponsive or busy.
+// leaderStalled is the fact that a region's presumed leader was unresponsive or busy. For an unanswered plan, the
+// fact's Wait is the execution limit that has passed. It counts towards stallTime, because a query sends its plans
+// together, and would otherwise wait for a second timeout.
 type leaderStalled struct{}
 
 // stall tracks a stalled store.
@@ -34,13 +36,15 @@ type stall struct {
 }
 
 // onStalled counts a region in which the store has stalled.
-func (s *store) onStalled(now ports.Instant, region ports.RegionID) {
+func (s *store) onStalled(now ports.Instant, region ports.RegionID, waited time.Duration) {
 	q, e := &s.stall, *s.entry
+	// The first of several plans that time out together has made the store suspect.
+	responds := e.Liveness == sm.Reachable || isForwarded(&e) || e.Liveness == sm.Suspect && waited > 0
 	switch {
-	case e.Liveness != sm.Reachable && !isForwarded(&e), e.Stalled > 0 && q.region == region:
+	case !responds, e.Stalled > 0 && q.region == region:
 		return
 	case e.Stalled == 0:
-		q.due = max(q.due, now.Add(stallTime))
+		q.due = max(q.due, now.Add(max(stallTime-waited, 0)))
 	}
 	e.Stalled, q.region = min(e.Stalled+1, stalledRegions), region
 	if e.Stalled == stalledRegions && now >= q.due {

@@ -18,7 +18,7 @@ func TestStalledStoreIncrementsFailEpoch(t *testing.T) {
 	stalls := func(after time.Duration, regions ...ports.RegionID) uint32 {
 		now = now.Add(after)
 		for _, id := range regions {
-			s.onStalled(now, id)
+			s.onStalled(now, id, 0)
 		}
 		return s.entry.FailEpoch
 	}
