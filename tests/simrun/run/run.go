@@ -82,13 +82,10 @@ func runSeed(seed uint64, trace io.Writer, wrap func(sim.Chooser) sim.Chooser) R
 		crossings, committed = runKeyspaceScenario(seed, trace, app.WithVisitor(&r.triples))
 		r.observer.marks[MarkNeighbours] = uint64(committed)
 	}
-	if seed%directSeeds == 0 {
-		wrong, _ := runDirectScenario(seed, trace, app.WithVisitor(&r.triples))
-		r.report.Wrong = append(r.report.Wrong, wrong...)
-	}
 	if seed%deadlockSeeds == 1 {
 		r.report.Wrong = append(r.report.Wrong, runDeadlockScenario(seed, trace, app.WithVisitor(&r.triples)).violations...)
 	}
+	r.report.Wrong = append(r.report.Wrong, runRoutingScenarios(seed, trace, app.WithVisitor(&r.triples))...)
 	unhealthy := runUnhealthyScenario(seed, trace, app.WithVisitor(&r.triples))
 	if seed%longLivedSeeds == 6 {
 		unhealthy.violations = append(unhealthy.violations, runLongLivedScenario(seed, trace, app.WithVisitor(&r.triples))...)
@@ -108,6 +105,20 @@ func runSeed(seed uint64, trace io.Writer, wrap func(sim.Chooser) sim.Chooser) R
 	r.report.Counts = r.world.Counts()
 	r.report.Events, r.report.Hash = r.world.Events(), r.world.Hash()
 	return r.report
+}
+
+// runRoutingScenarios runs those scenarios about finding regions and stores that the seed selects.
+func runRoutingScenarios(seed uint64, trace io.Writer, opts ...app.ClientOption) (violations []string) {
+	if seed%directSeeds == 0 {
+		violations, _ = runDirectScenario(seed, trace, opts...)
+	}
+	if seed%fullStoreSeeds == 2 {
+		violations = append(violations, runFullStoreScenario(seed, trace, opts...)...)
+	}
+	if seed%recoverySeeds == 5 {
+		violations = append(violations, runRecoveryScenario(seed, trace, opts...)...)
+	}
+	return violations
 }
 
 // simulation is a run in progress.

@@ -1,0 +1,160 @@
+package run
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// Parameters of the recovery scenario. After an unsafe recovery, a restore or a restart of tikvx serve, regions with
+// small versions replace those that a client has cached. The simulator's versions only grow, so the scenario first
+// shows each region to the client as several pieces with large versions, and then stops doing so.
+const (
+	// One seed in recoverySeeds also runs this scenario.
+	recoverySeeds = 8
+	// Piece i of a region has the region's ID plus i times pieceIDs, and a version of at least pieceVersion. So the first
+	// piece keeps the ID, as after a restart.
+	pieceIDs, pieceVersion = 1000, 40
+	// recoveredWithin is how long calls for a key may keep failing.
+	recoveredWithin = 15 * time.Second
+)
+
+// recoveryKeys are the keys of the calls. Regions and pieces begin at some of them.
+var recoveryKeys = [][]byte{[]byte("b"), []byte("f"), []byte("k"), []byte("p"), []byte("t"), []byte("x")}
+
+// recoveryScenario holds the state and the results of the scenario.
+type recoveryScenario struct {
+	world *sim.World
+	db    *app.Client
+	raw   bool
+	// cuts are the bounds between pieces, in PD's key space.
+	cuts       [][]byte
+	violations []string
+}
+
+// runRecoveryScenario checks that a client finds the recreated regions, whichever of the old ones it has cached.
+func runRecoveryScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) (violations []string) {
+	r := &recoveryScenario{raw: seed/recoverySeeds%2 == 0}
+	w, err := sim.New(sim.Config{
+		Chooser: sim.NewSeeded(seed, 0), Trace: trace, RawKeys: r.raw, Splits: recoveryKeys[1 : 1+seed/recoverySeeds/2%2],
+	})
+	if err != nil {
+		return []string{err.Error()}
+	}
+	defer w.Close()
+	if r.db, _, err = embed.Tasks(w, "caller", seed, opts...); err != nil {
+		return []string{err.Error()}
+	}
+	r.world = w
+	done := false
+	w.Go("caller", func(t *sim.Task) {
+		r.run(t)
+		done = true
+	})
+	if !w.Run(w.Now().Add(time.Hour), func() bool { return done }) {
+		return []string{"recreated regions: a call has not returned"}
+	}
+	return r.violations
+}
+
+func (r *recoveryScenario) run(t *sim.Task) {
+	w := r.world
+	for _, key := range recoveryKeys {
+		if w.Choose(sim.SiteWorkload, 2) == 0 {
+			r.cuts = append(r.cuts, w.Boundary(key))
+		}
+	}
+	recreate := r.showPieces()
+	for _, key := range recoveryKeys {
+		if w.Choose(sim.SiteWorkload, 3) > 0 {
+			r.callUntilServed(t, key, app.DefaultTimeout)
+		}
+	}
+	t.Sleep(time.Second)
+	recreate()
+	timeout := fixedTimeouts[w.Choose(sim.SiteWorkload, len(fixedTimeouts))]
+	for range recoveryKeys {
+		r.callUntilServed(t, recoveryKeys[w.Choose(sim.SiteWorkload, len(recoveryKeys))], timeout)
+	}
+}
+
+// callUntilServed repeats one kind of call for a key until it succeeds.
+func (r *recoveryScenario) callUntilServed(t *sim.Task, key []byte, timeout time.Duration) {
+	w := r.world
+	writes := w.Choose(sim.SiteWorkload, 2) == 0
+	for began := w.Now(); ; t.Sleep(100 * time.Millisecond) {
+		ctx, cancel := embed.Context(w, timeout)
+		err := r.call(ctx, key, writes)
+		cancel()
+		if took := w.Now().Sub(began); took > recoveredWithin {
+			r.violations = append(r.violations,
+				fmt.Sprintf("recreated regions: calls of %v for %q have failed for %v: %v", timeout, key, took, err))
+			return
+		}
+		if err == nil {
+			return
+		}
+	}
+}
+
+func (r *recoveryScenario) call(ctx context.Context, key []byte, writes bool) (err error) {
+	switch {
+	case r.raw && writes:
+		return r.db.Raw().Put(ctx, key, []byte("v"))
+	case r.raw:
+		_, err = r.db.Raw().BatchGet(ctx, [][]byte{key})
+		return err
+	case writes:
+		return r.db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return tx.Put(key, []byte("v")) })
+	}
+	return r.db.View(ctx, func(ctx context.Context, s *app.Snapshot) error {
+		_, err := s.Exists(ctx, key)
+		return err
+	})
+}
+
+// showPieces makes PD return pieces, and the stores serve them, until the result is called.
+func (r *recoveryScenario) showPieces() (recreate func()) {
+	w := r.world
+	removePD := w.InterceptPD(func(x *sim.PDExchange) {
+		x.OnReply(func(reply *sim.PDReply) {
+			var pieces []ports.Region
+			for _, region := range reply.Regions {
+				pieces = append(pieces, r.piecesOf(region)...)
+			}
+			reply.Regions = slices.DeleteFunc(pieces, func(p ports.Region) bool {
+				return x.Query != nil && x.Query.Kind == ports.QueryRegion && !p.Range.Contains(x.Query.Key)
+			})
+		})
+	})
+	remove := w.Intercept(ports.VerbNone, func(x *sim.Exchange) {
+		if region, ok := w.Region(x.Header.Region.ID % pieceIDs); ok {
+			x.Header.Region = region.RegionVersion
+		}
+	})
+	return func() {
+		removePD()
+		remove()
+	}
+}
+
+// piecesOf divides a region at the cuts.
+func (r *recoveryScenario) piecesOf(rest ports.Region) (pieces []ports.Region) {
+	rest.Epoch.Version += pieceVersion
+	for _, cut := range r.cuts {
+		if rest.Range.Contains(cut) && !slices.Equal(cut, rest.Range.Start) {
+			piece := rest
+			piece.Range.End = cut
+			pieces = append(pieces, piece)
+			rest.ID, rest.Range.Start = rest.ID+pieceIDs, cut
+		}
+	}
+	return append(pieces, rest)
+}
