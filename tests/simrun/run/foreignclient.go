@@ -143,6 +143,8 @@ func (f *foreignClient) send(at []byte, req ports.Request) ports.Reply {
 			q.TTL += backoff
 		case *ports.PessimisticLockRequest:
 			q.TTL += backoff
+		case *ports.TxnHeartBeatRequest:
+			q.AdviseLockTTL = f.ttl + f.age()
 		}
 	}
 	return nil
