@@ -215,6 +215,31 @@ func TestReasonExplainsTLSFailures(t *testing.T) {
 	}
 }
 
+// In TLS 1.3 the server's alert is often lost, so each case is tried several times.
+func TestReasonNamesTheDefectOfTheClientCertificate(t *testing.T) {
+	authority := certs.New(t)
+	expired := authority.Leaf(-time.Hour)
+	client := func(cert tls.Certificate) dial.Security {
+		return dial.Security{TLS: &tls.Config{RootCAs: authority.Pool(), Certificates: []tls.Certificate{cert}}}
+	}
+	callback := dial.Security{TLS: &tls.Config{
+		RootCAs:              authority.Pool(),
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &expired, nil },
+	}}
+	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+		cfg := authority.Server(tls.RequireAndVerifyClientCert)
+		cfg.MaxVersion = version
+		strict := serve(t, grpc.Creds(credentials.NewTLS(cfg)))
+		require.NoError(t, call(t, strict, client(authority.Leaf(time.Hour))))
+		for range 5 {
+			requireReason(t, strict, client(expired), "the client certificate expired at 2")
+			requireReason(t, strict, callback, "the client certificate expired at 2")
+		}
+	}
+	lenient := serve(t, grpc.Creds(credentials.NewTLS(authority.Server(tls.RequestClientCert))))
+	require.NoError(t, call(t, lenient, client(expired)), "the server decides")
+}
+
 // The server's certificate must be valid for the configured ServerName, if there is one, instead of the host in the
 // address.
 func TestConfiguredServerNameIsVerified(t *testing.T) {

@@ -9,10 +9,8 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"strings"
-	"sync/atomic"
 
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
@@ -98,13 +96,8 @@ func (r fileCredentials) ClientHandshake(
 	if err != nil {
 		return nil, nil, err
 	}
-	requested := false
-	if len(cfg.Certificates) == 0 && cfg.GetClientCertificate == nil {
-		cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			requested = true
-			return new(tls.Certificate), nil
-		}
-	}
+	cert := new(clientCert)
+	cert.observe(cfg)
 	// gRPC overwrites cfg.ServerName with the name that is passed to ClientHandshake.
 	name := cmp.Or(cfg.ServerName, authority)
 	secured, info, err := credentials.NewTLS(cfg).ClientHandshake(ctx, name, conn)
@@ -114,12 +107,12 @@ func (r fileCredentials) ClientHandshake(
 		return nil, nil, errNoTLS
 	case err != nil && lacksHTTP2(err):
 		return nil, nil, errNoHTTP2
-	case requested && isClientCertAlert(err):
-		return nil, nil, errNoClientCert
+	case alertOf(err) != "":
+		return nil, nil, cert.explain(err)
 	case err != nil:
 		return nil, nil, err
-	case requested:
-		secured = &withoutClientCert{Conn: secured}
+	case cert.requested:
+		secured = &clientCertConn{Conn: secured, cert: cert}
 	}
 	return secured, info, nil
 }
@@ -143,57 +136,4 @@ func alertOf(err error) string {
 func lacksHTTP2(err error) bool {
 	return alertOf(err) == "tls: no application protocol" ||
 		strings.Contains(err.Error(), "missing selected ALPN property")
-}
-
-// isClientCertAlert reports whether err is a TLS alert that servers send to a client without a certificate.
-func isClientCertAlert(err error) bool {
-	switch alertOf(err) {
-	case "tls: certificate required", "tls: bad certificate", "tls: handshake failure":
-		return true
-	}
-	return false
-}
-
-// withoutClientCert is a connection to a server that requested a client certificate and got none. In TLS 1.3 the client
-// finishes its handshake before the server rejects it, and a connection reset may discard the server's alert.
-type withoutClientCert struct {
-	net.Conn
-	received atomic.Bool
-}
-
-var (
-	errNoClientCert = errors.New("the server requires a client certificate")
-	errAlertLost    = errors.New("the server reset the connection, maybe because it requires a client certificate")
-)
-
-// Read implements [net.Conn].
-func (c *withoutClientCert) Read(to []byte) (int, error) {
-	n, err := c.Conn.Read(to)
-	if n > 0 {
-		c.received.Store(true)
-	}
-	return n, c.explain(err)
-}
-
-// Write implements [net.Conn].
-func (c *withoutClientCert) Write(data []byte) (int, error) {
-	n, err := c.Conn.Write(data)
-	return n, c.explain(err)
-}
-
-// explain replaces err with an error about the missing client certificate, if no data has been received yet and the
-// missing certificate may have caused err. EOF and timeouts are kept, because they also occur with servers that accept
-// the client.
-func (c *withoutClientCert) explain(err error) error {
-	var network net.Error
-	switch {
-	case err == nil, c.received.Load(), errors.Is(err, net.ErrClosed), errors.Is(err, io.EOF),
-		errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, &network) && network.Timeout():
-		return err
-	case isClientCertAlert(err):
-		return errNoClientCert
-	case alertOf(err) != "":
-		return err
-	}
-	return errAlertLost
 }
