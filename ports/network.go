@@ -8,6 +8,10 @@ import "time"
 // default).
 const SilenceLimit = time.Second
 
+// ConnectLimit is how long a connection may take to be set up, including name resolution and the handshakes. Requests
+// and probes do not wait that long, but later ones use the connection.
+const ConnectLimit = 10 * time.Second
+
 // Network sends requests to stores.
 //
 // Every Submit and every Probe results in exactly one event with the call's token: [EventReply], [EventLost] or

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"compress/gzip"
 	"math"
-	"net"
-	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -22,7 +20,7 @@ const (
 	window           = 128 << 20
 	keepaliveTime    = 10 * time.Second
 	keepaliveTimeout = 3 * time.Second
-	// dialTimeout is the timeout for connecting, including the TLS and HTTP/2 handshakes.
+	// dialTimeout is how long requests wait for a connection, including the TLS and HTTP/2 handshakes.
 	dialTimeout = 2 * ports.SilenceLimit
 	// maxWait is an effectively infinite timeout. It disables gRPC's own connect timeout, which would count process
 	// pauses.
@@ -54,13 +52,4 @@ func gzipOptions() []grpc.DialOption {
 	compressor, _ := grpc.NewGZIPCompressorWithLevel(gzip.BestSpeed) // the level is valid
 	//lint:ignore SA1019 the replacement is global
 	return []grpc.DialOption{grpc.WithCompressor(compressor), grpc.WithDecompressor(grpc.NewGZIPDecompressor())}
-}
-
-// dial creates a gRPC client connection, which connects on first use. The operating system resolves the address on each
-// attempt. Data received on the connection's first stream increments progress. onWrite is called after each write to
-// the socket.
-func (n *Network) dial(address string, progress *readProgress, onWrite func()) (*grpc.ClientConn, error) {
-	track := func(conn net.Conn) net.Conn { return &trackedConn{Conn: conn, progress: progress, onWrite: onWrite} }
-	security := grpc.WithTransportCredentials(dial.WrapConns(n.security, track))
-	return grpc.NewClient("passthrough:///"+address, append(slices.Clip(n.options), security)...)
 }

@@ -82,10 +82,10 @@ func (c *conn) connect(now ports.Instant) bool {
 }
 
 // onStreamOpened records that the link's stream is open.
-func (l *link) onStreamOpened() {
+func (l *link) onStreamOpened(progress *readProgress) {
 	l.conn.mu.Lock()
 	defer l.conn.mu.Unlock()
-	l.streaming = true
+	l.streaming, l.progress = true, progress
 }
 
 // addLoad counts the call in the load of a connection until removeLoad.

@@ -15,16 +15,17 @@ import (
 // link is one gRPC connection with one BatchCommands stream, a writer goroutine and a reader goroutine. All of them end
 // together.
 type link struct {
-	conn     *conn
-	ctx      context.Context
-	cancel   context.CancelFunc
-	progress readProgress
+	conn   *conn
+	ctx    context.Context
+	cancel context.CancelFunc
 	// client is set before the stream is opened, and does not change after that.
 	client *grpc.ClientConn
 	stream grpc.ClientStream
 
 	// conn.mu guards the fields below.
 
+	// progress is that of the link's channel, once the stream is open.
+	progress *readProgress
 	// streaming is true once the stream is open.
 	streaming bool
 	slots     slots
@@ -62,7 +63,7 @@ const (
 
 // newLink returns an unconnected link. Its run method connects it.
 func newLink(c *conn, now ports.Instant) *link {
-	l := &link{conn: c, createdAt: now, unbatched: c.unbatched}
+	l := &link{conn: c, createdAt: now, progress: new(readProgress), unbatched: c.unbatched}
 	l.ctx, l.cancel = context.WithCancel(c.context(c.network.ctx))
 	return l
 }
@@ -71,21 +72,22 @@ func newLink(c *conn, now ports.Instant) *link {
 func (l *link) run() {
 	defer l.cancel()
 	c := l.conn
-	client, err := c.network.dial(c.address(), &l.progress, l.onWritten)
+	client, err := c.network.acquire(c.path, forLink)
 	if err != nil {
 		c.fail(l, malformedAddress)
 		return
 	}
-	defer client.Close()
-	l.client = client
+	defer c.network.release(client, false)
+	client.link.Store(l)
+	l.client = client.ClientConn
 	stopDialTimer := dial.AfterLimit(c.network.clock, dialTimeout, func() { c.fail(l, dialTimedOut(c.address())) })
-	l.stream, err = openBatchStream(l.ctx, client)
+	l.stream, err = openBatchStream(l.ctx, l.client)
 	stopDialTimer()
 	if err != nil {
 		c.fail(l, c.network.dialCause(c.address(), err))
 		return
 	}
-	l.onStreamOpened()
+	l.onStreamOpened(&client.progress)
 	var reading sync.WaitGroup
 	reading.Go(l.read)
 	l.write()

@@ -88,10 +88,20 @@ func (l *link) uploadTime() time.Duration {
 func (c *conn) probe(l *link) {
 	n := c.network
 	cause := storeHung
-	if probeAnswered(n.probe(c.path, ports.SilenceLimit)) {
+	switch result, connecting := n.probe(c.path, ports.SilenceLimit); {
+	case probeAnswered(result):
 		cause = streamStuck
+	case connecting && l.uploading():
+		cause = dialTimedOut(c.address()) // proves nothing, so the upload gets its time
 	}
 	c.finishProbe(l, cause, n.clock.Now())
+}
+
+// uploading reports whether the requests in flight are large enough to explain the silence.
+func (l *link) uploading() bool {
+	l.conn.mu.Lock()
+	defer l.conn.mu.Unlock()
+	return l.uploadTime() > pingAfter
 }
 
 // finishProbe ends a link according to the probe's result, unless its stream has received data in the meantime. If the

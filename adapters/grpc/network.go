@@ -58,6 +58,7 @@ type Network struct {
 	transport dial.Transport
 	options   []grpc.DialOption
 	security  credentials.TransportCredentials
+	channels  channels
 	// Close cancels ctx, and then waits for goroutines.
 	ctx        context.Context
 	cancel     context.CancelFunc
@@ -84,13 +85,14 @@ func New(cfg Config) *Network {
 	security := dial.Security{CA: cfg.CA, Cert: cfg.Cert, Key: cfg.Key, TLS: cfg.TLS}
 	n := &Network{
 		clusterID: cfg.ClusterID, clock: cfg.Clock, idleTimeout: cfg.IdleTimeout, conns: map[path]*conn{},
-		transport: transport, security: transport.Credentials(security.Credentials()),
-		options: dialOptions(transport, &cfg), connections: cmp.Or(cfg.Connections, defaultConnections),
+		transport: transport, options: dialOptions(transport, &cfg), connections: cmp.Or(cfg.Connections, defaultConnections),
+		channels: channels{parked: map[channelKey]*channel{}, quickDial: map[string]bool{}},
 	}
 	if n.idleTimeout <= 0 {
 		n.idleTimeout = time.Minute
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.security = dial.CloseWith(n.ctx, transport.Credentials(security.Credentials()))
 	n.encoders.New = func() any { return new(wire.Encoder) }
 	n.calls.New = func() any { return &call{network: n} }
 	n.frames.New = func() any { return new([]byte) }
@@ -176,6 +178,7 @@ func (n *Network) notify(fact *ports.Fact) {
 // Forget implements [ports.Network].
 func (n *Network) Forget(to ports.Endpoint) {
 	n.forgetPlainConns(to)
+	n.forgetChannels(to)
 	var forgotten []*conn
 	n.mu.Lock()
 	for p, c := range n.conns {

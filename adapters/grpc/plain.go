@@ -2,11 +2,9 @@ package grpc
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/tikvx/tikvx/ports"
@@ -19,7 +17,7 @@ import (
 type plainConn struct {
 	network *Network
 	path    path
-	client  *grpc.ClientConn
+	client  *channel
 	// ctx is the parent of all calls. It ends with the connection.
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -62,8 +60,7 @@ func (n *Network) usePlainConn(p path) (*plainConn, ports.Cause) {
 	if c := n.plainConns[p]; c != nil && c.use() {
 		return c, ports.Cause{}
 	}
-	client, err := grpc.NewClient("passthrough:///"+p.address(), append(slices.Clip(n.options),
-		grpc.WithTransportCredentials(n.security), grpc.WithInitialWindowSize(streamWindow))...)
+	client, err := n.acquire(p, forPlain)
 	if err != nil {
 		return nil, malformedAddress
 	}
@@ -98,7 +95,8 @@ func (c *plainConn) run() {
 		case <-c.ctx.Done():
 		case <-ticker.C:
 			if due := c.check(n.clock.Now()); due != 0 {
-				c.onProbed(due, probeAnswered(n.probe(c.path, ports.SilenceLimit)))
+				cause, _ := n.probe(c.path, ports.SilenceLimit)
+				c.onProbed(due, probeAnswered(cause))
 			}
 		}
 	}
@@ -107,7 +105,7 @@ func (c *plainConn) run() {
 		delete(n.plainConns, c.path)
 	}
 	n.mu.Unlock()
-	_ = c.client.Close() // fails only if it is closed twice
+	n.release(c.client, false)
 }
 
 // check ends an idle connection. It returns probeAt if a probe is due, and otherwise 0.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
@@ -21,11 +22,11 @@ func (n *Network) Probe(to ports.Endpoint, deadline ports.Instant, tok ports.Tok
 func (n *Network) startProbe(p path, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
 	timeout := deadline.Sub(n.clock.Now())
 	started := n.start(func() {
-		cause := n.probe(p, timeout)
+		cause, connecting := n.probe(p, timeout)
 		if cause.Kind == ports.CauseNone {
 			n.resetBackoff(p)
 		}
-		sink.Post(ports.Event{Kind: ports.EventProbed, Tok: tok, Now: n.clock.Now(), Cause: cause})
+		sink.Post(ports.Event{Kind: ports.EventProbed, Tok: tok, Now: n.clock.Now(), Cause: cause, Connecting: connecting})
 	})
 	if !started {
 		sink.Post(failureEvent(ports.EventProbed, tok, n.clock.Now(), networkClosed))
@@ -49,14 +50,23 @@ func (n *Network) resetBackoff(p path) {
 // that responds but has no health service counts as serving.
 //
 // The timeout begins with the health check, so that a pause of the process before the check does not fail the probe.
-func (n *Network) probe(p path, timeout time.Duration) ports.Cause {
-	cc, err := n.dial(p.address(), new(readProgress), func() {})
+// connecting is that of [ports.Event].
+func (n *Network) probe(p path, timeout time.Duration) (cause ports.Cause, connecting bool) {
+	p.lane = 0
+	cc, err := n.acquire(p, forProbes)
 	if err != nil {
-		return malformedAddress
+		return malformedAddress, false
 	}
-	defer cc.Close()
+	cause = n.checkHealth(p, cc.ClientConn, timeout)
+	connecting = cause.Kind == ports.CauseTimeout && n.advancing(cc)
+	n.release(cc, connecting || cc.slow && probeAnswered(cause))
+	return cause, connecting
+}
+
+// checkHealth sends the request of a probe.
+func (n *Network) checkHealth(p path, cc *grpc.ClientConn, timeout time.Duration) ports.Cause {
 	var resp *healthpb.HealthCheckResponse
-	err = n.call(p.context(n.ctx), timeout, func(ctx context.Context) (err error) {
+	err := n.call(p.context(n.ctx), timeout, func(ctx context.Context) (err error) {
 		if p.forwarded() {
 			return n.ping(ctx, cc)
 		}

@@ -90,9 +90,9 @@ func TestFirstGRPCStreamIsTheBatchStream(t *testing.T) {
 	defer server.Stop()
 	n := New(Config{Clock: stoppedClock{}})
 	defer n.Close()
-	var p readProgress
-	client, err := n.dial(listener.Addr().String(), &p, func() {})
+	ch, err := n.acquire(path{to: ports.Endpoint{Address: listener.Addr().String()}}, forLink)
 	require.NoError(t, err)
+	client, p := ch.ClientConn, &ch.progress
 	defer client.Close()
 	exchange := func(stream grpc.ClientStream) {
 		data := bytes.Repeat([]byte("x"), 100<<10)

@@ -9,7 +9,8 @@ import (
 )
 
 // Ping checks that PD allocates timestamps and lists the stores, and that at least one store is healthy. It is a root
-// machine. It retries nothing, and only moves on to the next store, so that it reports a problem quickly.
+// machine. It moves on to the next store instead of retrying, so that it reports a problem quickly. Only a store whose
+// connection is still being set up is probed again, for up to [ports.ConnectLimit].
 //
 //	idle ──Start──▶ fetching ──Timestamp──▶ listing ──stores──▶ probing ───ok───▶ finished
 //	                  │ refused             │ refused, none    ▲     │ no store is left
@@ -21,8 +22,10 @@ type Ping struct {
 	// gen is the generation of the awaited event.
 	gen uint32
 	// stores are the stores that remain to be probed, in order.
-	stores  []ports.Endpoint
-	failure sm.Failure
+	stores []ports.Endpoint
+	// connectBy is the time after which no store is probed again. It is 0 until one is.
+	connectBy ports.Instant
+	failure   sm.Failure
 }
 
 type pingState uint8
@@ -102,14 +105,25 @@ func (m *Ping) probe(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	out.Probe(m.await(env, pingProbing), m.stores[0], min(m.deadline, now.Add(env.Knobs.ProbeTimeout)))
 }
 
+// maxConnecting is the number of stores that take turns while their connections are being set up.
+const maxConnecting = 5
+
 func (m *Ping) onProbed(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if ev.Cause.Kind == ports.CauseNone {
 		m.failure = sm.Failure{}
 		m.finish(out)
 		return
 	}
-	m.failure.History.Add(sm.Attempt{Store: m.stores[0].Store, Cause: ev.Cause.Kind})
+	store := m.stores[0]
 	m.stores = m.stores[1:]
+	if ev.Connecting && m.connectBy == 0 {
+		m.connectBy = ev.Now.Add(ports.ConnectLimit)
+	}
+	if ev.Connecting && ev.Now < min(m.connectBy, m.deadline) {
+		m.stores = slices.Insert(m.stores, min(len(m.stores), maxConnecting-1), store)
+	} else {
+		m.failure.History.Add(sm.Attempt{Store: store.Store, Cause: ev.Cause.Kind})
+	}
 	if len(m.stores) == 0 || ev.Now >= m.deadline {
 		m.fail("no store is healthy", ev, out)
 		return
@@ -178,6 +192,7 @@ func (m *Ping) Fingerprint(h *sm.Hash) {
 	h.Instant(m.deadline)
 	h.Uint(uint64(m.state))
 	h.Gen(m.gen)
+	h.Instant(m.connectBy)
 	h.Int(len(m.stores))
 	for _, s := range m.stores {
 		h.Uint(uint64(s.Store))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -81,6 +82,40 @@ func TestPingReportsTheFailedStep(t *testing.T) {
 				require.Empty(t, r.Effects)
 			}
 		}
+	}
+}
+
+// Each probe takes a second. A store that is still connecting is probed again, but not for ever.
+func TestPingWaitsForAConnectionInProgress(t *testing.T) {
+	for _, c := range []struct {
+		stores string
+		setup  time.Duration
+		probes int
+		failed bool
+	}{
+		{"1", 1200 * time.Millisecond, 2, false},
+		{"1 2 3", 2300 * time.Millisecond, 4, false},
+		{"1 2 3 4 5 6 7 8 9 10 11 12", 9500 * time.Millisecond, 11, false},
+		{"1 2 3", time.Hour, 13, true},
+	} {
+		var p Ping
+		r := newPing(&p)
+		r.Play("start\ntimestamp #1 5\nstores #2 " + c.stores)
+		probes, readyAt := 0, map[ports.StoreID]ports.Instant{}
+		for ; !p.Done(); probes++ {
+			sent, _ := r.Sent(r.Pending())
+			if readyAt[p.stores[0].Store] == 0 {
+				readyAt[p.stores[0].Store] = r.Now.Add(c.setup)
+			}
+			r.Now = r.Now.Add(time.Second)
+			ev := ports.Event{Kind: ports.EventProbed, Tok: sent.Tok, Now: r.Now}
+			if r.Now < readyAt[p.stores[0].Store] {
+				ev.Cause.Kind, ev.Connecting = ports.CauseTimeout, true
+			}
+			r.Feed(ev)
+		}
+		require.Equal(t, c.probes, probes, c.stores)
+		require.Equal(t, c.failed, p.Failure().Failed(), c.stores)
 	}
 }
 

@@ -1,0 +1,225 @@
+package grpc
+
+import (
+	"context"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/credentials"
+
+	"github.com/tikvx/tikvx/adapters/dial"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// A store that is slow to connect to cannot be told from one that hangs until the connection is established. Requests
+// and probes therefore give up on time, but their connection attempt goes on for up to ports.ConnectLimit. It is parked,
+// and the next link, plain connection or probe on the same path takes it over:
+//
+//	acquire ──▶ in use ──release──▶ closed
+//	             ▲  │ release while connecting
+//	     acquire │  ▼
+//	            parked ──failure, connect limit, idle timeout──▶ closed
+//
+// A probe also parks an established channel that was parked before, so that later probes need not connect.
+
+// purpose is what a channel carries.
+type purpose uint8
+
+const (
+	forLink purpose = iota
+	forPlain
+	forProbes
+)
+
+// channelKey identifies the channels that can replace each other.
+type channelKey struct {
+	path
+	purpose purpose
+}
+
+// channel is a gRPC client connection, which connects on first use. The operating system resolves the address on each
+// attempt.
+type channel struct {
+	*grpc.ClientConn
+	key       channelKey
+	createdAt ports.Instant
+	// progress counts the data received on the first stream. link, if set, is notified of each write to the socket.
+	progress readProgress
+	link     atomic.Pointer[link]
+	// steppedAt is when the last step of connecting ended: the dial, or the TLS handshake. It is 0 during the dial.
+	steppedAt atomic.Int64
+	// slow is set once the channel has been parked. unpark ends its current stay there.
+	slow   bool
+	unpark context.CancelFunc
+}
+
+// channels holds what outlives the users of channels.
+type channels struct {
+	mu     sync.Mutex
+	parked map[channelKey]*channel
+	// quickDial holds the addresses whose last successful dial took less than stallAfter.
+	quickDial map[string]bool
+}
+
+// stallAfter is the time after which a step of connecting counts as stalled. It is shorter than a probe, so that one
+// probe recognizes a stopped process, whose kernel still accepts connections.
+const stallAfter = ports.SilenceLimit * 3 / 4
+
+// acquire returns the parked channel if it is established or advancing, and otherwise a new one. The caller must
+// release it. It fails if the address is malformed.
+func (n *Network) acquire(p path, purpose purpose) (*channel, error) {
+	key := channelKey{p, purpose}
+	n.channels.mu.Lock()
+	if c := n.channels.parked[key]; c != nil && (c.GetState() == connectivity.Ready || n.advancingLocked(c)) {
+		delete(n.channels.parked, key)
+		c.unpark()
+		n.channels.mu.Unlock()
+		return c, nil
+	}
+	n.channels.mu.Unlock()
+	c := &channel{key: key, createdAt: n.clock.Now()}
+	security, options := n.security, slices.Clip(n.options)
+	switch purpose {
+	case forLink:
+		security = dial.WrapConns(security, c.track)
+	case forPlain:
+		options = append(options, grpc.WithInitialWindowSize(streamWindow))
+	case forProbes:
+	}
+	var err error
+	c.ClientConn, err = grpc.NewClient("passthrough:///"+p.address(),
+		append(options, grpc.WithTransportCredentials(timedCredentials{security, n, c}))...)
+	return c, err
+}
+
+// track wraps the connection of a link.
+func (c *channel) track(conn net.Conn) net.Conn {
+	return &trackedConn{Conn: conn, progress: &c.progress, onWrite: func() {
+		if l := c.link.Load(); l != nil {
+			l.onWritten()
+		}
+	}}
+}
+
+// advancing reports whether a channel may have been too slow for its user only because connecting takes long: its last
+// step is recent, or it still dials an address that is not known to be quick.
+func (n *Network) advancing(c *channel) bool {
+	n.channels.mu.Lock()
+	defer n.channels.mu.Unlock()
+	return n.advancingLocked(c)
+}
+
+func (n *Network) advancingLocked(c *channel) bool {
+	now, steppedAt, state := n.clock.Now(), ports.Instant(c.steppedAt.Load()), c.GetState()
+	switch {
+	case state != connectivity.Connecting && state != connectivity.Ready, now.Sub(c.createdAt) >= ports.ConnectLimit:
+		return false
+	case steppedAt == 0:
+		return !n.channels.quickDial[c.key.address()]
+	}
+	return now.Sub(steppedAt) < stallAfter
+}
+
+// release parks a channel that is still connecting, or that keep asks for. It closes any other.
+func (n *Network) release(c *channel, keep bool) {
+	c.link.Store(nil)
+	if state := c.GetState(); state != connectivity.Connecting && (!keep || state != connectivity.Ready) {
+		_ = c.Close() // fails only if it is closed twice
+		return
+	}
+	ctx, unpark := context.WithCancel(n.ctx)
+	if loser := n.park(c, unpark); loser != nil {
+		_ = loser.Close()
+	}
+	if !n.start(func() { n.expireParked(ctx, c) }) {
+		n.expireParked(ctx, c) // returns at once, because the network is being closed
+	}
+}
+
+// park keeps the better of c and the channel that is already parked: the established one, or else the older one. It
+// returns the other.
+func (n *Network) park(c *channel, unpark context.CancelFunc) (loser *channel) {
+	n.channels.mu.Lock()
+	defer n.channels.mu.Unlock()
+	c.slow, c.unpark = true, unpark
+	if loser = n.channels.parked[c.key]; loser != nil {
+		if c.GetState() != connectivity.Ready && (loser.GetState() == connectivity.Ready || loser.createdAt < c.createdAt) {
+			c, loser = loser, c
+		}
+		loser.unpark()
+	}
+	n.channels.parked[c.key] = c
+	return loser
+}
+
+// expireParked closes a parked channel when it fails, does not connect in time or is not needed, and when the network
+// is closed.
+func (n *Network) expireParked(parked context.Context, c *channel) {
+	connecting, cancel := context.WithTimeout(parked, c.createdAt.Add(ports.ConnectLimit).Sub(n.clock.Now()))
+	defer cancel()
+	if c.WaitForStateChange(connecting, connectivity.Connecting) {
+		idle, cancel := context.WithTimeout(parked, n.idleTimeout)
+		defer cancel()
+		c.WaitForStateChange(idle, connectivity.Ready)
+	}
+	n.channels.mu.Lock()
+	// If only parked is done, the channel was taken, and may have been parked again.
+	expired := n.channels.parked[c.key] == c && (parked.Err() == nil || n.ctx.Err() != nil)
+	if expired {
+		delete(n.channels.parked, c.key)
+		c.unpark()
+	}
+	n.channels.mu.Unlock()
+	if expired {
+		_ = c.Close()
+	}
+}
+
+// forgetChannels closes the parked channels to and through an endpoint.
+func (n *Network) forgetChannels(to ports.Endpoint) {
+	var forgotten []*channel
+	n.channels.mu.Lock()
+	delete(n.channels.quickDial, to.Address)
+	for key, c := range n.channels.parked {
+		if key.to == to || key.forwarded() && key.via == to {
+			delete(n.channels.parked, key)
+			c.unpark()
+			forgotten = append(forgotten, c)
+		}
+	}
+	n.channels.mu.Unlock()
+	for _, c := range forgotten {
+		_ = c.Close()
+	}
+}
+
+// timedCredentials record the steps of a channel's connection attempt.
+type timedCredentials struct {
+	credentials.TransportCredentials
+	network *Network
+	channel *channel
+}
+
+// ClientHandshake implements credentials.TransportCredentials.
+func (t timedCredentials) ClientHandshake(
+	ctx context.Context, authority string, conn net.Conn,
+) (net.Conn, credentials.AuthInfo, error) {
+	n, c := t.network, t.channel
+	if now := n.clock.Now(); c.steppedAt.Swap(int64(now)) == 0 {
+		n.channels.mu.Lock()
+		n.channels.quickDial[c.key.address()] = now.Sub(c.createdAt) < stallAfter
+		n.channels.mu.Unlock()
+	}
+	defer func() { c.steppedAt.Store(int64(n.clock.Now())) }()
+	return t.TransportCredentials.ClientHandshake(ctx, authority, conn)
+}
+
+// Clone implements credentials.TransportCredentials.
+func (t timedCredentials) Clone() credentials.TransportCredentials {
+	t.TransportCredentials = t.TransportCredentials.Clone()
+	return t
+}
