@@ -16,6 +16,9 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/keepalive"
+
+	"github.com/tikvx/tikvx/adapters/dial"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // Keepalive settings, equal to client-go's. PD closes a connection that is pinged more often than every 5 s, or that is
@@ -24,9 +27,6 @@ const (
 	keepaliveTime    = 10 * time.Second
 	keepaliveTimeout = 3 * time.Second
 )
-
-// connectTimeout is how long a server may take to accept a connection, including the handshakes.
-const connectTimeout = 10 * time.Second
 
 // connections holds the gRPC connections to PD's members or to the TSO service's servers. A connection is created as
 // soon as a response names its server, so that PD's client library never dials. The library would allow only 1 to 3 s
@@ -51,16 +51,17 @@ type connections struct {
 // a ping for nearly every timestamp.
 const window = 1 << 20
 
-func newConnections(cfg *Config, list *sync.Map, watch grpc.UnaryClientInterceptor) *connections {
+// newConnections returns an empty set, whose sockets do not outlive ctx.
+func newConnections(ctx context.Context, cfg *Config, watch grpc.UnaryClientInterceptor) *connections {
 	delays := backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second}
-	c := &connections{list: list, scheme: "http://"}
+	c := &connections{list: new(sync.Map), scheme: "http://"}
 	if cfg.security().Encrypted() {
 		c.scheme = "https://"
 	}
 	c.baseOptions = []grpc.DialOption{
-		grpc.WithTransportCredentials(cfg.transport().Credentials(cfg.security().Credentials())),
+		grpc.WithTransportCredentials(dial.CloseWith(ctx, cfg.transport().Credentials(cfg.security().Credentials()))),
 		cfg.transport().Option(),
-		grpc.WithConnectParams(grpc.ConnectParams{Backoff: delays, MinConnectTimeout: connectTimeout}),
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: delays, MinConnectTimeout: ports.ConnectLimit}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)),
 		grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(), grpc.WithIdleTimeout(0),
@@ -159,7 +160,7 @@ func (c *connections) intercept(
 }
 
 // replace closes an unresponsive connection and creates a new connection to the same URL. It does nothing while conn is
-// still connecting, because connectTimeout covers that case.
+// still connecting, because ports.ConnectLimit covers that case.
 func (c *connections) replace(conn *grpc.ClientConn) {
 	if conn == nil || conn.GetState() == connectivity.Connecting {
 		return

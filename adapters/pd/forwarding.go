@@ -111,15 +111,20 @@ func (m *members) probeLeader(leader *string) {
 		if conn == nil || m.unreachable.Load() != leader || m.sd.GetServingURL() != *leader {
 			return
 		}
-		err := dial.Within(m.ctx, m.clock, m.timeout, func(ctx context.Context) error {
-			_, err := pdpb.NewPDClient(conn).GetMembers(ctx, &pdpb.GetMembersRequest{})
-			return err
-		})
-		if err == nil {
+		if m.probe(conn) {
 			return
 		}
-		if status.Code(err) == codes.DeadlineExceeded {
-			m.reconnect(conn)
-		}
 	}
+}
+
+// probe reports whether a member responds. It replaces a connection that is silent.
+func (m *members) probe(conn *grpc.ClientConn) bool {
+	err := dial.Within(m.ctx, m.clock, m.timeout, func(ctx context.Context) error {
+		_, err := pdpb.NewPDClient(conn).GetMembers(ctx, &pdpb.GetMembersRequest{})
+		return err
+	})
+	if status.Code(err) == codes.DeadlineExceeded {
+		m.reconnect(conn)
+	}
+	return err == nil
 }

@@ -21,13 +21,13 @@ import (
 )
 
 // members tracks the servers of PD or of the TSO service. PD's client library keeps a connection to each server and
-// refreshes the leader once a minute. A failed or timed-out request triggers a refresh at once.
+// refreshes the leader once a minute. A failed or late request triggers a refresh at once.
 type members struct {
 	sd    servicediscovery.ServiceDiscovery
 	conns *connections
 	clock ports.Timers
 	ctx   context.Context
-	// loops waits for the goroutines of PD's client library, of queryEndpoints and of probeLeader.
+	// loops waits for the goroutines of PD's client library, of queryEndpoints and of the probes.
 	loops   sync.WaitGroup
 	cluster uint64
 	timeout time.Duration
@@ -35,6 +35,8 @@ type members struct {
 	hasTSOService atomic.Bool
 	// lastResponse is the time of the last response from a leader.
 	lastResponse atomic.Int64
+	// refreshAt is the earliest time at which checkLeader schedules another refresh.
+	refreshAt atomic.Int64
 
 	// searching is a semaphore that is held during a leader search. searchesBegun and searchesEnded count the searches.
 	// searchErr is the error of the last search.
@@ -80,7 +82,7 @@ func openMembers(
 	m.clusterIDs.clusters, m.forwarding = map[string]uint64{}, cfg.Forwarding
 	m.readers.init(m)
 	m.relays.init(m)
-	m.conns = newConnections(&cfg, new(sync.Map), m.intercept)
+	m.conns = newConnections(memberCtx, &cfg, m.intercept)
 	search := leaderSearch{conns: m.conns, transport: cfg.transport(), detectTLS: tlsConfig == nil}
 	for _, address := range addresses {
 		search.endpoints = append(search.endpoints, m.conns.url(address))
@@ -90,7 +92,8 @@ func openMembers(
 		m.conns.close()
 		return nil, err
 	}
-	m.sd = servicediscovery.NewServiceDiscovery(memberCtx, cancel, &m.loops, m.onMode, nil,
+	discoveryCtx := context.WithValue(memberCtx, discoveryKey{}, true)
+	m.sd = servicediscovery.NewServiceDiscovery(discoveryCtx, cancel, &m.loops, m.onMode, nil,
 		constants.NullKeyspaceID, answered, tlsConfig, discoveryOptions(&cfg, m.conns))
 	m.conns.moveTo(m.sd.GetClientConns())
 	stop := context.AfterFunc(ctx, cancel)
@@ -118,10 +121,9 @@ func (m *members) leader() *grpc.ClientConn { return m.sd.GetServingEndpointClie
 // recordResponse records that a leader has responded.
 func (m *members) recordResponse(now ports.Instant) { m.lastResponse.Store(int64(now)) }
 
-// unresponsive reports whether the request timeout has passed since the later of two times: sent, and the last response
-// from a leader.
-func (m *members) unresponsive(sent ports.Instant) bool {
-	return m.clock.Now().Sub(max(sent, ports.Instant(m.lastResponse.Load()))) >= m.timeout
+// unresponsive reports whether the request timeout has passed since both sentAt and the last response from a leader.
+func (m *members) unresponsive(sentAt ports.Instant) bool {
+	return m.clock.Now().Sub(max(sentAt, ports.Instant(m.lastResponse.Load()))) >= m.timeout
 }
 
 // reconnect replaces an unresponsive connection.

@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc/connectivity"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
+
+	"github.com/tikvx/tikvx/ports"
 )
 
 // PD's client library replaces the configured endpoints with the URLs that the members advertise, and never closes a
@@ -64,7 +66,7 @@ func (m *members) queryEndpoint(at string) {
 		return
 	}
 	defer conn.Close()
-	ctx, cancel := context.WithTimeout(m.ctx, connectTimeout)
+	ctx, cancel := context.WithTimeout(m.ctx, ports.ConnectLimit)
 	defer cancel()
 	r, err := pdpb.NewPDClient(conn).GetMembers(ctx, &pdpb.GetMembersRequest{})
 	if err == nil && m.namesLeader(r) {
@@ -73,13 +75,13 @@ func (m *members) queryEndpoint(at string) {
 	}
 }
 
-// relay implements [grpc.UnaryClientInterceptor]. It serves one GetMembers call from the response that queryEndpoint
-// has saved.
+// relay implements [grpc.UnaryClientInterceptor]. It serves one GetMembers call of PD's client library from the
+// response that queryEndpoint has saved.
 func (c *connections) relay(
 	ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
 	opts ...grpc.CallOption,
 ) error {
-	if r, ok := reply.(*pdpb.GetMembersResponse); ok {
+	if r, ok := reply.(*pdpb.GetMembersResponse); ok && isDiscovery(ctx) {
 		if relayed := c.relayed.Swap(nil); relayed != nil {
 			*r = *relayed
 			return nil
@@ -101,11 +103,19 @@ func (m *members) intercept(
 	if method == healthpb.Health_Check_FullMethodName && m.isParked(conn) {
 		return status.Error(codes.Unavailable, "the member is down")
 	}
-	err := m.clusterIDs.intercept(ctx, method, req, reply, conn, invoke, opts...)
-	if r, ok := reply.(*pdpb.GetMembersResponse); ok && err == nil && m.started.Load() && m.namesLeader(r) {
-		m.prune(r)
+	r, ok := reply.(*pdpb.GetMembersResponse)
+	ok = ok && m.started.Load()
+	call := func(ctx context.Context) error {
+		err := m.clusterIDs.intercept(ctx, method, req, reply, conn, invoke, opts...)
+		if ok && err == nil && m.namesLeader(r) {
+			m.prune(r)
+		}
+		return err
 	}
-	return err
+	if ok && isDiscovery(ctx) {
+		return m.hedge(ctx, conn, r, call)
+	}
+	return call(ctx)
 }
 
 // isParked reports whether conn is the idle replacement that prune created for an unreachable follower. The health

@@ -36,7 +36,9 @@ type tsoClient struct {
 	// stream is the current stream. It stays nil until the first response arrives on that stream.
 	stream *tsoStream
 	// stop cancels the current stream, or the attempt to open it.
-	stop   context.CancelCauseFunc
+	stop context.CancelCauseFunc
+	// leader is the URL of the PD leader that the current stream leads to. It is empty for the TSO service.
+	leader string
 	closed bool
 	// alarm is the time of the earliest armed timer, or 0 if no timer is armed. No call expires before earliest.
 	alarm, earliest ports.Instant
@@ -182,6 +184,9 @@ func (t *tsoClient) Post(ev ports.Event) {
 	t.listening.Read(ev.Now)
 	if len(t.requests) > 0 && t.listening.Left(&t.requests[0].limit) == 0 && t.stop != nil {
 		t.stop(errNoResponse)
+	}
+	if len(t.requests) > 0 && t.leader != "" && t.members.checkLeader(t.leader, t.requests[0].sent, ev.Now) {
+		t.stop(errLeaderReplaced)
 	}
 	t.send(t.stream)
 	check := max(t.earliest, ev.Now.Add(minCheckInterval))
@@ -360,7 +365,7 @@ func (t *tsoClient) hasWaiting() bool {
 var errNoResponse = errors.New("PD does not answer")
 
 // serve opens a stream and receives on it until it ends. If the stream failed, serve then refreshes the leader. It
-// reports whether PD responded on the stream.
+// reports whether the next stream needs no backoff: PD has responded on this one, or has a new leader.
 func (t *tsoClient) serve() bool {
 	ctx, stop := context.WithCancelCause(t.members.ctx)
 	defer stop(nil)
@@ -368,7 +373,7 @@ func (t *tsoClient) serve() bool {
 	t.stop = stop
 	t.mu.Unlock()
 	stopTimer := dial.AfterLimit(t.clock, t.members.timeout, func() { stop(errNoResponse) })
-	from, r, s, err := t.service.open(ctx)
+	from, r, s, err := t.service.open(ctx, stop)
 	stopTimer()
 	answered := false
 	if err == nil {
@@ -377,6 +382,9 @@ func (t *tsoClient) serve() bool {
 	t.requeue(s)
 	if t.members.ctx.Err() != nil || err == nil || errors.Is(err, errOutdatedStream) {
 		return answered
+	}
+	if errors.Is(context.Cause(ctx), errLeaderReplaced) {
+		return true
 	}
 	hung := errors.Is(context.Cause(ctx), errNoResponse)
 	// A follower that fails from the start may be unable to reach the leader.
@@ -413,7 +421,7 @@ func (t *tsoClient) fail(err error) {
 func (t *tsoClient) requeue(s *tsoStream) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.stream, t.stop, t.nextRequest = nil, nil, 0
+	t.stream, t.stop, t.leader, t.nextRequest = nil, nil, "", 0
 	if s != nil {
 		s.ended = true
 	}
@@ -439,6 +447,7 @@ func (t *tsoClient) requeue(s *tsoStream) {
 // once without an error.
 func (t *tsoClient) receive(s *tsoStream) (answered bool, err error) {
 	t.mu.Lock()
+	t.leader = s.route.leader
 	t.send(s)
 	idle := len(t.requests) == 0
 	// Set the timer to detect a missing response. The timer that is already armed may fire only at the calls' deadlines,

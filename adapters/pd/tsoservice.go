@@ -3,7 +3,6 @@ package pd
 import (
 	"context"
 	"errors"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,6 +25,12 @@ type tsoService struct {
 	keyspace atomic.Uint32
 	// servers tracks the TSO service's servers. It is nil while the PD leader allocates timestamps.
 	servers *members
+	// opened is set once a stream to PD has been opened.
+	opened bool
+	// proxy is the URL of a follower that has passed a probe and that the next stream goes through, or nil. probing is set
+	// during such a probe.
+	proxy   atomic.Pointer[string]
+	probing atomic.Bool
 }
 
 // errOutdatedStream reports that a working stream must be replaced; see [tsoService.outdated].
@@ -35,7 +40,8 @@ var errOutdatedStream = errors.New("timestamps are requested from another server
 const routeReviewInterval = time.Second
 
 // outdated reports whether a stream must be replaced: timestamp allocation has moved between the PD leader and the TSO
-// service, or the route to the leader has changed between direct and relayed.
+// service, or the route to the leader has changed between direct and relayed. A working stream is given up for a
+// timestamp proxy only after that follower has passed a probe.
 func (s *tsoService) outdated(stream *tsoStream, now ports.Instant) bool {
 	switch {
 	case stream.fromService != s.pd.hasTSOService.Load():
@@ -44,17 +50,63 @@ func (s *tsoService) outdated(stream *tsoStream, now ports.Instant) bool {
 		return false
 	}
 	stream.reviewAt = now.Add(routeReviewInterval)
-	return stream.route.relayed() != s.pd.route(s.cfg.TimestampProxy).relayed()
+	switch relayed := stream.route.relayed(); {
+	case s.pd.route(false).relayed():
+		return !relayed
+	case !s.cfg.TimestampProxy:
+		return relayed
+	case relayed:
+		return false
+	case s.proxy.Load() != nil:
+		return true
+	}
+	s.probeProxy()
+	return false
 }
 
-// open opens a TSO stream. It also returns the members and the route that it used, even on failure.
-func (s *tsoService) open(ctx context.Context) (*members, route, *tsoStream, error) {
+// probeProxy probes the next usable follower in the background, and sets s.proxy if it responds.
+func (s *tsoService) probeProxy() {
+	if s.probing.Load() {
+		return
+	}
+	at, conn := s.pd.relays.next(false)
+	if conn == nil {
+		return
+	}
+	s.probing.Store(true)
+	s.pd.loops.Go(func() {
+		defer s.probing.Store(false)
+		if s.pd.probe(conn) {
+			s.proxy.Store(&at)
+		} else {
+			s.pd.relays.record(at, false)
+		}
+	})
+}
+
+// route returns the route of the next stream to PD. With [Config.TimestampProxy] only the first stream goes through a
+// follower without a probe: after a failure, any follower may be a former leader that hangs.
+func (s *tsoService) route() route {
+	r := s.pd.route(s.cfg.TimestampProxy && !s.opened)
+	s.opened = true
+	if at := s.proxy.Swap(nil); at != nil && !r.relayed() && *at != r.leader {
+		if conn := s.pd.conns.get(*at); conn != nil {
+			r.follower, r.conn = *at, conn
+		}
+	}
+	return r
+}
+
+// open opens a TSO stream. It also returns the members and the route that it used, even on failure. cancel
+// cancels ctx.
+func (s *tsoService) open(ctx context.Context, cancel context.CancelCauseFunc) (*members, route, *tsoStream, error) {
 	if !s.pd.hasTSOService.Load() {
 		s.close()
-		r := s.pd.route(s.cfg.TimestampProxy)
+		r := s.route()
 		if r.conn == nil {
 			return s.pd, r, nil, errNoLeader
 		}
+		defer s.pd.watchLeader(r.leader, cancel)()
 		opened, err := openStream(r.outgoing(ctx), r.conn, methodPD, &pdpb.RequestHeader{ClusterId: s.pd.cluster})
 		if err == nil {
 			opened.route = r
@@ -86,7 +138,7 @@ func (s *tsoService) discover() error {
 	if err != nil {
 		return err
 	}
-	conns := newConnections(&s.cfg, new(sync.Map), s.pd.clusterIDs.intercept)
+	conns := newConnections(s.pd.ctx, &s.cfg, s.pd.clusterIDs.intercept)
 	s.servers = &members{
 		sd: servicediscovery.NewTSOServiceDiscovery(
 			s.pd.ctx, noStorage{}, s.pd.sd, s.keyspace.Load(), nil, tlsConfig, discoveryOptions(&s.cfg, conns)),

@@ -2,6 +2,7 @@ package pd
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -124,12 +125,16 @@ func (q *unaryCalls) execute(c *unaryCall) {
 		r, sent := m.route(false), q.clock.Now()
 		conn, err := r.conn, errNoLeader
 		if conn != nil {
-			err = dial.Within(r.outgoing(m.ctx), q.clock, m.timeout+c.extraTimeout, func(ctx context.Context) error {
-				return c.invoke(ctx, conn, &ev)
-			})
+			err = q.invoke(c, r, &ev)
 		}
 		if m.ctx.Err() != nil {
 			c.fail(clientClosed)
+			return
+		}
+		if errors.Is(err, errLeaderReplaced) {
+			if c.waiting() {
+				continue
+			}
 			return
 		}
 		if err == nil || !otherMemberMayServe(err) {
@@ -148,6 +153,21 @@ func (q *unaryCalls) execute(c *unaryCall) {
 			return
 		}
 	}
+}
+
+// invoke sends a request once. It returns errLeaderReplaced if PD got a new leader while the request waited.
+func (q *unaryCalls) invoke(c *unaryCall, r route, ev *ports.Event) error {
+	m := q.members
+	ctx, cancel := context.WithCancelCause(r.outgoing(m.ctx))
+	defer cancel(nil)
+	defer m.watchLeader(r.leader, cancel)()
+	err := dial.Within(ctx, q.clock, m.timeout+c.extraTimeout, func(ctx context.Context) error {
+		return c.invoke(ctx, r.conn, ev)
+	})
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
 }
 
 // clusterErrorOr returns searchErr if the leader search found that all members belong to another cluster. Otherwise it

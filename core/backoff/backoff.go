@@ -175,6 +175,17 @@ func (b *Backoff) Next(kind Kind, rnd *sm.Rand, ceiling time.Duration) time.Dura
 	return delay
 }
 
+// After is like Next after an attempt that took the given time to fail. An attempt that took as long as the first
+// backoff has limited the rate by itself: the backoff is 0, and the curve starts again.
+func (b *Backoff) After(kind Kind, rnd *sm.Rand, took time.Duration) time.Duration {
+	delay := b.Next(kind, rnd, 0)
+	if took < kind.curve().base {
+		return delay
+	}
+	b.Reset(kind)
+	return 0
+}
+
 // Raise makes the next backoff of a kind last at least half of the given duration, up to the curve's limit.
 func (b *Backoff) Raise(kind Kind, to time.Duration) {
 	for c := kind.curve(); b.counts[kind] < 20 && c.base<<b.counts[kind] < min(to, c.limit); {

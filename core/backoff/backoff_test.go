@@ -124,6 +124,17 @@ func TestBackoffNeverExceedsItsLimit(t *testing.T) {
 	require.Equal(t, 500*time.Millisecond, b.Next(RegionMiss, &rnd, 0))
 }
 
+func TestSlowFailureReplacesTheBackoff(t *testing.T) {
+	var b Backoff
+	var rnd sm.Rand
+	for range 4 {
+		b.After(PDRPC, &rnd, time.Millisecond)
+	}
+	require.Greater(t, b.After(PDRPC, &rnd, time.Millisecond), time.Second)
+	require.Zero(t, b.After(PDRPC, &rnd, 3*time.Second))
+	require.InDelta(t, 375*time.Millisecond, b.After(PDRPC, &rnd, time.Millisecond), float64(125*time.Millisecond))
+}
+
 func TestUntilStopsAtTheDeadline(t *testing.T) {
 	const now, second = ports.Instant(100), time.Second
 	require.Equal(t, now.Add(second), Until(now, second, ports.Never))

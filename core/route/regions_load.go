@@ -26,6 +26,8 @@ type load struct {
 	// gen is the generation of the query in flight or of the backoff timer.
 	gen       uint32
 	inBackoff bool
+	// sentAt is the start of the last query.
+	sentAt ports.Instant
 	// stalled means that PD has responded, but has no usable region yet.
 	stalled bool
 	// gap means that PD has no region containing key, and the load is querying where the next region starts.
@@ -111,14 +113,18 @@ func (t *RegionTable) query(env *sm.Env, now ports.Instant, l *load, out *sm.Eff
 		q.End, q.Limit = l.end, max(env.Knobs.RegionsPerLoad, 1)
 	}
 	l.gen, l.inBackoff = t.send(env, now, q, out)
-	l.stalled = false
+	l.stalled, l.sentAt = false, now
 }
 
 // backOff arms the timer for the next query.
 func (l *load) backOff(env *sm.Env, now ports.Instant, kind backoff.Kind, out *sm.Effects) {
+	l.pause(env, now.Add(l.retries.Next(kind, &env.Rand, 0)), kind, out)
+}
+
+func (l *load) pause(env *sm.Env, until ports.Instant, kind backoff.Kind, out *sm.Effects) {
 	tok := env.Token()
 	l.gen, l.inBackoff, l.fresh = tok.Gen, true, true
-	out.Arm(tok, now.Add(l.retries.Next(kind, &env.Rand, 0)), kind.String())
+	out.Arm(tok, until, kind.String())
 }
 
 // loadAwaiting returns the index of the load that is waiting for ev, or -1.
@@ -249,7 +255,8 @@ func (t *RegionTable) onRefused(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		t.startQueuedLoads(env, ev.Now, out)
 		return
 	}
-	t.loads[i].backOff(env, ev.Now, backoff.PDRPC, out)
+	l := &t.loads[i]
+	l.pause(env, ev.Now.Add(l.retries.After(backoff.PDRPC, &env.Rand, ev.Now.Sub(l.sentAt))), backoff.PDRPC, out)
 	t.pruneLoads(env, ev.Now, out)
 }
 
@@ -383,6 +390,7 @@ func (l *load) fingerprint(h *sm.Hash) {
 	h.Bytes(l.end)
 	h.Gen(l.gen)
 	h.Bool(l.inBackoff)
+	h.Instant(l.sentAt)
 	h.Bool(l.stalled)
 	h.Bool(l.gap)
 	h.Bool(l.fresh)

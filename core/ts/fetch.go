@@ -17,7 +17,9 @@ type Fetch struct {
 	state    fetchState
 	deadline ports.Instant
 	// gen is the generation of the awaited token.
-	gen     uint32
+	gen uint32
+	// askedAt is the start of the last attempt.
+	askedAt ports.Instant
 	backoff backoff.Backoff
 	// cause is the error of the last failed attempt.
 	cause   ports.Cause
@@ -83,7 +85,7 @@ func (f *Fetch) fetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		f.fail(sm.FailDeadline, f.cause)
 		return
 	}
-	f.state = fetchAsked
+	f.state, f.askedAt = fetchAsked, now
 	tok := env.Token()
 	f.gen = tok.Gen
 	out.Timestamp(tok, min(f.deadline, now.Add(env.Knobs.PDTimeout)))
@@ -112,7 +114,7 @@ func (f *Fetch) onAsked(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	f.state = fetchPaused
 	tok := env.Token()
 	f.gen = tok.Gen
-	delay := f.backoff.Next(backoff.PDRPC, &env.Rand, 0)
+	delay := f.backoff.After(backoff.PDRPC, &env.Rand, ev.Now.Sub(f.askedAt))
 	out.Arm(tok, backoff.Until(ev.Now, delay, f.deadline), backoff.PDRPC.String())
 }
 
@@ -145,6 +147,7 @@ func (f *Fetch) Fingerprint(h *sm.Hash) {
 	h.Uint(uint64(f.state))
 	h.Instant(f.deadline)
 	h.Gen(f.gen)
+	h.Instant(f.askedAt)
 	f.backoff.Fingerprint(h)
 	h.Cause(f.cause)
 	h.TS(f.ts)

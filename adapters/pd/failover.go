@@ -1,0 +1,112 @@
+package pd
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/pingcap/kvproto/pkg/pdpb"
+	"google.golang.org/grpc"
+
+	"github.com/tikvx/tikvx/adapters/dial"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// A leader that hangs keeps its connections open, so only the other members can report its successor. While a request
+// waits for a silent leader, the client refreshes the leader, and resends the request as soon as there is a new one.
+
+const (
+	// suspectAfter is how long a request waits for a silent leader before the leader is refreshed.
+	suspectAfter = 500 * time.Millisecond
+	// refreshInterval is the minimum time between two such refreshes. It is also how long one member may delay a refresh
+	// before the others are asked.
+	refreshInterval = 250 * time.Millisecond
+)
+
+// errLeaderReplaced is the cause with which a request to a former leader is cancelled.
+var errLeaderReplaced = errors.New("PD has another leader")
+
+// checkLeader reports whether a request that was sent at sentAt waits for a leader that has been replaced. If that
+// leader is still the known one and is silent, checkLeader schedules a refresh. It does not block.
+func (m *members) checkLeader(leader string, sentAt, now ports.Instant) (replaced bool) {
+	if now.Sub(sentAt) < suspectAfter {
+		return false
+	}
+	if m.sd.GetServingURL() != leader {
+		return true
+	}
+	silent := now.Sub(ports.Instant(m.lastResponse.Load())) >= suspectAfter
+	if at := m.refreshAt.Load(); silent && at <= int64(now) &&
+		m.refreshAt.CompareAndSwap(at, int64(now.Add(refreshInterval))) {
+		m.sd.ScheduleCheckMemberChanged()
+	}
+	return false
+}
+
+// watchLeader calls cancel with errLeaderReplaced if the leader is replaced before stop is called.
+func (m *members) watchLeader(leader string, cancel context.CancelCauseFunc) (stop func()) {
+	sentAt, stopped := m.clock.Now(), make(chan struct{})
+	timer := time.AfterFunc(suspectAfter, func() {
+		for !m.checkLeader(leader, sentAt, m.clock.Now()) {
+			select {
+			case <-time.After(dial.ListenInterval):
+			case <-stopped:
+				return
+			}
+		}
+		cancel(errLeaderReplaced)
+	})
+	return func() {
+		timer.Stop()
+		close(stopped)
+	}
+}
+
+// discoveryKey marks the context of the calls that PD's client library makes.
+type discoveryKey struct{}
+
+func isDiscovery(ctx context.Context) bool { return ctx.Value(discoveryKey{}) != nil }
+
+// hedge runs call, a GetMembers call of PD's client library on conn. While that has no response, hedge asks the other
+// members, and puts the first response that names a leader into reply. The library asks one member after the other,
+// and would wait a second for one that hangs.
+func (m *members) hedge(
+	ctx context.Context, conn *grpc.ClientConn, reply *pdpb.GetMembersResponse, call func(context.Context) error,
+) error {
+	callCtx, cancelCall := context.WithCancel(ctx)
+	defer cancelCall()
+	hedgeCtx, cancelHedge := context.WithCancel(m.ctx)
+	found := make(chan *pdpb.GetMembersResponse, 1)
+	var calls sync.WaitGroup
+	ask := func(other *grpc.ClientConn) {
+		if r, err := pdpb.NewPDClient(other).GetMembers(hedgeCtx, &pdpb.GetMembersRequest{}); err == nil && m.namesLeader(r) {
+			select {
+			case found <- r:
+				cancelCall()
+			default:
+			}
+		}
+	}
+	calls.Go(func() {
+		for {
+			select {
+			case <-time.After(refreshInterval):
+			case <-hedgeCtx.Done():
+				return
+			}
+			for _, at := range m.sd.GetServiceURLs() {
+				if other := m.conns.get(m.conns.url(at)); other != nil && other.Target() != conn.Target() {
+					calls.Go(func() { ask(other) })
+				}
+			}
+		}
+	})
+	err := call(callCtx)
+	cancelHedge()
+	calls.Wait()
+	if err != nil && len(found) > 0 {
+		*reply, err = *<-found, nil
+	}
+	return err
+}
