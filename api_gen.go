@@ -357,7 +357,7 @@ func WithKeepalive(interval, timeout time.Duration) ClientOption {
 //	type PDOptions struct {
 //		// Timeout limits one request to PD, from 10 ms to an hour; the default is 3 s. After it
 //		// the client looks for the PD leader again, and retries until the call's deadline. A
-//		// longer timeout suits a slow PD, but delays the failover from a leader that hangs.
+//		// longer timeout suits a slow PD, but a dead connection is replaced later.
 //		Timeout time.Duration
 //		// BatchWait is the minimum time between two requests for timestamps, at most 10 ms. Calls
 //		// that arrive in between share the next request, which lowers PD's load and delays each
