@@ -1,7 +1,9 @@
 package dump
 
 import (
+	"bufio"
 	"encoding/csv"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,7 +12,7 @@ import (
 
 // csvLayout describes the table in a CSV or TSV file.
 type csvLayout struct {
-	separator byte
+	csvSyntax
 	// offset and line locate the header, or the first row of a file without one.
 	offset, line int
 	// key and value are the indexes of the two columns.
@@ -28,11 +30,29 @@ type layoutSearch struct {
 	numbers [2]int
 	// separators has the candidates.
 	separators string
+	// warnings name the lines that the search has skipped, or has taken for the header by its position.
+	warnings []error
+}
+
+// textLine is a line with its number.
+type textLine struct {
+	text   string
+	number int
 }
 
 // newLayoutSearch validates the options.
 func newLayoutSearch(opts *CSVOptions) (*layoutSearch, error) {
 	s := &layoutSearch{opts: opts, names: [2]string{"key", "value"}, separators: ",;\t"}
+	switch {
+	case opts.Skip < 0:
+		return nil, misuse("load", "CSV.Skip", "negative")
+	case opts.Dialect > DialectNone:
+		return nil, misuse("load", "CSV.Dialect", "unknown")
+	case opts.Dialect.hasEscapes() && opts.Separator == '\\':
+		return nil, misuse("load", "CSV.Separator", "a backslash, which begins an escape in this dialect")
+	case opts.Dialect.hasEscapes():
+		s.separators = "\t"
+	}
 	if opts.Separator != 0 {
 		if !isSeparator(opts.Separator) {
 			return nil, misuse("load", "CSV.Separator", "not a tab, a space or ASCII punctuation other than a double quote")
@@ -68,17 +88,21 @@ func isSeparator(c rune) bool {
 
 // run returns the layout of the text that begins with head.
 func (s *layoutSearch) run(head string) (csvLayout, error) {
-	var above []string
+	var above []textLine
 	lines := strings.ReplaceAll(head, "\r", "\n") // has the same offsets
-	for n, offset, end := 1, 0, 0; n <= maxHeaderLine && end < len(head); n, offset = n+1, end {
+	for n, offset, end := 1+s.opts.Skip, 0, 0; n-s.opts.Skip <= maxHeaderLine && end < len(head); n, offset = n+1, end {
 		line, _, _ := strings.Cut(lines[offset:], "\n")
 		if end = offset + len(line) + 1; strings.HasPrefix(head[end-1:], "\r\n") {
 			end++
 		}
-		if strings.Trim(line, " \""+s.separators+"\t") == "" || len(above) == 0 && s.takeSeparator(line) {
+		if s.isEmpty(line) || len(above) == 0 && s.takeSeparator(line) {
 			continue
 		}
-		found, fields := s.match(lines[offset:])
+		text := lines[offset:]
+		if !s.opts.Dialect.hasQuotes() {
+			text = head[offset:] // a CR may be data
+		}
+		found, fields := s.match(text)
 		switch {
 		case len(found) > 1:
 			return csvLayout{}, formatError(n, "both %q and %q may separate the fields; name one with --separator",
@@ -88,11 +112,22 @@ func (s *layoutSearch) run(head string) (csvLayout, error) {
 			return found[0], s.check(found[0], fields, above)
 		case s.opts.NoHeader:
 			return csvLayout{}, formatError(n, "the row does not have the columns %d and %d, separated by one of %q; "+
-				"remove a title, or name the separator with --separator", s.numbers[0], s.numbers[1], s.separators)
+				"skip a title with --skip, or name the separator with --separator", s.numbers[0], s.numbers[1], s.separators)
 		}
-		above = append(above, line)
+		above = append(above, textLine{line, n})
 	}
 	return csvLayout{}, s.notFound(above)
+}
+
+// isEmpty reports whether a line has no content with any of the separators.
+func (s *layoutSearch) isEmpty(line string) bool {
+	switch {
+	case s.opts.Dialect.hasEscapes():
+		return line == ""
+	case s.opts.Dialect.hasQuotes():
+		line = strings.ReplaceAll(line, `"`, "")
+	}
+	return strings.Trim(line, " \t"+s.separators) == ""
 }
 
 // takeSeparator reports whether line is Excel's "sep=;". It then adopts the separator, unless the options have one.
@@ -113,11 +148,12 @@ func (s *layoutSearch) takeSeparator(line string) bool {
 func (s *layoutSearch) match(text string) (found []csvLayout, fields []string) {
 	for _, lazy := range []bool{false, true} {
 		for _, separator := range []byte(s.separators) {
-			row := firstRow(text, separator, lazy)
+			syntax := s.syntaxOf(text, separator)
+			row := firstRow(text, syntax, lazy)
 			key, value := s.column(row, 0), s.column(row, 1)
 			isTitle := !s.opts.NoHeader && len(row) > 0 && strings.TrimSpace(strings.Join(row[1:], "")) == ""
 			if key >= 0 && value >= 0 && !isTitle {
-				found, fields = append(found, csvLayout{separator: separator, key: key, value: value}), row
+				found, fields = append(found, csvLayout{csvSyntax: syntax, key: key, value: value}), row
 			}
 		}
 		if len(found) > 0 {
@@ -128,10 +164,30 @@ func (s *layoutSearch) match(text string) (found []csvLayout, fields []string) {
 	return found, fields
 }
 
-// firstRow returns the fields of the first row of text, or nil if it is malformed.
-func firstRow(text string, separator byte, lazy bool) []string {
+// syntaxOf returns the syntax of a file with the given separator, whose table begins with text.
+func (s *layoutSearch) syntaxOf(text string, separator byte) csvSyntax {
+	line, _, _ := strings.Cut(text, "\n")
+	count := func(after string) int { return strings.Count(line, string(rune(separator))+after) }
+	spaced := s.opts.Dialect.hasQuotes() && !s.opts.NoHeader && inProse(separator) && count(" ") == count("") &&
+		count("  ") == 0
+	return csvSyntax{dialect: s.opts.Dialect, separator: separator, spaced: spaced}
+}
+
+// inProse reports whether a separator is one that a space follows in prose.
+func inProse(separator byte) bool { return separator == ',' || separator == ';' }
+
+// firstRow returns the fields of the first row of text, or nil if it is malformed. lazy allows stray quotes.
+func firstRow(text string, syntax csvSyntax, lazy bool) []string {
+	if !syntax.dialect.hasQuotes() {
+		text += "\n" // the head may end within an escape
+		rows := newCSVRows(bufio.NewReader(strings.NewReader(text)), syntax, 1, len(text))
+		if rows.readRow() != nil {
+			return nil
+		}
+		return rows.strings()
+	}
 	parser := csv.NewReader(strings.NewReader(text))
-	parser.Comma, parser.LazyQuotes = rune(separator), lazy
+	parser.Comma, parser.LazyQuotes, parser.TrimLeadingSpace = rune(syntax.separator), lazy, syntax.spaced
 	fields, err := parser.Read()
 	if err != nil {
 		return nil
@@ -150,8 +206,9 @@ func (s *layoutSearch) column(fields []string, which int) int {
 	return slices.IndexFunc(fields, func(field string) bool { return sameName(field, s.names[which]) })
 }
 
-// check rejects an ambiguous layout. fields is its first row, and above has the earlier lines that are not blank.
-func (s *layoutSearch) check(l csvLayout, fields, above []string) error {
+// check rejects an ambiguous layout, and collects the warnings. fields is its first row, and above has the earlier lines
+// that are not blank.
+func (s *layoutSearch) check(l csvLayout, fields []string, above []textLine) error {
 	width := len(fields)
 	if s.opts.NoHeader && len(s.opts.Columns) == 0 && width > 2 {
 		return formatError(l.line, "the row has %d fields; name the key and the value with --columns, such as 1,2", width)
@@ -161,27 +218,41 @@ func (s *layoutSearch) check(l csvLayout, fields, above []string) error {
 			return formatError(l.line, "two columns have the name %q; give their numbers with --columns", s.names[which])
 		}
 	}
-	// A title is prose, with a space after each comma, or it leaves cells empty.
-	isTitle := func(line string) bool {
-		row := firstRow(line, l.separator, true)
-		return len(row) != width || row[l.key] == "" || row[l.value] == "" || line[0] == '#' ||
-			strings.HasPrefix(row[1], " ")
+	for _, line := range above {
+		if l.couldBeData(line.text, width) {
+			return formatError(line.number, "the row could be data, but is above the header in line %d; move it below, "+
+				"ignore the lines above the header with --skip %d, or use --no-header", l.line, l.line-1)
+		}
+		s.warnings = append(s.warnings, fmt.Errorf("line %d is skipped, because it is above the header in line %d; "+
+			"--skip %d confirms that", line.number, l.line, l.line-1))
 	}
-	if len(above) > 0 && !slices.ContainsFunc(above, isTitle) {
-		return formatError(l.line, "the rows above this header look like data; remove them if they are a title, or "+
-			"use --no-header")
+	if !s.opts.NoHeader && s.numbers[0] > 0 && s.numbers[1] > 0 {
+		s.warnings = append(s.warnings, fmt.Errorf("line %d is taken for the header, and is not loaded; "+
+			"add --no-header if it has data", l.line))
 	}
 	return nil
 }
 
+// couldBeData reports whether a line above a header of width fields looks like a row. A title does not: it is a comment,
+// leaves cells empty, or has a space after each comma although the header has none.
+func (l *csvLayout) couldBeData(line string, width int) bool {
+	row := firstRow(line, l.csvSyntax, true)
+	if len(row) != width || row[l.key] == "" || row[l.value] == "" || line[0] == '#' {
+		return false
+	}
+	isProse := inProse(l.separator) && width > 1 &&
+		!slices.ContainsFunc(row[1:], func(field string) bool { return !strings.HasPrefix(field, " ") })
+	return !isProse
+}
+
 // notFound returns the error for a file without the expected header. lines has its first lines that are not blank.
-func (s *layoutSearch) notFound(lines []string) error {
+func (s *layoutSearch) notFound(lines []textLine) error {
 	switch {
 	case len(lines) == 0:
 		return formatError(0, "the input has only empty rows at its start")
-	case strings.TrimSpace(lines[0]) == "[" || strings.HasPrefix(lines[0], "[{"):
+	case strings.TrimSpace(lines[0].text) == "[" || strings.HasPrefix(lines[0].text, "[{"):
 		return formatError(0, "the input is a JSON array; convert it to JSON Lines, with one object a line")
-	case lines[0][0] != '{' && len(lines) > 1 && strings.HasPrefix(lines[len(lines)/2], `{"`):
+	case lines[0].text[0] != '{' && len(lines) > 1 && strings.HasPrefix(lines[len(lines)/2].text, `{"`):
 		return formatError(0, "the input looks like JSON Lines, but does not begin with an object; remove the other text")
 	case len(s.opts.Columns) > 0:
 		return formatError(0, "no header has the columns %q and %q, separated by one of %q; check --columns and "+

@@ -2,69 +2,95 @@ package dump
 
 import (
 	"bufio"
-	"bytes"
-	"encoding/csv"
 	"errors"
 	"io"
-	"slices"
-	"strings"
 )
 
-// csvRows splits text into rows, and has encoding/csv parse one row at a time. On its own, encoding/csv accepts rows of
-// any length, does not end a row at CR, changes a quoted CRLF to LF, and tolerates either all stray quotes or none.
-type csvRows struct {
-	text      *bufio.Reader
+// maxFields is the greatest number of fields in a row.
+const maxFields = 1 << 16
+
+// csvSyntax describes how text is split into rows and fields.
+type csvSyntax struct {
+	dialect   Dialect
 	separator byte
-	maxRow    int
+	// spaced drops one space after each separator.
+	spaced bool
+}
+
+// csvRows splits text into rows. It does not use encoding/csv, which accepts rows of any length and width, does not end
+// a row at CR, changes a quoted CRLF to LF, and tolerates either all stray quotes or none.
+type csvRows struct {
+	csvSyntax
+	text *bufio.Reader
+	// maxRow is the greatest length of a row in the text. Fields after the first keep are only counted.
+	maxRow, keep int
 	// line is the first line of the current row, and nextLine the line of the next byte.
 	line, nextLine int
 	afterCR        bool
+	// firstEnding is the line ending of the first row in DialectMySQL, or empty before its end.
+	firstEnding string
 
-	// row is the current row, with quotedCR in place of each CR. parser reads it through parsed.
-	row    []byte
-	parsed bytes.Reader
-	parser *csv.Reader
+	// content has the kept fields of the current row, without quotes and escapes. count is the number of all its fields.
+	content []byte
+	fields  []csvField
+	count   int
+	// blank is set if the text of the row has only separators, white space and the end-of-file mark of Windows. filled is
+	// set if a field is not empty.
+	blank, filled bool
 }
 
-// quotedCR hides a CR from encoding/csv. Decoded text has no zero bytes.
-const quotedCR = "\x00"
-
-// newCSVRows returns the rows of text, which begins in the given line. A row has at most maxRow bytes.
-func newCSVRows(text *bufio.Reader, separator byte, line, maxRow int) *csvRows {
-	r := &csvRows{text: text, separator: separator, maxRow: maxRow, nextLine: line}
-	r.parser = csv.NewReader(&r.parsed)
-	r.parser.Comma, r.parser.FieldsPerRecord, r.parser.ReuseRecord = rune(separator), -1, true
-	r.parser.LazyQuotes = true // allows a quote within an unquoted field; readRow rejects the other stray quotes
-	return r
+// csvField describes a field of the current row.
+type csvField struct {
+	// start and end are offsets in the row's content.
+	start, end int
+	// unspaced is set if a space before the field was dropped.
+	quoted, unspaced bool
+	// marker is the character after the backslash of the field's last escape, or 0.
+	marker byte
 }
 
-// next returns the fields of the next row that is not empty, or io.EOF. They are valid until the next call.
-func (r *csvRows) next() ([]string, error) {
-	for {
+// newCSVRows returns the rows of text, which begins in the given line.
+func newCSVRows(text *bufio.Reader, syntax csvSyntax, line, maxRow int) *csvRows {
+	return &csvRows{csvSyntax: syntax, text: text, maxRow: maxRow, keep: maxFields, nextLine: line}
+}
+
+// field returns the content of a field, which is valid until the next row is read.
+func (r *csvRows) field(i int) []byte {
+	f := r.fields[i]
+	return r.content[f.start:f.end:f.end]
+}
+
+// strings returns a copy of the fields.
+func (r *csvRows) strings() []string {
+	fields := make([]string, len(r.fields))
+	for i := range fields {
+		fields[i] = string(r.field(i))
+	}
+	return fields
+}
+
+// isEscape reports whether a field consists of a backslash and c, which is not the letter of an escape.
+func (r *csvRows) isEscape(i int, c byte) bool {
+	f := r.fields[i]
+	return f.marker == c && f.end == f.start+1
+}
+
+// next reads the next row that is not empty, or returns io.EOF.
+func (r *csvRows) next() error {
+	for ended := false; ; {
 		if err := r.readRow(); err != nil {
-			return nil, err
+			return err
 		}
-		if isBlank(r.row, r.separator) {
-			continue
-		}
-		r.row = append(r.row, '\n')
-		r.parsed.Reset(r.row)
-		fields, err := r.parser.Read()
-		if err != nil {
-			return nil, &FormatError{Line: r.line, Err: err}
-		}
-		for i := range fields {
-			fields[i] = strings.ReplaceAll(fields[i], quotedCR, "\r")
-		}
-		if slices.ContainsFunc(fields, func(field string) bool { return field != "" }) {
-			return fields, nil
+		switch {
+		case r.count == 1 && !r.filled, !r.dialect.hasEscapes() && (r.blank || !r.filled):
+		case ended:
+			return formatError(r.line, `text follows the line \. that ends the data; remove it`)
+		case r.dialect == DialectPostgreSQL && r.count == 1 && r.isEscape(0, '.'):
+			ended = true
+		default:
+			return nil
 		}
 	}
-}
-
-// isBlank reports whether a row has only separators, white space and the end-of-file mark of Windows.
-func isBlank(row []byte, separator byte) bool {
-	return !slices.ContainsFunc(row, func(c byte) bool { return c != separator && c != ' ' && c != '\t' && c != 0x1a })
 }
 
 // fieldState is the position within a field.
@@ -78,44 +104,129 @@ const (
 	afterQuote
 )
 
-// readRow reads the text up to the next line ending outside quotes into r.row.
+// readRow reads the text up to the next line ending that is neither quoted nor escaped.
 func (r *csvRows) readRow() error {
-	r.row, r.line = r.row[:0], r.nextLine
-	for state := fieldStart; len(r.row) <= r.maxRow; {
+	r.content, r.fields, r.count, r.line = r.content[:0], r.fields[:0], 0, r.nextLine
+	r.blank, r.filled = true, false
+	var f csvField
+	for state, length := fieldStart, 0; length <= r.maxRow; length++ {
 		c, err := r.text.ReadByte()
 		switch {
 		case err == nil:
 		case errors.Is(err, io.EOF) && state == inQuoted:
 			return formatError(r.line, "a double quote is not closed before the end of the input")
-		case errors.Is(err, io.EOF) && len(r.row) > 0:
+		case errors.Is(err, io.EOF) && length > 0:
+			r.endField(&f)
 			return nil
 		default:
 			return err
 		}
-		endsCRLF := r.afterCR && c == '\n'
-		if r.afterCR = c == '\r'; r.afterCR || c == '\n' && !endsCRLF {
-			r.nextLine++
+		endsCRLF := r.countLine(c)
+		if c != r.separator && c != ' ' && c != '\t' && c != 0x1a && c != '\r' && c != '\n' {
+			r.blank = false
 		}
 		switch {
 		case state == inQuoted && c == '"':
 			state = afterQuote
-		case state == inQuoted && c == '\r':
-			c = quotedCR[0]
 		case state == inQuoted:
-		case endsCRLF:
-			continue
+			r.add(c)
+		case r.dialect == DialectMySQL && (c == '\r' || c == '\n'):
+			if ended, err := r.endsMySQLRow(c); ended {
+				r.endField(&f)
+				return err
+			}
+			r.add(c)
+		case endsCRLF && length == 0:
+			length-- // the rest of the previous row's ending
 		case c == '\r', c == '\n':
+			r.endField(&f)
 			return nil
 		case c == r.separator:
+			r.endField(&f)
 			state = fieldStart
-		case c == '"' && state != inUnquoted:
+		case c == ' ' && r.spaced && state == fieldStart && r.count > 0 && !f.unspaced:
+			f.unspaced = true
+		case c == '"' && state == fieldStart && r.dialect.hasQuotes():
+			state, f.quoted = inQuoted, true
+		case c == '"' && state == afterQuote:
+			r.add(c)
 			state = inQuoted
 		case state == afterQuote:
 			return formatError(r.line, `text follows the closing quote of a field; write a quote within quotes as ""`)
+		case c == '\\' && r.dialect.hasEscapes():
+			if err := r.readEscape(&f); err != nil {
+				return err
+			}
 		default:
+			r.add(c)
 			state = inUnquoted
 		}
-		r.row = append(r.row, c)
 	}
-	return formatError(r.line, "the row is longer than %d bytes, or a double quote is not closed", r.maxRow)
+	if r.dialect.hasQuotes() {
+		return formatError(r.line, "the row is longer than %d bytes, or a double quote is not closed", r.maxRow)
+	}
+	return formatError(r.line, "the row is longer than %d bytes", r.maxRow)
+}
+
+// countLine counts the line that c ends, if any. It reports whether c is the LF of a CRLF.
+func (r *csvRows) countLine(c byte) bool {
+	endsCRLF := r.afterCR && c == '\n'
+	if r.afterCR = c == '\r'; r.afterCR || c == '\n' && !endsCRLF {
+		r.nextLine++
+	}
+	return endsCRLF
+}
+
+// add appends a byte to the current field.
+func (r *csvRows) add(c byte) {
+	if r.filled = true; r.count < r.keep {
+		r.content = append(r.content, c)
+	}
+}
+
+// endField ends the field f, and resets f for the next.
+func (r *csvRows) endField(f *csvField) {
+	if r.count++; r.count <= r.keep {
+		f.end = len(r.content)
+		r.fields = append(r.fields, *f)
+	}
+	*f = csvField{start: len(r.content)}
+}
+
+// readEscape reads what follows a backslash in the field f.
+func (r *csvRows) readEscape(f *csvField) error {
+	text, err := r.text.Peek(maxEscape) // the reader repeats its error
+	switch {
+	case len(text) > 0:
+	case errors.Is(err, io.EOF):
+		return formatError(r.line, "the input ends after a backslash")
+	default:
+		return err
+	}
+	c, length := r.dialect.unescape(text)
+	f.marker = text[0]
+	r.countLine(text[0])
+	r.add(c)
+	_, _ = r.text.Discard(length) // the bytes are buffered
+	return nil
+}
+
+// endsMySQLRow reports whether c, which is CR or LF, ends a row. It reads the LF of a CRLF that does.
+func (r *csvRows) endsMySQLRow(c byte) (bool, error) {
+	ending := "\n"
+	if c == '\r' {
+		if next, _ := r.text.Peek(1); string(next) != "\n" || r.firstEnding == "\n" {
+			return false, nil
+		}
+		_, _ = r.text.Discard(1) // the byte is buffered
+		r.countLine('\n')
+		ending = "\r\n"
+	}
+	if r.firstEnding == "" {
+		r.firstEnding = ending
+	}
+	if ending != r.firstEnding {
+		return true, formatError(r.line, `the row ends with LF, but the first with CRLF; write a CR in a value as \r`)
+	}
+	return true, nil
 }

@@ -4,11 +4,14 @@ import (
 	"encoding/binary"
 	"io"
 	"math/rand/v2"
+	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 )
 
@@ -58,10 +61,16 @@ func csvOptions(columns string, noHeader bool) CSVOptions {
 	return CSVOptions{Columns: strings.Fields(columns), NoHeader: noHeader}
 }
 
+func headerless(d Dialect) CSVOptions { return CSVOptions{NoHeader: true, Dialect: d} }
+
 func TestCSVColumnsAreFoundByNameOrNumber(t *testing.T) {
 	for text, opts := range map[string]CSVOptions{
 		"Users, May 2026\n\nkey,value\na,1\n\x1a":          {},
-		"Users\nexported,today\nkey,value\n\"\",\"\"\na,1": {},
+		"Users\nexported,today\nkey,value\n\"\",\"\"\na,1": {Skip: 2},
+		"\"a\r\n{\r\na,1\r\n":                              {Skip: 2, NoHeader: true},
+		"key,value\n,,,,\n\"\",\"\",\"\"\na,1":             {},
+		"key, value\na, 1\n":                               {},
+		"\"n\"; \"value\"; \"key\"\n\"x\"; \"1\"; \"a\"\n": {},
 		"key, value\na,1\n":                                {},
 		"\"two\nlines\",key,value\nx,a,1":                  {},
 		"sep=|\nkey|value\na|1":                            {},
@@ -90,9 +99,22 @@ func TestAmbiguousCSVIsRejectedWithLineAndCause(t *testing.T) {
 		{text: "k\xe9y,value\n", want: "line 1: the text is not valid UTF-8"},
 		{text: "key,value\r\na,1\r\nb,s\xe9cret", want: "line 3: the text is not valid UTF-8"},
 		{text: "key,value,Key\n", want: `line 1: two columns have the name "key"`},
-		{text: "secret,1\nkey,value\nb,2", want: "line 2: the rows above this header look like data"},
+		{text: "secret,1\nkey,value\nb,2", want: "line 1: the row could be data, but is above the header in line 2"},
+		{text: "# export\nsecret,1\n\nkey,value\nb,2", want: "line 2: the row could be data"},
+		{text: "a, 1\nsecret,1\n\nkey,value\nb,2", want: "ignore the lines above the header with --skip 3"},
+		{text: "secret,\"1\n2\"\nkey,value\nb,2", want: "line 1: the row could be data"},
+		{text: "secret, 1\nkey, value\nb, 2", want: "line 1: the row could be data"},
+		{text: "key\tvalue\na\t\"secret\"1\n", want: "or name the format of the file with --dialect"},
+		{"key,value\n", "fewer lines than the 2 that --skip names", CSVOptions{Skip: 2}},
+		{"t\r\nkey,value\nsecret", "line 3: the row has only 1", CSVOptions{Skip: 1}},
+		{"a\t1\nsecret\t\\N", "line 2: the value is NULL", headerless(DialectPostgreSQL)},
+		{"\\N\tsecret", "line 1: the key is NULL", headerless(DialectMySQL)},
+		{"a\t1\n\\.\n\nsecret\t2", `line 4: text follows the line \.`, headerless(DialectPostgreSQL)},
+		{"a\t\\\n\nb\tsecret\\", "line 3: the input ends after a backslash", headerless(DialectMySQL)},
+		{"a\t1\r\nb\tsecret\n", "line 2: the row ends with LF, but the first with CRLF", headerless(DialectMySQL)},
 		{text: "key,value\na,1\n\ufeffkey,value", want: "line 3: the row repeats the header"},
-		{text: "key, value\na, secret", want: "line 2: a field has spaces around it"},
+		{text: "key, value\na,  secret", want: "line 2: a field has spaces around it"},
+		{text: "key ,value\nsecret ,1", want: "line 2: a field has spaces around it"},
 		{text: "t\r\nkey,value\r\na,\"\r\n\r\"\r\nb,secret,2", want: "line 6: the row has 3 fields, but line 2 has 2"},
 		{text: "key,value\rsecret", want: "line 2: the row has only 1 of the 2 fields"},
 		{text: "key,value\na,\"secret\nb,2\n", want: "line 2: a double quote is not closed"},
@@ -110,6 +132,7 @@ func TestAmbiguousCSVIsRejectedWithLineAndCause(t *testing.T) {
 	}
 	for _, opts := range []CSVOptions{
 		csvOptions("a", false), csvOptions("0 1", false), csvOptions("a b", true), {Separator: '"'}, {Separator: '§'},
+		{Skip: -1}, {Dialect: DialectNone + 1}, {Dialect: DialectMySQL, Separator: '\\'},
 	} {
 		_, err := readAll(pipe("key,value\na,1"), LoadOptions{CSV: opts})
 		require.ErrorIs(t, err, app.ErrMisuse, "%+v", opts)
@@ -122,5 +145,90 @@ func TestLongCSVRowIsRejectedWithoutBeingReadWhole(t *testing.T) {
 		_, err := readAll(io.MultiReader(strings.NewReader("key,value\n"+start), rest), LoadOptions{})
 		require.ErrorContains(t, err, "line 2: the row is longer than")
 		require.Positive(t, rest.Len())
+	}
+}
+
+func TestWideCSVRowIsRejectedInLittleMemory(t *testing.T) {
+	const size = 2 << 20
+	for _, c := range []struct {
+		text, want string
+		dialect    Dialect
+	}{
+		{"key,value\na,b" + strings.Repeat(",", size), "line 2: the row has 2097154 fields, but line 1 has 2", DialectCSV},
+		{"key\tvalue\na\tb" + strings.Repeat("\tx", size/2), "line 2: the row has 1048578 fields", DialectMySQL},
+		{"key,value" + strings.Repeat(",", size), "line 1: the row has 2097154 fields, limit 65536", DialectCSV},
+	} {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		src, err := openCSV(file(c.text), &CSVOptions{Dialect: c.dialect}, 8<<20)
+		if err == nil {
+			err = drain(src, nil)
+		}
+		runtime.ReadMemStats(&after)
+		require.ErrorContains(t, err, c.want)
+		limit := 1 << 20
+		if src == nil {
+			limit = 32 << 20 // for maxFields, whatever the size
+		}
+		require.Less(t, int(after.TotalAlloc-before.TotalAlloc), limit, c.want)
+	}
+}
+
+// The rules are those of the page COPY in PostgreSQL's manual, and of LOAD DATA in MySQL's.
+func TestDialectsGiveTheExportedValues(t *testing.T) {
+	for _, c := range []struct {
+		dialect Dialect
+		text    string
+		want    data
+	}{
+		{DialectPostgreSQL, "a\t\"It begins\nb\tends\"\r\n \t \n\\.\n", data{"a": `"It begins`, "b": `ends"`, " ": " "}},
+		{DialectPostgreSQL, `a\tb` + "\t" + `\b\f\n\r\t\v\\\Z\"`, data{"a\tb": "\b\f\n\r\t\v\\Z\""}},
+		{DialectPostgreSQL, "a\t" + `\0\1011\777\8\x4g\xFf0\xg\x`, data{"a": "\x00A1\xff8\x04g\xff0xgx"}},
+		{DialectPostgreSQL, "\\\\N\t\\Nx\\N\n\\.\tx,y;z\n", data{`\N`: "NxN", ".": "x,y;z"}},
+		{DialectMySQL, "a\t" + `\0\b\n\r\t\Z\\\f\x41\101"`, data{"a": "\x00\b\n\r\t\x1a\\fx41101\""}},
+		{DialectMySQL, "a\r\\\t\t1\r\\\n2\nb\t3\r\n", data{"a\r\t": "1\r\n2", "b": "3\r"}},
+		{DialectMySQL, "a\t1\r\nb\t2\r\n", data{"a": "1", "b": "2"}},
+		{DialectNone, "\"a\t\\N\rb\"\tC:\\new\\\r\n", data{`"a`: `\N`, `b"`: `C:\new\`}},
+		{DialectNone, "a,\"1\n", data{"a": `"1`}},
+		{DialectCSV, "a\t\"1\\n\t\"\n", data{"a": "1\\n\t"}},
+	} {
+		got, err := readAll(pipe(c.text), LoadOptions{CSV: headerless(c.dialect)})
+		require.NoError(t, err, "%v %q", c.dialect, c.text)
+		require.Equal(t, c.want, got, "%v %q", c.dialect, c.text)
+	}
+	got, err := readAll(pipe("n|value|key\n\\N|x\\|y|a\n"),
+		LoadOptions{CSV: CSVOptions{Dialect: DialectPostgreSQL, Separator: '|'}})
+	require.NoError(t, err)
+	require.Equal(t, data{"a": "x|y"}, got)
+}
+
+func TestEveryGuessGivesAWarning(t *testing.T) {
+	for _, c := range []struct {
+		text string
+		opts CSVOptions
+		want []string
+	}{
+		{text: "sep=,\n\nkey,value\n\"a\",\\n\n"},
+		{text: "key\tvalue\na\t5\" disk\n"},
+		{text: "key, value\na,1\n"},
+		{text: "key\tvalue\n\"a\"\t\\n\n", opts: CSVOptions{Dialect: DialectCSV}},
+		{text: "Users\nkey,value\na,1\n", opts: CSVOptions{Skip: 1}},
+		{text: "Users, May\n\n#a,1\nkey,value\na,1\n", want: []string{"line 1 is skipped", "line 3 is skipped"}},
+		{"t\nid,name\na,1", csvOptions("1 2", false), []string{"line 1 is skipped", "line 2 is taken for the header"}},
+		{text: "key, value\nb,1\na, 1\nc, 2\n", want: []string{"line 3, .* the space after the separator is dropped"}},
+		{text: "key\tvalue\nb\t1\na\t\"x\nc\ty\"\nd\t\\n\n", want: []string{"line 3, .* --dialect"}},
+		{text: "key\tvalue\na\tC:\\\\dir\n", want: []string{"line 2, .* --dialect"}},
+		{"a\tNULL\n", headerless(DialectMySQL), []string{"line 1, .* the text NULL"}},
+	} {
+		simulate(t, sim.Config{Stores: 1}, 1, func(w *simtest.World, db *app.Client) {
+			for _, r := range []io.Reader{pipe(c.text), file(c.text)} {
+				report, err := Load(w.Context(), db, r, LoadOptions{CSV: c.opts, DryRun: true})
+				require.NoError(w, err, "%q", c.text)
+				require.Len(w, report.Warnings, len(c.want), "%q", c.text)
+				for i, want := range c.want {
+					require.Regexp(w, want, report.Warnings[i].Error())
+				}
+			}
+		})
 	}
 }

@@ -262,8 +262,10 @@ func FuzzInput(f *testing.F) {
 		checkSavedForms(t, seed)
 		checkDamage(t, seed)
 		checkCSV(t, seed)
-		if _, err := readAll(bytes.NewReader(text), LoadOptions{CSV: CSVOptions{NoHeader: true}}); err != nil {
-			require.ErrorIs(t, err, ErrFormat)
+		for dialect := range DialectNone + 1 {
+			if _, err := readAll(bytes.NewReader(text), LoadOptions{CSV: headerless(dialect)}); err != nil {
+				require.ErrorIs(t, err, ErrFormat)
+			}
 		}
 		d, err := readAll(bytes.NewReader(text), LoadOptions{Raw: true})
 		if err != nil {

@@ -100,7 +100,8 @@ type LoadReport struct {
 	Existing, Expired int64
 	// Splits is the number of keys at which regions were split.
 	Splits int
-	// Warnings are failures that did not stop the load, such as a scatter that PD rejected.
+	// Warnings are failures that did not stop the load, such as a scatter that PD rejected, and lines of a CSV or TSV
+	// file that were skipped or may have been meant otherwise.
 	Warnings []error
 	// Phase is the current or last phase, and Read the number of pairs that this phase has read.
 	Phase Phase
@@ -300,7 +301,7 @@ func (l *loader) loadStream(ctx context.Context, in *input) error {
 		return err
 	}
 	if l.opts.DryRun {
-		defer l.warnOfSize(in)
+		defer l.warnOf(in)
 		return drain(l.begin(ctx, Verifying, src), nil)
 	}
 	missing, err := l.sorter.sorted()

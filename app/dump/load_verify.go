@@ -34,7 +34,7 @@ func (l *loader) verify(ctx context.Context, in *input, r io.Reader, rewind func
 		}
 		splits, err := l.survey(ctx, in)
 		if !errors.Is(err, errUnsorted) {
-			l.warnOfSize(in)
+			l.warnOf(in)
 			l.reopen = func() (source, error) {
 				again, err := reopen()
 				return &verifiedSource{src: again, left: l.report.Keys, keys: l.report.Range}, err
@@ -48,7 +48,7 @@ func (l *loader) verify(ctx context.Context, in *input, r io.Reader, rewind func
 	if err := drain(l.begin(ctx, Verifying, in), l.sorter.add); err != nil {
 		return nil, err
 	}
-	l.warnOfSize(in)
+	l.warnOf(in)
 	pairs := l.report.Read
 	l.reopen = l.sorter.sorted
 	sorted, err := l.reopen()
@@ -65,8 +65,10 @@ func (l *loader) verify(ctx context.Context, in *input, r io.Reader, rewind func
 // defaultRaftEntrySize is the default of TiKV's raftstore.raft-entry-max-size, which limits the size of a write.
 const defaultRaftEntrySize = 8 << 20
 
-// warnOfSize warns of a dump's pair that stores reject by default. Other input has passed the client's limits.
-func (l *loader) warnOfSize(in *input) {
+// warnOf reports the warnings of an input that has been read, and a dump's pair that stores reject by default. Other
+// input has passed the client's limits.
+func (l *loader) warnOf(in *input) {
+	l.report.Warnings = append(l.report.Warnings, in.warnings()...)
 	if in.header != nil && in.largestSize > defaultRaftEntrySize {
 		l.report.Warnings = append(l.report.Warnings, fmt.Errorf(
 			"line %d: the key with its value has %d bytes; the stores need a raft-entry-max-size above that",

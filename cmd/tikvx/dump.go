@@ -96,6 +96,9 @@ func (f *dumpFlags) dump(ctx context.Context, db *tikvx.Client, t *target) (err 
 			err = syncIfRegular(t.out)
 		}
 	} else {
+		if ext := filepath.Ext(strings.TrimSuffix(strings.ToLower(f.path), ".gz")); ext == ".csv" || ext == ".tsv" {
+			t.note("warning: %s gets JSON Lines, not %s; dump has no other format", f.path, strings.ToUpper(ext[1:]))
+		}
 		var file *outputFile
 		if file, err = t.createOutput(f.path); err != nil {
 			return err

@@ -22,7 +22,7 @@ import (
 // loadFlags has the flags of the command "load".
 type loadFlags struct {
 	options                dump.LoadOptions
-	separator              string
+	separator, dialect     string
 	maxPairMiB             int
 	forCAS, asJSON, verify bool
 	allowEmpty             allowEmptyFlag
@@ -113,6 +113,10 @@ func (f *loadFlags) add(cmd *cobra.Command) {
 	flags.StringSliceVar(&o.CSV.Columns, "columns", nil, "CSV: the columns of `KEY,VALUE`, by name or by number from 1")
 	flags.BoolVar(&o.CSV.NoHeader, "no-header", false, "CSV: the first row has data")
 	flags.StringVar(&f.separator, "separator", "", "CSV: the `CHARACTER` between fields, or tab (default: detected)")
+	flags.IntVar(&o.CSV.Skip, "skip", 0, "CSV: ignore the first `N` lines, such as a title")
+	flags.StringVar(&f.dialect, "dialect", "", "CSV: the `NAME` of the rules for quotes and escapes: csv, postgresql\n"+
+		"(COPY), mysql (INTO OUTFILE, --batch) or none (default: csv, with a warning\nif a TSV file depends on it)")
+	completeValues(cmd, "dialect", "csv", "postgresql", "mysql", "none")
 	flags.IntVar(&o.Parallel, "parallel", 32, "write `N` batches concurrently, 256 at most")
 	flags.IntVar(&f.maxPairMiB, "max-pair", defaultMaxPairMiB,
 		"reject a pair of more than `N` MiB; raise it for stores with a larger\n"+
@@ -120,6 +124,12 @@ func (f *loadFlags) add(cmd *cobra.Command) {
 	flags.BoolVar(&o.Edited, "edited", false, "accept a dump whose rows were changed; its first and last line must stay")
 	f.allowEmpty.add(cmd)
 	flags.BoolVar(&f.asJSON, "json", false, "print the result as a JSON object")
+}
+
+// dialects has the values of --dialect.
+var dialects = map[string]dump.Dialect{
+	"csv": dump.DialectCSV, "postgresql": dump.DialectPostgreSQL, "postgres": dump.DialectPostgreSQL,
+	"mysql": dump.DialectMySQL, "none": dump.DialectNone,
 }
 
 // parse validates the flags, and completes f.options.
@@ -131,6 +141,10 @@ func (f *loadFlags) parse(cmd *cobra.Command) error {
 		return usageError("--parallel is not a number from 1 to 256")
 	case f.maxPairMiB < 1 || f.maxPairMiB > 256:
 		return usageError("--max-pair is not a number from 1 to 256")
+	case o.CSV.Skip < 0:
+		return usageError("--skip is negative")
+	case cmd.Flags().Changed("dialect") && dialects[strings.ToLower(f.dialect)] == dump.DialectDefault:
+		return usageError("--dialect is not csv, postgresql, mysql or none")
 	case cmd.Flags().Changed("columns") && len(o.CSV.Columns) != 2:
 		return usageError("--columns needs two columns, as id,name or 1,2")
 	case f.separator == "tab" || f.separator == `\t`:
@@ -140,6 +154,7 @@ func (f *loadFlags) parse(cmd *cobra.Command) error {
 	case cmd.Flags().Changed("separator"):
 		return usageError("--separator needs one character, or tab")
 	}
+	f.options.CSV.Dialect = dialects[strings.ToLower(f.dialect)]
 	f.options.DryRun = f.options.DryRun || f.verify
 	f.options.AnyValueSize = !cmd.Flags().Changed("max-pair")
 	if f.forCAS {

@@ -100,6 +100,23 @@ func TestLoadReadsTheColumnsOfCSV(t *testing.T) {
 	u.expect("1\tAda\n2\tGrace\n", "scan", "--raw")
 }
 
+func TestLoadNamesWhatItHasToGuess(t *testing.T) {
+	t.Parallel()
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	const file = "Export\nkey\tvalue\na\t\"two\\nlines\"\n"
+	status, _, stderr := callWith(t, file, "load", "--verify")
+	require.Zero(t, status, stderr)
+	require.Regexp(t, `warning: line 1 is skipped.* --skip 1 .*\n.*warning: line 3.* --dialect `, stderr)
+	status, _, stderr = callWith(t, file, "load", "--skip", "1", "--dialect", "postgresql", "--pd", u.pd)
+	require.Zero(t, status, stderr)
+	require.Empty(t, stderr)
+	u.expect("\"two\nlines\"", "get", "a")
+
+	status, _, stderr = call(t, "dump", "-o", filepath.Join(t.TempDir(), "x.CSV.gz"), "--pd", u.pd)
+	require.Zero(t, status, stderr)
+	require.Contains(t, stderr, "x.CSV.gz gets JSON Lines, not CSV")
+}
+
 func TestServeStartsWithData(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "rows")
@@ -151,6 +168,8 @@ func TestDumpAndLoadRejectInvalidFlags(t *testing.T) {
 		"load --raw --atomic":  `2 ^--atomic needs transactional keys`,
 		"load --columns id":    `2 ^--columns needs two columns`,
 		"load --separator ab":  `2 ^--separator needs one character`,
+		"load --skip -1":       `2 ^--skip is negative`,
+		"load --dialect excel": `2 ^--dialect is not csv, postgresql, mysql or none`,
 		"load --parallel 0":    `2 ^--parallel is not a number from 1 to 256`,
 		"load --max-pair 1000": `2 ^--max-pair is not a number from 1 to 256`,
 		"serve --load=":        `2 ^--load is empty`,
