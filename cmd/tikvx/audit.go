@@ -25,7 +25,8 @@ func auditCommand(t *target) *cobra.Command {
 			"versions, and reads of aborted data. The command does not connect to a cluster. It skips keys that a\n" +
 			"client without a record has written. A key is shown as the first 16 digits of its SHA-256 hash; the\n" +
 			"hash includes the keyspace prefix, if there is one.\n\n" +
-			"FILE may be a pipe. If FILE is - or missing, standard input is read.\n\n" +
+			"FILE may be a pipe. If FILE is - or missing, standard input is read. A line from a pipe may have\n" +
+			"16 MiB at most.\n\n" +
 			"The last line has the result. The exit status is 1 if there are anomalies. Unreadable lines are\n" +
 			"listed; without anomalies the result is then \"inconclusive\", and the exit status is 2.",
 		Example: "  tikvx --record calls.txt put greeting hello\n" +

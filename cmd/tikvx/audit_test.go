@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"sync"
 	"syscall"
@@ -146,6 +147,30 @@ func TestAuditReadsStandardInputAndPipes(t *testing.T) {
 	left, err := os.ReadDir(temporary)
 	require.NoError(t, err)
 	require.Empty(t, left)
+}
+
+// endlessLine is an input without a line ending, which counts the bytes that are read.
+type endlessLine struct{ read int }
+
+func (e *endlessLine) Read(p []byte) (int, error) {
+	for i := range p {
+		p[i] = 'x'
+	}
+	e.read += len(p)
+	return len(p), nil
+}
+
+func TestAuditRefusesAnEndlessLine(t *testing.T) {
+	var sources auditSources
+	defer sources.close()
+	var before, after runtime.MemStats
+	in := new(endlessLine)
+	runtime.ReadMemStats(&before)
+	err := sources.open(t.Context(), &streams{in: in}, []string{"-"})
+	runtime.ReadMemStats(&after)
+	require.Equal(t, usageError("standard input, line 1: longer than 16 MiB, the limit for a pipe"), err)
+	require.Less(t, in.read, maxPipedLine+1<<20)
+	require.Less(t, int(after.TotalAlloc-before.TotalAlloc), maxPipedLine/4)
 }
 
 func TestAuditWithUnreadableLineIsNotOK(t *testing.T) {

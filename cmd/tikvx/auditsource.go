@@ -2,12 +2,17 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 
 	"github.com/tikvx/tikvx/app/audit"
 )
+
+// maxPipedLine limits a line of an input that is copied, so that an endless line does not fill the disk. It leaves room
+// for the lines of other programs in a log; a line of a record has at most 34 KB.
+const maxPipedLine = 16 << 20
 
 // auditSources has the inputs of an audit. The audit reads each input twice.
 type auditSources struct {
@@ -87,7 +92,10 @@ func (a *auditSources) copy(ctx context.Context, name string, open func() (io.Re
 	go func() {
 		from, err := open()
 		if err == nil {
-			size, err = io.Copy(file, cancellableFile{ctx, from})
+			size, err = io.Copy(file, &lineLimiter{
+				from: cancellableFile{ctx, from}, limit: maxPipedLine, name: name,
+				reason: fmt.Sprintf("longer than %d MiB, the limit for a pipe", maxPipedLine>>20),
+			})
 			_ = from.Close() // closing a read-only file cannot lose data
 		}
 		done <- err
@@ -96,7 +104,9 @@ func (a *auditSources) copy(ctx context.Context, name string, open func() (io.Re
 	case <-ctx.Done():
 		return ctx.Err()
 	case err := <-done:
-		if err != nil {
+		if errors.As(err, new(usageError)) {
+			return err
+		} else if err != nil {
 			return fmt.Errorf("copy %s to a temporary file: %w", name, err)
 		}
 	}

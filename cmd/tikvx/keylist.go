@@ -4,16 +4,16 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"unicode/utf8"
 
 	"github.com/tikvx/tikvx/internal/textfile"
 )
 
 // readList reads keys from standard input, one per line, and skips empty lines. The list is text in any encoding of
-// package textfile, or has binary keys. In text, a line of only white space is empty.
+// package textfile, or has binary keys. In text, a line of only white space is skipped with a warning.
 func (k *keyFlags) readList(ctx context.Context, s *streams) ([][]byte, error) {
-	saved, err := readAll(ctx, "KEY", &lineLimiter{from: s.in})
+	limited := &lineLimiter{from: s.in, limit: maxKeyLine, name: "standard input", reason: "longer than any key"}
+	saved, err := readAll(ctx, "KEY", limited)
 	if err != nil {
 		return nil, err
 	}
@@ -26,13 +26,19 @@ func (k *keyFlags) readList(ctx context.Context, s *streams) ([][]byte, error) {
 		list = withLF(list)
 	}
 	var keys [][]byte
-	warned := false
+	warned, blanks := false, 0
 	for i, line := range bytes.Split(list, []byte("\n")) {
 		trimmed := bytes.TrimSpace(line)
-		if len(line) == 0 || isText && len(trimmed) == 0 {
+		if len(line) == 0 {
 			continue
 		}
 		name := fmt.Sprint("standard input, line ", i+1)
+		if isText && len(trimmed) == 0 {
+			if blanks++; blanks <= maxNamedBlanks {
+				s.note("warning: %s has only white space, and is skipped; give such a key as an argument", name)
+			}
+			continue
+		}
 		key, err := k.parse(name, string(line))
 		switch {
 		case err != nil:
@@ -46,40 +52,20 @@ func (k *keyFlags) readList(ctx context.Context, s *streams) ([][]byte, error) {
 		}
 		keys = append(keys, key)
 	}
+	if blanks > maxNamedBlanks {
+		s.note("warning: more lines of only white space are skipped: %d", blanks-maxNamedBlanks)
+	}
 	if len(keys) == 0 {
 		return nil, usageError("standard input is empty: it has no key")
 	}
 	return keys, nil
 }
 
+// maxNamedBlanks is the number of skipped lines of white space that get a warning of their own.
+const maxNamedBlanks = 10
+
 // maxKeyLine is the size of the longest key, with four characters for each byte and two bytes for each character.
 const maxKeyLine = 8 << 16
-
-// lineLimiter fails as soon as a line exceeds maxKeyLine. It does not decode the text, so any CR or LF byte ends a
-// line.
-type lineLimiter struct {
-	from io.Reader
-	// lines counts the finished lines, and length the bytes after them. last is the byte that ended the last line.
-	lines, length int
-	last          byte
-}
-
-func (l *lineLimiter) Read(p []byte) (int, error) {
-	n, err := l.from.Read(p[:min(len(p), maxKeyLine)])
-	for _, b := range p[:n] {
-		if b != '\r' && b != '\n' {
-			if l.length++; l.length > maxKeyLine {
-				return 0, fmt.Errorf("standard input, line %d: longer than any key", l.lines+1)
-			}
-			continue
-		}
-		if crlf := b == '\n' && l.last == '\r' && l.length <= 1; !crlf {
-			l.lines++
-		}
-		l.length, l.last = 0, b
-	}
-	return n, err
-}
 
 // decodeKeyList converts UTF-16 to UTF-8 and removes a byte-order mark. It returns other lists unchanged, because a key
 // may have any bytes.

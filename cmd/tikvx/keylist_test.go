@@ -19,10 +19,10 @@ func readKeys(t *testing.T, format notation, list string) (keys, stderr string, 
 func TestResavedKeyListGivesTheSameKeys(t *testing.T) {
 	for format, lists := range map[notation][]string{
 		asBytes: {
-			"a\nü\n", "\ufeffa\r\nü", "a\rü\r", "\na\n  \r\nü\n\n", "\xff\xfea\x00\r\x00\n\x00\xfc\x00",
+			"a\nü\n", "\ufeffa\r\nü", "a\rü\r", "\na\n\r\nü\n\n", "\xff\xfea\x00\r\x00\n\x00\xfc\x00",
 			"\xfe\xff\x00a\x00\r\x00\xfc", "a\x00\n\x00\xfc\x00\n\x00", "\x00a\x00\n\x00\xfc\x00\n",
 		},
-		asHex: {"\ufeff61\r\n \r\nc3bc\r\n"},
+		asHex: {"\ufeff61\r\n\r\nc3bc\r\n"},
 	} {
 		for _, list := range lists {
 			keys, stderr, err := readKeys(t, format, list)
@@ -31,6 +31,15 @@ func TestResavedKeyListGivesTheSameKeys(t *testing.T) {
 			require.Empty(t, stderr)
 		}
 	}
+}
+
+func TestSkippedLinesOfWhiteSpaceAreNamed(t *testing.T) {
+	keys, stderr, err := readKeys(t, asBytes, "a\n\n \r\nb\n"+strings.Repeat("\t\n", maxNamedBlanks+1))
+	require.NoError(t, err)
+	require.Equal(t, "a|b", keys)
+	require.Contains(t, stderr, "standard input, line 3 has only white space, and is skipped")
+	require.Contains(t, stderr, "more lines of only white space are skipped: 2")
+	require.Equal(t, maxNamedBlanks+1, strings.Count(stderr, "\n"))
 }
 
 func TestKeyListKeepsBinaryKeys(t *testing.T) {
