@@ -201,7 +201,8 @@ func TestFailedDumpHasNoLastLine(t *testing.T) {
 
 func TestDumpOutlastsAnOutageOfTwoMinutes(t *testing.T) {
 	for verb, opts := range map[ports.Verb]WriteOptions{
-		ports.VerbScan: {}, ports.VerbGet: {}, ports.VerbRawScan: {Raw: true}, ports.VerbRawGetKeyTTL: {Raw: true, TTLs: true},
+		ports.VerbScan: {}, ports.VerbGet: {}, ports.VerbRawScan: {Raw: true},
+		ports.VerbRawGetKeyTTL: {Raw: true, TTLs: true},
 	} {
 		simulate(t, sim.Config{RawKeys: opts.Raw, Splits: splitsAt("k0002")}, 1, func(w *simtest.World, db *app.Client) {
 			store(w, db, opts.Raw, numbered(4))
