@@ -134,12 +134,22 @@ func TestEveryKindOfTransactionWritesEmptyValues(t *testing.T) {
 // A store returns a flushed deletion like a flushed empty value.
 func TestPipelinedTellsEmptyValuesFromDeletions(t *testing.T) {
 	t.Parallel()
-	for _, opt := range []tikvx.TxnOption{nil, tikvx.CacheTxnReads()} {
-		runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, plain *tikvx.Client) {
-			commitPairs(w, plain, "a", "old", "b", "old", "z", "old")
-			db := w.Client("writer", tikvx.WithEmptyValues())
+	for _, c := range []struct {
+		cfg      sim.Config
+		keyspace tikvx.ClientOption
+		opt      tikvx.TxnOption
+	}{
+		{cfg: sim.Config{Splits: keyList("m")}},
+		{
+			sim.Config{API: sim.APIV2, Keyspaces: []ports.Keyspace{{ID: 1, Name: "app"}}}, tikvx.WithKeyspace("app"),
+			tikvx.CacheTxnReads(),
+		},
+	} {
+		run(t, c.cfg, func(w *simtest.World, _ *tikvx.Client) {
+			ctx, db := w.Context(), w.Client("writer", tikvx.WithEmptyValues(), c.keyspace)
+			commitPairs(w, db, "a", "old", "b", "old", "z", "old")
 			begin := func() *tikvx.Txn {
-				tx, err := db.Begin(ctx, tikvx.Pipelined(), opt)
+				tx, err := db.Begin(ctx, tikvx.Pipelined(), c.opt)
 				w.NoErr(err)
 				w.NoErr(tx.Put(b("a"), nil))
 				for i := range 1100 { // more than a page of locks lies between "a" and "b"
@@ -158,11 +168,20 @@ func TestPipelinedTellsEmptyValuesFromDeletions(t *testing.T) {
 			tx = begin()
 			requireEmptyValue(w, tx, "a", "b")
 			requireEmptyValue(w, tx, "a", "z")
+			scans := 0
+			w.Intercept(ports.VerbScanLock, func(x *sim.Exchange) { // the first scan meets a prewrite in flight
+				if scans++; scans == 1 {
+					at := x.Request.(*ports.ScanLockRequest).Range.Start
+					lock := ports.Lock{Key: at, Primary: at, StartTS: 1}
+					x.Answer(&ports.ScanLockReply{Err: &ports.KeyError{Kind: ports.KeyLocked, Lock: lock}})
+				}
+			})
 			w.NoErr(tx.Insert(b("b"), nil))
 			w.NoErr(tx.Flush(ctx))
+			require.Equal(w, 2, scans)
 			requireEmptyValue(w, tx, "b", "z")
 			w.NoErr(finishTxn(w, tx, nil))
-			snap, err := plain.Snapshot(ctx)
+			snap, err := db.Snapshot(ctx)
 			w.NoErr(err)
 			requireEmptyValue(w, snap, "a", "z")
 			requireEmptyValue(w, snap, "b", "z")
