@@ -16,8 +16,8 @@ import (
 )
 
 // A store that is slow to connect to cannot be told from one that hangs until the connection is established. Requests
-// and probes therefore give up on time, but their connection attempt goes on for up to ports.ConnectLimit. It is parked,
-// and the next link, plain connection or probe on the same path takes it over:
+// and probes therefore give up on time, but their connection attempt goes on for up to ports.ConnectLimit. It is
+// parked, and the next link, plain connection or probe on the same path takes it over:
 //
 //	acquire ──▶ in use ──release──▶ closed
 //	             ▲  │ release while connecting

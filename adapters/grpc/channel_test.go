@@ -106,9 +106,11 @@ var connectionUsers = map[string]func(slowFixture) ports.Event{
 
 func TestSlowConnectionServesLaterAttempts(t *testing.T) {
 	const ms = time.Millisecond
+	// Each setup has the duration of the dial and that of the handshake.
+	setups := [][2]time.Duration{{1200 * ms}, {2300 * ms}, {9100 * ms}, {600 * ms, 600 * ms}, {0, 3100 * ms}}
 	for name, attempt := range connectionUsers {
 		t.Run(name, func(t *testing.T) {
-			for _, setup := range [][2]time.Duration{{1200 * ms}, {2300 * ms}, {9100 * ms}, {600 * ms, 600 * ms}, {0, 3100 * ms}} {
+			for _, setup := range setups {
 				withSlowDialer(t, setup[0], setup[1], func(t *testing.T, r slowFixture) {
 					began := time.Now()
 					for attempt(r).Cause.Kind != ports.CauseNone {

@@ -3,11 +3,13 @@ package pd
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/pingcap/kvproto/pkg/pdpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
 
 	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/ports"
@@ -71,6 +73,9 @@ func isDiscovery(ctx context.Context) bool { return ctx.Value(discoveryKey{}) !=
 // hedge runs call, a GetMembers call of PD's client library on conn. While that has no response, hedge asks the other
 // members, and puts the first response that names a leader into reply. The library asks one member after the other,
 // and would wait a second for one that hangs.
+//
+// The library also shares a call among concurrent refreshes. If conn is replaced meanwhile, the call therefore moves to
+// the new connection: the search that follows the replacement would otherwise fail with it.
 func (m *members) hedge(
 	ctx context.Context, conn *grpc.ClientConn, reply *pdpb.GetMembersResponse, call func(context.Context) error,
 ) error {
@@ -80,7 +85,8 @@ func (m *members) hedge(
 	found := make(chan *pdpb.GetMembersResponse, 1)
 	var calls sync.WaitGroup
 	ask := func(other *grpc.ClientConn) {
-		if r, err := pdpb.NewPDClient(other).GetMembers(hedgeCtx, &pdpb.GetMembersRequest{}); err == nil && m.namesLeader(r) {
+		r, err := pdpb.NewPDClient(other).GetMembers(hedgeCtx, &pdpb.GetMembersRequest{})
+		if err == nil && m.namesLeader(r) {
 			select {
 			case found <- r:
 				cancelCall()
@@ -107,6 +113,17 @@ func (m *members) hedge(
 	calls.Wait()
 	if err != nil && len(found) > 0 {
 		*reply, err = *<-found, nil
+	}
+	if err == nil || conn.GetState() != connectivity.Shutdown {
+		return err
+	}
+	next, ok := m.sd.GetClientConns().Load(m.conns.url(strings.TrimPrefix(conn.Target(), targetPrefix)))
+	if !ok || next == any(conn) {
+		return err
+	}
+	r, err := pdpb.NewPDClient(next.(*grpc.ClientConn)).GetMembers(ctx, &pdpb.GetMembersRequest{})
+	if err == nil {
+		*reply = *r
 	}
 	return err
 }

@@ -42,7 +42,9 @@ func newQuorum(t *testing.T, n *network, size int) *quorum {
 }
 
 // onStream serves a timestamp stream, or passes it on to the member that the client names.
-func (q *quorum) onStream(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, serve grpc.StreamHandler) error {
+func (q *quorum) onStream(
+	server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, serve grpc.StreamHandler,
+) error {
 	p := server.(*fakePD)
 	p.do(func() { _ = p.admit() }) // blocks while the member hangs
 	if hosts := metadata.ValueFromIncomingContext(stream.Context(), "pd-forwarded-host"); len(hosts) > 0 {

@@ -17,9 +17,9 @@ const (
 	// \ with up to three octal digits and \x with up to two hexadecimal ones. Any other character after a backslash stands
 	// for itself. The field \N is NULL, and the line \. ends the data.
 	DialectPostgreSQL
-	// DialectMySQL is the default format of MySQL's SELECT INTO OUTFILE, and that of "mysql --batch". It has no quotes, and
-	// the escapes \0, \b, \n, \r, \t and \Z. Any other character after a backslash stands for itself. The field \N is
-	// NULL. MySQL does not escape CR, so rows end with LF, or with CRLF if the first one does.
+	// DialectMySQL is the default format of MySQL's SELECT INTO OUTFILE, and that of "mysql --batch". It has no quotes,
+	// and the escapes \0, \b, \n, \r, \t and \Z. Any other character after a backslash stands for itself. The field \N
+	// is NULL. MySQL does not escape CR, so rows end with LF, or with CRLF if the first one does.
 	DialectMySQL
 	// DialectNone has neither quotes nor escapes, so no field contains a separator or a line break.
 	DialectNone

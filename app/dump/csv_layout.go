@@ -206,8 +206,8 @@ func (s *layoutSearch) column(fields []string, which int) int {
 	return slices.IndexFunc(fields, func(field string) bool { return sameName(field, s.names[which]) })
 }
 
-// check rejects an ambiguous layout, and collects the warnings. fields is its first row, and above has the earlier lines
-// that are not blank.
+// check rejects an ambiguous layout, and collects the warnings. fields is its first row, and above has the earlier
+// lines that are not blank.
 func (s *layoutSearch) check(l csvLayout, fields []string, above []textLine) error {
 	width := len(fields)
 	if s.opts.NoHeader && len(s.opts.Columns) == 0 && width > 2 {
@@ -233,8 +233,8 @@ func (s *layoutSearch) check(l csvLayout, fields []string, above []textLine) err
 	return nil
 }
 
-// couldBeData reports whether a line above a header of width fields looks like a row. A title does not: it is a comment,
-// leaves cells empty, or has a space after each comma although the header has none.
+// couldBeData reports whether a line above a header of width fields looks like a row. A title does not: it is a
+// comment, leaves cells empty, or has a space after each comma although the header has none.
 func (l *csvLayout) couldBeData(line string, width int) bool {
 	row := firstRow(line, l.csvSyntax, true)
 	if len(row) != width || row[l.key] == "" || row[l.value] == "" || line[0] == '#' {
