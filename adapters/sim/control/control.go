@@ -13,11 +13,11 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/internal/origin"
 	"github.com/tikvx/tikvx/adapters/sim/serve"
 	"github.com/tikvx/tikvx/adapters/sim/view"
 )
@@ -103,45 +103,19 @@ func (s *Server) Close() {
 	s.cluster.Do(func(w *sim.World) { w.Record(nil) })
 }
 
-// guard refuses the requests that a page of another site can make a browser send: directly, or by DNS rebinding. hosts
-// lists the host names that are allowed in addition to loopback.
+// guard refuses the requests that a page of another site can make a browser send. It checks the Host of every request,
+// because the state and the events show keys and values, and a browser's GET may look like any client's. hosts lists
+// the host names that are allowed in addition to loopback.
 func guard(next http.Handler, hosts ...string) http.Handler {
+	g := origin.Guard{Hosts: hosts, Page: "/"}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		w.Header().Set("X-Frame-Options", "DENY")
 		w.Header().Set("Cache-Control", "no-store")
-		switch {
-		case !allowedHost(r.Host, hosts):
-			fail(w, &failure{http.StatusForbidden, "the Host is neither localhost, a loopback address nor the advertised host"})
-		case crossOrigin(r):
-			fail(w, &failure{http.StatusForbidden, "requests from another origin are refused"})
-		default:
-			next.ServeHTTP(w, r)
+		if err := g.Check(r); err != nil {
+			fail(w, &failure{http.StatusForbidden, err.Error()})
+			return
 		}
+		next.ServeHTTP(w, r)
 	})
-}
-
-// allowedHost checks a Host header. Any port is allowed, because the port may be mapped.
-func allowedHost(header string, hosts []string) bool {
-	host, _, err := net.SplitHostPort(header)
-	if err != nil {
-		host = strings.TrimSuffix(strings.TrimPrefix(header, "["), "]")
-	}
-	for _, allowed := range hosts {
-		if strings.EqualFold(host, allowed) {
-			return true
-		}
-	}
-	return strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback()
-}
-
-// crossOrigin reports whether a browser sends a request on behalf of another origin. Following a link to the page is
-// allowed.
-func crossOrigin(r *http.Request) bool {
-	if origin := r.Header.Get("Origin"); origin != "" && !strings.EqualFold(origin, "http://"+r.Host) {
-		return true
-	}
-	site := r.Header.Get("Sec-Fetch-Site")
-	followsLink := r.Method == http.MethodGet && r.URL.Path == "/" && r.Header.Get("Sec-Fetch-Mode") == "navigate"
-	return site != "" && site != "same-origin" && site != "none" && !followsLink
 }

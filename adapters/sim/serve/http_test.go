@@ -122,3 +122,44 @@ func TestUnsupportedCallsFailAtOnceAndAreLoggedOnce(t *testing.T) {
 	c.Close()
 	require.Equal(t, len(want), strings.Count(log.String(), "\n"))
 }
+
+func TestWebPagesOfOtherSitesAreRefusedAndClientsMayUseAnyName(t *testing.T) {
+	c, err := startWith(t, sim.Config{}, serve.Config{Advertise: "localhost"})
+	require.NoError(t, err)
+	// send connects to address whatever the Host is. headers alternate between names and values.
+	send := func(address, request, body string, headers []string) int {
+		method, path, _ := strings.Cut(request, " ")
+		req, err := http.NewRequestWithContext(t.Context(), method, "http://"+address+path, strings.NewReader(body))
+		require.NoError(t, err)
+		for i := 0; i < len(headers); i += 2 {
+			req.Header.Set(headers[i], headers[i+1])
+		}
+		req.Host = req.Header.Get("Host")
+		resp, err := newHTTPClient().Do(req)
+		require.NoError(t, err)
+		require.NoError(t, resp.Body.Close())
+		return resp.StatusCode
+	}
+	const create = "POST /pd/api/v2/keyspaces"
+	for _, headers := range [][]string{
+		{"Origin", "http://other.test"}, {"Origin", "null"}, {"Origin", "http://localhost:1"},
+		{"Sec-Fetch-Site", "cross-site"}, {"Sec-Fetch-Site", "same-site", "Sec-Fetch-Mode", "navigate"},
+		{"Host", "other.test:2379", "Origin", "http://other.test:2379"}, // DNS rebinding
+	} {
+		require.Equal(t, http.StatusForbidden, send(c.PD(), create, `{"name": "page"}`, headers), headers)
+		require.Equal(t, http.StatusForbidden, send(c.PD(), "GET /unknown", "", headers), headers)
+		require.Equal(t, http.StatusForbidden, send(c.Store(1), "GET /config", "", headers), headers)
+	}
+	_, keyspaces := get(t, c.PD(), "/pd/api/v2/keyspaces")
+	require.NotContains(t, keyspaces, `"name":"page"`)
+	require.Empty(t, c.Unsupported())
+
+	for name, headers := range map[string][]string{
+		"container": {"Host", "tikv:2379"}, "node": {"Host", "tikv:2379", "Sec-Fetch-Mode", "cors"},
+		"typed": {"Sec-Fetch-Site", "none"},
+		"own":   {"Host", "localhost:1", "Origin", "http://localhost:1", "Sec-Fetch-Site", "same-origin"},
+	} {
+		require.Equal(t, http.StatusOK, send(c.PD(), create, `{"name": "`+name+`"}`, headers), name)
+		require.Equal(t, http.StatusOK, send(c.Store(1), "GET /config", "", headers), name)
+	}
+}

@@ -45,6 +45,10 @@ func (h jsonHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			code = http.StatusBadRequest
 		}
 	}
+	respond(w, code, body)
+}
+
+func respond(w http.ResponseWriter, code int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
 	_ = json.NewEncoder(w).Encode(body) // fails only if the client has disconnected

@@ -1,7 +1,8 @@
 // Package serve makes a simulated cluster available over the protocols of PD and TiKV, for clients in any language and
 // for the test suites of other clients. PD and each store listen on a port of their own, by default on 127.0.0.1. The
 // command tikvx serve does the same without a program, and docs/serve.md lists the calls that are served. Each port
-// serves both gRPC and HTTP. A call that is not served fails at once with Unimplemented or 404.
+// serves both gRPC and HTTP. A call that is not served fails at once with Unimplemented or 404. A request
+// that a web page of another origin makes a browser send fails with 403.
 //
 // Clients connect over the real network, and the simulated faults apply in addition. A request that the simulation
 // loses gets no response. A store crash or connection reset ends the stream. A hung store responds to nothing, not even
@@ -117,11 +118,11 @@ func Start(w *sim.World, cfg Config) (*Cluster, error) {
 	keyspacepb.RegisterKeyspaceServer(pd, spaces)
 	resource_manager.RegisterResourceManagerServer(pd, &resourceManager{pd: pdService})
 	grpc_health_v1.RegisterHealthServer(pd, &pdHealth{cluster: c})
-	c.serve(pd, newMuxListener(listeners[0], cfg.TLS, pdService.httpAPI(spaces)))
+	c.serve(pd, newMuxListener(listeners[0], cfg.TLS, cfg.guard(pdService.httpAPI(spaces))))
 	for i := range stores {
 		service := &storeServer{cluster: c, id: stores[i].ID}
 		server := c.newServer(grpc.ForceServerCodecV2(passthroughCodec{}), grpc.UnknownServiceHandler(service.handle))
-		c.serve(server, newMuxListener(listeners[i+1], cfg.TLS, service.httpAPI()))
+		c.serve(server, newMuxListener(listeners[i+1], cfg.TLS, cfg.guard(service.httpAPI())))
 	}
 	return c, nil
 }
