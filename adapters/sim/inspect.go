@@ -85,7 +85,7 @@ func (w *World) Locks() []ports.Lock {
 
 // Ambiguous reports whether the client may be unable to know a transaction's outcome. That is so if a request that
 // could commit it ended as Lost, got a region error after which it may have been applied, or was in flight when
-// [World.CallerLeft] was called.
+// [World.CallerLeft] was called. After [World.ReclaimMemory] it is false below the GC safe point.
 func (w *World) Ambiguous(start ports.Timestamp) bool { return w.network.Ambiguous(start) }
 
 // CallerLeft records that the caller of a commit has stopped waiting for the outcome. Responses to requests in flight

@@ -7,7 +7,7 @@ import "github.com/tikvx/tikvx/adapters/sim/mvcc"
 
 // DeleteAll deletes all transactional and raw keys at once, with their versions and locks.
 func (w *World) DeleteAll() {
-	w.engine = mvcc.Engine{}
+	w.engine.Clear()
 	w.Logf("-- all keys are deleted")
 }
 

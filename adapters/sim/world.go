@@ -34,6 +34,8 @@ type World struct {
 	formerAddresses []string
 	// faultScheduled is set while the next cluster-level fault is scheduled.
 	faultScheduled bool
+	// onReclaim is the function of [World.OnReclaim], or nil.
+	onReclaim func()
 }
 
 // New returns a cluster in which all stores are up, all regions have leaders, and PD has records of both.

@@ -29,6 +29,8 @@ type serveFlags struct {
 	// control is the address of the control port, or "".
 	control string
 	trace   bool
+	// gcLifetime is the GC life time, or 0 if the cluster does not collect garbage by itself.
+	gcLifetime time.Duration
 }
 
 // parseAPI parses the value of --api. Without the flag, the cluster accepts requests of every API version.
@@ -74,6 +76,8 @@ func serveCommand(t *target) *cobra.Command {
 		"printed once they are written (with --api v2, to the keyspace DEFAULT)")
 	flags.StringVar(&f.control, "control", "", "open a control port at `ADDRESS` (PORT on 127.0.0.1, or HOST:PORT),\n"+
 		"with a page and a JSON API that inject faults")
+	flags.Var(newDurationFlag(&f.gcLifetime, 0), "gc", "collect the versions that are older than `LIFETIME`, as 10m, so\n"+
+		"that memory levels off (default: keep them until a client runs GC)")
 	flags.BoolVar(&f.trace, "trace", false, "print each request, response and fault to standard error")
 	completeFiles(cmd, "load")
 	return cmd
@@ -113,6 +117,9 @@ func (f *serveFlags) serve(cmd *cobra.Command, t *target) error {
 	if err != nil {
 		return err
 	}
+	if cmd.Flags().Changed("gc") && f.gcLifetime <= 0 {
+		return usageError("--gc must be positive")
+	}
 	if f.trace {
 		f.config.Trace = t.stderr
 	}
@@ -133,6 +140,15 @@ func (f *serveFlags) serve(cmd *cobra.Command, t *target) error {
 	}
 	// Clients connect at once, and expect a cluster that has been running: one whose safe timestamp is not 0.
 	cluster.Do((*sim.World).AdvanceSafeTS)
+	if f.config.API == sim.APIV1TTL || f.config.RawKeys && f.config.API != sim.APIV2 {
+		t.warnIgnored(cmd, "raw keys have old versions only with --api v2", "gc")
+	} else if f.gcLifetime > 0 {
+		stop, err := startCollector(cmd.Context(), t, cluster, f.gcLifetime)
+		if err != nil {
+			return err
+		}
+		defer stop()
+	}
 	where := "PD at " + cluster.PD()
 	if f.control != "" {
 		port, err := f.openControl(t, cluster, controlAddress)
@@ -146,7 +162,7 @@ func (f *serveFlags) serve(cmd *cobra.Command, t *target) error {
 		return err
 	}
 	t.note("simulated cluster with %s; it keeps nothing when it ends (Ctrl-C)", where)
-	<-cmd.Context().Done()
+	returnFreedMemory(cmd.Context(), cluster)
 	return nil
 }
 

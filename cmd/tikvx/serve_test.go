@@ -12,9 +12,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/tests/support/certs"
 )
 
@@ -94,6 +96,27 @@ func TestServeNamesIgnoredFlags(t *testing.T) {
 	require.NotContains(t, stderr.String(), "authentication")
 }
 
+func TestServeCollectsGarbageWithTheGivenLifetime(t *testing.T) {
+	t.Parallel()
+	pd, stderr, stop := serveInProcess(t, "--gc", "1h")
+	db, err := tikvx.Open(t.Context(), []string{pd})
+	require.NoError(t, err)
+	var state tikvx.GCState
+	for state.TxnSafePoint == 0 { // the first round begins at once
+		state, err = db.Admin().GCState(t.Context())
+		require.NoError(t, err)
+	}
+	require.WithinDuration(t, time.Now().Add(-time.Hour), state.TxnSafePoint.Time(), time.Minute)
+	require.Zero(t, state.SafePoint, "versions stay until every client has seen the txn safe point")
+	require.NoError(t, db.Close(t.Context()))
+	stop()
+	require.NotContains(t, stderr.String(), "GC")
+
+	_, stderr, stop = serveInProcess(t, "--gc", "1h", "--raw")
+	stop()
+	require.Contains(t, stderr.String(), "--gc ignored")
+}
+
 func TestOnlyAddressesBeyondLoopbackGetTheWarning(t *testing.T) {
 	for address, warned := range map[string]bool{
 		"127.0.0.1:1": false, "[::1]:1": false, "localhost:1": false, ":1": true, "0.0.0.0:1": true, "tikv:1": true,
@@ -110,6 +133,8 @@ func TestServeRejectsBadListenFlags(t *testing.T) {
 		"--advertise tikv:2379":            "without a port",
 		"--advertise=":                     "--advertise is empty",
 		"--control localhost":              "neither a port nor host:port",
+		"--gc 0":                           "--gc must be positive",
+		"--gc 10":                          "not a duration",
 		"--tls-ca ca.pem":                  "TLS needs both --tls-cert and --tls-key",
 		"--tls-cert none --tls-key absent": "none",
 	} {

@@ -26,3 +26,6 @@ func New(n *network.Network, data *mvcc.Engine, regions *region.Groups) *Waits {
 
 // Detected returns the edges of the deadlock detector's wait-for graph.
 func (w *Waits) Detected() []ports.WaitFor { return w.deadlocks.table.Waits() }
+
+// DropExpired removes the expired edges of the deadlock detector's wait-for graph.
+func (w *Waits) DropExpired() { w.deadlocks.table.DropExpired(w.Now()) }

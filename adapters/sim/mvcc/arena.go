@@ -3,7 +3,10 @@ package mvcc
 // arena allocates an engine's byte strings from shared blocks, since the strings are immutable and rarely freed. Blocks
 // start small, because the model checker copies engines with only a few keys.
 type arena struct {
-	block []byte
+	// separate gives each string, entry and write record an allocation of its own. In a shared block, one key that stays
+	// keeps up to maxBlockSize bytes of dropped versions in memory.
+	separate bool
+	block    []byte
 	// entries and writes provide each new key's entry and the space for its first write record.
 	entries slab[entry[columns]]
 	writes  slab[Write]
@@ -17,8 +20,15 @@ type slab[T any] struct {
 
 const maxSlabSize = 32
 
+// AllocateSeparately makes the engine stop sharing allocations between keys, so that [Engine.Collect] frees the memory
+// of every record that it drops.
+func (e *Engine) AllocateSeparately() { e.arena = arena{separate: true} }
+
 // alloc returns a slice with length and capacity 1.
-func (s *slab[T]) alloc() []T {
+func (s *slab[T]) alloc(separate bool) []T {
+	if separate {
+		return make([]T, 1)
+	}
 	if len(s.free) == 0 {
 		s.size = min(max(1, 2*s.size), maxSlabSize)
 		s.free = make([]T, s.size)
@@ -34,6 +44,9 @@ const maxBlockSize = 1 << 14
 func (a *arena) clone(b []byte) []byte {
 	if b == nil {
 		return nil
+	}
+	if a.separate {
+		return append(make([]byte, 0, len(b)), b...)
 	}
 	if len(b) > cap(a.block)-len(a.block) {
 		a.block = make([]byte, 0, max(len(b), min(2*cap(a.block), maxBlockSize)))

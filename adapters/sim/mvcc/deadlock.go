@@ -124,6 +124,13 @@ func (d *Detector) drop(waiter ports.Timestamp, match func(edge) bool) {
 	}
 }
 
+// DropExpired removes the expired waits, including those that no search visits (DetectTable::active_expire).
+func (d *Detector) DropExpired(now ports.Instant) {
+	for waiter := range d.edges {
+		d.drop(waiter, func(e edge) bool { return e.expired(now) })
+	}
+}
+
 // Clear removes all waits, as when the detector's store gains or loses leadership, or crashes (Detector::reset).
 func (d *Detector) Clear() { d.edges = nil }
 

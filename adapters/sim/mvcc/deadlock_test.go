@@ -156,3 +156,13 @@ func TestDetectorAgainstGraph(t *testing.T) {
 		})
 	})
 }
+
+func TestDropExpiredRemovesWaitsThatNoSearchVisits(t *testing.T) {
+	var d Detector
+	old, recent := ports.WaitFor{Txn: 1, WaitForTxn: 2}, ports.WaitFor{Txn: 3, WaitForTxn: 4}
+	d.Detect(0, old)
+	d.Detect(ports.Instant(WaitLimit), recent)
+	require.Len(t, d.Waits(), 2)
+	d.DropExpired(ports.Instant(WaitLimit))
+	require.Equal(t, []ports.WaitFor{recent}, d.Waits())
+}

@@ -29,6 +29,9 @@ type Engine struct {
 	readableExtent *Extent
 }
 
+// Clear deletes all data.
+func (e *Engine) Clear() { *e = Engine{arena: arena{separate: e.arena.separate}} }
+
 // Release describes the unlocking of a key (mvcc/txn.rs: ReleasedLock).
 type Release struct {
 	Key []byte
@@ -81,7 +84,7 @@ func (e *Engine) entry(key []byte) *entry[columns] {
 			return at
 		}
 	}
-	at := &e.arena.entries.alloc()[0]
+	at := &e.arena.entries.alloc(e.arena.separate)[0]
 	at.key = e.arena.clone(key)
 	return at
 }
@@ -104,7 +107,7 @@ func (e *Engine) apply(b *batch) {
 			e.unlock(c)
 		case putWrite:
 			if columns.writes == nil {
-				columns.writes = e.arena.writes.alloc()[:0]
+				columns.writes = e.arena.writes.alloc(e.arena.separate)[:0]
 			}
 			columns.put(&c.write)
 		case deleteWrite:

@@ -16,6 +16,9 @@ import (
 // write conflicts or its own rollback.
 func (e *Engine) Collect(x Extent, safePoint ports.Timestamp, deletions bool) int {
 	e.collectRaw(safePoint)
+	if len(e.freeLocks) > maxSpare {
+		e.freeLocks = nil
+	}
 	dropped := 0
 	for at := e.keys.seekFunc(x.reachesStart); ; {
 		entry := e.keys.at(at)
@@ -25,7 +28,7 @@ func (e *Engine) Collect(x Extent, safePoint ports.Timestamp, deletions bool) in
 		if first, last, newest := entry.value.garbage(safePoint, deletions); first+newest-last > 0 {
 			entry = e.mutable(entry)
 			writes := slices.Delete(entry.value.writes, last+1, newest+1)
-			entry.value.writes = slices.Delete(writes, 0, first)
+			entry.value.writes = shrink(slices.Delete(writes, 0, first))
 			dropped += first + newest - last
 		}
 		if len(entry.value.writes) == 0 && entry.value.lock == nil {
@@ -34,6 +37,17 @@ func (e *Engine) Collect(x Extent, safePoint ports.Timestamp, deletions bool) in
 			at = e.keys.next(at)
 		}
 	}
+}
+
+// maxSpare is the number of unused locks, or of unused write records of a key, whose memory [Engine.Collect] keeps.
+const maxSpare = 64
+
+// shrink returns the write records in a smaller array if theirs is mostly unused.
+func shrink(writes []Write) []Write {
+	if cap(writes)-len(writes) > max(len(writes), maxSpare) {
+		return append([]Write(nil), writes...)
+	}
+	return writes
 }
 
 // garbage returns the indexes of the write records to drop: [0, first) and (last, newest].

@@ -60,6 +60,24 @@ func (e *Engine) collectRaw(safePoint ports.Timestamp) {
 	e.supersededAt = e.supersededAt[i:]
 }
 
+// DropExpired removes the keys whose TTL has passed, and returns their number
+// (src/server/ttl/ttl_compaction_filter.rs).
+func (r Raw) DropExpired() int {
+	dropped := 0
+	for i := range r.engine.raw {
+		family := &r.engine.raw[i]
+		for at := (position{}); family.at(at) != nil; {
+			if family.at(at).value.alive(r.now) {
+				at = family.next(at)
+			} else {
+				at = family.remove(at)
+				dropped++
+			}
+		}
+	}
+	return dropped
+}
+
 // family returns a column family by name (src/storage/mod.rs: rawkv_cf), or nil and an error text if the name is
 // unknown.
 func (r Raw) family(cf string) (*orderedMap[rawValue], string) {

@@ -1,12 +1,19 @@
 package network
 
 import (
+	"maps"
+
 	"github.com/tikvx/tikvx/adapters/sim/message"
 	"github.com/tikvx/tikvx/ports"
 )
 
 // Ambiguous reports whether a request that can commit the transaction ended without a definite result.
 func (n *Network) Ambiguous(start ports.Timestamp) bool { return n.ambiguous[start] }
+
+// ForgetAmbiguous removes the marks of the transactions that began before a timestamp.
+func (n *Network) ForgetAmbiguous(before ports.Timestamp) {
+	maps.DeleteFunc(n.ambiguous, func(start ports.Timestamp, _ bool) bool { return start < before })
+}
 
 // CallerLeft records that the caller of a commit no longer waits for its outcome.
 func (n *Network) CallerLeft(start ports.Timestamp) {

@@ -17,6 +17,9 @@ type Driver struct {
 	// Moved, if set, is called after each safe point update, even if the value is unchanged. It receives the keyspace's GC
 	// state without barriers.
 	Moved func(ports.GCState)
+	// FullCompaction, if set, makes every compaction drop all garbage. It is called after each, with the GC safe point
+	// and the number of dropped records.
+	FullCompaction func(safePoint ports.Timestamp, dropped int)
 	// TiDB is set if a TiDB server is registered in PD.
 	TiDB   bool
 	config Config

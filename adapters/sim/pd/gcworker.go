@@ -22,6 +22,10 @@ func (d *Driver) safePointMoved(s *gcState) {
 	d.compactionScheduled = true
 	d.After(d.Now()+compactTime*ports.Instant(1+d.Choose(choose.SiteDelay, 16)), func() {
 		d.compactionScheduled = false
+		if d.FullCompaction != nil {
+			d.Compact()
+			return
+		}
 		for _, r := range d.Regions.Ordered {
 			if depth := d.Choose(choose.SiteCompaction, 3); depth > 0 {
 				d.compact(r, depth == 2)
@@ -35,17 +39,22 @@ const compactTime = ports.Instant(10 * time.Millisecond)
 
 // Compact drops all garbage immediately, including deletions, like a full compaction on every store.
 func (d *Driver) Compact() {
+	dropped := 0
 	for _, r := range d.Regions.Ordered {
-		d.compact(r, true)
+		dropped += d.compact(r, true)
+	}
+	if d.FullCompaction != nil {
+		d.FullCompaction(d.gcState(ports.NullKeyspace).gc, dropped)
 	}
 }
 
-// compact drops a region's garbage. TiKV applies the null keyspace's GC safe point to all data
-// (src/server/gc_worker/gc_manager.rs: poll_safe_point) and ignores the safe points of keyspaces with keyspace-level
-// GC.
-func (d *Driver) compact(r *region.Region, deletions bool) {
+// compact drops a region's garbage, and returns the number of records. TiKV applies the null keyspace's GC safe point
+// to all data (src/server/gc_worker/gc_manager.rs: poll_safe_point) and ignores the safe points of keyspaces with
+// keyspace-level GC.
+func (d *Driver) compact(r *region.Region, deletions bool) int {
 	dropped := d.Regions.Engine.Collect(r.Extent(), d.gcState(ports.NullKeyspace).gc, deletions)
 	d.Note(kernel.NoteCompact, uint64(r.ID), uint64(dropped), 0)
+	return dropped
 }
 
 // CollectLater schedules the next round of garbage collection.

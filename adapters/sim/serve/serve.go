@@ -92,7 +92,7 @@ type Cluster struct {
 // Start serves a world, which runs in real time from then on. Afterwards, access the world only through [Cluster.Do].
 // The world may already have a history: write to it in virtual time with clients of package embed, then advance it to
 // the current time with [sim.World.Run]. This allows tests with old versions, or with locks of clients that crashed
-// long ago.
+// long ago. Start calls [sim.World.ReclaimMemory], so each GC round frees the memory of old versions.
 func Start(w *sim.World, cfg Config) (*Cluster, error) {
 	stores := w.Stores()
 	listeners, err := cfg.listen(len(stores))
@@ -106,6 +106,7 @@ func Start(w *sim.World, cfg Config) (*Cluster, error) {
 	c.lostResponseTimeout, c.unsupported.logger = lostResponseTimeout, cfg.Logger
 	// As in TiKV, the numbers start at the current time, so that clients also accept them after a restart.
 	c.feedbacks.Store(uint64(time.Now().UnixMilli()))
+	w.ReclaimMemory()
 	c.wall = sim.NewWall(w)
 	c.caller = c.wall.Client(clientName)
 

@@ -18,7 +18,9 @@ import (
 	"github.com/tikvx/tikvx/adapters/grpc"
 	"github.com/tikvx/tikvx/adapters/pd"
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/adapters/sim/serve"
+	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/ports/porttest"
 )
@@ -33,6 +35,29 @@ func start(t *testing.T, config sim.Config) (*serve.Cluster, *sim.World) {
 	require.NoError(t, err)
 	t.Cleanup(c.Close)
 	return c, w
+}
+
+func TestGCRoundCompactsAServedClusterWhateverTheChooserSays(t *testing.T) {
+	c, _ := start(t, sim.Config{Chooser: sim.Boring{}})
+	db, err := embed.Client(c.Wall(), "writer")
+	require.NoError(t, err)
+	key := []byte("k")
+	for range 3 {
+		require.NoError(t, db.Update(t.Context(), func(_ context.Context, tx *app.Txn) error { return tx.Put(key, key) }))
+	}
+	require.NoError(t, db.Close(t.Context()))
+	var now ports.Timestamp
+	reclaimed := make(chan int, 1)
+	c.Do(func(w *sim.World) {
+		now = w.Reserve(1)
+		w.OnReclaim(func() { reclaimed <- len(w.Versions(key)) })
+	})
+	collector := pdpb.NewPDClient(connect(t, c.PD()))
+	_, err = collector.AdvanceTxnSafePoint(t.Context(), &pdpb.AdvanceTxnSafePointRequest{Target: uint64(now)})
+	require.NoError(t, err)
+	_, err = collector.UpdateGCSafePoint(t.Context(), &pdpb.UpdateGCSafePointRequest{SafePoint: uint64(now)})
+	require.NoError(t, err)
+	require.Equal(t, 1, <-reclaimed)
 }
 
 func newClock(t *testing.T) *dialtest.RunningClock {

@@ -46,17 +46,18 @@ func (c *StatusCache) Hear(status ports.TxnStatus, now ports.Instant) {
 	}
 	c.pendingChunks, c.pending = append(c.pendingChunks, c.pending), make([]cachedStatus, 0, pendingChunkSize)
 	if len(c.pendingChunks) == maxPending/pendingChunkSize {
-		c.flushPending()
+		c.Flush()
 	}
 }
 
 // Of returns a transaction's cached status, or the zero status if there is none.
 func (c *StatusCache) Of(start ports.Timestamp) ports.TxnStatus {
-	c.flushPending()
+	c.Flush()
 	return c.entries[start].TxnStatus
 }
 
-func (c *StatusCache) flushPending() {
+// Flush moves the buffered entries into the cache, which evicts the expired ones. It changes no result.
+func (c *StatusCache) Flush() {
 	for _, chunk := range c.pendingChunks {
 		c.upsertAll(chunk)
 	}
