@@ -64,7 +64,7 @@ func (w *World) injectFault() {
 		w.injectSplit()
 	case FaultTransfer:
 		r := w.regions.Ordered[w.choose(SiteVictim, len(w.regions.Ordered))]
-		w.Transfer(r.ID, r.Peers[w.choose(SiteCandidate, len(r.Peers))].Store)
+		w.regions.Transfer(r.ID, r.Peers[w.choose(SiteCandidate, len(r.Peers))].Store)
 	case FaultMerge:
 		w.regions.MergeSomewhere()
 	case FaultLag:

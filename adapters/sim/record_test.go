@@ -56,6 +56,38 @@ func TestFaultIsRecordedOnTheRequestThatItStruck(t *testing.T) {
 	}
 }
 
+func TestRequestedChangesOfRegionsAreMarkedAndInjectedOnesAreNot(t *testing.T) {
+	s := newHarness(t, Config{Chooser: Boring{}, Stores: 4})
+	check := func(class Fault, requested bool, change func(first ports.RegionID)) {
+		t.Helper()
+		log := &view.Log{}
+		s.w.Record(log)
+		change(s.w.Regions()[0].ID)
+		s.drain()
+		faults := slices.DeleteFunc(log.Events(), func(e view.Event) bool { return e.Kind != view.Fault })
+		require.NotEmpty(t, faults, class)
+		for _, e := range faults {
+			require.Equal(t, class.String(), e.Fault)
+			require.Equal(t, requested, e.Requested, class)
+		}
+	}
+	check(FaultSplit, true, func(ports.RegionID) { s.w.Split(s.w.Boundary([]byte("m"))) })
+	check(FaultSplit, true, func(ports.RegionID) { s.send(&ports.SplitRegionRequest{Keys: [][]byte{[]byte("c")}}) })
+	check(FaultMerge, true, func(first ports.RegionID) { s.w.Merge(first, s.w.Regions()[1].ID) })
+	check(FaultTransfer, true, func(first ports.RegionID) { s.w.Transfer(first, 2) })
+	check(FaultMovePeer, true, func(first ports.RegionID) { s.w.MovePeer(first, 3, 4) })
+	check(FaultCrash, false, func(ports.RegionID) { s.w.Crash(3) })
+	s.w.Restart(3, "")
+	s.write("a", "v")
+	check(FaultSplit, false, func(ports.RegionID) { s.w.injectSplit() })
+	for action, class := range map[string]Fault{"transfer": FaultTransfer, "move-peer": FaultMovePeer} {
+		check(class, false, func(ports.RegionID) {
+			require.NoError(t, s.w.Script(action))
+			s.getAt("", 1)
+		})
+	}
+}
+
 func TestScriptIsReadAsEditorsSaveIt(t *testing.T) {
 	utf16 := "\xff\xfe"
 	for _, r := range "busy\r\nhang\r\n" {
@@ -73,7 +105,16 @@ func TestInvalidScriptListsTheValidWordsAndAddsNoRule(t *testing.T) {
 		"lose":                      `no action "lose"; the actions are lose-request, lose-reply, busy,`,
 		"busy verb=get":             `no verb "get"; the verbs are BatchGet, BatchRollback,`,
 		"busy verb=None":            `no verb "None"`,
-		"busy key=a":                `no condition "key"; the conditions are verb, store, client, primary, nth, times`,
+		"busy region=1":             `no condition "region"; the conditions are verb, store, client, primary, nth, times, key`,
+		"busy key=":                 "key= is no key",
+		`busy key="a b`:             `key="a is no key`,
+		`busy key="a"b`:             `key="a"b is no key`,
+		`busy key=a\q`:              `key=a\q is no key`,
+		"delay verb=Get":            "delay needs a time",
+		"delay by=5":                "by is no positive time",
+		"delay by=-1s":              "by is no positive time",
+		"delay by=25h":              "by is no positive time of up to 24h",
+		"busy by=1s":                "by= is the time of a delay; busy has none",
 		"busy verb=Get verb=Commit": `the condition "verb" is given twice`,
 		"busy primary=false":        "primary cannot be negated",
 	} {

@@ -7,32 +7,38 @@ import (
 )
 
 // The methods below change regions, their peers, the connections between stores, and disks. Package region implements
-// them.
+// them. Pictures do not draw the splits, merges, transfers and changes of peers as faults.
 
 // Split splits the region that contains key. The key is in PD's key space, and becomes the start of the upper part.
 // Split returns false if key is already a region boundary.
-func (w *World) Split(key []byte) bool { return w.regions.Split(key) }
+func (w *World) Split(key []byte) bool {
+	return w.kernel.OnRequest(func() bool { return w.regions.Split(key) })
+}
 
 // Transfer transfers a region's leadership to its peer on a store. It returns false if that peer does not exist, is
 // already the leader or cannot lead, or if its store is down.
-func (w *World) Transfer(id ports.RegionID, to ports.StoreID) bool { return w.regions.Transfer(id, to) }
+func (w *World) Transfer(id ports.RegionID, to ports.StoreID) bool {
+	return w.kernel.OnRequest(func() bool { return w.regions.Transfer(id, to) })
+}
 
 // Merge starts to merge source into target, which takes two steps and some time. It returns false if the regions are
 // not adjacent, are not on the same stores, or have another change in progress (store/fsm/peer.rs:
 // check_merge_proposal).
-func (w *World) Merge(source, target ports.RegionID) bool { return w.regions.Merge(source, target) }
+func (w *World) Merge(source, target ports.RegionID) bool {
+	return w.kernel.OnRequest(func() bool { return w.regions.Merge(source, target) })
+}
 
 // ChangePeers changes a region's membership. A single change applies at once, several changes enter joint consensus,
 // and an empty list leaves joint consensus. ChangePeers returns false if the changes are invalid or not allowed in the
 // region's current state.
 func (w *World) ChangePeers(id ports.RegionID, changes ...PeerChange) bool {
-	return w.regions.ChangePeers(id, changes...)
+	return w.kernel.OnRequest(func() bool { return w.regions.ChangePeers(id, changes...) })
 }
 
 // MovePeer moves a region's peer from one store to another. If from equals to, it replaces the peer with a new one. It
 // returns false if from has no peer, the other store already has one, or another change is in progress.
 func (w *World) MovePeer(id ports.RegionID, from, to ports.StoreID) bool {
-	return w.regions.MovePeer(id, from, to)
+	return w.kernel.OnRequest(func() bool { return w.regions.MovePeer(id, from, to) })
 }
 
 // Lag stops the peer on a store from applying entries for d. The peer still receives the leader's commit index, and

@@ -14,7 +14,9 @@ func (w *World) DeleteAll() {
 // RestoreRegions merges and splits regions at once, so that they have the boundaries with which the world started, and
 // ends their flashbacks. It returns false if a region has no working leader or is changing its peers. Call it again
 // later in that case.
-func (w *World) RestoreRegions() bool { return w.regions.Restore(w.initialBounds()) }
+func (w *World) RestoreRegions() bool {
+	return w.kernel.OnRequest(func() bool { return w.regions.Restore(w.initialBounds()) })
+}
 
 // Boundary converts a key to PD's key space, in which [World.Split] takes its key. The key is raw if [Config.RawKeys]
 // is set. With [APIV2] it includes the mode prefix and the keyspace.

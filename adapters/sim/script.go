@@ -17,13 +17,19 @@ var ErrScript = script.ErrScript
 //	lose-request verb=Prewrite store=2 nth=3
 //	busy verb=Get times=5
 //	crash verb=Prewrite
+//	delay by=2s verb=Commit key=home
 //
-// A line is an action followed by conditions, which must all hold: verb (the command type), store, client and primary
-// (the request includes the primary key). nth is the first matching request that is affected, and times is the number
-// of affected requests. Both default to 1.
+// A line is an action followed by conditions, which must all hold: verb (the command type), store, client, primary
+// (the request includes the primary key) and key. nth is the first matching request that is affected, and times is the
+// number of affected requests. Both default to 1.
 //
-// The actions lose-request, lose-reply and busy (ServerIsBusy) affect the request itself. These actions affect the
-// store or its peer after it has executed the request and before it responds:
+// key matches a request that has the key, or a range that contains it. The key has Go's escapes, and needs quotes if
+// it has a space. In a keyspace it matches with and without the keyspace's prefix.
+//
+// The actions lose-request, lose-reply, busy (ServerIsBusy) and delay affect the request itself. A delayed request
+// reaches the store later by the time of by, at most 24h, even if its client has timed out. Other requests overtake it,
+// and it counts as [FaultSlow]. These actions affect the store or its peer after it has executed the request and before
+// it responds:
 //
 //   - crash and hang stop the store;
 //   - isolate cuts the store off from all other stores;
@@ -74,11 +80,11 @@ func (w *World) applyRegionRules(c *network.Call, s *store.Store, i int) {
 	case w.network.Scripted(c, script.Merge):
 		w.regions.MergeAt(i, false)
 	case w.network.Scripted(c, script.MovePeer):
-		w.MovePeer(r.ID, s.ID, w.regions.Vacant(r, s.ID)[0])
+		w.regions.MovePeer(r.ID, s.ID, w.regions.Vacant(r, s.ID)[0])
 	case w.network.Scripted(c, script.Transfer):
 		for i, p := range r.Peers {
 			if p.Store == s.ID {
-				w.Transfer(r.ID, r.Peers[(i+1)%len(r.Peers)].Store)
+				w.regions.Transfer(r.ID, r.Peers[(i+1)%len(r.Peers)].Store)
 				return
 			}
 		}

@@ -64,6 +64,57 @@ func TestScriptMatchesStoreAndClient(t *testing.T) {
 	require.Nil(t, s.await(s.send(heartbeat)).Reply.Region(), "healed worlds have no script")
 }
 
+func TestScriptSelectsByKey(t *testing.T) {
+	get := func(key string) ports.Request { return &ports.GetRequest{Key: []byte(key), TS: 10} }
+	scan := func(start, end string) ports.Request {
+		return &ports.ScanRequest{Range: ports.KeyRange{Start: []byte(start), End: []byte(end)}, TS: 10, Limit: 1}
+	}
+	const keyspace = "x\x00\x00\x07"
+	for _, c := range []struct {
+		condition string
+		api       ports.APIVersion
+		req       ports.Request
+		matched   int
+	}{
+		{"key=b", ports.API1, get("b"), 1}, {"key=b", ports.API1, get("bb"), 0},
+		{"key=b", ports.API1, prewriteOf(10, "a", "a", "b"), 1}, {"key=b", ports.API1, prewriteOf(10, "b", "a"), 0},
+		{"key=b", ports.API1, scan("a", ""), 1}, {"key=b", ports.API1, scan("a", "b"), 0},
+		{`key="a  \"b" verb=Get`, ports.API1, get(`a  "b`), 1}, {`key=a=\xff`, ports.API1, get("a=\xff"), 1},
+		{`key=""`, ports.API1, get("a"), 0}, {`key=""`, ports.API1, scan("", "a"), 1},
+		{"key=b", ports.API2, get(keyspace + "b"), 1}, {"key=b", ports.API1, get(keyspace + "b"), 0},
+		{`key=x\x00\x00\ab`, ports.API2, get(keyspace + "b"), 1},
+		{"key=b", ports.API2, scan(keyspace+"a", keyspace+"c"), 1}, {"key=b", ports.API2, scan(keyspace+"c", "y"), 0},
+	} {
+		s := scripted(t, "lose-request "+c.condition)
+		to, hdr := s.address(s.w.regions.Ordered[0], 0)
+		hdr.API = c.api
+		s.sendTo(to, &hdr, c.req)
+		require.Equal(t, c.matched, s.w.ScriptLines()[0].Matched, "%s: %+v", c.condition, c.req)
+	}
+}
+
+func TestScriptDelaysOneRequestAndOthersOvertakeIt(t *testing.T) {
+	s := scripted(t, "delay by=2s key=a")
+	start := s.w.Now()
+	late, prompt := s.send(put("a", "late")), s.send(put("a", "prompt"))
+	require.Less(t, s.await(prompt).Now.Sub(start), 10*time.Millisecond)
+	require.Equal(t, "prompt", s.rawValue("a"))
+	require.Equal(t, ports.EventReply, s.await(late).Kind)
+	require.Equal(t, 2*time.Second, s.await(late).Now.Sub(start).Truncate(10*time.Millisecond))
+	require.Equal(t, "late", s.rawValue("a"))
+	require.EqualValues(t, 1, s.w.Counts()[FaultSlow])
+}
+
+func TestDelayedRequestIsAppliedAfterItsClientHasTimedOut(t *testing.T) {
+	s := scripted(t, "delay by=30s verb=Commit")
+	s.await(s.send(prewriteOf(10, "a", "a")))
+	require.Equal(t, ports.EventLost, s.await(s.send(commitOf(10, "a", "a"))).Kind)
+	require.True(t, s.w.Ambiguous(10))
+	require.Empty(t, s.w.Versions([]byte("a")))
+	s.drain()
+	require.Len(t, s.w.Versions([]byte("a")), 1)
+}
+
 func TestScriptFiresAfterExecution(t *testing.T) {
 	s := scripted(t, "crash verb=Prewrite primary")
 	ev := s.await(s.send(prewriteOf(10, "a", "a", "b")))

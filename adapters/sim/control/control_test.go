@@ -196,6 +196,22 @@ func TestScriptLosesTheReplyOfTheNextWriteAndEventsShowIt(t *testing.T) {
 	require.NotContains(t, picture, `"<script>`)
 }
 
+func TestScriptDelaysTheWriteOfOneKey(t *testing.T) {
+	r := start(t, sim.Config{}, serve.Config{})
+	raw := r.open().Raw()
+	r.ok(`POST /api/script {"line": "delay by=1h verb=RawPut key=\"my key\""}`)
+	ctx, cancel := context.WithCancel(t.Context())
+	result := make(chan error)
+	go func() { result <- raw.Put(ctx, []byte("my key"), []byte("v")) }()
+	for r.ok("GET /api/state").Script[0].Struck == 0 {
+	}
+	require.NoError(t, raw.Put(t.Context(), []byte("other"), []byte("v")))
+	_, err := raw.Get(t.Context(), []byte("my key"))
+	require.ErrorIs(t, err, tikvx.ErrNotFound)
+	cancel()
+	require.Error(t, <-result)
+}
+
 func TestResetEmptiesTheClusterUnderAConnectedClient(t *testing.T) {
 	r := start(t, sim.Config{}, serve.Config{})
 	db, ctx := r.open(), t.Context()

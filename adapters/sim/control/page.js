@@ -158,7 +158,8 @@ const marks = { send: '→', reply: '←', lost: '×', unsent: '×', fault: '!',
 // cluster at the same time describes better.
 function listed(events) {
   const changes = new Set(events.filter(e => e.kind === 'cluster').map(e => e.at));
-  return events.filter(e => e.kind in marks && e.line && !(e.kind === 'fault' && !e.request && changes.has(e.at)));
+  return events.filter(e => e.kind in marks && e.line && !e.requested &&
+    !(e.kind === 'fault' && !e.request && changes.has(e.at)));
 }
 
 // isRoutine includes timestamps, because idle clients poll for them.

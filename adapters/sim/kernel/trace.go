@@ -18,6 +18,8 @@ type tracer struct {
 	subject Subject
 	// task names the code that runs now, if a scheduler other than the kernel's runs it.
 	task string
+	// requested is set during [Kernel.OnRequest].
+	requested bool
 }
 
 // Subject is a request that a fault can strike.
@@ -45,6 +47,7 @@ func (k *Kernel) traceNote(n Note, a, b, c uint64) {
 		e = k.tracer.subject.Identify()
 		e.Kind, e.Fault = view.Fault, class
 	}
+	e.Requested = n == NoteFault && k.tracer.requested
 	if e.Kind != "" {
 		k.Emit(e)
 	}
@@ -105,6 +108,17 @@ func (k *Kernel) Focus(s Subject) (previous Subject) {
 	}
 	return previous
 }
+
+// OnRequest runs a change of regions that a test or a client has asked for, and returns its result. The faults that the
+// change counts are traced as [view.Event].Requested.
+func (k *Kernel) OnRequest(change func() bool) bool {
+	defer func(previous bool) { k.tracer.requested = previous }(k.tracer.requested)
+	k.tracer.requested = true
+	return change()
+}
+
+// Requested reports whether the caller runs inside [Kernel.OnRequest].
+func (k *Kernel) Requested() bool { return k.tracer.requested }
 
 // NameTask sets the name that [Kernel.TaskName] returns outside the kernel's own tasks.
 func (k *Kernel) NameTask(name string) { k.tracer.task = name }

@@ -1,6 +1,8 @@
 package network
 
 import (
+	"time"
+
 	"github.com/tikvx/tikvx/adapters/sim/choose"
 	"github.com/tikvx/tikvx/adapters/sim/kernel"
 	"github.com/tikvx/tikvx/adapters/sim/message"
@@ -25,6 +27,8 @@ type Call struct {
 	// incarnation is the target store's incarnation at the time that the request was sent.
 	incarnation uint64
 	deadline    ports.Instant
+	// delayedUntil is the arrival time of a request that a script has delayed, and otherwise 0.
+	delayedUntil ports.Instant
 	// Verb is the request's command type.
 	Verb ports.Verb
 	// sent is set once the request has been written to the connection.
@@ -56,8 +60,8 @@ func (c *Call) Answered() bool { return c.index < 0 }
 // Size returns the total size of the request's keys and values in bytes.
 func (c *Call) Size() int { return c.requestBuf.Size() }
 
-// Arrival returns the time at which the last request on the call's connection arrives at the store.
-func (c *Call) Arrival() ports.Instant { return c.link.requestArrival }
+// Arrival returns the time by which the call and all undelayed requests on its connection arrive at the store.
+func (c *Call) Arrival() ports.Instant { return max(c.link.requestArrival, c.delayedUntil) }
 
 // Keep adds a reference to the call. [Network.Leave] releases it.
 func (c *Call) Keep() { c.refs++ }
@@ -85,7 +89,7 @@ func (n *Network) submit(
 	c.index = len(c.link.calls)
 	c.link.calls = append(c.link.calls, c)
 	c.refs, c.incarnation, c.sent, c.deadlineScheduled, c.silenceScheduled = 1, 0, false, false, false
-	c.Underway, c.Decided = false, false
+	c.Underway, c.Decided, c.delayedUntil = false, false, 0
 	n.CallNote(kernel.NoteSubmit, c, uint64(c.Verb))
 	c.submittedAt = n.Now()
 	n.Monitor.Submitted(n.attempt(c))
@@ -137,6 +141,10 @@ func (n *Network) send(c *Call) {
 	}
 	at := max(l.requestArrival, n.Now()+delay)
 	l.requestArrival = at
+	if d, delayed := n.applyScript(c, script.Delay); delayed {
+		at = at.Add(d) // later requests on the connection overtake this one
+		c.delayedUntil = at
+	}
 	if n.Now() < l.blockedUntil {
 		n.Silence(c)
 	}
@@ -264,5 +272,13 @@ func (n *Network) Calm() bool { return n.Faultless() && n.Rules.Empty() }
 // Scripted reports whether a script rule applies action a to the call now. It counts the call towards the matching
 // rules.
 func (n *Network) Scripted(c *Call, a script.Action) bool {
-	return !n.Rules.Empty() && n.Rules.Strikes(a, c.Client.name, c.To.Store, c.Request)
+	_, applies := n.applyScript(c, a)
+	return applies
+}
+
+func (n *Network) applyScript(c *Call, a script.Action) (delay time.Duration, applies bool) {
+	if n.Rules.Empty() {
+		return 0, false
+	}
+	return n.Rules.Apply(a, script.Request{Client: c.Client.name, To: c.To.Store, API: c.Header.API, Body: c.Request})
 }

@@ -128,7 +128,7 @@ func (d *Driver) createKeyspace(name string, a *ports.AdminReply) {
 	k := ports.Keyspace{ID: d.config.Keyspaces[len(d.config.Keyspaces)-1].ID + 1, Name: name}
 	d.config.Keyspaces = append(slices.Clip(d.config.Keyspaces), k)
 	for _, bound := range KeyspaceBounds([]ports.Keyspace{k}) {
-		d.Regions.Split(bound)
+		d.OnRequest(func() bool { return d.Regions.Split(bound) })
 	}
 	a.Keyspace = k
 }

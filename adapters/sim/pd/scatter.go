@@ -65,14 +65,14 @@ func (d *Driver) scatterRegion(record *ports.Region, group string) bool {
 	case choice == 0:
 		return true
 	case op.movesPeer:
-		if !d.Regions.MovePeer(r.ID, next, vacant[choice-len(r.Peers)]) {
+		if !d.OnRequest(func() bool { return d.Regions.MovePeer(r.ID, next, vacant[choice-len(r.Peers)]) }) {
 			return true
 		}
 	default:
 		to := r.Peers[(at+choice)%len(r.Peers)].Store
 		d.After(d.Now()+kernel.OperatorTime*ports.Instant(1+d.Choose(choose.SiteDelay, 16)), func() {
 			delete(d.operators, r.ID)
-			d.Regions.Transfer(r.ID, to)
+			d.OnRequest(func() bool { return d.Regions.Transfer(r.ID, to) })
 		})
 	}
 	d.operators[r.ID] = op

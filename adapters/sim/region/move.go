@@ -19,6 +19,8 @@ type Mover struct {
 	Old  ports.PeerID
 	To   ports.StoreID
 	Same bool
+	// requested is set if the move began inside [kernel.Kernel.OnRequest].
+	requested bool
 }
 
 // MovePeer moves a region's peer from one store to another. If the stores are equal, it replaces the peer with a new
@@ -33,7 +35,7 @@ func (g *Groups) MovePeer(id ports.RegionID, from, to ports.StoreID) bool {
 	if _, taken := r.PeerOn(to); !ok || old.Role != ports.RoleVoter || taken != (from == to) {
 		return false
 	}
-	r.Moving = &Mover{Old: old.ID, To: to, Same: from == to}
+	r.Moving = &Mover{Old: old.ID, To: to, Same: from == to, requested: g.Requested()}
 	g.MoveLater(r)
 	return true
 }
@@ -65,7 +67,14 @@ func (g *Groups) Move(r *Region) {
 	if g.ByID[r.ID] != r {
 		return
 	}
-	if !g.stepMove(r, r.Moving) {
+	step := func() bool { return g.stepMove(r, r.Moving) }
+	var done bool
+	if r.Moving.requested {
+		done = g.OnRequest(step)
+	} else {
+		done = step()
+	}
+	if !done {
 		g.MoveLater(r)
 		return
 	}

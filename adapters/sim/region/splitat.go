@@ -25,7 +25,7 @@ func (g *Groups) SplitAt(q *ports.SplitRegionRequest, r *Region, plain bool, rep
 		version := r.Epoch.Version + uint64(len(keys))
 		first := g.At(r.Range.Start)
 		for _, key := range keys {
-			if !g.Split(key) {
+			if !g.OnRequest(func() bool { return g.Split(key) }) {
 				fail("failed to split")
 				return
 			}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim/choose"
 	"github.com/tikvx/tikvx/adapters/sim/kernel"
@@ -29,17 +30,19 @@ const (
 	MovePeer
 	Isolate
 	Destroy
+	Delay
 	numActions
 )
 
 var actionNames = [numActions]string{
 	"lose-request", "lose-reply", "busy", "crash", "hang", "transfer", "merge", "move-peer", "isolate",
-	"destroy",
+	"destroy", "delay",
 }
 
 var actionFaults = [numActions]choose.Fault{
 	choose.FaultRequestLost, choose.FaultReplyLost, choose.FaultBusy, choose.FaultCrash, choose.FaultHang,
 	choose.FaultTransfer, choose.FaultMerge, choose.FaultMovePeer, choose.FaultPartition, choose.FaultDestroyPeer,
+	choose.FaultSlow,
 }
 
 // rule is one line of a script.
@@ -49,6 +52,10 @@ type rule struct {
 	store   ports.StoreID
 	client  string
 	primary bool
+	// key is nil if the rule has no such condition.
+	key []byte
+	// delay is the time by which the action Delay holds a request back.
+	delay time.Duration
 	// The action applies to times consecutive matching requests, starting with the nth.
 	nth, times int
 	matched    int
@@ -56,6 +63,9 @@ type rule struct {
 	line int
 	text string
 }
+
+// maxDelay is the longest delay of a request.
+const maxDelay = 24 * time.Hour
 
 // ErrScript is returned for an invalid script.
 var ErrScript = errors.New("sim: script")
@@ -79,7 +89,7 @@ func (l *Rules) Add(text string) error {
 	text = strings.NewReplacer("\r\n", "\n", "\r", "\n", "\uFEFF", "").Replace(text)
 	var rules []rule
 	for i, line := range strings.Split(text, "\n") {
-		words := strings.Fields(line)
+		words := splitWords(line)
 		if len(words) == 0 || strings.HasPrefix(words[0], "#") {
 			continue
 		}
@@ -118,6 +128,12 @@ func parseRule(words []string) (rule, error) {
 			return r, err
 		}
 	}
+	switch {
+	case r.action == Delay && r.delay == 0:
+		return r, errors.New("delay needs a time, as in by=500ms")
+	case r.action != Delay && r.delay != 0:
+		return r, fmt.Errorf("by= is the time of a delay; %s has none", words[0])
+	}
 	return r, nil
 }
 
@@ -134,6 +150,14 @@ func (r *rule) setCondition(name, value string) error {
 	case "client":
 		r.client = value
 		return nil
+	case "key":
+		r.key, err = parseKey(value)
+		return err
+	case "by":
+		if r.delay, err = time.ParseDuration(value); err != nil || r.delay <= 0 || r.delay > maxDelay {
+			return fmt.Errorf("by is no positive time of up to 24h, such as 500ms: %q", value)
+		}
+		return nil
 	case "primary":
 		if on, err := strconv.ParseBool(value); err == nil && !on {
 			return errors.New("primary cannot be negated; omit it to match every request")
@@ -147,7 +171,7 @@ func (r *rule) setCondition(name, value string) error {
 	case "times":
 		r.times = number
 	default:
-		return fmt.Errorf("no condition %q; the conditions are verb, store, client, primary, nth, times", name)
+		return fmt.Errorf("no condition %q; the conditions are verb, store, client, primary, nth, times, key", name)
 	}
 	if err != nil || number < 1 {
 		return fmt.Errorf("%s is no positive number: %q", name, value)
@@ -164,28 +188,45 @@ func verbNames() []string {
 	return names
 }
 
-// Strikes reports whether a rule applies action a to a client's request now. It counts the request towards the matching
-// rules.
-func (l *Rules) Strikes(a Action, client string, to ports.StoreID, req ports.Request) bool {
+// Request is a request that a client sends to a store.
+type Request struct {
+	Client string
+	To     ports.StoreID
+	API    ports.APIVersion
+	Body   ports.Request
+}
+
+// Apply reports whether a rule applies action a to a request now, and returns the time of a [Delay]. It counts the
+// request towards the matching rules.
+func (l *Rules) Apply(a Action, req Request) (delay time.Duration, applies bool) {
 	for i := range l.active {
-		if r := &l.active[i]; r.action == a && r.matches(client, to, req) {
+		if r := &l.active[i]; r.action == a && r.matches(&req) {
 			r.matched++
 			if r.matched >= r.nth && r.matched < r.nth+r.times {
 				switch a {
-				case LoseRequest, LoseReply, Busy:
+				case LoseRequest, LoseReply, Busy, Delay:
 					l.kernel.Count(actionFaults[a])
 				default: // counted by the code that carries out the action
 				}
-				return true
+				return r.delay, true
 			}
 		}
 	}
-	return false
+	return 0, false
 }
 
-func (r *rule) matches(client string, to ports.StoreID, req ports.Request) bool {
-	return (r.verb == ports.VerbNone || r.verb == req.Verb()) && (r.store == 0 || r.store == to) &&
-		(r.client == "" || r.client == client) && (!r.primary || targetsPrimary(req))
+// Strikes is [Rules.Apply] for a request of API v1.
+//
+// Deprecated: Use [Rules.Apply].
+func (l *Rules) Strikes(a Action, client string, to ports.StoreID, req ports.Request) bool {
+	_, applies := l.Apply(a, Request{Client: client, To: to, Body: req})
+	return applies
+}
+
+func (r *rule) matches(req *Request) bool {
+	return (r.verb == ports.VerbNone || r.verb == req.Body.Verb()) && (r.store == 0 || r.store == req.To) &&
+		(r.client == "" || r.client == req.Client) && (!r.primary || targetsPrimary(req.Body)) &&
+		(r.key == nil || touchesKey(req.API, req.Body, r.key))
 }
 
 // targetsPrimary reports whether a request operates on a transaction's primary key.

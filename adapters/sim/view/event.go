@@ -93,6 +93,9 @@ type Event struct {
 	Outcome Outcome `json:"outcome,omitempty"`
 	// Fault is the class of an injected fault, such as "reply-lost".
 	Fault string `json:"fault,omitempty"`
+	// Requested marks a split, merge, leader transfer or change of peers that a test or a client has asked for. It is
+	// counted as a fault, but a picture shows only the [Cluster] event that follows it.
+	Requested bool `json:"requested,omitempty"`
 	// State is the state that begins with a [Cluster] event for Store, or with a [Hold] event for Task: "crashed", "hung",
 	// "overloaded", "held" or "running".
 	State string `json:"state,omitempty"`
