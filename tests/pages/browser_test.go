@@ -17,7 +17,7 @@ import (
 )
 
 // The viewport of a laptop, in CSS pixels.
-const laptopWidth, laptopHeight = 1440, 800
+const laptopWidth, laptopHeight = 1366, 768
 
 // browser is the context of the one browser that all tests share.
 var browser context.Context

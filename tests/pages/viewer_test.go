@@ -82,7 +82,7 @@ func (p *tab) diagram() string { return strings.Join(p.texts("#diagram text"), "
 
 func TestViewerDrawsLanesFaultsTransactionsAndTheFailure(t *testing.T) {
 	p := draw(t, sim.Config{}, 0, lostReply)
-	require.Equal(t, []string{"the test", "bob", "ada", "store 1", "store 2", "store 3", "PD"},
+	require.Equal(t, []string{"the test", "bob", "ada", "store 1", "store 2", "store 3"},
 		p.texts(".lane:not(.client)"))
 	require.Equal(t, []string{"reply-lost"}, p.texts("#diagram .fault"))
 	require.Equal(t, []string{"T1 committed", "T2 committed, reported as unknown", "T3 committed"},
@@ -98,7 +98,40 @@ func TestViewerDrawsLanesFaultsTransactionsAndTheFailure(t *testing.T) {
 	require.Contains(t, p.texts("#panel")[0], `Mutations[0]: (Key "shop" Value "x")`)
 	p.screenshot("viewer-message")
 	p.do(chromedp.KeyEvent("j"))
-	require.Equal(t, []string{"Timestamp"}, p.texts("#panel h3"))
+	require.Equal(t, []string{`Commit "shop"`}, p.texts("#panel h3"))
+}
+
+func TestViewerLeadsWithTheCause(t *testing.T) {
+	p := draw(t, sim.Config{}, 0, func(w *simtest.World, db *app.Client) {
+		w.Do(func(world *sim.World) { world.Split(world.Boundary([]byte("m"))) })
+		_, err := db.Admin().SplitRegions(w.Context(), [][]byte{[]byte("t")})
+		w.NoErr(err)
+		w.Script("delay by=20ms verb=Prewrite key=page/7\nlose-reply verb=Commit key=page/21")
+		w.Go("ada", func(ctx context.Context) error {
+			for i := range 30 {
+				_ = visit(ctx, db, fmt.Sprint("page/", i)) // one outcome is unknown
+			}
+			return nil
+		})
+		w.Wait()
+		w.Errorf("30 visits, of which 29 were counted")
+	})
+	require.Equal(t, []string{
+		"Failure", "Unknown outcome or met a fault", "Faults and reorderings", "Other transactions", "Legend",
+	}, p.texts("#panel h2"))
+	require.Equal(t, []string{"the test", "T22 · ada", "T8 · ada", "slow", "reply-lost", "T1 · ada"},
+		p.texts("#panel .card b span:first-child")[:6])
+	require.Equal(t, []string{"reply-lost on its Commit", "slow on its Prewrite"}, p.texts("#panel .met"))
+	require.Equal(t, []string{"reply-lost"}, p.texts("#diagram .fault"), "the diagram opens at the cause")
+	p.screenshot("viewer-cause")
+
+	p.await(`(document.getElementById("scroller").scrollTop = 0, document.body.innerText.includes("SplitRegion"))`)
+	require.Equal(t, 2, strings.Count(p.diagram(), " splits; "))
+	require.NotContains(t, strings.Join(p.texts("#diagram .fault"), " "), "split")
+	require.NotContains(t, p.diagram(), "Timestamp")
+	p.click("#timestamps", "")
+	p.awaitText("#diagram text", "Timestamp")
+	require.Contains(t, p.texts(".lane"), "PD")
 }
 
 func TestViewerFiltersByKeyTransactionAndTask(t *testing.T) {
@@ -154,8 +187,9 @@ func TestViewerDrawsARunWithAllFaults(t *testing.T) {
 		}
 	})
 	require.NotEmpty(t, p.texts("#diagram .fault"))
-	require.Regexp(t, `locked "page/\d" by T\d`, p.diagram())
 	p.screenshot("viewer-faults")
+	p.await(`(reveal(rows.find(e => e.error?.includes('locked "page/')).y), draw(), true)`)
+	require.Regexp(t, `locked "page/\d" by T\d`, p.diagram())
 	// An exception in any row or in the details of any item fails the test.
 	require.Greater(t, eval[int](p, `
 		for (let y = 0; y < height; y += 1200) reveal(y), draw();

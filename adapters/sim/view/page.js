@@ -8,7 +8,7 @@ const events = run.events || [];
 
 // ---- The model: lanes and items. An item is a request, a transaction or any other event. It can be selected.
 
-const items = [], requests = new Map(), txnByStart = new Map(), txnByLast = new Map();
+const items = [], requests = new Map(), txnByStart = new Map(), txnByFirst = new Map(), txnByLast = new Map();
 const senders = new Map(), servers = new Map();
 const faults = [], failures = [];
 
@@ -53,9 +53,12 @@ function buildModel() {
   const open = new Map(); // the event with which each lane's outage or hold began
   events.forEach((e, index) => {
     Object.assign(e, {index, sender: senderOf(e), server: serverOf(e)});
-    e.item = e.request && e.sender && e.server ? addToRequest(e) : addItem({type: "event", first: e});
+    const ofRequest = e.request && e.sender && e.server && !e.requested;
+    e.item = ofRequest ? addToRequest(e) : addItem({type: "event", first: e});
+    if (e.requested) return e.merged = true; // it is no fault, and the change in the cluster has its own row
     const cause = events[index - 1];
-    if (e.kind === "cluster" && cause?.fault && cause.kind === "fault" && !cause.request && cause.at === e.at) {
+    if (e.kind === "cluster" && cause?.fault && cause === faults.at(-1) && cause.kind === "fault" && !cause.request &&
+      cause.at === e.at) {
       e.fault = faults.pop().fault, cause.merged = true; // one row shows a fault of the cluster and its effect
     }
     if (e.kind === "fault" || e.fault || e.state === "held") faults.push(e);
@@ -67,13 +70,42 @@ function buildModel() {
   });
   for (const t of run.transactions) {
     const item = addItem({...t, type: "txn", first: events[t.first], last: events[t.last], sender: senderOf(t)});
+    item.met = [];
     txnByStart.set(t.txn, item);
+    txnByFirst.set(t.first, item);
     txnByLast.set(t.last, item);
   }
   // Without tasks, as in a served cluster, idle clients would fill the diagram with their polls for timestamps.
   for (const {first, txn} of requests.values()) {
     if (first.verb === "Timestamp" && !first.task && !txnByStart.has(txn)) first.routine = true;
   }
+  findFaultsOfTransactions();
+}
+
+// findFaultsOfTransactions lists in each transaction's field met the faults on its requests, the requests that it lost
+// without such a fault, as in a crash, and the reorderings that held its task back.
+function findFaultsOfTransactions() {
+  const running = new Map(); // the latest transaction of each sender
+  for (const e of events) {
+    const begins = txnByFirst.get(e.index), r = e.item;
+    if (begins) running.set(begins.sender, begins);
+    const latest = running.get(e.sender), current = latest?.last.index >= e.index ? latest : undefined;
+    if (e.state === "held") current?.met.push(e);
+    if (r.type !== "request" || r.first.foreign) continue;
+    if (e.kind !== "fault" && !((e.kind === "lost" || e.kind === "unsent") && r.faults.length === 0)) continue;
+    // A task's requests to PD, such as for a commit timestamp, do not name their transaction.
+    (txnByStart.get(r.txn) ?? (e.pd && e.task ? current : undefined))?.met.push(e);
+  }
+}
+
+// causesOf returns the events at which a transaction's troubles began. A lost request began when it was sent.
+const causesOf = t => t.met.map(e => e.kind === "lost" || e.kind === "unsent" ? e.item.first : e);
+
+const isUnknown = t => t.told === "unknown" || t.outcome === "undecided";
+
+// suspects returns the transactions of a list that have an unknown outcome, followed by those that met a fault.
+function suspects(list) {
+  return [...list.filter(isUnknown), ...list.filter(t => !isUnknown(t) && t.met.length > 0)];
 }
 
 // ---- Texts
@@ -92,7 +124,7 @@ const rangeTexts = list => (list || []).map(([start, end]) => `[${quote(start)},
 const outcomeText = t => t.outcome + (t.told && t.told !== t.outcome ? ", reported as " + t.told : "");
 
 function outcomeTone(t) {
-  if (t.told === "unknown" || t.outcome === "undecided") return "warn";
+  if (isUnknown(t)) return "warn";
   return t.outcome === "committed" ? "good" : t.outcome === "aborted" ? "bad" : "read";
 }
 
@@ -132,7 +164,10 @@ function faultText(e) {
 function readFilter() {
   const name = $("txn").value.trim().toUpperCase();
   const txn = name && ([...txnByStart.values()].find(t => t.name === name || t.name === "T" + name)?.txn ?? name);
-  return {key: $("key").value, txn, sender: senders.get($("task").value), routine: $("routine").checked};
+  return {
+    key: $("key").value, txn, sender: senders.get($("task").value), routine: $("routine").checked,
+    timestamps: $("timestamps").checked,
+  };
 }
 
 function touchesKey(e, key) {
@@ -148,7 +183,8 @@ function passes(item, filter) {
     if (e.kind === "failure" || e.kind === "cluster" || e.kind === "fault") return true;
     return !filter.key && !filter.txn && (!filter.sender || e.sender === filter.sender);
   }
-  return (filter.routine || !e.routine || item.faults.length > 0) && (!filter.txn || item.txn === filter.txn) &&
+  const wanted = e.routine ? filter.routine : e.verb !== "Timestamp" || filter.timestamps || Boolean(item.end?.error);
+  return (wanted || item.faults.length > 0) && (!filter.txn || item.txn === filter.txn) &&
     (!filter.sender || item.sender === filter.sender) &&
     (!filter.key || item.events.some(step => touchesKey(step, filter.key)));
 }
@@ -187,6 +223,8 @@ function layOutRows(filter) {
   };
   for (const e of events) {
     e.y = undefined;
+    const begins = txnByFirst.get(e.index);
+    if (begins) begins.begin = e.item.passes ? Infinity : y + 16; // a band begins at its timestamp, even a hidden one
     if (e.item.passes) {
       reach(e);
       const [above, below] = rowSpace(e);
@@ -200,6 +238,7 @@ function layOutRows(filter) {
     if (ended?.top !== undefined) reach(e), extend(ended, y + 16), y += 28;
   }
   height = y + 30;
+  for (const t of shown) if (t.type === "txn") t.top = Math.min(t.top, t.begin);
   for (const e of rows) if (e.state && e.state !== "running") e.item.bottom = e.until?.y ?? height;
   placeBands();
 }
@@ -207,7 +246,7 @@ function layOutRows(filter) {
 // placeBands moves overlapping transactions of one lane apart.
 function placeBands() {
   const ends = new Map(), maxSlots = 4;
-  for (const t of shown.filter(item => item.type === "txn")) {
+  for (const t of shown.filter(item => item.type === "txn").sort((a, b) => a.top - b.top)) {
     if (!ends.has(t.sender)) ends.set(t.sender, Array(maxSlots).fill(0));
     const slots = ends.get(t.sender);
     t.slot = Math.max(slots.findIndex(end => end < t.top), 0);
@@ -220,9 +259,10 @@ function layOutLanes() {
   for (const item of shown) used.add(item.sender);
   const left = [...senders.values()].filter(lane => used.has(lane));
   left.sort((a, b) => (a.kind === "client") - (b.kind === "client"));
-  lanes = [...left, ...[...servers.values()].sort((a, b) => a.order - b.order)];
+  const right = [...servers.values()].filter(lane => lane.name !== "PD" || rows.some(e => e.server === lane));
+  lanes = [...left, ...right.sort((a, b) => a.order - b.order)];
   // The senders get the room for their labels first, and the servers share the rest.
-  const margin = 44, room = $("scroller").clientWidth - gutter - margin, serverShares = Math.max(servers.size - 0.4, 0.6);
+  const margin = 44, room = $("scroller").clientWidth - gutter - margin, serverShares = Math.max(right.length - 0.4, 0.6);
   const between = (least, most, value) => Math.max(least, Math.min(most, value));
   const nameWidth = between(56, 110, left.reduce((most, lane) => Math.max(most, lane.name.length), 0) * 7 + 28);
   const senderWidth = between(nameWidth, 380, (room - 82 * serverShares) / Math.max(left.length, 1));
@@ -453,7 +493,19 @@ function txnCard(t) {
   const lines = [["scans  ", rangeTexts(t.scans)], ["reads  ", readTexts(t.reads)], ["writes ", writeTexts(t.writes)]]
     .flatMap(([verb, words]) => words.slice(0, 4).map((word, i) =>
       (i ? "       " : verb) + clip(word, 60) + (i === 3 && words.length > 4 ? " …" : "")));
-  return card(outcomeTone(t), `${t.name} · ${t.sender.name}`, outcomeText(t), lines.join("\n"), t, t.first);
+  const met = [...new Set(t.met.map(metText))], cause = causesOf(t).find(e => e.y !== undefined) ?? t.first;
+  const node = card(outcomeTone(t), `${t.name} · ${t.sender.name}`, outcomeText(t), lines.join("\n"), t, cause);
+  if (met.length > 0) {
+    const more = met.length > 3 ? [`and ${met.length - 3} more`] : [];
+    node.firstChild.after(element("span", "met", [...met.slice(0, 3), ...more].join("\n")));
+  }
+  return node;
+}
+
+// metText describes a fault that a transaction has met.
+function metText(e) {
+  if (e.kind === "hold") return firstLine(e.text);
+  return e.kind === "fault" ? `${e.fault} on its ${e.verb}` : `${e.verb} ${e.kind}: ${e.error}`;
 }
 
 function faultCard(e) {
@@ -474,10 +526,12 @@ function summary() {
   const legend = element("div", "legend");
   for (const [tone, text] of [["read", "read"], ["write", "write"], ["good", "committed"], ["bad", "aborted, fault"],
     ["warn", "unknown, held"]]) legend.append(element("span", "chip " + tone, text));
+  const txns = shown.filter(item => item.type === "txn"), leading = new Set(suspects(txns));
   return [
     ...section("Failure", failures, e => card("bad", e.task || "failed", time(e), e.text, e.item, e)),
+    ...section("Unknown outcome or met a fault", [...leading], txnCard),
     ...section("Faults and reorderings", faults.filter(e => e.y !== undefined), faultCard),
-    ...section("Transactions", shown.filter(item => item.type === "txn"), txnCard),
+    ...section(leading.size > 0 ? "Other transactions" : "Transactions", txns.filter(t => !leading.has(t)), txnCard),
     element("h2", "", "Legend"), legend,
     element("p", "", "Time runs downwards. A solid arrow is a request, a dashed one its reply, and a band a " +
       "transaction. Click any of them for details."),
@@ -509,6 +563,7 @@ function txnDetails(t) {
   return [
     button("Show only this", () => setFilter("txn", t.name)),
     element("h3", "", `${t.name} of ${t.sender.name}: ${outcomeText(t)}`), element("p", "", "start_ts " + t.txn),
+    ...block("Faults", t.met.map(e => `${time(e)}  ${metText(e)}`.trim()).join("\n")),
     ...block("Error", t.error), ...block("Scans", rangeTexts(t.scans).join("\n")),
     ...block("Reads", all(readTexts(t.reads))), ...block("Writes", all(writeTexts(t.writes))),
   ];
@@ -608,7 +663,8 @@ function start() {
   charWidth = sample.getComputedTextLength() / 50 || charWidth;
   listen();
   refresh();
-  const focus = faults[0] ?? failures[0];
+  const causes = suspects([...txnByStart.values()]).flatMap(causesOf);
+  const focus = [...causes, ...faults, ...failures].find(e => e.y !== undefined);
   if (focus) reveal(focus.y), draw();
   $("scroller").focus();
 }
