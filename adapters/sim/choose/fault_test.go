@@ -1,0 +1,33 @@
+package choose
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// The manual's table has a row for each class of fault.go, in order, with its name, its constant and what it strikes.
+func TestManualListsEveryFaultClass(t *testing.T) {
+	source, err := os.ReadFile("fault.go")
+	require.NoError(t, err)
+	constants := regexp.MustCompile(`(?m)^\t(Fault\w+)`).FindAllSubmatch(source, -1)
+	require.Len(t, constants, NumFaults)
+	var want []string
+	for f := range numFaults {
+		strikes := "message"
+		if Disturbances.Has(f) {
+			strikes = "cluster"
+		}
+		want = append(want, fmt.Sprintf("| `%s` | `%s` | %s | ", f, constants[f][1], strikes))
+	}
+
+	page, err := os.ReadFile("../../../docs/serve.md")
+	require.NoError(t, err)
+	_, section, _ := strings.Cut(string(page), "\n## Fault classes")
+	section, _, _ = strings.Cut(section, "\n## ")
+	require.Equal(t, want, regexp.MustCompile("(?m)^\\| `([^|]+\\| ){3}").FindAllString(section, -1))
+}
