@@ -29,8 +29,8 @@ type Engine struct {
 	readableExtent *Extent
 }
 
-// Clear deletes all data.
-func (e *Engine) Clear() { *e = Engine{arena: arena{separate: e.arena.separate}} }
+// Clear deletes all data, and keeps the settings.
+func (e *Engine) Clear() { *e = Engine{TiKV85: e.TiKV85, arena: arena{separate: e.arena.separate}} }
 
 // Release describes the unlocking of a key (mvcc/txn.rs: ReleasedLock).
 type Release struct {
