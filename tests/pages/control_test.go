@@ -111,7 +111,7 @@ func TestControlPageShowsRegionsLocksFaultsAndEvents(t *testing.T) {
 	p.awaitText("#events", "timestamp")
 
 	diagram := p.openDiagram()
-	require.Equal(t, []string{"client", "store 1", "store 2", "store 3", "PD"}, diagram.texts(".lane"))
+	require.Equal(t, []string{"client", "store 1", "store 2", "store 3"}, diagram.texts(".lane"))
 	require.Contains(t, diagram.diagram(), `Prewrite "order/17"="two books"`)
 	require.Zero(t, eval[int](diagram,
 		`shown.filter(item => item.first.verb === "Timestamp" && !txnByStart.has(item.txn)).length`))

@@ -239,6 +239,7 @@ function layOutRows(filter) {
   }
   height = y + 30;
   for (const t of shown) if (t.type === "txn") t.top = Math.min(t.top, t.begin);
+  shown.sort((a, b) => a.top - b.top || a.first.index - b.first.index);
   for (const e of rows) if (e.state && e.state !== "running") e.item.bottom = e.until?.y ?? height;
   placeBands();
 }
@@ -246,7 +247,7 @@ function layOutRows(filter) {
 // placeBands moves overlapping transactions of one lane apart.
 function placeBands() {
   const ends = new Map(), maxSlots = 4;
-  for (const t of shown.filter(item => item.type === "txn").sort((a, b) => a.top - b.top)) {
+  for (const t of shown.filter(item => item.type === "txn")) {
     if (!ends.has(t.sender)) ends.set(t.sender, Array(maxSlots).fill(0));
     const slots = ends.get(t.sender);
     t.slot = Math.max(slots.findIndex(end => end < t.top), 0);
