@@ -46,8 +46,8 @@ type Config struct {
 	// GC is not a fault class, because a client that does not check safe points gets wrong results after GC.
 	GCLife time.Duration
 	// TiKV85 makes the stores report the version 8.5.7 and behave like it, instead of like TiKV's master branch. They
-	// detect no deadlock through a shared lock, report a missing lock only as a retryable text, ignore the delete flag of a
-	// raw compare-and-swap, omit overlapped rollbacks and GC fences from MVCC information, and count no versions for
+	// detect no deadlock through a shared lock, report a missing lock only as a retryable text, ignore the delete flag of
+	// a raw compare-and-swap, omit overlapped rollbacks and GC fences from MVCC information, and count no versions for
 	// writes. NoGCStates and Quotas select the behaviour of PD 8.5.
 	TiKV85 bool
 	// NoGCStates simulates PD 8.5, which has service safe points and etcd keys instead of GC states ([ports.ServiceGC]).

@@ -16,7 +16,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tikvx/tikvx/adapters/sim"
-	"github.com/tikvx/tikvx/adapters/sim/store"
 	"github.com/tikvx/tikvx/adapters/wire"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -298,7 +297,7 @@ func (d *pdServer) GetStore(ctx context.Context, req *pdpb.GetStoreRequest) (*pd
 // storeMeta converts a store to protobuf, with the configured version. One port serves gRPC and the status API.
 func (d *pdServer) storeMeta(s ports.Store) *metapb.Store {
 	s.Address, s.StatusAddress = d.cluster.Store(s.ID), d.cluster.Store(s.ID)
-	if d.version != "" || s.Version == store.Version {
+	if d.version != "" || len(s.MissingFeatures()) == 0 {
 		s.Version = d.version
 	}
 	return wire.StoreMeta(&s)
