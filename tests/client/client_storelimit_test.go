@@ -347,3 +347,20 @@ func TestInvalidOptionsForStoresAreRejected(t *testing.T) {
 	}
 	c.client("valid", app.WithConnections(64), app.WithKeepalive(10*time.Second, 50*time.Millisecond))
 }
+
+// The error of a request that is not retried does not claim that the request still waits for a slot.
+func TestRequestThatIsNotRetriedAwaitsNoSlot(t *testing.T) {
+	t.Parallel()
+	c := newRawCluster(t)
+	db, _ := c.client("limited", app.WithStoreLimit(1))
+	intercept(c.w, "limited", ports.VerbRawCoprocessor, func(x *sim.Exchange) {
+		c.w.Split(b("m"))
+		x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultEpochNotMatch, Regions: c.w.Regions()})
+	})
+	var e *app.Error
+	c.do(func(ctx context.Context) {
+		require.ErrorAs(t, errorOfLoop(db.Raw().Coprocessor(ctx, "count", "*", app.KeyRange{}, nil)), &e)
+	})
+	require.Equal(t, app.Unknown, e.Outcome)
+	require.Zero(t, e.Awaited)
+}
