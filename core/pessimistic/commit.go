@@ -91,8 +91,9 @@ func (s *Session) onCommit(r *Result) {
 	if contention.Primary != nil {
 		s.phase, l.primary, l.forUpdateTS = prewritten, contention.Primary, max(l.forUpdateTS, s.config.StartTS)
 	}
-	for _, key := range contention.Keys {
+	for i, key := range contention.Keys {
 		_, marked := s.entryReads[string(key)]
-		s.call.targets = append(s.call.targets, lockTarget{key: key, hasEntryRead: marked})
+		checked := i == 0 && contention.CheckFirst
+		s.call.targets = append(s.call.targets, lockTarget{key: key, hasEntryRead: marked, checksConflict: checked})
 	}
 }

@@ -13,6 +13,9 @@ import (
 type Contention struct {
 	// Keys are sorted. None of them is locked or prewritten by the transaction.
 	Keys [][]byte
+	// CheckFirst is set if the first key is the primary, and is inserted or asserted, so that a newer version of it is a
+	// conflict. It is locked only to stay the primary, which a late copy of the rejected prewrite would name.
+	CheckFirst bool
 	// Primary is the key to which the prewrites refer; nil if nothing is prewritten.
 	Primary []byte
 }
@@ -31,8 +34,11 @@ func (c *Commit) Contention() Contention {
 	byStart := func(a, b mutationRange) int { return a.from - b.from }
 	for _, s := range slices.SortedFunc(slices.Values(p.deferred), byStart) {
 		for i := s.from; i < s.to; i++ {
-			if p.isBlind(i) {
+			switch {
+			case p.isBlind(i):
 				found.Keys = append(found.Keys, p.mutations[i].Key)
+			case i == c.writes.primary && !c.writes.primaryLocked && !p.mayHoldLocks:
+				found.Keys, found.CheckFirst = append(found.Keys, p.mutations[i].Key), true
 			}
 		}
 	}

@@ -319,3 +319,26 @@ func TestBlindWriteToAHotKeyFinishesQuickly(t *testing.T) {
 		w.Close()
 	}
 }
+
+// A blind commit that has met a lock, and has prewritten nothing, keeps its primary for the second attempt. That also
+// holds for a primary that is inserted or only asserted. A late copy of the first prewrite would otherwise leave locks
+// that name a key which does not decide the transaction.
+func TestContendedCommitKeepsItsPrimary(t *testing.T) {
+	t.Parallel()
+	for name, first := range map[string]func(*app.Txn) error{
+		"inserted": func(tx *app.Txn) error { return tx.Insert(b("a"), b("1")) },
+		"asserted": func(tx *app.Txn) error { return tx.AssertAbsent(b("a")) },
+	} {
+		c := newCluster(t)
+		db, _ := c.client("blind", app.WithTxnDefaults(app.Pessimistic()))
+		tx := c.begin(db, "b=2")
+		require.NoError(t, first(tx))
+		c.put("b=1")
+		var primaries []string
+		intercept(c.w, "blind", ports.VerbPrewrite, func(x *sim.Exchange) {
+			primaries = append(primaries, string(x.Request.(*ports.PrewriteRequest).Primary))
+		})
+		require.NoError(t, errorOf(c.commit(tx)), name)
+		require.Equal(t, []string{"a", "a"}, primaries, name)
+	}
+}
