@@ -109,12 +109,9 @@ func (a *Admin) SplitRegions(ctx context.Context, keys [][]byte, opts ...SplitOp
 // records. The split has already succeeded, so an error only ends the wait.
 func (a *Admin) awaitReported(ctx context.Context, op string, regions []Region) {
 	bounded := &Admin{client: a.client, keyKind: a.keyKind, deadline: a.client.driver.Now().Add(reportTimeout)}
-	codec, backoff := a.client.codecs[a.kind()], reportBackoff{left: reportTimeout}
+	backoff := reportBackoff{left: reportTimeout}
 	for len(regions) > 0 {
-		page, _, err := bounded.queryRegions(ctx, op, ports.Query{
-			Kind: ports.QueryRegions, Key: codec.RegionKey(nil, regions[0].Range.Start),
-			End: codec.RegionBound(nil, regions[len(regions)-1].Range.End), Limit: regionPageSize, Fresh: true,
-		})
+		page, err := bounded.pageOf(ctx, op, regions)
 		if err != nil {
 			return
 		}
@@ -205,16 +202,13 @@ const (
 
 // scatter spreads regions evenly over the stores. If s.wait is set, it polls PD until they have moved.
 func (a *Admin) scatter(ctx context.Context, op string, regions []Region, s splitSettings) error {
-	ids := make([]ports.RegionID, len(regions))
-	for i := range regions {
-		ids[i] = regions[i].ID
-	}
 	timeout := briefScatterTimeout
 	if s.wait {
 		timeout = jobStepTimeout
 	}
-	group := cmp.Or(s.group, "tikvx-"+strconv.FormatUint(uint64(ids[0]), 10))
-	if err := a.beginScatter(ctx, op, ids, group, timeout); err != nil {
+	group := cmp.Or(s.group, "tikvx-"+strconv.FormatUint(uint64(regions[0].ID), 10))
+	ids, err := a.beginScatter(ctx, op, slices.Clone(regions), group, timeout)
+	if err != nil {
 		return withUnknownOutcome(err)
 	}
 	for _, id := range ids {
@@ -236,33 +230,81 @@ func (a *Admin) scatter(ctx context.Context, op string, regions []Region, s spli
 
 // beginScatter asks PD to scatter regions. PD rejects new regions until their leaders have reported them, and regions
 // that are hot, lack replicas or have another operator. Each round retries all remaining regions, so that one rejected
-// region does not block the others. The call fails if PD accepts no region within timeout.
+// region does not block the others. The call fails if PD accepts no region within timeout. It returns the IDs of the
+// accepted regions, and overwrites regions.
 func (a *Admin) beginScatter(
-	ctx context.Context, op string, ids []ports.RegionID, group string, timeout time.Duration,
-) error {
+	ctx context.Context, op string, regions []Region, group string, timeout time.Duration,
+) (accepted []ports.RegionID, _ error) {
 	lastProgress := a.client.driver.Now()
 	for backoff := minScatterBackoff; ; backoff = min(2*backoff, maxScatterBackoff) {
+		ids := make([]ports.RegionID, len(regions))
+		for i := range regions {
+			ids[i] = regions[i].ID
+		}
 		left, err := a.scatterOnce(ctx, op, ids, group)
-		if err != nil || len(left) == 0 {
-			return err
+		if err != nil {
+			return nil, err
+		}
+		slices.Sort(left)
+		regions = slices.DeleteFunc(regions, func(r Region) bool {
+			_, rejected := slices.BinarySearch(left, r.ID)
+			if !rejected {
+				accepted = append(accepted, r.ID)
+			}
+			return !rejected
+		})
+		if len(regions) == 0 {
+			return accepted, nil
 		}
 		if backoff == minScatterBackoff && a.isSingleStore(ctx, op) {
-			return nil // PD's default of three replicas is never reached, and no region could move
+			return accepted, nil // PD's default of three replicas is never reached, and no region could move
 		}
 		now := a.client.driver.Now()
-		if len(left) < len(ids) {
+		if len(regions) < len(ids) {
 			lastProgress = now
 		}
-		if ids = left; now >= a.capDeadline(lastProgress.Add(timeout)) {
+		if now >= a.capDeadline(lastProgress.Add(timeout)) {
 			f := sm.Failure{Code: sm.FailRejected, Text: "the regions are split, but PD does not scatter " +
-				strconv.Itoa(len(left)) + " of them: likely they are hot, have fewer replicas than max-replicas, or are " +
+				strconv.Itoa(len(regions)) + " of them: likely they are hot, have fewer replicas than max-replicas, or are " +
 				"being moved"}
-			return opError(ctx, op, Unknown, nil, &f)
+			return nil, opError(ctx, op, Unknown, nil, &f)
 		}
 		if err := a.client.driver.Await(ctx, backoff); err != nil {
-			return driverError(ctx, op, Unknown, err)
+			return nil, driverError(ctx, op, Unknown, err)
+		}
+		regions = a.successors(ctx, op, regions)
+	}
+}
+
+// successors replaces each region that has merged or split with the region that now has its first key. PD would reject
+// the ID of a merged region for ever. A region stays as it is if PD does not report a newer one.
+func (a *Admin) successors(ctx context.Context, op string, regions []Region) []Region {
+	for rest := regions; len(rest) > 0; {
+		page, err := a.pageOf(ctx, op, rest)
+		n := 0
+		for _, known := range page {
+			known = a.decodeRegion(known)
+			for ; n < len(rest) && known.Range.Contains(rest[n].Range.Start); n++ {
+				if known.Epoch.Version > rest[n].Epoch.Version {
+					rest[n] = cloneRegion(known)
+				}
+			}
+		}
+		if rest = rest[n:]; err != nil || n == 0 {
+			break
 		}
 	}
+	return slices.CompactFunc(regions, func(a, b Region) bool { return a.ID == b.ID })
+}
+
+// pageOf returns the first page of PD's records for the span of regions, which are in key order.
+func (a *Admin) pageOf(ctx context.Context, op string, regions []Region) ([]ports.Region, error) {
+	codec := a.client.codecs[a.kind()]
+	page, _, err := a.queryRegions(ctx, op, ports.Query{
+		Kind: ports.QueryRegions, Key: codec.RegionKey(nil, regions[0].Range.Start),
+		End: codec.RegionBound(nil, regions[len(regions)-1].Range.End), Limit: regionPageSize, Fresh: true,
+	})
+	return page, err
 }
 
 // isSingleStore reports whether PD lists exactly one TiKV store.

@@ -63,3 +63,25 @@ func TestScatteringIsTrueUntilTheRegionHasMoved(t *testing.T) {
 		require.ErrorIs(t, errorOf(db.Admin().Scattering(ctx, 0)), app.ErrMisuse)
 	})
 }
+
+// PD knows no region with the ID of one that has merged into its neighbour. The neighbour is scattered instead.
+func TestScatterFollowsARegionThatMerges(t *testing.T) {
+	t.Parallel()
+	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
+		var asked []ports.RegionID
+		w.InterceptPD(func(x *sim.PDExchange) {
+			if x.Admin == nil || x.Admin.Kind != ports.AdminScatter {
+				return
+			}
+			if asked = append(asked, x.Admin.Regions...); len(asked) == 1 {
+				w.Merge(asked[0], w.Regions()[0].ID)
+				x.Delay(time.Second)
+			}
+		})
+		began := w.Now()
+		require.NoError(t, errorOf(db.Admin().SplitRegions(ctx, keyList("m"), app.Scatter())))
+		require.Len(t, w.Regions(), 1)
+		require.Equal(t, w.Regions()[0].ID, asked[len(asked)-1])
+		require.Less(t, w.Now().Sub(began), 5*time.Second)
+	})
+}
