@@ -367,7 +367,7 @@ func TestKeyspaceThatIsNotEnabledIsNotUsed(t *testing.T) {
 }
 
 // The conflict of a checked read names the key as the caller has given it, although TiKV reports a newer version by its
-// encoded key. The second key is longer than one group of the encoding, and the third begins like the keyspace's prefix.
+// encoded key. The second key is longer than one group of the encoding, and the third begins with the prefix.
 func TestConflictOfCheckedReadNamesItsKey(t *testing.T) {
 	t.Parallel()
 	for _, k := range keyList("a", "account/1", "x\x00\x00\x07a") {

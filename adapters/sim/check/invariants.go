@@ -256,7 +256,9 @@ func (m *Invariants) onRead(hdr *ports.Header, req ports.Request, reply ports.Re
 			return
 		}
 		for _, k := range q.Keys {
-			failed := func(p ports.Pair) bool { return p.Err != nil && string(p.Err.Lock.Key) == string(k) }
+			failed := func(p ports.Pair) bool { // the conflict of a checked read fails the whole call
+				return p.Err != nil && (p.Err.Kind == ports.KeyWriteConflict || string(p.Err.Lock.Key) == string(k))
+			}
 			if !slices.ContainsFunc(r.Pairs, failed) {
 				m.recordRead(hdr, k, q.TS)
 			}
@@ -277,7 +279,7 @@ func (m *Invariants) onRead(hdr *ports.Header, req ports.Request, reply ports.Re
 
 // recordRead records one read. A read through a committed lock is ignored, because it does not constrain later commits.
 func (m *Invariants) recordRead(hdr *ports.Header, key []byte, ts ports.Timestamp) {
-	if ts == ports.MaxTimestamp {
+	if ts == ports.MaxTimestamp || hdr.Isolation == ports.IsolationRC { // neither read is a snapshot
 		return
 	}
 	if len(hdr.CommittedLocks) > 0 {

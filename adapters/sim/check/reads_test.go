@@ -27,3 +27,22 @@ func TestReadSinceAgainstMap(t *testing.T) {
 		}
 	})
 }
+
+// A commit may follow below the timestamp of a read that ignores locks, or that has failed with a conflict.
+func TestOnlySnapshotReadsAreRecorded(t *testing.T) {
+	conflict := []ports.Pair{{Err: &ports.KeyError{Kind: ports.KeyWriteConflict, Key: []byte("k")}}}
+	for _, c := range []struct {
+		isolation ports.Isolation
+		pairs     []ports.Pair
+		recorded  bool
+	}{
+		{ports.IsolationSI, nil, true}, {ports.IsolationRC, nil, false},
+		{ports.IsolationRCCheckTS, nil, true}, {ports.IsolationRCCheckTS, conflict, false},
+	} {
+		m := NewInvariants(nil, func() ports.Timestamp { return 9 })
+		request := &ports.BatchGetRequest{Keys: [][]byte{[]byte("k")}, TS: 5}
+		m.onRead(&ports.Header{Isolation: c.isolation}, request, &ports.BatchGetReply{Pairs: c.pairs})
+		_, recorded := m.readSince([]byte("k"), 5)
+		require.Equal(t, c.recorded, recorded, "%+v", c)
+	}
+}
