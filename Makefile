@@ -60,7 +60,7 @@ test-raced:
 	@$(GOTEST) -race -run '^TestWall' ./adapters/sim
 
 props:       ## random sequences of public calls, compared with a model: make props CHECKS=20000; SEED=7 repeats a run
-	@go test -count=1 -timeout 0 -run '^Test(Transactions|Locks|Raw|Concurrent)$$' ./proptest \
+	@go test -count=1 -timeout 0 -run '^Test(Transactions|Locks|Raw|Concurrent|Pairs|RecipesMakeProgress)$$' ./proptest \
 	  -rapid.checks=$(CHECKS) -rapid.seed=$${SEED:-0}
 	@echo "props: ok checks=$(CHECKS)"
 

@@ -22,6 +22,8 @@
 // TestRecipesMakeProgress judges progress: on a healthy cluster the manual's counter, SQL statements and recipes
 // against write skew must succeed within a bound, also for a distant client beside a writer that never pauses.
 //
+// TestPairs runs the plans of package tests/simrun/pairs, in which every pair of options and calls can meet.
+//
 // Every test run generates the same 1000 scripts for each property. To generate other scripts, and to replay a script
 // with a trace of the cluster:
 //

@@ -90,6 +90,7 @@ func runSeed(seed uint64, trace io.Writer, wrap func(sim.Chooser) sim.Chooser) R
 	if seed%longLivedSeeds == 6 {
 		unhealthy.violations = append(unhealthy.violations, runLongLivedScenario(seed, trace, app.WithVisitor(&r.triples))...)
 	}
+	r.report.Wrong = append(r.report.Wrong, runPairs(seed, trace)...)
 	r.fillReport()
 	r.report.Wrong = slices.Concat(r.report.Wrong, gcOutcome.violations, foreign.violations, lasting.violations,
 		admin.violations, splits.failures, gcRace.violations, crossings, unhealthy.violations)

@@ -1,0 +1,94 @@
+package pairs
+
+// Coverage records the pairs of features that have run together. The zero value is empty.
+//
+// Features that can meet in one call, such as a scan and its options, count only if they did. Others count if they met
+// in one transaction of one client. Only calls that returned a checked result count, in transactions that ran to their
+// end. A pair that cannot be used counts once it has caused ErrMisuse.
+type Coverage struct {
+	inCall, inTxn, refusedInCall, refusedInTxn matrix
+}
+
+// matrix is a symmetric relation between features.
+type matrix [len(set{}) * 64]set
+
+// join relates all features of a to all features of b.
+func (m *matrix) join(a, b set) {
+	for n := range features {
+		if a.hasNumber(n) {
+			m[n] = m[n].union(b)
+		}
+		if b.hasNumber(n) {
+			m[n] = m[n].union(a)
+		}
+	}
+}
+
+// usage holds the features of each call of one transaction.
+type usage struct{ served, refused []set }
+
+// add records a transaction. It does nothing for a nil Coverage.
+func (c *Coverage) add(u *usage) {
+	if c == nil {
+		return
+	}
+	var served set
+	for _, s := range u.served {
+		c.inCall.join(s, s)
+		served = served.union(s)
+	}
+	c.inTxn.join(served, served)
+	for _, s := range u.refused {
+		if _, exclusions := violated(s); exclusions <= 1 { // otherwise the cause of the refusal is ambiguous
+			c.refusedInCall.join(s, s)
+		}
+		served = served.union(s)
+		c.refusedInTxn.join(s, served)
+	}
+}
+
+// pair is two different features, with the way in which they must meet.
+type pair struct {
+	a, b            int
+	inCall, refused bool
+}
+
+func (p pair) String() string { return features[p.a] + " with " + features[p.b] }
+
+// allPairs returns every pair of features.
+func allPairs() []pair {
+	var all []pair
+	for a := range features {
+		for b := range a {
+			all = append(all, pair{a: a, b: b, refused: incompatible(features[a], features[b])})
+		}
+	}
+	for _, c := range calls {
+		var accepted matrix
+		scope := c.scope()
+		if accepted.join(scope, scope); c.on == onSnapshot {
+			accepted.join(scope, setOf(sources...))
+		}
+		for i := range all {
+			if p := &all[i]; !p.inCall && accepted[p.a].hasNumber(p.b) {
+				_, exclusions := violated(setOf(c.names[0], features[p.a], features[p.b]))
+				p.inCall = p.refused || exclusions == 0
+			}
+		}
+	}
+	return all
+}
+
+// has reports whether a pair has run.
+func (c *Coverage) has(p pair) bool {
+	m := &c.inTxn
+	switch {
+	case p.refused && p.inCall:
+		m = &c.refusedInCall
+	case p.refused:
+		m = &c.refusedInTxn
+	case p.inCall:
+		m = &c.inCall
+	}
+	return m[p.a].hasNumber(p.b)
+}

@@ -1,0 +1,97 @@
+package pairs
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"maps"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/app"
+)
+
+// The reasons why an option is not drawn.
+const (
+	transportOnly = "only the connections that Open makes read it, and a simulated cluster has none"
+	gcOnly        = "only Admin.GC and Admin.ServeGC take it; the seeds run them in a scenario of their own"
+)
+
+// undrawn lists the exported options that are no features.
+var undrawn = map[string]string{
+	"WithTLS": transportOnly, "WithTLSConfig": transportOnly, "WithDialer": transportOnly,
+	"WithoutRawSyscalls": transportOnly, "WithConnections": transportOnly, "WithCompression": transportOnly,
+	"WithKeepalive": transportOnly,
+	"DryRun":        gcOnly, "UpTo": gcOnly, "OwnKeyspace": gcOnly, "Every": gcOnly, "BesideTiDB": gcOnly,
+	"OnRound": gcOnly, "OnGCProgress": gcOnly,
+	"UnusedSince": "only Admin.DestroyRange takes it, which destroys the versions that the checks read",
+}
+
+// exportedOptions returns the exported functions of the packages app and query that return an option.
+func exportedOptions(t *testing.T) (names []string) {
+	for _, pattern := range []string{"../../../app/*.go", "../../../app/query/*.go"} {
+		files, err := filepath.Glob(pattern)
+		require.NoError(t, err)
+		for _, name := range files {
+			if strings.HasSuffix(name, "_test.go") {
+				continue
+			}
+			file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
+			require.NoError(t, err)
+			for _, decl := range file.Decls {
+				f, ok := decl.(*ast.FuncDecl)
+				if ok && f.Recv == nil && f.Name.IsExported() && f.Type.Results.NumFields() == 1 &&
+					strings.HasSuffix(types.ExprString(f.Type.Results.List[0].Type), "Option") {
+					names = append(names, f.Name.Name)
+				}
+			}
+		}
+	}
+	return names
+}
+
+// A new option or call fails this test until it is in the lists of options.go or calls.go.
+func TestFeaturesAreAllOptionsAndCalls(t *testing.T) {
+	exported := append(exportedOptions(t), "Coprocess")
+	for _, v := range []any{&app.Client{}, &app.Txn{}, &app.Savepoint{}, &app.Snapshot{}, &app.Hold{}, &app.Raw{}} {
+		typ := reflect.TypeOf(v)
+		for i := range typ.NumMethod() {
+			exported = append(exported, typ.Elem().Name()+"."+typ.Method(i).Name)
+		}
+	}
+	require.ElementsMatch(t, exported, slices.AppendSeq(slices.Clone(features), maps.Keys(undrawn)))
+}
+
+// seedsForAllPairs is the number of seeds within which every pair of features must have run.
+const seedsForAllPairs = 2000
+
+// TestEveryPairRuns runs the plans of the first seeds, until every pair of features has run.
+func TestEveryPairRuns(t *testing.T) {
+	var covered Coverage
+	missing := allPairs()
+	total, seed := len(missing), uint64(0)
+	for len(missing) > 0 && seed < seedsForAllPairs {
+		seed++
+		if p := Draw(seed); len(Run(p, Config{Coverage: &covered}).Wrong) > 0 {
+			t.Fatal(p.Explain())
+		}
+		missing = slices.DeleteFunc(missing, covered.has)
+	}
+	t.Logf("%d features, %d pairs, %d seeds", len(features), total, seed)
+	require.Empty(t, missing)
+}
+
+func TestRunsAreDeterministic(t *testing.T) {
+	for seed := range uint64(20) {
+		var first, second strings.Builder
+		Run(Draw(seed), Config{Trace: &first})
+		Run(Draw(seed), Config{Trace: &second})
+		require.True(t, first.String() == second.String(), "seed %d", seed)
+	}
+}

@@ -1,0 +1,358 @@
+package pairs
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// sharedKeys are the keys for which the callers contend. One is longer than a group of TiKV's key encoding.
+var sharedKeys = []string{"a1", "a2", "b/abcdefgh", "b2", "c1"}
+
+// Plan is a cluster, its clients, and the calls that they make.
+type Plan struct {
+	seed uint64
+	// weather says what disturbs the calls. splits are the initial region boundaries.
+	weather weather
+	splits  []string
+	// raw is set if the callers use only raw keys, without a transaction.
+	raw bool
+	// tikv85 is set if the stores and PD behave like the release 8.5 instead of master.
+	tikv85   bool
+	clients  [2]clientPlan
+	programs []program
+}
+
+// weather is the condition of a cluster. It is healthy unless it is faulty.
+type weather uint8
+
+const (
+	calm weather = iota
+	// slowPlans: the first client also runs coprocessor plans that take seconds.
+	slowPlans
+	// changingRegions: regions split, merge and move during the first second.
+	changingRegions
+	// faulty: all kinds of faults are injected during the first second.
+	faulty
+)
+
+func (w weather) String() string {
+	return [...]string{"calm", "slow plans", "changing regions", "faulty"}[w]
+}
+
+// clientPlan has the options of a client, and those that it gives to WithTxnDefaults.
+type clientPlan struct {
+	options, defaults []string
+	arg               int
+}
+
+// program is what one caller does.
+type program struct {
+	client int
+	delay  time.Duration
+	// opener begins the transaction, and options are its own options.
+	opener  string
+	options []string
+	arg     int
+	// body runs in the transaction. closing ends it, unless the opener does.
+	body, closing []step
+}
+
+// step is one call.
+type step struct {
+	call *call
+	// source is the call that makes the snapshot of a snapshot's call.
+	source  string
+	options []string
+	// keys has one to three shared keys in ascending order. arg selects among the other arguments.
+	keys []string
+	arg  int
+	// body has the calls of a statement.
+	body []step
+}
+
+func (s *step) has(option string) bool { return slices.Contains(s.options, option) }
+
+func (s *step) first() []byte { return []byte(s.keys[0]) }
+
+func (s *step) last() []byte { return []byte(s.keys[len(s.keys)-1]) }
+
+// key returns the key of a call that has only one.
+func (s *step) key() string { return s.keys[s.arg/7%len(s.keys)] }
+
+func (s *step) limit() int { return 1 + s.arg%3 }
+
+// scopes holds the features that surround a call: those of its client, and those of its transaction and client.
+type scopes struct {
+	client, txn set
+	// rawRefused is set if the client serves only transactional keys.
+	rawRefused bool
+}
+
+func (p *Plan) scopesOf(prog *program) scopes {
+	c := &p.clients[prog.client]
+	client := setOf(c.options...).with(everyClient...)
+	txn := client.with(c.defaults...).with(prog.options...)
+	return scopes{client, txn, !p.raw && !client.has("WithKeyspace")}
+}
+
+// features returns the features that are in effect in a call, and whether they make it ErrMisuse.
+func (sc *scopes) features(s *step) (all set, misuse bool) {
+	all = sc.client
+	if s.call.on == onTxn || s.source == "Txn.Snapshot" {
+		all = sc.txn
+	}
+	if all = all.with(s.call.names...).with(s.options...); s.source != "" {
+		all = all.with(s.source)
+	}
+	effective := all
+	if lastOf(s.options, "ReadCommitted", "ReadCommittedChecked") == "ReadCommitted" {
+		effective = all.without("ReadCommittedChecked")
+	}
+	if s.call.on != onTxn {
+		effective = effective.without("Txn.Statement")
+	}
+	return all, forbidden(effective) || s.call.on == onRaw && sc.rawRefused
+}
+
+// Draw returns the plan of a seed.
+func Draw(seed uint64) *Plan {
+	d := drawer{rand.New(rand.NewPCG(seed, 0x7061697273)), &Plan{seed: seed}}
+	p := d.plan
+	p.weather = pick(d, calm, calm, calm, calm, slowPlans, changingRegions, changingRegions, faulty)
+	p.splits, p.tikv85 = d.some(sharedKeys, 3), d.oneIn(2)
+	// The clients of a run must agree on these options.
+	common := d.some([]string{"WithRecord"}, 3)
+	if p.raw = d.oneIn(24); p.raw {
+		p.weather = pick(d, calm, changingRegions)
+	} else if !d.oneIn(3) {
+		common = append(common, "WithKeyspace")
+	}
+	for i := range p.clients {
+		p.clients[i] = d.client(common)
+	}
+	for range 2 + d.IntN(3) {
+		p.programs = append(p.programs, d.program())
+	}
+	return p
+}
+
+// drawer draws the parts of a plan.
+type drawer struct {
+	*rand.Rand
+	plan *Plan
+}
+
+func pick[T any](d drawer, values ...T) T { return values[d.IntN(len(values))] }
+
+func (d drawer) oneIn(n int) bool { return d.IntN(n) == 0 }
+
+// some returns one in n of the names, in their order.
+func (d drawer) some(names []string, n int) []string {
+	var kept []string
+	for _, name := range names {
+		if d.oneIn(n) {
+			kept = append(kept, name)
+		}
+	}
+	return kept
+}
+
+func (d drawer) shuffled(names []string) []string {
+	d.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+	return names
+}
+
+func (d drawer) client(common []string) clientPlan {
+	c := clientPlan{options: d.some(optionsOfKind(clientOption), 2), arg: d.IntN(1 << 16)}
+	c.options = slices.DeleteFunc(c.options, func(o string) bool { return o == "WithRecord" || o == "WithKeyspace" })
+	if c.options = append(c.options, common...); slices.Contains(c.options, "WithTxnDefaults") {
+		c.defaults = slices.DeleteFunc(d.shuffled(d.some(optionsOfKind(txnOption), 6)), func(o string) bool {
+			return optionNamed[o].ofOneTxn
+		})
+	}
+	if forbidden(setOf(c.defaults...)) { // every transaction would be refused
+		c.defaults = nil
+	}
+	return c
+}
+
+// rarelyRefused is the inverse of the share of forbidden draws that are kept.
+const rarelyRefused = 5
+
+func (d drawer) program() program {
+	p := program{client: d.IntN(2), delay: time.Duration(d.IntN(10)) * time.Millisecond, arg: d.IntN(1 << 16)}
+	sc := d.plan.scopesOf(&p)
+	for !d.plan.raw {
+		p.opener, p.options = pick(d, openers...), d.some(optionsOfKind(txnOption), 3)
+		p.options = slices.DeleteFunc(p.options, func(o string) bool { return o == "Pessimistic" || o == "Pipelined" })
+		if kind := pick(d, "", "Pipelined", "Pessimistic", "Pessimistic"); kind != "" {
+			p.options = append(p.options, kind)
+		}
+		d.shuffled(p.options)
+		if sc = d.plan.scopesOf(&p); !forbidden(sc.txn) || d.oneIn(rarelyRefused) {
+			p.closing = d.closing(p.opener)
+			break
+		}
+	}
+	for range pick(d, 2, 4, 12, 24, 32) {
+		p.body = append(p.body, d.step(sc))
+	}
+	return p
+}
+
+// weightedCalls has each call as often as its weight says.
+var weightedCalls = func() (list []*call) {
+	for _, c := range calls {
+		list = append(list, slices.Repeat([]*call{c}, c.weight)...)
+	}
+	return list
+}()
+
+func (d drawer) step(sc scopes) step {
+	for {
+		s := step{call: pick(d, weightedCalls...), arg: d.IntN(1 << 16)}
+		if !d.suits(s.call, sc) {
+			continue
+		}
+		if s.call.on == onSnapshot {
+			s.source = pick(d, sources...)
+		}
+		s.keys = d.shuffled(slices.Clone(sharedKeys))[:1+d.IntN(3)]
+		slices.Sort(s.keys)
+		s.options = d.shuffled(d.some(s.call.options, pick(d, 2, 3, 5)))
+		// Drop options until the call is valid or, if it may be refused, has one reason for that.
+		keep := d.oneIn(rarelyRefused)
+		all, misuse := sc.features(&s)
+		for ; misuse && len(s.options) > 0; all, misuse = sc.features(&s) {
+			if _, exclusions := violated(all); keep && exclusions <= 1 {
+				break
+			}
+			s.options = s.options[1:]
+		}
+		if misuse && !keep {
+			continue
+		}
+		if s.call.names[0] == "Txn.Statement" && !misuse {
+			sc.txn = sc.txn.with("Txn.Statement")
+			for range 1 + d.IntN(4) {
+				s.body = append(s.body, d.step(sc))
+			}
+		}
+		return s
+	}
+}
+
+// suits reports whether the plan can have a call at some place.
+func (d drawer) suits(c *call, sc scopes) bool {
+	switch {
+	case d.plan.raw:
+		return c.on == onRaw || c.on == onAnyClient
+	case sc.txn.has("Txn.Statement"):
+		return c.on == onTxn && c.names[0] != "Txn.Statement"
+	}
+	return c.on != onRaw || d.plan.weather != faulty // a raw write that is sent again can undo a later write
+}
+
+func (d drawer) closing(opener string) (steps []step) {
+	add := func(c *call) { steps = append(steps, step{call: c}) }
+	if opener == "Client.Begin" {
+		if d.oneIn(10) {
+			add(abortCall)
+		}
+		add(pick(d, commitCall, commitCall, commitCall, commitCall, commitCall, rollbackCall, closeCall))
+	}
+	for _, c := range closingCalls {
+		if d.oneIn(3) && (len(steps) == 0 || steps[len(steps)-1].call != closeCall) {
+			add(c)
+		}
+	}
+	return steps
+}
+
+func (s *step) String() string {
+	text := strings.TrimSpace(s.source+" "+s.call.names[0]) + fmt.Sprint(s.keys, s.options, " #", s.arg)
+	for i := range s.body {
+		text += "\n      " + s.body[i].String()
+	}
+	return text
+}
+
+// String lists the plan's options and calls.
+func (p *Plan) String() string {
+	lines := []string{fmt.Sprintf("seed %d: %s, split at %v, 8.5: %v", p.seed, p.weather, p.splits, p.tikv85)}
+	for i, c := range p.clients {
+		lines = append(lines, fmt.Sprintf("client %d: %v, defaults %v #%d", i, c.options, c.defaults, c.arg))
+	}
+	for i, prog := range p.programs {
+		lines = append(lines, fmt.Sprintf("t%d on client %d after %v: %s%v #%d", i, prog.client, prog.delay, prog.opener,
+			prog.options, prog.arg))
+		for _, s := range slices.Concat(prog.body, prog.closing) {
+			lines = append(lines, "   "+s.String())
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+var arguments = regexp.MustCompile(`(?s)\[.*\]|[0-9.]+(ms|s)?`)
+
+// Reduce removes the callers, calls and options that a failing plan does not need in order to fail in the same way.
+func (p *Plan) Reduce() {
+	kind := func() string { // the first violation without its numbers and arguments
+		return arguments.ReplaceAllString(append(Run(p, Config{}).Wrong, "")[0], "")
+	}
+	want := kind()
+	fails := func() bool { return kind() == want }
+	var reduceSteps func(*[]step)
+	reduceSteps = func(steps *[]step) {
+		prune(steps, fails)
+		for i := range *steps {
+			reduceSteps(&(*steps)[i].body)
+			prune(&(*steps)[i].options, fails)
+		}
+	}
+	for range 2 {
+		prune(&p.programs, fails)
+		prune(&p.splits, fails)
+		for i := range p.programs {
+			prog := &p.programs[i]
+			reduceSteps(&prog.body)
+			prune(&prog.closing, fails)
+			prune(&prog.options, fails)
+		}
+		for i := range p.clients {
+			c := &p.clients[i]
+			prune(&c.defaults, fails)
+			prune(&c.options, func() bool { return p.consistent() && fails() })
+		}
+	}
+}
+
+// consistent reports whether the clients agree on their keyspace and record, and use their defaults.
+func (p *Plan) consistent() bool {
+	a, b := setOf(p.clients[0].options...), setOf(p.clients[1].options...)
+	return a.has("WithKeyspace") == b.has("WithKeyspace") && a.has("WithRecord") == b.has("WithRecord") &&
+		(a.has("WithTxnDefaults") || len(p.clients[0].defaults) == 0) &&
+		(b.has("WithTxnDefaults") || len(p.clients[1].defaults) == 0)
+}
+
+// prune removes each element of a list without which the plan still fails.
+func prune[T any](list *[]T, fails func() bool) {
+	for i := len(*list) - 1; i >= 0; i-- {
+		all := *list
+		if *list = slices.Delete(slices.Clone(all), i, i+1); !fails() {
+			*list = all
+		}
+	}
+}
+
+// Explain reduces a failing plan, and returns its violations, the plan, and the history of its calls.
+func (p *Plan) Explain() string {
+	p.Reduce()
+	var history strings.Builder
+	wrong := Run(p, Config{History: &history}).Wrong
+	return fmt.Sprintf("%s\nin this plan:\n%s\nwith this history:\n%s", strings.Join(wrong, "\n"), p, &history)
+}
