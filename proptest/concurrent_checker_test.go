@@ -27,7 +27,8 @@ func (r *run) checkTxn(begin *event) []string {
 			staleAt: ports.MaxTimestamp,
 		},
 		history: r.history, begin: begin, readTS: begin.txn, maybeLocked: map[string]bool{}, usedKeys: map[string]bool{},
-		lastRecord: r.lastRecord,
+		lastRecord:     r.lastRecord,
+		primaryBlocked: r.traffic.primaries.RolledBack(begin.txn),
 		mayLoseLocks: r.setup.faults != 0 ||
 			slices.ContainsFunc(r.events, func(e event) bool { return e.txn == begin.txn && e.verb == "abort-txn" }),
 	}

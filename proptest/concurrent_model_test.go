@@ -74,8 +74,10 @@ type txnChecker struct {
 	lastRecord map[string]ports.Timestamp
 	// mayLoseLocks is set if an injected fault or an operator can have removed the transaction's locks.
 	mayLoseLocks bool
-	errs         []error
-	violations   []string
+	// primaryBlocked is set if the transaction was rolled back while other transactions' locks blocked its primary.
+	primaryBlocked bool
+	errs           []error
+	violations     []string
 }
 
 func (o *txnChecker) fail(format string, args ...any) {
@@ -315,9 +317,7 @@ func (o *txnChecker) errorAllowed(e *event) bool {
 	case is(app.ErrTxnAborted) && o.mayHideChange():
 		return true
 	case is(app.ErrTxnAborted):
-		// If a commit waits a whole TTL for its primary, another transaction may meet the commit's secondary locks and roll
-		// the commit back.
-		return o.mayLoseLocks || e.verb == "commit" && e.ended.Sub(e.began) >= 3000*ms
+		return o.mayLoseLocks || o.primaryBlocked && e.verb == "commit" && e.ended.Sub(e.began) >= 3000*ms
 	case is(app.ErrMisuse):
 		return o.misuseAllowed(e)
 	}

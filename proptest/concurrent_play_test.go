@@ -53,6 +53,7 @@ func runWorkload(w *workload) *run {
 		player: p, present: w.present, recipe: w.recipe, names: map[ports.Timestamp]string{},
 		records: map[string][]mvcc.Write{}, lastRecord: map[string]ports.Timestamp{},
 	}
+	p.watchPrimaries()
 	p.w.OnViolation(func(v sim.Violation) { r.violations = append(r.violations, v.String()) })
 	p.w.After(p.w.Now().Add(workloadFaultPeriod), p.w.Heal)
 	p.w.Go("workload", func(task *sim.Task) {
