@@ -31,6 +31,9 @@ func (s *Session) Mark(key []byte, set, unset buffer.Marks, writes *buffer.Buffe
 		if e, _ := writes.Entry(key); e.Marks&buffer.Fresh == 0 && state == buffer.Present {
 			read.exists, read.value = true, value
 		}
+		if _, listed := s.entryReads[string(key)]; !listed {
+			s.markedKeys = append(s.markedKeys, bytes.Clone(key))
+		}
 		put(&s.entryReads, key, read)
 	}
 	return refusal

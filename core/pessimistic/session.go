@@ -37,8 +37,9 @@ type Session struct {
 	// hasRead is set once the transaction has read at readTS. During a statement it refers to the current run.
 	hasRead bool
 	// entryReads has the reads for which omitted entries stand, by key. An element is valid while
-	// [buffer.Buffer.WasOmitted] is true for its key.
+	// [buffer.Buffer.WasOmitted] is true for its key. markedKeys lists the keys, in the order of their first marks.
 	entryReads map[string]entryRead `fp:"-"`
+	markedKeys [][]byte             `fp:"shared"`
 	// undone has the locks of a failed statement until they can be released.
 	undone    undoneLocks
 	locks     lockSet
