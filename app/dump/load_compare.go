@@ -16,7 +16,7 @@ func (l *loader) checkRange(
 	ctx context.Context, src source, visit func(p pair, exists bool) error,
 ) (isEmpty bool, _ error) {
 	pages := newPager(l.scanCurrent, l.report.Range)
-	stored, _, err := pages.next(ctx)
+	stored, err := nextStored(ctx, pages)
 	if err != nil || len(stored) == 0 || l.opts.Overwrite {
 		return len(stored) == 0, err
 	}
@@ -38,12 +38,21 @@ func (l *loader) checkRange(
 			return false, err
 		}
 		if len(stored) == 0 {
-			if stored, _, err = pages.next(ctx); err != nil {
+			if stored, err = nextStored(ctx, pages); err != nil {
 				return false, err
 			}
 		}
 	}
 	return false, nil
+}
+
+// nextStored reads the next page of a comparison. Like a batch it gets several attempts, which outlast an election.
+func nextStored(ctx context.Context, pages *pager) ([]pair, error) {
+	for attempt := 1; ; attempt++ {
+		if stored, _, err := pages.next(ctx); attempt == maxAttempts || !app.Retryable(err) {
+			return stored, err
+		}
+	}
 }
 
 // scanCurrent scans the current data. Each page of a comparison has its own read timestamp, so that a long comparison

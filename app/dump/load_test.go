@@ -129,6 +129,21 @@ func TestDefectWritesNothingUnlessDumpComesFromPipe(t *testing.T) {
 	})
 }
 
+func TestComparisonOutlastsAnElection(t *testing.T) {
+	simulate(t, sim.Config{}, 1, func(w *simtest.World, _ *app.Client) {
+		elected := time.Now().Add(20 * time.Second)
+		w.Intercept(ports.VerbScan, func(x *sim.Exchange) {
+			if time.Now().Before(elected) {
+				x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultNotLeader})
+			}
+		})
+		db := w.Client("restore", app.WithDefaultTimeout(10*time.Second))
+		_, err := Load(w.Context(), db, file(dumpText(numbered(3), false)), LoadOptions{})
+		w.NoErr(err)
+		require.Equal(w, numbered(3), contents(w, db, false))
+	})
+}
+
 func TestDryRunOnlyReads(t *testing.T) {
 	pairs := numbered(12)
 	simulate(t, sim.Config{}, 1, func(w *simtest.World, db *app.Client) {
