@@ -73,3 +73,9 @@ func TestReclaimingWorldDropsWhatExpiresWithoutGC(t *testing.T) {
 	require.Equal(t, 1, s.w.engine.RawLen())
 	require.Equal(t, "v", s.rawValue("b"))
 }
+
+func TestDeleteAllKeepsTheStoresOnTheirRelease(t *testing.T) {
+	w := newHarness(t, Config{TiKV85: true}).w
+	w.DeleteAll()
+	require.True(t, w.Engine().TiKV85)
+}

@@ -105,7 +105,7 @@ func TestInvalidScriptListsTheValidWordsAndAddsNoRule(t *testing.T) {
 		"lose":                      `no action "lose"; the actions are lose-request, lose-reply, busy,`,
 		"busy verb=get":             `no verb "get"; the verbs are BatchGet, BatchRollback,`,
 		"busy verb=None":            `no verb "None"`,
-		"busy region=1":             `no condition "region"; the conditions are verb, store, client, primary, nth, times, key`,
+		"busy at=1":                 `no condition "at"; the conditions are verb, store, client, primary, nth, times, key`,
 		"busy key=":                 "key= is no key",
 		`busy key="a b`:             `key="a is no key`,
 		`busy key="a"b`:             `key="a"b is no key`,
