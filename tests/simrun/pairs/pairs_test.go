@@ -68,17 +68,49 @@ func TestFeaturesAreAllOptionsAndCalls(t *testing.T) {
 	require.ElementsMatch(t, exported, slices.AppendSeq(slices.Clone(features), maps.Keys(undrawn)))
 }
 
+// planned returns the pairs that a plan has if all its calls are made.
+func planned(p *Plan) *Coverage {
+	var c Coverage
+	for i := range p.programs {
+		prog := &p.programs[i]
+		outer := p.scopesOf(prog)
+		if prog.opener != "" {
+			outer.txn = outer.txn.with(prog.opener)
+		}
+		u := usage{served: []set{outer.txn}, refused: []set{outer.txn}}
+		var add func(scopes, []step)
+		add = func(sc scopes, steps []step) {
+			for i := range steps {
+				if all, misuse := sc.features(&steps[i]); misuse {
+					u.refused = append(u.refused, all)
+				} else {
+					u.served = append(u.served, all)
+				}
+				add(scopes{sc.client, sc.txn.with("Txn.Statement"), sc.rawRefused}, steps[i].body)
+			}
+		}
+		add(outer, slices.Concat(prog.body, prog.closing))
+		c.add(&u)
+	}
+	return &c
+}
+
 // seedsForAllPairs is the number of seeds within which every pair of features must have run.
 const seedsForAllPairs = 2000
 
-// TestEveryPairRuns runs the plans of the first seeds, until every pair of features has run.
+// TestEveryPairRuns runs the plans of the first seeds, until every pair of features has run. It saves time by
+// passing over the plans that have none of the missing pairs.
 func TestEveryPairRuns(t *testing.T) {
 	var covered Coverage
 	missing := allPairs()
 	total, seed := len(missing), uint64(0)
 	for len(missing) > 0 && seed < seedsForAllPairs {
 		seed++
-		if p := Draw(seed); len(Run(p, Config{Coverage: &covered}).Wrong) > 0 {
+		p := Draw(seed)
+		if !slices.ContainsFunc(missing, planned(p).has) {
+			continue
+		}
+		if len(Run(p, Config{Coverage: &covered}).Wrong) > 0 {
 			t.Fatal(p.Explain())
 		}
 		missing = slices.DeleteFunc(missing, covered.has)
