@@ -1079,7 +1079,8 @@ func ReadCommitted() SnapshotOption { return app.ReadCommitted() }
 // ReadCommittedChecked makes a snapshot's reads fail with [ErrConflict] if a key has a
 // version newer than the snapshot, or is being written (TiKV's isolation level RCCheckTS).
 // A successful read therefore returns the newest value. TiKV also counts records that
-// change no value, such as rollback records.
+// change no value, such as rollback records. Only leaders can make this check, so the
+// option overrides [ReplicaRead] and [StaleRead].
 //
 // After [ErrConflict], read from a new snapshot without this option. Unlike a checked
 // read, that read waits for the writing transaction, or resolves the locks that a finished

@@ -127,7 +127,8 @@ func ReadCommitted() SnapshotOption { return isolation(ports.IsolationRC) }
 
 // ReadCommittedChecked makes a snapshot's reads fail with [ErrConflict] if a key has a version newer than the snapshot,
 // or is being written (TiKV's isolation level RCCheckTS). A successful read therefore returns the newest value. TiKV
-// also counts records that change no value, such as rollback records.
+// also counts records that change no value, such as rollback records. Only leaders can make this check, so the option
+// overrides [ReplicaRead] and [StaleRead].
 //
 // After [ErrConflict], read from a new snapshot without this option. Unlike a checked read, that read waits for the
 // writing transaction, or resolves the locks that a finished transaction has left.

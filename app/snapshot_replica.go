@@ -413,9 +413,16 @@ func storeMax(newest *atomic.Uint64, ts ports.Timestamp) {
 // max_ts, so an async commit could still get a lower commit_ts (tikv: store/worker/read.rs; src/storage/mod.rs:
 // prepare_snap_ctx). The client never knows for certain which peer is the leader. It therefore sends a read at an
 // unresolved timestamp as a replica read, whose read index request does raise max_ts.
+//
+// Only the leader serves a checked read. Another replica would neither raise max_ts nor see the leader's memory locks
+// (tikv: src/storage/mod.rs: need_check_locks_in_replica_read), and in a stale read it can miss a newer version.
 func (s *Snapshot) readOptions(withTS bool) read.Options {
 	o := s.options.readOptions(withTS)
 	r := o.Attributes.Replicas
+	if r != nil && o.Isolation == ports.IsolationRCCheckTS {
+		o.Attributes.Replicas = &ports.Replicas{Labels: r.Labels} // plans on TiFlash use the labels
+		return o
+	}
 	if r == nil || !r.Stale || s.client.resolvedEverywhere(s.ts) {
 		return o
 	}

@@ -327,3 +327,17 @@ func TestWriteAtALeaderWithoutQuorumIsUnavailable(t *testing.T) {
 		})
 	}
 }
+
+// A follower's checked read does not raise the leader's max_ts, so a fast commit could follow below its timestamp.
+func TestLeaderServesCheckedReads(t *testing.T) {
+	t.Parallel()
+	c := newZonedCluster(t)
+	c.awaitUnlocked(time.Second)
+	for _, option := range []app.SnapshotOption{app.ReplicaRead(app.Follower), app.StaleRead()} {
+		stores := c.readAll(c.db, c.now(), option, app.ReadCommittedChecked())
+		require.NotEmpty(t, stores)
+		for _, store := range stores {
+			require.Equal(t, c.leader(0), store)
+		}
+	}
+}
