@@ -344,7 +344,7 @@ func (f *flush) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.Key
 	f.primaryPending = f.primaryPending && slices.ContainsFunc(locks, func(l ports.Lock) bool {
 		return len(l.Shared) > 0 || bytes.Equal(l.Key, f.common.primary)
 	})
-	b.recordBlocking(now, &f.common, locks, false)
+	b.recordBlocking(now, &f.common, locks, false, 0)
 	f.fan.resolve(env, now, i, lock.Spec{
 		Purpose: lock.Write, CallerTS: f.common.startTS, Attributes: f.common.attributes, Deadline: f.common.deadline,
 		Lite: true, // resolving a whole region would scan this transaction's locks, too

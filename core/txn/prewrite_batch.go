@@ -189,7 +189,11 @@ func (p *prewrite) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.
 		locks = append(locks, errs[e].Lock)
 	}
 	if len(w.Batch.Keys) < len(p.mutations) || p.common.pessimistic() || p.common.failOnLock {
-		w.Data.batch.recordBlocking(now, &p.common, locks, p.fastSent && w.Doubtful())
+		var longTTL time.Duration
+		if p.fastSent && !w.Doubtful() && len(w.Batch.Keys) < len(p.mutations) {
+			longTTL = env.Knobs.HeartbeatTTL
+		}
+		w.Data.batch.recordBlocking(now, &p.common, locks, p.fastSent && w.Doubtful(), longTTL)
 	}
 	p.fan.resolve(env, now, i, lock.Spec{
 		Purpose: lock.Write, CallerTS: p.common.startTS, Attributes: p.common.attributes, Deadline: p.common.deadline,
@@ -200,7 +204,12 @@ func (p *prewrite) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.
 // recordBlocking starts the limited wait if one of the locks has an owner that may be waiting for this transaction, and
 // clears the wait otherwise. The wait is limited for a pessimistic lock and, if the batch may have been applied, for a
 // later transaction's lock. With failOnLock the wait is limited for every lock.
-func (b *prewriteBatch) recordBlocking(now ports.Instant, t *commonParams, locks []ports.Lock, mayBeApplied bool) {
+//
+// If longTTL is not 0, the other batches leave async commit locks, which no reader can bypass. The wait is then also
+// limited for a lock with at least that TTL. A pipelined transaction has such locks while its program runs, and reads.
+func (b *prewriteBatch) recordBlocking(
+	now ports.Instant, t *commonParams, locks []ports.Lock, mayBeApplied bool, longTTL time.Duration,
+) {
 	for i := range locks {
 		owners := locks[i].Shared
 		if len(owners) == 0 {
@@ -208,7 +217,8 @@ func (b *prewriteBatch) recordBlocking(now ports.Instant, t *commonParams, locks
 		}
 		for k := range owners {
 			l := &owners[k]
-			if !t.failOnLock && !l.Pessimistic() && (!mayBeApplied || l.StartTS < t.startTS) {
+			longLived := longTTL > 0 && l.TTL >= uint64(longTTL.Milliseconds())
+			if !t.failOnLock && !l.Pessimistic() && !longLived && (!mayBeApplied || l.StartTS < t.startTS) {
 				continue
 			}
 			if b.blockedSince == 0 {
