@@ -52,9 +52,11 @@ func (s set) with(names ...string) set {
 	return s
 }
 
-func (s set) without(name string) set {
-	n := numberOf(name)
-	s[n/64] &^= 1 << (n % 64)
+func (s set) without(names ...string) set {
+	for _, name := range names {
+		n := numberOf(name)
+		s[n/64] &^= 1 << (n % 64)
+	}
 	return s
 }
 

@@ -109,8 +109,11 @@ func (sc *scopes) features(s *step) (all set, misuse bool) {
 		all = all.with(s.source)
 	}
 	effective := all
-	if lastOf(s.options, "ReadCommitted", "ReadCommittedChecked") == "ReadCommitted" {
+	switch isolation := lastOf(s.options, "ReadCommitted", "ReadCommittedChecked"); {
+	case isolation == "ReadCommitted":
 		effective = all.without("ReadCommittedChecked")
+	case isolation != "" && all.has("Coprocess"): // leaders serve a checked read, whatever the other options say
+		effective = all.without("ReplicaRead", "StaleRead", "BusyThreshold", "AttemptTimeout")
 	}
 	if s.call.on != onTxn {
 		effective = effective.without("Txn.Statement")

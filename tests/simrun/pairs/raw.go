@@ -1,6 +1,7 @@
 package pairs
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 	"time"
@@ -28,6 +29,10 @@ func onRawKeys(f func(*caller, *step, *app.Raw) ([]read, error)) func(*caller, *
 		raw := c.db.Raw(early...).With(opts[len(early):]...)
 		c.expect("whether the limits are the client's own", raw.Limits().Value < 1<<20, c.scopes.client.has("WithLimits"))
 		reads, err := f(c, s, raw)
+		atMostOnce := s.has("Atomic") || s.call.names[0] == "Raw.Coprocessor"
+		if atMostOnce && c.plan.weather == changingRegions && app.OutcomeOf(err) == app.Unknown {
+			return c.resetRaw()
+		}
 		for _, r := range reads {
 			if want := c.rawKeys[r.key].value; err == nil && !r.is(want) {
 				c.failf("wrong read: the raw key %q is %v, not %v", r.key, r.value, want)
@@ -35,6 +40,14 @@ func onRawKeys(f func(*caller, *step, *app.Raw) ([]read, error)) func(*caller, *
 		}
 		return err
 	}
+}
+
+// resetRaw deletes all raw keys after a request that a region error has left undecided, and that is not retried. It
+// first waits until the request can no longer be applied.
+func (c *caller) resetRaw() error {
+	c.world.Current().Sleep(2 * faultPeriod)
+	clear(c.rawKeys)
+	return cmp.Or(c.db.Raw().BatchDelete(c.ctx, byteKeys(sharedKeys)), errSkipped)
 }
 
 // setRaw updates the model, unless the write has failed with err.
@@ -175,9 +188,7 @@ func rawPlugin(c *caller, s *step, raw *app.Raw) ([]read, error) {
 	r, keys := s.span()
 	var pairs []app.KV
 	for response, err := range raw.Coprocessor(c.ctx, label, "*", r, nil) {
-		if errors.Is(err, app.ErrUnavailable) && c.plan.weather == changingRegions {
-			return nil, errSkipped // a plug-in may have run before a region error, and is not retried
-		} else if err != nil {
+		if err != nil {
 			return nil, err
 		}
 		for _, k := range strings.Fields(string(response)) {

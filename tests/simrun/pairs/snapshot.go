@@ -281,6 +281,10 @@ func (c *caller) deleteOwnRange(s *step) error {
 
 func (c *caller) split(s *step) error {
 	_, err := c.db.Admin().SplitRegions(c.ctx, [][]byte{[]byte(s.key())}, build[app.SplitOption](c.site(s), s.options)...)
+	hasty := lastOf(s.options, "Scatter", "ScatterWithoutWaiting") == "ScatterWithoutWaiting"
+	if hasty && !c.healthy() && errors.Is(err, app.ErrRejected) {
+		return errSkipped // an outage of PD can use up the three seconds for which it retries
+	}
 	bound := c.world.Boundary([]byte(c.prefix + s.key()))
 	if err == nil && c.plan.weather == calm &&
 		!slices.ContainsFunc(c.world.Regions(), func(r ports.Region) bool { return bytes.Equal(r.Range.Start, bound) }) {
