@@ -42,6 +42,11 @@ func (c *comparison) play(ctx context.Context, target *conform.Target, raw bool)
 			return target.Moved(c.now), func() {}, nil
 		},
 	}
+	if !raw {
+		if err := awaitFeatures(ctx, &pair); err != nil {
+			return err
+		}
+	}
 	for _, g := range conform.Generators() {
 		if g.Raw != raw {
 			continue
@@ -62,6 +67,22 @@ func (c *comparison) play(ctx context.Context, target *conform.Target, raw bool)
 		}
 	}
 	return nil
+}
+
+// awaitFeatures waits until a new store keeps pessimistic locks in memory and records their keys' last change. It
+// enables both when a heartbeat's response tells it the cluster's version (tikv: src/storage/txn/scheduler.rs,
+// pessimistic_lock_mode; src/storage/txn/actions/acquire_pessimistic_lock.rs, LAST_CHANGE_TS).
+func awaitFeatures(ctx context.Context, pair *conform.Comparison) error {
+	probe := []string{"lock start=10 for-update=10 primary=a keys=(a)", "mvcc-by-key k=a"}
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
+		difference, err := pair.Differ(probe)
+		if err = errors.Join(err, ctx.Err()); err != nil || difference == nil {
+			return err
+		}
+		if time.Now().After(deadline) {
+			return fmt.Errorf("the store has not enabled its features:\n%s", difference)
+		}
+	}
 }
 
 // futureTimestamps returns settings that let TiKV accept timestamps ahead of PD's, and make TiKV reject timestamps that
