@@ -84,3 +84,19 @@ func TestSharedLockOnOlderPatchIsViolation(t *testing.T) {
 	s.mustLock(asShared(lockOf(10, "c")))
 	require.Equal(t, []string{"TiKV 8.5.5 is too old for shared locks"}, reasons)
 }
+
+// A lock keeps the last change that it found when it was created.
+func TestLockKeepsItsLastChange(t *testing.T) {
+	onBothVersions(t, func(s *harness, _ bool) {
+		keys := [][]byte{[]byte("k")}
+		deletion := []ports.Mutation{{Kind: ports.KindDelete, Key: keys[0]}}
+		s.await(s.send(&ports.PrewriteRequest{Mutations: deletion, Primary: keys[0], StartTS: 10}))
+		s.await(s.send(&ports.CommitRequest{Keys: keys, StartTS: 10, CommitTS: 18}))
+		s.mustLock(lockOf(30, "k"))
+		s.await(s.send(&ports.BatchRollbackRequest{Keys: keys, StartTS: 20}))
+		info := s.await(s.send(&ports.MvccGetByKeyRequest{Key: keys[0]})).Reply.(*ports.MvccGetByKeyReply).Info
+		require.Len(s.t, info.Writes, 2)
+		require.EqualValues(s.t, 18, info.Lock.LastChangeTS)
+		require.EqualValues(s.t, 1, info.Lock.VersionsToLastChange)
+	})
+}

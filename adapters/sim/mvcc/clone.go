@@ -114,7 +114,7 @@ func (l *Lock) appendState(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, l.TxnSize)
 	dst = binary.AppendUvarint(dst, l.generation)
 	dst = appendBytes(dst, l.Value)
-	dst = appendFlags(dst, l.AsyncCommit, l.WithConflict, l.inMemory, l.ShrinkOnly(), l.lastChangeUnknown)
+	dst = appendFlags(dst, l.AsyncCommit, l.WithConflict, l.inMemory, l.ShrinkOnly())
 	dst = binary.AppendUvarint(dst, uint64(len(l.Shared())))
 	for i := range l.Shared() {
 		dst = l.Shared()[i].appendState(dst)

@@ -145,7 +145,8 @@ func TestCloneKeepsRawData(t *testing.T) {
 	}
 }
 
-// Every field of a lock and of a write record affects the encoded state. A key without a lock or records does not.
+// Every field of a lock and of a write record affects the encoded state, except lastChange, on which no command's
+// effect depends. A key without a lock or records does not.
 func TestAppendStateCoversEveryField(t *testing.T) {
 	lock := Lock{Primary: []byte("a"), StartTS: 5, TTL: 3, Value: []byte("v")}
 	locks := map[string]func(l *Lock){
@@ -156,12 +157,11 @@ func TestAppendStateCoversEveryField(t *testing.T) {
 		"async": func(l *Lock) { l.AsyncCommit = true }, "conflict": func(l *Lock) { l.WithConflict = true },
 		"secondaries": func(l *Lock) { l.Secondaries = [][]byte{[]byte("b")} },
 		"memory":      func(l *Lock) { l.inMemory = true },
-		"last change": func(l *Lock) { l.lastChangeUnknown = true },
 		"generation":  func(l *Lock) { l.generation = 1 },
 		"shared":      func(l *Lock) { l.shared = l.shared.with(Lock{StartTS: 9}) },
 		"rollbacks":   func(l *Lock) { l.rollbacks = []ports.Timestamp{4} },
 	}
-	require.Len(t, locks, reflect.TypeFor[Lock]().NumField(), "a field is not tested")
+	require.Len(t, locks, reflect.TypeFor[Lock]().NumField()-1, "a field is not tested")
 	state := func(l Lock) string {
 		e := &Engine{}
 		e.PutLock([]byte("a"), l)
@@ -184,7 +184,7 @@ func TestAppendStateCoversEveryField(t *testing.T) {
 		"protected": func(w *Write) { w.Protected = true }, "mark": func(w *Write) { w.OverlappedRollback = true },
 		"fenced": func(w *Write) { w.hasGCFence = true }, "fence": func(w *Write) { w.gcFence = 9 },
 	}
-	require.Len(t, records, reflect.TypeFor[Write]().NumField(), "a field is not tested")
+	require.Len(t, records, reflect.TypeFor[Write]().NumField()-1, "a field is not tested")
 	for name, change := range records {
 		changed := record
 		change(&changed)

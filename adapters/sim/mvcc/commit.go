@@ -65,7 +65,7 @@ func (e *Engine) commitKey(b *batch, at *entry[columns], start, commit ports.Tim
 		b.unlock(at, start, 0)
 		return nil
 	}
-	w := Write{CommitTS: commit, StartTS: start, Kind: l.Kind, Value: l.Value}
+	w := Write{CommitTS: commit, StartTS: start, Kind: l.Kind, Value: l.Value, lastChange: l.lastChange}
 	for _, ts := range l.rollbacks {
 		w.OverlappedRollback = w.OverlappedRollback || ts == commit
 	}

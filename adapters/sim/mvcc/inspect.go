@@ -42,9 +42,7 @@ func (e *Engine) info(c *columns) ports.MvccInfo {
 		}
 		info.Lock = &ports.MvccLock{Kind: l.Kind, StartTS: l.StartTS, Primary: l.Primary}
 		info.Lock.ShortValue = placeValue(&info, l.StartTS, l.Value)
-		if l.pessimistic() || l.Kind == ports.KindLock && !l.lastChangeUnknown {
-			info.Lock.LastChangeTS, info.Lock.VersionsToLastChange = c.lastChange()
-		}
+		info.Lock.LastChangeTS, info.Lock.VersionsToLastChange = l.lastChange.ts, l.lastChange.versions
 	}
 	for i := len(c.writes) - 1; i >= 0; i-- {
 		w := &c.writes[i]
@@ -68,16 +66,30 @@ func (e *Engine) info(c *columns) ports.MvccInfo {
 	return info
 }
 
-// lastChange returns the commit_ts of the newest Put or Delete, and the number of records read to find it. It returns 0
-// and 1 if there is none (components/txn_types/src/types.rs: LastChange). TiKV stores these values in a lock when it
-// creates the lock.
-func (c *columns) lastChange() (ports.Timestamp, uint64) {
+// lastChange points from a lock or record without data to the key's newest Put or Delete before it
+// (components/txn_types/src/types.rs: LastChange). Only MVCC information shows it. The zero value means unknown.
+type lastChange struct {
+	// ts is the commit_ts of that version, or 0 if there is none. versions is the number of records that lead to it, or 1.
+	ts       ports.Timestamp
+	versions uint64
+}
+
+// nextLastChange returns the lastChange of a new lock. Behind a record whose own is unknown, such as a rollback, TiKV
+// searches for a value, so that a Delete counts as no version (txn/actions/common.rs: next_last_change_info).
+func (c *columns) nextLastChange() lastChange {
+	none := lastChange{versions: 1}
 	for i := len(c.writes) - 1; i >= 0; i-- {
-		if c.writes[i].changesData() {
-			return c.writes[i].CommitTS, uint64(len(c.writes) - i)
+		w, versions := &c.writes[i], uint64(len(c.writes)-i)
+		switch {
+		case w.Kind == ports.KindPut, w.Kind == ports.KindDelete && versions == 1:
+			return lastChange{w.CommitTS, versions}
+		case w.Kind == ports.KindDelete, w.lastChange == none:
+			return none
+		case w.lastChange.ts != 0 && versions == 1:
+			return lastChange{w.lastChange.ts, w.lastChange.versions + 1}
 		}
 	}
-	return 0, 1
+	return none
 }
 
 // placeValue returns v if it is a short value. Otherwise it appends v to info.Values and returns nil.

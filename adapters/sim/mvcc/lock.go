@@ -239,6 +239,11 @@ func (k *keyLock) writeLock(withConflict bool) {
 		Kind: ports.KindPessimisticLock, Primary: k.primary, StartTS: k.req.StartTS, TTL: k.req.TTL,
 		ForUpdateTS: k.forUpdateTS, MinCommitTS: k.req.MinCommitTS, WithConflict: withConflict,
 	}
+	if own := txnLock(k.entry, l.StartTS); own != nil {
+		l.lastChange = own.lastChange
+	} else {
+		l.lastChange = k.entry.value.nextLastChange()
+	}
 	if k.shared {
 		k.batch.putShared(k.entry, &l)
 		return

@@ -99,7 +99,9 @@ func (b *batch) commitLocks(commit ports.Timestamp) {
 			continue
 		}
 		c.kind = putWrite
-		c.write = Write{CommitTS: commit, StartTS: c.lock.StartTS, Kind: c.lock.Kind, Value: c.lock.Value}
+		c.write = Write{
+			CommitTS: commit, StartTS: c.lock.StartTS, Kind: c.lock.Kind, Value: c.lock.Value, lastChange: c.lock.lastChange,
+		}
 		c.lock = Lock{}
 		if at := c.entry; at.value.lock != nil { // only the transaction's own pessimistic lock can be there
 			b.unlock(at, c.write.StartTS, commit)
@@ -242,7 +244,7 @@ func (k *keyPrewrite) run() (ports.Timestamp, *ports.KeyError) {
 		}
 		return 0, nil
 	}
-	return k.writeLock(skipped && !amended && k.entry.value.lock == nil)
+	return k.writeLock(!skipped || amended)
 }
 
 // checkKind rejects mutation kinds that are invalid in a prewrite.
@@ -396,13 +398,13 @@ func (k *keyPrewrite) checkAssertion(w *Write, read bool) *ports.KeyError {
 	return err
 }
 
-// writeLock builds the mutation's lock and adds it to the batch (prewrite.rs: write_lock).
-func (k *keyPrewrite) writeLock(lastChangeUnknown bool) (ports.Timestamp, *ports.KeyError) {
+// writeLock builds the mutation's lock and adds it to the batch (prewrite.rs: write_lock). readRecords says
+// whether the prewrite has read the key's write records.
+func (k *keyPrewrite) writeLock(readRecords bool) (ports.Timestamp, *ports.KeyError) {
 	m := k.mutation
 	l := Lock{
 		Kind: m.Kind, Primary: k.primaryCopy(), StartTS: k.req.StartTS, TTL: k.ttl, TxnSize: k.req.TxnSize,
 		MinCommitTS: k.lockMinCommitTS, ForUpdateTS: k.forUpdateTS, generation: k.generation,
-		lastChangeUnknown: lastChangeUnknown && m.Kind == ports.KindLock,
 	}
 	switch m.Kind {
 	case ports.KindInsert:
@@ -413,6 +415,13 @@ func (k *keyPrewrite) writeLock(lastChangeUnknown bool) (ports.Timestamp, *ports
 	}
 	if l.Kind == ports.KindPut {
 		l.Value = k.arena.clone(m.Value)
+	}
+	if l.Kind == ports.KindLock {
+		if readRecords {
+			l.lastChange = k.entry.value.nextLastChange()
+		} else if own := txnLock(k.entry, l.StartTS); own != nil {
+			l.lastChange = own.lastChange
+		}
 	}
 	var ts ports.Timestamp
 	var err *ports.KeyError

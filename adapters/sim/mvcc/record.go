@@ -15,9 +15,6 @@ type Lock struct {
 	WithConflict bool
 	// inMemory marks an in-memory pessimistic lock, which is not replicated.
 	inMemory bool
-	// lastChangeUnknown marks a lock whose prewrite has read neither the key's write records nor a pessimistic lock
-	// (types.rs: LastChange::Unknown). Only MVCC information shows it.
-	lastChangeUnknown bool
 
 	Primary                           []byte
 	StartTS, ForUpdateTS, MinCommitTS ports.Timestamp
@@ -30,6 +27,8 @@ type Lock struct {
 	shared *sharedLocks
 	// rollbacks holds the start_ts of other transactions' protected rollbacks that this lock's commit could overwrite.
 	rollbacks []ports.Timestamp
+	// lastChange is recorded when a pessimistic lock or a KindLock lock is created.
+	lastChange lastChange
 }
 
 func (l *Lock) pessimistic() bool { return l.Kind == ports.KindPessimisticLock }
@@ -75,6 +74,8 @@ type Write struct {
 	hasGCFence bool
 	gcFence    ports.Timestamp
 	Value      []byte
+	// lastChange is that of the lock, for a KindLock record.
+	lastChange lastChange
 }
 
 func (w *Write) changesData() bool { return w.Kind == ports.KindPut || w.Kind == ports.KindDelete }
