@@ -44,9 +44,7 @@ const (
 
 // Version returns the version of the target's first store, as PD reports it.
 func (t *Target) Version() (string, error) {
-	answer := make(mailbox, 1)
-	t.Placement.Ask(&ports.Query{Kind: ports.QueryStores}, t.Timers.Now().Add(requestTimeout), ports.Tok{Gen: 1}, answer)
-	ev := t.Wait(answer)
+	ev := t.queryPD(&ports.Query{Kind: ports.QueryStores})
 	if len(ev.Stores) == 0 {
 		return "", fmt.Errorf("PD lists no store: %s", ev.Cause.Text)
 	}
@@ -116,7 +114,12 @@ func (t *Target) sleep(d time.Duration) {
 
 // locate looks up the region of k in PD, sets it in header and returns the endpoint of its leader.
 func (t *Target) locate(k []byte, header *ports.Header) (ports.Endpoint, error) {
-	placed := t.queryPD(&ports.Query{Kind: ports.QueryRegion, Key: t.Codec.RegionKey(nil, k)})
+	query := &ports.Query{Kind: ports.QueryRegion, Key: t.Codec.RegionKey(nil, k)}
+	placed := t.queryPD(query)
+	for i := 1; i < maxAttempts && placed.Kind == ports.EventPlaced && len(placed.Regions) == 0; i++ {
+		t.sleep(retryBackoff) // PD has heard of only one half of a split
+		placed = t.queryPD(query)
+	}
 	if len(placed.Regions) != 1 {
 		return ports.Endpoint{}, fmt.Errorf("PD knows no region: %s", placed.Cause.Text)
 	}
