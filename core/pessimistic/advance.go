@@ -17,6 +17,7 @@ func (s *Session) advanceReadTS() (Action, bool) {
 	}
 	s.setReadTS(c.ts)
 	s.hasRead, s.statementReads, c.stage = false, nil, finishing
+	s.advancedTS = c.ts
 	for _, key := range s.locks.seenUnlocked {
 		s.locks.keys[string(key)].seenTS = 0
 	}

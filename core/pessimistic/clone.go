@@ -44,6 +44,7 @@ func (s *Session) Fingerprint(h *sm.Hash) {
 	h.TS(s.config.StartTS)
 	h.TS(s.readTS)
 	h.TS(s.maxReadTS)
+	h.TS(s.advancedTS)
 	h.TS(s.issuedTS)
 	h.Int(len(s.statementReads))
 	for _, ts := range s.statementReads {

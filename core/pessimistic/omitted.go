@@ -23,10 +23,7 @@ func (s *Session) Mark(key []byte, set, unset buffer.Marks, writes *buffer.Buffe
 	recorded := writes.WasOmitted(key) // the entry may derive from the earlier one, so the earlier read stays
 	refusal := writes.Mark(key, set, unset)
 	if refusal == buffer.Accepted && !recorded && set&(buffer.Unchanged|buffer.Fresh) != 0 {
-		read := entryRead{ts: s.baseTS(key)}
-		if s.statement.running && !s.statement.hadRead {
-			read.ts = s.readTS
-		}
+		read := entryRead{ts: s.entryReadTS(key)}
 		value, state := writes.Get(key)
 		if e, _ := writes.Entry(key); e.Marks&buffer.Fresh == 0 && state == buffer.Present {
 			read.exists, read.value = true, value
@@ -37,6 +34,19 @@ func (s *Session) Mark(key []byte, set, unset buffer.Marks, writes *buffer.Buffe
 		put(&s.entryReads, key, read)
 	}
 	return refusal
+}
+
+// entryReadTS returns the timestamp from which a change of a key counts as hidden by an entry that is marked now.
+// Outside a statement the application may have read a snapshot of its own, and a lock may have moved the read timestamp
+// past that snapshot since. A key that is already locked without its value cannot be compared with the entry.
+func (s *Session) entryReadTS(key []byte) ports.Timestamp {
+	switch k := s.locks.keys[string(key)]; {
+	case s.statement.running && !s.statement.hadRead:
+		return s.readTS
+	case s.statement.running, k != nil && k.state != unlocked && !k.known:
+		return s.baseTS(key)
+	}
+	return s.advancedTS
 }
 
 // hidesChange reports whether the omitted entry of a target that the call has locked, or found absent, has hidden a

@@ -29,6 +29,8 @@ type Session struct {
 	config Config
 	// readTS is the read timestamp for unlocked keys. maxReadTS is the highest value that readTS has had.
 	readTS, maxReadTS ports.Timestamp
+	// advancedTS is the timestamp of the last Advance, or start_ts. Unlike readTS, it does not move with a lock.
+	advancedTS ports.Timestamp
 	// statementReads are the timestamps above readTS at which statements have read, in ascending order.
 	statementReads []ports.Timestamp
 	// issuedTS is the highest timestamp that PD is known to have issued. A forced lock may have a higher for_update_ts, at
@@ -65,7 +67,7 @@ const (
 
 // Init begins a transaction.
 func (s *Session) Init(c Config) {
-	*s = Session{config: c, readTS: c.StartTS, maxReadTS: c.StartTS, issuedTS: c.StartTS}
+	*s = Session{config: c, readTS: c.StartTS, maxReadTS: c.StartTS, advancedTS: c.StartTS, issuedTS: c.StartTS}
 }
 
 // Next takes the result of the last action and returns the next one.

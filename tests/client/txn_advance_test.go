@@ -260,6 +260,32 @@ func TestOmittedEntryThatHidesAChangeAbortsTheTransaction(t *testing.T) {
 	}
 }
 
+// The statement reads a snapshot of its own, and a lock moves the read timestamp before the entry is marked.
+func TestOmittedEntryHidesAChangeFromBeforeALock(t *testing.T) {
+	t.Parallel()
+	for name, move := range map[string]func(context.Context, *app.Txn, ports.Timestamp) error{
+		"Shared": func(ctx context.Context, tx *app.Txn, ts ports.Timestamp) error {
+			return errors.Join(putPairs(tx, "child=c"), errorOf(tx.Lock(ctx, keyList("parent"), app.Shared(), app.LockAt(ts))))
+		},
+		"GetForUpdate": func(ctx context.Context, tx *app.Txn, _ ports.Timestamp) error {
+			return errorOf(tx.GetForUpdate(ctx, b("row")))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t)
+			c.put("index=1", "parent=p")
+			c.inTxn(func(ctx context.Context, tx *app.Txn) {
+				ts, err := c.db.Timestamp(ctx)
+				require.NoError(t, errors.Join(err, update(ctx, c.db, "index=other", "row=other"), move(ctx, tx, ts)))
+				require.NoError(t, errors.Join(putPairs(tx, "index=1"), tx.Mark(b("index"), app.Unchanged, 0)))
+				require.NoError(t, putPairs(tx, "index=2"))
+				require.ErrorIs(t, lockAtNow(ctx, c.db, tx, "index"), app.ErrTxnAborted)
+			}, app.Pessimistic())
+			require.Equal(t, "index=other", c.get("index"))
+		})
+	}
+}
+
 func TestOmittedEntryThatHidesNothingCanBeOverwritten(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
