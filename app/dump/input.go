@@ -63,6 +63,9 @@ func openInput(r io.Reader, opts *LoadOptions, rules rulesFunc) (*input, error) 
 			return nil, formatError(lines.Line(), "%w: the dump has transactional keys, not raw keys", ErrKind)
 		}
 	}
+	if opts.Edited && in.header == nil {
+		return nil, formatError(0, "the input lacks the first line of a dump, which an edited dump must keep")
+	}
 	in.pairRules = rules(in.raw, in.header != nil)
 	file = io.MultiReader(&head, file)
 	if in.header == nil && isCSV(first, &opts.CSV) {

@@ -215,12 +215,14 @@ func TestDumpNamesAKeyThatIsTooLong(t *testing.T) {
 	})
 }
 
-func TestEditedDumpKeepsItsKindAndNeedsItsLastLine(t *testing.T) {
+func TestEditedDumpKeepsItsKindAndNeedsItsFirstAndLastLine(t *testing.T) {
 	simulate(t, sim.Config{}, 1, func(w *simtest.World, db *app.Client) {
 		text := strings.Replace(dumpText(data{"a": "1", "b": "2"}, true), `"a"`, `"c"`, 1)
 		opts := LoadOptions{Edited: true, chunkSize: 1}
 		_, err := Load(w.Context(), db, pipe(text[:strings.LastIndex(text, "{")]), opts)
 		require.ErrorIs(w, err, ErrIncomplete)
+		_, err = Load(w.Context(), db, pipe(strings.Split(text, "\n")[1]), opts)
+		require.ErrorIs(w, err, ErrFormat, "grep leaves only rows")
 		require.Empty(w, contents(w, db, true))
 		_, err = Load(w.Context(), db, pipe(text), opts)
 		w.NoErr(err)
