@@ -28,6 +28,18 @@ func HasKeys(ctx context.Context, db *app.Client, raw bool) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
+	return findKeys(ctx, db, raw, endOfFirstRegions)
+}
+
+// hasKeysAnywhere is HasKeys without its limits on regions and time.
+func hasKeysAnywhere(ctx context.Context, db *app.Client, raw bool) bool {
+	return findKeys(ctx, db, raw, func(context.Context, *app.Admin) ([]byte, error) { return nil, nil })
+}
+
+// findKeys searches for a kind of keys below the key that endOf returns.
+func findKeys(
+	ctx context.Context, db *app.Client, raw bool, endOf func(context.Context, *app.Admin) ([]byte, error),
+) bool {
 	admin, scan := db.Admin().Raw(), accessOf(db).RawProbe().Scan
 	switch {
 	case raw:
@@ -42,7 +54,7 @@ func HasKeys(ctx context.Context, db *app.Client, raw bool) bool {
 		// another version reject one of the two kinds, and the scan is empty or fails.
 		scan = accessOf(db).RawProbe(app.ColumnFamily("write")).Scan
 	}
-	end, err := endOfFirstRegions(ctx, admin)
+	end, err := endOf(ctx, admin)
 	if err != nil {
 		return false
 	}

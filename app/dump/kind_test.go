@@ -55,6 +55,38 @@ func TestDumpOfTheWrongKindIsNotValid(t *testing.T) {
 	})
 }
 
+func TestDumpFindsTheOtherKindBehindEmptyRegions(t *testing.T) {
+	for _, c := range []struct{ raw, keyspace bool }{{false, false}, {true, false}, {false, true}, {true, true}} {
+		cfg, opts := sim.Config{API: sim.APIV1}, []app.ClientOption(nil)
+		if c.keyspace {
+			cfg = sim.Config{API: sim.APIV2, Keyspaces: []ports.Keyspace{{ID: 1, Name: "a"}}}
+			opts = append(opts, app.WithKeyspace("a"))
+		}
+		simulate(t, cfg, 1, func(w *simtest.World, _ *app.Client) {
+			db, other := w.Client("dump", opts...), w.Client("other", opts...)
+			admin := other.Admin()
+			if !c.raw {
+				admin = admin.Raw()
+			}
+			var splits [][]byte
+			for i := range probeRegions + 1 {
+				splits = append(splits, fmt.Appendf(nil, "%02d", i))
+			}
+			_, err := admin.SplitRegions(w.Context(), splits)
+			w.NoErr(err)
+			_, err = Write(w.Context(), db, io.Discard, WriteOptions{Raw: c.raw})
+			require.NoError(w, err, "an empty cluster can be dumped")
+			store(w, other, !c.raw, data{"a": "1"})
+			require.False(w, HasKeys(w.Context(), db, !c.raw))
+			_, err = Write(w.Context(), db, io.Discard, WriteOptions{Raw: c.raw})
+			require.ErrorIs(w, err, ErrKind, "%+v", c)
+			store(w, db, c.raw, data{"b": "2"})
+			_, err = Write(w.Context(), db, io.Discard, WriteOptions{Raw: c.raw, Range: app.PrefixRange([]byte("none"))})
+			require.NoError(w, err, "a cluster with both kinds can be dumped")
+		})
+	}
+}
+
 // TiKV stores a long transactional value where raw scans see it. The simulator does not, so the test writes that key.
 func TestLongTransactionalValuesAreNotTakenForRawKeys(t *testing.T) {
 	simulate(t, sim.Config{API: sim.APIV1}, 1, func(w *simtest.World, db *app.Client) {

@@ -48,7 +48,7 @@ type WriteReport struct {
 	Regions int
 	// Checksum is the checksum in the last line. It is empty until the dump is complete.
 	Checksum string
-	// OtherKind is set if [HasKeys] has found keys of the other kind, which the dump does not cover.
+	// OtherKind is set if keys of the other kind were found, which the dump does not cover.
 	OtherKind bool
 	// Omitted lists the pairs of the range that the dump lacks, because Load could not write them.
 	Omitted []Omission
@@ -234,8 +234,15 @@ func (d *dumper) checkKind(ctx context.Context) error {
 	}
 	// The first search may have met an outage that the dump has outlasted.
 	d.report.OtherKind = d.report.OtherKind || HasKeys(ctx, d.db, !d.opts.Raw)
-	if !d.report.OtherKind || HasKeys(ctx, d.db, d.opts.Raw) {
+	if HasKeys(ctx, d.db, d.opts.Raw) {
 		return nil
+	}
+	if !d.report.OtherKind {
+		// The first regions are empty, so they do not tell the kind.
+		if hasKeysAnywhere(ctx, d.db, d.opts.Raw) || !hasKeysAnywhere(ctx, d.db, !d.opts.Raw) {
+			return nil
+		}
+		d.report.OtherKind = true
 	}
 	scope := "cluster"
 	if inKeyspace(d.db) {
