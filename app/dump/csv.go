@@ -175,6 +175,9 @@ func (s *csvSource) next() (pair, error) {
 		s.warn("quotes are removed and backslashes are kept, as in CSV, which is wrong for an export of a database; " +
 			dialectHint)
 	}
+	if s.guessesDialect() && s.rows.endedCR && s.rows.endedLF {
+		s.warn("the line endings are mixed, and each CR ends a row, although MySQL writes it as data; " + dialectHint)
+	}
 	return p, nil
 }
 
@@ -192,6 +195,10 @@ func (s *csvSource) checkField(i int, column string) error {
 		s.warn("the space after the separator is dropped, as in the header; remove it in the header if it is data")
 	case r.dialect == DialectMySQL && string(text) == "NULL":
 		s.warn(`the text NULL is loaded as it is, although "mysql --batch" also writes it for a NULL`)
+	case r.dialect == DialectDefault && !s.guessesDialect() && !f.quoted && string(text) == `\N`:
+		s.warn(`the text \N is loaded as it is, although databases write it for a NULL; ` + dialectHint)
+	case r.dialect.hasEscapes() && r.separator != '\t' && len(text) > 1 && text[0] == '"' && text[len(text)-1] == '"':
+		s.warn("the quotes around a field are loaded as data; if they are not, export without quotes, or use --dialect csv")
 	}
 	return nil
 }

@@ -124,10 +124,21 @@ func (s *layoutSearch) isEmpty(line string) bool {
 	switch {
 	case s.opts.Dialect.hasEscapes():
 		return line == ""
+	case s.opts.NoHeader && s.isRow(line):
+		return false
 	case s.opts.Dialect.hasQuotes():
 		line = strings.ReplaceAll(line, `"`, "")
 	}
 	return strings.Trim(line, " \t"+s.separators) == ""
+}
+
+// isRow reports whether one of the separators divides a line into fields that are not all empty. The fields may
+// consist of quotes and the other separators.
+func (s *layoutSearch) isRow(line string) bool {
+	return slices.ContainsFunc([]byte(s.separators), func(separator byte) bool {
+		rows := newCSVRows(bufio.NewReader(strings.NewReader(line)), s.syntaxOf(line, separator), 1, len(line))
+		return rows.next() == nil && rows.count > 1
+	})
 }
 
 // takeSeparator reports whether line is Excel's "sep=;". It then adopts the separator, unless the options have one.

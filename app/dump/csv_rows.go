@@ -27,6 +27,8 @@ type csvRows struct {
 	// line is the first line of the current row, and nextLine the line of the next byte.
 	line, nextLine int
 	afterCR        bool
+	// endedCR and endedLF are set once a row has ended with CR or CRLF, and with LF alone.
+	endedCR, endedLF bool
 	// firstEnding is the line ending of the first row in DialectMySQL, or empty before its end.
 	firstEnding string
 
@@ -139,6 +141,7 @@ func (r *csvRows) readRow() error {
 		case endsCRLF && length == 0:
 			length-- // the rest of the previous row's ending
 		case c == '\r', c == '\n':
+			r.endedCR, r.endedLF = r.endedCR || c == '\r', r.endedLF || c == '\n'
 			r.endField(&f)
 			return nil
 		case c == r.separator:

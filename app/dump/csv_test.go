@@ -202,6 +202,23 @@ func TestDialectsGiveTheExportedValues(t *testing.T) {
 	require.Equal(t, data{"a": "x|y"}, got)
 }
 
+func TestFirstRowOfPunctuationIsData(t *testing.T) {
+	for text, want := range map[string]data{
+		";\t;\na\t1\n":                nil, // also an empty row with semicolons
+		"\";\",\",\"\na,1\n":          {";": ",", "a": "1"},
+		"\"\"\"\",\" \"\na,1\n":       {`"`: " ", "a": "1"},
+		",,\n\"\",\"\"\n;\n\t\na,1\n": {"a": "1"},
+	} {
+		got, err := readAll(pipe(text), LoadOptions{CSV: headerless(DialectDefault)})
+		if want == nil {
+			require.ErrorContains(t, err, "--separator")
+			continue
+		}
+		require.NoError(t, err, "%q", text)
+		require.Equal(t, want, got, "%q", text)
+	}
+}
+
 func TestEveryGuessGivesAWarning(t *testing.T) {
 	for _, c := range []struct {
 		text string
@@ -219,6 +236,14 @@ func TestEveryGuessGivesAWarning(t *testing.T) {
 		{text: "key\tvalue\nb\t1\na\t\"x\nc\ty\"\nd\t\\n\n", want: []string{"line 3, .* --dialect"}},
 		{text: "key\tvalue\na\tC:\\\\dir\n", want: []string{"line 2, .* --dialect"}},
 		{"a\tNULL\n", headerless(DialectMySQL), []string{"line 1, .* the text NULL"}},
+		{text: "key\tvalue\r\na\t1\r\nb\t2"},
+		{text: "key\tvalue\nb\t1\na\t2\r\n", want: []string{"line 3, .* line endings are mixed.* --dialect"}},
+		{text: "key,value\nb,\"\\N\"\na,\\N\n", want: []string{"line 3, .* for a NULL.* --dialect"}},
+		{"a\t\"1\"\n", headerless(DialectMySQL), nil},
+		{
+			"a,\"1\"\n", CSVOptions{NoHeader: true, Dialect: DialectMySQL, Separator: ','},
+			[]string{"line 1, .* quotes around a field"},
+		},
 	} {
 		simulate(t, sim.Config{Stores: 1}, 1, func(w *simtest.World, db *app.Client) {
 			for _, r := range []io.Reader{pipe(c.text), file(c.text)} {
