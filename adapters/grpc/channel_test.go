@@ -9,9 +9,12 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/tikvx/tikvx/adapters/dial/dialtest"
 	"github.com/tikvx/tikvx/adapters/grpc"
+	"github.com/tikvx/tikvx/adapters/wire"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/ports/porttest"
 )
@@ -132,6 +135,39 @@ func TestSlowConnectionServesLaterAttempts(t *testing.T) {
 					require.Zero(t, r.dialer.open.Load())
 				})
 			}
+		})
+	}
+}
+
+// The call's connection is established, but that of the probe which its silence causes is not.
+func TestSlowProbeDoesNotEndASilentCall(t *testing.T) {
+	const ms = time.Millisecond
+	for _, setup := range [][2]time.Duration{{1200 * ms}, {4300 * ms}, {600 * ms, 600 * ms}} {
+		withSlowDialer(t, setup[0], setup[1], func(t *testing.T, r slowFixture) {
+			// The calls keep their connection open until that of the first probes has been closed.
+			for range 5 {
+				r.opaque()
+				time.Sleep(30 * time.Second)
+			}
+			call := func() ports.Event {
+				request := &ports.OpaqueRequest{Of: ports.VerbOpaqueStore, Method: wire.Method(ports.VerbRawGet)}
+				got := make(oneEvent, 1)
+				r.network.Submit(r.store.endpoint(), &ports.Header{}, request, r.clock.Now().Add(time.Hour), ports.Tok{}, got)
+				return <-got
+			}
+			r.store.do(func() { r.store.clogged, r.store.unaryErr = true, status.Error(codes.NotFound, "answered") })
+			time.AfterFunc(20*time.Second, r.store.resume)
+			require.Contains(t, call().Cause.Text, "answered", "%v", setup)
+
+			for range 5 {
+				require.Zero(t, r.opaque().Cause)
+				time.Sleep(30 * time.Second)
+			}
+			r.dialer.dial.Store(int64(time.Hour))
+			r.store.hang()
+			began := time.Now()
+			require.Equal(t, ports.CauseHung, call().Cause.Kind)
+			require.LessOrEqual(t, time.Since(began), ports.ConnectLimit+3*ports.SilenceLimit)
 		})
 	}
 }

@@ -95,8 +95,7 @@ func (c *plainConn) run() {
 		case <-c.ctx.Done():
 		case <-ticker.C:
 			if due := c.check(n.clock.Now()); due != 0 {
-				cause, _ := n.probe(c.path, ports.SilenceLimit)
-				c.onProbed(due, probeAnswered(cause))
+				c.onProbed(due, c.probe())
 			}
 		}
 	}
@@ -106,6 +105,18 @@ func (c *plainConn) run() {
 	}
 	n.mu.Unlock()
 	n.release(c.client, false)
+}
+
+// probe reports whether the store responds to a probe. A probe whose own connection is still being set up proves
+// nothing about an established connection, and is repeated for up to ports.ConnectLimit.
+func (c *plainConn) probe() (answered bool) {
+	n := c.network
+	for limit := n.clock.Now().Add(ports.ConnectLimit); ; {
+		cause, connecting := n.probe(c.path, ports.SilenceLimit)
+		if !connecting || c.client.GetState() != connectivity.Ready || c.ctx.Err() != nil || n.clock.Now() >= limit {
+			return probeAnswered(cause)
+		}
+	}
 }
 
 // check ends an idle connection. It returns probeAt if a probe is due, and otherwise 0.
