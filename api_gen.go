@@ -308,9 +308,9 @@ func WithEmptyValues() ClientOption { return app.WithEmptyValues() }
 // of them when it has waited for the timeout of an attempt. Hooks and [Cost] see the wait
 // as a pause with the reason "storeLimit".
 //
-// A call that has waited for a second, or until its end, makes the client check whether
-// the region's leader has moved; the call keeps its place meanwhile. A commit sends its
-// other prewrites only after that of its primary key.
+// If a queue has not moved for a second, or a caller gives up in it, the client checks
+// whether the region's leader has moved; the call keeps its place meanwhile. A commit
+// sends its other prewrites only after that of its primary key.
 //
 // These requests neither wait nor count, so that a full store cannot keep a transaction
 // from finishing: the commits of prewritten keys, rollbacks, heartbeats, lock resolution,

@@ -119,7 +119,8 @@ func (o *operation) Post(ev ports.Event) {
 		ev.Now = o.driver.cfg.Timers.Now()
 	}
 	if slots := o.driver.slots; slots != nil && isResult(ev.Kind) {
-		defer slots.onResult(o, ev.Tok) // afterwards, so that news of a failed store can reach the next request in time
+		// The slot is freed afterwards, so that news of a failed store can reach the next request in time.
+		defer slots.onResult(o, ev.Tok, ev.Kind, ev.Now)
 	}
 	o.mu.Lock()
 	if o.runner == unused || o.staleToken(ev.Tok) {

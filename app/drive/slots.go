@@ -28,6 +28,8 @@ type storeSlots struct {
 	// occupied and queues have no entries for stores without such claims.
 	occupied map[ports.StoreID]int
 	queues   map[ports.StoreID]*claimQueue
+	// answeredAt has the time of the last reply that has passed a slot on, for stores with occupied slots.
+	answeredAt map[ports.StoreID]ports.Instant
 	// sent has the store of each request that occupies a slot.
 	sent map[sentRequest]ports.StoreID
 	// arrivals counts the claims.
@@ -73,7 +75,7 @@ const minExpiryInterval = 5 * time.Millisecond
 func newStoreSlots(limit int, timers ports.Timers) *storeSlots {
 	return &storeSlots{
 		limit: limit, timers: timers, occupied: map[ports.StoreID]int{}, queues: map[ports.StoreID]*claimQueue{},
-		sent: map[sentRequest]ports.StoreID{},
+		answeredAt: map[ports.StoreID]ports.Instant{}, sent: map[sentRequest]ports.StoreID{},
 	}
 }
 
@@ -130,6 +132,16 @@ func (s *storeSlots) stateOf(c *slotClaim) claimState {
 	return c.state
 }
 
+// expiryCause returns the cause with which a claim for a store fails; see [limit.SlotClaim].
+func (s *storeSlots) expiryCause(store ports.StoreID, now ports.Instant) ports.Cause {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if at, ok := s.answeredAt[store]; ok && now.Sub(at) < ports.SilenceLimit {
+		return ports.Cause{Kind: ports.CauseRejected}
+	}
+	return ports.Cause{Kind: ports.CauseTimeout}
+}
+
 // occupy passes the slot of a granted claim on to a request that is about to be submitted.
 func (s *storeSlots) occupy(c *slotClaim, request ports.Tok) {
 	s.mu.Lock()
@@ -138,12 +150,15 @@ func (s *storeSlots) occupy(c *slotClaim, request ports.Tok) {
 }
 
 // onResult frees the slot of a request, if the request has one.
-func (s *storeSlots) onResult(op *operation, request ports.Tok) {
+func (s *storeSlots) onResult(op *operation, request ports.Tok, result ports.EventKind, now ports.Instant) {
 	var next *slotClaim
 	key := sentRequest{op, request.Gen}
 	s.mu.Lock()
 	if store, ok := s.sent[key]; ok {
 		delete(s.sent, key)
+		if result == ports.EventReply && s.queues[store] != nil {
+			s.answeredAt[store] = now
+		}
 		next = s.free(store)
 	}
 	s.mu.Unlock()
@@ -160,6 +175,7 @@ func (s *storeSlots) free(store ports.StoreID) *slotClaim {
 	}
 	if s.occupied[store]--; s.occupied[store] == 0 {
 		delete(s.occupied, store)
+		delete(s.answeredAt, store)
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ func (o *operation) handleTell(ev *ports.Event) {
 	case claimSuspended, claimWaiting:
 		return
 	case claimExpired:
-		ev.Cause = ports.Cause{Kind: ports.CauseTimeout}
+		ev.Cause = o.driver.slots.expiryCause(c.store, ev.Now)
 	case claimGranted:
 		o.granted = c
 		defer o.freeGrantedSlot()

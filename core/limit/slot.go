@@ -7,7 +7,8 @@ import "github.com/tikvx/tikvx/ports"
 //
 // A Tell without a cause grants the slot for the step that handles the Tell. If that step sends a request from the
 // claim's address to the store, the request keeps the slot until its result arrives. Otherwise the slot is free again
-// after the step. The claim fails with [ports.CauseTimeout] at the lookup's deadline.
+// after the step. The claim fails at the lookup's deadline: with [ports.CauseRejected] if a reply has moved the store's
+// queue within the last [ports.SilenceLimit], and otherwise with [ports.CauseTimeout].
 type SlotClaim struct {
 	// Priority orders the waiting claims. Claims of equal priority are granted in the order of Since, and then of their
 	// arrival.

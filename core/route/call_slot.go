@@ -15,7 +15,8 @@ import (
 //
 // A stuck store never frees its slots, and a call that only waited would never learn that the leader has moved. So each
 // wait is limited. Afterwards the call reports the peer as it would after an unanswered request, and picks a peer
-// again. It keeps its place in the queues.
+// again. It keeps its place in the queues. A leader whose queue moves is not reported: the detours would take slots
+// from calls that can be served, and each report queries PD.
 
 // A wait for a slot lasts as long as the call has been queued so far, within these bounds.
 const minSlotWait, maxSlotWait = time.Second, 8 * time.Second
@@ -86,6 +87,7 @@ func (c *Call) onQueued(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	switch {
 	case ev.Kind != ports.EventTell:
 		return
+	case ev.Cause.Kind == ports.CauseRejected && c.AtLeader() && !c.canSkipTarget() && !c.onTiFlash():
 	case ev.Cause.Kind != ports.CauseNone:
 		c.onNoSlot(out)
 	default:

@@ -328,6 +328,30 @@ func TestCallKeepsItsPlaceWhileItChecksTheLeader(t *testing.T) {
 	require.Equal(t, keys, order)
 }
 
+func TestLongQueueThatMovesCausesNoOtherRequests(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	db, requests, queries := c.limitedClient(1), 0, 0
+	intercept(c.w, "limited", ports.VerbGet, func(x *sim.Exchange) {
+		requests++
+		x.Delay(100 * time.Millisecond)
+	})
+	c.w.InterceptPD(func(x *sim.PDExchange) {
+		if x.Query != nil && x.Query.Kind == ports.QueryRegions {
+			queries++
+		}
+	})
+	var tasks []*sim.Task
+	errs := make([]error, 50)
+	for i := range errs {
+		tasks = append(tasks, c.start(func(ctx context.Context) { _, errs[i] = db.Get(ctx, b("a")) }))
+	}
+	c.await(tasks...)
+	require.NoError(t, errors.Join(errs...))
+	require.Equal(t, len(errs), requests)
+	require.Zero(t, queries)
+}
+
 func TestInvalidOptionsForStoresAreRejected(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
