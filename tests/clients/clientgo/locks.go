@@ -43,7 +43,8 @@ func (t txnChecks) pessimisticLocks() {
 	ok(other.Rollback())
 }
 
-// lockLatest waits for the lock of a key, and returns its value. It retries a write conflict with a newer for_update_ts.
+// lockLatest waits for the lock of a key, and returns its value. It retries a write conflict with a newer
+// for_update_ts.
 func (t txnChecks) lockLatest(txn *txnkv.KVTxn, key string) (string, error) {
 	for {
 		if values, err := t.lock(txn, kv.LockAlwaysWait, key); !tikverr.IsErrWriteConflict(err) {

@@ -8,8 +8,8 @@ import (
 	"github.com/tikvx/tikvx/tests/cluster/rig"
 )
 
-// onTiKVOrSimulator calls measure with the programs' arguments for the target if that is a TiKV, and otherwise for a new
-// simulated cluster. unistore has no raw keys or pipelined transactions, and does not split on request.
+// onTiKVOrSimulator calls measure with the programs' arguments for the target if that is a TiKV, and otherwise for a
+// new simulated cluster. unistore has no raw keys or pipelined transactions, and does not split on request.
 func onTiKVOrSimulator(ctx context.Context, root string, on target, measure func(args ...string) error) error {
 	if on.isTiKV {
 		return measure("-pd", on.pd)

@@ -102,7 +102,7 @@ type budget struct {
 // budgets compares a row with the budgets that docs/performance.md lists.
 func budgets(r row) []budget {
 	cpu := r.ours.CPU / r.peer.CPU
-	oneKey := slices.Contains([]string{"snapshot-get", "txn-get", "txn-put", "txn-put-fast", "raw-get", "raw-put"}, r.operation)
+	oneKey := r.operation == "txn-put" || slices.Contains(limitOperations, r.operation)
 	switch {
 	case oneKey && r.concurrency == 1:
 		return []budget{

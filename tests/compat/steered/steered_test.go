@@ -39,7 +39,9 @@ func ok(t *testing.T, err error) {
 }
 
 func put(ctx context.Context, db *tikvx.Client, key, value string, opts ...tikvx.TxnOption) error {
-	return db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error { return tx.Put([]byte(key), []byte(value)) }, opts...)
+	return db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
+		return tx.Put([]byte(key), []byte(value))
+	}, opts...)
 }
 
 // serve starts the command, and returns the address of PD and the URL of the control port.
@@ -242,7 +244,8 @@ func TestEveryOrder(t *testing.T) {
 		return most
 	}
 	reordered := sim.Bounds{Reorderings: 1}
-	if got := fmt.Sprint(bookings(sim.Bounds{}, false), bookings(reordered, false), bookings(reordered, true)); got != "1 2 1" {
+	got := fmt.Sprint(bookings(sim.Bounds{}, false), bookings(reordered, false), bookings(reordered, true))
+	if got != "1 2 1" {
 		t.Errorf("bookings in one order, in every order, and with a guard: %s, want 1 2 1", got)
 	}
 }

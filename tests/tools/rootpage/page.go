@@ -24,7 +24,8 @@ func loadPage(root string) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Users of the root package call tikvx.Open in place of app.Open. Comments contrast app.New with it, so that name stays.
+	// Users of the root package call tikvx.Open in place of app.Open. Comments contrast app.New with it, so that name
+	// stays.
 	p := &page{source: src, rootNames: map[symbol]string{{"app", "Open"}: "Open"}}
 	var all []*declaration
 	for _, s := range subjects {

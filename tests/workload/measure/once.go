@@ -24,7 +24,8 @@ func Once(name string, op func() error) (Result, error) {
 	peak, err := peakRSS()
 	return Result{
 		Operation: name, Concurrency: 1, Throughput: 1 / elapsed.Seconds(), P50: micros(elapsed), CPU: micros(cpuUsed),
-		Allocs: float64(after.Mallocs - before.Mallocs), Bytes: float64(after.TotalAlloc - before.TotalAlloc), Peak: float64(peak),
+		Allocs: float64(after.Mallocs - before.Mallocs), Bytes: float64(after.TotalAlloc - before.TotalAlloc),
+		Peak: float64(peak),
 	}, err
 }
 
