@@ -623,6 +623,11 @@ func TimestampAt(t time.Time) Timestamp { return ports.TimestampAt(t) }
 //
 // [app.Txn.Commit] commits the transaction.
 //
+//	func (*Txn) Configure(opts ...TxnOption) error
+//
+// [app.Txn.Configure] adds options to a running transaction, for code that learns only
+// later how it must commit.
+//
 //	func (*Txn) Rollback(ctx context.Context) error
 //
 // [app.Txn.Rollback] finishes the transaction without committing it.
@@ -650,6 +655,11 @@ func TimestampAt(t time.Time) Timestamp { return ports.TimestampAt(t) }
 //
 // [app.Txn.Size] returns the bytes of the keys that [app.Txn.Len] counts and of their
 // values.
+//
+//	func (*Txn) ReadOnly() bool
+//
+// [app.Txn.ReadOnly] reports whether the transaction has no writes, locks or assertions,
+// so that its commit would send nothing.
 //
 //	func (*Txn) Finished() bool
 //

@@ -85,6 +85,16 @@ func (t *Txn) Len() int { return t.measure((*buffer.Buffer).Len) }
 // Size returns the bytes of the keys that [Txn.Len] counts and of their values. [Limits] bounds this size.
 func (t *Txn) Size() int { return t.measure((*buffer.Buffer).Size) }
 
+// ReadOnly reports whether the transaction has no writes, locks or assertions, so that its commit would send nothing.
+// It is false while another goroutine is writing, and once the transaction has finished.
+func (t *Txn) ReadOnly() bool {
+	if t.guard.enterRead() != guardOK {
+		return false
+	}
+	defer t.guard.leaveRead()
+	return t.commitsNothing()
+}
+
 // Get returns the value of a key as the transaction sees it, or [ErrNotFound] if the key does not exist.
 func (t *Txn) Get(ctx context.Context, key []byte) (_ []byte, err error) {
 	const op = "get"

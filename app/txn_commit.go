@@ -91,10 +91,8 @@ func (t *Txn) commit(ctx context.Context, op string, deadline ports.Instant, o *
 	}
 	defer t.gcHold.releaseAsync()
 	t.flusher.beginFinish()
-	empty := t.buffer.CommitsNothing() && t.checks.empty() && withSession(t.locks, (*pessimistic.Session).Len) == 0 &&
-		!t.flusher.hasStarted()
 	// A failed transaction is not committed as empty: its buffer may be empty only because writes were rejected.
-	if empty && t.flusher.checkCommittable(op) == nil && t.checkCommittable(op) == nil {
+	if t.commitsNothing() && t.flusher.checkCommittable(op) == nil && t.checkCommittable(op) == nil {
 		o.Kind = txn.Committed
 		t.guard.finish(Committed)
 		return t.reportResult(Commit{}), nil
@@ -107,6 +105,12 @@ func (t *Txn) commit(ctx context.Context, op string, deadline ports.Instant, o *
 		c.notifyCommit(ctx, CommitEnd{Outcome: OutcomeOf(err), Commit: commit, Keys: keys, Bytes: bytes, Err: err})
 	}
 	return commit, err
+}
+
+// commitsNothing reports whether the transaction has no writes, locks or checks. The caller has entered the guard.
+func (t *Txn) commitsNothing() bool {
+	return t.buffer.CommitsNothing() && t.checks.empty() && withSession(t.locks, (*pessimistic.Session).Len) == 0 &&
+		!t.flusher.hasStarted()
 }
 
 // commitNonEmpty commits a transaction that has writes, locks or checks. The caller has entered the guard as a writer.

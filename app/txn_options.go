@@ -143,6 +143,53 @@ type allowDiskFull struct{}
 
 func (allowDiskFull) applyTxn(t *Txn) { t.snapshot.options.attributes.AllowedOnAlmostFull = true }
 
+// Configure adds options to a running transaction, for code that learns only later how it must commit. It sends no
+// request. If an option is not allowed, Configure fails with [ErrMisuse] and changes nothing.
+//
+// [TwoPhaseOnly], [CausalConsistency], [SplitLargeWrites] and [ReportCommit] are always allowed. The priorities,
+// [ResourceGroup], [ResourceTag], [TxnSource] and [AllowDiskFull] are allowed unless the transaction is pessimistic
+// already. [Pessimistic] is allowed until the first call of [Txn.Lock] or an assertion; the transaction then counts as
+// one that has read. A [Pipelined] transaction allows none.
+func (t *Txn) Configure(opts ...TxnOption) error {
+	const op = "configure"
+	if err := t.checkNotPipelined(op, "Configure"); err != nil {
+		return err
+	}
+	if err := t.enterWrite(op); err != nil {
+		return err
+	}
+	defer t.leaveWrite()
+	for _, o := range opts {
+		if reason := t.whyNotLate(o); reason != "" {
+			return misuse(op, "option", reason)
+		}
+	}
+	t.applyOptions(opts)
+	if t.commitOpts.pessimistic && t.locks == nil {
+		t.locks = newTxnLocks(t)
+		t.locks.recordScan() // an optimistic transaction does not track its reads
+	}
+	return nil
+}
+
+// whyNotLate returns the reason why a running transaction cannot get an option, or "".
+func (t *Txn) whyNotLate(o TxnOption) string {
+	switch o.(type) {
+	case nil, twoPhaseOnly, causalConsistency, splitLargeWrites, reportCommit:
+	case priorityOption, resourceGroup, resourceTag, txnSource, allowDiskFull:
+		if t.locks != nil { // heartbeats and releases read the attributes in the background
+			return "the requests of a pessimistic transaction keep their options"
+		}
+	case pessimisticMode:
+		if t.locks == nil && !t.checks.empty() {
+			return "Pessimistic after Lock or an assertion"
+		}
+	default:
+		return "only for Begin and Update"
+	}
+	return ""
+}
+
 // commitSettings are the options of a commit.
 type commitSettings struct {
 	twoPhaseOnly, causal, failOnLock bool

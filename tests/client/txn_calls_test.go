@@ -131,6 +131,12 @@ var txnMethods = map[string]struct {
 	"Finished": {returns: "false", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
 		return tx.Finished(), nil
 	}},
+	"ReadOnly": {returns: "false", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
+		return tx.ReadOnly(), nil
+	}},
+	"Configure": {rejectedBy: "pipelined", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
+		return "", tx.Configure(tikvx.TwoPhaseOnly(), tikvx.Pessimistic())
+	}},
 	"ID": {returns: "true", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
 		// a pessimistic transaction needs a lock to have an ID; a pipelined transaction rejects Lock
 		_, _ = tx.Lock(ctx, [][]byte{b("b")})
@@ -321,6 +327,7 @@ func txnCalls(ctx context.Context, key []byte) map[string]func(*app.Txn) error {
 		"BatchGet":          func(tx *app.Txn) error { _, err := tx.BatchGet(ctx, keys); return err },
 		"BatchGetForUpdate": func(tx *app.Txn) error { _, err := tx.BatchGetForUpdate(ctx, keys); return err },
 		"Commit":            func(tx *app.Txn) error { _, err := tx.Commit(ctx); return err },
+		"Configure":         func(tx *app.Txn) error { return tx.Configure(app.Pessimistic()) },
 		"Delete":            func(tx *app.Txn) error { return tx.Delete(key) },
 		"DeleteRange":       func(tx *app.Txn) error { return tx.DeleteRange(ctx, app.KeyRange{Start: key}) },
 		"Exists":            func(tx *app.Txn) error { _, err := tx.Exists(ctx, key); return err },
@@ -335,6 +342,7 @@ func txnCalls(ctx context.Context, key []byte) map[string]func(*app.Txn) error {
 		"Lock":              func(tx *app.Txn) error { _, err := tx.Lock(ctx, keys); return err },
 		"Mark":              func(tx *app.Txn) error { return tx.Mark(key, app.Unchanged, 0) },
 		"Put":               func(tx *app.Txn) error { return tx.Put(key, key) },
+		"ReadOnly":          func(tx *app.Txn) error { tx.ReadOnly(); return nil },
 		"Rollback":          func(tx *app.Txn) error { return tx.Rollback(ctx) },
 		"Savepoint":         func(tx *app.Txn) error { return tx.Savepoint().Rollback() },
 		"Scan": func(tx *app.Txn) (err error) {

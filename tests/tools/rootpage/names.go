@@ -78,8 +78,8 @@ var methodGroups = map[string][]methodGroup{
 		{"reads", "Get BatchGet Exists Scan Iterator"},
 		{"writes", "Put Insert Delete DeleteRange Flush"},
 		{"locks and assertions", "GetForUpdate BatchGetForUpdate Lock Statement Advance AssertExists AssertAbsent"},
-		{"commit and rollback", "Commit Rollback Savepoint"},
-		{"properties", "StartTS ID Len Size Finished"},
+		{"commit and rollback", "Commit Configure Rollback Savepoint"},
+		{"properties", "StartTS ID Len Size ReadOnly Finished"},
 	},
 	"Snapshot": {
 		{"reads", "Get BatchGet Exists Scan Iterator"},
