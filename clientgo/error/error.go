@@ -1,0 +1,110 @@
+// Package error has the errors of client-go's API. Programs compare their identities, types and texts, so all three are
+// client-go's.
+package error
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/pingcap/kvproto/pkg/kvrpcpb"
+)
+
+var (
+	// ErrNotExist means that a transactional key has no value.
+	ErrNotExist = errors.New("not exist")
+	// ErrCannotSetNilValue rejects an empty transactional value.
+	ErrCannotSetNilValue = errors.New("can not set nil value")
+	// ErrInvalidTxn means that the transaction has finished.
+	ErrInvalidTxn = errors.New("invalid transaction")
+	// ErrResultUndetermined means that a write may or may not take effect. No other error of a write leaves that open.
+	ErrResultUndetermined = errors.New("execution result undetermined")
+
+	// ErrLockAcquireFailAndNoWaitSet means that another transaction holds a lock that the call would not wait for.
+	ErrLockAcquireFailAndNoWaitSet = errors.New(noWaitText)
+	// ErrLockWaitTimeout means that another transaction held a lock for longer than the call's wait time.
+	ErrLockWaitTimeout = errors.New("lock wait timeout")
+	// ErrResolveLockTimeout means that a read or a commit timed out behind the lock of a live transaction.
+	ErrResolveLockTimeout = errors.New("resolve lock timeout")
+
+	// ErrTiKVServerTimeout means that a call timed out on a store that does not respond.
+	ErrTiKVServerTimeout = errors.New("tikv server timeout")
+	// ErrTiKVServerBusy means that a call timed out on an overloaded store.
+	ErrTiKVServerBusy = errors.New("tikv server busy")
+	// ErrTiKVDiskFull means that a write timed out on a store whose disk is full.
+	ErrTiKVDiskFull = errors.New("tikv disk full")
+	// ErrRegionUnavailable means that a call timed out on another region error.
+	ErrRegionUnavailable = errors.New("region unavailable")
+
+	// ErrBodyMissing means that a server's response violated the protocol.
+	ErrBodyMissing = errors.New("response body is missing")
+	// ErrUnknown means that an invariant of the client was violated.
+	ErrUnknown = errors.New("unknown")
+)
+
+// IsErrNotFound reports whether err is [ErrNotExist].
+func IsErrNotFound(err error) bool { return errors.Is(err, ErrNotExist) }
+
+// IsErrorUndetermined reports whether err is [ErrResultUndetermined].
+func IsErrorUndetermined(err error) bool { return errors.Is(err, ErrResultUndetermined) }
+
+// IsErrWriteConflict reports whether err is an [ErrWriteConflict].
+func IsErrWriteConflict(err error) bool { return errors.As(err, new(*ErrWriteConflict)) }
+
+// ErrWriteConflict means that another transaction has written a key first. Retry the transaction.
+type ErrWriteConflict struct{ *kvrpcpb.WriteConflict }
+
+func (e *ErrWriteConflict) Error() string { return "write conflict { " + e.String() + " }" }
+
+// ErrRetryable means that another client has rolled the transaction back. Retry the transaction.
+type ErrRetryable struct{ Retryable string }
+
+func (e *ErrRetryable) Error() string { return e.Retryable }
+
+// ErrDeadlock means that transactions wait for each other's locks.
+type ErrDeadlock struct {
+	*kvrpcpb.Deadlock
+	// IsRetryable is set if the failed call has released the lock that closed the cycle, so that it may be repeated.
+	IsRetryable bool
+}
+
+func (e *ErrDeadlock) Error() string { return e.String() }
+
+// ErrGCTooEarly means that GC has passed the timestamp of a snapshot or transaction. A time that the client does not
+// know is zero.
+type ErrGCTooEarly struct{ TxnStartTS, GCSafePoint time.Time }
+
+func (e *ErrGCTooEarly) Error() string {
+	const text = "GC life time is shorter than transaction duration"
+	if e.TxnStartTS.IsZero() {
+		return text
+	}
+	return fmt.Sprintf("%s, transaction starts at %v", text, e.TxnStartTS)
+}
+
+// ErrPDServerTimeout means that a call timed out on PD.
+type ErrPDServerTimeout struct{ text string }
+
+// NewErrPDServerTimeout returns an [ErrPDServerTimeout] with this text.
+func NewErrPDServerTimeout(text string) error { return &ErrPDServerTimeout{text} }
+
+func (e *ErrPDServerTimeout) Error() string { return e.text }
+
+// ErrTxnTooLarge means that a transaction's writes exceed the limit of its client.
+type ErrTxnTooLarge struct{ Size int }
+
+func (e *ErrTxnTooLarge) Error() string { return fmt.Sprintf("txn too large, size: %d.", e.Size) }
+
+// ErrEntryTooLarge means that a key and its value exceed the limit of the client.
+type ErrEntryTooLarge struct{ Limit, Size uint64 }
+
+func (e *ErrEntryTooLarge) Error() string {
+	return fmt.Sprintf("entry size too large, size: %d,limit: %d.", e.Size, e.Limit)
+}
+
+// ErrKeyTooLarge means that a key is longer than TiKV accepts.
+type ErrKeyTooLarge struct{ KeySize int }
+
+func (e *ErrKeyTooLarge) Error() string {
+	return fmt.Sprintf("key size too large, size: %d.", e.KeySize)
+}

@@ -1,0 +1,79 @@
+// Package connect opens a tikvx client with the settings of client-go's API.
+package connect
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/pingcap/kvproto/pkg/kvrpcpb"
+	"github.com/tikvx/tikvx"
+
+	"github.com/tikv/client-go/v2/config"
+	"github.com/tikv/client-go/v2/internal/convert"
+)
+
+// Bounds of tikvx's options. client-go accepts values beyond them.
+const (
+	maxConnections       = 64
+	minKeepaliveInterval = 10 * time.Second
+	minKeepaliveTimeout  = 50 * time.Millisecond
+)
+
+// Settings are those of one client. The rest comes from the process-wide configuration.
+type Settings struct {
+	API kvrpcpb.APIVersion
+	// Keyspace counts only with API v2, where the empty name is the default keyspace.
+	Keyspace string
+	Security config.Security
+	PD       tikvx.PDOptions
+}
+
+// Limits lifts the limits on entries and transactions, which client-go does not have by default.
+func Limits() tikvx.ClientOption {
+	return tikvx.WithLimits(tikvx.Limits{Entry: math.MaxInt32, Txn: math.MaxInt})
+}
+
+// Open connects to the cluster with these PD endpoints.
+func Open(ctx context.Context, endpoints []string, s Settings) (*tikvx.Client, error) {
+	global := config.GetGlobalConfig()
+	stores := &global.TiKVClient
+	opts := []tikvx.ClientOption{
+		Limits(), tikvx.WithPD(s.PD), tikvx.WithConnections(int(min(stores.GrpcConnectionCount, maxConnections))),
+		tikvx.WithKeepalive(max(time.Duration(stores.GrpcKeepAliveTime)*time.Second, minKeepaliveInterval),
+			max(time.Duration(float64(stores.GrpcKeepAliveTimeout)*float64(time.Second)), minKeepaliveTimeout)),
+	}
+	switch s.API {
+	case kvrpcpb.APIVersion_V1, kvrpcpb.APIVersion_V1TTL:
+	case kvrpcpb.APIVersion_V2:
+		opts = append(opts, tikvx.WithKeyspace(cmp.Or(s.Keyspace, "DEFAULT")))
+	default:
+		return nil, fmt.Errorf("unknown api version: %d", s.API)
+	}
+	if files := (tikvx.TLS{CA: s.Security.ClusterSSLCA}); files.CA != "" {
+		if s.Security.ClusterSSLCert != "" && s.Security.ClusterSSLKey != "" {
+			files.Cert, files.Key = s.Security.ClusterSSLCert, s.Security.ClusterSSLKey
+		}
+		opts = append(opts, tikvx.WithTLS(files))
+	}
+	if stores.GrpcCompressionType == "gzip" {
+		opts = append(opts, tikvx.WithCompression())
+	}
+	if global.EnableForwarding {
+		opts = append(opts, tikvx.WithForwarding())
+	}
+	db, err := tikvx.Open(ctx, endpoints, opts...)
+	return db, convert.Error(ctx, err)
+}
+
+// OpenTxn connects a transactional client, which takes TLS and PD's settings from the process-wide configuration.
+func OpenTxn(endpoints []string, api kvrpcpb.APIVersion, keyspace string) (*tikvx.Client, error) {
+	global := config.GetGlobalConfig()
+	return Open(context.Background(), endpoints, Settings{
+		API: api, Keyspace: keyspace, Security: global.Security, PD: tikvx.PDOptions{
+			Timeout: time.Duration(global.PDClient.PDServerTimeout) * time.Second, Forwarding: global.EnableForwarding,
+		},
+	})
+}

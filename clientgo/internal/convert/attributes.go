@@ -1,0 +1,32 @@
+package convert
+
+import (
+	"github.com/tikvx/tikvx"
+
+	"github.com/tikv/client-go/v2/txnkv/txnutil"
+)
+
+// Attributes are the request settings that snapshots and transactions have in common.
+type Attributes struct {
+	Priority           txnutil.Priority
+	ResourceGroup, Tag string
+}
+
+// Options returns the options for the attributes that are set. O is the option type of a snapshot or a transaction.
+func Options[O any](a Attributes) (opts []O) {
+	add := func(o any) { opts = append(opts, o.(O)) }
+	switch a.Priority {
+	case txnutil.PriorityLow:
+		add(tikvx.LowPriority())
+	case txnutil.PriorityHigh:
+		add(tikvx.HighPriority())
+	case txnutil.PriorityNormal:
+	}
+	if a.ResourceGroup != "" {
+		add(tikvx.ResourceGroup(a.ResourceGroup))
+	}
+	if a.Tag != "" {
+		add(tikvx.ResourceTag([]byte(a.Tag)))
+	}
+	return opts
+}

@@ -1,0 +1,161 @@
+// Package rawkv is the raw client of client-go's API, on tikvx. A write that fails has taken no effect, unless its
+// error is ErrResultUndetermined. That is also the error of a batch of which only some keys were written.
+package rawkv
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"github.com/pingcap/kvproto/pkg/kvrpcpb"
+	"github.com/tikv/pd/client/opt"
+	"github.com/tikvx/tikvx"
+
+	"github.com/tikv/client-go/v2/config"
+	"github.com/tikv/client-go/v2/internal/connect"
+	"github.com/tikv/client-go/v2/tikv"
+)
+
+// Client is a client for raw keys. Safe for concurrent use.
+type Client struct {
+	db       *tikvx.Client
+	settings atomic.Pointer[settings]
+}
+
+// settings are the values of a client's setters, with the view of tikvx that has them.
+type settings struct {
+	family string
+	atomic bool
+	view   *tikvx.Raw
+}
+
+// ClientOpt is an option of [NewClientWithOpts].
+type ClientOpt func(*options)
+
+type options struct {
+	connect.Settings
+	pd []opt.ClientOption
+}
+
+// WithSecurity sets the TLS files.
+func WithSecurity(s config.Security) ClientOpt { return func(o *options) { o.Security = s } }
+
+// WithAPIVersion selects the cluster's API version. The default is v1.
+func WithAPIVersion(api kvrpcpb.APIVersion) ClientOpt { return func(o *options) { o.API = api } }
+
+// WithKeyspace selects a keyspace. As in client-go, it counts only with API v2.
+func WithKeyspace(name string) ClientOpt { return func(o *options) { o.Keyspace = name } }
+
+// WithPDOptions passes options of PD's client. The timeout and forwarding apply, and gRPC's dial options are an error.
+// The others only tune that client, and are ignored.
+func WithPDOptions(opts ...opt.ClientOption) ClientOpt {
+	return func(o *options) { o.pd = append(o.pd, opts...) }
+}
+
+// NewClient is [NewClientWithOpts] with [WithSecurity] and [WithPDOptions].
+func NewClient(
+	ctx context.Context, pdAddrs []string, security config.Security, opts ...opt.ClientOption,
+) (*Client, error) {
+	return NewClientWithOpts(ctx, pdAddrs, WithSecurity(security), WithPDOptions(opts...))
+}
+
+// NewClientWithOpts connects to the cluster with these PD endpoints.
+func NewClientWithOpts(ctx context.Context, pdAddrs []string, opts ...ClientOpt) (*Client, error) {
+	var o options
+	for _, apply := range opts {
+		apply(&o)
+	}
+	pd := opt.NewOption()
+	for _, apply := range o.pd {
+		apply(pd)
+	}
+	if len(pd.GRPCDialOptions) > 0 {
+		return nil, errors.New("gRPC dial options are not supported; pass a client with tikvx.WithDialer to Wrap")
+	}
+	o.PD = tikvx.PDOptions{Timeout: pd.Timeout, Forwarding: pd.EnableForwarding}
+	db, err := connect.Open(ctx, pdAddrs, o.Settings)
+	if err != nil {
+		return nil, err
+	}
+	return Wrap(db), nil
+}
+
+// Wrap returns a client that uses db, with its options and its limits. Closing the client closes db.
+func Wrap(db *tikvx.Client) *Client { return (&Client{db: db}).configure("", false) }
+
+// Unwrap returns the tikvx client behind c. Calls of both can be mixed.
+func Unwrap(c *Client) *tikvx.Client { return c.db }
+
+// Close closes the connections.
+func (c *Client) Close() error { return c.db.Close(context.Background()) }
+
+// ClusterID returns the cluster's ID.
+func (c *Client) ClusterID() uint64 { return c.db.Admin().ClusterID() }
+
+// GetPDClient returns the client's connection to PD.
+func (c *Client) GetPDClient() *tikv.PDClient { return tikv.Wrap(c.db).GetPDClient() }
+
+// SetAtomicForCAS switches the atomic mode, which [Client.CompareAndSwap] needs. All writers of a key must agree on it.
+func (c *Client) SetAtomicForCAS(on bool) *Client { return c.configure(c.settings.Load().family, on) }
+
+// SetColumnFamily sets the column family of calls that name none.
+func (c *Client) SetColumnFamily(name string) *Client {
+	return c.configure(name, c.settings.Load().atomic)
+}
+
+func (c *Client) configure(family string, atomic bool) *Client {
+	c.settings.Store(&settings{family: family, atomic: atomic, view: c.newView(family, atomic)})
+	return c
+}
+
+func (c *Client) newView(family string, atomic bool) *tikvx.Raw {
+	view := c.db.Raw()
+	if family != "" {
+		view = view.With(tikvx.ColumnFamily(family))
+	}
+	if atomic {
+		view = view.With(tikvx.Atomic())
+	}
+	return view
+}
+
+// RawOption is an option of one call.
+type RawOption interface{ apply(*callOptions) }
+
+// ScanOption is the name of RawOption in early versions of client-go.
+type ScanOption = RawOption
+
+// callOptions is both the result of a call's options and one of them.
+type callOptions struct {
+	family   string
+	keysOnly bool
+}
+
+func (o callOptions) apply(to *callOptions) {
+	to.family, to.keysOnly = cmp.Or(o.family, to.family), o.keysOnly || to.keysOnly
+}
+
+// SetColumnFamily selects the column family of a call.
+func SetColumnFamily(name string) RawOption { return callOptions{family: name} }
+
+// ScanKeyOnly makes a scan return empty values.
+func ScanKeyOnly() RawOption { return callOptions{keysOnly: true} }
+
+// resolve applies a call's options on top of the client's settings.
+func (s *settings) resolve(opts []RawOption) callOptions {
+	o := callOptions{family: s.family}
+	for _, option := range opts {
+		option.apply(&o)
+	}
+	return o
+}
+
+// view returns the view of tikvx that serves a call.
+func (c *Client) view(opts []RawOption) *tikvx.Raw {
+	s := c.settings.Load()
+	if len(opts) == 0 {
+		return s.view
+	}
+	return c.newView(s.resolve(opts).family, s.atomic)
+}

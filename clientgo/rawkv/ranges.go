@@ -1,0 +1,83 @@
+package rawkv
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tikvx/tikvx"
+
+	"github.com/tikv/client-go/v2/internal/convert"
+)
+
+var (
+	// MaxRawKVScanLimit is the greatest limit of a scan. Programs may change it before they scan.
+	MaxRawKVScanLimit = 10240
+	// ErrMaxScanLimitExceeded rejects a greater limit.
+	ErrMaxScanLimitExceeded = errors.New("limit should be less than MaxRawKVScanLimit")
+)
+
+// Scan returns up to limit pairs of [start, end) in ascending order. An empty end means no upper bound.
+func (c *Client) Scan(
+	ctx context.Context, start, end []byte, limit int, opts ...RawOption,
+) (keys, values [][]byte, err error) {
+	return c.scan(ctx, start, end, limit, nil, opts)
+}
+
+// ReverseScan returns up to limit pairs of [lower, upper) in descending order. As in client-go, an empty upper bound is
+// the first key, so that nothing is returned.
+func (c *Client) ReverseScan(
+	ctx context.Context, upper, lower []byte, limit int, opts ...RawOption,
+) (keys, values [][]byte, err error) {
+	if len(upper) == 0 {
+		limit = min(limit, 0)
+	}
+	return c.scan(ctx, lower, upper, limit, tikvx.Reverse(), opts)
+}
+
+func (c *Client) scan(
+	ctx context.Context, start, end []byte, limit int, direction tikvx.ScanOption, opts []RawOption,
+) (keys, values [][]byte, err error) {
+	switch {
+	case limit > MaxRawKVScanLimit:
+		return nil, nil, ErrMaxScanLimitExceeded
+	case limit <= 0 || convert.EmptyRange(start, end):
+		return nil, nil, nil
+	}
+	// One page for each region keeps the number of requests at client-go's.
+	scanOpts := []tikvx.ScanOption{tikvx.Range(start, end), tikvx.Limit(limit), tikvx.PageSize(limit), direction}
+	if c.settings.Load().resolve(opts).keysOnly {
+		scanOpts = append(scanOpts, tikvx.KeysOnly())
+	}
+	for pair, err := range c.view(opts).Scan(ctx, scanOpts...) {
+		if err != nil {
+			return nil, nil, convert.Error(ctx, err)
+		}
+		if pair.Value == nil {
+			pair.Value = []byte{}
+		}
+		keys, values = append(keys, pair.Key), append(values, pair.Value)
+	}
+	return keys, values, nil
+}
+
+// DeleteRange deletes the keys in [start, end), region by region and outside the atomic mode. An empty end means no
+// upper bound.
+func (c *Client) DeleteRange(ctx context.Context, start, end []byte, opts ...RawOption) error {
+	if convert.EmptyRange(start, end) {
+		return nil
+	}
+	return convert.Error(ctx, c.newView(c.settings.Load().resolve(opts).family, false).DeleteRange(ctx, start, end))
+}
+
+// RawChecksum summarizes the pairs of a range; see [tikvx.Checksum].
+type RawChecksum struct{ Crc64Xor, TotalKvs, TotalBytes uint64 }
+
+// Checksum summarizes [start, end) of the default column family, the only one that TiKV sums up. As in client-go, the
+// options have no effect.
+func (c *Client) Checksum(ctx context.Context, start, end []byte, opts ...RawOption) (RawChecksum, error) {
+	if convert.EmptyRange(start, end) {
+		return RawChecksum{}, nil
+	}
+	sum, err := c.db.Raw().Checksum(ctx, tikvx.KeyRange{Start: start, End: end})
+	return RawChecksum{Crc64Xor: sum.XOR, TotalKvs: sum.Pairs, TotalBytes: sum.Bytes}, convert.Error(ctx, err)
+}

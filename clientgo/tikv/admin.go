@@ -1,0 +1,51 @@
+package tikv
+
+import (
+	"context"
+
+	"github.com/tikvx/tikvx"
+
+	"github.com/tikv/client-go/v2/internal/convert"
+)
+
+// DeleteRange destroys all versions and locks in [start, end) outside any transaction, in up to concurrency regions at
+// a time. It returns the number of regions that it has finished. See [tikvx.Admin.DeleteRange].
+func (s *KVStore) DeleteRange(
+	ctx context.Context, start, end []byte, concurrency int,
+) (completedRegions int, err error) {
+	if convert.EmptyRange(start, end) {
+		return 0, nil
+	}
+	const maxParallel = 64
+	report, err := s.db.Admin().DeleteRange(ctx, tikvx.KeyRange{Start: start, End: end},
+		tikvx.Parallel(min(max(concurrency, 1), maxParallel)))
+	return report.Regions, convert.Error(ctx, err)
+}
+
+// UnsafeDestroyRange has the effect of [KVStore.DeleteRange]. client-go bypasses Raft, so that a store that is down
+// keeps the keys; this call does not.
+func (s *KVStore) UnsafeDestroyRange(ctx context.Context, start, end []byte) error {
+	const concurrency = 8
+	_, err := s.DeleteRange(ctx, start, end, concurrency)
+	return err
+}
+
+// GCOpt is an option of [KVStore.GC].
+type GCOpt func()
+
+// WithConcurrency is ignored. GC resolves the locks of eight regions at a time, which is client-go's default.
+func WithConcurrency(regions int) GCOpt { return func() {} }
+
+// GC lets the stores drop the versions that no snapshot at or after safePoint can see, and returns the new safe point.
+//
+// Unlike in client-go, readers first learn of the safe point, so that they fail instead of missing versions. The call
+// therefore takes at least 100 s if the safe point moves. It also stops at barriers, and fails in a cluster whose GC
+// belongs to a TiDB. See [tikvx.Admin.GC].
+func (s *KVStore) GC(ctx context.Context, safePoint uint64, opts ...GCOpt) (newSafePoint uint64, err error) {
+	state, err := s.db.Admin().GCState(ctx)
+	if err != nil || safePoint <= uint64(state.SafePoint) {
+		return uint64(state.SafePoint), convert.Error(ctx, err)
+	}
+	report, err := s.db.Admin().GC(ctx, 0, tikvx.UpTo(tikvx.Timestamp(safePoint)))
+	return uint64(report.SafePoint), convert.Error(ctx, err)
+}

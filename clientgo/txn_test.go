@@ -1,0 +1,166 @@
+package clientgo_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/app"
+
+	tikverr "github.com/tikv/client-go/v2/error"
+	"github.com/tikv/client-go/v2/kv"
+	"github.com/tikv/client-go/v2/rawkv"
+	"github.com/tikv/client-go/v2/tikv"
+	"github.com/tikv/client-go/v2/txnkv"
+)
+
+// run runs a test on a simulated cluster without faults, in virtual time.
+func run(t *testing.T, cfg sim.Config, test func(w *simtest.World, c *txnkv.Client), opts ...tikvx.ClientOption) {
+	t.Helper()
+	require.Empty(t, simtest.Try(t, cfg, 1, func(w *simtest.World, _ *tikvx.Client) {
+		test(w, txnkv.Wrap(w.Client("program", opts...)))
+	}).Failures)
+}
+
+// write begins a transaction that sets each key to itself.
+func write(t require.TestingT, c *txnkv.Client, keys ...string) *txnkv.KVTxn {
+	txn, err := c.Begin()
+	require.NoError(t, err)
+	for _, key := range keys {
+		require.NoError(t, txn.Set([]byte(key), []byte(key)))
+	}
+	return txn
+}
+
+func TestUnknownOutcomeMatchesNothingThatProgramsRetry(t *testing.T) {
+	check := func(w *simtest.World, err error) {
+		require.True(w, tikverr.IsErrorUndetermined(err), err)
+		require.EqualError(w, err, "execution result undetermined")
+		require.NotErrorIs(w, err, context.DeadlineExceeded)
+		require.NotErrorIs(w, err, tikverr.ErrTiKVServerTimeout)
+		require.Equal(w, tikvx.Unknown, tikvx.OutcomeOf(err))
+		require.False(w, tikvx.Retryable(err))
+	}
+	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
+		w.Script("lose-reply verb=Commit times=1000")
+		ctx, cancel := context.WithTimeout(w.Context(), time.Second)
+		defer cancel()
+		err := write(w, c, "a").Commit(ctx)
+		check(w, err)
+		id, ok := tikvx.TxnIDOf(err)
+		require.True(w, ok)
+		_, err = txnkv.Unwrap(c).ResolveOutcome(w.Context(), id)
+		w.NoErr(err)
+	})
+	run(t, sim.Config{RawKeys: true}, func(w *simtest.World, c *txnkv.Client) {
+		w.Script("lose-reply verb=RawPut times=1000")
+		check(w, rawkv.Wrap(txnkv.Unwrap(c)).Put(w.Context(), []byte("a"), nil))
+	})
+}
+
+func TestTimeoutsHaveTheErrorsOfClientGo(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
+		w.Script("busy verb=Get times=100000")
+		_, err := get(w.Context(), write(w, c), "a")
+		require.ErrorIs(w, err, tikverr.ErrTiKVServerBusy)
+		require.ErrorAs(w, err, new(*tikvx.Error))
+		ctx, cancel := context.WithTimeout(w.Context(), time.Second)
+		defer cancel()
+		_, err = get(ctx, write(w, c), "a")
+		require.ErrorIs(w, err, context.DeadlineExceeded)
+	})
+}
+
+func TestRolledBackTransactionHasTheTextThatProgramsRetry(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
+		txn := write(w, c, "a")
+		txn.SetPessimistic(true)
+		w.NoErr(txn.LockKeysWithWaitTime(w.Context(), kv.LockNoWait, []byte("a")))
+		id := tikvx.TxnID{StartTS: tikvx.Timestamp(txn.StartTS()), Primary: []byte("a")}
+		_, err := txnkv.Unwrap(c).AbortTxn(w.Context(), id)
+		require.Equal(w, tikvx.Aborted, tikvx.OutcomeOf(err))
+		require.Regexp(w, "TxnLockNotFound|write conflict", txn.Commit(w.Context()))
+	})
+}
+
+func TestSettersBeforeTheCommitChooseItsMode(t *testing.T) {
+	for want, set := range map[tikvx.CommitMode]func(*txnkv.KVTxn){
+		tikvx.TwoPhase: func(txn *txnkv.KVTxn) { txn.SetEnable1PC(true); txn.SetEnable1PC(false) },
+		tikvx.OnePhase: func(txn *txnkv.KVTxn) { txn.SetEnable1PC(true) },
+	} {
+		var commit tikvx.Commit
+		run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
+			txn := write(w, c, "a")
+			set(txn)
+			w.NoErr(txn.Commit(w.Context()))
+			require.Equal(w, tikvx.Commit{TS: tikvx.Timestamp(txn.CommitTS()), Mode: want}, commit)
+		}, app.FastCommits(), tikvx.WithTxnDefaults(tikvx.ReportCommit(&commit)))
+	}
+}
+
+// The transaction's reads go past its tikvx.Txn, which must not take its writes for blind ones.
+func TestNoUpdateIsLostWithPessimisticDefaults(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
+		late := write(w, c, "a")
+		w.NoErr(write(w, c, "a").Commit(w.Context()))
+		require.True(w, tikverr.IsErrWriteConflict(late.Commit(w.Context())))
+	}, tikvx.WithTxnDefaults(tikvx.Pessimistic()))
+}
+
+func TestSecondWriterAtOneTimestampIsRefused(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
+		second, err := c.Begin(tikv.WithStartTS(write(w, c, "a").StartTS()))
+		w.NoErr(err)
+		require.ErrorIs(w, second.Set([]byte("b"), []byte("b")), tikvx.ErrMisuse)
+	})
+}
+
+func TestLockWaitOutlastsTheDefaultTimeout(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
+		lock := func(wait int64) (*txnkv.KVTxn, error) {
+			txn := write(w, c)
+			txn.SetPessimistic(true)
+			return txn, txn.LockKeysWithWaitTime(w.Context(), wait, []byte("a"))
+		}
+		holder, err := lock(kv.LockNoWait)
+		w.NoErr(err)
+		began := time.Now()
+		_, err = lock(100_000)
+		require.ErrorIs(w, err, tikverr.ErrLockWaitTimeout)
+		require.InDelta(w, 100, time.Since(began).Seconds(), 2)
+		time.AfterFunc(3*time.Minute, func() { w.NoErr(holder.Rollback()) })
+		waiter, err := lock(kv.LockAlwaysWait)
+		w.NoErr(errors.Join(err, waiter.Rollback()))
+	})
+}
+
+func TestGCFailsOlderReadersInsteadOfHidingVersions(t *testing.T) {
+	for _, pd85 := range []bool{false, true} {
+		run(t, sim.Config{NoGCStates: pd85}, func(w *simtest.World, c *txnkv.Client) {
+			var keys []string
+			for i := range 6 {
+				keys = append(keys, fmt.Sprint("key", i))
+			}
+			w.NoErr(write(w, c, keys...).Commit(w.Context()))
+			old := write(w, c).GetSnapshot()
+			old.SetScanBatchSize(2)
+			it, err := old.Iter(nil, nil)
+			w.NoErr(err)
+			target := write(w, c).StartTS()
+			for _, safePoint := range []uint64{target, 0} {
+				reached, err := c.GC(w.Context(), safePoint, tikv.WithConcurrency(2))
+				w.NoErr(err)
+				require.Equal(w, target, reached)
+			}
+			w.NoErr(it.Next())
+			require.IsType(w, &tikverr.ErrGCTooEarly{}, it.Next())
+			require.False(w, it.Valid())
+		})
+	}
+}

@@ -1,0 +1,116 @@
+package txnsnapshot
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tikvx/tikvx"
+
+	"github.com/tikv/client-go/v2/internal/convert"
+)
+
+// Iterator iterates over the pairs of a range. A new iterator is on its first pair. It is not safe for concurrent use.
+type Iterator interface {
+	// Valid reports whether the iterator is on a pair.
+	Valid() bool
+	// Key and Value return the current pair, which the caller may keep.
+	Key() []byte
+	Value() []byte
+	// Next moves to the next pair. After an error the iterator is not valid.
+	Next() error
+	Close()
+}
+
+// scanSettings are the settings that only iterators use.
+type scanSettings struct {
+	keysOnly bool
+	pageSize int
+}
+
+// SetKeyOnly makes iterators omit the stored values.
+func (s *KVSnapshot) SetKeyOnly(on bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.scan.keysOnly = on
+}
+
+// SetScanBatchSize sets the number of pairs that iterators read with one request. A size below 2 selects the default.
+func (s *KVSnapshot) SetScanBatchSize(pairs int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.scan.pageSize = pairs
+}
+
+// Iter returns an iterator over [start, end). An empty end means no upper bound.
+func (s *KVSnapshot) Iter(start, end []byte) (Iterator, error) { return s.iterate(start, end, false) }
+
+// IterReverse returns an iterator over the keys before end, in descending order. An empty end means no upper bound.
+// Later versions of client-go also take an inclusive lower bound, so one may be given.
+func (s *KVSnapshot) IterReverse(end []byte, lowerBound ...[]byte) (Iterator, error) {
+	switch len(lowerBound) {
+	case 0:
+		return s.iterate(nil, end, true)
+	case 1:
+		return s.iterate(lowerBound[0], end, true)
+	}
+	return nil, errors.New("IterReverse: more than one lower bound")
+}
+
+func (s *KVSnapshot) iterate(start, end []byte, reverse bool) (Iterator, error) {
+	if convert.EmptyRange(start, end) {
+		return &Scanner{pairs: new(tikvx.Iterator)}, nil
+	}
+	ctx := context.Background() // the default timeout limits each page
+	view, err := s.current(ctx, true)
+	if err != nil {
+		return nil, convert.Error(ctx, err)
+	}
+	s.mu.Lock()
+	scan := s.scan
+	s.mu.Unlock()
+	opts := append(make([]tikvx.ScanOption, 0, 4), tikvx.Range(start, end))
+	if reverse {
+		opts = append(opts, tikvx.Reverse())
+	}
+	if scan.keysOnly {
+		opts = append(opts, tikvx.KeysOnly())
+	}
+	if scan.pageSize > 1 {
+		opts = append(opts, tikvx.PageSize(scan.pageSize))
+	}
+	it := &Scanner{pairs: view.Iterator(ctx, opts...), valid: true}
+	if err := it.Next(); err != nil {
+		return nil, err
+	}
+	return it, nil
+}
+
+// Scanner is the [Iterator] of a snapshot.
+type Scanner struct {
+	pairs *tikvx.Iterator
+	valid bool
+}
+
+// Valid implements [Iterator].
+func (s *Scanner) Valid() bool { return s.valid }
+
+// Key implements [Iterator].
+func (s *Scanner) Key() []byte { return s.pairs.Key() }
+
+// Value implements [Iterator].
+func (s *Scanner) Value() []byte { return s.pairs.Value() }
+
+// Next implements [Iterator].
+func (s *Scanner) Next() error {
+	if !s.valid {
+		return errors.New("scanner iterator is invalid")
+	}
+	s.valid = s.pairs.Next()
+	return convert.Error(context.Background(), s.pairs.Err())
+}
+
+// Close implements [Iterator].
+func (s *Scanner) Close() {
+	s.valid = false
+	_ = s.pairs.Close() // Next has returned the error
+}
