@@ -3,7 +3,7 @@ SHELL       := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 MAKEFLAGS   += --no-print-directory
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-serial test-raced props compat sim explore replay mutants conform pages picture clients cluster bench allocs cover dashboard docs lint fuzz ci
+.PHONY: help demo test test-serial test-raced props compat sim explore replay mutants conform pages picture clients dropin cluster bench allocs cover dashboard docs lint fuzz ci
 
 SEEDS    ?= 200
 CHECKS   ?= 20000
@@ -96,6 +96,11 @@ picture:     ## draws the README's picture of a failing run anew; needs Chromium
 
 clients:     ## client-go, Python's and Java's clients on tikvx serve; a language without its tools is left out, unless REQUIRE_CLIENTS=1
 	@go run ./tests/clients
+
+dropin:      ## the module clientgo: its own tests, then one program on it and on client-go, in both generations of the API
+	@go -C clientgo test -vet=off ./...
+	@go -C clientgo test -vet=off -tags valueentry ./...
+	@go run ./tests/dropin
 
 cluster:     ## end-to-end tests and faults on the rig, or on TIKV_SERVER=PATH PD_SERVER=PATH; QUICK=1 is the short form, ONLY=STEP one step
 	@go -C tests/cluster run ./run

@@ -1,0 +1,115 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// cluster is a running tikvx serve.
+type cluster struct {
+	pd, control string
+	stop        func()
+}
+
+// controlPattern matches the note in which tikvx serve names its control port.
+var controlPattern = regexp.MustCompile(`control port at (http://[^\s;]+)`)
+
+// startCluster starts a cluster whose regions divide the program's keys.
+func startCluster(ctx context.Context, server string, raw bool) (*cluster, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	serve := exec.CommandContext(ctx, server, "serve", "--listen", "127.0.0.1:0", "--control", "127.0.0.1:0",
+		"--raw="+strconv.FormatBool(raw))
+	stdout, errOut := serve.StdoutPipe()
+	stderr, errErr := serve.StderrPipe()
+	if err := errors.Join(errOut, errErr, serve.Start()); err != nil {
+		cancel()
+		return nil, err
+	}
+	c := &cluster{stop: func() {
+		cancel()
+		_ = serve.Wait() // it was killed
+	}}
+	pd, _ := bufio.NewReader(stdout).ReadString('\n')
+	note, _ := bufio.NewReader(stderr).ReadString('\n')
+	err := fmt.Errorf("tikvx serve did not start: %s", note)
+	if found := controlPattern.FindStringSubmatch(note); found != nil {
+		c.pd, c.control = strings.TrimSpace(pd), found[1]
+		err = errors.Join(c.post("split", `{"key": "c"}`), c.post("split", `{"key": "dm"}`), c.post("split", `{"key": "g"}`))
+	}
+	if err != nil {
+		c.stop()
+	}
+	return c, err
+}
+
+// post calls the control API.
+func (c *cluster) post(path, body string) error {
+	response, err := http.Post(c.control+"/api/"+path, "application/json", strings.NewReader(body))
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	if err == nil && response.StatusCode != http.StatusOK {
+		err = fmt.Errorf("%s: %s", path, text)
+	}
+	return err
+}
+
+// runCalls runs the program's calls of one kind of keys on a new cluster, and returns its lines.
+func runCalls(ctx context.Context, server, program, kind string) ([]string, error) {
+	c, err := startCluster(ctx, server, kind == "raw")
+	if err != nil {
+		return nil, err
+	}
+	defer c.stop()
+	out, err := command(ctx, ".", nil, program, kind, c.pd)
+	return strings.Split(strings.TrimSpace(out), "\n"), err
+}
+
+// faultTime is how long the bank runs under faults.
+const faultTime = 4 * time.Second
+
+// runBank runs the program's bank under faults, and returns its audit. It fails unless the audit has commits, unknown
+// outcomes and nothing wrong.
+func runBank(ctx context.Context, server, program string) (string, error) {
+	c, err := startCluster(ctx, server, false)
+	if err != nil {
+		return "", err
+	}
+	defer c.stop()
+	bank := exec.CommandContext(ctx, program, "bank", c.pd)
+	bank.Stderr = os.Stderr
+	stdin, errIn := bank.StdinPipe()
+	stdout, errOut := bank.StdoutPipe()
+	if err := errors.Join(errIn, errOut, bank.Start()); err != nil {
+		return "", err
+	}
+	lines := bufio.NewScanner(stdout)
+	lines.Scan() // the accounts exist
+	err = errors.Join(c.post("script", `{"line": "lose-reply verb=Commit primary times=3"}`),
+		c.post("faults", `{"on": ["all"]}`))
+	select {
+	case <-time.After(faultTime):
+	case <-ctx.Done():
+	}
+	err = errors.Join(err, c.post("faults", `{"off": ["all"]}`), stdin.Close())
+	lines.Scan()
+	audit := lines.Text()
+	if err = errors.Join(err, bank.Wait()); err == nil && !rightAudit.MatchString(audit) {
+		err = fmt.Errorf("the bank's audit is %q", audit)
+	}
+	return audit, err
+}
+
+var rightAudit = regexp.MustCompile(`^committed=[1-9]\d* failed=\d+ unknown=[1-9]\d* wrong=0$`)

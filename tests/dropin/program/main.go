@@ -1,0 +1,125 @@
+// Command program is written for client-go, and is built both against it and against the module clientgo.
+//
+// "program txn PD" and "program raw PD" print one line "label: result" for each call. Equal seeds make equal calls.
+// "program bank PD" transfers money until its standard input ends, and audits the result.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+
+	"github.com/pingcap/log"
+	tikverr "github.com/tikv/client-go/v2/error"
+	"go.uber.org/zap"
+)
+
+// seeds is the number of sequences of random calls.
+const seeds = 80
+
+var ctx = context.Background()
+
+func main() {
+	log.ReplaceGlobals(zap.NewNop(), &log.ZapProperties{Level: zap.NewAtomicLevel()})
+	map[string]func(pd []string){"txn": runTxn, "raw": runRaw, "bank": runBank}[os.Args[1]](os.Args[2:])
+}
+
+// show prints the results of a call. It tells nil from empty, and prints an error as its kind.
+func show(label string, results ...any) {
+	for i, r := range results {
+		results[i] = describe(r)
+	}
+	fmt.Println(label+":", results)
+}
+
+func describe(result any) string {
+	switch r := result.(type) {
+	case []byte:
+		if r == nil {
+			return "nil"
+		}
+		return fmt.Sprintf("%.20q/%d", r, len(r))
+	case [][]byte:
+		items := []string{fmt.Sprint("nil=", r == nil)}
+		for _, item := range r {
+			items = append(items, describe(item))
+		}
+		return fmt.Sprint(items)
+	case map[string][]byte:
+		items := []string{fmt.Sprint("nil=", r == nil)}
+		for key, value := range r {
+			items = append(items, fmt.Sprintf("%q=%s", key, describe(value)))
+		}
+		slices.Sort(items)
+		return fmt.Sprint(items)
+	case error:
+		return kind(r)
+	}
+	return fmt.Sprint(result)
+}
+
+// kind returns what programs match in an error.
+func kind(err error) string {
+	var conflict *tikverr.ErrWriteConflict
+	switch {
+	case err == tikverr.ErrNotExist, err == tikverr.ErrInvalidTxn, err == tikverr.ErrCannotSetNilValue:
+		return "identical to " + err.Error()
+	case errors.Is(err, tikverr.ErrLockAcquireFailAndNoWaitSet), errors.Is(err, tikverr.ErrLockWaitTimeout):
+		return "is " + err.Error()
+	case errors.As(err, &conflict):
+		return fmt.Sprintf("%.16s later=%t", err.Error(), conflict.ConflictCommitTs > conflict.StartTs)
+	case errors.As(err, new(*tikverr.ErrDeadlock)):
+		return "deadlock"
+	case errors.Is(err, context.Canceled):
+		return "cancelled"
+	}
+	return "error"
+}
+
+func ok(err error) {
+	if err != nil {
+		panic(fmt.Sprintf("%+v", err))
+	}
+}
+
+func must[T any](v T, err error) T {
+	ok(err)
+	return v
+}
+
+// draws makes the random choices of one seed.
+type draws struct{ *rand.Rand }
+
+func newDraws(seed int) draws { return draws{rand.New(rand.NewPCG(uint64(seed), 1))} }
+
+// key returns one of about a hundred keys, among them the bounds of regions and keys with the least and greatest bytes.
+func (d draws) key() []byte {
+	key := []byte{"abcdefgh"[d.IntN(8)]}
+	for range d.IntN(3) {
+		key = append(key, "\x00m\xff"[d.IntN(3)])
+	}
+	return key
+}
+
+func (d draws) keys(most int) (keys [][]byte) {
+	for range d.IntN(most + 1) {
+		keys = append(keys, d.key())
+	}
+	return keys
+}
+
+// bound returns a key, or sometimes nil.
+func (d draws) bound() []byte {
+	if d.IntN(5) == 0 {
+		return nil
+	}
+	return d.key()
+}
+
+// value returns a value that TiKV stores with its key or, sometimes, apart.
+func (d draws) value() []byte {
+	return slices.Repeat(fmt.Append(nil, d.IntN(100)), []int{1, 1, 1, 300}[d.IntN(4)])
+}
