@@ -14,6 +14,7 @@ var ownPackages = map[string]string{
 	"tikvx": ".", "app": "app", "drive": "app/drive", "ports": "ports", "query": "app/query", "otel": "adapters/otel",
 	"prometheus": "adapters/prometheus", "debug": "adapters/debug", "sim": "adapters/sim",
 	"embed": "adapters/sim/embed", "serve": "adapters/sim/serve", "simtest": "adapters/sim/simtest",
+	"txnkv": "clientgo/txnkv", "rawkv": "clientgo/rawkv",
 }
 
 // ownVariables maps the variables that the migration page uses to their types.
