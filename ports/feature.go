@@ -33,7 +33,7 @@ const (
 	// ignores the assertions.
 	FeatureAssertions
 	// FeatureSharedLockDeadlocks means that a wait for a shared lock goes to the deadlock detector. A store without the
-	// feature lets the transactions of such a deadlock wait until they time out. See [Store.Lacks]; a [FeatureSource] does
+	// feature lets the transactions of such a deadlock wait until they time out. See [StoreLacks]; a [FeatureSource] does
 	// not report it.
 	FeatureSharedLockDeadlocks
 )
@@ -42,7 +42,7 @@ const (
 // FeatureSource. If the Placement does not, all stores are assumed to have all features.
 type FeatureSource interface {
 	// Lacking returns a short description of a feature in f that some store lacks, with the store's version. It returns ""
-	// if all stores have the features. That result is final, except for [FeatureSharedLocks] (see [Store.MayLack]). It
+	// if all stores have the features. That result is final, except for [FeatureSharedLocks] (see [StoreMayLack]). It
 	// waits for PD until ctx ends, and is safe for concurrent use.
 	Lacking(ctx context.Context, f Features) (string, error)
 }

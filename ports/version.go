@@ -109,17 +109,17 @@ func (f *feature) supportedBy(v version) bool {
 	return patched || slices.Compare(v[:], f.since[:]) >= 0
 }
 
-// Lacks reports whether the store's version of TiKV lacks one of the features f. A store whose version is empty or
+// StoreLacks reports whether the store's version of TiKV lacks one of the features f. A store whose version is empty or
 // cannot be parsed is assumed to have all features.
-func (s *Store) Lacks(f Features) bool {
+func StoreLacks(s *Store, f Features) bool {
 	v, ok := parseVersion(s.Version)
 	all := features()
 	return ok && slices.ContainsFunc(all[:], func(old feature) bool { return old.flag&f != 0 && !old.supportedBy(v) })
 }
 
-// MayLack reports whether the store lacks one of the features f, or would lack it after a restart with another patch of
-// its minor version. PD admits such a store (PD: pkg/versioninfo, IsCompatible).
-func (s *Store) MayLack(f Features) bool {
+// StoreMayLack reports whether the store lacks one of the features f, or would lack it after a restart with another
+// patch of its minor version. PD admits such a store (PD: pkg/versioninfo, IsCompatible).
+func StoreMayLack(s *Store, f Features) bool {
 	v, ok := parseVersion(s.Version)
 	all := features()
 	return ok && slices.ContainsFunc(all[:], func(old feature) bool {
@@ -127,9 +127,9 @@ func (s *Store) MayLack(f Features) bool {
 	})
 }
 
-// Lacking returns a message about the first of the features f that the store is too old for, as a [FeatureSource]
+// FirstMissing returns a message about the first of the features f that the store is too old for, as a [FeatureSource]
 // reports it. It returns "" if there is none.
-func (s *Store) Lacking(f Features) string {
+func FirstMissing(s *Store, f Features) string {
 	v, ok := parseVersion(s.Version)
 	for _, old := range features() {
 		if ok && old.flag&f != 0 && old.text != "" && !old.supportedBy(v) {
@@ -140,7 +140,7 @@ func (s *Store) Lacking(f Features) string {
 }
 
 // MissingFeatures describes everything that the client offers and that the store is too old for.
-func (s *Store) MissingFeatures() []string {
+func MissingFeatures(s *Store) []string {
 	var missing []string
 	v, ok := parseVersion(s.Version)
 	for _, old := range features() {

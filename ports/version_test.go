@@ -17,12 +17,12 @@ func TestFeaturesFollowTheVersion(t *testing.T) {
 		"8.5.5":                  {true, true, true},
 	} {
 		s := &ports.Store{Version: version}
-		require.Equal(t, want.lacksShared, s.Lacks(ports.FeatureSharedLocks), version)
-		require.Equal(t, want.lacksShared, s.Lacking(ports.FeatureSharedLocks) != "", version)
-		require.Equal(t, want.mayLackShared, s.MayLack(ports.FeatureSharedLocks), version)
-		require.Equal(t, want.lacksDetection, s.Lacks(ports.FeatureSharedLockDeadlocks), version)
-		require.Equal(t, want.lacksDetection, len(s.MissingFeatures()) > 0, version)
-		require.Zero(t, testing.AllocsPerRun(1, func() { s.MayLack(ports.FeatureSharedLocks) }), version)
+		require.Equal(t, want.lacksShared, ports.StoreLacks(s, ports.FeatureSharedLocks), version)
+		require.Equal(t, want.lacksShared, ports.FirstMissing(s, ports.FeatureSharedLocks) != "", version)
+		require.Equal(t, want.mayLackShared, ports.StoreMayLack(s, ports.FeatureSharedLocks), version)
+		require.Equal(t, want.lacksDetection, ports.StoreLacks(s, ports.FeatureSharedLockDeadlocks), version)
+		require.Equal(t, want.lacksDetection, len(ports.MissingFeatures(s)) > 0, version)
+		require.Zero(t, testing.AllocsPerRun(1, func() { ports.StoreMayLack(s, ports.FeatureSharedLocks) }), version)
 	}
 }
 

@@ -38,7 +38,7 @@ func (c *Client) Lacking(ctx context.Context, f ports.Features) (string, error) 
 // "" if all versions support f.
 func ignoredFeature(versions []string, f ports.Features) string {
 	for _, v := range versions {
-		if text := (&ports.Store{Version: v}).Lacking(f); text != "" {
+		if text := ports.FirstMissing(&ports.Store{Version: v}, f); text != "" {
 			return text
 		}
 	}
@@ -110,7 +110,7 @@ func (c *Client) reportVersions(ctx context.Context, l *slog.Logger) {
 	defer cancel()
 	versions, _ := callAndWait(ctx, c, c.calls.versions)
 	for _, v := range versions {
-		if missing := (&ports.Store{Version: v}).MissingFeatures(); missing != nil {
+		if missing := ports.MissingFeatures(&ports.Store{Version: v}); missing != nil {
 			logTo(l, slog.LevelWarn, "TiKV is too old for some features", []slog.Attr{
 				slog.String("version", v), slog.Any("missing", missing),
 			})

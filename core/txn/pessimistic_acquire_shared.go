@@ -34,7 +34,8 @@ func (a *Acquire) noteUndetectedWait(env *sm.Env, now ports.Instant, i int, met 
 	if met.Kind != ports.KindSharedLock || !a.holdsLocks() || a.params.Brief {
 		return
 	}
-	if s := env.Stores.Store(w.Call.Endpoint().Store); s == nil || !s.Lacks(ports.FeatureSharedLockDeadlocks) {
+	s := env.Stores.Store(w.Call.Endpoint().Store)
+	if s == nil || !ports.StoreLacks(&s.Store, ports.FeatureSharedLockDeadlocks) {
 		return
 	}
 	if w.Data.batch.sharedKey = bytes.Clone(met.Key); a.sharedSince == 0 {
@@ -94,7 +95,8 @@ func (a *Acquire) sharedLockStore(env *sm.Env, i int) *sm.Store {
 	if !a.params.Shared {
 		return nil
 	}
-	if s := env.Stores.Store(a.fan.Worker(i).Call.Endpoint().Store); s != nil && s.MayLack(ports.FeatureSharedLocks) {
+	s := env.Stores.Store(a.fan.Worker(i).Call.Endpoint().Store)
+	if s != nil && ports.StoreMayLack(&s.Store, ports.FeatureSharedLocks) {
 		return s
 	}
 	return nil
@@ -159,8 +161,8 @@ func (a *Acquire) onVersion(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	v.gen = 0
 	found := ev.Kind == ports.EventPlaced && len(ev.Stores) > 0
 	switch {
-	case found && ev.Stores[0].Lacks(ports.FeatureSharedLocks):
-		a.failure = sm.Failure{Code: sm.FailUnsupported, Text: ev.Stores[0].Lacking(ports.FeatureSharedLocks)}
+	case found && ports.StoreLacks(&ev.Stores[0], ports.FeatureSharedLocks):
+		a.failure = sm.Failure{Code: sm.FailUnsupported, Text: ports.FirstMissing(&ev.Stores[0], ports.FeatureSharedLocks)}
 	case found || ev.Cause.Kind == ports.CauseNotFound: // a store that PD does not know has not started again
 		a.onWorker(env, ev.Now, i, out)
 	case ev.Cause.Kind == ports.CauseClosed:

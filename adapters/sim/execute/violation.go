@@ -85,8 +85,8 @@ func (srv *Server) checkVersion(c *network.Call, s *store.Store) {
 	}) {
 		return
 	}
-	if meta := s.Meta(); meta.Lacks(ports.FeatureSharedLocks) {
-		srv.reportViolation(c, meta.Lacking(ports.FeatureSharedLocks))
+	if meta := s.Meta(); ports.StoreLacks(&meta, ports.FeatureSharedLocks) {
+		srv.reportViolation(c, ports.FirstMissing(&meta, ports.FeatureSharedLocks))
 	}
 }
 

@@ -323,7 +323,8 @@ func (c *rawCall) swap(ctx context.Context) error {
 	c.load.ops[at] = op
 	c.load.values.end(op.New, outcome, op.Ended)
 	stores := c.t.World.Stores()
-	if op.Unknown || remove && errors.Is(err, app.ErrUnsupported) && stores[0].Lacks(ports.FeatureRawCompareAndDelete) {
+	if op.Unknown || remove && errors.Is(err, app.ErrUnsupported) &&
+		ports.StoreLacks(&stores[0], ports.FeatureRawCompareAndDelete) {
 		return nil
 	}
 	return err

@@ -170,7 +170,7 @@ func (c *Client) submitQuery(query *ports.Query, deadline ports.Instant, tok por
 // Lacking implements [ports.FeatureSource]. It takes no time and cannot fail.
 func (c *Client) Lacking(_ context.Context, f ports.Features) (string, error) {
 	for _, s := range c.network.Stores.Rows() {
-		if text := (&ports.Store{Version: s.Version}).Lacking(f); text != "" {
+		if text := ports.FirstMissing(&ports.Store{Version: s.Version}, f); text != "" {
 			return text, nil
 		}
 	}

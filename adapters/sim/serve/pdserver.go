@@ -297,7 +297,7 @@ func (d *pdServer) GetStore(ctx context.Context, req *pdpb.GetStoreRequest) (*pd
 // storeMeta converts a store to protobuf, with the configured version. One port serves gRPC and the status API.
 func (d *pdServer) storeMeta(s ports.Store) *metapb.Store {
 	s.Address, s.StatusAddress = d.cluster.Store(s.ID), d.cluster.Store(s.ID)
-	if d.version != "" || len(s.MissingFeatures()) == 0 {
+	if d.version != "" || len(ports.MissingFeatures(&s)) == 0 {
 		s.Version = d.version
 	}
 	return wire.StoreMeta(&s)
