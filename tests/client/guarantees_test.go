@@ -58,6 +58,7 @@ var guarantees = []guarantee{
 		"TestCommitModeDependsOnSizeAndOptions",
 		"TestPessimisticTransactionsUseFastCommits",
 	}},
+	{"A young safe point", []string{"TestCommitsHaveTwoPhasesWhileTheSafePointIsYoung"}},
 	{"Timestamp service", []string{"TestCommitsHaveTwoPhasesWhileThereIsATimestampService"}},
 	{"Mutual exclusion", []string{"TestLocksExcludeOthers"}},
 	{"No unseen overwrites", []string{"TestOnlyKnownValuesAreOverwritten"}},
@@ -112,6 +113,9 @@ var guarantees = []guarantee{
 	}},
 	{"No lock upgrades", []string{"TestCallsThatContradictASharedLockAreMisuse"}},
 	{"Lost shared lock", []string{"TestLostSharedLockAbortsTheCommit"}},
+	{"Deadlocks on TiKV 8.5", []string{
+		"TestDeadlockThroughSharedLockEnds", "TestLongWaitForSharedLockIsNoDeadlockWithoutLocks",
+	}},
 	{"Pipelined atomicity", []string{
 		"TestPipelinedReadsItsWritesAndCommitsAtomically",
 		"TestAbandonedPipelinedTransactionLeavesNothing",

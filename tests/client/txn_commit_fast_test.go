@@ -449,3 +449,23 @@ func TestLateLockAndPrewriteCannotCommitAnAbortedTxn(t *testing.T) {
 		})
 	}
 }
+
+func TestCommitsHaveTwoPhasesWhileTheSafePointIsYoung(t *testing.T) {
+	t.Parallel()
+	cfg := sim.Config{GCLife: time.Minute}
+	runTask(t, cfg, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
+		mode := func() app.CommitMode {
+			var commit app.Commit
+			require.NoError(t, db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return putPairs(tx, "a=1") },
+				app.ReportCommit(&commit)))
+			return commit.Mode
+		}
+		task.Sleep(3 * time.Minute)
+		mode() // fetches the safe point
+		require.Equal(t, app.TwoPhase, mode())
+		w.Heal() // ends GC
+		task.Sleep(10 * time.Minute)
+		mode()
+		require.Equal(t, app.OnePhase, mode())
+	}, app.FastCommits())
+}

@@ -91,7 +91,9 @@ func TestCommitOfAbortedLoadRemovesItsLocks(t *testing.T) {
 			tx, err := db.Begin(ctx, app.Pipelined())
 			require.NoError(t, err)
 			require.NoError(t, errors.Join(putPairs(tx, "a=1", "b=1", "c=1"), tx.Flush(ctx)))
-			_, err = db.AbortTxn(ctx, app.TxnID{StartTS: tx.StartTS(), Primary: b("a")})
+			id, err := tx.ID()
+			require.NoError(t, err)
+			_, err = db.AbortTxn(ctx, id)
 			require.ErrorIs(t, err, app.ErrTxnAborted)
 			commits := 0
 			w.Intercept(ports.VerbCommit, func(x *sim.Exchange) {
