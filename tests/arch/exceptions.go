@@ -14,6 +14,7 @@ var exceptions = []exception{
 	{"adapters/debug/page.go", "variable pageTemplate", "the compiler fills it with the embedded page; nothing writes it"},
 	{"adapters/sim/control/page.go", "variable page", "the compiler embeds the page in them; nothing writes them"},
 	{"adapters/sim/view/picture.go", "variable page", "the compiler embeds the page in them; nothing writes them"},
+	{"clientgo/util/session.go", "in the path", "programs import client-go's package of this name"},
 }
 
 // applyExceptions returns the violations that no exception covers, and the exceptions that cover no violation.

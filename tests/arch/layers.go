@@ -15,6 +15,7 @@ const (
 	tipb        = "github.com/pingcap/tipb"
 	grpc        = "google.golang.org/grpc"
 	pdClient    = "github.com/tikv/pd/client"
+	clientGo    = "github.com/tikv/client-go/v2"
 	pingcapLog  = "github.com/pingcap/log"
 	zap         = "go.uber.org/zap"
 	prometheus  = "github.com/prometheus/client_golang"
@@ -127,6 +128,9 @@ var layers = []layer{
 	// A module of its own, so that the library does not depend on tipb.
 	{name: "pushdown", folders: []string{"examples/pushdown"}, imports: []string{"root", "query"},
 		modules: []string{tipb}},
+	// A module of its own with client-go's path. It has no protocol logic, so it may not import core.
+	{name: "clientgo", folders: []string{"clientgo"}, imports: []string{"root", "app", "ports", "sim", "sim with client"},
+		modules: []string{clientGo, kvproto, pdClient}},
 	{name: "proptest", folders: []string{"proptest"}, unrestricted: true},
 	{name: "tests", folders: []string{"tests"}, unrestricted: true},
 }

@@ -17,6 +17,8 @@ type txn struct {
 	caller                 *caller
 	start                  ports.Timestamp
 	pessimistic, pipelined bool
+	// twoPhases is set once Configure has added TwoPhaseOnly.
+	twoPhases bool
 	// seen has the value that a call has last returned for each key, while the manual protects it from lost updates.
 	seen map[string]value
 	// view has the reads without a lock since the read timestamp last moved, or is nil. floor is the least possible read
@@ -290,6 +292,13 @@ func (c *caller) iterate(s *step) error {
 
 func (c *caller) flush(*step) error { return c.txn.Flush(c.ctx) }
 
+// configure rules out a fast commit, which checkCommit verifies.
+func (c *caller) configure(*step) error {
+	err := c.txn.Configure(app.TwoPhaseOnly())
+	c.txn.twoPhases = c.txn.twoPhases || err == nil
+	return err
+}
+
 // identify gets the transaction's ID. It is skipped if the transaction has no primary yet.
 func (c *caller) identify(*step) error {
 	t := c.txn
@@ -354,7 +363,7 @@ func (c *caller) checkCommit(commit app.Commit, err error) error {
 		"CheckCommitTS": commit.TS == t.approved, "ValidUntil": commit.TS <= t.bound,
 		"TwoPhaseOnly": commit.Mode != app.OnePhase && commit.Mode != app.AsyncCommit,
 	} {
-		if has(option) && t.hasWrites() && !holds {
+		if (has(option) || option == "TwoPhaseOnly" && t.twoPhases) && t.hasWrites() && !holds {
 			c.failf("the commit %+v ignores %s", commit, option)
 		}
 	}

@@ -134,6 +134,9 @@ func (c *caller) inspectTxn(s *step) error {
 	}
 	entry, err := t.Written([]byte(s.key()))
 	w, written := t.writes[s.key()]
+	if t.ReadOnly() && (len(t.locked) > 0 || w.found && w.marks == 0) {
+		c.failf("a transaction with writes or locks is ReadOnly")
+	}
 	if errors.Is(err, app.ErrNotFound) && (!written || t.pipelined) {
 		return nil
 	} else if err == nil {
