@@ -32,6 +32,8 @@ type Query struct {
 	Region  RegionID
 	Fresh   bool
 	Buckets bool
+	// Separate marks a query whose sender cannot use the response to an earlier query, even if that is still in flight.
+	Separate bool
 }
 
 // Placement looks up region and store metadata in PD. Every call results in exactly one [EventPlaced] or [EventRefused]

@@ -144,7 +144,8 @@ func (a *Acquire) versionDeadline() ports.Instant {
 }
 
 func (a *Acquire) askVersion(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
-	q := &ports.Query{Kind: ports.QueryStore, Store: a.fan.Worker(i).Data.batch.version.store, Fresh: true}
+	// A lookup that is in flight may predate the store's restart.
+	q := &ports.Query{Kind: ports.QueryStore, Store: a.fan.Worker(i).Data.batch.version.store, Fresh: true, Separate: true}
 	out.Query(a.versionToken(env, i), q, min(a.versionDeadline(), now.Add(env.Knobs.PDTimeout)))
 }
 

@@ -19,6 +19,8 @@ import (
 // The parts of each query must together equal a scan at the same timestamp, with each key once.
 type QueryLoad struct {
 	*ScanLoad
+	// NoStreams leaves streamed plans out. TiKV does not forward them, so they fail if only a proxy reaches a leader.
+	NoStreams bool
 	// cache is shared by all clients. earlier is the timestamp of a previous query, or 0.
 	cache   *query.ResultCache
 	earlier ports.Timestamp
@@ -90,8 +92,10 @@ func (q *QueryLoad) drawQuery(t *Task) randomQuery {
 		add(query.ByStore(2 + t.choose(3)))
 		order, r.replicas = 0, false
 	case 3:
-		add(query.Streamed())
-		r.cached = false
+		if !q.NoStreams {
+			add(query.Streamed())
+			r.cached = false
+		}
 	}
 	if r.ordered, r.descending = order > 0, order == 2; r.descending {
 		add(query.Descending())

@@ -16,7 +16,7 @@ func (c *Client) Crashed() bool { return c.crashed }
 // Waits reports whether the client has an equal PD query in flight.
 func (c *Client) Waits(query *ports.Query) bool {
 	return slices.ContainsFunc(c.queries, func(q *pendingQuery) bool {
-		return q.isPlacement && q.query.Kind == query.Kind && q.query.Store == query.Store &&
+		return q.isPlacement && !q.query.Separate && q.query.Kind == query.Kind && q.query.Store == query.Store &&
 			q.query.Buckets == query.Buckets && bytes.Equal(q.query.Key, query.Key) && bytes.Equal(q.query.End, query.End)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/load"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -17,6 +18,9 @@ func (r *simulation) allowForwarding() {
 	r.knobs.Forwarding = true
 	r.knobs.ProbeTimeout, r.knobs.ProbeInterval = 200*time.Millisecond, 200*time.Millisecond
 	r.observer.stores.ClientsForward()
+	if queries, ok := r.workload.(*load.QueryLoad); ok {
+		queries.NoStreams = true
+	}
 }
 
 // disconnectStore disconnects a client from one store until well after the cluster is healed.
