@@ -66,7 +66,7 @@ func TestConfigurationAndKeyspaces(t *testing.T) {
 		c.TiKVClient.GrpcConnectionCount, c.Security = 128, config.NewSecurity("", "", "", []string{""})
 	})()
 	open := func(opts ...txnkv.ClientOpt) *txnkv.Client {
-		c, err := txnkv.NewClient([]string{cluster.PD()}, opts...)
+		c, err := txnkv.NewClient([]string{cluster.PD(), ""}, opts...)
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = c.Close() })
 		return c

@@ -66,7 +66,7 @@ func TestUnknownOutcomeMatchesNothingThatProgramsRetry(t *testing.T) {
 
 func TestTimeoutsHaveTheErrorsOfClientGo(t *testing.T) {
 	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
-		w.Script("busy verb=Get times=100000")
+		w.Script("busy times=100000")
 		_, err := get(w.Context(), write(w, c), "a")
 		require.ErrorIs(w, err, tikverr.ErrTiKVServerBusy)
 		require.ErrorAs(w, err, new(*tikvx.Error))
@@ -113,11 +113,64 @@ func TestNoUpdateIsLostWithPessimisticDefaults(t *testing.T) {
 	}, tikvx.WithTxnDefaults(tikvx.Pessimistic()))
 }
 
+func TestOnlyATransactionWithoutReadsOverwritesAnUnlockedKey(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
+		for _, read := range []func(*txnkv.KVTxn){
+			nil,
+			func(txn *txnkv.KVTxn) { _, _ = get(w.Context(), txn, "a") },
+			func(txn *txnkv.KVTxn) { _, _ = get(w.Context(), txn.GetSnapshot(), "a") },
+			func(txn *txnkv.KVTxn) { _, _ = txn.BatchGet(w.Context(), [][]byte{[]byte("a")}) },
+			func(txn *txnkv.KVTxn) { _, _ = txn.Iter(nil, nil) },
+			func(txn *txnkv.KVTxn) { _, _ = txn.IterReverse(nil) },
+		} {
+			txn := write(w, c)
+			txn.SetPessimistic(true)
+			w.NoErr(write(w, c, "a").Commit(w.Context()))
+			w.NoErr(txn.LockKeysWithWaitTime(w.Context(), kv.LockNoWait, []byte("b")))
+			if read != nil {
+				read(txn)
+			}
+			w.NoErr(txn.Delete([]byte("a")))
+			if err := txn.Commit(w.Context()); read == nil {
+				w.NoErr(err)
+			} else {
+				require.True(w, tikverr.IsErrWriteConflict(err), err)
+			}
+		}
+	})
+}
+
+func TestReadInTheFutureFails(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
+		const hour = 3_600_000 << 18
+		_, err := get(w.Context(), c.GetSnapshot(write(w, c).StartTS()+hour), "a")
+		require.ErrorIs(w, err, tikvx.ErrMisuse)
+	})
+}
+
 func TestSecondWriterAtOneTimestampIsRefused(t *testing.T) {
 	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
 		second, err := c.Begin(tikv.WithStartTS(write(w, c, "a").StartTS()))
 		w.NoErr(err)
 		require.ErrorIs(w, second.Set([]byte("b"), []byte("b")), tikvx.ErrMisuse)
+		require.False(w, second.IsReadOnly())
+		require.ErrorIs(w, second.Commit(w.Context()), tikvx.ErrMisuse)
+	})
+}
+
+func TestRefusedWriteFailsTheCommit(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
+		for _, key := range [][]byte{nil, make([]byte, 9000)} {
+			txn := write(w, c, "a")
+			txn.SetPessimistic(true)
+			w.NoErr(txn.LockKeysWithWaitTime(w.Context(), kv.LockNoWait, []byte("a"), []byte("b")))
+			refusal := txn.Delete(key)
+			require.Error(w, refusal)
+			require.Equal(w, 2, txn.Len())
+			require.Equal(w, refusal, txn.Commit(w.Context()))
+			_, err := get(w.Context(), write(w, c), "a")
+			require.Equal(w, tikverr.ErrNotExist, err)
+		}
 	})
 }
 

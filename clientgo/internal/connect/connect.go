@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
@@ -64,6 +65,8 @@ func Open(ctx context.Context, endpoints []string, s Settings) (*tikvx.Client, e
 	if global.EnableForwarding {
 		opts = append(opts, tikvx.WithForwarding())
 	}
+	// client-go skips an empty endpoint, as from a list that ends with a comma.
+	endpoints = slices.DeleteFunc(slices.Clone(endpoints), func(e string) bool { return e == "" })
 	db, err := tikvx.Open(ctx, endpoints, opts...)
 	return db, convert.Error(ctx, err)
 }

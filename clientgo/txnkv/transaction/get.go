@@ -32,7 +32,7 @@ func (t *KVTxn) written(ctx context.Context, key []byte) (value []byte, written 
 func batchGet[V any](
 	ctx context.Context, t *KVTxn, keys [][]byte, result func([]byte) V, stored func([][]byte) (map[string]V, error),
 ) (map[string]V, error) {
-	if t.Len() == 0 {
+	if !t.hasWrites() {
 		return stored(keys)
 	}
 	own, rest := map[string]V{}, make([][]byte, 0, len(keys))

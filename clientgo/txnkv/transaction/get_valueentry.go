@@ -13,7 +13,7 @@ func (t *KVTxn) Get(ctx context.Context, key []byte, opts ...kv.GetOption) (kv.V
 	if value, written, err := t.written(ctx, key); written {
 		return kv.ValueEntry{Value: value}, err
 	}
-	return t.snapshot.Get(ctx, key, opts...)
+	return t.GetSnapshot().Get(ctx, key, opts...)
 }
 
 // BatchGet returns the values of those keys that exist.
@@ -21,5 +21,7 @@ func (t *KVTxn) BatchGet(
 	ctx context.Context, keys [][]byte, opts ...kv.BatchGetOption,
 ) (map[string]kv.ValueEntry, error) {
 	return batchGet(ctx, t, keys, func(value []byte) kv.ValueEntry { return kv.ValueEntry{Value: value} },
-		func(keys [][]byte) (map[string]kv.ValueEntry, error) { return t.snapshot.BatchGet(ctx, keys, opts...) })
+		func(keys [][]byte) (map[string]kv.ValueEntry, error) {
+			return t.GetSnapshot().BatchGet(ctx, keys, opts...)
+		})
 }

@@ -13,8 +13,11 @@ import (
 )
 
 // Iter returns an iterator over [start, end) with the transaction's writes. An empty end means no upper bound.
+//
+// The transaction may write meanwhile. As in client-go, the iterator is always on or before the next written key of its
+// range, and sees later writes only from that key on.
 func (t *KVTxn) Iter(start, end []byte) (txnsnapshot.Iterator, error) {
-	stored, err := t.snapshot.Iter(start, end)
+	stored, err := t.GetSnapshot().Iter(start, end)
 	if err != nil {
 		return nil, err
 	}
@@ -23,7 +26,7 @@ func (t *KVTxn) Iter(start, end []byte) (txnsnapshot.Iterator, error) {
 
 // IterReverse is like [txnsnapshot.KVSnapshot.IterReverse], with the transaction's writes.
 func (t *KVTxn) IterReverse(end []byte, lowerBound ...[]byte) (txnsnapshot.Iterator, error) {
-	stored, err := t.snapshot.IterReverse(end, lowerBound...)
+	stored, err := t.GetSnapshot().IterReverse(end, lowerBound...)
 	if err != nil {
 		return nil, err
 	}
@@ -32,7 +35,7 @@ func (t *KVTxn) IterReverse(end []byte, lowerBound ...[]byte) (txnsnapshot.Itera
 
 // merge overlays an iterator of the snapshot with the writes in its range.
 func (t *KVTxn) merge(stored txnsnapshot.Iterator, start, end []byte, reverse bool) (txnsnapshot.Iterator, error) {
-	if t.Len() == 0 || convert.EmptyRange(start, end) {
+	if !t.hasWrites() || convert.EmptyRange(start, end) {
 		return stored, nil
 	}
 	rest := tikvx.KeyRange{Start: bytes.Clone(start), End: bytes.Clone(end)}
@@ -51,10 +54,12 @@ type merged struct {
 	txn     *KVTxn
 	stored  txnsnapshot.Iterator
 	reverse bool
-	// writes are the next writes in the iterator's order. rest is the range after them, unless drained is set.
-	writes  []app.Write
-	rest    tikvx.KeyRange
-	drained bool
+	// writes are the next writes in the iterator's order. rest is the range that they were copied from, and
+	// copiedAt the transaction's write count at that time. drained is set if rest had no more writes.
+	writes   []app.Write
+	rest     tikvx.KeyRange
+	copiedAt uint64
+	drained  bool
 	// onWrite is set if the current pair is writes[0].
 	onWrite bool
 }
@@ -77,7 +82,7 @@ func (m *merged) Value() []byte {
 
 func (m *merged) Next() (err error) {
 	if m.onWrite {
-		m.writes = m.writes[1:]
+		m.skipWrite()
 	} else {
 		err = m.stored.Next()
 	}
@@ -97,7 +102,7 @@ func (m *merged) Close() {
 
 // settle skips deleted and overwritten pairs, and decides which of the two sources has the current pair.
 func (m *merged) settle() error {
-	for m.onWrite = false; ; m.writes = m.writes[1:] {
+	for m.onWrite = false; ; m.skipWrite() {
 		if err := m.loadWrites(); err != nil || len(m.writes) == 0 {
 			return err
 		}
@@ -121,30 +126,55 @@ func (m *merged) settle() error {
 	}
 }
 
-// loadWrites copies the next page of writes, if the previous one is used up.
+// outdated reports whether the transaction has written since the writes were copied.
+func (m *merged) outdated() bool { return m.copiedAt != m.txn.writeCount.Load() }
+
+// skipWrite moves past writes[0].
+func (m *merged) skipWrite() {
+	key := m.writes[0].Key
+	if m.writes = m.writes[1:]; m.outdated() {
+		m.writes, m.drained = nil, false
+	}
+	switch {
+	case len(m.writes) > 0:
+	case m.reverse:
+		m.rest.End = bytes.Clone(key)
+	default:
+		m.rest.Start = kv.NextKey(key)
+	}
+}
+
+// loadWrites copies the next page of writes, if the previous one is used up or outdated.
 func (m *merged) loadWrites() error {
-	if len(m.writes) > 0 || m.drained {
+	page := writesPage
+	switch {
+	case len(m.writes) == 0 && m.drained:
+		return nil
+	case m.copiedAt != 0 && m.outdated():
+		page = 1 // a program that writes at each step would discard the rest
+	case len(m.writes) > 0:
 		return nil
 	}
-	opts := []tikvx.ScanOption{tikvx.Range(m.rest.Start, m.rest.End), tikvx.Limit(writesPage)}
+	switch {
+	case len(m.writes) == 0:
+	case m.reverse:
+		m.rest.End = kv.NextKey(m.writes[0].Key)
+	default:
+		m.rest.Start = m.writes[0].Key
+	}
+	opts := []tikvx.ScanOption{tikvx.Range(m.rest.Start, m.rest.End), tikvx.Limit(page)}
 	if m.reverse {
 		opts = append(opts, tikvx.Reverse())
 	}
 	m.txn.mu.RLock()
 	defer m.txn.mu.RUnlock()
+	m.writes, m.copiedAt = nil, m.txn.writeCount.Load()
 	for w, err := range m.txn.tx.Writes(opts...) {
 		if err != nil {
 			return convert.Error(context.Background(), err)
 		}
 		m.writes = append(m.writes, w)
 	}
-	if m.drained = len(m.writes) < writesPage; m.drained {
-		return nil
-	}
-	if last := m.writes[writesPage-1].Key; m.reverse {
-		m.rest.End = bytes.Clone(last)
-	} else {
-		m.rest.Start = kv.NextKey(last)
-	}
+	m.drained = len(m.writes) < page
 	return nil
 }

@@ -43,9 +43,23 @@ func (t *KVTxn) LockKeys(ctx context.Context, call *kv.LockCtx, keys ...[]byte) 
 	case t.pessimistic:
 		err = t.lockPessimistic(ctx, call, keys)
 	default:
-		_, err = t.tx.Lock(ctx, keys)
+		if _, err = t.tx.Lock(ctx, keys); err == nil {
+			t.countLocked(keys...)
+		}
 	}
 	return convert.Error(ctx, err)
+}
+
+// countLocked adds newly locked keys to [KVTxn.Len]. The caller holds mu.
+func (t *KVTxn) countLocked(keys ...[]byte) {
+	if t.unwritten == nil {
+		t.unwritten = map[string]struct{}{}
+	}
+	for _, key := range keys {
+		if _, err := t.tx.Written(key); err != nil {
+			t.unwritten[string(key)] = struct{}{}
+		}
+	}
 }
 
 // lockPessimistic locks those keys that are not locked yet, and stores the results in call. The caller holds mu.
@@ -71,6 +85,7 @@ func (t *KVTxn) lockPessimistic(ctx context.Context, call *kv.LockCtx, keys [][]
 	if err != nil {
 		return err
 	}
+	t.forUpdateTS = max(t.forUpdateTS, call.ForUpdateTS)
 	for _, key := range keys {
 		value, err := found.Get(key)
 		if value == nil && call.ReturnValues {
@@ -81,6 +96,7 @@ func (t *KVTxn) lockPessimistic(ctx context.Context, call *kv.LockCtx, keys [][]
 		}
 		if err == nil || !call.LockOnlyIfExists {
 			t.locked[string(key)] = struct{}{}
+			t.countLocked(key)
 		}
 	}
 	call.ValuesLock.Lock()
@@ -90,6 +106,25 @@ func (t *KVTxn) lockPessimistic(ctx context.Context, call *kv.LockCtx, keys [][]
 	}
 	maps.Copy(call.Values, results)
 	return nil
+}
+
+// lockBlindWrites locks the written keys of a pessimistic transaction that has read nothing, so that its commit
+// overwrites the versions up to forUpdateTS, as in client-go. No write can depend on an older version, so no update is
+// lost. The caller holds mu.
+func (t *KVTxn) lockBlindWrites(ctx context.Context) {
+	if t.forUpdateTS <= t.startTS || t.hasRead.Load() {
+		return
+	}
+	var keys [][]byte
+	for w, err := range t.tx.Writes(tikvx.KeysOnly()) {
+		if err == nil && !w.Locked {
+			keys = append(keys, w.Key)
+		}
+	}
+	if len(keys) > 0 {
+		// After an error the commit checks these keys at the start timestamp, and reports what it finds.
+		_, _ = t.tx.Lock(ctx, keys, tikvx.NoWait(), app.LockAt(tikvx.Timestamp(t.forUpdateTS)))
+	}
 }
 
 // maxWait bounds a lock wait time, so that it fits into a duration.

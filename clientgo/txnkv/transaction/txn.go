@@ -2,11 +2,13 @@
 package transaction
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tikvx/tikvx"
@@ -27,10 +29,20 @@ type KVTxn struct {
 	db       *tikvx.Client
 	startTS  uint64
 	snapshot *txnsnapshot.KVSnapshot
+	// hasRead is set once snapshot may have been read.
+	hasRead atomic.Bool
 
 	mu sync.RWMutex
 	// tx buffers the writes and holds the locks. It is nil until the first write or lock.
 	tx *tikvx.Txn
+	// writeCount is the number of calls that have written. It tells an iterator that its copies are outdated.
+	writeCount atomic.Uint64
+	// refused is the first error of a write. It fails the commit.
+	refused error
+	// unwritten has the keys that are locked and not written.
+	unwritten map[string]struct{}
+	// forUpdateTS is the greatest timestamp of a successful pessimistic lock call.
+	forUpdateTS uint64
 	// locked has the keys with pessimistic locks. It is nil until the first pessimistic lock call.
 	locked                               map[string]struct{}
 	attributes                           convert.Attributes
@@ -57,7 +69,10 @@ func (t *KVTxn) StartTS() uint64 { return t.startTS }
 func (t *KVTxn) String() string { return strconv.FormatUint(t.startTS, 10) }
 
 // GetSnapshot returns the snapshot that serves the transaction's reads. Its setters apply to them.
-func (t *KVTxn) GetSnapshot() *txnsnapshot.KVSnapshot { return t.snapshot }
+func (t *KVTxn) GetSnapshot() *txnsnapshot.KVSnapshot {
+	t.hasRead.Store(true)
+	return t.snapshot
+}
 
 func get[T any](t *KVTxn, field *T) T {
 	t.mu.RLock()
@@ -80,7 +95,9 @@ func (t *KVTxn) CommitTS() uint64 { return get(t, &t.commitTS) }
 // IsPessimistic reports the last value of [KVTxn.SetPessimistic].
 func (t *KVTxn) IsPessimistic() bool { return get(t, &t.pessimistic) }
 
-// SetPessimistic makes later lock calls take locks on the stores. Writes take no lock.
+// SetPessimistic makes later lock calls take locks on the stores. Writes take no lock. A written key that is not
+// locked is a write conflict if it has changed since the start or, if the transaction has neither read nor called
+// [KVTxn.GetSnapshot], since its last lock call.
 func (t *KVTxn) SetPessimistic(on bool) { set(t, &t.pessimistic, on) }
 
 // SetEnable1PC allows a fast commit. With it or [KVTxn.SetEnableAsyncCommit], the commit is one-phase or async,
@@ -123,29 +140,45 @@ func inspect[T any](t *KVTxn, none T, f func(*tikvx.Txn) T) T {
 
 // IsReadOnly reports whether the transaction has neither writes nor locks.
 func (t *KVTxn) IsReadOnly() bool {
-	return inspect(t, true, func(tx *tikvx.Txn) bool { return t.finished && !t.dirty || tx.ReadOnly() })
+	return get(t, &t.refused) == nil &&
+		inspect(t, true, func(tx *tikvx.Txn) bool { return t.finished && !t.dirty || tx.ReadOnly() })
 }
 
-// Len returns the number of written and deleted keys.
-func (t *KVTxn) Len() int { return inspect(t, 0, (*tikvx.Txn).Len) }
+func (t *KVTxn) hasWrites() bool { return inspect(t, 0, (*tikvx.Txn).Len) > 0 }
 
-// Size returns the bytes of the written and deleted keys and of their values.
-func (t *KVTxn) Size() int { return inspect(t, 0, (*tikvx.Txn).Size) }
+// Len returns the number of written, deleted and locked keys.
+func (t *KVTxn) Len() int {
+	return inspect(t, 0, func(tx *tikvx.Txn) int { return tx.Len() + len(t.unwritten) })
+}
 
-// Set writes a value, which must not be empty, when the transaction commits.
+// Size returns the bytes of the keys that [KVTxn.Len] counts and of their values.
+func (t *KVTxn) Size() int {
+	return inspect(t, 0, func(tx *tikvx.Txn) int {
+		size := tx.Size()
+		for key := range t.unwritten {
+			size += len(key)
+		}
+		return size
+	})
+}
+
+// Set writes a value, which must not be empty, when the transaction commits. Any error other than
+// ErrCannotSetNilValue also fails the commit.
 func (t *KVTxn) Set(key, value []byte) error {
 	if len(value) == 0 {
 		return tikverr.ErrCannotSetNilValue
 	}
-	return t.write(func(tx *tikvx.Txn) error { return tx.Put(key, value) })
+	return t.write(key, func(tx *tikvx.Txn) error { return tx.Put(key, value) })
 }
 
-// Delete deletes a key when the transaction commits.
+// Delete deletes a key when the transaction commits. An error also fails the commit.
 func (t *KVTxn) Delete(key []byte) error {
-	return t.write(func(tx *tikvx.Txn) error { return tx.Delete(key) })
+	return t.write(key, func(tx *tikvx.Txn) error { return tx.Delete(key) })
 }
 
-func (t *KVTxn) write(f func(*tikvx.Txn) error) error {
+// write buffers a write of key. client-go checks a key only when it commits, so programs that ignore the result of a
+// write rely on the commit to fail. Otherwise they would commit a part of the transaction.
+func (t *KVTxn) write(key []byte, f func(*tikvx.Txn) error) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	ctx := context.Background()
@@ -153,7 +186,13 @@ func (t *KVTxn) write(f func(*tikvx.Txn) error) error {
 	if err == nil {
 		err = f(t.tx)
 	}
-	return convert.Error(ctx, err)
+	if err = convert.Error(ctx, err); err == nil {
+		t.writeCount.Add(1)
+		delete(t.unwritten, string(key))
+	} else if !t.finished {
+		t.refused = cmp.Or(t.refused, err)
+	}
+	return err
 }
 
 // begin creates tx if there is none. The caller holds mu.
@@ -189,7 +228,11 @@ func (t *KVTxn) Commit(ctx context.Context) error {
 		return tikverr.ErrInvalidTxn
 	}
 	if t.finish(); t.tx == nil {
-		return nil
+		return t.refused
+	}
+	if t.refused != nil {
+		_ = t.tx.Rollback(ctx) // locks that it cannot release expire
+		return t.refused
 	}
 	if err := t.configureCommit(); err != nil {
 		return errors.Join(err, t.tx.Rollback(ctx))
@@ -200,6 +243,7 @@ func (t *KVTxn) Commit(ctx context.Context) error {
 		limited, cancel = context.WithTimeout(ctx, tikvx.DefaultTimeout+time.Duration(t.tx.Size()>>20)*time.Second)
 		defer cancel()
 	}
+	t.lockBlindWrites(limited)
 	commit, err := t.tx.Commit(limited)
 	t.commitTS = uint64(commit.TS)
 	return convert.Error(ctx, err)

@@ -154,7 +154,8 @@ func (s *KVSnapshot) current(ctx context.Context, multiKey bool) (*tikvx.Snapsho
 	}
 	defer s.mu.Unlock()
 	if s.view == nil {
-		s.view = s.db.SnapshotAt(tikvx.Timestamp(s.settings.ts), s.options()...)
+		// tikvx rejects the timestamp 0. Nothing is committed at 1 either.
+		s.view = s.db.SnapshotAt(tikvx.Timestamp(max(s.settings.ts, 1)), s.options()...)
 	}
 	return s.view, nil
 }

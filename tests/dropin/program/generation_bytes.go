@@ -4,6 +4,8 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
 	"github.com/tikv/client-go/v2/tikv"
 	"github.com/tikv/client-go/v2/txnkv"
@@ -33,4 +35,35 @@ func descend(r reader, end, _ []byte) (iterator, error) {
 }
 
 // generationCalls makes the calls that only this generation has.
-func generationCalls(*txnkv.Client) {}
+func generationCalls(c *txnkv.Client) {
+	for seed := range seeds {
+		writeWhileIterating(c, seed)
+	}
+}
+
+// writeWhileIterating sets and deletes keys on both sides of an open iterator. In later versions of client-go, such an
+// iterator can return a key twice.
+func writeWhileIterating(c *txnkv.Client, seed int) {
+	d, txn := newDraws(seed), write(c)
+	for _, key := range d.keys(90) {
+		ok(txn.Set(key, d.value()))
+	}
+	var it iterator
+	if seed%2 == 0 {
+		it = must(txn.Iter(d.key(), nil))
+	} else {
+		it = must(txn.IterReverse(d.key()))
+	}
+	var pairs [][]byte
+	for ; it.Valid(); ok(it.Next()) {
+		pairs = append(pairs, slices.Clone(it.Key()), slices.Clone(it.Value()))
+		switch d.IntN(2 + seed%40) {
+		case 0:
+			ok(txn.Set(d.key(), d.value()))
+		case 1:
+			ok(txn.Delete(d.key()))
+		}
+	}
+	it.Close()
+	show(fmt.Sprintf("seed %d iter while writing", seed), pairs, txn.Rollback())
+}

@@ -49,7 +49,12 @@ func locks(c *txnkv.Client) {
 	unlocked := pessimistic(c, "x/4")
 	ok(write(c, "x/4").Commit(ctx))
 	show("pessimistic commit without locks", unlocked.Commit(ctx))
-	partly := pessimistic(c, "x/5")
+	blind := pessimistic(c, "x/7")
+	ok(write(c, "x/7").Commit(ctx))
+	show("pessimistic write without a lock or a read", lock(blind, now(c), 1000, "x/8"), blind.Commit(ctx))
+	partly := pessimistic(c)
+	_, err = get(partly, []byte("x/5"))
+	show("read before the write", err, partly.Set([]byte("x/5"), []byte("partly")))
 	ok(write(c, "x/5").Commit(ctx))
 	show("pessimistic write of a changed key without its lock", lock(partly, now(c), 1000, "x/6"), partly.Commit(ctx))
 

@@ -39,6 +39,14 @@ func txnMistakes(c *txnkv.Client) {
 
 	it = must(c.GetSnapshot(now(c)).Iter([]byte("z"), nil))
 	show("step beyond the end", it.Valid(), it.Next())
+	value, err = get(c.GetSnapshot(0), key)
+	show("read at timestamp 0", value, err)
+	partial := write(c, "y/partial")
+	_ = partial.Set(append([]byte("y/"), make([]byte, 9000)...), key)
+	show("commit after an unchecked write of a long key", partial.IsReadOnly(), partial.Commit(ctx))
+	locker := write(c, "y/a")
+	ok(locker.LockKeysWithWaitTime(ctx, kv.LockNoWait, []byte("y/a"), []byte("y/b"), key))
+	show("length with locked keys", locker.Set(key, key), locker.Len(), locker.Size(), locker.Rollback())
 	show("cancelled commit", write(c, "y/cancelled").Commit(cancelled()))
 	large := write(c)
 	show("value of 7 MiB", large.Set([]byte("y/large"), make([]byte, 7<<20)), large.Len(), large.Size(), large.Commit(ctx))
@@ -66,8 +74,6 @@ func txnMistakes(c *txnkv.Client) {
 	show("timestamps", oracle.GoTimeToTS(at), oracle.ComposeTS(5, 7), oracle.GetTimeFromTS(oracle.GoTimeToTS(at)) == at)
 	show("next keys", kv.NextKey(nil), kv.PrefixNextKey([]byte("a\xff")), kv.PrefixNextKey([]byte("\xff")),
 		kv.PrefixNextKey(nil))
-	value, err = get(c.GetSnapshot(oracle.GoTimeToTS(time.Now().Add(time.Hour))), key)
-	show("read in the future", value, err)
 }
 
 // rawMistakes makes the calls at the edges of the raw API.
