@@ -7,10 +7,12 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/status"
 
@@ -92,7 +94,9 @@ func serveOn(listener net.Listener, options ...grpc.ServerOption) *store {
 	s := &store{address: listener.Addr().String(), data: map[string][]byte{}, health: serving}
 	s.changed.L = &s.mu
 	options = append(options, grpc.ForceServerCodecV2(bytesCodec{}), grpc.UnknownServiceHandler(s.handle))
-	s.server = grpc.NewServer(options...)
+	// TiKV accepts any number of pings (tikv: src/server/server.rs), while gRPC's default ends a silent call after a few.
+	pings := keepalive.EnforcementPolicy{MinTime: time.Nanosecond, PermitWithoutStream: true}
+	s.server = grpc.NewServer(append(options, grpc.KeepaliveEnforcementPolicy(pings))...)
 	go s.server.Serve(listener)
 	return s
 }
