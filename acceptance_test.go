@@ -75,7 +75,7 @@ func TestContextComesFirst(t *testing.T) {
 		"Client": {"SnapshotAt", "Raw", "Usage", "Admin", "FlightRecord", "Health", "CachedRegions", "Limits", "Waiting"},
 		"Txn": {
 			"StartTS", "ID", "Len", "Size", "Put", "Insert", "Delete", "Savepoint", "AssertExists", "AssertAbsent",
-			"Finished", "Snapshot", "Mark", "Written", "Writes",
+			"Finished", "Snapshot", "Mark", "Written", "Writes", "Configure", "ReadOnly",
 		},
 		"Snapshot": {"TS", "With"},
 		"Raw":      {"With", "Limits"},

@@ -138,7 +138,7 @@ func TestErrorsAreOneLineWithHint(t *testing.T) {
 		"help fetch":                         `2 ^unknown command "fetch" \(see tikvx help --help\)$`,
 		"help gett":                          `2 ^unknown command "gett"; did you mean get\?`,
 		"get --key-format hex 0x":            `2 ^KEY: empty \(see`,
-		"put k --value-format hex 0x":        `2 ^VALUE: empty \(see`,
+		"put k --value-format hex 0x":        `2 ^VALUE: empty; --allow-empty allows it \(see`,
 		"completion csh":                     `2 ^unknown shell "csh"`,
 		"completion bash twice":              `2 ^usage: tikvx completion bash`,
 		"scan --prefix a --to b":             `2 ^--prefix and --from or --to exclude each other \(see`,
