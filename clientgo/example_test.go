@@ -36,6 +36,7 @@ func visit(ctx context.Context, c *txnkv.Client) (int, error) {
 
 func TestOldCodeUnderFaults(t *testing.T) {
 	simtest.Run(t, sim.Config{Faults: sim.AllFaults}, func(w *simtest.World, db *tikvx.Client) {
+		w.Strict()
 		client, counted, unknown := txnkv.Wrap(db), 0, 0
 		for i := range 3 {
 			w.Go(fmt.Sprint("visitor-", i), func(ctx context.Context) error {

@@ -139,7 +139,7 @@ func (o callOptions) apply(to *callOptions) {
 // SetColumnFamily selects the column family of a call.
 func SetColumnFamily(name string) RawOption { return callOptions{family: name} }
 
-// ScanKeyOnly makes a scan return empty values. As in v2.0.7 they are not nil; before November 2022 they were.
+// ScanKeyOnly makes a scan return empty values. They are not nil.
 func ScanKeyOnly() RawOption { return callOptions{keysOnly: true} }
 
 // resolve applies a call's options on top of the client's settings.
