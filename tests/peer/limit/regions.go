@@ -85,13 +85,18 @@ func (r *regionCache) reload(ctx context.Context, old *[]region) error {
 		return nil
 	}
 	var table []region
+	deadline := time.Now().Add(retryTimeout)
 	for next := []byte{}; next != nil; {
 		found, err := r.client.GetRegion(ctx, next)
 		if err != nil {
 			return err
 		}
-		if found == nil || found.Leader == nil {
-			return fmt.Errorf("PD knows no leader for %x", next)
+		if found == nil || found.Leader == nil { // the two halves of a split report to PD separately
+			if time.Now().After(deadline) {
+				return fmt.Errorf("PD knows no leader for %x", next)
+			}
+			time.Sleep(retryBackoff)
+			continue
 		}
 		leader, err := r.connect(ctx, found.Leader.GetStoreId())
 		if err != nil {
