@@ -237,6 +237,7 @@ func (m *Request) Fingerprint(h *sm.Hash) {
 	h.Uint(uint64(q.Region))
 	h.Bool(q.Fresh)
 	h.Bool(q.Buckets)
+	h.Bool(q.Separate)
 	h.Instant(m.deadline)
 	h.Uint(uint64(m.state))
 	h.Gen(m.gen)
