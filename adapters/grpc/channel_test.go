@@ -209,6 +209,8 @@ func TestProbeTellsSlowConnectingFromAHungStore(t *testing.T) {
 func TestCloseDoesNotWaitForABlockedWrite(t *testing.T) {
 	withSlowDialer(t, 0, 0, func(t *testing.T, r slowFixture) {
 		requireServed(t, r.request())
+		// Let a delayed reply to a ping leave first. It would wait for the blocked write's mutex, which stops virtual time.
+		time.Sleep(time.Second)
 		r.dialer.clogged.Store(true)
 		require.NotZero(t, r.send(r.store.address, get("k"), 300*time.Millisecond).Cause)
 		began := time.Now()
