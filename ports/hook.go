@@ -107,3 +107,30 @@ type Background struct {
 	// Err is the job's error, or nil on success.
 	Err error
 }
+
+// WatchHook follows the progress of watches.
+type WatchHook interface {
+	// OnWatchProgress is called about once a second for each watch, also while the watch is held up or its loop is slow,
+	// and once more when it ends.
+	OnWatchProgress(ctx context.Context, p WatchProgress)
+}
+
+// WatchProgress describes a running watch.
+type WatchProgress struct {
+	// ID distinguishes the watches of one client.
+	ID uint64
+	// Keyspace is the name of the client's keyspace, or "" if the client has none.
+	Keyspace string
+	// Through is the position of the last batch that the loop has received, or else the watch's start. Lag is how far that
+	// position is behind PD's time.
+	Through Timestamp
+	Lag     time.Duration
+	// Regions is the number of registered regions. Buffered is the size in bytes of the changes and prewrites that the
+	// watch holds.
+	Regions, Buffered int
+	// Changes and Registrations count the changes that the loop has received and the regions that were registered, since
+	// the previous report.
+	Changes, Registrations int
+	// Ended is true in the last report.
+	Ended bool
+}
