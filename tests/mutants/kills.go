@@ -1,7 +1,11 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,24 +24,52 @@ func (k kill) String() string {
 	return k.killer
 }
 
-// kills maps each mutant to its killer in the last full run; it is stored in kills.tsv. The map only saves time. If a
-// recorded seed no longer kills because the simulator has changed, the other seeds are tried.
+// cacheFile is where a run stores its kills, relative to the module's root. It is not committed.
+const cacheFile = "out/kills.tsv"
+
+// kills maps each mutant to its killer in an earlier run. The map only saves time: if that killer no longer kills the
+// mutant, the mutant's other killers are tried.
 type kills map[string]kill
 
-func readKills() (kills, error) {
-	text, err := data.ReadFile("kills.tsv")
-	if err != nil {
+// readKills reads the cache. A missing file is an empty cache.
+func readKills(root string) (kills, error) {
+	text, err := os.ReadFile(filepath.Join(root, cacheFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	known := kills{}
 	for line := range strings.Lines(string(text)) {
-		name, killer, ok := strings.Cut(strings.TrimSpace(line), "\t")
-		if !ok {
-			return nil, fmt.Errorf("kills.tsv: %q", line)
+		if name, killer, ok := strings.Cut(strings.TrimSpace(line), "\t"); ok {
+			known[name] = parseKill(killer)
 		}
-		known[name] = parseKill(killer)
 	}
 	return known, nil
+}
+
+// write writes the cache.
+func (k kills) write(root string) error {
+	file := filepath.Join(root, cacheFile)
+	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+		return err
+	}
+	return os.WriteFile(file, []byte(k.String()), 0o644)
+}
+
+// killers returns the killers to try on a mutant, in order. The cached killer is the first, unless the mutant no longer
+// lists it.
+func (k kills) killers(e *entry) []kill {
+	var list []kill
+	for _, text := range slices.Concat(e.kills, e.units) {
+		by := parseKill(text)
+		if list = append(list, by); by.seed != 0 {
+			list = append(list, kill{killer: bySeeds})
+		}
+	}
+	last := k[e.name]
+	if !slices.Contains(list, kill{killer: last.killer}) {
+		return list
+	}
+	return append([]kill{last}, slices.DeleteFunc(list, func(by kill) bool { return by == last })...)
 }
 
 func parseKill(killer string) kill {
@@ -56,16 +88,4 @@ func (k kills) String() string {
 	}
 	slices.Sort(lines)
 	return strings.Join(lines, "")
-}
-
-// quickSubset returns the mutants of a quick run. It omits mutants whose recorded seed is above quickSeeds.
-func (k kills) quickSubset(selected []*entry) []*entry {
-	var some []*entry
-	for _, e := range selected {
-		if k[e.name].seed <= quickSeeds {
-			some = append(some, e)
-		}
-	}
-	n := 0
-	return slices.DeleteFunc(some, func(*entry) bool { n++; return n%quickStep != 1 })
 }

@@ -9,10 +9,9 @@ import (
 	"strings"
 )
 
-// data holds the mutants (one file per kind of bug), the records of bugs in other TiKV clients, and each mutant's last
-// killer.
+// data holds the mutants (one file per kind of bug) and the records of bugs in other TiKV clients.
 //
-//go:embed bugs records.tsv kills.tsv
+//go:embed bugs records.tsv
 var data embed.FS
 
 // entry is one item of a bug list. It is a mutant, or the reason why a recorded bug has no mutant yet or cannot have a
@@ -81,6 +80,7 @@ func readList() ([]*entry, error) {
 //
 // A test that is not general follows "unit: ". An entry can have "waits: core/gc" or "moot: why" instead of hunks. An
 // entry without "kill" or "unit" must be killed by seeds. "blind: why" marks a mutant that no test kills yet.
+// "kill: seeds 573" tries that seed before the others, which saves time if few seeds kill the mutant.
 func parseList(file, text string) ([]*entry, error) {
 	var list []*entry
 	for i, line := range strings.Split(text, "\n") {

@@ -3,7 +3,8 @@
 //
 // A mutant is a small patch to function bodies. All mutants are compiled into the same programs with the go command's
 // -overlay flag, so the source files are not modified, and an environment variable selects one mutant. The lists in
-// bugs describe each mutant, and the bugs that have no mutant.
+// bugs describe each mutant, and the bugs that have no mutant. Each run stores the killers in out/kills.tsv, and the
+// next run tries them first.
 package main
 
 import (
@@ -11,11 +12,12 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"os/signal"
-	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -23,12 +25,11 @@ import (
 
 func main() {
 	name := flag.String("run", "", "only mutants whose names or files contain one of these texts, separated by commas")
-	quick := flag.Bool("quick", os.Getenv("QUICK") != "", "test only every eighth of the mutants that are killed quickly")
-	update := flag.Bool("update", false, "write each mutant's killer to kills.tsv")
+	quick := flag.Bool("quick", os.Getenv("QUICK") != "", "test only every eighth mutant")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	ok, err := runMutants(ctx, *name, *quick, *update)
+	ok, err := runMutants(ctx, *name, *quick)
 	if err != nil {
 		fmt.Println("mutants: FAILED", err)
 	}
@@ -37,19 +38,12 @@ func main() {
 	}
 }
 
-// A quick run takes one mutant in quickStep, among those that need no seed above quickSeeds.
-const (
-	quickStep  = 8
-	quickSeeds = 100
-)
+// A quick run takes one mutant in quickStep.
+const quickStep = 8
 
-func runMutants(ctx context.Context, name string, quick, update bool) (ok bool, err error) {
+func runMutants(ctx context.Context, name string, quick bool) (ok bool, err error) {
 	began := time.Now()
 	list, err := readList()
-	if err != nil {
-		return false, err
-	}
-	known, err := readKills()
 	if err != nil {
 		return false, err
 	}
@@ -63,13 +57,18 @@ func runMutants(ctx context.Context, name string, quick, update bool) (ok bool, 
 	}
 	all := len(selected) + len(blind)
 	if quick {
-		selected = known.quickSubset(selected)
+		n := 0
+		selected = slices.DeleteFunc(selected, func(*entry) bool { n++; return n%quickStep != 1 })
 	}
 	t, err := prepare(ctx, selected)
 	if err != nil {
 		return false, err
 	}
 	defer func() { _ = os.RemoveAll(t.temp) }()
+	known, err := readKills(t.root)
+	if err != nil {
+		return false, err
+	}
 	rn := &runner{tree: t, known: known}
 	waiting := 0
 	for _, e := range list {
@@ -84,10 +83,9 @@ func runMutants(ctx context.Context, name string, quick, update bool) (ok bool, 
 	if err := rn.checkBaseline(ctx, used); err != nil {
 		return false, err
 	}
-	if update {
-		if err := rn.saveKills(used); err != nil {
-			return false, err
-		}
+	maps.Copy(known, used)
+	if err := known.write(t.root); err != nil {
+		return false, err
 	}
 	for _, e := range blind {
 		fmt.Printf("mutants: blind to %s: %s\n", e.name, e.blind)
@@ -229,12 +227,4 @@ func (rn *runner) checkBaseline(ctx context.Context, used kills) error {
 	}
 	fmt.Printf("%-34s survives %d seeds and properties\n", "the tree as it is", len(killers))
 	return all
-}
-
-// saveKills writes kills.tsv. It keeps the existing lines of mutants that were not tested.
-func (rn *runner) saveKills(used kills) error {
-	for name, k := range used {
-		rn.known[name] = k
-	}
-	return os.WriteFile(filepath.Join(rn.tree.root, "tests/mutants/kills.tsv"), []byte(rn.known.String()), 0o644)
 }

@@ -21,8 +21,13 @@ const (
 	byExplore = "explore "
 )
 
-// limit is the time limit for testing one mutant, excluding the build.
-const limit = 60 * time.Second
+// limit is the time limit of a search or a test, excluding the build. Seeds are limited by their number instead, so that
+// a slow machine kills the same mutants; seedsLimit is only a backstop.
+const (
+	limit      = 60 * time.Second
+	maxSeeds   = 1000
+	seedsLimit = 30 * time.Minute
+)
 
 // runner tests the mutants of one tree.
 type runner struct {
@@ -49,54 +54,43 @@ func (r *result) general() bool {
 	return r.by.killer != "" && !slices.Contains(r.mutant.units, r.by.killer)
 }
 
-// test runs the mutant's killers in order, until one kills it or the time limit is reached.
+// test runs the mutant's killers in order, until one kills it.
 func (rn *runner) test(ctx context.Context, e *entry) result {
 	r := result{mutant: e}
-	left := limit
-	for _, killer := range rn.killers(e) {
-		r.verdict, r.err = rn.tree.try(ctx, killer, e.name, left)
-		if left -= r.took; r.err != nil || r.by.killer != "" || left < time.Second {
+	var took time.Duration
+	for _, killer := range rn.known.killers(e) {
+		r.verdict, r.err = rn.tree.try(ctx, killer, e.name, limit)
+		if took += r.took; r.err != nil || r.by.killer != "" {
 			break
 		}
 	}
-	r.took = limit - left
+	r.took = took
 	return r
-}
-
-// killers returns the killers to try, starting with the one that killed the mutant last time.
-func (rn *runner) killers(e *entry) []kill {
-	var list []kill
-	if last, ok := rn.known[e.name]; ok {
-		list = append(list, last)
-	}
-	for _, killer := range slices.Concat(e.kills, e.units) {
-		list = append(list, kill{killer: killer})
-	}
-	return list
 }
 
 // try runs one killer on a mutant, or on the unmutated tree if mutant is empty.
 func (t *tree) try(ctx context.Context, k kill, mutant string, left time.Duration) (verdict, error) {
 	switch {
 	case k.killer == bySeeds:
-		return t.seeds(ctx, k, mutant, left)
+		return t.seeds(ctx, k, mutant)
 	case strings.HasPrefix(k.killer, byExplore):
 		return t.explore(ctx, k, mutant, left)
 	}
 	return t.property(ctx, k, mutant, left)
 }
 
-// seeds runs the killer's seed or, if it has none, successive seeds until the time is up.
-func (t *tree) seeds(ctx context.Context, k kill, mutant string, left time.Duration) (verdict, error) {
+// seeds runs the killer's seed or, if it has none, the first maxSeeds seeds.
+func (t *tree) seeds(ctx context.Context, k kill, mutant string) (verdict, error) {
 	p, err := t.program(ctx, "tests/mutants/hunt")
 	if err != nil {
 		return verdict{}, err
 	}
-	args := []string{"-time", left.String()}
+	first, count := uint64(1), maxSeeds
 	if k.seed != 0 {
-		args = append(args, "-first", strconv.FormatUint(k.seed, 10), "-seeds", "1")
+		first, count = k.seed, 1
 	}
-	out, took, err := p.run(ctx, mutant, left+limit/2, args...)
+	out, took, err := p.run(ctx, mutant, seedsLimit+limit,
+		"-time", seedsLimit.String(), "-first", strconv.FormatUint(first, 10), "-seeds", strconv.Itoa(count))
 	v := verdict{summary: lastLine(out), took: took}
 	var seed uint64
 	if _, scanErr := fmt.Sscanf(v.summary, "killed seed=%d", &seed); scanErr == nil {
@@ -105,7 +99,7 @@ func (t *tree) seeds(ctx context.Context, k kill, mutant string, left time.Durat
 	}
 	if errors.Is(err, errKilled) {
 		// A fatal error, such as a stack overflow, ends the program without a result line.
-		v.by, err = kill{bySeeds, max(k.seed, 1)}, nil
+		v.by, err = kill{bySeeds, first}, nil
 	}
 	return v, err
 }

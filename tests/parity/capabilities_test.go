@@ -61,10 +61,10 @@ func checkCapability(r row, answers map[string]bool, checkName func(name string)
 func TestEachCapabilityWorksOrHasItsAnswer(t *testing.T) {
 	page, err := os.ReadFile("../../docs/migration.md")
 	require.NoError(t, err)
-	answers, tests := answersIn(string(page)), newCatalog("../..")
+	answers := answersIn(string(page))
 	seen, counts := map[string]bool{}, map[string]int{}
 	for _, r := range readTable(t, "capabilities.tsv", capabilitiesHeader) {
-		if why := checkCapability(r, answers, tests.checkName); why != "" {
+		if why := checkCapability(r, answers, checkForm); why != "" {
 			t.Errorf("%s: %s", r[0], why)
 		}
 		seen[r[0]] = true

@@ -17,8 +17,9 @@
 //	./folder.TestName/a case                 a subtest by the name that it has in the source
 //	./folder.TestName/script#Opening words   a conversation of a script, by the first words of the comment above it
 //
-// The tests of this package check that no row is missing, added or duplicated, and that every named test exists. A
-// reference to a test that runs scripts must name a conversation, because such a test covers many behaviours.
+// The tests of this package check that no row is missing, added or duplicated. "make lists" checks that every named
+// test exists. A reference to a test that runs scripts must name a conversation, because such a test covers many
+// behaviours.
 package parity
 
 import (

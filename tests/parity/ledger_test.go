@@ -1,6 +1,7 @@
 package parity
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,13 +10,21 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestLedgerMatchesUpstreamAndNamesExistingTests(t *testing.T) {
+func TestLedgerMatchesUpstream(t *testing.T) {
 	upstream, ledger := readTable(t, "upstream.tsv", upstreamHeader), readTable(t, "ledger.tsv", ledgerHeader)
 	require.Len(t, upstream, 699)
-	for _, wrong := range checkLedger(upstream, ledger, newCatalog("../..").checkName) {
+	for _, wrong := range checkLedger(upstream, ledger, checkForm) {
 		t.Error(wrong)
 	}
 	t.Log(summary(ledger))
+}
+
+// checkForm returns an error message if a test reference is malformed. TestTablesNameExistingTests resolves it.
+func checkForm(name string) string {
+	if !namePattern.MatchString(name) {
+		return fmt.Sprintf("%q names nothing", name)
+	}
+	return ""
 }
 
 func readTable(t *testing.T, file, header string) []row {
