@@ -1,24 +1,26 @@
-# Every check of the project is a target here; .ci/run is made of them and of nothing else.
+# Every check of the project is a target here; .ci/run and .ci/nightly only call them.
 SHELL       := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 MAKEFLAGS   += --no-print-directory
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-serial test-raced props compat sim explore replay mutants conform pages picture clients dropin cluster bench allocs cover dashboard docs lint fuzz ci
+.PHONY: help demo test test-serial test-raced props compat sim explore replay lists mutants conform pages picture
+.PHONY: clients dropin cluster rig bench allocs cover dashboard docs lint fuzz ci nightly
 
 SEEDS    ?= 200
 CHECKS   ?= 20000
 FUZZTIME ?= 20s
 QUICK    ?=
+STEPS    ?=
 # cluster and bench: the paths of a real tikv-server and pd-server, in place of the rig's; the steps or operations to run.
 TIKV_SERVER ?=
 PD_SERVER   ?=
 ONLY        ?=
 export QUICK TIKV_SERVER PD_SERVER ONLY
 
-help:        ## this list
+help:        ## list the targets
 	@grep -hE '^[a-z]+: +##' $(MAKEFILE_LIST) | sed -E 's/: +## /\t/' | expand -t 12
 
-demo:        ## transfers money on a simulated cluster under faults, and checks every answer (10 s)
+demo:        ## transfer money on a simulated cluster with faults, and check the result (10 s)
 	@echo "demo: compiling, which takes a few minutes the first time"
 	@go build -o out/ ./cmd/tikvx
 	@echo "demo: 16 clients transfer money for 5 seconds while faults happen; then every answer is checked"
@@ -43,7 +45,7 @@ space    := $(subst ,, )
 # Compiler, linker and tests allocate much and keep little.
 GOTEST   := GOGC=$${GOGC:-300} go test -vet=off
 
-test:        ## vet, unit, architecture, property and conformance tests
+test:        ## run go vet and the tests; they need no TiKV
 	@echo "test: compiling and go vet, which take several minutes the first time"
 	@go vet ./...
 	@echo "test: $(words $(SERIAL)) packages, and beside them $(words $(RACED)) with the race detector"
@@ -59,75 +61,84 @@ test-raced:
 	@$(GOTEST) -race $(RACED) ./adapters/sim/simtest
 	@$(GOTEST) -race -run '^TestWall' ./adapters/sim
 
-props:       ## random sequences of public calls, compared with a model: make props CHECKS=20000; SEED=7 repeats a run
+props:       ## compare random API calls with a model; CHECKS=20000 cases, SEED=7 repeats a run
 	@go test -count=1 -timeout 0 -run '^Test(Transactions|Locks|Raw|Concurrent|Pairs|RecipesMakeProgress)$$' ./proptest \
 	  -rapid.checks=$(CHECKS) -rapid.seed=$${SEED:-0}
 	@echo "props: ok checks=$(CHECKS)"
 
-compat:      ## programs, files and names of released versions still work
+compat:      ## check that programs and files of released versions still work
 	@go -C tests/compat test -count=1 ./...
 	@echo "compat: ok packages=$$(go -C tests/compat list ./... | grep -c .) names=$$(grep -c . tests/compat/api/api.txt)"
 
-sim:         ## simulated workloads with all faults: make sim SEEDS=200
+sim:         ## run and check simulated workloads with faults; SEEDS=200 runs
 	@go run ./tests/simrun -seeds $(SEEDS)
 
-explore:     ## every behaviour of small configurations, exhaustively; QUICK=1 is the short form
+explore:     ## search every interleaving of small configurations; QUICK=1 omits the large ones
 	@go run ./tests/explore
 
-replay:      ## one simulated run again, with its trace and its picture: make replay SEED=7
+replay:      ## repeat one simulated run with its trace and picture: make replay SEED=7
 	@: $${SEED:?make replay SEED=…}; go run ./tests/simrun -replay "$$SEED"
 
-mutants:     ## mutation tests: bugs of other TiKV clients are found when this one has them; QUICK=1 is the short form
+lists:       ## check that the mutants' patches apply, and that the tests named in lists exist
+	@go test -vet=off -count=1 -tags lists ./tests/mutants ./tests/parity
+	@go test -vet=off -count=1 -tags lists tests/client/guarantees*_test.go
+	@echo "lists: ok"
+
+mutants:     ## inject known bugs, and check that the tests detect each; QUICK=1 takes every eighth
 	@go run ./tests/mutants
 
-conform:     ## the same scripts on the simulated store and on other implementations
-	@go -C tests/cluster test -count=1 -timeout 30m -run '^Test(Await|Limit|Origin|Refuse|Servers|Settings|Panics|Report)' ./rig ./bench ./conform
-	@go -C tests/cluster/storeserver test -count=1 ./...
+conform:     ## compare the simulated store with recorded TiKV responses and with other stores
+	@go -C tests/cluster test -count=1 ./conform
 	@go run ./tests/tools/both
 	@go -C tests/cluster run ./conform
 
-pages:       ## the web pages in headless Chromium, from PATH or CHROMIUM=PATH; leaves screenshots in out/pages
+pages:       ## test the web pages in Chromium (on PATH, or CHROMIUM=PATH); screenshots go to out/pages
 	@go -C tests/pages test -vet=off -count=1 .
 	@echo "pages: ok"
 
-picture:     ## draws the README's picture of a failing run anew; needs Chromium
+picture:     ## redraw the README's picture of a failing run; needs Chromium
 	@go -C tests/pages test -vet=off -count=1 -run Election . -readme
 	@echo "picture: ok docs/failing-run.png"
 
-clients:     ## client-go, Python's and Java's clients on tikvx serve; a language without its tools is left out, unless REQUIRE_CLIENTS=1
+clients:     ## run the Go, Python and Java clients against tikvx serve; REQUIRE_CLIENTS=1 fails on missing tools
 	@go run ./tests/clients
 
-dropin:      ## the module clientgo: its own tests, then one program on it and on client-go, in both generations of the API
+dropin:      ## test the module clientgo, and compare it with client-go
 	@go -C clientgo test -vet=off ./...
 	@go -C clientgo test -vet=off -tags valueentry ./...
 	@go run ./tests/dropin
 
-cluster:     ## end-to-end tests and faults on the rig, or on TIKV_SERVER=PATH PD_SERVER=PATH; QUICK=1 is the short form, ONLY=STEP one step
+cluster:     ## run end-to-end tests on stand-in servers, or on TIKV_SERVER=PATH PD_SERVER=PATH; QUICK=1, ONLY=STEP
 	@go -C tests/cluster run ./run
 
-bench:       ## this client, client-go and the hand-written limit on the same servers; the variables of cluster, and BENCHFLAGS='-rounds 3 -stores 3'
+rig:         ## test the code that starts the servers of cluster and bench
+	@go -C tests/cluster test -vet=off -count=1 -timeout 30m ./rig ./bench
+	@go -C tests/cluster/storeserver test -count=1 ./...
+	@echo "rig: ok"
+
+bench:       ## compare speed with client-go, on the servers of cluster; BENCHFLAGS='-rounds 3 -stores 3'
 	@go -C tests/cluster run ./bench $(BENCHFLAGS)
 
-allocs:      ## allocation gates above the wire
+allocs:      ## check the number of allocations per call, without the transport
 	@go test -count=1 -run '^TestAllocs' ./tests/allocs/... && echo "allocs: ok"
 
-cover:       ## runs the tests without the race detector, and judges the coverage of the library; QUICK=1 runs only the library's own tests and the scenarios; leaves out/cover.out
+cover:       ## check test coverage and write out/cover.out; QUICK=1 runs only the library's tests and tests/client
 	@mkdir -p out
 	@$(GOTEST) -p 3 -coverpkg=$(subst $(space),$(comma),$(strip $(LIBRARY))) -coverprofile=out/cover.out \
 	  $(if $(QUICK),$(LIBRARY) $(ROOT)/tests/client,$(PACKAGES)) \
 	  | sed -uE -e '/^coverage: |^\t.*coverage: 0\.0%/d' -e 's/[[:space:]]+coverage: .*//'
 	@go run ./tests/tools/cover -total 85 -core 95 out/cover.out
 
-dashboard:   ## queries of the Grafana dashboard, compared with the metrics of a running client
+dashboard:   ## check the Grafana dashboard's queries against a running client's metrics
 	@go -C tests/tools/dashboard run .
 
-docs:        ## code and links of the pages, and whether the page for client-go's users names all of it
+docs:        ## check the manual's code, commands and links
 	@go run ./tests/tools/docs
 
-lint:        ## gofmt, vet, staticcheck, exhaustive switches, other platforms, tidy module files
+lint:        ## check formatting, vet, staticcheck, exhaustive switches, other platforms and module files
 	@tests/tools/lint/run
 
-fuzz:        ## every fuzz target for FUZZTIME each, twelve targets at most
+fuzz:        ## run each fuzz target for FUZZTIME=20s
 	@dirs=$$(go list -f '{{.Dir}}' ./...); n=0; \
 	while IFS=: read -r file decl; do \
 	  n=$$((n + 1)); name=$${decl#func }; \
@@ -139,5 +150,8 @@ fuzz:        ## every fuzz target for FUZZTIME each, twelve targets at most
 	(( n > 0 )) || { echo "fuzz: no target found"; exit 1; }; \
 	echo "fuzz: ok targets=$$n time=$(FUZZTIME)"
 
-ci:          ## what has to pass before a change is merged
-	@.ci/run
+ci:          ## run the gate, which must pass before a merge; STEPS='test lint' selects steps
+	@.ci/run $(STEPS)
+
+nightly:     ## run the slow checks: lists, dashboard, conform, clients, cover, fuzz, mutants; STEPS selects
+	@.ci/nightly $(STEPS)
