@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -69,6 +70,12 @@ type Config struct {
 	// SafeTSInterval is the interval at which leaders advance the safe timestamp for stale reads. The default is TiKV's 20
 	// s (resolved-ts.advance-ts-interval).
 	SafeTSInterval time.Duration
+	// FeedInterval is the interval at which stores send resolved timestamps to watches. The default is TiKV's 1 s
+	// (cdc.min-ts-interval), and the minimum is [MinInterval].
+	FeedInterval time.Duration
+	// FeedMemory limits the bytes that a store buffers for all its change feeds. Beyond it, a write ends the feeds of its
+	// region. The default is TiKV's 512 MiB (cdc.sink-memory-quota).
+	FeedMemory int
 	// RaftEntryMaxSize limits the bytes of keys and values in one write. The default is TiKV's 8 MiB
 	// (raftstore.raft-entry-max-size). The primary key counts once for each lock.
 	RaftEntryMaxSize int
@@ -167,6 +174,9 @@ func (c *Config) applyDefaults() error {
 			return fmt.Errorf("%w: split keys must ascend", ErrConfig)
 		}
 	}
+	if err := c.applyFeedDefaults(); err != nil {
+		return err
+	}
 	keyspaces, err := pd.CompleteKeyspaces(c.Keyspaces)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
@@ -174,6 +184,18 @@ func (c *Config) applyDefaults() error {
 	c.Keyspaces = keyspaces
 	if c.Chooser == nil {
 		c.Chooser = NewSeeded(c.Seed, c.Faults)
+	}
+	return nil
+}
+
+// applyFeedDefaults is applyDefaults for the settings of change feeds.
+func (c *Config) applyFeedDefaults() error {
+	c.FeedInterval, c.FeedMemory = cmp.Or(c.FeedInterval, time.Second), cmp.Or(c.FeedMemory, 512<<20)
+	if c.FeedInterval < MinInterval {
+		return fmt.Errorf("%w: FeedInterval is %v, at least %v is possible", ErrConfig, c.FeedInterval, MinInterval)
+	}
+	if c.FeedMemory < 0 {
+		return fmt.Errorf("%w: FeedMemory is below zero", ErrConfig)
 	}
 	return nil
 }

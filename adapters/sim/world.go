@@ -76,6 +76,7 @@ func New(config Config) (*World, error) {
 		StrictColumnFamilies: config.StrictColumnFamilies,
 	})
 	w.server.Executed = w.onExecuted
+	w.serveFeeds()
 	w.pd.Regions, w.pd.Moved = w.regions, w.network.SafePointMoved
 	w.regions.Populate(w.initialBounds())
 	w.pd.Learn()

@@ -97,6 +97,8 @@ func expectWritten(t *testing.T, ev ports.Event) {
 // copyReply copies the reply types that the suite inspects, and returns other replies unchanged.
 func copyReply(r ports.Reply) ports.Reply {
 	switch r := r.(type) {
+	case *ports.FeedReply:
+		return copyFeedReply(r)
 	case *ports.OpaqueReply:
 		return &ports.OpaqueReply{Of: r.Of, Data: bytes.Clone(r.Data)}
 	case *ports.RawGetReply:

@@ -167,6 +167,9 @@ func (srv *Server) rejectIfBusy(c *network.Call, s *store.Store, f *ports.Region
 func (srv *Server) finishExecution(s *store.Store, c *network.Call, b *message.Reply) {
 	srv.NoteExecution(c, s.ID, b.Reply)
 	srv.Monitor.Executed(&c.Header, c.Request, b.Reply)
+	if c.Verb.Raw() && srv.RawPut != nil && c.Header.API != ports.API2 {
+		srv.checkRawPuts(c, b)
+	}
 	srv.Seal(b)
 	srv.Waits.Wake(s, true)
 	srv.Executed(c, s)

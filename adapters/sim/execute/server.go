@@ -25,6 +25,9 @@ type Server struct {
 	Executed func(c *network.Call, s *store.Store)
 	// Violated is called with each [Violation]. If it is nil, the simulator panics instead.
 	Violated func(Violation)
+	// RawPut is called for each raw key of API v1 that was written to the default column family. It returns why that
+	// crashes TiKV, or "".
+	RawPut func(region ports.RegionID, key []byte) (crashReason string)
 	// Plugins are the stores' raw coprocessor plug-ins, by name.
 	Plugins map[string]Plugin
 	// Methods are the stores' methods for opaque requests, by name.

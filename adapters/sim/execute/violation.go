@@ -90,6 +90,28 @@ func (srv *Server) checkVersion(c *network.Call, s *store.Store) {
 	}
 }
 
+// checkRawPuts passes the keys that a raw request has written to RawPut, and reports the first that crashes TiKV.
+func (srv *Server) checkRawPuts(c *network.Call, b *message.Reply) {
+	wrote := false
+	switch q := c.Request.(type) {
+	case *ports.RawPutRequest, *ports.RawBatchPutRequest:
+		wrote = b.RawWrite.Text == ""
+	case *ports.RawCompareAndSwapRequest:
+		wrote = b.RawSwap.Succeeded && (!q.Delete || srv.Engine.TiKV85)
+	}
+	if !wrote || WritesTxnFamily(c.Request) {
+		return
+	}
+	keys := ports.KeysOf(c.Request)
+	keys.All(func(key []byte) bool {
+		reason := srv.RawPut(c.Header.Region.ID, key)
+		if reason != "" {
+			srv.reportViolation(c, reason)
+		}
+		return reason == ""
+	})
+}
+
 // WritesTxnFamily reports whether a request is a raw write to the column family "write" or "lock". TiKV's resolved-ts
 // component parses such writes as transaction records, and panics on some keys (components/resolved_ts/src/cmd.rs:
 // group_row_changes; endpoint.rs: track_change_log).

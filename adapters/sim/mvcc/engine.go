@@ -27,10 +27,14 @@ type Engine struct {
 	hadMemoryLocks bool
 	// readableExtent is the region whose keys can be read. If nil, all keys can be read.
 	readableExtent *Extent
+	// observer is the function of [Engine.Observe], or nil.
+	observer func(key []byte, rows []ports.FeedRow)
 }
 
 // Clear deletes all data, and keeps the settings.
-func (e *Engine) Clear() { *e = Engine{TiKV85: e.TiKV85, arena: arena{separate: e.arena.separate}} }
+func (e *Engine) Clear() {
+	*e = Engine{TiKV85: e.TiKV85, arena: arena{separate: e.arena.separate}, observer: e.observer}
+}
 
 // Release describes the unlocking of a key (mvcc/txn.rs: ReleasedLock).
 type Release struct {
@@ -91,6 +95,9 @@ func (e *Engine) entry(key []byte) *entry[columns] {
 
 // apply applies a command's changes.
 func (e *Engine) apply(b *batch) {
+	if e.observer != nil {
+		e.report(b)
+	}
 	for i := range b.changes {
 		c := &b.changes[i]
 		if !c.entry.inMap {

@@ -193,6 +193,9 @@ func (c *Client) Crash() {
 	c.network.Note(kernel.NoteClientCrash, uint64(c.id), 0, 0)
 	c.network.Printf("-- client %s crashes", c.name)
 	c.crashed, c.closed = true, true
+	for _, l := range c.links {
+		l.endFeeds(ports.CauseClosed)
+	}
 }
 
 // Close shuts the process down cleanly. In-flight requests are Lost, and later requests are Unsent or Refused. Timers

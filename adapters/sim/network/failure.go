@@ -54,6 +54,9 @@ func (n *Network) onSilence(c *Call) {
 func (n *Network) reset(l *link, arrives bool, cause ports.CauseKind) {
 	l.open = false
 	l.failStreams(cause)
+	if cause != ports.CauseHung { // the receiver of a feed must notice silence itself
+		l.endFeeds(cause)
+	}
 	for _, c := range l.calls {
 		if !arrives {
 			c.incarnation = 0

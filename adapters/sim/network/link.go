@@ -19,6 +19,10 @@ type link struct {
 	calls []*Call
 	// streams are the open streams that have delivered their first reply.
 	streams []*Stream
+	// feeds are the open change feeds from the store. Their connection shares only the link's faults: frozenToStore and
+	// frozenToClient are the ends of its stalls.
+	feeds                         []*Feed
+	frozenToStore, frozenToClient ports.Instant
 	// requestArrival and replyArrival are the arrival times of the last message in each direction.
 	requestArrival, replyArrival ports.Instant
 	// blockedUntil is the end of a network partition between the client and the store.
@@ -78,10 +82,10 @@ func (n *Network) unresponsive(l *link) bool {
 
 func (l *link) freeze(way Way, until ports.Instant) {
 	if way != ToClient {
-		l.requestArrival = max(l.requestArrival, until)
+		l.requestArrival, l.frozenToStore = max(l.requestArrival, until), max(l.frozenToStore, until)
 	}
 	if way != ToStore {
-		l.replyArrival = max(l.replyArrival, until)
+		l.replyArrival, l.frozenToClient = max(l.replyArrival, until), max(l.frozenToClient, until)
 	}
 }
 

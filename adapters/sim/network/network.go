@@ -23,6 +23,8 @@ type Network struct {
 	Server  Server
 	Monitor Monitor
 	Replies *message.Pool
+	// Feeds serves change feeds.
+	Feeds FeedServer
 	// Interceptor is nil unless a test intercepts requests.
 	Interceptor Interceptor
 	// Strangers lists the addresses of stores that belong to other clusters. A store of this cluster at the same address
@@ -53,6 +55,8 @@ type Network struct {
 	lastCall   uint64
 	// lastQuery is the number of the last query in the trace.
 	lastQuery uint64
+	// lastFeed is the most recently assigned feed ID.
+	lastFeed uint64
 }
 
 // Server handles requests on behalf of the stores.

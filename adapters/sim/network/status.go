@@ -32,13 +32,13 @@ func (q *pendingQuery) isRegionLookup() bool {
 	return q.isPlacement && q.query.Kind != ports.QueryStore && q.query.Kind != ports.QueryStores
 }
 
-// Pending returns the number of the client's in-flight store requests, open streams, PD requests and probes.
+// Pending returns the number of the client's in-flight store requests, open streams and feeds, PD requests and probes.
 func (c *Client) Pending() int {
 	n := len(c.queries)
 	for _, l := range c.links {
 		n += len(l.calls)
 		if !c.crashed {
-			n += len(l.streams)
+			n += len(l.streams) + len(l.feeds)
 		}
 	}
 	return n

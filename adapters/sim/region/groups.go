@@ -16,6 +16,8 @@ type Groups struct {
 	Stores store.Set
 	PD     PD
 	Config Config
+	// Changed, if set, is called during an event that may change a region's version or leader.
+	Changed func(r *Region)
 
 	Ordered []*Region
 	ByID    map[ports.RegionID]*Region

@@ -162,6 +162,9 @@ func (g *Groups) stepDown(r *Region) {
 	r.Term++
 	g.Note(kernel.NoteLeader, uint64(r.ID), 0, r.Term)
 	g.CutOff(r, 0)
+	if g.Changed != nil {
+		g.Changed(r)
+	}
 }
 
 // CutOff records the time at which the region's leader lost its quorum. A value of 0 means that the leader has a quorum

@@ -65,6 +65,20 @@ func (s *Store) Meta() ports.Store {
 	return meta
 }
 
+// Defer reports whether the store hangs. If so, f is called when the store resumes, and never if it crashes first.
+func (s *Store) Defer(f func()) bool {
+	if s.Hung {
+		s.Backlog = append(s.Backlog, deferred(f))
+	}
+	return s.Hung
+}
+
+// deferred is a function in a store's backlog.
+type deferred func()
+
+// Happen implements [kernel.Event].
+func (f deferred) Happen() { f() }
+
 // Alone reports whether the store is disconnected from at least one other store.
 func (s *Store) Alone() bool { return s.disconnected != 0 }
 

@@ -1,0 +1,136 @@
+package feed
+
+import (
+	"github.com/tikvx/tikvx/adapters/sim/choose"
+	"github.com/tikvx/tikvx/adapters/sim/mvcc"
+	"github.com/tikvx/tikvx/adapters/sim/region"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// observe begins a registration's live rows. The region's first registration collects its locks.
+func (srv *Server) observe(r *registration) {
+	o := srv.observed[r.Region]
+	if o == nil || !srv.stillLeads(o) {
+		at := srv.regions.Find(r.Region)
+		o = &observedRegion{
+			region: at, endpoint: r.endpoint, version: at.Epoch.Version, term: at.Term, locks: map[string]ports.Timestamp{},
+		}
+		o.track(srv.regions.Engine.ChangesAfter(at.Extent(), ports.MaxTimestamp))
+		srv.observed[r.Region] = o
+		srv.regions.Engine.Observe(srv.onRows)
+		srv.regions.Changed = srv.onRegionChanged
+	}
+	r.observed, o.registrations = o, append(o.registrations, r)
+	r.clip()
+}
+
+// track updates the region's locks (delegate.rs: push_lock, pop_lock).
+func (o *observedRegion) track(rows []ports.FeedRow) {
+	for i := range rows {
+		switch row := &rows[i]; {
+		case row.Kind == ports.RowPrewrite:
+			o.locks[string(row.Key)] = row.StartTS
+		case o.locks[string(row.Key)] == row.StartTS:
+			delete(o.locks, string(row.Key))
+		}
+	}
+}
+
+// onRegionChanged checks an observed region once the current event has finished changing it.
+func (srv *Server) onRegionChanged(r *region.Region) {
+	if o := srv.observed[r.ID]; o != nil {
+		srv.After(srv.Now(), func() { srv.stillLeads(o) })
+	}
+}
+
+// stillLeads reports whether the region has the version and the leader that it had when it was first observed. If not,
+// it ends the region's registrations (delegate.rs: sink_admin; observer.rs: on_role_change, on_region_changed).
+func (srv *Server) stillLeads(o *observedRegion) bool {
+	if len(o.registrations) == 0 {
+		return false
+	}
+	err := srv.regions.FeedError(o.endpoint.store, o.region.ID, o.version)
+	switch {
+	case err == nil && o.term == o.region.Term:
+		return true
+	case err == nil:
+		err = &ports.RegionFault{Kind: ports.FaultNotLeader}
+	case len(err.Regions) == 1: // only a split names its regions
+		err.Regions = nil
+	}
+	srv.failRegion(o, regionError(err))
+	return false
+}
+
+// onRows reports a command's rows to the registrations of its region (delegate.rs: sink_data).
+func (srv *Server) onRows(key []byte, rows []ports.FeedRow) {
+	o := srv.observed[srv.regions.Ordered[srv.regions.At(mvcc.AppendEncoded(nil, key))].ID]
+	if o == nil || !srv.stillLeads(o) {
+		return
+	}
+	rows, ok := withoutRawPrefix(rows)
+	if !ok {
+		srv.failRegion(o, regionNotFound())
+		return
+	}
+	o.track(rows)
+	srv.broadcast(o, rows)
+}
+
+// broadcast sends each registration the rows in its range (delegate.rs: sink_downstream_tidb). If the store has no
+// memory for them, all registrations of the region end.
+func (srv *Server) broadcast(o *observedRegion, rows []ports.FeedRow) {
+	if o.endpoint.queued >= srv.config.Memory || srv.Fault(choose.SiteBusy, choose.FaultBusy) {
+		srv.failRegion(o, ports.FeedEvent{Kind: ports.FeedCongested})
+		return
+	}
+	for _, r := range o.registrations {
+		var own []ports.FeedRow
+		for i := range rows {
+			if r.whole || r.extent.Contains(rows[i].Key) {
+				own = append(own, rows[i])
+			}
+		}
+		if len(own) > 0 {
+			r.send(ports.FeedEvent{Kind: ports.FeedRows, Rows: own})
+		}
+	}
+}
+
+// The format of raw data in API v2 (components/api_version/src/api_v2.rs): a key begins with rawPrefix and ends with a
+// timestamp, and a value ends with a byte of flags.
+const (
+	rawPrefix     = 'r'
+	timestampSize = 8
+	maxRawFlags   = 3
+)
+
+// withoutRawPrefix drops the rows that TiKV takes for raw keys of API v2, whatever its own API version (delegate.rs:
+// sink_put). It returns false if such a row does not decode as a raw value, which ends the region's registrations.
+func withoutRawPrefix(rows []ports.FeedRow) (rest []ports.FeedRow, ok bool) {
+	rest = rows[:0]
+	for _, row := range rows {
+		switch {
+		case len(row.Key) == 0 || row.Key[0] != rawPrefix:
+			rest = append(rest, row)
+		case len(row.Value) == 0 || row.Value[len(row.Value)-1] > maxRawFlags:
+			return nil, false
+		}
+	}
+	return rest, true
+}
+
+// OnRawPut handles the put of a raw key of API v1, which the feed takes for a transactional key with a timestamp. It
+// returns why the put crashes TiKV, or "" (delegate.rs: sink_txn_put).
+func (srv *Server) OnRawPut(id ports.RegionID, key []byte) (crashReason string) {
+	switch o := srv.observed[id]; {
+	case o == nil || !srv.stillLeads(o):
+	case len(key) > 0 && key[0] == rawPrefix:
+		srv.failRegion(o, regionNotFound())
+	case len(key) < timestampSize:
+		return "a raw key of less than 8 bytes is written to a region with a change feed"
+	default:
+		srv.broadcast(o, []ports.FeedRow{{}})
+	}
+	return ""
+}

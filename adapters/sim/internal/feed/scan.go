@@ -1,0 +1,109 @@
+package feed
+
+import (
+	"bytes"
+
+	"github.com/tikvx/tikvx/adapters/sim/choose"
+	"github.com/tikvx/tikvx/adapters/sim/kernel"
+	"github.com/tikvx/tikvx/adapters/sim/message"
+	"github.com/tikvx/tikvx/adapters/sim/network"
+	"github.com/tikvx/tikvx/ports"
+)
+
+const (
+	// scanSlots is the number of scans that a store runs at once (cdc.incremental-scan-concurrency).
+	scanSlots = 6
+	// scanEventBytes is the size at which an event of a scan is full (channel.rs: CDC_EVENT_MAX_BYTES). A scan pauses,
+	// and keeps its slot, while its feed has scanWindow bytes queued (CDC_CHANNLE_CAPACITY events).
+	scanEventBytes = 32 << 10
+	scanWindow     = 128 * scanEventBytes
+)
+
+// startScans gives the store's free scan slots to the waiting registrations (initializer.rs: initialize).
+func (srv *Server) startScans(e *endpoint) {
+	for len(e.waiting) > 0 && len(e.scanning) < scanSlots {
+		r := e.waiting[0]
+		e.waiting[0], e.waiting = nil, e.waiting[1:]
+		if r.ended {
+			continue
+		}
+		if err := srv.regions.FeedError(e.store, r.Region, r.Epoch.Version); err != nil {
+			srv.fail(r, regionError(err))
+			continue
+		}
+		srv.observe(r)
+		e.scanning = append(e.scanning, r)
+		// Live rows begin before the snapshot is taken, so a write can come in both ways.
+		srv.scanLater(r, func() {
+			r.backlog = append(srv.regions.Engine.ChangesAfter(r.extent, r.Checkpoint),
+				ports.FeedRow{Kind: ports.RowInitialized})
+			srv.scanLater(r, func() { srv.sendBacklog(r) })
+		})
+	}
+}
+
+// clip sets the part of the region that the registration covers (delegate.rs: ObservedRange). An empty bound does not
+// decode, so the store ignores both bounds (service.rs: handle_register).
+func (r *registration) clip() {
+	x := r.observed.region.Extent()
+	if r.extent, r.whole = x, true; len(r.Range.Start) == 0 || len(r.Range.End) == 0 {
+		return
+	}
+	if bytes.Compare(r.Range.Start, x.Start) > 0 {
+		x.Start, r.whole = r.Range.Start, false
+	}
+	if len(x.End) == 0 || bytes.Compare(r.Range.End, x.End) < 0 {
+		x.End, r.whole = r.Range.End, false
+	}
+	r.extent = x
+}
+
+// scanLater schedules a step of a scan. While faults are injected, a step can outlast several transactions.
+func (srv *Server) scanLater(r *registration, step func()) {
+	delay := kernel.ExecuteTime
+	if !srv.Faultless() {
+		delay <<= srv.Choose(choose.SiteExecute, 13)
+	}
+	var run func()
+	run = func() {
+		if !r.ended && !r.endpoint.store.Defer(run) && srv.stillLeads(r.observed) {
+			step()
+		}
+	}
+	srv.After(srv.Now()+delay, run)
+}
+
+// sendBacklog sends the next event of a scan. While faults are injected, it can be smaller than usual.
+func (srv *Server) sendBacklog(r *registration) {
+	if r.paused = r.feed.Queued >= scanWindow; r.paused {
+		return
+	}
+	n := 0
+	for size := 0; n < len(r.backlog) && size < scanEventBytes; n++ {
+		size += message.FeedRowSize(&r.backlog[n])
+	}
+	if !srv.Faultless() {
+		n = max(1, n>>srv.Choose(choose.SiteCandidate, 2))
+	}
+	r.send(ports.FeedEvent{Kind: ports.FeedRows, Rows: r.backlog[:n:n]})
+	if r.backlog = r.backlog[n:]; len(r.backlog) > 0 {
+		srv.scanLater(r, func() { srv.sendBacklog(r) })
+		return
+	}
+	e := r.endpoint
+	r.backlog, e.scanning, e.initialized = nil, without(e.scanning, r), append(e.initialized, r)
+	srv.tickLater(e)
+	srv.startScans(e)
+}
+
+// Delivered implements [network.FeedServer]. It resumes the feed's paused scans.
+func (srv *Server) Delivered(f *network.Feed, size int) {
+	e := srv.stores[f.Store]
+	e.queued -= size
+	for _, r := range e.scanning {
+		if r.feed == f && r.paused {
+			r.paused = false
+			srv.scanLater(r, func() { srv.sendBacklog(r) })
+		}
+	}
+}
