@@ -92,6 +92,10 @@ func (b flushBatch) fingerprint(h *sm.Hash) {
 // pipelined transaction has more work to lose, and most owners finish within it.
 const flushLockWait = 5 * time.Second
 
+// flushBatchFactor is the size of a flush's batch, as a multiple of a prewrite's: 64 KiB by default. Each request is a
+// Raft entry, and a load gains more from few entries than from the low latency of small ones.
+const flushBatchFactor = 4
+
 // flushScanLimit is the number of locks among which a flush looks for earlier deletions at a time.
 const flushScanLimit = 1024
 
@@ -142,6 +146,7 @@ func (f *flush) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 func (f *flush) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	rules := f.common.fanoutRules(env, ports.VerbFlush)
 	rules.Mutations, rules.Lead, rules.Workers = f.mutations, f.primaryIndex, f.workers
+	rules.Bytes *= flushBatchFactor
 	if f.common.excludeTokenWait {
 		rules.Call.Patient = now
 	}
