@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -20,6 +21,9 @@ const (
 	// minSharing is the number of commands from which a flag is described once, as a shared flag.
 	minSharing = 3
 )
+
+// plainJSON matches the descriptions of --json that say no more than the page's section on notations.
+var plainJSON = regexp.MustCompile(`^print (a JSON object for each \w+$|one JSON object per line;)`)
 
 var update = flag.Bool("update", false, "rewrite the reference in docs/cli.md")
 
@@ -118,7 +122,7 @@ func (c commandEntry) write(b *strings.Builder, shared []flagEntry) {
 	fmt.Fprintf(b, ": %s.", c.cmd.Short)
 	var names, own []string
 	for _, f := range c.flags {
-		if slices.Contains(shared, f) {
+		if slices.Contains(shared, f) || plainJSON.MatchString(f.help) {
 			names = append(names, "`"+strings.TrimSuffix(strings.Fields(f.syntax)[0], ",")+"`")
 		} else {
 			own = append(own, fmt.Sprintf("  * `%s`: %s\n", f.syntax, f.help))
