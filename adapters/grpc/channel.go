@@ -33,6 +33,7 @@ const (
 	forLink purpose = iota
 	forPlain
 	forProbes
+	forFeeds
 )
 
 // channelKey identifies the channels that can replace each other.
@@ -86,7 +87,7 @@ func (n *Network) acquire(p path, purpose purpose) (*channel, error) {
 	switch purpose {
 	case forLink:
 		security = dial.WrapConns(security, c.track)
-	case forPlain:
+	case forPlain, forFeeds:
 		options = append(options, grpc.WithInitialWindowSize(streamWindow))
 	case forProbes:
 	}

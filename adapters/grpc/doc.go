@@ -16,6 +16,8 @@
 // Server streams, opaque requests and plans for learners use a further connection to the store, without BatchCommands
 // (plain.go, stream.go). It has a small window for each call, and a goroutine that probes the store while it is silent.
 //
+// Change feeds have connections of their own (feed.go, feedconn.go).
+//
 // Requests that are forwarded through a proxy store use a separate connection for each pair of proxy and target
 // (forward.go).
 //

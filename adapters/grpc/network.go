@@ -68,6 +68,8 @@ type Network struct {
 	conns map[path]*conn
 	// plainConns has the connections without a BatchCommands stream.
 	plainConns map[path]*plainConn
+	// feedConns has the connections of change feeds.
+	feedConns []*feedConn
 	// watcher receives store health notifications. Watch sets it.
 	watcher ports.Sink
 	closed  bool
@@ -75,6 +77,8 @@ type Network struct {
 	encoders sync.Pool
 	calls    sync.Pool
 	frames   framePool
+	// feedMessages holds values of type *feedMessage.
+	feedMessages sync.Pool
 }
 
 var _ ports.Network = (*Network)(nil)
@@ -178,6 +182,7 @@ func (n *Network) notify(fact *ports.Fact) {
 // Forget implements [ports.Network].
 func (n *Network) Forget(to ports.Endpoint) {
 	n.forgetPlainConns(to)
+	n.forgetFeedConns(to)
 	n.forgetChannels(to)
 	var forgotten []*conn
 	n.mu.Lock()

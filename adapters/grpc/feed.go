@@ -1,0 +1,188 @@
+package grpc
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/tikvx/tikvx/adapters/wire"
+	"github.com/tikvx/tikvx/ports"
+)
+
+var _ ports.Feeder = (*Network)(nil)
+
+// feed is the stream of a change feed. It has a goroutine for each receive, and one while requests are queued. Between
+// receives nothing reads the stream, so flow control holds the store back.
+type feed struct {
+	network *Network
+	// conn is nil if there can be no connection; refusal is then the reason.
+	conn    *feedConn
+	refusal ports.Cause
+	ctx     context.Context
+	// end cancels ctx and releases the connection, once.
+	end func()
+	// open opens the stream on its first call.
+	open func() (grpc.ClientStream, error)
+
+	mu sync.Mutex
+	// queue holds the encoded requests that wait for the writer. writing is true while that goroutine runs.
+	queue   [][]byte
+	writing bool
+}
+
+var feedEnded = ports.Cause{Kind: ports.CauseConnection, Text: "the store has ended the change feed"}
+
+// OpenFeed implements [ports.Feeder].
+func (n *Network) OpenFeed(to ports.Endpoint) ports.Feed {
+	f := &feed{network: n, end: func() {}}
+	if f.conn, f.refusal = n.useFeedConn(to); f.conn == nil {
+		return f
+	}
+	ctx, cancel := context.WithCancel(f.conn.ctx)
+	f.ctx, f.end = ctx, sync.OnceFunc(func() {
+		cancel()
+		f.conn.release()
+	})
+	f.open = sync.OnceValues(func() (grpc.ClientStream, error) {
+		return f.conn.client.NewStream(metadata.AppendToOutgoingContext(ctx, wire.FeedFeatures, wire.FeedMultiplexing),
+			&grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, wire.ChangeFeed, grpc.ForceCodecV2(codec{}))
+	})
+	return f
+}
+
+// Register implements [ports.Feed].
+func (f *feed) Register(r *ports.FeedRegistration) {
+	f.send(wire.AppendFeedRegistration(nil, f.network.clusterID, r))
+}
+
+// Deregister implements [ports.Feed].
+func (f *feed) Deregister(id ports.FeedID) {
+	f.send(wire.AppendFeedDeregistration(nil, f.network.clusterID, id))
+}
+
+// Cancel implements [ports.Feed].
+func (f *feed) Cancel() { f.end() }
+
+// send queues a request, and starts the writer unless it runs.
+func (f *feed) send(request []byte) {
+	if f.conn == nil || f.ctx.Err() != nil {
+		return
+	}
+	f.mu.Lock()
+	idle := !f.writing
+	f.queue, f.writing = append(f.queue, request), true
+	f.mu.Unlock()
+	if idle {
+		f.network.start(f.write) // fails only after Close, which ends the feed
+	}
+}
+
+// write sends requests until the queue is empty. It drops them after a failure, which the next receive reports.
+func (f *feed) write() {
+	stream, err := f.open()
+	for {
+		f.mu.Lock()
+		requests := f.queue
+		f.queue, f.writing = nil, len(requests) > 0
+		f.mu.Unlock()
+		if len(requests) == 0 {
+			return
+		}
+		for i := 0; i < len(requests) && err == nil; i++ {
+			err = stream.SendMsg(&outgoing{data: &requests[i], pool: &f.network.frames})
+		}
+	}
+}
+
+// More implements [ports.Feed].
+func (f *feed) More(tok ports.Tok, sink ports.Sink) {
+	switch {
+	case f.conn == nil:
+		f.fail(ports.EventUnsent, f.refusal, tok, sink)
+	case !f.network.start(func() { f.receive(tok, sink) }):
+		f.fail(ports.EventLost, networkClosed, tok, sink)
+	}
+}
+
+// fail ends the feed and posts the failure.
+func (f *feed) fail(kind ports.EventKind, cause ports.Cause, tok ports.Tok, sink ports.Sink) {
+	f.end()
+	sink.Post(failureEvent(kind, tok, f.network.clock.Now(), cause))
+}
+
+// receive waits for the next message and posts the result.
+func (f *feed) receive(tok ports.Tok, sink ports.Sink) {
+	if f.ctx.Err() != nil { // gRPC would still deliver the messages that it has buffered
+		f.fail(ports.EventLost, f.causeOf(nil, true), tok, sink)
+		return
+	}
+	n := f.network
+	f.conn.awaitedSince.CompareAndSwap(0, int64(n.clock.Now()))
+	stream, err := f.open()
+	if err != nil {
+		f.fail(ports.EventUnsent, f.causeOf(err, false), tok, sink)
+		return
+	}
+	in := incoming{unary: true}
+	if err := stream.RecvMsg(&in); err != nil {
+		f.fail(ports.EventLost, f.causeOf(err, true), tok, sink)
+		return
+	}
+	f.conn.awaitedSince.Store(0)
+	m, ok := n.feedMessages.Get().(*feedMessage)
+	if !ok {
+		m = &feedMessage{pool: &n.feedMessages}
+	}
+	m.buffer = in.buffer
+	reply, err := m.decoder.Decode(in.buffer.ReadOnlyData())
+	if err != nil {
+		m.Release()
+		f.fail(ports.EventLost, malformedResponse, tok, sink)
+		return
+	}
+	sink.Post(ports.Event{Kind: ports.EventReply, Tok: tok, Now: n.clock.Now(), Reply: reply, Lease: m})
+}
+
+// causeOf returns the cause for an error of the stream, or of the attempt to open it.
+func (f *feed) causeOf(err error, opened bool) ports.Cause {
+	switch {
+	case f.network.ctx.Err() != nil:
+		return networkClosed
+	case errors.Is(context.Cause(f.ctx), errStoreMoved):
+		return storeMoved
+	case f.ctx.Err() != nil:
+		return streamEnded
+	case errors.Is(err, io.EOF):
+		return feedEnded
+	case !opened:
+		f.conn.retired.Store(true)
+		return f.network.dialCause(f.conn.to.Address, err)
+	case !answeredByStore(err):
+		f.conn.retired.Store(true)
+	}
+	cause := causeOf(err)
+	if cause.Kind != ports.CauseUnimplemented {
+		cause.Kind = ports.CauseConnection
+	}
+	return cause
+}
+
+// feedMessage holds the memory of a reply. It implements [ports.Lease].
+type feedMessage struct {
+	pool    *sync.Pool
+	buffer  mem.Buffer
+	decoder wire.FeedDecoder
+}
+
+// Release implements [ports.Lease].
+func (m *feedMessage) Release() {
+	m.decoder.Forget()
+	m.buffer.Free()
+	m.buffer = nil
+	m.pool.Put(m)
+}

@@ -1,0 +1,116 @@
+package grpc
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/tikvx/tikvx/ports"
+)
+
+// feedConn is a connection that carries only change feeds, so that their backlogs delay no request.
+//
+// It is not probed: the receiver of a silent feed probes the store, cancels the feed and opens another. A connection
+// that is silent when one of its feeds ends is retired, so that the next feed dials again.
+type feedConn struct {
+	network *Network
+	to      ports.Endpoint
+	client  *channel
+	// ctx is the parent of all feeds. It ends with the connection.
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+	// awaitedSince is the time of the first receive since the last message, or 0.
+	awaitedSince atomic.Int64
+	// retired means that the connection takes no new feeds, and ends with its last one.
+	retired atomic.Bool
+
+	// feeds counts the feeds that have not ended. Network.mu guards it and lastUsed.
+	feeds    int
+	lastUsed ports.Instant
+}
+
+const (
+	// maxFeeds is the number of feeds on a connection. TiKV allows 1,024 streams (server.grpc-concurrent-stream), and
+	// further ones would wait.
+	maxFeeds = 500
+	// feedSilence is the time without a message after which a connection counts as silent. By default a store sends
+	// resolved timestamps every second.
+	feedSilence = 2 * ports.SilenceLimit
+)
+
+var errStoreMoved = errors.New(storeMoved.Text)
+
+// useFeedConn returns a connection to a store, and counts a feed on it until release. It returns nil and the reason if
+// there can be no connection.
+func (n *Network) useFeedConn(to ports.Endpoint) (*feedConn, ports.Cause) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.closed {
+		return nil, networkClosed
+	}
+	for _, c := range n.feedConns {
+		if c.to == to && c.feeds < maxFeeds && !c.retired.Load() && c.ctx.Err() == nil {
+			c.feeds++
+			return c, ports.Cause{}
+		}
+	}
+	client, err := n.acquire(path{to: to}, forFeeds)
+	if err != nil {
+		return nil, malformedAddress
+	}
+	c := &feedConn{network: n, to: to, client: client, feeds: 1}
+	c.ctx, c.cancel = context.WithCancelCause(n.ctx)
+	n.feedConns = append(n.feedConns, c)
+	n.goroutines.Go(c.run)
+	return c, ports.Cause{}
+}
+
+// forgetFeedConns ends the feeds from an endpoint.
+func (n *Network) forgetFeedConns(to ports.Endpoint) {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	for _, c := range n.feedConns {
+		if c.to == to {
+			c.cancel(errStoreMoved)
+		}
+	}
+}
+
+// release ends the count of a feed.
+func (c *feedConn) release() {
+	now := c.network.clock.Now()
+	if since := ports.Instant(c.awaitedSince.Load()); since != 0 && now.Sub(since) >= feedSilence {
+		c.retired.Store(true)
+	}
+	c.network.mu.Lock()
+	defer c.network.mu.Unlock()
+	c.lastUsed = now
+	if c.feeds--; c.feeds == 0 && c.retired.Load() {
+		c.cancel(nil)
+	}
+}
+
+// run closes the connection when it has ended or is idle.
+func (c *feedConn) run() {
+	n := c.network
+	ticker := time.NewTicker(max(n.idleTimeout/4, ports.SilenceLimit/4))
+	defer ticker.Stop()
+	for c.ctx.Err() == nil {
+		select {
+		case <-c.ctx.Done():
+		case <-ticker.C:
+			now := n.clock.Now()
+			n.mu.RLock()
+			if c.feeds == 0 && now.Sub(c.lastUsed) >= n.idleTimeout {
+				c.cancel(nil)
+			}
+			n.mu.RUnlock()
+		}
+	}
+	n.mu.Lock()
+	n.feedConns = slices.DeleteFunc(n.feedConns, func(other *feedConn) bool { return other == c })
+	n.mu.Unlock()
+	n.release(c.client, false)
+}
