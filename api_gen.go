@@ -89,6 +89,18 @@ import (
 // [app.Client.StaleTimestamp] returns the newest timestamp at which all replicas can
 // currently serve a [StaleRead]: the minimum of the stores' safe timestamps.
 //
+// # Client methods: watches
+//
+//	func (*Client) Watch(ctx context.Context, r KeyRange, after Timestamp, opts ...WatchOption) iter.Seq2[WatchBatch, error]
+//
+// [app.Client.Watch] yields every change of the transactional keys in r that is committed
+// after the timestamp, once and in commit order.
+//
+//	func (*Client) WaitForChange(ctx context.Context, r KeyRange, after Timestamp) (Timestamp, error)
+//
+// [app.Client.WaitForChange] returns the commit timestamp of some change in r that is
+// committed after the timestamp, as soon as a store reports one.
+//
 // # Client methods: raw keys and administration
 //
 //	func (*Client) Raw(opts ...RawOption) *Raw
@@ -1304,6 +1316,79 @@ func Sample(n int) ScanOption { return app.Sample(n) }
 //
 // [app.Iterator.Close] ends the iteration and releases its memory.
 type Iterator = app.Iterator
+
+// ---- Watches ----
+
+// WatchBatch is one step of a [app.Client.Watch].
+//
+// [app.WatchBatch] is declared as:
+//
+//	type WatchBatch struct {
+//		// Changes are ordered by commit timestamp, transaction and key. No commit timestamp is
+//		// divided between batches, so a batch has whole transactions, as far as they lie in the
+//		// watched range. The caller owns their memory.
+//		Changes []Change
+//		// Through is the timestamp up to which all changes have been yielded. Pass it to Watch to
+//		// resume.
+//		Through Timestamp
+//	}
+type WatchBatch = app.WatchBatch
+
+// Change is a committed put or delete of one key.
+//
+// [app.Change] is declared as:
+//
+//	type Change watch.Change
+type Change = app.Change
+
+// WatchOption configures [app.Client.Watch].
+type WatchOption = app.WatchOption
+
+// WatchBuffer limits the memory of a watch, in bytes, including the batch that its loop is
+// processing. A change counts with its key, its value, its previous value and 128 bytes.
+// When the buffer is full, the watch drops its newest changes and has the stores scan for
+// them again, so a backlog of n buffers costs about n scans of the range. If the changes
+// of one commit timestamp exceed the buffer, the watch ends with [ErrTooLarge] after all
+// earlier changes. A size below 1 KiB causes [ErrMisuse].
+func WatchBuffer(size int) WatchOption { return app.WatchBuffer(size) }
+
+// DefaultWatchBuffer is the default of [WatchBuffer], 64 MiB.
+const DefaultWatchBuffer = app.DefaultWatchBuffer
+
+// WatchHook follows the progress and the lag of each [app.Client.Watch].
+//
+// [ports.WatchHook] is declared as:
+//
+//	type WatchHook interface {
+//		// OnWatchProgress is called about once a second for each watch, also while the watch is
+//		// held up or its loop is slow, and once more when it ends.
+//		OnWatchProgress(ctx context.Context, p WatchProgress)
+//	}
+type WatchHook = app.WatchHook
+
+// WatchProgress describes a running watch.
+//
+// [ports.WatchProgress] is declared as:
+//
+//	type WatchProgress struct {
+//		// ID distinguishes the watches of one client.
+//		ID uint64
+//		// Keyspace is the name of the client's keyspace, or "" if the client has none.
+//		Keyspace string
+//		// Through is the position of the last batch that the loop has received, or else the
+//		// watch's start. Lag is how far that position is behind PD's time.
+//		Through Timestamp
+//		Lag     time.Duration
+//		// Regions is the number of registered regions. Buffered is the size in bytes of the
+//		// changes and prewrites that the watch holds.
+//		Regions, Buffered int
+//		// Changes and Registrations count the changes that the loop has received and the regions
+//		// that were registered, since the previous report.
+//		Changes, Registrations int
+//		// Ended is true in the last report.
+//		Ended bool
+//	}
+type WatchProgress = app.WatchProgress
 
 // ---- Raw keys ----
 
@@ -2881,7 +2966,7 @@ func WithHooks(list ...Hook) ClientOption { return app.WithHooks(list...) }
 // Hook follows individual calls with their contexts, as tracing needs (an observer, see
 // [WithObserver], gets client-wide events without a context). It must implement at least
 // one of [CallHook], [CommitHook], [RequestHook], [LockHook], [PauseHook],
-// [BackgroundHook] and [app.AdmitHook]. See [WithHooks] and [Hooks].
+// [BackgroundHook], [WatchHook] and [app.AdmitHook]. See [WithHooks] and [Hooks].
 //
 // [app.Hook] is declared as:
 //

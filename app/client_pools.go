@@ -2,6 +2,7 @@ package app
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/admin"
@@ -42,6 +43,9 @@ type pools struct {
 	storeJobs     *drive.Pool[admin.Stores]
 	barriers      *drive.Pool[barrierMachine]
 	quotaReleases *drive.Pool[limit.Release]
+	watches       *drive.Pool[watchMachine]
+	// watchIDs is the ID of the latest watch.
+	watchIDs atomic.Uint64
 
 	rawPoints  *drive.Pool[raw.Point]
 	rawBatches *drive.Pool[raw.Batch]
@@ -84,6 +88,7 @@ func newPools(driver *drive.Driver, txnCodec, rawCodec key.Codec) *pools {
 		clusterSplits: drive.NewPool[admin.Split](driver, clusterCodec),
 		barriers:      drive.NewPool[barrierMachine](driver, txnCodec).As("hold garbage collection"),
 		quotaReleases: drive.NewPool[limit.Release](driver, key.Codec{}),
+		watches:       drive.NewPool[watchMachine](driver, txnCodec),
 		rawPoints:     drive.NewPool[raw.Point](driver, rawCodec),
 		rawBatches:    drive.NewPool[raw.Batch](driver, rawCodec),
 		rawRanges:     drive.NewPool[raw.DeleteRange](driver, rawCodec),

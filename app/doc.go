@@ -33,6 +33,7 @@
 //	scan*        scans and iterators of transactions, snapshots and raw views
 //	raw*         Raw: single keys, batches, ranges
 //	admin*       Admin: regions, splits, ranges, locks, GC, flashback
+//	watch*       watches: the changes of a range
 //	errors*      Error, its codes and outcomes, and the conversion of failures
 //	hooks*       hooks, the observer and logging, Cost, the flight recorder
 //	access       the access of package app/query to a client

@@ -13,7 +13,7 @@ import (
 
 // Hook follows individual calls with their contexts, as tracing needs (an observer, see [WithObserver], gets
 // client-wide events without a context). It must implement at least one of [CallHook], [CommitHook], [RequestHook],
-// [LockHook], [PauseHook], [BackgroundHook] and [AdmitHook]. See [WithHooks] and [Hooks].
+// [LockHook], [PauseHook], [BackgroundHook], [WatchHook] and [AdmitHook]. See [WithHooks] and [Hooks].
 type Hook any
 
 // CallHook is notified of every call that sends requests. A call inside the function of [Client.Update] or
@@ -87,6 +87,10 @@ type (
 	BackgroundHook = ports.BackgroundHook
 	// Background describes a finished piece of background work.
 	Background = ports.Background
+	// WatchHook follows the progress and the lag of each [Client.Watch].
+	WatchHook = ports.WatchHook
+	// WatchProgress describes a running watch.
+	WatchProgress = ports.WatchProgress
 )
 
 // WithHooks adds hooks, which follow individual calls with their contexts ([WithObserver] gets client-wide events
@@ -112,6 +116,7 @@ type hooks struct {
 	pauses     []hookEntry[ports.PauseHook]
 	background []hookEntry[ports.BackgroundHook]
 	admits     []hookEntry[AdmitHook]
+	watches    []hookEntry[ports.WatchHook]
 }
 
 // hookEntry is a hook with its panic counter.
@@ -139,11 +144,13 @@ func hooksOf(list []Hook, logger *slog.Logger) (h *hooks, problem string) {
 		known = addHook(&h.pauses, v, p) || known
 		known = addHook(&h.background, v, p) || known
 		known = addHook(&h.admits, v, p) || known
+		known = addHook(&h.watches, v, p) || known
 		if !known {
 			return nil, fmt.Sprintf("%T implements no hook", v)
 		}
 	}
-	if len(h.calls)+len(h.commits)+len(h.requests)+len(h.locks)+len(h.pauses)+len(h.background)+len(h.admits) == 0 {
+	if len(h.calls)+len(h.commits)+len(h.requests)+len(h.locks)+len(h.pauses)+len(h.background)+len(h.admits)+
+		len(h.watches) == 0 {
 		return nil, ""
 	}
 	return h, ""

@@ -87,6 +87,12 @@ func (p *Pool[T]) HostFor(ctx context.Context, init func(*T)) (Kept, error) {
 	return k, nil
 }
 
+// Start is like HostFor, for a caller that is not within a step. A simulated host may block it.
+func (p *Pool[T]) Start(ctx context.Context, init func(*T)) (Kept, error) {
+	p.driver.admit()
+	return p.HostFor(ctx, init)
+}
+
 // Op is an operation: a root state machine with a mailbox. It belongs to one caller from [Pool.Op] until [Op.Release].
 type Op[T any] struct {
 	// Machine is the root state machine. It may be modified before Run, and read between Run and Release.
@@ -145,6 +151,15 @@ func (k Kept) End() {
 func (k Kept) Learn(value any) {
 	fact := &ports.Fact{Kind: ports.FactValue, Value: value}
 	k.op.Post(ports.Event{Kind: ports.EventLearn, Tok: ports.Tok{Gen: k.gen}, Fact: fact})
+}
+
+// Running reports whether the state machine still runs. It stops without a last step after a panic, and when Close
+// abandons it. Call Running first when the caller returns from application code, so that a simulated host can block it.
+func (k Kept) Running() bool {
+	k.op.driver.admit()
+	k.op.mu.Lock()
+	defer k.op.mu.Unlock()
+	return k.op.runner != unused && k.op.staleGen+1 == k.gen
 }
 
 // recycle returns the operation to the pool. Its token generation is not reset, so that late responses to the previous

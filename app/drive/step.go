@@ -98,6 +98,10 @@ func (o *operation) perform() {
 			o.receive(e)
 		case sm.EffectCancel:
 			o.cancelStream(e.Stream)
+		case sm.EffectOpenFeed:
+			o.openFeed(e)
+		case sm.EffectRegister, sm.EffectDeregister:
+			o.changeRegistration(e)
 		case sm.EffectTimestamp:
 			d.cfg.Oracle.Timestamp(e.At, e.Tok, o)
 		case sm.EffectArm:

@@ -70,7 +70,7 @@ func (o *operation) receive(e *sm.Effect) {
 	}
 	s := &o.streams[i]
 	s.awaited = e.Tok.Gen
-	if o.observed {
+	if _, isFeed := s.handle.(feedStream); o.observed && !isFeed {
 		header := &ports.Header{Region: s.region}
 		o.onSend(&sm.Effect{Tok: e.Tok, To: s.to, Header: header, Request: ports.NewRequest(s.verb), At: e.At})
 	}

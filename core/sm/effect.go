@@ -40,6 +40,11 @@ const (
 	EffectMore
 	// EffectCancel ends Stream. No event follows.
 	EffectCancel
+	// EffectOpenFeed opens Stream as the change feed from To, and receives its first message (Reply, Lost or Unsent).
+	EffectOpenFeed
+	// EffectRegister sends Registration on the feed Stream, and EffectDeregister ends it. No event follows.
+	EffectRegister
+	EffectDeregister
 )
 
 // Effect is one request from a machine to its runner. Only the fields of its kind are set. Pointers are valid until the
@@ -58,6 +63,8 @@ type Effect struct {
 	Ask   *ports.Ask
 	Fact  *ports.Fact
 	Cause ports.Cause
+	// Registration belongs to EffectRegister. For EffectDeregister only its ID is set.
+	Registration *ports.FeedRegistration
 	// Waiter is the recipient of an EffectTell.
 	Waiter ports.Waiter
 	// Pause is the name under which observers see a backoff or a wait for a shared table. It is empty for other timers.

@@ -28,3 +28,23 @@ func (o *Effects) Cancel(s Stream) {
 	e := o.add()
 	e.Kind, e.Stream = EffectCancel, s
 }
+
+// OpenFeed opens a change feed and receives its first message. It is answered with the events of [ports.Feed.More].
+// The feed is a stream for [Effects.More], whose deadline it ignores, and for [Effects.Cancel].
+func (o *Effects) OpenFeed(tok ports.Tok, to ports.Endpoint) Stream {
+	e := o.add()
+	e.Kind, e.Tok, e.To, e.Stream = EffectOpenFeed, tok, to, Stream(tok.Gen)
+	return e.Stream
+}
+
+// Register registers a region on a feed. r must stay valid until the runner has performed the effect.
+func (o *Effects) Register(feed Stream, r *ports.FeedRegistration) {
+	e := o.add()
+	e.Kind, e.Stream, e.Registration = EffectRegister, feed, r
+}
+
+// Deregister ends a registration.
+func (o *Effects) Deregister(feed Stream, id ports.FeedID) {
+	e := o.add()
+	e.Kind, e.Stream, e.Registration = EffectDeregister, feed, &ports.FeedRegistration{FeedID: id}
+}

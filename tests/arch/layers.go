@@ -61,6 +61,8 @@ var layers = []layer{
 		library: true, api: true, pure: true, tests: []string{"smtest"}},
 	{name: "smtest", folders: []string{"core/sm/smtest"}, imports: []string{"ports", "core"},
 		library: true, api: true, isTestSupport: true, tests: []string{"core"}},
+	{name: "watchmodel", folders: []string{"internal/watchmodel"}, imports: []string{"ports", "core", "smtest"},
+		isTestSupport: true, tests: []string{"sim with client"}},
 	{name: "textfile", folders: []string{"internal/textfile", "internal/jsonbytes"}, library: true},
 	{name: "app", folders: []string{"app"}, imports: []string{"ports", "core", "textfile"}, library: true, api: true},
 	{name: "query", folders: []string{"app/query"}, imports: []string{"ports", "core", "app"}, library: true, api: true},

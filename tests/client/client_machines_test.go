@@ -124,6 +124,13 @@ var spreadKeys = func() (keys [][]byte) {
 var transactionalCalls = []randomCall{
 	directCalls,
 	updateWith(readAndWrite),
+	func(ctx context.Context, db *tikvx.Client, _ [][]byte) error {
+		now, err := db.Timestamp(ctx)
+		if err != nil {
+			return err
+		}
+		return loopError(db.Watch(ctx, contractRange, now, tikvx.WatchBuffer(1<<10)))
+	},
 	updateWith(func(_ context.Context, tx *tikvx.Txn, _ [][]byte) error { return putAll(tx, spreadKeys) }),
 	updateWith(func(ctx context.Context, tx *tikvx.Txn, _ [][]byte) error {
 		return errors.Join(putAll(tx, spreadKeys), tx.Flush(ctx))

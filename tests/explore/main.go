@@ -1,5 +1,6 @@
 // Command explore runs the model checker on the configurations of adapters/sim/explore, and compares the numbers of
-// states with that package's testdata/states.tsv. QUICK=1 skips the large configurations.
+// states with that package's testdata/states.tsv. It then does the same for internal/watchmodel. QUICK=1 skips the
+// large configurations.
 package main
 
 import (
@@ -61,7 +62,23 @@ func run(quick bool, only, path string, update, blind bool) error {
 	if blind {
 		rows = nil
 	}
-	return report(configs, results, rows)
+	// The rate is per second of CPU time, so machine load does not affect it. It leaves out the watch's model.
+	seconds := max(processor.Time(), 1).Seconds()
+	watches, err := searchWatches(quick, only, update, blind)
+	if err = errors.Join(report(configs, results, rows), err); err != nil {
+		return err
+	}
+	var states int
+	var transitions uint64
+	for _, r := range results {
+		states, transitions = states+r.States, transitions+r.Transitions
+	}
+	for _, r := range watches {
+		states += r.States
+	}
+	fmt.Printf("explore: ok configs=%d states=%d transitions/s=%.0f\n", len(results)+len(watches), states,
+		float64(transitions)/seconds)
+	return nil
 }
 
 // search checks the configurations in parallel, one per processor, and prints a line for each. Configurations that need
@@ -92,8 +109,7 @@ func inParallel(n int, which []int, configs []explore.Config, results []explore.
 				r := explore.New(configs[i]).Run()
 				results[i] = r
 				printing.Lock()
-				fmt.Printf("%-52s %10d %7d %12d %6d %8s\n", configs[i].Name, r.States, r.Ends, r.Transitions, r.Depth,
-					r.Elapsed.Round(time.Millisecond))
+				printLine(configs[i].Name, r.States, r.Ends, r.Transitions, r.Depth, r.Elapsed)
 				printing.Unlock()
 			}
 		})
@@ -103,6 +119,10 @@ func inParallel(n int, which []int, configs []explore.Config, results []explore.
 	}
 	close(next)
 	workers.Wait()
+}
+
+func printLine(name string, states, ends int, transitions uint64, depth int, elapsed time.Duration) {
+	fmt.Printf("%-52s %10d %7d %12d %6d %8s\n", name, states, ends, transitions, depth, elapsed.Round(time.Millisecond))
 }
 
 // showCounterexample prints a shortest path to a violation, and writes its picture.
@@ -124,15 +144,11 @@ func showCounterexample(config explore.Config) {
 	fmt.Fprintln(os.Stderr, "explore: picture", path)
 }
 
-// report prints a transcript for each violation and returns the failures, or prints the summary line if there are none.
-// If rows is nil, it does not compare the numbers of states.
+// report prints a transcript for each violation and returns the failures. If rows is nil, it does not compare the
+// numbers of states.
 func report(configs []explore.Config, results []explore.Result, rows *ledger.Table) error {
-	var states int
-	var transitions uint64
 	var failures []error
 	for i, r := range results {
-		states += r.States
-		transitions += r.Transitions
 		switch name := configs[i].Name; {
 		case r.Violation != "":
 			failures = append(failures, fmt.Errorf("%s: %s", name, r.Violation))
@@ -145,11 +161,5 @@ func report(configs []explore.Config, results []explore.Result, rows *ledger.Tab
 			}
 		}
 	}
-	if len(failures) > 0 {
-		return errors.Join(failures...)
-	}
-	// The rate is per second of CPU time, so machine load does not affect it.
-	fmt.Printf("explore: ok configs=%d states=%d transitions/s=%.0f\n", len(configs), states,
-		float64(transitions)/max(processor.Time(), 1).Seconds())
-	return nil
+	return errors.Join(failures...)
 }

@@ -328,7 +328,7 @@ func (t *transition) perform(job int, e *sm.Effect) {
 	case sm.EffectAnswer, sm.EffectForget:
 	case sm.EffectTell, sm.EffectProbe, sm.EffectQuery, sm.EffectSafePoint, sm.EffectAdminister:
 		t.report("an operation does what only tables do")
-	case sm.EffectOpen, sm.EffectMore, sm.EffectCancel:
+	case sm.EffectOpen, sm.EffectMore, sm.EffectCancel, sm.EffectOpenFeed, sm.EffectRegister, sm.EffectDeregister:
 		t.report("streams are not modelled")
 	}
 }

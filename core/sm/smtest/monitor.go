@@ -155,7 +155,7 @@ func (w *effectTracker) strayEvents(env *sm.Env, now ports.Instant) []ports.Even
 // responseKinds returns the event kinds that can respond to an effect of the given kind.
 func responseKinds(kind sm.EffectKind) []ports.EventKind {
 	switch kind {
-	case sm.EffectSend, sm.EffectOpen, sm.EffectMore:
+	case sm.EffectSend, sm.EffectOpen, sm.EffectMore, sm.EffectOpenFeed:
 		return []ports.EventKind{ports.EventReply, ports.EventLost, ports.EventUnsent}
 	case sm.EffectTimestamp:
 		return []ports.EventKind{ports.EventTimestamp, ports.EventRefused}
@@ -167,7 +167,8 @@ func responseKinds(kind sm.EffectKind) []ports.EventKind {
 		return []ports.EventKind{ports.EventProbed}
 	case sm.EffectAsk:
 		return []ports.EventKind{ports.EventTell}
-	case sm.EffectLearn, sm.EffectTell, sm.EffectForget, sm.EffectAnswer, sm.EffectCancel:
+	case sm.EffectLearn, sm.EffectTell, sm.EffectForget, sm.EffectAnswer, sm.EffectCancel, sm.EffectRegister,
+		sm.EffectDeregister:
 	}
 	return nil
 }

@@ -314,6 +314,12 @@ func formatEffect(e *sm.Effect, label string) string {
 		return fmt.Sprintf("receive %s from stream %d by %s", label, e.Stream, formatInstant(e.At))
 	case sm.EffectCancel:
 		return fmt.Sprintf("cancel stream %d", e.Stream)
+	case sm.EffectOpenFeed:
+		return fmt.Sprintf("open %s the feed of store %d", label, e.To.Store)
+	case sm.EffectRegister:
+		return fmt.Sprintf("register on stream %d: %s", e.Stream, Value(e.Registration))
+	case sm.EffectDeregister:
+		return fmt.Sprintf("deregister on stream %d: %s", e.Stream, Value(e.Registration.FeedID))
 	case sm.EffectTimestamp:
 		return fmt.Sprintf("ask %s the oracle by %s", label, formatInstant(e.At))
 	case sm.EffectArm:

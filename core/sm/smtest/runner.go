@@ -61,10 +61,11 @@ func (r *Runner) Collect(out *sm.Effects) string {
 		label := ""
 		switch e.Kind {
 		case sm.EffectSend, sm.EffectTimestamp, sm.EffectArm, sm.EffectQuery, sm.EffectSafePoint, sm.EffectProbe,
-			sm.EffectAsk, sm.EffectAdminister, sm.EffectOpen, sm.EffectMore:
+			sm.EffectAsk, sm.EffectAdminister, sm.EffectOpen, sm.EffectMore, sm.EffectOpenFeed:
 			r.sent = append(r.sent, Sent{Tok: e.Tok, At: e.At, Kind: e.Kind})
 			label = "#" + strconv.Itoa(len(r.sent))
-		case sm.EffectLearn, sm.EffectTell, sm.EffectForget, sm.EffectAnswer, sm.EffectCancel:
+		case sm.EffectLearn, sm.EffectTell, sm.EffectForget, sm.EffectAnswer, sm.EffectCancel, sm.EffectRegister,
+			sm.EffectDeregister:
 		}
 		b.WriteString(formatEffect(e, label))
 		b.WriteByte('\n')

@@ -29,6 +29,8 @@ var subjects = []subject{
 		AttemptTimeout VotersOnly`},
 	{"Scans", `
 		ScanOption Range Prefix From After Before Limit Reverse KeysOnly PageSize Sample Iterator`},
+	{"Watches", `
+		WatchBatch Change WatchOption WatchBuffer DefaultWatchBuffer WatchHook WatchProgress`},
 	{"Raw keys", `
 		Raw RawOption Atomic ColumnFamily PutOption TTL Swap Checksum`},
 	{"Errors and outcomes", `
@@ -70,6 +72,7 @@ var methodGroups = map[string][]methodGroup{
 		{"transactions", "Update Begin ResolveOutcome AbortTxn DeleteRange"},
 		{"snapshots", "Get View Snapshot SnapshotAt"},
 		{"timestamps", "Timestamp TimestampBefore StaleTimestamp"},
+		{"watches", "Watch WaitForChange"},
 		{"raw keys and administration", "Raw Admin"},
 		{"diagnostics", "Ping Health Waiting CachedRegions Usage Limits FlightRecord"},
 		{"shutdown", "Close"},

@@ -1,0 +1,36 @@
+package drive
+
+import (
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// feedStream lets an operation keep a change feed among its streams. Observers do not see its receives.
+type feedStream struct{ ports.Feed }
+
+// More implements [ports.Stream].
+func (f feedStream) More(_ ports.Instant, tok ports.Tok, sink ports.Sink) { f.Feed.More(tok, sink) }
+
+// openFeed performs an [sm.EffectOpenFeed].
+func (o *operation) openFeed(e *sm.Effect) {
+	feeder, ok := o.driver.cfg.Network.(ports.Feeder)
+	if !ok {
+		cause := ports.Cause{Kind: ports.CauseUnimplemented, Text: "the network has no change feeds"}
+		o.Post(ports.Event{Kind: ports.EventUnsent, Tok: e.Tok, Cause: cause})
+		return
+	}
+	feed := feeder.OpenFeed(e.To)
+	o.streams = append(o.streams, stream{id: e.Stream, handle: feedStream{feed}, awaited: e.Tok.Gen})
+	feed.More(e.Tok, o)
+}
+
+// changeRegistration performs an [sm.EffectRegister] or an [sm.EffectDeregister], unless the feed has ended.
+func (o *operation) changeRegistration(e *sm.Effect) {
+	switch i := o.streamIndex(e.Stream); {
+	case i < 0:
+	case e.Kind == sm.EffectRegister:
+		o.streams[i].handle.(feedStream).Register(e.Registration)
+	default:
+		o.streams[i].handle.(feedStream).Deregister(e.Registration.FeedID)
+	}
+}

@@ -1,0 +1,122 @@
+package app
+
+import (
+	"bytes"
+	"context"
+	"iter"
+	"strconv"
+
+	"github.com/tikvx/tikvx/core/watch"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// WatchBatch is one step of a [Client.Watch].
+type WatchBatch struct {
+	// Changes are ordered by commit timestamp, transaction and key. No commit timestamp is divided between batches, so a
+	// batch has whole transactions, as far as they lie in the watched range. The caller owns their memory.
+	Changes []Change
+	// Through is the timestamp up to which all changes have been yielded. Pass it to Watch to resume.
+	Through ports.Timestamp
+}
+
+// Change is a committed put or delete of one key.
+type Change = watch.Change
+
+// WatchOption configures [Client.Watch].
+type WatchOption interface{ applyWatch(*watch.Spec) }
+
+// DefaultWatchBuffer is the default of [WatchBuffer], 64 MiB.
+const DefaultWatchBuffer = 64 << 20
+
+// minWatchBuffer is the smallest argument of WatchBuffer.
+const minWatchBuffer = 1 << 10
+
+// WatchBuffer limits the memory of a watch, in bytes, including the batch that its loop is processing. A change counts
+// with its key, its value, its previous value and 128 bytes. When the buffer is full, the watch drops its newest
+// changes and has the stores scan for them again, so a backlog of n buffers costs about n scans of the range. If the
+// changes of one commit timestamp exceed the buffer, the watch ends with [ErrTooLarge] after all earlier changes. A
+// size below 1 KiB causes [ErrMisuse].
+func WatchBuffer(size int) WatchOption { return watchBuffer(size) }
+
+type watchBuffer int
+
+func (o watchBuffer) applyWatch(s *watch.Spec) { s.Buffer = int(o) }
+
+// Watch yields every change of the transactional keys in r that is committed after the timestamp, once and in commit
+// order. A scan at that timestamp, with all batches applied, equals a scan at the last batch's Through. A batch without
+// changes reports progress, about once a second. Each loop over the result is a new watch.
+//
+// A change is yielded when the stores have resolved its commit timestamp for the whole range. They do so every second,
+// but not past the start of a transaction that is writing in the range. Outages delay a watch, and the default timeout
+// does not apply. It ends when the loop is left, or with one of these errors:
+//
+//   - [ErrCancelled], [ErrUnavailable] or [ErrClosed], if ctx ends or the client is closed.
+//   - [ErrTooOld], if GC has passed the position from which a region must be read. A watch holds back no GC. Scan the
+//     range again, as after [ErrProtocol].
+//   - [ErrTooLarge]; see [WatchBuffer].
+//   - [ErrUnsupported], if a store serves no change feed, and [ErrRejected], if a server rejects the client.
+//   - [ErrMisuse], for an empty range, for a timestamp that PD has not reached, and for raw keys.
+//
+// [Admin.DeleteRange], [Admin.DestroyRange], imported files and GC yield no changes, and a flashback can be missed.
+//
+// Outside keyspaces, TiKV loses the changes of keys that begin with "r", so a range that can hold such keys causes
+// ErrMisuse. A raw write into a watched region can stop the store there: the watch refuses regions in which it finds
+// raw keys, but cannot prevent later ones.
+func (c *Client) Watch(
+	ctx context.Context, r KeyRange, after ports.Timestamp, opts ...WatchOption,
+) iter.Seq2[WatchBatch, error] {
+	const op = "watch"
+	spec := c.watchSpec(r, after)
+	for _, o := range opts {
+		if o != nil {
+			o.applyWatch(&spec)
+		}
+	}
+	return observeSeq(c, ctx, op, nil, func(ctx context.Context, yield func(WatchBatch, error) bool) {
+		w, err := c.startWatch(ctx, op, spec)
+		if err != nil {
+			yield(WatchBatch{}, err)
+			return
+		}
+		defer w.stop()
+		for {
+			batch, err := w.next()
+			if !yield(WatchBatch(batch), err) || err != nil {
+				return
+			}
+			w.demand()
+		}
+	})
+}
+
+// WaitForChange returns the commit timestamp of some change in r that is committed after the timestamp, as soon as a
+// store reports one. It does not wait for the resolved timestamp, so there may be earlier changes, and it does not say
+// which key has changed: read the range at the result or later. The default timeout does not apply. The limits and
+// errors are those of [Client.Watch].
+func (c *Client) WaitForChange(ctx context.Context, r KeyRange, after ports.Timestamp) (_ ports.Timestamp, err error) {
+	const op = "wait for change"
+	defer c.observe(&ctx, &err, op, 0, nil).end(&err)
+	spec := c.watchSpec(r, after)
+	spec.First = true
+	w, err := c.startWatch(ctx, op, spec)
+	if err != nil {
+		return 0, err
+	}
+	defer w.stop()
+	found, err := w.next()
+	return found.Through, err
+}
+
+func (c *Client) watchSpec(r KeyRange, after ports.Timestamp) watch.Spec {
+	return watch.Spec{
+		Range: KeyRange{Start: bytes.Clone(r.Start), End: bytes.Clone(r.End)}, After: after, Buffer: DefaultWatchBuffer,
+		Attributes: c.settings.attributes,
+	}
+}
+
+// oversizeError returns the error for a commit timestamp whose changes have reached size, and exceed the buffer.
+func oversizeError(op string, commitTS ports.Timestamp, size, limit int) *Error {
+	e := tooLarge(op, "commit", size, limit)
+	e.Text = "the changes at " + strconv.FormatUint(uint64(commitTS), 10) + " need a larger WatchBuffer"
+	return e
+}

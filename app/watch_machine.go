@@ -1,0 +1,191 @@
+package app
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/tikvx/tikvx/app/drive"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/core/watch"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// watcher connects the caller of a watch with its machine. The machine runs on a background loop, because a feed that
+// is not read during a slow loop body would use up the store's memory for all feeds.
+type watcher struct {
+	client *Client
+	ctx    context.Context
+	op     string
+	// id is 0 for WaitForChange, which hooks do not follow.
+	id           uint64
+	machine      drive.Kept
+	stopCallback func() bool
+
+	mu sync.Mutex
+	// batch is the next result, if its Through is not 0. err is the reason why the machine has ended.
+	batch watch.Batch
+	err   *Error
+	// wait is the caller's wait for one of them, or nil.
+	wait *drive.Nap
+}
+
+// startWatch starts a watch's machine. The caller must stop it.
+func (c *Client) startWatch(ctx context.Context, op string, spec watch.Spec) (*watcher, error) {
+	if err := c.checkCall(ctx, op, txnKeys); err != nil {
+		return nil, err
+	}
+	if spec.Buffer < minWatchBuffer {
+		return nil, misuse(op, "WatchBuffer", "less than 1 KiB")
+	}
+	if problem := watch.CheckRange(c.codecs[txnKeys], spec.Range); problem != "" {
+		return nil, misuse(op, "range", problem)
+	}
+	w := &watcher{client: c, ctx: ctx, op: op}
+	if !spec.First {
+		w.id = poolsOf(c).watchIDs.Add(1)
+	}
+	var err error
+	w.machine, err = poolsOf(c).watches.Start(ctx, func(m *watchMachine) {
+		m.Init(spec)
+		m.watcher, m.limit = w, spec.Buffer
+	})
+	if err != nil {
+		return nil, driverError(ctx, op, NotApplied, err)
+	}
+	w.stopCallback = c.driver.AfterFunc(ctx, w.machine.End)
+	return w, nil
+}
+
+// stop ends the machine and its feeds.
+func (w *watcher) stop() {
+	w.stopCallback()
+	if w.machine.Running() {
+		w.machine.End()
+	}
+}
+
+// demand tells the machine that the caller has processed its batch.
+func (w *watcher) demand() {
+	if w.machine.Running() {
+		w.machine.Learn(&watch.Demand{})
+	}
+}
+
+// watcherPoll is how often a waiting caller checks that the machine has not been stopped by a panic.
+const watcherPoll = 5 * time.Second
+
+// next waits for the next batch or the watch's error.
+func (w *watcher) next() (watch.Batch, error) {
+	c := w.client
+	for {
+		running, wait := w.machine.Running(), new(drive.Nap)
+		w.mu.Lock()
+		batch, failure := w.batch, w.err
+		w.batch, w.wait = watch.Batch{}, wait
+		w.mu.Unlock()
+		switch err := c.checkCall(w.ctx, w.op, txnKeys); {
+		case failure != nil && batch.Through == 0:
+			return batch, failure
+		case err != nil:
+			return watch.Batch{}, err
+		case batch.Through != 0:
+			return batch, nil
+		case !running:
+			return batch, newError(w.op, ErrInternal, "", "the watch has stopped after a panic")
+		}
+		if err := c.driver.Enter(); err != nil {
+			return batch, driverError(w.ctx, w.op, NotApplied, err)
+		}
+		c.driver.Leave()
+		c.driver.Nap(w.ctx, wait, c.driver.Now().Add(watcherPoll))
+	}
+}
+
+// publish hands a batch or an error to the caller.
+func (w *watcher) publish(batch watch.Batch, err *Error) {
+	w.mu.Lock()
+	if batch.Through != 0 {
+		w.batch = batch
+	}
+	wait := w.wait
+	w.err, w.wait = err, nil
+	w.mu.Unlock()
+	if wait != nil {
+		wait.Wake()
+	}
+}
+
+// watchMachine wraps [watch.Watch], and passes its results to the watcher, the hooks and the log.
+type watchMachine struct {
+	watch.Watch
+	watcher *watcher
+	limit   int
+	// quietUntil is the time before which each kind of notice is not logged again.
+	quietUntil [watch.NoticeKinds]ports.Instant
+}
+
+// noticeInterval is the minimum time between a watch's log records of one kind.
+const noticeInterval = 30 * time.Second
+
+// Step implements [sm.Machine].
+func (m *watchMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	if m.Done() {
+		return
+	}
+	m.Watch.Step(env, ev, out)
+	if progress, notices, ok := m.TakeReport(env, ev.Now); ok {
+		m.report(ev.Now, progress, notices)
+	}
+	switch batch, ok := m.TakeBatch(); {
+	case m.Found() != 0:
+		m.watcher.publish(watch.Batch{Through: m.Found()}, nil)
+	case m.Done():
+		m.watcher.publish(batch, m.finalError())
+	case ok:
+		m.watcher.publish(batch, nil)
+	}
+}
+
+// finalError returns the reason why the machine has ended without a result.
+func (m *watchMachine) finalError() *Error {
+	w, f := m.watcher, m.Failure()
+	switch {
+	case !f.Failed():
+		commitTS, size := m.Oversize()
+		return oversizeError(w.op, commitTS, size, m.limit)
+	case f.Code == sm.FailMisuse && f.Text == watch.FutureText:
+		return misuse(w.op, "timestamp", f.Text)
+	case f.Code == sm.FailMisuse:
+		return misuse(w.op, "range", f.Text)
+	}
+	return opError(w.ctx, w.op, NotApplied, closedIfCancelled(w.ctx, nil, f), f)
+}
+
+func (m *watchMachine) report(now ports.Instant, p WatchProgress, notices []watch.Notice) {
+	w, c := m.watcher, m.watcher.client
+	if h := c.hooks; h != nil && w.id != 0 {
+		p.ID, p.Keyspace = w.id, c.keyspaceName()
+		notifyAll(h, h.watches, func(k WatchHook) { k.OnWatchProgress(w.ctx, p) })
+	}
+	for _, n := range notices {
+		if c.settings.logger == nil || now < m.quietUntil[n.Kind] {
+			continue
+		}
+		m.quietUntil[n.Kind] = now.Add(noticeInterval)
+		attrs := []slog.Attr{slog.Uint64("watch", w.id), slog.Duration("lag", p.Lag)}
+		for _, a := range [...]slog.Attr{
+			slog.Uint64("store", uint64(n.Store)), slog.Uint64("region", uint64(n.Region)),
+			slog.Uint64("start_ts", uint64(n.Holder)),
+		} {
+			if a.Value.Uint64() != 0 {
+				attrs = append(attrs, a)
+			}
+		}
+		if n.Failure != nil {
+			attrs = append(attrs, slog.Any("error", opError(w.ctx, w.op, NotApplied, nil, n.Failure)))
+		}
+		c.settings.logger.LogAttrs(w.ctx, slog.LevelWarn, n.Kind.String(), attrs...)
+	}
+}

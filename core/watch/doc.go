@@ -1,0 +1,26 @@
+// Package watch turns the change feeds of stores into the changes of a key range, in commit order and exactly once.
+//
+// Invariant: a scan at [Spec].After, with all batches applied, equals a scan at the last batch's Through.
+//
+// # Progress
+//
+// The range is divided into spans without gaps. A span lies in one region while it is registered, and has its own
+// resolved timestamp: all its changes up to there are in the buffer or were yielded. When a registration ends, the span
+// is registered again from that timestamp. Changes that come twice are removed when the buffer is sorted. A batch ends
+// at the lowest resolved timestamp, and never passes the checkpoint of a scan before the GC safe point was compared
+// with it.
+//
+// # The ceiling
+//
+// A change that the watch cannot keep lowers the ceiling to just below its commit timestamp. That happens when the
+// buffer is full, and when a commit's prewrite is missing or ambiguous. All changes above the ceiling are dropped. Once
+// every span has reached the ceiling, the watch closes its feeds, yields what it has, and registers the range again.
+// The new scans read the dropped changes as complete versions, so no value is ever guessed.
+//
+// # Time
+//
+// Silence, held resolved timestamps and backoffs are counted in ticks of one timer. A pause of the client's process
+// counts as one tick, and is therefore no evidence against a store.
+//
+// The stores' behaviour is that of TiKV's components/cdc/src: delegate.rs, endpoint.rs and initializer.rs.
+package watch

@@ -1,0 +1,146 @@
+package watch
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/tikvx/tikvx/core/sm"
+)
+
+// CloneInto implements [sm.Cloneable]. The clone shares the bytes of keys and values, which the machine never changes.
+func (w *Watch) CloneInto(dst *Watch) {
+	*dst = *w
+	l := &dst.spans
+	l.all, l.free, l.queue, l.byID = slices.Clone(l.all), slices.Clone(l.free), slices.Clone(l.queue), maps.Clone(l.byID)
+	for i := range l.all {
+		p := &l.all[i].prewrites
+		p.list, p.index = slices.Clone(p.list), maps.Clone(p.index)
+	}
+	dst.locators = make([]locator, len(w.locators))
+	for i := range w.locators {
+		dst.locators[i].busy, dst.locators[i].span = w.locators[i].busy, w.locators[i].span
+		w.locators[i].call.CloneInto(&dst.locators[i].call)
+	}
+	dst.locks = lockWork{queue: slices.Clone(w.locks.queue), running: w.locks.running, found: w.locks.found}
+	w.locks.resolver.CloneInto(&dst.locks.resolver)
+	dst.feeds, dst.buffer.list = slices.Clone(w.feeds), slices.Clone(w.buffer.list)
+	dst.batch.Changes, dst.report.notices = slices.Clone(w.batch.Changes), slices.Clone(w.report.notices)
+}
+
+// Fingerprint implements [sm.Machine].
+func (w *Watch) Fingerprint(h *sm.Hash) {
+	h.Range(w.spec.Range)
+	h.TS(w.spec.After)
+	h.Int(w.spec.Buffer)
+	h.Bool(w.spec.First)
+	h.Attributes(&w.spec.Attributes)
+	h.Uint(uint64(w.state))
+	h.Bytes(w.prefix)
+	h.Gen(w.timer)
+	w.fetch.Fingerprint(h)
+	h.TS(w.clock.TS)
+	h.Instant(w.clock.At)
+	w.spans.fingerprint(h)
+	h.Int(len(w.locators))
+	for i := range w.locators {
+		h.Bool(w.locators[i].busy)
+		h.Int(w.locators[i].span)
+		w.locators[i].call.Fingerprint(h)
+	}
+	h.Int(len(w.feeds))
+	for i := range w.feeds {
+		w.feeds[i].fingerprint(h)
+	}
+	h.Uint(w.request)
+	h.Uint(uint64(w.timeouts))
+	w.locks.fingerprint(h)
+	w.check.Fingerprint(h)
+	h.TS(w.checking)
+	h.TS(w.unchecked)
+	h.Int(len(w.buffer.list))
+	for i := range w.buffer.list {
+		w.buffer.list[i].fingerprint(h)
+	}
+	h.Int(w.buffer.bytes)
+	h.TS(w.buffer.oldest)
+	h.Int(w.prewriteBytes)
+	h.Int(w.lentBytes)
+	h.TS(w.ceiling)
+	h.Int(w.oversize)
+	h.TS(w.yielded)
+	h.Instant(w.yieldedAt)
+	h.Bool(w.wanted)
+	h.TS(w.found)
+	w.failure.Fingerprint(h)
+}
+
+func (l *spanList) fingerprint(h *sm.Hash) {
+	h.Int(len(l.all))
+	for i := range l.all {
+		l.all[i].fingerprint(h)
+	}
+	for _, indexes := range [...][]int{l.free, l.queue} {
+		h.Int(len(indexes))
+		for _, i := range indexes {
+			h.Int(i)
+		}
+	}
+}
+
+func (s *span) fingerprint(h *sm.Hash) {
+	h.Range(s.keys)
+	h.Int(s.next)
+	h.Uint(uint64(s.state)<<48 | uint64(s.failures)<<40 | uint64(s.rest)<<32 | uint64(s.silent)<<16 | uint64(s.held))
+	h.TS(s.resolved)
+	h.Uint(s.id.Request)
+	h.Uint(uint64(s.id.Region))
+	h.Uint(uint64(s.store))
+	h.Uint(uint64(s.searches))
+	h.Bool(s.nearRaw)
+	h.Bool(s.lossy)
+	h.Int(s.prewrites.bytes)
+	h.Int(len(s.prewrites.list))
+	for i := range s.prewrites.list {
+		p := &s.prewrites.list[i]
+		p.fingerprint(h)
+		h.Bool(p.written)
+		h.Bool(p.ambiguous)
+		h.Bool(p.rolledBack)
+	}
+}
+
+func (c *Change) fingerprint(h *sm.Hash) {
+	h.Bytes(c.Key)
+	h.Bytes(c.Value)
+	h.Bytes(c.Previous)
+	h.Bool(c.Deleted)
+	h.TS(c.StartTS)
+	h.TS(c.CommitTS)
+}
+
+func (f *feed) fingerprint(h *sm.Hash) {
+	h.Endpoint(f.to)
+	h.Gen(f.probe)
+	h.Gen(uint32(f.stream))
+	h.Uint(uint64(f.silent))
+	h.Int(f.registrations)
+}
+
+func (l *lockWork) fingerprint(h *sm.Hash) {
+	h.Int(len(l.queue))
+	for i := range l.queue {
+		h.Range(l.queue[i].keys)
+		h.TS(l.queue[i].resolved)
+		h.TS(l.queue[i].holder)
+	}
+	h.Bool(l.running)
+	h.Bool(l.found)
+	l.resolver.Fingerprint(h)
+}
+
+// String implements [sm.Machine].
+func (w *Watch) String() string {
+	return fmt.Sprintf("watch.Watch %s, %d of %d spans registered on %d stores", watchStates[w.state],
+		len(w.spans.byID), len(w.spans.all)-len(w.spans.free), len(w.feeds))
+}

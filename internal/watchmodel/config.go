@@ -1,0 +1,60 @@
+package watchmodel
+
+// Txn is a transaction that writes one-letter keys.
+type Txn struct {
+	Keys string
+	// OnePhase commits the keys, which must be in one region, without locks. Rollback rolls them back.
+	OnePhase, Rollback bool
+	// Rewrite prewrites each key twice with different values, as two flushes of a pipelined transaction do.
+	Rewrite bool
+	// Early makes the transaction prewrite its keys and get its commit timestamp before the watch's start.
+	Early bool
+}
+
+// Config is a configuration. The watch's range is ["a", "q").
+type Config struct {
+	Name string
+	// Bounds has the first keys of all regions but the first, one letter each. Regions alternate between two stores.
+	Bounds string
+	Txns   []Txn
+	// SplitAt has the keys at which regions may be split, in this order.
+	SplitAt string
+	// Merges, Breaks and GCs are the numbers of merges, broken streams and GC rounds that may happen.
+	Merges, Breaks, GCs int
+	// Resolves is how often the stores may send resolved timestamps while other steps remain. With EarlyResolves they also
+	// send them to registrations that are still scanning.
+	Resolves      int
+	EarlyResolves bool
+	// LateSnapshots makes a scan's snapshot a step of its own, so that live rows can precede it.
+	LateSnapshots bool
+	// SlowCaller makes the demand for the next batch a step of its own.
+	SlowCaller bool
+	// Room is the number of changes that the buffer holds, or 0 for any number.
+	Room int
+}
+
+// Configurations returns the configurations of `make explore`.
+func Configurations() []Config {
+	one, across := []Txn{{Keys: "b"}}, []Txn{{Keys: "bm"}}
+	return []Config{
+		{Name: "watch of one region: calm", Txns: []Txn{{Keys: "b"}, {Keys: "b", OnePhase: true}}, Resolves: 2},
+		{Name: "watch of one region: late snapshot", Txns: one, Resolves: 2, LateSnapshots: true, EarlyResolves: true},
+		{Name: "watch of one region: break", Txns: one, Resolves: 2, Breaks: 1, LateSnapshots: true},
+		{Name: "watch of one region: rollback", Txns: []Txn{{Keys: "b", Rollback: true}, {Keys: "b"}}, Resolves: 1},
+		{Name: "watch of one region: early commit", Txns: []Txn{{Keys: "bc", Early: true}}, Resolves: 2, Breaks: 1},
+		{Name: "watch of one region: two flushes", Txns: []Txn{{Keys: "b", Rewrite: true}}, Resolves: 2, Breaks: 1},
+		{
+			Name: "watch of one region: gc", Txns: []Txn{{Keys: "b", OnePhase: true}, {Keys: "b", OnePhase: true}},
+			Resolves: 1, Breaks: 1, GCs: 1,
+		},
+		{
+			Name: "watch of one region: full buffer", Txns: []Txn{{Keys: "c", OnePhase: true}, {Keys: "b"}},
+			Resolves: 2, Room: 1, SlowCaller: true,
+		},
+		{Name: "watch of one region: split", Txns: across, SplitAt: "k", Resolves: 1},
+		{Name: "watch of one region: split+break", Txns: across, SplitAt: "k", Breaks: 1},
+		{Name: "watch of two regions: calm", Bounds: "k", Txns: across, Resolves: 2},
+		{Name: "watch of two regions: break", Bounds: "k", Txns: across, Resolves: 1, Breaks: 1},
+		{Name: "watch of two regions: merge", Bounds: "k", Txns: across, Resolves: 1, Merges: 1},
+	}
+}
