@@ -263,3 +263,42 @@ func inVirtualTime(run func(ctx context.Context, db *tikvx.Client)) {
 func putFunc(key, value string) func(context.Context, *tikvx.Txn) error {
 	return func(_ context.Context, tx *tikvx.Txn) error { return tx.Put([]byte(key), []byte(value)) }
 }
+
+// One of thousands of clients spares the PD leader, and loads the regions of its keys in advance.
+func ExampleWithPD() {
+	cluster := startServers()
+	defer cluster.Close()
+	ctx, endpoints := context.Background(), []string{cluster.PD()}
+
+	db, err := tikvx.Open(ctx, endpoints,
+		tikvx.WithPD(tikvx.PDOptions{Followers: true, TimestampProxy: true, BreakAt: 0.5}),
+		tikvx.WithPreload(tikvx.PrefixRange([]byte("user/")), 5*time.Minute))
+	if err != nil {
+		panic(err)
+	}
+	defer db.Close(ctx)
+	fmt.Println(db.Ping(ctx))
+	// Output: <nil>
+}
+
+// A batch job in another zone limits its load on each store, and compresses what it sends.
+func ExampleWithStoreLimit() {
+	cluster := startServers()
+	defer cluster.Close()
+
+	ctx := context.Background()
+	db, err := tikvx.Open(ctx, []string{cluster.PD()},
+		tikvx.WithStoreLimit(32), tikvx.WithConnections(2), tikvx.WithCompression(),
+		tikvx.WithKeepalive(30*time.Second, 10*time.Second))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer db.Close(ctx)
+
+	err = db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
+		return tx.Put([]byte("report/today"), []byte("done"))
+	}, tikvx.LowPriority())
+	fmt.Println(err)
+	// Output: <nil>
+}

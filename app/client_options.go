@@ -118,50 +118,6 @@ type observerOption struct{ observer ports.Observer }
 
 func (o observerOption) applyClient(s *clientSettings) { s.observer = o.observer }
 
-// HighPriority asks the stores to schedule requests before others. The default is
-// normal priority.
-func HighPriority() PriorityOption { return priorityOption(ports.PriorityHigh) }
-
-// LowPriority asks the stores to schedule requests after others.
-func LowPriority() PriorityOption { return priorityOption(ports.PriorityLow) }
-
-type priorityOption ports.Priority
-
-func (o priorityOption) applyTxn(t *Txn)               { o.applySnapshot(&t.snapshot.options) }
-func (o priorityOption) applySnapshot(s *readSettings) { s.attributes.Priority = ports.Priority(o) }
-func (o priorityOption) applyRaw(s *rawSettings)       { s.options.Attributes.Priority = ports.Priority(o) }
-
-// NotFillCache keeps the data that is read out of the stores' block caches. Use it for scans of data that other readers
-// do not need. By default reads fill the caches.
-func NotFillCache() ReadOption { return notFillCache{} }
-
-type notFillCache struct{}
-
-func (o notFillCache) applyTxn(t *Txn)             { o.applySnapshot(&t.snapshot.options) }
-func (notFillCache) applySnapshot(s *readSettings) { s.notFillCache = true }
-
-// RequestOption is an option for transactions, snapshots, raw views and range jobs.
-type RequestOption = PriorityOption
-
-// ResourceTag sets the resource group tag of requests, by which TiKV's Top SQL groups its statistics. The default is no
-// tag.
-func ResourceTag(tag []byte) RequestOption { return resourceTag(tag) }
-
-type resourceTag string
-
-func (o resourceTag) applyTxn(t *Txn)               { o.applySnapshot(&t.snapshot.options) }
-func (o resourceTag) applySnapshot(s *readSettings) { s.attributes.ResourceGroupTag = string(o) }
-func (o resourceTag) applyRaw(s *rawSettings)       { s.options.Attributes.ResourceGroupTag = string(o) }
-func (o resourceTag) applyRange(s *rangeSettings)   { s.attributes.ResourceGroupTag = string(o) }
-
-// RequestSource sets the request source, a label in TiKV's resource accounting. The default is no label.
-func RequestSource(label string) ReadOption { return requestSource(label) }
-
-type requestSource string
-
-func (o requestSource) applyTxn(t *Txn)               { o.applySnapshot(&t.snapshot.options) }
-func (o requestSource) applySnapshot(s *readSettings) { s.attributes.RequestSource = string(o) }
-
 // WithZone sets the availability zone in which the client runs. The name is compared with the stores' "zone" label
 // (TiKV: server.labels). [Cost] then counts cross-zone traffic, and reads with [Closest] or [StaleRead] try stores in
 // this zone first. Other requests are routed as before. Without the option, and for stores without the label, no
@@ -223,29 +179,6 @@ type tidbOrigin struct{}
 
 func (tidbOrigin) applyClient(s *clientSettings) { s.tidbOrigin = true }
 
-// ResourceGroup sets the resource group that is charged for requests; see [WithResourceGroup]. The name "" selects no
-// group. The default is the client's group.
-func ResourceGroup(name string) RequestOption { return resourceGroup(name) }
-
-type resourceGroup string
-
-func (o resourceGroup) applyTxn(t *Txn)               { o.applySnapshot(&t.snapshot.options) }
-func (o resourceGroup) applySnapshot(s *readSettings) { s.attributes.ResourceGroup = string(o) }
-func (o resourceGroup) applyRaw(s *rawSettings)       { s.options.Attributes.ResourceGroup = string(o) }
-func (o resourceGroup) applyRange(s *rangeSettings)   { s.attributes.ResourceGroup = string(o) }
-
-// Unlimited exempts requests from waiting for their resource group's tokens; it affects neither a scan's [Limit] nor
-// the size [Limits]. The group is still charged, so its other calls wait longer. Use it for background work that must
-// not be delayed.
-func Unlimited() RequestOption { return unlimitedOption{} }
-
-type unlimitedOption struct{}
-
-func (o unlimitedOption) applyTxn(t *Txn)             { o.applySnapshot(&t.snapshot.options) }
-func (unlimitedOption) applySnapshot(s *readSettings) { s.attributes.Unlimited = true }
-func (unlimitedOption) applyRaw(s *rawSettings)       { s.options.Attributes.Unlimited = true }
-func (unlimitedOption) applyRange(s *rangeSettings)   { s.attributes.Unlimited = true }
-
 // WithResourceGroup sets the client's default resource group, which [ResourceGroup] overrides. By default there is
 // none.
 //
@@ -261,8 +194,6 @@ func (unlimitedOption) applyRange(s *rangeSettings)   { s.attributes.Unlimited =
 func WithResourceGroup(name string) ClientOption { return withResourceGroup(name) }
 
 type withResourceGroup string
-
-func (o withResourceGroup) applyClient(s *clientSettings) { s.attributes.ResourceGroup = string(o) }
 
 // WithKnobs sets the client's internal tuning parameters. The default is [sm.DefaultKnobs]. For simulated clusters and
 // tests.

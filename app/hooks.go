@@ -1,9 +1,13 @@
 package app
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/tikvx/tikvx/app/drive"
@@ -327,4 +331,216 @@ func (c *Client) notifyWork(ctx context.Context, b ports.Background) {
 	if h := c.hooksFor(ctx); h != nil {
 		h.OnBackground(ctx, b)
 	}
+}
+
+// Hooks adds hooks for the calls of one transaction, snapshot, raw view or job, and for the background work that these
+// calls cause. They are called after the hooks of [WithHooks], and follow the same rules. They do not see the calls of
+// other transactions or views, even if these use the same context. If a value is no valid hook, the calls fail with
+// [ErrMisuse].
+func Hooks(list ...Hook) RequestOption {
+	h, problem := hooksOf(list, nil)
+	if problem != "" {
+		return invalidOption("Hooks", problem)
+	}
+	return callOption(func(to *callSettings) {
+		if h != nil {
+			to.hooks = append(slices.Clip(to.hooks), h)
+		}
+	})
+}
+
+// invalidOption returns an option that makes each call fail with [ErrMisuse].
+func invalidOption(name, problem string) RequestOption {
+	return callOption(func(to *callSettings) { to.invalid, to.problem = name, problem })
+}
+
+// callSettings are the options that apply to each call of a transaction, view or job as a whole. They are immutable, so
+// views can share them. A nil pointer means no options.
+type callSettings struct {
+	// costs lists the targets of ReportCost.
+	costs []*Cost
+	// hooks has one element for each Hooks option. allHooks caches them, together with the client's hooks.
+	hooks    []*hooks
+	allHooks atomic.Pointer[hooks]
+	// invalid is the name of an option with an invalid argument, which problem describes.
+	invalid, problem string
+}
+
+// callOption is an option that changes callSettings.
+type callOption func(*callSettings)
+
+func (o callOption) applyTxn(t *Txn)               { o.applyCall(&t.snapshot.options.cost) }
+func (o callOption) applySnapshot(s *readSettings) { o.applyCall(&s.cost) }
+func (o callOption) applyRaw(s *rawSettings)       { o.applyCall(&s.cost) }
+func (o callOption) applyRange(s *rangeSettings)   { o.applyCall(&s.cost) }
+
+// applyCall replaces *to with a changed copy.
+func (o callOption) applyCall(to **callSettings) {
+	next := &callSettings{}
+	if old := *to; old != nil {
+		next.costs, next.hooks, next.invalid, next.problem = old.costs, old.hooks, old.invalid, old.problem
+	}
+	o(next)
+	*to = next
+}
+
+// callSettingsOf adds the options that change callSettings to to, for a call that begins before its transaction or view
+// exists.
+func callSettingsOf[O any](to *callSettings, opts []O) *callSettings {
+	for _, o := range opts {
+		if o, ok := any(o).(interface{ applyCall(**callSettings) }); ok {
+			next := to // only this copy escapes, so calls without such options allocate nothing
+			o.applyCall(&next)
+			to = next
+		}
+	}
+	return to
+}
+
+// txnCallSettings returns the callSettings from the client's defaults and a transaction's options.
+func (c *Client) txnCallSettings(opts []TxnOption) *callSettings {
+	return callSettingsOf(callSettingsOf(nil, c.settings.txnDefaults), opts)
+}
+
+// costTargets returns the targets of ReportCost.
+func (s *callSettings) costTargets() []*Cost {
+	if s == nil {
+		return nil
+	}
+	return s.costs
+}
+
+// hooksOn returns all hooks of a call of the client c, or nil if there are none.
+func (s *callSettings) hooksOn(c *Client) *hooks {
+	if s == nil || len(s.hooks) == 0 {
+		return c.hooks
+	}
+	if all := s.allHooks.Load(); all != nil {
+		return all
+	}
+	all := &hooks{logger: c.settings.logger}
+	if c.hooks != nil {
+		all.add(c.hooks)
+	}
+	for _, h := range s.hooks {
+		all.add(h)
+	}
+	s.allHooks.Store(all)
+	return all
+}
+
+// add appends the hooks of o.
+func (h *hooks) add(o *hooks) {
+	h.calls, h.commits = append(h.calls, o.calls...), append(h.commits, o.commits...)
+	h.requests, h.locks = append(h.requests, o.requests...), append(h.locks, o.locks...)
+	h.pauses, h.background = append(h.pauses, o.pauses...), append(h.background, o.background...)
+	h.admits = append(h.admits, o.admits...)
+}
+
+// scopedCall returns the client's call that ctx belongs to, if that call has its own hooks or an invalid option. It
+// returns nil otherwise, without a look at ctx if no call of the client ever had such options.
+func (c *Client) scopedCall(ctx context.Context) *observedCall {
+	if !c.scoped.Load() {
+		return nil
+	}
+	if k := callOf(ctx); k != nil && k.client == c && k.settings.scoped() {
+		return k
+	}
+	return nil
+}
+
+// scoped reports whether there are settings that nested calls must not inherit through the context.
+func (s *callSettings) scoped() bool { return s != nil && (len(s.hooks) > 0 || s.invalid != "") }
+
+// hooksFor returns the hooks of the call that ctx belongs to, or nil if there are none.
+func (c *Client) hooksFor(ctx context.Context) *hooks {
+	if k := c.scopedCall(ctx); k != nil {
+		return k.hooks
+	}
+	return c.hooks
+}
+
+// AdmitHook can refuse, delay or tag requests. Pass it to [WithHooks] or [Hooks].
+//
+// A request is offered once, before it is first sent and before it waits for resource group tokens. If its region
+// splits or merges, its keys are offered again as new requests. These requests are never offered:
+//   - those that commit, roll back or keep alive a transaction, scan or resolve locks, or finish a flashback;
+//   - those that repeat a write that may have been applied;
+//   - those that are sent after their call has returned, except the flushes of a [Pipelined] transaction;
+//   - those that are addressed to PD or to a whole store, such as the requests of [Admin.DestroyRange].
+//
+// The client does not read the requests that an application has encoded itself, so it offers all of those that go to a
+// region. Otherwise a refusal leaves no locks, and a refused commit is [Aborted].
+type AdmitHook interface {
+	// Admit decides on one request. firstKey is the request's first key, or the bound at which its scan begins. It belongs
+	// to the hook. r names the store that the client has chosen so far.
+	//
+	// A tag that is not empty replaces that of [ResourceTag] for this request and its retries. An error fails the call
+	// with [ErrRefused], which wraps it. A panic is logged and also refuses the request. Several hooks are asked in order:
+	// the first error ends the round, and the last tag wins.
+	//
+	// Unlike other hooks, Admit may block. It runs on its own goroutine, concurrently for the requests of one call, and
+	// the transaction's heartbeats continue. A commit offers its other prewrites only after that of its primary key was
+	// admitted. ctx has the values and the deadline of the call's context, and is done when the answer is no longer
+	// needed. The call does not wait for Admit beyond its own deadline, but [Client.Close] does.
+	Admit(ctx context.Context, r RequestStart, firstKey []byte) (tag []byte, err error)
+}
+
+// errHookPanicked is the reason for refusing a request whose hook has panicked.
+var errHookPanicked = errors.New("the hook panicked")
+
+// Admits implements [drive.Admitter].
+func (h *hooks) Admits() bool { return len(h.admits) > 0 }
+
+// Admit implements [drive.Admitter].
+func (h *hooks) Admit(ctx context.Context, r RequestStart, key []byte) (answer sm.Admission) {
+	for i := 0; i < len(h.admits) && answer.Err == nil; i++ {
+		var tag []byte
+		answer.Err = errHookPanicked
+		h.admits[i].run(h.logger, func(k AdmitHook) { tag, answer.Err = k.Admit(ctx, r, bytes.Clone(key)) })
+		if len(tag) > 0 {
+			answer.Tag = bytes.Clone(tag)
+		}
+	}
+	return answer
+}
+
+// refusalOf returns the cause of an [ErrRefused] from the hook's answer, which may be nil.
+func refusalOf(answer *sm.Admission) error {
+	if answer == nil {
+		return nil
+	}
+	return withoutCodes(answer.Err)
+}
+
+// withoutCodes prepares the error of an application's callback for wrapping: see [foreignError]. err may be nil.
+func withoutCodes(err error) error {
+	var code Code
+	var e *Error
+	if errors.As(err, &code) || errors.As(err, &e) {
+		return foreignError{err}
+	}
+	return err
+}
+
+// foreignError wraps a callback's error that comes from another call of a client. It hides that call's code. Otherwise
+// a refused read could match [ErrNotFound], and a refused commit [ErrConflict].
+type foreignError struct{ err error }
+
+// Error implements error.
+func (f foreignError) Error() string { return f.err.Error() }
+
+// Is matches the errors that the callback's error matches, except codes.
+func (f foreignError) Is(target error) bool {
+	_, isCode := target.(Code)
+	return !isCode && errors.Is(f.err, target)
+}
+
+// As finds the types that the callback's error wraps, except the client's own.
+func (f foreignError) As(target any) bool {
+	switch target.(type) {
+	case *Code, **Error:
+		return false
+	}
+	return errors.As(f.err, target)
 }

@@ -3,6 +3,7 @@ package app
 import (
 	"bytes"
 	"context"
+	"errors"
 	"iter"
 	"math"
 	"slices"
@@ -353,4 +354,85 @@ func (c *Client) sortKeys(op string, keys [][]byte) ([][]byte, error) {
 		}
 	}
 	return key.Sorted(keys), nil
+}
+
+// Exists reports whether a key has a value. The store does not send the value, except with [CacheReads] and at
+// [ports.MaxTimestamp]. For small values [Snapshot.Get] is cheaper.
+func (s *Snapshot) Exists(ctx context.Context, key []byte) (_ bool, err error) {
+	const op = "exists"
+	defer s.client.observe(&ctx, &err, op, 1, s.options.cost).end(&err)
+	if err := s.checkGet(ctx, op, key); err != nil {
+		return false, err
+	}
+	return s.exists(ctx, op, key)
+}
+
+// Exists reports whether a key has a value as the transaction sees it; see [Snapshot.Exists]. It counts as a read of
+// the key, like [Txn.Get].
+func (t *Txn) Exists(ctx context.Context, key []byte) (_ bool, err error) {
+	const op = "exists"
+	c := t.snapshot.client
+	defer c.observe(&ctx, &err, op, 1, t.snapshot.options.cost).end(&err)
+	if err := c.checkCall(ctx, op, txnKeys); err != nil {
+		return false, err
+	}
+	if err := c.checkKey(op, key); err != nil {
+		return false, err
+	}
+	if err := t.enterRead(op); err != nil {
+		return false, err
+	}
+	defer t.guard.leaveRead()
+	if err := t.checkLostLocks(ctx, op); err != nil {
+		return false, err
+	}
+	if _, state := t.getLocal(key); state != buffer.Absent {
+		return state == buffer.Present, nil
+	}
+	if t.flusher != nil {
+		if own, rest, err := t.flusher.lookup(ctx, op, [][]byte{key}); err != nil || len(rest) == 0 {
+			return len(own) > 0, err
+		}
+	}
+	return t.snapshot.exists(ctx, op, key)
+}
+
+// exists scans the range that holds only k, because TiKV's Get cannot omit the value.
+func (s *Snapshot) exists(ctx context.Context, op string, k []byte) (bool, error) {
+	if s.cache != nil || s.ts == ports.MaxTimestamp {
+		_, err := s.get(ctx, op, k)
+		if errors.Is(err, ErrNotFound) {
+			return false, nil
+		}
+		return err == nil, err
+	}
+	sc := scan{op: op, pages: s}
+	if err := sc.begin(s.client, []ScanOption{Range(k, key.Next(k)), KeysOnly()}); err != nil {
+		return false, err
+	}
+	for sc.more {
+		if page, err := s.page(ctx, &sc, 1); err != nil || len(page) > 0 {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// Get returns the newest committed value of a key, or [ErrNotFound] if the key does not exist. It sees every commit
+// that was acknowledged to any client before the call, including async and one-phase commits. Two calls are not one
+// snapshot: use [Client.View] for keys that must be consistent with each other.
+//
+// Get requests no timestamp, so it needs one round trip, and works while PD is down if the key's region is cached. Only
+// a lock on the key can make it ask PD, to decide whether the lock has expired. It waits for at most one transaction.
+//
+// Get reads at [ports.MaxTimestamp], and the options are those of such a snapshot: the leader always serves the read,
+// and [StaleRead] and [CacheReads] cause [ErrMisuse].
+func (c *Client) Get(ctx context.Context, key []byte, opts ...SnapshotOption) (_ []byte, err error) {
+	const op = "get"
+	s := c.SnapshotAt(ports.MaxTimestamp, opts...)
+	defer c.observe(&ctx, &err, op, 1, s.options.cost).end(&err)
+	if err := s.checkGet(ctx, op, key); err != nil {
+		return nil, err
+	}
+	return s.get(ctx, op, key)
 }

@@ -1,7 +1,12 @@
 package app
 
 import (
+	"cmp"
+	"context"
+	"errors"
+
 	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/core/pessimistic"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -43,4 +48,151 @@ func (e *engineSettings) check(op string) error {
 		return tooLarge(op, "TxnLimits", e.limits.Key, buffer.MaxKeySize)
 	}
 	return nil
+}
+
+// Advance moves the read timestamp of a [Pessimistic] transaction to the current timestamp, which it requests from PD
+// and returns. Later reads see every transaction that had committed by then. Calling Advance before each statement
+// gives the isolation level READ COMMITTED.
+//
+// The transaction keeps its writes, locks and savepoints, and continues as if it had read nothing: see [Txn.Lock].
+// Values that it has read without a lock are no longer protected, so a write that is based on such a value may
+// overwrite another transaction's write. Lock such keys before the call. After a lock call has failed with
+// [ErrConflict], the application can call Advance and repeat only the reads that the lock was meant to protect.
+//
+// A scan that is in progress continues at the new timestamp. A failed call changes nothing. Advance fails with
+// [ErrMisuse] without Pessimistic, and in a [Txn.Statement].
+func (t *Txn) Advance(ctx context.Context) (_ ports.Timestamp, err error) {
+	const op = "advance"
+	c := t.snapshot.client
+	defer c.observe(&ctx, &err, op, 0, t.snapshot.options.cost).end(&err)
+	if t.locks == nil {
+		return 0, misuse(op, "transaction", "Advance without Pessimistic")
+	}
+	if err := c.checkCall(ctx, op, txnKeys); err != nil {
+		return 0, err
+	}
+	if err := t.enterWrite(op); err != nil {
+		return 0, err
+	}
+	defer t.leaveLockCall(ctx)
+	call := t.newLockCall(ctx, op, c.deadline(ctx), &lockSettings{})
+	done := call.run((*pessimistic.Session).Advance)
+	if err := call.errorOf(&done.End); err != nil {
+		return 0, err
+	}
+	return done.TS, nil
+}
+
+// Snapshot returns a snapshot at the transaction's current read timestamp, with the transaction's options and then
+// opts. It serves coprocessor plans, reads with commit timestamps, and reads with options of their own. The snapshot
+// shows neither the transaction's writes nor the newer versions that it has locked. It keeps its timestamp when the
+// transaction's changes, and stays usable after the transaction has finished.
+//
+// The call counts as a read without a lock: see [Txn.Lock]. If it runs concurrently with a write, the snapshot's reads
+// fail with [ErrMisuse].
+func (t *Txn) Snapshot(opts ...SnapshotOption) *Snapshot {
+	s := Snapshot{client: t.snapshot.client, options: t.snapshot.options}
+	switch t.guard.enterRead() {
+	case guardBusy:
+		return s.With(opts...)
+	case guardOK:
+		defer t.guard.leaveRead()
+		s.cache = t.snapshot.cache
+	case guardFinished:
+	}
+	s.ts = cmp.Or(t.locks.recordScan(), t.startTS)
+	return s.With(opts...)
+}
+
+// LockAt sets the for_update_ts of a lock call in a [Pessimistic] transaction: the call fails with [ErrConflict] if
+// another transaction has written or locked one of the keys after ts. The transaction stays usable. It is for a
+// statement that reads at a timestamp of its own, with [Client.SnapshotAt], and then locks the keys that it changes.
+// After a conflict it repeats both steps at a newer timestamp.
+//
+// For these keys ts replaces the transaction's read timestamp in the check that [Txn.Lock] or [Shared] describes. The
+// check also applies with [ReturnValues], and before the transaction's first read. Later reads of the keys return the
+// locked versions, so the call fetches their values if the transaction keeps reading at an older timestamp. A key that
+// the transaction has itself locked at a later timestamp than ts also causes ErrConflict, and stays locked.
+//
+// ts must come from PD, and must not be before the start timestamp. The option fails with [ErrMisuse] without
+// Pessimistic, and in a [Txn.Statement].
+func LockAt(ts ports.Timestamp) LockOption { return lockAt(ts) }
+
+type lockAt ports.Timestamp
+
+func (o lockAt) applyLock(s *lockSettings) { s.hasAt, s.At = true, ports.Timestamp(o) }
+
+// CacheTxnReads makes a transaction read each key from the stores only once, as [CacheReads] does for a snapshot. The
+// cache is emptied whenever the read timestamp changes, as it does in [Txn.Advance]. It does not count against
+// [Limits] or [BufferSize]. A [Pipelined] transaction also caches its reads of flushed keys, until its next flush. By
+// default every Get and BatchGet of an unwritten key reads from the stores.
+func CacheTxnReads() TxnOption { return cacheTxnReads{} }
+
+type cacheTxnReads struct{}
+
+func (cacheTxnReads) applyTxn(t *Txn) { t.snapshot.cache = &readCache{} }
+
+// setReadTS changes the timestamp of the transaction's reads, and drops the values that were cached at the previous
+// timestamp. Snapshots at that timestamp keep the old cache.
+func (t *Txn) setReadTS(ts ports.Timestamp) {
+	if t.snapshot.ts = ts; t.snapshot.cache != nil {
+		t.snapshot.cache = &readCache{}
+	}
+}
+
+// ValidUntil bounds a transaction's commit timestamp, for instance by the lease of the schema that its writes are based
+// on. Before the first prewrite the commit calls fn with the lowest timestamp at which it can still commit, and fn
+// returns the highest one that it accepts. If the commit timestamp turns out to be higher, the commit calls fn again
+// with that timestamp. Unlike [CheckCommitTS], the option keeps one-phase and async commit: a store that would exceed
+// the bound falls back to two-phase commit. A [Pipelined] transaction that has flushed asks only for its commit
+// timestamp.
+//
+// If fn returns an error or a timestamp below at, the transaction is aborted with [ErrAssertion], which wraps that
+// error, and [Client.Update] does not retry it. A commit whose [Txn.AssertExists] or [Txn.AssertAbsent] has failed
+// calls fn once more, with the current timestamp, and reports a refusal in place of the assertion: an outdated schema
+// can make assertions fail.
+//
+// fn gets the commit's context and runs on its goroutine. It must not use the transaction, and must return quickly,
+// because no heartbeats are sent meanwhile. If it panics, the transaction is aborted and the panic continues. A
+// transaction without writes or locks does not call it.
+func ValidUntil(fn func(ctx context.Context, at ports.Timestamp) (ports.Timestamp, error)) TxnOption {
+	return validUntil(fn)
+}
+
+type validUntil func(context.Context, ports.Timestamp) (ports.Timestamp, error)
+
+func (o validUntil) applyTxn(t *Txn) { t.ensureEngine().validUntil = o }
+
+// bounded reports whether the transaction has [ValidUntil]. e may be nil.
+func (e *engineSettings) bounded() bool { return e != nil && e.validUntil != nil }
+
+// askBound returns the highest commit_ts that [ValidUntil] accepts, or 0 after an error.
+func (e *engineSettings) askBound(ctx context.Context, at ports.Timestamp) (until ports.Timestamp) {
+	if until, e.boundErr = e.validUntil(ctx, at); e.boundErr != nil {
+		return 0
+	}
+	return until
+}
+
+// explainAssertion completes the [ErrAssertion] of a commit with [ValidUntil]. If a store has reported the failed
+// assertion, it first asks whether the transaction is still valid. It returns other errors unchanged, and so one whose
+// outcome is unknown: the transaction's own commit can make the assertion of a retried prewrite fail.
+func (t *Txn) explainAssertion(ctx context.Context, op string, deadline ports.Instant, err error) error {
+	if !t.engine.bounded() {
+		return err
+	}
+	var e *Error
+	if !errors.As(err, &e) || e.Code != ErrAssertion || e.Outcome != Aborted {
+		return err
+	}
+	if e.Key != nil {
+		now, tsErr := t.snapshot.client.timestamp(ctx, op, deadline)
+		if tsErr != nil || t.engine.askBound(ctx, now) >= now {
+			return err
+		}
+		e = newError(op, ErrAssertion, "", "the transaction is no longer valid")
+		e.StartTS = t.startTS
+	}
+	e.Err = withoutCodes(t.engine.boundErr)
+	return e
 }
