@@ -329,3 +329,94 @@ func TestDelayingHookIsDeterministicUnderSimtest(t *testing.T) {
 	require.InDelta(t, 2*time.Second, first, float64(100*time.Millisecond), "the secondaries wait concurrently")
 	require.Equal(t, first, took())
 }
+
+// delayKey returns a hook that holds back the requests that begin with key.
+func (c *cluster) delayKey(key string, d time.Duration) app.RequestOption {
+	return app.Hooks(admitFunc(func(_ context.Context, _ app.RequestStart, first []byte) ([]byte, error) {
+		if string(first) == key {
+			c.w.Current().Sleep(d)
+		}
+		return nil, nil
+	}))
+}
+
+func TestDelayedLockCallsDoNotBlockTheClientsQueue(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	lockKey := func(ctx context.Context, opts ...app.TxnOption) error {
+		return c.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error { return lock(ctx, tx, "a") },
+			append(opts, app.Pessimistic())...)
+	}
+	for range 5 {
+		task := c.start(func(ctx context.Context) { require.NoError(t, lockKey(ctx, c.delayKey("a", time.Second))) })
+		defer c.await(task)
+	}
+	took := c.must(func(ctx context.Context) error {
+		c.w.Current().Sleep(10 * time.Millisecond)
+		return lockKey(ctx)
+	})
+	require.Less(t, took, 200*time.Millisecond)
+}
+
+func TestRollbackDoesNotWaitForADelayedFlush(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "m")
+	c.inTxn(func(ctx context.Context, tx *app.Txn) {
+		require.NoError(t, errors.Join(putPairs(tx, "a=1"), tx.Flush(ctx), putPairs(tx, "b=1"), tx.Flush(ctx)))
+		require.NoError(t, putPairs(tx, "x=1234567890"), "this write fills the buffer")
+		c.w.Current().Sleep(time.Second)
+	}, app.Pipelined(), app.BufferSize(10), c.delayKey("x", 4*time.Second))
+	c.awaitUnlocked(time.Second)
+	c.do(func(context.Context) { c.w.Current().Sleep(5 * time.Second) })
+	require.Equal(t, 2, c.seen.count(ports.VerbFlush))
+}
+
+func TestLateAdmissionTakesNoLock(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "m")
+	db, _ := c.client("engine", app.FastCommits(), app.WithDefaultTimeout(time.Second))
+	for _, kind := range []app.TxnOption{nil, app.TwoPhaseOnly(), app.Pessimistic(), app.Pipelined()} {
+		var err error
+		c.do(func(context.Context) {
+			err = db.Update(context.Background(), func(ctx context.Context, tx *app.Txn) error {
+				require.NoError(t, putPairs(tx, "a=1", "x=1"))
+				if err := lock(ctx, tx, "a", "x"); !errors.Is(err, app.ErrMisuse) {
+					return err
+				}
+				return tx.Flush(ctx) // a pipelined transaction locks by flushing
+			}, kind, c.delayKey("x", 3*time.Second))
+		})
+		require.ErrorIs(t, err, app.ErrUnavailable)
+		require.Equal(t, app.Aborted, app.OutcomeOf(err))
+		c.awaitUnlocked(time.Second)
+		c.seen = nil
+		c.do(func(context.Context) { c.w.Current().Sleep(5 * time.Second) })
+		for _, verb := range []ports.Verb{ports.VerbPrewrite, ports.VerbPessimisticLock, ports.VerbFlush} {
+			require.Zero(t, c.seen.count(verb), verb.Command().Name)
+		}
+		require.Empty(t, c.get("a", "x"))
+	}
+}
+
+// A reader that meets a secondary lock without a primary rolls the transaction back when the lock's TTL expires.
+func TestReadersDoNotAbortACommitWhosePrimaryIsDelayed(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "m")
+	for _, fast := range []app.ClientOption{nil, app.FastCommits()} {
+		db, _ := c.client("engine", fast)
+		c.put("x=0")
+		var err error
+		runs := 0
+		commit := c.start(func(ctx context.Context) {
+			err = db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
+				runs++
+				return putPairs(tx, "a=1", "x=1")
+			}, c.delayKey("a", 10*time.Second))
+		})
+		c.do(func(context.Context) { c.w.Current().Sleep(5 * time.Second) })
+		require.Equal(t, "x=0", c.get("x"))
+		c.await(commit)
+		require.NoError(t, err)
+		require.Equal(t, 1, runs)
+	}
+}

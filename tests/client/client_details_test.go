@@ -218,3 +218,48 @@ func TestCostHasTheWorkOfReads(t *testing.T) {
 	require.Equal(t, app.Work{Keys: 3, Versions: 4, CachedBlocks: 4}, cost.Work)
 	require.Zero(t, cost.Phases)
 }
+
+func TestScopedHookSeesEveryKindOfCall(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "m")
+	c.put("a=1", "x=1")
+	refuse := app.Hooks(admitFunc(func(context.Context, app.RequestStart, []byte) ([]byte, error) {
+		return nil, errOverBudget
+	}))
+	errs := map[string]error{}
+	c.inTxn(func(ctx context.Context, tx *app.Txn) {
+		s := tx.Snapshot()
+		errs["get"] = errorOf(tx.Get(ctx, b("a")))
+		errs["exists"] = errorOf(tx.Exists(ctx, b("a")))
+		errs["scan"] = loopError(tx.Scan(ctx))
+		it := tx.Iterator(ctx)
+		it.Next()
+		errs["iterator"] = it.Err()
+		errs["txn delete range"] = tx.DeleteRange(ctx, keyRange("a", "z"))
+		errs["versions"] = loopError(s.ScanVersions(ctx))
+		errs["version"] = errorOf(s.GetVersion(ctx, b("a")))
+		errs["statement"] = tx.Statement(ctx, func(ctx context.Context) error { return lock(ctx, tx, "a") })
+		errs["newest"] = errorOf(c.db.Get(ctx, b("a"), refuse))
+		errs["newest snapshot"] = errorOf(c.db.SnapshotAt(ports.MaxTimestamp, refuse).Get(ctx, b("a")))
+		errs["delete range"] = errorOf(c.db.DeleteRange(ctx, keyRange("a", "z"), refuse))
+		errs["admin delete range"] = errorOf(c.db.Admin().DeleteRange(ctx, keyRange("a", "z"), refuse))
+	}, app.Pessimistic(), refuse)
+	for name, err := range errs {
+		require.ErrorIs(t, err, errOverBudget, name)
+	}
+}
+
+func TestCostDoesNotCountSkippedKeysAsLocked(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.put("a=1", "b=1", "d=1")
+	var cost app.Cost
+	c.inTxn(func(ctx context.Context, tx *app.Txn) {
+		require.NoError(t, errorOf(tx.Lock(ctx, keyList("a", "b", "c"), app.OnlyIfExists())))
+		require.NoError(t, tx.Statement(ctx, func(ctx context.Context) error { // a single key is locked with force
+			return errors.Join(errorOf(tx.Lock(ctx, keyList("d"), app.OnlyIfExists())),
+				errorOf(tx.Lock(ctx, keyList("e"), app.OnlyIfExists())))
+		}))
+	}, app.Pessimistic(), app.ReportCost(&cost))
+	require.Equal(t, 3, cost.Locking.Keys)
+}

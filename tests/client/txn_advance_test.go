@@ -342,3 +342,29 @@ func TestSharedLockAtLeavesTheCheckOfThePrimaryToItsOwnLock(t *testing.T) {
 		c.awaitUnlocked(time.Second)
 	}
 }
+
+// The statement reads the key, another transaction changes it, and the statement locks the changed version without
+// LockAt, as SELECT FOR UPDATE may. Its write would lose the other one.
+func TestLockAtChecksKeysThatAreLockedAlready(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	for _, opts := range [][]app.LockOption{nil, {app.ReturnValues()}, {app.Shared()}} {
+		c.inTxn(func(ctx context.Context, tx *app.Txn) {
+			require.NoError(t, lock(ctx, tx, "primary"))
+			lockAt := func(ts ports.Timestamp) error {
+				return errorOf(tx.Lock(ctx, keyList("a"), append(opts, app.LockAt(ts))...))
+			}
+			stale, err := c.db.Timestamp(ctx)
+			require.NoError(t, err)
+			require.NoError(t, update(ctx, c.db, "a=1"))
+			require.NoError(t, errorOf(tx.Lock(ctx, keyList("a"), opts...)))
+			require.ErrorIs(t, lockAt(stale), app.ErrConflict)
+
+			fresh, err := c.db.Timestamp(ctx)
+			require.NoError(t, err)
+			require.NoError(t, lockAt(fresh))
+			require.NoError(t, errorOf(tx.Commit(ctx)))
+		}, app.Pessimistic())
+		c.awaitUnlocked(time.Second)
+	}
+}

@@ -321,3 +321,27 @@ func TestWritesToAlmostFullDisksNeedAllowDiskFull(t *testing.T) {
 	}
 	require.Empty(t, c.get("k"))
 }
+
+// A statement finds a row absent, and is repeated because another transaction has created the row meanwhile.
+func TestRepeatedStatementDropsItsAssertions(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.put("kept=1")
+	c.inTxn(func(ctx context.Context, tx *app.Txn) {
+		require.NoError(t, tx.AssertExists(b("kept")))
+		start := tx.Savepoint()
+		require.NoError(t, putPairs(tx, "row=1", "index=1"))
+		require.NoError(t, errors.Join(tx.AssertAbsent(b("row")), tx.AssertAbsent(b("index"))))
+		require.NoError(t, update(ctx, c.db, "row=other", "index=other"))
+		require.ErrorIs(t, errorOf(tx.Lock(ctx, keyList("row"), app.LockAt(tx.StartTS()))), app.ErrConflict)
+		require.NoError(t, start.Rollback())
+		require.ErrorIs(t, tx.AssertAbsent(b("kept")), app.ErrMisuse, "an earlier assertion stays")
+
+		ts, err := c.db.Timestamp(ctx)
+		require.NoError(t, err)
+		require.NoError(t, errors.Join(putPairs(tx, "row=2"), tx.AssertExists(b("row"))))
+		require.NoError(t, errors.Join(errorOf(tx.Lock(ctx, keyList("row"), app.LockAt(ts))), start.Release()))
+		require.NoError(t, errorOf(tx.Commit(ctx)))
+	}, app.Pessimistic(), app.Assertions(ports.AssertionsStrict))
+	require.Equal(t, "index=other row=2", c.get("index", "row"))
+}

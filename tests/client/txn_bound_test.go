@@ -122,3 +122,71 @@ func TestChangedSchemaIsReportedInPlaceOfAnAssertion(t *testing.T) {
 		}))
 	}
 }
+
+// unbounded is a bound that accepts every commit timestamp.
+func unbounded(context.Context, ports.Timestamp) (ports.Timestamp, error) {
+	return ports.MaxTimestamp, nil
+}
+
+func TestPrewritesAfterABoundAreOfferedAndCounted(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "m")
+	var log offerLog
+	var cost app.Cost
+	c.must(func(ctx context.Context) error {
+		return c.db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return putPairs(tx, "a=1", "x=1") },
+			app.ValidUntil(unbounded), app.Hooks(&log), app.ReportCost(&cost))
+	})
+	require.ElementsMatch(t, []string{"Prewrite a", "Prewrite x"}, log.offers)
+	require.Positive(t, cost.Phases.Prewrite)
+}
+
+func TestCommitThatIsCancelledInItsBoundSendsNothing(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	db, _ := c.client("fast", app.FastCommits())
+	var err error
+	c.do(func(ctx context.Context) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		err = db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return putPairs(tx, "a=1") },
+			app.ValidUntil(func(context.Context, ports.Timestamp) (ports.Timestamp, error) {
+				cancel()
+				return ports.MaxTimestamp, nil
+			}))
+	})
+	require.ErrorIs(t, err, app.ErrCancelled)
+	require.Equal(t, app.Aborted, app.OutcomeOf(err))
+	require.Zero(t, c.seen.count(ports.VerbPrewrite))
+}
+
+func TestCommitThatTimesOutInItsBoundSendsNothing(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	db, _ := c.client("fast", app.FastCommits(), app.WithDefaultTimeout(time.Second))
+	var err error
+	c.do(func(context.Context) {
+		err = db.Update(context.Background(), func(_ context.Context, tx *app.Txn) error { return putPairs(tx, "a=1") },
+			app.ValidUntil(func(context.Context, ports.Timestamp) (ports.Timestamp, error) {
+				c.w.Current().Sleep(10 * time.Second)
+				return ports.MaxTimestamp, nil
+			}))
+	})
+	require.ErrorIs(t, err, app.ErrUnavailable)
+	require.Equal(t, app.Aborted, app.OutcomeOf(err))
+	require.Zero(t, c.seen.count(ports.VerbPrewrite))
+}
+
+func TestCodesInABoundsErrorDoNotDescribeTheCommit(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.inTxn(func(ctx context.Context, tx *app.Txn) {
+		require.NoError(t, putPairs(tx, "a=1"))
+		_, err := tx.Commit(ctx)
+		require.ErrorIs(t, err, app.ErrAssertion)
+		require.ErrorIs(t, err, errSchemaChanged)
+		require.NotErrorIs(t, err, app.ErrConflict)
+	}, app.ValidUntil(func(context.Context, ports.Timestamp) (ports.Timestamp, error) {
+		return 0, errors.Join(errSchemaChanged, app.ErrConflict)
+	}))
+}
