@@ -70,7 +70,7 @@ func rawWrites(db *Client) []rawWrite {
 // A raw write is rejected if and only if the stores lack a feature that it needs.
 func TestOldStoresGetNoUnsupportedRawWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		old := &oldCluster{cluster: newCluster()}
+		old := &oldCluster{cluster: newCluster(t)}
 		p := old.ports()
 		p.Placement = old
 		db, err := New(p)
@@ -129,7 +129,7 @@ func TestOldStoresGetTwoPhaseCommits(t *testing.T) {
 		{lacks: ports.FeatureFastCommits, asked: 1}, {silent: true, asked: 2},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			old := &oldCluster{cluster: newCluster(), lacks: c.lacks}
+			old := &oldCluster{cluster: newCluster(t), lacks: c.lacks}
 			p := old.ports()
 			p.Placement = old
 			db, err := New(p, FastCommits())
@@ -159,7 +159,7 @@ func TestOldStoresGetTwoPhaseCommits(t *testing.T) {
 // A store that does not support shared locks would fail on the request, so none is sent.
 func TestOldStoresGetNoSharedLocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		old := &oldCluster{cluster: newCluster(), lacks: ports.FeatureSharedLocks}
+		old := &oldCluster{cluster: newCluster(t), lacks: ports.FeatureSharedLocks}
 		p := old.ports()
 		p.Placement = old
 		db, err := New(p)
@@ -196,7 +196,7 @@ func TestOldStoresGetNoChecksTheyWouldSkip(t *testing.T) {
 		}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			old := &oldCluster{cluster: newCluster(), lacks: c.needs}
+			old := &oldCluster{cluster: newCluster(t), lacks: c.needs}
 			p := old.ports()
 			p.Placement = old
 			db, err := New(p)
@@ -223,7 +223,7 @@ func TestOldStoresGetNoForceLock(t *testing.T) {
 		{lacks: ports.FeatureForcedLocks, asked: 1}, {silent: true, asked: 2},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			old := &oldCluster{cluster: newCluster(), lacks: c.lacks}
+			old := &oldCluster{cluster: newCluster(t), lacks: c.lacks}
 			p := old.ports()
 			p.Placement = old
 			db, err := New(p)
@@ -257,7 +257,7 @@ func TestOldStoresGetNoForceLock(t *testing.T) {
 // A store can lose shared locks, so PD's report of them expires. Other features are final.
 func TestReportOfSharedLocksExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		old := &oldCluster{cluster: newCluster()}
+		old := &oldCluster{cluster: newCluster(t)}
 		p := old.ports()
 		p.Placement = old
 		db, err := New(p)

@@ -17,7 +17,7 @@ func TestNewChecksItsArguments(t *testing.T) {
 		"WithTLS":            WithTLS(TLS{CA: "ca", Cert: "cert", Key: "key"}),
 		"ports":              WithLogger(nil),
 	} {
-		p := newCluster().ports()
+		p := newCluster(t).ports()
 		if argument == "ports" {
 			p.Oracle = nil
 		}
@@ -27,13 +27,13 @@ func TestNewChecksItsArguments(t *testing.T) {
 		require.ErrorAs(t, err, &e)
 		require.Equal(t, argument, e.Argument)
 	}
-	_, err := New(newCluster().ports(), WithLimits(Limits{Key: 1 << 20}))
+	_, err := New(newCluster(t).ports(), WithLimits(Limits{Key: 1 << 20}))
 	require.ErrorIs(t, err, ErrTooLarge)
 }
 
 func TestOpenPassesOptionsToDial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster()
+		c := newCluster(t)
 		db, err := Open(t.Context(), func(ctx context.Context, conn Connection) (Ports, error) {
 			require.Equal(t, TLS{CA: "ca", Cert: "cert", Key: "key"}, *conn.TLS)
 			deadline, ok := ctx.Deadline()

@@ -144,7 +144,7 @@ func (p *resourceGroupPD) Administer(req *ports.AdminRequest, _ ports.Instant, t
 			Units: min(req.Tokens.Units, p.fill*req.Tokens.Period.Seconds()), Over: req.Tokens.Period,
 		}
 	}
-	p.postAfter(latency, sink, ports.Event{Kind: ports.EventPlaced, Tok: tok, Admin: a})
+	time.AfterFunc(latency, func() { sink.Post(ports.Event{Kind: ports.EventPlaced, Tok: tok, Admin: a}) })
 }
 
 // openThrottled opens a client whose resource group "web" gets fill request units per second.

@@ -94,7 +94,7 @@ func TestNilContextIsMisuse(t *testing.T) {
 
 func TestCallsAfterCloseFail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster()
+		c := newCluster(t)
 		db := c.open(t)
 		tx := txnWithWrite(t, db)
 		all := callsByName(db, tx)
@@ -207,8 +207,8 @@ func TestTimeoutErrorListsAttempts(t *testing.T) {
 		require.ErrorAs(t, err, &e)
 		require.Equal(t, ErrUnavailable, e.Code)
 		require.Greater(t, e.Attempts, 1)
-		require.Equal(t, FailedAttempt{Store: 3, Fault: ports.FaultServerIsBusy}, e.Last[0])
-		require.ErrorContains(t, err, "store 3 server is busy")
+		require.Equal(t, FailedAttempt{Store: 1, Fault: ports.FaultServerIsBusy}, e.Last[0])
+		require.ErrorContains(t, err, "store 1 server is busy")
 	}, WithDefaultTimeout(3*time.Second))
 }
 
@@ -255,7 +255,7 @@ func TestTimestampsIncrease(t *testing.T) {
 
 func TestClientsOfTwoClustersShareNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one, two := newCluster(), newCluster()
+		one, two := newCluster(t), newCluster(t)
 		first := one.open(t, WithLimits(Limits{Key: 1}), WithDefaultTimeout(time.Second))
 		second := two.open(t)
 		put(t, first, "a=1")
@@ -274,7 +274,7 @@ func TestClientsOfTwoClustersShareNothing(t *testing.T) {
 // Close waits for a commit whose Commit request hangs, and abandons the commit when the context ends.
 func TestCloseDuringCommitIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster()
+		c := newCluster(t)
 		db, err := New(c.ports())
 		require.NoError(t, err)
 		tx := txnWithWrite(t, db)
@@ -299,7 +299,7 @@ func TestCloseDuringCommitIsUnknown(t *testing.T) {
 // Close abandons a commit that is still in prewrite, so the transaction is aborted.
 func TestCloseDuringPrewriteAborts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster()
+		c := newCluster(t)
 		db, err := New(c.ports())
 		require.NoError(t, err)
 		tx := txnWithWrite(t, db)
@@ -321,7 +321,7 @@ func TestCloseDuringPrewriteAborts(t *testing.T) {
 
 func TestCloseDuringRawWriteIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster()
+		c := newCluster(t)
 		db, err := New(c.ports())
 		require.NoError(t, err)
 		raw := db.Raw()

@@ -98,14 +98,12 @@ func TestTxnDeleteRangeReadsKeysOnly(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		putNumbered(t, db, 10)
 		values := false
-		c.mu.Lock()
-		c.behaviorOf = func(r ports.Request) behavior {
+		c.setBehavior(func(r ports.Request) behavior {
 			if s, ok := r.(*ports.ScanRequest); ok && !s.KeyOnly {
 				values = true
 			}
 			return served
-		}
-		c.mu.Unlock()
+		})
 		tx := begin(t, db)
 		before := c.count()
 		require.NoError(t, tx.DeleteRange(t.Context(), PrefixRange(b("k"))))
@@ -137,14 +135,12 @@ func TestFailedTxnDeleteRangeChangesNothing(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		scans := 0
-		c.mu.Lock()
-		c.behaviorOf = func(r ports.Request) behavior {
+		c.setBehavior(func(r ports.Request) behavior {
 			if scans++; scans > 1 {
 				return hung
 			}
 			return served
-		}
-		c.mu.Unlock()
+		})
 		require.ErrorIs(t, tx.DeleteRange(ctx, KeyRange{End: b("k006")}), context.DeadlineExceeded)
 		c.setBehaviorForAll(served)
 		require.Equal(t, before, formatScan(tx.Scan(t.Context())))
@@ -281,15 +277,13 @@ func TestDeleteRangeResumesAfterOutage(t *testing.T) {
 			rest := []KeyRange{{}}
 			for ; len(rest) > 0; calls++ {
 				requests = 0
-				c.mu.Lock()
-				c.behaviorOf = func(r ports.Request) behavior {
+				c.setBehavior(func(r ports.Request) behavior {
 					// Each call gets further than the previous call.
 					if requests++; requests > 15*(calls+1) {
 						return f
 					}
 					return served
-				}
-				c.mu.Unlock()
+				})
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				report, err := db.DeleteRange(ctx, rest[0])
 				cancel()

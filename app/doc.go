@@ -24,8 +24,8 @@
 //
 // # Files
 //
-// A file's name begins with its subject. Test files are named after the files that they test, and use the fake cluster
-// in fake_*_test.go.
+// A file's name begins with its subject. Test files are named after the files that they test, and use the simulated
+// cluster of harness_test.go.
 //
 //	client*      Client: opening and closing, options, keyspace, store features, health, operation pools
 //	txn*         Txn: reads and writes, commit, pessimistic locks, pipelined flushes, Update

@@ -27,7 +27,7 @@ func (b *timeoutPD) Administer(_ *ports.AdminRequest, _ ports.Instant, tok ports
 // a barrier for it.
 func TestHoldReleasedDuringAcquireStopsRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		pd := &timeoutPD{cluster: newCluster()}
+		pd := &timeoutPD{cluster: newCluster(t)}
 		p := pd.ports()
 		p.Placement = pd
 		db, err := New(p)

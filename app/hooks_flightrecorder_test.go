@@ -33,7 +33,7 @@ func TestFlightRecorderDumpsOnUnknownOutcome(t *testing.T) {
 		require.Len(t, dumps, 1)
 		lines := strings.Split(strings.TrimSpace(dumps[0]), "\n")
 		require.Len(t, lines, 5, "the last ones")
-		require.Contains(t, dumps[0], "request Commit store=3 region=1 txn=")
+		require.Contains(t, dumps[0], "request Commit store=1 region=2 txn=")
 		require.Contains(t, lines[4], "0.000000s ago: commit unknown: tikvx: commit: unavailable")
 		c.on(ports.VerbCommit, served)
 		db.hooks.OnBroken(t.Context(), &drive.BrokenError{Machine: "a machine"})
@@ -45,9 +45,9 @@ func TestFlightRecorderDumpsOnUnknownOutcome(t *testing.T) {
 		require.NotContains(t, dumps[0]+dumps[1]+string(text), "secret")
 	}, WithFlightRecorder(5, dump), WithDefaultTimeout(time.Second))
 
-	_, err := New(newCluster().ports(), WithFlightRecorder(0, nil))
+	_, err := New(newCluster(t).ports(), WithFlightRecorder(0, nil))
 	require.ErrorIs(t, err, ErrMisuse)
-	db, err := New(newCluster().ports())
+	db, err := New(newCluster(t).ports())
 	require.NoError(t, err)
 	text, err := io.ReadAll(db.FlightRecord())
 	require.NoError(t, err)
@@ -60,7 +60,7 @@ func TestFlightRecorderSharesDumps(t *testing.T) {
 	const commits = 50
 	synctest.Test(t, func(t *testing.T) {
 		dumps, free := make(chan string, commits), make(chan struct{})
-		c := newCluster()
+		c := newCluster(t)
 		db := c.open(t, WithDefaultTimeout(time.Second), WithFlightRecorder(10_000, func(r io.Reader) {
 			text, _ := io.ReadAll(r)
 			dumps <- string(text)
@@ -102,7 +102,7 @@ func TestRecorderNamesUnansweredRequest(t *testing.T) {
 
 func TestHugeFlightRecorderIsRejected(t *testing.T) {
 	require.NotPanics(t, func() {
-		_, err := New(newCluster().ports(), WithFlightRecorder(math.MaxInt, nil))
+		_, err := New(newCluster(t).ports(), WithFlightRecorder(math.MaxInt, nil))
 		require.ErrorIs(t, err, ErrMisuse)
 	})
 }

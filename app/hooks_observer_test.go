@@ -60,7 +60,7 @@ func TestObserverAndLoggerReceiveEvents(t *testing.T) {
 		require.NotContains(t, text.String(), "secret")
 		require.NotContains(t, text.String(), "hidden")
 		for _, line := range []string{
-			`msg="attempt failed" store=3 region=1 why="connection failed"`, "msg=backoff kind=",
+			`msg="attempt failed" store=1 region=2 why="connection failed"`, "msg=backoff kind=",
 			`msg="regions loaded" regions=1`,
 			"msg=commit outcome=committed keys=1",
 		} {
@@ -207,7 +207,7 @@ func TestCloseWorksAfterPanicOrGoexit(t *testing.T) {
 	for name, way := range ways {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				db := newCluster().open(t)
+				db := newCluster(t).open(t)
 				put(t, db, "k=1")
 				var exited sync.WaitGroup
 				exited.Add(1)
@@ -255,7 +255,7 @@ func TestCloseWorksAfterGoexitInObserver(t *testing.T) {
 	for name, f := range map[string]behavior{"answered": served, "given up": hung} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := newCluster()
+				c := newCluster(t)
 				db, err := New(c.ports(), WithObserver(exitingObserver{brokenObserver{}}))
 				require.NoError(t, err)
 				c.on(ports.VerbGet, f)
@@ -276,7 +276,7 @@ func TestCloseWorksAfterGoexitInObserver(t *testing.T) {
 // Close closes the ports even if an observer calls runtime.Goexit while Close abandons a request.
 func TestGoexitInCloseStillClosesPorts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster()
+		c := newCluster(t)
 		observer := &armedExitObserver{}
 		db, err := New(c.ports(), WithObserver(observer))
 		require.NoError(t, err)

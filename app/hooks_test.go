@@ -73,6 +73,17 @@ func (h *hookLog) OnBackground(ctx context.Context, b ports.Background) {
 	h.add(ctx, "work %s items=%d failed=%t", b.Job, b.Items, b.Err != nil)
 }
 
+// stallCommits keeps transactions from committing, and gives them locks whose min_commit_ts readers cannot push.
+func stallCommits(req ports.Request) behavior {
+	switch r := req.(type) {
+	case *ports.PrewriteRequest:
+		r.MinCommitTS = 0
+	case *ports.CommitRequest:
+		return unsent
+	}
+	return served
+}
+
 // The seed is fixed: with other backoffs, the reader could also wait for the store's health probe after the commit's
 // failed request.
 func TestHooksSeeCallsRequestsAndLocks(t *testing.T) {
@@ -86,21 +97,21 @@ func TestHooksSeeCallsRequestsAndLocks(t *testing.T) {
 		}, ReportCost(&spent)))
 		require.Equal(t, []string{
 			" work load regions items=1 failed=false",
-			"/update/get>3 Get cause=0", "/update/get ends: " + ErrNotFound.Error(),
-			"/update>3 Prewrite cause=0", "/update>3 Commit cause=0",
+			"/update/get>1 Get cause=0", "/update/get ends: " + ErrNotFound.Error(),
+			"/update>1 Prewrite cause=0", "/update>1 Commit cause=0",
 			"/update commit committed two-phase keys=1 bytes=2", "/update ends: <nil>",
 		}, seen.lines)
 		require.Equal(t, 3, seen.costs["update"].Requests, "with those of the calls inside it")
 		require.Equal(t, 1, seen.costs["get"].Requests)
 		require.GreaterOrEqual(t, seen.costs["update"].Elapsed, 5*latency)
-		require.Equal(t, 3*latency, seen.costs["update"].Network)
+		require.Equal(t, connectTime+3*(latency+executeTime), seen.costs["update"].Network)
 		require.Equal(t, seen.costs["update"], spent, "the transaction's calls add up to it")
 
-		// A reader waits for a live transaction's lock until that transaction commits.
+		// A reader waits for a live transaction's lock, if it has no min_commit_ts, until that transaction commits.
 		seen.lines = nil
 		tx := begin(t, db)
 		require.NoError(t, tx.Put(b("k"), b("w")))
-		c.on(ports.VerbCommit, unsent)
+		c.setBehavior(stallCommits)
 		done := make(chan error)
 		go func() {
 			_, err := tx.Commit(context.Background())
@@ -207,7 +218,7 @@ func TestPanicsInCallHooksAreLogged(t *testing.T) {
 }
 
 func TestValueWithoutHookIsRejected(t *testing.T) {
-	_, err := New(newCluster().ports(), WithHooks(&hookLog{}, 7))
+	_, err := New(newCluster(t).ports(), WithHooks(&hookLog{}, 7))
 	require.ErrorIs(t, err, ErrMisuse)
 	require.ErrorContains(t, err, "int")
 }
@@ -241,7 +252,7 @@ func TestIncompleteHookIsRejected(t *testing.T) {
 			pauseEnds
 		}{}, "OnCallStart("},
 	} {
-		db, err := New(newCluster().ports(), WithHooks(c.hook))
+		db, err := New(newCluster(t).ports(), WithHooks(c.hook))
 		if err == nil {
 			assert.NoError(t, db.Close(t.Context()))
 		}

@@ -328,7 +328,7 @@ func TestIteratorMatchesScan(t *testing.T) {
 		deleted := rapid.MapOfN(rapid.IntRange(0, 30), rapid.Bool(), 0, 9).Draw(rt, "own writes")
 		var loops, iterators [3]string
 		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
-			raw := newCluster().open(t, smallPages()).Raw()
+			raw := newCluster(t).open(t, smallPages()).Raw()
 			var pairs []string
 			for i := range 20 {
 				pairs = append(pairs, fmt.Sprintf("k%d=%d", i, i))

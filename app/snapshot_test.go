@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -30,10 +31,9 @@ func TestReadAtFutureTimestampIsNotSent(t *testing.T) {
 				return err
 			},
 		}
-		allocate := func() ports.Timestamp {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			return c.timestamp()
+		allocate := func() (ts ports.Timestamp) {
+			c.wall.Do(func(w *sim.World) { ts = w.Reserve(1) })
+			return ts
 		}
 		for name, read := range reads {
 			ahead := allocate() + ports.ComposeTimestamp(5000, 0)

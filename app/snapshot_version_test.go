@@ -5,12 +5,24 @@ import (
 	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/ports"
 )
 
-// Like an old TiKV, this package's fake store ignores the request for commit timestamps.
+// An old TiKV ignores the request for commit timestamps.
 func TestOldStoresReturnNoCommitTimestamps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		db := newCluster().open(t)
+		c := newCluster(t)
+		c.setBehavior(func(req ports.Request) behavior {
+			switch r := req.(type) {
+			case *ports.GetRequest:
+				r.NeedCommitTS = false
+			case *ports.BatchGetRequest:
+				r.NeedCommitTS = false
+			}
+			return served
+		})
+		db := c.open(t)
 		put(t, db, "k=v")
 		s, err := db.Snapshot(t.Context())
 		require.NoError(t, err)

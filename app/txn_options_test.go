@@ -12,7 +12,7 @@ import (
 // Prewrite requests carry the TxnSource of the client's defaults, unless the transaction sets its own.
 func TestTxnSourceIsSentWithPrewrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster()
+		c := newCluster(t)
 		db := c.open(t, WithTxnDefaults(TxnSource(7)))
 		put(t, db, "k=1")
 		tx, err := db.Begin(t.Context(), TxnSource(8))

@@ -15,12 +15,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// withCluster runs a test in a synctest bubble, with a fake cluster and a client. The test fails if the client leaks a
-// goroutine.
+// withCluster runs a test in a synctest bubble, with a simulated cluster and a client. The test fails if the client
+// leaks a goroutine.
 func withCluster(t *testing.T, run func(t *testing.T, c *cluster, db *Client), opts ...ClientOption) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster()
+		c := newCluster(t)
 		run(t, c, c.open(t, opts...))
 	})
 }
@@ -221,7 +221,7 @@ func TestLostCommitIsUnknown(t *testing.T) {
 		require.ErrorAs(t, err, &e)
 		require.Positive(t, e.Attempts)
 		require.NotEmpty(t, e.Last)
-		require.Equal(t, ports.StoreID(3), e.Last[0].Store)
+		require.Equal(t, ports.StoreID(1), e.Last[0].Store)
 
 		_, err = tx.Commit(t.Context())
 		require.ErrorIs(t, err, ErrFinished)
