@@ -1169,6 +1169,12 @@ func ReplicaRead(policy ReplicaPolicy) ReadOption { return app.ReplicaRead(polic
 // [ports.ReplicaPolicy] is declared as:
 //
 //	type ReplicaPolicy uint8
+//
+// Methods:
+//
+//	func (ReplicaPolicy) String() string
+//
+// [ports.ReplicaPolicy.String] implements [fmt.Stringer].
 type ReplicaPolicy = app.ReplicaPolicy
 
 // The policies of [ReplicaRead].
@@ -1882,6 +1888,10 @@ type FailedAttempt = app.FailedAttempt
 //
 // Methods:
 //
+//	func (FaultKind) String() string
+//
+// [ports.FaultKind.String] returns the same as [ports.FaultKind.Text].
+//
 //	func (FaultKind) Text() string
 //
 // [ports.FaultKind.Text] returns a short description of the region error.
@@ -1922,6 +1932,10 @@ const (
 //	type CauseKind uint8
 //
 // Methods:
+//
+//	func (CauseKind) String() string
+//
+// [ports.CauseKind.String] returns the same as [ports.CauseKind.Text].
 //
 //	func (CauseKind) Text() string
 //
@@ -2268,6 +2282,12 @@ type Lock = app.Lock
 // [ports.LockKind] is declared as:
 //
 //	type LockKind uint8
+//
+// Methods:
+//
+//	func (LockKind) String() string
+//
+// [ports.LockKind.String] implements [fmt.Stringer].
 type LockKind = ports.LockKind
 
 // The kinds of mutations and locks.
@@ -2383,6 +2403,12 @@ type FlashbackJob = app.FlashbackJob
 // [app.FlashbackPhase] is declared as:
 //
 //	type FlashbackPhase uint8
+//
+// Methods:
+//
+//	func (FlashbackPhase) String() string
+//
+// [app.FlashbackPhase.String] implements [fmt.Stringer].
 type FlashbackPhase = app.FlashbackPhase
 
 // The phases of a flashback. From FlashbackPreparing until the end, the range can be
@@ -2522,6 +2548,12 @@ type PeerID = ports.PeerID
 // [ports.PeerRole] is declared as:
 //
 //	type PeerRole uint8
+//
+// Methods:
+//
+//	func (PeerRole) String() string
+//
+// [ports.PeerRole.String] implements [fmt.Stringer].
 type PeerRole = ports.PeerRole
 
 // The roles of peers (metapb.PeerRole).
@@ -2574,6 +2606,12 @@ type StoreID = ports.StoreID
 // [ports.StoreState] is declared as:
 //
 //	type StoreState uint8
+//
+// Methods:
+//
+//	func (StoreState) String() string
+//
+// [ports.StoreState.String] implements [fmt.Stringer].
 type StoreState = ports.StoreState
 
 // The states of a store. The tombstone state is final.
@@ -3329,6 +3367,10 @@ type Attempt = ports.Attempt
 //	type Verb uint8
 //
 // Methods:
+//
+//	func (Verb) String() string
+//
+// [ports.Verb.String] returns the name of the command, such as "Prewrite".
 //
 //	func (Verb) Raw() bool
 //

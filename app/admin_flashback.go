@@ -27,6 +27,15 @@ const (
 	FlashbackFinishing
 )
 
+// String implements [fmt.Stringer].
+func (p FlashbackPhase) String() string {
+	names := [...]string{FlashbackBegun: "begun", FlashbackPreparing: "preparing", FlashbackFinishing: "finishing"}
+	if int(p) < len(names) {
+		return names[p]
+	}
+	return "FlashbackPhase(" + strconv.Itoa(int(p)) + ")"
+}
+
 // FlashbackJob is the state needed to resume a flashback, also in another process. It can be stored as JSON.
 type FlashbackJob struct {
 	Range KeyRange

@@ -169,10 +169,8 @@ const (
 
 // String describes the phase.
 func (p GCPhase) String() string {
-	if p == GCWaiting {
-		return "waiting for all clients"
-	}
-	return "resolving locks"
+	names := [...]string{GCWaiting: "waiting for all clients", GCResolving: "resolving locks"}
+	return names[min(p, GCResolving)]
 }
 
 // GCProgress is the progress of a GC round.

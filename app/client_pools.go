@@ -47,9 +47,10 @@ type pools struct {
 	// watchIDs is the ID of the latest watch.
 	watchIDs atomic.Uint64
 
-	rawPoints  *drive.Pool[raw.Point]
+	// rawKeyOps run the raw commands for a single key, and rawDeletes delete ranges.
+	rawKeyOps  *drive.Pool[raw.Point]
 	rawBatches *drive.Pool[raw.Batch]
-	rawRanges  *drive.Pool[raw.DeleteRange]
+	rawDeletes *drive.Pool[raw.DeleteRange]
 	rawPages   *drive.Pool[raw.ScanPage]
 	firstPages *drive.Pool[raw.FirstPages]
 	plugins    *drive.Pool[raw.Plugin]
@@ -89,9 +90,9 @@ func newPools(driver *drive.Driver, txnCodec, rawCodec key.Codec) *pools {
 		barriers:      drive.NewPool[barrierMachine](driver, txnCodec).As("hold garbage collection"),
 		quotaReleases: drive.NewPool[limit.Release](driver, key.Codec{}),
 		watches:       drive.NewPool[watchMachine](driver, txnCodec),
-		rawPoints:     drive.NewPool[raw.Point](driver, rawCodec),
+		rawKeyOps:     drive.NewPool[raw.Point](driver, rawCodec),
 		rawBatches:    drive.NewPool[raw.Batch](driver, rawCodec),
-		rawRanges:     drive.NewPool[raw.DeleteRange](driver, rawCodec),
+		rawDeletes:    drive.NewPool[raw.DeleteRange](driver, rawCodec),
 		rawPages:      drive.NewPool[raw.ScanPage](driver, rawCodec),
 		firstPages:    drive.NewPool[raw.FirstPages](driver, rawCodec),
 		plugins:       drive.NewPool[raw.Plugin](driver, rawCodec),

@@ -93,7 +93,7 @@ func (r *Raw) Get(ctx context.Context, key []byte) (_ []byte, err error) {
 	if err := r.checkKeyCall(ctx, op, key); err != nil {
 		return nil, err
 	}
-	o := poolsOf(r.client).rawPoints.Op()
+	o := poolsOf(r.client).rawKeyOps.Op()
 	o.Machine.InitGet(key, r.settings.options, r.client.deadline(ctx))
 	runErr := o.Run(ctx)
 	value, found := o.Machine.Value()
@@ -116,7 +116,7 @@ func (r *Raw) TTL(ctx context.Context, key []byte) (_ time.Duration, err error) 
 	if err := r.checkTTLEnabled(ctx, op, key); err != nil {
 		return 0, err
 	}
-	o := poolsOf(r.client).rawPoints.Op()
+	o := poolsOf(r.client).rawKeyOps.Op()
 	o.Machine.InitTTL(key, r.settings.options, r.client.deadline(ctx))
 	runErr := o.Run(ctx)
 	seconds, found := o.Machine.TTL()
@@ -145,7 +145,7 @@ func (r *Raw) Put(ctx context.Context, key, value []byte, opts ...PutOption) (er
 	if err := r.admitWrite(ctx, op, r.requiredFeatures(seconds, ports.FeatureRawLife)); err != nil {
 		return err
 	}
-	o := poolsOf(r.client).rawPoints.Op()
+	o := poolsOf(r.client).rawKeyOps.Op()
 	o.Machine.InitPut(key, value, seconds, r.settings.options, r.client.deadline(ctx))
 	return writePoint(ctx, op, o)
 }
@@ -160,7 +160,7 @@ func (r *Raw) Delete(ctx context.Context, key []byte) (err error) {
 	if err := r.admitWrite(ctx, op, r.requiredFeatures(0, 0)); err != nil {
 		return err
 	}
-	o := poolsOf(r.client).rawPoints.Op()
+	o := poolsOf(r.client).rawKeyOps.Op()
 	o.Machine.InitDelete(key, r.settings.options, r.client.deadline(ctx))
 	return writePoint(ctx, op, o)
 }
@@ -229,7 +229,7 @@ func (r *Raw) swap(
 	if err := r.admitWrite(ctx, op, needs); err != nil {
 		return Swap{}, err
 	}
-	o := poolsOf(r.client).rawPoints.Op()
+	o := poolsOf(r.client).rawKeyOps.Op()
 	o.Machine.InitSwap(key, s, r.settings.options, r.client.deadline(ctx))
 	runErr := o.Run(ctx)
 	err = pointError(ctx, op, runErr, &o.Machine)
@@ -256,7 +256,7 @@ func (r *Raw) checkTTLEnabled(ctx context.Context, op string, key []byte) error 
 	options.CF = "" // enable-ttl is per store, and a read must not send a write to another column family
 	for {
 		random := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, c.driver.Draw()), c.driver.Draw())
-		o := poolsOf(c).rawPoints.Op()
+		o := poolsOf(c).rawKeyOps.Op()
 		o.Machine.InitSwap(key, raw.Swap{Previous: random, Value: random, TTL: 1}, options, deadline)
 		runErr := o.Run(ctx)
 		f := *o.Machine.Failure()

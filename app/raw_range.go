@@ -333,7 +333,7 @@ var _ [raw.MaxRanges - prefetchRanges]struct{} // compile-time check: prefetchRa
 
 // deleteRange deletes as much of rng as it can within one call timeout, and returns the remaining range.
 func (r *Raw) deleteRange(ctx context.Context, op string, rng ports.KeyRange) (rest ports.KeyRange, err *Error) {
-	o := poolsOf(r.client).rawRanges.Op()
+	o := poolsOf(r.client).rawDeletes.Op()
 	o.Machine.Init(rng, r.settings.options, r.client.deadline(ctx))
 	runErr := o.Run(ctx)
 	rest = o.Machine.Rest()

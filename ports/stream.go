@@ -26,7 +26,7 @@ type Stream interface {
 	//
 	// Every event except the first kind ends the stream. More on an ended stream posts Lost or Unsent.
 	More(deadline Instant, tok Tok, sink Sink)
-	// Cancel ends the stream, and tells the store to stop. A pending More posts Lost or Unsent, unless its reply is
+	// Cancel ends the stream, and asks the store to stop. A pending More posts Lost or Unsent, unless its reply is
 	// already on the way. Cancel does nothing if the stream has ended.
 	Cancel()
 }

@@ -1,5 +1,7 @@
 package ports
 
+import "strconv"
+
 var faultTexts = [FaultKinds]string{
 	FaultNone:                  "served",
 	FaultOther:                 "unknown region error",
@@ -71,4 +73,211 @@ func (a *Attempt) Failure() string {
 		return a.Cause.Text()
 	}
 	return ""
+}
+
+// String returns the same as [FaultKind.Text].
+func (f FaultKind) String() string { return f.Text() }
+
+// String implements [fmt.Stringer].
+func (k KeyErrorKind) String() string {
+	return nameOf(k, "KeyErrorKind", []string{
+		KeyErrorNone: "none", KeyErrorOther: "other", KeyLocked: "locked", KeyWriteConflict: "write conflict",
+		KeyAlreadyExists: "already exists", KeyRetryable: "retryable", KeyAbort: "abort", KeyDeadlock: "deadlock",
+		KeyCommitTSExpired: "commit_ts expired", KeyTxnNotFound: "txn not found",
+		KeyCommitTSTooLarge: "commit_ts too large", KeyAssertionFailed: "assertion failed",
+		KeyPrimaryMismatch: "primary mismatch", KeyTxnLockNotFound: "txn lock not found",
+	})
+}
+
+// String implements [fmt.Stringer].
+func (r ConflictReason) String() string {
+	return nameOf(r, "ConflictReason", []string{
+		ConflictUnknown: "unknown", ConflictOptimistic: "optimistic", ConflictPessimisticRetry: "pessimistic retry",
+		ConflictSelfRolledBack: "self rolled back", ConflictRCCheckTS: "read committed check",
+		ConflictLazyUniquenessCheck: "lazy uniqueness check", ConflictNotLockedKeyConflict: "not locked key conflict",
+	})
+}
+
+// String returns the same as [CauseKind.Text].
+func (c CauseKind) String() string { return c.Text() }
+
+// String implements [fmt.Stringer].
+func (k LockKind) String() string {
+	return nameOf(k, "LockKind", []string{
+		KindPut: "put", KindDelete: "delete", KindLock: "lock", KindRollback: "rollback", KindInsert: "insert",
+		KindPessimisticLock: "pessimistic lock", KindCheckNotExists: "check not exists",
+		KindSharedLock: "shared lock", KindSharedPessimisticLock: "shared pessimistic lock",
+	})
+}
+
+// String implements [fmt.Stringer].
+func (k QueryKind) String() string {
+	return nameOf(k, "QueryKind", []string{
+		QueryRegion: "region", QueryRegionByEnd: "region by end", QueryRegions: "regions", QueryStore: "store",
+		QueryStores: "stores", QueryRegionByID: "region by ID",
+	})
+}
+
+// String implements [fmt.Stringer].
+func (k EventKind) String() string {
+	return nameOf(k, "EventKind", []string{
+		EventStart: "Start", EventReply: "Reply", EventLost: "Lost", EventUnsent: "Unsent", EventTimer: "Timer",
+		EventTimestamp: "Timestamp", EventPlaced: "Placed", EventRefused: "Refused", EventProbed: "Probed",
+		EventCancel: "Cancel", EventAsk: "Ask", EventTell: "Tell", EventLearn: "Learn", EventSweep: "Sweep",
+	})
+}
+
+// String implements [fmt.Stringer].
+func (k AskKind) String() string {
+	return nameOf(k, "AskKind", []string{
+		AskRegion: "region", AskRegionByEnd: "region by end", AskStore: "store", AskSafePoint: "safe point",
+		AskStoreAgain: "store again", AskValue: "value", AskStoreBack: "store back",
+	})
+}
+
+// String implements [fmt.Stringer].
+func (k FactKind) String() string {
+	return nameOf(k, "FactKind", []string{
+		FactLeader: "leader", FactEpoch: "epoch", FactRegionGone: "region gone", FactStoreFailed: "store failed",
+		FactStoreAlive: "store alive", FactStoreMismatch: "store mismatch", FactStoreBusy: "store busy",
+		FactTxn: "txn", FactTimestamp: "timestamp", FactStoreScore: "store score", FactUnserved: "unserved",
+		FactLocksLeft: "locks left", FactValue: "value", FactSilent: "silent",
+	})
+}
+
+// String implements [fmt.Stringer].
+func (r PeerRole) String() string {
+	return nameOf(r, "PeerRole", []string{
+		RoleVoter: "voter", RoleLearner: "learner", RoleIncomingVoter: "incoming voter",
+		RoleDemotingVoter: "demoting voter",
+	})
+}
+
+// String implements [fmt.Stringer].
+func (s StoreState) String() string {
+	return nameOf(s, "StoreState", []string{StoreUp: "up", StoreOffline: "offline", StoreTombstone: "tombstone"})
+}
+
+// String implements [fmt.Stringer].
+func (k AdminKind) String() string {
+	return nameOf(k, "AdminKind", []string{
+		AdminGCState: "GCState", AdminAdvanceTxnSafePoint: "AdvanceTxnSafePoint",
+		AdminAdvanceGCSafePoint: "AdvanceGCSafePoint", AdminSetBarrier: "SetBarrier",
+		AdminDeleteBarrier: "DeleteBarrier", AdminSetGlobalBarrier: "SetGlobalBarrier",
+		AdminDeleteGlobalBarrier: "DeleteGlobalBarrier", AdminKeyspace: "Keyspace", AdminKeyspaceByID: "KeyspaceByID",
+		AdminScatter: "Scatter", AdminScattering: "Scattering", AdminFindTiDB: "FindTiDB",
+		AdminKeyspaces: "Keyspaces", AdminCreateKeyspace: "CreateKeyspace", AdminSetKeyspaceState: "SetKeyspaceState",
+		AdminExternalTimestamp: "ExternalTimestamp", AdminSetExternalTimestamp: "SetExternalTimestamp",
+		AdminResourceGroup: "ResourceGroup", AdminAcquireTokens: "AcquireTokens", AdminStoreSpace: "StoreSpace",
+		AdminMinTimestamp: "MinTimestamp", AdminGetGCSafePoint: "GetGCSafePoint",
+		AdminUpdateGCSafePoint: "UpdateGCSafePoint", AdminUpdateService: "UpdateService",
+		AdminDeleteService: "DeleteService", AdminServices: "Services", AdminSavedSafePoint: "SavedSafePoint",
+		AdminPublishSafePoint: "PublishSafePoint", AdminTiDBMinStartTS: "TiDBMinStartTS",
+	})
+}
+
+// String implements [fmt.Stringer].
+func (r AdminRefusal) String() string {
+	return nameOf(r, "AdminRefusal", []string{
+		AdminAccepted: "accepted", AdminRefusedOther: "refused", AdminRefusedArgument: "invalid argument",
+		AdminRefusedReserved: "reserved name", AdminRefusedDecreasing: "decreasing safe point",
+		AdminRefusedBeyondTxn: "beyond the txn safe point", AdminRefusedBehindTxn: "behind the txn safe point",
+		AdminRefusedSharedGC: "shared GC", AdminRefusedNoKeyspace: "no keyspace", AdminRefusedNoRegion: "no region",
+		AdminRefusedKeyspaceExists: "keyspace exists", AdminRefusedKeyspaceState: "wrong keyspace state",
+		AdminRefusedFuture: "future timestamp", AdminRefusedNoGroup: "no resource group",
+		AdminRefusedNoEtcd: "no etcd", AdminRefusedGCStates: "GC states in use",
+	})
+}
+
+// String returns the name of the command, such as "Prewrite".
+func (v Verb) String() string {
+	if v >= verbs {
+		return nameOf(v, "Verb", nil)
+	}
+	return commands[v].Name
+}
+
+// String implements [fmt.Stringer].
+func (e Effect) String() string {
+	return nameOf(e, "Effect", []string{EffectNone: "none", EffectProposed: "proposed", EffectLocal: "local"})
+}
+
+// String implements [fmt.Stringer].
+func (k LockResultKind) String() string {
+	return nameOf(k, "LockResultKind", []string{
+		LockResultNormal: "normal", LockResultWithConflict: "with conflict", LockResultFailed: "failed",
+	})
+}
+
+// String implements [fmt.Stringer].
+func (a TxnAction) String() string {
+	return nameOf(a, "TxnAction", []string{
+		ActionNone: "none", ActionTTLExpireRollback: "TTL expired, rolled back",
+		ActionLockNotExistRollback: "no lock, rolled back", ActionMinCommitTSPushed: "min_commit_ts pushed",
+		ActionTTLExpirePessimisticRollback: "TTL expired, lock released", ActionLockNotExistDoNothing: "no lock",
+	})
+}
+
+// String implements [fmt.Stringer].
+func (p Priority) String() string {
+	return nameOf(p, "Priority", []string{PriorityNormal: "normal", PriorityLow: "low", PriorityHigh: "high"})
+}
+
+// String implements [fmt.Stringer].
+func (i Isolation) String() string {
+	return nameOf(i, "Isolation", []string{
+		IsolationSI: "snapshot isolation", IsolationRC: "read committed",
+		IsolationRCCheckTS: "read committed, checked",
+	})
+}
+
+// String implements [fmt.Stringer].
+func (v APIVersion) String() string {
+	return nameOf(v, "APIVersion", []string{API1: "V1", API1TTL: "V1ttl", API2: "V2"})
+}
+
+// String implements [fmt.Stringer].
+func (a Assertion) String() string {
+	return nameOf(a, "Assertion", []string{
+		AssertNothing: "nothing", AssertExist: "exists", AssertNotExist: "does not exist",
+	})
+}
+
+// String implements [fmt.Stringer].
+func (l AssertionLevel) String() string {
+	return nameOf(l, "AssertionLevel", []string{
+		AssertionsOff: "off", AssertionsFast: "fast", AssertionsStrict: "strict",
+	})
+}
+
+// String implements [fmt.Stringer].
+func (a PessimisticAction) String() string {
+	return nameOf(a, "PessimisticAction", []string{
+		SkipPessimisticCheck: "skip pessimistic check", DoPessimisticCheck: "do pessimistic check",
+		DoConstraintCheck: "do constraint check",
+	})
+}
+
+// String implements [fmt.Stringer].
+func (e Engine) String() string {
+	return nameOf(e, "Engine", []string{
+		EngineTiKV: "TiKV", EngineTiFlash: "TiFlash", EngineTiFlashWrite: "TiFlash write",
+		EngineTiFlashCompute: "TiFlash compute",
+	})
+}
+
+// String implements [fmt.Stringer].
+func (p ReplicaPolicy) String() string {
+	return nameOf(p, "ReplicaPolicy", []string{
+		ReplicaLeader: "leader", ReplicaFollower: "follower", ReplicaMixed: "mixed",
+		ReplicaPreferLeader: "prefer leader", ReplicaLearner: "learner", ReplicaClosest: "closest",
+	})
+}
+
+// nameOf returns names[v]. For a value without a name it returns the type and the number, such as "LockKind(42)".
+func nameOf[E ~uint8](v E, typeName string, names []string) string {
+	if int(v) < len(names) && names[v] != "" {
+		return names[v]
+	}
+	return typeName + "(" + strconv.Itoa(int(v)) + ")"
 }

@@ -16,10 +16,11 @@ import (
 )
 
 // A leader that hangs keeps its connections open, so only the other members can report its successor. While a request
-// waits for a silent leader, the client refreshes the leader, and resends the request as soon as there is a new one.
+// waits for an unresponsive leader, the client refreshes the leader, and resends the request as soon as there is a new
+// one.
 
 const (
-	// suspectAfter is how long a request waits for a silent leader before the leader is refreshed.
+	// suspectAfter is how long a request waits for an unresponsive leader before the leader is refreshed.
 	suspectAfter = 500 * time.Millisecond
 	// refreshInterval is the minimum time between two such refreshes. It is also how long one member may delay a refresh
 	// before the others are asked.
@@ -30,7 +31,7 @@ const (
 var errLeaderReplaced = errors.New("PD has another leader")
 
 // checkLeader reports whether a request that was sent at sentAt waits for a leader that has been replaced. If that
-// leader is still the known one and is silent, checkLeader schedules a refresh. It does not block.
+// leader is still the known one and is unresponsive, checkLeader schedules a refresh. It does not block.
 func (m *members) checkLeader(leader string, sentAt, now ports.Instant) (replaced bool) {
 	if now.Sub(sentAt) < suspectAfter {
 		return false

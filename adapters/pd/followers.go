@@ -21,7 +21,7 @@ const (
 	maxAvoidance = 10 * time.Minute
 )
 
-// followers chooses among PD's followers in turn, and avoids those that have failed. Safe for concurrent use.
+// followers chooses among PD's followers round-robin, and avoids those that have failed. Safe for concurrent use.
 type followers struct {
 	members *members
 

@@ -117,7 +117,7 @@ func (m *members) probeLeader(leader *string) {
 	}
 }
 
-// probe reports whether a member responds. It replaces a connection that is silent.
+// probe reports whether a member responds. It replaces an unresponsive connection.
 func (m *members) probe(conn *grpc.ClientConn) bool {
 	err := dial.Within(m.ctx, m.clock, m.timeout, func(ctx context.Context) error {
 		_, err := pdpb.NewPDClient(conn).GetMembers(ctx, &pdpb.GetMembersRequest{})

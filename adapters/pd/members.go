@@ -192,9 +192,9 @@ func (w *clusterIDs) intercept(
 	return err
 }
 
-// otherCluster returns the last address's cluster ID if every address belongs to a cluster other than own. It returns 0
-// if any address has not responded or belongs to own.
-func (w *clusterIDs) otherCluster(addresses []string, own uint64) uint64 {
+// otherCluster returns the last address's cluster ID if every address belongs to a cluster other than ownID. It returns
+// 0 if any address has not responded or belongs to ownID.
+func (w *clusterIDs) otherCluster(addresses []string, ownID uint64) uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var other uint64
@@ -203,7 +203,7 @@ func (w *clusterIDs) otherCluster(addresses []string, own uint64) uint64 {
 		if err != nil {
 			return 0
 		}
-		if other = w.clusters[u.Host]; other == 0 || other == own {
+		if other = w.clusters[u.Host]; other == 0 || other == ownID {
 			return 0
 		}
 	}

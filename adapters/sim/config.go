@@ -140,19 +140,19 @@ func (c *Config) applyDefaults() error {
 		c.Epoch = defaultEpoch
 	}
 	if c.Stores < 0 || c.Stores > 64 {
-		return fmt.Errorf("%w: %d stores", ErrConfig, c.Stores)
+		return fmt.Errorf("%w: Stores is %d, but must be from 1 to 64", ErrConfig, c.Stores)
 	}
 	if c.TiFlash < 0 || c.TiFlash > 64-c.Stores {
-		return fmt.Errorf("%w: %d TiFlash stores", ErrConfig, c.TiFlash)
+		return fmt.Errorf("%w: TiFlash is %d, but must be from 0 to %d", ErrConfig, c.TiFlash, 64-c.Stores)
 	}
 	if c.Disturbance < 0 || c.Epoch < 0 || c.GCLife < 0 || c.SafeTSInterval < 0 {
-		return fmt.Errorf("%w: a time below zero", ErrConfig)
+		return fmt.Errorf("%w: Disturbance, Epoch, GCLife or SafeTSInterval is negative", ErrConfig)
 	}
 	if c.Disturbance < MinInterval && c.Faults&choose.Disturbances != 0 {
-		return fmt.Errorf("%w: Disturbance is %v, at least %v is possible", ErrConfig, c.Disturbance, MinInterval)
+		return fmt.Errorf("%w: Disturbance is %v, but must be at least %v", ErrConfig, c.Disturbance, MinInterval)
 	}
 	if c.GCLife > 0 && c.GCLife < MinInterval {
-		return fmt.Errorf("%w: GCLife is %v, at least %v is possible", ErrConfig, c.GCLife, MinInterval)
+		return fmt.Errorf("%w: GCLife is %v, but must be at least %v", ErrConfig, c.GCLife, MinInterval)
 	}
 	if c.API >= execute.APIs {
 		return fmt.Errorf("%w: API %d does not exist", ErrConfig, c.API)
@@ -161,17 +161,17 @@ func (c *Config) applyDefaults() error {
 		return fmt.Errorf("%w: quota rule %d does not exist", ErrConfig, c.Quotas)
 	}
 	if c.RaftEntryMaxSize < 0 {
-		return fmt.Errorf("%w: RaftEntryMaxSize is below zero", ErrConfig)
+		return fmt.Errorf("%w: RaftEntryMaxSize is negative", ErrConfig)
 	}
 	if min(c.ResolveTime, c.HotTime, c.KeyspaceSplitTime) < 0 || c.MaxReplicas < 0 {
-		return fmt.Errorf("%w: ResolveTime, HotTime, KeyspaceSplitTime or MaxReplicas is below zero", ErrConfig)
+		return fmt.Errorf("%w: ResolveTime, HotTime, KeyspaceSplitTime or MaxReplicas is negative", ErrConfig)
 	}
 	if c.BucketKeys < 0 {
-		return fmt.Errorf("%w: %d keys in a bucket", ErrConfig, c.BucketKeys)
+		return fmt.Errorf("%w: BucketKeys is negative", ErrConfig)
 	}
 	for i := range c.Splits {
 		if len(c.Splits[i]) == 0 || i > 0 && string(c.Splits[i-1]) >= string(c.Splits[i]) {
-			return fmt.Errorf("%w: split keys must ascend", ErrConfig)
+			return fmt.Errorf("%w: the keys of Splits must be in ascending order, and not empty", ErrConfig)
 		}
 	}
 	if err := c.applyFeedDefaults(); err != nil {

@@ -54,7 +54,7 @@ func newExchange(base *exchange) *Exchange {
 // checkVerb panics unless a request or reply belongs to the command type of the exchange.
 func (x *Exchange) checkVerb(kind string, m interface{ Verb() ports.Verb }) {
 	if v := reflect.ValueOf(m); v.Kind() != reflect.Pointer || v.IsNil() || m.Verb() != x.verb {
-		panic(fmt.Sprintf("sim: this %T is no %s for %s", m, kind, x.name))
+		panic(fmt.Sprintf("sim: this %T is not a %s for %s", m, kind, x.name))
 	}
 }
 

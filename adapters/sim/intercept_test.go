@@ -269,15 +269,18 @@ func TestInterceptorMisusePanics(t *testing.T) {
 	require.PanicsWithValue(t, "sim: Intercept: unknown command type", func() {
 		w.Intercept(ports.Verb(ports.Verbs), func(*sim.Exchange) {})
 	})
+	failUnsent := func(x *sim.Exchange) { x.FailUnsent(ports.CauseHung) }
 	for text, action := range map[string]func(*sim.Exchange){
-		"this *ports.GetReply is no reply for RawPut":      func(x *sim.Exchange) { x.Answer(&ports.GetReply{}) },
-		"this *ports.RawWriteReply is no reply for RawPut": func(x *sim.Exchange) { x.Answer((*ports.RawWriteReply)(nil)) },
-		"this <nil> is no reply for RawPut":                func(x *sim.Exchange) { x.Answer(nil) },
-		"this *ports.GetRequest is no request for RawPut":  func(x *sim.Exchange) { x.Request = &ports.GetRequest{} },
-		"a failure needs a cause":                          func(x *sim.Exchange) { x.Fail(ports.CauseNone) },
-		"OnReply: the function is nil":                     func(x *sim.Exchange) { x.OnReply(nil) },
-		"OnReply: the request has been sent":               onReply(onReply(func(*sim.Exchange) {})),
-		"FailUnsent: the request has been sent":            onReply(func(x *sim.Exchange) { x.FailUnsent(ports.CauseHung) }),
+		"this *ports.GetReply is not a reply for RawPut": func(x *sim.Exchange) { x.Answer(&ports.GetReply{}) },
+		"this *ports.RawWriteReply is not a reply for RawPut": func(x *sim.Exchange) {
+			x.Answer((*ports.RawWriteReply)(nil))
+		},
+		"this <nil> is not a reply for RawPut":               func(x *sim.Exchange) { x.Answer(nil) },
+		"this *ports.GetRequest is not a request for RawPut": func(x *sim.Exchange) { x.Request = &ports.GetRequest{} },
+		"a failure needs a cause":                            func(x *sim.Exchange) { x.Fail(ports.CauseNone) },
+		"OnReply: the function is nil":                       func(x *sim.Exchange) { x.OnReply(nil) },
+		"OnReply: the request has been sent":                 onReply(onReply(func(*sim.Exchange) {})),
+		"FailUnsent: the request has been sent":              onReply(failUnsent),
 	} {
 		f := newInterceptFixture(t)
 		f.w.Intercept(ports.VerbRawPut, action)

@@ -101,20 +101,21 @@ func TestScriptIsReadAsEditorsSaveIt(t *testing.T) {
 }
 
 func TestInvalidScriptListsTheValidWordsAndAddsNoRule(t *testing.T) {
+	const unknownCondition = `unknown condition "at"; the conditions are verb, store, client, primary, nth, times, key`
 	for line, want := range map[string]string{
-		"lose":                      `no action "lose"; the actions are lose-request, lose-reply, busy,`,
-		"busy verb=get":             `no verb "get"; the verbs are BatchGet, BatchRollback,`,
-		"busy verb=None":            `no verb "None"`,
-		"busy at=1":                 `no condition "at"; the conditions are verb, store, client, primary, nth, times, key`,
-		"busy key=":                 "key= is no key",
-		`busy key="a b`:             `key="a is no key`,
-		`busy key="a"b`:             `key="a"b is no key`,
-		`busy key=a\q`:              `key=a\q is no key`,
-		"delay verb=Get":            "delay needs a time",
-		"delay by=5":                "by is no positive time",
-		"delay by=-1s":              "by is no positive time",
-		"delay by=25h":              "by is no positive time of up to 24h",
-		"busy by=1s":                "by= is the time of a delay; busy has none",
+		"lose":                      `unknown action "lose"; the actions are lose-request, lose-reply, busy,`,
+		"busy verb=get":             `unknown verb "get"; the verbs are BatchGet, BatchRollback,`,
+		"busy verb=None":            `unknown verb "None"`,
+		"busy at=1":                 unknownCondition,
+		"busy key=":                 "key= is not a valid key",
+		`busy key="a b`:             `key="a is not a valid key`,
+		`busy key="a"b`:             `key="a"b is not a valid key`,
+		`busy key=a\q`:              `key=a\q is not a valid key`,
+		"delay verb=Get":            "delay needs a duration",
+		"delay by=5":                "by must be a positive duration",
+		"delay by=-1s":              "by must be a positive duration",
+		"delay by=25h":              "by must be a positive duration of at most 24h",
+		"busy by=1s":                "by= applies only to delay, not to busy",
 		"busy verb=Get verb=Commit": `the condition "verb" is given twice`,
 		"busy primary=false":        "primary cannot be negated",
 	} {

@@ -186,8 +186,8 @@ func TestInvalidConfigIsRejected(t *testing.T) {
 		require.ErrorIs(t, err, ErrConfig)
 	}
 	for text, c := range map[string]Config{
-		"sim: configuration: Disturbance is 1ns, at least 100µs is possible": {Disturbance: 1, Faults: AllFaults},
-		"sim: configuration: GCLife is 99.999µs, at least 100µs is possible": {GCLife: MinInterval - 1},
+		"sim: configuration: Disturbance is 1ns, but must be at least 100µs": {Disturbance: 1, Faults: AllFaults},
+		"sim: configuration: GCLife is 99.999µs, but must be at least 100µs": {GCLife: MinInterval - 1},
 	} {
 		_, err := New(c)
 		require.ErrorIs(t, err, ErrConfig)

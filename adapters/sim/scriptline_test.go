@@ -30,10 +30,10 @@ func TestUnmatchableScriptLinesSayWhy(t *testing.T) {
 	for text, why := range map[string]string{
 		"crash store=4":               "there is no store 4, only 1 to 3",
 		"crash store=3":               "",
-		"busy verb=Get primary":       "no Get is about the primary key",
+		"busy verb=Get primary":       "the condition primary does not apply to Get",
 		"busy verb=Prewrite primary":  "",
 		"busy primary":                "",
-		"destroy verb=Get":            "destroy strikes writes only, and Get is none",
+		"destroy verb=Get":            "destroy applies only to writes, and Get is not a write",
 		"destroy verb=Commit primary": "",
 	} {
 		require.Equal(t, why, scripted(t, text).w.ScriptLines()[0].Never, text)

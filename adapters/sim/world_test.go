@@ -162,5 +162,5 @@ func TestEditedLogsAreParsed(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 3, log.Len())
 	_, err = sim.ReadDecisions(strings.NewReader("delay 1=1\n\nno-site 1=1\n"))
-	require.EqualError(t, err, `line 3: sim: malformed log of decisions: no site "no-site"`)
+	require.EqualError(t, err, `line 3: sim: malformed log of decisions: unknown site "no-site"`)
 }

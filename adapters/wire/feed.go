@@ -2,6 +2,7 @@ package wire
 
 import (
 	"encoding/binary"
+	"strconv"
 
 	"github.com/pingcap/kvproto/pkg/metapb"
 
@@ -79,6 +80,15 @@ const (
 	// FeedNotifyTxnStatus makes TiKV panic (components/cdc/src/service.rs: handle_request). It cannot be encoded.
 	FeedNotifyTxnStatus
 )
+
+// String implements [fmt.Stringer].
+func (a FeedAction) String() string {
+	names := [...]string{FeedRegister: "register", FeedDeregister: "deregister", FeedNotifyTxnStatus: "notify txn status"}
+	if int(a) < len(names) {
+		return names[a]
+	}
+	return "FeedAction(" + strconv.Itoa(int(a)) + ")"
+}
 
 // FeedRequest is a decoded request of a change feed.
 type FeedRequest struct {

@@ -262,7 +262,7 @@ func (o *operation) reportRegionLoad(act *activity, ev *ports.Event) {
 
 // reportBackoff reports a finished backoff.
 func (o *operation) reportBackoff(act *activity, now ports.Instant) {
-	elapsed := max(now.Sub(act.startedAt), 0) // a resumed claim may be answered by an event from before its suspension
+	elapsed := max(now.Sub(act.startedAt), 0) // a resumed wait for the store limit may end with an older event
 	if o.meter != nil {
 		o.meter.Add(Pause(act.reason, elapsed))
 	}

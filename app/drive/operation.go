@@ -259,7 +259,7 @@ func (o *operation) stepPosted(ctx context.Context) (done bool, err error) {
 			o.closed = true
 			return true, o.driver.closedError()
 		}
-		switch posted := o.take(); {
+		switch posted := o.drainMailbox(); {
 		case !o.cancelled && ctx.Err() != nil:
 			o.cancelled = true
 			o.batch = append(o.batch, ports.Event{Kind: ports.EventCancel, Now: o.driver.cfg.Timers.Now()})
@@ -287,9 +287,9 @@ func (o *operation) begin(by runner) {
 	}
 }
 
-// take moves the posted events into batch, which must have been fully processed. It returns false if there are none;
-// the next Post then wakes the caller.
-func (o *operation) take() bool {
+// drainMailbox moves the posted events into batch, which must have been fully processed. It returns false if there are
+// none; the next Post then wakes the caller.
+func (o *operation) drainMailbox() bool {
 	o.mu.Lock()
 	o.batch, o.events = o.events, o.batch[:0] // swap even if empty: the next event then reuses memory in the CPU cache
 	o.waiting = len(o.batch) == 0 && o.runner == caller
@@ -344,7 +344,7 @@ func (o *operation) handOver() {
 // stepHosted processes one batch of events on the loop, and requeues the operation if more have been posted.
 func (o *operation) stepHosted() {
 	if o.next == len(o.batch) {
-		o.take()
+		o.drainMailbox()
 	}
 	for o.next < len(o.batch) {
 		o.step()

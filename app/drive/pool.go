@@ -46,10 +46,11 @@ func (p *Pool[T]) As(job string) *Pool[T] {
 // Op returns an idle operation. The caller must initialise its Machine.
 func (p *Pool[T]) Op() *Op[T] {
 	p.driver.admit()
-	return p.take()
+	return p.reuseOrNew()
 }
 
-func (p *Pool[T]) take() *Op[T] {
+// reuseOrNew returns an idle operation of the pool, or a new one.
+func (p *Pool[T]) reuseOrNew() *Op[T] {
 	p.mu.Lock()
 	if last := len(p.free) - 1; last >= 0 {
 		o := p.free[last]
@@ -72,7 +73,7 @@ func (p *Pool[T]) Host(init func(*T)) (Kept, error) { return p.HostFor(context.B
 
 // HostFor is like Host, for a state machine that works on behalf of a call. ctx is only used for hooks and meters.
 func (p *Pool[T]) HostFor(ctx context.Context, init func(*T)) (Kept, error) {
-	d, o := p.driver, p.take()
+	d, o := p.driver, p.reuseOrNew()
 	init(&o.Machine)
 	if err := d.enter(); err != nil {
 		o.recycle()

@@ -10,7 +10,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// storeSlots limits the requests in flight to each store; see [limit.SlotClaim]. A claim passes through these states:
+// storeSlots limits the requests in flight to each store; see [limit.SlotClaim]. A slot is the room for one request
+// under that limit, and a claim is one call's wait for a slot. A claim passes through these states:
 //
 //	           a slot is free             the step sends
 //	waiting ─────────────────▶ granted ─────────────────▶ sent ──result──▶ (ended)

@@ -8,9 +8,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// slotClaims are an operation's claims for slots of stores. Only the operation's runner accesses them.
+// slotClaims are an operation's waits for room under the store limit (see [storeSlots]). Only the operation's runner
+// accesses them.
 type slotClaims struct {
-	// claims have not been answered to the state machine yet.
+	// claims are the waits whose result the state machine has not received yet.
 	claims []*slotClaim
 	// granted is the claim whose slot the current step may use, or nil.
 	granted *slotClaim
@@ -31,8 +32,8 @@ func (o *operation) enterClaim(c *slotClaim, now ports.Instant) {
 	}
 }
 
-// handleTell is like handle, for a Tell that may concern a claim. The claim's state decides what the state machine is
-// told, because the claim may have been suspended since the event was posted.
+// handleTell is like handle, for a Tell that may concern a claim. The claim's state decides which result the state
+// machine gets, because the claim may have been suspended since the event was posted.
 func (o *operation) handleTell(ev *ports.Event) {
 	i := slices.IndexFunc(o.claims, func(c *slotClaim) bool { return c.tok == ev.Tok })
 	if i < 0 {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"strconv"
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/drive"
@@ -25,6 +26,19 @@ const (
 	// PlanChecksum is a tipb.ChecksumRequest.
 	PlanChecksum PlanKind = 105
 )
+
+// String implements [fmt.Stringer].
+func (k PlanKind) String() string {
+	switch k {
+	case PlanDAG:
+		return "DAG"
+	case PlanAnalyze:
+		return "analyze"
+	case PlanChecksum:
+		return "checksum"
+	}
+	return "PlanKind(" + strconv.Itoa(int(k)) + ")"
+}
 
 // Plan is work for the coprocessors of the stores.
 type Plan struct {

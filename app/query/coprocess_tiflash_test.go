@@ -66,7 +66,7 @@ func TestPlanOnTiFlashFailsOverAndNeverFallsBackToTiKV(t *testing.T) {
 		s, err := w.db.Snapshot(w.ctx)
 		w.NoError(err)
 		w.NoError(errorOf(s.Get(w.ctx, []byte("a"))))
-		w.Len(w.sent, 1, "the failures have put no leader in doubt")
+		w.Len(w.sent, 1, "no leader needs verification after the failures")
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
+	"strconv"
 
 	"github.com/tikvx/tikvx/ports"
 )
@@ -28,6 +29,33 @@ const (
 	Lost      Kind = 'l'
 	Ended     Kind = 'e'
 )
+
+// String implements [fmt.Stringer].
+func (k Kind) String() string {
+	switch k {
+	case Opened:
+		return "opened"
+	case Read:
+		return "read"
+	case Locked:
+		return "locked"
+	case Written:
+		return "written"
+	case Committed:
+		return "committed"
+	case Aborted:
+		return "aborted"
+	case Unknown:
+		return "unknown"
+	case Changed:
+		return "changed"
+	case Lost:
+		return "lost"
+	case Ended:
+		return "ended"
+	}
+	return "Kind(" + strconv.Itoa(int(k)) + ")"
+}
 
 // layout returns how many numbers precede the pairs in a line of this kind, and whether the line has pairs. n is -1 for
 // an invalid kind.

@@ -1,5 +1,7 @@
 package kv
 
+import "strconv"
+
 // ValueEntry is the result of a read under the build tag valueentry.
 type ValueEntry struct {
 	Value []byte
@@ -40,6 +42,18 @@ const (
 	ReplicaReadLearner
 	ReplicaReadPreferLeader
 )
+
+// String returns the name of the policy.
+func (r ReplicaReadType) String() string {
+	names := [...]string{
+		ReplicaReadLeader: "leader", ReplicaReadFollower: "follower", ReplicaReadMixed: "mixed",
+		ReplicaReadLearner: "learner", ReplicaReadPreferLeader: "prefer-leader",
+	}
+	if int(r) < len(names) {
+		return names[r]
+	}
+	return "unknown-" + strconv.Itoa(int(r))
+}
 
 // IsFollowerRead reports whether a replica other than the leader may serve the read.
 func (r ReplicaReadType) IsFollowerRead() bool { return r != ReplicaReadLeader }

@@ -6,6 +6,7 @@
 package backoff
 
 import (
+	"strconv"
 	"time"
 
 	"github.com/tikvx/tikvx/core/sm"
@@ -66,6 +67,15 @@ const (
 	// JitterEqual makes the second half of the backoff random.
 	JitterEqual
 )
+
+// String implements [fmt.Stringer].
+func (j Jitter) String() string {
+	names := [...]string{JitterNone: "none", JitterEqual: "equal"}
+	if int(j) < len(names) {
+		return names[j]
+	}
+	return "Jitter(" + strconv.Itoa(int(j)) + ")"
+}
 
 type curve struct {
 	base, limit time.Duration

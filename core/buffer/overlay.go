@@ -2,6 +2,7 @@ package buffer
 
 import (
 	"bytes"
+	"strconv"
 
 	"github.com/tikvx/tikvx/ports"
 )
@@ -18,6 +19,15 @@ const (
 	// WantEnd: there are no more pairs.
 	WantEnd
 )
+
+// String implements [fmt.Stringer].
+func (w Want) String() string {
+	names := [...]string{WantNothing: "nothing", WantPage: "page", WantEnd: "end"}
+	if int(w) < len(names) {
+		return names[w]
+	}
+	return "Want(" + strconv.Itoa(int(w)) + ")"
+}
 
 // Overlay merges a view with a snapshot that is read page by page, in key order. The view's entries take precedence,
 // and its tombstones hide the snapshot's pairs. An Overlay is not safe for concurrent use.

@@ -1,6 +1,8 @@
 package fanout
 
 import (
+	"strconv"
+
 	"github.com/tikvx/tikvx/core/route"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
@@ -93,6 +95,15 @@ const (
 	// Only takes the same batch as Early, with any keys before the lead key that fit. No other batch is started.
 	Only
 )
+
+// String implements [fmt.Stringer].
+func (l Leads) String() string {
+	names := [...]string{NoLead: "no lead", Early: "early", Alone: "alone", Only: "only"}
+	if int(l) < len(names) {
+		return names[l]
+	}
+	return "Leads(" + strconv.Itoa(int(l)) + ")"
+}
 
 // size returns a batch's size in bytes.
 func (r *Rules) size(b *Batch) int {

@@ -229,7 +229,7 @@ func (e *Engine[D]) Next(env *sm.Env, now ports.Instant, r *Rules, out *sm.Effec
 		e.grow(Limit(env.Knobs))
 	}
 	w := &e.workers[i]
-	e.take(r, &w.Batch)
+	e.fillBatch(r, &w.Batch)
 	w.Data = *new(D) // a separate statement, so that it is cleared in place
 	e.busy.Add(i)
 	spec := &r.Call
@@ -358,8 +358,8 @@ func (e *Engine[D]) prioritizeLead(r *Rules) bool {
 	return true
 }
 
-// take moves as many keys of one region as fit into a request from the queue to b.
-func (e *Engine[D]) take(r *Rules, b *Batch) {
+// fillBatch moves as many keys of one region as fit into a request from the queue to b.
+func (e *Engine[D]) fillBatch(r *Rules, b *Batch) {
 	pop(&e.queue, b)
 	if n := r.keysThatFit(b); n < len(b.Keys) {
 		e.split(b, n)

@@ -58,6 +58,17 @@ const (
 	HolderLeft
 )
 
+// String implements [fmt.Stringer].
+func (s HolderState) String() string {
+	names := [...]string{
+		HolderHeld: "held", HolderTooOld: "too old", HolderRefused: "refused", HolderLost: "lost", HolderLeft: "left",
+	}
+	if int(s) < len(names) {
+		return names[s]
+	}
+	return "HolderState(" + strconv.Itoa(int(s)) + ")"
+}
+
 // Verdict reports a change of a holder's state. Every state but HolderHeld is final.
 type Verdict struct {
 	ID    uint64

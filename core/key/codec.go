@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"strconv"
 )
 
 // ErrMalformed reports a key that was not written by [AppendMemcomparable].
@@ -19,6 +20,15 @@ const (
 	// Raw: keys and region boundaries are plain. In a [Keyspace], boundaries are encoded as in Txn.
 	Raw
 )
+
+// String implements [fmt.Stringer].
+func (m Mode) String() string {
+	names := [...]string{Txn: "txn", Raw: "raw"}
+	if int(m) < len(names) {
+		return names[m]
+	}
+	return "Mode(" + strconv.Itoa(int(m)) + ")"
+}
 
 // Codec translates between user keys and PD's key space, in which region boundaries are expressed. It also adds the
 // keyspace prefix to requests and removes it from replies. The zero Codec is for transactional keys.

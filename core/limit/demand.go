@@ -102,7 +102,7 @@ func (p *group) reserve() float64 { return min(reservePart*p.quota.FillRate, max
 // shouldRelease reports whether the client should give up its share. That is the case if the client is closed, the
 // group is unlimited, or the group has been unused for idleTimeout and has no debt.
 func (p *group) shouldRelease(now ports.Instant) bool {
-	return p.closed || p.state == groupFree ||
+	return p.closed || p.state == groupUnlimited ||
 		len(p.queue) == 0 && now >= p.lastUsed.Add(idleTimeout) && p.supply(now) >= 0
 }
 

@@ -52,7 +52,7 @@ type groupState uint8
 const (
 	groupUnknown groupState = iota
 	groupLimited
-	groupFree
+	groupUnlimited
 	groupMissing
 )
 
@@ -168,7 +168,7 @@ func (p *group) serve(now ports.Instant, out *sm.Effects) {
 // tryGrant reports whether a claim may proceed. If so and the group is limited, it deducts the claim's tokens.
 func (p *group) tryGrant(c *claim) bool {
 	switch {
-	case p.state == groupFree || p.state == groupUnknown && p.degraded:
+	case p.state == groupUnlimited || p.state == groupUnknown && p.degraded:
 		return true
 	case p.state == groupLimited && p.tokens >= c.units:
 		p.tokens -= c.units
@@ -255,7 +255,7 @@ func (p *group) handleEvent(ev *ports.Event) bool {
 	p.request = 0
 	switch {
 	case ev.Kind == ports.EventRefused && ev.Cause.Kind == ports.CauseUnimplemented:
-		p.state, p.degraded = groupFree, false // this PD does not support resource groups
+		p.state, p.degraded = groupUnlimited, false // this PD does not support resource groups
 		p.unreported, p.sent, p.hasSlot = ports.Consumption{}, ports.Consumption{}, false
 	case ev.Kind == ports.EventRefused || ev.Admin == nil || ev.Admin.Refusal == ports.AdminRefusedOther:
 		if !p.readsSettings || p.state == groupUnknown { // a failed refresh keeps the old settings
@@ -291,7 +291,7 @@ func (p *group) onSettings(a *ports.AdminReply) {
 	case !found:
 		p.state, p.unreported = groupMissing, ports.Consumption{}
 	case p.quota.BurstLimit < 0:
-		p.state = groupFree
+		p.state = groupUnlimited
 	default:
 		p.state, p.tokens = groupLimited, min(p.tokens, 0)
 	}
@@ -305,8 +305,8 @@ func (p *group) onTokens(now ports.Instant, a *ports.AdminReply) {
 	p.onGrant(grant)
 	switch {
 	case a.Refusal != ports.AdminAccepted || grant.Unlimited:
-		p.state, p.tokens = groupFree, 0
-	case p.state == groupFree: // the group has become limited; fetch its settings now
+		p.state, p.tokens = groupUnlimited, 0
+	case p.state == groupUnlimited: // the group has become limited; fetch its settings now
 		p.state, p.tokens, p.settingsAt = groupLimited, 0, now.Add(-settingsAge)
 	case grant.Over > 0:
 		p.rate, p.trickleEnd = (grant.Units+pending)/grant.Over.Seconds(), now.Add(grant.Over)

@@ -112,7 +112,7 @@ func (g *Groups) Publish(v *sm.Views) bool {
 	for i := range g.groups {
 		p := &g.groups[i]
 		view.groups = append(view.groups, groupView{
-			name: p.name, free: p.state == groupFree, priority: p.quota.Priority,
+			name: p.name, free: p.state == groupUnlimited, priority: p.quota.Priority,
 			penalties: slices.Clone(p.penalties.stores),
 		})
 	}

@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"strconv"
 	"time"
 
 	"github.com/tikvx/tikvx/core/sm"
@@ -20,6 +21,15 @@ const (
 	// Collect: GC needs all locks removed. Live transactions are rolled back.
 	Collect
 )
+
+// String implements [fmt.Stringer].
+func (p Purpose) String() string {
+	names := [...]string{Read: "read", Write: "write", Collect: "collect"}
+	if int(p) < len(names) {
+		return names[p]
+	}
+	return "Purpose(" + strconv.Itoa(int(p)) + ")"
+}
 
 // Spec describes the caller for which locks are resolved.
 type Spec struct {

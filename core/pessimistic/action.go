@@ -1,6 +1,8 @@
 package pessimistic
 
 import (
+	"strconv"
+
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
@@ -10,10 +12,11 @@ import (
 // [Session.Next]. All memory of an action is borrowed and must not be changed, except for Pairs.
 type Action struct {
 	Kind Kind
-	// Keys are sorted and distinct. TS is the read timestamp of a read, the for_update_ts of a release or a heartbeat,
-	// and, for Done, the timestamp of the locked versions, or the read timestamp if the call has no keys.
+	// Keys are sorted and distinct.
 	Keys [][]byte
-	TS   ports.Timestamp
+	// TS is the read timestamp of a read, and the for_update_ts of a release or a heartbeat. For Done it is the timestamp
+	// of the locked versions. If the call has no keys, it is the read timestamp.
+	TS ports.Timestamp
 	// Acquire has the parameters of an Acquire action. The driver fills in Began, Patience, Leaves, Deadline and
 	// Attributes, and clears Force and MayForce if the stores lack fair locking.
 	Acquire txn.AcquireParams
@@ -55,6 +58,19 @@ const (
 	Commit
 	Rollback
 )
+
+// String implements [fmt.Stringer].
+func (k Kind) String() string {
+	names := [...]string{
+		Done: "done", GetTS: "get timestamp", Read: "read", ReadCommitTS: "read commit_ts",
+		RaiseMaxTS: "raise max_ts", Acquire: "acquire", Release: "release", AwaitCleanup: "await cleanup",
+		StartHeartbeat: "start heartbeat", StopHeartbeat: "stop heartbeat", Commit: "commit", Rollback: "rollback",
+	}
+	if int(k) < len(names) {
+		return names[k]
+	}
+	return "Kind(" + strconv.Itoa(int(k)) + ")"
+}
 
 // Result is the result of an [Action].
 type Result struct {
@@ -133,3 +149,15 @@ const (
 	// not help, because it would read the entry again.
 	StaleEntry
 )
+
+// String implements [fmt.Stringer].
+func (v Verdict) String() string {
+	names := [...]string{
+		OK: "ok", Failed: "failed", Conflict: "conflict", Rerun: "rerun", KeyExists: "key exists", Misuse: "misuse",
+		Ended: "ended", StaleEntry: "stale entry",
+	}
+	if int(v) < len(names) {
+		return names[v]
+	}
+	return "Verdict(" + strconv.Itoa(int(v)) + ")"
+}

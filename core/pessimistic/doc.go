@@ -35,9 +35,10 @@
 // record, so a rollback or lock record is never ignored: a commit may lie beneath it. The prewrite checks keys that are
 // written without a lock against start_ts; if the read timestamp has advanced, the commit locks them first.
 //
-// A lock is acquired in two steps. First it is reserved: the store has the lock, but the application has not been told.
-// When every key of the call has passed the checks, all locks are granted at once. A lock stays reserved after an
-// earlier run of a statement, or as the primary to which other locks refer. A later call checks it like a new lock.
+// A lock is acquired in two steps. First it is reserved: the store has the lock, but the lock call has not returned it
+// to the application. When every key of the call has passed the checks, all locks are granted at once. A lock stays
+// reserved after an earlier run of a statement, or as the primary to which other locks refer. A later call checks it
+// like a new lock.
 //
 // A store that finds the transaction's own lock checks no version. After a late or duplicate request, that lock may
 // cover a newer version than the transaction knows. The prewrite therefore checks the for_update_ts of every lock that

@@ -58,7 +58,7 @@ type phase uint8
 
 const (
 	open phase = iota
-	// committing: a commit machine runs, and owns the locks.
+	// committing: a commit machine runs. It commits or rolls back the locks, so the session must not release them.
 	committing
 	// prewritten: a commit has ended with a contention, and has left prewrites that only a commit machine can end.
 	prewritten
@@ -111,8 +111,8 @@ func (s *Session) next() Action {
 	return a
 }
 
-// housekeeping returns an action that must precede the call's next step. It keeps the heartbeat running exactly while
-// there is a primary that no commit owns, and it starts scheduled releases.
+// housekeeping returns an action that must precede the call's next step. It starts scheduled releases. It also starts
+// the heartbeat when the primary is locked, and stops it while a commit runs, which sends its own heartbeats.
 func (s *Session) housekeeping() (Action, bool) {
 	l := &s.locks
 	if wanted := l.primary != nil && (s.phase == open || s.phase == prewritten); wanted != s.heartbeat {
@@ -146,8 +146,8 @@ func (s *Session) onTS(r *Result) {
 func (s *Session) setReadTS(ts ports.Timestamp) { s.readTS, s.maxReadTS = ts, max(s.maxReadTS, ts) }
 
 // Close ends the transaction without a commit. A running call then ends with the verdict Ended. The driver stops the
-// heartbeat and releases the returned keys at forUpdateTS. No keys are returned by a second Close, or if a commit owns
-// the locks.
+// heartbeat and releases the returned keys at forUpdateTS. No keys are returned by a second Close, or once a commit has
+// started, because the commit then releases the locks.
 func (s *Session) Close() (keys [][]byte, forUpdateTS ports.Timestamp) {
 	if s.phase != open {
 		return nil, 0

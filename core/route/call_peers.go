@@ -54,8 +54,8 @@ type round struct {
 	// limitReached means that an attempt has ended at the read's AttemptTimeout, in this round or an earlier one.
 	// unlimited means that this happened in an earlier round, so that the limit no longer applies.
 	limitReached, unlimited bool
-	// busyCount counts the ServerIsBusy errors without a wait estimate from busyPeer as the presumed leader, up to
-	// suspectAfterBusy. It carries over to later rounds.
+	// busyPeer is the presumed leader that has returned ServerIsBusy without a wait estimate. busyCount counts these
+	// errors, up to suspectAfterBusy. Both carry over to later rounds.
 	busyCount uint8
 	busyPeer  ports.PeerID
 	// timeout, if not 0, shortens the next attempt: a replica read, or a request to a probably unreachable store.

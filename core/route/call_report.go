@@ -33,7 +33,7 @@ func (c *Call) reportUnservedPeers(out *sm.Effects) {
 }
 
 // reportUnservedLeader reports the leader if it failed to serve the call. It also runs after a replica has served a
-// read, because nothing else would tell the region cache that the leader may have changed.
+// read, because the region cache would otherwise not learn that the leader may have changed.
 func (c *Call) reportUnservedLeader(out *sm.Effects) {
 	if t := c.stateOf(c.leader); t.attempts > 0 && !t.confirmed {
 		c.reportUnserved(c.leader, out)
@@ -170,7 +170,7 @@ func (c *Call) requestRefresh(env *sm.Env, now ports.Instant, s *sm.Store, out *
 	if len(r.Labels) > 0 && s != nil && now >= s.Reviewed.Add(refreshInterval) {
 		reportFact(ports.Fact{Kind: ports.FactValue, Store: s.ID, Value: &labelsUsed{}}, out)
 	}
-	if now >= doubtOf(c.region).Review && !c.hasWantedReplica(env, now, r) {
+	if now >= failureMarks(c.region).Review && !c.hasWantedReplica(env, now, r) {
 		reportFact(ports.Fact{
 			Kind: ports.FactValue, Region: c.region.RegionVersion, Key: c.region.Range.Start, Value: &replicaMissed{},
 		}, out)

@@ -66,7 +66,7 @@ func (c *Call) slotWait(now ports.Instant) time.Duration {
 	return wait
 }
 
-// onNoSlot counts a wait that has ended without a slot against the target. The store's liveness is not in doubt.
+// onNoSlot counts a wait that has ended without a slot against the target. It says nothing about the store's liveness.
 func (c *Call) onNoSlot(out *sm.Effects) {
 	switch {
 	case c.canSkipTarget():

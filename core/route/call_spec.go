@@ -1,6 +1,7 @@
 package route
 
 import (
+	"strconv"
 	"time"
 
 	"github.com/tikvx/tikvx/core/sm"
@@ -23,6 +24,15 @@ const (
 	// with [Regroup].
 	ByRegion
 )
+
+// String implements [fmt.Stringer].
+func (b By) String() string {
+	names := [...]string{ByKey: "by key", ByEnd: "by end", ByBound: "by bound", ByRegion: "by region"}
+	if int(b) < len(names) {
+		return names[b]
+	}
+	return "By(" + strconv.Itoa(int(b)) + ")"
+}
 
 // Spec describes the request that a [Call] routes.
 type Spec struct {
@@ -80,6 +90,15 @@ const (
 	Finished
 )
 
+// String implements [fmt.Stringer].
+func (s State) String() string {
+	names := [...]string{Idle: "idle", Waiting: "waiting", Ready: "ready", Finished: "finished"}
+	if int(s) < len(names) {
+		return names[s]
+	}
+	return "State(" + strconv.Itoa(int(s)) + ")"
+}
+
 // ResultKind says how a call finished.
 type ResultKind uint8
 
@@ -93,6 +112,15 @@ const (
 	// Failed means that the call got no reply; see Failure.
 	Failed
 )
+
+// String implements [fmt.Stringer].
+func (k ResultKind) String() string {
+	names := [...]string{Replied: "replied", Regroup: "regroup", Failed: "failed"}
+	if int(k) < len(names) {
+		return names[k]
+	}
+	return "ResultKind(" + strconv.Itoa(int(k)) + ")"
+}
 
 // Result is how a call finished.
 type Result struct {

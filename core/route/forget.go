@@ -18,9 +18,9 @@ type RegionAt struct {
 	Key []byte
 }
 
-// ForgetStore is the value of a [ports.AskValue] that puts a store's cached state in doubt. The next call to each
-// region that was led from the store asks another peer for the leader, and the store's address is resolved again.
-// Requests in flight are not affected.
+// ForgetStore is the value of a [ports.AskValue] that marks a store's cached state as needing verification. The next
+// call to each region that was led from the store asks another peer for the leader, and the store's address is resolved
+// again. Requests in flight are not affected.
 type ForgetStore struct{ Store ports.StoreID }
 
 // asks reports whether a lookup is a [ports.AskValue] with a value of type *T.
@@ -56,7 +56,7 @@ func (t *StoreTable) forget(env *sm.Env, now ports.Instant, ask *ports.Ask, out 
 // report it. Those peers can recover without a new version of the region.
 func ReviewPeers(r *sm.Region, now ports.Instant, out *sm.Effects) {
 	behind := len(r.Down) > 0 || slices.ContainsFunc(r.Peers, func(p ports.Peer) bool { return p.Pending })
-	if behind && now >= doubtOf(r).Review {
+	if behind && now >= failureMarks(r).Review {
 		reportFact(ports.Fact{
 			Kind: ports.FactValue, Region: r.RegionVersion, Key: r.Range.Start, Value: &replicaMissed{},
 		}, out)

@@ -22,8 +22,9 @@ import (
 // Entries never overlap. A newer region replaces every entry that it overlaps, and a region that is older than an
 // overlapping entry is rejected. TiKV increases the epoch's version with every split and merge, so of two regions that
 // contain the same key, the region with the greater version is newer. But versions start again after an unsafe recovery
-// or a restore from a backup. So an entry is in doubt from when its leader fails to serve a call, or PD contradicts it,
-// until it serves a call. After newerRegionWait in doubt, any region that overlaps the entry is accepted.
+// or a restore from a backup. So an entry needs verification from when its leader fails to serve a call, or PD
+// contradicts it, until it serves a call. Once it has needed verification for newerRegionWait, any region that overlaps
+// the entry is accepted.
 //
 // The zero value is an empty cache. Not safe for concurrent use; its views are.
 type RegionTable struct {
@@ -39,9 +40,9 @@ type RegionTable struct {
 	// lists those not in use.
 	slots uint32
 	free  []uint32
-	// accessBits marks the entries that were used since the sweep last visited them.
+	// accessBits marks the entries that were used since the periodic eviction last visited them.
 	accessBits []uint64
-	// cursor is the chunk at which the next sweep resumes.
+	// cursor is the chunk at which the next eviction pass resumes.
 	cursor int
 	// pdError is the error of the last PD query. It is zero once PD responds again.
 	pdError ports.Cause

@@ -27,11 +27,11 @@ func (t *RegionTable) insert(env *sm.Env, now ports.Instant, r *ports.Region, le
 	default:
 		return false
 	}
-	doubt := t.inheritedSilence(r)
+	marks := t.inheritedSilence(r)
 	t.evict(r.Range)
 	e := &sm.Region{
 		Region: *r, Leading: leading, FailEpoch: storeEpoch(env, r.Peers[leading].Store),
-		Slot: t.allocSlot(), Expiry: t.expiry(env, now), Doubt: doubt,
+		Slot: t.allocSlot(), Expiry: t.expiry(env, now), Doubt: marks,
 	}
 	t.shareBounds(e)
 	t.index.insert(e)
@@ -71,15 +71,15 @@ func peerIndex(peers []ports.Peer, id ports.PeerID) int {
 }
 
 // conflictingEntry returns an entry that prevents inserting r: a newer overlapping entry, or one with the same version.
-// It returns nil if there is none, or if any overlapping entry has been in doubt for newerRegionWait. The versions in
-// that range may then have started again, so those of the other entries prove nothing either.
+// It returns nil if there is none, or if any overlapping entry has needed verification for newerRegionWait. The
+// versions in that range may then have started again, so those of the other entries prove nothing either.
 func (t *RegionTable) conflictingEntry(now ports.Instant, r *ports.Region) (conflict *sm.Region) {
 	for at, ok := t.firstOverlap(r.Range); ok; at, ok = t.index.chunks.after(at) {
 		old := t.index.chunks.at(at)
 		if !overlap(old.Range, r.Range) {
 			break
 		}
-		switch since := doubtOf(old).Since; {
+		switch since := failureMarks(old).Since; {
 		case expired(old, now):
 		case since != 0 && since.Add(newerRegionWait) <= now:
 			return nil
@@ -162,12 +162,12 @@ func storeEpoch(env *sm.Env, id ports.StoreID) uint32 {
 	return 0
 }
 
-// sweepChunks is the minimum number of chunks that a sweep visits; in a large cache it visits a sixteenth of all
-// chunks. With one sweep a second, every entry is visited long before its TTL runs out.
+// sweepChunks is the minimum number of chunks that an eviction pass visits; in a large cache it visits a sixteenth of
+// all chunks. With one pass a second, every entry is visited long before its TTL runs out.
 const sweepChunks = 32
 
-// onSweep extends the TTL of used entries and evicts expired entries. The event's access bits are kept until the sweep
-// reaches their entries.
+// onSweep extends the TTL of used entries and evicts expired entries. The event's access bits are kept until the
+// eviction reaches their entries.
 func (t *RegionTable) onSweep(env *sm.Env, ev *ports.Event) {
 	t.mergeAccessBits(ev.Marks)
 	visits := min(len(t.index.chunks), max(sweepChunks, len(t.index.chunks)/16))
@@ -198,7 +198,7 @@ func (t *RegionTable) mergeAccessBits(marks []uint64) {
 }
 
 // sweepChunk visits one chunk's entries from last to first, so that a removal does not shift unvisited entries. A chunk
-// that loses most of its entries may absorb the next chunk, whose entries a later sweep visits.
+// that loses most of its entries may absorb the next chunk, whose entries a later eviction pass visits.
 func (t *RegionTable) sweepChunk(env *sm.Env, now ports.Instant, chunk int) {
 	for i := len(t.index.chunks[chunk].regions) - 1; i >= 0; i-- {
 		at := position{chunk, i}

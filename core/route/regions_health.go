@@ -9,7 +9,7 @@ import (
 )
 
 // Failure reports make the cache reload a region at most once per reloadInterval. If a peer did not know the region,
-// only PD can help, and PD may learn of the change a moment later. In that case up to reloadAhead reloads may run ahead
+// only PD can help, and PD may learn of the change slightly later. In that case up to reloadAhead reloads may run ahead
 // of schedule.
 const (
 	reloadInterval = time.Second
@@ -31,7 +31,7 @@ func (t *RegionTable) onUnserved(env *sm.Env, now ports.Instant, f *ports.Fact, 
 	if old == nil {
 		return
 	}
-	before := doubtOf(old)
+	before := failureMarks(old)
 	d := before
 	if i := peerIndex(old.Peers, f.Peer.ID); i >= 0 && i < maxTrackedPeers {
 		d.Unserved |= 1 << i
@@ -63,22 +63,22 @@ func (t *RegionTable) onUnserved(env *sm.Env, now ports.Instant, f *ports.Fact, 
 	}
 }
 
-// doubtConflict starts the doubt about the entry that has kept PD's region r out of the cache, although a lookup needs
-// r. Otherwise an entry that no call uses would block the lookup's key until its TTL ends.
-func (t *RegionTable) doubtConflict(now ports.Instant, r *ports.Region) {
+// markConflictingEntry marks a cached entry as needing verification if it has kept PD's region r out of the cache
+// although a lookup needs r. Otherwise an entry that no call uses would block the lookup's key until its TTL ends.
+func (t *RegionTable) markConflictingEntry(now ports.Instant, r *ports.Region) {
 	old := t.conflictingEntry(now, r)
-	if old == nil || old.RegionVersion == r.RegionVersion || doubtOf(old).Since != 0 {
+	if old == nil || old.RegionVersion == r.RegionVersion || failureMarks(old).Since != 0 {
 		return
 	}
 	at, _ := t.index.chunks.floor(old.Range.Start)
-	e, d := *old, doubtOf(old)
+	e, d := *old, failureMarks(old)
 	d.Since, e.Doubt = now, &d
 	t.index.replace(at, &e)
 	t.changed = true
 }
 
-// doubtOf returns an entry's failure marks, or the zero value if it has none.
-func doubtOf(r *sm.Region) sm.Doubt {
+// failureMarks returns an entry's failure marks, or the zero value if it has none.
+func failureMarks(r *sm.Region) sm.Doubt {
 	if r.Doubt == nil {
 		return sm.Doubt{}
 	}
@@ -91,7 +91,7 @@ func unserved(r *sm.Region, i int) bool {
 }
 
 // setLeader makes a peer the entry's leader and clears that peer's failure marks. The reload rate limit is kept, and so
-// is the doubt about the entry's version: a follower names its leader before it compares epochs.
+// is the entry's need for verification: a follower names its leader before it compares epochs.
 func setLeader(env *sm.Env, r *sm.Region, leading int) {
 	r.Leading, r.FailEpoch = leading, storeEpoch(env, r.Peers[leading].Store)
 	if r.Doubt != nil {
@@ -164,10 +164,10 @@ func (t *RegionTable) updateDownPeers(reported *ports.Region) {
 // onReplicaMissed reloads a region that has lacked a matching replica for refreshInterval.
 func (t *RegionTable) onReplicaMissed(env *sm.Env, now ports.Instant, f *ports.Fact, out *sm.Effects) {
 	at, old := t.entry(f)
-	if old == nil || now < doubtOf(old).Review {
+	if old == nil || now < failureMarks(old).Review {
 		return
 	}
-	r, d := *old, doubtOf(old)
+	r, d := *old, failureMarks(old)
 	if d.Review != 0 && !t.reload(env, now, old, out) {
 		return // too many loads are in flight; the next read reports the fact again
 	}
@@ -202,7 +202,7 @@ func (t *RegionTable) onSilent(now ports.Instant, f *ports.Fact) {
 	if old == nil {
 		return
 	}
-	d := doubtOf(old)
+	d := failureMarks(old)
 	if !markSilent(&d, peerIndex(old.Peers, f.Peer.ID), now) {
 		return
 	}
@@ -216,7 +216,7 @@ func (t *RegionTable) onSilent(now ports.Instant, f *ports.Fact) {
 // none. A region from PD does not carry these marks.
 func (t *RegionTable) inheritedSilence(r *ports.Region) *sm.Doubt {
 	_, old := t.entry(&ports.Fact{Region: r.RegionVersion, Key: r.Range.Start})
-	if old == nil || doubtOf(old).Silent == 0 || !slices.Equal(old.Peers, r.Peers) {
+	if old == nil || failureMarks(old).Silent == 0 || !slices.Equal(old.Peers, r.Peers) {
 		return nil
 	}
 	return &sm.Doubt{Silent: old.Doubt.Silent, SilentUntil: old.Doubt.SilentUntil, Silences: old.Doubt.Silences}
@@ -242,14 +242,14 @@ func unmarkSilent(d *sm.Doubt, i int) {
 	}
 }
 
-// hasFailureMarks reports whether the entry is in doubt, or peer i or its store is marked as silent or stalled. A
-// successful response must then be reported, so that the caches clear the marks.
+// hasFailureMarks reports whether the entry needs verification, or peer i or its store is marked as silent or stalled.
+// A successful response must then be reported, so that the caches clear the marks.
 func hasFailureMarks(r *sm.Region, i int, s *sm.Store) bool {
 	return r.Doubt != nil && (r.Doubt.Since != 0 || i < maxTrackedPeers && r.Doubt.Silent>>i&1 != 0) ||
 		s != nil && s.Silent+s.Stalled > 0
 }
 
-// onServed ends the doubt about an entry whose peer has served a request, and clears the peer's silent mark.
+// onServed marks an entry as verified once one of its peers has served a request, and clears the peer's silent mark.
 func (t *RegionTable) onServed(f *ports.Fact) {
 	at, old := t.entry(f)
 	if old == nil || old.Doubt == nil {

@@ -181,7 +181,7 @@ func (t *RegionTable) stall(env *sm.Env, ev *ports.Event, i int, key []byte, out
 	switch {
 	case at >= 0:
 		// PD does not have the newer region yet, or the cache has a region that no longer exists.
-		t.doubtConflict(ev.Now, &ev.Regions[at])
+		t.markConflictingEntry(ev.Now, &ev.Regions[at])
 		l.stalled = true
 		l.backOff(env, ev.Now, backoff.RegionMiss, out)
 		t.narrow(env, ev.Now, i, ev.Regions[at].Range, out)
@@ -275,7 +275,7 @@ func isPermanent(cause ports.CauseKind) bool {
 func (t *RegionTable) failLookups(l *load, cause ports.Cause, out *sm.Effects) {
 	x, from := t.seekLookups(l)
 	all := func(*lookup) bool { return true }
-	for _, q := range x.take(from, func(q *lookup) bool { return l.covers(&q.Ask) }, all) {
+	for _, q := range x.removeMatching(from, func(q *lookup) bool { return l.covers(&q.Ask) }, all) {
 		t.lookups.complete(q, cause, out)
 	}
 }
@@ -325,10 +325,11 @@ func (t *RegionTable) completeLookups(rng ports.KeyRange, now ports.Instant, out
 	}
 	x := &t.lookups.byKey
 	from := x.seek(func(key []byte) bool { return bytes.Compare(key, rng.Start) >= 0 })
-	completed := x.take(from, func(q *lookup) bool { return beforeEnd(q.Key, rng.End) }, served)
+	completed := x.removeMatching(from, func(q *lookup) bool { return beforeEnd(q.Key, rng.End) }, served)
 	x = &t.lookups.byEnd
 	from = x.seek(func(key []byte) bool { return len(key) == 0 || bytes.Compare(key, rng.Start) > 0 })
-	completed = append(completed, x.take(from, func(q *lookup) bool { return containsByEnd(rng, q.Key) }, served)...)
+	endsInRange := func(q *lookup) bool { return containsByEnd(rng, q.Key) }
+	completed = append(completed, x.removeMatching(from, endsInRange, served)...)
 	for _, q := range completed {
 		t.lookups.complete(q, ports.Cause{}, out)
 	}

@@ -230,14 +230,15 @@ func (x *lookupIndex) remove(q *lookup) {
 	}
 }
 
-// take scans from the given position while in is true. It removes and returns the lookups for which take is true.
-func (x *lookupIndex) take(at position, in, take func(*lookup) bool) (taken []*lookup) {
+// removeMatching scans from the given position while inRange is true. It removes and returns the lookups for which
+// matches is true.
+func (x *lookupIndex) removeMatching(at position, inRange, matches func(*lookup) bool) (taken []*lookup) {
 	for at.chunk < len(x.runs) {
 		run := x.runs[at.chunk]
 		kept := at.entry
 		i := at.entry
-		for ; i < len(run) && in(run[i]); i++ {
-			if take(run[i]) {
+		for ; i < len(run) && inRange(run[i]); i++ {
+			if matches(run[i]) {
 				taken = append(taken, run[i])
 				continue
 			}

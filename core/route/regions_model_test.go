@@ -135,17 +135,17 @@ func (m *cellModel) anyCell() *cell {
 }
 
 // insert adds a region as a store would report it, unless a newer region overlaps it and no overlapping region has long
-// been in doubt. The leader is the peer on the reporting store, or else the first peer.
+// needed verification. The leader is the peer on the reporting store, or else the first peer.
 func (m *cellModel) insert(from, to int, v ports.RegionVersion, store uint64) {
 	r := ports.Region{RegionVersion: v, Range: ports.KeyRange{Start: m.bound(from), End: m.bound(to)},
 		Peers: []ports.Peer{{ID: 1, Store: 1}, {ID: 2, Store: 2}}}
 	m.feed(ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{
 		Kind: ports.FactEpoch, Key: r.Range.Start, Regions: []ports.Region{r}, Store: ports.StoreID(store)}})
-	doubted := slices.ContainsFunc(m.cells[from:to], func(old *cell) bool {
+	unverified := slices.ContainsFunc(m.cells[from:to], func(old *cell) bool {
 		return old != nil && old.expiry > m.now && old.unservedSince != 0 && old.unservedSince.Add(newerRegionWait) <= m.now
 	})
 	for _, old := range m.cells[from:to] {
-		if old == nil || old.expiry <= m.now || doubted {
+		if old == nil || old.expiry <= m.now || unverified {
 			continue
 		}
 		newer := old.version.Epoch.Version > v.Epoch.Version ||

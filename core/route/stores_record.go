@@ -18,11 +18,11 @@ type store struct {
 	entry *sm.Store `fp:"shared"`
 	// resolved means that PD has returned the store's address, and nothing has disproved it since.
 	resolved bool
-	// query is the generation of the PD query in flight or, if inBackoff, of the timer before the next query. queried
-	// means that PD has been queried before.
-	query              uint32
-	inBackoff, queried bool
-	retries            backoff.Backoff
+	// query is the generation of the PD query in flight or, if inBackoff, of the timer before the next query.
+	// queriedBefore means that PD has been queried before.
+	query                    uint32
+	inBackoff, queriedBefore bool
+	retries                  backoff.Backoff
 	// probe is the generation of the probe in flight, and probeTimer that of the timer before the next probe.
 	probe, probeTimer uint32
 	// failures counts consecutive failed probes.
@@ -43,8 +43,8 @@ func (s *store) endpoint() ports.Endpoint {
 // resolve queries PD for the store's address. Every query after the first demands a response from the PD leader.
 func (s *store) resolve(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	tok := env.Token()
-	q := &ports.Query{Kind: ports.QueryStore, Store: s.entry.ID, Fresh: s.queried || s.resolved}
-	s.query, s.inBackoff, s.queried = tok.Gen, false, true
+	q := &ports.Query{Kind: ports.QueryStore, Store: s.entry.ID, Fresh: s.queriedBefore || s.resolved}
+	s.query, s.inBackoff, s.queriedBefore = tok.Gen, false, true
 	out.Query(tok, q, now.Add(env.Knobs.PDTimeout))
 }
 
@@ -150,7 +150,7 @@ func (s *store) onMismatch(env *sm.Env, now ports.Instant, epoch uint32, out *sm
 	e.Liveness = sm.Reachable
 	s.entry, s.stall = &e, stall{}
 	s.stopProbing()
-	s.resolved, s.queried = false, true
+	s.resolved, s.queriedBefore = false, true
 	if s.query == 0 {
 		s.resolve(env, now, out)
 	}
@@ -209,7 +209,7 @@ func (s *store) fingerprint(h *sm.Hash) {
 	h.Bool(s.resolved)
 	h.Gen(s.query)
 	h.Bool(s.inBackoff)
-	h.Bool(s.queried)
+	h.Bool(s.queriedBefore)
 	s.retries.Fingerprint(h)
 	h.Gen(s.probe)
 	h.Gen(s.probeTimer)
@@ -240,17 +240,17 @@ type probeBackoff struct {
 	due ports.Instant
 }
 
-// scheduleProbe arms the timer for the next probe after a failed one. The interval is measured from last.
-func (s *store) scheduleProbe(env *sm.Env, last ports.Instant, out *sm.Effects) {
+// scheduleProbe arms the timer for the next probe after a failed one. The interval is measured from lastProbeAt.
+func (s *store) scheduleProbe(env *sm.Env, lastProbeAt ports.Instant, out *sm.Effects) {
 	d := &s.probeBackoff
 	if isForwarded(s.entry) {
 		d.probes = 0
 	}
 	d.probes = min(d.probes+1, steadyProbes+dormantDoublings)
-	d.due = last.Add(env.Knobs.ProbeInterval)
+	d.due = lastProbeAt.Add(env.Knobs.ProbeInterval)
 	doublings := max(int(d.probes)-steadyProbes, 0)
 	s.setDormant(doublings > 0)
-	s.probeAt(env, last.Add(env.Knobs.ProbeInterval<<doublings), out)
+	s.probeAt(env, lastProbeAt.Add(env.Knobs.ProbeInterval<<doublings), out)
 }
 
 func (s *store) probeAt(env *sm.Env, at ports.Instant, out *sm.Effects) {

@@ -1,6 +1,10 @@
 package sm
 
-import "github.com/tikvx/tikvx/ports"
+import (
+	"strconv"
+
+	"github.com/tikvx/tikvx/ports"
+)
 
 // FailureCode classifies the failure of an operation. The core packages use codes; package app converts them to errors.
 type FailureCode uint8
@@ -45,6 +49,22 @@ const (
 	// FailRefused: the application has refused a request, which was not sent. Refusal has the reason.
 	FailRefused
 )
+
+// String implements [fmt.Stringer].
+func (c FailureCode) String() string {
+	names := [...]string{
+		FailNone: "none", FailCancelled: "cancelled", FailDeadline: "deadline", FailLost: "lost",
+		FailRejected: "rejected", FailConflict: "conflict", FailKeyExists: "key exists",
+		FailTxnAborted: "txn aborted", FailTxnTooOld: "txn too old", FailUnsupported: "unsupported",
+		FailMisuse: "misuse", FailProtocol: "protocol", FailTooOld: "too old", FailLocked: "locked",
+		FailLockTimeout: "lock timeout", FailDeadlock: "deadlock", FailAssertion: "assertion",
+		FailThrottled: "throttled", FailRefused: "refused",
+	}
+	if int(c) < len(names) {
+		return names[c]
+	}
+	return "FailureCode(" + strconv.Itoa(int(c)) + ")"
+}
 
 // Attempt is one entry of an operation's history.
 type Attempt struct {

@@ -1,6 +1,10 @@
 package sm
 
-import "github.com/tikvx/tikvx/ports"
+import (
+	"strconv"
+
+	"github.com/tikvx/tikvx/ports"
+)
 
 // Phase is a stage of a transaction whose duration is reported to observers.
 type Phase uint8
@@ -17,6 +21,18 @@ const (
 	// PhaseCommit is the commit of the primary.
 	PhaseCommit
 )
+
+// String implements [fmt.Stringer].
+func (p Phase) String() string {
+	names := [...]string{
+		PhaseNone: "none", PhaseLock: "lock", PhasePrewrite: "prewrite", PhaseTimestamp: "timestamp",
+		PhaseCommit: "commit",
+	}
+	if int(p) < len(names) {
+		return names[p]
+	}
+	return "Phase(" + strconv.Itoa(int(p)) + ")"
+}
 
 // Phased is a root machine whose time the runner divides into phases.
 type Phased interface {

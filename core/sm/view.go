@@ -1,6 +1,10 @@
 package sm
 
-import "github.com/tikvx/tikvx/ports"
+import (
+	"strconv"
+
+	"github.com/tikvx/tikvx/ports"
+)
 
 // Region is an entry of the region cache. It is immutable: the cache replaces entries instead of updating them.
 type Region struct {
@@ -14,19 +18,20 @@ type Region struct {
 	Doubt *Doubt
 	// Buckets are the region's buckets. They are nil until a caller has asked for them, and empty if PD had none.
 	Buckets *ports.Buckets
-	// Slot is the index of the entry's access bit, which the eviction sweep reads.
+	// Slot is the index of the entry's access bit, which the periodic eviction reads.
 	Slot uint32
 	// Expiry is the time after which the entry must be reloaded.
 	Expiry ports.Instant
 }
 
-// Doubt records the requests that a region's peers failed to serve. It is immutable.
+// Doubt holds the failure marks of a region cache entry: the requests that the region's peers failed to serve, and
+// whether the entry needs verification. It is immutable.
 type Doubt struct {
 	// Unserved is a bitmap over the first 64 Peers. A bit is set if the peer failed to serve its last request and no other
 	// peer has named it as the leader since.
 	Unserved uint64
-	// Since is when the leader failed to serve a request, or PD first contradicted the entry. It is 0 if the region has
-	// served a request since.
+	// Since is the time from which the entry needs verification: when the leader failed to serve a request, or PD first
+	// contradicted the entry. It is 0 if the region has served a request since.
 	Since ports.Instant
 	// Reload is the earliest time of the next background reload of the region from PD.
 	Reload ports.Instant
@@ -69,6 +74,15 @@ const (
 	Suspect
 	Unreachable
 )
+
+// String implements [fmt.Stringer].
+func (l Liveness) String() string {
+	names := [...]string{Reachable: "reachable", Suspect: "suspect", Unreachable: "unreachable"}
+	if int(l) < len(names) {
+		return names[l]
+	}
+	return "Liveness(" + strconv.Itoa(int(l)) + ")"
+}
 
 // Store is an entry of the store cache. It is immutable: the cache replaces entries instead of updating them.
 type Store struct {

@@ -1,6 +1,8 @@
 package txn
 
 import (
+	"strconv"
+
 	"github.com/tikvx/tikvx/core/backoff"
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/gc"
@@ -154,6 +156,15 @@ const (
 	// Aborted: the transaction took no effect and never will.
 	Aborted
 )
+
+// String implements [fmt.Stringer].
+func (k OutcomeKind) String() string {
+	names := [...]string{Unknown: "unknown", Committed: "committed", Aborted: "aborted"}
+	if int(k) < len(names) {
+		return names[k]
+	}
+	return "OutcomeKind(" + strconv.Itoa(int(k)) + ")"
+}
 
 // Outcome is the result that a commit returns to its caller.
 type Outcome struct {

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"strconv"
 	"time"
 
 	"github.com/tikvx/tikvx/core/sm"
@@ -21,6 +22,15 @@ const (
 	// OnePhase commits with a single prewrite that has every key. The store chooses commit_ts.
 	OnePhase
 )
+
+// String implements [fmt.Stringer].
+func (m Mode) String() string {
+	names := [...]string{TwoPhase: "two-phase", AsyncCommit: "async", OnePhase: "one-phase"}
+	if int(m) < len(names) {
+		return names[m]
+	}
+	return "Mode(" + strconv.Itoa(int(m)) + ")"
+}
 
 var modes = [...]string{TwoPhase: "two-phase", AsyncCommit: "async", OnePhase: "one-phase"}
 

@@ -47,7 +47,7 @@ type primaryCommit struct {
 	call           route.Call
 }
 
-// hopCall is the address of the routed call within a machine that has a single one.
+// hopCall identifies, in an event's token, the routed call of a machine that has only one.
 const hopCall = 1
 
 type primaryState uint8

@@ -79,7 +79,7 @@ type versionCheck struct {
 	backoff backoff.Backoff
 }
 
-// hopVersion is the address of a versionCheck within its worker.
+// hopVersion identifies, in an event's token, the versionCheck of a worker.
 const hopVersion = hopResolver + 1
 
 func (v *versionCheck) fingerprint(h *sm.Hash) {

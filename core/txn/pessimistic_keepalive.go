@@ -34,7 +34,7 @@ type KeepAliveParams struct {
 	Attributes  ports.Attributes
 }
 
-// hopRelock is the address of the relock machine.
+// hopRelock identifies, in an event's token, the machine that locks the primary again.
 const hopRelock = hopHeartbeat + 1
 
 // Init prepares the machine; EventStart begins it.

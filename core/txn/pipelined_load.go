@@ -89,8 +89,8 @@ type LoadParams struct {
 	FailOnLock bool
 }
 
-// Generation tells a resting [Load] to flush writes. All memory is borrowed until the machine has flushed them, or has
-// failed and is Done.
+// Generation asks a [Load] with no flush in flight to flush writes. All memory is borrowed until the machine has
+// flushed them, or has failed and is Done.
 type Generation struct {
 	View buffer.View
 	// Claims are the assertions, as in [Locks]. View must have each of their keys: a Lock mutation would replace the write

@@ -33,8 +33,8 @@ type lockWorker[D fingerprinter] struct {
 	batch     D
 }
 
-// hopWorkers is the address of the first worker's call within a machine that fans out over regions. hopResolver is the
-// address of a lock resolver within its worker.
+// A machine that sends batches to several regions passes each event to the child that the event's token names. The
+// tokens of worker i begin with hopWorkers+i. Those of a worker's lock resolver continue with hopResolver.
 const (
 	hopWorkers  = 2
 	hopResolver = 1

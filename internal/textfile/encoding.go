@@ -3,6 +3,7 @@ package textfile
 import (
 	"bytes"
 	"encoding/binary"
+	"strconv"
 	"unicode/utf16"
 	"unicode/utf8"
 )
@@ -17,6 +18,15 @@ const (
 	UTF16BE
 	UTF32
 )
+
+// String implements [fmt.Stringer].
+func (e Encoding) String() string {
+	names := [...]string{UTF8: "UTF-8", UTF16LE: "UTF-16LE", UTF16BE: "UTF-16BE", UTF32: "UTF-32"}
+	if int(e) < len(names) {
+		return names[e]
+	}
+	return "Encoding(" + strconv.Itoa(int(e)) + ")"
+}
 
 // Detect returns the encoding of a file and the length of its BOM. head is the whole file, or at least its first four
 // bytes. Without a BOM, a file is UTF-16 if its first two characters are printable Latin-1 or white space.

@@ -80,7 +80,7 @@ func (r *AdminRig) mustAccept(t *testing.T, req ports.AdminRequest) *ports.Admin
 	t.Helper()
 	a := r.send(t, req)
 	if a.Refusal != ports.AdminAccepted {
-		t.Fatalf("PD rejected %+v: %d", req, a.Refusal)
+		t.Fatalf("PD rejected %+v: %v", req, a.Refusal)
 	}
 	return a
 }
@@ -89,7 +89,7 @@ func (r *AdminRig) mustAccept(t *testing.T, req ports.AdminRequest) *ports.Admin
 func (r *AdminRig) mustReject(t *testing.T, req ports.AdminRequest, why ports.AdminRefusal) {
 	t.Helper()
 	if a := r.send(t, req); !reflect.DeepEqual(a, &ports.AdminReply{Refusal: why}) {
-		t.Fatalf("PD replied %+v to %+v instead of rejection %d", a, req, why)
+		t.Fatalf("PD replied %+v to %+v instead of rejection %v", a, req, why)
 	}
 }
 

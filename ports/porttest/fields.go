@@ -60,11 +60,11 @@ func (s *sender) checkFields(typ reflect.Type, send func(reflect.Value) string) 
 		f.fill(v.Elem(), typ.Name())
 		return send(v), f
 	}
-	zero, all := filler{changed: -1}, filler{set: true, changed: -1}
+	zero, all := filler{toggledIndex: -1}, filler{setAll: true, toggledIndex: -1}
 	seenZero, last := filled(zero)
 	seenAll, _ := filled(all)
 	for i := range last.fields {
-		zero.changed, all.changed = i, i
+		zero.toggledIndex, all.toggledIndex = i, i
 		one, f := filled(zero)
 		others, _ := filled(all)
 		if one == seenZero && others == seenAll {
@@ -78,12 +78,12 @@ func (s *sender) checkFields(typ reflect.Type, send func(reflect.Value) string) 
 	}
 }
 
-// filler sets all fields of a value if set is true, and none otherwise. It does the opposite for the field with the
-// index changed, and records that field's name. Lists get one element.
+// filler sets all fields of a value if setAll is true, and none otherwise. It does the opposite for the field at
+// toggledIndex, and records that field's name. Lists get one element.
 type filler struct {
-	set     bool
-	changed int
-	name    string
+	setAll       bool
+	toggledIndex int
+	name         string
 	// fields counts the fields visited so far.
 	fields int
 }
@@ -106,8 +106,8 @@ func (f *filler) fill(v reflect.Value, name string) {
 		f.fill(v.Index(0), name)
 		return
 	}
-	set := f.set
-	if f.fields == f.changed {
+	set := f.setAll
+	if f.fields == f.toggledIndex {
 		set, f.name = !set, name
 	}
 	f.fields++

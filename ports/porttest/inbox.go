@@ -128,14 +128,9 @@ func (b *inbox) waitUntil(done func() bool) {
 
 // describeEvents lists the kinds and causes of events for a failure message.
 func describeEvents(events []ports.Event) string {
-	names := map[ports.EventKind]string{
-		ports.EventReply: "Reply", ports.EventLost: "Lost", ports.EventUnsent: "Unsent", ports.EventTimer: "Timer",
-		ports.EventTimestamp: "Timestamp", ports.EventPlaced: "Placed", ports.EventRefused: "Refused",
-		ports.EventProbed: "Probed", ports.EventLearn: "Learn",
-	}
 	var list bytes.Buffer
 	for _, ev := range events {
-		list.WriteString(names[ev.Kind])
+		list.WriteString(ev.Kind.String())
 		if ev.Cause.Text != "" {
 			list.WriteString(" (" + ev.Cause.Text + ")")
 		}

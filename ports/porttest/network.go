@@ -42,7 +42,7 @@ var networkContract = []testCase[*NetworkRig]{
 func expectNoReply(t *testing.T, ev ports.Event, kind ports.EventKind, deadline ports.Instant) {
 	t.Helper()
 	if ev.Kind != kind || ev.Cause.Kind == ports.CauseNone || ev.Cause.Text == "" {
-		t.Fatalf("got %s with cause %d", describeEvents([]ports.Event{ev}), ev.Cause.Kind)
+		t.Fatalf("got %s with cause %v", describeEvents([]ports.Event{ev}), ev.Cause.Kind)
 	}
 	if late := ev.Now.Sub(deadline); late > time.Second {
 		t.Fatalf("answered %s after the deadline", late)
@@ -359,7 +359,7 @@ func checkHungStore(t *testing.T, r *NetworkRig) {
 				t.Fatalf("got %s %s after the limit", describeEvents([]ports.Event{ev}), ev.Now.Sub(limit))
 			}
 			if round == 0 && (ev.Kind != ports.EventLost || ev.Cause.Kind != ports.CauseHung) {
-				t.Fatalf("got %s with cause %d", describeEvents([]ports.Event{ev}), ev.Cause.Kind)
+				t.Fatalf("got %s with cause %v", describeEvents([]ports.Event{ev}), ev.Cause.Kind)
 			}
 		}
 	}
@@ -407,7 +407,7 @@ func sendUntilHung(t *testing.T, r *NetworkRig) error {
 			return nil
 		}
 		if ev.Kind != ports.EventLost || ev.Cause.Kind != ports.CauseTimeout {
-			return fmt.Errorf("got %s with cause %d", describeEvents([]ports.Event{ev}), ev.Cause.Kind)
+			return fmt.Errorf("got %s with cause %v", describeEvents([]ports.Event{ev}), ev.Cause.Kind)
 		}
 	}
 }
@@ -554,7 +554,7 @@ func checkCloseFailsRequests(t *testing.T, r *NetworkRig) {
 	for i := range n {
 		ev := box.awaitTok(tok(1 + i))
 		if ev.Kind != ports.EventLost && ev.Kind != ports.EventUnsent || ev.Cause.Kind != ports.CauseClosed {
-			t.Fatalf("got %s with cause %d", describeEvents([]ports.Event{ev}), ev.Cause.Kind)
+			t.Fatalf("got %s with cause %v", describeEvents([]ports.Event{ev}), ev.Cause.Kind)
 		}
 	}
 	if ev := box.awaitTok(tok(100)); ev.Kind != ports.EventProbed || ev.Cause.Kind == ports.CauseNone {

@@ -43,7 +43,7 @@ func expectTimestamp(t *testing.T, ev ports.Event) ports.Timestamp {
 func expectFailure(t *testing.T, ev ports.Event, cause ports.CauseKind) {
 	t.Helper()
 	if ev.Kind != ports.EventRefused || ev.Cause.Kind != cause || ev.Cause.Text == "" {
-		t.Fatalf("got %s with cause %d instead of %d", describeEvents([]ports.Event{ev}), ev.Cause.Kind, cause)
+		t.Fatalf("got %s with cause %v instead of %v", describeEvents([]ports.Event{ev}), ev.Cause.Kind, cause)
 	}
 }
 

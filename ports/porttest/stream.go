@@ -114,7 +114,7 @@ func expectData(t *testing.T, ev ports.Event, want string) {
 func expectUnanswered(t *testing.T, ev ports.Event, kind ports.EventKind, cause ports.CauseKind) {
 	t.Helper()
 	if ev.Kind != kind || ev.Cause.Kind != cause || ev.Cause.Text == "" {
-		t.Fatalf("got %s with cause %d", describeEvents([]ports.Event{ev}), ev.Cause.Kind)
+		t.Fatalf("got %s with cause %v", describeEvents([]ports.Event{ev}), ev.Cause.Kind)
 	}
 }
 
@@ -191,14 +191,15 @@ func checkStreamUnsent(t *testing.T, r *StreamRig) {
 	expectUnanswered(t, r.open(t, r.Endpoint, r.Spell, "a").next(0), ports.EventUnsent, ports.CauseTimeout)
 }
 
-// interrupted returns a test in which strike must soon fail a receive that waits in the middle of a stream.
-func interrupted(cause ports.CauseKind, strike func(*StreamRig, ports.Stream)) func(*testing.T, *StreamRig) {
+// interrupted returns a test that injects a fault while a receive waits in the middle of a stream. The receive must
+// fail soon.
+func interrupted(cause ports.CauseKind, inject func(*StreamRig, ports.Stream)) func(*testing.T, *StreamRig) {
 	return func(t *testing.T, r *StreamRig) {
 		s := r.open(t, r.Endpoint, r.Slow, "abc")
 		s.expect(t, "a")
 		began := r.Clock.Now()
 		s.ask(2 * SlowInterval)
-		strike(r, s)
+		inject(r, s)
 		ev := s.box.awaitTok(tok(s.count))
 		expectUnanswered(t, ev, ports.EventLost, cause)
 		if took := ev.Now.Sub(began); took > SlowInterval/2 {

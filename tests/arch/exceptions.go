@@ -14,6 +14,8 @@ var exceptions = []exception{
 	{"adapters/debug/page.go", "variable pageTemplate", "the compiler fills it with the embedded page; nothing writes it"},
 	{"adapters/sim/control/page.go", "variable page", "the compiler embeds the page in them; nothing writes them"},
 	{"adapters/sim/view/picture.go", "variable page", "the compiler embeds the page in them; nothing writes them"},
+	{"ports/admin.go", "enumeration KeyspaceID", "the constants are two special IDs, and an ID prints as a number"},
+	{"app/record/line.go", "enumeration Value", "the constants are special values of a hash, which prints as a number"},
 	{"clientgo/util/session.go", "in the path", "programs import client-go's package of this name"},
 }
 

@@ -67,6 +67,7 @@ var rules = []rule{
 	{"quiet", checkQuiet},
 	{"size", checkSize},
 	{"names", checkNames},
+	{"enums", checkEnums},
 }
 
 // parseTree groups Go sources by folder. Keys are slash-separated paths relative to the module.

@@ -40,6 +40,8 @@ func writeValue(b *strings.Builder, v reflect.Value) {
 			writeValue(b, v.Index(i))
 		}
 		b.WriteByte(']')
+	case reflect.Uint8: // recorded responses have the numbers of enumerations
+		fmt.Fprint(b, v.Uint())
 	default:
 		fmt.Fprint(b, v.Interface())
 	}

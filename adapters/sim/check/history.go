@@ -2,6 +2,7 @@ package check
 
 import (
 	"slices"
+	"strconv"
 
 	"github.com/tikvx/tikvx/ports"
 )
@@ -41,6 +42,15 @@ const (
 	Committed
 	Aborted
 )
+
+// String implements [fmt.Stringer].
+func (o Outcome) String() string {
+	names := [...]string{Unknown: "unknown", Committed: "committed", Aborted: "aborted"}
+	if int(o) < len(names) {
+		return names[o]
+	}
+	return "Outcome(" + strconv.Itoa(int(o)) + ")"
+}
 
 // Txn is one transaction as its client saw it. Receipt is a key that no other
 // transaction writes.

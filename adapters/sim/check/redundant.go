@@ -92,6 +92,6 @@ func (m *Invariants) clearLockHits(reader ports.Timestamp, key []byte) {
 // exempt, because application calls send these queries independently, and so are queries that need a newer response.
 func (m *Invariants) Asked(client string, q *ports.Query, waiting bool) {
 	if waiting && q.Kind != ports.QueryStores && !q.Separate {
-		m.report("%s asks PD for %v of %q, and waits for that answer already", client, q.Kind, q.Key)
+		m.report("%s asks PD for the %v of %q, and waits for that answer already", client, q.Kind, q.Key)
 	}
 }

@@ -131,7 +131,7 @@ func (d *Decisions) Add(line string) error {
 	name, rest, _ := strings.Cut(line, " ")
 	site, ok := siteNamed(name)
 	if !ok {
-		return fmt.Errorf("%w: no site %q", ErrDecisions, name)
+		return fmt.Errorf("%w: unknown site %q", ErrDecisions, name)
 	}
 	last := -1
 	for _, word := range strings.Fields(rest) {
@@ -139,7 +139,8 @@ func (d *Decisions) Add(line string) error {
 		i, err1 := strconv.Atoi(index)
 		v, err2 := strconv.Atoi(value)
 		if err1 != nil || err2 != nil || i <= last || v <= 0 {
-			return fmt.Errorf("%w: %q at site %s", ErrDecisions, word, name)
+			return fmt.Errorf("%w: %q at site %s: want INDEX=CHOICE, with ascending indexes and positive choices",
+				ErrDecisions, word, name)
 		}
 		last = i
 		d.sites[site].chosen = append(d.sites[site].chosen, decision{i, v})

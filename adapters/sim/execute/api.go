@@ -3,6 +3,7 @@ package execute
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/tikvx/tikvx/adapters/sim/message"
@@ -29,6 +30,14 @@ const (
 	APIs
 )
 
+// String returns TiKV's name for the configuration, or "any".
+func (a API) String() string {
+	if a < APIs {
+		return [APIs]string{APIAny: "any", APIV1: "V1", APIV1TTL: "V1ttl", APIV2: "V2"}[a]
+	}
+	return "API(" + strconv.Itoa(int(a)) + ")"
+}
+
 // rejectIfUnsupported sets an error in b if the API configuration does not allow the request, and reports whether it
 // did. Stores check this before the region (src/storage/mod.rs: check_api_version, TtlNotEnabled).
 func (a API) rejectIfUnsupported(version ports.APIVersion, req ports.Request, b *message.Reply) bool {
@@ -36,12 +45,12 @@ func (a API) rejectIfUnsupported(version ports.APIVersion, req ports.Request, b 
 	switch {
 	case a == APIAny:
 	case !a.acceptsVersion(version, verb.Raw()):
-		name, requested := verb.Command().Name, versionNames[min(version, ports.API2)]
+		name, requested := verb.Command().Name, min(version, ports.API2)
 		return b.Refuse(
 			fmt.Sprintf("Error(ApiVersionNotMatched { cmd: %s, storage_api_version: %s, req_api_version: %s })",
-				name, apiNames[a], requested),
+				name, a, requested),
 			fmt.Sprintf("Api version in request does not match with TiKV storage, cmd: %s, storage: %s, request: %s",
-				name, apiNames[a], requested))
+				name, a, requested))
 	case a == APIV2 && !matchesKeyMode(version, req):
 		return b.Refuse(fmt.Sprintf("Error(InvalidKeyMode { cmd: %s, storage_api_version: V2 })", verb.Command().Name),
 			fmt.Sprintf("Key mode mismatched with the request mode, cmd: %s, storage: V2", verb.Command().Name))
@@ -52,11 +61,6 @@ func (a API) rejectIfUnsupported(version ports.APIVersion, req ports.Request, b 
 	}
 	return false
 }
-
-var (
-	apiNames     = [APIs]string{APIAny: "any", APIV1: "V1", APIV1TTL: "V1ttl", APIV2: "V2"}
-	versionNames = [...]string{ports.API1: "V1", ports.API1TTL: "V1ttl", ports.API2: "V2"}
-)
 
 // acceptsVersion reports whether a store accepts raw or transactional requests with the given API version.
 func (a API) acceptsVersion(version ports.APIVersion, raw bool) bool {

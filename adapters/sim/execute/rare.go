@@ -110,7 +110,7 @@ var rareCommands = [ports.Verbs]rareCommand{
 // RareReply returns an empty reply to a rare command.
 func RareReply(verb ports.Verb) ports.Reply {
 	if rareCommands[verb] == nil {
-		panic(fmt.Sprintf("sim: verb %d has no reply", verb))
+		panic(fmt.Sprintf("sim: the command %s has no reply type", verb))
 	}
 	return ports.NewReply(verb)
 }

@@ -189,9 +189,9 @@ func (c *client) readTS() ports.Timestamp {
 	return c.start
 }
 
-// unread serves the current read from the write buffer and the locked versions, and returns the keys that must be read
-// from the stores. It is idempotent.
-func (t *transition) unread() []string {
+// readLocally serves the current read from the write buffer and the locked versions, and returns the keys that must be
+// read from the stores. It is idempotent.
+func (t *transition) readLocally() []string {
 	c := t.c
 	op := &c.program.Ops[c.op]
 	keys := op.Keys
@@ -212,7 +212,7 @@ func (t *transition) unread() []string {
 }
 
 func (t *transition) get(op *Op) {
-	switch keys := keyBytes(t.unread()); {
+	switch keys := keyBytes(t.readLocally()); {
 	case len(keys) == 0:
 		t.complete(false)
 	case op.Kind == Get:
@@ -229,7 +229,7 @@ func (t *transition) get(op *Op) {
 // finishRead records the result of a read from the stores and completes the call.
 func (t *transition) finishRead(pairs []ports.KV, f *sm.Failure) {
 	if t.checkFailure("a read", f); !f.Failed() {
-		for _, k := range t.unread() {
+		for _, k := range t.readLocally() {
 			t.c.history.read(observe(k, pairs), t.c.readTS())
 		}
 	}
@@ -290,7 +290,7 @@ func (t *transition) checkFailure(what string, f *sm.Failure) {
 		// for_update_ts.
 		t.edge.aborted = c.primaries < 2
 	case f.Code != sm.FailLocked || c.program.Ops[c.op].Kind != TryLock:
-		t.report(fmt.Sprintf("%s failed for no good reason: %d %s", what, f.Code, f.Text))
+		t.report(fmt.Sprintf("%s failed for no good reason (%s): %s", what, f.Code, f.Text))
 	}
 }
 

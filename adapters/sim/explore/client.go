@@ -281,8 +281,8 @@ func (it *item) fingerprint(h sm.Hash) uint64 {
 	return mix(h.Sum())
 }
 
-// take removes and returns the i-th item.
-func (c *client) take(i int) item {
+// removeItem removes and returns the i-th item.
+func (c *client) removeItem(i int) item {
 	it := c.items[i]
 	c.items = slices.Delete(c.items, i, i+1)
 	return it

@@ -279,7 +279,7 @@ func TestDeadlineIsNoticedAtNextEvent(t *testing.T) {
 
 func TestReplayRefusesWhatCannotHappen(t *testing.T) {
 	_, err := New(config(0, 0)).Replay("c1 begins\nc1 flies")
-	require.EqualError(t, err, `explore: nothing in this state is "c1 flies"`)
+	require.EqualError(t, err, `explore: no step from this state matches "c1 flies"`)
 	violation, err := New(config(0, 0)).Replay("# a comment\nc1 begins\n")
 	require.NoError(t, err)
 	require.Empty(t, violation)

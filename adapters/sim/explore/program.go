@@ -1,6 +1,9 @@
 package explore
 
-import "slices"
+import (
+	"slices"
+	"strconv"
+)
 
 // OpKind is the type of an operation.
 type OpKind uint8
@@ -61,6 +64,22 @@ const (
 	// entry has the value that the program has seen last, or is a deletion.
 	Touch
 )
+
+// String implements [fmt.Stringer].
+func (k OpKind) String() string {
+	names := [...]string{
+		Write: "write", Get: "get", BatchGet: "batch get", Lock: "lock", Share: "share", Statement: "statement",
+		Attempt: "attempt", Put: "put", Delete: "delete", Guard: "guard", TryLock: "try lock",
+		LockIfExists: "lock if exists", CheckExistence: "check existence", ShareValues: "share values",
+		BeginStatement: "begin statement", EndStatement: "end statement", FailStatement: "fail statement",
+		FirstRun: "first run", PinPrimary: "pin primary", Flush: "flush", Abort: "abort", Advance: "advance",
+		Timestamp: "timestamp", GuardAt: "guard at", ShareAt: "share at", Touch: "touch",
+	}
+	if int(k) < len(names) {
+		return names[k]
+	}
+	return "OpKind(" + strconv.Itoa(int(k)) + ")"
+}
 
 // Op is one operation of a program.
 type Op struct {

@@ -151,7 +151,7 @@ func (t *transition) finishCall(a *pessimistic.Action) {
 	case v == pessimistic.StaleEntry:
 		t.edge.conflict = c.start
 	case v == pessimistic.Misuse, v == pessimistic.KeyExists, v == pessimistic.Ended:
-		t.report(fmt.Sprintf("a call was rejected: %d %s", v, a.Text))
+		t.report(fmt.Sprintf("a call was rejected (%s): %s", v, a.Text))
 	}
 	switch options, locks := c.lockOptions(); {
 	case locks && ok:

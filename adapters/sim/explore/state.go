@@ -341,18 +341,18 @@ func (x *Explorer) apply(s *state, st step) string {
 	switch st.kind {
 	case stepBegin:
 		if c.program.aborts() {
-			return x.take(s, st, edgeFindTarget, x.findTarget(s.engine, c.program.Ops[0].Keys[0]))
+			return x.applyStep(s, st, edgeFindTarget, x.findTarget(s.engine, c.program.Ops[0].Keys[0]))
 		}
-		return x.take(s, st, edgeBegin, s.tick())
+		return x.applyStep(s, st, edgeBegin, s.tick())
 	case stepTick:
-		return x.take(s, st, edgeTick, s.tick())
+		return x.applyStep(s, st, edgeTick, s.tick())
 	case stepArrive:
-		return x.take(s, st, edgeArrive, 0)
+		return x.applyStep(s, st, edgeArrive, 0)
 	case stepFire:
-		return x.take(s, st, edgeFire, 0)
+		return x.applyStep(s, st, edgeFire, 0)
 	case stepPoll:
 		s.forced++
-		return x.take(s, st, edgeFire, 0)
+		return x.applyStep(s, st, edgeFire, 0)
 	case stepExecute:
 		return x.serve(s, st, c.items[item].request, edgeExecuted)
 	case stepDuplicate:
@@ -362,19 +362,19 @@ func (x *Explorer) apply(s *state, st step) string {
 		return x.serve(s, st, c.items[item].request, edgeSpent)
 	case stepLose:
 		s.spent[Lose]++
-		return x.take(s, st, edgeLose, 0)
+		return x.applyStep(s, st, edgeLose, 0)
 	case stepCrash:
 		s.spent[Crash]++
 		if wrong := x.stopBackground(s, int(st.client)); wrong != "" {
 			return wrong
 		}
-		return x.take(s, st, edgeCrash, 0)
+		return x.applyStep(s, st, edgeCrash, 0)
 	case stepCancel:
 		s.spent[Cancel]++
-		return x.take(s, st, edgeCancel, 0)
+		return x.applyStep(s, st, edgeCancel, 0)
 	case stepDeadline:
 		s.spent[Late]++
-		return x.take(s, st, edgeLate, 0)
+		return x.applyStep(s, st, edgeLate, 0)
 	case stepSplit:
 		s.spent[Split]++
 		s.layout = x.split(s.layout, x.config.SplitAt)
@@ -401,8 +401,8 @@ func (x *Explorer) apply(s *state, st step) string {
 	return ""
 }
 
-// take applies a member's step with the current regions.
-func (x *Explorer) take(s *state, st step, kind edgeKind, arg uint64) string {
+// applyStep applies a member's step with the current regions.
+func (x *Explorer) applyStep(s *state, st step, kind edgeKind, arg uint64) string {
 	return x.move(s, int(st.client), s.layout, kind, int(st.item), arg)
 }
 
@@ -450,7 +450,7 @@ func (x *Explorer) serve(s *state, st step, r *request, kind edgeKind) string {
 	if (done.rejected || done.noDuplicate) && kind == edgeDuplicated {
 		kind = edgeExecuted // a rejected request is not duplicated
 	}
-	return x.take(s, st, kind, uint64(done.reply.id))
+	return x.applyStep(s, st, kind, uint64(done.reply.id))
 }
 
 // updateMaxTS advances a store's max_ts to ts.

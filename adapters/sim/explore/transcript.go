@@ -163,7 +163,7 @@ func (x *Explorer) replay(transcript string, visit func(*state, step, *state)) (
 			}
 		}
 		if !taken {
-			return "", fmt.Errorf("explore: nothing in this state is %q", line)
+			return "", fmt.Errorf("explore: no step from this state matches %q", line)
 		}
 	}
 	return x.checkState(&s, x.enabled(&s, nil)), nil

@@ -119,12 +119,12 @@ func (t *transition) runRecovering(kind edgeKind, item int, arg uint64) {
 			t.edge.violation = fmt.Sprintf("panic: %v", r)
 		}
 	}()
-	t.take(kind, item, arg)
+	t.applyEdge(kind, item, arg)
 	t.run()
 }
 
-// take applies the step's direct changes to the client, and posts the event for its state machine.
-func (t *transition) take(kind edgeKind, i int, arg uint64) {
+// applyEdge applies the step's direct changes to the client, and posts the event for its state machine.
+func (t *transition) applyEdge(kind edgeKind, i int, arg uint64) {
 	c := t.c
 	switch kind {
 	case edgeBegin:
@@ -133,19 +133,19 @@ func (t *transition) take(kind edgeKind, i int, arg uint64) {
 		c.target = t.x.targets[arg]
 		t.begin(0)
 	case edgeTick:
-		t.deliver(c.take(i), ports.Event{Kind: ports.EventTimestamp, TS: ports.Timestamp(arg)})
+		t.deliver(c.removeItem(i), ports.Event{Kind: ports.EventTimestamp, TS: ports.Timestamp(arg)})
 	case edgeExecuted:
 		c.items[i].kind, c.items[i].reply = replyItem, t.x.replyList[arg]
 	case edgeDuplicated:
 		c.items = append(c.items, item{kind: lateItem, request: c.items[i].request})
 		c.items[i].kind, c.items[i].reply = replyItem, t.x.replyList[arg]
 	case edgeSpent:
-		c.take(i)
+		c.removeItem(i)
 	case edgeArrive:
-		it := c.take(i)
+		it := c.removeItem(i)
 		t.deliver(it, ports.Event{Kind: ports.EventReply, Reply: it.reply.body})
 	case edgeFire:
-		it := c.take(i)
+		it := c.removeItem(i)
 		switch {
 		case it.timer == pollBackoff && c.polls < t.x.config.Polls:
 			c.polls++
@@ -156,7 +156,7 @@ func (t *transition) take(kind edgeKind, i int, arg uint64) {
 		}
 		t.deliver(it, ports.Event{Kind: ports.EventTimer})
 	case edgeLose:
-		it := c.take(i)
+		it := c.removeItem(i)
 		if it.kind == requestItem {
 			c.items = append(c.items, item{kind: lateItem, request: it.request})
 		}

@@ -100,7 +100,7 @@ func (k *Kernel) Choose(site choose.Site, n int) int {
 	}
 	value := k.Chooser.Choose(site, n)
 	if value < 0 || value >= n {
-		panic(fmt.Sprintf("sim: chooser answered %d of %d at site %s", value, n, site))
+		panic(fmt.Sprintf("sim: the chooser returned %d at site %s, which has the choices 0 to %d", value, site, n-1))
 	}
 	return value
 }

@@ -1,5 +1,7 @@
 package kernel
 
+import "strconv"
+
 // Note is a kind of record in the hash and trace of a run. Its numeric value is part of the hash.
 type Note uint8
 
@@ -45,3 +47,22 @@ const (
 	NoteBuckets
 	NoteBucketsKnown
 )
+
+// String implements [fmt.Stringer].
+func (n Note) String() string {
+	names := [...]string{
+		NoteSubmit: "submit", NoteArrive: "arrive", NoteExecute: "execute", NoteReply: "reply", NoteLost: "lost",
+		NoteUnsent: "unsent", NoteTimer: "timer", NoteTimestamp: "timestamp", NotePlaced: "placed",
+		NoteRefused: "refused", NoteProbed: "probed", NoteFault: "fault", NoteSplit: "split", NoteLeader: "leader",
+		NoteCrash: "crash", NoteRestart: "restart", NoteHang: "hang", NoteResume: "resume", NoteTask: "task",
+		NoteHeal: "heal", NoteWorkload: "workload", NoteClientCrash: "client crash", NoteAdmin: "admin",
+		NoteMerging: "merging", NoteMerged: "merged", NoteMergedBack: "merged back", NotePeers: "peers",
+		NoteReady: "ready", NoteCompact: "compact", NoteWait: "wait", NoteBehind: "behind", NoteSevered: "severed",
+		NoteDisk: "disk", NoteMended: "mended", NoteFlashback: "flashback", NoteOverload: "overload",
+		NoteRelief: "relief", NoteBuckets: "buckets", NoteBucketsKnown: "buckets known",
+	}
+	if int(n) < len(names) {
+		return names[n]
+	}
+	return "Note(" + strconv.Itoa(int(n)) + ")"
+}

@@ -69,26 +69,28 @@ func shouldRetry(ctx context.Context, err error) bool {
 	return errors.Is(err, app.ErrUnavailable) && ctx.Err() == nil
 }
 
-// area is the key range of one step.
-type area struct {
+// stepRange is the private key range of one step of an [AdminLoad], with the data that it must contain.
+type stepRange struct {
 	load   *AdminLoad
 	t      *Task
 	prefix string
-	// current is the expected content of the area. before is its content at flashbackTS.
+	// current is the expected content of the range. before is its content at flashbackTS.
 	current, before map[string]string
 	flashbackTS     ports.Timestamp
 }
 
-const areaKeys = 12
+const stepKeys = 12
 
-func (a *area) key(i int) string { return fmt.Sprintf("%sk%02d", a.prefix, i) }
+func (a *stepRange) key(i int) string { return fmt.Sprintf("%sk%02d", a.prefix, i) }
 
-func (a *area) keys() app.KeyRange { return app.PrefixRange([]byte(a.prefix)) }
+func (a *stepRange) keys() app.KeyRange { return app.PrefixRange([]byte(a.prefix)) }
 
-// fences returns the keys adjacent to the area: one just before it, and the first key after it.
-func (a *area) fences() [2]string { return [2]string{a.prefix[:len(a.prefix)-1], string(a.keys().End)} }
+// fences returns the keys adjacent to the range: one just before it, and the first key after it.
+func (a *stepRange) fences() [2]string {
+	return [2]string{a.prefix[:len(a.prefix)-1], string(a.keys().End)}
+}
 
-func (a *area) report(format string, args ...any) {
+func (a *stepRange) report(format string, args ...any) {
 	a.load.violations = append(a.load.violations, fmt.Sprintf("%s: %s", a.prefix, fmt.Sprintf(format, args...)))
 }
 
@@ -97,7 +99,7 @@ func (l *AdminLoad) Step(t *Task) error {
 	ctx, cancel := embed.Context(t.World, adminTimeout)
 	defer cancel()
 	t.steps++
-	a := &area{load: l, t: t, prefix: fmt.Sprintf("area/%s/%04d/", t.Name, t.steps), current: map[string]string{}}
+	a := &stepRange{load: l, t: t, prefix: fmt.Sprintf("area/%s/%04d/", t.Name, t.steps), current: map[string]string{}}
 	jobs := []func(context.Context) error{a.delete, a.destroy, a.flashback}
 	err := a.fill(ctx)
 	if err == nil {
@@ -110,15 +112,15 @@ func (l *AdminLoad) Step(t *Task) error {
 	return err
 }
 
-// fill writes the initial values of the area and of its two adjacent keys (the fences).
-func (a *area) fill(ctx context.Context) error {
+// fill writes the initial values of the range and of its two adjacent keys (the fences).
+func (a *stepRange) fill(ctx context.Context) error {
 	return a.t.DB.Update(ctx, func(_ context.Context, tx *app.Txn) error {
 		for _, k := range a.fences() {
 			if err := tx.Put([]byte(k), []byte("fence")); err != nil {
 				return err
 			}
 		}
-		for i := range areaKeys {
+		for i := range stepKeys {
 			a.current[a.key(i)] = "first"
 			if err := tx.Put([]byte(a.key(i)), []byte("first")); err != nil {
 				return err
@@ -128,9 +130,9 @@ func (a *area) fill(ctx context.Context) error {
 	})
 }
 
-// split splits regions at two keys of the area, and sometimes at a fence. It checks that no data has changed.
-func (a *area) split(ctx context.Context) error {
-	keys := [][]byte{[]byte(a.key(a.t.choose(areaKeys / 2))), []byte(a.key(areaKeys/2 + a.t.choose(areaKeys/2)))}
+// split splits regions at two keys of the range, and sometimes at a fence. It checks that no data has changed.
+func (a *stepRange) split(ctx context.Context) error {
+	keys := [][]byte{[]byte(a.key(a.t.choose(stepKeys / 2))), []byte(a.key(stepKeys/2 + a.t.choose(stepKeys/2)))}
 	if a.t.choose(2) == 0 {
 		keys = append(keys, []byte(a.fences()[1]))
 	}
@@ -149,8 +151,8 @@ func (a *area) split(ctx context.Context) error {
 	return nil
 }
 
-// delete deletes the area with all versions.
-func (a *area) delete(ctx context.Context) error {
+// delete deletes the range with all versions.
+func (a *stepRange) delete(ctx context.Context) error {
 	for rest := []app.KeyRange{a.keys()}; len(rest) > 0; {
 		report, err := a.t.DB.Admin().DeleteRange(ctx, rest[0], app.Parallel(1+a.t.choose(3)))
 		if err != nil && !shouldRetry(ctx, err) {
@@ -163,8 +165,8 @@ func (a *area) delete(ctx context.Context) error {
 	return nil
 }
 
-// destroy calls DestroyRange on the area, and retries until GC has passed the time of the first call.
-func (a *area) destroy(ctx context.Context) error {
+// destroy calls DestroyRange on the range, and retries until GC has passed the time of the first call.
+func (a *stepRange) destroy(ctx context.Context) error {
 	order, err := a.t.DB.Timestamp(ctx)
 	if err != nil {
 		return err
@@ -189,9 +191,9 @@ func (a *area) destroy(ctx context.Context) error {
 // errCrashed simulates a process that crashes during a flashback.
 var errCrashed = errors.New("load: the process ends")
 
-// flashback modifies the area, sometimes waits for GC to pass the old values, and flashes the area back. The process
+// flashback modifies the range, sometimes waits for GC to pass the old values, and flashes the range back. The process
 // may crash whenever the job is saved, and the job is then resumed.
-func (a *area) flashback(ctx context.Context) error {
+func (a *stepRange) flashback(ctx context.Context) error {
 	if err := a.change(ctx); err != nil {
 		return err
 	}
@@ -238,14 +240,14 @@ func (a *area) flashback(ctx context.Context) error {
 // writerLatency is the approximate duration of a concurrent writer's transaction.
 const writerLatency = 2 * time.Millisecond
 
-// startWriters starts tasks that write to the area until the flashback has locked all its regions. The flashback must
+// startWriters starts tasks that write to the range until the flashback has locked all its regions. The flashback must
 // undo their commits too.
-func (a *area) startWriters(ctx context.Context, locked *bool) {
+func (a *stepRange) startWriters(ctx context.Context, locked *bool) {
 	for i := range a.t.choose(3) {
 		a.t.World.Go(fmt.Sprint(a.prefix, "rival", i), func(t *sim.Task) {
 			for n := 0; n < 50 && !*locked && ctx.Err() == nil; n++ {
 				_ = runOnce(ctx, a.t.DB, func(_ context.Context, tx *app.Txn) error { // the flashback may abort the transaction
-					return tx.Put([]byte(a.key(a.t.choose(areaKeys))), []byte("rival"))
+					return tx.Put([]byte(a.key(a.t.choose(stepKeys))), []byte("rival"))
 				})
 				t.Sleep(time.Duration(a.t.choose(4)) * writerLatency / 4)
 			}
@@ -254,14 +256,14 @@ func (a *area) startWriters(ctx context.Context, locked *bool) {
 }
 
 // change records flashbackTS, and then overwrites, deletes and adds keys.
-func (a *area) change(ctx context.Context) (err error) {
+func (a *stepRange) change(ctx context.Context) (err error) {
 	if a.flashbackTS, err = a.t.DB.Timestamp(ctx); err != nil {
 		return err
 	}
 	a.before = a.current
 	return a.t.DB.Update(ctx, func(_ context.Context, tx *app.Txn) error {
 		a.current = map[string]string{}
-		for i := range areaKeys + 3 {
+		for i := range stepKeys + 3 {
 			k := a.key(i)
 			if i%4 == 1 {
 				if err := tx.Delete([]byte(k)); err != nil {
@@ -278,10 +280,10 @@ func (a *area) change(ctx context.Context) (err error) {
 	})
 }
 
-// compare checks the newest stored versions of the area against want, and checks the two adjacent keys (the fences).
+// compare checks the newest stored versions of the range against want, and checks the two adjacent keys (the fences).
 // Leftover locks of the step's commits count as committed.
-func (a *area) compare(after string, want map[string]string) {
-	for i := range areaKeys + 3 {
+func (a *stepRange) compare(after string, want map[string]string) {
+	for i := range stepKeys + 3 {
 		k := a.key(i)
 		value, exists := a.stored(k)
 		if was, held := want[k]; exists != held || value != was {
@@ -292,7 +294,7 @@ func (a *area) compare(after string, want map[string]string) {
 }
 
 // stored returns the value that the next reader of a key would get.
-func (a *area) stored(key string) (value string, exists bool) {
+func (a *stepRange) stored(key string) (value string, exists bool) {
 	if l := a.t.World.Lock([]byte(key)); l != nil {
 		return string(l.Value), l.Kind == ports.KindPut
 	}
@@ -303,9 +305,9 @@ func (a *area) stored(key string) (value string, exists bool) {
 	return string(versions[0].Value), true
 }
 
-// checkEmpty checks that the area has no records or locks left, and that the fences are intact.
-func (a *area) checkEmpty(after string) {
-	for i := range areaKeys + 3 {
+// checkEmpty checks that the range has no records or locks left, and that the fences are intact.
+func (a *stepRange) checkEmpty(after string) {
+	for i := range stepKeys + 3 {
 		k := []byte(a.key(i))
 		if n := len(a.t.World.Engine().Writes(k)); n > 0 || a.t.World.Lock(k) != nil {
 			a.report("after %s %q still has %d records", after, k, n)
@@ -314,7 +316,7 @@ func (a *area) checkEmpty(after string) {
 	a.checkFences(after)
 }
 
-func (a *area) checkFences(after string) {
+func (a *stepRange) checkFences(after string) {
 	for _, k := range a.fences() {
 		if value, _ := a.stored(k); value != "fence" {
 			a.report("after %s %q, which is outside, is %q", after, k, value)

@@ -1,6 +1,10 @@
 package load
 
-import "github.com/tikvx/tikvx/ports"
+import (
+	"strconv"
+
+	"github.com/tikvx/tikvx/ports"
+)
 
 // Registers is a workload whose calls must be linearizable.
 type Registers interface{ Calls() []RegisterOp }
@@ -50,3 +54,12 @@ const (
 	RegisterSwap
 	RegisterWrite
 )
+
+// String implements [fmt.Stringer].
+func (k RegisterKind) String() string {
+	names := [...]string{RegisterRead: "read", RegisterSwap: "swap", RegisterWrite: "write"}
+	if int(k) < len(names) {
+		return names[k]
+	}
+	return "RegisterKind(" + strconv.Itoa(int(k)) + ")"
+}

@@ -48,7 +48,7 @@ func (s *StockLoad) Step(t *Task) error {
 		opts = append(opts, app.Pessimistic())
 	}
 	_, err := s.update(ctx, t, func(ctx context.Context, e recordedTxn) error {
-		counts, err := take(ctx, t, e.tx, variant, items)
+		counts, err := takeItems(ctx, t, e.tx, variant, items)
 		if err != nil {
 			return err
 		}
@@ -67,10 +67,10 @@ func (s *StockLoad) Step(t *Task) error {
 	return err
 }
 
-// take reads counters in one of several ways. If another transaction changes these counters before this transaction
-// finishes, this transaction's commit must fail. A call that failed to lock is often retried with a longer lock wait
-// timeout.
-func take(ctx context.Context, t *Task, tx *app.Txn, variant int, items []string) (map[string]int, error) {
+// takeItems reads counters in one of several ways. If another transaction changes these counters before this
+// transaction finishes, this transaction's commit must fail. A call that failed to lock is often retried with a longer
+// lock wait timeout.
+func takeItems(ctx context.Context, t *Task, tx *app.Txn, variant int, items []string) (map[string]int, error) {
 	counts := map[string]int{}
 	retry := t.choose(2) == 0
 	switch variant {

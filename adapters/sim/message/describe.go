@@ -206,6 +206,8 @@ func describeValue(v reflect.Value) string {
 		return " " + FormatTS(x)
 	case ports.LockKind:
 		return " " + lockKindNames[x]
+	case ports.KeyspaceState:
+		return " " + x.String()
 	case []byte:
 		return " " + quote(x)
 	case [][]byte, string:
@@ -229,6 +231,8 @@ func describeValue(v reflect.Value) string {
 			text.WriteString(describeValue(v.Index(i)))
 		}
 		return text.String()
+	case reflect.Uint8: // traces have the numbers of other enumerations
+		return fmt.Sprintf(" %d", v.Uint())
 	}
 	return fmt.Sprintf(" %v", v.Interface())
 }

@@ -1,5 +1,7 @@
 package mvcc
 
+import "strconv"
+
 // Keep says how a store keeps a pessimistic lock after it has responded (src/storage/txn/scheduler.rs:
 // PessimisticLockMode). The response does not reveal the mode. Losing a lock is safe, because prewrite checks for
 // missing locks.
@@ -13,6 +15,15 @@ const (
 	KeepInMemory
 	KeepNothing
 )
+
+// String implements [fmt.Stringer].
+func (k Keep) String() string {
+	names := [...]string{KeepReplicated: "replicated", KeepInMemory: "in memory", KeepNothing: "nothing"}
+	if int(k) < len(names) {
+		return names[k]
+	}
+	return "Keep(" + strconv.Itoa(int(k)) + ")"
+}
 
 // LoseLocks removes a region's in-memory pessimistic locks, as when its leader steps down, and returns their number.
 // Their transactions are not notified (components/raftstore/src/store/peer.rs: on_leader_changed, which clears the

@@ -3,6 +3,7 @@ package network
 import (
 	"cmp"
 	"slices"
+	"strconv"
 
 	"github.com/tikvx/tikvx/adapters/sim/store"
 	"github.com/tikvx/tikvx/ports"
@@ -99,6 +100,15 @@ const (
 	ToClient
 	ways
 )
+
+// String implements [fmt.Stringer].
+func (w Way) String() string {
+	names := [...]string{BothWays: "both ways", ToStore: "to store", ToClient: "to client"}
+	if int(w) < len(names) {
+		return names[w]
+	}
+	return "Way(" + strconv.Itoa(int(w)) + ")"
+}
 
 // Ways is the number of Way values.
 const Ways = int(ways)

@@ -23,9 +23,10 @@ func CompleteKeyspaces(others []ports.Keyspace) ([]ports.Keyspace, error) {
 	for _, k := range others {
 		switch {
 		case k.ID == ports.DefaultKeyspace || k.ID > maxKeyspace || !keyspaceNamePattern.MatchString(k.Name):
-			return nil, fmt.Errorf("keyspace %d %q", k.ID, k.Name)
+			return nil, fmt.Errorf("keyspace %d %q is invalid: an ID is from 1 to %d, and a name has 1 to 20 letters, "+
+				`digits, "-" or "_"`, k.ID, k.Name, maxKeyspace)
 		case slices.ContainsFunc(list, func(o ports.Keyspace) bool { return o.ID == k.ID || o.Name == k.Name }):
-			return nil, fmt.Errorf("keyspace %d %q twice", k.ID, k.Name)
+			return nil, fmt.Errorf("keyspace %d %q repeats the ID or the name of another keyspace", k.ID, k.Name)
 		}
 		list = append(list, k)
 	}
@@ -104,11 +105,11 @@ func (d *Driver) SetKeyspaceState(id ports.KeyspaceID, state ports.KeyspaceState
 	k := d.keyspaceByID(id)
 	switch {
 	case k == nil:
-		return fmt.Errorf("%w: there is no %d", ErrKeyspace, id)
+		return fmt.Errorf("%w: no keyspace has the ID %d", ErrKeyspace, id)
 	case id == ports.DefaultKeyspace:
-		return fmt.Errorf("%w: the default one cannot be changed", ErrKeyspace)
+		return fmt.Errorf("%w: the default keyspace cannot be changed", ErrKeyspace)
 	case !slices.Contains(stateTransitions[k.State], state):
-		return fmt.Errorf("%w: %d cannot go from state %d to state %d", ErrKeyspace, id, k.State, state)
+		return fmt.Errorf("%w: the state of keyspace %d cannot change from %s to %s", ErrKeyspace, id, k.State, state)
 	}
 	k.State = state
 	return nil

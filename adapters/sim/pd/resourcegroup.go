@@ -2,6 +2,7 @@ package pd
 
 import (
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/tikvx/tikvx/ports"
@@ -21,6 +22,15 @@ const (
 	QuotaByDemand
 	QuotaRules
 )
+
+// String implements [fmt.Stringer].
+func (r QuotaRule) String() string {
+	names := [QuotaRules]string{QuotaEven: "even", QuotaByRequests: "by requests", QuotaByDemand: "by demand"}
+	if int(r) < len(names) {
+		return names[r]
+	}
+	return "QuotaRule(" + strconv.Itoa(int(r)) + ")"
+}
 
 // resourceManager is the state of PD's resource manager. In the simulator, resource groups are cluster-wide.
 type resourceManager struct {

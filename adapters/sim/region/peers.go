@@ -2,6 +2,7 @@ package region
 
 import (
 	"slices"
+	"strconv"
 
 	"github.com/tikvx/tikvx/adapters/sim/choose"
 	"github.com/tikvx/tikvx/adapters/sim/kernel"
@@ -26,6 +27,15 @@ const (
 	ChangeToLearner
 	ChangeToNothing
 )
+
+// String implements [fmt.Stringer].
+func (k PeerChangeKind) String() string {
+	names := [...]string{ChangeToVoter: "to voter", ChangeToLearner: "to learner", ChangeToNothing: "to nothing"}
+	if int(k) < len(names) {
+		return names[k]
+	}
+	return "PeerChangeKind(" + strconv.Itoa(int(k)) + ")"
+}
 
 // ChangePeers applies a configuration change to a region. A single change applies directly, several changes enter joint
 // consensus, and an empty list leaves joint consensus. ChangePeers returns false if the changes are invalid or the

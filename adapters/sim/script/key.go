@@ -36,7 +36,7 @@ func parseKey(text string) ([]byte, error) {
 	}
 	key, err := strconv.Unquote(quoted)
 	if err != nil || text == "" {
-		return nil, fmt.Errorf(`key=%s is no key such as home, "my key" or \x00\xff`, text)
+		return nil, fmt.Errorf(`key=%s is not a valid key; examples are home, "my key" and \x00\xff`, text)
 	}
 	return []byte(key), nil
 }

@@ -39,9 +39,9 @@ func (r *rule) unmatchableReason(stores int) string {
 	case int(r.store) > stores:
 		return fmt.Sprintf("there is no store %d, only 1 to %d", r.store, stores)
 	case r.primary && r.verb != ports.VerbNone && !canTargetPrimary(r.verb):
-		return fmt.Sprintf("no %s is about the primary key", r.verb.Command().Name)
+		return fmt.Sprintf("the condition primary does not apply to %s", r.verb)
 	case r.action == Destroy && r.verb != ports.VerbNone && !r.verb.Proposes():
-		return fmt.Sprintf("%s strikes writes only, and %s is none", actionNames[r.action], r.verb.Command().Name)
+		return fmt.Sprintf("%s applies only to writes, and %s is not a write", r.action, r.verb)
 	}
 	return ""
 }

@@ -34,6 +34,14 @@ const (
 	numActions
 )
 
+// String returns the word for the action in a script.
+func (a Action) String() string {
+	if a < numActions {
+		return actionNames[a]
+	}
+	return "Action(" + strconv.Itoa(int(a)) + ")"
+}
+
 var actionNames = [numActions]string{
 	"lose-request", "lose-reply", "busy", "crash", "hang", "transfer", "merge", "move-peer", "isolate",
 	"destroy", "delay",
@@ -114,7 +122,7 @@ func parseRule(words []string) (rule, error) {
 	actions := actionNames
 	action := slices.Index(actions[:], words[0])
 	if action < 0 {
-		return rule{}, fmt.Errorf("no action %q; the actions are %s", words[0], strings.Join(actions[:], ", "))
+		return rule{}, fmt.Errorf("unknown action %q; the actions are %s", words[0], strings.Join(actions[:], ", "))
 	}
 	r := rule{action: Action(action), nth: 1, times: 1}
 	seen := map[string]bool{}
@@ -130,9 +138,9 @@ func parseRule(words []string) (rule, error) {
 	}
 	switch {
 	case r.action == Delay && r.delay == 0:
-		return r, errors.New("delay needs a time, as in by=500ms")
+		return r, errors.New("delay needs a duration, as in by=500ms")
 	case r.action != Delay && r.delay != 0:
-		return r, fmt.Errorf("by= is the time of a delay; %s has none", words[0])
+		return r, fmt.Errorf("by= applies only to delay, not to %s", words[0])
 	}
 	return r, nil
 }
@@ -144,7 +152,7 @@ func (r *rule) setCondition(name, value string) error {
 		names := verbNames()
 		if r.verb = ports.Verb(slices.Index(names, value) + 1); r.verb == ports.VerbNone {
 			slices.Sort(names)
-			return fmt.Errorf("no verb %q; the verbs are %s", value, strings.Join(names, ", "))
+			return fmt.Errorf("unknown verb %q; the verbs are %s", value, strings.Join(names, ", "))
 		}
 		return nil
 	case "client":
@@ -155,7 +163,7 @@ func (r *rule) setCondition(name, value string) error {
 		return err
 	case "by":
 		if r.delay, err = time.ParseDuration(value); err != nil || r.delay <= 0 || r.delay > maxDelay {
-			return fmt.Errorf("by is no positive time of up to 24h, such as 500ms: %q", value)
+			return fmt.Errorf("by must be a positive duration of at most 24h, such as 500ms, not %q", value)
 		}
 		return nil
 	case "primary":
@@ -171,10 +179,11 @@ func (r *rule) setCondition(name, value string) error {
 	case "times":
 		r.times = number
 	default:
-		return fmt.Errorf("no condition %q; the conditions are verb, store, client, primary, nth, times, key", name)
+		return fmt.Errorf("unknown condition %q; the conditions are verb, store, client, primary, nth, times, key",
+			name)
 	}
 	if err != nil || number < 1 {
-		return fmt.Errorf("%s is no positive number: %q", name, value)
+		return fmt.Errorf("%s must be a positive number, not %q", name, value)
 	}
 	return nil
 }

@@ -32,8 +32,10 @@ type Result struct {
 	// Hash is a hash of all events. Runs with equal hashes are equal.
 	Hash uint64
 
-	choices  []choice
-	exposure exposure
+	choices    []choice
+	faultStats faultStats
+	// replayed is set if the decisions came from a transcript.
+	replayed bool
 	// unordered is set if the application started goroutines in an uncertain order, so that the run may not be
 	// reproducible.
 	unordered bool
@@ -153,16 +155,17 @@ func (r *Result) run(cfg sim.Config, p plan, alive *watchdog, test Test) {
 	w := newWorld(chooser.world, sched, chooser, p)
 	r.runTest(w, test)
 	w.cancel()
+	r.replayed = p.transcript != nil
 	r.Failures, r.Dealt, r.Searched = w.failures, chooser.description, p.exhaustive != nil
 	r.Counts, r.Events, r.Hash, r.unordered = w.sim.Counts(), w.sim.Events(), w.sim.Hash(), sched.unordered
-	r.exposure = exposure{
+	r.faultStats = faultStats{
 		strict: w.strict, begun: chooser.begun, requests: chooser.requests, chances: chooser.chances,
 		lines: w.scriptLines(), lateGo: w.lateGo, injected: w.injected(),
 	}
 	if w.order != nil {
-		r.exposure.reorderings = w.order.made
+		r.faultStats.reorderings = w.order.made
 		if w.order.impossible {
-			r.Failures, r.exposure.impossible = nil, 1
+			r.Failures, r.faultStats.impossible = nil, 1
 		}
 	}
 	r.reported = len(r.Failures)
@@ -188,7 +191,7 @@ func (r *Result) newSummary(cfg sim.Config, p plan) *summary {
 // newChooser returns the chooser of a run.
 func (p plan) newChooser(cfg sim.Config) (*runChooser, error) {
 	if cfg.Chooser != nil {
-		return nil, fmt.Errorf("simtest: the choices of a run follow from its seed: leave Config.Chooser nil")
+		return nil, fmt.Errorf("simtest: Config.Chooser must be nil, because the seed determines the choices of a run")
 	}
 	var source sim.Chooser = sim.NewSwarm(p.seed, cfg.Faults)
 	if p.exhaustive != nil {

@@ -25,7 +25,7 @@
 //
 //   - memory that tasks share without waiting for each other;
 //   - the order of a map, a select with several ready cases, math/rand, or addresses;
-//   - the order in which goroutines that run at the same moment start further ones.
+//   - the order in which goroutines that run at the same time start further ones.
 //
 // With -sim.check each seed runs twice, and the first decision that differs is reported.
 //

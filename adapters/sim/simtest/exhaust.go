@@ -20,7 +20,7 @@ import (
 // proceed without the held one, the order is impossible, and Exhaust ignores that run.
 //
 // Decisions are counted from the start of the first task, as with a seed. With -v, a test that passes logs how many
-// runs it made and which bounds have cut the search. Exhaust supports the flags -sim.check, -sim.html, -sim.replay,
+// runs it made and which bounds limited the search. Exhaust supports the flags -sim.check, -sim.html, -sim.replay,
 // -sim.shrink and -sim.trace.
 func Exhaust(t *testing.T, cfg sim.Config, bounds sim.Bounds, test Test) {
 	t.Helper()
@@ -54,14 +54,14 @@ func (s *session) exhaust(bounds sim.Bounds) {
 	s.conclude()
 }
 
-// describeCoverage says how much a finished search has covered, and which bounds have cut it.
+// describeCoverage says how much a finished search has covered, and which bounds limited it.
 func (s *session) describeCoverage() string {
 	b, c := s.bounds, s.coverage
 	var runs, cuts []string
 	for deviations, n := range c.Runs {
 		runs = append(runs, fmt.Sprintf("%d with %d", n, deviations))
 	}
-	text := "runs by number of deviations: " + strings.Join(runs, ", ")
+	text := "runs by number of faults, delays and reorderings: " + strings.Join(runs, ", ")
 	if b.Reorderings > 0 {
 		text += fmt.Sprintf("\nreorderings: up to %d in a run, at up to %s", b.Reorderings, plural(c.Calls, "call"))
 	}
@@ -81,7 +81,7 @@ func (s *session) describeCoverage() string {
 		cuts = append(cuts, fmt.Sprintf("Reorderings is %d", b.Reorderings))
 	}
 	if len(cuts) == 0 {
-		return text + "\nno bound has cut the search"
+		return text + "\nno bound limited the search"
 	}
-	return text + "\nbounds that have cut the search: " + strings.Join(cuts, "; ")
+	return text + "\nbounds that limited the search: " + strings.Join(cuts, "; ")
 }

@@ -57,7 +57,7 @@ func (s *settings) complete(seed, seeds string) (err error) {
 	}
 	if s.seeds == 0 && seeds != "" {
 		if s.seeds, err = strconv.Atoi(seeds); err != nil || s.seeds < 0 {
-			return fmt.Errorf("%s=%s is no number of seeds", seedsVariable, seeds)
+			return fmt.Errorf("%s=%s is not a valid number of seeds", seedsVariable, seeds)
 		}
 	}
 	if s.seeds == 0 {
@@ -68,7 +68,7 @@ func (s *settings) complete(seed, seeds string) (err error) {
 	}
 	if seed != "" {
 		if s.seed, err = strconv.ParseUint(seed, 0, 64); err != nil {
-			return fmt.Errorf("-sim.seed=%s is no seed: a number from 0, as 7 or 0x2a", seed)
+			return fmt.Errorf("-sim.seed=%s is not a seed: give a non-negative number, such as 7 or 0x2a", seed)
 		}
 		s.only, s.seeds = true, 1
 	}

@@ -31,12 +31,12 @@ func TestInvalidFlagsAreRejected(t *testing.T) {
 		settings
 		seed, environment string
 	}{
-		"-sim.seeds=-3: the number of seeds is negative":            {settings: settings{seeds: -3}},
-		"-sim.shrink=-1: the number of runs is negative":            {settings: settings{shrink: -1}},
-		"TIKVX_SIM_SEEDS=-3 is no number of seeds":                  {environment: "-3"},
-		"TIKVX_SIM_SEEDS=many is no number of seeds":                {environment: "many"},
-		"-sim.seed=-1 is no seed: a number from 0, as 7 or 0x2a":    {seed: "-1"},
-		"-sim.seed=first is no seed: a number from 0, as 7 or 0x2a": {seed: "first"},
+		"-sim.seeds=-3: the number of seeds is negative":                               {settings: settings{seeds: -3}},
+		"-sim.shrink=-1: the number of runs is negative":                               {settings: settings{shrink: -1}},
+		"TIKVX_SIM_SEEDS=-3 is not a valid number of seeds":                            {environment: "-3"},
+		"TIKVX_SIM_SEEDS=many is not a valid number of seeds":                          {environment: "many"},
+		"-sim.seed=-1 is not a seed: give a non-negative number, such as 7 or 0x2a":    {seed: "-1"},
+		"-sim.seed=first is not a seed: give a non-negative number, such as 7 or 0x2a": {seed: "first"},
 	} {
 		require.EqualError(t, c.complete(c.seed, c.environment), want)
 	}

@@ -43,7 +43,7 @@ func leakedGoroutines(bubble string, test Test) []Failure {
 		seen[trace] = true
 		state, _, _ = strings.Cut(state, " (durable)")
 		list = append(list, Failure{Kind: "stuck", Trace: trace, Text: fmt.Sprintf("a goroutine still waits here (%s) "+
-			"after the test has ended: end it before, or let it end with World.Context", state)})
+			"after the test has ended: stop it before the test returns, or make it wait for World.Context", state)})
 	}
 	return list
 }

@@ -66,7 +66,11 @@ func (s *session) drawLast() {
 	if _, taken := failurePictures.Load(s.html); s.html == "" || taken || s.last == nil {
 		return
 	}
-	if err := s.picture(s.last, "passed; "+s.last.Dealt).WriteFile(s.html); err != nil {
+	source := s.last.Dealt
+	if s.last.Searched {
+		source = "the last run of an exhaustive search"
+	}
+	if err := s.picture(s.last, "passed; "+source).WriteFile(s.html); err != nil {
 		s.out.Logf("-sim.html: no picture: %v", err)
 	}
 }

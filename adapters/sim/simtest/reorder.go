@@ -15,7 +15,7 @@ import (
 // may hold the task back until another task has finished its next call or has ended.
 //
 // A held task only waits, like a goroutine that the operating system does not run. The world continues, so virtual time
-// advances as usual and every timer fires when it is due. Only the turn's holder and the world goroutine use the
+// advances as usual and every timer fires when it is due. Only the running actor and the world goroutine use the
 // fields.
 type reorderer struct {
 	w     *World
@@ -74,7 +74,8 @@ func (r *reorderer) OnCallEnd(_ context.Context, c app.CallEnd) {
 	}
 }
 
-// enter waits for the turn and returns the calling task. It returns nil at once if the caller is not a task.
+// enter blocks until the scheduler lets the calling task run, and returns the task. It returns nil at once if the
+// caller is not a task.
 func (r *reorderer) enter() *actor {
 	a := r.w.sched.self()
 	if !a.task {
@@ -85,7 +86,7 @@ func (r *reorderer) enter() *actor {
 }
 
 // candidates returns the tasks that a can wait for, in the order in which they were started. A task that is held back
-// for a, directly or through others, is none.
+// for a, directly or through others, is excluded.
 func (r *reorderer) candidates(a *actor) []*actor {
 	return slices.DeleteFunc(r.w.sched.all(), func(other *actor) bool { return !r.w.tasks[other] || r.awaits(other, a) })
 }

@@ -64,7 +64,7 @@ func TestHeldTaskContinuesWhenTheOtherEnds(t *testing.T) {
 	seen, out := orders(t, 1, 1, 0)
 	require.Empty(t, out.String())
 	require.Equal(t, []string{"a"}, seen)
-	require.Contains(t, out.logged.String(), "runs by number of deviations: 1 with 0, 1 with 1\n")
+	require.Contains(t, out.logged.String(), "runs by number of faults, delays and reorderings: 1 with 0, 1 with 1\n")
 	require.NotContains(t, out.logged.String(), "ignored")
 }
 

@@ -69,9 +69,9 @@ type session struct {
 	test Test
 	// fast enables fast commits for seeded runs. A transcript specifies its own commit mode.
 	fast bool
-	// totals accumulates the fault exposure of all runs except shrinking runs. sequences counts the runs of an exhaustive
-	// search.
-	totals    exposureTotals
+	// totals accumulates the fault statistics of all runs except shrinking runs. sequences counts the runs of an
+	// exhaustive search.
+	totals    faultTotals
 	sequences int
 	// bounds and coverage describe a finished exhaustive search. bounds is nil if there was none.
 	bounds   *sim.Bounds
@@ -165,7 +165,7 @@ func (s *session) runPlan(p plan) *Result {
 	return r
 }
 
-// conclude logs the faults of a test that passed. It fails a strict test that was not exposed to faults.
+// conclude logs the faults of a test that passed. It fails a strict test that no fault could affect.
 func (s *session) conclude() {
 	s.t.Helper()
 	if s.totals.runs == 0 { // no run could start
@@ -221,8 +221,15 @@ func (s *session) report(r *Result) {
 	if len(r.Failures) == 0 {
 		b.WriteString("  (the test failed its testing.T: give the *World to require and assert instead)\n")
 	}
-	fmt.Fprintf(&b, "faults dealt:   %s\n", r.Dealt)
-	fmt.Fprintf(&b, "that happened:  %s\n", cmp.Or(r.Counts.String(), "none"))
+	switch {
+	case r.Searched:
+		fmt.Fprintf(&b, "found by:       run %d of the exhaustive search\n", s.sequences)
+	case r.replayed:
+		fmt.Fprintf(&b, "found by:       %s\n", r.Dealt)
+	default:
+		fmt.Fprintf(&b, "fault rates:    %s\n", r.Dealt)
+	}
+	fmt.Fprintf(&b, "injected:       %s\n", cmp.Or(r.Counts.String(), "none"))
 	name := "^" + strings.ReplaceAll(s.t.Name(), "/", "$/^") + "$"
 	if !r.Searched {
 		fmt.Fprintf(&b, "run it again:   go test -run '%s' -sim.seed=%#x\n", name, r.Transcript.Seed)

@@ -116,6 +116,7 @@ func TestEverySequenceIsRun(t *testing.T) {
 	found := sequences(out, settings{shrink: 10}, file, false)
 	require.Contains(t, out.String(), "-sim.replay="+filepath.ToSlash(file))
 	require.NotContains(t, out.String(), "-sim.seed")
+	require.Contains(t, out.String(), fmt.Sprintf("found by:       run %d of the exhaustive search\ninjected: ", found))
 	small, err := ReadTranscript(file)
 	require.NoError(t, err)
 	require.Equal(t, 1, small.Len(), "%v", small)
@@ -223,7 +224,7 @@ func TestTranscripts(t *testing.T) {
 func TestConfigurationsThatMakeNoRun(t *testing.T) {
 	nothing := func(*World, *app.Client) {}
 	r := Try(t, sim.Config{Chooser: sim.Boring{}}, 1, nothing)
-	require.Contains(t, r.Failures[0].Text, "leave Config.Chooser nil")
+	require.Contains(t, r.Failures[0].Text, "Config.Chooser must be nil")
 	require.True(t, Try(t, sim.Config{Stores: -1}, 1, nothing).Failed())
 	bad := &Transcript{made: []decision{{"no-site", 1, 1}}}
 	require.True(t, Replay(t, sim.Config{}, bad, nothing).Failed())

@@ -17,11 +17,11 @@ import (
 
 // scheduler lets goroutines (actors) use a world one at a time, in a deterministic order.
 //
-// A goroutine calls enter before it uses the client. The actor that holds the turn continues, and all others queue. A
-// single world goroutine steps the world. It grants the turn to one actor as an event of the world, and waits until
-// every goroutine in the bubble is blocked. If the actor then waits for a response, an event of the world resumes it.
-// If it waits for something outside the world, such as a channel or a sleep, it calls enter again later. Actors that
-// call enter at the same instant run in the order in which they were started.
+// A goroutine calls enter before it uses the client. Only one actor may run at a time: it "holds the turn", and all
+// others queue. A single world goroutine steps the world. It grants the turn to one actor as an event of the world, and
+// waits until every goroutine in the bubble is blocked. If the actor then waits for a response, an event of the world
+// resumes it. If it waits for something outside the world, such as a channel or a sleep, it calls enter again later.
+// Actors that call enter at the same instant run in the order in which they were started.
 //
 // Each turn happens before the next, through [synctest.Wait] and the channels that grant turns. Only state that is used
 // outside a turn needs the mutex.
@@ -67,7 +67,7 @@ type actor struct {
 	granted   chan struct{}
 	// waiting is set while the actor waits for a grant. It is guarded by the scheduler's mutex.
 	waiting bool
-	// scheduled is set while an event that resumes the actor is pending. Only the turn's holder and the world goroutine
+	// scheduled is set while an event that resumes the actor is pending. Only the running actor and the world goroutine
 	// use it.
 	scheduled bool
 	// done is set once the actor has finished. It is guarded by the scheduler's mutex.
@@ -124,7 +124,7 @@ func (s *scheduler) runActor(a *actor, f func() error, ended func(err error, pan
 	err = f()
 }
 
-// spawn runs f as a short-lived actor on a new goroutine. Only the turn's holder and the world goroutine may call it.
+// spawn runs f as a short-lived actor on a new goroutine. Only the running actor and the world goroutine may call it.
 func (s *scheduler) spawn(f func()) {
 	a := s.addActor("an AdmitHook")
 	a.lane = "" // the requests that it releases belong to other tasks
@@ -186,7 +186,7 @@ func (s *scheduler) caller() *actor {
 	return s.self()
 }
 
-// enter blocks until the caller holds the turn.
+// enter blocks until the scheduler lets the calling goroutine run, which then holds the turn.
 func (s *scheduler) enter() { s.enterAs(s.self()) }
 
 // holdsTurn reports whether the caller holds the turn.
@@ -235,7 +235,7 @@ func (s *scheduler) exitIfClosing() {
 	}
 }
 
-// schedule resumes an actor with an event at the given instant. Only the turn's holder and the world goroutine may call
+// schedule resumes an actor with an event at the given instant. Only the running actor and the world goroutine may call
 // it.
 func (s *scheduler) schedule(a *actor, at ports.Instant) {
 	if !a.scheduled {

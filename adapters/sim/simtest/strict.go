@@ -67,13 +67,13 @@ func (l *scriptLine) describeUnused() string {
 	case l.Matched == 0:
 		b.WriteString("has matched no request")
 	default:
-		fmt.Fprintf(&b, "has struck none of the requests that it matched, at most %d in a run", l.Matched)
+		fmt.Fprintf(&b, "has affected none of the requests that it matched, at most %d in a run", l.Matched)
 	}
 	return b.String()
 }
 
-// exposure records how much a run was exposed to faults.
-type exposure struct {
+// faultStats records the opportunities for faults in a run, from which [World.Strict] judges a test.
+type faultStats struct {
 	strict, begun     bool
 	requests, chances int
 	lines             []scriptLine
@@ -85,9 +85,9 @@ type exposure struct {
 	reorderings, impossible int
 }
 
-// exposureTotals accumulates the exposure of all runs of a test.
-type exposureTotals struct {
-	exposure
+// faultTotals accumulates the statistics of all runs of a test.
+type faultTotals struct {
+	faultStats
 	runs   int
 	counts sim.Counts
 	// lineIndex maps a script line's number and call stack to its index in lines.
@@ -95,30 +95,30 @@ type exposureTotals struct {
 }
 
 // add counts a run.
-func (y *exposureTotals) add(r *Result) {
-	y.runs++
-	y.counts.Add(&r.Counts)
-	y.strict = y.strict || r.exposure.strict
-	y.begun = y.begun || r.exposure.begun
-	y.requests += r.exposure.requests
-	y.chances += r.exposure.chances
-	y.reorderings += r.exposure.reorderings
-	y.impossible += r.exposure.impossible
-	y.lateGo = cmp.Or(y.lateGo, r.exposure.lateGo)
-	y.injected = y.injected || r.exposure.injected
-	if y.lineIndex == nil {
-		y.lineIndex = map[string]int{}
+func (t *faultTotals) add(r *Result) {
+	t.runs++
+	t.counts.Add(&r.Counts)
+	t.strict = t.strict || r.faultStats.strict
+	t.begun = t.begun || r.faultStats.begun
+	t.requests += r.faultStats.requests
+	t.chances += r.faultStats.chances
+	t.reorderings += r.faultStats.reorderings
+	t.impossible += r.faultStats.impossible
+	t.lateGo = cmp.Or(t.lateGo, r.faultStats.lateGo)
+	t.injected = t.injected || r.faultStats.injected
+	if t.lineIndex == nil {
+		t.lineIndex = map[string]int{}
 	}
-	for _, line := range r.exposure.lines {
+	for _, line := range r.faultStats.lines {
 		key := fmt.Sprint(line.Line, " ", line.trace)
-		i, known := y.lineIndex[key]
+		i, known := t.lineIndex[key]
 		if !known {
-			y.lineIndex[key] = len(y.lines)
-			y.lines = append(y.lines, line)
+			t.lineIndex[key] = len(t.lines)
+			t.lines = append(t.lines, line)
 			continue
 		}
 		// A line's text may depend on the seed. Keep a version that can never match.
-		if all := &y.lines[i]; all.Never == "" {
+		if all := &t.lines[i]; all.Never == "" {
 			line.Matched, line.Struck = max(line.Matched, all.Matched), line.Struck+all.Struck
 			*all = line
 		}
@@ -136,44 +136,44 @@ const layoutFaults = sim.FaultSet(1<<sim.FaultSplit | 1<<sim.FaultTransfer | 1<<
 
 // findings returns the findings for a test whose configuration enables the allowed faults. bounds is nil unless
 // the test was an exhaustive search.
-func (y *exposureTotals) findings(allowed sim.FaultSet, bounds *sim.Bounds) []finding {
+func (t *faultTotals) findings(allowed sim.FaultSet, bounds *sim.Bounds) []finding {
 	var list []finding
 	testInjected := false // set if the test injected a fault itself
-	for i := range y.lines {
-		if line := &y.lines[i]; line.Struck == 0 {
+	for i := range t.lines {
+		if line := &t.lines[i]; line.Struck == 0 {
 			list = append(list, finding{line.describeUnused(), line.Never != ""})
 		} else {
 			testInjected = true
 		}
 	}
 	for f := range sim.Fault(sim.NumFaults) {
-		testInjected = testInjected || y.counts[f] > 0 && (allowed == 0 || !y.begun && !layoutFaults.Has(f))
+		testInjected = testInjected || t.counts[f] > 0 && (allowed == 0 || !t.begun && !layoutFaults.Has(f))
 	}
 	add := func(text string, sure bool) { list = append(list, finding{text, sure}) }
-	if allowed != 0 && y.lateGo != "" && !y.injected {
-		add(fmt.Sprintf("%s: this task could meet no fault: World.Wait had ended them all; "+
-			"test each round in a run of its own", position(y.lateGo)), true)
+	if allowed != 0 && t.lateGo != "" && !t.injected {
+		add(fmt.Sprintf("%s: no fault could affect this task: World.Wait had stopped all faults; "+
+			"test each round in a run of its own", position(t.lateGo)), true)
 	}
 	reorders := bounds != nil && bounds.Reorderings > 0
-	if reorders && y.reorderings == 0 {
+	if reorders && t.reorderings == 0 {
 		add("no task could be reordered: none called the client while another task was running", true)
 	}
 	switch {
 	case reorders && (allowed == 0 || bounds.Depth == 0): // the search is meant to inject no faults
-	case testInjected || allowed == 0 && len(y.lines) > 0: // the findings for the script lines suffice
+	case testInjected || allowed == 0 && len(t.lines) > 0: // the findings for the script lines suffice
 	case allowed == 0:
-		add("no fault could happen: Config.Faults is empty, and the test makes none with World.Script or World.Do", true)
-	case !y.begun:
+		add("no fault could happen: Config.Faults is empty, and the test injects none with World.Script or World.Do", true)
+	case !t.begun:
 		add("no fault could happen: faults begin with the first World.Go, and the test has called none "+
 			"(go statements do not count)", true)
-	case y.requests == 0:
-		add("no request could meet a fault: no store got one between the first World.Go and the end of World.Wait", false)
-	case y.chances == 0 && bounds != nil && bounds.Depth == 0:
+	case t.requests == 0:
+		add("no fault could happen: no store got a request between the first World.Go and the end of World.Wait", false)
+	case t.chances == 0 && bounds != nil && bounds.Depth == 0:
 		add("no fault could happen: Bounds.Depth is 0, so no decision is varied", true)
-	case y.chances == 0 && bounds != nil:
-		add("no fault could happen: the Bounds leave out whatever Config.Faults allows", true)
-	case y.chances == 0:
-		add("no fault could happen: the tasks had ended before the first", false)
+	case t.chances == 0 && bounds != nil:
+		add("no fault could happen: the Bounds exclude every fault that Config.Faults allows", true)
+	case t.chances == 0:
+		add("no fault could happen: the tasks ended before the first opportunity for a fault", false)
 	}
 	return list
 }

@@ -45,7 +45,7 @@ func TestMissingFaultsAreExplained(t *testing.T) {
 		want string
 	}{
 		"none is allowed": {sim.Config{}, writeInTask,
-			"no fault could happen: Config.Faults is empty, and the test makes none with World.Script or World.Do"},
+			"no fault could happen: Config.Faults is empty, and the test injects none with World.Script or World.Do"},
 		"go statements": {sim.Config{Faults: sim.AllFaults}, func(w *World, db *app.Client) {
 			w.Do(func(world *sim.World) { world.Split([]byte("5")) })
 			var tasks sync.WaitGroup
@@ -59,7 +59,7 @@ func TestMissingFaultsAreExplained(t *testing.T) {
 			w.Go("t", func(context.Context) error { time.Sleep(time.Second); return nil })
 			w.Wait()
 			w.NoErr(write(w.Context(), db, "k"))
-		}, "no request could meet a fault: no store got one between the first World.Go and the end of World.Wait"},
+		}, "no fault could happen: no store got a request between the first World.Go and the end of World.Wait"},
 		"a task that leaves its work to others": {sim.Config{Faults: sim.AllFaults}, func(w *World, db *app.Client) {
 			done := make(chan bool)
 			w.Go("t", func(ctx context.Context) error {
@@ -68,9 +68,9 @@ func TestMissingFaultsAreExplained(t *testing.T) {
 			})
 			w.Wait()
 			<-done
-		}, "no request could meet a fault: no store got one between the first World.Go and the end of World.Wait"},
+		}, "no fault could happen: no store got a request between the first World.Go and the end of World.Wait"},
 		"too short for a crash": {sim.Config{Faults: sim.FaultsOf(sim.FaultCrash), Disturbance: time.Hour}, writeInTask,
-			"no fault could happen: the tasks had ended before the first"},
+			"no fault could happen: the tasks ended before the first opportunity for a fault"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			failed, logged := runToEnd(t, c.cfg, settings{seeds: shortSeeds}, c.test)
@@ -117,7 +117,7 @@ func TestTasksAfterWait(t *testing.T) {
 		}
 	}
 	failed, logged := runToEnd(t, sim.Config{Faults: sim.AllFaults}, settings{seeds: 20}, rounds(func(*sim.World) {}))
-	require.Equal(t, at+": this task could meet no fault: World.Wait had ended them all; "+
+	require.Equal(t, at+": no fault could affect this task: World.Wait had stopped all faults; "+
 		"test each round in a run of its own", failed)
 	require.Contains(t, logged, failed)
 	failed, _ = runToEnd(t, sim.Config{Faults: sim.AllFaults}, settings{seeds: shortSeeds},
@@ -144,7 +144,7 @@ func TestScriptLinesThatStrikeNothing(t *testing.T) {
 		"busy verb=Get store=4": `"busy verb=Get store=4", can never match: there is no store 4, only 1 to 3`,
 		"busy verb=RawPut":      `"busy verb=RawPut", has matched no request`,
 		"busy client=nobody":    `"busy client=nobody", has matched no request`,
-		"busy verb=Commit nth=9": `"busy verb=Commit nth=9", has struck none of the requests that it matched, ` +
+		"busy verb=Commit nth=9": `"busy verb=Commit nth=9", has affected none of the requests that it matched, ` +
 			`at most 1 in a run`,
 	} {
 		test := func(w *World, db *app.Client) {
@@ -216,7 +216,7 @@ func TestSequencesWithoutFaults(t *testing.T) {
 	}{
 		"faults":          {messages, sim.Bounds{Sites: lost, Depth: 5, Most: 1}, ""},
 		"no depth":        {messages, sim.Bounds{Sites: lost}, "Bounds.Depth is 0"},
-		"another fault":   {messages, sim.Bounds{Sites: []sim.Site{sim.SiteReset}, Depth: 5}, "the Bounds leave out"},
+		"another fault":   {messages, sim.Bounds{Sites: []sim.Site{sim.SiteReset}, Depth: 5}, "the Bounds exclude"},
 		"none is allowed": {sim.Config{}, sim.Bounds{Sites: lost, Depth: 5}, "Config.Faults is empty"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -97,7 +97,7 @@ func TestAFailureNamesItsLine(t *testing.T) {
 func TestInvalidConfigIsReportedWithoutReplay(t *testing.T) {
 	out, file := &fakeReporter{}, filepath.Join(t.TempDir(), "x.log")
 	newTestSession(t, out, sim.Config{Stores: -1}, settings{seeds: 5, shrink: 5}, file, nil).run()
-	require.Equal(t, "sim: configuration: -1 stores", out.String())
+	require.Equal(t, "sim: configuration: Stores is -1, but must be from 1 to 64", out.String())
 	require.NoFileExists(t, file)
 }
 

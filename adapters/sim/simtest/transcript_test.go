@@ -48,12 +48,13 @@ func TestTranscriptsAsTheyAreSaved(t *testing.T) {
 func TestErrorsOfTranscriptsNameTheLine(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "x.log")
 	for text, want := range map[string]string{
-		"":                                    `:1: a transcript has one line "seed 0x…"`,
-		"# only\n# comments\n":                `:2: a transcript has one line "seed 0x…"`,
-		"seed 1\n\nseed 2\n":                  `:3: a transcript has one line "seed 0x…"`,
-		"#\nseed x\n":                         `:2: seed: strconv.ParseUint: parsing "x": invalid syntax`,
-		"seed 1\n# comment\n\nno-site 1=1\n":  `:4: sim: malformed log of decisions: no site "no-site"`,
-		"seed 1\ndelay 1=1\nrequest-lost 1=0": `:3: sim: malformed log of decisions: "1=0" at site request-lost`,
+		"":                                   `:1: a transcript has one line "seed 0x…"`,
+		"# only\n# comments\n":               `:2: a transcript has one line "seed 0x…"`,
+		"seed 1\n\nseed 2\n":                 `:3: a transcript has one line "seed 0x…"`,
+		"#\nseed x\n":                        `:2: seed: strconv.ParseUint: parsing "x": invalid syntax`,
+		"seed 1\n# comment\n\nno-site 1=1\n": `:4: sim: malformed log of decisions: unknown site "no-site"`,
+		"seed 1\ndelay 1=1\nrequest-lost 1=0": `:3: sim: malformed log of decisions: "1=0" at site request-lost: ` +
+			"want INDEX=CHOICE, with ascending indexes and positive choices",
 	} {
 		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 		_, err := ReadTranscript(file)

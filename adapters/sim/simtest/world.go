@@ -78,7 +78,7 @@ func (c *client) unfinished() string {
 	return b.String()
 }
 
-// unfinished returns the unfinished operations of all clients. Only the turn's holder and the world goroutine may call
+// unfinished returns the unfinished operations of all clients. Only the running actor and the world goroutine may call
 // it.
 func (w *World) unfinished() string {
 	var b strings.Builder
@@ -185,7 +185,7 @@ func (w *World) Wait() { w.WaitFor(Turmoil, Calm) }
 func (w *World) WaitFor(turmoil, calm time.Duration) {
 	w.sched.enter()
 	if w.sched.self() != w.main {
-		w.fail("check", "Wait was called by a task: it is for the test itself")
+		w.fail("check", "Wait was called by a task: only the test function may call it")
 		w.FailNow()
 	}
 	w.park(turmoil)
@@ -283,13 +283,13 @@ func (w *World) Errorf(format string, args ...any) {
 func (w *World) FailNow() {
 	w.sched.enter()
 	if len(w.failures) == 0 {
-		w.fail("check", "the test gave up")
+		w.fail("check", "the test called FailNow")
 	}
 	w.aborted = true
 	runtime.Goexit()
 }
 
-// fail records a failure at the caller's position. The caller must hold the turn.
+// fail records a failure at the caller's position. The caller must have called [scheduler.enter].
 func (w *World) fail(kind, format string, args ...any) {
 	w.failAt(callers(), kind, format, args...)
 }

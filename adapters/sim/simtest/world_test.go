@@ -37,10 +37,10 @@ func TestEachFailureKindIsReported(t *testing.T) {
 		"a check":   {func(w *World, _ *app.Client) { w.Errorf("%d is odd", 3) }, "check", "3 is odd"},
 		"no error":  {func(w *World, _ *app.Client) { w.NoErr(errors.New("e")) }, "check", "e"},
 		"testify":   {func(w *World, _ *app.Client) { require.Equal(w, 1, 2) }, "check", "Not equal: expected: 1 actual : 2"},
-		"giving up": {func(w *World, _ *app.Client) { w.FailNow() }, "check", "the test gave up"},
+		"giving up": {func(w *World, _ *app.Client) { w.FailNow() }, "check", "the test called FailNow"},
 		"a bad script": {func(w *World, _ *app.Client) {
 			w.Script("explode")
-		}, "check", `sim: script: line 1: no action "explode"`},
+		}, "check", `sim: script: line 1: unknown action "explode"`},
 		"a panic": {func(*World, *app.Client) { panic("ouch") }, "panic", "ouch"},
 		"a task's panic": {func(w *World, _ *app.Client) {
 			w.Go("t", func(context.Context) error { panic("ouch") })
@@ -64,7 +64,7 @@ func TestEachFailureKindIsReported(t *testing.T) {
 			"stuck", "the test has not ended after 6h0m0s"},
 		"a task that calls Wait": {func(w *World, _ *app.Client) {
 			w.Go("t", func(context.Context) error { w.Wait(); return nil })
-		}, "check", "Wait was called by a task: it is for the test itself"},
+		}, "check", "Wait was called by a task: only the test function may call it"},
 		"a client's panic": {func(w *World, db *app.Client) {
 			_ = db.Update(w.Context(), func(context.Context, *app.Txn) error { panic("inside") })
 		}, "panic", "inside"},

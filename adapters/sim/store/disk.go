@@ -1,5 +1,7 @@
 package store
 
+import "strconv"
+
 // DiskUsage says how full the disk of a store is (components/tikv_util/src/sys/disk.rs: DiskUsage).
 type DiskUsage uint8
 
@@ -11,3 +13,12 @@ const (
 	// DiskAlreadyFull rejects all writes.
 	DiskAlreadyFull
 )
+
+// String implements [fmt.Stringer].
+func (u DiskUsage) String() string {
+	names := [...]string{DiskNormal: "normal", DiskAlmostFull: "almost full", DiskAlreadyFull: "already full"}
+	if int(u) < len(names) {
+		return names[u]
+	}
+	return "DiskUsage(" + strconv.Itoa(int(u)) + ")"
+}

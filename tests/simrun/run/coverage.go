@@ -16,15 +16,8 @@ type Triple struct {
 	Kind           ports.EventKind
 }
 
-var kindNames = [ports.EventKinds]string{
-	ports.EventStart: "Start", ports.EventReply: "Reply", ports.EventLost: "Lost", ports.EventUnsent: "Unsent",
-	ports.EventTimer: "Timer", ports.EventTimestamp: "Timestamp", ports.EventPlaced: "Placed",
-	ports.EventRefused: "Refused", ports.EventProbed: "Probed", ports.EventCancel: "Cancel", ports.EventAsk: "Ask",
-	ports.EventTell: "Tell", ports.EventLearn: "Learn", ports.EventSweep: "Sweep",
-}
-
 // String prints "txn.Commit/deciding Reply".
-func (t Triple) String() string { return t.Machine + "/" + t.State + " " + kindNames[t.Kind] }
+func (t Triple) String() string { return t.Machine + "/" + t.State + " " + t.Kind.String() }
 
 // Coverage counts how often each triple occurred.
 type Coverage map[Triple]uint64

@@ -1,0 +1,123 @@
+package arch
+
+import (
+	"go/ast"
+	"go/token"
+	"go/types"
+	"slices"
+)
+
+// checkEnums requires that every exported enumeration of a library layer prints its name. It needs a String or Error
+// method, and a method that mentions some of the exported constants must mention each of their values.
+func checkEnums(p *pkg) []violation {
+	if p.layer == nil || !p.layer.library {
+		return nil
+	}
+	var violations []violation
+	for _, e := range enumerations(p) {
+		name := e.typ.Obj()
+		method := printingMethod(p, e.typ)
+		if method == nil {
+			violations = append(violations, p.on(name.Pos(), "enumeration %s has no String method", name.Name()))
+			continue
+		}
+		used := valuesIn(p, method.Body, e.typ)
+		missing := slices.DeleteFunc(slices.Clone(e.constants), func(c *types.Const) bool { return used[c.Val().String()] })
+		if len(missing) == len(e.constants) { // the names are in a table of the package
+			continue
+		}
+		for _, c := range missing {
+			violations = append(violations, p.on(c.Pos(), "%s.%s has no name for %s", name.Name(), method.Name, c.Name()))
+		}
+	}
+	return violations
+}
+
+// enumeration is an exported integer type with its exported constants.
+type enumeration struct {
+	typ       *types.Named
+	constants []*types.Const
+}
+
+// enumerations returns the package's exported integer types that have a const block with several of their exported
+// constants. A block with a shift or a conversion declares a set of flags, and does not count.
+func enumerations(p *pkg) []*enumeration {
+	var list []*enumeration
+	for _, f := range p.files {
+		for _, decl := range f.ast.Decls {
+			d, ok := decl.(*ast.GenDecl)
+			if !ok || d.Tok != token.CONST || declaresFlags(d) {
+				continue
+			}
+			for _, spec := range d.Specs {
+				for _, id := range spec.(*ast.ValueSpec).Names {
+					list = addConstant(p, list, p.info.Defs[id])
+				}
+			}
+		}
+	}
+	return slices.DeleteFunc(list, func(e *enumeration) bool { return len(e.constants) < 2 })
+}
+
+// addConstant adds a constant to the enumeration of its type, if both are exported and the type is an integer type of
+// p.
+func addConstant(p *pkg, list []*enumeration, obj types.Object) []*enumeration {
+	c, ok := obj.(*types.Const)
+	if !ok || !c.Exported() {
+		return list
+	}
+	typ, named := c.Type().(*types.Named)
+	if !named || typ.Obj().Pkg() != p.types || !typ.Obj().Exported() {
+		return list
+	}
+	if basic, ok := typ.Underlying().(*types.Basic); !ok || basic.Info()&types.IsInteger == 0 {
+		return list
+	}
+	i := slices.IndexFunc(list, func(e *enumeration) bool { return e.typ == typ })
+	if i < 0 {
+		return append(list, &enumeration{typ, []*types.Const{c}})
+	}
+	list[i].constants = append(list[i].constants, c)
+	return list
+}
+
+func declaresFlags(d *ast.GenDecl) (found bool) {
+	ast.Inspect(d, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.BinaryExpr:
+			found = found || n.Op == token.SHL
+		case *ast.CallExpr:
+			found = true
+		}
+		return !found
+	})
+	return found
+}
+
+// printingMethod returns the String or Error method that package fmt calls for a value of typ, or nil.
+func printingMethod(p *pkg, typ *types.Named) *ast.FuncDecl {
+	for _, f := range p.files {
+		for _, decl := range f.ast.Decls {
+			d, ok := decl.(*ast.FuncDecl)
+			if ok && d.Recv != nil && (d.Name.Name == "String" || d.Name.Name == "Error") &&
+				p.info.TypeOf(d.Recv.List[0].Type) == types.Type(typ) {
+				return d
+			}
+		}
+	}
+	return nil
+}
+
+// valuesIn returns the values of the constants of typ that are mentioned below n.
+func valuesIn(p *pkg, n ast.Node, typ types.Type) map[string]bool {
+	used := map[string]bool{}
+	ast.Inspect(n, func(n ast.Node) bool {
+		if id, ok := n.(*ast.Ident); ok {
+			if c, ok := p.info.Uses[id].(*types.Const); ok && c.Type() == typ {
+				used[c.Val().String()] = true
+			}
+		}
+		return true
+	})
+	return used
+}
