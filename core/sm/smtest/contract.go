@@ -30,16 +30,18 @@ func Contract[T any, P sm.Cloneable[T]](t TB, m P) {
 	for _, problem := range findAliases(reflect.ValueOf(m).Elem(), reflect.ValueOf(&pristine).Elem(), "") {
 		t.Errorf("%T: %s", m, problem)
 	}
+	all := mutator{target: -1}
+	all.visit(reflect.ValueOf(&pristine).Elem(), "")
+	if len(all.problems) > 0 {
+		t.Errorf("%T: %s", m, strings.Join(all.problems, "; "))
+		return
+	}
 	checked := 0
 	for i := 0; ; i++ {
 		var clone T
 		m.CloneInto(&clone)
-		w := mutator{target: i}
+		w := mutator{target: i, sizes: all.sizes}
 		w.visit(reflect.ValueOf(&clone).Elem(), "")
-		if len(w.problems) > 0 {
-			t.Errorf("%T: %s", m, strings.Join(w.problems, "; "))
-			return
-		}
 		if w.changed == "" {
 			break
 		}
@@ -69,7 +71,14 @@ type mutator struct {
 	target, n int
 	changed   string
 	problems  []string
+	// sizes has an entry for each value, in the order of visits, and next is the index of the next value. The first pass
+	// fills it in, so that later passes skip the values that do not contain the target.
+	sizes []valueSize
+	next  int
 }
+
+// valueSize counts the locations and the values within a value, including itself.
+type valueSize struct{ locations, values int }
 
 // isTarget counts a location and reports whether it is the one to change.
 func (w *mutator) isTarget(path string) bool {
@@ -82,6 +91,21 @@ func (w *mutator) isTarget(path string) bool {
 }
 
 func (w *mutator) visit(v reflect.Value, path string) {
+	switch i, first := w.next, w.n; {
+	case w.changed != "":
+	case i == len(w.sizes):
+		w.sizes, w.next = append(w.sizes, valueSize{}), i+1
+		w.visitKind(v, path)
+		w.sizes[i] = valueSize{w.n - first, w.next - i}
+	case first+w.sizes[i].locations <= w.target:
+		w.n, w.next = first+w.sizes[i].locations, i+w.sizes[i].values
+	default:
+		w.next++
+		w.visitKind(v, path)
+	}
+}
+
+func (w *mutator) visitKind(v reflect.Value, path string) {
 	v = writable(v)
 	switch v.Kind() {
 	case reflect.Bool:
@@ -122,7 +146,7 @@ func (w *mutator) visit(v reflect.Value, path string) {
 }
 
 func (w *mutator) visitStruct(v reflect.Value, path string) {
-	for i := range v.NumField() {
+	for i := 0; i < v.NumField() && w.changed == ""; i++ {
 		f := v.Type().Field(i)
 		if f.Name == "_" {
 			continue
@@ -198,7 +222,9 @@ func (w *mutator) visitMap(v reflect.Value, path string) {
 	}
 	elem := reflect.New(v.Type().Elem()).Elem()
 	elem.Set(iter.Value())
-	w.visit(elem, path+"[…]")
+	entry := mutator{target: w.target, n: w.n} // each pass may get another entry, so its sizes are not kept
+	entry.visit(elem, path+"[…]")
+	w.n, w.changed, w.problems = entry.n, entry.changed, append(w.problems, entry.problems...)
 	v.SetMapIndex(iter.Key(), elem)
 }
 
