@@ -8,20 +8,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/core/admin"
-	"github.com/tikvx/tikvx/core/key"
-	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
-
-// newRunner creates a runner for a cluster of two regions: [,m) on store 1 and [m,) on store 2.
-func newRunner(m sm.Machine) *smtest.Runner {
-	r := smtest.NewRunner(m)
-	r.Env.Codec = key.Codec{Mode: key.Raw}
-	r.Env.Regions = smtest.Regions{smtest.Entry("1:1.1 [,m) 11@1*"), smtest.Entry("2:1.1 [m,) 21@2*")}
-	r.Env.Stores = smtest.Up(1, 2)
-	return r
-}
 
 // locksOf builds a ScanLock reply from a list of keys. "s*2" is a key with two shared locks.
 func locksOf(keys string) *ports.ScanLockReply {
@@ -52,11 +42,10 @@ func TestInspectPagesThroughLocks(t *testing.T) {
 			Verb: ports.VerbScanLock, Range: ports.KeyRange{Start: []byte("a"), End: []byte("z")}, MaxTS: 9, Limit: 3,
 			Deadline: ports.Instant(time.Minute),
 		})
-		r := newRunner(m)
+		r := coretest.NewRunner(m)
 		smtest.Contract(t, m)
 		require.Contains(t, r.Play("start"), `Range:["a","m") MaxTS:9 Limit:3`)
-		sent, _ := r.Sent(1)
-		r.Feed(ports.Event{Kind: ports.EventReply, Tok: sent.Tok, Reply: locksOf(locks)})
+		r.Respond(1, coretest.Reply(locksOf(locks)))
 		require.True(t, m.Done())
 		smtest.Contract(t, m)
 		var keys []string
@@ -76,10 +65,9 @@ func TestInspectFailsOnErrorReply(t *testing.T) {
 	} {
 		m := &admin.Inspect{}
 		m.Init(admin.InspectSpec{Verb: ports.VerbMvccGetByKey, Deadline: ports.Instant(time.Minute)})
-		r := newRunner(m)
+		r := coretest.NewRunner(m)
 		r.Play("start")
-		sent, _ := r.Sent(1)
-		r.Feed(ports.Event{Kind: ports.EventReply, Tok: sent.Tok, Reply: reply})
+		r.Respond(1, coretest.Reply(reply))
 		require.True(t, m.Failure().Failed())
 	}
 }
@@ -111,16 +99,14 @@ func TestStoresSendsOnceAndCountsFailures(t *testing.T) {
 				Verb:   ports.VerbUnsafeDestroyRange, Range: ports.KeyRange{Start: []byte("a"), End: []byte("b")},
 				Deadline: ports.Instant(time.Minute),
 			})
-			r := newRunner(m)
+			r := coretest.NewRunner(m)
 			smtest.Contract(t, m)
 			r.Play("start")
 			smtest.Contract(t, m)
 			require.Equal(t, 2, r.Pending())
 			for i, ev := range c.answers {
 				require.False(t, m.Done())
-				sent, _ := r.Sent(i + 1)
-				ev.Tok = sent.Tok
-				r.Feed(ev)
+				r.Respond(i+1, ev)
 			}
 			require.True(t, m.Done())
 			smtest.Contract(t, m)
@@ -133,6 +119,6 @@ func TestStoresSendsOnceAndCountsFailures(t *testing.T) {
 	}
 	m := &admin.Stores{}
 	m.Init(admin.StoresSpec{Verb: ports.VerbLockWaitInfo})
-	newRunner(m).Play("start")
+	coretest.NewRunner(m).Play("start")
 	require.True(t, m.Done(), "there are no stores")
 }

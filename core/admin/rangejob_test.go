@@ -8,15 +8,12 @@ import (
 
 	"github.com/tikvx/tikvx/core/admin"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
 // Each region gets its part of the range, and Rest returns the parts that have not succeeded.
 func TestRangeJobClipsRequestsToRegions(t *testing.T) {
-	done := func(r *smtest.Runner, n int, reply ports.RangeReply) {
-		sent, _ := r.Sent(n)
-		r.Feed(ports.Event{Kind: ports.EventReply, Tok: sent.Tok, Reply: &reply})
-	}
 	all := ports.KeyRange{Start: []byte("a"), End: []byte("z")}
 	for name, c := range map[string]struct {
 		verb   ports.Verb
@@ -40,16 +37,16 @@ func TestRangeJobClipsRequestsToRegions(t *testing.T) {
 				Verb: c.verb, StartTS: 5, CommitTS: 9, Version: 3, Range: all, Last: []byte{0xFF}, Workers: 2,
 				Patience: time.Minute, Deadline: ports.Never,
 			})
-			r := newRunner(m)
+			r := coretest.NewRunner(m)
 			smtest.Contract(t, m)
 			text := r.Play("start")
 			smtest.Contract(t, m)
 			require.Contains(t, text, `Range:["a","m")`)
 			require.Contains(t, text, `Range:["m","z")`)
 			require.Len(t, m.Rest(), 2)
-			done(r, 1, ports.RangeReply{})
+			r.Respond(1, coretest.Reply(&ports.RangeReply{}))
 			require.Equal(t, []ports.KeyRange{{Start: []byte("m"), End: []byte("z")}}, m.Rest())
-			done(r, 2, c.second)
+			r.Respond(2, coretest.Reply(&c.second))
 			require.True(t, m.Done())
 			smtest.Contract(t, m)
 			require.Len(t, m.Rest(), c.rest)
@@ -63,7 +60,7 @@ func TestRangeJobClipsRequestsToRegions(t *testing.T) {
 		Verb: ports.VerbPrepareFlashbackToVersion, Range: all, Whole: true, Bounds: all, Workers: 1, Patience: time.Minute,
 		Deadline: ports.Never,
 	})
-	r := newRunner(m)
+	r := coretest.NewRunner(m)
 	require.NotContains(t, r.Play("start"), "send", "the first region has keys before a")
 	outside, crossed := m.Outside()
 	require.True(t, crossed)
@@ -79,17 +76,15 @@ func TestChecksumsAreAddedUp(t *testing.T) {
 		Verb: ports.VerbRawChecksum, Range: ports.KeyRange{Start: []byte("a"), End: []byte("z")}, Workers: 2,
 		Patience: time.Minute, Deadline: ports.Never,
 	})
-	r := newRunner(m)
+	r := coretest.NewRunner(m)
 	r.Play("start")
-	first, _ := r.Sent(1)
-	second, _ := r.Sent(2)
 	reply := &ports.RawChecksumReply{Checksum: 5, Pairs: 2, Bytes: 9}
 	for range 2 {
-		r.Feed(ports.Event{Kind: ports.EventReply, Tok: first.Tok, Reply: reply})
+		r.Respond(1, coretest.Reply(reply))
 	}
 	require.Equal(t, admin.Checksum{XOR: 5, Pairs: 2, Bytes: 9}, m.Checksum())
 	smtest.Contract(t, m)
-	r.Feed(ports.Event{Kind: ports.EventReply, Tok: second.Tok, Reply: &ports.RawChecksumReply{Checksum: 6, Text: "no"}})
+	r.Respond(2, coretest.Reply(&ports.RawChecksumReply{Checksum: 6, Text: "no"}))
 	require.True(t, m.Done())
 	require.True(t, m.Failure().Failed())
 	require.EqualValues(t, 5, m.Checksum().XOR)

@@ -9,56 +9,39 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/core/admin"
-	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
-// newSplit prepares a split at keys in a raw cluster of two regions: [,m) on store 1 and [m,) on store 2.
-func newSplit(keys string) (*admin.Split, *smtest.Runner) {
+// newSplit prepares a split at keys.
+func newSplit(keys []string) (*admin.Split, *coretest.Runner) {
 	m := &admin.Split{}
-	var list [][]byte
-	for _, k := range strings.Fields(keys) {
-		list = append(list, []byte(k))
-	}
-	m.Init(admin.SplitSpec{Keys: list, Raw: true, Patience: time.Minute, Deadline: ports.Instant(time.Hour)})
-	r := smtest.NewRunner(m)
-	r.Env.Codec = key.Codec{Mode: key.Raw}
-	r.Env.Regions = smtest.Regions{smtest.Entry("1:1.1 [,m) 11@1*"), smtest.Entry("2:1.1 [m,) 21@2*")}
-	r.Env.Stores = smtest.Up(1, 2)
-	r.Commands = map[string]func([]string) (ports.Event, error){
+	m.Init(admin.SplitSpec{
+		Keys: coretest.Keys(keys...), Raw: true, Patience: time.Minute, Deadline: ports.Instant(time.Hour),
+	})
+	r := coretest.NewRunner(m)
+	r.Define(map[string]coretest.Command{
 		// "split #1 REGION | REGION" responds with the regions that replace the old region.
-		"split": func(a []string) (ports.Event, error) {
+		"split": func(a []string) ports.Event {
 			reply := &ports.SplitRegionReply{}
 			for text := range strings.SplitSeq(strings.Join(a, " "), " | ") {
-				region, err := smtest.ParseRegion(text)
-				if err != nil {
-					return ports.Event{}, err
-				}
-				reply.Regions = append(reply.Regions, region)
+				reply.Regions = append(reply.Regions, smtest.Entry(text).Region)
 			}
-			return ports.Event{Kind: ports.EventReply, Reply: reply}, nil
+			return coretest.Reply(reply)
 		},
 		// "merged #1" responds with EpochNotMatch because the regions were merged.
-		"merged": func([]string) (ports.Event, error) {
-			region, err := smtest.ParseRegion("1:1.3 [,) 11@1")
-			return ports.Event{Kind: ports.EventReply, Reply: &ports.RawScanReply{ReplyHeader: ports.ReplyHeader{
-				Fault: &ports.RegionFault{Kind: ports.FaultEpochNotMatch, Regions: []ports.Region{region}},
-			}}}, err
+		"merged": func([]string) ports.Event {
+			return coretest.ParseRegionError([]string{"EpochNotMatch", "1:1.3///11@1"})
 		},
 		// "located #1" completes a lookup with the merged region.
-		"located": func([]string) (ports.Event, error) {
-			r.Env.Regions = smtest.Regions{smtest.Entry("1:1.3 [,) 11@1*")}
-			return ports.Event{Kind: ports.EventTell}, nil
+		"located": func([]string) ports.Event {
+			r.Env.Regions = coretest.Cache("1:1.3 [,) 11@1*")
+			return ports.Event{Kind: ports.EventTell}
 		},
-		"read":  func([]string) (ports.Event, error) { return reply(&ports.RawScanReply{}) },
-		"empty": func([]string) (ports.Event, error) { return reply(&ports.SplitRegionReply{}) },
-	}
+		"read": coretest.Always(&ports.RawScanReply{}), "empty": coretest.Always(&ports.SplitRegionReply{}),
+	})
 	return m, r
-}
-
-func reply(r ports.Reply) (ports.Event, error) {
-	return ports.Event{Kind: ports.EventReply, Reply: r}, nil
 }
 
 // TestSplitTranscripts plays the scripts in testdata/split.
@@ -70,8 +53,8 @@ func TestSplitTranscripts(t *testing.T) {
 			for _, a := range d.CmdArgs {
 				keys = append(keys, a.Key)
 			}
-			m, r := newSplit(strings.Join(keys, " "))
-			text := r.Play(d.Input)
+			m, r := newSplit(keys)
+			text := r.Script(t, d.Input)
 			smtest.Contract(t, m)
 			if !m.Done() {
 				return text + m.String() + "\n"

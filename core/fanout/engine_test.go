@@ -10,75 +10,38 @@ import (
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
-// situations are scripts that bring a command into each state. moves has the event kinds that change that state, mapped
-// to whether they finish the command.
-var situations = map[string]struct {
-	script string
-	moves  map[ports.EventKind]bool
-}{
-	"idle": {"", map[ports.EventKind]bool{ports.EventStart: false}},
-	"two sent": {"start", map[ports.EventKind]bool{
-		ports.EventReply: false, ports.EventLost: false, ports.EventUnsent: false, ports.EventCancel: true,
+// situations are scripts that bring a command into each state, and the events that change that state.
+var situations = map[string]coretest.Transitions{
+	"idle":     {State: "idle", Moves: coretest.Moves{ports.EventStart: "working"}},
+	"two sent": {Script: "start", State: "working", Moves: coretest.InFlight("working", "working")},
+	"one sent": {Script: "start\nserved #1", State: "working", Moves: coretest.InFlight("finished", "working")},
+	"grouping": {Script: "start\nserved #2\nmoved #1", State: "working", Moves: coretest.Moves{
+		ports.EventTell: "finished", ports.EventCancel: "finished",
 	}},
-	"one sent": {"start\nserved #1", map[ports.EventKind]bool{
-		ports.EventReply: true, ports.EventLost: false, ports.EventUnsent: false, ports.EventCancel: true,
+	"failed": {Script: "start\nmoved #1\ntold #3 closed", State: "working", Moves: coretest.Moves{
+		ports.EventCancel: "finished",
 	}},
-	"grouping": {"start\nserved #2\nmoved #1", map[ports.EventKind]bool{
-		ports.EventTell: true, ports.EventCancel: true,
-	}},
-	"failed": {"start\nmoved #1\ntold #3 closed", map[ports.EventKind]bool{ports.EventCancel: true}},
-	"done":   {"start\nserved #1\nserved #2", nil},
+	"done": {Script: "start\nserved #1\nserved #2", State: "finished"},
 }
 
 // The test feeds every kind of event in every situation, with the awaited token and with an unknown token.
 func TestTransitions(t *testing.T) {
-	for name, s := range situations {
-		for kind := range ports.EventKind(ports.EventKinds) {
-			for _, mine := range []bool{true, false} {
-				m := newCommand(Rules{}, "a", "b", "z")
-				r := newRunner(m)
-				require.NotContains(t, r.Play(s.script), "script error")
-				ev := ports.Event{Kind: kind, Reply: &ports.RawBatchGetReply{}}
-				ev.Cause.Kind = ports.CauseConnection
-				if kind == ports.EventTell {
-					ev.Cause.Kind = ports.CauseClosed
-				}
-				if sent, ok := r.Sent(r.Pending()); ok {
-					ev.Tok = sent.Tok
-				}
-				if !mine {
-					ev.Tok.Gen += 50
-				}
-				needsNoToken := kind == ports.EventStart || kind == ports.EventCancel // these events need no token
-				ends, moved := s.moves[kind]
-				before, done := fingerprintOf(m), m.Done()
-				r.Feed(ev)
-				if !moved || !mine && !needsNoToken {
-					require.Equal(t, before, fingerprintOf(m), "%s on %d, mine %v", name, kind, mine)
-					require.Empty(t, r.Effects, "%s on %d, mine %v", name, kind, mine)
-					ends = done
-				} else {
-					require.NotEqual(t, before, fingerprintOf(m), "%s on %d, mine %v", name, kind, mine)
-				}
-				require.Equal(t, ends, m.Done(), "%s on %d, mine %v", name, kind, mine)
-			}
-		}
+	for name, tr := range situations {
+		tr.New = func() *coretest.Runner { return newRunner(newCommand(Rules{}, "a", "b", "z")) }
+		tr.Event = ports.Event{Reply: &ports.RawBatchGetReply{}, Cause: ports.Cause{Kind: ports.CauseConnection}}
+		tr.Tell = ports.CauseClosed
+		tr.Check(t, name)
 	}
-}
-
-func fingerprintOf(m sm.Machine) uint64 {
-	h := sm.NewHash()
-	m.Fingerprint(h)
-	return h.Sum()
 }
 
 func TestContracts(t *testing.T) {
 	for _, s := range situations {
 		m := newCommand(Rules{}, "a", "b", "z")
-		newRunner(m).Play(s.script)
+		newRunner(m).Play(s.Script)
 		smtest.Contract(t, m)
 	}
 	m := newCommand(Rules{Keys: 1}, "a", "b", "c", "y", "z")
@@ -95,30 +58,18 @@ func TestEventsForOtherAddressesAreIgnored(t *testing.T) {
 	r := newRunner(m)
 	r.Play("start\nserved #1")
 	sent, _ := r.Sent(2)
-	before := fingerprintOf(m)
+	before := coretest.Fingerprint(m)
 	for hop := range 256 {
 		if addr := ports.Addr(0).With(0, uint8(hop)); addr != sent.Tok.Addr {
 			r.Feed(ports.Event{Kind: ports.EventReply, Tok: ports.Tok{Addr: addr, Gen: sent.Tok.Gen}})
-			require.Equal(t, before, fingerprintOf(m))
+			require.Equal(t, before, coretest.Fingerprint(m))
 		}
 	}
 }
 
-// manyRegions returns n regions and one key in each.
-func manyRegions(n int) (smtest.Regions, [][]byte) {
-	var view smtest.Regions
-	var keys [][]byte
-	for i := range n {
-		start, end := fmt.Sprintf("k%04d", i), fmt.Sprintf("k%04d", i+1)
-		view = append(view, smtest.Entry(fmt.Sprintf("%d:1.1 [%s,%s) %d@1*", i+1, start, end, i+1)))
-		keys = append(keys, []byte(start))
-	}
-	return view, keys
-}
-
 // The number of workers is capped at MaxWorkers, however many the knobs allow, so that each worker has its own address.
 func TestMoreWorkersThanAddresses(t *testing.T) {
-	view, keys := manyRegions(MaxWorkers + 22)
+	view, keys := coretest.ManyRegions(MaxWorkers + 22)
 	m := newCommand(Rules{})
 	m.keys = keys
 	r := newRunner(m)
@@ -134,7 +85,7 @@ func TestMoreWorkersThanAddresses(t *testing.T) {
 
 // A reused engine does not allocate. Forget leaves no reference to earlier keys, even beyond the lengths of the slices.
 func TestReusedEngineDoesNotAllocate(t *testing.T) {
-	view, keys := manyRegions(100)
+	view, keys := coretest.ManyRegions(100)
 	knobs := sm.DefaultKnobs()
 	env := sm.Env{Codec: key.Codec{Mode: key.Raw}, Knobs: &knobs, Regions: view, Stores: smtest.Up(1)}
 	m := newCommand(Rules{})
@@ -177,7 +128,7 @@ func TestReusedEngineDoesNotAllocate(t *testing.T) {
 
 func TestShrinkKeepsOnlySmallBuffers(t *testing.T) {
 	for n, kept := range map[int]bool{keepWorkers / 2: true, keepBatches + 1: false} {
-		view, keys := manyRegions(n)
+		view, keys := coretest.ManyRegions(n)
 		m := newCommand(Rules{})
 		m.keys = keys
 		r := newRunner(m)
@@ -224,7 +175,7 @@ func TestStringListsOnlyUnfinishedCalls(t *testing.T) {
 	m := newCommand(Rules{}, "a", "z")
 	r := newRunner(m)
 	r.Play("start\nserved #1")
-	require.Equal(t, "working; route.Call sending, region 2:1.1, attempt 1 at store 2", m.String())
+	require.Equal(t, "fanout.command working; route.Call sending, region 2:1.1, attempt 1 at store 2", m.String())
 }
 
 func TestSet(t *testing.T) {

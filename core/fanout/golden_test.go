@@ -1,11 +1,9 @@
 package fanout
 
 import (
-	"strconv"
 	"testing"
 
 	"github.com/cockroachdb/datadriven"
-	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/ports"
 )
@@ -19,9 +17,7 @@ func TestConversations(t *testing.T) {
 		for _, arg := range d.CmdArgs {
 			n := 0
 			if arg.Key != "keys" && len(arg.Vals) > 0 {
-				var err error
-				n, err = strconv.Atoi(arg.Vals[0])
-				require.NoError(t, err)
+				arg.Scan(t, 0, &n)
 			}
 			switch arg.Key {
 			case "keys":
@@ -54,8 +50,6 @@ func TestConversations(t *testing.T) {
 		}
 		r := newRunner(newCommand(rules, keys...))
 		r.Env.Knobs.Workers = workers
-		text := r.Play(d.Input)
-		require.NotContains(t, text, "script error")
-		return text
+		return r.Script(t, d.Input)
 	})
 }

@@ -5,10 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/route"
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -29,11 +28,7 @@ type request struct {
 
 func newCommand(r Rules, keys ...string) *command {
 	r.Call.Deadline = deadline
-	m := &command{rules: r, state: "idle"}
-	for _, k := range keys {
-		m.keys = append(m.keys, []byte(k))
-	}
-	return m
+	return &command{rules: r, keys: coretest.Keys(keys...), state: "idle"}
 }
 
 func (m *command) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
@@ -109,7 +104,7 @@ func (m *command) Fingerprint(h *sm.Hash) {
 	h.Keys(m.served)
 }
 
-func (m *command) String() string { return m.state + m.engine.String() }
+func (m *command) String() string { return "fanout.command " + m.state + m.engine.String() }
 
 // status formats a command for scripts: its state, the served keys, and any failure.
 func (m *command) status() string {
@@ -120,33 +115,11 @@ func (m *command) status() string {
 	return s
 }
 
-// newRunner returns a runner for a command, with the regions [,m) on store 1 and [m,) on store 2.
-func newRunner(m *command) *smtest.Runner {
-	r := smtest.NewRunner(m)
-	r.Env.Codec = key.Codec{Mode: key.Raw}
-	r.Env.Regions = smtest.Regions{smtest.Entry("1:1.1 [,m) 11@1*"), smtest.Entry("2:1.1 [m,) 21@2*")}
-	r.Env.Stores = smtest.Up(1, 2)
+// newRunner returns a runner for a command. Its scripts say "moved" for "forgets", and "split" for "relocated".
+func newRunner(m *command) *coretest.Runner {
+	r := coretest.NewRunner(m)
 	r.Status = m.status
-	reply := func(f *ports.RegionFault) (ports.Event, error) {
-		return ports.Event{Kind: ports.EventReply, Reply: &ports.RawBatchGetReply{
-			ReplyHeader: ports.ReplyHeader{Fault: f},
-		}}, nil
-	}
-	r.Commands = map[string]func([]string) (ports.Event, error){
-		"served": func([]string) (ports.Event, error) { return reply(nil) },
-		// "moved" replies with EpochNotMatch and empties the region cache.
-		"moved": func([]string) (ports.Event, error) {
-			r.Env.Regions = smtest.Regions(nil)
-			return reply(&ports.RegionFault{Kind: ports.FaultEpochNotMatch})
-		},
-		// "split #2 b" answers a lookup after the first region has split at key b.
-		"split": func(a []string) (ports.Event, error) {
-			r.Env.Regions = smtest.Regions{
-				smtest.Entry("1:2.1 [," + a[0] + ") 11@1*"), smtest.Entry("3:2.1 [" + a[0] + ",m) 31@1*"),
-				smtest.Entry("2:1.1 [m,) 21@2*"),
-			}
-			return ports.Event{Kind: ports.EventTell}, nil
-		},
-	}
+	r.Define(map[string]coretest.Command{"served": coretest.Always(&ports.RawBatchGetReply{})})
+	r.Commands["moved"], r.Commands["split"] = r.Commands["forgets"], r.Commands["relocated"]
 	return r
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -64,7 +65,7 @@ func TestPaceIsCutOnceARound(t *testing.T) {
 
 // With Rules.Paced, an engine starts with FirstPace requests in flight and adds one with each response.
 func TestEngineKeepsPace(t *testing.T) {
-	view, keys := manyRegions(100)
+	view, keys := coretest.ManyRegions(100)
 	for _, paced := range []bool{true, false} {
 		m := newCommand(Rules{Paced: paced})
 		m.keys = keys

@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -100,7 +101,7 @@ func TestPartsCoverTheRange(t *testing.T) {
 			d.move(rapid.SampledFrom(busy).Draw(t, "worker"))
 			clone := &Parts{}
 			d.CloneInto(clone)
-			require.Equal(t, partsFingerprint(&d.Parts), partsFingerprint(clone))
+			require.Equal(t, coretest.Fingerprint(&d.Parts), coretest.Fingerprint(clone))
 			sum := d.done
 			sum.add(d.Rest()...)
 			require.Equal(t, all, sum, "each key is done or left")
@@ -108,10 +109,4 @@ func TestPartsCoverTheRange(t *testing.T) {
 		require.Empty(t, d.Rest())
 		require.Equal(t, all, d.done)
 	})
-}
-
-func partsFingerprint(p *Parts) uint64 {
-	h := sm.NewHash()
-	p.Fingerprint(h)
-	return h.Sum()
 }

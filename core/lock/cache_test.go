@@ -9,15 +9,14 @@ import (
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
-func newCache(entries int) (*Cache, *smtest.Runner) {
+func newCache(entries int) (*Cache, *coretest.Runner) {
 	c := &Cache{}
-	r := smtest.NewRunner(c)
-	knobs := *r.Env.Knobs
-	knobs.TxnStatusEntries = entries
-	r.Env.Knobs = &knobs
+	r := newRunner(c)
+	r.Env.Knobs.TxnStatusEntries = entries
 	return c, r
 }
 
@@ -132,7 +131,7 @@ func TestCacheChangesOnlyOnNewStatus(t *testing.T) {
 // The cache accepts only FactTxn, and only with valid timestamps.
 func TestCacheTransitions(t *testing.T) {
 	c, r := newCache(2)
-	empty := fingerprintOf(c)
+	empty := coretest.Fingerprint(c)
 	for kind := range ports.EventKind(ports.EventKinds) {
 		r.Feed(ports.Event{Kind: kind})
 		require.Empty(t, r.Effects)
@@ -147,18 +146,12 @@ func TestCacheTransitions(t *testing.T) {
 	for _, impossible := range []ports.Event{txnFact(0, 0), txnFact(0, 6), txnFact(5, 5), txnFact(5, 4)} {
 		r.Feed(impossible)
 	}
-	require.Equal(t, empty, fingerprintOf(c))
+	require.Equal(t, empty, coretest.Fingerprint(c))
 	require.False(t, c.Done())
 
 	none, r := newCache(0)
 	r.Feed(txnFact(5, 6))
-	require.Equal(t, empty, fingerprintOf(none), "a cache without room remembers nothing")
-}
-
-func fingerprintOf(m sm.Machine) uint64 {
-	h := sm.NewHash()
-	m.Fingerprint(h)
-	return h.Sum()
+	require.Equal(t, empty, coretest.Fingerprint(none), "a cache without room remembers nothing")
 }
 
 func TestCacheContract(t *testing.T) {

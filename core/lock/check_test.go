@@ -8,6 +8,7 @@ import (
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -26,7 +27,7 @@ func (a *checkRoot) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 }
 
 // startCheck starts a check at T50 of the transaction with start_ts T10 and a lock TTL of 3 s. q may modify the query.
-func startCheck(q func(*statusQuery)) (*checkRoot, *smtest.Runner) {
+func startCheck(q func(*statusQuery)) (*checkRoot, *coretest.Runner) {
 	a := &checkRoot{q: statusQuery{
 		startTS: ms(10), primary: []byte("p"), ttl: 3000, callerTS: ms(100), currentTS: ms(50),
 		attributes: ports.Attributes{RequestSource: "s"}, deadline: ports.Instant(10 * time.Second),
@@ -39,10 +40,7 @@ func startCheck(q func(*statusQuery)) (*checkRoot, *smtest.Runner) {
 	return a, r
 }
 
-func feedReply(r *smtest.Runner, reply ports.Reply) {
-	sent, _ := r.Sent(r.Pending())
-	r.Feed(ports.Event{Kind: ports.EventReply, Tok: sent.Tok, Reply: reply})
-}
+func feedReply(r *coretest.Runner, reply ports.Reply) { r.RespondLast(coretest.Reply(reply)) }
 
 func withExpiredLock(q *statusQuery)     { q.currentTS = ms(3011) }
 func withPessimisticLock(q *statusQuery) { q.pessimistic = true }
@@ -174,53 +172,21 @@ func TestCheckStopsAtDeadlineDuringBackoff(t *testing.T) {
 }
 
 func TestCheckTransitions(t *testing.T) {
-	situations := map[string]struct {
-		script, state string
-		moves         map[ports.EventKind]string
-	}{
-		"idle": {"", "idle", nil},
-		"sent": {"start", "asking", map[ports.EventKind]string{
-			ports.EventReply: "finished", ports.EventLost: "asking", ports.EventUnsent: "asking",
-			ports.EventCancel: "finished",
+	for name, tr := range map[string]coretest.Transitions{
+		"idle": {State: "idle"},
+		"sent": {Script: "start", State: "asking", Moves: coretest.InFlight("finished", "asking")},
+		"paused": {Script: "start\nstatus #1 absent", State: "asking", Moves: coretest.Moves{
+			ports.EventTimer: "asking", ports.EventCancel: "finished",
 		}},
-		"paused": {"start\nstatus #1 absent", "asking", map[ports.EventKind]string{
-			ports.EventTimer: "asking", ports.EventTell: "asking", ports.EventCancel: "finished",
-		}},
-		"finished": {"start\nstatus #1 committed T20", "finished", nil},
-	}
-	for name, s := range situations {
-		for kind := range ports.EventKind(ports.EventKinds) {
-			if kind == ports.EventStart {
-				continue // the parent handles this event
-			}
-			for _, ownToken := range []bool{true, false} {
-				a := &checkRoot{q: statusQuery{
-					startTS: ms(10), primary: []byte("p"), ttl: 3000, currentTS: ms(50),
-					deadline: ports.Instant(time.Second),
-				}}
-				r := newRunner(a)
-				r.Commands = map[string]func([]string) (ports.Event, error){"status": parseStatus}
-				r.Play(s.script)
-				require.Equal(t, s.state, checkStates[a.state])
-				ev := ports.Event{Kind: kind, TS: 42, Reply: &ports.CheckTxnStatusReply{}}
-				if sent, ok := r.Sent(r.Pending()); ok {
-					ev.Tok = sent.Tok
-				}
-				if !ownToken {
-					ev.Tok.Gen = 99
-				}
-				want, moved := s.moves[kind]
-				if !moved || !ownToken && kind != ports.EventCancel {
-					want = s.state
-				}
-				r.Feed(ev)
-				require.Equal(t, want, checkStates[a.state], "%s on %d, mine %v", name, kind, ownToken)
-				if !moved || !ownToken {
-					require.Empty(t, r.Effects, "%s on %d, mine %v", name, kind, ownToken)
-				}
-				require.Equal(t, want == "finished", a.Done())
-			}
+		"finished": {Script: "start\nstatus #1 committed T20", State: "finished"},
+	} {
+		tr.Child, tr.Event = true, ports.Event{TS: 42, Reply: &ports.CheckTxnStatusReply{}}
+		tr.New = func() *coretest.Runner {
+			return newRunner(&checkRoot{q: statusQuery{
+				startTS: ms(10), primary: []byte("p"), ttl: 3000, currentTS: ms(50), deadline: ports.Instant(time.Second),
+			}})
 		}
+		tr.Check(t, name)
 	}
 }
 

@@ -10,25 +10,25 @@ import (
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
 // locksLeftEvent reports locks of a committed transaction whose start_ts has the physical time start, in milliseconds.
 func locksLeftEvent(start int64, byRegion bool, keys ...string) ports.Event {
 	f := &ports.Fact{Kind: ports.FactLocksLeft, StartTS: ms(start), CommitTS: ms(start + 5)}
-	f.Left = &ports.LeftLocks{ByRegion: byRegion, Attributes: ports.Attributes{RequestSource: "x"}}
-	for _, k := range keys {
-		f.Left.Keys = append(f.Left.Keys, []byte(k))
+	f.Left = &ports.LeftLocks{
+		Keys: coretest.Keys(keys...), ByRegion: byRegion, Attributes: ports.Attributes{RequestSource: "x"},
 	}
 	return ports.Event{Kind: ports.EventLearn, Fact: f}
 }
 
 // sentRequests returns the send effects of the last event.
-func sentRequests(r *smtest.Runner) []sm.Effect {
+func sentRequests(r *coretest.Runner) []sm.Effect {
 	var list []sm.Effect
 	for _, e := range r.Effects {
 		if e.Kind == sm.EffectSend {
-			list = append(list, copyEffect(e))
+			list = append(list, *coretest.Copy(&e))
 		}
 	}
 	return list
@@ -72,37 +72,21 @@ func TestReadsOfALockedKeyShareItsRemoval(t *testing.T) {
 	costs := map[int]int{}
 	for _, reads := range []int{10, 5000} {
 		var c Cleaner
-		r := newRunner(&c)
-		var pending []sm.Effect
-		take := func() {
-			for _, e := range r.Effects {
-				if e.Kind == sm.EffectSend {
-					costs[reads]++
-				}
-				if e.Tok != (ports.Tok{}) {
-					pending = append(pending, e)
-				}
-			}
+		w := coretest.NewCluster(nil)
+		w.Serve = func(ports.KeyRange, *sm.Effect) ports.Reply {
+			costs[reads]++
+			return coretest.RegionError(ports.RegionFault{Kind: ports.FaultDiskFull}).Reply
 		}
+		w.Start(&c)
 		for range reads {
-			r.Feed(locksLeftEvent(10, false, "a"))
-			take()
+			w.Feed(locksLeftEvent(10, false, "a"))
 			require.Equal(t, 1, c.Len())
 		}
-		for len(pending) > 0 {
-			e := pending[0]
-			pending = pending[1:]
-			ev := ports.Event{Kind: ports.EventReply, Tok: e.Tok, Reply: &ports.ResolveLockReply{
-				ReplyHeader: ports.ReplyHeader{Fault: &ports.RegionFault{Kind: ports.FaultDiskFull}}}}
-			if e.Kind == sm.EffectArm {
-				r.Now = max(r.Now, e.At)
-				ev = ports.Event{Kind: ports.EventTimer, Tok: e.Tok}
-			}
-			r.Feed(ev)
-			take()
+		for len(w.Pending) > 0 {
+			w.Feed(w.Perform(w.Take(0)))
 		}
 		require.Zero(t, c.Len(), "the task is dropped")
-		require.LessOrEqual(t, r.Now, ports.Instant(cleanupTimeout+time.Second))
+		require.LessOrEqual(t, w.Now, ports.Instant(cleanupTimeout+time.Second))
 	}
 	require.Equal(t, costs[10], costs[5000])
 	require.Less(t, costs[10], 100)
@@ -150,9 +134,7 @@ func TestCleanerMatchesSetModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var c Cleaner
 		r := newRunner(&c)
-		knobs := *r.Env.Knobs
-		knobs.Workers = rapid.IntRange(1, 3).Draw(t, "workers")
-		r.Env.Knobs = &knobs
+		r.Env.Knobs.Workers = rapid.IntRange(1, 3).Draw(t, "workers")
 		names := []string{"a", "b", "l", "n", "z"}
 		want, got := map[string]bool{}, map[string]bool{}
 		var pending []sm.Effect
@@ -179,8 +161,8 @@ func TestCleanerMatchesSetModel(t *testing.T) {
 				r.Feed(resolvedEvent(e))
 			}
 			pending = append(pending, sentRequests(r)...)
-			if len(pending) > knobs.Workers {
-				t.Fatalf("%d requests of %d workers", len(pending), knobs.Workers)
+			if len(pending) > r.Env.Knobs.Workers {
+				t.Fatalf("%d requests of %d workers", len(pending), r.Env.Knobs.Workers)
 			}
 		}
 		if len(got) != len(want) || c.Len() != 0 || c.queuedKeys != 0 {
@@ -193,9 +175,7 @@ func TestCleanerContract(t *testing.T) {
 	var c Cleaner
 	smtest.Contract(t, &c)
 	r := newRunner(&c)
-	knobs := *r.Env.Knobs
-	knobs.Workers = 1
-	r.Env.Knobs = &knobs
+	r.Env.Knobs.Workers = 1
 	for i := range int64(3) {
 		r.Feed(locksLeftEvent(10+i, i == 2, "a", "z"))
 	}
@@ -214,12 +194,11 @@ func unfinishedCheckEvent() ports.Event {
 }
 
 // respond responds to the only request of the last event, and returns that request.
-func respond(t *testing.T, r *smtest.Runner, parse func([]string) (ports.Event, error), args ...string) ports.Request {
+func respond(t *testing.T, r *coretest.Runner, parse coretest.Command, args ...string) ports.Request {
 	t.Helper()
 	sent := sentRequests(r)
 	require.Len(t, sent, 1)
-	ev, err := parse(args)
-	require.NoError(t, err)
+	ev := parse(args)
 	ev.Tok = sent[0].Tok
 	r.Feed(ev)
 	return sent[0].Request
@@ -231,7 +210,7 @@ func TestCleanerFinishesSecondariesCheck(t *testing.T) {
 	var c Cleaner
 	r := newRunner(&c)
 	r.Feed(unfinishedCheckEvent())
-	asked := respond(t, r, parseStatus, "alive", "3000", "async=T20/a/z")
+	asked := respond(t, r, coretest.ParseStatus, "alive", "3000", "async=T20/a/z")
 	require.Equal(t, ms(3011), asked.(*ports.CheckTxnStatusRequest).CurrentTS)
 	smtest.Contract(t, &c)
 	r.Now = r.Now.Add(cleanupTimeout + time.Second)
@@ -240,7 +219,7 @@ func TestCleanerFinishesSecondariesCheck(t *testing.T) {
 	respond(t, r, parseSecondaries, "locked", "T25")
 	require.Equal(t, &ports.Fact{Kind: ports.FactTxn, StartTS: ms(10), CommitTS: ms(30)}, r.Effects[0].Fact)
 	require.Equal(t, &ports.ResolveLockRequest{StartTS: ms(10), CommitTS: ms(30), Keys: [][]byte{[]byte("a")}},
-		respond(t, r, parseResolveLock))
+		respond(t, r, coretest.ParseResolveLock))
 	last := sentRequests(r)[0]
 	require.Equal(t, [][]byte{[]byte("p"), []byte("z")}, last.Request.(*ports.ResolveLockRequest).Keys)
 	r.Feed(unfinishedCheckEvent())
@@ -255,7 +234,7 @@ func TestCleanerDropsUndecidedCheck(t *testing.T) {
 		var c Cleaner
 		r := newRunner(&c)
 		r.Feed(unfinishedCheckEvent())
-		respond(t, r, parseStatus, status...)
+		respond(t, r, coretest.ParseStatus, status...)
 		require.Empty(t, r.Effects)
 		require.Zero(t, c.Len())
 	}
@@ -270,16 +249,14 @@ func TestKnownOutcomeReplacesQueuedCheck(t *testing.T) {
 	} {
 		var c Cleaner
 		r := newRunner(&c)
-		knobs := *r.Env.Knobs
-		knobs.Workers = 1
-		r.Env.Knobs = &knobs
+		r.Env.Knobs.Workers = 1
 		r.Feed(locksLeftEvent(5, false, "b"))
 		other := sentRequests(r)[0]
 		r.Feed(facts[0])
 		r.Feed(facts[1])
 		r.Feed(resolvedEvent(other))
 		require.Equal(t, &ports.ResolveLockRequest{StartTS: ms(10), CommitTS: ms(15), Keys: [][]byte{[]byte("a")}},
-			respond(t, r, parseResolveLock))
+			respond(t, r, coretest.ParseResolveLock))
 		require.Zero(t, c.Len())
 		require.Zero(t, c.queuedKeys)
 	}
@@ -287,7 +264,7 @@ func TestKnownOutcomeReplacesQueuedCheck(t *testing.T) {
 
 // GC's keys are not relative to the client's keyspace, so GC must not hand them to the cleaner.
 func TestGCDoesNotHandOverCheck(t *testing.T) {
-	transcript := newResolverRunner(Collect).script(t,
+	transcript := newResolverRunner(Collect).Script(t,
 		"meet k<p@T10,async\npresent #1 T50\nstatus #2 alive 3000 async=T20/k/y\ncancel")
 	require.Contains(t, transcript, "CheckSecondaryLocksRequest")
 	require.NotContains(t, transcript, "locks left")

@@ -6,8 +6,8 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -29,39 +29,26 @@ func TestTranscripts(t *testing.T) {
 			for _, arg := range d.CmdArgs {
 				p.configure(t, d, arg)
 			}
-			return p.script(t, d.Input)
+			return p.Script(t, d.Input)
 		})
 	})
 }
 
 func (p *resolverRunner) configure(t *testing.T, d *datadriven.TestData, arg datadriven.CmdArg) {
-	var err error
 	switch arg.Key {
 	case "lite":
 		p.caller.spec.Lite = true
 	case "source":
 		p.caller.spec.Attributes.RequestSource = arg.Vals[0]
 	case "at":
-		p.caller.spec.CallerTS, err = parseTS(arg.Vals[0])
+		p.caller.spec.CallerTS = coretest.TS(arg.Vals[0])
 	case "deadline":
-		var limit time.Duration
-		limit, err = time.ParseDuration(arg.Vals[0])
-		p.caller.spec.Deadline = ports.Instant(limit)
+		p.caller.spec.Deadline = ports.Instant(coretest.Must(time.ParseDuration(arg.Vals[0])))
 	case "one-worker":
-		knobs := *p.Env.Knobs
-		knobs.Workers = 1
-		p.Env.Knobs = &knobs
+		p.Env.Knobs.Workers = 1
 	case "known":
-		var start, commit ports.Timestamp
-		start, err = parseTS(arg.Vals[0])
-		if err == nil && len(arg.Vals) > 1 {
-			commit, err = parseTS(arg.Vals[1])
-		}
-		p.Env.Txns = smtest.Txns{start: sm.TxnStatus{CommitTS: commit}}
+		p.Env.Txns = smtest.Txns{coretest.TS(arg.Vals[0]): {CommitTS: coretest.TS(append(arg.Vals, "T0")[1])}}
 	default:
 		d.Fatalf(t, "unknown argument %s", arg.Key)
-	}
-	if err != nil {
-		d.Fatalf(t, "%v", err)
 	}
 }

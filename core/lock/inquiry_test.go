@@ -11,13 +11,6 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// feedResponse feeds ev as the response to the machine's newest effect.
-func feedResponse(r *smtest.Runner, ev ports.Event) {
-	sent, _ := r.Sent(r.Pending())
-	ev.Tok = sent.Tok
-	r.Feed(ev)
-}
-
 // The test steps through the states, and checks cloning and fingerprints in each.
 func TestInquiryFindsOutcome(t *testing.T) {
 	currentTS := func(at int64) ports.Event { return ports.Event{Kind: ports.EventTimestamp, TS: ms(at)} }
@@ -66,7 +59,7 @@ func TestInquiryFindsOutcome(t *testing.T) {
 			r.Play("start")
 			for i, ev := range c.events {
 				smtest.Contract(t, q)
-				feedResponse(r, ev)
+				r.RespondLast(ev)
 				require.Contains(t, q.String(), "lock.Inquiry "+c.states[i])
 			}
 			smtest.Contract(t, q)

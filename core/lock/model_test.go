@@ -2,6 +2,7 @@ package lock
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/ts"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -35,29 +37,15 @@ type modelServer struct {
 	earlyRollback *ports.CheckTxnStatusRequest
 }
 
-func (s *modelServer) reply(e *sm.Effect) ports.Event {
-	ev := ports.Event{Tok: e.Tok}
-	switch e.Kind {
-	case sm.EffectTimestamp:
-		ev.Kind, ev.TS = ports.EventTimestamp, s.currentTS
-	case sm.EffectArm:
-		ev.Kind = ports.EventTimer
-	case sm.EffectAsk:
-		ev.Kind = ports.EventTell
-	case sm.EffectSend:
-		ev.Kind = ports.EventReply
-		switch req := e.Request.(type) {
-		case *ports.CheckTxnStatusRequest:
-			ev.Reply = s.status(req)
-		case *ports.ResolveLockRequest:
-			for _, k := range req.Keys {
-				s.removed[fmt.Sprintf("%s@%d", k, req.StartTS)] = req.CommitTS
-			}
-			ev.Reply = &ports.ResolveLockReply{}
-		}
-	case sm.EffectQuery, sm.EffectProbe, sm.EffectLearn, sm.EffectTell, sm.EffectForget, sm.EffectAnswer:
+func (s *modelServer) serve(_ ports.KeyRange, e *sm.Effect) ports.Reply {
+	req, ok := e.Request.(*ports.ResolveLockRequest)
+	if !ok {
+		return s.status(e.Request.(*ports.CheckTxnStatusRequest))
 	}
-	return ev
+	for _, k := range req.Keys {
+		s.removed[fmt.Sprintf("%s@%d", k, req.StartTS)] = req.CommitTS
+	}
+	return &ports.ResolveLockReply{}
 }
 
 func (s *modelServer) status(req *ports.CheckTxnStatusRequest) ports.Reply {
@@ -122,11 +110,7 @@ func drawTxn(t *rapid.T, start ports.Timestamp) modelTxn {
 func TestRoundMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		purpose := rapid.SampledFrom([]Purpose{Read, Write}).Draw(t, "purpose")
-		p := newResolverRunner(purpose)
-		p.caller.spec.Deadline = ports.Never
-		knobs := *p.Env.Knobs
-		knobs.Workers = rapid.IntRange(1, 4).Draw(t, "workers")
-		p.Env.Knobs = &knobs
+		root := &resolverRoot{spec: Spec{Purpose: purpose, CallerTS: ms(100), Deadline: ports.Never}}
 		s := &modelServer{
 			txns: map[ports.Timestamp]modelTxn{}, currentTS: ms(300), removed: map[string]ports.Timestamp{},
 			cached: map[ports.Timestamp]ports.Timestamp{},
@@ -144,78 +128,34 @@ func TestRoundMatchesModel(t *testing.T) {
 				f.alive = !ts.Expired(start, f.ttl, s.currentTS)
 				s.txns[start] = f
 			}
-			p.caller.locks = append(p.caller.locks, l)
+			root.locks = append(root.locks, l)
 		}
-		runRound(t, p, s)
-		s.check(t, p, purpose)
+		c := newLossyCluster(t, s.currentTS, s.learn)
+		c.Env.Knobs.Workers, c.Serve = c.Draw(1, 4, "workers"), s.serve
+		runRound(c, root)
+		s.check(t, root, purpose)
 	})
 }
 
-// server responds to a resolver's effects, and records the facts that the resolver reports.
-type server interface {
-	reply(e *sm.Effect) ports.Event
-	learn(f *ports.Fact)
+// newLossyCluster returns a cluster of two regions, split at m, that loses some requests and replies. Its clock stands
+// at now. learn gets the facts that the machine reports.
+func newLossyCluster(t *rapid.T, now ports.Timestamp, learn func(f *ports.Fact)) *coretest.Cluster {
+	c := coretest.NewCluster(t, "m")
+	c.LastTS, c.Frozen, c.FaultsLeft = now, true, math.MaxInt
+	c.Faults = append(make([]coretest.Fault, 18), coretest.Lost(coretest.Executed), coretest.Lost(coretest.NotExecuted))
+	c.Observe = func(e *sm.Effect) {
+		if e.Kind == sm.EffectLearn {
+			learn(e.Fact)
+		}
+	}
+	return c
 }
 
-// runRound responds to effects in random order until none is outstanding. A request whose response is lost may have
-// been applied.
-func runRound(t *rapid.T, p *resolverRunner, s server) {
-	var pending []sm.Effect
-	feed := func(ev ports.Event) {
-		p.Feed(ev)
-		for _, e := range p.Effects {
-			if e.Kind == sm.EffectLearn {
-				s.learn(e.Fact)
-			}
-			if e.Tok != (ports.Tok{}) {
-				pending = append(pending, copyEffect(e))
-			}
-		}
+// runRound responds to a resolver's effects until none is outstanding.
+func runRound(c *coretest.Cluster, root *resolverRoot) {
+	for c.Start(root); len(c.Pending) > 0; {
+		c.Step()
 	}
-	feed(ports.Event{Kind: ports.EventStart})
-	for steps := 0; len(pending) > 0; steps++ {
-		if steps > 500 {
-			t.Fatalf("no end: %s", p.caller)
-		}
-		n := rapid.IntRange(0, len(pending)-1).Draw(t, "which")
-		e := pending[n]
-		pending = slices.Delete(pending, n, n+1)
-		ev := ports.Event{Kind: ports.EventLost, Tok: e.Tok, Cause: ports.Cause{Kind: ports.CauseConnection}}
-		lost := 0
-		if e.Kind == sm.EffectSend {
-			lost = rapid.IntRange(0, 19).Draw(t, "lost")
-		}
-		if lost < 19 {
-			answer := s.reply(&e)
-			if lost < 18 {
-				ev = answer
-			}
-		}
-		feed(ev)
-		if ev.Kind != ports.EventLost && rapid.Bool().Draw(t, "again") {
-			feed(ev)
-		}
-	}
-}
-
-// copyEffect returns e with copies of its request and header, because the machine overwrites the originals.
-func copyEffect(e sm.Effect) sm.Effect {
-	switch req := e.Request.(type) {
-	case *ports.CheckTxnStatusRequest:
-		copied := *req
-		e.Request = &copied
-	case *ports.ResolveLockRequest:
-		copied := *req
-		e.Request = &copied
-	case *ports.PessimisticRollbackRequest:
-		copied := *req
-		e.Request = &copied
-	}
-	if e.Header != nil {
-		copied := *e.Header
-		e.Header = &copied
-	}
-	return e
 }
 
 // learn records a status reported to the cache, or locks handed to the cleaner.
@@ -231,15 +171,15 @@ func (s *modelServer) learn(fact *ports.Fact) {
 	}
 }
 
-func (s *modelServer) check(t *rapid.T, p *resolverRunner, purpose Purpose) {
+func (s *modelServer) check(t *rapid.T, root *resolverRoot, purpose Purpose) {
 	if s.earlyRollback != nil {
 		t.Fatalf("T%d is rolled back although one of its locks lives", s.earlyRollback.LockTS.Physical())
 	}
-	r := &p.caller.resolver
+	r := &root.resolver
 	if !r.Resolved() || r.Result().Failure.Failed() {
 		t.Fatalf("%s: %+v", r, r.Result())
 	}
-	ignore, through, wait := s.expect(purpose, p.caller.spec.CallerTS)
+	ignore, through, wait := s.expect(purpose, root.spec.CallerTS)
 	gotIgnore := slices.Sorted(slices.Values(r.ResolvedLocks()))
 	gotThrough := slices.Sorted(slices.Values(r.CommittedLocks()))
 	if !slices.Equal(gotIgnore, ignore) || !slices.Equal(gotThrough, through) || r.Result().Wait != wait {
@@ -252,7 +192,7 @@ func (s *modelServer) check(t *rapid.T, p *resolverRunner, purpose Purpose) {
 		}
 	}
 	met := map[ports.Timestamp]map[string]bool{}
-	for _, l := range p.caller.locks {
+	for _, l := range root.locks {
 		if met[l.StartTS] == nil {
 			met[l.StartTS] = map[string]bool{}
 		}

@@ -12,17 +12,14 @@ import (
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
-// rangeStore responds to a range resolver's requests from a set of locks, in random order.
+// rangeStore responds to a range resolver's requests from a list of locks, in which several may share a key.
 type rangeStore struct {
-	*smtest.Runner
 	t     *rapid.T
-	m     *RangeResolver
 	locks []ports.Lock
-	// queue holds the outstanding effects.
-	queue []sm.Effect
 	// alive holds the transactions that the store does not roll back yet.
 	alive map[ports.Timestamp]bool
 	// gcRaces is the number of ResolveLock requests that fail because another GC worker has already resolved the locks and
@@ -30,45 +27,20 @@ type rangeStore struct {
 	gcRaces int
 }
 
-// feed passes an event to the machine and queues its effects.
-func (s *rangeStore) feed(ev ports.Event) {
-	require.NotEmpty(s.t, s.m.String())
-	s.Feed(ev)
-	for _, e := range s.Effects {
-		switch e.Kind {
-		case sm.EffectLearn, sm.EffectAnswer:
-		default:
-			s.queue = append(s.queue, e)
-		}
-	}
-}
-
-// run responds to all effects until the machine is done.
-func (s *rangeStore) run() {
-	s.feed(ports.Event{Kind: ports.EventStart})
-	for !s.m.Done() {
-		require.NotEmpty(s.t, s.queue, "the machine waits for nothing: %v", s.m)
-		i := rapid.IntRange(0, len(s.queue)-1).Draw(s.t, "answer")
-		e := s.queue[i]
-		s.queue = slices.Delete(s.queue, i, i+1)
-		ev := ports.Event{Kind: ports.EventReply, Tok: e.Tok}
-		switch e.Kind {
-		case sm.EffectTimestamp:
-			ev.Kind, ev.TS = ports.EventTimestamp, ms(200)
-		case sm.EffectArm:
-			ev.Kind = ports.EventTimer
+// run responds to all effects until the machine is done. The live transactions end when the machine waits for them.
+func (s *rangeStore) run(c *coretest.Cluster, m *RangeResolver) {
+	for c.Start(m); !m.Done(); {
+		require.NotEmpty(s.t, m.String())
+		e := c.Pick()
+		if e.Kind == sm.EffectArm {
 			clear(s.alive)
-		case sm.EffectSend:
-			ev.Reply = s.reply(e.Request)
-		default:
-			s.t.Fatalf("unexpected effect %d", e.Kind)
 		}
-		s.feed(ev)
+		c.Feed(c.Perform(e))
 	}
 }
 
-func (s *rangeStore) reply(r ports.Request) ports.Reply {
-	switch r := r.(type) {
+func (s *rangeStore) serve(_ ports.KeyRange, e *sm.Effect) ports.Reply {
+	switch r := e.Request.(type) {
 	case *ports.ScanLockRequest:
 		reply, limit := &ports.ScanLockReply{}, int(r.Limit)
 		for i, l := range s.locks {
@@ -112,7 +84,7 @@ func (s *rangeStore) reply(r ports.Request) ports.Reply {
 		}
 		return &ports.ResolveLockReply{}
 	}
-	s.t.Fatalf("unexpected request %T", r)
+	s.t.Fatalf("unexpected request %T", e.Request)
 	return nil
 }
 
@@ -125,17 +97,9 @@ func (s *rangeStore) shared(i int) bool {
 // For any order of responses, every lock in the range is processed, and no other lock.
 func TestRangeResolverProcessesExactlyItsRange(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s := &rangeStore{t: t, m: &RangeResolver{}, alive: map[ports.Timestamp]bool{}}
-		regions, bound := smtest.Regions{}, ""
-		for i := range rapid.IntRange(1, 6).Draw(t, "regions") {
-			next := ""
-			if i < 5 {
-				next = string(rune('d' + 4*i))
-			}
-			regions = append(regions, smtest.Entry(fmt.Sprintf("%d:1.1 [%s,%s) %d1@1*", i+1, bound, next, i+1)))
-			bound = next
-		}
-		regions[len(regions)-1].Range.End = nil
+		s, m := &rangeStore{t: t, alive: map[ports.Timestamp]bool{}}, &RangeResolver{}
+		c := coretest.NewCluster(t, []string{"d", "h", "l", "p", "t"}[:rapid.IntRange(0, 5).Draw(t, "splits")]...)
+		c.LastTS, c.Frozen, c.Serve = ms(200), true, s.serve
 		sharing := rapid.SampledFrom([]int{1, 1, 3, 7}).Draw(t, "transactions with a lock")
 		for i := range rapid.SampledFrom([]int{0, 3, 40, 3000}).Draw(t, "locks") {
 			start, n := ms(int64(10+i%7)), i/sharing
@@ -156,15 +120,13 @@ func TestRangeResolverProcessesExactlyItsRange(t *testing.T) {
 		s.gcRaces = rapid.IntRange(0, 2).Draw(t, "others")
 		before, alone := len(s.locks), s.gcRaces == 0
 		locks, living := 0, 0
-		for rest := []ports.KeyRange{spec.Range}; len(rest) > 0; rest = s.m.Rest() {
+		for rest := []ports.KeyRange{spec.Range}; len(rest) > 0; rest = m.Rest() {
 			require.Len(t, rest, 1)
 			spec.Range = rest[0]
-			s.m.Init(spec)
-			s.Runner = newRunner(s.m)
-			s.Env.Regions = regions
-			s.run()
-			require.False(t, s.m.Failure().Failed(), "%+v", s.m.Failure())
-			done, found, stay := s.m.Count()
+			m.Init(spec)
+			s.run(c, m)
+			require.False(t, m.Failure().Failed(), "%+v", m.Failure())
+			done, found, stay := m.Count()
 			require.Positive(t, done)
 			locks, living = locks+found, living+stay
 		}
@@ -197,10 +159,9 @@ func TestRangeResolverStopsOnFailureOrCancel(t *testing.T) {
 	smtest.Contract(t, m)
 	whole := []ports.KeyRange{{End: []byte("m")}, {Start: []byte("m")}}
 	require.Equal(t, whole, m.Rest())
-	first, _ := r.Sent(1)
-	r.Feed(ports.Event{Kind: ports.EventReply, Tok: first.Tok, Reply: &ports.ScanLockReply{
+	r.Respond(1, coretest.Reply(&ports.ScanLockReply{
 		Locks: []ports.Lock{{Key: []byte("a"), Primary: []byte("p"), StartTS: ms(5), TTL: 1}},
-	}})
+	}))
 	smtest.Contract(t, m)
 	require.Contains(t, m.String(), "lock.Resolver")
 	clone := &RangeResolver{}
@@ -211,10 +172,9 @@ func TestRangeResolverStopsOnFailureOrCancel(t *testing.T) {
 	require.Equal(t, sm.FailCancelled, clone.Failure().Code)
 	require.Equal(t, whole, clone.Rest())
 
-	second, _ := r.Sent(2)
-	r.Feed(ports.Event{Kind: ports.EventReply, Tok: second.Tok, Reply: &ports.ScanLockReply{
+	r.Respond(2, coretest.Reply(&ports.ScanLockReply{
 		Err: &ports.KeyError{Kind: ports.KeyErrorOther},
-	}})
+	}))
 	require.True(t, m.Done())
 	require.Equal(t, sm.FailRejected, m.Failure().Code)
 	require.Equal(t, whole, m.Rest())

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -27,12 +28,9 @@ func (c *removalRoot) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	c.lockRemoval.Step(env, ev, out)
 }
 
-func newRemoval(p removalParams, keys ...string) (*removalRoot, *smtest.Runner) {
+func newRemoval(p removalParams, keys ...string) (*removalRoot, *coretest.Runner) {
 	p.startTS, p.deadline = ms(10), ports.Instant(10*time.Second)
-	c := &removalRoot{p: p}
-	for _, k := range keys {
-		c.keys = append(c.keys, []byte(k))
-	}
+	c := &removalRoot{p: p, keys: coretest.Keys(keys...)}
 	return c, newRunner(c)
 }
 
@@ -91,50 +89,18 @@ func TestRemovalValidatesReply(t *testing.T) {
 }
 
 func TestRemovalTransitions(t *testing.T) {
-	situations := map[string]struct {
-		script, state string
-		moves         map[ports.EventKind]string
-	}{
-		"idle": {"", "idle", nil},
-		"sent": {"start", "removing", map[ports.EventKind]string{
-			ports.EventReply: "removing", ports.EventLost: "removing", ports.EventUnsent: "removing",
-			ports.EventCancel: "finished",
-		}},
-		"last region": {"start\nremoved #1", "removing", map[ports.EventKind]string{
-			ports.EventReply: "finished", ports.EventLost: "removing", ports.EventUnsent: "removing",
-			ports.EventCancel: "finished",
-		}},
-		"finished": {"start\nremoved #1\nremoved #2", "finished", nil},
-	}
-	for name, s := range situations {
-		for kind := range ports.EventKind(ports.EventKinds) {
-			if kind == ports.EventStart {
-				continue // the parent handles this event
-			}
-			for _, ownToken := range []bool{true, false} {
-				c, r := newRemoval(removalParams{}, "a", "z")
-				r.Commands = map[string]func([]string) (ports.Event, error){"removed": parseResolveLock}
-				r.Play(s.script)
-				require.Equal(t, s.state, removalStates[c.state])
-				ev := ports.Event{Kind: kind, TS: 42, Reply: &ports.ResolveLockReply{}}
-				if sent, ok := r.Sent(r.Pending()); ok {
-					ev.Tok = sent.Tok
-				}
-				if !ownToken {
-					ev.Tok.Gen = 99
-				}
-				want, moved := s.moves[kind]
-				if !moved || !ownToken && kind != ports.EventCancel {
-					want = s.state
-				}
-				r.Feed(ev)
-				require.Equal(t, want, removalStates[c.state], "%s on %d, mine %v", name, kind, ownToken)
-				if !moved || !ownToken {
-					require.Empty(t, r.Effects, "%s on %d, mine %v", name, kind, ownToken)
-				}
-				require.Equal(t, want == "finished", c.Done())
-			}
+	for name, tr := range map[string]coretest.Transitions{
+		"idle":        {State: "idle"},
+		"sent":        {Script: "start", State: "removing", Moves: coretest.InFlight("removing", "removing")},
+		"last region": {Script: "start\nremoved #1", State: "removing", Moves: coretest.InFlight("finished", "removing")},
+		"finished":    {Script: "start\nremoved #1\nremoved #2", State: "finished"},
+	} {
+		tr.Child, tr.Event = true, ports.Event{TS: 42, Reply: &ports.ResolveLockReply{}}
+		tr.New = func() *coretest.Runner {
+			_, r := newRemoval(removalParams{}, "a", "z")
+			return r
 		}
+		tr.Check(t, name)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/tikvx/tikvx/core/fanout"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -36,7 +37,7 @@ var scenarios = map[string]scenario{
 
 func (s scenario) run(t testing.TB) *resolverRunner {
 	p := newResolverRunner(s.purpose)
-	p.script(t, s.script)
+	p.Script(t, s.script)
 	require.Equal(t, s.state, resolverStates[p.caller.resolver.state])
 	return p
 }
@@ -44,53 +45,24 @@ func (s scenario) run(t testing.TB) *resolverRunner {
 // The test feeds every event kind in every scenario, with the awaited token and with a stray token. Unlisted events
 // must leave the state unchanged and have no effects.
 func TestResolverTransitions(t *testing.T) {
-	moves := map[string]map[ports.EventKind]string{
+	inFlight := coretest.Moves{
+		ports.EventReply: "resolved", ports.EventLost: "settling", ports.EventUnsent: "settling",
+		ports.EventCancel: "resolved",
+	}
+	moves := map[string]coretest.Moves{
 		"fetching": {
 			ports.EventTimestamp: "settling", ports.EventRefused: "fetching", ports.EventCancel: "resolved",
 		},
 		"fetching, no answer": {ports.EventTimer: "fetching", ports.EventCancel: "resolved"},
-		"checking": {
-			ports.EventReply: "resolved", ports.EventLost: "settling", ports.EventUnsent: "settling",
-			ports.EventCancel: "resolved",
-		},
-		"checking, absent": {
-			ports.EventTimer: "settling", ports.EventTell: "settling", ports.EventCancel: "resolved",
-		},
-		"cleaning": {
-			ports.EventReply: "resolved", ports.EventLost: "settling", ports.EventUnsent: "settling",
-			ports.EventCancel: "resolved",
-		},
-		"rolling back": {
-			ports.EventReply: "resolved", ports.EventLost: "settling", ports.EventUnsent: "settling",
-			ports.EventCancel: "resolved",
-		},
+		"checking, absent":    {ports.EventTimer: "settling", ports.EventCancel: "resolved"},
+		"checking":            inFlight, "cleaning": inFlight, "rolling back": inFlight,
 	}
+	ev := ports.Event{TS: ms(50), Reply: &ports.GetReply{}, Cause: ports.Cause{Kind: ports.CauseTimeout}}
 	for name, s := range scenarios {
-		for kind := range ports.EventKind(ports.EventKinds) {
-			if kind == ports.EventStart {
-				continue // the parent handles this event
-			}
-			for _, ownToken := range []bool{true, false} {
-				p := s.run(t)
-				ev := ports.Event{Kind: kind, TS: ms(50), Reply: &ports.GetReply{}}
-				ev.Cause.Kind = ports.CauseTimeout
-				if sent, ok := p.Sent(p.Pending()); ok {
-					ev.Tok = sent.Tok
-				}
-				if !ownToken {
-					ev.Tok.Gen = 99
-				}
-				want, moved := moves[name][kind]
-				if !moved || !ownToken && kind != ports.EventCancel {
-					want = s.state
-				}
-				p.Feed(ev)
-				require.Equal(t, want, resolverStates[p.caller.resolver.state], "%s on %d, mine %v", name, kind, ownToken)
-				if !moved || !ownToken {
-					require.Empty(t, p.Effects, "%s on %d, mine %v", name, kind, ownToken)
-				}
-			}
-		}
+		coretest.Transitions{
+			New:    func() *coretest.Runner { return newResolverRunner(s.purpose).Runner },
+			Script: s.script, State: s.state, Moves: moves[name], Event: ev, Final: "resolved", Child: true,
+		}.Check(t, name)
 	}
 }
 
@@ -121,12 +93,11 @@ func TestEveryFailureOfAChildEndsTheRound(t *testing.T) {
 		for cause := ports.CauseNone; cause <= ports.CauseHung; cause++ {
 			p := scenarios[name].run(t)
 			p.Now = p.caller.spec.Deadline
-			sent, _ := p.Sent(p.Pending())
 			kind := ports.EventLost
 			if name == "fetching" {
 				kind = ports.EventRefused
 			}
-			p.Feed(ports.Event{Kind: kind, Tok: sent.Tok, Cause: ports.Cause{Kind: cause}})
+			p.RespondLast(ports.Event{Kind: kind, Cause: ports.Cause{Kind: cause}})
 			r := &p.caller.resolver
 			require.True(t, r.Resolved(), "%s, %v, cause %d", name, purpose, cause)
 			require.True(t, r.Result().Failure.Failed(), "%s, cause %d", name, cause)
@@ -139,11 +110,11 @@ func TestEveryFailureOfAChildEndsTheRound(t *testing.T) {
 func TestRoundWithoutCurrentTSReportsLockAge(t *testing.T) {
 	for name, end := range map[string]func(*resolverRunner){
 		"cancel":  func(p *resolverRunner) { p.Feed(ports.Event{Kind: ports.EventCancel}) },
-		"refusal": func(p *resolverRunner) { p.script(t, "refused #1 rejected") },
+		"refusal": func(p *resolverRunner) { p.Script(t, "refused #1 rejected") },
 	} {
 		p := newResolverRunner(Write)
 		p.Env.Clock.TS = ms(40)
-		p.script(t, "meet k<p@T10")
+		p.Script(t, "meet k<p@T10")
 		end(p)
 		want := sm.Wait{PD: sm.WaitTimestamp, Holder: ms(10), Seen: ms(40)}
 		require.Equal(t, want, p.caller.resolver.Result().Failure.Wait, name)
@@ -159,7 +130,7 @@ func TestCancelledRoundsCarryTheirHistory(t *testing.T) {
 		"meet k<p@T10 l<q@T11\npresent #1 T50\nstatus #2 committed T20\nlost #3 connection": 1,
 	} {
 		p := newResolverRunner(Write)
-		p.script(t, text)
+		p.Script(t, text)
 		p.Feed(ports.Event{Kind: ports.EventCancel})
 		f := p.caller.resolver.Result().Failure
 		require.Equal(t, sm.FailCancelled, f.Code, text)
@@ -176,10 +147,10 @@ func TestCancelledRoundsCarryTheirHistory(t *testing.T) {
 func TestCancelHandsReadersLocksToCleaner(t *testing.T) {
 	for _, purpose := range []Purpose{Read, Write} {
 		p := newResolverRunner(purpose)
-		p.script(t, "meet a<p@T10 z<q@T11\npresent #1 T50\nstatus #2 rolledback none\nstatus #3 alive 3000")
+		p.Script(t, "meet a<p@T10 z<q@T11\npresent #1 T50\nstatus #2 rolledback none\nstatus #3 alive 3000")
 		if purpose == Read {
 			p.Env.Txns = smtest.Txns{ms(10): {}}
-			p.script(t, "meet a<p@T10")
+			p.Script(t, "meet a<p@T10")
 		}
 		require.False(t, p.caller.resolver.Resolved())
 		var out sm.Effects
@@ -200,20 +171,20 @@ func TestCancelHandsReadersLocksToCleaner(t *testing.T) {
 func TestResolverSendsNothingAfterDeadline(t *testing.T) {
 	p := newResolverRunner(Write)
 	p.Now = p.caller.spec.Deadline
-	p.script(t, "meet k<p@T10")
+	p.Script(t, "meet k<p@T10")
 	require.Equal(t, sm.FailDeadline, p.caller.resolver.Result().Failure.Code)
 	require.Empty(t, p.Effects)
 
 	p = newResolverRunner(Write)
-	p.script(t, "meet k<p@T10")
+	p.Script(t, "meet k<p@T10")
 	p.Now = p.caller.spec.Deadline
-	p.script(t, "present #1 T50")
+	p.Script(t, "present #1 T50")
 	require.Equal(t, sm.FailDeadline, p.caller.resolver.Result().Failure.Code, "the status was not asked for any more")
 
 	p = newResolverRunner(Write)
 	p.Env.Txns = smtest.Txns{ms(10): {CommitTS: ms(20)}}
 	p.Now = p.caller.spec.Deadline
-	p.script(t, "meet k<p@T10")
+	p.Script(t, "meet k<p@T10")
 	require.Equal(t, sm.FailDeadline, p.caller.resolver.Result().Failure.Code, "nothing is removed any more")
 }
 
@@ -233,12 +204,12 @@ func TestZeroResolver(t *testing.T) {
 // Later rounds do not modify the slices returned by ResolvedLocks and CommittedLocks.
 func TestListsAreNeverOverwritten(t *testing.T) {
 	p := newResolverRunner(Read)
-	p.script(t, "meet k<p@T10 l<q@T11\npresent #1 T50\nstatus #2 alive 3000 pushed\nstatus #3 committed T20")
+	p.Script(t, "meet k<p@T10 l<q@T11\npresent #1 T50\nstatus #2 alive 3000 pushed\nstatus #3 committed T20")
 	ignore, through := p.caller.resolver.ResolvedLocks(), p.caller.resolver.CommittedLocks()
 	var clone Resolver
 	p.caller.resolver.CloneInto(&clone)
-	p.script(t, "meet k<p@T12 l<q@T13\npresent #4 T50\nstatus #5 rolledback none\nstatus #6 committed T20")
-	p.script(t, "reading T300\nmeet k<p@T14\npresent #7 T310\nstatus #8 alive 3000 pushed")
+	p.Script(t, "meet k<p@T12 l<q@T13\npresent #4 T50\nstatus #5 rolledback none\nstatus #6 committed T20")
+	p.Script(t, "reading T300\nmeet k<p@T14\npresent #7 T310\nstatus #8 alive 3000 pushed")
 	require.Equal(t, []ports.Timestamp{ms(14)}, p.caller.resolver.ResolvedLocks())
 	require.Empty(t, p.caller.resolver.CommittedLocks())
 	require.Equal(t, []ports.Timestamp{ms(10)}, ignore)
@@ -254,14 +225,13 @@ func TestResolverRetainsNoBorrowedMemory(t *testing.T) {
 	p.caller.locks = []ports.Lock{l}
 	p.Feed(ports.Event{Kind: ports.EventStart})
 	l.Key[0], l.Primary[0] = '!', '!'
-	p.script(t, "present #1 T50")
+	p.Script(t, "present #1 T50")
 	require.Equal(t, "p", string(p.Effects[1].Request.(*ports.CheckTxnStatusRequest).Primary))
-	p.script(t, "status #2 committed T20")
+	p.Script(t, "status #2 committed T20")
 	require.Equal(t, "k", string(p.Effects[1].Request.(*ports.ResolveLockRequest).Keys[0]))
 
 	reply := &ports.ResolveLockReply{Err: &ports.KeyError{Kind: ports.KeyAbort, Key: []byte("k")}}
-	sent, _ := p.Sent(3)
-	p.Feed(ports.Event{Kind: ports.EventReply, Tok: sent.Tok, Reply: reply})
+	p.Respond(3, coretest.Reply(reply))
 	reply.Err.Key[0], reply.Err.Kind = '!', 0
 	kept := p.caller.resolver.Result().Failure.KeyError
 	require.Equal(t, &ports.KeyError{Kind: ports.KeyAbort, Key: []byte("k")}, kept)
@@ -296,7 +266,7 @@ func TestWorkersAreBounded(t *testing.T) {
 		p.caller.locks = append(p.caller.locks, l)
 	}
 	p.Feed(ports.Event{Kind: ports.EventStart})
-	p.script(t, "present #1 T500")
+	p.Script(t, "present #1 T500")
 	require.Len(t, p.caller.resolver.pool.workers, fanout.FirstPace)
 	require.LessOrEqual(t, hopWorkers+fanout.MaxWorkers, 255, "every worker has an address")
 }
@@ -355,7 +325,7 @@ func TestResolverContract(t *testing.T) {
 	}
 	p := newResolverRunner(Read)
 	p.caller.spec.Attributes.RequestSource = "x"
-	p.script(t, "meet a<p@T10 b<q@T11 c<q@T12 d<q@T13,pessimistic\npresent #1 T50\nstatus #2 committed T20\n"+
+	p.Script(t, "meet a<p@T10 b<q@T11 c<q@T12 d<q@T13,pessimistic\npresent #1 T50\nstatus #2 committed T20\n"+
 		"status #3 rolledback none\nstatus #4 alive 3000")
 	smtest.Contract(t, &p.caller.resolver)
 }
@@ -378,9 +348,7 @@ func TestJobsDoNotDependOnTheOrder(t *testing.T) {
 		"c<p@T10,pessimistic,fu=T12", "d<p@T10", "e<q@T10,pessimistic,fu=T12", "a<p@T10,pessimistic,fu=T13",
 		"b<p@T10", "b<p@T9", "a<p@T10,pessimistic,fu=T12",
 	} {
-		l, err := parseLock(text)
-		require.NoError(t, err)
-		locks = append(locks, l)
+		locks = append(locks, coretest.Lock(text))
 	}
 	want, _ := groupLocks(locks)
 	require.Len(t, want, 5)

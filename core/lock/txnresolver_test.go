@@ -52,7 +52,7 @@ func TestTxnResolverTransitions(t *testing.T) {
 			r.Play("start")
 			for i, ev := range c.events {
 				smtest.Contract(t, m)
-				feedResponse(r, ev)
+				r.RespondLast(ev)
 				require.Equal(t, c.states[i], m.state, "event %d: %s", i, m)
 			}
 			smtest.Contract(t, m)
@@ -77,7 +77,7 @@ func TestTxnResolverStopsBelowSafePoint(t *testing.T) {
 		require.Equal(t, txnResolverChecking, m.state)
 		smtest.Contract(t, m)
 		r.Env.SafePoint.TS = c.safePoint
-		feedResponse(r, ports.Event{Kind: ports.EventTell})
+		r.RespondLast(ports.Event{Kind: ports.EventTell})
 		require.Equal(t, c.state, m.state)
 	}
 }

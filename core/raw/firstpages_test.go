@@ -7,10 +7,11 @@ import (
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
-func newFirstPages() (*FirstPages, *smtest.Runner) {
+func newFirstPages() (*FirstPages, *coretest.Runner) {
 	m := &FirstPages{}
 	m.Init([]ports.KeyRange{
 		{Start: []byte("x"), End: []byte("y")}, {Start: []byte("a"), End: []byte("c")},
@@ -22,13 +23,13 @@ func newFirstPages() (*FirstPages, *smtest.Runner) {
 func TestFirstPagesReadsRangesConcurrently(t *testing.T) {
 	m, r := newFirstPages()
 	smtest.Contract(t, m)
-	script(t, r, "start")
+	r.Script(t, "start")
 	smtest.Contract(t, m)
 	require.Equal(t, "raw.FirstPages routed: raw.ScanPage routed: route.Call sending, region 2:1.1, attempt 1 at store 2",
 		m.String())
-	script(t, r, "scanned #2 a=1 b=2")
+	r.Script(t, "scanned #2 a=1 b=2")
 	require.False(t, m.Done())
-	script(t, r, "scanned #1 x=3")
+	r.Script(t, "scanned #1 x=3")
 	require.True(t, m.Done())
 	require.Equal(t, []ports.KV{{Key: []byte("x"), Value: []byte("3")}}, m.Page(0).Pairs())
 	_, more := m.Page(0).Next()
@@ -42,14 +43,14 @@ func TestFirstPagesReadsRangesConcurrently(t *testing.T) {
 // A failure in one range does not affect the others.
 func TestFirstPagesFailIndependently(t *testing.T) {
 	m, r := newFirstPages()
-	script(t, r, "start\nscanned #2 a! b=2")
+	r.Script(t, "start\nscanned #2 a! b=2")
 	require.False(t, m.Done())
-	script(t, r, "scanned #1 x=3")
+	r.Script(t, "scanned #1 x=3")
 	require.True(t, m.Done())
 	require.Equal(t, sm.FailRejected, m.Page(1).Failure().Code)
 	require.Len(t, m.Page(0).Pairs(), 1)
 	m, r = newFirstPages()
-	script(t, r, "start\ncancel")
+	r.Script(t, "start\ncancel")
 	require.True(t, m.Done())
 	require.Equal(t, sm.FailCancelled, m.Page(0).Failure().Code)
 }

@@ -1,13 +1,13 @@
 package raw
 
 import (
-	"strconv"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -32,7 +32,7 @@ func TestTranscripts(t *testing.T) {
 			a := parseArguments(t, d)
 			r := newRunner(a.machine(t, d))
 			r.Env.Knobs = &a.knobs
-			return script(t, r, d.Input)
+			return r.Script(t, d.Input)
 		})
 	})
 }
@@ -54,7 +54,7 @@ func (a *arguments) machine(t *testing.T, d *datadriven.TestData) sm.Machine {
 		a.swap.TTL = a.ttl
 		p.InitSwap([]byte(a.key), a.swap, a.options, a.deadline)
 	case "batch-get":
-		b.InitGet(keysOf(a.keys...), a.options, a.deadline)
+		b.InitGet(coretest.Keys(a.keys...), a.options, a.deadline)
 		return &b
 	case "batch-put":
 		var pairs []ports.KV
@@ -64,7 +64,7 @@ func (a *arguments) machine(t *testing.T, d *datadriven.TestData) sm.Machine {
 		b.InitPut(pairs, a.options, a.deadline)
 		return &b
 	case "batch-delete":
-		b.InitDelete(keysOf(a.keys...), a.options, a.deadline)
+		b.InitDelete(coretest.Keys(a.keys...), a.options, a.deadline)
 		return &b
 	case "delete-range":
 		var m DeleteRange
@@ -87,7 +87,6 @@ func parseArguments(t *testing.T, d *datadriven.TestData) *arguments {
 		if len(arg.Vals) > 0 {
 			value = arg.Vals[0]
 		}
-		var err error
 		switch arg.Key {
 		case "key":
 			a.key = value
@@ -106,9 +105,9 @@ func parseArguments(t *testing.T, d *datadriven.TestData) *arguments {
 		case "high":
 			a.options.Attributes.Priority = ports.PriorityHigh
 		case "limit":
-			a.limit, err = strconv.Atoi(value)
+			arg.Scan(t, 0, &a.limit)
 		case "life":
-			a.ttl, err = strconv.ParseUint(value, 10, 64)
+			arg.Scan(t, 0, &a.ttl)
 		case "reverse":
 			a.reverse = true
 		case "keys-only":
@@ -122,20 +121,15 @@ func parseArguments(t *testing.T, d *datadriven.TestData) *arguments {
 		case "to-absent":
 			a.swap.Delete = true
 		case "deadline":
-			var limit time.Duration
-			limit, err = time.ParseDuration(value)
-			a.deadline = ports.Instant(limit)
+			a.deadline = ports.Instant(coretest.Must(time.ParseDuration(value)))
 		case "workers":
-			a.knobs.Workers, err = strconv.Atoi(value)
+			arg.Scan(t, 0, &a.knobs.Workers)
 		case "batch-keys":
-			a.knobs.RawBatchKeys, err = strconv.Atoi(value)
+			arg.Scan(t, 0, &a.knobs.RawBatchKeys)
 		case "batch-bytes":
-			a.knobs.RawBatchBytes, err = strconv.Atoi(value)
+			arg.Scan(t, 0, &a.knobs.RawBatchBytes)
 		default:
 			d.Fatalf(t, "unknown argument %s", arg.Key)
-		}
-		if err != nil {
-			d.Fatalf(t, "%v", err)
 		}
 	}
 	return a

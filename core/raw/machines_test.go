@@ -9,11 +9,12 @@ import (
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
-func newPoint(init func(*Point)) func() (*Point, *smtest.Runner) {
-	return func() (*Point, *smtest.Runner) {
+func newPoint(init func(*Point)) func() (*Point, *coretest.Runner) {
+	return func() (*Point, *coretest.Runner) {
 		p := &Point{}
 		init(p)
 		return p, newRunner(p)
@@ -26,19 +27,19 @@ func swapA(p *Point) {
 	p.InitSwap([]byte("a"), Swap{Previous: []byte("u"), Value: []byte("v")}, Options{}, deadline)
 }
 
-func newBatch() (*Batch, *smtest.Runner) {
+func newBatch() (*Batch, *coretest.Runner) {
 	b := &Batch{}
 	b.InitPut([]ports.KV{{Key: []byte("a"), Value: []byte("v")}, {Key: []byte("z")}}, Options{}, deadline)
 	return b, newRunner(b)
 }
 
-func newDeleteRange() (*DeleteRange, *smtest.Runner) {
+func newDeleteRange() (*DeleteRange, *coretest.Runner) {
 	m := &DeleteRange{}
 	m.Init(ports.KeyRange{Start: []byte("b")}, Options{}, deadline)
 	return m, newRunner(m)
 }
 
-func newScan() (*ScanPage, *smtest.Runner) {
+func newScan() (*ScanPage, *coretest.Runner) {
 	m := &ScanPage{}
 	m.Init(ports.KeyRange{Start: []byte("b")}, 2, false, false, Options{}, deadline)
 	return m, newRunner(m)
@@ -46,44 +47,54 @@ func newScan() (*ScanPage, *smtest.Runner) {
 
 // The test feeds every event kind in every state of every machine.
 func TestTransitions(t *testing.T) {
-	idle := map[ports.EventKind]bool{ports.EventStart: false}
-	sent := func(reply, lost bool) map[ports.EventKind]bool {
-		return map[ports.EventKind]bool{
-			ports.EventReply: reply, ports.EventLost: lost, ports.EventUnsent: false, ports.EventCancel: true,
-		}
+	idle := func(next string) coretest.Moves { return coretest.Moves{ports.EventStart: next} }
+	more, last := coretest.InFlight("routed", "routed"), coretest.InFlight("finished", "routed")
+	swap := coretest.InFlight("finished", "routed")
+	swap[ports.EventLost] = "finished"
+	paused := coretest.Moves{ports.EventTimer: "routed", ports.EventCancel: "finished"}
+	regrouping := coretest.Moves{ports.EventTell: "working", ports.EventCancel: "finished"}
+	put, puts, emptied, scanned := ports.VerbRawPut, ports.VerbRawBatchPut, ports.VerbRawDeleteRange, ports.VerbRawScan
+	get, batch, deleteRange := runnerOf(newPoint(getA)), runnerOf(newBatch), runnerOf(newDeleteRange)
+	scan := runnerOf(newScan)
+	for name, c := range map[string]struct {
+		newRunner     func() *coretest.Runner
+		script, state string
+		reply         ports.Verb
+		moves         coretest.Moves
+	}{
+		"get, idle":        {get, "", "idle", put, idle("routed")},
+		"get, sent":        {get, "start", "routed", ports.VerbRawGet, last},
+		"get, paused":      {get, "start\nfault #1 busy", "routed", put, paused},
+		"get, finished":    {get, "start\nvalue #1 v", "finished", put, nil},
+		"swap, sent":       {runnerOf(newPoint(swapA)), "start", "routed", ports.VerbRawCompareAndSwap, swap},
+		"put, wrong reply": {runnerOf(newPoint(putA)), "start", "routed", ports.VerbRawGet, last},
+
+		"batch, idle":       {batch, "", "idle", puts, idle("working")},
+		"batch, sent":       {batch, "start", "working", puts, coretest.InFlight("working", "working")},
+		"batch, last":       {batch, "start\nputs #1", "working", puts, coretest.InFlight("finished", "working")},
+		"batch, failed":     {batch, "start\nputs #1 no", "working", puts, coretest.InFlight("finished", "finished")},
+		"batch, regrouping": {batch, "start\nputs #1\nfault #2 split a", "working", puts, regrouping},
+		"batch, finished":   {batch, "start\nputs #1\nputs #2", "finished", puts, nil},
+
+		"delete range, idle":     {deleteRange, "", "idle", emptied, idle("routed")},
+		"delete range, sent":     {deleteRange, "start", "routed", emptied, more},
+		"delete range, last":     {deleteRange, "start\nemptied #1", "routed", emptied, last},
+		"delete range, finished": {deleteRange, "start\nemptied #1\nemptied #2", "finished", emptied, nil},
+
+		"scan, idle":     {scan, "", "idle", scanned, idle("routed")},
+		"scan, sent":     {scan, "start", "routed", scanned, last},
+		"scan, finished": {scan, "start\nscanned #1", "finished", scanned, nil},
+	} {
+		ev := ports.Event{TS: 42, Reply: ports.NewReply(c.reply), Cause: ports.Cause{Kind: ports.CauseConnection}}
+		coretest.Transitions{New: c.newRunner, Script: c.script, State: c.state, Moves: c.moves, Event: ev}.Check(t, name)
 	}
-	paused := map[ports.EventKind]bool{ports.EventTimer: false, ports.EventTell: false, ports.EventCancel: true}
-	put := &ports.RawWriteReply{Of: ports.VerbRawPut}
-	puts := &ports.RawWriteReply{Of: ports.VerbRawBatchPut}
-	emptied := &ports.RawWriteReply{Of: ports.VerbRawDeleteRange}
+}
 
-	checkTransitions(t, "get, idle", newPoint(getA), "", put, idle)
-	checkTransitions(t, "get, sent", newPoint(getA), "start", &ports.RawGetReply{}, sent(true, false))
-	checkTransitions(t, "get, paused", newPoint(getA), "start\nfault #1 busy", put, paused)
-	checkTransitions(t, "get, finished", newPoint(getA), "start\nvalue #1 v", put, nil)
-	checkTransitions(t, "swap, sent", newPoint(swapA), "start", &ports.RawCompareAndSwapReply{}, sent(true, true))
-	checkTransitions(t, "put, wrong reply", newPoint(putA), "start", &ports.RawGetReply{}, sent(true, false))
-
-	checkTransitions(t, "batch, idle", newBatch, "", puts, idle)
-	checkTransitions(t, "batch, sent", newBatch, "start", puts, sent(false, false))
-	checkTransitions(t, "batch, last", newBatch, "start\nputs #1", puts, sent(true, false))
-	checkTransitions(t, "batch, failed", newBatch, "start\nputs #1 no", puts, map[ports.EventKind]bool{
-		ports.EventReply: true, ports.EventLost: true, ports.EventUnsent: true, ports.EventCancel: true,
-	})
-	checkTransitions(t, "batch, regrouping", newBatch, "start\nputs #1\nfault #2 split a", puts, map[ports.EventKind]bool{
-		ports.EventTell: false, ports.EventCancel: true,
-	})
-	checkTransitions(t, "batch, finished", newBatch, "start\nputs #1\nputs #2", puts, nil)
-
-	checkTransitions(t, "delete range, idle", newDeleteRange, "", emptied, idle)
-	checkTransitions(t, "delete range, sent", newDeleteRange, "start", emptied, sent(false, false))
-	checkTransitions(t, "delete range, last", newDeleteRange, "start\nemptied #1", emptied, sent(true, false))
-	checkTransitions(t, "delete range, finished", newDeleteRange, "start\nemptied #1\nemptied #2", emptied, nil)
-
-	scanned := &ports.RawScanReply{}
-	checkTransitions(t, "scan, idle", newScan, "", scanned, idle)
-	checkTransitions(t, "scan, sent", newScan, "start", scanned, sent(true, false))
-	checkTransitions(t, "scan, finished", newScan, "start\nscanned #1", scanned, nil)
+func runnerOf[M any](newMachine func() (M, *coretest.Runner)) func() *coretest.Runner {
+	return func() *coretest.Runner {
+		_, r := newMachine()
+		return r
+	}
 }
 
 // fallibleMachine is a machine that reports a failure.
@@ -94,19 +105,18 @@ type fallibleMachine interface {
 
 // A failed call finishes the machine with a failure, whatever the cause.
 func TestEveryFailureOfACallEndsTheMachine(t *testing.T) {
-	for name, newMachine := range map[string]func() (fallibleMachine, *smtest.Runner){
-		"point":        func() (fallibleMachine, *smtest.Runner) { return newPoint(putA)() },
-		"batch":        func() (fallibleMachine, *smtest.Runner) { return newBatch() },
-		"delete range": func() (fallibleMachine, *smtest.Runner) { return newDeleteRange() },
-		"scan":         func() (fallibleMachine, *smtest.Runner) { return newScan() },
+	for name, newMachine := range map[string]func() (fallibleMachine, *coretest.Runner){
+		"point":        func() (fallibleMachine, *coretest.Runner) { return newPoint(putA)() },
+		"batch":        func() (fallibleMachine, *coretest.Runner) { return newBatch() },
+		"delete range": func() (fallibleMachine, *coretest.Runner) { return newDeleteRange() },
+		"scan":         func() (fallibleMachine, *coretest.Runner) { return newScan() },
 	} {
 		for cause := ports.CauseNone; cause <= ports.CauseHung; cause++ {
 			m, r := newMachine()
-			script(t, r, "start")
+			r.Script(t, "start")
 			r.Now = deadline
 			for n := 1; n <= r.Pending() && !m.Done(); n++ {
-				sent, _ := r.Sent(n)
-				r.Feed(ports.Event{Kind: ports.EventLost, Tok: sent.Tok, Cause: ports.Cause{Kind: cause}})
+				r.Respond(n, ports.Event{Kind: ports.EventLost, Cause: ports.Cause{Kind: cause}})
 			}
 			require.True(t, m.Done(), "%s, cause %d", name, cause)
 			require.True(t, m.Failure().Failed(), "%s, cause %d", name, cause)
@@ -118,7 +128,7 @@ func TestEveryFailureOfACallEndsTheMachine(t *testing.T) {
 func TestBatchFailsIfGroupingFails(t *testing.T) {
 	b, r := newBatch()
 	r.Env.Regions = smtest.Regions(nil)
-	script(t, r, "start\ntold #1 closed")
+	r.Script(t, "start\ntold #1 closed")
 	require.True(t, b.Done())
 	require.Equal(t, sm.FailRejected, b.Failure().Code)
 	require.Equal(t, NotApplied, b.Outcome(), "nothing was sent")
@@ -141,7 +151,7 @@ func TestBatchGetRejectsDuplicateKeys(t *testing.T) {
 // An event addressed to an idle or nonexistent worker is ignored.
 func TestBatchIgnoresWrongAddresses(t *testing.T) {
 	b, r := newBatch()
-	script(t, r, "start\nputs #1")
+	r.Script(t, "start\nputs #1")
 	sent, _ := r.Sent(2)
 	before := b.String()
 	for hop := range 256 {
@@ -155,8 +165,8 @@ func TestBatchIgnoresWrongAddresses(t *testing.T) {
 // After a failure, a batch does not retry a request, even if it could do so immediately.
 func TestBatchRepeatsNothingAfterAFailure(t *testing.T) {
 	b, r := newBatch()
-	r.Env.Regions = smtest.Regions{smtest.Entry("1:1.1 [,m) 11@1* 12@2"), smtest.Entry("2:1.1 [m,) 21@2*")}
-	script(t, r, "start\nputs #1 invalid cf name: x\nunsent #2 connection")
+	r.Env.Regions = coretest.Cache("1:1.1 [,m) 11@1* 12@2", "2:1.1 [m,) 21@2*")
+	r.Script(t, "start\nputs #1 invalid cf name: x\nunsent #2 connection")
 	require.True(t, b.Done())
 	require.Equal(t, []Outcome{NotApplied, NotApplied}, b.Outcomes())
 	require.Equal(t, 2, r.Pending(), "the second peer was not asked")
@@ -164,13 +174,13 @@ func TestBatchRepeatsNothingAfterAFailure(t *testing.T) {
 
 // An event with the right generation but the wrong address is ignored.
 func TestSingleCallsIgnoreOtherAddresses(t *testing.T) {
-	for name, newMachine := range map[string]func() (fallibleMachine, *smtest.Runner){
-		"point":        func() (fallibleMachine, *smtest.Runner) { return newPoint(putA)() },
-		"delete range": func() (fallibleMachine, *smtest.Runner) { return newDeleteRange() },
-		"scan":         func() (fallibleMachine, *smtest.Runner) { return newScan() },
+	for name, newMachine := range map[string]func() (fallibleMachine, *coretest.Runner){
+		"point":        func() (fallibleMachine, *coretest.Runner) { return newPoint(putA)() },
+		"delete range": func() (fallibleMachine, *coretest.Runner) { return newDeleteRange() },
+		"scan":         func() (fallibleMachine, *coretest.Runner) { return newScan() },
 	} {
 		m, r := newMachine()
-		script(t, r, "start")
+		r.Script(t, "start")
 		sent, _ := r.Sent(1)
 		before := m.String()
 		r.Feed(ports.Event{Kind: ports.EventLost, Tok: ports.Tok{Addr: 2, Gen: sent.Tok.Gen}})
@@ -181,17 +191,17 @@ func TestSingleCallsIgnoreOtherAddresses(t *testing.T) {
 // A failure records the attempts.
 func TestFailuresCarryTheirHistory(t *testing.T) {
 	for _, tt := range []struct {
-		newMachine func() (fallibleMachine, *smtest.Runner)
+		newMachine func() (fallibleMachine, *coretest.Runner)
 		text       string
 	}{
-		{func() (fallibleMachine, *smtest.Runner) { return newPoint(swapA)() }, "start\nlost #1 connection"},
-		{func() (fallibleMachine, *smtest.Runner) { return newPoint(putA)() }, "start\nlost #1 connection\ncancel"},
-		{func() (fallibleMachine, *smtest.Runner) { return newBatch() }, "start\nlost #1 connection\ncancel"},
-		{func() (fallibleMachine, *smtest.Runner) { return newDeleteRange() }, "start\nlost #1 connection\ncancel"},
-		{func() (fallibleMachine, *smtest.Runner) { return newScan() }, "start\nlost #1 connection\ncancel"},
+		{func() (fallibleMachine, *coretest.Runner) { return newPoint(swapA)() }, "start\nlost #1 connection"},
+		{func() (fallibleMachine, *coretest.Runner) { return newPoint(putA)() }, "start\nlost #1 connection\ncancel"},
+		{func() (fallibleMachine, *coretest.Runner) { return newBatch() }, "start\nlost #1 connection\ncancel"},
+		{func() (fallibleMachine, *coretest.Runner) { return newDeleteRange() }, "start\nlost #1 connection\ncancel"},
+		{func() (fallibleMachine, *coretest.Runner) { return newScan() }, "start\nlost #1 connection\ncancel"},
 	} {
 		m, r := tt.newMachine()
-		script(t, r, tt.text)
+		r.Script(t, tt.text)
 		require.True(t, m.Done())
 		f := m.Failure()
 		require.Equal(t, 1, f.History.Count, "%s", m)
@@ -204,7 +214,7 @@ func TestHugePageLimitIsCapped(t *testing.T) {
 	m := &ScanPage{}
 	m.Init(ports.KeyRange{}, math.MaxInt, false, false, Options{}, deadline)
 	r := newRunner(m)
-	script(t, r, "start")
+	r.Script(t, "start")
 	largest := min(uint64(math.MaxInt), math.MaxUint32) // an int may have 32 bits
 	require.EqualValues(t, largest, r.Effects[0].Request.(*ports.RawScanRequest).Limit)
 }
@@ -243,24 +253,21 @@ func TestErrorTextGoesIntoKeyError(t *testing.T) {
 func TestResultsAreCopiedFromReply(t *testing.T) {
 	value := []byte("v")
 	p, r := newPoint(getA)()
-	script(t, r, "start")
-	sent, _ := r.Sent(1)
-	r.Feed(ports.Event{Kind: ports.EventReply, Tok: sent.Tok, Reply: &ports.RawGetReply{Value: value}})
+	r.Script(t, "start")
+	r.Respond(1, coretest.Reply(&ports.RawGetReply{Value: value}))
 	value[0] = '!'
 	got, _ := p.Value()
 	require.Equal(t, "v", string(got))
 
 	borrowed := []ports.Pair{{Key: []byte("b"), Value: []byte("v")}, {Key: []byte("c"), Value: []byte{}}}
 	b := &Batch{}
-	b.InitGet(keysOf("b", "c"), Options{}, deadline)
+	b.InitGet(coretest.Keys("b", "c"), Options{}, deadline)
 	r = newRunner(b)
-	script(t, r, "start")
-	sent, _ = r.Sent(1)
-	r.Feed(ports.Event{Kind: ports.EventReply, Tok: sent.Tok, Reply: &ports.RawBatchGetReply{Pairs: borrowed}})
+	r.Script(t, "start")
+	r.Respond(1, coretest.Reply(&ports.RawBatchGetReply{Pairs: borrowed}))
 	s, r2 := newScan()
-	script(t, r2, "start")
-	sent, _ = r2.Sent(1)
-	r2.Feed(ports.Event{Kind: ports.EventReply, Tok: sent.Tok, Reply: &ports.RawScanReply{Pairs: borrowed}})
+	r2.Script(t, "start")
+	r2.Respond(1, coretest.Reply(&ports.RawScanReply{Pairs: borrowed}))
 	borrowed[0].Key[0], borrowed[0].Value[0] = '!', '!'
 	want := []ports.KV{{Key: []byte("b"), Value: []byte("v")}, {Key: []byte("c"), Value: []byte{}}}
 	require.Equal(t, want, b.Pairs())
@@ -278,57 +285,55 @@ func TestContracts(t *testing.T) {
 		},
 	} {
 		p, r := newPoint(init)()
-		script(t, r, "start\nfault #1 busy")
+		r.Script(t, "start\nfault #1 busy")
 		smtest.Contract(t, p)
 	}
 	p, r := newPoint(getA)()
-	script(t, r, "start\nvalue #1 v")
+	r.Script(t, "start\nvalue #1 v")
 	smtest.Contract(t, p)
 	p, r = newPoint(putA)()
-	script(t, r, "start\nput #1 no")
+	r.Script(t, "start\nput #1 no")
 	smtest.Contract(t, p)
 
 	for _, text := range []string{
 		"start", "start\nfault #1 busy", "start\nfault #1 split a", "start\nlost #1 connection\nputs #2 no\ncancel",
 	} {
 		b, r := newBatch()
-		script(t, r, text)
+		r.Script(t, text)
 		smtest.Contract(t, b)
 	}
 	b := &Batch{}
-	b.InitGet(keysOf("a", "b", "c", "z"), Options{CF: "c"}, deadline)
+	b.InitGet(coretest.Keys("a", "b", "c", "z"), Options{CF: "c"}, deadline)
 	r = newRunner(b)
-	knobs := *r.Env.Knobs
-	knobs.Workers, knobs.RawBatchKeys = 1, 2
-	r.Env.Knobs = &knobs
-	script(t, r, "start\npairs #1 z=26\npairs #2 a=1\nfault #3 busy")
+	r.Env.Knobs.Workers, r.Env.Knobs.RawBatchKeys = 1, 2
+	r.Script(t, "start\npairs #1 z=26\npairs #2 a=1\nfault #3 busy")
 	smtest.Contract(t, b)
 
 	d, r := newDeleteRange()
-	script(t, r, "start\nemptied #1\nfault #2 busy")
+	r.Script(t, "start\nemptied #1\nfault #2 busy")
 	smtest.Contract(t, d)
 	s, r := newScan()
-	script(t, r, "start\nfault #1 busy")
+	r.Script(t, "start\nfault #1 busy")
 	smtest.Contract(t, s)
 	plugin := &Plugin{}
 	plugin.Init(ports.KeyRange{Start: []byte("b")}, "count", "*", []byte("data"), Options{}, deadline)
 	r = newRunner(plugin)
-	script(t, r, "start")
+	r.Script(t, "start")
 	smtest.Contract(t, plugin)
 }
 
 func TestStringsNameWhatIsAwaited(t *testing.T) {
 	p, r := newPoint(getA)()
-	script(t, r, "start")
+	r.Script(t, "start")
 	require.Equal(t, "raw.Point routed: route.Call sending, region 1:1.1, attempt 1 at store 1", p.String())
 	b, r := newBatch()
-	script(t, r, "start\nputs #1")
+	r.Script(t, "start\nputs #1")
 	require.Equal(t, "raw.Batch working; route.Call sending, region 1:1.1, attempt 1 at store 1", b.String())
 	d, r := newDeleteRange()
-	script(t, r, "start")
+	r.Script(t, "start")
 	require.Equal(t, "raw.DeleteRange routed: route.Call sending, region 1:1.1, attempt 1 at store 1", d.String())
 	s, r := newScan()
-	script(t, r, "start\nscanned #1")
+	r.Script(t, "start\nscanned #1")
 	require.Equal(t, "raw.ScanPage finished: route.Call finished, region 1:1.1, attempt 1 at store 1", s.String())
 }
 
@@ -350,7 +355,7 @@ func TestPointAllocations(t *testing.T) {
 
 // A reused batch allocates only the outcomes.
 func TestBatchAllocations(t *testing.T) {
-	keys, answer := keysOf("a", "z"), &ports.RawWriteReply{Of: ports.VerbRawBatchDelete}
+	keys, answer := coretest.Keys("a", "z"), &ports.RawWriteReply{Of: ports.VerbRawBatchDelete}
 	b := &Batch{}
 	r := newRunner(b)
 	out := &sm.Effects{List: make([]sm.Effect, 0, 4)}
@@ -375,16 +380,14 @@ func TestBatchAllocations(t *testing.T) {
 
 func TestBatchIsSplitByKeyBytes(t *testing.T) {
 	for name, start := range map[string]func(*Batch){
-		"get":    func(b *Batch) { b.InitGet(keysOf("a1", "b2", "c3"), Options{}, deadline) },
-		"delete": func(b *Batch) { b.InitDelete(keysOf("a1", "b2", "c3"), Options{}, deadline) },
+		"get":    func(b *Batch) { b.InitGet(coretest.Keys("a1", "b2", "c3"), Options{}, deadline) },
+		"delete": func(b *Batch) { b.InitDelete(coretest.Keys("a1", "b2", "c3"), Options{}, deadline) },
 	} {
 		b := &Batch{}
 		start(b)
 		r := newRunner(b)
-		knobs := *r.Env.Knobs
-		knobs.BatchKeyBytes = 4
-		r.Env.Knobs = &knobs
-		text := script(t, r, "start")
+		r.Env.Knobs.BatchKeyBytes = 4
+		text := r.Script(t, "start")
 		require.Contains(t, text, `Keys:["a1" "b2"]`, name)
 		require.Contains(t, text, `Keys:["c3"]`, name)
 	}

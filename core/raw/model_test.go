@@ -3,88 +3,75 @@ package raw
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 	"time"
 
 	"pgregory.net/rapid"
 
+	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
-// fakeCluster is a minimal raw store: a map behind regions that split at random, with injected network faults. The map
-// also serves as the test oracle.
-type fakeCluster struct {
-	data    map[string]string
-	regions []ports.Region
-	// written holds the keys that a write was applied to. writeCounts counts those writes, and maxWrites is the highest
-	// count.
-	written     map[string]bool
-	writeCounts map[string]int
-	maxWrites   int
-	// requestCount counts the requests of a run. Fault injection stops after 60, so that most runs succeed.
-	requestCount int
-	// knobs holds the limits that requests must respect.
-	knobs     sm.Knobs
-	violation string
+var alphabet = []string{"a", "b", "ba", "c", "d", "e", "f", "g"}
+
+// rawCluster is the fake cluster around a raw command, with random values, regions and faults.
+type rawCluster struct {
+	*coretest.Cluster
+	// writes counts the writes that were applied to each key.
+	writes map[string]int
 	// mayCancel makes the caller cancel at a random step.
 	mayCancel bool
 }
 
-func newFakeCluster() *fakeCluster {
-	r, err := smtest.ParseRegion("1:1.1 [,) 11@1*")
-	if err != nil {
-		panic(err)
+func newRawCluster(t *rapid.T) *rawCluster {
+	c := &rawCluster{Cluster: coretest.NewCluster(t), writes: map[string]int{}}
+	for _, k := range drawKeys(t) {
+		c.Data.Raw(0).Put(&ports.RawPutRequest{Key: k, Value: []byte("old " + string(k))}, &ports.RawWriteReply{})
 	}
-	return &fakeCluster{
-		data: map[string]string{}, regions: []ports.Region{r}, written: map[string]bool{}, writeCounts: map[string]int{},
+	for range c.Draw(0, 3, "splits") {
+		c.split()
 	}
-}
-
-// split splits the region that contains the key at that key.
-func (c *fakeCluster) split(at string) {
-	for i := range c.regions {
-		r := c.regions[i]
-		if !r.Range.Contains([]byte(at)) || string(r.Range.Start) == at {
-			continue
+	lostAndSplit := func(_ *coretest.Cluster, e *sm.Effect) ports.Event {
+		ev := coretest.Lost(coretest.MaybeExecuted)(c.Cluster, e)
+		if c.Flip("split") { // forces the keys to be regrouped
+			c.split()
 		}
-		r.Epoch.Version++
-		right := r
-		right.ID = ports.RegionID(len(c.regions) + 1)
-		right.Peers = []ports.Peer{{ID: ports.PeerID(10*right.ID + 1), Store: 1}}
-		right.Leader = right.Peers[0].ID
-		r.Range.End, right.Range.Start = []byte(at), []byte(at)
-		c.regions[i] = r
-		c.regions = slices.Insert(c.regions, i+1, right)
-		return
+		return ev
 	}
+	splitFirst := func(_ *coretest.Cluster, e *sm.Effect) ports.Event {
+		c.split()
+		return c.Perform(e)
+	}
+	c.Observe, c.Serve = c.checkBatchLimits, c.serve
+	c.Faults = append(make([]coretest.Fault, 7),
+		coretest.Unsent(), lostAndSplit, coretest.Rejected(ports.FaultStaleCommand, coretest.MaybeExecuted), splitFirst,
+		failWithText, coretest.Rejected(ports.FaultRegionNotFound, coretest.MaybeExecuted))
+	return c
 }
 
-func (c *fakeCluster) view() smtest.Regions {
-	var v smtest.Regions
-	for i := range c.regions {
-		v = append(v, smtest.Entry(smtest.FormatRegion(&c.regions[i])))
-	}
-	return v
-}
+func (c *rawCluster) split() { c.Split([]byte(rapid.SampledFrom(alphabet).Draw(c.T, "split"))) }
 
-// serve executes a request, unless the current region differs from the region in the request's header.
-func (c *fakeCluster) serve(hdr *ports.Header, req ports.Request) ports.Reply {
-	for i := range c.regions {
-		if c.regions[i].RegionVersion == hdr.Region {
-			return c.execute(req)
-		}
+// failWithText answers a write with an error text, retryable or not. An applied write may get an unknown text.
+func failWithText(c *coretest.Cluster, e *sm.Effect) ports.Event {
+	if verb := e.Request.Verb(); verb.Proposes() && !c.Flip("served") {
+		text := rapid.SampledFrom([]string{"Deadline is exceeded", "invalid cf name"}).Draw(c.T, "text")
+		return coretest.Reply(&ports.RawWriteReply{Of: verb, Text: text})
 	}
-	f := &ports.RegionFault{Kind: ports.FaultEpochNotMatch, Regions: c.regions}
-	return &ports.RawGetReply{ReplyHeader: ports.ReplyHeader{Fault: f}}
+	ev := c.Perform(e)
+	if w, write := ev.Reply.(*ports.RawWriteReply); write && c.Flip("unknown text") {
+		w.Text = "haunted"
+	}
+	return ev
 }
 
 // checkBatchLimits checks a batch's key count and, for a put, the size of all pairs except the last.
-func (c *fakeCluster) checkBatchLimits(req ports.Request) {
+func (c *rawCluster) checkBatchLimits(e *sm.Effect) {
 	keys, size := 0, 0
-	switch req := req.(type) {
+	switch req := e.Request.(type) {
 	case *ports.RawBatchGetRequest:
 		keys = len(req.Keys)
 	case *ports.RawBatchDeleteRequest:
@@ -97,232 +84,66 @@ func (c *fakeCluster) checkBatchLimits(req ports.Request) {
 	default:
 		return
 	}
-	if keys == 0 || keys > c.knobs.RawBatchKeys || size >= c.knobs.RawBatchBytes {
-		c.violation = fmt.Sprintf("a request with %d keys, %d bytes before the last", keys, size)
+	if keys == 0 || keys > c.Env.Knobs.RawBatchKeys || size >= c.Env.Knobs.RawBatchBytes {
+		c.T.Fatalf("a request with %d keys, %d bytes before the last", keys, size)
 	}
 }
 
-func (c *fakeCluster) execute(req ports.Request) ports.Reply {
-	done := &ports.RawWriteReply{Of: req.Verb()}
-	switch req := req.(type) {
-	case *ports.RawBatchGetRequest:
-		r := &ports.RawBatchGetReply{}
-		for _, k := range req.Keys {
-			if v, ok := c.data[string(k)]; ok {
-				r.Pairs = append(r.Pairs, ports.Pair{Key: k, Value: []byte(v)})
-			}
+// serve executes a request, and counts its writes.
+func (c *rawCluster) serve(region ports.KeyRange, e *sm.Effect) ports.Reply {
+	if q, ok := e.Request.(*ports.RawDeleteRangeRequest); ok {
+		for _, k := range c.keysIn(q.Range, false) {
+			c.writes[k]++
 		}
-		return r
-	case *ports.RawBatchPutRequest:
-		for _, p := range req.Pairs {
-			c.data[string(p.Key)] = string(p.Value)
-			c.recordWrite(string(p.Key))
-		}
-	case *ports.RawBatchDeleteRequest:
-		for _, k := range req.Keys {
-			delete(c.data, string(k))
-			c.recordWrite(string(k))
-		}
-	case *ports.RawDeleteRangeRequest:
-		for k := range c.data {
-			if req.Range.Contains([]byte(k)) {
-				delete(c.data, k)
-				c.recordWrite(k)
-			}
-		}
-	case *ports.RawScanRequest:
-		r := &ports.RawScanReply{}
-		for _, k := range c.keysIn(req.Range, req.Reverse) {
-			if len(r.Pairs) < int(req.Limit) {
-				r.Pairs = append(r.Pairs, ports.Pair{Key: []byte(k), Value: []byte(c.data[k])})
-			}
-		}
-		return r
+	} else if keys := ports.KeysOf(e.Request); e.Request.Verb().Proposes() {
+		keys.All(func(k []byte) bool { c.writes[string(k)]++; return true })
 	}
-	return done
+	return c.Execute(region, e)
 }
 
-func (c *fakeCluster) recordWrite(k string) {
-	c.written[k] = true
-	c.writeCounts[k]++
-	c.maxWrites = max(c.maxWrites, c.writeCounts[k])
+// values returns the stored pairs.
+func (c *rawCluster) values() map[string]string {
+	reply, all := ports.RawScanReply{}, map[string]string{}
+	c.Data.Raw(0).Scan(&ports.RawScanRequest{Limit: 100}, mvcc.Extent{}, &reply)
+	for _, p := range reply.Pairs {
+		all[string(p.Key)] = string(p.Value)
+	}
+	return all
 }
 
 // keysIn returns the keys of a range in scan order.
-func (c *fakeCluster) keysIn(rng ports.KeyRange, reverse bool) []string {
-	var keys []string
-	for k := range c.data {
-		if rng.Contains([]byte(k)) {
-			keys = append(keys, k)
-		}
-	}
-	slices.Sort(keys)
+func (c *rawCluster) keysIn(rng ports.KeyRange, reverse bool) []string {
+	keys := slices.Sorted(maps.Keys(c.values()))
 	if reverse {
 		slices.Reverse(keys)
 	}
-	return keys
+	return slices.DeleteFunc(keys, func(k string) bool { return !rng.Contains([]byte(k)) })
 }
 
-// respond returns the response event for an effect, and may inject a fault.
-func (c *fakeCluster) respond(t *rapid.T, r *smtest.Runner, e *pendingEffect) ports.Event {
-	ev := ports.Event{Tok: e.tok}
-	switch e.kind {
-	case sm.EffectArm:
-		r.Now = max(r.Now, e.at)
-		ev.Kind = ports.EventTimer
-		return ev
-	case sm.EffectAsk:
-		r.Env.Regions = c.view()
-		ev.Kind = ports.EventTell
-		return ev
-	case sm.EffectSend, sm.EffectTimestamp, sm.EffectQuery, sm.EffectProbe, sm.EffectLearn, sm.EffectTell,
-		sm.EffectForget, sm.EffectAnswer:
-	}
-	ev.Kind = ports.EventReply
-	if c.requestCount++; c.requestCount > 60 {
-		ev.Reply = c.serve(&e.header, e.request)
-		return ev
-	}
-	switch rapid.IntRange(0, 12).Draw(t, "fate") {
-	case 7:
-		ev.Kind, ev.Cause = ports.EventUnsent, ports.Cause{Kind: ports.CauseConnection}
-	case 8:
-		ev.Kind, ev.Cause = ports.EventLost, ports.Cause{Kind: ports.CauseConnection}
-		if rapid.Bool().Draw(t, "applied") {
-			c.serve(&e.header, e.request)
-		}
-		if rapid.Bool().Draw(t, "changes") { // forces the keys to be regrouped
-			c.split(rapid.SampledFrom(alphabet).Draw(t, "split"))
-		}
-	case 9:
-		stale := &ports.RegionFault{Kind: ports.FaultStaleCommand}
-		ev.Reply = &ports.RawGetReply{ReplyHeader: ports.ReplyHeader{Fault: stale}}
-		if rapid.Bool().Draw(t, "applied") {
-			c.serve(&e.header, e.request)
-		}
-	case 12:
-		gone := &ports.RegionFault{Kind: ports.FaultRegionNotFound, Text: "region 1 not found"}
-		ev.Reply = &ports.RawGetReply{ReplyHeader: ports.ReplyHeader{Fault: gone}}
-		if rapid.Bool().Draw(t, "applied") {
-			c.serve(&e.header, e.request)
-		}
-	case 10:
-		c.split(rapid.SampledFrom(alphabet).Draw(t, "split"))
-		ev.Reply = c.serve(&e.header, e.request)
-	case 11:
-		text := rapid.SampledFrom([]string{"Deadline is exceeded", "invalid cf name"}).Draw(t, "text") // retryable or not
-		late := &ports.RawWriteReply{Of: e.request.Verb(), Text: text}
-		if ev.Reply = late; !late.Of.Proposes() || rapid.Bool().Draw(t, "served") {
-			ev.Reply = c.serve(&e.header, e.request)
-		}
-		if w, write := ev.Reply.(*ports.RawWriteReply); write && w != late && rapid.Bool().Draw(t, "haunted") {
-			w.Text = "haunted"
-		}
-	default:
-		ev.Reply = c.serve(&e.header, e.request)
-	}
-	return ev
-}
-
-// pendingEffect is a copy of an outstanding effect.
-type pendingEffect struct {
-	tok     ports.Tok
-	kind    sm.EffectKind
-	at      ports.Instant
-	header  ports.Header
-	request ports.Request
-}
-
-// copyEffect copies an effect, because the machine may reuse the memory of its request.
-func copyEffect(e *sm.Effect) *pendingEffect {
-	r := &pendingEffect{tok: e.Tok, kind: e.Kind, at: e.At}
-	if e.Header != nil {
-		r.header = *e.Header
-	}
-	switch req := e.Request.(type) {
-	case *ports.RawBatchGetRequest:
-		c := *req
-		r.request = &c
-	case *ports.RawBatchPutRequest:
-		c := *req
-		r.request = &c
-	case *ports.RawBatchDeleteRequest:
-		c := *req
-		r.request = &c
-	case *ports.RawDeleteRangeRequest:
-		c := *req
-		r.request = &c
-	case *ports.RawScanRequest:
-		c := *req
-		r.request = &c
-	}
-	return r
-}
-
-// run responds to a machine's effects until it is done.
-func (c *fakeCluster) run(t *rapid.T, m sm.Machine) {
-	r := newRunner(m)
-	r.Env.Regions, r.Env.Stores, r.Status = c.view(), smtest.Up(1), nil
-	knobs := *r.Env.Knobs
-	knobs.Workers = rapid.IntRange(1, 4).Draw(t, "workers")
-	knobs.RawBatchKeys = rapid.IntRange(1, 5).Draw(t, "batch keys")
-	knobs.RawBatchBytes = rapid.IntRange(1, 9).Draw(t, "batch bytes")
-	r.Env.Knobs, c.knobs = &knobs, knobs
-	c.requestCount = 0
-	var pending []*pendingEffect
-	feed := func(ev ports.Event) {
-		r.Feed(ev)
-		for i := range r.Effects {
-			if r.Effects[i].Tok != (ports.Tok{}) {
-				pending = append(pending, copyEffect(&r.Effects[i]))
-				c.checkBatchLimits(r.Effects[i].Request)
-			}
-		}
-	}
-	feed(ports.Event{Kind: ports.EventStart})
-	for steps := 0; !m.Done(); steps++ {
-		if len(pending) == 0 || steps > 2000 {
-			t.Fatalf("no end: %s", m)
-		}
-		if c.violation != "" {
-			t.Fatal(c.violation)
-		}
-		if c.mayCancel && rapid.IntRange(0, 7).Draw(t, "leaves") == 7 {
-			feed(ports.Event{Kind: ports.EventCancel})
+// run responds to a machine's effects until it is done. The number of faults is limited, so that most runs succeed.
+func (c *rawCluster) run(m sm.Machine) {
+	knobs := c.Env.Knobs
+	knobs.Workers, knobs.RawBatchKeys = c.Draw(1, 4, "workers"), c.Draw(1, 5, "batch keys")
+	knobs.RawBatchBytes, c.FaultsLeft = c.Draw(1, 9, "batch bytes"), 25
+	for c.Start(m); !m.Done(); {
+		if c.mayCancel && c.Draw(0, 7, "cancel") == 7 {
 			c.mayCancel = false
-			continue
-		}
-		n := rapid.IntRange(0, len(pending)-1).Draw(t, "which")
-		e := pending[n]
-		pending = slices.Delete(pending, n, n+1)
-		ev := c.respond(t, r, e)
-		feed(ev)
-		if rapid.IntRange(0, 9).Draw(t, "again") == 9 {
-			feed(ev)
+			c.Feed(ports.Event{Kind: ports.EventCancel})
+		} else {
+			c.Step()
 		}
 	}
-	for _, e := range pending { // requests still in flight may be applied after the machine is done
-		if e.kind == sm.EffectSend && rapid.Bool().Draw(t, "arrives") {
-			c.serve(&e.header, e.request)
+	for _, e := range c.Pending { // requests still in flight may be applied after the machine is done
+		if e.Kind == sm.EffectSend && c.Flip("arrives") {
+			c.Deliver(e)
 		}
-	}
-}
-
-var alphabet = []string{"a", "b", "ba", "c", "d", "e", "f", "g"}
-
-func (c *fakeCluster) fill(t *rapid.T) {
-	for _, k := range rapid.SliceOfDistinct(rapid.SampledFrom(alphabet), rapid.ID[string]).Draw(t, "present") {
-		c.data[k] = "old " + k
-	}
-	for range rapid.IntRange(0, 3).Draw(t, "splits") {
-		c.split(rapid.SampledFrom(alphabet).Draw(t, "split"))
 	}
 }
 
 func drawKeys(t *rapid.T) [][]byte {
 	names := rapid.SliceOfDistinct(rapid.SampledFrom(alphabet), rapid.ID[string]).Draw(t, "keys")
 	slices.Sort(names)
-	return keysOf(names...)
+	return coretest.Keys(names...)
 }
 
 const modelDeadline = ports.Instant(time.Hour)
@@ -330,12 +151,8 @@ const modelDeadline = ports.Instant(time.Hour)
 // A batch reports a correct outcome for each key under any network fault. With ForCAS it writes no key twice.
 func TestBatchMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := newFakeCluster()
-		c.fill(t)
-		before := map[string]string{}
-		for k, v := range c.data {
-			before[k] = v
-		}
+		c := newRawCluster(t)
+		before := c.values()
 		keys := drawKeys(t)
 		var b Batch
 		verbs := []ports.Verb{ports.VerbRawBatchGet, ports.VerbRawBatchPut, ports.VerbRawBatchDelete}
@@ -356,41 +173,42 @@ func TestBatchMatchesModel(t *testing.T) {
 			b.InitDelete(keys, opt, modelDeadline)
 		}
 		c.mayCancel = verb != ports.VerbRawBatchGet && rapid.Bool().Draw(t, "leaves")
-		c.run(t, &b)
+		c.run(&b)
 		if verb == ports.VerbRawBatchGet {
 			c.checkRead(t, &b, keys)
 			return
 		}
-		if opt.ForCAS && c.maxWrites > 1 {
-			t.Fatalf("a key was written %d times", c.maxWrites)
-		}
+		after := c.values()
 		for i, k := range keys {
 			name := string(k)
-			value, present := c.data[name]
+			value, present := after[name]
 			wanted, put := want[name]
 			switch o := b.Outcomes()[i]; {
 			case o == Applied && (present != put || value != wanted):
 				t.Fatalf("%s is reported as applied and is %q", name, value)
-			case o == NotApplied && c.written[name]:
+			case o == NotApplied && c.writes[name] > 0:
 				t.Fatalf("%s is reported as not applied and was written", name)
 			case o != Applied && !b.Failure().Failed():
 				t.Fatalf("%s is %s without a failure", name, o)
 			}
 		}
-		for k := range c.written {
+		for k, n := range c.writes {
+			if opt.ForCAS && n > 1 {
+				t.Fatalf("%s was written %d times", k, n)
+			}
 			if _, asked := slices.BinarySearchFunc(keys, []byte(k), bytes.Compare); !asked {
 				t.Fatalf("%s was written", k)
 			}
 		}
 		for k, v := range before {
-			if !c.written[k] && c.data[k] != v {
+			if c.writes[k] == 0 && after[k] != v {
 				t.Fatalf("%s changed by itself", k)
 			}
 		}
 	})
 }
 
-func (c *fakeCluster) checkRead(t *rapid.T, b *Batch, keys [][]byte) {
+func (c *rawCluster) checkRead(t *rapid.T, b *Batch, keys [][]byte) {
 	if b.Failure().Failed() {
 		t.Fatalf("a read failed: %+v", b.Failure())
 	}
@@ -400,7 +218,7 @@ func (c *fakeCluster) checkRead(t *rapid.T, b *Batch, keys [][]byte) {
 	}
 	want := map[string]string{}
 	for _, k := range keys {
-		if v, ok := c.data[string(k)]; ok {
+		if v, ok := c.values()[string(k)]; ok {
 			want[string(k)] = v
 		}
 	}
@@ -422,8 +240,7 @@ func drawRange(t *rapid.T) ports.KeyRange {
 // A paged scan returns each key of its range once, in order.
 func TestScanMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := newFakeCluster()
-		c.fill(t)
+		c := newRawCluster(t)
 		rng, reverse := drawRange(t), rapid.Bool().Draw(t, "reverse")
 		want := c.keysIn(rng, reverse)
 		var got []string
@@ -431,7 +248,7 @@ func TestScanMatchesModel(t *testing.T) {
 			var s ScanPage
 			limit := rapid.IntRange(1, 4).Draw(t, "limit")
 			s.Init(rng, limit, reverse, false, Options{}, modelDeadline)
-			c.run(t, &s)
+			c.run(&s)
 			if s.Failure().Failed() {
 				t.Fatalf("a scan failed: %+v", s.Failure())
 			}
@@ -453,13 +270,12 @@ func TestScanMatchesModel(t *testing.T) {
 // before Rest are deleted. Keys outside the range are never deleted.
 func TestDeleteRangeMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := newFakeCluster()
-		c.fill(t)
+		c := newRawCluster(t)
 		rng := drawRange(t)
-		outside := len(c.data) - len(c.keysIn(rng, false))
+		outside := len(c.values()) - len(c.keysIn(rng, false))
 		var d DeleteRange
 		d.Init(rng, Options{}, modelDeadline)
-		c.run(t, &d)
+		c.run(&d)
 		left := c.keysIn(rng, false)
 		switch d.Outcome() {
 		case Applied:
@@ -467,15 +283,15 @@ func TestDeleteRangeMatchesModel(t *testing.T) {
 				t.Fatalf("applied, and %v is left; %+v", left, d.Failure())
 			}
 		case NotApplied:
-			if len(c.written) > 0 || !d.Failure().Failed() {
-				t.Fatalf("not applied, and %v was deleted; %+v", c.written, d.Failure())
+			if len(c.writes) > 0 || !d.Failure().Failed() {
+				t.Fatalf("not applied, and %v was deleted; %+v", c.writes, d.Failure())
 			}
 		case Unknown:
 			if len(left) > 0 && bytes.Compare([]byte(left[0]), d.Rest().Start) < 0 || !d.Failure().Failed() {
 				t.Fatalf("%v is left, though only %v may be; %+v", left, d.Rest(), d.Failure())
 			}
 		}
-		if len(c.data)-len(left) != outside {
+		if len(c.values())-len(left) != outside {
 			t.Fatalf("something outside of %v was deleted", rng)
 		}
 	})

@@ -1,7 +1,6 @@
 package read
 
 import (
-	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -9,27 +8,9 @@ import (
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
-
-// regionsOf returns n regions and one key in each.
-func regionsOf(n int) (smtest.Regions, [][]byte) {
-	var view smtest.Regions
-	var keys [][]byte
-	name := func(i int) string { return fmt.Sprintf("k%04d", i) }
-	for i := range n {
-		start, end := name(i), name(i+1)
-		if i == 0 {
-			start = ""
-		}
-		if i == n-1 {
-			end = ""
-		}
-		view = append(view, smtest.Entry(fmt.Sprintf("%d:1.1 [%s,%s) %d@1*", i+1, start, end, i+1)))
-		keys = append(keys, []byte(name(i)))
-	}
-	return view, keys
-}
 
 func benchEnv(view smtest.Regions) sm.Env {
 	knobs := sm.DefaultKnobs()
@@ -40,7 +21,7 @@ func benchEnv(view smtest.Regions) sm.Env {
 
 // A Get allocates only the value, not counting the transport.
 func TestGetAllocations(t *testing.T) {
-	view, keys := regionsOf(3)
+	view, keys := coretest.ManyRegions(3)
 	env := benchEnv(view)
 	var m Get
 	var out sm.Effects
@@ -64,7 +45,7 @@ func TestGetAllocations(t *testing.T) {
 func TestBatchGetAllocations(t *testing.T) {
 	counts := map[int]float64{}
 	for _, n := range []int{10, 100} {
-		view, keys := regionsOf(n)
+		view, keys := coretest.ManyRegions(n)
 		env := benchEnv(view)
 		var m BatchGet
 		var out sm.Effects
@@ -95,7 +76,7 @@ func TestBatchGetAllocations(t *testing.T) {
 }
 
 func BenchmarkGet(b *testing.B) {
-	view, keys := regionsOf(3)
+	view, keys := coretest.ManyRegions(3)
 	env := benchEnv(view)
 	var m Get
 	var out sm.Effects

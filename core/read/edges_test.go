@@ -8,6 +8,7 @@ import (
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -17,33 +18,20 @@ func TestSharedLocksAreResolved(t *testing.T) {
 	m.Init([]byte("k"), ports.MaxTimestamp, Options{}, 20*second)
 	r := newRunner(m)
 	r.Play("start")
-	tok, _ := r.Sent(1)
 	member := ports.Lock{Key: []byte("k"), Primary: []byte("p"), StartTS: ms(10), TTL: 3000}
-	r.Feed(ports.Event{Kind: ports.EventReply, Tok: tok.Tok, Reply: &ports.GetReply{
+	r.Respond(1, coretest.Reply(&ports.GetReply{
 		Err: &ports.KeyError{Kind: ports.KeyLocked, Lock: ports.Lock{StartTS: ms(77), Shared: []ports.Lock{member}}},
-	}})
+	}))
 	require.Equal(t, readerResolving, m.state)
 	require.Zero(t, m.firstLockTS)
 }
 
 // txnRunner returns a runner with the transactional codec and regions split at bounds, which are in PD's key space.
-func txnRunner(m rootMachine, bounds ...string) *smtest.Runner {
+func txnRunner(m rootMachine, bounds ...string) *coretest.Runner {
 	r := newRunner(m)
-	r.Env.Codec = key.Codec{Mode: key.Txn}
-	var view smtest.Regions
-	start := []byte(nil)
-	for i := range len(bounds) + 1 {
-		id := uint64(i + 1)
-		e := &sm.Region{Region: ports.Region{
-			RegionVersion: ports.RegionVersion{ID: ports.RegionID(id), Epoch: ports.Epoch{ConfVer: 1, Version: 1}},
-			Range:         ports.KeyRange{Start: start}, Peers: []ports.Peer{{ID: ports.PeerID(id), Store: 1}},
-		}, Expiry: ports.Never}
-		if i < len(bounds) {
-			e.Range.End, start = []byte(bounds[i]), []byte(bounds[i])
-		}
-		view = append(view, e)
-	}
-	r.Env.Regions = view
+	c := coretest.NewCluster(nil, bounds...)
+	c.RefreshCache()
+	r.Env.Codec, r.Env.Regions = key.Codec{Mode: key.Txn}, c.Env.Regions
 	return r
 }
 
@@ -60,7 +48,7 @@ func TestReverseScanPassesRegionsWithoutKeys(t *testing.T) {
 	r := txnRunner(m, "t", "t\x00")
 	r.Env.Codec.Longest = 3
 	text := r.Play("start")
-	require.Contains(t, text, `send #1 to store 1, region 1:1.1 peer 1: ScanRequest{Range:["a","s\xff\xff\xff")`)
+	require.Contains(t, text, `send #1 to store 1, region 1:2.1 peer 1: ScanRequest{Range:["a","s\xff\xff\xff")`)
 	r.Play("scan #1 b=1")
 	require.Equal(t, "= b=1, the end", status(m))
 }
@@ -98,7 +86,7 @@ func TestScanContinuesAfterSplit(t *testing.T) {
 	m := scanOf("b", "h", false)
 	r := newRunner(m)
 	r.Play("start\nscan #1 b=1 d!T10\npresent #2 T150")
-	r.Env.Regions = smtest.Regions{smtest.Entry("1:2.1 [,c) 11@1*"), smtest.Entry("3:2.1 [c,m) 31@1*")}
+	r.Env.Regions = coretest.Cache("1:2.1 [,c) 11@1*", "3:2.1 [c,m) 31@1*")
 	text := r.Play("status #3 pushed 3000\nscan #4 d=2")
 	require.Contains(t, text, `send #4 to store 1, region 3:2.1 peer 31 {ResolvedLocks:[`)
 	require.Contains(t, text, `ScanRequest{Range:["d","h") Limit:4`)
@@ -111,7 +99,7 @@ func TestScanCrossesUnencodedBoundary(t *testing.T) {
 	m := scanOf("a", "t", false)
 	r := txnRunner(m, "b\x00\x00\x00\x00\x00\x00\x00\x01\x02\x03")
 	text := r.Play("start")
-	require.Contains(t, text, `region 1:1.1 peer 1: ScanRequest{Range:["a",)`)
+	require.Contains(t, text, `region 1:2.1 peer 1: ScanRequest{Range:["a",)`)
 	r.Play("scan #1")
 	require.Equal(t, `= nothing, then ["b","t")`, status(m))
 }
@@ -139,9 +127,7 @@ func TestBatchGetIsSplitBySize(t *testing.T) {
 	m := new(BatchGet)
 	m.Init([][]byte{[]byte("a"), []byte("b12345"), []byte("c"), []byte("d"), []byte("e")}, ms(100), Options{}, 20*second)
 	r := newRunner(m)
-	knobs := *r.Env.Knobs
-	knobs.BatchKeyBytes = 3
-	r.Env.Knobs = &knobs
+	r.Env.Knobs.BatchKeyBytes = 3
 	text := r.Play("start")
 	for _, keys := range []string{`["a"]`, `["b12345"]`, `["c" "d" "e"]`} {
 		require.Contains(t, text, "BatchGetRequest{Keys:"+keys)

@@ -7,12 +7,13 @@ import (
 
 	"github.com/tikvx/tikvx/core/fanout"
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
 // After Forget, a BatchGet retains nothing from its last use.
 func TestBatchGetForgetClearsState(t *testing.T) {
-	view, keys := regionsOf(20)
+	view, keys := coretest.ManyRegions(20)
 	env := benchEnv(view)
 	var m BatchGet
 	var out sm.Effects
@@ -26,16 +27,10 @@ func TestBatchGetForgetClearsState(t *testing.T) {
 	m.Forget()
 	require.True(t, m.fan.Done())
 	var fresh fanout.Engine[batchGetRequest]
-	require.Equal(t, sumOf(&fresh), sumOf(&m.fan))
+	require.Equal(t, coretest.Fingerprint(&fresh), coretest.Fingerprint(&m.fan))
 	for _, kv := range m.pairs[:cap(m.pairs)] {
 		require.Zero(t, kv)
 	}
 	m.fan, m.pairs = fresh, nil
 	require.Equal(t, BatchGet{}, m)
-}
-
-func sumOf(e *fanout.Engine[batchGetRequest]) uint64 {
-	h := sm.NewHash()
-	e.Fingerprint(h)
-	return h.Sum()
 }

@@ -1,6 +1,8 @@
 package read
 
 import (
+	"maps"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -11,14 +13,14 @@ import (
 )
 
 // maybeRunGC randomly advances the GC safe point past the snapshot and deletes some of the snapshot's data.
-func (c *fakeCluster) maybeRunGC() {
-	if !c.env.SafePoint.Checked || c.safePoint > snapshotTS || rapid.IntRange(0, 5).Draw(c.t, "collect") > 0 {
+func (c *readCluster) maybeRunGC() {
+	if !c.Env.SafePoint.Checked || c.SafePoint > snapshotTS || c.Draw(0, 5, "collect") > 0 {
 		return
 	}
-	c.safePoint = snapshotTS + 1
-	for _, k := range c.keys(ports.KeyRange{}, false) {
-		if rapid.Bool().Draw(c.t, "garbage") {
-			delete(c.base, k)
+	c.SafePoint = snapshotTS + 1
+	for _, k := range slices.Sorted(maps.Keys(c.commitTS)) {
+		if c.Flip("garbage") {
+			c.DropRecords([]byte(k))
 		}
 	}
 }
@@ -26,8 +28,8 @@ func (c *fakeCluster) maybeRunGC() {
 // If GC removes data during a read, the read either returns the complete snapshot or fails with FailTooOld.
 func TestReadIsCompleteOrTooOldUnderGC(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := newFakeCluster(t)
-		c.env.SafePoint = sm.SafePoint{Checked: true}
+		c := newReadCluster(t)
+		c.Env.SafePoint = sm.SafePoint{Checked: true}
 		snapshot, name := c.snapshot(), c.drawKey("get")
 		one := map[string]string{}
 		if v, ok := snapshot[name]; ok {
@@ -66,7 +68,7 @@ func TestReadIsCompleteOrTooOldUnderGC(t *testing.T) {
 		}
 		if failure.Failed() {
 			require.Equal(t, sm.FailTooOld, failure.Code, "%+v", failure)
-			require.Greater(t, c.safePoint, snapshotTS)
+			require.Greater(t, c.SafePoint, snapshotTS)
 			return
 		}
 		require.Equal(t, want, got)

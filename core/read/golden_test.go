@@ -1,14 +1,13 @@
 package read
 
 import (
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -16,13 +15,17 @@ import (
 // each create a machine, and "go on" continues with the previous machine.
 func TestTranscripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/conversations", func(t *testing.T, path string) {
-		var r *smtest.Runner
+		var r *coretest.Runner
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			if d.Cmd != "go" {
 				r = newRunner(parseMachine(t, d))
-				configure(t, d, r)
+				knobs := r.Env.Knobs
+				knobs.RequestTimeout, knobs.ScanTimeout = 5*time.Second, 6*time.Second
+				d.MaybeScanArgs(t, "workers", &knobs.Workers)
+				d.MaybeScanArgs(t, "keys", &knobs.BatchGetKeys)
+				d.MaybeScanArgs(t, "page", &knobs.ScanPage)
 			}
-			return formatTimestamps(r.Play(d.Input))
+			return r.Script(t, d.Input)
 		})
 	})
 }
@@ -35,16 +38,13 @@ func parseMachine(t *testing.T, d *datadriven.TestData) rootMachine {
 	var reverse, keysOnly bool
 	var names [][]byte
 	for _, arg := range d.CmdArgs {
-		var err error
-		var n int
 		switch arg.Key {
 		case "at":
-			at, err = parseTS(arg.Vals[0])
+			at = coretest.TS(arg.Vals[0])
 		case "deadline":
-			n, err = strconv.Atoi(arg.Vals[0])
-			deadline = ports.Instant(n) * second
+			deadline = ports.Instant(coretest.Number(arg.Vals[0])) * second
 		case "limit":
-			limit, err = strconv.Atoi(arg.Vals[0])
+			arg.Scan(t, 0, &limit)
 		case "reverse":
 			reverse = true
 		case "keys-only":
@@ -62,9 +62,6 @@ func parseMachine(t *testing.T, d *datadriven.TestData) rootMachine {
 		case "workers", "keys", "page":
 		default:
 			names = append(names, []byte(strings.Trim(arg.Key, "-")))
-		}
-		if err != nil {
-			d.Fatalf(t, "%v", err)
 		}
 	}
 	switch d.Cmd {
@@ -87,29 +84,4 @@ func parseMachine(t *testing.T, d *datadriven.TestData) rootMachine {
 	}
 	d.Fatalf(t, "unknown command")
 	return nil
-}
-
-// configure applies the limits in the arguments, such as workers=1 keys=2 page=3.
-func configure(t *testing.T, d *datadriven.TestData, r *smtest.Runner) {
-	knobs := *r.Env.Knobs
-	for _, arg := range d.CmdArgs {
-		var n int
-		var err error
-		if len(arg.Vals) > 0 && arg.Key != "at" {
-			n, err = strconv.Atoi(arg.Vals[0])
-		}
-		if err != nil {
-			d.Fatalf(t, "%v", err)
-		}
-		switch arg.Key {
-		case "workers":
-			knobs.Workers = n
-		case "keys":
-			knobs.BatchGetKeys = n
-		case "page":
-			knobs.ScanPage = n
-		}
-	}
-	knobs.RequestTimeout, knobs.ScanTimeout = 5*time.Second, 6*time.Second
-	r.Env.Knobs = &knobs
 }

@@ -1,44 +1,19 @@
 package read
 
 import (
+	"cmp"
 	"fmt"
-	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
-// ms returns the timestamp with the given physical time in milliseconds. Scripts and transcripts write it as T5.
-func ms(physical int64) ports.Timestamp { return ports.ComposeTimestamp(physical, 0) }
-
-var bigNumber = regexp.MustCompile(`\b\d{6,20}\b`)
-
-func formatTimestamps(text string) string {
-	return bigNumber.ReplaceAllStringFunc(text, func(s string) string {
-		n, err := strconv.ParseUint(s, 10, 64)
-		switch ts := ports.Timestamp(n); {
-		case err != nil || ts.Logical() > 0 && ts != ports.MaxTimestamp:
-			return s
-		case ts == ports.MaxTimestamp:
-			return "max"
-		default:
-			return fmt.Sprintf("T%d", ts.Physical())
-		}
-	})
-}
-
-func parseTS(text string) (ports.Timestamp, error) {
-	if text == "max" {
-		return ports.MaxTimestamp, nil
-	}
-	physical, err := strconv.ParseInt(strings.TrimPrefix(text, "T"), 10, 64)
-	return ms(physical), err
-}
+// ms returns the timestamp with the given physical part in milliseconds.
+var ms = coretest.MS
 
 // rootMachine is implemented by every machine of this package.
 type rootMachine interface {
@@ -46,28 +21,29 @@ type rootMachine interface {
 	Failure() *sm.Failure
 }
 
-// newRunner creates a runner for a cluster of two regions: [,m) on store 1 and [m,) on store 2. It uses the raw codec
-// so that keys stay readable.
-func newRunner(m rootMachine) *smtest.Runner {
-	r := smtest.NewRunner(m)
-	r.Env.Codec = key.Codec{Mode: key.Raw}
-	r.Env.Regions = smtest.Regions{smtest.Entry("1:1.1 [,m) 11@1*"), smtest.Entry("2:1.1 [m,) 21@2*")}
-	r.Env.Stores = smtest.Up(1, 2)
+// newRunner returns a runner with the replies to reads.
+func newRunner(m rootMachine) *coretest.Runner {
+	r := coretest.NewRunner(m)
 	r.Status = func() string { return status(m) }
-	r.Commands = map[string]func([]string) (ports.Event, error){
-		"get":     parseGet,
-		"batch":   parseBatch,
-		"scan":    parseScan,
-		"status":  parseStatus,
-		"present": parseCurrentTS,
-		"removed": reply(&ports.ResolveLockReply{}),
-		"nothing": func([]string) (ports.Event, error) { return ports.Event{Kind: ports.EventReply}, nil },
-		"forgets": func([]string) (ports.Event, error) { return staleRegion(r) },
-		"elsewhere": reply(&ports.GetReply{
-			ReplyHeader: ports.ReplyHeader{Fault: &ports.RegionFault{Kind: ports.FaultRegionNotFound}},
-		}),
-		"splits": func(args []string) (ports.Event, error) { return splitRegion(r, args) },
-	}
+	r.Define(map[string]coretest.Command{
+		"get": parseGet,
+		"batch": func(args []string) ports.Event {
+			pairs, err := parsePairs(args)
+			return coretest.Reply(&ports.BatchGetReply{Pairs: pairs, Err: err})
+		},
+		"scan": func(args []string) ports.Event {
+			pairs, err := parsePairs(args)
+			return coretest.Reply(&ports.ScanReply{Pairs: pairs, Err: err})
+		},
+		"elsewhere": func([]string) ports.Event { return coretest.ParseRegionError([]string{"RegionNotFound"}) },
+		// Here the error names the leaders, and the region cache learns of the split.
+		"splits": func(args []string) ports.Event {
+			view := coretest.SplitCache(args[0])
+			r.Env.Regions = view
+			regions := []ports.Region{view[0].Region, view[1].Region}
+			return coretest.RegionError(ports.RegionFault{Kind: ports.FaultEpochNotMatch, Regions: regions})
+		},
+	})
 	return r
 }
 
@@ -126,10 +102,7 @@ func pairsText(pairs []ports.KV) string {
 }
 
 func failureText(f *sm.Failure) string {
-	s := map[sm.FailureCode]string{
-		sm.FailCancelled: "cancelled", sm.FailDeadline: "deadline", sm.FailRejected: "rejected",
-		sm.FailProtocol: "protocol", sm.FailUnsupported: "unsupported", sm.FailMisuse: "misuse", sm.FailConflict: "conflict",
-	}[f.Code]
+	s := coretest.CodeName(f.Code)
 	if f.KeyError != nil {
 		s += fmt.Sprintf(" for key error %d", f.KeyError.Kind)
 		if f.KeyError.Key != nil {
@@ -150,66 +123,46 @@ func failureText(f *sm.Failure) string {
 
 // parseLock parses "k!T10", a lock on k with start_ts T10 and primary p. "k!T10*" is a lock of a very large
 // transaction. "k!max" is a key error other than KeyLocked.
-func parseLock(name, start string) (*ports.KeyError, error) {
+func parseLock(name, start string) *ports.KeyError {
 	if start == "max" {
-		return &ports.KeyError{Kind: ports.KeyAbort, Text: "no"}, nil
+		return &ports.KeyError{Kind: ports.KeyAbort, Text: "no"}
 	}
-	size := uint64(1)
-	if large, ok := strings.CutSuffix(start, "*"); ok {
-		start, size = large, 100_000
-	}
-	ts, err := parseTS(start)
-	return &ports.KeyError{Kind: ports.KeyLocked, Lock: ports.Lock{
-		Key: []byte(name), Primary: []byte("p"), StartTS: ts, TTL: 3000, TxnSize: size,
-	}}, err
+	lock := coretest.Lock(name + "<p@" + strings.Replace(start, "*", ",size=100000", 1))
+	return &ports.KeyError{Kind: ports.KeyLocked, Lock: lock}
 }
 
 // cutTS splits "v@T5" into the value and its commit_ts.
-func cutTS(value string) ([]byte, ports.Timestamp, error) {
-	value, at, withCommitTS := strings.Cut(value, "@")
-	if !withCommitTS {
-		return []byte(value), 0, nil
-	}
-	ts, err := parseTS(at)
-	return []byte(value), ts, err
+func cutTS(text string) ([]byte, ports.Timestamp) {
+	value, at, _ := strings.Cut(text, "@")
+	return []byte(value), coretest.TS(cmp.Or(at, "T0"))
 }
 
 // parsePairs parses "a=1 b!T10 c=3@T5". "!T10" without a key is a response-level error.
-func parsePairs(args []string) (pairs []ports.Pair, responseErr *ports.KeyError, err error) {
+func parsePairs(args []string) (pairs []ports.Pair, responseErr *ports.KeyError) {
 	for _, arg := range args {
-		if name, start, ok := strings.Cut(arg, "!"); ok {
-			e, err := parseLock(name, start)
-			if err != nil {
-				return nil, nil, err
+		var p ports.Pair
+		switch name, start, failed := strings.Cut(arg, "!"); {
+		case !failed:
+			name, text, _ := strings.Cut(arg, "=")
+			p.Key = []byte(name)
+			p.Value, p.CommitTS = cutTS(text)
+		case name == "":
+			return pairs, parseLock("k", start)
+		default:
+			if p.Err = parseLock(name, start); p.Err.Kind != ports.KeyLocked {
+				p.Key = []byte(name)
 			}
-			if name == "" {
-				e.Lock.Key = []byte("k")
-				return pairs, e, nil
-			}
-			pairs = append(pairs, ports.Pair{Err: e})
-			if e.Kind != ports.KeyLocked {
-				pairs[len(pairs)-1].Key = []byte(name)
-			}
-			continue
 		}
-		name, text, _ := strings.Cut(arg, "=")
-		value, ts, err := cutTS(text)
-		if err != nil {
-			return nil, nil, err
-		}
-		pairs = append(pairs, ports.Pair{Key: []byte(name), Value: value, CommitTS: ts})
+		pairs = append(pairs, p)
 	}
-	return pairs, nil, nil
+	return pairs, nil
 }
 
-func parseGet(args []string) (ports.Event, error) {
+func parseGet(args []string) ports.Event {
 	r := &ports.GetReply{}
-	ev := ports.Event{Kind: ports.EventReply, Reply: r}
 	switch name, start, locked := strings.Cut(args[0], "!"); {
 	case locked:
-		var err error
-		r.Err, err = parseLock(name, start)
-		return ev, err
+		r.Err = parseLock(name, start)
 	case args[0] == "absent":
 		r.NotFound = true
 	case args[0] == "empty":
@@ -222,78 +175,9 @@ func parseGet(args []string) (ports.Event, error) {
 	case args[0] == "written":
 		r.Err = &ports.KeyError{Kind: ports.KeyWriteConflict, Key: []byte("k"), ConflictTS: ms(120)}
 	default:
-		var err error
-		r.Value, r.CommitTS, err = cutTS(args[0])
-		return ev, err
+		r.Value, r.CommitTS = cutTS(args[0])
 	}
-	return ev, nil
-}
-
-func parseBatch(args []string) (ports.Event, error) {
-	pairs, responseErr, err := parsePairs(args)
-	return ports.Event{Kind: ports.EventReply, Reply: &ports.BatchGetReply{Pairs: pairs, Err: responseErr}}, err
-}
-
-func parseScan(args []string) (ports.Event, error) {
-	pairs, responseErr, err := parsePairs(args)
-	return ports.Event{Kind: ports.EventReply, Reply: &ports.ScanReply{Pairs: pairs, Err: responseErr}}, err
-}
-
-// parseStatus parses a CheckTxnStatus response: "committed T20", "rolledback", "alive 3000", "pushed 3000" or "error".
-func parseStatus(args []string) (ports.Event, error) {
-	r := &ports.CheckTxnStatusReply{}
-	ev := ports.Event{Kind: ports.EventReply, Reply: r}
-	var err error
-	switch args[0] {
-	case "committed":
-		r.CommitTS, err = parseTS(args[1])
-	case "rolledback":
-		r.Action = ports.ActionTTLExpireRollback
-	case "alive", "pushed":
-		if args[0] == "pushed" {
-			r.Action = ports.ActionMinCommitTSPushed
-		}
-		r.TTL, err = strconv.ParseUint(args[1], 10, 64)
-		r.Lock = &ports.Lock{TTL: r.TTL}
-	case "error":
-		r.Err = &ports.KeyError{Kind: ports.KeyErrorOther, Text: "no"}
-	default:
-		err = fmt.Errorf("status %q", args[0])
-	}
-	return ev, err
-}
-
-func parseCurrentTS(args []string) (ports.Event, error) {
-	ts, err := parseTS(args[0])
-	return ports.Event{Kind: ports.EventTimestamp, TS: ts}, err
-}
-
-func reply(r ports.Reply) func([]string) (ports.Event, error) {
-	return func([]string) (ports.Event, error) { return ports.Event{Kind: ports.EventReply, Reply: r}, nil }
-}
-
-// splitRegion responds with an EpochNotMatch error in which region 1 is split at the given key, and updates the view.
-func splitRegion(r *smtest.Runner, args []string) (ports.Event, error) {
-	f := &ports.RegionFault{Kind: ports.FaultEpochNotMatch}
-	view := smtest.Regions{smtest.Entry("2:1.1 [m,) 21@2*")}
-	for _, text := range []string{"1:2.1 [," + args[0] + ") 11@1*", "3:2.1 [" + args[0] + ",m) 31@1*"} {
-		e := smtest.Entry(text)
-		view = append(view, e)
-		f.Regions = append(f.Regions, e.Region)
-	}
-	r.Env.Regions = view
-	return ports.Event{
-		Kind: ports.EventReply, Reply: &ports.ScanReply{ReplyHeader: ports.ReplyHeader{Fault: f}},
-	}, nil
-}
-
-// staleRegion responds with an EpochNotMatch error without regions, and empties the view.
-func staleRegion(r *smtest.Runner) (ports.Event, error) {
-	r.Env.Regions = smtest.Regions(nil)
-	fault := &ports.RegionFault{Kind: ports.FaultEpochNotMatch}
-	return ports.Event{
-		Kind: ports.EventReply, Reply: &ports.BatchGetReply{ReplyHeader: ports.ReplyHeader{Fault: fault}},
-	}, nil
+	return coretest.Reply(r)
 }
 
 // second is the unit of deadlines in these tests.

@@ -1,13 +1,10 @@
 package read
 
 import (
-	"strings"
 	"testing"
 
-	"github.com/stretchr/testify/require"
-
-	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -53,22 +50,22 @@ var scenarios = map[string]scenario{
 
 // transitions lists, for each scenario, the events that change the state or cause effects. The test's replies have the
 // wrong command type, which every read must reject, and the test's Tell events report that the client is closed.
-var transitions = map[string]map[ports.EventKind]string{
+var transitions = map[string]coretest.Moves{
 	"get":          {ports.EventStart: "reading"},
-	"get sent":     inFlightTransitions("reading", "finished"),
-	"get pausing":  {ports.EventTimer: "reading", ports.EventTell: "reading", ports.EventCancel: "finished"},
+	"get sent":     coretest.InFlight("finished", "reading"),
+	"get pausing":  {ports.EventTimer: "reading", ports.EventCancel: "finished"},
 	"get locating": {ports.EventTell: "finished", ports.EventCancel: "finished"},
 	"get fetching": {
 		ports.EventTimestamp: "resolving", ports.EventRefused: "resolving", ports.EventCancel: "finished",
 	},
-	"get checking":     inFlightTransitions("resolving", "finished"),
-	"get again":        inFlightTransitions("reading", "finished"),
-	"newest overtaken": inFlightTransitions("reading", "finished"),
+	"get checking":     coretest.InFlight("finished", "resolving"),
+	"get again":        coretest.InFlight("finished", "reading"),
+	"newest overtaken": coretest.InFlight("finished", "reading"),
 	"scan":             {ports.EventStart: "reading"},
-	"scan sent":        inFlightTransitions("reading", "finished"),
-	"scan checking":    inFlightTransitions("resolving", "finished"),
+	"scan sent":        coretest.InFlight("finished", "reading"),
+	"scan checking":    coretest.InFlight("finished", "resolving"),
 	"batch":            {ports.EventStart: "working"},
-	"batch sent":       inFlightTransitions("working", "finished"),
+	"batch sent":       coretest.InFlight("finished", "working"),
 	"batch grouping":   {ports.EventTell: "finished", ports.EventCancel: "finished"},
 	"batch fetching": {
 		ports.EventTimestamp: "working", ports.EventRefused: "working", ports.EventCancel: "finished",
@@ -76,7 +73,7 @@ var transitions = map[string]map[ports.EventKind]string{
 	"batch waiting": {
 		ports.EventTimestamp: "working", ports.EventRefused: "working", ports.EventCancel: "finished",
 	},
-	"batch again": inFlightTransitions("working", "finished"),
+	"batch again": coretest.InFlight("finished", "working"),
 	"ts":          {ports.EventStart: "fetching"},
 	"ts asked": {
 		ports.EventTimestamp: "finished", ports.EventRefused: "fetching", ports.EventCancel: "finished",
@@ -84,15 +81,7 @@ var transitions = map[string]map[ports.EventKind]string{
 	"ts paused": {ports.EventTimer: "fetching", ports.EventCancel: "finished"},
 }
 
-// inFlightTransitions returns the transitions of a machine with a request in flight. A reply of the wrong type or a
-// cancel finishes the machine; a lost request does not.
-func inFlightTransitions(lost, ended string) map[ports.EventKind]string {
-	return map[ports.EventKind]string{
-		ports.EventReply: ended, ports.EventLost: lost, ports.EventUnsent: lost, ports.EventCancel: ended,
-	}
-}
-
-func (s scenario) run(t testing.TB) (rootMachine, *smtest.Runner) {
+func (s scenario) newRunner() *coretest.Runner {
 	var m rootMachine
 	switch s.machine {
 	case "get", "newest":
@@ -116,63 +105,26 @@ func (s scenario) run(t testing.TB) (rootMachine, *smtest.Runner) {
 		g.Init(20 * second)
 		m = g
 	}
-	r := newRunner(m)
-	require.NotContains(t, r.Play(s.script), "script error")
-	require.Equal(t, s.state, stateOf(m))
-	return m, r
-}
-
-// stateOf returns the state name, which is the second word of the machine's String.
-func stateOf(m rootMachine) string {
-	return strings.FieldsFunc(m.String(), func(c rune) bool { return strings.ContainsRune(" :;", c) })[1]
+	return newRunner(m)
 }
 
 // The test feeds every event kind in every scenario, with the awaited token and with a stray token. Unlisted events
 // must change nothing and have no effects.
 func TestTransitions(t *testing.T) {
+	ev := ports.Event{TS: ms(150), Reply: &ports.RawWriteReply{}, Cause: ports.Cause{Kind: ports.CauseTimeout}}
 	for name, s := range scenarios {
-		for kind := range ports.EventKind(ports.EventKinds) {
-			for _, ownToken := range []bool{true, false} {
-				m, r := s.run(t)
-				ev := ports.Event{Kind: kind, TS: ms(150), Reply: &ports.RawWriteReply{}}
-				ev.Cause.Kind = ports.CauseTimeout
-				if kind == ports.EventTell {
-					ev.Cause.Kind = ports.CauseClosed
-				}
-				if awaited, ok := r.Sent(s.awaits); ok {
-					ev.Tok = awaited.Tok
-				}
-				if !ownToken {
-					ev.Tok.Gen += 50
-				}
-				tokenless := kind == ports.EventStart || kind == ports.EventCancel // these events need no token
-				want, moved := transitions[name][kind]
-				if !moved || !ownToken && !tokenless {
-					want = s.state
-				}
-				before := fingerprint(m)
-				r.Feed(ev)
-				require.Equal(t, want, stateOf(m), "%s on %d, mine %v", name, kind, ownToken)
-				require.Equal(t, want == "finished", m.Done())
-				if !moved || !ownToken && !tokenless {
-					require.Empty(t, r.Effects, "%s on %d, mine %v", name, kind, ownToken)
-					require.Equal(t, before, fingerprint(m), "%s on %d, mine %v", name, kind, ownToken)
-				}
-			}
-		}
+		coretest.Transitions{
+			New: s.newRunner, Script: s.script, State: s.state, Moves: transitions[name], Awaits: s.awaits,
+			Event: ev, Tell: ports.CauseClosed,
+		}.Check(t, name)
 	}
-}
-
-func fingerprint(m sm.Machine) uint64 {
-	h := sm.NewHash()
-	m.Fingerprint(h)
-	return h.Sum()
 }
 
 func TestContracts(t *testing.T) {
 	for _, s := range scenarios {
-		m, _ := s.run(t)
-		switch m := m.(type) {
+		r := s.newRunner()
+		r.Script(t, s.script)
+		switch m := r.Machine.(type) {
 		case *Get:
 			smtest.Contract(t, m)
 		case *ScanPage:

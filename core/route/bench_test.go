@@ -6,6 +6,7 @@ import (
 
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -114,7 +115,7 @@ func BenchmarkRegionErrors(b *testing.B) {
 		bench.out.Reset()
 		c.Start(&bench.env, bench.now, Spec{Key: user, Deadline: ports.Never}, &bench.out)
 		c.Send(&bench.env, bench.now, req, &bench.out)
-		ev := errorReply(cases[i%len(cases)].fault)
+		ev := coretest.RegionError(cases[i%len(cases)].fault)
 		ev.Tok, ev.Now = ports.Tok{Gen: c.waitGen}, bench.now
 		c.Step(&bench.env, &ev, &bench.out)
 		if c.Sending() {

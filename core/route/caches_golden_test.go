@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -156,11 +157,7 @@ func parseAsk(args []string) (ports.Event, error) {
 func parsePlaced(args []string) (ports.Event, error) {
 	ev := ports.Event{Kind: ports.EventPlaced}
 	for _, arg := range args {
-		r, err := parseCompact(arg)
-		if err != nil {
-			return ev, err
-		}
-		ev.Regions = append(ev.Regions, r)
+		ev.Regions = append(ev.Regions, coretest.Region(arg))
 	}
 	return ev, nil
 }

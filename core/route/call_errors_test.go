@@ -10,6 +10,7 @@ import (
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -88,9 +89,9 @@ func TestEveryRegionErrorIsHandled(t *testing.T) {
 	covered := map[ports.FaultKind]bool{}
 	for _, c := range regionErrorCases() {
 		covered[c.fault.Kind] = true
-		name := faultNames[c.fault.Kind] + " " + c.name
+		name := coretest.FaultName(c.fault.Kind) + " " + c.name
 		r, p := startCall(t)
-		got := feedAndSummarize(r, errorReply(c.fault))
+		got := feedAndSummarize(r, coretest.RegionError(c.fault))
 		require.Equal(t, c.mayBeApplied, p.call.MayBeApplied(), name)
 		if c.backoff != "" {
 			require.Equal(t, c.backoff, got, name)
@@ -115,7 +116,7 @@ func TestCyclicLeaderHintsEndInReload(t *testing.T) {
 	for got := ""; !strings.Contains(got, "unserved"); {
 		require.Less(t, attempts, 3*leaderAttempts)
 		hint := peers[(attempts-1)%2]
-		got = feedAndSummarize(r, errorReply(ports.RegionFault{Kind: ports.FaultNotLeader, Leader: hint}))
+		got = feedAndSummarize(r, coretest.RegionError(ports.RegionFault{Kind: ports.FaultNotLeader, Leader: hint}))
 		if !strings.Contains(got, "send") {
 			r.Now = r.Now.Add(time.Second)
 			got = feedAndSummarize(r, ports.Event{Kind: ports.EventTimer})
@@ -133,15 +134,15 @@ func TestExhaustedLeaderGetsOneMoreAttempt(t *testing.T) {
 	got := ""
 	for range leaderAttempts {
 		require.Equal(t, "maxTsNotSynced",
-			feedAndSummarize(r, errorReply(ports.RegionFault{Kind: ports.FaultMaxTimestampNotSynced})))
+			feedAndSummarize(r, coretest.RegionError(ports.RegionFault{Kind: ports.FaultMaxTimestampNotSynced})))
 		r.Now = r.Now.Add(time.Second)
 		got = feedAndSummarize(r, ports.Event{Kind: ports.EventTimer})
 	}
 	require.Equal(t, "send to 22@2", got)
-	require.Equal(t, "leader 21, send to 21@1", feedAndSummarize(r, errorReply(ports.RegionFault{
+	require.Equal(t, "leader 21, send to 21@1", feedAndSummarize(r, coretest.RegionError(ports.RegionFault{
 		Kind: ports.FaultNotLeader, Leader: ports.Peer{ID: 21, Store: 1}})))
 	require.Equal(t, "maxTsNotSynced",
-		feedAndSummarize(r, errorReply(ports.RegionFault{Kind: ports.FaultMaxTimestampNotSynced})))
+		feedAndSummarize(r, coretest.RegionError(ports.RegionFault{Kind: ports.FaultMaxTimestampNotSynced})))
 	r.Now = r.Now.Add(time.Second)
 	require.Equal(t, "unserved, send to 21@1", feedAndSummarize(r, ports.Event{Kind: ports.EventTimer}))
 }
@@ -149,7 +150,8 @@ func TestExhaustedLeaderGetsOneMoreAttempt(t *testing.T) {
 func TestSlowLeaderIsSkippedAfterLeaderTime(t *testing.T) {
 	r, _ := startCall(t)
 	r.Now = r.Now.Add(leaderTime)
-	require.Equal(t, "tikvDiskFull", feedAndSummarize(r, errorReply(ports.RegionFault{Kind: ports.FaultDiskFull})))
+	require.Equal(t, "tikvDiskFull",
+		feedAndSummarize(r, coretest.RegionError(ports.RegionFault{Kind: ports.FaultDiskFull})))
 	r.Now = r.Now.Add(time.Second)
 	require.Equal(t, "send to 22@2", feedAndSummarize(r, ports.Event{Kind: ports.EventTimer}))
 }
@@ -187,14 +189,14 @@ func TestPermanentRegionErrorFailsTheCall(t *testing.T) {
 	rapid.Check(t, func(c *rapid.T) {
 		r, p := startCall(t)
 		for range rapid.IntRange(0, 8).Draw(c, "faults before") {
-			feedAndSummarize(r, errorReply(rapid.SampledFrom(retryable).Draw(c, "fault")))
+			feedAndSummarize(r, coretest.RegionError(rapid.SampledFrom(retryable).Draw(c, "fault")))
 			for !p.call.Sending() {
 				require.Equal(c, Waiting, p.call.State(), "it has given up: %s", p.status())
 				r.Now = r.Now.Add(time.Second)
 				feedAndSummarize(r, ports.Event{Kind: ports.EventTimer})
 			}
 		}
-		feedAndSummarize(r, errorReply(rapid.SampledFrom(permanent).Draw(c, "refusal")))
+		feedAndSummarize(r, coretest.RegionError(rapid.SampledFrom(permanent).Draw(c, "refusal")))
 		require.Equal(c, Finished, p.call.State())
 		require.Equal(c, sm.FailRejected, p.call.Result().Failure.Code)
 	})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -300,5 +301,5 @@ func parsePathResponse(t *testing.T, text string) ports.Event {
 	default:
 		t.Fatalf("unknown answer %q", text)
 	}
-	return errorReply(fault)
+	return coretest.RegionError(fault)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -83,10 +84,10 @@ func TestEveryRegionErrorIsHandledUnderEveryPolicy(t *testing.T) {
 			for _, stale := range []bool{false, true} {
 				replicas := ports.Replicas{Policy: policy, Stale: stale, Labels: []ports.Label{{Key: "id", Value: "2"}}}
 				r, p := startRead(1, replicas, nil)
-				name := fmt.Sprintf("%s %s, policy %d, stale: %t", faultNames[c.fault.Kind], c.name, policy, stale)
+				name := fmt.Sprintf("%s %s, policy %d, stale: %t", coretest.FaultName(c.fault.Kind), c.name, policy, stale)
 				fails := strings.HasPrefix(c.then, "failed") &&
 					(c.fault.Kind != ports.FaultFlashbackInProgress || p.call.endpoint.Store == 1)
-				next := feedAndSummarize(r, errorReply(c.fault))
+				next := feedAndSummarize(r, coretest.RegionError(c.fault))
 				if fails {
 					require.Equal(t, sm.FailRejected, p.call.Result().Failure.Code, name)
 					continue

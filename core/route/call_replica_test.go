@@ -8,6 +8,7 @@ import (
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -103,7 +104,8 @@ func TestOnlyNewerEpochFromReplicaIsAdopted(t *testing.T) {
 		return r
 	}
 	epoch := func(region string) ports.Event {
-		return errorReply(ports.RegionFault{Kind: ports.FaultEpochNotMatch, Regions: []ports.Region{mustParseRegion(region)}})
+		regions := []ports.Region{mustParseRegion(region)}
+		return coretest.RegionError(ports.RegionFault{Kind: ports.FaultEpochNotMatch, Regions: regions})
 	}
 	require.Equal(t, "send to 21@1", feedAndSummarize(start(), epoch("2:4.1 [,) 21@1 22@2")))
 	r := start()
@@ -141,7 +143,7 @@ func TestRejectionForAnotherReadsThresholdIsRetried(t *testing.T) {
 	r.Env.Regions, r.Env.Stores = smtest.Regions{smtest.Entry("2:1.1 [a,z) 21@1* 22@2 23@3")}, labelledStores(3)
 	r.Feed(ports.Event{Kind: ports.EventStart})
 	sent, _ := r.Sent(r.Pending())
-	ev := errorReply(ports.RegionFault{
+	ev := coretest.RegionError(ports.RegionFault{
 		Kind: ports.FaultServerIsBusy, Wait: time.Second, Text: "estimated wait time exceeds threshold",
 	})
 	ev.Tok = sent.Tok

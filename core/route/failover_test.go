@@ -21,7 +21,7 @@ func TestThroughputRecoversAfterFailover(t *testing.T) {
 	for _, lost := range []string{"killed", "hung", "hung and back"} {
 		for _, pd := range []string{"late", "silent"} {
 			for _, hints := range []bool{false, true} {
-				for seed := range uint64(20) {
+				for seed := range seeds(20) {
 					c := newCluster(seed, workers)
 					c.hintOldLeader, c.pdUnresponsive = hints, pd == "silent"
 					name := fmt.Sprintf("%s, PD %s, followers name the lost leader: %v, seed %d", lost, pd, hints, seed)
@@ -51,7 +51,7 @@ func TestThroughputRecoversWhenHungLeaderResumes(t *testing.T) {
 	const workers = 8
 	for _, frozen := range []time.Duration{300 * time.Millisecond, 5 * time.Second, 30 * time.Second} {
 		for _, hints := range []bool{false, true} {
-			for seed := range uint64(12) {
+			for seed := range seeds(12) {
 				c := newCluster(seed, workers)
 				c.hintOldLeader = hints
 				name := fmt.Sprintf("%v, followers name the leader: %v, seed %d", frozen, hints, seed)
@@ -82,6 +82,14 @@ func TestNewLeaderIsCachedAfterFailover(t *testing.T) {
 	sends, served := c.sends, c.served
 	c.run(time.Second)
 	require.InDelta(t, c.served-served, c.sends-sends, 1, "each request reaches the leader")
+}
+
+// seeds returns the number of seeds to run: all, or two in a short test.
+func seeds(all uint64) uint64 {
+	if testing.Short() {
+		return 2
+	}
+	return all
 }
 
 // cluster is a small simulation of calls and both caches. It has one region on three stores, a message latency of 1 ms,

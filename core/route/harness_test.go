@@ -11,6 +11,7 @@ import (
 	"github.com/tikvx/tikvx/core/limit"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -87,78 +88,19 @@ func (p *parent) status() string {
 }
 
 func failureText(f *sm.Failure) string {
-	code := map[sm.FailureCode]string{
-		sm.FailCancelled: "cancelled", sm.FailDeadline: "deadline", sm.FailRejected: "rejected", sm.FailProtocol: "protocol",
-	}[f.Code]
-	text := fmt.Sprintf("%s after %d attempts", code, f.History.Count)
+	text := fmt.Sprintf("%s after %d attempts", coretest.CodeName(f.Code), f.History.Count)
 	if f.Wait.PD != "" {
 		text += ", without " + f.Wait.PD
 	}
 	return text
 }
 
-var faultNames = [ports.FaultKinds]string{
-	"None", "Other", "NotLeader", "RegionNotFound", "KeyNotInRegion", "EpochNotMatch", "ServerIsBusy", "StaleCommand",
-	"StoreNotMatch", "RaftEntryTooLarge", "MaxTimestampNotSynced", "ReadIndexNotReady", "ProposalInMergingMode",
-	"DataIsNotReady", "RegionNotInitialized", "DiskFull", "RecoveryInProgress", "FlashbackInProgress",
-	"FlashbackNotPrepared", "IsWitness", "MismatchPeerID", "BucketVersionNotMatch", "UndeterminedResult",
-}
-
-// parseReply reads "served", or a region error with its fields: "NotLeader hint=12@2", "ServerIsBusy wait=50ms
-// backoff=1s deadline", "EpochNotMatch 2:3.1,[a,m),21@1".
+// parseReply reads "served", or a region error.
 func parseReply(args []string) (ports.Event, error) {
-	ev := ports.Event{Kind: ports.EventReply}
 	if args[0] == "served" {
-		ev.Reply = &ports.GetReply{Value: []byte("v")}
-		return ev, nil
+		return coretest.Reply(&ports.GetReply{Value: []byte("v")}), nil
 	}
-	f := &ports.RegionFault{}
-	for i, name := range faultNames {
-		if name == args[0] {
-			f.Kind = ports.FaultKind(i)
-		}
-	}
-	if f.Kind == ports.FaultNone && args[0] != "None" {
-		return ev, fmt.Errorf("unknown fault %q", args[0])
-	}
-	for _, arg := range args[1:] {
-		name, value, _ := strings.Cut(arg, "=")
-		var err error
-		switch name {
-		case "hint":
-			_, err = fmt.Sscanf(value, "%d@%d", &f.Leader.ID, &f.Leader.Store)
-		case "wait":
-			f.Wait, err = time.ParseDuration(value)
-		case "backoff":
-			f.Backoff, err = time.ParseDuration(value)
-		case "deadline":
-			f.Deadline = true
-		case "text":
-			f.Text = strings.ReplaceAll(value, "_", " ")
-		default:
-			var r ports.Region
-			r, err = parseCompact(arg)
-			f.Regions = append(f.Regions, r)
-		}
-		if err != nil {
-			return ev, err
-		}
-	}
-	ev.Reply = &ports.GetReply{ReplyHeader: ports.ReplyHeader{Fault: f}}
-	return ev, nil
-}
-
-// parseCompact reads a region without blanks: 2:3.1/a/m/21@1*,22@2.
-func parseCompact(text string) (ports.Region, error) {
-	parts := strings.SplitN(text, "/", 4)
-	if len(parts) < 3 {
-		return ports.Region{}, fmt.Errorf("region %q", text)
-	}
-	peers := ""
-	if len(parts) == 4 {
-		peers = strings.ReplaceAll(parts[3], ",", " ")
-	}
-	return smtest.ParseRegion(fmt.Sprintf("%s [%s,%s) %s", parts[0], parts[1], parts[2], peers))
+	return coretest.ParseRegionError(args), nil
 }
 
 // rawEnv makes a runner use the raw codec, so that keys are readable.
@@ -234,12 +176,7 @@ func (b *harness) lastToken() ports.Tok {
 	return tok
 }
 
-func (b *harness) fingerprint() uint64 {
-	h := sm.NewHash()
-	h.Raw = true
-	b.m.Fingerprint(h)
-	return h.Sum()
-}
+func (b *harness) fingerprint() uint64 { return coretest.Fingerprint(b.m) }
 
 // enableLimits makes requests of resource groups need tokens.
 func (b *harness) enableLimits(regions smtest.Regions) {
@@ -297,11 +234,6 @@ func describe(ev *ports.Event) string {
 		smtest.Value(ev.Reply), smtest.Value(ev.Ask), smtest.Value(ev.Fact))
 }
 
-// errorReply returns a reply event with a region error.
-func errorReply(f ports.RegionFault) ports.Event {
-	return ports.Event{Kind: ports.EventReply, Reply: &ports.GetReply{ReplyHeader: ports.ReplyHeader{Fault: &f}}}
-}
-
 // feedAndSummarize feeds ev as the result of the last pending effect, and returns a summary of the new effects.
 func feedAndSummarize(r *smtest.Runner, ev ports.Event) string {
 	if sent, ok := r.Sent(r.Pending()); ok {
@@ -333,10 +265,4 @@ func feedAndSummarize(r *smtest.Runner, ev ports.Event) string {
 	return strings.Join(list, ", ")
 }
 
-func mustParseRegion(text string) ports.Region {
-	r, err := smtest.ParseRegion(text)
-	if err != nil {
-		panic(err)
-	}
-	return r
-}
+func mustParseRegion(text string) ports.Region { return coretest.Must(smtest.ParseRegion(text)) }

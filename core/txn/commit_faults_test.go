@@ -9,8 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -47,58 +49,43 @@ func TestReportedOutcomeMatchesStoredData(t *testing.T) {
 // The primary of an async commit expires while another key has only its pessimistic lock. That key's prewrite arrives
 // after the lock resolution, and must not commit the transaction.
 func TestPrewriteAfterResolutionDoesNotCommit(t *testing.T) {
-	var b buffer.Buffer
-	first, last := []byte("a"), []byte("d")
-	b.Put(first, []byte("v"))
-	b.Put(last, []byte("v"))
-	p := params(b.View())
+	p := params(view(t, "put a v", "put d v"))
 	p.Fast, p.Causal, p.Deadline = true, true, began.Add(time.Minute)
-	p.Locks = Locks{Keys: [][]byte{first, last}, Primary: first, ForUpdateTS: ms(1000)}
-	w := newFakeCluster(p, 100)
-	w.addPessimisticLocks(&p)
-	w.feed(ports.Event{Kind: ports.EventStart})
-	for !w.locks["a"].async {
-		w.answer(slices.IndexFunc(w.pending, func(p pendingEffect) bool { return p.kind != sm.EffectArm }))
-	}
-	require.True(t, w.locks["d"].pessimistic)
-	w.now = w.now.Add(4 * time.Second)
-	w.resolveExpiredPrimary()
-	require.True(t, w.runToEnd())
-	require.Equal(t, Aborted, w.c.Outcome().Kind)
-	require.Empty(t, w.commits)
+	p.Locks = Locks{Keys: coretest.Keys("a", "d"), Primary: []byte("a"), ForUpdateTS: ms(1000)}
+	rapid.Check(t, func(t *rapid.T) {
+		w := newCommitCluster(t, p, drawBatchBytes(t))
+		for w.Start(w.c); !w.Data.Lock(w.primary).AsyncCommit; {
+			w.performNext()
+		}
+		require.Equal(t, ports.KindPessimisticLock, w.Data.Lock(w.last).Kind)
+		w.Now = w.Now.Add(4 * time.Second)
+		w.resolveExpiredPrimary()
+		w.runToEnd()
+		require.Equal(t, Aborted, w.c.Outcome().Kind)
+		require.Zero(t, w.commitTS(w.primary)+w.commitTS(w.last))
+	})
 }
 
+func drawBatchBytes(t *rapid.T) int { return rapid.SampledFrom([]int{3, 100}).Draw(t, "batch") }
+
 func runRandomCommit(t *rapid.T) *Commit {
-	p := drawParams(t)
-	w := newFakeCluster(p, rapid.SampledFrom([]int{3, 100}).Draw(t, "batch"))
-	w.addPessimisticLocks(&p)
-	w.env.Knobs.MaxCommitAge = rapid.SampledFrom([]time.Duration{24 * time.Hour, 3 * time.Second}).Draw(t, "greatest age")
-	drawForeign(t, w)
-	w.dropCommitReplies = rapid.IntRange(0, 7).Draw(t, "deaf") == 0
-	w.feed(ports.Event{Kind: ports.EventStart})
-	cancelled := false
-	for range rapid.IntRange(0, 40).Draw(t, "steps") {
-		if w.c.Done() {
-			break
-		}
-		randomStep(t, w, &cancelled)
+	w := newCommitCluster(t, drawParams(t), drawBatchBytes(t))
+	w.Env.Knobs.MaxCommitAge = rapid.SampledFrom([]time.Duration{24 * time.Hour, 3 * time.Second}).Draw(t, "greatest age")
+	w.drawForeign()
+	w.dropCommitReplies = w.Draw(0, 7, "deaf") == 0
+	w.Start(w.c)
+	for steps := w.Draw(0, 40, "steps"); steps > 0 && !w.c.Done(); steps-- {
+		w.randomStep()
 	}
-	if !w.runToEnd() {
-		t.Fatalf("not done: %s, %d pending", w.c, len(w.pending))
+	w.runToEnd()
+	if w.c.Outcome().Kind != Unknown && w.c.Trouble() == nil && len(w.Late) == 0 {
+		require.Empty(t, w.lockedKeys(), "locks were left behind")
 	}
-	if own := w.countOwnLocks(); own > 0 && w.c.Outcome().Kind != Unknown && w.c.Trouble() == nil && len(w.late) == 0 {
-		t.Fatalf("%d locks were left behind", own)
+	for _, e := range w.inFlight() {
+		w.Deliver(e)
 	}
-	for i := range w.pending {
-		if w.pending[i].kind == sm.EffectSend {
-			w.late = append(w.late, w.pending[i])
-		}
-	}
-	for i := range w.late {
-		w.deliver(&w.late[i])
-	}
-	w.resolve()
-	verify(t, w)
+	w.resolveAll()
+	w.verify()
 	return w.c
 }
 
@@ -135,180 +122,122 @@ func drawLocks(t *rapid.T, v *buffer.View) Locks {
 	return Locks{Keys: keys, Primary: rapid.SampledFrom(keys).Draw(t, "primary"), ForUpdateTS: ms(1000)}
 }
 
-// drawForeign sometimes leaves a lock or a record of another transaction on one of the keys.
-func drawForeign(t *rapid.T, w *fakeCluster) {
-	k := string(w.c.writes.keys[len(w.c.writes.keys)-1])
-	if _, locked := w.locks[k]; locked {
+// drawForeign sometimes leaves a lock or a record of another transaction on the last key.
+func (w *commitCluster) drawForeign() {
+	if w.Data.Lock(w.last) != nil {
 		return
 	}
-	switch rapid.IntRange(0, 5).Draw(t, "foreign") {
+	l := mvcc.Lock{Primary: []byte("p"), StartTS: ms(900), TTL: 1000, TxnSize: 1}
+	switch w.Draw(0, 5, "foreign") {
 	case 0: // an expired lock
-		w.locks[k] = fakeLock{start: ms(500), ttl: 100, primary: "p"}
+		l.StartTS, l.TTL = ms(500), 100
+		w.Data.PutLock(w.last, l)
 	case 1: // a live lock that expires later
-		w.locks[k] = fakeLock{start: ms(900), ttl: 1000, primary: "p"}
-		w.locks["p"] = w.locks[k]
+		w.Data.PutLock(w.last, l)
+		w.Data.PutLock(l.Primary, l)
 	case 2: // a secondary lock of a committed transaction
-		w.locks[k] = fakeLock{start: ms(900), ttl: 1000, primary: "p"}
-		w.finish("p", ms(900), ms(950))
+		w.Data.PutLock(w.last, l)
+		w.Put(l.Primary, "v", l.StartTS, ms(950))
 	case 3: // a version after start_ts
-		w.finish(k, ms(1001), ms(1002))
-	default:
+		w.Put(w.last, "v", ms(1001), ms(1002))
 	}
 }
 
 // randomStep performs one random event: a fault, another client's action, or a response.
-func randomStep(t *rapid.T, w *fakeCluster, cancelled *bool) {
-	switch rapid.IntRange(0, 13).Draw(t, "what") {
-	case 13:
-		w.losePessimisticLock()
-	case 12:
-		w.toggleCompetingLock()
-	case 11:
-		w.forceTwoPhase = !w.forceTwoPhase
-	case 10:
-		w.runGC()
+func (w *commitCluster) randomStep() {
+	switch w.Draw(0, 13, "what") {
 	case 0:
-		w.now = w.now.Add(time.Duration(rapid.IntRange(1, 2000).Draw(t, "ms")) * time.Millisecond)
+		w.Now = w.Now.Add(time.Duration(w.Draw(1, 2000, "ms")) * time.Millisecond)
 	case 1:
-		w.split(string(rune('a' + rapid.IntRange(1, 7).Draw(t, "at"))))
+		w.Split([]byte{'a' + byte(w.Draw(1, 7, "at"))})
 	case 2:
 		w.pushMinCommitTS()
 	case 3:
 		w.resolveExpiredPrimary()
 	case 4:
-		if n := len(w.late); n > 0 {
-			i := rapid.IntRange(0, n-1).Draw(t, "late")
-			w.deliver(&w.late[i])
-			w.late = append(w.late[:i], w.late[i+1:]...)
+		if len(w.Late) > 0 {
+			i := w.Draw(0, len(w.Late)-1, "late")
+			w.Deliver(w.Late[i])
+			w.Late = slices.Delete(w.Late, i, i+1)
 		}
 	case 5:
-		if !*cancelled && rapid.IntRange(0, 3).Draw(t, "cancel") == 0 {
-			*cancelled = true
-			w.mayBeUnknown = w.mayBeUnknown || w.c.Committing()
-			w.feed(ports.Event{Kind: ports.EventCancel})
+		if !w.cancelled && w.Draw(0, 3, "cancel") == 0 {
+			w.cancelled, w.mayBeUnknown = true, w.mayBeUnknown || w.c.Committing()
+			w.Feed(ports.Event{Kind: ports.EventCancel})
 		}
+	case 10:
+		w.runGC()
+	case 11:
+		w.forceTwoPhase = !w.forceTwoPhase
+	case 12:
+		w.toggleCompetingLock()
+	case 13:
+		w.losePessimisticLock()
 	default:
-		if n := len(w.pending); n > 0 {
-			respond(t, w, rapid.IntRange(0, n-1).Draw(t, "pending"))
+		if len(w.Pending) > 0 {
+			e := w.Pick()
+			ev := w.drawResponse(e)
+			ev.Tok = e.Tok
+			w.Feed(ev)
 		}
 	}
 }
 
-// respond completes pending effect i, normally or with a random fault.
-func respond(t *rapid.T, w *fakeCluster, i int) {
-	p := w.pending[i]
-	if p.kind != sm.EffectSend {
-		if p.kind == sm.EffectTimestamp && rapid.IntRange(0, 9).Draw(t, "refused") == 9 {
-			w.remove(i)
-			w.feed(ports.Event{Kind: ports.EventRefused, Tok: p.tok, Cause: ports.Cause{Kind: ports.CauseConnection}})
-			return
-		}
-		w.answer(i)
-		return
-	}
-	lost := ports.Event{Kind: ports.EventLost, Tok: p.tok, Cause: ports.Cause{Kind: ports.CauseConnection}}
-	fault := rapid.IntRange(0, 11).Draw(t, "fault")
-	if w.mayBeUnknown && p.canDecide() && rapid.Bool().Draw(t, "refused") {
-		fault = 10 // an error after a lost request must not hide that the request may have been applied
-	}
-	switch fault {
-	case 10: // TiKV returns a transient Abort error
-		if p.canDecide() {
-			w.remove(i)
-			abort := ports.KeyError{Kind: ports.KeyAbort}
-			var r ports.Reply = &ports.CommitReply{Err: &abort}
-			if p.request.Verb() == ports.VerbPrewrite {
-				r = &ports.PrewriteReply{Errors: []ports.KeyError{abort}}
-			}
-			w.feed(ports.Event{Kind: ports.EventReply, Tok: p.tok, Reply: r})
-			return
-		}
-		w.answer(i)
-	case 0: // the request is lost
-		w.mayBeUnknown = w.mayBeUnknown || p.canDecide()
-		w.remove(i)
-		w.feed(lost)
-	case 1: // the reply is lost
-		w.mayBeUnknown = w.mayBeUnknown || p.canDecide()
-		w.remove(i)
-		w.deliver(&p)
-		w.feed(lost)
-	case 2: // the request arrives late
-		w.mayBeUnknown = w.mayBeUnknown || p.canDecide()
-		w.remove(i)
-		w.late = append(w.late, p)
-		w.feed(lost)
-	case 3:
-		w.remove(i)
-		w.feed(ports.Event{Kind: ports.EventUnsent, Tok: p.tok, Cause: ports.Cause{Kind: ports.CauseConnection}})
-	case 4:
-		w.remove(i)
-		w.feedRegionError(p.tok, ports.FaultMaxTimestampNotSynced)
-	case 5: // the leader stopped tracking the proposal, which is applied later
-		w.mayBeUnknown = w.mayBeUnknown || p.canDecide()
-		w.remove(i)
-		w.late = append(w.late, p)
-		w.feedRegionError(p.tok, ports.FaultStaleCommand)
-	case 6:
-		w.mayBeUnknown = w.mayBeUnknown || p.canDecide()
-		w.remove(i)
-		w.deliver(&p)
-		w.feedRegionError(p.tok, ports.FaultUndeterminedResult)
-	case 11: // the peer was destroyed, and the other peers may have committed the proposal
-		w.mayBeUnknown = w.mayBeUnknown || p.canDecide()
-		w.remove(i)
-		if rapid.Bool().Draw(t, "applied") {
-			w.deliver(&p)
-		}
-		w.feedRegionError(p.tok, ports.FaultRegionNotFound)
-	default:
-		w.answer(i)
-	}
+// commitFaults are the faults of a commit's requests. After those that are ambiguous, the client cannot know whether
+// the request was applied.
+var commitFaults = []struct {
+	inject    coretest.Fault
+	ambiguous bool
+}{
+	{coretest.Lost(coretest.NotExecuted), true},
+	{coretest.Lost(coretest.Executed), true},
+	{coretest.Lost(coretest.ExecutedLate), true},
+	{coretest.Unsent(), false},
+	{coretest.Rejected(ports.FaultMaxTimestampNotSynced, coretest.NotExecuted), false},
+	{coretest.Rejected(ports.FaultStaleCommand, coretest.ExecutedLate), true}, // the leader stopped tracking the proposal
+	{coretest.Rejected(ports.FaultUndeterminedResult, coretest.Executed), true},
+	{}, {}, {}, {},
+	{coretest.Rejected(ports.FaultRegionNotFound, coretest.MaybeExecuted), true}, // the peer was destroyed
 }
 
-func (w *fakeCluster) feedRegionError(tok ports.Tok, kind ports.FaultKind) {
-	f := &ports.RegionFault{Kind: kind}
-	w.feed(ports.Event{
-		Kind: ports.EventReply, Tok: tok, Reply: &ports.CommitReply{ReplyHeader: ports.ReplyHeader{Fault: f}},
-	})
+// drawResponse performs an effect, normally or with a random fault.
+func (w *commitCluster) drawResponse(e *sm.Effect) ports.Event {
+	if e.Kind == sm.EffectTimestamp && w.Draw(0, 9, "refused") == 9 {
+		return coretest.Disconnected(ports.EventRefused)
+	}
+	if e.Kind != sm.EffectSend {
+		return w.Perform(e)
+	}
+	n := w.Draw(0, len(commitFaults)-1, "fault")
+	// TiKV returns a transient Abort error. After a lost request, it must not hide that the request may have been applied.
+	if canDecide(e) && (w.mayBeUnknown && w.Flip("abort") || n == len(commitFaults)-2) {
+		abort := ports.KeyError{Kind: ports.KeyAbort}
+		if e.Request.Verb() == ports.VerbPrewrite {
+			return coretest.Reply(&ports.PrewriteReply{Errors: []ports.KeyError{abort}})
+		}
+		return coretest.Reply(&ports.CommitReply{Err: &abort})
+	}
+	if f := commitFaults[n]; f.inject != nil {
+		w.mayBeUnknown = w.mayBeUnknown || f.ambiguous && canDecide(e)
+		return f.inject(w.Cluster, e)
+	}
+	return w.perform(e)
 }
 
 // verify compares the outcome that the caller got with the state of the store.
-func verify(t *rapid.T, w *fakeCluster) {
-	o, start := w.c.Outcome(), w.c.common.startTS
-	if w.violation != "" {
-		t.Fatal(w.violation)
-	}
-	if w.answers != 1 || !w.c.Answered() {
-		t.Fatalf("answered %d times", w.answers)
-	}
-	committed, at := 0, ports.Timestamp(0)
+func (w *commitCluster) verify() {
+	t, o, at := w.T, w.c.Outcome(), w.commitTS(w.primary)
+	require.True(t, w.Answers == 1 && w.c.Answered(), "answered %d times", w.Answers)
 	for _, k := range w.c.writes.locked {
-		if ts, ok := w.commits[string(k)][start]; ok {
-			if committed > 0 && ts != at {
-				t.Fatalf("committed at %d and at %d", at, ts)
-			}
-			committed, at = committed+1, ts
-		}
-	}
-	if committed != 0 && committed != len(w.c.writes.locked) {
-		t.Fatalf("%d of %d keys are committed", committed, len(w.c.writes.locked))
+		require.Equal(t, at, w.commitTS(k), "the commit_ts of the primary and of %q", k)
 	}
 	switch o.Kind {
 	case Committed:
-		if o.CommitTS != at {
-			t.Fatalf("reported as committed at %d, is %d", o.CommitTS, at)
-		}
+		require.Equal(t, at, o.CommitTS, "the stored and the reported commit_ts")
 	case Aborted:
-		if committed > 0 {
-			t.Fatalf("reported as aborted (%s), is committed", failureText(&o.Failure))
-		}
+		require.Zero(t, at, "reported as aborted (%s), is committed", failureText(&o.Failure))
 	case Unknown:
-		if !w.mayBeUnknown {
-			t.Fatalf("reported as unknown (%s), though no request that decides was lost", failureText(&o.Failure))
-		}
+		require.True(t, w.mayBeUnknown, "unknown (%s), though no request that decides was lost", failureText(&o.Failure))
 	}
-	if o.Kind != Committed && !o.Failure.Failed() {
-		t.Fatal("no reason given")
-	}
+	require.True(t, o.Kind == Committed || o.Failure.Failed(), "no reason given")
 }

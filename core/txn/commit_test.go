@@ -12,6 +12,7 @@ import (
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -26,12 +27,12 @@ func TestCommitTranscripts(t *testing.T) {
 				p = newCommitRunner(parseTxn(t, d))
 				return writesText(p.c)
 			case "play":
-				transcript := p.script(t, d.Input)
+				transcript := p.Script(t, d.Input)
 				// A reset skips the child machines that have not run. It must still clear all state, wherever the commit ends.
 				var used Commit
 				p.c.CloneInto(&used)
 				used.Forget()
-				require.Equal(t, fingerprint(&Commit{}), fingerprint(&used), d.Pos)
+				require.Equal(t, coretest.Fingerprint(&Commit{}), coretest.Fingerprint(&used), d.Pos)
 				return transcript
 			default:
 				d.Fatalf(t, "unknown command")
@@ -62,17 +63,9 @@ func parseTxn(t *testing.T, d *datadriven.TestData) Params {
 		case "locked": // keys locked at T1100, the primary first; a value or "-" gives the locked version
 			params.Locks = heldLocks(arg.Vals, assertions)
 		case "after":
-			ts, err := parseTS(arg.Vals[0])
-			if err != nil {
-				d.Fatalf(t, "%v", err)
-			}
-			params.CommitAfter = ts
+			params.CommitAfter = coretest.TS(arg.Vals[0])
 		case "deadline":
-			after, err := time.ParseDuration(arg.Vals[0])
-			if err != nil {
-				d.Fatalf(t, "%v", err)
-			}
-			params.Deadline = began.Add(after)
+			params.Deadline = began.Add(coretest.Must(time.ParseDuration(arg.Vals[0])))
 		default:
 			d.Fatalf(t, "unknown argument %q", arg.Key)
 		}
@@ -140,7 +133,7 @@ func TestCancelFailureListsAttempts(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newCommitRunner(params(view(t, "put a 1", "put z 2")))
-			p.script(t, c.script+"\ncancel")
+			p.Script(t, c.script+"\ncancel")
 			o := p.c.Outcome()
 			require.Equal(t, c.kind, o.Kind)
 			require.Equal(t, sm.FailCancelled, o.Failure.Code)
@@ -170,10 +163,10 @@ func TestCommitKeepsMachineContract(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newCommitRunner(params(view(t, "put a 1", "insert b 2", "insert c 3", "delete c", "put x 4")))
-			p.script(t, script)
+			p.Script(t, script)
 			smtest.Contract(t, p.c) // also checks the child machines
 			p.c.CloneInto(full)     // the destination still holds an earlier clone
-			require.Equal(t, fingerprint(p.c), fingerprint(full))
+			require.Equal(t, coretest.Fingerprint(p.c), coretest.Fingerprint(full))
 			require.NotEmpty(t, p.c.String())
 		})
 	}
@@ -193,7 +186,7 @@ func TestPipelinedCommitKeepsMachineContract(t *testing.T) {
 				Stores: []ports.StoreID{1}, Alive: began.Add(time.Second),
 			}
 			p := newCommitRunner(params)
-			p.script(t, script)
+			p.Script(t, script)
 			smtest.Contract(t, p.c)
 			require.NotEmpty(t, p.c.String())
 		})
@@ -202,12 +195,12 @@ func TestPipelinedCommitKeepsMachineContract(t *testing.T) {
 
 func TestChildMachinesKeepMachineContract(t *testing.T) {
 	p := newCommitRunner(params(view(t, "put a 1", "insert c 3", "delete c", "put x 4")))
-	p.script(t, "start\nprewritten #1\ntimer #3")
+	p.Script(t, "start\nprewritten #1\ntimer #3")
 	smtest.Contract(t, &p.c.prewrite)
 	smtest.Contract(t, &p.c.heartbeat)
-	p.script(t, "prewritten #2\npresent #5 T1010")
+	p.Script(t, "prewritten #2\npresent #5 T1010")
 	smtest.Contract(t, &p.c.primary)
-	p.script(t, "committed #6")
+	p.Script(t, "committed #6")
 	smtest.Contract(t, &p.c.finisher)
 }
 
@@ -220,12 +213,12 @@ func TestReusedCommitBehavesLikeNew(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			used := newCommitRunner(first)
-			used.script(t, "start\nprewritten #1 locked a<p@T10\npresent #3 T5000\ncancel")
+			used.Script(t, "start\nprewritten #1 locked a<p@T10\npresent #3 T5000\ncancel")
 			forget(used.c)
 			used.c.Init(first)
 			fresh := &Commit{}
 			fresh.Init(first)
-			require.Equal(t, fingerprint(fresh), fingerprint(used.c))
+			require.Equal(t, coretest.Fingerprint(fresh), coretest.Fingerprint(used.c))
 			require.Equal(t, newRunner(fresh).Play(script), newRunner(used.c).Play(script))
 		})
 	}
@@ -234,7 +227,7 @@ func TestReusedCommitBehavesLikeNew(t *testing.T) {
 // Forget keeps small buffers but drops their references, and frees the buffers that only a large transaction needs.
 func TestForgetDropsReferences(t *testing.T) {
 	p := newCommitRunner(params(view(t, "put a 1", "put x 4")))
-	p.script(t, "start\nprewritten #1\nprewritten #2\npresent #4 T1010\ncommitted #5\ncommitted #6")
+	p.Script(t, "start\nprewritten #1\nprewritten #2\npresent #4 T1010\ncommitted #5\ncommitted #6")
 	p.c.Forget()
 	require.Empty(t, p.c.writes.keys)
 	require.Nil(t, p.c.prewrite.mutations)
@@ -312,7 +305,7 @@ func TestSecondariesIgnoreCallerDeadline(t *testing.T) {
 		p := params(view(t, "put a 1", "put z 2"))
 		p.Leaves = leaves
 		play := newCommitRunner(p)
-		play.script(t, "start\nprewritten #1\nprewritten #2\npresent #4 T1010\ncommitted #5")
+		play.Script(t, "start\nprewritten #1\nprewritten #2\npresent #4 T1010\ncommitted #5")
 		return play.Effects[len(play.Effects)-1]
 	}
 	stays, leaves := last(0), last(began.Add(4*time.Second))

@@ -12,6 +12,7 @@ import (
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -39,13 +40,13 @@ func TestCommitSurvivesAnyEvent(t *testing.T) {
 		p.Env.Visitor = seen
 		for _, line := range script.lines {
 			p.Play(line)
-			before := fingerprint(p.c)
+			before := coretest.Fingerprint(p.c)
 			if known[before] {
 				continue // scripts share their first steps
 			}
 			known[before] = true
 			feedEveryEvent(t, p)
-			require.Equal(t, before, fingerprint(p.c), "the copies shared memory")
+			require.Equal(t, before, coretest.Fingerprint(p.c), "the copies shared memory")
 		}
 	}
 	for kind := range ports.EventKinds {
@@ -75,20 +76,13 @@ func TestIdleAndFinishedMachinesIgnoreEvents(t *testing.T) {
 		&Commit{commitData: commitData{state: commitFinished}},
 	} {
 		r := newRunner(m)
-		before, done := fingerprint(m), m.Done()
+		before, done := coretest.Fingerprint(m), m.Done()
 		for kind := range ports.EventKinds {
 			require.Empty(t, r.Feed(ports.Event{Kind: ports.EventKind(kind), TS: 1}))
-			require.Equal(t, before, fingerprint(m))
+			require.Equal(t, before, coretest.Fingerprint(m))
 			require.Equal(t, done, m.Done())
 		}
 	}
-}
-
-func fingerprint(m sm.Machine) uint64 {
-	h := sm.NewHash()
-	h.Raw = true
-	m.Fingerprint(h)
-	return h.Sum()
 }
 
 type commitScript struct {
@@ -217,21 +211,25 @@ func addresses(p *commitRunner) []ports.Tok {
 	return toks
 }
 
+// feedEveryEvent feeds each event to a fork, and runs the fork to its end. Most events are ignored and leave the same
+// fork, which is run to its end once with a cancel and once without, and is otherwise used for the next event.
 func feedEveryEvent(t *testing.T, p *commitRunner) {
 	t.Helper()
-	started := p.c.state != commitIdle
+	f, before, finished := newFork(p), coretest.Fingerprint(p.c), map[bool]bool{}
 	for _, tok := range addresses(p) {
-		for kind := range ports.EventKinds {
-			f := newFork(p)
-			reported := f.c.Outcome()
-			ev := ports.Event{
-				Kind: ports.EventKind(kind), Tok: tok, TS: ms(1500), Cause: ports.Cause{Kind: ports.CauseConnection},
-			}
+		for kind := range ports.EventKind(ports.EventKinds) {
+			ev := ports.Event{Kind: kind, Tok: tok, TS: ms(1500), Cause: ports.Cause{Kind: ports.CauseConnection}}
 			f.feed(ev)
-			if !started && f.c.state == commitIdle {
-				continue
+			if len(f.out.List) == 0 && coretest.Fingerprint(&f.c) == before {
+				if finished[kind == ports.EventCancel] {
+					continue
+				}
+				finished[kind == ports.EventCancel] = true
 			}
-			finish(t, p, f, ev, reported)
+			if p.c.state != commitIdle || f.c.state != commitIdle {
+				finish(t, p, f, ev, p.c.Outcome())
+			}
+			f = newFork(p)
 		}
 	}
 }

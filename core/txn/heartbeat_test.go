@@ -17,7 +17,7 @@ func TestHeartbeatStopsAtMaxAgeOrDeadline(t *testing.T) {
 			p := params(view(t, "put a 1", "put z 2"))
 			shape(&p)
 			play := newCommitRunner(p)
-			transcript := play.script(t, "start\nprewritten #1\ntimer #3")
+			transcript := play.Script(t, "start\nprewritten #1\ntimer #3")
 			require.NotContains(t, transcript, "HeartBeat")
 			require.True(t, play.c.heartbeat.Done())
 		})

@@ -2,7 +2,6 @@ package txn
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -22,20 +22,15 @@ func acquireParams(keys ...string) AcquireParams {
 		StartTS: ms(1000), Began: began, First: true, ForUpdateTS: ms(1000), Patience: began.Add(10 * time.Second),
 		Leaves: began.Add(20 * time.Second), Deadline: began.Add(20 * time.Second),
 	}
-	for _, k := range keys {
-		p.Keys = append(p.Keys, []byte(k))
-	}
+	p.Keys = coretest.Keys(keys...)
 	p.Primary = p.Keys[0]
 	return p
 }
 
-func newAcquire(p AcquireParams) (*Acquire, *smtest.Runner) {
+func newAcquire(p AcquireParams) (*Acquire, *coretest.Runner) {
 	a := &Acquire{}
 	a.Init(p)
 	r := newRunner(a)
-	r.Commands["locked"] = lockedReply
-	r.Commands["forced"] = forcedReply
-	r.Commands["unlocked"] = func([]string) (ports.Event, error) { return reply(&ports.PessimisticRollbackReply{}), nil }
 	r.Status = func() string {
 		s := acquireStates[a.state]
 		if a.failure.Failed() {
@@ -53,16 +48,11 @@ func newAcquire(p AcquireParams) (*Acquire, *smtest.Runner) {
 
 // lockedReply builds a PessimisticLock reply: "locked #1" without values, "locked #1 1 -" with the keys' values, or
 // "locked #1 error conflict a" with a key error.
-func lockedReply(args []string) (ports.Event, error) {
-	r := &ports.PessimisticLockReply{}
+func lockedReply(args []string) ports.Event {
 	if len(args) > 0 && args[0] == "error" {
-		e, err := keyError(args[1:])
-		if err != nil {
-			return ports.Event{}, err
-		}
-		r.Errors = append(r.Errors, *e)
-		return reply(r), nil
+		return coretest.Reply(&ports.PessimisticLockReply{Errors: keyErrors(args[1:])})
 	}
+	r := &ports.PessimisticLockReply{}
 	for _, v := range args {
 		r.NotFounds = append(r.NotFounds, v == "-")
 		if v == "-" {
@@ -70,18 +60,16 @@ func lockedReply(args []string) (ports.Event, error) {
 		}
 		r.Values = append(r.Values, []byte(v))
 	}
-	return reply(r), nil
+	return coretest.Reply(r)
 }
 
 // TestAcquireTranscripts runs the scripts in testdata/acquire. A "lock" command gives the keys and the options.
 func TestAcquireTranscripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/acquire", func(t *testing.T, path string) {
-		var r *smtest.Runner
+		var r *coretest.Runner
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			if d.Cmd == "play" {
-				text := shortenTimestamps(r.Play(d.Input))
-				require.NotContains(t, text, "script error")
-				return text
+				return r.Script(t, d.Input)
 			}
 			p := acquireParams(strings.Fields(d.Input)...)
 			for _, arg := range d.CmdArgs {
@@ -124,10 +112,10 @@ func TestAcquireKeepsMachineContract(t *testing.T) {
 			p := acquireParams("a", "z")
 			p.Values, p.Move, p.Absent = true, true, []bool{false, true}
 			a, r := newAcquire(p)
-			require.NotContains(t, r.Play(script), "script error")
+			r.Script(t, script)
 			smtest.Contract(t, a)
 			a.CloneInto(full)
-			require.Equal(t, fingerprint(a), fingerprint(full))
+			require.Equal(t, coretest.Fingerprint(a), coretest.Fingerprint(full))
 			require.NotEmpty(t, a.String())
 		})
 	}
@@ -143,38 +131,19 @@ func TestAcquireAlwaysFinishes(t *testing.T) {
 func runRandomAcquire(t *rapid.T) {
 	p := acquireParams("a", "b", "n", "z")
 	p.First, p.Move, p.Values = rapid.Bool().Draw(t, "first"), rapid.Bool().Draw(t, "move"), rapid.Bool().Draw(t, "values")
-	a, r := newAcquire(p)
-	r.Status = nil
-	r.Env.Knobs.CommitBatchBytes = rapid.IntRange(1, 2).Draw(t, "batch")
-	r.Env.Knobs.Workers = rapid.IntRange(1, 4).Draw(t, "workers")
-	var waits []sm.Effect
-	answers := 0
-	feed := func(ev ports.Event) {
-		r.Feed(ev)
-		for _, e := range r.Effects {
-			switch {
-			case e.Kind == sm.EffectAnswer:
-				answers++
-			case e.Tok != ports.Tok{}:
-				waits = append(waits, e)
-			}
+	a, c := &Acquire{}, coretest.NewCluster(t, "m")
+	a.Init(p)
+	c.Now, c.Env.Clock = began, sm.Clock{TS: ms(1000), At: began}
+	c.Env.Knobs.CommitBatchBytes, c.Env.Knobs.Workers = c.Draw(1, 2, "batch"), c.Draw(1, 4, "workers")
+	for c.Start(a); !a.Done(); {
+		e := c.Pick()
+		ev := drawResponse(t, e)
+		if ev.Tok = e.Tok; ev.Kind == ports.EventTimer || ev.Kind == ports.EventLost {
+			c.Now = max(c.Now, e.At)
 		}
+		c.Feed(ev)
 	}
-	feed(ports.Event{Kind: ports.EventStart})
-	for !a.Done() {
-		if len(waits) == 0 {
-			t.Fatalf("nothing is awaited: %s", a)
-		}
-		i := rapid.IntRange(0, len(waits)-1).Draw(t, "next")
-		wait := waits[i]
-		waits = slices.Delete(waits, i, i+1)
-		ev := drawResponse(t, &wait)
-		if ev.Tok = wait.Tok; ev.Kind == ports.EventTimer || ev.Kind == ports.EventLost {
-			r.Now = max(r.Now, wait.At)
-		}
-		feed(ev)
-	}
-	require.Equal(t, 1, answers)
+	require.Equal(t, 1, c.Answers)
 }
 
 // drawResponse draws a random event that completes an effect.
@@ -190,7 +159,7 @@ func drawResponse(t *rapid.T, e *sm.Effect) ports.Event {
 	}
 	q, locks := e.Request.(*ports.PessimisticLockRequest)
 	one := func(k ports.KeyError) ports.Event {
-		return reply(&ports.PessimisticLockReply{Errors: []ports.KeyError{k}})
+		return coretest.Reply(&ports.PessimisticLockReply{Errors: []ports.KeyError{k}})
 	}
 	switch n := rapid.IntRange(0, 7).Draw(t, "answer"); {
 	case n == 3:
@@ -198,13 +167,11 @@ func drawResponse(t *rapid.T, e *sm.Effect) ports.Event {
 	case n == 4:
 		return ports.Event{Kind: ports.EventUnsent}
 	case n == 5:
-		return reply(&ports.PrewriteReply{ReplyHeader: ports.ReplyHeader{
-			Fault: &ports.RegionFault{Kind: ports.FaultEpochNotMatch},
-		}})
+		return coretest.RegionError(ports.RegionFault{Kind: ports.FaultEpochNotMatch})
 	case !locks && e.Request.Verb() == ports.VerbPessimisticRollback:
-		return reply(&ports.PessimisticRollbackReply{})
+		return coretest.Reply(&ports.PessimisticRollbackReply{})
 	case !locks:
-		return reply(&ports.CheckTxnStatusReply{Action: ports.ActionTTLExpireRollback})
+		return coretest.Reply(&ports.CheckTxnStatusReply{Action: ports.ActionTTLExpireRollback})
 	case n == 6:
 		return one(ports.KeyError{Kind: ports.KeyWriteConflict, Key: q.Mutations[0].Key})
 	case n == 7:
@@ -213,25 +180,18 @@ func drawResponse(t *rapid.T, e *sm.Effect) ports.Event {
 		}})
 	}
 	values := make([][]byte, len(q.Mutations))
-	return reply(&ports.PessimisticLockReply{Values: values, NotFounds: make([]bool, len(values))})
+	return coretest.Reply(&ports.PessimisticLockReply{Values: values, NotFounds: make([]bool, len(values))})
 }
 
 // forcedReply builds the reply to a WakeUpModeForceLock request: "forced #1 2" has the value 2, and "-" is an absent
 // key. "forced #1 2 T1010" adds the commit_ts of a conflicting version.
-func forcedReply(args []string) (ports.Event, error) {
-	if len(args) == 0 {
-		return ports.Event{}, fmt.Errorf("no value")
-	}
+func forcedReply(args []string) ports.Event {
 	result := ports.LockResult{Existence: args[0] != "-"}
 	if result.Existence {
 		result.Value = []byte(args[0])
 	}
 	if len(args) > 1 {
-		var at int64
-		if _, err := fmt.Sscanf(args[1], "T%d", &at); err != nil {
-			return ports.Event{}, err
-		}
-		result.Kind, result.ConflictTS = ports.LockResultWithConflict, ms(at)
+		result.Kind, result.ConflictTS = ports.LockResultWithConflict, coretest.TS(args[1])
 	}
-	return reply(&ports.PessimisticLockReply{Results: []ports.LockResult{result}}), nil
+	return coretest.Reply(&ports.PessimisticLockReply{Results: []ports.LockResult{result}})
 }

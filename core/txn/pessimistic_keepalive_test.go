@@ -8,7 +8,6 @@ import (
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
-	"github.com/tikvx/tikvx/ports"
 )
 
 // A heartbeat finds no lock, and the primary is locked again with its original for_update_ts.
@@ -40,16 +39,11 @@ func TestPrimaryIsLockedAgain(t *testing.T) {
 				StartTS: ms(1000), Began: began, Locked: began, Primary: []byte("a"), ForUpdateTS: ms(1010),
 			})
 			r := newRunner(k)
-			r.Commands["locked"] = lockedReply
-			r.Commands["unlocked"] = func([]string) (ports.Event, error) {
-				return reply(&ports.PessimisticRollbackReply{}), nil
-			}
-			text := shortenTimestamps(r.Play("start\ntimer #1\nbeaten #2 notfound a"))
+			text := r.Script(t, "start\ntimer #1\nbeaten #2 notfound a")
 			require.Contains(t, text, `Primary:"a" StartTS:T1000`)
 			require.Contains(t, text, "ForUpdateTS:T1010")
 			smtest.Contract(t, k)
-			text = shortenTimestamps(r.Play(tt.script))
-			require.NotContains(t, text, "script error")
+			text = r.Script(t, tt.script)
 			require.Equal(t, tt.ends, k.Done(), text)
 			require.Equal(t, tt.state, k.heartbeat.state)
 			if tt.lost == sm.FailNone {
@@ -67,7 +61,7 @@ func TestKeepAliveAndRelease(t *testing.T) {
 	k := &KeepAlive{}
 	k.Init(KeepAliveParams{StartTS: ms(1000), Began: began, Locked: began, Primary: []byte("a")})
 	r := newRunner(k)
-	text := shortenTimestamps(r.Play("start\ntimer #1\nbeaten #2\ncancel"))
+	text := r.Script(t, "start\ntimer #1\nbeaten #2\ncancel")
 	require.Contains(t, text, "answer")
 	require.Contains(t, text, `TxnHeartBeatRequest{Primary:"a" StartTS:T1000`)
 	require.True(t, k.Done())
@@ -78,8 +72,7 @@ func TestKeepAliveAndRelease(t *testing.T) {
 		StartTS: ms(1000), Began: began, Keys: [][]byte{[]byte("a"), []byte("z")}, ForUpdateTS: ms(1010),
 	})
 	r = newRunner(release)
-	r.Commands["unlocked"] = func([]string) (ports.Event, error) { return reply(&ports.PessimisticRollbackReply{}), nil }
-	text = shortenTimestamps(r.Play("start\nunlocked #1\ncancel"))
+	text = r.Script(t, "start\nunlocked #1\ncancel")
 	require.Contains(t, text, `PessimisticRollbackRequest{Keys:["a"] StartTS:T1000 ForUpdateTS:T1010}`)
 	require.Equal(t, 1, strings.Count(text, "answer"), "a cancel answers the caller")
 	smtest.Contract(t, release)

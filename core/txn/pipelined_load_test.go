@@ -11,6 +11,7 @@ import (
 
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -18,39 +19,31 @@ func factEvent(value any) ports.Event {
 	return ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{Kind: ports.FactValue, Value: value}}
 }
 
-func newLoad(p LoadParams) (*Load, *smtest.Runner) {
+func newLoad(p LoadParams) (*Load, *coretest.Runner) {
 	l := &Load{}
 	l.Init(p)
 	r := newRunner(l)
-	r.Commands["flush"] = func(writes []string) (ports.Event, error) {
-		var b buffer.Buffer
-		for _, line := range strings.Split(strings.Join(writes, " "), ",") {
-			if err := write(&b, strings.TrimSpace(line)); err != nil {
-				return ports.Event{}, err
+	r.Define(map[string]coretest.Command{
+		"flush": func(writes []string) ports.Event {
+			var b buffer.Buffer
+			for line := range strings.SplitSeq(strings.Join(writes, " "), ",") {
+				write(&b, line)
 			}
-		}
-		return factEvent(&Generation{View: b.View(), Deadline: r.Now.Add(20 * time.Second)}), nil
-	}
-	r.Commands["regions"] = func(ranges []string) (ports.Event, error) {
-		r.Env.Regions = regions(ranges)
-		return ports.Event{Kind: ports.EventSweep}, nil
-	}
-	r.Commands["closing"] = func([]string) (ports.Event, error) { return factEvent(&Closing{}), nil }
-	r.Commands["handover"] = func([]string) (ports.Event, error) { return factEvent(&Handover{}), nil }
-	r.Commands["abandon"] = func([]string) (ports.Event, error) { return factEvent(&Abandon{}), nil }
-	r.Commands["flushed"] = func(args []string) (ports.Event, error) {
-		ev, err := prewriteReply(args)
-		return reply(&ports.FlushReply{Errors: ev.Reply.(*ports.PrewriteReply).Errors}), err
-	}
-	// "found #1 a=1 b=" is a BufferBatchGet reply with the transaction's flushed writes; b is deleted.
-	r.Commands["found"] = func(args []string) (ports.Event, error) {
-		reply := &ports.BufferBatchGetReply{}
-		for _, kv := range args {
-			k, v, _ := strings.Cut(kv, "=")
-			reply.Pairs = append(reply.Pairs, ports.Pair{Key: []byte(k), Value: []byte(v)})
-		}
-		return ports.Event{Kind: ports.EventReply, Reply: reply}, nil
-	}
+			return factEvent(&Generation{View: b.View(), Deadline: r.Now.Add(20 * time.Second)})
+		},
+		"closing":  func([]string) ports.Event { return factEvent(&Closing{}) },
+		"handover": func([]string) ports.Event { return factEvent(&Handover{}) },
+		"abandon":  func([]string) ports.Event { return factEvent(&Abandon{}) },
+		// "found #1 a=1 b=" is a BufferBatchGet reply with the transaction's flushed writes; b is deleted.
+		"found": func(args []string) ports.Event {
+			reply := &ports.BufferBatchGetReply{}
+			for _, kv := range args {
+				k, v, _ := strings.Cut(kv, "=")
+				reply.Pairs = append(reply.Pairs, ports.Pair{Key: []byte(k), Value: []byte(v)})
+			}
+			return coretest.Reply(reply)
+		},
+	})
 	r.Status = func() string {
 		s := fmt.Sprintf("= %s, %d flushed", loadStates[l.state], l.Flushed())
 		if l.heartbeat.state == heartbeatResting || l.heartbeat.state == heartbeatBeating {
@@ -88,9 +81,7 @@ func TestLoadTranscripts(t *testing.T) {
 				}
 			}
 			_, r := newLoad(p)
-			text := shortenTimestamps(r.Play(d.Input))
-			require.NotContains(t, text, "script error")
-			return text
+			return r.Script(t, d.Input)
 		})
 	})
 }
@@ -109,10 +100,10 @@ func TestLoadKeepsMachineContract(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l, r := newLoad(loadParams())
-			require.NotContains(t, r.Play(script), "script error")
+			r.Script(t, script)
 			smtest.Contract(t, l)
 			l.CloneInto(full) // the destination still holds an earlier clone
-			require.Equal(t, fingerprint(l), fingerprint(full))
+			require.Equal(t, coretest.Fingerprint(l), coretest.Fingerprint(full))
 			require.NotEmpty(t, l.String())
 		})
 	}

@@ -61,15 +61,13 @@ func TestForcedLocksGetForUpdateTSConstraints(t *testing.T) {
 // Workers requests are in flight, and the primary's batch goes first.
 func TestBatchesRespectLimits(t *testing.T) {
 	p := newCommitRunner(params(view(t, "put a 12345678", "put b 12345678", "put c 12345678", "put n 1")))
-	knobs := *p.Env.Knobs
-	knobs.CommitBatchBytes, knobs.Workers = 12, 2
-	p.Env.Knobs = &knobs
-	p.script(t, "start")
+	p.Env.Knobs.CommitBatchBytes, p.Env.Knobs.Workers = 12, 2
+	p.Script(t, "start")
 	require.Equal(t, []int{2, 1}, mutationsSent(p.Effects))
-	p.script(t, "prewritten #1")
+	p.Script(t, "prewritten #1")
 	require.Equal(t, []int{1}, mutationsSent(p.Effects))
-	p.script(t, "prewritten #2\nprewritten #3")
-	transcript := p.script(t, "present #5 T1010")
+	p.Script(t, "prewritten #2\nprewritten #3")
+	transcript := p.Script(t, "present #5 T1010")
 	require.Contains(t, transcript, `CommitRequest{Keys:["a" "b" "c"]`)
 }
 
