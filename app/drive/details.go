@@ -18,6 +18,8 @@ type Phases struct {
 	Timestamp time.Duration
 	// Commit is the time to commit the primary key in two-phase commit. No call waits for the other keys.
 	Commit time.Duration
+	// Validate is the time that serializable transactions took to repeat their reads at the commit timestamp.
+	Validate time.Duration
 }
 
 // Locking counts the pessimistic lock requests of calls.
@@ -62,6 +64,7 @@ func (d *Details) addTimes(o *Details, n int) {
 	d.Phases.Prewrite += factor * o.Phases.Prewrite
 	d.Phases.Timestamp += factor * o.Phases.Timestamp
 	d.Phases.Commit += factor * o.Phases.Commit
+	d.Phases.Validate += factor * o.Phases.Validate
 	d.Locking.Requests += n * o.Locking.Requests
 	d.Locking.Keys += n * o.Locking.Keys
 	d.Locking.Conflicts += n * o.Locking.Conflicts
@@ -144,6 +147,8 @@ func (o *operation) enterPhase(next sm.Phase, now ports.Instant) {
 		p.Timestamp += elapsed
 	case sm.PhaseCommit:
 		p.Commit += elapsed
+	case sm.PhaseValidate:
+		p.Validate += elapsed
 	case sm.PhaseNone:
 	}
 	m.mu.Unlock()

@@ -107,6 +107,12 @@ func (c *Cursor) Entry() Entry {
 	return e.exported()
 }
 
+// Omitted reports whether the commit omits the cursor's entry.
+func (c *Cursor) Omitted() bool {
+	e := c.arena.read(c.leaf.refs[c.at])
+	return e.omitted()
+}
+
 // SkipOmitted moves past the entries that the commit omits, and reports whether the cursor is still valid. It may be
 // called on an invalid cursor.
 func (c *Cursor) SkipOmitted() bool {

@@ -51,6 +51,7 @@ func (s *Session) Fingerprint(h *sm.Hash) {
 		h.TS(ts)
 	}
 	hashBools(h, s.config.LockWrites, s.config.DeferUniqueness, s.config.FailOnLock, s.config.ChosenStart)
+	h.Bool(s.config.Serializable)
 	hashBools(h, s.hasRead, s.heartbeat)
 	h.Uint(uint64(s.awaited))
 	h.Uint(uint64(s.phase))

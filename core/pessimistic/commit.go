@@ -67,7 +67,11 @@ func (s *Session) startCommit() (Action, bool) {
 		Blind: !s.hasRead && !s.config.FailOnLock && !s.config.ChosenStart && !c.contended,
 	}}
 	for _, key := range a.Locks.Keys {
-		switch k := l.keys[string(key)]; {
+		k := l.keys[string(key)]
+		if s.config.Serializable {
+			a.Locks.LockedAt = append(a.Locks.LockedAt, k.ts)
+		}
+		switch {
 		case k.shared:
 			put(&a.Locks.Shared, key, struct{}{})
 		case k.verifyTS:

@@ -343,7 +343,7 @@ func (s *Session) acquire() (Action, bool) {
 	p := txn.AcquireParams{
 		StartTS: s.config.StartTS, Primary: l.primary, Keys: keys, First: l.primary == nil, Ended: l.finishedTxn,
 		ForUpdateTS: m.ts, Move: force || !m.checksConflict, Force: force, Absent: absent, Shared: m.shared,
-		Brief: m.brief || s.phase == prewritten,
+		Brief: m.brief || s.phase == prewritten, NoPush: s.config.Serializable,
 		// A store that gets the request for a shared lock twice returns no value.
 		Values: (c.options.Values || c.options.Existence) && !m.shared, OnlyIfExists: c.options.OnlyIfExists,
 	}

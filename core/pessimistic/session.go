@@ -20,6 +20,8 @@ type Config struct {
 	// ChosenStart is set if the application has supplied StartTS, and may have read at it before. The commit then reports
 	// write conflicts on unlocked keys instead of locking them and retrying.
 	ChosenStart bool
+	// Serializable is set if the commit validates the transaction's reads; see package serial.
+	Serializable bool
 }
 
 // Session is the client-side state of a pessimistic transaction. A call starts with [Session.Lock],
@@ -158,6 +160,10 @@ func (s *Session) Close() (keys [][]byte, forUpdateTS ports.Timestamp) {
 
 // ReadTS returns the timestamp at which the transaction reads keys for which [Session.Get] has no version.
 func (s *Session) ReadTS() ports.Timestamp { return s.readTS }
+
+// LeftStart reports whether the transaction may have read at another timestamp than start_ts, with a lock request or
+// without. A serializable transaction then needs [Session.Commit] even if it has neither writes nor locks.
+func (s *Session) LeftStart() bool { return s.maxReadTS > s.config.StartTS || s.locks.forUpdateTS != 0 }
 
 // Get records that the application reads a key that it has not written, and returns the locked version. The state is
 // Absent if that version is not known; the driver then reads the key at [Session.ReadTS].

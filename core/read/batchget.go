@@ -36,6 +36,7 @@ type BatchGet struct {
 	locked, resolving fanout.Set
 	pendingLocks      []ports.Lock
 	resolver          lock.Resolver
+	wait              committerWait
 
 	// pairs has one slot per key until the read finishes. valueBuf is the buffer into which values are copied.
 	pairs    []ports.KV
@@ -228,6 +229,7 @@ func (m *BatchGet) resolve(env *sm.Env, now ports.Instant, out *sm.Effects) bool
 	switch {
 	case m.resolving.Empty() && len(m.pendingLocks) > 0:
 		m.resolving, m.locked = m.locked, fanout.Set{}
+		m.wait.beginRound(&m.options, m.pendingLocks)
 		env.Enter(hopLocks)
 		m.resolver.Start(env, now, lock.Spec{
 			Purpose: lock.Read, CallerTS: m.readTS, Records: m.options.CommitTS, Attributes: m.options.Attributes,
@@ -241,8 +243,8 @@ func (m *BatchGet) resolve(env *sm.Env, now ports.Instant, out *sm.Effects) bool
 	}
 	workers, result := m.resolving, m.resolver.Result()
 	m.resolving = fanout.Set{}
-	if result.Failure.Failed() {
-		m.complete(result.Failure, out)
+	if f := m.wait.endRound(&m.options, now, result); f.Failed() {
+		m.complete(f, out)
 		return true
 	}
 	for i := workers.Next(0); i >= 0 && m.state == batchWorking; i = workers.Next(i + 1) {
@@ -289,7 +291,7 @@ func (m *BatchGet) complete(f sm.Failure, out *sm.Effects) {
 	clear(m.pairs[n:])
 	m.pairs, m.commitTSs = m.pairs[:n], m.commitTSs[:min(n, len(m.commitTSs))]
 	m.state = batchFinished
-	out.Answer()
+	m.options.answer(out)
 }
 
 // CloneInto implements [sm.Cloneable].
@@ -321,6 +323,7 @@ func (m *BatchGet) Fingerprint(h *sm.Hash) {
 		h.Lock(&m.pendingLocks[i])
 	}
 	m.resolver.Fingerprint(h)
+	m.wait.fingerprint(h)
 	hashPairs(h, m.pairs)
 	h.Timestamps(m.commitTSs)
 	m.safePointCheck.Fingerprint(h)

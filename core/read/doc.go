@@ -16,4 +16,8 @@ type Options struct {
 	Isolation ports.Isolation
 	// CommitTS makes [Get] and [BatchGet] also return the commit_ts of each value.
 	CommitTS bool
+	// Committer, if not 0, is the start_ts of a transaction that repeats its reads while it holds prewrite locks. The read
+	// bypasses those locks. It fails with [sm.FailConflict] at the lock of a live older transaction that it cannot bypass,
+	// and waits only briefly for that of a younger one. It is a child of the commit, and emits no [sm.EffectAnswer].
+	Committer ports.Timestamp
 }

@@ -29,6 +29,7 @@ type reader struct {
 	state    readerState
 	call     route.Call
 	resolver lock.Resolver
+	wait     committerWait
 	// safePointCheck verifies at the end that the GC safe point has not passed the read timestamp.
 	safePointCheck gc.Check
 	failure        sm.Failure
@@ -165,6 +166,7 @@ func (r *reader) step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 // returns.
 func (r *reader) resolve(env *sm.Env, now ports.Instant, locks []ports.Lock, lite bool, out *sm.Effects) {
 	r.state = readerResolving
+	r.wait.beginRound(&r.options, locks)
 	env.Enter(hopLocks)
 	r.resolver.Start(env, now, r.spec(lite), locks, out)
 	env.Leave()
@@ -184,8 +186,8 @@ func (r *reader) resume(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		return
 	}
 	result := r.resolver.Result()
-	if result.Failure.Failed() {
-		r.complete(result.Failure, out)
+	if f := r.wait.endRound(&r.options, now, result); f.Failed() {
+		r.complete(f, out)
 		return
 	}
 	r.state = readerReading
@@ -236,13 +238,16 @@ func (r *reader) finish(out *sm.Effects) {
 		r.resolver.Cancel(out)
 	}
 	r.state = readerFinished
-	out.Answer()
+	r.options.answer(out)
 }
 
 // FillHeader sets the read options and the resolved and committed locks in a request header.
 func (o *Options) FillHeader(hdr *ports.Header, locks *lock.Resolver) {
 	hdr.NotFillCache, hdr.Isolation = o.NotFillCache, o.Isolation
 	hdr.ResolvedLocks, hdr.CommittedLocks = locks.ResolvedLocks(), locks.CommittedLocks()
+	if o.Committer != 0 {
+		hdr.ResolvedLocks = append(hdr.ResolvedLocks, o.Committer)
+	}
 }
 
 // Retry sends a finished call's request again, after a backoff if a lock's transaction is alive.
@@ -274,6 +279,7 @@ func (r *reader) fingerprint(h *sm.Hash) {
 	h.Uint(uint64(r.state))
 	r.call.Fingerprint(h)
 	r.resolver.Fingerprint(h)
+	r.wait.fingerprint(h)
 	r.safePointCheck.Fingerprint(h)
 	r.failure.Fingerprint(h)
 }
@@ -284,6 +290,7 @@ func (o *Options) Fingerprint(h *sm.Hash) {
 	h.Bool(o.NotFillCache)
 	h.Uint(uint64(o.Isolation))
 	h.Bool(o.CommitTS)
+	h.TS(o.Committer)
 }
 
 // describe implements String for the machine with the given name.

@@ -20,6 +20,8 @@ const (
 	PhaseTimestamp
 	// PhaseCommit is the commit of the primary.
 	PhaseCommit
+	// PhaseValidate is the validation of a serializable transaction's reads.
+	PhaseValidate
 )
 
 // String implements [fmt.Stringer].

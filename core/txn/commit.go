@@ -6,6 +6,7 @@ import (
 	"github.com/tikvx/tikvx/core/backoff"
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/gc"
+	"github.com/tikvx/tikvx/core/serial"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
@@ -24,6 +25,9 @@ import (
 //
 // With Params.Check, fetching leads to asking, where the caller accepts or rejects commit_ts. With Params.Bounded,
 // asking also precedes prewriting, and follows fetching if commit_ts exceeds the caller's bound.
+//
+// With Params.Reads, validating precedes deciding if a read is not protected by a lock. Its failure leads to rolling
+// back. Each commit_ts is validated.
 //
 // With [Locks].Blind, prewriting may lead to finished with a [Contention].
 //
@@ -77,6 +81,10 @@ type commitData struct {
 	boundAskedAt ports.Timestamp
 	// abortOnly is [Params].Abort. contended is set if the commit has ended with a [Contention].
 	abortOnly, contended bool
+	// validation repeats the reads of a serializable transaction, and is nil if no read needs that. tooManyReads is set
+	// if [Params].Reads is incomplete, and would have to be validated.
+	validation   *serial.Validation
+	tooManyReads bool
 }
 
 type commitState uint8
@@ -93,12 +101,14 @@ const (
 	commitSweeping
 	commitRollingBack
 	commitFinished
+	commitValidating
 )
 
 var commitStates = [...]string{
 	commitIdle: "idle", commitPreparing: "preparing", commitPrewriting: "prewriting", commitVerifying: "verifying",
 	commitFetching: "fetching", commitLagging: "lagging", commitAsking: "asking", commitDeciding: "deciding",
 	commitSweeping: "sweeping", commitRollingBack: "rolling back", commitFinished: "finished",
+	commitValidating: "validating",
 }
 
 // The addresses of the child machines.
@@ -110,6 +120,7 @@ const (
 	hopHeartbeat
 	hopSafePoint
 	hopFlushed
+	hopValidation
 )
 
 // Params describe the transaction to commit.
@@ -143,6 +154,9 @@ type Params struct {
 	// Flushed describes the locks of a pipelined transaction, and is nil for others. A [Load] has flushed all writes, so
 	// View must be empty.
 	Flushed *Flushed
+	// Reads makes the transaction serializable: it commits only if these reads are true at commit_ts. It is nil for
+	// snapshot isolation, and in a pipelined transaction. The machine does not keep the pointer.
+	Reads *serial.ReadSet
 }
 
 // OutcomeKind says whether a transaction is committed.
@@ -213,6 +227,9 @@ func (c *Commit) Init(p Params) {
 	c.fast, c.causal, c.commitAfter = p.Fast && !p.Locks.Prewritten, p.Causal && p.CommitAfter <= p.StartTS, p.CommitAfter
 	if len(c.writes.keys) > 0 {
 		c.common.primary = c.writes.keys[c.writes.primary]
+	}
+	if p.Reads != nil {
+		c.initValidation(&p)
 	}
 }
 
@@ -313,6 +330,10 @@ func (c *Commit) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		if ev.Kind == ports.EventStart {
 			c.onAsked(env, ev.Now, out)
 		}
+	case commitValidating:
+		if hop == hopValidation {
+			c.onValidating(env, ev, out)
+		}
 	case commitDeciding:
 		if hop == hopPrimary {
 			c.onDeciding(env, ev, out)
@@ -357,6 +378,8 @@ func (c *Commit) onCancel(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		c.abort(env, ev.Now, sm.Failure{Code: sm.FailCancelled, Wait: sm.Wait{PD: sm.WaitLater}}, out)
 	case commitAsking:
 		c.abort(env, ev.Now, sm.Failure{Code: sm.FailCancelled}, out)
+	case commitValidating:
+		c.onValidating(env, ev, out)
 	case commitDeciding:
 		failure := c.primary.cancelFailure(env, ev, out)
 		if c.primary.outcome.kind == outcomeImpossible {
@@ -387,6 +410,10 @@ func (c *Commit) CloneInto(dst *Commit) {
 	*dst = *c
 	dst.prewrite, dst.primary, dst.heartbeat = prewrite, primary, heartbeat
 	dst.finisher, dst.rangeFinisher = finisher, ranges
+	if c.validation != nil {
+		dst.validation = new(serial.Validation)
+		c.validation.CloneInto(dst.validation)
+	}
 }
 
 // Fingerprint implements [sm.Machine].
@@ -408,6 +435,10 @@ func (c *Commit) Fingerprint(h *sm.Hash) {
 	h.TS(c.boundAskedAt)
 	h.Bool(c.abortOnly)
 	h.Bool(c.contended)
+	h.Bool(c.tooManyReads)
+	if h.Bool(c.validation != nil); c.validation != nil {
+		c.validation.Fingerprint(h)
+	}
 	c.lagBackoff.Fingerprint(h)
 	c.prewrite.Fingerprint(h)
 	c.fetch.Fingerprint(h)
@@ -427,6 +458,8 @@ func (c *Commit) String() string {
 		s += "; " + c.prewrite.String()
 	case commitPreparing, commitVerifying, commitFetching:
 		s += "; " + c.fetch.String() + "; " + c.safePointCheck.String()
+	case commitValidating:
+		s += "; " + c.validation.String()
 	case commitDeciding:
 		s += "; " + c.primary.String()
 	case commitSweeping, commitRollingBack:

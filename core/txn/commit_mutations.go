@@ -45,6 +45,8 @@ type Locks struct {
 	ForUpdateTS ports.Timestamp
 	// ReadTS is the transaction's highest read timestamp. commit_ts exceeds it.
 	ReadTS ports.Timestamp
+	// LockedAt has the for_update_ts of each of Keys. Only a serializable pessimistic transaction needs it.
+	LockedAt []ports.Timestamp
 	// Late is set if a pessimistic lock request may still arrive at a store.
 	Late bool
 	// Blind is set if the transaction has read nothing without a lock. If another transaction then blocks a key that is

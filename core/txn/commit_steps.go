@@ -9,9 +9,12 @@ import (
 )
 
 func (c *Commit) onStart(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if c.tooManyReads {
+		c.abort(env, now, sm.Failure{Code: sm.FailMisuse, Text: "too many reads to validate"}, out)
+		return
+	}
 	if len(c.writes.keys) == 0 {
-		c.answerCommitted(0, TwoPhase, out)
-		c.finish()
+		c.commitUnlocked(env, now, out)
 		return
 	}
 	if c.abortOnly {
@@ -129,8 +132,7 @@ func (c *Commit) afterPrewrite(env *sm.Env, now ports.Instant, out *sm.Effects) 
 		return
 	case p.Done() && len(c.writes.locked) == 0:
 		// All mutations were existence checks, and they have passed.
-		c.answerCommitted(0, TwoPhase, out)
-		c.finish()
+		c.commitUnlocked(env, now, out)
 		return
 	case p.Done() && p.mode == OnePhase:
 		c.onCommitted(env, now, p.minCommitTS, OnePhase, nil, out)
@@ -213,7 +215,7 @@ func (c *Commit) onFetching(env *sm.Env, ev *ports.Event, hop uint8, out *sm.Eff
 	case commitFetching:
 		c.afterFetch(env, ev.Now, out)
 	case commitIdle, commitPrewriting, commitLagging, commitAsking, commitDeciding, commitSweeping, commitRollingBack,
-		commitFinished:
+		commitFinished, commitValidating:
 	}
 }
 
@@ -248,7 +250,7 @@ func (c *Commit) onFetched(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		c.state, c.allowed = commitAsking, false
 		out.Answer()
 	default:
-		c.commitPrimary(env, now, out)
+		c.validate(env, now, out)
 	}
 }
 
@@ -262,7 +264,7 @@ func (c *Commit) onAsked(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		c.abort(env, now, sm.Failure{Code: sm.FailAssertion, Text: "the commit timestamp was refused"}, out)
 		return
 	}
-	c.commitPrimary(env, now, out)
+	c.validate(env, now, out)
 }
 
 // commitPrimary starts the commit of the primary, which is the commit point.
@@ -290,9 +292,9 @@ func (c *Commit) awaitTimestamp(env *sm.Env, now ports.Instant, current, target 
 	out.Arm(tok, backoff.Until(now, delay, c.common.deadline), backoff.CommitTSLag.String())
 }
 
-// beforePrewrite reports whether the transaction has yet to lock its keys.
+// beforePrewrite reports whether the transaction has keys, and has yet to lock them.
 func (c *Commit) beforePrewrite() bool {
-	return c.prewrite.state == prewriteIdle && !c.common.pipelined
+	return c.prewrite.state == prewriteIdle && !c.common.pipelined && len(c.writes.keys) > 0
 }
 
 func (c *Commit) onLagging(env *sm.Env, now ports.Instant, out *sm.Effects) {

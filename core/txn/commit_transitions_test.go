@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/core/serial"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/internal/coretest"
@@ -32,10 +33,10 @@ func (v visits) seen(machine, state string, kind ports.EventKind) bool {
 // aborted a commit that may have been submitted.
 func TestCommitSurvivesAnyEvent(t *testing.T) {
 	seen, known := visits{}, map[uint64]bool{}
-	for _, script := range readCommitScripts(t) {
+	for _, script := range append(readCommitScripts(t), validatingScript(t)) {
 		params := params(script.view)
 		params.Fast, params.Causal, params.Locks.Claims = script.fast, script.causal, script.assertions
-		params.Check = script.check
+		params.Check, params.Reads = script.check, script.reads
 		p := newCommitRunner(params)
 		p.Env.Visitor = seen
 		for _, line := range script.lines {
@@ -86,6 +87,7 @@ func TestIdleAndFinishedMachinesIgnoreEvents(t *testing.T) {
 }
 
 type commitScript struct {
+	reads            *serial.ReadSet
 	view, assertions buffer.View
 	fast, causal     bool
 	check            bool

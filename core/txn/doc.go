@@ -23,6 +23,7 @@
 // locks.
 //
 // 4. Commit timestamp. commit_ts is requested from PD only after every key is locked. The checks then run again.
+// A serializable transaction then repeats its reads at commit_ts (commit_validation.go, and package core/serial).
 //
 // 5. Commit point (commit_primary.go). The commit point is the submission of the request that commits the primary and
 // the keys that follow it in its region. From here on one value, the [knownOutcome] (commit_outcome.go), summarizes the

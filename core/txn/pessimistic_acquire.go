@@ -126,6 +126,9 @@ type AcquireParams struct {
 	// the call fails with a write conflict. A commit that has prewritten other keys needs this (see [Contention]): reads
 	// and prewrites may wait for those keys, and no store detects a deadlock through such a wait.
 	Brief bool
+	// NoPush requests locks without a min_commit_ts, for a serializable transaction. A prewrite keeps the min_commit_ts
+	// of the lock that it replaces (tikv: src/storage/txn/actions/prewrite.rs).
+	NoPush bool
 	// Patience is the lock wait deadline; 0 does not wait.
 	Patience ports.Instant
 	// Leaves is the caller's deadline. Requests that are in flight then may complete until Deadline.
@@ -152,7 +155,7 @@ func (a *Acquire) Init(p AcquireParams) {
 	a.escalation.init(&p)
 	a.common = commonParams{
 		startTS: p.StartTS, startedAt: p.Began, deadline: p.Deadline, callerDeadline: p.Leaves, primary: p.Primary,
-		attributes: p.Attributes,
+		attributes: p.Attributes, noPush: p.NoPush,
 	}
 	kind := ports.KindPessimisticLock
 	if p.Shared {
@@ -470,6 +473,7 @@ func (p *AcquireParams) fingerprint(h *sm.Hash) {
 	h.Bool(p.OnlyIfExists)
 	h.Bool(p.Shared)
 	h.Bool(p.Brief)
+	h.Bool(p.NoPush)
 	h.Instant(p.Patience)
 	h.Instant(p.Leaves)
 	h.Instant(p.Deadline)

@@ -98,7 +98,8 @@ func (a *Acquire) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	b := &w.Data.batch
 	b.request = ports.PessimisticLockRequest{
 		Mutations: a.mutations[w.Batch.From:w.Batch.To()], Primary: p.Primary, StartTS: p.StartTS,
-		TTL: a.common.wireTTL(env, now, a.common.lockTTL(env)), ForUpdateTS: a.forUpdateTS, MinCommitTS: a.forUpdateTS + 1,
+		TTL: a.common.wireTTL(env, now, a.common.lockTTL(env)), ForUpdateTS: a.forUpdateTS,
+		MinCommitTS: a.common.minCommitTSAbove(a.forUpdateTS),
 		IsFirstLock: p.First && len(p.Keys) == 1, WaitTimeout: a.waitTimeout(i, now),
 		ReturnValues: p.Values, LockOnlyIfExists: p.OnlyIfExists, ForceLock: a.isForced(&w.Batch),
 	}

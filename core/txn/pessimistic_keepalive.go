@@ -32,6 +32,8 @@ type KeepAliveParams struct {
 	// ForUpdateTS is the for_update_ts of the primary's lock. If it is 0, a lost lock is not acquired again.
 	ForUpdateTS ports.Timestamp
 	Attributes  ports.Attributes
+	// NoPush is [AcquireParams].NoPush for that lock.
+	NoPush bool
 }
 
 // hopRelock identifies, in an event's token, the machine that locks the primary again.
@@ -145,6 +147,7 @@ func (k *KeepAlive) Fingerprint(h *sm.Hash) {
 	h.Bytes(k.params.Primary)
 	h.TS(k.params.ForUpdateTS)
 	h.Attributes(&k.params.Attributes)
+	h.Bool(k.params.NoPush)
 	h.Bool(k.cancelled)
 	h.Bool(k.ended)
 }
@@ -193,7 +196,7 @@ func (l *relock) begin(env *sm.Env, now ports.Instant, p *KeepAliveParams, timeo
 	l.state, l.timer, l.sentAt, l.acquire = relockLocking, 0, now, make([]Acquire, 1)
 	l.acquire[0].Init(AcquireParams{
 		StartTS: p.StartTS, Began: p.Began, Primary: p.Primary, Keys: [][]byte{p.Primary}, ForUpdateTS: p.ForUpdateTS,
-		Leaves: end, Deadline: end, Attributes: p.Attributes,
+		Leaves: end, Deadline: end, Attributes: p.Attributes, NoPush: p.NoPush,
 	})
 	l.step(env, &ports.Event{Kind: ports.EventStart, Now: now}, out)
 }

@@ -73,7 +73,8 @@ func (p *prewrite) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) 
 	hdr.IsRetry = hdr.IsRetry || w.Batch.Resent
 	*req = ports.PrewriteRequest{
 		Mutations: p.mutations[from:to], Primary: p.common.primary, StartTS: p.common.startTS,
-		TTL: p.common.wireTTL(env, now, p.common.lockTTL(env)), TxnSize: w.Batch.Share, MinCommitTS: p.common.floorTS + 1,
+		TTL: p.common.wireTTL(env, now, p.common.lockTTL(env)), TxnSize: w.Batch.Share,
+		MinCommitTS: p.common.minCommitTSAbove(p.common.floorTS),
 	}
 	if p.actions != nil {
 		req.ForUpdateTS, req.Actions = p.common.forUpdateTS, p.actions[from:to]
@@ -190,7 +191,7 @@ func (p *prewrite) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.
 	}
 	if len(w.Batch.Keys) < len(p.mutations) || p.common.pessimistic() || p.common.failOnLock {
 		var longTTL time.Duration
-		if p.fastSent && !w.Doubtful() && len(w.Batch.Keys) < len(p.mutations) {
+		if (p.fastSent && !w.Doubtful() || p.common.noPush) && len(w.Batch.Keys) < len(p.mutations) {
 			longTTL = env.Knobs.HeartbeatTTL
 		}
 		w.Data.batch.recordBlocking(now, &p.common, locks, p.fastSent && w.Doubtful(), longTTL)
@@ -205,8 +206,9 @@ func (p *prewrite) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.
 // clears the wait otherwise. The wait is limited for a pessimistic lock and, if the batch may have been applied, for a
 // later transaction's lock. With failOnLock the wait is limited for every lock.
 //
-// If longTTL is not 0, the other batches leave async commit locks, which no reader can bypass. The wait is then also
-// limited for a lock with at least that TTL. A pipelined transaction has such locks while its program runs, and reads.
+// If longTTL is not 0, the other batches leave locks that no reader can bypass: those of an async commit or of a
+// validation. The wait is then also limited for a lock with at least that TTL. A pipelined transaction has such locks
+// while its program runs, and reads.
 func (b *prewriteBatch) recordBlocking(
 	now ports.Instant, t *commonParams, locks []ports.Lock, mayBeApplied bool, longTTL time.Duration,
 ) {

@@ -35,6 +35,8 @@ type commonParams struct {
 	failOnLock bool
 	// blind is set if the transaction has read nothing without a lock; see [Locks].Blind.
 	blind bool
+	// noPush writes locks without a min_commit_ts, which readers cannot push; see package serial.
+	noPush bool
 	// pipelined is set if flushes have locked the keys while the transaction grew.
 	pipelined bool
 	// excludeTokenWait extends the deadline by the time that flushes wait for resource group tokens.
@@ -49,6 +51,14 @@ type commonParams struct {
 
 // pessimistic reports whether the transaction has acquired pessimistic locks.
 func (t *commonParams) pessimistic() bool { return t.forUpdateTS != 0 }
+
+// minCommitTSAbove returns the min_commit_ts of a request for locks that must be committed above ts.
+func (t *commonParams) minCommitTSAbove(ts ports.Timestamp) ports.Timestamp {
+	if t.noPush {
+		return 0
+	}
+	return ts + 1
+}
 
 // age returns the time since the transaction started. TiKV counts a lock's TTL from start_ts, so PD's time matters.
 // With the local clock alone, a transaction with an old start_ts would write locks that have already expired.
@@ -121,6 +131,7 @@ func (t *commonParams) fingerprint(h *sm.Hash) {
 	h.Bool(t.lateLocks)
 	h.Bool(t.failOnLock)
 	h.Bool(t.blind)
+	h.Bool(t.noPush)
 	h.Instant(t.fastUntil)
 	h.Int(t.concurrency)
 	h.Bool(t.pipelined)

@@ -12,6 +12,8 @@ func (c *Commit) Phase() sm.Phase {
 		return sm.PhasePrewrite
 	case commitPreparing, commitVerifying, commitFetching, commitLagging:
 		return sm.PhaseTimestamp
+	case commitValidating:
+		return sm.PhaseValidate
 	case commitDeciding:
 		return sm.PhaseCommit
 	case commitIdle, commitAsking, commitSweeping, commitRollingBack, commitFinished:

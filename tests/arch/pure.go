@@ -12,7 +12,7 @@ var pureStd = map[string][]string{
 	"bytes": nil, "cmp": nil, "encoding/binary": nil, "errors": nil, "math": nil, "math/bits": nil,
 	"slices": nil, "sort": nil, "strconv": nil, "strings": nil, "unicode/utf8": nil,
 	"hash": nil, "hash/crc32": nil, "hash/crc64": nil, "hash/fnv": nil,
-	"container/heap": nil,
+	"container/heap": nil, "crypto/sha256": {"Size", "Sum256"},
 	// iter.Pull is excluded because it starts a coroutine.
 	"iter": {"Seq", "Seq2"},
 	// The other functions of package maps iterate in random order.

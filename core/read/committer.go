@@ -1,0 +1,84 @@
+package read
+
+import (
+	"bytes"
+	"time"
+
+	"github.com/tikvx/tikvx/core/lock"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// A committer gives up on the locks of younger transactions when it has waited for maxCommitterWait, and has found them
+// alive maxCommitterChecks times. A younger committer needs about as many round trips to give way as two checks take,
+// so the second bound follows the latency of the cluster.
+const (
+	maxCommitterWait   = 100 * time.Millisecond
+	maxCommitterChecks = 4
+)
+
+// committerWait bounds the lock waits of a read with [Options].Committer. The owner of the lock may be waiting for the
+// committer's own locks, in a prewrite or in such a read, and no store detects that deadlock.
+type committerWait struct {
+	// since is when a lock was first found alive, and checks how many rounds of lock resolution have found one.
+	since  ports.Instant
+	checks int
+	// blockers has the start_ts and the key of each lock of the current round.
+	blockers []blocker `fp:"shared"`
+}
+
+type blocker struct {
+	startTS ports.Timestamp
+	key     []byte
+}
+
+// beginRound records the locks that are about to be resolved. It does nothing for an ordinary read.
+func (w *committerWait) beginRound(o *Options, locks []ports.Lock) {
+	if o.Committer == 0 {
+		return
+	}
+	w.blockers = make([]blocker, len(locks))
+	for i := range locks {
+		w.blockers[i] = blocker{locks[i].StartTS, bytes.Clone(locks[i].Key)}
+	}
+}
+
+// endRound returns the failure that ends the read after a round of lock resolution, or the zero failure if the read
+// goes on. A committer gives way at once to an older transaction, so the oldest of several always proceeds.
+func (w *committerWait) endRound(o *Options, now ports.Instant, r *lock.Result) sm.Failure {
+	blockers := w.blockers
+	if w.blockers = nil; o.Committer == 0 || r.Wait == 0 {
+		return r.Failure
+	}
+	if w.checks++; w.checks == 1 {
+		w.since = now
+	}
+	if r.By.Holder > o.Committer && (w.checks < maxCommitterChecks || now.Sub(w.since) < maxCommitterWait) {
+		return sm.Failure{}
+	}
+	e := &ports.KeyError{Kind: ports.KeyWriteConflict, StartTS: o.Committer, ConflictTS: r.By.Holder}
+	for _, b := range blockers {
+		if b.startTS == r.By.Holder {
+			e.Key = b.key
+			break
+		}
+	}
+	return sm.Failure{Code: sm.FailConflict, KeyError: e, Wait: r.By, Text: "a read is being changed"}
+}
+
+func (w *committerWait) fingerprint(h *sm.Hash) {
+	h.Instant(w.since)
+	h.Int(w.checks)
+	h.Int(len(w.blockers))
+	for _, b := range w.blockers {
+		h.TS(b.startTS)
+		h.Bytes(b.key)
+	}
+}
+
+// answer unblocks the caller of a finished read. A committer's read is a child machine, and has no caller.
+func (o *Options) answer(out *sm.Effects) {
+	if o.Committer == 0 {
+		out.Answer()
+	}
+}

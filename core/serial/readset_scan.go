@@ -1,0 +1,139 @@
+package serial
+
+import (
+	"bytes"
+
+	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// ScanID identifies a scan within its [ReadSet].
+type ScanID int
+
+// scan follows one scan. It has read its range up to the last pair that the application got, in the scan's direction,
+// or the whole range if it has reached the end. Pairs that were fetched but not returned do not count.
+//
+// The range is cut into parts where pages begin, so that a validation reads the parts in parallel.
+type scan struct {
+	// open is the range after the last cut, with the pairs that the application has got from it. last is the last of
+	// these pairs' keys, and is empty if there is none.
+	open RangeRead
+	last []byte
+	// cuts are the page boundaries that the application has not passed yet, in scan order.
+	cuts [][]byte `fp:"shared"`
+	// pages counts the scan's pages, and uncut those since the last cut.
+	pages, uncut int
+}
+
+// partGrowth makes a part about as long as this fraction of the pages before it. The first pages are parts of their
+// own, and the number of parts then grows with the logarithm of the scan's length.
+const partGrowth = 16
+
+// Scan records the start of a scan, which has read nothing yet. own holds the transaction's writes that it merges.
+func (s *ReadSet) Scan(rng ports.KeyRange, reverse, keysOnly bool, own buffer.View) ScanID {
+	if s.admit() {
+		rng = ports.KeyRange{Start: bytes.Clone(rng.Start), End: bytes.Clone(rng.End)}
+		s.scans = append(s.scans, scan{open: RangeRead{Range: rng, reverse: reverse, keysOnly: keysOnly, own: own}})
+	}
+	return ScanID(len(s.scans) - 1)
+}
+
+// Page records that a scan requests at most limit pairs from rest, the part of its range that it has not fetched. The
+// call affects only the requests of a validation, not its result.
+func (s *ReadSet) Page(id ScanID, rest ports.KeyRange, limit int) {
+	if s.overflowed {
+		return
+	}
+	c := &s.scans[id]
+	c.open.pageLimit = max(c.open.pageLimit, limit)
+	bound := rest.Start
+	if c.open.reverse {
+		bound = rest.End
+	}
+	if c.uncut*partGrowth >= c.pages && c.canCut(bound) {
+		c.cuts, c.uncut = append(c.cuts, bytes.Clone(bound)), 0
+	}
+	c.pages++
+	c.uncut++
+}
+
+// Pair records that the application has got a scan's next pair, which may be an own write.
+func (s *ReadSet) Pair(id ScanID, k, value []byte) {
+	if s.overflowed {
+		return
+	}
+	c := &s.scans[id]
+	for len(c.cuts) > 0 && c.passes(k, c.cuts[0]) {
+		s.parts = append(s.parts, c.cut())
+	}
+	c.open.add(&c.open.seen, k, value)
+	c.last = append(c.last[:0], k...)
+}
+
+// End records that the application has seen the end of a scan's range. It is the last call for that scan.
+func (s *ReadSet) End(id ScanID) {
+	if s.overflowed {
+		return
+	}
+	c := &s.scans[id]
+	for len(c.cuts) > 0 {
+		s.parts = append(s.parts, c.cut())
+	}
+	if !c.open.Range.Empty() {
+		s.parts = append(s.parts, c.open)
+	}
+	*c = scan{}
+}
+
+// passes reports whether a key lies beyond a boundary, in the scan's direction.
+func (c *scan) passes(k, bound []byte) bool { return (bytes.Compare(k, bound) >= 0) != c.open.reverse }
+
+// canCut reports whether a boundary lies inside the open range, beyond the other cuts and the last pair. A pessimistic
+// scan that restarts at a new read timestamp goes back before its cuts.
+func (c *scan) canCut(bound []byte) bool {
+	rest := c.open.Range
+	if n := len(c.cuts); n > 0 {
+		_, rest = c.split(rest, c.cuts[n-1])
+	}
+	return bytes.Compare(bound, rest.Start) > 0 && rest.Contains(bound) && (len(c.last) == 0 || !c.passes(c.last, bound))
+}
+
+// split returns the parts of a range before and after a boundary, in the scan's direction.
+func (c *scan) split(rng ports.KeyRange, bound []byte) (before, after ports.KeyRange) {
+	low, high := ports.KeyRange{Start: rng.Start, End: bound}, ports.KeyRange{Start: bound, End: rng.End}
+	if c.open.reverse {
+		return high, low
+	}
+	return low, high
+}
+
+// cut removes and returns the part of the open range before the first cut.
+func (c *scan) cut() RangeRead {
+	part := c.open
+	part.Range, c.open.Range = c.split(c.open.Range, c.cuts[0])
+	c.open.seen, c.last, c.cuts = summary{}, c.last[:0], c.cuts[1:]
+	return part
+}
+
+// consumed returns the part of the open range that the scan has read, and false if there is none.
+func (c *scan) consumed() (RangeRead, bool) {
+	if len(c.last) == 0 {
+		return RangeRead{}, false
+	}
+	part, bound := c.open, key.Next(c.last)
+	if c.open.reverse {
+		bound = bound[:len(c.last)]
+	}
+	part.Range, _ = c.split(part.Range, bound)
+	return part, true
+}
+
+func (c *scan) fingerprint(h *sm.Hash) {
+	c.open.fingerprint(h)
+	h.Bytes(c.last)
+	h.Keys(c.cuts)
+	h.Int(c.pages)
+	h.Int(c.uncut)
+}

@@ -1,0 +1,172 @@
+package serial
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"slices"
+
+	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// digest is a SHA-256 hash. Users choose the data, so a weaker hash would let them hide a change.
+type digest [sha256.Size]byte
+
+// with returns the digest of a list of pairs after one more pair. value is nil if only the key was read.
+func (d digest) with(key, value []byte) digest {
+	var space [160]byte
+	valueSum := sha256.Sum256(value)
+	return sha256.Sum256(append(append(append(space[:0], d[:]...), valueSum[:]...), key...))
+}
+
+// Result is what a transaction has learnt about one key. Its size does not depend on the value.
+type Result struct {
+	kind resultKind
+	// sum is the digest of the value, for hasValue.
+	sum digest
+}
+
+type resultKind uint8
+
+const (
+	absent resultKind = iota
+	// exists: the key has a value, which was not read.
+	exists
+	hasValue
+	// contradicted: two reads have returned different results, which cannot both be true at commit_ts.
+	contradicted
+)
+
+// Value returns the result of a read that has found a value.
+func Value(value []byte) Result { return Result{kind: hasValue, sum: sha256.Sum256(value)} }
+
+// Existence returns the result of a read that has only learnt whether a key has a value.
+func Existence(found bool) Result {
+	if found {
+		return Result{kind: exists}
+	}
+	return Result{kind: absent}
+}
+
+// Matches reports whether the result is true of a key's version. found is false if the key has no value.
+func (r Result) Matches(value []byte, found bool) bool {
+	if r.kind == hasValue {
+		return found && r == Value(value)
+	}
+	return r == Existence(found)
+}
+
+// KeyRead is a transaction's read of one key.
+type KeyRead struct {
+	Key []byte `fp:"shared"`
+	// TS is a timestamp at which Result is true, or 0 if none is known.
+	TS     ports.Timestamp
+	Result Result
+}
+
+// Contradicted reports whether the transaction has read different results for the key.
+func (k *KeyRead) Contradicted() bool { return k.Result.kind == contradicted }
+
+// merge adds another read of the same key.
+func (k *KeyRead) merge(ts ports.Timestamp, r Result) {
+	switch have := k.Result; {
+	case have == r:
+		k.TS = max(k.TS, ts)
+	case have.kind == exists && r.kind == hasValue:
+		k.TS, k.Result = ts, r
+	case have.kind != hasValue || r.kind != exists:
+		k.TS, k.Result = 0, Result{kind: contradicted}
+	}
+}
+
+// Sorted sorts reads by key in place, and merges the reads of each key into one.
+func Sorted(reads []KeyRead) []KeyRead {
+	slices.SortStableFunc(reads, func(a, b KeyRead) int { return bytes.Compare(a.Key, b.Key) })
+	merged := reads[:0]
+	for _, r := range reads {
+		if n := len(merged); n > 0 && bytes.Equal(merged[n-1].Key, r.Key) {
+			merged[n-1].merge(r.TS, r.Result)
+			continue
+		}
+		merged = append(merged, r)
+	}
+	return merged
+}
+
+// RangeRead is a transaction's read of all pairs of a range.
+type RangeRead struct {
+	Range             ports.KeyRange `fp:"shared"`
+	reverse, keysOnly bool
+	// own holds the transaction's writes when the scan began. The scan has not read the stored versions of these keys.
+	own buffer.View `fp:"-"`
+	// seen summarizes the other pairs, in scan order.
+	seen summary
+	// pageLimit is the largest page that the scan has requested, or 0 if that is not known.
+	pageLimit int
+}
+
+// summary is the number and the digest of a list of pairs.
+type summary struct {
+	pairs int
+	sum   digest
+}
+
+// add extends a summary of the range by a pair, unless an own write hides the pair.
+func (r *RangeRead) add(s *summary, key, value []byte) {
+	if r.own.Len() > 0 && r.own.Has(key) {
+		return
+	}
+	if r.keysOnly {
+		value = nil
+	}
+	s.pairs, s.sum = s.pairs+1, s.sum.with(key, value)
+}
+
+// limit returns the size of the pages that read the range again. If the range is unchanged and was one page, one more
+// pair than it can have shows its end without a second request.
+func (r *RangeRead) limit() int {
+	pairs := r.seen.pairs
+	if r.pageLimit > 0 {
+		pairs = min(pairs, r.pageLimit)
+	}
+	return pairs + r.own.Len() + 1
+}
+
+// Change names a read whose result is not true at the timestamp of a validation, or may not be.
+type Change struct {
+	// Key is the key of a point read. If it is nil, Range is the part of a scan's range that has changed.
+	Key   []byte         `fp:"shared"`
+	Range ports.KeyRange `fp:"shared"`
+}
+
+func (s *summary) fingerprint(h *sm.Hash) {
+	h.Int(s.pairs)
+	h.Bytes(s.sum[:])
+}
+
+func (r *RangeRead) fingerprint(h *sm.Hash) {
+	h.Range(r.Range)
+	h.Bool(r.reverse)
+	h.Bool(r.keysOnly)
+	for c := r.own.Ascend(r.Range); c.Valid(); c.Next() {
+		h.Bytes(c.Key())
+	}
+	r.seen.fingerprint(h)
+	h.Int(r.pageLimit)
+}
+
+func hashReads(h *sm.Hash, keys []KeyRead, ranges []RangeRead) {
+	h.Int(len(keys))
+	for i := range keys {
+		k := &keys[i]
+		h.Bytes(k.Key)
+		h.TS(k.TS)
+		h.Uint(uint64(k.Result.kind))
+		h.Bytes(k.Result.sum[:])
+	}
+	h.Int(len(ranges))
+	for i := range ranges {
+		ranges[i].fingerprint(h)
+	}
+}

@@ -1,0 +1,135 @@
+package txn
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/tikvx/tikvx/core/serial"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// initValidation prepares the validation of a serializable transaction, if a read needs one. It rules out fast commits,
+// which have no commit_ts before they are decided.
+func (c *Commit) initValidation(p *Params) {
+	if len(c.writes.locked) == 0 && !p.Locks.pessimistic() && p.Locks.ReadTS <= p.StartTS {
+		return // the transaction changes nothing, and has run at start_ts
+	}
+	if c.tooManyReads = p.Reads.Len() > serial.MaxReads; c.tooManyReads {
+		return
+	}
+	keys := serial.Sorted(c.writes.appendImpliedReads(p.Reads.Keys(), p))
+	keys = slices.DeleteFunc(keys, func(r serial.KeyRead) bool { return c.writes.protects(&r, p) })
+	ranges := p.Reads.Ranges()
+	if len(keys)+len(ranges) == 0 {
+		return
+	}
+	c.validation, c.fast, c.common.noPush = serial.NewValidation(keys, ranges), false, true
+	// Locks without a min_commit_ts do not make the stores check this bound.
+	c.minCommitTS = c.common.floorTS + 1
+}
+
+// appendImpliedReads appends the reads for which entries of the write buffer stand. An omitted entry says that the key
+// has its value, and a CheckNotExists mutation that the key has none. Neither locks the key.
+func (w *writes) appendImpliedReads(reads []serial.KeyRead, p *Params) []serial.KeyRead {
+	for i := range w.mutations {
+		if m := &w.mutations[i]; m.Kind == ports.KindCheckNotExists {
+			reads = append(reads, serial.KeyRead{Key: m.Key, Result: serial.Existence(false)})
+		}
+	}
+	for at := p.View.Ascend(ports.KeyRange{}); at.Valid(); at.Next() {
+		switch {
+		case !at.Omitted():
+		case at.Deleted():
+			reads = append(reads, serial.KeyRead{Key: at.Key(), Result: serial.Existence(false)})
+		default:
+			reads = append(reads, serial.KeyRead{Key: at.Key(), Result: serial.Value(at.Value())})
+		}
+	}
+	return reads
+}
+
+// protects reports whether a successful prewrite proves that a read is true at commit_ts. The prewrite must leave an
+// exclusive lock on the key, and that lock must cover the version that was read.
+func (w *writes) protects(r *serial.KeyRead, p *Params) bool {
+	i, found := slices.BinarySearchFunc(w.keys, r.Key, bytes.Compare)
+	if !found || r.Contradicted() || w.mutations[i].Kind == ports.KindCheckNotExists ||
+		w.mutations[i].Kind == ports.KindSharedLock {
+		return false
+	}
+	if w.actions == nil || w.actions[i] != ports.DoPessimisticCheck {
+		return true // the prewrite fails if the key has changed since start_ts
+	}
+	l := &p.Locks
+	if seen := l.Seen.Ascend(ports.KeyRange{Start: r.Key}); seen.Valid() && bytes.Equal(seen.Key(), r.Key) {
+		return r.Result.Matches(seen.Value(), !seen.Deleted())
+	}
+	i, _ = slices.BinarySearchFunc(l.Keys, r.Key, bytes.Compare)
+	return i < len(l.LockedAt) && l.LockedAt[i] <= max(r.TS, p.StartTS)
+}
+
+// Changed returns the read that has failed the validation of a serializable transaction, and false if the commit has
+// not failed for that reason. The keys are borrowed.
+func (c *Commit) Changed() (serial.Change, bool) {
+	if c.validation == nil || c.outcome.Kind != Aborted {
+		return serial.Change{}, false
+	}
+	return c.validation.Changed()
+}
+
+// ValidatedAt returns the timestamp at which the reads of a serializable transaction were found to be true, or 0 if
+// they were not, or needed no validation.
+func (c *Commit) ValidatedAt() ports.Timestamp {
+	if c.validation == nil {
+		return 0
+	}
+	return c.validation.PassedAt()
+}
+
+// validate repeats the reads at the fetched timestamp, if that is needed, and then commits the primary.
+func (c *Commit) validate(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if c.validation == nil {
+		c.commitPrimary(env, now, out)
+		return
+	}
+	c.state = commitValidating
+	env.Enter(hopValidation)
+	c.validation.Start(env, now, serial.Spec{
+		StartTS: c.common.startTS, TS: c.fetch.TS(), Attributes: c.common.attributes, Deadline: c.common.deadline,
+	}, out)
+	env.Leave()
+	c.afterValidation(env, now, out)
+}
+
+func (c *Commit) onValidating(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	env.Enter(hopValidation)
+	c.validation.Step(env, ev, out)
+	env.Leave()
+	c.afterValidation(env, ev.Now, out)
+}
+
+// afterValidation acts on a finished validation. No attempt to commit can be applied yet, so a failure is an abort.
+func (c *Commit) afterValidation(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	switch v := c.validation; {
+	case !v.Done():
+	case v.Failure().Failed():
+		c.abort(env, now, v.Failure().Get(), out)
+	case len(c.writes.locked) == 0:
+		c.answerCommitted(0, TwoPhase, out)
+		c.finish()
+	default:
+		c.commitPrimary(env, now, out)
+	}
+}
+
+// commitUnlocked ends a transaction that has no key to commit. If it has read at several timestamps, a serializable one
+// first validates its reads at a new timestamp.
+func (c *Commit) commitUnlocked(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if c.validation == nil {
+		c.answerCommitted(0, TwoPhase, out)
+		c.finish()
+		return
+	}
+	c.checkTS, c.bounded = false, false // the timestamp is no commit_ts
+	c.fetchCommitTS(env, now, out)
+}

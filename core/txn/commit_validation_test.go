@@ -1,0 +1,59 @@
+package txn
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/core/serial"
+	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// validatingScript leads a commit into the validation of a key and a range.
+func validatingScript(t *testing.T) commitScript {
+	reads := new(serial.ReadSet)
+	reads.Key([]byte("r"), 0, serial.Existence(false))
+	reads.End(reads.Scan(ports.KeyRange{}, false, false, buffer.View{}))
+	return commitScript{view: view(t, "put a 1"), reads: reads, lines: []string{"start", "prewritten #1", "present #3 T1010"}}
+}
+
+func TestKeyIsValidatedUnlessItsLockCoversTheRead(t *testing.T) {
+	var same, other buffer.Buffer
+	a := []byte("a")
+	same.Put(a, []byte("read"))
+	other.Put(a, []byte("other"))
+	read, later := params(buffer.View{}).StartTS+5, params(buffer.View{}).StartTS+9
+	locked := func(at ports.Timestamp, seen buffer.View) Locks {
+		return Locks{Keys: [][]byte{a}, Primary: a, ForUpdateTS: at, LockedAt: []ports.Timestamp{at}, Seen: seen}
+	}
+	shared := locked(read, same.View())
+	shared.Shared = map[string]struct{}{"a": {}}
+	for name, c := range map[string]struct {
+		write     string
+		locks     Locks
+		validated bool
+	}{
+		"only read":                 {"put b 1", Locks{}, true},
+		"written":                   {"put a 1", Locks{}, false},
+		"locked optimistically":     {"put b 1", Locks{Keys: [][]byte{a}}, false},
+		"locked at the read":        {"put a 1", locked(read, buffer.View{}), false},
+		"locked later":              {"put a 1", locked(later, buffer.View{}), true},
+		"locked later, same value":  {"put a 1", locked(later, same.View()), false},
+		"locked later, other value": {"put a 1", locked(later, other.View()), true},
+		"shared":                    {"put b 1", shared, true},
+	} {
+		p := params(view(t, c.write))
+		p.Locks, p.Fast, p.Reads = c.locks, true, new(serial.ReadSet)
+		p.Reads.Key(a, read, serial.Value([]byte("read")))
+		var m Commit
+		m.Init(p)
+		require.Equal(t, c.validated, m.validation != nil, name)
+		require.Equal(t, c.validated, m.common.noPush && !m.fast, name)
+		require.Zero(t, m.ValidatedAt())
+		if name == "only read" {
+			smtest.Contract(t, &m)
+		}
+	}
+}
