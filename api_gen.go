@@ -536,7 +536,8 @@ func TimestampAt(t time.Time) Timestamp { return ports.TimestampAt(t) }
 
 // Txn is a transaction. It reads from a snapshot at its start timestamp, buffers its
 // writes in memory, and detects write conflicts when it commits. Reads see the
-// transaction's own writes. To lock keys before the commit, see [app.Txn.Lock].
+// transaction's own writes. To lock keys before the commit, see [app.Txn.Lock]. To prevent
+// write skew, see [Serializable].
 //
 // Several goroutines may read concurrently. A write, savepoint, commit or rollback that
 // runs concurrently with any other call causes [ErrConcurrentUse].
@@ -730,6 +731,38 @@ type Savepoint = app.Savepoint
 // TxnOption configures a transaction; see [app.Client.Begin] and [app.Client.Update].
 type TxnOption = app.TxnOption
 
+// Serializable makes a transaction behave as if it had run alone, at one instant between
+// its start and the end of its commit. It prevents write skew and phantoms. A whole
+// history is serializable only if all its writers use the option or read nothing: a
+// transaction without it can still act on a stale read. [WithTxnDefaults] sets it for a
+// client.
+//
+// The commit locks the written keys, gets its timestamp, and reads everything again at
+// that timestamp: keys, absent keys, and ranges as far as the application has consumed
+// them. If a result differs, or another transaction is committing a change to it, the
+// commit fails with [ErrConflict], and [app.Client.Update] retries. [app.Error.Key] or
+// [app.Error.Range] names the read. A read counts even after a rollback to a savepoint or
+// the retry of a [app.Txn.Statement]. An entry that is marked [app.Unchanged] or
+// [app.Fresh], and that the commit omits, counts as a read of what it claims.
+//
+// The price is a two-phase commit and one more round of parallel reads, during which
+// readers of the written keys wait. Keys that the transaction also writes or locks
+// exclusively are not read again. If it has read no others, it commits like any
+// transaction. One without writes and locks has run at its start timestamp, and its commit
+// sends nothing, unless it is [Pessimistic] and has made a lock call or run a Statement. A
+// transaction with writes and more than [MaxSerializableReads] reads fails with
+// [ErrTooLarge] before it prewrites.
+//
+// [Pipelined], [app.Txn.Advance], [app.LockAt] and the reads of [app.Txn.Snapshot] fail
+// with [ErrMisuse], because the commit could not repeat their reads. Reads from other
+// snapshots are not part of the transaction.
+func Serializable() TxnOption { return app.Serializable() }
+
+// MaxSerializableReads is the number of reads that a [Serializable] transaction with
+// writes may make. Each distinct key counts as one read, and so does each scan, however
+// long it is.
+const MaxSerializableReads = app.MaxSerializableReads
+
 // CacheTxnReads makes a transaction read each key from the stores only once, as
 // [CacheReads] does for a snapshot. The cache is emptied whenever the read timestamp
 // changes, as it does in [app.Txn.Advance]. It does not count against [Limits] or
@@ -797,7 +830,7 @@ type CommitMode = app.CommitMode
 
 // The commit modes.
 const (
-	// NothingToCommit means that the transaction wrote nothing, and no request was sent.
+	// NothingToCommit means that the transaction wrote nothing, and no key was prewritten.
 	NothingToCommit CommitMode = app.NothingToCommit
 	// TwoPhase is two-phase commit (2PC): all keys were prewritten, and then the primary was
 	// committed.
@@ -1576,12 +1609,17 @@ type Checksum = app.Checksum
 //		// "value", "range", "limit", "timestamp", …
 //		Argument string
 //		// Size and Limit are set for ErrTooLarge, in bytes. Limit is 0 if TiKV enforced the limit
-//		// without reporting it.
+//		// without reporting it. For the argument "reads" they count reads, and Size is Limit + 1;
+//		// see MaxSerializableReads.
 //		Size, Limit int
 //
 //		// Key is the key on which a transaction failed (ErrConflict, ErrKeyExists), nil when TiKV
 //		// did not name it. It never appears in the text.
 //		Key []byte
+//		// Range is set for the ErrConflict of a Serializable transaction if the result of a scan
+//		// has changed. It is the part of the scanned range that has the change. It never appears
+//		// in the text.
+//		Range *KeyRange
 //		// Value is the last value that the transaction has written, or has tried to insert, for
 //		// the Key of an ErrKeyExists. It is set also if the transaction has deleted the key again,
 //		// unless all such values together exceed Limits.Txn (1 MiB for each flush of a Pipelined
@@ -1665,7 +1703,8 @@ const (
 	// ErrNotFound means that the key does not exist. A key with an empty value does exist.
 	ErrNotFound Code = app.ErrNotFound
 	// ErrConflict means a write conflict: another transaction wrote one of the keys after this
-	// transaction began. Retry the transaction; Client.Update does so.
+	// transaction began, or has changed what a Serializable transaction has read. Retry the
+	// transaction; Client.Update does so.
 	ErrConflict Code = app.ErrConflict
 	// ErrKeyExists means that a key to be inserted already exists.
 	ErrKeyExists Code = app.ErrKeyExists
@@ -3198,8 +3237,8 @@ type Expense = app.Expense
 // [ports.Work.Less] returns w minus part.
 type Work = app.Work
 
-// Phases breaks down the time of transactions into locking, prewrite, the wait for PD, and
-// the commit of the primary.
+// Phases breaks down the time of transactions into locking, prewrite, the wait for PD, the
+// validation of reads, and the commit of the primary.
 //
 // [github.com/tikvx/tikvx/app/drive.Phases] is declared as:
 //
@@ -3215,6 +3254,9 @@ type Work = app.Work
 //		// Commit is the time to commit the primary key in two-phase commit. No call waits for the
 //		// other keys.
 //		Commit time.Duration
+//		// Validate is the time that serializable transactions took to repeat their reads at the
+//		// commit timestamp.
+//		Validate time.Duration
 //	}
 type Phases = app.Phases
 

@@ -343,6 +343,8 @@ type readSettings struct {
 	cached bool
 	// replicaRead is set if an option has chosen a replica read policy.
 	replicaRead bool
+	// ofSerializable is set in the snapshot of a serializable transaction, which rejects all reads.
+	ofSerializable bool
 	// replicas holds the replica options, or nil if there are none. It is a pointer so that snapshots stay comparable.
 	replicas *ports.Replicas
 	// zone is the client's availability zone.

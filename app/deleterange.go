@@ -26,7 +26,8 @@ const (
 // transactions, [Raw.DeleteRange] deletes raw keys, and [Admin.DeleteRange] destroys all versions.
 //
 // It deletes the keys that the transaction sees now, including its own writes, and takes effect at the commit. It scans
-// only keys, not values. Keys that other transactions add to the range meanwhile are kept, and cause no conflict.
+// only keys, not values. Keys that other transactions add to the range meanwhile are kept, and cause no conflict
+// unless the transaction is [Serializable].
 //
 // Each deleted key counts against the transaction's size limit ([Limits]). If the range exceeds the limit, DeleteRange
 // fails with [ErrTooLarge]; use [Client.DeleteRange] for such a range. After any error the transaction is unchanged and
@@ -47,6 +48,7 @@ func (t *Txn) DeleteRange(ctx context.Context, r KeyRange) (err error) {
 	defer t.leaveWrite()
 	t.locks.recordScan()
 	before, view := t.buffer.Savepoint(), t.buffer.View()
+	t.reads.beginScan(&s, view)
 	err = nil // clear observe's placeholder, which an empty range would not overwrite
 	s.run(ctx, &view, func(kv KV, scanErr error) bool {
 		if err = scanErr; err == nil {
@@ -186,6 +188,7 @@ type deleteBatchMode struct{ contended bool }
 
 func (o deleteBatchMode) applyTxn(t *Txn) {
 	t.commitOpts.pessimistic, t.commitOpts.lockWrites, t.flusher = o.contended, o.contended, nil
+	t.reads = nil // a batch deletes whatever it finds, and promises nothing about the range
 }
 
 // advance records a committed batch, and doubles the batch limit up to maxDeleteKeys.

@@ -17,8 +17,8 @@ type Code uint8
 const (
 	// ErrNotFound means that the key does not exist. A key with an empty value does exist.
 	ErrNotFound Code = iota + 1
-	// ErrConflict means a write conflict: another transaction wrote one of the keys after this transaction began. Retry
-	// the transaction; [Client.Update] does so.
+	// ErrConflict means a write conflict: another transaction wrote one of the keys after this transaction began, or has
+	// changed what a [Serializable] transaction has read. Retry the transaction; [Client.Update] does so.
 	ErrConflict
 	// ErrKeyExists means that a key to be inserted already exists.
 	ErrKeyExists
@@ -151,11 +151,15 @@ type Error struct {
 	// "timestamp", …
 	Argument string
 	// Size and Limit are set for ErrTooLarge, in bytes. Limit is 0 if TiKV enforced the limit without reporting it.
+	// For the argument "reads" they count reads, and Size is Limit + 1; see [MaxSerializableReads].
 	Size, Limit int
 
 	// Key is the key on which a transaction failed (ErrConflict, ErrKeyExists),
 	// nil when TiKV did not name it. It never appears in the text.
 	Key []byte
+	// Range is set for the ErrConflict of a [Serializable] transaction if the result of a scan has changed. It is the part
+	// of the scanned range that has the change. It never appears in the text.
+	Range *KeyRange
 	// Value is the last value that the transaction has written, or has tried to insert, for the Key of an ErrKeyExists. It
 	// is set also if the transaction has deleted the key again, unless all such values together exceed [Limits].Txn (1 MiB
 	// for each flush of a [Pipelined] transaction). It never appears in the text.
@@ -236,7 +240,9 @@ func (e *Error) Error() string {
 	} else if e.Attempts == 0 && e.Detail != "" && e.Code != ErrTooLarge {
 		b.WriteString(": " + e.Detail)
 	}
-	if e.Code == ErrTooLarge {
+	if e.Code == ErrTooLarge && e.Argument == argumentReads {
+		b.WriteString(": more than " + strconv.Itoa(e.Limit))
+	} else if e.Code == ErrTooLarge {
 		b.WriteString(": " + strconv.Itoa(e.Size) + " bytes")
 		if e.Limit > 0 {
 			b.WriteString(", limit " + strconv.Itoa(e.Limit))

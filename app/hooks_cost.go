@@ -51,7 +51,8 @@ type Cost struct {
 	Slowest RequestEnd
 }
 
-// Phases breaks down the time of transactions into locking, prewrite, the wait for PD, and the commit of the primary.
+// Phases breaks down the time of transactions into locking, prewrite, the wait for PD, the validation of reads, and the
+// commit of the primary.
 type Phases = drive.Phases
 
 // Locking counts pessimistic lock requests, with their keys, conflicts and lock waits.

@@ -7,6 +7,7 @@ import (
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/pessimistic"
+	"github.com/tikvx/tikvx/core/serial"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -141,6 +142,9 @@ type scan struct {
 	view    buffer.View
 	lastKey []byte
 	ahead   ports.KV
+	// reads records what the scan of a serializable transaction returns, under readID. It is nil in other scans.
+	reads  *txnReads
+	readID serial.ScanID
 	// client is set for an [Iterator], which reports each page as a separate call to hooks and to cost. It is nil for a
 	// loop, which is reported as one call.
 	client *Client
@@ -193,7 +197,7 @@ func (s *scan) run(ctx context.Context, view *buffer.View, yield func(KV, error)
 			return
 		}
 		n++
-		if s.locks == nil {
+		if s.locks == nil && s.reads == nil {
 			n, more = s.yieldPage(n, overlay.Rest(), yield)
 		}
 	}
@@ -261,11 +265,13 @@ func (s *scan) nextPair(ctx context.Context, n int, overlay *buffer.Overlay) (KV
 			}
 		}
 		if !exists {
+			s.reads.endScan(s)
 			return KV{}, false, nil
 		}
 		if err := s.pages.check(s.op); err != nil {
 			return KV{}, false, err
 		}
+		s.reads.pair(s, pair)
 		return s.toKV(pair, borrowed), true, nil
 	}
 }
@@ -342,6 +348,7 @@ func (s *scan) fetchPage(ctx context.Context, n int, overlay *buffer.Overlay) (p
 		limit = s.settings.limit - n
 		limit += overlay.Hidden(limit, s.pageLimit-limit)
 	}
+	s.reads.page(s, limit)
 	page, err = s.pages.page(ctx, s, limit)
 	s.adjustPageLimit(page)
 	return page, err

@@ -327,6 +327,8 @@ func (s *Snapshot) check(string) error { return nil }
 // scans.
 func (s *Snapshot) checkTS(op string, multiKey bool) error {
 	switch {
+	case s.options.ofSerializable:
+		return misuse(op, "snapshot", "of a Serializable transaction, whose commit could not repeat the read")
 	case multiKey && s.ts == ports.MaxTimestamp:
 		return misuse(op, "timestamp", "only Get reads at ports.MaxTimestamp; db.Snapshot returns a snapshot of the present")
 	case s.ts == ports.MaxTimestamp && s.options.replicaOptions().Stale:
@@ -394,7 +396,11 @@ func (t *Txn) Exists(ctx context.Context, key []byte) (_ bool, err error) {
 			return len(own) > 0, err
 		}
 	}
-	return t.snapshot.exists(ctx, op, key)
+	found, err := t.snapshot.exists(ctx, op, key)
+	if err == nil {
+		t.reads.existence(key, t.snapshot.ts, found)
+	}
+	return found, err
 }
 
 // exists scans the range that holds only k, because TiKV's Get cannot omit the value.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"iter"
 	"sync"
 	"sync/atomic"
@@ -14,7 +15,7 @@ import (
 
 // Txn is a transaction. It reads from a snapshot at its start timestamp, buffers its writes in memory, and detects
 // write conflicts when it commits. Reads see the transaction's own writes. To lock keys before the commit, see
-// [Txn.Lock].
+// [Txn.Lock]. To prevent write skew, see [Serializable].
 //
 // Several goroutines may read concurrently. A write, savepoint, commit or rollback that runs concurrently with any
 // other call causes [ErrConcurrentUse].
@@ -28,6 +29,8 @@ type Txn struct {
 	// locks is nil unless the transaction is pessimistic. checks is nil until it is first needed.
 	locks  *txnLocks
 	checks *commitChecks
+	// reads is nil unless the transaction is serializable.
+	reads *txnReads
 	// retry is set when a lock request or a flush has failed with an error after which Update retries the transaction.
 	retry *retryCause
 	// statement is the running Statement, or nil.
@@ -123,7 +126,11 @@ func (t *Txn) Get(ctx context.Context, key []byte) (_ []byte, err error) {
 	if t.flusher != nil {
 		return t.flusher.get(ctx, op, key)
 	}
-	return t.snapshot.get(ctx, op, key)
+	value, err = t.snapshot.get(ctx, op, key)
+	if t.reads != nil && (err == nil || errors.Is(err, ErrNotFound)) {
+		t.reads.key(key, t.snapshot.ts, value, err == nil)
+	}
+	return value, err
 }
 
 // BatchGet returns the values of several keys as the transaction sees them. Keys that do not exist have no pair in the
@@ -161,6 +168,7 @@ func (t *Txn) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err error) 
 	if err != nil {
 		return nil, err
 	}
+	t.reads.keys(sorted, t.snapshot.ts, read, true)
 	return mergePairs(own, read), nil
 }
 
@@ -335,7 +343,11 @@ func (t *Txn) getLocal(key []byte) ([]byte, buffer.State) {
 	if value, state := t.buffer.Get(key); state != buffer.Absent {
 		return value, state
 	}
-	return t.locks.get(key)
+	value, state := t.locks.get(key)
+	if state != buffer.Absent {
+		t.reads.key(key, 0, value, state == buffer.Present)
+	}
+	return value, state
 }
 
 // batchGetLocal applies getLocal to sorted keys. It returns the keys that must be read from the stores, and the pairs
@@ -374,7 +386,9 @@ func (t *Txn) beginScan(ctx context.Context, s *scan, opts []ScanOption) (buffer
 	s.locks.recordScan()
 	t.viewMu.Lock()
 	defer t.viewMu.Unlock()
-	return t.buffer.View(), nil
+	view := t.buffer.View()
+	t.reads.beginScan(s, view)
+	return view, nil
 }
 
 // txnPager is the pager of a transaction's scan. It enters the guard for each page, and fails once the transaction has

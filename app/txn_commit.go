@@ -2,6 +2,7 @@ package app
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -26,7 +27,7 @@ type CommitMode uint8
 
 // The commit modes.
 const (
-	// NothingToCommit means that the transaction wrote nothing, and no request was sent.
+	// NothingToCommit means that the transaction wrote nothing, and no key was prewritten.
 	NothingToCommit CommitMode = iota
 	// TwoPhase is two-phase commit (2PC): all keys were prewritten, and then the primary was committed.
 	TwoPhase
@@ -107,15 +108,16 @@ func (t *Txn) commit(ctx context.Context, op string, deadline ports.Instant, o *
 	return commit, err
 }
 
-// commitsNothing reports whether the transaction has no writes, locks or checks. The caller has entered the guard.
+// commitsNothing reports whether the transaction has no writes, locks or checks, and no reads to validate. The caller
+// has entered the guard.
 func (t *Txn) commitsNothing() bool {
 	return t.buffer.CommitsNothing() && t.checks.empty() && withSession(t.locks, (*pessimistic.Session).Len) == 0 &&
-		!t.flusher.hasStarted()
+		!t.flusher.hasStarted() && !t.readsSeveralTimestamps()
 }
 
 // commitNonEmpty commits a transaction that has writes, locks or checks. The caller has entered the guard as a writer.
 func (t *Txn) commitNonEmpty(ctx context.Context, op string, deadline ports.Instant, o *txn.Outcome) (Commit, error) {
-	if err := t.checkCommitCall(ctx, op); err != nil {
+	if err := cmp.Or(t.checkCommitCall(ctx, op), t.checkReadCount(op)); err != nil {
 		o.Kind = txn.Aborted
 		t.guard.finish(Aborted)
 		t.releaseLocks(ctx)
@@ -183,7 +185,7 @@ func (t *Txn) runCommit(
 		Leaves: deadline, Attributes: t.snapshot.options.attributes,
 		Fast: !t.commitOpts.twoPhaseOnly && c.canFastCommit(ctx), Causal: t.commitOpts.causal,
 		CommitAfter: t.commitOpts.after, FailOnLock: t.commitOpts.failOnLock, Check: t.commitOpts.checkTS != nil,
-		Bounded: t.engine.bounded(), Flushed: flushed, Pace: concurrency, Abort: r.abort,
+		Bounded: t.engine.bounded(), Flushed: flushed, Pace: concurrency, Abort: r.abort, Reads: t.reads.freeze(),
 	})
 	runErr := driveCommit(ctx, t, operation)
 	commitResult(&operation.Machine, runErr, o)
@@ -201,8 +203,12 @@ func (t *Txn) runCommit(
 	if o.Kind == txn.Unknown && flushed == nil {
 		c.resolveInBackground(t, primary, operation.Machine.Locked())
 	}
-	operation.Release()
+	changedKey, changedRange := changedRead(&operation.Machine)
 	mode := commitModes[o.Mode]
+	if t.reads != nil && operation.Machine.Primary() == nil {
+		mode = NothingToCommit // the machine has only validated reads
+	}
+	operation.Release()
 	if o.Kind == txn.Unknown && c.settings.fastCommits && t.resolveUnknown(ctx, primary, deadline, o) {
 		mode = ModeUnknown
 	}
@@ -213,6 +219,9 @@ func (t *Txn) runCommit(
 	}
 	e := opError(ctx, op, outcome, runErr, &o.Failure)
 	e.StartTS, e.primary, e.keyspace = t.startTS, primary, t.snapshot.client.keyspaceName()
+	if e.Range = changedRange; changedKey != nil {
+		e.Key = changedKey
+	}
 	e.setInsertedValue(&t.buffer)
 	return 0, e
 }

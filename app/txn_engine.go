@@ -60,7 +60,7 @@ func (e *engineSettings) check(op string) error {
 // [ErrConflict], the application can call Advance and repeat only the reads that the lock was meant to protect.
 //
 // A scan that is in progress continues at the new timestamp. A failed call changes nothing. Advance fails with
-// [ErrMisuse] without Pessimistic, and in a [Txn.Statement].
+// [ErrMisuse] without Pessimistic, with [Serializable], and in a [Txn.Statement].
 func (t *Txn) Advance(ctx context.Context) (_ ports.Timestamp, err error) {
 	const op = "advance"
 	c := t.snapshot.client
@@ -68,7 +68,7 @@ func (t *Txn) Advance(ctx context.Context) (_ ports.Timestamp, err error) {
 	if t.locks == nil {
 		return 0, misuse(op, "transaction", "Advance without Pessimistic")
 	}
-	if err := c.checkCall(ctx, op, txnKeys); err != nil {
+	if err := cmp.Or(t.checkNotSerializable(op, "Advance"), c.checkCall(ctx, op, txnKeys)); err != nil {
 		return 0, err
 	}
 	if err := t.enterWrite(op); err != nil {
@@ -89,9 +89,13 @@ func (t *Txn) Advance(ctx context.Context) (_ ports.Timestamp, err error) {
 // transaction's changes, and stays usable after the transaction has finished.
 //
 // The call counts as a read without a lock: see [Txn.Lock]. If it runs concurrently with a write, the snapshot's reads
-// fail with [ErrMisuse].
+// fail with [ErrMisuse]. So do those of a [Serializable] transaction's snapshot, whose timestamp is 0.
 func (t *Txn) Snapshot(opts ...SnapshotOption) *Snapshot {
 	s := Snapshot{client: t.snapshot.client, options: t.snapshot.options}
+	if t.reads != nil {
+		s.options.ofSerializable = true
+		return s.With(opts...)
+	}
 	switch t.guard.enterRead() {
 	case guardBusy:
 		return s.With(opts...)
@@ -115,7 +119,7 @@ func (t *Txn) Snapshot(opts ...SnapshotOption) *Snapshot {
 // the transaction has itself locked at a later timestamp than ts also causes ErrConflict, and stays locked.
 //
 // ts must come from PD, and must not be before the start timestamp. The option fails with [ErrMisuse] without
-// Pessimistic, and in a [Txn.Statement].
+// Pessimistic, with [Serializable], and in a [Txn.Statement].
 func LockAt(ts ports.Timestamp) LockOption { return lockAt(ts) }
 
 type lockAt ports.Timestamp

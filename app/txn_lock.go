@@ -220,6 +220,9 @@ func (t *Txn) lock(ctx context.Context, op string, keys [][]byte, opts []LockOpt
 	if err := cmp.Or(c.checkCall(ctx, op, txnKeys), s.apply(op, opts), t.checkNotPipelined(op, "Lock")); err != nil {
 		return Locked{}, err
 	}
+	if s.hasAt && t.reads != nil {
+		return Locked{}, t.checkNotSerializable(op, "LockAt")
+	}
 	sorted, err := c.sortKeys(op, keys)
 	if err != nil {
 		return Locked{}, err
@@ -238,6 +241,7 @@ func (t *Txn) lock(ctx context.Context, op string, keys [][]byte, opts []LockOpt
 		lock = t.lockOptimistic
 	}
 	locked, err := lock(ctx, op, sorted, &s)
+	t.recordLockCall(sorted, &s, locked.Pairs, err)
 	if forUpdate && err == nil && t.buffer.Len() > 0 {
 		locked.Pairs = t.withOwnWrites(sorted, locked.Pairs)
 	}

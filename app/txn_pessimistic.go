@@ -50,6 +50,7 @@ func newTxnLocks(t *Txn) *txnLocks {
 	l.session.Init(pessimistic.Config{
 		StartTS: t.startTS, ChosenStart: t.explicitStart,
 		LockWrites: s.lockWrites, DeferUniqueness: s.deferUniqueness, FailOnLock: s.failOnLock,
+		Serializable: t.reads != nil,
 	})
 	return l
 }
@@ -104,7 +105,10 @@ func (t *Txn) checkInsert(op string, key, value []byte) error {
 	case t.checks.asserted(key) == buffer.Present:
 		return misuse(op, "key", "both AssertExists and Insert")
 	case withSession(t.locks, func(s *pessimistic.Session) bool { return s.Exists(key) }):
+		t.recordLockedExistence(key)
 		return lockedKeyExists(op, key, value)
+	case !t.commitOpts.deferUniqueness:
+		t.recordLockedExistence(key)
 	}
 	return nil
 }

@@ -104,7 +104,7 @@ func (t *Txn) checkPipelined(op string) error {
 	if t.commitOpts.pessimistic {
 		return t.checkNotPipelined(op, "Pessimistic")
 	}
-	return nil
+	return t.checkNotSerializable(op, "Pipelined")
 }
 
 // checkNotPipelined returns an error in a pipelined transaction, which does not support the named feature.

@@ -113,6 +113,18 @@ func TestNoUpdateIsLostWithPessimisticDefaults(t *testing.T) {
 	}, tikvx.WithTxnDefaults(tikvx.Pessimistic()))
 }
 
+// The reads go past the tikvx.Txn, whose commit could not validate them.
+func TestWritesAreRejectedWithSerializableDefaults(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
+		txn := write(w, c)
+		require.ErrorIs(w, txn.LockKeysWithWaitTime(w.Context(), kv.LockNoWait, []byte("a")), tikvx.ErrMisuse)
+		require.ErrorIs(w, txn.Set([]byte("a"), []byte("1")), tikvx.ErrMisuse)
+		require.ErrorIs(w, txn.Commit(w.Context()), tikvx.ErrMisuse)
+		_, err := get(w.Context(), write(w, c), "a")
+		require.True(w, tikverr.IsErrNotFound(err), err)
+	}, tikvx.WithTxnDefaults(tikvx.Serializable()))
+}
+
 func TestOnlyATransactionWithoutReadsOverwritesAnUnlockedKey(t *testing.T) {
 	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
 		for _, read := range []func(*txnkv.KVTxn){

@@ -32,7 +32,8 @@ func NewTxnClient(pdAddrs []string) (*KVStore, error) {
 	return Wrap(db), nil
 }
 
-// Wrap returns a store that uses db, with its options and its limits. Closing the store closes db.
+// Wrap returns a store that uses db, with its options and its limits. Closing the store closes db. If db's
+// transactions are [tikvx.Serializable] by default, the store's transactions can read, but neither write nor lock.
 func Wrap(db *tikvx.Client) *KVStore { return &KVStore{db: db} }
 
 // Unwrap returns the tikvx client behind s. Calls of both can be mixed.

@@ -1,5 +1,5 @@
 // Package election elects at most one leader among candidates. Its tests show how simtest.Exhaust finds a write skew by
-// varying the order of tasks.
+// varying the order of tasks, and that a guard key or tikvx.Serializable prevents it.
 package election
 
 import (
@@ -13,6 +13,8 @@ type Election struct {
 	db *tikvx.Client
 	// unguarded plants a bug: Campaign omits its write of the guard key.
 	unguarded bool
+	// options are the options of Campaign's transaction. With tikvx.Serializable it needs no guard key.
+	options []tikvx.TxnOption
 }
 
 // New returns the election that is stored in db.
@@ -37,7 +39,7 @@ func (e *Election) Campaign(ctx context.Context, name string) (leader string, er
 		// Two candidates can both find no claim, and their claims have different keys. Snapshot isolation would commit
 		// both. A write to a common key makes them conflict.
 		return tx.Put([]byte(guard), []byte(name))
-	})
+	}, e.options...)
 	if err != nil {
 		return "", err
 	}

@@ -13,6 +13,7 @@ import (
 
 var (
 	planted     = flag.Bool("planted", false, "omit the write of the guard key, which allows write skew")
+	serial      = flag.Bool("serializable", false, "campaign in serializable transactions")
 	reorderings = flag.Int("reorderings", 1, "number of reorderings in one run")
 )
 
@@ -33,6 +34,9 @@ func twoCandidates(apart time.Duration) simtest.Test {
 		w.Strict()
 		election := New(db)
 		election.unguarded = *planted
+		if *serial {
+			election.options = []tikvx.TxnOption{tikvx.Serializable()}
+		}
 		var leaders [2]string
 		for i, name := range []string{"ada", "bob"} {
 			w.Go(name, func(ctx context.Context) error {

@@ -44,3 +44,8 @@ func TestWriteSkewOfLateCandidatesIsMissedWithoutReorderings(t *testing.T) {
 	out, _ := search(t, "-test.run=^TestOneLeader$/^200ms$", "-reorderings=0")
 	require.Contains(t, out, "--- PASS: TestOneLeader/200ms")
 }
+
+func TestSerializableCuresTheWriteSkew(t *testing.T) {
+	out, _ := search(t, "-test.run=^TestOneLeader$", "-serializable")
+	require.Contains(t, out, "--- PASS: TestOneLeader (")
+}

@@ -139,6 +139,10 @@ var transactionalCalls = []randomCall{
 	updateWith(readAndWrite, tikvx.CheckCommitTS(func(ts ports.Timestamp) bool { return ts%4 != 0 })),
 	updateWith(readAndWrite, tikvx.ResourceGroup("default")),
 	updateWith(readAndWrite, tikvx.Pessimistic()),
+	updateWith(func(ctx context.Context, tx *tikvx.Txn, keys [][]byte) error {
+		_, err := tx.BatchGet(ctx, keyList("a", "e"))
+		return errors.Join(err, loopError(tx.Scan(ctx, tikvx.Range(b("a"), b("e")))), putAll(tx, keys))
+	}, tikvx.Serializable()),
 	updateWith(lockAndWrite(), tikvx.Pessimistic()),
 	func(ctx context.Context, db *tikvx.Client, keys [][]byte) error {
 		// Hold the lock long enough for a fault to make the store lose it, and for a heartbeat to detect the loss.

@@ -8,7 +8,10 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"os"
+	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -21,16 +24,19 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // txnKinds lists the kinds of transactions. A pipelined transaction's earlier writes are buffered, in flight or
-// flushed.
+// flushed. The other kinds may be serializable.
 var txnKinds = []struct {
 	kind, state string
 	opts        []tikvx.TxnOption
 }{
 	{"optimistic", "", nil},
 	{"pessimistic", "", []tikvx.TxnOption{tikvx.Pessimistic()}},
+	{"optimistic", "serializable", []tikvx.TxnOption{tikvx.Serializable()}},
+	{"pessimistic", "serializable", []tikvx.TxnOption{tikvx.Pessimistic(), tikvx.Serializable()}},
 	{"pipelined", "buffered", []tikvx.TxnOption{tikvx.Pipelined()}},
 	{"pipelined", "in flight", []tikvx.TxnOption{tikvx.Pipelined(), tikvx.BufferSize(1)}},
 	{"pipelined", "flushed", []tikvx.TxnOption{tikvx.Pipelined()}},
@@ -60,7 +66,7 @@ var txnMethods = map[string]struct {
 	"Exists": {returns: "true", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
 		return tx.Exists(ctx, b("b"))
 	}},
-	"Snapshot": {returns: "a=old", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
+	"Snapshot": {rejectedBy: "serializable", returns: "a=old", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
 		return tx.Snapshot().BatchGet(ctx, [][]byte{b("a"), b("b")})
 	}},
 	"Written": {returns: "own", afterFlush: "nothing", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
@@ -121,7 +127,7 @@ var txnMethods = map[string]struct {
 		},
 	},
 	"Advance": {
-		rejectedBy: "optimistic pipelined", returns: "true",
+		rejectedBy: "optimistic pipelined serializable", returns: "true",
 		call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
 			ts, err := tx.Advance(ctx)
 			return ts > tx.StartTS(), err
@@ -205,7 +211,7 @@ func TestEachKindOfTxnSupportsOrRejectsEachMethod(t *testing.T) {
 
 					result, err := m.call(ctx, tx)
 					leaves := "a=old b=own"
-					if strings.Contains(m.rejectedBy, k.kind) {
+					if by := strings.Fields(m.rejectedBy); slices.Contains(by, k.kind) || slices.Contains(by, k.state) {
 						if !errors.Is(err, tikvx.ErrMisuse) {
 							w.Errorf("the call: %v, want ErrMisuse", err)
 						}
@@ -223,6 +229,110 @@ func TestEachKindOfTxnSupportsOrRejectsEachMethod(t *testing.T) {
 			})
 		}
 	}
+}
+
+// serializableCalls says how each call of txnCalls on the key a=old affects a serializable transaction, if a rival then
+// tries to delete that key. The methods that are not listed read nothing, and both transactions commit.
+var serializableCalls = map[string]string{
+	"Get": "conflict", "BatchGet": "conflict", "Exists": "conflict", "Scan": "conflict", "Iterator": "conflict",
+	"DeleteRange": "conflict", "Put": "conflict", "Delete": "conflict", "AssertExists": "conflict",
+	"Lock": "conflict", "GetForUpdate": "conflict", "BatchGetForUpdate": "conflict",
+	"Insert": "conflict", "AssertAbsent": "conflict",
+	"Snapshot": "misuse", "Advance": "misuse", "Flush": "misuse", "Statement": "misuse", "Mark": "misuse",
+	"Commit": "finished", "Rollback": "finished",
+}
+
+func TestSerializableCoversOrRejectsEachMethod(t *testing.T) {
+	t.Parallel()
+	for _, name := range methodNames[*tikvx.Txn]() {
+		run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+			commitPairs(w, db, "a", "old")
+			tx := beginWith(w, db, tikvx.Serializable())
+			w.NoErr(tx.Put(b("z"), b("own")))
+			err := txnCalls(w.Context(), b("a"))[name](tx)
+			commitPairs(w, db, "a", "")
+			got := "misuse"
+			switch {
+			case tx.Finished():
+				got = "finished"
+			case !errors.Is(err, tikvx.ErrMisuse):
+				got = commitVerdict(w, tx)
+			}
+			require.Equal(w, cmp.Or(serializableCalls[name], "ok"), got, name)
+		})
+	}
+}
+
+// txnOptions returns each option of a transaction. ts is a new timestamp.
+func txnOptions(ts tikvx.Timestamp) map[string]tikvx.TxnOption {
+	return map[string]tikvx.TxnOption{
+		"AllowDiskFull": app.AllowDiskFull(), "Assertions": app.Assertions(ports.AssertionsFast),
+		"AttemptTimeout": app.AttemptTimeout(time.Second), "BufferSize": app.BufferSize(1),
+		"BusyThreshold": app.BusyThreshold(time.Second), "CacheTxnReads": app.CacheTxnReads(),
+		"CausalConsistency": app.CausalConsistency(), "CommitAfter": app.CommitAfter(ts + 1<<20),
+		"CheckCommitTS":   app.CheckCommitTS(func(ports.Timestamp) bool { return true }),
+		"DeferUniqueness": app.DeferUniqueness(), "FailOnLock": app.FailOnLock(), "HighPriority": app.HighPriority(),
+		"HoldGC": app.HoldGC(), "Hooks": app.Hooks(), "LowPriority": app.LowPriority(), "MaxFlushes": app.MaxFlushes(1),
+		"NotFillCache": app.NotFillCache(), "OnMemory": app.OnMemory(func(int) {}), "Pessimistic": app.Pessimistic(),
+		"Pipelined": app.Pipelined(), "PreferStores": app.PreferStores(map[string]string{"zone": "a"}),
+		"ReplicaRead": app.ReplicaRead(app.Follower), "ReportCommit": app.ReportCommit(new(app.Commit)),
+		"ReportCost": app.ReportCost(new(app.Cost)), "RequestSource": app.RequestSource("test"),
+		"ResourceGroup": app.ResourceGroup("default"), "ResourceTag": app.ResourceTag(b("tag")),
+		"Serializable": app.Serializable(), "SplitLargeWrites": app.SplitLargeWrites(), "StartAt": app.StartAt(ts),
+		"TwoPhaseOnly": app.TwoPhaseOnly(), "TxnLimits": app.TxnLimits(app.Limits{}), "TxnSource": app.TxnSource(1),
+		"Unlimited": app.Unlimited(), "VotersOnly": app.VotersOnly(), "TaskID": app.TaskID(1),
+		"TraceID":    app.TraceID(b("trace"), 0),
+		"ValidUntil": app.ValidUntil(func(_ context.Context, at ports.Timestamp) (ports.Timestamp, error) { return at, nil }),
+	}
+}
+
+// txnOptionsInSource returns the sorted names of the functions of app that return an option of a transaction.
+func txnOptionsInSource(t *testing.T) (names []string) {
+	files, err := filepath.Glob("../../app/*.go")
+	require.NoError(t, err)
+	declaration := regexp.MustCompile(`(?m)^func ([A-Z]\w*)\(.*\) (Txn|Read|Priority|Request)Option {`)
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		require.NoError(t, err)
+		for _, found := range declaration.FindAllSubmatch(text, -1) {
+			names = append(names, string(found[1]))
+		}
+	}
+	return slices.Sorted(slices.Values(names))
+}
+
+// With every option but Pipelined, a serializable transaction commits if and only if its read is unchanged. It validates
+// on leaders, here in a keyspace.
+func TestSerializableCoversOrRejectsEachOption(t *testing.T) {
+	t.Parallel()
+	names := txnOptionsInSource(t)
+	require.Equal(t, names, slices.Sorted(maps.Keys(txnOptions(0))), "each option needs a row")
+	run(t, sim.Config{}, func(w *simtest.World, _ *tikvx.Client) {
+		ctx := w.Context()
+		db := w.Client("strict", app.FastCommits(), tikvx.WithKeyspace("DEFAULT"), app.WithTxnDefaults(app.Serializable()))
+		w.Intercept(ports.VerbScan, func(x *sim.Exchange) {
+			require.False(w, x.Header.ReplicaRead && len(x.Header.ResolvedLocks) > 0, "a validation on a replica")
+		})
+		for _, name := range names {
+			for _, c := range []struct{ written, want string }{{"a", "conflict"}, {"c", "ok"}} {
+				ts, err := db.Timestamp(ctx)
+				w.NoErr(err)
+				tx, err := db.Begin(ctx, txnOptions(ts)[name])
+				if name == "Pipelined" {
+					require.ErrorIs(w, err, tikvx.ErrMisuse)
+					continue
+				}
+				w.NoErr(err)
+				require.ErrorIs(w, tx.Configure(app.Serializable()), tikvx.ErrMisuse)
+				require.ErrorIs(w, errorOf(tx.Lock(ctx, keyList("z"), app.LockAt(tx.StartTS()))), tikvx.ErrMisuse)
+				w.NoErr(errorOf(tx.BatchGet(ctx, keyList("a"))))
+				w.NoErr(errors.Join(errorOf(tx.BatchGet(ctx, keyList("b"))), scanFirst(9, app.Prefix(b("b")))(ctx, tx)))
+				w.NoErr(tx.Put(b("z"), b("own")))
+				commitPairs(w, db, c.written, name)
+				require.Equal(w, c.want, commitVerdict(w, tx), name)
+			}
+		}
+	})
 }
 
 // The flushed keys fill more than one page of locks, in several regions, with and without a keyspace. An older

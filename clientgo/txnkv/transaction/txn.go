@@ -3,6 +3,7 @@ package transaction
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"strconv"
 	"sync"
@@ -97,10 +98,14 @@ func (t *KVTxn) begin(ctx context.Context) (err error) {
 	default:
 		t.tx, err = t.db.Begin(ctx, tikvx.StartAt(tikvx.Timestamp(t.startTS)))
 	}
-	if err == nil {
-		// The reads go past tx. This call counts as one, so tx never overwrites a newer version of an unlocked key,
-		// whatever the client's defaults are.
-		t.tx.Snapshot()
+	// The reads go past tx. The call of Snapshot counts as one, so tx never overwrites a newer version of an unlocked
+	// key, whatever the client's defaults are. A serializable transaction has no snapshot.
+	if err == nil && t.tx.Snapshot().TS() == 0 {
+		t.tx = nil // it has no locks yet
+		return errSerializable
 	}
 	return err
 }
+
+// errSerializable rejects the writes and locks of a client whose transactions must be serializable.
+var errSerializable = fmt.Errorf("%w: client-go's transactions cannot be Serializable", tikvx.ErrMisuse)

@@ -137,6 +137,7 @@ var options = []option{
 	plain("MaxFlushes", app.MaxFlushes(1)),
 	varied("BufferSize", func(s site) app.TxnOption { return app.BufferSize(oneOf(s, 1, 48)) }),
 	plain("DeferUniqueness", app.DeferUniqueness()),
+	plain("Serializable", app.Serializable()),
 	plain("TwoPhaseOnly", app.TwoPhaseOnly()),
 	plain("CausalConsistency", app.CausalConsistency()),
 	plain("FailOnLock", app.FailOnLock()),

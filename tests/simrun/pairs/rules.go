@@ -30,6 +30,7 @@ func compileRules() {
 		rule{setOf("ScatterGroup"), []string{"Scatter", "ScatterWithoutWaiting"}})
 	excludes("Pipelined", "Pessimistic", "Txn.Scan", "Txn.Iterator", "Txn.Lock", "Txn.GetForUpdate",
 		"Txn.BatchGetForUpdate", "Txn.Mark", "Txn.Writes", "Txn.Savepoint", "Txn.Configure")
+	excludes("Serializable", "Pipelined", "Txn.Advance", "LockAt", "Txn.Snapshot")
 	excludes("Txn.Statement", "Shared", "LockAt", "Txn.Advance")
 	excludes("Client.Update", "Txn.Commit", "Txn.Rollback")
 	excludes("NoWait", "WaitUpTo")

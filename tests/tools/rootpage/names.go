@@ -18,7 +18,7 @@ var subjects = []subject{
 	{"Keys and timestamps", `
 		KV Pairs Version KeyRange PrefixRange ports.Timestamp ports.MaxTimestamp ports.TimestampAt`},
 	{"Transactions", `
-		Txn Savepoint TxnOption CacheTxnReads StartAt HoldGC TxnSource AllowDiskFull
+		Txn Savepoint TxnOption Serializable MaxSerializableReads CacheTxnReads StartAt HoldGC TxnSource AllowDiskFull
 		Commit CommitMode NothingToCommit... ReportCommit TwoPhaseOnly CausalConsistency CommitAfter CheckCommitTS
 		FailOnLock SplitLargeWrites Pipelined MaxFlushes BufferSize`},
 	{"Pessimistic locks", `
