@@ -9,6 +9,7 @@ import (
 	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/core/serial"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -250,6 +251,8 @@ type clientSettings struct {
 	logger      *slog.Logger
 	observer    ports.Observer
 	hooks       []Hook
+	// witnesses are the hooks of checkers, which get the reads of serializable transactions.
+	witnesses []serial.Witness
 	// recorder is nil without a flight recorder.
 	recorder *recorderOption
 	record   recordOption

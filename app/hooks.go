@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app/drive"
+	"github.com/tikvx/tikvx/core/serial"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -108,7 +109,15 @@ func WithHooks(list ...Hook) ClientOption { return hooksOption(list) }
 
 type hooksOption []Hook
 
-func (o hooksOption) applyClient(s *clientSettings) { s.hooks = append(s.hooks, o...) }
+func (o hooksOption) applyClient(s *clientSettings) {
+	for _, h := range o {
+		if w, ok := h.(serial.Witness); ok { // it follows no call, so calls need not be measured for it
+			s.witnesses = append(s.witnesses, w)
+		} else {
+			s.hooks = append(s.hooks, h)
+		}
+	}
+}
 
 // hooks holds the hooks of a client or of a call by interface, and dispatches events to them.
 type hooks struct {

@@ -96,6 +96,7 @@ func (t *Txn) commit(ctx context.Context, op string, deadline ports.Instant, o *
 	if t.commitsNothing() && t.flusher.checkCommittable(op) == nil && t.checkCommittable(op) == nil {
 		o.Kind = txn.Committed
 		t.guard.finish(Committed)
+		t.showReads(t.startTS)
 		return t.reportResult(Commit{}), nil
 	}
 	commit, err := t.commitNonEmpty(ctx, op, deadline, o)
@@ -132,6 +133,7 @@ func (t *Txn) commitNonEmpty(ctx context.Context, op string, deadline ports.Inst
 		return Commit{}, err
 	}
 	t.splitRegions(ctx, op, deadline)
+	t.showReads(0)
 	var mode CommitMode
 	var err error
 	if t.locks != nil {
@@ -207,6 +209,9 @@ func (t *Txn) runCommit(
 	mode := commitModes[o.Mode]
 	if t.reads != nil && operation.Machine.Primary() == nil {
 		mode = NothingToCommit // the machine has only validated reads
+	}
+	if o.Kind == txn.Committed && o.CommitTS == 0 {
+		t.showReads(cmp.Or(operation.Machine.ValidatedAt(), t.startTS))
 	}
 	operation.Release()
 	if o.Kind == txn.Unknown && c.settings.fastCommits && t.resolveUnknown(ctx, primary, deadline, o) {

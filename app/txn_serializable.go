@@ -143,6 +143,15 @@ func (r *txnReads) freeze() *serial.ReadSet {
 	return &r.set
 }
 
+// showReads passes the reads of a serializable transaction to the client's witnesses; see [serial.Witness].
+func (t *Txn) showReads(at ports.Timestamp) {
+	if reads := t.reads.freeze(); reads != nil {
+		for _, w := range t.snapshot.client.settings.witnesses {
+			w.Serialized(t.startTS, at, reads)
+		}
+	}
+}
+
 // recordLockCall records what the result of a lock call says about its sorted keys. The check of an inserted key shows
 // whether the key exists, also if the call fails.
 func (t *Txn) recordLockCall(sorted [][]byte, s *lockSettings, pairs Pairs, err error) {

@@ -20,11 +20,21 @@ type ReadSet struct {
 	// keys are in the order of their first reads. index maps them to their positions once there are more than a few.
 	keys  []KeyRead
 	index map[string]int `fp:"-"`
-	// scans has the scans by [ScanID]. parts are the parts of their ranges that they have read completely.
-	scans []scan
+	// scans has the scans by [ScanID], and nil for those that have ended. parts are the parts of their ranges that they
+	// have read completely.
+	scans []*scan
 	parts []RangeRead
 	// overflowed is set once there were more than MaxReads reads. The set is then empty, and records nothing.
 	overflowed bool
+}
+
+// Witness receives the reads of serializable transactions, for checkers that know the stores' true state. A client
+// accepts it as a hook, and then calls none of its other methods.
+type Witness interface {
+	// Serialized is called with at = 0 before a transaction's commit sends anything: if the transaction commits, reads
+	// must be true at its commit_ts, apart from its own writes. If a transaction commits without locking a key, Serialized
+	// is called with the timestamp at which it has run. reads no longer changes.
+	Serialized(startTS, at ports.Timestamp, reads *ReadSet)
 }
 
 // maxLinearSearch is the number of keys up to which a ReadSet needs no index.
@@ -127,9 +137,12 @@ func (s *ReadSet) CloneInto(dst *ReadSet) {
 		keys: slices.Clone(s.keys), index: maps.Clone(s.index), scans: slices.Clone(s.scans), parts: slices.Clone(s.parts),
 		overflowed: s.overflowed,
 	}
-	for i := range dst.scans {
-		c := &dst.scans[i]
-		c.last, c.cuts = bytes.Clone(c.last), slices.Clone(c.cuts)
+	for i, c := range s.scans {
+		if c != nil {
+			copied := *c
+			copied.last, copied.cuts = bytes.Clone(c.last), slices.Clone(c.cuts)
+			dst.scans[i] = &copied
+		}
 	}
 }
 
@@ -137,8 +150,10 @@ func (s *ReadSet) CloneInto(dst *ReadSet) {
 func (s *ReadSet) Fingerprint(h *sm.Hash) {
 	hashReads(h, s.keys, s.parts)
 	h.Int(len(s.scans))
-	for i := range s.scans {
-		s.scans[i].fingerprint(h)
+	for _, c := range s.scans {
+		if h.Bool(c != nil); c != nil {
+			c.fingerprint(h)
+		}
 	}
 	h.Bool(s.overflowed)
 }

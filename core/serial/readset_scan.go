@@ -35,7 +35,7 @@ const partGrowth = 16
 func (s *ReadSet) Scan(rng ports.KeyRange, reverse, keysOnly bool, own buffer.View) ScanID {
 	if s.admit() {
 		rng = ports.KeyRange{Start: bytes.Clone(rng.Start), End: bytes.Clone(rng.End)}
-		s.scans = append(s.scans, scan{open: RangeRead{Range: rng, reverse: reverse, keysOnly: keysOnly, own: own}})
+		s.scans = append(s.scans, &scan{open: RangeRead{Range: rng, reverse: reverse, keysOnly: keysOnly, own: own}})
 	}
 	return ScanID(len(s.scans) - 1)
 }
@@ -46,7 +46,7 @@ func (s *ReadSet) Page(id ScanID, rest ports.KeyRange, limit int) {
 	if s.overflowed {
 		return
 	}
-	c := &s.scans[id]
+	c := s.scans[id]
 	c.open.pageLimit = max(c.open.pageLimit, limit)
 	bound := rest.Start
 	if c.open.reverse {
@@ -64,7 +64,7 @@ func (s *ReadSet) Pair(id ScanID, k, value []byte) {
 	if s.overflowed {
 		return
 	}
-	c := &s.scans[id]
+	c := s.scans[id]
 	for len(c.cuts) > 0 && c.passes(k, c.cuts[0]) {
 		s.parts = append(s.parts, c.cut())
 	}
@@ -77,14 +77,14 @@ func (s *ReadSet) End(id ScanID) {
 	if s.overflowed {
 		return
 	}
-	c := &s.scans[id]
+	c := s.scans[id]
 	for len(c.cuts) > 0 {
 		s.parts = append(s.parts, c.cut())
 	}
 	if !c.open.Range.Empty() {
 		s.parts = append(s.parts, c.open)
 	}
-	*c = scan{}
+	s.scans[id] = nil
 }
 
 // passes reports whether a key lies beyond a boundary, in the scan's direction.
@@ -117,9 +117,9 @@ func (c *scan) cut() RangeRead {
 	return part
 }
 
-// consumed returns the part of the open range that the scan has read, and false if there is none.
+// consumed returns the part of the open range that the scan has read, and false if there is none. c may be nil.
 func (c *scan) consumed() (RangeRead, bool) {
-	if len(c.last) == 0 {
+	if c == nil || len(c.last) == 0 {
 		return RangeRead{}, false
 	}
 	part, bound := c.open, key.Next(c.last)

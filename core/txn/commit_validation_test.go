@@ -16,7 +16,8 @@ func validatingScript(t *testing.T) commitScript {
 	reads := new(serial.ReadSet)
 	reads.Key([]byte("r"), 0, serial.Existence(false))
 	reads.End(reads.Scan(ports.KeyRange{}, false, false, buffer.View{}))
-	return commitScript{view: view(t, "put a 1"), reads: reads, lines: []string{"start", "prewritten #1", "present #3 T1010"}}
+	lines := []string{"start", "prewritten #1", "present #3 T1010"}
+	return commitScript{view: view(t, "put a 1"), reads: reads, lines: lines}
 }
 
 func TestKeyIsValidatedUnlessItsLockCoversTheRead(t *testing.T) {
