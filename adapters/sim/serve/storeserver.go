@@ -34,6 +34,9 @@ func (s *storeServer) handle(_ any, stream grpc.ServerStream) error {
 	if method == wire.BatchCommands {
 		return s.serveBatch(stream)
 	}
+	if method == wire.ChangeFeed {
+		return s.serveFeed(stream)
+	}
 	verb, ok := wire.VerbOf(method)
 	if !ok && method != healthCheckMethod && method != wire.GetHealthFeedback {
 		return s.serveOther(stream, method)
