@@ -329,7 +329,7 @@ func checkLiveRows(t *testing.T, r *FeedRig) {
 		long.row(ports.RowPrewrite, "2"), longCommit,
 		deleted.row(ports.RowPrewrite, long.value), deleted.row(ports.RowCommit, ""),
 		undone.row(ports.RowPrewrite, ""), undone.row(ports.RowPrewrite, ""),
-		ports.FeedRow{Kind: ports.RowRollback, Key: []byte(undone.key), StartTS: undone.start})
+		ports.FeedRow{Kind: ports.RowRollback, Key: []byte(undone.key), StartTS: undone.start, Value: []byte("p")})
 }
 
 func checkResolved(t *testing.T, r *FeedRig) {

@@ -17,6 +17,8 @@ type args struct {
 	list   []datadriven.CmdArg
 	input  string
 	prefix string
+	// named, if set, returns the timestamp with a name.
+	named func(string) (ports.Timestamp, error)
 	// err is the error of the first invalid argument.
 	err error
 }
@@ -36,16 +38,25 @@ func (a *args) has(name string) bool {
 
 func (a *args) key(name string) []byte { return a.scriptKey(a.text(name)) }
 
-// scriptKey returns the key with the script's prefix. "k~100" is padded to 100 bytes, including the prefix.
+// scriptKey returns the key with the script's prefix. "k~100" is padded to 100 bytes, including the prefix. "/k" is
+// the key k without the prefix.
 func (a *args) scriptKey(text string) []byte {
+	if absolute, ok := strings.CutPrefix(text, "/"); ok {
+		return a.padded(absolute)
+	}
+	return a.padded(a.prefix + text)
+}
+
+// padded returns a key or value. "v~300" is padded to 300 bytes, and \0 stands for a zero byte.
+func (a *args) padded(text string) []byte {
 	name, size, filled := strings.Cut(text, "~")
-	k := []byte(a.prefix + name)
+	k := []byte(strings.ReplaceAll(name, `\0`, "\x00"))
 	if !filled {
 		return k
 	}
 	n, err := strconv.Atoi(size)
 	if err != nil || n < len(k) {
-		a.fail("size of the key %q", text)
+		a.fail("size of %q", text)
 		return k
 	}
 	return append(k, bytes.Repeat([]byte("z"), n-len(k))...)
@@ -96,7 +107,7 @@ const realTimeMillis = 1_600_000_000_000
 var now = ports.ComposeTimestamp(4*realTimeMillis, 0)
 
 // ts parses a timestamp argument. "120" is the physical time 120 ms, "120+1" adds the logical part 1, and "max" is the
-// maximum timestamp.
+// maximum timestamp. A name such as "t1" is a timestamp from PD.
 func (a *args) ts(name string) ports.Timestamp { return a.parseTS(a.text(name)) }
 
 func (a *args) timestamps(name string) []ports.Timestamp {
@@ -119,6 +130,13 @@ func (a *args) parseTS(text string) ports.Timestamp {
 		return ports.MaxTimestamp
 	case "now":
 		return now
+	}
+	if text[0] == 't' && a.named != nil {
+		ts, err := a.named(text)
+		if err != nil {
+			a.fail("timestamp %s: %v", text, err)
+		}
+		return ts
 	}
 	physical, logical, _ := strings.Cut(text, "+")
 	ms, err := strconv.ParseInt(physical, 10, 64)

@@ -174,7 +174,7 @@ func (a *args) mutation(line []string) (ports.Mutation, map[string]string) {
 	}
 	m.Kind, m.Key = kind, a.scriptKey(f[1])
 	if len(f) > 2 {
-		m.Value = []byte(f[2])
+		m.Value = a.padded(f[2])
 	}
 	return m, options
 }

@@ -54,9 +54,19 @@ type player struct {
 	played  Played
 	// fields holds the formatted fields of the last reply.
 	fields string
+	// feed is nil before the first registration. named has the timestamps that the script has named.
+	feed  *scriptFeed
+	named []namedTimestamp
+}
+
+func (p *player) closeFeed() {
+	if p.feed != nil {
+		p.feed.Cancel()
+	}
 }
 
 func (p *player) play() {
+	defer p.closeFeed()
 	s := p.script
 	p.pending = map[string]*pending{}
 	for i := range s.steps {
@@ -139,9 +149,15 @@ func (p *player) allowsTargetOnly(i int) bool {
 // execute runs one command and returns the response in script syntax.
 func (p *player) execute(s *step) (string, error) {
 	p.fields = ""
-	a := args{list: s.args, input: s.input, prefix: "conform/" + p.script.Name + "/"}
+	a := args{list: s.args, input: s.input, prefix: "conform/" + p.script.Name + "/", named: p.timestamp}
+	if p.target.Keyspace {
+		a.prefix = defaultKeyspace + a.prefix
+	}
 	if s.command == "await" {
 		return p.await(&a)
+	}
+	if run := p.feedCommand(s.command); run != nil {
+		return run(&a)
 	}
 	build, ok := lookupCommand(s.command)
 	if !ok {

@@ -1,6 +1,11 @@
 package conform
 
-import "path"
+import (
+	"fmt"
+	"os"
+	"path"
+	"strings"
+)
 
 // Recorded is a directory of scripts with responses recorded from a real TiKV. recorded/README.md gives the TiKV
 // version and the omissions.
@@ -17,4 +22,37 @@ func RecordedIn(root string) []Recorded {
 		{Path: path.Join(root, "txn")}, {Path: path.Join(root, "store")}, {Path: path.Join(root, "probes", "txn")},
 		{Path: path.Join(root, "raw"), Raw: true}, {Path: path.Join(root, "probes", "raw"), Raw: true},
 	}
+}
+
+// FeedScripts returns the recorded scripts of the change feed. A keyspace gives the same responses as API v1, except to
+// the scripts in the directory feed-v1, which are then left out.
+func FeedScripts(root string, keyspace bool) ([]*Script, error) {
+	scripts, err := Scripts(path.Join(root, "recorded", "feed"))
+	if err != nil || keyspace {
+		return scripts, err
+	}
+	more, err := Scripts(path.Join(root, "recorded", "feed-v1"))
+	return append(scripts, more...), err
+}
+
+// Record runs the script on a target, and replaces the expected responses in its file with those of the target.
+func (s *Script) Record(target *Target) error {
+	text, err := os.ReadFile(s.path)
+	if err != nil {
+		return err
+	}
+	p := player{script: s, target: target, pending: map[string]*pending{}}
+	defer p.closeFeed()
+	r := reader{lines: strings.Split(string(text), "\n")}
+	var recorded string
+	for i := range s.steps {
+		answer, err := p.execute(&s.steps[i])
+		if err != nil {
+			return fmt.Errorf("%s:%d: %w", s.path, s.steps[i].line, err)
+		}
+		command, _ := r.until("----")
+		r.until("")
+		recorded += command + "----\n" + answer + "\n"
+	}
+	return os.WriteFile(s.path, []byte(strings.TrimSuffix(recorded, "\n")), 0o600)
 }

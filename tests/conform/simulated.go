@@ -31,6 +31,20 @@ func Simulated(raw bool) (*Target, func(), error) { return SimulatedLike("", raw
 func SimulatedLike(version string, raw bool) (*Target, func(), error) {
 	config := Configuration(raw)
 	config.TiKV85 = strings.HasPrefix(strings.TrimPrefix(version, "v"), "8.5.")
+	return simulate(config)
+}
+
+// SimulatedFeed returns a cluster like the TiKV on which the scripts of the change feed were recorded.
+func SimulatedFeed(keyspace bool) (*Target, func(), error) {
+	config := Configuration(false)
+	config.TiKV85, config.API, config.Epoch = true, sim.APIV1, realTimeMillis
+	if keyspace {
+		config.API = sim.APIV2
+	}
+	return simulate(config)
+}
+
+func simulate(config sim.Config) (*Target, func(), error) {
 	w, err := sim.New(config)
 	if err != nil {
 		return nil, nil, err
@@ -39,10 +53,11 @@ func SimulatedLike(version string, raw bool) (*Target, func(), error) {
 	w.OnViolation(func(sim.Violation) {})
 	client := w.Client("conform")
 	codec := key.Codec{Mode: key.Txn}
-	if raw {
+	if config.RawKeys {
 		codec.Mode = key.Raw
 	}
 	t := &Target{Name: "sim", Network: client, Placement: client, Timers: client, Codec: codec}
+	t.Keyspace = config.API == sim.APIV2
 	t.Wait = func(answer <-chan ports.Event) ports.Event {
 		for {
 			select {

@@ -22,9 +22,14 @@ type Target struct {
 	Wait func(answer <-chan ports.Event) ports.Event
 	// Codec encodes the script's keys for region lookups.
 	Codec key.Codec
+	// Keyspace makes scripts run in the keyspace DEFAULT of a store with API v2.
+	Keyspace bool
 	// wouldCrash is set by a simulated target that received a request that would crash a real store.
 	wouldCrash bool
 }
+
+// defaultKeyspace is the prefix of the transactional keys in the keyspace DEFAULT.
+const defaultKeyspace = "x\x00\x00\x00"
 
 // safeToSend reports whether a request may be sent to the target. Raw writes to the column families "write" and "lock"
 // can crash a real store, so only the simulator and client-go's mock receive them.
@@ -128,7 +133,9 @@ func (t *Target) locate(k []byte, header *ports.Header) (ports.Endpoint, error) 
 	if !ok {
 		return ports.Endpoint{}, errors.New("PD knows no leader")
 	}
-	header.Region, header.Peer = region.RegionVersion, peer
+	if header.Region, header.Peer = region.RegionVersion, peer; t.Keyspace {
+		header.API = ports.API2
+	}
 	stores := t.queryPD(&ports.Query{Kind: ports.QueryStore, Store: peer.Store})
 	if len(stores.Stores) != 1 {
 		return ports.Endpoint{}, fmt.Errorf("PD knows no store: %s", stores.Cause.Text)

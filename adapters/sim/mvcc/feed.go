@@ -50,6 +50,8 @@ func committedRow(at *entry[columns], w *Write) ports.FeedRow {
 // leaves an empty row.
 func writeRow(at *entry[columns], w *Write) ports.FeedRow {
 	switch {
+	case w.Kind == ports.KindRollback && w.Protected: // the row has the record's short value, which marks the protection
+		return ports.FeedRow{Kind: ports.RowRollback, Key: at.key, StartTS: w.CommitTS, Value: []byte("p")}
 	case w.Kind == ports.KindRollback || w.hasGCFence:
 		return ports.FeedRow{Kind: ports.RowRollback, Key: at.key, StartTS: w.CommitTS}
 	case !w.changesData():

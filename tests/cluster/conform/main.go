@@ -31,9 +31,12 @@ func main() {
 	pd := flag.String("pd", "", "`path` of the pd-server for it")
 	first := flag.Uint64("seed", 0, "of the first random commands for -tikv")
 	sequences := flag.Uint64("sequences", 100, "of random commands of each kind for -tikv")
+	feed := flag.Bool("record-feed", false, "record the scripts of the change feed on -tikv, in place of random commands")
 	flag.Parse()
 	play := run
-	if *tikv != "" || *pd != "" {
+	if *feed {
+		play = func(ctx context.Context) (bool, error) { return recordFeed(ctx, *tikv, *pd) }
+	} else if *tikv != "" || *pd != "" {
 		play = func(ctx context.Context) (bool, error) { return onTiKV(ctx, *tikv, *pd, *first, *sequences) }
 	}
 	ok, err := play(ctx)

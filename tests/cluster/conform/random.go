@@ -120,13 +120,20 @@ func onTiKV(ctx context.Context, tikv, pd string, first, sequences uint64) (bool
 }
 
 func (c *comparison) onNewTiKV(ctx context.Context, servers rig.Servers, raw bool) error {
+	return withNewTiKV(ctx, servers, futureTimestamps(raw), func(cluster *rig.Cluster) error {
+		return c.onStore(ctx, cluster.PD.Address, cluster.Stores[0].Address, raw)
+	})
+}
+
+// withNewTiKV calls use with a new cluster of one store. A panic of the store is an error.
+func withNewTiKV(ctx context.Context, servers rig.Servers, settings rig.Settings, use func(*rig.Cluster) error) error {
 	dir, err := os.MkdirTemp("", "conform")
 	if err != nil {
 		return err
 	}
-	cluster, err := rig.Start(ctx, servers, dir, rig.Config{Stores: 1, TiKV: futureTimestamps(raw)})
+	cluster, err := rig.Start(ctx, servers, dir, rig.Config{Stores: 1, TiKV: settings})
 	if err == nil {
-		err = c.onStore(ctx, cluster.PD.Address, cluster.Stores[0].Address, raw)
+		err = use(cluster)
 		cluster.Close()
 		panics, failure := cluster.Panics()
 		if err = errors.Join(err, failure); len(panics) > 0 {

@@ -69,7 +69,7 @@ type registration struct {
 	feed     *network.Feed
 	endpoint *endpoint
 	// observed is nil while the registration waits for a scan slot. extent is the part of Range in the region, and
-	// whole is set if that is the whole region.
+	// whole is set if the store knows that to be the whole region.
 	observed *observedRegion
 	extent   mvcc.Extent
 	whole    bool

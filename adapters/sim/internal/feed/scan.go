@@ -49,6 +49,8 @@ func (r *registration) clip() {
 	if r.extent, r.whole = x, true; len(r.Range.Start) == 0 || len(r.Range.End) == 0 {
 		return
 	}
+	// Only the region's first registration is compared with its bounds (delegate.rs: finish_scan_locks).
+	r.whole = r.observed.registrations[0] == r
 	if bytes.Compare(r.Range.Start, x.Start) > 0 {
 		x.Start, r.whole = r.Range.Start, false
 	}
