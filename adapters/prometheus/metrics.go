@@ -31,6 +31,8 @@ type Metrics struct {
 	locks, commits, jobs, jobErrors        *prometheus.CounterVec
 	lockWait, keysCommitted, bytesWritten  prometheus.Counter
 	operations, regions, txns, lockCleanup *prometheus.Desc
+	watchLag                               prometheus.Histogram
+	watchChanges, watchRegistrations       prometheus.Counter
 
 	mu      sync.Mutex
 	clients map[*app.Client]struct{}
@@ -38,6 +40,9 @@ type Metrics struct {
 
 // buckets are the bucket bounds of all duration histograms: 0.25 ms to 65 s.
 var buckets = prometheus.ExponentialBuckets(0.00025, 4, 10)
+
+// lagBuckets are the bucket bounds of a watch's lag: 0.25 s to 68 min.
+var lagBuckets = prometheus.ExponentialBuckets(0.25, 2, 15)
 
 // New returns metrics that are all zero.
 func New() *Metrics {
@@ -78,6 +83,13 @@ func New() *Metrics {
 		jobs:          counters("background_seconds_total", "Time spent on background work, by kind.", "work"),
 		jobErrors:     counters("background_failures_total", "Failures of background work, by kind.", "work"),
 
+		watchLag: prometheus.NewHistogram(prometheus.HistogramOpts{
+			Namespace: "tikvx", Name: "watch_lag_seconds", Buckets: lagBuckets,
+			Help: "How far the position of a watch is behind PD's time, sampled about once a second for each watch.",
+		}),
+		watchChanges:       counter("watch_changes_total", "Changes that the loops of watches have received."),
+		watchRegistrations: counter("watch_registrations_total", "Regions that watches have registered, each with a scan."),
+
 		operations:  gauge("operations", "Running operations of the watched clients."),
 		regions:     gauge("cached_regions", "Regions in the region caches of the watched clients."),
 		txns:        gauge("cached_transactions", "Entries in the clients' transaction status caches."),
@@ -102,7 +114,7 @@ func (m *Metrics) Watch(db *app.Client) (stop func()) {
 func (m *Metrics) collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		m.calls, m.units, m.requests, m.failures, m.bytes, m.times, m.backoffs, m.backoffTime, m.locks, m.lockWait, m.commits,
-		m.keysCommitted, m.bytesWritten, m.jobs, m.jobErrors,
+		m.keysCommitted, m.bytesWritten, m.jobs, m.jobErrors, m.watchLag, m.watchChanges, m.watchRegistrations,
 	}
 }
 
@@ -227,4 +239,13 @@ func (m *Metrics) OnBackground(_ context.Context, b ports.Background) {
 	if b.Err != nil {
 		m.jobErrors.WithLabelValues(b.Job).Inc()
 	}
+}
+
+// OnWatchProgress implements [ports.WatchHook].
+func (m *Metrics) OnWatchProgress(_ context.Context, p ports.WatchProgress) {
+	if !p.Ended {
+		m.watchLag.Observe(seconds(p.Lag))
+	}
+	m.watchChanges.Add(float64(p.Changes))
+	m.watchRegistrations.Add(float64(p.Registrations))
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
@@ -13,6 +14,7 @@ import (
 	metrics "github.com/tikvx/tikvx/adapters/prometheus"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -144,5 +146,34 @@ func TestNoMetricHasAJobLabel(t *testing.T) {
 	for d := range descriptions {
 		_, labels, _ := strings.Cut(d.String(), "variableLabels: ")
 		require.NotContains(t, labels, "job", d)
+	}
+}
+
+func TestLagOfAStuckWatchGrows(t *testing.T) {
+	registry, m := prometheus.NewPedanticRegistry(), metrics.New()
+	require.NoError(t, registry.Register(m))
+	result := simtest.Try(t, sim.Config{}, 0, func(w *simtest.World, _ *app.Client) {
+		ctx, key, db := w.Context(), []byte("k"), w.Client("watcher", tikvx.WithHooks(m))
+		start, err := db.Timestamp(ctx)
+		w.NoErr(err)
+		w.NoErr(db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return tx.Put(key, key) }))
+		for batch, err := range db.Watch(ctx, app.PrefixRange(key), start) {
+			if w.NoErr(err); len(batch.Changes) > 0 {
+				time.Sleep(20 * time.Second)
+				break
+			}
+		}
+	})
+	require.Empty(t, result.Failures)
+	values := gather(t, registry)
+	require.EqualValues(t, 1, values["tikvx_watch_changes_total"])
+	require.Positive(t, values["tikvx_watch_registrations_total"])
+	require.InDelta(t, 20, values["tikvx_watch_lag_seconds"], 5)
+	families, err := registry.Gather()
+	require.NoError(t, err)
+	for _, f := range families {
+		if f.GetName() == "tikvx_watch_lag_seconds" {
+			require.InDelta(t, 20*20/2, f.GetMetric()[0].GetHistogram().GetSampleSum(), 60)
+		}
 	}
 }
