@@ -109,6 +109,20 @@ const (
 	MarkForwarded
 	// MarkRefused: a hook refused a request.
 	MarkRefused
+	// Watches: their results, and what they did or survived.
+	MarkWatched
+	MarkAwaited
+	MarkWatchResumed
+	MarkWatchTooOld
+	MarkWatchResolves
+	MarkWatchHung
+	// Events of change feeds: errors that end a registration, and rows during its scan.
+	MarkFeedEpoch
+	MarkFeedLeader
+	MarkFeedCongested
+	MarkFeedCommitFirst
+	MarkFeedTwice
+	MarkFeedPrewritesDiffer
 	// MarkIllness is the first of one mark per [load.Illness]: calls succeeded while a store was unhealthy.
 	MarkIllness
 	// MarkAdmin is the first of one mark per [load.AdminJob]: the job finished concurrently with a workload.
@@ -154,6 +168,10 @@ var markNames = [MarkIllness]string{
 	"safe point moved past a lock",
 	"replica read served", "stale read served", "served through another store",
 	"request refused by a hook",
+	"change watched", "change awaited", "watch resumed", "watch overtaken by GC", "lock resolved by a watch",
+	"watch beside a store that stays hung",
+	"feed ended by a split or merge", "feed ended by a leader change", "feed congested",
+	"commit before its prewrite", "version both scanned and committed live", "different prewrites during a scan",
 }
 
 // String returns the mark's name.

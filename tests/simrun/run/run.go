@@ -103,6 +103,7 @@ func runSeed(seed uint64, trace io.Writer, wrap func(sim.Chooser) sim.Chooser) R
 	for job, done := range admin.done {
 		r.report.Marks[MarkAdmin+Mark(job)] = uint64(done)
 	}
+	r.addWatchScenario(trace)
 	r.report.Counts = r.world.Counts()
 	r.report.Events, r.report.Hash = r.world.Events(), r.world.Hash()
 	return r.report

@@ -1,0 +1,349 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// Parameters of the watch scenario, in which watchers follow ranges while transactions of every kind write them.
+const (
+	watchKeys = 12
+	// watchTime is how long the writers run, with faults. catchUpTime is how long the watchers may take after the last
+	// write. It allows for a dead client's lock with the longest TTL.
+	watchTime   = 5 * time.Second
+	catchUpTime = time.Minute
+	// watchGCLifeTime is shorter than some outages, so that GC overtakes watchers.
+	watchGCLifeTime = 600 * time.Millisecond
+	// smallWatchBuffer holds the largest transaction, and few others.
+	smallWatchBuffer = 6 << 10
+)
+
+// watchScenario holds the state and the results of the watch scenario.
+type watchScenario struct {
+	violations []string
+	marks      Marks
+
+	world *sim.World
+	seed  uint64
+	opts  []app.ClientOption
+	// prefix is the keyspace's prefix in the stores, or empty.
+	prefix string
+	// collects is set if GC runs. hangs is set if one store hangs from the time of healing, and so never sends an error.
+	collects, hangs bool
+	history         *watchHistory
+	// writers and watchers count the running tasks. goal is 0 until the last writer has returned.
+	writers, watchers int
+	goal              ports.Timestamp
+	// values counts the written values, which are all different.
+	values int
+}
+
+func watchKey(i int) []byte { return fmt.Appendf(nil, "t/%02d", i) }
+
+func (r *watchScenario) report(format string, args ...any) {
+	r.violations = append(r.violations, "watch: "+fmt.Sprintf(format, args...))
+}
+
+// addWatchScenario adds the results of the watch scenario to the report.
+func (r *simulation) addWatchScenario(trace io.Writer) {
+	var triples tripleCounter
+	watch := runWatchScenario(r.report.Seed, trace, app.WithVisitor(&triples))
+	r.report.Add(Report{Marks: watch.marks, Triples: triples.coverage()})
+	r.report.Wrong = append(r.report.Wrong, watch.violations...)
+}
+
+// runWatchScenario runs writers and watchers with faults, and heals the cluster. Every watcher must then catch up, and
+// must have seen each version of its range once and in order.
+func runWatchScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *watchScenario {
+	r := &watchScenario{seed: seed, opts: slices.Clip(opts), collects: seed%3 == 2, hangs: seed%5 == 4}
+	if seed%2 == 1 {
+		r.prefix, r.opts = prefixOf(bankKeyspaces[0].ID), append(r.opts, app.WithKeyspace(bankKeyspaces[0].Name))
+	}
+	w, err := sim.New(r.config(trace))
+	if err != nil {
+		r.report("%v", err)
+		return r
+	}
+	defer w.Close()
+	o, limits := observe(w), knobs(w, true)
+	o.invariants.LocksLive(limits.LockTTL)
+	r.opts = append(r.opts, app.WithEmptyValues(), app.WithKnobs(limits))
+	w.Watch(&feedObserver{observer: o, seen: &r.marks, registrations: map[feedKey]*seenRegistration{}})
+	r.world, r.history = w, &watchHistory{archive: o.archive, prefix: r.prefix}
+	for i := range watchKeys {
+		r.history.keys = append(r.history.keys, watchKey(i))
+	}
+	r.startWriters()
+	r.startWatchers()
+	w.Run(w.Now().Add(watchTime), nil)
+	w.Heal()
+	if r.hangs {
+		w.Hang(draw[ports.StoreID](w, 1, 2, 3))
+		r.marks[MarkWatchHung]++
+	}
+	if !w.Run(w.Now().Add(auditTime), func() bool { return r.writers == 0 }) {
+		r.report("%d writers have not returned", r.writers)
+		return r
+	}
+	r.goal = w.Reserve(2)
+	if !w.Run(w.Now().Add(catchUpTime), func() bool { return r.watchers == 0 }) {
+		r.report("%d watchers have not caught up %v after the last write", r.watchers, catchUpTime)
+	}
+	r.violations = slices.Concat(r.violations, r.history.wrong(), o.violations, o.invariants.Wrong())
+	return r
+}
+
+func (r *watchScenario) config(trace io.Writer) sim.Config {
+	c := sim.Config{
+		Trace: trace, TiKV85: onTiKV85(r.seed), LeftDerive: r.seed%7 == 0, Keyspaces: bankKeyspaces[:1],
+		Splits:       [][]byte{slices.Concat([]byte(r.prefix), watchKey(watchKeys/2))},
+		FeedInterval: [...]time.Duration{50, 50, 200, 1000}[r.seed/6%4] * time.Millisecond,
+		Disturbance:  [...]time.Duration{500, 200}[r.seed/24%2] * time.Millisecond,
+	}
+	allowed := sim.AllFaults
+	if r.collects { // see runsGC
+		c.GCLife, allowed = watchGCLifeTime, adminFaults
+	}
+	if r.hangs { // a region whose peer is being replaced needs both other stores
+		allowed &^= sim.FaultsOf(sim.FaultMovePeer)
+	}
+	chooser := sim.NewSwarm(r.seed, allowed)
+	c.Chooser, c.Faults = chooser, chooser.Faults()
+	return c
+}
+
+func (r *watchScenario) open(name string, opts ...app.ClientOption) (*app.Client, *sim.Client) {
+	db, process, err := embed.Tasks(r.world, name, r.seed, slices.Concat(r.opts, opts)...)
+	if err != nil {
+		panic(err)
+	}
+	return db, process
+}
+
+func (r *watchScenario) choose(n int) int { return r.world.Choose(sim.SiteWorkload, n) }
+
+// startWriters starts a writer with two-phase commits, one with 1PC and async commit, and one that crashes at about the
+// time of healing. No other writer may be left to resolve that one's locks.
+func (r *watchScenario) startWriters() {
+	var fast []app.ClientOption
+	if !r.collects { // see usesFastCommits
+		fast = append(fast, app.FastCommits())
+	}
+	r.startWriter("writer")
+	r.startWriter("fast", fast...)
+	task, process := r.startWriter("mortal", fast[:r.choose(len(fast)+1)]...)
+	var crash func()
+	crash = func() {
+		switch {
+		case task.Done():
+		case !r.world.Healed() && len(r.world.Locks()) == 0:
+			r.world.After(r.world.Now().Add(time.Millisecond), crash)
+		default:
+			process.Crash()
+			task.Abandon()
+			r.writers--
+		}
+	}
+	r.world.After(r.world.Now().Add(watchTime-draw(r.world, 20*time.Millisecond, 100*time.Millisecond)), crash)
+}
+
+func (r *watchScenario) startWriter(name string, opts ...app.ClientOption) (*sim.Task, *sim.Client) {
+	db, process := r.open(name, opts...)
+	r.writers++
+	return r.world.Go(name, func(t *sim.Task) {
+		for !r.world.Healed() {
+			ctx, cancel := embed.Context(r.world, draw(r.world, 5*time.Second, 300*time.Millisecond))
+			_ = r.write(ctx, t, db) // the stores' history says what was committed
+			cancel()
+			t.Sleep(draw(r.world, 0, 2*time.Millisecond, 10*time.Millisecond, 50*time.Millisecond))
+		}
+		r.writers--
+	}), process
+}
+
+// write runs an optimistic, pessimistic or pipelined transaction. A pipelined one flushes its keys several times, with
+// different values.
+func (r *watchScenario) write(ctx context.Context, t *sim.Task, db *app.Client) error {
+	kind := r.choose(4)
+	locks, flushes := kind == 2, kind == 3
+	tx, err := db.Begin(ctx, [...][]app.TxnOption{2: {app.Pessimistic()}, 3: {app.Pipelined()}}[kind]...)
+	if err != nil {
+		return err
+	}
+	first, passes := r.choose(watchKeys), 1
+	if flushes {
+		passes += r.choose(3)
+	}
+	for i, n := 0, 1+r.choose(3); i < n*passes && err == nil; i++ {
+		key := watchKey((first + 5*(i%n)) % watchKeys)
+		if locks {
+			_, err = tx.Lock(ctx, [][]byte{key})
+		}
+		if err == nil && (!locks || r.choose(4) > 0) {
+			err = r.set(tx, key)
+		}
+		if err == nil && flushes && i%n == n-1 {
+			err = tx.Flush(ctx)
+			t.Sleep(draw(r.world, 0, time.Millisecond, 20*time.Millisecond))
+		}
+	}
+	if err == nil && r.choose(64) == 1 {
+		err = r.set(tx, []byte("receipt")) // without a keyspace, it ends the feeds of its region
+	}
+	if err != nil || r.choose(16) == 1 {
+		return errors.Join(err, tx.Rollback(ctx))
+	}
+	_, err = tx.Commit(ctx)
+	return err
+}
+
+// set deletes a key, or writes a value that is empty, short, or too long for a commit's row.
+func (r *watchScenario) set(tx *app.Txn, key []byte) error {
+	r.values++
+	switch r.choose(8) {
+	case 1:
+		return tx.Delete(key)
+	case 2:
+		return tx.Put(key, nil)
+	case 3, 4:
+		return tx.Put(key, fmt.Append(nil, r.values, strings.Repeat(".", 256)))
+	}
+	return tx.Put(key, fmt.Append(nil, r.values))
+}
+
+// watcher follows a range with one call of Watch after another, each from where the last one ended.
+type watcher struct {
+	name string
+	keys app.KeyRange
+	// clients take turns. buffer is the size for WatchBuffer.
+	clients []*app.Client
+	buffer  int
+	// While faults are injected, a slow watcher sleeps in its loop, and a restless one ends its calls early.
+	slow, restless bool
+	through        ports.Timestamp
+}
+
+// startWatchers starts a watcher that only an error interrupts, two with random habits, and a caller of WaitForChange.
+func (r *watchScenario) startWatchers() {
+	first, _ := r.open("watcher1")
+	second, _ := r.open("watcher2")
+	start := r.world.Reserve(1)
+	for i := range 3 {
+		w := &watcher{
+			name: fmt.Sprint("watch", i+1), keys: app.PrefixRange([]byte("t/")), clients: []*app.Client{first},
+			buffer: app.DefaultWatchBuffer, through: start,
+		}
+		if i > 0 {
+			w.keys, w.clients = r.drawRange(), []*app.Client{first, second}
+			w.buffer, w.slow, w.restless = draw(r.world, w.buffer, smallWatchBuffer), r.choose(2) == 1, i == 2
+		}
+		r.watchers++
+		r.world.Go(w.name, func(t *sim.Task) {
+			for calls := 0; !r.caughtUp(w) && r.follow(t, w, w.clients[calls%len(w.clients)]); calls++ {
+				r.marks[MarkWatchResumed]++
+			}
+			r.watchers--
+		})
+	}
+	r.watchers++
+	r.world.Go("waiter", func(t *sim.Task) {
+		r.awaitChanges(t, second, r.drawRange(), start)
+		r.watchers--
+	})
+}
+
+// drawRange returns a range of the written keys, which may be unbounded.
+func (r *watchScenario) drawRange() app.KeyRange {
+	from := r.choose(watchKeys - 1)
+	if r.choose(4) == 1 {
+		return app.KeyRange{Start: watchKey(from)}
+	}
+	return app.KeyRange{Start: watchKey(from), End: watchKey(from + 1 + r.choose(watchKeys-from))}
+}
+
+func (r *watchScenario) caughtUp(w *watcher) bool { return r.goal != 0 && w.through >= r.goal }
+
+// follow runs one call of Watch, and reports whether the watcher can go on.
+func (r *watchScenario) follow(t *sim.Task, w *watcher, db *app.Client) bool {
+	limit := time.Hour
+	if w.restless && !r.world.Healed() {
+		limit = draw(r.world, time.Second, 200*time.Millisecond, 5*time.Millisecond)
+	}
+	ctx, cancel := embed.Context(r.world, limit)
+	defer cancel()
+	seen := r.history.begin(w.name, w.keys, w.through)
+	for batch, err := range db.Watch(ctx, w.keys, w.through, app.WatchBuffer(w.buffer)) {
+		switch {
+		case err == nil:
+		case ctx.Err() != nil && errors.Is(err, ctx.Err()):
+			return true
+		default:
+			return r.skipCollected(w.name, err, &w.through)
+		}
+		seen.add(batch)
+		w.through = batch.Through
+		r.marks[MarkWatched] += uint64(len(batch.Changes))
+		switch {
+		case r.caughtUp(w), w.restless && !r.world.Healed() && r.choose(2) == 1:
+			return true
+		case w.slow && !r.world.Healed():
+			t.Sleep(draw(r.world, 10*time.Millisecond, 300*time.Millisecond, time.Second))
+		}
+	}
+	r.report("the loop of %s has ended without an error", w.name)
+	return false
+}
+
+// skipCollected moves a position that GC has passed to the current timestamp. It reports any other error as a
+// violation, and then returns false.
+func (r *watchScenario) skipCollected(name string, err error, position *ports.Timestamp) bool {
+	passed := slices.ContainsFunc(r.world.GCStates(), func(s ports.GCState) bool {
+		return s.Keyspace == ports.NullKeyspace && s.TxnSafePoint > *position
+	})
+	if !passed || !errors.Is(err, app.ErrTooOld) {
+		r.report("%s has failed after %d: %v", name, *position, err)
+		return false
+	}
+	r.marks[MarkWatchTooOld]++
+	*position = r.world.Reserve(1)
+	return true
+}
+
+// awaitChanges calls WaitForChange until the writers have returned and the range has no newer version. Once the cluster
+// is healed, a call must return such a version if there is one.
+func (r *watchScenario) awaitChanges(t *sim.Task, db *app.Client, keys app.KeyRange, after ports.Timestamp) {
+	for r.goal == 0 || len(r.history.between(keys, after, ports.MaxTimestamp)) > 0 {
+		limit := time.Second
+		if r.goal != 0 {
+			limit = time.Hour
+		}
+		ctx, cancel := embed.Context(r.world, limit)
+		ts, err := db.WaitForChange(ctx, keys, after)
+		expired := ctx.Err() != nil && errors.Is(err, ctx.Err())
+		cancel()
+		switch {
+		case expired:
+		case err != nil:
+			if !r.skipCollected("the waiter", err, &after) {
+				return
+			}
+		case ts <= after || len(r.history.between(keys, ts-1, ts)) == 0:
+			r.report("WaitForChange after %d returns %d, which is no later change of %q", after, ts, keys)
+			return
+		default:
+			r.marks[MarkAwaited]++
+			after = ts
+			t.Sleep(draw(r.world, 0, 200*time.Millisecond))
+		}
+	}
+}
