@@ -53,6 +53,7 @@ var steps = []step{
 	{name: "outage", lane: last, needsTiKV: true, run: onOutages},
 	{name: "frozen", lane: last, run: onFrozen},
 	{name: "dump", lane: last, run: dumpAndLoad},
+	{name: "watch", lane: last, run: watchBank},
 	{name: "quota", lane: last, needsTiKV: true, run: shareQuotas},
 }
 

@@ -1,0 +1,237 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/tikvx/tikvx"
+)
+
+// catchUpWithin is the time in which a watch must pass the current timestamp, also during an election.
+const catchUpWithin = 90 * time.Second
+
+// watchCounts counts the changes that the mirrors have received, and compares them with the stores' versions.
+type watchCounts struct{ changes, lost, repeated int }
+
+func (c *watchCounts) add(other watchCounts) {
+	c.changes, c.lost, c.repeated = c.changes+other.changes, c.lost+other.lost, c.repeated+other.repeated
+}
+
+// watchBank keeps mirrors of a bank while regions split and merge, and while stores and writers are killed. It runs with
+// API v1 and in a keyspace, on three TiKV stores or else on tikvx serve.
+func watchBank(ctx context.Context, t *test, sum *result) error {
+	var counts [2]watchCounts
+	var waits []func() error
+	var err error
+	violations := len(sum.violations)
+	for i, keyspace := range []string{"", "DEFAULT"} {
+		w := &watchTest{test: t, keyspace: keyspace}
+		wait := sum.runConcurrently(func(own *result) (err error) {
+			counts[i], err = w.run(ctx, own)
+			return err
+		})
+		if t.servers.Real() { // six stores need too much of a small machine
+			err = errors.Join(err, wait())
+		} else {
+			waits = append(waits, wait)
+		}
+	}
+	for _, wait := range waits {
+		err = errors.Join(err, wait())
+	}
+	counts[0].add(counts[1])
+	status := "ok"
+	if err != nil || len(sum.violations) > violations {
+		status = "failed"
+	}
+	fmt.Printf("watch: %s changes=%d lost=%d repeated=%d\n", status, counts[0].changes, counts[0].lost, counts[0].repeated)
+	return err
+}
+
+// watchTest is the step on one cluster.
+type watchTest struct {
+	*test
+	// keyspace is "" for API v1.
+	keyspace string
+	cluster  faultyCluster
+	client   *tikvx.Client
+	mirrors  []*mirror
+}
+
+func (w *watchTest) name() string {
+	if w.keyspace == "" {
+		return "watch-v1"
+	}
+	return "watch-keyspace"
+}
+
+func (w *watchTest) run(ctx context.Context, sum *result) (counts watchCounts, err error) {
+	if w.cluster, err = w.startFaulty(ctx, w.name(), w.keyspace != ""); err != nil {
+		return counts, err
+	}
+	defer func() { sum.violations = append(sum.violations, w.cluster.close()...) }()
+	if w.client, err = openIn(ctx, w.cluster.endpoint(), w.keyspace); err != nil {
+		return counts, err
+	}
+	defer w.client.Close(ctx) //nolint:errcheck // the run is over
+	if err := openAccounts(ctx, w.client); err != nil {
+		return counts, err
+	}
+	for _, resumes := range []bool{false, true} {
+		m, err := newMirror(ctx, w.client, resumes)
+		if err != nil {
+			return counts, err
+		}
+		w.mirrors = append(w.mirrors, m)
+	}
+	err = w.watchUnderFaults(ctx)
+	for _, m := range w.mirrors {
+		c, failure := m.audit(ctx)
+		counts.add(c)
+		err = errors.Join(err, failure)
+		for _, text := range m.wrong {
+			sum.violations = append(sum.violations, w.name()+": "+text)
+		}
+	}
+	if err != nil {
+		return counts, fmt.Errorf("%s: %w", w.name(), err)
+	}
+	return counts, nil
+}
+
+// watchUnderFaults runs the mirrors and the writers until the mirrors have caught up after the last fault.
+func (w *watchTest) watchUnderFaults(ctx context.Context) error {
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	for _, m := range w.mirrors {
+		tasks.Go(func() { stop(m.follow(ctx)) })
+	}
+	for _, writer := range []db{
+		{}, {options: []tikvx.TxnOption{tikvx.TwoPhaseOnly()}},
+		{options: []tikvx.TxnOption{tikvx.Pessimistic()}, lockReads: true},
+	} {
+		writer.Client = w.client
+		tasks.Go(func() { stop(transferAtRandom(ctx, writer)) })
+	}
+	rounds := 3
+	if w.quick {
+		rounds = 1
+	}
+	for range rounds {
+		for _, fault := range []struct {
+			name   string
+			inject func(context.Context) error
+		}{
+			{"splits", w.split}, {"merges", w.merge}, {"killed writers", w.killWriters}, {"a killed store", w.killStore},
+		} {
+			began := time.Now()
+			err := fault.inject(ctx)
+			if err == nil {
+				err = w.awaitMirrors(ctx)
+			}
+			if err != nil {
+				return fmt.Errorf("%s: %w", fault.name, errors.Join(err, context.Cause(ctx)))
+			}
+			logf("  %s: caught up with %s after %v", w.name(), fault.name, time.Since(began).Round(time.Millisecond))
+		}
+	}
+	return nil
+}
+
+// awaitMirrors waits until each mirror has all changes up to the current timestamp.
+func (w *watchTest) awaitMirrors(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, catchUpWithin)
+	defer cancel()
+	now, err := w.client.Timestamp(ctx)
+	for _, m := range w.mirrors {
+		for err == nil && m.position() < now {
+			if err = sleep(ctx, 20*time.Millisecond); err != nil {
+				err = fmt.Errorf("%v stays at %d, below %d: %w", m, m.position(), now, err)
+			}
+		}
+	}
+	return err
+}
+
+func (w *watchTest) split(ctx context.Context) error {
+	for _, account := range rand.Perm(busyAccounts)[:5] {
+		if _, err := w.client.Admin().SplitRegions(ctx, [][]byte{accountKey(account)}); err != nil {
+			return err
+		}
+		if err := sleep(ctx, splitInterval); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *watchTest) regions(ctx context.Context) (list []tikvx.Region, _ error) {
+	for r, err := range w.client.Admin().Regions(ctx, watchedRange) {
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, r)
+	}
+	return list, nil
+}
+
+// merge merges a region into its right neighbour, and another into its left one.
+func (w *watchTest) merge(ctx context.Context) error {
+	list, err := w.regions(ctx)
+	if err != nil {
+		return err
+	}
+	if len(list) < 4 {
+		return fmt.Errorf("the splits have left only %d regions", len(list))
+	}
+	if err := w.cluster.merge(ctx, uint64(list[0].ID), uint64(list[1].ID)); err != nil {
+		return err
+	}
+	return w.cluster.merge(ctx, uint64(list[3].ID), uint64(list[2].ID))
+}
+
+// killStore kills the leader of the first watched region. The mirrors must catch up before the store restarts.
+func (w *watchTest) killStore(ctx context.Context) error {
+	list, err := w.regions(ctx)
+	if err != nil {
+		return err
+	}
+	leader, _ := list[0].Peer(list[0].Leader)
+	restart, err := w.cluster.kill(ctx, uint64(leader.Store))
+	if err != nil {
+		return err
+	}
+	return errors.Join(w.awaitMirrors(ctx), restart())
+}
+
+// killWriters lets one process die before the commit of its primary key, and one after it. Only the watches resolve
+// their locks, because no other transaction touches these accounts.
+func (w *watchTest) killWriters(ctx context.Context) error {
+	for commits := range 2 {
+		from := busyAccounts + 2*commits
+		if _, err := w.client.Admin().SplitRegions(ctx, [][]byte{accountKey(from + 1)}); err != nil {
+			return err
+		}
+		writer := dyingWriter{PD: w.cluster.endpoint(), Keyspace: w.keyspace, From: from, Commits: commits}
+		if err := writer.start(ctx); err != nil {
+			return err
+		}
+		locks := 0
+		accounts := tikvx.KeyRange{Start: accountKey(from), End: accountKey(from + 2)}
+		for _, err := range w.client.Admin().Locks(ctx, accounts, tikvx.MaxTimestamp) {
+			if locks++; err != nil {
+				return err
+			}
+		}
+		if locks == 0 {
+			return fmt.Errorf("the writer that died after %d commit requests has left no lock", commits)
+		}
+	}
+	return nil
+}
