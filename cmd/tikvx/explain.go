@@ -44,7 +44,7 @@ func explain(err error, command string, simulated bool) string {
 	text = strings.NewReplacer("tikvx: ", "", "BesideTiDB", "--beside-tidb", "WithEmptyValues", "--allow-empty",
 		"ResumeFlashback", "flashback --job", "CancelFlashback", "flashback --cancel",
 		"open the client with WithKeyspace", "name a keyspace with --keyspace", "WithKeyspace", "--keyspace",
-		"UnusedSince(", "--unused-since ", ") when", " when").Replace(text)
+		"WatchBuffer", "--buffer", "UnusedSince(", "--unused-since ", ") when", " when").Replace(text)
 	if hint := hintFor(err, command, simulated); hint != "" {
 		text += " (" + hint + ")"
 	}

@@ -115,7 +115,7 @@ func rootCommand(t *target) *cobra.Command {
 	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
 	t.flags(root)
 	root.AddCommand(getCommand(t), putCommand(t), delCommand(t), scanCommand(t), pingCommand(t), gcCommand(t),
-		countCommand(t), dumpCommand(t), loadCommand(t),
+		countCommand(t), watchCommand(t), dumpCommand(t), loadCommand(t),
 		barriersCommand(t), regionsCommand(t), storesCommand(t), keyspacesCommand(t), splitCommand(t), locksCommand(t),
 		versionsCommand(t), deleteRangeCommand(t), destroyRangeCommand(t), flashbackCommand(t),
 		externalTimestampCommand(t), outcomeCommand(t), rawCommand(t), auditCommand(t), serveCommand(t),
