@@ -44,6 +44,11 @@ func compare(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
+	if o.wants(watch) {
+		if err := measureWatch(ctx, root, o); err != nil || len(o.only) == 1 {
+			return err
+		}
+	}
 	fmt.Fprintln(os.Stderr, "bench: building programs")
 	programs, err := buildPrograms(ctx, root)
 	if err != nil {

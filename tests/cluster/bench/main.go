@@ -60,7 +60,7 @@ func (o options) selected(list []operation) []operation {
 
 // check validates the options.
 func (o options) check() error {
-	names := []string{pipelined, coprocess}
+	names := []string{pipelined, coprocess, watch}
 	for _, operation := range slices.Concat(txnOperations, rawOperations) {
 		names = append(names, operation.name)
 	}
@@ -72,7 +72,7 @@ func (o options) check() error {
 	if o.rounds < 1 || o.seconds <= 0 || o.mib <= 0 {
 		return fmt.Errorf("-rounds %d, -seconds %g and -mib %g must be positive", o.rounds, o.seconds, o.mib)
 	}
-	if o.stores != 1 && (o.stores != 3 || os.Getenv("TIKV_SERVER") == "") {
+	if o.stores != 1 && (o.stores != 3 || !usesTiKV()) {
 		return fmt.Errorf("-stores %d: it is 1, or 3 with TIKV_SERVER", o.stores)
 	}
 	return nil

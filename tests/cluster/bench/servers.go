@@ -20,6 +20,8 @@ type target struct {
 	isTiKV bool
 }
 
+func usesTiKV() bool { return os.Getenv("TIKV_SERVER") != "" }
+
 // withTarget calls measure with the cluster given by -pd, or else with a cluster that it starts. A store panic is an
 // error.
 func withTarget(ctx context.Context, root string, o options, measure func(target) error) error {
