@@ -202,3 +202,26 @@ func TestExamplesExpireAndClaimRawKeys(t *testing.T) {
 		require.ErrorIs(w, setEmail(ctx, db, "1", "a"), tikvx.ErrMisuse, "the client serves only raw keys now")
 	})
 }
+
+func TestMirrorFollowsItsPrefix(t *testing.T) {
+	simulate(t, func(w *simtest.World, db *tikvx.Client) {
+		ctx, cancel := context.WithCancel(w.Context())
+		defer cancel()
+		w.NoErr(setEmail(ctx, db, "1", "old@example.com"))
+		var changed tikvx.Timestamp
+		err := mirror(ctx, db, []byte("email/"), func(pairs map[string]string, at tikvx.Timestamp) {
+			switch {
+			case changed == 0:
+				require.Equal(w, map[string]string{"email/old@example.com": "1"}, pairs)
+				w.NoErr(setEmail(ctx, db, "1", "new@example.com"))
+				var err error
+				changed, err = db.Timestamp(ctx)
+				w.NoErr(err)
+			case at >= changed:
+				require.Equal(w, map[string]string{"email/new@example.com": "1"}, pairs)
+				cancel()
+			}
+		})
+		require.ErrorIs(w, err, context.Canceled)
+	})
+}
