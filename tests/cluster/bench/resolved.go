@@ -19,9 +19,18 @@ type inbox chan ports.Event
 // Post implements [ports.Sink].
 func (in inbox) Post(ev ports.Event) { in <- ev }
 
-// readResolved records the resolved timestamps of watchedKey's region until ctx ends. It has no client logic, so it
-// fails if the region changes.
-func readResolved(ctx context.Context, endpoint string, after ports.Timestamp, resolved *progress) error {
+// readResolved records the resolved timestamps of watchedKey's region until ctx ends. It starts again a few times,
+// because PD splits a new cluster's region.
+func readResolved(ctx context.Context, endpoint string, after ports.Timestamp, resolved *progress) (err error) {
+	for attempt := 0; attempt < 10 && ctx.Err() == nil; attempt++ {
+		time.Sleep(time.Duration(attempt) * 100 * time.Millisecond)
+		err = readFeed(ctx, endpoint, after, resolved)
+	}
+	return err
+}
+
+// readFeed reads one registration without any client logic, until it fails.
+func readFeed(ctx context.Context, endpoint string, after ports.Timestamp, resolved *progress) error {
 	ticks := clock.New()
 	defer ticks.Close()
 	placement, err := pd.Open(ctx, pd.Config{Endpoints: []string{endpoint}, Clock: ticks})

@@ -34,14 +34,7 @@ func (t *test) startFaulty(ctx context.Context, name string, keyspaces bool) (fa
 		return startControlled(ctx, t.command, api)
 	}
 	cluster, err := t.start(ctx, name, config)
-	if err != nil {
-		return nil, err
-	}
-	if err := cluster.AwaitKeyspaceSplits(ctx); err != nil {
-		cluster.Close()
-		return nil, err
-	}
-	return realCluster{cluster}, nil
+	return realCluster{cluster}, err
 }
 
 // realCluster is a [faultyCluster] of TiKV processes.
