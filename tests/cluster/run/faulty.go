@@ -13,13 +13,13 @@ import (
 	"github.com/tikvx/tikvx/tests/cluster/rig"
 )
 
-// faultyCluster is a cluster of three stores, whose regions can be merged and whose stores can be killed.
+// faultyCluster is a cluster of three stores, whose regions can be merged and whose stores can fail.
 type faultyCluster interface {
 	endpoint() string
 	// merge merges a region into its neighbour, and waits until that is done.
 	merge(ctx context.Context, source, target uint64) error
-	// kill kills a store. restart waits until the store serves again.
-	kill(ctx context.Context, store uint64) (restart func() error, _ error)
+	// fail kills a store, or with hang stops it with its connections open. repair waits until the store serves again.
+	fail(ctx context.Context, store uint64, hang bool) (repair func() error, _ error)
 	// close stops the servers. It returns their complaints, except those in TiKV's logs, which the run searches.
 	close() []string
 }
@@ -46,11 +46,13 @@ func (c realCluster) merge(ctx context.Context, source, target uint64) error {
 	return c.Merge(ctx, source, target)
 }
 
-func (c realCluster) kill(ctx context.Context, store uint64) (func() error, error) {
+func (c realCluster) fail(ctx context.Context, store uint64, hang bool) (func() error, error) {
 	for _, p := range c.Stores {
 		switch id, err := c.StoreID(ctx, p); {
 		case err != nil:
 			return nil, err
+		case id == store && hang:
+			return func() error { return errors.Join(p.Continue(), c.AwaitReplicas(ctx)) }, p.Stop()
 		case id == store:
 			p.Kill()
 			return func() error { return errors.Join(p.Restart(), c.AwaitReplicas(ctx)) }, nil
@@ -128,9 +130,13 @@ func (c *controlledCluster) merge(ctx context.Context, source, target uint64) er
 	return c.post(ctx, "merge", fmt.Sprintf(`{"region": %d, "into": %d}`, source, target))
 }
 
-func (c *controlledCluster) kill(ctx context.Context, store uint64) (func() error, error) {
-	restart := func() error { return c.post(ctx, "heal", "{}") }
-	return restart, c.post(ctx, fmt.Sprintf("stores/%d/crash", store), "{}")
+func (c *controlledCluster) fail(ctx context.Context, store uint64, hang bool) (func() error, error) {
+	fault := "crash"
+	if hang {
+		fault = "hang"
+	}
+	repair := func() error { return c.post(ctx, "heal", "{}") }
+	return repair, c.post(ctx, fmt.Sprintf("stores/%d/%s", store, fault), "{}")
 }
 
 func (c *controlledCluster) close() []string {

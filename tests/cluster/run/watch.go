@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -119,29 +120,36 @@ func (w *watchTest) watchUnderFaults(ctx context.Context) error {
 		writer.Client = w.client
 		tasks.Go(func() { stop(transferAtRandom(ctx, writer)) })
 	}
-	rounds := 3
-	if w.quick {
-		rounds = 1
-	}
-	for range rounds {
-		for _, fault := range []struct {
-			name   string
-			inject func(context.Context) error
-		}{
-			{"splits", w.split}, {"merges", w.merge}, {"killed writers", w.killWriters}, {"a killed store", w.killStore},
-		} {
-			began := time.Now()
-			err := fault.inject(ctx)
-			if err == nil {
-				err = w.awaitMirrors(ctx)
-			}
-			if err != nil {
-				return fmt.Errorf("%s: %w", fault.name, errors.Join(err, context.Cause(ctx)))
-			}
-			logf("  %s: caught up with %s after %v", w.name(), fault.name, time.Since(began).Round(time.Millisecond))
+	for _, fault := range w.faults() {
+		began := time.Now()
+		err := fault.inject(ctx)
+		if err == nil {
+			err = w.awaitMirrors(ctx)
 		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", fault.name, errors.Join(err, context.Cause(ctx)))
+		}
+		logf("  %s: caught up with %s after %v", w.name(), fault.name, time.Since(began).Round(time.Millisecond))
 	}
 	return nil
+}
+
+type watchFault struct {
+	name   string
+	inject func(context.Context) error
+}
+
+// faults returns the faults in their order. The quick form has each once, and no stopped store.
+func (w *watchTest) faults() []watchFault {
+	list := []watchFault{
+		{"splits", w.split}, {"merges", w.merge}, {"killed writers", w.killWriters},
+		{"a killed store", func(ctx context.Context) error { return w.failStore(ctx, false) }},
+	}
+	if w.quick {
+		return list
+	}
+	stop := watchFault{"a stopped store", func(ctx context.Context) error { return w.failStore(ctx, true) }}
+	return slices.Repeat(append(list, stop), 2)
 }
 
 // awaitMirrors waits until each mirror has all changes up to the current timestamp.
@@ -196,18 +204,23 @@ func (w *watchTest) merge(ctx context.Context) error {
 	return w.cluster.merge(ctx, uint64(list[3].ID), uint64(list[2].ID))
 }
 
-// killStore kills the leader of the first watched region. The mirrors must catch up before the store restarts.
-func (w *watchTest) killStore(ctx context.Context) error {
+// failStore kills or stops the leader of the first watched region. The mirrors must catch up before the store returns.
+func (w *watchTest) failStore(ctx context.Context, hang bool) error {
 	list, err := w.regions(ctx)
 	if err != nil {
 		return err
 	}
 	leader, _ := list[0].Peer(list[0].Leader)
-	restart, err := w.cluster.kill(ctx, uint64(leader.Store))
+	repair, err := w.cluster.fail(ctx, uint64(leader.Store), hang)
 	if err != nil {
 		return err
 	}
-	return errors.Join(w.awaitMirrors(ctx), restart())
+	began := time.Now()
+	if err := w.awaitMirrors(ctx); err != nil {
+		return errors.Join(err, repair())
+	}
+	logf("  %s: caught up without the store after %v", w.name(), time.Since(began).Round(time.Millisecond))
+	return repair()
 }
 
 // killWriters lets one process die before the commit of its primary key, and one after it. Only the watches resolve
