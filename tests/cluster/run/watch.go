@@ -22,8 +22,8 @@ func (c *watchCounts) add(other watchCounts) {
 	c.changes, c.lost, c.repeated = c.changes+other.changes, c.lost+other.lost, c.repeated+other.repeated
 }
 
-// watchBank keeps mirrors of a bank while regions split and merge, and while stores and writers are killed. It runs with
-// API v1 and in a keyspace, on three TiKV stores or else on tikvx serve.
+// watchBank keeps mirrors of a bank while regions split and merge, and while stores and writers are killed. It runs
+// with API v1 and in a keyspace, on three TiKV stores or else on tikvx serve.
 func watchBank(ctx context.Context, t *test, sum *result) error {
 	var counts [2]watchCounts
 	var waits []func() error
