@@ -66,9 +66,12 @@ var txnMethods = map[string]struct {
 	"Exists": {returns: "true", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
 		return tx.Exists(ctx, b("b"))
 	}},
-	"Snapshot": {rejectedBy: "serializable", returns: "a=old", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
-		return tx.Snapshot().BatchGet(ctx, [][]byte{b("a"), b("b")})
-	}},
+	"Snapshot": {
+		rejectedBy: "serializable", returns: "a=old",
+		call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
+			return tx.Snapshot().BatchGet(ctx, [][]byte{b("a"), b("b")})
+		},
+	},
 	"Written": {returns: "own", afterFlush: "nothing", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
 		w, err := tx.Written(b("b"))
 		if errors.Is(err, tikvx.ErrNotFound) {
@@ -301,8 +304,8 @@ func txnOptionsInSource(t *testing.T) (names []string) {
 	return slices.Sorted(slices.Values(names))
 }
 
-// With every option but Pipelined, a serializable transaction commits if and only if its read is unchanged. It validates
-// on leaders, here in a keyspace.
+// With every option but Pipelined, a serializable transaction commits if and only if its read is unchanged. It
+// validates on leaders, here in a keyspace.
 func TestSerializableCoversOrRejectsEachOption(t *testing.T) {
 	t.Parallel()
 	names := txnOptionsInSource(t)

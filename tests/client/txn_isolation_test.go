@@ -131,6 +131,30 @@ func TestWriteSkewIsPossible(t *testing.T) {
 	})
 }
 
+// goOffCallAlone runs goOffCall as if no other transaction ran at the same time.
+func goOffCallAlone(ctx context.Context, db *tikvx.Client, doctor, other []byte) error {
+	return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+		return goOffCall(ctx, tx, doctor, other)
+	}, tikvx.Serializable())
+}
+
+func TestSerializablePreventsWriteSkew(t *testing.T) {
+	t.Parallel()
+	simtest.RunBoth(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		putBothOnCall(w, db)
+		doctors, errs := [][]byte{ada, bob}, make([]error, 2)
+		for i, doctor := range doctors {
+			w.Go(string(doctor), func(ctx context.Context) error {
+				errs[i] = goOffCallAlone(ctx, db, doctor, doctors[1-i])
+				return nil
+			})
+		}
+		w.Wait()
+		require.ElementsMatch(w, []error{nil, errAlone}, errs)
+		require.Equal(w, 1, countOnCall(w, db))
+	})
+}
+
 // If both transactions write a common key, they conflict, and only one commits.
 func TestWriteSkewIsPrevented(t *testing.T) {
 	t.Parallel()
