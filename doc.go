@@ -1,4 +1,4 @@
-// Package tikvx is a client for TiKV. It offers transactions with snapshot isolation, and
+// Package tikvx is a client for TiKV. It offers transactions, serializable or with snapshot isolation, and
 // raw keys without transactions.
 //
 //	db, err := tikvx.Open(ctx, []string{"127.0.0.1:2379"})
@@ -50,8 +50,8 @@
 //
 // # Transactions
 //
-// Transactions have snapshot isolation, which allows write skew. The repository's
-// docs/guarantees.md explains how to prevent write skew, and lists all other guarantees.
+// Transactions have snapshot isolation by default, which allows write skew. [Serializable]
+// prevents it. The repository's docs/guarantees.md lists all guarantees.
 //
 // [app.Client.Begin] starts a transaction that the caller commits. Transactions are
 // optimistic by default: they detect conflicts when they commit. A [Pessimistic] transaction

@@ -38,6 +38,24 @@ var guarantees = []guarantee{
 	{"No lost updates", []string{"TestNoLostUpdates"}},
 	{"Unique inserts", []string{"TestInsertIsUnique"}},
 	{"Reads do not conflict", []string{"TestWriteSkewIsPossible"}},
+	{"Serializable", []string{
+		"TestSerializablePreventsWriteSkew", "TestAnomaliesOfEachIsolationLevel", "TestFailedValidationNamesTheRead",
+	}},
+	{"Every result counts", []string{"TestSerializableValidatesWhatTheApplicationHasSeen"}},
+	{"The price is one round of reads", []string{
+		"TestValidationIsOneRoundOfParallelReads", "TestReadsThatNeedNoValidationCostNoRequest",
+	}},
+	{"Readers need no validation", []string{
+		"TestReadsThatNeedNoValidationCostNoRequest", "TestSerializableRejectsReadsOfSeveralTimestamps",
+	}},
+	{"Validations make progress", []string{
+		"TestReadersDoNotStarveAValidation", "TestOldestOfConflictingValidationsCommits",
+		"TestFiftyThatCountAndInsertAllFinish", "TestValidationEndsADeadlockWithAPrewrite",
+	}},
+	{"No read is left out", []string{
+		"TestSerializableCoversOrRejectsEachMethod", "TestSerializableCoversOrRejectsEachOption",
+		"TestSerializableLimitsTheReadsOfAWriter",
+	}},
 	{"Write back what you read", []string{"TestWriteSkewIsPrevented"}},
 	{"Guard key", []string{"TestGuardKeyPreventsWriteSkew"}},
 	{"Foreign key", []string{"TestParentWithNewChildIsNotDeleted"}},
