@@ -28,7 +28,7 @@ const (
 func (p Phase) String() string {
 	names := [...]string{
 		PhaseNone: "none", PhaseLock: "lock", PhasePrewrite: "prewrite", PhaseTimestamp: "timestamp",
-		PhaseCommit: "commit",
+		PhaseCommit: "commit", PhaseValidate: "validate",
 	}
 	if int(p) < len(names) {
 		return names[p]

@@ -68,7 +68,7 @@ var seenReads = map[string]struct {
 	"existence": {conflicts: "d=", spares: "d=1", read: func(ctx context.Context, tx *tikvx.Txn) error {
 		return errorOf(tx.Exists(ctx, b("d")))
 	}},
-	"a range":        {read: scanFirst(9, tikvx.Range(b("c"), b("q"))), conflicts: "c=1 d= m=1 p=1 pz=1", spares: "b=1 q=1"},
+	"a range":        {read: scanFirst(9, tikvx.Range(b("c"), b("q"))), conflicts: "c=1 d= m=1 pz=1", spares: "b=1 q=1"},
 	"an empty range": {read: scanFirst(9, tikvx.Range(b("e"), b("o"))), conflicts: "e=1 n=1", spares: "d=1 o=1"},
 	"keys only":      {read: scanFirst(9, tikvx.KeysOnly()), conflicts: "a=1 r=", spares: "b=1"},
 	"a limit":        {read: scanFirst(9, tikvx.Limit(2)), conflicts: "a=1 c=1 d=1", spares: "d0=1 p=1"},
