@@ -3,7 +3,8 @@ SHELL       := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 MAKEFLAGS   += --no-print-directory
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-serial test-raced props compat sim explore replay lists mutants conform pages picture
+.PHONY: help demo test short-plain short-raced test-long long-plain long-raced
+.PHONY: props compat sim explore replay lists mutants conform pages picture
 .PHONY: clients dropin cluster rig bench allocs cover dashboard docs lint fuzz ci nightly
 
 SEEDS    ?= 200
@@ -18,7 +19,7 @@ ONLY        ?=
 export QUICK TIKV_SERVER PD_SERVER ONLY
 
 help:        ## list the targets
-	@grep -hE '^[a-z]+: +##' $(MAKEFILE_LIST) | sed -E 's/: +## /\t/' | expand -t 12
+	@grep -hE '^[a-z-]+: +##' $(MAKEFILE_LIST) | sed -E 's/: +## /\t/' | expand -t 12
 
 demo:        ## transfer money on a simulated cluster with faults, and check the result (10 s)
 	@echo "demo: compiling, which takes a few minutes the first time"
@@ -26,39 +27,52 @@ demo:        ## transfer money on a simulated cluster with faults, and check the
 	@echo "demo: 16 clients transfer money for 5 seconds while faults happen; then every answer is checked"
 	@out/tikvx demo
 
-# SERIAL packages run one goroutine at a time: the race detector would find nothing there, and makes simulated runs many
-# times slower. The walls of adapters/sim and simtest, which makes goroutines take turns, are tested in both ways, and
-# so is adapters/dial, which makes raw system calls only without the race detector.
 # Allocation gates mean nothing under the race detector or with coverage: they have their own target.
 ROOT     := github.com/tikvx/tikvx
 PACKAGES  = $(eval PACKAGES := $(filter-out $(ROOT)/tests/allocs,$(shell go list ./...)))$(PACKAGES)
 LIBRARY   = $(filter-out %/smtest %/porttest,$(call below,ports core app adapters) $(filter $(ROOT),$(PACKAGES)))
 below     = $(filter $(foreach l,$1,$(ROOT)/$l $(ROOT)/$l/%),$(PACKAGES))
 
-SERIAL    = $(filter-out %/serve,$(call below,ports core adapters/sim proptest \
-            $(addprefix examples/,counter election jobqueue receipt transfer) \
-            $(addprefix tests/,arch client conform mutants parity simrun tools/cover tools/platforms tools/rootpage)))
-RACED     = $(filter-out $(SERIAL),$(PACKAGES))
+# The race detector makes tests many times slower. test uses it for the CONCURRENT packages, which implement the
+# library's concurrency. test-long uses it for all but the SERIAL packages, which run one goroutine at a time.
+CONCURRENT = $(addprefix $(ROOT)/,adapters/pd adapters/grpc app/drive app adapters/dial adapters/clock)
+SERIAL     = $(filter-out %/serve,$(call below,ports core adapters/sim proptest internal/coretest \
+             $(addprefix examples/,counter election jobqueue receipt transfer) \
+             $(addprefix tests/,arch client conform mutants parity simrun tools/cover tools/platforms tools/rootpage)))
+# The slowest packages start first, so that no core is idle at the end.
+SLOWEST    = ./tests/client ./tests/simrun/run
 
 comma    := ,
 space    := $(subst ,, )
 # Compiler, linker and tests allocate much and keep little.
 GOTEST   := GOGC=$${GOGC:-300} go test -vet=off
 
-test:        ## run go vet and the tests; they need no TiKV
+test:        ## run go vet and the tests, with few seeds (-short); they need no TiKV
 	@echo "test: compiling and go vet, which take several minutes the first time"
 	@go vet ./...
-	@echo "test: $(words $(SERIAL)) packages, and beside them $(words $(RACED)) with the race detector"
-	@$(MAKE) -j 2 test-serial test-raced
+	@echo "test: $(words $(PACKAGES)) packages, $(words $(CONCURRENT)) of them with the race detector"
+	@$(MAKE) -j 2 short-plain short-raced
 	@echo "test: ok packages=$(words $(PACKAGES))"
 
-test-serial:
-	@$(GOTEST) $(SERIAL) ./adapters/dial
+short-plain:
+	@$(GOTEST) -short $(SLOWEST) $(filter-out $(CONCURRENT),$(PACKAGES))
 	@go -C tests/workload test ./...
 
 # These tests mostly wait for sockets and timers.
-test-raced:
-	@$(GOTEST) -race $(RACED) ./adapters/sim/simtest
+short-raced:
+	@$(GOTEST) -short -race $(CONCURRENT)
+
+test-long:   ## run the same tests with all their seeds and data, and more of them with the race detector
+	@$(MAKE) -j 2 long-plain long-raced
+	@echo "test-long: ok packages=$(words $(PACKAGES))"
+
+# Three packages are tested in both ways. adapters/dial makes raw system calls only without the race detector; the walls
+# of adapters/sim, and simtest, coordinate goroutines.
+long-plain:
+	@$(GOTEST) $(SLOWEST) $(SERIAL) ./adapters/dial
+
+long-raced:
+	@$(GOTEST) -race $(filter-out $(SERIAL),$(PACKAGES)) ./adapters/sim/simtest
 	@$(GOTEST) -race -run '^TestWall' ./adapters/sim
 
 props:       ## compare random API calls with a model; CHECKS=20000 cases, SEED=7 repeats a run

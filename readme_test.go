@@ -89,7 +89,7 @@ func TestReadmeSetupMatchesRepository(t *testing.T) {
 	require.Contains(t, readme, "\ngo install ./cmd/tikvx ")
 	require.Contains(t, readme, "\ngo mod edit -replace github.com/tikvx/tikvx=")
 	require.Contains(t, readme, "`go get github.com/tikvx/tikvx`")
-	targetRow := regexp.MustCompile("(?m)^\\| `make (\\w+)[^`]*` \\| [^|]+ \\| ([^|]*)\\|$")
+	targetRow := regexp.MustCompile("(?m)^\\| `make ([\\w-]+)[^`]*` \\| [^|]+ \\| ([^|]*)\\|$")
 	rows := targetRow.FindAllStringSubmatch(readFile(t, "CONTRIBUTING.md"), -1)
 	require.Greater(t, len(rows), 4)
 	for _, row := range rows {

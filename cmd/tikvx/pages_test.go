@@ -69,6 +69,7 @@ func TestCommandsOfPages(t *testing.T) {
 				case b.file != "":
 					require.NoError(t, os.WriteFile(filepath.Join(r.folder, b.file), []byte(b.text), 0o600))
 				case b.runnable():
+					runChecks(t, b)
 					out := r.run(b)
 					if p.name == "README.md" && !strings.Contains(b.text, "load ") { // a load needs an empty range
 						require.Equal(t, out, r.run(b), b.text)
@@ -101,16 +102,11 @@ func TestCommandNamesOfPages(t *testing.T) {
 	require.Greater(t, found, 5)
 }
 
-// The documented commands that check this repository work without a cluster.
-func TestChecksOfPages(t *testing.T) {
-	t.Parallel()
-	for _, p := range readPages(t) {
-		for _, b := range p.blocks {
-			for line := range strings.Lines(b.text) {
-				if b.runnable() && strings.HasPrefix(line, "go run ./tests/") {
-					shell(t, repository, "", line)
-				}
-			}
+// runChecks runs the block's commands that check this repository. They need no cluster.
+func runChecks(t *testing.T, b block) {
+	for line := range strings.Lines(b.text) {
+		if strings.HasPrefix(line, "go run ./tests/") {
+			shell(t, repository, "", line)
 		}
 	}
 }
@@ -167,7 +163,7 @@ var (
 	addressPattern = regexp.MustCompile(`(?:(?:[\w.-]+|\[[\w:]+\]):\d*23[78]\d,?)+`)
 	// endpointPattern matches the host that --pd, -pd or TIKVX_PD names.
 	endpointPattern = regexp.MustCompile(`(?:-pd[ =]|TIKVX_PD=)['"]?(?:\w+://)?([^$'"\s][^:\s]*)`)
-	// setupPattern matches the lines that are left out of a script. Other tests cover those with "go run".
+	// setupPattern matches the lines that are left out of a script. Those with "go run" are run separately.
 	setupPattern = regexp.MustCompile(`^(\w+=\S+ )*(make|git|cd|mkdir \.\.|\.ci/|go ([^r]|run \.( |$)|run \./tests/))`)
 	// externalPattern matches the programs that need a container engine, an installer or a network.
 	externalPattern = regexp.MustCompile(`(?m)(^|[|;&(]) *(docker|podman|kubectl|tiup|curl|wget|ssh|sudo|pd-ctl) `)

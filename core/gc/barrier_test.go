@@ -283,7 +283,9 @@ func TestBarrierProtectsItsHolders(t *testing.T) {
 		p.feed(ports.Event{Kind: ports.EventCancel})
 		require.True(t, p.m.Done())
 	})
-	require.Greater(t, held, 100)
+	if !testing.Short() { // a short run has too few cases
+		require.Greater(t, held, 100)
+	}
 }
 
 // A closing client deletes its barrier, and waits only briefly for an unresponsive PD.

@@ -298,8 +298,10 @@ func TestHeldSnapshotsStayReadableDuringGC(t *testing.T) {
 		reads, lost = reads+c.reads, lost+c.lost
 	})
 	t.Logf("%d reads, %d holds lost", reads, lost)
-	require.Greater(t, reads, 100)
-	require.Greater(t, lost, 0)
+	if !testing.Short() { // a short run has too few cases
+		require.Greater(t, reads, 100)
+		require.Greater(t, lost, 0)
+	}
 }
 
 // Close deletes the client's GC barrier and reports its holds as lost.

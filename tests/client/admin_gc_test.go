@@ -148,7 +148,9 @@ func TestGCResolvesLocks(t *testing.T) {
 			}
 		})
 	})
-	require.Greater(t, total, 50)
+	if !testing.Short() { // a short run has too few cases
+		require.Greater(t, total, 50)
+	}
 }
 
 // GC rolls back a transaction below the safe point, and the commit reports Aborted. The transaction is too young to

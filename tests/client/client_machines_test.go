@@ -36,7 +36,7 @@ func TestAllStateMachinesKeepTheContractUnderFaults(t *testing.T) {
 	monitor := smtest.NewMonitor(t)
 	monitor.Idle = awaitsItsCaller
 	splits := append([][]byte{b("b"), b("d")}, spreadKeys...)
-	for seed := range uint64(contractSeeds) {
+	for seed := range sized[uint64](contractSeeds, 4) {
 		cfg := sim.Config{Faults: sim.AllFaults, Splits: splits, RawKeys: seed%4 == 3, NoGCStates: seed%3 == 1}
 		calls := transactionalCalls
 		if cfg.RawKeys {
@@ -59,7 +59,9 @@ func TestAllStateMachinesKeepTheContractUnderFaults(t *testing.T) {
 		require.Empty(t, result.Failures, "seed %d", seed)
 		require.False(t, t.Failed(), "seed %d", seed)
 	}
-	require.Equal(t, machinesInSource(t), monitor.Machines())
+	if !testing.Short() { // a short run has too few cases
+		require.Equal(t, machinesInSource(t), monitor.Machines())
+	}
 }
 
 // awaitsItsCaller reports whether a state machine is in one of the few states that only its caller can advance.

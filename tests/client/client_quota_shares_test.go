@@ -117,7 +117,7 @@ func (w *quotaWorld) rates(d time.Duration, clients ...*quotaClient) (each []flo
 func TestEqualClientsGetEqualShares(t *testing.T) {
 	t.Parallel()
 	for name, rule := range quotaRules {
-		for seed := range *quotaSeeds {
+		for seed := range sized(*quotaSeeds, 1) {
 			r := rand.New(rand.NewPCG(seed, uint64(rule)))
 			n, fill := 1+r.IntN(8), float64(50+r.IntN(150))
 			l := quotaLoad{

@@ -15,6 +15,14 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
+// sized returns the number of seeds or the amount of data for a test: full, or short with the flag -short.
+func sized[T any](full, short T) T {
+	if testing.Short() {
+		return short
+	}
+	return full
+}
+
 // run runs a scenario once under simtest, in virtual time. The scenario injects its own faults.
 func run(t *testing.T, cfg sim.Config, test simtest.Test) {
 	t.Helper()

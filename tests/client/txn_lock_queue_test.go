@@ -24,7 +24,7 @@ import (
 // Waiting transactions get a lock in arrival order, and each needs only a few requests and a few kilobytes of memory.
 // The test measures the heap, so it does not run in parallel with other tests.
 func TestManyLockWaitersAreServedInOrderAndCheaply(t *testing.T) {
-	for _, waiters := range []int{10, 300, 3000} {
+	for _, waiters := range sized([]int{10, 300, 3000}, []int{10, 300}) {
 		t.Run(fmt.Sprint(waiters), func(t *testing.T) { checkManyWaiters(t, waiters, false) })
 		t.Run(fmt.Sprint(waiters, " with other locks"), func(t *testing.T) { checkManyWaiters(t, waiters, true) })
 	}

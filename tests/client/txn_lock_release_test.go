@@ -249,7 +249,9 @@ func TestTimedOutLockCallReleasesItsLocks(t *testing.T) {
 		})
 		require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return done }))
 	})
-	require.Positive(t, failed)
+	if !testing.Short() { // a short run has too few cases
+		require.Positive(t, failed)
+	}
 }
 
 // lockWithTimeout locks keys with a context that expires after the given timeout.

@@ -60,8 +60,10 @@ func TestResolveOutcomeDecidesUnknownCommits(t *testing.T) {
 		})
 		require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return done }))
 	})
-	require.Greater(t, resolved[app.Committed], 5)
-	require.Greater(t, resolved[app.Aborted], 5)
+	if !testing.Short() { // a short run has too few cases
+		require.Greater(t, resolved[app.Committed], 5)
+		require.Greater(t, resolved[app.Aborted], 5)
+	}
 	require.Zero(t, resolved[app.Unknown])
 }
 
@@ -186,8 +188,10 @@ func TestSavedTxnIDResolvesTheOutcomeAfterACrash(t *testing.T) {
 		})
 		require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return done }))
 	})
-	require.Greater(t, resolved[app.Committed], 5)
-	require.Greater(t, resolved[app.Aborted], 5)
+	if !testing.Short() { // a short run has too few cases
+		require.Greater(t, resolved[app.Committed], 5)
+		require.Greater(t, resolved[app.Aborted], 5)
+	}
 }
 
 func TestFailedResolveOutcomeIsUnknown(t *testing.T) {

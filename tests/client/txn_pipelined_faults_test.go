@@ -104,8 +104,10 @@ func TestPipelinedOutcomesAreCorrectUnderFaults(t *testing.T) {
 		})
 		require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return done }))
 	})
-	for _, outcome := range []app.Outcome{app.Committed, app.Aborted, app.Unknown} {
-		require.Positive(t, counts[outcome], "%v: %v", outcome, counts)
+	if !testing.Short() { // a short run has too few cases
+		for _, outcome := range []app.Outcome{app.Committed, app.Aborted, app.Unknown} {
+			require.Positive(t, counts[outcome], "%v: %v", outcome, counts)
+		}
 	}
 }
 

@@ -318,7 +318,7 @@ func TestUnsupportedPipelinedCallsAreMisuse(t *testing.T) {
 func TestPipelinedBufferIsBounded(t *testing.T) {
 	t.Parallel()
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
-		const n, buffer = 100_000, 256 << 10
+		n, buffer := sized(100_000, 20_000), 256<<10
 		peak := 0
 		require.NoError(t, db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
 			value := make([]byte, 100)

@@ -523,7 +523,7 @@ func (m *chainWriter) run(ctx context.Context) error {
 func TestStatementsLoseNoUpdate(t *testing.T) {
 	t.Parallel()
 	committed := 0
-	for seed := range uint64(60) {
+	for seed := range sized[uint64](60, 15) {
 		r := simtest.Try(t, sim.Config{Splits: [][]byte{[]byte("k2")}}, seed, func(w *simtest.World, db *app.Client) {
 			require.NoError(w, put(w.Context(), db, "k0", "first>", "k1", "first>", "k2", "first>", "k3", "first>"))
 			for i := range 3 {
@@ -566,5 +566,5 @@ func TestStatementsLoseNoUpdate(t *testing.T) {
 			t.Errorf("seed %d: %s: %s", seed, f.Kind, f.Text)
 		}
 	}
-	require.Greater(t, committed, 200)
+	require.Greater(t, committed, sized(200, 50))
 }

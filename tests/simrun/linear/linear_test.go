@@ -53,8 +53,10 @@ func TestAgainstPorcupine(t *testing.T) {
 		require.Equal(t, got == linear.Ok, len(orders[0][0]) == len(history))
 		verdicts[got]++
 	})
-	require.Greater(t, verdicts[linear.Ok], 10)
-	require.Greater(t, verdicts[linear.Illegal], 10)
+	if !testing.Short() { // a short run has too few cases
+		require.Greater(t, verdicts[linear.Ok], 10)
+		require.Greater(t, verdicts[linear.Illegal], 10)
+	}
 }
 
 // TestLongHistory checks that memory per call does not grow with the history. A search that stored a set of all

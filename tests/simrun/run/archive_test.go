@@ -9,7 +9,7 @@ import (
 // TestGCDuringWorkloadsLosesNoData runs GC during the transactional workloads.
 func TestGCDuringWorkloadsLosesNoData(t *testing.T) {
 	met, locks := map[string]bool{}, uint64(0)
-	for seed := uint64(workloadGCSeeds - 1); seed < 14*workloadGCSeeds; seed += workloadGCSeeds {
+	for seed := uint64(workloadGCSeeds - 1); seed < sized[uint64](14, 3)*workloadGCSeeds; seed += workloadGCSeeds {
 		r := Seed(seed, nil)
 		require.Empty(t, r.Wrong, "seed %d", seed)
 		if r.Marks[MarkCollected] > 0 {
@@ -18,6 +18,8 @@ func TestGCDuringWorkloadsLosesNoData(t *testing.T) {
 		locks += r.Marks[MarkCollectedLock]
 		t.Log(seed, r.Workload, r.Marks[MarkCollected], r.Tally)
 	}
-	require.Greater(t, len(met), 5)
-	require.NotZero(t, locks)
+	if !testing.Short() { // a short run has too few cases
+		require.Greater(t, len(met), 5)
+		require.NotZero(t, locks)
+	}
 }

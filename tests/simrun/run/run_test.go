@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -14,15 +15,22 @@ import (
 
 const hashes = "testdata/hashes.txt"
 
+// firstRuns returns the reports of the seeds 1 to 20. Several tests share them.
+var firstRuns = sync.OnceValue(func() (reports []run.Report) {
+	for seed := uint64(1); seed <= 20; seed++ {
+		reports = append(reports, run.Seed(seed, nil))
+	}
+	return reports
+})
+
 // TestHashes compares the first seeds' runs with their recorded hashes, and so detects any change in the behaviour of
 // the client or the simulator. After an intended change, regenerate the file with UPDATE_HASHES=1 and give the reason
 // in the commit.
 func TestHashes(t *testing.T) {
 	var lines []string
-	for seed := uint64(1); seed <= 20; seed++ {
-		r := run.Seed(seed, nil)
-		require.Empty(t, r.Wrong, "seed %d", seed)
-		lines = append(lines, fmt.Sprintf("%d %s %d %016x", seed, r.Workload, r.Events, r.Hash))
+	for _, r := range firstRuns() {
+		require.Empty(t, r.Wrong, "seed %d", r.Seed)
+		lines = append(lines, fmt.Sprintf("%d %s %d %016x", r.Seed, r.Workload, r.Events, r.Hash))
 	}
 	got := strings.Join(lines, "\n") + "\n"
 	if os.Getenv("UPDATE_HASHES") == "1" {
@@ -35,7 +43,11 @@ func TestHashes(t *testing.T) {
 
 // TestRunsAreDeterministic runs seeds of different workloads twice.
 func TestRunsAreDeterministic(t *testing.T) {
-	for seed := uint64(101); seed <= 107; seed++ {
+	last := uint64(107)
+	if testing.Short() {
+		last = 102
+	}
+	for seed := uint64(101); seed <= last; seed++ {
 		require.Empty(t, run.Twice(seed), "seed %d", seed)
 	}
 }
@@ -43,8 +55,8 @@ func TestRunsAreDeterministic(t *testing.T) {
 // TestRunsReportCoverage checks that runs count triples and marks, and list the triples that only longer runs reach.
 func TestRunsReportCoverage(t *testing.T) {
 	var sum run.Report
-	for seed := uint64(1); seed <= 7; seed++ {
-		sum.Add(run.Seed(seed, nil))
+	for _, r := range firstRuns()[:7] {
+		sum.Add(r)
 	}
 	require.NotEmpty(t, sum.Triples.Unreached())
 	require.Contains(t, sum.Triples.String(), "txn.Commit/deciding Reply\n")
@@ -59,7 +71,7 @@ func TestRunsReportCoverage(t *testing.T) {
 func TestTraceChangesNothing(t *testing.T) {
 	var first, second bytes.Buffer
 	a, b := run.Seed(3, &first), run.Seed(3, &second)
-	require.Equal(t, run.Seed(3, nil).Hash, a.Hash)
+	require.Equal(t, firstRuns()[2].Hash, a.Hash)
 	require.Equal(t, a.Hash, b.Hash)
 	require.NotZero(t, first.Len())
 	require.Equal(t, first.String(), second.String())

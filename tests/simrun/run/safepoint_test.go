@@ -80,11 +80,13 @@ func TestBankWhileGarbageIsCollected(t *testing.T) {
 // TestOutcomesWhileGarbageIsCollected checks that outcomes are correct even after GC has removed the commit record.
 func TestOutcomesWhileGarbageIsCollected(t *testing.T) {
 	forgotten := map[bool]uint64{}
-	for seed := range uint64(20) {
+	for seed := range sized[uint64](20, 5) {
 		r := runGCOutcomeScenario(seed, nil)
 		require.Empty(t, r.violations, "seed %d", seed)
 		forgotten[r.fast] += r.recordsGone
 	}
-	require.NotZero(t, forgotten[false], "no record was gone before its client asked for it")
-	require.NotZero(t, forgotten[true], "nor one of a fast commit")
+	if !testing.Short() { // a short run has too few cases
+		require.NotZero(t, forgotten[false], "no record was gone before its client asked for it")
+		require.NotZero(t, forgotten[true], "nor one of a fast commit")
+	}
 }

@@ -9,7 +9,7 @@ import (
 // TestForeignTransactions checks that the client resolves every kind of transaction that a foreign client abandons.
 func TestForeignTransactions(t *testing.T) {
 	var left [numForeignKinds]uint64
-	for seed := range uint64(40) {
+	for seed := range sized[uint64](40, 8) {
 		r := runForeignScenario(seed, nil)
 		for _, wrong := range r.violations {
 			t.Errorf("seed %d: %s", seed, wrong)
@@ -18,7 +18,9 @@ func TestForeignTransactions(t *testing.T) {
 			left[kind] += n
 		}
 	}
-	for kind, n := range left {
-		require.Greater(t, n, uint64(10), "%s", foreignKind(kind))
+	if !testing.Short() { // a short run has too few cases
+		for kind, n := range left {
+			require.Greater(t, n, uint64(10), "%s", foreignKind(kind))
+		}
 	}
 }

@@ -97,14 +97,14 @@ func naiveOutcome(err error) check.Outcome {
 // TestTransferExhaustively runs the transfer with every combination of up to three lost or duplicated messages.
 func TestTransferExhaustively(t *testing.T) {
 	every := sim.NewExhaustive(sim.Bounds{
-		Sites: messageSites, Depth: 100, Most: 3,
+		Sites: messageSites, Depth: 100, Most: sized(3, 2),
 	})
 	runs := 0
 	for more := true; more; more = every.Next() {
 		runs++
 		require.Empty(t, transfer(t, every, exactOutcome), "run %d", runs)
 	}
-	require.Greater(t, runs, 1000)
+	require.Greater(t, runs, sized(1000, 100))
 }
 
 // TestTransferDrawn lets rapid choose the message faults, and checks that a failure shrinks. A bank that treats an
@@ -112,7 +112,9 @@ func TestTransferExhaustively(t *testing.T) {
 // two losses, because a call has time for another attempt.
 func TestTransferDrawn(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) { require.Empty(t, transfer(t, chooserOf(plan(t)), exactOutcome)) })
-	for name, value := range map[string]string{"rapid.nofailfile": "true", "rapid.seed": "1", "rapid.checks": "5000"} {
+	for name, value := range map[string]string{
+		"rapid.nofailfile": "true", "rapid.seed": "1", "rapid.checks": "5000", "rapid.shrinktime": "5m",
+	} {
 		usual := flag.Lookup(name).Value.String()
 		require.NoError(t, flag.Set(name, value))
 		defer flag.Set(name, usual) // the flag had this value before
