@@ -113,7 +113,7 @@ func TestTransferExhaustively(t *testing.T) {
 func TestTransferDrawn(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) { require.Empty(t, transfer(t, chooserOf(plan(t)), exactOutcome)) })
 	for name, value := range map[string]string{
-		"rapid.nofailfile": "true", "rapid.seed": "1", "rapid.checks": "5000", "rapid.shrinktime": "5m",
+		"rapid.nofailfile": "true", "rapid.seed": "1", "rapid.checks": "5000", "rapid.shrinktime": sized("5m", "100ms"),
 	} {
 		usual := flag.Lookup(name).Value.String()
 		require.NoError(t, flag.Set(name, value))
@@ -129,7 +129,9 @@ func TestTransferDrawn(t *testing.T) {
 		}
 	})
 	require.True(t, failing.failed)
-	require.LessOrEqual(t, len(failed), 5, failed)
+	if !testing.Short() { // a short run does not finish shrinking
+		require.LessOrEqual(t, len(failed), 5, failed)
+	}
 }
 
 // plan draws message faults, as a map from the index of a decision to the choice made there.
