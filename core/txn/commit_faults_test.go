@@ -34,14 +34,16 @@ func TestReportedOutcomeMatchesStoredData(t *testing.T) {
 			}
 		})
 	}
-	for kind := Unknown; kind <= Aborted; kind++ {
-		if outcomes[kind] == 0 {
-			t.Errorf("no caller got outcome %d: the test shows nothing about it", kind)
+	if !testing.Short() { // a short run has too few cases
+		for kind := Unknown; kind <= Aborted; kind++ {
+			if outcomes[kind] == 0 {
+				t.Errorf("no caller got outcome %d: the test shows nothing about it", kind)
+			}
 		}
-	}
-	for mode := TwoPhase; mode <= OnePhase; mode++ {
-		if modes[mode] == 0 || pessimistic[mode] == 0 {
-			t.Errorf("no transaction was committed in mode %d: the test shows nothing about it", mode)
+		for mode := TwoPhase; mode <= OnePhase; mode++ {
+			if modes[mode] == 0 || pessimistic[mode] == 0 {
+				t.Errorf("no transaction was committed in mode %d: the test shows nothing about it", mode)
+			}
 		}
 	}
 }
