@@ -21,9 +21,10 @@ import (
 const (
 	transportOnly = "only the connections that Open makes read it, and a simulated cluster has none"
 	gcOnly        = "only Admin.GC and Admin.ServeGC take it; the seeds run them in a scenario of their own"
+	watchOnly     = "a watch changes no result of another call; the seeds run watches beside every kind of transaction"
 )
 
-// undrawn lists the exported options that are no features.
+// undrawn lists the exported options and calls that are no features.
 var undrawn = map[string]string{
 	"WithTLS": transportOnly, "WithTLSConfig": transportOnly, "WithDialer": transportOnly,
 	"WithoutRawSyscalls": transportOnly, "WithConnections": transportOnly, "WithCompression": transportOnly,
@@ -31,6 +32,7 @@ var undrawn = map[string]string{
 	"DryRun":        gcOnly, "UpTo": gcOnly, "OwnKeyspace": gcOnly, "Every": gcOnly, "BesideTiDB": gcOnly,
 	"OnRound": gcOnly, "OnGCProgress": gcOnly,
 	"UnusedSince": "only Admin.DestroyRange takes it, which destroys the versions that the checks read",
+	"WatchBuffer": watchOnly, "Client.Watch": watchOnly, "Client.WaitForChange": watchOnly,
 }
 
 // exportedOptions returns the exported functions of the packages app and query that return an option.
