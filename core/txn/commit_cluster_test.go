@@ -41,7 +41,7 @@ func newCommitCluster(t *rapid.T, p Params, batch int) *commitCluster {
 	}
 	w.c.Init(p)
 	w.primary, w.last = w.c.common.primary, w.c.writes.keys[len(w.c.writes.keys)-1]
-	w.Now, w.LastTS, w.Observe, w.Serve = began, ms(1000), w.checkRequest, w.serve
+	w.Now, w.LastTS, w.Observe, w.Serve = began, ms(1000), w.checkEffect, w.serve
 	w.Env.Knobs.CommitBatchBytes, w.Env.Knobs.Workers = batch, 2
 	w.Env.Clock, w.Env.SafePoint = sm.Clock{TS: w.LastTS, At: w.Now}, sm.SafePoint{Checked: true, Until: ports.Never}
 	for _, k := range p.Locks.Keys {
@@ -71,9 +71,13 @@ func (w *commitCluster) inFlight() []*sm.Effect {
 	return slices.DeleteFunc(slices.Concat(w.Late, w.Pending), func(e *sm.Effect) bool { return e.Kind != sm.EffectSend })
 }
 
-// checkRequest checks that a commit_ts is less than MaxCommitAge after start_ts, that the primary is rolled back first,
-// and that a rollback is sent only when no commit of the transaction can still succeed.
-func (w *commitCluster) checkRequest(e *sm.Effect) {
+// checkEffect checks that the stored data commits a transaction by the time that it is reported as committed, that a
+// commit_ts is less than MaxCommitAge after start_ts, that the primary is rolled back first, and that a rollback is
+// sent only when no commit of the transaction can still succeed.
+func (w *commitCluster) checkEffect(e *sm.Effect) {
+	if e.Kind == sm.EffectAnswer && w.c.Outcome().Kind == Committed {
+		require.NotZero(w.T, w.outcome(), "reported as committed, although another client could roll it back")
+	}
 	switch q := e.Request.(type) {
 	case *ports.CommitRequest:
 		age := ts.Sub(q.CommitTS, q.StartTS)
