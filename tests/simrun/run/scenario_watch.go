@@ -171,14 +171,18 @@ func (r *watchScenario) startWriter(name string, opts ...app.ClientOption) (*sim
 	}), process
 }
 
-// write runs an optimistic, pessimistic or pipelined transaction. A pipelined one flushes its keys several times, with
-// different values.
+// write runs an optimistic, serializable, pessimistic or pipelined transaction. A pipelined one flushes its keys
+// several times, with different values.
 func (r *watchScenario) write(ctx context.Context, t *sim.Task, db *app.Client) error {
-	kind := r.choose(4)
-	locks, flushes := kind == 2, kind == 3
-	tx, err := db.Begin(ctx, [...][]app.TxnOption{2: {app.Pessimistic()}, 3: {app.Pipelined()}}[kind]...)
+	kinds := [...][]app.TxnOption{2: {app.Serializable()}, 3: {app.Pessimistic()}, 4: {app.Pipelined()}}
+	kind := r.choose(len(kinds))
+	validates, locks, flushes := kind == 2, kind == 3, kind == 4
+	tx, err := db.Begin(ctx, kinds[kind]...)
 	if err != nil {
 		return err
+	}
+	if validates {
+		_, err = tx.Exists(ctx, watchKey(r.choose(watchKeys)))
 	}
 	first, passes := r.choose(watchKeys), 1
 	if flushes {
