@@ -151,7 +151,7 @@ func (w *Watch) onEvent(i int, e *ports.FeedEvent, out *sm.Effects) {
 		}
 		if s.failures = 0; e.Resolved > s.resolved && e.Resolved != noLimit {
 			w.spans.raise(s, e.Resolved)
-			s.held, s.searches = 0, 0
+			s.held = 0
 		}
 	case ports.FeedRegionError, ports.FeedCongested:
 		w.onRegistrationEnded(i, e)

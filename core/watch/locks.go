@@ -17,8 +17,8 @@ type lockWork struct {
 	queue    []heldRange
 	running  bool
 	resolver lock.RangeResolver
-	// found is set unless the ranges that were last queued have proved to be without locks.
-	found bool
+	// maxTS is the highest start_ts that the running resolver looks for.
+	maxTS ports.Timestamp
 }
 
 // heldRange is a run of adjacent spans whose resolved timestamps do not advance.
@@ -37,13 +37,10 @@ const (
 	lockWorkers = 4
 	// youngLocks is the age below which locks are left alone, unless they hold a resolved timestamp.
 	youngLocks = 2 * time.Second
-	// maxSearches is the number of searches without a lock after which a held span is registered again. A store does not
-	// notice that DeleteRange has removed a lock until the region has no registration (delegate.rs: LockTracker).
-	maxSearches = 3
 )
 
 // findHeldSpans queues the spans that are held, unless earlier ones still wait.
-func (w *Watch) findHeldSpans(env *sm.Env, out *sm.Effects) {
+func (w *Watch) findHeldSpans() {
 	if len(w.locks.queue) > 0 {
 		return
 	}
@@ -52,16 +49,7 @@ func (w *Watch) findHeldSpans(env *sm.Env, out *sm.Effects) {
 		if s.state != spanLive || s.held < heldTicks || s.silent >= probeTicks || s.resolved >= w.ceiling {
 			continue
 		}
-		if w.locks.found {
-			s.searches = 0
-		}
-		if s.searches == maxSearches {
-			// The random rest lets the pauses of several watches of the region overlap.
-			w.deregister(i, out)
-			s.state, s.rest = spanResting, 1+uint8(env.Rand.Below(maxRest))
-			continue
-		}
-		s.held, s.searches = 0, s.searches+1
+		s.held = 0
 		last := len(w.locks.queue) - 1
 		if last < 0 || !bytes.Equal(w.locks.queue[last].keys.End, s.keys.Start) {
 			w.locks.queue, last = append(w.locks.queue, heldRange{keys: s.keys, holder: noLimit}), last+1
@@ -72,16 +60,15 @@ func (w *Watch) findHeldSpans(env *sm.Env, out *sm.Effects) {
 			r.holder = min(r.holder, s.prewrites.list[n].StartTS)
 		}
 	}
-	w.locks.found = w.locks.found && len(w.locks.queue) == 0
 }
 
 // startResolver starts to resolve the next held range.
 func (w *Watch) startResolver(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	for l := &w.locks; w.state == watchFollowing && !l.running && len(l.queue) > 0; {
 		// A store rejects a timestamp that PD has not reached, so this one is not estimated.
-		maxTS := max(l.queue[0].resolved, ts.Add(max(w.clock.TS, env.Clock.TS), -youngLocks))
+		l.maxTS = max(l.queue[0].resolved, ts.Add(max(w.clock.TS, env.Clock.TS), -youngLocks))
 		l.resolver.Init(lock.RangeSpec{
-			Range: l.queue[0].keys, MaxTS: maxTS, Workers: lockWorkers, Patience: stepTimeout, Deadline: ports.Never,
+			Range: l.queue[0].keys, MaxTS: l.maxTS, Workers: lockWorkers, Patience: stepTimeout, Deadline: ports.Never,
 			Attributes: w.spec.Attributes,
 		})
 		l.running = true
@@ -108,8 +95,29 @@ func (w *Watch) stepResolver(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		w.notify(Notice{Kind: NoticeUnresolved, Holder: l.queue[0].holder, Failure: &f})
 	case living > 0:
 		w.notify(Notice{Kind: NoticeHeld, Holder: l.queue[0].holder})
+	case resolved == 0:
+		w.passRemovedLocks(&l.queue[0], l.maxTS, out)
 	}
-	*l = lockWork{queue: l.queue[1:], found: l.found || resolved+living > 0 || l.resolver.Failure().Failed()}
+	*l = lockWork{queue: l.queue[1:]}
+}
+
+// passRemovedLocks registers the held spans of a range again, which has proved to have no lock up to maxTS.
+//
+// A store keeps tracking a lock that was removed without a write record, for as long as anyone watches its region
+// (delegate.rs: sink_data). DeleteRange does that, and so does the rollback of a secondary whose start_ts equals a
+// commit_ts of its key (txn/actions/check_txn_status.rs: make_rollback). The search has raised the store's max_ts like
+// a read, so all commits up to maxTS are applied, and the next scan finds them.
+func (w *Watch) passRemovedLocks(r *heldRange, maxTS ports.Timestamp, out *sm.Effects) {
+	for i := range w.spans.all {
+		s := &w.spans.all[i]
+		searched := r.keys.Contains(s.keys.Start) &&
+			(len(r.keys.End) == 0 || len(s.keys.End) > 0 && bytes.Compare(s.keys.End, r.keys.End) <= 0)
+		if s.state == spanLive && searched && s.resolved <= r.resolved && s.resolved < maxTS {
+			s.lockFree = maxTS
+			w.deregister(i, out)
+			w.spans.enqueue(i)
+		}
+	}
 }
 
 func (w *Watch) cancelResolver(env *sm.Env, now ports.Instant, out *sm.Effects) {

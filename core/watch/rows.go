@@ -182,6 +182,9 @@ func (w *Watch) onInitialized(s *span) {
 	}
 	s.state, s.lossy = spanLive, false
 	w.unchecked = min(w.unchecked, s.resolved)
+	if s.lockFree > s.resolved {
+		w.spans.raise(s, s.lockFree)
+	}
 	var unmatched []Change
 	for i := len(s.prewrites.list) - 1; i >= 0; i-- {
 		if p := &s.prewrites.list[i]; p.CommitTS == 0 && !p.rolledBack {

@@ -20,6 +20,9 @@ type span struct {
 	state spanState
 	// resolved is the timestamp up to which the span's changes are known. It is the checkpoint of a scanning span.
 	resolved ports.Timestamp
+	// lockFree is a timestamp up to which the span had no lock before its registration began, or 0. The span is resolved
+	// up to there when the scan ends.
+	lockFree ports.Timestamp
 	// failures counts the registrations that have ended since the last resolved timestamp. rest is the number of ticks
 	// until a resting span is queued.
 	failures, rest uint8
@@ -32,8 +35,6 @@ type registration struct {
 	store ports.StoreID
 	// silent counts the ticks since the last event, and held those since the resolved timestamp last advanced.
 	silent, held uint16
-	// searches counts the searches for locks since then, or since one has found a lock.
-	searches uint8
 	// nearRaw is set if the region can hold keys that TiKV's change feed takes for raw keys.
 	nearRaw bool
 	// lossy is set if prewrites were dropped during the scan. The scan's other prewrites may be older than those.
@@ -124,6 +125,7 @@ func (l *spanList) cut(i int, end []byte) {
 		return
 	}
 	rest := span{keys: ports.KeyRange{Start: end, End: s.keys.End}, next: s.next, resolved: s.resolved}
+	rest.lockFree = s.lockFree
 	j := len(l.all)
 	if n := len(l.free); n > 0 {
 		j, l.free = l.free[n-1], l.free[:n-1]
@@ -145,6 +147,7 @@ func (l *spanList) join(i int) {
 		l.atLow--
 	}
 	s.keys.End, s.next, s.resolved = other.keys.End, other.next, min(s.resolved, other.resolved)
+	s.lockFree = min(s.lockFree, other.lockFree)
 	*other = span{}
 	l.free = append(l.free, j)
 }

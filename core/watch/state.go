@@ -22,7 +22,7 @@ func (w *Watch) CloneInto(dst *Watch) {
 		dst.locators[i].busy, dst.locators[i].span = w.locators[i].busy, w.locators[i].span
 		w.locators[i].call.CloneInto(&dst.locators[i].call)
 	}
-	dst.locks = lockWork{queue: slices.Clone(w.locks.queue), running: w.locks.running, found: w.locks.found}
+	dst.locks = lockWork{queue: slices.Clone(w.locks.queue), running: w.locks.running, maxTS: w.locks.maxTS}
 	w.locks.resolver.CloneInto(&dst.locks.resolver)
 	dst.feeds, dst.buffer.list = slices.Clone(w.feeds), slices.Clone(w.buffer.list)
 	dst.batch.Changes, dst.report.notices = slices.Clone(w.batch.Changes), slices.Clone(w.report.notices)
@@ -96,7 +96,7 @@ func (s *span) fingerprint(h *sm.Hash) {
 	h.Uint(s.id.Request)
 	h.Uint(uint64(s.id.Region))
 	h.Uint(uint64(s.store))
-	h.Uint(uint64(s.searches))
+	h.TS(s.lockFree)
 	h.Bool(s.nearRaw)
 	h.Bool(s.lossy)
 	h.Int(s.prewrites.bytes)
@@ -135,7 +135,7 @@ func (l *lockWork) fingerprint(h *sm.Hash) {
 		h.TS(l.queue[i].holder)
 	}
 	h.Bool(l.running)
-	h.Bool(l.found)
+	h.TS(l.maxTS)
 	l.resolver.Fingerprint(h)
 }
 

@@ -261,7 +261,7 @@ func (w *Watch) onTick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if feedTimedOut := w.tickFeeds(env, now, out); spanTimedOut || feedTimedOut {
 		w.timeouts = min(w.timeouts+1, maxTimeouts)
 	}
-	w.findHeldSpans(env, out)
+	w.findHeldSpans()
 }
 
 // advance does all that the last event has made possible.

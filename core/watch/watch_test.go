@@ -155,15 +155,21 @@ func TestHeldResolvedTimestampMakesTheWatchResolveLocks(t *testing.T) {
 	}
 }
 
-// The store still tracks a lock that DeleteRange has removed.
-func TestHeldSpanWithoutLocksIsRegisteredAgain(t *testing.T) {
+// The store still tracks a lock that was removed without a write record.
+func TestHeldSpanWithoutLocksAdvancesAfterANewScan(t *testing.T) {
 	r, repeat := held(t, nil)
-	r.ticks(maxSearches*heldTicks, repeat)
-	require.Empty(t, r.effects())
+	r.next()
 	r.ticks(1, repeat)
-	require.Equal(t, "deregister 1; deregister 2", r.effects())
-	r.ticks(maxRest, repeat)
+	require.Contains(t, r.effects(), "deregister 1; deregister 2")
 	require.Len(t, r.spans.byID, 3)
+	lockFree := r.spans.all[0].lockFree
+	require.Greater(t, lockFree, ports.Timestamp(21))
+	r.rows(1, committed("b=1", 21), ports.FeedRow{Kind: ports.RowInitialized})
+	require.EqualValues(t, 20, r.through())
+	r.rows(2, ports.FeedRow{Kind: ports.RowInitialized})
+	r.resolve(3, current)
+	require.Equal(t, lockFree, r.through())
+	require.Contains(t, r.next(), "b=1")
 }
 
 func TestReports(t *testing.T) {

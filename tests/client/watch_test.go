@@ -219,8 +219,8 @@ func TestWatchPassesALockThatDeleteRangeHasRemoved(t *testing.T) {
 	c.idle(2 * time.Second)
 	c.must(func(ctx context.Context) error { return errorOf(c.db.Admin().DeleteRange(ctx, keyRange("b", "c"))) })
 	c.put("d=1")
-	require.Equal(t, "d=1", f.catchUp(time.Minute))
-	require.Equal(t, "d=1", g.catchUp(time.Minute))
+	require.Equal(t, "d=1", f.catchUp(15*time.Second))
+	require.Equal(t, "d=1", g.catchUp(15*time.Second))
 }
 
 func TestWatchBelowTheSafePointIsTooOld(t *testing.T) {
