@@ -144,7 +144,7 @@ func (c *caller) recordLock(s *step, k string, r *read) {
 		} else {
 			c.newView(t.start, t.start, *r)
 		}
-		if !r.unseen && !written {
+		if t.stored = append(t.stored, *r); !r.unseen && !written {
 			t.seen[k] = r.value
 		}
 	}
@@ -169,7 +169,9 @@ func (c *caller) statement(s *step) error {
 	t, scope := c.txn, c.scopes.txn
 	outer, seen, view, savepoints := t.undoable, t.seen, t.view, t.savepoints
 	c.scopes.txn = scope.with("Txn.Statement")
+	stored := slices.Clip(t.stored)
 	err := t.Statement(c.ctx, func(context.Context) error {
+		t.stored = stored
 		t.undoable, t.seen, t.view, t.savepoints = outer.clone(), maps.Clone(seen), nil, nil
 		if err := c.runSteps(s.body); err != nil || s.arg%4 != 0 {
 			return err
