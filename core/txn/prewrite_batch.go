@@ -208,7 +208,8 @@ func (p *prewrite) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.
 //
 // If longTTL is not 0, the other batches leave locks that no reader can bypass: those of an async commit or of a
 // validation. The wait is then also limited for a lock with at least that TTL. A pipelined transaction has such locks
-// while its program runs, and reads.
+// while its program runs, and reads. TiKV reports every TTL as 0 to the prewrite of a pessimistic transaction (tikv:
+// src/storage/txn/actions/prewrite.rs, lock_info), so one that validates limits its wait for all locks.
 func (b *prewriteBatch) recordBlocking(
 	now ports.Instant, t *commonParams, locks []ports.Lock, mayBeApplied bool, longTTL time.Duration,
 ) {
@@ -219,7 +220,7 @@ func (b *prewriteBatch) recordBlocking(
 		}
 		for k := range owners {
 			l := &owners[k]
-			longLived := longTTL > 0 && l.TTL >= uint64(longTTL.Milliseconds())
+			longLived := longTTL > 0 && (l.TTL >= uint64(longTTL.Milliseconds()) || l.TTL == 0 && t.noPush)
 			if !t.failOnLock && !l.Pessimistic() && !longLived && (!mayBeApplied || l.StartTS < t.startTS) {
 				continue
 			}

@@ -394,11 +394,15 @@ func TestSerializablePrewriteDoesNotWaitForAPipelinedReader(t *testing.T) {
 	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *tikvx.Client) {
 		load := beginWith(w, db, tikvx.Pipelined())
 		w.NoErr(errors.Join(load.Put(b("x"), b("load")), load.Flush(ctx)))
-		tx := beginWith(w, db, tikvx.Serializable())
-		w.NoErr(errors.Join(errorOf(tx.Exists(ctx, b("b"))), putAll(tx, keyList("a", "x"))))
-		begin := time.Now()
-		require.Equal(w, "conflict", commitVerdict(w, tx))
-		require.Less(w, time.Since(begin), time.Second)
+		// A store does not tell the prewrite of a pessimistic transaction the TTL of a lock.
+		for _, kind := range []tikvx.TxnOption{tikvx.TwoPhaseOnly(), tikvx.Pessimistic()} {
+			tx := beginWith(w, db, tikvx.Serializable(), kind)
+			w.NoErr(errors.Join(errorOf(tx.Exists(ctx, b("b"))), errorOf(tx.Lock(ctx, keyList("a"))),
+				putAll(tx, keyList("a", "x"))))
+			begin := time.Now()
+			require.Equal(w, "conflict", commitVerdict(w, tx))
+			require.Less(w, time.Since(begin), time.Second)
+		}
 		w.NoErr(load.Rollback(ctx))
 	})
 }
