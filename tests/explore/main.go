@@ -65,7 +65,7 @@ func run(quick bool, only, path string, update, blind bool) error {
 	// The rate is per second of CPU time, so machine load does not affect it. It leaves out the watch's model.
 	seconds := max(processor.Time(), 1).Seconds()
 	watches, err := searchWatches(quick, only, update, blind)
-	if err = errors.Join(report(configs, results, rows), err); err != nil {
+	if err = errors.Join(report(configs, results, rows), findAnomalies(only), err); err != nil {
 		return err
 	}
 	var states int
@@ -78,6 +78,21 @@ func run(quick bool, only, path string, update, blind bool) error {
 	}
 	fmt.Printf("explore: ok configs=%d states=%d transitions/s=%.0f\n", len(results)+len(watches), states,
 		float64(transitions)/seconds)
+	return nil
+}
+
+// findAnomalies searches the configurations that must have no serial order, and prints a line for each.
+func findAnomalies(only string) error {
+	for _, c := range explore.Anomalies() {
+		if !strings.Contains(c.Name, only) {
+			continue
+		}
+		r := explore.New(c).Run()
+		if r.Violation != explore.NoSerialOrder {
+			return fmt.Errorf("%s: the anomaly was not found: the violation is %q", c.Name, r.Violation)
+		}
+		fmt.Printf("%-52s %10d anomaly found\n", c.Name, r.States)
+	}
 	return nil
 }
 

@@ -24,7 +24,7 @@ func (t *transition) begin(start ports.Timestamp) {
 	t.ownMachines()
 	if c.program.Pessimistic {
 		c.session, t.ownsSession = &pessimistic.Session{}, true
-		c.session.Init(pessimistic.Config{StartTS: start})
+		c.session.Init(pessimistic.Config{StartTS: start, Serializable: c.program.Serializable})
 	} else {
 		c.history.snapshot = start
 	}
@@ -55,6 +55,11 @@ func (t *transition) call(op *Op) {
 	switch op.Kind {
 	case Get, BatchGet:
 		t.get(op)
+	case Scan, ScanFirst, ScanLast:
+		t.beginScan(op)
+	case InsertAndDelete:
+		t.insertAndDelete(op.Keys)
+		t.complete(false)
 	case Put, Delete:
 		c.history.write(op.Keys, c.value(), op.Kind == Put)
 		t.complete(false)
@@ -104,13 +109,23 @@ func (t *transition) call(op *Op) {
 func (t *transition) touch(keys []string) {
 	c := t.c
 	for _, k := range keys {
-		if c.history.wrote(k) || c.history.touched(k) {
+		if c.history.buffers(k) {
 			continue
 		}
 		entry, writes := c.history.lastSeen(k, c.readTS()), c.history.buffer()
 		if c.history.unchanged = with(c.history.unchanged, entry, nil); c.session != nil {
 			entry.writeTo(writes)
 			t.session().Mark([]byte(k), buffer.Unchanged, 0, writes)
+		}
+	}
+}
+
+// insertAndDelete makes the commit check that those of the keys that have no entry yet are absent.
+func (t *transition) insertAndDelete(keys []string) {
+	for _, k := range keys {
+		if h := &t.c.history; !h.buffers(k) {
+			h.absent = with(h.absent, k, nil)
+			t.show(result{kind: assumedAbsent, observation: observation{key: k}})
 		}
 	}
 }
@@ -160,6 +175,8 @@ func (t *transition) collect(m sm.Machine) {
 		t.finishRead(pairs, m.Failure())
 	case *read.BatchGet:
 		t.finishRead(m.Pairs(), m.Failure())
+	case *read.ScanPage:
+		t.finishPage(m)
 	case *read.Timestamp:
 		t.checkFailure("the request for a timestamp", m.Failure())
 		c.history.lockTS = cmp.Or(m.TS(), c.start)
@@ -199,13 +216,15 @@ func (t *transition) readLocally() []string {
 		keys = keys[c.part : c.part+1]
 	}
 	return slices.DeleteFunc(slices.Clone(keys), func(k string) bool {
-		buffered := (c.history.wrote(k) || c.history.touched(k)) && !c.history.sealed
+		buffered := c.history.buffers(k) && !c.history.sealed
 		if buffered || c.session == nil {
 			return buffered
 		}
 		value, state := t.session().Get([]byte(k))
 		if state != buffer.Absent {
-			c.history.readLocked(observation{key: k, value: string(value), found: state == buffer.Present}, c.readTS())
+			o := observation{key: k, value: string(value), found: state == buffer.Present}
+			c.history.readLocked(o, c.readTS())
+			t.show(result{observation: o})
 		}
 		return state != buffer.Absent
 	})
@@ -230,7 +249,10 @@ func (t *transition) get(op *Op) {
 func (t *transition) finishRead(pairs []ports.KV, f *sm.Failure) {
 	if t.checkFailure("a read", f); !f.Failed() {
 		for _, k := range t.readLocally() {
-			t.c.history.read(observe(k, pairs), t.c.readTS())
+			o := observe(k, pairs)
+			o.at = t.c.readTS()
+			t.c.history.read(o, o.at)
+			t.show(result{observation: o})
 		}
 	}
 	t.complete(f.Failed())
@@ -240,7 +262,9 @@ func (t *transition) finishRead(pairs []ports.KV, f *sm.Failure) {
 func (t *transition) commit(p txn.Params) {
 	c := t.c
 	p.StartTS, p.Deadline, p.Fast, p.Causal = c.start, deadline, c.program.Fast, c.program.Causal
-	p.Bounded = c.program.Bounds > 0
+	if p.Bounded = c.program.Bounds > 0; c.program.Serializable {
+		p.Reads = c.history.readSet()
+	}
 	m := &txn.Commit{}
 	m.Init(p)
 	c.history.setCommitKeys(m.Primary(), m.Locked())
@@ -282,6 +306,7 @@ func (t *transition) checkFailure(what string, f *sm.Failure) {
 	switch {
 	case !f.Failed(), c.canceled, c.late:
 	case f.Code == sm.FailAssertion && c.program.Bounds > 0 && c.history.bounds == c.program.Bounds:
+	case f.Code == sm.FailKeyExists && len(c.history.absent) > 0:
 	case f.Code == sm.FailConflict:
 		t.recordConflict()
 	case f.Code == sm.FailTxnAborted:

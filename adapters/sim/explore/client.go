@@ -20,7 +20,7 @@ type client struct {
 	fingerprint uint64
 	program     *Program
 	phase       phase
-	// op is the index of the current operation. part is the index of the current key, for a Get of several keys.
+	// op is the index of the current operation. part is the index of the current key, for a Get of several keys or a scan.
 	op, part int
 	start    ports.Timestamp
 	env      sm.Env
@@ -149,6 +149,8 @@ func cloneMachine(m sm.Machine) sm.Machine {
 		return cloned[read.Get](m)
 	case *read.BatchGet:
 		return cloned[read.BatchGet](m)
+	case *read.ScanPage:
+		return cloned[read.ScanPage](m)
 	case *lock.Cleaner:
 		return cloned[lock.Cleaner](m)
 	case *lock.Inquiry:

@@ -1,6 +1,7 @@
 package explore
 
 import (
+	"bytes"
 	"fmt"
 	"reflect"
 	"strings"
@@ -83,9 +84,20 @@ func commandOf(verb ports.Verb) command {
 		return commandFuncs[ports.BatchGetRequest, ports.BatchGetReply]{
 			copyLists:   func(q *ports.BatchGetRequest) { q.Keys = cloneKeys(q.Keys) },
 			requestText: func(q *ports.BatchGetRequest) string { return "batch get " + keyList(q.Keys) + " at " + tsName(q.TS) },
-			replyText:   foundPairs,
+			replyText:   func(r *ports.BatchGetReply) string { return foundPairs(r.Pairs) },
 			run: func(at execEnv, q *ports.BatchGetRequest, r *ports.BatchGetReply) {
 				at.data.BatchGet(q.Keys, snapshot(at.header, q.TS, q.NeedCommitTS), r)
+			},
+		}
+	case ports.VerbScan:
+		return commandFuncs[ports.ScanRequest, ports.ScanReply]{
+			copyLists: func(q *ports.ScanRequest) {
+				q.Range = ports.KeyRange{Start: bytes.Clone(q.Range.Start), End: bytes.Clone(q.Range.End)}
+			},
+			requestText: describeScan,
+			replyText:   func(r *ports.ScanReply) string { return foundPairs(r.Pairs) },
+			run: func(at execEnv, q *ports.ScanRequest, r *ports.ScanReply) {
+				at.data.Scan(q, at.extent, snapshot(at.header, q.TS, false), r)
 			},
 		}
 	case ports.VerbPrewrite:
@@ -222,9 +234,17 @@ func foundValue(r *ports.GetReply) string {
 	return errorText(r.Err)
 }
 
-func foundPairs(r *ports.BatchGetReply) string {
+func describeScan(q *ports.ScanRequest) string {
+	direction := ""
+	if q.Reverse {
+		direction = " backwards"
+	}
+	return fmt.Sprintf("scan [%q, %q)%s at %s", q.Range.Start, q.Range.End, direction, tsName(q.TS))
+}
+
+func foundPairs(pairs []ports.Pair) string {
 	var found []string
-	for _, p := range r.Pairs {
+	for _, p := range pairs {
 		if p.Err != nil {
 			found = append(found, string(p.Key)+" "+errorText(p.Err))
 		} else {

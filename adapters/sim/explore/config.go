@@ -86,7 +86,12 @@ type Config struct {
 	Stored []string
 	// TiKV85 makes the stores respond like TiKV 8.5 instead of TiKV's master branch.
 	TiKV85 bool
+	// SerialOrder requires that the transactions that commit or only read could have run one after the other. Otherwise
+	// the violation is [NoSerialOrder].
+	SerialOrder bool
 
+	// oneCommits, with SerialOrder, requires a commit unless there was a fault.
+	oneCommits bool
 	// noReduction disables all state-space reductions. noMemo disables memoization.
 	noReduction, noMemo bool
 	// store replaces the execution of requests, so that tests can inject store bugs. Nil selects the simulator's engine.

@@ -149,7 +149,8 @@ const stateLimit = 30_000_000
 // Configurations returns the committed configurations: each scenario without faults and with each single fault, and
 // most scenarios with each pair of faults. quick omits the slow configurations.
 func Configurations(quick bool) []Config {
-	list := slices.Concat(suiteConfigs(short), heartbeats(), releaseConfigs(), lostLockConfigs(short), ruleConfigs(short))
+	list := slices.Concat(suiteConfigs(short), heartbeats(), releaseConfigs(), lostLockConfigs(short), ruleConfigs(short),
+		serializableConfigs(short))
 	if quick {
 		return list
 	}
@@ -158,7 +159,7 @@ func Configurations(quick bool) []Config {
 			list = append(list, c.config(1, f))
 		}
 	}
-	list = slices.Concat(list, suiteConfigs(long), lostLockConfigs(long), ruleConfigs(long))
+	list = slices.Concat(list, suiteConfigs(long), lostLockConfigs(long), ruleConfigs(long), serializableConfigs(long))
 	three := largeScenario()
 	return append(list, three.singleFaults()...)
 }

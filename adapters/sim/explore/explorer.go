@@ -32,6 +32,8 @@ const maxCachedClients = 1 << 18
 type Explorer struct {
 	config Config
 	knobs  sm.Knobs
+	// keys has all keys of the configuration, in order.
+	keys []string
 	// Each flag is set if any program has the property: fast for one-phase or async commit, locking for a pessimistic
 	// transaction, and aborting for an operator.
 	fast, locking, aborting bool
@@ -66,7 +68,7 @@ type Explorer struct {
 // New returns an explorer of a configuration of at most three clients.
 func New(config Config) *Explorer {
 	x := &Explorer{
-		config: config, knobs: sm.DefaultKnobs(), stores: newStoreView(),
+		config: config, knobs: sm.DefaultKnobs(), stores: newStoreView(), keys: keysOf(&config),
 		cleanerProgram:   &Program{Name: "cleaner"},
 		heartbeatProgram: &Program{Name: "keeper"},
 	}

@@ -69,12 +69,16 @@ func TestDrawnPrograms(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := drawConfig(t)
 		c.Limit = 2_000
-		if violation := New(c).Run().Violation; violation != "" {
-			var text strings.Builder
-			for _, p := range c.Clients {
-				fmt.Fprintf(&text, "%+v\n", p)
-			}
-			t.Fatalf("%s\nstored: %v\n%s%s", violation, c.Stored, &text, New(c).Shortest(100_000))
-		}
+		requireNoViolation(t, c)
 	})
+}
+
+func requireNoViolation(t *rapid.T, c Config) {
+	if violation := New(c).Run().Violation; violation != "" {
+		var text strings.Builder
+		for _, p := range c.Clients {
+			fmt.Fprintf(&text, "%+v\n", p)
+		}
+		t.Fatalf("%s\nstored: %v\n%s%s", violation, c.Stored, &text, New(c).Shortest(100_000))
+	}
 }

@@ -16,7 +16,9 @@ func (t *transition) startHeartbeat(a *pessimistic.Action) {
 	if !t.c.program.Kept {
 		return
 	}
-	p := &txn.KeepAliveParams{StartTS: t.c.start, Locked: currentTime, Primary: a.Keys[0], ForUpdateTS: a.TS}
+	p := &txn.KeepAliveParams{
+		StartTS: t.c.start, Locked: currentTime, Primary: a.Keys[0], ForUpdateTS: a.TS, NoPush: t.c.program.Serializable,
+	}
 	fingerprint := digestText(identity(p))
 	t.x.heartbeatParams[fingerprint] = p
 	t.edge.heartbeats, t.edge.cache = append(t.edge.heartbeats, fingerprint), t.c.layout

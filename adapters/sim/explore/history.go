@@ -17,6 +17,8 @@ type history struct {
 	view
 	// reads lists the reads from the stores, including those of statement runs that were retried.
 	reads []observation
+	// results lists what the calls have shown, if serializability is checked.
+	results []result
 	// sealed is set once the program has called Commit. keys lists the keys that the commit must cover, primary first.
 	sealed bool
 	keys   []string
@@ -34,6 +36,8 @@ type view struct {
 	// unchanged lists the entries that were marked as unchanged, with the read timestamp at that time. writes may have
 	// replaced them.
 	unchanged []observation
+	// absent lists the keys that were inserted and deleted again. writes may have replaced them.
+	absent []string
 	// locked lists the keys that a call has reported as locked.
 	locked []string
 	conds  []precondition
@@ -131,12 +135,21 @@ func (v *view) wrote(key string) bool {
 	return slices.ContainsFunc(v.writes, func(o observation) bool { return o.key == key })
 }
 
+// buffers reports whether the write buffer has an entry for a key.
+func (v *view) buffers(key string) bool {
+	return v.wrote(key) || v.touched(key) || slices.Contains(v.absent, key)
+}
+
 // buffer returns a new buffer with the writes.
 func (v *view) buffer() *buffer.Buffer {
 	b := &buffer.Buffer{}
 	for _, o := range v.unchanged {
 		o.writeTo(b)
 		b.Mark([]byte(o.key), buffer.Unchanged, 0)
+	}
+	for _, k := range v.absent {
+		b.Insert([]byte(k), []byte(k))
+		b.Delete([]byte(k))
 	}
 	for _, w := range v.writes {
 		w.writeTo(b)
@@ -260,6 +273,7 @@ func (v *view) endStatement(outer *view, succeeded bool) {
 	}
 	seen := v.conds
 	v.writes, v.unchanged, v.locked, v.conds = outer.writes, outer.unchanged, outer.locked, outer.conds
+	v.absent = outer.absent
 	for _, p := range seen {
 		if p.kind <= sameExistence && !slices.Contains(v.conds, p) {
 			v.assume(p)
@@ -377,6 +391,10 @@ func (p *precondition) check(e *engine, commit ports.Timestamp) string {
 func (h *history) fingerprint(hash *sm.Hash) {
 	h.view.fingerprint(hash)
 	hashObservations(hash, h.reads)
+	hash.Int(len(h.results))
+	for i := range h.results {
+		h.results[i].fingerprint(hash)
+	}
 	hash.Bool(h.sealed)
 	hashKeys(hash, h.keys)
 	hash.TS(h.lockTS)
@@ -384,9 +402,14 @@ func (h *history) fingerprint(hash *sm.Hash) {
 	hash.Int(h.bounds)
 }
 
-func (v *view) fingerprint(h *sm.Hash) {
+func (v *view) fingerprintBuffer(h *sm.Hash) {
 	hashObservations(h, v.writes)
 	hashObservations(h, v.unchanged)
+	hashKeys(h, v.absent)
+}
+
+func (v *view) fingerprint(h *sm.Hash) {
+	v.fingerprintBuffer(h)
 	hashKeys(h, v.locked)
 	h.Int(len(v.conds))
 	for i := range v.conds {

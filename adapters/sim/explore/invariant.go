@@ -208,6 +208,9 @@ func (x *Explorer) checkTerminal(s *state) string {
 			return fmt.Sprintf("%s (c%d) %s", tsName(max(c.start, c.target.start)), i+1, wrong)
 		}
 	}
+	if x.config.SerialOrder {
+		return x.checkSerialOrder(s, e)
+	}
 	return ""
 }
 
@@ -225,7 +228,11 @@ func (c *client) checkTerminal(e *engine) string {
 			return "is committed in part"
 		}
 	}
-	return c.history.check(e, c.start)
+	wrong := c.history.check(e, c.start)
+	if wrong == "" && c.program.Serializable {
+		return c.checkSerializable(e)
+	}
+	return wrong
 }
 
 // checkUnexplainedFailure checks a call that failed although there was no fault, no operator and no expired lock. The

@@ -63,6 +63,14 @@ const (
 	// Touch puts the keys that the transaction has not written into the write buffer, and marks them as unchanged. An
 	// entry has the value that the program has seen last, or is a deletion.
 	Touch
+	// Scan reads the range from the first to the last of the keys, or all keys if there are none. ScanFirst takes only
+	// the first pair of that range, and ScanLast only the last.
+	Scan
+	ScanFirst
+	ScanLast
+	// InsertAndDelete inserts the keys that the transaction has not written, and deletes them again. The commit then
+	// checks that they are absent, without locking them.
+	InsertAndDelete
 )
 
 // String implements [fmt.Stringer].
@@ -108,6 +116,9 @@ type Program struct {
 	// Bounds, if not 0, makes the commit ask for a bound on its timestamp. The program accepts the timestamp in question,
 	// and no higher one, this many times. Then it refuses.
 	Bounds int
+	// Serializable makes the commit validate the reads, which must then be true at its timestamp. Such a program has no
+	// Flush, Advance, GuardAt or ShareAt.
+	Serializable bool
 }
 
 // expand returns the program with Statement and Attempt expanded, and with the keys of each request sorted.

@@ -150,12 +150,14 @@ func (t *transition) finishCall(a *pessimistic.Action) {
 		t.recordConflict()
 	case v == pessimistic.StaleEntry:
 		t.edge.conflict = c.start
+	case v == pessimistic.KeyExists && len(c.history.absent) > 0:
 	case v == pessimistic.Misuse, v == pessimistic.KeyExists, v == pessimistic.Ended:
 		t.report(fmt.Sprintf("a call was rejected (%s): %s", v, a.Text))
 	}
 	switch options, locks := c.lockOptions(); {
 	case locks && ok:
 		for _, k := range op.Keys {
+			t.showLocked(observe(k, a.Pairs), options)
 			c.history.recordLock(observe(k, a.Pairs), options, a.TS, &c.statement)
 		}
 	case op.Kind == Advance && ok:
@@ -180,6 +182,15 @@ func (t *transition) finishCall(a *pessimistic.Action) {
 		ok, c.statement = ok || op.Kind == FailStatement && !c.statement.failed, statement{}
 	}
 	t.complete(!ok)
+}
+
+// showLocked records what a lock call has returned of a key.
+func (t *transition) showLocked(o observation, options pessimistic.LockOptions) {
+	if options.Values {
+		t.show(result{observation: o})
+	} else if options.Existence {
+		t.show(result{observation: o, kind: gotExistence})
+	}
 }
 
 // keepsLocks reports whether the client cannot have lost a lock. Most faults can remove one, and so can another client
