@@ -29,12 +29,20 @@ type Engine struct {
 	readableExtent *Extent
 	// observer is the function of [Engine.Observe], or nil.
 	observer func(key []byte, rows []ports.FeedRow)
+	// intactFrom is the result of [Engine.IntactFrom].
+	intactFrom ports.Timestamp
 }
 
 // Clear deletes all data, and keeps the settings.
 func (e *Engine) Clear() {
-	*e = Engine{TiKV85: e.TiKV85, arena: arena{separate: e.arena.separate}, observer: e.observer}
+	*e = Engine{
+		TiKV85: e.TiKV85, arena: arena{separate: e.arena.separate}, observer: e.observer, intactFrom: ports.MaxTimestamp,
+	}
 }
+
+// IntactFrom returns the timestamp from which the engine still has every version that a read has seen: the highest safe
+// point of [Engine.Collect], or ports.MaxTimestamp after [Engine.DeleteRange] or [Engine.Clear].
+func (e *Engine) IntactFrom() ports.Timestamp { return e.intactFrom }
 
 // Release describes the unlocking of a key (mvcc/txn.rs: ReleasedLock).
 type Release struct {

@@ -140,6 +140,7 @@ func (e *Engine) firstChanged(r ports.KeyRange, x Extent, since ports.Timestamp)
 // DeleteRange physically removes all locks and write records of the keys in the range and extent (src/storage/mod.rs:
 // delete_range; raftstore: store/fsm/apply.rs: handle_delete_range). In-memory pessimistic locks are kept.
 func (e *Engine) DeleteRange(r ports.KeyRange, x Extent) {
+	e.intactFrom = ports.MaxTimestamp
 	at, _ := e.keys.seek(r.Start)
 	for {
 		entry := e.keys.at(at)

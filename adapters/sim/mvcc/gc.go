@@ -15,6 +15,7 @@ import (
 // Afterwards a read below the safe point may miss versions. A late request of a transaction that old no longer detects
 // write conflicts or its own rollback.
 func (e *Engine) Collect(x Extent, safePoint ports.Timestamp, deletions bool) int {
+	e.intactFrom = max(e.intactFrom, safePoint)
 	e.collectRaw(safePoint)
 	if len(e.freeLocks) > maxSpare {
 		e.freeLocks = nil

@@ -62,8 +62,9 @@ type World struct {
 // client is a client of a run.
 type client struct {
 	*app.Client
-	name   string
-	driver *drive.Driver
+	name    string
+	driver  *drive.Driver
+	witness readWitness
 }
 
 // unfinished returns one line for each operation that is running or that Close has abandoned.
@@ -119,7 +120,7 @@ func (w *World) Client(name string, opts ...app.ClientOption) *app.Client {
 		Started:   func(d *drive.Driver) { c.driver = d },
 	}
 	own := []app.ClientOption{
-		app.WithHost(host), app.WithSeed(w.seed + uint64(len(w.clients))), app.WithPanics(),
+		app.WithHost(host), app.WithSeed(w.seed + uint64(len(w.clients))), app.WithPanics(), app.WithHooks(&c.witness),
 	}
 	if w.fast {
 		own = append(own, app.FastCommits())
@@ -303,7 +304,8 @@ func (w *World) failAt(trace, kind, format string, args ...any) {
 	w.sim.Report(f.event())
 }
 
-// conclude runs after the test has returned. All remaining tasks must finish, and all clients must close.
+// conclude runs after the test has returned. All remaining tasks must finish, all clients must close, and
+// the reads of serializable transactions must have been true.
 func (w *World) conclude() {
 	w.Wait()
 	ctx, cancel := context.WithTimeout(w.ctx, Calm)
@@ -313,4 +315,5 @@ func (w *World) conclude() {
 			w.fail("stuck", "client %d was not closed %v after the cluster was healed: %v%s", i+1, Calm, err, db.unfinished())
 		}
 	}
+	w.checkSerializable()
 }
