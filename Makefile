@@ -76,7 +76,7 @@ long-raced:
 	@$(GOTEST) -race -run '^TestWall' ./adapters/sim
 
 props:       ## compare random API calls with a model; CHECKS=20000 cases, SEED=7 repeats a run
-	@go test -count=1 -timeout 0 -run '^Test(Transactions|Locks|Raw|Concurrent|Pairs|RecipesMakeProgress)$$' ./proptest \
+	@go test -count=1 -timeout 0 -run '^Test(Transactions|Locks|Raw|Concurrent(Serializable)?|Pairs|RecipesMakeProgress)$$' ./proptest \
 	  -rapid.checks=$(CHECKS) -rapid.seed=$${SEED:-0}
 	@echo "props: ok checks=$(CHECKS)"
 

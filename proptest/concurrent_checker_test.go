@@ -32,7 +32,7 @@ func (r *run) checkTxn(begin *event) []string {
 		mayLoseLocks: r.setup.faults != 0 ||
 			slices.ContainsFunc(r.events, func(e event) bool { return e.txn == begin.txn && e.verb == "abort-txn" }),
 	}
-	committed := r.commitTS(&o)
+	committed, succeeded := r.commitTS(&o), false
 	for i := range r.events {
 		e := &r.events[i]
 		if e.txn != begin.txn {
@@ -42,8 +42,9 @@ func (r *run) checkTxn(begin *event) []string {
 			o.observe(e)
 		}
 		o.checkOutcome(e, committed)
+		succeeded = succeeded || e.verb == "commit" && e.err == nil
 	}
-	if committed == 0 {
+	if o.checkSerializable(committed, succeeded); committed == 0 {
 		return o.violations
 	}
 	if wrong := begin.lease.checkCommit(committed); wrong != "" {

@@ -26,6 +26,8 @@ type callerView struct {
 	pinned ports.Timestamp
 	// mayHaveRead is set by every read, including a failed one.
 	mayHaveRead bool
+	// storedReads lists the results that calls have returned from the stores.
+	storedReads []storedRead
 }
 
 func (k callerView) clone() callerView {
@@ -70,6 +72,8 @@ type txnChecker struct {
 	usedKeys   map[string]bool
 	hasInserts bool
 	hasMarks   bool
+	// hasResults is set once storedReads has had an element, also in a discarded run of a statement.
+	hasResults bool
 	// lastRecord is [run].lastRecord.
 	lastRecord map[string]ports.Timestamp
 	// mayLoseLocks is set if an injected fault or an operator can have removed the transaction's locks.
@@ -202,6 +206,8 @@ func (o *txnChecker) read(e *event) {
 				o.write(k, write{deleted: true})
 			} else if !written && value != "" {
 				o.writes[k] = intent{write: write{deleted: true}, basis: version}
+			} else if !written {
+				o.recordRead(k, "")
 			}
 		case written:
 			o.checkOwnWrite(e, k)
@@ -222,6 +228,7 @@ func (o *txnChecker) checkOwnWrite(e *event, k string) {
 // matchVersion finds the version of k that a call returned, among the versions visible between from and to. If several
 // versions have the returned value, each check uses the version that is most favourable to the client.
 func (o *txnChecker) matchVersion(e *event, k string, from, to ports.Timestamp) {
+	o.recordRead(k, e.pairs[k])
 	var fitting []ports.Timestamp
 	for ts := from; ts <= max(from, to); ts = o.history.next(k, ts) {
 		version, value := o.history.version(k, ts)
@@ -301,6 +308,8 @@ func (o *txnChecker) errorAllowed(e *event) bool {
 		return true
 	case e.verb == "statement": // a statement returns the errors of its calls
 		return isDocumentedError(e.err)
+	case is(app.ErrConflict) && e.verb == "commit" && o.begin.has("serializable") && (o.hasResults || o.hasMarks):
+		return true // a mark that is not true fails the validation, too
 	case is(app.ErrConflict): // a pessimistic transaction that has read nothing waits for its keys
 		return !e.pessimistic() || o.mayHaveRead || e.has("if-exists") || e.has("at") || o.hasInserts || o.mayLoseLocks ||
 			e.verb == "commit" && (o.begin.has("fail-on-lock") || o.prewriteWaitExpired(e))

@@ -287,6 +287,14 @@ func (m *Invariants) recordRead(hdr *ports.Header, key []byte, ts ports.Timestam
 			return
 		}
 	}
+	if len(hdr.ResolvedLocks) > 0 {
+		// No reader can push a lock without a min_commit_ts. Its own transaction bypasses it to validate the state just
+		// below its commit_ts.
+		if l := m.data.Lock(key); l != nil && l.MinCommitTS == 0 && l.Kind != ports.KindPessimisticLock &&
+			slices.Contains(hdr.ResolvedLocks, l.StartTS) {
+			ts--
+		}
+	}
 	last := m.reads[string(key)]
 	if last == nil {
 		last = new(ports.Timestamp)

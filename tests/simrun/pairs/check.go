@@ -2,11 +2,14 @@ package pairs
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"io"
 	"slices"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/check"
+	"github.com/tikvx/tikvx/adapters/sim/load"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/audit"
 	"github.com/tikvx/tikvx/app/record"
@@ -129,6 +132,27 @@ func (r *run) checkTxn(t *txn) {
 	}
 	for _, k := range sharedKeys {
 		r.checkKey(t, k, commitTS, stored)
+	}
+	if t.caller.scopes.txn.has("Serializable") {
+		r.checkSerializable(t, commitTS)
+	}
+}
+
+// checkSerializable checks that the reads of a committed transaction are true at its commit_ts, or at one timestamp if
+// it has none. A key that it has inserted must be absent then, also if it has deleted the key again.
+func (r *run) checkSerializable(t *txn, commitTS ports.Timestamp) {
+	serial := check.SerializableTxn{Start: t.start, From: cmp.Or(commitTS, t.start), To: cmp.Or(commitTS, r.latest())}
+	for _, got := range t.stored {
+		serial.Reads = append(serial.Reads,
+			check.Read{Key: r.prefix + got.key, Found: got.found, Value: got.data, Unseen: got.unseen})
+	}
+	for _, k := range sharedKeys {
+		if t.writes[k].inserted {
+			serial.Reads = append(serial.Reads, check.Read{Key: r.prefix + k})
+		}
+	}
+	for _, wrong := range check.Serializable([]check.SerializableTxn{serial}, load.Kept{World: r.world}) {
+		r.failf("%s: %s", t.caller.name, wrong)
 	}
 }
 

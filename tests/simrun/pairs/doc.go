@@ -5,8 +5,9 @@
 // repeats what has failed as the manual says. [Run] checks the following:
 //
 //   - Safety. Reads return the stored versions or the transaction's own writes, and repeat at one timestamp. No update
-//     is lost, locked keys do not change, outcomes are true, and commits are atomic. Requests carry their
-//     transaction's options. Error.Key is a key of the call. No lock or GC barrier is left.
+//     is lost, locked keys do not change, outcomes are true, and commits are atomic. The reads of a serializable
+//     transaction are true at its commit_ts. Requests carry their transaction's options. Error.Key is a key of the
+//     call. No lock or GC barrier is left.
 //   - Refusals. A call is ErrMisuse exactly if it matches one of the rules in rules.go, which come from the manual.
 //   - Progress. On a healthy cluster a call fails only because of another transaction, and each caller finishes within
 //     a bound. The bound is longer after faults, and beside a pipelined transaction.

@@ -54,8 +54,10 @@ func (c *caller) withSnapshot(source string, opts []app.SnapshotOption, f func(*
 		return fresh(c.ctx, snap)
 	case "Txn.Snapshot":
 		snap := c.txn.Snapshot(opts...)
-		v := c.txnView()
-		v.from, v.to = max(v.from, snap.TS()), min(v.to, snap.TS())
+		if !c.scopes.txn.has("Serializable") { // whose snapshot has no timestamp, and refuses all reads
+			v := c.txnView()
+			v.from, v.to = max(v.from, snap.TS()), min(v.to, snap.TS())
+		}
 		return f(snap)
 	case "Client.StaleTimestamp":
 		ts, err = c.db.StaleTimestamp(c.ctx)

@@ -123,6 +123,9 @@ const (
 	MarkFeedCommitFirst
 	MarkFeedTwice
 	MarkFeedPrewritesDiffer
+	// Commits of serializable transactions with writes, and their conflicts.
+	MarkSerializable
+	MarkSerializableConflict
 	// MarkIllness is the first of one mark per [load.Illness]: calls succeeded while a store was unhealthy.
 	MarkIllness
 	// MarkAdmin is the first of one mark per [load.AdminJob]: the job finished concurrently with a workload.
@@ -172,6 +175,7 @@ var markNames = [MarkIllness]string{
 	"watch beside a store that stays hung",
 	"feed ended by a split or merge", "feed ended by a leader change", "feed congested",
 	"commit before its prewrite", "version both scanned and committed live", "different prewrites during a scan",
+	"serializable commit", "conflict of a serializable commit",
 }
 
 // String returns the mark's name.

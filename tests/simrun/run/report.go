@@ -63,11 +63,18 @@ func (r *simulation) fillReport() {
 	if b, ok := r.workload.(*load.BulkLoad); ok {
 		marks[MarkLoadCommitted] = uint64(b.Flushed)
 	}
+	if s, ok := r.workload.(*serializableLoad); ok {
+		marks[MarkSerializable], marks[MarkSerializableConflict] = s.validated, s.refused
+	}
 	r.observer.markIf(MarkPoints, r.profile.depth > 0)
 	marks[MarkUnlimited] = uint64(r.calls.noDeadline)
 	r.report.Tally, r.report.Marks, r.report.Triples = tally, *marks, r.triples.coverage()
 	r.report.Needed = r.observer.invariants.Amplification()
-	r.report.Wrong = append(r.report.Wrong, r.report.Needed.Exceeds(r.profile.maxRequestsPerKey())...)
+	perKey := r.profile.maxRequestsPerKey()
+	if r.validates() {
+		perKey = max(perKey, serializableRequestsPerKey)
+	}
+	r.report.Wrong = append(r.report.Wrong, r.report.Needed.Exceeds(perKey)...)
 	r.report.Wrong = slices.Concat(r.report.Wrong, r.observer.violations, r.observer.invariants.Wrong(),
 		r.observer.stores.Wrong(), r.observer.rounds.Wrong(), r.calls.violations)
 }

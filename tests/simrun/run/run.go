@@ -94,6 +94,7 @@ func runSeed(seed uint64, trace io.Writer, wrap func(sim.Chooser) sim.Chooser) R
 	r.fillReport()
 	r.report.Wrong = slices.Concat(r.report.Wrong, gcOutcome.violations, foreign.violations, lasting.violations,
 		admin.violations, splits.failures, gcRace.violations, crossings, unhealthy.violations)
+	r.report.addSerializable(trace)
 	r.report.Marks[MarkForgotten] = gcOutcome.recordsGone
 	r.report.Marks[MarkResolvedSplit] = uint64(splits.splits)
 	r.report.Marks[MarkIllness+Mark(unhealthy.illness)] = uint64(unhealthy.served)
@@ -168,8 +169,10 @@ func (r *simulation) prepare(trace io.Writer, wrap func(sim.Chooser) sim.Chooser
 	r.observer, r.calls = observe(world), newCallChecker(world.Now, app.DefaultTimeout)
 	r.observer.mustSucceed = r.profile.stepTimeout > 0
 	r.knobs = knobs(world, r.profile.stepTimeout > 0)
-	if _, large := r.workload.(*load.BulkLoad); large && r.knobs.LockTTL < shortLockTTL {
+	_, large := r.workload.(*load.BulkLoad)
+	if (large || r.validates()) && r.knobs.LockTTL < shortLockTTL {
 		// A transaction that runs longer than its lock TTL would never finish, so large transactions get a longer TTL.
+		// So do serializable ones, because a reader of their keys checks the lock again after each TTL.
 		r.knobs.LockTTL, r.knobs.MaxLockTTL = shortLockTTL*5, shortLockTTL*5
 	}
 	if r.usesForwarding() {

@@ -46,7 +46,8 @@ func workloadOf(seed uint64) load.Workload {
 // usesLocks reports whether a workload's transactions lock keys before they commit.
 func usesLocks(w load.Workload) bool {
 	switch w.(type) {
-	case *load.StockLoad, *load.StatementsLoad, *load.FamilyLoad, *load.IndexLoad, *load.DutyLoad, *load.QueueLoad:
+	case *load.StockLoad, *load.StatementsLoad, *load.FamilyLoad, *load.IndexLoad, *load.DutyLoad, *load.QueueLoad,
+		*serializableLoad:
 		return true
 	}
 	return false
