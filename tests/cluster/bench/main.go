@@ -60,7 +60,7 @@ func (o options) selected(list []operation) []operation {
 
 // check validates the options.
 func (o options) check() error {
-	names := []string{pipelined, coprocess, watch}
+	names := []string{pipelined, coprocess, watch, serializable}
 	for _, operation := range slices.Concat(txnOperations, rawOperations) {
 		names = append(names, operation.name)
 	}

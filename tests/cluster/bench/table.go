@@ -42,13 +42,20 @@ type row struct {
 
 func (r row) name() string { return fmt.Sprintf("%s@%d", r.operation, r.concurrency) }
 
+// besideClientGo reports whether the row's peer is client-go, and not this client with other options.
+func (r row) besideClientGo() bool { return r.operation != serializable }
+
 // printTable prints each program's metrics.
 func printTable(w io.Writer, rows []row) {
 	fmt.Fprintf(w, "%-20s %-10s %10s %10s %10s %10s %10s\n",
 		"operation", "", "op/s", "p50 µs", "CPU µs", "allocs", "bytes")
 	for _, r := range rows {
 		printMetrics(w, r.name(), "ours", r.ours)
-		printMetrics(w, "", "client-go", r.peer)
+		if r.besideClientGo() {
+			printMetrics(w, "", "client-go", r.peer)
+		} else {
+			printMetrics(w, "", "two-phase", r.peer)
+		}
 		if r.limit.Throughput > 0 {
 			printMetrics(w, "", "baseline", r.limit)
 		}
@@ -65,6 +72,9 @@ func printRatios(w io.Writer, rows []row) {
 	fmt.Fprintln(w, "| operation | in flight | throughput | median latency | CPU | allocations |"+
 		" client-go's allocations | baseline throughput | baseline CPU | target |\n|"+strings.Repeat("---|", 10))
 	for _, r := range rows {
+		if !r.besideClientGo() {
+			continue
+		}
 		limit := " | "
 		if r.limit.Throughput > 0 {
 			limit = fmt.Sprintf("%.2f | %.2f", r.limit.Throughput/r.peer.Throughput, r.limit.CPU/r.peer.CPU)
@@ -81,7 +91,7 @@ func printRatios(w io.Writer, rows []row) {
 func printSummary(w io.Writer, rows []row) {
 	slower, missed := 0, 0
 	for _, r := range rows {
-		if r.ours.Throughput < r.peer.Throughput {
+		if r.besideClientGo() && r.ours.Throughput < r.peer.Throughput {
 			slower++
 			fmt.Fprintf(w, "bench: less throughput than client-go: %s ×%.3f\n", r.name(),
 				r.ours.Throughput/r.peer.Throughput)
@@ -119,6 +129,8 @@ func budgets(r row) []budget {
 		return []budget{{"CPU", cpu <= 0.4}, {"allocations", r.ours.Allocs <= 0.1*measure.Keys}}
 	case r.operation == coprocess:
 		return []budget{{"CPU", cpu <= 0.6}}
+	case r.operation == serializable:
+		return []budget{{"throughput", r.ours.Throughput >= serializableBudget*r.peer.Throughput}}
 	case r.operation == pipelined:
 		return []budget{{"throughput", r.ours.Throughput >= r.peer.Throughput}}
 	}

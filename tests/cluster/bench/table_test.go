@@ -24,6 +24,8 @@ func TestReportNamesTheBudgetsThatAreMissed(t *testing.T) {
 		{"raw-put", 32, metrics{Throughput: 100, CPU: 46, Allocs: 25}, "missed: CPU"},
 		{"raw-batchget-100", 32, metrics{CPU: 50, Allocs: 41}, "missed: allocations"},
 		{"pipelined", 1, metrics{Throughput: 99}, "missed: throughput"},
+		{"serializable", 32, metrics{Throughput: 75}, "kept"},
+		{"serializable", 32, metrics{Throughput: 74}, "missed: throughput"},
 		{"lock", 32, metrics{}, ""},
 	} {
 		r := row{operation: c.operation, concurrency: c.concurrency, ours: c.ours, peer: peer, limit: metrics{CPU: 40}}

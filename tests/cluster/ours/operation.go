@@ -51,6 +51,10 @@ func prepare(ctx context.Context, db *tikvx.Client, name string, plan []byte) (m
 		return putOperation(db, measure.Value(), tikvx.TwoPhaseOnly()), nil
 	case "txn-put-fast":
 		return putOperation(db, measure.Value()), nil
+	case "serializable":
+		return readAndPutOperation(db, keys, tikvx.Serializable()), nil
+	case "read-4-put":
+		return readAndPutOperation(db, keys, tikvx.TwoPhaseOnly()), nil
 	case "lock":
 		value := measure.Value()
 		return func(ctx context.Context, random *rand.Rand, worker int) error {

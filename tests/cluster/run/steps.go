@@ -50,6 +50,7 @@ var steps = []step{
 	{name: "pushdown", lane: duringElections, run: runPushdown},
 	{name: "raw", lane: duringElections, needsTiKV: true, run: onRawKeys},
 	{name: "keyspaces", lane: duringElections, needsTiKV: true, run: onKeyspaces},
+	{name: "serializable", lane: last, run: keepRangeRule},
 	{name: "outage", lane: last, needsTiKV: true, run: onOutages},
 	{name: "frozen", lane: last, run: onFrozen},
 	{name: "dump", lane: last, run: dumpAndLoad},
