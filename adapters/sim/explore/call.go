@@ -326,7 +326,9 @@ func (t *transition) recordConflict() {
 	if c.statement.running {
 		before = &c.statement.outer
 	}
-	t.edge.conflict = before.horizon(c.start)
+	if t.edge.conflict = before.horizon(c.start); c.program.Serializable && c.history.sealed {
+		t.edge.conflict = c.start // the commit also validates the reads of discarded statement runs
+	}
 	if c.op < len(c.program.Ops) {
 		if o, _ := c.lockOptions(); o.At != 0 {
 			t.edge.conflict = o.At // whatever the transaction has read before

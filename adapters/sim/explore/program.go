@@ -81,7 +81,8 @@ func (k OpKind) String() string {
 		LockIfExists: "lock if exists", CheckExistence: "check existence", ShareValues: "share values",
 		BeginStatement: "begin statement", EndStatement: "end statement", FailStatement: "fail statement",
 		FirstRun: "first run", PinPrimary: "pin primary", Flush: "flush", Abort: "abort", Advance: "advance",
-		Timestamp: "timestamp", GuardAt: "guard at", ShareAt: "share at", Touch: "touch",
+		Timestamp: "timestamp", GuardAt: "guard at", ShareAt: "share at", Touch: "touch", Scan: "scan",
+		ScanFirst: "scan first", ScanLast: "scan last", InsertAndDelete: "insert and delete",
 	}
 	if int(k) < len(names) {
 		return names[k]
