@@ -66,7 +66,7 @@ const (
 	// on each store.
 	maxSplitKeys  = 256
 	maxSplitBytes = 256 << 10
-	// hopSplits is the address of the first worker's call.
+	// Worker i gets its events through the hop hopSplits+i.
 	hopSplits = 2
 )
 
