@@ -116,6 +116,7 @@ const (
 	MarkWatchTooOld
 	MarkWatchResolves
 	MarkWatchHung
+	MarkWatchLockRemoved
 	// Events of change feeds: errors that end a registration, and rows during its scan.
 	MarkFeedEpoch
 	MarkFeedLeader
@@ -172,7 +173,7 @@ var markNames = [MarkIllness]string{
 	"replica read served", "stale read served", "served through another store",
 	"request refused by a hook",
 	"change watched", "change awaited", "watch resumed", "watch overtaken by GC", "lock resolved by a watch",
-	"watch beside a store that stays hung",
+	"watch beside a store that stays hung", "watched lock removed by DeleteRange",
 	"feed ended by a split or merge", "feed ended by a leader change", "feed congested",
 	"commit before its prewrite", "version both scanned and committed live", "different prewrites during a scan",
 	"serializable commit", "conflict of a serializable commit",

@@ -24,8 +24,10 @@ const (
 	catchUpTime = time.Minute
 	// watchGCLifeTime is shorter than some outages, so that GC overtakes watchers.
 	watchGCLifeTime = 600 * time.Millisecond
-	// smallWatchBuffer holds the largest transaction, and few others.
-	smallWatchBuffer = 6 << 10
+	// tightWatchBuffer just holds the largest transaction, so that prewrites are dropped. smallWatchBuffer holds one of
+	// each writer, since fast commits can share a commit timestamp.
+	tightWatchBuffer = 2 << 10
+	smallWatchBuffer = 3 * tightWatchBuffer
 )
 
 // watchScenario holds the state and the results of the watch scenario.
@@ -91,6 +93,9 @@ func runWatchScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *w
 		w.Hang(draw[ports.StoreID](w, 1, 2, 3))
 		r.marks[MarkWatchHung]++
 	}
+	if seed%8 >= 6 {
+		r.startLockRemover()
+	}
 	if !w.Run(w.Now().Add(auditTime), func() bool { return r.writers == 0 }) {
 		r.report("%d writers have not returned", r.writers)
 		return r
@@ -107,7 +112,7 @@ func (r *watchScenario) config(trace io.Writer) sim.Config {
 	c := sim.Config{
 		Trace: trace, TiKV85: onTiKV85(r.seed), LeftDerive: r.seed%7 == 0, Keyspaces: bankKeyspaces[:1],
 		Splits:       [][]byte{slices.Concat([]byte(r.prefix), watchKey(watchKeys/2))},
-		FeedInterval: [...]time.Duration{50, 50, 200, 1000}[r.seed/6%4] * time.Millisecond,
+		FeedInterval: r.feedInterval(),
 		Disturbance:  [...]time.Duration{500, 200}[r.seed/24%2] * time.Millisecond,
 	}
 	allowed := sim.AllFaults
@@ -120,6 +125,10 @@ func (r *watchScenario) config(trace io.Writer) sim.Config {
 	chooser := sim.NewSwarm(r.seed, allowed)
 	c.Chooser, c.Faults = chooser, chooser.Faults()
 	return c
+}
+
+func (r *watchScenario) feedInterval() time.Duration {
+	return [...]time.Duration{50, 50, 200, 1000}[r.seed/6%4] * time.Millisecond
 }
 
 func (r *watchScenario) open(name string, opts ...app.ClientOption) (*app.Client, *sim.Client) {
@@ -169,6 +178,30 @@ func (r *watchScenario) startWriter(name string, opts ...app.ClientOption) (*sim
 		}
 		r.writers--
 	}), process
+}
+
+// startLockRemover starts a writer that locks a watched key, removes the lock with DeleteRange, and crashes. The feed
+// sees no row for the removal, so the lock keeps holding its resolved timestamp (delegate.rs: sink_data).
+func (r *watchScenario) startLockRemover() {
+	db, process := r.open("remover")
+	key := append(watchKey(r.choose(watchKeys)), '+')
+	r.writers++
+	r.world.Go("remover", func(*sim.Task) {
+		ctx, cancel := embed.Context(r.world, auditTime)
+		defer cancel()
+		tx, err := db.Begin(ctx, app.Pipelined())
+		if err == nil {
+			err = errors.Join(tx.Put(key, nil), tx.Flush(ctx))
+		}
+		if err == nil {
+			_, err = db.Admin().DeleteRange(ctx, app.PrefixRange(key))
+		}
+		if err == nil {
+			r.marks[MarkWatchLockRemoved]++
+		}
+		process.Crash()
+		r.writers--
+	})
 }
 
 // write runs an optimistic, serializable, pessimistic or pipelined transaction. A pipelined one flushes its keys
@@ -241,7 +274,11 @@ type watcher struct {
 func (r *watchScenario) startWatchers() {
 	first, _ := r.open("watcher1")
 	second, _ := r.open("watcher2")
-	start := r.world.Reserve(1)
+	start, buffers := r.world.Reserve(1), []int{app.DefaultWatchBuffer, smallWatchBuffer}
+	// A run with GC has no fast commits. Each buffer of a backlog waits for a resolved timestamp.
+	if r.collects && r.feedInterval() <= 50*time.Millisecond {
+		buffers = []int{tightWatchBuffer, smallWatchBuffer}
+	}
 	for i := range 3 {
 		w := &watcher{
 			name: fmt.Sprint("watch", i+1), keys: app.PrefixRange([]byte("t/")), clients: []*app.Client{first},
@@ -249,7 +286,7 @@ func (r *watchScenario) startWatchers() {
 		}
 		if i > 0 {
 			w.keys, w.clients = r.drawRange(), []*app.Client{first, second}
-			w.buffer, w.slow, w.restless = draw(r.world, w.buffer, smallWatchBuffer), r.choose(2) == 1, i == 2
+			w.buffer, w.slow, w.restless = draw(r.world, buffers...), r.choose(2) == 1, i == 2
 		}
 		r.watchers++
 		r.world.Go(w.name, func(t *sim.Task) {

@@ -19,7 +19,9 @@ func TestWatchersSeeEveryVersionOnce(t *testing.T) {
 		marks.Add(&r.marks)
 	}
 	require.Greater(t, marks[MarkWatched], uint64(300))
-	for _, m := range []Mark{MarkWatchResumed, MarkWatchTooOld, MarkWatchResolves, MarkAwaited, MarkFeedEpoch} {
+	for _, m := range []Mark{
+		MarkWatchResumed, MarkWatchTooOld, MarkWatchResolves, MarkWatchLockRemoved, MarkAwaited, MarkFeedEpoch,
+	} {
 		require.NotZero(t, marks[m], "%s", m)
 	}
 }
