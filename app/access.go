@@ -57,7 +57,7 @@ func (a Access) GivenLimits() Limits { return a.snapshot.client.settings.givenLi
 func (a Access) AllowsEmptyValues() bool { return a.snapshot.client.settings.emptyValues }
 
 // ForeignTxn returns the option of a transaction that writes pairs of other clients: it has the given limits, and
-// accepts empty values.
+// accepts empty values. After [Pipelined], it also overrides the client's defaults that exclude that option.
 func (a Access) ForeignTxn(l Limits) TxnOption { return foreignTxn(l) }
 
 type foreignTxn Limits
@@ -65,6 +65,9 @@ type foreignTxn Limits
 func (o foreignTxn) applyTxn(t *Txn) {
 	txnLimits(o).applyTxn(t)
 	t.engine.limits.EmptyValues = true
+	if t.flusher != nil && t.flusher.enabled {
+		t.reads, t.commitOpts.pessimistic = nil, false
+	}
 }
 
 // ForeignRaw returns a raw view for pairs of other clients. It accepts the empty key, and has no size limits.

@@ -346,3 +346,15 @@ func TestLoadAndDumpUnderFaults(t *testing.T) {
 		})
 	}
 }
+
+func TestAtomicLoadOverridesDefaultsThatExcludePipelining(t *testing.T) {
+	t.Parallel()
+	for _, option := range []app.TxnOption{app.Serializable(), app.Pessimistic()} {
+		simulate(t, sim.Config{}, 0, func(w *simtest.World, _ *app.Client) {
+			db := w.Client("with defaults", app.WithTxnDefaults(option))
+			_, err := Load(w.Context(), db, file(rowsOf(numbered(3))), LoadOptions{Atomic: true})
+			w.NoErr(err)
+			require.Equal(w, numbered(3), contents(w, db, false))
+		})
+	}
+}
