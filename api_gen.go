@@ -735,32 +735,38 @@ type TxnOption = app.TxnOption
 // its start and the end of its commit. It prevents write skew and phantoms. A whole
 // history is serializable only if all its writers use the option or read nothing: a
 // transaction without it can still act on a stale read. [WithTxnDefaults] sets it for a
-// client.
+// client; no transaction of that client can opt out.
 //
 // The commit locks the written keys, gets its timestamp, and reads everything again at
 // that timestamp: keys, absent keys, and ranges as far as the application has consumed
 // them. If a result differs, or another transaction is committing a change to it, the
 // commit fails with [ErrConflict], and [app.Client.Update] retries. [app.Error.Key] or
 // [app.Error.Range] names the read. A read counts even after a rollback to a savepoint or
-// the retry of a [app.Txn.Statement]. An entry that is marked [app.Unchanged] or
-// [app.Fresh], and that the commit omits, counts as a read of what it claims.
+// the retry of a [app.Txn.Statement]. A statement that is retried because a read has
+// changed therefore fails the commit; use [app.Txn.GetForUpdate] in it. An entry that is
+// marked [app.Unchanged] or [app.Fresh], and that the commit omits, counts as a read of
+// what it claims.
 //
 // The price is a two-phase commit and one more round of parallel reads, during which
 // readers of the written keys wait. Keys that the transaction also writes or locks
 // exclusively are not read again. If it has read no others, it commits like any
 // transaction. One without writes and locks has run at its start timestamp, and its commit
-// sends nothing, unless it is [Pessimistic] and has made a lock call or run a Statement. A
-// transaction with writes and more than [MaxSerializableReads] reads fails with
-// [ErrTooLarge] before it prewrites.
+// sends nothing, unless it is [Pessimistic] and has made a lock call or run a Statement.
+// Every commit that sends requests fails with [ErrTooLarge], before it prewrites, if the
+// transaction has made more than [MaxSerializableReads] reads.
+//
+// A Pessimistic transaction can see a state that never existed, because a lock call reads
+// newer data than earlier reads. Update validates such reads before it returns its
+// function's error. After [app.Client.Begin], only a commit proves them.
 //
 // [Pipelined], [app.Txn.Advance], [app.LockAt] and the reads of [app.Txn.Snapshot] fail
 // with [ErrMisuse], because the commit could not repeat their reads. Reads from other
 // snapshots are not part of the transaction.
 func Serializable() TxnOption { return app.Serializable() }
 
-// MaxSerializableReads is the number of reads that a [Serializable] transaction with
-// writes may make. Each distinct key counts as one read, and so does each scan, however
-// long it is.
+// MaxSerializableReads is the number of reads that a [Serializable] transaction may make,
+// unless its commit sends nothing. Each distinct key counts as one read, and so does each
+// scan, however long it is.
 const MaxSerializableReads = app.MaxSerializableReads
 
 // CacheTxnReads makes a transaction read each key from the stores only once, as

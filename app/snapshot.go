@@ -388,7 +388,7 @@ func (t *Txn) Exists(ctx context.Context, key []byte) (_ bool, err error) {
 	if err := t.checkLostLocks(ctx, op); err != nil {
 		return false, err
 	}
-	if _, state := t.getLocal(key); state != buffer.Absent {
+	if _, state := t.getLocal(key, false); state != buffer.Absent {
 		return state == buffer.Present, nil
 	}
 	if t.flusher != nil {

@@ -115,7 +115,7 @@ func (t *Txn) Get(ctx context.Context, key []byte) (_ []byte, err error) {
 	if err := t.checkLostLocks(ctx, op); err != nil {
 		return nil, err
 	}
-	value, state := t.getLocal(key)
+	value, state := t.getLocal(key, true)
 	switch state {
 	case buffer.Present:
 		return bytes.Clone(value), nil
@@ -338,14 +338,19 @@ func (t *Txn) measure(stat func(*buffer.Buffer) int) int {
 }
 
 // getLocal looks a key up without a request: first in the write buffer, then among the locked versions. If neither has
-// the key, a pessimistic transaction records it as read.
-func (t *Txn) getLocal(key []byte) ([]byte, buffer.State) {
+// the key, a pessimistic transaction records it as read. withValue is false if the application learns only whether the
+// key exists.
+func (t *Txn) getLocal(key []byte, withValue bool) ([]byte, buffer.State) {
 	if value, state := t.buffer.Get(key); state != buffer.Absent {
 		return value, state
 	}
 	value, state := t.locks.get(key)
-	if state != buffer.Absent {
+	switch {
+	case state == buffer.Absent:
+	case withValue:
 		t.reads.key(key, 0, value, state == buffer.Present)
+	default:
+		t.reads.existence(key, 0, state == buffer.Present)
 	}
 	return value, state
 }
@@ -355,7 +360,7 @@ func (t *Txn) getLocal(key []byte) ([]byte, buffer.State) {
 func (t *Txn) batchGetLocal(sorted [][]byte) (rest [][]byte, own Pairs) {
 	rest = sorted[:0]
 	for _, k := range sorted {
-		value, state := t.getLocal(k)
+		value, state := t.getLocal(k, true)
 		switch state {
 		case buffer.Absent:
 			rest = append(rest, k)

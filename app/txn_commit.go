@@ -351,7 +351,7 @@ func (c *lockCall) commit(a *pessimistic.Action) (_ pessimistic.Result, err erro
 // accordingly.
 func (t *Txn) abortBeforeCommit(err error, o *txn.Outcome) error {
 	*o = txn.Outcome{Kind: txn.Aborted}
-	if t.retry != nil && errors.Is(err, t.retry.err) {
+	if t.retry.matches(err) {
 		*o = t.retry.outcome
 	}
 	var e *Error

@@ -2,6 +2,8 @@ package app
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"errors"
 	"sync"
 
@@ -12,25 +14,31 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// MaxSerializableReads is the number of reads that a [Serializable] transaction with writes may make. Each distinct key
-// counts as one read, and so does each scan, however long it is.
+// MaxSerializableReads is the number of reads that a [Serializable] transaction may make, unless its commit sends
+// nothing. Each distinct key counts as one read, and so does each scan, however long it is.
 const MaxSerializableReads = serial.MaxReads
 
 // Serializable makes a transaction behave as if it had run alone, at one instant between its start and the end of its
 // commit. It prevents write skew and phantoms. A whole history is serializable only if all its writers use the option
-// or read nothing: a transaction without it can still act on a stale read. [WithTxnDefaults] sets it for a client.
+// or read nothing: a transaction without it can still act on a stale read. [WithTxnDefaults] sets it for a client;
+// no transaction of that client can opt out.
 //
 // The commit locks the written keys, gets its timestamp, and reads everything again at that timestamp: keys, absent
 // keys, and ranges as far as the application has consumed them. If a result differs, or another transaction is
 // committing a change to it, the commit fails with [ErrConflict], and [Client.Update] retries. [Error.Key] or
 // [Error.Range] names the read. A read counts even after a rollback to a savepoint or the retry of a [Txn.Statement].
+// A statement that is retried because a read has changed therefore fails the commit; use [Txn.GetForUpdate] in it.
 // An entry that is marked [Unchanged] or [Fresh], and that the commit omits, counts as a read of what it claims.
 //
 // The price is a two-phase commit and one more round of parallel reads, during which readers of the written keys wait.
 // Keys that the transaction also writes or locks exclusively are not read again. If it has read no others, it commits
 // like any transaction. One without writes and locks has run at its start timestamp, and its commit sends nothing,
-// unless it is [Pessimistic] and has made a lock call or run a Statement. A transaction with writes and more than
-// [MaxSerializableReads] reads fails with [ErrTooLarge] before it prewrites.
+// unless it is [Pessimistic] and has made a lock call or run a Statement. Every commit that sends requests fails with
+// [ErrTooLarge], before it prewrites, if the transaction has made more than [MaxSerializableReads] reads.
+//
+// A Pessimistic transaction can see a state that never existed, because a lock call reads newer data than earlier
+// reads. Update validates such reads before it returns its function's error. After [Client.Begin], only a commit proves
+// them.
 //
 // [Pipelined], [Txn.Advance], [LockAt] and the reads of [Txn.Snapshot] fail with [ErrMisuse], because the commit could
 // not repeat their reads. Reads from other snapshots are not part of the transaction.
@@ -192,6 +200,58 @@ func (t *Txn) recordLockedExistence(key []byte) {
 // readsSeveralTimestamps reports whether a serializable transaction needs a validation even without writes and locks.
 func (t *Txn) readsSeveralTimestamps() bool {
 	return t.reads.len() > 0 && withSession(t.locks, (*pessimistic.Session).LeftStart)
+}
+
+// validateError returns the error of Update's function if the transaction's reads are true at one timestamp. Otherwise
+// the function may have judged a state that never existed, and the result is the validation's error. The transaction
+// still has its locks, so rivals that wait for them cannot fail the validation.
+func (t *Txn) validateError(ctx context.Context, op string, deadline ports.Instant, fnErr error) error {
+	if OutcomeOf(fnErr) == Unknown {
+		return fnErr // another attempt could repeat a write that the function has made outside the transaction
+	}
+	err := t.validateReads(ctx, op, deadline)
+	if err == nil || !t.retry.matches(err) && isCallFailure(ctx, fnErr) {
+		return fnErr
+	}
+	return err
+}
+
+// isCallFailure reports whether err is the error of ctx, or of a call that has learnt nothing about the data.
+func isCallFailure(ctx context.Context, err error) bool {
+	if e := (*Error)(nil); errors.As(err, &e) {
+		return e.Code != ErrKeyExists
+	}
+	return errors.Is(err, ctx.Err())
+}
+
+// validateReads runs a commit machine without keys, which repeats the reads at the current timestamp. If the failure is
+// retryable, it is stored in t.retry.
+func (t *Txn) validateReads(ctx context.Context, op string, deadline ports.Instant) error {
+	c := t.snapshot.client
+	if err := cmp.Or(c.checkCall(ctx, op, txnKeys), t.checkReadCount(op)); err != nil {
+		return err
+	}
+	operation := poolsOf(c).commits.Op()
+	defer operation.Release()
+	operation.Machine.Init(txn.Params{
+		StartTS: t.startTS, Began: t.began, Locks: withSession(t.locks, (*pessimistic.Session).WithoutLocks),
+		Deadline: deadline, Attributes: t.snapshot.options.attributes, Reads: t.reads.freeze(),
+	})
+	var o txn.Outcome
+	runErr := operation.Run(ctx)
+	if commitResult(&operation.Machine, runErr, &o); o.Kind == txn.Committed {
+		t.showReads(operation.Machine.ValidatedAt())
+		return nil
+	}
+	e := opError(ctx, op, Aborted, runErr, &o.Failure)
+	e.StartTS = t.startTS
+	if key, rng := changedRead(&operation.Machine); key != nil || rng != nil {
+		e.Key, e.Range = key, rng
+	}
+	if txn.Retryable(&o.Failure) {
+		t.retry = &retryCause{err: e, outcome: o}
+	}
+	return e
 }
 
 // checkReadCount rejects the commit of a transaction that has read more than it could record.

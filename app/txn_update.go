@@ -20,6 +20,10 @@ import (
 // start timestamp. If fn panics, the transaction is rolled back and the panic continues. Update never retries after an
 // [Unknown] outcome.
 //
+// A transaction that is both [Serializable] and [Pessimistic] may have read at several timestamps. Update then
+// validates its reads before it returns fn's error, and retries if one has changed. If the validation cannot finish,
+// Update returns the validation's error, unless fn has returned that of a failed request or of ctx.
+//
 // Only Update may finish the transaction: Commit and Rollback fail with [ErrMisuse] inside fn. After Update has
 // returned, calls of the transaction fail with [ErrFinished].
 func (c *Client) Update(
@@ -43,12 +47,12 @@ func (c *Client) Update(
 			return withAttempts(err, attempts-1, last)
 		}
 		var o txn.Outcome
-		switch err := t.callManaged(ctx, fn); {
+		switch err := t.callManaged(ctx, op, deadline, fn); {
 		case err == nil:
 			if _, last = t.commit(ctx, op, deadline, &o); last == nil {
 				return nil
 			}
-		case t.retry != nil && errors.Is(err, t.retry.err):
+		case t.retry.matches(err):
 			last, o = err, t.retry.outcome
 		case c.overtakenByGC(t.startTS, err):
 			last, o = err, txn.Outcome{Kind: txn.Aborted, Failure: sm.Failure{Code: sm.FailTooOld}}
@@ -89,7 +93,9 @@ func withAttempts(err error, attempts int, last error) error {
 }
 
 // callManaged calls Update's function, and rolls the transaction back if the function fails or panics.
-func (t *Txn) callManaged(ctx context.Context, fn func(context.Context, *Txn) error) error {
+func (t *Txn) callManaged(
+	ctx context.Context, op string, deadline ports.Instant, fn func(context.Context, *Txn) error,
+) error {
 	t.managed = true
 	succeeded := false
 	defer func() {
@@ -101,7 +107,9 @@ func (t *Txn) callManaged(ctx context.Context, fn func(context.Context, *Txn) er
 	}()
 	err := fn(ctx, t)
 	t.retry = t.retryAfterLostLock(err, t.flusher.retryCauseOr(t.retry))
-	succeeded = err == nil
+	if succeeded = err == nil; !succeeded && !t.retry.matches(err) && t.readsSeveralTimestamps() {
+		return t.validateError(ctx, op, deadline, err)
+	}
 	return err
 }
 
@@ -110,3 +118,6 @@ type retryCause struct {
 	err     *Error
 	outcome txn.Outcome
 }
+
+// matches reports whether err is this failure. c may be nil.
+func (c *retryCause) matches(err error) bool { return c != nil && errors.Is(err, c.err) }

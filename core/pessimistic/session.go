@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -164,6 +165,12 @@ func (s *Session) ReadTS() ports.Timestamp { return s.readTS }
 // LeftStart reports whether the transaction may have read at another timestamp than start_ts, with a lock request or
 // without. A serializable transaction then needs [Session.Commit] even if it has neither writes nor locks.
 func (s *Session) LeftStart() bool { return s.maxReadTS > s.config.StartTS || s.locks.forUpdateTS != 0 }
+
+// WithoutLocks returns the [txn.Params].Locks of a commit machine that has no keys, and so only validates the reads of
+// a serializable transaction. It writes nothing, and the session keeps its locks.
+func (s *Session) WithoutLocks() txn.Locks {
+	return txn.Locks{ForUpdateTS: s.locks.forUpdateTS, ReadTS: s.maxReadTS}
+}
 
 // Get records that the application reads a key that it has not written, and returns the locked version. The state is
 // Absent if that version is not known; the driver then reads the key at [Session.ReadTS].

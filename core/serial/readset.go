@@ -32,8 +32,9 @@ type ReadSet struct {
 // accepts it as a hook, and then calls none of its other methods.
 type Witness interface {
 	// Serialized is called with at = 0 before a transaction's commit sends anything: if the transaction commits, reads
-	// must be true at its commit_ts, apart from its own writes. If a transaction commits without locking a key, Serialized
-	// is called with the timestamp at which it has run. reads no longer changes.
+	// must be true at its commit_ts, apart from its own writes. If a transaction commits without locking a key, or its
+	// reads are validated without a commit, Serialized is called with the timestamp at which it has run. reads no longer
+	// changes.
 	Serialized(startTS, at ports.Timestamp, reads *ReadSet)
 }
 

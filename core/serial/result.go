@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -23,8 +24,9 @@ func (d digest) with(key, value []byte) digest {
 // Result is what a transaction has learnt about one key. Its size does not depend on the value.
 type Result struct {
 	kind resultKind
-	// sum is the digest of the value, for hasValue.
-	sum digest
+	// sum is the digest of the value and size its length, for hasValue.
+	sum  digest
+	size uint32
 }
 
 type resultKind uint8
@@ -39,7 +41,9 @@ const (
 )
 
 // Value returns the result of a read that has found a value.
-func Value(value []byte) Result { return Result{kind: hasValue, sum: sha256.Sum256(value)} }
+func Value(value []byte) Result {
+	return Result{kind: hasValue, sum: sha256.Sum256(value), size: uint32(len(value))}
+}
 
 // Existence returns the result of a read that has only learnt whether a key has a value.
 func Existence(found bool) Result {
@@ -80,6 +84,16 @@ func (k *KeyRead) merge(ts ports.Timestamp, r Result) {
 	}
 }
 
+// load returns the bytes that a validation needs to read the key again, if it is unchanged.
+func (k *KeyRead) load() int { return max(len(k.Key)+int(k.Result.size), minPairLoad) }
+
+// asRange returns the read of a key that exists as a scan without values. TiKV's BatchGet cannot omit a value.
+func (k *KeyRead) asRange() RangeRead {
+	r := RangeRead{Range: ports.KeyRange{Start: k.Key, End: key.Next(k.Key)}, keysOnly: true, ofKey: true}
+	r.add(&r.seen, k.Key, nil)
+	return r
+}
+
 // Sorted sorts reads by key in place, and merges the reads of each key into one.
 func Sorted(reads []KeyRead) []KeyRead {
 	slices.SortStableFunc(reads, func(a, b KeyRead) int { return bytes.Compare(a.Key, b.Key) })
@@ -98,6 +112,8 @@ func Sorted(reads []KeyRead) []KeyRead {
 type RangeRead struct {
 	Range             ports.KeyRange `fp:"shared"`
 	reverse, keysOnly bool
+	// ofKey is set if the read is that of the single key Range.Start.
+	ofKey bool
 	// own holds the transaction's writes when the scan began. The scan has not read the stored versions of these keys.
 	own buffer.View `fp:"-"`
 	// seen summarizes the other pairs, in scan order.
@@ -106,10 +122,10 @@ type RangeRead struct {
 	pageLimit int
 }
 
-// summary is the number and the digest of a list of pairs.
+// summary is the number and the digest of a list of pairs, with the bytes of all pairs and of the largest.
 type summary struct {
-	pairs int
-	sum   digest
+	pairs, bytes, largest int
+	sum                   digest
 }
 
 // add extends a summary of the range by a pair, unless an own write hides the pair.
@@ -121,16 +137,33 @@ func (r *RangeRead) add(s *summary, key, value []byte) {
 		value = nil
 	}
 	s.pairs, s.sum = s.pairs+1, s.sum.with(key, value)
+	s.bytes, s.largest = s.bytes+len(key)+len(value), max(s.largest, len(key)+len(value))
 }
 
-// limit returns the size of the pages that read the range again. If the range is unchanged and was one page, one more
-// pair than it can have shows its end without a second request.
-func (r *RangeRead) limit() int {
+// limit returns the size of the pages that read the range again, up to longest. If the range is unchanged and was one
+// page, one more pair than it can have shows its end without a second request. Each own write may hide a pair.
+func (r *RangeRead) limit(longest int) int {
 	pairs := r.seen.pairs
 	if r.pageLimit > 0 {
 		pairs = min(pairs, r.pageLimit)
 	}
-	return pairs + r.own.Len() + 1
+	for c := r.own.Ascend(r.Range); c.Valid() && pairs < longest; c.Next() {
+		pairs++
+	}
+	return min(pairs+1, longest)
+}
+
+// load returns the bytes that a validation needs for a page of limit pairs, if the range is unchanged.
+func (r *RangeRead) load(limit int) int {
+	return max(min(r.seen.bytes, limit*r.seen.largest), limit*minPairLoad)
+}
+
+// change returns the name of the read.
+func (r *RangeRead) change() Change {
+	if r.ofKey {
+		return Change{Key: r.Range.Start}
+	}
+	return Change{Range: r.Range}
 }
 
 // Change names a read whose result is not true at the timestamp of a validation, or may not be.
@@ -142,6 +175,8 @@ type Change struct {
 
 func (s *summary) fingerprint(h *sm.Hash) {
 	h.Int(s.pairs)
+	h.Int(s.bytes)
+	h.Int(s.largest)
 	h.Bytes(s.sum[:])
 }
 
@@ -149,6 +184,7 @@ func (r *RangeRead) fingerprint(h *sm.Hash) {
 	h.Range(r.Range)
 	h.Bool(r.reverse)
 	h.Bool(r.keysOnly)
+	h.Bool(r.ofKey)
 	for c := r.own.Ascend(r.Range); c.Valid(); c.Next() {
 		h.Bytes(c.Key())
 	}
@@ -164,6 +200,7 @@ func hashReads(h *sm.Hash, keys []KeyRead, ranges []RangeRead) {
 		h.TS(k.TS)
 		h.Uint(uint64(k.Result.kind))
 		h.Bytes(k.Result.sum[:])
+		h.Uint(uint64(k.Result.size))
 	}
 	h.Int(len(ranges))
 	for i := range ranges {

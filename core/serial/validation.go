@@ -62,21 +62,30 @@ type worker struct {
 	page     *read.ScanPage
 	// found summarizes the range's pairs in the earlier pages.
 	found summary
-	// load is the largest number of pairs that the worker holds at one time.
+	// load is the number of bytes that the worker holds at one time, judged by the first reads.
 	load int
 }
 
-// maxBatchKeys is the number of keys that one worker reads. No worker starts while the others may hold maxLoad pairs,
-// which bounds the memory of a large validation.
+// A worker takes keys until it has maxBatchLoad bytes. No worker starts while the others hold maxLoad bytes, which
+// bounds the memory of a large validation. A pair counts as at least minPairLoad bytes, so the number of pairs is
+// bounded, too.
 const (
-	maxBatchKeys = 4096
-	maxLoad      = 4 * maxBatchKeys
+	minPairLoad  = 1 << 10
+	maxBatchLoad = 4 << 20
+	maxLoad      = 4 * maxBatchLoad
 )
 
-// NewValidation returns a machine that validates the given reads, which must not change afterwards. keys come from
-// [Sorted].
+// NewValidation returns a machine that validates the given reads. It takes over both slices. keys come from [Sorted].
 func NewValidation(keys []KeyRead, ranges []RangeRead) *Validation {
-	return &Validation{keys: keys, ranges: ranges}
+	v := &Validation{keys: keys[:0], ranges: ranges}
+	for _, k := range keys {
+		if k.Result.kind == exists {
+			v.ranges = append(v.ranges, k.asRange())
+		} else {
+			v.keys = append(v.keys, k)
+		}
+	}
+	return v
 }
 
 // Start begins a validation, and discards everything that an earlier one has learnt.
@@ -183,11 +192,15 @@ func (v *Validation) take(env *sm.Env) worker {
 	if v.nextKey == len(v.keys) {
 		r := &v.ranges[v.nextRange]
 		v.nextRange++
-		return worker{from: v.nextRange - 1, page: v.newPage(r, r.Range), load: min(r.limit(), env.Knobs.LongPage())}
+		limit := r.limit(env.Knobs.LongPage())
+		return worker{from: v.nextRange - 1, page: v.newPage(r, r.Range, limit), load: r.load(limit)}
 	}
-	w := worker{from: v.nextKey, to: min(v.nextKey+maxBatchKeys, len(v.keys)), batch: new(read.BatchGet)}
-	v.nextKey, w.load = w.to, w.to-w.from
-	keys := make([][]byte, w.load)
+	w := worker{from: v.nextKey, batch: new(read.BatchGet)}
+	for ; v.nextKey < len(v.keys) && w.load < maxBatchLoad; v.nextKey++ {
+		w.load += v.keys[v.nextKey].load()
+	}
+	w.to = v.nextKey
+	keys := make([][]byte, w.to-w.from)
 	for i := range keys {
 		keys[i] = v.keys[w.from+i].Key
 	}
@@ -197,9 +210,9 @@ func (v *Validation) take(env *sm.Env) worker {
 
 // newPage returns a machine that reads the first page of rest. The previous page's machine is not reused, because
 // effects of the current step may point into it.
-func (v *Validation) newPage(r *RangeRead, rest ports.KeyRange) *read.ScanPage {
+func (v *Validation) newPage(r *RangeRead, rest ports.KeyRange, limit int) *read.ScanPage {
 	page := new(read.ScanPage)
-	page.Init(rest, v.spec.TS, r.limit(), r.reverse, r.keysOnly, v.options(), v.spec.Deadline)
+	page.Init(rest, v.spec.TS, limit, r.reverse, r.keysOnly, v.options(), v.spec.Deadline)
 	return page
 }
 
@@ -217,7 +230,7 @@ func (v *Validation) collect(env *sm.Env, now ports.Instant, i int, out *sm.Effe
 			v.fail(*f, v.subject(w, f))
 		case w.batch != nil:
 			v.compareKeys(v.keys[w.from:w.to], w.batch.Pairs())
-		case v.comparePage(w):
+		case v.comparePage(env, w):
 			v.stepWorker(env, &ports.Event{Kind: ports.EventStart, Now: now}, i, out)
 			continue
 		}
@@ -231,7 +244,7 @@ func (v *Validation) collect(env *sm.Env, now ports.Instant, i int, out *sm.Effe
 func (v *Validation) subject(w *worker, f *sm.Failure) Change {
 	switch {
 	case w.batch == nil:
-		return Change{Range: v.ranges[w.from].Range}
+		return v.ranges[w.from].change()
 	case f.KeyError != nil:
 		return Change{Key: f.KeyError.Key}
 	}
@@ -255,17 +268,17 @@ func (v *Validation) compareKeys(reads []KeyRead, pairs []ports.KV) {
 
 // comparePage adds a worker's page to its summary, and compares the summary at the end of the range. It returns true if
 // it has prepared another page.
-func (v *Validation) comparePage(w *worker) bool {
+func (v *Validation) comparePage(env *sm.Env, w *worker) bool {
 	r := &v.ranges[w.from]
 	for _, kv := range w.page.Pairs() {
 		r.add(&w.found, kv.Key, kv.Value)
 	}
 	if rest, more := w.page.Next(); more && w.found.pairs <= r.seen.pairs {
-		w.page = v.newPage(r, rest)
+		w.page = v.newPage(r, rest, r.limit(env.Knobs.LongPage()))
 		return true
 	}
 	if w.found != r.seen {
-		v.failChanged(Change{Range: r.Range})
+		v.failChanged(r.change())
 	}
 	return false
 }

@@ -92,14 +92,42 @@ func TestContradictedReadFailsWithoutARequest(t *testing.T) {
 
 func TestLargeValidationBoundsThePairsInFlight(t *testing.T) {
 	var s ReadSet
-	for i := range maxLoad + 1 {
+	for i := range maxLoad/minPairLoad + 1 {
 		s.Key(fmt.Appendf(nil, "a%05d", i), 1, Existence(false))
 	}
 	v, r := start(&s)
-	require.Equal(t, maxLoad/maxBatchKeys, r.Pending())
+	require.Equal(t, maxLoad/maxBatchLoad, r.Pending())
 	for n := 1; n <= r.Pending(); n++ {
 		r.Respond(n, coretest.Reply(&ports.BatchGetReply{}))
 	}
-	require.Equal(t, maxLoad/maxBatchKeys+1, r.Pending())
+	require.Equal(t, maxLoad/maxBatchLoad+1, r.Pending())
 	require.Equal(t, testSpec.TS, v.PassedAt())
+}
+
+func TestLargeValidationBoundsTheBytesInFlight(t *testing.T) {
+	value := make([]byte, 1<<20)
+	var keys, ranges ReadSet
+	for i := range 20 {
+		k := fmt.Appendf(nil, "a%02d", i)
+		keys.Key(k, 1, Value(value))
+		id := ranges.Scan(ports.KeyRange{Start: k}, false, false, buffer.View{})
+		ranges.Pair(id, k, value)
+	}
+	v, _ := start(&keys)
+	require.Equal(t, 16, v.nextKey)
+	_, r := start(&ranges)
+	require.Equal(t, 16, r.Pending())
+}
+
+func TestOwnWritesEnlargeOnlyThePagesOfTheirRange(t *testing.T) {
+	var own buffer.Buffer
+	for i := range 2000 {
+		own.Delete(fmt.Appendf(nil, "b%04d", i))
+	}
+	var s ReadSet
+	for range 40 {
+		s.End(s.Scan(ports.KeyRange{Start: []byte("a"), End: []byte("b0003")}, false, false, own.View()))
+	}
+	_, r := start(&s)
+	require.Equal(t, 40, r.Pending(), "one round")
 }

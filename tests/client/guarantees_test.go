@@ -48,6 +48,9 @@ var guarantees = []guarantee{
 	{"Readers need no validation", []string{
 		"TestReadsThatNeedNoValidationCostNoRequest", "TestSerializableRejectsReadsOfSeveralTimestamps",
 	}},
+	{"Pessimistic reads need proof", []string{
+		"TestUpdateReturnsNoErrorOfAStateThatNeverExisted", "TestUpdateWithholdsAnErrorThatItCannotValidate",
+	}},
 	{"Validations make progress", []string{
 		"TestReadersDoNotStarveAValidation", "TestOldestOfConflictingValidationsCommits",
 		"TestFiftyThatCountAndInsertAllFinish", "TestValidationEndsADeadlockWithAPrewrite",

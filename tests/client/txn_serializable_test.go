@@ -113,6 +113,13 @@ var seenReads = map[string]struct {
 			return errorOf(tx.GetForUpdate(ctx, b("d")))
 		}),
 	},
+	"the existence of a released key": {
+		pessimistic: true, conflicts: "d=", spares: "d=1",
+		read: inFailedStatement(func(ctx context.Context, tx *tikvx.Txn) error {
+			_, err := tx.Lock(ctx, keyList("d"), tikvx.CheckExistence())
+			return errors.Join(err, errorOf(tx.Exists(ctx, b("d"))))
+		}),
+	},
 	"a failed insert": {
 		pessimistic: true, conflicts: "d=", spares: "d=1",
 		read: inFailedStatement(func(ctx context.Context, tx *tikvx.Txn) error {
@@ -225,6 +232,134 @@ func TestSerializableRejectsReadsOfSeveralTimestamps(t *testing.T) {
 			}
 		})
 	}
+}
+
+// errUnequal is the verdict of compareAfterRival.
+var errUnequal = errors.New("a and x differ")
+
+// compareAfterRival returns a function for Update that reads a, locks x, and fails if they differ. In the first attempt
+// a rival commits pairs between the two calls.
+func compareAfterRival(w *simtest.World, db *tikvx.Client, runs *int, pairs ...string) txnStep {
+	return func(ctx context.Context, tx *tikvx.Txn) error {
+		a, err := tx.Get(ctx, b("a"))
+		w.NoErr(errors.Join(err, tx.Put(b("z"), b("own"))))
+		if *runs++; *runs == 1 {
+			commitPairs(w, db, pairs...)
+		}
+		x, err := tx.GetForUpdate(ctx, b("x"))
+		if err == nil && string(a) != string(x) {
+			return errUnequal
+		}
+		return err
+	}
+}
+
+func TestUpdateReturnsNoErrorOfAStateThatNeverExisted(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		option     tikvx.TxnOption
+		rival      string
+		err        error
+		runs       int
+		afterwards string
+	}{
+		"never true":         {tikvx.Serializable(), "a 1 x 1", nil, 2, "a=1 x=1 z=own"},
+		"true":               {tikvx.Serializable(), "x 1", errUnequal, 1, "a=0 x=1"},
+		"true of the retry":  {tikvx.Serializable(), "a 1 x 2", errUnequal, 2, "a=1 x=2"},
+		"without the option": {nil, "a 1 x 1", errUnequal, 1, "a=1 x=1"},
+	} {
+		runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *tikvx.Client) {
+			commitPairs(w, db, "a", "0", "x", "0")
+			runs := 0
+			err := db.Update(ctx, compareAfterRival(w, db, &runs, strings.Fields(c.rival)...), tikvx.Pessimistic(), c.option)
+			require.Equal(w, []any{c.err, c.runs, c.afterwards}, []any{err, runs, committedText(w, db)}, name)
+			require.Zero(w, storedLocks(w))
+		})
+	}
+}
+
+// The locks are released after the validation, so a rival that waits for one cannot cause a retry.
+func TestUpdateValidatesAnErrorWhileItHoldsTheLocks(t *testing.T) {
+	t.Parallel()
+	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *tikvx.Client) {
+		commitPairs(w, db, "x", "0")
+		var locks []int
+		w.Intercept(ports.VerbBatchGet, func(*sim.Exchange) { locks = append(locks, storedLocks(w)) })
+		require.Equal(w, errGivenUp, db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+			w.NoErr(errorOf(tx.GetForUpdate(ctx, b("x"))))
+			return errGivenUp
+		}, tikvx.Pessimistic(), tikvx.Serializable()))
+		require.Equal(w, []int{1}, locks)
+	})
+}
+
+// The function has made a write outside the transaction, which another attempt would repeat.
+func TestUpdateDoesNotValidateAnUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *tikvx.Client) {
+		commitPairs(w, db, "a", "0", "x", "0")
+		runs, unknown := 0, &tikvx.Error{Code: tikvx.ErrUnavailable, Outcome: tikvx.Unknown}
+		require.Same(w, unknown, db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+			require.Equal(w, errUnequal, compareAfterRival(w, db, &runs, "a", "1", "x", "1")(ctx, tx))
+			return unknown
+		}, tikvx.Pessimistic(), tikvx.Serializable()))
+	})
+}
+
+// A verdict on the data is withheld if its reads cannot be validated. The failure of a call needs no proof.
+func TestUpdateWithholdsAnErrorThatItCannotValidate(t *testing.T) {
+	t.Parallel()
+	for _, callFails := range []bool{false, true} {
+		runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *tikvx.Client) {
+			commitPairs(w, db, "a", "0", "x", "0")
+			w.Intercept(ports.VerbBatchGet, func(x *sim.Exchange) { x.Delay(2 * time.Second) })
+			limited, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			var own error
+			err := db.Update(limited, func(ctx context.Context, tx *tikvx.Txn) error {
+				if own = compareAfterRival(w, db, new(int), "a", "1", "x", "1")(ctx, tx); callFails {
+					_, own = tx.BatchGet(ctx, keyList("b", "c"))
+				}
+				return own
+			}, tikvx.Pessimistic(), tikvx.Serializable())
+			require.ErrorIs(w, err, context.DeadlineExceeded)
+			require.Equal(w, callFails, errors.Is(err, own))
+			require.Equal(w, tikvx.Aborted, tikvx.OutcomeOf(err))
+		})
+	}
+}
+
+// The second attempt holds the key's lock, which does not cover what the first attempt has read.
+func TestSerializableValidatesTheReadsOfAStatementsFirstAttempt(t *testing.T) {
+	t.Parallel()
+	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *tikvx.Client) {
+		commitPairs(w, db, "a", "0")
+		tx, runs := beginWith(w, db, tikvx.Serializable(), tikvx.Pessimistic()), 0
+		w.NoErr(tx.Statement(ctx, func(ctx context.Context) error {
+			if runs++; runs == 1 {
+				w.NoErr(getKey("a")(ctx, tx))
+				commitPairs(w, db, "a", "1")
+			}
+			return errors.Join(lock(ctx, tx, "a"), tx.Put(b("a"), b("own")))
+		}))
+		require.Equal(w, 2, runs)
+		require.Equal(w, "conflict", commitVerdict(w, tx))
+	})
+}
+
+func TestValidationOfExistsFetchesNoValue(t *testing.T) {
+	t.Parallel()
+	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *tikvx.Client) {
+		commitPairs(w, db, "a", "0")
+		tx := beginWith(w, db, tikvx.Serializable())
+		w.NoErr(errors.Join(errorOf(tx.Exists(ctx, b("a"))), tx.Put(b("z"), b("own"))))
+		commitPairs(w, db, "a", "")
+		w.Intercept(ports.VerbBatchGet, func(*sim.Exchange) { w.Errorf("a batch get") })
+		w.Intercept(ports.VerbScan, func(x *sim.Exchange) { require.True(w, x.Request.(*ports.ScanRequest).KeyOnly) })
+		var e *tikvx.Error
+		require.ErrorAs(w, errorOf(tx.Commit(ctx)), &e)
+		require.Equal(w, []any{tikvx.ErrConflict, b("a"), true}, []any{e.Code, e.Key, e.Range == nil})
+	})
 }
 
 // commitCost returns the mode and the cost of the commit alone, on four regions and with slow replies.
