@@ -58,24 +58,19 @@ func (w *Watch) closeFeed(store ports.StoreID, out *sm.Effects) {
 }
 
 // tickFeeds counts a tick for each feed, probes silent stores, and closes unused feeds. A hung store sends no error, so
-// silence is the only evidence. It reports whether silence has ended a feed.
-func (w *Watch) tickFeeds(env *sm.Env, now ports.Instant, out *sm.Effects) (timedOut bool) {
+// silence is the only evidence.
+func (w *Watch) tickFeeds(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	for i := len(w.feeds) - 1; i >= 0; i-- {
 		f := &w.feeds[i]
 		switch f.silent++; {
 		case f.registrations == 0:
 			w.closeFeed(f.to.Store, out)
-		case f.silent > w.silenceLimit():
-			w.notify(Notice{Kind: NoticeSilent, Store: f.to.Store})
-			w.closeFeed(f.to.Store, out)
-			timedOut = true
 		case f.silent%probeTicks == 0 && f.probe == 0:
 			tok := env.Token()
 			f.probe = tok.Gen
 			out.Probe(tok, f.to, now.Add(env.Knobs.ProbeTimeout))
 		}
 	}
-	return timedOut
 }
 
 // onFeedResult handles the result of a receive or of a probe.

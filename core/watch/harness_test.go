@@ -134,6 +134,7 @@ func (r *rig) perform(e *sm.Effect, events []ports.Event) []ports.Event {
 		r.log = append(r.log, "cancel")
 	case e.Kind == sm.EffectRegister:
 		g := e.Registration
+		require.Negative(r.t, slices.Compare(g.Range.Start, g.Range.End), "a reversed range stops a store")
 		r.registered[g.Region] = sent{*g, e.Stream}
 		r.log = append(r.log, fmt.Sprintf("register %d [%s,%s) from %d", g.Region, plain(g.Range.Start),
 			plain(g.Range.End), g.Checkpoint))
@@ -162,6 +163,13 @@ func (r *rig) answer(kind sm.EffectKind, ev ports.Event) {
 	ev.Tok = r.pending[i].Tok
 	r.pending = slices.Delete(r.pending, i, i+1)
 	r.post(ev)
+}
+
+// answerProbes lets all pending probes succeed.
+func (r *rig) answerProbes() {
+	for slices.ContainsFunc(r.pending, func(e sm.Effect) bool { return e.Kind == sm.EffectProbe }) {
+		r.answer(sm.EffectProbe, ports.Event{Kind: ports.EventProbed})
+	}
 }
 
 // effects returns the effects on feeds since the last call.

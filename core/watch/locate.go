@@ -161,12 +161,19 @@ func (w *Watch) register(env *sm.Env, i int, region *sm.Region, to ports.Endpoin
 	w.spans.byID[s.id] = i
 	f.registrations++
 	w.report.Registrations++
-	end := s.keys.End
-	if len(end) == 0 && env.Codec.Keyspace == nil {
-		end = env.Codec.AboveAll() // an empty bound would make TiKV ignore the start, too
-	}
 	out.Register(f.stream, &ports.FeedRegistration{
-		FeedID: s.id, Epoch: region.Epoch, Checkpoint: s.resolved,
-		Range: ports.KeyRange{Start: env.Codec.RegionKey(nil, s.keys.Start), End: env.Codec.RegionBound(nil, end)},
+		FeedID: s.id, Epoch: region.Epoch, Checkpoint: s.resolved, Range: feedRange(env.Codec, s.keys),
 	})
+}
+
+// feedRange returns the bounds of a registration for a range that is not empty. Its end is always above its start: TiKV
+// ignores both bounds if one is empty (service.rs: handle_register), and panics if they are reversed (delegate.rs:
+// on_min_ts).
+func feedRange(codec key.Codec, r ports.KeyRange) ports.KeyRange {
+	if len(r.End) == 0 && codec.Keyspace == nil {
+		if r.End = codec.AboveAll(); r.Empty() {
+			r.End = key.Next(r.Start)
+		}
+	}
+	return ports.KeyRange{Start: codec.RegionKey(nil, r.Start), End: codec.RegionBound(nil, r.End)}
 }

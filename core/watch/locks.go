@@ -24,6 +24,8 @@ type lockWork struct {
 // heldRange is a run of adjacent spans whose resolved timestamps do not advance.
 type heldRange struct {
 	keys ports.KeyRange `fp:"shared"`
+	// first is the index that the first span had when the range was queued.
+	first int
 	// resolved is the highest resolved timestamp of the spans. holder is the start_ts of their oldest prewrite, or their
 	// lowest resolved timestamp if that is lower.
 	resolved, holder ports.Timestamp
@@ -52,7 +54,7 @@ func (w *Watch) findHeldSpans() {
 		s.held = 0
 		last := len(w.locks.queue) - 1
 		if last < 0 || !bytes.Equal(w.locks.queue[last].keys.End, s.keys.Start) {
-			w.locks.queue, last = append(w.locks.queue, heldRange{keys: s.keys, holder: noLimit}), last+1
+			w.locks.queue, last = append(w.locks.queue, heldRange{keys: s.keys, first: i, holder: noLimit}), last+1
 		}
 		r := &w.locks.queue[last]
 		r.keys.End, r.resolved, r.holder = s.keys.End, max(r.resolved, s.resolved), min(r.holder, s.resolved)
@@ -108,11 +110,14 @@ func (w *Watch) stepResolver(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 // commit_ts of its key (txn/actions/check_txn_status.rs: make_rollback). The search has raised the store's max_ts like
 // a read, so all commits up to maxTS are applied, and the next scan finds them.
 func (w *Watch) passRemovedLocks(r *heldRange, maxTS ports.Timestamp, out *sm.Effects) {
-	for i := range w.spans.all {
+	for i, more := r.first, true; more; i, more = w.spans.all[i].next, w.spans.all[i].next != 0 {
 		s := &w.spans.all[i]
 		searched := r.keys.Contains(s.keys.Start) &&
 			(len(r.keys.End) == 0 || len(s.keys.End) > 0 && bytes.Compare(s.keys.End, r.keys.End) <= 0)
-		if s.state == spanLive && searched && s.resolved <= r.resolved && s.resolved < maxTS {
+		if !searched {
+			return // after a merge, spans that are still held are queued again
+		}
+		if s.state == spanLive && s.resolved <= r.resolved && s.resolved < maxTS {
 			s.lockFree = maxTS
 			w.deregister(i, out)
 			w.spans.enqueue(i)

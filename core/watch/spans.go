@@ -157,16 +157,23 @@ const (
 	// rest in ticks.
 	eagerRetries = 2
 	maxRest      = 4
-	// silentTicks is the silence that ends a live registration or a feed. It doubles with each timeout, up to maxTimeouts
-	// times, since a store may be configured to send resolved timestamps more rarely.
-	silentTicks = 8
-	maxTimeouts = 6
-	// scanFactor extends that limit for a scan, which waits for other scans on its store.
-	scanFactor = 8
+	// silentTicks is the silence that ends a live registration. It doubles with each timeout, up to maxLiveTimeouts times,
+	// since a store may be configured to send resolved timestamps more rarely.
+	silentTicks     = 8
+	maxLiveTimeouts = 6
+	// scanTicks is that limit for a scan, and doubles up to maxTimeouts times, to nine hours. A store sends nothing while
+	// a scan waits for other scans or finds no rows (initializer.rs: initialize; delegate.rs: on_min_ts).
+	scanTicks   = 64
+	maxTimeouts = 9
 )
 
-// silenceLimit returns the ticks of silence that end a live registration or a feed.
-func (w *Watch) silenceLimit() uint16 { return silentTicks << w.timeouts }
+// silenceLimit returns the ticks of silence that end a span's registration.
+func (w *Watch) silenceLimit(s *span) uint16 {
+	if s.state == spanScanning {
+		return scanTicks << w.timeouts
+	}
+	return silentTicks << min(w.timeouts, maxLiveTimeouts)
+}
 
 // forget drops span i's registration, which the store has ended or is told to end. Its prewrites come again with the
 // next scan.
@@ -197,7 +204,8 @@ func (w *Watch) retry(i int, overloaded bool) {
 	s.state, s.rest = spanResting, max(s.failures, eagerRetries+1)-eagerRetries
 }
 
-// tickSpans counts a tick for each span. It reports whether silence has ended a registration.
+// tickSpans counts a tick for each span. It reports whether silence has ended a registration. A feed that has been
+// silent for as long ends with it.
 func (w *Watch) tickSpans(out *sm.Effects) (timedOut bool) {
 	for i := range w.spans.all {
 		s := &w.spans.all[i]
@@ -209,14 +217,19 @@ func (w *Watch) tickSpans(out *sm.Effects) (timedOut bool) {
 		if !s.registered() {
 			continue
 		}
-		limit := w.silenceLimit() * scanFactor
 		if s.state == spanLive {
-			limit, s.held = w.silenceLimit(), min(s.held+1, heldTicks)
+			s.held = min(s.held+1, heldTicks)
 		}
-		if s.silent++; s.silent > limit {
+		limit := w.silenceLimit(s)
+		if s.silent++; s.silent <= limit {
+			continue
+		}
+		if timedOut = true; w.feedOf(s.store).silent >= limit {
+			w.notify(Notice{Kind: NoticeSilent, Store: s.store})
+			w.closeFeed(s.store, out)
+		} else {
 			w.deregister(i, out)
 			w.retry(i, false)
-			timedOut = true
 		}
 	}
 	return timedOut

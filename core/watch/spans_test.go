@@ -2,6 +2,7 @@ package watch
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -144,17 +145,24 @@ func TestSilenceIsEvidence(t *testing.T) {
 		r.answer(sm.EffectProbe, ports.Event{Kind: ports.EventProbed, Cause: ports.Cause{Kind: ports.CauseTimeout}})
 		require.Equal(t, "cancel; open 1; register 1 [a,q) from 10", r.effects())
 	})
-	t.Run("stuck stream, with a growing limit", func(t *testing.T) {
+	t.Run("stuck stream", func(t *testing.T) {
+		r := live(t, Spec{}, "f", "k")
+		r.ticks(silentTicks, r.answerProbes, func() { r.resolve(2, 20+ports.Timestamp(r.now)) })
+		require.NotContains(t, r.effects(), "cancel")
+		r.ticks(1)
+		require.Contains(t, r.effects(), "cancel; open 1; register 1 [a,f) from 10; register 3 [k,q) from 10")
+		require.Equal(t, []NoticeKind{NoticeSilent}, r.notices())
+	})
+	t.Run("a scan gets more time with each attempt", func(t *testing.T) {
 		r := newRig(t, Spec{})
 		r.begin()
-		for _, limit := range []int{silentTicks, 2 * silentTicks} {
+		for n := range maxTimeouts + 2 {
 			r.effects()
-			r.ticks(probeTicks)
-			r.answer(sm.EffectProbe, ports.Event{Kind: ports.EventProbed})
-			r.ticks(limit - probeTicks)
+			r.ticks(scanTicks<<min(n, maxTimeouts), r.answerProbes)
 			require.Empty(t, r.effects())
-			r.ticks(1)
+			r.ticks(1+maxRest, r.answerProbes)
 			require.Equal(t, "cancel; open 1; register 1 [a,q) from 10", r.effects())
+			r.rows(1) // the silence begins anew
 		}
 	})
 	t.Run("one region", func(t *testing.T) {
@@ -166,6 +174,22 @@ func TestSilenceIsEvidence(t *testing.T) {
 		})
 		require.Equal(t, "deregister 3; register 3 [k,q) from 10", r.effects())
 	})
+}
+
+// The rig checks the bounds of each registration.
+func TestRegistrationEndsAboveItsStart(t *testing.T) {
+	for _, keyspace := range []*key.Keyspace{nil, {ID: 1}, {ID: 1<<24 - 1}} {
+		for _, n := range []int{1, key.DefaultLongest, key.DefaultLongest + 1, key.DefaultLongest + 21} {
+			high := strings.Repeat("\xff", n)
+			for start, bounds := range map[string][]string{high: nil, "s": {high}} {
+				r := newRig(t, Spec{Range: keys(start, "")})
+				r.env.Codec.Keyspace = keyspace
+				r.layout(1, bounds...)
+				r.begin()
+				require.Len(t, r.registered, 1+len(bounds))
+			}
+		}
+	}
 }
 
 func TestRawKeysAreRefusedBeforeARegistration(t *testing.T) {

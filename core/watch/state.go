@@ -131,6 +131,7 @@ func (l *lockWork) fingerprint(h *sm.Hash) {
 	h.Int(len(l.queue))
 	for i := range l.queue {
 		h.Range(l.queue[i].keys)
+		h.Int(l.queue[i].first)
 		h.TS(l.queue[i].resolved)
 		h.TS(l.queue[i].holder)
 	}

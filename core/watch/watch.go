@@ -257,10 +257,10 @@ func (w *Watch) onTick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if w.state != watchFollowing {
 		return
 	}
-	spanTimedOut := w.tickSpans(out)
-	if feedTimedOut := w.tickFeeds(env, now, out); spanTimedOut || feedTimedOut {
+	if w.tickSpans(out) {
 		w.timeouts = min(w.timeouts+1, maxTimeouts)
 	}
+	w.tickFeeds(env, now, out)
 	w.findHeldSpans()
 }
 

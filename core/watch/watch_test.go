@@ -172,6 +172,27 @@ func TestHeldSpanWithoutLocksAdvancesAfterANewScan(t *testing.T) {
 	require.Contains(t, r.next(), "b=1")
 }
 
+func TestSearchForLocksPassesOnlyItsOwnSpans(t *testing.T) {
+	for name, c := range map[string]struct {
+		searched heldRange
+		want     []ports.RegionID
+	}{
+		"in the middle":       {heldRange{keys: keys("c", "k"), first: 1}, []ports.RegionID{2, 3}},
+		"last span has grown": {heldRange{keys: keys("c", "g"), first: 1}, []ports.RegionID{2}},
+		"index was reused":    {heldRange{keys: keys("c", "k"), first: 3}, nil},
+	} {
+		r := live(t, Spec{}, "c", "f", "k")
+		var out sm.Effects
+		c.searched.resolved = start
+		r.passRemovedLocks(&c.searched, 50, &out)
+		var passed []ports.RegionID
+		for _, e := range out.List {
+			passed = append(passed, e.Registration.Region)
+		}
+		require.Equal(t, c.want, passed, name)
+	}
+}
+
 func TestReports(t *testing.T) {
 	r := live(t, Spec{}, "k")
 	_, _, due := r.TakeReport(&r.env, r.now)
