@@ -3,7 +3,6 @@ package watch
 import (
 	"bytes"
 	"cmp"
-	"slices"
 
 	"github.com/tikvx/tikvx/ports"
 )
@@ -41,7 +40,7 @@ func changeOf(key []byte, row *ports.FeedRow) Change {
 	return c
 }
 
-func compareChanges(a, b Change) int {
+func compareChanges(a, b *Change) int {
 	switch {
 	case a.CommitTS != b.CommitTS:
 		return cmp.Compare(a.CommitTS, b.CommitTS)
@@ -51,65 +50,42 @@ func compareChanges(a, b Change) int {
 	return bytes.Compare(a.Key, b.Key)
 }
 
-// buffer holds the changes that were not yielded yet, in any order and possibly more than once.
-type buffer struct {
-	list  []Change
-	bytes int
-	// oldest is the lowest commit_ts of a list that is not empty.
-	oldest ports.Timestamp
-}
+// buffer holds the changes that were not yielded yet, each once.
+type buffer struct{ entries }
 
-func (b *buffer) add(c Change) {
-	if len(b.list) == 0 || c.CommitTS < b.oldest {
-		b.oldest = c.CommitTS
-	}
-	b.list = append(b.list, c)
-	b.bytes += c.size()
-}
+// batchChanges is the number of changes after which a batch ends with the current commit_ts. It keeps a step short.
+const batchChanges = 1 << 13
 
-func (b *buffer) hasUpTo(ts ports.Timestamp) bool { return len(b.list) > 0 && b.oldest <= ts }
+func (b *buffer) hasUpTo(ts ports.Timestamp) bool { return !b.empty() && b.first().CommitTS <= ts }
 
-// sort orders the changes and removes the repeated ones.
-func (b *buffer) sort() {
-	slices.SortFunc(b.list, compareChanges)
-	b.list = slices.CompactFunc(b.list, func(x, y Change) bool { return compareChanges(x, y) == 0 })
-	b.bytes = 0
-	for i := range b.list {
-		b.bytes += b.list[i].size()
-	}
-}
+// newest returns the highest commit_ts of a buffer that is not empty.
+func (b *buffer) newest() ports.Timestamp { return b.at(b.last()).CommitTS }
 
-// take removes the changes up to a timestamp, and returns them in order with their size.
-func (b *buffer) take(through ports.Timestamp) ([]Change, int) {
-	if !b.hasUpTo(through) {
-		return nil, 0
-	}
-	all, taken := b.list, buffer{list: b.list[:0]}
-	*b = buffer{}
-	for i := range all {
-		if all[i].CommitTS <= through {
-			taken.list = append(taken.list, all[i])
-		} else {
-			b.add(all[i])
+// take removes the changes of the next batch, which ends at through or earlier. It also returns their size.
+func (b *buffer) take(through ports.Timestamp) (Batch, int) {
+	n, before := 0, b.bytes
+	for e := range b.all() {
+		if e.CommitTS > through {
+			break
+		}
+		if n++; n == batchChanges {
+			through = e.CommitTS
 		}
 	}
-	clear(all[len(taken.list):])
-	if len(taken.list) < len(all)/2 {
-		taken.list = slices.Clone(taken.list) // the caller may keep the batch
+	batch := Batch{Through: through}
+	if n > 0 {
+		batch.Changes = make([]Change, n)
 	}
-	taken.sort()
-	return slices.Clip(taken.list), taken.bytes
+	for i := range n {
+		batch.Changes[i] = b.remove(position{}).Change
+	}
+	return batch, before - b.bytes
 }
 
-// newest returns the highest commit_ts of a sorted buffer that is not empty.
-func (b *buffer) newest() ports.Timestamp { return b.list[len(b.list)-1].CommitTS }
-
-// dropAbove removes the changes above a timestamp from a sorted buffer.
+// dropAbove removes the changes above a timestamp.
 func (b *buffer) dropAbove(ts ports.Timestamp) {
-	for len(b.list) > 0 && b.newest() > ts {
-		last := len(b.list) - 1
-		b.bytes -= b.list[last].size()
-		b.list[last], b.list = Change{}, b.list[:last]
+	for !b.empty() && b.newest() > ts {
+		b.remove(b.last())
 	}
 }
 
@@ -123,16 +99,15 @@ func (w *Watch) lowerCeiling(commitTS ports.Timestamp) {
 	}
 }
 
-// shed brings the watch back within its buffer. It frees an eighth more, so that the next sort is some way off. The
-// changes of the oldest commit_ts go last, which lets each round of scans make progress.
+// shed brings the watch back within its buffer. The changes of the oldest commit_ts go last, which lets each round of
+// scans make progress.
 func (w *Watch) shed() {
 	b, limit := &w.buffer, w.spec.Buffer
-	b.sort()
 	if w.prewriteBytes > limit/2 {
 		w.dropPrewrites()
 	}
 	b.dropAbove(w.ceiling)
-	for w.Buffered() > limit-limit/8 && len(b.list) > 0 && b.newest() > b.oldest {
+	for w.Buffered() > limit && !b.empty() && b.newest() > b.first().CommitTS {
 		w.lowerCeiling(b.newest())
 		b.dropAbove(w.ceiling)
 	}
@@ -140,8 +115,8 @@ func (w *Watch) shed() {
 		w.dropPrewrites()
 		b.dropAbove(w.ceiling)
 	}
-	if w.Buffered() > limit && len(b.list) > 0 {
-		if w.lowerCeiling(b.oldest); b.bytes > limit {
+	if w.Buffered() > limit && !b.empty() {
+		if w.lowerCeiling(b.newest()); b.bytes > limit {
 			w.oversize = b.bytes
 		}
 		*b = buffer{}

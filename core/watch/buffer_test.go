@@ -2,6 +2,7 @@ package watch
 
 import (
 	"fmt"
+	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -19,7 +20,7 @@ func TestBacklogCostsAboutOneScanForEachBuffer(t *testing.T) {
 	r.begin()
 	var got []ports.Timestamp
 	for scans := 0; len(got) < changes; scans++ {
-		require.LessOrEqual(t, scans, changes/(perBuffer*7/8))
+		require.LessOrEqual(t, scans, changes/perBuffer)
 		for ts := start + changes; ts > r.registered[1].Checkpoint; ts-- {
 			r.rows(1, committed("b=1", ts))
 			require.LessOrEqual(t, r.Buffered(), r.spec.Buffer)
@@ -95,16 +96,57 @@ func TestScanThatHasLostPrewritesTrustsNoOthers(t *testing.T) {
 	require.Equal(t, "through 20", r.next())
 }
 
-func TestFinishedTransactionFreesItsPrewrites(t *testing.T) {
-	r := live(t, Spec{})
-	for _, kind := range []ports.RowKind{ports.RowPrewrite, ports.RowCommit} {
-		for i := range 2 * keptPrewrites {
-			r.rows(1, row(kind, fmt.Sprintf("b%d=1", i), 20, 21))
+func liveHeap() int {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&stats)
+	return int(stats.HeapAlloc)
+}
+
+// One prewrite in a hundred belongs to a key that is not committed.
+func TestHeapFollowsTheCountedBytes(t *testing.T) {
+	for _, keyLen := range []int{12, 1030} {
+		r := live(t, Spec{Buffer: 4 << 20})
+		base, n := liveHeap(), r.spec.Buffer/(changeOverhead+keyLen)
+		check := func(when string) {
+			require.LessOrEqual(t, liveHeap()-base, r.Buffered()*5/4+64<<10, "%s, keys of %d bytes", when, keyLen)
+		}
+		for _, kind := range []ports.RowKind{ports.RowPrewrite, ports.RowCommit} {
+			for i := range n {
+				if kind == ports.RowPrewrite || i%100 != 0 {
+					r.rows(1, row(kind, fmt.Sprintf("b%0*d=", keyLen-1, i), 20, 21))
+				}
+			}
+			require.Equal(t, n*(changeOverhead+keyLen), r.Buffered())
+			check("full")
+		}
+		r.resolve(1, 50)
+		check("lent")
+		r.batches = nil
+		r.demand()
+		require.Less(t, r.Buffered(), r.spec.Buffer/90)
+		check("yielded")
+		runtime.KeepAlive(r)
+	}
+}
+
+func TestLargeBacklogComesInSeveralBatchesOfWholeCommits(t *testing.T) {
+	const commits, perCommit = batchChanges / 2, 3
+	r := live(t, Spec{Buffer: 64 << 20})
+	for k := range perCommit {
+		for i := range commits {
+			r.rows(1, committed(fmt.Sprintf("b%d=1", k), start+1+ports.Timestamp(i*7919%commits)))
 		}
 	}
-	require.Zero(t, r.spans.all[0].prewrites)
-	r.resolve(1, 50)
-	require.Len(t, r.batches[0].Changes, 2*keptPrewrites)
+	r.resolve(1, current)
+	r.demand()
+	require.Len(t, r.batches, 2)
+	first, second := r.batches[0], r.batches[1]
+	require.Len(t, first.Changes, (batchChanges/perCommit+1)*perCommit)
+	require.Equal(t, first.Changes[len(first.Changes)-1].CommitTS, first.Through)
+	require.Equal(t, first.Through+1, second.Changes[0].CommitTS)
+	require.Len(t, second.Changes, commits*perCommit-len(first.Changes))
+	require.Equal(t, current, second.Through)
 }
 
 // BenchmarkChanges matches, orders and yields two-phase commits of 100-byte values, 100,000 for each resolved
@@ -125,9 +167,12 @@ func BenchmarkChanges(b *testing.B) {
 		}
 		if r.rows(1, rows...); (n+perMessage)%perBatch == 0 {
 			r.resolve(1, ts+2*perMessage-1)
-			require.Len(b, r.batches[0].Changes, perBatch)
-			r.batches = nil
-			r.demand()
+			changes := 0
+			for len(r.batches) > 0 {
+				changes, r.batches = changes+len(r.batches[0].Changes), nil
+				r.demand()
+			}
+			require.Equal(b, perBatch, changes)
 		}
 	}
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "changes/s")

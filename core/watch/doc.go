@@ -6,9 +6,9 @@
 //
 // The range is divided into spans without gaps. A span lies in one region while it is registered, and has its own
 // resolved timestamp: all its changes up to there are in the buffer or were yielded. When a registration ends, the span
-// is registered again from that timestamp. Changes that come twice are removed when the buffer is sorted. A batch ends
-// at the lowest resolved timestamp, and never passes the checkpoint of a scan before the GC safe point was compared
-// with it.
+// is registered again from that timestamp. The buffer is an ordered set, so a change that comes twice is kept once. A
+// batch ends at the lowest resolved timestamp or earlier, and never passes the checkpoint of a scan before the GC safe
+// point was compared with it.
 //
 // # The ceiling
 //

@@ -58,8 +58,8 @@ func (w *Watch) findHeldSpans() {
 		}
 		r := &w.locks.queue[last]
 		r.keys.End, r.resolved, r.holder = s.keys.End, max(r.resolved, s.resolved), min(r.holder, s.resolved)
-		for n := range s.prewrites.list {
-			r.holder = min(r.holder, s.prewrites.list[n].StartTS)
+		if !s.prewrites.empty() {
+			r.holder = min(r.holder, s.prewrites.first().StartTS)
 		}
 	}
 }

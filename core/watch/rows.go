@@ -2,70 +2,32 @@ package watch
 
 import (
 	"bytes"
-	"slices"
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
 
-// prewrite is what a registration knows of one transaction's write of one key. During the scan, live rows and scanned
-// rows come in any order, so a commit (CommitTS) or a rollback is only noted until RowInitialized.
-type prewrite struct {
-	Change
-	// written is set if a prewrite row has come. ambiguous is set if two different ones came during the scan.
-	written, ambiguous, rolledBack bool
+// findPrewrite returns the position of the prewrite that a row belongs to.
+func (s *span) findPrewrite(key []byte, row *ports.FeedRow) (position, bool) {
+	return s.prewrites.find(&Change{Key: key, StartTS: row.StartTS})
 }
 
-type prewriteID struct {
-	startTS ports.Timestamp
-	key     string
+func (w *Watch) addPrewrite(s *span, at position, p *entry) {
+	s.prewrites.insert(at, p)
+	w.prewriteBytes += p.size()
 }
 
-// prewrites is a set of prewrites with a deterministic order.
-type prewrites struct {
-	list  []prewrite
-	index map[prewriteID]int `fp:"-"`
-	bytes int
+func (w *Watch) removePrewrite(s *span, at position) *entry {
+	p := s.prewrites.remove(at)
+	w.prewriteBytes -= p.size()
+	return p
 }
 
-// find returns the position of a prewrite.
-func (p *prewrites) find(startTS ports.Timestamp, key []byte) (int, bool) {
-	i, ok := p.index[prewriteID{startTS, string(key)}]
-	return i, ok
-}
-
-// addPrewrite adds an entry for a write that has none, and returns it.
-func (w *Watch) addPrewrite(p *prewrites, c Change) *prewrite {
-	if p.index == nil {
-		p.index = map[prewriteID]int{}
-	}
-	p.index[prewriteID{c.StartTS, string(c.Key)}] = len(p.list)
-	p.list = append(p.list, prewrite{Change: c})
-	w.countPrewrite(p, c.size())
-	return &p.list[len(p.list)-1]
-}
-
-func (w *Watch) countPrewrite(p *prewrites, size int) {
-	p.bytes += size
-	w.prewriteBytes += size
-}
-
-// keptPrewrites is the capacity above which an empty set gives its memory back.
-const keptPrewrites = 64
-
-// removePrewrite removes and returns the entry at position i. The last entry takes its place.
-func (w *Watch) removePrewrite(p *prewrites, i int) prewrite {
-	removed, last := p.list[i], len(p.list)-1
-	w.countPrewrite(p, -removed.size())
-	delete(p.index, prewriteID{removed.StartTS, string(removed.Key)})
-	if moved := &p.list[last]; i != last {
-		p.list[i], p.index[prewriteID{moved.StartTS, string(moved.Key)}] = *moved, i
-	}
-	p.list[last], p.list = prewrite{}, p.list[:last]
-	if last == 0 && cap(p.list) > keptPrewrites {
-		*p = prewrites{}
-	}
-	return removed
+// commit turns a prewrite that is in no set into a change.
+func (p *entry) commit(commitTS ports.Timestamp) *entry {
+	*p = entry{Change: p.Change}
+	p.CommitTS = commitTS
+	return p
 }
 
 // onRow handles a row of a span's registration.
@@ -87,7 +49,7 @@ func (w *Watch) onRow(s *span, row *ports.FeedRow) {
 	switch row.Kind {
 	case ports.RowCommitted:
 		if w.keeps(s, row.CommitTS) {
-			w.buffer.add(changeOf(key, row))
+			w.buffer.add(&entry{Change: changeOf(key, row)})
 		}
 	case ports.RowPrewrite:
 		w.onPrewrite(s, key, row)
@@ -126,32 +88,34 @@ func (w *Watch) onPrewrite(s *span, key []byte, row *ports.FeedRow) {
 	if row.StartTS >= w.ceiling || s.lossy {
 		return
 	}
-	p, c := &s.prewrites, changeOf(key, row)
+	c := changeOf(key, row)
 	c.CommitTS = 0
-	i, known := p.find(row.StartTS, key)
+	at, known := s.findPrewrite(key, row)
 	if !known {
-		w.addPrewrite(p, c).written = true
+		w.addPrewrite(s, at, &entry{Change: c, written: true})
 		return
 	}
-	old := &p.list[i]
+	old := s.prewrites.at(at)
 	differs := old.written && (old.Deleted != c.Deleted || !bytes.Equal(old.Value, c.Value))
-	w.countPrewrite(p, c.size()-old.size())
-	c.CommitTS = old.CommitTS
+	s.prewrites.bytes += c.size() - old.size()
+	w.prewriteBytes += c.size() - old.size()
 	old.Change, old.written, old.ambiguous = c, true, s.state == spanScanning && (old.ambiguous || differs)
 }
 
 // noteOutcome notes a commit or a rollback that comes during the scan.
 func (w *Watch) noteOutcome(s *span, key []byte, row *ports.FeedRow) {
-	var p *prewrite
-	if i, known := s.prewrites.find(row.StartTS, key); known {
-		p = &s.prewrites.list[i]
-	} else if row.StartTS < w.ceiling {
-		p = w.addPrewrite(&s.prewrites, Change{Key: bytes.Clone(key), StartTS: row.StartTS})
-	} else {
+	var p *entry
+	switch at, known := s.findPrewrite(key, row); {
+	case known:
+		p = s.prewrites.at(at)
+	case row.StartTS < w.ceiling:
+		p = &entry{Change: Change{Key: bytes.Clone(key), StartTS: row.StartTS}}
+		w.addPrewrite(s, at, p)
+	default:
 		return
 	}
 	if row.Kind == ports.RowCommit && w.keeps(s, row.CommitTS) {
-		p.CommitTS = row.CommitTS
+		p.committed = row.CommitTS
 	} else {
 		p.rolledBack = true
 	}
@@ -159,20 +123,18 @@ func (w *Watch) noteOutcome(s *span, key []byte, row *ports.FeedRow) {
 
 // onOutcome matches a commit or a rollback with its prewrite, after the scan.
 func (w *Watch) onOutcome(s *span, key []byte, row *ports.FeedRow) {
-	var p prewrite
-	if i, known := s.prewrites.find(row.StartTS, key); known {
-		p = w.removePrewrite(&s.prewrites, i)
+	var p *entry
+	if at, known := s.findPrewrite(key, row); known {
+		p = w.removePrewrite(s, at)
 	}
 	if row.Kind == ports.RowRollback || !w.keeps(s, row.CommitTS) {
 		return
 	}
-	contradicted := p.Deleted != row.Deleted || len(row.Value) > 0 && !bytes.Equal(p.Value, row.Value)
-	if !p.written || p.ambiguous || contradicted {
+	if p == nil || p.ambiguous || p.Deleted != row.Deleted || len(row.Value) > 0 && !bytes.Equal(p.Value, row.Value) {
 		w.lowerCeiling(row.CommitTS)
 		return
 	}
-	p.CommitTS = row.CommitTS
-	w.buffer.add(p.Change)
+	w.buffer.add(p.commit(row.CommitTS))
 }
 
 // onInitialized ends a span's scan, and applies the commits and rollbacks that came during it.
@@ -185,42 +147,37 @@ func (w *Watch) onInitialized(s *span) {
 	if s.lockFree > s.resolved {
 		w.spans.raise(s, s.lockFree)
 	}
-	var unmatched []Change
-	for i := len(s.prewrites.list) - 1; i >= 0; i-- {
-		if p := &s.prewrites.list[i]; p.CommitTS == 0 && !p.rolledBack {
-			continue
-		}
-		switch p := w.removePrewrite(&s.prewrites, i); {
-		case p.CommitTS == 0 || p.CommitTS > w.ceiling:
+	noted := s.prewrites
+	s.prewrites, w.prewriteBytes = entries{}, w.prewriteBytes-noted.bytes
+	for p := range noted.all() {
+		switch {
+		case p.committed == 0 && !p.rolledBack:
+			s.prewrites.add(p)
+		case p.committed == 0 || p.committed > w.ceiling:
 		case p.written && !p.ambiguous:
-			w.buffer.add(p.Change)
+			w.buffer.add(p.commit(p.committed))
 		default:
-			unmatched = append(unmatched, p.Change)
+			// The scan has usually found this commit as a complete version.
+			if _, found := w.buffer.find(&p.commit(p.committed).Change); !found {
+				w.lowerCeiling(p.CommitTS)
+			}
 		}
 	}
-	if len(unmatched) == 0 {
-		return
-	}
-	// The scan has usually found these commits as complete versions.
-	w.buffer.sort()
-	for i := range unmatched {
-		if _, found := slices.BinarySearchFunc(w.buffer.list, unmatched[i], compareChanges); !found {
-			w.lowerCeiling(unmatched[i].CommitTS)
-		}
-	}
+	w.prewriteBytes += s.prewrites.bytes
 }
 
 // dropPrewrites frees the prewrites of all spans. A later commit of one of them lowers the ceiling.
 func (w *Watch) dropPrewrites() {
 	for i := range w.spans.all {
 		s := &w.spans.all[i]
-		for n := range s.prewrites.list {
-			if commitTS := s.prewrites.list[n].CommitTS; commitTS != 0 {
-				w.lowerCeiling(commitTS)
+		if s.state == spanScanning {
+			for p := range s.prewrites.all() {
+				if s.lossy = true; p.committed != 0 {
+					w.lowerCeiling(p.committed)
+				}
 			}
 		}
-		s.lossy = s.lossy || s.state == spanScanning && len(s.prewrites.list) > 0
-		s.prewrites = prewrites{}
+		s.prewrites = entries{}
 	}
 	w.prewriteBytes = 0
 }

@@ -39,7 +39,7 @@ type registration struct {
 	nearRaw bool
 	// lossy is set if prewrites were dropped during the scan. The scan's other prewrites may be older than those.
 	lossy     bool
-	prewrites prewrites
+	prewrites entries
 }
 
 type spanState uint8

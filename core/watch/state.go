@@ -14,8 +14,7 @@ func (w *Watch) CloneInto(dst *Watch) {
 	l := &dst.spans
 	l.all, l.free, l.queue, l.byID = slices.Clone(l.all), slices.Clone(l.free), slices.Clone(l.queue), maps.Clone(l.byID)
 	for i := range l.all {
-		p := &l.all[i].prewrites
-		p.list, p.index = slices.Clone(p.list), maps.Clone(p.index)
+		l.all[i].prewrites = l.all[i].prewrites.clone()
 	}
 	dst.locators = make([]locator, len(w.locators))
 	for i := range w.locators {
@@ -24,8 +23,20 @@ func (w *Watch) CloneInto(dst *Watch) {
 	}
 	dst.locks = lockWork{queue: slices.Clone(w.locks.queue), running: w.locks.running, maxTS: w.locks.maxTS}
 	w.locks.resolver.CloneInto(&dst.locks.resolver)
-	dst.feeds, dst.buffer.list = slices.Clone(w.feeds), slices.Clone(w.buffer.list)
+	dst.feeds, dst.buffer.entries = slices.Clone(w.feeds), w.buffer.clone()
 	dst.batch.Changes, dst.report.notices = slices.Clone(w.batch.Changes), slices.Clone(w.report.notices)
+}
+
+func (s *entries) clone() entries {
+	c := entries{chunks: slices.Clone(s.chunks), bytes: s.bytes}
+	for i, chunk := range s.chunks {
+		c.chunks[i] = make([]*entry, len(chunk))
+		for n, e := range chunk {
+			copied := *e
+			c.chunks[i][n] = &copied
+		}
+	}
+	return c
 }
 
 // Fingerprint implements [sm.Machine].
@@ -58,12 +69,7 @@ func (w *Watch) Fingerprint(h *sm.Hash) {
 	w.check.Fingerprint(h)
 	h.TS(w.checking)
 	h.TS(w.unchecked)
-	h.Int(len(w.buffer.list))
-	for i := range w.buffer.list {
-		w.buffer.list[i].fingerprint(h)
-	}
-	h.Int(w.buffer.bytes)
-	h.TS(w.buffer.oldest)
+	w.buffer.fingerprint(h)
 	h.Int(w.prewriteBytes)
 	h.Int(w.lentBytes)
 	h.TS(w.ceiling)
@@ -99,24 +105,33 @@ func (s *span) fingerprint(h *sm.Hash) {
 	h.TS(s.lockFree)
 	h.Bool(s.nearRaw)
 	h.Bool(s.lossy)
-	h.Int(s.prewrites.bytes)
-	h.Int(len(s.prewrites.list))
-	for i := range s.prewrites.list {
-		p := &s.prewrites.list[i]
-		p.fingerprint(h)
-		h.Bool(p.written)
-		h.Bool(p.ambiguous)
-		h.Bool(p.rolledBack)
+	s.prewrites.fingerprint(h)
+}
+
+func (s *entries) fingerprint(h *sm.Hash) {
+	h.Int(s.bytes)
+	h.Int(len(s.chunks))
+	for _, chunk := range s.chunks {
+		h.Int(len(chunk))
+		for _, e := range chunk {
+			if e != nil {
+				e.fingerprint(h)
+			}
+		}
 	}
 }
 
-func (c *Change) fingerprint(h *sm.Hash) {
-	h.Bytes(c.Key)
-	h.Bytes(c.Value)
-	h.Bytes(c.Previous)
-	h.Bool(c.Deleted)
-	h.TS(c.StartTS)
-	h.TS(c.CommitTS)
+func (e *entry) fingerprint(h *sm.Hash) {
+	h.Bytes(e.Key)
+	h.Bytes(e.Value)
+	h.Bytes(e.Previous)
+	h.Bool(e.Deleted)
+	h.TS(e.StartTS)
+	h.TS(e.CommitTS)
+	h.TS(e.committed)
+	h.Bool(e.rolledBack)
+	h.Bool(e.written)
+	h.Bool(e.ambiguous)
 }
 
 func (f *feed) fingerprint(h *sm.Hash) {

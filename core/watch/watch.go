@@ -350,12 +350,12 @@ func (w *Watch) yield(now ports.Instant) {
 	if !w.buffer.hasUpTo(through) && w.state != watchPaused && w.yieldedAt != 0 && now < w.yieldedAt.Add(emptyBatchGap) {
 		return
 	}
-	w.yielded, w.yieldedAt, w.timeouts = through, now, 0
+	batch, size := w.buffer.take(through)
+	w.yielded, w.yieldedAt, w.timeouts = batch.Through, now, 0
 	if w.spec.First {
 		return
 	}
-	w.batch.Changes, w.lentBytes = w.buffer.take(through)
-	w.batch.Through, w.wanted = through, false
+	w.batch, w.lentBytes, w.wanted = batch, size, false
 	w.report.Changes += len(w.batch.Changes)
 }
 

@@ -1,0 +1,116 @@
+package watch
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/tikvx/tikvx/ports"
+)
+
+// entry is a change in the buffer, or a prewrite. A prewrite has no CommitTS, and only it uses the other fields.
+type entry struct {
+	Change
+	// committed and rolledBack note an outcome until RowInitialized, since live rows and scanned rows come in any order.
+	committed  ports.Timestamp
+	rolledBack bool
+	// written is set if a prewrite row has come. ambiguous is set if two different ones came during the scan.
+	written, ambiguous bool
+}
+
+// entries is a set in the order of compareChanges. It is kept in order all the time, because a sort of a full buffer
+// would hold up the loop that the watch shares with other calls. Its memory follows its size: an entry and its pointer
+// take about changeOverhead bytes.
+type entries struct {
+	// chunks are not empty, and have at most maxChunk entries each.
+	chunks [][]*entry
+	// bytes is the sum of the entries' sizes.
+	bytes int
+}
+
+const maxChunk = 128
+
+// position is the place of an entry. It is valid until the set changes.
+type position struct{ chunk, index int }
+
+func (s *entries) empty() bool { return len(s.chunks) == 0 }
+
+func (s *entries) at(p position) *entry { return s.chunks[p.chunk][p.index] }
+
+// first returns the lowest entry of a set that is not empty.
+func (s *entries) first() *entry { return s.chunks[0][0] }
+
+// last returns the position of the highest entry of a set that is not empty.
+func (s *entries) last() position {
+	chunk := len(s.chunks) - 1
+	return position{chunk, len(s.chunks[chunk]) - 1}
+}
+
+// all yields the entries in order. The set must not change meanwhile.
+func (s *entries) all() iter.Seq[*entry] {
+	return func(yield func(*entry) bool) {
+		for _, chunk := range s.chunks {
+			for _, e := range chunk {
+				if !yield(e) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// find returns the position of the entry with c's timestamps and key, or the position at which it belongs.
+func (s *entries) find(c *Change) (p position, found bool) {
+	if s.empty() {
+		return p, false
+	}
+	for end := len(s.chunks) - 1; p.chunk < end; {
+		mid := (p.chunk + end) / 2
+		if chunk := s.chunks[mid]; compareChanges(&chunk[len(chunk)-1].Change, c) < 0 {
+			p.chunk = mid + 1
+		} else {
+			end = mid
+		}
+	}
+	p.index, found = slices.BinarySearchFunc(s.chunks[p.chunk], c, func(e *entry, c *Change) int {
+		return compareChanges(&e.Change, c)
+	})
+	return p, found
+}
+
+// insert puts an entry at the position that find has returned for it.
+func (s *entries) insert(p position, e *entry) {
+	if s.empty() {
+		s.chunks = [][]*entry{nil}
+	}
+	s.bytes += e.size()
+	chunk := slices.Insert(s.chunks[p.chunk], p.index, e)
+	if s.chunks[p.chunk] = chunk; len(chunk) > maxChunk {
+		s.chunks[p.chunk] = slices.Clone(chunk[:maxChunk/2])
+		s.chunks = slices.Insert(s.chunks, p.chunk+1, slices.Clone(chunk[maxChunk/2:]))
+	}
+}
+
+// add inserts an entry, unless the set has it.
+func (s *entries) add(e *entry) {
+	if p, found := s.find(&e.Change); !found {
+		s.insert(p, e)
+	}
+}
+
+// remove removes and returns an entry.
+func (s *entries) remove(p position) *entry {
+	e := s.at(p)
+	s.bytes -= e.size()
+	if s.chunks[p.chunk] = without(s.chunks[p.chunk], p.index); s.chunks[p.chunk] == nil {
+		s.chunks = without(s.chunks, p.chunk)
+	}
+	return e
+}
+
+// without deletes an element, and gives back the memory of a list that has shrunk to a quarter. An empty result is nil.
+func without[T any](list []T, i int) []T {
+	if list = slices.Delete(list, i, i+1); len(list) <= cap(list)/4 {
+		return append([]T(nil), list...)
+	}
+	return list
+}
