@@ -32,10 +32,10 @@ const DefaultWatchBuffer = 64 << 20
 const minWatchBuffer = 1 << 10
 
 // WatchBuffer limits the memory of a watch, in bytes, including the batch that its loop is processing. A change counts
-// with its key, its value, its previous value and 128 bytes. When the buffer is full, the watch drops its newest
-// changes and has the stores scan for them again, so a backlog of n buffers costs about n scans of the range. If the
-// changes of one commit timestamp exceed the buffer, the watch ends with [ErrTooLarge] after all earlier changes. A
-// size below 1 KiB causes [ErrMisuse].
+// with its key, its value, its previous value and 128 bytes. The allocator's rounding can add a quarter, and messages
+// in transit are not counted. When the buffer is full, the watch drops its newest changes and has the stores scan for
+// them again, so a backlog of n buffers costs about n scans of the range. If the changes of one commit timestamp exceed
+// the buffer, the watch ends with [ErrTooLarge] after all earlier changes. A size below 1 KiB causes [ErrMisuse].
 func WatchBuffer(size int) WatchOption { return watchBuffer(size) }
 
 type watchBuffer int
