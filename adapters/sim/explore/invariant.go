@@ -237,7 +237,7 @@ func (c *client) checkTerminal(e *engine) string {
 
 // checkUnexplainedFailure checks a call that failed although there was no fault, no operator and no expired lock. The
 // transaction then cannot have lost its locks, and a write conflict requires another transaction that was not yet
-// committed at the read timestamp.
+// committed at the read timestamp, or a false claim that a serializable commit has found.
 func (x *Explorer) checkUnexplainedFailure(s *state, member int, e *edge) string {
 	switch {
 	case s.leaps != 0 || s.spent != Budget{} || x.aborting:
@@ -246,6 +246,8 @@ func (x *Explorer) checkUnexplainedFailure(s *state, member int, e *edge) string
 		return "aborted as if it had ended, and no lock has expired"
 	case e.conflict == ports.MaxTimestamp:
 		return "a write conflict, although it has read nothing without a lock"
+	case s.clients[member].client.claimsWrongly(s.engine):
+		return ""
 	}
 	for i := range x.config.Clients {
 		c := s.clients[i].client
