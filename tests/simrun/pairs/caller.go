@@ -205,7 +205,9 @@ func (c *caller) checkError(s *step, err error) error {
 		return err // a statement returns the error of its call
 	} else if t != nil && (s == nil || s.call.on == onTxn) {
 		t.checked = e
-		if c.checkErrorKey(e, func(k string) bool { return t.touched[k] }); c.mayFail(s, e) {
+		validated := s == nil && errors.Is(e, app.ErrConflict) && c.scopes.txn.has("Serializable")
+		c.checkErrorKey(e, func(k string) bool { return t.touched[k] || validated && slices.Contains(t.readKeys, k) })
+		if c.mayFail(s, e) {
 			return err
 		}
 	}

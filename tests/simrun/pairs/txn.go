@@ -20,6 +20,8 @@ type txn struct {
 	seen map[string]value
 	// stored has the results that calls have returned from the stores, apart from the discarded runs of statements.
 	stored []read
+	// readKeys has the keys of all reads, also of those discarded runs.
+	readKeys []string
 	// view has the reads without a lock since the read timestamp last moved, or is nil. floor is the least possible read
 	// timestamp.
 	view  *view

@@ -15,6 +15,7 @@ func (c *caller) txnView() *view {
 func (c *caller) saw(reads []read) {
 	t := c.txn
 	for _, r := range reads {
+		t.readKeys = append(t.readKeys, r.key)
 		w, written := t.writes[r.key]
 		_, locked := t.locked[r.key]
 		switch {
