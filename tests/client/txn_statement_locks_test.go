@@ -139,6 +139,23 @@ func TestStatementLocksReturnWhatTheirOptionsRequest(t *testing.T) {
 	}
 }
 
+// Stores accept WakeUpModeForceLock, which a statement uses for a single key, only in a request with one key.
+func TestStatementLocksSeveralKeysOfARegion(t *testing.T) {
+	t.Parallel()
+	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, _ *sim.Task, _ *sim.World) {
+		require.NoError(t, put(ctx, db, "a", "1", "b", "2"))
+		tx, err := db.Begin(ctx, app.Pessimistic())
+		require.NoError(t, err)
+		require.NoError(t, tx.Statement(ctx, func(ctx context.Context) error {
+			locked, err := tx.Lock(ctx, keyList("a", "b"), app.ReturnValues())
+			require.NoError(t, err)
+			require.Equal(t, "a=1 b=2", formatPairs(locked.Pairs))
+			return nil
+		}))
+		require.NoError(t, tx.Rollback(ctx))
+	})
+}
+
 func replaceAAndDeleteB(ctx context.Context, db *app.Client) error {
 	return db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
 		return errors.Join(putPairs(tx, "a=new"), tx.Delete(b("b")))
