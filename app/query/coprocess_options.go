@@ -89,7 +89,8 @@ func Streamed() PlanOption { return planOption(func(s *planSettings) { s.streame
 // OnTiFlash lets TiFlash's replicas run the plan, one request for each region. If a replica fails, the next one is
 // tried; TiKV never runs the plan. Replicas that PD reports as pending or down are tried last. [app.PreferStores]
 // applies, and the snapshot's other replica options do not. A region without such a replica is [app.ErrRejected], after
-// the client has waited a few seconds for PD to report one.
+// the client has waited a few seconds for PD to report one. Only leaders can make the check of
+// [app.ReadCommittedChecked], so the plan reads such a snapshot without it, and may miss newer versions.
 //
 // The option needs a [PlanDAG], and excludes [Pages], [PageBytes], [ByBucket], [ByStore], [Streamed] and
 // [CacheResults]. To send one request to each store, use [Direct.Assign] and [Direct.Stream].
@@ -170,6 +171,10 @@ func (s *planSettings) fill(spec *copr.Spec) {
 			replicas.Labels = own.Labels
 		}
 		spec.Options.Attributes.Replicas = replicas
+		if spec.Options.Isolation == ports.IsolationRCCheckTS {
+			// A checked read on another replica would not raise the leader's max_ts, so a commit could land below it.
+			spec.Options.Isolation = ports.IsolationSI
+		}
 	}
 	if s.caching {
 		plan := binary.AppendVarint(binary.AppendVarint(nil, spec.Kind), spec.SchemaVersion)
