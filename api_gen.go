@@ -799,6 +799,8 @@ func HoldGC() TxnOption { return app.HoldGC() }
 // label to skip writes that were replicated from another cluster. TiCDC defines the
 // meaning of id. The default, 0, is no label. The option works with every kind of
 // transaction and commit, and applies to all attempts of [app.Client.Update].
+//
+// TiKV's change feed leaves out transactions with an id above 255, so watches miss them.
 func TxnSource(id uint64) TxnOption { return app.TxnSource(id) }
 
 // AllowDiskFull allows a transaction to write to stores whose disks are almost full. Such

@@ -127,6 +127,8 @@ func (o reportCommit) applyTxn(t *Txn) {
 // TxnSource labels a transaction's writes for readers of the change log: TiCDC uses the label to skip writes that were
 // replicated from another cluster. TiCDC defines the meaning of id. The default, 0, is no label. The option works with
 // every kind of transaction and commit, and applies to all attempts of [Client.Update].
+//
+// TiKV's change feed leaves out transactions with an id above 255, so watches miss them.
 func TxnSource(id uint64) TxnOption { return txnSource(id) }
 
 type txnSource uint64

@@ -485,3 +485,24 @@ func TestWatchFailsOnANetworkWithoutWorkingFeeds(t *testing.T) {
 		})
 	}
 }
+
+// TiKV 8.5.7 behaves in this way, in the live feed and in the initial scan.
+func TestWatchMissesLargeTxnSources(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.put("z=outside")
+	start := c.w.Allocated()
+	live := c.follow(c.db, start)
+	require.Empty(t, live.catchUp(time.Minute))
+	for _, id := range []uint64{1, 256, 255, 1 << 40} {
+		c.must(func(ctx context.Context) error {
+			return c.db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
+				return putPairs(tx, fmt.Sprint("a=", id))
+			}, app.TxnSource(id))
+		})
+	}
+	for _, f := range []*follower{live, c.follow(c.db, start)} {
+		require.Equal(t, "a=1 a=255", f.catchUp(time.Minute))
+		f.cancel()
+	}
+}

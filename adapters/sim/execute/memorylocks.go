@@ -38,5 +38,5 @@ func (srv *Server) prewriteState(s *store.Store, hdr *ports.Header, q *ports.Pre
 	if s.Applying {
 		maxTS = s.Chosen
 	}
-	return mvcc.StoreState{MaxTS: maxTS, Retry: hdr.IsRetry || srv.knownCommitted(s, q)}
+	return mvcc.StoreState{MaxTS: maxTS, Retry: hdr.IsRetry || srv.knownCommitted(s, q), TxnSource: hdr.TxnSource}
 }

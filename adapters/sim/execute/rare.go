@@ -60,13 +60,15 @@ var rareCommands = [ports.Verbs]rareCommand{
 	ports.VerbTxnHeartBeat:        onData((*mvcc.Engine).TxnHeartBeat),
 	ports.VerbPessimisticRollback: onExtent((*mvcc.Engine).PessimisticRollback),
 	ports.VerbScanLock:            onExtent((*mvcc.Engine).ScanLock),
-	ports.VerbFlush:               onData((*mvcc.Engine).Flush),
 	ports.VerbBufferBatchGet:      onData((*mvcc.Engine).BufferBatchGet),
 	ports.VerbMvccGetByKey:        onData((*mvcc.Engine).MvccGetByKey),
 	ports.VerbMvccGetByStartTS:    onExtent((*mvcc.Engine).MvccGetByStartTS),
 	ports.VerbRawChecksum:         onRaw(mvcc.Raw.Checksum),
 	ports.VerbRawBatchScan:        onRaw(mvcc.Raw.BatchScan),
 
+	ports.VerbFlush: newHandler(func(at execution, q *ports.FlushRequest, reply *ports.FlushReply) {
+		at.data.FlushFrom(at.hdr.TxnSource, q, reply)
+	}),
 	ports.VerbCheckSecondaryLocks: newHandler(
 		func(at execution, q *ports.CheckSecondaryLocksRequest, reply *ports.CheckSecondaryLocksReply) {
 			at.data.CheckSecondaryLocks(q, reply)

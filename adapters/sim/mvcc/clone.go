@@ -115,7 +115,7 @@ func (l *Lock) appendState(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, l.TxnSize)
 	dst = binary.AppendUvarint(dst, l.generation)
 	dst = appendBytes(dst, l.Value)
-	dst = appendFlags(dst, l.AsyncCommit, l.WithConflict, l.inMemory, l.ShrinkOnly())
+	dst = appendFlags(dst, l.AsyncCommit, l.WithConflict, l.inMemory, l.ShrinkOnly(), l.filtered)
 	dst = binary.AppendUvarint(dst, uint64(len(l.Shared())))
 	for i := range l.Shared() {
 		dst = l.Shared()[i].appendState(dst)
@@ -132,7 +132,7 @@ func (w *Write) appendState(dst []byte) []byte {
 	dst = append(dst, byte(w.Kind))
 	dst = appendTimestamps(dst, w.CommitTS, w.StartTS, w.gcFence)
 	dst = appendBytes(dst, w.Value)
-	return appendFlags(dst, w.Protected, w.OverlappedRollback, w.hasGCFence)
+	return appendFlags(dst, w.Protected, w.OverlappedRollback, w.hasGCFence, w.filtered)
 }
 
 func appendBytes(dst, b []byte) []byte {

@@ -158,6 +158,7 @@ func TestAppendStateCoversEveryField(t *testing.T) {
 		"secondaries": func(l *Lock) { l.Secondaries = [][]byte{[]byte("b")} },
 		"memory":      func(l *Lock) { l.inMemory = true },
 		"generation":  func(l *Lock) { l.generation = 1 },
+		"filtered":    func(l *Lock) { l.filtered = true },
 		"shared":      func(l *Lock) { l.shared = l.shared.with(Lock{StartTS: 9}) },
 		"rollbacks":   func(l *Lock) { l.rollbacks = []ports.Timestamp{4} },
 	}
@@ -183,6 +184,7 @@ func TestAppendStateCoversEveryField(t *testing.T) {
 		"kind": func(w *Write) { w.Kind = ports.KindDelete }, "value": func(w *Write) { w.Value = nil },
 		"protected": func(w *Write) { w.Protected = true }, "mark": func(w *Write) { w.OverlappedRollback = true },
 		"fenced": func(w *Write) { w.hasGCFence = true }, "fence": func(w *Write) { w.gcFence = 9 },
+		"filtered": func(w *Write) { w.filtered = true },
 	}
 	require.Len(t, records, reflect.TypeFor[Write]().NumField()-1, "a field is not tested")
 	for name, change := range records {

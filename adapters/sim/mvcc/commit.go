@@ -48,6 +48,13 @@ func contains(keys [][]byte, key []byte) bool {
 	return slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) })
 }
 
+// committedAt returns the write record that commits the lock.
+func (l *Lock) committedAt(commit ports.Timestamp) Write {
+	return Write{
+		CommitTS: commit, StartTS: l.StartTS, Kind: l.Kind, Value: l.Value, lastChange: l.lastChange, filtered: l.filtered,
+	}
+}
+
 // commitKey commits one key (txn/actions/commit.rs: commit).
 func (e *Engine) commitKey(b *batch, at *entry[columns], start, commit ports.Timestamp) *ports.KeyError {
 	l := txnLock(at, start)
@@ -65,7 +72,7 @@ func (e *Engine) commitKey(b *batch, at *entry[columns], start, commit ports.Tim
 		b.unlock(at, start, 0)
 		return nil
 	}
-	w := Write{CommitTS: commit, StartTS: start, Kind: l.Kind, Value: l.Value, lastChange: l.lastChange}
+	w := l.committedAt(commit)
 	for _, ts := range l.rollbacks {
 		w.OverlappedRollback = w.OverlappedRollback || ts == commit
 	}

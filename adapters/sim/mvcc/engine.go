@@ -28,7 +28,7 @@ type Engine struct {
 	// readableExtent is the region whose keys can be read. If nil, all keys can be read.
 	readableExtent *Extent
 	// observer is the function of [Engine.Observe], or nil.
-	observer func(key []byte, rows []ports.FeedRow)
+	observer func(key []byte, rows []FeedRow)
 	// intactFrom is the result of [Engine.IntactFrom].
 	intactFrom ports.Timestamp
 }

@@ -2,19 +2,32 @@ package mvcc
 
 import "github.com/tikvx/tikvx/ports"
 
+// maxReportedSource is the largest transaction source whose rows a change feed sends. TiKV takes a larger one for the
+// mark of a schema change's backfill (components/cdc/src/txn_source.rs: is_lossy_ddl_reorg_source_set).
+const maxReportedSource = 255
+
+// FeedRow is a row of the change feed, before the store filters it.
+type FeedRow struct {
+	ports.FeedRow
+	// Filtered is true if the store does not send the row, because of its transaction's source. Its lock still holds the
+	// resolved timestamp (delegate.rs: convert_to_grpc_events, sink_downstream_tidb).
+	Filtered bool
+}
+
 // Observe makes the engine call f with the change feed's rows for each command, just before it applies the command. key
 // is one of the command's keys. A nil f ends the calls. GC and range deletions have no rows. f may keep its arguments.
-func (e *Engine) Observe(f func(key []byte, rows []ports.FeedRow)) { e.observer = f }
+func (e *Engine) Observe(f func(key []byte, rows []FeedRow)) { e.observer = f }
 
 // report passes the rows of a batch to the observer (components/cdc/src/delegate.rs: sink_txn_put).
 func (e *Engine) report(b *batch) {
-	var rows []ports.FeedRow
+	var rows []FeedRow
 	for i := range b.changes {
 		switch c := &b.changes[i]; {
 		case c.kind == putLock && c.lock.mayWrite() && !c.keepsLongValue():
-			rows = append(rows, prewriteRow(c.entry, &c.lock))
+			rows = append(rows, FeedRow{prewriteRow(c.entry, &c.lock), c.lock.filtered})
 		case c.kind == putWrite:
-			rows = append(rows, writeRow(c.entry, &c.write))
+			row := writeRow(c.entry, &c.write)
+			rows = append(rows, FeedRow{row, c.write.filtered && row.CommitTS != 0}) // a rollback has no source
 		}
 	}
 	if len(rows) > 0 {
@@ -77,15 +90,15 @@ func (c *columns) valueAt(ts ports.Timestamp) []byte {
 
 // ChangesAfter returns the rows of a change feed's initial scan. Each key of the extent has its Put or Delete lock and
 // then its versions above the checkpoint, newest first (mvcc/reader/scanner/forward.rs: DeltaEntryPolicy).
-func (e *Engine) ChangesAfter(x Extent, checkpoint ports.Timestamp) (rows []ports.FeedRow) {
+func (e *Engine) ChangesAfter(x Extent, checkpoint ports.Timestamp) (rows []FeedRow) {
 	scanForward(&e.keys, ports.KeyRange{}, x.Contains, x.reachesStart, func(at *entry[columns]) bool {
 		c := &at.value
 		if c.lock != nil && c.lock.mayWrite() {
-			rows = append(rows, prewriteRow(at, c.lock))
+			rows = append(rows, FeedRow{prewriteRow(at, c.lock), c.lock.filtered})
 		}
 		for i := len(c.writes) - 1; i >= 0 && c.writes[i].CommitTS > checkpoint; i-- {
 			if w := &c.writes[i]; w.changesData() {
-				rows = append(rows, committedRow(at, w))
+				rows = append(rows, FeedRow{committedRow(at, w), w.filtered})
 			}
 		}
 		return true

@@ -8,10 +8,13 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Flush locks the keys of one batch of a pipelined transaction (txn/commands/flush.rs). Keys that other transactions
-// have locked are reported as errors, but the remaining keys are still locked. After any other error nothing is
-// written. A key that was flushed in the same or a later generation is left unchanged.
-func (e *Engine) Flush(req *ports.FlushRequest, reply *ports.FlushReply) {
+// Flush calls [Engine.FlushFrom] for a request without a transaction source.
+func (e *Engine) Flush(req *ports.FlushRequest, reply *ports.FlushReply) { e.FlushFrom(0, req, reply) }
+
+// FlushFrom locks the keys of one batch of a pipelined transaction (txn/commands/flush.rs). Keys that other
+// transactions have locked are reported as errors, but the remaining keys are still locked. After any other error
+// nothing is written. A key that was flushed in the same or a later generation is left unchanged.
+func (e *Engine) FlushFrom(txnSource uint64, req *ports.FlushRequest, reply *ports.FlushReply) {
 	if req.Generation == 0 {
 		reply.Errors = append(reply.Errors, *abort("generation should be greater than 0 for Flush requests"))
 		return
@@ -21,7 +24,7 @@ func (e *Engine) Flush(req *ports.FlushRequest, reply *ports.FlushReply) {
 		return
 	}
 	p := prewrite{
-		batch: e.begin(), arena: &e.arena, generation: req.Generation,
+		batch: e.begin(), arena: &e.arena, generation: req.Generation, state: StoreState{TxnSource: txnSource},
 		// The transaction's size is not known yet. The maximum TxnSize keeps other clients from resolving key by key. The
 		// request's min_commit_ts is ignored.
 		req: &ports.PrewriteRequest{

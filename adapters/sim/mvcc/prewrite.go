@@ -12,6 +12,8 @@ type StoreState struct {
 	MaxTS ports.Timestamp
 	// Retry is true if the request is marked as a retry, or if the store knows that its transaction is committed.
 	Retry bool
+	// TxnSource is that of the request's header.
+	TxnSource uint64
 }
 
 // Terms is an earlier name of [StoreState].
@@ -99,9 +101,7 @@ func (b *batch) commitLocks(commit ports.Timestamp) {
 			continue
 		}
 		c.kind = putWrite
-		c.write = Write{
-			CommitTS: commit, StartTS: c.lock.StartTS, Kind: c.lock.Kind, Value: c.lock.Value, lastChange: c.lock.lastChange,
-		}
+		c.write = c.lock.committedAt(commit)
 		c.lock = Lock{}
 		if at := c.entry; at.value.lock != nil { // only the transaction's own pessimistic lock can be there
 			b.unlock(at, c.write.StartTS, commit)
@@ -405,6 +405,7 @@ func (k *keyPrewrite) writeLock(readRecords bool) (ports.Timestamp, *ports.KeyEr
 	l := Lock{
 		Kind: m.Kind, Primary: k.primaryCopy(), StartTS: k.req.StartTS, TTL: k.ttl, TxnSize: k.req.TxnSize,
 		MinCommitTS: k.lockMinCommitTS, ForUpdateTS: k.forUpdateTS, generation: k.generation,
+		filtered: k.state.TxnSource > maxReportedSource,
 	}
 	switch m.Kind {
 	case ports.KindInsert:

@@ -15,6 +15,8 @@ type Lock struct {
 	WithConflict bool
 	// inMemory marks an in-memory pessimistic lock, which is not replicated.
 	inMemory bool
+	// filtered is true if the change feed drops the lock's rows, because of its transaction's source.
+	filtered bool
 
 	Primary                           []byte
 	StartTS, ForUpdateTS, MinCommitTS ports.Timestamp
@@ -69,6 +71,8 @@ type Write struct {
 	// OverlappedRollback is true if this record also stands for the protected rollback of the transaction whose start_ts
 	// equals CommitTS.
 	OverlappedRollback bool
+	// filtered is that of the lock.
+	filtered bool
 	// hasGCFence is true if the record was rewritten for an overlapped rollback. gcFence is the commit_ts of the next
 	// version at that time, or 0 if there was none.
 	hasGCFence bool

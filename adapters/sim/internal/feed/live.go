@@ -25,7 +25,7 @@ func (srv *Server) observe(r *registration) {
 }
 
 // track updates the region's locks (delegate.rs: push_lock, pop_lock).
-func (o *observedRegion) track(rows []ports.FeedRow) {
+func (o *observedRegion) track(rows []mvcc.FeedRow) {
 	for i := range rows {
 		switch row := &rows[i]; {
 		case row.Kind == ports.RowPrewrite:
@@ -63,7 +63,7 @@ func (srv *Server) stillLeads(o *observedRegion) bool {
 }
 
 // onRows reports a command's rows to the registrations of its region (delegate.rs: sink_data).
-func (srv *Server) onRows(key []byte, rows []ports.FeedRow) {
+func (srv *Server) onRows(key []byte, rows []mvcc.FeedRow) {
 	o := srv.observed[srv.regions.Ordered[srv.regions.At(mvcc.AppendEncoded(nil, key))].ID]
 	if o == nil || !srv.stillLeads(o) {
 		return
@@ -79,7 +79,7 @@ func (srv *Server) onRows(key []byte, rows []ports.FeedRow) {
 
 // broadcast sends each registration the rows in its range (delegate.rs: sink_downstream_tidb). If the store has no
 // memory for them, all registrations of the region end.
-func (srv *Server) broadcast(o *observedRegion, rows []ports.FeedRow) {
+func (srv *Server) broadcast(o *observedRegion, rows []mvcc.FeedRow) {
 	if o.endpoint.queued >= srv.config.Memory || srv.Fault(choose.SiteBusy, choose.FaultBusy) {
 		srv.failRegion(o, ports.FeedEvent{Kind: ports.FeedCongested})
 		return
@@ -87,8 +87,8 @@ func (srv *Server) broadcast(o *observedRegion, rows []ports.FeedRow) {
 	for _, r := range o.registrations {
 		var own []ports.FeedRow
 		for i := range rows {
-			if r.whole || r.extent.Contains(rows[i].Key) {
-				own = append(own, rows[i])
+			if !rows[i].Filtered && (r.whole || r.extent.Contains(rows[i].Key)) {
+				own = append(own, rows[i].FeedRow)
 			}
 		}
 		if len(own) > 0 {
@@ -107,7 +107,7 @@ const (
 
 // withoutRawPrefix drops the rows that TiKV takes for raw keys of API v2, whatever its own API version (delegate.rs:
 // sink_put). It returns false if such a row does not decode as a raw value, which ends the region's registrations.
-func withoutRawPrefix(rows []ports.FeedRow) (rest []ports.FeedRow, ok bool) {
+func withoutRawPrefix(rows []mvcc.FeedRow) (rest []mvcc.FeedRow, ok bool) {
 	rest = rows[:0]
 	for _, row := range rows {
 		switch {
@@ -130,7 +130,7 @@ func (srv *Server) OnRawPut(id ports.RegionID, key []byte) (crashReason string) 
 	case len(key) < timestampSize:
 		return "a raw key of less than 8 bytes is written to a region with a change feed"
 	default:
-		srv.broadcast(o, []ports.FeedRow{{}})
+		srv.broadcast(o, []mvcc.FeedRow{{}})
 	}
 	return ""
 }

@@ -35,8 +35,12 @@ func (srv *Server) startScans(e *endpoint) {
 		e.scanning = append(e.scanning, r)
 		// Live rows begin before the snapshot is taken, so a write can come in both ways.
 		srv.scanLater(r, func() {
-			r.backlog = append(srv.regions.Engine.ChangesAfter(r.extent, r.Checkpoint),
-				ports.FeedRow{Kind: ports.RowInitialized})
+			for _, row := range srv.regions.Engine.ChangesAfter(r.extent, r.Checkpoint) {
+				if !row.Filtered {
+					r.backlog = append(r.backlog, row.FeedRow)
+				}
+			}
+			r.backlog = append(r.backlog, ports.FeedRow{Kind: ports.RowInitialized})
 			srv.scanLater(r, func() { srv.sendBacklog(r) })
 		})
 	}
