@@ -129,7 +129,7 @@ func (c *client) checkSerializable(e *engine) string {
 // claimsWrongly reports whether a serializable transaction commits with an unchanged entry that is a deletion, although
 // the key existed at its start. [Touch] writes such an entry for a key that the program has not read.
 func (c *client) claimsWrongly(e *engine) bool {
-	if !c.program.Serializable || !c.history.sealed {
+	if !c.history.sealed || !c.program.Serializable {
 		return false
 	}
 	state := e.stateAt(c.start, c.start)
