@@ -24,10 +24,10 @@ func (w *Watch) removePrewrite(s *span, at position) *entry {
 }
 
 // commit turns a prewrite that is in no set into a change.
-func (p *entry) commit(commitTS ports.Timestamp) *entry {
-	*p = entry{Change: p.Change}
-	p.CommitTS = commitTS
-	return p
+func (e *entry) commit(commitTS ports.Timestamp) *entry {
+	*e = entry{Change: e.Change}
+	e.CommitTS = commitTS
+	return e
 }
 
 // onRow handles a row of a span's registration.
