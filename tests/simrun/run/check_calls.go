@@ -80,7 +80,9 @@ func (c *callChecker) OnCallEnd(ctx context.Context, call app.CallEnd) {
 		return // the nested calls or pages are checked individually
 	}
 	keys, _ := ctx.Value(callKeys{}).(int)
-	most := baseRequests + requestsPerKey*keys + int(requestsPerSecond*took.Seconds())
+	// A call that is charged for a pipelined transaction's earlier flushes also reports their backoff.
+	charged := max(took, call.Cost.Paused)
+	most := baseRequests + requestsPerKey*keys + int(requestsPerSecond*charged.Seconds())
 	if n := call.Cost.Requests; n > most {
 		c.report("%s has sent %d requests in %v for %d keys", call.Op, n, took, keys)
 	}
