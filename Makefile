@@ -82,7 +82,8 @@ props:       ## compare random API calls with a model; CHECKS=20000 cases, SEED=
 
 compat:      ## check that programs and files of released versions still work
 	@go -C tests/compat test -count=1 ./...
-	@echo "compat: ok packages=$$(go -C tests/compat list ./... | grep -c .) names=$$(grep -c . tests/compat/api/api.txt)"
+	@echo "compat: ok packages=$$(go -C tests/compat list ./... | grep -c .) names=$$(grep -c . tests/compat/api/api.txt)" \
+		"clientgo=$$(cat tests/compat/api/clientgo*.txt | grep -c .)"
 
 sim:         ## run and check simulated workloads with faults; SEEDS=200 runs
 	@go run ./tests/simrun -seeds $(SEEDS)

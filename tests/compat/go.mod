@@ -2,9 +2,15 @@ module github.com/tikvx/tikvx/tests/compat
 
 go 1.25.12
 
-require github.com/tikvx/tikvx v0.0.0
+require (
+	github.com/tikv/client-go/v2 v2.0.7
+	github.com/tikvx/tikvx v0.0.0
+)
 
-replace github.com/tikvx/tikvx => ../..
+replace (
+	github.com/tikv/client-go/v2 => ../../clientgo
+	github.com/tikvx/tikvx => ../..
+)
 
 require (
 	github.com/pingcap/kvproto v0.0.0-20260724054804-059694ae4472

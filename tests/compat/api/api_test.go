@@ -14,22 +14,37 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var write = flag.Bool("write", false, "add to api.txt what is exported now, for a release")
+var write = flag.Bool("write", false, "add to the lists what is exported now, for a release")
+
+// list is a file of released names, with the packages that export them.
+type list struct {
+	file, module, dir, tags string
+	promised, lenders       []string
+}
 
 func TestReleasedNamesStay(t *testing.T) {
-	text, err := os.ReadFile("api.txt")
+	for _, l := range []list{
+		{"api.txt", module, "../../..", "", promised, lenders},
+		{"clientgo.txt", clientgo, "../../../clientgo", "", promisedOfClientgo, nil},
+		{"clientgo-valueentry.txt", clientgo, "../../../clientgo", "valueentry", promisedOfClientgo, nil},
+	} {
+		t.Run(l.file, l.compare)
+	}
+}
+
+func (l list) compare(t *testing.T) {
+	text, err := os.ReadFile(l.file)
 	require.NoError(t, err)
 	released := strings.Split(strings.TrimSpace(string(text)), "\n")
-	packages, err := load("../../..", slices.Concat(promised, lenders))
+	packages, err := load(l.dir, l.tags, slices.Concat(l.promised, l.lenders))
 	require.NoError(t, err)
-	now := exports(packages, released)
-	for _, line := range missing(released, now) {
+	for _, line := range missing(released, exports(l.module, packages, released)) {
 		t.Error(line)
 	}
 	if *write && !t.Failed() {
-		lines := append(released, exports(packages[:len(promised)], released)...)
+		lines := append(released, exports(l.module, packages[:len(l.promised)], released)...)
 		slices.Sort(lines)
-		require.NoError(t, os.WriteFile("api.txt", []byte(strings.Join(slices.Compact(lines), "\n")+"\n"), 0o644))
+		require.NoError(t, os.WriteFile(l.file, []byte(strings.Join(slices.Compact(lines), "\n")+"\n"), 0o644))
 	}
 }
 
@@ -41,7 +56,7 @@ func TestChanges(t *testing.T) {
 		func (*T) Reset() {}
 		type Sink interface { Post(int) }
 		func Open(name string) (*T, error) { return nil, nil }`
-	released := exports([]*types.Package{check(t, old)}, nil)
+	released := exports(module, []*types.Package{check(t, old)}, nil)
 	for name, c := range map[string]struct{ from, to, finds string }{
 		"nothing":                      {"", "", ""},
 		"more":                         {"A int", "A int; B string", ""},
@@ -58,7 +73,7 @@ func TestChanges(t *testing.T) {
 		"one more method to implement":  {"Post(int)", "Post(int); Close()", "changed: pkg p, type Sink interface { Post }"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			now := exports([]*types.Package{check(t, strings.Replace(old, c.from, c.to, 1))}, released)
+			now := exports(module, []*types.Package{check(t, strings.Replace(old, c.from, c.to, 1))}, released)
 			found := missing(released, now)
 			if c.finds == "" {
 				require.Empty(t, found)

@@ -1,7 +1,7 @@
-// Package api compares what the packages of tikvx export with the list of the released versions.
+// Package api compares what the packages of tikvx export with the lists of the released versions.
 //
-// The list, api.txt, has a line for each constant, variable, function, type, field and method, in the form of Go's own
-// api/*.txt files.
+// A list, such as api.txt, has a line for each constant, variable, function, type, field and method, in the form of
+// Go's own api/*.txt files.
 package api
 
 import (
@@ -20,7 +20,11 @@ import (
 	"strings"
 )
 
-const module = "github.com/tikvx/tikvx"
+// The paths of the library and of the module in the folder clientgo.
+const (
+	module   = "github.com/tikvx/tikvx"
+	clientgo = "github.com/tikv/client-go/v2"
+)
 
 // promised are the packages whose exports stay. All others are building blocks of the client and may change.
 var promised = []string{
@@ -50,6 +54,22 @@ var promised = []string{
 	module + "/ports/porttest",
 }
 
+// promisedOfClientgo are the packages of the module clientgo whose exports stay, with and without the tag valueentry.
+var promisedOfClientgo = []string{
+	clientgo + "/config",
+	clientgo + "/error",
+	clientgo + "/kv",
+	clientgo + "/oracle",
+	clientgo + "/rawkv",
+	clientgo + "/testutils",
+	clientgo + "/tikv",
+	clientgo + "/txnkv",
+	clientgo + "/txnkv/transaction",
+	clientgo + "/txnkv/txnsnapshot",
+	clientgo + "/txnkv/txnutil",
+	clientgo + "/util",
+}
+
 // lenders are building blocks with a type that a promised package exports as an alias. Of their exports only those that
 // the list has already stay.
 var lenders = []string{module + "/app/drive"}
@@ -65,8 +85,8 @@ var growing = map[string]bool{
 }
 
 // load reads the types of packages from the compiler's export data; dir is a folder of the module.
-func load(dir string, paths []string) ([]*types.Package, error) {
-	args := append([]string{"list", "-export", "-deps", "-json=ImportPath,Export"}, paths...)
+func load(dir, tags string, paths []string) ([]*types.Package, error) {
+	args := append([]string{"list", "-export", "-deps", "-tags=" + tags, "-json=ImportPath,Export"}, paths...)
 	cmd := exec.Command("go", args...)
 	var problems bytes.Buffer
 	cmd.Dir, cmd.Stderr = dir, &problems
@@ -100,8 +120,8 @@ func load(dir string, paths []string) ([]*types.Package, error) {
 
 // exports lists what packages export, in sorted lines. It needs the released list, since a type that has moved behind
 // an alias since then is listed under its old name.
-func exports(packages []*types.Package, released []string) []string {
-	l := &lister{known: map[string]bool{}, moved: map[*types.TypeName]string{}}
+func exports(module string, packages []*types.Package, released []string) []string {
+	l := &lister{module: module, known: map[string]bool{}, moved: map[*types.TypeName]string{}}
 	l.learn(packages, released)
 	for _, p := range packages {
 		for _, name := range p.Scope().Names() {
@@ -115,6 +135,8 @@ func exports(packages []*types.Package, released []string) []string {
 }
 
 type lister struct {
+	// module is the path of the module that is listed.
+	module string
 	// known are the types of the released list.
 	known map[string]bool
 	// moved maps a type that was declared elsewhere since then to its released name, which is an alias now.
@@ -127,29 +149,29 @@ func (l *lister) learn(packages []*types.Package, released []string) {
 		path, rest, _ := strings.Cut(strings.TrimPrefix(line, "pkg "), ", ")
 		if words := strings.Fields(rest); len(words) > 2 && words[0] == "type" && words[2] != "=" {
 			name, _, _ := strings.Cut(words[1], "[")
-			l.known[short(path)+"."+name] = true
+			l.known[l.short(path)+"."+name] = true
 		}
 	}
 	for _, p := range packages {
 		for _, name := range p.Scope().Names() {
 			alias, ok := p.Scope().Lookup(name).(*types.TypeName)
-			if !ok || !alias.Exported() || !alias.IsAlias() || !l.known[short(p.Path())+"."+name] {
+			if !ok || !alias.Exported() || !alias.IsAlias() || !l.known[l.short(p.Path())+"."+name] {
 				continue
 			}
 			if to, ok := types.Unalias(alias.Type()).(*types.Named); ok && to.Obj().Pkg() != nil &&
-				!l.known[short(to.Obj().Pkg().Path())+"."+to.Obj().Name()] {
-				l.moved[to.Obj()] = short(p.Path()) + "." + name
+				!l.known[l.short(to.Obj().Pkg().Path())+"."+to.Obj().Name()] {
+				l.moved[to.Obj()] = l.short(p.Path()) + "." + name
 			}
 		}
 	}
 }
 
 // short is a package's path within the module, "." for the module's own package.
-func short(path string) string {
-	if path == module {
+func (l *lister) short(path string) string {
+	if path == l.module {
 		return "."
 	}
-	return strings.TrimPrefix(path, module+"/")
+	return strings.TrimPrefix(path, l.module+"/")
 }
 
 func (l *lister) emit(p *types.Package, format string, args ...any) {
@@ -158,7 +180,7 @@ func (l *lister) emit(p *types.Package, format string, args ...any) {
 
 func (l *lister) object(p *types.Package, obj types.Object) {
 	name := obj.Name()
-	grows := growing[short(p.Path())+"."+name]
+	grows := growing[l.short(p.Path())+"."+name]
 	switch o := obj.(type) {
 	case *types.Const:
 		l.emit(p, "const %s %s", name, l.typ(o.Type()))
@@ -184,7 +206,7 @@ func value(v constant.Value) string {
 func (l *lister) declared(p *types.Package, o *types.TypeName, grows bool) {
 	name := o.Name()
 	named, isNamed := types.Unalias(o.Type()).(*types.Named)
-	if o.IsAlias() && (!isNamed || l.moved[named.Obj()] != short(p.Path())+"."+name) {
+	if o.IsAlias() && (!isNamed || l.moved[named.Obj()] != l.short(p.Path())+"."+name) {
 		l.emit(p, "type %s = %s", name, l.typ(o.Type()))
 		return
 	}
@@ -230,7 +252,7 @@ func (l *lister) fields(p *types.Package, name string, s *types.Struct) {
 		f := s.Field(i)
 		array, isArray := f.Type().(*types.Array)
 		switch {
-		case isArray && growing[short(p.Path())+"."+name+"."+f.Name()]:
+		case isArray && growing[l.short(p.Path())+"."+name+"."+f.Name()]:
 			l.emit(p, "type %s struct, %s [...]%s", name, f.Name(), l.typ(array.Elem()))
 		case f.Exported() && f.Embedded():
 			l.emit(p, "type %s struct, embedded %s", name, l.typ(f.Type()))
@@ -375,7 +397,7 @@ func (l *lister) named(t *types.Named) string {
 	if moved := l.moved[o]; moved != "" {
 		name = moved
 	} else if o.Pkg() != nil {
-		name = short(o.Pkg().Path()) + "." + name
+		name = l.short(o.Pkg().Path()) + "." + name
 	}
 	if args := t.TypeArgs(); args.Len() > 0 {
 		var all []string
