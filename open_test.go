@@ -154,7 +154,7 @@ func TestOldClusterFailsOnlyUnsupportedCalls(t *testing.T) {
 	db, err := tikvx.Open(t.Context(), []string{c.PD()}, tikvx.WithLogger(logger))
 	require.NoError(t, err)
 	defer db.Close(t.Context())
-	const missing = `TiKV is too old for some features" version=8.5.4 missing="[compare-and-delete`
+	const missing = `TiKV is too old for some features" version=8.5.4 missing="[shared locks`
 	require.Contains(t, log.String(), missing)
 	raw := db.Raw(tikvx.Atomic())
 	swap, err := raw.PutIfAbsent(t.Context(), []byte("k"), []byte("v"), tikvx.TTL(time.Hour))

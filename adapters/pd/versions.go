@@ -100,8 +100,11 @@ func isTiFlash(l *metapb.StoreLabel) bool {
 	return l.GetKey() == "engine" && strings.HasPrefix(l.GetValue(), "tiflash")
 }
 
-// reportVersions logs a warning for each TiKV version in the cluster that lacks a feature. Stores that report no
-// version are skipped.
+// newestRelease is the newest released version of TiKV. Only master has the features that it lacks.
+const newestRelease = "8.5.7"
+
+// reportVersions logs a warning for each TiKV version in the cluster that lacks a feature of the newest release. The
+// features that only master has are logged at the debug level. Stores that report no version are skipped.
 func (c *Client) reportVersions(ctx context.Context, l *slog.Logger) {
 	if l == nil || !enabled(l, slog.LevelWarn) {
 		return
@@ -109,11 +112,20 @@ func (c *Client) reportVersions(ctx context.Context, l *slog.Logger) {
 	ctx, cancel := context.WithTimeout(ctx, gracePeriod)
 	defer cancel()
 	versions, _ := callAndWait(ctx, c, c.calls.versions)
+	unreleased := ports.MissingFeatures(&ports.Store{Version: newestRelease})
 	for _, v := range versions {
-		if missing := ports.MissingFeatures(&ports.Store{Version: v}); missing != nil {
-			logTo(l, slog.LevelWarn, "TiKV is too old for some features", []slog.Attr{
-				slog.String("version", v), slog.Any("missing", missing),
-			})
+		missing := map[bool][]string{} // by whether only master has the feature
+		for _, feature := range ports.MissingFeatures(&ports.Store{Version: v}) {
+			onlyMaster := slices.Contains(unreleased, feature)
+			missing[onlyMaster] = append(missing[onlyMaster], feature)
 		}
+		logMissing(l, slog.LevelWarn, "TiKV is too old for some features", v, missing[false])
+		logMissing(l, slog.LevelDebug, "some features need an unreleased version of TiKV", v, missing[true])
+	}
+}
+
+func logMissing(l *slog.Logger, level slog.Level, message, version string, features []string) {
+	if len(features) > 0 && enabled(l, level) {
+		logTo(l, level, message, []slog.Attr{slog.String("version", version), slog.Any("missing", features)})
 	}
 }

@@ -28,9 +28,9 @@ func TestOldVersionsAreLoggedOnce(t *testing.T) {
 		{true, "26.3.1", "9.0.0-rc.1", nil},
 		{true, "None", "x.y.z", nil},
 		{false, "", "", nil}, // PD 8.5 lacks nothing
-		{true, "8.5.7", "8.5.7", []string{`version=8.5.7 missing="[compare-and-delete of raw keys]"`}},
-		{true, "8.5.5", "", []string{`missing="[compare-and-delete of raw keys shared locks commit timestamps of reads]"`}},
-		{true, "8.5.1", "", []string{`missing="[reliable pipelined transactions compare-and-delete`}},
+		{true, "8.5.7", "8.5.7", nil},
+		{true, "8.5.5", "", []string{`missing="[shared locks commit timestamps of reads]"`}},
+		{true, "8.5.1", "", []string{`missing="[reliable pipelined transactions shared locks`}},
 		{true, "9.0.0-beta.1", "v9.0.0-alpha", []string{"version=9.0.0-beta.1", "version=v9.0.0-alpha"}},
 		{true, "5.0.0", "", []string{`missing="[compare-and-swap of raw keys reliable outcomes of`}},
 		{false, "3.0.1", "8.5.4-20260812-784eac0", []string{
@@ -43,16 +43,22 @@ func TestOldVersionsAreLoggedOnce(t *testing.T) {
 				p.version, p.gcStates, p.stores[0].Version, p.stores[1].Version = "v8.5.7", c.gcStates, c.first, c.second
 			})
 			var out bytes.Buffer
+			debug := &slog.HandlerOptions{Level: slog.LevelDebug}
 			clk := clock.New()
 			defer clk.Close()
 			client, err := pd.Open(t.Context(), pd.Config{
-				Endpoints: []string{p.address}, Clock: clk, Logger: slog.New(slog.NewTextHandler(&out, nil)),
+				Endpoints: []string{p.address}, Clock: clk, Logger: slog.New(slog.NewTextHandler(&out, debug)),
 			}.WithDial(n.dial))
 			require.NoError(t, err)
 			r := &fixture{t: t, pd: p, clock: clk, client: client}
 			require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
 			client.Close()
 			require.Equal(t, len(c.want), strings.Count(out.String(), "too old"), out.String())
+			require.Equal(t, len(c.want), strings.Count(out.String(), `level=WARN msg="TiKV`), out.String())
+			if c.first == "8.5.7" {
+				require.Contains(t, out.String(), `level=DEBUG msg="some features need an unreleased version of TiKV" `+
+					`version=8.5.7 missing="[compare-and-delete of raw keys]"`)
+			}
 			for _, text := range c.want {
 				require.Contains(t, out.String(), text)
 			}
