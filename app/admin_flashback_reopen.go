@@ -223,7 +223,7 @@ func (f *flashback) resolveOwnLocks(ctx context.Context, r KeyRange) error {
 		if l.StartTS != f.job.StartTS {
 			continue
 		}
-		versions, err := f.admin.Versions(ctx, l.Key)
+		versions, err := f.admin.versions(ctx, "versions", l.Key, false)
 		if err != nil {
 			return err
 		}

@@ -319,7 +319,7 @@ func (a *Admin) EstimateGarbage(ctx context.Context, r KeyRange, keep time.Durat
 		return g, err
 	}
 	for _, k := range s.keys {
-		versions, err := a.Versions(ctx, k)
+		versions, err := a.versions(ctx, "versions", k, false) // the stores keep a stale long value, too
 		if err != nil {
 			return Garbage{}, err
 		}

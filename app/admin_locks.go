@@ -87,7 +87,8 @@ func (a *Admin) LockWaits(ctx context.Context) (_ []Wait, err error) {
 }
 
 // Versions returns the committed MVCC versions of a key, newest first, including deletions. It does not wait for locks.
-// It also returns versions below the GC safe point that the stores have not dropped yet.
+// It also returns versions below the GC safe point that the stores have not dropped yet. Each value of more than 255
+// bytes costs another request.
 func (a *Admin) Versions(ctx context.Context, k []byte) (_ []Version, err error) {
 	const op = "versions"
 	c := a.client
@@ -95,10 +96,20 @@ func (a *Admin) Versions(ctx context.Context, k []byte) (_ []Version, err error)
 	if err := c.checkKey(op, k); err != nil {
 		return nil, err
 	}
+	return a.versions(ctx, op, k, true)
+}
+
+// versions reads the versions of a key. Without exact, a version may have a long value in place of an empty one; see
+// hasEmptyValue.
+func (a *Admin) versions(ctx context.Context, op string, k []byte, exact bool) ([]Version, error) {
 	var info ports.MvccInfo
 	spec := admin.InspectSpec{Verb: ports.VerbMvccGetByKey, Range: KeyRange{Start: k, End: key.Next(k)}}
 	if err := a.inspect(ctx, op, spec, func(m *admin.Inspect) { info = m.Info() }); err != nil {
 		return nil, err
+	}
+	long := make(map[ports.Timestamp][]byte, len(info.Values))
+	for _, l := range info.Values {
+		long[l.StartTS] = l.Value
 	}
 	var versions []Version
 	for i := range info.Writes {
@@ -106,12 +117,15 @@ func (a *Admin) Versions(ctx context.Context, k []byte) (_ []Version, err error)
 		v := Version{Key: bytes.Clone(k), Value: w.ShortValue, TS: w.CommitTS, StartTS: w.StartTS}
 		switch w.Kind {
 		case ports.KindPut:
-			long := slices.IndexFunc(info.Values, func(l ports.MvccValue) bool { return l.StartTS == w.StartTS })
-			if len(v.Value) == 0 && long >= 0 {
-				v.Value = info.Values[long].Value
+			if len(v.Value) == 0 {
+				v.Value = nonNil(long[w.StartTS])
 			}
-			if v.Value == nil {
-				v.Value = []byte{}
+			if exact && len(v.Value) > len(w.ShortValue) {
+				if empty, err := a.hasEmptyValue(ctx, op, k, w.CommitTS); err != nil {
+					return nil, err
+				} else if empty {
+					v.Value = []byte{}
+				}
 			}
 		case ports.KindDelete:
 			v.Value, v.Deleted = nil, true
@@ -121,6 +135,15 @@ func (a *Admin) Versions(ctx context.Context, k []byte) (_ []Version, err error)
 		versions = append(versions, v)
 	}
 	return versions, nil
+}
+
+// hasEmptyValue reports whether the version of a key with a commit_ts is empty. The key's MVCC records cannot tell: they
+// show an empty short value like none (tikv: src/storage/types.rs, into_proto), and a pipelined transaction that
+// overwrites its long value with a short one leaves the long one in place (txn/actions/prewrite.rs: write_lock).
+func (a *Admin) hasEmptyValue(ctx context.Context, op string, k []byte, ts ports.Timestamp) (empty bool, err error) {
+	spec := admin.InspectSpec{Verb: ports.VerbGet, Range: KeyRange{Start: k, End: key.Next(k)}, MaxTS: ts}
+	err = a.inspect(ctx, op, spec, func(m *admin.Inspect) { empty = m.EmptyValue() })
+	return empty, err
 }
 
 // lockPageSize is the number of locks per ScanLock request.

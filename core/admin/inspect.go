@@ -13,11 +13,12 @@ import (
 
 // InspectSpec specifies the request that an [Inspect] sends.
 type InspectSpec struct {
-	// Verb is the command: VerbScanLock or VerbMvccGetByKey.
+	// Verb is the command: VerbScanLock, VerbMvccGetByKey or VerbGet.
 	Verb ports.Verb
-	// Range is the key range. MvccGetByKey reads only Range.Start. The memory is borrowed until the machine is Done.
+	// Range is the key range. Only ScanLock reads more than Range.Start. The memory is borrowed until the machine is Done.
 	Range ports.KeyRange `fp:"shared"`
-	// MaxTS is the maximum start_ts of the locks to read. Limit is the maximum number of locks.
+	// MaxTS is the maximum start_ts of the locks to read, or the read timestamp of Get. Get ignores locks and the GC safe
+	// point. Limit is the maximum number of locks.
 	MaxTS    ports.Timestamp
 	Limit    int
 	Deadline ports.Instant
@@ -34,6 +35,9 @@ type Inspect struct {
 	rangeInRegion ports.KeyRange            `fp:"shared"`
 	scanRequest   ports.ScanLockRequest     `fp:"-"`
 	mvccRequest   ports.MvccGetByKeyRequest `fp:"-"`
+	getRequest    ports.GetRequest          `fp:"-"`
+	// emptyValue is the result of Get.
+	emptyValue bool `fp:"-"`
 	// locks and info are the results. remaining is the unread part of the range, and is valid if more is true.
 	locks     []ports.Lock   `fp:"-"`
 	info      ports.MvccInfo `fp:"-"`
@@ -61,6 +65,9 @@ func (m *Inspect) Init(spec InspectSpec) { *m = Inspect{spec: spec} }
 // Locks returns the locks that were read, and Info returns the key's MVCC records. The caller owns both.
 func (m *Inspect) Locks() []ports.Lock  { return m.locks }
 func (m *Inspect) Info() ports.MvccInfo { return m.info } // see Locks
+
+// EmptyValue reports whether Get has found the key with an empty value.
+func (m *Inspect) EmptyValue() bool { return m.emptyValue }
 
 // Rest returns the part of the range that has not been scanned, and whether there is any.
 func (m *Inspect) Rest() (ports.KeyRange, bool) { return m.remaining, m.more }
@@ -106,6 +113,11 @@ func (m *Inspect) request(env *sm.Env) ports.Request {
 		m.mvccRequest = ports.MvccGetByKeyRequest{Key: m.spec.Range.Start}
 		return &m.mvccRequest
 	}
+	if m.spec.Verb == ports.VerbGet {
+		m.call.Header().Isolation = ports.IsolationRC
+		m.getRequest = ports.GetRequest{Key: m.spec.Range.Start, TS: m.spec.MaxTS}
+		return &m.getRequest
+	}
 	m.scanRequest = ports.ScanLockRequest{Range: m.rangeInRegion, MaxTS: m.spec.MaxTS, Limit: uint32(m.spec.Limit)}
 	return &m.scanRequest
 }
@@ -114,6 +126,10 @@ func (m *Inspect) onResult() {
 	r := m.call.Result()
 	if r.Kind != route.Replied {
 		m.failure = r.Failure
+		return
+	}
+	if r.Reply.Verb() != m.spec.Verb {
+		m.failure = sm.Failure{Code: sm.FailProtocol, Text: "the reply does not belong to the request"}
 		return
 	}
 	switch reply := r.Reply.(type) {
@@ -129,8 +145,12 @@ func (m *Inspect) onResult() {
 			return
 		}
 		m.info = reply.Info.Clone()
-	default:
-		m.failure = sm.Failure{Code: sm.FailProtocol, Text: "the reply does not belong to the request"}
+	case *ports.GetReply:
+		if reply.Err != nil {
+			m.failure = sm.Failure{Code: sm.FailRejected, KeyError: reply.Err.Clone()}
+			return
+		}
+		m.emptyValue = !reply.NotFound && len(reply.Value) == 0
 	}
 }
 

@@ -60,11 +60,14 @@ func TestInspectPagesThroughLocks(t *testing.T) {
 
 func TestInspectFailsOnErrorReply(t *testing.T) {
 	text := "broken"
-	for _, reply := range []ports.Reply{
-		&ports.ScanLockReply{Err: &ports.KeyError{Text: text}}, &ports.MvccGetByKeyReply{Text: text}, &ports.GetReply{},
+	for reply, verb := range map[ports.Reply]ports.Verb{
+		&ports.ScanLockReply{Err: &ports.KeyError{Text: text}}: ports.VerbScanLock,
+		&ports.GetReply{Err: &ports.KeyError{Text: text}}:      ports.VerbGet,
+		&ports.MvccGetByKeyReply{Text: text}:                   ports.VerbMvccGetByKey,
+		&ports.GetReply{}:                                      ports.VerbMvccGetByKey,
 	} {
 		m := &admin.Inspect{}
-		m.Init(admin.InspectSpec{Verb: ports.VerbMvccGetByKey, Deadline: ports.Instant(time.Minute)})
+		m.Init(admin.InspectSpec{Verb: verb, Deadline: ports.Instant(time.Minute)})
 		r := coretest.NewRunner(m)
 		r.Play("start")
 		r.Respond(1, coretest.Reply(reply))

@@ -2,7 +2,9 @@ package client_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -106,6 +109,47 @@ func TestLockWaitsReportsWaiterAndHolder(t *testing.T) {
 	})
 	w.Run(w.Now().Add(time.Minute), func() bool { return done == 2 })
 	require.Equal(t, 2, done)
+}
+
+// TiKV keeps the long value of an earlier flush, and reports an empty short value like none.
+func TestAdminVersionsShowsTheLastValueOfAPipelinedTransaction(t *testing.T) {
+	t.Parallel()
+	r := simtest.Try(t, sim.Config{}, 1, func(w *simtest.World, _ *app.Client) {
+		ctx, db, k := w.Context(), w.Client("writer", app.WithEmptyValues()), []byte("k")
+		long, other := strings.Repeat("long", 100), strings.Repeat("other", 100)
+		var want []string
+		for _, values := range [][]string{{long, ""}, {long, "short"}, {long, "", other}, {long, "short", ""}, {"", long}} {
+			w.NoErr(db.Update(ctx, func(ctx context.Context, tx *app.Txn) (err error) {
+				for _, v := range values {
+					err = errors.Join(err, tx.Put(k, []byte(v)), tx.Flush(ctx))
+				}
+				return err
+			}, app.Pipelined()))
+			want = slices.Insert(want, 0, values[len(values)-1])
+			_, err := db.Get(ctx, k)
+			w.NoErr(err)
+		}
+		expect := func() {
+			versions, err := db.Admin().Versions(ctx, k)
+			w.NoErr(err)
+			var got []string
+			for _, v := range versions {
+				got = append(got, string(v.Value))
+			}
+			require.Equal(w, want, got)
+		}
+		expect()
+
+		time.Sleep(time.Hour)
+		_, err := db.Admin().GC(ctx, 10*time.Minute)
+		w.NoErr(err)
+		tx, err := db.Begin(ctx, app.Pipelined())
+		w.NoErr(err)
+		w.NoErr(errors.Join(tx.Put(k, k), tx.Flush(ctx)))
+		expect() // below the safe point, and under a lock
+		w.NoErr(tx.Rollback(ctx))
+	})
+	require.Empty(t, r.Failures)
 }
 
 func TestAdminVersionsListsAllRecordsNewestFirst(t *testing.T) {

@@ -29,14 +29,31 @@ type Engine struct {
 	readableExtent *Extent
 	// observer is the function of [Engine.Observe], or nil.
 	observer func(key []byte, rows []FeedRow)
+	// writeObserver is the function of [Engine.ObserveWrites], or nil.
+	writeObserver func(key []byte, w *Write)
 	// intactFrom is the result of [Engine.IntactFrom].
 	intactFrom ports.Timestamp
 }
 
 // Clear deletes all data, and keeps the settings.
 func (e *Engine) Clear() {
+	e.Walk(func(key []byte, _ *Lock, _ []Write) bool {
+		e.reportWrite(key, nil)
+		return true
+	})
 	*e = Engine{
-		TiKV85: e.TiKV85, arena: arena{separate: e.arena.separate}, observer: e.observer, intactFrom: ports.MaxTimestamp,
+		TiKV85: e.TiKV85, arena: arena{separate: e.arena.separate}, observer: e.observer, writeObserver: e.writeObserver,
+		intactFrom: ports.MaxTimestamp,
+	}
+}
+
+// ObserveWrites passes each later write record to f, which borrows it. w is nil if [Engine.DeleteRange] or
+// [Engine.Clear] destroys the key's records. A record may be passed more than once. A clone has no observer.
+func (e *Engine) ObserveWrites(f func(key []byte, w *Write)) { e.writeObserver = f }
+
+func (e *Engine) reportWrite(key []byte, w *Write) {
+	if e.writeObserver != nil {
+		e.writeObserver(key, w)
 	}
 }
 
@@ -125,6 +142,7 @@ func (e *Engine) apply(b *batch) {
 				columns.writes = e.arena.writes.alloc(e.arena.separate)[:0]
 			}
 			columns.put(&c.write)
+			e.reportWrite(c.entry.key, &c.write)
 		case deleteWrite:
 			columns.drop(c.ts)
 		}
@@ -140,6 +158,9 @@ func (e *Engine) lock(c *change) {
 	}
 	if c.kind != putLock {
 		c.mergeShared(columns.lock.shared)
+	}
+	if columns.lock.generation > 0 {
+		columns.reflush(&c.lock)
 	}
 	*columns.lock = c.lock
 	e.hadMemoryLocks = e.hadMemoryLocks || c.lock.inMemory

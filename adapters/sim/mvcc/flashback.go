@@ -151,9 +151,12 @@ func (e *Engine) DeleteRange(r ports.KeyRange, x Extent) {
 		case !x.Contains(entry.key):
 			at = e.keys.next(at)
 		case l != nil && l.inMemory:
-			e.mutable(entry).value.writes = nil
+			e.reportWrite(entry.key, nil)
+			kept := &e.mutable(entry).value
+			*kept = columns{lock: kept.lock}
 			at = e.keys.next(at)
 		default:
+			e.reportWrite(entry.key, nil)
 			at = e.keys.remove(at)
 		}
 	}

@@ -57,6 +57,9 @@ func (e *Engine) info(c *columns) ports.MvccInfo {
 		}
 		info.Writes = append(info.Writes, record)
 	}
+	if c.orphans != nil {
+		info.Values = append(info.Values, *c.orphans...)
+	}
 	slices.SortFunc(info.Values, func(a, b ports.MvccValue) int {
 		if a.StartTS > b.StartTS {
 			return -1
@@ -64,6 +67,26 @@ func (e *Engine) info(c *columns) ports.MvccInfo {
 		return 1
 	})
 	return info
+}
+
+// reflush updates the orphans when next replaces the lock of a pipelined transaction. A flush writes a long value to the
+// default column family, but never removes one (txn/actions/prewrite.rs: write_lock). Neither does a rollback or GC,
+// unless the lock or record refers to the value (txn/actions/check_txn_status.rs: rollback_lock). TiKV keeps orphans for
+// ever; the engine drops them with the key's last record.
+func (c *columns) reflush(next *Lock) {
+	wasLong, isLong := len(c.lock.Value) > shortValueMaxLen, len(next.Value) > shortValueMaxLen
+	if wasLong == isLong {
+		return
+	}
+	var orphans []ports.MvccValue
+	if c.orphans != nil {
+		orphans = slices.Clone(*c.orphans)
+	}
+	orphans = slices.DeleteFunc(orphans, func(v ports.MvccValue) bool { return v.StartTS == next.StartTS })
+	if wasLong {
+		orphans = append(orphans, ports.MvccValue{StartTS: c.lock.StartTS, Value: c.lock.Value})
+	}
+	c.orphans = &orphans
 }
 
 // lastChange points from a lock or record without data to the key's newest Put or Delete before it

@@ -90,6 +90,9 @@ type columns struct {
 	lock *Lock
 	// writes is sorted by ascending CommitTS, without duplicates.
 	writes []Write
+	// orphans is nil unless the default column family has values that no lock or write record refers to. It is replaced,
+	// never modified.
+	orphans *[]ports.MvccValue
 }
 
 // newest returns the index of the newest record at or below ts, -1 when there is none (reader.rs: seek_write).
