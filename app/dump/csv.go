@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -59,14 +58,14 @@ type csvSource struct {
 	width, widthLine int
 	// warnings name the lines that may be read otherwise than intended. warned has the texts of those about rows, each of
 	// which is given once.
-	warnings []error
+	warnings *ambiguities
 	warned   []string
 }
 
 // openCSV returns a source of the pairs of a CSV or TSV file, which have at most maxPair bytes. file is decompressed,
 // but not yet decoded as text.
-func openCSV(file io.Reader, opts *CSVOptions, maxPair int) (source, error) {
-	search, err := newLayoutSearch(opts)
+func openCSV(file io.Reader, opts *CSVOptions, maxPair int, warnings *ambiguities) (source, error) {
+	search, err := newLayoutSearch(opts, warnings)
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +83,7 @@ func openCSV(file io.Reader, opts *CSVOptions, maxPair int) (source, error) {
 		return nil, err
 	}
 	_, _ = text.Discard(layout.offset) // within the head
-	s := &csvSource{key: layout.key, value: layout.value, warnings: search.warnings}
+	s := &csvSource{key: layout.key, value: layout.value, warnings: warnings}
 	s.rows = newCSVRows(text, layout.csvSyntax, layout.line, maxRow)
 	if !opts.NoHeader {
 		if err := s.row(); err != nil {
@@ -207,16 +206,8 @@ func (s *csvSource) checkField(i int, column string) error {
 func (s *csvSource) warn(text string) {
 	if !slices.Contains(s.warned, text) {
 		s.warned = append(s.warned, text)
-		s.warnings = append(s.warnings, fmt.Errorf("line %d, and maybe later ones: %s", s.rows.line, text))
+		s.warnings.add(s.rows.line, "line %d, and maybe later ones: %s", s.rows.line, text)
 	}
-}
-
-// warnings returns the warnings about the part of the input that has been read.
-func (in *input) warnings() []error {
-	if s, ok := in.src.(*csvSource); ok {
-		return s.warnings
-	}
-	return nil
 }
 
 // sameName compares column names without letter case, surrounding spaces, and the BOM of an appended file.

@@ -3,7 +3,6 @@ package dump
 import (
 	"bufio"
 	"encoding/csv"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,7 +30,7 @@ type layoutSearch struct {
 	// separators has the candidates.
 	separators string
 	// warnings name the lines that the search has skipped, or has taken for the header by its position.
-	warnings []error
+	warnings *ambiguities
 }
 
 // textLine is a line with its number.
@@ -41,8 +40,8 @@ type textLine struct {
 }
 
 // newLayoutSearch validates the options.
-func newLayoutSearch(opts *CSVOptions) (*layoutSearch, error) {
-	s := &layoutSearch{opts: opts, names: [2]string{"key", "value"}, separators: ",;\t"}
+func newLayoutSearch(opts *CSVOptions, warnings *ambiguities) (*layoutSearch, error) {
+	s := &layoutSearch{opts: opts, names: [2]string{"key", "value"}, separators: ",;\t", warnings: warnings}
 	switch {
 	case opts.Skip < 0:
 		return nil, misuse("load", "CSV.Skip", "negative")
@@ -234,12 +233,12 @@ func (s *layoutSearch) check(l csvLayout, fields []string, above []textLine) err
 			return formatError(line.number, "the row could be data, but is above the header in line %d; move it below, "+
 				"ignore the lines above the header with --skip %d, or use --no-header", l.line, l.line-1)
 		}
-		s.warnings = append(s.warnings, fmt.Errorf("line %d is skipped, because it is above the header in line %d; "+
-			"--skip %d confirms that", line.number, l.line, l.line-1))
+		s.warnings.add(line.number, "line %d is skipped, because it is above the header in line %d; "+
+			"--skip %d confirms that", line.number, l.line, l.line-1)
 	}
 	if !s.opts.NoHeader && s.numbers[0] > 0 && s.numbers[1] > 0 {
-		s.warnings = append(s.warnings, fmt.Errorf("line %d is taken for the header, and is not loaded; "+
-			"add --no-header if it has data", l.line))
+		s.warnings.add(l.line, "line %d is taken for the header, and is not loaded; "+
+			"add --no-header if it has data, and --no-header --skip %[1]d if it has not", l.line)
 	}
 	return nil
 }

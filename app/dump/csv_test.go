@@ -160,7 +160,7 @@ func TestWideCSVRowIsRejectedInLittleMemory(t *testing.T) {
 	} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		src, err := openCSV(file(c.text), &CSVOptions{Dialect: c.dialect}, 8<<20)
+		src, err := openCSV(file(c.text), &CSVOptions{Dialect: c.dialect}, 8<<20, new(ambiguities))
 		if err == nil {
 			err = drain(src, nil)
 		}

@@ -17,6 +17,9 @@ var (
 	ErrIncomplete = errors.New("the dump is incomplete: its last line is missing")
 	// ErrChecksum means that the pairs of a dump do not match the count or the checksum in its last line.
 	ErrChecksum = errors.New("the dump is damaged or was edited")
+	// ErrAmbiguous means that another writer of such files could have meant other pairs by a line. It matches warnings,
+	// and errors with [LoadOptions.Strict].
+	ErrAmbiguous = errors.New("the input is ambiguous")
 	// ErrKind means that raw and transactional keys would be mixed, or that one kind was mistaken for the other.
 	ErrKind = errors.New("the other kind of keys")
 	// ErrNotEmpty means that the cluster has other data in the range of the input. See [NotEmptyError].
@@ -29,13 +32,13 @@ var (
 type FormatError struct {
 	// Line is the number of the line, from 1. It is 0 if the defect concerns the whole input.
 	Line int
-	// Err is the cause. It may match [ErrIncomplete], [ErrChecksum], [ErrKind] or [app.ErrTooLarge].
+	// Err is the cause. It may match [ErrIncomplete], [ErrChecksum], [ErrAmbiguous], [ErrKind] or [app.ErrTooLarge].
 	Err error
 }
 
 // Error implements error.
 func (e *FormatError) Error() string {
-	if e.Line == 0 {
+	if _, namesLine := e.Err.(*ambiguity); namesLine || e.Line == 0 {
 		return e.Err.Error()
 	}
 	return "line " + strconv.Itoa(e.Line) + ": " + e.Err.Error()
@@ -52,7 +55,26 @@ func formatError(line int, format string, args ...any) error {
 	return &FormatError{Line: line, Err: fmt.Errorf(format, args...)}
 }
 
-// NotEmptyError names a key that prevents a load without [LoadOptions.Overwrite]. It matches [ErrNotEmpty].
+// ambiguity is a warning about the meaning of a line. Its text names the line, and the flag that settles the question.
+type ambiguity struct {
+	line int
+	text string
+}
+
+// Error implements error.
+func (a *ambiguity) Error() string { return a.text }
+
+// Is makes the warning match [ErrAmbiguous].
+func (a *ambiguity) Is(target error) bool { return target == ErrAmbiguous }
+
+// ambiguities collects the warnings about the meaning of an input.
+type ambiguities []*ambiguity
+
+func (list *ambiguities) add(line int, format string, args ...any) {
+	*list = append(*list, &ambiguity{line: line, text: fmt.Sprintf(format, args...)})
+}
+
+// NotEmptyError names a key that prevents a load without Overwrite and Replace. It matches [ErrNotEmpty].
 type NotEmptyError struct {
 	// Key exists in the cluster. It never appears in the text.
 	Key []byte
@@ -76,8 +98,9 @@ func (e *NotEmptyError) Is(target error) bool { return target == ErrNotEmpty }
 type LoadError struct {
 	// Name is [LoadOptions.Name].
 	Name string
-	// Written is the number of pairs that the call wrote. InDoubt is the number of further pairs that may be written.
-	Written, InDoubt int64
+	// Written is the number of pairs that the call wrote, and Deleted the number of keys that it deleted. InDoubt is the
+	// number of further keys that may be written or deleted.
+	Written, Deleted, InDoubt int64
 	// Err is the cause. Unless the load is Atomic, its outcome concerns only the batch that failed.
 	Err error
 
@@ -97,6 +120,9 @@ func (e *LoadError) Error() string {
 	} else {
 		text += " keys were written"
 	}
+	if e.Deleted > 0 {
+		text += " and " + strconv.FormatInt(e.Deleted, 10) + " deleted"
+	}
 	if e.InDoubt > 0 {
 		text += ", and " + strconv.FormatInt(e.InDoubt, 10) + " more may have been"
 	}
@@ -108,13 +134,14 @@ func (e *LoadError) Error() string {
 
 // isDamage reports whether err shows that the bytes of the input were changed. A dump that is cut off is not damaged.
 func isDamage(err error) bool {
-	return errors.Is(err, ErrFormat) && !errors.Is(err, ErrIncomplete) && !errors.Is(err, app.ErrTooLarge)
+	return errors.Is(err, errChanged) ||
+		errors.Is(err, ErrFormat) && !errors.Is(err, ErrIncomplete) && !errors.Is(err, app.ErrTooLarge)
 }
 
 // Unwrap returns Err. After a partial load an [*app.Error] with the outcome Unknown precedes it, so that errors.As does
 // not find the outcome or the transaction of one batch.
 func (e *LoadError) Unwrap() []error {
-	if e.Written+e.InDoubt == 0 || e.atomic {
+	if e.Written+e.Deleted+e.InDoubt == 0 || e.atomic {
 		return []error{e.Err}
 	}
 	partial := &app.Error{Code: app.ErrRejected, Op: "load", Outcome: app.Unknown, Text: "a part is written"}

@@ -112,13 +112,23 @@ type checksum struct {
 	pending []byte
 }
 
+// hashPiece is the size from which bytes are hashed.
+const hashPiece = 8 << 10
+
 func newChecksum() *checksum { return &checksum{hash: sha256.New()} }
 
 func (c *checksum) add(p *pair) {
 	c.count++
 	c.pending = append(binary.BigEndian.AppendUint32(c.pending, uint32(len(p.key))), p.key...)
-	c.pending = append(binary.BigEndian.AppendUint32(c.pending, uint32(len(p.value))), p.value...)
-	if c.pending = binary.BigEndian.AppendUint64(c.pending, uint64(p.expires)); len(c.pending) >= 8<<10 {
+	c.pending = binary.BigEndian.AppendUint32(c.pending, uint32(len(p.value)))
+	if len(p.value) < hashPiece {
+		c.pending = append(c.pending, p.value...)
+	} else {
+		c.flush()
+		c.hash.Write(p.value)
+	}
+	c.pending = binary.BigEndian.AppendUint64(c.pending, uint64(p.expires))
+	if len(c.pending) >= hashPiece {
 		c.flush()
 	}
 }

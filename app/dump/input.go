@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"compress/flate"
 	"compress/gzip"
+	"context"
 	"errors"
 	"io"
 	"io/fs"
@@ -20,8 +21,24 @@ type input struct {
 	header *Header
 	raw    bool
 	pairRules
-	// largestSize is the size of the largest pair so far, which is in line largestLine.
-	largestSize, largestLine int
+	// selected is the range of the pairs that are returned, and outside the number of other pairs so far.
+	selected app.KeyRange
+	outside  int64
+	// longestKey and largestPair describe the pairs so far, and lastExpiry is their latest time of expiry.
+	longestKey, largestPair extreme
+	lastExpiry              int64
+	// ambiguities is complete once the input has been read.
+	ambiguities ambiguities
+}
+
+// extreme describes the pair that is greatest by some measure.
+type extreme struct{ measure, size, line int }
+
+// offer considers a pair, for which a warning would name size.
+func (e *extreme) offer(measure, size, line int) {
+	if measure > e.measure {
+		*e = extreme{measure: measure, size: size, line: line}
+	}
 }
 
 // pairRules say which pairs a load accepts.
@@ -54,7 +71,7 @@ func openInput(r io.Reader, opts *LoadOptions, rules rulesFunc) (*input, error) 
 	default:
 		return nil, formatError(0, "the input is empty")
 	}
-	in := &input{raw: opts.Raw}
+	in := &input{raw: opts.Raw, selected: opts.Range}
 	if o, err := parseObject(first); err == nil && o[headerMember] != nil {
 		if in.header, err = parseHeader(o); err != nil {
 			return nil, &FormatError{Line: lines.Line(), Err: err}
@@ -69,7 +86,7 @@ func openInput(r io.Reader, opts *LoadOptions, rules rulesFunc) (*input, error) 
 	in.pairRules = rules(in.raw, in.header != nil)
 	file = io.MultiReader(&head, file)
 	if in.header == nil && isCSV(first, &opts.CSV) {
-		in.src, err = openCSV(file, &opts.CSV, in.maxPair())
+		in.src, err = openCSV(file, &opts.CSV, in.maxPair(), &in.ambiguities)
 		return in, inputError(err)
 	}
 	if in.src = openJSON(file, in.header, opts.Edited, in.maxPair()); opts.Edited {
@@ -116,6 +133,10 @@ func (in *input) maxPair() int {
 
 func (in *input) next() (pair, error) {
 	p, err := in.src.next()
+	for err == nil && !in.selected.Contains(p.key) && (len(p.key) > 0 || in.emptyKey) {
+		in.outside++
+		p, err = in.src.next()
+	}
 	switch {
 	case err != nil:
 		return pair{}, inputError(err)
@@ -131,14 +152,30 @@ func (in *input) next() (pair, error) {
 		err = formatError(p.line, "the value is empty; WithEmptyValues allows that for a transactional key")
 	case !in.raw && p.expires != 0:
 		err = formatError(p.line, "%w: only a raw key can expire", ErrKind)
-	case p.size() > in.largestSize:
-		in.largestSize, in.largestLine = p.size(), p.line
+	default:
+		in.longestKey.offer(len(p.key), len(p.key), p.line)
+		in.largestPair.offer(entrySize(&p), p.size(), p.line)
+		in.lastExpiry = max(in.lastExpiry, p.expires)
 	}
 	return p, err
 }
 
 func tooLarge(line int, subject string, size, limit int) error {
 	return formatError(line, "%w: the %s has %d bytes, limit %d", app.ErrTooLarge, subject, size, limit)
+}
+
+// cancellableReader fails once ctx is done, so that a load also ends while it reads text that yields no pairs.
+type cancellableReader struct {
+	ctx context.Context
+	r   io.Reader
+}
+
+// Read implements [io.Reader].
+func (c cancellableReader) Read(p []byte) (int, error) {
+	if err := contextError(c.ctx, "load"); err != nil {
+		return 0, err
+	}
+	return c.r.Read(p)
 }
 
 // rewinder returns a function that moves r back to its current offset, or nil if r can be read only once.

@@ -46,11 +46,20 @@ func (l *loader) checkRange(
 	return false, nil
 }
 
-// nextStored reads the next page of a comparison. Like a batch it gets several attempts, which outlast an election.
-func nextStored(ctx context.Context, pages *pager) ([]pair, error) {
+// nextStored reads the next page of a comparison.
+func nextStored(ctx context.Context, pages *pager) (stored []pair, _ error) {
+	err := retryRead(ctx, func() (err error) {
+		stored, _, err = pages.next(ctx)
+		return err
+	})
+	return stored, err
+}
+
+// retryRead gives a read as many attempts as a batch gets, which outlast an election.
+func retryRead(ctx context.Context, read func() error) error {
 	for attempt := 1; ; attempt++ {
-		if stored, _, err := pages.next(ctx); attempt == maxAttempts || !app.Retryable(err) {
-			return stored, err
+		if err := read(); attempt == maxAttempts || !app.Retryable(err) || ctx.Err() != nil {
+			return err
 		}
 	}
 }
@@ -72,11 +81,7 @@ func (l *loader) scanCurrent(ctx context.Context, opts ...app.ScanOption) iter.S
 func withoutExisting(
 	ctx context.Context, batch []pair, get func(context.Context, [][]byte) (app.Pairs, error),
 ) (missing []pair, _ error) {
-	keys := make([][]byte, len(batch))
-	for i := range batch {
-		keys[i] = batch[i].key
-	}
-	stored, err := get(ctx, keys)
+	stored, err := get(ctx, keysOf(batch))
 	if err != nil {
 		return nil, err
 	}

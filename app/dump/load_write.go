@@ -8,6 +8,7 @@ import (
 	"iter"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tikvx/tikvx/app"
@@ -28,13 +29,21 @@ const (
 
 func (l *loader) chunkSize() int { return cmp.Or(l.opts.chunkSize, defaultChunkSize) }
 
-// write writes ascending pairs. After a failure it lets the batches in flight finish, so that their outcomes are known.
-func (l *loader) write(ctx context.Context, src source) error {
+// openFunc begins a phase, and returns its pairs in key order.
+type openFunc func(context.Context) (source, error)
+
+// write writes pairs, and deletes the keys that are gone. After a failure it lets the batches in flight finish, so that
+// their outcomes are known.
+func (l *loader) write(ctx context.Context, open openFunc) error {
 	if l.opts.Atomic {
-		return l.writeAtomically(ctx, src)
+		return l.writeAtomically(ctx, open)
 	}
 	stopped, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
+	src, err := open(stopped)
+	if err != nil {
+		return err
+	}
 	chunks := make(chan []pair)
 	var writers sync.WaitGroup
 	for range cmp.Or(l.opts.Parallel, defaultWriters) {
@@ -54,7 +63,7 @@ func (l *loader) write(ctx context.Context, src source) error {
 	func() {
 		defer writers.Wait() // also if OnProgress or the reader panics
 		defer close(chunks)
-		err := l.forEachChunk(l.begin(ctx, Writing, src), func(chunk []pair) error {
+		err := l.forEachChunk(src, func(chunk []pair) error {
 			select {
 			case chunks <- chunk:
 			case <-stopped.Done():
@@ -123,26 +132,22 @@ func (l *loader) writeBatch(ctx context.Context, batch []pair) error {
 }
 
 // writeAtomically writes all pairs in one transaction. It retries only if it can read the input again.
-func (l *loader) writeAtomically(ctx context.Context, src source) error {
+func (l *loader) writeAtomically(ctx context.Context, open openFunc) error {
 	attempts := maxAttempts
 	if l.reopen == nil {
 		attempts = 1
 	}
 	return l.commit(ctx, attempts, func(compare bool) (n putCount, err error) {
-		pairs := src
-		if src = nil; pairs == nil {
-			if pairs, err = l.reopen(); err != nil {
-				return n, err
-			}
-		}
 		tx, err := l.db.Begin(ctx, app.Pipelined(), l.txnRules)
 		if err != nil {
 			return n, err
 		}
 		defer func() { _ = tx.Rollback(ctx) }() // the locks of a failed rollback expire
-		err = l.forEachChunk(l.begin(ctx, Writing, pairs), func(chunk []pair) error {
-			return l.put(ctx, tx, chunk, compare, &n)
-		})
+		src, err := open(ctx)
+		if err != nil {
+			return n, err
+		}
+		err = l.forEachChunk(src, func(chunk []pair) error { return l.put(ctx, tx, chunk, compare, &n) })
 		if err == nil {
 			_, err = tx.Commit(ctx)
 		}
@@ -150,14 +155,14 @@ func (l *loader) writeAtomically(ctx context.Context, src source) error {
 	})
 }
 
-// putCount counts the pairs that a transaction writes, and those that it omits because they exist.
-type putCount struct{ written, existing int64 }
+// putCount counts the pairs that a transaction writes or deletes, and those that it omits because they exist.
+type putCount struct{ written, deleted, existing int64 }
 
-// put adds pairs to a transaction. Without Overwrite it inserts them, so that the commit fails if another client has
-// created one of the keys. It first looks for existing keys if compare is set or the comparison has found some.
+// put adds pairs to a transaction. Unless it may overwrite, it inserts them, so that the commit fails if another client
+// has created one of the keys. It first looks for existing keys if compare is set or the comparison has found some.
 func (l *loader) put(ctx context.Context, tx *app.Txn, batch []pair, compare bool, n *putCount) error {
 	set := tx.Insert
-	if l.opts.Overwrite {
+	if l.opts.Overwrite || l.opts.Replace {
 		set = tx.Put
 	} else if compare || l.mayExist(batch) {
 		missing, err := withoutExisting(ctx, batch, tx.BatchGet)
@@ -166,12 +171,19 @@ func (l *loader) put(ctx context.Context, tx *app.Txn, batch []pair, compare boo
 		}
 		n.existing, batch = n.existing+int64(len(batch)-len(missing)), missing
 	}
-	for i := range batch {
-		if err := set(batch[i].key, batch[i].value); err != nil {
+	for _, p := range batch {
+		var err error
+		if p.expires == gone {
+			n.deleted++
+			err = tx.Delete(p.key)
+		} else {
+			n.written++
+			err = set(p.key, p.value)
+		}
+		if err != nil {
 			return err
 		}
 	}
-	n.written += int64(len(batch))
 	return nil
 }
 
@@ -188,10 +200,11 @@ func (l *loader) commit(ctx context.Context, attempts int, attempt func(compare 
 		switch attempts--; {
 		case err == nil:
 			l.written.Add(n.written)
+			l.deleted.Add(n.deleted)
 			l.existing.Add(n.existing)
 			return nil
 		case app.OutcomeOf(err) == app.Unknown:
-			l.inDoubt.Add(n.written)
+			l.inDoubt.Add(n.written + n.deleted)
 			return err
 		case errors.Is(err, app.ErrKeyExists) && attempts > 0:
 			compare = true
@@ -205,8 +218,11 @@ func (l *loader) commit(ctx context.Context, attempts int, attempt func(compare 
 	}
 }
 
-// writeRaw writes a raw batch. It retries only if no pair may have been applied.
+// writeRaw writes a raw batch, or deletes it if its keys are gone. It retries only if no pair may have been applied.
 func (l *loader) writeRaw(ctx context.Context, batch []pair) error {
+	if batch[0].expires == gone {
+		return l.deleteRaw(ctx, batch)
+	}
 	if l.mayExist(batch) {
 		missing, err := withoutExisting(ctx, batch, l.raw.BatchGet)
 		if err != nil {
@@ -216,43 +232,58 @@ func (l *loader) writeRaw(ctx context.Context, batch []pair) error {
 		batch = missing
 	}
 	for attempt := 1; ; attempt++ {
-		pairs := unexpired(batch, l.clock.now())
+		pairs := l.withTTLs(batch)
 		err := l.raw.BatchPut(ctx, pairs)
 		if attempt < maxAttempts && app.Retryable(err) {
 			continue
 		}
 		l.expired.Add(int64(len(batch) - len(pairs)))
-		if failure := (*app.Error)(nil); errors.As(err, &failure) && len(failure.Keys) > 0 {
-			for _, k := range failure.Keys {
-				l.countRaw(k.Outcome, 1)
-			}
-		} else {
-			l.countRaw(app.OutcomeOf(err), len(pairs))
-		}
+		l.countRaw(&l.written, len(pairs), err)
 		return err
 	}
 }
 
-func (l *loader) countRaw(outcome app.Outcome, n int) {
-	switch outcome {
-	case app.Applied:
-		l.written.Add(int64(n))
-	case app.Unknown:
-		l.inDoubt.Add(int64(n))
-	case app.NotApplied:
+func (l *loader) deleteRaw(ctx context.Context, batch []pair) error {
+	for attempt := 1; ; attempt++ {
+		if err := l.raw.BatchDelete(ctx, keysOf(batch)); attempt == maxAttempts || !app.Retryable(err) {
+			l.countRaw(&l.deleted, len(batch), err)
+			return err
+		}
 	}
 }
 
-// unexpired returns the pairs that have not expired at now, in seconds since 1970, with their remaining TTLs.
-func unexpired(batch []pair, now int64) []app.KV {
+// countRaw counts the n keys of a raw call that has returned err, in applied or as in doubt.
+func (l *loader) countRaw(applied *atomic.Int64, n int, err error) {
+	count := func(outcome app.Outcome, n int) {
+		switch outcome {
+		case app.Applied:
+			applied.Add(int64(n))
+		case app.Unknown:
+			l.inDoubt.Add(int64(n))
+		case app.NotApplied:
+		}
+	}
+	failure := &app.Error{}
+	if !errors.As(err, &failure) || len(failure.Keys) == 0 {
+		count(app.OutcomeOf(err), n)
+		return
+	}
+	for _, k := range failure.Keys {
+		count(k.Outcome, 1)
+	}
+}
+
+// withTTLs returns the pairs that have not expired, with their remaining TTLs. With Replace, a pair that has expired
+// since its comparison gets the least TTL, because the key would otherwise keep its old value.
+func (l *loader) withTTLs(batch []pair) []app.KV {
 	const maxSeconds = int64(math.MaxInt64 / time.Second)
-	pairs := make([]app.KV, 0, len(batch))
+	pairs, now := make([]app.KV, 0, len(batch)), l.clock.now()
 	for _, p := range batch {
 		switch {
 		case p.expires == 0:
 			pairs = append(pairs, app.KV{Key: p.key, Value: p.value})
-		case p.expires > now:
-			ttl := time.Duration(min(p.expires-now, maxSeconds)) * time.Second
+		case l.opts.Replace || !p.hasExpired(now):
+			ttl := time.Duration(min(max(p.expires-now, 1), maxSeconds)) * time.Second
 			pairs = append(pairs, app.KV{Key: p.key, Value: p.value, TTL: ttl})
 		}
 	}

@@ -1,28 +1,40 @@
 package dump
 
-import (
-	"bytes"
-	"time"
-
-	"github.com/tikvx/tikvx/ports"
-)
+import "bytes"
 
 // pair is a key with its value.
 type pair struct {
 	key, value []byte
-	// expires is the time at which a raw pair expires, in seconds since 1970, or 0 if it never does.
+	// expires is the time at which a raw pair expires, in seconds since 1970, or 0 if it never does. It is gone for a key
+	// that does not exist, or that is to be deleted.
 	expires int64
 	// line is the line of the input on which the pair begins.
 	line int
 }
 
+// gone is the time of expiry that marks a key without a value.
+const gone = -1
+
 func (p *pair) size() int { return len(p.key) + len(p.value) }
 
-// source is a sequence of pairs.
-type source interface {
-	// next returns the next pair, or io.EOF after the last one. The pair's slices are valid until the next call. A
-	// defect of the input is a [*FormatError].
-	next() (pair, error)
+// fitsDump reports whether the format of a dump can hold the pair.
+func (p *pair) fitsDump() bool { return len(p.key) <= maxKeySize && p.size() <= maxPairSize }
+
+// hasExpired reports whether the pair has expired at now, in seconds since 1970.
+func (p *pair) hasExpired(now int64) bool { return p.expires != 0 && p.expires <= now }
+
+// set makes p a copy of q, and reuses p's memory.
+func (p *pair) set(q pair) {
+	q.key, q.value = append(p.key[:0], q.key...), append(p.value[:0], q.value...)
+	*p = q
+}
+
+func keysOf(pairs []pair) [][]byte {
+	keys := make([][]byte, len(pairs))
+	for i := range pairs {
+		keys[i] = pairs[i].key
+	}
+	return keys
 }
 
 // pairBuffer holds copies of pairs.
@@ -55,14 +67,3 @@ func (b *pairBuffer) add(p pair) {
 	}
 	b.pairs = append(b.pairs, p)
 }
-
-// clusterClock is PD's clock. It converts between TTLs and times of expiry, so that the local clock may be wrong.
-type clusterClock struct{ cluster, local time.Time }
-
-// newClock returns the clock on which the current time is that of now.
-func newClock(now ports.Timestamp) clusterClock {
-	return clusterClock{cluster: now.Time(), local: time.Now()}
-}
-
-// now returns the current time in seconds since 1970.
-func (c *clusterClock) now() int64 { return c.cluster.Add(time.Since(c.local)).Unix() }

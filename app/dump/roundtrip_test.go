@@ -181,8 +181,9 @@ func TestOnlyExplicitLimitsApplyToADump(t *testing.T) {
 		large := dumpText(data{"a": "1", strings.Repeat("k", 9000): strings.Repeat("v", defaultRaftEntrySize)}, false)
 		report, err := Load(w.Context(), db, file(large), LoadOptions{DryRun: true})
 		w.NoErr(err)
-		require.Len(w, report.Warnings, 1)
-		require.ErrorContains(w, report.Warnings[0], "line 3: the key with its value has 8397608 bytes")
+		require.Len(w, report.Warnings, 2)
+		require.ErrorContains(w, report.Warnings[0], "line 3: the key has 9000 bytes")
+		require.ErrorContains(w, report.Warnings[1], "line 3: the key with its value has 8397608 bytes")
 	})
 	for _, raw := range []bool{false, true} {
 		simulate(t, sim.Config{}, 1, func(w *simtest.World, _ *app.Client) {

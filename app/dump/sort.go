@@ -66,7 +66,8 @@ func (s *sorter) writeRun() (err error) {
 		b = binary.BigEndian.AppendUint32(b, uint32(len(p.value)))
 		b = binary.BigEndian.AppendUint64(b, uint64(p.expires))
 		b = binary.BigEndian.AppendUint64(b, uint64(p.line))
-		_, _ = w.Write(append(append(b, p.key...), p.value...)) // Flush returns the error
+		_, _ = w.Write(append(b, p.key...)) // Flush returns the error
+		_, _ = w.Write(p.value)
 	}
 	if err := w.Flush(); err != nil {
 		return err
@@ -78,20 +79,20 @@ func (s *sorter) writeRun() (err error) {
 }
 
 // sorted returns the pairs in key order. It may be called more than once, after the last add.
-func (s *sorter) sorted() (source, error) {
+func (s *sorter) sorted() (*merger, error) {
 	slices.SortFunc(s.buffer.pairs, comparePairs)
-	sources := []source{&sliceSource{s.buffer.pairs}}
+	runs := []run{&memoryRun{rest: s.buffer.pairs}}
 	start := int64(0)
 	for _, end := range s.ends {
 		size := min(max(s.runSize/len(s.ends), 1<<10), blockSize) // the readers share the memory of one run
-		sources = append(sources, &runSource{r: bufio.NewReaderSize(io.NewSectionReader(s.file, start, end-start), size)})
+		runs = append(runs, &fileRun{r: bufio.NewReaderSize(io.NewSectionReader(s.file, start, end-start), size)})
 		start = end
 	}
 	m := &merger{}
-	for _, src := range sources {
-		switch p, err := src.next(); {
+	for _, r := range runs {
+		switch p, err := r.nextKey(); {
 		case err == nil:
-			heap.Push(&m.cursors, &cursor{src: src, pair: p})
+			heap.Push(&m.cursors, &cursor{run: r, pair: p})
 		case !errors.Is(err, io.EOF):
 			return nil, err
 		}
@@ -110,63 +111,107 @@ func (s *sorter) close() {
 	}
 }
 
-// sliceSource returns the pairs of a slice.
-type sliceSource struct{ pairs []pair }
-
-func (s *sliceSource) next() (p pair, _ error) {
-	if len(s.pairs) == 0 {
-		return pair{}, io.EOF
-	}
-	p, s.pairs = s.pairs[0], s.pairs[1:]
-	return p, nil
+// run is a sorted sequence of pairs. A merge holds one key of each run, but only one value in all.
+type run interface {
+	// nextKey advances to the next pair, and returns it without its value. It returns io.EOF after the last one.
+	nextKey() (pair, error)
+	// value returns the value of the current pair, for which it may use the memory of buffer. It is called at most once.
+	value(buffer *[]byte) ([]byte, error)
 }
 
-// runSource returns the pairs of a run in the temporary file.
-type runSource struct {
+// memoryRun is the run that was not written to the temporary file.
+type memoryRun struct {
+	current pair
+	rest    []pair
+}
+
+func (r *memoryRun) nextKey() (pair, error) {
+	if len(r.rest) == 0 {
+		return pair{}, io.EOF
+	}
+	r.current, r.rest = r.rest[0], r.rest[1:]
+	return r.current, nil
+}
+
+func (r *memoryRun) value(*[]byte) ([]byte, error) { return r.current.value, nil }
+
+// fileRun is a run in the temporary file.
+type fileRun struct {
 	r      *bufio.Reader
 	header [recordHeaderLen]byte
-	data   []byte
+	key    []byte
+	// unread is the length of the current value, until it is read.
+	unread int
 }
 
-func (s *runSource) next() (pair, error) {
-	if _, err := io.ReadFull(s.r, s.header[:]); errors.Is(err, io.EOF) {
+func (r *fileRun) nextKey() (pair, error) {
+	if _, err := r.r.Discard(r.unread); err != nil {
+		return pair{}, recordError(err)
+	}
+	if _, err := io.ReadFull(r.r, r.header[:]); errors.Is(err, io.EOF) {
 		return pair{}, io.EOF
 	} else if err != nil {
-		return pair{}, temporaryFileError(err)
+		return pair{}, recordError(err)
 	}
-	keyLen := int(binary.BigEndian.Uint32(s.header[:]))
-	size := keyLen + int(binary.BigEndian.Uint32(s.header[4:]))
-	if cap(s.data) < size || cap(s.data) > blockSize { // a run does not retain the memory of a large pair
-		s.data = make([]byte, size)
-	}
-	if _, err := io.ReadFull(s.r, s.data[:size]); errors.Is(err, io.EOF) {
-		return pair{}, temporaryFileError(io.ErrUnexpectedEOF)
-	} else if err != nil {
-		return pair{}, temporaryFileError(err)
-	}
+	r.unread = int(binary.BigEndian.Uint32(r.header[4:]))
+	err := r.read(&r.key, int(binary.BigEndian.Uint32(r.header[:])))
 	return pair{
-		key: s.data[:keyLen], value: s.data[keyLen:size],
-		expires: int64(binary.BigEndian.Uint64(s.header[8:])), line: int(binary.BigEndian.Uint64(s.header[16:])),
-	}, nil
+		key: r.key, expires: int64(binary.BigEndian.Uint64(r.header[8:])), line: int(binary.BigEndian.Uint64(r.header[16:])),
+	}, err
 }
 
-// merger merges sorted sources, and returns the first pair of each key.
+func (r *fileRun) value(buffer *[]byte) ([]byte, error) {
+	err := r.read(buffer, r.unread)
+	r.unread = 0
+	return *buffer, err
+}
+
+// read replaces the content of buffer with the next n bytes.
+func (r *fileRun) read(buffer *[]byte, n int) error {
+	*buffer = slices.Grow((*buffer)[:0], n)[:n]
+	_, err := io.ReadFull(r.r, *buffer)
+	return recordError(err)
+}
+
+// recordError returns the error of a read within a record, where the file must not end.
+func recordError(err error) error {
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		err = errors.New("a record is cut off")
+	}
+	return temporaryFileError(err)
+}
+
+// merger merges runs, and returns the first pair of each key.
 type merger struct {
 	cursors cursorHeap
-	// last is the key of the previous pair, if started is set.
-	last    []byte
+	// last has the key and the line of the previous pair, if started is set. buffer is the memory for its value.
+	last    pair
 	started bool
+	buffer  []byte
+	// duplicates is the number of pairs that were dropped so far. The first of them is in ignoredLine, and the pair that
+	// was returned in its place in winningLine.
+	duplicates               int64
+	ignoredLine, winningLine int
 }
 
 func (m *merger) next() (pair, error) {
-	for len(m.cursors) > 0 {
+	for isReturned := m.started; len(m.cursors) > 0; isReturned = false {
 		c := m.cursors[0]
-		if !m.started || !bytes.Equal(c.pair.key, m.last) {
-			m.last, m.started = append(m.last[:0], c.pair.key...), true
-			return c.pair, nil
+		if !m.started || !bytes.Equal(c.pair.key, m.last.key) {
+			m.started = true
+			m.last.set(pair{key: c.pair.key, line: c.pair.line})
+			var err error
+			c.pair.value, err = c.run.value(&m.buffer)
+			return c.pair, err
+		}
+		if !isReturned {
+			m.duplicates++
+			if m.duplicates == 1 || c.pair.line < m.ignoredLine {
+				m.ignoredLine, m.winningLine = c.pair.line, m.last.line
+			}
 		}
 		var err error
-		switch c.pair, err = c.src.next(); {
+		switch c.pair, err = c.run.nextKey(); {
 		case err == nil:
 			heap.Fix(&m.cursors, 0)
 		case errors.Is(err, io.EOF):
@@ -178,9 +223,9 @@ func (m *merger) next() (pair, error) {
 	return pair{}, io.EOF
 }
 
-// cursor is a source with its current pair.
+// cursor is a run with its current pair.
 type cursor struct {
-	src  source
+	run  run
 	pair pair
 }
 

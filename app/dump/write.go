@@ -48,8 +48,9 @@ type WriteReport struct {
 	Regions int
 	// Checksum is the checksum in the last line. It is empty until the dump is complete.
 	Checksum string
-	// OtherKind is set if keys of the other kind were found, which the dump does not cover.
-	OtherKind bool
+	// OtherKind is set if keys of the other kind, which the dump does not cover, were found anywhere in the keyspace or
+	// cluster. OtherKindInRange is set if some were found in the dump's range.
+	OtherKind, OtherKindInRange bool
 	// Omitted lists the pairs of the range that the dump lacks, because Load could not write them.
 	Omitted []Omission
 }
@@ -67,8 +68,6 @@ const (
 	maxReaders     = 64
 	// readAheadPages is the number of pages of one region that may wait for the writer.
 	readAheadPages = 16
-	// ttlRequests is the number of TTL requests in flight for one region.
-	ttlRequests = 16
 	// cleanupTimeout limits requests that are sent after the caller's context may have ended.
 	cleanupTimeout = 10 * time.Second
 	// maxOutage is how long a read is repeated after its first failure, with retryBackoff between the attempts. TiKV's
@@ -80,7 +79,9 @@ const (
 // Write dumps a key range to w.
 //
 // Transactional keys are read at one timestamp, under a GC barrier, so the dump is a snapshot however long it takes. A
-// dump of raw keys is not a snapshot: it may or may not contain concurrent writes.
+// collector that ignores barriers, such as client-go's on PD 8.5, can still pass that timestamp. So the dump asks PD
+// for the safe point after its last read, and then fails with [app.ErrTooOld]. A dump of raw keys is not a snapshot: it
+// may or may not contain concurrent writes.
 //
 // Regions are read concurrently, and rows are written in key order. Each region is read at most about 8 MiB ahead of w,
 // or 16 pairs if they are larger, so a slow writer slows the dump down and costs no memory. For the same reason,
@@ -90,8 +91,8 @@ const (
 //
 // [Load] restores every pair that Write writes. The report's Omitted names the pairs for which that is impossible.
 //
-// A dump that finds no keys of its kind fails with [ErrKind] if the cluster, or the client's keyspace, has only the
-// other kind. A wrong Raw option therefore does not yield a valid, empty backup.
+// A dump that finds no keys of its kind fails with [ErrKind] if its range has the other kind, or if the cluster
+// or the client's keyspace has only that kind. A wrong Raw option therefore does not yield a valid, empty backup.
 //
 // After any error, including [ErrBarrierLost], the output lacks its last line, and [Load] rejects it. The report then
 // describes the part that was written. Write does not close w.
@@ -107,7 +108,8 @@ func Write(ctx context.Context, db *app.Client, w io.Writer, opts WriteOptions) 
 	d.clock = newClock(now)
 	ts := cmp.Or(opts.At, now)
 	d.report.Header = Header{Version: Version, Raw: opts.Raw, TTLs: opts.TTLs, Range: opts.Range, Timestamp: ts}
-	d.report.OtherKind = HasKeys(ctx, db, !opts.Raw)
+	d.report.OtherKindInRange = hasKeysAtStart(ctx, db, !opts.Raw, opts.Range)
+	d.report.OtherKind = d.report.OtherKindInRange || !isWhole(opts.Range) && HasKeys(ctx, db, !opts.Raw)
 	if opts.Raw {
 		d.scan, d.admin = db.Raw().Scan, db.Admin().Raw()
 	} else {
@@ -216,9 +218,10 @@ func (d *dumper) run(parent context.Context) error {
 			return err
 		}
 	}
-	kindErr := d.checkKind(ctx)
-	if err := cmp.Or(d.failure(ctx), kindErr); err != nil {
-		return err
+	for _, check := range []func(context.Context) error{d.failure, d.checkKind, d.checkSafePoint} {
+		if err := check(ctx); err != nil {
+			return cmp.Or(d.failure(ctx), err)
+		}
 	}
 	if err := d.write(d.compress(appendTrailer(nil, d.sum))); err != nil {
 		return err
@@ -228,28 +231,50 @@ func (d *dumper) run(parent context.Context) error {
 }
 
 // checkKind fails if the finished dump has evidently read the wrong kind of keys.
-func (d *dumper) checkKind(ctx context.Context) error {
-	if d.hasOwnKind || d.failure(ctx) != nil {
+func (d *dumper) checkKind(ctx context.Context) (err error) {
+	if d.hasOwnKind {
 		return nil
 	}
-	// The first search may have met an outage that the dump has outlasted.
-	d.report.OtherKind = d.report.OtherKind || HasKeys(ctx, d.db, !d.opts.Raw)
-	if HasKeys(ctx, d.db, d.opts.Raw) {
-		return nil
-	}
-	if !d.report.OtherKind {
-		// The first regions are empty, so they do not tell the kind.
-		if hasKeysAnywhere(ctx, d.db, d.opts.Raw) || !hasKeysAnywhere(ctx, d.db, !d.opts.Raw) {
-			return nil
+	// has searches a whole range, and outlasts an outage. After a failure the dump must not pass for a valid, empty one.
+	has := func(raw bool, r app.KeyRange) (found bool) {
+		if err == nil {
+			err = d.retry(ctx, func() (err error) {
+				found, err = findKeys(ctx, d.db, raw, r, 0)
+				return err
+			})
 		}
-		d.report.OtherKind = true
+		return found
 	}
+	own, report, whole := d.opts.Raw, &d.report, app.KeyRange{}
+	report.OtherKindInRange = report.OtherKindInRange || has(!own, d.opts.Range)
+	report.OtherKind = report.OtherKind || report.OtherKindInRange
 	scope := "cluster"
 	if inKeyspace(d.db) {
 		scope = "keyspace"
 	}
+	switch {
+	case report.OtherKindInRange && d.opts.At != 0 && has(own, d.opts.Range):
+		return nil // the range has both kinds now, and had no keys at that time
+	case report.OtherKindInRange && !isWhole(d.opts.Range):
+		scope = "range"
+	case report.OtherKindInRange:
+	case isWhole(d.opts.Range) || has(own, whole) || !report.OtherKind && !has(!own, whole):
+		return err
+	}
+	if err != nil {
+		return err
+	}
+	report.OtherKind = true
 	return fmt.Errorf("tikvx: dump: %w: the %s has %s keys, and no %s keys were found",
-		ErrKind, scope, kindName(!d.opts.Raw), kindName(d.opts.Raw))
+		ErrKind, scope, kindName(!own), kindName(own))
+}
+
+// checkSafePoint fails if GC has passed the timestamp of the finished dump.
+func (d *dumper) checkSafePoint(ctx context.Context) error {
+	if d.opts.Raw {
+		return nil
+	}
+	return d.retry(ctx, func() error { return checkSafePoint(ctx, d.db, "dump", d.report.Header.Timestamp) })
 }
 
 // plan queues the regions in key order, and starts their readers. A reader that fails calls fail before it closes its
@@ -347,7 +372,7 @@ func (d *dumper) writeRegion(ctx context.Context, pages <-chan page) error {
 		for i := range p.pairs {
 			d.sum.add(&p.pairs[i])
 			d.report.Bytes += int64(p.pairs[i].size())
-			d.hasOwnKind = d.hasOwnKind || !d.opts.Raw || !isVersionKey(p.pairs[i].key)
+			d.hasOwnKind = d.hasOwnKind || !d.opts.Raw || inKeyspace(d.db) || !isVersionKey(p.pairs[i].key)
 		}
 		d.report.Keys, d.report.Omitted = d.sum.count, append(d.report.Omitted, p.omitted...)
 		d.progress()
@@ -397,10 +422,10 @@ func (d *dumper) readRegion(ctx context.Context, r app.KeyRange, pages chan<- pa
 }
 
 // encode returns the page for pairs whose keys and values have the given size.
-func (d *dumper) encode(ctx context.Context, pairs []pair, size int) (_ page, err error) {
+func (d *dumper) encode(ctx context.Context, pairs []pair, size int) (page, error) {
 	var omitted []Omission
 	pairs = slices.DeleteFunc(pairs, func(p pair) bool {
-		if len(p.key) <= maxKeySize && p.size() <= maxPairSize {
+		if p.fitsDump() {
 			return false
 		}
 		reason := fmt.Sprintf("too large: the key has %d bytes, and the value %d", len(p.key), len(p.value))
@@ -408,46 +433,16 @@ func (d *dumper) encode(ctx context.Context, pairs []pair, size int) (_ page, er
 		return true
 	})
 	if d.opts.TTLs && len(pairs) > 0 {
-		if pairs, err = d.addExpiry(ctx, pairs); err != nil {
+		if err := readExpiry(ctx, accessOf(d.db).ForeignRaw(), &d.clock, pairs, d.retry); err != nil {
 			return page{}, err
 		}
+		pairs = slices.DeleteFunc(pairs, func(p pair) bool { return p.expires == gone })
 	}
 	text := make([]byte, 0, size+len(pairs)*len(`{"key":"","value":""} `))
 	for i := range pairs {
 		text = appendRow(text, &pairs[i])
 	}
 	return page{pairs: pairs, output: d.compress(text), omitted: omitted}, nil
-}
-
-// addExpiry reads the TTL of each pair. It drops the pairs that have expired or were deleted since the scan.
-func (d *dumper) addExpiry(ctx context.Context, pairs []pair) ([]pair, error) {
-	ctx, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
-	var tasks sync.WaitGroup
-	const gone = -1 // the time of expiry of a pair that is dropped
-	raw := accessOf(d.db).ForeignRaw()
-	for share := range slices.Chunk(pairs, (len(pairs)+ttlRequests-1)/ttlRequests) {
-		tasks.Go(func() {
-			for i := range share {
-				var ttl time.Duration
-				err := d.retry(ctx, func() (err error) {
-					ttl, err = raw.TTL(ctx, share[i].key)
-					return err
-				})
-				switch {
-				case errors.Is(err, app.ErrNotFound):
-					share[i].expires = gone
-				case err != nil:
-					fail(err)
-					return
-				case ttl > 0:
-					share[i].expires = d.clock.now() + int64(ttl/time.Second)
-				}
-			}
-		})
-	}
-	tasks.Wait()
-	return slices.DeleteFunc(pairs, func(p pair) bool { return p.expires == gone }), context.Cause(ctx)
 }
 
 // compress returns text as a gzip member if the options ask for it. A gzip file is a sequence of members (RFC 1952),

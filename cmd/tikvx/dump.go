@@ -114,7 +114,7 @@ func (f *dumpFlags) dump(ctx context.Context, db *tikvx.Client, t *target) (err 
 	case errors.As(err, &failure) && failure.Op == "hold" && failure.Code == tikvx.ErrUnsupported:
 		return fmt.Errorf("%w; --no-barrier dumps without a GC barrier", err)
 	case errors.Is(err, dump.ErrKind):
-		return usageError(err.Error() + "; " + otherKindHint(f.options.Raw))
+		return usageError(err.Error() + "; " + f.otherKindHint())
 	case err != nil:
 		return err
 	case !f.options.Raw:
@@ -124,10 +124,22 @@ func (f *dumpFlags) dump(ctx context.Context, db *tikvx.Client, t *target) (err 
 	default:
 		t.note("dumped %s; a raw dump is not a snapshot, and has TTLs only with --ttls", keys)
 	}
-	if report.OtherKind {
+	if report.OtherKindInRange {
 		t.noteOtherKind(f.options.Raw)
 	}
 	return nil
+}
+
+// otherKindHint says how to dump the other kind of keys.
+func (f *dumpFlags) otherKindHint() string {
+	switch hint := otherKindHint(f.options.Raw); {
+	case f.options.TTLs:
+		return hint + ", and --ttls too"
+	case f.at.input != "":
+		return hint + ", and leave out --at"
+	default:
+		return hint
+	}
 }
 
 // otherKindHint says how to read the other kind of keys. raw is the value of --raw.

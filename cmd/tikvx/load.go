@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -21,11 +21,12 @@ import (
 
 // loadFlags has the flags of the command "load".
 type loadFlags struct {
-	options                dump.LoadOptions
-	separator, dialect     string
-	maxPairMiB             int
-	forCAS, asJSON, verify bool
-	allowEmpty             allowEmptyFlag
+	options                     dump.LoadOptions
+	bounds                      rangeFlags
+	separator, dialect          string
+	maxPairMiB                  int
+	forCAS, asJSON, verify, yes bool
+	allowEmpty                  allowEmptyFlag
 }
 
 const (
@@ -35,24 +36,31 @@ const (
 	redrawInterval = 100 * time.Millisecond
 )
 
-const loadHelp = `Write the keys of a file into the cluster. Nothing is deleted.
+const loadHelp = `Write the keys of a file into the cluster. Without --replace, nothing is deleted.
 
 FILE is a dump, the output of scan --json, or CSV or TSV whose header names the columns key and value. It
 may be compressed with gzip. Without FILE, or with -, standard input is read. A dump states its kind of
 keys; other input is transactional unless --raw is given. If a key occurs twice, its last line wins.
 
-The whole input is verified before the first write. Only a dump from a pipe is written as it arrives.
-Other input from a pipe, and unsorted input, is sorted first; beyond 32 MiB that takes a file in TMPDIR.
+The whole input is verified before the first write. Only a dump from a pipe is written as it arrives,
+unless --replace is given. Other input from a pipe, and unsorted input, is sorted first; beyond 32 MiB
+that takes a file in TMPDIR.
 
-The range of the input must be empty, apart from keys that already have the input's values. To finish an
-interrupted load, run the same command again. --timeout applies to each batch, not to the whole command.`
+With --replace the range becomes equal to the input; stop its writers first. The command asks, writes
+the pairs that differ, and only then deletes the keys that the input lacks. The range is that of the
+dump, or the part that --prefix, --from and --to name. Other input needs these flags, or --all.
+
+Without --replace and --overwrite the range must be empty, apart from keys that already have the input's
+values. To finish an interrupted load, run the same command again. --timeout applies to each batch, not
+to the whole command.`
 
 func loadCommand(t *target) *cobra.Command {
-	var f loadFlags
+	f := loadFlags{bounds: rangeFlags{requireExplicit: true}}
 	cmd := &cobra.Command{
 		Use: "load [FILE]", Short: "Restore a dump, or import a CSV or TSV file", Long: loadHelp,
 		SuggestFor: []string{"restore", "import"},
-		Example: "  tikvx load backup.jsonl.gz\n" +
+		Example: "  tikvx load backup.jsonl.gz --replace  # the dump's range becomes what the dump has\n" +
+			"  tikvx load backup.jsonl.gz --replace --prefix user/\n" +
 			"  tikvx load backup.jsonl.gz --verify   # checks the file, without a cluster\n" +
 			"  tikvx load users.csv --columns id,name --overwrite",
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
@@ -63,18 +71,16 @@ func loadCommand(t *target) *cobra.Command {
 			if err := f.parse(cmd); err != nil {
 				return err
 			}
-			in, err := t.openLoadInput(cmd.Context(), append(args, "-")[0])
+			path := append(args, "-")[0]
+			if f.asks() && t.isStandardInput(path) {
+				return usageError("--replace needs --yes if the input is standard input, where it would read the answer")
+			}
+			in, err := t.openLoadInput(cmd.Context(), path)
 			if err != nil {
 				return err
 			}
 			defer in.close()
-			do := func(ctx context.Context, db *tikvx.Client) error {
-				report, err := t.load(ctx, db, in, f.options)
-				if err != nil {
-					return explainLoad(err)
-				}
-				return f.print(t.out, &report)
-			}
+			do := func(ctx context.Context, db *tikvx.Client) error { return f.run(ctx, db, t, in) }
 			opts := []tikvx.ClientOption{withMaxPair(f.maxPairMiB), f.allowEmpty.option()}
 			if f.verify {
 				return withEmptyCluster(cmd.Context(), opts, do)
@@ -84,6 +90,36 @@ func loadCommand(t *target) *cobra.Command {
 	}
 	f.add(cmd)
 	return cmd
+}
+
+// asks reports whether the command asks for confirmation.
+func (f *loadFlags) asks() bool { return f.options.Replace && !f.yes && !f.options.DryRun }
+
+func (f *loadFlags) run(ctx context.Context, db *tikvx.Client, t *target, in *loadInput) error {
+	var declined error
+	if f.asks() {
+		where, err := f.bounds.scope(ctx, db, t)
+		if err != nil {
+			return err
+		}
+		f.options.Confirm = func(r dump.LoadReport) error {
+			declined = t.confirm(ctx, describeReplacement(&r, where))
+			return declined
+		}
+	}
+	report, err := t.load(ctx, db, in, f.options)
+	switch {
+	case declined != nil:
+		return declined
+	case err != nil:
+		return explainLoad(err)
+	case f.verify && (report.Header != nil || report.Keys > 0):
+		t.note("%s has the keys %s", in.name, describeRange(rangeOfInput(&report)))
+	}
+	if report.Outside > 0 {
+		t.note("%s has %s outside the range, which the load ignores", in.name, formatKeyCount(report.Outside, report.Raw))
+	}
+	return f.print(t.out, &report)
 }
 
 // withEmptyCluster runs do with a client of an empty simulated cluster, whichever cluster the flags name.
@@ -104,10 +140,16 @@ func (f *loadFlags) add(cmd *cobra.Command) {
 	flags.BoolVar(&f.forCAS, "for-cas", false, "write raw keys in the atomic mode, as the keys of raw cas require")
 	flags.BoolVar(&o.Overwrite, "overwrite", false, "load into a range that has other data; keys of the input get the\n"+
 		"input's values, and other keys stay")
+	flags.BoolVar(&o.Replace, "replace", false, "make the range equal to the input, and delete its other keys; implies\n"+
+		"--strict")
+	flags.BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
+	f.bounds.add(cmd)
+	flags.BoolVar(&o.Strict, "strict", false, "fail before the first write if a line may have been meant otherwise")
+	flags.BoolVar(&o.LastWins, "last-wins", false, "keys may occur more than once, and the last line of each is meant")
 	flags.BoolVar(&o.Atomic, "atomic", false, "load all keys or none, in one pipelined transaction; not for raw keys")
 	flags.BoolVar(&f.verify, "verify", false, "only check the input's format, sizes, count and checksum; uses no cluster")
-	flags.BoolVar(&o.DryRun, "dry-run", false, "write nothing; verify the input, and check that the cluster has no\n"+
-		"other kind of keys and, without --overwrite, no other data in the range")
+	flags.BoolVar(&o.DryRun, "dry-run", false, "write nothing; verify the input, and check it against the cluster;\n"+
+		"with --replace, count the keys to add, change and delete")
 	flags.BoolVar(&o.MixKinds, "mix-kinds", false, "load although the cluster has the other kind of keys, raw or\n"+
 		"transactional; the two kinds can corrupt each other")
 	flags.StringSliceVar(&o.CSV.Columns, "columns", nil, "CSV: the columns of `KEY,VALUE`, by name or by number from 1")
@@ -133,7 +175,7 @@ var dialects = map[string]dump.Dialect{
 }
 
 // parse validates the flags, and completes f.options.
-func (f *loadFlags) parse(cmd *cobra.Command) error {
+func (f *loadFlags) parse(cmd *cobra.Command) (err error) {
 	switch o := &f.options; {
 	case o.Atomic && (o.Raw || f.forCAS):
 		return usageError("--atomic needs transactional keys; --for-cas writes raw keys in the atomic mode")
@@ -160,7 +202,12 @@ func (f *loadFlags) parse(cmd *cobra.Command) error {
 	if f.forCAS {
 		f.options.RawOptions = []tikvx.RawOption{tikvx.Atomic()}
 	}
-	return nil
+	if !f.bounds.all && !slices.ContainsFunc([]string{"prefix", "from", "to"}, cmd.Flags().Changed) {
+		return nil
+	}
+	f.options.Range, err = f.bounds.parse()
+	f.options.All = f.bounds.all
+	return err
 }
 
 // withMaxPair returns the limits of a client that loads pairs of up to mib MiB.
@@ -168,66 +215,40 @@ func withMaxPair(mib int) tikvx.ClientOption {
 	return tikvx.WithLimits(tikvx.Limits{Entry: mib << 20, Txn: mib << 20, Value: mib << 20})
 }
 
-// loadInput is the open input of a load.
-type loadInput struct {
-	r     io.Reader
-	name  string
-	close func()
-}
-
-// openLoadInput opens a file, or standard input for "-". A read of a pipe or terminal ends when ctx is done.
-func (t *target) openLoadInput(ctx context.Context, path string) (*loadInput, error) {
-	in := &loadInput{r: t.in, name: "standard input", close: func() {}}
-	if path != "-" {
-		file, err := openFile(ctx.Done(), path, os.O_RDONLY)
-		if errors.Is(err, context.Canceled) {
-			return nil, err
-		} else if err != nil {
-			return nil, usageError(err.Error())
-		}
-		in = &loadInput{r: file, name: path, close: func() { _ = file.Close() }} // the file was only read
-	}
-	if file, ok := in.r.(*os.File); ok {
-		switch info, err := file.Stat(); {
-		case err != nil:
-		case info.Mode().IsRegular():
-			return in, nil
-		case info.IsDir():
-			in.close()
-			return nil, usageError(in.name + " is a directory")
-		}
-	}
-	r, w := io.Pipe()
-	go func() {
-		_, err := io.Copy(w, in.r)
-		w.CloseWithError(err)
-	}()
-	stop := context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })
-	return &loadInput{r: r, name: in.name, close: func() {
-		stop()
-		_ = r.Close() // never fails
-		in.close()
-	}}, nil
-}
-
-// load runs a load with a progress bar, and prints its warnings.
+// load runs a load with a progress bar. It prints the warnings and the timestamp of the former state as they arise.
 func (t *target) load(
 	ctx context.Context, db *tikvx.Client, in *loadInput, opts dump.LoadOptions,
 ) (dump.LoadReport, error) {
-	endProgress := func() {}
-	if opts.Name = in.name; isTerminal(t.stderr) {
-		opts.OnProgress, endProgress = showLoadProgress(t.stderr)
+	showProgress, clearProgress := func(dump.LoadReport) {}, func() {}
+	if isTerminal(t.stderr) {
+		showProgress, clearProgress = showLoadProgress(t.stderr)
 	}
-	report, err := dump.Load(ctx, db, in.r, opts)
-	endProgress()
-	for _, warning := range report.Warnings {
+	opts.Name = in.name
+	opts.OnWarning = func(warning error) {
+		clearProgress()
 		t.note("warning: %s", strings.ReplaceAll(warning.Error(), "tikvx: ", ""))
 	}
+	notedFormer := false
+	opts.OnProgress = func(r dump.LoadReport) {
+		if r.Former == 0 || notedFormer {
+			showProgress(r)
+			return
+		}
+		notedFormer = true
+		clearProgress()
+		t.note("tikvx dump --at %d gets the former state, until GC passes it; to prevent that for a day, run "+
+			"tikvx barriers set before-replace-%[1]d --at %[1]d --ttl 24h", r.Former)
+	}
+	if confirm := opts.Confirm; confirm != nil {
+		opts.Confirm = func(r dump.LoadReport) error {
+			clearProgress()
+			return confirm(r)
+		}
+	}
+	report, err := dump.Load(ctx, db, in.r, opts)
+	clearProgress()
 	if notEmpty := (*dump.NotEmptyError)(nil); errors.As(err, &notEmpty) {
 		t.note("the key in the way is %.200q", notEmpty.Key)
-	}
-	if report.Duplicates > 0 {
-		t.note("warning: %s repeats keys; the last line of each wins (ignored lines: %d)", in.name, report.Duplicates)
 	}
 	return report, err
 }
@@ -258,108 +279,4 @@ func newCountBar(w io.Writer, total int, description string) *progressbar.Progre
 	return newBar(w, total, progressbar.OptionSetDescription(description), progressbar.OptionShowCount(),
 		progressbar.OptionThrottle(redrawInterval), progressbar.OptionSetRenderBlankState(true),
 		progressbar.OptionSetSpinnerChangeInterval(0))
-}
-
-// loadFlagOf maps the options in the errors of a load to their flags.
-var loadFlagOf = map[string]string{
-	"Atomic": "--atomic", "RawOptions": "--for-cas without --raw",
-	"CSV.Columns": "--columns", "CSV.Separator": "--separator",
-}
-
-// explainLoad converts the errors that the input or a flag can remedy into usage errors, with that remedy. A
-// partial load is no usage error, since its exit status must say that keys were written.
-func explainLoad(err error) error {
-	withRemedy := func(remedy string) error {
-		if isPartialLoad(err) {
-			return fmt.Errorf("%w%s", err, remedy)
-		}
-		return usageError(err.Error() + remedy)
-	}
-	var notEmpty *dump.NotEmptyError
-	var format *dump.FormatError
-	var misuse *tikvx.Error
-	switch text := err.Error(); {
-	case errors.As(err, &misuse) && loadFlagOf[misuse.Argument] != "":
-		return usageError(loadFlagOf[misuse.Argument] + ": " + misuse.Text)
-	case errors.As(err, &notEmpty):
-		return withRemedy("; --overwrite replaces the values of the input's keys, and keeps other keys")
-	case errors.As(err, &format) && errors.Is(format, tikvx.ErrTooLarge) && !strings.Contains(text, "the key has"):
-		return withRemedy("; --max-pair sets the limit")
-	case format != nil:
-		return withRemedy("")
-	case errors.Is(err, dump.ErrKind):
-		return withRemedy("; check --raw, or use another cluster or a keyspace; --mix-kinds loads anyway")
-	}
-	return err
-}
-
-// partialLoadHint says how to finish a load that has written keys and then failed with err.
-func partialLoadHint(err error) string {
-	switch {
-	case errors.Is(err, dump.ErrIncomplete):
-		return "it is partly done: load a complete dump, with --overwrite if that has newer values"
-	case errors.Is(err, dump.ErrFormat) && !errors.Is(err, tikvx.ErrTooLarge):
-		return "to repair what the damaged input wrote, check an intact copy with --verify, delete the range with " +
-			"tikvx delete-range, and load that copy"
-	}
-	return repeatHint
-}
-
-// isPartialLoad reports whether err comes from a load that has written keys, or may have.
-func isPartialLoad(err error) bool { return errors.As(err, new(*dump.LoadError)) && isUnknown(err) }
-
-// loadResult is the JSON form of a load's report.
-type loadResult struct {
-	Raw        bool  `json:"raw"`
-	DryRun     bool  `json:"dry_run"`
-	Keys       int64 `json:"keys"`
-	Written    int64 `json:"written"`
-	Existing   int64 `json:"existing"`
-	Expired    int64 `json:"expired"`
-	Duplicates int64 `json:"duplicates"`
-	Splits     int   `json:"splits"`
-}
-
-func (f *loadFlags) print(w io.Writer, r *dump.LoadReport) error {
-	if f.asJSON {
-		return printJSON(w, loadResult{
-			Raw: r.Raw, DryRun: f.options.DryRun, Keys: r.Keys, Written: r.Written, Existing: r.Existing,
-			Expired: r.Expired, Duplicates: r.Duplicates, Splits: r.Splits,
-		})
-	}
-	text := describeLoad(r)
-	if f.options.DryRun {
-		text = f.describeDryRun(r)
-	}
-	_, err := fmt.Fprintln(w, text)
-	return err
-}
-
-func describeLoad(r *dump.LoadReport) string {
-	text := "loaded " + formatKeyCount(r.Written, r.Raw)
-	if r.Existing > 0 {
-		text += fmt.Sprintf("; %d already present", r.Existing)
-	}
-	if r.Expired > 0 {
-		text += fmt.Sprintf("; %d expired", r.Expired)
-	}
-	return text
-}
-
-// describeDryRun lists the checks that a dry run has passed.
-func (f *loadFlags) describeDryRun(r *dump.LoadReport) string {
-	text := formatKeyCount(r.Keys, r.Raw) + "; format and sizes are valid"
-	if r.Header != nil {
-		text += "; count and checksum match"
-	}
-	if f.verify {
-		return "verified: " + text
-	}
-	switch text = "dry run: " + text; {
-	case f.options.Overwrite:
-		return text + "; the range was not checked"
-	case r.Existing > 0:
-		return text + fmt.Sprintf("; %d already present, and no other data in the range", r.Existing)
-	}
-	return text + "; the range is empty"
 }

@@ -28,8 +28,10 @@ func TestExitStatusOfFailedLoadSaysWhetherKeysWereWritten(t *testing.T) {
 func TestAdviceAfterPartialLoadCanSucceed(t *testing.T) {
 	t.Parallel()
 	for advice, cause := range map[string]error{
-		`values may be wrong \(.*--verify, delete the range`: &dump.FormatError{Err: dump.ErrChecksum},
+		`values may be wrong \(.*intact copy with --replace`: &dump.FormatError{Err: dump.ErrChecksum},
 		`were written \(.*load a complete dump`:              &dump.FormatError{Err: dump.ErrIncomplete},
+		`max-key-size.*\(.*remove the cause`:                 &tikvx.Error{Code: tikvx.ErrTooLarge, Op: "commit"},
+		`--overwrite.*\(.*remove the cause`:                  &dump.NotEmptyError{},
 		`were written \(.*run the command again`:             &tikvx.Error{Code: tikvx.ErrUnavailable, Op: "commit"},
 	} {
 		require.Regexp(t, advice, explain(explainLoad(&dump.LoadError{Written: 2, Err: cause}), "tikvx load", false))

@@ -96,7 +96,7 @@ func TestLoadReadsTheColumnsOfCSV(t *testing.T) {
 	status, out, stderr := callWith(t, "Key;Value\r\n2;old\r\n2;Grace", "load", "--raw", "--pd", u.pd)
 	require.Zero(t, status, stderr)
 	require.Equal(t, "loaded 1 raw key\n", out)
-	require.Contains(t, stderr, "warning: standard input repeats keys")
+	require.Contains(t, stderr, "warning: line 2 is ignored, because line 3 has the same key")
 	u.expect("1\tAda\n2\tGrace\n", "scan", "--raw")
 }
 
@@ -183,7 +183,8 @@ func TestVerifyUsesNoCluster(t *testing.T) {
 	_, text, _ := call(t, "dump", "--pd", u.pd)
 	status, out, stderr := callWith(t, text, "load", "--verify")
 	require.Zero(t, status, stderr)
-	require.Equal(t, "verified: 1 key; format and sizes are valid; count and checksum match\n", out+stderr)
+	require.Equal(t, "verified: 1 key; format and sizes are valid; count and checksum match\n", out)
+	require.Equal(t, "tikvx: standard input has the keys from the first key to the last key\n", stderr)
 	status, _, stderr = callWith(t, strings.Replace(text, `"1"}`, `"2"}`, 1), "load", "--verify")
 	require.Equal(t, statusUsage, status)
 	require.Contains(t, stderr, "the checksum does not match")

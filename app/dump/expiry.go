@@ -1,0 +1,58 @@
+package dump
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// clusterClock is PD's clock. It converts between TTLs and times of expiry, so that the local clock may be wrong.
+type clusterClock struct{ cluster, local time.Time }
+
+// newClock returns the clock on which the current time is that of now.
+func newClock(now ports.Timestamp) clusterClock {
+	return clusterClock{cluster: now.Time(), local: time.Now()}
+}
+
+// now returns the current time in seconds since 1970.
+func (c *clusterClock) now() int64 { return c.cluster.Add(time.Since(c.local)).Unix() }
+
+// ttlRequests is the number of TTL requests in flight for one page.
+const ttlRequests = 16
+
+// readExpiry sets the time of expiry of raw pairs from their TTLs, or to gone for a key that no longer exists. retry
+// repeats a request that has failed.
+func readExpiry(
+	ctx context.Context, raw *app.Raw, clock *clusterClock, pairs []pair, retry func(context.Context, func() error) error,
+) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var tasks sync.WaitGroup
+	for share := range slices.Chunk(pairs, len(pairs)/ttlRequests+1) {
+		tasks.Go(func() {
+			for i := range share {
+				var ttl time.Duration
+				err := retry(ctx, func() (err error) {
+					ttl, err = raw.TTL(ctx, share[i].key)
+					return err
+				})
+				switch {
+				case errors.Is(err, app.ErrNotFound):
+					share[i].expires = gone
+				case err != nil:
+					fail(err)
+					return
+				case ttl > 0:
+					share[i].expires = clock.now() + int64(ttl/time.Second)
+				}
+			}
+		})
+	}
+	tasks.Wait()
+	return context.Cause(ctx)
+}

@@ -1,0 +1,109 @@
+package dump
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/core/key"
+)
+
+// TiKV's default limits: raftstore.raft-entry-max-size for a write, and storage.max-key-size for a stored key.
+const (
+	defaultRaftEntrySize = 8 << 20
+	defaultStoredKeySize = 8 << 10
+)
+
+// keyspacePrefixLen is the length of the prefix that the stores see before each key of a keyspace.
+const keyspacePrefixLen = 4
+
+// entrySize estimates from above the size of the Raft entry that writes a pair. A prewrite has the encoded key in two
+// column families, and once more as the lock's primary.
+func entrySize(p *pair) int { return len(p.value) + 4*len(p.key) + 512 }
+
+// defaultKeyLimit returns the length of the longest key of the load's kind that stores accept by default.
+func (l *loader) defaultKeyLimit() int {
+	limit := key.DefaultLongest
+	if l.report.Raw {
+		limit = defaultStoredKeySize
+	}
+	if inKeyspace(l.db) {
+		limit -= keyspacePrefixLen
+	}
+	return limit
+}
+
+func (l *loader) warn(warning error) {
+	l.report.Warnings = append(l.report.Warnings, warning)
+	if l.opts.OnWarning != nil {
+		l.opts.OnWarning(warning)
+	}
+}
+
+// checkInput reports the warnings about an input that has been read, and fails if the load cannot or must not go on. A
+// strict load fails with the first ambiguity, and reports the others as warnings.
+func (l *loader) checkInput(ctx context.Context, in *input) (err error) {
+	l.report.Outside = in.outside
+	slices.SortStableFunc(in.ambiguities, func(a, b *ambiguity) int { return cmp.Compare(a.line, b.line) })
+	for _, a := range in.ambiguities {
+		if err == nil && (l.opts.Strict || l.opts.Replace) {
+			err = &FormatError{Line: a.line, Err: a}
+		} else {
+			l.warn(a)
+		}
+	}
+	l.warnOfSizes(in)
+	if err != nil {
+		return err
+	}
+	return l.checkTTLs(ctx, in)
+}
+
+// warnOfSizes warns, once each, of a key and of a pair that stores reject by default.
+func (l *loader) warnOfSizes(in *input) {
+	if e := in.longestKey; !l.warnedOfKey && e.measure > key.DefaultLongest-keyspacePrefixLen &&
+		e.measure > l.defaultKeyLimit() {
+		l.warnedOfKey = true
+		l.warn(fmt.Errorf("line %d: the key has %d bytes, and stores accept %d by default; they need a larger "+
+			"storage.max-key-size", e.line, e.size, l.defaultKeyLimit()))
+	}
+	if e := in.largestPair; !l.warnedOfPair && e.measure > defaultRaftEntrySize {
+		l.warnedOfPair = true
+		l.warn(fmt.Errorf("line %d: the key with its value has %d bytes; the stores need a raft-entry-max-size above that",
+			e.line, e.size))
+	}
+}
+
+// checkTTLs finds out whether the stores have enable-ttl, if the load depends on it. It fails if they have not, and the
+// input has pairs that will expire.
+func (l *loader) checkTTLs(ctx context.Context, in *input) error {
+	if l.raw == nil {
+		return nil
+	}
+	needsTTLs := in.lastExpiry > l.clock.now()
+	if !needsTTLs && !l.opts.Replace {
+		return nil
+	}
+	err := retryRead(ctx, func() error {
+		_, err := l.raw.TTL(ctx, key.Next(l.report.Range.Start))
+		return err
+	})
+	// TiKV reports this only as text (src/storage/errors.rs: TtlNotEnabled).
+	isDisabled := errors.Is(err, app.ErrRejected) && strings.Contains(err.Error(), "ttl is not enabled")
+	switch {
+	case err == nil || errors.Is(err, app.ErrNotFound):
+		l.storesHaveTTLs = true
+	case !isDisabled:
+		return err
+	case needsTTLs:
+		return &app.Error{
+			Code: app.ErrRejected, Op: "load", Outcome: app.NotApplied,
+			Text: "pairs of the input expire, and the stores run without enable-ttl",
+		}
+	}
+	return nil
+}

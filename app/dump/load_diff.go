@@ -1,0 +1,149 @@
+package dump
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"slices"
+)
+
+// expiryTolerance is the difference, in seconds, up to which two times of expiry are equal. A TTL is rounded to seconds
+// when it is written, and again when it is read.
+const expiryTolerance = 2
+
+// differ is a source of the writes that make a range equal to the input, in key order: the input's pairs that the range
+// lacks, and the keys that the input lacks, as gone. It scans only keys above those that it has returned, so it never
+// meets the locks or the results of these writes.
+type differ struct {
+	ctx    context.Context
+	loader *loader
+	// skipped has the keys that are already written.
+	skipped [][]byte
+
+	input source
+	// wanted is the input's current pair, if hasWanted is set.
+	wanted                pair
+	hasWanted, inputEnded bool
+
+	pages *pager
+	// stored is the rest of the current page. hasExpiry is set if its times of expiry have been read.
+	stored    []pair
+	hasExpiry bool
+
+	plan Plan
+	// equal and expired count the input's pairs that need no write. lostTTLs counts the pairs that differ only in having
+	// a TTL.
+	equal, expired, lostTTLs int64
+	// rangeHasKeys is set once the scan has found a key.
+	rangeHasKeys bool
+}
+
+// newDiffer begins a phase that compares the range with the input.
+func (l *loader) newDiffer(ctx context.Context, phase Phase) (*differ, error) {
+	src, err := l.reopen()
+	if err != nil {
+		return nil, err
+	}
+	pages := newPager(l.scanCurrent, l.report.Range)
+	return &differ{ctx: ctx, loader: l, input: l.begin(ctx, phase, src), pages: pages}, nil
+}
+
+func (d *differ) next() (pair, error) {
+	for {
+		if err := d.fill(); err != nil {
+			return pair{}, err
+		}
+		order := -1
+		switch {
+		case !d.hasWanted && len(d.stored) == 0:
+			return pair{}, io.EOF
+		case !d.hasWanted:
+			order = 1
+		case len(d.stored) > 0:
+			order = bytes.Compare(d.wanted.key, d.stored[0].key)
+		}
+		write, isNeeded, err := d.compare(order <= 0, order >= 0)
+		if order <= 0 {
+			d.hasWanted = false
+		}
+		if order >= 0 {
+			d.stored = d.stored[1:]
+		}
+		if isNeeded || err != nil {
+			return write, err
+		}
+	}
+}
+
+// fill reads the next pair of the input and the next page of the range, if the previous ones are used up.
+func (d *differ) fill() (err error) {
+	if !d.hasWanted && !d.inputEnded {
+		d.wanted, err = d.input.next()
+		d.hasWanted, d.inputEnded = err == nil, errors.Is(err, io.EOF)
+		if err != nil && !d.inputEnded {
+			return err
+		}
+	}
+	if len(d.stored) > 0 {
+		return nil
+	}
+	d.stored, err = nextStored(d.ctx, d.pages)
+	d.hasExpiry = false
+	d.rangeHasKeys = d.rangeHasKeys || len(d.stored) > 0
+	return err
+}
+
+// compare returns the write for the least key that is left, which is in the input, in the range, or in both.
+func (d *differ) compare(inInput, inRange bool) (write pair, isNeeded bool, _ error) {
+	l := d.loader
+	if inInput && slices.ContainsFunc(d.skipped, func(k []byte) bool { return bytes.Equal(k, d.wanted.key) }) {
+		return pair{}, false, nil
+	}
+	if inInput && d.wanted.expires != 0 && d.wanted.hasExpired(l.clock.now()) {
+		d.expired++
+		inInput = false
+	}
+	switch {
+	case !inInput && (!inRange || !l.mayDelete(&d.stored[0])):
+		return pair{}, false, nil
+	case !inInput:
+		d.plan.Delete++
+		return pair{key: d.stored[0].key, expires: gone}, true, nil
+	case !inRange:
+		d.plan.Add++
+		return d.wanted, true, nil
+	}
+	isEqual, err := d.isEqual()
+	if isEqual {
+		d.equal++
+	} else {
+		d.plan.Change++
+	}
+	return d.wanted, !isEqual, err
+}
+
+// isEqual reports whether the current pair of the range has the value and the time of expiry of the input's.
+func (d *differ) isEqual() (bool, error) {
+	l, stored := d.loader, &d.stored[0]
+	if !bytes.Equal(d.wanted.value, stored.value) {
+		return false, nil
+	}
+	if l.storesHaveTTLs && !d.hasExpiry {
+		d.hasExpiry = true
+		if err := readExpiry(d.ctx, l.raw, &l.clock, d.stored, retryRead); err != nil {
+			return false, err
+		}
+	}
+	want, got := d.wanted.expires, stored.expires
+	if want == 0 && got > 0 {
+		d.lostTTLs++
+	}
+	return want == got || want > 0 && got > 0 && max(want-got, got-want) <= expiryTolerance, nil
+}
+
+// mayDelete reports whether a dump would have held a stored pair, so that its absence from the input means something.
+// Scans never return the empty transactional key.
+func (l *loader) mayDelete(stored *pair) bool {
+	return stored.fitsDump() && !(l.seesVersions && isVersionKey(stored.key))
+}

@@ -1,0 +1,107 @@
+package dump
+
+import (
+	"bytes"
+
+	"github.com/tikvx/tikvx/app"
+)
+
+// LoadOptions configure [Load]. The zero value loads into a range that has no other data.
+type LoadOptions struct {
+	// Name names the input in errors, usually by its path.
+	Name string
+	// Raw loads raw keys. A dump states its kind of keys, and needs no option; with a dump of transactional keys the
+	// option causes [ErrKind]. Other input is transactional by default.
+	Raw bool
+	// RawOptions configure the writes of raw keys. Pass [app.Atomic] if other clients use compare-and-swap on these
+	// keys. A write whose response is lost is then not retried, and ends the load. With transactional input they
+	// cause [app.ErrMisuse].
+	RawOptions []app.RawOption
+	// Overwrite allows other data in the range. The input's keys get the input's values, and other keys stay.
+	Overwrite bool
+	// Replace makes the range equal to the input: it also deletes the keys that the input lacks. It implies Overwrite and
+	// Strict. An edited dump and other input need Range or All.
+	Replace bool
+	// Range limits the load to these keys, and All states that it covers all keys. Either must lie inside the range of a
+	// dump, unless that is Edited. Pairs outside Range are read, but not loaded.
+	Range app.KeyRange
+	All   bool
+	// Strict turns the warnings that match [ErrAmbiguous] into errors. Each names the option that settles it.
+	Strict bool
+	// LastWins states that the last line of a repeated key is the intended one, so that it causes no warning.
+	LastWins bool
+	// MixKinds loads although the cluster has keys of the other kind, such as deleted transactional keys that garbage
+	// collection has not removed yet. Keys of the two kinds can corrupt each other.
+	MixKinds bool
+	// Atomic writes all pairs in one [app.Pipelined] transaction, so that all or none of them are loaded. It is not
+	// available for raw keys.
+	Atomic bool
+	// DryRun verifies the input and checks the range. It splits no region and changes no key.
+	DryRun bool
+	// Edited accepts a dump whose rows were changed, added or removed. It still needs its first and its last line, and
+	// keeps its kind of keys. Its count and checksum are ignored, and its rows load like those of other input.
+	Edited bool
+	// AnyValueSize exempts a dump from the limits on values that the client has from [app.WithLimits]. The default
+	// limits never apply to a dump.
+	AnyValueSize bool
+	// CSV describes CSV and TSV input.
+	CSV CSVOptions
+	// Parallel is the number of batches in flight, at most 256. The default is 32. An Atomic load ignores it.
+	Parallel int
+	// RegionSize is the size in bytes of the keys and values between two split keys. The default is 4 MiB; it doubles as
+	// often as necessary to keep the number of splits at 1,024 or less. A negative size splits no regions.
+	RegionSize int64
+	// TempDir is the directory for temporary files. The default is [os.TempDir].
+	TempDir string
+	// OnProgress, if not nil, is called on the caller's goroutine when a phase begins, and as the input is read.
+	OnProgress func(LoadReport)
+	// OnWarning, if not nil, is called on the caller's goroutine for each of the report's Warnings. Those about the input
+	// precede the first write; for a dump that is written as it arrives, they precede the write of the pair.
+	OnWarning func(error)
+	// Confirm, if not nil, is called once on the caller's goroutine, after the checks and before the first write. With
+	// Replace the report has the Plan. An error ends the load. A dry run does not call it.
+	Confirm func(LoadReport) error
+
+	// runSize and chunkSize replace defaultRunSize and defaultChunkSize in tests.
+	runSize, chunkSize int
+}
+
+func (o *LoadOptions) check() error {
+	switch {
+	case o.Parallel < 0 || o.Parallel > maxWriters:
+		return misuse("load", "Parallel", "not between 1 and 256")
+	case isReversed(o.Range):
+		return misuse("load", "range", "end before start")
+	case o.All && !isWhole(o.Range):
+		return misuse("load", "All", "Range is set too")
+	}
+	return nil
+}
+
+// namesRange reports whether the options name the range of the load.
+func (o *LoadOptions) namesRange() bool { return o.All || !isWhole(o.Range) }
+
+// rangeOf returns the range of a load. header is nil unless the input is a dump that was not edited. If the input's
+// keys determine the range, the result is the zero range.
+func (o *LoadOptions) rangeOf(header *Header) (app.KeyRange, error) {
+	switch {
+	case header == nil && o.Replace && !o.namesRange():
+		return o.Range, misuse("load", "Replace", "only an unedited dump states its range; name one with Range or All")
+	case header == nil:
+		return o.Range, nil
+	case !o.namesRange():
+		return header.Range, nil
+	case !covers(header.Range, o.Range):
+		return o.Range, misuse("load", "Range", "not inside the range of the dump, which says nothing about other keys")
+	}
+	return o.Range, nil
+}
+
+// isWhole reports whether a range has no bounds.
+func isWhole(r app.KeyRange) bool { return len(r.Start) == 0 && len(r.End) == 0 }
+
+// covers reports whether inner lies inside outer.
+func covers(outer, inner app.KeyRange) bool {
+	return bytes.Compare(outer.Start, inner.Start) <= 0 &&
+		(len(outer.End) == 0 || len(inner.End) > 0 && bytes.Compare(inner.End, outer.End) <= 0)
+}

@@ -1,0 +1,164 @@
+package dump
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// replacement is the result of the comparison that precedes the writes of a load with Replace.
+type replacement struct {
+	// longest and largest are the pairs with the longest key and of the greatest size among those to be written.
+	longest, largest pair
+	// splits divides the pairs that are added. Other keys already have their regions.
+	splits  splitKeys
+	isEmpty bool
+}
+
+// replace makes the range equal to the verified input.
+//
+//	compare ──▶ confirm ──▶ write the extremes ──▶ split ──▶ compare again and write ──▶ delete
+//
+// The first comparison keeps only counts, so memory and disk do not grow with the pairs that differ. The second one
+// collects the keys to delete. They are deleted only if every write has succeeded, and the input was unchanged to its
+// end.
+func (l *loader) replace(ctx context.Context) error {
+	r, err := l.planReplacement(ctx)
+	if err != nil || l.opts.DryRun {
+		return err
+	}
+	if err := l.confirm(); err != nil || l.report.Plan == (Plan{}) {
+		return err
+	}
+	if l.raw == nil {
+		if l.report.Former, err = l.db.Timestamp(ctx); err != nil {
+			return err
+		}
+		l.progress()
+	}
+	var written []pair
+	if !l.opts.Atomic && l.report.Plan.Add+l.report.Plan.Change > 0 {
+		if written, err = l.writeExtremes(ctx, r); err != nil {
+			return err
+		}
+	}
+	if err := l.split(ctx, r.splits.keys, r.isEmpty); err != nil {
+		return err
+	}
+	var diff *differ
+	err = l.write(ctx, func(ctx context.Context) (_ source, err error) {
+		if diff, err = l.newDiffer(ctx, Writing); err != nil || l.opts.Atomic {
+			return diff, err
+		}
+		diff.skipped = keysOf(written)
+		return l.deferDeletions(diff), nil
+	})
+	if err != nil {
+		return err
+	}
+	l.countUnwritten(diff)
+	if l.opts.Atomic || diff.plan.Delete == 0 {
+		return nil
+	}
+	return l.write(ctx, func(ctx context.Context) (source, error) {
+		keys, err := l.deletions.sorted()
+		return l.begin(ctx, Deleting, keys), err
+	})
+}
+
+// planReplacement compares the range with the input, and sets the report's Plan.
+func (l *loader) planReplacement(ctx context.Context) (*replacement, error) {
+	diff, err := l.newDiffer(ctx, Comparing)
+	if err != nil {
+		return nil, err
+	}
+	r := &replacement{splits: l.newSplitKeys()}
+	var added, addedBytes int64
+	err = drain(diff, func(p pair) error {
+		if p.expires == gone {
+			return nil
+		}
+		isFirst := diff.plan.Add+diff.plan.Change == 1
+		if isFirst || len(p.key) > len(r.longest.key) {
+			r.longest.set(p)
+		}
+		if isFirst || entrySize(&p) > entrySize(&r.largest) {
+			r.largest.set(p)
+		}
+		if diff.plan.Add > added {
+			r.splits.offer(p.key, addedBytes)
+			added, addedBytes = diff.plan.Add, addedBytes+int64(p.size())
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	l.report.Plan, r.isEmpty = diff.plan, !diff.rangeHasKeys
+	l.countUnwritten(diff)
+	if h := l.report.Header; diff.lostTTLs > 0 && (h == nil || !h.TTLs) {
+		l.warn(fmt.Errorf("keys lose their TTLs, since the input gives them none (at least %d)", diff.lostTTLs))
+	}
+	return r, nil
+}
+
+// countUnwritten reports the pairs that a finished comparison has found equal or expired.
+func (l *loader) countUnwritten(diff *differ) {
+	l.existing.Store(diff.equal)
+	l.expired.Store(diff.expired)
+}
+
+// deferDeletions returns the pairs of src that are to be written, and adds its other keys to l.deletions.
+func (l *loader) deferDeletions(src source) source {
+	return sourceFunc(func() (pair, error) {
+		for {
+			p, err := src.next()
+			if err != nil || p.expires != gone {
+				return p, err
+			}
+			if err := l.deletions.add(p); err != nil {
+				return pair{}, err
+			}
+		}
+	})
+}
+
+// writeExtremes writes the pairs that a store is most likely to reject, and returns them.
+func (l *loader) writeExtremes(ctx context.Context, r *replacement) ([]pair, error) {
+	pairs := []pair{r.largest, r.longest}
+	switch {
+	case bytes.Equal(r.largest.key, r.longest.key):
+		pairs = pairs[:1]
+	case l.raw == nil:
+		err := l.writeBatch(ctx, pairs)
+		if !isEntryTooLarge(err) {
+			return pairs, sizeError(err, &r.longest)
+		}
+		// The two pairs may have shared a request that was too large only for both.
+	case len(r.longest.key) > l.defaultKeyLimit():
+		pairs = []pair{r.longest, r.largest}
+	}
+	for i := range pairs {
+		if err := l.writeBatch(ctx, pairs[i:i+1]); err != nil {
+			return nil, sizeError(err, &pairs[i])
+		}
+	}
+	return pairs, nil
+}
+
+func isEntryTooLarge(err error) bool {
+	failure := &app.Error{}
+	return errors.As(err, &failure) && failure.Fault == ports.FaultRaftEntryTooLarge
+}
+
+// sizeError adds the line of a pair to an error about its size.
+func sizeError(err error, p *pair) error {
+	if errors.Is(err, app.ErrTooLarge) {
+		return fmt.Errorf("line %d: %w", p.line, err)
+	}
+	return err
+}

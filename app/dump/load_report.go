@@ -1,0 +1,76 @@
+package dump
+
+import (
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// Phase is a step of a load.
+type Phase uint8
+
+// The phases, in their order. A load skips those that it does not need.
+const (
+	// Verifying reads the whole input, and sorts it if necessary.
+	Verifying Phase = iota
+	// Comparing compares the keys that are already in the range with the input.
+	Comparing
+	// Splitting splits and scatters regions.
+	Splitting
+	// Writing writes the pairs.
+	Writing
+	// Deleting deletes the keys that the input lacks.
+	Deleting
+)
+
+// String returns the name of the phase in lower case.
+func (p Phase) String() string {
+	if names := [...]string{"verifying", "comparing", "splitting", "writing", "deleting"}; int(p) < len(names) {
+		return names[p]
+	}
+	return "invalid"
+}
+
+// LoadReport describes a load, or its progress. After a successful load, Keys is the sum of Written, Existing and
+// Expired.
+type LoadReport struct {
+	// Header is the first line of a dump, or nil for other input.
+	Header *Header
+	// Raw is set for raw keys.
+	Raw bool
+	// Range is the range of the load: the one that the options name, else that of a dump, and otherwise the least range
+	// that contains all keys.
+	Range app.KeyRange
+	// Keys is the number of distinct keys in the input, and Bytes the size of their pairs. Both are 0 until the input
+	// has been read to its end.
+	Keys, Bytes int64
+	// Outside is the number of pairs that are ignored because they lie outside [LoadOptions.Range]. Keys omits them.
+	Outside int64
+	// Duplicates is the number of pairs that are ignored because a later line has the same key.
+	Duplicates int64
+	// Plan is the result of the comparison of a load with Replace, also in a dry run.
+	Plan Plan
+	// Former is a timestamp at which the range has its state from before this call, until GC passes it. Only Replace sets
+	// it, for transactional keys, unless the Plan is empty. OnProgress gets it before the first write.
+	Former ports.Timestamp
+	// Written is the number of pairs that were written, and Deleted the number of deleted keys. InDoubt is the number of
+	// writes and deletes whose outcome is unknown; it is 0 after a successful load.
+	Written, Deleted, InDoubt int64
+	// Existing is the number of keys that already had the input's value, and Expired the number of raw pairs whose time
+	// of expiry has passed. Neither are written.
+	Existing, Expired int64
+	// Splits is the number of keys at which regions were split.
+	Splits int
+	// Warnings name lines that may have been meant otherwise ([ErrAmbiguous]), sizes above TiKV's default limits, and
+	// failures that did not stop the load, such as a scatter that PD rejected.
+	Warnings []error
+	// Phase is the current or last phase, and Read the number of pairs that this phase has read.
+	Phase Phase
+	Read  int64
+}
+
+// Plan is the difference between a range and the input that replaces it.
+type Plan struct {
+	// Add is the number of keys that only the input has, Change the number of keys whose value or time of expiry differs,
+	// and Delete the number of keys that only the range has.
+	Add, Change, Delete int64
+}

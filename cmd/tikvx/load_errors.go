@@ -1,0 +1,77 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app/dump"
+)
+
+// loadFlagOf maps the options in the errors of a load to their flags.
+var loadFlagOf = map[string]string{
+	"Atomic": "--atomic", "RawOptions": "--for-cas without --raw",
+	"CSV.Columns": "--columns", "CSV.Separator": "--separator",
+}
+
+// explainLoad converts the errors that the input or a flag can remedy into usage errors, with that remedy. A
+// partial load is no usage error, since its exit status must say that keys were written.
+func explainLoad(err error) error {
+	withRemedy := func(remedy string) error {
+		if isPartialLoad(err) {
+			return fmt.Errorf("%w%s", err, remedy)
+		}
+		return usageError(err.Error() + remedy)
+	}
+	var format *dump.FormatError
+	misuse := &tikvx.Error{}
+	errors.As(err, &misuse)
+	switch text := err.Error(); {
+	case misuse.Argument == "Replace":
+		return usageError("--replace needs a range, since only an unedited dump states one: --prefix, --from and --to, " +
+			"or --all")
+	case misuse.Argument == "Range":
+		return usageError("the range is " + misuse.Text + "; --verify prints the dump's range")
+	case loadFlagOf[misuse.Argument] != "":
+		return usageError(loadFlagOf[misuse.Argument] + ": " + misuse.Text)
+	case errors.Is(err, dump.ErrNotEmpty):
+		return withRemedy("; --overwrite replaces the values of the input's keys, and --replace also deletes other keys")
+	case errors.As(err, &format) && isAboveMaxPair(format):
+		return withRemedy("; --max-pair sets the limit")
+	case format != nil:
+		return withRemedy("")
+	case errors.Is(err, tikvx.ErrTooLarge) && strings.Contains(text, "raft-entry-max-size"):
+		return withRemedy("; raise that limit of the stores, or leave the pair out")
+	case errors.Is(err, tikvx.ErrTooLarge):
+		return withRemedy("; raise the stores' storage.max-key-size, or leave the key out")
+	case errors.Is(err, dump.ErrKind):
+		return withRemedy("; check --raw unless the input is a dump, or use another cluster or a keyspace; " +
+			"--mix-kinds loads anyway")
+	}
+	return err
+}
+
+// isAboveMaxPair reports whether a larger --max-pair would accept the pair that err is about.
+func isAboveMaxPair(err *dump.FormatError) bool {
+	const formatLimit = "limit 268435455" // the largest pair of a dump, which no flag raises
+	text := err.Error()
+	return errors.Is(err, tikvx.ErrTooLarge) && !strings.Contains(text, "the key has") &&
+		!strings.Contains(text, formatLimit)
+}
+
+// partialLoadHint says how to finish a load that has written keys and then failed with err.
+func partialLoadHint(err error) string {
+	switch {
+	case errors.Is(err, dump.ErrIncomplete):
+		return "it is partly done: load a complete dump with --replace"
+	case errors.Is(err, dump.ErrFormat) && !errors.Is(err, tikvx.ErrTooLarge):
+		return "to repair what the damaged input wrote, load an intact copy with --replace"
+	case errors.Is(err, tikvx.ErrUnavailable), errors.Is(err, tikvx.ErrCancelled), errors.Is(err, tikvx.ErrConflict):
+		return repeatHint
+	}
+	return "it is partly done: remove the cause, and then load again"
+}
+
+// isPartialLoad reports whether err comes from a load that has written keys, or may have.
+func isPartialLoad(err error) bool { return errors.As(err, new(*dump.LoadError)) && isUnknown(err) }

@@ -1,0 +1,125 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app/dump"
+	"github.com/tikvx/tikvx/internal/jsonbytes"
+)
+
+// loadResult is the JSON form of a load's report.
+type loadResult struct {
+	Raw        bool  `json:"raw"`
+	DryRun     bool  `json:"dry_run"`
+	Keys       int64 `json:"keys"`
+	Written    int64 `json:"written"`
+	Existing   int64 `json:"existing"`
+	Expired    int64 `json:"expired"`
+	Duplicates int64 `json:"duplicates"`
+	Splits     int   `json:"splits"`
+	Outside    int64 `json:"outside,omitempty"`
+	*replaceResult
+}
+
+// replaceResult has the members of a load with --replace.
+type replaceResult struct {
+	// Add, Change and Delete are the plan, which a dry run has too.
+	Add     int64 `json:"add"`
+	Change  int64 `json:"change"`
+	Delete  int64 `json:"delete"`
+	Deleted int64 `json:"deleted"`
+	// Former is the timestamp of the former state.
+	Former tikvx.Timestamp `json:"former_ts,omitempty,string"`
+}
+
+// rangeOfInput returns the range of a dump, or else that of the load.
+func rangeOfInput(r *dump.LoadReport) tikvx.KeyRange {
+	if r.Header != nil {
+		return r.Header.Range
+	}
+	return r.Range
+}
+
+func (f *loadFlags) printJSON(w io.Writer, r *dump.LoadReport) error {
+	result := loadResult{
+		Raw: r.Raw, DryRun: f.options.DryRun, Keys: r.Keys, Written: r.Written, Existing: r.Existing,
+		Expired: r.Expired, Duplicates: r.Duplicates, Splits: r.Splits, Outside: r.Outside,
+	}
+	if f.options.Replace && !f.verify {
+		result.replaceResult = &replaceResult{
+			Add: r.Plan.Add, Change: r.Plan.Change, Delete: r.Plan.Delete, Deleted: r.Deleted, Former: r.Former,
+		}
+	}
+	line, err := json.Marshal(result)
+	if err != nil {
+		return err
+	}
+	if keys := rangeOfInput(r); f.verify && (r.Header != nil || r.Keys > 0) {
+		line = jsonbytes.AppendMember(append(line[:len(line)-1], ','), "from", keys.Start)
+		line = append(jsonbytes.AppendMember(append(line, ','), "to", keys.End), '}')
+	}
+	_, err = w.Write(append(line, '\n'))
+	return err
+}
+
+func (f *loadFlags) print(w io.Writer, r *dump.LoadReport) error {
+	if f.asJSON {
+		return f.printJSON(w, r)
+	}
+	text := describeLoad(r)
+	if f.options.DryRun {
+		text = f.describeDryRun(r)
+	}
+	_, err := fmt.Fprintln(w, text)
+	return err
+}
+
+func describeLoad(r *dump.LoadReport) string {
+	text := "loaded " + formatKeyCount(r.Written, r.Raw)
+	if r.Deleted > 0 {
+		text += fmt.Sprintf("; %d deleted", r.Deleted)
+	}
+	if r.Existing > 0 {
+		text += fmt.Sprintf("; %d already present", r.Existing)
+	}
+	if r.Expired > 0 {
+		text += fmt.Sprintf("; %d expired", r.Expired)
+	}
+	return text
+}
+
+// describeReplacement describes a load with --replace for its confirmation. where names the cluster.
+func describeReplacement(r *dump.LoadReport, where string) string {
+	kind := "keys "
+	if r.Raw {
+		kind = "raw keys "
+	}
+	return "replace the " + kind + describeRange(r.Range) + where + ": " + describePlan(r)
+}
+
+func describePlan(r *dump.LoadReport) string {
+	return fmt.Sprintf("add %d, change %d and delete %s", r.Plan.Add, r.Plan.Change, formatKeyCount(r.Plan.Delete, r.Raw))
+}
+
+// describeDryRun lists the checks that a dry run has passed.
+func (f *loadFlags) describeDryRun(r *dump.LoadReport) string {
+	text := formatKeyCount(r.Keys, r.Raw) + "; format and sizes are valid"
+	if r.Header != nil {
+		text += "; count and checksum match"
+	}
+	if f.verify {
+		return "verified: " + text
+	}
+	switch text = "dry run: " + text; {
+	case f.options.Replace:
+		return text + "; would " + describePlan(r)
+	case f.options.Overwrite:
+		return text + "; the range was not checked"
+	case r.Existing > 0:
+		return text + fmt.Sprintf("; %d already present, and no other data in the range", r.Existing)
+	}
+	return text + "; the range is empty"
+}
