@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/tikvx/tikvx/internal/textfile"
@@ -15,10 +14,11 @@ import (
 //
 // By default a field may be quoted as in RFC 4180, in TSV too. Its content is loaded unchanged, including spaces and
 // quoted line breaks. Only if the header has one space after each comma or semicolon, that space is dropped in all
-// rows. All rows must have the same number of fields, at most 65,536. Empty rows and other columns are ignored.
+// rows; a quote after it opens a field only in the key's and the value's column.
 //
-// The header must be within the first 100 lines and 64 KiB after the skipped lines. A line above it is an error if it
-// could be data, and is otherwise named in [LoadReport.Warnings].
+// All rows must have the same number of fields, at most 65,536. Empty rows and other columns are ignored. The header
+// must be within the first 100 lines and 64 KiB after the skipped lines. A line above it is an error if it could be
+// data. Any other line that may have been meant otherwise is named in a warning that matches [ErrAmbiguous].
 type CSVOptions struct {
 	// Columns names the key column and the value column, in this order: by a name in the header, in any letter case, or
 	// by a number, counted from 1.
@@ -33,19 +33,21 @@ type CSVOptions struct {
 	Skip int
 	// Dialect says how fields are quoted or escaped. A key or value that is NULL is an error.
 	Dialect Dialect
+	// Spaced states that a space after a separator is padding, which is dropped. It needs a dialect with quotes.
+	Spaced bool
+	// Verbatim states that these are data: the text NULL and quotes in a database's dialect, a CR at the end of a row in
+	// MySQL's, a row of white space, a row that looks like a header, and a byte-order mark at the start of a row.
+	Verbatim bool
 }
 
 // isCSV reports whether the input is CSV or TSV rather than JSON Lines. firstLine is its first line that is not blank.
 func isCSV(firstLine []byte, opts *CSVOptions) bool {
 	return firstLine[0] != '{' || len(opts.Columns) > 0 || opts.NoHeader || opts.Separator != 0 || opts.Skip != 0 ||
-		opts.Dialect != DialectDefault
+		opts.Dialect != DialectDefault || opts.Spaced
 }
 
 // csvSlack is the room in a row for other columns. It is also the size of the text that is searched for the header.
 const csvSlack = 64 << 10
-
-// dialectHint is the remedy for a TSV file that does not follow the rules of CSV.
-const dialectHint = "name the format of the file with --dialect csv, postgresql, mysql or none"
 
 // csvSource reads the pairs of a CSV or TSV file.
 type csvSource struct {
@@ -56,15 +58,14 @@ type csvSource struct {
 	header []string
 	// width is the number of fields in the first row, which is in line widthLine.
 	width, widthLine int
-	// warnings name the lines that may be read otherwise than intended. warned has the texts of those about rows, each of
-	// which is given once.
-	warnings *ambiguities
-	warned   []string
+	// ended is set after PostgreSQL's line that ends the data.
+	ended  bool
+	doubts csvDoubts
 }
 
 // openCSV returns a source of the pairs of a CSV or TSV file, which have at most maxPair bytes. file is decompressed,
 // but not yet decoded as text.
-func openCSV(file io.Reader, opts *CSVOptions, maxPair int, warnings *ambiguities) (source, error) {
+func openCSV(file io.Reader, opts *CSVOptions, rules pairRules, maxPair int, warnings *ambiguities) (source, error) {
 	search, err := newLayoutSearch(opts, warnings)
 	if err != nil {
 		return nil, err
@@ -82,15 +83,21 @@ func openCSV(file io.Reader, opts *CSVOptions, maxPair int, warnings *ambiguitie
 		}
 		return nil, err
 	}
+	s := &csvSource{rows: newCSVRows(text, layout.csvSyntax, layout.line, maxRow), key: layout.key, value: layout.value}
+	s.doubts = newCSVDoubts(s, opts, rules, warnings)
+	if opts.Verbatim && opts.Dialect == DialectMySQL {
+		s.rows.firstEnding = "\n"
+	}
+	// The first key may begin with a CR, which the search has taken for an empty line.
+	s.rows.endedCR = opts.NoHeader && bytes.IndexByte(head[:layout.offset], '\r') >= 0
 	_, _ = text.Discard(layout.offset) // within the head
-	s := &csvSource{key: layout.key, value: layout.value, warnings: warnings}
-	s.rows = newCSVRows(text, layout.csvSyntax, layout.line, maxRow)
 	if !opts.NoHeader {
 		if err := s.row(); err != nil {
 			return nil, err
 		}
 		s.header = s.rows.strings()
 	}
+	s.rows.loaded = []int{s.key, s.value}
 	return s, nil
 }
 
@@ -111,24 +118,48 @@ func skipLines(text *bufio.Reader, n, maxLine int) error {
 	return nil
 }
 
-// guessesDialect reports whether the file is TSV of an unknown dialect.
-func (s *csvSource) guessesDialect() bool {
-	return s.rows.dialect == DialectDefault && s.rows.separator == '\t'
-}
-
 // row reads the next row that is not empty.
 func (s *csvSource) row() error {
-	err := s.rows.next()
+	err := s.skipEmpty()
+	isSyntax := err != nil
 	if err == nil {
 		err = s.checkWidth()
 	}
-	if err == nil || !s.guessesDialect() {
-		return err
-	}
-	if format := (*FormatError)(nil); errors.As(err, &format) {
-		return formatError(format.Line, "%w; or "+dialectHint, format.Err)
+	if format := (*FormatError)(nil); errors.As(err, &format) && s.doubts.couldBeDialect(isSyntax) {
+		return formatError(format.Line, "%w; or %s", format.Err, s.doubts.dialectHint())
 	}
 	return err
+}
+
+// skipEmpty reads rows up to the next one that has data.
+func (s *csvSource) skipEmpty() error {
+	r := s.rows
+	first := r.nextLine
+	for skipped := 0; skipped <= maxBlankBytes; skipped += r.length + 1 {
+		if err := r.readRow(); err != nil {
+			return err
+		}
+		s.doubts.checkSyntax()
+		switch {
+		case r.isEmpty() && !s.hasBlankKey():
+		case r.isEmpty() && !s.doubts.opts.Verbatim:
+			s.doubts.warn("a row of white space is skipped; remove it, or add --verbatim to load it")
+		case s.ended:
+			return formatError(r.line, `text follows the line \. that ends the data; remove it`)
+		case r.dialect == DialectPostgreSQL && r.count == 1 && r.isEscape(0, '.'):
+			s.ended = true
+		default:
+			return nil
+		}
+	}
+	return blankError(first)
+}
+
+// hasBlankKey reports whether an empty row could be loaded, with a key of white space.
+func (s *csvSource) hasBlankKey() bool {
+	r := s.rows
+	hasWidth := r.count == s.width || s.width == 0 && r.count > max(s.key, s.value) && r.count <= maxFields
+	return hasWidth && r.count > 1 && len(r.field(s.key)) > 0
 }
 
 func (s *csvSource) checkWidth() error {
@@ -141,8 +172,11 @@ func (s *csvSource) checkWidth() error {
 		r.keep = s.width
 	}
 	remedy := "in double quotes"
-	if !r.dialect.hasQuotes() {
+	switch {
+	case !r.dialect.hasQuotes():
 		remedy = "in a form that the dialect can read"
+	case r.spaced:
+		remedy += ", without a space before them"
 	}
 	switch {
 	case r.count > s.width:
@@ -157,11 +191,14 @@ func (s *csvSource) checkWidth() error {
 
 func (s *csvSource) next() (pair, error) {
 	if err := s.row(); err != nil {
+		if errors.Is(err, io.EOF) {
+			s.doubts.finish()
+		}
 		return pair{}, err
 	}
 	p := pair{key: s.rows.field(s.key), value: s.rows.field(s.value), line: s.rows.line}
-	if s.header != nil && sameName(string(p.key), s.header[s.key]) && sameName(string(p.value), s.header[s.value]) {
-		return pair{}, formatError(p.line, "the row repeats the header; remove it, or load each file by itself")
+	if s.header != nil && !s.doubts.opts.Verbatim && isName(p.key, s.header[s.key]) && isName(p.value, s.header[s.value]) {
+		return pair{}, formatError(p.line, "the row repeats the header; remove it, or add --verbatim if it is data")
 	}
 	if err := s.checkField(s.key, "key"); err != nil {
 		return pair{}, err
@@ -169,50 +206,41 @@ func (s *csvSource) next() (pair, error) {
 	if err := s.checkField(s.value, "value"); err != nil {
 		return pair{}, err
 	}
-	if s.guessesDialect() && (slices.ContainsFunc(s.rows.fields, func(f csvField) bool { return f.quoted }) ||
-		bytes.IndexByte(p.key, '\\') >= 0 || bytes.IndexByte(p.value, '\\') >= 0) {
-		s.warn("quotes are removed and backslashes are kept, as in CSV, which is wrong for an export of a database; " +
-			dialectHint)
-	}
-	if s.guessesDialect() && s.rows.endedCR && s.rows.endedLF {
-		s.warn("the line endings are mixed, and each CR ends a row, although MySQL writes it as data; " + dialectHint)
-	}
+	s.doubts.checkRow()
 	return p, nil
 }
 
-// checkField rejects a field of the key or value column that cannot be loaded, or warns of it.
+// checkField rejects a field of the key or value column that cannot be loaded.
 func (s *csvSource) checkField(i int, column string) error {
 	r := s.rows
-	f, text := r.fields[i], r.field(i)
-	switch {
+	switch f, text := r.fields[i], r.field(i); {
 	case r.isEscape(i, 'N'):
 		return formatError(r.line, "the %s is NULL; leave such rows out of the export, or replace NULL there", column)
 	case s.header != nil && paddedAlike(text, s.header[i]), f.unspaced && !f.quoted && bytes.HasPrefix(text, []byte(" ")):
 		return formatError(r.line, "a field has spaces around it, as in the header; remove them here if they are "+
 			"padding, or in the header if they are data")
-	case f.unspaced:
-		s.warn("the space after the separator is dropped, as in the header; remove it in the header if it is data")
-	case r.dialect == DialectMySQL && string(text) == "NULL":
-		s.warn(`the text NULL is loaded as it is, although "mysql --batch" also writes it for a NULL`)
-	case r.dialect == DialectDefault && !s.guessesDialect() && !f.quoted && string(text) == `\N`:
-		s.warn(`the text \N is loaded as it is, although databases write it for a NULL; ` + dialectHint)
-	case r.dialect.hasEscapes() && r.separator != '\t' && len(text) > 1 && text[0] == '"' && text[len(text)-1] == '"':
-		s.warn("the quotes around a field are loaded as data; if they are not, export without quotes, or use --dialect csv")
 	}
 	return nil
 }
 
-// warn adds a warning about the current row, unless an earlier row has got it.
-func (s *csvSource) warn(text string) {
-	if !slices.Contains(s.warned, text) {
-		s.warned = append(s.warned, text)
-		s.warnings.add(s.rows.line, "line %d, and maybe later ones: %s", s.rows.line, text)
+// isName reports whether a field is the name of a column, also as the first field of an appended file.
+func isName(field []byte, name string) bool {
+	if rest, isMarked := cutJoinMarks(field); isMarked {
+		field = bytes.Trim(rest, `"`)
 	}
+	const padding = 64 // spares the copy of a large value
+	return len(field) <= 2*len(name)+padding && sameName(string(field), name)
+}
+
+// cutJoinMarks returns a field without the marks that precede the first row of an appended file.
+func cutJoinMarks(field []byte) (rest []byte, found bool) {
+	rest = bytes.TrimPrefix(bytes.TrimPrefix(field, []byte{endOfFileMark}), []byte(bom))
+	return rest, len(rest) < len(field)
 }
 
 // sameName compares column names without letter case, surrounding spaces, and the BOM of an appended file.
 func sameName(a, b string) bool {
-	return strings.EqualFold(strings.TrimSpace(strings.TrimPrefix(a, "\ufeff")), strings.TrimSpace(b))
+	return strings.EqualFold(strings.TrimSpace(strings.TrimPrefix(a, bom)), strings.TrimSpace(b))
 }
 
 // paddedAlike reports whether a field and the name of its column both have spaces around them.

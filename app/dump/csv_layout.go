@@ -18,6 +18,9 @@ type csvLayout struct {
 	key, value int
 }
 
+// detectedSeparators are the separators that need no option.
+const detectedSeparators = ",;\t"
+
 // maxHeaderLine is the last line in which a header is recognized.
 const maxHeaderLine = 100
 
@@ -41,7 +44,7 @@ type textLine struct {
 
 // newLayoutSearch validates the options.
 func newLayoutSearch(opts *CSVOptions, warnings *ambiguities) (*layoutSearch, error) {
-	s := &layoutSearch{opts: opts, names: [2]string{"key", "value"}, separators: ",;\t", warnings: warnings}
+	s := &layoutSearch{opts: opts, names: [2]string{"key", "value"}, separators: detectedSeparators, warnings: warnings}
 	switch {
 	case opts.Skip < 0:
 		return nil, misuse("load", "CSV.Skip", "negative")
@@ -49,6 +52,8 @@ func newLayoutSearch(opts *CSVOptions, warnings *ambiguities) (*layoutSearch, er
 		return nil, misuse("load", "CSV.Dialect", "unknown")
 	case opts.Dialect.hasEscapes() && opts.Separator == '\\':
 		return nil, misuse("load", "CSV.Separator", "a backslash, which begins an escape in this dialect")
+	case opts.Spaced && !opts.Dialect.hasQuotes():
+		return nil, misuse("load", "CSV.Separator", "only the dialect csv drops a space after it")
 	case opts.Dialect.hasEscapes():
 		s.separators = "\t"
 	}
@@ -87,14 +92,23 @@ func isSeparator(c rune) bool {
 
 // run returns the layout of the text that begins with head.
 func (s *layoutSearch) run(head string) (csvLayout, error) {
-	var above []textLine
-	lines := strings.ReplaceAll(head, "\r", "\n") // has the same offsets
+	var above, empty []textLine
+	lines, isExcel := head, false
+	if s.opts.Dialect != DialectMySQL {
+		lines = strings.ReplaceAll(head, "\r", "\n") // has the same offsets
+	}
 	for n, offset, end := 1+s.opts.Skip, 0, 0; n-s.opts.Skip <= maxHeaderLine && end < len(head); n, offset = n+1, end {
 		line, _, _ := strings.Cut(lines[offset:], "\n")
 		if end = offset + len(line) + 1; strings.HasPrefix(head[end-1:], "\r\n") {
 			end++
 		}
-		if s.isEmpty(line) || len(above) == 0 && s.takeSeparator(line) {
+		line = strings.TrimSuffix(line, "\r")
+		if s.isEmpty(line) {
+			empty = append(empty, textLine{line, n})
+			continue
+		}
+		if len(above) == 0 && s.takeSeparator(line) {
+			isExcel = true
 			continue
 		}
 		text := lines[offset:]
@@ -108,6 +122,10 @@ func (s *layoutSearch) run(head string) (csvLayout, error) {
 				found[0].separator, found[1].separator)
 		case len(found) == 1:
 			found[0].offset, found[0].line = offset, n
+			if isExcel && found[0].dialect == DialectDefault {
+				found[0].dialect = DialectCSV
+			}
+			s.checkEmpty(found[0], empty)
 			return found[0], s.check(found[0], fields, above)
 		case s.opts.NoHeader:
 			return csvLayout{}, formatError(n, "the row does not have the columns %d and %d, separated by one of %q; "+
@@ -125,6 +143,8 @@ func (s *layoutSearch) isEmpty(line string) bool {
 		return line == ""
 	case s.opts.NoHeader && s.isRow(line):
 		return false
+	case s.opts.NoHeader && s.opts.Dialect.hasQuotes() && strings.Count(line, `"`)%2 == 1:
+		return false // a quoted field continues in the next line
 	case s.opts.Dialect.hasQuotes():
 		line = strings.ReplaceAll(line, `"`, "")
 	}
@@ -136,8 +156,27 @@ func (s *layoutSearch) isEmpty(line string) bool {
 func (s *layoutSearch) isRow(line string) bool {
 	return slices.ContainsFunc([]byte(s.separators), func(separator byte) bool {
 		rows := newCSVRows(bufio.NewReader(strings.NewReader(line)), s.syntaxOf(line, separator), 1, len(line))
-		return rows.next() == nil && rows.count > 1
+		if rows.readRow() != nil || rows.count < 2 {
+			return false
+		}
+		key := s.numbers[0] - 1
+		return !rows.isEmpty() || s.opts.Verbatim && key < len(rows.fields) && len(rows.field(key)) > 0
 	})
+}
+
+// checkEmpty warns of a line before the first row of a file without a header, if it was taken for empty but has a key.
+func (s *layoutSearch) checkEmpty(l csvLayout, empty []textLine) {
+	syntax := l.csvSyntax
+	if syntax.dialect == DialectDefault {
+		syntax.dialect = DialectNone // quotes may be data
+	}
+	for _, line := range empty {
+		if row := firstRow(line.text, syntax, false); s.opts.NoHeader && len(row) > max(l.key, l.value) && row[l.key] != "" {
+			s.warnings.add(line.number, "line %d is skipped, because it has only white space or quotes; --skip %d "+
+				"confirms that, and --verbatim with --dialect loads it", line.number, l.line-1)
+			return
+		}
+	}
 }
 
 // takeSeparator reports whether line is Excel's "sep=;". It then adopts the separator, unless the options have one.
@@ -180,7 +219,7 @@ func (s *layoutSearch) syntaxOf(text string, separator byte) csvSyntax {
 	count := func(after string) int { return strings.Count(line, string(rune(separator))+after) }
 	spaced := s.opts.Dialect.hasQuotes() && !s.opts.NoHeader && inProse(separator) && count(" ") == count("") &&
 		count("  ") == 0
-	return csvSyntax{dialect: s.opts.Dialect, separator: separator, spaced: spaced}
+	return csvSyntax{dialect: s.opts.Dialect, separator: separator, spaced: spaced || s.opts.Spaced}
 }
 
 // inProse reports whether a separator is one that a space follows in prose.

@@ -4,10 +4,14 @@ import (
 	"bufio"
 	"errors"
 	"io"
+	"slices"
 )
 
 // maxFields is the greatest number of fields in a row.
 const maxFields = 1 << 16
+
+// endOfFileMark is the character that Windows appends to a text file when it joins files.
+const endOfFileMark = 0x1a
 
 // csvSyntax describes how text is split into rows and fields.
 type csvSyntax struct {
@@ -29,13 +33,20 @@ type csvRows struct {
 	afterCR        bool
 	// endedCR and endedLF are set once a row has ended with CR or CRLF, and with LF alone.
 	endedCR, endedLF bool
-	// firstEnding is the line ending of the first row in DialectMySQL, or empty before its end.
+	// firstEnding is the line ending of the rows in DialectMySQL, or empty before the end of the first.
 	firstEnding string
+	// loaded has the indexes of the key column and the value column, and is nil while the header is read. After a dropped
+	// space, a quote opens a field only in the header and in these columns: elsewhere it could swallow rows unnoticed.
+	loaded []int
 
 	// content has the kept fields of the current row, without quotes and escapes. count is the number of all its fields.
 	content []byte
 	fields  []csvField
 	count   int
+	// length is the length of the row in the text, without escaped characters.
+	length int
+	// hasEscapedBreak is set if a backslash, which is data in the dialect, precedes a separator, a line ending or a quote.
+	hasEscapedBreak bool
 	// blank is set if the text of the row has only separators, white space and the end-of-file mark of Windows. filled is
 	// set if a field is not empty.
 	blank, filled bool
@@ -77,22 +88,9 @@ func (r *csvRows) isEscape(i int, c byte) bool {
 	return f.marker == c && f.end == f.start+1
 }
 
-// next reads the next row that is not empty, or returns io.EOF.
-func (r *csvRows) next() error {
-	for ended := false; ; {
-		if err := r.readRow(); err != nil {
-			return err
-		}
-		switch {
-		case r.count == 1 && !r.filled, !r.dialect.hasEscapes() && (r.blank || !r.filled):
-		case ended:
-			return formatError(r.line, `text follows the line \. that ends the data; remove it`)
-		case r.dialect == DialectPostgreSQL && r.count == 1 && r.isEscape(0, '.'):
-			ended = true
-		default:
-			return nil
-		}
-	}
+// isEmpty reports whether the row has nothing to load.
+func (r *csvRows) isEmpty() bool {
+	return r.count == 1 && !r.filled || !r.dialect.hasEscapes() && (r.blank || !r.filled)
 }
 
 // fieldState is the position within a field.
@@ -109,24 +107,23 @@ const (
 // readRow reads the text up to the next line ending that is neither quoted nor escaped.
 func (r *csvRows) readRow() error {
 	r.content, r.fields, r.count, r.line = r.content[:0], r.fields[:0], 0, r.nextLine
-	r.blank, r.filled = true, false
+	r.blank, r.filled, r.hasEscapedBreak, r.length = true, false, false, 0
 	var f csvField
-	for state, length := fieldStart, 0; length <= r.maxRow; length++ {
+	for state, previous := fieldStart, byte(0); r.length <= r.maxRow; r.length++ {
 		c, err := r.text.ReadByte()
 		switch {
 		case err == nil:
 		case errors.Is(err, io.EOF) && state == inQuoted:
 			return formatError(r.line, "a double quote is not closed before the end of the input")
-		case errors.Is(err, io.EOF) && length > 0:
+		case errors.Is(err, io.EOF) && r.length > 0:
 			r.endField(&f)
 			return nil
 		default:
 			return err
 		}
 		endsCRLF := r.countLine(c)
-		if c != r.separator && c != ' ' && c != '\t' && c != 0x1a && c != '\r' && c != '\n' {
-			r.blank = false
-		}
+		r.classify(previous, c)
+		previous = c
 		switch {
 		case state == inQuoted && c == '"':
 			state = afterQuote
@@ -138,8 +135,8 @@ func (r *csvRows) readRow() error {
 				return err
 			}
 			r.add(c)
-		case endsCRLF && length == 0:
-			length-- // the rest of the previous row's ending
+		case endsCRLF && r.length == 0:
+			r.length-- // the rest of the previous row's ending
 		case c == '\r', c == '\n':
 			r.endedCR, r.endedLF = r.endedCR || c == '\r', r.endedLF || c == '\n'
 			r.endField(&f)
@@ -149,7 +146,7 @@ func (r *csvRows) readRow() error {
 			state = fieldStart
 		case c == ' ' && r.spaced && state == fieldStart && r.count > 0 && !f.unspaced:
 			f.unspaced = true
-		case c == '"' && state == fieldStart && r.dialect.hasQuotes():
+		case c == '"' && state == fieldStart && r.mayBeQuoted(&f):
 			state, f.quoted = inQuoted, true
 		case c == '"' && state == afterQuote:
 			r.add(c)
@@ -160,15 +157,36 @@ func (r *csvRows) readRow() error {
 			if err := r.readEscape(&f); err != nil {
 				return err
 			}
+			previous = 0
 		default:
 			r.add(c)
 			state = inUnquoted
 		}
 	}
+	return r.lengthError()
+}
+
+func (r *csvRows) lengthError() error {
 	if r.dialect.hasQuotes() {
 		return formatError(r.line, "the row is longer than %d bytes, or a double quote is not closed", r.maxRow)
 	}
 	return formatError(r.line, "the row is longer than %d bytes", r.maxRow)
+}
+
+// classify updates the properties of the row for its next byte c.
+func (r *csvRows) classify(previous, c byte) {
+	isBreak := c == r.separator || isLineEnd(c)
+	if !isBreak && c != ' ' && c != '\t' && c != endOfFileMark {
+		r.blank = false
+	}
+	if previous == '\\' && (isBreak || c == '"') {
+		r.hasEscapedBreak = true
+	}
+}
+
+// mayBeQuoted reports whether a quote at the start of the current field f opens it.
+func (r *csvRows) mayBeQuoted(f *csvField) bool {
+	return r.dialect.hasQuotes() && (!f.unspaced || r.loaded == nil || slices.Contains(r.loaded, r.count))
 }
 
 // countLine counts the line that c ends, if any. It reports whether c is the LF of a CRLF.
@@ -229,7 +247,8 @@ func (r *csvRows) endsMySQLRow(c byte) (bool, error) {
 		r.firstEnding = ending
 	}
 	if ending != r.firstEnding {
-		return true, formatError(r.line, `the row ends with LF, but the first with CRLF; write a CR in a value as \r`)
+		return true, formatError(r.line, `the row ends with LF, but the first with CRLF; `+
+			"if that CR is data, add --verbatim")
 	}
 	return true, nil
 }

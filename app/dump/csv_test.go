@@ -160,7 +160,7 @@ func TestWideCSVRowIsRejectedInLittleMemory(t *testing.T) {
 	} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		src, err := openCSV(file(c.text), &CSVOptions{Dialect: c.dialect}, 8<<20, new(ambiguities))
+		src, err := openCSV(file(c.text), &CSVOptions{Dialect: c.dialect}, pairRules{}, 8<<20, new(ambiguities))
 		if err == nil {
 			err = drain(src, nil)
 		}
@@ -202,6 +202,17 @@ func TestDialectsGiveTheExportedValues(t *testing.T) {
 	require.Equal(t, data{"a": "x|y"}, got)
 }
 
+func TestQuoteAfterASpaceOpensOnlyTheKeyAndTheValue(t *testing.T) {
+	for _, text := range []string{
+		"key, value, note\na,1, \"best\" one\nb,2, good\nc,3, fair\n",
+		"key, value, note\na,1, \"best one\nb,2, good\nc,3, 27\"\n",
+		"key, value, note\na,1, \"\nb,2, \"\nc,3, other\n",
+		"note, key, value\nx, \"a\", \"1\"\n\"x, y\", b, 2\nx, c, 3\n",
+	} {
+		require.Equal(t, data{"a": "1", "b": "2", "c": "3"}, mustRead(t, text), "%q", text)
+	}
+}
+
 func TestFirstRowOfPunctuationIsData(t *testing.T) {
 	for text, want := range map[string]data{
 		";\t;\na\t1\n":                nil, // also an empty row with semicolons
@@ -238,7 +249,18 @@ func TestEveryGuessGivesAWarning(t *testing.T) {
 		{"a\tNULL\n", headerless(DialectMySQL), []string{"line 1, .* the text NULL"}},
 		{text: "key\tvalue\r\na\t1\r\nb\t2"},
 		{text: "key\tvalue\nb\t1\na\t2\r\n", want: []string{"line 3, .* line endings are mixed.* --dialect"}},
-		{text: "key,value\nb,\"\\N\"\na,\\N\n", want: []string{"line 3, .* for a NULL.* --dialect"}},
+		{text: "key,value\nb,\",\"\na,\\N\n", want: []string{"line 3, .* for a NULL.* --dialect"}},
+		{text: "key;value\na;NULL\n", want: []string{"line 2, .* for a NULL.* --dialect .* --separator ';'"}},
+		{text: "key,value\na,C:\\dir\nb,\"x, y\"\nc,\"say \"\"hi\"\"\"\n"},
+		{text: "\"key\",\"value\"\n\"a\",\"1\"\n"},
+		{text: "key,value\na,1\nb,\"2\"\n", want: []string{"line 3, .* quotes are removed"}},
+		{"a,C:\\\\new\nb,two\\nlines\n", headerless(DialectDefault), []string{"line 1, .* backslashes are kept"}},
+		{"\"a\",\"two\\\nlines\"\n", headerless(DialectDefault), []string{"line 1, .* backslashes are kept"}},
+		{"1\t\"a\"\n", headerless(DialectMySQL), []string{"line 1, .* quotes around a field"}},
+		{"a|x,y\n", headerless(DialectDefault), []string{"line 1, .* --separator"}},
+		{"a,1\n\ufeffb,2\n", headerless(DialectCSV), []string{"line 2, .* joined"}},
+		{text: "key,value\na,1\nvalue,key\n2,b\n", want: []string{"line 3, .* looks like a header"}},
+		{text: "key, value, note\na,1, \"\nb,2, \"\n", want: []string{"line 2, .* a quote after a space"}},
 		{"a\t\"1\"\n", headerless(DialectMySQL), nil},
 		{
 			"a,\"1\"\n", CSVOptions{NoHeader: true, Dialect: DialectMySQL, Separator: ','},

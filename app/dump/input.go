@@ -45,10 +45,23 @@ func (e *extreme) offer(measure, size, line int) {
 type pairRules struct {
 	limits                app.Limits
 	emptyKey, emptyValues bool
+	// asksOfEmpty is set if an empty field is loaded although the caller has not stated that it is no NULL.
+	asksOfEmpty bool
 }
 
 // rulesFunc returns the rules for a kind of keys, in a dump or in other input.
 type rulesFunc func(raw, isDump bool) pairRules
+
+// maxBlankBytes limits consecutive empty lines and rows. A spreadsheet may write a million rows of separators.
+const maxBlankBytes = 64 << 20
+
+// blankError returns the error for more than maxBlankBytes of empty lines, which begin in the given line.
+func blankError(line int) error {
+	return formatError(line, "more than %d bytes of empty lines follow", maxBlankBytes)
+}
+
+// bom is the byte-order mark, which a file that was appended to another has at the start of a line.
+const bom = "\ufeff"
 
 // maxHeadBytes limits the search for the first line. The longest first line of a dump fits, even in UTF-16.
 const maxHeadBytes = 2 << 20
@@ -61,13 +74,15 @@ func openInput(r io.Reader, opts *LoadOptions, rules rulesFunc) (*input, error) 
 	}
 	var head bytes.Buffer
 	lines := textfile.NewScanner(io.TeeReader(io.LimitReader(file, maxHeadBytes), &head), 2*maxHeadBytes)
-	first := nextLine(lines)
+	first := firstLine(lines)
 	switch {
 	case first != nil:
 	case head.Len() == maxHeadBytes:
 		first = []byte("{") // the limit has cut a long row within a character
 	case lines.Err() != nil:
 		return nil, inputError(lines.Err())
+	case opts.CSV.Verbatim && head.Len() > 0:
+		first = []byte(" ") // white space may be data
 	default:
 		return nil, formatError(0, "the input is empty")
 	}
@@ -86,13 +101,28 @@ func openInput(r io.Reader, opts *LoadOptions, rules rulesFunc) (*input, error) 
 	in.pairRules = rules(in.raw, in.header != nil)
 	file = io.MultiReader(&head, file)
 	if in.header == nil && isCSV(first, &opts.CSV) {
-		in.src, err = openCSV(file, &opts.CSV, in.maxPair(), &in.ambiguities)
+		in.src, err = openCSV(file, &opts.CSV, in.pairRules, in.maxPair(), &in.ambiguities)
 		return in, inputError(err)
 	}
-	if in.src = openJSON(file, in.header, opts.Edited, in.maxPair()); opts.Edited {
+	maxPair := in.maxPair()
+	if in.header != nil && !isWhole(in.selected) {
+		maxPair = maxPairSize // the limits do not apply to pairs that are not loaded
+	}
+	in.src, err = openJSON(file, in.header, opts.Edited, maxPair)
+	if opts.Edited {
 		in.header = nil
 	}
-	return in, nil
+	return in, inputError(err)
+}
+
+// firstLine returns the first line that is not blank, without surrounding white space, or nil.
+func firstLine(lines *textfile.Scanner) []byte {
+	for lines.Scan() {
+		if line := bytes.Trim(lines.Bytes(), " \t"); len(line) > 0 {
+			return line
+		}
+	}
+	return nil
 }
 
 // decompress recognizes gzip by its first two bytes, with which no text begins.

@@ -162,7 +162,8 @@ func TestDamagedDumpNeverGivesOtherPairs(t *testing.T) {
 // checkRow requires that the fast path, the general path and encoding/json agree on a line. It reports whether the fast
 // path has accepted the line.
 func checkRow(t *testing.T, line []byte) bool {
-	fast, isFast := new(rowParser).parse(line)
+	fast, rest, isFast := new(rowParser).parse(line)
+	isFast = isFast && len(rest) == 0
 	o, err := parseObject(line)
 	var general pair
 	if err == nil {
@@ -192,7 +193,7 @@ func TestRowCodecAgreesWithEncodingJSON(t *testing.T) {
 		p := pair{key: []byte(randomBytes(random)), value: []byte(randomBytes(random)), expires: random.Int64N(2) << 31}
 		line := bytes.TrimSuffix(appendRow(nil, &p), []byte("\n"))
 		require.True(t, checkRow(t, line), "%q", line)
-		got, _ := new(rowParser).parse(line)
+		got, _, _ := new(rowParser).parse(line)
 		require.Equal(t, p, got)
 		checkRow(t, slices.Insert(line, random.IntN(len(line)), []byte(inserts[random.IntN(len(inserts))])...))
 	}
@@ -223,7 +224,7 @@ func TestDefectIsReportedWithLineAndCause(t *testing.T) {
 		{rowsOf(data{strings.Repeat("k", 101): "1"}), "too large: the key has 101 bytes, limit 100"},
 		{rowsOf(data{"k": strings.Repeat("v", 200)}), "too large: the key with its value has 201 bytes, limit 200"},
 		{dumpText(data{"k": strings.Repeat("v", 301)}, true), "too large: the value has 301 bytes, limit 300"},
-		{row + rowsOf(data{"k": strings.Repeat("v", 3000)}), "line 2: the line is longer than"},
+		{row + rowsOf(data{"k": strings.Repeat("v", 2*blockSize)}), "line 2: tikvx: too large: the line is longer than"},
 		{lines[0] + lines[1], "its last line is missing"},
 		{lines[0] + lines[1][:9], "line 2: the dump is incomplete"},
 		{lines[0] + lines[1] + lines[3], "line 3: the dump is damaged or was edited: it has 1 keys"},
@@ -258,7 +259,7 @@ func FuzzInput(f *testing.F) {
 		f.Add([]byte(text), uint64(i))
 	}
 	f.Fuzz(func(t *testing.T, text []byte, seed uint64) {
-		checkRow(t, text)
+		checkRow(t, text[:bytes.IndexAny(append(slices.Clip(text), '\n'), "\r\n")])
 		checkSavedForms(t, seed)
 		checkDamage(t, seed)
 		checkCSV(t, seed)

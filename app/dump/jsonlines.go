@@ -1,18 +1,21 @@
 package dump
 
 import (
+	"bufio"
 	"bytes"
 	"errors"
 	"io"
 
-	"github.com/tikvx/tikvx/internal/jsonbytes"
 	"github.com/tikvx/tikvx/internal/textfile"
 )
 
 // jsonSource reads JSON Lines: a dump, or rows without a first and a last line. It skips empty lines.
 type jsonSource struct {
-	lines *textfile.Scanner
-	rows  rowParser
+	text *bufio.Reader
+	// line is the number of the line of the next byte.
+	line    int
+	rows    rowParser
+	maxPair int
 	// header is nil unless the input is a dump. sum is also nil if the dump was edited.
 	header *Header
 	sum    *checksum
@@ -22,55 +25,99 @@ type jsonSource struct {
 	ended bool
 }
 
-// rowSlack is the room in a line for member names, white space and the time of expiry.
-const rowSlack = 1 << 10
-
-// openJSON returns a source of pairs that have at most maxPair bytes. header is the first line of text, or nil. The
+// openJSON returns a source of pairs that have at most maxPair bytes. header is the first line of file, or nil. The
 // rows of an edited dump may be any rows.
-func openJSON(text io.Reader, header *Header, edited bool, maxPair int) source {
-	s := &jsonSource{header: header}
-	maxLine := jsonbytes.UnitLen*maxPair + rowSlack
+func openJSON(file io.Reader, header *Header, edited bool, maxPair int) (source, error) {
+	s := &jsonSource{text: bufio.NewReaderSize(textfile.NewReader(file), blockSize), line: 1, maxPair: maxPair}
 	if header == nil {
-		s.lines = textfile.NewScanner(text, maxLine)
-		return s
+		return s, nil
 	}
-	maxLine += jsonbytes.UnitLen * (len(header.Range.Start) + len(header.Range.End))
-	if s.lines = textfile.NewScanner(text, maxLine); !edited {
+	s.header = header
+	if !edited {
 		s.sum = newChecksum()
 	}
-	nextLine(s.lines) // skip the header
-	return s
+	if err := s.skipBlank(); err != nil {
+		return nil, err
+	}
+	_, err := s.readObject()
+	return s, err
 }
 
-// nextLine returns the next line that is not blank, without surrounding white space. It returns nil at the end.
-func nextLine(lines *textfile.Scanner) []byte {
-	for lines.Scan() {
-		if line := bytes.Trim(lines.Bytes(), " \t"); len(line) > 0 {
-			return line
+// skipBlank drops white space, line endings, and the BOM of an appended file. It returns io.EOF if nothing follows.
+func (s *jsonSource) skipBlank() error {
+	first := s.line
+	for n, afterCR := 0, false; n <= maxBlankBytes; n++ {
+		next, err := s.text.Peek(1)
+		if err != nil {
+			return err
+		}
+		c, size := next[0], 1
+		switch {
+		case c == '\r', c == '\n' && !afterCR:
+			s.line++
+		case c == '\n', c == ' ', c == '\t':
+		case c == bom[0]:
+			if next, _ = s.text.Peek(len(bom)); string(next) != bom {
+				return nil
+			}
+			size = len(bom)
+		default:
+			return nil
+		}
+		_, _ = s.text.Discard(size) // the bytes are buffered
+		afterCR = c == '\r'
+	}
+	return blankError(first)
+}
+
+// readObject reads the line that begins at the next byte.
+func (s *jsonSource) readObject() (object, error) {
+	line, r := s.line, objectReader{text: s.text, maxPair: s.maxPair}
+	o, err := r.read()
+	if errors.Is(err, errNoObject) && s.header != nil {
+		r.skipLine()
+		if r.otherBytes > maxOtherBytes {
+			err = errOtherText
+		} else if r.readErr == nil && errors.Is(s.skipBlank(), io.EOF) {
+			err = ErrIncomplete
 		}
 	}
-	return nil
+	switch {
+	case r.readErr != nil:
+		return nil, r.readErr
+	case err != nil:
+		return nil, &FormatError{Line: line, Err: err}
+	}
+	return o, nil
+}
+
+// readFast reads a row of the usual form, if its whole line is buffered.
+func (s *jsonSource) readFast() (pair, bool) {
+	text, _ := s.text.Peek(s.text.Buffered())
+	p, rest, ok := s.rows.parse(text)
+	if !ok || len(rest) == 0 || !isLineEnd(rest[0]) {
+		return pair{}, false
+	}
+	_, _ = s.text.Discard(len(text) - len(rest)) // the bytes are buffered
+	return p, true
 }
 
 func (s *jsonSource) next() (pair, error) {
-	line := nextLine(s.lines)
-	switch {
-	case line != nil:
-	case s.lines.Err() != nil:
-		return pair{}, s.lines.Err()
-	case s.header != nil && !s.ended:
+	switch err := s.skipBlank(); {
+	case errors.Is(err, io.EOF) && s.header != nil && !s.ended:
 		return pair{}, &FormatError{Err: ErrIncomplete}
-	default:
-		return pair{}, io.EOF
+	case err != nil:
+		return pair{}, err
 	}
-	p, ok := s.rows.parse(line)
+	p, ok := s.readFast()
 	if !ok {
 		var err error
-		if p, err = s.parseOther(line); err != nil {
+		if p, err = s.readOther(); err != nil {
 			return pair{}, err
 		}
 	}
-	if p.line = s.lines.Line(); s.sum == nil {
+	p.line = s.line
+	if s.sum == nil {
 		return p, nil
 	}
 	switch {
@@ -84,14 +131,12 @@ func (s *jsonSource) next() (pair, error) {
 	return p, nil
 }
 
-// parseOther reads a line that the fast path has declined. It returns io.EOF for a valid last line.
-func (s *jsonSource) parseOther(line []byte) (p pair, _ error) {
-	number := s.lines.Line()
-	o, err := parseObject(line)
+// readOther reads a line that the fast path has declined. It returns io.EOF for a valid last line.
+func (s *jsonSource) readOther() (p pair, _ error) {
+	o, err := s.readObject()
 	switch {
-	case errors.Is(err, errNoObject) && s.header != nil && nextLine(s.lines) == nil && s.lines.Err() == nil:
-		err = ErrIncomplete
 	case err != nil:
+		return pair{}, err
 	case o[headerMember] != nil:
 		err = errors.New("a dump begins within the input; load each dump by itself")
 	case o[trailerMember] != nil && s.header == nil:
@@ -106,19 +151,17 @@ func (s *jsonSource) parseOther(line []byte) (p pair, _ error) {
 		p, err = o.pair()
 	}
 	if err != nil {
-		return pair{}, &FormatError{Line: number, Err: err}
+		return pair{}, &FormatError{Line: s.line, Err: err}
 	}
 	return p, nil
 }
 
 // checkEnd returns io.EOF if nothing follows the last line.
 func (s *jsonSource) checkEnd() error {
-	if nextLine(s.lines) != nil {
-		return formatError(s.lines.Line(), "text follows the last line of the dump; load each dump by itself")
+	err := s.skipBlank()
+	if err == nil {
+		return formatError(s.line, "text follows the last line of the dump; load each dump by itself")
 	}
-	if err := s.lines.Err(); err != nil {
-		return err
-	}
-	s.ended = true
-	return io.EOF
+	s.ended = errors.Is(err, io.EOF)
+	return err
 }

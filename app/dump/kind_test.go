@@ -55,6 +55,40 @@ func TestDumpOfTheWrongKindIsNotValid(t *testing.T) {
 	})
 }
 
+func TestDumpOfARangeWithOnlyTheOtherKindFails(t *testing.T) {
+	for _, c := range []struct{ raw, keyspace bool }{{false, false}, {true, false}, {false, true}, {true, true}} {
+		cfg, opts := sim.Config{API: sim.APIV1}, []app.ClientOption(nil)
+		if c.keyspace {
+			cfg, opts = sim.Config{API: sim.APIV2}, append(opts, app.WithKeyspace("DEFAULT"))
+		}
+		simulate(t, cfg, 1, func(w *simtest.World, _ *app.Client) {
+			db := w.Client("dump", opts...)
+			store(w, db, c.raw, data{"both/1": "1", "own/1": "1"})
+			store(w, w.Client("other", opts...), !c.raw, data{"both/2": "1", "other/long key": "1"})
+			for name, inRange := range map[string]bool{"both/": true, "own/": false, "none/": false, "other/long key!": false} {
+				report, err := Write(w.Context(), db, io.Discard, WriteOptions{Raw: c.raw, Range: prefix(name)})
+				require.NoError(w, err, "%s %+v", name, c)
+				require.Equal(w, [2]bool{true, inRange}, [2]bool{report.OtherKind, report.OtherKindInRange}, "%s %+v", name, c)
+			}
+			for _, name := range []string{"other/", "other/long key"} {
+				var text strings.Builder
+				_, err := Write(w.Context(), db, &text, WriteOptions{Raw: c.raw, Range: prefix(name)})
+				require.ErrorIs(w, err, ErrKind, "%s %+v", name, c)
+				require.NotContains(w, text.String(), trailerMember)
+			}
+		})
+	}
+}
+
+func TestEmptyDumpFailsIfTheSearchForTheOtherKindDoes(t *testing.T) {
+	simulate(t, sim.Config{API: sim.APIV1}, 1, func(w *simtest.World, db *app.Client) {
+		store(w, w.Client("other"), true, data{"a": "1"})
+		defer w.Intercept(ports.VerbRawScan, func(x *sim.Exchange) { x.Drop() })()
+		_, err := Write(w.Context(), db, io.Discard, WriteOptions{})
+		require.ErrorIs(w, err, app.ErrUnavailable)
+	})
+}
+
 func TestDumpFindsTheOtherKindBehindEmptyRegions(t *testing.T) {
 	for _, c := range []struct{ raw, keyspace bool }{{false, false}, {true, false}, {false, true}, {true, true}} {
 		cfg, opts := sim.Config{API: sim.APIV1}, []app.ClientOption(nil)

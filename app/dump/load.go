@@ -196,7 +196,7 @@ func (l *loader) rulesOf(raw, isDump bool) pairRules {
 	access := accessOf(l.db)
 	switch {
 	case !isDump && raw:
-		return pairRules{limits: l.db.Raw().Limits(), emptyValues: true}
+		return pairRules{limits: l.db.Raw().Limits(), emptyValues: true, asksOfEmpty: !access.AllowsEmptyValues()}
 	case !isDump:
 		return pairRules{limits: l.db.Limits(), emptyValues: access.AllowsEmptyValues()}
 	}

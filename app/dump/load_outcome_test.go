@@ -59,6 +59,7 @@ func TestUnknownOutcomeOfAtomicLoadCanBeResolved(t *testing.T) {
 func disturbWrites(w *simtest.World, client string, random *rand.Rand, cancel func()) {
 	for _, verb := range []ports.Verb{
 		ports.VerbPrewrite, ports.VerbCommit, ports.VerbFlush, ports.VerbCheckTxnStatus, ports.VerbRawBatchPut,
+		ports.VerbRawBatchDelete,
 	} {
 		w.Intercept(verb, func(x *sim.Exchange) {
 			if x.Client != client {

@@ -276,7 +276,7 @@ func TestUnknownOutcomeIsResolvedOrReported(t *testing.T) {
 func killAfter(w *simtest.World, client string, n int, delay time.Duration, killed func()) {
 	for _, verb := range []ports.Verb{
 		ports.VerbPrewrite, ports.VerbCommit, ports.VerbFlush, ports.VerbBatchRollback, ports.VerbResolveLock,
-		ports.VerbTxnHeartBeat, ports.VerbCheckTxnStatus, ports.VerbRawBatchPut,
+		ports.VerbTxnHeartBeat, ports.VerbCheckTxnStatus, ports.VerbRawBatchPut, ports.VerbRawBatchDelete,
 	} {
 		w.Intercept(verb, func(x *sim.Exchange) {
 			if x.Client != client {

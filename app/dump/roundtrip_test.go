@@ -81,6 +81,13 @@ func (f foreignStore) contents() (d data, expiring []string) {
 
 // withForeignStore runs a test on a new cluster with a few regions. keyspace is 0 for a client without one.
 func withForeignStore(t *testing.T, seed uint64, raw bool, keyspace byte, test func(foreignStore, *app.Client)) {
+	withStores(t, seed, raw, keyspace, 0, test)
+}
+
+// withStores is withForeignStore for stores with the given raft-entry-max-size.
+func withStores(
+	t *testing.T, seed uint64, raw bool, keyspace byte, entrySize int, test func(foreignStore, *app.Client),
+) {
 	cfg, prefix, opt := sim.Config{API: sim.APIV1}, "", app.ClientOption(nil)
 	switch {
 	case keyspace > 0:
@@ -89,6 +96,7 @@ func withForeignStore(t *testing.T, seed uint64, raw bool, keyspace byte, test f
 	case raw:
 		cfg = sim.Config{API: sim.APIV1TTL, RawKeys: true}
 	}
+	cfg.RaftEntryMaxSize = entrySize
 	cfg.Splits = splitsAt(prefix+"\x00", prefix+"a", prefix+"\xed")
 	simulate(t, cfg, seed, func(w *simtest.World, _ *app.Client) {
 		test(foreignStore{w: w, raw: raw, prefix: prefix}, w.Client("backup", opt))

@@ -5,8 +5,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"time"
 
 	"github.com/tikvx/tikvx/internal/jsonbytes"
@@ -25,23 +23,25 @@ func appendRow(dst []byte, p *pair) []byte {
 // rowParser is the fast path for rows exactly as appendRow writes them. It reuses its memory.
 type rowParser struct{ key, value []byte }
 
-// parse returns false for all other lines, valid or not. parseObject handles them.
-func (r *rowParser) parse(line []byte) (p pair, ok bool) {
-	if r.key, line, ok = cutMember(r.key[:0], line, `{"key`); !ok {
-		return pair{}, false
+// parse reads the row at the start of text, and returns the text after it. It returns false for all other rows, valid
+// or not, which an objectReader handles.
+func (r *rowParser) parse(text []byte) (p pair, rest []byte, ok bool) {
+	if r.key, text, ok = cutMember(r.key[:0], text, `{"key`); !ok {
+		return pair{}, nil, false
 	}
-	if r.value, line, ok = cutMember(r.value[:0], line, `,"value`); !ok {
-		return pair{}, false
+	if r.value, text, ok = cutMember(r.value[:0], text, `,"value`); !ok {
+		return pair{}, nil, false
 	}
 	p = pair{key: r.key, value: r.value}
-	if rest, found := bytes.CutPrefix(line, []byte(`,"expires":"`)); found {
+	if rest, found := bytes.CutPrefix(text, []byte(`,"expires":"`)); found {
 		var expires []byte
-		expires, line, _ = bytes.Cut(rest, []byte(`"`))
+		expires, text, _ = bytes.Cut(rest, []byte(`"`))
 		if p.expires, ok = parseExpiry(expires); !ok {
-			return pair{}, false
+			return pair{}, nil, false
 		}
 	}
-	return p, string(line) == "}"
+	rest, ok = bytes.CutPrefix(text, []byte("}"))
+	return p, rest, ok
 }
 
 // cutMember decodes a member that begins with prefix, in either of the forms of jsonbytes.AppendMember.
@@ -66,74 +66,6 @@ func parseExpiry(text []byte) (seconds int64, ok bool) {
 	return max(t.Unix(), 1), err == nil
 }
 
-// object holds the members of a JSON object.
-type object map[string]json.RawMessage
-
-// errNoObject omits the error of encoding/json, which quotes the input.
-var errNoObject = errors.New("not a JSON object")
-
-// parseObject reads a line that holds one JSON object.
-func parseObject(line []byte) (object, error) {
-	d := json.NewDecoder(bytes.NewReader(line))
-	if open, err := d.Token(); err != nil || open != json.Delim('{') {
-		return nil, errNoObject
-	}
-	o := object{}
-	for d.More() {
-		token, err := d.Token()
-		name, isName := token.(string)
-		var value json.RawMessage
-		if err != nil || !isName || d.Decode(&value) != nil {
-			return nil, errNoObject
-		}
-		if o[name] != nil {
-			return nil, errors.New("a member occurs twice")
-		}
-		o[name] = value
-	}
-	if end, err := d.Token(); err != nil || end != json.Delim('}') {
-		return nil, errNoObject
-	}
-	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return nil, errors.New("text follows the JSON object; each object needs a line of its own")
-	}
-	return o, nil
-}
-
-// bytes decodes the member name or name_hex, of which exactly one must exist.
-func (o object) bytes(name string) ([]byte, error) {
-	text, digits := o[name], o[name+"_hex"]
-	switch {
-	case text == nil && digits == nil:
-		return nil, fmt.Errorf(`no %s: "%[1]s" or "%[1]s_hex" is missing`, name)
-	case text != nil && digits != nil:
-		return nil, fmt.Errorf(`both "%s" and "%[1]s_hex"`, name)
-	case text != nil:
-		return o.string(name)
-	}
-	b, err := o.string(name + "_hex")
-	if err != nil {
-		return nil, err
-	}
-	if b, err = hex.AppendDecode(nil, b); err != nil {
-		return nil, fmt.Errorf(`"%s_hex" is not pairs of hexadecimal digits`, name)
-	}
-	return b, nil
-}
-
-// string decodes a member that exists.
-func (o object) string(name string) ([]byte, error) {
-	text, isString := bytes.CutPrefix(o[name], []byte(`"`))
-	if !isString {
-		return nil, fmt.Errorf(`"%s" is not a string`, name)
-	}
-	b, _, ok := jsonbytes.Unquote(nil, text)
-	if !ok {
-		return nil, fmt.Errorf(`"%s" is not valid Unicode; save the file as UTF-8`, name)
-	}
-	return b, nil
-}
-
 // pair decodes a row. An unknown member is an error, since the load would lose it.
 func (o object) pair() (p pair, err error) {
 	if p.key, err = o.bytes("key"); err != nil {
@@ -145,9 +77,10 @@ func (o object) pair() (p pair, err error) {
 	known := 2
 	if o["expires"] != nil {
 		known++
-		text, _ := o.string("expires") // an empty string is rejected below
+		var text string
+		_ = json.Unmarshal(o["expires"], &text) // an empty string is rejected below
 		var ok bool
-		if p.expires, ok = parseExpiry(text); !ok {
+		if p.expires, ok = parseExpiry([]byte(text)); !ok {
 			return pair{}, errors.New(`"expires" is not a time such as 2026-05-04T12:00:00Z`)
 		}
 	}

@@ -150,6 +150,31 @@ func TestDumpIsSnapshotAndOutlastsGC(t *testing.T) {
 	})
 }
 
+// discardEvents is a sink that ignores its events.
+type discardEvents struct{}
+
+func (discardEvents) Post(ports.Event) {}
+
+// Under PD 8.5, client-go's collector sets the GC safe point whatever the barriers are, and publishes nothing.
+func TestDumpFailsIfACollectorIgnoresItsBarrier(t *testing.T) {
+	cfg := sim.Config{NoGCStates: true, Splits: splitsAt("k0005", "k0010", "k0015")}
+	simulate(t, cfg, 1, func(w *simtest.World, db *app.Client) {
+		store(w, db, false, numbered(20))
+		var text strings.Builder
+		_, err := Write(w.Context(), db, beforeRows(&text, func() {
+			store(w, db, false, data{"k0019": "newer"})
+			w.Do(func(world *sim.World) {
+				request := &ports.AdminRequest{Kind: ports.AdminUpdateGCSafePoint, TS: world.Reserve(1)}
+				world.Client("client-go").AdministerServiceGC(request, ports.Never, ports.Tok{}, discardEvents{})
+			})
+			time.Sleep(10 * time.Millisecond)
+			w.Do((*sim.World).Compact)
+		}), WriteOptions{Parallel: 1})
+		require.ErrorIs(w, err, app.ErrTooOld)
+		require.NotContains(w, text.String(), trailerMember)
+	})
+}
+
 func TestSlowWriterLimitsTheReadAhead(t *testing.T) {
 	simulate(t, sim.Config{RawKeys: true}, 1, func(w *simtest.World, db *app.Client) {
 		pairs := numbered(firstPageKeys + 2*readAheadPages)

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -154,10 +153,13 @@ func (f *loadFlags) add(cmd *cobra.Command) {
 		"transactional; the two kinds can corrupt each other")
 	flags.StringSliceVar(&o.CSV.Columns, "columns", nil, "CSV: the columns of `KEY,VALUE`, by name or by number from 1")
 	flags.BoolVar(&o.CSV.NoHeader, "no-header", false, "CSV: the first row has data")
-	flags.StringVar(&f.separator, "separator", "", "CSV: the `CHARACTER` between fields, or tab (default: detected)")
+	flags.StringVar(&f.separator, "separator", "", "CSV: the `CHARACTER` between fields, or tab; with a space after it,\n"+
+		"as ', ', that space is dropped (default: detected)")
+	flags.BoolVar(&o.CSV.Verbatim, "verbatim", false, "CSV: load as data what looks like NULL, quotes, a header or an\n"+
+		"empty row, where a warning says so")
 	flags.IntVar(&o.CSV.Skip, "skip", 0, "CSV: ignore the first `N` lines, such as a title")
 	flags.StringVar(&f.dialect, "dialect", "", "CSV: the `NAME` of the rules for quotes and escapes: csv, postgresql\n"+
-		"(COPY), mysql (INTO OUTFILE, --batch) or none (default: csv, with a warning\nif a TSV file depends on it)")
+		"(COPY), mysql (INTO OUTFILE, --batch) or none (default: csv, with a warning\nif the file depends on it)")
 	completeValues(cmd, "dialect", "csv", "postgresql", "mysql", "none")
 	flags.IntVar(&o.Parallel, "parallel", 32, "write `N` batches concurrently, 256 at most")
 	flags.IntVar(&f.maxPairMiB, "max-pair", defaultMaxPairMiB,
@@ -193,6 +195,8 @@ func (f *loadFlags) parse(cmd *cobra.Command) (err error) {
 		o.CSV.Separator = '\t'
 	case utf8.RuneCountInString(f.separator) == 1:
 		o.CSV.Separator, _ = utf8.DecodeRuneInString(f.separator)
+	case len(f.separator) == 2 && f.separator[1] == ' ':
+		o.CSV.Separator, o.CSV.Spaced = rune(f.separator[0]), true
 	case cmd.Flags().Changed("separator"):
 		return usageError("--separator needs one character, or tab")
 	}

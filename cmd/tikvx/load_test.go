@@ -188,7 +188,9 @@ func TestVerifyUsesNoCluster(t *testing.T) {
 	status, _, stderr = callWith(t, strings.Replace(text, `"1"}`, `"2"}`, 1), "load", "--verify")
 	require.Equal(t, statusUsage, status)
 	require.Contains(t, stderr, "the checksum does not match")
-	u.expectWithInput("key,value\na,2\nb,3", "verified: 2 keys; format and sizes are valid\n", "load", "--verify")
+	status, out, stderr = callWith(t, "key,value\na,2\nb,3", "load", "--verify", "--pd", u.pd)
+	require.Zero(t, status, stderr)
+	require.Equal(t, "verified: 2 keys; format and sizes are valid\n", out)
 	u.expect("a\t1\n", "scan")
 }
 

@@ -63,26 +63,34 @@ func plainPrefix(b []byte) int {
 // the text after the closing quote. Unlike encoding/json, which substitutes U+FFFD, it rejects invalid UTF-8 and
 // unpaired surrogates.
 func Unquote(dst, text []byte) (_, rest []byte, ok bool) {
+	dst, n := UnquotePrefix(dst, text)
+	if n == len(text) || text[n] != '"' {
+		return dst, nil, false
+	}
+	return dst, text[n+1:], true
+}
+
+// UnquotePrefix is [Unquote] for a string that arrives in pieces. It decodes text up to the closing quote, or up to the
+// first character that is invalid or incomplete, and returns the length of that part.
+func UnquotePrefix(dst, text []byte) (_ []byte, n int) {
 	for {
-		n := plainPrefix(text)
-		dst, text = append(dst, text[:n]...), text[n:]
+		plain := plainPrefix(text[n:])
+		dst, n = append(dst, text[n:n+plain]...), n+plain
 		switch {
-		case len(text) == 0 || text[0] < ' ':
-			return dst, nil, false
-		case text[0] == '"':
-			return dst, text[1:], true
-		case text[0] == '\\':
-			r, size := unescape(text)
+		case n == len(text) || text[n] < ' ' || text[n] == '"':
+			return dst, n
+		case text[n] == '\\':
+			r, size := unescape(text[n:])
 			if size == 0 {
-				return dst, nil, false
+				return dst, n
 			}
-			dst, text = utf8.AppendRune(dst, r), text[size:]
+			dst, n = utf8.AppendRune(dst, r), n+size
 		default:
-			r, size := utf8.DecodeRune(text)
+			r, size := utf8.DecodeRune(text[n:])
 			if r == utf8.RuneError && size == 1 {
-				return dst, nil, false
+				return dst, n
 			}
-			dst, text = append(dst, text[:size]...), text[size:]
+			dst, n = append(dst, text[n:n+size]...), n+size
 		}
 	}
 }

@@ -47,9 +47,9 @@ type dumpTest struct {
 }
 
 // dumpAndLoad backs up a cluster and restores the backup into another one, while transactions commit and regions split
-// in both. It compares the dump and the restored keys with the writers' own log. On TiKV it dumps the restored keys
-// once more, while one of three stores is killed. It also times both commands, with nothing else running, beside plain
-// client-go loops.
+// in both. It compares the dump and the restored keys with the writers' own log, and then replaces the restored range.
+// On TiKV it dumps that range once more, while one of three stores is killed. It also times both commands, with nothing
+// else running, beside plain client-go loops.
 func dumpAndLoad(ctx context.Context, t *test, sum *result) (err error) {
 	d := dumpTest{test: t, keys: dumpKeys, input: filepath.Join(t.dir, "input.jsonl")}
 	if t.quick {
@@ -184,7 +184,10 @@ func (d *dumpTest) restoreInto(ctx context.Context, pd, backup string) error {
 	if value, err := client.Get(ctx, []byte(emptyValueKey)); err != nil || len(value) > 0 {
 		return errors.Join(fmt.Errorf("the restored cluster lacks the empty value, and has %q", value), err)
 	}
-	return d.compare("the restored cluster", got)
+	if err := d.compare("the restored cluster", got); err != nil {
+		return err
+	}
+	return d.replace(ctx, pd, backup)
 }
 
 // dumpDuringElection kills the leader of all regions once a dump has begun. The dump reads one region at a time and

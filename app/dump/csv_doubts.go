@@ -1,0 +1,286 @@
+package dump
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// csvDoubts warns of the rows of a CSV or TSV file by which two ordinary writers could have meant different pairs. Each
+// warning is given once, for its first row, and names the flag that settles it.
+type csvDoubts struct {
+	source   *csvSource
+	opts     *CSVOptions
+	warnings *ambiguities
+	// warned has the texts of the warnings.
+	warned []string
+	// asksOfEmpty is that of the pairRules.
+	asksOfEmpty bool
+
+	// These are the first lines whose pairs depend on whether quotes, backslashes and CRs are data, and the first ones in
+	// which a space is dropped and in which a quote after a space is left open. Each is 0 until there is one.
+	quoteLine, escapeLine, crLine, spaceLine, openQuoteLine int
+	// plainWidth is the number of fields in each line if quotes are data. needsQuotes is set once the file has no such
+	// reading, which shows that it is CSV.
+	plainWidth  int
+	needsQuotes bool
+	// rivals has the other usual separators that could divide all rows so far. hasQuote is set once a row has a quote.
+	rivals   []byte
+	hasQuote bool
+	// rows is the number of rows with data, the first of which is in firstLine. enclosedRows counts those that look as if
+	// MySQL had written them with ENCLOSED BY.
+	rows, enclosedRows, firstLine int
+}
+
+func newCSVDoubts(s *csvSource, opts *CSVOptions, rules pairRules, warnings *ambiguities) csvDoubts {
+	d := csvDoubts{source: s, opts: opts, warnings: warnings, asksOfEmpty: rules.asksOfEmpty}
+	if opts.NoHeader && len(opts.Columns) == 0 {
+		d.plainWidth = 2
+	}
+	if opts.NoHeader && opts.Separator == 0 && !opts.Dialect.hasEscapes() {
+		d.rivals = slices.DeleteFunc([]byte(detectedSeparators+"|"), func(c byte) bool { return c == s.rows.separator })
+	}
+	return d
+}
+
+// warn adds a warning about the current row, unless an earlier row has got it.
+func (d *csvDoubts) warn(text string) { d.warnAt(d.source.rows.line, text) }
+
+// warnAt is warn for any line. It does nothing for the line 0.
+func (d *csvDoubts) warnAt(line int, text string) {
+	if line > 0 && !slices.Contains(d.warned, text) {
+		d.warned = append(d.warned, text)
+		d.warnings.add(line, "line %d, and maybe later ones: %s", line, text)
+	}
+}
+
+// dialectHint is the remedy for a file that may not follow the rules of CSV.
+func (d *csvDoubts) dialectHint() string {
+	const hint = "name the format of the file with --dialect csv, postgresql, mysql or none"
+	if separator := d.source.rows.separator; separator != '\t' && d.opts.Separator == 0 {
+		return fmt.Sprintf("%s, and add --separator %q", hint, separator)
+	}
+	return hint
+}
+
+// couldBeDialect reports whether the error in the current row may come from a wrong guess of the dialect. isSyntax is
+// set if the row could not be split into fields.
+func (d *csvDoubts) couldBeDialect(isSyntax bool) bool {
+	r := d.source.rows
+	return r.dialect == DialectDefault && (r.separator == '\t' || r.hasEscapedBreak || isSyntax && !d.needsQuotes)
+}
+
+// checkSyntax looks for other ways to split the current row, which may be the header or empty.
+func (d *csvDoubts) checkSyntax() {
+	r := d.source.rows
+	if r.dialect != DialectDefault {
+		return
+	}
+	if d.crLine == 0 && r.endedCR && r.endedLF {
+		d.crLine = r.line
+	}
+	if d.escapeLine == 0 && r.hasEscapedBreak {
+		d.escapeLine = r.line
+	}
+	if !d.needsQuotes && r.count == len(r.fields) {
+		d.checkQuotes()
+	}
+}
+
+// checkQuotes compares the current row with its reading by a dialect without quotes.
+func (d *csvDoubts) checkQuotes() {
+	r := d.source.rows
+	var widths []int
+	width, matters, hasCR := 0, false, false
+	for i, f := range r.fields {
+		width++
+		if !f.quoted {
+			continue
+		}
+		if r.loaded == nil {
+			d.needsQuotes = true // a column's name has no quotes
+			return
+		}
+		matters = matters || slices.Contains(r.loaded, i)
+		text := r.field(i)
+		for j, c := range text {
+			switch {
+			case c == r.separator:
+				width++
+			case c == '\n':
+				// Two lines of different widths decide, so a few are enough.
+				widths, width = slices.Compact(append(widths[:min(len(widths), 2)], width)), 1
+			case c == '\r':
+				hasCR = hasCR || !bytes.HasPrefix(text[j:], []byte("\r\n"))
+			default:
+				continue
+			}
+			matters = true
+		}
+	}
+	if !matters && (r.isEmpty() || d.plainWidth == width) {
+		return
+	}
+	if matters && d.quoteLine == 0 {
+		d.quoteLine = r.line
+	}
+	if hasCR || r.hasEscapedBreak || r.isEmpty() {
+		return // the other dialects differ in how they split this row
+	}
+	widths = append(widths, width)
+	if d.plainWidth == 0 {
+		d.plainWidth = widths[0]
+	}
+	d.needsQuotes = slices.ContainsFunc(widths, func(w int) bool { return w != d.plainWidth })
+}
+
+// checkRow looks for other meanings of the current row, which has data.
+func (d *csvDoubts) checkRow() {
+	s, r := d.source, d.source.rows
+	if d.rows == 0 {
+		d.firstLine = r.line
+	}
+	d.rows++
+	d.checkField(s.key)
+	d.checkField(s.value)
+	if len(d.rivals) > 0 {
+		d.checkRivals()
+	}
+	if r.spaced && !d.opts.Spaced {
+		d.checkSpaces()
+	}
+	if d.asksOfEmpty && len(r.field(s.value)) == 0 && !r.fields[s.value].quoted && !r.dialect.hasEscapes() {
+		d.warn("an empty field is loaded as an empty value, although databases write it for a NULL; " +
+			"--allow-empty confirms that")
+	}
+	if d.opts.Verbatim {
+		return
+	}
+	if r.dialect == DialectMySQL && isEnclosed(r) {
+		d.enclosedRows++
+	}
+	d.checkJoin()
+}
+
+// checkField looks for other meanings of the key or the value.
+func (d *csvDoubts) checkField(i int) {
+	r := d.source.rows
+	quoted, text := r.fields[i].quoted, r.field(i)
+	switch {
+	case r.dialect == DialectDefault && !quoted && (string(text) == `\N` || string(text) == "NULL"):
+		d.warn("the text " + string(text) + " is loaded as it is, although databases write it for a NULL; " + d.dialectHint())
+	case r.dialect == DialectDefault && d.escapeLine == 0 && looksEscaped(text, r.separator):
+		d.escapeLine = r.line
+	case d.opts.Verbatim:
+	case r.dialect == DialectMySQL && string(text) == "NULL":
+		d.warn(`the text NULL is loaded as it is, although "mysql --batch" also writes it for a NULL; ` +
+			"--verbatim confirms that")
+	case r.dialect.hasEscapes() && r.separator != '\t' && len(text) > 1 && text[0] == '"' && text[len(text)-1] == '"':
+		d.warn(quotesAreData)
+	}
+}
+
+const quotesAreData = "the quotes around a field are loaded as data; --verbatim confirms that; otherwise export " +
+	"without quotes, or as CSV for --dialect csv"
+
+// looksEscaped reports whether a database could have written the backslashes of a field as escapes. It cannot have
+// written C:\dir, for example. TSV rarely follows the rules of CSV, so there every backslash counts.
+func looksEscaped(text []byte, separator byte) bool {
+	_, rest, found := bytes.Cut(text, []byte(`\`))
+	for more := found; more && len(rest) > 0 && separator != '\t'; {
+		if rest[0] != separator && strings.IndexByte("\\bfnrtvxNZ01234567\"'\t\r\n", rest[0]) < 0 {
+			return false
+		}
+		_, rest, more = bytes.Cut(rest[1:], []byte(`\`))
+	}
+	return found
+}
+
+// isEnclosed reports whether MySQL could have written the current row with ENCLOSED BY, which may leave numbers bare and
+// does not escape separators: its first field that is no number begins with a quote, and the last one ends with one.
+func isEnclosed(r *csvRows) bool {
+	var first, last []byte
+	for i := range r.fields {
+		if text := r.field(i); len(bytes.TrimLeft(text, "0123456789+-.e")) > 0 && !r.isEscape(i, 'N') {
+			last = text
+			if first == nil {
+				first = text
+			}
+		}
+	}
+	return bytes.HasPrefix(first, []byte(`"`)) && bytes.HasSuffix(last, []byte(`"`))
+}
+
+// checkRivals drops the separators that the current row rules out. After a quote it could be the rest of a field.
+func (d *csvDoubts) checkRivals() {
+	r := d.source.rows
+	if d.rows == 1 || !d.hasQuote {
+		d.rivals = slices.DeleteFunc(d.rivals, func(c byte) bool { return bytes.IndexByte(r.content, c) < 0 })
+	}
+	d.hasQuote = d.hasQuote || bytes.IndexByte(r.content, '"') >= 0
+}
+
+// checkSpaces looks for spaces that were dropped because the header has one.
+func (d *csvDoubts) checkSpaces() {
+	r := d.source.rows
+	for i, f := range r.fields {
+		switch text := r.field(i); {
+		case !f.unspaced:
+		case slices.Contains(r.loaded, i):
+			d.spaceLine = cmp.Or(d.spaceLine, r.line)
+		case bytes.HasPrefix(text, []byte(`"`)) && bytes.Count(text, []byte(`"`))%2 == 1:
+			d.openQuoteLine = cmp.Or(d.openQuoteLine, r.line)
+		}
+	}
+}
+
+// checkJoin warns of what the start of an appended file leaves in a row.
+func (d *csvDoubts) checkJoin() {
+	s, r := d.source, d.source.rows
+	rest, isMarked := cutJoinMarks(r.field(0))
+	if isMarked && !r.fields[0].quoted && (slices.Contains(r.loaded, 0) || bytes.HasPrefix(rest, []byte(`"`))) {
+		d.warn("the row begins with a byte-order or end-of-file mark, as if files were joined, which is loaded as data; " +
+			"remove it, or add --verbatim")
+	}
+	key, value := "key", "value"
+	if s.header != nil {
+		key, value = s.header[s.key], s.header[s.value]
+	}
+	hasName := func(name string) bool {
+		for i := range r.fields {
+			if isName(r.field(i), name) {
+				return true
+			}
+		}
+		return false
+	}
+	if hasName(key) && hasName(value) {
+		d.warn("the row looks like a header, and is loaded as data; load each file by itself, or add --verbatim")
+	}
+}
+
+// finish adds the warnings that depend on the whole file.
+func (d *csvDoubts) finish() {
+	line := d.escapeLine
+	if d.quoteLine > 0 && !d.needsQuotes && (line == 0 || d.quoteLine < line) {
+		line = d.quoteLine
+	}
+	separator := d.source.rows.separator
+	confirmSpace := fmt.Sprintf("--separator '%c ' confirms that", separator)
+	d.warnAt(line, "quotes are removed and backslashes are kept, as in CSV, which is wrong for an export of a database; "+
+		d.dialectHint())
+	d.warnAt(d.crLine, "the line endings are mixed, and each CR ends a row, although MySQL writes it as data; "+
+		d.dialectHint())
+	d.warnAt(d.spaceLine, "the space after the separator is dropped, as in the header; "+confirmSpace+
+		"; remove it in the header if it is data")
+	d.warnAt(d.openQuoteLine, "a quote after a space opens no field in a column that is not loaded; "+confirmSpace)
+	if len(d.rivals) > 0 {
+		d.warnAt(d.firstLine, fmt.Sprintf("%q separates the fields, although %q could too; name one with --separator",
+			separator, d.rivals[0]))
+	}
+	if d.enclosedRows == d.rows {
+		d.warnAt(d.firstLine, quotesAreData)
+	}
+}

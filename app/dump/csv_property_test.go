@@ -1,0 +1,158 @@
+package dump
+
+import (
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"github.com/tikvx/tikvx/app"
+)
+
+// readTable returns the pairs of a file as a load of raw keys reads them, and the warnings about their meaning.
+func readTable(text string, opts CSVOptions, allowsEmpty bool) (data, ambiguities, error) {
+	in, err := openInput(pipe(text), &LoadOptions{Raw: true, CSV: opts}, func(bool, bool) pairRules {
+		return pairRules{limits: app.Limits{Key: 1000, Value: 1000}, emptyValues: true, asksOfEmpty: !allowsEmpty}
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	d := data{}
+	err = drain(in, func(p pair) error {
+		d[string(p.key)] = string(p.value)
+		return nil
+	})
+	return d, in.ambiguities, err
+}
+
+// drawnTable is a table with the way in which it is exported.
+type drawnTable struct {
+	rows [][]string
+	// key and value are the indexes of the two columns.
+	key, value int
+	hasHeader  bool
+	// save converts the file as another program saves it again.
+	save func(string) string
+}
+
+func drawTable(t *rapid.T) drawnTable {
+	// A table has few kinds of pieces, so that one hard piece is not hidden by the warning for another.
+	pieces := rapid.SliceOfN(rapid.SampledFrom(hardPieces), 1, 4).Draw(t, "pieces")
+	cell := rapid.Map(rapid.SliceOfN(rapid.SampledFrom(append(pieces, "z")), 1, 3), func(parts []string) string {
+		return strings.Join(parts, "")
+	})
+	order := rapid.Permutation([]int{0, 1, 2}[:rapid.IntRange(2, 3).Draw(t, "width")]).Draw(t, "order")
+	table := drawnTable{key: order[0], value: order[1], hasHeader: rapid.Bool().Draw(t, "header")}
+	for _, key := range rapid.SliceOfNDistinct(cell, 1, 4, rapid.ID).Draw(t, "keys") {
+		row := rapid.SliceOfN(cell, len(order), len(order)).Draw(t, "row")
+		row[table.key] = key
+		if rapid.IntRange(0, 15).Draw(t, "odd value") == 9 {
+			row[table.value] = rapid.SampledFrom([]string{"", null}).Draw(t, "value")
+		}
+		table.rows = append(table.rows, row)
+	}
+	table.save = rapid.SampledFrom([]func(string) string{
+		func(text string) string { return text },
+		func(text string) string { return bom + text },
+		func(text string) string { return utf16Text(binary.LittleEndian, bom+text) },
+	}).Draw(t, "saved")
+	return table
+}
+
+// export returns the file of a table, the options that say where its columns are, and its pairs.
+func (d *drawnTable) export(w *tableWriter, separator string) (text string, opts CSVOptions, want data) {
+	text, rows := w.write(d.rows, separator)
+	want = data{}
+	for _, row := range rows {
+		want[row[d.key]] = row[d.value]
+	}
+	if d.hasHeader {
+		names := slices.Repeat([]string{"note"}, len(d.rows[0]))
+		names[d.key], names[d.value] = "key", "value"
+		header, _ := w.write([][]string{names}, separator)
+		return header + text, opts, want
+	}
+	opts.NoHeader = true
+	if len(d.rows[0]) > 2 || d.key != 0 {
+		opts.Columns = []string{fmt.Sprint(d.key + 1), fmt.Sprint(d.value + 1)}
+	}
+	return text, opts, want
+}
+
+// hasOnlyCRLF reports whether each line of a text ends with CRLF. That is the line ending, as the manual states, even
+// if MySQL has written values that all end with CR.
+func hasOnlyCRLF(text string) bool { return strings.Count(text, "\n") == strings.Count(text, "\r\n") }
+
+// With the right flags a table loads exactly, without a warning. With fewer flags, and with the flags of a dialect for
+// a form that none reads, it loads exactly, gets a warning, or is refused. A NULL never loads in silence.
+func TestTablesLoadExactlyOrSaySo(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		table := drawTable(t)
+		for _, w := range tableWriters {
+			separator := rapid.SampledFrom([]rune(w.separators)).Draw(t, "separator")
+			text, plain, want := table.export(&w, string(separator))
+			if len(want) == 0 {
+				continue
+			}
+			file := table.save(text)
+			if strings.HasPrefix(text, bom) {
+				file = bom + text // the first mark of a file is never data
+			}
+			right := plain
+			right.Separator, right.Dialect = separator, w.dialect
+			hasNull := slices.Contains(slices.Collect(maps.Values(want)), null)
+			if w.dialect != DialectDefault && !hasNull {
+				exact := right
+				exact.Verbatim = true
+				got, warnings, err := readTable(file, exact, true)
+				require.NoError(t, err, "%s: %q", w.name, text)
+				require.Equal(t, want, got, "%s: %q", w.name, text)
+				require.Empty(t, warnings, "%s: %q", w.name, text)
+			}
+			guesses := []CSVOptions{plain, plain, right}
+			guesses[1].Separator = separator
+			if w.dialect == DialectDefault {
+				guesses[2].Dialect = DialectMySQL
+			}
+			if w.dialect == DialectMySQL && hasOnlyCRLF(text) {
+				continue
+			}
+			for _, opts := range guesses {
+				got, warnings, err := readTable(file, opts, false)
+				if err != nil {
+					require.ErrorIs(t, err, ErrFormat)
+				} else if len(warnings) == 0 {
+					require.Equal(t, want, got, "%s, with %+v: %q", w.name, opts, text)
+				}
+			}
+		}
+	})
+}
+
+// Two files of one writer are joined, each with its own first bytes and header.
+func TestJoinedTablesLoadExactlyOrSaySo(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		first, second := drawTable(t), drawTable(t)
+		w := rapid.SampledFrom(tableWriters).Draw(t, "writer")
+		separator := string(rapid.SampledFrom([]rune(w.separators)).Draw(t, "separator"))
+		if !first.hasHeader || !second.hasHeader {
+			second.rows, second.key, second.value = first.rows, first.key, first.value
+		}
+		text, opts, want := first.export(&w, separator)
+		more, _, added := second.export(&w, separator)
+		maps.Copy(want, added)
+		mark := rapid.SampledFrom([]string{"", bom, "\x1a"}).Draw(t, "mark")
+		if text == "" || strings.HasPrefix(text, bom) || w.dialect == DialectMySQL && hasOnlyCRLF(text+more) {
+			return
+		}
+		got, warnings, err := readTable(text+mark+more, opts, false)
+		if err == nil && len(warnings) == 0 {
+			require.Equal(t, want, got, "%s: %q", w.name, text+mark+more)
+		}
+	})
+}

@@ -1,0 +1,280 @@
+package dump
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/jsonbytes"
+)
+
+// The limits of a line of JSON. A row has three members, and the first line of a dump eight, none of them nested; the
+// rest is room for later releases.
+const (
+	maxMembers = 64
+	maxNesting = 32
+	// maxOtherBytes limits all of a line but the key and the value: names, white space and other members.
+	maxOtherBytes = 2 << 20
+	// sizeSlack is how far a key or pair is read beyond its limit, so that the error for a near miss names its size.
+	sizeSlack = 1 << 10
+	// pieceSize is the unit in which a long string is collected, so that rejecting it takes no more memory than its limit.
+	pieceSize = 1 << 20
+)
+
+// object holds the members of a JSON object. The members for which holdsBytes is true are decoded, and the others have
+// their text.
+type object map[string][]byte
+
+// holdsBytes reports whether a member is one of those that jsonbytes.AppendMember writes.
+func holdsBytes(name string) bool {
+	return slices.Contains([]string{"key", "value", "from", "to"}, strings.TrimSuffix(name, "_hex"))
+}
+
+var (
+	// errNoObject omits the error of encoding/json, which quotes the input.
+	errNoObject  = errors.New("not a JSON object")
+	errOtherText = fmt.Errorf("the line has more than %d bytes beside its key and its value", maxOtherBytes)
+	// errLongString is replaced by an error that names the string's limit.
+	errLongString = errors.New("the string is too long")
+)
+
+// objectReader reads a line that holds one JSON object. It decodes the line as it arrives and stops at the first limit,
+// whereas encoding/json holds a whole token, with its escapes, several times.
+type objectReader struct {
+	text *bufio.Reader
+	// maxPair is the greatest size of the key with the value.
+	maxPair int
+	// pairBytes and otherBytes count what the line has had so far.
+	pairBytes, otherBytes int
+	// readErr is an error of text other than io.EOF. It is the true cause of any other error.
+	readErr error
+}
+
+// parseObject reads a line that is already in memory.
+func parseObject(line []byte) (object, error) {
+	r := objectReader{text: bufio.NewReader(bytes.NewReader(line)), maxPair: len(line)}
+	return r.read()
+}
+
+// read reads an object, and stops before the end of its line.
+func (r *objectReader) read() (object, error) {
+	o, err := r.readMembers()
+	if err == nil && !isLineEnd(r.skipSpace()) {
+		err = errors.New("text follows the JSON object; each object needs a line of its own")
+	}
+	if r.otherBytes > maxOtherBytes {
+		err = errOtherText
+	}
+	return o, err
+}
+
+func (r *objectReader) readMembers() (object, error) {
+	if !r.accept('{') {
+		return nil, errNoObject
+	}
+	o := object{}
+	for !r.accept('}') {
+		if len(o) > 0 && !r.accept(',') || !r.accept('"') {
+			return nil, errNoObject
+		}
+		name, err := r.readString(&r.otherBytes, maxOtherBytes, false)
+		switch {
+		case err != nil || !r.accept(':'):
+			return nil, errNoObject
+		case o[string(name)] != nil:
+			return nil, errors.New("a member occurs twice")
+		case len(o) == maxMembers:
+			return nil, fmt.Errorf("the object has more than %d members", maxMembers)
+		case holdsBytes(string(name)):
+			o[string(name)], err = r.readBytes(string(name))
+		default:
+			o[string(name)], err = r.readOther()
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return o, nil
+}
+
+func isLineEnd(c byte) bool { return c == '\n' || c == '\r' }
+
+// peek returns the next byte. At the end of the text, and past maxOtherBytes, it returns LF.
+func (r *objectReader) peek() byte {
+	if text := r.buffered(1); len(text) > 0 && r.otherBytes <= maxOtherBytes {
+		return text[0]
+	}
+	return '\n'
+}
+
+// buffered returns the buffered text, which has at least n bytes unless the text ends before.
+func (r *objectReader) buffered(n int) []byte {
+	if _, err := r.text.Peek(n); err != nil && !errors.Is(err, io.EOF) {
+		r.readErr = err
+	}
+	text, _ := r.text.Peek(r.text.Buffered())
+	return text
+}
+
+// advance drops the byte that peek has returned.
+func (r *objectReader) advance() {
+	r.otherBytes++
+	_, _ = r.text.Discard(1) // the byte is buffered
+}
+
+// skipSpace drops white space within the line, and returns the next byte.
+func (r *objectReader) skipSpace() byte {
+	for {
+		if c := r.peek(); c != ' ' && c != '\t' {
+			return c
+		}
+		r.advance()
+	}
+}
+
+// accept drops white space and c, if c follows it.
+func (r *objectReader) accept(c byte) bool {
+	if r.skipSpace() != c {
+		return false
+	}
+	r.advance()
+	return true
+}
+
+// readBytes decodes the value of a member for which holdsBytes is true.
+func (r *objectReader) readBytes(name string) ([]byte, error) {
+	if c := r.skipSpace(); isLineEnd(c) {
+		return nil, errNoObject
+	} else if !r.accept('"') {
+		return nil, fmt.Errorf("%q is not a string", name)
+	}
+	subject, isHex := strings.CutSuffix(name, "_hex")
+	used, limit := &r.pairBytes, r.maxPair+sizeSlack
+	if subject != "key" && subject != "value" {
+		used, limit = &r.otherBytes, maxOtherBytes // read reports this limit
+	}
+	isKeyLimit := subject == "key" && *used+maxKeySize+sizeSlack < limit
+	if isKeyLimit {
+		limit = *used + maxKeySize + sizeSlack
+	}
+	b, err := r.readString(used, limit, isHex)
+	switch {
+	case errors.Is(err, errLongString) && isKeyLimit:
+		return nil, fmt.Errorf("%w: the key has more than %d bytes", app.ErrTooLarge, maxKeySize)
+	case errors.Is(err, errLongString):
+		return nil, fmt.Errorf("%w: the line is longer than a key with its value may be, limit %d", app.ErrTooLarge, r.maxPair)
+	case err != nil && !errors.Is(err, errNoObject):
+		return nil, fmt.Errorf("%q is %w", name, err)
+	}
+	return b, err
+}
+
+// readString decodes a string after its opening quote, and also its digits if isHex is set. It adds the size of the
+// result to used, which must stay within limit. The result is not nil.
+func (r *objectReader) readString(used *int, limit int, isHex bool) ([]byte, error) {
+	const longestEscape = 2 * jsonbytes.UnitLen
+	errDigits := func() error { return errors.New("not pairs of hexadecimal digits") }
+	var pieces [][]byte
+	piece, digits := []byte{}, []byte(nil)
+	for need := 1; ; {
+		text, before, n := r.buffered(need), len(piece), 0
+		if isHex {
+			var err error
+			digits, n = jsonbytes.UnquotePrefix(digits, text)
+			if piece, err = hex.AppendDecode(piece, digits[:len(digits)&^1]); err != nil {
+				return nil, errDigits()
+			}
+			digits = append(digits[:0], digits[len(digits)&^1:]...)
+		} else {
+			piece, n = jsonbytes.UnquotePrefix(piece, text)
+		}
+		*used += len(piece) - before
+		rest := text[n:]
+		_, _ = r.text.Discard(n) // the bytes are buffered
+		switch {
+		case *used > limit:
+			return nil, errLongString
+		case len(rest) > 0 && rest[0] == '"' && len(digits) > 0:
+			return nil, errDigits()
+		case len(rest) > 0 && rest[0] == '"':
+			r.advance()
+			if len(pieces) > 0 {
+				piece = bytes.Join(append(pieces, piece), nil)
+			}
+			return piece, nil
+		case len(rest) >= longestEscape || bytes.ContainsAny(rest, "\"\r\n"):
+			return nil, stringError(rest)
+		case len(text) < need:
+			return nil, errNoObject
+		case len(piece) >= pieceSize:
+			pieces, piece = append(pieces, piece), make([]byte, 0, pieceSize+blockSize)
+		}
+		need = len(rest) + 1
+	}
+}
+
+// stringError returns the error for the invalid text at which a string has stopped.
+func stringError(text []byte) error {
+	if text[0] < ' ' || text[0] == '\\' && !bytes.HasPrefix(bytes.ToLower(text[:min(len(text), 3)]), []byte(`\ud`)) {
+		return errNoObject
+	}
+	return errors.New("not valid Unicode; save the file as UTF-8")
+}
+
+// readOther returns the text of any JSON value.
+func (r *objectReader) readOther() ([]byte, error) {
+	var text []byte
+	depth, inString, escaped := 0, false, false
+	for c := r.skipSpace(); !isLineEnd(c); c = r.peek() {
+		switch {
+		case escaped:
+			escaped = false
+		case inString:
+			inString, escaped = c != '"', c == '\\'
+		case c == '"':
+			inString = true
+		case (c == '[' || c == '{') && depth == maxNesting:
+			return nil, fmt.Errorf("a member is nested more than %d levels deep", maxNesting)
+		case c == '[' || c == '{':
+			depth++
+		case depth > 0 && (c == ']' || c == '}'):
+			depth--
+		case depth == 0 && (c == ',' || c == '}'):
+			if !json.Valid(text) {
+				return nil, errNoObject
+			}
+			return bytes.TrimSpace(text), nil
+		}
+		text = append(text, c)
+		r.advance()
+	}
+	return nil, errNoObject
+}
+
+// skipLine drops the rest of a line that has an error.
+func (r *objectReader) skipLine() {
+	for !isLineEnd(r.peek()) {
+		r.advance()
+	}
+}
+
+// bytes returns the member name or name_hex, of which exactly one must exist.
+func (o object) bytes(name string) ([]byte, error) {
+	switch text, decoded := o[name], o[name+"_hex"]; {
+	case text == nil && decoded == nil:
+		return nil, fmt.Errorf(`no %s: "%[1]s" or "%[1]s_hex" is missing`, name)
+	case text != nil && decoded != nil:
+		return nil, fmt.Errorf(`both "%s" and "%[1]s_hex"`, name)
+	case text != nil:
+		return text, nil
+	default:
+		return decoded, nil
+	}
+}
