@@ -170,7 +170,8 @@ func (d *csvDoubts) checkField(i int) {
 	quoted, text := r.fields[i].quoted, r.field(i)
 	switch {
 	case r.dialect == DialectDefault && !quoted && (string(text) == `\N` || string(text) == "NULL"):
-		d.warn("the text " + string(text) + " is loaded as it is, although databases write it for a NULL; " + d.dialectHint())
+		d.warn("the text " + string(text) + " is loaded as it is, although databases write it for a NULL; " +
+			d.dialectHint())
 	case r.dialect == DialectDefault && d.escapeLine == 0 && looksEscaped(text, r.separator):
 		d.escapeLine = r.line
 	case d.opts.Verbatim:

@@ -32,7 +32,8 @@ var tableWriters = []tableWriter{
 	{"CSV with all fields quoted", DialectCSV, "\n", usualSeparators, csvWriter("", true)},
 	{"COPY as CSV", DialectCSV, "\n", usualSeparators, csvWriter(`""`, false)},
 	{"COPY", DialectPostgreSQL, "\n", usualSeparators, func(text, separator string) (string, bool) {
-		escapes := []string{"\b", `\b`, "\f", `\f`, "\n", `\n`, "\r", `\r`, "\t", `\t`, "\v", `\v`, separator, `\` + separator}
+		escapes := []string{"\b", `\b`, "\f", `\f`, "\n", `\n`, "\r", `\r`, "\t", `\t`, "\v", `\v`}
+		escapes = append(escapes, separator, `\`+separator)
 		return escape(text, `\N`, "", escapes...), text == null || !strings.Contains(text, "\x00")
 	}},
 	{"INTO OUTFILE", DialectMySQL, "\n", usualSeparators, func(text, separator string) (string, bool) {
@@ -90,8 +91,8 @@ func (w *tableWriter) write(table [][]string, separator string) (text string, ro
 
 // hardPieces are the parts of the keys and values of the tables.
 var hardPieces = []string{
-	"a", "b", "n", "N", "0", "7", "x41", ".", " ", ",", ";", "\t", "|", `"`, `""`, `"a"`, "'", `\`, `\\`, `\N`, `\.`, "NULL",
-	"\n", "\r", "\r\n", "\b", "\f", "\v", "\x00", "\x1a", "ü", "😀", bom, "key", "value", "{", "#",
+	"a", "b", "n", "N", "0", "7", "x41", ".", " ", ",", ";", "\t", "|", `"`, `""`, `"a"`, "'", `\`, `\\`, `\N`, `\.`,
+	"NULL", "\n", "\r", "\r\n", "\b", "\f", "\v", "\x00", "\x1a", "ü", "😀", bom, "key", "value", "{", "#",
 }
 
 // testdata/exports.json has what PostgreSQL and MariaDB wrote for this table, by writer and separator.

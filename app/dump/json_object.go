@@ -169,7 +169,8 @@ func (r *objectReader) readBytes(name string) ([]byte, error) {
 	case errors.Is(err, errLongString) && isKeyLimit:
 		return nil, fmt.Errorf("%w: the key has more than %d bytes", app.ErrTooLarge, maxKeySize)
 	case errors.Is(err, errLongString):
-		return nil, fmt.Errorf("%w: the line is longer than a key with its value may be, limit %d", app.ErrTooLarge, r.maxPair)
+		return nil, fmt.Errorf("%w: the line is longer than a key with its value may be, limit %d",
+			app.ErrTooLarge, r.maxPair)
 	case err != nil && !errors.Is(err, errNoObject):
 		return nil, fmt.Errorf("%q is %w", name, err)
 	}

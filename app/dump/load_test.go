@@ -294,7 +294,7 @@ func killAfter(w *simtest.World, client string, n int, delay time.Duration, kill
 
 func TestKilledLoadIsFinishedByRepeatingIt(t *testing.T) {
 	pairs, dir := numbered(24), t.TempDir()
-	for seed := range uint64(20) {
+	for seed := range seeds(20) {
 		random := rand.New(rand.NewPCG(seed, 5))
 		opts := LoadOptions{
 			Raw: seed%4 == 0, Atomic: seed%4 == 1, Parallel: 1 + random.IntN(4), RegionSize: 100,

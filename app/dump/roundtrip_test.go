@@ -158,7 +158,7 @@ func checkRoundTrip(t *testing.T, seed uint64, want data) {
 }
 
 func TestRoundTripRestoresWhatOtherClientsWrote(t *testing.T) {
-	for seed := range uint64(120) {
+	for seed := range seeds(120) {
 		checkRoundTrip(t, seed, foreignData(rand.New(rand.NewPCG(seed, 5))))
 	}
 	checkRoundTrip(t, 0, data{"above the default limit": strings.Repeat("v", 6<<20)})

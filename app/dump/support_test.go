@@ -22,6 +22,14 @@ func simulate(t *testing.T, cfg sim.Config, seed uint64, test simtest.Test) {
 	}
 }
 
+// seeds returns the number of seeds of a test that has n of them, and half as many with -short.
+func seeds(n uint64) uint64 {
+	if testing.Short() {
+		return n / 2
+	}
+	return n
+}
+
 // data maps keys to values.
 type data map[string]string
 

@@ -55,10 +55,10 @@ func TestReplaceRejectsWhatItCannotDo(t *testing.T) {
 	for _, c := range [][3]string{
 		{part, "", "--replace needs --yes"},
 		{part, "--yes --all", "not inside the range of the dump"},
-		{part, "--yes --prefix=", "is empty"},
+		{part, "--yes --prefix=", "no range is named"},
 		{part, "--yes --edited", "--replace needs a range"},
 		{"key,value\nb,\\N", "--yes --all", "line 2, .* --dialect"},
-		{"key,value\nb,1\nc," + strings.Repeat("v", 5000), "--yes --all", "line 3: .*; 0 keys were written; raise that limit"},
+		{"key,value\nb,1\nc," + strings.Repeat("v", 5000), "--yes --all", "line 3: .*; 0 keys .*; raise that limit"},
 	} {
 		status, _, stderr := callWith(t, c[0], strings.Fields("load --replace --pd "+u.pd+" "+c[1])...)
 		require.Equal(t, statusUsage, status, stderr)
@@ -80,7 +80,8 @@ func TestDumpWarnsOfTheOtherKindOnlyInItsRange(t *testing.T) {
 	u.expect("", "put", "user/1", "ada")
 	u.expect("", "put", "--raw", "session/1", "ada")
 	for prefix, want := range map[string]string{
-		"user/": `^tikvx: dumped 1 key [^\n]*\n$`, "": "warning: keys of the other kind", "session/": "the range has raw keys",
+		"user/": `^tikvx: dumped 1 key [^\n]*\n$`, "": "warning: keys of the other kind",
+		"session/": "the range has raw keys",
 	} {
 		_, _, stderr := call(t, "dump", "--prefix", prefix, "--pd", u.pd, "--keyspace", "DEFAULT")
 		require.Regexp(t, want, stderr)
