@@ -199,8 +199,8 @@ func looksEscaped(text []byte, separator byte) bool {
 	return found
 }
 
-// isEnclosed reports whether MySQL could have written the current row with ENCLOSED BY, which may leave numbers bare and
-// does not escape separators: its first field that is no number begins with a quote, and the last one ends with one.
+// isEnclosed reports whether MySQL could have written the current row with ENCLOSED BY, which may leave numbers bare
+// and does not escape separators. Numbers aside, such a row begins and ends with a quote.
 func isEnclosed(r *csvRows) bool {
 	var first, last []byte
 	for i := range r.fields {

@@ -183,7 +183,10 @@ var guarantees = []guarantee{
 		"TestExpiredBarriersDoNotBlockGC",
 	}},
 	{"GC barriers", []string{"TestBarrierBlocksGC"}},
-	{"A dump is a snapshot", []string{"app/dump/TestDumpIsSnapshotAndOutlastsGC"}},
+	{"A dump is a snapshot", []string{
+		"app/dump/TestDumpIsSnapshotAndOutlastsGC",
+		"app/dump/TestDumpFailsIfACollectorIgnoresItsBarrier",
+	}},
 	{"Exact round trip", []string{"app/dump/TestRoundTripKeepsEveryByte"}},
 	{"Damaged dumps are rejected", []string{
 		"app/dump/TestDefectWritesNothingUnlessDumpComesFromPipe",
@@ -191,6 +194,8 @@ var guarantees = []guarantee{
 	}},
 	{"No accidental overwrites", []string{"app/dump/TestOtherDataInRangeNeedsOverwrite"}},
 	{"Interrupted loads can be repeated", []string{"app/dump/TestKilledLoadIsFinishedByRepeatingIt"}},
+	{"A restore never leaves less", []string{"app/dump/TestReplaceNeverLeavesLess"}},
+	{"An import is right, or says so", []string{"app/dump/TestTablesLoadExactlyOrSaySo"}},
 	{"Deleting all versions", []string{"TestAdminDeleteRangeRemovesAllVersions"}},
 	{"Destroying a range", []string{"TestDestroyRangeIsBlockedUntilGCHasPassed"}},
 	{"Flashback restores the range", []string{
