@@ -137,8 +137,8 @@ func (a *Admin) versions(ctx context.Context, op string, k []byte, exact bool) (
 	return versions, nil
 }
 
-// hasEmptyValue reports whether the version of a key with a commit_ts is empty. The key's MVCC records cannot tell: they
-// show an empty short value like none (tikv: src/storage/types.rs, into_proto), and a pipelined transaction that
+// hasEmptyValue reports whether the version of a key with a commit_ts is empty. The key's MVCC records cannot tell:
+// they show an empty short value like none (tikv: src/storage/types.rs, into_proto), and a pipelined transaction that
 // overwrites its long value with a short one leaves the long one in place (txn/actions/prewrite.rs: write_lock).
 func (a *Admin) hasEmptyValue(ctx context.Context, op string, k []byte, ts ports.Timestamp) (empty bool, err error) {
 	spec := admin.InspectSpec{Verb: ports.VerbGet, Range: KeyRange{Start: k, End: key.Next(k)}, MaxTS: ts}

@@ -69,10 +69,10 @@ func (e *Engine) info(c *columns) ports.MvccInfo {
 	return info
 }
 
-// reflush updates the orphans when next replaces the lock of a pipelined transaction. A flush writes a long value to the
-// default column family, but never removes one (txn/actions/prewrite.rs: write_lock). Neither does a rollback or GC,
-// unless the lock or record refers to the value (txn/actions/check_txn_status.rs: rollback_lock). TiKV keeps orphans for
-// ever; the engine drops them with the key's last record.
+// reflush updates the orphans when next replaces the lock of a pipelined transaction. A flush writes a long value to
+// the default column family, but never removes one (txn/actions/prewrite.rs: write_lock). Neither does a rollback or
+// GC, unless the lock or record refers to the value (txn/actions/check_txn_status.rs: rollback_lock). TiKV keeps
+// orphans for ever; the engine drops them with the key's last record.
 func (c *columns) reflush(next *Lock) {
 	wasLong, isLong := len(c.lock.Value) > shortValueMaxLen, len(next.Value) > shortValueMaxLen
 	if wasLong == isLong {
