@@ -78,6 +78,8 @@ long-raced:
 props:       ## compare random API calls with a model; CHECKS=20000 cases, SEED=7 repeats a run
 	@go test -count=1 -timeout 0 -run '^Test(Transactions|Locks|Raw|Concurrent(Serializable)?|Pairs|RecipesMakeProgress)$$' ./proptest \
 	  -rapid.checks=$(CHECKS) -rapid.seed=$${SEED:-0}
+	@go test -count=1 -timeout 0 -run 'NeverLeavesLess$$|OrSaySo$$' ./app/dump \
+	  -rapid.checks=$(CHECKS) -rapid.seed=$${SEED:-0}
 	@echo "props: ok checks=$(CHECKS)"
 
 compat:      ## check that programs and files of released versions still work
