@@ -96,6 +96,10 @@ import (
 // [app.Client.Watch] yields every change of the transactional keys in r that is committed
 // after the timestamp, once and in commit order.
 //
+//	func (*Client) Follow(ctx context.Context, r KeyRange, after Timestamp, opts ...WatchOption) iter.Seq2[WatchBatch, error]
+//
+// [app.Client.Follow] yields what keeps a copy of r current.
+//
 //	func (*Client) WaitForChange(ctx context.Context, r KeyRange, after Timestamp) (Timestamp, error)
 //
 // [app.Client.WaitForChange] returns the commit timestamp of some change in r that is
@@ -1366,7 +1370,7 @@ type Iterator = app.Iterator
 
 // ---- Watches ----
 
-// WatchBatch is one step of a [app.Client.Watch].
+// WatchBatch is one step of a [app.Client.Watch] or a [app.Client.Follow].
 //
 // [app.WatchBatch] is declared as:
 //
@@ -1376,8 +1380,10 @@ type Iterator = app.Iterator
 //		// watched range. The caller owns their memory.
 //		Changes []Change
 //		// Through is the timestamp up to which all changes have been yielded. Pass it to Watch to
-//		// resume.
+//		// resume. From Follow it is 0 while the copy is incomplete.
 //		Through Timestamp
+//		// Reset comes only from Follow: empty the copy before you apply this batch.
+//		Reset bool
 //	}
 type WatchBatch = app.WatchBatch
 
@@ -1388,20 +1394,29 @@ type WatchBatch = app.WatchBatch
 //	type Change watch.Change
 type Change = app.Change
 
-// WatchOption configures [app.Client.Watch].
+// WatchOption configures [app.Client.Watch] and [app.Client.Follow].
 type WatchOption = app.WatchOption
 
 // WatchBuffer limits the memory of a watch, in bytes, including the batch that its loop is
 // processing. A change counts with its key, its value, its previous value and 128 bytes.
-// The allocator's rounding can add a quarter, and messages in transit are not counted.
-// When the buffer is full, the watch drops its newest changes and has the stores scan for
-// them again, so a backlog of n buffers costs about n scans of the range. If the changes
-// of one commit timestamp exceed the buffer, the watch ends with [ErrTooLarge] after all
-// earlier changes. A size below 1 KiB causes [ErrMisuse].
+// The allocator's rounding can add a quarter. Messages in transit are not counted: they
+// have up to 20 MiB, unless one change is larger. When the buffer is full, the watch drops
+// its newest changes and has the stores scan for them again, so a backlog of n buffers
+// costs about n scans of the range. If the changes of one commit timestamp exceed the
+// buffer, the watch ends with [ErrTooLarge] after all earlier changes. A size below 1 KiB
+// causes [ErrMisuse].
 func WatchBuffer(size int) WatchOption { return app.WatchBuffer(size) }
 
 // DefaultWatchBuffer is the default of [WatchBuffer], 64 MiB.
 const DefaultWatchBuffer = app.DefaultWatchBuffer
+
+// WithoutPrevious leaves [Change].Previous empty. Previous values are then neither kept
+// nor counted against the [WatchBuffer], so that a commit which deletes many large values
+// fits. The stores still read and send them.
+func WithoutPrevious() WatchOption { return app.WithoutPrevious() }
+
+// SingleKey returns the range that has only the given key.
+func SingleKey(key []byte) KeyRange { return app.SingleKey(key) }
 
 // WatchHook follows the progress and the lag of each [app.Client.Watch].
 //
@@ -1435,6 +1450,10 @@ type WatchHook = app.WatchHook
 //		Changes, Registrations int
 //		// Ended is true in the last report.
 //		Ended bool
+//		// Waiting says in words what a watch waits for that has not moved for 15 s, or for 45 s if
+//		// only a store's next resolved timestamp is missing. Otherwise it is empty. It contains no
+//		// keys.
+//		Waiting string
 //	}
 type WatchProgress = app.WatchProgress
 

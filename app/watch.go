@@ -10,19 +10,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// WatchBatch is one step of a [Client.Watch].
+// WatchBatch is one step of a [Client.Watch] or a [Client.Follow].
 type WatchBatch struct {
 	// Changes are ordered by commit timestamp, transaction and key. No commit timestamp is divided between batches, so a
 	// batch has whole transactions, as far as they lie in the watched range. The caller owns their memory.
 	Changes []Change
-	// Through is the timestamp up to which all changes have been yielded. Pass it to Watch to resume.
+	// Through is the timestamp up to which all changes have been yielded. Pass it to Watch to resume. From Follow it is
+	// 0 while the copy is incomplete.
 	Through ports.Timestamp
+	// Reset comes only from Follow: empty the copy before you apply this batch.
+	Reset bool
 }
 
 // Change is a committed put or delete of one key.
 type Change = watch.Change
 
-// WatchOption configures [Client.Watch].
+// WatchOption configures [Client.Watch] and [Client.Follow].
 type WatchOption interface{ applyWatch(*watch.Spec) }
 
 // DefaultWatchBuffer is the default of [WatchBuffer], 64 MiB.
@@ -32,15 +35,29 @@ const DefaultWatchBuffer = 64 << 20
 const minWatchBuffer = 1 << 10
 
 // WatchBuffer limits the memory of a watch, in bytes, including the batch that its loop is processing. A change counts
-// with its key, its value, its previous value and 128 bytes. The allocator's rounding can add a quarter, and messages
-// in transit are not counted. When the buffer is full, the watch drops its newest changes and has the stores scan for
-// them again, so a backlog of n buffers costs about n scans of the range. If the changes of one commit timestamp exceed
-// the buffer, the watch ends with [ErrTooLarge] after all earlier changes. A size below 1 KiB causes [ErrMisuse].
+// with its key, its value, its previous value and 128 bytes. The allocator's rounding can add a quarter. Messages in
+// transit are not counted: they have up to 20 MiB, unless one change is larger. When the buffer is full, the watch
+// drops its newest changes and has the stores scan for them again, so a backlog of n buffers costs about n scans of the
+// range. If the changes of one commit timestamp exceed the buffer, the watch ends with [ErrTooLarge] after all earlier
+// changes. A size below 1 KiB causes [ErrMisuse].
 func WatchBuffer(size int) WatchOption { return watchBuffer(size) }
 
 type watchBuffer int
 
 func (o watchBuffer) applyWatch(s *watch.Spec) { s.Buffer = int(o) }
+
+// WithoutPrevious leaves [Change].Previous empty. Previous values are then neither kept nor counted against the
+// [WatchBuffer], so that a commit which deletes many large values fits. The stores still read and send them.
+func WithoutPrevious() WatchOption { return withoutPrevious{} }
+
+type withoutPrevious struct{}
+
+func (withoutPrevious) applyWatch(s *watch.Spec) { s.WithoutPrevious = true }
+
+// SingleKey returns the range that has only the given key.
+func SingleKey(key []byte) KeyRange {
+	return KeyRange{Start: bytes.Clone(key), End: append(bytes.Clone(key), 0)}
+}
 
 // Watch yields every change of the transactional keys in r that is committed after the timestamp, once and in commit
 // order. A scan at that timestamp, with all batches applied, equals a scan at the last batch's Through. A batch without
@@ -48,13 +65,15 @@ func (o watchBuffer) applyWatch(s *watch.Spec) { s.Buffer = int(o) }
 //
 // A change is yielded when the stores have resolved its commit timestamp for the whole range. They do so every second,
 // but not past the start of a transaction that is writing in the range. Outages delay a watch, and the default timeout
-// does not apply. It ends when the loop is left, or with one of these errors:
+// does not apply. A watch that does not move says what it waits for, in the log and in [WatchProgress]. It ends when
+// the loop is left, or with one of these errors:
 //
 //   - [ErrCancelled], [ErrUnavailable] or [ErrClosed], if ctx ends or the client is closed.
 //   - [ErrTooOld], if GC has passed the position from which a region must be read. A watch holds back no GC. Scan the
-//     range again, as after [ErrProtocol].
+//     range again, as after [ErrProtocol], or let [Client.Follow] do that.
 //   - [ErrTooLarge]; see [WatchBuffer].
-//   - [ErrUnsupported], if a store serves no change feed, and [ErrRejected], if a server rejects the client.
+//   - [ErrUnsupported], if a store is older than TiKV 8.5.4 or serves no change feed.
+//   - [ErrRejected], if a server rejects the client.
 //   - [ErrMisuse], for an empty range, for a timestamp that PD has not reached, and for raw keys.
 //
 // [Admin.DeleteRange], [Admin.DestroyRange], imported files and GC yield no changes, and a flashback can be missed.
@@ -66,25 +85,15 @@ func (c *Client) Watch(
 	ctx context.Context, r KeyRange, after ports.Timestamp, opts ...WatchOption,
 ) iter.Seq2[WatchBatch, error] {
 	const op = "watch"
-	spec := c.watchSpec(r, after)
-	for _, o := range opts {
-		if o != nil {
-			o.applyWatch(&spec)
-		}
-	}
+	spec := c.watchSpec(r, after, opts)
 	return observeSeq(c, ctx, op, nil, func(ctx context.Context, yield func(WatchBatch, error) bool) {
 		w, err := c.startWatch(ctx, op, spec)
+		if err == nil {
+			defer w.stop()
+			err = w.yieldBatches(yield)
+		}
 		if err != nil {
 			yield(WatchBatch{}, err)
-			return
-		}
-		defer w.stop()
-		for {
-			batch, err := w.next()
-			if !yield(WatchBatch(batch), err) || err != nil {
-				return
-			}
-			w.demand()
 		}
 	})
 }
@@ -93,30 +102,50 @@ func (c *Client) Watch(
 // store reports one. It does not wait for the resolved timestamp, so there may be earlier changes, and it does not say
 // which key has changed: read the range at the result or later. The default timeout does not apply. The limits and
 // errors are those of [Client.Watch].
+//
+// If ctx ends first, the result beside the error is the timestamp up to which r is known to be unchanged, and at least
+// after. Pass it to the next call, so that a long poll stays ahead of GC. Each call makes the stores scan the range, so
+// prefer one Watch to a loop of calls.
 func (c *Client) WaitForChange(ctx context.Context, r KeyRange, after ports.Timestamp) (_ ports.Timestamp, err error) {
 	const op = "wait for change"
 	defer c.observe(&ctx, &err, op, 0, nil).end(&err)
-	spec := c.watchSpec(r, after)
-	spec.First = true
+	spec := c.watchSpec(r, after, nil)
+	spec.Mode = watch.FirstCommit
+	unchanged := after
 	w, err := c.startWatch(ctx, op, spec)
-	if err != nil {
+	if err == nil {
+		defer w.stop()
+		var found watch.Batch
+		found, err = w.next()
+		if err == nil {
+			return found.Through, nil
+		}
+		unchanged = w.position()
+	}
+	if ctx == nil || ctx.Err() == nil {
 		return 0, err
 	}
-	defer w.stop()
-	found, err := w.next()
-	return found.Through, err
+	return unchanged, err
 }
 
-func (c *Client) watchSpec(r KeyRange, after ports.Timestamp) watch.Spec {
-	return watch.Spec{
+func (c *Client) watchSpec(r KeyRange, after ports.Timestamp, opts []WatchOption) watch.Spec {
+	spec := watch.Spec{
 		Range: KeyRange{Start: bytes.Clone(r.Start), End: bytes.Clone(r.End)}, After: after, Buffer: DefaultWatchBuffer,
 		Attributes: c.settings.attributes,
 	}
+	for _, o := range opts {
+		if o != nil {
+			o.applyWatch(&spec)
+		}
+	}
+	return spec
 }
 
-// oversizeError returns the error for a commit timestamp whose changes have reached size, and exceed the buffer.
+// oversizeError returns the error for a commit timestamp whose changes have reached size, and exceed the buffer. The
+// error's text continues with the size.
 func oversizeError(op string, commitTS ports.Timestamp, size, limit int) *Error {
 	e := tooLarge(op, "commit", size, limit)
-	e.Text = "the changes at " + strconv.FormatUint(uint64(commitTS), 10) + " need a larger WatchBuffer"
+	e.Text = "the changes at " + strconv.FormatUint(uint64(commitTS), 10) +
+		" need a larger WatchBuffer; their full size is unknown, and at least"
 	return e
 }

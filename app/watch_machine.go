@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -27,6 +28,8 @@ type watcher struct {
 	// batch is the next result, if its Through is not 0. err is the reason why the machine has ended.
 	batch watch.Batch
 	err   *Error
+	// through is the position of the machine.
+	through ports.Timestamp
 	// wait is the caller's wait for one of them, or nil.
 	wait *drive.Nap
 }
@@ -42,8 +45,11 @@ func (c *Client) startWatch(ctx context.Context, op string, spec watch.Spec) (*w
 	if problem := watch.CheckRange(c.codecs[txnKeys], spec.Range); problem != "" {
 		return nil, misuse(op, "range", problem)
 	}
-	w := &watcher{client: c, ctx: ctx, op: op}
-	if !spec.First {
+	if err := c.checkWatchVersions(ctx, op); err != nil {
+		return nil, err
+	}
+	w := &watcher{client: c, ctx: ctx, op: op, through: spec.After}
+	if spec.Mode != watch.FirstCommit {
 		w.id = poolsOf(c).watchIDs.Add(1)
 	}
 	var err error
@@ -58,6 +64,35 @@ func (c *Client) startWatch(ctx context.Context, op string, spec watch.Spec) (*w
 	return w, nil
 }
 
+// checkWatchVersions returns ErrUnsupported if a store is known to be too old for watches. It does not wait long for
+// PD, since the machine checks each store before it opens a feed there.
+func (c *Client) checkWatchVersions(ctx context.Context, op string) error {
+	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
+	defer cancel()
+	if err := c.checkFeatures(ctx, op, ports.FeatureWatches); errors.Is(err, ErrUnsupported) {
+		return err
+	}
+	return nil
+}
+
+// yieldBatches yields the machine's batches. It returns the watch's error, or nil if the caller has left its loop.
+func (w *watcher) yieldBatches(yield func(WatchBatch, error) bool) error {
+	for {
+		batch, err := w.next()
+		if err != nil || !yield(WatchBatch{Changes: batch.Changes, Through: batch.Through}, nil) {
+			return err
+		}
+		w.demand()
+	}
+}
+
+// position returns the timestamp that the machine has reached.
+func (w *watcher) position() ports.Timestamp {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.through
+}
+
 // stop ends the machine and its feeds.
 func (w *watcher) stop() {
 	w.stopCallback()
@@ -66,10 +101,12 @@ func (w *watcher) stop() {
 	}
 }
 
-// demand tells the machine that the caller has processed its batch.
-func (w *watcher) demand() {
+// demand notifies the machine that the caller has processed its batch.
+func (w *watcher) demand() { w.notify(&watch.Demand{}) }
+
+func (w *watcher) notify(fact any) {
 	if w.machine.Running() {
-		w.machine.Learn(&watch.Demand{})
+		w.machine.Learn(fact)
 	}
 }
 
@@ -134,7 +171,13 @@ func (m *watchMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if m.Done() {
 		return
 	}
+	before := m.Through()
 	m.Watch.Step(env, ev, out)
+	if w := m.watcher; m.Through() != before {
+		w.mu.Lock()
+		w.through = m.Through()
+		w.mu.Unlock()
+	}
 	if progress, notices, ok := m.TakeReport(env, ev.Now); ok {
 		m.report(ev.Now, progress, notices)
 	}
@@ -155,7 +198,7 @@ func (m *watchMachine) finalError() *Error {
 	case !f.Failed():
 		commitTS, size := m.Oversize()
 		return oversizeError(w.op, commitTS, size, m.limit)
-	case f.Code == sm.FailMisuse && f.Text == watch.FutureText:
+	case f.Code == sm.FailMisuse && m.AheadOfPD():
 		return misuse(w.op, "timestamp", f.Text)
 	case f.Code == sm.FailMisuse:
 		return misuse(w.op, "range", f.Text)
@@ -177,11 +220,14 @@ func (m *watchMachine) report(now ports.Instant, p WatchProgress, notices []watc
 		attrs := []slog.Attr{slog.Uint64("watch", w.id), slog.Duration("lag", p.Lag)}
 		for _, a := range [...]slog.Attr{
 			slog.Uint64("store", uint64(n.Store)), slog.Uint64("region", uint64(n.Region)),
-			slog.Uint64("start_ts", uint64(n.Holder)),
+			slog.Uint64("start_ts", uint64(n.StartTS)),
 		} {
 			if a.Value.Uint64() != 0 {
 				attrs = append(attrs, a)
 			}
+		}
+		if n.Kind == watch.NoticeStalled {
+			attrs = append(attrs, slog.String("waiting", p.Waiting))
 		}
 		if n.Failure != nil {
 			attrs = append(attrs, slog.Any("error", opError(w.ctx, w.op, NotApplied, nil, n.Failure)))

@@ -36,13 +36,16 @@ const (
 	// feature lets the transactions of such a deadlock wait until they time out. See [StoreLacks]; a [FeatureSource] does
 	// not report it.
 	FeatureSharedLockDeadlocks
+	// FeatureWatches means that a store can serve a change feed safely. A store without the feature panics when a key of
+	// a watched region is prewritten after a lock on it was rolled back without a record.
+	FeatureWatches
 )
 
 // FeatureSource reports the features that the cluster's stores are too old for. A [Placement] may implement
 // FeatureSource. If the Placement does not, all stores are assumed to have all features.
 type FeatureSource interface {
 	// Lacking returns a short description of a feature in f that some store lacks, with the store's version. It returns ""
-	// if all stores have the features. That result is final, except for [FeatureSharedLocks] (see [StoreMayLack]). It
-	// waits for PD until ctx ends, and is safe for concurrent use.
+	// if all stores have the features. That result is final, except for [FeatureSharedLocks] and
+	// [FeatureWatches] (see [StoreMayLack]). It waits for PD until ctx ends, and is safe for concurrent use.
 	Lacking(ctx context.Context, f Features) (string, error)
 }

@@ -34,7 +34,8 @@ type Feed interface {
 	//   - [EventReply] with a [*FeedReply], which is borrowed like any other reply.
 	//   - [EventLost] or [EventUnsent], which mean the same here: the feed has ended, and all its registrations with it.
 	//     The cause is [CauseUnimplemented] if the store has no such service, and [CauseConnection] if the store has
-	//     ended the stream, with or without an error.
+	//     ended the stream, with or without an error. An implementation may also end a feed with that cause at a message
+	//     that is too large to hold, provided that the scan of a later feed can deliver the same rows.
 	//
 	// More on an ended feed posts Lost or Unsent.
 	More(tok Tok, sink Sink)
@@ -59,7 +60,8 @@ type FeedRegistration struct {
 	// Epoch is the region's epoch. The store compares only its Version.
 	Epoch Epoch
 	// Range is in PD's key space: memcomparable, with the keyspace's prefix. If a bound is empty, TiKV ignores both and
-	// serves the whole region (components/cdc/src/service.rs: handle_register).
+	// serves the whole region (components/cdc/src/service.rs: handle_register). With equal bounds, the registration gets
+	// no keys, and resolved timestamps that no lock holds back.
 	Range KeyRange
 	// Checkpoint is the timestamp above which the scan reports versions.
 	Checkpoint Timestamp
@@ -98,11 +100,15 @@ const (
 	FeedIncompatible
 	// FeedOtherCluster reports that the store belongs to another cluster.
 	FeedOtherCluster
+	// FeedTooOld reports that the checkpoint is from before the cluster's data. Only a served simulator sends it.
+	FeedTooOld
 )
 
 // String returns the kind's name, such as "resolved".
 func (k FeedEventKind) String() string {
-	names := [...]string{"rows", "resolved", "region error", "congested", "duplicate", "incompatible", "other cluster"}
+	names := [...]string{
+		"rows", "resolved", "region error", "congested", "duplicate", "incompatible", "other cluster", "too old",
+	}
 	if int(k) < len(names) {
 		return names[k]
 	}

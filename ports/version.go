@@ -32,7 +32,7 @@ type feature struct {
 // features returns the TiKV features that the client uses and that were added after version 3 (tikv:
 // src/server/service/kv.rs of each release). Features added after 8.5 are dated 9.0.0-beta.2, the name of the next
 // version at that time.
-func features() [15]feature {
+func features() [16]feature {
 	next := version{9, 0, 0, rankBeta + 2}
 	return [...]feature{
 		{since: version{4, 0, 0}, text: "transactions"},
@@ -60,6 +60,9 @@ func features() [15]feature {
 			since: next, patch: version{8, 5, 6}, text: "shared locks", flag: FeatureSharedLocks,
 		},
 		{since: next, patch: version{8, 5, 6}, text: "commit timestamps of reads"},
+		{ // components/cdc/src/delegate.rs: push_lock panics (tikv/tikv#18498)
+			since: next, patch: version{8, 5, 4}, text: "watches", flag: FeatureWatches,
+		},
 		{since: next, flag: FeatureSharedLockDeadlocks}, // src/server/lock_manager/mod.rs: wait_for
 	}
 }

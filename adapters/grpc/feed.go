@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"github.com/tikvx/tikvx/adapters/wire"
 	"github.com/tikvx/tikvx/ports"
@@ -33,13 +36,26 @@ type feed struct {
 	// queue holds the encoded requests that wait for the writer. writing is true while that goroutine runs.
 	queue   [][]byte
 	writing bool
+	// scanning has the registrations whose scans have not ended.
+	scanning map[ports.FeedID]struct{}
+	// doublings is how often feedMessageLimit is doubled for this feed.
+	doublings int32
 }
+
+// feedMessageLimit limits a feed's messages. It allows for a value and a previous value of 8 MiB each, TiKV's default
+// for raft-entry-max-size. A live message has all rows of one write with their previous values, and can have any size.
+// A larger one ends the feed, and the next feed's scans deliver its rows in pieces of about a megabyte. If such a
+// message comes during a scan, it may be a single row, so the limit doubles until a feed has finished its scans.
+const (
+	feedMessageLimit = 20 << 20
+	maxFeedDoublings = 6
+)
 
 var feedEnded = ports.Cause{Kind: ports.CauseConnection, Text: "the store has ended the change feed"}
 
 // OpenFeed implements [ports.Feeder].
 func (n *Network) OpenFeed(to ports.Endpoint) ports.Feed {
-	f := &feed{network: n, end: func() {}}
+	f := &feed{network: n, end: func() {}, scanning: map[ports.FeedID]struct{}{}}
 	if f.conn, f.refusal = n.useFeedConn(to); f.conn == nil {
 		return f
 	}
@@ -48,15 +64,20 @@ func (n *Network) OpenFeed(to ports.Endpoint) ports.Feed {
 		cancel()
 		f.conn.release()
 	})
+	f.doublings = f.conn.doublings.Load()
 	f.open = sync.OnceValues(func() (grpc.ClientStream, error) {
 		return f.conn.client.NewStream(metadata.AppendToOutgoingContext(ctx, wire.FeedFeatures, wire.FeedMultiplexing),
-			&grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, wire.ChangeFeed, grpc.ForceCodecV2(codec{}))
+			&grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, wire.ChangeFeed, grpc.ForceCodecV2(codec{}),
+			grpc.MaxCallRecvMsgSize(feedMessageLimit<<f.doublings))
 	})
 	return f
 }
 
 // Register implements [ports.Feed].
 func (f *feed) Register(r *ports.FeedRegistration) {
+	f.mu.Lock()
+	f.scanning[r.FeedID] = struct{}{}
+	f.mu.Unlock()
 	f.send(wire.AppendFeedRegistration(nil, f.network.clusterID, r))
 }
 
@@ -130,6 +151,9 @@ func (f *feed) receive(tok ports.Tok, sink ports.Sink) {
 	}
 	in := incoming{unary: true}
 	if err := stream.RecvMsg(&in); err != nil {
+		if status.Code(err) == codes.ResourceExhausted {
+			f.onOversizeMessage()
+		}
 		f.fail(ports.EventLost, f.causeOf(err, true), tok, sink)
 		return
 	}
@@ -145,7 +169,35 @@ func (f *feed) receive(tok ports.Tok, sink ports.Sink) {
 		f.fail(ports.EventLost, malformedResponse, tok, sink)
 		return
 	}
+	f.noteEndedScans(reply.Events)
 	sink.Post(ports.Event{Kind: ports.EventReply, Tok: tok, Now: n.clock.Now(), Reply: reply, Lease: m})
+}
+
+// onOversizeMessage raises the limit for the next feed if the message may have been a row of a scan.
+func (f *feed) onOversizeMessage() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.scanning) > 0 {
+		f.conn.doublings.Store(min(f.doublings+1, maxFeedDoublings))
+	}
+}
+
+// noteEndedScans updates f.scanning, and restores the limit for later feeds when the last scan has ended.
+func (f *feed) noteEndedScans(events []ports.FeedEvent) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.scanning) == 0 {
+		return
+	}
+	initialized := func(row ports.FeedRow) bool { return row.Kind == ports.RowInitialized }
+	for i := range events {
+		if e := &events[i]; e.Kind > ports.FeedResolved || slices.ContainsFunc(e.Rows, initialized) {
+			delete(f.scanning, e.FeedID)
+		}
+	}
+	if len(f.scanning) == 0 {
+		f.conn.doublings.CompareAndSwap(f.doublings, 0)
+	}
 }
 
 // causeOf returns the cause for an error of the stream, or of the attempt to open it.

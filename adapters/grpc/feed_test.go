@@ -42,6 +42,8 @@ const (
 	malformedRegion
 	endingRegion
 	failingRegion
+	// liveRegion ends its scan before the row.
+	liveRegion
 )
 
 func serveFeeds(t *testing.T, listener net.Listener, options ...rpc.ServerOption) *feedStore {
@@ -107,6 +109,12 @@ func (s *feedStore) handle(_ any, stream rpc.ServerStream) error {
 			for stream.SendMsg(&message) == nil {
 				s.flooded.Add(1)
 			}
+		case liveRegion:
+			end := ports.FeedEvent{FeedID: r.FeedID, Rows: []ports.FeedRow{{Kind: ports.RowInitialized}}}
+			for initialized := range wire.FeedMessages(1, []ports.FeedEvent{end}) {
+				_ = stream.SendMsg(&initialized)
+			}
+			_ = stream.SendMsg(&message)
 		case silentRegion:
 		case malformedRegion:
 			_ = stream.SendMsg(&[]byte{0x0a, 0x05})
@@ -150,6 +158,19 @@ func TestFeedKeepsTheOrderOfRequestsAndTakesLargeMessages(t *testing.T) {
 		for _, size := range sizes {
 			requireRow(t, feed, size)
 		}
+	})
+}
+
+func TestOversizeMessageEndsAFeedAndOnlyAScanRaisesTheLimit(t *testing.T) {
+	const oversize = 21 << 20
+	withFeedStore(t, func(t *testing.T, s *feedStore, r *fixture) {
+		for range 2 {
+			live := r.register(s.to, liveRegion, oversize)
+			require.Equal(t, ports.RowInitialized, nextOf(live).Reply.(*ports.FeedReply).Events[0].Rows[0].Kind)
+			requireFailed(t, nextOf(live), ports.EventLost, ports.CauseConnection)
+		}
+		requireFailed(t, nextOf(r.register(s.to, 1, oversize)), ports.EventLost, ports.CauseConnection)
+		requireRow(t, r.register(s.to, 1, oversize), oversize)
 	})
 }
 

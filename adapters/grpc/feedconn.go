@@ -25,6 +25,8 @@ type feedConn struct {
 	awaitedSince atomic.Int64
 	// retired means that the connection takes no new feeds, and ends with its last one.
 	retired atomic.Bool
+	// doublings is how often feedMessageLimit is doubled for the next feed.
+	doublings atomic.Int32
 
 	// feeds counts the feeds that have not ended. Network.mu guards it and lastUsed.
 	feeds    int

@@ -17,8 +17,15 @@ func (w *World) serveFeeds() {
 	if w.config.API == APIV2 {
 		config.Lag = apiV2FeedLag
 	}
-	w.server.RawPut = feed.New(w.network, w.regions, config).OnRawPut
+	server := feed.New(w.network, w.regions, config)
+	w.server.RawPut = server.OnRawPut
+	w.server.FeedCrash = server.TakeCrash
+	w.origin = ports.ComposeTimestamp(w.pd.Clock().UnixMilli(), 0)
 }
+
+// Origin returns the timestamp at which the world's data begins: that of its creation, or of the last
+// [World.DeleteAll]. A served cluster refuses to continue a watch from an earlier position other than 0.
+func (w *World) Origin() ports.Timestamp { return w.origin }
 
 var _ ports.Feeder = (*WallClient)(nil)
 

@@ -7,6 +7,7 @@ import "github.com/tikvx/tikvx/adapters/sim/mvcc"
 
 // DeleteAll deletes all transactional and raw keys at once, with their versions and locks.
 func (w *World) DeleteAll() {
+	w.origin = max(w.origin, w.Allocated()+1)
 	w.engine.Clear()
 	w.Logf("-- all keys are deleted")
 }

@@ -21,6 +21,8 @@ import (
 // Store IDs start at 1. A method panics on an unknown store ID, unless it can return false. Methods return false or nil
 // for a region that does not exist, as after a merge.
 type World struct {
+	// origin is the result of Origin.
+	origin ports.Timestamp
 	config Config
 	kernel *kernel.Kernel
 

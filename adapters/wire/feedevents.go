@@ -204,6 +204,8 @@ func decodeFeedError(e *ports.FeedEvent, body []byte) bool {
 			kind = ports.FeedDuplicate
 		case f.is(errorCongested):
 			kind = ports.FeedCongested
+		case f.is(errorCompatibility) && string(firstField(f.bytes).bytes) == tooOldVersion:
+			kind = ports.FeedTooOld
 		case f.is(errorCompatibility):
 			kind, text = ports.FeedIncompatible, requiredVersionText+ports.Redact(string(firstField(f.bytes).bytes))
 		case f.is(errorClusterID):
@@ -222,6 +224,10 @@ const (
 	requiredVersionText = "the store requires version "
 	otherClusterText    = "the store belongs to cluster "
 )
+
+// tooOldVersion is the required version in the compatibility error that stands for [ports.FeedTooOld]. cdcpb has no
+// such error, and other clients take this one as final.
+const tooOldVersion = "none: the checkpoint is from before the cluster's data"
 
 // firstField returns the field with the number 1, or the zero field if the message has none.
 func firstField(body []byte) (first field) {
@@ -304,6 +310,8 @@ func encodeFeedError(cluster uint64, e *ports.FeedEvent) []byte {
 		return appendBytes(nil, errorDuplicate, region)
 	case ports.FeedIncompatible:
 		return appendBytes(nil, errorCompatibility, appendBytes(nil, 1, []byte(apiVersion)))
+	case ports.FeedTooOld:
+		return appendBytes(nil, errorCompatibility, appendBytes(nil, 1, []byte(tooOldVersion)))
 	case ports.FeedOtherCluster:
 		return appendBytes(nil, errorClusterID, appendNumber(nil, 1, cluster))
 	case ports.FeedRegionError, ports.FeedRows, ports.FeedResolved:

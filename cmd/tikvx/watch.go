@@ -5,7 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
+	"os/signal"
 	"slices"
+	"strings"
+	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -15,9 +20,9 @@ import (
 
 // watchFlags has the flags of the command "watch".
 type watchFlags struct {
-	keys  rangeFlags
-	since string
-	json  bool
+	keys           rangeFlags
+	since          string
+	json, snapshot bool
 	// buffer is the size of the watch's buffer in MiB.
 	buffer int
 }
@@ -25,68 +30,147 @@ type watchFlags struct {
 func watchCommand(t *target) *cobra.Command {
 	var f watchFlags
 	cmd := &cobra.Command{
-		Use: "watch", Short: "Print the changes of a range as they are committed", Args: exactArgs(0),
-		Long: "Print the changes of a range in commit order, until the process is interrupted. A line has the commit\n" +
-			"timestamp, put or delete, the key and the value, separated by tabs and with escapes (\\x00, \\n, \\\\).\n" +
+		Use: "watch [KEY]", Short: "Print the changes of a key or a range as they are committed",
+		Long: "Print the changes of a key or a range in commit order, until the process is interrupted. A line has the\n" +
+			"commit timestamp, put or delete, the key and the value, separated by tabs and escaped (\\x00, \\n, \\\\).\n" +
 			"When the command ends, it prints the flag that resumes after the last change. An outage only delays it.\n" +
 			"Without --keyspace the range must not overlap the keys that begin with r: TiKV does not report them.",
 		Example: "  tikvx watch --prefix user/\n" +
+			"  tikvx watch config/limit --snapshot\n" +
 			"  tikvx watch --from a --to m --since 5m --json",
-		RunE: func(cmd *cobra.Command, _ []string) error { return f.watch(cmd, t) },
+		Args: func(cmd *cobra.Command, args []string) error { return exactArgs(min(len(args), 1))(cmd, args) },
+		RunE: func(cmd *cobra.Command, args []string) error { return f.watch(cmd, t, args) },
 	}
 	f.keys.add(cmd)
 	flags := cmd.Flags()
 	flags.Lookup("from").Usage = "first `KEY`; with --prefix, another name for --since"
 	flags.StringVar(&f.since, "since", "", "start after a "+pastTimeHelp+"\n(default: now)")
+	flags.BoolVar(&f.snapshot, "snapshot", false, "print all pairs as puts, between the lines reset and complete: at the\n"+
+		"start unless --since is given, and whenever the changes cannot be continued")
 	flags.BoolVar(&f.json, "json", false, "print one JSON object per change, also with its start timestamp and the\n"+
 		"previous value; data that is not UTF-8 is printed in hexadecimal, under key_hex etc.")
 	flags.IntVar(&f.buffer, "buffer", tikvx.DefaultWatchBuffer>>20, "hold at most `N` MiB of changes")
 	return cmd
 }
 
-// parse returns the range and the position that the flags describe.
-func (f *watchFlags) parse(cmd *cobra.Command) (r tikvx.KeyRange, since pastTime, err error) {
+// parseSince returns the position that the flags describe. It clears --from if that is a time.
+func (f *watchFlags) parseSince(cmd *cobra.Command) (pastTime, error) {
 	if err := rejectEmpty(cmd, "since"); err != nil {
-		return r, since, err
+		return pastTime{}, err
 	}
-	if f.buffer < 1 {
-		return r, since, usageError("--buffer must be positive")
-	}
-	since = pastTime{name: "--since", relative: true}
-	if f.keys.prefix != "" && cmd.Flags().Changed("from") { // a prefix has no first key
-		if f.since != "" {
-			return r, since, usageError("with --prefix, --from and --since exclude each other")
-		}
-		since, err = parsePastTime("--from", f.keys.from)
+	fromIsTime := f.keys.prefix != "" && cmd.Flags().Changed("from") // a prefix has no first key
+	switch from := f.keys.from; {
+	case fromIsTime && f.since != "":
+		return pastTime{}, usageError("with --prefix, --from and --since exclude each other")
+	case fromIsTime:
 		f.keys.from = ""
-	} else if f.since != "" {
-		since, err = parsePastTime("--since", f.since)
+		return parsePastTime("--from", from)
+	case f.since != "":
+		return parsePastTime("--since", f.since)
 	}
-	if err == nil {
-		r, err = f.keys.parse()
-	}
-	return r, since, err
+	return pastTime{name: "--since", relative: !f.snapshot}, nil
 }
 
-func (f *watchFlags) watch(cmd *cobra.Command, t *target) error {
-	r, since, err := f.parse(cmd)
+// parseRange returns the range that the command line describes, and the name of the argument or flags that do so.
+func (f *watchFlags) parseRange(args []string) (r tikvx.KeyRange, name string, err error) {
+	if len(args) > 0 && f.keys.hasBounds() {
+		return r, "", usageError("KEY and --prefix, --from or --to exclude each other; a time goes into --since")
+	}
+	if len(args) > 0 {
+		key, err := f.keys.keys.parse("KEY", args[0])
+		if err == nil && len(key) == 0 {
+			err = usageError("KEY is empty")
+		}
+		return tikvx.SingleKey(key), "KEY", err
+	}
+	var given []string
+	for _, flag := range [...][2]string{{"--prefix", f.keys.prefix}, {"--from", f.keys.from}, {"--to", f.keys.to}} {
+		if flag[1] != "" {
+			given = append(given, flag[0])
+		}
+	}
+	if given == nil {
+		given = []string{"no KEY, --prefix, --from or --to limits the range"}
+	}
+	r, err = f.keys.parse()
+	return r, strings.Join(given, " and "), err
+}
+
+func (f *watchFlags) watch(cmd *cobra.Command, t *target, args []string) error {
+	if f.buffer < 1 {
+		return usageError("--buffer must be positive")
+	}
+	since, err := f.parseSince(cmd)
 	if err != nil {
 		return err
 	}
-	return t.run(cmd, job{needsPD: true, timeoutPerCall: true, do: func(ctx context.Context, db *tikvx.Client) error {
-		after, err := since.resolve(ctx, db)
-		if err != nil {
-			return err
-		}
-		printed, err := f.print(ctx, t, db, r, after)
-		if canResume(err) {
-			t.note("to resume after the last change, use %s %d", since.name, printed)
-		}
-		if ctx.Err() != nil { // an interruption is the ordinary end
-			return nil
-		}
+	r, rangeName, err := f.parseRange(args)
+	if err != nil {
 		return err
-	}})
+	}
+	// The signal of a broken pipe would end the process before it has printed its position.
+	brokenPipe := make(chan os.Signal, 1)
+	signal.Notify(brokenPipe, syscall.SIGPIPE)
+	err = t.run(cmd, job{
+		needsPD: true, timeoutPerCall: true, options: []tikvx.ClientOption{tikvx.WithHooks(&stallNotes{to: &t.streams})},
+		do: func(ctx context.Context, db *tikvx.Client) error { return f.run(ctx, t, db, r, since) },
+	})
+	signal.Stop(brokenPipe)
+	if errors.Is(err, syscall.EPIPE) {
+		_, _ = t.out.Write([]byte{'\n'}) // raises the signal, which ends the process as it ends other filters
+	}
+	var e *tikvx.Error
+	switch {
+	case !errors.As(err, &e) || e.Code != tikvx.ErrMisuse:
+	case e.Argument == "range":
+		return usageError(rangeName + ": " + e.Text)
+	case e.Argument == "timestamp":
+		return usageError(since.name + ": " + e.Text)
+	}
+	return err
+}
+
+// run prints the changes, and then the flag that resumes after them.
+func (f *watchFlags) run(ctx context.Context, t *target, db *tikvx.Client, r tikvx.KeyRange, since pastTime) error {
+	if since.name == "--from" {
+		t.note("with --prefix, --from is a time; --since is the flag for that with any range")
+	}
+	after, err := since.resolve(ctx, db)
+	if err != nil {
+		return err
+	}
+	printed, err := f.print(ctx, t, db, r, after)
+	if since.age > 0 && printed == after && errors.Is(err, tikvx.ErrTooOld) {
+		// A served cluster may be younger than the age, and then has all its changes within it. After GC this fails, too.
+		printed, err = f.print(ctx, t, db, r, 0)
+		printed = max(printed, after)
+	}
+	switch {
+	case !canResume(err):
+	case f.snapshot && printed == 0:
+		t.note("the snapshot is incomplete: to start over, use --snapshot without --since")
+	default:
+		t.note("to resume after the last change, use %s %d", since.name, printed)
+	}
+	if ctx.Err() != nil { // an interruption is the ordinary end
+		return nil
+	}
+	return err
+}
+
+// stallNotes is a hook that says on standard error what a watch waits for.
+type stallNotes struct {
+	to *streams
+	// quietUntil is the earliest time of the next note.
+	quietUntil time.Time
+}
+
+// OnWatchProgress implements [tikvx.WatchHook].
+func (s *stallNotes) OnWatchProgress(_ context.Context, p tikvx.WatchProgress) {
+	if now := time.Now(); p.Waiting != "" && now.After(s.quietUntil) {
+		s.quietUntil = now.Add(30 * time.Second)
+		s.to.note("warning: the watch is %v behind, and waits for %s", p.Lag.Round(time.Second), p.Waiting)
+	}
 }
 
 // canResume reports whether another watch can continue where one has ended with err.
@@ -95,29 +179,74 @@ func canResume(err error) bool {
 	return !slices.ContainsFunc(final, func(code error) bool { return errors.Is(err, code) })
 }
 
-// print prints the changes until the watch or the output fails. It returns the timestamp up to which all are printed.
+// print prints the changes until the watch or the output fails. It returns the timestamp up to which all are printed,
+// or 0 within a snapshot.
 func (f *watchFlags) print(
 	ctx context.Context, t *target, db *tikvx.Client, r tikvx.KeyRange, after tikvx.Timestamp,
 ) (tikvx.Timestamp, error) {
-	var lines []byte
-	for batch, err := range db.Watch(ctx, r, after, tikvx.WatchBuffer(min(f.buffer, math.MaxInt>>20)<<20)) {
+	watch, opts := db.Watch, []tikvx.WatchOption{tikvx.WatchBuffer(min(f.buffer, math.MaxInt>>20) << 20)}
+	if f.snapshot {
+		watch = db.Follow
+	}
+	if !f.json {
+		opts = append(opts, tikvx.WithoutPrevious())
+	}
+	inSnapshot := false
+	for batch, err := range watch(ctx, r, after, opts...) {
+		switch {
+		case err != nil:
+		case batch.Reset || inSnapshot:
+			after = 0
+			inSnapshot = batch.Through == 0
+			_, err = t.out.Write(f.snapshotLines(&batch))
+		default:
+			after, err = f.printChanges(t, batch.Changes, after)
+		}
 		if err != nil {
 			return after, err
-		}
-		for i := range batch.Changes {
-			c := &batch.Changes[i]
-			lines = f.appendChange(lines, c)
-			// Each write ends with a commit timestamp, so that a failed write leaves a position to resume from.
-			if last := i == len(batch.Changes)-1; last || len(lines) >= 32<<10 && batch.Changes[i+1].CommitTS > c.CommitTS {
-				if _, err := t.out.Write(lines); err != nil {
-					return after, err
-				}
-				lines, after = lines[:0], c.CommitTS
-			}
 		}
 		after = batch.Through
 	}
 	return after, ctx.Err()
+}
+
+// printChanges prints the changes that follow a timestamp, and returns the timestamp up to which it has done so.
+func (f *watchFlags) printChanges(t *target, changes []tikvx.Change, after tikvx.Timestamp) (tikvx.Timestamp, error) {
+	var lines []byte
+	for i := range changes {
+		c := &changes[i]
+		lines = f.appendChange(lines, c)
+		// Each write ends with a commit timestamp, so that a failed write leaves a position to resume from.
+		if last := i == len(changes)-1; last || len(lines) >= 32<<10 && changes[i+1].CommitTS > c.CommitTS {
+			if _, err := t.out.Write(lines); err != nil {
+				return after, err
+			}
+			lines = lines[:0]
+			after = c.CommitTS
+		}
+	}
+	return after, nil
+}
+
+// snapshotLines returns the lines of a batch that belongs to a snapshot.
+func (f *watchFlags) snapshotLines(batch *tikvx.WatchBatch) (lines []byte) {
+	format, ts := "%d\t%s\n", batch.Through
+	if f.json {
+		format = `{"commit_ts":"%d","op":%q}` + "\n"
+	}
+	if len(batch.Changes) > 0 {
+		ts = batch.Changes[0].CommitTS
+	}
+	if batch.Reset {
+		lines = fmt.Appendf(lines, format, ts, "reset")
+	}
+	for i := range batch.Changes {
+		lines = f.appendChange(lines, &batch.Changes[i])
+	}
+	if batch.Through != 0 {
+		lines = fmt.Appendf(lines, format, ts, "complete")
+	}
+	return lines
 }
 
 // appendChange appends the line of a change. Timestamps are JSON strings, because they exceed the precision of a float.

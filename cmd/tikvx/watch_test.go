@@ -7,11 +7,15 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 )
 
@@ -34,8 +38,10 @@ func watchLines(t *testing.T, n int, args ...string) (lines string, resume []str
 		}
 	}
 	require.Zero(t, <-status, stderr.String())
-	hint := regexp.MustCompile(`^tikvx: to resume after the last change, use (--\w+) (\d+)\n$`)
+	hint := regexp.MustCompile(`(?m)^tikvx: to resume after the last change, use (--\w+) (\d+)\n\z`)
 	require.Regexp(t, hint, stderr.String())
+	fromIsTime := slices.Contains(args, "--prefix") && slices.Contains(args, "--from")
+	require.Equal(t, fromIsTime, strings.HasPrefix(stderr.String(), "tikvx: with --prefix, --from is a time; --since"))
 	return regexp.MustCompile(`\d{15,}`).ReplaceAllString(lines, "TS"), hint.FindStringSubmatch(stderr.String())[1:]
 }
 
@@ -60,6 +66,45 @@ func TestWatchPrintsChangesAndResumes(t *testing.T) {
 	require.Equal(t, "--since", resume[0])
 }
 
+func TestWatchPrintsTheSnapshotOfOneKey(t *testing.T) {
+	t.Parallel()
+	u := cli{t: t, pd: cluster(t, sim.Config{FeedInterval: 10 * time.Millisecond})}
+	u.expect("", "put", "limit", "1")
+	u.expect("", "put", "limits", "unwatched")
+	lines, resume := watchLines(t, 3, "--pd", u.pd, "limit", "--snapshot")
+	require.Equal(t, "TS\treset\nTS\tput\tlimit\t1\nTS\tcomplete\n", lines)
+
+	u.expect("", "del", "limit")
+	lines, _ = watchLines(t, 1, "--pd", u.pd, "limit", "--snapshot", "--since", resume[1])
+	require.Equal(t, "TS\tdelete\tlimit\n", lines)
+	lines, _ = watchLines(t, 2, "--pd", u.pd, "limit", "--snapshot", "--json", "--since", "2025-01-01T00:00:00Z")
+	require.Equal(t, `{"commit_ts":"TS","op":"reset"}`+"\n"+`{"commit_ts":"TS","op":"complete"}`+"\n", lines)
+}
+
+// goneReader is the standard output of a process whose reader has exited.
+type goneReader struct{}
+
+func (goneReader) Write([]byte) (int, error) { return 0, syscall.EPIPE }
+
+func TestWatchPrintsItsPositionWhenItsReaderHasGone(t *testing.T) {
+	t.Parallel()
+	u := cli{t: t, pd: cluster(t, sim.Config{FeedInterval: 10 * time.Millisecond})}
+	u.expect("", "put", "limit", "1")
+	var stderr bytes.Buffer
+	args := []string{"watch", "--pd", u.pd, "limit", "--since", "1m"}
+	run(t.Context(), args, streams{out: goneReader{}, stderr: &stderr})
+	require.Contains(t, stderr.String(), "to resume after the last change, use --since ")
+}
+
+func TestWatchSaysOnceWhatItWaitsFor(t *testing.T) {
+	var stderr bytes.Buffer
+	notes := stallNotes{to: &streams{stderr: &stderr}}
+	for _, waiting := range []string{"", "PD", "PD"} {
+		notes.OnWatchProgress(t.Context(), tikvx.WatchProgress{Lag: 16 * time.Second, Waiting: waiting})
+	}
+	require.Equal(t, "tikvx: warning: the watch is 16s behind, and waits for PD\n", stderr.String())
+}
+
 func TestWatchNamesTheFlagForALargeCommit(t *testing.T) {
 	t.Parallel()
 	u := cli{t: t, pd: cluster(t, sim.Config{})}
@@ -80,8 +125,13 @@ func TestWatchRejectsInvalidFlags(t *testing.T) {
 		"watch --prefix a --since=":             `2 ^--since is empty`,
 		"watch --prefix a --buffer 0":           `2 ^--buffer must be positive`,
 		"watch --from b --to a":                 `2 ^--from and --to: end before start`,
-		"watch --prefix receipt/" + pd:          `2 "r"`,
+		"watch --prefix receipt/" + pd:          `2 ^--prefix: .*"r"`,
+		"watch --from a" + pd:                   `2 ^--from: .*"r"`,
+		"watch receipt" + pd:                    `2 ^KEY: .*"r"`,
+		"watch" + pd:                            `2 ^no KEY, --prefix, --from or --to limits the range: .*"r"`,
+		"watch a b":                             `2 ^usage: tikvx watch \[KEY\]`,
+		"watch a --from 1m":                     `2 ^KEY and --prefix, --from or --to .*--since`,
 
-		"watch --prefix a --since 2100-01-01T00:00:00Z" + pd: `2 PD`,
+		"watch --prefix a --since 2100-01-01T00:00:00Z" + pd: `2 ^--since: PD`,
 	})
 }

@@ -20,11 +20,21 @@ type Change struct {
 // changeOverhead is the size that a change counts besides its key and values.
 const changeOverhead = 128
 
+// SizeOf returns the bytes that a change counts against [Spec].Buffer.
+func SizeOf(c *Change) int { return c.size() }
+
 func (c *Change) size() int { return changeOverhead + len(c.Key) + len(c.Value) + len(c.Previous) }
 
-// changeOf copies a row with the given user key, in one allocation.
-func changeOf(key []byte, row *ports.FeedRow) Change {
-	memory := make([]byte, 0, len(key)+len(row.Value)+len(row.Previous))
+// changeOf copies what the watch needs of a row with the given user key, in one allocation.
+func (w *Watch) changeOf(key []byte, row *ports.FeedRow) Change {
+	value, previous := row.Value, row.Previous
+	if w.spec.Mode == FirstCommit {
+		value, previous = nil, nil
+	}
+	if w.spec.WithoutPrevious {
+		previous = nil
+	}
+	memory := make([]byte, 0, len(key)+len(value)+len(previous))
 	keep := func(b []byte) []byte {
 		at := len(memory)
 		memory = append(memory, b...)
@@ -32,10 +42,10 @@ func changeOf(key []byte, row *ports.FeedRow) Change {
 	}
 	c := Change{Key: keep(key), Deleted: row.Deleted, StartTS: row.StartTS, CommitTS: row.CommitTS}
 	if !row.Deleted {
-		c.Value = keep(row.Value)
+		c.Value = keep(value)
 	}
-	if len(row.Previous) > 0 {
-		c.Previous = keep(row.Previous)
+	if len(previous) > 0 {
+		c.Previous = keep(previous)
 	}
 	return c
 }
@@ -51,7 +61,15 @@ func compareChanges(a, b *Change) int {
 }
 
 // buffer holds the changes that were not yielded yet, each once.
-type buffer struct{ entries }
+type buffer struct {
+	entries
+	// prewriteBytes is the size of the prewrites of all spans.
+	prewriteBytes int
+	// ceiling is the highest commit_ts that is kept, or noLimit. oversize is not 0 if the changes just above the ceiling
+	// exceed the whole buffer, and is the size that they had reached.
+	ceiling  ports.Timestamp
+	oversize int
+}
 
 // batchChanges is the number of changes after which a batch ends with the current commit_ts. It keeps a step short.
 const batchChanges = 1 << 13
@@ -68,7 +86,8 @@ func (b *buffer) take(through ports.Timestamp) (Batch, int) {
 		if e.CommitTS > through {
 			break
 		}
-		if n++; n == batchChanges {
+		n++
+		if n == batchChanges {
 			through = e.CommitTS
 		}
 	}
@@ -82,46 +101,48 @@ func (b *buffer) take(through ports.Timestamp) (Batch, int) {
 	return batch, before - b.bytes
 }
 
-// dropAbove removes the changes above a timestamp.
-func (b *buffer) dropAbove(ts ports.Timestamp) {
-	for !b.empty() && b.newest() > ts {
+// dropAboveCeiling removes the changes that the watch has given up.
+func (b *buffer) dropAboveCeiling() {
+	for !b.empty() && b.newest() > b.ceiling {
 		b.remove(b.last())
 	}
 }
 
-// Buffered returns the bytes that count against [Spec].Buffer.
-func (w *Watch) Buffered() int { return w.buffer.bytes + w.prewriteBytes + w.lentBytes }
-
 // lowerCeiling gives up the changes from a commit_ts on, until the range is registered again.
-func (w *Watch) lowerCeiling(commitTS ports.Timestamp) {
-	if commitTS <= w.ceiling {
-		w.ceiling, w.oversize = commitTS-1, 0
+func (b *buffer) lowerCeiling(commitTS ports.Timestamp) {
+	if commitTS <= b.ceiling {
+		b.ceiling = commitTS - 1
+		b.oversize = 0
 	}
 }
+
+// Buffered returns the bytes that count against [Spec].Buffer.
+func (w *Watch) Buffered() int { return w.buffer.bytes + w.buffer.prewriteBytes + w.caller.bytes }
 
 // shed brings the watch back within its buffer. The changes of the oldest commit_ts go last, which lets each round of
 // scans make progress.
 func (w *Watch) shed() {
 	b, limit := &w.buffer, w.spec.Buffer
-	if w.prewriteBytes > limit/2 {
+	if b.prewriteBytes > limit/2 {
 		w.dropPrewrites()
 	}
-	b.dropAbove(w.ceiling)
+	b.dropAboveCeiling()
 	for w.Buffered() > limit && !b.empty() && b.newest() > b.first().CommitTS {
-		w.lowerCeiling(b.newest())
-		b.dropAbove(w.ceiling)
+		b.lowerCeiling(b.newest())
+		b.dropAboveCeiling()
 	}
 	if w.Buffered() > limit {
 		w.dropPrewrites()
-		b.dropAbove(w.ceiling)
+		b.dropAboveCeiling()
 	}
 	if w.Buffered() > limit && !b.empty() {
-		if w.lowerCeiling(b.newest()); b.bytes > limit {
-			w.oversize = b.bytes
+		b.lowerCeiling(b.newest())
+		if b.bytes > limit {
+			b.oversize = b.bytes
 		}
-		*b = buffer{}
+		b.entries = entries{}
 	}
-	if w.ceiling != noLimit {
+	if b.ceiling != noLimit {
 		w.notify(Notice{Kind: NoticeFull})
 	}
 }

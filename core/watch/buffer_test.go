@@ -90,7 +90,7 @@ func TestScanThatHasLostPrewritesTrustsNoOthers(t *testing.T) {
 	r := newRig(t, room(2))
 	r.begin()
 	r.rows(1, prewritten("b=2", 20), commit("c=", 30, 31), prewritten("d=1", 20), commit("e=", 40, 41))
-	require.Equal(t, ports.Timestamp(30), r.ceiling)
+	require.Equal(t, ports.Timestamp(30), r.buffer.ceiling)
 	r.rows(1, prewritten("b=1", 20), initialized, commit("b=", 20, 21))
 	r.resolve(1, 50)
 	require.Equal(t, "through 20", r.next())

@@ -10,6 +10,17 @@
 // batch ends at the lowest resolved timestamp or earlier, and never passes the checkpoint of a scan before the GC safe
 // point was compared with it.
 //
+// # Stalls
+//
+// A span whose store sends no usable resolved timestamp has one way out. A search for locks finds no prewrite below a
+// timestamp T, and then a scan that began after that search ends: the span is resolved up to T. The search has raised
+// the store's max_ts like a read, so every commit up to T was applied before the scan.
+//
+// A store keeps tracking a lock that was removed without a write record, for as long as the region has a registration.
+// A span that was stalled by such a stale lock gets a companion: a registration of an empty range in the same region,
+// whose resolved timestamps no lock holds back. The span is resolved up to those, or to the oldest prewrite that its
+// own rows have reported. Both arrive on one feed, in the store's order.
+//
 // # The ceiling
 //
 // A change that the watch cannot keep lowers the ceiling to just below its commit timestamp. That happens when the
@@ -19,8 +30,8 @@
 //
 // # Time
 //
-// Silence, held resolved timestamps and backoffs are counted in ticks of one timer. A pause of the client's process
-// counts as one tick, and is therefore no evidence against a store.
+// Silence, stalls and backoffs are counted in ticks of one timer. A pause of the client's process counts as one tick,
+// and is therefore no evidence against a store.
 //
 // The stores' behaviour is that of TiKV's components/cdc/src: delegate.rs, endpoint.rs and initializer.rs.
 package watch

@@ -84,7 +84,8 @@ func (s *entries) insert(p position, e *entry) {
 	}
 	s.bytes += e.size()
 	chunk := slices.Insert(s.chunks[p.chunk], p.index, e)
-	if s.chunks[p.chunk] = chunk; len(chunk) > maxChunk {
+	s.chunks[p.chunk] = chunk
+	if len(chunk) > maxChunk {
 		s.chunks[p.chunk] = slices.Clone(chunk[:maxChunk/2])
 		s.chunks = slices.Insert(s.chunks, p.chunk+1, slices.Clone(chunk[maxChunk/2:]))
 	}
@@ -101,7 +102,8 @@ func (s *entries) add(e *entry) {
 func (s *entries) remove(p position) *entry {
 	e := s.at(p)
 	s.bytes -= e.size()
-	if s.chunks[p.chunk] = without(s.chunks[p.chunk], p.index); s.chunks[p.chunk] == nil {
+	s.chunks[p.chunk] = without(s.chunks[p.chunk], p.index)
+	if s.chunks[p.chunk] == nil {
 		s.chunks = without(s.chunks, p.chunk)
 	}
 	return e
@@ -109,7 +111,8 @@ func (s *entries) remove(p position) *entry {
 
 // without deletes an element, and gives back the memory of a list that has shrunk to a quarter. An empty result is nil.
 func without[T any](list []T, i int) []T {
-	if list = slices.Delete(list, i, i+1); len(list) <= cap(list)/4 {
+	list = slices.Delete(list, i, i+1)
+	if len(list) <= cap(list)/4 {
 		return append([]T(nil), list...)
 	}
 	return list

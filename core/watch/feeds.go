@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"math"
 	"slices"
 
 	"github.com/tikvx/tikvx/core/sm"
@@ -15,13 +16,66 @@ type feed struct {
 	stream sm.Stream
 	// probe is the generation of the probe in flight, or 0.
 	probe uint32
-	// silent counts the ticks since the last message.
-	silent        uint16
-	registrations int
+	// silent counts the ticks since the last message. pingedAt is the value that it had at an unanswered ping, or 0.
+	silent, pingedAt uint16
+	// sinceResolved counts the ticks since the last resolved timestamp. gaps has the last two such counts above 0.
+	sinceResolved uint16
+	gaps          [2]uint16
+	// spans counts the registered spans.
+	spans int
+	// uses counts the IDs that each region has had on the feed, and ids is their sum. They only name new registrations.
+	uses map[ports.RegionID]uint64 `fp:"-"`
+	ids  int                       `fp:"-"`
 }
 
-// probeTicks is the silence after which a feed's store is probed, and the interval of further probes.
-const probeTicks = 3
+const (
+	// probeTicks is the silence after which a feed's store is probed, and the interval of further probes.
+	probeTicks = 3
+	// pingTicks is how long a store may take to answer a ping. It doubles with each timeout, since one message can take
+	// longer on a slow network.
+	pingTicks = 3
+	// A feed is replaced when it has used idsPerSpan IDs for each of its spans, and spareIDs more. That bounds its memory
+	// and its number of request IDs, at the price of one further scan in idsPerSpan.
+	idsPerSpan = 8
+	spareIDs   = 1024
+)
+
+// A store sends one message of resolved timestamps for all regions with the same request ID, and gives several of them
+// the lowest timestamp (endpoint.rs: emit_resolved_ts). So registrations share request IDs, but only within a group.
+type requestGroup uint64
+
+const (
+	groupOrdinary requestGroup = iota
+	groupStaleLock
+	groupCompanion
+	requestGroups
+)
+
+// newID returns an ID that the feed has not used.
+func (f *feed) newID(region ports.RegionID, group requestGroup) ports.FeedID {
+	f.uses[region]++
+	f.ids++
+	return ports.FeedID{Request: f.uses[region]*uint64(requestGroups) + uint64(group), Region: region}
+}
+
+// interval returns the ticks between the store's resolved timestamps (cdc.min-ts-interval), or 0 if that is not known
+// yet. It takes two gaps, because the first one is partial and a tick can fall between the messages of one round.
+func (f *feed) interval() uint16 {
+	if f.gaps[1] == 0 {
+		return 0
+	}
+	return max(f.gaps[0], f.gaps[1])
+}
+
+func (f *feed) noteResolved() {
+	if f.sinceResolved > 0 {
+		f.gaps = [2]uint16{f.sinceResolved, f.gaps[0]}
+		f.sinceResolved = 0
+	}
+}
+
+// increment counts a tick, without overflow.
+func increment(ticks *uint16) { *ticks = min(*ticks, math.MaxUint16-1) + 1 }
 
 // feedOf returns the feed from a store, or nil.
 func (w *Watch) feedOf(store ports.StoreID) *feed {
@@ -41,7 +95,7 @@ func (w *Watch) openFeed(env *sm.Env, to ports.Endpoint, out *sm.Effects) *feed 
 		}
 		w.closeFeed(to.Store, out) // the store has moved
 	}
-	w.feeds = append(w.feeds, feed{to: to, stream: out.OpenFeed(env.Token(), to)})
+	w.feeds = append(w.feeds, feed{to: to, stream: out.OpenFeed(env.Token(), to), uses: map[ports.RegionID]uint64{}})
 	return &w.feeds[len(w.feeds)-1]
 }
 
@@ -57,19 +111,41 @@ func (w *Watch) closeFeed(store ports.StoreID, out *sm.Effects) {
 	w.feeds = slices.DeleteFunc(w.feeds, func(f feed) bool { return f.to.Store == store })
 }
 
-// tickFeeds counts a tick for each feed, probes silent stores, and closes unused feeds. A hung store sends no error, so
-// silence is the only evidence.
-func (w *Watch) tickFeeds(env *sm.Env, now ports.Instant, out *sm.Effects) {
+// tickFeeds counts a tick for each feed, and closes those that are not needed. A hung store or a stuck stream sends no
+// error, so a silent store is probed and its feed is pinged. It reports whether a ping has timed out.
+func (w *Watch) tickFeeds(env *sm.Env, now ports.Instant, out *sm.Effects) (timedOut bool) {
 	for i := len(w.feeds) - 1; i >= 0; i-- {
 		f := &w.feeds[i]
-		switch f.silent++; {
-		case f.registrations == 0:
+		increment(&f.silent)
+		increment(&f.sinceResolved)
+		switch {
+		case f.spans == 0, f.ids > idsPerSpan*f.spans+spareIDs:
 			w.closeFeed(f.to.Store, out)
-		case f.silent%probeTicks == 0 && f.probe == 0:
-			tok := env.Token()
-			f.probe = tok.Gen
-			out.Probe(tok, f.to, now.Add(env.Knobs.ProbeTimeout))
+		case f.pingedAt != 0 && f.silent-f.pingedAt >= pingTicks<<w.timeouts:
+			timedOut = true
+			w.notify(Notice{Kind: NoticeSilent, Store: f.to.Store})
+			w.closeFeed(f.to.Store, out)
+		case f.silent >= probeTicks:
+			w.checkSilence(env, now, f, out)
 		}
+	}
+	return timedOut
+}
+
+// checkSilence probes the store of a silent feed, and pings the feed unless the store's interval explains the silence.
+// The protocol has no ping, but a store rejects the registration of region 0 at once (endpoint.rs: on_register).
+func (w *Watch) checkSilence(env *sm.Env, now ports.Instant, f *feed, out *sm.Effects) {
+	if f.silent%probeTicks == 0 && f.probe == 0 {
+		tok := env.Token()
+		f.probe = tok.Gen
+		out.Probe(tok, f.to, now.Add(env.Knobs.ProbeTimeout))
+	}
+	if f.pingedAt == 0 && f.sinceResolved-1 > f.interval() {
+		f.pingedAt = f.silent
+		f.uses[0]++
+		out.Register(f.stream, &ports.FeedRegistration{
+			FeedID: ports.FeedID{Request: f.uses[0]}, Range: emptyRange(env.Codec, w.spec.Range.Start),
+		})
 	}
 }
 
@@ -82,7 +158,7 @@ func (w *Watch) onFeedResult(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		case sm.Stream(ev.Tok.Gen) != f.stream:
 			continue
 		case ev.Kind == ports.EventReply:
-			w.onMessage(f, ev, out)
+			w.onMessage(env, f, ev, out)
 		case ev.Kind == ports.EventLost, ev.Kind == ports.EventUnsent:
 			w.onFeedEnded(f.to.Store, ev.Cause, out)
 		}
@@ -91,7 +167,8 @@ func (w *Watch) onFeedResult(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 }
 
 func (w *Watch) onProbed(env *sm.Env, f *feed, cause ports.Cause, out *sm.Effects) {
-	if f.probe = 0; cause.Kind == ports.CauseNone || f.silent < probeTicks {
+	f.probe = 0
+	if cause.Kind == ports.CauseNone || f.silent < probeTicks {
 		return
 	}
 	if s := env.Stores.Store(f.to.Store); s != nil {
@@ -115,69 +192,23 @@ func (w *Watch) onFeedEnded(store ports.StoreID, cause ports.Cause, out *sm.Effe
 	}
 }
 
-func (w *Watch) onMessage(f *feed, ev *ports.Event, out *sm.Effects) {
+func (w *Watch) onMessage(env *sm.Env, f *feed, ev *ports.Event, out *sm.Effects) {
 	message, ok := ev.Reply.(*ports.FeedReply)
 	if !ok {
 		w.fail(sm.Failure{Code: sm.FailProtocol, Text: "a change feed sent the reply to a command"})
 		return
 	}
 	f.silent = 0
+	f.pingedAt = 0
 	out.More(ev.Tok, f.stream, 0)
 	for n := 0; n < len(message.Events) && w.state == watchFollowing; n++ {
-		// The events of an ended registration have an ID that is no longer known.
-		if i, ok := w.spans.byID[message.Events[n].FeedID]; ok && w.spans.all[i].store == f.to.Store {
-			w.onEvent(i, &message.Events[n], out)
+		e := &message.Events[n]
+		if e.Kind == ports.FeedResolved {
+			f.noteResolved()
+		}
+		// A ping and the events of an ended registration have an ID that is not known.
+		if i, ok := w.spans.byID[registrationID{f.to.Store, e.FeedID}]; ok {
+			w.onEvent(env, ev.Now, i, e, out)
 		}
 	}
-}
-
-// onEvent handles an event of span i's registration.
-func (w *Watch) onEvent(i int, e *ports.FeedEvent, out *sm.Effects) {
-	s := &w.spans.all[i]
-	s.silent = 0
-	switch e.Kind {
-	case ports.FeedRows:
-		for n := 0; n < len(e.Rows) && w.state == watchFollowing; n++ {
-			w.onRow(s, &e.Rows[n])
-		}
-	case ports.FeedResolved:
-		if s.state != spanLive {
-			break
-		}
-		if s.failures = 0; e.Resolved > s.resolved && e.Resolved != noLimit {
-			w.spans.raise(s, e.Resolved)
-			s.held = 0
-		}
-	case ports.FeedRegionError, ports.FeedCongested:
-		w.onRegistrationEnded(i, e)
-	case ports.FeedDuplicate:
-		w.deregister(i, out)
-		w.retry(i, false)
-	case ports.FeedIncompatible:
-		w.fail(sm.Failure{
-			Code: sm.FailUnsupported, Cause: ports.Cause{Text: e.Text}, Text: "a store's change feed is incompatible",
-		})
-	case ports.FeedOtherCluster:
-		w.fail(sm.Failure{Code: sm.FailRejected, Cause: ports.Cause{Kind: ports.CauseOtherCluster, Text: e.Text}})
-	}
-}
-
-// onRegistrationEnded handles a region error or congestion. The caches are not told: the next locator's request meets
-// the same region error, if it still applies.
-func (w *Watch) onRegistrationEnded(i int, e *ports.FeedEvent) {
-	s, fault := &w.spans.all[i], ports.FaultNone
-	if e.Fault != nil {
-		fault = e.Fault.Kind
-	}
-	overloaded := e.Kind == ports.FeedCongested || fault == ports.FaultServerIsBusy
-	switch n := (Notice{Store: s.store, Region: s.id.Region}); {
-	case overloaded:
-		n.Kind = NoticeCongested
-		w.notify(n)
-	case s.nearRaw && fault == ports.FaultRegionNotFound && s.failures > 0:
-		n.Kind = NoticeRawPrefix
-		w.notify(n)
-	}
-	w.forget(i)
-	w.retry(i, overloaded)
 }

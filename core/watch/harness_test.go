@@ -12,6 +12,7 @@ import (
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -29,9 +30,9 @@ type rig struct {
 	pending []sm.Effect
 	// reply, if not nil, replaces the empty reply to a request.
 	reply func(ports.Request) ports.Reply
-	// streams has the open feeds by store, and registered the latest registration of each region.
-	streams    map[ports.StoreID]sm.Stream
-	registered map[ports.RegionID]sent
+	// streams has the open feeds by store, registered and companions the latest registrations of each region.
+	streams                map[ports.StoreID]sm.Stream
+	registered, companions map[ports.RegionID]sent
 	// log has the effects on feeds since the last call of effects. batches has those that the caller has not looked at.
 	log     []string
 	batches []Batch
@@ -46,6 +47,7 @@ type sent struct {
 func newRig(t testing.TB, spec Spec, bounds ...string) *rig {
 	knobs := sm.DefaultKnobs()
 	r := &rig{t: t, now: 1, streams: map[ports.StoreID]sm.Stream{}, registered: map[ports.RegionID]sent{}}
+	r.companions = map[ports.RegionID]sent{}
 	r.env = sm.Env{Knobs: &knobs, Stores: smtest.Up(1, 2), Txns: smtest.Txns{}}
 	r.layout(1, bounds...)
 	if spec.Range.Start == nil {
@@ -134,7 +136,17 @@ func (r *rig) perform(e *sm.Effect, events []ports.Event) []ports.Event {
 		r.log = append(r.log, "cancel")
 	case e.Kind == sm.EffectRegister:
 		g := e.Registration
-		require.Negative(r.t, slices.Compare(g.Range.Start, g.Range.End), "a reversed range stops a store")
+		require.LessOrEqual(r.t, slices.Compare(g.Range.Start, g.Range.End), 0, "a reversed range stops a store")
+		require.NotEmpty(r.t, g.Range.Start, "a store ignores both bounds if one is empty")
+		if g.Region == 0 {
+			r.log = append(r.log, "ping")
+			break
+		}
+		if slices.Equal(g.Range.Start, g.Range.End) {
+			r.companions[g.Region] = sent{*g, e.Stream}
+			r.log = append(r.log, fmt.Sprint("companion ", g.Region))
+			break
+		}
 		r.registered[g.Region] = sent{*g, e.Stream}
 		r.log = append(r.log, fmt.Sprintf("register %d [%s,%s) from %d", g.Region, plain(g.Range.Start),
 			plain(g.Range.End), g.Checkpoint))
@@ -270,3 +282,6 @@ func rollback(key string, startTS ports.Timestamp) ports.FeedRow {
 func committed(pair string, commitTS ports.Timestamp) ports.FeedRow {
 	return row(ports.RowCommitted, pair, commitTS-1, commitTS)
 }
+
+// pdTime returns the timestamp that PD would return now.
+func (r *rig) pdTime() ports.Timestamp { return ts.Add(current, r.now.Sub(0)) }

@@ -13,10 +13,15 @@ import (
 // locator finds the region and the leader of a span's first key. It sends a small ordinary request, so that
 // [route.Call] handles elections, stale caches and dead stores, and the span is registered where that request was
 // served.
+//
+//	free ──a span is queued──▶ calling ──a new feed, from a store that may be too old──▶ asking PD ──▶ free
+//	                              └──otherwise──▶ free
 type locator struct {
 	busy bool
 	span int
 	call route.Call
+	// query is the generation of the query for the store's version, or 0.
+	query uint32
 }
 
 const (
@@ -38,10 +43,12 @@ func (w *Watch) startLocators(env *sm.Env, now ports.Instant, out *sm.Effects) {
 			return
 		}
 		if n < 0 {
-			n, w.locators = len(w.locators), append(w.locators, locator{})
+			n = len(w.locators)
+			w.locators = append(w.locators, locator{})
 		}
 		l, s := &w.locators[n], &w.spans.all[i]
-		l.busy, l.span, s.state = true, i, spanLocating
+		*l = locator{busy: true, span: i}
+		s.state = spanLocating
 		spec := route.Spec{
 			Verb: ports.VerbRawScan, By: route.ByKey, Key: s.keys.Start, Deadline: now.Add(stepTimeout),
 			NoProxy: true, Background: true, Admitted: true, Attributes: w.spec.Attributes,
@@ -57,11 +64,14 @@ func (w *Watch) startLocators(env *sm.Env, now ports.Instant, out *sm.Effects) {
 }
 
 func (w *Watch) stepLocator(env *sm.Env, ev *ports.Event, n int, out *sm.Effects) {
-	if l := &w.locators[n]; l.busy {
+	switch l := &w.locators[n]; {
+	case l.busy && l.query == 0:
 		env.Enter(uint8(hopLocators + n))
 		l.call.Step(env, ev, out)
 		env.Leave()
 		w.onCallState(env, ev.Now, n, out)
+	case l.busy && l.query == ev.Tok.Gen:
+		w.onVersion(env, ev, n, out)
 	}
 }
 
@@ -88,22 +98,71 @@ func (w *Watch) onCallState(env *sm.Env, now ports.Instant, n int, out *sm.Effec
 	if l.call.State() != route.Finished {
 		return
 	}
-	i, result, region, to := l.span, l.call.Result(), l.call.Region(), l.call.Endpoint()
-	*l = locator{}
+	result := l.call.Result()
 	switch f := &result.Failure; {
 	case result.Kind == route.Replied && hasRawKey(result.Reply):
 		w.fail(sm.Failure{
 			Code: sm.FailMisuse, Text: "a region of the range holds raw keys, and a raw write would stop a watched store",
 		})
+	case result.Kind == route.Replied && w.needsVersion(env, l.call.Endpoint()):
+		w.askVersion(env, now, n, out)
 	case result.Kind == route.Replied:
-		w.joinSpans(env, now, i, region, out)
-		w.register(env, i, region, to, out)
+		w.onLocated(env, now, n, out)
 	case f.Code == sm.FailDeadline, f.Code == sm.FailThrottled, f.Fault == ports.FaultFlashbackInProgress:
-		w.notify(Notice{Kind: NoticeUnavailable, Failure: f})
-		w.retry(i, f.Code != sm.FailDeadline)
+		w.onUnavailable(n, f, f.Code != sm.FailDeadline)
 	default:
 		w.fail(*f)
 	}
+}
+
+// needsVersion reports whether PD must confirm a store's version before a registration. A change feed makes TiKV 8.5.0
+// to 8.5.3 panic, and PD lets a store restart with any patch of its minor version. A restart ends the store's feed, so
+// one answer is enough for each feed.
+func (w *Watch) needsVersion(env *sm.Env, to ports.Endpoint) bool {
+	if f := w.feedOf(to.Store); f != nil && f.to == to {
+		return false
+	}
+	s := env.Stores.Store(to.Store)
+	return s != nil && ports.StoreMayLack(&s.Store, ports.FeatureWatches)
+}
+
+func (w *Watch) askVersion(env *sm.Env, now ports.Instant, n int, out *sm.Effects) {
+	l := &w.locators[n]
+	env.Enter(uint8(hopLocators + n))
+	tok := env.Token()
+	env.Leave()
+	l.query = tok.Gen
+	// A query that is in flight may predate the store's restart.
+	q := &ports.Query{Kind: ports.QueryStore, Store: l.call.Endpoint().Store, Fresh: true, Separate: true}
+	out.Query(tok, q, now.Add(env.Knobs.PDTimeout))
+}
+
+func (w *Watch) onVersion(env *sm.Env, ev *ports.Event, n int, out *sm.Effects) {
+	switch {
+	case ev.Kind != ports.EventPlaced && ev.Kind != ports.EventRefused:
+	case len(ev.Stores) == 0:
+		w.onUnavailable(n, &sm.Failure{Code: sm.FailDeadline, Cause: ev.Cause, Wait: sm.Wait{PD: sm.WaitVersion}}, false)
+	case ports.StoreLacks(&ev.Stores[0], ports.FeatureWatches):
+		w.fail(sm.Failure{Code: sm.FailUnsupported, Text: ports.FirstMissing(&ev.Stores[0], ports.FeatureWatches)})
+	default:
+		w.onLocated(env, ev.Now, n, out)
+	}
+}
+
+// onLocated frees locator n, and registers its span where its request was served.
+func (w *Watch) onLocated(env *sm.Env, now ports.Instant, n int, out *sm.Effects) {
+	l := &w.locators[n]
+	i, region, to := l.span, l.call.Region(), l.call.Endpoint()
+	*l = locator{}
+	w.joinSpans(env, now, i, region, out)
+	w.register(env, i, region, to, out)
+}
+
+// onUnavailable frees locator n, and schedules another attempt for its span.
+func (w *Watch) onUnavailable(n int, f *sm.Failure, overloaded bool) {
+	w.notify(Notice{Kind: NoticeUnavailable, Failure: f})
+	w.retry(w.locators[n].span, overloaded)
+	w.locators[n] = locator{}
 }
 
 // probeRequest returns a locator's request. Outside keyspaces it looks for raw keys in the whole region, because a raw
@@ -145,35 +204,4 @@ func (w *Watch) joinSpans(env *sm.Env, now ports.Instant, i int, region *sm.Regi
 		w.spans.cut(j, end)
 		w.spans.join(i)
 	}
-}
-
-// register registers span i at its region's leader.
-func (w *Watch) register(env *sm.Env, i int, region *sm.Region, to ports.Endpoint, out *sm.Effects) {
-	f := w.openFeed(env, to, out)
-	if _, used := w.spans.byID[ports.FeedID{Request: w.request, Region: region.ID}]; used {
-		w.request++
-	}
-	s := &w.spans.all[i]
-	s.state, s.registration = spanScanning, registration{
-		id: ports.FeedID{Request: w.request, Region: region.ID}, store: to.Store,
-		nearRaw: env.Codec.Keyspace == nil && region.Range.Overlaps(rawPrefixRange()),
-	}
-	w.spans.byID[s.id] = i
-	f.registrations++
-	w.report.Registrations++
-	out.Register(f.stream, &ports.FeedRegistration{
-		FeedID: s.id, Epoch: region.Epoch, Checkpoint: s.resolved, Range: feedRange(env.Codec, s.keys),
-	})
-}
-
-// feedRange returns the bounds of a registration for a range that is not empty. Its end is always above its start: TiKV
-// ignores both bounds if one is empty (service.rs: handle_register), and panics if they are reversed (delegate.rs:
-// on_min_ts).
-func feedRange(codec key.Codec, r ports.KeyRange) ports.KeyRange {
-	if len(r.End) == 0 && codec.Keyspace == nil {
-		if r.End = codec.AboveAll(); r.Empty() {
-			r.End = key.Next(r.Start)
-		}
-	}
-	return ports.KeyRange{Start: codec.RegionKey(nil, r.Start), End: codec.RegionBound(nil, r.End)}
 }

@@ -1,10 +1,10 @@
 package watch
 
 import (
+	"fmt"
 	"strconv"
 
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -23,12 +23,14 @@ const (
 	NoticeCongested
 	// NoticeRawPrefix means that Region's registrations end repeatedly, probably for writes of keys that begin with 'r'.
 	NoticeRawPrefix
-	// NoticeHeld means that a live transaction's locks hold the resolved timestamp at Holder.
-	NoticeHeld
-	// NoticeUnresolved means that the locks at Holder could not be resolved.
+	// NoticeBlocked means that the prewrites of the live transaction StartTS hold back the resolved timestamp.
+	NoticeBlocked
+	// NoticeUnresolved means that a search for locks has failed.
 	NoticeUnresolved
 	// NoticeFull means that the buffer is full.
 	NoticeFull
+	// NoticeStalled means that the watch has not moved for a while. The progress says what it waits for.
+	NoticeStalled
 	noticeKinds
 )
 
@@ -41,10 +43,11 @@ var noticeTexts = [noticeKinds]string{
 	NoticeSilent:      "a store sends nothing to a watch; registering again",
 	NoticeCongested:   "a store is too busy for a watch; registering again",
 	NoticeRawPrefix: `a region's feed ends repeatedly, probably at writes of keys that begin with "r"; ` +
-		`split the regions at "r" and "s"`,
-	NoticeHeld:       "a watch waits for a running transaction",
+		`rename these keys, or use a keyspace`,
+	NoticeBlocked:    "a watch waits for a running transaction",
 	NoticeUnresolved: "a watch could not resolve the locks that it waits for",
 	NoticeFull:       "a watch's buffer is full; the stores will scan for the newer changes again",
+	NoticeStalled:    "a watch does not move",
 }
 
 // String returns the message for a log.
@@ -60,19 +63,40 @@ type Notice struct {
 	Kind    NoticeKind
 	Store   ports.StoreID
 	Region  ports.RegionID
-	Holder  ports.Timestamp
+	StartTS ports.Timestamp
 	Failure *sm.Failure
 }
 
-// report collects what the watch tells observers. It never affects the machine's behaviour.
+// report collects what the watch reports to observers. It never affects the machine's behaviour.
 type report struct {
-	Changes, Registrations int
+	changes, registrations int
 	// notices has the first notice of each kind since the last report. due is set by each tick.
 	notices []Notice
 	due     bool
+	// idle counts the ticks since the watch or its caller last moved. ended is the last notice since then that explains
+	// why a span is not registered, or nil.
+	idle  int
+	ended *Notice
+}
+
+const (
+	// reportTicks is how long a watch may stand still before it reports what it waits for. It has patientTicks if it only
+	// waits for a store's next resolved timestamp, whose interval may be long.
+	reportTicks  = 15
+	patientTicks = 45
+)
+
+// moved records a batch.
+func (r *report) moved(changes int) {
+	r.changes += changes
+	r.idle = 0
+	r.ended = nil
 }
 
 func (w *Watch) notify(n Notice) {
+	if n.Kind <= NoticeRawPrefix {
+		w.report.ended = &n
+	}
 	for i := range w.report.notices {
 		if w.report.notices[i].Kind == n.Kind {
 			return
@@ -88,17 +112,61 @@ func (w *Watch) TakeReport(env *sm.Env, now ports.Instant) (p ports.WatchProgres
 	if !r.due && !w.Done() {
 		return p, nil, false
 	}
-	w.report = report{}
+	w.report = report{idle: r.idle, ended: r.ended}
 	p = ports.WatchProgress{
-		Through: w.yielded, Regions: len(w.spans.byID), Buffered: w.Buffered(), Changes: r.Changes,
-		Registrations: r.Registrations, Ended: w.Done(),
+		Through: w.caller.through, Regions: w.registeredSpans(), Buffered: w.Buffered(), Changes: r.changes,
+		Registrations: r.registrations, Ended: w.Done(), Waiting: w.waitingFor(),
 	}
-	clock := w.clock
-	if env.Clock.TS > clock.TS {
-		clock = env.Clock
+	if w.spec.Mode != AfterSnapshot || w.caller.through != 0 {
+		p.Lag = w.age(env, now, w.caller.through)
 	}
-	if clock.TS != 0 {
-		p.Lag = max(ts.Sub(ts.Add(clock.TS, now.Sub(clock.At)), w.yielded), 0)
+	if p.Waiting != "" {
+		r.notices = append(r.notices, Notice{Kind: NoticeStalled})
 	}
 	return p, r.notices, true
+}
+
+// waitingFor describes what a watch that stands still waits for. It returns "" for a watch that moves.
+func (w *Watch) waitingFor() string {
+	switch {
+	case w.report.idle < reportTicks || w.Done():
+		return ""
+	case w.state == watchSnapshot:
+		return "the next page of its snapshot, or the body of its loop"
+	case !w.caller.waiting:
+		return "the body of its loop"
+	case w.state == watchFetching, w.stall.state == stallFetching && w.report.ended != nil:
+		return "a timestamp from PD"
+	case w.safePoint.limit() <= w.caller.through:
+		return "the GC safe point from PD"
+	}
+	for _, s := range w.spans.inOrder() {
+		if s.resolved <= w.caller.through {
+			return w.spanWaitingFor(s)
+		}
+	}
+	return ""
+}
+
+func (w *Watch) spanWaitingFor(s *span) string {
+	region := fmt.Sprintf("region %d on store %d", s.id.Region, s.store)
+	switch ended := w.report.ended; {
+	case w.stall.blocker.startTS != 0 && w.stall.blocker.startTS <= s.resolved:
+		return fmt.Sprintf("the running transaction %d, which has prewritten keys of the range", w.stall.blocker.startTS)
+	case ended != nil && ended.Kind == NoticeRawPrefix:
+		return fmt.Sprintf(`a pause in the writes to region %d of keys that begin with "r"`, ended.Region)
+	case s.state == spanScanning:
+		return "the scan of " + region
+	case s.state == spanLive && s.blocked:
+		return "the locks that hold back the resolved timestamp of " + region
+	case s.state == spanLive && !s.interrupted && w.report.idle < patientTicks:
+		return ""
+	case s.state == spanLive:
+		return "a resolved timestamp of " + region
+	case ended != nil && ended.Kind == NoticeCongested:
+		return fmt.Sprintf("store %d, which is too busy", ended.Store)
+	case ended != nil && ended.Failure != nil && ended.Failure.Wait.PD != "":
+		return "a response from PD"
+	}
+	return "a direct connection to the leader of a region"
 }

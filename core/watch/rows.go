@@ -14,12 +14,12 @@ func (s *span) findPrewrite(key []byte, row *ports.FeedRow) (position, bool) {
 
 func (w *Watch) addPrewrite(s *span, at position, p *entry) {
 	s.prewrites.insert(at, p)
-	w.prewriteBytes += p.size()
+	w.buffer.prewriteBytes += p.size()
 }
 
 func (w *Watch) removePrewrite(s *span, at position) *entry {
 	p := s.prewrites.remove(at)
-	w.prewriteBytes -= p.size()
+	w.buffer.prewriteBytes -= p.size()
 	return p
 }
 
@@ -40,16 +40,16 @@ func (w *Watch) onRow(s *span, row *ports.FeedRow) {
 	if !ok || !s.keys.Contains(key) {
 		return
 	}
-	if w.spec.First {
-		if (row.Kind == ports.RowCommit || row.Kind == ports.RowCommitted) && row.CommitTS > w.spec.After {
-			w.state, w.found = watchFinished, row.CommitTS
-		}
+	isCommit := row.Kind == ports.RowCommit || row.Kind == ports.RowCommitted
+	if w.spec.Mode == FirstCommit && isCommit && row.CommitTS > w.spec.After {
+		w.state = watchFinished
+		w.caller.found = row.CommitTS
 		return
 	}
 	switch row.Kind {
 	case ports.RowCommitted:
 		if w.keeps(s, row.CommitTS) {
-			w.buffer.add(&entry{Change: changeOf(key, row)})
+			w.buffer.add(&entry{Change: w.changeOf(key, row)})
 		}
 	case ports.RowPrewrite:
 		w.onPrewrite(s, key, row)
@@ -72,23 +72,23 @@ func (w *Watch) keeps(s *span, commitTS ports.Timestamp) bool {
 	switch {
 	case commitTS <= w.spec.After, s.state == spanScanning && commitTS <= s.resolved:
 		return false
-	case commitTS <= w.yielded:
+	case commitTS <= w.caller.through:
 		w.fail(sm.Failure{
 			Code: sm.FailProtocol,
 			Text: "a store reported a commit at or below a timestamp that was already yielded: scan the range again",
 		})
 		return false
 	}
-	return commitTS <= w.ceiling
+	return commitTS <= w.buffer.ceiling
 }
 
 // onPrewrite keeps a prewrite. It can come again with another value, from a later flush of a pipelined transaction.
-// After the scan the last one counts.
+// After the scan the last one counts. A scan that has dropped prewrites keeps no more, since they may be older.
 func (w *Watch) onPrewrite(s *span, key []byte, row *ports.FeedRow) {
-	if row.StartTS >= w.ceiling || s.lossy {
+	if row.StartTS >= w.buffer.ceiling || s.state == spanScanning && s.dropped {
 		return
 	}
-	c := changeOf(key, row)
+	c := w.changeOf(key, row)
 	c.CommitTS = 0
 	at, known := s.findPrewrite(key, row)
 	if !known {
@@ -98,8 +98,10 @@ func (w *Watch) onPrewrite(s *span, key []byte, row *ports.FeedRow) {
 	old := s.prewrites.at(at)
 	differs := old.written && (old.Deleted != c.Deleted || !bytes.Equal(old.Value, c.Value))
 	s.prewrites.bytes += c.size() - old.size()
-	w.prewriteBytes += c.size() - old.size()
-	old.Change, old.written, old.ambiguous = c, true, s.state == spanScanning && (old.ambiguous || differs)
+	w.buffer.prewriteBytes += c.size() - old.size()
+	old.Change = c
+	old.written = true
+	old.ambiguous = s.state == spanScanning && (old.ambiguous || differs)
 }
 
 // noteOutcome notes a commit or a rollback that comes during the scan.
@@ -108,7 +110,7 @@ func (w *Watch) noteOutcome(s *span, key []byte, row *ports.FeedRow) {
 	switch at, known := s.findPrewrite(key, row); {
 	case known:
 		p = s.prewrites.at(at)
-	case row.StartTS < w.ceiling:
+	case row.StartTS < w.buffer.ceiling:
 		p = &entry{Change: Change{Key: bytes.Clone(key), StartTS: row.StartTS}}
 		w.addPrewrite(s, at, p)
 	default:
@@ -131,7 +133,7 @@ func (w *Watch) onOutcome(s *span, key []byte, row *ports.FeedRow) {
 		return
 	}
 	if p == nil || p.ambiguous || p.Deleted != row.Deleted || len(row.Value) > 0 && !bytes.Equal(p.Value, row.Value) {
-		w.lowerCeiling(row.CommitTS)
+		w.buffer.lowerCeiling(row.CommitTS)
 		return
 	}
 	w.buffer.add(p.commit(row.CommitTS))
@@ -142,42 +144,40 @@ func (w *Watch) onInitialized(s *span) {
 	if s.state != spanScanning {
 		return
 	}
-	s.state, s.lossy = spanLive, false
-	w.unchecked = min(w.unchecked, s.resolved)
-	if s.lockFree > s.resolved {
-		w.spans.raise(s, s.lockFree)
-	}
+	s.state = spanLive
+	w.safePoint.add(s.resolved)
+	w.spans.raise(s, s.scanResolves)
 	noted := s.prewrites
-	s.prewrites, w.prewriteBytes = entries{}, w.prewriteBytes-noted.bytes
+	s.prewrites = entries{}
+	w.buffer.prewriteBytes -= noted.bytes
 	for p := range noted.all() {
 		switch {
 		case p.committed == 0 && !p.rolledBack:
 			s.prewrites.add(p)
-		case p.committed == 0 || p.committed > w.ceiling:
+		case p.committed == 0 || p.committed > w.buffer.ceiling:
 		case p.written && !p.ambiguous:
 			w.buffer.add(p.commit(p.committed))
 		default:
 			// The scan has usually found this commit as a complete version.
 			if _, found := w.buffer.find(&p.commit(p.committed).Change); !found {
-				w.lowerCeiling(p.CommitTS)
+				w.buffer.lowerCeiling(p.CommitTS)
 			}
 		}
 	}
-	w.prewriteBytes += s.prewrites.bytes
+	w.buffer.prewriteBytes += s.prewrites.bytes
 }
 
 // dropPrewrites frees the prewrites of all spans. A later commit of one of them lowers the ceiling.
 func (w *Watch) dropPrewrites() {
 	for i := range w.spans.all {
 		s := &w.spans.all[i]
-		if s.state == spanScanning {
-			for p := range s.prewrites.all() {
-				if s.lossy = true; p.committed != 0 {
-					w.lowerCeiling(p.committed)
-				}
+		for p := range s.prewrites.all() {
+			s.dropped = true
+			if p.committed != 0 {
+				w.buffer.lowerCeiling(p.committed)
 			}
 		}
 		s.prewrites = entries{}
 	}
-	w.prewriteBytes = 0
+	w.buffer.prewriteBytes = 0
 }

@@ -62,11 +62,11 @@ func TestRowsBecomeChanges(t *testing.T) {
 			r.begin()
 			r.rows(1, append(c.scan, initialized)...)
 			r.rows(1, c.live...)
-			require.Zero(t, r.prewriteBytes)
+			require.Zero(t, r.buffer.prewriteBytes)
 			r.effects()
 			r.resolve(1, 50)
 			require.Equal(t, c.want, r.next())
-			if r.yielded < 50 {
+			if r.Through() < 50 {
 				require.Equal(t, "cancel; open 1; register 1 [a,q) from 20", r.effects())
 			}
 		})
@@ -112,12 +112,12 @@ func TestKeyspacePrefixIsRemoved(t *testing.T) {
 
 func TestFirstCommitEndsAWaitWithoutAResolvedTimestamp(t *testing.T) {
 	for _, change := range []ports.FeedRow{commit("b=", 20, 21), committed("b=1", 21)} {
-		r := newRig(t, Spec{First: true})
+		r := newRig(t, Spec{Mode: FirstCommit})
 		r.begin()
 		r.rows(1, prewritten("b=1", 20), rollback("c", 20), commit("d=", 5, 10), committed("z=1", 30), initialized)
 		r.resolve(1, 20)
 		require.False(t, r.Done())
-		require.Zero(t, r.Buffered())
+		require.Equal(t, changeOverhead+len("b"), r.Buffered(), "a prewrite is kept without its value")
 		r.rows(1, change)
 		require.True(t, r.Done())
 		require.Equal(t, ports.Timestamp(21), r.Found())

@@ -2,8 +2,8 @@ package watch
 
 import (
 	"bytes"
+	"iter"
 
-	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -11,35 +11,32 @@ import (
 //
 //	queued ──a locator is free──▶ locating ──leader found──▶ scanning ──RowInitialized──▶ live
 //	  ▲  ▲                           │                          │                          │
-//	  │  └───────────────────────────┴──────────────────────────┴─────error or silence─────┤
-//	  └──ticks── resting ◀──the same, several times in a row───────────────────────────────┘
+//	  │  └───────────────────────────┴──────────────────────────┴──error, silence or stall─┤
+//	  └──ticks── backoff ◀──the same, several times in a row───────────────────────────────┘
 type span struct {
 	keys ports.KeyRange `fp:"shared"`
 	// next is the index of the following span, or 0 for the last one.
 	next  int
 	state spanState
-	// resolved is the timestamp up to which the span's changes are known. It is the checkpoint of a scanning span.
-	resolved ports.Timestamp
-	// lockFree is a timestamp up to which the span had no lock before its registration began, or 0. The span is resolved
-	// up to there when the scan ends.
-	lockFree ports.Timestamp
-	// failures counts the registrations that have ended since the last resolved timestamp. rest is the number of ticks
-	// until a resting span is queued.
-	failures, rest uint8
+	progress
+	// staleLock is set if the next registration needs a companion.
+	staleLock bool
+	// failures counts the registrations that have ended since the span last advanced or was searched. backoff is the
+	// number of ticks until the span is queued.
+	failures, backoff uint8
 	registration
 }
 
-// registration is the state of a span that is scanning or live.
-type registration struct {
-	id    ports.FeedID
-	store ports.StoreID
-	// silent counts the ticks since the last event, and held those since the resolved timestamp last advanced.
-	silent, held uint16
-	// nearRaw is set if the region can hold keys that TiKV's change feed takes for raw keys.
-	nearRaw bool
-	// lossy is set if prewrites were dropped during the scan. The scan's other prewrites may be older than those.
-	lossy     bool
-	prewrites entries
+// progress is the part of a span's state that belongs to its keys, whichever region has them.
+type progress struct {
+	// resolved is the timestamp up to which the changes are known. It is the checkpoint of a scanning span.
+	resolved ports.Timestamp
+	// lockFree is the result of the last search, or 0. A scan that begins now resolves the span up to there.
+	lockFree ports.Timestamp
+	// idle counts the ticks since resolved last advanced, except those during a scan. interrupted is set if a
+	// registration has ended since then.
+	idle        uint16
+	interrupted bool
 }
 
 type spanState uint8
@@ -47,7 +44,7 @@ type spanState uint8
 const (
 	spanUnused spanState = iota
 	spanQueued
-	spanResting
+	spanBackoff
 	spanLocating
 	spanScanning
 	spanLive
@@ -61,8 +58,8 @@ type spanList struct {
 	// free has the indexes of unused elements. queue has those of the queued spans, oldest first; it may also name spans
 	// that have been joined since.
 	free, queue []int
-	// byID has the indexes of the registered spans.
-	byID map[ports.FeedID]int `fp:"-"`
+	// byID has the indexes of the registered spans, under the IDs of their registrations and companions.
+	byID map[registrationID]int `fp:"-"`
 	// low is the lowest resolved timestamp, and atLow is the number of spans that have it. If atLow is 0, low is stale.
 	low   ports.Timestamp `fp:"-"`
 	atLow int             `fp:"-"`
@@ -70,8 +67,17 @@ type spanList struct {
 
 // reset replaces all spans with one queued span.
 func (l *spanList) reset(keys ports.KeyRange, from ports.Timestamp) {
-	*l = spanList{all: []span{{keys: keys, resolved: from}}, byID: map[ports.FeedID]int{}}
+	*l = spanList{all: []span{{keys: keys, progress: progress{resolved: from}}}, byID: map[registrationID]int{}}
 	l.enqueue(0)
+}
+
+// inOrder yields the spans with their indexes, in key order.
+func (l *spanList) inOrder() iter.Seq2[int, *span] {
+	return func(yield func(int, *span) bool) {
+		for i := 0; i < len(l.all) && yield(i, &l.all[i]) && l.all[i].next != 0; {
+			i = l.all[i].next
+		}
+	}
 }
 
 func (l *spanList) enqueue(i int) {
@@ -83,7 +89,8 @@ func (l *spanList) enqueue(i int) {
 func (l *spanList) dequeue() (int, bool) {
 	for len(l.queue) > 0 {
 		i := l.queue[0]
-		if l.queue = l.queue[1:]; l.all[i].state == spanQueued {
+		l.queue = l.queue[1:]
+		if l.all[i].state == spanQueued {
 			return i, true
 		}
 	}
@@ -109,12 +116,16 @@ func (l *spanList) lowest() ports.Timestamp {
 	return l.low
 }
 
-// raise advances a span's resolved timestamp.
+// raise advances a span's resolved timestamp, unless it is there already.
 func (l *spanList) raise(s *span, to ports.Timestamp) {
+	if to <= s.resolved {
+		return
+	}
 	if s.resolved == l.low && l.atLow > 0 {
 		l.atLow--
 	}
-	s.resolved = to
+	s.progress = progress{resolved: to, lockFree: s.lockFree}
+	s.failures = 0
 }
 
 // cut ends span i, which is not registered, before the key end, and queues the rest as a new span. It does nothing if
@@ -124,15 +135,16 @@ func (l *spanList) cut(i int, end []byte) {
 	if len(end) == 0 || !s.keys.Contains(end) || bytes.Equal(end, s.keys.Start) {
 		return
 	}
-	rest := span{keys: ports.KeyRange{Start: end, End: s.keys.End}, next: s.next, resolved: s.resolved}
-	rest.lockFree = s.lockFree
+	rest := span{keys: ports.KeyRange{Start: end, End: s.keys.End}, next: s.next, progress: s.progress}
 	j := len(l.all)
 	if n := len(l.free); n > 0 {
 		j, l.free = l.free[n-1], l.free[:n-1]
 	} else {
 		l.all = append(l.all, span{})
 	}
-	l.all[j], l.all[i].keys.End, l.all[i].next = rest, end, j
+	l.all[j] = rest
+	l.all[i].keys.End = end
+	l.all[i].next = j
 	if rest.resolved == l.low && l.atLow > 0 {
 		l.atLow++
 	}
@@ -146,91 +158,12 @@ func (l *spanList) join(i int) {
 	if s.resolved == l.low && other.resolved == l.low && l.atLow > 0 {
 		l.atLow--
 	}
-	s.keys.End, s.next, s.resolved = other.keys.End, other.next, min(s.resolved, other.resolved)
-	s.lockFree = min(s.lockFree, other.lockFree)
+	s.keys.End = other.keys.End
+	s.next = other.next
+	s.progress = progress{
+		resolved: min(s.resolved, other.resolved), lockFree: min(s.lockFree, other.lockFree),
+		idle: max(s.idle, other.idle), interrupted: s.interrupted || other.interrupted,
+	}
 	*other = span{}
 	l.free = append(l.free, j)
-}
-
-const (
-	// eagerRetries is the number of registrations in a row that may end before their span rests. maxRest is the longest
-	// rest in ticks.
-	eagerRetries = 2
-	maxRest      = 4
-	// silentTicks is the silence that ends a live registration. It doubles with each timeout, up to maxLiveTimeouts times,
-	// since a store may be configured to send resolved timestamps more rarely.
-	silentTicks     = 8
-	maxLiveTimeouts = 6
-	// scanTicks is that limit for a scan, and doubles up to maxTimeouts times, to nine hours. A store sends nothing while
-	// a scan waits for other scans or finds no rows (initializer.rs: initialize; delegate.rs: on_min_ts).
-	scanTicks   = 64
-	maxTimeouts = 9
-)
-
-// silenceLimit returns the ticks of silence that end a span's registration.
-func (w *Watch) silenceLimit(s *span) uint16 {
-	if s.state == spanScanning {
-		return scanTicks << w.timeouts
-	}
-	return silentTicks << min(w.timeouts, maxLiveTimeouts)
-}
-
-// forget drops span i's registration, which the store has ended or is told to end. Its prewrites come again with the
-// next scan.
-func (w *Watch) forget(i int) {
-	s := &w.spans.all[i]
-	delete(w.spans.byID, s.id)
-	w.feedOf(s.store).registrations--
-	w.prewriteBytes -= s.prewrites.bytes
-	w.request++
-	s.registration, s.state = registration{}, spanLocating
-}
-
-// deregister ends span i's registration.
-func (w *Watch) deregister(i int, out *sm.Effects) {
-	s := &w.spans.all[i]
-	out.Deregister(w.feedOf(s.store).stream, s.id)
-	w.forget(i)
-}
-
-// retry schedules the next registration of span i. overloaded means that the store has asked for a backoff.
-func (w *Watch) retry(i int, overloaded bool) {
-	s := &w.spans.all[i]
-	s.failures = min(s.failures+1, eagerRetries+maxRest)
-	if s.failures <= eagerRetries && !overloaded {
-		w.spans.enqueue(i)
-		return
-	}
-	s.state, s.rest = spanResting, max(s.failures, eagerRetries+1)-eagerRetries
-}
-
-// tickSpans counts a tick for each span. It reports whether silence has ended a registration. A feed that has been
-// silent for as long ends with it.
-func (w *Watch) tickSpans(out *sm.Effects) (timedOut bool) {
-	for i := range w.spans.all {
-		s := &w.spans.all[i]
-		if s.state == spanResting {
-			if s.rest--; s.rest == 0 {
-				w.spans.enqueue(i)
-			}
-		}
-		if !s.registered() {
-			continue
-		}
-		if s.state == spanLive {
-			s.held = min(s.held+1, heldTicks)
-		}
-		limit := w.silenceLimit(s)
-		if s.silent++; s.silent <= limit {
-			continue
-		}
-		if timedOut = true; w.feedOf(s.store).silent >= limit {
-			w.notify(Notice{Kind: NoticeSilent, Store: s.store})
-			w.closeFeed(s.store, out)
-		} else {
-			w.deregister(i, out)
-			w.retry(i, false)
-		}
-	}
-	return timedOut
 }

@@ -91,16 +91,17 @@ func TestRegionIsRegisteredTwiceUnderDifferentIDs(t *testing.T) {
 
 func TestRepeatedFailuresBackOff(t *testing.T) {
 	r := live(t, Spec{Range: keys("s", "")})
-	var rests []int
+	r.stall.backoff = 100 // a search would end the backoff
+	var backoffs []int
 	for range 8 {
 		r.regionError(1, ports.FaultRegionNotFound)
 		ticks := 0
 		for ; r.spans.all[0].state != spanScanning; ticks++ {
 			r.ticks(1)
 		}
-		rests = append(rests, ticks)
+		backoffs = append(backoffs, ticks)
 	}
-	require.Equal(t, []int{0, 0, 1, 2, 3, 4, 4, 4}, rests)
+	require.Equal(t, []int{0, 0, 1, 2, 3, 4, 4, 4}, backoffs)
 	require.Equal(t, []NoticeKind{NoticeRawPrefix}, r.notices())
 	r.rows(1, initialized)
 	r.resolve(1, 20)
@@ -143,37 +144,104 @@ func TestSilenceIsEvidence(t *testing.T) {
 		r := live(t, Spec{})
 		r.ticks(probeTicks)
 		r.answer(sm.EffectProbe, ports.Event{Kind: ports.EventProbed, Cause: ports.Cause{Kind: ports.CauseTimeout}})
-		require.Equal(t, "cancel; open 1; register 1 [a,q) from 10", r.effects())
+		require.Equal(t, "ping; cancel; open 1; register 1 [a,q) from 10", r.effects())
 	})
+	// answerPings lets store 1 answer a ping, if there was one.
+	answerPings := func(r *rig) func() {
+		return func() {
+			r.answerProbes()
+			if n := len(r.log); n > 0 && r.log[n-1] == "ping" {
+				r.log = r.log[:n-1]
+				r.send(sent{stream: r.streams[1]}, ports.FeedEvent{Kind: ports.FeedRegionError})
+			}
+		}
+	}
 	t.Run("stuck stream", func(t *testing.T) {
 		r := live(t, Spec{}, "f", "k")
-		r.ticks(silentTicks, r.answerProbes, func() { r.resolve(2, 20+ports.Timestamp(r.now)) })
-		require.NotContains(t, r.effects(), "cancel")
+		r.ticks(probeTicks+pingTicks-1, r.answerProbes, func() { r.resolve(2, r.pdTime()) })
+		require.Equal(t, "ping", r.effects())
 		r.ticks(1)
-		require.Contains(t, r.effects(), "cancel; open 1; register 1 [a,f) from 10; register 3 [k,q) from 10")
+		require.Equal(t, "cancel; open 1; register 1 [a,f) from 10; register 3 [k,q) from 10", r.effects())
 		require.Equal(t, []NoticeKind{NoticeSilent}, r.notices())
 	})
 	t.Run("a scan gets more time with each attempt", func(t *testing.T) {
 		r := newRig(t, Spec{})
 		r.begin()
-		for n := range maxTimeouts + 2 {
+		for n := range 3 {
 			r.effects()
-			r.ticks(scanTicks<<min(n, maxTimeouts), r.answerProbes)
+			r.ticks(scanTicks<<n, answerPings(r))
+			answerPings(r)()
 			require.Empty(t, r.effects())
-			r.ticks(1+maxRest, r.answerProbes)
-			require.Equal(t, "cancel; open 1; register 1 [a,q) from 10", r.effects())
+			for r.log == nil || r.spans.all[0].state != spanScanning {
+				r.ticks(1, answerPings(r))
+			}
+			require.Contains(t, r.effects(), "register 1 [a,q) from 10")
 			r.rows(1) // the silence begins anew
 		}
 	})
 	t.Run("one region", func(t *testing.T) {
-		r, ts := live(t, Spec{}, "f", "k"), start
-		r.ticks(silentTicks+1, func() {
-			ts++
-			r.resolve(1, ts)
-			r.resolve(2, ts)
+		r := live(t, Spec{}, "f", "k")
+		r.ticks(1+silentTicks+1, func() {
+			r.resolve(1, r.pdTime())
+			r.resolve(2, r.pdTime())
 		})
 		require.Equal(t, "deregister 3; register 3 [k,q) from 10", r.effects())
 	})
+	t.Run("a long interval is none", func(t *testing.T) {
+		r := live(t, Spec{})
+		for round := range 6 {
+			if round < 2 {
+				r.ticks(40, answerPings(r))
+				answerPings(r)()
+			} else {
+				r.ticks(40, r.answerProbes)
+			}
+			r.resolve(1, r.pdTime())
+			require.NotEmpty(t, r.next())
+			require.Empty(t, r.effects())
+		}
+	})
+}
+
+func TestRegionsShareRequestIDsAfterAnyNumberOfErrors(t *testing.T) {
+	const regions = 200
+	r := live(t, Spec{}, manyBounds(regions)...)
+	for i := range 30 * regions {
+		r.regionError(ports.RegionID(1+i*i%regions), ports.FaultNotLeader)
+		if i%10 == 0 {
+			r.ticks(1)
+			for region := range ports.RegionID(regions) {
+				r.resolve(region+1, r.pdTime())
+			}
+		}
+	}
+	requests := map[uint64]bool{}
+	for _, g := range r.registered {
+		requests[g.Request] = true
+	}
+	require.Less(t, len(requests), regions/10)
+	require.LessOrEqual(t, r.feeds[0].ids, idsPerSpan*regions+spareIDs)
+}
+
+func TestStoreVersionIsCheckedForEachFeed(t *testing.T) {
+	r := newRig(t, Spec{})
+	stores := smtest.Up(1, 2)
+	stores[0].Version = "8.5.7"
+	r.env.Stores = stores
+	version := func(v string) ports.Event {
+		return ports.Event{Kind: ports.EventPlaced, Stores: []ports.Store{{ID: 1, Version: v}}}
+	}
+	r.begin()
+	r.answer(sm.EffectQuery, ports.Event{Kind: ports.EventRefused, Cause: ports.Cause{Kind: ports.CauseTimeout}})
+	require.Empty(t, r.effects())
+	r.answer(sm.EffectQuery, version("8.5.4"))
+	r.regionError(1, ports.FaultNotLeader)
+	require.Equal(t, "open 1; register 1 [a,q) from 10; register 1 [a,q) from 10", r.effects())
+	r.breakFeed(1, ports.CauseConnection)
+	r.ticks(1)
+	r.answer(sm.EffectQuery, version("8.5.3"))
+	require.Equal(t, "cancel", r.effects())
+	require.Equal(t, sm.FailUnsupported, r.Failure().Code)
 }
 
 // The rig checks the bounds of each registration.

@@ -5,26 +5,48 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tikvx/tikvx/core/route"
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // CloneInto implements [sm.Cloneable]. The clone shares the bytes of keys and values, which the machine never changes.
 func (w *Watch) CloneInto(dst *Watch) {
 	*dst = *w
-	l := &dst.spans
-	l.all, l.free, l.queue, l.byID = slices.Clone(l.all), slices.Clone(l.free), slices.Clone(l.queue), maps.Clone(l.byID)
-	for i := range l.all {
-		l.all[i].prewrites = l.all[i].prewrites.clone()
-	}
-	dst.locators = make([]locator, len(w.locators))
+	dst.spans = w.spans.clone()
+	dst.locators = slices.Clone(w.locators)
 	for i := range w.locators {
-		dst.locators[i].busy, dst.locators[i].span = w.locators[i].busy, w.locators[i].span
+		dst.locators[i].call = route.Call{}
 		w.locators[i].call.CloneInto(&dst.locators[i].call)
 	}
-	dst.locks = lockWork{queue: slices.Clone(w.locks.queue), running: w.locks.running, maxTS: w.locks.maxTS}
-	w.locks.resolver.CloneInto(&dst.locks.resolver)
-	dst.feeds, dst.buffer.entries = slices.Clone(w.feeds), w.buffer.clone()
-	dst.batch.Changes, dst.report.notices = slices.Clone(w.batch.Changes), slices.Clone(w.report.notices)
+	dst.feeds = slices.Clone(w.feeds)
+	for i := range w.feeds {
+		dst.feeds[i].uses = maps.Clone(w.feeds[i].uses)
+	}
+	dst.stall.search = w.stall.search.clone()
+	dst.buffer.entries = w.buffer.clone()
+	dst.caller.batch.Changes = slices.Clone(w.caller.batch.Changes)
+	dst.report.notices = slices.Clone(w.report.notices)
+}
+
+func (l *spanList) clone() spanList {
+	c := spanList{
+		all: slices.Clone(l.all), free: slices.Clone(l.free), queue: slices.Clone(l.queue), byID: maps.Clone(l.byID),
+		low: l.low, atLow: l.atLow,
+	}
+	for i := range c.all {
+		c.all[i].prewrites = c.all[i].prewrites.clone()
+	}
+	return c
+}
+
+func (s *search) clone() search {
+	c := *s
+	c.page = slices.Clone(s.page)
+	c.call = route.Call{}
+	s.call.CloneInto(&c.call)
+	s.resolver.CloneInto(&c.resolver)
+	return c
 }
 
 func (s *entries) clone() entries {
@@ -44,7 +66,8 @@ func (w *Watch) Fingerprint(h *sm.Hash) {
 	h.Range(w.spec.Range)
 	h.TS(w.spec.After)
 	h.Int(w.spec.Buffer)
-	h.Bool(w.spec.First)
+	h.Uint(uint64(w.spec.Mode))
+	h.Bool(w.spec.WithoutPrevious)
 	h.Attributes(&w.spec.Attributes)
 	h.Uint(uint64(w.state))
 	h.Bytes(w.prefix)
@@ -58,26 +81,26 @@ func (w *Watch) Fingerprint(h *sm.Hash) {
 		h.Bool(w.locators[i].busy)
 		h.Int(w.locators[i].span)
 		w.locators[i].call.Fingerprint(h)
+		h.Gen(w.locators[i].query)
 	}
 	h.Int(len(w.feeds))
 	for i := range w.feeds {
 		w.feeds[i].fingerprint(h)
 	}
-	h.Uint(w.request)
 	h.Uint(uint64(w.timeouts))
-	w.locks.fingerprint(h)
-	w.check.Fingerprint(h)
-	h.TS(w.checking)
-	h.TS(w.unchecked)
+	w.stall.fingerprint(h)
+	w.safePoint.check.Fingerprint(h)
+	h.TS(w.safePoint.checking)
+	h.TS(w.safePoint.queued)
 	w.buffer.fingerprint(h)
-	h.Int(w.prewriteBytes)
-	h.Int(w.lentBytes)
-	h.TS(w.ceiling)
-	h.Int(w.oversize)
-	h.TS(w.yielded)
-	h.Instant(w.yieldedAt)
-	h.Bool(w.wanted)
-	h.TS(w.found)
+	h.Int(w.buffer.prewriteBytes)
+	h.TS(w.buffer.ceiling)
+	h.Int(w.buffer.oversize)
+	h.TS(w.caller.through)
+	h.Instant(w.caller.at)
+	h.Bool(w.caller.waiting)
+	h.Int(w.caller.bytes)
+	h.TS(w.caller.found)
 	w.failure.Fingerprint(h)
 }
 
@@ -97,14 +120,18 @@ func (l *spanList) fingerprint(h *sm.Hash) {
 func (s *span) fingerprint(h *sm.Hash) {
 	h.Range(s.keys)
 	h.Int(s.next)
-	h.Uint(uint64(s.state)<<48 | uint64(s.failures)<<40 | uint64(s.rest)<<32 | uint64(s.silent)<<16 | uint64(s.held))
+	h.Uint(uint64(s.state)<<48 | uint64(s.failures)<<40 | uint64(s.backoff)<<32 | uint64(s.silent)<<16 | uint64(s.idle))
 	h.TS(s.resolved)
-	h.Uint(s.id.Request)
-	h.Uint(uint64(s.id.Region))
-	h.Uint(uint64(s.store))
 	h.TS(s.lockFree)
-	h.Bool(s.nearRaw)
-	h.Bool(s.lossy)
+	h.TS(s.scanResolves)
+	for _, id := range [...]ports.FeedID{s.id, s.companion} {
+		h.Uint(id.Request)
+		h.Uint(uint64(id.Region))
+	}
+	h.Uint(uint64(s.store))
+	for _, flag := range [...]bool{s.interrupted, s.staleLock, s.blocked, s.nearRaw, s.dropped} {
+		h.Bool(flag)
+	}
 	s.prewrites.fingerprint(h)
 }
 
@@ -138,25 +165,51 @@ func (f *feed) fingerprint(h *sm.Hash) {
 	h.Endpoint(f.to)
 	h.Gen(f.probe)
 	h.Gen(uint32(f.stream))
-	h.Uint(uint64(f.silent))
-	h.Int(f.registrations)
+	for _, ticks := range [...]uint16{f.silent, f.pingedAt, f.sinceResolved, f.gaps[0], f.gaps[1]} {
+		h.Uint(uint64(ticks))
+	}
+	h.Int(f.spans)
 }
 
-func (l *lockWork) fingerprint(h *sm.Hash) {
-	h.Int(len(l.queue))
-	for i := range l.queue {
-		h.Range(l.queue[i].keys)
-		h.Int(l.queue[i].first)
-		h.TS(l.queue[i].resolved)
-		h.TS(l.queue[i].holder)
+func (s *stall) fingerprint(h *sm.Hash) {
+	h.Uint(uint64(s.state)<<8 | uint64(s.backoff))
+	s.search.fingerprint(h)
+	fingerprintRanges(h, s.ranges)
+	s.blocker.fingerprint(h)
+}
+
+func (s *search) fingerprint(h *sm.Hash) {
+	h.Uint(uint64(s.state))
+	fingerprintRanges(h, s.ranges)
+	h.Bytes(s.from)
+	h.Bytes(s.pageEnd)
+	h.TS(s.maxTS)
+	h.Attributes(&s.attributes)
+	s.call.Fingerprint(h)
+	s.resolver.Fingerprint(h)
+	h.Int(len(s.page))
+	for _, p := range s.page {
+		p.fingerprint(h)
 	}
-	h.Bool(l.running)
-	h.TS(l.maxTS)
-	l.resolver.Fingerprint(h)
+	h.TS(s.lockFree)
+	s.blocker.fingerprint(h)
+	s.failure.Fingerprint(h)
+}
+
+func (p prewrite) fingerprint(h *sm.Hash) {
+	h.TS(p.startTS)
+	h.Bytes(p.key)
+}
+
+func fingerprintRanges(h *sm.Hash, ranges []ports.KeyRange) {
+	h.Int(len(ranges))
+	for _, r := range ranges {
+		h.Range(r)
+	}
 }
 
 // String implements [sm.Machine].
 func (w *Watch) String() string {
 	return fmt.Sprintf("watch.Watch %s, %d of %d spans registered on %d stores", watchStates[w.state],
-		len(w.spans.byID), len(w.spans.all)-len(w.spans.free), len(w.feeds))
+		w.registeredSpans(), len(w.spans.all)-len(w.spans.free), len(w.feeds))
 }

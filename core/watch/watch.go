@@ -1,14 +1,37 @@
 package watch
 
 import (
+	"strconv"
 	"time"
 
-	"github.com/tikvx/tikvx/core/gc"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
 )
+
+// Mode selects the results of a watch.
+type Mode uint8
+
+const (
+	// Changes yields batches of changes.
+	Changes Mode = iota
+	// FirstCommit ends the watch at the first commit that a store reports: see [Watch.Found]. There are no batches.
+	FirstCommit
+	// AfterSnapshot is like Changes, but starts at a new timestamp instead of [Spec].After. Two empty batches with that
+	// timestamp come first. The caller scans the snapshot after the first one. The second one confirms that GC had not
+	// passed the snapshot when the scan ended.
+	AfterSnapshot
+)
+
+// String returns the mode's name.
+func (m Mode) String() string {
+	names := [...]string{Changes: "changes", FirstCommit: "first commit", AfterSnapshot: "after snapshot"}
+	if int(m) < len(names) {
+		return names[m]
+	}
+	return "Mode(" + strconv.Itoa(int(m)) + ")"
+}
 
 // Spec describes a watch.
 type Spec struct {
@@ -18,9 +41,10 @@ type Spec struct {
 	After ports.Timestamp
 	// Buffer limits the bytes of changes and prewrites, including the batch that the caller is processing.
 	Buffer int
-	// First ends the watch at the first commit that a store reports: see [Watch.Found]. There are no batches then.
-	First      bool
-	Attributes ports.Attributes
+	Mode   Mode
+	// WithoutPrevious drops the previous values of changes on arrival.
+	WithoutPrevious bool
+	Attributes      ports.Attributes
 }
 
 // Batch has the changes after the previous batch and up to Through, by commit_ts, start_ts and key.
@@ -32,12 +56,17 @@ type Batch struct {
 // Demand is the value of an EventLearn's fact. It says that the caller has processed its batch and waits for the next.
 type Demand struct{}
 
+// Scanned is the value of an EventLearn's fact. It says that the caller's scan of a snapshot has advanced, so that the
+// watch reports no stall.
+type Scanned struct{}
+
 // Watch is the root machine of a watch. It runs in the background, so that its feeds are read while the caller
 // processes a batch. After each step the runner calls [Watch.TakeBatch]. The first batch needs no [Demand].
 //
-//	idle ──Start──▶ fetching ──timestamp──▶ checking ──safe point──▶ following ──at the ceiling──▶ paused
-//	                                                                     ▲                           │
-//	                                                                     └──Demand, all is yielded───┘
+//	                    ┌──AfterSnapshot──▶ snapshot ──Demand──┐
+//	idle ──Start──▶ fetching ─────────timestamp────────▶ checking ──safe point──▶ following ──at the ceiling──▶ paused
+//	                                                                                  ▲                           │
+//	                                                                                  └──Demand, all is yielded───┘
 //	any state ──Cancel, a final error, or the first commit──▶ finished
 //
 // It has no deadline: every request that times out is sent again. Not safe for concurrent use.
@@ -49,40 +78,34 @@ type Watch struct {
 	// timer is the generation of the next tick.
 	timer uint32
 	fetch ts.Fetch
-	// clock is the timestamp that the watch fetched at its start.
+	// clock is the newest timestamp that the watch has fetched.
 	clock sm.Clock
 
 	spans    spanList
 	locators []locator
 	feeds    []feed
-	// request is the request ID of new registrations. It grows whenever a registration ends, so no ID is used twice.
-	request uint64
 	// timeouts counts the ticks at which silence has ended a registration, since Through last advanced.
-	timeouts uint8
-	locks    lockWork
+	timeouts  uint8
+	stall     stall
+	safePoint safePointCheck
+	buffer    buffer
+	caller    caller
 
-	// check compares checking with the safe point. unchecked is the lowest checkpoint of the scans that have ended since
-	// that check began. Each is noLimit if there is none.
-	check               gc.Check
-	checking, unchecked ports.Timestamp
-
-	buffer buffer
-	// prewriteBytes is the size of the prewrites of all spans. lentBytes is the size of the caller's batch.
-	prewriteBytes, lentBytes int
-	// ceiling is the highest commit_ts that is kept, or noLimit. oversize is not 0 if the changes just above the ceiling
-	// exceed the whole buffer, and is the size that they had reached.
-	ceiling  ports.Timestamp
-	oversize int
-
-	// yielded is the Through of the last batch, and yieldedAt its time. wanted is set while the caller waits for a batch.
-	yielded   ports.Timestamp
-	yieldedAt ports.Instant
-	wanted    bool
-	batch     Batch `fp:"-"`
-
-	found   ports.Timestamp
 	failure sm.FailureRef
 	report  report `fp:"-"`
+}
+
+// caller is what the watch has handed to its caller.
+type caller struct {
+	// through is the Through of the last batch, and at is its time.
+	through ports.Timestamp
+	at      ports.Instant
+	// waiting is set while the caller waits for a batch. Otherwise bytes is the size of the batch that it processes.
+	waiting bool
+	bytes   int
+	// batch is the result of the last step, until TakeBatch. found is the result of FirstCommit.
+	batch Batch `fp:"-"`
+	found ports.Timestamp
 }
 
 type watchState uint8
@@ -90,19 +113,20 @@ type watchState uint8
 const (
 	watchIdle watchState = iota
 	watchFetching
+	watchSnapshot
 	watchChecking
 	watchFollowing
 	watchPaused
 	watchFinished
 )
 
-var watchStates = [...]string{"idle", "fetching", "checking", "following", "paused", "finished"}
+var watchStates = [...]string{"idle", "fetching", "snapshot", "checking", "following", "paused", "finished"}
 
 // The addresses of the children. Locator i has the hop hopLocators+i.
 const (
 	hopFetch = 1 + iota
 	hopSafePoint
-	hopLocks
+	hopSearch
 	hopLocators
 )
 
@@ -121,24 +145,36 @@ const (
 // Init prepares the machine, and EventStart starts it.
 func (w *Watch) Init(spec Spec) {
 	*w = Watch{
-		spec: spec, request: 1, checking: noLimit, unchecked: spec.After, ceiling: noLimit, yielded: spec.After,
-		wanted: true,
+		spec:      spec,
+		safePoint: safePointCheck{checking: noLimit, queued: noLimit},
+		buffer:    buffer{ceiling: noLimit},
+		caller:    caller{through: spec.After, waiting: true},
 	}
 }
 
 // TakeBatch returns the batch that the last step has completed, if there is one. The caller owns its memory.
 func (w *Watch) TakeBatch() (Batch, bool) {
-	b := w.batch
-	w.batch = Batch{}
+	b := w.caller.batch
+	w.caller.batch = Batch{}
 	return b, b.Through != 0
 }
 
-// Found returns the commit timestamp that has ended a watch with [Spec].First, or 0.
-func (w *Watch) Found() ports.Timestamp { return w.found }
+// Through returns the Through of the last batch, or else the watch's start. With [FirstCommit], the range has no change
+// between the start and that timestamp.
+func (w *Watch) Through() ports.Timestamp { return w.caller.through }
+
+// Found returns the commit timestamp that has ended a watch with [FirstCommit], or 0.
+func (w *Watch) Found() ports.Timestamp { return w.caller.found }
 
 // Oversize returns the commit timestamp whose changes exceed the buffer, and the size that they had reached. It is
 // meaningful once the machine is Done with neither a failure nor [Watch.Found].
-func (w *Watch) Oversize() (commitTS ports.Timestamp, size int) { return w.ceiling + 1, w.oversize }
+func (w *Watch) Oversize() (commitTS ports.Timestamp, size int) {
+	return w.buffer.ceiling + 1, w.buffer.oversize
+}
+
+// AheadOfPD reports whether PD has not reached the watch's start. The watch then fails with [sm.FailMisuse]. Any other
+// misuse concerns the range.
+func (w *Watch) AheadOfPD() bool { return w.clock.TS != 0 && w.spec.After > w.clock.TS }
 
 // Failure returns the reason why the watch has ended, or the zero Failure.
 func (w *Watch) Failure() *sm.Failure { return w.failure.OrZero() }
@@ -159,7 +195,7 @@ func (w *Watch) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case w.state == watchIdle:
 		return
 	case ev.Kind == ports.EventLearn:
-		w.wanted, w.lentBytes = true, 0
+		w.onCaller(ev.Fact)
 	case env.Hop(ev) != 0:
 		w.stepChild(env, ev, out)
 	case ev.Kind == ports.EventTimer && ev.Tok.Gen == w.timer:
@@ -170,7 +206,7 @@ func (w *Watch) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	w.advance(env, ev.Now, out)
 	if w.state == watchFinished {
 		w.stopFollowing(env, ev.Now, out)
-		w.buffer = buffer{}
+		w.buffer.entries = entries{}
 	}
 }
 
@@ -197,7 +233,8 @@ func (w *Watch) start(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		w.fail(sm.Failure{Code: sm.FailMisuse, Text: problem})
 		return
 	}
-	w.state, w.prefix = watchFetching, env.Codec.Prefix()
+	w.state = watchFetching
+	w.prefix = env.Codec.Prefix()
 	w.startFetch(env, now, out)
 }
 
@@ -207,6 +244,7 @@ func (w *Watch) armTick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	out.Arm(tok, now.Add(Tick), "")
 }
 
+// startFetch fetches a timestamp, for the watch's start or for a search.
 func (w *Watch) startFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	env.Enter(hopFetch)
 	w.fetch.Start(env, now, now.Add(stepTimeout), out)
@@ -216,107 +254,138 @@ func (w *Watch) startFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 // stepChild passes an event to the child that its address names.
 func (w *Watch) stepChild(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	switch hop := env.Hop(ev); {
-	case hop == hopFetch && w.state == watchFetching:
-		env.Enter(hopFetch)
-		w.fetch.Step(env, ev, out)
-		env.Leave()
-		if w.fetch.Done() {
-			w.onFetched(env, ev.Now, out)
-		}
+	case hop == hopFetch && (w.state == watchFetching || w.stall.state == stallFetching):
+		w.stepFetch(env, ev, out)
 	case hop == hopSafePoint:
-		env.Enter(hopSafePoint)
-		w.check.Step(env, ev, out)
-		env.Leave()
-	case hop == hopLocks:
-		w.stepResolver(env, ev, out)
+		w.safePoint.step(env, ev, out)
+	case hop == hopSearch:
+		w.stepSearch(env, ev, out)
 	case hop >= hopLocators && int(hop-hopLocators) < len(w.locators):
 		w.stepLocator(env, ev, int(hop-hopLocators), out)
 	}
 }
 
-func (w *Watch) onFetched(env *sm.Env, now ports.Instant, out *sm.Effects) {
+func (w *Watch) stepFetch(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	env.Enter(hopFetch)
+	w.fetch.Step(env, ev, out)
+	env.Leave()
+	if !w.fetch.Done() {
+		return
+	}
 	switch f := w.fetch.Failure().OrZero(); {
 	case f.Code == sm.FailDeadline:
 		w.notify(Notice{Kind: NoticeUnavailable, Failure: f})
-		w.startFetch(env, now, out)
+		w.startFetch(env, ev.Now, out)
 	case f.Failed():
 		w.fail(*f)
-	case w.spec.After > w.fetch.TS():
-		w.fail(sm.Failure{Code: sm.FailMisuse, Text: FutureText})
+	case w.state == watchFetching:
+		w.clock = sm.Clock{TS: w.fetch.TS(), At: ev.Now}
+		w.onStartFetched(ev.Now)
 	default:
-		w.state, w.clock = watchChecking, sm.Clock{TS: w.fetch.TS(), At: now}
+		w.clock = sm.Clock{TS: max(w.fetch.TS(), w.clock.TS), At: ev.Now}
+		w.startSearch(env, ev.Now, w.fetch.TS(), out)
 	}
 }
 
-// FutureText is the text of the failure for a start that is ahead of PD.
-const FutureText = "PD has not reached it yet"
+func (w *Watch) onStartFetched(now ports.Instant) {
+	switch {
+	case w.spec.Mode == AfterSnapshot:
+		w.state = watchSnapshot
+		w.spec.After = w.clock.TS
+		w.hand(now, Batch{Through: w.spec.After}, 0)
+	case w.AheadOfPD():
+		w.fail(sm.Failure{Code: sm.FailMisuse, Text: "PD has not reached it yet"})
+	default:
+		w.checkStart()
+	}
+}
+
+// checkStart compares the watch's start with the safe point, before any store scans from there.
+func (w *Watch) checkStart() {
+	w.state = watchChecking
+	w.safePoint.add(w.spec.After)
+}
+
+// age estimates how far a timestamp is behind PD's time. It is 0 before the watch has seen a timestamp.
+func (w *Watch) age(env *sm.Env, now ports.Instant, of ports.Timestamp) time.Duration {
+	clock := w.clock
+	if env.Clock.TS > clock.TS {
+		clock = env.Clock
+	}
+	if clock.TS == 0 {
+		return 0
+	}
+	return max(ts.Sub(ts.Add(clock.TS, now.Sub(clock.At)), of), 0)
+}
+
+// onCaller handles a [Demand] or a [Scanned].
+func (w *Watch) onCaller(fact *ports.Fact) {
+	w.report.idle = 0
+	if _, scanned := fact.Value.(*Scanned); scanned {
+		return
+	}
+	w.caller.waiting = true
+	w.caller.bytes = 0
+	if w.state == watchSnapshot {
+		w.checkStart()
+	}
+}
 
 func (w *Watch) onTick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	w.armTick(env, now, out)
 	w.report.due = true
+	w.report.idle++
 	if w.state != watchFollowing {
 		return
 	}
-	if w.tickSpans(out) {
+	feedTimedOut := w.tickFeeds(env, now, out)
+	spanTimedOut := w.tickSpans(out)
+	if feedTimedOut || spanTimedOut {
 		w.timeouts = min(w.timeouts+1, maxTimeouts)
 	}
-	w.tickFeeds(env, now, out)
-	w.findHeldSpans()
+	w.tickStall(env, now, out)
 }
 
 // advance does all that the last event has made possible.
 func (w *Watch) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if w.state == watchFetching || w.state == watchFinished {
+	if w.state == watchFinished {
 		return
 	}
 	w.checkSafePoint(env, now, out)
-	if w.state == watchChecking && w.checking == noLimit {
+	if w.state == watchChecking && w.safePoint.limit() == noLimit {
 		w.follow(w.spec.After)
+		if w.spec.Mode == AfterSnapshot {
+			w.hand(now, Batch{Through: w.spec.After}, 0)
+		}
 	}
-	if w.state == watchFollowing && w.spans.lowest() >= w.ceiling {
+	if w.state == watchFollowing && w.spans.lowest() >= w.buffer.ceiling {
 		w.stopFollowing(env, now, out)
 		w.state = watchPaused
 	}
 	if w.state == watchFollowing || w.state == watchPaused {
 		w.yield(now)
 	}
-	if w.state == watchPaused && w.wanted && w.yielded == w.ceiling {
-		if w.oversize > 0 {
-			w.state = watchFinished
-			return
-		}
-		w.follow(w.ceiling)
+	if w.state == watchPaused && w.caller.waiting && w.caller.through == w.buffer.ceiling {
+		w.resume()
 	}
 	w.startLocators(env, now, out)
-	w.startResolver(env, now, out)
-}
-
-// checkSafePoint compares the checkpoints of finished scans with the safe point, which the stores do not.
-func (w *Watch) checkSafePoint(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	for w.check.Done() {
-		if w.checking != noLimit {
-			switch f := w.check.Failure(); {
-			case f.Code == sm.FailDeadline:
-				w.notify(Notice{Kind: NoticeUnavailable, Failure: &f})
-				w.unchecked = min(w.unchecked, w.checking)
-			case f.Failed():
-				w.fail(f)
-				return
-			}
-		}
-		if w.checking, w.unchecked = w.unchecked, noLimit; w.checking == noLimit {
-			return
-		}
-		env.Enter(hopSafePoint)
-		w.check.Start(env, now, w.checking, now.Add(stepTimeout), out)
-		env.Leave()
-	}
 }
 
 // follow begins to register the whole range from a timestamp.
 func (w *Watch) follow(from ports.Timestamp) {
-	w.state, w.ceiling = watchFollowing, noLimit
+	w.state = watchFollowing
+	w.buffer.ceiling = noLimit
 	w.spans.reset(w.spec.Range, from)
+}
+
+// resume continues above the ceiling, unless the next changes exceed the buffer.
+func (w *Watch) resume() {
+	if w.buffer.oversize > 0 {
+		w.state = watchFinished
+		return
+	}
+	w.follow(w.buffer.ceiling)
+	w.spans.all[0].interrupted = true
 }
 
 // stopFollowing ends all feeds, and all requests for them.
@@ -327,14 +396,15 @@ func (w *Watch) stopFollowing(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	for i := range w.locators {
 		w.cancelLocator(env, now, i, out)
 	}
-	w.cancelResolver(env, now, out)
-	w.feeds, w.spans, w.prewriteBytes = nil, spanList{}, 0
-	w.request++
+	w.cancelSearch(env, now, out)
+	w.feeds = nil
+	w.spans = spanList{}
+	w.buffer.prewriteBytes = 0
 }
 
-// through returns the timestamp up to which all changes are known.
-func (w *Watch) through() ports.Timestamp {
-	through := min(w.ceiling, w.checking, w.unchecked)
+// complete returns the timestamp up to which all changes are known.
+func (w *Watch) complete() ports.Timestamp {
+	through := min(w.buffer.ceiling, w.safePoint.limit())
 	if w.state == watchFollowing {
 		through = min(through, w.spans.lowest())
 	}
@@ -343,21 +413,32 @@ func (w *Watch) through() ports.Timestamp {
 
 // yield completes a batch if the caller waits for one and there is progress.
 func (w *Watch) yield(now ports.Instant) {
-	through := w.through()
-	if !w.wanted || through <= w.yielded {
+	through := w.complete()
+	if !w.caller.waiting || through <= w.caller.through {
 		return
 	}
-	if !w.buffer.hasUpTo(through) && w.state != watchPaused && w.yieldedAt != 0 && now < w.yieldedAt.Add(emptyBatchGap) {
+	tooSoon := w.caller.at != 0 && now < w.caller.at.Add(emptyBatchGap)
+	if tooSoon && w.state != watchPaused && !w.buffer.hasUpTo(through) {
 		return
 	}
 	batch, size := w.buffer.take(through)
-	w.yielded, w.yieldedAt, w.timeouts = batch.Through, now, 0
-	if w.spec.First {
-		return
+	w.hand(now, batch, size)
+}
+
+// hand hands a batch of the given size to the caller. With FirstCommit it only records the progress.
+func (w *Watch) hand(now ports.Instant, batch Batch, size int) {
+	w.timeouts = 0
+	w.report.moved(len(batch.Changes))
+	w.caller = caller{through: batch.Through, at: now, waiting: true}
+	if w.spec.Mode != FirstCommit {
+		w.caller.waiting = false
+		w.caller.batch = batch
+		w.caller.bytes = size
 	}
-	w.batch, w.lentBytes, w.wanted = batch, size, false
-	w.report.Changes += len(w.batch.Changes)
 }
 
 // fail ends the watch. Step then closes the feeds.
-func (w *Watch) fail(f sm.Failure) { w.state, w.failure = watchFinished, sm.Refer(f) }
+func (w *Watch) fail(f sm.Failure) {
+	w.state = watchFinished
+	w.failure = sm.Refer(f)
+}

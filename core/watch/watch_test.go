@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -39,6 +40,7 @@ func TestFinalErrors(t *testing.T) {
 		"no service":    {func(r *rig) { r.breakFeed(1, ports.CauseUnimplemented) }, sm.FailUnsupported},
 		"rejected":      {func(r *rig) { r.breakFeed(1, ports.CauseRejected) }, sm.FailRejected},
 		"incompatible":  {event(ports.FeedIncompatible), sm.FailUnsupported},
+		"too old":       {event(ports.FeedTooOld), sm.FailTooOld},
 		"other cluster": {event(ports.FeedOtherCluster), sm.FailRejected},
 		"wrong reply": {func(r *rig) {
 			r.post(ports.Event{Kind: ports.EventReply, Tok: ports.Tok{Gen: uint32(r.streams[2])}, Reply: &ports.GetReply{}})
@@ -80,7 +82,7 @@ func TestNoBatchPassesAScanBeforeTheSafePointIsChecked(t *testing.T) {
 	for safePoint, want := range map[ports.Timestamp]string{start: "b=1@21 through 50", start + 1: ""} {
 		r := newRig(t, Spec{})
 		r.begin()
-		r.env.SafePoint.Checked = true
+		r.env.SafePoint = sm.SafePoint{Checked: true, Until: ports.Never} // the cached one does not count
 		r.rows(1, committed("b=1", 21), initialized)
 		r.resolve(1, 50)
 		require.Empty(t, r.next())
@@ -105,91 +107,20 @@ func TestEmptyBatchesComeAboutOnceASecond(t *testing.T) {
 	require.Len(t, r.batches, 3, "changes do not wait")
 }
 
-// held returns a watch whose first two regions have been held at 20 for long enough, and the lock scans that it sent.
-func held(t *testing.T, reply func(ports.Request) ports.Reply) (r *rig, repeat func()) {
-	r, now := live(t, Spec{}, "f", "k"), ports.Timestamp(30)
-	r.reply = reply
-	r.rows(1, prewritten("b=1", 20))
-	repeat = func() {
-		now++
-		r.resolve(1, 20)
-		r.resolve(2, 20)
-		r.resolve(3, now)
-	}
-	r.ticks(heldTicks-1, repeat)
-	return r, repeat
-}
-
-func TestHeldResolvedTimestampMakesTheWatchResolveLocks(t *testing.T) {
-	lock := ports.Lock{Key: []byte("b"), Primary: []byte("b"), StartTS: 20, TTL: 1}
-	alive := ports.Lock{StartTS: 20, TTL: 1 << 40}
-	for name, c := range map[string]struct {
-		status ports.CheckTxnStatusReply
-		want   []NoticeKind
-	}{
-		"dead":    {ports.CheckTxnStatusReply{CommitTS: 21}, nil},
-		"alive":   {ports.CheckTxnStatusReply{TTL: alive.TTL, Lock: &alive}, []NoticeKind{NoticeHeld}},
-		"refused": {ports.CheckTxnStatusReply{Err: &ports.KeyError{Kind: ports.KeyAbort}}, []NoticeKind{NoticeUnresolved}},
-	} {
-		var scanned []ports.KeyRange
-		r, repeat := held(t, func(req ports.Request) ports.Reply {
-			switch req := req.(type) {
-			case *ports.ScanLockRequest:
-				if scanned = append(scanned, req.Range); req.Range.Contains(lock.Key) {
-					return &ports.ScanLockReply{Locks: []ports.Lock{lock}}
-				}
-			case *ports.CheckTxnStatusRequest:
-				return &c.status
-			}
-			return nil
-		})
-		require.Empty(t, scanned, name)
-		r.ticks(1, repeat)
-		require.Equal(t, []ports.KeyRange{keys("a", "f"), keys("f", "k")}, scanned, name)
-		for len(r.pending) > 0 {
-			r.answer(sm.EffectArm, ports.Event{Kind: ports.EventTimer})
-		}
-		require.Equal(t, c.want, r.notices(), name)
-		r.ticks(10*heldTicks, repeat)
-		require.Empty(t, r.effects(), name)
-	}
-}
-
-// The store still tracks a lock that was removed without a write record.
-func TestHeldSpanWithoutLocksAdvancesAfterANewScan(t *testing.T) {
-	r, repeat := held(t, nil)
-	r.next()
-	r.ticks(1, repeat)
-	require.Contains(t, r.effects(), "deregister 1; deregister 2")
-	require.Len(t, r.spans.byID, 3)
-	lockFree := r.spans.all[0].lockFree
-	require.Greater(t, lockFree, ports.Timestamp(21))
-	r.rows(1, committed("b=1", 21), ports.FeedRow{Kind: ports.RowInitialized})
-	require.EqualValues(t, 20, r.through())
-	r.rows(2, ports.FeedRow{Kind: ports.RowInitialized})
-	r.resolve(3, current)
-	require.Equal(t, lockFree, r.through())
-	require.Contains(t, r.next(), "b=1")
-}
-
-func TestSearchForLocksPassesOnlyItsOwnSpans(t *testing.T) {
-	for name, c := range map[string]struct {
-		searched heldRange
-		want     []ports.RegionID
-	}{
-		"in the middle":       {heldRange{keys: keys("c", "k"), first: 1}, []ports.RegionID{2, 3}},
-		"last span has grown": {heldRange{keys: keys("c", "g"), first: 1}, []ports.RegionID{2}},
-		"index was reused":    {heldRange{keys: keys("c", "k"), first: 3}, nil},
-	} {
-		r := live(t, Spec{}, "c", "f", "k")
-		var out sm.Effects
-		c.searched.resolved = start
-		r.passRemovedLocks(&c.searched, 50, &out)
-		var passed []ports.RegionID
-		for _, e := range out.List {
-			passed = append(passed, e.Registration.Region)
-		}
-		require.Equal(t, c.want, passed, name)
+func TestSnapshotIsConfirmedByASafePointAfterItsScan(t *testing.T) {
+	snapshot := fmt.Sprint("through ", uint64(current))
+	for safePoint, want := range map[ports.Timestamp]string{current: snapshot, current + 1: ""} {
+		r := newRig(t, Spec{Mode: AfterSnapshot})
+		r.env.SafePoint = sm.SafePoint{Checked: true, Until: ports.Never}
+		r.begin()
+		r.post(ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{Value: &Scanned{}}})
+		require.Empty(t, r.pending)
+		require.Equal(t, snapshot, r.next())
+		require.Empty(t, r.batches)
+		r.env.SafePoint.TS = safePoint
+		r.answer(sm.EffectAsk, ports.Event{Kind: ports.EventTell})
+		require.Equal(t, want, r.next())
+		require.Equal(t, want == "", r.Failure().Code == sm.FailTooOld)
 	}
 }
 
@@ -208,6 +139,7 @@ func TestReports(t *testing.T) {
 	}, p)
 	require.Len(t, notices, 1)
 	require.Contains(t, notices[0].Kind.String(), "has ended")
+	require.Equal(t, "first commit, Mode(9)", fmt.Sprintf("%v, %v", FirstCommit, Mode(9)))
 	require.Equal(t, "NoticeKind(99)", NoticeKind(99).String())
 
 	r.env.Clock = sm.Clock{TS: ts.Add(current, time.Minute), At: r.now}
@@ -218,10 +150,12 @@ func TestReports(t *testing.T) {
 }
 
 func TestMachineContract(t *testing.T) {
-	r, repeat := held(t, nil)
+	r, repeat := stalled(t, Spec{}, nil)
 	r.manual = true
 	r.rows(2, committed("g=1", 21))
 	r.ticks(2, repeat)
+	r.answer(sm.EffectTimestamp, ports.Event{Kind: ports.EventTimestamp, TS: current})
+	r.stall.search.page = []prewrite{{startTS: 20}}
 	r.regionError(3, ports.FaultNotLeader)
 	r.spans.free, r.spans.queue = []int{7}, []int{7}
 	smtest.Contract(t, &r.Watch)

@@ -14,11 +14,13 @@ import (
 // changeSize is the size of each change of the model in the watch's buffer.
 const changeSize = 128 + 3
 
-// request is a locator's request in flight.
+// request is a locator's or a search's request in flight.
 type request struct {
 	tok    ports.Tok
 	store  ports.StoreID
 	region ports.RegionVersion
+	// search is nil for a locator.
+	search *ports.ScanLockRequest
 }
 
 // state is the cluster with the watch and its caller.
@@ -39,7 +41,7 @@ type state struct {
 
 func newState(config *Config) *state {
 	knobs := sm.DefaultKnobs()
-	s := &state{cluster: newCluster(config), env: sm.Env{Knobs: &knobs, Stores: smtest.Up(1, 2)}}
+	s := &state{cluster: newCluster(config), env: sm.Env{Knobs: &knobs, Stores: smtest.Up(1, 2), Txns: smtest.Txns{}}}
 	s.through = s.now
 	s.loadRegions()
 	s.machine.Init(watch.Spec{
@@ -133,10 +135,12 @@ func (s *state) perform(e *sm.Effect, events []ports.Event) []ports.Event {
 	case sm.EffectProbe:
 		return append(events, ports.Event{Kind: ports.EventProbed, Tok: e.Tok})
 	case sm.EffectSend:
-		if e.Request.Verb() == ports.VerbScanLock {
-			return append(events, ports.Event{Kind: ports.EventReply, Tok: e.Tok, Reply: &ports.ScanLockReply{}})
+		if q, ok := e.Request.(*ports.CheckTxnStatusRequest); ok {
+			alive := &ports.CheckTxnStatusReply{TTL: lockTTL, Lock: &ports.Lock{StartTS: q.LockTS, TTL: lockTTL}}
+			return append(events, ports.Event{Kind: ports.EventReply, Tok: e.Tok, Reply: alive})
 		}
-		s.requests = append(s.requests, request{e.Tok, e.To.Store, e.Header.Region})
+		search, _ := e.Request.(*ports.ScanLockRequest)
+		s.requests = append(s.requests, request{e.Tok, e.To.Store, e.Header.Region, search})
 	case sm.EffectOpenFeed:
 		s.feeds = append(s.feeds, feed{store: e.To.Store, stream: e.Stream})
 	case sm.EffectCancel:
@@ -145,6 +149,10 @@ func (s *state) perform(e *sm.Effect, events []ports.Event) []ports.Event {
 		}
 	case sm.EffectRegister:
 		r := e.Registration
+		if r.Region == 0 { // the store answers a ping
+			tok := ports.Tok{Gen: uint32(e.Stream)}
+			return append(events, ports.Event{Kind: ports.EventReply, Tok: tok, Reply: &ports.FeedReply{}})
+		}
 		s.feeds[n].requests = append(s.feeds[n].requests, registration{
 			id: r.FeedID, version: r.Epoch.Version, start: r.Range.Start[0], end: r.Range.End[0], checkpoint: r.Checkpoint,
 		})
@@ -157,12 +165,17 @@ func (s *state) perform(e *sm.Effect, events []ports.Event) []ports.Event {
 	return events
 }
 
-// serve makes a store answer a locator's request.
+// serve makes a store answer a request.
 func (s *state) serve(i int) {
-	r, reply := s.requests[i], &ports.RawScanReply{}
+	r := s.requests[i]
 	s.requests = slices.Delete(s.requests, i, i+1)
+	var header ports.ReplyHeader
 	if !s.serves(r.store, r.region.ID, r.region.Epoch.Version) {
-		reply.Fault = &ports.RegionFault{Kind: ports.FaultEpochNotMatch}
+		header.Fault = &ports.RegionFault{Kind: ports.FaultEpochNotMatch}
+	}
+	var reply ports.Reply = &ports.RawScanReply{ReplyHeader: header}
+	if r.search != nil {
+		reply = &ports.ScanLockReply{ReplyHeader: header, Locks: s.scanLocks(r.search)}
 	}
 	s.post(ports.Event{Kind: ports.EventReply, Tok: r.tok, Reply: reply})
 }

@@ -1,6 +1,7 @@
 package watchmodel
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/tikvx/tikvx/core/key"
@@ -82,16 +83,16 @@ type feed struct {
 
 // cluster is the model of the stores and of PD.
 type cluster struct {
-	config         *Config
-	now            ports.Timestamp
-	safePoint      ports.Timestamp
-	regions        []region
-	txns           []txn
-	writes         []write
-	feeds          []feed
-	splits, merges int
-	breaks, gcs    int
-	resolves       int
+	config           *Config
+	now              ports.Timestamp
+	safePoint        ports.Timestamp
+	regions          []region
+	txns             []txn
+	writes           []write
+	feeds            []feed
+	splits, merges   int
+	breaks, gcs      int
+	resolves, stalls int
 }
 
 func newCluster(config *Config) cluster {
@@ -171,14 +172,17 @@ func (c *cluster) advance(t int) {
 	case unwritten >= 0:
 		c.writes[unwritten].flushes++
 		c.publish(unwritten, ports.RowPrewrite)
-	case x.commitTS == 0 && !spec.Rollback:
+	case x.commitTS == 0 && !spec.Rollback && !spec.Vanish:
 		x.commitTS = c.timestamp()
 	default:
 		i, row := slices.IndexFunc(c.writes, func(w write) bool { return w.txn == t && !w.finished }), ports.RowCommit
-		if c.writes[i].finished = true; spec.Rollback {
+		c.writes[i].finished = true
+		if spec.Rollback {
 			row = ports.RowRollback
 		}
-		c.publish(i, row)
+		if !spec.Vanish {
+			c.publish(i, row)
+		}
 	}
 }
 
@@ -256,7 +260,7 @@ func (c *cluster) scan(f *feed, r *registration) {
 func (c *cluster) resolvedOf(r *registration) ports.Timestamp {
 	resolved := c.now
 	for _, w := range c.writes {
-		if w.locked() && r.covers(w.key) {
+		if stale := w.finished && c.config.Txns[w.txn].Vanish; (w.locked() || stale) && r.covers(w.key) {
 			resolved = min(resolved, c.txns[w.txn].startTS)
 		}
 	}
@@ -266,18 +270,31 @@ func (c *cluster) resolvedOf(r *registration) ports.Timestamp {
 	return resolved
 }
 
-// resolve makes the stores send resolved timestamps.
-func (c *cluster) resolve() {
+// resolve makes the stores send resolved timestamps: the new ones, or all.
+func (c *cluster) resolve(all bool) {
 	for n := range c.feeds {
 		f := &c.feeds[n]
 		for i := range f.registrations {
-			if r := &f.registrations[i]; c.resolvedOf(r) != 0 {
-				r.resolved = c.resolvedOf(r)
+			if r := &f.registrations[i]; c.resolvedOf(r) != 0 || all && r.initialized() {
+				r.resolved = cmp.Or(c.resolvedOf(r), r.resolved)
 				f.events = append(f.events, event{id: r.id, kind: ports.FeedResolved, resolved: r.resolved})
 			}
 		}
 	}
 }
+
+// scanLocks answers a search for locks.
+func (c *cluster) scanLocks(q *ports.ScanLockRequest) (locks []ports.Lock) {
+	for _, w := range c.writes {
+		if k, start := []byte{w.key}, c.txns[w.txn].startTS; w.locked() && q.Range.Contains(k) && start <= q.MaxTS {
+			locks = append(locks, ports.Lock{Kind: ports.KindPut, Key: k, Primary: k, StartTS: start, TTL: lockTTL})
+		}
+	}
+	return locks
+}
+
+// lockTTL keeps each transaction alive.
+const lockTTL = 1 << 40
 
 // replace puts new regions in the place of regions[i:j], and ends the registrations of the old ones.
 func (c *cluster) replace(i, j int, regions ...region) {
@@ -335,7 +352,7 @@ func (c *cluster) message(e event) *ports.FeedReply {
 }
 
 func (c *cluster) fingerprint(h *sm.Hash) {
-	for _, n := range [...]int{int(c.now), int(c.safePoint), c.splits, c.merges, c.breaks, c.gcs, c.resolves} {
+	for _, n := range [...]int{int(c.now), int(c.safePoint), c.splits, c.merges, c.breaks, c.gcs, c.resolves, c.stalls} {
 		h.Int(n)
 	}
 	fingerprintRegions(h, c.regions)

@@ -5,6 +5,9 @@ type Txn struct {
 	Keys string
 	// OnePhase commits the keys, which must be in one region, without locks. Rollback rolls them back.
 	OnePhase, Rollback bool
+	// Vanish removes the locks without a row, as a rollback without a record does. The stores track them for good, as they
+	// do while another client watches the region.
+	Vanish bool
 	// Rewrite prewrites each key twice with different values, as two flushes of a pipelined transaction do.
 	Rewrite bool
 	// Early makes the transaction prewrite its keys and get its commit timestamp before the watch's start.
@@ -27,6 +30,8 @@ type Config struct {
 	EarlyResolves bool
 	// LateSnapshots makes a scan's snapshot a step of its own, so that live rows can precede it.
 	LateSnapshots bool
+	// Stalls is how often the watch may stand still for long enough to search for locks, while other steps remain.
+	Stalls int
 	// SlowCaller makes the demand for the next batch a step of its own.
 	SlowCaller bool
 	// Room is the number of changes that the buffer holds, or 0 for any number.
@@ -50,6 +55,11 @@ func Configurations() []Config {
 		{
 			Name: "watch of one region: full buffer", Txns: []Txn{{Keys: "c", OnePhase: true}, {Keys: "b"}},
 			Resolves: 2, Room: 1, SlowCaller: true,
+		},
+		{Name: "watch of one region: stall+break", Txns: one, Resolves: 1, Stalls: 1, Breaks: 1},
+		{
+			Name: "watch of one region: stale lock", Txns: []Txn{{Keys: "c", Vanish: true, Early: true}, {Keys: "b"}},
+			Resolves: 2, Stalls: 1,
 		},
 		{Name: "watch of one region: split", Txns: across, SplitAt: "k", Resolves: 1},
 		{Name: "watch of one region: split+break", Txns: across, SplitAt: "k", Breaks: 1},

@@ -5,8 +5,9 @@
 //
 //   - a transaction begins, prewrites a key, gets its commit timestamp, or commits or rolls back a key,
 //   - a store takes a request of its feed, takes a scan's snapshot, sends a scanned row, or sends resolved timestamps,
-//   - the watch receives a feed's next event, a locator's request is served, or the caller asks for the next batch,
-//   - a fault, as long as the configuration allows one: a split, a merge, a broken stream, or GC.
+//   - the watch receives a feed's next event, a request is served, or the caller asks for the next batch,
+//   - a fault, as long as the configuration allows one: a split, a merge, a broken stream, GC, or a stall
+//     that makes the watch search for locks.
 //
 // Each batch must hold exactly the versions between the previous batch and its Through, in order. The watch must stay
 // within its buffer. It may end only with the error that GC or an oversized transaction explains. When no step is left,

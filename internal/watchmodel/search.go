@@ -22,6 +22,7 @@ const (
 	stepMerge
 	stepBreak
 	stepGC
+	stepStall
 )
 
 // step is a step of the feed, request or transaction i. j is the registration of a stepScan.
@@ -32,7 +33,7 @@ type step struct {
 
 func (s step) String() string {
 	names := [...]string{
-		"receive", "serve", "request", "scan", "demand", "txn", "resolve", "split", "merge", "break", "gc",
+		"receive", "serve", "request", "scan", "demand", "txn", "resolve", "split", "merge", "break", "gc", "stall",
 	}
 	return fmt.Sprintf("%s %d", names[s.kind], s.i)
 }
@@ -81,6 +82,9 @@ func (s *state) options() (steps []step) {
 	if news && s.resolves < c.Resolves {
 		steps = append(steps, step{kind: stepResolve})
 	}
+	if s.stalls < c.Stalls && len(s.feeds) > 0 {
+		steps = append(steps, step{kind: stepStall})
+	}
 	if s.splits < len(c.SplitAt) {
 		steps = append(steps, step{kind: stepSplit})
 	}
@@ -110,7 +114,7 @@ func (s *state) apply(st step) {
 		s.advance(st.i)
 	case stepResolve:
 		s.resolves++
-		s.resolve()
+		s.resolve(false)
 	case stepSplit:
 		s.split()
 	case stepMerge:
@@ -119,6 +123,24 @@ func (s *state) apply(st step) {
 		s.breakFeed(st.i)
 	case stepGC:
 		s.gcs, s.safePoint = s.gcs+1, s.now
+	case stepStall:
+		s.stall()
+	}
+}
+
+// stall lets the time pass after which a watch searches for locks. Before that, the stores repeat their resolved
+// timestamps, and the watch receives all that is in flight.
+func (s *state) stall() {
+	const ticks = 4
+	s.stalls++
+	s.resolve(true)
+	for n := 0; n < len(s.feeds); n++ {
+		for n < len(s.feeds) && len(s.feeds[n].events) > 0 {
+			s.receive(&s.feeds[n])
+		}
+	}
+	for range ticks {
+		s.post(ports.Event{Kind: ports.EventTimer, Tok: s.tick})
 	}
 }
 
@@ -143,7 +165,7 @@ func (s *state) catchUp() string {
 	const maxTicks = 100
 	s.timestamp()
 	for range maxTicks {
-		s.resolve()
+		s.resolve(true)
 		for steps := s.work(); len(steps) > 0 && s.violation == "" && !s.machine.Done(); steps = s.work() {
 			s.apply(steps[0])
 		}

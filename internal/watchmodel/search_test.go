@@ -44,6 +44,7 @@ func drawTxn(t *rapid.T) Txn {
 	return Txn{
 		Keys:     rapid.SampledFrom([]string{"b", "g", "bg", "bm", "bgm", "bcgmn"}).Draw(t, "keys"),
 		Rollback: rapid.IntRange(0, 4).Draw(t, "rollback") == 4, Rewrite: rapid.Bool().Draw(t, "rewrite"),
+		Vanish: rapid.IntRange(0, 4).Draw(t, "vanish") == 4,
 	}
 }
 
@@ -57,7 +58,7 @@ func TestEveryChangeComesOnceAndInOrder(t *testing.T) {
 			Txns:    rapid.SliceOfN(rapid.Custom(drawTxn), 1, 8).Draw(t, "txns"),
 			Merges:  count("merges", 3), Breaks: count("breaks", 3), GCs: count("gcs", 4) / 4,
 			Resolves: count("resolves", 20), EarlyResolves: count("early", 1) == 1, LateSnapshots: count("late", 1) == 1,
-			SlowCaller: count("slow", 1) == 1, Room: count("room", 8),
+			SlowCaller: count("slow", 1) == 1, Room: count("room", 8), Stalls: count("stalls", 8),
 		}
 		c.Txns[0].Early = count("early commit", 1) == 1 && !c.Txns[0].OnePhase
 		require.Empty(t, Walk(c, func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "step") }))

@@ -351,20 +351,6 @@ func TestWatchRefusesBadInput(t *testing.T) {
 	})
 }
 
-func TestWatchAdvisesSplitsAroundKeysThatBeginWithR(t *testing.T) {
-	c := newCluster(t)
-	var log strings.Builder
-	db, _ := c.client("watcher", withLog(&log))
-	f := c.follow(db, c.now())
-	for i := range 20 {
-		c.put("receipt=paid", fmt.Sprint("b=", i))
-		c.idle(200 * time.Millisecond)
-	}
-	require.Contains(t, log.String(), `split the regions at \"r\" and \"s\"`)
-	f.catchUp(10 * time.Second)
-	require.Len(t, f.changes, 20)
-}
-
 func TestWaitForChangeReturnsWithTheCommit(t *testing.T) {
 	c := newCluster(t, "k")
 	c.put("b=before")

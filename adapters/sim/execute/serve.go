@@ -170,6 +170,11 @@ func (srv *Server) finishExecution(s *store.Store, c *network.Call, b *message.R
 	if c.Verb.Raw() && srv.RawPut != nil && c.Header.API != ports.API2 {
 		srv.checkRawPuts(c, b)
 	}
+	if srv.FeedCrash != nil {
+		if reason := srv.FeedCrash(); reason != "" {
+			srv.reportViolation(c, reason)
+		}
+	}
 	srv.Seal(b)
 	srv.Waits.Wake(s, true)
 	srv.Executed(c, s)

@@ -28,6 +28,8 @@ type Server struct {
 	// RawPut is called for each raw key of API v1 that was written to the default column family. It returns why that
 	// crashes TiKV, or "".
 	RawPut func(region ports.RegionID, key []byte) (crashReason string)
+	// FeedCrash is called after each request. It returns why the request's rows crash a change feed's store, or "".
+	FeedCrash func() (crashReason string)
 	// Plugins are the stores' raw coprocessor plug-ins, by name.
 	Plugins map[string]Plugin
 	// Methods are the stores' methods for opaque requests, by name.

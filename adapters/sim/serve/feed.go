@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/wire"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -23,6 +24,8 @@ type feedRelay struct {
 	simulated ports.Feed
 	// version is the version of TiCDC that the first request has named, or nil before it.
 	version *string
+	// origin is the world's Origin when the feed was opened.
+	origin ports.Timestamp
 	// registered has the registrations that have not ended.
 	registered map[ports.FeedID]bool
 }
@@ -39,6 +42,7 @@ func (s *storeServer) serveFeed(stream grpc.ServerStream) error {
 	}
 	r := feedRelay{
 		cluster: c, stream: stream, simulated: c.caller.OpenFeed(c.endpoint(s.id)), registered: map[ports.FeedID]bool{},
+		origin: c.origin(),
 	}
 	defer r.simulated.Cancel()
 	requests, received, next := make(chan []byte), make(chan error, 1), make(eventChan, 1)
@@ -58,7 +62,7 @@ func (s *storeServer) serveFeed(stream grpc.ServerStream) error {
 			if ev.Cause.Kind == ports.CauseUnimplemented {
 				return status.Error(codes.Unimplemented, ev.Cause.Text)
 			}
-			if ev.Kind != ports.EventReply || s.disconnected() {
+			if ev.Kind != ports.EventReply || s.disconnected() || c.origin() != r.origin {
 				return errUnreachable
 			}
 			if err = r.onEvents(ev.Reply.(*ports.FeedReply).Events); err == nil {
@@ -69,6 +73,11 @@ func (s *storeServer) serveFeed(stream grpc.ServerStream) error {
 			return err
 		}
 	}
+}
+
+func (c *Cluster) origin() (ts ports.Timestamp) {
+	c.Do(func(w *sim.World) { ts = w.Origin() })
+	return ts
 }
 
 // receiveAll passes on the messages of a stream until it ends.
@@ -110,6 +119,8 @@ func (r *feedRelay) onRequest(body []byte) error {
 		return r.send(ports.FeedEvent{FeedID: req.FeedID, Kind: ports.FeedOtherCluster})
 	case req.OtherAPI:
 		return r.send(ports.FeedEvent{FeedID: req.FeedID, Kind: ports.FeedIncompatible})
+	case req.Checkpoint != 0 && req.Checkpoint < r.origin: // the changes since then are lost, as after a restart
+		return r.send(ports.FeedEvent{FeedID: req.FeedID, Kind: ports.FeedTooOld})
 	default:
 		r.registered[req.FeedID] = true
 		r.simulated.Register(&req.FeedRegistration)

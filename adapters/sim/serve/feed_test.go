@@ -1,6 +1,7 @@
 package serve_test
 
 import (
+	"context"
 	"io"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/serve"
 	"github.com/tikvx/tikvx/ports"
@@ -82,4 +84,33 @@ func TestFeedChecksTheRequestsOfOtherClients(t *testing.T) {
 	_, err = stream.Recv()
 	require.ErrorContains(t, err, "makes a real TiKV panic")
 	require.Contains(t, c.Unsupported(), "/cdcpb.ChangeData/EventFeedV2, NotifyTxnStatus")
+}
+
+// The position is from a cluster that has run before this one, or from before all keys were deleted.
+func TestPositionFromBeforeTheClustersDataIsTooOld(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	world, err := sim.New(sim.Config{Chooser: sim.Boring{}, FeedInterval: 10 * time.Millisecond})
+	require.NoError(t, err)
+	earlier := world.Origin() - 1
+	cluster, err := serve.Start(world, serve.Config{})
+	require.NoError(t, err)
+	defer cluster.Close()
+	db, err := tikvx.Open(ctx, []string{cluster.PD()})
+	require.NoError(t, err)
+	defer db.Close(ctx)
+	users := tikvx.PrefixRange([]byte("user/"))
+
+	for _, err := range db.Watch(ctx, users, earlier) {
+		require.ErrorIs(t, err, tikvx.ErrTooOld)
+	}
+	_, err = db.SnapshotAt(earlier).Get(ctx, []byte("user/1"))
+	require.ErrorIs(t, err, tikvx.ErrNotFound, "reads stay as they are")
+	batches := 0
+	for _, err = range db.Watch(ctx, users, 0) {
+		batches++
+		cluster.Do((*sim.World).DeleteAll)
+	}
+	require.ErrorIs(t, err, tikvx.ErrTooOld)
+	require.Greater(t, batches, 1)
 }

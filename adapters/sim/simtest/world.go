@@ -227,7 +227,8 @@ func (w *World) unpark() {
 	}
 }
 
-// Context returns the context for the test's own calls. It is cancelled at the end of the run.
+// Context returns the context for the test's own calls. It is cancelled at the end of the run, before the clients
+// are closed.
 func (w *World) Context() context.Context { return w.ctx }
 
 // Seed returns the run's seed. For a replay it is the transcript's seed.
@@ -308,7 +309,8 @@ func (w *World) failAt(trace, kind, format string, args ...any) {
 // the reads of serializable transactions must have been true.
 func (w *World) conclude() {
 	w.Wait()
-	ctx, cancel := context.WithTimeout(w.ctx, Calm)
+	w.cancel() // goroutines in the background see the end of their context, not a closed client
+	ctx, cancel := context.WithTimeout(context.Background(), Calm)
 	defer cancel()
 	for i, db := range w.clients {
 		if err := db.Close(ctx); err != nil {

@@ -30,7 +30,7 @@ var subjects = []subject{
 	{"Scans", `
 		ScanOption Range Prefix From After Before Limit Reverse KeysOnly PageSize Sample Iterator`},
 	{"Watches", `
-		WatchBatch Change WatchOption WatchBuffer DefaultWatchBuffer WatchHook WatchProgress`},
+		WatchBatch Change WatchOption WatchBuffer DefaultWatchBuffer WithoutPrevious SingleKey WatchHook WatchProgress`},
 	{"Raw keys", `
 		Raw RawOption Atomic ColumnFamily PutOption TTL Swap Checksum`},
 	{"Errors and outcomes", `
@@ -72,7 +72,7 @@ var methodGroups = map[string][]methodGroup{
 		{"transactions", "Update Begin ResolveOutcome AbortTxn DeleteRange"},
 		{"snapshots", "Get View Snapshot SnapshotAt"},
 		{"timestamps", "Timestamp TimestampBefore StaleTimestamp"},
-		{"watches", "Watch WaitForChange"},
+		{"watches", "Watch Follow WaitForChange"},
 		{"raw keys and administration", "Raw Admin"},
 		{"diagnostics", "Ping Health Waiting CachedRegions Usage Limits FlightRecord"},
 		{"shutdown", "Close"},

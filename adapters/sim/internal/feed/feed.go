@@ -36,6 +36,8 @@ type Server struct {
 	stores   map[*store.Store]*endpoint
 	feeds    map[*network.Feed]map[ports.FeedID]*registration
 	observed map[ports.RegionID]*observedRegion
+	// crash is the result of the next TakeCrash.
+	crash string
 }
 
 // endpoint is one store's part of the server (endpoint.rs: Endpoint).
@@ -109,6 +111,8 @@ func (srv *Server) Register(f *network.Feed, request *ports.FeedRegistration) {
 	switch {
 	case len(e.waiting)+len(e.scanning) >= maxPendingScans || srv.Fault(choose.SiteBusy, choose.FaultBusy):
 		r.send(regionError(&ports.RegionFault{Kind: ports.FaultServerIsBusy, Text: "too many pending incremental scans"}))
+	case srv.regions.Find(r.Region) == nil:
+		r.send(regionNotFound())
 	case srv.feeds[f][r.FeedID] != nil:
 		r.send(ports.FeedEvent{Kind: ports.FeedDuplicate})
 	default:

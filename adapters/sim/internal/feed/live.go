@@ -1,6 +1,8 @@
 package feed
 
 import (
+	"slices"
+
 	"github.com/tikvx/tikvx/adapters/sim/choose"
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/adapters/sim/region"
@@ -73,8 +75,27 @@ func (srv *Server) onRows(key []byte, rows []mvcc.FeedRow) {
 		srv.failRegion(o, regionNotFound())
 		return
 	}
+	if meta := o.endpoint.store.Meta(); o.replacesLock(rows) && ports.StoreLacks(&meta, ports.FeatureWatches) {
+		srv.crash = "the change feed of TiKV " + meta.Version + " still tracks another transaction's lock on the key"
+	}
 	o.track(rows)
 	srv.broadcast(o, rows)
+}
+
+// replacesLock reports whether a row prewrites a key whose last lock was removed without a write record. TiKV before
+// 8.5.4 asserts that this never happens (delegate.rs: push_lock).
+func (o *observedRegion) replacesLock(rows []mvcc.FeedRow) bool {
+	return slices.ContainsFunc(rows, func(row mvcc.FeedRow) bool {
+		start, tracked := o.locks[string(row.Key)]
+		return row.Kind == ports.RowPrewrite && tracked && start != row.StartTS
+	})
+}
+
+// TakeCrash returns why the rows since its last call crash TiKV, or "".
+func (srv *Server) TakeCrash() string {
+	reason := srv.crash
+	srv.crash = ""
+	return reason
 }
 
 // broadcast sends each registration the rows in its range (delegate.rs: sink_downstream_tidb). If the store has no

@@ -1,0 +1,204 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"log/slog"
+	"time"
+
+	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/core/watch"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// Follow yields what keeps a copy of r current. It is a [Client.Watch] that starts over with a snapshot if after is 0,
+// and wherever Watch would end with [ErrTooOld], [ErrTooLarge] or [ErrProtocol]. After each batch whose Through is not
+// 0, the copy equals the scan at Through, which never goes back. Pass such a Through as after to resume.
+//
+// A start yields the snapshot's pairs as puts, in key order and in batches within the [WatchBuffer]. Their CommitTS is
+// the snapshot's timestamp, and they have no StartTS or Previous. The first of these batches has Reset, and only the
+// last has a Through. A start can be followed by another before it is complete.
+//
+// Outages only delay Follow, also during a snapshot. If it must start over repeatedly, it logs that and waits for up to
+// 30 s before each start. It ends with the other errors of Watch, and has the same limits.
+func (c *Client) Follow(
+	ctx context.Context, r KeyRange, after ports.Timestamp, opts ...WatchOption,
+) iter.Seq2[WatchBatch, error] {
+	spec := c.watchSpec(r, after, opts)
+	return observeSeq(c, ctx, opFollow, nil, func(ctx context.Context, yield func(WatchBatch, error) bool) {
+		f := follower{client: c, ctx: ctx, spec: spec, yield: yield}
+		if err := f.run(); err != nil {
+			yield(WatchBatch{}, err)
+		}
+	})
+}
+
+const opFollow = "follow"
+
+const (
+	// A backoff of Follow doubles from minFollowBackoff to maxFollowBackoff. That of starts begins anew after a watch has
+	// lasted for stableWatch. That of a snapshot's page is at most maxPageBackoff.
+	minFollowBackoff = 100 * time.Millisecond
+	maxFollowBackoff = 30 * time.Second
+	maxPageBackoff   = 2 * time.Second
+	stableWatch      = time.Minute
+	// snapshotPageBytes is the size that a page of a snapshot should have, unless the buffer is smaller. firstSnapshotPage
+	// and maxSnapshotPage count its pairs.
+	snapshotPageBytes = 4 << 20
+	firstSnapshotPage = 4
+	maxSnapshotPage   = 1024
+)
+
+// follower is one loop over [Client.Follow]. Its methods return nil, or false, when the caller has left the loop.
+type follower struct {
+	client *Client
+	ctx    context.Context
+	spec   watch.Spec
+	yield  func(WatchBatch, error) bool
+}
+
+// run runs one watch after another, until one has a final error.
+func (f *follower) run() error {
+	if f.spec.After == 0 {
+		f.spec.Mode = watch.AfterSnapshot
+	}
+	for backoff := time.Duration(0); ; backoff = nextFollowBackoff(backoff, maxFollowBackoff) {
+		watched, err := f.watch()
+		if !errors.Is(err, ErrTooOld) && !errors.Is(err, ErrTooLarge) && !errors.Is(err, ErrProtocol) {
+			return err
+		}
+		if watched >= stableWatch {
+			backoff = 0
+		}
+		f.warn("a follower starts over with a snapshot", backoff, err)
+		if err := f.sleep(backoff); err != nil {
+			return err
+		}
+		f.spec.Mode = watch.AfterSnapshot
+	}
+}
+
+func nextFollowBackoff(last, limit time.Duration) time.Duration {
+	return min(max(2*last, minFollowBackoff), limit)
+}
+
+// watch yields the batches of one watch, after its snapshot if it has one. It returns how long the watch has lasted
+// without the snapshot.
+func (f *follower) watch() (time.Duration, error) {
+	w, err := f.client.startWatch(f.ctx, opFollow, f.spec)
+	if err != nil {
+		return 0, err
+	}
+	defer w.stop()
+	if f.spec.Mode == watch.AfterSnapshot {
+		if more, err := f.yieldSnapshot(w); !more {
+			return 0, err
+		}
+	}
+	began := f.client.driver.Now()
+	err = w.yieldBatches(f.yield)
+	return f.client.driver.Now().Sub(began), err
+}
+
+// yieldSnapshot yields the snapshot at which a watch starts. It reports whether the watch goes on.
+func (f *follower) yieldSnapshot(w *watcher) (bool, error) {
+	start, err := w.next()
+	if err != nil {
+		return false, err
+	}
+	pages := snapshotPages{
+		snapshot: f.client.SnapshotAt(start.Through), rest: f.spec.Range, more: true, limit: firstSnapshotPage,
+		bytes: min(f.spec.Buffer/2, snapshotPageBytes),
+	}
+	batch, size := WatchBatch{Reset: true}, 0
+	for pages.more {
+		page, err := f.readPage(&pages)
+		if err != nil {
+			return false, err
+		}
+		w.notify(&watch.Scanned{})
+		for i := range page {
+			if size > 0 && size+watch.SizeOf(&page[i]) > pages.bytes {
+				if !f.yield(batch, nil) {
+					return false, nil
+				}
+				batch, size = WatchBatch{}, 0
+			}
+			batch.Changes = append(batch.Changes, page[i])
+			size += watch.SizeOf(&page[i])
+		}
+	}
+	// The scan's own check of the safe point can miss a collector that publishes none. The watch's check cannot.
+	w.demand()
+	if _, err := w.next(); err != nil {
+		return false, err
+	}
+	batch.Through = start.Through
+	if !f.yield(batch, nil) {
+		return false, nil
+	}
+	w.demand()
+	return true, nil
+}
+
+// readPage reads the next page of a snapshot, and outlasts outages, live locks and flashbacks.
+func (f *follower) readPage(pages *snapshotPages) ([]Change, error) {
+	for backoff := minFollowBackoff; ; backoff = nextFollowBackoff(backoff, maxPageBackoff) {
+		page, err := pages.next(f.ctx)
+		var e *Error
+		if !errors.As(err, &e) || e.Code == ErrTooOld || !e.Retryable() && e.Fault != ports.FaultFlashbackInProgress {
+			return page, err
+		}
+		if f.ctx.Err() != nil {
+			return nil, err
+		}
+		f.warn("a follower reads a page of its snapshot again", backoff, err)
+		if err := f.sleep(backoff); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (f *follower) sleep(d time.Duration) error {
+	if err := f.client.driver.Await(f.ctx, d); err != nil && f.ctx.Err() == nil {
+		return driverError(f.ctx, opFollow, NotApplied, err)
+	}
+	return f.client.checkCall(f.ctx, opFollow, txnKeys)
+}
+
+func (f *follower) warn(message string, backoff time.Duration, err error) {
+	if logger := f.client.settings.logger; logger != nil {
+		logger.LogAttrs(f.ctx, slog.LevelWarn, message, slog.Duration("backoff", backoff), slog.Any("error", err))
+	}
+}
+
+// snapshotPages reads a range of a snapshot. A scan can be limited only in pairs, so each page has as many as would fit
+// at the size of the last page's largest pair.
+type snapshotPages struct {
+	snapshot *Snapshot
+	// rest is the range that has not been read. It is valid only if more is set.
+	rest KeyRange
+	more bool
+	// limit is the number of pairs in the next page, and bytes is the size that a page should have.
+	limit, bytes int
+}
+
+// next returns the pairs of the next page as puts. After an error it reads the same page again.
+func (p *snapshotPages) next(ctx context.Context) (page []Change, _ error) {
+	largest := 1
+	for kv, err := range p.snapshot.Scan(ctx, Range(p.rest.Start, p.rest.End), Limit(p.limit), PageSize(p.limit)) {
+		if err != nil {
+			return nil, err
+		}
+		put := Change{Key: kv.Key, Value: kv.Value, CommitTS: p.snapshot.TS()}
+		page = append(page, put)
+		largest = max(largest, watch.SizeOf(&put))
+	}
+	p.more = len(page) == p.limit
+	if p.more {
+		p.rest.Start = key.Next(page[len(page)-1].Key)
+		p.limit = max(min(p.bytes/largest, 4*p.limit, maxSnapshotPage), 1)
+	}
+	return page, nil
+}

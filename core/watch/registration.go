@@ -1,0 +1,233 @@
+package watch
+
+import (
+	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// registration is the state of a span that is scanning or live.
+type registration struct {
+	store ports.StoreID
+	// id identifies the registration on its feed. companion is the ID of its companion, or zero.
+	id, companion ports.FeedID
+	// scanResolves is the span's lockFree at the time of the registration.
+	scanResolves ports.Timestamp
+	// silent counts the ticks since the last event.
+	silent uint16
+	// blocked is set if the store's last resolved timestamp was old, or the same as before.
+	blocked bool
+	// nearRaw is set if the region can hold keys that TiKV's change feed takes for raw keys.
+	nearRaw bool
+	// prewrites has all prewrites of the span below the ceiling, unless dropped is set.
+	prewrites entries
+	dropped   bool
+}
+
+// registrationID identifies a registration among those of all feeds.
+type registrationID struct {
+	store ports.StoreID
+	ports.FeedID
+}
+
+const (
+	// eagerRetries is the number of registrations in a row that may end before their span backs off. maxBackoff is the
+	// longest backoff in ticks.
+	eagerRetries = 2
+	maxBackoff   = 4
+	// silentTicks is the silence beyond its store's interval that ends a live registration.
+	silentTicks = 4
+	// scanTicks is that limit for a scan, and while the interval is not known. A store sends nothing while a scan waits
+	// for other scans or finds no rows (initializer.rs: initialize; delegate.rs: on_min_ts).
+	scanTicks = 64
+	// maxTimeouts is how often these limits double, which gives a scan nine hours.
+	maxTimeouts = 9
+)
+
+// register registers span i at its region's leader.
+func (w *Watch) register(env *sm.Env, i int, region *sm.Region, to ports.Endpoint, out *sm.Effects) {
+	f := w.openFeed(env, to, out)
+	s := &w.spans.all[i]
+	send := func(group requestGroup, keys ports.KeyRange) ports.FeedID {
+		id := f.newID(region.ID, group)
+		w.spans.byID[registrationID{to.Store, id}] = i
+		out.Register(f.stream, &ports.FeedRegistration{FeedID: id, Epoch: region.Epoch, Checkpoint: s.resolved, Range: keys})
+		return id
+	}
+	s.state = spanScanning
+	s.registration = registration{
+		store: to.Store, scanResolves: s.lockFree,
+		nearRaw: env.Codec.Keyspace == nil && region.Range.Overlaps(rawPrefixRange()),
+	}
+	if s.staleLock {
+		s.id = send(groupStaleLock, feedRange(env.Codec, s.keys))
+		s.companion = send(groupCompanion, emptyRange(env.Codec, s.keys.Start))
+	} else {
+		s.id = send(groupOrdinary, feedRange(env.Codec, s.keys))
+	}
+	s.staleLock = false
+	f.spans++
+	w.report.registrations++
+}
+
+// feedRange returns the bounds of a registration for a range that is not empty. Its end is always above its start: TiKV
+// ignores both bounds if one is empty (service.rs: handle_register), and panics if they are reversed (delegate.rs:
+// on_min_ts).
+func feedRange(codec key.Codec, r ports.KeyRange) ports.KeyRange {
+	if len(r.End) == 0 && codec.Keyspace == nil {
+		r.End = codec.AboveAll()
+		if r.Empty() {
+			r.End = key.Next(r.Start)
+		}
+	}
+	return ports.KeyRange{Start: codec.RegionKey(nil, r.Start), End: codec.RegionBound(nil, r.End)}
+}
+
+// emptyRange returns the bounds of a registration without keys, in the region of a key.
+func emptyRange(codec key.Codec, at []byte) ports.KeyRange {
+	bound := codec.RegionKey(nil, at)
+	return ports.KeyRange{Start: bound, End: bound}
+}
+
+func (w *Watch) registeredSpans() (n int) {
+	for i := range w.feeds {
+		n += w.feeds[i].spans
+	}
+	return n
+}
+
+// forget drops span i's registration, which the store has ended or is told to end. Its prewrites come again with the
+// next scan.
+func (w *Watch) forget(i int) {
+	s := &w.spans.all[i]
+	delete(w.spans.byID, registrationID{s.store, s.id})
+	delete(w.spans.byID, registrationID{s.store, s.companion})
+	w.feedOf(s.store).spans--
+	w.buffer.prewriteBytes -= s.prewrites.bytes
+	s.registration = registration{}
+	s.state = spanLocating
+	s.interrupted = true
+}
+
+// deregister ends span i's registration and its companion.
+func (w *Watch) deregister(i int, out *sm.Effects) {
+	s := &w.spans.all[i]
+	out.Deregister(w.feedOf(s.store).stream, s.id)
+	if s.hasCompanion() {
+		out.Deregister(w.feedOf(s.store).stream, s.companion)
+	}
+	w.forget(i)
+}
+
+func (r *registration) hasCompanion() bool { return r.companion.Request != 0 }
+
+// retry schedules the next registration of span i. overloaded means that the store has asked for a backoff.
+func (w *Watch) retry(i int, overloaded bool) {
+	s := &w.spans.all[i]
+	s.failures = min(s.failures+1, eagerRetries+maxBackoff)
+	if s.failures <= eagerRetries && !overloaded {
+		w.spans.enqueue(i)
+		return
+	}
+	s.state = spanBackoff
+	s.backoff = max(s.failures, eagerRetries+1) - eagerRetries
+}
+
+// silenceLimit returns the ticks of silence that end a span's registration.
+func (w *Watch) silenceLimit(s *span) uint16 {
+	interval := w.feedOf(s.store).interval()
+	if s.state == spanScanning || interval == 0 {
+		return scanTicks << w.timeouts
+	}
+	return interval + silentTicks<<w.timeouts
+}
+
+// tickSpans counts a tick for each span. It reports whether silence has ended a registration.
+func (w *Watch) tickSpans(out *sm.Effects) (timedOut bool) {
+	for i := range w.spans.all {
+		s := &w.spans.all[i]
+		if s.state != spanScanning && s.state != spanUnused {
+			increment(&s.idle)
+		}
+		switch {
+		case s.state == spanBackoff && s.backoff > 1:
+			s.backoff--
+		case s.state == spanBackoff:
+			w.spans.enqueue(i)
+		case s.registered() && s.silent < w.silenceLimit(s):
+			s.silent++
+		case s.registered():
+			timedOut = true
+			w.deregister(i, out)
+			w.retry(i, false)
+		}
+	}
+	return timedOut
+}
+
+// onEvent handles an event of span i's registration or of its companion.
+func (w *Watch) onEvent(env *sm.Env, now ports.Instant, i int, e *ports.FeedEvent, out *sm.Effects) {
+	s := &w.spans.all[i]
+	if e.FeedID == s.id {
+		s.silent = 0
+	}
+	switch e.Kind {
+	case ports.FeedRows:
+		for n := 0; n < len(e.Rows) && e.FeedID == s.id && w.state == watchFollowing; n++ {
+			w.onRow(s, &e.Rows[n])
+		}
+	case ports.FeedResolved:
+		w.onResolved(env, now, s, e)
+	case ports.FeedRegionError, ports.FeedCongested, ports.FeedDuplicate:
+		w.onRegistrationEnded(i, e, out)
+	case ports.FeedTooOld:
+		w.fail(sm.Failure{Code: sm.FailTooOld, Text: "the cluster's data begins after the watch's position"})
+	case ports.FeedIncompatible:
+		w.fail(sm.Failure{
+			Code: sm.FailUnsupported, Cause: ports.Cause{Text: e.Text}, Text: "a store's change feed is incompatible",
+		})
+	case ports.FeedOtherCluster:
+		w.fail(sm.Failure{Code: sm.FailRejected, Cause: ports.Cause{Kind: ports.CauseOtherCluster, Text: e.Text}})
+	}
+}
+
+// onResolved handles a resolved timestamp. That of a companion counts in place of the registration's own, as long as
+// the span knows all its prewrites.
+func (w *Watch) onResolved(env *sm.Env, now ports.Instant, s *span, e *ports.FeedEvent) {
+	source := s.id
+	if s.hasCompanion() && !s.dropped {
+		source = s.companion
+	}
+	if s.state != spanLive || e.FeedID != source || e.Resolved == noLimit {
+		return
+	}
+	resolved := e.Resolved
+	if source == s.companion && !s.prewrites.empty() {
+		resolved = min(resolved, s.prewrites.first().StartTS)
+	}
+	s.blocked = resolved == s.resolved || w.age(env, now, resolved) >= stallTicks*Tick
+	s.failures = 0
+	w.spans.raise(s, resolved)
+}
+
+// onRegistrationEnded handles a store's error. The caches are not told: the next locator's request meets the same
+// region error, if it still applies.
+func (w *Watch) onRegistrationEnded(i int, e *ports.FeedEvent, out *sm.Effects) {
+	s, fault := &w.spans.all[i], ports.FaultNone
+	if e.Fault != nil {
+		fault = e.Fault.Kind
+	}
+	overloaded := e.Kind == ports.FeedCongested || fault == ports.FaultServerIsBusy
+	switch {
+	case overloaded:
+		w.notify(Notice{Kind: NoticeCongested, Store: s.store, Region: s.id.Region})
+	case s.nearRaw && fault == ports.FaultRegionNotFound && s.failures > 0:
+		w.notify(Notice{Kind: NoticeRawPrefix, Store: s.store, Region: s.id.Region})
+	}
+	if e.Kind == ports.FeedDuplicate || s.hasCompanion() {
+		w.deregister(i, out)
+	} else {
+		w.forget(i)
+	}
+	w.retry(i, overloaded)
+}

@@ -1,0 +1,201 @@
+package watch
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// stall is the state of the work for spans that do not advance. A search resolves the locks of dead clients, which a
+// store never does by itself, and proves how far a new scan resolves the spans.
+//
+//	waiting ──a span is stalled──▶ fetching ──timestamp──▶ searching ──result──▶ waiting
+type stall struct {
+	state stallState
+	// backoff is the number of ticks until the next search may begin.
+	backoff uint8
+	search  search
+	// ranges has the runs of adjacent spans that the search covers, in key order.
+	ranges []ports.KeyRange `fp:"shared"`
+	// blocker is a prewrite of the oldest live transaction that the last search has found, or zero.
+	blocker prewrite
+}
+
+type stallState uint8
+
+const (
+	stallWaiting stallState = iota
+	stallFetching
+	stallSearching
+)
+
+const (
+	// stallTicks is how long a span may stand still before a search. It exceeds the default TTL of a lock, and the age of
+	// resolved timestamps with API v2. It is also the interval at which a live transaction is checked.
+	stallTicks = 4
+	// searchBackoff is the number of ticks between other searches. It exceeds the stores' default interval.
+	searchBackoff = 2
+	// maxProbedTxns limits the transactions whose prewrites are checked beside the blocker's.
+	maxProbedTxns = 16
+)
+
+// isStalled reports whether a span needs a search. A span that only waits for its store's next resolved timestamp does
+// not, however long the store's interval is.
+func (w *Watch) isStalled(s *span) bool {
+	if s.idle < stallTicks || s.resolved >= w.buffer.ceiling {
+		return false
+	}
+	return s.interrupted || s.blocked || s.state == spanLive && s.idle > w.silenceLimit(s)
+}
+
+// stalledRanges returns the runs of stalled spans that are resolved up to less than a timestamp. It leaves out the
+// spans that are being located or scanned, whose result is still to come.
+func (w *Watch) stalledRanges(below ports.Timestamp) (ranges []ports.KeyRange) {
+	for _, s := range w.spans.inOrder() {
+		if s.state == spanLocating || s.state == spanScanning || s.resolved >= below || !w.isStalled(s) {
+			continue
+		}
+		if last := len(ranges) - 1; last >= 0 && bytes.Equal(ranges[last].End, s.keys.Start) {
+			ranges[last].End = s.keys.End
+		} else {
+			ranges = append(ranges, s.keys)
+		}
+	}
+	return ranges
+}
+
+// tickStall begins a search if a span is stalled. While a live transaction is known to block the watch, the spans that
+// have reached its start_ts are not searched: that would read all its locks again.
+func (w *Watch) tickStall(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	st := &w.stall
+	if st.backoff > 0 {
+		st.backoff--
+	}
+	if st.state != stallWaiting || st.backoff > 0 {
+		return
+	}
+	st.ranges = w.stalledRanges(noLimit)
+	if len(st.ranges) == 0 {
+		st.blocker = prewrite{}
+		return
+	}
+	if st.blocker.startTS != 0 {
+		st.ranges = w.stalledRanges(st.blocker.startTS)
+	}
+	st.state = stallFetching
+	w.startFetch(env, now, out)
+}
+
+// startSearch searches up to a timestamp from PD. A store rejects one that PD has not reached, so it is not estimated.
+func (w *Watch) startSearch(env *sm.Env, now ports.Instant, maxTS ports.Timestamp, out *sm.Effects) {
+	var ranges []ports.KeyRange
+	for _, p := range w.probedPrewrites() {
+		ranges = append(ranges, ports.KeyRange{Start: p.key, End: key.Next(p.key)})
+	}
+	w.stall.state = stallSearching
+	env.Enter(hopSearch)
+	w.stall.search.start(env, now, append(ranges, w.stall.ranges...), maxTS, w.spec.Attributes, out)
+	env.Leave()
+	w.onSearchState(out)
+}
+
+// probedPrewrites returns the single prewrites that a search checks while there is a blocker. With FirstCommit they
+// include one of each other transaction, since the commit of a dead client's lock ends the watch despite the blocker.
+func (w *Watch) probedPrewrites() []prewrite {
+	if w.stall.blocker.startTS == 0 {
+		return nil
+	}
+	probed := []prewrite{w.stall.blocker}
+	if w.spec.Mode != FirstCommit {
+		return probed
+	}
+	for _, s := range w.spans.inOrder() {
+		for p := range s.prewrites.all() {
+			if len(probed) <= maxProbedTxns {
+				probed = addTxn(probed, prewrite{startTS: p.StartTS, key: p.Key})
+			}
+		}
+	}
+	return probed
+}
+
+func (w *Watch) stepSearch(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	if w.stall.state != stallSearching {
+		return
+	}
+	env.Enter(hopSearch)
+	w.stall.search.step(env, ev, out)
+	env.Leave()
+	w.onSearchState(out)
+}
+
+// onSearchState handles the result of the search, if it has one. After a failure the spans are still stalled, and are
+// searched again.
+func (w *Watch) onSearchState(out *sm.Effects) {
+	result := &w.stall.search
+	if !result.done() {
+		return
+	}
+	next := stall{backoff: searchBackoff, blocker: w.stall.blocker}
+	if result.failure.OrZero().Failed() {
+		w.notify(Notice{Kind: NoticeUnresolved, Failure: result.failure.OrZero()})
+		w.stall = next
+		return
+	}
+	if result.blocker.startTS != 0 && result.blocker.startTS == next.blocker.startTS {
+		w.notify(Notice{Kind: NoticeBlocked, StartTS: next.blocker.startTS})
+		next.backoff = stallTicks
+	}
+	next.blocker = result.blocker
+	for i, s := range w.spans.inOrder() {
+		if result.lockFree > s.resolved && w.isStalled(s) && covers(w.stall.ranges, s.keys) {
+			w.rescan(i, result.lockFree, out)
+		}
+	}
+	w.stall = next
+}
+
+// covers reports whether one of the ranges, which are in key order, contains all of r.
+func covers(ranges []ports.KeyRange, r ports.KeyRange) bool {
+	i, found := slices.BinarySearchFunc(ranges, r.Start, func(c ports.KeyRange, start []byte) int {
+		return bytes.Compare(c.Start, start)
+	})
+	if !found {
+		i--
+	}
+	return i >= 0 && (len(ranges[i].End) == 0 || len(r.End) > 0 && bytes.Compare(r.End, ranges[i].End) <= 0)
+}
+
+// rescan lets the next scan of stalled span i resolve it up to lockFree, and brings that scan about.
+//
+// If the store's resolved timestamp is blocked although the search has found no lock there, the store tracks a stale
+// lock (delegate.rs: sink_data). DeleteRange leaves those, and so does the rollback of a secondary whose start_ts
+// equals a commit_ts of its key (txn/actions/check_txn_status.rs: make_rollback).
+func (w *Watch) rescan(i int, lockFree ports.Timestamp, out *sm.Effects) {
+	s := &w.spans.all[i]
+	firstSearch := s.lockFree <= s.resolved
+	s.lockFree = max(s.lockFree, lockFree)
+	if s.state == spanLive && !s.blocked && firstSearch {
+		return // the store has until the next search to send a resolved timestamp
+	}
+	s.idle = 0
+	s.failures = 0
+	if s.state == spanLive {
+		s.staleLock = s.blocked
+		w.deregister(i, out)
+		w.spans.enqueue(i)
+	}
+	if s.state == spanBackoff {
+		w.spans.enqueue(i)
+	}
+}
+
+func (w *Watch) cancelSearch(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	env.Enter(hopSearch)
+	w.stall.search.step(env, &ports.Event{Kind: ports.EventCancel, Now: now}, out)
+	env.Leave()
+	w.stall = stall{}
+}

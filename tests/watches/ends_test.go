@@ -1,0 +1,158 @@
+package watches
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+func setVersions(s *sim.World, version string) {
+	for _, store := range s.Stores() {
+		s.SetStoreVersion(store.ID, version)
+	}
+}
+
+// loopError returns the error that ends a watch.
+func loopError(w *simtest.World, db *tikvx.Client, after tikvx.Timestamp, opts ...tikvx.WatchOption) (err error) {
+	ctx, cancel := context.WithTimeout(w.Context(), time.Minute)
+	defer cancel()
+	for _, err = range db.Watch(ctx, jobs, after, opts...) {
+	}
+	return err
+}
+
+func TestWatchRefusesStoresThatItWouldCrash(t *testing.T) {
+	run(t, sim.Config{TiKV85: true}, func(w *simtest.World, db *tikvx.Client) {
+		w.Do(func(s *sim.World) { s.SetStoreVersion(3, "8.5.3") })
+		after := now(w, db)
+		require.ErrorIs(w, loopError(w, db, after), tikvx.ErrUnsupported)
+		_, err := db.WaitForChange(w.Context(), jobs, after)
+		require.ErrorIs(w, err, tikvx.ErrUnsupported)
+		for _, err := range db.Follow(w.Context(), jobs, 0) {
+			require.ErrorContains(w, err, "TiKV 8.5.3 is too old for watches")
+		}
+	})
+}
+
+func TestWatchEndsWhenItsStoreGoesBack(t *testing.T) {
+	run(t, sim.Config{TiKV85: true}, func(w *simtest.World, db *tikvx.Client) {
+		w.Do(func(s *sim.World) {
+			s.After(s.Now().Add(5*time.Second), func() {
+				setVersions(s, "8.5.3")
+				for _, store := range s.Stores() {
+					s.Crash(store.ID)
+					s.Restart(store.ID, store.Address)
+				}
+			})
+		})
+		require.ErrorIs(w, loopError(w, db, now(w, db)), tikvx.ErrUnsupported)
+		require.ErrorIs(w, loopError(w, db, now(w, db)), tikvx.ErrUnsupported, "a later watch of the same client")
+	})
+}
+
+// The version changes under a running feed, which a real store cannot do.
+func TestSimulatorReportsThePanicOfAnOldStore(t *testing.T) {
+	for version, want := range map[string]int{"8.5.3": 1, "8.5.4": 0} {
+		run(t, sim.Config{TiKV85: true, Splits: twoRegions}, func(w *simtest.World, plain *tikvx.Client) {
+			db, panics := w.Client("shop", app.FastCommits()), 0
+			watch(w, "watcher", jobs)
+			time.Sleep(time.Second)
+			w.Do(func(s *sim.World) {
+				setVersions(s, version)
+				s.OnViolation(func(sim.Violation) { panics++ })
+			})
+			loseConflict(w, db)
+			time.Sleep(time.Second)
+			w.NoErr(plain.Update(w.Context(), func(_ context.Context, tx *tikvx.Txn) error {
+				return tx.Put([]byte("job/1"), []byte("v"))
+			}, tikvx.TwoPhaseOnly()))
+			w.Do(func(*sim.World) { require.Equal(w, want, panics, version) })
+		})
+	}
+}
+
+func TestWatchWithoutPreviousSurvivesDeleteRange(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		const files = 70
+		buffer, value := tikvx.WatchBuffer(64<<10), strings.Repeat("x", 1<<10)
+		var after tikvx.Timestamp
+		for i := range files {
+			after = put(w, db, fmt.Sprint("job/", i), value)
+		}
+		_, err := db.DeleteRange(w.Context(), jobs)
+		w.NoErr(err)
+
+		err = loopError(w, db, after, buffer)
+		require.ErrorIs(w, err, tikvx.ErrTooLarge)
+		require.ErrorContains(w, err, "their full size is unknown, and at least")
+		for batch, err := range db.Watch(w.Context(), jobs, after, buffer, tikvx.WithoutPrevious()) {
+			w.NoErr(err)
+			require.Len(w, batch.Changes, files)
+			require.Nil(w, batch.Changes[0].Previous)
+			break
+		}
+	})
+}
+
+func TestLongPollOfAQuietRangeOutlivesGC(t *testing.T) {
+	run(t, sim.Config{GCLife: time.Minute}, func(w *simtest.World, db *tikvx.Client) {
+		first := now(w, db)
+		after := first
+		for range 8 {
+			ctx, cancel := context.WithTimeout(w.Context(), 30*time.Second)
+			position, err := db.WaitForChange(ctx, jobs, after)
+			cancel()
+			require.ErrorIs(w, err, context.DeadlineExceeded)
+			require.Greater(w, position, after)
+			after = position
+		}
+		position, err := db.WaitForChange(w.Context(), jobs, first)
+		require.ErrorIs(w, err, tikvx.ErrTooOld)
+		require.Zero(w, position)
+
+		ctx, cancel := context.WithCancel(w.Context())
+		cancel()
+		position, err = db.WaitForChange(ctx, jobs, after)
+		require.ErrorIs(w, err, context.Canceled)
+		require.Equal(w, after, position)
+	})
+}
+
+func TestBackgroundWatchEndsWithTheContextOfItsRun(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, _ *tikvx.Client) {
+		watch(w, "watcher", jobs)
+		time.Sleep(2 * time.Second)
+	})
+}
+
+type ignoredEvents struct{}
+
+func (ignoredEvents) Post(ports.Event) {}
+
+// The client has cached a safe point, and client-go's GC publishes none.
+func TestWatchNoticesTheGCOfClientGo(t *testing.T) {
+	run(t, sim.Config{NoGCStates: true}, func(w *simtest.World, db *tikvx.Client) {
+		after := put(w, db, "job/1", "v")
+		_, err := db.SnapshotAt(after).Get(w.Context(), []byte("job/1"))
+		w.NoErr(err)
+		_, err = db.DeleteRange(w.Context(), jobs)
+		w.NoErr(err)
+		request := &ports.AdminRequest{Kind: ports.AdminUpdateGCSafePoint, TS: now(w, db)}
+		w.Do(func(s *sim.World) {
+			s.Client("client-go").AdministerServiceGC(request, ports.Never, ports.Tok{}, ignoredEvents{})
+		})
+		time.Sleep(time.Second)
+		w.Do((*sim.World).Compact)
+		require.ErrorIs(w, loopError(w, db, after), tikvx.ErrTooOld)
+	})
+}
