@@ -121,11 +121,10 @@ func skipLines(text *bufio.Reader, n, maxLine int) error {
 // row reads the next row that is not empty.
 func (s *csvSource) row() error {
 	err := s.skipEmpty()
-	isSyntax := err != nil
 	if err == nil {
 		err = s.checkWidth()
 	}
-	if format := (*FormatError)(nil); errors.As(err, &format) && s.doubts.couldBeDialect(isSyntax) {
+	if format := (*FormatError)(nil); errors.As(err, &format) && s.doubts.couldBeDialect() {
 		return formatError(format.Line, "%w; or %s", format.Err, s.doubts.dialectHint())
 	}
 	return err

@@ -65,11 +65,10 @@ func (d *csvDoubts) dialectHint() string {
 	return hint
 }
 
-// couldBeDialect reports whether the error in the current row may come from a wrong guess of the dialect. isSyntax is
-// set if the row could not be split into fields.
-func (d *csvDoubts) couldBeDialect(isSyntax bool) bool {
+// couldBeDialect reports whether the error in the current row may come from a wrong guess of the dialect.
+func (d *csvDoubts) couldBeDialect() bool {
 	r := d.source.rows
-	return r.dialect == DialectDefault && (r.separator == '\t' || r.hasEscapedBreak || isSyntax && !d.needsQuotes)
+	return r.dialect == DialectDefault && (r.separator == '\t' || r.hasEscapedBreak || r.hasQuoted && !d.needsQuotes)
 }
 
 // checkSyntax looks for other ways to split the current row, which may be the header or empty.

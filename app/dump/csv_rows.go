@@ -46,7 +46,8 @@ type csvRows struct {
 	// length is the length of the row in the text, without escaped characters.
 	length int
 	// hasEscapedBreak is set if a backslash, which is data in the dialect, precedes a separator, a line ending or a quote.
-	hasEscapedBreak bool
+	// hasQuoted is set if a quote has opened a field.
+	hasEscapedBreak, hasQuoted bool
 	// blank is set if the text of the row has only separators, white space and the end-of-file mark of Windows. filled is
 	// set if a field is not empty.
 	blank, filled bool
@@ -107,7 +108,8 @@ const (
 // readRow reads the text up to the next line ending that is neither quoted nor escaped.
 func (r *csvRows) readRow() error {
 	r.content, r.fields, r.count, r.line = r.content[:0], r.fields[:0], 0, r.nextLine
-	r.blank, r.filled, r.hasEscapedBreak, r.length = true, false, false, 0
+	r.blank, r.filled, r.length = true, false, 0
+	r.hasEscapedBreak, r.hasQuoted = false, false
 	var f csvField
 	for state, previous := fieldStart, byte(0); r.length <= r.maxRow; r.length++ {
 		c, err := r.text.ReadByte()
@@ -147,7 +149,7 @@ func (r *csvRows) readRow() error {
 		case c == ' ' && r.spaced && state == fieldStart && r.count > 0 && !f.unspaced:
 			f.unspaced = true
 		case c == '"' && state == fieldStart && r.mayBeQuoted(&f):
-			state, f.quoted = inQuoted, true
+			state, f.quoted, r.hasQuoted = inQuoted, true, true
 		case c == '"' && state == afterQuote:
 			r.add(c)
 			state = inQuoted
@@ -167,7 +169,7 @@ func (r *csvRows) readRow() error {
 }
 
 func (r *csvRows) lengthError() error {
-	if r.dialect.hasQuotes() {
+	if r.hasQuoted {
 		return formatError(r.line, "the row is longer than %d bytes, or a double quote is not closed", r.maxRow)
 	}
 	return formatError(r.line, "the row is longer than %d bytes", r.maxRow)

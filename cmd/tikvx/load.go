@@ -82,7 +82,7 @@ func loadCommand(t *target) *cobra.Command {
 			do := func(ctx context.Context, db *tikvx.Client) error { return f.run(ctx, db, t, in) }
 			opts := []tikvx.ClientOption{withMaxPair(f.maxPairMiB), f.allowEmpty.option()}
 			if f.verify {
-				return withEmptyCluster(cmd.Context(), opts, do)
+				return withEmptyCluster(cmd.Context(), t.keyspace != "", opts, do)
 			}
 			return t.run(cmd, job{needsPD: true, timeoutPerCall: true, options: opts, do: do})
 		},
@@ -94,17 +94,29 @@ func loadCommand(t *target) *cobra.Command {
 // asks reports whether the command asks for confirmation.
 func (f *loadFlags) asks() bool { return f.options.Replace && !f.yes && !f.options.DryRun }
 
-func (f *loadFlags) run(ctx context.Context, db *tikvx.Client, t *target, in *loadInput) error {
-	var declined error
+func (f *loadFlags) run(ctx context.Context, db *tikvx.Client, t *target, in *loadInput) (err error) {
+	var where string
 	if f.asks() {
-		where, err := f.bounds.scope(ctx, db, t)
-		if err != nil {
+		if where, err = f.bounds.scope(ctx, db, t); err != nil {
 			return err
 		}
-		f.options.Confirm = func(r dump.LoadReport) error {
-			declined = t.confirm(ctx, describeReplacement(&r, where))
-			return declined
+	}
+	var noted int64
+	noteOutside := func(r *dump.LoadReport) {
+		if r.Outside > noted {
+			noted = r.Outside
+			t.note("%s has %s outside the range, which the load ignores", in.name, formatKeyCount(noted, r.Raw))
 		}
+	}
+	var declined error
+	f.options.Confirm = func(r dump.LoadReport) error {
+		if r.Keys > 0 || f.options.Replace { // a dump that is written as it arrives is not counted yet
+			noteOutside(&r)
+		}
+		if f.asks() {
+			declined = t.confirm(ctx, describeReplacement(&r, where))
+		}
+		return declined
 	}
 	report, err := t.load(ctx, db, in, f.options)
 	switch {
@@ -115,17 +127,20 @@ func (f *loadFlags) run(ctx context.Context, db *tikvx.Client, t *target, in *lo
 	case f.verify && (report.Header != nil || report.Keys > 0):
 		t.note("%s has the keys %s", in.name, describeRange(rangeOfInput(&report)))
 	}
-	if report.Outside > 0 {
-		t.note("%s has %s outside the range, which the load ignores", in.name, formatKeyCount(report.Outside, report.Raw))
-	}
+	noteOutside(&report)
 	return f.print(t.out, &report)
 }
 
-// withEmptyCluster runs do with a client of an empty simulated cluster, whichever cluster the flags name.
+// withEmptyCluster runs do with a client of an empty simulated cluster, whichever cluster the flags name. A keyspace
+// shortens the longest key, so the client has one if inKeyspace is set.
 func withEmptyCluster(
-	ctx context.Context, opts []tikvx.ClientOption, do func(context.Context, *tikvx.Client) error,
+	ctx context.Context, inKeyspace bool, opts []tikvx.ClientOption, do func(context.Context, *tikvx.Client) error,
 ) error {
-	db, _, err := embed.Open(sim.Config{Stores: 1}, opts...)
+	cfg := sim.Config{Stores: 1}
+	if inKeyspace {
+		cfg.API, opts = sim.APIV2, append(opts, tikvx.WithKeyspace("DEFAULT"))
+	}
+	db, _, err := embed.Open(cfg, opts...)
 	if err != nil {
 		return err
 	}
@@ -240,7 +255,7 @@ func (t *target) load(
 		}
 		notedFormer = true
 		clearProgress()
-		t.note("tikvx dump --at %d gets the former state, until GC passes it; to prevent that for a day, run "+
+		t.note("on this cluster, tikvx dump --at %d gets the former state; to keep GC from passing it for a day, run "+
 			"tikvx barriers set before-replace-%[1]d --at %[1]d --ttl 24h", r.Former)
 	}
 	if confirm := opts.Confirm; confirm != nil {
@@ -269,6 +284,9 @@ func showLoadProgress(w io.Writer) (show func(dump.LoadReport), end func()) {
 		if r.Read == 0 {
 			end()
 			total := int(r.Keys)
+			if r.Phase == dump.Deleting {
+				total = int(r.Plan.Delete)
+			}
 			if total == 0 {
 				total = -1 // unknown
 			}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -64,10 +65,10 @@ func isAboveMaxPair(err *dump.FormatError) bool {
 func partialLoadHint(err error) string {
 	switch {
 	case errors.Is(err, dump.ErrIncomplete):
-		return "it is partly done: load a complete dump with --replace"
+		return "it is partly done: load a complete dump with --overwrite or --replace"
 	case errors.Is(err, dump.ErrFormat) && !errors.Is(err, tikvx.ErrTooLarge):
 		return "to repair what the damaged input wrote, load an intact copy with --replace"
-	case errors.Is(err, tikvx.ErrUnavailable), errors.Is(err, tikvx.ErrCancelled), errors.Is(err, tikvx.ErrConflict):
+	case errors.Is(err, tikvx.ErrUnavailable), errors.Is(err, context.Canceled), errors.Is(err, tikvx.ErrConflict):
 		return repeatHint
 	}
 	return "it is partly done: remove the cause, and then load again"

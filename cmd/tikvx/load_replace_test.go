@@ -29,7 +29,8 @@ func TestReplaceAsksAndNamesTheFormerState(t *testing.T) {
 	require.Contains(t, out, "; would add 1, change 1 and delete 1 key\n")
 	status, _, stderr = callWith(t, "no\n", replace...)
 	require.Equal(t, statusUsage, status)
-	require.Regexp(t, `^tikvx: this will replace the keys from user/ to before user0 in the cluster at .*: `+
+	require.Regexp(t, `^.* has 1 key outside the range.*\n`+
+		`tikvx: this will replace the keys from user/ to before user0 in the cluster at .*: `+
 		`add 1, change 1 and delete 1 key; type yes to continue\ntikvx: nothing was changed`, stderr)
 	u.expect(before, "scan")
 
@@ -72,6 +73,10 @@ func TestReplaceRejectsWhatItCannotDo(t *testing.T) {
 	require.Zero(t, status)
 	require.Contains(t, stderr, "has the keys from a to before b\n")
 	require.Contains(t, out, `,"from":"a","to":"b"}`+"\n")
+
+	longKey := strings.Replace(part, `"key":"a`, `"key":"a`+strings.Repeat("k", 7278), 1)
+	_, _, stderr = callWith(t, longKey, "load", "--verify", "--edited", "--keyspace", "app")
+	require.Contains(t, stderr, "warning: line 2: the key has 7279 bytes, and stores accept 7275")
 }
 
 func TestDumpWarnsOfTheOtherKindOnlyInItsRange(t *testing.T) {
