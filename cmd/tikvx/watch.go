@@ -45,8 +45,8 @@ func watchCommand(t *target) *cobra.Command {
 	flags := cmd.Flags()
 	flags.Lookup("from").Usage = "first `KEY`; with --prefix, another name for --since"
 	flags.StringVar(&f.since, "since", "", "start after a "+pastTimeHelp+"\n(default: now)")
-	flags.BoolVar(&f.snapshot, "snapshot", false, "print all pairs as puts, between the lines reset and complete: at the\n"+
-		"start unless --since is given, and whenever the changes cannot be continued")
+	flags.BoolVar(&f.snapshot, "snapshot", false, "print all pairs as puts, between the lines reset and complete: at\n"+
+		"the start unless --since is given, and whenever the changes cannot be continued")
 	flags.BoolVar(&f.json, "json", false, "print one JSON object per change, also with its start timestamp and the\n"+
 		"previous value; data that is not UTF-8 is printed in hexadecimal, under key_hex etc.")
 	flags.IntVar(&f.buffer, "buffer", tikvx.DefaultWatchBuffer>>20, "hold at most `N` MiB of changes")

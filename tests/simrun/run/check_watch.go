@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -19,7 +20,8 @@ type watchHistory struct {
 	// keys are all keys of the watched ranges, without the keyspace's prefix.
 	keys   [][]byte
 	prefix string
-	calls  []*watchCall
+	// calls has the calls of Watch, and follows those of Follow.
+	calls, follows []*watchCall
 }
 
 // watchCall records one call of Watch. It keeps the batches themselves, which belong to the caller.
@@ -75,7 +77,45 @@ func (h *watchHistory) wrong() (wrong []string) {
 			wrong = append(wrong, fmt.Sprintf("watch: %s of %q after %d: %s", c.name, c.keys, c.after, text))
 		}
 	}
+	for _, c := range h.follows {
+		if text := c.checkCopy(all); text != "" {
+			wrong = append(wrong, fmt.Sprintf("watch: %s of %q: %s", c.name, c.keys, text))
+		}
+	}
 	return wrong
+}
+
+// checkCopy applies the batches of a call of Follow. At each Through, the copy must equal the result of the run's
+// changes, which are in order.
+func (c *watchCall) checkCopy(all []app.Change) string {
+	got, want, last := map[string]string{}, map[string]string{}, ports.Timestamp(0)
+	apply := func(pairs map[string]string, change *app.Change) {
+		pairs[string(change.Key)] = string(change.Value)
+		if change.Deleted {
+			delete(pairs, string(change.Key))
+		}
+	}
+	for _, b := range c.batches {
+		if b.Reset {
+			clear(got)
+		}
+		for i := range b.Changes {
+			apply(got, &b.Changes[i])
+		}
+		if b.Through == 0 {
+			continue
+		}
+		for ; len(all) > 0 && all[0].CommitTS <= b.Through; all = all[1:] {
+			if c.keys.Contains(all[0].Key) {
+				apply(want, &all[0])
+			}
+		}
+		if b.Through < last || !maps.Equal(got, want) {
+			return fmt.Sprintf("the copy at %d, after %d, is %.8q in place of %.8q", b.Through, last, got, want)
+		}
+		last = b.Through
+	}
+	return ""
 }
 
 // check compares the call's batches with all changes of the run, which are in order.

@@ -117,6 +117,9 @@ const (
 	MarkWatchResolves
 	MarkWatchHung
 	MarkWatchLockRemoved
+	MarkWatchConflictLost
+	MarkWatchDelayChecked
+	MarkFollowStartedOver
 	// Events of change feeds: errors that end a registration, and rows during its scan.
 	MarkFeedEpoch
 	MarkFeedLeader
@@ -174,6 +177,7 @@ var markNames = [MarkIllness]string{
 	"request refused by a hook",
 	"change watched", "change awaited", "watch resumed", "watch overtaken by GC", "lock resolved by a watch",
 	"watch beside a store that stays hung", "watched lock removed by DeleteRange",
+	"conflict lost beside a watch", "delay of a watch checked", "follower started over",
 	"feed ended by a split or merge", "feed ended by a leader change", "feed congested",
 	"commit before its prewrite", "version both scanned and committed live", "different prewrites during a scan",
 	"serializable commit", "conflict of a serializable commit",

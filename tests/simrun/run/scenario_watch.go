@@ -12,6 +12,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -43,6 +44,7 @@ type watchScenario struct {
 	// collects is set if GC runs. hangs is set if one store hangs from the time of healing, and so never sends an error.
 	collects, hangs bool
 	history         *watchHistory
+	delays          *delayChecker
 	// writers and watchers count the running tasks. goal is 0 until the last writer has returned.
 	writers, watchers int
 	goal              ports.Timestamp
@@ -56,10 +58,18 @@ func (r *watchScenario) report(format string, args ...any) {
 	r.violations = append(r.violations, "watch: "+fmt.Sprintf(format, args...))
 }
 
+// stallSeeds is the distance between the seeds that run the stall scenario in place of the watch scenario. It is a
+// prime that selects nothing else in them.
+const stallSeeds = 11
+
 // addWatchScenario adds the results of the watch scenario to the report.
 func (r *simulation) addWatchScenario(trace io.Writer) {
 	var triples tripleCounter
-	watch := runWatchScenario(r.report.Seed, trace, app.WithVisitor(&triples))
+	run, seed := runWatchScenario, r.report.Seed
+	if seed%stallSeeds == 0 {
+		run, seed = runStallScenario, seed/stallSeeds
+	}
+	watch := run(seed, trace, app.WithVisitor(&triples))
 	r.report.Add(Report{Marks: watch.marks, Triples: triples.coverage()})
 	r.report.Wrong = append(r.report.Wrong, watch.violations...)
 }
@@ -67,24 +77,16 @@ func (r *simulation) addWatchScenario(trace io.Writer) {
 // runWatchScenario runs writers and watchers with faults, and heals the cluster. Every watcher must then catch up, and
 // must have seen each version of its range once and in order.
 func runWatchScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *watchScenario {
-	r := &watchScenario{seed: seed, opts: slices.Clip(opts), collects: seed%3 == 2, hangs: seed%5 == 4}
-	if seed%2 == 1 {
-		r.prefix, r.opts = prefixOf(bankKeyspaces[0].ID), append(r.opts, app.WithKeyspace(bankKeyspaces[0].Name))
-	}
-	w, err := sim.New(r.config(trace))
-	if err != nil {
-		r.report("%v", err)
+	r := &watchScenario{collects: seed%3 == 2, hangs: seed%5 == 4}
+	r.init(seed, seed%2 == 1, opts)
+	o := r.createWorld(r.config(trace))
+	if o == nil {
 		return r
 	}
+	w, limits := r.world, knobs(r.world, true)
 	defer w.Close()
-	o, limits := observe(w), knobs(w, true)
 	o.invariants.LocksLive(limits.LockTTL)
-	r.opts = append(r.opts, app.WithEmptyValues(), app.WithKnobs(limits))
-	w.Watch(&feedObserver{observer: o, seen: &r.marks, registrations: map[feedKey]*seenRegistration{}})
-	r.world, r.history = w, &watchHistory{archive: o.archive, prefix: r.prefix}
-	for i := range watchKeys {
-		r.history.keys = append(r.history.keys, watchKey(i))
-	}
+	r.opts = append(r.opts, app.WithKnobs(limits))
 	r.startWriters()
 	r.startWatchers()
 	w.Run(w.Now().Add(watchTime), nil)
@@ -104,8 +106,42 @@ func runWatchScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *w
 	if !w.Run(w.Now().Add(catchUpTime), func() bool { return r.watchers == 0 }) {
 		r.report("%d watchers have not caught up %v after the last write", r.watchers, catchUpTime)
 	}
-	r.violations = slices.Concat(r.violations, r.history.wrong(), o.violations, o.invariants.Wrong())
+	r.conclude(o)
 	return r
+}
+
+func (r *watchScenario) init(seed uint64, inKeyspace bool, opts []app.ClientOption) {
+	r.seed = seed
+	r.opts = append(slices.Clip(opts), app.WithEmptyValues())
+	if inKeyspace {
+		r.prefix = prefixOf(bankKeyspaces[0].ID)
+		r.opts = append(r.opts, app.WithKeyspace(bankKeyspaces[0].Name))
+	}
+}
+
+// createWorld creates the world with its checkers. It returns nil after a violation.
+func (r *watchScenario) createWorld(config sim.Config) *observer {
+	w, err := sim.New(config)
+	if err != nil {
+		r.report("%v", err)
+		return nil
+	}
+	o := observe(w)
+	w.Watch(&feedObserver{observer: o, seen: &r.marks, registrations: map[feedKey]*seenRegistration{}})
+	r.world = w
+	r.history = &watchHistory{archive: o.archive, prefix: r.prefix}
+	for i := range watchKeys {
+		r.history.keys = append(r.history.keys, watchKey(i))
+	}
+	r.delays = &delayChecker{world: w, prefix: r.prefix, interval: config.FeedInterval}
+	r.delays.start()
+	return o
+}
+
+// conclude collects the violations of all checkers.
+func (r *watchScenario) conclude(o *observer) {
+	r.marks[MarkWatchDelayChecked] = r.delays.checks
+	r.violations = slices.Concat(r.violations, r.history.wrong(), r.delays.wrong, o.violations, o.invariants.Wrong())
 }
 
 func (r *watchScenario) config(trace io.Writer) sim.Config {
@@ -270,7 +306,8 @@ type watcher struct {
 	through        ports.Timestamp
 }
 
-// startWatchers starts a watcher that only an error interrupts, two with random habits, and a caller of WaitForChange.
+// startWatchers starts a watcher that only an error interrupts, two with random habits, a caller of WaitForChange,
+// and a follower.
 func (r *watchScenario) startWatchers() {
 	first, _ := r.open("watcher1")
 	second, _ := r.open("watcher2")
@@ -288,6 +325,7 @@ func (r *watchScenario) startWatchers() {
 			w.keys, w.clients = r.drawRange(), []*app.Client{first, second}
 			w.buffer, w.slow, w.restless = draw(r.world, buffers...), r.choose(2) == 1, i == 2
 		}
+		r.checkDelay(w)
 		r.watchers++
 		r.world.Go(w.name, func(t *sim.Task) {
 			for calls := 0; !r.caughtUp(w) && r.follow(t, w, w.clients[calls%len(w.clients)]); calls++ {
@@ -301,6 +339,57 @@ func (r *watchScenario) startWatchers() {
 		r.awaitChanges(t, second, r.drawRange(), start)
 		r.watchers--
 	})
+	follower := &watcher{name: "follower", keys: r.drawRange(), buffer: app.DefaultWatchBuffer, slow: r.choose(2) == 1}
+	if r.feedInterval() <= 50*time.Millisecond {
+		follower.buffer = draw(r.world, follower.buffer, 1<<10)
+	}
+	r.checkDelay(follower)
+	r.watchers++
+	r.world.Go(follower.name, func(t *sim.Task) {
+		r.keepCopy(t, follower, second)
+		r.watchers--
+	})
+}
+
+// checkDelay holds a watcher to its bound from the time of healing until it has finished. A watcher with a small buffer
+// may have a backlog, which it must only work off within catchUpTime.
+func (r *watchScenario) checkDelay(w *watcher) {
+	hasCaughtUp := w.buffer == app.DefaultWatchBuffer && !r.hangs
+	r.delays.watches = append(r.delays.watches, &checkedWatch{
+		name: w.name, keys: w.keys, through: &w.through, excused: func() bool {
+			if !r.world.Healed() || r.caughtUp(w) {
+				return true
+			}
+			hasCaughtUp = hasCaughtUp || ts.Sub(r.world.Allocated(), w.through) <= r.feedInterval()
+			return !hasCaughtUp
+		},
+	})
+}
+
+// keepCopy runs one call of Follow until it has caught up. While faults are injected, a slow follower sleeps in its
+// loop, also during a snapshot.
+func (r *watchScenario) keepCopy(t *sim.Task, w *watcher, db *app.Client) {
+	ctx, cancel := embed.Context(r.world, time.Hour)
+	defer cancel()
+	seen := &watchCall{name: w.name, keys: w.keys}
+	r.history.follows = append(r.history.follows, seen)
+	for batch, err := range db.Follow(ctx, w.keys, 0, app.WatchBuffer(w.buffer)) {
+		if err != nil {
+			r.report("%s has failed after %d: %v", w.name, w.through, err)
+			return
+		}
+		if batch.Reset && len(seen.batches) > 0 {
+			r.marks[MarkFollowStartedOver]++
+		}
+		seen.add(batch)
+		w.through = max(w.through, batch.Through)
+		if r.caughtUp(w) {
+			return
+		}
+		if w.slow && !r.world.Healed() {
+			t.Sleep(draw(r.world, 10*time.Millisecond, 300*time.Millisecond, time.Second))
+		}
+	}
 }
 
 // drawRange returns a range of the written keys, which may be unbounded.

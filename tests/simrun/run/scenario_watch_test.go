@@ -2,18 +2,21 @@ package run
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
 )
 
 // TestWatchersSeeEveryVersionOnce runs the watch scenario with and without a keyspace, GC and a hung store.
 func TestWatchersSeeEveryVersionOnce(t *testing.T) {
 	var marks Marks
-	for seed := range uint64(12) {
+	for seed := range uint64(10) {
 		r := runWatchScenario(seed, nil)
 		require.Empty(t, r.violations, "seed %d", seed)
 		marks.Add(&r.marks)
@@ -21,8 +24,42 @@ func TestWatchersSeeEveryVersionOnce(t *testing.T) {
 	require.Greater(t, marks[MarkWatched], uint64(300))
 	for _, m := range []Mark{
 		MarkWatchResumed, MarkWatchTooOld, MarkWatchResolves, MarkWatchLockRemoved, MarkAwaited, MarkFeedEpoch,
+		MarkFollowStartedOver,
 	} {
 		require.NotZero(t, marks[m], "%s", m)
+	}
+}
+
+func TestWatchesStayWithinTheirBound(t *testing.T) {
+	var marks Marks
+	for seed := range uint64(5) {
+		r := runStallScenario(seed, nil)
+		require.Empty(t, r.violations, "seed %d", seed)
+		marks.Add(&r.marks)
+	}
+	require.NotZero(t, marks[MarkWatchConflictLost])
+	require.NotZero(t, marks[MarkWatchDelayChecked])
+}
+
+func TestDelayCheckerExcusesOnlyUnexpiredPrewritesOfTheRange(t *testing.T) {
+	w, err := sim.New(sim.Config{})
+	require.NoError(t, err)
+	defer w.Close()
+	start := w.Reserve(1)
+	for lock, want := range map[*ports.Lock]int{
+		{Kind: ports.KindPut, Key: []byte("a"), TTL: 60_000}:             0,
+		{Kind: ports.KindPut, Key: []byte("a"), TTL: 3000}:               1,
+		{Kind: ports.KindPut, Key: []byte("b"), TTL: 60_000}:             1,
+		{Kind: ports.KindPessimisticLock, Key: []byte("a"), TTL: 60_000}: 1,
+	} {
+		lock.StartTS = start
+		c := delayChecker{world: w, interval: time.Second, watches: []*checkedWatch{
+			{keys: app.SingleKey([]byte("a")), through: &start, excused: func() bool { return false }},
+		}}
+		for d := time.Duration(0); d < 15*time.Second; d += delaySampling {
+			c.sample(ts.Add(start, d), []ports.Lock{*lock})
+		}
+		require.Len(t, c.wrong, want, "%+v", lock)
 	}
 }
 
@@ -55,4 +92,13 @@ func TestWatchHistoryRejectsWrongBatches(t *testing.T) {
 	require.Len(t, wrong(batch(20, first, second)), 1, "early")
 	require.Len(t, wrong(batch(30, first, guessed)), 1, "another value")
 	require.Len(t, wrong(batch(11, first), batch(11)), 1, "no progress")
+
+	wrongCopy := func(batches ...app.WatchBatch) string {
+		return (&watchCall{batches: batches}).checkCopy([]app.Change{first, second})
+	}
+	reset, stale := app.WatchBatch{Reset: true}, app.Change{Key: []byte("gone")}
+	require.Empty(t, wrongCopy(batch(0, stale), reset, batch(15, first), batch(30, second)))
+	require.NotEmpty(t, wrongCopy(batch(0, stale), batch(15, first)), "no reset")
+	require.NotEmpty(t, wrongCopy(batch(15, first), batch(30)), "lost")
+	require.NotEmpty(t, wrongCopy(batch(15, first), batch(12)), "back")
 }

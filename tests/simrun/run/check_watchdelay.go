@@ -1,0 +1,94 @@
+package run
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/core/ts"
+	"github.com/tikvx/tikvx/ports"
+)
+
+const (
+	// watchSlack is how far a watch may be behind, beyond the stores' interval.
+	watchSlack = 10 * time.Second
+	// delaySampling is the interval of the delay checker.
+	delaySampling = 250 * time.Millisecond
+)
+
+// delayChecker holds watches to their bound during a run. At each sample it notes how far a watch could be: at the
+// current time, or at the start of the oldest unexpired prewrite in its range. The watch must have reached the lowest
+// such limit of the last interval + watchSlack.
+type delayChecker struct {
+	world *sim.World
+	// prefix is the keyspace's prefix in the stores.
+	prefix   string
+	interval time.Duration
+	watches  []*checkedWatch
+	// checks counts the comparisons.
+	checks uint64
+	wrong  []string
+}
+
+// checkedWatch is a watch that a delayChecker follows.
+type checkedWatch struct {
+	name string
+	keys app.KeyRange
+	// through points to the watch's position.
+	through *ports.Timestamp
+	// excused reports whether the bound does not apply at the moment. limits has the samples since it last did.
+	excused func() bool
+	limits  []ports.Timestamp
+}
+
+// start samples until the world ends.
+func (c *delayChecker) start() {
+	c.world.After(c.world.Now().Add(delaySampling), func() {
+		c.sample(c.world.Reserve(1), c.world.Locks())
+		c.start()
+	})
+}
+
+func (c *delayChecker) sample(now ports.Timestamp, locks []ports.Lock) {
+	window := int((c.interval + watchSlack) / delaySampling)
+	for _, w := range c.watches {
+		if w.excused() {
+			w.limits = nil
+			continue
+		}
+		w.limits = append(w.limits, c.limit(w.keys, now, locks))
+		if len(w.limits) <= window {
+			continue
+		}
+		c.checks++
+		if want := slices.Min(w.limits); *w.through < want {
+			c.wrong = append(c.wrong, fmt.Sprintf("watch: %s of %q is %v behind at %v, with an interval of %v", w.name, w.keys,
+				ts.Sub(now, *w.through), c.world.Now().Sub(0), c.interval))
+			w.excused = func() bool { return true }
+		}
+		w.limits = w.limits[1:]
+	}
+}
+
+// limit returns now, or the lowest start_ts of the unexpired prewrites of puts and deletes in a range.
+func (c *delayChecker) limit(keys app.KeyRange, now ports.Timestamp, locks []ports.Lock) ports.Timestamp {
+	limit := now
+	for i := range locks {
+		l := &locks[i]
+		key, inKeyspace := bytes.CutPrefix(l.Key, []byte(c.prefix))
+		if !inKeyspace || !keys.Contains(key) || l.Kind != ports.KindPut && l.Kind != ports.KindDelete {
+			continue
+		}
+		ttl := l.TTL
+		if primary := c.world.Lock(l.Primary); primary != nil && primary.StartTS == l.StartTS {
+			ttl = primary.TTL // heartbeats extend only that
+		}
+		if now.Physical() <= l.StartTS.Physical()+int64(ttl) {
+			limit = min(limit, l.StartTS)
+		}
+	}
+	return limit
+}

@@ -1,0 +1,207 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/core/ts"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// stallScenario runs watches on a cluster without faults, beside all that can stall them:
+//
+//  1. Writers lose conflicts, hold locks, crash and write keys that begin with "r", and regions change. Each watch must
+//     stay within its bound.
+//  2. Only a plain writer and a pessimistic lock remain. After one more bound, each watch must be as prompt as the
+//     stores' interval allows, and must cause no more scans.
+type stallScenario struct {
+	watchScenario
+	interval time.Duration
+	// calmAt is the end of the first phase.
+	calmAt        ports.Instant
+	registrations int
+}
+
+// runStallScenario runs the scenario. Consecutive seeds differ in the interval and the keyspace.
+func runStallScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *watchScenario {
+	r := &stallScenario{interval: [...]time.Duration{1000, 200, 1000, 5000, 20_000}[seed%5] * time.Millisecond}
+	r.init(seed, seed%3 == 1, opts)
+	inStores := func(key []byte) []byte { return slices.Concat([]byte(r.prefix), key) }
+	o := r.createWorld(sim.Config{
+		Chooser: sim.NewSwarm(seed, 0), Trace: trace, TiKV85: onTiKV85(seed), Keyspaces: bankKeyspaces[:1],
+		Splits: [][]byte{inStores([]byte("b")), inStores(watchKey(watchKeys / 2))}, FeedInterval: r.interval,
+	})
+	if o == nil {
+		return &r.watchScenario
+	}
+	w, bound := r.world, r.interval+watchSlack
+	defer w.Close()
+	r.calmAt = w.Now().Add(2 * bound)
+	watchers := r.startSteadyWatchers()
+	r.startTrouble()
+	w.Run(r.calmAt.Add(2*bound), nil)
+
+	r.registrations = 0
+	for end := w.Now().Add(2*r.interval + watchSlack); w.Now() < end; {
+		w.Run(w.Now().Add(delaySampling), nil)
+		for _, watcher := range watchers {
+			if lag := ts.Sub(w.Reserve(1), watcher.through); lag > r.interval+time.Second {
+				r.report("%s is %v behind on a calm cluster, with an interval of %v", watcher.name, lag, r.interval)
+				end = 0
+			}
+		}
+	}
+	if r.registrations > 0 {
+		r.report("%d scans on a calm cluster, with an interval of %v", r.registrations, r.interval)
+	}
+	r.conclude(o)
+	return &r.watchScenario
+}
+
+// OnWatchProgress implements [app.WatchHook].
+func (r *stallScenario) OnWatchProgress(_ context.Context, p app.WatchProgress) {
+	r.registrations += p.Registrations
+}
+
+// startSteadyWatchers starts watchers of written ranges, and perhaps one of other keys in the same regions.
+func (r *stallScenario) startSteadyWatchers() (watchers []*watcher) {
+	ranges := []app.KeyRange{app.PrefixRange([]byte("t/")), r.drawRange(), app.PrefixRange([]byte("m/"))}
+	for i, keys := range ranges[:1+r.choose(len(ranges))] {
+		db, _ := r.open(fmt.Sprint("watcher", i+1), app.WithHooks(r))
+		w := &watcher{name: fmt.Sprint("watch", i+1), keys: keys, buffer: app.DefaultWatchBuffer, through: r.world.Reserve(1)}
+		r.delays.watches = append(r.delays.watches, &checkedWatch{
+			name: w.name, keys: keys, through: &w.through, excused: func() bool { return false },
+		})
+		r.world.Go(w.name, func(t *sim.Task) { r.follow(t, w, db) })
+		watchers = append(watchers, w)
+	}
+	return watchers
+}
+
+// startTrouble starts a steady writer, and some of the causes of stalls at random times of the first phase.
+func (r *stallScenario) startTrouble() {
+	fast, _ := r.open("fast", app.FastCommits())
+	r.world.Go("writer", func(t *sim.Task) {
+		for ctx, _ := embed.Context(r.world, time.Hour); ; t.Sleep(max(r.interval/2, time.Second)) {
+			if r.world.Now() < r.calmAt {
+				_ = r.write(ctx, t, fast) // the stores' history says what was committed
+			} else {
+				_, _ = r.put(ctx, fast, watchKey(r.choose(watchKeys)))
+			}
+		}
+	})
+	for i, trouble := range []func(context.Context, *sim.Task, *app.Client, *sim.Client, []byte) error{
+		r.holdLock, r.loseConflict, r.loseConflict, r.writeReceipts, r.flushAndWait, r.changeRegions,
+	} {
+		if r.choose(3) == 0 {
+			continue
+		}
+		name := fmt.Sprint("trouble", i)
+		db, process := r.open(name, app.FastCommits())
+		key := fmt.Append(watchKey(r.choose(watchKeys)), "-", i) // no other writer has this key
+		r.history.keys = append(r.history.keys, key)
+		r.world.Go(name, func(t *sim.Task) {
+			ctx, cancel := embed.Context(r.world, time.Hour)
+			defer cancel()
+			t.Sleep((r.interval + watchSlack) * time.Duration(r.choose(32)) / 64)
+			if err := trouble(ctx, t, db, process, key); err != nil {
+				r.report("%s has failed: %v", name, err)
+			}
+		})
+	}
+}
+
+func (r *stallScenario) put(ctx context.Context, db *app.Client, key []byte) (ports.Timestamp, error) {
+	var commit app.Commit
+	err := db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
+		return tx.Put(key, []byte("v"))
+	}, app.ReportCommit(&commit))
+	return commit.TS, err
+}
+
+// holdLock holds a pessimistic lock until the end of the run.
+func (r *stallScenario) holdLock(ctx context.Context, t *sim.Task, db *app.Client, _ *sim.Client, key []byte) error {
+	tx, err := db.Begin(ctx, app.Pessimistic())
+	if err == nil {
+		_, err = tx.Lock(ctx, [][]byte{key})
+		t.Sleep(time.Hour)
+	}
+	return err
+}
+
+// loseConflict loses a write conflict on a primary key in another region. The transaction has started at the commit_ts
+// of key's last version, so the rollback of key leaves no record.
+func (r *stallScenario) loseConflict(
+	ctx context.Context, _ *sim.Task, db *app.Client, _ *sim.Client, key []byte,
+) error {
+	primary := append([]byte("a"), key...)
+	last, err := r.put(ctx, db, key)
+	if err != nil {
+		return err
+	}
+	tx, err := db.Begin(ctx, app.StartAt(last))
+	if err != nil {
+		return err
+	}
+	if _, err := r.put(ctx, db, primary); err != nil {
+		return err
+	}
+	if err := errors.Join(tx.Put(primary, nil), tx.Put(key, nil)); err != nil {
+		return err
+	}
+	if _, err := tx.Commit(ctx); !errors.Is(err, app.ErrConflict) {
+		return errors.Join(errors.New("no conflict"), err)
+	}
+	r.marks[MarkWatchConflictLost]++
+	return nil
+}
+
+// writeReceipts ends the feeds of a region again and again, unless the run is in a keyspace.
+func (r *stallScenario) writeReceipts(ctx context.Context, t *sim.Task, db *app.Client, _ *sim.Client, _ []byte) error {
+	for pause := draw(r.world, 300*time.Millisecond, 900*time.Millisecond); r.world.Now() < r.calmAt; t.Sleep(pause) {
+		if _, err := r.put(ctx, db, []byte("receipts")); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// flushAndWait keeps a prewrite for some seconds. It then commits, crashes, or lets DeleteRange remove the lock.
+func (r *stallScenario) flushAndWait(
+	ctx context.Context, t *sim.Task, db *app.Client, process *sim.Client, key []byte,
+) error {
+	tx, err := db.Begin(ctx, app.Pipelined())
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(tx.Put(key, nil), tx.Flush(ctx)); err != nil {
+		return err
+	}
+	t.Sleep(draw(r.world, time.Second, 7*time.Second))
+	switch r.choose(3) {
+	case 0:
+		_, err = tx.Commit(ctx)
+		return err
+	case 1:
+		_, err = db.Admin().DeleteRange(ctx, app.SingleKey(key))
+	}
+	process.Crash()
+	return err
+}
+
+// changeRegions splits a watched region, and moves the leaders.
+func (r *stallScenario) changeRegions(_ context.Context, t *sim.Task, _ *app.Client, _ *sim.Client, key []byte) error {
+	r.world.Split(r.world.Boundary(append([]byte(r.prefix), key...)))
+	for _, region := range r.world.Regions() {
+		t.Sleep(time.Second)
+		r.world.Transfer(region.ID, draw[ports.StoreID](r.world, 1, 2, 3))
+	}
+	return nil
+}
