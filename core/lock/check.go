@@ -222,7 +222,7 @@ func (c *statusCheck) onTxnNotFound(env *sm.Env, now ports.Instant, out *sm.Effe
 	}
 	c.notFoundCount++
 	if q.pessimistic || c.notFoundCount >= maxNotFound {
-		c.finish(txnStatus{kind: statusAlive, remainingTTL: c.remainingTTL(ttl)})
+		c.finish(txnStatus{kind: statusAlive, remainingTTL: c.remainingTTL(ttl), noPrimary: true})
 		return
 	}
 	env.Enter(hopCall)

@@ -13,6 +13,8 @@ type txnStatus struct {
 	// commitTS is set for statusCommitted. remainingTTL is set for statusAlive and statusPushed, and is then never 0.
 	commitTS     ports.Timestamp
 	remainingTTL time.Duration
+	// noPrimary is set if the transaction counts as alive only because the blocking lock has not expired.
+	noPrimary bool
 }
 
 type statusKind uint8
@@ -47,4 +49,5 @@ func (v *txnStatus) fingerprint(h *sm.Hash) {
 	h.Uint(uint64(v.kind))
 	h.TS(v.commitTS)
 	h.Uint(uint64(v.remainingTTL))
+	h.Bool(v.noPrimary)
 }

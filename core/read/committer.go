@@ -45,15 +45,22 @@ func (w *committerWait) beginRound(o *Options, locks []ports.Lock) {
 
 // endRound returns the failure that ends the read after a round of lock resolution, or the zero failure if the read
 // goes on. A committer gives way at once to an older transaction, so the oldest of several always proceeds.
+//
+// A transaction whose primary has no lock is not validating, and gets no such priority. If the committer has locked
+// that key, the transaction is about to roll back, or has done so: TiKV deletes a rollback record when it writes the
+// key's next one (tikv: src/storage/txn/actions/check_txn_status.rs, collapse_prev_rollback).
 func (w *committerWait) endRound(o *Options, now ports.Instant, r *lock.Result) sm.Failure {
 	blockers := w.blockers
-	if w.blockers = nil; o.Committer == 0 || r.Wait == 0 {
+	w.blockers = nil
+	if o.Committer == 0 || o.Unlocked || r.Wait == 0 {
 		return r.Failure
 	}
-	if w.checks++; w.checks == 1 {
+	w.checks++
+	if w.checks == 1 {
 		w.since = now
 	}
-	if r.By.Holder > o.Committer && (w.checks < maxCommitterChecks || now.Sub(w.since) < maxCommitterWait) {
+	proceeds := r.By.Holder < o.Committer && !r.NoPrimary
+	if !proceeds && (w.checks < maxCommitterChecks || now.Sub(w.since) < maxCommitterWait) {
 		return sm.Failure{}
 	}
 	e := &ports.KeyError{Kind: ports.KeyWriteConflict, StartTS: o.Committer, ConflictTS: r.By.Holder}

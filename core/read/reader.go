@@ -291,6 +291,7 @@ func (o *Options) Fingerprint(h *sm.Hash) {
 	h.Uint(uint64(o.Isolation))
 	h.Bool(o.CommitTS)
 	h.TS(o.Committer)
+	h.Bool(o.Unlocked)
 }
 
 // describe implements String for the machine with the given name.

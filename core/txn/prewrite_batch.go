@@ -2,6 +2,7 @@ package txn
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/tikvx/tikvx/core/backoff"
@@ -18,6 +19,8 @@ type prewriteBatch struct {
 	// deadlock, or retries errors that leave the outcome open. conflict is the write conflict to report for such a lock.
 	blockedSince ports.Instant
 	conflict     *ports.KeyError `fp:"shared"`
+	// givesWay is set if the batch does not wait for that lock at all; see giveWayToValidation.
+	givesWay bool
 	// request is rebuilt for each attempt.
 	request ports.PrewriteRequest `fp:"-"`
 }
@@ -25,6 +28,7 @@ type prewriteBatch struct {
 func (b prewriteBatch) fingerprint(h *sm.Hash) {
 	h.Instant(b.blockedSince)
 	h.KeyError(b.conflict)
+	h.Bool(b.givesWay)
 }
 
 // prewriteLockWait is how long a prewrite waits for a pessimistic lock while its transaction may hold other locks. The
@@ -195,6 +199,9 @@ func (p *prewrite) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.
 			longTTL = env.Knobs.HeartbeatTTL
 		}
 		w.Data.batch.recordBlocking(now, &p.common, locks, p.fastSent && w.Doubtful(), longTTL)
+		if p.common.noPush && len(w.Batch.Keys) < len(p.mutations) {
+			w.Data.batch.giveWayToValidation(&p.common, locks)
+		}
 	}
 	p.fan.resolve(env, now, i, lock.Spec{
 		Purpose: lock.Write, CallerTS: p.common.startTS, Attributes: p.common.attributes, Deadline: p.common.deadline,
@@ -231,6 +238,19 @@ func (b *prewriteBatch) recordBlocking(
 		}
 	}
 	b.blockedSince, b.conflict = 0, nil
+}
+
+// giveWayToValidation makes the batch fail without waiting if an older transaction that validates its reads has one of
+// the locks, and is alive. Such a lock has no min_commit_ts. The validation may be waiting for the locks of this
+// transaction's other batches, and would give up first. A queue of writers of one key would then abort one by one.
+func (b *prewriteBatch) giveWayToValidation(t *commonParams, locks []ports.Lock) {
+	i := slices.IndexFunc(locks, func(l ports.Lock) bool {
+		return l.MinCommitTS == 0 && !l.Pessimistic() && len(l.Shared) == 0
+	})
+	b.givesWay = i >= 0
+	if b.givesWay {
+		b.conflict = conflictWithLock(t.startTS, &locks[i], locks[i].StartTS).KeyError
+	}
 }
 
 // onKeyError fails the prewrite, unless the transaction may be committed despite the error. A key error concerns one
@@ -332,7 +352,7 @@ func (p *prewrite) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Ef
 		return
 	case r.Wait > 0 && p.deferBatch(i):
 		return
-	case r.Wait > 0 && b.blockedSince > 0 && now >= b.blockedSince.Add(p.lockWaitLimit(w.Doubtful())):
+	case r.Wait > 0 && (b.givesWay || b.blockedSince > 0 && now >= b.blockedSince.Add(p.lockWaitLimit(w.Doubtful()))):
 		p.failure = sm.Refer(sm.Failure{Code: sm.FailConflict, KeyError: b.conflict, Wait: r.By})
 		return
 	}

@@ -498,29 +498,39 @@ func TestFiftyThatCountAndInsertAllFinish(t *testing.T) {
 	require.Len(t, counts, 50, "each has counted another number")
 }
 
-// The younger transaction's prewrite waits for the older one's lock, while the older one's validation meets the younger
-// one's. No store sees that deadlock.
+// The younger transaction's prewrite meets the older one's lock, while the older one's validation meets the younger
+// one's. No store sees that deadlock. A serializable younger one gives way; the older one gives way to an async commit.
 func TestValidationEndsADeadlockWithAPrewrite(t *testing.T) {
 	t.Parallel()
-	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *tikvx.Client) {
-		commitPairs(w, db, "a", "0")
-		older, younger := beginWith(w, db, tikvx.Serializable()), beginWith(w, db, tikvx.Serializable())
-		w.NoErr(errors.Join(getKey("a")(ctx, older), older.Put(b("x"), b("older"))))
-		w.NoErr(errors.Join(errorOf(younger.Exists(ctx, b("b"))), putAll(younger, keyList("a", "x"))))
-		w.Intercept(ports.VerbBatchGet, func(x *sim.Exchange) { x.Delay(20 * time.Millisecond) })
-		w.Go("younger", func(ctx context.Context) error {
-			time.Sleep(10 * time.Millisecond)
-			return errorOf(younger.Commit(ctx))
+	for want, option := range map[string]tikvx.TxnOption{"a=0 x=older": tikvx.Serializable(), "a=v x=v": nil} {
+		runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, _ *tikvx.Client) {
+			db := w.Client("fast", app.FastCommits())
+			commitPairs(w, db, "a", "0")
+			older, younger := beginWith(w, db, tikvx.Serializable()), beginWith(w, db, option)
+			w.NoErr(errors.Join(getKey("a")(ctx, older), older.Put(b("x"), b("older"))))
+			w.NoErr(errors.Join(errorOf(younger.Exists(ctx, b("b"))), putAll(younger, keyList("a", "x"))))
+			w.Intercept(ports.VerbBatchGet, func(x *sim.Exchange) { x.Delay(20 * time.Millisecond) })
+			var youngerErr error
+			w.Go("younger", func(ctx context.Context) error {
+				time.Sleep(10 * time.Millisecond)
+				_, youngerErr = younger.Commit(ctx)
+				return nil
+			})
+			begin := time.Now()
+			_, err := older.Commit(ctx)
+			w.Wait()
+			require.Less(w, time.Since(begin), 500*time.Millisecond)
+			key, winner := b("a"), younger
+			if option != nil {
+				err, youngerErr, key, winner = youngerErr, err, b("x"), older
+			}
+			var e *tikvx.Error
+			require.ErrorAs(w, err, &e)
+			require.Equal(w, []any{tikvx.ErrConflict, key, winner.StartTS()}, []any{e.Code, e.Key, e.ConflictTS})
+			w.NoErr(youngerErr)
+			require.Equal(w, want, committedText(w, db))
 		})
-		begin := time.Now()
-		_, err := older.Commit(ctx)
-		require.Less(w, time.Since(begin), 500*time.Millisecond)
-		var e *tikvx.Error
-		require.ErrorAs(w, err, &e)
-		require.Equal(w, []any{tikvx.ErrConflict, b("a"), younger.StartTS()}, []any{e.Code, e.Key, e.ConflictTS})
-		w.Wait()
-		require.Equal(w, "a=v x=v", committedText(w, db))
-	})
+	}
 }
 
 // A pipelined transaction holds its locks while its program reads, and its reads cannot bypass a validator's locks.
