@@ -38,7 +38,7 @@ const (
 func (t *Txn) DeleteRange(ctx context.Context, r KeyRange) (err error) {
 	const op = "delete range"
 	defer t.snapshot.client.observe(&ctx, &err, op, 0, t.snapshot.options.cost).end(&err)
-	s := scan{op: op, pages: guardedPager{&t.snapshot}, locks: t.locks}
+	s := scan{op: op}
 	if err := t.snapshot.beginScan(ctx, &s, []ScanOption{rangeOption(r), KeysOnly()}); err != nil {
 		return err
 	}
@@ -46,11 +46,10 @@ func (t *Txn) DeleteRange(ctx context.Context, r KeyRange) (err error) {
 		return err
 	}
 	defer t.leaveWrite()
-	t.locks.recordScan()
-	before, view := t.buffer.Savepoint(), t.buffer.View()
-	t.reads.beginScan(&s, view)
+	before, x := t.buffer.Savepoint(), t.attachScan(&s)
+	x.entered = true
 	err = nil // clear observe's placeholder, which an empty range would not overwrite
-	s.run(ctx, &view, func(kv KV, scanErr error) bool {
+	s.run(ctx, &x.view, func(kv KV, scanErr error) bool {
 		if err = scanErr; err == nil {
 			err = t.deleteScanned(op, kv.Key)
 		}
@@ -91,7 +90,7 @@ func (c *Client) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOptio
 	}
 	for d.more = !r.Empty(); d.more; {
 		if err := d.deleteBatch(ctx); err != nil {
-			return d.report(), d.partialError(err)
+			return d.report(), d.finalError(err)
 		}
 		if d.settings.progress != nil {
 			d.settings.progress(d.report())
@@ -111,6 +110,8 @@ type rangeDeletion struct {
 	// rest is the part of the range that has not been deleted yet. It is valid only if more is set.
 	rest KeyRange
 	more bool
+	// retried is the error that caused the current batch's last retry, or nil.
+	retried error
 }
 
 const deletionOp = "delete range"
@@ -133,9 +134,9 @@ func (d *rangeDeletion) report() RangeReport {
 	return r
 }
 
-// partialError adjusts a batch's error to describe the whole call: if earlier batches have deleted keys, the outcome is
+// finalError adjusts a batch's error to describe the whole call: if earlier batches have deleted keys, the outcome is
 // Unknown.
-func (d *rangeDeletion) partialError(err error) error {
+func (d *rangeDeletion) finalError(err error) error {
 	var e *Error
 	if d.items > 0 && errors.As(err, &e) {
 		e.Outcome = Unknown
@@ -143,6 +144,9 @@ func (d *rangeDeletion) partialError(err error) error {
 			e.Text += ", "
 		}
 		e.Text += "after " + strconv.Itoa(d.items) + " keys were deleted"
+	}
+	if interrupted(err) {
+		return withCause(err, d.retried)
 	}
 	return err
 }
@@ -175,9 +179,9 @@ func (d *rangeDeletion) deleteBatch(ctx context.Context) error {
 		if !retry {
 			return err
 		}
-		d.batchLimit = max(t.buffer.Len()/2, 1)
-		if interrupted := c.sleep(ctx, "txnRetry", backoff); interrupted != nil {
-			return driverError(ctx, deletionOp, Aborted, interrupted)
+		d.batchLimit, d.retried = max(t.buffer.Len()/2, 1), err
+		if err := c.sleep(ctx, "txnRetry", backoff); err != nil {
+			return driverError(ctx, deletionOp, Aborted, err)
 		}
 	}
 }
@@ -195,6 +199,7 @@ func (o deleteBatchMode) applyTxn(t *Txn) {
 func (d *rangeDeletion) advance(b *deletionBatch, keys int) {
 	d.regions += b.regions
 	d.items += keys
+	d.retried = nil
 	d.rest, d.more = b.scan.rest, b.scan.more
 	d.batchLimit = min(2*d.batchLimit, maxDeleteKeys)
 }
@@ -233,12 +238,6 @@ func (b *deletionBatch) collect(ctx context.Context, t *Txn, n int) error {
 	}
 	return nil
 }
-
-// guardedPager is the pager for a call that has already entered its transaction's guard.
-type guardedPager struct{ *Snapshot }
-
-// check implements pager.
-func (guardedPager) check(string) error { return nil }
 
 // deleteScanned buffers the deletion of a key that DeleteRange has found.
 func (t *Txn) deleteScanned(op string, key []byte) error {

@@ -171,8 +171,9 @@ type Error struct {
 	WaitChain []Wait
 	// CallOnly is set for ErrDeadlock if the cycle waits for a lock that the failed call, or its [Txn.Statement], has
 	// taken and now releases. Repeating that call or statement can then succeed. Otherwise the cycle waits for an earlier
-	// lock, and ends only with the transaction. For ErrConflict it is set if a lock call outside a Statement has failed,
-	// and the transaction can still commit: the call can succeed after [Txn.Advance], or with a newer [LockAt].
+	// lock, and ends only with the transaction. For ErrConflict it is set if the failed lock call has [LockAt] or follows
+	// [Txn.Advance], is outside a Statement, and the transaction can still commit. The call can then succeed with a newer
+	// LockAt, or after another Advance.
 	CallOnly bool
 	// Keys has the outcome for each key of a raw batch, in key order.
 	Keys []KeyOutcome
@@ -192,7 +193,9 @@ type Error struct {
 	// replaced by "?".
 	Detail string
 
-	// Err is the context's cause, or the error of an adapter or an [AdmitHook], or nil.
+	// Err is the context's cause, or the error of an adapter or an [AdmitHook], or nil. If a call has retried until its
+	// time ran out, and has written nothing, Err also has the error that caused the last retry. Key and Range are then
+	// those of that error.
 	Err error
 
 	// primary is the primary key of the transaction StartTS, if its outcome is Unknown. keyspace names its keyspace.
@@ -200,6 +203,8 @@ type Error struct {
 	keyspace string
 	// timedOut is set if the context's deadline or the default timeout has passed.
 	timedOut bool
+	// retriedAfter is the code of the error that caused the call's last retry, or 0.
+	retriedAfter Code
 }
 
 // Wait records that one transaction waits for another transaction's lock on Key. Both are identified by their start
@@ -250,6 +255,9 @@ func (e *Error) Error() string {
 	}
 	if e.Runs > 1 {
 		b.WriteString("; ran " + strconv.Itoa(e.Runs) + " times")
+	}
+	if e.retriedAfter != 0 {
+		b.WriteString("; last retry after: " + e.retriedAfter.text())
 	}
 	b.WriteString(e.Awaited.text())
 	if e.Code == ErrUnavailable && e.Text != "" && e.Attempts == 0 && e.Detail != "" {

@@ -229,9 +229,6 @@ func (r *Raw) page(ctx context.Context, s *scan, limit int) ([]ports.KV, error) 
 	return pairs, err
 }
 
-// check implements pager. Unlike a transaction, a raw view is always usable.
-func (r *Raw) check(string) error { return nil }
-
 const (
 	// prefetchRanges is the number of ranges whose first pages are prefetched concurrently.
 	prefetchRanges = 16
@@ -325,9 +322,6 @@ func (s *rangeScan) page(ctx context.Context, base *scan, limit int) ([]ports.KV
 	base.setRest(s.rest, s.more)
 	return s.first, nil
 }
-
-// check implements pager.
-func (s *rangeScan) check(string) error { return nil }
 
 var _ [raw.MaxRanges - prefetchRanges]struct{} // compile-time check: prefetchRanges <= raw.MaxRanges
 

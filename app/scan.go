@@ -6,8 +6,6 @@ import (
 
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/key"
-	"github.com/tikvx/tikvx/core/pessimistic"
-	"github.com/tikvx/tikvx/core/serial"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -44,17 +42,6 @@ func (s *Snapshot) Iterator(ctx context.Context, opts ...ScanOption) *Iterator {
 	return i
 }
 
-// Iterator returns an iterator over the pairs that [Txn.Scan] yields for the same arguments; see [Snapshot.Iterator].
-// It sees the transaction's own writes as they were when Iterator was called. When the transaction finishes, the
-// iterator fails with [ErrFinished].
-func (t *Txn) Iterator(ctx context.Context, opts ...ScanOption) *Iterator {
-	i := &Iterator{ctx: ctx, scan: scan{
-		op: "scan", pages: &txnPager{txn: t}, client: t.snapshot.client, cost: t.snapshot.options.cost,
-	}}
-	i.begin(t.beginScan(ctx, &i.scan, opts))
-	return i
-}
-
 // Iterator returns an iterator over the pairs that [Raw.Scan] yields for the same
 // arguments; see [Snapshot.Iterator].
 func (r *Raw) Iterator(ctx context.Context, opts ...ScanOption) *Iterator {
@@ -72,7 +59,10 @@ func (i *Iterator) begin(view buffer.View, err error) {
 }
 
 // end drops all state except the error, which leaves an exhausted iterator.
-func (i *Iterator) end(err error) { *i = Iterator{err: err} }
+func (i *Iterator) end(err error) {
+	i.scan.txn.stop()
+	*i = Iterator{err: err}
+}
 
 // Next advances to the next pair. It returns false after the last pair, after Close, and after an error, which Err
 // returns.
@@ -112,8 +102,6 @@ func (i *Iterator) Close() error {
 type pager interface {
 	// page reads at most limit pairs from s.rest, and advances s.rest with s.setRest.
 	page(ctx context.Context, s *scan, limit int) ([]ports.KV, error)
-	// check returns an error if the scan must stop in the middle of a page, because its transaction has finished.
-	check(op string) error
 }
 
 // scan is the state of one iteration over a range.
@@ -131,20 +119,8 @@ type scan struct {
 	unrecorded *ports.KeyRange
 	// pageBuf is the previous page's slice, which the next page reuses.
 	pageBuf []ports.KV
-	// locks is the lock state of a pessimistic transaction, and nil in other scans. During the scan the transaction may
-	// lock newer versions of keys or advance its read timestamp. pageTS is the read timestamp of the current page, or 0 if
-	// there is no page.
-	locks  *txnLocks
-	pageTS ports.Timestamp
-	// view holds the transaction's own writes, and lastKey is the last key visited. A pessimistic transaction's scan needs
-	// both to merge its locked versions, and to restart when the read timestamp changes. ahead is the overlay's next pair
-	// while locked versions precede it; otherwise its key is nil.
-	view    buffer.View
-	lastKey []byte
-	ahead   ports.KV
-	// reads records what the scan of a serializable transaction returns, under readID. It is nil in other scans.
-	reads  *txnReads
-	readID serial.ScanID
+	// txn is the pager of a transaction's scan, through which all its pairs pass. It is nil in other scans.
+	txn *txnScan
 	// client is set for an [Iterator], which reports each page as a separate call to hooks and to cost. It is nil for a
 	// loop, which is reported as one call.
 	client *Client
@@ -185,6 +161,7 @@ func (s *scan) begin(c *Client, opts []ScanOption) error {
 // run yields the stored pairs, overlaid with the writes in view, until the range ends, the limit is reached or the
 // caller breaks out of the loop. Pages are not prefetched, so breaking out leaves no request in flight.
 func (s *scan) run(ctx context.Context, view *buffer.View, yield func(KV, error) bool) {
+	defer s.txn.stop()
 	var overlay buffer.Overlay
 	s.initOverlay(&overlay, view)
 	for n, more := 0, true; more; {
@@ -197,22 +174,17 @@ func (s *scan) run(ctx context.Context, view *buffer.View, yield func(KV, error)
 			return
 		}
 		n++
-		if s.locks == nil && s.reads == nil {
+		if s.txn == nil {
 			n, more = s.yieldPage(n, overlay.Rest(), yield)
 		}
 	}
 }
 
-// yieldPage is the fast path for pairs that neither an own write nor a lock can change: it yields them without
-// consulting the overlay. n is the number of pairs yielded so far. It returns the new count, and false if the scan has
-// ended.
+// yieldPage is the fast path outside transactions: it yields pairs without consulting the overlay. n is the number of
+// pairs yielded so far. It returns the new count, and false if the scan has ended.
 func (s *scan) yieldPage(n int, pairs []ports.KV, yield func(KV, error) bool) (int, bool) {
 	for i := range pairs {
 		if s.settings.hasLimit && n >= s.settings.limit {
-			return n, false
-		}
-		if err := s.pages.check(s.op); err != nil {
-			yield(KV{}, err)
 			return n, false
 		}
 		if !yield(s.toKV(pairs[i], false), nil) {
@@ -225,9 +197,6 @@ func (s *scan) yieldPage(n int, pairs []ports.KV, yield func(KV, error) bool) (i
 
 // initOverlay prepares overlay to merge the writes in view with the pages. For an empty range the overlay stays empty.
 func (s *scan) initOverlay(overlay *buffer.Overlay, view *buffer.View) {
-	if s.locks != nil {
-		s.view = *view
-	}
 	switch {
 	case !s.more:
 	case s.settings.reverse:
@@ -239,101 +208,29 @@ func (s *scan) initOverlay(overlay *buffer.Overlay, view *buffer.View) {
 
 // nextPair returns the next pair, or false at the end of the scan. n is the number of pairs returned so far.
 func (s *scan) nextPair(ctx context.Context, n int, overlay *buffer.Overlay) (KV, bool, error) {
-	if s.settings.hasLimit && n >= s.settings.limit {
-		return KV{}, false, nil
-	}
-	for {
-		if s.locks != nil && s.pageTS != 0 && s.pageTS != s.locks.recordScan() {
-			s.restart(overlay)
-		}
-		pair, want := s.ahead, buffer.WantNothing
-		if pair.Key == nil {
-			pair, want = overlay.Next()
-		}
-		if want == buffer.WantPage {
-			page, err := s.fetchPage(ctx, n, overlay)
-			if err != nil {
-				return KV{}, false, err
-			}
-			overlay.Feed(page, s.more)
-			continue
-		}
-		borrowed, exists := overlay.FromView(), want == buffer.WantNothing
-		if s.locks != nil {
-			if pair, borrowed, exists = s.mergeLocked(pair, borrowed); !exists && pair.Key != nil {
-				continue
-			}
-		}
-		if !exists {
-			s.reads.endScan(s)
-			return KV{}, false, nil
-		}
-		if err := s.pages.check(s.op); err != nil {
-			return KV{}, false, err
-		}
-		s.reads.pair(s, pair)
-		return s.toKV(pair, borrowed), true, nil
-	}
-}
-
-// mergeLocked visits the next key of a pessimistic transaction's scan. That is the key of the overlay's next pair,
-// unless the transaction has locked an earlier key, in which case the pair is kept in s.ahead. The locks are consulted
-// for each pair, since the loop's body may take and release them. The pair's key is nil at the end of the range, and so
-// is the result's. The result is borrowed unless it is from a page, and does not exist if the locked version is absent.
-func (s *scan) mergeLocked(pair ports.KV, fromView bool) (_ ports.KV, borrowed, exists bool) {
-	s.ahead, borrowed, exists = ports.KV{}, fromView, pair.Key != nil
-	if locked := withSession(s.locks, (*pessimistic.Session).Versions); locked.Len() > 0 {
-		if c := s.nextLocked(&locked, pair.Key); c.Valid() {
-			if !bytes.Equal(c.Key(), pair.Key) {
-				s.ahead = pair
-			}
-			pair, borrowed, exists = ports.KV{Key: c.Key(), Value: c.Value()}, true, !c.Deleted()
-		}
-	}
-	if pair.Key != nil {
-		s.lastKey = append(s.lastKey[:0], pair.Key...)
-	}
-	return pair, borrowed, exists
-}
-
-// nextLocked returns a cursor at the first locked version after lastKey that no own write hides. The cursor is invalid
-// if there is none up to the key last, or up to the end of the range if last is nil.
-func (s *scan) nextLocked(locked *buffer.View, last []byte) buffer.Cursor {
-	rng, beyond := s.settings.keyRange, 1
-	var c buffer.Cursor
-	if s.settings.reverse {
-		if len(s.lastKey) > 0 {
-			rng.End = s.lastKey
-		}
-		c, beyond = locked.Descend(rng), -1
-	} else {
-		if len(s.lastKey) > 0 {
-			rng.Start = s.lastKey
-		}
-		c = locked.Ascend(rng)
-	}
-	for ; c.Valid() && (last == nil || bytes.Compare(c.Key(), last) != beyond); c.Next() {
-		if !bytes.Equal(c.Key(), s.lastKey) && !s.view.Has(c.Key()) {
-			return c
-		}
-	}
-	return buffer.Cursor{}
-}
-
-// restart discards the rest of the current page, because the transaction's read timestamp has changed since the page
-// was read. The scan resumes after lastKey.
-func (s *scan) restart(overlay *buffer.Overlay) {
-	s.rest, s.pageTS, s.ahead = s.settings.keyRange, 0, ports.KV{}
 	switch {
-	case len(s.lastKey) == 0:
-	case s.settings.reverse:
-		s.rest.End = bytes.Clone(s.lastKey)
-	default:
-		s.rest.Start = append(bytes.Clone(s.lastKey), 0)
+	case s.settings.hasLimit && n >= s.settings.limit:
+		return KV{}, false, nil
+	case s.txn != nil:
+		return s.txn.nextPair(ctx, s, n, overlay)
 	}
-	s.more = !s.rest.Empty()
-	*overlay = buffer.Overlay{}
-	s.initOverlay(overlay, &s.view)
+	pair, found, err := s.nextOverlaid(ctx, n, overlay)
+	return s.toKV(pair, false), found, err
+}
+
+// nextOverlaid returns the overlay's next pair, and reads the pages that the overlay needs for it.
+func (s *scan) nextOverlaid(ctx context.Context, n int, overlay *buffer.Overlay) (ports.KV, bool, error) {
+	for {
+		pair, want := overlay.Next()
+		if want != buffer.WantPage {
+			return pair, want == buffer.WantNothing, nil
+		}
+		page, err := s.fetchPage(ctx, n, overlay)
+		if err != nil {
+			return ports.KV{}, false, err
+		}
+		overlay.Feed(page, s.more)
+	}
 }
 
 // fetchPage reads the next page; n is the number of pairs returned so far. With a [Limit], it requests only the pairs
@@ -348,7 +245,6 @@ func (s *scan) fetchPage(ctx context.Context, n int, overlay *buffer.Overlay) (p
 		limit = s.settings.limit - n
 		limit += overlay.Hidden(limit, s.pageLimit-limit)
 	}
-	s.reads.page(s, limit)
 	page, err = s.pages.page(ctx, s, limit)
 	s.adjustPageLimit(page)
 	return page, err

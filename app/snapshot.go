@@ -320,9 +320,6 @@ func (s *Snapshot) page(ctx context.Context, sc *scan, limit int) ([]ports.KV, e
 	return pairs, err
 }
 
-// check implements pager. A snapshot cannot be closed, so it always returns nil.
-func (s *Snapshot) check(string) error { return nil }
-
 // checkTS rejects a read that the snapshot's timestamp or options do not allow. multiKey is set for batch gets and
 // scans.
 func (s *Snapshot) checkTS(op string, multiKey bool) error {
@@ -367,40 +364,6 @@ func (s *Snapshot) Exists(ctx context.Context, key []byte) (_ bool, err error) {
 		return false, err
 	}
 	return s.exists(ctx, op, key)
-}
-
-// Exists reports whether a key has a value as the transaction sees it; see [Snapshot.Exists]. It counts as a read of
-// the key, like [Txn.Get].
-func (t *Txn) Exists(ctx context.Context, key []byte) (_ bool, err error) {
-	const op = "exists"
-	c := t.snapshot.client
-	defer c.observe(&ctx, &err, op, 1, t.snapshot.options.cost).end(&err)
-	if err := c.checkCall(ctx, op, txnKeys); err != nil {
-		return false, err
-	}
-	if err := c.checkKey(op, key); err != nil {
-		return false, err
-	}
-	if err := t.enterRead(op); err != nil {
-		return false, err
-	}
-	defer t.guard.leaveRead()
-	if err := t.checkLostLocks(ctx, op); err != nil {
-		return false, err
-	}
-	if _, state := t.getLocal(key, false); state != buffer.Absent {
-		return state == buffer.Present, nil
-	}
-	if t.flusher != nil {
-		if own, rest, err := t.flusher.lookup(ctx, op, [][]byte{key}); err != nil || len(rest) == 0 {
-			return len(own) > 0, err
-		}
-	}
-	found, err := t.snapshot.exists(ctx, op, key)
-	if err == nil {
-		t.reads.existence(key, t.snapshot.ts, found)
-	}
-	return found, err
 }
 
 // exists scans the range that holds only k, because TiKV's Get cannot omit the value.

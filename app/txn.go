@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
-	"iter"
 	"sync"
 	"sync/atomic"
 
@@ -26,11 +24,14 @@ type Txn struct {
 	startTS  ports.Timestamp
 	began    ports.Instant
 	guard    useGuard
-	// locks is nil unless the transaction is pessimistic. checks is nil until it is first needed.
-	locks  *txnLocks
+	// locks is nil unless the transaction is pessimistic. hasLocks is set after it, for scans: they run outside the guard
+	// between two pages, while Configure may set locks.
+	locks    *txnLocks
+	hasLocks atomic.Bool
+	// checks is nil until it is first needed.
 	checks *commitChecks
 	// reads is nil unless the transaction is serializable.
-	reads *txnReads
+	reads *readLog
 	// retry is set when a lock request or a flush has failed with an error after which Update retries the transaction.
 	retry *retryCause
 	// statement is the running Statement, or nil.
@@ -102,35 +103,20 @@ func (t *Txn) ReadOnly() bool {
 func (t *Txn) Get(ctx context.Context, key []byte) (_ []byte, err error) {
 	const op = "get"
 	defer t.snapshot.client.observe(&ctx, &err, op, 1, t.snapshot.options.cost).end(&err)
-	if err := t.snapshot.client.checkCall(ctx, op, txnKeys); err != nil {
-		return nil, err
-	}
-	if err := t.snapshot.client.checkKey(op, key); err != nil {
-		return nil, err
-	}
-	if err := t.enterRead(op); err != nil {
-		return nil, err
-	}
-	defer t.guard.leaveRead()
-	if err := t.checkLostLocks(ctx, op); err != nil {
-		return nil, err
-	}
-	value, state := t.getLocal(key, true)
-	switch state {
-	case buffer.Present:
-		return bytes.Clone(value), nil
-	case buffer.Deleted:
+	value, found, err := t.readKey(ctx, op, key, true)
+	if err == nil && !found {
 		return nil, ErrNotFound
-	case buffer.Absent:
-	}
-	if t.flusher != nil {
-		return t.flusher.get(ctx, op, key)
-	}
-	value, err = t.snapshot.get(ctx, op, key)
-	if t.reads != nil && (err == nil || errors.Is(err, ErrNotFound)) {
-		t.reads.key(key, t.snapshot.ts, value, err == nil)
 	}
 	return value, err
+}
+
+// Exists reports whether a key has a value as the transaction sees it; see [Snapshot.Exists]. It counts as a read of
+// the key, like [Txn.Get].
+func (t *Txn) Exists(ctx context.Context, key []byte) (_ bool, err error) {
+	const op = "exists"
+	defer t.snapshot.client.observe(&ctx, &err, op, 1, t.snapshot.options.cost).end(&err)
+	_, found, err := t.readKey(ctx, op, key, false)
+	return found, err
 }
 
 // BatchGet returns the values of several keys as the transaction sees them. Keys that do not exist have no pair in the
@@ -138,54 +124,7 @@ func (t *Txn) Get(ctx context.Context, key []byte) (_ []byte, err error) {
 func (t *Txn) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err error) {
 	const op = "batch get"
 	defer t.snapshot.client.observe(&ctx, &err, op, len(keys), t.snapshot.options.cost).end(&err)
-	c := t.snapshot.client
-	if err := c.checkCall(ctx, op, txnKeys); err != nil {
-		return nil, err
-	}
-	sorted, err := c.sortKeys(op, keys)
-	if err != nil {
-		return nil, err
-	}
-	if err := t.enterRead(op); err != nil {
-		return nil, err
-	}
-	defer t.guard.leaveRead()
-	if err := t.checkLostLocks(ctx, op); err != nil {
-		return nil, err
-	}
-	var own Pairs
-	if t.buffer.Len() > 0 || t.locks != nil {
-		sorted, own = t.batchGetLocal(sorted)
-	}
-	if t.flusher != nil {
-		flushed, rest, err := t.flusher.lookup(ctx, op, sorted)
-		if err != nil {
-			return nil, err
-		}
-		own, sorted = mergePairs(own, flushed), rest
-	}
-	read, err := t.snapshot.batchGet(ctx, op, sorted)
-	if err != nil {
-		return nil, err
-	}
-	t.reads.keys(sorted, t.snapshot.ts, read, true)
-	return mergePairs(own, read), nil
-}
-
-// Scan reads a range as the transaction sees it; see [Snapshot.Scan]. It sees the transaction's own writes as they were
-// when the loop began: the loop body may write, and the scan does not return those writes. If the transaction locks a
-// key during the loop, the scan returns the locked value of that key.
-func (t *Txn) Scan(ctx context.Context, opts ...ScanOption) iter.Seq2[KV, error] {
-	const op = "scan"
-	return observeSeq(t.snapshot.client, ctx, op, t.snapshot.options.cost, func(ctx context.Context, yield yieldPair) {
-		s := scan{op: op, pages: &txnPager{txn: t}}
-		view, err := t.beginScan(ctx, &s, opts)
-		if err != nil {
-			yield(KV{}, err)
-			return
-		}
-		s.run(ctx, &view, yield)
-	})
+	return t.readKeys(ctx, op, keys)
 }
 
 // Put sets a key when the transaction commits. An empty value causes [ErrMisuse] without [WithEmptyValues].
@@ -277,7 +216,7 @@ func (c *Client) begin(
 	t.snapshot.ts = t.startTS
 	t.buffer.Reset(t.limits())
 	if t.commitOpts.pessimistic {
-		t.locks = newTxnLocks(t)
+		t.becomePessimistic()
 	}
 	if t.holdsGC || t.flusher != nil {
 		t.gcHold = &Hold{client: c, ts: t.startTS}
@@ -335,85 +274,6 @@ func (t *Txn) measure(stat func(*buffer.Buffer) int) int {
 		return 0
 	}
 	return stat(&t.buffer) + t.flusher.measure(stat)
-}
-
-// getLocal looks a key up without a request: first in the write buffer, then among the locked versions. If neither has
-// the key, a pessimistic transaction records it as read. withValue is false if the application learns only whether the
-// key exists.
-func (t *Txn) getLocal(key []byte, withValue bool) ([]byte, buffer.State) {
-	if value, state := t.buffer.Get(key); state != buffer.Absent {
-		return value, state
-	}
-	value, state := t.locks.get(key)
-	switch {
-	case state == buffer.Absent:
-	case withValue:
-		t.reads.key(key, 0, value, state == buffer.Present)
-	default:
-		t.reads.existence(key, 0, state == buffer.Present)
-	}
-	return value, state
-}
-
-// batchGetLocal applies getLocal to sorted keys. It returns the keys that must be read from the stores, and the pairs
-// found locally.
-func (t *Txn) batchGetLocal(sorted [][]byte) (rest [][]byte, own Pairs) {
-	rest = sorted[:0]
-	for _, k := range sorted {
-		value, state := t.getLocal(k, true)
-		switch state {
-		case buffer.Absent:
-			rest = append(rest, k)
-		case buffer.Present:
-			own = append(own, KV{Key: k, Value: bytes.Clone(value)})
-		case buffer.Deleted:
-		}
-	}
-	return rest, own
-}
-
-// beginScan validates a scan, and returns a view of the transaction's current writes.
-func (t *Txn) beginScan(ctx context.Context, s *scan, opts []ScanOption) (buffer.View, error) {
-	if err := t.checkNotPipelined(s.op, "Scan"); err != nil {
-		return buffer.View{}, err
-	}
-	if err := t.snapshot.beginScan(ctx, s, opts); err != nil {
-		return buffer.View{}, err
-	}
-	if err := t.enterRead(s.op); err != nil {
-		return buffer.View{}, err
-	}
-	defer t.guard.leaveRead()
-	if err := t.checkLostLocks(ctx, s.op); err != nil {
-		return buffer.View{}, err
-	}
-	s.locks = t.locks
-	s.locks.recordScan()
-	t.viewMu.Lock()
-	defer t.viewMu.Unlock()
-	view := t.buffer.View()
-	t.reads.beginScan(s, view)
-	return view, nil
-}
-
-// txnPager is the pager of a transaction's scan. It enters the guard for each page, and fails once the transaction has
-// finished.
-type txnPager struct{ txn *Txn }
-
-func (p *txnPager) page(ctx context.Context, s *scan, limit int) ([]ports.KV, error) {
-	if err := p.txn.enterRead(s.op); err != nil {
-		return nil, err
-	}
-	defer p.txn.guard.leaveRead()
-	s.pageTS = p.txn.locks.recordScan()
-	return p.txn.snapshot.page(ctx, s, limit)
-}
-
-func (p *txnPager) check(op string) error {
-	if !p.txn.guard.isOpen() {
-		return p.txn.guardError(op, guardFinished)
-	}
-	return nil
 }
 
 // bufferError converts the write buffer's result for a write into an error, or nil if the write was accepted.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/core/pessimistic"
 	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -97,6 +98,9 @@ type commitChecks struct {
 	// that [Txn.ID] has chosen, or nil.
 	locked  buffer.Buffer
 	primary []byte
+	// entryReads has the reads for which an optimistic transaction's omitted entries stand. It needs them if it becomes
+	// pessimistic.
+	entryReads pessimistic.EntryReads
 }
 
 // ensureChecks returns the transaction's commitChecks, and allocates them on first use, since most transactions need

@@ -53,12 +53,7 @@ func (t *Txn) Mark(key []byte, set, unset Marks) error {
 		return err
 	}
 	defer t.leaveWrite()
-	if t.locks == nil {
-		return t.bufferError(op, key, nil, t.buffer.Mark(key, buffer.Marks(set), buffer.Marks(unset)))
-	}
-	return t.bufferError(op, key, nil, withSession(t.locks, func(s *pessimistic.Session) buffer.Refusal {
-		return s.Mark(key, buffer.Marks(set), buffer.Marks(unset), &t.buffer)
-	}))
+	return t.bufferError(op, key, nil, t.markEntry(key, buffer.Marks(set), buffer.Marks(unset)))
 }
 
 // Written returns the transaction's own write of a key, or [ErrNotFound] if it has none. It sends no request, and does

@@ -96,8 +96,7 @@ func (t *Txn) commit(ctx context.Context, op string, deadline ports.Instant, o *
 	if t.commitsNothing() && t.flusher.checkCommittable(op) == nil && t.checkCommittable(op) == nil {
 		o.Kind = txn.Committed
 		t.guard.finish(Committed)
-		t.showReads(t.startTS)
-		return t.reportResult(Commit{}), nil
+		return t.reportResult(o, NothingToCommit), nil
 	}
 	commit, err := t.commitNonEmpty(ctx, op, deadline, o)
 	err = t.explainAssertion(ctx, op, deadline, err)
@@ -133,7 +132,6 @@ func (t *Txn) commitNonEmpty(ctx context.Context, op string, deadline ports.Inst
 		return Commit{}, err
 	}
 	t.splitRegions(ctx, op, deadline)
-	t.showReads(0)
 	var mode CommitMode
 	var err error
 	if t.locks != nil {
@@ -145,7 +143,7 @@ func (t *Txn) commitNonEmpty(ctx context.Context, op string, deadline ports.Inst
 	if err != nil {
 		return Commit{}, err
 	}
-	return t.reportResult(Commit{TS: o.CommitTS, Mode: mode}), nil
+	return t.reportResult(o, mode), nil
 }
 
 // rejectCommit returns the error of a commit that could not begin, because another call is using the transaction or has
@@ -187,7 +185,7 @@ func (t *Txn) runCommit(
 		Leaves: deadline, Attributes: t.snapshot.options.attributes,
 		Fast: !t.commitOpts.twoPhaseOnly && c.canFastCommit(ctx), Causal: t.commitOpts.causal,
 		CommitAfter: t.commitOpts.after, FailOnLock: t.commitOpts.failOnLock, Check: t.commitOpts.checkTS != nil,
-		Bounded: t.engine.bounded(), Flushed: flushed, Pace: concurrency, Abort: r.abort, Reads: t.reads.freeze(),
+		Bounded: t.engine.bounded(), Flushed: flushed, Pace: concurrency, Abort: r.abort, Reads: t.reads.seal(),
 	})
 	runErr := driveCommit(ctx, t, operation)
 	commitResult(&operation.Machine, runErr, o)
@@ -207,11 +205,8 @@ func (t *Txn) runCommit(
 	}
 	changedKey, changedRange := changedRead(&operation.Machine)
 	mode := commitModes[o.Mode]
-	if t.reads != nil && operation.Machine.Primary() == nil {
+	if t.isSerializable() && operation.Machine.Primary() == nil {
 		mode = NothingToCommit // the machine has only validated reads
-	}
-	if o.Kind == txn.Committed && o.CommitTS == 0 {
-		t.showReads(cmp.Or(operation.Machine.ValidatedAt(), t.startTS))
 	}
 	operation.Release()
 	if o.Kind == txn.Unknown && c.settings.fastCommits && t.resolveUnknown(ctx, primary, deadline, o) {
@@ -287,8 +282,10 @@ func (t *Txn) reportOutcome(outcome Outcome, commitTS ports.Timestamp, begin por
 	c.observeCommit(outcome, keys, c.driver.Now().Sub(begin))
 }
 
-// reportResult stores c at the addresses given to [ReportCommit], and returns c.
-func (t *Txn) reportResult(c Commit) Commit {
+// reportResult returns the result of a successful commit, and stores it at the addresses given to [ReportCommit].
+func (t *Txn) reportResult(o *txn.Outcome, mode CommitMode) Commit {
+	t.reads.succeeded(o)
+	c := Commit{TS: o.CommitTS, Mode: mode}
 	for _, to := range t.commitOpts.reports {
 		*to = c
 	}

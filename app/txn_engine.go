@@ -92,7 +92,7 @@ func (t *Txn) Advance(ctx context.Context) (_ ports.Timestamp, err error) {
 // fail with [ErrMisuse]. So do those of a [Serializable] transaction's snapshot, whose timestamp is 0.
 func (t *Txn) Snapshot(opts ...SnapshotOption) *Snapshot {
 	s := Snapshot{client: t.snapshot.client, options: t.snapshot.options}
-	if t.reads != nil {
+	if t.isSerializable() {
 		s.options.ofSerializable = true
 		return s.With(opts...)
 	}
@@ -104,7 +104,7 @@ func (t *Txn) Snapshot(opts ...SnapshotOption) *Snapshot {
 		s.cache = t.snapshot.cache
 	case guardFinished:
 	}
-	s.ts = cmp.Or(t.locks.recordScan(), t.startTS)
+	s.ts = t.readAny()
 	return s.With(opts...)
 }
 

@@ -302,7 +302,7 @@ func (p *flusher) commit(ctx context.Context, op string, o *txn.Outcome) (Commit
 	if err != nil {
 		return Commit{}, err
 	}
-	return t.reportResult(Commit{TS: o.CommitTS, Mode: mode}), nil
+	return t.reportResult(o, mode), nil
 }
 
 // finalFlush flushes the remaining writes, and takes the transaction over from the flush machine for the commit. On an

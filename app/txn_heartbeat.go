@@ -91,7 +91,7 @@ func (t *Txn) startHeartbeat(ctx context.Context, primary []byte, forUpdateTS po
 	o.Machine.shared = h
 	o.Machine.Init(txn.KeepAliveParams{
 		StartTS: t.startTS, Began: t.began, Locked: lockedAt, Primary: primary, ForUpdateTS: forUpdateTS,
-		Attributes: t.snapshot.options.attributes, NoPush: t.reads != nil,
+		Attributes: t.snapshot.options.attributes, NoPush: t.isSerializable(),
 	})
 	if o.Run(context.WithoutCancel(ctx)) == nil {
 		h.machine = o.Keep()

@@ -220,7 +220,7 @@ func (t *Txn) lock(ctx context.Context, op string, keys [][]byte, opts []LockOpt
 	if err := cmp.Or(c.checkCall(ctx, op, txnKeys), s.apply(op, opts), t.checkNotPipelined(op, "Lock")); err != nil {
 		return Locked{}, err
 	}
-	if s.hasAt && t.reads != nil {
+	if s.hasAt && t.isSerializable() {
 		return Locked{}, t.checkNotSerializable(op, "LockAt")
 	}
 	sorted, err := c.sortKeys(op, keys)
@@ -241,7 +241,7 @@ func (t *Txn) lock(ctx context.Context, op string, keys [][]byte, opts []LockOpt
 		lock = t.lockOptimistic
 	}
 	locked, err := lock(ctx, op, sorted, &s)
-	t.recordLockCall(sorted, &s, locked.Pairs, err)
+	t.sawLockCall(sorted, &s, locked.Pairs, err)
 	if forUpdate && err == nil && t.buffer.Len() > 0 {
 		locked.Pairs = t.withOwnWrites(sorted, locked.Pairs)
 	}
@@ -314,7 +314,7 @@ func (t *Txn) lockPessimistic(ctx context.Context, op string, keys [][]byte, s *
 		return session.Lock(keys, s.LockOptions, &t.buffer)
 	})
 	if err := call.errorOf(&done.End); err != nil {
-		t.markCallOnly(err)
+		t.markCallOnly(err, s)
 		return Locked{}, err
 	}
 	return Locked{TS: done.TS, Pairs: pairsOf(done.Pairs)}, nil

@@ -150,8 +150,9 @@ func (allowDiskFull) applyTxn(t *Txn) { t.snapshot.options.attributes.AllowedOnA
 //
 // [TwoPhaseOnly], [CausalConsistency], [SplitLargeWrites] and [ReportCommit] are always allowed. The priorities,
 // [ResourceGroup], [ResourceTag], [TxnSource] and [AllowDiskFull] are allowed unless the transaction is pessimistic
-// already. [Pessimistic] is allowed until the first call of [Txn.Lock] or an assertion; the transaction then counts as
-// one that has read. A [Pipelined] transaction allows none.
+// already. [Pessimistic] is allowed until the first call of [Txn.Lock] or [Txn.ID], or an assertion. The transaction
+// then counts as one that has read, and its open scans and marked entries follow the pessimistic rules. A [Pipelined]
+// transaction allows none.
 func (t *Txn) Configure(opts ...TxnOption) error {
 	const op = "configure"
 	if err := t.checkNotPipelined(op, "Configure"); err != nil {
@@ -168,8 +169,7 @@ func (t *Txn) Configure(opts ...TxnOption) error {
 	}
 	t.applyOptions(opts)
 	if t.commitOpts.pessimistic && t.locks == nil {
-		t.locks = newTxnLocks(t)
-		t.locks.recordScan() // an optimistic transaction does not track its reads
+		t.becomePessimisticLate()
 	}
 	return nil
 }

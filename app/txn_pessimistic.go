@@ -20,7 +20,7 @@ import (
 )
 
 // txnLocks is the lock state of a pessimistic transaction. Savepoints do not affect it. An optimistic transaction has a
-// nil *txnLocks; the methods that its reads and writes call accept a nil receiver.
+// nil *txnLocks.
 type txnLocks struct {
 	// mu guards the fields up to lastCleanupID: reads run concurrently, and a transaction may be rolled back while a call
 	// is locking keys.
@@ -45,16 +45,6 @@ type txnLocks struct {
 	relockInFlight atomic.Bool
 }
 
-func newTxnLocks(t *Txn) *txnLocks {
-	l, s := new(txnLocks), &t.commitOpts
-	l.session.Init(pessimistic.Config{
-		StartTS: t.startTS, ChosenStart: t.explicitStart,
-		LockWrites: s.lockWrites, DeferUniqueness: s.deferUniqueness, FailOnLock: s.failOnLock,
-		Serializable: t.reads != nil,
-	})
-	return l
-}
-
 // withSession calls f with the session while it holds the mutex. It returns the zero value if l is nil.
 func withSession[T any](l *txnLocks, f func(*pessimistic.Session) T) (result T) {
 	if l == nil {
@@ -66,25 +56,6 @@ func withSession[T any](l *txnLocks, f func(*pessimistic.Session) T) (result T) 
 }
 
 func (l *txnLocks) primary() []byte { return withSession(l, (*pessimistic.Session).Primary) }
-
-// get records that the application reads a key that it has not written. It returns the key's locked version if that
-// version is known.
-func (l *txnLocks) get(key []byte) ([]byte, buffer.State) {
-	if l == nil {
-		return nil, buffer.Absent
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.session.Get(key)
-}
-
-// recordScan records that the application reads a range, and returns the read timestamp.
-func (l *txnLocks) recordScan() ports.Timestamp {
-	return withSession(l, func(s *pessimistic.Session) ports.Timestamp {
-		s.NoteScan()
-		return s.ReadTS()
-	})
-}
 
 // checkNotShared rejects a write of a key whose lock is shared.
 func (t *Txn) checkNotShared(op string, key []byte) error {
@@ -104,11 +75,11 @@ func (t *Txn) checkInsert(op string, key, value []byte) error {
 	case state != buffer.Absent:
 	case t.checks.asserted(key) == buffer.Present:
 		return misuse(op, "key", "both AssertExists and Insert")
-	case withSession(t.locks, func(s *pessimistic.Session) bool { return s.Exists(key) }):
-		t.recordLockedExistence(key)
-		return lockedKeyExists(op, key, value)
 	case !t.commitOpts.deferUniqueness:
-		t.recordLockedExistence(key)
+		t.sawLockedExistence(key)
+		if withSession(t.locks, func(s *pessimistic.Session) bool { return s.Exists(key) }) {
+			return lockedKeyExists(op, key, value)
+		}
 	}
 	return nil
 }
@@ -245,7 +216,7 @@ func (c *lockCall) acquire(p *txn.AcquireParams) (pessimistic.Result, error) {
 	o.Machine.Init(*p)
 	o.Machine.waiter, o.Machine.cleanup = waiter, nil
 	runErr := o.Run(c.ctx)
-	r, failure := pessimistic.AcquireResult(&o.Machine.Acquire), *o.Machine.Failure()
+	r, failure, retried := pessimistic.AcquireResult(&o.Machine.Acquire), *o.Machine.Failure(), o.Machine.Retried()
 	switch {
 	case runErr != nil:
 		r.Cleanup = pessimistic.Cleanup{Locked: true, Orphans: true}
@@ -260,7 +231,11 @@ func (c *lockCall) acquire(p *txn.AcquireParams) (pessimistic.Result, error) {
 	case client.closed.Load():
 		return r, newError(c.op, ErrClosed, "", "")
 	}
-	return r, t.lockError(c.ctx, c.op, runErr, &failure)
+	err := t.lockError(c.ctx, c.op, runErr, &failure)
+	if retried != nil && interrupted(err) {
+		return r, withCause(err, opError(c.ctx, c.op, NotApplied, nil, &sm.Failure{Code: sm.FailConflict, KeyError: retried}))
+	}
+	return r, err
 }
 
 // acquireMachine wraps [txn.Acquire]. It reports responses and offers to the lock wait queue, and signals the end of
@@ -334,13 +309,15 @@ func (t *Txn) lockError(ctx context.Context, op string, runErr error, f *sm.Fail
 	return e
 }
 
-// markCallOnly sets [Error].CallOnly in the deadlock or conflict error of a lock call that has ended.
-func (t *Txn) markCallOnly(err error) {
+// markCallOnly sets [Error].CallOnly in the deadlock or conflict error of a lock call that has ended. A conflict gets
+// it only if the application chooses the call's timestamp: otherwise the same call would fail again.
+func (t *Txn) markCallOnly(err error, s *lockSettings) {
 	var e *Error
 	if !errors.As(err, &e) {
 		return
 	}
-	e.CallOnly = e.Code == ErrConflict && t.statement.Load() == nil && t.locks.lost.Load() == nil
+	choosesTS := s.hasAt || withSession(t.locks, (*pessimistic.Session).Advanced)
+	e.CallOnly = e.Code == ErrConflict && choosesTS && t.statement.Load() == nil && t.locks.lost.Load() == nil
 	if i := slices.IndexFunc(e.WaitChain, func(w Wait) bool { return w.Holder == t.startTS }); i >= 0 {
 		awaited := e.WaitChain[i].Key
 		e.CallOnly = len(awaited) > 0 && !withSession(t.locks, func(s *pessimistic.Session) bool { return s.Keeps(awaited) })

@@ -128,19 +128,6 @@ func (p *flusher) txnID(op string) (TxnID, error) {
 	return p.txn.snapshot.client.newTxnID(p.txn.startTS, p.extent.Primary), nil
 }
 
-// get reads a key that is not in the write buffer: from the flushed writes if they contain it, otherwise from the
-// snapshot.
-func (p *flusher) get(ctx context.Context, op string, key []byte) ([]byte, error) {
-	own, rest, err := p.lookup(ctx, op, [][]byte{key})
-	switch {
-	case err != nil:
-		return nil, err
-	case len(rest) == 0:
-		return own.Get(key)
-	}
-	return p.txn.snapshot.get(ctx, op, key)
-}
-
 // lookup looks up sorted keys in the in-flight and flushed writes. own has the keys that the transaction has put, and
 // rest the keys that it has not written. Keys that it has deleted are in neither.
 func (p *flusher) lookup(ctx context.Context, op string, keys [][]byte) (own Pairs, rest [][]byte, err error) {

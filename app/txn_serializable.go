@@ -37,8 +37,11 @@ const MaxSerializableReads = serial.MaxReads
 // [ErrTooLarge], before it prewrites, if the transaction has made more than [MaxSerializableReads] reads.
 //
 // A Pessimistic transaction can see a state that never existed, because a lock call reads newer data than earlier
-// reads. Update validates such reads before it returns its function's error. After [Client.Begin], only a commit proves
-// them.
+// reads. Update validates such reads before it returns its function's error, or the commit's [ErrKeyExists] or
+// [ErrAssertion]. After [Client.Begin], only a successful commit proves them.
+//
+// Writers do not wait for a transaction that has only read their keys, so quick writers can starve a slow transaction.
+// Such a transaction should be Pessimistic, and read the keys that often change with [Txn.BatchGetForUpdate].
 //
 // [Pipelined], [Txn.Advance], [LockAt] and the reads of [Txn.Snapshot] fail with [ErrMisuse], because the commit could
 // not repeat their reads. Reads from other snapshots are not part of the transaction.
@@ -46,92 +49,43 @@ func Serializable() TxnOption { return serializable{} }
 
 type serializable struct{}
 
-func (serializable) applyTxn(t *Txn) { t.reads = new(txnReads) }
+func (serializable) applyTxn(t *Txn) { t.reads = &readLog{txn: t} }
 
 // checkNotSerializable returns an error in a serializable transaction, which does not support the named feature.
 func (t *Txn) checkNotSerializable(op, feature string) error {
-	if t.reads == nil {
+	if !t.isSerializable() {
 		return nil
 	}
 	return misuse(op, "transaction", "both Serializable and "+feature)
 }
 
-// txnReads records the results that a serializable transaction returns to the application. Other transactions have a
-// nil *txnReads, whose methods do nothing. Safe for concurrent use.
-type txnReads struct {
+func (t *Txn) isSerializable() bool { return t.reads != nil }
+
+// readLog holds the read set of a serializable transaction. Other transactions have a nil *readLog, whose methods do
+// nothing. Safe for concurrent use.
+type readLog struct {
+	txn *Txn
 	mu  sync.Mutex
 	set serial.ReadSet
-	// frozen is set once the commit has begun. A scan on another goroutine can still return a pair then, which cannot
+	// sealed is set once the commit has begun. A scan on another goroutine can still return a pair then, which cannot
 	// affect the writes.
-	frozen bool
+	sealed bool
 }
 
 // record calls add with the read set, unless the commit has begun.
-func (r *txnReads) record(add func(*serial.ReadSet)) {
+func (r *readLog) record(add func(*serial.ReadSet)) {
 	if r == nil {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.frozen {
+	if !r.sealed {
 		add(&r.set)
 	}
 }
 
-// key records a read of a key's value at ts, or of its locked version if ts is 0.
-func (r *txnReads) key(key []byte, ts ports.Timestamp, value []byte, found bool) {
-	r.record(func(s *serial.ReadSet) {
-		if found {
-			s.Key(key, ts, serial.Value(value))
-		} else {
-			s.Key(key, ts, serial.Existence(false))
-		}
-	})
-}
-
-// existence is like key for a read that has not returned the value.
-func (r *txnReads) existence(key []byte, ts ports.Timestamp, found bool) {
-	r.record(func(s *serial.ReadSet) { s.Key(key, ts, serial.Existence(found)) })
-}
-
-// keys records a read of sorted keys that has found pairs, with their values or without.
-func (r *txnReads) keys(sorted [][]byte, ts ports.Timestamp, pairs Pairs, withValues bool) {
-	if r == nil {
-		return
-	}
-	for _, k := range sorted {
-		if value, err := pairs.Get(k); withValues {
-			r.key(k, ts, value, err == nil)
-		} else {
-			r.existence(k, ts, err == nil)
-		}
-	}
-}
-
-// beginScan makes a scan record what it returns. own holds the writes that the scan merges.
-func (r *txnReads) beginScan(sc *scan, own buffer.View) {
-	r.record(func(s *serial.ReadSet) {
-		sc.reads, sc.readID = r, s.Scan(sc.settings.keyRange, sc.settings.reverse, sc.settings.keysOnly, own)
-	})
-}
-
-// page records that a scan requests its next page.
-func (r *txnReads) page(sc *scan, limit int) {
-	r.record(func(s *serial.ReadSet) { s.Page(sc.readID, sc.rest, limit) })
-}
-
-// pair records that a scan returns a pair.
-func (r *txnReads) pair(sc *scan, kv ports.KV) {
-	r.record(func(s *serial.ReadSet) { s.Pair(sc.readID, kv.Key, kv.Value) })
-}
-
-// endScan records that a scan has reached the end of its range.
-func (r *txnReads) endScan(sc *scan) {
-	r.record(func(s *serial.ReadSet) { s.End(sc.readID) })
-}
-
 // len returns the number of reads.
-func (r *txnReads) len() int {
+func (r *readLog) len() int {
 	if r == nil {
 		return 0
 	}
@@ -140,60 +94,37 @@ func (r *txnReads) len() int {
 	return r.set.Len()
 }
 
-// freeze ends the recording, and returns the reads for the commit.
-func (r *txnReads) freeze() *serial.ReadSet {
+// seal ends the recording, and returns the reads for a commit machine. No machine can get them otherwise, so the
+// client's witnesses see the reads of every commit.
+func (r *readLog) seal() *serial.ReadSet {
 	if r == nil {
 		return nil
 	}
 	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.frozen = true
+	first := !r.sealed
+	r.sealed = true
+	r.mu.Unlock()
+	if first {
+		r.notify(atCommitTS)
+	}
 	return &r.set
 }
 
-// showReads passes the reads of a serializable transaction to the client's witnesses; see [serial.Witness].
-func (t *Txn) showReads(at ports.Timestamp) {
-	if reads := t.reads.freeze(); reads != nil {
-		for _, w := range t.snapshot.client.settings.witnesses {
-			w.Serialized(t.startTS, at, reads)
-		}
+// succeeded takes the outcome of a successful commit or validation. Without a commit_ts, the transaction has run at the
+// timestamp of its validation, or else at start_ts.
+func (r *readLog) succeeded(o *txn.Outcome) {
+	if r != nil && o.CommitTS == 0 {
+		r.seal()
+		r.notify(cmp.Or(o.ValidatedAt, r.txn.startTS))
 	}
 }
 
-// recordLockCall records what the result of a lock call says about its sorted keys. The check of an inserted key shows
-// whether the key exists, also if the call fails.
-func (t *Txn) recordLockCall(sorted [][]byte, s *lockSettings, pairs Pairs, err error) {
-	if t.reads == nil {
-		return
-	}
-	if err != nil {
-		if e := (*Error)(nil); errors.As(err, &e) && e.Code == ErrKeyExists && e.Key != nil {
-			t.reads.existence(e.Key, 0, true)
-		}
-		return
-	}
-	if s.Values || s.Existence {
-		t.reads.keys(sorted, 0, pairs, s.Values)
-		return
-	}
-	for _, k := range sorted {
-		if t.buffer.Inserted(k) {
-			t.recordLockedExistence(k)
-		}
-	}
-}
+// atCommitTS tells a [serial.Witness] that the reads must be true at commit_ts, if the transaction commits.
+const atCommitTS = 0
 
-// recordLockedExistence records whether a key exists, if the transaction has locked it and knows that.
-func (t *Txn) recordLockedExistence(key []byte) {
-	if t.reads == nil {
-		return
-	}
-	state := withSession(t.locks, func(s *pessimistic.Session) buffer.State {
-		_, state := s.Version(key)
-		return state
-	})
-	if state != buffer.Absent {
-		t.reads.existence(key, 0, state == buffer.Present)
+func (r *readLog) notify(at ports.Timestamp) {
+	for _, w := range r.txn.snapshot.client.settings.witnesses {
+		w.Serialized(r.txn.startTS, at, &r.set)
 	}
 }
 
@@ -209,11 +140,27 @@ func (t *Txn) validateError(ctx context.Context, op string, deadline ports.Insta
 	if OutcomeOf(fnErr) == Unknown {
 		return fnErr // another attempt could repeat a write that the function has made outside the transaction
 	}
-	err := t.validateReads(ctx, op, deadline)
+	err := t.validateReads(ctx, op, deadline, t.reads.seal(), 0)
 	if err == nil || !t.retry.matches(err) && isCallFailure(ctx, fnErr) {
 		return fnErr
 	}
 	return err
+}
+
+// validateCommitError is validateError for the error of Update's commit. ErrKeyExists and a failed assertion say
+// whether a key exists, which is one more read. The locks are released by now, so the reads are validated at a
+// timestamp at which the transaction still held them.
+func (t *Txn) validateCommitError(ctx context.Context, op string, deadline ports.Instant, commitErr error) error {
+	var e *Error
+	if !errors.As(commitErr, &e) || e.Code != ErrKeyExists && e.Code != ErrAssertion || e.Key == nil ||
+		e.Outcome != Aborted || !t.readsSeveralTimestamps() {
+		return commitErr
+	}
+	var reads serial.ReadSet
+	t.reads.seal().CloneInto(&reads)
+	reads.Key(e.Key, 0, serial.Existence(e.Code == ErrKeyExists || t.checks.asserted(e.Key) != buffer.Present))
+	at := withSession(t.locks, (*pessimistic.Session).IssuedTS)
+	return cmp.Or(t.validateReads(ctx, op, deadline, &reads, at), commitErr)
 }
 
 // isCallFailure reports whether err is the error of ctx, or of a call that has learnt nothing about the data.
@@ -224,9 +171,11 @@ func isCallFailure(ctx context.Context, err error) bool {
 	return errors.Is(err, ctx.Err())
 }
 
-// validateReads runs a commit machine without keys, which repeats the reads at the current timestamp. If the failure is
-// retryable, it is stored in t.retry.
-func (t *Txn) validateReads(ctx context.Context, op string, deadline ports.Instant) error {
+// validateReads runs a commit machine without keys, which repeats reads at a timestamp, or at the current one if at is
+// 0. If the failure is retryable, it is stored in t.retry.
+func (t *Txn) validateReads(
+	ctx context.Context, op string, deadline ports.Instant, reads *serial.ReadSet, at ports.Timestamp,
+) error {
 	c := t.snapshot.client
 	if err := cmp.Or(c.checkCall(ctx, op, txnKeys), t.checkReadCount(op)); err != nil {
 		return err
@@ -235,12 +184,13 @@ func (t *Txn) validateReads(ctx context.Context, op string, deadline ports.Insta
 	defer operation.Release()
 	operation.Machine.Init(txn.Params{
 		StartTS: t.startTS, Began: t.began, Locks: withSession(t.locks, (*pessimistic.Session).WithoutLocks),
-		Deadline: deadline, Attributes: t.snapshot.options.attributes, Reads: t.reads.freeze(),
+		Deadline: deadline, Attributes: t.snapshot.options.attributes, Reads: reads, ValidateAt: at,
 	})
 	var o txn.Outcome
 	runErr := operation.Run(ctx)
-	if commitResult(&operation.Machine, runErr, &o); o.Kind == txn.Committed {
-		t.showReads(operation.Machine.ValidatedAt())
+	commitResult(&operation.Machine, runErr, &o)
+	if o.Kind == txn.Committed {
+		t.reads.succeeded(&o)
 		return nil
 	}
 	e := opError(ctx, op, Aborted, runErr, &o.Failure)

@@ -74,8 +74,9 @@ type statement struct {
 	// writes and assertions are savepoints taken at the start of the statement.
 	writes, assertions buffer.Savepoint
 	// failure is the error that has invalidated the current attempt, or nil.
-	failure  error
-	attempts int
+	// previous is that of the attempt before it.
+	failure, previous error
+	attempts          int
 }
 
 func (s *statement) begin(ctx context.Context) error {
@@ -139,14 +140,17 @@ func (s *statement) endAttempt(ctx context.Context, err error) (bool, error) {
 		s.undo()
 	}
 	if verdict == pessimistic.Rerun {
+		s.previous = last
 		return true, nil
 	}
 	s.txn.statement.Store(nil)
 	switch {
 	case sessionErr != nil:
-		return false, withAttempts(sessionErr, s.attempts, last)
+		return false, withCause(withRuns(sessionErr, s.attempts), last)
 	case last != nil && !errors.Is(err, last):
 		return false, last
+	case s.previous != nil && s.txn.snapshot.client.outOfTime(ctx, s.deadline) && interrupted(err):
+		return false, withCause(withRuns(err, s.attempts), s.previous)
 	}
 	return false, err
 }

@@ -18,11 +18,13 @@ import (
 // If fn returns an error, Update rolls the transaction back and returns the error unchanged. Update retries instead
 // after a conflict or deadlock of a lock call, and after [ErrTooOld] if garbage collection has passed the transaction's
 // start timestamp. If fn panics, the transaction is rolled back and the panic continues. Update never retries after an
-// [Unknown] outcome.
+// [Unknown] outcome. If time runs out after a retry and the transaction is aborted, the error of the interrupted call
+// also matches the error that caused the last retry, such as [ErrConflict].
 //
 // A transaction that is both [Serializable] and [Pessimistic] may have read at several timestamps. Update then
-// validates its reads before it returns fn's error, and retries if one has changed. If the validation cannot finish,
-// Update returns the validation's error, unless fn has returned that of a failed request or of ctx.
+// validates its reads before it returns fn's error, or the commit's [ErrKeyExists] or [ErrAssertion], and retries if
+// one has changed. If the validation cannot finish, Update returns the validation's error, unless fn has returned that
+// of a failed request or of ctx.
 //
 // Only Update may finish the transaction: Commit and Rollback fail with [ErrMisuse] inside fn. After Update has
 // returned, calls of the transaction fail with [ErrFinished].
@@ -44,18 +46,21 @@ func (c *Client) Update(
 	for attempts := 1; ; attempts++ {
 		t, err := c.begin(ctx, op, deadline, opts, attempts)
 		if err != nil {
-			return withAttempts(err, attempts-1, last)
+			return withCause(withRuns(err, attempts-1), last)
 		}
 		var o txn.Outcome
-		switch err := t.callManaged(ctx, op, deadline, fn); {
+		err = t.callManaged(ctx, op, deadline, fn)
+		switch {
 		case err == nil:
-			if _, last = t.commit(ctx, op, deadline, &o); last == nil {
+			if err = t.commitManaged(ctx, op, deadline, &o); err == nil {
 				return nil
 			}
 		case t.retry.matches(err):
-			last, o = err, t.retry.outcome
+			o = t.retry.outcome
 		case c.overtakenByGC(t.startTS, err):
-			last, o = err, txn.Outcome{Kind: txn.Aborted, Failure: sm.Failure{Code: sm.FailTooOld}}
+			o = txn.Outcome{Kind: txn.Aborted, Failure: sm.Failure{Code: sm.FailTooOld}}
+		case last != nil && c.outOfTime(ctx, deadline) && interrupted(err):
+			return withCause(withRuns(err, attempts), last)
 		default:
 			return err
 		}
@@ -63,13 +68,31 @@ func (c *Client) Update(
 			deadline = deadline.Add(c.driver.Now().Sub(t.began))
 		}
 		backoff, retry := policy.Next(&o, c.driver.Now(), deadline, &random)
-		if !retry {
-			return withAttempts(last, attempts, nil)
+		switch {
+		case retry:
+		case interrupted(err):
+			return withCause(withRuns(err, attempts), last)
+		default:
+			return withRuns(err, attempts)
 		}
-		if interrupted := c.sleep(ctx, "txnRetry", backoff); interrupted != nil {
-			return withAttempts(driverError(ctx, op, Aborted, interrupted), attempts, last)
+		last = err
+		if err := c.sleep(ctx, "txnRetry", backoff); err != nil {
+			return withCause(withRuns(driverError(ctx, op, Aborted, err), attempts), last)
 		}
 	}
+}
+
+// commitManaged commits the transaction of Update, and stores the outcome for the retry policy in o.
+func (t *Txn) commitManaged(ctx context.Context, op string, deadline ports.Instant, o *txn.Outcome) error {
+	_, err := t.commit(ctx, op, deadline, o)
+	if err == nil {
+		return nil
+	}
+	err = t.validateCommitError(ctx, op, deadline, err)
+	if t.retry.matches(err) {
+		*o = t.retry.outcome
+	}
+	return err
 }
 
 // overtakenByGC reports whether Update's function failed because the GC safe point has passed the transaction's
@@ -77,19 +100,6 @@ func (c *Client) Update(
 // the same way.
 func (c *Client) overtakenByGC(startTS ports.Timestamp, err error) bool {
 	return errors.Is(err, ErrTooOld) && OutcomeOf(err) == Aborted && startTS < c.driver.SafePoint()
-}
-
-// withAttempts adds the number of attempts to the final error of a retry loop. It also joins the previous attempt's
-// error, last, unless that is nil.
-func withAttempts(err error, attempts int, last error) error {
-	var e *Error
-	if errors.As(err, &e) {
-		e.Runs = attempts
-		if last != nil {
-			e.Err = errors.Join(e.Err, last)
-		}
-	}
-	return err
 }
 
 // callManaged calls Update's function, and rolls the transaction back if the function fails or panics.

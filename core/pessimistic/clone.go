@@ -20,7 +20,7 @@ func (s *Session) CloneInto(dst *Session) {
 	st.reservedKeys, st.granted = slices.Clone(st.reservedKeys), slices.Clone(st.granted)
 	c.targets, c.reservedKeys = slices.Clone(c.targets), slices.Clone(c.reservedKeys)
 	dst.statementReads, l.seenUnlocked = slices.Clone(s.statementReads), slices.Clone(l.seenUnlocked)
-	dst.entryReads, dst.markedKeys = maps.Clone(s.entryReads), slices.Clone(s.markedKeys)
+	dst.entries = EntryReads{byKey: maps.Clone(s.entries.byKey), keys: slices.Clone(s.entries.keys)}
 
 	// A buffer cannot be copied, so versions is rebuilt: first the keys that were visible before the statement, then,
 	// after a savepoint, the rest.
@@ -55,9 +55,9 @@ func (s *Session) Fingerprint(h *sm.Hash) {
 	hashBools(h, s.hasRead, s.heartbeat)
 	h.Uint(uint64(s.awaited))
 	h.Uint(uint64(s.phase))
-	h.Int(len(s.markedKeys))
-	for _, key := range s.markedKeys {
-		read := s.entryReads[string(key)]
+	h.Int(len(s.entries.keys))
+	for _, key := range s.entries.keys {
+		read := s.entries.byKey[string(key)]
 		h.Bytes(key)
 		h.TS(read.ts)
 		h.Bool(read.exists)

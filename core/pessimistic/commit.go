@@ -96,7 +96,7 @@ func (s *Session) onCommit(r *Result) {
 		s.phase, l.primary, l.forUpdateTS = prewritten, contention.Primary, max(l.forUpdateTS, s.config.StartTS)
 	}
 	for i, key := range contention.Keys {
-		_, marked := s.entryReads[string(key)]
+		_, marked := s.entries.byKey[string(key)]
 		checked := i == 0 && contention.CheckFirst
 		s.call.targets = append(s.call.targets, lockTarget{key: key, hasEntryRead: marked, checksConflict: checked})
 	}

@@ -148,7 +148,7 @@ func (s *Session) newTarget(key []byte, values bool, writes *buffer.Buffer) lock
 	return lockTarget{
 		key: key, checksConflict: read && (!values || state != buffer.Absent) && s.locks.state(key) < granted,
 		inserted:     writes.Inserted(key) && !s.defersUniqueness(key, writes),
-		hasEntryRead: s.entryReads != nil && writes.WasOmitted(key) && s.locks.state(key) < granted,
+		hasEntryRead: s.entries.byKey != nil && writes.WasOmitted(key) && s.locks.state(key) < granted,
 	}
 }
 
@@ -312,7 +312,7 @@ func (s *Session) lockModeOf(w *lockTarget) (lockMode, bool) {
 		m.ts = s.readTS // saves a request to PD unless the key has changed
 	}
 	// A store reports no timestamp for an absent key that it does not lock, so OnlyIfExists compares only the values.
-	read := s.entryReads[string(w.key)]
+	read := s.entries.byKey[string(w.key)]
 	if w.hasEntryRead && (m.ts == 0 || read.ts < m.ts) && !s.call.options.OnlyIfExists {
 		m.ts, m.checksConflict, m.exact = read.ts, false, true
 	}

@@ -17,23 +17,38 @@ type entryRead struct {
 	value  []byte `fp:"shared"`
 }
 
-// Mark changes the marks of a written key, as [buffer.Buffer.Mark] does, and records the read that Unchanged and Fresh
-// imply. writes is the write buffer.
-func (s *Session) Mark(key []byte, set, unset buffer.Marks, writes *buffer.Buffer) buffer.Refusal {
+// EntryReads holds the reads for which a transaction's omitted entries stand. The zero value is empty.
+type EntryReads struct {
+	// byKey has an element for each key in keys, which is valid while [buffer.Buffer.WasOmitted] is true for the key. keys
+	// are in the order of their first marks.
+	byKey map[string]entryRead `fp:"-"`
+	keys  [][]byte             `fp:"shared"`
+}
+
+// Mark changes the marks of a written key, as [buffer.Buffer.Mark] does, and records the read at ts that Unchanged and
+// Fresh imply. writes is the write buffer.
+func (r *EntryReads) Mark(
+	key []byte, set, unset buffer.Marks, ts ports.Timestamp, writes *buffer.Buffer,
+) buffer.Refusal {
 	recorded := writes.WasOmitted(key) // the entry may derive from the earlier one, so the earlier read stays
 	refusal := writes.Mark(key, set, unset)
 	if refusal == buffer.Accepted && !recorded && set&(buffer.Unchanged|buffer.Fresh) != 0 {
-		read := entryRead{ts: s.entryReadTS(key)}
+		read := entryRead{ts: ts}
 		value, state := writes.Get(key)
 		if e, _ := writes.Entry(key); e.Marks&buffer.Fresh == 0 && state == buffer.Present {
 			read.exists, read.value = true, value
 		}
-		if _, listed := s.entryReads[string(key)]; !listed {
-			s.markedKeys = append(s.markedKeys, bytes.Clone(key))
+		if _, listed := r.byKey[string(key)]; !listed {
+			r.keys = append(r.keys, bytes.Clone(key))
 		}
-		put(&s.entryReads, key, read)
+		put(&r.byKey, key, read)
 	}
 	return refusal
+}
+
+// Mark is [EntryReads.Mark] with the session's reads and timestamp.
+func (s *Session) Mark(key []byte, set, unset buffer.Marks, writes *buffer.Buffer) buffer.Refusal {
+	return s.entries.Mark(key, set, unset, s.entryReadTS(key), writes)
 }
 
 // entryReadTS returns the timestamp from which a change of a key counts as hidden by an entry that is marked now.
@@ -56,7 +71,7 @@ func (s *Session) hidesChange(w *lockTarget) bool {
 	if !w.hasEntryRead {
 		return false
 	}
-	read, l := s.entryReads[string(w.key)], s.locks.keys[string(w.key)].lock
+	read, l := s.entries.byKey[string(w.key)], s.locks.keys[string(w.key)].lock
 	if w.absentTS != 0 {
 		l = lock{ts: w.absentTS, known: true}
 	}

@@ -41,10 +41,8 @@ type Session struct {
 	issuedTS ports.Timestamp
 	// hasRead is set once the transaction has read at readTS. During a statement it refers to the current run.
 	hasRead bool
-	// entryReads has the reads for which omitted entries stand, by key. An element is valid while
-	// [buffer.Buffer.WasOmitted] is true for its key. markedKeys lists the keys, in the order of their first marks.
-	entryReads map[string]entryRead `fp:"-"`
-	markedKeys [][]byte             `fp:"shared"`
+	// entries has the reads for which omitted entries stand.
+	entries EntryReads
 	// undone has the locks of a failed statement until they can be released.
 	undone    undoneLocks
 	locks     lockSet
@@ -72,6 +70,10 @@ const (
 func (s *Session) Init(c Config) {
 	*s = Session{config: c, readTS: c.StartTS, maxReadTS: c.StartTS, advancedTS: c.StartTS, issuedTS: c.StartTS}
 }
+
+// ContinueOptimistic follows Init if the transaction has run optimistically until now, and has marked these entries. It
+// may have read any key at start_ts.
+func (s *Session) ContinueOptimistic(entries EntryReads) { s.hasRead, s.entries = true, entries }
 
 // Next takes the result of the last action and returns the next one.
 func (s *Session) Next(r *Result) Action {
@@ -161,6 +163,12 @@ func (s *Session) Close() (keys [][]byte, forUpdateTS ports.Timestamp) {
 
 // ReadTS returns the timestamp at which the transaction reads keys for which [Session.Get] has no version.
 func (s *Session) ReadTS() ports.Timestamp { return s.readTS }
+
+// Advanced reports whether an [Session.Advance] has succeeded.
+func (s *Session) Advanced() bool { return s.advancedTS > s.config.StartTS }
+
+// IssuedTS returns a timestamp that PD has issued, at or above the read timestamps and those of all granted locks.
+func (s *Session) IssuedTS() ports.Timestamp { return s.issuedTS }
 
 // LeftStart reports whether the transaction may have read at another timestamp than start_ts, with a lock request or
 // without. A serializable transaction then needs [Session.Commit] even if it has neither writes nor locks.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
@@ -24,6 +25,9 @@ type ReadSet struct {
 	// have read completely.
 	scans []*scan
 	parts []RangeRead
+	// ownKeys has a tombstone for own writes within the parts. The parts share its memory, so a key that many scans pass
+	// is kept once.
+	ownKeys buffer.Buffer `fp:"-"`
 	// overflowed is set once there were more than MaxReads reads. The set is then empty, and records nothing.
 	overflowed bool
 }

@@ -66,25 +66,55 @@ func (s *ReadSet) Pair(id ScanID, k, value []byte) {
 	}
 	c := s.scans[id]
 	for len(c.cuts) > 0 && c.passes(k, c.cuts[0]) {
-		s.parts = append(s.parts, c.cut())
+		s.addPart(c.cut())
 	}
 	c.open.add(&c.open.seen, k, value)
 	c.last = append(c.last[:0], k...)
 }
 
-// End records that the application has seen the end of a scan's range. It is the last call for that scan.
+// End records that the application has seen the end of a scan's range. Only [ReadSet.Stop] may follow.
 func (s *ReadSet) End(id ScanID) {
 	if s.overflowed {
 		return
 	}
 	c := s.scans[id]
 	for len(c.cuts) > 0 {
-		s.parts = append(s.parts, c.cut())
+		s.addPart(c.cut())
 	}
 	if !c.open.Range.Empty() {
-		s.parts = append(s.parts, c.open)
+		s.addPart(c.open)
 	}
 	s.scans[id] = nil
+}
+
+// Stop records that the application gets no more pairs from a scan. It does nothing after End or another Stop.
+func (s *ReadSet) Stop(id ScanID) {
+	if s.overflowed {
+		return
+	}
+	if part, consumed := s.scans[id].consumed(); consumed {
+		s.addPart(part)
+	}
+	s.scans[id] = nil
+}
+
+// addPart keeps a part that a scan has read completely. The part's view of the write buffer would keep all values of
+// that moment in memory, so it is replaced by a view of ownKeys that has the same keys within the part's range.
+func (s *ReadSet) addPart(part RangeRead) {
+	known := s.ownKeys.View()
+	for c := known.Ascend(part.Range); c.Valid(); c.Next() {
+		if !part.own.Has(c.Key()) { // the scan began before the key was written, or after that was undone
+			s.ownKeys = buffer.Buffer{}
+			break
+		}
+	}
+	for c := part.own.Ascend(part.Range); c.Valid(); c.Next() {
+		if !s.ownKeys.Commits(c.Key()) {
+			s.ownKeys.Delete(c.Key())
+		}
+	}
+	part.own = s.ownKeys.View()
+	s.parts = append(s.parts, part)
 }
 
 // passes reports whether a key lies beyond a boundary, in the scan's direction.

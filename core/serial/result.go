@@ -114,7 +114,8 @@ type RangeRead struct {
 	reverse, keysOnly bool
 	// ofKey is set if the read is that of the single key Range.Start.
 	ofKey bool
-	// own holds the transaction's writes when the scan began. The scan has not read the stored versions of these keys.
+	// own has the keys of the range that the transaction had written when the scan began, and may have keys outside the
+	// range. The scan has not read the stored versions of these keys.
 	own buffer.View `fp:"-"`
 	// seen summarizes the other pairs, in scan order.
 	seen summary

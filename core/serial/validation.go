@@ -51,8 +51,10 @@ var validationStates = [...]string{
 type Spec struct {
 	// StartTS identifies the transaction, whose locks the reads bypass. TS is the read timestamp.
 	StartTS, TS ports.Timestamp
-	Attributes  ports.Attributes
-	Deadline    ports.Instant
+	// Unlocked is set if the transaction holds no locks, so that no transaction can be waiting for it.
+	Unlocked   bool
+	Attributes ports.Attributes
+	Deadline   ports.Instant
 }
 
 // worker validates keys[from:to] with batch, or ranges[from] with page. An idle worker has neither machine.
@@ -218,7 +220,9 @@ func (v *Validation) newPage(r *RangeRead, rest ports.KeyRange, limit int) *read
 
 // options returns the options of all reads. The first reads have filled the block cache, if they were meant to.
 func (v *Validation) options() read.Options {
-	return read.Options{Attributes: v.spec.Attributes, NotFillCache: true, Committer: v.spec.StartTS}
+	return read.Options{
+		Attributes: v.spec.Attributes, NotFillCache: true, Committer: v.spec.StartTS, Unlocked: v.spec.Unlocked,
+	}
 }
 
 // collect compares the result of worker i if its read has finished. It then frees the worker, or starts its next page.
@@ -314,6 +318,7 @@ func (v *Validation) Fingerprint(h *sm.Hash) {
 	h.Uint(uint64(v.state))
 	h.TS(v.spec.StartTS)
 	h.TS(v.spec.TS)
+	h.Bool(v.spec.Unlocked)
 	h.Attributes(&v.spec.Attributes)
 	h.Instant(v.spec.Deadline)
 	h.Int(v.nextKey)

@@ -85,6 +85,8 @@ type commitData struct {
 	// if [Params].Reads is incomplete, and would have to be validated.
 	validation   *serial.Validation
 	tooManyReads bool
+	// validateAt is [Params].ValidateAt.
+	validateAt ports.Timestamp
 }
 
 type commitState uint8
@@ -157,6 +159,9 @@ type Params struct {
 	// Reads makes the transaction serializable: it commits only if these reads are true at commit_ts. It is nil for
 	// snapshot isolation, and in a pipelined transaction. The machine does not keep the pointer.
 	Reads *serial.ReadSet
+	// ValidateAt, if not 0, is the timestamp at which a machine without keys validates Reads, in place of a new one. PD
+	// has issued it. The transaction has released its locks, so the validation waits for other locks like any read.
+	ValidateAt ports.Timestamp
 }
 
 // OutcomeKind says whether a transaction is committed.
@@ -185,6 +190,8 @@ type Outcome struct {
 	Kind OutcomeKind
 	// CommitTS is set when Committed, and 0 when there was nothing to write.
 	CommitTS ports.Timestamp
+	// ValidatedAt is [Commit.ValidatedAt] if the machine has only validated reads.
+	ValidatedAt ports.Timestamp
 	// Mode is the protocol that committed the transaction.
 	Mode Mode
 	// Failure is the reason if Kind is not Committed.
@@ -197,6 +204,7 @@ type Outcome struct {
 func (o *Outcome) fingerprint(h *sm.Hash) {
 	h.Uint(uint64(o.Kind))
 	h.TS(o.CommitTS)
+	h.TS(o.ValidatedAt)
 	h.Uint(uint64(o.Mode))
 	o.Failure.Fingerprint(h)
 	h.Int(o.Pace)
@@ -436,6 +444,7 @@ func (c *Commit) Fingerprint(h *sm.Hash) {
 	h.Bool(c.abortOnly)
 	h.Bool(c.contended)
 	h.Bool(c.tooManyReads)
+	h.TS(c.validateAt)
 	if h.Bool(c.validation != nil); c.validation != nil {
 		c.validation.Fingerprint(h)
 	}

@@ -2,6 +2,7 @@ package txn
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 
 	"github.com/tikvx/tikvx/core/serial"
@@ -25,7 +26,8 @@ func (c *Commit) initValidation(p *Params) {
 		return
 	}
 	c.validation, c.fast, c.common.noPush = serial.NewValidation(keys, ranges), false, true
-	// Locks without a min_commit_ts do not make the stores check this bound.
+	c.validateAt = p.ValidateAt
+	// commit_ts must exceed floorTS. Stores check that only for locks with a min_commit_ts, so the machine checks it.
 	c.minCommitTS = c.common.floorTS + 1
 }
 
@@ -95,7 +97,8 @@ func (c *Commit) validate(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	c.state = commitValidating
 	env.Enter(hopValidation)
 	c.validation.Start(env, now, serial.Spec{
-		StartTS: c.common.startTS, TS: c.fetch.TS(), Attributes: c.common.attributes, Deadline: c.common.deadline,
+		StartTS: c.common.startTS, TS: cmp.Or(c.validateAt, c.fetch.TS()), Unlocked: c.validateAt != 0,
+		Attributes: c.common.attributes, Deadline: c.common.deadline,
 	}, out)
 	env.Leave()
 	c.afterValidation(env, now, out)
@@ -116,6 +119,7 @@ func (c *Commit) afterValidation(env *sm.Env, now ports.Instant, out *sm.Effects
 		c.abort(env, now, v.Failure().Get(), out)
 	case len(c.writes.locked) == 0:
 		c.answerCommitted(0, TwoPhase, out)
+		c.outcome.ValidatedAt = v.PassedAt()
 		c.finish()
 	default:
 		c.commitPrimary(env, now, out)
@@ -128,6 +132,10 @@ func (c *Commit) commitUnlocked(env *sm.Env, now ports.Instant, out *sm.Effects)
 	if c.validation == nil {
 		c.answerCommitted(0, TwoPhase, out)
 		c.finish()
+		return
+	}
+	if c.validateAt != 0 {
+		c.validate(env, now, out)
 		return
 	}
 	c.checkTS, c.bounded = false, false // the timestamp is no commit_ts

@@ -197,7 +197,7 @@ func (a *Acquire) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.K
 		case a.params.Move && err.Kind == ports.KeyWriteConflict && err.Reason != ports.ConflictSelfRolledBack:
 			a.needsNewTS = a.needsNewTS || !a.params.Exact || !a.params.MayForce || len(w.Batch.Keys) == 1
 			a.mayHoldLocks = a.mayHoldLocks || w.Call.MayBeApplied()
-			a.escalation.onConflict(&w.Batch)
+			a.escalation.onConflict(&w.Batch, err)
 			w.Batch.Region = ports.RegionVersion{} // regroup without invalidating the region
 			a.fan.Regroup(i)
 			return
@@ -206,6 +206,7 @@ func (a *Acquire) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.K
 			return
 		}
 	}
+	a.escalation.last = nil
 	if len(locks) == 1 && locks[0].StartTS == a.finishedTxn && locks[0].Pessimistic() {
 		locks = presumedLocks(&locks[0], w.Batch.Keys)
 	}

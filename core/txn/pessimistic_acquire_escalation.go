@@ -14,6 +14,8 @@ type escalation struct {
 	moves uint8
 	// singles is the number of keys that are still to be requested one at a time, because their batches have conflicted.
 	singles int
+	// last is the write conflict that caused the last retry, or nil if that was a lock. It affects no decision.
+	last *ports.KeyError `fp:"-"`
 }
 
 // movesBeforeForce is the number of new timestamps with the last of which requests are forced.
@@ -35,7 +37,8 @@ func (e *escalation) onMove(p *AcquireParams) {
 }
 
 // onConflict records that a batch has met a newer version, and will be retried.
-func (e *escalation) onConflict(b *fanout.Batch) {
+func (e *escalation) onConflict(b *fanout.Batch, conflict *ports.KeyError) {
+	e.last = conflict.Clone()
 	if e.moves >= movesBeforeForce-1 {
 		e.singles += len(b.Keys)
 	}
@@ -45,6 +48,10 @@ func (e *escalation) fingerprint(h *sm.Hash) {
 	h.Uint(uint64(e.moves))
 	h.Int(e.singles)
 }
+
+// Retried returns the write conflict that caused the last retry, for the error of a call that has run out of time. It
+// is nil if there was none, or the call has met a lock since.
+func (a *Acquire) Retried() *ports.KeyError { return a.escalation.last }
 
 // isForced reports whether a batch's request has WakeUpModeForceLock.
 func (a *Acquire) isForced(b *fanout.Batch) bool {

@@ -50,11 +50,14 @@ var guarantees = []guarantee{
 	}},
 	{"Pessimistic reads need proof", []string{
 		"TestUpdateReturnsNoErrorOfAStateThatNeverExisted", "TestUpdateWithholdsAnErrorThatItCannotValidate",
+		"TestUpdateReturnsNoCommitErrorOfAStateThatNeverExisted", "TestRivalsDoNotStarveATrueCommitError",
 	}},
 	{"Validations make progress", []string{
 		"TestReadersDoNotStarveAValidation", "TestOldestOfConflictingValidationsCommits",
 		"TestFiftyThatCountAndInsertAllFinish", "TestValidationEndsADeadlockWithAPrewrite",
+		"TestWritersOfACommonKeyAllFinish",
 	}},
+	{"Writers can starve a slow reader", []string{"TestSlowReaderCommitsIfItLocksTheKeysThatChange"}},
 	{"No read is left out", []string{
 		"TestSerializableCoversOrRejectsEachMethod", "TestSerializableCoversOrRejectsEachOption",
 		"TestSerializableLimitsTheReadsOfAWriter",
@@ -64,6 +67,10 @@ var guarantees = []guarantee{
 	{"Foreign key", []string{"TestParentWithNewChildIsNotDeleted"}},
 	{"Unique index", []string{"TestLockEnforcesAUniqueIndex"}},
 	{"Automatic retries", []string{"TestNoLostUpdates", "TestUpdateRunsAgainAfterAReadThatIsTooOld"}},
+	{"Timeouts name their cause", []string{
+		"TestTimeoutMatchesTheConflictsThatCausedIt", "TestLockThatTimesOutMatchesItsConflicts",
+		"TestUnknownOutcomeMatchesNoEarlierAttempt",
+	}},
 	{"Errors abort", []string{"TestUpdateAbortsOnTheFunctionsError"}},
 	{"No retry after an unknown outcome", []string{"TestUpdateDoesNotRetryAnUnknownOutcome"}},
 	{"Cancellation", []string{"app/TestCancelledPrewriteIsAborted", "app/TestCancelledCommitIsUnknown"}},
@@ -79,7 +86,10 @@ var guarantees = []guarantee{
 	{"A young safe point", []string{"TestCommitsHaveTwoPhasesWhileTheSafePointIsYoung"}},
 	{"Timestamp service", []string{"TestCommitsHaveTwoPhasesWhileThereIsATimestampService"}},
 	{"Mutual exclusion", []string{"TestLocksExcludeOthers"}},
-	{"No unseen overwrites", []string{"TestOnlyKnownValuesAreOverwritten"}},
+	{"No unseen overwrites", []string{
+		"TestOnlyKnownValuesAreOverwritten", "TestEachMethodThatReadsIsRecorded", "TestOpenScanFollowsALatePessimistic",
+		"TestMarkBeforeALatePessimisticIsProtected",
+	}},
 	{"Deadlock detection", []string{"TestDeadlockIsReportedAndRetried"}},
 	{"Lock wait timeouts", []string{"TestLocksExcludeOthers"}},
 	{"Maximum lock time", []string{"TestExpiredLocksAreReported"}},

@@ -1,0 +1,43 @@
+package app
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tikvx/tikvx/ports"
+)
+
+// withRuns sets [Error].Runs in the final error of a loop that has run a function several times.
+func withRuns(err error, runs int) error {
+	var e *Error
+	if errors.As(err, &e) {
+		e.Runs = runs
+	}
+	return err
+}
+
+// withCause makes the final error of a retry loop also match last, the error that caused the last retry, so that
+// contention is not mistaken for an outage. last may be nil. An error whose outcome is unknown stays as it is: last
+// says that nothing was applied, and would invite a retry.
+func withCause(err, last error) error {
+	var e, cause *Error
+	if last == nil || !errors.As(err, &e) || e.Outcome != NotApplied || errors.Is(last, e) {
+		return err
+	}
+	e.Err = errors.Join(e.Err, last)
+	if errors.As(last, &cause) && e.Key == nil && e.Range == nil {
+		e.retriedAfter, e.Key, e.Range = cause.Code, cause.Key, cause.Range
+	}
+	return err
+}
+
+// interrupted reports whether err is the error of a call that a deadline or its context has ended.
+func interrupted(err error) bool {
+	var e *Error
+	return errors.As(err, &e) && (e.timedOut || e.Code == ErrCancelled)
+}
+
+// outOfTime reports whether a call's context is done, or its deadline has passed.
+func (c *Client) outOfTime(ctx context.Context, deadline ports.Instant) bool {
+	return ctx.Err() != nil || c.driver.Now() >= deadline
+}

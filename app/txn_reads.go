@@ -1,0 +1,258 @@
+package app
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/core/pessimistic"
+	"github.com/tikvx/tikvx/core/serial"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// This file is the only way by which stored data reaches the application of a transaction, and it alone tells the rules
+// of core about that data:
+//
+//   - A [pessimistic.Session] learns of a read before it happens, and answers with a locked version or the read
+//     timestamp. It prevents lost updates.
+//   - A [serial.ReadSet] gets the result afterwards. It prevents write skew.
+//
+// Each function looks at the transaction's kind when it runs, because [Txn.Configure] can change it at any time.
+
+// becomePessimistic gives the transaction a session. The caller has exclusive access.
+func (t *Txn) becomePessimistic() {
+	s := &t.commitOpts
+	t.locks = new(txnLocks)
+	t.locks.session.Init(pessimistic.Config{
+		StartTS: t.startTS, ChosenStart: t.explicitStart,
+		LockWrites: s.lockWrites, DeferUniqueness: s.deferUniqueness, FailOnLock: s.failOnLock,
+		Serializable: t.isSerializable(),
+	})
+	t.hasLocks.Store(true)
+}
+
+// becomePessimisticLate is becomePessimistic for a transaction that has run optimistically until now.
+func (t *Txn) becomePessimisticLate() {
+	entries := t.ensureChecks().entryReads
+	t.becomePessimistic()
+	t.locks.mu.Lock()
+	defer t.locks.mu.Unlock()
+	t.locks.session.ContinueOptimistic(entries)
+}
+
+// beginRead enters the guard for a read of stored data. After success the caller must call guard.leaveRead.
+func (t *Txn) beginRead(ctx context.Context, op string) error {
+	if err := t.enterRead(op); err != nil {
+		return err
+	}
+	err := t.checkLostLocks(ctx, op)
+	if err != nil {
+		t.guard.leaveRead()
+	}
+	return err
+}
+
+// readKey reads one key for the application. Without withValue, the application learns only whether the key exists.
+func (t *Txn) readKey(
+	ctx context.Context, op string, key []byte, withValue bool,
+) (value []byte, found bool, err error) {
+	c := t.snapshot.client
+	if err := cmp.Or(c.checkCall(ctx, op, txnKeys), c.checkKey(op, key)); err != nil {
+		return nil, false, err
+	}
+	if err := t.beginRead(ctx, op); err != nil {
+		return nil, false, err
+	}
+	defer t.guard.leaveRead()
+	if value, state := t.readLocal(key, withValue); state != buffer.Absent {
+		return value, state == buffer.Present, nil
+	}
+	if t.flusher != nil {
+		if own, rest, err := t.flusher.lookup(ctx, op, [][]byte{key}); err != nil || len(rest) == 0 {
+			value, _ = own.Get(key)
+			return value, len(own) > 0, err
+		}
+	}
+	if withValue {
+		value, err = t.snapshot.get(ctx, op, key)
+		found = err == nil
+	} else {
+		found, err = t.snapshot.exists(ctx, op, key)
+	}
+	if err != nil && !errors.Is(err, ErrNotFound) {
+		return nil, false, err
+	}
+	t.sawKey(key, t.snapshot.ts, value, found, withValue)
+	return value, found, nil
+}
+
+// readKeys reads the values of several keys for the application.
+func (t *Txn) readKeys(ctx context.Context, op string, keys [][]byte) (Pairs, error) {
+	c := t.snapshot.client
+	if err := c.checkCall(ctx, op, txnKeys); err != nil {
+		return nil, err
+	}
+	sorted, err := c.sortKeys(op, keys)
+	if err != nil {
+		return nil, err
+	}
+	if err := t.beginRead(ctx, op); err != nil {
+		return nil, err
+	}
+	defer t.guard.leaveRead()
+	var own Pairs
+	rest := sorted[:0]
+	for _, k := range sorted {
+		switch value, state := t.readLocal(k, true); state {
+		case buffer.Absent:
+			rest = append(rest, k)
+		case buffer.Present:
+			own = append(own, KV{Key: k, Value: value})
+		case buffer.Deleted:
+		}
+	}
+	if t.flusher != nil {
+		var flushed Pairs
+		if flushed, rest, err = t.flusher.lookup(ctx, op, rest); err != nil {
+			return nil, err
+		}
+		own = mergePairs(own, flushed)
+	}
+	stored, err := t.snapshot.batchGet(ctx, op, rest)
+	if err != nil {
+		return nil, err
+	}
+	t.sawKeys(rest, t.snapshot.ts, stored, true)
+	return mergePairs(own, stored), nil
+}
+
+// readLocal looks a key up in the write buffer and then among the locked versions, and returns a copy of its value if
+// withValue is set. If the state is Absent, the caller reads the key at the read timestamp.
+func (t *Txn) readLocal(key []byte, withValue bool) ([]byte, buffer.State) {
+	value, state := t.buffer.Get(key)
+	if l := t.locks; state == buffer.Absent && l != nil {
+		l.mu.Lock()
+		value, state = l.session.Get(key)
+		l.mu.Unlock()
+		if state != buffer.Absent {
+			t.sawKey(key, 0, value, state == buffer.Present, withValue)
+		}
+	}
+	if !withValue {
+		return nil, state
+	}
+	return bytes.Clone(value), state
+}
+
+// readAny announces that the application reads keys that it does not name, and returns the read timestamp. It may be
+// called outside the guard.
+func (t *Txn) readAny() ports.Timestamp {
+	if !t.hasLocks.Load() {
+		return t.startTS
+	}
+	return withSession(t.locks, func(s *pessimistic.Session) ports.Timestamp {
+		s.NoteScan()
+		return s.ReadTS()
+	})
+}
+
+// lockedVersions returns the versions that a scan returns in place of those at the read timestamp. It may be called
+// outside the guard.
+func (t *Txn) lockedVersions() buffer.View {
+	if !t.hasLocks.Load() {
+		return buffer.View{}
+	}
+	return withSession(t.locks, (*pessimistic.Session).Versions)
+}
+
+// sawKey records the result of a read at ts, or of a locked version if ts is 0.
+func (t *Txn) sawKey(key []byte, ts ports.Timestamp, value []byte, found, withValue bool) {
+	t.reads.record(func(s *serial.ReadSet) {
+		if found && withValue {
+			s.Key(key, ts, serial.Value(value))
+		} else {
+			s.Key(key, ts, serial.Existence(found))
+		}
+	})
+}
+
+// sawKeys is sawKey for sorted keys, of which those in pairs exist.
+func (t *Txn) sawKeys(sorted [][]byte, ts ports.Timestamp, pairs Pairs, withValues bool) {
+	if !t.isSerializable() {
+		return
+	}
+	for _, k := range sorted {
+		value, err := pairs.Get(k)
+		t.sawKey(k, ts, value, err == nil, withValues)
+	}
+}
+
+// sawLockCall records what the result of a lock call says about its sorted keys. The check of an inserted key shows
+// whether the key exists, also if the call fails.
+func (t *Txn) sawLockCall(sorted [][]byte, s *lockSettings, pairs Pairs, err error) {
+	switch {
+	case !t.isSerializable():
+	case err != nil:
+		if e := (*Error)(nil); errors.As(err, &e) && e.Code == ErrKeyExists && e.Key != nil {
+			t.sawKey(e.Key, 0, nil, true, false)
+		}
+	case s.Values || s.Existence:
+		t.sawKeys(sorted, 0, pairs, s.Values)
+	default:
+		for _, k := range sorted {
+			if t.buffer.Inserted(k) {
+				t.sawLockedExistence(k)
+			}
+		}
+	}
+}
+
+// sawLockedExistence records whether a key exists, if the transaction has locked it and knows that.
+func (t *Txn) sawLockedExistence(key []byte) {
+	state := withSession(t.locks, func(s *pessimistic.Session) buffer.State {
+		_, state := s.Version(key)
+		return state
+	})
+	if state != buffer.Absent {
+		t.sawKey(key, 0, nil, state == buffer.Present, false)
+	}
+}
+
+// markEntry changes the marks of a written key. An entry that the commit omits stands for a read of its key. The commit
+// of a serializable transaction finds such entries in the write buffer.
+func (t *Txn) markEntry(key []byte, set, unset buffer.Marks) buffer.Refusal {
+	if t.locks == nil {
+		return t.ensureChecks().entryReads.Mark(key, set, unset, t.startTS, &t.buffer)
+	}
+	return withSession(t.locks, func(s *pessimistic.Session) buffer.Refusal { return s.Mark(key, set, unset, &t.buffer) })
+}
+
+// sawScanBegin records the start of a scan that merges the writes in own.
+func (t *Txn) sawScanBegin(s *scanSettings, own buffer.View) (id serial.ScanID) {
+	t.readAny()
+	t.reads.record(func(set *serial.ReadSet) { id = set.Scan(s.keyRange, s.reverse, s.keysOnly, own) })
+	return id
+}
+
+// sawPage records that a scan requests at most limit pairs of rest.
+func (t *Txn) sawPage(id serial.ScanID, rest ports.KeyRange, limit int) {
+	t.reads.record(func(s *serial.ReadSet) { s.Page(id, rest, limit) })
+}
+
+// sawPair records that a scan returns a pair.
+func (t *Txn) sawPair(id serial.ScanID, kv ports.KV) {
+	t.reads.record(func(s *serial.ReadSet) { s.Pair(id, kv.Key, kv.Value) })
+}
+
+// sawScanEnd records that a scan returns no more pairs. complete says whether it has reached the end of its range.
+func (t *Txn) sawScanEnd(id serial.ScanID, complete bool) {
+	t.reads.record(func(s *serial.ReadSet) {
+		if complete {
+			s.End(id)
+		} else {
+			s.Stop(id)
+		}
+	})
+}

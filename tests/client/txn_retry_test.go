@@ -1,0 +1,165 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// requireTimedOutAfterConflicts checks the error of a call that has lost every attempt on the key "hot".
+func requireTimedOutAfterConflicts(w *simtest.World, err error, name string) (e *tikvx.Error) {
+	require.ErrorAs(w, err, &e, name)
+	require.ErrorIs(w, err, tikvx.ErrConflict, name)
+	require.Equal(w, []any{tikvx.Aborted, "hot"}, []any{e.Outcome, string(e.Key)}, "%s: %v", name, err)
+	require.Contains(w, e.Error(), "write conflict", name)
+	if e.Code != tikvx.ErrConflict {
+		require.ErrorIs(w, err, tikvx.ErrUnavailable, name)
+		require.ErrorIs(w, err, context.DeadlineExceeded, name)
+	}
+	return e
+}
+
+// The deadline falls into each part of an attempt: its timestamp, its reads, its work, its commit and its backoff.
+func TestTimeoutMatchesTheConflictsThatCausedIt(t *testing.T) {
+	t.Parallel()
+	type attempts func(ctx context.Context, db *tikvx.Client, lose txnStep) error
+	for name, call := range map[string]attempts{
+		"Update": func(ctx context.Context, db *tikvx.Client, lose txnStep) error {
+			return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+				if err := lose(ctx, tx); err != nil {
+					return fmt.Errorf("wrapped: %w", err)
+				}
+				return putPairs(tx, "hot=mine")
+			})
+		},
+		"Statement": func(ctx context.Context, db *tikvx.Client, lose txnStep) error {
+			tx, err := db.Begin(ctx, tikvx.Pessimistic())
+			if err != nil {
+				return err
+			}
+			defer tx.Rollback(context.WithoutCancel(ctx)) //nolint:errcheck // no other call runs
+			first := true
+			return tx.Statement(ctx, func(ctx context.Context) error {
+				for !first { // the second attempt has the lock, and works until the deadline
+					if err := getKey("other")(ctx, tx); err != nil {
+						return err
+					}
+				}
+				first = false
+				return errors.Join(lose(ctx, tx), lock(ctx, tx, "hot"))
+			})
+		},
+	} {
+		timedOut := 0
+		for timeout := 300 * time.Millisecond; timeout < 400*time.Millisecond; timeout += 7 * time.Millisecond {
+			run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+				rival := w.Client("rival")
+				commitPairs(w, rival, "other", "1")
+				w.Intercept(ports.VerbNone, func(x *sim.Exchange) {
+					if x.Client != "rival" {
+						x.Delay(20 * time.Millisecond)
+					}
+				})
+				ctx, cancel := context.WithTimeout(w.Context(), timeout)
+				defer cancel()
+				err := call(ctx, db, func(ctx context.Context, tx *tikvx.Txn) error {
+					commitPairs(w, rival, "hot", "theirs")
+					return getKey("other")(ctx, tx)
+				})
+				if requireTimedOutAfterConflicts(w, err, name).Code == tikvx.ErrUnavailable {
+					timedOut++
+				}
+			})
+		}
+		require.Greater(t, timedOut, 5, name)
+	}
+}
+
+// A shared lock cannot be forced, so the call retries after each write conflict.
+func TestLockThatTimesOutMatchesItsConflicts(t *testing.T) {
+	t.Parallel()
+	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		tx := beginLocking(w, db, "primary")
+		defer tx.Rollback(w.Context()) //nolint:errcheck // no other call runs
+		w.Intercept(ports.VerbPessimisticLock, func(x *sim.Exchange) {
+			x.Delay(30 * time.Millisecond)
+			conflict := ports.KeyError{Kind: ports.KeyWriteConflict, Key: b("hot"), ConflictCommitTS: ports.MaxTimestamp}
+			x.Answer(&ports.PessimisticLockReply{Errors: []ports.KeyError{conflict}})
+		})
+		ctx, cancel := context.WithTimeout(w.Context(), 100*time.Millisecond)
+		defer cancel()
+		e := requireTimedOutAfterConflicts(w, errorOf(tx.Lock(ctx, keyList("hot"), app.Shared())), "Lock")
+		require.Equal(w, []any{tikvx.ErrUnavailable, false}, []any{e.Code, e.CallOnly})
+	})
+}
+
+// The first attempt has a conflict. The second one hangs before its commit point, or after it.
+func TestUnknownOutcomeMatchesNoEarlierAttempt(t *testing.T) {
+	t.Parallel()
+	for name, call := range map[string]func(context.Context, *tikvx.Client) error{
+		"Update": func(ctx context.Context, db *tikvx.Client) error { return update(ctx, db, "hot=mine") },
+		"DeleteRange": func(ctx context.Context, db *tikvx.Client) error {
+			return errorOf(db.DeleteRange(ctx, tikvx.KeyRange{}))
+		},
+	} {
+		for _, hangs := range []ports.Verb{ports.VerbPrewrite, ports.VerbCommit} {
+			run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+				commitPairs(w, db, "hot", "old")
+				ctx, cancel := context.WithTimeout(w.Context(), time.Second)
+				defer cancel()
+				requests := 0
+				w.Intercept(ports.VerbNone, func(x *sim.Exchange) {
+					switch verb := x.Request.Verb(); {
+					case verb == ports.VerbPrewrite && requests == 0:
+						requests++
+						x.Answer(&ports.PrewriteReply{Errors: []ports.KeyError{{Kind: ports.KeyWriteConflict, Key: b("hot")}}})
+					case verb == hangs && ctx.Err() == nil:
+						x.Delay(2 * time.Second)
+					}
+				})
+				err := call(ctx, db)
+				require.ErrorIs(w, err, context.DeadlineExceeded, name)
+				if hangs == ports.VerbPrewrite {
+					requireTimedOutAfterConflicts(w, err, name)
+					return
+				}
+				require.Equal(w, tikvx.Unknown, tikvx.OutcomeOf(err), name)
+				require.NotErrorIs(w, err, tikvx.ErrConflict, name)
+			})
+		}
+	}
+}
+
+// A conflict sets CallOnly only if the application chooses the call's timestamp. Otherwise a program that repeats the
+// call would fail until its deadline.
+func TestCallOnlyMeansThatTheCallCanSucceed(t *testing.T) {
+	t.Parallel()
+	for _, how := range []string{"plain", "LockAt", "Advance"} {
+		run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+			ctx, tx := w.Context(), beginWith(w, db, tikvx.Pessimistic())
+			defer tx.Rollback(ctx) //nolint:errcheck // no other call runs
+			var at tikvx.LockOption
+			switch how {
+			case "LockAt":
+				at = app.LockAt(tx.StartTS())
+			case "Advance":
+				w.NoErr(errorOf(tx.Advance(ctx)))
+			}
+			w.NoErr(errorOf(tx.Exists(ctx, b("stock"))))
+			commitPairs(w, db, "stock", "4")
+			var e *tikvx.Error
+			require.ErrorAs(w, errorOf(tx.Lock(ctx, keyList("stock"), at)), &e)
+			require.Equal(w, []any{tikvx.ErrConflict, how != "plain"}, []any{e.Code, e.CallOnly}, how)
+		})
+	}
+}

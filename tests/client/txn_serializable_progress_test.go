@@ -1,0 +1,162 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// Each writer reads a range, inserts into it, and writes a common key in another region, which is its primary or not.
+func TestWritersOfACommonKeyAllFinish(t *testing.T) {
+	t.Parallel()
+	const roundTrip = 20 * time.Millisecond
+	writers := sized(50, 12)
+	for _, common := range []string{"count", "total"}[:sized(1, 2)] {
+		runSeed(t, sim.Config{Splits: keyList("n/", "t")}, 1, func(w *simtest.World, db *tikvx.Client) {
+			requests := 0
+			w.Intercept(ports.VerbNone, func(x *sim.Exchange) { // 0.5 to 1.5 times roundTrip
+				requests++
+				half := roundTrip/4 + roundTrip/2*time.Duration(requests*37%100)/100
+				x.Delay(half)
+				x.OnReply(func(ports.Reply) { x.Delay(half) })
+			})
+			began := time.Now()
+			for i := range writers {
+				w.Go(fmt.Sprint("writer", i), func(ctx context.Context) error {
+					return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+						return errors.Join(countAndInsert(i)(ctx, tx), tx.Put(b(common), fmt.Append(nil, i)))
+					}, tikvx.Serializable())
+				})
+			}
+			w.Wait()
+			require.Less(w, time.Since(began), time.Duration(writers)*20*roundTrip, common)
+		})
+	}
+}
+
+// keepWriting overwrites one of the items every 50 ms, until the returned function is called.
+func keepWriting(w *simtest.World, items int) (stop func()) {
+	writer, stopped := w.Client("writer"), false
+	for i := range items {
+		commitPairs(w, writer, fmt.Sprint("item/", i), "0")
+	}
+	w.Go("writer", func(ctx context.Context) error {
+		for i := 0; !stopped; i++ {
+			if err := update(ctx, writer, fmt.Sprint("item/", i%items, "=", i+1)); err != nil {
+				return err
+			}
+			time.Sleep(50 * time.Millisecond) // virtual time
+		}
+		return nil
+	})
+	return func() { stopped = true }
+}
+
+// Quick writers starve a slow transaction that only reads their keys, and its error says so. If it locks the keys, as
+// the manual advises, its first run commits.
+func TestSlowReaderCommitsIfItLocksTheKeysThatChange(t *testing.T) {
+	t.Parallel()
+	for _, locks := range []bool{false, true} {
+		run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+			defer keepWriting(w, 5)()
+			ctx, cancel := context.WithTimeout(w.Context(), 2*time.Second)
+			defer cancel()
+			runs := 0
+			err := db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) (err error) {
+				runs++
+				var keys [][]byte
+				for kv, err := range tx.Scan(ctx, tikvx.Prefix(b("item/")), tikvx.KeysOnly()) {
+					if err != nil {
+						return err
+					}
+					keys = append(keys, kv.Key)
+				}
+				if locks {
+					_, err = tx.BatchGetForUpdate(ctx, keys)
+				} else {
+					_, err = tx.BatchGet(ctx, keys)
+				}
+				time.Sleep(150 * time.Millisecond) // the application's work, in virtual time
+				return errors.Join(err, putPairs(tx, "total=1"))
+			}, tikvx.Serializable(), tikvx.Pessimistic())
+			if locks {
+				require.Equal(w, []any{nil, 1}, []any{err, runs})
+			} else {
+				require.ErrorIs(w, err, tikvx.ErrConflict)
+			}
+		})
+	}
+}
+
+// insertInvoice has the ways in which a transaction requires that its invoice is new.
+var insertInvoice = map[string]func(ctx context.Context, tx *tikvx.Txn, invoice string) error{
+	"Insert": func(_ context.Context, tx *tikvx.Txn, invoice string) error { return tx.Insert(b(invoice), b("open")) },
+	"Insert and Lock": func(ctx context.Context, tx *tikvx.Txn, invoice string) error {
+		return errors.Join(tx.Insert(b(invoice), b("open")), lock(ctx, tx, invoice))
+	},
+	"AssertAbsent": func(_ context.Context, tx *tikvx.Txn, invoice string) error {
+		return errors.Join(tx.Put(b(invoice), b("open")), tx.AssertAbsent(b(invoice)))
+	},
+	"AssertExists": func(_ context.Context, tx *tikvx.Txn, invoice string) error {
+		return tx.AssertExists(b("free/" + invoice))
+	},
+}
+
+// Invoices are numbered from 1 in each year. If the year changes between two reads, the function names an invoice that
+// exists, which no serial order does. If only the number is reset, the error is true.
+func TestUpdateReturnsNoCommitErrorOfAStateThatNeverExisted(t *testing.T) {
+	t.Parallel()
+	for how, insert := range insertInvoice {
+		for year, wantRuns := range map[string]int{"2027": 2, "2026": 1} {
+			run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+				commitPairs(w, db, "year", "2026", "next", "2", "2026/1", "paid", "free/2027/1", "yes")
+				runs := 0
+				err := db.Update(w.Context(), func(ctx context.Context, tx *tikvx.Txn) error {
+					seen, err := tx.Get(ctx, b("year"))
+					w.NoErr(err)
+					runs++
+					if runs == 1 {
+						commitPairs(w, db, "year", year, "next", "1")
+					}
+					next, err := tx.GetForUpdate(ctx, b("next"))
+					w.NoErr(errors.Join(err, putPairs(tx, "next=2")))
+					return insert(ctx, tx, string(seen)+"/"+string(next))
+				}, tikvx.Serializable(), tikvx.Pessimistic())
+				refused := errors.Is(err, tikvx.ErrKeyExists) || errors.Is(err, tikvx.ErrAssertion)
+				require.Equal(w, []any{wantRuns, year == "2026", refused}, []any{runs, refused, err != nil}, "%s: %v", how, err)
+			})
+		}
+	}
+}
+
+// The commit has released its locks when its error is validated. A rival that takes them at once causes no retry.
+func TestRivalsDoNotStarveATrueCommitError(t *testing.T) {
+	t.Parallel()
+	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		rival := w.Client("rival")
+		commitPairs(w, db, "next", "0", "taken", "1", "other", "1")
+		w.Intercept(ports.VerbBatchGet, func(x *sim.Exchange) { x.Delay(time.Second) })
+		runs := 0
+		err := db.Update(w.Context(), func(ctx context.Context, tx *tikvx.Txn) error {
+			runs++
+			err := errors.Join(getKey("other")(ctx, tx), errorOf(tx.GetForUpdate(ctx, b("next"))))
+			w.Go(fmt.Sprint("rival", runs), func(ctx context.Context) error {
+				return rival.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
+					return putPairs(tx, fmt.Sprint("next=", runs))
+				}, tikvx.Pessimistic())
+			})
+			return errors.Join(err, tx.Insert(b("taken"), b("2")))
+		}, tikvx.Serializable(), tikvx.Pessimistic())
+		require.ErrorIs(w, err, tikvx.ErrKeyExists)
+		require.Equal(w, []any{1, "1"}, []any{runs, newestValue(w, db, "next")})
+	})
+}
