@@ -89,7 +89,7 @@ func (c *caller) runProgram() {
 
 // runTxn opens the transaction, runs its body and ends it.
 func (c *caller) runTxn() error {
-	c.current, c.txn, c.used = nil, nil, usage{}
+	c.current, c.txn, c.used, c.scopes = nil, nil, usage{}, c.plan.scopesOf(c.program)
 	now, err := c.db.Timestamp(c.ctx)
 	if err != nil {
 		return c.checkError(nil, err)
@@ -130,6 +130,7 @@ func (c *caller) runTxn() error {
 // begun starts the model of an attempt. Its start_ts must not be below fresh.
 func (c *caller) begun(tx *app.Txn, fresh ports.Timestamp) {
 	c.attempts++
+	c.scopes = c.plan.scopesOf(c.program) // without the options that an earlier attempt has configured
 	c.txn, c.used = newTxn(c, tx), usage{served: []set{c.scopes.txn.with(c.opener)}}
 	c.txns, c.byStart[tx.StartTS()] = append(c.txns, c.txn), c.txn
 	if tx.StartTS() < fresh {
@@ -224,7 +225,8 @@ func (c *caller) mayFail(s *step, e *app.Error) bool {
 	case errors.Is(e, app.ErrConflict):
 		return len(c.plan.programs) > 1 || t.aborted || !c.healthy()
 	case errors.Is(e, app.ErrTxnAborted):
-		return s == nil && c.primaries.RolledBack(t.start)
+		changed := len(c.timestamps(t.start, ports.MaxTimestamp, k)) > 1
+		return s == nil && c.primaries.RolledBack(t.start) || t.pessimistic && t.marked[k] && changed
 	case errors.Is(e, app.ErrDeadlock):
 		return t.pessimistic
 	case errors.Is(e, app.ErrLocked):

@@ -23,8 +23,8 @@ func (r *run) checkHeader(start ports.Timestamp, a *sim.Attempt) {
 		return
 	}
 	c, h := t.caller, a.Header
-	has := c.scopes.txn.has
-	priority := lastOf(slices.Concat(r.plan.clients[c.program.client].defaults, c.options), "HighPriority", "LowPriority")
+	has, defaults := t.options.has, r.plan.clients[c.program.client].defaults
+	priority := lastOf(slices.Concat(defaults, c.options, t.late), "HighPriority", "LowPriority")
 	carries := func(option string, found, wanted bool) {
 		if found != wanted {
 			r.failf("%s: %s with %s: %v, not %v", c.name, a.Request.Verb().Command().Name, option, found, wanted)
@@ -165,6 +165,12 @@ func (r *run) checkKey(t *txn, k string, commitTS ports.Timestamp, stored map[st
 		return // the key is only checked
 	}
 	before, beforeTS := r.versionAt(k, commitTS-1)
+	if w.omitted() {
+		written = false
+		if isStored {
+			fail("it has written an entry that it should omit")
+		}
+	}
 	if written && (!isStored || got != w.value) {
 		fail("the write is lost")
 	}

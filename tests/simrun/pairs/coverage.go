@@ -7,6 +7,8 @@ package pairs
 // end. A pair that cannot be used counts once it has caused ErrMisuse.
 type Coverage struct {
 	inCall, inTxn, refusedInCall, refusedInTxn matrix
+	// configured has the options that were given to Configure.
+	configured set
 }
 
 // matrix is a symmetric relation between features.
@@ -25,13 +27,17 @@ func (m *matrix) join(a, b set) {
 }
 
 // usage holds the features of each call of one transaction.
-type usage struct{ served, refused []set }
+type usage struct {
+	served, refused []set
+	configured      set
+}
 
 // add records a transaction. It does nothing for a nil Coverage.
 func (c *Coverage) add(u *usage) {
 	if c == nil {
 		return
 	}
+	c.configured = c.configured.union(u.configured)
 	var served set
 	for _, s := range u.served {
 		c.inCall.join(s, s)

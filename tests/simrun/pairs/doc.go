@@ -1,8 +1,9 @@
 // Package pairs runs the client's options and calls together, so that features that were built apart meet.
 //
 // A feature is an exported option or call. A seed draws a [Plan]: a cluster, two clients with random options, and
-// callers that run concurrently on a few keys. Each caller has one transaction with random options and calls. A caller
-// repeats what has failed as the manual says. [Run] checks the following:
+// callers that run concurrently on a few keys. Each caller has one transaction with random options and calls. Calls
+// also run in statements and in the middle of scans, and Configure may add any option at any point. A caller repeats
+// what has failed as the manual says. [Run] checks the following:
 //
 //   - Safety. Reads return the stored versions or the transaction's own writes, and repeat at one timestamp. No update
 //     is lost, locked keys do not change, outcomes are true, and commits are atomic. The reads of a serializable

@@ -88,7 +88,12 @@ func planned(p *Plan) *Coverage {
 				} else {
 					u.served = append(u.served, all)
 				}
-				add(scopes{sc.client, sc.txn.with("Txn.Statement"), sc.rawRefused}, steps[i].body)
+				u.configured = u.configured.with(steps[i].late...)
+				inner := sc
+				if steps[i].call.names[0] == "Txn.Statement" {
+					inner.txn = sc.txn.with("Txn.Statement")
+				}
+				add(inner, steps[i].body)
 			}
 		}
 		add(outer, slices.Concat(prog.body, prog.closing))
@@ -100,25 +105,27 @@ func planned(p *Plan) *Coverage {
 // seedsForAllPairs is the number of seeds within which every pair of features must have run.
 const seedsForAllPairs = 2000
 
-// TestEveryPairRuns runs the plans of the first seeds, until every pair of features has run. It saves time by
-// passing over the plans that have none of the missing pairs.
+// TestEveryPairRuns runs the plans of the first seeds, until every pair of features has run, and Configure has got
+// every option. It saves time by passing over the plans that have nothing that is missing.
 func TestEveryPairRuns(t *testing.T) {
 	var covered Coverage
-	missing := allPairs()
+	missing, unconfigured := allPairs(), optionsOfKind(txnOption)
 	total, seed := len(missing), uint64(0)
-	for len(missing) > 0 && seed < seedsForAllPairs {
+	for len(missing)+len(unconfigured) > 0 && seed < seedsForAllPairs {
 		seed++
 		p := Draw(seed)
-		if !slices.ContainsFunc(missing, planned(p).has) {
+		if c := planned(p); !slices.ContainsFunc(missing, c.has) && !slices.ContainsFunc(unconfigured, c.configured.has) {
 			continue
 		}
 		if len(Run(p, Config{Coverage: &covered}).Wrong) > 0 {
 			t.Fatal(p.Explain())
 		}
 		missing = slices.DeleteFunc(missing, covered.has)
+		unconfigured = slices.DeleteFunc(unconfigured, covered.configured.has)
 	}
 	t.Logf("%d features, %d pairs, %d seeds", len(features), total, seed)
 	require.Empty(t, missing)
+	require.Empty(t, unconfigured, "Configure never got these options")
 }
 
 func TestRunsAreDeterministic(t *testing.T) {

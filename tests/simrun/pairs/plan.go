@@ -70,8 +70,10 @@ type step struct {
 	// keys has one to three shared keys in ascending order. arg selects among the other arguments.
 	keys []string
 	arg  int
-	// body has the calls of a statement.
+	// body has the calls of a statement, or those that the caller makes in the middle of a scan.
 	body []step
+	// late has the options of Configure. They are no features of the call, since its rules depend on earlier calls.
+	late []string
 }
 
 func (s *step) has(option string) bool { return slices.Contains(s.options, option) }
@@ -90,13 +92,15 @@ type scopes struct {
 	client, txn set
 	// rawRefused is set if the client serves only transactional keys.
 	rawRefused bool
+	// inScan is set in the body of a scan. latePessimistic is set while the drawer has yet to configure that option.
+	inScan, latePessimistic bool
 }
 
 func (p *Plan) scopesOf(prog *program) scopes {
 	c := &p.clients[prog.client]
 	client := setOf(c.options...).with(everyClient...)
 	txn := client.with(c.defaults...).with(prog.options...)
-	return scopes{client, txn, !p.raw && !client.has("WithKeyspace")}
+	return scopes{client: client, txn: txn, rawRefused: !p.raw && !client.has("WithKeyspace")}
 }
 
 // features returns the features that are in effect in a call, and whether they make it ErrMisuse.
@@ -192,17 +196,18 @@ func (d drawer) program() program {
 	for !d.plan.raw {
 		p.opener, p.options = pick(d, openers...), d.some(optionsOfKind(txnOption), 3)
 		p.options = slices.DeleteFunc(p.options, func(o string) bool { return o == "Pessimistic" || o == "Pipelined" })
-		if kind := pick(d, "", "Pipelined", "Pessimistic", "Pessimistic"); kind != "" {
+		kind := pick(d, "", "late", "Pipelined", "Pessimistic", "Pessimistic")
+		if kind != "" && kind != "late" {
 			p.options = append(p.options, kind)
 		}
 		d.shuffled(p.options)
 		if sc = d.plan.scopesOf(&p); !forbidden(sc.txn) || d.oneIn(rarelyRefused) {
-			p.closing = d.closing(p.opener)
+			p.closing, sc.latePessimistic = d.closing(p.opener), kind == "late"
 			break
 		}
 	}
 	for range pick(d, 2, 4, 12, 24, 32) {
-		p.body = append(p.body, d.step(sc))
+		p.body = append(p.body, d.step(&sc))
 	}
 	return p
 }
@@ -215,9 +220,28 @@ var weightedCalls = func() (list []*call) {
 	return list
 }()
 
-func (d drawer) step(sc scopes) step {
+// callNamed returns the call whose first name is given.
+func callNamed(name string) *call {
+	return calls[slices.IndexFunc(calls, func(c *call) bool { return c.names[0] == name })]
+}
+
+// call draws a call. Before a late Pessimistic it prefers calls whose state lasts, and in a scan those that change what
+// the scan returns.
+func (d drawer) call(sc *scopes) *call {
+	switch {
+	case sc.latePessimistic && !d.oneIn(4):
+		return callNamed(pick(d, "Txn.Configure", "Txn.Configure", "Txn.Iterator", "Txn.Scan", "Txn.Mark", "Txn.Mark",
+			"Txn.Savepoint"))
+	case sc.inScan && d.oneIn(2):
+		return callNamed(pick(d, "Txn.Advance", "Txn.BatchGetForUpdate", "Txn.Configure"))
+	}
+	return pick(d, weightedCalls...)
+}
+
+// step draws a call with its arguments, and adds to sc what the call configures.
+func (d drawer) step(sc *scopes) step {
 	for {
-		s := step{call: pick(d, weightedCalls...), arg: d.IntN(1 << 16)}
+		s := step{call: d.call(sc), arg: d.IntN(1 << 16)}
 		if !d.suits(s.call, sc) {
 			continue
 		}
@@ -239,23 +263,50 @@ func (d drawer) step(sc scopes) step {
 		if misuse && !keep {
 			continue
 		}
-		if s.call.names[0] == "Txn.Statement" && !misuse {
-			sc.txn = sc.txn.with("Txn.Statement")
-			for range 1 + d.IntN(4) {
-				s.body = append(s.body, d.step(sc))
-			}
+		if !misuse {
+			d.complete(&s, sc)
 		}
 		return s
 	}
 }
 
+// complete draws the body of a statement or a scan, and the options of Configure.
+func (d drawer) complete(s *step, sc *scopes) {
+	body := func(sc *scopes) {
+		for range 1 + d.IntN(4) {
+			s.body = append(s.body, d.step(sc))
+		}
+	}
+	switch s.call.names[0] {
+	case "Txn.Statement":
+		inner := *sc
+		inner.txn = sc.txn.with("Txn.Statement")
+		body(&inner)
+	case "Txn.Scan", "Txn.Iterator":
+		if !sc.inScan && !d.oneIn(4) {
+			sc.inScan = true
+			body(sc)
+			sc.inScan = false
+		}
+	case "Txn.Configure":
+		if !sc.latePessimistic {
+			s.late = d.lateOptions()
+			return
+		}
+		s.late = append(d.some(slices.Concat(alwaysLate, optimisticLate), 8), "Pessimistic")
+		sc.txn, sc.latePessimistic = sc.txn.with("Pessimistic"), false
+	}
+}
+
 // suits reports whether the plan can have a call at some place.
-func (d drawer) suits(c *call, sc scopes) bool {
+func (d drawer) suits(c *call, sc *scopes) bool {
 	switch {
 	case d.plan.raw:
 		return c.on == onRaw || c.on == onAnyClient
 	case sc.txn.has("Txn.Statement"):
 		return c.on == onTxn && c.names[0] != "Txn.Statement"
+	case sc.inScan:
+		return c.on == onTxn
 	}
 	return c.on != onRaw || d.plan.weather != faulty // a raw write that is sent again can undo a later write
 }
@@ -277,7 +328,8 @@ func (d drawer) closing(opener string) (steps []step) {
 }
 
 func (s *step) String() string {
-	text := strings.TrimSpace(s.source+" "+s.call.names[0]) + fmt.Sprint(s.keys, s.options, " #", s.arg)
+	text := strings.TrimSpace(s.source+" "+s.call.names[0]) +
+		fmt.Sprint(s.keys, slices.Concat(s.options, s.late), " #", s.arg)
 	for i := range s.body {
 		text += "\n      " + s.body[i].String()
 	}
@@ -315,6 +367,7 @@ func (p *Plan) Reduce() {
 		for i := range *steps {
 			reduceSteps(&(*steps)[i].body)
 			prune(&(*steps)[i].options, fails)
+			prune(&(*steps)[i].late, fails)
 		}
 	}
 	for range 2 {

@@ -14,8 +14,9 @@ type txn struct {
 	caller                 *caller
 	start                  ports.Timestamp
 	pessimistic, pipelined bool
-	// twoPhases is set once Configure has added TwoPhaseOnly.
-	twoPhases bool
+	// options has the options of the client and of the transaction. late lists those that Configure has added.
+	options set
+	late    []string
 	// seen has the value that a call has last returned for each key, while the manual protects it from lost updates.
 	seen map[string]value
 	// stored has the results that calls have returned from the stores, apart from the discarded runs of statements.
@@ -28,9 +29,10 @@ type txn struct {
 	floor ports.Timestamp
 	// touched has the keys that calls have written, locked or asserted, or have tried to. inserts and claimed have those
 	// of all inserts and assertions. maybeLocked has the keys that a call may have locked without saying so.
-	touched, inserts, maybeLocked, shared map[string]bool
-	claimed                               map[claim]bool
-	savepoints                            []savepoint
+	// marked has those that have had an omitted entry.
+	touched, inserts, maybeLocked, shared, marked map[string]bool
+	claimed                                       map[claim]bool
+	savepoints                                    []savepoint
 	// serial counts the writes.
 	serial int
 	// lockAt is the argument of LockAt. approved, bound and memory are set by the callbacks of options.
@@ -67,6 +69,14 @@ type write struct {
 	serial   int
 	// basis is the value that the write must replace, or nil if the caller has not seen one.
 	basis *value
+	// entry is the stored version for which an omitted entry of the key has stood, or nil. It stays the basis of later
+	// writes, whatever the read timestamp does.
+	entry *value
+}
+
+// omitted reports whether the commit leaves the entry out.
+func (w *write) omitted() bool {
+	return w.marks&app.Unchanged != 0 || w.marks&app.Fresh != 0 && !w.found
 }
 
 // claim is an assertion that a key exists, or that it is absent.
@@ -78,10 +88,11 @@ type claim struct {
 func newTxn(c *caller, tx *app.Txn) *txn {
 	return &txn{
 		Txn: tx, caller: c, start: tx.StartTS(), floor: tx.StartTS(), outcome: app.Aborted,
-		pessimistic: c.scopes.txn.has("Pessimistic"), pipelined: c.scopes.txn.has("Pipelined"),
-		undoable: undoable{map[string]write{}, map[string]ports.Timestamp{}, map[string]bool{}},
-		seen:     map[string]value{}, touched: map[string]bool{}, inserts: map[string]bool{},
-		maybeLocked: map[string]bool{}, shared: map[string]bool{}, claimed: map[claim]bool{},
+		options: c.scopes.txn, pessimistic: c.scopes.txn.has("Pessimistic"),
+		pipelined: c.scopes.txn.has("Pipelined"),
+		undoable:  undoable{map[string]write{}, map[string]ports.Timestamp{}, map[string]bool{}},
+		seen:      map[string]value{}, touched: map[string]bool{}, inserts: map[string]bool{},
+		maybeLocked: map[string]bool{}, shared: map[string]bool{}, marked: map[string]bool{}, claimed: map[claim]bool{},
 	}
 }
 
@@ -94,7 +105,7 @@ func (t *txn) unprotect(keys ...string) {
 		delete(t.seen, k)
 		forget := func(writes map[string]write) {
 			if w, written := writes[k]; written {
-				w.basis = nil
+				w.basis = w.entry
 				writes[k] = w
 			}
 		}
@@ -108,7 +119,7 @@ func (t *txn) unprotect(keys ...string) {
 // hasWrites reports whether the commit writes a version. A key that was inserted and deleted is only checked.
 func (t *txn) hasWrites() bool {
 	for _, w := range t.writes {
-		if w.found || !w.inserted {
+		if (w.found || !w.inserted) && !w.omitted() {
 			return true
 		}
 	}

@@ -109,15 +109,48 @@ func (c *caller) checkListing(s *step, listing iter.Seq2[app.Write, error], writ
 	return nil
 }
 
-// mark writes a key, and sets one of the application's marks on it.
+// mark writes a key, and sets one of the application's marks on it. Or it keeps a key's stored version as an entry.
 func (c *caller) mark(s *step) error {
-	t, k, marks := c.txn, s.key(), app.Marks(1<<(s.arg%8))
+	t, k := c.txn, s.key()
+	if _, written := t.writes[k]; !written && s.arg%4 != 0 && !t.pipelined {
+		return c.keepEntry(s)
+	}
 	if err := c.putKey(k); err != nil {
 		return err
 	}
+	return t.setMarks(k, app.Marks(1<<(s.arg%8)))
+}
+
+func (t *txn) setMarks(k string, marks app.Marks) error {
 	err := t.Mark([]byte(k), marks, 0)
 	if w := t.writes[k]; err == nil {
 		w.marks |= marks
+		t.writes[k] = w
+	}
+	return err
+}
+
+// keepEntry reads a key, and leaves the result in the write buffer as an entry that the commit omits.
+func (c *caller) keepEntry(s *step) error {
+	t, k := c.txn, s.key()
+	err := c.get(s)
+	stored := t.seen[k]
+	switch {
+	case err != nil:
+		return err
+	case stored.found && stored.data == "":
+		return errSkipped // this client may be unable to write an empty value
+	case stored.found:
+		if err = t.wrote(t.Put([]byte(k), []byte(stored.data)), k, stored); err == nil {
+			err = t.setMarks(k, app.Unchanged)
+		}
+	default:
+		if err = c.putKey(k); err == nil {
+			err = errors.Join(t.setMarks(k, app.Fresh), c.delete(s))
+		}
+	}
+	if w := t.writes[k]; err == nil {
+		w.entry, t.marked[k] = &stored, true
 		t.writes[k] = w
 	}
 	return err

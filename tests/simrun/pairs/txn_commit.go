@@ -7,13 +7,6 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// configure rules out a fast commit, which checkCommit verifies.
-func (c *caller) configure(*step) error {
-	err := c.txn.Configure(app.TwoPhaseOnly())
-	c.txn.twoPhases = c.txn.twoPhases || err == nil
-	return err
-}
-
 // identify gets the transaction's ID. It is skipped if the transaction has no primary yet.
 func (c *caller) identify(*step) error {
 	t := c.txn
@@ -54,7 +47,7 @@ func (c *caller) commit(*step) error {
 
 // checkCommit records the result of a commit, and checks it against the transaction's options.
 func (c *caller) checkCommit(commit app.Commit, err error) error {
-	t, has := c.txn, c.scopes.txn.has
+	t, has := c.txn, c.txn.options.has
 	if t.ended, t.outcome, t.commit = true, app.OutcomeOf(err), commit; err != nil {
 		return c.checkError(nil, err)
 	}
@@ -68,7 +61,7 @@ func (c *caller) checkCommit(commit app.Commit, err error) error {
 		"CheckCommitTS": commit.TS == t.approved, "ValidUntil": commit.TS <= t.bound,
 		"TwoPhaseOnly": commit.Mode != app.OnePhase && commit.Mode != app.AsyncCommit,
 	} {
-		if (has(option) || option == "TwoPhaseOnly" && t.twoPhases) && t.hasWrites() && !holds {
+		if has(option) && t.hasWrites() && !holds {
 			c.failf("the commit %+v ignores %s", commit, option)
 		}
 	}

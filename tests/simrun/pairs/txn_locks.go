@@ -121,7 +121,7 @@ func (c *caller) repeatLockAt(s *step, lock func([]app.LockOption) ([]read, erro
 // recordLock records that a call has locked a key, and checks r, the call's result for it, unless that is nil.
 func (c *caller) recordLock(s *step, k string, r *read) {
 	t := c.txn
-	_, written := t.writes[k]
+	w, written := t.writes[k]
 	ownWrite := written && s.call.names[0] != "Txn.Lock" // only Lock returns the stored version of a written key
 	_, locked := t.locked[k]
 	switch {
@@ -131,6 +131,9 @@ func (c *caller) recordLock(s *step, k string, r *read) {
 	case t.pessimistic:
 		_, t.locked[k] = c.versionAt(k, ports.MaxTimestamp)
 		locked, t.shared[k] = true, s.has("Shared") && !written
+		if w.entry != nil && c.healthy() && *w.entry != c.newest(k) {
+			c.failf("wrong read: the entry of %q hides %v, and the key is locked without an error", k, c.newest(k))
+		}
 	default:
 		t.locked[k] = t.start
 	}
@@ -178,7 +181,7 @@ func (c *caller) statement(s *step) error {
 		}
 		return errGivenUp
 	})
-	c.scopes.txn, t.view, t.savepoints = scope, view, savepoints
+	c.scopes.txn, t.view, t.savepoints = scope.union(t.options), view, savepoints
 	if err != nil {
 		t.undoable = outer
 	}

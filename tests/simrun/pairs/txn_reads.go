@@ -1,5 +1,13 @@
 package pairs
 
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/tikvx/tikvx/app"
+)
+
 // txnView returns the view of the transaction's reads without a lock.
 func (c *caller) txnView() *view {
 	t := c.txn
@@ -12,11 +20,14 @@ func (c *caller) txnView() *view {
 }
 
 // saw checks the reads of the transaction.
-func (c *caller) saw(reads []read) {
+func (c *caller) saw(reads []read) { c.sawOver(c.txn.writes, reads) }
+
+// sawOver checks reads that see the given writes in place of the stored versions.
+func (c *caller) sawOver(writes map[string]write, reads []read) {
 	t := c.txn
 	for _, r := range reads {
 		t.readKeys = append(t.readKeys, r.key)
-		w, written := t.writes[r.key]
+		w, written := writes[r.key]
 		_, locked := t.locked[r.key]
 		switch {
 		case written:
@@ -68,18 +79,76 @@ func (c *caller) batchGet(s *step) error {
 	return err
 }
 
-func (c *caller) scan(s *step) error {
-	pairs, err := collect(c.txn.Scan(c.ctx, c.scanOptions(s)...))
-	if err == nil {
-		c.saw(c.readsOfScan(s, c.keys, pairs))
+// openScan follows a scan, in the middle of which the caller runs the step's body.
+type openScan struct {
+	*caller
+	step *step
+	// writes are the transaction's writes when the scan began.
+	writes map[string]write
+	// pairs are the pairs so far. checked is the number of keys that the checks have covered.
+	pairs   []app.KV
+	checked int
+	// pause is the number of pairs before the body.
+	pause int
+}
+
+func (c *caller) openScan(s *step, pause int) *openScan {
+	return &openScan{caller: c, step: s, writes: maps.Clone(c.txn.writes), pause: pause}
+}
+
+// got checks a pair, and the absence of the keys that the scan has passed over. Then it runs the body if that is due.
+func (o *openScan) got(kv app.KV) error {
+	o.pairs = append(o.pairs, kv)
+	reads := o.readsOfScan(o.step, o.keys, o.pairs)
+	o.check(reads[:1+slices.IndexFunc(reads, func(r read) bool { return r.key == string(kv.Key) })])
+	return o.runBody()
+}
+
+func (o *openScan) check(reads []read) {
+	o.sawOver(o.writes, reads[min(o.checked, len(reads)):])
+	o.checked = len(reads)
+}
+
+func (o *openScan) runBody() error {
+	if len(o.pairs) != o.pause {
+		return nil
 	}
+	err := o.runSteps(o.step.body)
+	o.current = o.step
 	return err
 }
 
-func (c *caller) iterate(s *step) error {
-	pairs, err := drain(c.txn.Iterator(c.ctx, c.scanOptions(s)...))
-	if err == nil {
-		c.saw(c.readsOfScan(s, c.keys, pairs))
+// end checks the keys after the last pair. It runs the body if the scan has ended before the pause.
+func (o *openScan) end() error {
+	o.check(o.readsOfScan(o.step, o.keys, o.pairs))
+	if len(o.pairs) < o.pause {
+		return o.runSteps(o.step.body)
 	}
-	return err
+	return nil
+}
+
+func (c *caller) scan(s *step) error {
+	o := c.openScan(s, 1+s.arg/3%2)
+	for kv, err := range c.txn.Scan(c.ctx, c.scanOptions(s)...) {
+		if err == nil {
+			err = o.got(kv)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return o.end()
+}
+
+func (c *caller) iterate(s *step) error {
+	o, it := c.openScan(s, oneOf(site{arg: s.arg / 3}, 0, 1, 1, 2)), c.txn.Iterator(c.ctx, c.scanOptions(s)...)
+	defer it.Close() //nolint:errcheck // its error is that of Err
+	err := o.runBody()
+	for err == nil && it.Next() {
+		err = o.got(app.KV{Key: it.Key(), Value: it.Value()})
+	}
+	if err = cmp.Or(err, it.Err()); err != nil {
+		return err
+	}
+	return o.end()
 }

@@ -17,8 +17,9 @@ func (t *txn) wrote(err error, k string, v value) error {
 	}
 	t.serial++
 	w := t.writes[k]
-	w.value, w.serial, w.basis = v, t.serial, nil
-	if basis, seen := t.seen[k]; seen {
+	w.value, w.serial, w.basis = v, t.serial, w.entry
+	w.marks &^= app.Unchanged | app.CheckLate
+	if basis, seen := t.seen[k]; seen && w.entry == nil {
 		w.basis = &basis
 	}
 	t.writes[k] = w
@@ -62,6 +63,9 @@ func (c *caller) insert(s *step) error {
 	w := t.writes[k]
 	w.inserted = true
 	t.writes[k] = w
+	if s.arg%3 == 0 && !t.pipelined {
+		return t.setMarks(k, app.CheckLate)
+	}
 	return nil
 }
 

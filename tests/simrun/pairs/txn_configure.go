@@ -1,0 +1,57 @@
+package pairs
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/tikvx/tikvx/app"
+)
+
+// The options that Configure accepts: always, and until the transaction is pessimistic. Pessimistic has a rule of its
+// own.
+var (
+	alwaysLate     = []string{"TwoPhaseOnly", "CausalConsistency", "SplitLargeWrites", "ReportCommit"}
+	optimisticLate = []string{"HighPriority", "LowPriority", "ResourceGroup", "ResourceTag", "TxnSource", "AllowDiskFull"}
+)
+
+// lateOptions draws the options of a Configure. One call in three may have any option of a transaction.
+func (d drawer) lateOptions() []string {
+	names := d.some(slices.Concat(alwaysLate, optimisticLate, []string{"Pessimistic"}), 5)
+	if d.oneIn(3) {
+		names = append(names, pick(d, optionsOfKind(txnOption)...))
+	}
+	return d.shuffled(names)
+}
+
+// configure adds options to the transaction, and checks that it is refused exactly as the manual says.
+func (c *caller) configure(s *step) error {
+	t := c.txn
+	err := t.Configure(build[app.TxnOption](site{c.run, c.db, c, nil, c.arg}, s.late)...)
+	if t.pipelined {
+		return err
+	}
+	var mustRefuse, mayRefuse bool
+	for _, name := range s.late {
+		switch {
+		case slices.Contains(optimisticLate, name):
+			mustRefuse = mustRefuse || t.pessimistic
+		case name != "Pessimistic":
+			mustRefuse = mustRefuse || !slices.Contains(alwaysLate, name)
+		case !t.pessimistic:
+			mustRefuse = mustRefuse || len(t.locked) > 0 || t.id != nil
+			mayRefuse = len(t.claimed) > 0 // the assertion may be ignored or undone
+		}
+	}
+	c.used.configured = c.used.configured.with(s.late...)
+	switch {
+	case errors.Is(err, app.ErrMisuse) && (mustRefuse || mayRefuse):
+		return errSkipped
+	case err != nil:
+		return err
+	case mustRefuse:
+		c.failf("it succeeds, although the manual says ErrMisuse")
+	}
+	t.late, t.options = append(t.late, s.late...), t.options.with(s.late...)
+	t.pessimistic, c.scopes.txn = t.options.has("Pessimistic"), c.scopes.txn.union(t.options)
+	return nil
+}
