@@ -46,9 +46,6 @@ func (r *simulation) runFinalSteps() {
 	if r.usesForceLock() {
 		limit *= 2 // a late request may have locked a key again
 	}
-	if r.validates() {
-		limit += 5 * time.Second // a flush waits this long before it ends a deadlock with a pessimistic transaction
-	}
 	old := r.tasks
 	r.tasks = nil
 	for _, t := range old {

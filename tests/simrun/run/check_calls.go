@@ -80,8 +80,10 @@ func (c *callChecker) OnCallEnd(ctx context.Context, call app.CallEnd) {
 		return // the nested calls or pages are checked individually
 	}
 	keys, _ := ctx.Value(callKeys{}).(int)
-	// A call that is charged for a pipelined transaction's earlier flushes also reports their backoff.
-	charged := max(took, call.Cost.Paused)
+	charged := took
+	if call.Op == "rollback" { // it reports the requests and the backoff of a pipelined transaction's earlier flushes
+		charged = max(took, call.Cost.Paused)
+	}
 	most := baseRequests + requestsPerKey*keys + int(requestsPerSecond*charged.Seconds())
 	if n := call.Cost.Requests; n > most {
 		c.report("%s has sent %d requests in %v for %d keys", call.Op, n, took, keys)

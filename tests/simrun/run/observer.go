@@ -29,6 +29,7 @@ type observer struct {
 	// lostPrimaries is a direct-mapped table of the transactions whose heartbeat did not find the primary lock.
 	lostPrimaries [1024]ports.Timestamp
 	lateLocks     lateLocks
+	flushWaits    flushWaits
 	// violations lists the requests that would crash a store.
 	violations []string
 	// mustSucceed is set if no call may time out in this run.
@@ -44,7 +45,7 @@ type observer struct {
 func observe(w *sim.World) *observer {
 	o := &observer{
 		world: w, archive: &archive{w, map[string][]mvcc.Write{}}, stores: check.NewStoresInPlace(w.RegionInPlace),
-		lateLocks: lateLocks{}, slots: map[*sim.Client]*slotChecker{},
+		lateLocks: lateLocks{}, flushWaits: flushWaits{}, slots: map[*sim.Client]*slotChecker{},
 	}
 	o.invariants, o.rounds = check.NewInvariants(o.archive, w.Allocated), check.NewRoundsBeside(o.stores, o.archive)
 	w.Watch(o)
@@ -202,6 +203,7 @@ func (o *observer) Answered(a *sim.Attempt, reply ports.Reply) {
 	case *ports.FlushReply:
 		if q, ok := req.(*ports.FlushRequest); ok {
 			o.invariants.Locked(prewriteFor(q), &ports.PrewriteReply{Errors: r.Errors}, o.world.Now())
+			o.flushWaits.record(q, r, o.world.Now())
 		}
 		o.markIf(MarkFlushLocked, len(r.Errors) > 0 && r.Errors[0].Kind == ports.KeyLocked)
 	case *ports.BufferBatchGetReply:

@@ -85,6 +85,9 @@ func runSeed(seed uint64, trace io.Writer, wrap func(sim.Chooser) sim.Chooser) R
 	if seed%deadlockSeeds == 1 {
 		r.report.Wrong = append(r.report.Wrong, runDeadlockScenario(seed, trace, app.WithVisitor(&r.triples)).violations...)
 	}
+	if seed%contenderSeeds == 4 {
+		r.report.Wrong = append(r.report.Wrong, runContenderScenario(seed, trace, app.WithVisitor(&r.triples)).violations...)
+	}
 	r.report.Wrong = append(r.report.Wrong, runRoutingScenarios(seed, trace, app.WithVisitor(&r.triples))...)
 	unhealthy := runUnhealthyScenario(seed, trace, app.WithVisitor(&r.triples))
 	if seed%longLivedSeeds == 6 {
@@ -271,7 +274,7 @@ func (r *simulation) step(t *load.Task, limit time.Duration) {
 	case limit == 0 || errors.Is(err, app.ErrTxnAborted) && (r.profile.faults != 0 || r.knobs.LockTTL < shortLockTTL):
 	case err != nil:
 		r.failf("%s failed in a run in which every step must succeed: %v", t.Name, err)
-	case took > limit:
+	case took > limit+r.observer.flushWaits.since(began):
 		r.failf("%s needed %v, which exceeds the step timeout", t.Name, took)
 	}
 }

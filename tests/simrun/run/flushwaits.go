@@ -1,0 +1,35 @@
+package run
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tikvx/tikvx/ports"
+)
+
+// maxFlushWait is how long a flush waits for a pessimistic lock, according to the manual. No store sees a deadlock
+// between the two, so the calls that need their keys wait as well.
+const maxFlushWait = 5 * time.Second
+
+// flushWaits has, by start_ts, when the flushes of a pipelined transaction first and last met a pessimistic lock.
+type flushWaits map[ports.Timestamp][2]ports.Instant
+
+func (f flushWaits) record(q *ports.FlushRequest, r *ports.FlushReply, now ports.Instant) {
+	if !slices.ContainsFunc(r.Errors, func(e ports.KeyError) bool { return e.Lock.Pessimistic() }) {
+		return
+	}
+	wait, known := f[q.StartTS]
+	if !known {
+		wait[0] = now
+	}
+	wait[1] = now
+	f[q.StartTS] = wait
+}
+
+// since returns the longest time after began for which one flush has waited, up to maxFlushWait.
+func (f flushWaits) since(began ports.Instant) (longest time.Duration) {
+	for _, wait := range f {
+		longest = max(longest, wait[1].Sub(max(wait[0], began)))
+	}
+	return min(longest, maxFlushWait)
+}

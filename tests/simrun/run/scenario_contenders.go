@@ -1,0 +1,237 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// Parameters of the contender scenario, in which unequal transactions on a healthy cluster compete for the same keys.
+// They are slow or quick, near or far, and of any kind. Each call that follows the manual must finish within a bound.
+const (
+	// One seed in contenderSeeds also runs this scenario.
+	contenderSeeds = 5
+	// farTrip is the round trip of the far client. slowWork is how long a slow transaction works between its reads and
+	// its writes.
+	farTrip, slowWork = 20 * time.Millisecond, 150 * time.Millisecond
+	// roundTime is the time in which one transaction of a crowd must commit, on average.
+	roundTime = 30 * farTrip
+	// turnTime is the time in which a transaction that locks its keys must commit, however long others keep writing them.
+	turnTime = 5 * time.Second
+	// counters is the number of keys that the streams write.
+	counters = 3
+)
+
+// contenderScenario is one run of the scenario.
+type contenderScenario struct {
+	world *sim.World
+	// near has no delay, and far has farTrip.
+	near, far  *app.Client
+	violations []string
+	// running is the number of contenders that have not returned. runs counts the runs of all transactions.
+	running, runs int
+}
+
+// contender is one call of Update, which must commit within its bound.
+type contender struct {
+	name    string
+	db      *app.Client
+	options []app.TxnOption
+	bound   time.Duration
+	body    func(context.Context, *sim.Task, *app.Txn) error
+}
+
+func runContenderScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *contenderScenario {
+	r := &contenderScenario{}
+	w, err := sim.New(sim.Config{
+		Seed: seed, Splits: byteKeys("counter/1", "seat/", "t"), TiKV85: onTiKV85(seed), Trace: trace,
+	})
+	if err != nil {
+		r.report("%v", err)
+		return r
+	}
+	defer w.Close()
+	r.world = w
+	if draw(w, false, true) {
+		opts = append(slices.Clip(opts), app.FastCommits())
+	}
+	var nearErr, farErr error
+	r.near, _, nearErr = embed.Tasks(w, "near", seed, opts...)
+	r.far, _, farErr = embed.Tasks(w, "far", seed+1, opts...)
+	if err := errors.Join(nearErr, farErr); err != nil {
+		r.report("%v", err)
+		return r
+	}
+	w.Intercept(ports.VerbNone, func(x *sim.Exchange) {
+		if x.Client == "far" {
+			half := farTrip/4 + farTrip/2*time.Duration(w.Choose(sim.SiteWorkload, 16))/16
+			x.Delay(half)
+			x.OnReply(func(ports.Reply) { x.Delay(half) })
+		}
+	})
+	if seed/contenderSeeds%2 == 0 {
+		r.startCrowd()
+	} else {
+		r.startStreams()
+	}
+	if !w.Run(w.Now().Add(auditTime), func() bool { return r.running == 0 }) {
+		r.report("%d tasks have not returned", r.running)
+	}
+	return r
+}
+
+// startCrowd starts serializable transactions that each read a range and insert into it, so that only one of those
+// that overlap can commit. They may also write a common key, which is their primary or is not.
+func (r *contenderScenario) startCrowd() {
+	w := r.world
+	size, common := draw(w, 8, 16), draw(w, "", "count", "count", "total")
+	unequal := draw(w, false, true)
+	for i := range size {
+		c := contender{name: fmt.Sprint("seat/", i), db: r.far, options: []app.TxnOption{app.Serializable()}}
+		c.bound = time.Duration(size) * roundTime
+		var work time.Duration
+		if unequal {
+			c.db, work = draw(w, r.far, r.far, r.near), draw(w, 0, 0, slowWork)
+			c.options = append(c.options, draw(w, nil, nil, app.Pessimistic()))
+			c.bound += time.Duration(size) * slowWork
+		}
+		c.body = func(ctx context.Context, task *sim.Task, tx *app.Txn) error {
+			seats, err := scanKeys(ctx, tx, "seat/")
+			if err == nil && common != "" {
+				err = tx.Put([]byte(common), fmt.Append(nil, len(seats)+1))
+			}
+			task.Sleep(work)
+			return errors.Join(err, tx.Put([]byte(c.name), []byte("taken")))
+		}
+		r.start(&c, 0)
+	}
+}
+
+// startStreams starts quick, near writers of the counters, which continue until all other contenders have committed.
+// Those may be slow and far, and lock what they read as the manual advises for hot keys. One loads keys of its own.
+func (r *contenderScenario) startStreams() {
+	w := r.world
+	keys := byteKeys("counter/0", "counter/1", "counter/2")[:draw(w, 1, counters)]
+	for i := range 3 {
+		work := draw(w, 0, slowWork)
+		c := contender{name: fmt.Sprint("locker", i), db: draw(w, r.far, r.far, r.near), bound: turnTime}
+		c.options = []app.TxnOption{app.Pessimistic(), draw(w, nil, app.Serializable())}
+		c.body = func(ctx context.Context, task *sim.Task, tx *app.Txn) error {
+			return incrementAll(ctx, task, tx, keys, work)
+		}
+		switch plain := c.body; draw(w, "plain", "statement", "range", "blind", "pipelined") {
+		case "statement":
+			c.body = func(ctx context.Context, task *sim.Task, tx *app.Txn) error {
+				return tx.Statement(ctx, func(ctx context.Context) error { return plain(ctx, task, tx) })
+			}
+		case "range":
+			c.body = func(ctx context.Context, task *sim.Task, tx *app.Txn) error { return sumCounters(ctx, task, tx, work) }
+		case "blind":
+			c.body = func(_ context.Context, task *sim.Task, tx *app.Txn) error {
+				task.Sleep(work)
+				return tx.Put(keys[0], []byte("0"))
+			}
+		case "pipelined":
+			c.options = []app.TxnOption{app.Pipelined(), app.BufferSize(1)}
+			c.body = func(ctx context.Context, task *sim.Task, tx *app.Txn) error {
+				err := errors.Join(tx.Put([]byte("counter/"+c.name), []byte("0")), tx.Flush(ctx))
+				task.Sleep(work)
+				return err
+			}
+		}
+		r.start(&c, 100*time.Millisecond)
+	}
+	for i := range 2 {
+		options := draw(w, nil, []app.TxnOption{app.Pessimistic()}, []app.TxnOption{app.Serializable()})
+		pause := draw(w, 5*time.Millisecond, 20*time.Millisecond)
+		w.Go(fmt.Sprint("stream", i), func(task *sim.Task) {
+			for n := i; r.running > 0; n++ {
+				r.update(task, &contender{
+					name: task.Name(), db: r.near, options: options, bound: turnTime,
+					body: func(ctx context.Context, task *sim.Task, tx *app.Txn) error {
+						return incrementAll(ctx, task, tx, keys[n%len(keys):][:1], 0)
+					},
+				})
+				task.Sleep(pause)
+			}
+		})
+	}
+}
+
+// incrementAll locks counters, works, and increments them.
+func incrementAll(ctx context.Context, task *sim.Task, tx *app.Txn, keys [][]byte, work time.Duration) error {
+	pairs, err := tx.BatchGetForUpdate(ctx, keys)
+	task.Sleep(work)
+	for i := 0; i < len(keys) && err == nil; i++ {
+		value, _ := pairs.Get(keys[i])
+		n, _ := strconv.Atoi(string(value)) // an absent counter is 0
+		err = tx.Put(keys[i], fmt.Append(nil, n+1))
+	}
+	return err
+}
+
+// sumCounters follows the manual's advice for a slow reader of a range: it scans the keys, and locks their values.
+func sumCounters(ctx context.Context, task *sim.Task, tx *app.Txn, work time.Duration) error {
+	keys, err := scanKeys(ctx, tx, "counter/")
+	if err != nil {
+		return err
+	}
+	pairs, err := tx.BatchGetForUpdate(ctx, keys)
+	if err != nil {
+		return err
+	}
+	task.Sleep(work)
+	return tx.Put([]byte("total"), fmt.Append(nil, len(pairs)))
+}
+
+func scanKeys(ctx context.Context, tx *app.Txn, prefix string) (keys [][]byte, _ error) {
+	for kv, err := range tx.Scan(ctx, app.Prefix([]byte(prefix)), app.KeysOnly()) {
+		if err != nil {
+			return nil, err
+		}
+		keys = append(keys, kv.Key)
+	}
+	return keys, nil
+}
+
+func byteKeys(keys ...string) (list [][]byte) {
+	for _, k := range keys {
+		list = append(list, []byte(k))
+	}
+	return list
+}
+
+// start runs a contender after a delay.
+func (r *contenderScenario) start(c *contender, delay time.Duration) {
+	r.running++
+	r.world.Go(c.name, func(task *sim.Task) {
+		task.Sleep(delay)
+		r.update(task, c)
+		r.running--
+	})
+}
+
+func (r *contenderScenario) update(task *sim.Task, c *contender) {
+	ctx, cancel := embed.Context(r.world, c.bound)
+	defer cancel()
+	err := c.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+		r.runs++
+		return c.body(ctx, task, tx)
+	}, c.options...)
+	if err != nil {
+		r.report("%s has not committed within %v on a healthy cluster: %v", c.name, c.bound, err)
+	}
+}
+
+func (r *contenderScenario) report(format string, args ...any) {
+	r.violations = append(r.violations, "contenders: "+fmt.Sprintf(format, args...))
+}
