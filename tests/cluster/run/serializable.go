@@ -23,7 +23,8 @@ const (
 
 // keepRangeRule checks that serializable transactions keep a rule over a range while client-go reads that range, and
 // that the same transactions break the rule without the option. On a real TiKV the range also splits, and stores are
-// killed. The stand-in is a single store, which does not split regions on request.
+// killed. The stand-in is a single store, which does not split regions on request. A crowd of writers with a common
+// key runs first.
 func keepRangeRule(ctx context.Context, t *test, sum *result) error {
 	logf("a limit on the keys of a range")
 	config := rig.Config{Stores: 1}
@@ -40,6 +41,9 @@ func keepRangeRule(ctx context.Context, t *test, sum *result) error {
 		return err
 	}
 	defer client.Close(ctx) //nolint:errcheck // the run is over
+	if err := runCrowd(ctx, client, cluster.Real); err != nil {
+		return err
+	}
 	stopReaders, err := startPeerReaders(ctx, cluster.Endpoint)
 	if err != nil {
 		return err
