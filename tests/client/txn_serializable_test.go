@@ -509,7 +509,11 @@ func TestValidationEndsADeadlockWithAPrewrite(t *testing.T) {
 			older, younger := beginWith(w, db, tikvx.Serializable()), beginWith(w, db, option)
 			w.NoErr(errors.Join(getKey("a")(ctx, older), older.Put(b("x"), b("older"))))
 			w.NoErr(errors.Join(errorOf(younger.Exists(ctx, b("b"))), putAll(younger, keyList("a", "x"))))
-			w.Intercept(ports.VerbBatchGet, func(x *sim.Exchange) { x.Delay(20 * time.Millisecond) })
+			w.Intercept(ports.VerbPrewrite, func(x *sim.Exchange) {
+				if x.Request.(*ports.PrewriteRequest).StartTS == older.StartTS() {
+					x.OnReply(func(ports.Reply) { x.Delay(20 * time.Millisecond) })
+				}
+			})
 			var youngerErr error
 			w.Go("younger", func(ctx context.Context) error {
 				time.Sleep(10 * time.Millisecond)
