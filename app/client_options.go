@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app/drive"
+	"github.com/tikvx/tikvx/app/record"
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/serial"
@@ -253,6 +254,8 @@ type clientSettings struct {
 	hooks       []Hook
 	// witnesses are the hooks of checkers, which get the reads of serializable transactions.
 	witnesses []serial.Witness
+	// readWitness is the hook of a checker that follows the reads of all transactions, or nil.
+	readWitness record.Witness
 	// recorder is nil without a flight recorder.
 	recorder *recorderOption
 	record   recordOption

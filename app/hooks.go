@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app/drive"
+	"github.com/tikvx/tikvx/app/record"
 	"github.com/tikvx/tikvx/core/serial"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
@@ -111,9 +112,12 @@ type hooksOption []Hook
 
 func (o hooksOption) applyClient(s *clientSettings) {
 	for _, h := range o {
-		if w, ok := h.(serial.Witness); ok { // it follows no call, so calls need not be measured for it
+		switch w := h.(type) { // a witness follows no call, so calls need not be measured for it
+		case serial.Witness:
 			s.witnesses = append(s.witnesses, w)
-		} else {
+		case record.Witness:
+			s.readWitness = w
+		default:
 			s.hooks = append(s.hooks, h)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 
+	"github.com/tikvx/tikvx/app/record"
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/ports"
@@ -121,6 +122,8 @@ type scan struct {
 	pageBuf []ports.KV
 	// txn is the pager of a transaction's scan, through which all its pairs pass. It is nil in other scans.
 	txn *txnScan
+	// witnessed lists the results for a [record.Witness]. It is nil unless one follows the scan's transaction.
+	witnessed *record.Scan
 	// client is set for an [Iterator], which reports each page as a separate call to hooks and to cost. It is nil for a
 	// loop, which is reported as one call.
 	client *Client
@@ -174,7 +177,7 @@ func (s *scan) run(ctx context.Context, view *buffer.View, yield func(KV, error)
 			return
 		}
 		n++
-		if s.txn == nil {
+		if s.txn == nil && s.witnessed == nil {
 			n, more = s.yieldPage(n, overlay.Rest(), yield)
 		}
 	}
@@ -207,15 +210,24 @@ func (s *scan) initOverlay(overlay *buffer.Overlay, view *buffer.View) {
 }
 
 // nextPair returns the next pair, or false at the end of the scan. n is the number of pairs returned so far.
-func (s *scan) nextPair(ctx context.Context, n int, overlay *buffer.Overlay) (KV, bool, error) {
+func (s *scan) nextPair(ctx context.Context, n int, overlay *buffer.Overlay) (kv KV, found bool, err error) {
 	switch {
 	case s.settings.hasLimit && n >= s.settings.limit:
 		return KV{}, false, nil
 	case s.txn != nil:
-		return s.txn.nextPair(ctx, s, n, overlay)
+		kv, found, err = s.txn.nextPair(ctx, s, n, overlay)
+	default:
+		var pair ports.KV
+		pair, found, err = s.nextOverlaid(ctx, n, overlay)
+		kv = s.toKV(pair, false)
 	}
-	pair, found, err := s.nextOverlaid(ctx, n, overlay)
-	return s.toKV(pair, false), found, err
+	switch {
+	case found:
+		s.witnessed.Pair(kv.Key, kv.Value, s.settings.keysOnly)
+	case err == nil:
+		s.witnessed.End()
+	}
+	return kv, found, err
 }
 
 // nextOverlaid returns the overlay's next pair, and reads the pages that the overlay needs for it.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tikvx/tikvx/app/record"
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/read"
@@ -23,6 +24,8 @@ type Snapshot struct {
 	options readSettings
 	// cache is nil without [CacheReads].
 	cache *readCache
+	// witnessed is that of the transaction, in the result of [Txn.Snapshot].
+	witnessed *record.Reads
 }
 
 // Snapshot returns a snapshot at the current timestamp, which it requests from PD.
@@ -73,7 +76,7 @@ func (s *Snapshot) TS() ports.Timestamp { return s.ts }
 
 // With returns a snapshot at the same timestamp with additional options. Use it to set options for a single call.
 func (s *Snapshot) With(opts ...SnapshotOption) *Snapshot {
-	view := &Snapshot{client: s.client, ts: s.ts, options: s.options, cache: s.cache}
+	view := &Snapshot{client: s.client, ts: s.ts, options: s.options, cache: s.cache, witnessed: s.witnessed}
 	view.applyOptions(opts)
 	if view.options.isolation != s.options.isolation {
 		view.cache = view.newCache() // another isolation level may read other values
@@ -88,7 +91,9 @@ func (s *Snapshot) Get(ctx context.Context, key []byte) (_ []byte, err error) {
 	if err := s.checkGet(ctx, op, key); err != nil {
 		return nil, err
 	}
-	return s.get(ctx, op, key)
+	value, err := s.get(ctx, op, key)
+	s.witnessGet(key, value, err)
+	return value, err
 }
 
 // BatchGet returns the values of several keys. Keys that do not exist have no pair in the result. On an error it
@@ -100,7 +105,9 @@ func (s *Snapshot) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err er
 	if err != nil {
 		return nil, err
 	}
-	return s.batchGet(ctx, op, sorted)
+	pairs, err := s.batchGet(ctx, op, sorted)
+	s.witnessPairs(keys, pairs, err)
+	return pairs, err
 }
 
 // Scan returns a sequence of the pairs in a range, in key order. It reads page by page as the loop advances. Without
@@ -279,7 +286,11 @@ func (s *Snapshot) beginScan(ctx context.Context, sc *scan, opts []ScanOption) e
 	if err := s.checkTS(sc.op, true); err != nil {
 		return err
 	}
-	return sc.begin(s.client, opts)
+	if err := sc.begin(s.client, opts); err != nil {
+		return err
+	}
+	sc.witness(s.witnessed, buffer.View{})
+	return nil
 }
 
 // page implements pager.
@@ -363,7 +374,11 @@ func (s *Snapshot) Exists(ctx context.Context, key []byte) (_ bool, err error) {
 	if err := s.checkGet(ctx, op, key); err != nil {
 		return false, err
 	}
-	return s.exists(ctx, op, key)
+	found, err := s.exists(ctx, op, key)
+	if err == nil {
+		witnessKey(s.witnessed, key, nil, found, false)
+	}
+	return found, err
 }
 
 // exists scans the range that holds only k, because TiKV's Get cannot omit the value.

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/tikvx/tikvx/app/record"
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -26,7 +27,9 @@ func (s *Snapshot) GetVersion(ctx context.Context, key []byte) (_ Version, err e
 	if err := s.checkGet(ctx, op, key); err != nil {
 		return Version{}, err
 	}
-	return s.getVersion(ctx, op, key, true)
+	v, err := s.getVersion(ctx, op, key, true)
+	s.witnessGet(key, v.Value, err)
+	return v, err
 }
 
 // BatchGetVersions returns the values of several keys with their commit timestamps, in key order and without
@@ -39,7 +42,9 @@ func (s *Snapshot) BatchGetVersions(ctx context.Context, keys [][]byte) (_ []Ver
 	if err != nil {
 		return nil, err
 	}
-	return s.getVersions(ctx, op, sorted, true)
+	versions, err := s.getVersions(ctx, op, sorted, true)
+	s.witnessVersions(keys, versions, err)
+	return versions, err
 }
 
 // ScanVersions is like [Snapshot.Scan], but also yields commit timestamps. TiKV's scans do not return them, so each
@@ -52,8 +57,8 @@ func (s *Snapshot) ScanVersions(ctx context.Context, opts ...ScanOption) iter.Se
 			yield(Version{}, err)
 			return
 		}
-		page := versionPage{ctx: ctx, snapshot: s, settings: sc.settings, yield: yield}
-		sc.settings.keysOnly = true
+		page := versionPage{ctx: ctx, snapshot: s, settings: sc.settings, yield: yield, witnessed: sc.witnessed}
+		sc.settings.keysOnly, sc.witnessed = true, nil
 		var noWrites buffer.View
 		var scanErr error
 		sc.run(ctx, &noWrites, func(kv KV, err error) bool {
@@ -63,8 +68,12 @@ func (s *Snapshot) ScanVersions(ctx context.Context, opts ...ScanOption) iter.Se
 			page.keys = append(page.keys, kv.Key)
 			return len(page.keys) < sc.minPage || page.flush(op)
 		})
-		if !page.stopped && page.flush(op) && scanErr != nil {
+		switch {
+		case page.stopped || !page.flush(op):
+		case scanErr != nil:
 			yield(Version{}, scanErr)
+		case !sc.settings.hasLimit || page.yielded < sc.settings.limit:
+			page.witnessed.End()
 		}
 	})
 }
@@ -78,6 +87,9 @@ type versionPage struct {
 	keys     [][]byte
 	// stopped is set when the caller has broken out of the loop or an error was yielded.
 	stopped bool
+	// witnessed is that of the scan, which reads ahead of the caller. yielded counts the caller's versions.
+	witnessed *record.Scan
+	yielded   int
 }
 
 // flush reads and yields the versions of the buffered keys. It reports whether the scan continues.
@@ -103,6 +115,8 @@ func (p *versionPage) flush(op string) bool {
 		if p.settings.keysOnly {
 			v.Value = nil
 		}
+		p.witnessed.Pair(v.Key, v.Value, p.settings.keysOnly)
+		p.yielded++
 		if !p.yield(v, nil) {
 			p.stopped = true
 			return false

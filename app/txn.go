@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/tikvx/tikvx/app/record"
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -32,6 +33,8 @@ type Txn struct {
 	checks *commitChecks
 	// reads is nil unless the transaction is serializable.
 	reads *readLog
+	// witnessed lists the reads for a [record.Witness]. It is nil unless one follows the transaction.
+	witnessed *record.Reads
 	// retry is set when a lock request or a flush has failed with an error after which Update retries the transaction.
 	retry *retryCause
 	// statement is the running Statement, or nil.
@@ -213,7 +216,7 @@ func (c *Client) begin(
 	if err := t.assignStartTS(ctx, op, deadline); err != nil {
 		return nil, err
 	}
-	t.snapshot.ts = t.startTS
+	t.snapshot.ts, t.witnessed = t.startTS, c.followTxn(t.startTS)
 	t.buffer.Reset(t.limits())
 	if t.commitOpts.pessimistic {
 		t.becomePessimistic()

@@ -92,6 +92,7 @@ func (t *Txn) commit(ctx context.Context, op string, deadline ports.Instant, o *
 	}
 	defer t.gcHold.releaseAsync()
 	t.flusher.beginFinish()
+	t.witnessCommit()
 	// A failed transaction is not committed as empty: its buffer may be empty only because writes were rejected.
 	if t.commitsNothing() && t.flusher.checkCommittable(op) == nil && t.checkCommittable(op) == nil {
 		o.Kind = txn.Committed
@@ -285,6 +286,7 @@ func (t *Txn) reportOutcome(outcome Outcome, commitTS ports.Timestamp, begin por
 // reportResult returns the result of a successful commit, and stores it at the addresses given to [ReportCommit].
 func (t *Txn) reportResult(o *txn.Outcome, mode CommitMode) Commit {
 	t.reads.succeeded(o)
+	t.witnessed.Committed(t.snapshot.client.driver.Reached())
 	c := Commit{TS: o.CommitTS, Mode: mode}
 	for _, to := range t.commitOpts.reports {
 		*to = c

@@ -91,7 +91,7 @@ func (t *Txn) Advance(ctx context.Context) (_ ports.Timestamp, err error) {
 // The call counts as a read without a lock: see [Txn.Lock]. If it runs concurrently with a write, the snapshot's reads
 // fail with [ErrMisuse]. So do those of a [Serializable] transaction's snapshot, whose timestamp is 0.
 func (t *Txn) Snapshot(opts ...SnapshotOption) *Snapshot {
-	s := Snapshot{client: t.snapshot.client, options: t.snapshot.options}
+	s := Snapshot{client: t.snapshot.client, options: t.snapshot.options, witnessed: t.witnessed}
 	if t.isSerializable() {
 		s.options.ofSerializable = true
 		return s.With(opts...)

@@ -167,8 +167,12 @@ func (t *Txn) lockedVersions() buffer.View {
 	return withSession(t.locks, (*pessimistic.Session).Versions)
 }
 
+// keepsResults reports whether a validation or a witness needs the results of reads.
+func (t *Txn) keepsResults() bool { return t.isSerializable() || t.witnessed != nil }
+
 // sawKey records the result of a read at ts, or of a locked version if ts is 0.
 func (t *Txn) sawKey(key []byte, ts ports.Timestamp, value []byte, found, withValue bool) {
+	witnessKey(t.witnessed, key, value, found, withValue)
 	t.reads.record(func(s *serial.ReadSet) {
 		if found && withValue {
 			s.Key(key, ts, serial.Value(value))
@@ -180,7 +184,7 @@ func (t *Txn) sawKey(key []byte, ts ports.Timestamp, value []byte, found, withVa
 
 // sawKeys is sawKey for sorted keys, of which those in pairs exist.
 func (t *Txn) sawKeys(sorted [][]byte, ts ports.Timestamp, pairs Pairs, withValues bool) {
-	if !t.isSerializable() {
+	if !t.keepsResults() {
 		return
 	}
 	for _, k := range sorted {
@@ -193,7 +197,7 @@ func (t *Txn) sawKeys(sorted [][]byte, ts ports.Timestamp, pairs Pairs, withValu
 // whether the key exists, also if the call fails.
 func (t *Txn) sawLockCall(sorted [][]byte, s *lockSettings, pairs Pairs, err error) {
 	switch {
-	case !t.isSerializable():
+	case !t.keepsResults():
 	case err != nil:
 		if e := (*Error)(nil); errors.As(err, &e) && e.Code == ErrKeyExists && e.Key != nil {
 			t.sawKey(e.Key, 0, nil, true, false)

@@ -57,6 +57,7 @@ func (t *Txn) attachScan(s *scan) *txnScan {
 	x := &txnScan{txn: t, view: t.buffer.View()}
 	x.id = t.sawScanBegin(&s.settings, x.view)
 	s.pages, s.txn = x, x
+	s.witness(t.witnessed, x.view)
 	return x
 }
 

@@ -93,6 +93,7 @@ func (s *statement) begin(ctx context.Context) error {
 	}
 	s.writes, s.assertions = t.buffer.Savepoint(), t.ensureChecks().assertions.Savepoint()
 	t.statement.Store(s)
+	t.witnessed.BeginStatement()
 	return nil
 }
 
@@ -140,6 +141,7 @@ func (s *statement) endAttempt(ctx context.Context, err error) (bool, error) {
 		s.undo()
 	}
 	if verdict == pessimistic.Rerun {
+		s.txn.witnessed.RetryStatement()
 		s.previous = last
 		return true, nil
 	}

@@ -28,30 +28,27 @@ func TestOneLeader(t *testing.T) {
 	}
 }
 
-// twoCandidates starts bob later than ada, and checks that both name the same leader.
+// twoCandidates starts bob later than ada. It needs no assertion: two leaders have no serial order.
 func twoCandidates(apart time.Duration) simtest.Test {
 	return func(w *simtest.World, db *tikvx.Client) {
 		w.Strict()
+		w.RequireSerializable()
 		election := New(db)
 		election.unguarded = *planted
 		if *serial {
 			election.options = []tikvx.TxnOption{tikvx.Serializable()}
 		}
-		var leaders [2]string
 		for i, name := range []string{"ada", "bob"} {
 			w.Go(name, func(ctx context.Context) error {
 				time.Sleep(time.Duration(i) * apart)
-				for leaders[i] == "" && ctx.Err() == nil {
+				for leader := ""; leader == "" && ctx.Err() == nil; {
 					call, cancel := context.WithTimeout(ctx, time.Second)
-					leaders[i], _ = election.Campaign(call, name)
+					leader, _ = election.Campaign(call, name)
 					cancel()
 				}
 				return nil
 			})
 		}
 		w.Wait()
-		if leaders[0] != leaders[1] {
-			w.Errorf("two leaders: ada follows %s, and bob follows %s", leaders[0], leaders[1])
-		}
 	}
 }

@@ -31,7 +31,7 @@ func TestWriteSkewIsFoundHoweverFarApartTheCandidatesStart(t *testing.T) {
 		require.Contains(t, out, "--- FAIL: TestOneLeader/"+apart)
 		picture, err := os.ReadFile(pictures[i][1])
 		require.NoError(t, err)
-		require.Contains(t, string(picture), "two leaders: ada follows ada, and bob follows bob")
+		require.Contains(t, string(picture), `"text":"changed what it had read: \"claim/bob\" absent in a scan`)
 	}
 	transcript, err := os.ReadFile(filepath.Join(transcripts, "200ms.log"))
 	require.NoError(t, err)
@@ -40,9 +40,12 @@ func TestWriteSkewIsFoundHoweverFarApartTheCandidatesStart(t *testing.T) {
 	require.Contains(t, string(page), "```\n"+string(transcript)+"```", "the page shows another transcript")
 }
 
-func TestWriteSkewOfLateCandidatesIsMissedWithoutReorderings(t *testing.T) {
+// Without reorderings, late candidates overlap only if a commit request is lost. Both then name the same leader, but
+// the stores commit two claims.
+func TestWriteSkewOfLateCandidatesNeedsAFaultWithoutReorderings(t *testing.T) {
 	out, _ := search(t, "-test.run=^TestOneLeader$/^200ms$", "-reorderings=0")
-	require.Contains(t, out, "--- PASS: TestOneLeader/200ms")
+	require.Contains(t, out, "no serial order")
+	require.Contains(t, out, `writes "claim/ada"="ada"; committed, reported as unknown`)
 }
 
 func TestSerializableCuresTheWriteSkew(t *testing.T) {

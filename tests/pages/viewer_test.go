@@ -246,7 +246,10 @@ func TestViewerShowsTheWriteSkewOfTheElection(t *testing.T) {
 	require.Equal(t, []string{"T1 committed", "T2 committed"}, p.texts("#diagram .txn .verb"))
 	require.Equal(t, 2, strings.Count(p.diagram(), `Scan ["claim/", "claim0") → nothing`))
 	require.Contains(t, p.diagram(), "ada is held back before its scan")
-	require.Contains(t, p.diagram(), "two leaders")
+	require.Contains(t, p.diagram(), "no serial order")
+	require.Contains(t, p.diagram(), "precedes T2, which changed")
+	require.Len(t, p.texts("#diagram .cycle"), 2)
+	require.Subset(t, p.texts("#panel .card b"), []string{"T1 precedes T2", "T2 precedes T1"})
 	p.screenshot("viewer-election")
 	if *readme {
 		p.do(chromedp.EmulateViewport(1240, 720, chromedp.EmulateScale(1.5)))

@@ -147,12 +147,13 @@ func (r *Result) run(cfg sim.Config, p plan, alive *watchdog, test Test) {
 		r.Failures = []Failure{{Kind: "check", Text: err.Error()}}
 		return
 	}
-	if p.recorded() {
-		chooser.world.Record(events)
-		defer events.describe(r.Transcript)
-	}
 	sched := newScheduler(chooser.world, &alive.progress)
 	w := newWorld(chooser.world, sched, chooser, p)
+	if p.recorded() {
+		w.txns = &events.txns
+		w.sim.Record(events)
+		defer events.describe(r.Transcript)
+	}
 	r.runTest(w, test)
 	w.cancel()
 	r.replayed = p.transcript != nil

@@ -39,6 +39,7 @@
 //   - a task that returns an error, panics, or still runs some time after the cluster is healthy again;
 //   - a client that cannot be closed;
 //   - a request that would crash a real store ([sim.Violation]);
+//   - with [World.RequireSerializable], committed transactions that have no serial order;
 //   - with [World.Strict], a test in which no fault could happen.
 //
 // [Run] reports the line of each failed check. It then shrinks the run, removing faults and delays as long as the test

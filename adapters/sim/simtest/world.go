@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/view"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/drive"
 )
@@ -34,11 +36,11 @@ type World struct {
 	seed    uint64
 	// fast enables one-phase and async commit in the clients.
 	fast bool
-	// recorded is set if the run has a recorder. order is nil unless the order of tasks is varied.
-	recorded bool
-	order    *reorderer
-	ctx      context.Context
-	cancel   context.CancelFunc
+	// txns is nil unless the run has a recorder. order is nil unless the order of tasks is varied.
+	txns   *view.Transactions
+	order  *reorderer
+	ctx    context.Context
+	cancel context.CancelFunc
 	// tasks is the set of running tasks.
 	tasks map[*actor]bool
 	// main is the actor that runs the test. parked is set while it waits for the tasks.
@@ -50,6 +52,8 @@ type World struct {
 	aborted bool
 	// strict is set once Strict has been called.
 	strict bool
+	// serialOrder is set once RequireSerializable has been called.
+	serialOrder atomic.Pointer[serialOrder]
 	// waited is set once Wait has returned, and healedCounts holds the fault counts at that time. lateGo is the call stack
 	// of the test's first World.Go call after that.
 	waited       bool
@@ -93,7 +97,7 @@ func newWorld(w *sim.World, sched *scheduler, chooser *runChooser, p plan) *Worl
 	ctx, cancel := context.WithCancel(context.Background())
 	world := &World{
 		sched: sched, sim: w, chooser: chooser, seed: p.seed, fast: p.fast, ctx: ctx, cancel: cancel,
-		tasks: map[*actor]bool{}, recorded: p.recorded(),
+		tasks: map[*actor]bool{},
 	}
 	if p.reorders {
 		world.order = &reorderer{w: world}
@@ -120,7 +124,8 @@ func (w *World) Client(name string, opts ...app.ClientOption) *app.Client {
 		Started:   func(d *drive.Driver) { c.driver = d },
 	}
 	own := []app.ClientOption{
-		app.WithHost(host), app.WithSeed(w.seed + uint64(len(w.clients))), app.WithPanics(), app.WithHooks(&c.witness),
+		app.WithHost(host), app.WithSeed(w.seed + uint64(len(w.clients))), app.WithPanics(),
+		app.WithHooks(&c.witness, txnFollower{w, c}),
 	}
 	if w.fast {
 		own = append(own, app.FastCommits())
@@ -128,7 +133,7 @@ func (w *World) Client(name string, opts ...app.ClientOption) *app.Client {
 	if w.order != nil {
 		own = append(own, app.WithHooks(w.order))
 	}
-	if w.recorded {
+	if w.txns != nil {
 		own = append(own, app.WithHooks(commitReporter{w, name}))
 	}
 	db, err := app.New(app.Ports{
@@ -318,4 +323,5 @@ func (w *World) conclude() {
 		}
 	}
 	w.checkSerializable()
+	w.checkSerialOrder()
 }

@@ -102,6 +102,17 @@ type Event struct {
 	// Text describes the event. Detail lists the fields of a message, one per line, or has a failure's call stack.
 	Text   string `json:"text,omitempty"`
 	Detail string `json:"detail,omitempty"`
+	// Cycle is set in a [Failure] of transactions that have no serial order. Each step begins where the previous one ends.
+	Cycle []Precedence `json:"cycle,omitempty"`
+}
+
+// Precedence says that one transaction must come before another in a serial order.
+type Precedence struct {
+	// First and Then are the start timestamps of the transactions, in the form of [Event].Txn.
+	First string `json:"first"`
+	Then  string `json:"then"`
+	// Text says what Then has done to First, such as `overwrote its "a"`.
+	Text string `json:"text"`
 }
 
 // Pair is a key with its value. Absent is set if a read found no value, or if a write deletes the key.

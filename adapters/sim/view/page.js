@@ -10,7 +10,7 @@ const events = run.events || [];
 
 const items = [], requests = new Map(), txnByStart = new Map(), txnByFirst = new Map(), txnByLast = new Map();
 const senders = new Map(), servers = new Map();
-const faults = [], failures = [];
+const faults = [], failures = [], cycle = [];
 
 function addItem(item) {
   item.id = items.length;
@@ -80,6 +80,13 @@ function buildModel() {
     if (first.verb === "Timestamp" && !first.task && !txnByStart.has(txn)) first.routine = true;
   }
   findFaultsOfTransactions();
+  // A transaction of a cycle has no item if the log has dropped its events.
+  const member = start => txnByStart.get(start) ?? {name: start};
+  for (const failure of failures) {
+    for (const step of failure.cycle || []) {
+      cycle.push({first: member(step.first), then: member(step.then), text: step.text, failure});
+    }
+  }
 }
 
 // findFaultsOfTransactions lists in each transaction's field met the faults on its requests, the requests that it lost
@@ -122,6 +129,9 @@ const readTexts = list => (list || []).map(p => pairText(p, "absent"));
 const writeTexts = list => (list || []).map(p => pairText(p, "deleted"));
 const rangeTexts = list => (list || []).map(([start, end]) => `[${quote(start)}, ${quote(end)})`);
 const outcomeText = t => t.outcome + (t.told && t.told !== t.outcome ? ", reported as " + t.told : "");
+
+const stepText = step => `${step.first.name} precedes ${step.then.name}, which ${step.text}`;
+const stepsOf = t => cycle.filter(step => step.first === t || step.then === t);
 
 function outcomeTone(t) {
   if (isUnknown(t)) return "warn";
@@ -406,7 +416,18 @@ function drawTransaction(t) {
   box(group("bands", t, outcomeTone(t)), "band", x, t.top - 12, 12, t.bottom + 9, 6);
   if (!inView(t.bottom)) return;
   const edge = tag(words, x + 18 + 9 * t.slot, t.bottom, `${t.name} ${outcomeText(t)}`);
-  label(words, edge + 8, t.bottom + 4, [["error", errorText(t.error)]]);
+  const step = cycle.find(step => step.first === t);
+  const text = step ? `precedes ${step.then.name}, which ${step.text}` : errorText(t.error);
+  label(words, edge + 8, t.bottom + 4, [["error", text]]);
+}
+
+// drawCycle draws an arrow from the end of each transaction of a cycle to the start of the one that it must precede.
+function drawCycle() {
+  for (const {first, then, failure} of cycle) {
+    if (first.top === undefined || then.top === undefined) continue;
+    const x = t => t.sender.x - 9 * t.slot;
+    arrow(group("arrows", failure.item, "cycle bad"), "", x(first), first.bottom, x(then), then.top);
+  }
 }
 
 function drawEvent(item) {
@@ -456,6 +477,7 @@ function draw() {
     if (item.bottom < origin - 30 || item.top > origin + extent + 30) continue;
     (item.type === "request" ? drawRequest : item.type === "txn" ? drawTransaction : drawEvent)(item);
   }
+  drawCycle();
   drawOverview();
 }
 
@@ -509,6 +531,11 @@ function metText(e) {
   return e.kind === "fault" ? `${e.fault} on its ${e.verb}` : `${e.verb} ${e.kind}: ${e.error}`;
 }
 
+function stepCard(step) {
+  const t = step.first.type ? step.first : step.failure.item;
+  return card("bad", `${step.first.name} precedes ${step.then.name}`, "", "which " + step.text, t, t.first);
+}
+
 function faultCard(e) {
   if (e.kind === "hold") return card("warn", "reordering", time(e), e.text, e.item, e);
   return card("bad", e.fault || "fault", time(e), e.request || e.text ? faultText(e) : "", e.item, e);
@@ -530,6 +557,7 @@ function summary() {
   const txns = shown.filter(item => item.type === "txn"), leading = new Set(suspects(txns));
   return [
     ...section("Failure", failures, e => card("bad", e.task || "failed", time(e), e.text, e.item, e)),
+    ...section("Cycle", cycle, stepCard),
     ...section("Unknown outcome or met a fault", [...leading], txnCard),
     ...section("Faults and reorderings", faults.filter(e => e.y !== undefined), faultCard),
     ...section(leading.size > 0 ? "Other transactions" : "Transactions", txns.filter(t => !leading.has(t)), txnCard),
@@ -565,6 +593,7 @@ function txnDetails(t) {
     button("Show only this", () => setFilter("txn", t.name)),
     element("h3", "", `${t.name} of ${t.sender.name}: ${outcomeText(t)}`), element("p", "", "start_ts " + t.txn),
     ...block("Faults", t.met.map(e => `${time(e)}  ${metText(e)}`.trim()).join("\n")),
+    ...block("Cycle", stepsOf(t).map(stepText).join("\n")),
     ...block("Error", t.error), ...block("Scans", rangeTexts(t.scans).join("\n")),
     ...block("Reads", all(readTexts(t.reads))), ...block("Writes", all(writeTexts(t.writes))),
   ];
@@ -575,7 +604,8 @@ function eventDetails({first: e}) {
   return [
     element("h3", "", e.fault ? "Fault: " + e.fault : titles[e.kind] || "Message"),
     element("p", "", [e.sender?.name, time(e) && `at ${time(e)} s`].filter(Boolean).join(" ")),
-    ...block("Text", e.text || e.fault), ...block("Call stack", e.detail),
+    ...block("Text", e.text || e.fault), ...section("Cycle", cycle.filter(step => step.failure === e), stepCard),
+    ...block("Call stack", e.detail),
   ];
 }
 
@@ -665,7 +695,8 @@ function start() {
   listen();
   refresh();
   const causes = suspects([...txnByStart.values()]).flatMap(causesOf);
-  const focus = [...causes, ...faults, ...failures].find(e => e.y !== undefined);
+  const inCycle = cycle.flatMap(({first}) => rows.find(e => e.y >= first.top) ?? []);
+  const focus = [...inCycle, ...causes, ...faults, ...failures].find(e => e.y !== undefined);
   if (focus) reveal(focus.y), draw();
   $("scroller").focus();
 }

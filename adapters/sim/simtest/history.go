@@ -1,0 +1,105 @@
+package simtest
+
+import (
+	"bytes"
+	"strings"
+
+	"github.com/tikvx/tikvx/adapters/sim/check"
+	"github.com/tikvx/tikvx/adapters/sim/mvcc"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// writeHistory keeps every version that the stores commit, also those that GC drops later.
+type writeHistory struct {
+	// versions has each key's versions by start_ts. A key whose versions were destroyed has a nil map: reads of it cannot
+	// be placed among its writes.
+	versions map[string]map[ports.Timestamp]check.Version
+	// commits has each committed transaction's commit_ts by start_ts.
+	commits map[ports.Timestamp]ports.Timestamp
+}
+
+// followWrites returns a history that begins with the engine's data, and that the engine keeps current.
+func followWrites(e *mvcc.Engine) *writeHistory {
+	h := &writeHistory{
+		versions: map[string]map[ports.Timestamp]check.Version{}, commits: map[ports.Timestamp]ports.Timestamp{},
+	}
+	e.Walk(func(key []byte, _ *mvcc.Lock, writes []mvcc.Write) bool {
+		for i := range writes {
+			h.add(key, &writes[i])
+		}
+		return true
+	})
+	e.ObserveWrites(h.add)
+	return h
+}
+
+// add records a write record of a key, or the destruction of the key's records if w is nil.
+func (h *writeHistory) add(key []byte, w *mvcc.Write) {
+	if w == nil {
+		h.versions[string(key)] = nil
+		return
+	}
+	if w.Kind == ports.KindRollback {
+		return
+	}
+	h.commits[w.StartTS] = w.CommitTS
+	versions, known := h.versions[string(key)]
+	if w.Kind != ports.KindPut && w.Kind != ports.KindDelete || known && versions == nil {
+		return
+	}
+	if !known {
+		versions = map[ports.Timestamp]check.Version{}
+		h.versions[string(key)] = versions
+	}
+	versions[w.StartTS] = check.Version{
+		Start: w.StartTS, Commit: w.CommitTS, Deleted: w.Kind == ports.KindDelete, Value: bytes.Clone(w.Value),
+	}
+}
+
+// addLocks adds the versions that committed transactions have left as locks.
+func (h *writeHistory) addLocks(e *mvcc.Engine) {
+	e.Walk(func(key []byte, l *mvcc.Lock, _ []mvcc.Write) bool {
+		if l == nil {
+			return true
+		}
+		commit := h.commits[l.StartTS]
+		if commit == 0 && l.AsyncCommit {
+			commit = asyncCommitTS(e, l)
+		}
+		if commit != 0 {
+			h.add(key, &mvcc.Write{StartTS: l.StartTS, CommitTS: commit, Kind: l.Kind, Value: l.Value})
+		}
+		return true
+	})
+}
+
+// asyncCommitTS returns the commit_ts of an async commit that has only locks, or 0 unless it has locked all its keys.
+func asyncCommitTS(e *mvcc.Engine, l *mvcc.Lock) ports.Timestamp {
+	prewritten := func(other *mvcc.Lock) bool { return other != nil && other.StartTS == l.StartTS && other.AsyncCommit }
+	primary := e.Lock(l.Primary)
+	if !prewritten(primary) {
+		return 0
+	}
+	commit := primary.MinCommitTS
+	for _, key := range primary.Secondaries {
+		secondary := e.Lock(key)
+		if !prewritten(secondary) {
+			return 0
+		}
+		commit = max(commit, secondary.MinCommitTS)
+	}
+	return commit
+}
+
+// inKeyspace returns the versions of the keys with a prefix, by their keys without it.
+func (h *writeHistory) inKeyspace(prefix string) map[string][]check.Version {
+	all := map[string][]check.Version{}
+	for stored, versions := range h.versions {
+		if key, inside := strings.CutPrefix(stored, prefix); inside {
+			for _, v := range versions {
+				all[key] = append(all[key], v)
+			}
+		}
+	}
+	return all
+}

@@ -1,0 +1,187 @@
+package simtest
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/tikvx/tikvx/adapters/sim/check"
+	"github.com/tikvx/tikvx/adapters/sim/message"
+	"github.com/tikvx/tikvx/adapters/sim/view"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/record"
+	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// RequireSerializable fails a run whose committed transactions have no serial order, whatever their options. It finds
+// write skew, phantoms and lost updates without an assertion of the test. The failure and the picture name the
+// transactions of a cycle, and the reads and writes that order them. Call it at the start of the test: the reads of
+// transactions that have begun earlier are ignored.
+//
+// In a serial order each read returns what it has returned, and the writes of each key follow their commit timestamps.
+// Reads count as they do for [app.Serializable]: by their results, and a scan as far as the application has consumed
+// it. So do the reads of [app.Txn.Snapshot], except for plans and requests of one's own. An [app.Txn.Statement] counts
+// with its last attempt. The stores' data decides whether a commit with an unknown outcome counts.
+//
+// Other snapshots and transactions that were rolled back are not checked, even if they have only read. Neither are keys
+// whose versions [app.Admin.DeleteRange] or [sim.World.DeleteAll] has destroyed since the call.
+func (w *World) RequireSerializable() {
+	w.sched.enter()
+	if w.serialOrder.Load() == nil {
+		w.serialOrder.Store(&serialOrder{trace: callers(), writes: followWrites(w.sim.Engine())})
+	}
+}
+
+// serialOrder collects what [World.RequireSerializable] checks.
+type serialOrder struct {
+	// trace is the call stack of the call.
+	trace  string
+	writes *writeHistory
+	// mu guards txns, because a transaction with a given start_ts can begin without waiting for the turn.
+	mu   sync.Mutex
+	txns []followedTxn
+}
+
+// followedTxn is a transaction that has begun since the call of [World.RequireSerializable].
+type followedTxn struct {
+	start  ports.Timestamp
+	client *client
+	task   string
+	reads  *record.Reads
+}
+
+// txnFollower is the hook through which a client reports the reads of its transactions.
+type txnFollower struct {
+	w      *World
+	client *client
+}
+
+// Follow implements [record.Witness].
+func (f txnFollower) Follow(start ports.Timestamp) *record.Reads {
+	o := f.w.serialOrder.Load()
+	if o == nil {
+		return nil
+	}
+	t := followedTxn{start: start, client: f.client, reads: new(record.Reads)}
+	if f.w.sched.holdsTurn() {
+		t.task = f.w.sched.caller().lane
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.txns = append(o.txns, t)
+	return t.reads
+}
+
+// checkSerialOrder fails the run if it requires a serial order and has none. Call it when the clients are closed.
+func (w *World) checkSerialOrder() {
+	o := w.serialOrder.Load()
+	if o == nil {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.writes.addLocks(w.sim.Engine())
+	// No transaction spans keyspaces, so each has an order of its own.
+	keyspaces := map[string][]check.ObservedTxn{}
+	for _, t := range o.txns {
+		if end := cmp.Or(o.writes.commits[t.start], t.reads.CommittedBy()); end != 0 {
+			prefix := string(app.AccessOf(t.client.SnapshotAt(0)).Codec(key.Txn).Prefix())
+			keyspaces[prefix] = append(keyspaces[prefix], t.observed(end))
+		}
+	}
+	for _, prefix := range slices.Sorted(maps.Keys(keyspaces)) {
+		if cycle := check.SerialOrder(keyspaces[prefix], o.writes.inKeyspace(prefix)); cycle != nil {
+			w.failCycle(o, cycle)
+			return
+		}
+	}
+}
+
+// observed returns the transaction as the checker takes it.
+func (t *followedTxn) observed(end ports.Timestamp) check.ObservedTxn {
+	keys, scans := t.reads.List()
+	observed := check.ObservedTxn{Start: t.start, End: end, Reads: checkedReads(keys)}
+	for _, s := range scans {
+		observed.Scans = append(observed.Scans, check.ObservedScan{
+			Range: s.Range, Pairs: checkedReads(s.Pairs), Hidden: func(key string) bool { return s.Own.Has([]byte(key)) },
+		})
+	}
+	return observed
+}
+
+func checkedReads(results []record.Result) []check.Read {
+	reads := make([]check.Read, len(results))
+	for i, r := range results {
+		reads[i] = check.Read{Key: r.Key, Value: r.Value, Found: r.Found, Unseen: r.Unseen}
+	}
+	return reads
+}
+
+// failCycle records the failure, with a line for each step of the cycle.
+func (w *World) failCycle(o *serialOrder, cycle []check.Precedence) {
+	var recorded []view.Transaction
+	if w.txns != nil {
+		recorded = w.txns.List()
+	}
+	const noOrderText = "the committed transactions have no serial order"
+	lines := []string{noOrderText + ":"}
+	var steps []view.Precedence
+	for _, p := range cycle {
+		step := view.Precedence{First: message.FormatTS(p.First), Then: message.FormatTS(p.Then), Text: explain(&p)}
+		steps = append(steps, step)
+		lines = append(lines,
+			fmt.Sprintf("%s precedes %s, which %s.", o.name(p.First, recorded), o.name(p.Then, recorded), step.Text))
+	}
+	f := Failure{Kind: "check", Text: strings.Join(lines, "\n"), Trace: o.trace}
+	w.failures = append(w.failures, f)
+	e := Failure{Kind: f.Kind, Text: noOrderText, Trace: f.Trace}.event()
+	e.Cycle = steps
+	w.sim.Report(e)
+}
+
+// name returns a transaction's name as the run's transcript and picture have it, such as "ada's T2". A run without them
+// has the start_ts in its place.
+func (o *serialOrder) name(start ports.Timestamp, recorded []view.Transaction) string {
+	var sender view.Event
+	name := "transaction " + message.FormatTS(start)
+	if i := slices.IndexFunc(o.txns, func(t followedTxn) bool { return t.start == start }); i >= 0 {
+		sender = view.Event{Task: o.txns[i].task, Client: o.txns[i].client.name}
+	}
+	for _, t := range recorded {
+		if t.StartTS == message.FormatTS(start) {
+			name, sender = t.Name, view.Event{Task: t.Task, Client: t.Client}
+		}
+	}
+	if sender.Sender() == "" {
+		return name
+	}
+	return sender.Sender() + "'s " + name
+}
+
+// explain says what the later transaction of a precedence has done to the earlier one.
+func explain(p *check.Precedence) string {
+	read := quote(p.Key)
+	switch {
+	case p.Reader == 0:
+		return "overwrote its " + read
+	case !p.Read.Found:
+		read += " absent"
+	case p.Read.Unseen:
+		read += " present"
+	default:
+		read += "=" + quote(p.Read.Value)
+	}
+	if p.Scan != nil {
+		read += fmt.Sprintf(" in a scan of [%s, %s)", quote(string(p.Scan.Start)), quote(string(p.Scan.End)))
+	}
+	if p.Reader == p.First {
+		return "changed what it had read: " + read
+	}
+	return "read what it had written: " + read
+}
+
+func quote(text string) string { return `"` + view.Printable([]byte(text)) + `"` }

@@ -1,0 +1,158 @@
+package record
+
+import (
+	"bytes"
+	"sync"
+
+	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// Witness follows the reads of transactions of every kind, for a checker that knows what the stores have committed. A
+// client accepts one as a hook.
+type Witness interface {
+	// Follow is called when a transaction begins. It returns the list for the transaction's reads, or nil to ignore it.
+	Follow(startTS ports.Timestamp) *Reads
+}
+
+// Reads lists the results that one transaction has returned to the application, apart from its own writes. Unlike a
+// [Log] it keeps whole keys and values in memory. The methods of a nil *Reads do nothing. Safe for concurrent use.
+type Reads struct {
+	mu    sync.Mutex
+	keys  []Result
+	scans []*Scan
+	// statementKeys and statementScans are the lengths of keys and scans when the last statement began.
+	statementKeys, statementScans int
+	// frozen is set once the commit has begun. Later results cannot affect the writes.
+	frozen bool
+	// committedBy is the argument of Committed, or 0.
+	committedBy ports.Timestamp
+}
+
+// Result is the result of a read of one key.
+type Result struct {
+	Key, Value string
+	Found      bool
+	// Unseen is set if the read has returned only whether the key exists.
+	Unseen bool
+}
+
+// Scan is the result of a scan. The methods of a nil *Scan do nothing.
+type Scan struct {
+	Range ports.KeyRange
+	// Own holds the writes that the scan has merged. It has not read the stored versions of these keys.
+	Own buffer.View
+	// Pairs are the pairs that the application has got, in the scan's direction.
+	Pairs []Result
+
+	reads                   *Reads
+	reverse, sampled, ended bool
+}
+
+// update calls f with the mutex held, unless the commit has begun.
+func (r *Reads) update(f func()) {
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.frozen {
+		f()
+	}
+}
+
+// Value records a read of a key's value.
+func (r *Reads) Value(key, value []byte, found bool) {
+	r.update(func() { r.keys = append(r.keys, Result{Key: string(key), Value: string(value), Found: found}) })
+}
+
+// Existence records a read that has only shown whether a key has a value.
+func (r *Reads) Existence(key []byte, found bool) {
+	r.update(func() { r.keys = append(r.keys, Result{Key: string(key), Found: found, Unseen: true}) })
+}
+
+// Scan records the start of a scan that merges the writes in own. A sampled scan skips keys, so it shows none to be
+// absent.
+func (r *Reads) Scan(rng ports.KeyRange, own buffer.View, reverse, sampled bool) (s *Scan) {
+	r.update(func() {
+		rng = ports.KeyRange{Start: bytes.Clone(rng.Start), End: bytes.Clone(rng.End)}
+		s = &Scan{Range: rng, Own: own, reads: r, reverse: reverse, sampled: sampled}
+		r.scans = append(r.scans, s)
+	})
+	return s
+}
+
+// BeginStatement records the start of a statement.
+func (r *Reads) BeginStatement() {
+	r.update(func() { r.statementKeys, r.statementScans = len(r.keys), len(r.scans) })
+}
+
+// RetryStatement drops the reads of the running statement, whose writes and result were discarded.
+func (r *Reads) RetryStatement() {
+	r.update(func() { r.keys, r.scans = r.keys[:r.statementKeys], r.scans[:r.statementScans] })
+}
+
+// Freeze ends the recording, because the commit begins.
+func (r *Reads) Freeze() { r.update(func() { r.frozen = true }) }
+
+// Committed records that the commit has succeeded. The transaction has not read at a timestamp above newest.
+func (r *Reads) Committed(newest ports.Timestamp) {
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.committedBy = newest
+}
+
+// CommittedBy returns the argument of [Reads.Committed], or 0 if the client has not seen the commit succeed.
+func (r *Reads) CommittedBy() ports.Timestamp {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.committedBy
+}
+
+// List returns the reads of keys and the scans. The Range of each scan is the part that it has read: up to its last
+// pair, or all of it if the application has seen its end.
+func (r *Reads) List() (keys []Result, scans []Scan) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	keys = append(keys, r.keys...)
+	for _, recorded := range r.scans {
+		s := *recorded
+		switch {
+		case s.sampled:
+			keys = append(keys, s.Pairs...)
+			continue
+		case s.ended:
+		case len(s.Pairs) == 0:
+			continue
+		case s.reverse:
+			s.Range.Start = []byte(s.Pairs[len(s.Pairs)-1].Key)
+		default:
+			s.Range.End = key.Next([]byte(s.Pairs[len(s.Pairs)-1].Key))
+		}
+		scans = append(scans, s)
+	}
+	return keys, scans
+}
+
+// Pair records that the application has got the scan's next pair, which may be an own write.
+func (s *Scan) Pair(key, value []byte, keysOnly bool) {
+	if s == nil {
+		return
+	}
+	pair := Result{Key: string(key), Found: true, Unseen: keysOnly}
+	if !keysOnly {
+		pair.Value = string(value)
+	}
+	s.reads.update(func() { s.Pairs = append(s.Pairs, pair) })
+}
+
+// End records that the application has seen the end of the scan's range.
+func (s *Scan) End() {
+	if s != nil {
+		s.reads.update(func() { s.ended = true })
+	}
+}
