@@ -2,6 +2,7 @@ package pairs
 
 import (
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/tikvx/tikvx/app"
@@ -39,7 +40,8 @@ func (c *caller) configure(s *step) error {
 			mustRefuse = mustRefuse || !slices.Contains(alwaysLate, name)
 		case !t.pessimistic:
 			mustRefuse = mustRefuse || len(t.locked) > 0 || t.id != nil
-			mayRefuse = len(t.claimed) > 0 // the assertion may be ignored or undone
+			// An assertion may be ignored or undone, and OnlyIfExists does not say whether it has locked a written key.
+			mayRefuse = len(t.claimed) > 0 || slices.Contains(slices.Collect(maps.Values(t.maybeLocked)), true)
 		}
 	}
 	c.used.configured = c.used.configured.with(s.late...)
