@@ -66,12 +66,16 @@ func connect(ctx context.Context, endpoints []string, c app.Connection) (app.Por
 	if _, err := security.Config(); err != nil {
 		return app.Ports{}, misuseError("WithTLS", err)
 	}
+	forStores, forPD, err := dialOptions(c.DialOptions)
+	if err != nil {
+		return app.Ports{}, misuseError("WithDialOptions", err)
+	}
 	timers := clock.New()
 	placement, err := pd.Open(ctx, pd.Config{
 		Endpoints: endpoints, CA: security.CA, Cert: security.Cert, Key: security.Key, TLS: security.TLS, Clock: timers,
 		Logger: c.Logger, Dialer: c.Dialer, NoRawSyscalls: c.NoRawSyscalls, Timeout: c.PD.Timeout,
 		BatchWait: c.PD.BatchWait, Followers: c.PD.Followers, TimestampProxy: c.PD.TimestampProxy,
-		Forwarding: c.PD.Forwarding,
+		Forwarding: c.PD.Forwarding, DialOptions: forPD,
 	})
 	if err != nil {
 		timers.Close()
@@ -81,6 +85,7 @@ func connect(ctx context.Context, endpoints []string, c app.Connection) (app.Por
 		ClusterID: placement.ClusterID(), CA: security.CA, Cert: security.Cert, Key: security.Key, TLS: security.TLS,
 		Clock: timers, Dialer: c.Dialer, NoRawSyscalls: c.NoRawSyscalls, Connections: c.Connections,
 		Compression: c.Compression, KeepaliveInterval: c.KeepaliveInterval, KeepaliveTimeout: c.KeepaliveTimeout,
+		DialOptions: &forStores,
 	})
 	return app.Ports{
 		Network: network, Oracle: placement, Placement: placement, Timers: timers,
@@ -90,6 +95,19 @@ func connect(ctx context.Context, endpoints []string, c app.Connection) (app.Por
 			timers.Close()
 		},
 	}, nil
+}
+
+// dialOptions returns the gRPC options in o, which may be nil.
+func dialOptions(o *app.DialOptions) (forStores, forPD grpc.DialOptions, _ error) {
+	if o == nil {
+		return nil, nil, nil
+	}
+	forStores, storesOK := o.Stores.(grpc.DialOptions)
+	forPD, pdOK := o.PD.(grpc.DialOptions)
+	if !storesOK && o.Stores != nil || !pdOK && o.PD != nil {
+		return nil, nil, errors.New("a field is not a []grpc.DialOption")
+	}
+	return forStores, forPD, nil
 }
 
 // classifyOpenError turns an error about a missing or malformed endpoint into ErrMisuse. It

@@ -29,6 +29,9 @@ type keyspaceOption string
 
 func (o keyspaceOption) applyClient(s *clientSettings) { s.keyspace, s.hasKeyspace = string(o), true }
 
+// Keyspace returns the name given to [WithKeyspace], or "" without that option.
+func (c *Client) Keyspace() string { return c.settings.keyspace }
+
 // keyspaceBackoff is the delay before a keyspace lookup is retried.
 const keyspaceBackoff = 100 * time.Millisecond
 

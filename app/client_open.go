@@ -99,6 +99,8 @@ type Connection struct {
 	KeepaliveInterval, KeepaliveTimeout time.Duration
 	// PD holds the options given to [WithPD].
 	PD PDOptions
+	// DialOptions holds the options given to [WithDialOptions], or nil.
+	DialOptions *DialOptions
 }
 
 // TLS names PEM files: the CA that signed the servers' certificates, and the client's certificate and key. Cert and Key
@@ -158,6 +160,19 @@ func (o *dialerOption) applyClient(s *clientSettings) {
 func (o *dialerOption) DialContext(ctx context.Context, _, address string) (net.Conn, error) {
 	return o.dial(ctx, address)
 }
+
+// DialOptions are settings for the connections to stores and to PD, in types that only the [Dial] function knows.
+type DialOptions struct{ Stores, PD any }
+
+// WithDialOptions passes settings to the [Dial] function. For tikvx.Open, each field is nil or a []grpc.DialOption,
+// such as per-RPC credentials or interceptors. The client's own options come last, and override those for transport
+// security, keepalive, windows and message sizes. An interceptor must not retry: the client would miss that a write may
+// have been applied, and report a wrong outcome.
+func WithDialOptions(o DialOptions) ClientOption { return dialOptions(o) }
+
+type dialOptions DialOptions
+
+func (o dialOptions) applyClient(s *clientSettings) { s.connection.DialOptions = (*DialOptions)(&o) }
 
 // WithoutRawSyscalls leaves all reads and writes of the client's sockets to package net. By default, on Linux, they are
 // raw system calls that bypass Go's scheduler, which saves up to a fifth of the CPU time of a client that mostly waits.

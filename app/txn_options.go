@@ -149,10 +149,10 @@ func (allowDiskFull) applyTxn(t *Txn) { t.snapshot.options.attributes.AllowedOnA
 // request. If an option is not allowed, Configure fails with [ErrMisuse] and changes nothing.
 //
 // [TwoPhaseOnly], [CausalConsistency], [SplitLargeWrites] and [ReportCommit] are always allowed. The priorities,
-// [ResourceGroup], [ResourceTag], [TxnSource] and [AllowDiskFull] are allowed unless the transaction is pessimistic
-// already. [Pessimistic] is allowed until the first call of [Txn.Lock] or [Txn.ID], or an assertion. The transaction
-// then counts as one that has read, and its open scans and marked entries follow the pessimistic rules. A [Pipelined]
-// transaction allows none.
+// [ResourceGroup], [Unlimited], [ResourceTag], [TxnSource] and [AllowDiskFull] are allowed unless the transaction is
+// pessimistic already. [Pessimistic] is allowed until the first call of [Txn.Lock] or [Txn.ID], or an assertion. The
+// transaction then counts as one that has read, and its open scans and marked entries follow the pessimistic rules. A
+// [Pipelined] transaction allows none.
 func (t *Txn) Configure(opts ...TxnOption) error {
 	const op = "configure"
 	if err := t.checkNotPipelined(op, "Configure"); err != nil {
@@ -178,7 +178,7 @@ func (t *Txn) Configure(opts ...TxnOption) error {
 func (t *Txn) whyNotLate(o TxnOption) string {
 	switch o.(type) {
 	case nil, twoPhaseOnly, causalConsistency, splitLargeWrites, reportCommit:
-	case priorityOption, resourceGroup, resourceTag, txnSource, allowDiskFull:
+	case priorityOption, resourceGroup, resourceTag, unlimitedOption, txnSource, allowDiskFull:
 		if t.locks != nil { // heartbeats and releases read the attributes in the background
 			return "the requests of a pessimistic transaction keep their options"
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"compress/gzip"
 	"math"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -40,6 +41,9 @@ func dialOptions(transport dial.Transport, cfg *Config) []grpc.DialOption {
 	}
 	if cfg.Compression {
 		options = append(options, gzipOptions()...)
+	}
+	if cfg.DialOptions != nil {
+		options = slices.Concat(*cfg.DialOptions, options)
 	}
 	return options
 }

@@ -41,7 +41,14 @@ type Config struct {
 	// KeepaliveInterval is the time without data after which a connection is pinged; 0 means 10 s. KeepaliveTimeout is how
 	// long the acknowledgement may take; 0 means 3 s.
 	KeepaliveInterval, KeepaliveTimeout time.Duration
+	// DialOptions, if set, apply to every connection. The network's own options come last, so they decide about transport
+	// security, keepalive, windows and message sizes. An interceptor that retries makes the outcomes of writes wrong. The
+	// field is a pointer, so that Config stays comparable.
+	DialOptions *DialOptions
 }
+
+// DialOptions are options of gRPC's client connections.
+type DialOptions = []grpc.DialOption
 
 // Dialer makes connections. Its DialContext method works like that of net.Dialer, and is called with the network "tcp".
 type Dialer = dial.Dialer

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/tikv/pd/client/metrics"
+	"google.golang.org/grpc"
 
 	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/ports"
@@ -60,6 +61,9 @@ type Config struct {
 	Forwarding bool
 	// BatchWait is the minimum time between two timestamp requests.
 	BatchWait time.Duration
+	// DialOptions apply to every connection. The client's own options come last, so they decide about transport security,
+	// keepalive, windows and the size of responses.
+	DialOptions []grpc.DialOption
 	// RouterClient has no effect: PD's router service is not used.
 	//
 	// Deprecated: leave it unset.

@@ -74,7 +74,7 @@ var methodGroups = map[string][]methodGroup{
 		{"timestamps", "Timestamp TimestampBefore StaleTimestamp"},
 		{"watches", "Watch Follow WaitForChange"},
 		{"raw keys and administration", "Raw Admin"},
-		{"diagnostics", "Ping Health Waiting CachedRegions Usage Limits FlightRecord"},
+		{"diagnostics", "Ping Health Waiting CachedRegions Usage Limits Keyspace FlightRecord"},
 		{"shutdown", "Close"},
 	},
 	"Txn": {
@@ -140,6 +140,8 @@ var methodGroups = map[string][]methodGroup{
 var omitted = []symbol{
 	// Programs that supply their own ports use these. tikvx.Open supplies the ports and enables fast commits.
 	{"app", "New"}, {"app", "Open"}, {"app", "Ports"}, {"app", "Dial"}, {"app", "Connection"}, {"app", "FastCommits"},
+	// These carry gRPC's types, for the module clientgo.
+	{"app", "DialOptions"}, {"app", "WithDialOptions"},
 	// These options are for the simulator.
 	{"app", "WithHost"}, {"app", "WithKnobs"}, {"app", "WithPanics"}, {"app", "WithSeed"}, {"app", "WithVisitor"},
 	// Package app/query reaches the client through these.
