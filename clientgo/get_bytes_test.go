@@ -4,6 +4,8 @@ package clientgo_test
 
 import "context"
 
+const valueEntry = false
+
 // get reads a key of a transaction or a snapshot.
 func get(ctx context.Context, from interface {
 	Get(context.Context, []byte) ([]byte, error)

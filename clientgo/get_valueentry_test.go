@@ -8,6 +8,8 @@ import (
 	"github.com/tikv/client-go/v2/kv"
 )
 
+const valueEntry = true
+
 // get reads a key of a transaction or a snapshot.
 func get(ctx context.Context, from interface {
 	Get(context.Context, []byte, ...kv.GetOption) (kv.ValueEntry, error)

@@ -28,6 +28,22 @@ func run(t *testing.T, cfg sim.Config, test func(w *simtest.World, c *txnkv.Clie
 	}).Failures)
 }
 
+// runRaw is like run, with a raw client.
+func runRaw(t *testing.T, cfg sim.Config, test func(w *simtest.World, c *rawkv.Client)) {
+	t.Helper()
+	cfg.RawKeys = true
+	run(t, cfg, func(w *simtest.World, c *txnkv.Client) { test(w, rawkv.Wrap(txnkv.Unwrap(c))) })
+}
+
+func must[T any](result T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return result
+}
+
+func errOf[T any](_ T, err error) error { return err }
+
 // write begins a transaction that sets each key to itself.
 func write(t require.TestingT, c *txnkv.Client, keys ...string) *txnkv.KVTxn {
 	txn, err := c.Begin()

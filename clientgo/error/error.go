@@ -54,7 +54,23 @@ func IsErrWriteConflict(err error) bool { return errors.As(err, new(*ErrWriteCon
 // ErrWriteConflict means that another transaction has written a key first. Retry the transaction.
 type ErrWriteConflict struct{ *kvrpcpb.WriteConflict }
 
+// NewErrWriteConflictWithArgs returns a write conflict with these fields, as for a program's tests.
+func NewErrWriteConflictWithArgs(
+	startTS, conflictTS, conflictCommitTS uint64, key []byte, reason kvrpcpb.WriteConflict_Reason,
+) *ErrWriteConflict {
+	return &ErrWriteConflict{&kvrpcpb.WriteConflict{
+		StartTs: startTS, ConflictTs: conflictTS, ConflictCommitTs: conflictCommitTS, Key: key, Reason: reason,
+	}}
+}
+
 func (e *ErrWriteConflict) Error() string { return "write conflict { " + e.String() + " }" }
+
+// ErrWriteConflictInLatch is the conflict of client-go's local latches. The module has none, and never returns it.
+type ErrWriteConflictInLatch struct{ StartTS uint64 }
+
+func (e *ErrWriteConflictInLatch) Error() string {
+	return fmt.Sprintf("write conflict in latch,startTS: %d", e.StartTS)
+}
 
 // ErrRetryable means that another client has rolled the transaction back. Retry the transaction.
 type ErrRetryable struct{ Retryable string }

@@ -5,12 +5,13 @@ package rawkv
 import (
 	"cmp"
 	"context"
-	"errors"
 	"sync/atomic"
 
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
 	"github.com/tikv/pd/client/opt"
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app"
+	"google.golang.org/grpc"
 
 	"github.com/tikv/client-go/v2/config"
 	"github.com/tikv/client-go/v2/internal/connect"
@@ -19,7 +20,8 @@ import (
 
 // Client is a client for raw keys. Safe for concurrent use.
 type Client struct {
-	db       *tikvx.Client
+	// client and settings are nil in a Client that was never opened.
+	client   *connect.Client
 	settings atomic.Pointer[settings]
 }
 
@@ -35,7 +37,8 @@ type ClientOpt func(*options)
 
 type options struct {
 	connect.Settings
-	pd []opt.ClientOption
+	pd   []opt.ClientOption
+	dial []grpc.DialOption
 }
 
 // WithSecurity sets the TLS files.
@@ -47,8 +50,14 @@ func WithAPIVersion(api kvrpcpb.APIVersion) ClientOpt { return func(o *options) 
 // WithKeyspace selects a keyspace. As in client-go, it counts only with API v2.
 func WithKeyspace(name string) ClientOpt { return func(o *options) { o.Keyspace = name } }
 
-// WithPDOptions passes options of PD's client. The timeout and forwarding apply, and gRPC's dial options are an error.
-// The others only tune that client, and are ignored.
+// WithGRPCDialOptions adds options for the connections to stores. The module's own options come last, so TLS is set by
+// [WithSecurity] alone. An interceptor must not retry: a write could take effect twice, or despite its error.
+func WithGRPCDialOptions(opts ...grpc.DialOption) ClientOpt {
+	return func(o *options) { o.dial = append(o.dial, opts...) }
+}
+
+// WithPDOptions passes options of PD's client. The timeout and forwarding apply, and gRPC's dial options do as in
+// [WithGRPCDialOptions]. The others only tune that client, and are ignored.
 func WithPDOptions(opts ...opt.ClientOption) ClientOpt {
 	return func(o *options) { o.pd = append(o.pd, opts...) }
 }
@@ -70,9 +79,7 @@ func NewClientWithOpts(ctx context.Context, pdAddrs []string, opts ...ClientOpt)
 	for _, apply := range o.pd {
 		apply(pd)
 	}
-	if len(pd.GRPCDialOptions) > 0 {
-		return nil, errors.New("gRPC dial options are not supported; pass a client with tikvx.WithDialer to Wrap")
-	}
+	o.Dial = app.DialOptions{Stores: o.dial, PD: pd.GRPCDialOptions}
 	o.PD = tikvx.PDOptions{Timeout: pd.Timeout, Forwarding: pd.EnableForwarding}
 	db, err := connect.Open(ctx, pdAddrs, o.Settings)
 	if err != nil {
@@ -82,26 +89,49 @@ func NewClientWithOpts(ctx context.Context, pdAddrs []string, opts ...ClientOpt)
 }
 
 // Wrap returns a client that uses db, with its options and its limits. Closing the client closes db.
-func Wrap(db *tikvx.Client) *Client { return (&Client{db: db}).configure("", false) }
+func Wrap(db *tikvx.Client) *Client { return (&Client{client: connect.Wrap(db)}).configure("", false) }
 
 // Unwrap returns the tikvx client behind c. Calls of both can be mixed.
-func Unwrap(c *Client) *tikvx.Client { return c.db }
+func Unwrap(c *Client) *tikvx.Client {
+	if c.client == nil {
+		return nil
+	}
+	return c.client.DB
+}
 
-// Close closes the connections.
-func (c *Client) Close() error { return c.db.Close(context.Background()) }
+// Close ends reads at once, waits up to 3 s for writes in flight, and closes the connections.
+func (c *Client) Close() error {
+	if c.client == nil {
+		return nil
+	}
+	return c.client.Close()
+}
 
 // ClusterID returns the cluster's ID.
-func (c *Client) ClusterID() uint64 { return c.db.Admin().ClusterID() }
+func (c *Client) ClusterID() uint64 {
+	if c.client == nil {
+		return 0
+	}
+	return c.client.DB.Admin().ClusterID()
+}
 
 // GetPDClient returns the client's connection to PD.
-func (c *Client) GetPDClient() *tikv.PDClient { return tikv.Wrap(c.db).GetPDClient() }
+func (c *Client) GetPDClient() *tikv.PDClient { return tikv.NewRawPDClient(c.client) }
 
 // SetAtomicForCAS switches the atomic mode, which [Client.CompareAndSwap] needs. All writers of a key must agree on it.
-func (c *Client) SetAtomicForCAS(on bool) *Client { return c.configure(c.settings.Load().family, on) }
+func (c *Client) SetAtomicForCAS(on bool) *Client {
+	if s := c.settings.Load(); s != nil {
+		c.configure(s.family, on)
+	}
+	return c
+}
 
 // SetColumnFamily sets the column family of calls that name none.
 func (c *Client) SetColumnFamily(name string) *Client {
-	return c.configure(name, c.settings.Load().atomic)
+	if s := c.settings.Load(); s != nil {
+		c.configure(name, s.atomic)
+	}
+	return c
 }
 
 func (c *Client) configure(family string, atomic bool) *Client {
@@ -110,7 +140,7 @@ func (c *Client) configure(family string, atomic bool) *Client {
 }
 
 func (c *Client) newView(family string, atomic bool) *tikvx.Raw {
-	view := c.db.Raw()
+	view := c.client.DB.Raw()
 	if family != "" {
 		view = view.With(tikvx.ColumnFamily(family))
 	}
@@ -126,28 +156,32 @@ type RawOption interface{ apply(*callOptions) }
 // ScanOption is the name of RawOption in early versions of client-go.
 type ScanOption = RawOption
 
-// callOptions is both the result of a call's options and one of them.
+// callOptions is the result of a call's options.
 type callOptions struct {
 	family   string
 	keysOnly bool
 }
 
-func (o callOptions) apply(to *callOptions) {
-	to.family, to.keysOnly = cmp.Or(o.family, to.family), o.keysOnly || to.keysOnly
-}
+type (
+	columnFamily string
+	keysOnly     struct{}
+)
 
-// SetColumnFamily selects the column family of a call.
-func SetColumnFamily(name string) RawOption { return callOptions{family: name} }
+func (name columnFamily) apply(o *callOptions) { o.family = string(name) }
+func (keysOnly) apply(o *callOptions)          { o.keysOnly = true }
+
+// SetColumnFamily selects the column family of a call. The empty name selects the client's.
+func SetColumnFamily(name string) RawOption { return columnFamily(name) }
 
 // ScanKeyOnly makes a scan return empty values. They are not nil.
-func ScanKeyOnly() RawOption { return callOptions{keysOnly: true} }
+func ScanKeyOnly() RawOption { return keysOnly{} }
 
 // resolve applies a call's options on top of the client's settings.
-func (s *settings) resolve(opts []RawOption) callOptions {
-	o := callOptions{family: s.family}
+func (s *settings) resolve(opts []RawOption) (o callOptions) {
 	for _, option := range opts {
 		option.apply(&o)
 	}
+	o.family = cmp.Or(o.family, s.family)
 	return o
 }
 

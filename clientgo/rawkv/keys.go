@@ -13,12 +13,14 @@ import (
 // Get returns the value of a key, or nil if the key does not exist. An empty value is not nil.
 func (c *Client) Get(ctx context.Context, key []byte, opts ...RawOption) ([]byte, error) {
 	if len(key) == 0 { // tikvx finds the empty key only by a scan
-		_, values, err := c.Scan(ctx, nil, []byte{0}, 1, opts...)
+		_, values, err := c.Scan(ctx, nil, []byte{0}, 1, SetColumnFamily(c.settings.Load().resolve(opts).family))
 		if len(values) == 0 {
 			return nil, err
 		}
 		return values[0], nil
 	}
+	ctx, release := c.client.UntilClose(ctx)
+	defer release()
 	value, err := c.view(opts).Get(ctx, key)
 	if errors.Is(err, tikvx.ErrNotFound) {
 		return nil, nil
@@ -28,6 +30,8 @@ func (c *Client) Get(ctx context.Context, key []byte, opts ...RawOption) ([]byte
 
 // BatchGet returns for each key what [Client.Get] would.
 func (c *Client) BatchGet(ctx context.Context, keys [][]byte, opts ...RawOption) ([][]byte, error) {
+	ctx, release := c.client.UntilClose(ctx)
+	defer release()
 	pairs, err := c.view(opts).BatchGet(ctx, convert.WithoutEmptyKeys(keys))
 	if err != nil {
 		return nil, convert.Error(ctx, err)
@@ -45,6 +49,8 @@ func (c *Client) BatchGet(ctx context.Context, keys [][]byte, opts ...RawOption)
 
 // GetKeyTTL returns the seconds until a key expires, 0 if it never does, and nil if it does not exist.
 func (c *Client) GetKeyTTL(ctx context.Context, key []byte, opts ...RawOption) (*uint64, error) {
+	ctx, release := c.client.UntilClose(ctx)
+	defer release()
 	ttl, err := c.view(opts).TTL(ctx, key)
 	switch {
 	case errors.Is(err, tikvx.ErrNotFound):

@@ -28,8 +28,8 @@ func (c *Client) Scan(
 func (c *Client) ReverseScan(
 	ctx context.Context, upper, lower []byte, limit int, opts ...RawOption,
 ) (keys, values [][]byte, err error) {
-	if len(upper) == 0 {
-		limit = min(limit, 0)
+	if len(upper) == 0 && limit <= MaxRawKVScanLimit {
+		return nil, nil, nil
 	}
 	return c.scan(ctx, lower, upper, limit, tikvx.Reverse(), opts)
 }
@@ -43,6 +43,8 @@ func (c *Client) scan(
 	case limit <= 0 || convert.EmptyRange(start, end):
 		return nil, nil, nil
 	}
+	ctx, release := c.client.UntilClose(ctx)
+	defer release()
 	// One page for each region keeps the number of requests at client-go's.
 	scanOpts := []tikvx.ScanOption{tikvx.Range(start, end), tikvx.Limit(limit), tikvx.PageSize(limit), direction}
 	if c.settings.Load().resolve(opts).keysOnly {
@@ -61,15 +63,19 @@ func (c *Client) scan(
 }
 
 // DeleteRange deletes the keys in [start, end), region by region and outside the atomic mode. An empty end means no
-// upper bound.
+// upper bound. As in client-go, two empty bounds delete nothing, or every key with the build tag valueentry.
 func (c *Client) DeleteRange(ctx context.Context, start, end []byte, opts ...RawOption) error {
-	if convert.EmptyRange(start, end) {
+	if convert.EmptyRange(start, end) || len(start) == 0 && len(end) == 0 && !emptyBoundsDeleteAll {
 		return nil
 	}
 	return convert.Error(ctx, c.newView(c.settings.Load().resolve(opts).family, false).DeleteRange(ctx, start, end))
 }
 
-// RawChecksum summarizes the pairs of a range; see [tikvx.Checksum].
+// keyspacePrefixLen is the number of bytes that API v2 puts before each key.
+const keyspacePrefixLen = 4
+
+// RawChecksum summarizes the pairs of a range; see [tikvx.Checksum]. In a keyspace, TotalBytes includes the
+// prefix of each key.
 type RawChecksum struct{ Crc64Xor, TotalKvs, TotalBytes uint64 }
 
 // Checksum summarizes [start, end) of the default column family, the only one that TiKV sums up. As in client-go, the
@@ -78,6 +84,11 @@ func (c *Client) Checksum(ctx context.Context, start, end []byte, opts ...RawOpt
 	if convert.EmptyRange(start, end) {
 		return RawChecksum{}, nil
 	}
-	sum, err := c.db.Raw().Checksum(ctx, tikvx.KeyRange{Start: start, End: end})
+	ctx, release := c.client.UntilClose(ctx)
+	defer release()
+	sum, err := c.client.DB.Raw().Checksum(ctx, tikvx.KeyRange{Start: start, End: end})
+	if c.client.DB.Keyspace() != "" {
+		sum.Bytes += keyspacePrefixLen * sum.Pairs
+	}
 	return RawChecksum{Crc64Xor: sum.XOR, TotalKvs: sum.Pairs, TotalBytes: sum.Bytes}, convert.Error(ctx, err)
 }

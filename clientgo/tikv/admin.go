@@ -2,6 +2,7 @@ package tikv
 
 import (
 	"context"
+	"errors"
 
 	"github.com/tikvx/tikvx"
 
@@ -10,17 +11,30 @@ import (
 
 // DeleteRange destroys all versions and locks in [start, end) outside any transaction, in up to concurrency regions at
 // a time. It returns the number of regions that it has finished. See [tikvx.Admin.DeleteRange].
+//
+// An empty end means no upper bound. Two empty bounds outside a keyspace are an error, and so is a concurrency below 1:
+// client-go completes neither call.
 func (s *KVStore) DeleteRange(
 	ctx context.Context, start, end []byte, concurrency int,
 ) (completedRegions int, err error) {
-	if convert.EmptyRange(start, end) {
+	switch {
+	case convert.EmptyRange(start, end):
 		return 0, nil
+	case len(start) == 0 && len(end) == 0 && s.client.DB.Keyspace() == "":
+		return 0, errNoBounds
+	case concurrency < 1:
+		return 0, errNoConcurrency
 	}
 	const maxParallel = 64
-	report, err := s.db.Admin().DeleteRange(ctx, tikvx.KeyRange{Start: start, End: end},
-		tikvx.Parallel(min(max(concurrency, 1), maxParallel)))
+	report, err := s.client.DB.Admin().DeleteRange(ctx, tikvx.KeyRange{Start: start, End: end},
+		tikvx.Parallel(min(concurrency, maxParallel)))
 	return report.Regions, convert.Error(ctx, err)
 }
+
+var (
+	errNoBounds      = errors.New("both bounds of the range are empty; nothing was deleted")
+	errNoConcurrency = errors.New("the concurrency is below 1; nothing was deleted")
+)
 
 // UnsafeDestroyRange has the effect of [KVStore.DeleteRange]. client-go bypasses Raft, so that a store that is down
 // keeps the keys; this call does not.
@@ -42,10 +56,12 @@ func WithConcurrency(regions int) GCOpt { return func() {} }
 // therefore takes at least 100 s if the safe point moves. It also stops at barriers, and fails in a cluster whose GC
 // belongs to a TiDB. See [tikvx.Admin.GC].
 func (s *KVStore) GC(ctx context.Context, safePoint uint64, opts ...GCOpt) (newSafePoint uint64, err error) {
-	state, err := s.db.Admin().GCState(ctx)
+	ctx, release := s.client.UntilClose(ctx)
+	defer release()
+	state, err := s.client.DB.Admin().GCState(ctx)
 	if err != nil || safePoint <= uint64(state.SafePoint) {
 		return uint64(state.SafePoint), convert.Error(ctx, err)
 	}
-	report, err := s.db.Admin().GC(ctx, 0, tikvx.UpTo(tikvx.Timestamp(safePoint)))
+	report, err := s.client.DB.Admin().GC(ctx, 0, tikvx.UpTo(tikvx.Timestamp(safePoint)))
 	return uint64(report.SafePoint), convert.Error(ctx, err)
 }

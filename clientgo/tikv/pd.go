@@ -8,22 +8,22 @@ import (
 	"github.com/tikv/pd/client/opt"
 	"github.com/tikvx/tikvx"
 
+	"github.com/tikv/client-go/v2/internal/connect"
 	"github.com/tikv/client-go/v2/internal/convert"
 	"github.com/tikv/client-go/v2/oracle"
 )
 
 // GetOracle returns the source of timestamps.
-func (s *KVStore) GetOracle() oracle.Oracle { return pdOracle{s.db} }
+func (s *KVStore) GetOracle() oracle.Oracle { return pdOracle{s.client} }
 
-type pdOracle struct{ db *tikvx.Client }
+type pdOracle struct{ client *connect.Client }
 
 func (o pdOracle) GetTimestamp(ctx context.Context, _ *oracle.Option) (uint64, error) {
-	ts, err := o.db.Timestamp(ctx)
-	return uint64(ts), convert.Error(ctx, err)
+	return o.client.Timestamp(ctx)
 }
 
 func (o pdOracle) GetLowResolutionTimestamp(ctx context.Context, option *oracle.Option) (uint64, error) {
-	if ts := o.db.Health().Timestamp; ts != 0 {
+	if ts := o.client.DB.Health().Timestamp; ts != 0 {
 		return uint64(ts), nil
 	}
 	return o.GetTimestamp(ctx, option)
@@ -33,23 +33,32 @@ func (o pdOracle) GetStaleTimestamp(ctx context.Context, _ string, seconds uint6
 	if seconds == 0 {
 		return o.GetTimestamp(ctx, nil)
 	}
-	ts, err := o.db.TimestampBefore(ctx, convert.Seconds(seconds))
+	ctx, release := o.client.UntilClose(ctx)
+	defer release()
+	ts, err := o.client.DB.TimestampBefore(ctx, convert.Seconds(seconds))
 	return uint64(ts), convert.Error(ctx, err)
 }
 
 // PDClient has those methods of PD's client that programs call on a store's. It does not implement that client's
-// interface: use [tikvx.Admin] for regions, stores and safe points.
-type PDClient struct{ db *tikvx.Client }
+// interface: use [tikvx.Admin] for stores and safe points.
+type PDClient struct {
+	client *connect.Client
+	// admin decodes the bounds of regions for the client's kind of keys.
+	admin *tikvx.Admin
+}
 
 // GetPDClient returns the store's connection to PD.
-func (s *KVStore) GetPDClient() *PDClient { return &PDClient{s.db} }
+func (s *KVStore) GetPDClient() *PDClient { return &PDClient{s.client, s.client.DB.Admin()} }
+
+// NewRawPDClient is for package rawkv. Programs call its client's GetPDClient.
+func NewRawPDClient(c *connect.Client) *PDClient { return &PDClient{c, c.DB.Admin().Raw()} }
 
 // GetClusterID returns the cluster's ID.
-func (p *PDClient) GetClusterID(context.Context) uint64 { return p.db.Admin().ClusterID() }
+func (p *PDClient) GetClusterID(context.Context) uint64 { return p.admin.ClusterID() }
 
 // GetTS returns the two parts of the current timestamp.
 func (p *PDClient) GetTS(ctx context.Context) (physical, logical int64, err error) {
-	ts, err := pdOracle(*p).GetTimestamp(ctx, nil)
+	ts, err := p.client.Timestamp(ctx)
 	return oracle.ExtractPhysical(ts), oracle.ExtractLogical(ts), err
 }
 

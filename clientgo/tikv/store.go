@@ -8,7 +8,6 @@ import (
 	"github.com/tikvx/tikvx"
 
 	"github.com/tikv/client-go/v2/internal/connect"
-	"github.com/tikv/client-go/v2/internal/convert"
 	"github.com/tikv/client-go/v2/oracle"
 	"github.com/tikv/client-go/v2/txnkv/transaction"
 	"github.com/tikv/client-go/v2/txnkv/txnsnapshot"
@@ -21,7 +20,11 @@ type (
 )
 
 // KVStore is a connection to a cluster with transactional keys. Safe for concurrent use.
-type KVStore struct{ db *tikvx.Client }
+type KVStore struct {
+	client *connect.Client
+	// mock is set for a store from [NewTestTiKVStore].
+	mock bool
+}
 
 // NewTxnClient connects to the cluster with these PD endpoints, with the settings of package config.
 func NewTxnClient(pdAddrs []string) (*KVStore, error) {
@@ -34,13 +37,14 @@ func NewTxnClient(pdAddrs []string) (*KVStore, error) {
 
 // Wrap returns a store that uses db, with its options and its limits. Closing the store closes db. If db's
 // transactions are [tikvx.Serializable] by default, the store's transactions can read, but neither write nor lock.
-func Wrap(db *tikvx.Client) *KVStore { return &KVStore{db: db} }
+func Wrap(db *tikvx.Client) *KVStore { return &KVStore{client: connect.Wrap(db)} }
 
 // Unwrap returns the tikvx client behind s. Calls of both can be mixed.
-func Unwrap(s *KVStore) *tikvx.Client { return s.db }
+func Unwrap(s *KVStore) *tikvx.Client { return s.client.DB }
 
-// Close rolls back open transactions, waits for the background work of commits, and closes the connections.
-func (s *KVStore) Close() error { return s.db.Close(context.Background()) }
+// Close ends reads and lock waits at once, rolls back open transactions, and closes the connections. It waits up to 3 s
+// for commits and for the release of locks.
+func (s *KVStore) Close() error { return s.client.Close() }
 
 // TxnOption is an option of [KVStore.Begin].
 type TxnOption func(*txnOptions)
@@ -58,24 +62,27 @@ func (s *KVStore) Begin(opts ...TxnOption) (*KVTxn, error) {
 		apply(&o)
 	}
 	if o.startTS != nil {
-		return transaction.New(s.db, *o.startTS), nil
+		return transaction.Begin(s.client, *o.startTS), nil
 	}
 	ts, err := s.CurrentTimestamp(oracle.GlobalTxnScope)
 	if err != nil {
 		return nil, err
 	}
-	return transaction.New(s.db, ts), nil
+	return transaction.Begin(s.client, ts), nil
 }
 
 // GetSnapshot returns the snapshot at ts. At math.MaxUint64 it reads the newest versions.
-func (s *KVStore) GetSnapshot(ts uint64) *txnsnapshot.KVSnapshot { return txnsnapshot.New(s.db, ts) }
+func (s *KVStore) GetSnapshot(ts uint64) *txnsnapshot.KVSnapshot { return txnsnapshot.At(s.client, ts) }
 
 // CurrentTimestamp returns the current timestamp. PD has only the global scope.
 func (s *KVStore) CurrentTimestamp(txnScope string) (uint64, error) {
-	ctx := context.Background()
-	ts, err := s.db.Timestamp(ctx)
-	return uint64(ts), convert.Error(ctx, err)
+	ts, err := s.client.Timestamp(context.Background())
+	if err != nil && s.mock && s.client.Context().Err() != nil {
+		// client-go's mock gives out timestamps after Close, and the goroutines that outlive a test rely on it.
+		return uint64(s.client.DB.Health().Timestamp), nil
+	}
+	return ts, err
 }
 
 // GetClusterID returns the cluster's ID.
-func (s *KVStore) GetClusterID() uint64 { return s.db.Admin().ClusterID() }
+func (s *KVStore) GetClusterID() uint64 { return s.client.DB.Admin().ClusterID() }

@@ -4,6 +4,8 @@ import (
 	"errors"
 
 	"github.com/tikvx/tikvx"
+
+	"github.com/tikv/client-go/v2/internal/connect"
 )
 
 // TestCluster is a cluster in this process, such as that of package testutils.
@@ -26,5 +28,5 @@ func NewTestTiKVStore(
 	if err != nil {
 		return nil, err
 	}
-	return Wrap(db), nil
+	return &KVStore{client: connect.Wrap(db), mock: true}, nil
 }

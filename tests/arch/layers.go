@@ -136,7 +136,7 @@ var layers = []layer{
 		modules: []string{tipb}},
 	// A module of its own with client-go's path. It has no protocol logic, so it may not import core.
 	{name: "clientgo", folders: []string{"clientgo"}, imports: []string{"root", "app", "ports", "sim", "sim with client"},
-		modules: []string{clientGo, kvproto, pdClient}},
+		modules: []string{clientGo, kvproto, pdClient, grpc}},
 	{name: "proptest", folders: []string{"proptest"}, unrestricted: true},
 	{name: "tests", folders: []string{"tests"}, unrestricted: true},
 }

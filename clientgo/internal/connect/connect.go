@@ -1,4 +1,4 @@
-// Package connect opens a tikvx client with the settings of client-go's API.
+// Package connect opens and closes a tikvx client as client-go's API does.
 package connect
 
 import (
@@ -11,6 +11,7 @@ import (
 
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app"
 
 	"github.com/tikv/client-go/v2/config"
 	"github.com/tikv/client-go/v2/internal/convert"
@@ -21,6 +22,8 @@ const (
 	maxConnections       = 64
 	minKeepaliveInterval = 10 * time.Second
 	minKeepaliveTimeout  = 50 * time.Millisecond
+	minPDTimeout         = 10 * time.Millisecond
+	maxPDTimeout         = time.Hour
 )
 
 // Settings are those of one client. The rest comes from the process-wide configuration.
@@ -30,19 +33,24 @@ type Settings struct {
 	Keyspace string
 	Security config.Security
 	PD       tikvx.PDOptions
+	Dial     app.DialOptions
 }
 
-// Limits lifts the limits on entries and transactions, which client-go does not have by default.
+// Limits lifts the limits on entries, raw values and transactions, which client-go does not have by default.
 func Limits() tikvx.ClientOption {
-	return tikvx.WithLimits(tikvx.Limits{Entry: math.MaxInt32, Txn: math.MaxInt})
+	return tikvx.WithLimits(tikvx.Limits{Entry: math.MaxInt32, Value: math.MaxInt32, Txn: math.MaxInt})
 }
 
 // Open connects to the cluster with these PD endpoints.
 func Open(ctx context.Context, endpoints []string, s Settings) (*tikvx.Client, error) {
 	global := config.GetGlobalConfig()
 	stores := &global.TiKVClient
+	if s.PD.Timeout != 0 {
+		s.PD.Timeout = min(max(s.PD.Timeout, minPDTimeout), maxPDTimeout)
+	}
 	opts := []tikvx.ClientOption{
-		Limits(), tikvx.WithPD(s.PD), tikvx.WithConnections(int(min(stores.GrpcConnectionCount, maxConnections))),
+		Limits(), tikvx.WithPD(s.PD), app.WithDialOptions(s.Dial),
+		tikvx.WithConnections(int(min(stores.GrpcConnectionCount, maxConnections))),
 		tikvx.WithKeepalive(max(time.Duration(stores.GrpcKeepAliveTime)*time.Second, minKeepaliveInterval),
 			max(time.Duration(float64(stores.GrpcKeepAliveTimeout)*float64(time.Second)), minKeepaliveTimeout)),
 	}
@@ -76,7 +84,7 @@ func OpenTxn(endpoints []string, api kvrpcpb.APIVersion, keyspace string) (*tikv
 	global := config.GetGlobalConfig()
 	return Open(context.Background(), endpoints, Settings{
 		API: api, Keyspace: keyspace, Security: global.Security, PD: tikvx.PDOptions{
-			Timeout: time.Duration(global.PDClient.PDServerTimeout) * time.Second, Forwarding: global.EnableForwarding,
+			Timeout: convert.Seconds(uint64(global.PDClient.PDServerTimeout)), Forwarding: global.EnableForwarding,
 		},
 	})
 }

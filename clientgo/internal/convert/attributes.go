@@ -23,7 +23,9 @@ func Options[O any](a Attributes) (opts []O) {
 	case txnutil.PriorityNormal:
 	}
 	if a.ResourceGroup != "" {
+		// In client-go the name is only a label for the stores: the group need not exist, and no call waits for its quota.
 		add(tikvx.ResourceGroup(a.ResourceGroup))
+		add(tikvx.Unlimited())
 	}
 	if a.Tag != "" {
 		add(tikvx.ResourceTag([]byte(a.Tag)))

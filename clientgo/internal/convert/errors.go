@@ -14,7 +14,7 @@ import (
 )
 
 // Error returns the error that client-go has for an error of tikvx. Errors that programs tell apart by == or by a type
-// assertion are not wrapped. An error without a counterpart is returned as it is.
+// assertion are not wrapped. An error without a counterpart remains tikvx's.
 func Error(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
@@ -30,10 +30,8 @@ func Error(ctx context.Context, err error) error {
 	}
 	switch e.Code {
 	case tikvx.ErrConflict:
-		return &tikverr.ErrWriteConflict{WriteConflict: &kvrpcpb.WriteConflict{
-			StartTs: uint64(e.StartTS), ConflictTs: uint64(e.ConflictTS), ConflictCommitTs: uint64(e.ConflictCommitTS),
-			Key: e.Key,
-		}}
+		return tikverr.NewErrWriteConflictWithArgs(uint64(e.StartTS), uint64(e.ConflictTS), uint64(e.ConflictCommitTS),
+			e.Key, kvrpcpb.WriteConflict_Unknown)
 	case tikvx.ErrTxnAborted:
 		return &tikverr.ErrRetryable{Retryable: "TxnLockNotFound: " + e.Error()}
 	case tikvx.ErrDeadlock:
@@ -45,9 +43,9 @@ func Error(ctx context.Context, err error) error {
 		}
 		return tooEarly
 	case tikvx.ErrLocked:
-		return tikverr.ErrLockAcquireFailAndNoWaitSet
+		return Wrap(tikverr.ErrLockAcquireFailAndNoWaitSet)
 	case tikvx.ErrLockTimeout:
-		return tikverr.ErrLockWaitTimeout
+		return Wrap(tikverr.ErrLockWaitTimeout)
 	case tikvx.ErrFinished:
 		return tikverr.ErrInvalidTxn
 	case tikvx.ErrTooLarge:
@@ -61,7 +59,7 @@ func Error(ctx context.Context, err error) error {
 	case tikvx.ErrUnavailable:
 		return &caused{timeoutCause(ctx, e), e}
 	default:
-		return err
+		return reword(e)
 	}
 }
 
@@ -111,13 +109,22 @@ func sizeError(e *tikvx.Error) error {
 	return e
 }
 
+// Wrap wraps a sentinel once, without changing its text. client-go wraps the errors of lock calls with a stack trace,
+// and programs call [errors.Unwrap] on them.
+func Wrap(sentinel error) error { return wrapped{sentinel} }
+
+type wrapped struct{ error }
+
+func (e wrapped) Cause() error  { return e.error }
+func (e wrapped) Unwrap() error { return e.error }
+
 // caused is an error of client-go together with tikvx's account of it.
 type caused struct {
 	cause  error
 	detail *tikvx.Error
 }
 
-func (e *caused) Error() string { return e.cause.Error() + ": " + e.detail.Error() }
+func (e *caused) Error() string { return e.cause.Error() + ": " + errorText(e.detail) }
 
 // Cause serves errors.Cause of github.com/pkg/errors, which programs of client-go use.
 func (e *caused) Cause() error  { return e.cause }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app"
 
 	tikverr "github.com/tikv/client-go/v2/error"
 	"github.com/tikv/client-go/v2/internal/convert"
@@ -20,22 +21,14 @@ var errNoStartTS = errors.New("a transaction that starts at math.MaxUint64 can o
 
 // Commit commits and finishes the transaction. After an error it has taken no effect, unless the error is
 // ErrResultUndetermined. Without a deadline, the commit may take the client's default timeout, or if it is large 40 s
-// and a second more for each MiB.
+// and a second more for each MiB. A lock call in flight ends with ErrInvalidTxn.
 func (t *KVTxn) Commit(ctx context.Context) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.finished {
-		return tikverr.ErrInvalidTxn
+	final, err := t.finish()
+	if err != nil {
+		return err
 	}
-	if t.finish(); t.tx == nil {
+	if t.tx == nil {
 		return t.refused
-	}
-	if t.refused != nil {
-		_ = t.tx.Rollback(ctx) // locks that it cannot release expire
-		return t.refused
-	}
-	if err := t.configureCommit(); err != nil {
-		return errors.Join(err, t.tx.Rollback(ctx))
 	}
 	limited := ctx
 	if _, hasDeadline := ctx.Deadline(); !hasDeadline && t.tx.Size() >= 1<<20 {
@@ -43,43 +36,134 @@ func (t *KVTxn) Commit(ctx context.Context) error {
 		limited, cancel = context.WithTimeout(ctx, tikvx.DefaultTimeout+time.Duration(t.tx.Size()>>20)*time.Second)
 		defer cancel()
 	}
-	t.lockBlindWrites(limited)
+	if err := t.prepareCommit(limited, final); err != nil {
+		_ = t.rollback(limited) // locks that it cannot release expire
+		return convert.Error(ctx, err)
+	}
 	commit, err := t.tx.Commit(limited)
-	t.commitTS = uint64(commit.TS)
+	set(t, &t.commitTS, uint64(commit.TS))
 	return convert.Error(ctx, err)
 }
 
-// finish marks the transaction as finished. The caller holds mu.
-func (t *KVTxn) finish() { t.finished, t.dirty = true, t.tx != nil && !t.tx.ReadOnly() }
+// commitSettings are the setters' values when Commit was called.
+type commitSettings struct {
+	attributes   convert.Attributes
+	fast, causal bool
+}
 
-// configureCommit passes the setters' values to tx. The caller holds mu.
-func (t *KVTxn) configureCommit() error {
-	if t.startTS == math.MaxUint64 && t.dirty {
+// finish marks the transaction as finished, and ends the lock call in flight. After it only the setters change fields,
+// so the caller may read the others without mu.
+func (t *KVTxn) finish() (commitSettings, error) {
+	t.mu.Lock()
+	if t.finished != nil {
+		t.mu.Unlock()
+		return commitSettings{}, tikverr.ErrInvalidTxn
+	}
+	written, call := t.measure(), t.locking
+	t.finished = &written
+	final := commitSettings{attributes: t.attributes, fast: t.onePhase || t.async, causal: t.causal}
+	t.mu.Unlock()
+	if call != nil {
+		call.cancel()
+		<-call.done
+	}
+	return final, nil
+}
+
+// prepareCommit passes the setters' values and the remaining locks to tx.
+func (t *KVTxn) prepareCommit(ctx context.Context, final commitSettings) error {
+	switch {
+	case t.refused != nil:
+		return t.refused
+	case t.startTS == math.MaxUint64 && t.tx.Len() > 0:
 		return errNoStartTS
 	}
+	t.label(final.attributes)
 	var opts []tikvx.TxnOption
-	if t.locked == nil { // otherwise the first lock call has passed them
-		opts = convert.Options[tikvx.TxnOption](t.attributes)
-	}
-	if !t.onePhase && !t.async {
+	if !final.fast {
 		opts = append(opts, tikvx.TwoPhaseOnly())
 	}
-	if t.causal {
+	if final.causal {
 		opts = append(opts, tikvx.CausalConsistency())
 	}
-	return t.tx.Configure(opts...)
+	if err := t.tx.Configure(opts...); err != nil {
+		return err
+	}
+	if err := t.passOptimisticLocks(ctx); err != nil {
+		return err
+	}
+	return t.lockBlindWrites(ctx)
+}
+
+// passOptimisticLocks makes the commit check the optimistically locked keys for changes since the start. tx gets them
+// only now, because it could not become pessimistic afterwards.
+func (t *KVTxn) passOptimisticLocks(ctx context.Context) error {
+	var keys [][]byte
+	for key, pessimistic := range t.locked {
+		if !pessimistic {
+			keys = append(keys, []byte(key))
+		}
+	}
+	if len(keys) == 0 {
+		return nil
+	}
+	var at tikvx.LockOption
+	if t.mirror != nil {
+		at = app.LockAt(tikvx.Timestamp(t.startTS))
+	}
+	_, err := t.tx.Lock(ctx, keys, at)
+	return err
+}
+
+// lockBlindWrites locks the written keys of a pessimistic transaction that has read nothing, so that its commit
+// overwrites the versions up to forUpdateTS, as in client-go. No write can depend on an older version, so no update is
+// lost.
+func (t *KVTxn) lockBlindWrites(ctx context.Context) error {
+	if t.forUpdateTS <= t.startTS || t.hasRead.Load() {
+		return nil
+	}
+	var keys [][]byte
+	for w, err := range t.tx.Writes(tikvx.KeysOnly()) {
+		if err != nil {
+			return err
+		}
+		if !w.Locked {
+			keys = append(keys, w.Key)
+		}
+	}
+	if len(keys) == 0 {
+		return nil
+	}
+	_, err := t.tx.Lock(ctx, keys, app.LockAt(tikvx.Timestamp(t.forUpdateTS)))
+	return err
+}
+
+// label passes attributes to tx. A pessimistic tx keeps those that it has; a label never fails a call.
+func (t *KVTxn) label(a convert.Attributes) {
+	if opts := convert.Options[tikvx.TxnOption](a); len(opts) > 0 {
+		_ = t.tx.Configure(opts...)
+	}
 }
 
 // Rollback finishes the transaction, and releases its locks. It returns ErrInvalidTxn if the transaction has finished.
+// A lock call in flight ends with ErrInvalidTxn.
 func (t *KVTxn) Rollback() error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.finished {
-		return tikverr.ErrInvalidTxn
-	}
-	if t.finish(); t.tx == nil {
-		return nil
+	if _, err := t.finish(); err != nil || t.tx == nil {
+		return err
 	}
 	ctx := context.Background()
-	return convert.Error(ctx, t.tx.Rollback(ctx))
+	return convert.Error(ctx, t.rollback(ctx))
+}
+
+// rollback rolls tx back. As in client-go, it waits for the stores only if a lock call has succeeded; the locks that a
+// failed call may have taken are released in the background.
+func (t *KVTxn) rollback(ctx context.Context) error {
+	ctx, release := t.client.UntilClose(ctx)
+	defer release()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if t.forUpdateTS == 0 {
+		cancel()
+	}
+	return t.tx.Rollback(ctx)
 }

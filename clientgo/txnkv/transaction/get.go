@@ -15,10 +15,11 @@ import (
 func (t *KVTxn) written(ctx context.Context, key []byte) (value []byte, written bool, err error) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	if t.tx == nil || t.tx.Len() == 0 {
+	b := t.buffer()
+	if b == nil || b.Len() == 0 {
 		return nil, false, nil
 	}
-	w, err := t.tx.Written(key)
+	w, err := b.Written(key)
 	switch {
 	case errors.Is(err, tikvx.ErrNotFound):
 		return nil, false, nil

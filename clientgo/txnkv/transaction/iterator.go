@@ -7,6 +7,7 @@ import (
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/app"
 
+	tikverr "github.com/tikv/client-go/v2/error"
 	"github.com/tikv/client-go/v2/internal/convert"
 	"github.com/tikv/client-go/v2/kv"
 	"github.com/tikv/client-go/v2/txnkv/txnsnapshot"
@@ -73,11 +74,20 @@ func (m *merged) Key() []byte {
 	return m.stored.Key()
 }
 
+// Value returns the newest write of a written key, which is empty after a deletion.
 func (m *merged) Value() []byte {
-	if m.onWrite {
-		return m.writes[0].Value
+	if !m.onWrite {
+		return m.stored.Value()
 	}
-	return m.stored.Value()
+	if m.outdated() {
+		switch value, _, err := m.txn.written(context.Background(), m.writes[0].Key); {
+		case err == nil:
+			return value
+		case tikverr.IsErrNotFound(err):
+			return []byte{}
+		}
+	}
+	return m.writes[0].Value
 }
 
 func (m *merged) Next() (err error) {
@@ -162,19 +172,9 @@ func (m *merged) loadWrites() error {
 	default:
 		m.rest.Start = m.writes[0].Key
 	}
-	opts := []tikvx.ScanOption{tikvx.Range(m.rest.Start, m.rest.End), tikvx.Limit(page)}
-	if m.reverse {
-		opts = append(opts, tikvx.Reverse())
-	}
 	m.txn.mu.RLock()
 	defer m.txn.mu.RUnlock()
-	m.writes, m.copiedAt = nil, m.txn.writeCount.Load()
-	for w, err := range m.txn.tx.Writes(opts...) {
-		if err != nil {
-			return convert.Error(context.Background(), err)
-		}
-		m.writes = append(m.writes, w)
-	}
-	m.drained = len(m.writes) < page
-	return nil
+	writes, err := m.txn.buffer().page(m.rest, m.reverse, page)
+	m.writes, m.copiedAt, m.drained = writes, m.txn.writeCount.Load(), len(writes) < page
+	return convert.Error(context.Background(), err)
 }

@@ -1,7 +1,7 @@
 package transaction
 
 import (
-	"cmp"
+	"bytes"
 	"context"
 	"errors"
 	"maps"
@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pingcap/kvproto/pkg/kvrpcpb"
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/app"
 
@@ -18,60 +19,107 @@ import (
 )
 
 // LockKeysWithWaitTime is [KVTxn.LockKeys] at the current timestamp, with a wait time in milliseconds.
-func (t *KVTxn) LockKeysWithWaitTime(ctx context.Context, lockWaitTime int64, keys ...[]byte) error {
-	var forUpdateTS tikvx.Timestamp
+func (t *KVTxn) LockKeysWithWaitTime(ctx context.Context, lockWaitTime int64, keys ...[]byte) (err error) {
+	var forUpdateTS uint64
 	if t.IsPessimistic() {
-		var err error
-		if forUpdateTS, err = t.db.Timestamp(ctx); err != nil {
-			return convert.Error(ctx, err)
+		if forUpdateTS, err = t.client.Timestamp(ctx); err != nil {
+			return err
 		}
 	}
-	return t.LockKeys(ctx, kv.NewLockCtx(uint64(forUpdateTS), lockWaitTime, time.Now()), keys...)
+	return t.LockKeys(ctx, kv.NewLockCtx(forUpdateTS, lockWaitTime, time.Now()), keys...)
 }
 
 // LockKeys locks keys until the transaction finishes. A pessimistic transaction waits for other holders, and gets a
 // write conflict if a key was written after call.ForUpdateTS; it can then repeat the call with a newer timestamp. An
-// optimistic transaction checks the keys for conflicts when it commits.
+// optimistic transaction checks the keys for conflicts when it commits. A key keeps its first kind of lock.
 func (t *KVTxn) LockKeys(ctx context.Context, call *kv.LockCtx, keys ...[]byte) error {
-	t.mu.Lock()
+	ctx, release := t.client.UntilClose(ctx)
+	defer release()
+	if err := t.awaitLockCall(ctx); err != nil {
+		return err
+	}
 	defer t.mu.Unlock()
+	if !t.pessimistic {
+		ctx = t.client.Context() // an optimistic lock is like a write, which has no context
+	}
 	err := t.begin(ctx)
 	switch {
 	case err != nil || len(keys) == 0:
 	case t.startTS == math.MaxUint64:
 		err = errNoStartTS
+	case slices.ContainsFunc(keys, func(key []byte) bool { return len(key) == 0 }):
+		err = errEmptyKey
 	case t.pessimistic:
 		err = t.lockPessimistic(ctx, call, keys)
 	default:
-		if _, err = t.tx.Lock(ctx, keys); err == nil {
-			t.countLocked(keys...)
+		for _, key := range keys {
+			t.addLock(key, t.locked[string(key)])
 		}
 	}
 	return convert.Error(ctx, err)
 }
 
-// countLocked adds newly locked keys to [KVTxn.Len]. The caller holds mu.
-func (t *KVTxn) countLocked(keys ...[]byte) {
-	if t.unwritten == nil {
-		t.unwritten = map[string]struct{}{}
-	}
-	for _, key := range keys {
-		if _, err := t.tx.Written(key); err != nil {
-			t.unwritten[string(key)] = struct{}{}
+var errEmptyKey = &tikvx.Error{
+	Code: tikvx.ErrMisuse, Op: "lock", Outcome: tikvx.Aborted, Argument: "key", Text: "empty",
+}
+
+// lockCall is a pessimistic lock call in flight.
+type lockCall struct {
+	cancel context.CancelFunc
+	// done is closed when the call no longer uses tx.
+	done chan struct{}
+	// written has the keys that were written meanwhile, and so only in the mirror.
+	written []string
+}
+
+// awaitLockCall waits until no lock call is in flight. After success the caller holds mu.
+func (t *KVTxn) awaitLockCall(ctx context.Context) error {
+	for {
+		t.mu.Lock()
+		earlier := t.locking
+		if earlier == nil {
+			return nil
+		}
+		t.mu.Unlock()
+		select {
+		case <-earlier.done:
+		case <-ctx.Done():
+			return ctx.Err()
 		}
 	}
 }
 
-// lockPessimistic locks those keys that are not locked yet, and stores the results in call. The caller holds mu.
+// addLock records the lock of a key. The caller holds mu.
+func (t *KVTxn) addLock(key []byte, pessimistic bool) {
+	if t.locked == nil {
+		t.locked, t.unwritten = map[string]bool{}, map[string]struct{}{}
+	}
+	t.locked[string(key)] = pessimistic
+	if _, err := t.tx.Written(key); err != nil {
+		t.unwritten[string(key)] = struct{}{}
+	}
+}
+
+// becomePessimistic prepares the first pessimistic lock call. The caller holds mu.
+func (t *KVTxn) becomePessimistic() error {
+	t.label(t.attributes)
+	err := t.tx.Configure(tikvx.Pessimistic())
+	if err == nil {
+		t.mirror, err = newMirror(t.tx)
+	}
+	return err
+}
+
+// lockPessimistic locks those keys that are not locked yet, and stores the results in call. The caller holds mu, which
+// is released while the call waits.
 func (t *KVTxn) lockPessimistic(ctx context.Context, call *kv.LockCtx, keys [][]byte) error {
 	if call.LockOnlyIfExists && !call.ReturnValues {
 		return errors.New("LockOnlyIfExists is set for Lock Context, but ReturnValues is not set")
 	}
-	if t.locked == nil {
-		if err := t.tx.Configure(append(convert.Options[tikvx.TxnOption](t.attributes), tikvx.Pessimistic())...); err != nil {
+	if t.mirror == nil {
+		if err := t.becomePessimistic(); err != nil {
 			return err
 		}
-		t.locked = map[string]struct{}{}
 	}
 	results := make(map[string]kv.ReturnedValue, len(keys))
 	keys = slices.DeleteFunc(slices.Clone(keys), func(key []byte) bool {
@@ -81,11 +129,16 @@ func (t *KVTxn) lockPessimistic(ctx context.Context, call *kv.LockCtx, keys [][]
 		}
 		return held
 	})
-	found, err := t.acquire(ctx, call, keys)
-	if err != nil {
+	var found tikvx.Pairs
+	var err error
+	t.unlocked(ctx, func(ctx context.Context) { found, err = t.acquire(ctx, call, keys) })
+	switch {
+	case t.finished != nil:
+		return tikverr.ErrInvalidTxn
+	case err != nil:
 		return err
 	}
-	t.forUpdateTS = max(t.forUpdateTS, call.ForUpdateTS)
+	t.forUpdateTS = max(t.forUpdateTS, call.ForUpdateTS, t.startTS)
 	for _, key := range keys {
 		value, err := found.Get(key)
 		if value == nil && call.ReturnValues {
@@ -95,8 +148,7 @@ func (t *KVTxn) lockPessimistic(ctx context.Context, call *kv.LockCtx, keys [][]
 			results[string(key)] = kv.ReturnedValue{Value: value, Exists: err == nil}
 		}
 		if err == nil || !call.LockOnlyIfExists {
-			t.locked[string(key)] = struct{}{}
-			t.countLocked(key)
+			t.addLock(key, true)
 		}
 	}
 	call.ValuesLock.Lock()
@@ -108,23 +160,45 @@ func (t *KVTxn) lockPessimistic(ctx context.Context, call *kv.LockCtx, keys [][]
 	return nil
 }
 
-// lockBlindWrites locks the written keys of a pessimistic transaction that has read nothing, so that its commit
-// overwrites the versions up to forUpdateTS, as in client-go. No write can depend on an older version, so no update is
-// lost. The caller holds mu.
-func (t *KVTxn) lockBlindWrites(ctx context.Context) {
-	if t.forUpdateTS <= t.startTS || t.hasRead.Load() {
-		return
+// unlocked runs f as the lock call in flight, without mu. It then passes the writes of that time to tx. The caller
+// holds mu.
+func (t *KVTxn) unlocked(ctx context.Context, f func(context.Context)) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	call := &lockCall{cancel: cancel, done: make(chan struct{})}
+	t.locking = call
+	t.mu.Unlock()
+	defer func() {
+		t.mu.Lock()
+		for _, key := range call.written {
+			if err := apply(t.tx, []byte(key), t.mirror.values[key]); err != nil {
+				_ = t.refuse(err) // the commit returns it
+			}
+		}
+		t.locking = nil
+		close(call.done)
+	}()
+	f(ctx)
+}
+
+// checkUnchanged returns a write conflict if a key has another value at the start than at the earlier timestamp since.
+// tikvx locks at the start or later, so its conflicts do not cover that time.
+func (t *KVTxn) checkUnchanged(ctx context.Context, keys [][]byte, since uint64) error {
+	before, err := t.client.DB.SnapshotAt(tikvx.Timestamp(since)).BatchGet(ctx, keys)
+	if err != nil {
+		return err
 	}
-	var keys [][]byte
-	for w, err := range t.tx.Writes(tikvx.KeysOnly()) {
-		if err == nil && !w.Locked {
-			keys = append(keys, w.Key)
+	after, err := t.client.DB.SnapshotAt(tikvx.Timestamp(t.startTS)).BatchGet(ctx, keys)
+	if err != nil {
+		return err
+	}
+	for _, key := range keys {
+		old, _ := before.Get(key) // nil if the key does not exist
+		if value, _ := after.Get(key); !bytes.Equal(old, value) {
+			return &tikverr.ErrWriteConflict{WriteConflict: &kvrpcpb.WriteConflict{StartTs: t.startTS, Key: key}}
 		}
 	}
-	if len(keys) > 0 {
-		// After an error the commit checks these keys at the start timestamp, and reports what it finds.
-		_, _ = t.tx.Lock(ctx, keys, tikvx.NoWait(), app.LockAt(tikvx.Timestamp(t.forUpdateTS)))
-	}
+	return nil
 }
 
 // maxWait bounds a lock wait time, so that it fits into a duration.
@@ -133,7 +207,12 @@ const maxWait = int64(math.MaxInt64 / time.Millisecond / 2)
 // acquire locks keys. Without a deadline, tikvx stops waiting for a lock after its default timeout, so acquire repeats
 // the call for as long as it only waits for a live transaction.
 func (t *KVTxn) acquire(ctx context.Context, call *kv.LockCtx, keys [][]byte) (tikvx.Pairs, error) {
-	opts := []tikvx.LockOption{nil, app.LockAt(tikvx.Timestamp(cmp.Or(call.ForUpdateTS, t.startTS)))}
+	if call.ForUpdateTS != 0 && call.ForUpdateTS < t.startTS {
+		if err := t.checkUnchanged(ctx, keys, call.ForUpdateTS); err != nil {
+			return nil, err
+		}
+	}
+	opts := []tikvx.LockOption{nil, app.LockAt(tikvx.Timestamp(max(call.ForUpdateTS, t.startTS)))}
 	switch {
 	case call.LockOnlyIfExists:
 		opts = append(opts, tikvx.OnlyIfExists())
@@ -155,7 +234,7 @@ func (t *KVTxn) acquire(ctx context.Context, call *kv.LockCtx, keys [][]byte) (t
 		var e *tikvx.Error
 		switch {
 		case errors.Is(err, tikvx.ErrLocked) && wait != kv.LockNoWait:
-			return nil, tikverr.ErrLockWaitTimeout
+			return nil, convert.Wrap(tikverr.ErrLockWaitTimeout)
 		case hasDeadline || !errors.As(err, &e) || e.Code != tikvx.ErrUnavailable || e.Awaited.Holder == 0:
 			return locked.Pairs, err
 		}

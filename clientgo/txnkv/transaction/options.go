@@ -26,7 +26,8 @@ func (t *KVTxn) SetPriority(p txnutil.Priority) {
 	set(t, &t.attributes.Priority, p)
 }
 
-// SetResourceGroupName sets the resource group of later reads, and of all writes unless a key is locked already.
+// SetResourceGroupName labels later reads with a resource group, and all writes unless a key is locked already. They do
+// not wait for its quota.
 func (t *KVTxn) SetResourceGroupName(name string) {
 	t.snapshot.SetResourceGroupName(name)
 	set(t, &t.attributes.ResourceGroup, name)

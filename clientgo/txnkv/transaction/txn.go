@@ -13,22 +13,24 @@ import (
 
 	"github.com/tikv/client-go/v2/config"
 	tikverr "github.com/tikv/client-go/v2/error"
+	"github.com/tikv/client-go/v2/internal/connect"
 	"github.com/tikv/client-go/v2/internal/convert"
 	"github.com/tikv/client-go/v2/txnkv/txnsnapshot"
 )
 
 // KVTxn is a transaction. It reads its own writes, and everything else at its start timestamp, even after it has locked
-// a key. Safe for concurrent use.
+// a key. Safe for concurrent use: a lock call waits for an earlier one, and no other call waits for a lock or a commit.
 //
 // Its [tikvx.Txn] begins with the first write or lock. Until then it is only a snapshot, so any number of readers can
 // share a start timestamp, and can go on reading after Commit or Rollback.
 type KVTxn struct {
-	db       *tikvx.Client
+	client   *connect.Client
 	startTS  uint64
 	snapshot *txnsnapshot.KVSnapshot
 	// hasRead is set once snapshot may have been read.
 	hasRead atomic.Bool
 
+	// mu is not held while a call waits for a store.
 	mu sync.RWMutex
 	// tx buffers the writes and holds the locks. It is nil until the first write or lock.
 	tx *tikvx.Txn
@@ -36,25 +38,32 @@ type KVTxn struct {
 	writeCount atomic.Uint64
 	// refused is the first error of a write. It fails the commit.
 	refused error
-	// unwritten has the keys that are locked and not written.
+	// locked has the locked keys: true for a pessimistic lock, and false for an optimistic one, which tx learns of at the
+	// commit. unwritten has those that are not written.
+	locked    map[string]bool
 	unwritten map[string]struct{}
 	// forUpdateTS is the greatest timestamp of a successful pessimistic lock call.
 	forUpdateTS uint64
-	// locked has the keys with pessimistic locks. It is nil until the first pessimistic lock call.
-	locked                               map[string]struct{}
+	// mirror is nil until the first pessimistic lock call has made tx pessimistic.
+	mirror *mirror
+	// locking is the pessimistic lock call in flight, which has the sole use of tx, or nil.
+	locking                              *lockCall
 	attributes                           convert.Attributes
 	pessimistic, onePhase, async, causal bool
-	// dirty is set if the transaction has finished with writes or locks.
-	finished, dirty bool
-	commitTS        uint64
+	// finished is nil until Commit or Rollback is called. That call then has the sole use of tx.
+	finished *totals
+	commitTS uint64
 }
 
 // New returns a transaction of a tikvx client. startTS comes from PD, or is math.MaxUint64 for a transaction that reads
 // the newest versions and cannot commit writes.
-func New(db *tikvx.Client, startTS uint64) *KVTxn {
+func New(db *tikvx.Client, startTS uint64) *KVTxn { return Begin(connect.Wrap(db), startTS) }
+
+// Begin is [New] for this module's stores, whose Close ends the transaction's reads and lock waits.
+func Begin(c *connect.Client, startTS uint64) *KVTxn {
 	defaults := config.GetGlobalConfig()
 	return &KVTxn{
-		db: db, startTS: startTS, snapshot: txnsnapshot.New(db, startTS),
+		client: c, startTS: startTS, snapshot: txnsnapshot.At(c, startTS),
 		onePhase: defaults.Enable1PC, async: defaults.EnableAsyncCommit,
 	}
 }
@@ -84,19 +93,19 @@ func set[T any](t *KVTxn, field *T, value T) {
 }
 
 // Valid reports whether neither Commit nor Rollback was called.
-func (t *KVTxn) Valid() bool { return !get(t, &t.finished) }
+func (t *KVTxn) Valid() bool { return get(t, &t.finished) == nil }
 
 // begin creates tx if there is none. The caller holds mu.
 func (t *KVTxn) begin(ctx context.Context) (err error) {
 	switch {
-	case t.finished:
+	case t.finished != nil:
 		return tikverr.ErrInvalidTxn
 	case t.tx != nil:
 		return nil
 	case t.startTS == math.MaxUint64:
-		t.tx, err = t.db.Begin(ctx) // only as a buffer
+		t.tx, err = t.client.DB.Begin(ctx) // only as a buffer
 	default:
-		t.tx, err = t.db.Begin(ctx, tikvx.StartAt(tikvx.Timestamp(t.startTS)))
+		t.tx, err = t.client.DB.Begin(ctx, tikvx.StartAt(tikvx.Timestamp(t.startTS)))
 	}
 	// The reads go past tx. The call of Snapshot counts as one, so tx never overwrites a newer version of an unlocked
 	// key, whatever the client's defaults are. A serializable transaction has no snapshot.
@@ -108,4 +117,4 @@ func (t *KVTxn) begin(ctx context.Context) (err error) {
 }
 
 // errSerializable rejects the writes and locks of a client whose transactions must be serializable.
-var errSerializable = fmt.Errorf("%w: client-go's transactions cannot be Serializable", tikvx.ErrMisuse)
+var errSerializable = fmt.Errorf("%w: client-go's transactions cannot be serializable", tikvx.ErrMisuse)

@@ -60,7 +60,7 @@ func (s *KVSnapshot) iterate(start, end []byte, reverse bool) (Iterator, error) 
 	if convert.EmptyRange(start, end) {
 		return &Scanner{pairs: new(tikvx.Iterator)}, nil
 	}
-	ctx := context.Background() // the default timeout limits each page
+	ctx := s.client.Context() // the default timeout limits each page
 	view, err := s.current(ctx, true)
 	if err != nil {
 		return nil, convert.Error(ctx, err)

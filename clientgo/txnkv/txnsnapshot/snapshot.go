@@ -12,6 +12,7 @@ import (
 	"github.com/tikvx/tikvx"
 
 	tikverr "github.com/tikv/client-go/v2/error"
+	"github.com/tikv/client-go/v2/internal/connect"
 	"github.com/tikv/client-go/v2/internal/convert"
 	"github.com/tikv/client-go/v2/kv"
 	"github.com/tikv/client-go/v2/txnkv/txnutil"
@@ -30,7 +31,7 @@ const (
 // KVSnapshot reads transactional keys at one timestamp, and caches the results of Get and BatchGet. At math.MaxUint64
 // each call reads the newest versions. A setter affects later calls. Safe for concurrent use.
 type KVSnapshot struct {
-	db *tikvx.Client
+	client *connect.Client
 
 	mu       sync.Mutex
 	settings settings
@@ -51,8 +52,11 @@ type settings struct {
 }
 
 // New returns the snapshot of a tikvx client at ts.
-func New(db *tikvx.Client, ts uint64) *KVSnapshot {
-	return &KVSnapshot{db: db, settings: settings{ts: ts}}
+func New(db *tikvx.Client, ts uint64) *KVSnapshot { return At(connect.Wrap(db), ts) }
+
+// At is [New] for this module's stores, whose Close ends the snapshot's reads.
+func At(c *connect.Client, ts uint64) *KVSnapshot {
+	return &KVSnapshot{client: c, settings: settings{ts: ts}}
 }
 
 // set changes a field of the settings.
@@ -76,7 +80,7 @@ func (s *KVSnapshot) SetPriority(p txnutil.Priority) { set(s, &s.settings.Priori
 // SetNotFillCache keeps reads from filling the stores' block caches.
 func (s *KVSnapshot) SetNotFillCache(on bool) { set(s, &s.settings.notFillCache, on) }
 
-// SetResourceGroupName sets the resource group that pays for reads.
+// SetResourceGroupName labels reads with a resource group. They do not wait for its quota.
 func (s *KVSnapshot) SetResourceGroupName(name string) { set(s, &s.settings.ResourceGroup, name) }
 
 // SetResourceGroupTag sets the tag under which stores account for reads.
@@ -125,10 +129,11 @@ func (s *KVSnapshot) options() []tikvx.SnapshotOption {
 	if policy, ok := replicaPolicies[set.replicas]; ok {
 		opts = append(opts, tikvx.ReplicaRead(policy))
 	}
-	if set.stale {
+	stale := set.stale && !newest // only the leader has the newest versions
+	if stale {
 		opts = append(opts, tikvx.StaleRead())
 	}
-	if len(s.labels) > 0 && (set.stale || set.replicas.IsFollowerRead()) {
+	if len(s.labels) > 0 && (stale || set.replicas.IsFollowerRead()) {
 		opts = append(opts, tikvx.PreferStores(s.labels))
 	}
 	if set.notFillCache {
@@ -150,12 +155,12 @@ func (s *KVSnapshot) current(ctx context.Context, multiKey bool) (*tikvx.Snapsho
 	if multiKey && s.settings.ts == math.MaxUint64 {
 		opts := s.options()
 		s.mu.Unlock()
-		return s.db.Snapshot(ctx, opts...)
+		return s.client.DB.Snapshot(ctx, opts...)
 	}
 	defer s.mu.Unlock()
 	if s.view == nil {
 		// tikvx rejects the timestamp 0. Nothing is committed at 1 either.
-		s.view = s.db.SnapshotAt(tikvx.Timestamp(max(s.settings.ts, 1)), s.options()...)
+		s.view = s.client.DB.SnapshotAt(tikvx.Timestamp(max(s.settings.ts, 1)), s.options()...)
 	}
 	return s.view, nil
 }
@@ -165,6 +170,8 @@ func (s *KVSnapshot) get(ctx context.Context, key []byte, withTS bool) (kv.Value
 	if len(key) == 0 {
 		return kv.ValueEntry{}, tikverr.ErrNotExist
 	}
+	ctx, release := s.client.UntilClose(ctx)
+	defer release()
 	var v tikvx.Version
 	view, err := s.current(ctx, false)
 	switch {
@@ -193,6 +200,8 @@ func batchGet[V any](
 			found[string(key)] = result(kv.ValueEntry{Value: value, CommitTS: uint64(ts)})
 		}
 	}
+	ctx, release := s.client.UntilClose(ctx)
+	defer release()
 	view, err := s.current(ctx, true)
 	switch {
 	case err != nil:

@@ -1,0 +1,55 @@
+package clientgo_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+
+	"github.com/tikv/client-go/v2/rawkv"
+	"github.com/tikv/client-go/v2/txnkv"
+)
+
+func TestRawDeleteRangeWithEmptyBounds(t *testing.T) {
+	runRaw(t, sim.Config{}, func(w *simtest.World, c *rawkv.Client) {
+		keys := [][]byte{[]byte("a"), []byte("b"), []byte("c")}
+		w.NoErr(c.BatchPut(w.Context(), keys, keys))
+		w.NoErr(c.DeleteRange(w.Context(), keys[2], nil))
+		w.NoErr(c.DeleteRange(w.Context(), nil, keys[1]))
+		require.Equal(w, [][]byte{nil, keys[1], nil}, must(c.BatchGet(w.Context(), keys)))
+		w.NoErr(c.DeleteRange(w.Context(), []byte(""), nil))
+		require.Equal(w, valueEntry, must(c.Get(w.Context(), keys[1])) == nil)
+	})
+}
+
+func TestDeleteRangeRejectsWhatClientGoNeverCompletes(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
+		ctx, left := w.Context(), func() []string { return pairs(w, must(write(w, c).Iter(nil, nil))) }
+		w.NoErr(write(w, c, "a", "b", "c").Commit(ctx))
+		require.ErrorContains(w, errOf(c.DeleteRange(ctx, nil, []byte{}, 1)), "both bounds")
+		require.ErrorContains(w, c.UnsafeDestroyRange(ctx, []byte{}, nil), "both bounds")
+		require.ErrorContains(w, errOf(c.DeleteRange(ctx, []byte("a"), []byte("z"), 0)), "concurrency")
+		require.Len(w, left(), 3)
+		w.NoErr(errOf(c.DeleteRange(ctx, []byte("c"), nil, 1)))
+		w.NoErr(c.UnsafeDestroyRange(ctx, nil, []byte("b")))
+		require.Equal(w, []string{"b=b"}, left())
+	})
+}
+
+func TestTwoEmptyBoundsAreTheWholeKeyspace(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
+		w.NoErr(write(w, c, "a").Commit(w.Context()))
+		w.NoErr(errOf(c.DeleteRange(w.Context(), nil, nil, 1)))
+		require.Empty(w, pairs(w, must(write(w, c).Iter(nil, nil))))
+	}, tikvx.WithKeyspace("DEFAULT"))
+}
+
+func TestChecksumCountsTheKeyspacePrefix(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, txns *txnkv.Client) {
+		c := rawkv.Wrap(txnkv.Unwrap(txns))
+		w.NoErr(c.Put(w.Context(), []byte("ab"), []byte("cde")))
+		require.EqualValues(w, 4+2+3, must(c.Checksum(w.Context(), []byte("a"), []byte("b"))).TotalBytes)
+	}, tikvx.WithKeyspace("DEFAULT"))
+}

@@ -1,0 +1,118 @@
+package transaction
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app"
+
+	tikverr "github.com/tikv/client-go/v2/error"
+)
+
+// buffer reads a transaction's writes.
+type buffer interface {
+	Len() int
+	Size() int
+	// Written returns the write of a key, or tikvx.ErrNotFound.
+	Written(key []byte) (app.Write, error)
+	// page returns the first writes of a range. It returns fewer than n only if the range has no more.
+	page(r tikvx.KeyRange, reverse bool, n int) ([]app.Write, error)
+}
+
+// buffer returns the transaction's writes, or nil if it has not written or locked. The caller holds mu.
+func (t *KVTxn) buffer() buffer {
+	switch {
+	case t.finished != nil:
+		return t.finished
+	case t.locking != nil:
+		return t.mirror
+	case t.tx != nil:
+		return txnBuffer{t.tx}
+	}
+	return nil
+}
+
+// txnBuffer is the buffer of a tikvx transaction.
+type txnBuffer struct{ *tikvx.Txn }
+
+func (b txnBuffer) page(r tikvx.KeyRange, reverse bool, n int) (writes []app.Write, _ error) {
+	opts := []tikvx.ScanOption{tikvx.Range(r.Start, r.End), tikvx.Limit(n)}
+	if reverse {
+		opts = append(opts, tikvx.Reverse())
+	}
+	for w, err := range b.Writes(opts...) {
+		if err != nil {
+			return nil, err
+		}
+		writes = append(writes, w)
+	}
+	return writes, nil
+}
+
+// mirror is a copy of a pessimistic transaction's writes. A tikvx transaction rejects all other calls during a lock
+// call, and client-go's does not, so the mirror is the buffer meanwhile.
+type mirror struct {
+	// values is nil for a deleted key.
+	values map[string][]byte
+	size   int
+}
+
+// newMirror copies the writes of tx.
+func newMirror(tx *tikvx.Txn) (*mirror, error) {
+	m := &mirror{values: make(map[string][]byte, tx.Len())}
+	for w, err := range tx.Writes() {
+		if err != nil {
+			return nil, err
+		}
+		m.set(w.Key, w.Value)
+	}
+	return m, nil
+}
+
+// set records a write. An empty value is a deletion.
+func (m *mirror) set(key, value []byte) {
+	old, found := m.values[string(key)]
+	if !found {
+		m.size += len(key)
+	}
+	m.size += len(value) - len(old)
+	m.values[string(key)] = append([]byte(nil), value...)
+}
+
+func (m *mirror) Len() int  { return len(m.values) }
+func (m *mirror) Size() int { return m.size }
+
+func (m *mirror) Written(key []byte) (app.Write, error) {
+	value, found := m.values[string(key)]
+	if !found {
+		return app.Write{}, tikvx.ErrNotFound
+	}
+	return app.Write{Key: bytes.Clone(key), Value: bytes.Clone(value), Deleted: value == nil}, nil
+}
+
+// page returns the whole range, because each call must search and sort all keys.
+func (m *mirror) page(r tikvx.KeyRange, reverse bool, _ int) (writes []app.Write, _ error) {
+	for key, value := range m.values {
+		if key >= string(r.Start) && (len(r.End) == 0 || key < string(r.End)) {
+			writes = append(writes, app.Write{Key: []byte(key), Value: bytes.Clone(value), Deleted: value == nil})
+		}
+	}
+	slices.SortFunc(writes, func(a, b app.Write) int { return bytes.Compare(a.Key, b.Key) })
+	if reverse {
+		slices.Reverse(writes)
+	}
+	return writes, nil
+}
+
+// totals is the buffer of a finished transaction, whose writes can no longer be read.
+type totals struct{ length, size int }
+
+func (f *totals) Len() int  { return f.length }
+func (f *totals) Size() int { return f.size }
+
+func (*totals) Written([]byte) (app.Write, error) { return app.Write{}, tikverr.ErrInvalidTxn }
+
+func (*totals) page(tikvx.KeyRange, bool, int) ([]app.Write, error) {
+	return nil, tikverr.ErrInvalidTxn
+}
