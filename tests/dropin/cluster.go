@@ -24,11 +24,14 @@ type cluster struct {
 // controlPattern matches the note in which tikvx serve names its control port.
 var controlPattern = regexp.MustCompile(`control port at (http://[^\s;]+)`)
 
-// startCluster starts a cluster whose regions divide the program's keys.
-func startCluster(ctx context.Context, server string, raw bool) (*cluster, error) {
+// startCluster starts a cluster for a part's keys, whose regions divide them.
+func startCluster(ctx context.Context, server string, p part) (*cluster, error) {
 	ctx, cancel := context.WithCancel(ctx)
-	serve := exec.CommandContext(ctx, server, "serve", "--listen", "127.0.0.1:0", "--control", "127.0.0.1:0",
-		"--raw="+strconv.FormatBool(raw))
+	mode := "--raw=" + strconv.FormatBool(p.raw)
+	if p.keyspace {
+		mode = "--api=v2"
+	}
+	serve := exec.CommandContext(ctx, server, "serve", "--listen", "127.0.0.1:0", "--control", "127.0.0.1:0", mode)
 	stdout, errOut := serve.StdoutPipe()
 	stderr, errErr := serve.StderrPipe()
 	if err := errors.Join(errOut, errErr, serve.Start()); err != nil {
@@ -44,12 +47,22 @@ func startCluster(ctx context.Context, server string, raw bool) (*cluster, error
 	err := fmt.Errorf("tikvx serve did not start: %s", note)
 	if found := controlPattern.FindStringSubmatch(note); found != nil {
 		c.pd, c.control = strings.TrimSpace(pd), found[1]
-		err = errors.Join(c.post("split", `{"key": "c"}`), c.post("split", `{"key": "dm"}`), c.post("split", `{"key": "g"}`))
+		err = split(ctx, server, c.pd, p)
 	}
 	if err != nil {
 		c.stop()
 	}
 	return c, err
+}
+
+// split divides a part's keys among four regions.
+func split(ctx context.Context, server, pd string, p part) error {
+	args := []string{server, "split", "--pd", pd, "--raw=" + strconv.FormatBool(p.raw), "c", "dm", "g"}
+	if p.keyspace {
+		args = append(args, "--keyspace", "DEFAULT")
+	}
+	_, err := command(ctx, ".", nil, args...)
+	return err
 }
 
 // post calls the control API.
@@ -66,14 +79,19 @@ func (c *cluster) post(path, body string) error {
 	return err
 }
 
-// runCalls runs the program's calls of one kind of keys on a new cluster, and returns its lines.
-func runCalls(ctx context.Context, server, program, kind string) ([]string, error) {
-	c, err := startCluster(ctx, server, kind == "raw")
+// runServed runs a part of the program on a new cluster, and returns its lines.
+func runServed(ctx context.Context, server, program string, p part) ([]string, error) {
+	c, err := startCluster(ctx, server, p)
 	if err != nil {
 		return nil, err
 	}
 	defer c.stop()
-	out, err := command(ctx, ".", nil, program, kind, c.pd)
+	return runPart(ctx, program, c.pd, p, "-control="+c.control)
+}
+
+// runPart runs a part of the program with a flag, and returns its lines.
+func runPart(ctx context.Context, program, pd string, p part, flag string) ([]string, error) {
+	out, err := command(ctx, ".", nil, program, flag, "-keyspace="+strconv.FormatBool(p.keyspace), p.name, pd)
 	return strings.Split(strings.TrimSpace(out), "\n"), err
 }
 
@@ -83,7 +101,7 @@ const faultTime = 4 * time.Second
 // runBank runs the program's bank under faults, and returns its audit. It fails unless the audit has commits, unknown
 // outcomes and nothing wrong.
 func runBank(ctx context.Context, server, program string) (string, error) {
-	c, err := startCluster(ctx, server, false)
+	c, err := startCluster(ctx, server, part{})
 	if err != nil {
 		return "", err
 	}

@@ -4,30 +4,70 @@
 // It builds the folder program against both generations of client-go and against the module, runs each build on a new
 // cluster of tikvx serve, and compares their lines. differences.tsv lists the lines that must differ, with the reasons.
 // The module's builds also run a bank under faults. One of them gets the module from a clone, and the other from a tag.
+//
+// With -txn, -raw or -v2 it compares on real clusters instead, without outages and the bank. It deletes all their keys.
 package main
 
 import (
 	"context"
-	_ "embed"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/signal"
 	"path/filepath"
-	"strings"
 	"sync"
 	"time"
 )
 
-// differencesTSV has a line for each known difference: the label of the program's line, a tab, and the reason.
-//
-//go:embed differences.tsv
-var differencesTSV string
+// The PD endpoints of real clusters.
+var (
+	realTxn = flag.String("txn", "", "PD of a cluster with API v1, which is emptied")
+	realRaw = flag.String("raw", "", "PD of a cluster with API v1, enable-ttl and no resolved-ts, which is emptied")
+	realV2  = flag.String("v2", "", "PD of a cluster with API v2, whose default keyspace is emptied")
+)
+
+func onRealClusters() bool { return *realTxn+*realRaw+*realV2 != "" }
+
+// part is a part of the program, with the kind of cluster that it needs.
+type part struct {
+	name                  string
+	raw, keyspace, outage bool
+}
+
+var parts = []part{
+	{name: "txn"}, {name: "raw", raw: true}, {name: "concurrent"},
+	{name: "txn-extremes"}, {name: "raw-extremes", raw: true},
+	{name: "txn-extremes", keyspace: true}, {name: "raw-extremes", raw: true, keyspace: true},
+	{name: "hang", keyspace: true, outage: true}, {name: "crash", keyspace: true, outage: true},
+	{name: "freeze", keyspace: true, outage: true},
+}
+
+func (p part) String() string {
+	if p.keyspace && !p.outage {
+		return p.name + " v2"
+	}
+	return p.name
+}
+
+// realPD returns the endpoint of the real cluster for a part, or "".
+func (p part) realPD() string {
+	switch {
+	case p.outage:
+		return ""
+	case p.keyspace:
+		return *realV2
+	case p.raw:
+		return *realRaw
+	}
+	return *realTxn
+}
 
 // timeout limits the whole run, including the downloads.
 const timeout = 20 * time.Minute
 
 func main() {
+	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	err := run(ctx)
@@ -54,18 +94,18 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	known := map[string]int{} // counts how often each known difference occurs
-	for line := range strings.Lines(differencesTSV) {
-		label, _, _ := strings.Cut(line, "\t")
-		known[label] = 0
-	}
+	known := knownDifferences()
 	var problems []error
 	for _, g := range generations {
-		problems = append(problems, g.check(ctx, server, known)...)
+		if onRealClusters() {
+			problems = append(problems, g.checkReal(ctx, server, known)...)
+		} else {
+			problems = append(problems, g.check(ctx, server, known)...)
+		}
 	}
-	for label, n := range known {
-		if n == 0 {
-			problems = append(problems, fmt.Errorf("differences.tsv lists %q, which does not differ", label))
+	for _, d := range known {
+		if d.seen == 0 && !onRealClusters() {
+			problems = append(problems, fmt.Errorf("differences.tsv lists %q, which does not differ", d.label))
 		}
 	}
 	if err := errors.Join(problems...); err != nil {
@@ -75,46 +115,59 @@ func run(ctx context.Context) error {
 	return nil
 }
 
-// check compares a generation's two programs, and runs the module's bank. The calls mostly wait, so they run
+// outputs has the lines or the errors of client-go's program and of the module's.
+type outputs struct {
+	lines [2][]string
+	errs  [2]error
+}
+
+// check compares a generation's two programs, and runs the module's bank. The parts mostly wait, so they run
 // concurrently.
-func (g generation) check(ctx context.Context, server string, known map[string]int) (problems []error) {
-	kinds := []string{"txn", "raw"}
-	var lines [2][2][]string
-	var errs [2][2]error
+func (g generation) check(ctx context.Context, server string, known []*difference) (problems []error) {
+	results := make([]outputs, len(parts))
 	var runs sync.WaitGroup
-	for k, kind := range kinds {
-		for p, program := range []string{g.clientGo, g.module} {
-			runs.Go(func() { lines[k][p], errs[k][p] = runCalls(ctx, server, program, kind) })
+	for i, p := range parts {
+		for side, program := range []string{g.clientGo, g.module} {
+			runs.Go(func() { results[i].lines[side], results[i].errs[side] = runServed(ctx, server, program, p) })
 		}
-	}
-	runs.Wait()
-	for k, kind := range kinds {
-		found := []error{errors.Join(errs[k][:]...)}
-		if found[0] == nil {
-			found = compare(lines[k][0], lines[k][1], known)
-		}
-		fmt.Printf("%-10s %-4s calls=%d differences=%d\n", g.name, kind, len(lines[k][0]), len(found))
-		problems = append(problems, found[:min(len(found), 10)]...)
 	}
 	audit, err := runBank(ctx, server, g.module)
+	runs.Wait()
+	for i, p := range parts {
+		problems = append(problems, g.report(p, results[i], known)...)
+	}
 	fmt.Printf("%-10s bank %s\n", g.name, audit)
 	return append(problems, err)
 }
 
-// compare returns the differences between two outputs, apart from the known ones, which it counts.
-func compare(theirs, ours []string, known map[string]int) (found []error) {
-	if len(theirs) != len(ours) {
-		found = append(found, fmt.Errorf("client-go has printed %d lines, the module %d", len(theirs), len(ours)))
-	}
-	for i := range min(len(theirs), len(ours)) {
-		label, _, _ := strings.Cut(theirs[i], ":")
-		switch _, listed := known[label]; {
-		case theirs[i] == ours[i]:
-		case listed:
-			known[label]++
-		default:
-			found = append(found, fmt.Errorf("client-go:  %.400s\nthe module: %.400s", theirs[i], ours[i]))
+// checkReal compares a generation's two programs on the real clusters, one run after the other.
+func (g generation) checkReal(ctx context.Context, server string, known []*difference) (problems []error) {
+	for _, p := range parts {
+		pd := p.realPD()
+		if pd == "" {
+			continue
 		}
+		if err := split(ctx, server, pd, p); err != nil {
+			return append(problems, err)
+		}
+		var result outputs
+		for side, program := range []string{g.clientGo, g.module} {
+			result.lines[side], result.errs[side] = runPart(ctx, program, pd, p, "-spare")
+		}
+		problems = append(problems, g.report(p, result, known)...)
 	}
-	return found
+	return problems
+}
+
+// report prints the totals of a part, and returns its first differences.
+func (g generation) report(p part, result outputs, known []*difference) (problems []error) {
+	found := []error{errors.Join(result.errs[:]...)}
+	if found[0] == nil {
+		found = compare(result.lines[0], result.lines[1], known)
+	}
+	fmt.Printf("%-10s %-15s calls=%d differences=%d\n", g.name, p, len(result.lines[0]), len(found))
+	for _, err := range found[:min(len(found), 10)] {
+		problems = append(problems, fmt.Errorf("%s %s:\n%w", g.name, p, err))
+	}
+	return problems
 }

@@ -57,12 +57,15 @@ func writeWhileIterating(c *txnkv.Client, seed int) {
 	var pairs [][]byte
 	for ; it.Valid(); ok(it.Next()) {
 		pairs = append(pairs, slices.Clone(it.Key()), slices.Clone(it.Value()))
-		switch d.IntN(2 + seed%40) {
+		switch d.IntN(3 + seed%40) {
 		case 0:
 			ok(txn.Set(d.key(), d.value()))
 		case 1:
 			ok(txn.Delete(d.key()))
+		case 2:
+			ok(txn.Set(it.Key(), d.value()))
 		}
+		pairs = append(pairs, slices.Clone(it.Value()))
 	}
 	it.Close()
 	show(fmt.Sprintf("seed %d iter while writing", seed), pairs, txn.Rollback())

@@ -58,6 +58,21 @@ func locks(c *txnkv.Client) {
 	ok(write(c, "x/5").Commit(ctx))
 	show("pessimistic write of a changed key without its lock", lock(partly, now(c), 1000, "x/6"), partly.Commit(ctx))
 
+	early := now(c)
+	ok(write(c, "x/early").Commit(ctx))
+	late := pessimistic(c)
+	show("lock before the start", lock(late, early, kv.LockNoWait, "x/1"),
+		late.LockKeys(ctx, kv.NewLockCtx(early, kv.LockNoWait, time.Now()), []byte("x/early")) != nil, late.Commit(ctx))
+	for _, changed := range []string{"x/other", "x/optimistic"} {
+		mixed := write(c, "x/mixed")
+		ok(mixed.LockKeysWithWaitTime(ctx, kv.LockNoWait, []byte("x/optimistic")))
+		mixed.SetPessimistic(true)
+		show("pessimistic after an optimistic lock", lock(mixed, now(c), kv.LockNoWait, "x/mixed"),
+			lock(mixed, now(c), kv.LockNoWait, "x/optimistic"), mixed.Len())
+		ok(write(c, changed).Commit(ctx))
+		show("commit with both kinds of lock after a write of "+changed, mixed.Commit(ctx) == nil)
+	}
+
 	victim := make(chan bool)
 	txns := []*txnkv.KVTxn{pessimistic(c), pessimistic(c)}
 	for i, txn := range txns {

@@ -1,20 +1,24 @@
 // Command program is written for client-go, and is built both against it and against the module clientgo.
 //
-// "program txn PD" and "program raw PD" print one line "label: result" for each call. Equal seeds make equal calls.
-// "program bank PD" transfers money until its standard input ends, and audits the result.
+// "program PART PD" prints one line "label: result" for each call of a part. Equal seeds make equal calls. Most parts
+// first delete all keys. "program bank PD" transfers money until its standard input ends, and audits the result.
 package main
 
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
 
+	"github.com/pingcap/kvproto/pkg/kvrpcpb"
 	"github.com/pingcap/log"
 	tikverr "github.com/tikv/client-go/v2/error"
+	"github.com/tikv/client-go/v2/rawkv"
+	"github.com/tikv/client-go/v2/txnkv"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 )
 
 // seeds is the number of sequences of random calls.
@@ -22,9 +26,35 @@ const seeds = 80
 
 var ctx = context.Background()
 
+var (
+	keyspace = flag.Bool("keyspace", false, "use the default keyspace of API v2")
+	spare    = flag.Bool("spare", false, "omit the calls with which client-go crashes a real TiKV, or leaves it unusable")
+	control  = flag.String("control", "", "the URL of the control port of tikvx serve, for outages")
+)
+
 func main() {
 	log.ReplaceGlobals(zap.NewNop(), &log.ZapProperties{Level: zap.NewAtomicLevel()})
-	map[string]func(pd []string){"txn": runTxn, "raw": runRaw, "bank": runBank}[os.Args[1]](os.Args[2:])
+	flag.Parse()
+	map[string]func(pd []string){
+		"txn": runTxn, "raw": runRaw, "bank": runBank, "txn-extremes": runTxnExtremes, "raw-extremes": runRawExtremes,
+		"concurrent": runConcurrent, "hang": outage("hang"), "crash": outage("crash"), "freeze": outage("freeze"),
+	}[flag.Arg(0)](flag.Args()[1:])
+}
+
+func apiVersion() kvrpcpb.APIVersion {
+	if *keyspace {
+		return kvrpcpb.APIVersion_V2
+	}
+	return kvrpcpb.APIVersion_V1
+}
+
+func openTxn(pd []string) *txnkv.Client {
+	return must(txnkv.NewClient(pd, txnkv.WithAPIVersion(apiVersion())))
+}
+
+func openRaw(pd []string) *rawkv.Client {
+	return must(rawkv.NewClientWithOpts(ctx, pd, rawkv.WithAPIVersion(apiVersion()),
+		rawkv.WithGRPCDialOptions(grpc.WithUserAgent("dropin"))))
 }
 
 // show prints the results of a call. It tells nil from empty, and prints an error as its kind.
@@ -68,7 +98,7 @@ func kind(err error) string {
 	case err == tikverr.ErrNotExist, err == tikverr.ErrInvalidTxn, err == tikverr.ErrCannotSetNilValue:
 		return "identical to " + err.Error()
 	case errors.Is(err, tikverr.ErrLockAcquireFailAndNoWaitSet), errors.Is(err, tikverr.ErrLockWaitTimeout):
-		return "is " + err.Error()
+		return fmt.Sprint("wraps ", errors.Unwrap(err), ": ", err)
 	case errors.As(err, &conflict):
 		return fmt.Sprintf("%.16s later=%t", err.Error(), conflict.ConflictCommitTs > conflict.StartTs)
 	case errors.As(err, new(*tikverr.ErrDeadlock)):

@@ -58,6 +58,12 @@ func txnMistakes(c *txnkv.Client) {
 	pairs, err = drain(it, err, 5)
 	show("scan of the newest versions", pairs, err)
 	show("write at the newest versions", newest.Set(key, key), newest.IsReadOnly(), newest.Commit(ctx))
+	labelled := pessimistic(c, "y/labelled")
+	labelled.SetResourceGroupName("no such group")
+	labelled.SetResourceGroupTag([]byte("\xff"))
+	labelled.SetPriority(7)
+	value, err = get(labelled, key)
+	show("labels", value, err, lock(labelled, now(c), kv.LockNoWait, "y/labelled"), labelled.Commit(ctx))
 	ts := now(c)
 	for range 2 {
 		value, err = get(must(c.Begin(tikv.WithStartTS(ts))), key)

@@ -12,7 +12,8 @@ import (
 )
 
 func runTxn(pd []string) {
-	c := must(txnkv.NewClient(pd))
+	c := openTxn(pd)
+	txnStore{c}.reset(nil)
 	for seed := range seeds {
 		randomTxn(c, seed)
 	}
