@@ -144,6 +144,11 @@ import (
 // [app.Client.Limits] returns the size limits of the client's transactions, with the
 // defaults filled in.
 //
+//	func (*Client) Keyspace() string
+//
+// [app.Client.Keyspace] returns the name given to [WithKeyspace], or "" without that
+// option.
+//
 //	func (*Client) FlightRecord() io.Reader
 //
 // [app.Client.FlightRecord] returns the events kept by [WithFlightRecorder], as text.
