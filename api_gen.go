@@ -766,7 +766,12 @@ type TxnOption = app.TxnOption
 //
 // A Pessimistic transaction can see a state that never existed, because a lock call reads
 // newer data than earlier reads. Update validates such reads before it returns its
-// function's error. After [app.Client.Begin], only a commit proves them.
+// function's error, or the commit's [ErrKeyExists] or [ErrAssertion]. After
+// [app.Client.Begin], only a successful commit proves them.
+//
+// Writers do not wait for a transaction that has only read their keys, so quick writers
+// can starve a slow transaction. Such a transaction should be Pessimistic, and read the
+// keys that often change with [app.Txn.BatchGetForUpdate].
 //
 // [Pipelined], [app.Txn.Advance], [app.LockAt] and the reads of [app.Txn.Snapshot] fail
 // with [ErrMisuse], because the commit could not repeat their reads. Reads from other
@@ -1666,9 +1671,9 @@ type Checksum = app.Checksum
 //		// CallOnly is set for ErrDeadlock if the cycle waits for a lock that the failed call, or
 //		// its Txn.Statement, has taken and now releases. Repeating that call or statement can then
 //		// succeed. Otherwise the cycle waits for an earlier lock, and ends only with the
-//		// transaction. For ErrConflict it is set if a lock call outside a Statement has failed,
-//		// and the transaction can still commit: the call can succeed after Txn.Advance, or with a
-//		// newer LockAt.
+//		// transaction. For ErrConflict it is set if the failed lock call has LockAt or follows
+//		// Txn.Advance, is outside a Statement, and the transaction can still commit. The call can
+//		// then succeed with a newer LockAt, or after another Advance.
 //		CallOnly bool
 //		// Keys has the outcome for each key of a raw batch, in key order.
 //		Keys []KeyOutcome
@@ -1689,7 +1694,9 @@ type Checksum = app.Checksum
 //		// bytes. Keys and values in it are replaced by "?".
 //		Detail string
 //
-//		// Err is the context's cause, or the error of an adapter or an AdmitHook, or nil.
+//		// Err is the context's cause, or the error of an adapter or an AdmitHook, or nil. If a
+//		// call has retried until its time ran out, and has written nothing, Err also has the error
+//		// that caused the last retry. Key and Range are then those of that error.
 //		Err error
 //	}
 //
