@@ -82,12 +82,7 @@ func runSeed(seed uint64, trace io.Writer, wrap func(sim.Chooser) sim.Chooser) R
 		crossings, committed = runKeyspaceScenario(seed, trace, app.WithVisitor(&r.triples))
 		r.observer.marks[MarkNeighbours] = uint64(committed)
 	}
-	if seed%deadlockSeeds == 1 {
-		r.report.Wrong = append(r.report.Wrong, runDeadlockScenario(seed, trace, app.WithVisitor(&r.triples)).violations...)
-	}
-	if seed%contenderSeeds == 4 {
-		r.report.Wrong = append(r.report.Wrong, runContenderScenario(seed, trace, app.WithVisitor(&r.triples)).violations...)
-	}
+	r.report.Wrong = append(r.report.Wrong, runContentionScenarios(seed, trace, app.WithVisitor(&r.triples))...)
 	r.report.Wrong = append(r.report.Wrong, runRoutingScenarios(seed, trace, app.WithVisitor(&r.triples))...)
 	unhealthy := runUnhealthyScenario(seed, trace, app.WithVisitor(&r.triples))
 	if seed%longLivedSeeds == 6 {
@@ -111,6 +106,17 @@ func runSeed(seed uint64, trace io.Writer, wrap func(sim.Chooser) sim.Chooser) R
 	r.report.Counts = r.world.Counts()
 	r.report.Events, r.report.Hash = r.world.Events(), r.world.Hash()
 	return r.report
+}
+
+// runContentionScenarios runs those scenarios about the progress of contending transactions that the seed selects.
+func runContentionScenarios(seed uint64, trace io.Writer, opts ...app.ClientOption) (violations []string) {
+	if seed%deadlockSeeds == 1 {
+		violations = runDeadlockScenario(seed, trace, opts...).violations
+	}
+	if seed%contenderSeeds == 4 {
+		violations = append(violations, runContenderScenario(seed, trace, opts...).violations...)
+	}
+	return violations
 }
 
 // runRoutingScenarios runs those scenarios about finding regions and stores that the seed selects.
