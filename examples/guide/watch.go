@@ -9,20 +9,13 @@ import (
 // mirror keeps a copy of the keys with a prefix until ctx ends. It calls use whenever the copy equals the snapshot at a
 // later timestamp.
 func mirror(ctx context.Context, db *tikvx.Client, prefix []byte, use func(map[string]string, tikvx.Timestamp)) error {
-	snap, err := db.Snapshot(ctx)
-	if err != nil {
-		return err
-	}
 	pairs := map[string]string{}
-	for kv, err := range snap.Scan(ctx, tikvx.Prefix(prefix)) {
+	for batch, err := range db.Follow(ctx, tikvx.PrefixRange(prefix), 0) {
 		if err != nil {
 			return err
 		}
-		pairs[string(kv.Key)] = string(kv.Value)
-	}
-	for batch, err := range db.Watch(ctx, tikvx.PrefixRange(prefix), snap.TS()) {
-		if err != nil {
-			return err // after ErrTooOld, start again with a new snapshot
+		if batch.Reset {
+			clear(pairs)
 		}
 		for _, c := range batch.Changes {
 			if c.Deleted {
@@ -31,7 +24,9 @@ func mirror(ctx context.Context, db *tikvx.Client, prefix []byte, use func(map[s
 				pairs[string(c.Key)] = string(c.Value)
 			}
 		}
-		use(pairs, batch.Through)
+		if batch.Through != 0 {
+			use(pairs, batch.Through)
+		}
 	}
 	return nil
 }

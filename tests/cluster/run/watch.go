@@ -16,14 +16,19 @@ import (
 const catchUpWithin = 90 * time.Second
 
 // watchCounts counts the changes that the mirrors have received, and compares them with the stores' versions.
-type watchCounts struct{ changes, lost, repeated int }
+type watchCounts struct {
+	changes, lost, repeated int
+	// delays has the delay of each change during the contention.
+	delays []time.Duration
+}
 
 func (c *watchCounts) add(other watchCounts) {
 	c.changes, c.lost, c.repeated = c.changes+other.changes, c.lost+other.lost, c.repeated+other.repeated
+	c.delays = append(c.delays, other.delays...)
 }
 
-// watchBank keeps mirrors of a bank while regions split and merge, and while stores and writers are killed. It runs
-// with API v1 and in a keyspace, on three TiKV stores or else on tikvx serve.
+// watchBank keeps mirrors of a bank while writers contend, regions split and merge, and stores and writers are killed.
+// It runs with API v1 and in a keyspace, on three TiKV stores or else on tikvx serve.
 func watchBank(ctx context.Context, t *test, sum *result) error {
 	var counts [2]watchCounts
 	var waits []func() error
@@ -49,7 +54,8 @@ func watchBank(ctx context.Context, t *test, sum *result) error {
 	if err != nil || len(sum.violations) > violations {
 		status = "failed"
 	}
-	fmt.Printf("watch: %s changes=%d lost=%d repeated=%d\n", status, counts[0].changes, counts[0].lost, counts[0].repeated)
+	fmt.Printf("watch: %s changes=%d lost=%d repeated=%d %s\n", status, counts[0].changes, counts[0].lost,
+		counts[0].repeated, describeDelays(counts[0].delays))
 	return err
 }
 
@@ -60,7 +66,10 @@ type watchTest struct {
 	keyspace string
 	cluster  faultyCluster
 	client   *tikvx.Client
-	mirrors  []*mirror
+	// mirrors has the steady mirror first.
+	mirrors []*mirror
+	// staleKeyTS is the commit timestamp of staleKey.
+	staleKeyTS tikvx.Timestamp
 }
 
 func (w *watchTest) name() string {
@@ -82,6 +91,9 @@ func (w *watchTest) run(ctx context.Context, sum *result) (counts watchCounts, e
 	if err := openAccounts(ctx, w.client); err != nil {
 		return counts, err
 	}
+	if w.staleKeyTS, err = w.putZero(ctx, staleKey); err != nil {
+		return counts, err
+	}
 	for _, resumes := range []bool{false, true} {
 		m, err := newMirror(ctx, w.client, resumes)
 		if err != nil {
@@ -98,6 +110,11 @@ func (w *watchTest) run(ctx context.Context, sum *result) (counts watchCounts, e
 			sum.violations = append(sum.violations, w.name()+": "+text)
 		}
 	}
+	counts.delays = w.mirrors[0].delays
+	logf("  %s: beside contending writers, %s", w.name(), describeDelays(counts.delays))
+	if slices.ContainsFunc(counts.delays, func(d time.Duration) bool { return d > maxWatchDelay }) {
+		sum.violations = append(sum.violations, fmt.Sprintf("%s: a change was over %v late", w.name(), maxWatchDelay))
+	}
 	if err != nil {
 		return counts, fmt.Errorf("%s: %w", w.name(), err)
 	}
@@ -113,12 +130,8 @@ func (w *watchTest) watchUnderFaults(ctx context.Context) error {
 	for _, m := range w.mirrors {
 		tasks.Go(func() { stop(m.follow(ctx)) })
 	}
-	for _, writer := range []db{
-		{}, {options: []tikvx.TxnOption{tikvx.TwoPhaseOnly()}},
-		{options: []tikvx.TxnOption{tikvx.Pessimistic()}, lockReads: true},
-	} {
-		writer.Client = w.client
-		tasks.Go(func() { stop(transferAtRandom(ctx, writer)) })
+	for _, writer := range w.writers()[:3] {
+		tasks.Go(func() { stop(transferAtRandom(ctx, writer, busyAccounts)) })
 	}
 	for _, fault := range w.faults() {
 		began := time.Now()
@@ -145,11 +158,12 @@ func (w *watchTest) faults() []watchFault {
 		{"splits", w.split}, {"merges", w.merge}, {"killed writers", w.killWriters},
 		{"a killed store", func(ctx context.Context) error { return w.failStore(ctx, false) }},
 	}
+	contention := watchFault{"contention", w.contend}
 	if w.quick {
-		return list
+		return slices.Insert(list, 1, contention)
 	}
 	stop := watchFault{"a stopped store", func(ctx context.Context) error { return w.failStore(ctx, true) }}
-	return slices.Repeat(append(list, stop), 2)
+	return slices.Insert(slices.Repeat(append(list, stop), 2), 1, contention)
 }
 
 // awaitMirrors waits until each mirror has all changes up to the current timestamp.

@@ -7,11 +7,12 @@ import (
 	"fmt"
 	"maps"
 	"sync/atomic"
+	"time"
 
 	"github.com/tikvx/tikvx"
 )
 
-// mirror is a copy of the watched bank. Only position may be called while follow runs.
+// mirror is a copy of the watched bank. Only position and measures may be used while follow runs.
 type mirror struct {
 	client *tikvx.Client
 	// resumes makes the mirror leave its loop after each batch, and start a new watch.
@@ -25,6 +26,9 @@ type mirror struct {
 	// received counts how often each version has come.
 	received map[keyVersion]int
 	wrong    []string
+	// delays has the time since the commit of each change that has come while measures was set.
+	measures atomic.Bool
+	delays   []time.Duration
 }
 
 type keyVersion struct {
@@ -94,6 +98,9 @@ func (m *mirror) apply(batch tikvx.WatchBatch) {
 	for i, c := range batch.Changes {
 		key := string(c.Key)
 		m.received[keyVersion{key, c.CommitTS}]++
+		if m.measures.Load() {
+			m.delays = append(m.delays, time.Since(c.CommitTS.Time()))
+		}
 		if c.CommitTS <= m.position() || c.CommitTS > batch.Through {
 			m.failf("%s at %d is in the batch from %d to %d", key, c.CommitTS, m.position(), batch.Through)
 		}

@@ -69,8 +69,14 @@ func balanceOf(value string) int {
 	return balance
 }
 
+// watchWriter runs the transactions of transfers. If flushes is set, they are pipelined and flush before they commit.
+type watchWriter struct {
+	db
+	flushes bool
+}
+
 // transfer moves an amount between two accounts. A balance may become negative.
-func transfer(ctx context.Context, writer db, from, to, amount int) error {
+func transfer(ctx context.Context, writer watchWriter, from, to, amount int) error {
 	return writer.Update(ctx, func(ctx context.Context, tx bank.Txn) error {
 		for _, change := range [][2]int{{from, -amount}, {to, amount}} {
 			value, err := tx.Get(ctx, accountKey(change[0]))
@@ -81,14 +87,18 @@ func transfer(ctx context.Context, writer db, from, to, amount int) error {
 				return err
 			}
 		}
+		if writer.flushes {
+			return tx.(*tikvx.Txn).Flush(ctx)
+		}
 		return nil
 	})
 }
 
-// transferAtRandom runs transfers until ctx ends. Their outcomes do not matter: the stores' versions are the reference.
-func transferAtRandom(ctx context.Context, writer db) error {
+// transferAtRandom runs transfers among the first accounts until ctx ends. Their outcomes do not matter: the stores'
+// versions are the reference.
+func transferAtRandom(ctx context.Context, writer watchWriter, accounts int) error {
 	for sleep(ctx, 20*time.Millisecond) == nil {
-		pair := rand.Perm(busyAccounts)
+		pair := rand.Perm(accounts)
 		err := transfer(ctx, writer, pair[0], pair[1], 1+rand.IntN(watchedBalance))
 		if err != nil && ctx.Err() == nil && !errors.Is(err, tikvx.ErrUnavailable) && !tikvx.Retryable(err) {
 			return fmt.Errorf("transfer: %w", err)
@@ -149,7 +159,7 @@ func (d dyingWriter) write(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	writer := db{Client: client, options: []tikvx.TxnOption{tikvx.TwoPhaseOnly()}}
+	writer := watchWriter{db: db{Client: client, options: []tikvx.TxnOption{tikvx.TwoPhaseOnly()}}}
 	return errors.Join(transfer(ctx, writer, d.From, d.From+1, 1), client.Close(ctx))
 }
 

@@ -1,0 +1,32 @@
+package guide
+
+import (
+	"context"
+	"maps"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+)
+
+func TestMirrorCatchesUpAfterFaults(t *testing.T) {
+	simtest.Run(t, sim.Config{Faults: sim.AllFaults}, func(w *simtest.World, db *tikvx.Client) {
+		copies := make(chan map[string]string, 1000)
+		go mirror(w.Context(), w.Client("mirror"), []byte("email/"), func(pairs map[string]string, _ tikvx.Timestamp) {
+			copies <- maps.Clone(pairs)
+		})
+		w.Go("writer", func(ctx context.Context) error {
+			_ = setEmail(ctx, db, "1", "old@example.com") // any outcome will do
+			return nil
+		})
+		w.Wait()
+		w.NoErr(setEmail(w.Context(), db, "1", "new@example.com"))
+		for want, began := map[string]string{"email/new@example.com": "1"}, time.Now(); !maps.Equal(<-copies, want); {
+			require.Less(w, time.Since(began), time.Minute)
+		}
+	})
+}
