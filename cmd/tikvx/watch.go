@@ -116,8 +116,8 @@ func (f *watchFlags) watch(cmd *cobra.Command, t *target, args []string) error {
 		do: func(ctx context.Context, db *tikvx.Client) error { return f.run(ctx, t, db, r, since) },
 	})
 	signal.Stop(brokenPipe)
-	if errors.Is(err, syscall.EPIPE) {
-		_, _ = t.out.Write([]byte{'\n'}) // raises the signal, which ends the process as it ends other filters
+	if pipe, ok := t.out.(*pipeWriter); ok && errors.Is(err, syscall.EPIPE) {
+		_, _ = pipe.w.Write([]byte{'\n'}) // raises the signal, which ends the process as it ends other filters
 	}
 	var e *tikvx.Error
 	switch {

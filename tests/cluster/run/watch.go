@@ -112,7 +112,7 @@ func (w *watchTest) run(ctx context.Context, sum *result) (counts watchCounts, e
 	}
 	counts.delays = w.mirrors[0].delays
 	logf("  %s: beside contending writers, %s", w.name(), describeDelays(counts.delays))
-	if slices.ContainsFunc(counts.delays, func(d time.Duration) bool { return d > maxWatchDelay }) {
+	if !w.quick && slices.ContainsFunc(counts.delays, func(d time.Duration) bool { return d > maxWatchDelay }) {
 		sum.violations = append(sum.violations, fmt.Sprintf("%s: a change was over %v late", w.name(), maxWatchDelay))
 	}
 	if err != nil {
@@ -152,18 +152,19 @@ type watchFault struct {
 	inject func(context.Context) error
 }
 
-// faults returns the faults in their order. The quick form has each once, and no stopped store.
+// faults returns the faults in their order. The quick form has each once, and no stopped store. Its contention begins
+// while the watches still wait for the locks of the killed writers.
 func (w *watchTest) faults() []watchFault {
-	list := []watchFault{
-		{"splits", w.split}, {"merges", w.merge}, {"killed writers", w.killWriters},
-		{"a killed store", func(ctx context.Context) error { return w.failStore(ctx, false) }},
-	}
-	contention := watchFault{"contention", w.contend}
+	splits, merges := watchFault{"splits", w.split}, watchFault{"merges", w.merge}
+	kill := watchFault{"a killed store", func(ctx context.Context) error { return w.failStore(ctx, false) }}
 	if w.quick {
-		return slices.Insert(list, 1, contention)
+		return []watchFault{splits, merges, {"killed writers and contention", func(ctx context.Context) error {
+			return errors.Join(w.killWriters(ctx), w.contend(ctx))
+		}}, kill}
 	}
 	stop := watchFault{"a stopped store", func(ctx context.Context) error { return w.failStore(ctx, true) }}
-	return slices.Insert(slices.Repeat(append(list, stop), 2), 1, contention)
+	round := []watchFault{splits, merges, {"killed writers", w.killWriters}, kill, stop}
+	return slices.Insert(slices.Repeat(round, 2), 1, watchFault{"contention", w.contend})
 }
 
 // awaitMirrors waits until each mirror has all changes up to the current timestamp.
