@@ -166,6 +166,14 @@ var guarantees = []guarantee{
 		"core/watch/TestBacklogCostsAboutOneScanForEachBuffer",
 	}},
 	{"Prompt wake-ups", []string{"TestWaitForChangeReturnsWithTheCommit"}},
+	{"A current copy", []string{
+		"tests/watches/TestFollowSurvivesGCAndOutagesDuringItsSnapshot",
+		"tests/watches/TestFollowBacksOffIfEachCommitIsTooLarge",
+	}},
+	{"A watch moves", []string{
+		"tests/simrun/run/TestWatchesStayWithinTheirBound", "core/watch/TestWatchThatDoesNotMoveSaysWhatItWaitsFor",
+		"tests/watches/TestWatchWaitsForALeaderThatOnlyForwardingReaches",
+	}},
 	{"Watches end promptly", []string{"TestWatchEndsWithItsLoopItsContextAndItsClient"}},
 	{"Ranges that cannot be watched", []string{"TestWatchRefusesBadInput", "TestWatchInAKeyspaceCoversAllItsKeys"}},
 	{"Atomic mode", []string{"TestAtomicSwapsLoseNoUpdate"}},
