@@ -70,9 +70,11 @@ func (r *stallScenario) OnWatchProgress(_ context.Context, p app.WatchProgress) 
 	r.registrations += p.Registrations
 }
 
-// startSteadyWatchers starts watchers of written ranges, and perhaps one of other keys in the same regions.
+// startSteadyWatchers starts up to three watchers. The second has a few keys of both regions, and none that gets a
+// stale lock. It therefore never registers again, and makes the stores keep such locks.
 func (r *stallScenario) startSteadyWatchers() (watchers []*watcher) {
-	ranges := []app.KeyRange{app.PrefixRange([]byte("t/")), r.drawRange(), app.PrefixRange([]byte("m/"))}
+	middle := app.KeyRange{Start: append(watchKey(watchKeys/2-1), 'z'), End: append(watchKey(watchKeys/2), 0)}
+	ranges := []app.KeyRange{app.PrefixRange([]byte("t/")), middle, r.drawRange()}
 	for i, keys := range ranges[:1+r.choose(len(ranges))] {
 		db, _ := r.open(fmt.Sprint("watcher", i+1), app.WithHooks(r))
 		w := &watcher{name: fmt.Sprint("watch", i+1), keys: keys, buffer: app.DefaultWatchBuffer, through: r.world.Reserve(1)}
