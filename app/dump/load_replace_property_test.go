@@ -201,6 +201,29 @@ func sameKey(a, b state, k string) bool {
 	return inA == inB && x == y
 }
 
+// watchOrder counts the requests of a client that write a pair, from its first request that deletes a key on.
+func (c *replaceCase) watchOrder(client string) (writesAfterDelete *int) {
+	writes, hasDeleted := 0, false
+	for _, verb := range []ports.Verb{ports.VerbPrewrite, ports.VerbRawBatchPut, ports.VerbRawBatchDelete} {
+		c.w.Intercept(verb, func(x *sim.Exchange) {
+			if x.Client != client {
+				return
+			}
+			puts, deletes := verb == ports.VerbRawBatchPut, verb == ports.VerbRawBatchDelete
+			if prewrite, ok := x.Request.(*ports.PrewriteRequest); ok {
+				for _, m := range prewrite.Mutations {
+					puts, deletes = puts || m.Kind != ports.KindDelete, deletes || m.Kind == ports.KindDelete
+				}
+			}
+			hasDeleted = hasDeleted || deletes
+			if puts && hasDeleted {
+				writes++
+			}
+		})
+	}
+	return &writes
+}
+
 // loadToEnd runs a load on a healthy cluster, and checks its result and its report.
 func (c *replaceCase) loadToEnd(db *app.Client, name string, exact bool) {
 	w, before, opts := c.w, c.current(db), c.opts
@@ -210,7 +233,9 @@ func (c *replaceCase) loadToEnd(db *app.Client, name string, exact bool) {
 		require.True(w, maps.Equal(before, c.current(db)), "a key changed before the confirmation")
 		return nil
 	}
+	writesAfterDelete := c.watchOrder(name)
 	report, err := Load(w.Context(), c.client(name), c.input(), opts)
+	require.True(w, opts.Atomic || *writesAfterDelete == 0, "a write was sent with or after a delete")
 	if c.unloadable {
 		require.ErrorIs(w, err, app.ErrTooLarge)
 		require.Equal(w, app.NotApplied, app.OutcomeOf(err))
