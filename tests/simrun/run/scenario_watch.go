@@ -351,10 +351,10 @@ func (r *watchScenario) startWatchers() {
 	})
 }
 
-// checkDelay holds a watcher to its bound from the time of healing until it has finished. A watcher with a small buffer
-// may have a backlog, which it must only work off within catchUpTime.
+// checkDelay holds a watcher to its bound from the time of healing until it has finished. It must first have caught up if
+// it may have a backlog in a small buffer, is a follower and may be reading a snapshot, or waits for an election.
 func (r *watchScenario) checkDelay(w *watcher) {
-	hasCaughtUp := w.buffer == app.DefaultWatchBuffer && !r.hangs
+	hasCaughtUp := w.buffer == app.DefaultWatchBuffer && w.through != 0 && !r.hangs
 	r.delays.watches = append(r.delays.watches, &checkedWatch{
 		name: w.name, keys: w.keys, through: &w.through, excused: func() bool {
 			if !r.world.Healed() || r.caughtUp(w) {
