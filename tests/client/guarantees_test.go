@@ -159,21 +159,21 @@ var guarantees = []guarantee{
 	}},
 	{"Each change once", []string{"TestWatchYieldsEachChangeOnceInCommitOrder", "TestWatchSurvivesChangesOfTheCluster"}},
 	{"Resuming", []string{"TestWatchResumesInAnotherClient", "TestWatchBelowTheSafePointIsTooOld"}},
+	{"A current copy", []string{
+		"tests/watches/TestFollowSurvivesGCAndOutagesDuringItsSnapshot",
+		"tests/watches/TestFollowBacksOffIfEachCommitIsTooLarge",
+	}},
 	{"Locks delay a watch", []string{"TestWatchResolvesTheLocksOfADeadClient", "TestWatchWaitsForALongTransaction"}},
+	{"A watch moves", []string{
+		"tests/simrun/run/TestWatchesStayWithinTheirBound", "core/watch/TestWatchThatDoesNotMoveSaysWhatItWaitsFor",
+		"tests/watches/TestWatchWaitsForALeaderThatOnlyForwardingReaches",
+	}},
 	{"A bounded buffer", []string{
 		"TestSlowWatchStaysWithinItsBufferAndDelaysNoOther",
 		"TestCommitThatExceedsTheWatchBufferIsTooLarge",
 		"core/watch/TestBacklogCostsAboutOneScanForEachBuffer",
 	}},
 	{"Prompt wake-ups", []string{"TestWaitForChangeReturnsWithTheCommit"}},
-	{"A current copy", []string{
-		"tests/watches/TestFollowSurvivesGCAndOutagesDuringItsSnapshot",
-		"tests/watches/TestFollowBacksOffIfEachCommitIsTooLarge",
-	}},
-	{"A watch moves", []string{
-		"tests/simrun/run/TestWatchesStayWithinTheirBound", "core/watch/TestWatchThatDoesNotMoveSaysWhatItWaitsFor",
-		"tests/watches/TestWatchWaitsForALeaderThatOnlyForwardingReaches",
-	}},
 	{"Watches end promptly", []string{"TestWatchEndsWithItsLoopItsContextAndItsClient"}},
 	{"Ranges that cannot be watched", []string{"TestWatchRefusesBadInput", "TestWatchInAKeyspaceCoversAllItsKeys"}},
 	{"Atomic mode", []string{"TestAtomicSwapsLoseNoUpdate"}},

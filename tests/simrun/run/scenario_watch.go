@@ -351,8 +351,8 @@ func (r *watchScenario) startWatchers() {
 	})
 }
 
-// checkDelay holds a watcher to its bound from the time of healing until it has finished. It must first have caught up if
-// it may have a backlog in a small buffer, is a follower and may be reading a snapshot, or waits for an election.
+// checkDelay holds a watcher to its bound from the time of healing until it has finished. It must first have caught
+// up if it may have a backlog in a small buffer, may be reading a snapshot, or waits for an election.
 func (r *watchScenario) checkDelay(w *watcher) {
 	hasCaughtUp := w.buffer == app.DefaultWatchBuffer && w.through != 0 && !r.hangs
 	r.delays.watches = append(r.delays.watches, &checkedWatch{
