@@ -21,7 +21,7 @@ func withRuns(err error, runs int) error {
 // says that nothing was applied, and would invite a retry.
 func withCause(err, last error) error {
 	var e, cause *Error
-	if last == nil || !errors.As(err, &e) || e.Outcome != NotApplied || errors.Is(last, e) {
+	if last == nil || !errors.As(err, &e) || OutcomeOf(err) != NotApplied || errors.Is(last, e) {
 		return err
 	}
 	e.Err = errors.Join(e.Err, last)
@@ -29,6 +29,15 @@ func withCause(err, last error) error {
 		e.retriedAfter, e.Key, e.Range = cause.Code, cause.Key, cause.Range
 	}
 	return err
+}
+
+// withRetries is withRuns and withCause for an error that the application's function has returned. If the error has
+// ended a nested retry loop, it keeps that loop's count.
+func withRetries(err error, runs int, last error) error {
+	if e := (*Error)(nil); errors.As(err, &e) && e.Runs == 0 {
+		e.Runs = runs
+	}
+	return withCause(err, last)
 }
 
 // interrupted reports whether err is the error of a call that a deadline or its context has ended.

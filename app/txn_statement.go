@@ -152,7 +152,7 @@ func (s *statement) endAttempt(ctx context.Context, err error) (bool, error) {
 	case last != nil && !errors.Is(err, last):
 		return false, last
 	case s.previous != nil && s.txn.snapshot.client.outOfTime(ctx, s.deadline) && interrupted(err):
-		return false, withCause(withRuns(err, s.attempts), s.previous)
+		return false, withRetries(err, s.attempts, s.previous)
 	}
 	return false, err
 }

@@ -60,7 +60,7 @@ func (c *Client) Update(
 		case c.overtakenByGC(t.startTS, err):
 			o = txn.Outcome{Kind: txn.Aborted, Failure: sm.Failure{Code: sm.FailTooOld}}
 		case last != nil && c.outOfTime(ctx, deadline) && interrupted(err):
-			return withCause(withRuns(err, attempts), last)
+			return withRetries(err, attempts, last)
 		default:
 			return err
 		}

@@ -140,6 +140,48 @@ func TestUnknownOutcomeMatchesNoEarlierAttempt(t *testing.T) {
 	}
 }
 
+// updateAfterConflicts runs an Update whose first runs lose on a key, and whose next run is last.
+func updateAfterConflicts(ctx context.Context, db *tikvx.Client, key string, conflicts int, last txnStep) error {
+	return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+		if conflicts == 0 {
+			return last(ctx, tx)
+		}
+		conflicts--
+		return errors.Join(update(ctx, db, key+"=theirs"), putPairs(tx, key+"=mine"))
+	})
+}
+
+// The second run makes a write of its own, whose outcome is unknown, and returns that error after a read's.
+func TestJoinedUnknownOutcomeMatchesNoEarlierAttempt(t *testing.T) {
+	t.Parallel()
+	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		ctx, cancel := context.WithTimeout(w.Context(), time.Second)
+		defer cancel()
+		err := updateAfterConflicts(ctx, db, "hot", 1, func(ctx context.Context, tx *tikvx.Txn) error {
+			defer w.Intercept(ports.VerbCommit, func(x *sim.Exchange) { x.Delay(2 * time.Second) })()
+			unknown := update(ctx, db, "audit=1")
+			return errors.Join(getKey("other")(ctx, tx), unknown)
+		})
+		require.Equal(w, tikvx.Unknown, tikvx.OutcomeOf(err))
+		require.NotErrorIs(w, err, tikvx.ErrConflict)
+	})
+}
+
+func TestTimeoutOfANestedUpdateKeepsItsRuns(t *testing.T) {
+	t.Parallel()
+	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		ctx, cancel := context.WithTimeout(w.Context(), time.Second)
+		defer cancel()
+		err := updateAfterConflicts(ctx, db, "outer", 1, func(ctx context.Context, _ *tikvx.Txn) error {
+			return updateAfterConflicts(ctx, db, "hot", 3, func(ctx context.Context, tx *tikvx.Txn) error {
+				time.Sleep(time.Second) // virtual time
+				return getKey("other")(ctx, tx)
+			})
+		})
+		require.Equal(w, 4, requireTimedOutAfterConflicts(w, err, "Update").Runs)
+	})
+}
+
 // A conflict sets CallOnly only if the application chooses the call's timestamp. Otherwise a program that repeats the
 // call would fail until its deadline.
 func TestCallOnlyMeansThatTheCallCanSucceed(t *testing.T) {
