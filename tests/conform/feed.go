@@ -158,7 +158,7 @@ func (p *player) appendEvent(lines []feedLine, e *ports.FeedEvent) []feedLine {
 		if line.text = regionError(e.Fault); e.Fault.Kind == ports.FaultEpochNotMatch && len(e.Fault.Regions) > 0 {
 			line.text += ", with regions"
 		}
-	case ports.FeedCongested, ports.FeedDuplicate, ports.FeedIncompatible, ports.FeedOtherCluster:
+	case ports.FeedCongested, ports.FeedDuplicate, ports.FeedIncompatible, ports.FeedOtherCluster, ports.FeedTooOld:
 	}
 	return append(lines, line)
 }
