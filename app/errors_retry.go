@@ -1,8 +1,11 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 
 	"github.com/tikvx/tikvx/ports"
 )
@@ -31,13 +34,22 @@ func withCause(err, last error) error {
 	return err
 }
 
-// withRetries is withRuns and withCause for an error that the application's function has returned. If the error has
-// ended a nested retry loop, it keeps that loop's count.
+// withRetries is withRuns and withCause for an error that the application's function has returned, and may share. That
+// error is not modified: the result wraps it. An error of the application's own type is returned as it is, because
+// callers may assert its type. An error that has ended a nested retry loop keeps that loop's count.
 func withRetries(err error, runs int, last error) error {
-	if e := (*Error)(nil); errors.As(err, &e) && e.Runs == 0 {
-		e.Runs = runs
+	if OutcomeOf(err) != NotApplied {
+		return err
 	}
-	return withCause(err, last)
+	if e, direct := err.(*Error); direct {
+		copied := *e
+		copied.Err, copied.Runs = e, cmp.Or(e.Runs, runs)
+		return withCause(&copied, last)
+	}
+	if name := fmt.Sprintf("%T", err); strings.HasPrefix(name, "*fmt.") || name == "*errors.joinError" {
+		return fmt.Errorf("%w; last retry after: %w", err, last)
+	}
+	return err
 }
 
 // interrupted reports whether err is the error of a call that a deadline or its context has ended.

@@ -19,7 +19,8 @@ import (
 // after a conflict or deadlock of a lock call, and after [ErrTooOld] if garbage collection has passed the transaction's
 // start timestamp. If fn panics, the transaction is rolled back and the panic continues. Update never retries after an
 // [Unknown] outcome. If time runs out after a retry and the transaction is aborted, the error of the interrupted call
-// also matches the error that caused the last retry, such as [ErrConflict].
+// also matches the error that caused the last retry, such as [ErrConflict]. If fn has returned that error, as it is or
+// with %w, the result wraps fn's error.
 //
 // A transaction that is both [Serializable] and [Pessimistic] may have read at several timestamps. Update then
 // validates its reads before it returns fn's error, or the commit's [ErrKeyExists] or [ErrAssertion], and retries if

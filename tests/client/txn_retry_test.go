@@ -37,7 +37,7 @@ func TestTimeoutMatchesTheConflictsThatCausedIt(t *testing.T) {
 		"Update": func(ctx context.Context, db *tikvx.Client, lose txnStep) error {
 			return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
 				if err := lose(ctx, tx); err != nil {
-					return fmt.Errorf("wrapped: %w", err)
+					return err
 				}
 				return putPairs(tx, "hot=mine")
 			})
@@ -165,6 +165,42 @@ func TestJoinedUnknownOutcomeMatchesNoEarlierAttempt(t *testing.T) {
 		require.Equal(w, tikvx.Unknown, tikvx.OutcomeOf(err))
 		require.NotErrorIs(w, err, tikvx.ErrConflict)
 	})
+}
+
+// ownError is an application's type of error.
+type ownError struct{ error }
+
+func (e ownError) Unwrap() error { return e.error }
+
+// Two calls can return one error, as after a singleflight, so neither may modify it.
+func TestUpdateDoesNotModifyItsFunctionsError(t *testing.T) {
+	t.Parallel()
+	for name, wrap := range map[string]func(error) error{
+		"as it is": func(err error) error { return err },
+		"%w":       func(err error) error { return fmt.Errorf("reading: %w", err) },
+		"joined":   func(err error) error { return errors.Join(err, errGivenUp) },
+		"own type": func(err error) error { return ownError{err} },
+	} {
+		run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+			ctx, cancel := context.WithTimeout(w.Context(), time.Second)
+			defer cancel()
+			var returned error
+			err := updateAfterConflicts(ctx, db, "hot", 1, func(ctx context.Context, tx *tikvx.Txn) error {
+				time.Sleep(time.Second) // virtual time
+				returned = wrap(getKey("other")(ctx, tx))
+				return returned
+			})
+			require.ErrorIs(w, err, returned, name)
+			require.NotErrorIs(w, returned, tikvx.ErrConflict, name)
+			require.True(w, tikvx.Retryable(err), name)
+			if name == "own type" {
+				require.Equal(w, returned, err)
+				return
+			}
+			require.ErrorIs(w, err, tikvx.ErrConflict, name)
+			require.ErrorContains(w, err, "write conflict", name)
+		})
+	}
 }
 
 func TestTimeoutOfANestedUpdateKeepsItsRuns(t *testing.T) {
