@@ -131,11 +131,11 @@ func (g generation) check(ctx context.Context, server string, known []*differenc
 			runs.Go(func() { results[i].lines[side], results[i].errs[side] = runServed(ctx, server, program, p) })
 		}
 	}
-	audit, err := runBank(ctx, server, g.module)
 	runs.Wait()
 	for i, p := range parts {
 		problems = append(problems, g.report(p, results[i], known)...)
 	}
+	audit, err := runBank(ctx, server, g.module)
 	fmt.Printf("%-10s bank %s\n", g.name, audit)
 	return append(problems, err)
 }
