@@ -15,6 +15,7 @@ import (
 
 func TestMirrorCatchesUpAfterFaults(t *testing.T) {
 	simtest.Run(t, sim.Config{Faults: sim.AllFaults}, func(w *simtest.World, db *tikvx.Client) {
+		w.Strict()
 		copies := make(chan map[string]string, 1000)
 		go mirror(w.Context(), w.Client("mirror"), []byte("email/"), func(pairs map[string]string, _ tikvx.Timestamp) {
 			copies <- maps.Clone(pairs)
