@@ -72,7 +72,9 @@ func TestHelloWorldIsShort(t *testing.T) {
 // Every method that can block takes a context as its first argument. Methods without a context only access memory.
 func TestContextComesFirst(t *testing.T) {
 	inMemory := map[string][]string{
-		"Client": {"SnapshotAt", "Raw", "Usage", "Admin", "FlightRecord", "Health", "CachedRegions", "Limits", "Waiting"},
+		"Client": {
+			"SnapshotAt", "Raw", "Usage", "Admin", "FlightRecord", "Health", "CachedRegions", "Limits", "Waiting", "Keyspace",
+		},
 		"Txn": {
 			"StartTS", "ID", "Len", "Size", "Put", "Insert", "Delete", "Savepoint", "AssertExists", "AssertAbsent",
 			"Finished", "Snapshot", "Mark", "Written", "Writes", "Configure", "ReadOnly",

@@ -28,11 +28,12 @@ const (
 var undrawn = map[string]string{
 	"WithTLS": transportOnly, "WithTLSConfig": transportOnly, "WithDialer": transportOnly,
 	"WithoutRawSyscalls": transportOnly, "WithConnections": transportOnly, "WithCompression": transportOnly,
-	"WithKeepalive": transportOnly,
-	"DryRun":        gcOnly, "UpTo": gcOnly, "OwnKeyspace": gcOnly, "Every": gcOnly, "BesideTiDB": gcOnly,
+	"WithKeepalive": transportOnly, "WithDialOptions": transportOnly,
+	"DryRun": gcOnly, "UpTo": gcOnly, "OwnKeyspace": gcOnly, "Every": gcOnly, "BesideTiDB": gcOnly,
 	"OnRound": gcOnly, "OnGCProgress": gcOnly,
 	"UnusedSince": "only Admin.DestroyRange takes it, which destroys the versions that the checks read",
 	"WatchBuffer": watchOnly, "Client.Watch": watchOnly, "Client.WaitForChange": watchOnly,
+	"WithoutPrevious": watchOnly, "Client.Follow": watchOnly,
 }
 
 // exportedOptions returns the exported functions of the packages app and query that return an option.

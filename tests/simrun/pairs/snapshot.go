@@ -308,6 +308,7 @@ func (c *caller) inspectClient(*step) error {
 	record, err := io.ReadAll(c.db.FlightRecord())
 	c.expect("whether there is a flight record", len(record) > 0, c.scopes.client.has("WithFlightRecorder"))
 	c.expect("whether the limits are the client's own", c.db.Limits().Txn < 1<<20, c.scopes.client.has("WithLimits"))
+	c.expect("whether there is a keyspace", c.db.Keyspace() == keyspaceName, c.scopes.client.has("WithKeyspace"))
 	c.expect("the number of cached regions", len(c.db.CachedRegions(1000)), c.db.Usage().Regions)
 	if c.db.Health(); ts <= before {
 		c.failf("the timestamp %d is not above %d", ts, before)

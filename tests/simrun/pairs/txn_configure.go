@@ -12,7 +12,9 @@ import (
 // own.
 var (
 	alwaysLate     = []string{"TwoPhaseOnly", "CausalConsistency", "SplitLargeWrites", "ReportCommit"}
-	optimisticLate = []string{"HighPriority", "LowPriority", "ResourceGroup", "ResourceTag", "TxnSource", "AllowDiskFull"}
+	optimisticLate = []string{
+		"HighPriority", "LowPriority", "ResourceGroup", "Unlimited", "ResourceTag", "TxnSource", "AllowDiskFull",
+	}
 )
 
 // lateOptions draws the options of a Configure. One call in three may have any option of a transaction.
