@@ -1666,6 +1666,9 @@ type Checksum = app.Checksum
 //		// StartTS is the transaction's start timestamp. For ErrConflict, ConflictTS and
 //		// ConflictCommitTS are the start and commit timestamps of the conflicting transaction.
 //		StartTS, ConflictTS, ConflictCommitTS Timestamp
+//		// CommitTS is set for the ErrTooLarge of a watch. It is the commit timestamp whose changes
+//		// exceed the buffer. Size is then only what they had reached when the watch gave up.
+//		CommitTS Timestamp
 //		// WaitChain is the deadlock cycle, for ErrDeadlock.
 //		WaitChain []Wait
 //		// CallOnly is set for ErrDeadlock if the cycle waits for a lock that the failed call, or
@@ -1820,6 +1823,8 @@ const (
 // start), raw call or read that returned err. This is true after a conflict or an outage
 // ([ErrUnavailable]), provided that nothing was applied. It is false if the outcome is
 // unknown, because a retry could apply the write twice.
+//
+// It is false for the [ErrTooOld] of a watch, whose position stays too old.
 func Retryable(err error) bool { return app.Retryable(err) }
 
 // Outcome says whether a write took effect.

@@ -167,6 +167,9 @@ type Error struct {
 	// StartTS is the transaction's start timestamp. For ErrConflict, ConflictTS and ConflictCommitTS are the start and
 	// commit timestamps of the conflicting transaction.
 	StartTS, ConflictTS, ConflictCommitTS ports.Timestamp
+	// CommitTS is set for the ErrTooLarge of a watch. It is the commit timestamp whose changes exceed the buffer. Size is
+	// then only what they had reached when the watch gave up.
+	CommitTS ports.Timestamp
 	// WaitChain is the deadlock cycle, for ErrDeadlock.
 	WaitChain []Wait
 	// CallOnly is set for ErrDeadlock if the cycle waits for a lock that the failed call, or its [Txn.Statement], has
@@ -203,6 +206,8 @@ type Error struct {
 	keyspace string
 	// timedOut is set if the context's deadline or the default timeout has passed.
 	timedOut bool
+	// permanent is set if the same call can never succeed, although its code is transient.
+	permanent bool
 	// retriedAfter is the code of the error that caused the call's last retry, or 0.
 	retriedAfter Code
 }
@@ -432,7 +437,9 @@ func joinedOutcome(errs []error) Outcome {
 // Retryable reports whether it is useful and safe to retry the transaction (from its start), raw call or read that
 // returned err. This is true after a conflict or an outage ([ErrUnavailable]), provided that nothing was applied. It is
 // false if the outcome is unknown, because a retry could apply the write twice.
+//
+// It is false for the [ErrTooOld] of a watch, whose position stays too old.
 func Retryable(err error) bool {
 	var e *Error
-	return errors.As(err, &e) && e.Code.transient() && OutcomeOf(err) == NotApplied
+	return errors.As(err, &e) && e.Code.transient() && !e.permanent && OutcomeOf(err) == NotApplied
 }

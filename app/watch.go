@@ -71,7 +71,7 @@ func SingleKey(key []byte) KeyRange {
 //   - [ErrCancelled], [ErrUnavailable] or [ErrClosed], if ctx ends or the client is closed.
 //   - [ErrTooOld], if GC has passed the position from which a region must be read. A watch holds back no GC. Scan the
 //     range again, as after [ErrProtocol], or let [Client.Follow] do that.
-//   - [ErrTooLarge]; see [WatchBuffer].
+//   - [ErrTooLarge]; see [WatchBuffer] and [Error.CommitTS].
 //   - [ErrUnsupported], if a store is older than TiKV 8.5.4 or serves no change feed.
 //   - [ErrRejected], if a server rejects the client.
 //   - [ErrMisuse], for an empty range, for a timestamp that PD has not reached, and for raw keys.
@@ -145,6 +145,7 @@ func (c *Client) watchSpec(r KeyRange, after ports.Timestamp, opts []WatchOption
 // error's text continues with the size.
 func oversizeError(op string, commitTS ports.Timestamp, size, limit int) *Error {
 	e := tooLarge(op, "commit", size, limit)
+	e.CommitTS = commitTS
 	e.Text = "the changes at " + strconv.FormatUint(uint64(commitTS), 10) +
 		" need a larger WatchBuffer; their full size is unknown, and at least"
 	return e

@@ -203,7 +203,9 @@ func (m *watchMachine) finalError() *Error {
 	case f.Code == sm.FailMisuse:
 		return misuse(w.op, "range", f.Text)
 	}
-	return opError(w.ctx, w.op, NotApplied, closedIfCancelled(w.ctx, nil, f), f)
+	e := opError(w.ctx, w.op, NotApplied, closedIfCancelled(w.ctx, nil, f), f)
+	e.permanent = e.Code == ErrTooOld
+	return e
 }
 
 func (m *watchMachine) report(now ports.Instant, p WatchProgress, notices []watch.Notice) {

@@ -93,12 +93,15 @@ func TestWatchWithoutPreviousSurvivesDeleteRange(t *testing.T) {
 		w.NoErr(err)
 
 		err = loopError(w, db, after, buffer)
+		var tooLarge *tikvx.Error
+		require.ErrorAs(w, err, &tooLarge)
 		require.ErrorIs(w, err, tikvx.ErrTooLarge)
 		require.ErrorContains(w, err, "their full size is unknown, and at least")
 		for batch, err := range db.Watch(w.Context(), jobs, after, buffer, tikvx.WithoutPrevious()) {
 			w.NoErr(err)
 			require.Len(w, batch.Changes, files)
 			require.Nil(w, batch.Changes[0].Previous)
+			require.Equal(w, tooLarge.CommitTS, batch.Changes[0].CommitTS)
 			break
 		}
 	})
@@ -118,6 +121,7 @@ func TestLongPollOfAQuietRangeOutlivesGC(t *testing.T) {
 		}
 		position, err := db.WaitForChange(w.Context(), jobs, first)
 		require.ErrorIs(w, err, tikvx.ErrTooOld)
+		require.False(w, tikvx.Retryable(err))
 		require.Zero(w, position)
 
 		ctx, cancel := context.WithCancel(w.Context())
