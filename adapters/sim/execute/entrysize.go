@@ -8,17 +8,23 @@ import (
 // entrySize returns the size of the keys and values in a request's Raft entry. The request has the primary key once,
 // but every lock repeats that key (components/txn_types/src/lock.rs: Lock::to_bytes). A 1PC prewrite writes no locks.
 func entrySize(c *network.Call) int {
-	var primary []byte
-	locks := 0
 	switch q := c.Request.(type) {
 	case *ports.PrewriteRequest:
 		if !q.TryOnePC {
-			primary, locks = q.Primary, len(q.Mutations)
+			return c.Size() + max(len(q.Mutations)-1, 0)*len(q.Primary)
 		}
 	case *ports.PessimisticLockRequest:
-		primary, locks = q.Primary, len(q.Mutations)
+		return locksSize(q.Primary, q.Mutations)
 	case *ports.FlushRequest:
-		primary, locks = q.Primary, len(q.Mutations)
+		return locksSize(q.Primary, q.Mutations)
 	}
-	return c.Size() + max(locks-1, 0)*len(primary)
+	return c.Size()
+}
+
+// locksSize is entrySize for the requests that a call does not keep in its buffer, whose size it therefore lacks.
+func locksSize(primary []byte, mutations []ports.Mutation) (size int) {
+	for i := range mutations {
+		size += len(primary) + len(mutations[i].Key) + len(mutations[i].Value)
+	}
+	return size
 }
