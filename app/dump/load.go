@@ -58,8 +58,8 @@ const (
 // expiry does, by more than two seconds; finding that out costs one request for each key, on stores with enable-ttl.
 //
 // A store does not publish its size limits. So the longest key and the largest pair are written first, in one
-// transaction, and a store that rejects either leaves the range unchanged. Raw keys have no transactions, so one of the
-// two may be written.
+// transaction, and a store that rejects either leaves the range unchanged. Raw keys have no transactions, so Load first
+// tests the length with the delete of a key that does not exist.
 //
 // # Writes
 //

@@ -3,8 +3,10 @@ package dump
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
@@ -139,8 +141,10 @@ func (l *loader) writeExtremes(ctx context.Context, r *replacement) ([]pair, err
 			return pairs, sizeError(err, &r.longest)
 		}
 		// The two pairs may have shared a request that was too large only for both.
-	case len(r.longest.key) > l.defaultKeyLimit():
-		pairs = []pair{r.longest, r.largest}
+	default:
+		if err := l.probeRawKeySize(ctx, r.longest.key); err != nil {
+			return nil, sizeError(err, &r.longest)
+		}
 	}
 	for i := range pairs {
 		if err := l.writeBatch(ctx, pairs[i:i+1]); err != nil {
@@ -148,6 +152,21 @@ func (l *loader) writeExtremes(ctx context.Context, r *replacement) ([]pair, err
 		}
 	}
 	return pairs, nil
+}
+
+// minProbedKeySize is the length below which every store is assumed to accept a key.
+const minProbedKeySize = 256
+
+// probeRawKeySize fails if the stores reject raw keys as long as k, and changes no pair. It deletes a key of that length
+// that does not exist, since TiKV checks a delete as it does a put (src/storage/mod.rs: check_key_size). That key ends
+// with a hash: a late delete of k itself could undo its write.
+func (l *loader) probeRawKeySize(ctx context.Context, k []byte) error {
+	if len(k) < minProbedKeySize {
+		return nil
+	}
+	hash := sha256.Sum256(k)
+	absent := slices.Concat(k[:len(k)-len(hash)], hash[:])
+	return retryRead(ctx, func() error { return l.raw.Delete(ctx, absent) })
 }
 
 func isEntryTooLarge(err error) bool {

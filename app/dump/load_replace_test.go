@@ -219,3 +219,40 @@ func TestReplaceKeepsWhatADumpCannotHold(t *testing.T) {
 		require.Equal(w, data{version: "long", "c": "1"}, contents(w, db, true))
 	})
 }
+
+// Each limit holds whatever the other is: the stores may accept a longer key than by default, or only a shorter one.
+func TestRejectedRawExtremeLeavesTheRangeUnchanged(t *testing.T) {
+	for _, c := range []struct{ keyLimit, keySize, valueSize int }{{1000, 1001, 9000}, {8192, 8192, smallEntrySize}} {
+		withStores(t, 1, true, 0, smallEntrySize, func(f foreignStore, db *app.Client) {
+			for _, verb := range []ports.Verb{ports.VerbRawBatchPut, ports.VerbRawDelete} {
+				f.w.Intercept(verb, func(x *sim.Exchange) { // like a store with a smaller max-key-size
+					switch q := x.Request.(type) {
+					case *ports.RawBatchPutRequest:
+						if len(q.Pairs[0].Key) > c.keyLimit {
+							x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultRaftEntryTooLarge})
+						}
+					case *ports.RawDeleteRequest:
+						if len(q.Key) > c.keyLimit {
+							x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultRaftEntryTooLarge})
+						}
+					}
+				})
+			}
+			text := dumpText(data{strings.Repeat("k", c.keySize): "1", "large": strings.Repeat("v", c.valueSize)}, true)
+			_, err := Load(f.w.Context(), db, file(text), LoadOptions{Replace: true})
+			require.ErrorIs(f.w, err, app.ErrTooLarge)
+			require.Empty(f.w, contents(f.w, db, true), "%+v", c)
+		})
+	}
+}
+
+// A pair of this size is flushed before the commit.
+func TestAtomicReplaceFailsWithAPairThatStoresReject(t *testing.T) {
+	simulate(t, sim.Config{Stores: 1}, 1, func(w *simtest.World, db *app.Client) {
+		store(w, db, false, data{"old": "1"})
+		text := dumpText(data{"a": "1", "large": strings.Repeat("v", defaultRaftEntrySize)}, false)
+		_, err := Load(w.Context(), db, file(text), LoadOptions{Replace: true, Atomic: true})
+		require.ErrorIs(w, err, app.ErrTooLarge)
+		require.Equal(w, data{"old": "1"}, contents(w, db, false))
+	})
+}
