@@ -255,8 +255,7 @@ func (t *target) load(
 		}
 		notedFormer = true
 		clearProgress()
-		t.note("on this cluster, tikvx dump --at %d gets the former state; to keep GC from passing it for a day, run "+
-			"tikvx barriers set before-replace-%[1]d --at %[1]d --ttl 24h", r.Former)
+		t.note("%s", formerStateAdvice(&r, t.keyspace))
 	}
 	if confirm := opts.Confirm; confirm != nil {
 		opts.Confirm = func(r dump.LoadReport) error {

@@ -25,6 +25,7 @@ func explainLoad(err error) error {
 		}
 		return usageError(err.Error() + remedy)
 	}
+	const editedHint = " (a dump then needs --edited)"
 	var format *dump.FormatError
 	misuse := &tikvx.Error{}
 	errors.As(err, &misuse)
@@ -43,9 +44,9 @@ func explainLoad(err error) error {
 	case format != nil:
 		return withRemedy("")
 	case errors.Is(err, tikvx.ErrTooLarge) && strings.Contains(text, "raft-entry-max-size"):
-		return withRemedy("; raise that limit of the stores, or leave the pair out")
+		return withRemedy("; raise that limit of the stores, or leave the pair out" + editedHint)
 	case errors.Is(err, tikvx.ErrTooLarge):
-		return withRemedy("; raise the stores' storage.max-key-size, or leave the key out")
+		return withRemedy("; raise the stores' storage.max-key-size, or leave the key out" + editedHint)
 	case errors.Is(err, dump.ErrKind):
 		return withRemedy("; check --raw unless the input is a dump, or use another cluster or a keyspace; " +
 			"--mix-kinds loads anyway")

@@ -38,7 +38,7 @@ func TestReplaceAsksAndNamesTheFormerState(t *testing.T) {
 	require.Zero(t, status, stderr)
 	require.Equal(t, "loaded 2 keys; 1 deleted; 1 already present\n", out)
 	u.expect("other\t2\nuser/1\ta\nuser/2\tb\nuser/3\tc\n", "scan")
-	advice := regexp.MustCompile(`dump --at (\d+) gets .* run tikvx (barriers set .*)\n`).FindStringSubmatch(stderr)
+	advice := regexp.MustCompile(`dump --at (\d+) --from user/ --to user0 gets .* run tikvx (barriers set .*)\n`).FindStringSubmatch(stderr)
 	require.NotNil(t, advice, stderr)
 	u.expect(advice[1]+"\n", strings.Fields(advice[2])...)
 	_, former, _ := call(t, "dump", "--at", advice[1], "--pd", u.pd)
@@ -46,6 +46,21 @@ func TestReplaceAsksAndNamesTheFormerState(t *testing.T) {
 	require.Zero(t, status, stderr)
 	require.Regexp(t, `"written":2,.*"add":1,"change":1,"delete":1,"deleted":1,"former_ts":"\d+"}`, out)
 	u.expect(before, "scan")
+}
+
+func TestAdviceOfAReplaceHasItsRangeAndKeyspace(t *testing.T) {
+	t.Parallel()
+	u := cli{t: t, pd: cluster(t, sim.Config{API: sim.APIV2}), extraArgs: []string{"--keyspace", "DEFAULT"}}
+	u.expectWithInput("key,value\nother,1\nü1,old", "loaded 2 keys\n", "load")
+	_, _, stderr := callWith(t, "key,value\nü1,new", "load", "--replace", "--yes", "--prefix", "ü",
+		"--keyspace", "DEFAULT", "--pd", u.pd)
+	advice := regexp.MustCompile(`tikvx (dump .*) gets .* run tikvx barriers .* --keyspace DEFAULT\n`).
+		FindStringSubmatch(stderr)
+	require.NotNil(t, advice, stderr)
+	status, former, stderr := call(t, append(strings.Fields(advice[1]), "--pd", u.pd)...)
+	require.Zero(t, status, stderr)
+	require.Contains(t, former, `{"key":"ü1","value":"old"}`)
+	require.NotContains(t, former, "other")
 }
 
 func TestReplaceRejectsWhatItCannotDo(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/app/dump"
@@ -99,6 +100,30 @@ func describeReplacement(r *dump.LoadReport, where string) string {
 	}
 	return "replace the " + kind + describeRange(r.Range) + where + ": " + describePlan(r)
 }
+
+// formerStateAdvice names the commands that dump and keep the state before a replacement. The dump has only the load's
+// range, since a restore from it would otherwise revert the writes to all other keys.
+func formerStateAdvice(r *dump.LoadReport, keyspace string) string {
+	var scope, bounds string
+	if keyspace != "" {
+		scope = " --keyspace " + shellQuote(keyspace)
+	}
+	format := asBytes
+	if keys := string(r.Range.Start) + string(r.Range.End); strings.ContainsFunc(keys, isNotPlainASCII) {
+		format, bounds = asHex, " --key-format hex"
+	}
+	if len(r.Range.Start) > 0 {
+		bounds += " --from " + format.argument(r.Range.Start)
+	}
+	if len(r.Range.End) > 0 {
+		bounds += " --to " + format.argument(r.Range.End)
+	}
+	return fmt.Sprintf("on this cluster, tikvx dump --at %d%s%s gets the former state; to keep GC from passing it for a "+
+		"day, run tikvx barriers set before-replace-%[1]d --at %[1]d --ttl 24h%[3]s", r.Former, bounds, scope)
+}
+
+// isNotPlainASCII reports whether a terminal may show c as something other than itself.
+func isNotPlainASCII(c rune) bool { return c < ' ' || c > '~' || c == '\\' }
 
 func describePlan(r *dump.LoadReport) string {
 	return fmt.Sprintf("add %d, change %d and delete %s", r.Plan.Add, r.Plan.Change, formatKeyCount(r.Plan.Delete, r.Raw))
