@@ -161,6 +161,23 @@ func (d *csvDoubts) checkRow() {
 		d.enclosedRows++
 	}
 	d.checkJoin()
+	if last := r.count - 1; slices.Contains(r.loaded, last) {
+		d.checkEnding(last)
+	}
+}
+
+// checkEnding looks for other meanings of the end of the current row, whose last field is loaded.
+func (d *csvDoubts) checkEnding(last int) {
+	r := d.source.rows
+	if r.firstEnding == "\r\n" && d.opts.NoHeader {
+		d.warn("the CR at the end of the row is dropped, although MySQL writes it as data; add --verbatim to load it, " +
+			"or convert the line endings to LF")
+	}
+	if f := r.fields[last]; r.unterminated && !f.quoted && f.marker != 'Z' &&
+		bytes.HasSuffix(r.field(last), []byte{endOfFileMark}) {
+		d.warn("the file ends with an end-of-file mark, as if files were joined, which is loaded as data; " +
+			"remove it, or add --verbatim")
+	}
 }
 
 // checkField looks for other meanings of the key or the value.

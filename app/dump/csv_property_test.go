@@ -84,13 +84,14 @@ func (d *drawnTable) export(w *tableWriter, separator string) (text string, opts
 	return text, opts, want
 }
 
-// hasOnlyCRLF reports whether each line of a text ends with CRLF. That is the line ending, as the manual states, even
-// if MySQL has written values that all end with CR.
+// hasOnlyCRLF reports whether each line of a text ends with CRLF. Without a dialect that is the line ending, as the
+// manual states, even if MySQL has written values that all end with CR.
 func hasOnlyCRLF(text string) bool { return strings.Count(text, "\n") == strings.Count(text, "\r\n") }
 
 // With the right flags a table loads exactly, without a warning. With fewer flags, and with the flags of a dialect for
 // a form that none reads, it loads exactly, gets a warning, or is refused. A NULL never loads in silence.
 func TestTablesLoadExactlyOrSaySo(t *testing.T) {
+	divideChecks(t, 5) // a case has the files of all writers
 	rapid.Check(t, func(t *rapid.T) {
 		table := drawTable(t)
 		for _, w := range tableWriters {
@@ -120,7 +121,7 @@ func TestTablesLoadExactlyOrSaySo(t *testing.T) {
 				guesses[2].Dialect = DialectMySQL
 			}
 			if w.dialect == DialectMySQL && hasOnlyCRLF(text) {
-				continue
+				guesses = guesses[2:]
 			}
 			for _, opts := range guesses {
 				got, warnings, err := readTable(file, opts, false)

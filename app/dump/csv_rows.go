@@ -33,6 +33,8 @@ type csvRows struct {
 	afterCR        bool
 	// endedCR and endedLF are set once a row has ended with CR or CRLF, and with LF alone.
 	endedCR, endedLF bool
+	// unterminated is set if the current row ends with the text, without a line ending.
+	unterminated bool
 	// firstEnding is the line ending of the rows in DialectMySQL, or empty before the end of the first.
 	firstEnding string
 	// loaded has the indexes of the key column and the value column, and is nil while the header is read. After a dropped
@@ -118,6 +120,7 @@ func (r *csvRows) readRow() error {
 		case errors.Is(err, io.EOF) && state == inQuoted:
 			return formatError(r.line, "a double quote is not closed before the end of the input")
 		case errors.Is(err, io.EOF) && r.length > 0:
+			r.unterminated = true
 			r.endField(&f)
 			return nil
 		default:

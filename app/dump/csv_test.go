@@ -262,6 +262,9 @@ func TestEveryGuessGivesAWarning(t *testing.T) {
 		{text: "key,value\na,1\nvalue,key\n2,b\n", want: []string{"line 3, .* looks like a header"}},
 		{text: "key, value, note\na,1, \"\nb,2, \"\n", want: []string{"line 2, .* a quote after a space"}},
 		{"a\t\"1\"\n", headerless(DialectMySQL), nil},
+		{"a\t1\r\nb\t2\r\n", headerless(DialectMySQL), []string{"line 1, .* the CR .* --verbatim"}},
+		{"key\tvalue\r\na\t1\r\n", CSVOptions{Dialect: DialectMySQL}, nil},
+		{text: "key,value\na,1\nb,2\x1a", want: []string{"line 3, .* ends with an end-of-file mark"}},
 		{
 			"a,\"1\"\n", CSVOptions{NoHeader: true, Dialect: DialectMySQL, Separator: ','},
 			[]string{"line 1, .* quotes around a field"},

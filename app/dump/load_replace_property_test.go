@@ -3,11 +3,13 @@ package dump
 import (
 	"cmp"
 	"context"
+	"flag"
 	"fmt"
 	"io"
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -299,9 +301,20 @@ func checkReplace(t *testing.T, seed uint64, dir string) {
 	})
 }
 
+// divideChecks makes rapid generate an n-th of the usual number of cases, but does not reduce it below 50, until the
+// test ends. The test must not run in parallel with other properties.
+func divideChecks(t *testing.T, n int) {
+	checks := flag.Lookup("rapid.checks").Value
+	usual, err := strconv.Atoi(checks.String())
+	require.NoError(t, err)
+	require.NoError(t, checks.Set(strconv.Itoa(max(usual/n, min(usual, 50)))))
+	t.Cleanup(func() { require.NoError(t, checks.Set(strconv.Itoa(usual))) })
+}
+
 // After any fault or kill, each key has its old state or the input's, and nothing is deleted before everything is
 // written. The same load then makes the range equal, and changes nothing outside it.
 func TestReplaceNeverLeavesLess(t *testing.T) {
+	divideChecks(t, 20) // a case has up to four loads, each with a client of its own
 	dir := t.TempDir()
 	rapid.Check(t, func(rt *rapid.T) {
 		// Rapid prefers small numbers, so the seed is the sum of several scrambled ones.
