@@ -157,9 +157,9 @@ func (l *loader) writeExtremes(ctx context.Context, r *replacement) ([]pair, err
 // minProbedKeySize is the length below which every store is assumed to accept a key.
 const minProbedKeySize = 256
 
-// probeRawKeySize fails if the stores reject raw keys as long as k, and changes no pair. It deletes a key of that length
-// that does not exist, since TiKV checks a delete as it does a put (src/storage/mod.rs: check_key_size). That key ends
-// with a hash: a late delete of k itself could undo its write.
+// probeRawKeySize fails if the stores reject raw keys as long as k, and changes no pair. It deletes a key of that
+// length that does not exist, since TiKV checks a delete as it does a put (src/storage/mod.rs: check_key_size). That
+// key ends with a hash: a late delete of k itself could undo its write.
 func (l *loader) probeRawKeySize(ctx context.Context, k []byte) error {
 	if len(k) < minProbedKeySize {
 		return nil

@@ -38,7 +38,8 @@ func TestReplaceAsksAndNamesTheFormerState(t *testing.T) {
 	require.Zero(t, status, stderr)
 	require.Equal(t, "loaded 2 keys; 1 deleted; 1 already present\n", out)
 	u.expect("other\t2\nuser/1\ta\nuser/2\tb\nuser/3\tc\n", "scan")
-	advice := regexp.MustCompile(`dump --at (\d+) --from user/ --to user0 gets .* run tikvx (barriers set .*)\n`).FindStringSubmatch(stderr)
+	advice := regexp.MustCompile(`dump --at (\d+) --from user/ --to user0 gets .* run tikvx (barriers set .*)\n`).
+		FindStringSubmatch(stderr)
 	require.NotNil(t, advice, stderr)
 	u.expect(advice[1]+"\n", strings.Fields(advice[2])...)
 	_, former, _ := call(t, "dump", "--at", advice[1], "--pd", u.pd)
