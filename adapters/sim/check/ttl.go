@@ -99,6 +99,16 @@ func (m *Invariants) checkRollbackIfNotExist(q *ports.CheckTxnStatusRequest) {
 	}
 }
 
+// SubmittedByOwner is like [Invariants.Submitted], for a status check by the client that has prewritten the
+// transaction. That client queries the outcome of its commit, and must wait only for the minimum TTL, even if another
+// client has seen a lock with a longer one.
+func (m *Invariants) SubmittedByOwner(q *ports.CheckTxnStatusRequest) {
+	m.checkFatalRequest(q)
+	if q.LockTS.Physical()+m.minTTL.Milliseconds() >= m.allocated().Physical() {
+		m.checkRollbackIfNotExist(q)
+	}
+}
+
 // Locking reports a prewrite whose locks would already be expired when written. A client that met such a lock could
 // roll back the transaction at once (client-go: keepAlive and txnLockTTL). at is the send time.
 func (m *Invariants) Locking(q *ports.PrewriteRequest, at ports.Instant) {

@@ -68,6 +68,16 @@ func TestRollbackIfNotExistNeedsExpiredLock(t *testing.T) {
 	shown(m, 900)["get"]()
 	m.Submitted(order)
 	require.Empty(t, m.Wrong(), "a query of the outcome began before any lock was seen")
+
+	for minTTL, wrong := range map[time.Duration]int{899 * time.Millisecond: 0, 900 * time.Millisecond: 1} {
+		m = monitor()
+		m.LocksLive(minTTL)
+		shown(m, 2000)["get"]()
+		m.SubmittedByOwner(order)
+		require.Len(t, m.Wrong(), wrong, "the owner waits for the minimum TTL")
+		m.Submitted(order)
+		require.Len(t, m.Wrong(), wrong+1, "other clients wait for the lock")
+	}
 }
 
 // A lock must not be expired when it is written, even if the write happens long after start_ts.

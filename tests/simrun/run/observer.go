@@ -26,6 +26,8 @@ type observer struct {
 	marks      Marks
 	// batches is a direct-mapped table of first prewrites, indexed by slot. A colliding transaction replaces the entry.
 	batches [1024]firstBatch
+	// owners has the client that has prewritten each transaction.
+	owners map[ports.Timestamp]*sim.Client
 	// lostPrimaries is a direct-mapped table of the transactions whose heartbeat did not find the primary lock.
 	lostPrimaries [1024]ports.Timestamp
 	lateLocks     lateLocks
@@ -46,6 +48,7 @@ func observe(w *sim.World) *observer {
 	o := &observer{
 		world: w, archive: &archive{w, map[string][]mvcc.Write{}}, stores: check.NewStoresInPlace(w.RegionInPlace),
 		lateLocks: lateLocks{}, flushWaits: flushWaits{}, slots: map[*sim.Client]*slotChecker{},
+		owners: map[ports.Timestamp]*sim.Client{},
 	}
 	o.invariants, o.rounds = check.NewInvariants(o.archive, w.Allocated), check.NewRoundsBeside(o.stores, o.archive)
 	w.Watch(o)
@@ -65,7 +68,11 @@ func (o *observer) Submitted(a *sim.Attempt) {
 	if a.Client.Name() == lateSender {
 		return // the original request was already checked
 	}
-	o.invariants.Submitted(a.Request)
+	if q, ok := a.Request.(*ports.CheckTxnStatusRequest); ok && o.owners[q.LockTS] == a.Client {
+		o.invariants.SubmittedByOwner(q)
+	} else {
+		o.invariants.Submitted(a.Request)
+	}
 	o.slots[a.Client].reportQueued(a)
 	o.stores.Submitted(a)
 	o.rounds.Submitted(a)
@@ -75,6 +82,7 @@ func (o *observer) Submitted(a *sim.Attempt) {
 	}
 	switch q := a.Request.(type) {
 	case *ports.PrewriteRequest:
+		o.owners[q.StartTS] = a.Client
 		o.invariants.Locking(q, a.Sent)
 		o.checkWorking(q.StartTS, a.Sent)
 		first := &o.batches[slot(q.StartTS)]
@@ -85,6 +93,7 @@ func (o *observer) Submitted(a *sim.Attempt) {
 		o.markIf(MarkShared, o.hasSharedLock(q))
 		o.markIf(MarkLockLost, o.missesPessimisticLock(q) && !o.world.Ambiguous(q.StartTS))
 	case *ports.FlushRequest:
+		o.owners[q.StartTS] = a.Client
 		o.invariants.Locking(prewriteFor(q), a.Sent)
 		o.checkWorking(q.StartTS, a.Sent)
 		o.markIf(MarkFlushedAgain, q.Generation > 1)
