@@ -48,6 +48,8 @@ type watchScenario struct {
 	// writers and watchers count the running tasks. goal is 0 until the last writer has returned.
 	writers, watchers int
 	goal              ports.Timestamp
+	// following is set while the follower, which is not among the watchers, runs.
+	following bool
 	// values counts the written values, which are all different.
 	values int
 }
@@ -79,10 +81,14 @@ func (r *simulation) addWatchScenario(trace io.Writer) {
 func runWatchScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *watchScenario {
 	r := &watchScenario{collects: seed%3 == 2, hangs: seed%5 == 4}
 	r.init(seed, seed%2 == 1, opts)
-	o := r.createWorld(r.config(trace))
-	if o == nil {
-		return r
+	if o := r.createWorld(r.config(trace)); o != nil {
+		r.run(o)
 	}
+	return r
+}
+
+// run runs the scenario in its world, and closes that.
+func (r *watchScenario) run(o *observer) {
 	w, limits := r.world, knobs(r.world, true)
 	defer w.Close()
 	o.invariants.LocksLive(limits.LockTTL)
@@ -91,23 +97,28 @@ func runWatchScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *w
 	r.startWatchers()
 	w.Run(w.Now().Add(watchTime), nil)
 	w.Heal()
+	// A page of a snapshot whose response was lost is requested again only after ScanTimeout.
+	snapshotDeadline := w.Now().Add(limits.ScanTimeout + r.feedInterval() + watchSlack)
 	if r.hangs {
 		w.Hang(draw[ports.StoreID](w, 1, 2, 3))
 		r.marks[MarkWatchHung]++
 	}
-	if seed%8 >= 6 {
+	if r.seed%8 >= 6 {
 		r.startLockRemover()
 	}
 	if !w.Run(w.Now().Add(auditTime), func() bool { return r.writers == 0 }) {
 		r.report("%d writers have not returned", r.writers)
-		return r
+		return
 	}
 	r.goal = w.Reserve(2)
-	if !w.Run(w.Now().Add(catchUpTime), func() bool { return r.watchers == 0 }) {
+	deadline := w.Now().Add(catchUpTime)
+	if !w.Run(deadline, func() bool { return r.watchers == 0 }) {
 		r.report("%d watchers have not caught up %v after the last write", r.watchers, catchUpTime)
 	}
+	if !w.Run(max(deadline, snapshotDeadline), func() bool { return !r.following }) {
+		r.report("the follower has not caught up")
+	}
 	r.conclude(o)
-	return r
 }
 
 func (r *watchScenario) init(seed uint64, inKeyspace bool, opts []app.ClientOption) {
@@ -344,10 +355,10 @@ func (r *watchScenario) startWatchers() {
 		follower.buffer = draw(r.world, follower.buffer, 1<<10)
 	}
 	r.checkDelay(follower)
-	r.watchers++
+	r.following = true
 	r.world.Go(follower.name, func(t *sim.Task) {
 		r.keepCopy(t, follower, second)
-		r.watchers--
+		r.following = false
 	})
 }
 

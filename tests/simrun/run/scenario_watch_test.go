@@ -30,6 +30,17 @@ func TestWatchersSeeEveryVersionOnce(t *testing.T) {
 	}
 }
 
+func TestFollowerThatNeverCompletesItsSnapshotIsNoticed(t *testing.T) {
+	r := new(watchScenario)
+	r.init(0, false, nil)
+	o := r.createWorld(sim.Config{FeedInterval: time.Second})
+	r.world.Intercept(ports.VerbScan, func(x *sim.Exchange) {
+		x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultServerIsBusy})
+	})
+	r.run(o)
+	require.Contains(t, r.violations, "watch: the follower has not caught up")
+}
+
 func TestWatchesStayWithinTheirBound(t *testing.T) {
 	var marks Marks
 	for seed := range uint64(5) {
