@@ -18,7 +18,8 @@ import (
 //
 // A start yields the snapshot's pairs as puts, in key order and in batches within the [WatchBuffer]. Their CommitTS is
 // the snapshot's timestamp, and they have no StartTS or Previous. The first of these batches has Reset, and only the
-// last has a Through. A start can be followed by another before it is complete.
+// last has a Through. A start can be followed by another before it is complete. A snapshot holds back no
+// GC, so the loop must get through it within the GC life time.
 //
 // Outages only delay Follow, also during a snapshot. If it must start over repeatedly, it logs that and waits for up to
 // 30 s before each start. It ends with the other errors of Watch, and has the same limits.
@@ -117,7 +118,6 @@ func (f *follower) yieldSnapshot(w *watcher) (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		w.notify(&watch.Scanned{})
 		for i := range page {
 			if size > 0 && size+watch.SizeOf(&page[i]) > pages.bytes {
 				if !f.yield(batch, nil) {

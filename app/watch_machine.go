@@ -102,11 +102,9 @@ func (w *watcher) stop() {
 }
 
 // demand notifies the machine that the caller has processed its batch.
-func (w *watcher) demand() { w.notify(&watch.Demand{}) }
-
-func (w *watcher) notify(fact any) {
+func (w *watcher) demand() {
 	if w.machine.Running() {
-		w.machine.Learn(fact)
+		w.machine.Learn(&watch.Demand{})
 	}
 }
 

@@ -134,6 +134,6 @@ type WatchProgress struct {
 	// Ended is true in the last report.
 	Ended bool
 	// Waiting says in words what a watch waits for that has not moved for 15 s, or for 45 s if only a store's next
-	// resolved timestamp is missing. Otherwise it is empty. It contains no keys.
+	// resolved timestamp is missing. A snapshot is reported after 30 s. Otherwise it is empty. It contains no keys.
 	Waiting string
 }

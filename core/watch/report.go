@@ -67,6 +67,9 @@ type Notice struct {
 	Failure *sm.Failure
 }
 
+// awaitsPD reports whether a notice, which may be nil, is about a request that PD has not answered.
+func (n *Notice) awaitsPD() bool { return n != nil && n.Failure != nil && n.Failure.Wait.PD != "" }
+
 // report collects what the watch reports to observers. It never affects the machine's behaviour.
 type report struct {
 	changes, registrations int
@@ -84,6 +87,9 @@ const (
 	// waits for a store's next resolved timestamp, whose interval may be long.
 	reportTicks  = 15
 	patientTicks = 45
+	// snapshotTicks is how long a snapshot may take before it is reported. Its pages are no progress, since GC may
+	// overtake each snapshot.
+	snapshotTicks = 30
 )
 
 // moved records a batch.
@@ -129,13 +135,13 @@ func (w *Watch) TakeReport(env *sm.Env, now ports.Instant) (p ports.WatchProgres
 // waitingFor describes what a watch that stands still waits for. It returns "" for a watch that moves.
 func (w *Watch) waitingFor() string {
 	switch {
-	case w.report.idle < reportTicks || w.Done():
+	case w.report.idle < reportTicks || w.Done(), w.state == watchSnapshot && w.report.idle < snapshotTicks:
 		return ""
 	case w.state == watchSnapshot:
-		return "the next page of its snapshot, or the body of its loop"
+		return "the end of its snapshot"
 	case !w.caller.waiting:
 		return "the body of its loop"
-	case w.state == watchFetching, w.stall.state == stallFetching && w.report.ended != nil:
+	case w.state == watchFetching, w.stall.state == stallFetching && w.report.ended.awaitsPD():
 		return "a timestamp from PD"
 	case w.safePoint.limit() <= w.caller.through:
 		return "the GC safe point from PD"
@@ -165,7 +171,9 @@ func (w *Watch) spanWaitingFor(s *span) string {
 		return "a resolved timestamp of " + region
 	case ended != nil && ended.Kind == NoticeCongested:
 		return fmt.Sprintf("store %d, which is too busy", ended.Store)
-	case ended != nil && ended.Failure != nil && ended.Failure.Wait.PD != "":
+	case ended != nil && ended.Failure != nil && ended.Failure.Fault == ports.FaultServerIsBusy:
+		return "a store that is too busy"
+	case ended.awaitsPD():
 		return "a response from PD"
 	}
 	return "a direct connection to the leader of a region"

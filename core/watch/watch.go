@@ -56,10 +56,6 @@ type Batch struct {
 // Demand is the value of an EventLearn's fact. It says that the caller has processed its batch and waits for the next.
 type Demand struct{}
 
-// Scanned is the value of an EventLearn's fact. It says that the caller's scan of a snapshot has advanced, so that the
-// watch reports no stall.
-type Scanned struct{}
-
 // Watch is the root machine of a watch. It runs in the background, so that its feeds are read while the caller
 // processes a batch. After each step the runner calls [Watch.TakeBatch]. The first batch needs no [Demand].
 //
@@ -195,7 +191,7 @@ func (w *Watch) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case w.state == watchIdle:
 		return
 	case ev.Kind == ports.EventLearn:
-		w.onCaller(ev.Fact)
+		w.onDemand()
 	case env.Hop(ev) != 0:
 		w.stepChild(env, ev, out)
 	case ev.Kind == ports.EventTimer && ev.Tok.Gen == w.timer:
@@ -318,12 +314,9 @@ func (w *Watch) age(env *sm.Env, now ports.Instant, of ports.Timestamp) time.Dur
 	return max(ts.Sub(ts.Add(clock.TS, now.Sub(clock.At)), of), 0)
 }
 
-// onCaller handles a [Demand] or a [Scanned].
-func (w *Watch) onCaller(fact *ports.Fact) {
+// onDemand handles a [Demand].
+func (w *Watch) onDemand() {
 	w.report.idle = 0
-	if _, scanned := fact.Value.(*Scanned); scanned {
-		return
-	}
 	w.caller.waiting = true
 	w.caller.bytes = 0
 	if w.state == watchSnapshot {

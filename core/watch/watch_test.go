@@ -113,7 +113,6 @@ func TestSnapshotIsConfirmedByASafePointAfterItsScan(t *testing.T) {
 		r := newRig(t, Spec{Mode: AfterSnapshot})
 		r.env.SafePoint = sm.SafePoint{Checked: true, Until: ports.Never}
 		r.begin()
-		r.post(ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{Value: &Scanned{}}})
 		require.Empty(t, r.pending)
 		require.Equal(t, snapshot, r.next())
 		require.Empty(t, r.batches)

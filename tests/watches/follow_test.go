@@ -143,9 +143,27 @@ func TestFollowSurvivesGCAndOutagesDuringItsSnapshot(t *testing.T) {
 			}
 			require.Equal(w, c.resets, m.resets, name)
 			log, _ := o.said()
-			require.Contains(w, log, "the next page of its snapshot", name)
+			require.Contains(w, log, "the end of its snapshot", name)
 		})
 	}
+}
+
+func TestFollowReportsASnapshotThatItsLoopNeverFinishes(t *testing.T) {
+	run(t, sim.Config{GCLife: time.Minute}, func(w *simtest.World, writer *tikvx.Client) {
+		fill(w, writer, 50, "a")
+		db, o := observed(w, "follower")
+		began := time.Now()
+		for batch, err := range db.Follow(w.Context(), jobs, 0, tikvx.WatchBuffer(1<<10)) {
+			w.NoErr(err)
+			require.Zero(w, batch.Through)
+			if time.Since(began) > 45*time.Second {
+				break
+			}
+			_, waiting := o.said()
+			require.Equal(w, time.Since(began) > 30*time.Second, waiting == "the end of its snapshot", waiting)
+			time.Sleep(4 * time.Second)
+		}
+	})
 }
 
 func TestFollowEndsWithItsContextDuringABackoff(t *testing.T) {

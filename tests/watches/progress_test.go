@@ -126,6 +126,33 @@ func TestWatchDoesNotReadALiveTransactionAgainAndAgain(t *testing.T) {
 	})
 }
 
+func TestStalledWatchNamesTheServerThatIsAtFault(t *testing.T) {
+	eachStore := func(fault func(*sim.World, ports.StoreID)) func(*sim.World) {
+		return func(s *sim.World) {
+			for _, store := range s.Stores() {
+				fault(s, store.ID)
+			}
+		}
+	}
+	for want, fault := range map[string]func(*sim.World){
+		"from PD":                  func(s *sim.World) { s.SilencePD(time.Hour) },
+		"a direct connection":      eachStore((*sim.World).Crash),
+		"a store that is too busy": eachStore((*sim.World).Overload),
+	} {
+		run(t, sim.Config{}, func(w *simtest.World, _ *tikvx.Client) {
+			o := watch(w, "watcher", jobs)
+			time.Sleep(5 * time.Second)
+			w.Do(fault)
+			time.Sleep(30 * time.Second)
+			for range 30 {
+				time.Sleep(time.Second)
+				_, waiting := o.said()
+				require.Contains(w, waiting, want)
+			}
+		})
+	}
+}
+
 // TiKV forwards no change feed, as the manual says.
 func TestWatchWaitsForALeaderThatOnlyForwardingReaches(t *testing.T) {
 	run(t, sim.Config{}, func(w *simtest.World, _ *tikvx.Client) {
