@@ -21,5 +21,5 @@
 //
 // Two validations can therefore wait for each other, and no store detects that deadlock. The younger transaction gives
 // way at once, and the older one waits for a bounded time; see [read.Options].Committer. A younger transaction also
-// gives way if its prewrite meets a validating transaction's lock while it has other locks.
+// gives way, after one backoff, if its prewrite meets a validating transaction's lock while it has other locks.
 package serial

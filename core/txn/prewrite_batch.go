@@ -19,8 +19,10 @@ type prewriteBatch struct {
 	// deadlock, or retries errors that leave the outcome open. conflict is the write conflict to report for such a lock.
 	blockedSince ports.Instant
 	conflict     *ports.KeyError `fp:"shared"`
-	// givesWay is set if the batch does not wait for that lock at all; see giveWayToValidation.
-	givesWay bool
+	// validator is the start_ts of the validating transaction whose lock the last request has met, or 0. givesWay is set
+	// if the request before it has met that lock too; see giveWayToValidation.
+	validator ports.Timestamp
+	givesWay  bool
 	// request is rebuilt for each attempt.
 	request ports.PrewriteRequest `fp:"-"`
 }
@@ -28,6 +30,7 @@ type prewriteBatch struct {
 func (b prewriteBatch) fingerprint(h *sm.Hash) {
 	h.Instant(b.blockedSince)
 	h.KeyError(b.conflict)
+	h.TS(b.validator)
 	h.Bool(b.givesWay)
 }
 
@@ -240,17 +243,22 @@ func (b *prewriteBatch) recordBlocking(
 	b.blockedSince, b.conflict = 0, nil
 }
 
-// giveWayToValidation makes the batch fail without waiting if an older transaction that validates its reads has one of
-// the locks, and is alive. Such a lock has no min_commit_ts. The validation may be waiting for the locks of this
-// transaction's other batches, and would give up first. A queue of writers of one key would then abort one by one.
+// giveWayToValidation lets the batch wait only one backoff for the lock of a live transaction that validates its reads.
+// Such a lock has no min_commit_ts. The validation may be waiting for the locks of this transaction's other batches,
+// and would give up first. A queue of writers of one key would then abort one by one.
+//
+// The one backoff is for an owner that got its commit_ts before this transaction began: it ignores this transaction's
+// locks, and its write is no conflict.
 func (b *prewriteBatch) giveWayToValidation(t *commonParams, locks []ports.Lock) {
 	i := slices.IndexFunc(locks, func(l ports.Lock) bool {
 		return l.MinCommitTS == 0 && !l.Pessimistic() && len(l.Shared) == 0
 	})
-	b.givesWay = i >= 0
-	if b.givesWay {
-		b.conflict = conflictWithLock(t.startTS, &locks[i], locks[i].StartTS).KeyError
+	if i < 0 {
+		b.validator, b.givesWay = 0, false
+		return
 	}
+	b.givesWay = locks[i].StartTS == b.validator
+	b.validator, b.conflict = locks[i].StartTS, conflictWithLock(t.startTS, &locks[i], locks[i].StartTS).KeyError
 }
 
 // onKeyError fails the prewrite, unless the transaction may be committed despite the error. A key error concerns one
