@@ -1,7 +1,6 @@
 package clientgo_test
 
 import (
-	"errors"
 	"testing"
 	"time"
 
@@ -22,16 +21,15 @@ func lock(w *simtest.World, c *txnkv.Client, key string) *txnkv.KVTxn {
 	return txn
 }
 
-func TestLockErrorsUnwrapToTheirSentinels(t *testing.T) {
+// Programs of earlier releases compare these errors with ==.
+func TestHeldLockErrorsAreNotWrapped(t *testing.T) {
 	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
 		lock(w, c, "a")
 		txn := lock(w, c, "b")
 		for wait, want := range map[int64]error{
 			100: tikverr.ErrLockWaitTimeout, kv.LockNoWait: tikverr.ErrLockAcquireFailAndNoWaitSet,
 		} {
-			err := txn.LockKeysWithWaitTime(w.Context(), wait, []byte("a"))
-			require.Equal(w, want, errors.Unwrap(err))
-			require.EqualError(w, err, want.Error())
+			require.Same(w, want, txn.LockKeysWithWaitTime(w.Context(), wait, []byte("a")))
 		}
 	})
 }

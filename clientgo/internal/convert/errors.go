@@ -43,9 +43,9 @@ func Error(ctx context.Context, err error) error {
 		}
 		return tooEarly
 	case tikvx.ErrLocked:
-		return Wrap(tikverr.ErrLockAcquireFailAndNoWaitSet)
+		return tikverr.ErrLockAcquireFailAndNoWaitSet
 	case tikvx.ErrLockTimeout:
-		return Wrap(tikverr.ErrLockWaitTimeout)
+		return tikverr.ErrLockWaitTimeout
 	case tikvx.ErrFinished:
 		return tikverr.ErrInvalidTxn
 	case tikvx.ErrTooLarge:
@@ -108,15 +108,6 @@ func sizeError(e *tikvx.Error) error {
 	}
 	return e
 }
-
-// Wrap wraps a sentinel once, without changing its text. client-go wraps the errors of lock calls with a stack trace,
-// and programs call [errors.Unwrap] on them.
-func Wrap(sentinel error) error { return wrapped{sentinel} }
-
-type wrapped struct{ error }
-
-func (e wrapped) Cause() error  { return e.error }
-func (e wrapped) Unwrap() error { return e.error }
 
 // caused is an error of client-go together with tikvx's account of it.
 type caused struct {

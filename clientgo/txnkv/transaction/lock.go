@@ -234,7 +234,7 @@ func (t *KVTxn) acquire(ctx context.Context, call *kv.LockCtx, keys [][]byte) (t
 		var e *tikvx.Error
 		switch {
 		case errors.Is(err, tikvx.ErrLocked) && wait != kv.LockNoWait:
-			return nil, convert.Wrap(tikverr.ErrLockWaitTimeout)
+			return nil, tikverr.ErrLockWaitTimeout
 		case hasDeadline || !errors.As(err, &e) || e.Code != tikvx.ErrUnavailable || e.Awaited.Holder == 0:
 			return locked.Pairs, err
 		}
