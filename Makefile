@@ -120,7 +120,7 @@ picture:     ## redraw the README's picture of a failing run; needs Chromium
 clients:     ## run the Go, Python and Java clients against tikvx serve; REQUIRE_CLIENTS=1 fails on missing tools
 	@go run ./tests/clients
 
-dropin:      ## test the module clientgo, and compare it with client-go
+dropin:      ## test the module clientgo, and compare it with client-go; QUICK=1 compares a share
 	@go -C clientgo test -vet=off ./...
 	@go -C clientgo test -vet=off -tags valueentry ./...
 	@go run ./tests/dropin

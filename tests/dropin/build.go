@@ -18,13 +18,26 @@ const (
 	newerModule = "tests/clients/clientgo"
 )
 
+// taggedGeneration names the generation of client-go's last tag.
+const taggedGeneration = "v2.0.7"
+
 // generation has the program's builds for one generation of client-go's API.
 type generation struct{ name, clientGo, module string }
 
-// buildAll builds the four programs in dir.
-func buildAll(ctx context.Context, dir string) ([]generation, error) {
+// program is an executable with its flags.
+type program []string
+
+// programs returns client-go's program and the module's.
+func (g generation) programs() [2]program { return [2]program{{g.clientGo, "-hangs"}, {g.module}} }
+
+// buildAll builds the four programs in dir, and the command tikvx as server. It has no deadline: with empty caches, the
+// time depends on the machine and the network alone.
+func buildAll(ctx context.Context, dir, server string) ([]generation, error) {
 	root, err := os.Getwd()
 	if err != nil {
+		return nil, err
+	}
+	if _, err := command(ctx, ".", nil, "go", "build", "-o", server, "./cmd/tikvx"); err != nil {
 		return nil, err
 	}
 	fromTag, err := publish(ctx, dir)
@@ -49,7 +62,7 @@ func buildAll(ctx context.Context, dir string) ([]generation, error) {
 		}
 		programs = append(programs, program)
 	}
-	return []generation{{"v2.0.7", programs[0], programs[1]}, {"valueentry", programs[2], programs[3]}}, nil
+	return []generation{{taggedGeneration, programs[0], programs[1]}, {"valueentry", programs[2], programs[3]}}, nil
 }
 
 // build is one way to build the program.

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -80,7 +81,7 @@ func (c *cluster) post(path, body string) error {
 }
 
 // runServed runs a part of the program on a new cluster, and returns its lines.
-func runServed(ctx context.Context, server, program string, p part) ([]string, error) {
+func runServed(ctx context.Context, server string, program program, p part) ([]string, error) {
 	c, err := startCluster(ctx, server, p)
 	if err != nil {
 		return nil, err
@@ -90,12 +91,16 @@ func runServed(ctx context.Context, server, program string, p part) ([]string, e
 }
 
 // runPart runs a part of the program with a flag, and returns its lines.
-func runPart(ctx context.Context, program, pd string, p part, flag string) ([]string, error) {
-	out, err := command(ctx, ".", nil, program, flag, "-keyspace="+strconv.FormatBool(p.keyspace), p.name, pd)
+func runPart(ctx context.Context, program program, pd string, p part, flag string) ([]string, error) {
+	args := []string{flag, "-keyspace=" + strconv.FormatBool(p.keyspace)}
+	if quick {
+		args = append(args, "-seeds="+strconv.Itoa(quickSeeds))
+	}
+	out, err := command(ctx, ".", nil, slices.Concat(program, args, []string{p.name, pd})...)
 	return strings.Split(strings.TrimSpace(out), "\n"), err
 }
 
-// faultTime is how long the bank runs under faults.
+// faultTime is the least time for which the bank runs under faults. A slow machine needs longer for its first commit.
 const faultTime = 4 * time.Second
 
 // runBank runs the program's bank under faults, and returns its audit. It fails unless the audit has commits, unknown
@@ -117,8 +122,10 @@ func runBank(ctx context.Context, server, program string) (string, error) {
 	lines.Scan() // the accounts exist
 	err = errors.Join(c.post("script", `{"line": "lose-reply verb=Commit primary times=3"}`),
 		c.post("faults", `{"on": ["all"]}`))
+	enough := time.After(faultTime)
+	lines.Scan() // the bank has had a commit and an unknown outcome, or ctx has ended it
 	select {
-	case <-time.After(faultTime):
+	case <-enough:
 	case <-ctx.Done():
 	}
 	err = errors.Join(err, c.post("faults", `{"off": ["all"]}`), stdin.Close())

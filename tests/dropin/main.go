@@ -5,6 +5,8 @@
 // cluster of tikvx serve, and compares their lines. differences.tsv lists the lines that must differ, with the reasons.
 // The module's builds also run a bank under faults. One of them gets the module from a clone, and the other from a tag.
 //
+// QUICK=1 in the environment selects a share of the comparison.
+//
 // With -txn, -raw or -v2 it compares on real clusters instead, without outages and the bank. It deletes all their keys.
 package main
 
@@ -16,6 +18,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 )
@@ -29,18 +32,33 @@ var (
 
 func onRealClusters() bool { return *realTxn+*realRaw+*realV2 != "" }
 
+// quick selects the gate's share of the comparison.
+var quick = os.Getenv("QUICK") != ""
+
+// quickSeeds is the number of sequences of random calls in that share.
+const quickSeeds = 10
+
 // part is a part of the program, with the kind of cluster that it needs.
 type part struct {
 	name                  string
 	raw, keyspace, outage bool
 }
 
-var parts = []part{
+var allParts = []part{
 	{name: "txn"}, {name: "raw", raw: true}, {name: "concurrent"},
 	{name: "txn-extremes"}, {name: "raw-extremes", raw: true},
 	{name: "txn-extremes", keyspace: true}, {name: "raw-extremes", raw: true, keyspace: true},
 	{name: "hang", keyspace: true, outage: true}, {name: "crash", keyspace: true, outage: true},
 	{name: "freeze", keyspace: true, outage: true},
+}
+
+// parts returns the parts to run. The quick share has no keyspaces and no outages, which mostly wait, and leaves the
+// extremes and the concurrent calls to the first generation.
+func (g generation) parts() []part {
+	return slices.DeleteFunc(slices.Clone(allParts), func(p part) bool {
+		random := p.name == "txn" || p.name == "raw"
+		return quick && !random && (p.keyspace || g.name != taggedGeneration)
+	})
 }
 
 func (p part) String() string {
@@ -63,15 +81,13 @@ func (p part) realPD() string {
 	return *realTxn
 }
 
-// timeout limits the whole run, including the downloads.
+// timeout limits the comparison, which follows the builds.
 const timeout = 20 * time.Minute
 
 func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	ctx, cancel := context.WithTimeout(ctx, timeout)
 	err := run(ctx)
-	cancel()
 	stop()
 	if err != nil {
 		fmt.Println("dropin: FAILED", err)
@@ -87,13 +103,12 @@ func run(ctx context.Context) error {
 	defer os.RemoveAll(dir)
 	fmt.Println("dropin: building, which takes a few minutes the first time")
 	server := filepath.Join(dir, "tikvx")
-	if _, err := command(ctx, ".", nil, "go", "build", "-o", server, "./cmd/tikvx"); err != nil {
-		return err
-	}
-	generations, err := buildAll(ctx, dir)
+	generations, err := buildAll(ctx, dir, server)
 	if err != nil {
 		return err
 	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	known := knownDifferences()
 	var problems []error
 	for _, g := range generations {
@@ -104,7 +119,7 @@ func run(ctx context.Context) error {
 		}
 	}
 	for _, d := range known {
-		if d.seen == 0 && !onRealClusters() {
+		if d.seen == 0 && !onRealClusters() && !quick {
 			problems = append(problems, fmt.Errorf("differences.tsv lists %q, which does not differ", d.label))
 		}
 	}
@@ -124,10 +139,11 @@ type outputs struct {
 // check compares a generation's two programs, and runs the module's bank. The parts mostly wait, so they run
 // concurrently.
 func (g generation) check(ctx context.Context, server string, known []*difference) (problems []error) {
+	parts := g.parts()
 	results := make([]outputs, len(parts))
 	var runs sync.WaitGroup
 	for i, p := range parts {
-		for side, program := range []string{g.clientGo, g.module} {
+		for side, program := range g.programs() {
 			runs.Go(func() { results[i].lines[side], results[i].errs[side] = runServed(ctx, server, program, p) })
 		}
 	}
@@ -142,7 +158,7 @@ func (g generation) check(ctx context.Context, server string, known []*differenc
 
 // checkReal compares a generation's two programs on the real clusters, one run after the other.
 func (g generation) checkReal(ctx context.Context, server string, known []*difference) (problems []error) {
-	for _, p := range parts {
+	for _, p := range g.parts() {
 		pd := p.realPD()
 		if pd == "" {
 			continue
@@ -151,7 +167,7 @@ func (g generation) checkReal(ctx context.Context, server string, known []*diffe
 			return append(problems, err)
 		}
 		var result outputs
-		for side, program := range []string{g.clientGo, g.module} {
+		for side, program := range g.programs() {
 			result.lines[side], result.errs[side] = runPart(ctx, program, pd, p, "-spare")
 		}
 		problems = append(problems, g.report(p, result, known)...)

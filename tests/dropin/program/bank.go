@@ -20,8 +20,8 @@ const accounts, balance = 8, 100
 
 func account(i int) []byte { return fmt.Appendf(nil, "%c/account", 'a'+i) }
 
-// runBank prints "ready" once the accounts exist. Each transfer leaves a receipt, by which the audit checks its
-// outcome.
+// runBank prints "ready" once the accounts exist, and "exercised" after the first commit and the first unknown outcome.
+// Each transfer leaves a receipt, by which the audit checks its outcome.
 func runBank(pd []string) {
 	c := must(txnkv.NewClient(pd))
 	txn := write(c)
@@ -30,14 +30,21 @@ func runBank(pd []string) {
 	}
 	ok(txn.Commit(ctx))
 	fmt.Println("ready")
-	var stop atomic.Bool
+	var stop, committed, unknown atomic.Bool
+	exercised := sync.OnceFunc(func() { fmt.Println("exercised") })
 	var workers sync.WaitGroup
 	var outcomes sync.Map
 	for worker := range 6 {
 		workers.Go(func() {
 			for d, n := newDraws(worker), 0; !stop.Load(); n++ {
 				receipt := fmt.Sprintf("receipt/%d/%d", worker, n)
-				outcomes.Store(receipt, transfer(c, d, worker, receipt))
+				err := transfer(c, d, worker, receipt)
+				outcomes.Store(receipt, err)
+				committed.CompareAndSwap(false, err == nil)
+				unknown.CompareAndSwap(false, tikverr.IsErrorUndetermined(err))
+				if committed.Load() && unknown.Load() {
+					exercised()
+				}
 			}
 		})
 	}

@@ -29,9 +29,9 @@ var baseline = []string{"\x00", "a", "b", "c", "d", "g", "h", "i", "\xff\xff\xff
 // baselineContents is the contents after a reset to the baseline, once they have been read.
 var baselineContents map[string]string
 
-// timeLimit returns the time for a call. It is short for a call in which client-go hangs.
-func timeLimit(hangs bool) time.Duration {
-	if hangs {
+// timeLimit returns the time for a call. Only client-go's hangs get a short one, so a slow machine fails no other call.
+func timeLimit(clientGoHangs bool) time.Duration {
+	if clientGoHangs && *hangs {
 		return 1500 * time.Millisecond
 	}
 	return time.Minute
@@ -85,14 +85,23 @@ func (s txnStore) contents() map[string]string {
 	return contents
 }
 
+// reset writes each key in a transaction of its own. A secondary is committed in the background, so on TiKV it could
+// outlive the next deletion of its range, or conflict with the next lock call.
 func (s txnStore) reset(keys []string) {
-	txn := write(s.c, keys...)
+	txn, intact := write(s.c), map[string]bool{}
 	for pair := range slices.Chunk(s.pairs(), 2) {
-		if !slices.Contains(keys, string(pair[0])) {
+		key := string(pair[0])
+		intact[key] = key == string(pair[1])
+		if !slices.Contains(keys, key) {
 			ok(txn.Delete(pair[0]))
 		}
 	}
 	ok(txn.Commit(ctx))
+	for _, key := range keys {
+		if !intact[key] {
+			ok(write(s.c, key).Commit(ctx))
+		}
+	}
 }
 
 type rawStore struct{ c *rawkv.Client }

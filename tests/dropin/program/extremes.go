@@ -37,7 +37,10 @@ type span struct {
 
 // extremeSpans returns all pairs of extreme bounds. b is in the first region, and h in the last.
 func extremeSpans() []span {
-	spans := []span{{"empty-empty", []byte{}, []byte{}}}
+	spans := []span{
+		{"empty-empty", []byte{}, []byte{}}, {"nil-least", nil, []byte{0}}, {"whole regions", []byte("c"), []byte("g")},
+		{"one key", []byte("c"), []byte("c\x00")},
+	}
 	bounds := []named[[]byte]{{"nil", nil}, {"b", []byte("b")}, {"h", []byte("h")}, {"max", []byte("\xff\xff\xff\xff")}}
 	for _, start := range bounds {
 		for _, end := range bounds {
@@ -69,10 +72,14 @@ func runRawExtremes(pd []string) {
 	}
 	try("batch put of nothing", func(ctx context.Context) error { return c.BatchPutWithTTL(ctx, nil, nil, []uint64{}) })
 	try("batch delete of nothing", func(ctx context.Context) error { return c.BatchDelete(ctx, nil) })
+	try("cancelled delete range", func(context.Context) error { return c.DeleteRange(cancelled(), d, e) })
 	for _, names := range [][2]string{{"write", ""}, {"", "write"}, {"", "unknown"}} {
 		opts := []rawkv.RawOption{rawkv.SetColumnFamily(names[0]), rawkv.SetColumnFamily(names[1])}
 		try(fmt.Sprintf("delete in the families %q", names), func(ctx context.Context) error {
 			return c.Delete(ctx, d, opts...)
+		})
+		try(fmt.Sprintf("delete range in the families %q", names), func(ctx context.Context) error {
+			return c.DeleteRange(ctx, d, e, opts...)
 		})
 		keys, _, err := c.Scan(ctx, nil, nil, 1, opts...)
 		show(fmt.Sprintf("raw scan in the families %q", names), len(keys), err)

@@ -36,7 +36,7 @@ func descend(r reader, end, _ []byte) (iterator, error) {
 
 // generationCalls makes the calls that only this generation has.
 func generationCalls(c *txnkv.Client) {
-	for seed := range seeds {
+	for seed := range *seeds {
 		writeWhileIterating(c, seed)
 	}
 }

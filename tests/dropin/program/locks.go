@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -43,6 +44,7 @@ func locks(c *txnkv.Client) {
 	show("read of a locked key", value, err)
 	show("no wait", lock(other, now(c), kv.LockNoWait, "x/1"), lock(other, now(c), kv.LockNoWait, "x/3"))
 	show("short wait", other.LockKeysWithWaitTime(ctx, 50, []byte("x/1")))
+	show("unwrapped error of a held lock", errors.Unwrap(other.LockKeysWithWaitTime(ctx, kv.LockNoWait, []byte("x/1"))))
 	show("commit with locks", holder.Set([]byte("x/1"), []byte("locked")), holder.Commit(ctx))
 	show("lock after the commit", lock(other, now(c), kv.LockAlwaysWait, "x/1"), other.Rollback())
 

@@ -21,12 +21,11 @@ import (
 	"google.golang.org/grpc"
 )
 
-// seeds is the number of sequences of random calls.
-const seeds = 80
-
 var ctx = context.Background()
 
 var (
+	seeds    = flag.Int("seeds", 80, "the number of sequences of random calls")
+	hangs    = flag.Bool("hangs", false, "shorten the deadline of the calls in which client-go hangs")
 	keyspace = flag.Bool("keyspace", false, "use the default keyspace of API v2")
 	spare    = flag.Bool("spare", false, "omit the calls with which client-go crashes a real TiKV, or leaves it unusable")
 	control  = flag.String("control", "", "the URL of the control port of tikvx serve, for outages")
@@ -98,7 +97,7 @@ func kind(err error) string {
 	case err == tikverr.ErrNotExist, err == tikverr.ErrInvalidTxn, err == tikverr.ErrCannotSetNilValue:
 		return "identical to " + err.Error()
 	case errors.Is(err, tikverr.ErrLockAcquireFailAndNoWaitSet), errors.Is(err, tikverr.ErrLockWaitTimeout):
-		return fmt.Sprint("wraps ", errors.Unwrap(err), ": ", err)
+		return "matches " + err.Error()
 	case errors.As(err, &conflict):
 		return fmt.Sprintf("%.16s later=%t", err.Error(), conflict.ConflictCommitTs > conflict.StartTs)
 	case errors.As(err, new(*tikverr.ErrDeadlock)):

@@ -11,7 +11,7 @@ import (
 func runRaw(pd []string) {
 	c := must(rawkv.NewClient(ctx, pd, config.DefaultConfig().Security))
 	rawStore{c}.reset(nil)
-	for seed := range seeds {
+	for seed := range *seeds {
 		d, atomic := newDraws(seed), seed%2 == 0
 		c.SetAtomicForCAS(atomic).SetColumnFamily([]string{"", "", "default", "write"}[d.IntN(4)])
 		for step := range 20 {

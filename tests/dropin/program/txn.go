@@ -14,7 +14,7 @@ import (
 func runTxn(pd []string) {
 	c := openTxn(pd)
 	txnStore{c}.reset(nil)
-	for seed := range seeds {
+	for seed := range *seeds {
 		randomTxn(c, seed)
 	}
 	generationCalls(c)
