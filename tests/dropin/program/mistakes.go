@@ -61,7 +61,9 @@ func txnMistakes(c *txnkv.Client) {
 	labelled := pessimistic(c, "y/labelled")
 	labelled.SetResourceGroupName("no such group")
 	labelled.SetResourceGroupTag([]byte("\xff"))
-	labelled.SetPriority(7)
+	if !*spare { // TiKV cannot decode an unknown priority, and client-go keeps sending it
+		labelled.SetPriority(7)
+	}
 	value, err = get(labelled, key)
 	show("labels", value, err, lock(labelled, now(c), kv.LockNoWait, "y/labelled"), labelled.Commit(ctx))
 	ts := now(c)
@@ -98,4 +100,5 @@ func rawMistakes(c *rawkv.Client) {
 	values, err := c.BatchGet(ctx, [][]byte{key, nil})
 	show("raw batch get with the empty key", values, err)
 	show("raw put of the empty key", c.Put(ctx, nil, key))
+	_ = c.Delete(ctx, nil) // only client-go has written the key, and the module's run could not delete it
 }
