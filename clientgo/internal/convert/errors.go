@@ -115,7 +115,7 @@ type caused struct {
 	detail *tikvx.Error
 }
 
-func (e *caused) Error() string { return e.cause.Error() + ": " + errorText(e.detail) }
+func (e *caused) Error() string { return e.cause.Error() + ": " + reword(e.detail).Error() }
 
 // Cause serves errors.Cause of github.com/pkg/errors, which programs of client-go use.
 func (e *caused) Cause() error  { return e.cause }

@@ -20,27 +20,13 @@ var tikvxAdvice = regexp.MustCompile(`[;:] see [A-Z].*`)
 // keyspaceAdvice replaces tikvx's option for API v2 with client-go's.
 var keyspaceAdvice = strings.NewReplacer("WithKeyspace", "WithAPIVersion(V2)")
 
-// errorText returns the text of e without names that a program of client-go cannot use.
-func errorText(e *tikvx.Error) string {
+// reword returns e itself, or a copy without the names that a program of client-go cannot use.
+func reword(e *tikvx.Error) *tikvx.Error {
 	shown := *e
 	shown.Argument = cmp.Or(argumentNames[e.Argument], e.Argument)
 	shown.Text = keyspaceAdvice.Replace(tikvxAdvice.ReplaceAllString(e.Text, ""))
-	return shown.Error()
-}
-
-// reword returns e itself, or a wrapper if its text must change.
-func reword(e *tikvx.Error) error {
-	if text := errorText(e); text != e.Error() {
-		return &reworded{text, e}
+	if shown.Argument == e.Argument && shown.Text == e.Text {
+		return e
 	}
-	return e
+	return &shown
 }
-
-// reworded is an error of tikvx with the text of errorText.
-type reworded struct {
-	text   string
-	detail *tikvx.Error
-}
-
-func (e *reworded) Error() string { return e.text }
-func (e *reworded) Unwrap() error { return e.detail }
