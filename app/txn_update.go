@@ -53,7 +53,7 @@ func (c *Client) Update(
 		err = t.callManaged(ctx, op, deadline, fn)
 		switch {
 		case err == nil:
-			if err = t.commitManaged(ctx, op, deadline, &o); err == nil {
+			if err = t.commitManaged(ctx, op, deadline, &o, &policy); err == nil {
 				return nil
 			}
 		case t.retry.matches(err):
@@ -84,11 +84,20 @@ func (c *Client) Update(
 }
 
 // commitManaged commits the transaction of Update, and stores the outcome for the retry policy in o.
-func (t *Txn) commitManaged(ctx context.Context, op string, deadline ports.Instant, o *txn.Outcome) error {
+func (t *Txn) commitManaged(
+	ctx context.Context, op string, deadline ports.Instant, o *txn.Outcome, policy *txn.Retry,
+) error {
+	if !t.isSerializable() {
+		_, err := t.commit(ctx, op, deadline, o)
+		return err
+	}
+	driver := t.snapshot.client.driver
+	begin := driver.Now()
 	_, err := t.commit(ctx, op, deadline, o)
 	if err == nil {
 		return nil
 	}
+	policy.SerializableCommitFailed(driver.Now().Sub(begin))
 	err = t.validateCommitError(ctx, op, deadline, err)
 	if t.retry.matches(err) {
 		*o = t.retry.outcome

@@ -20,7 +20,21 @@ const (
 // runs of one transaction.
 type Retry struct {
 	runs int
+	// commitTime is how long the last failed commit of a serializable transaction has taken, or 0.
+	commitTime time.Duration
 }
+
+// The backoff of a serializable transaction is at most maxCommitTimes the time of its commit, maxCrowdBackoff, and a
+// quarter of the time until its deadline.
+const (
+	maxCommitTimes  = 16
+	maxCrowdBackoff = 5 * time.Second
+)
+
+// SerializableCommitFailed lets the following backoffs grow with the time that the commit has taken. The rivals of a
+// serializable transaction cannot bypass its locks, and each checks the status of all others. If a crowd retried within
+// one round of commits, these checks would overload the store and delay the rollbacks for which they wait.
+func (r *Retry) SerializableCommitFailed(took time.Duration) { r.commitTime = took }
 
 // Next reports whether a run with the outcome o should be retried, and after which backoff. There is no retry after
 // Unknown, or past the deadline.
@@ -32,6 +46,8 @@ func (r *Retry) Next(o *Outcome, now, deadline ports.Instant, rnd *sm.Rand) (pau
 	if r.runs < 16 {
 		limit = min(limit, retryBase<<r.runs)
 	}
+	byCommit := r.commitTime * time.Duration(min(2<<min(r.runs, 8), maxCommitTimes))
+	limit = max(limit, min(byCommit, maxCrowdBackoff, deadline.Sub(now)/4))
 	r.runs++
 	pause = time.Duration(rnd.Below(uint64(limit)))
 	if byAge := min(holderAge(&o.Failure.Wait)/10, maxRetryBackoff); byAge > limit {

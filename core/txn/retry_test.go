@@ -81,3 +81,29 @@ func TestRetryBackoffGrowsWithHolderAge(t *testing.T) {
 		}
 	}
 }
+
+// The backoffs are spread below 2, 4, 8 and 16 commit times, five seconds, and a quarter of the remaining time.
+func TestSerializableBackoffGrowsWithTheCommitTime(t *testing.T) {
+	rnd := sm.NewRand(1)
+	o := Outcome{Kind: Aborted, Failure: sm.Failure{Code: sm.FailConflict}}
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		commit, remaining time.Duration
+		limits            []time.Duration
+	}{
+		{20 * ms, time.Minute, []time.Duration{40 * ms, 80 * ms, 160 * ms, 320 * ms, 320 * ms}},
+		{time.Second, time.Minute, []time.Duration{2000 * ms, 4000 * ms, 5000 * ms}},
+		{300 * ms, time.Second, []time.Duration{250 * ms}},
+	} {
+		longest := make([]time.Duration, len(c.limits))
+		for range 200 {
+			var r Retry
+			for run := range longest {
+				r.SerializableCommitFailed(c.commit)
+				pause, _ := r.Next(&o, 0, ports.Instant(0).Add(c.remaining), &rnd)
+				longest[run] = max(longest[run], pause)
+			}
+		}
+		require.InEpsilonSlice(t, c.limits, longest, 0.1)
+	}
+}
