@@ -46,10 +46,10 @@ type loadData struct {
 	// minKey and maxKey are the smallest and the largest key of all generations.
 	minKey, maxKey []byte `fp:"shared"`
 	// aliveUntil is the earliest instant at which the primary's lock can expire. rewrittenAt is the start of the current
-	// generation if that generation rewrites the primary, else 0. A rewrite resets the TTL, possibly after later
-	// heartbeats.
+	// generation if that generation rewrites the primary, else 0. A rewrite resets the TTL and min_commit_ts, possibly
+	// after later heartbeats.
 	aliveUntil, rewrittenAt ports.Instant
-	// broadcastTS is the last min_commit_ts that was broadcast to the stores.
+	// broadcastTS is the last min_commit_ts that was broadcast to the stores, or that a rewrite may have undone.
 	broadcastTS ports.Timestamp
 	// concurrency is the concurrency limit that the last generation reached.
 	concurrency int
@@ -274,6 +274,7 @@ func (l *Load) afterFlush(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		if l.rewrittenAt != 0 {
 			t := l.commonParams()
 			l.aliveUntil = l.rewrittenAt.Add(t.lockTTL(env))
+			l.broadcastTS = max(l.broadcastTS, l.heartbeat.sentMinCommitTS)
 			env.Enter(hopLoadHeartbeat)
 			l.heartbeat.onLockRewritten(env, now, l.rewrittenAt, out)
 			env.Leave()
@@ -309,7 +310,7 @@ func (l *Load) afterHeartbeat(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if l.rewrittenAt == 0 {
 		l.aliveUntil = max(l.aliveUntil, l.heartbeat.aliveUntil)
 	}
-	if l.heartbeat.minCommitTS > l.broadcastTS {
+	if l.rewrittenAt == 0 && l.heartbeat.minCommitTS > l.broadcastTS {
 		l.broadcastTS = l.heartbeat.minCommitTS
 		t := l.commonParams()
 		l.flush.broadcast.send(env, now, &t, ports.TxnStatus{MinCommitTS: l.broadcastTS}, out)
