@@ -81,13 +81,20 @@ func (c *callChecker) OnCallEnd(ctx context.Context, call app.CallEnd) {
 	}
 	keys, _ := ctx.Value(callKeys{}).(int)
 	charged := took
-	if call.Op == "rollback" { // it reports the requests and the backoff of a pipelined transaction's earlier flushes
+	if includesFlushes(call) {
 		charged = max(took, call.Cost.Paused)
 	}
 	most := baseRequests + requestsPerKey*keys + int(requestsPerSecond*charged.Seconds())
 	if n := call.Cost.Requests; n > most {
 		c.report("%s has sent %d requests in %v for %d keys", call.Op, n, took, keys)
 	}
+}
+
+// includesFlushes reports whether a call may report the requests and the backoff of a pipelined transaction's earlier
+// flushes. A rollback does, and so does a commit that has not prewritten within its own duration.
+func includesFlushes(call app.CallEnd) bool {
+	prewrite := call.Cost.Phases.Prewrite
+	return call.Op == "rollback" || call.Op == "commit" && (prewrite == 0 || prewrite > call.Cost.Elapsed)
 }
 
 // timedOut reports whether a store's error message mentions a timeout.
