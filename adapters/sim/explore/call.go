@@ -329,6 +329,9 @@ func (t *transition) recordConflict() {
 	if t.edge.conflict = before.horizon(c.start); c.program.Serializable && c.history.sealed {
 		t.edge.conflict = c.start // the commit also validates the reads of discarded statement runs
 	}
+	if t.edge.conflict == ports.MaxTimestamp && slices.ContainsFunc(c.program.Ops[:c.op], isScan) {
+		t.edge.conflict = c.start // a scan is a read without a lock, also if it returns only own writes
+	}
 	if c.op < len(c.program.Ops) {
 		if o, _ := c.lockOptions(); o.At != 0 {
 			t.edge.conflict = o.At // whatever the transaction has read before

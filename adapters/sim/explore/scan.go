@@ -23,6 +23,8 @@ func keysOf(c *Config) []string {
 	return slices.Compact(slices.Sorted(slices.Values(keys)))
 }
 
+func isScan(op Op) bool { return op.Kind == Scan || op.Kind == ScanFirst || op.Kind == ScanLast }
+
 // scanRange returns the range of a scan, which is unbounded if the operation has no keys.
 func (op *Op) scanRange() ports.KeyRange {
 	if len(op.Keys) == 0 {
