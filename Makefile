@@ -38,7 +38,7 @@ below     = $(filter $(foreach l,$1,$(ROOT)/$l $(ROOT)/$l/%),$(PACKAGES))
 CONCURRENT = $(addprefix $(ROOT)/,adapters/pd adapters/grpc app/drive app adapters/dial adapters/clock)
 SERIAL     = $(filter-out %/serve,$(call below,ports core adapters/sim proptest internal/coretest internal/watchmodel \
              $(addprefix examples/,counter election jobqueue receipt transfer) \
-             $(addprefix tests/,arch client conform mutants parity simrun tools/cover tools/platforms tools/rootpage)))
+             $(addprefix tests/,arch client conform mutants parity simrun watches tools/cover tools/platforms tools/rootpage)))
 # The slowest packages start first, so that no core is idle at the end.
 SLOWEST    = ./tests/client ./tests/simrun/run
 

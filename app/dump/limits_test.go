@@ -131,5 +131,5 @@ func TestMergeHoldsOneValueAtATime(t *testing.T) {
 		sorted, err := s.sorted()
 		require.NoError(t, err)
 		require.NoError(t, drain(sorted, nil))
-	}), 3*size)
+	}), runs/4*size) // a value for each run would be four times as much
 }

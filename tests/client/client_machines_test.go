@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -19,6 +20,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/dump"
 	"github.com/tikvx/tikvx/app/query"
 	"github.com/tikvx/tikvx/core/fanout"
 	"github.com/tikvx/tikvx/core/sm"
@@ -137,6 +139,9 @@ var transactionalCalls = []randomCall{
 	updateWith(func(ctx context.Context, tx *tikvx.Txn, _ [][]byte) error {
 		return errors.Join(putAll(tx, spreadKeys), tx.Flush(ctx))
 	}, tikvx.Pipelined()),
+	func(ctx context.Context, db *tikvx.Client, _ [][]byte) error {
+		return errorOf(dump.Write(ctx, db, io.Discard, dump.WriteOptions{Range: contractRange, NoBarrier: true}))
+	},
 	updateWith(readAndWrite, tikvx.HoldGC(), tikvx.TwoPhaseOnly()),
 	updateWith(readAndWrite, tikvx.CheckCommitTS(func(ts ports.Timestamp) bool { return ts%4 != 0 })),
 	updateWith(readAndWrite, tikvx.ResourceGroup("default")),

@@ -242,7 +242,9 @@ func randomHistory(t *testing.T, seed uint64, unique bool, opts ...app.TxnOption
 				*programs[i] = program{start: tx.StartTS()}
 				for n := 1 + random.IntN(3); n > 0 && err == nil; n-- {
 					err = programs[i].step(ctx, tx, random, unique)
-					time.Sleep(time.Duration(random.IntN(3)) * time.Millisecond)
+					for range random.IntN(3) {
+						_, _ = db.Timestamp(ctx) // lets the other transactions run
+					}
 				}
 				return err
 			}, opts...)
