@@ -252,7 +252,7 @@ func (l *loader) deleteRaw(ctx context.Context, batch []pair) error {
 	}
 }
 
-// countRaw counts the n keys of a raw call that has returned err, in applied or as in doubt.
+// countRaw counts the n keys of a raw call that has returned err, as applied or as unknown.
 func (l *loader) countRaw(applied *atomic.Int64, n int, err error) {
 	count := func(outcome app.Outcome, n int) {
 		switch outcome {

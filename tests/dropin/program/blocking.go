@@ -15,8 +15,8 @@ import (
 const (
 	// headStart is the time in which a call gets as far as its wait.
 	headStart = 500 * time.Millisecond
-	// patience is the time after which a call counts as blocked. Close may take 3 s.
-	patience = 7 * time.Second
+	// blockedAfter is the time after which a call counts as blocked. Close may take 3 s.
+	blockedAfter = 7 * time.Second
 )
 
 // pending is a call in another goroutine. It delivers the call's result.
@@ -61,8 +61,8 @@ func play(scenarios []scenario) {
 				waiting = start(s.waiting)
 				waiting.within(headStart)
 			}
-			deadline := time.Now().Add(patience)
-			results[i][0] = start(s.call).within(patience)
+			deadline := time.Now().Add(blockedAfter)
+			results[i][0] = start(s.call).within(blockedAfter)
 			if s.ends {
 				results[i][1] = waiting.within(max(time.Until(deadline), headStart))
 			}
