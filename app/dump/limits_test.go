@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"runtime"
+	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -122,6 +124,11 @@ func TestRowsDoNotDependOnHowTheTextArrives(t *testing.T) {
 
 func TestMergeHoldsOneValueAtATime(t *testing.T) {
 	const runs, size = 16, 256 << 10
+	values := 3
+	race := debug.BuildSetting{Key: "-race", Value: "true"}
+	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, race) {
+		values++ // an instrumented build allocates one value more
+	}
 	s := sorter{dir: t.TempDir(), runSize: size}
 	defer s.close()
 	for i := range runs {
@@ -131,5 +138,5 @@ func TestMergeHoldsOneValueAtATime(t *testing.T) {
 		sorted, err := s.sorted()
 		require.NoError(t, err)
 		require.NoError(t, drain(sorted, nil))
-	}), runs/4*size) // a value for each run would be four times as much
+	}), values*size)
 }
