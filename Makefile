@@ -36,9 +36,10 @@ below     = $(filter $(foreach l,$1,$(ROOT)/$l $(ROOT)/$l/%),$(PACKAGES))
 # The race detector makes tests many times slower. test uses it for the CONCURRENT packages, which implement the
 # library's concurrency. test-long uses it for all but the SERIAL packages, which run one goroutine at a time.
 CONCURRENT = $(addprefix $(ROOT)/,adapters/pd adapters/grpc app/drive app adapters/dial adapters/clock)
-SERIAL     = $(filter-out %/serve,$(call below,ports core adapters/sim proptest internal/coretest internal/watchmodel \
+SERIAL     = $(filter-out %/serve,$(call below,ports core adapters/sim proptest \
              $(addprefix examples/,counter election jobqueue receipt transfer) \
-             $(addprefix tests/,arch client conform mutants parity simrun watches tools/cover tools/platforms tools/rootpage)))
+             $(addprefix tests/,arch client conform coretest mutants parity simrun watches watchmodel) \
+             $(addprefix tests/tools/,cover platforms rootpage)))
 # The slowest packages start first, so that no core is idle at the end.
 SLOWEST    = ./tests/client ./tests/simrun/run
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/tikvx/tikvx/core/admin"
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/coretest"
 )
 
 // adminCluster is the fake cluster around an administrative command. Its keys are letters, its regions split and merge

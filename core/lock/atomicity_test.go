@@ -11,8 +11,8 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
-	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/coretest"
 )
 
 // clients simulates pessimistic transactions on the fake cluster. They lose messages, abandon primaries, stall and

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/coretest"
 )
 
 // resolverRoot is a minimal root machine that runs a Resolver. EventStart begins a round for locks.

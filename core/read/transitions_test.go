@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/tikvx/tikvx/core/sm/smtest"
-	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/coretest"
 )
 
 // scenario is a script that brings a machine into a state. awaits is the number of the effect that the machine then

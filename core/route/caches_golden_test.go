@@ -10,8 +10,8 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/tikvx/tikvx/core/sm/smtest"
-	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/coretest"
 )
 
 // TestRegionTableConversations plays the scripts in testdata/regiontable. Each waiter

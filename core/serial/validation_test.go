@@ -13,8 +13,8 @@ import (
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
-	"github.com/tikvx/tikvx/internal/coretest"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/coretest"
 )
 
 var testSpec = Spec{StartTS: coretest.MS(10), TS: coretest.MS(20), Deadline: ports.Never}

@@ -61,11 +61,6 @@ var layers = []layer{
 		library: true, api: true, pure: true, tests: []string{"smtest", "coretest", "sim/mvcc"}},
 	{name: "smtest", folders: []string{"core/sm/smtest"}, imports: []string{"ports", "core"},
 		library: true, api: true, isTestSupport: true, tests: []string{"core"}},
-	{name: "watchmodel", folders: []string{"internal/watchmodel"}, imports: []string{"ports", "core", "smtest"},
-		isTestSupport: true, tests: []string{"sim with client"}},
-	// Only tests import coretest. Its fake cluster keeps its data in the simulator's storage engine.
-	{name: "coretest", folders: []string{"internal/coretest"}, imports: []string{"ports", "core", "smtest", "sim/mvcc"},
-		modules: testModules, isTestSupport: true},
 	{name: "textfile", folders: []string{"internal/textfile", "internal/jsonbytes"}, library: true},
 	{name: "app", folders: []string{"app"}, imports: []string{"ports", "core", "textfile"}, library: true, api: true},
 	{name: "query", folders: []string{"app/query"}, imports: []string{"ports", "core", "app"}, library: true, api: true},
@@ -137,6 +132,11 @@ var layers = []layer{
 	// A module of its own with client-go's path. It has no protocol logic, so it may not import core.
 	{name: "clientgo", folders: []string{"clientgo"}, imports: []string{"root", "app", "ports", "sim", "sim with client"},
 		modules: []string{clientGo, kvproto, pdClient, grpc}},
+	{name: "watchmodel", folders: []string{"tests/watchmodel"}, imports: []string{"ports", "core", "smtest"},
+		isTestSupport: true, tests: []string{"sim with client"}},
+	// Only tests import coretest. Its fake cluster keeps its data in the simulator's storage engine.
+	{name: "coretest", folders: []string{"tests/coretest"}, imports: []string{"ports", "core", "smtest", "sim/mvcc"},
+		modules: testModules, isTestSupport: true},
 	{name: "proptest", folders: []string{"proptest"}, unrestricted: true},
 	{name: "tests", folders: []string{"tests"}, unrestricted: true},
 }

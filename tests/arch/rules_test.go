@@ -114,6 +114,24 @@ func TestEveryLayerNamesLayersThatExist(t *testing.T) {
 	}
 }
 
+// The folder internal has only parts of the library. Models and fakes belong in the folder tests, which the library
+// imports only in its test files.
+func TestModelsStayOutOfTheLibrary(t *testing.T) {
+	liesIn := func(l layer, folder string) bool {
+		return slices.ContainsFunc(l.folders, func(f string) bool { return within(f, folder) })
+	}
+	for _, l := range layers {
+		if liesIn(l, "internal") {
+			require.True(t, l.library && !l.isTestSupport, "%s is no part of the library: move it to tests", l.name)
+		}
+		for _, other := range layers {
+			if liesIn(other, "tests") && !liesIn(l, "tests") {
+				require.NotContains(t, l.imports, other.name, "%s imports a package of the tests", l.name)
+			}
+		}
+	}
+}
+
 // buildGraph builds a package graph. edges maps "path@module" to the package's imports. A path without a module belongs
 // to the standard library.
 func buildGraph(edges map[string][]string) graph {

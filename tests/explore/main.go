@@ -1,5 +1,5 @@
 // Command explore runs the model checker on the configurations of adapters/sim/explore, and compares the numbers of
-// states with that package's testdata/states.tsv. It then does the same for internal/watchmodel. QUICK=1 skips the
+// states with that package's testdata/states.tsv. It then does the same for tests/watchmodel. QUICK=1 skips the
 // large configurations.
 package main
 

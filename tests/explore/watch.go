@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim/explore/ledger"
-	"github.com/tikvx/tikvx/internal/watchmodel"
+	"github.com/tikvx/tikvx/tests/watchmodel"
 )
 
 // watchTable has the numbers of states of the watch's configurations.
-const watchTable = "internal/watchmodel/testdata/states.tsv"
+const watchTable = "tests/watchmodel/testdata/states.tsv"
 
 // quickWatchStates limits the watch's configurations that QUICK=1 searches.
 const quickWatchStates = 40_000
