@@ -13,8 +13,11 @@ type Client = network.Client
 // responses.
 func (w *World) Client(name string) *Client { return w.network.Client(name) }
 
-// ClusterID is the ID of every simulated cluster.
+// ClusterID is the default of [Config.ClusterID].
 const ClusterID = network.ClusterID
+
+// ClusterID returns the ID of the cluster.
+func (w *World) ClusterID() uint64 { return w.config.ClusterID }
 
 type (
 	// Monitor observes each event of a world as it happens. It is called on the world's goroutine. It must not modify the

@@ -111,6 +111,8 @@ type Config struct {
 	Trace io.Writer
 	// Epoch is the physical part of the oracle at instant 0, in milliseconds since 1970; zero means 2026-01-01.
 	Epoch int64
+	// ClusterID is the ID that PD reports, [ClusterID] when zero. Stores reject requests with another ID.
+	ClusterID uint64
 }
 
 // MinInterval is the minimum interval of a periodic activity of the cluster. A shorter interval would starve requests,
@@ -139,6 +141,7 @@ func (c *Config) applyDefaults() error {
 	if c.Epoch == 0 {
 		c.Epoch = defaultEpoch
 	}
+	c.ClusterID = cmp.Or(c.ClusterID, ClusterID)
 	if c.Stores < 0 || c.Stores > 64 {
 		return fmt.Errorf("%w: Stores is %d, but must be from 1 to 64", ErrConfig, c.Stores)
 	}

@@ -210,4 +210,4 @@ func (c *WallClient) SafePoint(deadline ports.Instant, tok ports.Tok, sink ports
 }
 
 // ClusterID implements [ports.ClusterSource].
-func (c *WallClient) ClusterID() uint64 { return ClusterID }
+func (c *WallClient) ClusterID() uint64 { return c.client.ClusterID() }

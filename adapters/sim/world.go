@@ -72,6 +72,7 @@ func New(config Config) (*World, error) {
 	})
 	w.network = network.New(w.kernel, w.stores, w.pd)
 	w.network.Service.On = config.TimestampService
+	w.network.ClusterID = config.ClusterID
 	w.server = execute.New(w.network, &w.engine, w.regions, execute.Config{
 		API: config.API, RaftEntryMaxSize: config.RaftEntryMaxSize, ResolveTime: config.ResolveTime,
 		StoreTimes: config.StoreTimes, SnapshotTimeouts: config.SnapshotTimeouts,

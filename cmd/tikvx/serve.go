@@ -67,6 +67,7 @@ func serveCommand(t *target) *cobra.Command {
 	flags := cmd.Flags()
 	f.listen.register(cmd)
 	flags.IntVar(&f.config.Stores, "stores", 3, "number of stores")
+	flags.Uint64Var(&f.config.ClusterID, "cluster-id", sim.ClusterID, "the `ID` that PD reports for the cluster")
 	flags.BoolVar(&f.config.RawKeys, "raw", false, "for clients that use raw keys")
 	flags.StringVar(&f.api, "api", "", "accept only what TiKV accepts with this `API`: v1, its default, has no TTL\n"+
 		"for raw keys; v1ttl, with enable-ttl, has no transactions; v2 has keyspaces (default: accept all)")
@@ -87,6 +88,9 @@ func serveCommand(t *target) *cobra.Command {
 func (f *serveFlags) newWorld() (*sim.World, error) {
 	if f.config.Stores < 1 {
 		return nil, usageError("--stores must be positive")
+	}
+	if f.config.ClusterID == 0 {
+		return nil, usageError("--cluster-id must be positive")
 	}
 	api, known := parseAPI(f.api)
 	if !known {

@@ -86,6 +86,15 @@ func TestServeHasASafeTimestampFromTheStart(t *testing.T) {
 	require.Regexp(t, `"min_resolved_ts":[1-9]`, string(body))
 }
 
+func TestServeHasTheGivenClusterID(t *testing.T) {
+	t.Parallel()
+	pd, _, _ := serveInProcess(t, "--cluster-id", "42")
+	served := cli{t: t, pd: pd}
+	served.expect(`{"ok":true,"cluster":"42"}`+"\n", "ping", "--json")
+	served.expect("", "put", "k", "v")
+	served.expect("v", "get", "k")
+}
+
 func TestServeNamesIgnoredFlags(t *testing.T) {
 	t.Parallel()
 	pd, stderr, stop := serveInProcess(t, "--keyspace", "app", "--timeout=1s", "--ca", "ca.pem", "--advertise=localhost")
@@ -134,6 +143,7 @@ func TestServeRejectsBadListenFlags(t *testing.T) {
 		"--advertise=":                     "--advertise is empty",
 		"--control localhost":              "neither a port nor host:port",
 		"--gc 0":                           "--gc must be positive",
+		"--cluster-id 0":                   "--cluster-id must be positive",
 		"--gc 10":                          "not a duration",
 		"--tls-ca ca.pem":                  "TLS needs both --tls-cert and --tls-key",
 		"--tls-cert none --tls-key absent": "none",

@@ -17,6 +17,8 @@ type Network struct {
 	*kernel.Kernel
 	Stores store.Set
 	PD     *pd.Driver
+	// ClusterID is the ID that clients report. It does not change while the world runs.
+	ClusterID uint64
 	// Rules holds the scripted fault rules.
 	Rules *script.Rules
 	// Server executes requests. Monitor observes events.

@@ -47,7 +47,7 @@ func (d *pdServer) administer(
 	if err != nil {
 		return nil, nil, err
 	}
-	h := header()
+	h := d.header()
 	if why := got.Admin.Refusal; why != ports.AdminAccepted {
 		h.Error = &pdpb.Error{Type: pdpb.ErrorType_UNKNOWN, Message: rejectionMessages[why]}
 		if why == ports.AdminRefusedNoKeyspace {
@@ -256,7 +256,7 @@ func (d *pdServer) ScatterRegion(
 	case a.Refusal != ports.AdminAccepted:
 		return nil, status.Error(codes.Unknown, rejectionMessages[a.Refusal])
 	}
-	r := &pdpb.ScatterRegionResponse{Header: header()}
+	r := &pdpb.ScatterRegionResponse{Header: d.header()}
 	for _, id := range a.Failed {
 		r.FailedRegionsId = append(r.FailedRegionsId, uint64(id))
 	}

@@ -22,7 +22,7 @@ import (
 
 // Get returns the keys for TiDB servers, garbage collection and request unit costs. It lists no PD microservices.
 func (d *pdServer) Get(ctx context.Context, req *meta_storagepb.GetRequest) (*meta_storagepb.GetResponse, error) {
-	r := &meta_storagepb.GetResponse{Header: &meta_storagepb.ResponseHeader{ClusterId: ClusterID}}
+	r := &meta_storagepb.GetResponse{Header: &meta_storagepb.ResponseHeader{ClusterId: d.cluster.id}}
 	requested := ports.KeyRange{Start: req.GetKey(), End: req.GetRangeEnd()}
 	if len(requested.End) == 0 {
 		requested.End = append(slices.Clip(requested.Start), 0)
@@ -37,7 +37,7 @@ func (d *pdServer) Get(ctx context.Context, req *meta_storagepb.GetRequest) (*me
 	case key == wire.UnitCostsKey:
 		r.Kvs = d.unitCosts()
 		r.Count = int64(len(r.Kvs))
-	case strings.HasPrefix(key, wire.ServicePrefix(ClusterID)):
+	case strings.HasPrefix(key, wire.ServicePrefix(d.cluster.id)):
 		err = d.serviceKeys(ctx, add)
 	case strings.HasSuffix(key, wire.SavedSafePointKey):
 		err = d.savedSafePoint(ctx, key, add)
@@ -66,7 +66,7 @@ func (d *pdServer) serviceKeys(ctx context.Context, add func(key, value string))
 		if err != nil {
 			return err
 		}
-		add(wire.ServicePrefix(ClusterID)+b.Name, string(value))
+		add(wire.ServicePrefix(d.cluster.id)+b.Name, string(value))
 	}
 	return nil
 }
@@ -91,7 +91,7 @@ func (d *pdServer) savedSafePoint(ctx context.Context, key string, add func(key,
 func (d *pdServer) otherKeys(ctx context.Context, add func(key, value string)) error {
 	written := false
 	if d.cluster.Do(func(w *sim.World) { written = w.GCStatesWritten() }); written {
-		add(wire.GCRevisionKey(ClusterID), "1")
+		add(wire.GCRevisionKey(d.cluster.id), "1")
 	}
 	tidb, err := d.serviceGC(ctx, ports.AdminRequest{Kind: ports.AdminFindTiDB})
 	if err != nil {
@@ -119,7 +119,7 @@ func (d *pdServer) etcdTxn(ctx context.Context, txn *wire.EtcdTxn) (succeeded bo
 		}
 	}
 	if len(txn.Success) == 1 && txn.Success[0].Delete != nil {
-		if name, ok := bytes.CutPrefix(txn.Success[0].Delete.Key, []byte(wire.ServicePrefix(ClusterID))); ok {
+		if name, ok := bytes.CutPrefix(txn.Success[0].Delete.Key, []byte(wire.ServicePrefix(d.cluster.id))); ok {
 			a, err := d.serviceGC(ctx, ports.AdminRequest{Kind: ports.AdminDeleteService, Name: string(name)})
 			return err == nil && a.Found, err
 		}

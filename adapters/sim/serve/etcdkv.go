@@ -104,13 +104,15 @@ func unaryMethod[Req, Resp any](name string, f func(context.Context, *Req) (*Res
 	return grpc.MethodDesc{MethodName: name, Handler: handler}
 }
 
-func newEtcdHeader() *etcdHeader { return &etcdHeader{ClusterID: ClusterID, MemberID: pdMemberID} }
+func (d *pdServer) etcdHeader() *etcdHeader {
+	return &etcdHeader{ClusterID: d.cluster.id, MemberID: pdMemberID}
+}
 
 // etcdMemberList returns PD's only member. The fields of the request are ignored.
 func (d *pdServer) etcdMemberList(context.Context, *etcdPut) (*etcdMembers, error) {
 	m := d.member()
 	return &etcdMembers{
-		Header: newEtcdHeader(), Members: []*etcdMember{{ID: m.MemberId, Name: m.Name, ClientURLs: m.ClientUrls}},
+		Header: d.etcdHeader(), Members: []*etcdMember{{ID: m.MemberId, Name: m.Name, ClientURLs: m.ClientUrls}},
 	}, nil
 }
 
@@ -123,7 +125,7 @@ func (d *pdServer) etcdRange(ctx context.Context, req *etcdRange) (*etcdRangeRes
 	if err != nil {
 		return nil, err
 	}
-	resp := &etcdRangeResponse{Header: newEtcdHeader(), Count: found.Count}
+	resp := &etcdRangeResponse{Header: d.etcdHeader(), Count: found.Count}
 	if req.CountOnly {
 		return resp, nil
 	}
@@ -157,5 +159,5 @@ func (d *pdServer) etcdPut(ctx context.Context, put *etcdPut) (*etcdMembers, err
 	case uint64(a.New) != ts:
 		return nil, status.Error(codes.FailedPrecondition, "the simulated PD never lowers the saved safe point")
 	}
-	return &etcdMembers{Header: newEtcdHeader()}, nil
+	return &etcdMembers{Header: d.etcdHeader()}, nil
 }

@@ -115,7 +115,7 @@ func (r *feedRelay) onRequest(body []byte) error {
 				r.simulated.Deregister(id)
 			}
 		}
-	case req.Cluster != ClusterID && checksCluster(*r.version):
+	case req.Cluster != r.cluster.id && checksCluster(*r.version):
 		return r.send(ports.FeedEvent{FeedID: req.FeedID, Kind: ports.FeedOtherCluster})
 	case req.OtherAPI:
 		return r.send(ports.FeedEvent{FeedID: req.FeedID, Kind: ports.FeedIncompatible})
@@ -145,7 +145,7 @@ func (r *feedRelay) onEvents(events []ports.FeedEvent) error {
 }
 
 func (r *feedRelay) send(events ...ports.FeedEvent) error {
-	for message := range wire.FeedMessages(ClusterID, events) {
+	for message := range wire.FeedMessages(r.cluster.id, events) {
 		if err := r.stream.SendMsg(&message); err != nil {
 			return err
 		}

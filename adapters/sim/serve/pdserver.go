@@ -29,7 +29,9 @@ type pdServer struct {
 	version string
 }
 
-func header() *pdpb.ResponseHeader { return &pdpb.ResponseHeader{ClusterId: ClusterID} }
+func (d *pdServer) header() *pdpb.ResponseHeader {
+	return &pdpb.ResponseHeader{ClusterId: d.cluster.id}
+}
 
 // pdMemberID is the ID of PD's only member.
 const pdMemberID = 1
@@ -45,7 +47,7 @@ func (d *pdServer) member() *pdpb.Member {
 // GetMembers returns a single member, which is the leader.
 func (d *pdServer) GetMembers(context.Context, *pdpb.GetMembersRequest) (*pdpb.GetMembersResponse, error) {
 	m := d.member()
-	return &pdpb.GetMembersResponse{Header: header(), Members: []*pdpb.Member{m}, Leader: m, EtcdLeader: m}, nil
+	return &pdpb.GetMembersResponse{Header: d.header(), Members: []*pdpb.Member{m}, Leader: m, EtcdLeader: m}, nil
 }
 
 // GetClusterInfo reports that PD itself allocates timestamps.
@@ -53,7 +55,7 @@ func (d *pdServer) GetClusterInfo(
 	context.Context, *pdpb.GetClusterInfoRequest,
 ) (*pdpb.GetClusterInfoResponse, error) {
 	return &pdpb.GetClusterInfoResponse{
-		Header: header(), ServiceModes: []pdpb.ServiceMode{pdpb.ServiceMode_PD_SVC_MODE},
+		Header: d.header(), ServiceModes: []pdpb.ServiceMode{pdpb.ServiceMode_PD_SVC_MODE},
 	}, nil
 }
 
@@ -98,7 +100,7 @@ func (d *pdServer) timestamps(ctx context.Context, req *pdpb.TsoRequest) (*pdpb.
 	if last == 0 {
 		return nil, status.Error(codes.InvalidArgument, "a batch of no or of too many timestamps")
 	}
-	return &pdpb.TsoResponse{Header: header(), Count: req.GetCount(), Timestamp: timestampToProto(last)}, nil
+	return &pdpb.TsoResponse{Header: d.header(), Count: req.GetCount(), Timestamp: timestampToProto(last)}, nil
 }
 
 // GetMinTS returns a new timestamp that is not ahead of any keyspace group.
@@ -152,19 +154,19 @@ func (d *pdServer) GetRegion(ctx context.Context, req *pdpb.GetRegionRequest) (*
 	ev, err := d.query(ctx, ports.Query{
 		Kind: ports.QueryRegion, Key: req.GetRegionKey(), Buckets: req.GetNeedBuckets(),
 	})
-	return regionResponse(regionsOf(&ev)), err
+	return d.regionResponse(regionsOf(&ev)), err
 }
 
 // GetPrevRegion returns the predecessor of the region that contains a key.
 func (d *pdServer) GetPrevRegion(ctx context.Context, req *pdpb.GetRegionRequest) (*pdpb.GetRegionResponse, error) {
 	ev, err := d.query(ctx, ports.Query{Kind: ports.QueryRegion, Key: req.GetRegionKey()})
 	if err != nil || len(ev.Regions) == 0 || len(ev.Regions[0].Range.Start) == 0 {
-		return &pdpb.GetRegionResponse{Header: header()}, err
+		return &pdpb.GetRegionResponse{Header: d.header()}, err
 	}
 	ev, err = d.query(ctx, ports.Query{
 		Kind: ports.QueryRegionByEnd, Key: ev.Regions[0].Range.Start, Buckets: req.GetNeedBuckets(),
 	})
-	return regionResponse(regionsOf(&ev)), err
+	return d.regionResponse(regionsOf(&ev)), err
 }
 
 // GetRegionByID finds a region by its id.
@@ -177,12 +179,12 @@ func (d *pdServer) GetRegionByID(
 	list := slices.DeleteFunc(regionsOf(&ev), func(r *pdpb.Region) bool {
 		return r.Region.Id != req.GetRegionId()
 	})
-	return regionResponse(list), err
+	return d.regionResponse(list), err
 }
 
 // regionResponse builds a response from the first region, if there is one.
-func regionResponse(list []*pdpb.Region) *pdpb.GetRegionResponse {
-	resp := &pdpb.GetRegionResponse{Header: header()}
+func (d *pdServer) regionResponse(list []*pdpb.Region) *pdpb.GetRegionResponse {
+	resp := &pdpb.GetRegionResponse{Header: d.header()}
 	if len(list) > 0 {
 		r := list[0]
 		resp.Region, resp.Leader, resp.DownPeers, resp.Buckets = r.Region, r.Leader, r.DownPeers, r.Buckets
@@ -238,7 +240,7 @@ func (d *pdServer) ScanRegions(
 	ctx context.Context, req *pdpb.ScanRegionsRequest,
 ) (*pdpb.ScanRegionsResponse, error) {
 	list, err := d.scan(ctx, ports.Query{Key: req.GetStartKey(), End: req.GetEndKey(), Limit: int(req.GetLimit())})
-	resp := &pdpb.ScanRegionsResponse{Header: header(), Regions: list}
+	resp := &pdpb.ScanRegionsResponse{Header: d.header(), Regions: list}
 	for _, r := range list {
 		resp.RegionMetas, resp.Leaders = append(resp.RegionMetas, r.Region), append(resp.Leaders, r.Leader)
 	}
@@ -249,7 +251,7 @@ func (d *pdServer) ScanRegions(
 func (d *pdServer) BatchScanRegions(
 	ctx context.Context, req *pdpb.BatchScanRegionsRequest,
 ) (*pdpb.BatchScanRegionsResponse, error) {
-	resp := &pdpb.BatchScanRegionsResponse{Header: header()}
+	resp := &pdpb.BatchScanRegionsResponse{Header: d.header()}
 	for _, r := range req.GetRanges() {
 		limit := int(req.GetLimit())
 		if limit > 0 {
@@ -275,7 +277,7 @@ func (d *pdServer) BatchScanRegions(
 // GetStore returns a store. Its address is always that of its gRPC server, even if the simulated store has moved.
 func (d *pdServer) GetStore(ctx context.Context, req *pdpb.GetStoreRequest) (*pdpb.GetStoreResponse, error) {
 	ev, err := d.query(ctx, ports.Query{Kind: ports.QueryStore, Store: ports.StoreID(req.GetStoreId())})
-	resp := &pdpb.GetStoreResponse{Header: header()}
+	resp := &pdpb.GetStoreResponse{Header: d.header()}
 	if len(ev.Stores) == 0 {
 		resp.Header.Error = &pdpb.Error{
 			Type: pdpb.ErrorType_UNKNOWN, Message: fmt.Sprintf("invalid store ID %d, not found", req.GetStoreId()),
@@ -308,7 +310,7 @@ func (d *pdServer) GetAllStores(
 	ctx context.Context, req *pdpb.GetAllStoresRequest,
 ) (*pdpb.GetAllStoresResponse, error) {
 	ev, err := d.query(ctx, ports.Query{Kind: ports.QueryStores})
-	resp := &pdpb.GetAllStoresResponse{Header: header()}
+	resp := &pdpb.GetAllStoresResponse{Header: d.header()}
 	for _, s := range ev.Stores {
 		if s.State != ports.StoreTombstone || !req.GetExcludeTombstoneStores() {
 			resp.Stores = append(resp.Stores, d.storeMeta(s))

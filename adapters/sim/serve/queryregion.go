@@ -13,7 +13,7 @@ func (d *pdServer) QueryRegion(stream pdpb.PD_QueryRegionServer) error {
 
 // queryRegions looks up one batch. A key without a region maps to the ID 0.
 func (d *pdServer) queryRegions(ctx context.Context, req *pdpb.QueryRegionRequest) (*pdpb.QueryRegionResponse, error) {
-	resp := &pdpb.QueryRegionResponse{Header: header(), RegionsById: map[uint64]*pdpb.RegionResponse{}}
+	resp := &pdpb.QueryRegionResponse{Header: d.header(), RegionsById: map[uint64]*pdpb.RegionResponse{}}
 	add := func(r *pdpb.GetRegionResponse) uint64 {
 		id := r.GetRegion().GetId()
 		if id != 0 && resp.RegionsById[id] == nil {

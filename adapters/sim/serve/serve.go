@@ -31,7 +31,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// ClusterID is the identifier of every simulated cluster.
+// ClusterID is the default of [sim.Config.ClusterID].
 const ClusterID = sim.ClusterID
 
 // defaultTimeout is the timeout of a request that has no deadline.
@@ -69,6 +69,7 @@ type Config struct {
 // Cluster serves a simulated world over gRPC. It is safe for concurrent use.
 type Cluster struct {
 	wall    *sim.Wall
+	id      uint64
 	pd      string
 	secure  bool
 	servers []*grpc.Server
@@ -106,6 +107,7 @@ func Start(w *sim.World, cfg Config) (*Cluster, error) {
 	c.lostResponseTimeout, c.unsupported.logger = lostResponseTimeout, cfg.Logger
 	// As in TiKV, the numbers start at the current time, so that clients also accept them after a restart.
 	c.feedbacks.Store(uint64(time.Now().UnixMilli()))
+	c.id = w.ClusterID()
 	w.ReclaimMemory()
 	c.wall = sim.NewWall(w)
 	c.caller = c.wall.Client(clientName)

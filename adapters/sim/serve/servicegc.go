@@ -29,7 +29,7 @@ func (d *pdServer) GetGCSafePoint(
 	if err != nil {
 		return nil, err
 	}
-	return &pdpb.GetGCSafePointResponse{Header: header(), SafePoint: uint64(a.New)}, nil
+	return &pdpb.GetGCSafePointResponse{Header: d.header(), SafePoint: uint64(a.New)}, nil
 }
 
 // UpdateGCSafePoint raises the cluster's GC safe point and returns the resulting value.
@@ -42,7 +42,7 @@ func (d *pdServer) UpdateGCSafePoint(
 	if err != nil {
 		return nil, err
 	}
-	return &pdpb.UpdateGCSafePointResponse{Header: header(), NewSafePoint: uint64(a.New)}, nil
+	return &pdpb.UpdateGCSafePointResponse{Header: d.header(), NewSafePoint: uint64(a.New)}, nil
 }
 
 // UpdateServiceGCSafePoint sets or deletes a service safe point, and returns the lowest one.
@@ -57,6 +57,6 @@ func (d *pdServer) UpdateServiceGCSafePoint(
 		return nil, err
 	}
 	return &pdpb.UpdateServiceGCSafePointResponse{
-		Header: header(), ServiceId: []byte(a.Barrier.Name), MinSafePoint: uint64(a.Barrier.TS), TTL: math.MaxInt64,
+		Header: d.header(), ServiceId: []byte(a.Barrier.Name), MinSafePoint: uint64(a.Barrier.TS), TTL: math.MaxInt64,
 	}, nil
 }

@@ -29,7 +29,7 @@ func (d *pdServer) SplitRegions(
 		return nil, err // PD is unavailable
 	}
 	c, keys := d.cluster, req.GetSplitKeys()
-	resp := &pdpb.SplitRegionsResponse{Header: header()}
+	resp := &pdpb.SplitRegionsResponse{Header: d.header()}
 	pending, unfinished := slices.Clone(keys), 0
 	c.Do(func(w *sim.World) {
 		starts := regionStarts(w)
@@ -91,7 +91,7 @@ func (d *pdServer) SplitAndScatterRegions(
 		return nil, err
 	}
 	return &pdpb.SplitAndScatterRegionsResponse{
-		Header: header(), RegionsId: split.RegionsId,
+		Header: d.header(), RegionsId: split.RegionsId,
 		SplitFinishedPercentage: split.FinishedPercentage, ScatterFinishedPercentage: scatter.FinishedPercentage,
 	}, nil
 }

@@ -69,18 +69,18 @@ func hangUntilDone(ctx context.Context) error {
 
 // decode decodes a request. It rejects a request for another cluster with the error that TiKV uses on its stream
 // (src/server/errors.rs).
-func decode(verb ports.Verb, body []byte) (wire.Request, error) {
-	return checkRequest(wire.DecodeRequest(verb, body))
+func (s *storeServer) decode(verb ports.Verb, body []byte) (wire.Request, error) {
+	return s.checkRequest(wire.DecodeRequest(verb, body))
 }
 
 // checkRequest returns the gRPC error for a request that is malformed or belongs to another cluster.
-func checkRequest(r wire.Request, err error) (wire.Request, error) {
+func (s *storeServer) checkRequest(r wire.Request, err error) (wire.Request, error) {
 	switch {
 	case err != nil:
 		return r, status.Error(codes.InvalidArgument, err.Error())
-	case r.Cluster != 0 && r.Cluster != ClusterID:
+	case r.Cluster != 0 && r.Cluster != s.cluster.id:
 		return r, status.Errorf(codes.InvalidArgument,
-			"cluster of request=%d does not match TiKV cluster id=%d", r.Cluster, ClusterID)
+			"cluster of request=%d does not match TiKV cluster id=%d", r.Cluster, s.cluster.id)
 	}
 	return r, nil
 }
@@ -96,7 +96,7 @@ func encode(ev *ports.Event) []byte {
 
 // serveUnary serves a unary call.
 func (s *storeServer) serveUnary(stream grpc.ServerStream, verb ports.Verb, body []byte) error {
-	r, err := decode(verb, body)
+	r, err := s.decode(verb, body)
 	if err != nil {
 		return err
 	}
@@ -194,7 +194,7 @@ func (s *storeServer) receive(stream grpc.ServerStream, client *sim.WallClient, 
 				}
 				continue
 			}
-			r, err := decode(command.Verb, command.Body)
+			r, err := s.decode(command.Verb, command.Body)
 			if err != nil {
 				return err
 			}

@@ -26,7 +26,7 @@ func (s *storeServer) serveOther(stream grpc.ServerStream, method string) error 
 		return err
 	}
 	if method == wire.CoprocessorStream {
-		r, err := decode(ports.VerbCoprocessor, body)
+		r, err := s.decode(ports.VerbCoprocessor, body)
 		if err != nil {
 			return err
 		}
@@ -39,7 +39,7 @@ func (s *storeServer) serveOther(stream grpc.ServerStream, method string) error 
 			req.Of = ports.VerbOpaqueWrite
 		}
 	}
-	r, err := checkRequest(wire.DecodeOpaqueRequest(req, body))
+	r, err := s.checkRequest(wire.DecodeOpaqueRequest(req, body))
 	if err != nil {
 		return err
 	}
