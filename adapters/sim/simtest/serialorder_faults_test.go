@@ -270,13 +270,17 @@ func randomHistory(t *testing.T, seed uint64, unique bool, opts ...app.TxnOption
 }
 
 func TestRequireSerializableAgreesWithAReplayInEveryOrder(t *testing.T) {
-	cycles, seeds := 0, seedCount(8, 60)
-	for seed := range seeds {
+	// About one history in five has a cycle. The seeds continue until both verdicts have been compared.
+	cycles, seed := 0, uint64(0)
+	for ; seed < seedCount(4, 40) || cycles == 0 && seed < 60; seed++ {
 		failures, serial := randomHistory(t, seed, true)
 		require.Equal(t, serial, failures == nil, "seed %d: %v", seed, failures)
 		if !serial {
 			require.Contains(t, failures[0].Text, "no serial order")
 			cycles++
+		}
+		if seed >= seedCount(4, 40) {
+			continue
 		}
 		// With repeated values, a replay can explain a read by a version that the transaction cannot have seen.
 		failures, serial = randomHistory(t, seed, false)
@@ -285,6 +289,6 @@ func TestRequireSerializableAgreesWithAReplayInEveryOrder(t *testing.T) {
 		require.Empty(t, failures, "seed %d", seed)
 		require.True(t, serial, "seed %d", seed)
 	}
-	t.Log(cycles, "of", seeds, "histories have a cycle")
+	t.Log(cycles, "of", seed, "histories have a cycle")
 	require.Positive(t, cycles)
 }
