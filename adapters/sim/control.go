@@ -130,6 +130,7 @@ func (w *World) Repair() {
 func (w *World) endFaults() {
 	w.note(kernel.NoteHeal, 0, 0, 0)
 	w.ResumePD()
+	w.network.EndPauses()
 	for _, s := range w.stores {
 		w.Rejoin(s.ID)
 		w.SetDisk(s.ID, DiskNormal)

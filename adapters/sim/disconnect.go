@@ -32,3 +32,14 @@ func (w *World) Disconnect(c *Client, id ports.StoreID, way Way, d time.Duration
 	w.kernel.Printf("-- %s is cut off from store %d for %v", c.Name(), id, d)
 	w.network.Disconnect(c, w.store(id).Address, way, w.Now().Add(d))
 }
+
+// Pause holds back the requests of the clients with this name for d, and then delivers them in order, as if the process
+// had been stopped while it sent them. This includes requests to PD and requests in flight. Pause does nothing and
+// returns false if no client has the name.
+//
+// The client's goroutines and timers keep running, and its change feeds and health probes keep working. A store
+// executes a held request even if the client has timed out, while PD drops it.
+//
+// Another Pause replaces the end of the pause, so a d of 0 ends it, as [World.Heal] does. d may be [ports.Forever]. A
+// pause counts as [FaultFreeze], and is never injected at random.
+func (w *World) Pause(client string, d time.Duration) bool { return w.network.Pause(client, d) }

@@ -35,7 +35,7 @@ func (w *World) trim() {
 		s.Statuses.Flush()
 	}
 	w.server.Waits.DropExpired()
-	w.reportReclaimed(w.engine.Raw(uint64(w.pd.Clock().Unix())).DropExpired())
+	w.reportReclaimed(w.engine.Raw(uint64(w.pd.StoreClock().Unix())).DropExpired())
 	w.After(w.Now().Add(trimInterval), w.trim)
 }
 

@@ -22,6 +22,13 @@ func (w *World) LagPD(d time.Duration) { w.pd.Lag(d) }
 // ResumePD ends an outage of PD.
 func (w *World) ResumePD() { w.pd.Resume() }
 
+// StepClock moves PD's clock by whole milliseconds: forward, or back if by is negative. Timestamps follow a step
+// forward at once. They never go back: after a step back their physical part stands still until the clock has caught
+// up, so no lease expires meanwhile. The clocks of clients and stores are not affected.
+//
+// [World.Heal] does not undo a step. A step counts as [FaultOracleGap], and is never injected at random.
+func (w *World) StepClock(by time.Duration) { w.pd.StepClock(by) }
+
 // StoreRecord is PD's metadata of a store, apart from its address. The zero value describes a serving store.
 type StoreRecord = pd.StoreRecord
 

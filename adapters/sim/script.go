@@ -18,6 +18,8 @@ var ErrScript = script.ErrScript
 //	busy verb=Get times=5
 //	crash verb=Prewrite
 //	delay by=2s verb=Commit key=home
+//	pause for=10s client=ada verb=Prewrite
+//	step-clock by=-5s verb=Commit
 //
 // A line is an action followed by conditions, which must all hold: verb (the command type), store, client, primary
 // (the request includes the primary key) and key. nth is the first matching request that is affected, and times is the
@@ -37,6 +39,9 @@ var ErrScript = script.ErrScript
 //   - merge merges the region into the next region, or the last region into the previous one;
 //   - move-peer moves the peer to a store without one, or replaces it on the same store;
 //   - destroy removes the peer that executes a write from its region, so that it responds with RegionNotFound.
+//
+// The actions pause and step-clock happen when the request is sent. pause calls [World.Pause] for the request's client,
+// and holds back that request too. step-clock calls [World.StepClock]. Their durations are at most 24h.
 //
 // A condition may stand only once in a line. If a line is invalid, Script adds no rule, and the error lists the valid
 // words. The text may have a byte-order mark.

@@ -82,7 +82,7 @@ func (srv *Server) raiseMaxTSOrReject(s *store.Store, c *network.Call, f *ports.
 	}
 	if limit := srv.PD.Last(); ts > limit && srv.PD.Serves() {
 		// PD may have allocated every timestamp of the past millisecond.
-		limit = max(limit, ports.ComposeTimestamp(srv.PD.Clock().UnixMilli()+1, 0))
+		limit = max(limit, ports.ComposeTimestamp(srv.PD.Physical()+1, 0))
 		if !exact || c.Header.FromTiDB {
 			limit = ports.ComposeTimestamp(limit.Physical()+maxDrift.Milliseconds(), limit.Logical())
 		}

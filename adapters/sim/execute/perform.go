@@ -94,7 +94,7 @@ func (srv *Server) performAny(
 
 // raw returns a view of the raw data at the current time, against which TTLs are checked.
 func (srv *Server) raw(e *mvcc.Engine) mvcc.Raw {
-	return e.Raw(uint64(srv.PD.Clock().Unix()))
+	return e.Raw(uint64(srv.PD.StoreClock().Unix()))
 }
 
 func (srv *Server) performRaw(data *mvcc.Engine, req ports.Request, x mvcc.Extent, b *message.Reply) {

@@ -27,7 +27,7 @@ type Call struct {
 	// incarnation is the target store's incarnation at the time that the request was sent.
 	incarnation uint64
 	deadline    ports.Instant
-	// delayedUntil is the arrival time of a request that a script has delayed, and otherwise 0.
+	// delayedUntil is the arrival time of a request that a script or a pause has delayed, and otherwise 0.
 	delayedUntil ports.Instant
 	// Verb is the request's command type.
 	Verb ports.Verb
@@ -132,6 +132,12 @@ func (n *Network) dial(c *Call) bool {
 func (n *Network) send(c *Call) {
 	l := c.link
 	c.sent = true
+	if d, paused := n.applyScript(c, script.Pause); paused {
+		n.Pause(c.Client.name, d)
+	}
+	if by, stepped := n.applyScript(c, script.StepClock); stepped {
+		n.PD.StepClock(by)
+	}
 	var delay ports.Instant
 	if n.Calm() {
 		delay = n.linkLatency(l)
@@ -235,6 +241,9 @@ func (n *Network) finishCall(c *Call) {
 // onArrive hands a request to its store.
 func (n *Network) onArrive(arrival *step) {
 	c, duplicate := arrival.call, arrival.kind == stepDuplicate
+	if n.holdCall(arrival) {
+		return
+	}
 	if n.forwardingBlocked(c.link) {
 		n.onForwardingBlocked(arrival)
 		return
@@ -276,7 +285,7 @@ func (n *Network) Scripted(c *Call, a script.Action) bool {
 	return applies
 }
 
-func (n *Network) applyScript(c *Call, a script.Action) (delay time.Duration, applies bool) {
+func (n *Network) applyScript(c *Call, a script.Action) (d time.Duration, applies bool) {
 	if n.Rules.Empty() {
 		return 0, false
 	}

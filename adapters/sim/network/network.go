@@ -41,6 +41,8 @@ type Network struct {
 	shared bool
 	// topologyGen is incremented whenever a store stops or starts.
 	topologyGen uint64
+	// pauses holds the pauses that have not ended.
+	pauses []*pause
 	// outbox has the events for concurrent clients.
 	outbox []Posting
 	// Free lists of finished objects.

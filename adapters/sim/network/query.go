@@ -235,6 +235,9 @@ func (h *queryStep) Happen() {
 
 // onQueryArrival hands a query to PD.
 func (n *Network) onQueryArrival(q *pendingQuery, kind queryStepKind) {
+	if n.holdQuery(q, kind) {
+		return
+	}
 	if n.Trace != nil {
 		n.traceArrival(q)
 	}

@@ -28,6 +28,9 @@ type Driver struct {
 	storeRecords []StoreRecord
 	// lastTS is the highest allocated timestamp (PD: pkg/tso).
 	lastTS ports.Timestamp
+	// clockOffset is the sum of the steps of PD's clock. minPhysical is the TSO's physical time at the last step.
+	clockOffset time.Duration
+	minPhysical int64
 	// snapshots holds the recent versions of PD's region and store metadata, newest last.
 	snapshots []metaSnapshot
 	// unresponsive makes PD ignore requests. restarting makes PD refuse requests, because PD has no leader.

@@ -84,5 +84,5 @@ func (d *Driver) lastHeartbeat(id ports.StoreID) ports.Timestamp {
 		last = s.Silent
 	}
 	last -= last % ports.Instant(heartbeatInterval)
-	return ports.ComposeTimestamp(d.config.Epoch+int64(last)/1e6, 0)
+	return ports.ComposeTimestamp(max(d.Clock().Add(last.Sub(d.Now())).UnixMilli(), 0), 0)
 }

@@ -31,6 +31,8 @@ const (
 	Isolate
 	Destroy
 	Delay
+	Pause
+	StepClock
 	numActions
 )
 
@@ -44,13 +46,13 @@ func (a Action) String() string {
 
 var actionNames = [numActions]string{
 	"lose-request", "lose-reply", "busy", "crash", "hang", "transfer", "merge", "move-peer", "isolate",
-	"destroy", "delay",
+	"destroy", "delay", "pause", "step-clock",
 }
 
 var actionFaults = [numActions]choose.Fault{
 	choose.FaultRequestLost, choose.FaultReplyLost, choose.FaultBusy, choose.FaultCrash, choose.FaultHang,
 	choose.FaultTransfer, choose.FaultMerge, choose.FaultMovePeer, choose.FaultPartition, choose.FaultDestroyPeer,
-	choose.FaultSlow,
+	choose.FaultSlow, choose.FaultFreeze, choose.FaultOracleGap,
 }
 
 // rule is one line of a script.
@@ -62,8 +64,8 @@ type rule struct {
 	primary bool
 	// key is nil if the rule has no such condition.
 	key []byte
-	// delay is the time by which the action Delay holds a request back.
-	delay time.Duration
+	// duration is the argument of the actions Delay, Pause and StepClock.
+	duration time.Duration
 	// The action applies to times consecutive matching requests, starting with the nth.
 	nth, times int
 	matched    int
@@ -72,8 +74,8 @@ type rule struct {
 	text string
 }
 
-// maxDelay is the longest delay of a request.
-const maxDelay = 24 * time.Hour
+// maxDuration is the longest delay, pause or step of the clock.
+const maxDuration = 24 * time.Hour
 
 // ErrScript is returned for an invalid script.
 var ErrScript = errors.New("sim: script")
@@ -137,12 +139,34 @@ func parseRule(words []string) (rule, error) {
 		}
 	}
 	switch {
-	case r.action == Delay && r.delay == 0:
+	case r.duration != 0:
+	case r.action == Delay:
 		return r, errors.New("delay needs a duration, as in by=500ms")
-	case r.action != Delay && r.delay != 0:
-		return r, fmt.Errorf("by= applies only to delay, not to %s", words[0])
+	case r.action == Pause:
+		return r, errors.New("pause needs a duration, as in for=10s")
+	case r.action == StepClock:
+		return r, errors.New("step-clock needs a duration, as in by=5s or by=-5s")
 	}
 	return r, nil
+}
+
+// setDuration parses the argument by or for.
+func (r *rule) setDuration(name, value string) error {
+	d, err := time.ParseDuration(value)
+	switch {
+	case name == "for" && r.action != Pause:
+		return fmt.Errorf("for= applies only to pause, not to %s", r.action)
+	case name == "by" && r.action != Delay && r.action != StepClock:
+		return fmt.Errorf("by= applies only to delay and step-clock, not to %s", r.action)
+	case r.action == StepClock:
+		if err != nil || d.Abs() < time.Millisecond || d.Abs() > maxDuration {
+			return fmt.Errorf("by must be a duration of 1ms to 24h, forward or back, such as 5s or -5s, not %q", value)
+		}
+	case err != nil || d <= 0 || d > maxDuration:
+		return fmt.Errorf("%s must be a positive duration of at most 24h, such as 500ms, not %q", name, value)
+	}
+	r.duration = d
+	return nil
 }
 
 func (r *rule) setCondition(name, value string) error {
@@ -161,11 +185,8 @@ func (r *rule) setCondition(name, value string) error {
 	case "key":
 		r.key, err = parseKey(value)
 		return err
-	case "by":
-		if r.delay, err = time.ParseDuration(value); err != nil || r.delay <= 0 || r.delay > maxDelay {
-			return fmt.Errorf("by must be a positive duration of at most 24h, such as 500ms, not %q", value)
-		}
-		return nil
+	case "by", "for":
+		return r.setDuration(name, value)
 	case "primary":
 		if on, err := strconv.ParseBool(value); err == nil && !on {
 			return errors.New("primary cannot be negated; omit it to match every request")
@@ -205,9 +226,9 @@ type Request struct {
 	Body   ports.Request
 }
 
-// Apply reports whether a rule applies action a to a request now, and returns the time of a [Delay]. It counts the
+// Apply reports whether a rule applies action a to a request now, and returns the action's duration. It counts the
 // request towards the matching rules.
-func (l *Rules) Apply(a Action, req Request) (delay time.Duration, applies bool) {
+func (l *Rules) Apply(a Action, req Request) (d time.Duration, applies bool) {
 	for i := range l.active {
 		if r := &l.active[i]; r.action == a && r.matches(&req) {
 			r.matched++
@@ -217,7 +238,7 @@ func (l *Rules) Apply(a Action, req Request) (delay time.Duration, applies bool)
 					l.kernel.Count(actionFaults[a])
 				default: // counted by the code that carries out the action
 				}
-				return r.delay, true
+				return r.duration, true
 			}
 		}
 	}
