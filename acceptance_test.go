@@ -74,6 +74,7 @@ func TestContextComesFirst(t *testing.T) {
 	inMemory := map[string][]string{
 		"Client": {
 			"SnapshotAt", "Raw", "Usage", "Admin", "FlightRecord", "Health", "CachedRegions", "Limits", "Waiting", "Keyspace",
+			"Done",
 		},
 		"Txn": {
 			"StartTS", "ID", "Len", "Size", "Put", "Insert", "Delete", "Savepoint", "AssertExists", "AssertAbsent",

@@ -158,6 +158,11 @@ import (
 //	func (*Client) Close(ctx context.Context) error
 //
 // [app.Client.Close] shuts the client down.
+//
+//	func (*Client) Done() <-chan struct{}
+//
+// [app.Client.Done] returns a channel that is closed when [app.Client.Close] begins, so
+// that background work on the client can stop.
 type Client = app.Client
 
 // ClientOption configures a client; see [Open] and [app.New].

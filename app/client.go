@@ -35,6 +35,8 @@ type Client struct {
 	// recorder is nil without [WithFlightRecorder].
 	recorder *recorder
 	closed   atomic.Bool
+	// done is closed after closed is set.
+	done chan struct{}
 	// keyspace is nil without [WithKeyspace].
 	keyspace *ports.Keyspace
 	// keyKind holds the kind of keys that the client was first used for.
@@ -99,6 +101,7 @@ func (c *Client) Close(ctx context.Context) error {
 	if !c.closed.CompareAndSwap(false, true) {
 		return nil
 	}
+	close(c.done)
 	if c.closePorts != nil {
 		defer c.closePorts() // deferred, since a hook may call runtime.Goexit
 	}
@@ -125,6 +128,9 @@ func (c *Client) Close(ctx context.Context) error {
 	}
 	return nil
 }
+
+// Done returns a channel that is closed when [Client.Close] begins, so that background work on the client can stop.
+func (c *Client) Done() <-chan struct{} { return c.done }
 
 // Timestamp returns a new timestamp from PD. It is at least the commit timestamp of every commit that returned before
 // the call, and less than the commit timestamp of every commit that starts afterwards.

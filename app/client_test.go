@@ -98,8 +98,17 @@ func TestCallsAfterCloseFail(t *testing.T) {
 		db := c.open(t)
 		tx := txnWithWrite(t, db)
 		all := callsByName(db, tx)
-		require.False(t, c.closed)
+		done := func() bool {
+			select {
+			case <-db.Done():
+				return true
+			default:
+				return false
+			}
+		}
+		require.False(t, c.closed || done())
 		require.NoError(t, db.Close(t.Context()))
+		require.True(t, done())
 		require.True(t, c.closed, "the ports are closed last")
 		require.NoError(t, db.Close(t.Context()), "a second time is harmless")
 		for name, call := range all {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/pessimistic"
@@ -18,9 +19,11 @@ type engineSettings struct {
 	// onMemory is set by [OnMemory], or nil. memory is the last figure that it was given.
 	onMemory onMemory
 	memory   int
-	// validUntil is set by [ValidUntil], or nil. boundErr is the error that it last returned.
-	validUntil validUntil
-	boundErr   error
+	// validUntil is set by [ValidUntil], or nil. alsoValidUntil has the functions of [AlsoValidUntil]. boundErr is the
+	// error of the last request for a bound.
+	validUntil     validUntil
+	alsoValidUntil []validUntil
+	boundErr       error
 	// assertionLevel is valid if hasAssertionLevel is set by [Assertions]. lastWritten is the key of the last Put, Insert
 	// or Delete of a pipelined transaction with that option.
 	assertionLevel    ports.AssertionLevel
@@ -41,6 +44,8 @@ func (e *engineSettings) check(op string) error {
 	case e == nil:
 	case e.assertionLevel > ports.AssertionsStrict:
 		return misuse(op, "Assertions", "unknown level")
+	case slices.ContainsFunc(e.alsoValidUntil, func(fn validUntil) bool { return fn == nil }):
+		return misuse(op, "AlsoValidUntil", "nil")
 	case e.limits == nil:
 	case min(e.limits.Key, e.limits.Entry, e.limits.Total) < 0:
 		return misuse(op, "TxnLimits", "negative")
@@ -167,15 +172,45 @@ type validUntil func(context.Context, ports.Timestamp) (ports.Timestamp, error)
 
 func (o validUntil) applyTxn(t *Txn) { t.ensureEngine().validUntil = o }
 
-// bounded reports whether the transaction has [ValidUntil]. e may be nil.
-func (e *engineSettings) bounded() bool { return e != nil && e.validUntil != nil }
+// AlsoValidUntil is like [ValidUntil], but adds a bound to the transaction's others, and no later option replaces it.
+// The lowest bound counts. It is for a library that runs its caller's transactions, such as package lease.
+//
+// The commit calls the function of ValidUntil first, and then these in the order of the options, until one refuses. A
+// nil fn causes [ErrMisuse].
+func AlsoValidUntil(fn func(ctx context.Context, at ports.Timestamp) (ports.Timestamp, error)) TxnOption {
+	return alsoValidUntil(fn)
+}
 
-// askBound returns the highest commit_ts that [ValidUntil] accepts, or 0 after an error.
-func (e *engineSettings) askBound(ctx context.Context, at ports.Timestamp) (until ports.Timestamp) {
-	if until, e.boundErr = e.validUntil(ctx, at); e.boundErr != nil {
+type alsoValidUntil validUntil
+
+func (o alsoValidUntil) applyTxn(t *Txn) {
+	e := t.ensureEngine()
+	e.alsoValidUntil = append(e.alsoValidUntil, validUntil(o))
+}
+
+// bounded reports whether the transaction has [ValidUntil] or [AlsoValidUntil]. e may be nil.
+func (e *engineSettings) bounded() bool {
+	return e != nil && (e.validUntil != nil || len(e.alsoValidUntil) > 0)
+}
+
+// askBound returns the highest commit_ts that all bounds accept, or 0 after an error.
+func (e *engineSettings) askBound(ctx context.Context, at ports.Timestamp) ports.Timestamp {
+	lowest := ports.MaxTimestamp
+	e.boundErr = nil
+	if e.validUntil != nil {
+		lowest, e.boundErr = e.validUntil(ctx, at)
+	}
+	for _, fn := range e.alsoValidUntil {
+		if e.boundErr != nil || lowest < at {
+			break
+		}
+		until, err := fn(ctx, at)
+		lowest, e.boundErr = min(lowest, until), err
+	}
+	if e.boundErr != nil {
 		return 0
 	}
-	return until
+	return lowest
 }
 
 // explainAssertion completes the [ErrAssertion] of a commit with [ValidUntil]. If a store has reported the failed

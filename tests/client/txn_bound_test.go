@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -31,6 +32,43 @@ func TestValidUntilKeepsFastCommits(t *testing.T) {
 			asked = append(asked, at)
 			return ports.MaxTimestamp, nil
 		}))
+	}
+}
+
+func TestAddedBoundsAndValidUntilAllHold(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "m")
+	var asked []string
+	bound := func(name string, beyond int64, err error) func(context.Context, ports.Timestamp) (ports.Timestamp, error) {
+		return func(_ context.Context, at ports.Timestamp) (ports.Timestamp, error) {
+			asked = append(asked, name)
+			return ports.Timestamp(int64(at) + beyond), err
+		}
+	}
+	const far = 1 << 40
+	own, wide := app.ValidUntil(bound("own", far, nil)), app.AlsoValidUntil(bound("wide", far, nil))
+	tight := app.AlsoValidUntil(bound("tight", 0, nil)) // below a two-phase commit's timestamp at first
+	for _, tc := range []struct {
+		opts  []app.TxnOption
+		asked string
+		err   error
+	}{
+		{[]app.TxnOption{wide}, "wide", nil},
+		{[]app.TxnOption{wide, own}, "own wide", nil},
+		{[]app.TxnOption{tight, wide}, "tight wide tight wide", nil},
+		{[]app.TxnOption{wide, tight}, "wide tight wide tight", nil},
+		{[]app.TxnOption{wide, app.ValidUntil(bound("own", -1, nil))}, "own", app.ErrAssertion},
+		{[]app.TxnOption{own, app.AlsoValidUntil(bound("bad", far, errSchemaChanged)), wide}, "own bad", errSchemaChanged},
+		{[]app.TxnOption{app.AlsoValidUntil(nil)}, "", app.ErrMisuse},
+	} {
+		asked = nil
+		c.do(func(ctx context.Context) {
+			require.ErrorIs(t, c.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+				_, err := c.db.Timestamp(ctx) // commit_ts will exceed start_ts + 1
+				return errors.Join(err, putPairs(tx, "a=1"))
+			}, tc.opts...), tc.err)
+		})
+		require.Equal(t, tc.asked, strings.Join(asked, " "))
 	}
 }
 

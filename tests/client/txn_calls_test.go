@@ -286,6 +286,9 @@ func txnOptions(ts tikvx.Timestamp) map[string]tikvx.TxnOption {
 		"Unlimited": app.Unlimited(), "VotersOnly": app.VotersOnly(), "TaskID": app.TaskID(1),
 		"TraceID":    app.TraceID(b("trace"), 0),
 		"ValidUntil": app.ValidUntil(func(_ context.Context, at ports.Timestamp) (ports.Timestamp, error) { return at, nil }),
+		"AlsoValidUntil": app.AlsoValidUntil(func(_ context.Context, at ports.Timestamp) (ports.Timestamp, error) {
+			return at, nil
+		}),
 	}
 }
 

@@ -110,7 +110,7 @@ var calls = []*call{
 	newCall("Client.DeleteRange", onClient, 2, (*caller).deleteOwnRange, rangeOption),
 	newCall("Client.Admin", onClient, 2, (*caller).split, splitOption),
 	newCall("Client.Ping Client.Timestamp Client.Health Client.Usage Client.Limits Client.Waiting "+
-		"Client.CachedRegions Client.FlightRecord Client.Keyspace", onAnyClient, 1, (*caller).inspectClient),
+		"Client.CachedRegions Client.FlightRecord Client.Keyspace Client.Done", onAnyClient, 1, (*caller).inspectClient),
 
 	newCall("Raw.Get Raw.TTL", onRaw, 1, onRawKeys(rawGet)),
 	newCall("Raw.Put", onRaw, 2, onRawKeys(rawPut), putOption),

@@ -161,6 +161,12 @@ var options = []option{
 			return c.txn.bound, nil
 		})
 	}),
+	ofOneTxn("AlsoValidUntil", func(c *caller) app.TxnOption {
+		return app.AlsoValidUntil(func(_ context.Context, at ports.Timestamp) (ports.Timestamp, error) {
+			c.txn.addedBound = at + ports.Timestamp(c.arg/2%2*1000)<<ports.LogicalBits
+			return c.txn.addedBound, nil
+		})
+	}),
 
 	plain("NoWait", app.NoWait()),
 	plain("ReturnValues", app.ReturnValues()),

@@ -310,6 +310,11 @@ func (c *caller) inspectClient(*step) error {
 	c.expect("whether the limits are the client's own", c.db.Limits().Txn < 1<<20, c.scopes.client.has("WithLimits"))
 	c.expect("whether there is a keyspace", c.db.Keyspace() == keyspaceName, c.scopes.client.has("WithKeyspace"))
 	c.expect("the number of cached regions", len(c.db.CachedRegions(1000)), c.db.Usage().Regions)
+	select {
+	case <-c.db.Done():
+		c.failf("an open client is done")
+	default:
+	}
 	if c.db.Health(); ts <= before {
 		c.failf("the timestamp %d is not above %d", ts, before)
 	}

@@ -35,9 +35,9 @@ type txn struct {
 	savepoints                                    []savepoint
 	// serial counts the writes.
 	serial int
-	// lockAt is the argument of LockAt. approved, bound and memory are set by the callbacks of options.
-	lockAt, approved, bound ports.Timestamp
-	memory                  int
+	// lockAt is the argument of LockAt. approved, the bounds and memory are set by the callbacks of options.
+	lockAt, approved, bound, addedBound ports.Timestamp
+	memory                              int
 	// id is the result of ID, if the call has succeeded. checked is the last error that was checked.
 	id      *app.TxnID
 	checked *app.Error

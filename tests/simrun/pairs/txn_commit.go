@@ -59,7 +59,8 @@ func (c *caller) checkCommit(commit app.Commit, err error) error {
 	for option, holds := range map[string]bool{
 		"ReportCommit": c.reported == commit, "CommitAfter": commit.TS > c.commitAfter, "OnMemory": t.memory > 0,
 		"CheckCommitTS": commit.TS == t.approved, "ValidUntil": commit.TS <= t.bound,
-		"TwoPhaseOnly": commit.Mode != app.OnePhase && commit.Mode != app.AsyncCommit,
+		"AlsoValidUntil": commit.TS <= t.addedBound,
+		"TwoPhaseOnly":   commit.Mode != app.OnePhase && commit.Mode != app.AsyncCommit,
 	} {
 		if has(option) && t.hasWrites() && !holds {
 			c.failf("the commit %+v ignores %s", commit, option)

@@ -11,7 +11,7 @@ import (
 // subjects. The root package has no alias for them, and its page links to package app instead.
 var engineNames = []string{
 	// Transactions.
-	"LockAt Write Marks Unchanged... ValidUntil OnMemory TxnLimits Assertions",
+	"LockAt Write Marks Unchanged... ValidUntil AlsoValidUntil OnMemory TxnLimits Assertions",
 
 	// Interceptors.
 	"AdmitHook TaskID TraceID TraceImmediately...",

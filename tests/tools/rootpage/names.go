@@ -75,7 +75,7 @@ var methodGroups = map[string][]methodGroup{
 		{"watches", "Watch Follow WaitForChange"},
 		{"raw keys and administration", "Raw Admin"},
 		{"diagnostics", "Ping Health Waiting CachedRegions Usage Limits Keyspace FlightRecord"},
-		{"shutdown", "Close"},
+		{"shutdown", "Close Done"},
 	},
 	"Txn": {
 		{"reads", "Get BatchGet Exists Scan Iterator"},
