@@ -1,0 +1,27 @@
+// Package lease provides locks, leader elections and lists of members, with fenced writes.
+//
+// A lease is one transactional key with one holder. The holder renews it in the background, and it expires by PD's
+// clock, so the clocks of different machines are never compared. [Lead] runs a function while it holds a lease,
+// [Acquire] and [TryAcquire] return one, and [Get] and [List] show the holders.
+//
+// # Guarantees
+//
+//  1. A transaction of [Lease.Update] commits only at a timestamp at which its lease is live, whatever pauses or clocks
+//     do. This fence sends no request, and keeps one-phase and async commit.
+//  2. The tokens of a key rise. An expired token never becomes live again.
+//  3. The holder's context ends before a successor acquires the lease, unless the holder's process is paused, or PD's
+//     time gains more than a third of the TTL.
+//
+// # Limits
+//
+// Only the writes of Lease.Update are fenced. Other systems must compare [Lease.Token]. A new holder must read through
+// snapshots or transactions: [app.Client.Get] and [app.ReadCommitted] can miss a predecessor's commit that is still in
+// flight. Deleting, restoring or flashing back a live record defeats the fence until the next renewal. Each renewal
+// leaves a version, so GC must run. A simulated test must release its leases.
+//
+// # Stored format
+//
+// The key's value, the record, consists of "lease", the byte 1, the token, the expiry, and the holder's [Value]. Token
+// and expiry are PD timestamps of eight bytes each, big-endian. A record is live at a timestamp that does not exceed
+// its expiry. Any other value causes [ErrFormat], and is never overwritten or deleted.
+package lease

@@ -1,0 +1,44 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/tikvx/tikvx/app"
+)
+
+// The errors of this package, for use with errors.Is. Errors of the cluster are those of package app.
+var (
+	// ErrHeld means that the lease has another holder.
+	ErrHeld = errors.New("tikvx: lease held")
+	// ErrLost means that the lease has ended without [Lease.Release]. The error's text gives the reason. A transaction
+	// that fails with it may have committed while the lease was live: see [app.OutcomeOf].
+	ErrLost = errors.New("tikvx: lease lost")
+	// ErrReleased means that [Lease.Release] has ended the lease.
+	ErrReleased = errors.New("tikvx: lease released")
+	// ErrFormat means that a key has a value that is not the record of a lease.
+	ErrFormat = errors.New("tikvx: not a lease: the key has other data")
+)
+
+// lost returns an [ErrLost] with a reason.
+func lost(reason string) error { return fmt.Errorf("%w: %s", ErrLost, reason) }
+
+// lostByClose returns the [ErrLost] of a lease whose client is closed.
+func lostByClose() error { return fmt.Errorf("%w: %w", ErrLost, app.ErrClosed) }
+
+// misuse returns the error for an invalid argument.
+func misuse(op, argument, text string) error {
+	return &app.Error{Code: app.ErrMisuse, Op: op, Outcome: app.NotApplied, Argument: argument, Text: text}
+}
+
+// checkCall checks the arguments that every call with a client has.
+func checkCall(ctx context.Context, op string, db *app.Client) error {
+	switch {
+	case ctx == nil:
+		return misuse(op, "context", "nil")
+	case db == nil:
+		return misuse(op, "client", "nil")
+	}
+	return nil
+}

@@ -1,0 +1,127 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// Update is [app.Client.Update] with a fence: the transaction commits only at a timestamp at which the lease is live.
+// The fence is a bound on the commit timestamp ([app.AlsoValidUntil]), and sends no request. A transaction without
+// writes or locks has no commit timestamp; it starts while the lease is live.
+//
+// The end of the lease cancels the transaction, and the error then matches [ErrLost] or [ErrReleased]. That does not
+// mean that the transaction is aborted: [app.OutcomeOf] returns the outcome. [app.StartAt] with a timestamp from
+// before the acquisition causes [app.ErrMisuse].
+func (l *Lease) Update(ctx context.Context, fn func(context.Context, *app.Txn) error, opts ...app.TxnOption) error {
+	const op = "fenced update"
+	switch {
+	case ctx == nil:
+		return misuse(op, "context", "nil")
+	case fn == nil:
+		return misuse(op, "function", "nil")
+	}
+	if err := l.cause(); err != nil {
+		return err
+	}
+	ctx, c := l.enter(ctx)
+	outcome := app.Unknown // stays after a panic
+	defer func() { l.leave(c, outcome) }()
+	fence := app.AlsoValidUntil(func(_ context.Context, at ports.Timestamp) (ports.Timestamp, error) {
+		return l.grant(c, at)
+	})
+	err := l.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+		if tx.StartTS() < l.acquired { // it could read, and with CausalConsistency commit, in an earlier tenure
+			return misuse(op, "StartAt", "before the lease was acquired")
+		}
+		if err := l.checkLive(tx.StartTS()); err != nil {
+			return err
+		}
+		return fn(ctx, tx)
+	}, append(slices.Clip(opts), fence)...)
+	outcome = app.OutcomeOf(err)
+	return withCause(err, l.cause())
+}
+
+// withCause makes the error of an interrupted transaction match the cause of the lease's end, which may be nil. It
+// keeps the error's outcome.
+func withCause(err, cause error) error {
+	interrupted := errors.Is(err, context.Canceled) || errors.Is(err, app.ErrClosed)
+	if cause == nil || !interrupted || errors.Is(err, cause) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", cause, err)
+}
+
+// call is work that the end of the lease cancels.
+type call struct {
+	cancel context.CancelCauseFunc
+	// bound is the highest commit timestamp that the call was granted, or 0. The lease's mutex guards it.
+	bound ports.Timestamp
+}
+
+// enter registers a call, and returns a context that ends with ctx or the lease. The caller must call leave.
+func (l *Lease) enter(ctx context.Context) (context.Context, *call) {
+	c := new(call)
+	ctx, c.cancel = context.WithCancelCause(ctx)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.calls[c] = struct{}{}
+	if cause := context.Cause(l.ctx); cause != nil {
+		c.cancel(cause)
+	}
+	return ctx, c
+}
+
+// leave unregisters a call. The bound of a transaction that may still commit outlives it.
+func (l *Lease) leave(c *call, outcome app.Outcome) {
+	c.cancel(nil)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.calls, c)
+	if outcome == app.Unknown {
+		l.unknownBound = max(l.unknownBound, c.bound)
+	}
+}
+
+// checkLive returns why the lease has ended, or nil. It first ends a lease whose confirmed expiry is below at.
+func (l *Lease) checkLive(at ports.Timestamp) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.checkLiveLocked(at)
+}
+
+func (l *Lease) checkLiveLocked(at ports.Timestamp) error {
+	if err := checkExpiry(l.expires, at); err != nil {
+		l.endLocked(err)
+	}
+	return context.Cause(l.ctx)
+}
+
+// grant returns the highest commit timestamp of a call's transaction, which cannot commit below at. No bound is
+// granted once the lease has ended.
+func (l *Lease) grant(c *call, at ports.Timestamp) (ports.Timestamp, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.checkLiveLocked(at); err != nil {
+		return 0, err
+	}
+	bound := commitBound(l.expires, at)
+	c.bound = max(c.bound, bound)
+	return bound, nil
+}
+
+// pendingBound returns the highest timestamp at which a transaction of an ended lease can still commit, or 0.
+func (l *Lease) pendingBound() ports.Timestamp {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	bound := l.unknownBound
+	for c := range l.calls {
+		bound = max(bound, c.bound)
+	}
+	return bound
+}

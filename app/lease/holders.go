@@ -1,0 +1,127 @@
+package lease
+
+import (
+	"bytes"
+	"context"
+	"iter"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// pruneBatch is the most records that one transaction of Prune deletes.
+const pruneBatch = 128
+
+// Get returns the holder of key at the snapshot's timestamp. It fails with [app.ErrNotFound] if the key has no live
+// record, and with [ErrFormat] if it has other data.
+func Get(ctx context.Context, s *app.Snapshot, key []byte) (Holder, error) {
+	if err := checkSnapshot("get lease", s); err != nil {
+		return Holder{}, err
+	}
+	record, err := readRecord(ctx, s, bytes.Clone(key))
+	switch {
+	case err != nil:
+		return Holder{}, err
+	case !isLive(record, s.TS()):
+		return Holder{}, app.ErrNotFound
+	}
+	return *record, nil
+}
+
+// List returns the holders of the keys with a prefix that are live at the snapshot's timestamp, in key order. A key
+// with other data yields [ErrFormat] and a Holder with only that key, and the loop may continue. Any other error is
+// the last item.
+func List(ctx context.Context, s *app.Snapshot, prefix []byte) iter.Seq2[Holder, error] {
+	prefix = bytes.Clone(prefix)
+	return func(yield func(Holder, error) bool) {
+		if err := checkSnapshot("list leases", s); err != nil {
+			yield(Holder{}, err)
+			return
+		}
+		for kv, err := range s.Scan(ctx, app.Prefix(prefix)) {
+			if err != nil {
+				yield(Holder{}, err)
+				return
+			}
+			record, err := decode(kv.Key, kv.Value)
+			if err != nil && !yield(Holder{Key: kv.Key}, err) || isLive(record, s.TS()) && !yield(*record, nil) {
+				return
+			}
+		}
+	}
+}
+
+// checkSnapshot rejects a snapshot without a time by which records expire.
+func checkSnapshot(op string, s *app.Snapshot) error {
+	switch {
+	case s == nil:
+		return misuse(op, "snapshot", "nil")
+	case s.TS() == ports.MaxTimestamp:
+		return misuse(op, "snapshot", "every lease has expired at MaxTimestamp")
+	}
+	return nil
+}
+
+// Prune deletes the expired records of the keys with a prefix, which holders have left without a release. It returns
+// how many it has certainly deleted, also with an error. It leaves keys with other data alone, and reports them with
+// [ErrFormat] after it has pruned the rest. It is safe beside holders and candidates.
+func Prune(ctx context.Context, db *app.Client, prefix []byte) (int, error) {
+	if err := checkCall(ctx, "prune leases", db); err != nil {
+		return 0, err
+	}
+	s, err := db.Snapshot(ctx)
+	if err != nil {
+		return 0, err
+	}
+	var expired [][]byte
+	var formatErr error
+	pruned := 0
+	for kv, err := range s.Scan(ctx, app.Prefix(prefix)) {
+		if err != nil {
+			return pruned, err
+		}
+		switch record, err := decode(kv.Key, kv.Value); {
+		case err != nil:
+			formatErr = err
+		case !isLive(record, s.TS()):
+			expired = append(expired, bytes.Clone(kv.Key))
+		}
+		if len(expired) == pruneBatch {
+			n, err := deleteExpired(ctx, db, expired)
+			if err != nil {
+				return pruned, err
+			}
+			pruned, expired = pruned+n, nil
+		}
+	}
+	n, err := deleteExpired(ctx, db, expired)
+	if err != nil {
+		return pruned, err
+	}
+	return pruned + n, formatErr
+}
+
+// deleteExpired deletes, in one transaction, those keys whose records are still expired, and returns their number.
+func deleteExpired(ctx context.Context, db *app.Client, keys [][]byte) (deleted int, err error) {
+	if len(keys) == 0 {
+		return 0, nil
+	}
+	err = db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+		deleted = 0
+		pairs, err := tx.BatchGet(ctx, keys)
+		if err != nil {
+			return err
+		}
+		for _, kv := range pairs {
+			if record, err := decode(kv.Key, kv.Value); err != nil || isLive(record, tx.StartTS()) {
+				continue
+			}
+			if err := tx.Delete(kv.Key); err != nil {
+				return err
+			}
+			deleted++
+		}
+		return nil
+	})
+	return deleted, err
+}

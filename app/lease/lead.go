@@ -1,0 +1,48 @@
+package lease
+
+import (
+	"bytes"
+	"context"
+	"errors"
+
+	"github.com/tikvx/tikvx/app"
+)
+
+// Lead acquires the lease on key as [Acquire] does, calls fn, and releases the lease. fn's context ends with ctx or the
+// lease, and fn should then return.
+//
+// If the lease was lost before fn returned, and ctx is not done, Lead discards fn's result and campaigns again. fn may
+// therefore run several times, but never concurrently. Otherwise Lead returns fn's result, or the error of Acquire.
+//
+// The release also follows a panic and the end of ctx. It takes at most a third of the TTL. If it fails, the record
+// expires by itself, so Lead does not report that.
+func Lead(
+	ctx context.Context, db *app.Client, key []byte, fn func(context.Context, *Lease) error, opts ...Option,
+) error {
+	if fn == nil {
+		return misuse("lead", "function", "nil")
+	}
+	key = bytes.Clone(key)
+	for {
+		l, err := Acquire(ctx, db, key, opts...)
+		if err != nil {
+			return err
+		}
+		err = l.run(ctx, fn)
+		if ctx.Err() != nil || !errors.Is(l.cause(), ErrLost) {
+			return err
+		}
+	}
+}
+
+// run calls fn with a context that ends with ctx or the lease, and then releases the lease.
+func (l *Lease) run(ctx context.Context, fn func(context.Context, *Lease) error) error {
+	defer func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), l.ttl/3)
+		defer cancel()
+		_ = l.Release(ctx) // otherwise the record expires
+	}()
+	tenure, c := l.enter(ctx)
+	defer l.leave(c, app.NotApplied)
+	return fn(tenure, l)
+}

@@ -1,0 +1,134 @@
+package lease
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// Lease is one tenure of a key, from its acquisition until it is lost or released. It is renewed in the background, and
+// is safe for concurrent use.
+type Lease struct {
+	db         *app.Client
+	key, value []byte
+	ttl        time.Duration
+	token      ports.Timestamp
+	// acquired is the commit timestamp of the acquisition.
+	acquired ports.Timestamp
+
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+	// timer fires when the local lifetime is over.
+	timer *time.Timer
+	// renewing is closed when the renewals have stopped.
+	renewing chan struct{}
+
+	// mu guards the fields below, and orders the end of the lease with the grants of bounds. It is never held during a
+	// call of the client.
+	mu sync.Mutex
+	// expires is the expiry that the last confirmed acquisition or renewal has written.
+	expires ports.Timestamp
+	// renewalErr is the error of the last renewal, or nil.
+	renewalErr error
+	// calls has the running calls of Update and the function of Lead.
+	calls map[*call]struct{}
+	// unknownBound is the highest bound of a finished transaction whose outcome is unknown, or 0.
+	unknownBound ports.Timestamp
+}
+
+// hold returns the lease for a record that was committed at acquired, by an attempt that started at began.
+func hold(db *app.Client, record *Holder, ttl time.Duration, acquired ports.Timestamp, began time.Time) *Lease {
+	l := &Lease{
+		db: db, key: record.Key, value: record.Value, ttl: ttl, token: record.Token, acquired: acquired,
+		timer: time.NewTimer(time.Until(began.Add(localLifetime(ttl)))), renewing: make(chan struct{}),
+		expires: record.Expires, calls: map[*call]struct{}{},
+	}
+	l.ctx, l.cancel = context.WithCancelCause(context.Background())
+	go l.awaitEnd()
+	go l.keepRenewing(began)
+	return l
+}
+
+// Context returns a context that ends with the lease. Its [context.Cause] matches [ErrReleased] or [ErrLost]. A lease
+// is lost two thirds of the TTL after its last successful renewal began, when the holder finds that its record has
+// expired or was changed, and when the client is closed.
+func (l *Lease) Context() context.Context { return l.ctx }
+
+// Token returns the fencing token: the start timestamp of the acquisition, which is greater than the token of every
+// earlier holder of the key. Another system can fence writes by rejecting tokens below the highest that it has seen.
+func (l *Lease) Token() ports.Timestamp { return l.token }
+
+// Release ends the lease, and deletes its record, so that a successor need not wait for the expiry. It leaves the
+// record of another holder alone. If a transaction of [Lease.Update] may still commit, Release first waits until it no
+// longer can, for about a second. After an error the record may stay until it expires. Release can be repeated, and
+// can follow a loss.
+func (l *Lease) Release(ctx context.Context) error {
+	if ctx == nil {
+		return misuse("release lease", "context", "nil")
+	}
+	l.end(ErrReleased)
+	var opts []app.TxnOption
+	if bound := l.pendingBound(); bound != 0 {
+		opts = append(opts, app.CommitAfter(bound))
+	}
+	select {
+	case <-l.renewing:
+	case <-ctx.Done():
+	}
+	return l.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+		record, err := readRecord(ctx, tx, l.key)
+		if record == nil || record.Token != l.token {
+			return err
+		}
+		return tx.Delete(l.key)
+	}, opts...)
+}
+
+// awaitEnd ends the lease when its local lifetime is over or its client is closed. It has a goroutine of its own,
+// because a renewal can block.
+func (l *Lease) awaitEnd() {
+	defer l.timer.Stop()
+	select {
+	case <-l.ctx.Done():
+	case <-l.db.Done():
+		l.end(lostByClose())
+	case <-l.timer.C:
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		reason := "it was not renewed in time"
+		if l.renewalErr != nil {
+			reason += "; last renewal: " + l.renewalErr.Error() // as text, since its outcome is not a caller's
+		}
+		l.endLocked(lost(reason))
+	}
+}
+
+// end ends the lease and cancels its calls. Only the first cause counts.
+func (l *Lease) end(cause error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.endLocked(cause)
+}
+
+func (l *Lease) endLocked(cause error) {
+	if l.ctx.Err() != nil {
+		return
+	}
+	l.cancel(cause)
+	for c := range l.calls {
+		c.cancel(cause)
+	}
+}
+
+// cause returns why the lease has ended, or nil. After Close it does not wait for awaitEnd to notice.
+func (l *Lease) cause() error {
+	select {
+	case <-l.db.Done():
+		l.end(lostByClose())
+	default:
+	}
+	return context.Cause(l.ctx)
+}

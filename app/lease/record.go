@@ -1,0 +1,64 @@
+package lease
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// Holder is the record of a lease.
+type Holder struct {
+	// Key is the lease's key, and Value the data of the holder's option [Value].
+	Key, Value []byte
+	// Token is the holder's [Lease.Token]. Expires is the last timestamp at which the lease is live, unless it is renewed.
+	Token, Expires ports.Timestamp
+}
+
+const (
+	// magic begins every record. Its last byte is the format's version.
+	magic = "lease\x01"
+	// headerSize is the size of magic, token and expiry.
+	headerSize = len(magic) + 16
+)
+
+// encode returns the stored form of the record.
+func (h *Holder) encode() []byte {
+	data := append(make([]byte, 0, headerSize+len(h.Value)), magic...)
+	data = binary.BigEndian.AppendUint64(data, uint64(h.Token))
+	data = binary.BigEndian.AppendUint64(data, uint64(h.Expires))
+	return append(data, h.Value...)
+}
+
+// decode parses the value of a key. The result shares memory with both.
+func decode(key, data []byte) (*Holder, error) {
+	if len(data) < headerSize || !bytes.HasPrefix(data, []byte(magic)) {
+		return nil, ErrFormat
+	}
+	return &Holder{
+		Key:     key,
+		Value:   data[headerSize:],
+		Token:   ports.Timestamp(binary.BigEndian.Uint64(data[len(magic):])),
+		Expires: ports.Timestamp(binary.BigEndian.Uint64(data[len(magic)+8:])),
+	}, nil
+}
+
+// reader is a transaction or a snapshot.
+type reader interface {
+	Get(ctx context.Context, key []byte) ([]byte, error)
+}
+
+// readRecord returns the record of a key, live or expired, or nil if the key does not exist.
+func readRecord(ctx context.Context, from reader, key []byte) (*Holder, error) {
+	data, err := from.Get(ctx, key)
+	switch {
+	case errors.Is(err, app.ErrNotFound):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	return decode(key, data)
+}

@@ -1,0 +1,79 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// keepRenewing renews the lease until it ends. began is the start of the acquisition.
+func (l *Lease) keepRenewing(began time.Time) {
+	defer close(l.renewing)
+	interval := renewalInterval(l.ttl)
+	seed, failures := l.token, 0
+	for {
+		if failures == 0 {
+			sleep(l.ctx, l.db, jitter(interval, seed)-time.Since(began))
+		} else {
+			sleep(l.ctx, l.db, backoff(failures, seed))
+		}
+		if l.cause() != nil {
+			return
+		}
+		began = time.Now()
+		expires, err := l.renew(interval)
+		l.renewed(began, expires, err)
+		if err == nil {
+			seed, failures = expires, 0
+		} else {
+			failures++
+		}
+	}
+}
+
+// renew extends the record in one transaction, and returns the new expiry. The commit is bounded by the stored expiry:
+// a late commit would revive a token that readers have seen expired.
+func (l *Lease) renew(timeout time.Duration) (expires ports.Timestamp, err error) {
+	ctx, cancel := context.WithTimeout(l.ctx, timeout)
+	defer cancel()
+	var stored ports.Timestamp
+	bound := app.AlsoValidUntil(func(_ context.Context, at ports.Timestamp) (ports.Timestamp, error) {
+		return stored, checkExpiry(stored, at)
+	})
+	err = l.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+		record, err := readRecord(ctx, tx, l.key)
+		switch {
+		case errors.Is(err, ErrFormat):
+			return lost("its record was overwritten")
+		case err != nil:
+			return err
+		}
+		if err := checkRenewal(record, l.token, tx.StartTS()); err != nil {
+			return err
+		}
+		stored, expires = record.Expires, later(tx.StartTS(), l.ttl)
+		next := Holder{Value: l.value, Token: l.token, Expires: expires}
+		return tx.Put(l.key, next.encode())
+	}, bound)
+	return expires, err
+}
+
+// renewed applies the result of a renewal that started at began. One whose outcome is unknown extends nothing.
+func (l *Lease) renewed(began time.Time, expires ports.Timestamp, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.renewalErr = err
+	switch {
+	case l.ctx.Err() != nil:
+	case err == nil:
+		l.expires = expires
+		l.timer.Reset(time.Until(began.Add(localLifetime(l.ttl))))
+	case errors.Is(err, ErrLost) && errors.Is(err, app.ErrAssertion):
+		l.endLocked(lost("it has expired"))
+	case errors.Is(err, ErrLost):
+		l.endLocked(err)
+	}
+}

@@ -1,0 +1,84 @@
+package lease
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tikvx/tikvx/ports"
+)
+
+// This file has the decisions of the protocol, as functions without I/O, clocks or state. A nil record means that the
+// key does not exist.
+
+const (
+	// boundWindow is how far the bound of a fenced commit lies beyond its lowest possible commit timestamp. It is long
+	// enough for a one-phase commit to reach its store, and it limits how long Release waits for such a commit.
+	boundWindow = time.Second
+
+	minBackoff = 20 * time.Millisecond
+	maxBackoff = time.Second
+)
+
+// later returns the timestamp that is d after ts on PD's clock.
+func later(ts ports.Timestamp, d time.Duration) ports.Timestamp {
+	return ts + ports.ComposeTimestamp(d.Milliseconds(), 0)
+}
+
+// isLive reports whether a record is live at a timestamp.
+func isLive(record *Holder, at ports.Timestamp) bool { return record != nil && at <= record.Expires }
+
+// mayAcquire reports whether a transaction may replace the record that it has read at its start timestamp. unused has
+// the tokens that the same campaign may have written. No lease was returned for them, so they fence no transaction.
+func mayAcquire(record *Holder, start ports.Timestamp, unused []ports.Timestamp) bool {
+	return !isLive(record, start) || slices.Contains(unused, record.Token)
+}
+
+// isFresh reports whether a new lease has more than half of its local lifetime left. elapsed is the duration of the
+// acquisition on the monotonic clock. The timestamps show a jump of PD's clock during the acquisition.
+func isFresh(ttl, elapsed time.Duration, token, commit ports.Timestamp) bool {
+	half := localLifetime(ttl) / 2
+	return elapsed < half && commit < later(token, half)
+}
+
+// checkRenewal returns an [ErrLost] unless the record that a renewal has read at its start timestamp is the token's,
+// and live.
+func checkRenewal(record *Holder, token, start ports.Timestamp) error {
+	switch {
+	case record == nil:
+		return lost("its record was deleted")
+	case record.Token != token:
+		return lost("it has another holder")
+	}
+	return checkExpiry(record.Expires, start)
+}
+
+// checkExpiry returns an [ErrLost] if a timestamp is past a lease's expiry.
+func checkExpiry(expires, at ports.Timestamp) error {
+	if at > expires {
+		return lost("it has expired")
+	}
+	return nil
+}
+
+// commitBound returns the highest commit timestamp of a fenced transaction that cannot commit below at.
+func commitBound(expires, at ports.Timestamp) ports.Timestamp {
+	return min(expires, later(at, boundWindow))
+}
+
+// localLifetime is how long the holder's context lasts after the start of the last confirmed acquisition or renewal.
+// The rest of the TTL is the margin for jumps of PD's clock.
+func localLifetime(ttl time.Duration) time.Duration { return ttl / 3 * 2 }
+
+// renewalInterval is the longest time between the starts of two renewals, and the timeout of each.
+func renewalInterval(ttl time.Duration) time.Duration { return ttl / 6 }
+
+// backoff returns the wait after a number of failed attempts, from 1.
+func backoff(failures int, seed ports.Timestamp) time.Duration {
+	return max(minBackoff, jitter(min(minBackoff<<min(failures-1, 6), maxBackoff), seed))
+}
+
+// jitter shortens d by up to an eighth. It depends only on a timestamp, so that simulated runs repeat.
+func jitter(d time.Duration, seed ports.Timestamp) time.Duration {
+	const golden = 0x9E3779B97F4A7C15 // 2⁶⁴ divided by the golden ratio, for multiplicative hashing
+	return d - d>>19*time.Duration(uint64(seed)*golden>>48)
+}
