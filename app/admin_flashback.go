@@ -135,7 +135,8 @@ func (a *Admin) ResumeFlashback(
 ) (report RangeReport, err error) {
 	const op = "resume flashback"
 	f := flashback{admin: a, op: op, job: job, settings: a.client.rangeSettingsOf(opts), resumed: true}
-	if f.save = f.settings.save; f.save == nil {
+	f.save = f.settings.save
+	if f.save == nil {
 		f.save = func(FlashbackJob) error { return nil }
 	}
 	defer a.client.observe(&ctx, &err, op, 0, f.settings.cost).end(&err)

@@ -66,7 +66,8 @@ func (f *flashback) openRegions(ctx context.Context, r KeyRange) error {
 	open := admin.RangeSpec{Verb: ports.VerbFlashbackToVersion}
 	for _, ts := range []*ports.Timestamp{&open.StartTS, &open.Version} { // a commit_ts can be just ahead of PD
 		var err error
-		if *ts, err = c.timestamp(ctx, f.op, c.deadline(ctx)); err != nil {
+		*ts, err = c.timestamp(ctx, f.op, c.deadline(ctx))
+		if err != nil {
 			return err
 		}
 	}

@@ -352,7 +352,8 @@ func (s *keySample) scan(ctx context.Context, c *Client) error {
 			return err
 		}
 		slot := uint64(s.seen)
-		if s.seen++; slot < garbageSampleSize {
+		s.seen++
+		if slot < garbageSampleSize {
 			s.keys = append(s.keys, nil)
 		} else {
 			slot = s.random.Below(uint64(s.seen))

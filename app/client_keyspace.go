@@ -86,7 +86,8 @@ type eventSink struct {
 
 // Post implements [ports.Sink].
 func (s eventSink) Post(ev ports.Event) {
-	if s.event <- ev; s.waiter != nil {
+	s.event <- ev
+	if s.waiter != nil {
 		s.waiter.Wake()
 	}
 }

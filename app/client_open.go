@@ -235,7 +235,8 @@ func startClient(ctx context.Context, p Ports, s clientSettings) (*Client, error
 		s.hooks = append(slices.Clip(s.hooks), c.recorder)
 	}
 	var driverHooks drive.Hooks
-	if c.hooks, _ = hooksOf(s.hooks, s.logger); c.hooks != nil {
+	c.hooks, _ = hooksOf(s.hooks, s.logger)
+	if c.hooks != nil {
 		driverHooks = c.hooks
 	}
 	c.features, _ = p.Placement.(ports.FeatureSource)

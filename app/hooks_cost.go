@@ -230,7 +230,8 @@ func (c *Client) startCall(ctx *context.Context, op string, keys int, to *callSe
 	if k.hooks != nil {
 		k.hookCtx = k.hooks.callStart(k, CallStart{Op: op, Keys: keys, Keyspace: c.keyspaceName()})
 	}
-	if *ctx = k; k.hookCtx != k {
+	*ctx = k
+	if k.hookCtx != k {
 		*ctx = withValues{k, k.hookCtx}
 	}
 	return k

@@ -219,7 +219,8 @@ func (r *Raw) swap(
 	if err != nil {
 		return Swap{}, err
 	}
-	if s.TTL, err = putTTL(op, opts); err != nil {
+	s.TTL, err = putTTL(op, opts)
+	if err != nil {
 		return Swap{}, err
 	}
 	needs := r.requiredFeatures(s.TTL, ports.FeatureRawLife)

@@ -286,7 +286,8 @@ func (s *scan) adjustPageLimit(page []ports.KV) {
 // setRest stores the part of the range that remains after a page. It copies the boundary key, which may share memory
 // with the pairs that the caller receives.
 func (s *scan) setRest(rest ports.KeyRange, more bool) {
-	if s.more = more; s.settings.reverse {
+	s.more = more
+	if s.settings.reverse {
 		s.rest.End = bytes.Clone(rest.End)
 	} else {
 		s.rest.Start = bytes.Clone(rest.Start)

@@ -215,7 +215,8 @@ func (c *Client) TimestampBefore(ctx context.Context, d time.Duration) (_ ports.
 	}
 	clock, now := c.driver.Views().Clock, c.driver.Now()
 	if clock.TS == 0 {
-		if clock.TS, err = c.timestamp(ctx, op, c.deadline(ctx)); err != nil {
+		clock.TS, err = c.timestamp(ctx, op, c.deadline(ctx))
+		if err != nil {
 			return 0, err
 		}
 		clock.At = now

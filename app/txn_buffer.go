@@ -170,7 +170,8 @@ func (t *Txn) leaveWrite() {
 	}
 	before, now := e.memory, t.buffer.Memory()+t.flusher.measure((*buffer.Buffer).Memory)
 	e.memory = now
-	if t.guard.leaveWrite(); now != before {
+	t.guard.leaveWrite()
+	if now != before {
 		e.onMemory(now)
 	}
 }

@@ -193,7 +193,8 @@ func (t *Txn) runCommit(
 	if o.Pace != concurrency && o.Pace > 0 {
 		c.commitConcurrency.Store(int32(o.Pace))
 	}
-	if r.contention = operation.Machine.Contention(); len(r.contention.Keys) > 0 {
+	r.contention = operation.Machine.Contention()
+	if len(r.contention.Keys) > 0 {
 		operation.Release()
 		return 0, nil
 	}
@@ -220,7 +221,8 @@ func (t *Txn) runCommit(
 	}
 	e := opError(ctx, op, outcome, runErr, &o.Failure)
 	e.StartTS, e.primary, e.keyspace = t.startTS, primary, t.snapshot.client.keyspaceName()
-	if e.Range = changedRange; changedKey != nil {
+	e.Range = changedRange
+	if changedKey != nil {
 		e.Key = changedKey
 	}
 	e.setInsertedValue(&t.buffer)
@@ -340,7 +342,8 @@ func (c *lockCall) commit(a *pessimistic.Action) (_ pessimistic.Result, err erro
 	c.lockedAt = t.began // a restarted heartbeat does not know when the TTL was last extended
 	attempt := commitAttempt{locks: a.Locks, abort: a.Kind == pessimistic.Rollback}
 	c.contendedAt = t.snapshot.client.driver.Now()
-	if c.mode, err = t.runCommit(c.ctx, c.op, c.deadline, c.outcome, &attempt); attempt.contention.Keys == nil {
+	c.mode, err = t.runCommit(c.ctx, c.op, c.deadline, c.outcome, &attempt)
+	if attempt.contention.Keys == nil {
 		c.contendedAt = 0
 	}
 	return pessimistic.Result{Contention: attempt.contention}, err

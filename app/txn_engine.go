@@ -144,7 +144,8 @@ func (cacheTxnReads) applyTxn(t *Txn) { t.snapshot.cache = &readCache{} }
 // setReadTS changes the timestamp of the transaction's reads, and drops the values that were cached at the previous
 // timestamp. Snapshots at that timestamp keep the old cache.
 func (t *Txn) setReadTS(ts ports.Timestamp) {
-	if t.snapshot.ts = ts; t.snapshot.cache != nil {
+	t.snapshot.ts = ts
+	if t.snapshot.cache != nil {
 		t.snapshot.cache = &readCache{}
 	}
 }

@@ -73,7 +73,8 @@ func (m *heartbeatMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 
 // stop cancels the heartbeat machine without waiting for it.
 func (h *heartbeat) stop() {
-	if h.stopped.Store(true); h.stepping.Load() {
+	h.stopped.Store(true)
+	if h.stepping.Load() {
 		h.locks.relockInFlight.Store(true)
 	}
 	h.machine.End()

@@ -280,7 +280,8 @@ func (t *Txn) lockOptimistic(ctx context.Context, op string, keys [][]byte, s *l
 		if err != nil {
 			return Locked{}, err
 		}
-		if locked.Pairs = pairs; !s.Values {
+		locked.Pairs = pairs
+		if !s.Values {
 			for i := range locked.Pairs {
 				locked.Pairs[i].Value = nil
 			}

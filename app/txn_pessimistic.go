@@ -185,7 +185,8 @@ func (c *lockCall) perform(a *pessimistic.Action) (r pessimistic.Result, err err
 	case pessimistic.StartHeartbeat:
 		t.startHeartbeat(c.ctx, a.Keys[0], a.TS, c.lockedAt)
 	case pessimistic.StopHeartbeat:
-		if t.stopHeartbeat(); c.outcome == nil {
+		t.stopHeartbeat()
+		if c.outcome == nil {
 			t.locks.releaseGCHold() // outside a commit, this means that the primary was released
 		}
 	case pessimistic.Commit, pessimistic.Rollback:
@@ -251,7 +252,8 @@ func (a *acquireMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if a.waiter != nil && (ev.Kind == ports.EventReply || ev.Kind == ports.EventTimestamp) {
 		a.waiter.recordReply(ev.Now)
 	}
-	if a.Acquire.Step(env, ev, out); a.waiter != nil && env.Admits {
+	a.Acquire.Step(env, ev, out)
+	if a.waiter != nil && env.Admits {
 		a.waiter.recordOffers(ev, out)
 	}
 	if a.cleanup != nil && a.Done() {
@@ -403,7 +405,8 @@ type releaseMachine struct {
 
 // Step implements [sm.Machine].
 func (r *releaseMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	if r.Release.Step(env, ev, out); r.cleanup != nil && r.Done() {
+	r.Release.Step(env, ev, out)
+	if r.cleanup != nil && r.Done() {
 		r.cleanup.result.Orphans = r.Trouble() != nil
 		r.cleanup.done.Wake()
 		r.cleanup = nil

@@ -73,7 +73,8 @@ func parseVersion(text string) (v version, ok bool) {
 	for i := range 3 {
 		var part string
 		part, numbers, _ = strings.Cut(numbers, ".")
-		if v[i], ok = leadingNumber(part); !ok {
+		v[i], ok = leadingNumber(part)
+		if !ok {
 			return v, false
 		}
 	}

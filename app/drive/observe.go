@@ -235,7 +235,8 @@ func (o *operation) reportRequest(act *activity, r *ports.RequestEnd) {
 		}
 		cfg.Observer.OnAttempt(a)
 	}
-	if r.Txn = act.txn; o.hooks != nil {
+	r.Txn = act.txn
+	if o.hooks != nil {
 		o.hooks.OnRequestEnd(act.ctx, *r)
 	}
 	if o.meter != nil {
@@ -278,7 +279,8 @@ func (o *operation) reportBackoff(act *activity, now ports.Instant) {
 // backoffs are charged up to now. The remaining work finishes or cleans up after the call, so it needs no admission.
 func (o *operation) detach() {
 	o.cancelAdmissions()
-	if o.detached, o.env.Admits = true, false; o.meter == nil {
+	o.detached, o.env.Admits = true, false
+	if o.meter == nil {
 		return
 	}
 	now := o.driver.cfg.Timers.Now()

@@ -174,7 +174,8 @@ func (s *storeSlots) free(store ports.StoreID) *slotClaim {
 		s.dequeue(first, claimGranted)
 		return first
 	}
-	if s.occupied[store]--; s.occupied[store] == 0 {
+	s.occupied[store]--
+	if s.occupied[store] == 0 {
 		delete(s.occupied, store)
 		delete(s.answeredAt, store)
 	}
@@ -185,7 +186,8 @@ func (s *storeSlots) free(store ports.StoreID) *slotClaim {
 func (s *storeSlots) dequeue(c *slotClaim, to claimState) {
 	q := s.queues[c.store]
 	heap.Remove(q, c.index)
-	if c.state = to; q.Len() == 0 {
+	c.state = to
+	if q.Len() == 0 {
 		delete(s.queues, c.store)
 	}
 }

@@ -178,7 +178,8 @@ func (l *Line) Parse(text []byte) bool {
 	}
 	for i := range l.Numbers[:n] {
 		var ok bool
-		if l.Numbers[i], ok = parseNumber(text[i*fieldWidth:]); !ok {
+		l.Numbers[i], ok = parseNumber(text[i*fieldWidth:])
+		if !ok {
 			return false
 		}
 	}

@@ -152,7 +152,8 @@ const maxUnknownErrors = 4
 func (m *Request) onReply(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if ev.Admin.Refusal == ports.AdminRefusedOther && ev.Now < m.deadline {
 		m.mayBeApplied = true // PD's storage failed, but may have applied the change
-		if m.unknownErrors++; m.unknownErrors < maxUnknownErrors {
+		m.unknownErrors++
+		if m.unknownErrors < maxUnknownErrors {
 			m.backOff(env, ev.Now, out)
 			return
 		}

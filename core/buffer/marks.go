@@ -47,7 +47,8 @@ func (b *Buffer) Mark(key []byte, set, unset Marks) Refusal {
 		return NotWritten
 	}
 	var pos position
-	if b.tree.seek(&b.arena, key, &pos); !pos.found {
+	b.tree.seek(&b.arena, key, &pos)
+	if !pos.found {
 		return NotWritten
 	}
 	old := b.arena.read(pos.ref)

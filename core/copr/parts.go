@@ -135,7 +135,8 @@ func (u *unreadParts) fingerprint(h *sm.Hash) {
 func hashParts(h *sm.Hash, parts []*unreadPart) {
 	h.Int(len(parts))
 	for _, p := range parts {
-		if h.Bool(p != nil); p != nil {
+		h.Bool(p != nil)
+		if p != nil {
 			p.fingerprint(h)
 			h.Bytes(p.position)
 			h.Uint(p.number)

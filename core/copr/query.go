@@ -138,7 +138,8 @@ func (m *Query) stepChild(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 
 // advance takes the next part, and starts all the work that is allowed. It answers the caller if there is a part.
 func (m *Query) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if m.checkSafePoint(env, now, out); m.state == queryWaiting && m.unread.checked() && m.hasNextPart() {
+	m.checkSafePoint(env, now, out)
+	if m.state == queryWaiting && m.unread.checked() && m.hasNextPart() {
 		m.part = m.unread.pop()
 	}
 	for m.state == queryWaiting && m.startNext(env, now, out) {

@@ -46,7 +46,8 @@ func (m *Query) onReceiving(env *sm.Env, ev *ports.Event, i int, out *sm.Effects
 		}
 	}
 	// A new call meets the same error, and handles it.
-	if m.closeStream(i, out); w.advanced {
+	m.closeStream(i, out)
+	if w.advanced {
 		m.release(i)
 		return
 	}

@@ -218,7 +218,8 @@ func (t *task) fingerprint(h *sm.Hash) {
 	h.Bool(t.restarted)
 	h.Bool(t.alone)
 	h.Uint(uint64(t.store))
-	if h.Bool(t.lock != nil); t.lock != nil {
+	h.Bool(t.lock != nil)
+	if t.lock != nil {
 		h.Lock(t.lock)
 	}
 	h.Uint(uint64(t.outlasted))

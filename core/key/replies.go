@@ -91,7 +91,8 @@ func (c Codec) decodePlanReply(r *ports.CoprocessorReply) bool {
 	}
 	if r.Scanned != nil {
 		scanned := *r.Scanned
-		if r.Scanned = &scanned; !c.stripOptional(&scanned.Start) || !c.stripOptional(&scanned.End) {
+		r.Scanned = &scanned
+		if !c.stripOptional(&scanned.Start) || !c.stripOptional(&scanned.End) {
 			return false
 		}
 	}

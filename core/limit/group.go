@@ -209,7 +209,8 @@ func (p *group) sendRequest(env *sm.Env, now ports.Instant, client uint64, out *
 	if tokens {
 		req.Kind = ports.AdminAcquireTokens
 		p.sent, p.unreported = p.unreported, ports.Consumption{}
-		if p.requested = p.tokensToRequest(now); p.shouldRelease(now) {
+		p.requested = p.tokensToRequest(now)
+		if p.shouldRelease(now) {
 			// PD may forget a deleted slot's debt, so the client must not keep unused lent tokens.
 			p.tokens, p.rate = min(p.supply(now), p.reserve()), 0
 		}
@@ -287,7 +288,8 @@ func (p *group) onSettings(a *ports.AdminReply) {
 	if p.state != groupUnknown {
 		return
 	}
-	switch p.degraded = false; {
+	p.degraded = false
+	switch {
 	case !found:
 		p.state, p.unreported = groupMissing, ports.Consumption{}
 	case p.quota.BurstLimit < 0:

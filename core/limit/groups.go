@@ -242,7 +242,8 @@ func (g *Groups) Fingerprint(h *sm.Hash) {
 	for i := range g.groups {
 		g.groups[i].fingerprint(h)
 	}
-	if h.Bool(g.costs != nil); g.costs != nil {
+	h.Bool(g.costs != nil)
+	if g.costs != nil {
 		for _, f := range [...]float64{g.costs.Read, g.costs.ReadByte, g.costs.ReadCPU, g.costs.Write, g.costs.WriteByte} {
 			h.Uint(math.Float64bits(f))
 		}

@@ -422,7 +422,8 @@ func (s *Session) reserve(r *Result) {
 			state: reserved, ts: held.TS, shared: c.shared, exists: held.Exists, value: held.Value,
 			known: c.values || i < len(c.absent) && c.absent[i],
 		}
-		if c.reservedKeys, l.count = append(c.reservedKeys, key), l.count+1; l.primary == nil {
+		c.reservedKeys, l.count = append(c.reservedKeys, key), l.count+1
+		if l.primary == nil {
 			l.primary = key
 		}
 	}
@@ -501,7 +502,8 @@ func (s *Session) finish() (Action, bool) {
 	if c.end.Verdict != OK || c.commit {
 		return a, true
 	}
-	if a.TS, _, _ = s.timestampBounds(); a.TS == 0 {
+	a.TS, _, _ = s.timestampBounds()
+	if a.TS == 0 {
 		a.TS = s.readTS
 	}
 	if !c.options.Values && !c.options.Existence {

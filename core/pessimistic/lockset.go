@@ -193,7 +193,8 @@ func (l *lockSet) recordCleanup(keys [][]byte, c Cleanup) {
 	}
 	for _, key := range keys {
 		k := l.keys[string(key)]
-		if k.cleanup = c.ID; c.ID != 0 {
+		k.cleanup = c.ID
+		if c.ID != 0 {
 			continue
 		}
 		k.mayHaveOrphan = k.mayHaveOrphan || c.Orphans && len(keys) <= maxOrphanProbes

@@ -121,7 +121,8 @@ func (s *Session) next() Action {
 func (s *Session) housekeeping() (Action, bool) {
 	l := &s.locks
 	if wanted := l.primary != nil && (s.phase == open || s.phase == prewritten); wanted != s.heartbeat {
-		if s.heartbeat = wanted; !wanted {
+		s.heartbeat = wanted
+		if !wanted {
 			return Action{Kind: StopHeartbeat}, true
 		}
 		a := Action{Kind: StartHeartbeat, Keys: [][]byte{l.primary}}

@@ -125,7 +125,8 @@ func (s *Session) leaveStatement(succeeded bool) {
 		s.hasRead, s.readTS = true, st.readTS
 	}
 	slices.SortFunc(s.undone.seen, bytes.Compare)
-	if s.undone.keys = st.reservedKeys; s.undone.seen == nil {
+	s.undone.keys = st.reservedKeys
+	if s.undone.seen == nil {
 		s.releaseUndone(true)
 	}
 	*st = statement{}
@@ -145,7 +146,8 @@ type undoneLocks struct {
 // that the application has seen stay reserved until the transaction ends.
 func (s *Session) releaseUndone(raised bool) {
 	u := s.undone
-	if s.undone = (undoneLocks{}); s.phase != open {
+	s.undone = (undoneLocks{})
+	if s.phase != open {
 		return
 	}
 	if !raised {

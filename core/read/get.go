@@ -108,7 +108,8 @@ func (m *Get) onReply(env *sm.Env, now ports.Instant, reply *ports.GetReply, out
 			return
 		}
 		m.found, m.commitTS = true, reply.CommitTS
-		if m.value = reply.Value; !reply.Owned || m.value == nil {
+		m.value = reply.Value
+		if !reply.Owned || m.value == nil {
 			m.value = append(make([]byte, 0, len(reply.Value)), reply.Value...)
 		}
 	}

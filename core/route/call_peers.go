@@ -185,7 +185,8 @@ func (c *Call) choose(env *sm.Env, now ports.Instant) (i int, unreached bool) {
 		c.mode = asReplica
 		return c.chooseTiFlash(env, now), false
 	}
-	if i, c.mode = c.chooseReplica(env, now); i >= 0 {
+	i, c.mode = c.chooseReplica(env, now)
+	if i >= 0 {
 		return i, false
 	}
 	if c.canTryLeader(env) {
@@ -343,7 +344,8 @@ func (c *Call) onResolving(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 	switch ev.Cause.Kind {
 	case ports.CauseNone:
-		if c.lookups++; c.lookups < maxLookups {
+		c.lookups++
+		if c.lookups < maxLookups {
 			break
 		}
 		c.lookups = 0
@@ -367,7 +369,8 @@ func (c *Call) endRound(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		return
 	}
 	if c.allRejected() {
-		if c.rejectedRounds++; c.rejectedRounds == maxRejectedRounds {
+		c.rejectedRounds++
+		if c.rejectedRounds == maxRejectedRounds {
 			c.failPermanently(c.cause)
 			return
 		}

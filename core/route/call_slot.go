@@ -70,7 +70,8 @@ func (c *Call) slotWait(now ports.Instant) time.Duration {
 func (c *Call) onNoSlot(out *sm.Effects) {
 	switch {
 	case c.canSkipTarget():
-		if c.editState(c.target).triedAsReplica = true; c.attemptLimit(c.target) == 0 {
+		c.editState(c.target).triedAsReplica = true
+		if c.attemptLimit(c.target) == 0 {
 			c.reportSilent(c.target, c.endpoint.Store, out)
 		}
 	case c.onTiFlash():

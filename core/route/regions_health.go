@@ -237,7 +237,8 @@ func markSilent(d *sm.Doubt, i int, now ports.Instant) bool {
 
 // unmarkSilent clears peer i's silent mark.
 func unmarkSilent(d *sm.Doubt, i int) {
-	if d.Silent &^= 1 << i; d.Silent == 0 {
+	d.Silent &^= 1 << i
+	if d.Silent == 0 {
 		d.SilentUntil, d.Silences = 0, 0
 	}
 }

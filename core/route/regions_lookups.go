@@ -115,7 +115,8 @@ func (q *regionLookups) next() *lookup {
 	for len(q.queue) > 0 {
 		x := q.queue[0]
 		q.queue[0] = nil
-		if q.queue = q.queue[1:]; len(q.queue) == 0 {
+		q.queue = q.queue[1:]
+		if len(q.queue) == 0 {
 			q.queue = nil
 		}
 		if x.heapIndex != notInHeap {

@@ -156,7 +156,8 @@ func (s *ReadSet) Fingerprint(h *sm.Hash) {
 	hashReads(h, s.keys, s.parts)
 	h.Int(len(s.scans))
 	for _, c := range s.scans {
-		if h.Bool(c != nil); c != nil {
+		h.Bool(c != nil)
+		if c != nil {
 			c.fingerprint(h)
 		}
 	}

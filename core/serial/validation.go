@@ -337,10 +337,12 @@ func (v *Validation) Fingerprint(h *sm.Hash) {
 func (w *worker) fingerprint(h *sm.Hash) {
 	h.Int(w.from)
 	h.Int(w.to)
-	if h.Bool(w.batch != nil); w.batch != nil {
+	h.Bool(w.batch != nil)
+	if w.batch != nil {
 		w.batch.Fingerprint(h)
 	}
-	if h.Bool(w.page != nil); w.page != nil {
+	h.Bool(w.page != nil)
+	if w.page != nil {
 		w.page.Fingerprint(h)
 	}
 	w.found.fingerprint(h)

@@ -445,7 +445,8 @@ func (c *Commit) Fingerprint(h *sm.Hash) {
 	h.Bool(c.contended)
 	h.Bool(c.tooManyReads)
 	h.TS(c.validateAt)
-	if h.Bool(c.validation != nil); c.validation != nil {
+	h.Bool(c.validation != nil)
+	if c.validation != nil {
 		c.validation.Fingerprint(h)
 	}
 	c.lagBackoff.Fingerprint(h)

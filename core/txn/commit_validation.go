@@ -16,7 +16,8 @@ func (c *Commit) initValidation(p *Params) {
 	if len(c.writes.locked) == 0 && !p.Locks.pessimistic() && p.Locks.ReadTS <= p.StartTS {
 		return // the transaction changes nothing, and has run at start_ts
 	}
-	if c.tooManyReads = p.Reads.Len() > serial.MaxReads; c.tooManyReads {
+	c.tooManyReads = p.Reads.Len() > serial.MaxReads
+	if c.tooManyReads {
 		return
 	}
 	keys := serial.Sorted(c.writes.appendImpliedReads(p.Reads.Keys(), p))

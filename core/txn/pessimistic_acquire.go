@@ -243,7 +243,8 @@ func (a *Acquire) onStart(env *sm.Env, now ports.Instant, out *sm.Effects) {
 }
 
 func (a *Acquire) startLocking(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if a.state = acquireLocking; a.params.Shared && a.sharingSince == 0 {
+	a.state = acquireLocking
+	if a.params.Shared && a.sharingSince == 0 {
 		a.sharingSince = now
 	}
 	a.advance(env, now, out)
@@ -291,7 +292,8 @@ func (a *Acquire) onLocking(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 func (a *Acquire) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	rules := a.common.fanoutRules(env, ports.VerbPessimisticLock)
 	for !a.failure.Failed() && !a.needsNewTS {
-		if rules.Leads = fanout.NoLead; a.params.First && !a.firstLocked {
+		rules.Leads = fanout.NoLead
+		if a.params.First && !a.firstLocked {
 			rules.Leads = fanout.Alone
 		}
 		i := a.nextBatch(env, now, rules, out)
@@ -348,7 +350,8 @@ func (a *Acquire) abandon() {
 		w := a.fan.Worker(i)
 		a.mayHoldLocks = a.mayHoldLocks || w.Call.MayBeApplied()
 		a.unanswered = a.unanswered || w.Call.MayBeApplied()
-		if w.Data.batch.abandoned = w.Call.Attempt(); w.Data.batch.abandoned.InFlight() {
+		w.Data.batch.abandoned = w.Call.Attempt()
+		if w.Data.batch.abandoned.InFlight() {
 			a.abandoned++
 		}
 	}

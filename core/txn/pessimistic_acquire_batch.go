@@ -104,7 +104,8 @@ func (a *Acquire) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 		ReturnValues: p.Values, LockOnlyIfExists: p.OnlyIfExists, ForceLock: a.isForced(&w.Batch),
 	}
 	b.sentAt = now
-	if a.fan.Send(env, now, i, &b.request, out); w.Call.Sending() {
+	a.fan.Send(env, now, i, &b.request, out)
+	if w.Call.Sending() {
 		b.version = versionCheck{}
 	}
 }
@@ -152,7 +153,8 @@ func (a *Acquire) markLocked(i int, ts ports.Timestamp) {
 	for k := w.Batch.From; k < w.Batch.To(); k++ {
 		a.found[k].TS, a.found[k].Forced = ts, a.isForced(&w.Batch)
 	}
-	if a.fan.Release(i); w.Batch.From == 0 {
+	a.fan.Release(i)
+	if w.Batch.From == 0 {
 		a.firstLocked, a.firstLockedAt, a.firstTS = true, w.Data.batch.sentAt, ts
 	}
 }
@@ -169,7 +171,8 @@ func (a *Acquire) recordValues(b *fanout.Batch, r *ports.PessimisticLockReply) b
 	}
 	for i := range n {
 		version := &a.found[b.From+i]
-		if version.Exists = !r.NotFounds[i]; version.Exists {
+		version.Exists = !r.NotFounds[i]
+		if version.Exists {
 			version.Value = append([]byte{}, r.Values[i]...) // an empty value is not nil
 		}
 	}
@@ -292,7 +295,8 @@ func (a *Acquire) onForced(worker int, results []ports.LockResult) {
 		a.failure, a.mayHoldLocks = sm.Failure{Code: sm.FailProtocol, Text: "not the result of a forced lock"}, true
 		return
 	}
-	if version.Exists = r.Existence; version.Exists && a.params.Values {
+	version.Exists = r.Existence
+	if version.Exists && a.params.Values {
 		version.Value = append([]byte{}, r.Value...)
 	}
 	a.markLocked(worker, ts)

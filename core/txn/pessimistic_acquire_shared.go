@@ -38,7 +38,8 @@ func (a *Acquire) noteUndetectedWait(env *sm.Env, now ports.Instant, i int, met 
 	if s == nil || !ports.StoreLacks(&s.Store, ports.FeatureSharedLockDeadlocks) {
 		return
 	}
-	if w.Data.batch.sharedKey = bytes.Clone(met.Key); a.sharedSince == 0 {
+	w.Data.batch.sharedKey = bytes.Clone(met.Key)
+	if a.sharedSince == 0 {
 		a.sharedSince = now
 	}
 }

@@ -151,7 +151,8 @@ func (f *flush) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		rules.Call.Patient = now
 	}
 	for f.state == flushWorking && !f.waitsForTokens() {
-		if rules.Leads = fanout.NoLead; f.primaryPending {
+		rules.Leads = fanout.NoLead
+		if f.primaryPending {
 			rules.Leads = fanout.Alone
 		}
 		i := f.fan.Next(env, now, &rules, out)

@@ -215,10 +215,12 @@ func (l *Load) onGeneration(env *sm.Env, now ports.Instant, g *Generation, out *
 	l.extendBounds(&w)
 	t := l.commonParams()
 	t.deadline, t.excludeTokenWait, t.progressTimeout = g.Deadline, g.Patient, g.Timeout
-	if l.primaryPending = l.primary == nil && len(w.locked) > 0; l.primaryPending {
+	l.primaryPending = l.primary == nil && len(w.locked) > 0
+	if l.primaryPending {
 		l.primary = bytes.Clone(w.keys[w.primary])
 	}
-	if t.primary = l.primary; t.primary == nil {
+	t.primary = l.primary
+	if t.primary == nil {
 		t.primary = w.keys[0] // this generation locks no key, but the request needs a primary
 	}
 	if f := checkStart(env, now, &t); f.Failed() {

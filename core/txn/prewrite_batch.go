@@ -90,7 +90,8 @@ func (p *prewrite) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) 
 	if p.hasAssertions {
 		req.AssertionLevel = ports.AssertionsStrict
 	}
-	if p.checkFallback(env, now, i, out); p.failure.Failed() {
+	p.checkFallback(env, now, i, out)
+	if p.failure.Failed() {
 		return
 	}
 	p.setFastCommit(&w.Batch, req)
@@ -272,7 +273,8 @@ func (p *prewrite) onKeyError(env *sm.Env, now ports.Instant, i int, e *ports.Ke
 		return
 	}
 	if p.fastSent && w.Doubtful() {
-		if p.abortProof = p.common.abortProofOf(e); p.abortProof == noAbortProof && !p.retriesExpired(now, &w.Data.batch) {
+		p.abortProof = p.common.abortProofOf(e)
+		if p.abortProof == noAbortProof && !p.retriesExpired(now, &w.Data.batch) {
 			backoffKind := backoff.StaleCommand
 			if isLockReplaced(e) {
 				backoffKind = backoff.TxnLock

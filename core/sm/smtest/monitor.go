@@ -84,7 +84,8 @@ func (m *Monitor) checkIgnores(machine sm.Machine, env *sm.Env, events []ports.E
 	var out sm.Effects
 	for i := range events {
 		ev := &events[i]
-		if machine.Step(&probe, ev, &out); len(out.List) > 0 {
+		machine.Step(&probe, ev, &out)
+		if len(out.List) > 0 {
 			m.report("%s: emits %s on an event of kind %d that answers nothing", state, formatEffect(&out.List[0], ""), ev.Kind)
 			return
 		}
@@ -144,7 +145,8 @@ func (w *effectTracker) strayEvents(env *sm.Env, now ports.Instant) []ports.Even
 			{Kind: ports.EventTimer}, {Kind: ports.EventTimestamp, TS: 1}, {Kind: ports.EventPlaced},
 			{Kind: ports.EventRefused}, {Kind: ports.EventProbed}, {Kind: ports.EventTell},
 		} {
-			if ev.Tok, ev.Now = tok, now; w.match(&ev) < 0 {
+			ev.Tok, ev.Now = tok, now
+			if w.match(&ev) < 0 {
 				events = append(events, ev)
 			}
 		}

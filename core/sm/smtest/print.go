@@ -150,7 +150,8 @@ func ParseRegion(text string) (ports.Region, error) {
 		return r, fmt.Errorf("region %q: want a version and a range", text)
 	}
 	var err error
-	if r.RegionVersion, err = ParseVersion(fields[0]); err != nil {
+	r.RegionVersion, err = ParseVersion(fields[0])
+	if err != nil {
 		return r, err
 	}
 	start, end, ok := strings.Cut(strings.Trim(fields[1], "[)"), ",")
