@@ -27,7 +27,8 @@ type acquireBatch struct {
 	// blockerCommitting is set, with Brief only, if blocker is a later transaction and has prewritten the key. Its other
 	// prewrites may be waiting for this transaction's locks.
 	blockerCommitting bool
-	// sharedKey is the key whose shared lock has blocked the last request, if no store checks that wait for a deadlock.
+	// sharedKey is the key whose shared lock has blocked the last request. It is set only if the store's deadlock detector
+	// misses that wait.
 	sharedKey []byte `fp:"shared"`
 	version   versionCheck
 	// abandoned is the request that was in flight when the Acquire failed, until its result arrives.
@@ -75,7 +76,9 @@ func (a *Acquire) onWorker(env *sm.Env, now ports.Instant, i int, out *sm.Effect
 	switch w.Call.State() {
 	case route.Idle, route.Waiting:
 	case route.Ready:
-		if !a.checksVersion(env, now, i, out) {
+		if a.needsVersionCheck(env, now, i) {
+			a.startVersionCheck(env, now, i, out)
+		} else {
 			a.send(env, now, i, out)
 		}
 	case route.Finished:

@@ -9,12 +9,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// This file has the rules of an [Acquire] for shared locks on TiKV 8.5, which got them in a patch release.
+// This file holds the rules of an [Acquire] for shared locks on TiKV 8.5, which added them in a patch release.
 
 // TiKV 8.5 does not pass a wait for a shared lock to its deadlock detector (tikv: src/server/lock_manager/mod.rs,
-// wait_for). A transaction that holds locks therefore presumes a deadlock if a shared lock still blocks its call this
-// long after it first met one. A transaction that is older than all holders waits longer, so that only one of two
-// transactions gives way if each waits for the other's shared lock.
+// wait_for). A transaction that holds locks therefore presumes a deadlock if shared locks block its call for
+// sharedLockWait. A transaction that is older than all holders waits for oldestSharedLockWait. So if two transactions
+// wait for each other's shared locks, only the younger one fails.
 const (
 	sharedLockWait       = 2 * time.Second
 	oldestSharedLockWait = 3 * time.Second
@@ -71,8 +71,8 @@ func (a *Acquire) deadlockFailure(key []byte, by sm.Wait) sm.Failure {
 //	                                        ▼ │
 //	                                       paused
 type versionCheck struct {
-	// store and failEpoch identify the store that is known to support shared locks, from PD or from its last response.
-	// While gen is set, they identify the store that PD is asked about.
+	// store and failEpoch identify the store that is known to support shared locks, because PD has reported its version or
+	// the store has executed a request. While gen is set, they identify the store whose version is being requested.
 	store     ports.StoreID
 	failEpoch uint32
 	// gen is the generation of the query in flight or of the backoff's timer, or 0.
@@ -80,7 +80,7 @@ type versionCheck struct {
 	backoff backoff.Backoff
 }
 
-// hopVersion identifies, in an event's token, the versionCheck of a worker.
+// hopVersion identifies a worker's versionCheck in event tokens.
 const hopVersion = hopResolver + 1
 
 func (v *versionCheck) fingerprint(h *sm.Hash) {
@@ -90,8 +90,8 @@ func (v *versionCheck) fingerprint(h *sm.Hash) {
 	v.backoff.Fingerprint(h)
 }
 
-// sharedLockStore returns the store of worker i's call if the request is for shared locks and the store can lose them.
-// Otherwise it returns nil.
+// sharedLockStore returns the store of worker i's call if the request is for shared locks, and a restart with an older
+// patch could remove that feature from the store. Otherwise it returns nil.
 func (a *Acquire) sharedLockStore(env *sm.Env, i int) *sm.Store {
 	if !a.params.Shared {
 		return nil
@@ -110,19 +110,23 @@ func (a *Acquire) noteResponse(env *sm.Env, i int) {
 	}
 }
 
-// checksVersion reports whether worker i must hold its request back, and then asks PD. That is the case if the store
-// may have restarted since the call began: the request is being retried, or the call has waited and the store has
-// failed before.
-func (a *Acquire) checksVersion(env *sm.Env, now ports.Instant, i int, out *sm.Effects) bool {
+// needsVersionCheck reports whether PD must confirm the version of worker i's store before the request is sent. That is
+// the case if the store may have restarted since the call began: the request is being retried, or the call has waited
+// and the store has failed before.
+func (a *Acquire) needsVersionCheck(env *sm.Env, now ports.Instant, i int) bool {
 	w, s := a.fan.Worker(i), a.sharedLockStore(env, i)
 	v := &w.Data.batch.version
-	if s == nil || v.store == s.ID && v.failEpoch == s.FailEpoch ||
-		!w.Batch.Resent && (s.FailEpoch == 0 || now == a.sharingSince) {
+	if s == nil || v.store == s.ID && v.failEpoch == s.FailEpoch {
 		return false
 	}
-	*v = versionCheck{store: s.ID, failEpoch: s.FailEpoch}
+	return w.Batch.Resent || s.FailEpoch != 0 && now != a.sharingSince
+}
+
+// startVersionCheck requests the version of worker i's store from PD. The worker's request waits for the response.
+func (a *Acquire) startVersionCheck(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
+	s := a.sharedLockStore(env, i)
+	a.fan.Worker(i).Data.batch.version = versionCheck{store: s.ID, failEpoch: s.FailEpoch}
 	a.askVersion(env, now, i, out)
-	return true
 }
 
 // versionToken returns the token for the next wait of worker i's version check.
