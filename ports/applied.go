@@ -68,7 +68,7 @@ func (e *KeyError) MayBeApplied() bool {
 
 // MissingLock reports whether a commit found neither the lock nor a commit record of a key, and returns that key. TiKV
 // 8.5 has no field for this error and reports it as a retryable text (src/storage/errors.rs: extract_key_error). A key
-// that comes from the text has its keyspace prefix; it is nil if the text does not list its bytes.
+// that is parsed from that text still has its keyspace prefix. The key is nil if it cannot be parsed.
 func (e *KeyError) MissingLock() (key []byte, missing bool) {
 	if e.Kind != KeyRetryable {
 		return e.Key, e.Kind == KeyTxnLockNotFound

@@ -36,8 +36,8 @@ const (
 	// feature lets the transactions of such a deadlock wait until they time out. See [StoreLacks]; a [FeatureSource] does
 	// not report it.
 	FeatureSharedLockDeadlocks
-	// FeatureWatches means that a store can serve a change feed safely. A store without the feature panics when a key of
-	// a watched region is prewritten after a lock on it was rolled back without a record.
+	// FeatureWatches means that a store can serve a change feed safely. A store without the feature panics if a lock in a
+	// watched region is removed without a rollback record, and its key is then prewritten.
 	FeatureWatches
 )
 

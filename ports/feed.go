@@ -3,7 +3,7 @@ package ports
 import "strconv"
 
 // Feeder is a [Network] that can read the change feeds of stores (TiKV: cdcpb.ChangeData/EventFeedV2, with the feature
-// stream-multiplexing). An implementation spends nothing on feeds before the first OpenFeed.
+// stream-multiplexing). An implementation uses no resources for feeds before the first OpenFeed.
 type Feeder interface {
 	// OpenFeed returns a new feed from a store. It does not block and posts no event: the first [Feed.More] reports a
 	// failure to connect. The caller must receive until the feed ends, or cancel it.
@@ -14,12 +14,13 @@ type Feeder interface {
 // never block, and are called by one goroutine at a time. Requests reach the store in the order of the calls, and
 // events reach the receiver in the store's order. Nothing is lost or repeated while the feed lasts.
 //
-// Feeds use connections that carry no other calls. The store can get ahead of More only by a bounded amount of data on
-// the client's side, and must buffer the rest. A feed that is not read delays no other feed.
+// Feeds use connections that carry no other calls. The client buffers only a bounded amount of data that More has not
+// received; the store must buffer the rest. A feed that is not read delays no other feed.
 //
-// A feed has no deadline, and may be silent for any length of time: the receiver judges silence, with [Network.Probe].
-// An implementation must only replace a dead connection eventually, so that a later feed can succeed. It does not
-// retry, and does not forward through other stores. [Network.Forget] and closing the network end the feeds concerned.
+// A feed has no deadline, and may be silent for any length of time: the receiver detects a hung store, with
+// [Network.Probe]. An implementation only has to replace a dead connection eventually, so that a later feed can
+// succeed. It does not retry, and does not forward through other stores. [Network.Forget] and closing the network end
+// the feeds concerned.
 type Feed interface {
 	// Register asks for the changes of one region, which the store must lead. r is borrowed until Register returns. The
 	// implementation adds the cluster ID, the client version and the API of transactional keys. No event answers the
@@ -33,9 +34,9 @@ type Feed interface {
 	//
 	//   - [EventReply] with a [*FeedReply], which is borrowed like any other reply.
 	//   - [EventLost] or [EventUnsent], which mean the same here: the feed has ended, and all its registrations with it.
-	//     The cause is [CauseUnimplemented] if the store has no such service, and [CauseConnection] if the store has
-	//     ended the stream, with or without an error. An implementation may also end a feed with that cause at a message
-	//     that is too large to hold, provided that the scan of a later feed can deliver the same rows.
+	//     The cause is [CauseUnimplemented] if the store has no such service, and [CauseConnection] if the store has ended
+	//     the stream, with or without an error. An implementation may also end a feed with CauseConnection if a message is
+	//     too large to hold, provided that the scan of a later feed can deliver the same rows.
 	//
 	// More on an ended feed posts Lost or Unsent.
 	More(tok Tok, sink Sink)
@@ -60,8 +61,8 @@ type FeedRegistration struct {
 	// Epoch is the region's epoch. The store compares only its Version.
 	Epoch Epoch
 	// Range is in PD's key space: memcomparable, with the keyspace's prefix. If a bound is empty, TiKV ignores both and
-	// serves the whole region (components/cdc/src/service.rs: handle_register). With equal bounds, the registration gets
-	// no keys, and resolved timestamps that no lock holds back.
+	// serves the whole region (components/cdc/src/service.rs: handle_register). A registration with equal bounds gets no
+	// rows, and no lock holds back its resolved timestamps.
 	Range KeyRange
 	// Checkpoint is the timestamp above which the scan reports versions.
 	Checkpoint Timestamp
@@ -100,7 +101,8 @@ const (
 	FeedIncompatible
 	// FeedOtherCluster reports that the store belongs to another cluster.
 	FeedOtherCluster
-	// FeedTooOld reports that the checkpoint is from before the cluster's data. Only a served simulator sends it.
+	// FeedTooOld reports that the checkpoint is older than the cluster's data. TiKV never sends it; only the simulator's
+	// gRPC server does.
 	FeedTooOld
 )
 
@@ -122,7 +124,7 @@ type FeedEvent struct {
 	Rows     []FeedRow
 	Resolved Timestamp
 	Fault    *RegionFault
-	// Text has the store's details for FeedIncompatible and FeedOtherCluster. It contains no keys.
+	// Text holds the store's details for FeedIncompatible and FeedOtherCluster. It contains no keys.
 	Text string
 }
 
@@ -135,7 +137,8 @@ const (
 	RowUnknown RowKind = iota
 	// RowPrewrite is the lock of a put or a delete, with Value and Previous. It can come again, with another value.
 	RowPrewrite
-	// RowCommit commits the prewrite with the same Key and StartTS. It has Value only if that is short, and no Previous.
+	// RowCommit commits the prewrite with the same Key and StartTS. Value is set only for a short value, and Previous
+	// never.
 	RowCommit
 	// RowRollback withdraws the prewrite with the same Key and StartTS, if there was one.
 	RowRollback

@@ -133,7 +133,8 @@ type WatchProgress struct {
 	Changes, Registrations int
 	// Ended is true in the last report.
 	Ended bool
-	// Waiting says in words what a watch waits for that has not moved for 15 s, or for 45 s if only a store's next
-	// resolved timestamp is missing. A snapshot is reported after 30 s. Otherwise it is empty. It contains no keys.
+	// Waiting describes what a stalled watch waits for, and is empty otherwise. A watch counts as stalled after 15 s
+	// without progress. The limit is 45 s if it only waits for a store's next resolved timestamp, and 30 s during a
+	// snapshot. The text contains no keys.
 	Waiting string
 }

@@ -32,7 +32,7 @@ type Query struct {
 	Region  RegionID
 	Fresh   bool
 	Buckets bool
-	// Separate marks a query whose sender cannot use the response to an earlier query, even if that is still in flight.
+	// Separate forbids sharing the response of an identical query that is already in flight.
 	Separate bool
 }
 

@@ -23,7 +23,7 @@ type feature struct {
 	since version
 	// patch is the first release of an earlier minor version to which the feature was backported, or zero.
 	patch version
-	// text is empty if the client makes up for the feature, so that no call is refused.
+	// text describes the feature in errors. It is empty if the client works around its absence, and rejects no call.
 	text string
 	// flag is set only for features that older stores would ignore instead of rejecting the request.
 	flag Features

@@ -36,7 +36,7 @@ type Inspect struct {
 	scanRequest   ports.ScanLockRequest     `fp:"-"`
 	mvccRequest   ports.MvccGetByKeyRequest `fp:"-"`
 	getRequest    ports.GetRequest          `fp:"-"`
-	// emptyValue is the result of Get.
+	// emptyValue is set if a Get has found the key with an empty value.
 	emptyValue bool `fp:"-"`
 	// locks and info are the results. remaining is the unread part of the range, and is valid if more is true.
 	locks     []ports.Lock   `fp:"-"`

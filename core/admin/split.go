@@ -66,7 +66,7 @@ const (
 	// on each store.
 	maxSplitKeys  = 256
 	maxSplitBytes = 256 << 10
-	// Worker i gets its events through the hop hopSplits+i.
+	// The event tokens of worker i begin with hopSplits+i.
 	hopSplits = 2
 )
 

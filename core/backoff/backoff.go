@@ -185,8 +185,9 @@ func (b *Backoff) Next(kind Kind, rnd *sm.Rand, ceiling time.Duration) time.Dura
 	return delay
 }
 
-// After is like Next after an attempt that took the given time to fail. An attempt that took as long as the first
-// backoff has limited the rate by itself: the backoff is 0, and the curve starts again.
+// After returns the backoff after a failed attempt that lasted for took. It is that of Next, unless the attempt lasted
+// at least as long as the first backoff. Such an attempt has already limited the rate of retries, so After returns 0
+// and resets the backoff.
 func (b *Backoff) After(kind Kind, rnd *sm.Rand, took time.Duration) time.Duration {
 	delay := b.Next(kind, rnd, 0)
 	if took < kind.curve().base {

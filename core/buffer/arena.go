@@ -5,7 +5,7 @@ import "encoding/binary"
 // The flags of an entry. flagDeleted with flagInserted marks a key that was inserted and then deleted: nothing is
 // written, but the commit checks that the key does not exist. The lower bits hold the entry's [Marks].
 const (
-	// flagWasOmitted is set if the entry, or an earlier entry of its key, is one that the commit omits.
+	// flagWasOmitted is set if the commit omits this entry, or would have omitted an earlier entry of the same key.
 	flagWasOmitted uint16 = 1 << (13 + iota)
 	flagDeleted
 	flagInserted

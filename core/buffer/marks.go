@@ -16,7 +16,7 @@ const (
 
 	// AllMarks has every valid mark.
 	AllMarks = CheckLate<<1 - 1
-	// lastingMarks are the marks and flags that a write keeps.
+	// lastingMarks are the marks and flags that an entry keeps when its key is written again.
 	lastingMarks = uint16(AllMarks&^(Unchanged|CheckLate)) | flagWasOmitted
 )
 
@@ -85,8 +85,9 @@ func (b *Buffer) Commits(key []byte) bool {
 	return found && !e.omitted()
 }
 
-// WasOmitted reports whether the key has had an entry that the commit omits. Such an entry stands for the stored
-// version, so later writes of the key may depend on that version. Only a rollback to a savepoint resets the result.
+// WasOmitted reports whether the key has, or once had, an entry that the commit omits. Such an entry claims to equal
+// the stored version, so later writes of the key may depend on that version. Only a rollback to a savepoint resets the
+// result.
 func (b *Buffer) WasOmitted(key []byte) bool {
 	e, _ := b.find(key)
 	return e.flags&flagWasOmitted != 0

@@ -81,9 +81,11 @@ func (m *Query) ask(env *sm.Env, now ports.Instant, ask *ports.Ask, out *sm.Effe
 // maxWalk limits the cached regions that one call of nextUncached visits.
 const maxWalk = 1024
 
-// nextUncached returns the first bound in [start, end) whose region is not cached, or lacks the buckets that are
-// needed, or nil. PD lists regions only in ascending order, so a descending query loads a page of them from the start
-// whenever it misses a region at the end. The first miss loads nothing more, because the query may have one region.
+// nextUncached returns the first region bound in [start, end) whose region must be loaded, because it is not cached or
+// lacks needed buckets. It returns nil if there is none.
+//
+// PD lists regions only in ascending order. So when a descending query misses a region at the end of its range, it
+// loads a page of regions from the start. The first miss loads no page, because the query may cover only one region.
 func (l *lookups) nextUncached(env *sm.Env, now ports.Instant, start, end []byte, needsBuckets bool) []byte {
 	if l.preloaded == nil {
 		l.preloaded = start

@@ -175,9 +175,9 @@ func (m *Query) deadlineFrom(now ports.Instant) ports.Instant {
 	return min(m.spec.Deadline, now.Add(m.spec.Timeout))
 }
 
-// mayRestart notes the failure of a child, and reports whether the child must be started again with waitDeadline. That
-// is the case if the child has timed out before the caller has waited for a whole timeout: the caller may have used up
-// the child's time between two parts. Any other failure is final.
+// mayRestart records the failure of a child machine, and reports whether the child must be started again with
+// waitDeadline. A child that has timed out is restarted unless the caller has itself waited for a whole timeout: the
+// child's time may have passed while the caller processed a part. Any other failure is final.
 func (m *Query) mayRestart(now ports.Instant, f *sm.Failure) bool {
 	if f.Code == sm.FailDeadline && (m.state == queryYielding || now < m.waitDeadline) {
 		m.expired = sm.Refer(*f)

@@ -24,7 +24,7 @@ type task struct {
 	store ports.StoreID
 	// lock is the lock that must be resolved before the task is sent again, or nil.
 	lock *ports.Lock `fp:"shared"`
-	// outlasted is the execution limit that was too short for the task, or 0.
+	// outlasted is the execution limit that the task's plan has exceeded, or 0.
 	outlasted time.Duration
 	// failure ends an ordered query once the parts before the task have been taken; see [Query.failTask].
 	failure sm.FailureRef

@@ -158,8 +158,8 @@ func (m *Query) onReady(env *sm.Env, now ports.Instant, i int, out *sm.Effects) 
 	env.Leave()
 }
 
-// onTooHeavy ends a Ready call whose attempt would be no longer than one that the plan has outlasted. The task is
-// restarted if the caller's wait has a later deadline than the call.
+// onTooHeavy cancels a Ready call whose plan has exceeded an execution limit, if the deadline allows no longer limit
+// for the next attempt. The task is restarted if the caller's deadline is later than the call's; otherwise it fails.
 func (m *Query) onTooHeavy(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := m.workers[i]
 	env.Enter(hopWorkers + uint8(i))

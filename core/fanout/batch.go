@@ -92,7 +92,7 @@ const (
 	Early
 	// Alone takes only a batch that starts with the lead key. No other batch is started.
 	Alone
-	// Only takes the same batch as Early, with any keys before the lead key that fit. No other batch is started.
+	// Only takes the same batch as Early, which may include keys before the lead key, and starts no other batch.
 	Only
 )
 

@@ -26,7 +26,7 @@ type Engine[D any] struct {
 	// needsGrouping means that the grouping field holds the keys from Start, and that their grouping has not begun.
 	// isGrouping means that the groups machine is splitting the keys of the grouping field by region.
 	needsGrouping, isGrouping bool
-	// The parent passes worker i its events through the hop hopWorkers+i.
+	// The event tokens of worker i begin with hopWorkers+i.
 	hopWorkers uint8
 	failure    sm.FailureRef
 	busy       Set

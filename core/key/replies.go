@@ -142,8 +142,8 @@ func (c Codec) decodeError(e *ports.KeyError) bool {
 // timestampSize is the length of the timestamp at the end of a version's key.
 const timestampSize = 8
 
-// OfVersion returns the key of the version that a checked read has met, and false for any other error. TiKV names such
-// a version by its encoded key and its timestamp, while all other errors have plain keys (tikv:
+// OfVersion returns the key of the newer version that has failed an RCCheckTS read, and false for any other error. TiKV
+// names such a version by its encoded key and its timestamp, while all other errors have plain keys (tikv:
 // src/storage/mvcc/reader/point_getter.rs: load_data; scanner/forward.rs and backward.rs).
 func OfVersion(e *ports.KeyError) ([]byte, bool) {
 	if e.Reason != ports.ConflictRCCheckTS || e.ConflictCommitTS == 0 || len(e.Key) <= timestampSize {

@@ -5,10 +5,10 @@ import "github.com/tikvx/tikvx/ports"
 // SlotClaim asks for one of the [sm.Knobs].StoreLimit slots of the store that the lookup names. The runner answers it
 // itself, because only the runner sees the results of requests whose operations have ended.
 //
-// A Tell without a cause grants the slot for the step that handles the Tell. If that step sends a request from the
-// claim's address to the store, the request keeps the slot until its result arrives. Otherwise the slot is free again
-// after the step. The claim fails at the lookup's deadline: with [ports.CauseRejected] if a reply has moved the store's
-// queue within the last [ports.SilenceLimit], and otherwise with [ports.CauseTimeout].
+// A Tell event without a cause grants the slot, for the duration of the step that handles the event. If that step sends
+// a request from the claim's address to the store, the request keeps the slot until its result arrives. Otherwise the
+// slot is free again after the step. The claim fails at the lookup's deadline. The cause is [ports.CauseRejected] if a
+// reply has freed one of the store's slots within the last [ports.SilenceLimit], and [ports.CauseTimeout] otherwise.
 type SlotClaim struct {
 	// Priority orders the waiting claims. Claims of equal priority are granted in the order of Since, and then of their
 	// arrival.

@@ -58,7 +58,7 @@ type Result struct {
 	Wait time.Duration
 	// By identifies the lock holder if Wait is not 0. Among several holders it is the oldest transaction.
 	By sm.Wait
-	// NoPrimary is set if the primary of that transaction has neither a lock nor a record.
+	// NoPrimary is set if the primary key of the blocking transaction has neither a lock nor a commit or rollback record.
 	NoPrimary bool
 	// Living is the number of blocking locks whose transactions are alive.
 	Living int

@@ -13,7 +13,8 @@ type txnStatus struct {
 	// commitTS is set for statusCommitted. remainingTTL is set for statusAlive and statusPushed, and is then never 0.
 	commitTS     ports.Timestamp
 	remainingTTL time.Duration
-	// noPrimary is set if the transaction counts as alive only because the blocking lock has not expired.
+	// noPrimary is set if the primary key has neither a lock nor a record. The transaction then counts as alive only
+	// because the blocking lock has not expired.
 	noPrimary bool
 }
 

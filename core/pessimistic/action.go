@@ -17,7 +17,7 @@ type Action struct {
 	// TS is the read timestamp of a read, and the for_update_ts of a release or a heartbeat. For Done it is the timestamp
 	// of the locked versions. If the call has no keys, it is the read timestamp.
 	TS ports.Timestamp
-	// Acquire has the parameters of an Acquire action. The driver fills in Began, Patience, Leaves, Deadline and
+	// Acquire holds the parameters of an Acquire action. The driver fills in Began, Patience, Leaves, Deadline and
 	// Attributes, and clears Force and MayForce if the stores lack fair locking.
 	Acquire txn.AcquireParams
 	// Cleanup is the ID of the cleanup to await.
@@ -42,8 +42,9 @@ const (
 	Read
 	// ReadCommitTS reads Keys at TS with the commit timestamps of their values.
 	ReadCommitTS
-	// RaiseMaxTS reads Keys at TS from their leaders, so that no commit of them can get a timestamp up to TS any more. The
-	// values are not needed. It precedes a release, so the driver also performs it for a cancelled call, but briefly.
+	// RaiseMaxTS reads Keys at TS from their leaders, which raises the stores' max_ts: these keys can then only be
+	// committed above TS. The values are not needed. Locks are released after this action, so the driver also performs it
+	// for a cancelled call, with a short timeout.
 	RaiseMaxTS
 	// Acquire runs [txn.Acquire].
 	Acquire
@@ -145,8 +146,8 @@ const (
 	Misuse
 	// Ended means that [Session.Close] was called.
 	Ended
-	// StaleEntry means that an omitted entry of the write buffer has hidden a newer version. Repeating a statement does
-	// not help, because it would read the entry again.
+	// StaleEntry means that a write buffer entry that the commit omits has hidden a newer version of its key. Repeating a
+	// statement does not help, because it would read the entry again.
 	StaleEntry
 )
 

@@ -23,11 +23,14 @@
 //     unlocked keys are no longer protected.
 //  10. A lock with [LockOptions].At follows rule 3 or 4 with that timestamp as the read timestamp of its keys, whether
 //     or not the transaction has read, and also if it returns values. Later reads return the locked version. A key
-//     that the transaction has itself locked above that timestamp is a conflict too. If a call for shared locks adds a
-//     written key as the primary, a newer version of that key leaves its lock reserved, for a later call to check.
-//  11. An entry of the write buffer that the commit omits is a read of its key, which rules 9 and 10 do not discard. A
-//     later lock of the key, also the commit's, fails if the key has a newer record and differs from that entry.
-//  12. A failed statement releases a key that it has read only after the key's store has seen the read timestamp.
+//     that the transaction has itself locked above that timestamp is a conflict too. A call for shared locks may add a
+//     written key as the primary. If that key has a newer version, its lock stays reserved, and a later call checks
+//     it.
+//  11. An omitted entry is an entry of the write buffer that the commit does not write, because it is marked as equal
+//     to the stored version. It counts as a read of its key, even after rules 9 and 10. A later lock of the key, by a
+//     call or by the commit, fails if the key has a newer record and differs from the entry.
+//  12. Before a failed statement releases a key that it has read, it raises max_ts of the key's store to the read
+//     timestamp.
 //
 // # Why they suffice
 //

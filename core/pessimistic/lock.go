@@ -80,8 +80,9 @@ type lockTarget struct {
 	shared bool
 	// checksConflict is set if a version newer than the one that the transaction reads is a write conflict.
 	checksConflict bool
-	// tentative is set if a conflict does not fail the call, but leaves the lock reserved. The application is about to
-	// lock the key with [LockOptions].At, and only that call, or else the commit, knows the timestamp to check.
+	// tentative is set if a conflict on the key leaves its lock reserved instead of failing the call. The application is
+	// about to lock the key with [LockOptions].At, and that call supplies the timestamp to check. If no such call follows,
+	// the commit checks the key.
 	tentative bool
 	// hasEntryRead is set if the key has had an omitted entry in the write buffer; see [entryRead].
 	hasEntryRead bool
@@ -288,8 +289,9 @@ type lockMode struct {
 	// force gives the key its own WakeUpModeForceLock request. The response also reveals an orphan lock with a higher
 	// for_update_ts.
 	force bool
-	// checksEntry requests the values, for [Session.hidesChange]. exact is set if ts is that of an [entryRead]: the call
-	// then has to learn the timestamp of a newer record, because only some are conflicts.
+	// checksEntry is set if the request must return the values, which [Session.hidesChange] compares with omitted entries.
+	// exact is set if ts comes from an [entryRead]. Not every newer record is a conflict then, so the request must return
+	// the record's timestamp.
 	checksEntry, exact bool
 }
 
@@ -432,8 +434,8 @@ func (s *Session) reserve(r *Result) {
 	}
 }
 
-// grant hands the call's locks to the application, unless an inserted key exists or an omitted entry has hidden a
-// change. It is the only step of a call that changes the versions that the application sees.
+// grant hands the call's locks to the application. It fails the call instead if an inserted key exists, or if an
+// omitted entry has hidden a change. It is the only step of a call that changes the versions that the application sees.
 func (s *Session) grant() {
 	c, l := &s.call, &s.locks
 	for i := range c.targets {
@@ -467,7 +469,8 @@ func (s *Session) grant() {
 	c.stage = finishing
 }
 
-// staysReserved reports whether a tentative target has a newer version than the transaction reads.
+// staysReserved reports whether the lock of a target must not be granted yet: the target is tentative, and its key has
+// a newer version than the transaction reads.
 func (s *Session) staysReserved(w *lockTarget) bool {
 	return w.tentative && s.locks.keys[string(w.key)].ts > s.baseTS(w.key)
 }

@@ -7,8 +7,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// entryRead is the read for which an omitted entry of the write buffer stands (rule 11). The application reads the
-// entry instead of the stored version, at whatever timestamp, so neither Advance nor [LockOptions].At discards it.
+// entryRead is the read that an omitted entry implies (rule 11). An omitted entry is a write buffer entry that the
+// commit does not write, because it is marked as equal to the stored version. The application reads the entry instead
+// of the store at every read timestamp, so neither Advance nor [LockOptions].At discards this read.
 type entryRead struct {
 	// ts is a timestamp at or before which the application has read the key.
 	ts ports.Timestamp
@@ -17,10 +18,10 @@ type entryRead struct {
 	value  []byte `fp:"shared"`
 }
 
-// EntryReads holds the reads for which a transaction's omitted entries stand. The zero value is empty.
+// EntryReads holds the reads that a transaction's omitted entries imply. The zero value is empty.
 type EntryReads struct {
-	// byKey has an element for each key in keys, which is valid while [buffer.Buffer.WasOmitted] is true for the key. keys
-	// are in the order of their first marks.
+	// byKey maps each of keys to its read. A read is valid while [buffer.Buffer.WasOmitted] is true for its key. keys
+	// lists the keys in the order in which they were first marked.
 	byKey map[string]entryRead `fp:"-"`
 	keys  [][]byte             `fp:"shared"`
 }
@@ -51,9 +52,12 @@ func (s *Session) Mark(key []byte, set, unset buffer.Marks, writes *buffer.Buffe
 	return s.entries.Mark(key, set, unset, s.entryReadTS(key), writes)
 }
 
-// entryReadTS returns the timestamp from which a change of a key counts as hidden by an entry that is marked now.
-// Outside a statement the application may have read a snapshot of its own, and a lock may have moved the read timestamp
-// past that snapshot since. A key that is already locked without its value cannot be compared with the entry.
+// entryReadTS returns the read timestamp for an entry that is marked now: the entry may hide any later change of its
+// key.
+//
+// Outside a statement that is advancedTS, because the application may have read a snapshot of its own, and a lock may
+// have moved readTS past that snapshot since. A key that was locked without its value cannot be compared with the
+// entry, so it gets the timestamp at which the transaction reads that key.
 func (s *Session) entryReadTS(key []byte) ports.Timestamp {
 	switch k := s.locks.keys[string(key)]; {
 	case s.statement.running && !s.statement.hadRead:
@@ -64,9 +68,12 @@ func (s *Session) entryReadTS(key []byte) ports.Timestamp {
 	return s.advancedTS
 }
 
-// hidesChange reports whether the omitted entry of a target that the call has locked, or found absent, has hidden a
-// change: the key has a record since the read, and differs from the entry. Either alone proves nothing, because the
-// application may have read the key at a later timestamp than the session knows, and the client does not verify marks.
+// hidesChange reports whether a target's omitted entry has hidden a change of its key. The call has locked the key, or
+// found it absent.
+//
+// The key must have a record that is newer than the entry's read, and must also differ from the entry. A newer record
+// alone proves nothing, because the application may have read the key later than the session knows. Nor does a
+// difference alone, because the client does not verify marks.
 func (s *Session) hidesChange(w *lockTarget) bool {
 	if !w.hasEntryRead {
 		return false

@@ -41,9 +41,9 @@ type Session struct {
 	issuedTS ports.Timestamp
 	// hasRead is set once the transaction has read at readTS. During a statement it refers to the current run.
 	hasRead bool
-	// entries has the reads for which omitted entries stand.
+	// entries holds the reads that the omitted entries of the write buffer imply.
 	entries EntryReads
-	// undone has the locks of a failed statement until they can be released.
+	// undone holds the locks of a failed statement until they can be released.
 	undone    undoneLocks
 	locks     lockSet
 	statement statement
@@ -71,8 +71,8 @@ func (s *Session) Init(c Config) {
 	*s = Session{config: c, readTS: c.StartTS, maxReadTS: c.StartTS, advancedTS: c.StartTS, issuedTS: c.StartTS}
 }
 
-// ContinueOptimistic follows Init if the transaction has run optimistically until now, and has marked these entries. It
-// may have read any key at start_ts.
+// ContinueOptimistic is called after Init if the transaction has run optimistically until now, and so may have read any
+// key at start_ts. entries holds the reads that its omitted entries imply.
 func (s *Session) ContinueOptimistic(entries EntryReads) { s.hasRead, s.entries = true, entries }
 
 // Next takes the result of the last action and returns the next one.
@@ -168,15 +168,16 @@ func (s *Session) ReadTS() ports.Timestamp { return s.readTS }
 // Advanced reports whether an [Session.Advance] has succeeded.
 func (s *Session) Advanced() bool { return s.advancedTS > s.config.StartTS }
 
-// IssuedTS returns a timestamp that PD has issued, at or above the read timestamps and those of all granted locks.
+// IssuedTS returns a timestamp that PD has issued. It is at least as high as every read timestamp of the transaction,
+// and as the timestamp of every granted lock.
 func (s *Session) IssuedTS() ports.Timestamp { return s.issuedTS }
 
-// LeftStart reports whether the transaction may have read at another timestamp than start_ts, with a lock request or
-// without. A serializable transaction then needs [Session.Commit] even if it has neither writes nor locks.
+// LeftStart reports whether the transaction may have read at a timestamp other than start_ts, by a plain read or by a
+// lock request. A serializable transaction then needs [Session.Commit] even if it has neither writes nor locks.
 func (s *Session) LeftStart() bool { return s.maxReadTS > s.config.StartTS || s.locks.forUpdateTS != 0 }
 
-// WithoutLocks returns the [txn.Params].Locks of a commit machine that has no keys, and so only validates the reads of
-// a serializable transaction. It writes nothing, and the session keeps its locks.
+// WithoutLocks returns the [txn.Params].Locks for a commit machine that only validates the reads of a serializable
+// transaction. That machine has no keys and writes nothing, and the session keeps its locks.
 func (s *Session) WithoutLocks() txn.Locks {
 	return txn.Locks{ForUpdateTS: s.locks.forUpdateTS, ReadTS: s.maxReadTS}
 }

@@ -134,15 +134,15 @@ func (s *Session) leaveStatement(succeeded bool) {
 
 // undoneLocks are the locks that a finished statement has reserved.
 //
-// The application has read the keys in seen at readTS, but from their locks, so their stores only know of a lower
-// for_update_ts. Without the lock, a one-phase or async commit could still get a commit_ts below readTS. A RaiseMaxTS
-// therefore precedes the release.
+// seen lists the keys that the application has read at readTS. Their values came from the locks, so their stores have
+// only seen a lower for_update_ts. After the release, another transaction's one-phase or async commit could therefore
+// get a commit_ts below readTS. A RaiseMaxTS before the release prevents that.
 type undoneLocks struct {
 	keys, seen [][]byte `fp:"shared"`
 	readTS     ports.Timestamp
 }
 
-// releaseUndone releases the locks of a finished statement that are not granted. Unless max_ts was raised, the keys
+// releaseUndone releases the locks of a finished statement that are not granted. If raising max_ts has failed, the keys
 // that the application has seen stay reserved until the transaction ends.
 func (s *Session) releaseUndone(raised bool) {
 	u := s.undone

@@ -48,7 +48,7 @@ const (
 
 var batchStates = [...]string{"idle", "working", "finished"}
 
-// Worker i gets its events through the hop hopWorkers+i. Hop 1 belongs to the machine that groups keys by region.
+// The event tokens of worker i begin with hopWorkers+i. Hop 1 belongs to the machine that groups keys by region.
 const hopWorkers = 2
 
 // InitGet prepares a read of keys, which are sorted and distinct.

@@ -83,8 +83,8 @@ func abortRetry(env *sm.Env, now ports.Instant, call *route.Call, out *sm.Effect
 	return asLost(call.Result().Failure)
 }
 
-// asLost turns f into the failure of a command that got no response and is not retried. What the retry was waiting
-// for is not the cause of that failure.
+// asLost turns f into the failure of a command that got no response and is not retried. It clears Wait, which describes
+// the abandoned retry and not the cause of the failure.
 func asLost(f sm.Failure) sm.Failure {
 	f.Code, f.Wait = sm.FailLost, sm.Wait{}
 	return f

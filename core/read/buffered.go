@@ -54,7 +54,7 @@ func (m *Buffered) Init(keys [][]byte, startTS ports.Timestamp, a ports.Attribut
 	m.fan.Start(keys, hopWorkers)
 }
 
-// Pairs returns the flushed pairs in key order. A deleted key has an empty value, like a key that was put with one.
+// Pairs returns the flushed pairs in key order. A deletion and the put of an empty value both appear as an empty value.
 // The caller owns the memory.
 func (m *Buffered) Pairs() []ports.KV { return m.pairs }
 

@@ -9,9 +9,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A committer gives up on the locks of younger transactions when it has waited for maxCommitterWait, and has found them
-// alive maxCommitterChecks times. A younger committer needs about as many round trips to give way as two checks take,
-// so the second bound follows the latency of the cluster.
+// A committer is a transaction that validates its reads while it holds prewrite locks. It stops waiting for a younger
+// transaction's lock after both maxCommitterWait and maxCommitterChecks status checks. A younger committer needs about
+// two checks' worth of round trips to abort, so the number of checks adapts the wait to the cluster's latency.
 const (
 	maxCommitterWait   = 100 * time.Millisecond
 	maxCommitterChecks = 4
@@ -20,10 +20,11 @@ const (
 // committerWait bounds the lock waits of a read with [Options].Committer. The owner of the lock may be waiting for the
 // committer's own locks, in a prewrite or in such a read, and no store detects that deadlock.
 type committerWait struct {
-	// since is when a lock was first found alive, and checks how many rounds of lock resolution have found one.
+	// since is when a blocking transaction was first found alive. checks counts the rounds of lock resolution that have
+	// found one alive.
 	since  ports.Instant
 	checks int
-	// blockers has the start_ts and the key of each lock of the current round.
+	// blockers lists the start_ts and the key of each lock of the current round.
 	blockers []blocker `fp:"shared"`
 }
 
@@ -44,11 +45,12 @@ func (w *committerWait) beginRound(o *Options, locks []ports.Lock) {
 }
 
 // endRound returns the failure that ends the read after a round of lock resolution, or the zero failure if the read
-// goes on. A committer gives way at once to an older transaction, so the oldest of several always proceeds.
+// goes on. A committer fails at once if an older transaction blocks it, so the oldest of several always proceeds.
 //
-// A transaction whose primary has no lock is not validating, and gets no such priority. If the committer has locked
-// that key, the transaction is about to roll back, or has done so: TiKV deletes a rollback record when it writes the
-// key's next one (tikv: src/storage/txn/actions/check_txn_status.rs, collapse_prev_rollback).
+// An older transaction whose primary has no lock is not validating, so the committer waits as for a younger one. If the
+// committer itself has locked that primary, the older transaction is about to roll back, or has done so. Its rollback
+// record may be gone: TiKV deletes a rollback record when it writes the key's next one (tikv:
+// src/storage/txn/actions/check_txn_status.rs, collapse_prev_rollback).
 func (w *committerWait) endRound(o *Options, now ports.Instant, r *lock.Result) sm.Failure {
 	blockers := w.blockers
 	w.blockers = nil
@@ -70,7 +72,7 @@ func (w *committerWait) endRound(o *Options, now ports.Instant, r *lock.Result) 
 			break
 		}
 	}
-	return sm.Failure{Code: sm.FailConflict, KeyError: e, Wait: r.By, Text: "a read is being changed"}
+	return sm.Failure{Code: sm.FailConflict, KeyError: e, Wait: r.By, Text: "a key that was read is being changed"}
 }
 
 func (w *committerWait) fingerprint(h *sm.Hash) {

@@ -74,7 +74,8 @@ type Call struct {
 	endpoint  ports.Endpoint
 	failEpoch uint32
 	sentAt    ports.Instant
-	// queuedAt is when the call first asked for a slot, or 0. It is the call's place in the queue of any store.
+	// queuedAt is when the call first waited under the store limit, or 0. It determines the call's place in the queue of
+	// every store.
 	queuedAt ports.Instant
 	// stream is the stream of the last attempt, if the spec asks for streams.
 	stream sm.Stream

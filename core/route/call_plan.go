@@ -38,17 +38,18 @@ func (c *Call) extendTimeout(now ports.Instant) {
 	}
 }
 
-// isIndivisible reports whether the request is a plan or opaque.
+// isIndivisible reports whether the request is a coprocessor plan or an opaque request. The client cannot split these
+// into smaller requests.
 func (c *Call) isIndivisible() bool { return c.runsPlan() || c.spec.Verb.Opaque() }
 
-// isLastChance reports whether an indivisible request has so little time left that no attempt with twice its timeout
-// could follow this one. The timeout then does not apply, because it would waste the time that the request may need.
+// isLastChance reports whether this is the last attempt of an indivisible request: too little time is left to follow it
+// with an attempt of twice the timeout. The last attempt ignores the timeout and gets all the remaining time.
 func (c *Call) isLastChance(left time.Duration) bool {
 	return left/4 < c.spec.Timeout && c.isIndivisible()
 }
 
-// Outlasted returns the execution limit of the plan in flight if its result ev shows that the plan needs longer, and 0
-// otherwise. The short limit of an attempt that is followed by one at another replica does not count.
+// Outlasted returns the execution limit of the plan in flight if the reply in ev shows that the plan has exceeded it,
+// and 0 otherwise. It also returns 0 if the limit was shortened because another replica can be tried next.
 func (c *Call) Outlasted(ev *ports.Event) time.Duration {
 	limit := c.header.MaxExecution
 	if ev.Kind != ports.EventReply || ev.Reply == nil || c.round.timeout > 0 || ev.Now.Sub(c.sentAt) < limit-limit/10 {
@@ -60,7 +61,8 @@ func (c *Call) Outlasted(ev *ports.Event) time.Duration {
 	return limit
 }
 
-// AllowsMoreThan reports whether the deadline leaves a Ready call's plan a longer execution limit than the given one.
+// AllowsMoreThan reports whether the deadline of a Ready call allows its plan an execution limit above limit. It is
+// always true while the call tries replicas with a shortened limit.
 func (c *Call) AllowsMoreThan(limit time.Duration, now ports.Instant) bool {
 	return c.round.timeout > 0 || planExecution(c.Allowance(now)) > limit
 }

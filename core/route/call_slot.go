@@ -9,14 +9,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// With a store limit, a call waits for a slot of the target's store before each attempt. It becomes Ready only when it
-// has the slot. So the wait is not part of the attempt: nothing has been sent, and the parent builds and checks the
-// request afterwards.
+// With a store limit, a call waits for a slot of the target's store before each attempt. A slot is room for one request
+// in flight. The call becomes Ready only when it has the slot. So the wait is not part of the attempt: nothing has been
+// sent, and the parent builds and checks the request afterwards.
 //
 // A stuck store never frees its slots, and a call that only waited would never learn that the leader has moved. So each
-// wait is limited. Afterwards the call reports the peer as it would after an unanswered request, and picks a peer
-// again. It keeps its place in the queues. A leader whose queue moves is not reported: the detours would take slots
-// from calls that can be served, and each report queries PD.
+// wait is limited. Afterwards the call reports the peer to the caches, as it would after an unanswered request, and
+// picks a peer again. It keeps its place in the queues. A leader whose queue is moving is not reported: requests to
+// other peers would take slots from calls that can be served, and each report causes a query to PD.
 
 // A wait for a slot lasts as long as the call has been queued so far, within these bounds.
 const minSlotWait, maxSlotWait = time.Second, 8 * time.Second
@@ -53,8 +53,8 @@ func (c *Call) claimSlot(env *sm.Env, now ports.Instant, out *sm.Effects) {
 }
 
 // slotWait returns how long the call waits for a slot of the target's store. A read that another replica can serve
-// waits as long as its attempt could take. A request that probably only finds the leader leaves most of the caller's
-// time for that leader.
+// waits for the timeout of one attempt. A leader request to a follower will probably only return the leader's name, so
+// it leaves most of the caller's time for the request to the leader.
 func (c *Call) slotWait(now ports.Instant) time.Duration {
 	wait := min(max(now.Sub(c.queuedAt), minSlotWait), maxSlotWait)
 	switch {
@@ -66,7 +66,8 @@ func (c *Call) slotWait(now ports.Instant) time.Duration {
 	return wait
 }
 
-// onNoSlot counts a wait that has ended without a slot against the target. It says nothing about the store's liveness.
+// onNoSlot treats a wait that has ended without a slot as a failed attempt at the target peer. The store's liveness is
+// not affected.
 func (c *Call) onNoSlot(out *sm.Effects) {
 	switch {
 	case c.canSkipTarget():

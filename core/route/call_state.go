@@ -63,7 +63,7 @@ func (c *Call) Stream() sm.Stream { return c.stream }
 // Endpoint returns the store of the last attempt.
 func (c *Call) Endpoint() ports.Endpoint { return c.endpoint }
 
-// AtLeader reports whether the chosen peer is the presumed leader. Any other peer probably only names the leader.
+// AtLeader reports whether the chosen peer is the presumed leader. Any other peer will probably respond with NotLeader.
 func (c *Call) AtLeader() bool { return c.target == c.leader }
 
 // MayBeApplied reports whether any attempt since Start may have been applied although it was not reported as served.

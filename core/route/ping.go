@@ -23,7 +23,8 @@ type Ping struct {
 	gen uint32
 	// stores are the stores that remain to be probed, in order.
 	stores []ports.Endpoint
-	// connectBy is the time after which no store is probed again. It is 0 until one is.
+	// connectBy is the time after which a store that is still connecting is not probed again. It is 0 until a probe has
+	// found such a store.
 	connectBy ports.Instant
 	failure   sm.Failure
 }

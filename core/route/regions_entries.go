@@ -71,8 +71,9 @@ func peerIndex(peers []ports.Peer, id ports.PeerID) int {
 }
 
 // conflictingEntry returns an entry that prevents inserting r: a newer overlapping entry, or one with the same version.
-// It returns nil if there is none, or if any overlapping entry has needed verification for newerRegionWait. The
-// versions in that range may then have started again, so those of the other entries prove nothing either.
+// It returns nil if there is none, or if any overlapping entry has needed verification for newerRegionWait. Region
+// versions in that range may then have been reset, so the versions of the other overlapping entries cannot be trusted
+// either.
 func (t *RegionTable) conflictingEntry(now ports.Instant, r *ports.Region) (conflict *sm.Region) {
 	for at, ok := t.firstOverlap(r.Range); ok; at, ok = t.index.chunks.after(at) {
 		old := t.index.chunks.at(at)

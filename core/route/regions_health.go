@@ -63,8 +63,9 @@ func (t *RegionTable) onUnserved(env *sm.Env, now ports.Instant, f *ports.Fact, 
 	}
 }
 
-// markConflictingEntry marks a cached entry as needing verification if it has kept PD's region r out of the cache
-// although a lookup needs r. Otherwise an entry that no call uses would block the lookup's key until its TTL ends.
+// markConflictingEntry is called when a lookup needs PD's region r, but a cached entry has kept r out of the cache. It
+// marks that entry as needing verification. Otherwise an entry that no call uses would block the lookup until its TTL
+// ends.
 func (t *RegionTable) markConflictingEntry(now ports.Instant, r *ports.Region) {
 	old := t.conflictingEntry(now, r)
 	if old == nil || old.RegionVersion == r.RegionVersion || failureMarks(old).Since != 0 {
@@ -90,8 +91,8 @@ func unserved(r *sm.Region, i int) bool {
 	return r.Doubt != nil && i < maxTrackedPeers && r.Doubt.Unserved>>i&1 != 0
 }
 
-// setLeader makes a peer the entry's leader and clears that peer's failure marks. The reload rate limit is kept, and so
-// is the entry's need for verification: a follower names its leader before it compares epochs.
+// setLeader makes a peer the entry's leader and clears that peer's failure marks. It keeps the reload rate limit. It
+// does not verify the entry, because a follower returns NotLeader before it checks the epoch.
 func setLeader(env *sm.Env, r *sm.Region, leading int) {
 	r.Leading, r.FailEpoch = leading, storeEpoch(env, r.Peers[leading].Store)
 	if r.Doubt != nil {

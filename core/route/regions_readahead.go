@@ -7,14 +7,15 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Scans and other calls that walk over a range look up one region at a time, each at the bound of the one before. The
-// region cache recognizes such a walk by its own entries, and loads a page of the next regions in the background. No
-// lookup waits for that query, and it is not retried.
+// Scans and other calls that walk over a range look up one region at a time, each at the bound of the previous region.
+// The region cache recognizes such a walk by a run of adjacent entries, and loads a page of the next regions in the
+// background. No lookup waits for that query, and it is not retried.
 
 // walkRegions is the number of adjacent regions that a walk must have crossed before the cache reads ahead.
 const walkRegions = 4
 
-// readAhead loads the regions after loaded, if the load l of that one region looks like a step of a walk.
+// readAhead is called after the load l has returned one region, with the range loaded. If l looks like a step of a
+// walk, it loads the regions that the walk will need next.
 func (t *RegionTable) readAhead(env *sm.Env, now ports.Instant, l *load, loaded ports.KeyRange, out *sm.Effects) {
 	if t.aheadGen != 0 || t.breaker.isOpen() {
 		return
@@ -53,8 +54,8 @@ func (cs chunks) gapAbove(rng ports.KeyRange) (gap ports.KeyRange, walks bool) {
 }
 
 // gapBelow returns uncached keys that precede the entry for rng, if a descending walk has arrived at that entry. PD
-// lists regions only in ascending order, so a page from the start of a large gap would be far from the walk. The result
-// is therefore limited to the prefix that the walk's last regions, at most a page of them, have in common.
+// lists regions only in ascending order, so a page from the start of a large gap would be far from the walk. The gap is
+// therefore limited to the common key prefix of the regions that the walk has crossed last, up to a page of them.
 func (cs chunks) gapBelow(rng ports.KeyRange, page int) (gap ports.KeyRange, walks bool) {
 	at, _ := cs.floor(rng.Start)
 	top, crossed := at, 0

@@ -20,9 +20,9 @@ const (
 	stallInterval = time.Second
 )
 
-// leaderStalled is the fact that a region's presumed leader was unresponsive or busy. For an unanswered plan, the
-// fact's Wait is the execution limit that has passed. It counts towards stallTime, because a query sends its plans
-// together, and would otherwise wait for a second timeout.
+// leaderStalled is the fact that a region's presumed leader was unresponsive or busy. If a coprocessor plan got no
+// response, the fact's Wait is the plan's execution limit. That time counts towards stallTime. A query sends its plans
+// together, so it would otherwise need a second timeout to detect the stall.
 type leaderStalled struct{}
 
 // stall tracks a stalled store.
@@ -38,7 +38,7 @@ type stall struct {
 // onStalled counts a region in which the store has stalled.
 func (s *store) onStalled(now ports.Instant, region ports.RegionID, waited time.Duration) {
 	q, e := &s.stall, *s.entry
-	// The first of several plans that time out together has made the store suspect.
+	// If several plans time out together, the first has already made the store Suspect. The others still count.
 	responds := e.Liveness == sm.Reachable || isForwarded(&e) || e.Liveness == sm.Suspect && waited > 0
 	switch {
 	case !responds, e.Stalled > 0 && q.region == region:

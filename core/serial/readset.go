@@ -21,12 +21,12 @@ type ReadSet struct {
 	// keys are in the order of their first reads. index maps them to their positions once there are more than a few.
 	keys  []KeyRead
 	index map[string]int `fp:"-"`
-	// scans has the scans by [ScanID], and nil for those that have ended. parts are the parts of their ranges that they
+	// scans is indexed by [ScanID]; the element of a scan that has ended is nil. parts lists the subranges that the scans
 	// have read completely.
 	scans []*scan
 	parts []RangeRead
-	// ownKeys has a tombstone for own writes within the parts. The parts share its memory, so a key that many scans pass
-	// is kept once.
+	// ownKeys is the set of keys within parts that the transaction has written itself, stored as tombstones. The parts
+	// share its memory, so a key that many scans pass is kept once.
 	ownKeys buffer.Buffer `fp:"-"`
 	// overflowed is set once there were more than MaxReads reads. The set is then empty, and records nothing.
 	overflowed bool
@@ -35,10 +35,12 @@ type ReadSet struct {
 // Witness receives the reads of serializable transactions, for checkers that know the stores' true state. A client
 // accepts it as a hook, and then calls none of its other methods.
 type Witness interface {
-	// Serialized is called with at = 0 before a transaction's commit sends anything: if the transaction commits, reads
-	// must be true at its commit_ts, apart from its own writes. If a transaction commits without locking a key, or its
-	// reads are validated without a commit, Serialized is called with the timestamp at which it has run. reads no longer
-	// changes.
+	// Serialized reports the timestamp at which a transaction's reads must be true, apart from its own writes. reads no
+	// longer changes.
+	//
+	// Before a commit sends anything, Serialized is called with at = 0, which means commit_ts if the transaction commits.
+	// If a transaction commits without locking a key, or its reads are validated without a commit, at is the timestamp at
+	// which it is serialized.
 	Serialized(startTS, at ports.Timestamp, reads *ReadSet)
 }
 
@@ -107,8 +109,9 @@ func (s *ReadSet) Ranges() []RangeRead {
 	return ranges
 }
 
-// Verify reports whether all reads are true of a state, and names the first read that is not. stored returns the
-// state's pairs in a range, in ascending order. Checkers use it; a commit runs a [Validation].
+// Verify reports whether all reads give the same results on a given state of the data. If not, it returns the first
+// read that differs. stored returns that state's pairs in a range, in ascending order. Checkers use Verify; a commit
+// runs a [Validation].
 func (s *ReadSet) Verify(stored func(ports.KeyRange) []ports.KV) (Change, bool) {
 	for _, k := range s.keys {
 		var value []byte

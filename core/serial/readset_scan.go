@@ -12,26 +12,28 @@ import (
 // ScanID identifies a scan within its [ReadSet].
 type ScanID int
 
-// scan follows one scan. It has read its range up to the last pair that the application got, in the scan's direction,
-// or the whole range if it has reached the end. Pairs that were fetched but not returned do not count.
+// scan records the progress of one scan. The scan has read its range up to the last pair that the application got, in
+// the scan's direction, or the whole range if it has reached the end. Pairs that were fetched but not returned do not
+// count.
 //
 // The range is cut into parts where pages begin, so that a validation reads the parts in parallel.
 type scan struct {
-	// open is the range after the last cut, with the pairs that the application has got from it. last is the last of
-	// these pairs' keys, and is empty if there is none.
+	// open is the range after the last cut, with a summary of the pairs that the application has received from it. last is
+	// the key of the last such pair, or empty.
 	open RangeRead
 	last []byte
 	// cuts are the page boundaries that the application has not passed yet, in scan order.
 	cuts [][]byte `fp:"shared"`
-	// pages counts the scan's pages, and uncut those since the last cut.
+	// pages counts the scan's pages. uncut counts the pages since the last cut.
 	pages, uncut int
 }
 
-// partGrowth makes a part about as long as this fraction of the pages before it. The first pages are parts of their
-// own, and the number of parts then grows with the logarithm of the scan's length.
+// A scan cuts a new part when that part has reached 1/partGrowth of all pages so far. So each of the first pages is a
+// part, and the number of parts then grows with the logarithm of the scan's length.
 const partGrowth = 16
 
-// Scan records the start of a scan, which has read nothing yet. own holds the transaction's writes that it merges.
+// Scan records the start of a scan, which has read nothing yet. own holds the transaction's writes, which the scan
+// merges with the stored pairs.
 func (s *ReadSet) Scan(rng ports.KeyRange, reverse, keysOnly bool, own buffer.View) ScanID {
 	if s.admit() {
 		rng = ports.KeyRange{Start: bytes.Clone(rng.Start), End: bytes.Clone(rng.End)}
@@ -59,7 +61,7 @@ func (s *ReadSet) Page(id ScanID, rest ports.KeyRange, limit int) {
 	c.uncut++
 }
 
-// Pair records that the application has got a scan's next pair, which may be an own write.
+// Pair records that the application has received a scan's next pair. The pair may be one of the transaction's writes.
 func (s *ReadSet) Pair(id ScanID, k, value []byte) {
 	if s.overflowed {
 		return
@@ -98,8 +100,8 @@ func (s *ReadSet) Stop(id ScanID) {
 	s.scans[id] = nil
 }
 
-// addPart keeps a part that a scan has read completely. The part's view of the write buffer would keep all values of
-// that moment in memory, so it is replaced by a view of ownKeys that has the same keys within the part's range.
+// addPart keeps a part that a scan has read completely. The part's view of the write buffer would keep the buffer's old
+// values in memory. It is therefore replaced by a view of ownKeys, which holds the same keys within the part's range.
 func (s *ReadSet) addPart(part RangeRead) {
 	known := s.ownKeys.View()
 	for c := known.Ascend(part.Range); c.Valid(); c.Next() {
@@ -120,8 +122,8 @@ func (s *ReadSet) addPart(part RangeRead) {
 // passes reports whether a key lies beyond a boundary, in the scan's direction.
 func (c *scan) passes(k, bound []byte) bool { return (bytes.Compare(k, bound) >= 0) != c.open.reverse }
 
-// canCut reports whether a boundary lies inside the open range, beyond the other cuts and the last pair. A pessimistic
-// scan that restarts at a new read timestamp goes back before its cuts.
+// canCut reports whether a boundary lies inside the open range, beyond the other cuts and the last pair. That can be
+// false when a pessimistic scan restarts at a new read timestamp, and fetches a page again.
 func (c *scan) canCut(bound []byte) bool {
 	rest := c.open.Range
 	if n := len(c.cuts); n > 0 {

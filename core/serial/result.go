@@ -24,7 +24,7 @@ func (d digest) with(key, value []byte) digest {
 // Result is what a transaction has learnt about one key. Its size does not depend on the value.
 type Result struct {
 	kind resultKind
-	// sum is the digest of the value and size its length, for hasValue.
+	// If kind is hasValue, sum is the value's digest and size is its length.
 	sum  digest
 	size uint32
 }
@@ -53,7 +53,7 @@ func Existence(found bool) Result {
 	return Result{kind: absent}
 }
 
-// Matches reports whether the result is true of a key's version. found is false if the key has no value.
+// Matches reports whether a read of the given version would have this result. found is false if the key has no value.
 func (r Result) Matches(value []byte, found bool) bool {
 	if r.kind == hasValue {
 		return found && r == Value(value)
@@ -87,7 +87,8 @@ func (k *KeyRead) merge(ts ports.Timestamp, r Result) {
 // load returns the bytes that a validation needs to read the key again, if it is unchanged.
 func (k *KeyRead) load() int { return max(len(k.Key)+int(k.Result.size), minPairLoad) }
 
-// asRange returns the read of a key that exists as a scan without values. TiKV's BatchGet cannot omit a value.
+// asRange converts a read that has only found that the key exists into a keys-only scan of that key. TiKV's BatchGet
+// would always return the value.
 func (k *KeyRead) asRange() RangeRead {
 	r := RangeRead{Range: ports.KeyRange{Start: k.Key, End: key.Next(k.Key)}, keysOnly: true, ofKey: true}
 	r.add(&r.seen, k.Key, nil)
@@ -114,22 +115,22 @@ type RangeRead struct {
 	reverse, keysOnly bool
 	// ofKey is set if the read is that of the single key Range.Start.
 	ofKey bool
-	// own has the keys of the range that the transaction had written when the scan began, and may have keys outside the
+	// own holds the keys of the range that the transaction had written when the scan began, and possibly keys outside the
 	// range. The scan has not read the stored versions of these keys.
 	own buffer.View `fp:"-"`
-	// seen summarizes the other pairs, in scan order.
+	// seen summarizes the pairs that the scan has returned, in scan order, except those in own.
 	seen summary
 	// pageLimit is the largest page that the scan has requested, or 0 if that is not known.
 	pageLimit int
 }
 
-// summary is the number and the digest of a list of pairs, with the bytes of all pairs and of the largest.
+// summary describes a list of pairs: their number, their total size, the size of the largest, and their digest.
 type summary struct {
 	pairs, bytes, largest int
 	sum                   digest
 }
 
-// add extends a summary of the range by a pair, unless an own write hides the pair.
+// add extends a summary of the range by a pair, unless the transaction has written the pair's key.
 func (r *RangeRead) add(s *summary, key, value []byte) {
 	if r.own.Len() > 0 && r.own.Has(key) {
 		return
@@ -141,8 +142,9 @@ func (r *RangeRead) add(s *summary, key, value []byte) {
 	s.bytes, s.largest = s.bytes+len(key)+len(value), max(s.largest, len(key)+len(value))
 }
 
-// limit returns the size of the pages that read the range again, up to longest. If the range is unchanged and was one
-// page, one more pair than it can have shows its end without a second request. Each own write may hide a pair.
+// limit returns the page size for reading the range again, at most longest. It is one more than the expected number of
+// pairs, so that an unchanged range of one page needs no second request to find its end. Each of the transaction's own
+// writes may hide a stored pair, and so adds one.
 func (r *RangeRead) limit(longest int) int {
 	pairs := r.seen.pairs
 	if r.pageLimit > 0 {
@@ -159,7 +161,7 @@ func (r *RangeRead) load(limit int) int {
 	return max(min(r.seen.bytes, limit*r.seen.largest), limit*minPairLoad)
 }
 
-// change returns the name of the read.
+// change returns the [Change] that identifies the read.
 func (r *RangeRead) change() Change {
 	if r.ofKey {
 		return Change{Key: r.Range.Start}
@@ -167,7 +169,7 @@ func (r *RangeRead) change() Change {
 	return Change{Range: r.Range}
 }
 
-// Change names a read whose result is not true at the timestamp of a validation, or may not be.
+// Change identifies a read whose result differs, or may differ, at the timestamp of a validation.
 type Change struct {
 	// Key is the key of a point read. If it is nil, Range is the part of a scan's range that has changed.
 	Key   []byte         `fp:"shared"`

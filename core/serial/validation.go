@@ -27,7 +27,8 @@ type Validation struct {
 	spec   Spec
 	// nextKey and nextRange are the indexes of the first reads that no worker has taken.
 	nextKey, nextRange int
-	// workers[i] has the address i+1. busy is the set of those that read, and load the sum of their loads.
+	// The event tokens of workers[i] begin with i+1. busy is the set of the workers that are reading, and load is the sum
+	// of their loads.
 	workers []worker
 	busy    fanout.Set
 	load    int
@@ -64,7 +65,7 @@ type worker struct {
 	page     *read.ScanPage
 	// found summarizes the range's pairs in the earlier pages.
 	found summary
-	// load is the number of bytes that the worker holds at one time, judged by the first reads.
+	// load is the number of bytes that the worker holds at one time, estimated from the original reads.
 	load int
 }
 
@@ -218,7 +219,8 @@ func (v *Validation) newPage(r *RangeRead, rest ports.KeyRange, limit int) *read
 	return page
 }
 
-// options returns the options of all reads. The first reads have filled the block cache, if they were meant to.
+// options returns the options of all reads. They do not fill the block cache: the original reads have done so, if the
+// application wanted that.
 func (v *Validation) options() read.Options {
 	return read.Options{
 		Attributes: v.spec.Attributes, NotFillCache: true, Committer: v.spec.StartTS, Unlocked: v.spec.Unlocked,

@@ -29,8 +29,8 @@ func (o *Effects) Cancel(s Stream) {
 	e.Kind, e.Stream = EffectCancel, s
 }
 
-// OpenFeed opens a change feed and receives its first message. It is answered with the events of [ports.Feed.More].
-// The feed is a stream for [Effects.More], whose deadline it ignores, and for [Effects.Cancel].
+// OpenFeed opens a change feed and receives its first message. It results in one of the events of [ports.Feed.More].
+// [Effects.More] and [Effects.Cancel] accept the feed like any stream, but the deadline of More is ignored.
 func (o *Effects) OpenFeed(tok ports.Tok, to ports.Endpoint) Stream {
 	e := o.add()
 	e.Kind, e.Tok, e.To, e.Stream = EffectOpenFeed, tok, to, Stream(tok.Gen)

@@ -81,8 +81,8 @@ type commitData struct {
 	boundAskedAt ports.Timestamp
 	// abortOnly is [Params].Abort. contended is set if the commit has ended with a [Contention].
 	abortOnly, contended bool
-	// validation repeats the reads of a serializable transaction, and is nil if no read needs that. tooManyReads is set
-	// if [Params].Reads is incomplete, and would have to be validated.
+	// validation repeats the reads of a serializable transaction. It is nil if no read needs repeating. tooManyReads is
+	// set if a validation is needed, but [Params].Reads has overflowed.
 	validation   *serial.Validation
 	tooManyReads bool
 	// validateAt is [Params].ValidateAt.
@@ -156,11 +156,11 @@ type Params struct {
 	// Flushed describes the locks of a pipelined transaction, and is nil for others. A [Load] has flushed all writes, so
 	// View must be empty.
 	Flushed *Flushed
-	// Reads makes the transaction serializable: it commits only if these reads are true at commit_ts. It is nil for
-	// snapshot isolation, and in a pipelined transaction. The machine does not keep the pointer.
+	// Reads makes the transaction serializable: it commits only if these reads give the same results at commit_ts. It is
+	// nil for snapshot isolation, and in a pipelined transaction. The machine does not keep the pointer.
 	Reads *serial.ReadSet
-	// ValidateAt, if not 0, is the timestamp at which a machine without keys validates Reads, in place of a new one. PD
-	// has issued it. The transaction has released its locks, so the validation waits for other locks like any read.
+	// ValidateAt, if not 0, makes a machine without keys validate Reads at this timestamp instead of a new one. It must
+	// come from PD. The transaction must have released its locks: the validation waits for other locks like any read.
 	ValidateAt ports.Timestamp
 }
 

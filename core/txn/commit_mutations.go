@@ -45,7 +45,7 @@ type Locks struct {
 	ForUpdateTS ports.Timestamp
 	// ReadTS is the transaction's highest read timestamp. commit_ts exceeds it.
 	ReadTS ports.Timestamp
-	// LockedAt has the for_update_ts of each of Keys. Only a serializable pessimistic transaction needs it.
+	// LockedAt lists the for_update_ts of each of Keys. Only a serializable pessimistic transaction needs it.
 	LockedAt []ports.Timestamp
 	// Late is set if a pessimistic lock request may still arrive at a store.
 	Late bool

@@ -47,7 +47,7 @@ type primaryCommit struct {
 	call           route.Call
 }
 
-// hopCall identifies, in an event's token, the routed call of a machine that has only one.
+// hopCall identifies a machine's only routed call in event tokens.
 const hopCall = 1
 
 type primaryState uint8

@@ -292,7 +292,7 @@ func (c *Commit) awaitTimestamp(env *sm.Env, now ports.Instant, current, target 
 	out.Arm(tok, backoff.Until(now, delay, c.common.deadline), backoff.CommitTSLag.String())
 }
 
-// beforePrewrite reports whether the transaction has keys, and has yet to lock them.
+// beforePrewrite reports whether the transaction has keys to prewrite, and the prewrite has not begun.
 func (c *Commit) beforePrewrite() bool {
 	return c.prewrite.state == prewriteIdle && !c.common.pipelined && len(c.writes.keys) > 0
 }

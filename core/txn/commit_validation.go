@@ -10,8 +10,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// initValidation prepares the validation of a serializable transaction, if a read needs one. It rules out fast commits,
-// which have no commit_ts before they are decided.
+// initValidation prepares the validation of a serializable transaction, if a read needs one. It then disables one-phase
+// and async commit, whose commit_ts is unknown until the transaction has committed.
 func (c *Commit) initValidation(p *Params) {
 	if len(c.writes.locked) == 0 && !p.Locks.pessimistic() && p.Locks.ReadTS <= p.StartTS {
 		return // the transaction changes nothing, and has run at start_ts
@@ -28,12 +28,13 @@ func (c *Commit) initValidation(p *Params) {
 	}
 	c.validation, c.fast, c.common.noPush = serial.NewValidation(keys, ranges), false, true
 	c.validateAt = p.ValidateAt
-	// commit_ts must exceed floorTS. Stores check that only for locks with a min_commit_ts, so the machine checks it.
+	// commit_ts must exceed floorTS. A store checks commit_ts against the lock's min_commit_ts, which is 0 here, so this
+	// machine must check it.
 	c.minCommitTS = c.common.floorTS + 1
 }
 
-// appendImpliedReads appends the reads for which entries of the write buffer stand. An omitted entry says that the key
-// has its value, and a CheckNotExists mutation that the key has none. Neither locks the key.
+// appendImpliedReads appends the reads that the write buffer implies without locking their keys. An entry that the
+// commit omits claims to equal the stored version, and a CheckNotExists mutation claims that the key is absent.
 func (w *writes) appendImpliedReads(reads []serial.KeyRead, p *Params) []serial.KeyRead {
 	for i := range w.mutations {
 		if m := &w.mutations[i]; m.Kind == ports.KindCheckNotExists {
@@ -52,8 +53,8 @@ func (w *writes) appendImpliedReads(reads []serial.KeyRead, p *Params) []serial.
 	return reads
 }
 
-// protects reports whether a successful prewrite proves that a read is true at commit_ts. The prewrite must leave an
-// exclusive lock on the key, and that lock must cover the version that was read.
+// protects reports whether a successful prewrite proves that a read has the same result at commit_ts. The prewrite must
+// leave an exclusive lock on the key, and that lock must cover the version that was read.
 func (w *writes) protects(r *serial.KeyRead, p *Params) bool {
 	i, found := slices.BinarySearchFunc(w.keys, r.Key, bytes.Compare)
 	if !found || r.Contradicted() || w.mutations[i].Kind == ports.KindCheckNotExists ||
@@ -80,8 +81,8 @@ func (c *Commit) Changed() (serial.Change, bool) {
 	return c.validation.Changed()
 }
 
-// ValidatedAt returns the timestamp at which the reads of a serializable transaction were found to be true, or 0 if
-// they were not, or needed no validation.
+// ValidatedAt returns the timestamp at which the reads of a serializable transaction have passed their validation. It
+// returns 0 if they have not passed, or needed no validation.
 func (c *Commit) ValidatedAt() ports.Timestamp {
 	if c.validation == nil {
 		return 0
@@ -112,7 +113,8 @@ func (c *Commit) onValidating(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	c.afterValidation(env, ev.Now, out)
 }
 
-// afterValidation acts on a finished validation. No attempt to commit can be applied yet, so a failure is an abort.
+// afterValidation acts on a finished validation. No commit request that could succeed has been sent yet, so a failure
+// aborts the transaction.
 func (c *Commit) afterValidation(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	switch v := c.validation; {
 	case !v.Done():
@@ -127,8 +129,8 @@ func (c *Commit) afterValidation(env *sm.Env, now ports.Instant, out *sm.Effects
 	}
 }
 
-// commitUnlocked ends a transaction that has no key to commit. If it has read at several timestamps, a serializable one
-// first validates its reads at a new timestamp.
+// commitUnlocked ends a transaction that has no key to commit. A serializable transaction that has read at several
+// timestamps first validates its reads, at validateAt or else at a new timestamp.
 func (c *Commit) commitUnlocked(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if c.validation == nil {
 		c.answerCommitted(0, TwoPhase, out)

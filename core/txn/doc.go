@@ -84,8 +84,8 @@
 // primary again if the store has lost that lock. [Release] removes the locks if there is no commit. All locks refer to
 // the first locked key, which is the primary of the commit ([Locks]).
 //
-// TiKV 8.5 detects no deadlock through a shared lock, so a transaction that holds locks gives up such a wait after a
-// few seconds (pessimistic_acquire_shared.go).
+// TiKV 8.5 detects no deadlock through a shared lock, so a transaction that holds locks stops waiting for a shared lock
+// after a few seconds (pessimistic_acquire_shared.go).
 //
 // The prewrites make the stores check that the pessimistic locks still exist, and that unlocked keys have no newer
 // version. A prewrite replaces a lost lock if the key was not written after start_ts. Prewrites wait only briefly for

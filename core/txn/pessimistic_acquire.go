@@ -16,11 +16,11 @@ import (
 //	                   ▲            │ └─────────failure─────────▶ releasing ──▶ finished
 //	                   └─ a newer version, which may be locked
 //
-// A key that was written after ForUpdateTS is a write conflict. With Move it is locked at a newer for_update_ts from PD
-// instead, and with MayForce by a forced request if that fails too. Keys that are locked by then keep their locks,
-// since no other transaction can change them. A transaction's first call locks the primary before all other keys, and
-// sends heartbeats while it waits for the other keys. After a failure the caller gets the error, and the call's keys
-// are unlocked in the background. Not safe for concurrent use.
+// A key that was written after ForUpdateTS is a write conflict. With Move, the key is locked at a newer for_update_ts
+// from PD instead. If that conflicts too, MayForce allows a forced request, which locks the key despite a newer
+// version. Keys that are locked by then keep their locks, since no other transaction can change them. A transaction's
+// first call locks the primary before all other keys, and sends heartbeats while it waits for the other keys. After a
+// failure the caller gets the error, and the call's keys are unlocked in the background. Not safe for concurrent use.
 type Acquire struct {
 	acquireData
 	fetch     ts.Fetch
@@ -39,7 +39,7 @@ type acquireData struct {
 	forUpdateTS ports.Timestamp
 	// needsNewTS is set if a key has a version above forUpdateTS.
 	needsNewTS bool
-	// escalation decides when requests are forced although the parameters do not demand it.
+	// escalation switches to forced requests after repeated write conflicts; see [AcquireParams].MayForce.
 	escalation escalation
 	// forcedTS is the highest commit_ts at which a forced request has locked its key. PD may not have issued it yet, so no
 	// request uses it.
@@ -108,8 +108,8 @@ type AcquireParams struct {
 	Force bool
 	// MayForce allows forced requests for keys that keep conflicting. It needs Move, and excludes Shared.
 	MayForce bool
-	// Exact, with MayForce, forces the requests of changed keys at once, without a newer for_update_ts. [Held].TS is then
-	// ForUpdateTS, or the timestamp of the key's newest record. It excludes OnlyIfExists.
+	// Exact, with MayForce, retries a write conflict with a forced request at once, instead of fetching a newer
+	// for_update_ts. [Held].TS is then ForUpdateTS, or the timestamp of the key's newest record. It excludes OnlyIfExists.
 	Exact bool
 	// Ended is the start_ts of a finished transaction whose locks the previous call met; see [Acquire.Ended].
 	Ended ports.Timestamp

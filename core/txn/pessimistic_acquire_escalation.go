@@ -6,19 +6,20 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// escalation keeps an Acquire from starving. If a key is written more often than a request takes from PD to the store,
-// every new for_update_ts is stale when it arrives. A forced request cannot conflict, but it has a single key, and
-// costs the transaction another timestamp. It is therefore used only after a new timestamp has not helped.
+// escalation keeps an Acquire from starving. If a key's writes follow each other faster than a timestamp travels from
+// PD to the store, every new for_update_ts is stale when it arrives. A forced request cannot conflict, but it locks
+// only one key, and costs the transaction another timestamp. It is therefore used only after a new timestamp has not
+// helped.
 type escalation struct {
 	// moves counts the timestamps that were fetched because of write conflicts, up to movesBeforeForce.
 	moves uint8
 	// singles is the number of keys that are still to be requested one at a time, because their batches have conflicted.
 	singles int
-	// last is the write conflict that caused the last retry, or nil if that was a lock. It affects no decision.
+	// last is the write conflict that caused the last retry, or nil if a lock caused it. It is only used for errors.
 	last *ports.KeyError `fp:"-"`
 }
 
-// movesBeforeForce is the number of new timestamps with the last of which requests are forced.
+// Requests are forced once write conflicts have made the call fetch movesBeforeForce new timestamps.
 const movesBeforeForce = 2
 
 func (e *escalation) init(p *AcquireParams) {
@@ -58,8 +59,9 @@ func (a *Acquire) isForced(b *fanout.Batch) bool {
 	return a.params.Force || a.escalation.active() && len(b.Keys) == 1
 }
 
-// nextBatch assigns a batch to a worker, and returns the worker or -1. The engine takes retried batches first. Their
-// keys are requested one after the other, so that two calls that a single request would have served do not deadlock.
+// nextBatch assigns a batch to a worker, and returns the worker or -1. Batches that have conflicted come first, and
+// their keys are requested one at a time, in order. Concurrent requests could deadlock two calls that would each have
+// locked their keys with one request.
 func (a *Acquire) nextBatch(env *sm.Env, now ports.Instant, rules fanout.Rules, out *sm.Effects) int {
 	single := a.escalation.singles > 0
 	if single {

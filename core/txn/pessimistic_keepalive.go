@@ -32,11 +32,11 @@ type KeepAliveParams struct {
 	// ForUpdateTS is the for_update_ts of the primary's lock. If it is 0, a lost lock is not acquired again.
 	ForUpdateTS ports.Timestamp
 	Attributes  ports.Attributes
-	// NoPush is [AcquireParams].NoPush for that lock.
+	// NoPush is [AcquireParams].NoPush for the request that locks the primary again.
 	NoPush bool
 }
 
-// hopRelock identifies, in an event's token, the machine that locks the primary again.
+// hopRelock identifies the machine that locks the primary again in event tokens.
 const hopRelock = hopHeartbeat + 1
 
 // Init prepares the machine; EventStart begins it.

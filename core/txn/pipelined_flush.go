@@ -96,7 +96,7 @@ const flushLockWait = 5 * time.Second
 // Raft entry, and a load gains more from few entries than from the low latency of small ones.
 const flushBatchFactor = 4
 
-// flushScanLimit is the number of locks among which a flush looks for earlier deletions at a time.
+// flushScanLimit is the page size of the ScanLock requests with which a flush finds its earlier deletions.
 const flushScanLimit = 1024
 
 // begin starts to lock the keys of w. hasPrimary says that w's primary is the transaction's primary and is not locked
@@ -373,8 +373,9 @@ func (f *flush) onRead(env *sm.Env, now ports.Instant, i int, r *ports.BufferBat
 	f.dropChecks(env, now, i, deleted, out)
 }
 
-// onLocks finds the keys that an earlier generation deleted, by their locks. The page begins at the key that the store
-// has rejected. If it ends before the batch does, the store may reject another key, which begins the next page.
+// onLocks finds the keys that an earlier generation deleted, by their locks. The page of locks begins at the key that
+// the store has rejected as existing. If the page ends before the batch does, the store may reject a later key, and the
+// next page begins there.
 func (f *flush) onLocks(env *sm.Env, now ports.Instant, i int, r *ports.ScanLockReply, out *sm.Effects) {
 	switch {
 	case r.Err != nil && r.Err.Kind == ports.KeyLocked:

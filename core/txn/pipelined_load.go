@@ -46,10 +46,11 @@ type loadData struct {
 	// minKey and maxKey are the smallest and the largest key of all generations.
 	minKey, maxKey []byte `fp:"shared"`
 	// aliveUntil is the earliest instant at which the primary's lock can expire. rewrittenAt is the start of the current
-	// generation if that generation rewrites the primary, else 0. A rewrite resets the TTL and min_commit_ts, possibly
-	// after later heartbeats.
+	// generation if that generation rewrites the primary, else 0. A rewrite resets the lock's TTL and min_commit_ts, and
+	// may undo heartbeats that were sent after it.
 	aliveUntil, rewrittenAt ports.Instant
-	// broadcastTS is the last min_commit_ts that was broadcast to the stores, or that a rewrite may have undone.
+	// broadcastTS is the last min_commit_ts that was broadcast to the stores, or that was withheld because a rewrite of
+	// the primary may have undone it.
 	broadcastTS ports.Timestamp
 	// concurrency is the concurrency limit that the last generation reached.
 	concurrency int

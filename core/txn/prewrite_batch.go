@@ -20,7 +20,7 @@ type prewriteBatch struct {
 	blockedSince ports.Instant
 	conflict     *ports.KeyError `fp:"shared"`
 	// validator is the start_ts of the validating transaction whose lock the last request has met, or 0. givesWay is set
-	// if the request before it has met that lock too; see giveWayToValidation.
+	// if the previous request has met the same transaction, so the batch must not wait again; see giveWayToValidation.
 	validator ports.Timestamp
 	givesWay  bool
 	// request is rebuilt for each attempt.
@@ -218,9 +218,10 @@ func (p *prewrite) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.
 // later transaction's lock. With failOnLock the wait is limited for every lock.
 //
 // If longTTL is not 0, the other batches leave locks that no reader can bypass: those of an async commit or of a
-// validation. The wait is then also limited for a lock with at least that TTL. A pipelined transaction has such locks
-// while its program runs, and reads. TiKV reports every TTL as 0 to the prewrite of a pessimistic transaction (tikv:
-// src/storage/txn/actions/prewrite.rs, lock_info), so one that validates limits its wait for all locks.
+// validation. The wait is then also limited for a lock whose TTL is at least longTTL. Such a lock may belong to a
+// pipelined transaction whose program is still reading, and is blocked by this transaction. TiKV reports every TTL as 0
+// to the prewrite of a pessimistic transaction (tikv: src/storage/txn/actions/prewrite.rs, lock_info), so a pessimistic
+// transaction that validates its reads limits its wait for all locks.
 func (b *prewriteBatch) recordBlocking(
 	now ports.Instant, t *commonParams, locks []ports.Lock, mayBeApplied bool, longTTL time.Duration,
 ) {
@@ -244,12 +245,12 @@ func (b *prewriteBatch) recordBlocking(
 	b.blockedSince, b.conflict = 0, nil
 }
 
-// giveWayToValidation lets the batch wait only one backoff for the lock of a live transaction that validates its reads.
-// Such a lock has no min_commit_ts. The validation may be waiting for the locks of this transaction's other batches,
-// and would give up first. A queue of writers of one key would then abort one by one.
+// giveWayToValidation limits the batch's wait to one backoff if the lock belongs to a live transaction that validates
+// its reads. Such a lock has no min_commit_ts. That validation may be waiting for the locks of this transaction's other
+// batches. It would time out before this prewrite does, and the queued writers of a key would abort one by one.
 //
-// The one backoff is for an owner that got its commit_ts before this transaction began: it ignores this transaction's
-// locks, and its write is no conflict.
+// The batch does not fail at once, because the lock's owner may have fetched its commit_ts before this transaction
+// began. That owner ignores this transaction's locks, and its write is no conflict.
 func (b *prewriteBatch) giveWayToValidation(t *commonParams, locks []ports.Lock) {
 	i := slices.IndexFunc(locks, func(l ports.Lock) bool {
 		return l.MinCommitTS == 0 && !l.Pessimistic() && len(l.Shared) == 0

@@ -13,8 +13,8 @@ import (
 type Contention struct {
 	// Keys are sorted. None of them is locked or prewritten by the transaction.
 	Keys [][]byte
-	// CheckFirst is set if the first key is the primary, and is inserted or asserted, so that a newer version of it is a
-	// conflict. It is locked only to stay the primary, which a late copy of the rejected prewrite would name.
+	// CheckFirst is set if the first key is the primary, and is inserted or asserted. A newer version of that key is then
+	// a conflict. The key is locked only so that it stays the primary: a late copy of the rejected prewrite would name it.
 	CheckFirst bool
 	// Primary is the key to which the prewrites refer; nil if nothing is prewritten.
 	Primary []byte

@@ -24,16 +24,17 @@ type Retry struct {
 	commitTime time.Duration
 }
 
-// The backoff of a serializable transaction is at most maxCommitTimes the time of its commit, maxCrowdBackoff, and a
-// quarter of the time until its deadline.
+// The backoff of a serializable transaction grows with the duration of its failed commit. It is limited to
+// maxCommitTimes that duration, to maxCrowdBackoff, and to a quarter of the time until the deadline.
 const (
 	maxCommitTimes  = 16
 	maxCrowdBackoff = 5 * time.Second
 )
 
-// SerializableCommitFailed lets the following backoffs grow with the time that the commit has taken. The rivals of a
-// serializable transaction cannot bypass its locks, and each checks the status of all others. If a crowd retried within
-// one round of commits, these checks would overload the store and delay the rollbacks for which they wait.
+// SerializableCommitFailed records the duration of a failed commit, and later backoffs grow with it. Competing
+// serializable transactions cannot bypass each other's locks, so each checks the status of all others. If many retried
+// within the duration of one commit, these checks would overload the store, and delay the very rollbacks that they wait
+// for.
 func (r *Retry) SerializableCommitFailed(took time.Duration) { r.commitTime = took }
 
 // Next reports whether a run with the outcome o should be retried, and after which backoff. There is no retry after

@@ -17,7 +17,7 @@ type Change struct {
 	StartTS, CommitTS ports.Timestamp
 }
 
-// changeOverhead is the size that a change counts besides its key and values.
+// changeOverhead is the size that is charged for each change in addition to its key and values.
 const changeOverhead = 128
 
 // SizeOf returns the bytes that a change counts against [Spec].Buffer.
@@ -60,18 +60,19 @@ func compareChanges(a, b *Change) int {
 	return bytes.Compare(a.Key, b.Key)
 }
 
-// buffer holds the changes that were not yielded yet, each once.
+// buffer holds the changes that have not been yielded yet, without duplicates.
 type buffer struct {
 	entries
 	// prewriteBytes is the size of the prewrites of all spans.
 	prewriteBytes int
-	// ceiling is the highest commit_ts that is kept, or noLimit. oversize is not 0 if the changes just above the ceiling
-	// exceed the whole buffer, and is the size that they had reached.
+	// ceiling is the highest commit_ts whose changes are kept, or noLimit. If the changes of the next commit_ts alone
+	// exceed the buffer, oversize is the size that they had reached; otherwise it is 0.
 	ceiling  ports.Timestamp
 	oversize int
 }
 
-// batchChanges is the number of changes after which a batch ends with the current commit_ts. It keeps a step short.
+// batchChanges limits the size of a batch, to keep a step short. A batch that has reached it only takes the remaining
+// changes of the current commit_ts.
 const batchChanges = 1 << 13
 
 func (b *buffer) hasUpTo(ts ports.Timestamp) bool { return !b.empty() && b.first().CommitTS <= ts }
@@ -101,14 +102,14 @@ func (b *buffer) take(through ports.Timestamp) (Batch, int) {
 	return batch, before - b.bytes
 }
 
-// dropAboveCeiling removes the changes that the watch has given up.
+// dropAboveCeiling removes the changes above the ceiling. A later scan reads them again.
 func (b *buffer) dropAboveCeiling() {
 	for !b.empty() && b.newest() > b.ceiling {
 		b.remove(b.last())
 	}
 }
 
-// lowerCeiling gives up the changes from a commit_ts on, until the range is registered again.
+// lowerCeiling stops keeping the changes at and above commitTS, until the range is registered again.
 func (b *buffer) lowerCeiling(commitTS ports.Timestamp) {
 	if commitTS <= b.ceiling {
 		b.ceiling = commitTS - 1
@@ -119,8 +120,8 @@ func (b *buffer) lowerCeiling(commitTS ports.Timestamp) {
 // Buffered returns the bytes that count against [Spec].Buffer.
 func (w *Watch) Buffered() int { return w.buffer.bytes + w.buffer.prewriteBytes + w.caller.bytes }
 
-// shed brings the watch back within its buffer. The changes of the oldest commit_ts go last, which lets each round of
-// scans make progress.
+// shed drops changes and prewrites until the watch fits into its buffer. It drops the changes of the oldest commit_ts
+// last, so that each round of scans makes progress.
 func (w *Watch) shed() {
 	b, limit := &w.buffer, w.spec.Buffer
 	if b.prewriteBytes > limit/2 {

@@ -7,26 +7,29 @@
 // The range is divided into spans without gaps. A span lies in one region while it is registered, and has its own
 // resolved timestamp: all its changes up to there are in the buffer or were yielded. When a registration ends, the span
 // is registered again from that timestamp. The buffer is an ordered set, so a change that comes twice is kept once. A
-// batch ends at the lowest resolved timestamp or earlier, and never passes the checkpoint of a scan before the GC safe
-// point was compared with it.
+// batch ends at the lowest resolved timestamp or earlier. A registration begins with a scan for the versions above a
+// checkpoint, and no batch passes that checkpoint until it has been compared with the GC safe point.
 //
 // # Stalls
 //
-// A span whose store sends no usable resolved timestamp has one way out. A search for locks finds no prewrite below a
-// timestamp T, and then a scan that began after that search ends: the span is resolved up to T. The search has raised
-// the store's max_ts like a read, so every commit up to T was applied before the scan.
+// A span is stalled if its store sends no usable resolved timestamp. The watch then searches the span for locks. If it
+// finds no prewrite below a timestamp T, it registers the span again. When that registration's scan ends, the span is
+// resolved up to T. The search has raised the store's max_ts like a read, so every commit up to T was applied before
+// the scan.
 //
 // A store keeps tracking a lock that was removed without a write record, for as long as the region has a registration.
 // A span that was stalled by such a stale lock gets a companion: a registration of an empty range in the same region,
-// whose resolved timestamps no lock holds back. The span is resolved up to those, or to the oldest prewrite that its
-// own rows have reported. Both arrive on one feed, in the store's order.
+// whose resolved timestamps no lock holds back. The span is resolved up to the companion's timestamp, but not past the
+// oldest pending prewrite of its own registration. The events of both registrations arrive on one feed, in the store's
+// order.
 //
 // # The ceiling
 //
-// A change that the watch cannot keep lowers the ceiling to just below its commit timestamp. That happens when the
-// buffer is full, and when a commit's prewrite is missing or ambiguous. All changes above the ceiling are dropped. Once
-// every span has reached the ceiling, the watch closes its feeds, yields what it has, and registers the range again.
-// The new scans read the dropped changes as complete versions, so no value is ever guessed.
+// The ceiling is the highest commit timestamp whose changes the watch keeps. A change that the watch cannot keep lowers
+// the ceiling to just below that change's commit timestamp. That happens when the buffer is full, and when a commit's
+// prewrite is missing or ambiguous. All changes above the ceiling are dropped. Once every span has reached the ceiling,
+// the watch closes its feeds, yields what it has, and registers the range again. The new scans read the dropped changes
+// as complete versions, so no value is ever guessed.
 //
 // # Time
 //

@@ -7,19 +7,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// entry is a change in the buffer, or a prewrite. A prewrite has no CommitTS, and only it uses the other fields.
+// entry is a change in the buffer, or a prewrite. A prewrite has no CommitTS. Only prewrites use the fields besides
+// Change.
 type entry struct {
 	Change
-	// committed and rolledBack note an outcome until RowInitialized, since live rows and scanned rows come in any order.
+	// committed and rolledBack record the prewrite's outcome until the scan has ended, because live rows and scanned rows
+	// arrive in any order.
 	committed  ports.Timestamp
 	rolledBack bool
-	// written is set if a prewrite row has come. ambiguous is set if two different ones came during the scan.
+	// written is set if a prewrite row has arrived. ambiguous is set if two different prewrite rows arrived during the
+	// scan, so that the newer one is unknown.
 	written, ambiguous bool
 }
 
 // entries is a set in the order of compareChanges. It is kept in order all the time, because a sort of a full buffer
-// would hold up the loop that the watch shares with other calls. Its memory follows its size: an entry and its pointer
-// take about changeOverhead bytes.
+// would hold up the loop that the watch shares with other calls. Its memory grows and shrinks with its contents: an
+// entry and its pointer take about changeOverhead bytes.
 type entries struct {
 	// chunks are not empty, and have at most maxChunk entries each.
 	chunks [][]*entry

@@ -11,19 +11,21 @@ import (
 // feed is the watch's stream from one store. A receive is always pending on it.
 type feed struct {
 	to ports.Endpoint
-	// stream is also the generation of every receive. A token for each message would use up an operation's generations
-	// within days.
+	// stream identifies the feed, and is also the token generation of every receive. A new token for each message would
+	// use up an operation's generations within days.
 	stream sm.Stream
 	// probe is the generation of the probe in flight, or 0.
 	probe uint32
-	// silent counts the ticks since the last message. pingedAt is the value that it had at an unanswered ping, or 0.
+	// silent counts the ticks since the last message. pingedAt is the value of silent when the pending ping was sent, or
+	// 0.
 	silent, pingedAt uint16
-	// sinceResolved counts the ticks since the last resolved timestamp. gaps has the last two such counts above 0.
+	// sinceResolved counts the ticks since the last resolved timestamp. gaps holds the last two intervals between resolved
+	// timestamps, in ticks, apart from those of 0.
 	sinceResolved uint16
 	gaps          [2]uint16
 	// spans counts the registered spans.
 	spans int
-	// uses counts the IDs that each region has had on the feed, and ids is their sum. They only name new registrations.
+	// uses maps each region to the number of registration IDs that it has used on the feed, and ids is their sum.
 	uses map[ports.RegionID]uint64 `fp:"-"`
 	ids  int                       `fp:"-"`
 }
@@ -34,14 +36,15 @@ const (
 	// pingTicks is how long a store may take to answer a ping. It doubles with each timeout, since one message can take
 	// longer on a slow network.
 	pingTicks = 3
-	// A feed is replaced when it has used idsPerSpan IDs for each of its spans, and spareIDs more. That bounds its memory
-	// and its number of request IDs, at the price of one further scan in idsPerSpan.
+	// A feed is replaced when it has used more than idsPerSpan IDs for each of its spans, plus spareIDs. That bounds its
+	// memory and its number of request IDs. The price is one extra scan for every idsPerSpan registrations.
 	idsPerSpan = 8
 	spareIDs   = 1024
 )
 
-// A store sends one message of resolved timestamps for all regions with the same request ID, and gives several of them
-// the lowest timestamp (endpoint.rs: emit_resolved_ts). So registrations share request IDs, but only within a group.
+// requestGroup separates registrations that must not share a request ID. A store sends the resolved timestamps of all
+// regions with the same request ID together, and may report the lowest one for several of them (endpoint.rs:
+// emit_resolved_ts). A region with a stale lock would thus hold back the others.
 type requestGroup uint64
 
 const (
@@ -59,7 +62,7 @@ func (f *feed) newID(region ports.RegionID, group requestGroup) ports.FeedID {
 }
 
 // interval returns the ticks between the store's resolved timestamps (cdc.min-ts-interval), or 0 if that is not known
-// yet. It takes two gaps, because the first one is partial and a tick can fall between the messages of one round.
+// yet. It needs two gaps, because the first one is partial and a tick can fall between the messages of one round.
 func (f *feed) interval() uint16 {
 	if f.gaps[1] == 0 {
 		return 0
@@ -178,7 +181,8 @@ func (w *Watch) onProbed(env *sm.Env, f *feed, cause ports.Cause, out *sm.Effect
 	w.closeFeed(f.to.Store, out)
 }
 
-// onFeedEnded handles a broken feed. If the store is gone or foreign, the next locator finds that out.
+// onFeedEnded handles a broken feed. If the store was removed, or belongs to another cluster, the next locator finds
+// that out.
 func (w *Watch) onFeedEnded(store ports.StoreID, cause ports.Cause, out *sm.Effects) {
 	switch cause.Kind {
 	case ports.CauseUnimplemented:

@@ -117,7 +117,7 @@ func (w *Watch) onCallState(env *sm.Env, now ports.Instant, n int, out *sm.Effec
 
 // needsVersion reports whether PD must confirm a store's version before a registration. A change feed makes TiKV 8.5.0
 // to 8.5.3 panic, and PD lets a store restart with any patch of its minor version. A restart ends the store's feed, so
-// one answer is enough for each feed.
+// one check is enough for each feed.
 func (w *Watch) needsVersion(env *sm.Env, to ports.Endpoint) bool {
 	if f := w.feedOf(to.Store); f != nil && f.to == to {
 		return false
@@ -166,8 +166,8 @@ func (w *Watch) onUnavailable(n int, f *sm.Failure, overloaded bool) {
 }
 
 // probeRequest returns a locator's request. Outside keyspaces it looks for raw keys in the whole region, because a raw
-// put of a short key into a watched region makes TiKV panic (delegate.rs: sink_txn_put). In a keyspace it finds
-// nothing.
+// put of a short key into a watched region makes TiKV panic (delegate.rs: sink_txn_put). In a keyspace it is a ScanLock
+// of one key, whose result is ignored.
 func (w *Watch) probeRequest(env *sm.Env, l *locator) ports.Request {
 	if env.Codec.Keyspace == nil {
 		return &ports.RawScanRequest{Range: l.call.Region().Range, Limit: rawProbeKeys, KeyOnly: true}

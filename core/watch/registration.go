@@ -9,17 +9,19 @@ import (
 // registration is the state of a span that is scanning or live.
 type registration struct {
 	store ports.StoreID
-	// id identifies the registration on its feed. companion is the ID of its companion, or zero.
+	// id identifies the registration on its feed. companion is the ID of the additional registration that bypasses a stale
+	// lock, or zero; see the package comment.
 	id, companion ports.FeedID
-	// scanResolves is the span's lockFree at the time of the registration.
+	// scanResolves is the timestamp up to which the span is resolved when the scan ends. It is the span's lockFree at the
+	// time of the registration.
 	scanResolves ports.Timestamp
 	// silent counts the ticks since the last event.
 	silent uint16
 	// blocked is set if the store's last resolved timestamp was old, or the same as before.
 	blocked bool
-	// nearRaw is set if the region can hold keys that TiKV's change feed takes for raw keys.
+	// nearRaw is set if the region can hold keys that begin with 'r', which TiKV's change feed mistakes for raw keys.
 	nearRaw bool
-	// prewrites has all prewrites of the span below the ceiling, unless dropped is set.
+	// prewrites holds the span's pending prewrites below the ceiling. dropped is set if some were dropped to save memory.
 	prewrites entries
 	dropped   bool
 }
@@ -35,12 +37,13 @@ const (
 	// longest backoff in ticks.
 	eagerRetries = 2
 	maxBackoff   = 4
-	// silentTicks is the silence beyond its store's interval that ends a live registration.
+	// A live registration ends when it has been silent for silentTicks more than its store's interval.
 	silentTicks = 4
-	// scanTicks is that limit for a scan, and while the interval is not known. A store sends nothing while a scan waits
-	// for other scans or finds no rows (initializer.rs: initialize; delegate.rs: on_min_ts).
+	// A registration ends after scanTicks of silence during its scan, and while the store's interval is not known. A store
+	// sends nothing while a scan waits for other scans or finds no rows (initializer.rs: initialize; delegate.rs:
+	// on_min_ts).
 	scanTicks = 64
-	// maxTimeouts is how often these limits double, which gives a scan nine hours.
+	// These limits double with each timeout, up to maxTimeouts times. A scan then has nine hours.
 	maxTimeouts = 9
 )
 
@@ -96,8 +99,8 @@ func (w *Watch) registeredSpans() (n int) {
 	return n
 }
 
-// forget drops span i's registration, which the store has ended or is told to end. Its prewrites come again with the
-// next scan.
+// forget drops span i's registration, which the store has ended or was asked to end. The next scan reports its
+// prewrites again.
 func (w *Watch) forget(i int) {
 	s := &w.spans.all[i]
 	delete(w.spans.byID, registrationID{s.store, s.id})
@@ -191,8 +194,8 @@ func (w *Watch) onEvent(env *sm.Env, now ports.Instant, i int, e *ports.FeedEven
 	}
 }
 
-// onResolved handles a resolved timestamp. That of a companion counts in place of the registration's own, as long as
-// the span knows all its prewrites.
+// onResolved handles a resolved timestamp. If the span has a companion, it uses the companion's timestamps instead of
+// its own, unless it has dropped prewrites.
 func (w *Watch) onResolved(env *sm.Env, now ports.Instant, s *span, e *ports.FeedEvent) {
 	source := s.id
 	if s.hasCompanion() && !s.dropped {
@@ -210,7 +213,7 @@ func (w *Watch) onResolved(env *sm.Env, now ports.Instant, s *span, e *ports.Fee
 	w.spans.raise(s, resolved)
 }
 
-// onRegistrationEnded handles a store's error. The caches are not told: the next locator's request meets the same
+// onRegistrationEnded handles a store's error. It does not update the caches: the next locator's request meets the same
 // region error, if it still applies.
 func (w *Watch) onRegistrationEnded(i int, e *ports.FeedEvent, out *sm.Effects) {
 	s, fault := &w.spans.all[i], ports.FaultNone

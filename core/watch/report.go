@@ -73,22 +73,22 @@ func (n *Notice) awaitsPD() bool { return n != nil && n.Failure != nil && n.Fail
 // report collects what the watch reports to observers. It never affects the machine's behaviour.
 type report struct {
 	changes, registrations int
-	// notices has the first notice of each kind since the last report. due is set by each tick.
+	// notices holds the first notice of each kind since the last report. due is set by each tick.
 	notices []Notice
 	due     bool
-	// idle counts the ticks since the watch or its caller last moved. ended is the last notice since then that explains
-	// why a span is not registered, or nil.
+	// idle counts the ticks since the watch last produced a batch or its caller requested one. ended is the last notice
+	// since the last batch that explains why a span is not registered, or nil.
 	idle  int
 	ended *Notice
 }
 
 const (
-	// reportTicks is how long a watch may stand still before it reports what it waits for. It has patientTicks if it only
-	// waits for a store's next resolved timestamp, whose interval may be long.
+	// reportTicks is how long a watch may make no progress before it reports what it waits for. patientTicks applies
+	// instead if it only waits for a store's next resolved timestamp, whose interval may be long.
 	reportTicks  = 15
 	patientTicks = 45
-	// snapshotTicks is how long a snapshot may take before it is reported. Its pages are no progress, since GC may
-	// overtake each snapshot.
+	// snapshotTicks is how long a snapshot may take before it is reported. Its pages do not count as progress, because GC
+	// may invalidate the snapshot before it is complete.
 	snapshotTicks = 30
 )
 
@@ -111,8 +111,8 @@ func (w *Watch) notify(n Notice) {
 	w.report.notices = append(w.report.notices, n)
 }
 
-// TakeReport returns the watch's progress and its notices since the previous report. It has a result once after each
-// tick, and when the machine is Done. The progress has no ID and no keyspace.
+// TakeReport returns the watch's progress and its notices since the previous report. ok is true once after each tick,
+// and when the machine is Done. The caller fills in the ID and the keyspace.
 func (w *Watch) TakeReport(env *sm.Env, now ports.Instant) (p ports.WatchProgress, notices []Notice, ok bool) {
 	r := w.report
 	if !r.due && !w.Done() {
@@ -132,7 +132,7 @@ func (w *Watch) TakeReport(env *sm.Env, now ports.Instant) (p ports.WatchProgres
 	return p, r.notices, true
 }
 
-// waitingFor describes what a watch that stands still waits for. It returns "" for a watch that moves.
+// waitingFor describes what a stalled watch waits for. It returns "" for a watch that makes progress.
 func (w *Watch) waitingFor() string {
 	switch {
 	case w.report.idle < reportTicks || w.Done(), w.state == watchSnapshot && w.report.idle < snapshotTicks:

@@ -23,7 +23,7 @@ func (w *Watch) removePrewrite(s *span, at position) *entry {
 	return p
 }
 
-// commit turns a prewrite that is in no set into a change.
+// commit turns a prewrite into a change. The entry must not be in a set, because its order changes.
 func (e *entry) commit(commitTS ports.Timestamp) *entry {
 	*e = entry{Change: e.Change}
 	e.CommitTS = commitTS
@@ -67,7 +67,8 @@ func (w *Watch) onRow(s *span, row *ports.FeedRow) {
 }
 
 // keeps reports whether a commit of a span belongs into the buffer. A secondary can be committed long after its
-// commit_ts, which may then be below the watch's start. A commit below a yielded batch breaks the store's promise.
+// commit_ts, which may then be below the watch's start. A commit within a batch that was already yielded contradicts
+// the store's resolved timestamp, and fails the watch.
 func (w *Watch) keeps(s *span, commitTS ports.Timestamp) bool {
 	switch {
 	case commitTS <= w.spec.After, s.state == spanScanning && commitTS <= s.resolved:
@@ -82,8 +83,9 @@ func (w *Watch) keeps(s *span, commitTS ports.Timestamp) bool {
 	return commitTS <= w.buffer.ceiling
 }
 
-// onPrewrite keeps a prewrite. It can come again with another value, from a later flush of a pipelined transaction.
-// After the scan the last one counts. A scan that has dropped prewrites keeps no more, since they may be older.
+// onPrewrite keeps a prewrite. A later flush of a pipelined transaction can repeat it with another value. After the
+// scan, the last value counts. Once prewrites were dropped during a scan, no more are kept until it ends: a row may be
+// older than a dropped one.
 func (w *Watch) onPrewrite(s *span, key []byte, row *ports.FeedRow) {
 	if row.StartTS >= w.buffer.ceiling || s.state == spanScanning && s.dropped {
 		return

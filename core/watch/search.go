@@ -13,23 +13,23 @@ import (
 )
 
 // search is a child machine that looks for the prewrites of puts and deletes in some ranges, one page of locks at a
-// time. It resolves those of finished and expired transactions. Other locks, such as pessimistic ones, hold back no
-// change feed: their transactions will commit above the search's timestamp, or change nothing.
+// time. It resolves those of finished and expired transactions. Other locks, such as pessimistic ones, do not hold back
+// a change feed: their transactions will commit above the search's timestamp, or change nothing.
 //
 //	done ──start──▶ scanning ──a page with prewrites──▶ resolving
 //	  ▲              │  ▲                                   │
 //	  └─no keys left─┘  └───────────────────────────────────┘
 type search struct {
 	state searchState
-	// ranges has the ranges that are not finished. The first one is read from the key from on. pageEnd is the end of the
-	// range that was requested last.
+	// ranges lists the ranges that are not finished. from is the key at which the search continues in the first of them.
+	// pageEnd is the end of the range that was requested last.
 	ranges        []ports.KeyRange `fp:"shared"`
 	from, pageEnd []byte           `fp:"shared"`
 	maxTS         ports.Timestamp
 	attributes    ports.Attributes
 	call          route.Call
 	resolver      lock.Resolver
-	// page has a prewrite of each transaction that the resolver works on.
+	// page holds one prewrite of each transaction whose locks are being resolved.
 	page []prewrite
 
 	// lockFree is the lowest start_ts of the prewrites that were found, or else maxTS. No commit up to there is pending in
@@ -47,7 +47,7 @@ const (
 	searchResolving
 )
 
-// The addresses of a search's children.
+// These hops identify the children of a search in event tokens.
 const (
 	hopScanLock = 1 + iota
 	hopResolver

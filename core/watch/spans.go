@@ -19,7 +19,7 @@ type span struct {
 	next  int
 	state spanState
 	progress
-	// staleLock is set if the next registration needs a companion.
+	// staleLock is set if the store tracks a lock that no longer exists. The next registration then needs a companion.
 	staleLock bool
 	// failures counts the registrations that have ended since the span last advanced or was searched. backoff is the
 	// number of ticks until the span is queued.
@@ -27,11 +27,12 @@ type span struct {
 	registration
 }
 
-// progress is the part of a span's state that belongs to its keys, whichever region has them.
+// progress is the part of a span's state that describes its keys, and so survives splits and merges of regions.
 type progress struct {
 	// resolved is the timestamp up to which the changes are known. It is the checkpoint of a scanning span.
 	resolved ports.Timestamp
-	// lockFree is the result of the last search, or 0. A scan that begins now resolves the span up to there.
+	// lockFree is the timestamp up to which the last search for locks has found no pending commit, or 0. A scan that
+	// begins now resolves the span up to there.
 	lockFree ports.Timestamp
 	// idle counts the ticks since resolved last advanced, except those during a scan. interrupted is set if a
 	// registration has ended since then.
@@ -55,10 +56,10 @@ func (s *span) registered() bool { return s.state == spanScanning || s.state == 
 // spanList holds spans that cover the watched range. Element 0 is the first in key order.
 type spanList struct {
 	all []span
-	// free has the indexes of unused elements. queue has those of the queued spans, oldest first; it may also name spans
-	// that have been joined since.
+	// free lists the indexes of unused elements. queue lists the indexes of the queued spans, oldest first; it may also
+	// name spans that have been joined since.
 	free, queue []int
-	// byID has the indexes of the registered spans, under the IDs of their registrations and companions.
+	// byID maps the IDs of registrations and companions to the indexes of their spans.
 	byID map[registrationID]int `fp:"-"`
 	// low is the lowest resolved timestamp, and atLow is the number of spans that have it. If atLow is 0, low is stale.
 	low   ports.Timestamp `fp:"-"`

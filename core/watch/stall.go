@@ -9,8 +9,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// stall is the state of the work for spans that do not advance. A search resolves the locks of dead clients, which a
-// store never does by itself, and proves how far a new scan resolves the spans.
+// stall is the state of the search for locks in spans whose resolved timestamps do not advance. The search resolves the
+// locks of dead clients, which a store never does by itself. It also finds the timestamp up to which a new scan
+// resolves the spans.
 //
 //	waiting ──a span is stalled──▶ fetching ──timestamp──▶ searching ──result──▶ waiting
 type stall struct {
@@ -18,7 +19,7 @@ type stall struct {
 	// backoff is the number of ticks until the next search may begin.
 	backoff uint8
 	search  search
-	// ranges has the runs of adjacent spans that the search covers, in key order.
+	// ranges lists the runs of adjacent spans that the search covers, in key order.
 	ranges []ports.KeyRange `fp:"shared"`
 	// blocker is a prewrite of the oldest live transaction that the last search has found, or zero.
 	blocker prewrite
@@ -33,12 +34,14 @@ const (
 )
 
 const (
-	// stallTicks is how long a span may stand still before a search. It exceeds the default TTL of a lock, and the age of
-	// resolved timestamps with API v2. It is also the interval at which a live transaction is checked.
+	// stallTicks is how long a span's resolved timestamp may stay unchanged before a search. It exceeds the default TTL of
+	// a lock, and the usual lag of resolved timestamps with API v2. It is also the interval at which a live blocking
+	// transaction is checked.
 	stallTicks = 4
-	// searchBackoff is the number of ticks between other searches. It exceeds the stores' default interval.
+	// searchBackoff is the number of ticks between searches, unless the same live transaction keeps blocking the watch. It
+	// exceeds the stores' default interval of resolved timestamps.
 	searchBackoff = 2
-	// maxProbedTxns limits the transactions whose prewrites are checked beside the blocker's.
+	// maxProbedTxns limits the number of other transactions that a search checks in addition to the blocker.
 	maxProbedTxns = 16
 )
 
@@ -51,7 +54,7 @@ func (w *Watch) isStalled(s *span) bool {
 	return s.interrupted || s.blocked || s.state == spanLive && s.idle > w.silenceLimit(s)
 }
 
-// stalledRanges returns the runs of stalled spans that are resolved up to less than a timestamp. It leaves out the
+// stalledRanges returns the runs of stalled spans whose resolved timestamps are less than below. It leaves out the
 // spans that are being located or scanned, whose result is still to come.
 func (w *Watch) stalledRanges(below ports.Timestamp) (ranges []ports.KeyRange) {
 	for _, s := range w.spans.inOrder() {
@@ -102,8 +105,9 @@ func (w *Watch) startSearch(env *sm.Env, now ports.Instant, maxTS ports.Timestam
 	w.onSearchState(out)
 }
 
-// probedPrewrites returns the single prewrites that a search checks while there is a blocker. With FirstCommit they
-// include one of each other transaction, since the commit of a dead client's lock ends the watch despite the blocker.
+// probedPrewrites returns the prewrites that a search checks one by one while a live transaction blocks the watch. The
+// first is the blocker's. With FirstCommit there is also one of each other transaction: resolving a dead client's lock
+// may commit it, which ends the watch despite the blocker.
 func (w *Watch) probedPrewrites() []prewrite {
 	if w.stall.blocker.startTS == 0 {
 		return nil
@@ -169,10 +173,10 @@ func covers(ranges []ports.KeyRange, r ports.KeyRange) bool {
 	return i >= 0 && (len(ranges[i].End) == 0 || len(r.End) > 0 && bytes.Compare(r.End, ranges[i].End) <= 0)
 }
 
-// rescan lets the next scan of stalled span i resolve it up to lockFree, and brings that scan about.
+// rescan registers stalled span i again, so that the new scan resolves it up to lockFree.
 //
 // If the store's resolved timestamp is blocked although the search has found no lock there, the store tracks a stale
-// lock (delegate.rs: sink_data). DeleteRange leaves those, and so does the rollback of a secondary whose start_ts
+// lock (delegate.rs: sink_data). DeleteRange leaves such locks, and so does the rollback of a secondary whose start_ts
 // equals a commit_ts of its key (txn/actions/check_txn_status.rs: make_rollback).
 func (w *Watch) rescan(i int, lockFree ports.Timestamp, out *sm.Effects) {
 	s := &w.spans.all[i]

@@ -18,9 +18,9 @@ const (
 	Changes Mode = iota
 	// FirstCommit ends the watch at the first commit that a store reports: see [Watch.Found]. There are no batches.
 	FirstCommit
-	// AfterSnapshot is like Changes, but starts at a new timestamp instead of [Spec].After. Two empty batches with that
-	// timestamp come first. The caller scans the snapshot after the first one. The second one confirms that GC had not
-	// passed the snapshot when the scan ended.
+	// AfterSnapshot is like Changes, but starts at a new timestamp instead of [Spec].After. It first yields two empty
+	// batches with that timestamp. The caller scans the snapshot between them. The second batch confirms that the GC safe
+	// point had not passed the snapshot when the scan ended.
 	AfterSnapshot
 )
 
@@ -35,7 +35,7 @@ func (m Mode) String() string {
 
 // Spec describes a watch.
 type Spec struct {
-	// Range has user keys. Its memory is borrowed until the machine is Done.
+	// Range is the watched range, in user keys. Its memory is borrowed until the machine is Done.
 	Range ports.KeyRange `fp:"shared"`
 	// After is the timestamp above which changes are reported.
 	After ports.Timestamp
@@ -47,13 +47,13 @@ type Spec struct {
 	Attributes      ports.Attributes
 }
 
-// Batch has the changes after the previous batch and up to Through, by commit_ts, start_ts and key.
+// Batch holds the changes after the previous batch and up to Through, ordered by commit_ts, start_ts and key.
 type Batch struct {
 	Changes []Change
 	Through ports.Timestamp
 }
 
-// Demand is the value of an EventLearn's fact. It says that the caller has processed its batch and waits for the next.
+// Demand requests the next batch: the caller has processed the previous one. It is sent as the value of an EventLearn.
 type Demand struct{}
 
 // Watch is the root machine of a watch. It runs in the background, so that its feeds are read while the caller
@@ -91,9 +91,9 @@ type Watch struct {
 	report  report `fp:"-"`
 }
 
-// caller is what the watch has handed to its caller.
+// caller records what the watch has handed to its caller.
 type caller struct {
-	// through is the Through of the last batch, and at is its time.
+	// through is the Through of the last batch, and at is when that batch was handed over.
 	through ports.Timestamp
 	at      ports.Instant
 	// waiting is set while the caller waits for a batch. Otherwise bytes is the size of the batch that it processes.
@@ -118,7 +118,7 @@ const (
 
 var watchStates = [...]string{"idle", "fetching", "snapshot", "checking", "following", "paused", "finished"}
 
-// The addresses of the children. Locator i has the hop hopLocators+i.
+// These hops identify the children in event tokens. Locator i has the hop hopLocators+i.
 const (
 	hopFetch = 1 + iota
 	hopSafePoint
@@ -132,7 +132,7 @@ const (
 	// emptyBatchGap is the minimum time before a batch without changes. It is below Tick, so that a resolved timestamp
 	// that arrives a little early is not held back.
 	emptyBatchGap = Tick * 3 / 4
-	// stepTimeout is the deadline of a child. The child is then started again.
+	// stepTimeout is the timeout of a child machine. A child that times out is started again.
 	stepTimeout = 10 * time.Second
 	// noLimit is the value of a ceiling or a checkpoint that does not hold the watch back.
 	noLimit = ports.MaxTimestamp
@@ -162,14 +162,14 @@ func (w *Watch) Through() ports.Timestamp { return w.caller.through }
 // Found returns the commit timestamp that has ended a watch with [FirstCommit], or 0.
 func (w *Watch) Found() ports.Timestamp { return w.caller.found }
 
-// Oversize returns the commit timestamp whose changes exceed the buffer, and the size that they had reached. It is
-// meaningful once the machine is Done with neither a failure nor [Watch.Found].
+// Oversize returns the commit timestamp whose changes exceed the buffer, and the size that they had reached. The result
+// is valid only if the machine is Done, has not failed, and [Watch.Found] returns 0.
 func (w *Watch) Oversize() (commitTS ports.Timestamp, size int) {
 	return w.buffer.ceiling + 1, w.buffer.oversize
 }
 
-// AheadOfPD reports whether PD has not reached the watch's start. The watch then fails with [sm.FailMisuse]. Any other
-// misuse concerns the range.
+// AheadOfPD reports whether the watch's start is later than PD's current timestamp. The watch then fails with
+// [sm.FailMisuse]. If it fails with that code for another reason, the range is invalid.
 func (w *Watch) AheadOfPD() bool { return w.clock.TS != 0 && w.spec.After > w.clock.TS }
 
 // Failure returns the reason why the watch has ended, or the zero Failure.
@@ -339,7 +339,8 @@ func (w *Watch) onTick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	w.tickStall(env, now, out)
 }
 
-// advance does all that the last event has made possible.
+// advance runs after each event. It checks the safe point, changes the state, yields a batch and starts locators, as
+// far as each is possible.
 func (w *Watch) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if w.state == watchFinished {
 		return
@@ -371,7 +372,8 @@ func (w *Watch) follow(from ports.Timestamp) {
 	w.spans.reset(w.spec.Range, from)
 }
 
-// resume continues above the ceiling, unless the next changes exceed the buffer.
+// resume registers the range again from the ceiling. It ends the watch instead if the changes of the next commit_ts
+// exceed the buffer.
 func (w *Watch) resume() {
 	if w.buffer.oversize > 0 {
 		w.state = watchFinished

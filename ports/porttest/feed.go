@@ -23,8 +23,8 @@ type FeedRig struct {
 	// Header addresses a region that Endpoint leads, and that contains every key with the prefix "porttest/". There are no
 	// such keys yet.
 	Header ports.Header
-	// Follower has another peer of that region, Foreign is a store of another cluster, and Unserved is a store without the
-	// service. Each is zero if the fixture has none.
+	// Follower is a store with a follower of that region, Foreign is a store of another cluster, and Unserved is a store
+	// that serves no change feeds. Each is zero if the fixture has none.
 	Follower, Foreign, Unserved ports.Endpoint
 	// Split splits the region. Crash breaks the store's connections. Close closes the adapter.
 	Split, Crash, Close func()
@@ -158,7 +158,7 @@ func (r *FeedRig) open(t *testing.T, to ports.Endpoint) *feedReader {
 	return f
 }
 
-// register registers a range of test keys, and overwrites the registration, which the feed has only borrowed.
+// register registers a range of test keys. It then overwrites the registration, to check that the feed has not kept it.
 func (f *feedReader) register(request uint64, from, to string, checkpoint ports.Timestamp) ports.FeedID {
 	region := f.rig.Header.Region
 	r := &ports.FeedRegistration{
@@ -412,12 +412,12 @@ func checkFeedRefused(t *testing.T, r *FeedRig) {
 	}
 }
 
-// feedEnds returns a test in which strike must end a feed that waits for its next message.
-func feedEnds(cause ports.CauseKind, strike func(*feedReader)) func(*testing.T, *FeedRig) {
+// feedEnds returns a test that injects a fault while a feed waits for its next message. The feed must end with cause.
+func feedEnds(cause ports.CauseKind, inject func(*feedReader)) func(*testing.T, *FeedRig) {
 	return func(t *testing.T, r *FeedRig) {
 		f, _ := r.follow(t)
 		f.ask()
-		strike(f)
+		inject(f)
 		f.expectEnd(cause)
 	}
 }

@@ -71,8 +71,8 @@ type mutator struct {
 	target, n int
 	changed   string
 	problems  []string
-	// sizes has an entry for each value, in the order of visits, and next is the index of the next value. The first pass
-	// fills it in, so that later passes skip the values that do not contain the target.
+	// sizes lists the size of each value, in the order of visits, and next is the index of the next value. The first pass
+	// fills in sizes, so that later passes skip the values that do not contain the target.
 	sizes []valueSize
 	next  int
 }
