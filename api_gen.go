@@ -98,7 +98,7 @@ import (
 //
 //	func (*Client) Follow(ctx context.Context, r KeyRange, after Timestamp, opts ...WatchOption) iter.Seq2[WatchBatch, error]
 //
-// [app.Client.Follow] yields what keeps a copy of r current.
+// [app.Client.Follow] yields the batches that keep a copy of r current.
 //
 //	func (*Client) WaitForChange(ctx context.Context, r KeyRange, after Timestamp) (Timestamp, error)
 //
@@ -330,11 +330,11 @@ func WithEmptyValues() ClientOption { return app.WithEmptyValues() }
 // Further requests wait in the client: those with [HighPriority] first, those with
 // [LowPriority] last, and otherwise in the order of their arrival. A request whose call is
 // cancelled or reaches its deadline meanwhile is certainly not sent, and
-// [app.Error.Awaited] names the store. A read that other replicas may serve tries the next
-// of them when it has waited for the timeout of an attempt. Hooks and [Cost] see the wait
-// as a pause with the reason "storeLimit".
+// [app.Error.Awaited] names the store. A replica read tries the next replica when it has
+// waited for the timeout of one attempt. Hooks and [Cost] see the wait as a pause with the
+// reason "storeLimit".
 //
-// If a queue has not moved for a second, or a caller gives up in it, the client checks
+// If a queue has not moved for a second, or a call times out in it, the client checks
 // whether the region's leader has moved; the call keeps its place meanwhile. A commit
 // sends its other prewrites only after that of its primary key.
 //
@@ -746,10 +746,10 @@ type Savepoint = app.Savepoint
 type TxnOption = app.TxnOption
 
 // Serializable makes a transaction behave as if it had run alone, at one instant between
-// its start and the end of its commit. It prevents write skew and phantoms. A whole
-// history is serializable only if all its writers use the option or read nothing: a
-// transaction without it can still act on a stale read. [WithTxnDefaults] sets it for a
-// client; no transaction of that client can opt out.
+// its start and the end of its commit. It prevents write skew and phantoms. Transactions
+// are serializable as a whole only if every one that both reads and writes uses the
+// option: a transaction without it can still act on a stale read. [WithTxnDefaults] sets
+// it for a client; no transaction of that client can opt out.
 //
 // The commit locks the written keys, gets its timestamp, and reads everything again at
 // that timestamp: keys, absent keys, and ranges as far as the application has consumed
@@ -757,22 +757,22 @@ type TxnOption = app.TxnOption
 // commit fails with [ErrConflict], and [app.Client.Update] retries. [app.Error.Key] or
 // [app.Error.Range] names the read. A read counts even after a rollback to a savepoint or
 // the retry of a [app.Txn.Statement]. A statement that is retried because a read has
-// changed therefore fails the commit; use [app.Txn.GetForUpdate] in it. An entry that is
-// marked [app.Unchanged] or [app.Fresh], and that the commit omits, counts as a read of
-// what it claims.
+// changed therefore fails the commit; use [app.Txn.GetForUpdate] in it. An entry that the
+// commit omits because it is marked [app.Unchanged] or [app.Fresh] counts as a read that
+// has returned the entry.
 //
 // The price is a two-phase commit and one more round of parallel reads, during which
 // readers of the written keys wait. Keys that the transaction also writes or locks
-// exclusively are not read again. If it has read no others, it commits like any
-// transaction. One without writes and locks has run at its start timestamp, and its commit
-// sends nothing, unless it is [Pessimistic] and has made a lock call or run a Statement.
-// Every commit that sends requests fails with [ErrTooLarge], before it prewrites, if the
-// transaction has made more than [MaxSerializableReads] reads.
+// exclusively are not read again. If it has read no other keys, it commits like any
+// transaction. A transaction without writes and locks is serialized at its start
+// timestamp, and its commit sends nothing. The exception is a [Pessimistic] transaction
+// that has made a lock call or run a Statement. After more than [MaxSerializableReads]
+// reads, a commit that would send requests fails with [ErrTooLarge] instead.
 //
 // A Pessimistic transaction can see a state that never existed, because a lock call reads
 // newer data than earlier reads. Update validates such reads before it returns its
 // function's error, or the commit's [ErrKeyExists] or [ErrAssertion]. After
-// [app.Client.Begin], only a successful commit proves them.
+// [app.Client.Begin], only a successful commit proves that the reads were consistent.
 //
 // Writers do not wait for a transaction that has only read their keys, so quick writers
 // can starve a slow transaction. Such a transaction should be Pessimistic, and read the
@@ -783,9 +783,9 @@ type TxnOption = app.TxnOption
 // snapshots are not part of the transaction.
 func Serializable() TxnOption { return app.Serializable() }
 
-// MaxSerializableReads is the number of reads that a [Serializable] transaction may make,
-// unless its commit sends nothing. Each distinct key counts as one read, and so does each
-// scan, however long it is.
+// MaxSerializableReads limits the number of reads of a [Serializable] transaction whose
+// commit sends requests. Each distinct key counts as one read, and so does each scan,
+// however long it is.
 const MaxSerializableReads = app.MaxSerializableReads
 
 // CacheTxnReads makes a transaction read each key from the stores only once, as
@@ -1064,9 +1064,9 @@ func OnlyIfExists() LockOption { return app.OnlyIfExists() }
 // The stores require the transaction's primary to have an exclusive lock. If the
 // transaction has no exclusive lock yet, the call locks the first key that the transaction
 // has written; if the transaction has written nothing, the call fails with [ErrMisuse].
-// With [app.LockAt], a conflict of that key is left to the call that locks it by name, or
-// to the commit. The transaction uses two-phase commit. Before TiKV 8.5.6 the call fails
-// with [ErrUnsupported].
+// With [app.LockAt], the call does not report a conflict on that written key: a later Lock
+// of the key reports it, or else the commit. The transaction uses two-phase commit. Before
+// TiKV 8.5.6 the call fails with [ErrUnsupported].
 func Shared() LockOption { return app.Shared() }
 
 // ---- Snapshots and replica reads ----
@@ -1390,14 +1390,15 @@ type Iterator = app.Iterator
 // [app.WatchBatch] is declared as:
 //
 //	type WatchBatch struct {
-//		// Changes are ordered by commit timestamp, transaction and key. No commit timestamp is
-//		// divided between batches, so a batch has whole transactions, as far as they lie in the
-//		// watched range. The caller owns their memory.
+//		// Changes are ordered by commit timestamp, transaction and key. The changes of one commit
+//		// timestamp are never split between batches, so a batch holds whole transactions, as far
+//		// as they lie in the watched range. The caller owns their memory.
 //		Changes []Change
 //		// Through is the timestamp up to which all changes have been yielded. Pass it to Watch to
-//		// resume. From Follow it is 0 while the copy is incomplete.
+//		// resume. Follow leaves it 0 until the last batch of a snapshot.
 //		Through Timestamp
-//		// Reset comes only from Follow: empty the copy before you apply this batch.
+//		// Reset marks the first batch of a snapshot from Follow. Empty your copy of the range
+//		// before you apply this batch.
 //		Reset bool
 //	}
 type WatchBatch = app.WatchBatch
@@ -1413,13 +1414,13 @@ type Change = app.Change
 type WatchOption = app.WatchOption
 
 // WatchBuffer limits the memory of a watch, in bytes, including the batch that its loop is
-// processing. A change counts with its key, its value, its previous value and 128 bytes.
-// The allocator's rounding can add a quarter. Messages in transit are not counted: they
-// have up to 20 MiB, unless one change is larger. When the buffer is full, the watch drops
-// its newest changes and has the stores scan for them again, so a backlog of n buffers
-// costs about n scans of the range. If the changes of one commit timestamp exceed the
-// buffer, the watch ends with [ErrTooLarge] after all earlier changes. A size below 1 KiB
-// causes [ErrMisuse].
+// processing. The size of a change is that of its key, its value and its previous value,
+// plus 128 bytes. The allocator's rounding can add a quarter. Messages in transit are not
+// counted: they take up to 20 MiB, unless one change is larger. When the buffer is full,
+// the watch drops its newest changes, and the stores later scan for them again. A backlog
+// of n times the buffer therefore costs about n scans of the range. If the changes of one
+// commit timestamp exceed the buffer, the watch ends with [ErrTooLarge] after all earlier
+// changes. A size below 1 KiB causes [ErrMisuse].
 func WatchBuffer(size int) WatchOption { return app.WatchBuffer(size) }
 
 // DefaultWatchBuffer is the default of [WatchBuffer], 64 MiB.
@@ -1430,7 +1431,7 @@ const DefaultWatchBuffer = app.DefaultWatchBuffer
 // fits. The stores still read and send them.
 func WithoutPrevious() WatchOption { return app.WithoutPrevious() }
 
-// SingleKey returns the range that has only the given key.
+// SingleKey returns the range that contains only the given key.
 func SingleKey(key []byte) KeyRange { return app.SingleKey(key) }
 
 // WatchHook follows the progress and the lag of each [app.Client.Watch].
@@ -1465,9 +1466,9 @@ type WatchHook = app.WatchHook
 //		Changes, Registrations int
 //		// Ended is true in the last report.
 //		Ended bool
-//		// Waiting says in words what a watch waits for that has not moved for 15 s, or for 45 s if
-//		// only a store's next resolved timestamp is missing. A snapshot is reported after 30 s.
-//		// Otherwise it is empty. It contains no keys.
+//		// Waiting describes what a stalled watch waits for, and is empty otherwise. A watch counts
+//		// as stalled after 15 s without progress. The limit is 45 s if it only waits for a store's
+//		// next resolved timestamp, and 30 s during a snapshot. The text contains no keys.
 //		Waiting string
 //	}
 type WatchProgress = app.WatchProgress
@@ -1652,16 +1653,16 @@ type Checksum = app.Checksum
 //		// "value", "range", "limit", "timestamp", …
 //		Argument string
 //		// Size and Limit are set for ErrTooLarge, in bytes. Limit is 0 if TiKV enforced the limit
-//		// without reporting it. For the argument "reads" they count reads, and Size is Limit + 1;
-//		// see MaxSerializableReads.
+//		// without reporting it. If Argument is "reads", they count reads instead, and Size is
+//		// Limit + 1; see MaxSerializableReads.
 //		Size, Limit int
 //
 //		// Key is the key on which a transaction failed (ErrConflict, ErrKeyExists), nil when TiKV
 //		// did not name it. It never appears in the text.
 //		Key []byte
 //		// Range is set for the ErrConflict of a Serializable transaction if the result of a scan
-//		// has changed. It is the part of the scanned range that has the change. It never appears
-//		// in the text.
+//		// has changed. It is the part of the scanned range in which the change lies. It never
+//		// appears in the text.
 //		Range *KeyRange
 //		// Value is the last value that the transaction has written, or has tried to insert, for
 //		// the Key of an ErrKeyExists. It is set also if the transaction has deleted the key again,
@@ -1672,16 +1673,16 @@ type Checksum = app.Checksum
 //		// ConflictCommitTS are the start and commit timestamps of the conflicting transaction.
 //		StartTS, ConflictTS, ConflictCommitTS Timestamp
 //		// CommitTS is set for the ErrTooLarge of a watch. It is the commit timestamp whose changes
-//		// exceed the buffer. Size is then only what they had reached when the watch gave up.
+//		// exceed the buffer. Size is then a lower bound of their size.
 //		CommitTS Timestamp
 //		// WaitChain is the deadlock cycle, for ErrDeadlock.
 //		WaitChain []Wait
 //		// CallOnly is set for ErrDeadlock if the cycle waits for a lock that the failed call, or
 //		// its Txn.Statement, has taken and now releases. Repeating that call or statement can then
 //		// succeed. Otherwise the cycle waits for an earlier lock, and ends only with the
-//		// transaction. For ErrConflict it is set if the failed lock call has LockAt or follows
-//		// Txn.Advance, is outside a Statement, and the transaction can still commit. The call can
-//		// then succeed with a newer LockAt, or after another Advance.
+//		// transaction. For ErrConflict it is set if the failed lock call can succeed with a newer
+//		// LockAt, or after another Txn.Advance. That requires a call outside a Statement that has
+//		// used LockAt or followed Advance, and a transaction that can still commit.
 //		CallOnly bool
 //		// Keys has the outcome for each key of a raw batch, in key order.
 //		Keys []KeyOutcome
@@ -1703,8 +1704,8 @@ type Checksum = app.Checksum
 //		Detail string
 //
 //		// Err is the context's cause, or the error of an adapter or an AdmitHook, or nil. If a
-//		// call has retried until its time ran out, and has written nothing, Err also has the error
-//		// that caused the last retry. Key and Range are then those of that error.
+//		// call has retried until its deadline and has written nothing, Err also wraps the error
+//		// that caused the last retry, and Key and Range come from that error.
 //		Err error
 //	}
 //
@@ -1829,7 +1830,8 @@ const (
 // ([ErrUnavailable]), provided that nothing was applied. It is false if the outcome is
 // unknown, because a retry could apply the write twice.
 //
-// It is false for the [ErrTooOld] of a watch, whose position stays too old.
+// It is false for the [ErrTooOld] of a watch, because a retry from the same position would
+// fail again.
 func Retryable(err error) bool { return app.Retryable(err) }
 
 // Outcome says whether a write took effect.

@@ -50,14 +50,15 @@ func (a Access) RawProbe(opts ...RawOption) *Raw {
 	return view
 }
 
-// GivenLimits returns the limits of [WithLimits], in which a default is 0.
+// GivenLimits returns the limits as they were passed to [WithLimits]. A limit that was left at its default is 0.
 func (a Access) GivenLimits() Limits { return a.snapshot.client.settings.givenLimits }
 
 // AllowsEmptyValues reports whether the client has [WithEmptyValues].
 func (a Access) AllowsEmptyValues() bool { return a.snapshot.client.settings.emptyValues }
 
-// ForeignTxn returns the option of a transaction that writes pairs of other clients: it has the given limits, and
-// accepts empty values. After [Pipelined], it also overrides the client's defaults that exclude that option.
+// ForeignTxn returns an option for a transaction that writes pairs which other clients have created, such as those of a
+// dump. The transaction gets the given limits, and accepts empty values. If the option follows [Pipelined], it also
+// switches off [Serializable] and [Pessimistic], which the client's defaults may have set.
 func (a Access) ForeignTxn(l Limits) TxnOption { return foreignTxn(l) }
 
 type foreignTxn Limits
@@ -70,7 +71,8 @@ func (o foreignTxn) applyTxn(t *Txn) {
 	}
 }
 
-// ForeignRaw returns a raw view for pairs of other clients. It accepts the empty key, and has no size limits.
+// ForeignRaw returns a raw view for pairs which other clients have created. It accepts the empty key, and has no size
+// limits.
 func (a Access) ForeignRaw(opts ...RawOption) *Raw {
 	view := a.snapshot.client.Raw(opts...)
 	view.settings.anyPair = true

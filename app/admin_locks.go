@@ -99,8 +99,8 @@ func (a *Admin) Versions(ctx context.Context, k []byte) (_ []Version, err error)
 	return a.versions(ctx, op, k, true)
 }
 
-// versions reads the versions of a key. Without exact, a version may have a long value in place of an empty one; see
-// hasEmptyValue.
+// versions reads the versions of a key. With exact it checks each long value with hasEmptyValue. Without exact, a
+// version whose value is empty may show an overwritten long value instead.
 func (a *Admin) versions(ctx context.Context, op string, k []byte, exact bool) ([]Version, error) {
 	var info ports.MvccInfo
 	spec := admin.InspectSpec{Verb: ports.VerbMvccGetByKey, Range: KeyRange{Start: k, End: key.Next(k)}}
@@ -137,9 +137,10 @@ func (a *Admin) versions(ctx context.Context, op string, k []byte, exact bool) (
 	return versions, nil
 }
 
-// hasEmptyValue reports whether the version of a key with a commit_ts is empty. The key's MVCC records cannot tell:
-// they show an empty short value like none (tikv: src/storage/types.rs, into_proto), and a pipelined transaction that
-// overwrites its long value with a short one leaves the long one in place (txn/actions/prewrite.rs: write_lock).
+// hasEmptyValue reports whether the version of a key at commit timestamp ts has an empty value. The key's MVCC records
+// cannot tell, for two reasons. They do not distinguish an empty short value from a missing one (tikv:
+// src/storage/types.rs, into_proto). And a pipelined transaction that overwrites its long value with a short one leaves
+// the long one in place (txn/actions/prewrite.rs: write_lock).
 func (a *Admin) hasEmptyValue(ctx context.Context, op string, k []byte, ts ports.Timestamp) (empty bool, err error) {
 	spec := admin.InspectSpec{Verb: ports.VerbGet, Range: KeyRange{Start: k, End: key.Next(k)}, MaxTS: ts}
 	err = a.inspect(ctx, op, spec, func(m *admin.Inspect) { empty = m.EmptyValue() })

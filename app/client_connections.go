@@ -108,7 +108,7 @@ func (s *clientSettings) applyPD(op string) error {
 	case p != nil && p.keys.Empty():
 		return misuse(op, "WithPreload", "the range has no keys")
 	case p != nil && p.every != 0 && p.every < minPreloadInterval:
-		return misuse(op, "WithPreload", "the pause is neither 0 nor at least a second")
+		return misuse(op, "WithPreload", "the pause must be 0, or at least a second")
 	}
 	k := &s.knobs
 	k.PDTimeout, k.ClockInterval = cmp.Or(o.Timeout, k.PDTimeout), cmp.Or(o.ClockInterval, k.ClockInterval)
@@ -146,10 +146,10 @@ func (c *Client) driverKnobs() sm.Knobs {
 //
 // Further requests wait in the client: those with [HighPriority] first, those with [LowPriority] last, and otherwise in
 // the order of their arrival. A request whose call is cancelled or reaches its deadline meanwhile is certainly not
-// sent, and [Error.Awaited] names the store. A read that other replicas may serve tries the next of them when it has
-// waited for the timeout of an attempt. Hooks and [Cost] see the wait as a pause with the reason "storeLimit".
+// sent, and [Error.Awaited] names the store. A replica read tries the next replica when it has waited for the timeout
+// of one attempt. Hooks and [Cost] see the wait as a pause with the reason "storeLimit".
 //
-// If a queue has not moved for a second, or a caller gives up in it, the client checks whether the region's leader has
+// If a queue has not moved for a second, or a call times out in it, the client checks whether the region's leader has
 // moved; the call keeps its place meanwhile. A commit sends its other prewrites only after that of its primary key.
 //
 // These requests neither wait nor count, so that a full store cannot keep a transaction from finishing: the commits of

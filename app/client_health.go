@@ -13,10 +13,10 @@ import (
 )
 
 // Ping checks that the cluster is reachable: PD returns a timestamp and the list of stores, and at least one store
-// passes a health check. It does not retry, so it returns within seconds; only a connection that is still being set up
-// gets up to ten. On failure it returns an [ErrUnavailable] that says which server did not respond, and why;
-// [Error.Last] lists the stores that were tried. It reads and writes no data. Other calls retry for longer, so they can
-// succeed although Ping has just failed.
+// passes a health check. It does not retry, so it returns within seconds; it waits up to 10 s only for a connection
+// that is still being set up. On failure it returns an [ErrUnavailable] that says which server did not respond, and
+// why; [Error.Last] lists the stores that were tried. It reads and writes no data. Other calls retry for longer, so
+// they can succeed although Ping has just failed.
 func (c *Client) Ping(ctx context.Context) (err error) {
 	const op = "ping"
 	defer c.observe(&ctx, &err, op, 0, nil).end(&err)

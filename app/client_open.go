@@ -161,7 +161,7 @@ func (o *dialerOption) DialContext(ctx context.Context, _, address string) (net.
 	return o.dial(ctx, address)
 }
 
-// DialOptions are settings for the connections to stores and to PD, in types that only the [Dial] function knows.
+// DialOptions holds settings for the connections to stores and to PD. The [Dial] function defines their types.
 type DialOptions struct{ Stores, PD any }
 
 // WithDialOptions passes settings to the [Dial] function. For tikvx.Open, each field is nil or a []grpc.DialOption,

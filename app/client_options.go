@@ -254,7 +254,7 @@ type clientSettings struct {
 	hooks       []Hook
 	// witnesses are the hooks of checkers, which get the reads of serializable transactions.
 	witnesses []serial.Witness
-	// readWitness is the hook of a checker that follows the reads of all transactions, or nil.
+	// readWitness is the hook of a checker that records the reads of all transactions, or nil.
 	readWitness record.Witness
 	// recorder is nil without a flight recorder.
 	recorder *recorderOption
@@ -349,7 +349,8 @@ type readSettings struct {
 	cached bool
 	// replicaRead is set if an option has chosen a replica read policy.
 	replicaRead bool
-	// ofSerializable is set in the snapshot of a serializable transaction, which rejects all reads.
+	// ofSerializable is set if [Txn.Snapshot] of a serializable transaction has created the snapshot. Such a snapshot
+	// rejects all reads.
 	ofSerializable bool
 	// replicas holds the replica options, or nil if there are none. It is a pointer so that snapshots stay comparable.
 	replicas *ports.Replicas

@@ -150,15 +150,15 @@ type Error struct {
 	// Argument names the offending argument for ErrMisuse and ErrTooLarge: "context", "key", "value", "range", "limit",
 	// "timestamp", …
 	Argument string
-	// Size and Limit are set for ErrTooLarge, in bytes. Limit is 0 if TiKV enforced the limit without reporting it.
-	// For the argument "reads" they count reads, and Size is Limit + 1; see [MaxSerializableReads].
+	// Size and Limit are set for ErrTooLarge, in bytes. Limit is 0 if TiKV enforced the limit without reporting it. If
+	// Argument is "reads", they count reads instead, and Size is Limit + 1; see [MaxSerializableReads].
 	Size, Limit int
 
 	// Key is the key on which a transaction failed (ErrConflict, ErrKeyExists),
 	// nil when TiKV did not name it. It never appears in the text.
 	Key []byte
 	// Range is set for the ErrConflict of a [Serializable] transaction if the result of a scan has changed. It is the part
-	// of the scanned range that has the change. It never appears in the text.
+	// of the scanned range in which the change lies. It never appears in the text.
 	Range *KeyRange
 	// Value is the last value that the transaction has written, or has tried to insert, for the Key of an ErrKeyExists. It
 	// is set also if the transaction has deleted the key again, unless all such values together exceed [Limits].Txn (1 MiB
@@ -168,15 +168,15 @@ type Error struct {
 	// commit timestamps of the conflicting transaction.
 	StartTS, ConflictTS, ConflictCommitTS ports.Timestamp
 	// CommitTS is set for the ErrTooLarge of a watch. It is the commit timestamp whose changes exceed the buffer. Size is
-	// then only what they had reached when the watch gave up.
+	// then a lower bound of their size.
 	CommitTS ports.Timestamp
 	// WaitChain is the deadlock cycle, for ErrDeadlock.
 	WaitChain []Wait
 	// CallOnly is set for ErrDeadlock if the cycle waits for a lock that the failed call, or its [Txn.Statement], has
 	// taken and now releases. Repeating that call or statement can then succeed. Otherwise the cycle waits for an earlier
-	// lock, and ends only with the transaction. For ErrConflict it is set if the failed lock call has [LockAt] or follows
-	// [Txn.Advance], is outside a Statement, and the transaction can still commit. The call can then succeed with a newer
-	// LockAt, or after another Advance.
+	// lock, and ends only with the transaction. For ErrConflict it is set if the failed lock call can succeed with a newer
+	// [LockAt], or after another [Txn.Advance]. That requires a call outside a Statement that has used LockAt or followed
+	// Advance, and a transaction that can still commit.
 	CallOnly bool
 	// Keys has the outcome for each key of a raw batch, in key order.
 	Keys []KeyOutcome
@@ -197,8 +197,8 @@ type Error struct {
 	Detail string
 
 	// Err is the context's cause, or the error of an adapter or an [AdmitHook], or nil. If a call has retried until its
-	// time ran out, and has written nothing, Err also has the error that caused the last retry. Key and Range are then
-	// those of that error.
+	// deadline and has written nothing, Err also wraps the error that caused the last retry, and Key and Range come from
+	// that error.
 	Err error
 
 	// primary is the primary key of the transaction StartTS, if its outcome is Unknown. keyspace names its keyspace.
@@ -438,7 +438,7 @@ func joinedOutcome(errs []error) Outcome {
 // returned err. This is true after a conflict or an outage ([ErrUnavailable]), provided that nothing was applied. It is
 // false if the outcome is unknown, because a retry could apply the write twice.
 //
-// It is false for the [ErrTooOld] of a watch, whose position stays too old.
+// It is false for the [ErrTooOld] of a watch, because a retry from the same position would fail again.
 func Retryable(err error) bool {
 	var e *Error
 	return errors.As(err, &e) && e.Code.transient() && !e.permanent && OutcomeOf(err) == NotApplied

@@ -34,9 +34,9 @@ func withCause(err, last error) error {
 	return err
 }
 
-// withRetries is withRuns and withCause for an error that the application's function has returned, and may share. That
-// error is not modified: the result wraps it. An error of the application's own type is returned as it is, because
-// callers may assert its type. An error that has ended a nested retry loop keeps that loop's count.
+// withRetries applies withRuns and withCause to an error that the application's function has returned. The application
+// may share that error, so it is wrapped and not modified. An error of the application's own type is returned as it is,
+// because callers may assert its type. An error from a nested retry loop keeps that loop's count.
 func withRetries(err error, runs int, last error) error {
 	if OutcomeOf(err) != NotApplied {
 		return err
@@ -52,7 +52,7 @@ func withRetries(err error, runs int, last error) error {
 	return err
 }
 
-// interrupted reports whether err is the error of a call that a deadline or its context has ended.
+// interrupted reports whether err means that a call has timed out or was cancelled.
 func interrupted(err error) bool {
 	var e *Error
 	return errors.As(err, &e) && (e.timedOut || e.Code == ErrCancelled)

@@ -112,7 +112,7 @@ type hooksOption []Hook
 
 func (o hooksOption) applyClient(s *clientSettings) {
 	for _, h := range o {
-		switch w := h.(type) { // a witness follows no call, so calls need not be measured for it
+		switch w := h.(type) { // a witness does not observe calls, so calls need not be measured for it
 		case serial.Witness:
 			s.witnesses = append(s.witnesses, w)
 		case record.Witness:

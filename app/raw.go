@@ -38,7 +38,7 @@ type rawSettings struct {
 	cost *callSettings
 	// isProbe is set for the view of [Access.RawProbe].
 	isProbe bool
-	// anyPair is set for the view of [Access.ForeignRaw].
+	// anyPair disables the checks of keys and values; see [Access.ForeignRaw].
 	anyPair bool
 }
 

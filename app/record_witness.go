@@ -57,15 +57,15 @@ func (s *Snapshot) witnessVersions(keys [][]byte, versions []Version, err error)
 	s.witnessPairs(keys, pairs, err)
 }
 
-// witness makes a scan that merges the writes in own add its results to reads, which may be nil.
+// witness makes the scan add its results to reads, which may be nil. own holds the transaction's writes.
 func (s *scan) witness(reads *record.Reads, own buffer.View) {
 	if reads != nil {
 		s.witnessed = reads.Scan(s.settings.keyRange, own, s.settings.reverse, s.settings.sampleStep > 1)
 	}
 }
 
-// witnessCommit ends the recording when a commit begins. It adds the reads for which the write buffer and the
-// assertions stand without writing their keys.
+// witnessCommit ends the recording when a commit begins. It first adds the implied reads: the entries of the write
+// buffer that the commit only checks or omits, and strict assertions.
 func (t *Txn) witnessCommit() {
 	reads := t.witnessed
 	if reads == nil {

@@ -120,9 +120,9 @@ type scan struct {
 	unrecorded *ports.KeyRange
 	// pageBuf is the previous page's slice, which the next page reuses.
 	pageBuf []ports.KV
-	// txn is the pager of a transaction's scan, through which all its pairs pass. It is nil in other scans.
+	// txn is set in a transaction's scan, and sees all its pages and pairs. It is nil in other scans.
 	txn *txnScan
-	// witnessed lists the results for a [record.Witness]. It is nil unless one follows the scan's transaction.
+	// witnessed lists the results for a [record.Witness]. It is nil unless a witness records the scan's transaction.
 	witnessed *record.Scan
 	// client is set for an [Iterator], which reports each page as a separate call to hooks and to cost. It is nil for a
 	// loop, which is reported as one call.

@@ -24,7 +24,7 @@ type Snapshot struct {
 	options readSettings
 	// cache is nil without [CacheReads].
 	cache *readCache
-	// witnessed is that of the transaction, in the result of [Txn.Snapshot].
+	// witnessed lists the reads for a [record.Witness]. [Txn.Snapshot] copies it from the transaction.
 	witnessed *record.Reads
 }
 
@@ -336,7 +336,7 @@ func (s *Snapshot) page(ctx context.Context, sc *scan, limit int) ([]ports.KV, e
 func (s *Snapshot) checkTS(op string, multiKey bool) error {
 	switch {
 	case s.options.ofSerializable:
-		return misuse(op, "snapshot", "of a Serializable transaction, whose commit could not repeat the read")
+		return misuse(op, "snapshot", "belongs to a Serializable transaction, whose commit could not validate the read")
 	case multiKey && s.ts == ports.MaxTimestamp:
 		return misuse(op, "timestamp", "only Get reads at ports.MaxTimestamp; db.Snapshot returns a snapshot of the present")
 	case s.ts == ports.MaxTimestamp && s.options.replicaOptions().Stale:

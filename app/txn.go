@@ -25,15 +25,15 @@ type Txn struct {
 	startTS  ports.Timestamp
 	began    ports.Instant
 	guard    useGuard
-	// locks is nil unless the transaction is pessimistic. hasLocks is set after it, for scans: they run outside the guard
-	// between two pages, while Configure may set locks.
+	// locks is nil unless the transaction is pessimistic. hasLocks is set once locks is. Scans read hasLocks, because they
+	// run outside the guard between two pages, when Configure may be setting locks.
 	locks    *txnLocks
 	hasLocks atomic.Bool
 	// checks is nil until it is first needed.
 	checks *commitChecks
 	// reads is nil unless the transaction is serializable.
 	reads *readLog
-	// witnessed lists the reads for a [record.Witness]. It is nil unless one follows the transaction.
+	// witnessed lists the reads for a [record.Witness]. It is nil unless a witness records the transaction.
 	witnessed *record.Reads
 	// retry is set when a lock request or a flush has failed with an error after which Update retries the transaction.
 	retry *retryCause

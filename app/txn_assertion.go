@@ -98,8 +98,8 @@ type commitChecks struct {
 	// that [Txn.ID] has chosen, or nil.
 	locked  buffer.Buffer
 	primary []byte
-	// entryReads has the reads for which an optimistic transaction's omitted entries stand. It needs them if it becomes
-	// pessimistic.
+	// entryReads holds the reads that an optimistic transaction's Unchanged and Fresh marks imply. The transaction needs
+	// them if it becomes pessimistic.
 	entryReads pessimistic.EntryReads
 }
 

@@ -27,9 +27,9 @@ const (
 	// Unchanged says that the entry equals the stored version. Reads see the entry, but the commit does not write it, and
 	// checks the key for conflicts only if it is locked. An inserted key cannot have this mark.
 	//
-	// Unless the key is locked, the entry hides later changes by other transactions, also after [Txn.Advance]. If a
-	// [Pessimistic] transaction later locks or writes a key whose change was hidden, that lock call or the commit aborts
-	// the transaction with [ErrTxnAborted]. Lock the key to prevent this.
+	// Unless the key is locked, the entry hides later changes by other transactions, also after [Txn.Advance]. If the
+	// entry has hidden a change, and a [Pessimistic] transaction later locks or writes the key, that lock call or the
+	// commit fails with [ErrTxnAborted]. To prevent this, lock the key before you mark it.
 	Unchanged = Marks(buffer.Unchanged)
 	// Fresh says that the key did not exist before the transaction. If its last write is a deletion, the commit treats it
 	// as Unchanged. The client does not verify the mark. It does not cancel the check of [Txn.Insert].

@@ -94,7 +94,7 @@ func (t *Txn) Advance(ctx context.Context) (_ ports.Timestamp, err error) {
 // transaction's changes, and stays usable after the transaction has finished.
 //
 // The call counts as a read without a lock: see [Txn.Lock]. If it runs concurrently with a write, the snapshot's reads
-// fail with [ErrMisuse]. So do those of a [Serializable] transaction's snapshot, whose timestamp is 0.
+// fail with [ErrMisuse]. In a [Serializable] transaction they always do, and the snapshot's timestamp is 0.
 func (t *Txn) Snapshot(opts ...SnapshotOption) *Snapshot {
 	s := Snapshot{client: t.snapshot.client, options: t.snapshot.options, witnessed: t.witnessed}
 	if t.isSerializable() {

@@ -47,7 +47,7 @@ type flusher struct {
 	// flushed counts the buffers whose keys are all locked on the stores. extent has their key range and the primary.
 	flushed uint64
 	extent  txn.Flushed
-	// emptyValues is set if these buffers may have an empty value.
+	// emptyValues is set if the flushed writes may include the put of an empty value.
 	emptyValues bool
 	// failure is the reason why the transaction cannot commit, and err is the error that calls return for it.
 	failure sm.Failure

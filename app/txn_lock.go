@@ -44,8 +44,8 @@ type Locked struct {
 //   - the transaction holds other locks, and the call is [Shared], is part of a [Txn.Statement], or finds that its
 //     queue has not moved for 100 ms.
 //
-// A call that locks the newest version is overtaken at most twice by writers that are nearer to the store. It then
-// requests the keys that have changed one at a time, with fair locking. [Shared] locks have no such protection.
+// Writers with a lower latency to the store can overtake a call that locks the newest version at most twice. The call
+// then requests the changed keys one at a time, with fair locking. [Shared] locks have no such protection.
 //
 // Whenever a key is released, each queue and each call that waits at the store sends a request. Lock a key that
 // hundreds of transactions contend for in a separate call, before other keys.
@@ -178,8 +178,9 @@ func (onlyIfExists) applyLock(s *lockSettings) { s.Values, s.OnlyIfExists = true
 //
 // The stores require the transaction's primary to have an exclusive lock. If the transaction has no exclusive lock yet,
 // the call locks the first key that the transaction has written; if the transaction has written nothing, the call fails
-// with [ErrMisuse]. With [LockAt], a conflict of that key is left to the call that locks it by name, or to the commit.
-// The transaction uses two-phase commit. Before TiKV 8.5.6 the call fails with [ErrUnsupported].
+// with [ErrMisuse]. With [LockAt], the call does not report a conflict on that written key: a later Lock of the key
+// reports it, or else the commit. The transaction uses two-phase commit. Before TiKV 8.5.6 the call fails with
+// [ErrUnsupported].
 func Shared() LockOption { return shared{} }
 
 type shared struct{}

@@ -150,9 +150,9 @@ func (allowDiskFull) applyTxn(t *Txn) { t.snapshot.options.attributes.AllowedOnA
 //
 // [TwoPhaseOnly], [CausalConsistency], [SplitLargeWrites] and [ReportCommit] are always allowed. The priorities,
 // [ResourceGroup], [Unlimited], [ResourceTag], [TxnSource] and [AllowDiskFull] are allowed unless the transaction is
-// pessimistic already. [Pessimistic] is allowed until the first call of [Txn.Lock] or [Txn.ID], or an assertion. The
-// transaction then counts as one that has read, and its open scans and marked entries follow the pessimistic rules. A
-// [Pipelined] transaction allows none.
+// already pessimistic. [Pessimistic] is allowed until the first assertion, or the first call of [Txn.Lock] or [Txn.ID].
+// Lock then treats the transaction as if it had read without a lock, and open scans and marked entries follow the rules
+// of pessimistic transactions. A [Pipelined] transaction allows no option.
 func (t *Txn) Configure(opts ...TxnOption) error {
 	const op = "configure"
 	if err := t.checkNotPipelined(op, "Configure"); err != nil {
@@ -174,13 +174,13 @@ func (t *Txn) Configure(opts ...TxnOption) error {
 	return nil
 }
 
-// whyNotLate returns the reason why a running transaction cannot get an option, or "".
+// whyNotLate returns the reason why Configure cannot add an option, or "" if it can.
 func (t *Txn) whyNotLate(o TxnOption) string {
 	switch o.(type) {
 	case nil, twoPhaseOnly, causalConsistency, splitLargeWrites, reportCommit:
 	case priorityOption, resourceGroup, resourceTag, unlimitedOption, txnSource, allowDiskFull:
 		if t.locks != nil { // heartbeats and releases read the attributes in the background
-			return "the requests of a pessimistic transaction keep their options"
+			return "request options cannot change once the transaction is pessimistic"
 		}
 	case pessimisticMode:
 		if t.locks == nil && !t.checks.empty() {

@@ -36,8 +36,9 @@ type txnLocks struct {
 	cleanups      map[int]*cleanup
 	lastCleanupID int
 
-	// lost is the reason why the transaction can no longer commit: it is too old, or another transaction has written a key
-	// whose lock was lost or whose entry is omitted. The heartbeat sets this field and the next two.
+	// lost is the reason why the transaction can no longer commit: it is too old, another transaction has written a key
+	// whose lock was lost, or an Unchanged or Fresh entry has hidden a change. The heartbeat sets this field and the next
+	// two.
 	lost atomic.Pointer[sm.Failure]
 	// unverified is set if the primary's lock was lost since checkLostLocks last checked the other locks.
 	unverified atomic.Bool
@@ -97,7 +98,8 @@ func (t *Txn) versionsAt(
 	return versions, err
 }
 
-// raiseMaxTSWait is how long a failed statement waits for its RaiseMaxTS, unless its context is done.
+// raiseMaxTSWait limits how long a failed statement waits for its RaiseMaxTS. If its context is done, releaseWait
+// applies instead.
 const raiseMaxTSWait = time.Second
 
 // raiseMaxTS performs [pessimistic.RaiseMaxTS], and reports whether it has succeeded. The read is not the
@@ -311,8 +313,8 @@ func (t *Txn) lockError(ctx context.Context, op string, runErr error, f *sm.Fail
 	return e
 }
 
-// markCallOnly sets [Error].CallOnly in the deadlock or conflict error of a lock call that has ended. A conflict gets
-// it only if the application chooses the call's timestamp: otherwise the same call would fail again.
+// markCallOnly sets [Error].CallOnly in the deadlock or conflict error of a lock call that has ended. For a conflict it
+// is set only if the application chooses the call's timestamp: otherwise the same call would fail again.
 func (t *Txn) markCallOnly(err error, s *lockSettings) {
 	var e *Error
 	if !errors.As(err, &e) {

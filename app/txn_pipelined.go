@@ -213,8 +213,9 @@ func (p *flusher) fetchFlushed(ctx context.Context, op string, keys [][]byte) ([
 	return writes, err
 }
 
-// findEmptyValues clears Deleted in those writes whose locks are puts. It reports whether it found all their locks.
-// Each scan begins at a key in question and ends after one page, so the locks between distant keys are not read.
+// findEmptyValues distinguishes empty values from deletions: it clears Deleted in each write whose lock is a put. It
+// reports whether it has found the lock of every write with Deleted. Each scan begins at the next such key and ends
+// after one page, so the locks between distant keys are not read.
 func (p *flusher) findEmptyValues(ctx context.Context, op string, writes []Version) (complete bool, err error) {
 	var open []*Version
 	for i := range writes {

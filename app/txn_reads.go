@@ -12,11 +12,11 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// This file is the only way by which stored data reaches the application of a transaction, and it alone tells the rules
-// of core about that data:
+// All stored data that a transaction returns to the application passes through this file. No other file reports reads
+// to core:
 //
-//   - A [pessimistic.Session] learns of a read before it happens, and answers with a locked version or the read
-//     timestamp. It prevents lost updates.
+//   - A [pessimistic.Session] is notified before a read, and returns a locked version or the read timestamp. It
+//     prevents lost updates.
 //   - A [serial.ReadSet] gets the result afterwards. It prevents write skew.
 //
 // Each function looks at the transaction's kind when it runs, because [Txn.Configure] can change it at any time.
@@ -146,8 +146,8 @@ func (t *Txn) readLocal(key []byte, withValue bool) ([]byte, buffer.State) {
 	return bytes.Clone(value), state
 }
 
-// readAny announces that the application reads keys that it does not name, and returns the read timestamp. It may be
-// called outside the guard.
+// readAny notifies the pessimistic session of a read whose keys are not known, such as a scan, and returns the read
+// timestamp. It may be called outside the guard.
 func (t *Txn) readAny() ports.Timestamp {
 	if !t.hasLocks.Load() {
 		return t.startTS
@@ -182,7 +182,7 @@ func (t *Txn) sawKey(key []byte, ts ports.Timestamp, value []byte, found, withVa
 	})
 }
 
-// sawKeys is sawKey for sorted keys, of which those in pairs exist.
+// sawKeys calls sawKey for each of the sorted keys. A key exists if it is in pairs.
 func (t *Txn) sawKeys(sorted [][]byte, ts ports.Timestamp, pairs Pairs, withValues bool) {
 	if !t.keepsResults() {
 		return
@@ -224,7 +224,7 @@ func (t *Txn) sawLockedExistence(key []byte) {
 	}
 }
 
-// markEntry changes the marks of a written key. An entry that the commit omits stands for a read of its key. The commit
+// markEntry changes the marks of a written key. An entry that the commit omits counts as a read of its key. The commit
 // of a serializable transaction finds such entries in the write buffer.
 func (t *Txn) markEntry(key []byte, set, unset buffer.Marks) buffer.Refusal {
 	if t.locks == nil {

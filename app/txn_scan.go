@@ -62,7 +62,8 @@ func (t *Txn) attachScan(s *scan) *txnScan {
 }
 
 // txnScan is the state of a transaction's scan. Between two pairs the transaction may become pessimistic, lock newer
-// versions of keys, or advance its read timestamp, so the scan asks it again for each pair.
+// versions of keys, or advance its read timestamp, so the scan checks the read timestamp and the locks again for each
+// pair.
 type txnScan struct {
 	txn *Txn
 	id  serial.ScanID
@@ -126,9 +127,10 @@ func (x *txnScan) stop() {
 	}
 }
 
-// mergeLocked visits the next key. That is the key of the overlay's next pair, unless the transaction has locked an
-// earlier key, in which case the pair is kept in x.ahead. The pair's key is nil at the end of the range, and so is the
-// result's. The result is borrowed unless it is from a page, and does not exist if the locked version is absent.
+// mergeLocked merges the transaction's locked versions into the scan, and returns the next pair. That is the overlay's
+// pair, unless a locked key precedes it; the overlay's pair is then kept in x.ahead. At the end of the range, the keys
+// of pair and of the result are nil. borrowed is true unless the result comes from a page. exists is false if the
+// locked key has no value.
 func (x *txnScan) mergeLocked(s *scan, pair ports.KV, fromView bool) (_ ports.KV, borrowed, exists bool) {
 	x.ahead, borrowed, exists = ports.KV{}, fromView, pair.Key != nil
 	if locked := x.txn.lockedVersions(); locked.Len() > 0 {
@@ -145,8 +147,8 @@ func (x *txnScan) mergeLocked(s *scan, pair ports.KV, fromView bool) (_ ports.KV
 	return pair, borrowed, exists
 }
 
-// nextLocked returns a cursor at the first locked version after lastKey that no own write hides. The cursor is invalid
-// if there is none up to the key last, or up to the end of the range if last is nil.
+// nextLocked returns a cursor at the first locked version after lastKey whose key the transaction has not written. The
+// cursor is invalid if there is none up to the key last, or up to the end of the range if last is nil.
 func (x *txnScan) nextLocked(s *scan, locked *buffer.View, last []byte) buffer.Cursor {
 	rng, beyond := s.settings.keyRange, 1
 	var c buffer.Cursor

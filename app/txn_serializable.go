@@ -14,31 +14,31 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// MaxSerializableReads is the number of reads that a [Serializable] transaction may make, unless its commit sends
-// nothing. Each distinct key counts as one read, and so does each scan, however long it is.
+// MaxSerializableReads limits the number of reads of a [Serializable] transaction whose commit sends requests. Each
+// distinct key counts as one read, and so does each scan, however long it is.
 const MaxSerializableReads = serial.MaxReads
 
 // Serializable makes a transaction behave as if it had run alone, at one instant between its start and the end of its
-// commit. It prevents write skew and phantoms. A whole history is serializable only if all its writers use the option
-// or read nothing: a transaction without it can still act on a stale read. [WithTxnDefaults] sets it for a client;
-// no transaction of that client can opt out.
+// commit. It prevents write skew and phantoms. Transactions are serializable as a whole only if every one that both
+// reads and writes uses the option: a transaction without it can still act on a stale read. [WithTxnDefaults] sets it
+// for a client; no transaction of that client can opt out.
 //
 // The commit locks the written keys, gets its timestamp, and reads everything again at that timestamp: keys, absent
 // keys, and ranges as far as the application has consumed them. If a result differs, or another transaction is
 // committing a change to it, the commit fails with [ErrConflict], and [Client.Update] retries. [Error.Key] or
-// [Error.Range] names the read. A read counts even after a rollback to a savepoint or the retry of a [Txn.Statement].
-// A statement that is retried because a read has changed therefore fails the commit; use [Txn.GetForUpdate] in it.
-// An entry that is marked [Unchanged] or [Fresh], and that the commit omits, counts as a read of what it claims.
+// [Error.Range] names the read. A read counts even after a rollback to a savepoint or the retry of a [Txn.Statement]. A
+// statement that is retried because a read has changed therefore fails the commit; use [Txn.GetForUpdate] in it. An
+// entry that the commit omits because it is marked [Unchanged] or [Fresh] counts as a read that has returned the entry.
 //
 // The price is a two-phase commit and one more round of parallel reads, during which readers of the written keys wait.
-// Keys that the transaction also writes or locks exclusively are not read again. If it has read no others, it commits
-// like any transaction. One without writes and locks has run at its start timestamp, and its commit sends nothing,
-// unless it is [Pessimistic] and has made a lock call or run a Statement. Every commit that sends requests fails with
-// [ErrTooLarge], before it prewrites, if the transaction has made more than [MaxSerializableReads] reads.
+// Keys that the transaction also writes or locks exclusively are not read again. If it has read no other keys, it
+// commits like any transaction. A transaction without writes and locks is serialized at its start timestamp, and its
+// commit sends nothing. The exception is a [Pessimistic] transaction that has made a lock call or run a Statement.
+// After more than [MaxSerializableReads] reads, a commit that would send requests fails with [ErrTooLarge] instead.
 //
 // A Pessimistic transaction can see a state that never existed, because a lock call reads newer data than earlier
 // reads. Update validates such reads before it returns its function's error, or the commit's [ErrKeyExists] or
-// [ErrAssertion]. After [Client.Begin], only a successful commit proves them.
+// [ErrAssertion]. After [Client.Begin], only a successful commit proves that the reads were consistent.
 //
 // Writers do not wait for a transaction that has only read their keys, so quick writers can starve a slow transaction.
 // Such a transaction should be Pessimistic, and read the keys that often change with [Txn.BatchGetForUpdate].
@@ -94,8 +94,8 @@ func (r *readLog) len() int {
 	return r.set.Len()
 }
 
-// seal ends the recording, and returns the reads for a commit machine. No machine can get them otherwise, so the
-// client's witnesses see the reads of every commit.
+// seal ends the recording, and returns the reads for a commit machine. The first call also passes them to the client's
+// witnesses.
 func (r *readLog) seal() *serial.ReadSet {
 	if r == nil {
 		return nil
@@ -110,8 +110,8 @@ func (r *readLog) seal() *serial.ReadSet {
 	return &r.set
 }
 
-// succeeded takes the outcome of a successful commit or validation. Without a commit_ts, the transaction has run at the
-// timestamp of its validation, or else at start_ts.
+// succeeded notifies the witnesses after a successful commit or validation that has no commit_ts. Such a transaction is
+// serialized at the timestamp of its validation, or else at start_ts.
 func (r *readLog) succeeded(o *txn.Outcome) {
 	if r != nil && o.CommitTS == 0 {
 		r.seal()
@@ -133,9 +133,10 @@ func (t *Txn) readsSeveralTimestamps() bool {
 	return t.reads.len() > 0 && withSession(t.locks, (*pessimistic.Session).LeftStart)
 }
 
-// validateError returns the error of Update's function if the transaction's reads are true at one timestamp. Otherwise
-// the function may have judged a state that never existed, and the result is the validation's error. The transaction
-// still has its locks, so rivals that wait for them cannot fail the validation.
+// validateError validates the transaction's reads after Update's function has returned fnErr. It returns fnErr if the
+// reads are consistent. Otherwise the function may have acted on a state that never existed, and the result is the
+// validation's error. The transaction still holds its locks, so transactions that wait for them cannot fail the
+// validation.
 func (t *Txn) validateError(ctx context.Context, op string, deadline ports.Instant, fnErr error) error {
 	if OutcomeOf(fnErr) == Unknown {
 		return fnErr // another attempt could repeat a write that the function has made outside the transaction
@@ -163,7 +164,8 @@ func (t *Txn) validateCommitError(ctx context.Context, op string, deadline ports
 	return cmp.Or(t.validateReads(ctx, op, deadline, &reads, at), commitErr)
 }
 
-// isCallFailure reports whether err is the error of ctx, or of a call that has learnt nothing about the data.
+// isCallFailure reports whether err says nothing about the data: it is the error of ctx, or an [*Error] other than
+// ErrKeyExists.
 func isCallFailure(ctx context.Context, err error) bool {
 	if e := (*Error)(nil); errors.As(err, &e) {
 		return e.Code != ErrKeyExists
@@ -215,7 +217,7 @@ func (t *Txn) checkReadCount(op string) error {
 // argumentReads is the [Error.Argument] of a transaction with too many reads.
 const argumentReads = "reads"
 
-// changedRead returns a copy of the key or the range whose validation has failed a commit, if there is one.
+// changedRead returns a copy of the key or the range whose change has failed the commit's validation, if there is one.
 func changedRead(m *txn.Commit) (key []byte, rng *KeyRange) {
 	change, failed := m.Changed()
 	if !failed || change.Key != nil {

@@ -73,8 +73,8 @@ type statement struct {
 	deadline ports.Instant
 	// writes and assertions are savepoints taken at the start of the statement.
 	writes, assertions buffer.Savepoint
-	// failure is the error that has invalidated the current attempt, or nil.
-	// previous is that of the attempt before it.
+	// failure is the error that has invalidated the current attempt, or nil. previous is the failure of the previous
+	// attempt.
 	failure, previous error
 	attempts          int
 }

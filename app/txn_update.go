@@ -19,13 +19,13 @@ import (
 // after a conflict or deadlock of a lock call, and after [ErrTooOld] if garbage collection has passed the transaction's
 // start timestamp. If fn panics, the transaction is rolled back and the panic continues. Update never retries after an
 // [Unknown] outcome. If time runs out after a retry and the transaction is aborted, the error of the interrupted call
-// also matches the error that caused the last retry, such as [ErrConflict]. If fn has returned that error, as it is or
-// with %w, the result wraps fn's error.
+// also matches the error that caused the last retry, such as [ErrConflict]. If fn has returned the interrupted call's
+// error, as it is or with %w, the result wraps fn's error.
 //
 // A transaction that is both [Serializable] and [Pessimistic] may have read at several timestamps. Update then
-// validates its reads before it returns fn's error, or the commit's [ErrKeyExists] or [ErrAssertion], and retries if
-// one has changed. If the validation cannot finish, Update returns the validation's error, unless fn has returned that
-// of a failed request or of ctx.
+// validates its reads before it returns fn's error, or the commit's [ErrKeyExists] or [ErrAssertion], and retries if a
+// read has changed. If the validation cannot finish, Update returns the validation's error, unless fn's error comes
+// from a failed request or from ctx.
 //
 // Only Update may finish the transaction: Commit and Rollback fail with [ErrMisuse] inside fn. After Update has
 // returned, calls of the transaction fail with [ErrFinished].

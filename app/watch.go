@@ -12,13 +12,14 @@ import (
 
 // WatchBatch is one step of a [Client.Watch] or a [Client.Follow].
 type WatchBatch struct {
-	// Changes are ordered by commit timestamp, transaction and key. No commit timestamp is divided between batches, so a
-	// batch has whole transactions, as far as they lie in the watched range. The caller owns their memory.
+	// Changes are ordered by commit timestamp, transaction and key. The changes of one commit timestamp are never split
+	// between batches, so a batch holds whole transactions, as far as they lie in the watched range. The caller owns their
+	// memory.
 	Changes []Change
-	// Through is the timestamp up to which all changes have been yielded. Pass it to Watch to resume. From Follow it is
-	// 0 while the copy is incomplete.
+	// Through is the timestamp up to which all changes have been yielded. Pass it to Watch to resume. Follow leaves it 0
+	// until the last batch of a snapshot.
 	Through ports.Timestamp
-	// Reset comes only from Follow: empty the copy before you apply this batch.
+	// Reset marks the first batch of a snapshot from Follow. Empty your copy of the range before you apply this batch.
 	Reset bool
 }
 
@@ -34,12 +35,12 @@ const DefaultWatchBuffer = 64 << 20
 // minWatchBuffer is the smallest argument of WatchBuffer.
 const minWatchBuffer = 1 << 10
 
-// WatchBuffer limits the memory of a watch, in bytes, including the batch that its loop is processing. A change counts
-// with its key, its value, its previous value and 128 bytes. The allocator's rounding can add a quarter. Messages in
-// transit are not counted: they have up to 20 MiB, unless one change is larger. When the buffer is full, the watch
-// drops its newest changes and has the stores scan for them again, so a backlog of n buffers costs about n scans of the
-// range. If the changes of one commit timestamp exceed the buffer, the watch ends with [ErrTooLarge] after all earlier
-// changes. A size below 1 KiB causes [ErrMisuse].
+// WatchBuffer limits the memory of a watch, in bytes, including the batch that its loop is processing. The size of a
+// change is that of its key, its value and its previous value, plus 128 bytes. The allocator's rounding can add a
+// quarter. Messages in transit are not counted: they take up to 20 MiB, unless one change is larger. When the buffer is
+// full, the watch drops its newest changes, and the stores later scan for them again. A backlog of n times the buffer
+// therefore costs about n scans of the range. If the changes of one commit timestamp exceed the buffer, the watch ends
+// with [ErrTooLarge] after all earlier changes. A size below 1 KiB causes [ErrMisuse].
 func WatchBuffer(size int) WatchOption { return watchBuffer(size) }
 
 type watchBuffer int
@@ -54,7 +55,7 @@ type withoutPrevious struct{}
 
 func (withoutPrevious) applyWatch(s *watch.Spec) { s.WithoutPrevious = true }
 
-// SingleKey returns the range that has only the given key.
+// SingleKey returns the range that contains only the given key.
 func SingleKey(key []byte) KeyRange {
 	return KeyRange{Start: bytes.Clone(key), End: append(bytes.Clone(key), 0)}
 }
@@ -65,12 +66,12 @@ func SingleKey(key []byte) KeyRange {
 //
 // A change is yielded when the stores have resolved its commit timestamp for the whole range. They do so every second,
 // but not past the start of a transaction that is writing in the range. Outages delay a watch, and the default timeout
-// does not apply. A watch that does not move says what it waits for, in the log and in [WatchProgress]. It ends when
-// the loop is left, or with one of these errors:
+// does not apply. A stalled watch reports what it waits for, in the log and in [WatchProgress]. It ends when the loop
+// is left, or with one of these errors:
 //
 //   - [ErrCancelled], [ErrUnavailable] or [ErrClosed], if ctx ends or the client is closed.
-//   - [ErrTooOld], if GC has passed the position from which a region must be read. A watch holds back no GC. Scan the
-//     range again, as after [ErrProtocol], or let [Client.Follow] do that.
+//   - [ErrTooOld], if GC has passed the position from which a region must be read. A watch does not hold back GC. After
+//     this error or [ErrProtocol], scan the range again; [Client.Follow] does that for you.
 //   - [ErrTooLarge]; see [WatchBuffer] and [Error.CommitTS].
 //   - [ErrUnsupported], if a store is older than TiKV 8.5.4 or serves no change feed.
 //   - [ErrRejected], if a server rejects the client.
@@ -79,8 +80,8 @@ func SingleKey(key []byte) KeyRange {
 // [Admin.DeleteRange], [Admin.DestroyRange], imported files and GC yield no changes, and a flashback can be missed.
 //
 // Outside keyspaces, TiKV loses the changes of keys that begin with "r", so a range that can hold such keys causes
-// ErrMisuse. A raw write into a watched region can stop the store there: the watch refuses regions in which it finds
-// raw keys, but cannot prevent later ones.
+// ErrMisuse. Also outside keyspaces, a raw write into a watched region can crash the store. The watch fails if it finds
+// raw keys in a region, but cannot prevent later raw writes.
 func (c *Client) Watch(
 	ctx context.Context, r KeyRange, after ports.Timestamp, opts ...WatchOption,
 ) iter.Seq2[WatchBatch, error] {
@@ -103,9 +104,9 @@ func (c *Client) Watch(
 // which key has changed: read the range at the result or later. The default timeout does not apply. The limits and
 // errors are those of [Client.Watch].
 //
-// If ctx ends first, the result beside the error is the timestamp up to which r is known to be unchanged, and at least
-// after. Pass it to the next call, so that a long poll stays ahead of GC. Each call makes the stores scan the range, so
-// prefer one Watch to a loop of calls.
+// If ctx ends first, WaitForChange returns the error together with the timestamp up to which r is known to be
+// unchanged. That timestamp is never below after. Pass it to the next call, so that a long poll stays ahead of GC. Each
+// call makes the stores scan the range, so prefer one Watch to a loop of calls.
 func (c *Client) WaitForChange(ctx context.Context, r KeyRange, after ports.Timestamp) (_ ports.Timestamp, err error) {
 	const op = "wait for change"
 	defer c.observe(&ctx, &err, op, 0, nil).end(&err)

@@ -12,17 +12,18 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Follow yields what keeps a copy of r current. It is a [Client.Watch] that starts over with a snapshot if after is 0,
-// and wherever Watch would end with [ErrTooOld], [ErrTooLarge] or [ErrProtocol]. After each batch whose Through is not
-// 0, the copy equals the scan at Through, which never goes back. Pass such a Through as after to resume.
+// Follow yields the batches that keep a copy of r current. It works like [Client.Watch], but yields a snapshot of r
+// first if after is 0. It starts over with a new snapshot wherever Watch would end with [ErrTooOld], [ErrTooLarge] or
+// [ErrProtocol]. After each batch whose Through is not 0, the copy equals a scan at Through. These timestamps never
+// decrease; pass the last one as after to resume.
 //
-// A start yields the snapshot's pairs as puts, in key order and in batches within the [WatchBuffer]. Their CommitTS is
-// the snapshot's timestamp, and they have no StartTS or Previous. The first of these batches has Reset, and only the
-// last has a Through. A start can be followed by another before it is complete. A snapshot holds back no
-// GC, so the loop must get through it within the GC life time.
+// A snapshot's pairs are yielded as puts, in key order, in batches that fit into the [WatchBuffer]. Their CommitTS is
+// the snapshot's timestamp, and they have no StartTS or Previous. The first batch of a snapshot has Reset, and only the
+// last has a Through. A new snapshot can begin before the previous one is complete. A snapshot does not hold back GC,
+// so the loop must process it within the GC life time.
 //
-// Outages only delay Follow, also during a snapshot. If it must start over repeatedly, it logs that and waits for up to
-// 30 s before each start. It ends with the other errors of Watch, and has the same limits.
+// Outages only delay Follow, even during a snapshot. If it must start over repeatedly, it logs that and waits for up to
+// 30 s before each snapshot. It ends with the other errors of Watch, and has the same limits.
 func (c *Client) Follow(
 	ctx context.Context, r KeyRange, after ports.Timestamp, opts ...WatchOption,
 ) iter.Seq2[WatchBatch, error] {
@@ -38,14 +39,15 @@ func (c *Client) Follow(
 const opFollow = "follow"
 
 const (
-	// A backoff of Follow doubles from minFollowBackoff to maxFollowBackoff. That of starts begins anew after a watch has
-	// lasted for stableWatch. That of a snapshot's page is at most maxPageBackoff.
+	// Follow's backoffs double, beginning with minFollowBackoff. The backoff before a new snapshot grows to
+	// maxFollowBackoff, and is reset once a watch has lasted for stableWatch. The backoff before a page is read again
+	// grows to maxPageBackoff.
 	minFollowBackoff = 100 * time.Millisecond
 	maxFollowBackoff = 30 * time.Second
 	maxPageBackoff   = 2 * time.Second
 	stableWatch      = time.Minute
-	// snapshotPageBytes is the size that a page of a snapshot should have, unless the buffer is smaller. firstSnapshotPage
-	// and maxSnapshotPage count its pairs.
+	// snapshotPageBytes is the target size of a snapshot's page, unless the buffer is smaller. firstSnapshotPage is the
+	// number of pairs in the first page, and maxSnapshotPage is the maximum.
 	snapshotPageBytes = 4 << 20
 	firstSnapshotPage = 4
 	maxSnapshotPage   = 1024
@@ -129,7 +131,8 @@ func (f *follower) yieldSnapshot(w *watcher) (bool, error) {
 			size += watch.SizeOf(&page[i])
 		}
 	}
-	// The scan's own check of the safe point can miss a collector that publishes none. The watch's check cannot.
+	// The scan checks the published safe point, and so misses a GC worker that publishes none. The watch asks PD for the
+	// GC safe point before its second batch.
 	w.demand()
 	if _, err := w.next(); err != nil {
 		return false, err
@@ -142,7 +145,7 @@ func (f *follower) yieldSnapshot(w *watcher) (bool, error) {
 	return true, nil
 }
 
-// readPage reads the next page of a snapshot, and outlasts outages, live locks and flashbacks.
+// readPage reads the next page of a snapshot. It retries during outages and flashbacks, and while live locks block it.
 func (f *follower) readPage(pages *snapshotPages) ([]Change, error) {
 	for backoff := minFollowBackoff; ; backoff = nextFollowBackoff(backoff, maxPageBackoff) {
 		page, err := pages.next(f.ctx)
@@ -173,8 +176,8 @@ func (f *follower) warn(message string, backoff time.Duration, err error) {
 	}
 }
 
-// snapshotPages reads a range of a snapshot. A scan can be limited only in pairs, so each page has as many as would fit
-// at the size of the last page's largest pair.
+// snapshotPages reads a range of a snapshot. A scan's limit counts pairs and not bytes, so each page's limit is
+// estimated from the largest pair of the previous page.
 type snapshotPages struct {
 	snapshot *Snapshot
 	// rest is the range that has not been read. It is valid only if more is set.

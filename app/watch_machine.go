@@ -19,7 +19,7 @@ type watcher struct {
 	client *Client
 	ctx    context.Context
 	op     string
-	// id is 0 for WaitForChange, which hooks do not follow.
+	// id is the watch's [WatchProgress].ID. It is 0 for WaitForChange, whose progress is not reported to hooks.
 	id           uint64
 	machine      drive.Kept
 	stopCallback func() bool
@@ -30,7 +30,7 @@ type watcher struct {
 	err   *Error
 	// through is the position of the machine.
 	through ports.Timestamp
-	// wait is the caller's wait for one of them, or nil.
+	// wait is the caller's wait for a batch or an error, or nil.
 	wait *drive.Nap
 }
 

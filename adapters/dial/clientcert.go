@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// clientCert records how a handshake has answered the server's request for a client certificate, in order to explain a
-// rejection. In TLS 1.3 the client finishes its handshake before the server rejects it, and a connection reset may
-// discard the server's alert.
+// clientCert records whether the server has requested a client certificate and what the client has sent, in order to
+// explain a rejection. In TLS 1.3 the client finishes its handshake before the server rejects it, and a connection
+// reset may discard the server's alert.
 type clientCert struct {
 	requested, sent bool
 	// defect is the reason why the server cannot accept the certificate, if the client knows one.
@@ -53,7 +53,8 @@ func (c *clientCert) observe(cfg *tls.Config) {
 	}
 }
 
-// onSent checks the period of validity of a certificate and of its intermediates.
+// onSent records that a certificate was sent, and whether it or one of its intermediates is outside its validity
+// period.
 func (c *clientCert) onSent(chain *tls.Certificate, now time.Time) {
 	c.sent, c.defect = len(chain.Certificate) > 0, nil
 	subject := "the client certificate"
@@ -69,8 +70,9 @@ func (c *clientCert) onSent(chain *tls.Certificate, now time.Time) {
 	}
 }
 
-// explain replaces err, an error before the server's first data, if the certificate may have caused it. Without a known
-// defect EOF is kept, because it also occurs with servers that accept the client.
+// explain returns a clearer error if the client certificate may have caused err, which occurred before the server sent
+// any data. EOF is kept unless the certificate has a known defect, because EOF also occurs with servers that accept the
+// client.
 func (c *clientCert) explain(err error) error {
 	var network net.Error
 	switch {

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// closeGrace is how long a connection may take to close in order.
+// closeGrace is how long a connection may take to close gracefully.
 const closeGrace = 100 * time.Millisecond
 
 // CloseWith returns credentials whose sockets are closed shortly after ctx is done, even if a write is blocked. On

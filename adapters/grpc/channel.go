@@ -15,9 +15,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A store that is slow to connect to cannot be told from one that hangs until the connection is established. Requests
-// and probes therefore give up on time, but their connection attempt goes on for up to ports.ConnectLimit. It is
-// parked, and the next link, plain connection or probe on the same path takes it over:
+// Until a connection is established, a store that is slow to connect looks like a store that hangs. Requests and probes
+// therefore time out as usual, but their connection attempt continues for up to ports.ConnectLimit. The attempt is
+// parked, and the next user with the same path and purpose takes it over:
 //
 //	acquire ──▶ in use ──release──▶ closed
 //	             ▲  │ release while connecting
@@ -53,12 +53,12 @@ type channel struct {
 	link     atomic.Pointer[link]
 	// steppedAt is when the last step of connecting ended: the dial, or the TLS handshake. It is 0 during the dial.
 	steppedAt atomic.Int64
-	// slow is set once the channel has been parked. unpark ends its current stay there.
+	// slow is set once the channel has been parked. unpark stops the goroutine that expires the parked channel.
 	slow   bool
 	unpark context.CancelFunc
 }
 
-// channels holds what outlives the users of channels.
+// channels holds the parked channels, and what earlier dials have shown about each address.
 type channels struct {
 	mu     sync.Mutex
 	parked map[channelKey]*channel
@@ -70,8 +70,8 @@ type channels struct {
 // probe recognizes a stopped process, whose kernel still accepts connections.
 const stallAfter = ports.SilenceLimit * 3 / 4
 
-// acquire returns the parked channel if it is established or advancing, and otherwise a new one. The caller must
-// release it. It fails if the address is malformed.
+// acquire returns the parked channel if it is established or its connection attempt is making progress, and otherwise a
+// new one. The caller must release it. It fails if the address is malformed.
 func (n *Network) acquire(p path, purpose purpose) (*channel, error) {
 	key := channelKey{p, purpose}
 	n.channels.mu.Lock()
@@ -106,8 +106,8 @@ func (c *channel) track(conn net.Conn) net.Conn {
 	}}
 }
 
-// advancing reports whether a channel may have been too slow for its user only because connecting takes long: its last
-// step is recent, or it still dials an address that is not known to be quick.
+// advancing reports whether a channel's connection attempt may be slow rather than stalled. That is the case if its
+// last step has ended recently, or if it is still dialling an address whose dials are not known to be quick.
 func (n *Network) advancing(c *channel) bool {
 	n.channels.mu.Lock()
 	defer n.channels.mu.Unlock()
@@ -125,7 +125,7 @@ func (n *Network) advancingLocked(c *channel) bool {
 	return now.Sub(steppedAt) < stallAfter
 }
 
-// release parks a channel that is still connecting, or that keep asks for. It closes any other.
+// release parks a channel that is still connecting, or that is established if keep is set. It closes any other channel.
 func (n *Network) release(c *channel, keep bool) {
 	c.link.Store(nil)
 	if state := c.GetState(); state != connectivity.Connecting && (!keep || state != connectivity.Ready) {
@@ -157,8 +157,8 @@ func (n *Network) park(c *channel, unpark context.CancelFunc) (loser *channel) {
 	return loser
 }
 
-// expireParked closes a parked channel when it fails, does not connect in time or is not needed, and when the network
-// is closed.
+// expireParked closes a parked channel when it fails, does not connect in time or stays idle, or when the network is
+// closed.
 func (n *Network) expireParked(parked context.Context, c *channel) {
 	connecting, cancel := context.WithTimeout(parked, c.createdAt.Add(ports.ConnectLimit).Sub(n.clock.Now()))
 	defer cancel()
@@ -168,7 +168,7 @@ func (n *Network) expireParked(parked context.Context, c *channel) {
 		c.WaitForStateChange(idle, connectivity.Ready)
 	}
 	n.channels.mu.Lock()
-	// If only parked is done, the channel was taken, and may have been parked again.
+	// If parked is done while the network is open, another user has taken the channel, and may have parked it again.
 	expired := n.channels.parked[c.key] == c && (parked.Err() == nil || n.ctx.Err() != nil)
 	if expired {
 		delete(n.channels.parked, c.key)

@@ -11,7 +11,8 @@
 // A failed request is Unsent if gRPC has not accepted its frame, and Lost otherwise. When a connection ends, all its
 // requests fail in one of these two ways. A connection ends on a stream error, when the store hangs or the stream is
 // stuck (see liveness.go), and on Forget and Close. The next request opens a new connection, after a backoff that grows
-// with the number of consecutive failures. An attempt to connect outlives the requests that wait for it (channel.go).
+// with the number of consecutive failures. A connection attempt continues after the requests that waited for it have
+// timed out (channel.go).
 //
 // Server streams, opaque requests and plans for learners use a further connection to the store, without BatchCommands
 // (plain.go, stream.go). It has a small window for each call, and a goroutine that probes the store while it is silent.

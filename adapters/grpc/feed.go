@@ -23,7 +23,7 @@ var _ ports.Feeder = (*Network)(nil)
 // receives nothing reads the stream, so flow control holds the store back.
 type feed struct {
 	network *Network
-	// conn is nil if there can be no connection; refusal is then the reason.
+	// conn is nil if no connection can be made; refusal is then the reason.
 	conn    *feedConn
 	refusal ports.Cause
 	ctx     context.Context
@@ -36,16 +36,19 @@ type feed struct {
 	// queue holds the encoded requests that wait for the writer. writing is true while that goroutine runs.
 	queue   [][]byte
 	writing bool
-	// scanning has the registrations whose scans have not ended.
+	// scanning holds the registrations whose scans have not ended.
 	scanning map[ports.FeedID]struct{}
 	// doublings is how often feedMessageLimit is doubled for this feed.
 	doublings int32
 }
 
-// feedMessageLimit limits a feed's messages. It allows for a value and a previous value of 8 MiB each, TiKV's default
-// for raft-entry-max-size. A live message has all rows of one write with their previous values, and can have any size.
-// A larger one ends the feed, and the next feed's scans deliver its rows in pieces of about a megabyte. If such a
-// message comes during a scan, it may be a single row, so the limit doubles until a feed has finished its scans.
+// feedMessageLimit limits the size of a feed's messages. It allows for a value and a previous value of 8 MiB each,
+// TiKV's default for raft-entry-max-size.
+//
+// A message of live changes holds all rows of one write with their previous values, and so can have any size. A message
+// above the limit ends the feed, and the scans of the next feed deliver its rows in pieces of about a megabyte. An
+// oversize message during a scan may be a single row, which cannot be divided. The limit then doubles for each new
+// feed, until a feed has finished its scans.
 const (
 	feedMessageLimit = 20 << 20
 	maxFeedDoublings = 6
@@ -56,7 +59,8 @@ var feedEnded = ports.Cause{Kind: ports.CauseConnection, Text: "the store has en
 // OpenFeed implements [ports.Feeder].
 func (n *Network) OpenFeed(to ports.Endpoint) ports.Feed {
 	f := &feed{network: n, end: func() {}, scanning: map[ports.FeedID]struct{}{}}
-	if f.conn, f.refusal = n.useFeedConn(to); f.conn == nil {
+	f.conn, f.refusal = n.useFeedConn(to)
+	if f.conn == nil {
 		return f
 	}
 	ctx, cancel := context.WithCancel(f.conn.ctx)
@@ -89,7 +93,7 @@ func (f *feed) Deregister(id ports.FeedID) {
 // Cancel implements [ports.Feed].
 func (f *feed) Cancel() { f.end() }
 
-// send queues a request, and starts the writer unless it runs.
+// send queues a request, and starts the writer if it is not running.
 func (f *feed) send(request []byte) {
 	if f.conn == nil || f.ctx.Err() != nil {
 		return

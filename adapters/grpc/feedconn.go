@@ -44,8 +44,8 @@ const (
 
 var errStoreMoved = errors.New(storeMoved.Text)
 
-// useFeedConn returns a connection to a store, and counts a feed on it until release. It returns nil and the reason if
-// there can be no connection.
+// useFeedConn returns a connection to a store for one more feed, which must call release when it ends. It returns nil
+// and the reason if no connection can be made.
 func (n *Network) useFeedConn(to ports.Endpoint) (*feedConn, ports.Cause) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -80,7 +80,7 @@ func (n *Network) forgetFeedConns(to ports.Endpoint) {
 	}
 }
 
-// release ends the count of a feed.
+// release records that one of the connection's feeds has ended.
 func (c *feedConn) release() {
 	now := c.network.clock.Now()
 	if since := ports.Instant(c.awaitedSince.Load()); since != 0 && now.Sub(since) >= feedSilence {
@@ -89,7 +89,8 @@ func (c *feedConn) release() {
 	c.network.mu.Lock()
 	defer c.network.mu.Unlock()
 	c.lastUsed = now
-	if c.feeds--; c.feeds == 0 && c.retired.Load() {
+	c.feeds--
+	if c.feeds == 0 && c.retired.Load() {
 		c.cancel(nil)
 	}
 }

@@ -24,7 +24,7 @@ type link struct {
 
 	// conn.mu guards the fields below.
 
-	// progress is that of the link's channel, once the stream is open.
+	// progress is the read progress of the link's channel. It is set once the stream is open.
 	progress *readProgress
 	// streaming is true once the stream is open.
 	streaming bool

@@ -41,9 +41,9 @@ type Config struct {
 	// KeepaliveInterval is the time without data after which a connection is pinged; 0 means 10 s. KeepaliveTimeout is how
 	// long the acknowledgement may take; 0 means 3 s.
 	KeepaliveInterval, KeepaliveTimeout time.Duration
-	// DialOptions, if set, apply to every connection. The network's own options come last, so they decide about transport
-	// security, keepalive, windows and message sizes. An interceptor that retries makes the outcomes of writes wrong. The
-	// field is a pointer, so that Config stays comparable.
+	// DialOptions, if set, apply to every connection. The network's own options come last, and override those for
+	// transport security, keepalive, windows and message sizes. An interceptor must not retry, or the reported outcomes of
+	// writes may be wrong. The field is a pointer, so that Config stays comparable.
 	DialOptions *DialOptions
 }
 
@@ -75,7 +75,7 @@ type Network struct {
 	conns map[path]*conn
 	// plainConns has the connections without a BatchCommands stream.
 	plainConns map[path]*plainConn
-	// feedConns has the connections of change feeds.
+	// feedConns lists the connections of change feeds.
 	feedConns []*feedConn
 	// watcher receives store health notifications. Watch sets it.
 	watcher ports.Sink

@@ -107,8 +107,8 @@ func (c *plainConn) run() {
 	n.release(c.client, false)
 }
 
-// probe reports whether the store responds to a probe. A probe whose own connection is still being set up proves
-// nothing about an established connection, and is repeated for up to ports.ConnectLimit.
+// probe reports whether the store responds to a probe. A probe that times out while its own connection is still being
+// set up says nothing about c's established connection, so it is repeated for up to ports.ConnectLimit.
 func (c *plainConn) probe() (answered bool) {
 	n := c.network
 	for limit := n.clock.Now().Add(ports.ConnectLimit); ; {
@@ -175,7 +175,8 @@ func (c *plainConn) release() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lastUsed = c.network.clock.Now()
-	if c.calls--; c.calls == 0 && c.retired {
+	c.calls--
+	if c.calls == 0 && c.retired {
 		c.cancel()
 	}
 }
@@ -195,7 +196,8 @@ func (c *plainConn) beginReceive() {
 func (c *plainConn) endReceive(responded bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.receiving--; responded {
+	c.receiving--
+	if responded {
 		c.scheduleProbe(0)
 	}
 }

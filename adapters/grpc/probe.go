@@ -50,7 +50,7 @@ func (n *Network) resetBackoff(p path) {
 // that responds but has no health service counts as serving.
 //
 // The timeout begins with the health check, so that a pause of the process before the check does not fail the probe.
-// connecting is that of [ports.Event].
+// connecting is the value for [ports.Event].Connecting.
 func (n *Network) probe(p path, timeout time.Duration) (cause ports.Cause, connecting bool) {
 	p.lane = 0
 	cc, err := n.acquire(p, forProbes)

@@ -61,8 +61,8 @@ type Config struct {
 	Forwarding bool
 	// BatchWait is the minimum time between two timestamp requests.
 	BatchWait time.Duration
-	// DialOptions apply to every connection. The client's own options come last, so they decide about transport security,
-	// keepalive, windows and the size of responses.
+	// DialOptions apply to every connection. The client's own options come last, and override those for transport
+	// security, keepalive, windows and the size of responses.
 	DialOptions []grpc.DialOption
 	// RouterClient has no effect: PD's router service is not used.
 	//

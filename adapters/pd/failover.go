@@ -16,8 +16,8 @@ import (
 )
 
 // A leader that hangs keeps its connections open, so only the other members can report its successor. While a request
-// waits for an unresponsive leader, the client refreshes the leader, and resends the request as soon as there is a new
-// one.
+// waits for an unresponsive leader, the client asks the members who leads, and resends the request as soon as there is
+// a new one.
 
 const (
 	// suspectAfter is how long a request waits for an unresponsive leader before the leader is refreshed.
@@ -30,8 +30,9 @@ const (
 // errLeaderReplaced is the cause with which a request to a former leader is cancelled.
 var errLeaderReplaced = errors.New("PD has another leader")
 
-// checkLeader reports whether a request that was sent at sentAt waits for a leader that has been replaced. If that
-// leader is still the known one and is unresponsive, checkLeader schedules a refresh. It does not block.
+// checkLeader schedules a refresh of the leader if a request has waited for suspectAfter since sentAt, and the leader
+// has been unresponsive as long. It returns true instead if such a request waits for a leader that has been replaced.
+// It does not block.
 func (m *members) checkLeader(leader string, sentAt, now ports.Instant) (replaced bool) {
 	if now.Sub(sentAt) < suspectAfter {
 		return false
@@ -71,12 +72,12 @@ type discoveryKey struct{}
 
 func isDiscovery(ctx context.Context) bool { return ctx.Value(discoveryKey{}) != nil }
 
-// hedge runs call, a GetMembers call of PD's client library on conn. While that has no response, hedge asks the other
-// members, and puts the first response that names a leader into reply. The library asks one member after the other,
-// and would wait a second for one that hangs.
+// hedge runs call, a GetMembers call of PD's client library on conn. If the response is late, hedge also asks the other
+// members, and puts the first response that names a leader into reply. The library itself asks one member after the
+// other, and would wait a second for one that hangs.
 //
 // The library also shares a call among concurrent refreshes. If conn is replaced meanwhile, the call therefore moves to
-// the new connection: the search that follows the replacement would otherwise fail with it.
+// the new connection: otherwise the leader search that follows the replacement would share the failure of the old call.
 func (m *members) hedge(
 	ctx context.Context, conn *grpc.ClientConn, reply *pdpb.GetMembersResponse, call func(context.Context) error,
 ) error {

@@ -111,7 +111,8 @@ func (q *unaryCalls) askFollower(c *unaryCall) {
 	ctx := metadata.AppendToOutgoingContext(m.ctx, allowFollowerKey, "")
 	err := dial.Within(ctx, q.clock, m.timeout/3, func(ctx context.Context) error { return c.invoke(ctx, conn, &ev) })
 	served := err == nil && len(ev.Regions) > 0
-	if m.readers.record(at, served); served {
+	m.readers.record(at, served)
+	if served {
 		c.finish(&ev, nil)
 	}
 }

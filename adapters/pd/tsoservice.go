@@ -27,8 +27,8 @@ type tsoService struct {
 	servers *members
 	// opened is set once a stream to PD has been opened.
 	opened bool
-	// proxy is the URL of a follower that has passed a probe and that the next stream goes through, or nil. probing is set
-	// during such a probe.
+	// proxy is the URL of the follower through which the next stream goes, or nil. It is set after that follower has
+	// passed a probe. probing is set during the probe.
 	proxy   atomic.Pointer[string]
 	probing atomic.Bool
 }

@@ -100,7 +100,7 @@ func isTiFlash(l *metapb.StoreLabel) bool {
 	return l.GetKey() == "engine" && strings.HasPrefix(l.GetValue(), "tiflash")
 }
 
-// newestRelease is the newest released version of TiKV. Only master has the features that it lacks.
+// newestRelease is the newest released version of TiKV. A feature that it lacks exists only on TiKV's master branch.
 const newestRelease = "8.5.7"
 
 // reportVersions logs a warning for each TiKV version in the cluster that lacks a feature of the newest release. The

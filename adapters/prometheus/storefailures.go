@@ -15,8 +15,8 @@ import (
 // replaced.
 const storeSeriesTTL = time.Hour
 
-// maxSeriesAge is the greatest age of a time series that can be true. A simulated run has a virtual clock that starts
-// in the year 2000, so its requests look decades old to a collection after the run.
+// maxSeriesAge is the greatest plausible age of a time series. The virtual clock of a simulated run starts in the year
+// 2000, so its requests look decades old when the metrics are collected after the run.
 const maxSeriesAge = 365 * 24 * time.Hour
 
 // storeFailures counts failed requests by store and reason. Safe for concurrent use.

@@ -19,8 +19,8 @@ const (
 	FeedMultiplexing = "stream-multiplexing"
 )
 
-// feedVersion is the version of TiCDC that requests name. From 5.3.0 on a store checks the cluster ID (tikv:
-// components/cdc/src/service.rs, FeatureGate).
+// feedVersion is the version of TiCDC that the client states in its requests. From 5.3.0 on a store checks the cluster
+// ID (tikv: components/cdc/src/service.rs, FeatureGate).
 const feedVersion = "8.5.0"
 
 // Field numbers of ChangeDataRequest.
@@ -75,7 +75,7 @@ type FeedAction uint8
 // The actions of a feed's requests.
 const (
 	FeedRegister FeedAction = iota
-	// FeedDeregister ends one registration, or with the region 0 all those of a request ID.
+	// FeedDeregister ends one registration. If Region is 0, it ends all registrations with the request ID.
 	FeedDeregister
 	// FeedNotifyTxnStatus makes TiKV panic (components/cdc/src/service.rs: handle_request). It cannot be encoded.
 	FeedNotifyTxnStatus
@@ -95,7 +95,7 @@ type FeedRequest struct {
 	ports.FeedRegistration
 	Action  FeedAction
 	Cluster uint64
-	// Version is the version of TiCDC that the client names.
+	// Version is the version of TiCDC that the client states.
 	Version string
 	// OtherAPI is true unless the request is for transactional keys (kv_api TiDB).
 	OtherAPI bool

@@ -48,7 +48,7 @@ func (d *FeedDecoder) Forget() {
 }
 
 // Decode decodes a message. The reply is valid until the next call of Decode or Forget, and its keys and values alias
-// body. Events of types that the port lacks are left out. The error is [ErrMalformed].
+// body. Events without a [ports.FeedEventKind] are left out. The error is [ErrMalformed].
 func (d *FeedDecoder) Decode(body []byte) (*ports.FeedReply, error) {
 	d.Forget()
 	var f field
@@ -130,7 +130,8 @@ func decodeRow(row *ports.FeedRow, body []byte) bool {
 		case f.isNumber(rowCommitTS):
 			row.CommitTS = ports.Timestamp(f.value)
 		case f.isNumber(rowKind):
-			if row.Kind = ports.RowUnknown; f.value <= uint64(ports.RowInitialized) {
+			row.Kind = ports.RowUnknown
+			if f.value <= uint64(ports.RowInitialized) {
 				row.Kind = ports.RowKind(f.value) // the port has the protocol's values
 			}
 		case f.isNumber(rowOp):
@@ -213,7 +214,8 @@ func decodeFeedError(e *ports.FeedEvent, body []byte) bool {
 		}
 		return true
 	})
-	if e.Kind, e.Text = kind, text; kind == ports.FeedRegionError {
+	e.Kind, e.Text = kind, text
+	if kind == ports.FeedRegionError {
 		e.Fault = faultFromProto(&region)
 	}
 	return valid
@@ -225,8 +227,8 @@ const (
 	otherClusterText    = "the store belongs to cluster "
 )
 
-// tooOldVersion is the required version in the compatibility error that stands for [ports.FeedTooOld]. cdcpb has no
-// such error, and other clients take this one as final.
+// tooOldVersion encodes [ports.FeedTooOld], which cdcpb lacks: it is sent as the required version of a compatibility
+// error. Other clients treat that error as final.
 const tooOldVersion = "none: the checkpoint is from before the cluster's data"
 
 // firstField returns the field with the number 1, or the zero field if the message has none.

@@ -58,9 +58,9 @@ func decodeDetails(verb ports.Verb, details []byte, e *ports.Expense) {
 }
 
 // batchGetTimes corrects the wait and process times of a batch get. TiKV puts whole milliseconds into their fields for
-// nanoseconds (src/storage/mod.rs: batch_get, buffer_batch_get). Times that would then exceed the time of the whole
-// read are taken as nanoseconds. The fraction of a millisecond is recovered from the read's time without its waits for
-// a thread and for the snapshot, which are all exact.
+// nanoseconds (src/storage/mod.rs: batch_get, buffer_batch_get). If the values, read as milliseconds, exceed the
+// duration of the whole read, they are nanoseconds after all. The process time's fraction of a millisecond is recovered
+// from three exact fields: the read's duration, less its waits for a thread and for the snapshot.
 func batchGetTimes(wait, process time.Duration, times, scan *detailValues) (_, _ time.Duration) {
 	const fieldRead, fieldSnapshot, fieldPoolWait = 4, 10, 13 // in TimeDetailV2 and ScanDetailV2
 	read := times.duration(fieldRead)

@@ -119,7 +119,7 @@ func (o *operation) Post(ev ports.Event) {
 		ev.Now = o.driver.cfg.Timers.Now()
 	}
 	if slots := o.driver.slots; slots != nil && isResult(ev.Kind) {
-		// The slot is freed afterwards, so that news of a failed store can reach the next request in time.
+		// Free the slot after the event is posted, so that a store's failure can be recorded before the next request is sent.
 		defer slots.onResult(o, ev.Tok, ev.Kind, ev.Now)
 	}
 	o.mu.Lock()

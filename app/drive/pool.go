@@ -88,7 +88,7 @@ func (p *Pool[T]) HostFor(ctx context.Context, init func(*T)) (Kept, error) {
 	return k, nil
 }
 
-// Start is like HostFor, for a caller that is not within a step. A simulated host may block it.
+// Start is like HostFor, but must not be called during a machine's step: a simulated host may block the caller.
 func (p *Pool[T]) Start(ctx context.Context, init func(*T)) (Kept, error) {
 	p.driver.admit()
 	return p.HostFor(ctx, init)
@@ -154,8 +154,9 @@ func (k Kept) Learn(value any) {
 	k.op.Post(ports.Event{Kind: ports.EventLearn, Tok: ports.Tok{Gen: k.gen}, Fact: fact})
 }
 
-// Running reports whether the state machine still runs. It stops without a last step after a panic, and when Close
-// abandons it. Call Running first when the caller returns from application code, so that a simulated host can block it.
+// Running reports whether the state machine still runs. A machine stops without a final step if it panics, or if Close
+// abandons it. A simulated host may block the caller here, so call Running before any other method after application
+// code has run.
 func (k Kept) Running() bool {
 	k.op.driver.admit()
 	k.op.mu.Lock()

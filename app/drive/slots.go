@@ -29,7 +29,7 @@ type storeSlots struct {
 	// occupied and queues have no entries for stores without such claims.
 	occupied map[ports.StoreID]int
 	queues   map[ports.StoreID]*claimQueue
-	// answeredAt has the time of the last reply that has passed a slot on, for stores with occupied slots.
+	// answeredAt maps each store with occupied slots to the time when a reply last freed a slot for a waiting claim.
 	answeredAt map[ports.StoreID]ports.Instant
 	// sent has the store of each request that occupies a slot.
 	sent map[sentRequest]ports.StoreID

@@ -89,8 +89,8 @@ func Streamed() PlanOption { return planOption(func(s *planSettings) { s.streame
 // OnTiFlash lets TiFlash's replicas run the plan, one request for each region. If a replica fails, the next one is
 // tried; TiKV never runs the plan. Replicas that PD reports as pending or down are tried last. [app.PreferStores]
 // applies, and the snapshot's other replica options do not. A region without such a replica is [app.ErrRejected], after
-// the client has waited a few seconds for PD to report one. Only leaders can make the check of
-// [app.ReadCommittedChecked], so the plan reads such a snapshot without it, and may miss newer versions.
+// the client has waited a few seconds for PD to report one. TiFlash does not make the check of
+// [app.ReadCommittedChecked], which needs a leader, so a plan on such a snapshot may miss newer versions.
 //
 // The option needs a [PlanDAG], and excludes [Pages], [PageBytes], [ByBucket], [ByStore], [Streamed] and
 // [CacheResults]. To send one request to each store, use [Direct.Assign] and [Direct.Stream].

@@ -9,7 +9,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Witness follows the reads of transactions of every kind, for a checker that knows what the stores have committed. A
+// Witness records the reads of transactions of every kind, for a checker that knows what the stores have committed. A
 // client accepts one as a hook.
 type Witness interface {
 	// Follow is called when a transaction begins. It returns the list for the transaction's reads, or nil to ignore it.
@@ -26,7 +26,7 @@ type Reads struct {
 	statementKeys, statementScans int
 	// frozen is set once the commit has begun. Later results cannot affect the writes.
 	frozen bool
-	// committedBy is the argument of Committed, or 0.
+	// committedBy is an upper bound of the transaction's read timestamps once it has committed, and 0 before.
 	committedBy ports.Timestamp
 }
 
@@ -34,16 +34,17 @@ type Reads struct {
 type Result struct {
 	Key, Value string
 	Found      bool
-	// Unseen is set if the read has returned only whether the key exists.
+	// Unseen is set if the read has returned only whether the key exists, and not its value.
 	Unseen bool
 }
 
 // Scan is the result of a scan. The methods of a nil *Scan do nothing.
 type Scan struct {
 	Range ports.KeyRange
-	// Own holds the writes that the scan has merged. It has not read the stored versions of these keys.
+	// Own holds the transaction's writes, which the scan has merged. The scan has not read the stored versions of these
+	// keys.
 	Own buffer.View
-	// Pairs are the pairs that the application has got, in the scan's direction.
+	// Pairs are the pairs that the application has received, in the scan's direction.
 	Pairs []Result
 
 	reads                   *Reads
@@ -72,8 +73,8 @@ func (r *Reads) Existence(key []byte, found bool) {
 	r.update(func() { r.keys = append(r.keys, Result{Key: string(key), Found: found, Unseen: true}) })
 }
 
-// Scan records the start of a scan that merges the writes in own. A sampled scan skips keys, so it shows none to be
-// absent.
+// Scan records the start of a scan that merges the writes in own. A sampled scan skips keys, so it does not prove that
+// any key is absent.
 func (r *Reads) Scan(rng ports.KeyRange, own buffer.View, reverse, sampled bool) (s *Scan) {
 	r.update(func() {
 		rng = ports.KeyRange{Start: bytes.Clone(rng.Start), End: bytes.Clone(rng.End)}
@@ -138,7 +139,7 @@ func (r *Reads) List() (keys []Result, scans []Scan) {
 	return keys, scans
 }
 
-// Pair records that the application has got the scan's next pair, which may be an own write.
+// Pair records that the application has received the scan's next pair. The pair may be one of the transaction's writes.
 func (s *Scan) Pair(key, value []byte, keysOnly bool) {
 	if s == nil {
 		return

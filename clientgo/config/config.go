@@ -11,11 +11,11 @@ import (
 type Config struct {
 	TiKVClient TiKVClient
 	PDClient   PDClient
-	// Security has the TLS files of transactional clients. A raw client takes its own as an argument.
+	// Security names the TLS files of transactional clients. A raw client takes its own as an argument.
 	Security Security
 	// EnableForwarding reaches an unreachable leader through another store.
 	EnableForwarding bool
-	// EnableAsyncCommit and Enable1PC are the defaults of each transaction's setters.
+	// EnableAsyncCommit and Enable1PC are the defaults for each transaction's SetEnableAsyncCommit and SetEnable1PC.
 	EnableAsyncCommit, Enable1PC bool
 	// CommitterConcurrency is ignored: the client adapts the concurrency of a commit to the stores.
 	CommitterConcurrency int

@@ -17,14 +17,15 @@ var (
 	ErrCannotSetNilValue = errors.New("can not set nil value")
 	// ErrInvalidTxn means that the transaction has finished.
 	ErrInvalidTxn = errors.New("invalid transaction")
-	// ErrResultUndetermined means that a write may or may not take effect. No other error of a write leaves that open.
+	// ErrResultUndetermined means that a write may or may not take effect. After any other error, the write has taken no
+	// effect.
 	ErrResultUndetermined = errors.New("execution result undetermined")
 
-	// ErrLockAcquireFailAndNoWaitSet means that another transaction holds a lock that the call would not wait for.
+	// ErrLockAcquireFailAndNoWaitSet means that another transaction holds the lock, and the call was told not to wait.
 	ErrLockAcquireFailAndNoWaitSet = errors.New(noWaitText)
 	// ErrLockWaitTimeout means that another transaction held a lock for longer than the call's wait time.
 	ErrLockWaitTimeout = errors.New("lock wait timeout")
-	// ErrResolveLockTimeout means that a read or a commit timed out behind the lock of a live transaction.
+	// ErrResolveLockTimeout means that a read or a commit timed out while it waited for the lock of a live transaction.
 	ErrResolveLockTimeout = errors.New("resolve lock timeout")
 
 	// ErrTiKVServerTimeout means that a call timed out on a store that does not respond.

@@ -17,7 +17,8 @@ func NextKey(key []byte) []byte { return slices.Concat(key, []byte{0}) }
 func PrefixNextKey(key []byte) []byte {
 	next := bytes.Clone(key)
 	for i := range slices.Backward(next) {
-		if next[i]++; next[i] != 0 {
+		next[i]++
+		if next[i] != 0 {
 			return next
 		}
 	}

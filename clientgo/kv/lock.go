@@ -22,7 +22,7 @@ type LockCtx struct {
 	ReturnValues, CheckExistence bool
 	// LockOnlyIfExists leaves absent keys unlocked. It needs ReturnValues.
 	LockOnlyIfExists bool
-	// Values has the result for each key. The call holds ValuesLock while it writes them.
+	// Values maps each key to its result. The call holds ValuesLock while it writes them.
 	Values     map[string]ReturnedValue
 	ValuesLock sync.Mutex
 
@@ -35,7 +35,7 @@ type LockCtx struct {
 type ReturnedValue struct {
 	Value  []byte
 	Exists bool
-	// AlreadyLocked is set, and nothing else, if an earlier call of the transaction has locked the key.
+	// AlreadyLocked is set if an earlier call of the transaction has locked the key. The other fields are then zero.
 	AlreadyLocked bool
 }
 

@@ -18,10 +18,10 @@ type Option struct{ TxnScope string }
 type Oracle interface {
 	// GetTimestamp returns a timestamp that is greater than all earlier ones.
 	GetTimestamp(ctx context.Context, opt *Option) (uint64, error)
-	// GetLowResolutionTimestamp returns the newest timestamp that the client has seen, which is about two seconds old at
-	// most while PD serves.
+	// GetLowResolutionTimestamp returns the newest timestamp that the client has seen, which is at most about two seconds
+	// old while PD is available.
 	GetLowResolutionTimestamp(ctx context.Context, opt *Option) (uint64, error)
-	// GetStaleTimestamp returns the timestamp of so many seconds ago.
+	// GetStaleTimestamp returns the timestamp of the given number of seconds ago.
 	GetStaleTimestamp(ctx context.Context, txnScope string, seconds uint64) (uint64, error)
 }
 

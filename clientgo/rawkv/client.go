@@ -1,5 +1,5 @@
 // Package rawkv is the raw client of client-go's API, on tikvx. A write that fails has taken no effect, unless its
-// error is ErrResultUndetermined. That is also the error of a batch of which only some keys were written.
+// error is ErrResultUndetermined. A batch that was only partly written also returns that error.
 package rawkv
 
 import (
@@ -25,7 +25,7 @@ type Client struct {
 	settings atomic.Pointer[settings]
 }
 
-// settings are the values of a client's setters, with the view of tikvx that has them.
+// settings holds the values of a client's setters, and the tikvx view that applies them.
 type settings struct {
 	family string
 	atomic bool
@@ -47,7 +47,7 @@ func WithSecurity(s config.Security) ClientOpt { return func(o *options) { o.Sec
 // WithAPIVersion selects the cluster's API version. The default is v1.
 func WithAPIVersion(api kvrpcpb.APIVersion) ClientOpt { return func(o *options) { o.API = api } }
 
-// WithKeyspace selects a keyspace. As in client-go, it counts only with API v2.
+// WithKeyspace selects a keyspace. As in client-go, it applies only with API v2.
 func WithKeyspace(name string) ClientOpt { return func(o *options) { o.Keyspace = name } }
 
 // WithGRPCDialOptions adds options for the connections to stores. The module's own options come last, so TLS is set by
@@ -56,8 +56,8 @@ func WithGRPCDialOptions(opts ...grpc.DialOption) ClientOpt {
 	return func(o *options) { o.dial = append(o.dial, opts...) }
 }
 
-// WithPDOptions passes options of PD's client. The timeout and forwarding apply, and gRPC's dial options do as in
-// [WithGRPCDialOptions]. The others only tune that client, and are ignored.
+// WithPDOptions passes options of PD's client. The timeout, forwarding and gRPC's dial options apply; for the latter,
+// see [WithGRPCDialOptions]. The other options only tune PD's client, and are ignored.
 func WithPDOptions(opts ...opt.ClientOption) ClientOpt {
 	return func(o *options) { o.pd = append(o.pd, opts...) }
 }

@@ -45,7 +45,7 @@ func (c *Client) scan(
 	}
 	ctx, release := c.client.UntilClose(ctx)
 	defer release()
-	// One page for each region keeps the number of requests at client-go's.
+	// A page size of limit reads each region with one request, as client-go does.
 	scanOpts := []tikvx.ScanOption{tikvx.Range(start, end), tikvx.Limit(limit), tikvx.PageSize(limit), direction}
 	if c.settings.Load().resolve(opts).keysOnly {
 		scanOpts = append(scanOpts, tikvx.KeysOnly())
@@ -63,7 +63,8 @@ func (c *Client) scan(
 }
 
 // DeleteRange deletes the keys in [start, end), region by region and outside the atomic mode. An empty end means no
-// upper bound. As in client-go, two empty bounds delete nothing, or every key with the build tag valueentry.
+// upper bound. Two empty bounds delete nothing, as in client-go v2.0.7. With the build tag valueentry they delete every
+// key, as in its later versions.
 func (c *Client) DeleteRange(ctx context.Context, start, end []byte, opts ...RawOption) error {
 	if convert.EmptyRange(start, end) || len(start) == 0 && len(end) == 0 && !emptyBoundsDeleteAll {
 		return nil

@@ -23,7 +23,7 @@ import (
 type MockCluster struct {
 	mu   sync.Mutex
 	wall *sim.Wall
-	// err says why there is no wall.
+	// err is the reason why wall is nil.
 	err     error
 	clients int
 }
@@ -73,7 +73,8 @@ func (c *MockCluster) start(stores int, splits [][]byte) (regions []ports.Region
 	defer c.mu.Unlock()
 	splits = slices.CompactFunc(slices.SortedFunc(slices.Values(splits), bytes.Compare), bytes.Equal)
 	world, err := sim.New(sim.Config{Stores: stores, Splits: splits, Epoch: time.Now().UnixMilli()})
-	if c.err = err; err != nil {
+	c.err = err
+	if err != nil {
 		return []ports.Region{{Peers: make([]ports.Peer, 1)}}
 	}
 	regions = world.Regions()

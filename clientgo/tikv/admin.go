@@ -36,8 +36,8 @@ var (
 	errNoConcurrency = errors.New("the concurrency is below 1; nothing was deleted")
 )
 
-// UnsafeDestroyRange has the effect of [KVStore.DeleteRange]. client-go bypasses Raft, so that a store that is down
-// keeps the keys; this call does not.
+// UnsafeDestroyRange has the effect of [KVStore.DeleteRange]. Unlike in client-go, it goes through Raft, so a store
+// that is down does not keep the keys.
 func (s *KVStore) UnsafeDestroyRange(ctx context.Context, start, end []byte) error {
 	const concurrency = 8
 	_, err := s.DeleteRange(ctx, start, end, concurrency)

@@ -39,8 +39,8 @@ func (o pdOracle) GetStaleTimestamp(ctx context.Context, _ string, seconds uint6
 	return uint64(ts), convert.Error(ctx, err)
 }
 
-// PDClient has those methods of PD's client that programs call on a store's. It does not implement that client's
-// interface: use [tikvx.Admin] for stores and safe points.
+// PDClient offers the methods of PD's client that programs commonly call after GetPDClient. It does not implement that
+// client's whole interface: use [tikvx.Admin] for stores and safe points.
 type PDClient struct {
 	client *connect.Client
 	// admin decodes the bounds of regions for the client's kind of keys.
@@ -50,7 +50,7 @@ type PDClient struct {
 // GetPDClient returns the store's connection to PD.
 func (s *KVStore) GetPDClient() *PDClient { return &PDClient{s.client, s.client.DB.Admin()} }
 
-// NewRawPDClient is for package rawkv. Programs call its client's GetPDClient.
+// NewRawPDClient is for package rawkv. Programs call rawkv.Client.GetPDClient instead.
 func NewRawPDClient(c *connect.Client) *PDClient { return &PDClient{c, c.DB.Admin().Raw()} }
 
 // GetClusterID returns the cluster's ID.
@@ -62,8 +62,8 @@ func (p *PDClient) GetTS(ctx context.Context) (physical, logical int64, err erro
 	return oracle.ExtractPhysical(ts), oracle.ExtractLogical(ts), err
 }
 
-// UpdateOption checks the type of an option's value, and ignores it: these options only tune the transport to PD. A
-// client from [Wrap] has those of [tikvx.WithPD].
+// UpdateOption checks the type of an option's value, and ignores it: these options only tune the transport to PD. To
+// set them, open a client with [tikvx.WithPD] and pass it to [Wrap].
 func (p *PDClient) UpdateOption(option opt.DynamicOption, value any) error {
 	var ok bool
 	switch option {

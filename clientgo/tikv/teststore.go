@@ -14,7 +14,7 @@ type TestCluster interface {
 	Open() (*tikvx.Client, error)
 }
 
-// NewTestTiKVStore returns a store on the cluster whose two clients testutils.NewMockTiKV has returned.
+// NewTestTiKVStore returns a store on a simulated cluster. client and pdClient come from testutils.NewMockTiKV.
 //
 // The other parameters must be zero. client-go's hijack functions wrap its inner clients: inject faults with package
 // simtest instead. Local latches, which would change the errors of conflicts, do not exist.

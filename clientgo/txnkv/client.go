@@ -48,7 +48,7 @@ type options struct {
 // WithAPIVersion selects API v1, the default, or v2.
 func WithAPIVersion(api kvrpcpb.APIVersion) ClientOpt { return func(o *options) { o.api = api } }
 
-// WithKeyspace selects a keyspace. As in client-go, it counts only with API v2.
+// WithKeyspace selects a keyspace. As in client-go, it applies only with API v2.
 func WithKeyspace(name string) ClientOpt { return func(o *options) { o.keyspace = name } }
 
 // NewClient connects to the cluster with these PD endpoints, with the settings of package config.

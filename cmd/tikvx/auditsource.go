@@ -26,7 +26,8 @@ func (a *auditSources) open(ctx context.Context, s *streams, names []string) err
 	infos := make([]os.FileInfo, len(names))
 	for i, name := range names {
 		var err error
-		if infos[i], err = statInput(s, name); err != nil {
+		infos[i], err = statInput(s, name)
+		if err != nil {
 			return err
 		}
 		for j, other := range infos[:i] {

@@ -33,8 +33,8 @@ func dumpCommand(t *target) *cobra.Command {
 		Long: "Write the keys of a range, or all keys, with their values as JSON Lines, in key order. The last line has\n" +
 			"a count and a checksum. A dump that failed lacks that line, and tikvx load rejects it.\n\n" +
 			"Transactional keys are read at one timestamp, under a GC barrier. A dump of raw keys is not a snapshot.\n" +
-			"--timeout applies to each page of keys, not to the whole command. A page that times out is read again\n" +
-			"for two minutes.",
+			"--timeout applies to each page of keys, not to the whole command. A page that times out is retried for up\n" +
+			"to two minutes.",
 		Example: "  tikvx dump -o backup.jsonl.gz\n" +
 			"  tikvx dump --prefix user/ | tikvx load --pd new-pd:2379",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -75,7 +75,8 @@ func (f *dumpFlags) parse(cmd *cobra.Command) (err error) {
 	if err := rejectEmpty(cmd, "output"); err != nil {
 		return err
 	}
-	if f.options.Range, err = f.keyRange.parse(); err != nil {
+	f.options.Range, err = f.keyRange.parse()
+	if err != nil {
 		return err
 	}
 	f.options.Parallel, f.options.Gzip = int(f.parallel), strings.EqualFold(filepath.Ext(f.path), ".gz")

@@ -9,8 +9,8 @@ import (
 	"github.com/tikvx/tikvx/internal/textfile"
 )
 
-// readList reads keys from standard input, one per line, and skips empty lines. The list is text in any encoding of
-// package textfile, or has binary keys. In text, a line of only white space is skipped with a warning.
+// readList reads keys from standard input, one per line, and skips empty lines. The list may hold binary keys, or text
+// in any encoding that package textfile knows. In text, a line of only white space is skipped with a warning.
 func (k *keyFlags) readList(ctx context.Context, s *streams) ([][]byte, error) {
 	limited := &lineLimiter{from: s.in, limit: maxKeyLine, name: "standard input", reason: "longer than any key"}
 	saved, err := readAll(ctx, "KEY", limited)
@@ -34,7 +34,8 @@ func (k *keyFlags) readList(ctx context.Context, s *streams) ([][]byte, error) {
 		}
 		name := fmt.Sprint("standard input, line ", i+1)
 		if isText && len(trimmed) == 0 {
-			if blanks++; blanks <= maxNamedBlanks {
+			blanks++
+			if blanks <= maxNamedBlanks {
 				s.note("warning: %s has only white space, and is skipped; give such a key as an argument", name)
 			}
 			continue

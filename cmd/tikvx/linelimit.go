@@ -22,7 +22,8 @@ func (l *lineLimiter) Read(p []byte) (int, error) {
 	n, err := l.from.Read(p[:min(len(p), l.limit)])
 	for _, b := range p[:n] {
 		if b != '\r' && b != '\n' {
-			if l.length++; l.length > l.limit {
+			l.length++
+			if l.length > l.limit {
 				return 0, usageError(fmt.Sprintf("%s, line %d: %s", l.name, l.lines+1, l.reason))
 			}
 			continue

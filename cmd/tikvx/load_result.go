@@ -25,14 +25,14 @@ type loadResult struct {
 	*replaceResult
 }
 
-// replaceResult has the members of a load with --replace.
+// replaceResult holds the additional JSON members of a load with --replace.
 type replaceResult struct {
-	// Add, Change and Delete are the plan, which a dry run has too.
+	// Add, Change and Delete are the planned numbers of keys. A dry run reports them too.
 	Add     int64 `json:"add"`
 	Change  int64 `json:"change"`
 	Delete  int64 `json:"delete"`
 	Deleted int64 `json:"deleted"`
-	// Former is the timestamp of the former state.
+	// Former is the timestamp at which the data before the replacement can be read.
 	Former tikvx.Timestamp `json:"former_ts,omitempty,string"`
 }
 
@@ -101,8 +101,9 @@ func describeReplacement(r *dump.LoadReport, where string) string {
 	return "replace the " + kind + describeRange(r.Range) + where + ": " + describePlan(r)
 }
 
-// formerStateAdvice names the commands that dump and keep the state before a replacement. The dump has only the load's
-// range, since a restore from it would otherwise revert the writes to all other keys.
+// formerStateAdvice returns the commands that dump the data as it was before a replacement, and that protect it from
+// GC. The dump covers only the load's range, since a restore from a full dump would revert the writes to all other
+// keys.
 func formerStateAdvice(r *dump.LoadReport, keyspace string) string {
 	var scope, bounds string
 	if keyspace != "" {

@@ -27,8 +27,8 @@ func Wrap(db *tikvx.Client) *Client {
 // Context returns a context without a deadline that Close cancels.
 func (c *Client) Context() context.Context { return c.open }
 
-// UntilClose returns a child of ctx that Close cancels. It is for reads and waits, which leave no outcome open when
-// they are cancelled. The caller must call release.
+// UntilClose returns a child of ctx that Close cancels. It is for reads and lock waits, whose cancellation cannot cause
+// an unknown outcome. The caller must call release.
 func (c *Client) UntilClose(ctx context.Context) (_ context.Context, release func()) {
 	switch ctx {
 	case nil: // tikvx rejects the call
@@ -55,8 +55,8 @@ func (c *Client) Timestamp(ctx context.Context) (uint64, error) {
 // closeGrace is how long Close waits for writes in flight, for secondaries and for the release of locks.
 const closeGrace = 3 * time.Second
 
-// Close ends reads and lock waits at once, and abandons other work after closeGrace. That is no error: each abandoned
-// call reports its own outcome, and other clients resolve the remaining locks.
+// Close ends reads and lock waits at once, and abandons other work after closeGrace. It returns no error for that: each
+// abandoned call reports its own outcome, and other clients resolve the remaining locks.
 func (c *Client) Close() error {
 	c.cancel()
 	ctx, cancel := context.WithTimeout(context.Background(), closeGrace)

@@ -26,10 +26,10 @@ const (
 	maxPDTimeout         = time.Hour
 )
 
-// Settings are those of one client. The rest comes from the process-wide configuration.
+// Settings are the settings of one client. All others come from the process-wide configuration.
 type Settings struct {
 	API kvrpcpb.APIVersion
-	// Keyspace counts only with API v2, where the empty name is the default keyspace.
+	// Keyspace applies only with API v2, where the empty name is the default keyspace.
 	Keyspace string
 	Security config.Security
 	PD       tikvx.PDOptions

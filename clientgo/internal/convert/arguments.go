@@ -20,7 +20,7 @@ func WithoutEmptyKeys(keys [][]byte) [][]byte {
 	return keys
 }
 
-// Seconds converts a number of seconds. A number that no duration can hold becomes the greatest that one can.
+// Seconds converts a number of seconds to a duration. A number that is too large gives the maximum duration.
 func Seconds(n uint64) time.Duration {
 	return time.Duration(min(n, uint64(math.MaxInt64/time.Second))) * time.Second
 }

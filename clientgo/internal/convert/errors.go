@@ -13,8 +13,8 @@ import (
 	tikverr "github.com/tikv/client-go/v2/error"
 )
 
-// Error returns the error that client-go has for an error of tikvx. Errors that programs tell apart by == or by a type
-// assertion are not wrapped. An error without a counterpart remains tikvx's.
+// Error converts an error of tikvx to its counterpart in client-go. Errors that programs tell apart by == or by a type
+// assertion are not wrapped. An error without a counterpart stays a tikvx error.
 func Error(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
@@ -109,7 +109,7 @@ func sizeError(e *tikvx.Error) error {
 	return e
 }
 
-// caused is an error of client-go together with tikvx's account of it.
+// caused is a client-go error together with the tikvx error that gives its details.
 type caused struct {
 	cause  error
 	detail *tikvx.Error

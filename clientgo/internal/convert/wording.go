@@ -8,7 +8,7 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// argumentNames has client-go's name for each option of tikvx that the module passes, and that an error can name.
+// argumentNames maps the tikvx options that can appear in an error to their names in client-go.
 var argumentNames = map[string]string{
 	"StartAt": "start timestamp", "LockAt": "ForUpdateTS", "UpTo": "safe point", "ColumnFamily": "column family",
 	"WithTLS": "Security", "WithKeyspace": "keyspace",
@@ -20,7 +20,8 @@ var tikvxAdvice = regexp.MustCompile(`[;:] see [A-Z].*`)
 // keyspaceAdvice replaces tikvx's option for API v2 with client-go's.
 var keyspaceAdvice = strings.NewReplacer("WithKeyspace", "WithAPIVersion(V2)")
 
-// reword returns e itself, or a copy without the names that a program of client-go cannot use.
+// reword replaces the names of tikvx's options in an error with client-go's, and removes advice that only applies to
+// tikvx. It returns a copy, or e itself if nothing changes.
 func reword(e *tikvx.Error) *tikvx.Error {
 	shown := *e
 	shown.Argument = cmp.Or(argumentNames[e.Argument], e.Argument)

@@ -50,10 +50,10 @@ func (b txnBuffer) page(r tikvx.KeyRange, reverse bool, n int) (writes []app.Wri
 	return writes, nil
 }
 
-// mirror is a copy of a pessimistic transaction's writes. A tikvx transaction rejects all other calls during a lock
-// call, and client-go's does not, so the mirror is the buffer meanwhile.
+// mirror is a copy of a pessimistic transaction's writes. client-go allows reads and writes during a lock call, but a
+// tikvx transaction rejects them. So the mirror serves as the write buffer during a lock call.
 type mirror struct {
-	// values is nil for a deleted key.
+	// values maps each written key to its value, which is nil for a deleted key.
 	values map[string][]byte
 	size   int
 }

@@ -20,8 +20,8 @@ func (t *KVTxn) CommitTS() uint64 { return get(t, &t.commitTS) }
 var errNoStartTS = errors.New("a transaction that starts at math.MaxUint64 can only read")
 
 // Commit commits and finishes the transaction. After an error it has taken no effect, unless the error is
-// ErrResultUndetermined. Without a deadline, the commit may take the client's default timeout, or if it is large 40 s
-// and a second more for each MiB. A lock call in flight ends with ErrInvalidTxn.
+// ErrResultUndetermined. If ctx has no deadline, the client's default timeout applies; a transaction of 1 MiB or more
+// gets 40 s, plus a second for each MiB. A lock call in flight ends with ErrInvalidTxn.
 func (t *KVTxn) Commit(ctx context.Context) error {
 	final, err := t.finish()
 	if err != nil {
@@ -115,9 +115,8 @@ func (t *KVTxn) passOptimisticLocks(ctx context.Context) error {
 	return err
 }
 
-// lockBlindWrites locks the written keys of a pessimistic transaction that has read nothing, so that its commit
-// overwrites the versions up to forUpdateTS, as in client-go. No write can depend on an older version, so no update is
-// lost.
+// lockBlindWrites locks the written keys of a pessimistic transaction that has read nothing. Its commit then overwrites
+// the versions up to forUpdateTS, as in client-go. That loses no update, because no write depends on a read.
 func (t *KVTxn) lockBlindWrites(ctx context.Context) error {
 	if t.forUpdateTS <= t.startTS || t.hasRead.Load() {
 		return nil
@@ -138,7 +137,8 @@ func (t *KVTxn) lockBlindWrites(ctx context.Context) error {
 	return err
 }
 
-// label passes attributes to tx. A pessimistic tx keeps those that it has; a label never fails a call.
+// label passes attributes to tx. It ignores errors: a pessimistic tx keeps its attributes, and that must not fail the
+// call.
 func (t *KVTxn) label(a convert.Attributes) {
 	if opts := convert.Options[tikvx.TxnOption](a); len(opts) > 0 {
 		_ = t.tx.Configure(opts...)

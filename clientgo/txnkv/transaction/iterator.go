@@ -15,8 +15,8 @@ import (
 
 // Iter returns an iterator over [start, end) with the transaction's writes. An empty end means no upper bound.
 //
-// The transaction may write meanwhile. As in client-go, the iterator is always on or before the next written key of its
-// range, and sees later writes only from that key on.
+// The transaction may write meanwhile. As in client-go, the iterator has already found the next written key of its
+// range, and sees new writes only from that key on.
 func (t *KVTxn) Iter(start, end []byte) (txnsnapshot.Iterator, error) {
 	stored, err := t.GetSnapshot().Iter(start, end)
 	if err != nil {
@@ -130,7 +130,8 @@ func (m *merged) settle() error {
 				return err
 			}
 		}
-		if m.onWrite = !m.writes[0].Deleted; m.onWrite {
+		m.onWrite = !m.writes[0].Deleted
+		if m.onWrite {
 			return nil
 		}
 	}
@@ -142,7 +143,8 @@ func (m *merged) outdated() bool { return m.copiedAt != m.txn.writeCount.Load() 
 // skipWrite moves past writes[0].
 func (m *merged) skipWrite() {
 	key := m.writes[0].Key
-	if m.writes = m.writes[1:]; m.outdated() {
+	m.writes = m.writes[1:]
+	if m.outdated() {
 		m.writes, m.drained = nil, false
 	}
 	switch {

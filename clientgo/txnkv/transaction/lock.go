@@ -68,7 +68,7 @@ type lockCall struct {
 	cancel context.CancelFunc
 	// done is closed when the call no longer uses tx.
 	done chan struct{}
-	// written has the keys that were written meanwhile, and so only in the mirror.
+	// written lists the keys that were written during the call. Their writes are only in the mirror so far.
 	written []string
 }
 
@@ -160,8 +160,8 @@ func (t *KVTxn) lockPessimistic(ctx context.Context, call *kv.LockCtx, keys [][]
 	return nil
 }
 
-// unlocked runs f as the lock call in flight, without mu. It then passes the writes of that time to tx. The caller
-// holds mu.
+// unlocked releases mu, runs f as the lock call in flight, and locks mu again. It then passes the writes that were made
+// meanwhile to tx. The caller holds mu.
 func (t *KVTxn) unlocked(ctx context.Context, f func(context.Context)) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -181,8 +181,8 @@ func (t *KVTxn) unlocked(ctx context.Context, f func(context.Context)) {
 	f(ctx)
 }
 
-// checkUnchanged returns a write conflict if a key has another value at the start than at the earlier timestamp since.
-// tikvx locks at the start or later, so its conflicts do not cover that time.
+// checkUnchanged returns a write conflict if a key's value at the start timestamp differs from its value at the earlier
+// timestamp since. tikvx cannot lock below the start timestamp, so its own conflict check misses such a change.
 func (t *KVTxn) checkUnchanged(ctx context.Context, keys [][]byte, since uint64) error {
 	before, err := t.client.DB.SnapshotAt(tikvx.Timestamp(since)).BatchGet(ctx, keys)
 	if err != nil {

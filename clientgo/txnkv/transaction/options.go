@@ -5,13 +5,13 @@ import "github.com/tikv/client-go/v2/txnkv/txnutil"
 // IsPessimistic reports the last value of [KVTxn.SetPessimistic].
 func (t *KVTxn) IsPessimistic() bool { return get(t, &t.pessimistic) }
 
-// SetPessimistic makes later lock calls take locks on the stores. Writes take no lock. A written key that is not
-// locked is a write conflict if it has changed since the start or, if the transaction has neither read nor called
-// [KVTxn.GetSnapshot], since its last lock call.
+// SetPessimistic makes later lock calls take locks on the stores. Writes take no lock. A written key that is not locked
+// causes a write conflict if it has changed since the start. If the transaction has neither read nor called
+// [KVTxn.GetSnapshot], only changes since its last lock call count.
 func (t *KVTxn) SetPessimistic(on bool) { set(t, &t.pessimistic, on) }
 
 // SetEnable1PC allows a fast commit. With it or [KVTxn.SetEnableAsyncCommit], the commit is one-phase or async,
-// whichever suits its keys. Without both it has two phases.
+// whichever suits its keys. With neither, it has two phases.
 func (t *KVTxn) SetEnable1PC(on bool) { set(t, &t.onePhase, on) }
 
 // SetEnableAsyncCommit allows a fast commit; see [KVTxn.SetEnable1PC].

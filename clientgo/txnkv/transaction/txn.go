@@ -38,8 +38,8 @@ type KVTxn struct {
 	writeCount atomic.Uint64
 	// refused is the first error of a write. It fails the commit.
 	refused error
-	// locked has the locked keys: true for a pessimistic lock, and false for an optimistic one, which tx learns of at the
-	// commit. unwritten has those that are not written.
+	// locked maps each locked key to whether its lock is pessimistic. Optimistic locks are passed to tx only at the
+	// commit. unwritten holds the locked keys that are not written.
 	locked    map[string]bool
 	unwritten map[string]struct{}
 	// forUpdateTS is the greatest timestamp of a successful pessimistic lock call.
@@ -107,8 +107,9 @@ func (t *KVTxn) begin(ctx context.Context) (err error) {
 	default:
 		t.tx, err = t.client.DB.Begin(ctx, tikvx.StartAt(tikvx.Timestamp(t.startTS)))
 	}
-	// The reads go past tx. The call of Snapshot counts as one, so tx never overwrites a newer version of an unlocked
-	// key, whatever the client's defaults are. A serializable transaction has no snapshot.
+	// Reads do not go through tx. Its Snapshot method counts as a read, so after this call tx never overwrites a newer
+	// version of an unlocked key, whatever the client's defaults are. A snapshot timestamp of 0 means that tx is
+	// serializable.
 	if err == nil && t.tx.Snapshot().TS() == 0 {
 		t.tx = nil // it has no locks yet
 		return errSerializable

@@ -90,9 +90,8 @@ func apply(tx *tikvx.Txn, key, value []byte) error {
 	return tx.Put(key, value)
 }
 
-// refuse converts the error of a write, and makes the commit fail. client-go checks a key only when it commits, so
-// programs that ignore the result of a write rely on that. Otherwise they would commit a part of the transaction. The
-// caller holds mu.
+// refuse converts the error of a write, and makes the commit fail. client-go checks keys only at the commit, so its
+// programs may ignore the error of a write. They would otherwise commit a part of the transaction. The caller holds mu.
 func (t *KVTxn) refuse(err error) error {
 	err = convert.Error(context.Background(), err)
 	t.refused = cmp.Or(t.refused, err)

@@ -41,7 +41,7 @@ type KVSnapshot struct {
 	view *tikvx.Snapshot
 }
 
-// settings are those that a snapshot of tikvx gets as options.
+// settings holds the values that become options of the tikvx snapshot.
 type settings struct {
 	convert.Attributes
 	ts                  uint64
@@ -108,7 +108,7 @@ func (s *KVSnapshot) SetMatchStoreLabels(labels []*metapb.StoreLabel) {
 	}
 }
 
-// replicaPolicies has tikvx's policy for each of client-go's, except for the default.
+// replicaPolicies maps client-go's replica policies to tikvx's, except for the default.
 var replicaPolicies = map[kv.ReplicaReadType]tikvx.ReplicaPolicy{
 	kv.ReplicaReadFollower: tikvx.Follower, kv.ReplicaReadMixed: tikvx.Mixed, kv.ReplicaReadLearner: tikvx.Learner,
 	kv.ReplicaReadPreferLeader: tikvx.PreferLeader,
@@ -148,8 +148,8 @@ func (s *KVSnapshot) options() []tikvx.SnapshotOption {
 	return opts
 }
 
-// current returns the snapshot that serves a read. The newest versions of several keys are consistent only at a
-// timestamp, so multiKey makes a snapshot at math.MaxUint64 fetch one.
+// current returns the snapshot that serves a read. At math.MaxUint64, a read with multiKey gets a new timestamp from
+// PD, because its keys would otherwise not be read consistently.
 func (s *KVSnapshot) current(ctx context.Context, multiKey bool) (*tikvx.Snapshot, error) {
 	s.mu.Lock()
 	if multiKey && s.settings.ts == math.MaxUint64 {
