@@ -88,6 +88,7 @@ func (a *Admin) ServeGC(ctx context.Context, keep time.Duration, opts ...GCOptio
 		}
 		if r.settings.onRound != nil {
 			r.settings.onRound(r.report, err)
+			c.driver.AwaitTurn()
 		}
 		if err == nil {
 			backoff = minGCBackoff

@@ -293,6 +293,7 @@ func (r *gcRound) reportProgress(p GCProgress, safePoint ports.Timestamp) {
 		p.Report = r.report
 		p.Report.SafePoint = safePoint
 		r.settings.onProgress(p)
+		r.admin.client.driver.AwaitTurn()
 	}
 }
 

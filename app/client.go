@@ -98,6 +98,7 @@ func (c *Client) Close(ctx context.Context) error {
 	if ctx == nil {
 		return misuse(op, "context", "nil")
 	}
+	c.driver.AwaitTurn()
 	if !c.closed.CompareAndSwap(false, true) {
 		return nil
 	}

@@ -64,6 +64,7 @@ type StoreHealth struct {
 
 // Health returns the client's current view of the cluster. It sends no request. Safe for concurrent use.
 func (c *Client) Health() Health {
+	c.driver.AwaitTurn()
 	now, views := c.driver.Now(), c.driver.Views()
 	h := Health{Timestamp: c.driver.Reached(), PD: views.Trouble.Text}
 	if views.Clock.At > 0 {

@@ -212,6 +212,7 @@ var errUnwound = errors.New("left by a panic or by runtime.Goexit")
 // *ctx has no hooks of another call to hide. Otherwise it replaces *ctx, and presets *result to errUnwound, which a
 // normal return overwrites. The caller must defer [observedCall.end].
 func (c *Client) observe(ctx *context.Context, result *error, op string, keys int, to *callSettings) *observedCall {
+	c.driver.AwaitTurn()
 	if c.hooks == nil && to == nil && c.scopedCall(*ctx) == nil || *ctx == nil {
 		return nil
 	}
@@ -327,17 +328,18 @@ func observeSeq[T any](
 ) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		ctx := ctx // a copy, since each loop is a separate call
+		body := drive.YieldInTurn(c.driver, yield)
 		var err error
 		k := c.observe(&ctx, &err, op, 0, to)
 		if k == nil {
-			run(ctx, yield)
+			run(ctx, body)
 			return
 		}
 		defer k.end(&err)
 		var failure error
 		run(ctx, func(item T, e error) bool {
 			failure = e
-			return yield(item, e)
+			return body(item, e)
 		})
 		err = failure
 	}

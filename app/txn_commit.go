@@ -254,6 +254,7 @@ func approveCommitTS(ctx context.Context, t *Txn, o *drive.Op[txn.Commit]) (runE
 			t.guard.finish(Aborted)
 		}
 	}()
+	defer t.snapshot.client.driver.AwaitTurn()
 	if at, asks := o.Machine.AsksBound(); asks {
 		o.Machine.Bound(t.engine.askBound(ctx, at))
 	} else {

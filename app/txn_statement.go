@@ -121,6 +121,7 @@ func (s *statement) call(ctx context.Context, fn func(context.Context) error) er
 			_, _ = s.runSession(ctx, (*pessimistic.Session).AbortStatement) // releasing locks cannot fail
 		}
 	}()
+	defer s.txn.snapshot.client.driver.AwaitTurn()
 	err := fn(ctx)
 	returned = true
 	return err

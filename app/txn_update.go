@@ -125,12 +125,18 @@ func (t *Txn) callManaged(
 			t.releaseLocks(ctx)
 		}
 	}()
-	err := fn(ctx, t)
+	err := t.call(ctx, fn)
 	t.retry = t.retryAfterLostLock(err, t.flusher.retryCauseOr(t.retry))
 	if succeeded = err == nil; !succeeded && !t.retry.matches(err) && t.readsSeveralTimestamps() {
 		return t.validateError(ctx, op, deadline, err)
 	}
 	return err
+}
+
+// call calls Update's function. However the function ends, the caller has its turn on a simulated host afterwards.
+func (t *Txn) call(ctx context.Context, fn func(context.Context, *Txn) error) error {
+	defer t.snapshot.client.driver.AwaitTurn()
+	return fn(ctx, t)
 }
 
 // retryCause is a failure before the commit after which Update retries the transaction.

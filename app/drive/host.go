@@ -47,6 +47,11 @@ type Host struct {
 	// Enter, if not nil, is called at the start of every use of the driver, before shared state is accessed. A simulated
 	// host whose callers are ordinary goroutines blocks them in Enter, and releases them one at a time.
 	Enter func()
+	// AwaitTurn, if not nil, is called where control passes from application code, which may have blocked, to the
+	// client: at the start of a call, and after a callback or the body of a loop. It blocks like Enter, but always
+	// returns, and may be called during a step. It returns the number of the caller's turn. last is the caller's previous
+	// result, or 0.
+	AwaitTurn func(last uint64) uint64
 	// Stopwatch returns the time by which hooks and costs measure a call; nil means [ports.Timers].Now. It is called
 	// outside Enter, on any goroutine.
 	Stopwatch func() ports.Instant
@@ -72,6 +77,26 @@ func (d *Driver) Stopwatch() ports.Instant {
 		return now()
 	}
 	return d.Now()
+}
+
+// AwaitTurn lets a simulated host block a caller that comes from application code: see Host.AwaitTurn.
+func (d *Driver) AwaitTurn() {
+	if await := d.cfg.Host.AwaitTurn; await != nil {
+		await(0)
+	}
+}
+
+// YieldInTurn returns a yield function that calls [Driver.AwaitTurn] after each run of the loop's body.
+func YieldInTurn[T any](d *Driver, yield func(T, error) bool) func(T, error) bool {
+	await := d.cfg.Host.AwaitTurn
+	if await == nil {
+		return yield
+	}
+	var turn uint64
+	return func(item T, err error) bool {
+		defer func() { turn = await(turn) }()
+		return yield(item, err)
+	}
 }
 
 // CanWait reports whether the host can suspend the current caller.

@@ -31,6 +31,10 @@ type scheduler struct {
 	origin   ports.Instant
 	kick     chan struct{}
 	progress *atomic.Uint64
+	// goroutine is the ID of the world goroutine.
+	goroutine uint64
+	// turn changes at the start and at the end of each turn. It is never 0.
+	turn atomic.Uint64
 
 	mu     sync.Mutex
 	actors []*actor
@@ -75,10 +79,12 @@ type actor struct {
 }
 
 func newScheduler(w *sim.World, progress *atomic.Uint64) *scheduler {
-	return &scheduler{
+	s := &scheduler{
 		world: w, start: time.Now(), origin: w.Now(), kick: make(chan struct{}, 1), progress: progress,
-		named: map[string]int{},
+		named: map[string]int{}, goroutine: goroutineID(),
 	}
+	s.turn.Store(1)
+	return s
 }
 
 // now returns the bubble's time as an instant of the world.
@@ -159,8 +165,10 @@ func (s *scheduler) finished(a *actor) bool {
 }
 
 // self returns the actor of the calling goroutine.
-func (s *scheduler) self() *actor {
-	id := goroutineID()
+func (s *scheduler) self() *actor { return s.actorOf(goroutineID()) }
+
+// actorOf returns the actor of a goroutine. An unknown goroutine becomes a stray actor.
+func (s *scheduler) actorOf(id uint64) *actor {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, a := range s.actors {
@@ -199,6 +207,27 @@ func (s *scheduler) holdsTurn() bool {
 
 // enterAs is enter for a caller that knows its actor.
 func (s *scheduler) enterAs(a *actor) {
+	s.takeTurn(a)
+	s.exitIfClosing()
+}
+
+// awaitTurn implements [drive.Host].AwaitTurn. Unlike enter, it returns if the scheduler is closing, so that a call
+// with a cancelled context or on a closed client still returns its error. It needs no stack trace if the caller's last
+// turn has not ended.
+func (s *scheduler) awaitTurn(last uint64) uint64 {
+	if last == s.turn.Load() {
+		return last
+	}
+	id := goroutineID()
+	if id == s.goroutine { // a hook or an interceptor
+		return 0
+	}
+	s.takeTurn(s.actorOf(id))
+	return s.turn.Load()
+}
+
+// takeTurn blocks until the calling actor holds the turn, or the scheduler is closing.
+func (s *scheduler) takeTurn(a *actor) {
 	s.mu.Lock()
 	holds, closing := s.holder == a, s.closing
 	if !holds && !closing {
@@ -213,7 +242,6 @@ func (s *scheduler) enterAs(a *actor) {
 		}
 		<-a.granted
 	}
-	s.exitIfClosing()
 }
 
 // suspend gives up the turn, and blocks until the actor is resumed.
@@ -258,8 +286,10 @@ func (s *scheduler) grant(a *actor) {
 	}
 	s.world.Note(uint64(a.order))
 	s.world.NameTask(a.lane)
+	s.turn.Add(1)
 	a.granted <- struct{}{}
 	synctest.Wait()
+	s.turn.Add(1)
 	s.world.NameTask("")
 	s.mu.Lock()
 	s.holder = nil
@@ -362,7 +392,7 @@ func (s *scheduler) shutdown(cancel func()) (left []*actor) {
 		if len(left) == 0 {
 			return nil
 		}
-		if day == 1 { // not earlier, because calls with a cancelled context return without calling enter
+		if day == 1 { // not earlier, because calls with a cancelled context return instead of exiting
 			cancel()
 		}
 		s.progress.Add(1)

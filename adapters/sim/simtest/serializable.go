@@ -13,8 +13,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// readWitness is a hook that keeps the reads of a client's serializable transactions. It has a mutex because a commit
-// that sends nothing does not wait for the turn.
+// readWitness is a hook that keeps the reads of a client's serializable transactions. It has a mutex because calls do
+// not take turns once the scheduler is closing.
 type readWitness struct {
 	mu   sync.Mutex
 	txns []serializedTxn

@@ -13,6 +13,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/view"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/drive"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // Turmoil is how long [World.Wait] injects faults. Calm is how long the tasks may take to finish after that.
@@ -114,11 +115,18 @@ func newWorld(w *sim.World, sched *scheduler, chooser *runChooser, p plan) *Worl
 func (w *World) Client(name string, opts ...app.ClientOption) *app.Client {
 	w.sched.enter()
 	process := w.sim.Client(name)
+	return w.open(process, process, opts)
+}
+
+// open opens the client of a process. The caller must have called [scheduler.enter].
+func (w *World) open(process *sim.Client, timers ports.Timers, opts []app.ClientOption) *app.Client {
+	name := process.Name()
 	c := &client{name: name}
 	host := drive.Host{
 		NewWaiter: func() drive.Waiter { return &waiter{sched: w.sched} },
 		Direct:    true,
 		Enter:     w.sched.enter,
+		AwaitTurn: w.sched.awaitTurn,
 		Stopwatch: w.sched.now,
 		Go:        w.sched.spawn,
 		Started:   func(d *drive.Driver) { c.driver = d },
@@ -137,7 +145,7 @@ func (w *World) Client(name string, opts ...app.ClientOption) *app.Client {
 		own = append(own, app.WithHooks(commitReporter{w, name}))
 	}
 	db, err := app.New(app.Ports{
-		Network: process, Oracle: process, Placement: process, Timers: process, Close: process.Close,
+		Network: process, Oracle: process, Placement: process, Timers: timers, Close: process.Close,
 	}, append(own, opts...)...)
 	if err != nil {
 		w.fail("check", "client %s: %v", name, err)
