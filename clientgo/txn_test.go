@@ -120,7 +120,7 @@ func TestSettersBeforeTheCommitChooseItsMode(t *testing.T) {
 	}
 }
 
-// The transaction's reads go past its tikvx.Txn, which must not take its writes for blind ones.
+// The transaction's reads do not go through its tikvx.Txn, which still must not treat its writes as blind writes.
 func TestNoUpdateIsLostWithPessimisticDefaults(t *testing.T) {
 	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
 		late := write(w, c, "a")
@@ -129,7 +129,7 @@ func TestNoUpdateIsLostWithPessimisticDefaults(t *testing.T) {
 	}, tikvx.WithTxnDefaults(tikvx.Pessimistic()))
 }
 
-// The reads go past the tikvx.Txn, whose commit could not validate them.
+// The reads do not go through the tikvx.Txn, so its commit could not validate them.
 func TestWritesAreRejectedWithSerializableDefaults(t *testing.T) {
 	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
 		txn := write(w, c)

@@ -139,7 +139,7 @@ type sqlUpdate struct {
 	sharesParent bool
 	// readCommitted selects Advance instead of LockAt.
 	readCommitted bool
-	// thrifty locks neither unchanged entries nor the key of a conflict, which is enough for a key that is not hot.
+	// thrifty locks neither unchanged entries nor the key of a conflict. That suffices for a key that is not hot.
 	thrifty bool
 }
 

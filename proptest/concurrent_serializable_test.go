@@ -70,8 +70,8 @@ func (o *txnChecker) recordRead(key, value string) {
 	o.storedReads, o.hasResults = append(slices.Clip(o.storedReads), storedRead{key, value}), true
 }
 
-// checkSerializable checks that a serializable transaction's reads are true at its commit_ts. If it has succeeded
-// without one, they must be true at its start_ts or at a later commit.
+// checkSerializable checks that a serializable transaction's reads match the data at its commit_ts. If it has succeeded
+// without a commit_ts, they must match the data at its start_ts or at a later commit.
 func (o *txnChecker) checkSerializable(committed ports.Timestamp, succeeded bool) {
 	if !o.begin.has("serializable") {
 		return

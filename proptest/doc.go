@@ -19,11 +19,12 @@
 // TestEngineCalls and TestConcurrentEngines add the calls of query engines to scripts and workloads: Advance, LockAt,
 // marks, listings of the write buffer, cached reads, and bounds on commit_ts. They generate fewer cases.
 //
-// TestConcurrentSerializable makes most of these transactions serializable. Their reads must be true at their
+// TestConcurrentSerializable makes most of these transactions serializable. Their reads must match the data at their
 // commit_ts, and the recipes' invariants must hold without the recipes' locks.
 //
-// TestRecipesMakeProgress judges progress: on a healthy cluster the manual's counter, SQL statements and recipes
-// against write skew must succeed within a bound, also for a distant client beside a writer that never pauses.
+// TestRecipesMakeProgress checks progress: on a healthy cluster the manual's counter, SQL statements and recipes
+// against write skew must succeed within a bound, even for a distant client that competes with a writer that never
+// pauses.
 //
 // TestPairs runs the plans of package tests/simrun/pairs, in which every pair of options and calls can meet.
 //

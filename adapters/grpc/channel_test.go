@@ -139,12 +139,12 @@ func TestSlowConnectionServesLaterAttempts(t *testing.T) {
 	}
 }
 
-// The call's connection is established, but that of the probe which its silence causes is not.
+// The call's connection is established. Its silence causes a probe, whose own connection is not.
 func TestSlowProbeDoesNotEndASilentCall(t *testing.T) {
 	const ms = time.Millisecond
 	for _, setup := range [][2]time.Duration{{1200 * ms}, {4300 * ms}, {600 * ms, 600 * ms}} {
 		withSlowDialer(t, setup[0], setup[1], func(t *testing.T, r slowFixture) {
-			// The calls keep their connection open until that of the first probes has been closed.
+			// The calls keep their connection open until the connection of the first probes has been closed.
 			for range 5 {
 				r.opaque()
 				time.Sleep(30 * time.Second)

@@ -31,8 +31,8 @@ import (
 type feedStore struct {
 	net.Listener
 	to ports.Endpoint
-	// connections counts the open connections, and accepted all. streams counts the open feeds, and flooded the messages
-	// sent for floodRegion.
+	// connections counts the open connections, and accepted all connections so far. streams counts the open feeds, and
+	// flooded the messages sent for floodRegion.
 	connections, accepted, streams, flooded atomic.Int64
 }
 

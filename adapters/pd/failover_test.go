@@ -58,8 +58,8 @@ func (q *quorum) onStream(
 	return serve(p, stream)
 }
 
-// failOver makes the leader hang. The others name no leader in the second before the election, then the last member,
-// which serves after startup.
+// failOver makes the leader hang. In the second before the election, the other members name no leader. They then name
+// the last member, which begins to serve when startup has passed.
 func (q *quorum) failOver(election, startup time.Duration) {
 	successor := q.members[len(q.members)-1]
 	successor.do(func() { successor.physical++ })

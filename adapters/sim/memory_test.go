@@ -20,7 +20,7 @@ func (s *harness) collectUpTo(safePoint ports.Timestamp) {
 	s.drain()
 }
 
-// The keys that stay are written between the versions that go, so they would share blocks of memory with them.
+// The remaining keys are written between the versions that GC drops, so they would share blocks of memory with them.
 func TestReclaimingWorldFreesEveryDroppedVersion(t *testing.T) {
 	s := newHarness(t, Config{Chooser: Boring{}})
 	s.w.ReclaimMemory()

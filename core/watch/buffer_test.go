@@ -85,7 +85,8 @@ func TestPrewritesThatDoNotFitComeAgainAsVersions(t *testing.T) {
 	require.Equal(t, "cancel; open 1; register 1 [a,q) from 20", r.effects())
 }
 
-// The dropped prewrite of "b" was the later flush. The scanned one must not be taken for the only one.
+// The dropped prewrite of "b" came from the later flush. The watch must not assume that the scanned prewrite is the
+// only one.
 func TestScanThatHasLostPrewritesTrustsNoOthers(t *testing.T) {
 	r := newRig(t, room(2))
 	r.begin()

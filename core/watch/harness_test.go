@@ -30,10 +30,11 @@ type rig struct {
 	pending []sm.Effect
 	// reply, if not nil, replaces the empty reply to a request.
 	reply func(ports.Request) ports.Reply
-	// streams has the open feeds by store, registered and companions the latest registrations of each region.
+	// streams maps each store to its open feed. registered and companions hold the latest registrations of each region.
 	streams                map[ports.StoreID]sm.Stream
 	registered, companions map[ports.RegionID]sent
-	// log has the effects on feeds since the last call of effects. batches has those that the caller has not looked at.
+	// log lists the effects on feeds since the last call of effects. batches holds the batches that the caller has not
+	// taken yet.
 	log     []string
 	batches []Batch
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // checkEnums requires that every exported enumeration of a library layer prints its name. It needs a String or Error
-// method, and a method that mentions some of the exported constants must mention each of their values.
+// method, and if that method mentions any of the exported constants, it must cover all their values.
 func checkEnums(p *pkg) []violation {
 	if p.layer == nil || !p.layer.library {
 		return nil

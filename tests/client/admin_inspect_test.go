@@ -111,7 +111,7 @@ func TestLockWaitsReportsWaiterAndHolder(t *testing.T) {
 	require.Equal(t, 2, done)
 }
 
-// TiKV keeps the long value of an earlier flush, and reports an empty short value like none.
+// TiKV keeps the long value of an earlier flush, and does not distinguish an empty short value from a missing one.
 func TestAdminVersionsShowsTheLastValueOfAPipelinedTransaction(t *testing.T) {
 	t.Parallel()
 	r := simtest.Try(t, sim.Config{}, 1, func(w *simtest.World, _ *app.Client) {

@@ -273,7 +273,7 @@ func TestStoreLimitKeepsOnePhaseCommitIfThePrimaryIsNotTheFirstKey(t *testing.T)
 	require.Equal(t, 1, sent.count(ports.VerbPrewrite))
 }
 
-// The store passes its probes, and a read that never ends has its only slot.
+// The store passes its probes, and a read that never ends occupies its only slot.
 func TestCallsLeaveTheQueueOfAFormerLeader(t *testing.T) {
 	t.Parallel()
 	for _, x := range []struct {

@@ -203,7 +203,7 @@ func TestExistsFollowsWritesAndTransfersNoValue(t *testing.T) {
 	})
 }
 
-// lockAtNow locks keys at a new timestamp, as a statement does that has read at that timestamp.
+// lockAtNow locks keys at a new timestamp, like a statement that has read at that timestamp.
 func lockAtNow(ctx context.Context, db *app.Client, tx *app.Txn, keys ...string) error {
 	ts, err := db.Timestamp(ctx)
 	if err != nil {

@@ -16,8 +16,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The stores' requests show which methods read, so a new method that does not tell the rules of core fails here. After
-// a read, a pessimistic transaction overwrites no newer version of any key, and a serializable one validates the key.
+// The stores' requests show which methods read, so a new method that does not report its reads to core fails here.
+// After a read, a pessimistic transaction overwrites no newer version of any key, and a serializable one validates the
+// key.
 func TestEachMethodThatReadsIsRecorded(t *testing.T) {
 	t.Parallel()
 	readers := 0

@@ -15,7 +15,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Each writer reads a range, inserts into it, and writes a common key in another region, which is its primary or not.
+// Each writer reads a range, inserts into it, and writes a common key in another region, as its primary or as a
+// secondary.
 func TestWritersOfACommonKeyAllFinish(t *testing.T) {
 	t.Parallel()
 	const roundTrip = 20 * time.Millisecond
@@ -97,7 +98,7 @@ func TestSlowReaderCommitsIfItLocksTheKeysThatChange(t *testing.T) {
 	}
 }
 
-// insertInvoice has the ways in which a transaction requires that its invoice is new.
+// insertInvoice lists the ways in which a transaction requires that its invoice is new.
 var insertInvoice = map[string]func(ctx context.Context, tx *tikvx.Txn, invoice string) error{
 	"Insert": func(_ context.Context, tx *tikvx.Txn, invoice string) error { return tx.Insert(b(invoice), b("open")) },
 	"Insert and Lock": func(ctx context.Context, tx *tikvx.Txn, invoice string) error {
@@ -111,8 +112,8 @@ var insertInvoice = map[string]func(ctx context.Context, tx *tikvx.Txn, invoice 
 	},
 }
 
-// Invoices are numbered from 1 in each year. If the year changes between two reads, the function names an invoice that
-// exists, which no serial order does. If only the number is reset, the error is true.
+// Invoices are numbered from 1 in each year. If the year changes between two reads, the function inserts an invoice
+// that exists, which could not happen in any serial order. If only the number is reset, the error is genuine.
 func TestUpdateReturnsNoCommitErrorOfAStateThatNeverExisted(t *testing.T) {
 	t.Parallel()
 	for how, insert := range insertInvoice {

@@ -306,7 +306,8 @@ func TestUpdateDoesNotValidateAnUnknownOutcome(t *testing.T) {
 	})
 }
 
-// A verdict on the data is withheld if its reads cannot be validated. The failure of a call needs no proof.
+// Update withholds an error about the data if the reads cannot be validated. The error of a failed call is returned
+// without validation.
 func TestUpdateWithholdsAnErrorThatItCannotValidate(t *testing.T) {
 	t.Parallel()
 	for _, callFails := range []bool{false, true} {
@@ -499,7 +500,8 @@ func TestFiftyThatCountAndInsertAllFinish(t *testing.T) {
 }
 
 // The younger transaction's prewrite meets the older one's lock, while the older one's validation meets the younger
-// one's. No store sees that deadlock. A serializable younger one gives way; the older one gives way to an async commit.
+// one's. No store sees that deadlock. If the younger one is serializable, it aborts. If it is an async commit, the
+// older one aborts.
 func TestValidationEndsADeadlockWithAPrewrite(t *testing.T) {
 	t.Parallel()
 	for want, option := range map[string]tikvx.TxnOption{"a=0 x=older": tikvx.Serializable(), "a=v x=v": nil} {

@@ -54,7 +54,7 @@ type player struct {
 	played  Played
 	// fields holds the formatted fields of the last reply.
 	fields string
-	// feed is nil before the first registration. named has the timestamps that the script has named.
+	// feed is nil before the first registration. named lists the timestamps that the script has named.
 	feed  *scriptFeed
 	named []namedTimestamp
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // Cluster is a fake TiKV and PD around one machine. An effect stays pending until the test responds to it.
-// [Cluster.Run] does so at random; a test that needs more writes its own loop of Pick, Respond and Complete.
+// [Cluster.Run] responds in random order; a test that needs more writes its own loop of Pick, Respond and Complete.
 type Cluster struct {
 	T *rapid.T
 	// Machine is stepped with Env at the time Now. A timer advances Now, unless Frozen is set.

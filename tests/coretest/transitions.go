@@ -33,7 +33,8 @@ type Transitions struct {
 	Tell  ports.CauseKind
 	// Final is the state in which the machine is done. The default is "finished".
 	Final string
-	// Child is true if the machine's parent handles EventStart. A child has no effects when it is cancelled.
+	// Child is true if the machine is a child, whose parent handles EventStart. A child has no effects when it is
+	// cancelled.
 	Child bool
 }
 

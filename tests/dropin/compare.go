@@ -44,8 +44,9 @@ func compare(theirs, ours []string, known []*difference) (found []error) {
 	return found
 }
 
-// tolerated reports whether the module's line may stand for client-go's. The module may return where client-go blocks.
-// No line of differences.tsv lets it change other keys than a successful call of client-go.
+// tolerated reports whether the module's output line is an acceptable replacement for client-go's. The module may
+// return where client-go blocks. If client-go's call has succeeded, the module must not change any further keys,
+// whatever differences.tsv says.
 func tolerated(theirLine, ourLine string, known []*difference) bool {
 	label, theirs, _ := strings.Cut(theirLine, ": ")
 	ours, sameLabel := strings.CutPrefix(ourLine, label+": ")
@@ -64,7 +65,8 @@ func tolerated(theirLine, ourLine string, known []*difference) bool {
 	return false
 }
 
-// moreDestructive reports whether client-go's write has succeeded, and the module's has made a change that it has not.
+// moreDestructive reports whether client-go's write has succeeded, and the module's write has made a change that
+// client-go's has not.
 func moreDestructive(theirs, ours string) bool {
 	allowed, succeeded := strings.CutPrefix(theirs, "[<nil>] changes")
 	_, made, _ := strings.Cut(ours, "] changes")

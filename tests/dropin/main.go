@@ -32,10 +32,10 @@ var (
 
 func onRealClusters() bool { return *realTxn+*realRaw+*realV2 != "" }
 
-// quick selects the gate's share of the comparison.
+// quick selects the subset of the comparison that the gate runs.
 var quick = os.Getenv("QUICK") != ""
 
-// quickSeeds is the number of sequences of random calls in that share.
+// quickSeeds is the number of sequences of random calls in that subset.
 const quickSeeds = 10
 
 // part is a part of the program, with the kind of cluster that it needs.
@@ -52,8 +52,8 @@ var allParts = []part{
 	{name: "freeze", keyspace: true, outage: true},
 }
 
-// parts returns the parts to run. The quick share has no keyspaces and no outages, which mostly wait, and leaves the
-// extremes and the concurrent calls to the first generation.
+// parts returns the parts to run. The quick subset omits keyspaces and outages, which mostly wait. It runs the extremes
+// and the concurrent calls only for the first generation.
 func (g generation) parts() []part {
 	return slices.DeleteFunc(slices.Clone(allParts), func(p part) bool {
 		random := p.name == "txn" || p.name == "raw"
@@ -130,7 +130,7 @@ func run(ctx context.Context) error {
 	return nil
 }
 
-// outputs has the lines or the errors of client-go's program and of the module's.
+// outputs holds the lines or the errors of client-go's program and of the module's.
 type outputs struct {
 	lines [2][]string
 	errs  [2]error

@@ -1,3 +1,3 @@
-// Package watches tests, through the public API and in virtual time, that watches move, do no harm, and end only when
-// they must.
+// Package watches tests watches through the public API and in virtual time: that they make progress, do not harm the
+// cluster, and end only when they must.
 package watches

@@ -45,7 +45,8 @@ func (w write) locked() bool { return w.flushes > 0 && !w.finished }
 // txn has the timestamps that a transaction has got so far.
 type txn struct{ startTS, commitTS ports.Timestamp }
 
-// event is an event of a feed, with at most one row: that of the write with the given index, after its nth flush.
+// event is an event of a feed. It has at most one row, which belongs to the write with the given index, after its nth
+// flush.
 type event struct {
 	id       ports.FeedID
 	kind     ports.FeedEventKind
@@ -62,7 +63,7 @@ type registration struct {
 	start, end byte
 	checkpoint ports.Timestamp
 	ends       bool
-	// scan has the rows that the scan has yet to send. It is filled when snapshot is set, and never modified.
+	// scan lists the rows that the scan has yet to send. It is filled when snapshot is set, and never modified.
 	snapshot bool
 	scan     []event
 	// resolved is the last resolved timestamp that was sent.

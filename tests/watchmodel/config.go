@@ -5,7 +5,7 @@ type Txn struct {
 	Keys string
 	// OnePhase commits the keys, which must be in one region, without locks. Rollback rolls them back.
 	OnePhase, Rollback bool
-	// Vanish removes the locks without a row, as a rollback without a record does. The stores track them for good, as they
+	// Vanish removes the locks without a row, as a rollback without a record does. The stores keep tracking them, as they
 	// do while another client watches the region.
 	Vanish bool
 	// Rewrite prewrites each key twice with different values, as two flushes of a pipelined transaction do.
@@ -17,10 +17,10 @@ type Txn struct {
 // Config is a configuration. The watch's range is ["a", "q").
 type Config struct {
 	Name string
-	// Bounds has the first keys of all regions but the first, one letter each. Regions alternate between two stores.
+	// Bounds lists the start keys of all regions except the first, one letter each. Regions alternate between two stores.
 	Bounds string
 	Txns   []Txn
-	// SplitAt has the keys at which regions may be split, in this order.
+	// SplitAt lists the keys at which regions may be split, in this order.
 	SplitAt string
 	// Merges, Breaks and GCs are the numbers of merges, broken streams and GC rounds that may happen.
 	Merges, Breaks, GCs int

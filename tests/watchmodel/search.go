@@ -182,7 +182,7 @@ func (s *state) catchUp() string {
 
 // Result is the result of a search.
 type Result struct {
-	// States counts the distinct states, and Ends those in which the watch has ended or has only to catch up.
+	// States counts the distinct states. Ends counts those in which the watch has ended, or only has to catch up.
 	States, Ends int
 	Transitions  uint64
 	// Depth is the length of the longest path.

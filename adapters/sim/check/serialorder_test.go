@@ -64,7 +64,7 @@ func newSchedule(
 }
 
 // hasOrder tries all orders of the transactions that are not done. applied counts each key's writes so far. With
-// inLife, a transaction may run only while each key that it reads has a version that was current during its life.
+// inLife, a transaction may only read versions that were current at some time between its start and its end.
 func (s *schedule) hasOrder(done map[int]bool, applied map[string]int, inLife bool) bool {
 	for i, t := range s.txns {
 		fits, next := !done[i], maps.Clone(applied)
@@ -132,7 +132,7 @@ func TestSerialOrderDecidesLongHistoriesWithFewValues(t *testing.T) {
 	}
 	require.Nil(t, check.SerialOrder(s.txns, s.versions))
 
-	// At the end one transaction reads x and y as they never were together, although each had its value twice.
+	// At the end, one transaction reads values of x and y that never existed together, although each occurred twice.
 	const at = 200_000
 	for i, values := range []string{"01", "10", "01", "10"} {
 		for j, key := range []string{"x", "y"} {

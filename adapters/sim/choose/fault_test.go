@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The manual's table has a row for each class of fault.go, in order, with its name, its constant and what it strikes.
+// The manual's table has a row for each class of fault.go, in order, with its name, its constant and what it affects.
 func TestManualListsEveryFaultClass(t *testing.T) {
 	source, err := os.ReadFile("fault.go")
 	require.NoError(t, err)

@@ -32,7 +32,8 @@ func TestReadsAreCheckedAtTheCommit(t *testing.T) {
 	require.Contains(t, New(c).Run().Violation, "of a, which is not true at its commit")
 }
 
-// Random serializable programs have true reads in the states that a short search reaches.
+// In the states that a short search reaches, the reads of random serializable programs match the data at their
+// commit_ts.
 func TestDrawnSerializablePrograms(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := drawConfig(t)

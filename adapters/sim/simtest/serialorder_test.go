@@ -59,8 +59,8 @@ func loop[T any](pairs func(func(T, error) bool), n int) error {
 	return nil
 }
 
-// readCase is a read, with the rivals' changes that it conflicts with. A capital letter gives an existing key a new
-// value or creates the key, and a small one deletes it.
+// readCase is a read, with the rivals' changes that it conflicts with. Each change is a letter: an upper-case letter
+// writes a new value to that key, and a lower-case letter deletes the key.
 type readCase struct {
 	read      access
 	conflicts string
@@ -356,7 +356,7 @@ func TestRequireSerializableCountsTheLastAttemptOfAStatement(t *testing.T) {
 	}))
 }
 
-// The checks of a commit are reads: the transaction must follow the rival that has made them true.
+// The checks of a commit are reads: the transaction must follow the rival whose write lets them pass.
 func TestRequireSerializableCountsTheChecksOfACommit(t *testing.T) {
 	for name, verify := range map[string]access{
 		"assertion": func(_ context.Context, tx *app.Txn) error { return tx.AssertAbsent(k("b")) },

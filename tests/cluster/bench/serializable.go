@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// serializable names the benchmark of a serializable transaction that reads four keys and writes a fifth. twoPhases
-	// names the same transaction with TwoPhaseOnly instead, to which it is compared: client-go has no such isolation.
+	// serializable names the benchmark of a serializable transaction that reads four keys and writes a fifth. client-go
+	// has no such isolation, so the baseline is twoPhases: the same transaction with TwoPhaseOnly instead.
 	serializable, twoPhases = "serializable", "read-4-put"
 	serializableInFlight    = 32
 	// serializableBudget is the least ratio of their throughputs.

@@ -16,7 +16,7 @@ type target struct {
 	pd string
 	// name describes the servers and their versions.
 	name string
-	// isTiKV is false for unistore, for which the simulator stands in where it lacks something.
+	// isTiKV is false for unistore. The simulator then runs the operations that unistore does not support.
 	isTiKV bool
 }
 

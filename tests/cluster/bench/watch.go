@@ -44,9 +44,11 @@ func measureWatch(ctx context.Context, root string, o options) error {
 	return withTarget(ctx, root, o, func(on target) error { return measure(on.pd, on.name) })
 }
 
-// delays has one sample for each commit. A watcher may be faster than its reference, so samples can be negative.
+// delays holds one sample for each commit. A watcher may see a commit before the event from which its delay is
+// measured, so samples can be negative.
 type delays struct {
-	// wait and watch count from the writer's response, and beyond from the arrival of the resolved timestamp.
+	// wait and watch are measured from the writer's response. beyond is measured from the arrival of the resolved
+	// timestamp.
 	wait, watch, beyond []time.Duration
 }
 

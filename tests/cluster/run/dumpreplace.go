@@ -32,8 +32,8 @@ type replaceTest struct {
 	damaged map[string]string
 }
 
-// replace changes the restored range. It then checks that a replace with a pair above a store's limit changes nothing,
-// and that a replace which is killed twice loses nothing and is finished by repeating it.
+// replace changes the restored range. It then checks two cases. A replace with a pair above a store's limit must change
+// nothing. A replace that is killed twice must lose nothing, and repeating it must finish it.
 func (d *dumpTest) replace(ctx context.Context, pd, backup string) error {
 	client, err := tikvx.Open(ctx, []string{pd})
 	if err != nil {

@@ -20,7 +20,7 @@ type faultyCluster interface {
 	merge(ctx context.Context, source, target uint64) error
 	// fail kills a store, or with hang stops it with its connections open. repair waits until the store serves again.
 	fail(ctx context.Context, store uint64, hang bool) (repair func() error, _ error)
-	// close stops the servers. It returns their complaints, except those in TiKV's logs, which the run searches.
+	// close stops the servers. It returns the problems that they have reported. The run searches TiKV's logs separately.
 	close() []string
 }
 

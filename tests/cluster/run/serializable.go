@@ -23,8 +23,7 @@ const (
 
 // keepRangeRule checks that serializable transactions keep a rule over a range while client-go reads that range, and
 // that the same transactions break the rule without the option. On a real TiKV the range also splits, and stores are
-// killed. The stand-in is a single store, which does not split regions on request. A crowd of writers with a common
-// key runs first.
+// killed. Otherwise it runs on a single unistore, which does not split regions on request. It begins with runCrowd.
 func keepRangeRule(ctx context.Context, t *test, sum *result) error {
 	logf("a limit on the keys of a range")
 	config := rig.Config{Stores: 1}

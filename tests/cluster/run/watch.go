@@ -18,7 +18,7 @@ const catchUpWithin = 90 * time.Second
 // watchCounts counts the changes that the mirrors have received, and compares them with the stores' versions.
 type watchCounts struct {
 	changes, lost, repeated int
-	// delays has the delay of each change during the contention.
+	// delays lists the delay of each change during the contention.
 	delays []time.Duration
 }
 
@@ -66,7 +66,7 @@ type watchTest struct {
 	keyspace string
 	cluster  faultyCluster
 	client   *tikvx.Client
-	// mirrors has the steady mirror first.
+	// mirrors lists the mirrors. The first one keeps a single watch for the whole run.
 	mirrors []*mirror
 	// staleKeyTS is the commit timestamp of staleKey.
 	staleKeyTS tikvx.Timestamp
@@ -80,18 +80,21 @@ func (w *watchTest) name() string {
 }
 
 func (w *watchTest) run(ctx context.Context, sum *result) (counts watchCounts, err error) {
-	if w.cluster, err = w.startFaulty(ctx, w.name(), w.keyspace != ""); err != nil {
+	w.cluster, err = w.startFaulty(ctx, w.name(), w.keyspace != "")
+	if err != nil {
 		return counts, err
 	}
 	defer func() { sum.violations = append(sum.violations, w.cluster.close()...) }()
-	if w.client, err = openIn(ctx, w.cluster.endpoint(), w.keyspace); err != nil {
+	w.client, err = openIn(ctx, w.cluster.endpoint(), w.keyspace)
+	if err != nil {
 		return counts, err
 	}
 	defer w.client.Close(ctx) //nolint:errcheck // the run is over
 	if err := openAccounts(ctx, w.client); err != nil {
 		return counts, err
 	}
-	if w.staleKeyTS, err = w.putZero(ctx, staleKey); err != nil {
+	w.staleKeyTS, err = w.putZero(ctx, staleKey)
+	if err != nil {
 		return counts, err
 	}
 	for _, resumes := range []bool{false, true} {
@@ -253,7 +256,8 @@ func (w *watchTest) killWriters(ctx context.Context) error {
 		locks := 0
 		accounts := tikvx.KeyRange{Start: accountKey(from), End: accountKey(from + 2)}
 		for _, err := range w.client.Admin().Locks(ctx, accounts, tikvx.MaxTimestamp) {
-			if locks++; err != nil {
+			locks++
+			if err != nil {
 				return err
 			}
 		}

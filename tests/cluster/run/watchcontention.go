@@ -32,8 +32,8 @@ func (w *watchTest) contentionTime() time.Duration {
 	return 30 * time.Second
 }
 
-// contend runs writers of every kind on a few accounts, beside a pessimistic lock, a stale lock, and the watch of
-// another client that makes the store keep that lock. The steady mirror measures its delays meanwhile.
+// contend runs writers of every kind on a few accounts. Meanwhile the range has a pessimistic lock and a stale lock,
+// and another client's watch makes the store keep tracking the stale one. The first mirror measures its delays.
 func (w *watchTest) contend(ctx context.Context) error {
 	other, err := openIn(ctx, w.cluster.endpoint(), w.keyspace)
 	if err != nil {

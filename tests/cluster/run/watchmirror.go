@@ -20,13 +20,13 @@ type mirror struct {
 	start   tikvx.Timestamp
 	through atomic.Uint64
 	pairs   map[string]string
-	// copies has the pairs at each Through. They are compared with scans only at the end, because a scan would resolve the
-	// locks that the watch must resolve.
+	// copies maps each Through to the pairs at that timestamp. They are compared with scans only at the end, because a
+	// scan would resolve the locks that the watch must resolve.
 	copies map[tikvx.Timestamp]map[string]string
 	// received counts how often each version has come.
 	received map[keyVersion]int
 	wrong    []string
-	// delays has the time since the commit of each change that has come while measures was set.
+	// While measures is set, delays collects the time between each change's commit and its arrival.
 	measures atomic.Bool
 	delays   []time.Duration
 }
@@ -40,7 +40,8 @@ func newMirror(ctx context.Context, client *tikvx.Client, resumes bool) (m *mirr
 	m = &mirror{
 		client: client, resumes: resumes, copies: map[tikvx.Timestamp]map[string]string{}, received: map[keyVersion]int{},
 	}
-	if m.start, err = client.Timestamp(ctx); err != nil {
+	m.start, err = client.Timestamp(ctx)
+	if err != nil {
 		return nil, err
 	}
 	m.through.Store(uint64(m.start))
@@ -82,7 +83,8 @@ func (m *mirror) follow(ctx context.Context) error {
 			if err != nil {
 				return fmt.Errorf("%v: %w", m, err)
 			}
-			if m.apply(batch); m.resumes && len(batch.Changes) > 0 {
+			m.apply(batch)
+			if m.resumes && len(batch.Changes) > 0 {
 				break
 			}
 		}
@@ -107,7 +109,8 @@ func (m *mirror) apply(batch tikvx.WatchBatch) {
 		if string(c.Previous) != m.pairs[key] {
 			m.failf("%s at %d has the previous value %q, not %q", key, c.CommitTS, c.Previous, m.pairs[key])
 		}
-		if m.pairs[key] = string(c.Value); c.Deleted {
+		m.pairs[key] = string(c.Value)
+		if c.Deleted {
 			delete(m.pairs, key)
 		}
 		if i+1 < len(batch.Changes) {

@@ -163,7 +163,8 @@ func (d dyingWriter) write(ctx context.Context) error {
 	return errors.Join(transfer(ctx, writer, d.From, d.From+1, 1), client.Close(ctx))
 }
 
-// commitKiller is a hook that kills its process before a commit request, once left of them have succeeded.
+// commitKiller is a hook that kills its process before a commit request. left is the number of commit requests that may
+// still succeed.
 type commitKiller struct{ left atomic.Int64 }
 
 // OnRequestStart implements [ports.RequestHook].

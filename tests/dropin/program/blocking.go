@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// headStart is the time in which a call gets as far as its wait.
+	// headStart is the time that a call gets to reach the point where it blocks.
 	headStart = 500 * time.Millisecond
 	// blockedAfter is the time after which a call counts as blocked. Close may take 3 s.
 	blockedAfter = 7 * time.Second

@@ -14,7 +14,7 @@ import (
 	"github.com/tikv/client-go/v2/txnkv"
 )
 
-// store is all keys of one kind.
+// store gives access to all raw or all transactional keys of the cluster.
 type store interface {
 	// contents maps the name of each pair to a summary of its value.
 	contents() map[string]string
@@ -22,14 +22,15 @@ type store interface {
 	reset(keys []string)
 }
 
-// baseline has the keys that each extreme call finds: in each region, at a region's start, and the least and the
-// greatest.
+// baseline lists the keys that exist before each call with extreme arguments. They include a key in each region, one at
+// a region's start, a very low one and a very high one.
 var baseline = []string{"\x00", "a", "b", "c", "d", "g", "h", "i", "\xff\xff\xff"}
 
 // baselineContents is the contents after a reset to the baseline, once they have been read.
 var baselineContents map[string]string
 
-// timeLimit returns the time for a call. Only client-go's hangs get a short one, so a slow machine fails no other call.
+// timeLimit returns the timeout of a call. Only the calls in which client-go hangs get a short one, so that a slow
+// machine fails no other call.
 func timeLimit(clientGoHangs bool) time.Duration {
 	if clientGoHangs && *hangs {
 		return 1500 * time.Millisecond

@@ -29,7 +29,7 @@ func lock(txn *txnkv.KVTxn, ts uint64, wait int64, key string, edit ...func(*kv.
 	return fmt.Sprint(describe(v.Value), " exists=", v.Exists, " already=", v.AlreadyLocked)
 }
 
-// locks makes pessimistic transactions meet.
+// locks tests pessimistic transactions that contend for locks.
 func locks(c *txnkv.Client) {
 	holder, other := pessimistic(c, "x/written"), pessimistic(c)
 	ok(write(c, "x/1").Commit(ctx))

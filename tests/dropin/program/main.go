@@ -148,7 +148,7 @@ func (d draws) bound() []byte {
 	return d.key()
 }
 
-// value returns a value that TiKV stores with its key or, sometimes, apart.
+// value returns a short value, which TiKV keeps in the write record, or sometimes a long one.
 func (d draws) value() []byte {
 	return slices.Repeat(fmt.Append(nil, d.IntN(100)), []int{1, 1, 1, 300}[d.IntN(4)])
 }

@@ -23,7 +23,7 @@ type caller struct {
 	// ctx has no deadline, so the client's default timeout applies.
 	ctx context.Context
 	db  *client
-	// own has the keys that only this caller writes, outside its transaction.
+	// own lists the keys that only this caller writes, outside its transaction.
 	own []string
 	// txn is the current attempt, and used the features of its calls.
 	txn  *txn
@@ -68,7 +68,7 @@ func (c *caller) expect(what string, got, want any) {
 
 func (c *caller) site(s *step) site { return site{c.run, c.db, c, s, s.arg} }
 
-// runProgram runs the transaction, and repeats it after each error for which the manual recommends that.
+// runProgram runs the transaction, and retries it whenever the manual recommends a retry.
 func (c *caller) runProgram() {
 	if c.plan.raw {
 		_ = c.runSteps(c.body) // calls outside transactions report their errors
@@ -80,7 +80,8 @@ func (c *caller) runProgram() {
 		if err == nil {
 			c.Coverage.add(&c.used)
 		}
-		if c.lastErr = err; !app.Retryable(err) || len(c.Wrong) > 0 {
+		c.lastErr = err
+		if !app.Retryable(err) || len(c.Wrong) > 0 {
 			return
 		}
 		c.world.Current().Sleep(backoff + time.Duration(c.arg+c.attempts*7919)%1000*backoff/1000)
@@ -169,7 +170,8 @@ func (c *caller) runStep(s *step) error {
 		c.current = s
 		began := c.world.Now()
 		err := s.call.run(c, s)
-		if c.current = s; c.History != nil {
+		c.current = s
+		if c.History != nil {
 			fmt.Fprintf(c.History, "%12v +%-12v %s %s: %v\n", time.Duration(began), c.world.Now().Sub(began), c.name,
 				s.call.names[0], err)
 		}
@@ -188,7 +190,8 @@ func (c *caller) runStep(s *step) error {
 		case s.call.on == onTxn:
 			return c.checkError(s, err)
 		}
-		if c.lastErr = c.checkError(s, err); !errors.Is(err, app.ErrUnavailable) || len(c.Wrong) > 0 {
+		c.lastErr = c.checkError(s, err)
+		if !errors.Is(err, app.ErrUnavailable) || len(c.Wrong) > 0 {
 			return nil
 		}
 		c.world.Current().Sleep(100 * time.Millisecond)
@@ -256,7 +259,8 @@ func (c *caller) checkErrorKey(e *app.Error, ofCall func(string) bool) {
 
 // newValue returns a value that has not been written before or, if the client allows that, sometimes an empty value.
 func (c *caller) newValue() string {
-	if c.values++; c.values%3 == 0 && c.scopes.client.has("WithEmptyValues") {
+	c.values++
+	if c.values%3 == 0 && c.scopes.client.has("WithEmptyValues") {
 		return ""
 	}
 	return fmt.Sprint(c.name, "v", c.values)

@@ -20,10 +20,10 @@ const (
 
 // call is an exported call, with the code that makes it and checks its result.
 type call struct {
-	// names has the name of the call, and then those of the other calls that run always makes.
+	// names lists the name of the call, followed by those of the other calls that its run function always makes.
 	names []string
 	on    target
-	// takes has the kinds of the call's options, and options their names.
+	// takes lists the types of options that the call accepts, and options the names of those options.
 	takes   []reflect.Type
 	options []string
 	run     func(*caller, *step) error
@@ -55,7 +55,7 @@ func (c *call) scope() set {
 
 func (c *call) takesSavepoint() bool { return slices.Contains(c.names, "Txn.Savepoint") }
 
-// openers are the calls that begin a caller's transaction, and sources those from which a snapshot comes.
+// openers are the calls that begin a caller's transaction. sources are the calls that create a snapshot.
 var (
 	openers = []string{"Client.Begin", "Client.Update"}
 	sources = []string{

@@ -138,8 +138,8 @@ func (r *run) checkTxn(t *txn) {
 	}
 }
 
-// checkSerializable checks that the reads of a committed transaction are true at its commit_ts, or at one timestamp if
-// it has none. A key that it has inserted must be absent then, also if it has deleted the key again.
+// checkSerializable checks that the reads of a committed transaction match the data at its commit_ts, or at one
+// timestamp if it has none. A key that it has inserted must be absent then, also if it has deleted the key again.
 func (r *run) checkSerializable(t *txn, commitTS ports.Timestamp) {
 	serial := check.SerializableTxn{Start: t.start, From: cmp.Or(commitTS, t.start), To: cmp.Or(commitTS, r.latest())}
 	for _, got := range t.stored {

@@ -2,12 +2,12 @@ package pairs
 
 // Coverage records the pairs of features that have run together. The zero value is empty.
 //
-// Features that can meet in one call, such as a scan and its options, count only if they did. Others count if they met
-// in one transaction of one client. Only calls that returned a checked result count, in transactions that ran to their
-// end. A pair that cannot be used counts once it has caused ErrMisuse.
+// Features that can be used in one call, such as a scan and its options, count only if they were. Other pairs count if
+// they were used in one transaction of one client. Only calls that returned a checked result count, in transactions
+// that ran to their end. A pair that cannot be used counts once it has caused ErrMisuse.
 type Coverage struct {
 	inCall, inTxn, refusedInCall, refusedInTxn matrix
-	// configured has the options that were given to Configure.
+	// configured holds the options that were given to Configure.
 	configured set
 }
 
@@ -53,7 +53,7 @@ func (c *Coverage) add(u *usage) {
 	}
 }
 
-// pair is two different features, with the way in which they must meet.
+// pair is two different features. inCall and refused say how they must be covered: in one call, and by an ErrMisuse.
 type pair struct {
 	a, b            int
 	inCall, refused bool
@@ -72,7 +72,8 @@ func allPairs() []pair {
 	for _, c := range calls {
 		var accepted matrix
 		scope := c.scope()
-		if accepted.join(scope, scope); c.on == onSnapshot {
+		accepted.join(scope, scope)
+		if c.on == onSnapshot {
 			accepted.join(scope, setOf(sources...))
 		}
 		for i := range all {

@@ -10,10 +10,10 @@ type set [4]uint64
 
 // The catalogue of features. It is built once, because the functions in the lists refer to it.
 var (
-	// features has the names of all features in ascending order, and numbers has their indexes.
+	// features lists the names of all features in ascending order, and numbers maps each name to its index.
 	features []string
 	numbers  = map[string]int{}
-	// optionNamed has all options.
+	// optionNamed maps each option's name to the option.
 	optionNamed = map[string]*option{}
 )
 

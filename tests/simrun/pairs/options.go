@@ -39,7 +39,8 @@ type option struct {
 
 func (o *option) is(kind reflect.Type) bool { return o.kind.Implements(kind) }
 
-// site is where an option is used. caller is nil for the options of a client, and step for those of a transaction too.
+// site is where an option is used. For a client's options, caller and step are nil. For a transaction's options, step
+// is nil.
 type site struct {
 	run    *run
 	client *client

@@ -106,8 +106,8 @@ func planned(p *Plan) *Coverage {
 // seedsForAllPairs is the number of seeds within which every pair of features must have run.
 const seedsForAllPairs = 2000
 
-// TestEveryPairRuns runs the plans of the first seeds, until every pair of features has run, and Configure has got
-// every option. It saves time by passing over the plans that have nothing that is missing.
+// TestEveryPairRuns runs the plans of the first seeds, until every pair of features has run and every option has been
+// passed to Configure. It saves time by skipping the plans that would add no coverage.
 func TestEveryPairRuns(t *testing.T) {
 	var covered Coverage
 	missing, unconfigured := allPairs(), optionsOfKind(txnOption)

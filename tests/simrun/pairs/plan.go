@@ -26,7 +26,7 @@ type Plan struct {
 	programs []program
 }
 
-// weather is the condition of a cluster. It is healthy unless it is faulty.
+// weather is the kind of disturbance during a run. The cluster counts as healthy under every kind except faulty.
 type weather uint8
 
 const (
@@ -43,7 +43,7 @@ func (w weather) String() string {
 	return [...]string{"calm", "slow plans", "changing regions", "faulty"}[w]
 }
 
-// clientPlan has the options of a client, and those that it gives to WithTxnDefaults.
+// clientPlan holds the options of a client, and those that it gives to WithTxnDefaults.
 type clientPlan struct {
 	options, defaults []string
 	arg               int
@@ -64,15 +64,16 @@ type program struct {
 // step is one call.
 type step struct {
 	call *call
-	// source is the call that makes the snapshot of a snapshot's call.
+	// source is the call that creates the snapshot, if the step is a call of a snapshot.
 	source  string
 	options []string
-	// keys has one to three shared keys in ascending order. arg selects among the other arguments.
+	// keys holds one to three shared keys in ascending order. arg selects among the other arguments.
 	keys []string
 	arg  int
-	// body has the calls of a statement, or those that the caller makes in the middle of a scan.
+	// body lists the calls of a statement, or those that the caller makes in the middle of a scan.
 	body []step
-	// late has the options of Configure. They are no features of the call, since its rules depend on earlier calls.
+	// late lists the options for Configure. They do not count as features of the call, because its rules depend on earlier
+	// calls.
 	late []string
 }
 
@@ -87,12 +88,13 @@ func (s *step) key() string { return s.keys[s.arg/7%len(s.keys)] }
 
 func (s *step) limit() int { return 1 + s.arg%3 }
 
-// scopes holds the features that surround a call: those of its client, and those of its transaction and client.
+// scopes holds the features that apply to a call from outside. client holds those of its client, and txn adds those of
+// its transaction.
 type scopes struct {
 	client, txn set
 	// rawRefused is set if the client serves only transactional keys.
 	rawRefused bool
-	// inScan is set in the body of a scan. latePessimistic is set while the drawer has yet to configure that option.
+	// inScan is set in the body of a scan. latePessimistic is set if a later Configure is meant to add Pessimistic.
 	inScan, latePessimistic bool
 }
 
@@ -133,7 +135,8 @@ func Draw(seed uint64) *Plan {
 	p.splits, p.tikv85 = d.some(sharedKeys, 3), d.oneIn(2)
 	// The clients of a run must agree on these options.
 	common := d.some([]string{"WithRecord"}, 3)
-	if p.raw = d.oneIn(24); p.raw {
+	p.raw = d.oneIn(24)
+	if p.raw {
 		p.weather = pick(d, calm, changingRegions)
 	} else if !d.oneIn(3) {
 		common = append(common, "WithKeyspace")
@@ -176,7 +179,8 @@ func (d drawer) shuffled(names []string) []string {
 func (d drawer) client(common []string) clientPlan {
 	c := clientPlan{options: d.some(optionsOfKind(clientOption), 2), arg: d.IntN(1 << 16)}
 	c.options = slices.DeleteFunc(c.options, func(o string) bool { return o == "WithRecord" || o == "WithKeyspace" })
-	if c.options = append(c.options, common...); slices.Contains(c.options, "WithTxnDefaults") {
+	c.options = append(c.options, common...)
+	if slices.Contains(c.options, "WithTxnDefaults") {
 		c.defaults = slices.DeleteFunc(d.shuffled(d.some(optionsOfKind(txnOption), 6)), func(o string) bool {
 			return optionNamed[o].ofOneTxn
 		})
@@ -187,7 +191,7 @@ func (d drawer) client(common []string) clientPlan {
 	return c
 }
 
-// rarelyRefused is the inverse of the share of forbidden draws that are kept.
+// One in rarelyRefused of the drawn combinations that the manual forbids is kept.
 const rarelyRefused = 5
 
 func (d drawer) program() program {
@@ -212,7 +216,7 @@ func (d drawer) program() program {
 	return p
 }
 
-// weightedCalls has each call as often as its weight says.
+// weightedCalls lists each call as often as its weight says.
 var weightedCalls = func() (list []*call) {
 	for _, c := range calls {
 		list = append(list, slices.Repeat([]*call{c}, c.weight)...)
@@ -225,8 +229,8 @@ func callNamed(name string) *call {
 	return calls[slices.IndexFunc(calls, func(c *call) bool { return c.names[0] == name })]
 }
 
-// call draws a call. Before a late Pessimistic it prefers calls whose state lasts, and in a scan those that change what
-// the scan returns.
+// call draws a call. Before Configure adds Pessimistic, it prefers calls that leave state behind, such as iterators and
+// marks. In a scan it prefers calls that change what the scan returns.
 func (d drawer) call(sc *scopes) *call {
 	switch {
 	case sc.latePessimistic && !d.oneIn(4):
@@ -251,7 +255,8 @@ func (d drawer) step(sc *scopes) step {
 		s.keys = d.shuffled(slices.Clone(sharedKeys))[:1+d.IntN(3)]
 		slices.Sort(s.keys)
 		s.options = d.shuffled(d.some(s.call.options, pick(d, 2, 3, 5)))
-		// Drop options until the call is valid or, if it may be refused, has one reason for that.
+		// Drop options until the call is valid. If an invalid call is to be kept, stop once it violates at most one
+		// exclusion.
 		keep := d.oneIn(rarelyRefused)
 		all, misuse := sc.features(&s)
 		for ; misuse && len(s.options) > 0; all, misuse = sc.features(&s) {
@@ -399,7 +404,8 @@ func (p *Plan) consistent() bool {
 func prune[T any](list *[]T, fails func() bool) {
 	for i := len(*list) - 1; i >= 0; i-- {
 		all := *list
-		if *list = slices.Delete(slices.Clone(all), i, i+1); !fails() {
+		*list = slices.Delete(slices.Clone(all), i, i+1)
+		if !fails() {
 			*list = all
 		}
 	}

@@ -7,12 +7,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// BlockedPrimaries finds the only commits that a healthy cluster may roll back: those whose primary could not be
-// prewritten for a whole TTL, because other transactions had locked a key of its request. No heartbeat can keep their
+// BlockedPrimaries finds the only commits that a healthy cluster may roll back. In such a commit, other transactions'
+// locks block the prewrite of the primary's batch for a whole TTL. Without a primary lock, no heartbeat can keep the
 // other prewrites alive. The zero value is ready for use.
 type BlockedPrimaries struct {
-	// blocked marks the transactions whose last prewrite of the primary has met a lock. rolledBack marks those of them
-	// whose missing primary another transaction has rolled back.
+	// blocked marks the transactions whose last prewrite of the primary has met a lock. rolledBack marks those that
+	// another transaction has then rolled back, because their primary had no lock.
 	blocked, rolledBack map[ports.Timestamp]bool
 }
 

@@ -42,8 +42,8 @@ func onRawKeys(f func(*caller, *step, *app.Raw) ([]read, error)) func(*caller, *
 	}
 }
 
-// resetRaw deletes all raw keys after a request that a region error has left undecided, and that is not retried. It
-// first waits until the request can no longer be applied.
+// resetRaw deletes all raw keys after a write with an unknown outcome, which the client does not retry. It first waits
+// until the request can no longer be applied.
 func (c *caller) resetRaw() error {
 	c.world.Current().Sleep(2 * faultPeriod)
 	clear(c.rawKeys)
@@ -170,7 +170,8 @@ func rawChecksum(c *caller, _ *step, raw *app.Raw) ([]read, error) {
 			want.Pairs, want.Bytes = want.Pairs+1, want.Bytes+uint64(len(k)+len(v.data))
 		}
 	}
-	if sum.XOR = 0; err == nil {
+	sum.XOR = 0
+	if err == nil {
 		c.expect("the checksum", sum, want)
 	}
 	return nil, err

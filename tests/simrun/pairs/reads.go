@@ -65,7 +65,8 @@ func (s *step) scanned(keys []string) []string {
 	return keys
 }
 
-// readsOfScan converts the result of a scan over keys. The keys that it has passed over are absent, unless it samples.
+// readsOfScan converts the result of a scan over keys. The keys that the scan has skipped count as absent, unless it is
+// a sampling scan.
 func (c *caller) readsOfScan(s *step, keys []string, pairs []app.KV) []read {
 	reads := c.readsOfBatch(s.scanned(keys), pairs)
 	if s.has("Limit") && len(pairs) > s.limit() {
@@ -75,7 +76,8 @@ func (c *caller) readsOfScan(s *step, keys []string, pairs []app.KV) []read {
 		reads = reads[:len(reads)-1]
 	}
 	for i := range reads {
-		if reads[i].unseen = s.has("KeysOnly"); reads[i].unseen && reads[i].data != "" {
+		reads[i].unseen = s.has("KeysOnly")
+		if reads[i].unseen && reads[i].data != "" {
 			c.failf("KeysOnly returns a value")
 		}
 	}

@@ -22,8 +22,8 @@ const (
 	// slowPlanTime is how long a store needs for a slow plan. It exceeds the TTL of a lock.
 	slowPlanTime = 4 * time.Second
 	// healthyBound is the time in which all callers finish on a healthy cluster. It is below the default timeout, so a
-	// call that starves until its deadline exceeds it. longBound is that time after faults, or if a transaction is
-	// pipelined: a deadlock with it ends only after seconds, and can recur.
+	// call that starves until its deadline exceeds it. longBound applies instead after faults, or if a transaction is
+	// pipelined: a deadlock with a pipelined transaction ends only after seconds, and can recur.
 	healthyBound, longBound = 30 * time.Second, 3 * time.Minute
 	// cleanupTime is the time in which a client removes the locks of its finished transactions.
 	cleanupTime = 5 * time.Second
@@ -38,7 +38,7 @@ type Config struct {
 
 // Result is the result of a run.
 type Result struct {
-	// Wrong has a line for each violation.
+	// Wrong holds a line for each violation.
 	Wrong []string
 	// Committed counts the committed transactions. Took is the time in which all callers finished.
 	Committed int
@@ -54,15 +54,16 @@ type run struct {
 	invariants *check.Invariants
 	primaries  BlockedPrimaries
 	clients    []*client
-	// prefix is the prefix of the stored transactional keys. keys has the shared keys, and each caller's own keys.
+	// prefix is the prefix of the stored transactional keys. keys lists the shared keys, and each caller's own keys.
 	prefix string
 	keys   []string
-	// txns has every transaction that a caller has begun. loaded is the start_ts of the initial data.
+	// txns lists every transaction that a caller has begun. loaded is the start_ts of the initial data.
 	txns    []*txn
 	byStart map[ports.Timestamp]*txn
 	loaded  ports.Timestamp
 	views   []*view
-	// acknowledged is the greatest commit_ts that a caller has been told, for each key and, under "", for all keys.
+	// acknowledged maps each key to the greatest commit_ts that a caller has received for a write of it. The entry ""
+	// covers all keys.
 	acknowledged map[string]ports.Timestamp
 	// rawKeys is the model of the raw keys. rawBusy is set during a raw call, because they run one at a time.
 	rawKeys map[string]rawValue
@@ -205,7 +206,8 @@ func (r *run) load(db *client) bool {
 		}
 		return err
 	}, app.ReportCommit(&commit))
-	if r.acknowledged[""] = commit.TS; err != nil {
+	r.acknowledged[""] = commit.TS
+	if err != nil {
 		r.failf("loading: %v", err)
 	}
 	return err == nil

@@ -14,22 +14,23 @@ type txn struct {
 	caller                 *caller
 	start                  ports.Timestamp
 	pessimistic, pipelined bool
-	// options has the options of the client and of the transaction. late lists those that Configure has added.
+	// options holds the options of the client and of the transaction. late lists those that Configure has added.
 	options set
 	late    []string
-	// seen has the value that a call has last returned for each key, while the manual protects it from lost updates.
+	// seen maps a key to the value that a call has last returned for it, as long as the manual protects that read from
+	// lost updates.
 	seen map[string]value
-	// stored has the results that calls have returned from the stores, apart from the discarded runs of statements.
+	// stored lists the results that calls have returned from the stores, except in the discarded runs of statements.
 	stored []read
-	// readKeys has the keys of all reads, also of those discarded runs.
+	// readKeys lists the keys of all reads, including those in discarded runs of statements.
 	readKeys []string
-	// view has the reads without a lock since the read timestamp last moved, or is nil. floor is the least possible read
-	// timestamp.
+	// view holds the reads without a lock since the read timestamp last moved, or is nil. floor is a lower bound of the
+	// read timestamp.
 	view  *view
 	floor ports.Timestamp
-	// touched has the keys that calls have written, locked or asserted, or have tried to. inserts and claimed have those
-	// of all inserts and assertions. maybeLocked has the keys that a call may have locked without saying so.
-	// marked has those that have had an omitted entry.
+	// touched holds the keys that calls have written, locked or asserted, or have tried to. inserts holds the keys of all
+	// inserts, and claimed all assertions. maybeLocked holds the keys that a call may have locked without reporting it.
+	// marked holds the keys that have had an entry which the commit omits.
 	touched, inserts, maybeLocked, shared, marked map[string]bool
 	claimed                                       map[claim]bool
 	savepoints                                    []savepoint
@@ -41,8 +42,8 @@ type txn struct {
 	// id is the result of ID, if the call has succeeded. checked is the last error that was checked.
 	id      *app.TxnID
 	checked *app.Error
-	// outcome and commit are what the caller has been told. ended is set after a commit or a rollback, aborted if
-	// AbortTxn has come before that, and queried once the caller asks for the outcome.
+	// outcome and commit are the results that the caller has received. ended is set after a commit or a rollback. aborted
+	// is set if AbortTxn came before that. queried is set once the caller asks for the outcome.
 	outcome                 app.Outcome
 	commit                  app.Commit
 	ended, aborted, queried bool
@@ -51,9 +52,9 @@ type txn struct {
 // undoable is the state that a failed statement restores.
 type undoable struct {
 	writes map[string]write
-	// locked has, for each locked key, the timestamp after which no other transaction may write it.
+	// locked maps each locked key to the timestamp after which no other transaction may write it.
 	locked map[string]ports.Timestamp
-	// asserted has whether each asserted key must exist.
+	// asserted maps a key to whether it must exist.
 	asserted map[string]bool
 }
 
@@ -69,8 +70,8 @@ type write struct {
 	serial   int
 	// basis is the value that the write must replace, or nil if the caller has not seen one.
 	basis *value
-	// entry is the stored version for which an omitted entry of the key has stood, or nil. It stays the basis of later
-	// writes, whatever the read timestamp does.
+	// entry is the stored version that the key's entry claimed to equal when it was marked as unchanged, or nil. It stays
+	// the basis of later writes, even if the read timestamp moves.
 	entry *value
 }
 

@@ -44,7 +44,8 @@ func (c *caller) rollbackToSavepoint(s *step) error {
 		return err
 	}
 	t := c.txn
-	if t.writes = maps.Clone(t.savepoints[i].writes); c.scopes.txn.has("Assertions") {
+	t.writes = maps.Clone(t.savepoints[i].writes)
+	if c.scopes.txn.has("Assertions") {
 		t.asserted = maps.Clone(t.savepoints[i].asserted)
 	}
 	t.savepoints = t.savepoints[:i+1]
@@ -109,7 +110,8 @@ func (c *caller) checkListing(s *step, listing iter.Seq2[app.Write, error], writ
 	return nil
 }
 
-// mark writes a key, and sets one of the application's marks on it. Or it keeps a key's stored version as an entry.
+// mark writes a key, and sets one of the application's marks on it. For an unwritten key it usually calls keepEntry
+// instead.
 func (c *caller) mark(s *step) error {
 	t, k := c.txn, s.key()
 	if _, written := t.writes[k]; !written && s.arg%4 != 0 && !t.pipelined {
@@ -162,7 +164,8 @@ func (c *caller) inspectTxn(s *step) error {
 	for k, w := range t.writes {
 		size += len(k) + len(w.data)
 	}
-	if c.expect("the state", []any{t.StartTS(), t.Finished()}, []any{t.start, false}); !t.pipelined {
+	c.expect("the state", []any{t.StartTS(), t.Finished()}, []any{t.start, false})
+	if !t.pipelined {
 		c.expect("the size", []int{t.Len(), t.Size()}, []int{len(t.writes), size})
 	}
 	entry, err := t.Written([]byte(s.key()))

@@ -8,8 +8,8 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// The options that Configure accepts: always, and until the transaction is pessimistic. Pessimistic has a rule of its
-// own.
+// Configure always accepts the options in alwaysLate, and accepts those in optimisticLate until the transaction is
+// pessimistic. Pessimistic has a rule of its own.
 var (
 	alwaysLate     = []string{"TwoPhaseOnly", "CausalConsistency", "SplitLargeWrites", "ReportCommit"}
 	optimisticLate = []string{

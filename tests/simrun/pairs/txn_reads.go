@@ -12,7 +12,8 @@ import (
 func (c *caller) txnView() *view {
 	t := c.txn
 	if t.view == nil {
-		if t.view = c.newView(t.start, t.start); t.pessimistic {
+		t.view = c.newView(t.start, t.start)
+		if t.pessimistic {
 			t.view.from, t.view.to = t.floor, c.latest()
 		}
 	}
@@ -41,13 +42,14 @@ func (c *caller) sawOver(writes map[string]write, reads []read) {
 			v := c.txnView()
 			v.reads = append(v.reads, r)
 		}
-		if t.stored = append(t.stored, r); !r.unseen {
+		t.stored = append(t.stored, r)
+		if !r.unseen {
 			t.seen[r.key] = r.value
 		}
 	}
 }
 
-// sawLocked checks the read of a key that a pessimistic transaction may have locked, or certainly has.
+// sawLocked checks the read of a key that a pessimistic transaction may have locked. certain is set if it has.
 func (c *caller) sawLocked(r read, certain bool) {
 	if !certain || !c.healthy() {
 		c.newView(c.txn.start, c.latest(), r)
@@ -96,7 +98,7 @@ func (c *caller) openScan(s *step, pause int) *openScan {
 	return &openScan{caller: c, step: s, writes: maps.Clone(c.txn.writes), pause: pause}
 }
 
-// got checks a pair, and the absence of the keys that the scan has passed over. Then it runs the body if that is due.
+// got checks a pair, and that the keys which the scan has skipped are absent. It then runs the body if that is due.
 func (o *openScan) got(kv app.KV) error {
 	o.pairs = append(o.pairs, kv)
 	reads := o.readsOfScan(o.step, o.keys, o.pairs)

@@ -20,7 +20,7 @@ type watchHistory struct {
 	// keys are all keys of the watched ranges, without the keyspace's prefix.
 	keys   [][]byte
 	prefix string
-	// calls has the calls of Watch, and follows those of Follow.
+	// calls records the calls of Watch, and follows records the calls of Follow.
 	calls, follows []*watchCall
 }
 
@@ -169,7 +169,8 @@ type feedKey struct {
 	id   ports.FeedID
 }
 
-// seenRegistration is what a registration has sent. rows has the last row of each write, and is nil after the scan.
+// seenRegistration records what a registration has sent during its scan. rows maps each write to its last row, and is
+// nil after the scan.
 type seenRegistration struct {
 	rows map[writeID]seenRow
 }

@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// watchSlack is how far a watch may be behind, beyond the stores' interval.
+	// watchSlack is how far a watch may lag in addition to the stores' interval of resolved timestamps.
 	watchSlack = 10 * time.Second
 	// delaySampling is the interval of the delay checker.
 	delaySampling = 250 * time.Millisecond
 )
 
-// delayChecker holds watches to their bound during a run. At each sample it notes how far a watch could be: at the
-// current time, or at the start of the oldest unexpired prewrite in its range. The watch must have reached the lowest
-// such limit of the last interval + watchSlack.
+// delayChecker checks during a run that watches stay within their delay bound. At each sample it records the furthest
+// position that a watch could have: the current time, or the start_ts of the oldest unexpired prewrite in its range.
+// The watch must have reached the lowest of these positions from the last interval + watchSlack.
 type delayChecker struct {
 	world *sim.World
 	// prefix is the keyspace's prefix in the stores.
@@ -39,7 +39,8 @@ type checkedWatch struct {
 	keys app.KeyRange
 	// through points to the watch's position.
 	through *ports.Timestamp
-	// excused reports whether the bound does not apply at the moment. limits has the samples since it last did.
+	// excused reports whether the bound does not apply at the moment. limits holds the samples since the watch was last
+	// excused.
 	excused func() bool
 	limits  []ports.Timestamp
 }

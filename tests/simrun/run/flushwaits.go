@@ -7,11 +7,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// maxFlushWait is how long a flush waits for a pessimistic lock, according to the manual. No store sees a deadlock
-// between the two, so the calls that need their keys wait as well.
+// maxFlushWait is how long a flush waits for a pessimistic lock, according to the manual. No store detects a deadlock
+// between a flush and a pessimistic transaction, so other calls that need their keys may wait as long.
 const maxFlushWait = 5 * time.Second
 
-// flushWaits has, by start_ts, when the flushes of a pipelined transaction first and last met a pessimistic lock.
+// flushWaits maps the start_ts of a pipelined transaction to the first and the last time that its flushes met a
+// pessimistic lock.
 type flushWaits map[ports.Timestamp][2]ports.Instant
 
 func (f flushWaits) record(q *ports.FlushRequest, r *ports.FlushReply, now ports.Instant) {

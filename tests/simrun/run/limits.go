@@ -55,9 +55,9 @@ type slotChecker struct {
 	observer *observer
 	limit    int
 	inFlight map[ports.StoreID]int
-	// waits are the claims that their machines have no answer to, oldest call first.
+	// waits lists the claims whose machines have not received a result, oldest call first.
 	waits []slotWait
-	// queued has the calls that have claimed a slot since their last attempt. stepped is the operation of the last step,
+	// queued holds the calls that have claimed a slot since their last attempt. stepped is the operation of the last step,
 	// whose requests are being submitted.
 	queued  map[callAddress]*queueTime
 	stepped *sm.Env
@@ -69,7 +69,7 @@ type callAddress struct {
 	addr ports.Addr
 }
 
-// queueTime is what a call has spent at the store limit.
+// queueTime records a call's waits under the store limit.
 type queueTime struct {
 	// claim, store and claimedAt describe the last claim.
 	claim     ports.Tok
@@ -86,7 +86,7 @@ type slotWait struct {
 	tok      ports.Tok
 	store    ports.StoreID
 	priority ports.Priority
-	// since is the place that the call has asked for, and claimedAt is the time of this claim.
+	// since is the call's place in the queue (see [limit.SlotClaim].Since), and claimedAt is the time of this claim.
 	since, claimedAt ports.Instant
 	// dueAt is when the claim should have been granted, and why is the reason. why is empty if it is not due yet.
 	dueAt ports.Instant

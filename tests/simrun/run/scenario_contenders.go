@@ -27,7 +27,7 @@ const (
 	roundTime = 30 * farTrip
 	// turnTime is the time in which a transaction that locks its keys must commit, however long others keep writing them.
 	turnTime = 5 * time.Second
-	// counters is the number of keys that the streams write.
+	// counters is the number of keys that the continuous writers increment.
 	counters = 3
 )
 
@@ -89,8 +89,8 @@ func runContenderScenario(seed uint64, trace io.Writer, opts ...app.ClientOption
 	return r
 }
 
-// startCrowd starts serializable transactions that each read a range and insert into it, so that only one of those
-// that overlap can commit. They may also write a common key, which is their primary or is not.
+// startCrowd starts serializable transactions that each read a range and insert into it, so that only one of any
+// concurrent group can commit. They may also write a common key, as their primary or as a secondary.
 func (r *contenderScenario) startCrowd() {
 	w := r.world
 	size, common := draw(w, 8, 16), draw(w, "", "count", "count", "total")
@@ -116,8 +116,9 @@ func (r *contenderScenario) startCrowd() {
 	}
 }
 
-// startStreams starts quick, near writers of the counters, which continue until all other contenders have committed.
-// Those may be slow and far, and lock what they read as the manual advises for hot keys. One loads keys of its own.
+// startStreams starts quick writers of the counters on the near client, which continue until all other contenders have
+// committed. The other contenders may be slow and far, and lock what they read, as the manual advises for hot keys. One
+// of them loads keys of its own.
 func (r *contenderScenario) startStreams() {
 	w := r.world
 	keys := byteKeys("counter/0", "counter/1", "counter/2")[:draw(w, 1, counters)]

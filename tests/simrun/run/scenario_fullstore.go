@@ -26,7 +26,7 @@ const (
 	fullStoreWindow               = 10 * time.Minute
 )
 
-// fullStoreKeys has one key of each region. The full store leads the first two, and the plans read the first.
+// fullStoreKeys holds one key of each region. The full store leads the first two, and the plans read the first.
 var fullStoreKeys = [][]byte{[]byte("a"), []byte("h"), []byte("p"), []byte("x")}
 
 // fullStoreScenario holds the state and the results of the scenario.

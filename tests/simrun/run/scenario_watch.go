@@ -19,14 +19,14 @@ import (
 // Parameters of the watch scenario, in which watchers follow ranges while transactions of every kind write them.
 const (
 	watchKeys = 12
-	// watchTime is how long the writers run, with faults. catchUpTime is how long the watchers may take after the last
+	// watchTime is how long the writers run under faults. catchUpTime is how long the watchers may take after the last
 	// write. It allows for a dead client's lock with the longest TTL.
 	watchTime   = 5 * time.Second
 	catchUpTime = time.Minute
 	// watchGCLifeTime is shorter than some outages, so that GC overtakes watchers.
 	watchGCLifeTime = 600 * time.Millisecond
-	// tightWatchBuffer just holds the largest transaction, so that prewrites are dropped. smallWatchBuffer holds one of
-	// each writer, since fast commits can share a commit timestamp.
+	// tightWatchBuffer is just large enough for the largest transaction, so that prewrites are dropped. smallWatchBuffer
+	// holds one transaction of each writer, since fast commits can share a commit timestamp.
 	tightWatchBuffer = 2 << 10
 	smallWatchBuffer = 3 * tightWatchBuffer
 )
@@ -60,8 +60,8 @@ func (r *watchScenario) report(format string, args ...any) {
 	r.violations = append(r.violations, "watch: "+fmt.Sprintf(format, args...))
 }
 
-// stallSeeds is the distance between the seeds that run the stall scenario in place of the watch scenario. It is a
-// prime that selects nothing else in them.
+// One seed in stallSeeds runs the stall scenario in place of the watch scenario. The number is a prime, so these seeds
+// still vary in everything else.
 const stallSeeds = 11
 
 // addWatchScenario adds the results of the watch scenario to the report.
@@ -189,7 +189,7 @@ func (r *watchScenario) open(name string, opts ...app.ClientOption) (*app.Client
 func (r *watchScenario) choose(n int) int { return r.world.Choose(sim.SiteWorkload, n) }
 
 // startWriters starts a writer with two-phase commits, one with 1PC and async commit, and one that crashes at about the
-// time of healing. No other writer may be left to resolve that one's locks.
+// time of healing. The watches may then have to resolve the crashed writer's locks themselves.
 func (r *watchScenario) startWriters() {
 	var fast []app.ClientOption
 	if !r.collects { // see usesFastCommits
@@ -228,7 +228,7 @@ func (r *watchScenario) startWriter(name string, opts ...app.ClientOption) (*sim
 }
 
 // startLockRemover starts a writer that locks a watched key, removes the lock with DeleteRange, and crashes. The feed
-// sees no row for the removal, so the lock keeps holding its resolved timestamp (delegate.rs: sink_data).
+// sees no row for the removal, so the lock keeps holding back the resolved timestamp (delegate.rs: sink_data).
 func (r *watchScenario) startLockRemover() {
 	db, process := r.open("remover")
 	key := append(watchKey(r.choose(watchKeys)), '+')
@@ -317,13 +317,14 @@ type watcher struct {
 	through        ports.Timestamp
 }
 
-// startWatchers starts a watcher that only an error interrupts, two with random habits, a caller of WaitForChange,
-// and a follower.
+// startWatchers starts a watcher that only an error interrupts, two that may be slow or restless, a caller of
+// WaitForChange, and a caller of Follow.
 func (r *watchScenario) startWatchers() {
 	first, _ := r.open("watcher1")
 	second, _ := r.open("watcher2")
 	start, buffers := r.world.Reserve(1), []int{app.DefaultWatchBuffer, smallWatchBuffer}
-	// A run with GC has no fast commits. Each buffer of a backlog waits for a resolved timestamp.
+	// A run with GC has no fast commits, so the tight buffer suffices. The interval must be short, because a backlog waits
+	// for one resolved timestamp each time that it fills the buffer.
 	if r.collects && r.feedInterval() <= 50*time.Millisecond {
 		buffers = []int{tightWatchBuffer, smallWatchBuffer}
 	}
@@ -362,8 +363,9 @@ func (r *watchScenario) startWatchers() {
 	})
 }
 
-// checkDelay holds a watcher to its bound from the time of healing until it has finished. It must first have caught
-// up if it may have a backlog in a small buffer, may be reading a snapshot, or waits for an election.
+// checkDelay checks a watcher's delay bound from the time of healing until the watcher has finished. The check begins
+// only after the watcher has caught up once if it may have a backlog in a small buffer, may be reading a snapshot, or
+// waits for an election.
 func (r *watchScenario) checkDelay(w *watcher) {
 	hasCaughtUp := w.buffer == app.DefaultWatchBuffer && w.through != 0 && !r.hangs
 	r.delays.watches = append(r.delays.watches, &checkedWatch{

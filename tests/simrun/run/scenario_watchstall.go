@@ -15,7 +15,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// stallScenario runs watches on a cluster without faults, beside all that can stall them:
+// stallScenario runs watches on a cluster without faults, together with everything that can stall them:
 //
 //  1. Writers lose conflicts, hold locks, crash and write keys that begin with "r", and regions change. Each watch must
 //     stay within its bound.
@@ -70,8 +70,8 @@ func (r *stallScenario) OnWatchProgress(_ context.Context, p app.WatchProgress) 
 	r.registrations += p.Registrations
 }
 
-// startSteadyWatchers starts up to three watchers. The second has a few keys of both regions, and none that gets a
-// stale lock. It therefore never registers again, and makes the stores keep such locks.
+// startSteadyWatchers starts up to three watchers. The second watches a few keys of both regions, none of which gets a
+// stale lock. It therefore never registers again, so the stores keep tracking such locks.
 func (r *stallScenario) startSteadyWatchers() (watchers []*watcher) {
 	middle := app.KeyRange{Start: append(watchKey(watchKeys/2-1), 'z'), End: append(watchKey(watchKeys/2), 0)}
 	ranges := []app.KeyRange{app.PrefixRange([]byte("t/")), middle, r.drawRange()}

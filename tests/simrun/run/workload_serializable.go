@@ -61,15 +61,15 @@ func (r *simulation) validates() bool {
 	return is
 }
 
-// serializableLoad runs serializable transactions that read some keys and ranges and write other keys, beside readers
-// and beside writers of every other kind. It records the results of the calls, and so does not depend on what the
-// client remembers of them. There are only three values, so that keys often change back.
+// serializableLoad runs serializable transactions that read some keys and ranges and write other keys, concurrently
+// with readers and with writers of every other kind. It records the results of the calls, and so does not depend on
+// what the client remembers of them. There are only three values, so that keys often change back.
 type serializableLoad struct {
 	world *sim.World
 	tally load.Tally
-	// txns has the transactions with writes, each of which also writes a receipt.
+	// txns lists the transactions with writes, each of which also writes a receipt.
 	txns []check.Txn
-	// serial has the serializable transactions that have called Commit. Their receipts tell when they have committed.
+	// serial lists the serializable transactions that have called Commit. Their receipts tell when they have committed.
 	serial []check.SerializableTxn
 	// validated counts the serializable commits with writes, and refused those that ended with a conflict.
 	validated, refused uint64

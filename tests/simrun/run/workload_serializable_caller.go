@@ -17,7 +17,7 @@ type serializableCaller struct {
 	tx                                          *app.Txn
 	serializable, pessimistic, pipelined, blind bool
 	near                                        int
-	// written has the keys in the write buffer. reads has the results that have come from the stores.
+	// written holds the keys in the write buffer. reads lists the results that have come from the stores.
 	written map[int]bool
 	reads   []check.Read
 }
