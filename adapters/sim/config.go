@@ -46,10 +46,10 @@ type Config struct {
 	// clients cache safe points. PD then responds as if the GC worker published no safe point ([ports.SafePointSource]).
 	// GC is not a fault class, because a client that does not check safe points gets wrong results after GC.
 	GCLife time.Duration
-	// TiKV85 makes the stores report the version 8.5.7 and behave like it, instead of like TiKV's master branch. They
-	// detect no deadlock through a shared lock, report a missing lock only as a retryable text, ignore the delete flag of
-	// a raw compare-and-swap, omit overlapped rollbacks and GC fences from MVCC information, and count no versions for
-	// writes. NoGCStates and Quotas select the behaviour of PD 8.5.
+	// TiKV85 makes the stores report the version 8.5.7 and behave like it, instead of like TiKV's master branch. The
+	// stores then detect no deadlock through a shared lock, report a missing lock only as a retryable text, ignore the
+	// delete flag of a raw compare-and-swap, omit overlapped rollbacks and GC fences from MVCC information, and count no
+	// versions for writes. NoGCStates and Quotas select the behaviour of PD 8.5.
 	TiKV85 bool
 	// NoGCStates simulates PD 8.5, which has service safe points and etcd keys instead of GC states ([ports.ServiceGC]).
 	// [World.SetGCStates] upgrades PD.
@@ -195,10 +195,10 @@ func (c *Config) applyDefaults() error {
 func (c *Config) applyFeedDefaults() error {
 	c.FeedInterval, c.FeedMemory = cmp.Or(c.FeedInterval, time.Second), cmp.Or(c.FeedMemory, 512<<20)
 	if c.FeedInterval < MinInterval {
-		return fmt.Errorf("%w: FeedInterval is %v, at least %v is possible", ErrConfig, c.FeedInterval, MinInterval)
+		return fmt.Errorf("%w: FeedInterval is %v, but must be at least %v", ErrConfig, c.FeedInterval, MinInterval)
 	}
 	if c.FeedMemory < 0 {
-		return fmt.Errorf("%w: FeedMemory is below zero", ErrConfig)
+		return fmt.Errorf("%w: FeedMemory is negative", ErrConfig)
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ type World struct {
 	formerAddresses []string
 	// faultScheduled is set while the next cluster-level fault is scheduled.
 	faultScheduled bool
-	// onReclaim is the function of [World.OnReclaim], or nil.
+	// onReclaim is the function that was passed to [World.OnReclaim], or nil.
 	onReclaim func()
 }
 

@@ -37,8 +37,8 @@ type LoadReport struct {
 	Header *Header
 	// Raw is set for raw keys.
 	Raw bool
-	// Range is the range of the load: the one that the options name, else that of a dump, and otherwise the least range
-	// that contains all keys.
+	// Range is the range of the load. It comes from the options, or else from the dump's header. Otherwise it is the
+	// smallest range that contains all keys of the input.
 	Range app.KeyRange
 	// Keys is the number of distinct keys in the input, and Bytes the size of their pairs. Both are 0 until the input
 	// has been read to its end.
@@ -49,8 +49,8 @@ type LoadReport struct {
 	Duplicates int64
 	// Plan is the result of the comparison of a load with Replace, also in a dry run.
 	Plan Plan
-	// Former is a timestamp at which the range has its state from before this call, until GC passes it. Only Replace sets
-	// it, for transactional keys, unless the Plan is empty. OnProgress gets it before the first write.
+	// Former is a timestamp at which the range can be read as it was before this call, until GC passes it. It is set only
+	// with Replace, for transactional keys, and if the Plan is not empty. OnProgress gets it before the first write.
 	Former ports.Timestamp
 	// Written is the number of pairs that were written, and Deleted the number of deleted keys. InDoubt is the number of
 	// writes and deletes whose outcome is unknown; it is 0 after a successful load.
@@ -60,8 +60,8 @@ type LoadReport struct {
 	Existing, Expired int64
 	// Splits is the number of keys at which regions were split.
 	Splits int
-	// Warnings name lines that may have been meant otherwise ([ErrAmbiguous]), sizes above TiKV's default limits, and
-	// failures that did not stop the load, such as a scatter that PD rejected.
+	// Warnings name ambiguous lines ([ErrAmbiguous]), sizes above TiKV's default limits, and failures that did not stop
+	// the load, such as a scatter that PD rejected.
 	Warnings []error
 	// Phase is the current or last phase, and Read the number of pairs that this phase has read.
 	Phase Phase

@@ -13,7 +13,7 @@ import (
 type stall struct {
 	at      ports.Instant
 	version ports.RegionVersion
-	// queued is how long the call has waited at the store limit since.
+	// queued is how long the call has waited under the store limit since the stall.
 	queued time.Duration
 }
 
@@ -28,8 +28,8 @@ func (e *callState) recordStall(t *sim.Attempt, f *ports.RegionFault) {
 	}
 }
 
-// Queued records what the call of attempt t has spent at its client's store limit since its previous attempt: it has
-// waited for d in total, and has got no slot of the skipped stores. Call it before [Stores.Submitted].
+// Queued records the waits under the store limit that preceded attempt t. Since its previous attempt, the call has
+// waited for d in total, and has given up waiting for the stores in skipped. Call it before [Stores.Submitted].
 func (m *Stores) Queued(t *sim.Attempt, d time.Duration, skipped []ports.StoreID) {
 	a := m.stateOf(t.Client)
 	if a.calls[t.Caller] == nil && len(skipped) == 0 {

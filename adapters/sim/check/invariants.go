@@ -288,8 +288,8 @@ func (m *Invariants) recordRead(hdr *ports.Header, key []byte, ts ports.Timestam
 		}
 	}
 	if len(hdr.ResolvedLocks) > 0 {
-		// No reader can push a lock without a min_commit_ts. Its own transaction bypasses it to validate the state just
-		// below its commit_ts.
+		// No reader can push a lock without a min_commit_ts. A read that bypasses such a lock is therefore its owner's
+		// validation, which checks the state just below its commit_ts.
 		if l := m.data.Lock(key); l != nil && l.MinCommitTS == 0 && l.Kind != ports.KindPessimisticLock &&
 			slices.Contains(hdr.ResolvedLocks, l.StartTS) {
 			ts--

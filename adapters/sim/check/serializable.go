@@ -10,15 +10,15 @@ import (
 // SerializableTxn is a serializable transaction that has committed.
 type SerializableTxn struct {
 	Start ports.Timestamp
-	// From and To bound the timestamp at which the transaction has run. Both are the commit_ts if it has one.
+	// From and To bound the timestamp at which the transaction is serialized. Both equal its commit_ts if it has one.
 	From, To ports.Timestamp
-	// Reads has the results that came from the stores, with an absent key for each one that a scan has passed over. Their
-	// timestamps are ignored.
+	// Reads lists the results that came from the stores. A key that a scan has passed without returning it counts as a
+	// read of an absent key. The timestamps of the reads are ignored.
 	Reads []Read
 }
 
-// Serializable reports each transaction whose reads are not all true at one timestamp within its bounds. The
-// transaction's own versions do not count.
+// Serializable reports each transaction whose reads do not all match the stored data at one timestamp within its
+// bounds. The transaction's own versions do not count.
 func Serializable(txns []SerializableTxn, store Store) []string {
 	var wrong []string
 	versions := withCache(store, 0)
@@ -32,7 +32,7 @@ func Serializable(txns []SerializableTxn, store Store) []string {
 	return wrong
 }
 
-// fitsLater reports whether all reads are true after some commit within the transaction's bounds.
+// fitsLater reports whether all reads match the data after some commit within the transaction's bounds.
 func (t *SerializableTxn) fitsLater(store Store) bool {
 	return slices.ContainsFunc(t.Reads, func(r Read) bool {
 		return slices.ContainsFunc(store.Versions(r.Key), func(v Version) bool {
@@ -41,7 +41,7 @@ func (t *SerializableTxn) fitsLater(store Store) bool {
 	})
 }
 
-// staleRead returns the first read that is not true at ts, or nil. store returns the oldest version first.
+// staleRead returns the first read that does not match the data at ts, or nil. store returns the oldest version first.
 func (t *SerializableTxn) staleRead(store Store, ts ports.Timestamp) *Read {
 	for i := range t.Reads {
 		r := &t.Reads[i]

@@ -28,7 +28,7 @@ type Server struct {
 	// RawPut is called for each raw key of API v1 that was written to the default column family. It returns why that
 	// crashes TiKV, or "".
 	RawPut func(region ports.RegionID, key []byte) (crashReason string)
-	// FeedCrash is called after each request. It returns why the request's rows crash a change feed's store, or "".
+	// FeedCrash is called after each request. It returns the reason why the request would crash TiKV's change feed, or "".
 	FeedCrash func() (crashReason string)
 	// Plugins are the stores' raw coprocessor plug-ins, by name.
 	Plugins map[string]Plugin
@@ -82,7 +82,8 @@ func (srv *Server) Accept(c *network.Call, s *store.Store, duplicate bool, fault
 	h.server, h.call, h.store, h.incarnation = srv, c, s, s.Incarnation
 	h.arrived, h.duplicate, h.fault = srv.Now(), duplicate, fault
 	wait, rejectedWait := readPoolWait(s, c)
-	if h.rejectedWait = rejectedWait; wait > 0 {
+	h.rejectedWait = rejectedWait
+	if wait > 0 {
 		srv.Limit(c)
 	}
 	srv.Add(srv.Now().Add(wait)+kernel.ExecuteTime*ports.Instant(1+srv.Choose(choose.SiteExecute, 8)), h)

@@ -105,7 +105,7 @@ func (t *transition) call(op *Op) {
 	}
 }
 
-// touch gives an omitted entry to each of the keys that has no entry yet.
+// touch adds a write buffer entry that is marked Unchanged for each of the keys that has no entry yet.
 func (t *transition) touch(keys []string) {
 	c := t.c
 	for _, k := range keys {
@@ -113,14 +113,15 @@ func (t *transition) touch(keys []string) {
 			continue
 		}
 		entry, writes := c.history.lastSeen(k, c.readTS()), c.history.buffer()
-		if c.history.unchanged = with(c.history.unchanged, entry, nil); c.session != nil {
+		c.history.unchanged = with(c.history.unchanged, entry, nil)
+		if c.session != nil {
 			entry.writeTo(writes)
 			t.session().Mark([]byte(k), buffer.Unchanged, 0, writes)
 		}
 	}
 }
 
-// insertAndDelete makes the commit check that those of the keys that have no entry yet are absent.
+// insertAndDelete inserts and deletes each of the keys that has no entry yet, so that the commit checks its absence.
 func (t *transition) insertAndDelete(keys []string) {
 	for _, k := range keys {
 		if h := &t.c.history; !h.buffers(k) {
@@ -247,7 +248,8 @@ func (t *transition) get(op *Op) {
 
 // finishRead records the result of a read from the stores and completes the call.
 func (t *transition) finishRead(pairs []ports.KV, f *sm.Failure) {
-	if t.checkFailure("a read", f); !f.Failed() {
+	t.checkFailure("a read", f)
+	if !f.Failed() {
 		for _, k := range t.readLocally() {
 			o := observe(k, pairs)
 			o.at = t.c.readTS()
@@ -262,7 +264,8 @@ func (t *transition) finishRead(pairs []ports.KV, f *sm.Failure) {
 func (t *transition) commit(p txn.Params) {
 	c := t.c
 	p.StartTS, p.Deadline, p.Fast, p.Causal = c.start, deadline, c.program.Fast, c.program.Causal
-	if p.Bounded = c.program.Bounds > 0; c.program.Serializable {
+	p.Bounded = c.program.Bounds > 0
+	if c.program.Serializable {
 		p.Reads = c.history.readSet()
 	}
 	m := &txn.Commit{}
@@ -326,7 +329,8 @@ func (t *transition) recordConflict() {
 	if c.statement.running {
 		before = &c.statement.outer
 	}
-	if t.edge.conflict = before.horizon(c.start); c.program.Serializable && c.history.sealed {
+	t.edge.conflict = before.horizon(c.start)
+	if c.program.Serializable && c.history.sealed {
 		t.edge.conflict = c.start // the commit also validates the reads of discarded statement runs
 	}
 	if t.edge.conflict == ports.MaxTimestamp && slices.ContainsFunc(c.program.Ops[:c.op], isScan) {

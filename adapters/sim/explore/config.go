@@ -90,7 +90,7 @@ type Config struct {
 	// the violation is [NoSerialOrder].
 	SerialOrder bool
 
-	// oneCommits, with SerialOrder, requires a commit unless there was a fault.
+	// oneCommits, with SerialOrder, requires that at least one transaction commits, unless there was a fault.
 	oneCommits bool
 	// noReduction disables all state-space reductions. noMemo disables memoization.
 	noReduction, noMemo bool

@@ -5,8 +5,8 @@ import "slices"
 // The scenarios in this file target serializable transactions. Each writer is serializable or writes blindly, so the
 // whole history must have a serial order.
 
-// serialScenario is a scenario with serializable transactions. anomaly is set if it has no serial order without the
-// option, and oneCommits if some transaction must commit unless there is a fault.
+// serialScenario is a scenario with serializable transactions. anomaly is set if it can violate serializability under
+// snapshot isolation. oneCommits is set if some transaction must commit unless there is a fault.
 type serialScenario struct {
 	ruleScenario
 	anomaly, oneCommits bool
@@ -44,17 +44,19 @@ func skewScenarios() []serialScenario {
 		inOneRegion("limited scans", "bc", first, last),
 		inOneRegion("scan of an own write", "", merges, doctor("a", "b")),
 	} {
-		// With three transactions one can find the lock of the oldest expired while that one is in a backoff.
+		// With three transactions, one can find that the oldest one's lock has expired while its owner is in a backoff. So
+		// all may abort.
 		list = append(list, serialScenario{c, true, !c.large})
 	}
 	// These prewrite a common key, so both can abort: the older one's prewrite fails at the younger one's lock, while the
-	// younger one's validation gives way. Waiting would not help the older one, which would then meet a rollback record.
+	// younger one's validation fails at the older one's lock. Waiting would not help the older one, which would then meet
+	// a rollback record.
 	return append(list,
 		serialScenario{inTwoRegions("insert that is deleted", "", absent("a", "b"), absent("b", "a")), true, false},
 		serialScenario{inTwoRegions("common key", "", doctor("c", "ab"), doctor("b", "a")), false, false})
 }
 
-// rivalScenarios have one serializable transaction beside blind writers and readers.
+// rivalScenarios have one serializable transaction that runs concurrently with blind writers and readers.
 func rivalScenarios() []serialScenario {
 	copies := serializable("copy a to c", Get.on("a"), Write.on("c"))
 	counts := serializable("count a b", Scan.on("ab"), Write.on("c"))

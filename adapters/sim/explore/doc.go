@@ -61,8 +61,8 @@
 //   - Without faults, operators and expired locks, a transaction loses no lock unless it has given up a primary. A
 //     write conflict then needs a read, and another transaction that was not committed before it.
 //
-// The results of a serializable program must be true at its commit_ts. With [Config].SerialOrder, some order of the
-// transactions, whatever their timestamps, must give all their results and the final data (serializable.go).
+// The results of a serializable program must match the data at its commit_ts. With [Config].SerialOrder, some order of
+// the transactions, whatever their timestamps, must give all their results and the final data (serializable.go).
 //
 // # The search
 //

@@ -32,7 +32,7 @@ const maxCachedClients = 1 << 18
 type Explorer struct {
 	config Config
 	knobs  sm.Knobs
-	// keys has all keys of the configuration, in order.
+	// keys lists all keys of the configuration, in order.
 	keys []string
 	// Each flag is set if any program has the property: fast for one-phase or async commit, locking for a pessimistic
 	// transaction, and aborting for an operator.

@@ -17,7 +17,7 @@ type history struct {
 	view
 	// reads lists the reads from the stores, including those of statement runs that were retried.
 	reads []observation
-	// results lists what the calls have shown, if serializability is checked.
+	// results lists what the calls have returned to the program, if serializability is checked.
 	results []result
 	// sealed is set once the program has called Commit. keys lists the keys that the commit must cover, primary first.
 	sealed bool
@@ -116,8 +116,8 @@ func (v *view) touched(key string) bool {
 	return slices.ContainsFunc(v.unchanged, func(o observation) bool { return o.key == key })
 }
 
-// lastSeen returns the content of an omitted entry that the program makes at the read timestamp ts: the value that it
-// has seen last, or else absence.
+// lastSeen returns the content of an entry that the program marks as unchanged at the read timestamp ts: the value that
+// it has seen last, or else absence.
 func (v *view) lastSeen(key string, ts ports.Timestamp) observation {
 	o := observation{key: key, at: ts}
 	for _, p := range v.conds {
@@ -168,7 +168,8 @@ func (o *observation) writeTo(b *buffer.Buffer) {
 // read records a read from the stores at ts. A read of an unlocked key is checked as a read at the snapshot, because
 // reads must be repeatable and mutually consistent.
 func (h *history) read(o observation, ts ports.Timestamp) {
-	if o.at = ts; !slices.Contains(h.locked, o.key) {
+	o.at = ts
+	if !slices.Contains(h.locked, o.key) {
 		if h.snapshot == 0 {
 			h.snapshot = ts
 		}
@@ -256,7 +257,8 @@ func (h *history) keepReads(st *statement) {
 		if p.kind != sameValue || p.at != 0 || !own || slices.Contains(st.outer.conds, p) {
 			continue
 		}
-		if p.at = st.readTS; !slices.Contains(h.reads, p.observation) {
+		p.at = st.readTS
+		if !slices.Contains(h.reads, p.observation) {
 			h.reads = with(h.reads, p.observation, nil)
 		}
 	}
@@ -268,7 +270,8 @@ func (v *view) endStatement(outer *view, succeeded bool) {
 	if outer.snapshot != 0 || outer.unprotected {
 		v.snapshot, v.unprotected = outer.snapshot, outer.unprotected
 	}
-	if v.unprotected, v.shown = v.unprotected || v.shown && !succeeded, false; succeeded {
+	v.unprotected, v.shown = v.unprotected || v.shown && !succeeded, false
+	if succeeded {
 		return
 	}
 	seen := v.conds
@@ -317,7 +320,8 @@ func (h *history) setCommitKeys(primary []byte, locked [][]byte) {
 	}
 	slices.Sort(keys)
 	keys = slices.DeleteFunc(slices.Compact(keys), func(k string) bool { return k == string(primary) })
-	if h.keys = keys; primary != nil {
+	h.keys = keys
+	if primary != nil {
 		h.keys = slices.Insert(keys, 0, string(primary))
 	}
 }

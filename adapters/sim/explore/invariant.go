@@ -236,8 +236,8 @@ func (c *client) checkTerminal(e *engine) string {
 }
 
 // checkUnexplainedFailure checks a call that failed although there was no fault, no operator and no expired lock. The
-// transaction then cannot have lost its locks, and a write conflict requires another transaction that was not yet
-// committed at the read timestamp, or a false claim that a serializable commit has found.
+// transaction then cannot have lost its locks. A write conflict requires another transaction that was not yet committed
+// at the read timestamp, or an unchanged entry that a serializable commit has found to be wrong.
 func (x *Explorer) checkUnexplainedFailure(s *state, member int, e *edge) string {
 	switch {
 	case s.leaps != 0 || s.spent != Budget{} || x.aborting:

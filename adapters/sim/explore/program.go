@@ -117,8 +117,8 @@ type Program struct {
 	// Bounds, if not 0, makes the commit ask for a bound on its timestamp. The program accepts the timestamp in question,
 	// and no higher one, this many times. Then it refuses.
 	Bounds int
-	// Serializable makes the commit validate the reads, which must then be true at its timestamp. Such a program has no
-	// Flush, Advance, GuardAt or ShareAt.
+	// Serializable makes the commit validate the reads, which must then match the data at its commit_ts. Such a program
+	// has no Flush, Advance, GuardAt or ShareAt.
 	Serializable bool
 }
 

@@ -9,8 +9,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A scan is checked as a read of each key of the configuration that it returns or passes over. [client].part counts
-// these keys.
+// A scan is checked as a series of point reads: one for each of the configuration's keys that it returns or finds
+// absent. [client].part counts these keys.
 
 // keysOf returns all keys that a configuration names, in order.
 func keysOf(c *Config) []string {
@@ -51,7 +51,8 @@ func (t *transition) readPage(op *Op, rest ports.KeyRange) {
 // finishPage passes a page to the program, merged with the program's writes and its locked versions.
 func (t *transition) finishPage(m *read.ScanPage) {
 	c := t.c
-	if t.checkFailure("a scan", m.Failure()); m.Failure().Failed() {
+	t.checkFailure("a scan", m.Failure())
+	if m.Failure().Failed() {
 		t.complete(true)
 		return
 	}
@@ -68,7 +69,8 @@ func (t *transition) finishPage(m *read.ScanPage) {
 		}
 		t.passOver(keys[c.part:i])
 		t.recordScanned(o, own)
-		if c.part = i + 1; op.Kind != Scan {
+		c.part = i + 1
+		if op.Kind != Scan {
 			t.complete(false)
 			return
 		}

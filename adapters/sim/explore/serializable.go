@@ -11,10 +11,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// result is something that a call has shown to the program. The results give a serializable transaction its read set,
-// and the checks of this file compare them with the versions in the engine.
+// result is something that a call has returned to the program. The results give a serializable transaction its read
+// set, and the checks of this file compare them with the versions in the engine.
 type result struct {
-	// observation has the read timestamp, or 0 if a lock protects it.
+	// The observation's timestamp is the read timestamp, or 0 if a lock protects the result.
 	observation
 	kind resultKind
 	// own is set if a scan has met an entry of the write buffer.
@@ -108,8 +108,8 @@ func (h *history) staleResult(state map[string]string) *result {
 	return nil
 }
 
-// checkSerializable checks that the results of a serializable transaction are true at its commit_ts. If it has
-// succeeded without one, they must be true at its start_ts, or after a later commit.
+// checkSerializable checks that the results of a serializable transaction match the data at its commit_ts. If it has
+// succeeded without a commit_ts, they must match the data at its start_ts, or after a later commit.
 func (c *client) checkSerializable(e *engine) string {
 	h := &c.history
 	if commit := e.commitOf(c.start); commit != 0 {

@@ -3,8 +3,8 @@ package mvcc
 // arena allocates an engine's byte strings from shared blocks, since the strings are immutable and rarely freed. Blocks
 // start small, because the model checker copies engines with only a few keys.
 type arena struct {
-	// separate gives each string, entry and write record an allocation of its own. In a shared block, one key that stays
-	// keeps up to maxBlockSize bytes of dropped versions in memory.
+	// separate gives each string, entry and write record an allocation of its own. In a shared block, a single remaining
+	// key would keep up to maxBlockSize bytes of dropped versions in memory.
 	separate bool
 	block    []byte
 	// entries and writes provide each new key's entry and the space for its first write record.

@@ -27,9 +27,9 @@ type Engine struct {
 	hadMemoryLocks bool
 	// readableExtent is the region whose keys can be read. If nil, all keys can be read.
 	readableExtent *Extent
-	// observer is the function of [Engine.Observe], or nil.
+	// observer is the function that was passed to [Engine.Observe], or nil.
 	observer func(key []byte, rows []FeedRow)
-	// writeObserver is the function of [Engine.ObserveWrites], or nil.
+	// writeObserver is the function that was passed to [Engine.ObserveWrites], or nil.
 	writeObserver func(key []byte, w *Write)
 	// intactFrom is the result of [Engine.IntactFrom].
 	intactFrom ports.Timestamp
@@ -57,7 +57,7 @@ func (e *Engine) reportWrite(key []byte, w *Write) {
 	}
 }
 
-// IntactFrom returns the timestamp from which the engine still has every version that a read has seen: the highest safe
+// IntactFrom returns the lowest timestamp at which reads still give their original results. It is the highest safe
 // point of [Engine.Collect], or ports.MaxTimestamp after [Engine.DeleteRange] or [Engine.Clear].
 func (e *Engine) IntactFrom() ports.Timestamp { return e.intactFrom }
 

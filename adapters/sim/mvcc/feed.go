@@ -9,8 +9,8 @@ const maxReportedSource = 255
 // FeedRow is a row of the change feed, before the store filters it.
 type FeedRow struct {
 	ports.FeedRow
-	// Filtered is true if the store does not send the row, because of its transaction's source. Its lock still holds the
-	// resolved timestamp (delegate.rs: convert_to_grpc_events, sink_downstream_tidb).
+	// Filtered is true if the store does not send the row, because of its transaction's source. Its lock still holds back
+	// the resolved timestamp (delegate.rs: convert_to_grpc_events, sink_downstream_tidb).
 	Filtered bool
 }
 
@@ -88,8 +88,9 @@ func (c *columns) valueAt(ts ports.Timestamp) []byte {
 	return nil
 }
 
-// ChangesAfter returns the rows of a change feed's initial scan. Each key of the extent has its Put or Delete lock and
-// then its versions above the checkpoint, newest first (mvcc/reader/scanner/forward.rs: DeltaEntryPolicy).
+// ChangesAfter returns the rows of a change feed's initial scan. For each key of the extent it returns the Put or
+// Delete lock, and then the versions above the checkpoint, newest first (mvcc/reader/scanner/forward.rs:
+// DeltaEntryPolicy).
 func (e *Engine) ChangesAfter(x Extent, checkpoint ports.Timestamp) (rows []FeedRow) {
 	scanForward(&e.keys, ports.KeyRange{}, x.Contains, x.reachesStart, func(at *entry[columns]) bool {
 		c := &at.value

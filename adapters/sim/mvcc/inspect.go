@@ -69,10 +69,11 @@ func (e *Engine) info(c *columns) ports.MvccInfo {
 	return info
 }
 
-// reflush updates the orphans when next replaces the lock of a pipelined transaction. A flush writes a long value to
-// the default column family, but never removes one (txn/actions/prewrite.rs: write_lock). Neither does a rollback or
-// GC, unless the lock or record refers to the value (txn/actions/check_txn_status.rs: rollback_lock). TiKV keeps
-// orphans for ever; the engine drops them with the key's last record.
+// reflush updates the orphans, the long values that nothing refers to, when next replaces the lock of a pipelined
+// transaction. A flush writes a long value to the default column family, but never removes one
+// (txn/actions/prewrite.rs: write_lock). Neither does a rollback or GC, unless the lock or record refers to the value
+// (txn/actions/check_txn_status.rs: rollback_lock). TiKV keeps orphans for ever; the engine drops them with the key's
+// last record.
 func (c *columns) reflush(next *Lock) {
 	wasLong, isLong := len(c.lock.Value) > shortValueMaxLen, len(next.Value) > shortValueMaxLen
 	if wasLong == isLong {
@@ -89,16 +90,18 @@ func (c *columns) reflush(next *Lock) {
 	c.orphans = &orphans
 }
 
-// lastChange points from a lock or record without data to the key's newest Put or Delete before it
+// lastChange belongs to a lock or record that changes no data, and points to the key's newest earlier Put or Delete
 // (components/txn_types/src/types.rs: LastChange). Only MVCC information shows it. The zero value means unknown.
 type lastChange struct {
-	// ts is the commit_ts of that version, or 0 if there is none. versions is the number of records that lead to it, or 1.
+	// ts is the commit_ts of that version, or 0 if there is none. versions is the distance to it in write records, or 1 if
+	// there is none.
 	ts       ports.Timestamp
 	versions uint64
 }
 
-// nextLastChange returns the lastChange of a new lock. Behind a record whose own is unknown, such as a rollback, TiKV
-// searches for a value, so that a Delete counts as no version (txn/actions/common.rs: next_last_change_info).
+// nextLastChange returns the lastChange of a new lock. If the newest record has no lastChange, as with a rollback, TiKV
+// searches the older records for a value. A Delete that it finds there counts as no version (txn/actions/common.rs:
+// next_last_change_info).
 func (c *columns) nextLastChange() lastChange {
 	none := lastChange{versions: 1}
 	for i := len(c.writes) - 1; i >= 0; i-- {

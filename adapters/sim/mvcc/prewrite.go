@@ -12,7 +12,7 @@ type StoreState struct {
 	MaxTS ports.Timestamp
 	// Retry is true if the request is marked as a retry, or if the store knows that its transaction is committed.
 	Retry bool
-	// TxnSource is that of the request's header.
+	// TxnSource is the transaction source in the request's header.
 	TxnSource uint64
 }
 
@@ -87,7 +87,8 @@ func (e *Engine) prepare(state StoreState, req *ports.PrewriteRequest, reply *po
 	if p.async {
 		reply.MinCommitTS = p.minCommitTS
 	}
-	if reply.Errors = p.lockErrs; len(p.lockErrs) > 0 {
+	reply.Errors = p.lockErrs
+	if len(p.lockErrs) > 0 {
 		return nil
 	}
 	return p

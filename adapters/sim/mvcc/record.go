@@ -71,14 +71,14 @@ type Write struct {
 	// OverlappedRollback is true if this record also stands for the protected rollback of the transaction whose start_ts
 	// equals CommitTS.
 	OverlappedRollback bool
-	// filtered is that of the lock.
+	// filtered is copied from the lock; see [Lock].
 	filtered bool
 	// hasGCFence is true if the record was rewritten for an overlapped rollback. gcFence is the commit_ts of the next
 	// version at that time, or 0 if there was none.
 	hasGCFence bool
 	gcFence    ports.Timestamp
 	Value      []byte
-	// lastChange is that of the lock, for a KindLock record.
+	// lastChange is copied from the lock, for a KindLock record.
 	lastChange lastChange
 }
 

@@ -42,7 +42,7 @@ type Feed struct {
 
 	client *Client
 	link   *link
-	// requests have arrived at a hung store. requestArrival is the arrival time of the last request.
+	// requests holds the requests that wait for a hung store. requestArrival is the arrival time of the last request.
 	requests       []func()
 	requestArrival ports.Instant
 	queue          []queuedEvent
@@ -115,7 +115,8 @@ func (f *Feed) request(handle func()) {
 	n := f.client.network
 	f.requestArrival = max(f.requestArrival, f.link.frozenToStore, n.Now()+n.Travel())
 	n.After(f.requestArrival, func() {
-		if f.requests = append(f.requests, handle); len(f.requests) == 1 {
+		f.requests = append(f.requests, handle)
+		if len(f.requests) == 1 {
 			f.handleRequests()
 		}
 	})
@@ -203,7 +204,8 @@ func (f *Feed) nextReply() ports.Event {
 		reply.Events, size = append(reply.Events, q.event), size+q.size
 		*q, f.queue = queuedEvent{}, f.queue[1:]
 	}
-	if f.Queued -= size; f.Store != nil {
+	f.Queued -= size
+	if f.Store != nil {
 		n.Feeds.Delivered(f, size)
 	}
 	ev := ports.Event{Kind: ports.EventReply, Reply: reply}

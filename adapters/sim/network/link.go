@@ -20,8 +20,8 @@ type link struct {
 	calls []*Call
 	// streams are the open streams that have delivered their first reply.
 	streams []*Stream
-	// feeds are the open change feeds from the store. Their connection shares only the link's faults: frozenToStore and
-	// frozenToClient are the ends of its stalls.
+	// feeds are the open change feeds from the store. They use a connection of their own, but the link's faults apply to
+	// them too. frozenToStore and frozenToClient are the times until which that connection is stalled in each direction.
 	feeds                         []*Feed
 	frozenToStore, frozenToClient ports.Instant
 	// requestArrival and replyArrival are the arrival times of the last message in each direction.

@@ -5,10 +5,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// FeedError returns the error with which a store refuses or ends the change feed of a region's version, or nil if it
-// serves the feed. A registration reads like a request, but also during a flashback (raftstore: store/fsm/peer.rs:
-// on_capture_change). All errors except NotLeader and EpochNotMatch become RegionNotFound
-// (components/cdc/src/errors.rs: into_error_event).
+// FeedError returns the error with which a store rejects or ends a registration for a version of a region, or nil if it
+// serves the registration. A registration is checked like a read request, except that a flashback does not block it
+// (raftstore: store/fsm/peer.rs: on_capture_change). All errors except NotLeader and EpochNotMatch become
+// RegionNotFound (components/cdc/src/errors.rs: into_error_event).
 func (g *Groups) FeedError(s *store.Store, id ports.RegionID, version uint64) *ports.RegionFault {
 	r := g.Find(id)
 	var own ports.Peer

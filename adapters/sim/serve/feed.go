@@ -26,7 +26,7 @@ type feedRelay struct {
 	version *string
 	// origin is the world's Origin when the feed was opened.
 	origin ports.Timestamp
-	// registered has the registrations that have not ended.
+	// registered holds the registrations that have not ended.
 	registered map[ports.FeedID]bool
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/internal/origin"
 )
 
-// guard refuses the HTTP requests that a page of another site makes a browser send. Other clients may use any host
-// name, because containers and proxies reach the cluster under names that it cannot know.
+// guard rejects cross-site HTTP requests from browsers. Other clients may use any host name, because containers and
+// proxies reach the cluster under names that it cannot know.
 func (cfg *Config) guard(next http.Handler) http.Handler {
 	listenHost, _, _ := net.SplitHostPort(cfg.PD) // "" for the default, which is a loopback address
 	g := origin.Guard{Hosts: []string{strings.Trim(cfg.Advertise, "[]"), listenHost}, TLS: cfg.TLS != nil}

@@ -11,10 +11,10 @@ import (
 
 // writeHistory keeps every version that the stores commit, also those that GC drops later.
 type writeHistory struct {
-	// versions has each key's versions by start_ts. A key whose versions were destroyed has a nil map: reads of it cannot
-	// be placed among its writes.
+	// versions maps each key to its versions by start_ts. A key whose versions were destroyed has a nil map: reads of it
+	// cannot be placed among its writes.
 	versions map[string]map[ports.Timestamp]check.Version
-	// commits has each committed transaction's commit_ts by start_ts.
+	// commits maps the start_ts of each committed transaction to its commit_ts.
 	commits map[ports.Timestamp]ports.Timestamp
 }
 
@@ -73,7 +73,8 @@ func (h *writeHistory) addLocks(e *mvcc.Engine) {
 	})
 }
 
-// asyncCommitTS returns the commit_ts of an async commit that has only locks, or 0 unless it has locked all its keys.
+// asyncCommitTS returns the commit_ts of an async commit that has no commit record yet. It returns 0 if not all of its
+// keys are locked.
 func asyncCommitTS(e *mvcc.Engine, l *mvcc.Lock) ports.Timestamp {
 	prewritten := func(other *mvcc.Lock) bool { return other != nil && other.StartTS == l.StartTS && other.AsyncCommit }
 	primary := e.Lock(l.Primary)

@@ -20,7 +20,8 @@ type readWitness struct {
 	txns []serializedTxn
 }
 
-// serializedTxn is a serializable transaction that has called Commit. at is 0 if it has run at its commit_ts, if any.
+// serializedTxn is a serializable transaction that has called Commit. at is the timestamp at which it is serialized, or
+// 0 for its commit_ts.
 type serializedTxn struct {
 	start, at ports.Timestamp
 	reads     *serial.ReadSet
@@ -53,7 +54,7 @@ func (w *World) checkSerializable() {
 	}
 }
 
-// storedData has the transactional keys of a cluster in order, and each transaction's commit_ts by start_ts.
+// storedData holds the transactional keys of a cluster in order, and maps each transaction's start_ts to its commit_ts.
 type storedData struct {
 	engine  *mvcc.Engine
 	keys    [][]byte
@@ -74,8 +75,8 @@ func indexData(e *mvcc.Engine) *storedData {
 	return d
 }
 
-// check returns the violation of a transaction, if any. It passes over one whose timestamp the stores can no longer
-// read at, and one whose reads depend on an async commit that no record has decided.
+// check returns the violation of a transaction, if any. It skips the transaction if GC or a deletion has removed the
+// data at its timestamp, or if its reads depend on an async commit that is still undecided.
 func (d *storedData) check(t serializedTxn, codec key.Codec) string {
 	if t.at == 0 {
 		t.at = d.commits[t.start]
@@ -106,8 +107,8 @@ func (d *storedData) check(t serializedTxn, codec key.Codec) string {
 		what)
 }
 
-// visible returns what the other transactions have left of a key at the timestamp of t. The lock of a committed
-// transaction counts as its version.
+// visible returns a key's version at the timestamp of t, ignoring t's own write. The lock of a committed transaction
+// counts as a version. known is false if an undecided async commit has locked the key.
 func (d *storedData) visible(key []byte, t serializedTxn) (value []byte, found, known bool) {
 	changes := func(kind ports.LockKind) bool { return kind == ports.KindPut || kind == ports.KindDelete }
 	if l := d.engine.Lock(key); l != nil && l.StartTS != t.start && changes(l.Kind) {

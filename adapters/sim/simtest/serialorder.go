@@ -22,10 +22,11 @@ import (
 // transactions of a cycle, and the reads and writes that order them. Call it at the start of the test: the reads of
 // transactions that have begun earlier are ignored.
 //
-// In a serial order each read returns what it has returned, and the writes of each key follow their commit timestamps.
-// Reads count as they do for [app.Serializable]: by their results, and a scan as far as the application has consumed
-// it. So do the reads of [app.Txn.Snapshot], except for plans and requests of one's own. An [app.Txn.Statement] counts
-// with its last attempt. The stores' data decides whether a commit with an unknown outcome counts.
+// In a serial order each read returns the result that the application got, and the writes of each key follow their
+// commit timestamps. Reads count as they do for [app.Serializable]: by their results, and a scan as far as the
+// application has consumed it. So do the reads of [app.Txn.Snapshot], except for plans and requests of one's own. Only
+// the last attempt of an [app.Txn.Statement] counts. The stores' data decides whether a commit with an unknown outcome
+// counts.
 //
 // Other snapshots and transactions that were rolled back are not checked, even if they have only read. Neither are keys
 // whose versions [app.Admin.DeleteRange] or [sim.World.DeleteAll] has destroyed since the call.
@@ -38,10 +39,10 @@ func (w *World) RequireSerializable() {
 
 // serialOrder collects what [World.RequireSerializable] checks.
 type serialOrder struct {
-	// trace is the call stack of the call.
+	// trace is the stack trace of the call of RequireSerializable.
 	trace  string
 	writes *writeHistory
-	// mu guards txns, because a transaction with a given start_ts can begin without waiting for the turn.
+	// mu guards txns, because a transaction with a given start_ts can begin without waiting for the scheduler.
 	mu   sync.Mutex
 	txns []followedTxn
 }
@@ -143,8 +144,8 @@ func (w *World) failCycle(o *serialOrder, cycle []check.Precedence) {
 	w.sim.Report(e)
 }
 
-// name returns a transaction's name as the run's transcript and picture have it, such as "ada's T2". A run without them
-// has the start_ts in its place.
+// name returns a transaction's name in the run's transcript and picture, such as "ada's T2". If the run has neither,
+// the start_ts replaces "T2".
 func (o *serialOrder) name(start ports.Timestamp, recorded []view.Transaction) string {
 	var sender view.Event
 	name := "transaction " + message.FormatTS(start)

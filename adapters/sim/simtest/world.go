@@ -318,8 +318,8 @@ func (w *World) failAt(trace, kind, format string, args ...any) {
 	w.sim.Report(f.event())
 }
 
-// conclude runs after the test has returned. All remaining tasks must finish, all clients must close, and
-// the reads of serializable transactions must have been true.
+// conclude runs after the test has returned. All remaining tasks must finish, all clients must close, and the reads of
+// serializable transactions must match the stored data.
 func (w *World) conclude() {
 	w.Wait()
 	w.cancel() // goroutines in the background see the end of their context, not a closed client

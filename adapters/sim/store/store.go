@@ -65,7 +65,8 @@ func (s *Store) Meta() ports.Store {
 	return meta
 }
 
-// Defer reports whether the store hangs. If so, f is called when the store resumes, and never if it crashes first.
+// Defer postpones f until the store resumes, and returns true, if the store hangs. f is never called if the store
+// crashes first. For a store that does not hang, Defer does nothing and returns false.
 func (s *Store) Defer(f func()) bool {
 	if s.Hung {
 		s.Backlog = append(s.Backlog, deferred(f))

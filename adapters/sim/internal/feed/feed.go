@@ -21,7 +21,8 @@ import (
 
 // Config is the part of the cluster's configuration that feeds need.
 type Config struct {
-	// Interval is the time between two resolved timestamps. Lag is the age of the timestamps that stores start from.
+	// Interval is the time between two resolved timestamps. Lag is how far resolved timestamps stay behind PD's time even
+	// without locks.
 	Interval, Lag time.Duration
 	// Memory limits the size of the events that a store's clients have not received.
 	Memory int
@@ -57,11 +58,11 @@ type endpoint struct {
 type observedRegion struct {
 	region   *region.Region
 	endpoint *endpoint
-	// version and term are the region's when the first registration began.
+	// version and term are the region's epoch version and Raft term when its first registration began.
 	version, term uint64
 	registrations []*registration
-	// locks has the start_ts of each Put or Delete lock. Only rows update it, so a lock that a range deletion has removed
-	// stays until the region's last registration ends (delegate.rs: LockTracker).
+	// locks maps the key of each Put or Delete lock to its start_ts. Only rows update it, so a lock that a range deletion
+	// has removed stays until the region's last registration ends (delegate.rs: LockTracker).
 	locks map[string]ports.Timestamp
 }
 
@@ -70,8 +71,8 @@ type registration struct {
 	ports.FeedRegistration
 	feed     *network.Feed
 	endpoint *endpoint
-	// observed is nil while the registration waits for a scan slot. extent is the part of Range in the region, and
-	// whole is set if the store knows that to be the whole region.
+	// observed is nil while the registration waits for a scan slot. extent is the part of Range in the region, and whole
+	// is set if the store treats it as the whole region.
 	observed *observedRegion
 	extent   mvcc.Extent
 	whole    bool
@@ -170,7 +171,8 @@ func (srv *Server) failRegion(o *observedRegion, err ports.FeedEvent) {
 	srv.After(srv.Now(), func() { srv.startScans(o.endpoint) })
 }
 
-// end removes a registration. With the cluster's last one, writes and region changes are no longer observed.
+// end removes a registration. After the cluster's last registration, the server stops observing writes and region
+// changes.
 func (srv *Server) end(r *registration) {
 	r.ended, r.backlog = true, nil
 	delete(srv.feeds[r.feed], r.FeedID)
@@ -179,7 +181,8 @@ func (srv *Server) end(r *registration) {
 	if o == nil {
 		return
 	}
-	if o.registrations = without(o.registrations, r); len(o.registrations) == 0 {
+	o.registrations = without(o.registrations, r)
+	if len(o.registrations) == 0 {
 		delete(srv.observed, o.region.ID)
 	}
 	if len(srv.observed) == 0 {

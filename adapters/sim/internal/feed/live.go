@@ -12,7 +12,7 @@ import (
 // observe begins a registration's live rows. The region's first registration collects its locks.
 func (srv *Server) observe(r *registration) {
 	o := srv.observed[r.Region]
-	if o == nil || !srv.stillLeads(o) {
+	if o == nil || !srv.validateRegion(o) {
 		at := srv.regions.Find(r.Region)
 		o = &observedRegion{
 			region: at, endpoint: r.endpoint, version: at.Epoch.Version, term: at.Term, locks: map[string]ports.Timestamp{},
@@ -41,13 +41,13 @@ func (o *observedRegion) track(rows []mvcc.FeedRow) {
 // onRegionChanged checks an observed region once the current event has finished changing it.
 func (srv *Server) onRegionChanged(r *region.Region) {
 	if o := srv.observed[r.ID]; o != nil {
-		srv.After(srv.Now(), func() { srv.stillLeads(o) })
+		srv.After(srv.Now(), func() { srv.validateRegion(o) })
 	}
 }
 
-// stillLeads reports whether the region has the version and the leader that it had when it was first observed. If not,
-// it ends the region's registrations (delegate.rs: sink_admin; observer.rs: on_role_change, on_region_changed).
-func (srv *Server) stillLeads(o *observedRegion) bool {
+// validateRegion ends the region's registrations if its version or leader has changed since it was first observed. It
+// reports whether they continue (delegate.rs: sink_admin; observer.rs: on_role_change, on_region_changed).
+func (srv *Server) validateRegion(o *observedRegion) bool {
 	if len(o.registrations) == 0 {
 		return false
 	}
@@ -67,7 +67,7 @@ func (srv *Server) stillLeads(o *observedRegion) bool {
 // onRows reports a command's rows to the registrations of its region (delegate.rs: sink_data).
 func (srv *Server) onRows(key []byte, rows []mvcc.FeedRow) {
 	o := srv.observed[srv.regions.Ordered[srv.regions.At(mvcc.AppendEncoded(nil, key))].ID]
-	if o == nil || !srv.stillLeads(o) {
+	if o == nil || !srv.validateRegion(o) {
 		return
 	}
 	rows, ok := withoutRawPrefix(rows)
@@ -91,7 +91,7 @@ func (o *observedRegion) replacesLock(rows []mvcc.FeedRow) bool {
 	})
 }
 
-// TakeCrash returns why the rows since its last call crash TiKV, or "".
+// TakeCrash returns the reason why the rows since its previous call would crash TiKV, or "".
 func (srv *Server) TakeCrash() string {
 	reason := srv.crash
 	srv.crash = ""
@@ -145,7 +145,7 @@ func withoutRawPrefix(rows []mvcc.FeedRow) (rest []mvcc.FeedRow, ok bool) {
 // returns why the put crashes TiKV, or "" (delegate.rs: sink_txn_put).
 func (srv *Server) OnRawPut(id ports.RegionID, key []byte) (crashReason string) {
 	switch o := srv.observed[id]; {
-	case o == nil || !srv.stillLeads(o):
+	case o == nil || !srv.validateRegion(o):
 	case len(key) > 0 && key[0] == rawPrefix:
 		srv.failRegion(o, regionNotFound())
 	case len(key) < timestampSize:

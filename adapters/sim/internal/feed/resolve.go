@@ -24,13 +24,14 @@ func (srv *Server) tick(e *endpoint) {
 	if len(e.initialized) == 0 {
 		return
 	}
-	if srv.tickLater(e); e.store.Hung {
+	srv.tickLater(e)
+	if e.store.Hung {
 		return
 	}
 	limit := srv.minTS(e)
 	advanced := make([]*registration, 0, len(e.initialized))
 	for _, r := range e.initialized {
-		if !r.ended && srv.stillLeads(r.observed) && r.observed.region.Cut == 0 {
+		if !r.ended && srv.validateRegion(r.observed) && r.observed.region.Cut == 0 {
 			r.resolved = max(r.resolved, min(limit, r.oldestLock()))
 			advanced = append(advanced, r)
 		}

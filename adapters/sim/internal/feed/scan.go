@@ -33,7 +33,7 @@ func (srv *Server) startScans(e *endpoint) {
 		}
 		srv.observe(r)
 		e.scanning = append(e.scanning, r)
-		// Live rows begin before the snapshot is taken, so a write can come in both ways.
+		// Live rows begin before the snapshot is taken, so a write can arrive both as a live row and from the scan.
 		srv.scanLater(r, func() {
 			for _, row := range srv.regions.Engine.ChangesAfter(r.extent, r.Checkpoint) {
 				if !row.Filtered {
@@ -50,7 +50,8 @@ func (srv *Server) startScans(e *endpoint) {
 // decode, so the store ignores both bounds (service.rs: handle_register).
 func (r *registration) clip() {
 	x := r.observed.region.Extent()
-	if r.extent, r.whole = x, true; len(r.Range.Start) == 0 || len(r.Range.End) == 0 {
+	r.extent, r.whole = x, true
+	if len(r.Range.Start) == 0 || len(r.Range.End) == 0 {
 		return
 	}
 	// Only the region's first registration is compared with its bounds (delegate.rs: finish_scan_locks).
@@ -72,7 +73,7 @@ func (srv *Server) scanLater(r *registration, step func()) {
 	}
 	var run func()
 	run = func() {
-		if !r.ended && !r.endpoint.store.Defer(run) && srv.stillLeads(r.observed) {
+		if !r.ended && !r.endpoint.store.Defer(run) && srv.validateRegion(r.observed) {
 			step()
 		}
 	}
@@ -81,7 +82,8 @@ func (srv *Server) scanLater(r *registration, step func()) {
 
 // sendBacklog sends the next event of a scan. While faults are injected, it can be smaller than usual.
 func (srv *Server) sendBacklog(r *registration) {
-	if r.paused = r.feed.Queued >= scanWindow; r.paused {
+	r.paused = r.feed.Queued >= scanWindow
+	if r.paused {
 		return
 	}
 	n := 0
@@ -92,7 +94,8 @@ func (srv *Server) sendBacklog(r *registration) {
 		n = max(1, n>>srv.Choose(choose.SiteCandidate, 2))
 	}
 	r.send(ports.FeedEvent{Kind: ports.FeedRows, Rows: r.backlog[:n:n]})
-	if r.backlog = r.backlog[n:]; len(r.backlog) > 0 {
+	r.backlog = r.backlog[n:]
+	if len(r.backlog) > 0 {
 		srv.scanLater(r, func() { srv.sendBacklog(r) })
 		return
 	}

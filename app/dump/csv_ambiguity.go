@@ -8,29 +8,31 @@ import (
 	"strings"
 )
 
-// csvDoubts warns of the rows of a CSV or TSV file by which two ordinary writers could have meant different pairs. Each
-// warning is given once, for its first row, and names the flag that settles it.
+// csvDoubts warns of the rows of a CSV or TSV file whose pairs depend on which program wrote the file. Each warning is
+// given once, for the first such row, and names the flag that resolves the ambiguity.
 type csvDoubts struct {
 	source   *csvSource
 	opts     *CSVOptions
 	warnings *ambiguities
-	// warned has the texts of the warnings.
+	// warned lists the texts of the warnings so far.
 	warned []string
-	// asksOfEmpty is that of the pairRules.
+	// asksOfEmpty is copied from [pairRules].
 	asksOfEmpty bool
 
-	// These are the first lines whose pairs depend on whether quotes, backslashes and CRs are data, and the first ones in
-	// which a space is dropped and in which a quote after a space is left open. Each is 0 until there is one.
+	// quoteLine, escapeLine and crLine are the first lines whose pairs depend on whether quotes, backslashes and CRs are
+	// data. spaceLine is the first line in which a space is dropped, and openQuoteLine the first in which a quote after a
+	// space is not closed. Each is 0 until there is such a line.
 	quoteLine, escapeLine, crLine, spaceLine, openQuoteLine int
-	// plainWidth is the number of fields in each line if quotes are data. needsQuotes is set once the file has no such
-	// reading, which shows that it is CSV.
+	// plainWidth is the number of fields in each line if quotes are data. needsQuotes is set once the file cannot be read
+	// that way, which shows that it is CSV.
 	plainWidth  int
 	needsQuotes bool
-	// rivals has the other usual separators that could divide all rows so far. hasQuote is set once a row has a quote.
-	rivals   []byte
-	hasQuote bool
-	// rows is the number of rows with data, the first of which is in firstLine. enclosedRows counts those that look as if
-	// MySQL had written them with ENCLOSED BY.
+	// candidates lists the other common separators that could also split all rows so far. hasQuote is set once a row
+	// has a quote.
+	candidates []byte
+	hasQuote   bool
+	// rows is the number of rows with data, and firstLine is the line of the first. enclosedRows counts the rows that look
+	// as if MySQL had written them with ENCLOSED BY.
 	rows, enclosedRows, firstLine int
 }
 
@@ -40,12 +42,13 @@ func newCSVDoubts(s *csvSource, opts *CSVOptions, rules pairRules, warnings *amb
 		d.plainWidth = 2
 	}
 	if opts.NoHeader && opts.Separator == 0 && !opts.Dialect.hasEscapes() {
-		d.rivals = slices.DeleteFunc([]byte(detectedSeparators+"|"), func(c byte) bool { return c == s.rows.separator })
+		common := []byte(detectedSeparators + "|")
+		d.candidates = slices.DeleteFunc(common, func(c byte) bool { return c == s.rows.separator })
 	}
 	return d
 }
 
-// warn adds a warning about the current row, unless an earlier row has got it.
+// warn adds a warning about the current row, unless an earlier row has caused the same warning.
 func (d *csvDoubts) warn(text string) { d.warnAt(d.source.rows.line, text) }
 
 // warnAt is warn for any line. It does nothing for the line 0.
@@ -88,7 +91,7 @@ func (d *csvDoubts) checkSyntax() {
 	}
 }
 
-// checkQuotes compares the current row with its reading by a dialect without quotes.
+// checkQuotes checks whether a dialect without quotes would read the current row differently, or could not read it.
 func (d *csvDoubts) checkQuotes() {
 	r := d.source.rows
 	var widths []int
@@ -109,7 +112,7 @@ func (d *csvDoubts) checkQuotes() {
 			case c == r.separator:
 				width++
 			case c == '\n':
-				// Two lines of different widths decide, so a few are enough.
+				// Two different widths already rule out a dialect without quotes, so only a few are kept.
 				widths, width = slices.Compact(append(widths[:min(len(widths), 2)], width)), 1
 			case c == '\r':
 				hasCR = hasCR || !bytes.HasPrefix(text[j:], []byte("\r\n"))
@@ -144,8 +147,8 @@ func (d *csvDoubts) checkRow() {
 	d.rows++
 	d.checkField(s.key)
 	d.checkField(s.value)
-	if len(d.rivals) > 0 {
-		d.checkRivals()
+	if len(d.candidates) > 0 {
+		d.checkCandidates()
 	}
 	if r.spaced && !d.opts.Spaced {
 		d.checkSpaces()
@@ -230,11 +233,12 @@ func isEnclosed(r *csvRows) bool {
 	return bytes.HasPrefix(first, []byte(`"`)) && bytes.HasSuffix(last, []byte(`"`))
 }
 
-// checkRivals drops the separators that the current row rules out. After a quote it could be the rest of a field.
-func (d *csvDoubts) checkRivals() {
+// checkCandidates removes the separators that do not occur in the current row. It stops once a row has had a
+// quote: with another separator, later rows could be the rest of a quoted field.
+func (d *csvDoubts) checkCandidates() {
 	r := d.source.rows
 	if d.rows == 1 || !d.hasQuote {
-		d.rivals = slices.DeleteFunc(d.rivals, func(c byte) bool { return bytes.IndexByte(r.content, c) < 0 })
+		d.candidates = slices.DeleteFunc(d.candidates, func(c byte) bool { return bytes.IndexByte(r.content, c) < 0 })
 	}
 	d.hasQuote = d.hasQuote || bytes.IndexByte(r.content, '"') >= 0
 }
@@ -253,7 +257,8 @@ func (d *csvDoubts) checkSpaces() {
 	}
 }
 
-// checkJoin warns of what the start of an appended file leaves in a row.
+// checkJoin warns if the row looks like the start of an appended file: it has a byte-order mark or an end-of-file mark,
+// or repeats the header.
 func (d *csvDoubts) checkJoin() {
 	s, r := d.source, d.source.rows
 	rest, isMarked := cutJoinMarks(r.field(0))
@@ -293,9 +298,9 @@ func (d *csvDoubts) finish() {
 	d.warnAt(d.spaceLine, "the space after the separator is dropped, as in the header; "+confirmSpace+
 		"; remove it in the header if it is data")
 	d.warnAt(d.openQuoteLine, "a quote after a space opens no field in a column that is not loaded; "+confirmSpace)
-	if len(d.rivals) > 0 {
+	if len(d.candidates) > 0 {
 		d.warnAt(d.firstLine, fmt.Sprintf("%q separates the fields, although %q could too; name one with --separator",
-			separator, d.rivals[0]))
+			separator, d.candidates[0]))
 	}
 	if d.enclosedRows == d.rows {
 		d.warnAt(d.firstLine, quotesAreData)
