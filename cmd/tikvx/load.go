@@ -58,7 +58,7 @@ func loadCommand(t *target) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "load [FILE]", Short: "Restore a dump, or import a CSV or TSV file", Long: loadHelp,
 		SuggestFor: []string{"restore", "import"},
-		Example: "  tikvx load backup.jsonl.gz --replace  # the dump's range becomes what the dump has\n" +
+		Example: "  tikvx load backup.jsonl.gz --replace  # makes the dump's range equal to the dump\n" +
 			"  tikvx load backup.jsonl.gz --replace --prefix user/\n" +
 			"  tikvx load backup.jsonl.gz --verify   # checks the file, without a cluster\n" +
 			"  tikvx load users.csv --columns id,name --overwrite",
@@ -72,7 +72,7 @@ func loadCommand(t *target) *cobra.Command {
 			}
 			path := append(args, "-")[0]
 			if f.asks() && t.isStandardInput(path) {
-				return usageError("--replace needs --yes if the input is standard input, where it would read the answer")
+				return usageError("--replace needs --yes when it loads standard input, because it cannot ask for confirmation")
 			}
 			in, err := t.openLoadInput(cmd.Context(), path)
 			if err != nil {
@@ -131,8 +131,8 @@ func (f *loadFlags) run(ctx context.Context, db *tikvx.Client, t *target, in *lo
 	return f.print(t.out, &report)
 }
 
-// withEmptyCluster runs do with a client of an empty simulated cluster, whichever cluster the flags name. A keyspace
-// shortens the longest key, so the client has one if inKeyspace is set.
+// withEmptyCluster runs do with a client of an empty simulated cluster, whichever cluster the flags name. If inKeyspace
+// is set, the client uses a keyspace, because its prefix lowers the limit of a key's length.
 func withEmptyCluster(
 	ctx context.Context, inKeyspace bool, opts []tikvx.ClientOption, do func(context.Context, *tikvx.Client) error,
 ) error {
@@ -158,8 +158,8 @@ func (f *loadFlags) add(cmd *cobra.Command) {
 		"--strict")
 	flags.BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
 	f.bounds.add(cmd)
-	flags.BoolVar(&o.Strict, "strict", false, "fail before the first write if a line may have been meant otherwise")
-	flags.BoolVar(&o.LastWins, "last-wins", false, "keys may occur more than once, and the last line of each is meant")
+	flags.BoolVar(&o.Strict, "strict", false, "fail before the first write, instead of warning, if a line is ambiguous")
+	flags.BoolVar(&o.LastWins, "last-wins", false, "accept duplicate keys without a warning; the last line wins")
 	flags.BoolVar(&o.Atomic, "atomic", false, "load all keys or none, in one pipelined transaction; not for raw keys")
 	flags.BoolVar(&f.verify, "verify", false, "only check the input's format, sizes, count and checksum; uses no cluster")
 	flags.BoolVar(&o.DryRun, "dry-run", false, "write nothing; verify the input, and check it against the cluster;\n"+
@@ -168,10 +168,10 @@ func (f *loadFlags) add(cmd *cobra.Command) {
 		"transactional; the two kinds can corrupt each other")
 	flags.StringSliceVar(&o.CSV.Columns, "columns", nil, "CSV: the columns of `KEY,VALUE`, by name or by number from 1")
 	flags.BoolVar(&o.CSV.NoHeader, "no-header", false, "CSV: the first row has data")
-	flags.StringVar(&f.separator, "separator", "", "CSV: the `CHARACTER` between fields, or tab; with a space after it,\n"+
-		"as ', ', that space is dropped (default: detected)")
-	flags.BoolVar(&o.CSV.Verbatim, "verbatim", false, "CSV: load as data what looks like NULL, quotes, a header or an\n"+
-		"empty row, where a warning says so")
+	flags.StringVar(&f.separator, "separator", "", "CSV: the `CHARACTER` between fields, or tab; add a space, as in\n"+
+		"', ', to drop the space after each separator (default: detected)")
+	flags.BoolVar(&o.CSV.Verbatim, "verbatim", false, "CSV: load text that looks like NULL, quotes, a header or an\n"+
+		"empty row as data; warnings name this flag where it applies")
 	flags.IntVar(&o.CSV.Skip, "skip", 0, "CSV: ignore the first `N` lines, such as a title")
 	flags.StringVar(&f.dialect, "dialect", "", "CSV: the `NAME` of the rules for quotes and escapes: csv, postgresql\n"+
 		"(COPY), mysql (INTO OUTFILE, --batch) or none (default: csv, with a warning\nif the file depends on it)")
@@ -185,7 +185,7 @@ func (f *loadFlags) add(cmd *cobra.Command) {
 	flags.BoolVar(&f.asJSON, "json", false, "print the result as a JSON object")
 }
 
-// dialects has the values of --dialect.
+// dialects maps the values of --dialect to their dialects.
 var dialects = map[string]dump.Dialect{
 	"csv": dump.DialectCSV, "postgresql": dump.DialectPostgreSQL, "postgres": dump.DialectPostgreSQL,
 	"mysql": dump.DialectMySQL, "none": dump.DialectNone,
@@ -234,7 +234,8 @@ func withMaxPair(mib int) tikvx.ClientOption {
 	return tikvx.WithLimits(tikvx.Limits{Entry: mib << 20, Txn: mib << 20, Value: mib << 20})
 }
 
-// load runs a load with a progress bar. It prints the warnings and the timestamp of the former state as they arise.
+// load runs a load with a progress bar. It prints the warnings and the timestamp of the data before a replacement as
+// they arise.
 func (t *target) load(
 	ctx context.Context, db *tikvx.Client, in *loadInput, opts dump.LoadOptions,
 ) (dump.LoadReport, error) {

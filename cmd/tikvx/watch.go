@@ -18,7 +18,7 @@ import (
 	"github.com/tikvx/tikvx/internal/jsonbytes"
 )
 
-// watchFlags has the flags of the command "watch".
+// watchFlags holds the flags of the command "watch".
 type watchFlags struct {
 	keys           rangeFlags
 	since          string
@@ -45,8 +45,8 @@ func watchCommand(t *target) *cobra.Command {
 	flags := cmd.Flags()
 	flags.Lookup("from").Usage = "first `KEY`; with --prefix, another name for --since"
 	flags.StringVar(&f.since, "since", "", "start after a "+pastTimeHelp+"\n(default: now)")
-	flags.BoolVar(&f.snapshot, "snapshot", false, "print all pairs as puts, between the lines reset and complete: at\n"+
-		"the start unless --since is given, and whenever the changes cannot be continued")
+	flags.BoolVar(&f.snapshot, "snapshot", false, "first print all pairs as puts, between a reset line and a complete\n"+
+		"line, unless --since is given; print them again whenever the watch must start over")
 	flags.BoolVar(&f.json, "json", false, "print one JSON object per change, also with its start timestamp and the\n"+
 		"previous value; data that is not UTF-8 is printed in hexadecimal, under key_hex etc.")
 	flags.IntVar(&f.buffer, "buffer", tikvx.DefaultWatchBuffer>>20, "hold at most `N` MiB of changes")
@@ -74,7 +74,7 @@ func (f *watchFlags) parseSince(cmd *cobra.Command) (pastTime, error) {
 // parseRange returns the range that the command line describes, and the name of the argument or flags that do so.
 func (f *watchFlags) parseRange(args []string) (r tikvx.KeyRange, name string, err error) {
 	if len(args) > 0 && f.keys.hasBounds() {
-		return r, "", usageError("KEY and --prefix, --from or --to exclude each other; a time goes into --since")
+		return r, "", usageError("KEY and --prefix, --from or --to exclude each other; for a start time, use --since")
 	}
 	if len(args) > 0 {
 		key, err := f.keys.keys.parse("KEY", args[0])
@@ -133,7 +133,7 @@ func (f *watchFlags) watch(cmd *cobra.Command, t *target, args []string) error {
 // run prints the changes, and then the flag that resumes after them.
 func (f *watchFlags) run(ctx context.Context, t *target, db *tikvx.Client, r tikvx.KeyRange, since pastTime) error {
 	if since.name == "--from" {
-		t.note("with --prefix, --from is a time; --since is the flag for that with any range")
+		t.note("with --prefix, --from is a time; --since means the same, and works with any range")
 	}
 	after, err := since.resolve(ctx, db)
 	if err != nil {
@@ -141,7 +141,8 @@ func (f *watchFlags) run(ctx context.Context, t *target, db *tikvx.Client, r tik
 	}
 	printed, err := f.print(ctx, t, db, r, after)
 	if since.age > 0 && printed == after && errors.Is(err, tikvx.ErrTooOld) {
-		// A served cluster may be younger than the age, and then has all its changes within it. After GC this fails, too.
+		// A served cluster may be younger than --since asks for. All its changes then lie within that time, so the watch can
+		// start at 0. That fails too if GC has run.
 		printed, err = f.print(ctx, t, db, r, 0)
 		printed = max(printed, after)
 	}
@@ -216,7 +217,8 @@ func (f *watchFlags) printChanges(t *target, changes []tikvx.Change, after tikvx
 	for i := range changes {
 		c := &changes[i]
 		lines = f.appendChange(lines, c)
-		// Each write ends with a commit timestamp, so that a failed write leaves a position to resume from.
+		// Each write ends after the last change of a commit timestamp, so that a failed write leaves a position to resume
+		// from.
 		if last := i == len(changes)-1; last || len(lines) >= 32<<10 && changes[i+1].CommitTS > c.CommitTS {
 			if _, err := t.out.Write(lines); err != nil {
 				return after, err
