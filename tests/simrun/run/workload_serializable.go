@@ -163,6 +163,9 @@ func (l *serializableLoad) Step(t *load.Task) error {
 	if errors.Is(err, app.ErrConflict) || errors.Is(err, app.ErrKeyExists) || errors.Is(err, app.ErrLocked) {
 		return nil
 	}
+	if c.pessimistic && errors.Is(err, app.ErrDeadlock) { // the callers lock keys in any order
+		return nil
+	}
 	return err
 }
 
