@@ -10,8 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
 
 	tikverr "github.com/tikv/client-go/v2/error"
 	"github.com/tikv/client-go/v2/kv"
@@ -244,4 +246,30 @@ func TestGCFailsOlderReadersInsteadOfHidingVersions(t *testing.T) {
 			require.False(w, it.Valid())
 		})
 	}
+}
+
+// Programs for client-go do not expect a conflict from a write, or from a read of their own writes.
+func TestOnlyTheCommitReportsALostLock(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
+		txn := write(w, c, "b")
+		txn.SetPessimistic(true)
+		w.NoErr(txn.LockKeysWithWaitTime(w.Context(), kv.LockNoWait, []byte("a")))
+		w.Do(func(world *sim.World) {
+			world.Engine().PessimisticRollback(&ports.PessimisticRollbackRequest{
+				Keys: [][]byte{[]byte("a")}, StartTS: ports.Timestamp(txn.StartTS()), ForUpdateTS: ports.MaxTimestamp,
+			}, mvcc.Extent{}, &ports.PessimisticRollbackReply{})
+		})
+		w.NoErr(write(w, c, "a").Commit(w.Context()))
+		time.Sleep(5 * time.Second) // in virtual time, for the heartbeat
+
+		require.EqualValues(w, "b", must(get(w.Context(), txn, "b")))
+		it := must(txn.Iter([]byte("b"), nil))
+		require.EqualValues(w, "b", it.Key())
+		w.NoErr(txn.Set([]byte("c"), []byte("c")))
+		w.NoErr(txn.Delete([]byte("b")))
+		require.EqualValues(w, "c", must(get(w.Context(), txn, "c")))
+		require.True(w, tikverr.IsErrNotFound(errOf(get(w.Context(), txn, "b"))))
+		require.True(w, tikverr.IsErrWriteConflict(txn.Commit(w.Context())))
+		require.True(w, tikverr.IsErrNotFound(errOf(get(w.Context(), write(w, c), "c"))))
+	})
 }

@@ -2,6 +2,7 @@ package transaction
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 
 	"github.com/tikvx/tikvx"
@@ -27,6 +28,8 @@ func (t *KVTxn) buffer() buffer {
 		return t.finished
 	case t.locking != nil:
 		return t.mirror
+	case t.mirror != nil:
+		return pessimisticBuffer{t.mirror, t.tx}
 	case t.tx != nil:
 		return txnBuffer{t.tx}
 	}
@@ -48,6 +51,22 @@ func (b txnBuffer) page(r tikvx.KeyRange, reverse bool, n int) (writes []app.Wri
 		writes = append(writes, w)
 	}
 	return writes, nil
+}
+
+// pessimisticBuffer is the buffer of a pessimistic transaction between its lock calls. A tikvx transaction that has
+// lost a lock rejects reads of its writes, and client-go's does not, so the mirror serves them.
+type pessimisticBuffer struct {
+	*mirror
+	tx *tikvx.Txn
+}
+
+// page prefers the transaction's buffer, which is sorted.
+func (b pessimisticBuffer) page(r tikvx.KeyRange, reverse bool, n int) ([]app.Write, error) {
+	writes, err := txnBuffer{b.tx}.page(r, reverse, n)
+	if errors.Is(err, tikvx.ErrConflict) {
+		return b.mirror.page(r, reverse, n)
+	}
+	return writes, err
 }
 
 // mirror is a copy of a pessimistic transaction's writes. client-go allows reads and writes during a lock call, but a

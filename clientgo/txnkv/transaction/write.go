@@ -3,6 +3,7 @@ package transaction
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/tikvx/tikvx"
 
@@ -46,7 +47,7 @@ func (t *KVTxn) Size() int {
 }
 
 // Set writes a value, which must not be empty, when the transaction commits. Any error other than
-// ErrCannotSetNilValue also fails the commit.
+// ErrCannotSetNilValue also fails the commit. As in client-go, a write does not report a lost lock; the commit does.
 func (t *KVTxn) Set(key, value []byte) error {
 	if len(value) == 0 {
 		return tikverr.ErrCannotSetNilValue
@@ -71,7 +72,10 @@ func (t *KVTxn) write(key, value []byte) error {
 	default:
 		err = apply(t.tx, key, value)
 	}
-	if err != nil {
+	switch {
+	case t.mirror != nil && errors.Is(err, tikvx.ErrConflict): // tx has lost a lock
+		_ = t.refuse(err) // the commit returns it
+	case err != nil:
 		return t.refuse(err)
 	}
 	if t.mirror != nil {

@@ -87,13 +87,9 @@ func transferOnce(c *txnkv.Client, worker int, from, to, receipt []byte) error {
 		if err != nil {
 			return err
 		}
-		if err := txn.Set(key, fmt.Append(nil, must(strconv.Atoi(string(value)))+2*i-1)); err != nil {
-			return err
-		}
+		ok(txn.Set(key, fmt.Append(nil, must(strconv.Atoi(string(value)))+2*i-1)))
 	}
-	if err := txn.Set(receipt, receipt); err != nil { // the module reports a lost lock before the commit does
-		return err
-	}
+	ok(txn.Set(receipt, receipt))
 	txn.SetEnableAsyncCommit(worker%3 == 2)
 	return txn.Commit(ctx)
 }
