@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/tikvx/tikvx/internal/dumpfile"
 	"github.com/tikvx/tikvx/internal/textfile"
 )
 
@@ -65,7 +66,9 @@ type csvSource struct {
 
 // openCSV returns a source of the pairs of a CSV or TSV file, which have at most maxPair bytes. file is decompressed,
 // but not yet decoded as text.
-func openCSV(file io.Reader, opts *CSVOptions, rules pairRules, maxPair int, warnings *ambiguities) (source, error) {
+func openCSV(
+	file io.Reader, opts *CSVOptions, rules pairRules, maxPair int, warnings *ambiguities,
+) (dumpfile.Source, error) {
 	search, err := newLayoutSearch(opts, warnings)
 	if err != nil {
 		return nil, err
@@ -134,7 +137,7 @@ func (s *csvSource) row() error {
 func (s *csvSource) skipEmpty() error {
 	r := s.rows
 	first := r.nextLine
-	for skipped := 0; skipped <= maxBlankBytes; skipped += r.length + 1 {
+	for skipped := 0; skipped <= dumpfile.MaxBlankBytes; skipped += r.length + 1 {
 		if err := r.readRow(); err != nil {
 			return err
 		}
@@ -151,7 +154,7 @@ func (s *csvSource) skipEmpty() error {
 			return nil
 		}
 	}
-	return blankError(first)
+	return dumpfile.BlankError(first)
 }
 
 // hasBlankKey reports whether an empty row could be loaded, with a key of white space.
@@ -188,22 +191,22 @@ func (s *csvSource) checkWidth() error {
 	return nil
 }
 
-func (s *csvSource) next() (pair, error) {
+func (s *csvSource) Next() (dumpfile.Pair, error) {
 	if err := s.row(); err != nil {
 		if errors.Is(err, io.EOF) {
 			s.doubts.finish()
 		}
-		return pair{}, err
+		return dumpfile.Pair{}, err
 	}
-	p := pair{key: s.rows.field(s.key), value: s.rows.field(s.value), line: s.rows.line}
-	if s.header != nil && !s.doubts.opts.Verbatim && isName(p.key, s.header[s.key]) && isName(p.value, s.header[s.value]) {
-		return pair{}, formatError(p.line, "the row repeats the header; remove it, or add --verbatim if it is data")
+	p := dumpfile.Pair{Key: s.rows.field(s.key), Value: s.rows.field(s.value), Line: s.rows.line}
+	if s.header != nil && !s.doubts.opts.Verbatim && isName(p.Key, s.header[s.key]) && isName(p.Value, s.header[s.value]) {
+		return dumpfile.Pair{}, formatError(p.Line, "the row repeats the header; remove it, or add --verbatim if it is data")
 	}
 	if err := s.checkField(s.key, "key"); err != nil {
-		return pair{}, err
+		return dumpfile.Pair{}, err
 	}
 	if err := s.checkField(s.value, "value"); err != nil {
-		return pair{}, err
+		return dumpfile.Pair{}, err
 	}
 	s.doubts.checkRow()
 	return p, nil
@@ -233,13 +236,13 @@ func isName(field []byte, name string) bool {
 
 // cutJoinMarks returns a field without the marks that precede the first row of an appended file.
 func cutJoinMarks(field []byte) (rest []byte, found bool) {
-	rest = bytes.TrimPrefix(bytes.TrimPrefix(field, []byte{endOfFileMark}), []byte(bom))
+	rest = bytes.TrimPrefix(bytes.TrimPrefix(field, []byte{endOfFileMark}), []byte(dumpfile.BOM))
 	return rest, len(rest) < len(field)
 }
 
 // sameName compares column names without letter case, surrounding spaces, and the BOM of an appended file.
 func sameName(a, b string) bool {
-	return strings.EqualFold(strings.TrimSpace(strings.TrimPrefix(a, bom)), strings.TrimSpace(b))
+	return strings.EqualFold(strings.TrimSpace(strings.TrimPrefix(a, dumpfile.BOM)), strings.TrimSpace(b))
 }
 
 // paddedAlike reports whether a field and the name of its column both have spaces around them.

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/tikvx/tikvx/internal/rangeread"
 )
 
 // csvLayout describes the table in a CSV or TSV file.
@@ -47,19 +49,20 @@ func newLayoutSearch(opts *CSVOptions, warnings *ambiguities) (*layoutSearch, er
 	s := &layoutSearch{opts: opts, names: [2]string{"key", "value"}, separators: detectedSeparators, warnings: warnings}
 	switch {
 	case opts.Skip < 0:
-		return nil, misuse("load", "CSV.Skip", "negative")
+		return nil, rangeread.Misuse("load", "CSV.Skip", "negative")
 	case opts.Dialect > DialectNone:
-		return nil, misuse("load", "CSV.Dialect", "unknown")
+		return nil, rangeread.Misuse("load", "CSV.Dialect", "unknown")
 	case opts.Dialect.hasEscapes() && opts.Separator == '\\':
-		return nil, misuse("load", "CSV.Separator", "a backslash, which begins an escape in this dialect")
+		return nil, rangeread.Misuse("load", "CSV.Separator", "a backslash, which begins an escape in this dialect")
 	case opts.Spaced && !opts.Dialect.hasQuotes():
-		return nil, misuse("load", "CSV.Separator", "only the dialect csv drops a space after it")
+		return nil, rangeread.Misuse("load", "CSV.Separator", "only the dialect csv drops a space after it")
 	case opts.Dialect.hasEscapes():
 		s.separators = "\t"
 	}
 	if opts.Separator != 0 {
 		if !isSeparator(opts.Separator) {
-			return nil, misuse("load", "CSV.Separator", "not a tab, a space or ASCII punctuation other than a double quote")
+			return nil, rangeread.Misuse("load", "CSV.Separator",
+				"not a tab, a space or ASCII punctuation other than a double quote")
 		}
 		s.separators = string(opts.Separator)
 	}
@@ -70,7 +73,7 @@ func newLayoutSearch(opts *CSVOptions, warnings *ambiguities) (*layoutSearch, er
 		return s, nil
 	}
 	if len(opts.Columns) != len(s.names) {
-		return nil, misuse("load", "CSV.Columns", "not two columns, one for the key and one for the value")
+		return nil, rangeread.Misuse("load", "CSV.Columns", "not two columns, one for the key and one for the value")
 	}
 	for i, name := range opts.Columns {
 		s.names[i] = strings.TrimSpace(name)
@@ -78,9 +81,9 @@ func newLayoutSearch(opts *CSVOptions, warnings *ambiguities) (*layoutSearch, er
 		case err == nil && n > 0:
 			s.numbers[i] = n
 		case err == nil || s.names[i] == "":
-			return nil, misuse("load", "CSV.Columns", "a column is neither a name nor a number from 1")
+			return nil, rangeread.Misuse("load", "CSV.Columns", "a column is neither a name nor a number from 1")
 		case opts.NoHeader:
-			return nil, misuse("load", "CSV.Columns", "without a header, columns have only numbers, such as 1,2")
+			return nil, rangeread.Misuse("load", "CSV.Columns", "without a header, columns have only numbers, such as 1,2")
 		}
 	}
 	return s, nil

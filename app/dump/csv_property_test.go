@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/dumpfile"
 )
 
 // readTable returns the pairs of a file as a load of raw keys reads them, and the warnings about their meaning.
@@ -23,8 +24,8 @@ func readTable(text string, opts CSVOptions, allowsEmpty bool) (data, ambiguitie
 		return nil, nil, err
 	}
 	d := data{}
-	err = drain(in, func(p pair) error {
-		d[string(p.key)] = string(p.value)
+	err = dumpfile.Drain(in, func(p dumpfile.Pair) error {
+		d[string(p.Key)] = string(p.Value)
 		return nil
 	})
 	return d, in.ambiguities, err
@@ -58,8 +59,8 @@ func drawTable(t *rapid.T) drawnTable {
 	}
 	table.save = rapid.SampledFrom([]func(string) string{
 		func(text string) string { return text },
-		func(text string) string { return bom + text },
-		func(text string) string { return utf16Text(binary.LittleEndian, bom+text) },
+		func(text string) string { return dumpfile.BOM + text },
+		func(text string) string { return utf16Text(binary.LittleEndian, dumpfile.BOM+text) },
 	}).Draw(t, "saved")
 	return table
 }
@@ -101,8 +102,8 @@ func TestTablesLoadExactlyOrSaySo(t *testing.T) {
 				continue
 			}
 			file := table.save(text)
-			if strings.HasPrefix(text, bom) {
-				file = bom + text // the first mark of a file is never data
+			if strings.HasPrefix(text, dumpfile.BOM) {
+				file = dumpfile.BOM + text // the first mark of a file is never data
 			}
 			right := plain
 			right.Separator, right.Dialect = separator, w.dialect
@@ -147,8 +148,8 @@ func TestJoinedTablesLoadExactlyOrSaySo(t *testing.T) {
 		text, opts, want := first.export(&w, separator)
 		more, _, added := second.export(&w, separator)
 		maps.Copy(want, added)
-		mark := rapid.SampledFrom([]string{"", bom, "\x1a"}).Draw(t, "mark")
-		if text == "" || strings.HasPrefix(text, bom) || w.dialect == DialectMySQL && hasOnlyCRLF(text+more) {
+		mark := rapid.SampledFrom([]string{"", dumpfile.BOM, "\x1a"}).Draw(t, "mark")
+		if text == "" || strings.HasPrefix(text, dumpfile.BOM) || w.dialect == DialectMySQL && hasOnlyCRLF(text+more) {
 			return
 		}
 		got, warnings, err := readTable(text+mark+more, opts, false)

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 	"slices"
+
+	"github.com/tikvx/tikvx/internal/dumpfile"
 )
 
 // maxFields is the greatest number of fields in a row.
@@ -180,7 +182,7 @@ func (r *csvRows) lengthError() error {
 
 // classify updates the properties of the row for its next byte c.
 func (r *csvRows) classify(previous, c byte) {
-	isBreak := c == r.separator || isLineEnd(c)
+	isBreak := c == r.separator || dumpfile.IsLineEnd(c)
 	if !isBreak && c != ' ' && c != '\t' && c != endOfFileMark {
 		r.blank = false
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/dumpfile"
 )
 
 // checkCSV requires that a table gives its pairs however it is laid out and saved.
@@ -162,7 +163,7 @@ func TestWideCSVRowIsRejectedInLittleMemory(t *testing.T) {
 		runtime.ReadMemStats(&before)
 		src, err := openCSV(file(c.text), &CSVOptions{Dialect: c.dialect}, pairRules{}, 8<<20, new(ambiguities))
 		if err == nil {
-			err = drain(src, nil)
+			err = dumpfile.Drain(src, nil)
 		}
 		runtime.ReadMemStats(&after)
 		require.ErrorContains(t, err, c.want)

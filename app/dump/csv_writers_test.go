@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/internal/dumpfile"
 )
 
 // null stands for a NULL in a table.
@@ -92,7 +94,7 @@ func (w *tableWriter) write(table [][]string, separator string) (text string, ro
 // hardPieces are the parts of the keys and values of the tables.
 var hardPieces = []string{
 	"a", "b", "n", "N", "0", "7", "x41", ".", " ", ",", ";", "\t", "|", `"`, `""`, `"a"`, "'", `\`, `\\`, `\N`, `\.`,
-	"NULL", "\n", "\r", "\r\n", "\b", "\f", "\v", "\x00", "\x1a", "ü", "😀", bom, "key", "value", "{", "#",
+	"NULL", "\n", "\r", "\r\n", "\b", "\f", "\v", "\x00", "\x1a", "ü", "😀", dumpfile.BOM, "key", "value", "{", "#",
 }
 
 // testdata/exports.json has what PostgreSQL and MariaDB wrote for this table, by writer and separator.

@@ -1,12 +1,12 @@
 package dump
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strconv"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/dumpfile"
 )
 
 // The errors of this package, for use with errors.Is. Errors of the cluster are those of package app.
@@ -14,9 +14,9 @@ var (
 	// ErrFormat means that the input cannot be loaded. Every [*FormatError] matches it.
 	ErrFormat = errors.New("invalid input")
 	// ErrIncomplete means that a dump has no last line: the dump failed, or the file was cut off.
-	ErrIncomplete = errors.New("the dump is incomplete: its last line is missing")
+	ErrIncomplete = dumpfile.ErrIncomplete
 	// ErrChecksum means that the pairs of a dump do not match the count or the checksum in its last line.
-	ErrChecksum = errors.New("the dump is damaged or was edited")
+	ErrChecksum = dumpfile.ErrChecksum
 	// ErrAmbiguous means that another writer of such files could have meant other pairs by a line. It matches warnings,
 	// and errors with [LoadOptions.Strict].
 	ErrAmbiguous = errors.New("the input is ambiguous")
@@ -149,22 +149,4 @@ func (e *LoadError) Unwrap() []error {
 		partial.Code = cause.Code
 	}
 	return []error{partial, e.Err}
-}
-
-// misuse returns the error for an invalid argument.
-func misuse(op, argument, text string) error {
-	return &app.Error{Code: app.ErrMisuse, Op: op, Outcome: app.NotApplied, Argument: argument, Text: text}
-}
-
-// contextError returns nil until ctx is done. Then it returns the cause if that is an error of the client, and
-// otherwise the error that the client returns for such a context.
-func contextError(ctx context.Context, op string) error {
-	cause := context.Cause(ctx)
-	switch {
-	case cause == nil || errors.As(cause, new(*app.Error)):
-		return cause
-	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return &app.Error{Code: app.ErrUnavailable, Op: op, Outcome: app.NotApplied, Err: errors.Join(ctx.Err(), cause)}
-	}
-	return &app.Error{Code: app.ErrCancelled, Op: op, Outcome: app.NotApplied, Err: cause}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/dumpfile"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -28,7 +29,8 @@ const ttlRequests = 16
 // readExpiry sets the time of expiry of raw pairs from their TTLs, or to gone for a key that no longer exists. retry
 // repeats a request that has failed.
 func readExpiry(
-	ctx context.Context, raw *app.Raw, clock *clusterClock, pairs []pair, retry func(context.Context, func() error) error,
+	ctx context.Context, raw *app.Raw, clock *clusterClock, pairs []dumpfile.Pair,
+	retry func(context.Context, func() error) error,
 ) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -38,17 +40,17 @@ func readExpiry(
 			for i := range share {
 				var ttl time.Duration
 				err := retry(ctx, func() (err error) {
-					ttl, err = raw.TTL(ctx, share[i].key)
+					ttl, err = raw.TTL(ctx, share[i].Key)
 					return err
 				})
 				switch {
 				case errors.Is(err, app.ErrNotFound):
-					share[i].expires = gone
+					share[i].Expires = dumpfile.Gone
 				case err != nil:
 					fail(err)
 					return
 				case ttl > 0:
-					share[i].expires = clock.now() + int64(ttl/time.Second)
+					share[i].Expires = clock.now() + int64(ttl/time.Second)
 				}
 			}
 		})

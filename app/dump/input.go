@@ -11,12 +11,14 @@ import (
 	"io/fs"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/internal/rangeread"
 	"github.com/tikvx/tikvx/internal/textfile"
 )
 
 // input is the source of a load in any format. It rejects the pairs that its rules do not allow.
 type input struct {
-	src source
+	src dumpfile.Source
 	// header is nil unless the input is a dump that was not edited.
 	header *Header
 	raw    bool
@@ -52,17 +54,6 @@ type pairRules struct {
 // rulesFunc returns the rules for a kind of keys, in a dump or in other input.
 type rulesFunc func(raw, isDump bool) pairRules
 
-// maxBlankBytes limits consecutive empty lines and rows. A spreadsheet may write a million rows of separators.
-const maxBlankBytes = 64 << 20
-
-// blankError returns the error for more than maxBlankBytes of empty lines, which begin in the given line.
-func blankError(line int) error {
-	return formatError(line, "more than %d bytes of empty lines follow", maxBlankBytes)
-}
-
-// bom is the byte-order mark, which a file that was appended to another has at the start of a line.
-const bom = "\ufeff"
-
 // maxHeadBytes limits the search for the first line. The longest first line of a dump fits, even in UTF-16.
 const maxHeadBytes = 2 << 20
 
@@ -87,11 +78,13 @@ func openInput(r io.Reader, opts *LoadOptions, rules rulesFunc) (*input, error) 
 		return nil, formatError(0, "the input is empty")
 	}
 	in := &input{raw: opts.Raw, selected: opts.Range}
-	if o, err := parseObject(first); err == nil && o[headerMember] != nil {
-		if in.header, err = parseHeader(o); err != nil {
+	if o, err := dumpfile.ParseObject(first); err == nil && o[dumpfile.HeaderMember] != nil {
+		header, err := dumpfile.ParseHeader(o)
+		if err != nil {
 			return nil, &FormatError{Line: lines.Line(), Err: err}
 		}
-		if in.raw = in.header.Raw; opts.Raw && !in.raw {
+		in.header, in.raw = (*Header)(header), header.Raw
+		if opts.Raw && !in.raw {
 			return nil, formatError(lines.Line(), "%w: the dump has transactional keys, not raw keys", ErrKind)
 		}
 	}
@@ -105,10 +98,10 @@ func openInput(r io.Reader, opts *LoadOptions, rules rulesFunc) (*input, error) 
 		return in, inputError(err)
 	}
 	maxPair := in.maxPair()
-	if in.header != nil && !isWhole(in.selected) {
-		maxPair = maxPairSize // the limits do not apply to pairs that are not loaded
+	if in.header != nil && !dumpfile.IsWhole(in.selected) {
+		maxPair = dumpfile.MaxPairSize // the limits do not apply to pairs that are not loaded
 	}
-	in.src, err = openJSON(file, in.header, opts.Edited, maxPair)
+	in.src, err = dumpfile.OpenJSON(file, (*dumpfile.Header)(in.header), opts.Edited, maxPair)
 	if opts.Edited {
 		in.header = nil
 	}
@@ -127,7 +120,7 @@ func firstLine(lines *textfile.Scanner) []byte {
 
 // decompress recognizes gzip by its first two bytes, with which no text begins.
 func decompress(r io.Reader) (io.Reader, error) {
-	buffered := bufio.NewReaderSize(r, blockSize)
+	buffered := bufio.NewReaderSize(r, dumpfile.BlockSize)
 	switch magic, err := buffered.Peek(2); {
 	case string(magic) == "\x1f\x8b":
 		return gzip.NewReader(buffered)
@@ -138,11 +131,14 @@ func decompress(r io.Reader) (io.Reader, error) {
 	}
 }
 
-// inputError converts the errors of decompression and text decoding into a FormatError.
+// inputError converts the errors of decompression, text decoding and rows into a FormatError.
 func inputError(err error) error {
 	var text *textfile.Error
+	var row *dumpfile.LineError
 	switch {
 	case errors.As(err, new(*FormatError)):
+	case errors.As(err, &row):
+		return &FormatError{Line: row.Line, Err: row.Err}
 	case errors.As(err, &text):
 		return &FormatError{Line: text.Line, Err: errors.New(text.Cause)}
 	case errors.Is(err, io.ErrUnexpectedEOF):
@@ -156,36 +152,36 @@ func inputError(err error) error {
 // maxPair returns the greatest size of a key with its value.
 func (in *input) maxPair() int {
 	if in.raw {
-		return in.limits.Key + min(in.limits.Value, maxPairSize)
+		return in.limits.Key + min(in.limits.Value, dumpfile.MaxPairSize)
 	}
-	return min(in.limits.Entry, in.limits.Txn, maxPairSize)
+	return min(in.limits.Entry, in.limits.Txn, dumpfile.MaxPairSize)
 }
 
-func (in *input) next() (pair, error) {
-	p, err := in.src.next()
-	for err == nil && !in.selected.Contains(p.key) && (len(p.key) > 0 || in.emptyKey) {
+func (in *input) Next() (dumpfile.Pair, error) {
+	p, err := in.src.Next()
+	for err == nil && !in.selected.Contains(p.Key) && (len(p.Key) > 0 || in.emptyKey) {
 		in.outside++
-		p, err = in.src.next()
+		p, err = in.src.Next()
 	}
 	switch {
 	case err != nil:
-		return pair{}, inputError(err)
-	case len(p.key) == 0 && !in.emptyKey:
-		err = formatError(p.line, "the key is empty")
-	case len(p.key) > in.limits.Key:
-		err = tooLarge(p.line, "key", len(p.key), in.limits.Key)
-	case in.raw && len(p.value) > in.limits.Value:
-		err = tooLarge(p.line, "value", len(p.value), in.limits.Value)
-	case p.size() > in.maxPair():
-		err = tooLarge(p.line, "key with its value", p.size(), in.maxPair())
-	case len(p.value) == 0 && !in.emptyValues:
-		err = formatError(p.line, "the value is empty; WithEmptyValues allows that for a transactional key")
-	case !in.raw && p.expires != 0:
-		err = formatError(p.line, "%w: only a raw key can expire", ErrKind)
+		return dumpfile.Pair{}, inputError(err)
+	case len(p.Key) == 0 && !in.emptyKey:
+		err = formatError(p.Line, "the key is empty")
+	case len(p.Key) > in.limits.Key:
+		err = tooLarge(p.Line, "key", len(p.Key), in.limits.Key)
+	case in.raw && len(p.Value) > in.limits.Value:
+		err = tooLarge(p.Line, "value", len(p.Value), in.limits.Value)
+	case p.Size() > in.maxPair():
+		err = tooLarge(p.Line, "key with its value", p.Size(), in.maxPair())
+	case len(p.Value) == 0 && !in.emptyValues:
+		err = formatError(p.Line, "the value is empty; WithEmptyValues allows that for a transactional key")
+	case !in.raw && p.Expires != 0:
+		err = formatError(p.Line, "%w: only a raw key can expire", ErrKind)
 	default:
-		in.longestKey.offer(len(p.key), len(p.key), p.line)
-		in.largestPair.offer(entrySize(&p), p.size(), p.line)
-		in.lastExpiry = max(in.lastExpiry, p.expires)
+		in.longestKey.offer(len(p.Key), len(p.Key), p.Line)
+		in.largestPair.offer(entrySize(&p), p.Size(), p.Line)
+		in.lastExpiry = max(in.lastExpiry, p.Expires)
 	}
 	return p, err
 }
@@ -202,7 +198,7 @@ type cancellableReader struct {
 
 // Read implements [io.Reader].
 func (c cancellableReader) Read(p []byte) (int, error) {
-	if err := contextError(c.ctx, "load"); err != nil {
+	if err := rangeread.ContextError(c.ctx, "load"); err != nil {
 		return 0, err
 	}
 	return c.r.Read(p)

@@ -17,24 +17,26 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/dumpfile"
 )
 
 // rowsOf returns the rows of pairs in key order.
 func rowsOf(d data) string {
 	var text []byte
 	for _, k := range slices.Sorted(maps.Keys(d)) {
-		text = appendRow(text, &pair{key: []byte(k), value: []byte(d[k])})
+		text = dumpfile.AppendRow(text, &dumpfile.Pair{Key: []byte(k), Value: []byte(d[k])})
 	}
 	return string(text)
 }
 
 // dumpText returns a dump of all keys.
 func dumpText(d data, raw bool) string {
-	sum := newChecksum()
+	sum := dumpfile.NewChecksum()
 	for _, k := range slices.Sorted(maps.Keys(d)) {
-		sum.add(&pair{key: []byte(k), value: []byte(d[k])})
+		sum.Add(&dumpfile.Pair{Key: []byte(k), Value: []byte(d[k])})
 	}
-	return string(appendHeader(nil, &Header{Version: Version, Raw: raw})) + rowsOf(d) + string(appendTrailer(nil, sum))
+	return string(dumpfile.AppendHeader(nil, &dumpfile.Header{Version: Version, Raw: raw})) + rowsOf(d) +
+		string(dumpfile.AppendTrailer(nil, sum))
 }
 
 func smallLimits(raw, isDump bool) pairRules {
@@ -49,8 +51,8 @@ func readAll(r io.Reader, opts LoadOptions) (data, error) {
 		return nil, err
 	}
 	d := data{}
-	return d, drain(in, func(p pair) error {
-		d[string(p.key)] = string(p.value)
+	return d, dumpfile.Drain(in, func(p dumpfile.Pair) error {
+		d[string(p.Key)] = string(p.Value)
 		return nil
 	})
 }
@@ -162,12 +164,12 @@ func TestDamagedDumpNeverGivesOtherPairs(t *testing.T) {
 // checkRow requires that the fast path, the general path and encoding/json agree on a line. It reports whether the fast
 // path has accepted the line.
 func checkRow(t *testing.T, line []byte) bool {
-	fast, rest, isFast := new(rowParser).parse(line)
+	fast, rest, isFast := new(dumpfile.RowParser).Parse(line)
 	isFast = isFast && len(rest) == 0
-	o, err := parseObject(line)
-	var general pair
+	o, err := dumpfile.ParseObject(line)
+	var general dumpfile.Pair
 	if err == nil {
-		general, err = o.pair()
+		general, err = o.Pair()
 	}
 	if err != nil {
 		require.False(t, isFast, "%q", line)
@@ -175,13 +177,13 @@ func checkRow(t *testing.T, line []byte) bool {
 	}
 	var members map[string]string
 	require.NoError(t, json.Unmarshal(line, &members), "%q", line)
-	for name, got := range map[string][]byte{"key": general.key, "value": general.value} {
+	for name, got := range map[string][]byte{"key": general.Key, "value": general.Value} {
 		decoded, err := hex.DecodeString(members[name+"_hex"])
 		require.NoError(t, err)
 		require.Equal(t, members[name]+string(decoded), string(got), "%q", line)
 	}
 	if isFast {
-		require.Equal(t, appendRow(nil, &general), appendRow(nil, &fast), "%q", line)
+		require.Equal(t, dumpfile.AppendRow(nil, &general), dumpfile.AppendRow(nil, &fast), "%q", line)
 	}
 	return isFast
 }
@@ -190,10 +192,12 @@ func TestRowCodecAgreesWithEncodingJSON(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	inserts := []string{`\`, `"`, `\/`, `\ud83d`, `\ude00`, `\u00E9`, `\u00`, "\t", "\xc3", "0", " ", ","}
 	for range 500 {
-		p := pair{key: []byte(randomBytes(random)), value: []byte(randomBytes(random)), expires: random.Int64N(2) << 31}
-		line := bytes.TrimSuffix(appendRow(nil, &p), []byte("\n"))
+		p := dumpfile.Pair{
+			Key: []byte(randomBytes(random)), Value: []byte(randomBytes(random)), Expires: random.Int64N(2) << 31,
+		}
+		line := bytes.TrimSuffix(dumpfile.AppendRow(nil, &p), []byte("\n"))
 		require.True(t, checkRow(t, line), "%q", line)
-		got, _, _ := new(rowParser).parse(line)
+		got, _, _ := new(dumpfile.RowParser).Parse(line)
 		require.Equal(t, p, got)
 		checkRow(t, slices.Insert(line, random.IntN(len(line)), []byte(inserts[random.IntN(len(inserts))])...))
 	}
@@ -224,7 +228,8 @@ func TestDefectIsReportedWithLineAndCause(t *testing.T) {
 		{rowsOf(data{strings.Repeat("k", 101): "1"}), "too large: the key has 101 bytes, limit 100"},
 		{rowsOf(data{"k": strings.Repeat("v", 200)}), "too large: the key with its value has 201 bytes, limit 200"},
 		{dumpText(data{"k": strings.Repeat("v", 301)}, true), "too large: the value has 301 bytes, limit 300"},
-		{row + rowsOf(data{"k": strings.Repeat("v", 2*blockSize)}), "line 2: tikvx: too large: the line is longer than"},
+		{row + rowsOf(data{"k": strings.Repeat("v", 2*dumpfile.BlockSize)}),
+			"line 2: tikvx: too large: the line is longer than"},
 		{lines[0] + lines[1], "its last line is missing"},
 		{lines[0] + lines[1][:9], "line 2: the dump is incomplete"},
 		{lines[0] + lines[1] + lines[3], "line 3: the dump is damaged or was edited: it has 1 keys"},
@@ -288,16 +293,16 @@ func BenchmarkRows(b *testing.B) {
 		for b.Loop() {
 			in, err := openInput(file(text), &LoadOptions{}, smallLimits)
 			require.NoError(b, err)
-			require.NoError(b, drain(in, nil))
+			require.NoError(b, dumpfile.Drain(in, nil))
 		}
 	})
 	b.Run("write", func(b *testing.B) {
-		p := pair{key: []byte("k0000"), value: []byte(d["k0000"])}
-		row, sum := appendRow(nil, &p), newChecksum()
+		p := dumpfile.Pair{Key: []byte("k0000"), Value: []byte(d["k0000"])}
+		row, sum := dumpfile.AppendRow(nil, &p), dumpfile.NewChecksum()
 		b.SetBytes(int64(len(row)))
 		for b.Loop() {
-			row = appendRow(row[:0], &p)
-			sum.add(&p)
+			row = dumpfile.AppendRow(row[:0], &p)
+			sum.Add(&p)
 		}
 	})
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/internal/rangeread"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -44,7 +46,7 @@ func TestDumpOfTheWrongKindIsNotValid(t *testing.T) {
 		var text strings.Builder
 		_, err := Write(w.Context(), db, &text, WriteOptions{Raw: raw})
 		require.ErrorIs(w, err, ErrKind)
-		require.NotContains(w, text.String(), trailerMember)
+		require.NotContains(w, text.String(), dumpfile.TrailerMember)
 
 		store(w, db, raw, data{"b": "2"})
 		for _, prefix := range []string{"b", "none"} {
@@ -74,7 +76,7 @@ func TestDumpOfARangeWithOnlyTheOtherKindFails(t *testing.T) {
 				var text strings.Builder
 				_, err := Write(w.Context(), db, &text, WriteOptions{Raw: c.raw, Range: prefix(name)})
 				require.ErrorIs(w, err, ErrKind, "%s %+v", name, c)
-				require.NotContains(w, text.String(), trailerMember)
+				require.NotContains(w, text.String(), dumpfile.TrailerMember)
 			}
 		})
 	}
@@ -103,7 +105,7 @@ func TestDumpFindsTheOtherKindBehindEmptyRegions(t *testing.T) {
 				admin = admin.Raw()
 			}
 			var splits [][]byte
-			for i := range probeRegions + 1 {
+			for i := range rangeread.ProbeRegions + 1 {
 				splits = append(splits, fmt.Appendf(nil, "%02d", i))
 			}
 			_, err := admin.SplitRegions(w.Context(), splits)
@@ -156,14 +158,14 @@ func TestKeyspaceTakesBothKindsAndDumpReportsTheOther(t *testing.T) {
 
 func TestSearchForKeysIsBoundedAndFixesNoKind(t *testing.T) {
 	var splits [][]byte
-	for i := range 3 * probeRegions {
+	for i := range 3 * rangeread.ProbeRegions {
 		splits = append(splits, fmt.Appendf(nil, "%02d", i))
 	}
 	simulate(t, sim.Config{Splits: splits}, 1, func(w *simtest.World, db *app.Client) {
 		scans := 0
 		w.Intercept(ports.VerbRawScan, func(*sim.Exchange) { scans++ })
 		require.False(w, HasKeys(w.Context(), db, true))
-		require.Equal(w, probeRegions, scans)
+		require.Equal(w, rangeread.ProbeRegions, scans)
 		store(w, db, false, data{"0": "1"})
 		require.True(w, HasKeys(w.Context(), db, false))
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/dumpfile"
 )
 
 // endless is a reader that repeats the pieces that a function returns, and counts its bytes.
@@ -50,13 +51,13 @@ func allocated(fn func()) int {
 // readWithin reads an input in which a pair may have maxPair bytes, and returns the size of its pairs.
 func readWithin(r io.Reader, maxPair int) (size int, _ error) {
 	in, err := openInput(r, &LoadOptions{}, func(bool, bool) pairRules {
-		return pairRules{limits: app.Limits{Key: maxKeySize, Entry: maxPair, Txn: maxPair}}
+		return pairRules{limits: app.Limits{Key: dumpfile.MaxKeySize, Entry: maxPair, Txn: maxPair}}
 	})
 	if err != nil {
 		return 0, err
 	}
-	err = drain(in, func(p pair) error {
-		size += p.size()
+	err = dumpfile.Drain(in, func(p dumpfile.Pair) error {
+		size += p.Size()
 		return nil
 	})
 	return size, err
@@ -119,7 +120,7 @@ func TestRowsDoNotDependOnHowTheTextArrives(t *testing.T) {
 	got, err := readAll(iotest.OneByteReader(pipe(text)), LoadOptions{})
 	require.NoError(t, err)
 	require.Equal(t, want, got)
-	require.Equal(t, data{"a": "1", "b": "2"}, mustRead(t, rowsOf(data{"a": "1"})+bom+rowsOf(data{"b": "2"})))
+	require.Equal(t, data{"a": "1", "b": "2"}, mustRead(t, rowsOf(data{"a": "1"})+dumpfile.BOM+rowsOf(data{"b": "2"})))
 }
 
 func TestMergeHoldsOneValueAtATime(t *testing.T) {
@@ -129,14 +130,14 @@ func TestMergeHoldsOneValueAtATime(t *testing.T) {
 	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, race) {
 		values++ // an instrumented build allocates one value more
 	}
-	s := sorter{dir: t.TempDir(), runSize: size}
-	defer s.close()
+	s := dumpfile.Sorter{Dir: t.TempDir(), RunSize: size}
+	defer s.Close()
 	for i := range runs {
-		require.NoError(t, s.add(pair{key: []byte{byte(runs - i)}, value: make([]byte, size)}))
+		require.NoError(t, s.Add(dumpfile.Pair{Key: []byte{byte(runs - i)}, Value: make([]byte, size)}))
 	}
 	require.Less(t, allocated(func() {
-		sorted, err := s.sorted()
+		sorted, err := s.Sorted()
 		require.NoError(t, err)
-		require.NoError(t, drain(sorted, nil))
+		require.NoError(t, dumpfile.Drain(sorted, nil))
 	}), values*size)
 }

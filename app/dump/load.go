@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/internal/rangeread"
 )
 
 const (
@@ -70,14 +72,14 @@ const (
 //
 // Only ctx limits the call's duration. It does not interrupt a blocked read of r.
 func Load(ctx context.Context, db *app.Client, r io.Reader, opts LoadOptions) (LoadReport, error) {
-	runSize := cmp.Or(opts.runSize, defaultRunSize)
+	runSize := cmp.Or(opts.runSize, dumpfile.DefaultRunSize)
 	l := loader{
 		db: db, opts: opts,
-		sorter:    sorter{dir: opts.TempDir, runSize: runSize},
-		deletions: sorter{dir: opts.TempDir, runSize: runSize / 4},
+		sorter:    dumpfile.Sorter{Dir: opts.TempDir, RunSize: runSize},
+		deletions: dumpfile.Sorter{Dir: opts.TempDir, RunSize: runSize / 4},
 	}
-	defer l.sorter.close()
-	defer l.deletions.close()
+	defer l.sorter.Close()
+	defer l.deletions.Close()
 	err := l.load(ctx, r)
 	report := l.currentReport()
 	if err != nil {
@@ -100,9 +102,9 @@ type loader struct {
 	txnRules app.TxnOption
 	clock    clusterClock
 	// sorter holds input that is unsorted or can be read only once, and deletions the keys that Replace will delete.
-	sorter, deletions sorter
+	sorter, deletions dumpfile.Sorter
 	// reopen returns the pairs from the start, in key order. It is nil for a dump that can be read only once.
-	reopen func() (source, error)
+	reopen func() (dumpfile.Source, error)
 	// lastExisting is the greatest key of the input that the comparison has found in the cluster and that the writers
 	// will meet. It is nil if there is none, and not nil for the empty key.
 	lastExisting []byte
@@ -120,7 +122,7 @@ type loader struct {
 
 func (l *loader) load(ctx context.Context, r io.Reader) error {
 	if ctx == nil || l.db == nil || r == nil {
-		return misuse("load", "argument", "nil")
+		return rangeread.Misuse("load", "argument", "nil")
 	}
 	if err := l.opts.check(); err != nil {
 		return err
@@ -159,9 +161,9 @@ func (l *loader) loadVerified(ctx context.Context, splits [][]byte) error {
 	if err != nil {
 		return err
 	}
-	isEmpty, err := l.checkRange(ctx, src, func(p pair, exists bool) error {
+	isEmpty, err := l.checkRange(ctx, src, func(p dumpfile.Pair, exists bool) error {
 		if exists {
-			l.lastExisting = append(slices.Grow(l.lastExisting[:0], 1), p.key...)
+			l.lastExisting = append(slices.Grow(l.lastExisting[:0], 1), p.Key...)
 		}
 		if exists && l.opts.DryRun {
 			l.existing.Add(1)
@@ -177,7 +179,7 @@ func (l *loader) loadVerified(ctx context.Context, splits [][]byte) error {
 	if err := l.split(ctx, splits, isEmpty); err != nil {
 		return err
 	}
-	return l.write(ctx, func(ctx context.Context) (source, error) {
+	return l.write(ctx, func(ctx context.Context) (dumpfile.Source, error) {
 		src, err := l.reopen()
 		return l.begin(ctx, Writing, src), err
 	})
@@ -193,7 +195,7 @@ func (l *loader) confirm() error {
 
 // rulesOf is the loader's rulesFunc. The pairs of a dump were in a cluster, so only explicit limits restrict them.
 func (l *loader) rulesOf(raw, isDump bool) pairRules {
-	access := accessOf(l.db)
+	access := rangeread.AccessOf(l.db)
 	switch {
 	case !isDump && raw:
 		return pairRules{limits: l.db.Raw().Limits(), emptyValues: true, asksOfEmpty: !access.AllowsEmptyValues()}
@@ -205,18 +207,20 @@ func (l *loader) rulesOf(raw, isDump bool) pairRules {
 		given = app.Limits{Key: given.Key}
 	}
 	return pairRules{emptyKey: raw, emptyValues: true, limits: app.Limits{
-		Key: cmp.Or(given.Key, maxKeySize), Entry: cmp.Or(given.Entry, maxPairSize), Txn: cmp.Or(given.Txn, maxPairSize),
-		Value: cmp.Or(given.Value, maxPairSize),
+		Key: cmp.Or(given.Key, dumpfile.MaxKeySize), Entry: cmp.Or(given.Entry, dumpfile.MaxPairSize),
+		Txn: cmp.Or(given.Txn, dumpfile.MaxPairSize), Value: cmp.Or(given.Value, dumpfile.MaxPairSize),
 	}}
 }
 
 // prepare sets the loader up for the input's kind of keys.
 func (l *loader) prepare(ctx context.Context, in *input) error {
 	l.report.Header, l.report.Raw, l.limits = in.header, in.raw, in.limits
-	l.txnRules = accessOf(l.db).ForeignTxn(in.limits)
+	l.txnRules = rangeread.AccessOf(l.db).ForeignTxn(in.limits)
 	if l.opts.Replace {
 		// The input has passed its limits. They do not apply to the keys that are deleted, nor to two pairs together.
-		l.txnRules = accessOf(l.db).ForeignTxn(app.Limits{Key: maxKeySize, Entry: maxPairSize, Txn: 2 * maxPairSize})
+		l.txnRules = rangeread.AccessOf(l.db).ForeignTxn(app.Limits{
+			Key: dumpfile.MaxKeySize, Entry: dumpfile.MaxPairSize, Txn: 2 * dumpfile.MaxPairSize,
+		})
 	}
 	var err error
 	if l.report.Range, err = l.opts.rangeOf(in.header); err != nil {
@@ -224,76 +228,76 @@ func (l *loader) prepare(ctx context.Context, in *input) error {
 	}
 	switch {
 	case in.raw && l.opts.Atomic:
-		return misuse("load", "Atomic", "the input has raw keys, which have no transactions")
+		return rangeread.Misuse("load", "Atomic", "the input has raw keys, which have no transactions")
 	case !in.raw && len(l.opts.RawOptions) > 0:
-		return misuse("load", "RawOptions", "the input has transactional keys")
+		return rangeread.Misuse("load", "RawOptions", "the input has transactional keys")
 	case in.raw:
 		now, err := l.db.Timestamp(ctx)
 		if err != nil {
 			return err
 		}
-		l.raw, l.clock = accessOf(l.db).ForeignRaw(l.opts.RawOptions...), newClock(now)
+		l.raw, l.clock = rangeread.AccessOf(l.db).ForeignRaw(l.opts.RawOptions...), newClock(now)
 	}
 	return l.checkKind(ctx, in)
 }
 
 // checkKind fails if the load would mix raw and transactional keys outside a keyspace.
 func (l *loader) checkKind(ctx context.Context, in *input) error {
-	if inKeyspace(l.db) || l.opts.MixKinds && !l.opts.Replace {
+	if rangeread.InKeyspace(l.db) || l.opts.MixKinds && !l.opts.Replace {
 		return nil
 	}
 	hasOther := HasKeys(ctx, l.db, !in.raw) ||
-		!isWhole(l.report.Range) && hasKeysAtStart(ctx, l.db, !in.raw, l.report.Range)
+		!dumpfile.IsWhole(l.report.Range) && rangeread.HasKeysAtStart(ctx, l.db, !in.raw, l.report.Range)
 	if !hasOther || l.opts.MixKinds {
 		l.seesVersions = hasOther && in.raw
 		return nil
 	}
 	return fmt.Errorf("%w: the cluster has %s keys, which the input's %s keys can corrupt",
-		ErrKind, kindName(!in.raw), kindName(in.raw))
+		ErrKind, dumpfile.KindName(!in.raw), dumpfile.KindName(in.raw))
 }
 
 // loadStream loads a dump that can be read only once. While the range has further keys, the pairs that it lacks wait in
 // the sorter, so that nothing is written before the range is checked. After an interrupted load they are few.
 func (l *loader) loadStream(ctx context.Context, in *input) error {
 	survey := &surveyor{src: in, loader: l, splits: splitKeys{stride: -1}}
-	src := sourceFunc(func() (pair, error) {
-		p, err := survey.next()
+	src := dumpfile.SourceFunc(func() (dumpfile.Pair, error) {
+		p, err := survey.Next()
 		l.report.Outside = in.outside
 		l.warnOfSizes(in)
 		return p, err
 	})
-	_, err := l.checkRange(ctx, src, func(p pair, exists bool) error {
+	_, err := l.checkRange(ctx, src, func(p dumpfile.Pair, exists bool) error {
 		if exists {
 			l.existing.Add(1)
 		}
 		if exists || l.opts.DryRun {
 			return nil
 		}
-		return l.sorter.add(p)
+		return l.sorter.Add(p)
 	})
 	if err != nil {
 		return err
 	}
 	if l.opts.DryRun {
-		if err := drain(l.begin(ctx, Verifying, src), nil); err != nil {
+		if err := dumpfile.Drain(l.begin(ctx, Verifying, src), nil); err != nil {
 			return err
 		}
 		return l.checkTTLs(ctx, in)
 	}
-	missing, err := l.sorter.sorted()
+	missing, err := l.sorter.Sorted()
 	if err != nil {
 		return err
 	}
 	if err := l.confirm(); err != nil {
 		return err
 	}
-	return l.write(ctx, func(ctx context.Context) (source, error) {
-		return l.begin(ctx, Writing, &chain{missing, src}), nil
+	return l.write(ctx, func(ctx context.Context) (dumpfile.Source, error) {
+		return l.begin(ctx, Writing, &dumpfile.Chain{missing, src}), nil
 	})
 }
 
 // begin starts a phase. The returned source reads src, reports the progress, and fails once ctx is done.
-func (l *loader) begin(ctx context.Context, phase Phase, src source) source {
+func (l *loader) begin(ctx context.Context, phase Phase, src dumpfile.Source) dumpfile.Source {
 	l.report.Phase, l.report.Read = phase, 0
 	l.progress()
 	return &progressSource{ctx: ctx, loader: l, src: src}
@@ -316,21 +320,21 @@ func (l *loader) currentReport() LoadReport {
 type progressSource struct {
 	ctx    context.Context
 	loader *loader
-	src    source
+	src    dumpfile.Source
 	// unreported is the size of the pairs since the last report.
 	unreported int
 }
 
-func (s *progressSource) next() (pair, error) {
-	p, err := s.src.next()
+func (s *progressSource) Next() (dumpfile.Pair, error) {
+	p, err := s.src.Next()
 	if err != nil {
-		return pair{}, err
+		return dumpfile.Pair{}, err
 	}
 	s.loader.report.Read++
-	if s.unreported += p.size() + pairOverhead; s.unreported < s.loader.chunkSize() {
+	if s.unreported += p.Size() + dumpfile.PairOverhead; s.unreported < s.loader.chunkSize() {
 		return p, nil
 	}
 	s.unreported = 0
 	s.loader.progress()
-	return p, contextError(s.ctx, "load")
+	return p, rangeread.ContextError(s.ctx, "load")
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/internal/rangeread"
 )
 
 // TiKV's default limits: raftstore.raft-entry-max-size for a write, and storage.max-key-size for a stored key.
@@ -23,7 +25,7 @@ const keyspacePrefixLen = 4
 
 // entrySize estimates from above the size of the Raft entry that writes a pair. A prewrite has the encoded key in two
 // column families, and once more as the lock's primary.
-func entrySize(p *pair) int { return len(p.value) + 4*len(p.key) + 512 }
+func entrySize(p *dumpfile.Pair) int { return len(p.Value) + 4*len(p.Key) + 512 }
 
 // defaultKeyLimit returns the length of the longest key of the load's kind that stores accept by default.
 func (l *loader) defaultKeyLimit() int {
@@ -31,7 +33,7 @@ func (l *loader) defaultKeyLimit() int {
 	if l.report.Raw {
 		limit = defaultStoredKeySize
 	}
-	if inKeyspace(l.db) {
+	if rangeread.InKeyspace(l.db) {
 		limit -= keyspacePrefixLen
 	}
 	return limit

@@ -8,29 +8,31 @@ import (
 	"iter"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/internal/rangeread"
 )
 
 // checkRange returns a NotEmptyError unless each key in the range has its value in src, or the load overwrites. It
 // reads src up to the last key of the range, and passes these pairs to visit.
 func (l *loader) checkRange(
-	ctx context.Context, src source, visit func(p pair, exists bool) error,
+	ctx context.Context, src dumpfile.Source, visit func(p dumpfile.Pair, exists bool) error,
 ) (isEmpty bool, _ error) {
-	pages := newPager(l.scanCurrent, l.report.Range)
+	pages := rangeread.NewPager(l.scanCurrent, l.report.Range)
 	stored, err := nextStored(ctx, pages)
 	if err != nil || len(stored) == 0 || l.opts.Overwrite {
 		return len(stored) == 0, err
 	}
 	for src = l.begin(ctx, Comparing, src); len(stored) > 0; {
-		p, err := src.next()
+		p, err := src.Next()
 		if err != nil && !errors.Is(err, io.EOF) {
 			return false, err
 		}
-		order := bytes.Compare(p.key, stored[0].key)
+		order := bytes.Compare(p.Key, stored[0].Key)
 		switch {
 		case err != nil || order > 0:
-			return false, &NotEmptyError{Key: stored[0].key}
-		case order == 0 && !bytes.Equal(p.value, stored[0].value):
-			return false, &NotEmptyError{Key: stored[0].key, InInput: true}
+			return false, &NotEmptyError{Key: stored[0].Key}
+		case order == 0 && !bytes.Equal(p.Value, stored[0].Value):
+			return false, &NotEmptyError{Key: stored[0].Key, InInput: true}
 		case order == 0:
 			stored = stored[1:]
 		}
@@ -47,9 +49,9 @@ func (l *loader) checkRange(
 }
 
 // nextStored reads the next page of a comparison.
-func nextStored(ctx context.Context, pages *pager) (stored []pair, _ error) {
+func nextStored(ctx context.Context, pages *rangeread.Pager) (stored []dumpfile.Pair, _ error) {
 	err := retryRead(ctx, func() (err error) {
-		stored, _, err = pages.next(ctx)
+		stored, _, err = pages.Next(ctx)
 		return err
 	})
 	return stored, err
@@ -79,18 +81,18 @@ func (l *loader) scanCurrent(ctx context.Context, opts ...app.ScanOption) iter.S
 
 // withoutExisting returns the pairs of a batch that the cluster lacks. It fails if a key has another value there.
 func withoutExisting(
-	ctx context.Context, batch []pair, get func(context.Context, [][]byte) (app.Pairs, error),
-) (missing []pair, _ error) {
-	stored, err := get(ctx, keysOf(batch))
+	ctx context.Context, batch []dumpfile.Pair, get func(context.Context, [][]byte) (app.Pairs, error),
+) (missing []dumpfile.Pair, _ error) {
+	stored, err := get(ctx, dumpfile.KeysOf(batch))
 	if err != nil {
 		return nil, err
 	}
 	for _, p := range batch {
-		switch value, err := stored.Get(p.key); {
+		switch value, err := stored.Get(p.Key); {
 		case err != nil:
 			missing = append(missing, p)
-		case !bytes.Equal(value, p.value):
-			return nil, &NotEmptyError{Key: bytes.Clone(p.key), InInput: true}
+		case !bytes.Equal(value, p.Value):
+			return nil, &NotEmptyError{Key: bytes.Clone(p.Key), InInput: true}
 		}
 	}
 	return missing, nil

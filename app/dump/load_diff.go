@@ -6,6 +6,9 @@ import (
 	"errors"
 	"io"
 	"slices"
+
+	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/internal/rangeread"
 )
 
 // expiryTolerance is the difference, in seconds, up to which two times of expiry are equal. A TTL is rounded to seconds
@@ -21,14 +24,14 @@ type differ struct {
 	// skipped has the keys that are already written.
 	skipped [][]byte
 
-	input source
+	input dumpfile.Source
 	// wanted is the input's current pair, if hasWanted is set.
-	wanted                pair
+	wanted                dumpfile.Pair
 	hasWanted, inputEnded bool
 
-	pages *pager
+	pages *rangeread.Pager
 	// stored is the rest of the current page. hasExpiry is set if its times of expiry have been read.
-	stored    []pair
+	stored    []dumpfile.Pair
 	hasExpiry bool
 
 	plan Plan
@@ -45,23 +48,23 @@ func (l *loader) newDiffer(ctx context.Context, phase Phase) (*differ, error) {
 	if err != nil {
 		return nil, err
 	}
-	pages := newPager(l.scanCurrent, l.report.Range)
+	pages := rangeread.NewPager(l.scanCurrent, l.report.Range)
 	return &differ{ctx: ctx, loader: l, input: l.begin(ctx, phase, src), pages: pages}, nil
 }
 
-func (d *differ) next() (pair, error) {
+func (d *differ) Next() (dumpfile.Pair, error) {
 	for {
 		if err := d.fill(); err != nil {
-			return pair{}, err
+			return dumpfile.Pair{}, err
 		}
 		order := -1
 		switch {
 		case !d.hasWanted && len(d.stored) == 0:
-			return pair{}, io.EOF
+			return dumpfile.Pair{}, io.EOF
 		case !d.hasWanted:
 			order = 1
 		case len(d.stored) > 0:
-			order = bytes.Compare(d.wanted.key, d.stored[0].key)
+			order = bytes.Compare(d.wanted.Key, d.stored[0].Key)
 		}
 		write, isNeeded, err := d.compare(order <= 0, order >= 0)
 		if order <= 0 {
@@ -79,7 +82,7 @@ func (d *differ) next() (pair, error) {
 // fill reads the next pair of the input and the next page of the range, if the previous ones are used up.
 func (d *differ) fill() (err error) {
 	if !d.hasWanted && !d.inputEnded {
-		d.wanted, err = d.input.next()
+		d.wanted, err = d.input.Next()
 		d.hasWanted, d.inputEnded = err == nil, errors.Is(err, io.EOF)
 		if err != nil && !d.inputEnded {
 			return err
@@ -95,21 +98,21 @@ func (d *differ) fill() (err error) {
 }
 
 // compare returns the write for the least key that is left, which is in the input, in the range, or in both.
-func (d *differ) compare(inInput, inRange bool) (write pair, isNeeded bool, _ error) {
+func (d *differ) compare(inInput, inRange bool) (write dumpfile.Pair, isNeeded bool, _ error) {
 	l := d.loader
-	if inInput && slices.ContainsFunc(d.skipped, func(k []byte) bool { return bytes.Equal(k, d.wanted.key) }) {
-		return pair{}, false, nil
+	if inInput && slices.ContainsFunc(d.skipped, func(k []byte) bool { return bytes.Equal(k, d.wanted.Key) }) {
+		return dumpfile.Pair{}, false, nil
 	}
-	if inInput && d.wanted.expires != 0 && d.wanted.hasExpired(l.clock.now()) {
+	if inInput && d.wanted.Expires != 0 && d.wanted.HasExpired(l.clock.now()) {
 		d.expired++
 		inInput = false
 	}
 	switch {
 	case !inInput && (!inRange || !l.mayDelete(&d.stored[0])):
-		return pair{}, false, nil
+		return dumpfile.Pair{}, false, nil
 	case !inInput:
 		d.plan.Delete++
-		return pair{key: d.stored[0].key, expires: gone}, true, nil
+		return dumpfile.Pair{Key: d.stored[0].Key, Expires: dumpfile.Gone}, true, nil
 	case !inRange:
 		d.plan.Add++
 		return d.wanted, true, nil
@@ -126,7 +129,7 @@ func (d *differ) compare(inInput, inRange bool) (write pair, isNeeded bool, _ er
 // isEqual reports whether the current pair of the range has the value and the time of expiry of the input's.
 func (d *differ) isEqual() (bool, error) {
 	l, stored := d.loader, &d.stored[0]
-	if !bytes.Equal(d.wanted.value, stored.value) {
+	if !bytes.Equal(d.wanted.Value, stored.Value) {
 		return false, nil
 	}
 	if l.storesHaveTTLs && !d.hasExpiry {
@@ -135,7 +138,7 @@ func (d *differ) isEqual() (bool, error) {
 			return false, err
 		}
 	}
-	want, got := d.wanted.expires, stored.expires
+	want, got := d.wanted.Expires, stored.Expires
 	if want == 0 && got > 0 {
 		d.lostTTLs++
 	}
@@ -144,6 +147,6 @@ func (d *differ) isEqual() (bool, error) {
 
 // mayDelete reports whether a dump would have held a stored pair, so that its absence from the input means something.
 // Scans never return the empty transactional key.
-func (l *loader) mayDelete(stored *pair) bool {
-	return stored.fitsDump() && !(l.seesVersions && isVersionKey(stored.key))
+func (l *loader) mayDelete(stored *dumpfile.Pair) bool {
+	return stored.FitsDump() && !(l.seesVersions && rangeread.IsVersionKey(stored.Key))
 }

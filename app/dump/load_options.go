@@ -1,9 +1,9 @@
 package dump
 
 import (
-	"bytes"
-
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/internal/rangeread"
 )
 
 // LoadOptions configure [Load]. The zero value loads into a range that has no other data.
@@ -69,39 +69,32 @@ type LoadOptions struct {
 func (o *LoadOptions) check() error {
 	switch {
 	case o.Parallel < 0 || o.Parallel > maxWriters:
-		return misuse("load", "Parallel", "not between 1 and 256")
-	case isReversed(o.Range):
-		return misuse("load", "range", "end before start")
-	case o.All && !isWhole(o.Range):
-		return misuse("load", "All", "Range is set too")
+		return rangeread.Misuse("load", "Parallel", "not between 1 and 256")
+	case dumpfile.IsReversed(o.Range):
+		return rangeread.Misuse("load", "range", "end before start")
+	case o.All && !dumpfile.IsWhole(o.Range):
+		return rangeread.Misuse("load", "All", "Range is set too")
 	}
 	return nil
 }
 
 // namesRange reports whether the options name the range of the load.
-func (o *LoadOptions) namesRange() bool { return o.All || !isWhole(o.Range) }
+func (o *LoadOptions) namesRange() bool { return o.All || !dumpfile.IsWhole(o.Range) }
 
 // rangeOf returns the range of a load. header is nil unless the input is a dump that was not edited. If the input's
 // keys determine the range, the result is the zero range.
 func (o *LoadOptions) rangeOf(header *Header) (app.KeyRange, error) {
 	switch {
 	case header == nil && o.Replace && !o.namesRange():
-		return o.Range, misuse("load", "Replace", "only an unedited dump states its range; name one with Range or All")
+		return o.Range, rangeread.Misuse("load", "Replace",
+			"only an unedited dump states its range; name one with Range or All")
 	case header == nil:
 		return o.Range, nil
 	case !o.namesRange():
 		return header.Range, nil
-	case !covers(header.Range, o.Range):
-		return o.Range, misuse("load", "Range", "not inside the range of the dump, which says nothing about other keys")
+	case !dumpfile.Covers(header.Range, o.Range):
+		return o.Range, rangeread.Misuse("load", "Range",
+			"not inside the range of the dump, which says nothing about other keys")
 	}
 	return o.Range, nil
-}
-
-// isWhole reports whether a range has no bounds.
-func isWhole(r app.KeyRange) bool { return len(r.Start) == 0 && len(r.End) == 0 }
-
-// covers reports whether inner lies inside outer.
-func covers(outer, inner app.KeyRange) bool {
-	return bytes.Compare(outer.Start, inner.Start) <= 0 &&
-		(len(outer.End) == 0 || len(inner.End) > 0 && bytes.Compare(inner.End, outer.End) <= 0)
 }

@@ -9,13 +9,14 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/dumpfile"
 	"github.com/tikvx/tikvx/ports"
 )
 
 // replacement is the result of the comparison that precedes the writes of a load with Replace.
 type replacement struct {
 	// longest and largest are the pairs with the longest key and of the greatest size among those to be written.
-	longest, largest pair
+	longest, largest dumpfile.Pair
 	// splits divides the pairs that are added. Other keys already have their regions.
 	splits  splitKeys
 	isEmpty bool
@@ -42,7 +43,7 @@ func (l *loader) replace(ctx context.Context) error {
 		}
 		l.progress()
 	}
-	var written []pair
+	var written []dumpfile.Pair
 	if !l.opts.Atomic && l.report.Plan.Add+l.report.Plan.Change > 0 {
 		if written, err = l.writeExtremes(ctx, r); err != nil {
 			return err
@@ -52,11 +53,11 @@ func (l *loader) replace(ctx context.Context) error {
 		return err
 	}
 	var diff *differ
-	err = l.write(ctx, func(ctx context.Context) (_ source, err error) {
+	err = l.write(ctx, func(ctx context.Context) (_ dumpfile.Source, err error) {
 		if diff, err = l.newDiffer(ctx, Writing); err != nil || l.opts.Atomic {
 			return diff, err
 		}
-		diff.skipped = keysOf(written)
+		diff.skipped = dumpfile.KeysOf(written)
 		return l.deferDeletions(diff), nil
 	})
 	if err != nil {
@@ -66,8 +67,8 @@ func (l *loader) replace(ctx context.Context) error {
 	if l.opts.Atomic || diff.plan.Delete == 0 {
 		return nil
 	}
-	return l.write(ctx, func(ctx context.Context) (source, error) {
-		keys, err := l.deletions.sorted()
+	return l.write(ctx, func(ctx context.Context) (dumpfile.Source, error) {
+		keys, err := l.deletions.Sorted()
 		return l.begin(ctx, Deleting, keys), err
 	})
 }
@@ -80,20 +81,20 @@ func (l *loader) planReplacement(ctx context.Context) (*replacement, error) {
 	}
 	r := &replacement{splits: l.newSplitKeys()}
 	var added, addedBytes int64
-	err = drain(diff, func(p pair) error {
-		if p.expires == gone {
+	err = dumpfile.Drain(diff, func(p dumpfile.Pair) error {
+		if p.Expires == dumpfile.Gone {
 			return nil
 		}
 		isFirst := diff.plan.Add+diff.plan.Change == 1
-		if isFirst || len(p.key) > len(r.longest.key) {
-			r.longest.set(p)
+		if isFirst || len(p.Key) > len(r.longest.Key) {
+			r.longest.Set(p)
 		}
 		if isFirst || entrySize(&p) > entrySize(&r.largest) {
-			r.largest.set(p)
+			r.largest.Set(p)
 		}
 		if diff.plan.Add > added {
-			r.splits.offer(p.key, addedBytes)
-			added, addedBytes = diff.plan.Add, addedBytes+int64(p.size())
+			r.splits.offer(p.Key, addedBytes)
+			added, addedBytes = diff.plan.Add, addedBytes+int64(p.Size())
 		}
 		return nil
 	})
@@ -115,25 +116,25 @@ func (l *loader) countUnwritten(diff *differ) {
 }
 
 // deferDeletions returns the pairs of src that are to be written, and adds its other keys to l.deletions.
-func (l *loader) deferDeletions(src source) source {
-	return sourceFunc(func() (pair, error) {
+func (l *loader) deferDeletions(src dumpfile.Source) dumpfile.Source {
+	return dumpfile.SourceFunc(func() (dumpfile.Pair, error) {
 		for {
-			p, err := src.next()
-			if err != nil || p.expires != gone {
+			p, err := src.Next()
+			if err != nil || p.Expires != dumpfile.Gone {
 				return p, err
 			}
-			if err := l.deletions.add(p); err != nil {
-				return pair{}, err
+			if err := l.deletions.Add(p); err != nil {
+				return dumpfile.Pair{}, err
 			}
 		}
 	})
 }
 
 // writeExtremes writes the pairs that a store is most likely to reject, and returns them.
-func (l *loader) writeExtremes(ctx context.Context, r *replacement) ([]pair, error) {
-	pairs := []pair{r.largest, r.longest}
+func (l *loader) writeExtremes(ctx context.Context, r *replacement) ([]dumpfile.Pair, error) {
+	pairs := []dumpfile.Pair{r.largest, r.longest}
 	switch {
-	case bytes.Equal(r.largest.key, r.longest.key):
+	case bytes.Equal(r.largest.Key, r.longest.Key):
 		pairs = pairs[:1]
 	case l.raw == nil:
 		err := l.writeBatch(ctx, pairs)
@@ -142,7 +143,7 @@ func (l *loader) writeExtremes(ctx context.Context, r *replacement) ([]pair, err
 		}
 		// The two pairs may have shared a request that was too large only for both.
 	default:
-		if err := l.probeRawKeySize(ctx, r.longest.key); err != nil {
+		if err := l.probeRawKeySize(ctx, r.longest.Key); err != nil {
 			return nil, sizeError(err, &r.longest)
 		}
 	}
@@ -175,9 +176,9 @@ func isEntryTooLarge(err error) bool {
 }
 
 // sizeError adds the line of a pair to an error about its size.
-func sizeError(err error, p *pair) error {
+func sizeError(err error, p *dumpfile.Pair) error {
 	if errors.Is(err, app.ErrTooLarge) {
-		return fmt.Errorf("line %d: %w", p.line, err)
+		return fmt.Errorf("line %d: %w", p.Line, err)
 	}
 	return err
 }

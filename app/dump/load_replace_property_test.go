@@ -19,6 +19,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/dumpfile"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -83,7 +84,7 @@ func (c *replaceCase) draw(db *app.Client) {
 	outer := c.random.IntN(len(bounds))
 	dumped, selected := bounds[outer], bounds[outer+c.random.IntN(len(bounds)-outer)]
 	c.opts = LoadOptions{
-		Replace: true, Raw: c.raw, Atomic: !c.raw && c.coin(), Range: selected, All: isWhole(selected),
+		Replace: true, Raw: c.raw, Atomic: !c.raw && c.coin(), Range: selected, All: dumpfile.IsWhole(selected),
 		Parallel: 1 + c.random.IntN(3), RegionSize: 20, chunkSize: smallChunk, runSize: 1 << (8 + c.random.IntN(12)),
 	}
 	pairs, form := c.randomData(), c.random.IntN(4)
@@ -107,25 +108,25 @@ func (c *replaceCase) draw(db *app.Client) {
 	now, err := db.Timestamp(c.w.Context())
 	c.w.NoErr(err)
 	var rows []string
-	sum := newChecksum()
+	sum := dumpfile.NewChecksum()
 	for _, k := range slices.Sorted(maps.Keys(pairs)) {
-		p := pair{key: []byte(k), value: []byte(pairs[k])}
+		p := dumpfile.Pair{Key: []byte(k), Value: []byte(pairs[k])}
 		if c.raw && !strings.Contains(k, "+") {
-			p.expires = []int64{0, 0, now.Time().Unix() + 3600, 1}[c.random.IntN(4)]
+			p.Expires = []int64{0, 0, now.Time().Unix() + 3600, 1}[c.random.IntN(4)]
 		}
-		if selected.Contains(p.key) && p.expires != 1 {
-			c.want[k] = entry{pairs[k], p.expires != 0}
+		if selected.Contains(p.Key) && p.Expires != 1 {
+			c.want[k] = entry{pairs[k], p.Expires != 0}
 		}
-		sum.add(&p)
-		rows = append(rows, string(appendRow(nil, &p)))
+		sum.Add(&p)
+		rows = append(rows, string(dumpfile.AppendRow(nil, &p)))
 	}
 	if !isDump || c.opts.Edited {
 		c.random.Shuffle(len(rows), func(i, j int) { rows[i], rows[j] = rows[j], rows[i] })
 	}
 	text := cmp.Or(strings.Join(rows, ""), "key,value\n")
 	if isDump {
-		header := appendHeader(nil, &Header{Version: Version, Raw: c.raw, TTLs: c.raw, Range: dumped})
-		text = string(header) + strings.Join(rows, "") + string(appendTrailer(nil, sum))
+		header := dumpfile.AppendHeader(nil, &dumpfile.Header{Version: Version, Raw: c.raw, TTLs: c.raw, Range: dumped})
+		text = string(header) + strings.Join(rows, "") + string(dumpfile.AppendTrailer(nil, sum))
 	}
 	open := []func(string) io.Reader{file, pipe}[c.random.IntN(2)]
 	c.input = func() io.Reader { return open(text) }
@@ -265,12 +266,14 @@ func (c *replaceCase) loadToEnd(db *app.Client, name string, exact bool) {
 // readDump returns the pairs of a dump, whatever their size.
 func readDump(t require.TestingT, text string) data {
 	in, err := openInput(pipe(text), &LoadOptions{}, func(bool, bool) pairRules {
-		return pairRules{limits: app.Limits{Key: maxKeySize, Entry: maxPairSize, Txn: maxPairSize}, emptyValues: true}
+		return pairRules{emptyValues: true, limits: app.Limits{
+			Key: dumpfile.MaxKeySize, Entry: dumpfile.MaxPairSize, Txn: dumpfile.MaxPairSize,
+		}}
 	})
 	require.NoError(t, err)
 	d := data{}
-	require.NoError(t, drain(in, func(p pair) error {
-		d[string(p.key)] = string(p.value)
+	require.NoError(t, dumpfile.Drain(in, func(p dumpfile.Pair) error {
+		d[string(p.Key)] = string(p.Value)
 		return nil
 	}))
 	return d

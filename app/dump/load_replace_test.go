@@ -13,6 +13,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/internal/dumpfile"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -48,7 +49,7 @@ func TestRangeSelectsAPartWithoutReplace(t *testing.T) {
 		simulate(t, sim.Config{}, 1, func(w *simtest.World, db *app.Client) {
 			store(w, db, false, data{"c": "other"})
 			limit := 6000
-			if strings.Contains(form.text, headerMember) {
+			if strings.Contains(form.text, dumpfile.HeaderMember) {
 				limit = 10 // the limits do not apply to the rest of a dump
 			}
 			limited := w.Client("limited", app.WithLimits(app.Limits{Entry: limit}))
@@ -209,7 +210,7 @@ func TestReplaceKeepsWhatADumpCannotHold(t *testing.T) {
 		w.Intercept(ports.VerbRawScan, func(x *sim.Exchange) { // like a store with a larger max-key-size
 			x.OnReply(func(reply ports.Reply) {
 				if pairs := reply.(*ports.RawScanReply).Pairs; len(pairs) == 3 {
-					pairs[2].Key = []byte(strings.Repeat("c", maxKeySize+1))
+					pairs[2].Key = []byte(strings.Repeat("c", dumpfile.MaxKeySize+1))
 				}
 			})
 		})

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/rangeread"
 )
 
 const (
@@ -68,5 +69,5 @@ func (l *loader) split(ctx context.Context, keys [][]byte, isEmpty bool) error {
 	if err != nil && ctx.Err() == nil {
 		l.warn(fmt.Errorf("the load may be slower: %w", err))
 	}
-	return contextError(ctx, "load")
+	return rangeread.ContextError(ctx, "load")
 }

@@ -19,11 +19,12 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/dumpfile"
 	"github.com/tikvx/tikvx/ports"
 )
 
 // smallChunk is a chunk size at which a chunk has three of the pairs of numbered.
-const smallChunk = 3 * (pairOverhead + 8)
+const smallChunk = 3 * (dumpfile.PairOverhead + 8)
 
 // shuffledRows returns the rows of d in random order. Some keys first occur with an outdated value.
 func shuffledRows(d data, random *rand.Rand) string {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/internal/dumpfile"
 )
 
 var (
@@ -33,7 +34,7 @@ func (l *loader) verify(ctx context.Context, in *input, r io.Reader, rewind func
 		}
 		s, err := l.survey(ctx, in)
 		if !errors.Is(err, errUnsorted) {
-			l.reopen = func() (source, error) {
+			l.reopen = func() (dumpfile.Source, error) {
 				again, err := reopen()
 				return &verifiedSource{src: again, left: s.keys, keys: l.report.Range, want: s.digest}, err
 			}
@@ -43,32 +44,32 @@ func (l *loader) verify(ctx context.Context, in *input, r io.Reader, rewind func
 			return nil, nil, err
 		}
 	}
-	if err := drain(l.begin(ctx, Verifying, in), l.sorter.add); err != nil {
+	if err := dumpfile.Drain(l.begin(ctx, Verifying, in), l.sorter.Add); err != nil {
 		return nil, nil, err
 	}
-	l.reopen = func() (source, error) { return l.sorter.sorted() }
-	sorted, err := l.sorter.sorted()
+	l.reopen = func() (dumpfile.Source, error) { return l.sorter.Sorted() }
+	sorted, err := l.sorter.Sorted()
 	if err != nil {
 		return nil, nil, err
 	}
 	s, err := l.survey(ctx, sorted)
-	l.report.Duplicates = sorted.duplicates
-	if sorted.duplicates > 0 && !l.opts.LastWins {
-		in.ambiguities.add(sorted.ignoredLine, "line %d is ignored, because line %d has the same key (ignored lines: %d); "+
-			"--last-wins confirms that", sorted.ignoredLine, sorted.winningLine, sorted.duplicates)
+	l.report.Duplicates = sorted.Duplicates
+	if sorted.Duplicates > 0 && !l.opts.LastWins {
+		in.ambiguities.add(sorted.IgnoredLine, "line %d is ignored, because line %d has the same key (ignored lines: %d); "+
+			"--last-wins confirms that", sorted.IgnoredLine, sorted.WinningLine, sorted.Duplicates)
 	}
 	return in, s.splits.keys, err
 }
 
 // survey reads ascending pairs to their end.
-func (l *loader) survey(ctx context.Context, src source) (*surveyor, error) {
+func (l *loader) survey(ctx context.Context, src dumpfile.Source) (*surveyor, error) {
 	s := &surveyor{src: src, loader: l, splits: l.newSplitKeys()}
-	return s, drain(l.begin(ctx, Verifying, s), nil)
+	return s, dumpfile.Drain(l.begin(ctx, Verifying, s), nil)
 }
 
 // surveyor passes ascending pairs on. At their end it sets the report's Keys, Bytes and Range.
 type surveyor struct {
-	src         source
+	src         dumpfile.Source
 	loader      *loader
 	splits      splitKeys
 	digest      digest
@@ -76,8 +77,8 @@ type surveyor struct {
 	first, last []byte
 }
 
-func (s *surveyor) next() (pair, error) {
-	p, err := s.src.next()
+func (s *surveyor) Next() (dumpfile.Pair, error) {
+	p, err := s.src.Next()
 	switch {
 	case errors.Is(err, io.EOF):
 		report := &s.loader.report
@@ -85,32 +86,32 @@ func (s *surveyor) next() (pair, error) {
 		if report.Header == nil && !s.loader.opts.namesRange() && s.keys > 0 {
 			report.Range = app.KeyRange{Start: s.first, End: key.Next(s.last)}
 		}
-		return pair{}, err
+		return dumpfile.Pair{}, err
 	case err != nil:
-		return pair{}, err
+		return dumpfile.Pair{}, err
 	case s.keys == 0:
-		s.first = bytes.Clone(p.key)
-	case bytes.Compare(p.key, s.last) <= 0:
-		return pair{}, errUnsorted
+		s.first = bytes.Clone(p.Key)
+	case bytes.Compare(p.Key, s.last) <= 0:
+		return dumpfile.Pair{}, errUnsorted
 	}
-	s.splits.offer(p.key, s.bytes)
+	s.splits.offer(p.Key, s.bytes)
 	s.digest.add(&p)
-	s.keys, s.bytes, s.last = s.keys+1, s.bytes+int64(p.size()), append(s.last[:0], p.key...)
+	s.keys, s.bytes, s.last = s.keys+1, s.bytes+int64(p.Size()), append(s.last[:0], p.Key...)
 	return p, nil
 }
 
 // digest is a fast hash of a sequence of pairs, which shows whether two passes over a file have read the same.
 type digest uint64
 
-func (d *digest) add(p *pair) {
+func (d *digest) add(p *dumpfile.Pair) {
 	const prime = 1099511628211
-	sums := digest(crc32.ChecksumIEEE(p.key))<<32 | digest(crc32.ChecksumIEEE(p.value))
-	*d = ((*d^sums)*prime ^ digest(p.expires)) * prime
+	sums := digest(crc32.ChecksumIEEE(p.Key))<<32 | digest(crc32.ChecksumIEEE(p.Value))
+	*d = ((*d^sums)*prime ^ digest(p.Expires)) * prime
 }
 
 // verifiedSource reads a file again. Unless it has the verified pairs, it fails, at the latest in place of its end.
 type verifiedSource struct {
-	src       source
+	src       dumpfile.Source
 	left      int64
 	keys      app.KeyRange
 	got, want digest
@@ -119,17 +120,17 @@ type verifiedSource struct {
 	started bool
 }
 
-func (s *verifiedSource) next() (pair, error) {
-	p, err := s.src.next()
+func (s *verifiedSource) Next() (dumpfile.Pair, error) {
+	p, err := s.src.Next()
 	switch {
 	case errors.Is(err, io.EOF) && (s.left > 0 || s.got != s.want):
-		return pair{}, errChanged
+		return dumpfile.Pair{}, errChanged
 	case err != nil:
-		return pair{}, err
-	case s.left == 0 || !s.keys.Contains(p.key) || s.started && bytes.Compare(p.key, s.last) <= 0:
-		return pair{}, errChanged
+		return dumpfile.Pair{}, err
+	case s.left == 0 || !s.keys.Contains(p.Key) || s.started && bytes.Compare(p.Key, s.last) <= 0:
+		return dumpfile.Pair{}, errChanged
 	}
 	s.got.add(&p)
-	s.left, s.last, s.started = s.left-1, append(s.last[:0], p.key...), true
+	s.left, s.last, s.started = s.left-1, append(s.last[:0], p.Key...), true
 	return p, nil
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/internal/rangeread"
 )
 
 const (
@@ -30,7 +32,7 @@ const (
 func (l *loader) chunkSize() int { return cmp.Or(l.opts.chunkSize, defaultChunkSize) }
 
 // openFunc begins a phase, and returns its pairs in key order.
-type openFunc func(context.Context) (source, error)
+type openFunc func(context.Context) (dumpfile.Source, error)
 
 // write writes pairs, and deletes the keys that are gone. After a failure it lets the batches in flight finish, so that
 // their outcomes are known.
@@ -44,7 +46,7 @@ func (l *loader) write(ctx context.Context, open openFunc) error {
 	if err != nil {
 		return err
 	}
-	chunks := make(chan []pair)
+	chunks := make(chan []dumpfile.Pair)
 	var writers sync.WaitGroup
 	for range cmp.Or(l.opts.Parallel, defaultWriters) {
 		writers.Go(func() {
@@ -63,7 +65,7 @@ func (l *loader) write(ctx context.Context, open openFunc) error {
 	func() {
 		defer writers.Wait() // also if OnProgress or the reader panics
 		defer close(chunks)
-		err := l.forEachChunk(src, func(chunk []pair) error {
+		err := l.forEachChunk(src, func(chunk []dumpfile.Pair) error {
 			select {
 			case chunks <- chunk:
 			case <-stopped.Done():
@@ -75,35 +77,35 @@ func (l *loader) write(ctx context.Context, open openFunc) error {
 		}
 	}()
 	if ctx.Err() != nil {
-		return contextError(ctx, "load")
+		return rangeread.ContextError(ctx, "load")
 	}
 	return context.Cause(stopped)
 }
 
 // forEachChunk copies the pairs of src into chunks. The last chunk is passed on only if src ends without an error.
-func (l *loader) forEachChunk(src source, fn func([]pair) error) error {
-	var chunk pairBuffer
-	err := drain(src, func(p pair) error {
-		if chunk.add(p); chunk.size < l.chunkSize() {
+func (l *loader) forEachChunk(src dumpfile.Source, fn func([]dumpfile.Pair) error) error {
+	var chunk dumpfile.Buffer
+	err := dumpfile.Drain(src, func(p dumpfile.Pair) error {
+		if chunk.Add(p); chunk.Size < l.chunkSize() {
 			return nil
 		}
-		full := chunk.pairs
-		chunk = pairBuffer{pairs: make([]pair, 0, len(full))}
+		full := chunk.Pairs
+		chunk = dumpfile.Buffer{Pairs: make([]dumpfile.Pair, 0, len(full))}
 		return fn(full)
 	})
-	if err != nil || len(chunk.pairs) == 0 {
+	if err != nil || len(chunk.Pairs) == 0 {
 		return err
 	}
-	return fn(chunk.pairs)
+	return fn(chunk.Pairs)
 }
 
 // batches divides a chunk into batches.
-func (l *loader) batches(chunk []pair) iter.Seq[[]pair] {
-	return func(yield func([]pair) bool) {
+func (l *loader) batches(chunk []dumpfile.Pair) iter.Seq[[]dumpfile.Pair] {
+	return func(yield func([]dumpfile.Pair) bool) {
 		for maxSize := min(batchBytes, l.limits.Txn); len(chunk) > 0; {
-			n, size := 1, chunk[0].size()
-			for ; n < min(len(chunk), batchKeys) && size+chunk[n].size() <= maxSize; n++ {
-				size += chunk[n].size()
+			n, size := 1, chunk[0].Size()
+			for ; n < min(len(chunk), batchKeys) && size+chunk[n].Size() <= maxSize; n++ {
+				size += chunk[n].Size()
 			}
 			if !yield(chunk[:n]) {
 				return
@@ -114,11 +116,11 @@ func (l *loader) batches(chunk []pair) iter.Seq[[]pair] {
 }
 
 // mayExist reports whether the comparison may have found keys of a batch in the cluster.
-func (l *loader) mayExist(batch []pair) bool {
-	return l.lastExisting != nil && bytes.Compare(batch[0].key, l.lastExisting) <= 0
+func (l *loader) mayExist(batch []dumpfile.Pair) bool {
+	return l.lastExisting != nil && bytes.Compare(batch[0].Key, l.lastExisting) <= 0
 }
 
-func (l *loader) writeBatch(ctx context.Context, batch []pair) error {
+func (l *loader) writeBatch(ctx context.Context, batch []dumpfile.Pair) error {
 	if l.raw != nil {
 		return l.writeRaw(ctx, batch)
 	}
@@ -147,7 +149,7 @@ func (l *loader) writeAtomically(ctx context.Context, open openFunc) error {
 		if err != nil {
 			return n, err
 		}
-		err = l.forEachChunk(src, func(chunk []pair) error { return l.put(ctx, tx, chunk, compare, &n) })
+		err = l.forEachChunk(src, func(chunk []dumpfile.Pair) error { return l.put(ctx, tx, chunk, compare, &n) })
 		if err == nil {
 			_, err = tx.Commit(ctx)
 		}
@@ -160,7 +162,7 @@ type putCount struct{ written, deleted, existing int64 }
 
 // put adds pairs to a transaction. Unless it may overwrite, it inserts them, so that the commit fails if another client
 // has created one of the keys. It first looks for existing keys if compare is set or the comparison has found some.
-func (l *loader) put(ctx context.Context, tx *app.Txn, batch []pair, compare bool, n *putCount) error {
+func (l *loader) put(ctx context.Context, tx *app.Txn, batch []dumpfile.Pair, compare bool, n *putCount) error {
 	set := tx.Insert
 	if l.opts.Overwrite || l.opts.Replace {
 		set = tx.Put
@@ -173,12 +175,12 @@ func (l *loader) put(ctx context.Context, tx *app.Txn, batch []pair, compare boo
 	}
 	for _, p := range batch {
 		var err error
-		if p.expires == gone {
+		if p.Expires == dumpfile.Gone {
 			n.deleted++
-			err = tx.Delete(p.key)
+			err = tx.Delete(p.Key)
 		} else {
 			n.written++
-			err = set(p.key, p.value)
+			err = set(p.Key, p.Value)
 		}
 		if err != nil {
 			return err
@@ -219,8 +221,8 @@ func (l *loader) commit(ctx context.Context, attempts int, attempt func(compare 
 }
 
 // writeRaw writes a raw batch, or deletes it if its keys are gone. It retries only if no pair may have been applied.
-func (l *loader) writeRaw(ctx context.Context, batch []pair) error {
-	if batch[0].expires == gone {
+func (l *loader) writeRaw(ctx context.Context, batch []dumpfile.Pair) error {
+	if batch[0].Expires == dumpfile.Gone {
 		return l.deleteRaw(ctx, batch)
 	}
 	if l.mayExist(batch) {
@@ -243,9 +245,9 @@ func (l *loader) writeRaw(ctx context.Context, batch []pair) error {
 	}
 }
 
-func (l *loader) deleteRaw(ctx context.Context, batch []pair) error {
+func (l *loader) deleteRaw(ctx context.Context, batch []dumpfile.Pair) error {
 	for attempt := 1; ; attempt++ {
-		if err := l.raw.BatchDelete(ctx, keysOf(batch)); attempt == maxAttempts || !app.Retryable(err) {
+		if err := l.raw.BatchDelete(ctx, dumpfile.KeysOf(batch)); attempt == maxAttempts || !app.Retryable(err) {
 			l.countRaw(&l.deleted, len(batch), err)
 			return err
 		}
@@ -275,16 +277,16 @@ func (l *loader) countRaw(applied *atomic.Int64, n int, err error) {
 
 // withTTLs returns the pairs that have not expired, with their remaining TTLs. With Replace, a pair that has expired
 // since its comparison gets the least TTL, because the key would otherwise keep its old value.
-func (l *loader) withTTLs(batch []pair) []app.KV {
+func (l *loader) withTTLs(batch []dumpfile.Pair) []app.KV {
 	const maxSeconds = int64(math.MaxInt64 / time.Second)
 	pairs, now := make([]app.KV, 0, len(batch)), l.clock.now()
 	for _, p := range batch {
 		switch {
-		case p.expires == 0:
-			pairs = append(pairs, app.KV{Key: p.key, Value: p.value})
-		case l.opts.Replace || !p.hasExpired(now):
-			ttl := time.Duration(min(max(p.expires-now, 1), maxSeconds)) * time.Second
-			pairs = append(pairs, app.KV{Key: p.key, Value: p.value, TTL: ttl})
+		case p.Expires == 0:
+			pairs = append(pairs, app.KV{Key: p.Key, Value: p.Value})
+		case l.opts.Replace || !p.HasExpired(now):
+			ttl := time.Duration(min(max(p.Expires-now, 1), maxSeconds)) * time.Second
+			pairs = append(pairs, app.KV{Key: p.Key, Value: p.Value, TTL: ttl})
 		}
 	}
 	return pairs

@@ -16,6 +16,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/dumpfile"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -208,7 +209,7 @@ func TestOnlyExplicitLimitsApplyToADump(t *testing.T) {
 func TestDumpNamesAKeyThatIsTooLong(t *testing.T) {
 	simulate(t, sim.Config{RawKeys: true, API: sim.APIV1TTL}, 1, func(w *simtest.World, db *app.Client) {
 		store(w, db, true, data{"a": "1", "b": "2"})
-		long := bytes.Repeat([]byte("b"), maxKeySize+1)
+		long := bytes.Repeat([]byte("b"), dumpfile.MaxKeySize+1)
 		w.Intercept(ports.VerbRawScan, func(x *sim.Exchange) { // like a store with a larger max-key-size
 			x.OnReply(func(reply ports.Reply) {
 				if pairs := reply.(*ports.RawScanReply).Pairs; len(pairs) == 2 {

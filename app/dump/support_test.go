@@ -12,6 +12,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/rangeread"
 )
 
 // simulate runs a test on a simulated cluster, in virtual time.
@@ -43,7 +44,7 @@ func numbered(n int) data {
 }
 
 // scanOf returns the scan of the current raw or transactional keys.
-func scanOf(w *simtest.World, db *app.Client, raw bool) scanFunc {
+func scanOf(w *simtest.World, db *app.Client, raw bool) rangeread.ScanFunc {
 	if raw {
 		return db.Raw().Scan
 	}

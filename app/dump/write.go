@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/internal/rangeread"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -100,7 +102,7 @@ func Write(ctx context.Context, db *app.Client, w io.Writer, opts WriteOptions) 
 	if err := opts.check(ctx, db, w); err != nil {
 		return WriteReport{}, err
 	}
-	d := dumper{db: db, out: w, opts: opts, sum: newChecksum()}
+	d := dumper{db: db, out: w, opts: opts, sum: dumpfile.NewChecksum()}
 	now, err := db.Timestamp(ctx)
 	if err != nil {
 		return WriteReport{}, err
@@ -108,8 +110,8 @@ func Write(ctx context.Context, db *app.Client, w io.Writer, opts WriteOptions) 
 	d.clock = newClock(now)
 	ts := cmp.Or(opts.At, now)
 	d.report.Header = Header{Version: Version, Raw: opts.Raw, TTLs: opts.TTLs, Range: opts.Range, Timestamp: ts}
-	d.report.OtherKindInRange = hasKeysAtStart(ctx, db, !opts.Raw, opts.Range)
-	d.report.OtherKind = d.report.OtherKindInRange || !isWhole(opts.Range) && HasKeys(ctx, db, !opts.Raw)
+	d.report.OtherKindInRange = rangeread.HasKeysAtStart(ctx, db, !opts.Raw, opts.Range)
+	d.report.OtherKind = d.report.OtherKindInRange || !dumpfile.IsWhole(opts.Range) && HasKeys(ctx, db, !opts.Raw)
 	if opts.Raw {
 		d.scan, d.admin = db.Raw().Scan, db.Admin().Raw()
 	} else {
@@ -135,15 +137,15 @@ func (o *WriteOptions) check(ctx context.Context, db *app.Client, w io.Writer) e
 	const op = "dump"
 	switch {
 	case ctx == nil || db == nil || w == nil:
-		return misuse(op, "argument", "nil")
-	case isReversed(o.Range):
-		return misuse(op, "range", "end before start")
+		return rangeread.Misuse(op, "argument", "nil")
+	case dumpfile.IsReversed(o.Range):
+		return rangeread.Misuse(op, "range", "end before start")
 	case o.Parallel < 0 || o.Parallel > maxReaders:
-		return misuse(op, "Parallel", "not between 1 and 64")
+		return rangeread.Misuse(op, "Parallel", "not between 1 and 64")
 	case o.Raw && o.At != 0:
-		return misuse(op, "At", "raw keys have no old versions")
+		return rangeread.Misuse(op, "At", "raw keys have no old versions")
 	case o.TTLs && !o.Raw:
-		return misuse(op, "TTLs", "only raw keys have TTLs")
+		return rangeread.Misuse(op, "TTLs", "only raw keys have TTLs")
 	}
 	return nil
 }
@@ -160,7 +162,7 @@ func release(ctx context.Context, hold *app.Hold) {
 type dumper struct {
 	db    *app.Client
 	admin *app.Admin
-	scan  scanFunc
+	scan  rangeread.ScanFunc
 	opts  WriteOptions
 	clock clusterClock
 	// barrierLost is nil without a GC barrier.
@@ -170,7 +172,7 @@ type dumper struct {
 
 	// Only the caller's goroutine uses these fields.
 	out    io.Writer
-	sum    *checksum
+	sum    *dumpfile.Checksum
 	report WriteReport
 	// hasOwnKind is set once a key is written that cannot be of the other kind.
 	hasOwnKind bool
@@ -178,7 +180,7 @@ type dumper struct {
 
 // page is a sequence of pairs with their output.
 type page struct {
-	pairs   []pair
+	pairs   []dumpfile.Pair
 	output  []byte
 	omitted []Omission
 }
@@ -210,7 +212,7 @@ func (d *dumper) run(parent context.Context) error {
 			fail(err)
 		}
 	})
-	if err := d.write(d.compress(appendHeader(nil, &d.report.Header))); err != nil {
+	if err := d.write(d.compress(dumpfile.AppendHeader(nil, (*dumpfile.Header)(&d.report.Header)))); err != nil {
 		return err
 	}
 	for pages := range regions {
@@ -223,10 +225,10 @@ func (d *dumper) run(parent context.Context) error {
 			return cmp.Or(d.failure(ctx), err)
 		}
 	}
-	if err := d.write(d.compress(appendTrailer(nil, d.sum))); err != nil {
+	if err := d.write(d.compress(dumpfile.AppendTrailer(nil, d.sum))); err != nil {
 		return err
 	}
-	d.report.Checksum = d.sum.text()
+	d.report.Checksum = d.sum.Text()
 	return nil
 }
 
@@ -239,7 +241,7 @@ func (d *dumper) checkKind(ctx context.Context) (err error) {
 	has := func(raw bool, r app.KeyRange) (found bool) {
 		if err == nil {
 			err = d.retry(ctx, func() (err error) {
-				found, err = findKeys(ctx, d.db, raw, r, 0)
+				found, err = rangeread.FindKeys(ctx, d.db, raw, r, 0)
 				return err
 			})
 		}
@@ -249,16 +251,16 @@ func (d *dumper) checkKind(ctx context.Context) (err error) {
 	report.OtherKindInRange = report.OtherKindInRange || has(!own, d.opts.Range)
 	report.OtherKind = report.OtherKind || report.OtherKindInRange
 	scope := "cluster"
-	if inKeyspace(d.db) {
+	if rangeread.InKeyspace(d.db) {
 		scope = "keyspace"
 	}
 	switch {
 	case report.OtherKindInRange && d.opts.At != 0 && has(own, d.opts.Range):
 		return nil // the range has both kinds now, and had no keys at that time
-	case report.OtherKindInRange && !isWhole(d.opts.Range):
+	case report.OtherKindInRange && !dumpfile.IsWhole(d.opts.Range):
 		scope = "range"
 	case report.OtherKindInRange:
-	case isWhole(d.opts.Range) || has(own, whole) || !report.OtherKind && !has(!own, whole):
+	case dumpfile.IsWhole(d.opts.Range) || has(own, whole) || !report.OtherKind && !has(!own, whole):
 		return err
 	}
 	if err != nil {
@@ -266,7 +268,7 @@ func (d *dumper) checkKind(ctx context.Context) (err error) {
 	}
 	report.OtherKind = true
 	return fmt.Errorf("tikvx: dump: %w: the %s has %s keys, and no %s keys were found",
-		ErrKind, scope, kindName(!own), kindName(own))
+		ErrKind, scope, dumpfile.KindName(!own), dumpfile.KindName(own))
 }
 
 // checkSafePoint fails if GC has passed the timestamp of the finished dump.
@@ -274,7 +276,7 @@ func (d *dumper) checkSafePoint(ctx context.Context) error {
 	if d.opts.Raw {
 		return nil
 	}
-	return d.retry(ctx, func() error { return checkSafePoint(ctx, d.db, "dump", d.report.Header.Timestamp) })
+	return d.retry(ctx, func() error { return rangeread.CheckSafePoint(ctx, d.db, "dump", d.report.Header.Timestamp) })
 }
 
 // plan queues the regions in key order, and starts their readers. A reader that fails calls fail before it closes its
@@ -352,12 +354,12 @@ func (d *dumper) await(ctx context.Context, o *outage, err error) error {
 func (d *dumper) failure(ctx context.Context) error {
 	select {
 	case <-d.barrierLost:
-		if err := accessOf(d.db).CheckCall(ctx, "dump"); errors.Is(err, app.ErrClosed) {
+		if err := rangeread.AccessOf(d.db).CheckCall(ctx, "dump"); errors.Is(err, app.ErrClosed) {
 			return err // closing a client ends its barrier
 		}
 		return ErrBarrierLost
 	default:
-		return contextError(ctx, "dump")
+		return rangeread.ContextError(ctx, "dump")
 	}
 }
 
@@ -370,11 +372,11 @@ func (d *dumper) writeRegion(ctx context.Context, pages <-chan page) error {
 			return err
 		}
 		for i := range p.pairs {
-			d.sum.add(&p.pairs[i])
-			d.report.Bytes += int64(p.pairs[i].size())
-			d.hasOwnKind = d.hasOwnKind || !d.opts.Raw || inKeyspace(d.db) || !isVersionKey(p.pairs[i].key)
+			d.sum.Add(&p.pairs[i])
+			d.report.Bytes += int64(p.pairs[i].Size())
+			d.hasOwnKind = d.hasOwnKind || !d.opts.Raw || rangeread.InKeyspace(d.db) || !rangeread.IsVersionKey(p.pairs[i].Key)
 		}
-		d.report.Keys, d.report.Omitted = d.sum.count, append(d.report.Omitted, p.omitted...)
+		d.report.Keys, d.report.Omitted = d.sum.Count, append(d.report.Omitted, p.omitted...)
 		d.progress()
 	}
 	if err := d.failure(ctx); err != nil {
@@ -399,11 +401,11 @@ func (d *dumper) write(output []byte) error {
 }
 
 func (d *dumper) readRegion(ctx context.Context, r app.KeyRange, pages chan<- page) error {
-	for pager := newPager(d.scan, r); ; {
-		var pairs []pair
+	for pager := rangeread.NewPager(d.scan, r); ; {
+		var pairs []dumpfile.Pair
 		var size int
 		err := d.retry(ctx, func() (err error) {
-			pairs, size, err = pager.next(ctx)
+			pairs, size, err = pager.Next(ctx)
 			return err
 		})
 		if err != nil || len(pairs) == 0 {
@@ -422,25 +424,25 @@ func (d *dumper) readRegion(ctx context.Context, r app.KeyRange, pages chan<- pa
 }
 
 // encode returns the page for pairs whose keys and values have the given size.
-func (d *dumper) encode(ctx context.Context, pairs []pair, size int) (page, error) {
+func (d *dumper) encode(ctx context.Context, pairs []dumpfile.Pair, size int) (page, error) {
 	var omitted []Omission
-	pairs = slices.DeleteFunc(pairs, func(p pair) bool {
-		if p.fitsDump() {
+	pairs = slices.DeleteFunc(pairs, func(p dumpfile.Pair) bool {
+		if p.FitsDump() {
 			return false
 		}
-		reason := fmt.Sprintf("too large: the key has %d bytes, and the value %d", len(p.key), len(p.value))
-		omitted, size = append(omitted, Omission{Key: bytes.Clone(p.key), Reason: reason}), size-p.size()
+		reason := fmt.Sprintf("too large: the key has %d bytes, and the value %d", len(p.Key), len(p.Value))
+		omitted, size = append(omitted, Omission{Key: bytes.Clone(p.Key), Reason: reason}), size-p.Size()
 		return true
 	})
 	if d.opts.TTLs && len(pairs) > 0 {
-		if err := readExpiry(ctx, accessOf(d.db).ForeignRaw(), &d.clock, pairs, d.retry); err != nil {
+		if err := readExpiry(ctx, rangeread.AccessOf(d.db).ForeignRaw(), &d.clock, pairs, d.retry); err != nil {
 			return page{}, err
 		}
-		pairs = slices.DeleteFunc(pairs, func(p pair) bool { return p.expires == gone })
+		pairs = slices.DeleteFunc(pairs, func(p dumpfile.Pair) bool { return p.Expires == dumpfile.Gone })
 	}
 	text := make([]byte, 0, size+len(pairs)*len(`{"key":"","value":""} `))
 	for i := range pairs {
-		text = appendRow(text, &pairs[i])
+		text = dumpfile.AppendRow(text, &pairs[i])
 	}
 	return page{pairs: pairs, output: d.compress(text), omitted: omitted}, nil
 }

@@ -15,6 +15,8 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/internal/rangeread"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -171,15 +173,15 @@ func TestDumpFailsIfACollectorIgnoresItsBarrier(t *testing.T) {
 			w.Do((*sim.World).Compact)
 		}), WriteOptions{Parallel: 1})
 		require.ErrorIs(w, err, app.ErrTooOld)
-		require.NotContains(w, text.String(), trailerMember)
+		require.NotContains(w, text.String(), dumpfile.TrailerMember)
 	})
 }
 
 func TestSlowWriterLimitsTheReadAhead(t *testing.T) {
 	simulate(t, sim.Config{RawKeys: true}, 1, func(w *simtest.World, db *app.Client) {
-		pairs := numbered(firstPageKeys + 2*readAheadPages)
+		pairs := numbered(rangeread.FirstPageKeys + 2*readAheadPages)
 		for k := range pairs {
-			pairs[k] = strings.Repeat("v", pageBytes/2)
+			pairs[k] = strings.Repeat("v", rangeread.PageBytes/2)
 		}
 		store(w, db, true, pairs)
 		scans := 0

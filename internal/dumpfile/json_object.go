@@ -1,4 +1,4 @@
-package dump
+package dumpfile
 
 import (
 	"bufio"
@@ -28,9 +28,9 @@ const (
 	pieceSize = 1 << 20
 )
 
-// object holds the members of a JSON object. The members for which holdsBytes is true are decoded, and the others have
+// Object holds the members of a JSON object. The members for which holdsBytes is true are decoded, and the others have
 // their text.
-type object map[string][]byte
+type Object map[string][]byte
 
 // holdsBytes reports whether a member is one of those that jsonbytes.AppendMember writes.
 func holdsBytes(name string) bool {
@@ -57,16 +57,16 @@ type objectReader struct {
 	readErr error
 }
 
-// parseObject reads a line that is already in memory.
-func parseObject(line []byte) (object, error) {
+// ParseObject reads a line that is already in memory.
+func ParseObject(line []byte) (Object, error) {
 	r := objectReader{text: bufio.NewReader(bytes.NewReader(line)), maxPair: len(line)}
 	return r.read()
 }
 
 // read reads an object, and stops before the end of its line.
-func (r *objectReader) read() (object, error) {
+func (r *objectReader) read() (Object, error) {
 	o, err := r.readMembers()
-	if err == nil && !isLineEnd(r.skipSpace()) {
+	if err == nil && !IsLineEnd(r.skipSpace()) {
 		err = errors.New("text follows the JSON object; each object needs a line of its own")
 	}
 	if r.otherBytes > maxOtherBytes {
@@ -75,11 +75,11 @@ func (r *objectReader) read() (object, error) {
 	return o, err
 }
 
-func (r *objectReader) readMembers() (object, error) {
+func (r *objectReader) readMembers() (Object, error) {
 	if !r.accept('{') {
 		return nil, errNoObject
 	}
-	o := object{}
+	o := Object{}
 	for !r.accept('}') {
 		if len(o) > 0 && !r.accept(',') || !r.accept('"') {
 			return nil, errNoObject
@@ -104,7 +104,7 @@ func (r *objectReader) readMembers() (object, error) {
 	return o, nil
 }
 
-func isLineEnd(c byte) bool { return c == '\n' || c == '\r' }
+func IsLineEnd(c byte) bool { return c == '\n' || c == '\r' }
 
 // peek returns the next byte. At the end of the text, and past maxOtherBytes, it returns LF.
 func (r *objectReader) peek() byte {
@@ -150,7 +150,7 @@ func (r *objectReader) accept(c byte) bool {
 
 // readBytes decodes the value of a member for which holdsBytes is true.
 func (r *objectReader) readBytes(name string) ([]byte, error) {
-	if c := r.skipSpace(); isLineEnd(c) {
+	if c := r.skipSpace(); IsLineEnd(c) {
 		return nil, errNoObject
 	} else if !r.accept('"') {
 		return nil, fmt.Errorf("%q is not a string", name)
@@ -160,14 +160,14 @@ func (r *objectReader) readBytes(name string) ([]byte, error) {
 	if subject != "key" && subject != "value" {
 		used, limit = &r.otherBytes, maxOtherBytes // read reports this limit
 	}
-	isKeyLimit := subject == "key" && *used+maxKeySize+sizeSlack < limit
+	isKeyLimit := subject == "key" && *used+MaxKeySize+sizeSlack < limit
 	if isKeyLimit {
-		limit = *used + maxKeySize + sizeSlack
+		limit = *used + MaxKeySize + sizeSlack
 	}
 	b, err := r.readString(used, limit, isHex)
 	switch {
 	case errors.Is(err, errLongString) && isKeyLimit:
-		return nil, fmt.Errorf("%w: the key has more than %d bytes", app.ErrTooLarge, maxKeySize)
+		return nil, fmt.Errorf("%w: the key has more than %d bytes", app.ErrTooLarge, MaxKeySize)
 	case errors.Is(err, errLongString):
 		return nil, fmt.Errorf("%w: the line is longer than a key with its value may be, limit %d",
 			app.ErrTooLarge, r.maxPair)
@@ -215,7 +215,7 @@ func (r *objectReader) readString(used *int, limit int, isHex bool) ([]byte, err
 		case len(text) < need:
 			return nil, errNoObject
 		case len(piece) >= pieceSize:
-			pieces, piece = append(pieces, piece), make([]byte, 0, pieceSize+blockSize)
+			pieces, piece = append(pieces, piece), make([]byte, 0, pieceSize+BlockSize)
 		}
 		need = len(rest) + 1
 	}
@@ -233,7 +233,7 @@ func stringError(text []byte) error {
 func (r *objectReader) readOther() ([]byte, error) {
 	var text []byte
 	depth, inString, escaped := 0, false, false
-	for c := r.skipSpace(); !isLineEnd(c); c = r.peek() {
+	for c := r.skipSpace(); !IsLineEnd(c); c = r.peek() {
 		switch {
 		case escaped:
 			escaped = false
@@ -261,13 +261,13 @@ func (r *objectReader) readOther() ([]byte, error) {
 
 // skipLine drops the rest of a line that has an error.
 func (r *objectReader) skipLine() {
-	for !isLineEnd(r.peek()) {
+	for !IsLineEnd(r.peek()) {
 		r.advance()
 	}
 }
 
 // bytes returns the member name or name_hex, of which exactly one must exist.
-func (o object) bytes(name string) ([]byte, error) {
+func (o Object) bytes(name string) ([]byte, error) {
 	switch text, decoded := o[name], o[name+"_hex"]; {
 	case text == nil && decoded == nil:
 		return nil, fmt.Errorf(`no %s: "%[1]s" or "%[1]s_hex" is missing`, name)

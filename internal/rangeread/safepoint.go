@@ -1,4 +1,4 @@
-package dump
+package rangeread
 
 import (
 	"context"
@@ -11,10 +11,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// checkSafePoint fails with [app.ErrTooOld] if GC has passed ts. It asks PD, whatever the client has cached. Stores
+// CheckSafePoint fails with [app.ErrTooOld] if GC has passed ts. It asks PD, whatever the client has cached. Stores
 // drop versions only after PD has the safe point, so success shows that all earlier reads at ts were complete.
-func checkSafePoint(ctx context.Context, db *app.Client, op string, ts ports.Timestamp) error {
-	access := accessOf(db)
+func CheckSafePoint(ctx context.Context, db *app.Client, op string, ts ports.Timestamp) error {
+	access := AccessOf(db)
 	if err := access.CheckCall(ctx, op); err != nil {
 		return err
 	}

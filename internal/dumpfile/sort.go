@@ -1,4 +1,4 @@
-package dump
+package dumpfile
 
 import (
 	"bufio"
@@ -13,15 +13,15 @@ import (
 	"slices"
 )
 
-// defaultRunSize is the memory for pairs that wait to be sorted.
-const defaultRunSize = 32 << 20
+// DefaultRunSize is the memory for pairs that wait to be sorted.
+const DefaultRunSize = 32 << 20
 
-// sorter sorts pairs by key with an external merge sort. Of pairs with equal keys it keeps the one on the last line.
-type sorter struct {
-	// dir is the directory of the temporary file, and runSize the memory at which the buffer is written to that file.
-	dir     string
-	runSize int
-	buffer  pairBuffer
+// Sorter sorts pairs by key with an external merge sort. Of pairs with equal keys it keeps the one on the last line.
+type Sorter struct {
+	// Dir is the directory of the temporary file, and RunSize the memory at which the buffer is written to that file.
+	Dir     string
+	RunSize int
+	buffer  Buffer
 	// file holds the sorted runs, of which run i ends at the offset ends[i]. It is nil until the first run is written.
 	file *os.File
 	ends []int64
@@ -29,8 +29,8 @@ type sorter struct {
 	unlinked bool
 }
 
-func (s *sorter) add(p pair) error {
-	if s.buffer.add(p); s.buffer.size < s.runSize {
+func (s *Sorter) Add(p Pair) error {
+	if s.buffer.Add(p); s.buffer.Size < s.RunSize {
 		return nil
 	}
 	return temporaryFileError(s.writeRun())
@@ -44,51 +44,51 @@ func temporaryFileError(err error) error {
 }
 
 // comparePairs orders pairs by key, and those with equal keys by descending line.
-func comparePairs(a, b pair) int {
-	return cmp.Or(bytes.Compare(a.key, b.key), cmp.Compare(b.line, a.line))
+func comparePairs(a, b Pair) int {
+	return cmp.Or(bytes.Compare(a.Key, b.Key), cmp.Compare(b.Line, a.Line))
 }
 
 // recordHeaderLen is the size of the fields that precede a key and its value in a run: their lengths, the time of
 // expiry and the line.
 const recordHeaderLen = 4 + 4 + 8 + 8
 
-func (s *sorter) writeRun() (err error) {
+func (s *Sorter) writeRun() (err error) {
 	if s.file == nil {
-		if s.file, err = os.CreateTemp(s.dir, "tikvx-load-"); err != nil {
+		if s.file, err = os.CreateTemp(s.Dir, "tikvx-load-"); err != nil {
 			return err
 		}
 		s.unlinked = os.Remove(s.file.Name()) == nil // Windows cannot remove an open file
 	}
-	slices.SortFunc(s.buffer.pairs, comparePairs)
-	w := bufio.NewWriterSize(s.file, blockSize)
-	for _, p := range s.buffer.pairs {
-		b := binary.BigEndian.AppendUint32(w.AvailableBuffer(), uint32(len(p.key)))
-		b = binary.BigEndian.AppendUint32(b, uint32(len(p.value)))
-		b = binary.BigEndian.AppendUint64(b, uint64(p.expires))
-		b = binary.BigEndian.AppendUint64(b, uint64(p.line))
-		_, _ = w.Write(append(b, p.key...)) // Flush returns the error
-		_, _ = w.Write(p.value)
+	slices.SortFunc(s.buffer.Pairs, comparePairs)
+	w := bufio.NewWriterSize(s.file, BlockSize)
+	for _, p := range s.buffer.Pairs {
+		b := binary.BigEndian.AppendUint32(w.AvailableBuffer(), uint32(len(p.Key)))
+		b = binary.BigEndian.AppendUint32(b, uint32(len(p.Value)))
+		b = binary.BigEndian.AppendUint64(b, uint64(p.Expires))
+		b = binary.BigEndian.AppendUint64(b, uint64(p.Line))
+		_, _ = w.Write(append(b, p.Key...)) // Flush returns the error
+		_, _ = w.Write(p.Value)
 	}
 	if err := w.Flush(); err != nil {
 		return err
 	}
 	end, err := s.file.Seek(0, io.SeekCurrent)
-	clear(s.buffer.pairs)
-	s.ends, s.buffer = append(s.ends, end), pairBuffer{pairs: s.buffer.pairs[:0]}
+	clear(s.buffer.Pairs)
+	s.ends, s.buffer = append(s.ends, end), Buffer{Pairs: s.buffer.Pairs[:0]}
 	return err
 }
 
-// sorted returns the pairs in key order. It may be called more than once, after the last add.
-func (s *sorter) sorted() (*merger, error) {
-	slices.SortFunc(s.buffer.pairs, comparePairs)
-	runs := []run{&memoryRun{rest: s.buffer.pairs}}
+// Sorted returns the pairs in key order. It may be called more than once, after the last add.
+func (s *Sorter) Sorted() (*Merger, error) {
+	slices.SortFunc(s.buffer.Pairs, comparePairs)
+	runs := []run{&memoryRun{rest: s.buffer.Pairs}}
 	start := int64(0)
 	for _, end := range s.ends {
-		size := min(max(s.runSize/len(s.ends), 1<<10), blockSize) // the readers share the memory of one run
+		size := min(max(s.RunSize/len(s.ends), 1<<10), BlockSize) // the readers share the memory of one run
 		runs = append(runs, &fileRun{r: bufio.NewReaderSize(io.NewSectionReader(s.file, start, end-start), size)})
 		start = end
 	}
-	m := &merger{}
+	m := &Merger{}
 	for _, r := range runs {
 		switch p, err := r.nextKey(); {
 		case err == nil:
@@ -100,8 +100,8 @@ func (s *sorter) sorted() (*merger, error) {
 	return m, nil
 }
 
-// close removes the temporary file.
-func (s *sorter) close() {
+// Close removes the temporary file.
+func (s *Sorter) Close() {
 	if s.file == nil {
 		return
 	}
@@ -114,26 +114,26 @@ func (s *sorter) close() {
 // run is a sorted sequence of pairs. A merge holds one key of each run, but only one value in all.
 type run interface {
 	// nextKey advances to the next pair, and returns it without its value. It returns io.EOF after the last one.
-	nextKey() (pair, error)
+	nextKey() (Pair, error)
 	// value returns the value of the current pair, for which it may use the memory of buffer. It is called at most once.
 	value(buffer *[]byte) ([]byte, error)
 }
 
 // memoryRun is the run that was not written to the temporary file.
 type memoryRun struct {
-	current pair
-	rest    []pair
+	current Pair
+	rest    []Pair
 }
 
-func (r *memoryRun) nextKey() (pair, error) {
+func (r *memoryRun) nextKey() (Pair, error) {
 	if len(r.rest) == 0 {
-		return pair{}, io.EOF
+		return Pair{}, io.EOF
 	}
 	r.current, r.rest = r.rest[0], r.rest[1:]
 	return r.current, nil
 }
 
-func (r *memoryRun) value(*[]byte) ([]byte, error) { return r.current.value, nil }
+func (r *memoryRun) value(*[]byte) ([]byte, error) { return r.current.Value, nil }
 
 // fileRun is a run in the temporary file.
 type fileRun struct {
@@ -144,19 +144,19 @@ type fileRun struct {
 	unread int
 }
 
-func (r *fileRun) nextKey() (pair, error) {
+func (r *fileRun) nextKey() (Pair, error) {
 	if _, err := r.r.Discard(r.unread); err != nil {
-		return pair{}, recordError(err)
+		return Pair{}, recordError(err)
 	}
 	if _, err := io.ReadFull(r.r, r.header[:]); errors.Is(err, io.EOF) {
-		return pair{}, io.EOF
+		return Pair{}, io.EOF
 	} else if err != nil {
-		return pair{}, recordError(err)
+		return Pair{}, recordError(err)
 	}
 	r.unread = int(binary.BigEndian.Uint32(r.header[4:]))
 	err := r.read(&r.key, int(binary.BigEndian.Uint32(r.header[:])))
-	return pair{
-		key: r.key, expires: int64(binary.BigEndian.Uint64(r.header[8:])), line: int(binary.BigEndian.Uint64(r.header[16:])),
+	return Pair{
+		Key: r.key, Expires: int64(binary.BigEndian.Uint64(r.header[8:])), Line: int(binary.BigEndian.Uint64(r.header[16:])),
 	}, err
 }
 
@@ -181,33 +181,33 @@ func recordError(err error) error {
 	return temporaryFileError(err)
 }
 
-// merger merges runs, and returns the first pair of each key.
-type merger struct {
+// Merger merges runs, and returns the first pair of each key.
+type Merger struct {
 	cursors cursorHeap
 	// last has the key and the line of the previous pair, if started is set. buffer is the memory for its value.
-	last    pair
+	last    Pair
 	started bool
 	buffer  []byte
-	// duplicates is the number of pairs that were dropped so far. The first of them is in ignoredLine, and the pair that
-	// was returned in its place in winningLine.
-	duplicates               int64
-	ignoredLine, winningLine int
+	// Duplicates is the number of pairs that were dropped so far. The first of them is in IgnoredLine, and the pair that
+	// was returned in its place in WinningLine.
+	Duplicates               int64
+	IgnoredLine, WinningLine int
 }
 
-func (m *merger) next() (pair, error) {
+func (m *Merger) Next() (Pair, error) {
 	for isReturned := m.started; len(m.cursors) > 0; isReturned = false {
 		c := m.cursors[0]
-		if !m.started || !bytes.Equal(c.pair.key, m.last.key) {
+		if !m.started || !bytes.Equal(c.pair.Key, m.last.Key) {
 			m.started = true
-			m.last.set(pair{key: c.pair.key, line: c.pair.line})
+			m.last.Set(Pair{Key: c.pair.Key, Line: c.pair.Line})
 			var err error
-			c.pair.value, err = c.run.value(&m.buffer)
+			c.pair.Value, err = c.run.value(&m.buffer)
 			return c.pair, err
 		}
 		if !isReturned {
-			m.duplicates++
-			if m.duplicates == 1 || c.pair.line < m.ignoredLine {
-				m.ignoredLine, m.winningLine = c.pair.line, m.last.line
+			m.Duplicates++
+			if m.Duplicates == 1 || c.pair.Line < m.IgnoredLine {
+				m.IgnoredLine, m.WinningLine = c.pair.Line, m.last.Line
 			}
 		}
 		var err error
@@ -217,16 +217,16 @@ func (m *merger) next() (pair, error) {
 		case errors.Is(err, io.EOF):
 			heap.Pop(&m.cursors)
 		default:
-			return pair{}, err
+			return Pair{}, err
 		}
 	}
-	return pair{}, io.EOF
+	return Pair{}, io.EOF
 }
 
 // cursor is a run with its current pair.
 type cursor struct {
 	run  run
-	pair pair
+	pair Pair
 }
 
 // cursorHeap is a min-heap of cursors.

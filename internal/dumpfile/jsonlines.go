@@ -1,4 +1,4 @@
-package dump
+package dumpfile
 
 import (
 	"bufio"
@@ -14,27 +14,27 @@ type jsonSource struct {
 	text *bufio.Reader
 	// line is the number of the line of the next byte.
 	line    int
-	rows    rowParser
+	rows    RowParser
 	maxPair int
 	// header is nil unless the input is a dump. sum is also nil if the dump was edited.
 	header *Header
-	sum    *checksum
+	sum    *Checksum
 	// last is the previous key of a dump.
 	last []byte
 	// ended is set once the last line of a dump is read.
 	ended bool
 }
 
-// openJSON returns a source of pairs that have at most maxPair bytes. header is the first line of file, or nil. The
+// OpenJSON returns a source of pairs that have at most maxPair bytes. header is the first line of file, or nil. The
 // rows of an edited dump may be any rows.
-func openJSON(file io.Reader, header *Header, edited bool, maxPair int) (source, error) {
-	s := &jsonSource{text: bufio.NewReaderSize(textfile.NewReader(file), blockSize), line: 1, maxPair: maxPair}
+func OpenJSON(file io.Reader, header *Header, edited bool, maxPair int) (Source, error) {
+	s := &jsonSource{text: bufio.NewReaderSize(textfile.NewReader(file), BlockSize), line: 1, maxPair: maxPair}
 	if header == nil {
 		return s, nil
 	}
 	s.header = header
 	if !edited {
-		s.sum = newChecksum()
+		s.sum = NewChecksum()
 	}
 	if err := s.skipBlank(); err != nil {
 		return nil, err
@@ -46,7 +46,7 @@ func openJSON(file io.Reader, header *Header, edited bool, maxPair int) (source,
 // skipBlank drops white space, line endings, and the BOM of an appended file. It returns io.EOF if nothing follows.
 func (s *jsonSource) skipBlank() error {
 	first := s.line
-	for n, afterCR := 0, false; n <= maxBlankBytes; n++ {
+	for n, afterCR := 0, false; n <= MaxBlankBytes; n++ {
 		next, err := s.text.Peek(1)
 		if err != nil {
 			return err
@@ -56,22 +56,22 @@ func (s *jsonSource) skipBlank() error {
 		case c == '\r', c == '\n' && !afterCR:
 			s.line++
 		case c == '\n', c == ' ', c == '\t':
-		case c == bom[0]:
-			if next, _ = s.text.Peek(len(bom)); string(next) != bom {
+		case c == BOM[0]:
+			if next, _ = s.text.Peek(len(BOM)); string(next) != BOM {
 				return nil
 			}
-			size = len(bom)
+			size = len(BOM)
 		default:
 			return nil
 		}
 		_, _ = s.text.Discard(size) // the bytes are buffered
 		afterCR = c == '\r'
 	}
-	return blankError(first)
+	return BlankError(first)
 }
 
 // readObject reads the line that begins at the next byte.
-func (s *jsonSource) readObject() (object, error) {
+func (s *jsonSource) readObject() (Object, error) {
 	line, r := s.line, objectReader{text: s.text, maxPair: s.maxPair}
 	o, err := r.read()
 	if errors.Is(err, errNoObject) && s.header != nil {
@@ -86,72 +86,72 @@ func (s *jsonSource) readObject() (object, error) {
 	case r.readErr != nil:
 		return nil, r.readErr
 	case err != nil:
-		return nil, &FormatError{Line: line, Err: err}
+		return nil, &LineError{Line: line, Err: err}
 	}
 	return o, nil
 }
 
 // readFast reads a row of the usual form, if its whole line is buffered.
-func (s *jsonSource) readFast() (pair, bool) {
+func (s *jsonSource) readFast() (Pair, bool) {
 	text, _ := s.text.Peek(s.text.Buffered())
-	p, rest, ok := s.rows.parse(text)
-	if !ok || len(rest) == 0 || !isLineEnd(rest[0]) {
-		return pair{}, false
+	p, rest, ok := s.rows.Parse(text)
+	if !ok || len(rest) == 0 || !IsLineEnd(rest[0]) {
+		return Pair{}, false
 	}
 	_, _ = s.text.Discard(len(text) - len(rest)) // the bytes are buffered
 	return p, true
 }
 
-func (s *jsonSource) next() (pair, error) {
+func (s *jsonSource) Next() (Pair, error) {
 	switch err := s.skipBlank(); {
 	case errors.Is(err, io.EOF) && s.header != nil && !s.ended:
-		return pair{}, &FormatError{Err: ErrIncomplete}
+		return Pair{}, &LineError{Err: ErrIncomplete}
 	case err != nil:
-		return pair{}, err
+		return Pair{}, err
 	}
 	p, ok := s.readFast()
 	if !ok {
 		var err error
 		if p, err = s.readOther(); err != nil {
-			return pair{}, err
+			return Pair{}, err
 		}
 	}
-	p.line = s.line
+	p.Line = s.line
 	if s.sum == nil {
 		return p, nil
 	}
 	switch {
-	case s.sum.count > 0 && bytes.Compare(p.key, s.last) <= 0:
-		return pair{}, formatError(p.line, "%w: the keys are not in ascending order", ErrChecksum)
-	case !s.header.Range.Contains(p.key):
-		return pair{}, formatError(p.line, "%w: the key is outside its range", ErrChecksum)
+	case s.sum.Count > 0 && bytes.Compare(p.Key, s.last) <= 0:
+		return Pair{}, lineError(p.Line, "%w: the keys are not in ascending order", ErrChecksum)
+	case !s.header.Range.Contains(p.Key):
+		return Pair{}, lineError(p.Line, "%w: the key is outside its range", ErrChecksum)
 	}
-	s.last = append(s.last[:0], p.key...)
-	s.sum.add(&p)
+	s.last = append(s.last[:0], p.Key...)
+	s.sum.Add(&p)
 	return p, nil
 }
 
 // readOther reads a line that the fast path has declined. It returns io.EOF for a valid last line.
-func (s *jsonSource) readOther() (p pair, _ error) {
+func (s *jsonSource) readOther() (p Pair, _ error) {
 	o, err := s.readObject()
 	switch {
 	case err != nil:
-		return pair{}, err
-	case o[headerMember] != nil:
+		return Pair{}, err
+	case o[HeaderMember] != nil:
 		err = errors.New("a dump begins within the input; load each dump by itself")
-	case o[trailerMember] != nil && s.header == nil:
+	case o[TrailerMember] != nil && s.header == nil:
 		err = errors.New("the last line of a dump whose first line is missing")
-	case o[trailerMember] != nil && s.sum == nil:
-		return pair{}, s.checkEnd()
-	case o[trailerMember] != nil:
+	case o[TrailerMember] != nil && s.sum == nil:
+		return Pair{}, s.checkEnd()
+	case o[TrailerMember] != nil:
 		if err = checkTrailer(o, s.sum); err == nil {
-			return pair{}, s.checkEnd()
+			return Pair{}, s.checkEnd()
 		}
 	default:
-		p, err = o.pair()
+		p, err = o.Pair()
 	}
 	if err != nil {
-		return pair{}, &FormatError{Line: s.line, Err: err}
+		return Pair{}, &LineError{Line: s.line, Err: err}
 	}
 	return p, nil
 }
@@ -160,8 +160,19 @@ func (s *jsonSource) readOther() (p pair, _ error) {
 func (s *jsonSource) checkEnd() error {
 	err := s.skipBlank()
 	if err == nil {
-		return formatError(s.line, "text follows the last line of the dump; load each dump by itself")
+		return lineError(s.line, "text follows the last line of the dump; load each dump by itself")
 	}
 	s.ended = errors.Is(err, io.EOF)
 	return err
 }
+
+// MaxBlankBytes limits consecutive empty lines and rows. A spreadsheet may write a million rows of separators.
+const MaxBlankBytes = 64 << 20
+
+// BlankError returns the error for more than MaxBlankBytes of empty lines, which begin in the given line.
+func BlankError(line int) error {
+	return lineError(line, "more than %d bytes of empty lines follow", MaxBlankBytes)
+}
+
+// BOM is the byte-order mark, which a file that was appended to another has at the start of a line.
+const BOM = "\ufeff"

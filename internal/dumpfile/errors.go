@@ -1,0 +1,35 @@
+package dumpfile
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+)
+
+// Package dump exports and documents these errors.
+var (
+	ErrIncomplete = errors.New("the dump is incomplete: its last line is missing")
+	ErrChecksum   = errors.New("the dump is damaged or was edited")
+)
+
+// LineError is a defect of the input in a line, or in the whole input if Line is 0.
+type LineError struct {
+	Line int
+	Err  error
+}
+
+// Error implements error.
+func (e *LineError) Error() string {
+	if e.Line == 0 {
+		return e.Err.Error()
+	}
+	return "line " + strconv.Itoa(e.Line) + ": " + e.Err.Error()
+}
+
+// Unwrap returns Err.
+func (e *LineError) Unwrap() error { return e.Err }
+
+// lineError returns a LineError whose cause is formatted as by fmt.Errorf.
+func lineError(line int, format string, args ...any) error {
+	return &LineError{Line: line, Err: fmt.Errorf(format, args...)}
+}
