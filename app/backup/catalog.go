@@ -1,0 +1,232 @@
+package backup
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tikvx/tikvx/ports"
+)
+
+// The functions of this file decide from names alone which moments are restorable, and which files may be deleted.
+
+type kind uint8
+
+const (
+	baseKind kind = iota
+	segmentKind
+	markerKind
+)
+
+// entry is the name of a base, a segment or a mismatch marker. Only a segment's after is less than its through.
+type entry struct {
+	kind           kind
+	after, through ports.Timestamp
+}
+
+func baseAt(ts ports.Timestamp) entry   { return entry{baseKind, ts, ts} }
+func markerAt(ts ports.Timestamp) entry { return entry{markerKind, ts, ts} }
+
+func (e entry) name() string {
+	switch e.kind {
+	case baseKind:
+		return fmt.Sprintf("base-%020d.jsonl.gz", uint64(e.through))
+	case segmentKind:
+		return fmt.Sprintf("changes-%020d-%020d.jsonl.gz", uint64(e.after), uint64(e.through))
+	default:
+		return fmt.Sprintf("mismatch-%020d", uint64(e.through))
+	}
+}
+
+// parseName is the inverse of entry.name.
+func parseName(name string) (e entry, ok bool) {
+	parts := strings.Split(strings.TrimSuffix(name, ".jsonl.gz"), "-")
+	if len(parts) < 2 {
+		return e, false
+	}
+	after, _ := strconv.ParseUint(parts[1], 10, 64) // after an error the names differ
+	through, _ := strconv.ParseUint(parts[len(parts)-1], 10, 64)
+	e = entry{after: ports.Timestamp(after), through: ports.Timestamp(through)}
+	for _, e.kind = range []kind{baseKind, segmentKind, markerKind} {
+		if e.name() == name {
+			return e, 0 < after && after <= through && (after < through) == (e.kind == segmentKind)
+		}
+	}
+	return e, false
+}
+
+// catalog lists the files of a folder, each kind in ascending order.
+type catalog struct{ bases, segments, markers []entry }
+
+func newCatalog(entries []entry) (c catalog) {
+	slices.SortFunc(entries, func(a, b entry) int {
+		return cmp.Or(cmp.Compare(a.after, b.after), cmp.Compare(a.through, b.through))
+	})
+	for _, e := range entries {
+		list := [...]*[]entry{baseKind: &c.bases, segmentKind: &c.segments, markerKind: &c.markers}[e.kind]
+		*list = append(*list, e)
+	}
+	return c
+}
+
+// without returns the catalog that lacks some bases and segments.
+func (c catalog) without(entries ...entry) catalog {
+	drop := map[entry]bool{}
+	for _, e := range entries {
+		drop[e] = true
+	}
+	isDropped := func(e entry) bool { return drop[e] }
+	c.bases = slices.DeleteFunc(slices.Clone(c.bases), isDropped)
+	c.segments = slices.DeleteFunc(slices.Clone(c.segments), isDropped)
+	return c
+}
+
+// newest returns the file whose name has the greatest timestamp. It prefers a segment, and is zero if there is none.
+func (c catalog) newest() (newest entry) {
+	for _, e := range slices.Concat(c.bases, c.segments) {
+		if e.through >= newest.through {
+			newest = e
+		}
+	}
+	return newest
+}
+
+// link says how a timestamp is reached: from which base, and through which file last.
+type link struct {
+	base ports.Timestamp
+	last entry
+}
+
+// links returns the timestamps at which a chain of files ends, each with its newest base.
+func (c catalog) links() map[ports.Timestamp]link {
+	links := map[ports.Timestamp]link{}
+	for _, b := range c.bases {
+		links[b.through] = link{b.through, b}
+	}
+	for _, s := range c.segments {
+		if base := links[s.after].base; base > links[s.through].base {
+			links[s.through] = link{base, s}
+		}
+	}
+	return links
+}
+
+// chain returns the files that restore a moment: a base, and then its segments. It is empty if there are none.
+func (c catalog) chain(at ports.Timestamp) (files []entry) {
+	links := c.links()
+	end := links[at]
+	for _, s := range c.segments {
+		if base := links[s.after].base; s.after < at && at < s.through && base > end.base {
+			end = link{base, s}
+		}
+	}
+	if end.base == 0 {
+		return nil
+	}
+	for files = append(files, end.last); end.last.kind != baseKind; files = append(files, end.last) {
+		end = links[end.last.after]
+	}
+	slices.Reverse(files)
+	return files
+}
+
+// isMismatched reports whether a marker puts the changes after a base, up to a moment, in doubt. A marker covers the
+// changes since the base that precedes it.
+func (c catalog) isMismatched(base, at ports.Timestamp) bool {
+	return at > base && slices.ContainsFunc(c.markers, func(m entry) bool {
+		return m.through > base && !slices.ContainsFunc(c.bases, func(b entry) bool {
+			return at <= b.through && b.through < m.through
+		})
+	})
+}
+
+// intervals returns the restorable moments.
+func (c catalog) intervals() (merged []Interval) {
+	var pieces []Interval
+	links := c.links()
+	for ts, l := range links {
+		pieces = append(pieces, Interval{ts, ts, c.isMismatched(l.base, ts)})
+	}
+	for _, s := range c.segments {
+		if base := links[s.after].base; base != 0 && s.after+1 < s.through {
+			pieces = append(pieces, Interval{s.after + 1, s.through - 1, c.isMismatched(base, s.through-1)})
+		}
+	}
+	slices.SortFunc(pieces, func(a, b Interval) int {
+		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Through, b.Through))
+	})
+	for _, p := range pieces {
+		n := len(merged) - 1
+		switch {
+		case n < 0 || p.From-1 > merged[n].Through:
+			merged = append(merged, p)
+		case p.Through <= merged[n].Through:
+		case p.Mismatch == merged[n].Mismatch:
+			merged[n].Through = p.Through
+		default:
+			p.From = merged[n].Through + 1
+			merged = append(merged, p)
+		}
+	}
+	return merged
+}
+
+// hasGap reports whether a moment between two intervals cannot be restored.
+func hasGap(intervals []Interval) bool {
+	for i := 1; i < len(intervals); i++ {
+		if intervals[i].From-1 > intervals[i-1].Through {
+			return true
+		}
+	}
+	return false
+}
+
+// missing returns the files whose absence cuts later segments off. Segments before the oldest base are the rest of an
+// interrupted deletion.
+func (c catalog) missing() (files []entry) {
+	if len(c.bases) == 0 {
+		if len(c.segments) > 0 {
+			files = append(files, baseAt(c.segments[0].after))
+		}
+		return files
+	}
+	var end ports.Timestamp
+	for _, e := range c.inOrder() {
+		if end != 0 && e.kind == segmentKind && e.after > end {
+			files = append(files, entry{segmentKind, end, e.after})
+		}
+		if end != 0 || e.kind == baseKind {
+			end = max(end, e.through)
+		}
+	}
+	return files
+}
+
+// inOrder returns the bases and segments by their first timestamp. A base precedes its segments.
+func (c catalog) inOrder() []entry {
+	all := slices.Concat(c.bases, c.segments)
+	slices.SortStableFunc(all, func(a, b entry) int { return cmp.Compare(a.after, b.after) })
+	return all
+}
+
+// oldestNeeded returns the newest base at or before the horizon. With all later files it restores every moment since
+// the horizon that any files restore. After a gap, it is the last base before the gap until the horizon has passed
+// the gap's end.
+func (c catalog) oldestNeeded(horizon ports.Timestamp) (base entry, ok bool) {
+	for _, b := range c.bases {
+		if b.through <= horizon {
+			base, ok = b, true
+		}
+	}
+	return base, ok
+}
+
+// before returns the files that are obsolete if a base stays with all later files. The bases must be gone before the
+// rest is deleted.
+func (c catalog) before(base entry) (bases, rest []entry) {
+	bases = slices.DeleteFunc(slices.Clone(c.bases), func(e entry) bool { return e.through >= base.through })
+	rest = slices.DeleteFunc(slices.Concat(c.segments, c.markers), func(e entry) bool { return e.through > base.through })
+	return bases, rest
+}

@@ -1,0 +1,40 @@
+package backup
+
+import "errors"
+
+// The errors of this package, for use with errors.Is. Errors of the cluster and of arguments are those of package app.
+var (
+	// ErrOtherSource means that the folder holds the backup of another cluster, keyspace or range.
+	ErrOtherSource = errors.New("the folder has the backup of another source")
+	// ErrInUse means that another call of [Run], in any process, writes to the folder.
+	ErrInUse = errors.New("another backup is writing to the folder")
+	// ErrNoBackup means that the folder has no backup.json. [Run] returns it only if the folder has other files.
+	ErrNoBackup = errors.New("the folder is not a backup")
+	// ErrGap means that the folder's files do not reach a moment: it lies before the oldest base, in a gap, or beyond the
+	// position.
+	ErrGap = errors.New("the backup does not have this moment")
+	// ErrMismatch means that the base after a moment contradicts the files before it, so the moment may lack changes.
+	ErrMismatch = errors.New("the backup has missed changes")
+	// ErrDamaged means that a file is cut off, altered, renamed, or belongs to another backup. Every [*FileError] matches
+	// it.
+	ErrDamaged = errors.New("a file of the backup is damaged")
+)
+
+// FileError is a defect of one file. Its text contains no keys or values.
+type FileError struct {
+	// Name is the file's name in the folder.
+	Name string
+	// Err is the cause.
+	Err error
+
+	entry entry
+}
+
+// Error implements error.
+func (e *FileError) Error() string { return e.Name + " is damaged: " + e.Err.Error() }
+
+// Is makes the error match [ErrDamaged].
+func (e *FileError) Is(target error) bool { return target == ErrDamaged }
+
+// Unwrap returns Err.
+func (e *FileError) Unwrap() error { return e.Err }

@@ -1,0 +1,274 @@
+package backup
+
+import (
+	"bufio"
+	"bytes"
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"strconv"
+	"strings"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/internal/rangeread"
+	"github.com/tikvx/tikvx/ports"
+)
+
+const (
+	// version is the version of the folder's format, and of its segments.
+	version       = 1
+	identityName  = "backup.json"
+	lockName      = "backup.lock"
+	partialSuffix = ".partial"
+	// maxHeadLine limits backup.json and first lines. Two bounds of the greatest length fit.
+	maxHeadLine = 2 << 20
+)
+
+// identity is the content of backup.json.
+type identity struct {
+	job      string
+	cluster  uint64
+	keyspace ports.KeyspaceID
+	keys     app.KeyRange
+}
+
+func (id *identity) barrierName() string { return "backup-" + id.job }
+
+func (id *identity) encode() []byte {
+	text := fmt.Appendf(nil, `{"tikvx_backup":%d,"job":"%s","cluster":"%d",`, version, id.job, id.cluster)
+	if id.keyspace != ports.NullKeyspace {
+		text = fmt.Appendf(text, `"keyspace":%d,`, uint32(id.keyspace))
+	}
+	return append(dumpfile.AppendRange(text, id.keys), "}\n"...)
+}
+
+func parseIdentity(text []byte) (id identity, _ error) {
+	var line bytes.Buffer
+	if json.Compact(&line, bytes.TrimPrefix(text, []byte(dumpfile.BOM))) != nil {
+		return id, errors.New("it is not JSON")
+	}
+	o, err := dumpfile.ParseObject(line.Bytes())
+	if err != nil {
+		return id, err
+	}
+	if err := checkVersion(o, "tikvx_backup"); err != nil {
+		return id, err
+	}
+	const jobLetters = "abcdefghijklmnopqrstuvwxyz0123456789"
+	if json.Unmarshal(o["job"], &id.job) != nil || id.job == "" || strings.Trim(id.job, jobLetters) != "" {
+		return id, errors.New(`"job" is not a string of small letters and digits`)
+	}
+	if id.cluster, err = strconv.ParseUint(strings.Trim(string(o["cluster"]), `"`), 10, 64); err != nil {
+		return id, errors.New(`"cluster" is not a string of digits`)
+	}
+	id.keyspace = ports.NullKeyspace
+	if o["keyspace"] != nil && json.Unmarshal(o["keyspace"], &id.keyspace) != nil {
+		return id, errors.New(`"keyspace" is not an ID`)
+	}
+	id.keys, err = o.Range()
+	return id, err
+}
+
+func checkVersion(o dumpfile.Object, member string) error {
+	switch v, _ := strconv.Atoi(string(o[member])); {
+	case v < 1:
+		return fmt.Errorf("%q is not a positive number", member)
+	case v > version:
+		return fmt.Errorf("it has version %d, and this release reads up to version %d", v, version)
+	}
+	return nil
+}
+
+func sameRange(a, b app.KeyRange) bool {
+	return bytes.Equal(a.Start, b.Start) && bytes.Equal(a.End, b.End)
+}
+
+// folder reads the files of a backup. It is not safe for concurrent use.
+type folder struct {
+	dir fs.FS
+	identity
+	catalog
+	// misnamed lists the names that begin like those of the format, and are invalid.
+	misnamed []string
+	// unzip and lines are reused for each file.
+	unzip gzip.Reader
+	lines *bufio.Reader
+}
+
+func openFolder(dir fs.FS) (*folder, error) {
+	list, err := fs.ReadDir(dir, ".")
+	if err != nil {
+		return nil, err
+	}
+	f := &folder{dir: dir, lines: bufio.NewReaderSize(nil, dumpfile.BlockSize)}
+	var entries []entry
+	for _, item := range list {
+		prefix, _, _ := strings.Cut(item.Name(), "-")
+		switch e, ok := parseName(item.Name()); {
+		case ok:
+			entries = append(entries, e)
+		case strings.HasSuffix(item.Name(), partialSuffix):
+		case prefix == "base" || prefix == "changes" || prefix == "mismatch":
+			f.misnamed = append(f.misnamed, item.Name())
+		}
+	}
+	f.catalog = newCatalog(entries)
+	file, err := dir.Open(identityName)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%w: it has no %s", ErrNoBackup, identityName)
+	} else if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	text, err := io.ReadAll(io.LimitReader(file, maxHeadLine))
+	if err == nil {
+		f.identity, err = parseIdentity(text)
+	}
+	if err != nil {
+		return nil, &FileError{Name: identityName, Err: err}
+	}
+	return f, nil
+}
+
+// read opens a base or a segment, checks that its first line agrees with its name and with backup.json, and passes it
+// to use. The file's defects become a [*FileError]; other errors of use are returned as they are.
+func (f *folder) read(ctx context.Context, e entry, use func(*fileReader) error) error {
+	if err := rangeread.ContextError(ctx, "backup"); err != nil {
+		return err
+	}
+	r := &fileReader{ctx: ctx, entry: e}
+	file, err := f.dir.Open(e.name())
+	if err != nil {
+		return r.defect(err)
+	}
+	defer file.Close()
+	if err := f.unzip.Reset(file); err != nil {
+		return r.defect(err)
+	}
+	f.lines.Reset(&f.unzip)
+	if err := f.readFirstLine(r); err != nil {
+		return r.defect(err)
+	}
+	return use(r)
+}
+
+func (f *folder) readFirstLine(r *fileReader) error {
+	line, err := readLine(f.lines, new([]byte), maxHeadLine)
+	if err != nil {
+		return err
+	}
+	o, err := dumpfile.ParseObject(line)
+	if err != nil {
+		return err
+	}
+	if string(o["job"]) != strconv.Quote(f.job) {
+		return errors.New("it belongs to another backup")
+	}
+	if r.entry.kind == segmentKind {
+		r.segment, err = openSegment(f.lines, line, o, r.entry, f.keys)
+		return err
+	}
+	switch h, err := dumpfile.ParseHeader(o); {
+	case err != nil:
+		return err
+	case h.Timestamp != r.entry.through:
+		return errRenamed
+	case h.Raw || !sameRange(h.Range, f.keys):
+		return errors.New("its range is not that of " + identityName)
+	default:
+		r.base, err = dumpfile.OpenJSON(io.MultiReader(bytes.NewReader(line), f.lines), h, false, dumpfile.MaxPairSize)
+		return err
+	}
+}
+
+var errRenamed = errors.New("its name does not agree with its first line")
+
+// readLine returns the next line with its newline. A long line is collected in buffer.
+func readLine(r *bufio.Reader, buffer *[]byte, limit int) ([]byte, error) {
+	for *buffer = (*buffer)[:0]; len(*buffer) <= limit; {
+		piece, err := r.ReadSlice('\n')
+		switch {
+		case err == nil && len(*buffer) == 0:
+			return piece, nil
+		case err == nil:
+			*buffer = append(*buffer, piece...)
+			return *buffer, nil
+		case !errors.Is(err, bufio.ErrBufferFull):
+			return nil, err
+		}
+		*buffer = append(*buffer, piece...)
+	}
+	return nil, errors.New("a line is too long")
+}
+
+// fileReader is the source of a base's pairs or a segment's changes. It returns io.EOF only for an intact file.
+type fileReader struct {
+	ctx   context.Context
+	entry entry
+	// One of base and segment is set.
+	base    dumpfile.Source
+	segment *segmentReader
+	// unchecked is the size of the pairs since ctx was checked.
+	unchecked int
+}
+
+// Next implements [dumpfile.Source].
+func (r *fileReader) Next() (p dumpfile.Pair, err error) {
+	if r.segment != nil {
+		p, err = r.segment.next()
+	} else {
+		p, err = r.base.Next()
+	}
+	switch {
+	case errors.Is(err, io.EOF):
+		return p, io.EOF
+	case err != nil:
+		return p, r.defect(err)
+	}
+	r.unchecked += p.Size() + dumpfile.PairOverhead
+	if r.unchecked < dumpfile.BlockSize {
+		return p, nil
+	}
+	r.unchecked = 0
+	return p, rangeread.ContextError(r.ctx, "backup")
+}
+
+// errCut replaces io.EOF within a file, which callers would take for the end of its rows.
+var errCut = errors.New("it is cut off")
+
+func (r *fileReader) defect(err error) error {
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		err = errCut
+	}
+	return &FileError{Name: r.entry.name(), Err: err, entry: r.entry}
+}
+
+// check reads the first line of a file, or all of it.
+func (f *folder) check(ctx context.Context, e entry, whole bool) error {
+	return f.read(ctx, e, func(r *fileReader) error {
+		if !whole {
+			return nil
+		}
+		return dumpfile.Drain(r, nil)
+	})
+}
+
+// checkAll checks files, and removes the damaged ones from the catalog.
+func (f *folder) checkAll(ctx context.Context, files []entry, whole bool) (damaged []*FileError, _ error) {
+	var entries []entry
+	for _, e := range files {
+		var defect *FileError
+		if err := f.check(ctx, e, whole); errors.As(err, &defect) {
+			damaged, entries = append(damaged, defect), append(entries, e)
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	f.catalog = f.without(entries...)
+	return damaged, nil
+}

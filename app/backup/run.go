@@ -1,0 +1,238 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/dump"
+	"github.com/tikvx/tikvx/internal/rangeread"
+	"github.com/tikvx/tikvx/ports"
+)
+
+const (
+	// stopTimeout limits an orderly stop. Half of it is for reaching the present, and half for the last segment.
+	stopTimeout = 10 * time.Second
+	// The backoff after a failure doubles from minBackoff to maxBackoff.
+	minBackoff = 250 * time.Millisecond
+	maxBackoff = 30 * time.Second
+	// maxSegment is the size of the rows at which a segment ends early.
+	maxSegment = 32 << 20
+)
+
+// Run keeps a continuous backup of transactional keys in the directory dir, which it creates if necessary. It resumes
+// an existing backup without a gap, also after a crash, unless GC has passed its position.
+//
+// When ctx ends, Run follows the source up to the present, writes a last segment and returns nil, within ten seconds.
+// Keep the client open until then. The GC barrier stays until it expires, or until [app.Admin.DeleteBarrier].
+//
+// Outages and a full disk only delay the backup. If GC has passed the position, or the source was replaced, the backup
+// has a gap and goes on with a new base. Memory use does not grow with the data or the backlog.
+//
+// Run fails, and changes nothing, with [ErrInUse], [ErrOtherSource], [ErrNoBackup] for a folder with other files,
+// [ErrDamaged] if backup.json or the newest file is damaged, and [dump.ErrKind] for raw keys. It also ends if the
+// client is closed or rejected, or if the cluster does not support watches or GC barriers.
+//
+// Outside keyspaces, TiKV's change feed loses the keys that begin with "r". If the range can hold such keys, each
+// segment compares two snapshots of them, and only the ends of segments can be restored.
+func Run(ctx context.Context, db *app.Client, dir string, opts Options) error {
+	if ctx == nil || db == nil || dir == "" {
+		return rangeread.Misuse("backup", "argument", "nil or empty")
+	}
+	work, abort := context.WithCancel(context.WithoutCancel(ctx))
+	defer abort()
+	r := runner{db: db, disk: osDisk{os.DirFS(dir), dir}, opts: opts, segmentSize: maxSegment}
+	return wrap("backup", r.run(ctx, work, abort))
+}
+
+// runner is one call of Run. Its goroutine follows the source and publishes segments, and another one takes bases.
+//
+//	open ──▶ verify ──equal──▶ follow ──the barrier has vanished──▶ verify
+//	  │        │ differs         ▲ │
+//	  └─new─▶ start anew ────────┘ └──too old──▶ start anew
+type runner struct {
+	db          *app.Client
+	disk        disk
+	opts        Options
+	log         *slog.Logger
+	segmentSize int
+	watchBuffer app.WatchOption
+	identity
+	barrier *barrier
+	// position is the newest timestamp that is durable in the folder, or 0.
+	position ports.Timestamp
+	// background is the task that takes a base, or nil. nextBase is the position at which the next one is due.
+	background *task
+	nextBase   ports.Timestamp
+	// baseBackoff is the distance between the attempts of a base that keeps failing.
+	baseBackoff time.Duration
+
+	mu       sync.Mutex
+	progress Progress
+	// advanced is the time at which the position last moved, and failure the last error since then.
+	advanced time.Time
+	failure  error
+}
+
+// run runs until ctx ends. work outlasts ctx for the last segment; abort cancels it.
+func (r *runner) run(ctx, work context.Context, abort func()) (err error) {
+	if r.opts, err = r.opts.withDefaults(); err != nil {
+		return err
+	}
+	r.log = r.opts.Logger
+	lock, err := r.open(ctx)
+	if err != nil {
+		return ignoreStop(ctx, err)
+	}
+	defer lock.Close()
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	defer abort()
+	defer r.stopBackground()
+	tasks.Go(func() {
+		r.reportStalls(ctx, work)
+		_ = sleep(work, stopTimeout)
+		abort()
+	})
+	for backoff := minBackoff; ctx.Err() == nil; {
+		before := r.position
+		err = r.advance(ctx, work, err)
+		if r.position != before {
+			backoff = minBackoff
+		}
+		if err != nil && ctx.Err() == nil && isFinal(err) {
+			return err
+		}
+		if err != nil && !isLoss(err) && !errors.Is(err, errUnproven) {
+			r.backOff(ctx, &backoff, err)
+		}
+	}
+	r.log.Info("the backup has stopped", "position", describe(r.position))
+	return nil
+}
+
+// ignoreStop returns nil for an error that the end of ctx has caused.
+func ignoreStop(ctx context.Context, err error) error {
+	if ctx.Err() != nil && (errors.Is(err, app.ErrCancelled) || errors.Is(err, app.ErrUnavailable)) {
+		return nil
+	}
+	return err
+}
+
+// advance takes the next step, which depends on the error that has ended the previous one.
+func (r *runner) advance(ctx, work context.Context, previous error) error {
+	switch {
+	case r.position == 0:
+		return r.startAnew(ctx)
+	case isLoss(previous):
+		r.log.Warn("the backup has a gap, and starts with a new base", "after", describe(r.position), "error", previous)
+		r.update(func(p *Progress) { p.Gaps++ })
+		return r.startAnew(ctx)
+	case errors.Is(previous, errUnproven):
+		r.log.Warn("the GC barrier has vanished or moved; the backup compares the source with its files")
+		return r.retry(ctx, func() error { return r.verifySource(ctx) })
+	default:
+		return r.follow(ctx, work)
+	}
+}
+
+// errReplaced means that the source does not have the backup's data at its position.
+var errReplaced = errors.New("the source differs from the backup, and may have been replaced")
+
+// isLoss reports whether err shows that the changes after the position cannot be read any more.
+func isLoss(err error) bool {
+	return errors.Is(err, app.ErrTooOld) || errors.Is(err, app.ErrProtocol) || errors.Is(err, errReplaced)
+}
+
+// isFinal reports whether err ends the backup, because waiting does not help.
+func isFinal(err error) bool {
+	var e *app.Error
+	if !errors.As(err, &e) {
+		return errors.Is(err, dump.ErrKind)
+	}
+	return e.Code == app.ErrClosed || e.Code == app.ErrUnsupported || e.Code == app.ErrMisuse ||
+		e.Code == app.ErrRejected && e.Fault != ports.FaultFlashbackInProgress
+}
+
+// retry repeats a step until it succeeds, ctx ends, or its error calls for another step.
+func (r *runner) retry(ctx context.Context, step func() error) error {
+	for backoff := minBackoff; ; {
+		err := step()
+		if err == nil || ctx.Err() != nil || isFinal(err) || isLoss(err) || errors.Is(err, errUnproven) {
+			return err
+		}
+		r.backOff(ctx, &backoff, err)
+	}
+}
+
+// backOff logs a failure, waits, and doubles the backoff.
+func (r *runner) backOff(ctx context.Context, backoff *time.Duration, err error) {
+	if ctx.Err() != nil {
+		return
+	}
+	r.mu.Lock()
+	r.failure = err
+	r.mu.Unlock()
+	r.log.Warn("the backup tries again", "backoff", *backoff, "error", err)
+	_ = sleep(ctx, *backoff)
+	*backoff = min(2**backoff, maxBackoff)
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+	return rangeread.ContextError(ctx, "backup")
+}
+
+// update changes the progress, and reports it.
+func (r *runner) update(change func(*Progress)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	before := r.progress.Position
+	change(&r.progress)
+	if r.progress.Position != before || r.advanced.IsZero() {
+		r.advanced, r.failure = time.Now(), nil
+	}
+	if r.opts.OnProgress != nil {
+		r.opts.OnProgress(r.progress)
+	}
+}
+
+// reportStalls warns each minute while a segment is overdue, until one of the contexts ends.
+func (r *runner) reportStalls(ctx, work context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(work, cancel)()
+	limit := max(time.Minute, r.opts.Every+time.Minute/2)
+	for wait := limit; sleep(ctx, wait) == nil; {
+		r.mu.Lock()
+		stalled, position, failure := time.Since(r.advanced), r.progress.Position, r.failure
+		r.mu.Unlock()
+		if stalled < limit {
+			wait = limit - stalled
+			continue
+		}
+		attrs := []any{"for", stalled.Round(time.Second), "position", "before the first base"}
+		if position != 0 {
+			attrs[3] = describe(position)
+		}
+		if failure != nil {
+			attrs = append(attrs, "error", failure)
+		}
+		r.log.Warn("the backup is not advancing", attrs...)
+		wait = time.Minute
+	}
+}
+
+// shift returns the timestamp that lies a duration after ts, or 0 if there is none.
+func shift(ts ports.Timestamp, d time.Duration) ports.Timestamp {
+	return ports.ComposeTimestamp(max(ts.Physical()+d.Milliseconds(), 0), 0)
+}

@@ -1,0 +1,90 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// errUnproven means that the barrier is not where the backup has left it, so the source may be another one.
+var errUnproven = errors.New("the GC barrier has vanished or moved")
+
+// barrier is the backup's GC barrier. It also identifies the source: a replacement can have the same cluster ID, but
+// it lacks the barrier or has an old one. It is safe for concurrent use.
+type barrier struct {
+	db     *app.Client
+	log    *slog.Logger
+	name   string
+	maxLag time.Duration
+	// turn has one slot. It protects the other fields, and keeps a check from overlapping a move.
+	turn chan struct{}
+	// The barrier is expected between lowest and highest, which differ while a move may or may not be applied.
+	lowest, highest ports.Timestamp
+	// isOverdue is set while the position is too old for a barrier.
+	isOverdue bool
+	// hasWarned is set once a collector that ignores barriers was reported.
+	hasWarned bool
+}
+
+// newBarrier returns the barrier of a backup whose newest file is given. The run that wrote the file may have ended
+// before it moved the barrier.
+func newBarrier(r *runner, newest entry) *barrier {
+	return &barrier{
+		db: r.db, log: r.log, name: r.barrierName(), maxLag: r.opts.MaxLag, turn: make(chan struct{}, 1),
+		lowest: newest.after, highest: newest.through,
+	}
+}
+
+// check returns errUnproven unless the source has the barrier. Success vouches for all that was read before.
+func (b *barrier) check(ctx context.Context) error {
+	b.turn <- struct{}{}
+	defer func() { <-b.turn }()
+	state, err := b.db.Admin().GCState(ctx)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(state.Barriers, func(x app.Barrier) bool { return x.Name == b.name })
+	// A collector that honours barriers advances the txn safe point first, and never past a barrier.
+	if state.SafePoint > state.TxnSafePoint ||
+		i >= 0 && state.Barriers[i].TTL > 0 && state.TxnSafePoint > state.Barriers[i].TS {
+		b.warnOfCollector()
+	}
+	if !b.isOverdue && (i < 0 || state.Barriers[i].TS < b.lowest || state.Barriers[i].TS > b.highest) {
+		return errUnproven
+	}
+	return nil
+}
+
+func (b *barrier) warnOfCollector() {
+	if !b.hasWarned {
+		b.hasWarned = true
+		b.log.Warn("a garbage collector ignores barriers; the backup gets a gap if it stops for longer than " +
+			"that collector keeps old versions")
+	}
+}
+
+// move sets the barrier at ts, until maxLag after the time of ts.
+func (b *barrier) move(ctx context.Context, ts ports.Timestamp) error {
+	b.turn <- struct{}{}
+	defer func() { <-b.turn }()
+	now, err := b.db.Timestamp(ctx)
+	if err != nil {
+		return err
+	}
+	ttl := b.maxLag - max(now.Time().Sub(ts.Time()), 0)
+	if ttl <= 0 {
+		b.isOverdue = true
+		return nil
+	}
+	b.highest = ts
+	if err := b.db.Admin().SetBarrier(ctx, app.Barrier{Name: b.name, TS: ts, TTL: ttl}); err != nil {
+		return err
+	}
+	b.lowest, b.isOverdue = ts, false
+	return nil
+}

@@ -1,0 +1,337 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+	"time"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/dump"
+	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// maxBaseBackoff limits the distance between the attempts of a base that keeps failing.
+const maxBaseBackoff = time.Hour
+
+// task is a base that is taken while the backup follows the source.
+type task struct {
+	at     ports.Timestamp
+	cancel func()
+	// err is valid once done is closed.
+	done chan struct{}
+	err  error
+}
+
+// startBaseIfDue starts a base at the position, unless one is being taken.
+func (r *runner) startBaseIfDue(ctx context.Context) {
+	if r.background != nil {
+		select {
+		case <-r.background.done:
+			r.stopBackground()
+		default:
+			return
+		}
+	}
+	if r.position < r.nextBase {
+		return
+	}
+	t := &task{at: r.position, done: make(chan struct{})}
+	ctx, t.cancel = context.WithCancel(ctx)
+	r.background = t
+	// The hold must exist before the backup's own barrier moves on.
+	release, err := r.hold(ctx, t.at)
+	go func() {
+		defer close(t.done)
+		if err == nil {
+			err = r.takeCheckedBase(ctx, t.at, release)
+		}
+		if err != nil && ctx.Err() == nil {
+			r.log.Warn("a base has failed, and will be taken again", "error", err)
+		}
+		t.err = err
+	}()
+}
+
+// stopBackground ends the task of a base, if there is one, and schedules the next base.
+func (r *runner) stopBackground() {
+	t := r.background
+	if t == nil {
+		return
+	}
+	t.cancel()
+	<-t.done
+	r.background = nil
+	if t.err == nil {
+		r.scheduleAfter(t.at)
+		return
+	}
+	r.baseBackoff = min(max(2*r.baseBackoff, r.opts.Every), r.opts.DumpEvery, maxBaseBackoff)
+	r.nextBase = shift(r.position, r.baseBackoff)
+}
+
+func (r *runner) scheduleAfter(base ports.Timestamp) {
+	r.nextBase, r.baseBackoff = shift(base, r.opts.DumpEvery), 0
+}
+
+// hold keeps GC from passing ts until release is called, but no longer than MaxLag, since a write can hang.
+func (r *runner) hold(ctx context.Context, ts ports.Timestamp) (release func(), _ error) {
+	h, err := r.db.SnapshotAt(ts).Hold(ctx)
+	if err != nil {
+		return nil, err
+	}
+	free := func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout/2)
+		defer cancel()
+		_ = h.Release(ctx) // the client keeps trying
+	}
+	timer := time.AfterFunc(r.opts.MaxLag, free)
+	return func() {
+		if timer.Stop() {
+			free()
+		}
+	}, nil
+}
+
+// takeCheckedBase publishes a base at the end of a segment. If it contradicts the earlier files, a marker precedes it.
+func (r *runner) takeCheckedBase(ctx context.Context, at ports.Timestamp, release func()) error {
+	base, err := r.stageBase(ctx, at)
+	release()
+	if err != nil {
+		return err
+	}
+	defer discard(r.disk, baseAt(at).name())
+	expected, err := r.checksumAt(ctx, at)
+	if errors.Is(err, ErrDamaged) || errors.Is(err, ErrGap) {
+		r.log.Warn("a base cannot be compared with the files before it", "error", err)
+	} else if err != nil {
+		return err
+	}
+	// The base of a replaced source must not put the last good interval in doubt.
+	if err := r.barrier.check(ctx); err != nil {
+		return err
+	}
+	if expected != "" && expected != base.checksum {
+		if _, err := publish(r.disk, markerAt(at).name(), func(io.Writer) error { return nil }); err != nil {
+			return err
+		}
+		r.log.Warn("a base contradicts the files before it: the change feed has omitted changes since the previous base",
+			"at", describe(at))
+		r.update(func(p *Progress) { p.Mismatches++ })
+	}
+	if err := r.commitBase(base); err != nil {
+		return err
+	}
+	r.prune(ctx, at)
+	return nil
+}
+
+// verifySource compares the source with the folder at the position, after the barrier has vanished. If they are equal,
+// the source's later changes apply to the folder's data, and the backup goes on without a gap.
+func (r *runner) verifySource(ctx context.Context) error {
+	r.stopBackground()
+	if now, err := r.db.Timestamp(ctx); err != nil {
+		return err
+	} else if now < r.position {
+		return errReplaced
+	}
+	release, err := r.hold(ctx, r.position)
+	if err != nil {
+		return err
+	}
+	defer release()
+	base, err := r.stageBase(ctx, r.position)
+	if err != nil {
+		return err
+	}
+	defer discard(r.disk, baseAt(base.at).name())
+	switch expected, err := r.checksumAt(ctx, base.at); {
+	case err != nil && !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrGap):
+		return err
+	case expected != base.checksum:
+		return errReplaced
+	}
+	if _, err := fs.Stat(r.disk, baseAt(base.at).name()); err != nil {
+		if err := r.commitBase(base); err != nil {
+			return err
+		}
+	}
+	r.scheduleAfter(base.at)
+	if err := r.barrier.move(ctx, base.at); err != nil {
+		return err
+	}
+	r.prune(ctx, base.at)
+	return nil
+}
+
+// startAnew publishes a base at the present that follows no segment: the first one, or the one after a gap.
+func (r *runner) startAnew(ctx context.Context) error {
+	r.stopBackground()
+	for backoff := minBackoff; ; {
+		err := r.takeUncheckedBase(ctx)
+		if err == nil || ctx.Err() != nil || isFinal(err) {
+			return err
+		}
+		r.backOff(ctx, &backoff, err)
+	}
+}
+
+func (r *runner) takeUncheckedBase(ctx context.Context) error {
+	now, err := r.db.Timestamp(ctx)
+	if err != nil {
+		return err
+	}
+	if now <= r.position+1 {
+		return fmt.Errorf("PD's clock is behind the position, at %s", describe(now))
+	}
+	release, err := r.hold(ctx, now)
+	if err != nil {
+		return err
+	}
+	defer release()
+	// After a crash, this barrier beyond the position proves nothing, and the source is verified again.
+	if err := r.barrier.move(ctx, now); err != nil {
+		return err
+	}
+	base, err := r.stageBase(ctx, now)
+	if err != nil {
+		return err
+	}
+	if err := r.commitBase(base); err != nil {
+		return err
+	}
+	r.position = now
+	r.scheduleAfter(now)
+	r.prune(ctx, now)
+	return nil
+}
+
+// stagedBase describes the partial file of a base.
+type stagedBase struct {
+	at         ports.Timestamp
+	checksum   string
+	keys, size int64
+}
+
+// stageBase dumps the source into a partial file. The caller holds GC back.
+func (r *runner) stageBase(ctx context.Context, at ports.Timestamp) (stagedBase, error) {
+	var report dump.WriteReport
+	size, err := stage(r.disk, baseAt(at).name(), func(w io.Writer) error {
+		return compress(w, func(w io.Writer) (err error) {
+			opts := dump.WriteOptions{Range: r.keys, At: at, NoBarrier: true}
+			report, err = dump.Write(ctx, r.db, &jobWriter{w: w, job: r.job}, opts)
+			return err
+		})
+	})
+	if err == nil && len(report.Omitted) > 0 {
+		r.log.Warn("the backup lacks pairs that a dump cannot hold", "pairs", len(report.Omitted),
+			"first", report.Omitted[0].Reason)
+	}
+	return stagedBase{at: at, checksum: report.Checksum, keys: report.Keys, size: size}, err
+}
+
+// jobWriter adds the member "job" to the first line of a dump.
+type jobWriter struct {
+	w io.Writer
+	// job is empty once it is written.
+	job string
+}
+
+// Write implements [io.Writer]. The end of the first line must not be divided between calls.
+func (j *jobWriter) Write(p []byte) (int, error) {
+	text := p
+	if j.job != "" && bytes.Contains(p, []byte("}\n")) {
+		text = bytes.Replace(p, []byte("}\n"), []byte(`,"job":"`+j.job+"\"}\n"), 1)
+		j.job = ""
+	}
+	if _, err := j.w.Write(text); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
+
+func (r *runner) commitBase(base stagedBase) error {
+	if err := commit(r.disk, baseAt(base.at).name()); err != nil {
+		return err
+	}
+	r.log.Info("a base is published", "at", describe(base.at), "keys", base.keys, "bytes", base.size)
+	r.update(func(p *Progress) {
+		p.Position, p.LastDump = max(p.Position, base.at), base.at
+		p.Dumps++
+		p.Bytes += base.size
+	})
+	return nil
+}
+
+// checksumAt returns the checksum of the folder's pairs at the end of a file.
+func (r *runner) checksumAt(ctx context.Context, at ports.Timestamp) (string, error) {
+	f, err := openFolder(r.disk)
+	if err != nil {
+		return "", err
+	}
+	m, err := f.prepare(ctx, at, app.KeyRange{}, r.opts.TempDir)
+	if err != nil {
+		return "", err
+	}
+	defer m.changes.Close()
+	sum := dumpfile.NewChecksum()
+	err = f.pairs(ctx, m, func(p *dumpfile.Pair) error {
+		sum.Add(p)
+		return nil
+	})
+	if err != nil {
+		return "", err
+	}
+	return sum.Text(), nil
+}
+
+// prune deletes the files that no moment needs which is younger than Keep at the timestamp now. After a failure the
+// next base tries again.
+func (r *runner) prune(ctx context.Context, now ports.Timestamp) {
+	if err := r.deleteBefore(ctx, shift(now, -r.opts.Keep)); err != nil && ctx.Err() == nil {
+		r.log.Warn("old files of the backup cannot be deleted", "error", err)
+	}
+}
+
+func (r *runner) deleteBefore(ctx context.Context, horizon ports.Timestamp) error {
+	f, err := openFolder(r.disk)
+	if err != nil {
+		return err
+	}
+	for c := f.catalog; ; {
+		kept, ok := c.oldestNeeded(horizon)
+		bases, rest := f.before(kept)
+		if !ok || len(bases)+len(rest) == 0 {
+			return nil
+		}
+		// An older base can stand in for a damaged one.
+		if err := f.check(ctx, kept, true); errors.Is(err, ErrDamaged) {
+			r.log.Warn("the backup has a damaged file", "error", err)
+			c = c.without(kept)
+			continue
+		} else if err != nil {
+			return err
+		}
+		return r.deleteInOrder(bases, rest)
+	}
+}
+
+// deleteInOrder deletes each group of files durably before the next.
+func (r *runner) deleteInOrder(groups ...[]entry) error {
+	for _, group := range slices.DeleteFunc(groups, func(g []entry) bool { return len(g) == 0 }) {
+		for _, e := range group {
+			if err := r.disk.remove(e.name()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+		}
+		if err := r.disk.sync(); err != nil {
+			return err
+		}
+	}
+	return nil
+}

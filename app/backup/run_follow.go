@@ -1,0 +1,311 @@
+package backup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/internal/rangeread"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// divide returns the parts of the backup's range that can be watched, and the part whose snapshots must be compared.
+func (r *runner) divide() (watched, compared []app.KeyRange) {
+	if r.keyspace != ports.NullKeyspace {
+		return []app.KeyRange{r.keys}, nil
+	}
+	clip := func(list []app.KeyRange, start, end string) []app.KeyRange {
+		part := r.keys
+		if start > string(part.Start) {
+			part.Start = []byte(start)
+		}
+		if end != "" && (len(part.End) == 0 || end < string(part.End)) {
+			part.End = []byte(end)
+		}
+		if part.Empty() {
+			return list
+		}
+		return append(list, part)
+	}
+	return clip(clip(nil, "", "r"), "s", ""), clip(nil, "r", "s")
+}
+
+// feed is one watch. It is read only while no other feed is behind it, so it holds at most one batch.
+type feed struct {
+	results chan feedResult
+	// pending are the changes up to through that the segment does not have yet.
+	pending []app.Change
+	through ports.Timestamp
+}
+
+type feedResult struct {
+	batch app.WatchBatch
+	err   error
+}
+
+// startFeeds watches ranges from the position. Without a range, one feed reports PD's timestamps.
+func (r *runner) startFeeds(ctx context.Context, ranges []app.KeyRange, tasks *sync.WaitGroup) (feeds []*feed) {
+	start := func(batches func(func(app.WatchBatch, error) bool)) {
+		f := &feed{results: make(chan feedResult), through: r.position}
+		feeds = append(feeds, f)
+		tasks.Go(func() {
+			for batch, err := range batches {
+				select {
+				case f.results <- feedResult{batch, err}:
+				case <-ctx.Done():
+					return
+				}
+			}
+		})
+	}
+	for _, keys := range ranges {
+		start(r.db.Watch(ctx, keys, r.position, app.WithoutPrevious(), r.watchBuffer))
+	}
+	if len(ranges) == 0 {
+		start(func(yield func(app.WatchBatch, error) bool) {
+			for sleep(ctx, min(r.opts.Every, time.Second)) == nil {
+				now, err := r.db.Timestamp(ctx)
+				if !yield(app.WatchBatch{Through: now}, err) {
+					return
+				}
+			}
+		})
+	}
+	return feeds
+}
+
+// follower collects the changes of the next segment.
+type follower struct {
+	*runner
+	feeds    []*feed
+	compared []app.KeyRange
+	// rows are the watched changes after the position, up to through.
+	rows    rows
+	through ports.Timestamp
+}
+
+// follow publishes segments until it fails, or until ctx has ended and the last one is written.
+func (r *runner) follow(ctx, work context.Context) error {
+	work, cancel := context.WithCancel(work)
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	defer cancel()
+	if err := r.retry(ctx, func() error { return r.moveBarrier(ctx) }); err != nil {
+		return err
+	}
+	watched, compared := r.divide()
+	f := follower{runner: r, feeds: r.startFeeds(work, watched, &tasks), compared: compared, through: r.position}
+	ticker := time.NewTicker(r.opts.Every)
+	defer ticker.Stop()
+	for isDue := true; ctx.Err() == nil; {
+		var err error
+		select {
+		case <-ctx.Done():
+		case <-ticker.C:
+			isDue = true
+		case result := <-f.slowest().results:
+			if result.err != nil {
+				return f.end(ctx, work, result.err)
+			}
+			err = f.accept(ctx, work, result.batch)
+		}
+		if err == nil && isDue && f.through > f.position && ctx.Err() == nil {
+			isDue = false
+			err = f.cut(ctx, work)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return f.finish(ctx, work)
+}
+
+// moveBarrier moves the barrier to the position, unless the source may be another one.
+func (r *runner) moveBarrier(ctx context.Context) error {
+	if err := r.barrier.check(ctx); err != nil {
+		return err
+	}
+	return r.barrier.move(ctx, r.position)
+}
+
+func (f *follower) slowest() *feed {
+	return slices.MinFunc(f.feeds, func(a, b *feed) int { return cmp.Compare(a.through, b.through) })
+}
+
+// accept takes a batch of the slowest feed, and adds the changes that all feeds have passed, in commit order.
+func (f *follower) accept(ctx, work context.Context, batch app.WatchBatch) error {
+	source := f.slowest()
+	source.pending, source.through = batch.Changes, max(source.through, batch.Through)
+	through := f.slowest().through
+	for {
+		var next *feed
+		for _, x := range f.feeds {
+			if len(x.pending) > 0 && (next == nil || x.pending[0].CommitTS < next.pending[0].CommitTS) {
+				next = x
+			}
+		}
+		if next == nil || next.pending[0].CommitTS > through {
+			f.through = through
+			return nil
+		}
+		change := &next.pending[0]
+		if len(f.rows.text) >= f.segmentSize && change.CommitTS > f.through {
+			if err := f.cut(ctx, work); err != nil {
+				return err
+			}
+		}
+		f.rows.add(change)
+		f.through, next.pending = change.CommitTS, next.pending[1:]
+	}
+}
+
+// end publishes what precedes the error of a watch. A comparison then carries the backup over a commit that exceeds
+// the watch's buffer.
+func (f *follower) end(ctx, work context.Context, failure error) error {
+	if isFinal(failure) {
+		return failure
+	}
+	if err := f.cut(ctx, work); err != nil {
+		return err
+	}
+	var e *app.Error
+	if !errors.As(failure, &e) || e.Code != app.ErrTooLarge || e.CommitTS <= f.position {
+		return failure
+	}
+	f.log.Warn("a commit exceeds the watch's buffer; the backup compares two snapshots", "at", describe(e.CommitTS))
+	f.through, f.compared = e.CommitTS, []app.KeyRange{f.keys}
+	return f.cut(ctx, work)
+}
+
+// finish follows the source up to the present, as far as time allows, and publishes the last segment.
+func (f *follower) finish(ctx, work context.Context) error {
+	waiting, cancel := context.WithTimeout(work, stopTimeout/2)
+	defer cancel()
+	now, err := f.db.Timestamp(waiting)
+	for err == nil && f.through < now {
+		select {
+		case <-waiting.Done():
+			err = waiting.Err()
+		case result := <-f.slowest().results:
+			if result.err != nil {
+				return f.end(ctx, work, result.err)
+			}
+			if err := f.accept(ctx, work, result.batch); err != nil {
+				return err
+			}
+		}
+	}
+	return f.cut(ctx, work)
+}
+
+// cut publishes the collected changes as a segment, moves the barrier, and starts a base if one is due.
+func (f *follower) cut(ctx, work context.Context) error {
+	if f.through <= f.position {
+		return nil
+	}
+	segment := entry{segmentKind, f.position, f.through}
+	if err := f.retry(work, func() error { return f.publishSegment(work, segment) }); err != nil {
+		return err
+	}
+	f.rows = rows{text: f.rows.text[:0]}
+	// The barrier has just been checked. After a failure it is checked again.
+	err := f.barrier.move(work, f.position)
+	if err != nil {
+		err = f.retry(work, func() error { return f.moveBarrier(work) })
+	}
+	if err == nil && ctx.Err() == nil {
+		f.startBaseIfDue(ctx)
+	}
+	return err
+}
+
+func (f *follower) publishSegment(ctx context.Context, segment entry) error {
+	var count int64
+	size, err := publish(f.disk, segment.name(), func(w io.Writer) error {
+		return compress(w, func(w io.Writer) error {
+			s, err := beginSegment(w, f.job, segment, len(f.compared) == 0)
+			if err == nil {
+				err = s.write(&f.rows)
+			}
+			for _, keys := range f.compared {
+				if err == nil {
+					err = compareSnapshots(ctx, f.db, keys, segment, s)
+				}
+			}
+			if err == nil {
+				err = f.barrier.check(ctx)
+			}
+			if err != nil {
+				return err
+			}
+			count = s.count
+			return s.end()
+		})
+	})
+	if err != nil {
+		return err
+	}
+	f.position = segment.through
+	f.log.Debug("a segment is published", "position", describe(f.position), "changes", count)
+	f.update(func(p *Progress) {
+		p.Position = segment.through
+		p.Segments++
+		p.Changes += count
+		p.Bytes += size
+	})
+	return nil
+}
+
+// compareSnapshots writes the differences of a range between the two ends of a segment, as changes at its end.
+func compareSnapshots(ctx context.Context, db *app.Client, keys app.KeyRange, segment entry, s *segmentWriter) error {
+	var found rows
+	before, after := scanAt(ctx, db, keys, segment.after), scanAt(ctx, db, keys, segment.through)
+	err := join(before, after, func(old, current *dumpfile.Pair) error {
+		switch {
+		case current == nil:
+			found.add(&app.Change{Key: old.Key, Deleted: true, CommitTS: segment.through})
+		case old == nil || !bytes.Equal(old.Value, current.Value):
+			found.add(&app.Change{Key: current.Key, Value: current.Value, CommitTS: segment.through})
+		}
+		if len(found.text) < dumpfile.BlockSize {
+			return nil
+		}
+		err := s.write(&found)
+		found = rows{text: found.text[:0]}
+		return err
+	})
+	if err == nil {
+		err = s.write(&found)
+	}
+	if err != nil {
+		return err
+	}
+	// A collector that ignores barriers may have removed versions, and a scan's own check can miss that.
+	return rangeread.CheckSafePoint(ctx, db, "backup", segment.after)
+}
+
+// scanAt returns the pairs of a range at a timestamp.
+func scanAt(ctx context.Context, db *app.Client, keys app.KeyRange, ts ports.Timestamp) dumpfile.Source {
+	pager := rangeread.NewPager(db.SnapshotAt(ts, app.NotFillCache()).Scan, keys)
+	var page []dumpfile.Pair
+	return dumpfile.SourceFunc(func() (p dumpfile.Pair, err error) {
+		if len(page) == 0 {
+			page, _, err = pager.Next(ctx)
+		}
+		if errors.Is(err, io.EOF) { // the cause of a failed request must not pass for the end of the range
+			return p, errors.New(err.Error())
+		}
+		if len(page) == 0 {
+			return p, cmp.Or(err, io.EOF)
+		}
+		p, page = page[0], page[1:]
+		return p, nil
+	})
+}

@@ -1,0 +1,149 @@
+package backup
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"strings"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/dump"
+	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/internal/rangeread"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// open locks the folder, and creates or resumes the backup in it. It changes nothing before the folder and the source
+// have passed their checks.
+func (r *runner) open(ctx context.Context) (io.Closer, error) {
+	access := rangeread.AccessOf(r.db)
+	if err := access.CheckKeys(ctx, "backup", key.Txn); err != nil {
+		return nil, err
+	}
+	r.identity = identity{cluster: r.db.Admin().ClusterID(), keyspace: ports.NullKeyspace, keys: r.opts.Range}
+	if keyspace := access.Codec(key.Txn).Keyspace; keyspace != nil {
+		r.keyspace = keyspace.ID
+	}
+	f, err := r.checkFolder()
+	if err == nil && f == nil {
+		err = r.checkKind(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	lock, err := r.disk.lock()
+	if err != nil {
+		return nil, err
+	}
+	if err := r.openLocked(ctx); err != nil {
+		_ = lock.Close() // nothing was written to it
+		return nil, err
+	}
+	r.update(func(p *Progress) { p.Job, p.Barrier = r.job, r.barrierName() })
+	return lock, nil
+}
+
+// checkFolder returns the backup in the folder, or nil if the folder is empty or absent.
+func (r *runner) checkFolder() (*folder, error) {
+	f, err := openFolder(r.disk)
+	switch {
+	case errors.Is(err, ErrNoBackup):
+		list, err := fs.ReadDir(r.disk, ".")
+		for _, item := range list {
+			if name := item.Name(); name != "lost+found" && name != lockName && name != identityName+partialSuffix {
+				return nil, fmt.Errorf("%w: it has no %s, and other files such as %q", ErrNoBackup, identityName, name)
+			}
+		}
+		return nil, err
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	case f.cluster != r.cluster:
+		return nil, fmt.Errorf("%w: its cluster has the ID %d, and this one %d", ErrOtherSource, f.cluster, r.cluster)
+	case f.keyspace != r.keyspace:
+		return nil, fmt.Errorf("%w: it has another keyspace", ErrOtherSource)
+	case !sameRange(f.keys, r.keys):
+		return nil, fmt.Errorf("%w: it has another range", ErrOtherSource)
+	}
+	return f, nil
+}
+
+// checkKind rejects a source that has only raw keys. Outside keyspaces it rejects any raw key in the range, since a
+// raw write into a watched region can stop its store.
+func (r *runner) checkKind(ctx context.Context) error {
+	has := func(raw bool, keys app.KeyRange) bool { return rangeread.HasKeysAtStart(ctx, r.db, raw, keys) }
+	if has(true, r.keys) && (r.keyspace == ports.NullKeyspace || !has(false, r.keys)) ||
+		has(true, app.KeyRange{}) && !has(false, app.KeyRange{}) && !has(false, r.keys) {
+		return fmt.Errorf("%w: the source has raw keys, which have no continuous backup", dump.ErrKind)
+	}
+	return rangeread.ContextError(ctx, "backup")
+}
+
+func (r *runner) openLocked(ctx context.Context) error {
+	f, err := r.checkFolder() // another writer may have come and gone
+	if err != nil {
+		return err
+	}
+	if f != nil {
+		return r.resume(ctx, f)
+	}
+	r.job = strings.ToLower(rand.Text()[:16])
+	r.barrier = newBarrier(r, entry{})
+	_, err = publish(r.disk, identityName, func(w io.Writer) error {
+		_, err := w.Write(r.encode())
+		return err
+	})
+	if err == nil {
+		r.log.Info("a new backup starts", "job", r.job)
+	}
+	return err
+}
+
+// resume continues after the newest file.
+func (r *runner) resume(ctx context.Context, f *folder) error {
+	newest := f.newest()
+	if newest.through != 0 {
+		if err := f.check(ctx, newest, newest.kind == segmentKind); err != nil {
+			return fmt.Errorf("%w; restore it from a copy, or remove it", err)
+		}
+	}
+	status, err := f.inspect(ctx, false)
+	if err != nil {
+		return err
+	}
+	for _, damage := range status.Damaged {
+		r.log.Warn("the backup has a damaged file", "error", damage)
+	}
+	list, err := fs.ReadDir(r.disk, ".")
+	if err != nil {
+		return err
+	}
+	for _, item := range list {
+		name, isPartial := strings.CutSuffix(item.Name(), partialSuffix)
+		if _, isOwn := parseName(name); isPartial && isOwn {
+			discard(r.disk, name)
+		}
+	}
+	// The previous run may have ended before it synced the newest name, and the barrier must not pass what can be lost.
+	if err := r.disk.sync(); err != nil {
+		return err
+	}
+	r.job, r.position = f.job, newest.through
+	r.barrier = newBarrier(r, newest)
+	r.progress.Position = r.position
+	// If the position cannot be restored, a base is due at once.
+	if files := f.chain(r.position); len(files) > 0 && !f.isMismatched(files[0].through, r.position) {
+		r.nextBase = shift(files[0].through, r.opts.DumpEvery)
+	}
+	if n := len(f.bases); n > 0 {
+		last := f.bases[n-1].through
+		r.progress.LastDump = last
+		r.prune(ctx, last) // a lower Keep must make room even if no base fits on the disk
+	}
+	r.log.Info("the backup resumes", "job", r.job, "position", describe(r.position))
+	return nil
+}
