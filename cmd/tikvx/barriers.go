@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -13,13 +14,17 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
+// backupBarrier matches the name of a continuous backup's barrier, which ends with the job's random ID.
+var backupBarrier = regexp.MustCompile(`^backup-[a-z2-7]{16}$`)
+
 func barriersCommand(t *target) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "barriers", Short: "Print the GC barriers, which protect old versions", Args: exactArgs(0),
 		Long: "Print the GC barriers of the cluster. Until a barrier expires or is deleted, GC keeps all versions\n" +
 			"that are visible at its timestamp or later. Barriers whose names begin with tikvx- belong to\n" +
-			"programs that hold snapshots, and expire within five minutes if the program dies.",
+			"programs that hold snapshots, and expire within five minutes if the program dies. Those that\n" +
+			"begin with backup- belong to \"tikvx backup run\", and expire after its --max-lag.",
 		Example: "  tikvx barriers\n" +
 			"  tikvx barriers set backup --ttl 24h\n" +
 			"  tikvx barriers delete backup",
@@ -115,6 +120,10 @@ func deleteBarrierCommand(t *target) *cobra.Command {
 					if strings.HasPrefix(b.Name, "flashback-") {
 						t.note("warning: a flashback has set this barrier and cannot be finished without it, so that its " +
 							"range may stay closed; flashback --job or --cancel ends it and deletes the barrier")
+					}
+					if backupBarrier.MatchString(b.Name) {
+						t.note("warning: a backup has set this barrier, and may get a gap without it; " +
+							"a backup that still runs sets it again")
 					}
 					if !yes {
 						what := "let GC collect the versions that " + b.Name + " protects since " + formatTime(b.TS)

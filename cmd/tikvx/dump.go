@@ -7,8 +7,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"path/filepath"
-	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -29,7 +27,7 @@ type dumpFlags struct {
 func dumpCommand(t *target) *cobra.Command {
 	var f dumpFlags
 	cmd := &cobra.Command{
-		Use: "dump", Short: "Back up a range of keys to a file that load reads", SuggestFor: []string{"backup", "export"},
+		Use: "dump", Short: "Back up a range of keys to a file that load reads", SuggestFor: []string{"export"},
 		Long: "Write the keys of a range, or all keys, with their values as JSON Lines, in key order. The last line has\n" +
 			"a count and a checksum. A dump that failed lacks that line, and tikvx load rejects it.\n\n" +
 			"Transactional keys are read at one timestamp, under a GC barrier. A dump of raw keys is not a snapshot.\n" +
@@ -58,12 +56,10 @@ func dumpCommand(t *target) *cobra.Command {
 	f.at.add(cmd)
 	f.parallel.add(cmd, "")
 	flags := cmd.Flags()
-	flags.StringVarP(&f.path, "output", "o", "-", "write to `FILE`, with gzip if its name ends in .gz; an existing file\n"+
-		"is replaced only after success")
+	addDumpOutputFlag(cmd, &f.path)
 	flags.BoolVar(&f.options.Raw, "raw", false, "dump raw keys")
 	flags.BoolVar(&f.options.TTLs, "ttls", false, "with --raw, store when each key expires; costs one request a key")
 	flags.BoolVar(&f.options.NoBarrier, "no-barrier", false, "set no GC barrier; the GC life time then limits the dump")
-	completeFiles(cmd, "output")
 	return cmd
 }
 
@@ -79,7 +75,7 @@ func (f *dumpFlags) parse(cmd *cobra.Command) (err error) {
 	if err != nil {
 		return err
 	}
-	f.options.Parallel, f.options.Gzip = int(f.parallel), strings.EqualFold(filepath.Ext(f.path), ".gz")
+	f.options.Parallel, f.options.Gzip = int(f.parallel), hasGzipName(f.path)
 	return f.at.parse(cmd, f.options.Raw)
 }
 
@@ -91,22 +87,13 @@ func (f *dumpFlags) dump(ctx context.Context, db *tikvx.Client, t *target) (err 
 		}
 		f.options.At = snapshot.TS()
 	}
-	var report dump.WriteReport
-	if f.path == "-" {
-		if report, err = f.write(ctx, db, t, t.out); err == nil {
-			err = syncIfRegular(t.out)
-		}
-	} else {
-		if ext := filepath.Ext(strings.TrimSuffix(strings.ToLower(f.path), ".gz")); ext == ".csv" || ext == ".tsv" {
-			t.note("warning: %s gets JSON Lines, not %s; dump has no other format", f.path, strings.ToUpper(ext[1:]))
-		}
-		var file *outputFile
-		if file, err = t.createOutput(f.path); err != nil {
-			return err
-		}
-		report, err = f.write(ctx, db, t, file.Writer)
-		err = file.finish(err)
+	out := dumpOutput{t: t, path: f.path}
+	w, err := out.open()
+	if err != nil {
+		return err
 	}
+	report, err := f.write(ctx, db, t, w)
+	err = out.finish(err)
 	for _, o := range report.Omitted {
 		t.note("warning: the dump lacks the key %.200q, which load could not restore: %s", o.Key, o.Reason)
 	}

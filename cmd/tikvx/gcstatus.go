@@ -128,10 +128,16 @@ type timestampJSON struct {
 }
 
 func (s *gcStatus) timestampJSON(ts tikvx.Timestamp) timestampJSON {
+	return newTimestampJSON(ts, s.now.Time())
+}
+
+// newTimestampJSON returns the JSON form of ts, with its age at the time now.
+func newTimestampJSON(ts tikvx.Timestamp, now time.Time) timestampJSON {
 	if ts == 0 {
 		return timestampJSON{TS: "0"}
 	}
-	return timestampJSON{TS: fmt.Sprint(uint64(ts)), Time: formatTime(ts), Age: int64(s.age(ts) / time.Second)}
+	age := max(now.Sub(ts.Time()), 0)
+	return timestampJSON{TS: fmt.Sprint(uint64(ts)), Time: formatTime(ts), Age: int64(age / time.Second)}
 }
 
 // barrierEntry is the JSON form of a barrier.

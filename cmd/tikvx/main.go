@@ -85,7 +85,7 @@ Exit status:
   0    done
   1    the key was not found; the audit has found anomalies;
        the transaction that "outcome" asks about is aborted;
-       the comparison of "raw cas" failed
+       the comparison of "raw cas" failed; "backup status" has found a problem
   2    wrong command line or input
   3    the cluster was not reached, or did not respond in time
   4    outcome unknown: the write may have happened
@@ -115,7 +115,7 @@ func rootCommand(t *target) *cobra.Command {
 	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
 	t.flags(root)
 	root.AddCommand(getCommand(t), putCommand(t), delCommand(t), scanCommand(t), pingCommand(t), gcCommand(t),
-		countCommand(t), watchCommand(t), dumpCommand(t), loadCommand(t),
+		countCommand(t), watchCommand(t), dumpCommand(t), loadCommand(t), backupCommand(t),
 		barriersCommand(t), regionsCommand(t), storesCommand(t), keyspacesCommand(t), splitCommand(t), locksCommand(t),
 		versionsCommand(t), deleteRangeCommand(t), destroyRangeCommand(t), flashbackCommand(t),
 		externalTimestampCommand(t), outcomeCommand(t), rawCommand(t), auditCommand(t), serveCommand(t),

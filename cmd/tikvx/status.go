@@ -20,6 +20,7 @@ const (
 	statusAnomalies  = 1
 	statusNotSwapped = 1
 	statusAborted    = 1
+	statusBadBackup  = 1
 )
 
 // statusOf returns the exit status for an error.
@@ -29,6 +30,8 @@ func statusOf(err error) int {
 		return statusNotFound
 	case errors.Is(err, errNotSwapped):
 		return statusNotSwapped
+	case errors.As(err, new(backupProblems)):
+		return statusBadBackup
 	case isPartialLoad(err):
 		return statusUnknown
 	case errors.As(err, new(usageError)), errors.Is(err, tikvx.ErrMisuse), errors.Is(err, tikvx.ErrTooLarge):

@@ -14,7 +14,7 @@ func TestDestructiveCommandsAreSuggestedOnlyForOneTypo(t *testing.T) {
 	for typed, want := range map[string]string{
 		"gte": "get", "gt": "get", "sacn": "scan", "ext": "external-timestamp", "ttl": "raw ttl", "cas": "raw cas",
 		"delet": "delete", "dell": "del", "deleterange": "delete-range", "destroy": "", "delete-all": "", "flash": "",
-		"de": "demo", "": "", "backup": "dump", "export": "dump", "restore": "load", "import": "load",
+		"de": "demo", "": "", "bakup": "backup", "export": "dump", "restore": "load", "import": "load",
 	} {
 		require.Equal(t, want, strings.Join(suggestions(root, typed), " or "), typed)
 	}

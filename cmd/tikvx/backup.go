@@ -1,0 +1,111 @@
+package main
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app/backup"
+	"github.com/tikvx/tikvx/app/dump"
+)
+
+const noRawBackup = `raw keys have no continuous backup, only "tikvx dump --raw"`
+
+func backupCommand(t *target) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "backup", Short: "Back up continuously to a folder, and restore to any moment", Args: cobra.ArbitraryArgs,
+		Long: "Keep a folder from which a range of transactional keys can be restored as it was at any recent moment.\n" +
+			"\"tikvx dump\" writes a single snapshot instead, also of raw keys.",
+		Example: "  tikvx backup run /backups/meta --all\n" +
+			"  tikvx backup export /backups/meta --at 10m | tikvx load --replace --yes",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return cmd.Help()
+			}
+			return unknownCommand(cmd, args[0])
+		},
+	}
+	cmd.AddCommand(backupRunCommand(t), backupStatusCommand(t), backupExportCommand(t))
+	for _, sub := range cmd.Commands() {
+		sub.ValidArgsFunction = cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs)
+	}
+	return cmd
+}
+
+// oneFolder is the validator of commands whose only argument is a backup's folder.
+func oneFolder(cmd *cobra.Command, args []string) error {
+	if err := exactArgs(1)(cmd, args); err != nil {
+		return err
+	}
+	if args[0] == "" {
+		return usageError("DIR is empty")
+	}
+	if info, err := os.Stat(args[0]); err == nil && !info.IsDir() {
+		return usageError(args[0] + " is not a folder")
+	}
+	return nil
+}
+
+// openBackup returns the folder at dir for a command that uses no cluster.
+func (t *target) openBackup(cmd *cobra.Command, dir string) (fs.FS, error) {
+	t.warnIgnored(cmd, "the command only reads the folder",
+		"pd", "timeout", "ca", "cert", "key", "record", "keyspace", "resource-group")
+	if _, err := os.Stat(dir); err != nil {
+		return nil, usageError(err.Error())
+	}
+	return os.DirFS(dir), nil
+}
+
+// parseLocalTime parses the value of a flag that takes a [pastTime]. An age counts back from now, the local time. The
+// result is 0 only if the flag is not set.
+func parseLocalTime(cmd *cobra.Command, flag string, now time.Time) (tikvx.Timestamp, error) {
+	if !cmd.Flags().Changed(flag) {
+		return 0, nil
+	}
+	p, err := parsePastTime("--"+flag, cmd.Flags().Lookup(flag).Value.String())
+	if p.relative {
+		p.ts = tikvx.TimestampAt(now.Add(-p.age))
+	}
+	if err == nil && p.ts == 0 {
+		err = usageError("--" + flag + ": the time is not after the start of 1970")
+	}
+	return p.ts, err
+}
+
+// explainBackup adds the folder and a remedy to an error of package backup. Errors of the command line become usage
+// errors.
+func explainBackup(dir string, err error) error {
+	text := func(remedy string) string { return dir + ": " + err.Error() + remedy }
+	misuse := &tikvx.Error{}
+	errors.As(err, &misuse)
+	switch {
+	case misuse.Argument == "MaxLag":
+		return usageError("--max-lag must be at least twice --every")
+	case misuse.Code == tikvx.ErrMisuse && (misuse.Argument == "range" || misuse.Argument == "Range"):
+		return usageError("the range is " + misuse.Text)
+	case errors.Is(err, dump.ErrKind):
+		return usageError(err.Error() + "; " + noRawBackup)
+	case errors.Is(err, backup.ErrNoBackup):
+		return usageError(text(""))
+	case errors.Is(err, backup.ErrOtherSource):
+		return usageError(text(`; "tikvx backup status" prints its source, and each source needs its own folder`))
+	case errors.Is(err, backup.ErrGap):
+		return usageError(text(`; "tikvx backup status" lists the moments for --at`))
+	case errors.Is(err, backup.ErrMismatch):
+		return errors.New(text("; choose another moment, or export it anyway with --accept-mismatch"))
+	case errors.Is(err, backup.ErrDamaged):
+		return errors.New(text(`; "tikvx backup status --verify" lists the moments that can be restored`))
+	case errors.Is(err, backup.ErrInUse):
+		return errors.New(text(""))
+	}
+	return err
+}
+
+// formatMoment returns the time of a timestamp, to the millisecond.
+func formatMoment(ts tikvx.Timestamp) string {
+	return ts.Time().UTC().Format("2006-01-02T15:04:05.000Z")
+}

@@ -1,0 +1,97 @@
+package main
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app/backup"
+)
+
+const backupRunHelp = `Back up a range of transactional keys to the folder DIR, until the process is interrupted.
+
+The folder gets a base, which is a dump, and then segments with all later changes. The command creates
+DIR, or continues the backup in it. It retries during outages and on a full disk, and logs to standard
+error, also each minute in which it does not advance. SIGTERM or Ctrl-C ends it with a last segment and
+the exit status 0.
+
+The GC barrier backup-JOB keeps the changes that the folder still lacks, also while the command does not
+run, for at most --max-lag. "tikvx barriers delete" removes the barrier of a backup that is given up.
+
+TiKV does not report the keys that delete-range and destroy-range remove. The next base finds such a
+mismatch, and "tikvx backup status" reports it. --timeout applies to each request.`
+
+// backupRunFlags has the flags of the command "backup run".
+type backupRunFlags struct {
+	keyRange rangeFlags
+	options  backup.Options
+	// metrics is the address of the metrics server, or "".
+	metrics string
+	// raw is the flag --raw of other commands, which only gets an explanation.
+	raw bool
+}
+
+func backupRunCommand(t *target) *cobra.Command {
+	f := backupRunFlags{keyRange: rangeFlags{requireExplicit: true}}
+	cmd := &cobra.Command{
+		Use: "run DIR", Short: "Write a range and all its changes to a folder, as a service", Long: backupRunHelp,
+		Example: "  tikvx backup run /backups/meta --all\n" +
+			"  tikvx backup run /backups/users --prefix user/ --every 5s --keep 30d --metrics 9464",
+		Args: oneFolder,
+		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, t, args[0]) },
+	}
+	f.keyRange.add(cmd)
+	flags, o := cmd.Flags(), &f.options
+	flags.Var(newDurationFlag(&o.Every, backup.DefaultEvery), "every", "`TIME` between two segments")
+	flags.Var(newDurationFlag(&o.DumpEvery, backup.DefaultDumpEvery), "base-every", "`TIME` between two bases")
+	flags.Var(newDurationFlag(&o.Keep, backup.DefaultKeep), "keep", "`TIME` for which a moment stays restorable")
+	flags.Var(newDurationFlag(&o.MaxLag, backup.DefaultMaxLag), "max-lag",
+		"longest `TIME` that the backup holds GC back; a longer stop leaves a gap")
+	flags.StringVar(&f.metrics, "metrics", "", "serve Prometheus metrics at `ADDRESS` (PORT on 127.0.0.1, or HOST:PORT)")
+	flags.BoolVar(&f.raw, "raw", false, "")
+	flags.Lookup("raw").Hidden = true
+	return cmd
+}
+
+// parse validates the flags, and completes f.options.
+func (f *backupRunFlags) parse(cmd *cobra.Command) (err error) {
+	if f.raw {
+		return usageError(noRawBackup)
+	}
+	o := &f.options
+	for _, flag := range []struct {
+		name  string
+		value time.Duration
+	}{{"--every", o.Every}, {"--base-every", o.DumpEvery}, {"--keep", o.Keep}, {"--max-lag", o.MaxLag}} {
+		if flag.value <= 0 {
+			return usageError(flag.name + " must be positive")
+		}
+	}
+	if err := rejectEmpty(cmd, "metrics"); err != nil {
+		return err
+	}
+	o.Range, err = f.keyRange.parse()
+	return err
+}
+
+func (f *backupRunFlags) run(cmd *cobra.Command, t *target, dir string) error {
+	if err := f.parse(cmd); err != nil {
+		return err
+	}
+	f.options.Logger = slog.New(slog.NewTextHandler(t.stderr, nil))
+	var metrics backupMetrics
+	f.options.OnProgress = func(p backup.Progress) { metrics.progress.Store(&p) }
+	if f.metrics != "" {
+		stop, err := metrics.serve(f.metrics, f.options.Logger)
+		if err != nil {
+			return err
+		}
+		defer stop()
+	}
+	return t.run(cmd, job{needsPD: true, timeoutPerCall: true, do: func(ctx context.Context, db *tikvx.Client) error {
+		return explainBackup(dir, backup.Run(ctx, db, dir, f.options))
+	}})
+}

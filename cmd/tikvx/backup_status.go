@@ -1,0 +1,172 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app/backup"
+	"github.com/tikvx/tikvx/internal/jsonbytes"
+)
+
+// backupProblems is the error of "backup status". It lists what is wrong with the backup.
+type backupProblems []string
+
+// Error implements error.
+func (p backupProblems) Error() string { return strings.Join(p, "; ") }
+
+func backupStatusCommand(t *target) *cobra.Command {
+	var options backup.InspectOptions
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use: "status DIR", Short: "Print the moments that a backup can restore", Args: oneFolder,
+		Long: "Print the source of the backup in DIR, and the intervals that it can restore. The command needs no\n" +
+			"cluster, and works on a copy of the folder and while the backup runs. The exit status is 1 if a file is\n" +
+			"damaged, an interval has a mismatch, nothing can be restored, or the position is older than --max-age.",
+		Example: "  tikvx backup status /backups/meta --max-age 5m",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			s := backupStatus{now: time.Now()}
+			oldest, err := parseLocalTime(cmd, "max-age", s.now)
+			if err != nil {
+				return err
+			}
+			dir, err := t.openBackup(cmd, args[0])
+			if err != nil {
+				return err
+			}
+			if s.Status, err = backup.Inspect(cmd.Context(), dir, options); errors.Is(err, backup.ErrDamaged) {
+				return backupProblems{err.Error()}
+			} else if err != nil {
+				return explainBackup(args[0], err)
+			}
+			if asJSON {
+				err = s.printJSON(t.out)
+			} else {
+				err = s.print(t.out)
+			}
+			if problems := s.problems(oldest); err == nil && len(problems) > 0 {
+				return problems
+			}
+			return err
+		},
+	}
+	flags := cmd.Flags()
+	flags.BoolVar(&options.Verify, "verify", false, "read all files to their ends, and check their checksums")
+	flags.String("max-age", "", "fail if the position is before a "+pastTimeHelp)
+	flags.BoolVar(&asJSON, "json", false, "print the result as a JSON object")
+	return cmd
+}
+
+// backupStatus is the status of a backup at the local time now.
+type backupStatus struct {
+	backup.Status
+	now time.Time
+}
+
+func (s *backupStatus) age() time.Duration { return max(s.now.Sub(s.Position.Time()), 0) }
+
+// problems returns the reasons for the exit status 1. oldest is the oldest acceptable position.
+func (s *backupStatus) problems(oldest tikvx.Timestamp) (problems backupProblems) {
+	if n := len(s.Damaged); n == 1 {
+		problems = append(problems, "1 file is damaged")
+	} else if n > 1 {
+		problems = append(problems, fmt.Sprint(n, " files are damaged"))
+	}
+	if slices.ContainsFunc(s.Intervals, func(i backup.Interval) bool { return i.Mismatch }) {
+		problems = append(problems, "an interval has a mismatch: it lacks changes that the next base has")
+	}
+	if s.Position == 0 {
+		problems = append(problems, "no moment can be restored")
+	} else if s.Position < oldest {
+		problems = append(problems, "the position is "+formatDuration(s.age())+" old, which exceeds --max-age")
+	}
+	return problems
+}
+
+func (s *backupStatus) print(w io.Writer) error {
+	out := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintf(out, "cluster\t%d\n", s.Cluster)
+	if s.Keyspace != tikvx.NullKeyspace {
+		fmt.Fprintf(out, "keyspace ID\t%d\n", s.Keyspace)
+	}
+	fmt.Fprintf(out, "keys\t%s\nGC barrier\t%s\n", describeRange(s.Range), escaped(s.Barrier))
+	fmt.Fprintf(out, "bases\t%d\nsegments\t%d\nsize\t%.1f MiB\n", s.Dumps, s.Segments, float64(s.Bytes)/(1<<20))
+	if s.Position != 0 {
+		fmt.Fprintf(out, "position\t%s, %s ago\n", formatMoment(s.Position), formatDuration(s.age()))
+		fmt.Fprint(out, "\nfrom\tthrough\ttimestamps\tstate\n")
+	}
+	for _, i := range s.Intervals {
+		state := "ok"
+		if i.Mismatch {
+			state = "mismatch"
+		}
+		fmt.Fprintf(out, "%s\t%s\t%d %d\t%s\n", formatStart(i), formatMoment(i.Through), i.From, i.Through, state)
+	}
+	if len(s.Damaged) > 0 {
+		fmt.Fprintln(out)
+	}
+	for _, file := range s.Damaged {
+		fmt.Fprintln(out, escaped(file.Error()))
+	}
+	return out.Flush()
+}
+
+// formatStart returns the first whole millisecond of an interval, so that --at accepts the text. An interval within one
+// millisecond has none, and --at needs its timestamp.
+func formatStart(i backup.Interval) string {
+	next := tikvx.TimestampAt(i.From.Time().Add(time.Millisecond))
+	if i.From.Logical() == 0 || next > i.Through {
+		return formatMoment(i.From)
+	}
+	return formatMoment(next)
+}
+
+func (s *backupStatus) printJSON(w io.Writer) error {
+	type interval struct {
+		From     timestampJSON `json:"from"`
+		Through  timestampJSON `json:"through"`
+		Mismatch bool          `json:"mismatch"`
+	}
+	type damage struct {
+		File   string `json:"file"`
+		Reason string `json:"reason"`
+	}
+	result := struct {
+		Job       string            `json:"job"`
+		Barrier   string            `json:"barrier"`
+		Cluster   uint64            `json:"cluster,string"`
+		Keyspace  *tikvx.KeyspaceID `json:"keyspace_id,omitempty"`
+		Position  timestampJSON     `json:"position"`
+		Bases     int               `json:"bases"`
+		Segments  int               `json:"segments"`
+		Bytes     int64             `json:"bytes"`
+		Intervals []interval        `json:"intervals"`
+		Damaged   []damage          `json:"damaged"`
+	}{
+		Job: s.Job, Barrier: s.Barrier, Cluster: s.Cluster, Position: newTimestampJSON(s.Position, s.now),
+		Bases: s.Dumps, Segments: s.Segments, Bytes: s.Bytes, Intervals: []interval{}, Damaged: []damage{},
+	}
+	if s.Keyspace != tikvx.NullKeyspace {
+		result.Keyspace = &s.Keyspace
+	}
+	for _, i := range s.Intervals {
+		from, through := newTimestampJSON(i.From, s.now), newTimestampJSON(i.Through, s.now)
+		from.Time, through.Time = formatStart(i), formatMoment(i.Through)
+		result.Intervals = append(result.Intervals, interval{from, through, i.Mismatch})
+	}
+	for _, file := range s.Damaged {
+		result.Damaged = append(result.Damaged, damage{file.Name, file.Err.Error()})
+	}
+	line := appendEncoded(nil, result)
+	line = jsonbytes.AppendMember(append(line[:len(line)-1], ','), "from", s.Range.Start)
+	line = jsonbytes.AppendMember(append(line, ','), "to", s.Range.End)
+	_, err := w.Write(append(line, "}\n"...))
+	return err
+}
