@@ -77,18 +77,6 @@ func dumpAndLoad(ctx context.Context, t *test, sum *result) (err error) {
 	return nil
 }
 
-// startEmpty starts one TiKV store, or else tikvx serve, since unistore does not split regions on request.
-func (d *dumpTest) startEmpty(ctx context.Context, name string) (pd string, stop func(), _ error) {
-	if !d.servers.Real() {
-		return d.serve(ctx)
-	}
-	cluster, err := d.start(ctx, name, rig.Config{Stores: 1})
-	if err != nil {
-		return "", nil, err
-	}
-	return cluster.Endpoint, cluster.Close, nil
-}
-
 func (d *dumpTest) writeInput() error {
 	file, err := os.Create(d.input)
 	if err != nil {

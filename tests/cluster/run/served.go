@@ -28,6 +28,18 @@ func (t *test) serve(ctx context.Context) (pd string, stop func(), _ error) {
 	return pd, server.Kill, nil
 }
 
+// startEmpty starts one TiKV store, or else tikvx serve, since unistore does not split regions on request.
+func (t *test) startEmpty(ctx context.Context, name string) (pd string, stop func(), _ error) {
+	if !t.servers.Real() {
+		return t.serve(ctx)
+	}
+	cluster, err := t.start(ctx, name, rig.Config{Stores: 1})
+	if err != nil {
+		return "", nil, err
+	}
+	return cluster.Endpoint, cluster.Close, nil
+}
+
 // onServed runs the suite against tikvx serve, including the checks that unistore does not support.
 func onServed(ctx context.Context, t *test, _ *result) error {
 	logf("tikvx serve")

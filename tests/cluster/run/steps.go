@@ -30,6 +30,8 @@ type lane int
 const (
 	// background runs during all other lanes. It is for steps that wait most of the time.
 	background lane = iota
+	// backgroundOrLast is a second background lane. On a real TiKV, whose stores need the cores, it runs after last.
+	backgroundOrLast
 	// first runs before the elections lane.
 	first
 	// elections and duringElections run concurrently, because stores need time to replicate and to elect leaders.
@@ -41,6 +43,7 @@ const (
 
 var steps = []step{
 	{name: "garbage", lane: background, run: collectGarbage},
+	{name: "backup", lane: backgroundOrLast, run: backUpBank},
 	{name: "transactions", lane: first, run: onOneStore},
 	{name: "replicas", lane: first, needsTiKV: true, run: onReplicas},
 	{name: "coprocessor", lane: first, needsTiKV: true, run: onCoprocessor},
@@ -55,6 +58,7 @@ var steps = []step{
 	{name: "frozen", lane: last, run: onFrozen},
 	{name: "dump", lane: last, run: dumpAndLoad},
 	{name: "watch", lane: last, run: watchBank},
+	{name: "backupcost", lane: last, needsTiKV: true, run: measureBackupCost},
 	{name: "quota", lane: last, needsTiKV: true, run: shareQuotas},
 }
 
@@ -137,7 +141,7 @@ func (t *test) prepare(ctx context.Context, only string) error {
 	return err
 }
 
-// runLanes runs all lanes. A failed step outside the background lane ends the run.
+// runLanes runs all lanes. A failed step outside the background lanes ends the run.
 func (t *test) runLanes(ctx context.Context, sum *result) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -153,6 +157,9 @@ func (t *test) runLanes(ctx context.Context, sum *result) (err error) {
 		}
 	}
 	defer join(start(background))
+	if !t.servers.Real() {
+		defer join(start(backgroundOrLast))
+	}
 	if err = t.runLane(ctx, sum, first); err != nil {
 		return err
 	}
@@ -161,7 +168,10 @@ func (t *test) runLanes(ctx context.Context, sum *result) (err error) {
 	if join(others); err != nil {
 		return err
 	}
-	return t.runLane(ctx, sum, last)
+	if err = t.runLane(ctx, sum, last); err != nil || !t.servers.Real() {
+		return err
+	}
+	return t.runLane(ctx, sum, backgroundOrLast)
 }
 
 func (t *test) runLane(ctx context.Context, sum *result, l lane) error {

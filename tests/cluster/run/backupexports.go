@@ -1,0 +1,183 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tikvx/tikvx"
+)
+
+// exportChecker compares the exports of a backup with snapshots of its source. It reads each snapshot while it is
+// current, so that it needs no GC barrier, which would do the work of the backup's own. Only sample may run
+// concurrently with other methods.
+type exportChecker struct {
+	*backupProcess
+	client *tikvx.Client
+	// roundsDown is set if the backup's range overlaps the keys that begin with "r", outside keyspaces. An export may then
+	// be at the start of its segment, which GC must not pass before check has run.
+	roundsDown bool
+
+	mu sync.Mutex
+	// pending has the snapshots that were not exported yet, and checked the others, both in ascending order.
+	pending, checked []sourceSnapshot
+
+	exports int
+	wrong   []string
+	// gaps has the first timestamp after each gap, and bases the name of each base, that a check has seen.
+	gaps  map[tikvx.Timestamp]bool
+	bases map[string]bool
+}
+
+// sourceSnapshot has the pairs of a backup's range at a timestamp.
+type sourceSnapshot struct {
+	ts    tikvx.Timestamp
+	pairs map[string]string
+}
+
+func newExportChecker(b *backupProcess, client *tikvx.Client, roundsDown bool) *exportChecker {
+	return &exportChecker{
+		backupProcess: b, client: client, roundsDown: roundsDown,
+		gaps: map[tikvx.Timestamp]bool{}, bases: map[string]bool{},
+	}
+}
+
+// readSnapshot reads the keys under prefix at a timestamp, or at the current one for 0.
+func readSnapshot(
+	ctx context.Context, client *tikvx.Client, prefix string, ts tikvx.Timestamp,
+) (_ sourceSnapshot, err error) {
+	if ts == 0 {
+		if ts, err = client.Timestamp(ctx); err != nil {
+			return sourceSnapshot{}, err
+		}
+	}
+	s := sourceSnapshot{ts: ts, pairs: map[string]string{}}
+	for kv, err := range client.SnapshotAt(ts).Scan(ctx, tikvx.Prefix([]byte(prefix))) {
+		if err != nil {
+			return s, err
+		}
+		s.pairs[string(kv.Key)] = string(kv.Value)
+	}
+	return s, nil
+}
+
+// difference describes a key in which pairs differ from the snapshot, or returns "".
+func (s sourceSnapshot) difference(pairs map[string]string) string {
+	for _, side := range []map[string]string{s.pairs, pairs} {
+		for key := range side {
+			want, wanted := s.pairs[key]
+			if got, present := pairs[key]; got != want || present != wanted {
+				return fmt.Sprintf("at %d, %q is %q (present: %t), want %q (%t)", s.ts, key, got, present, want, wanted)
+			}
+		}
+	}
+	return ""
+}
+
+// sample reads the source at random intervals with the given mean, until ctx ends. The backup must have a base.
+func (c *exportChecker) sample(ctx context.Context, interval time.Duration) error {
+	for sleep(ctx, rand.N(2*interval)) == nil {
+		s, err := readSnapshot(ctx, c.client, c.prefix, 0)
+		if err == nil {
+			c.mu.Lock()
+			c.pending = append(c.pending, s)
+			c.mu.Unlock()
+		} else if ctx.Err() == nil && !isTransient(err) {
+			return fmt.Errorf("%s: read the source: %w", c.name, err)
+		}
+	}
+	return nil
+}
+
+// isTransient reports whether err is one that killed stores, conflicts or a short GC life time explain.
+func isTransient(err error) bool {
+	return errors.Is(err, tikvx.ErrUnavailable) || errors.Is(err, tikvx.ErrTooOld) || tikvx.Retryable(err)
+}
+
+// check reads the backup's status, and exports each pending snapshot that the position has passed.
+func (c *exportChecker) check(ctx context.Context, statusFlags ...string) error {
+	s, err := c.status(ctx, statusFlags...)
+	if err != nil {
+		return err
+	}
+	if s.problem != "" {
+		c.wrong = append(c.wrong, c.name+": "+s.problem)
+	}
+	for i := 1; i < len(s.Intervals); i++ {
+		c.gaps[s.Intervals[i].From.TS] = true
+	}
+	names, _ := filepath.Glob(filepath.Join(c.dir, "base-*.jsonl.gz")) // the pattern is valid
+	for _, name := range names {
+		c.bases[name] = true
+	}
+	c.mu.Lock()
+	var due []sourceSnapshot
+	for len(c.pending) > 0 && c.pending[0].ts <= s.Position.TS {
+		due, c.pending = append(due, c.pending[0]), c.pending[1:]
+	}
+	c.mu.Unlock()
+	for _, want := range due {
+		if err := c.compare(ctx, want, c.roundsDown); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// recheck verifies all files, and exports up to n snapshots again that are at most as old as the backup's --keep. They
+// have meanwhile outlived retention, and GC in the source. The backup must be stopped.
+func (c *exportChecker) recheck(ctx context.Context, keep time.Duration, n int) error {
+	if err := c.check(ctx, "--verify"); err != nil {
+		return err
+	}
+	kept := slices.DeleteFunc(slices.Clone(c.checked), func(s sourceSnapshot) bool {
+		return time.Since(s.ts.Time()) > keep
+	})
+	for i := range min(n, len(kept)) {
+		if err := c.compare(ctx, kept[i*len(kept)/min(n, len(kept))], false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// compare exports at a snapshot's timestamp. With mayBeEarlier, it reads the source at an earlier export's timestamp.
+func (c *exportChecker) compare(ctx context.Context, want sourceSnapshot, mayBeEarlier bool) error {
+	path := c.dir + ".export"
+	file, err := os.Create(path)
+	if err != nil {
+		return err
+	}
+	cmd := c.export(ctx, want.ts)
+	cmd.Stdout = file
+	_, failure := timed(cmd)
+	if err := errors.Join(file.Close(), ctx.Err()); err != nil {
+		return err
+	}
+	c.exports++
+	if failure != nil {
+		c.wrong = append(c.wrong, failure.Error())
+		return nil
+	}
+	at, got, err := readDump(path)
+	if err == nil && mayBeEarlier && at < want.ts {
+		want, err = readSnapshot(ctx, c.client, c.prefix, at)
+	}
+	switch text := want.difference(got); {
+	case err != nil:
+		return fmt.Errorf("%s: the export at %d: %w", c.name, want.ts, err)
+	case at != want.ts:
+		c.wrong = append(c.wrong, fmt.Sprintf("%s: the export at %d has the timestamp %d", c.name, want.ts, at))
+	case text != "":
+		c.wrong = append(c.wrong, c.name+": "+text)
+	case len(c.checked) == 0 || at > c.checked[len(c.checked)-1].ts:
+		c.checked = append(c.checked, want)
+	}
+	return nil
+}
