@@ -44,6 +44,8 @@ type Cluster struct {
 	// Endpoint is the PD address for clients. It is the proxy's address if there is a proxy.
 	Endpoint string
 	dir      string
+	// secondPD is nil until [Cluster.ChangePDLeader] starts it.
+	secondPD *Process
 }
 
 // Start starts a cluster on loopback. It waits until the stores serve requests and all regions have their replicas.
@@ -200,6 +202,9 @@ func (c *Cluster) Close() {
 		s.Kill()
 	}
 	c.PD.Kill()
+	if c.secondPD != nil {
+		c.secondPD.Kill()
+	}
 	if c.Proxy != nil {
 		c.Proxy.Close()
 	}

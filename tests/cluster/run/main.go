@@ -14,6 +14,7 @@ import (
 
 func main() {
 	becomeDyingWriter()
+	becomeCandidate()
 	var t test
 	flag.BoolVar(&t.quick, "quick", os.Getenv("QUICK") == "1", "shorter runs, and a frozen store for one lone caller only")
 	only := flag.String("only", os.Getenv("ONLY"), "run only these `STEPS`, with commas between them: "+stepNames())

@@ -37,6 +37,9 @@ const (
 	// elections and duringElections run concurrently, because stores need time to replicate and to elect leaders.
 	elections
 	duringElections
+	// waiting runs during the elections lane too. It is for steps that wait on tikvx serve. On real TiKV, whose stores
+	// need more of a small machine, they join the last lane.
+	waiting
 	// last runs after the elections lane. It is for steps that measure latency or throughput, or need all cores.
 	last
 )
@@ -59,6 +62,7 @@ var steps = []step{
 	{name: "dump", lane: last, run: dumpAndLoad},
 	{name: "watch", lane: last, run: watchBank},
 	{name: "backupcost", lane: last, needsTiKV: true, run: measureBackupCost},
+	{name: "lease", lane: waiting, run: failOverLease},
 	{name: "quota", lane: last, needsTiKV: true, run: shareQuotas},
 }
 
@@ -163,9 +167,11 @@ func (t *test) runLanes(ctx context.Context, sum *result) (err error) {
 	if err = t.runLane(ctx, sum, first); err != nil {
 		return err
 	}
-	others := start(duringElections)
+	others, waiters := start(duringElections), start(waiting)
 	err = t.runLane(ctx, sum, elections)
-	if join(others); err != nil {
+	join(others)
+	join(waiters)
+	if err != nil {
 		return err
 	}
 	if err = t.runLane(ctx, sum, last); err != nil || !t.servers.Real() {
@@ -176,6 +182,9 @@ func (t *test) runLanes(ctx context.Context, sum *result) (err error) {
 
 func (t *test) runLane(ctx context.Context, sum *result, l lane) error {
 	for _, s := range steps {
+		if s.lane == waiting && t.servers.Real() {
+			s.lane = last
+		}
 		if s.lane != l || len(t.only) > 0 && !slices.Contains(t.only, s.name) {
 			continue
 		}
