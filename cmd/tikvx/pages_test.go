@@ -259,7 +259,7 @@ func TestExamplesOfHelp(t *testing.T) {
 	examples := 0
 	for _, name := range []string{
 		"", "put", "get", "del", "scan", "count", "gc", "gc status", "barriers", "barriers set", "external-timestamp",
-		"keyspaces", "regions", "stores", "split", "locks", "delete-range", "serve", "demo",
+		"keyspaces", "regions", "stores", "split", "locks", "leases", "delete-range", "serve", "demo",
 	} {
 		cmd, _, err := rootCommand(&target{}).Find(strings.Fields(name))
 		require.NoError(t, err)
