@@ -1,0 +1,143 @@
+// Command leader runs three workers, each with a client of its own. All are members of a group, and one leads. The
+// leader then crashes, and another worker takes over when its lease has expired, after about six seconds.
+//
+//	go run ./examples/leader                     on a simulated cluster
+//	go run ./examples/leader -pd 127.0.0.1:2379  on a real one
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/app/lease"
+)
+
+const (
+	leaderKey = "example/leader/lease"
+	reportKey = "example/leader/report"
+	members   = "example/leader/members/"
+	// ttl is short, for a quick takeover. The default outlasts the failure of a store.
+	ttl = 6 * time.Second
+)
+
+func main() {
+	pd := flag.String("pd", "", "PD endpoints, separated by commas; none means a simulated cluster")
+	flag.Parse()
+	if err := connectAndRun(*pd); err != nil {
+		fmt.Fprintln(os.Stderr, "leader:", err)
+		os.Exit(1)
+	}
+}
+
+func connectAndRun(pd string) error {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	defer stop()
+	open := func(string) (*tikvx.Client, error) { return tikvx.Open(ctx, strings.Split(pd, ",")) }
+	if pd == "" {
+		owner, cluster, err := embed.Open(sim.Config{})
+		if err != nil {
+			return err
+		}
+		defer owner.Close(context.Background()) //nolint:errcheck // it only stops the simulated cluster
+		open = func(name string) (*tikvx.Client, error) { return embed.Client(cluster, name) }
+	}
+	return run(ctx, open, os.Stdout)
+}
+
+// work joins the group, and campaigns until ctx ends. It sends its name to elected when it has written as the leader.
+func work(ctx context.Context, db *tikvx.Client, name string, elected chan<- string) error {
+	member, err := lease.Acquire(ctx, db, []byte(members+name), lease.TTL(ttl), lease.Value([]byte(name)))
+	if err != nil {
+		return err
+	}
+	defer member.Release(context.WithoutCancel(ctx)) //nolint:errcheck // otherwise the record expires
+
+	return lease.Lead(ctx, db, []byte(leaderKey), func(ctx context.Context, l *lease.Lease) error {
+		// The transaction commits only while the lease is held, even if this process is paused in the middle.
+		err := l.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
+			return tx.Put([]byte(reportKey), []byte("written by "+name))
+		})
+		if err != nil {
+			return err
+		}
+		select {
+		case elected <- name:
+		case <-ctx.Done():
+		}
+		<-ctx.Done()
+		return nil
+	}, lease.TTL(ttl))
+}
+
+// run starts the workers, lets the first leader crash, and stops the others after the takeover.
+func run(ctx context.Context, open func(name string) (*tikvx.Client, error), out io.Writer) error {
+	clients := map[string]*tikvx.Client{}
+	elected := make(chan string)
+	ctx, stop := context.WithCancelCause(ctx)
+	var workers sync.WaitGroup
+	defer func() {
+		stop(nil)
+		workers.Wait()
+		for _, db := range clients {
+			_ = db.Close(context.Background()) // the leases are released
+		}
+	}()
+	for _, name := range []string{"ada", "bob", "cat"} {
+		db, err := open(name)
+		if err != nil {
+			return err
+		}
+		clients[name] = db
+		workers.Go(func() {
+			if err := work(ctx, db, name, elected); !errors.Is(err, tikvx.ErrClosed) {
+				stop(err)
+			}
+		})
+	}
+	for crashed := false; ; crashed = true {
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case name := <-elected:
+			time.Sleep(time.Second) // lets the other workers join, and a crashed one's membership expire
+			alive, err := listMembers(ctx, clients[name])
+			if err != nil {
+				return err
+			}
+			fmt.Fprintf(out, "%s leads; alive: %s\n", name, strings.Join(alive, " "))
+			if crashed {
+				return nil
+			}
+			fmt.Fprintf(out, "%s crashes\n", name)
+			if err := clients[name].Close(ctx); err != nil { // like a crash, this releases no lease
+				return err
+			}
+		}
+	}
+}
+
+// listMembers returns the names of the workers that are alive.
+func listMembers(ctx context.Context, db *tikvx.Client) (names []string, _ error) {
+	snapshot, err := db.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for holder, err := range lease.List(ctx, snapshot, []byte(members)) {
+		if err != nil {
+			return nil, err
+		}
+		names = append(names, string(holder.Value))
+	}
+	return names, nil
+}
