@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,9 +15,15 @@ import (
 )
 
 func TestAnotherWorkerTakesOver(t *testing.T) {
-	simtest.RunBoth(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+	// These faults cause no outage, which would end more leases than those of the crashed worker.
+	cfg := sim.Config{Faults: sim.FaultsOf(sim.FaultSplit, sim.FaultBusy)}
+	simtest.RunBoth(t, cfg, func(w *simtest.World, db *tikvx.Client) {
+		w.Strict()
 		var out strings.Builder
-		w.NoErr(run(w.Context(), func(name string) (*tikvx.Client, error) { return w.Client(name), nil }, &out))
+		w.Go("main", func(ctx context.Context) error {
+			return run(ctx, func(name string) (*tikvx.Client, error) { return w.Client(name), nil }, &out)
+		})
+		w.Wait()
 		lines := strings.Split(out.String(), "\n")
 		require.Len(w, lines, 4)
 		first, second := lines[0][:3], lines[2][:3]
