@@ -130,6 +130,10 @@ const (
 	// Commits of serializable transactions with writes, and their conflicts.
 	MarkSerializable
 	MarkSerializableConflict
+	// Leases: fenced writes, and the ends of expired records.
+	MarkFenced
+	MarkLeaseTakenOver
+	MarkLeasePruned
 	// MarkIllness is the first of one mark per [load.Illness]: calls succeeded while a store was unhealthy.
 	MarkIllness
 	// MarkAdmin is the first of one mark per [load.AdminJob]: the job finished concurrently with a workload.
@@ -181,6 +185,7 @@ var markNames = [MarkIllness]string{
 	"feed ended by a split or merge", "feed ended by a leader change", "feed congested",
 	"commit before its prewrite", "version both scanned and committed live", "different prewrites during a scan",
 	"serializable commit", "conflict of a serializable commit",
+	"fenced write committed", "expired lease taken over", "expired lease pruned",
 }
 
 // String returns the mark's name.

@@ -93,6 +93,7 @@ func runSeed(seed uint64, trace io.Writer, wrap func(sim.Chooser) sim.Chooser) R
 	r.report.Wrong = slices.Concat(r.report.Wrong, gcOutcome.violations, foreign.violations, lasting.violations,
 		admin.violations, splits.failures, gcRace.violations, crossings, unhealthy.violations)
 	r.report.addSerializable(trace)
+	r.report.addLeaseScenario(trace)
 	r.report.Marks[MarkForgotten] = gcOutcome.recordsGone
 	r.report.Marks[MarkResolvedSplit] = uint64(splits.splits)
 	r.report.Marks[MarkIllness+Mark(unhealthy.illness)] = uint64(unhealthy.served)

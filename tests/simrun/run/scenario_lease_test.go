@@ -1,0 +1,20 @@
+package run
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// TestLeasesFenceWrites runs candidates for a lease in both commit modes. Each run must repeat.
+func TestLeasesFenceWrites(t *testing.T) {
+	var marks Marks
+	for seed := range sized[uint64](12, 2) {
+		r := runLeaseScenario(seed, nil)
+		require.Empty(t, r.Wrong, "seed %d", seed)
+		require.Equal(t, r.Hash, runLeaseScenario(seed, nil).Hash, "seed %d", seed)
+		marks.Add(&r.Marks)
+	}
+	require.NotZero(t, marks[MarkFenced])
+	require.NotZero(t, marks[MarkLeaseTakenOver])
+}
