@@ -26,7 +26,7 @@ func put(ctx context.Context, db *tikvx.Client, key, value string) error {
 
 var key = []byte("k")
 
-// tests/clients/clientgo expects the same results from the functions for client-go.
+// tests/peer/check expects the same results from the functions for client-go.
 func TestExamplesRenameAndListKeys(t *testing.T) {
 	simulate(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 		ctx := w.Context()

@@ -11,6 +11,7 @@ import (
 
 // language is one client with its program.
 type language struct {
+	// folder is the folder of the program, relative to the folder tests.
 	name, folder string
 	// tools lists commands that succeed if the language's tools are installed.
 	tools [][]string
@@ -20,9 +21,9 @@ type language struct {
 }
 
 var languages = []language{
-	{name: "Go", folder: "clientgo", install: installGo},
-	{name: "Python", folder: "python", install: installPython, tools: [][]string{{"python3", "-c", "import ensurepip"}}},
-	{name: "Java", folder: "java", install: installJava, tools: [][]string{{"javac", "-version"}, {"mvn", "--version"}}},
+	{name: "Go", folder: "peer/check", install: installGo},
+	{name: "Python", folder: "clients/python", install: installPython, tools: [][]string{{"python3", "-c", "import ensurepip"}}},
+	{name: "Java", folder: "clients/java", install: installJava, tools: [][]string{{"javac", "-version"}, {"mvn", "--version"}}},
 }
 
 // available returns the languages whose tools are installed. If required is set, a missing tool is an error.

@@ -1,10 +1,12 @@
 // Command clients runs other projects' TiKV clients against an unchanged tikvx serve. Run it from the repository's
 // root, as make clients does.
 //
-// Each folder has one program, and the file that pins its client. A program takes three arguments: "raw" or "txn", PD's
-// address, and the URL of the control port. It runs its checks without faults, resets the cluster, and runs them again
-// with faults that it sets through the control API. It prints a line that begins with "wrong: " for each wrong answer,
-// and finally "checks=N".
+// Each folder has one program, and the file that pins its client. Go's program is tests/peer/check, in the module of
+// the other client-go programs.
+//
+// A program takes three arguments: "raw" or "txn", PD's address, and the URL of the control port. It runs its checks
+// without faults, resets the cluster, and runs them again with faults that it sets through the control API. It prints a
+// line that begins with "wrong: " for each wrong answer, and finally "checks=N".
 //
 // A language whose tools are missing is named and left out, unless REQUIRE_CLIENTS is set.
 package main
@@ -55,7 +57,8 @@ func run(ctx context.Context) error {
 	installs.Go(func() { errs[len(clients)] = execute(ctx, "go", "build", "-o", server, "./cmd/tikvx") })
 	for i, c := range clients {
 		installs.Go(func() {
-			commands[i], errs[i] = c.install(ctx, filepath.Join("tests", "clients", c.folder), filepath.Join(out, c.folder))
+			source := filepath.Join("tests", c.folder)
+			commands[i], errs[i] = c.install(ctx, source, filepath.Join(out, filepath.Base(source)))
 		})
 	}
 	installs.Wait()

@@ -15,7 +15,9 @@ const (
 	tikvx    = "github.com/tikvx/tikvx"
 	// source is the program's folder. newerModule has the module files for the newer client-go.
 	source      = "tests/dropin/program"
-	newerModule = "tests/clients/clientgo"
+	newerModule = "tests/peer"
+	// workload is a module that newerModule requires through a relative path. The program does not use it.
+	workload = tikvx + "/tests/workload"
 )
 
 // taggedGeneration names the generation of client-go's last tag.
@@ -87,10 +89,12 @@ func (b build) run(ctx context.Context, dir string) (string, error) {
 			return "", err
 		}
 	}
+	edit := []string{"go", "mod", "edit", "-droprequire", workload}
 	for _, r := range b.replaces {
-		if _, err := command(ctx, dir, b.env, "go", "mod", "edit", "-replace", r); err != nil {
-			return "", err
-		}
+		edit = append(edit, "-replace", r)
+	}
+	if _, err := command(ctx, dir, b.env, edit...); err != nil {
+		return "", err
 	}
 	// -trimpath lets later runs in other folders reuse the build cache.
 	program := filepath.Join(dir, "program")

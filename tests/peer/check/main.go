@@ -1,4 +1,4 @@
-// Command clientgo checks client-go's answers from tikvx serve. Package clients describes its arguments and output.
+// Command check checks client-go's results from tikvx serve. Package tests/clients describes its arguments and output.
 package main
 
 import (
