@@ -28,3 +28,77 @@ jobs:
           key: kills-${{ github.run_id }}
           restore-keys: kills-
       - run: make nightly
+
+  vulnerabilities:
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          check-latest: true
+      - run: go install golang.org/x/vuln/cmd/govulncheck@latest
+      - run: govulncheck ./...
+      - run: govulncheck -C clientgo ./...
+        if: ${{ !cancelled() }}
+
+  platforms:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-latest, windows-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 45
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          check-latest: true
+      - run: go test -short . ./ports/... ./core/... ./app/... ./adapters/... ./internal/... ./cmd/...
+      - run: go -C clientgo test -short ./...
+        if: ${{ !cancelled() }}
+
+  tikv:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    env:
+      TIKV_VERSION: v8.5.7
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          check-latest: true
+          cache-dependency-path: "**/go.sum"
+      - name: Fetch TiUP's installer
+        uses: actions/checkout@v5
+        with:
+          repository: pingcap/tiup
+          ref: v1.16.5
+          path: out/tiup
+          sparse-checkout: /install.sh
+          sparse-checkout-cone-mode: false
+          persist-credentials: false
+      - name: Install TiKV and PD
+        run: |
+          sh out/tiup/install.sh
+          tiup=$HOME/.tiup/bin/tiup
+          "$tiup" install "tikv:$TIKV_VERSION" "pd:$TIKV_VERSION"
+          tikv=$("$tiup" --binary "tikv:$TIKV_VERSION")
+          pd=$("$tiup" --binary "pd:$TIKV_VERSION")
+          # With empty paths, make cluster would test its stand-in servers instead.
+          "$tikv" --version
+          "$pd" --version
+          printf 'TIKV_SERVER=%s\nPD_SERVER=%s\n' "$tikv" "$pd" >>"$GITHUB_ENV"
+      - run: make cluster QUICK=1
