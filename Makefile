@@ -6,6 +6,7 @@ MAKEFLAGS   += --no-print-directory
 .PHONY: help demo test short-plain short-raced test-long long-plain long-raced
 .PHONY: props compat sim explore replay lists mutants conform pages picture
 .PHONY: clients dropin cluster rig bench allocs cover dashboard docs lint fuzz ci nightly
+.PHONY: oldest-go newest-go release try-release
 
 SEEDS    ?= 200
 CHECKS   ?= 20000
@@ -19,7 +20,7 @@ ONLY        ?=
 export QUICK TIKV_SERVER PD_SERVER ONLY
 
 help:        ## list the targets
-	@grep -hE '^[a-z-]+: +##' $(MAKEFILE_LIST) | sed -E 's/: +## /\t/' | expand -t 12
+	@grep -hE '^[a-z-]+: +##' $(MAKEFILE_LIST) | sed -E 's/: +## /\t/' | expand -t 13
 
 demo:        ## transfer money on a simulated cluster with faults, and check the result (10 s)
 	@echo "demo: compiling, which takes a few minutes the first time"
@@ -168,8 +169,31 @@ fuzz:        ## run each fuzz target for FUZZTIME=20s
 	(( n > 0 )) || { echo "fuzz: no target found"; exit 1; }; \
 	echo "fuzz: ok targets=$$n time=$(FUZZTIME)"
 
+oldest-go:   ## run the library's short tests on the oldest Go that go.mod allows
+	@version=go$$(go list -m -f '{{.GoVersion}}'); \
+	GOTOOLCHAIN=$$version $(GOTEST) -short $(LIBRARY); \
+	echo "oldest-go: ok $$version packages=$(words $(LIBRARY))"
+
+# Users' programs often require newer versions of these modules than go.mod does. newest-go raises them in a copy of it.
+RAISED = google.golang.org/grpc github.com/prometheus/client_golang $(addprefix go.opentelemetry.io/,otel otel/sdk otel/trace)
+
+newest-go:   ## run them on the newest Go, with the newest gRPC, Prometheus and OpenTelemetry
+	@mkdir -p out/newest && cp go.mod go.sum out/newest
+	@version=go$$(go list -m -f '{{.Version}}' go@latest); \
+	export GOTOOLCHAIN=$$version; \
+	go get -modfile=out/newest/go.mod $(addsuffix @latest,$(RAISED)); \
+	go list -modfile=out/newest/go.mod -m $(RAISED); \
+	$(GOTEST) -modfile=out/newest/go.mod -mod=mod -short $(LIBRARY); \
+	echo "newest-go: ok $$version packages=$(words $(LIBRARY))"
+
+release:     ## commit, tag and build a release in this checkout, and push nothing: make release VERSION=v0.5.0
+	@tests/tools/release/prepare "$${VERSION:-}"
+
+try-release: ## make a release in a temporary clone, and use it as users would
+	@tests/tools/release/try
+
 ci:          ## run the gate, which must pass before a merge; STEPS='test lint' selects steps
 	@.ci/run $(STEPS)
 
-nightly:     ## run the slow checks: lists, dashboard, conform, clients, cover, fuzz, mutants; STEPS selects
+nightly:     ## run the slow checks, which .ci/nightly lists; STEPS='lists fuzz' selects steps
 	@.ci/nightly $(STEPS)
