@@ -100,9 +100,22 @@ func (l *serializableLoad) Txns() []check.Txn { return l.txns }
 // Done implements [load.Workload].
 func (l *serializableLoad) Done() load.Tally { return l.tally }
 
-// Settle implements [load.Workload].
+// Settle implements [load.Workload]. It also locks all keys: the prewrite of a key that was locked but not written
+// blocks no reader, so only a writer resolves it.
 func (l *serializableLoad) Settle(ctx context.Context, db *app.Client) error {
-	return readRange(ctx, db, app.Prefix([]byte("s")))
+	if err := readRange(ctx, db, app.Prefix([]byte("s"))); err != nil {
+		return err
+	}
+	keys := make([][]byte, serializableKeys)
+	for i := range keys {
+		keys[i] = serializableKey(i)
+	}
+	tx, err := db.Begin(ctx, app.Pessimistic())
+	if err != nil {
+		return err
+	}
+	_, err = tx.Lock(ctx, keys)
+	return errors.Join(err, tx.Rollback(ctx))
 }
 
 func readRange(ctx context.Context, db *app.Client, keys app.ScanOption) error {
