@@ -1,0 +1,242 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+var flagSeeds = flag.Int("seeds", 0, "number of seeds of the simulation of backups")
+
+const turmoil = 40 * time.Second
+
+// The trial's keys lie on both sides of the range that the change feed loses, and inside it.
+var trialKeys = []string{"a", "b\xff\x00", "m", "q\xff", "r", "r1", "r\xff", "s", "s\"\n", "z"}
+
+// trial is a run of the simulation: writers, a backup that is killed again and again, and exports.
+type trial struct {
+	*world
+	end time.Time
+	// writes has each attempted transaction under its receipt, a key that it alone writes. The receipt's commit timestamp
+	// survives GC, and gives the source's pairs at any moment.
+	writes map[string]data
+	// exports and snapshots are compared with that history at the end.
+	exports, snapshots []sample
+	service            *service
+}
+
+type sample struct {
+	at    ports.Timestamp
+	pairs data
+}
+
+// The backup selects among ready channels, so a seed need not repeat its run, and the test does not shrink failures.
+func TestExportsEqualSnapshotsUnderFaults(t *testing.T) {
+	for seed := range cmp.Or(*flagSeeds, cases(15)) {
+		cfg := sim.Config{
+			Faults: sim.AllFaults, Disturbance: time.Second, GCLife: 6 * time.Second,
+			Splits: [][]byte{[]byte("c"), []byte("r5")},
+		}
+		var opts []app.ClientOption
+		switch seed % 3 {
+		case 1: // the simulated GC worker cannot run beside PD 8.5's barriers
+			cfg.TiKV85, cfg.NoGCStates, cfg.GCLife = true, true, 0
+		case 2:
+			cfg.API, cfg.Keyspaces, cfg.Splits = sim.APIV2, keyspaces, nil
+			opts = append(opts, app.WithKeyspace("app"))
+		}
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			result := simtest.Try(t, cfg, uint64(seed), func(w *simtest.World, _ *app.Client) {
+				newTrial(w, opts...).run(cfg.GCLife == 0)
+			})
+			for _, f := range result.Failures {
+				t.Errorf("%s\n%s", f, f.Trace)
+			}
+		})
+	}
+}
+
+func newTrial(sw *simtest.World, opts ...app.ClientOption) *trial {
+	if sw.Choose(2) == 1 {
+		opts = append(opts, app.FastCommits())
+	}
+	w := newWorld(sw, opts...)
+	w.opts.Range = []app.KeyRange{
+		{}, {}, {End: []byte("r")}, {Start: []byte("b"), End: []byte("r2")}, app.PrefixRange([]byte("r")),
+	}[w.Choose(5)]
+	w.opts.Every = time.Duration(1+w.Choose(3)) * time.Second
+	w.opts.DumpEvery = time.Duration(3+w.Choose(10)) * time.Second
+	w.opts.Keep = time.Duration(1+w.Choose(20)) * time.Second
+	w.segmentSize = []int{maxSegment, 300}[w.Choose(2)]
+	w.watchBuffer = app.WatchBuffer([]int{app.DefaultWatchBuffer, 2 << 10}[w.Choose(2)])
+	return &trial{world: w, end: time.Now().Add(turmoil), writes: map[string]data{}}
+}
+
+func (w *trial) run(collects bool) {
+	w.Go("operator", w.operate)
+	if collects { // a round takes minutes, but publishes its txn safe point at once
+		w.repeat("collector", 8*time.Second, func(ctx context.Context) {
+			go func() { _, _ = w.db.Admin().GC(ctx, 6*time.Second) }()
+		})
+	}
+	w.repeat("writer-1", time.Second, w.writeSome)
+	w.repeat("writer-2", time.Second, w.writeSome)
+	w.repeat("reader", 4*time.Second, w.takeSnapshot)
+	w.repeat("exporter", 4*time.Second, func(context.Context) { w.exportSome() })
+	w.repeat("disk", 6*time.Second, func(context.Context) { w.disk.setFull(w.Choose(4) == 3) })
+	w.WaitFor(turmoil, 2*time.Minute)
+	w.disk.setFull(false)
+
+	healed := w.now()
+	w.await(2*time.Minute, "advance after healing", func(p Progress) bool { return p.Position > healed })
+	w.await(2*time.Minute, "base after healing", func(p Progress) bool { return p.LastDump > healed })
+	w.writeSome(w.Context())
+	last := w.now()
+	w.NoErr(w.service.stop())
+	status := w.status()
+	require.Empty(w, status.Damaged)
+	require.Len(w, status.Intervals, 1, w.logged())
+	require.GreaterOrEqual(w, status.Position, last, "the last segment is missing")
+	require.NotContains(w, w.logged(), "has a gap")
+	require.NotContains(w, w.logged(), "contradicts")
+	require.NotContains(w, w.logged(), "ignores barriers")
+	for range 5 {
+		w.exportSome()
+	}
+	w.compare()
+}
+
+// repeat starts a task that takes steps at random intervals until the turmoil ends.
+func (w *trial) repeat(name string, most time.Duration, step func(context.Context)) {
+	w.Go(name, func(ctx context.Context) error {
+		for time.Now().Before(w.end) {
+			step(ctx)
+			time.Sleep(most * time.Duration(1+w.Choose(100)) / 100)
+		}
+		return nil
+	})
+}
+
+// operate restarts the backup after kills, power failures and orderly stops. The last run goes on.
+func (w *trial) operate(context.Context) error {
+	for time.Now().Before(w.end) {
+		s, left := w.newService(), new(atomic.Int64)
+		left.Store(int64(1 + w.Choose(60)))
+		s.before = func(string, string) error {
+			if left.Add(-1) == 0 {
+				s.kill()
+			}
+			return nil
+		}
+		w.launch(s)
+		select {
+		case <-s.done:
+		case <-time.After(time.Duration(1+w.Choose(15000)) * time.Millisecond):
+			[]func(){s.kill, s.terminate}[w.Choose(2)]()
+		}
+		if err := s.wait(); err != nil && !errors.Is(err, errKilled) && !errors.Is(err, errFull) {
+			return err
+		}
+		if w.Choose(2) == 1 {
+			w.disk.restore(w.disk.afterPowerLoss())
+		}
+		time.Sleep(time.Duration(w.Choose(4)) * time.Second)
+	}
+	w.service = w.start()
+	return nil
+}
+
+func (w *trial) writeSome(ctx context.Context) {
+	d := data{}
+	for range 1 + w.Choose(4) {
+		value := fmt.Sprint(w.Choose(1000))
+		values := []string{value, value, "\xfe" + value, strings.Repeat(value+" ", 300), deleted, deleted}
+		d[trialKeys[w.Choose(len(trialKeys))]] = values[w.Choose(len(values))]
+	}
+	prefix := trialKeys[w.Choose(len(trialKeys))]
+	receipt := fmt.Sprint(prefix, "/", len(w.writes))
+	d[receipt] = "receipt"
+	w.writes[receipt] = d
+	_, _ = w.tryWrite(ctx, d) // the receipt shows the outcome
+}
+
+func (w *trial) takeSnapshot(ctx context.Context) {
+	now, err := w.db.Timestamp(ctx)
+	if err != nil {
+		return
+	}
+	// GC does not wait for this reader, unless it holds its snapshot.
+	hold, err := w.db.SnapshotAt(now).Hold(ctx)
+	if err != nil {
+		return
+	}
+	if pairs, err := w.snapshot(ctx, now); err == nil {
+		w.snapshots = append(w.snapshots, sample{now, pairs})
+	}
+	_ = hold.Release(ctx) // the client keeps trying
+}
+
+// exportSome exports a moment that the backup has reported as durable, and that is younger than Keep.
+func (w *trial) exportSome() {
+	choice, fraction := w.Choose(4), ports.Timestamp(w.Choose(1000))
+	w.mu.Lock()
+	first, position := w.first, w.latest.Position
+	w.mu.Unlock()
+	if position == 0 {
+		return
+	}
+	dir := w.disk.afterPowerLoss()
+	status := inspect(w, dir)
+	require.Empty(w, status.Damaged)
+	require.GreaterOrEqual(w, status.Position, position)
+	oldest := max(first, shift(status.Position, -w.opts.Keep))
+	at := oldest + (status.Position-oldest)/1000*fraction
+	at = []ports.Timestamp{at, at, oldest, 0}[choice]
+	pairs, ts, err := export(dir, ExportOptions{At: at})
+	w.NoErr(err)
+	require.LessOrEqual(w, ts, cmp.Or(at, status.Position))
+	w.exports = append(w.exports, sample{ts, pairs})
+}
+
+// compare requires that the exports, like the source's snapshots, have the pairs that the committed transactions give.
+func (w *trial) compare() {
+	var commits []app.Version
+	for v, err := range w.db.SnapshotAt(w.now()).ScanVersions(w.Context()) {
+		w.NoErr(err)
+		if w.writes[string(v.Key)] != nil {
+			commits = append(commits, v)
+		}
+	}
+	slices.SortFunc(commits, func(a, b app.Version) int { return cmp.Compare(a.TS, b.TS) })
+	pairsAt := func(ts ports.Timestamp) data {
+		d := data{}
+		for _, c := range commits {
+			if c.TS <= ts {
+				maps.Copy(d, w.writes[string(c.Key)])
+			}
+		}
+		maps.DeleteFunc(d, func(k, v string) bool { return v == deleted || !w.opts.Range.Contains([]byte(k)) })
+		return d
+	}
+	for _, s := range w.snapshots {
+		require.Equal(w, pairsAt(s.at), s.pairs, "the snapshot at %d", s.at)
+	}
+	for _, s := range w.exports {
+		require.Equal(w, pairsAt(s.at), s.pairs, "the export at %d", s.at)
+	}
+}
