@@ -112,7 +112,7 @@ func (d *csvDoubts) checkQuotes() {
 			case c == r.separator:
 				width++
 			case c == '\n':
-				// Two different widths already rule out a dialect without quotes, so only a few are kept.
+				// Without quoting, a row would end here. Two rows of different widths rule that out, so keep at most three.
 				widths, width = slices.Compact(append(widths[:min(len(widths), 2)], width)), 1
 			case c == '\r':
 				hasCR = hasCR || !bytes.HasPrefix(text[j:], []byte("\r\n"))

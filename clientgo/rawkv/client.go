@@ -185,7 +185,7 @@ func (s *settings) resolve(opts []RawOption) (o callOptions) {
 	return o
 }
 
-// view returns the view of tikvx that serves a call.
+// view returns the [tikvx.Raw] for a call: it has the call's column family and the client's atomic mode.
 func (c *Client) view(opts []RawOption) *tikvx.Raw {
 	s := c.settings.Load()
 	if len(opts) == 0 {

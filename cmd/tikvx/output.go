@@ -58,9 +58,11 @@ func isDescriptor(path string) bool {
 		strings.HasPrefix(path, "/proc/") && filepath.Base(filepath.Dir(path)) == "fd"
 }
 
-// finish syncs and closes the file. failure is the command's error, or nil if the output is complete; finish returns
-// it, or else its own error. An existing file is replaced only if there is no error and the cluster was named.
-// Otherwise a message names the partial file.
+// finish syncs and closes the file. failure is the command's error, or nil if the output is complete. finish returns
+// failure if it is set, and otherwise its own error.
+//
+// An existing file stays unchanged after an error, and also if the command ran on an empty simulated cluster because
+// PD's address was missing. A message then says where the new output is.
 func (o *outputFile) finish(failure error) error {
 	if o.replaces == "" {
 		info, statErr := o.file.Stat()

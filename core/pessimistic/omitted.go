@@ -68,12 +68,12 @@ func (s *Session) entryReadTS(key []byte) ports.Timestamp {
 	return s.advancedTS
 }
 
-// hidesChange reports whether a target's omitted entry has hidden a change of its key. The call has locked the key, or
-// found it absent.
+// hidesChange reports whether another transaction has changed w's key, unnoticed by the application because it reads
+// the key's omitted entry (see [entryRead]). The lock call has already locked the key, or found it absent.
 //
-// The key must have a record that is newer than the entry's read, and must also differ from the entry. A newer record
-// alone proves nothing, because the application may have read the key later than the session knows. Nor does a
-// difference alone, because the client does not verify marks.
+// A change needs both a record that is newer than the entry's read, and a stored value that differs from the entry's.
+// The record alone is not enough, because the application may have read the key later than the session knows. The value
+// alone is not enough, because the application may have marked the entry wrongly.
 func (s *Session) hidesChange(w *lockTarget) bool {
 	if !w.hasEntryRead {
 		return false

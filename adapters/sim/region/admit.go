@@ -125,8 +125,8 @@ func setNoPeerError(hdr *ports.Header, req ports.Request, f *ports.RegionFault) 
 	*f = ports.RegionFault{Kind: ports.FaultRegionNotFound, Text: fmt.Sprintf("region %d is missing", hdr.Region.ID)}
 }
 
-// NotFound sets the RegionNotFound error that a store may also return after proposing the request (raftstore:
-// errors.rs: RegionNotFound).
+// NotFound sets f to RegionNotFound with the text of a destroyed peer (raftstore: errors.rs: RegionNotFound). A store
+// may return this error even after it has proposed the request.
 func NotFound(hdr *ports.Header, f *ports.RegionFault) {
 	*f = ports.RegionFault{Kind: ports.FaultRegionNotFound, Text: fmt.Sprintf("region %d not found", hdr.Region.ID)}
 }

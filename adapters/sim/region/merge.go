@@ -90,8 +90,8 @@ func (g *Groups) continueMerge(s *Region) {
 		g.prepareMerge(s)
 	case !m.Prepared:
 		g.scheduleMergeStep(s)
-	// TiKV does not commit a merge into a region in flashback (store/util.rs: check_flashback_state). TiKV keeps retrying,
-	// whereas the simulator rolls the merge back: see docs/decisions.
+	// A merge is rolled back if its target is gone or has a new epoch. The simulator also rolls it back if the target is
+	// in flashback, whereas TiKV then keeps retrying (store/util.rs: check_flashback_state); see docs/decisions.
 	case g.ByID[m.target.ID] != m.target || m.target.Epoch != m.epoch || m.target.InFlashback:
 		if !hasLeader {
 			g.scheduleMergeStep(s)
