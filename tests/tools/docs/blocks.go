@@ -60,7 +60,7 @@ func checkCodeBlocks(root string) (packages []string, err error) {
 			file, err := findBlock(strings.TrimSpace(unindent(block[1])), sources)
 			if err != nil {
 				problems = append(problems, fmt.Errorf("%s: %w:\n%s", page, err, block[1]))
-			} else if folder := path.Dir(file); folder != "." && !isModule(files, folder) {
+			} else if folder := path.Dir(file); folder != "." && !inOtherModule(files, folder) {
 				packages = append(packages, "./"+folder)
 			}
 		}
@@ -70,10 +70,15 @@ func checkCodeBlocks(root string) (packages []string, err error) {
 	return slices.Compact(packages), err
 }
 
-// isModule reports whether a folder is a module of its own. Its code runs in other targets, such as "make clients".
-func isModule(files fs.FS, folder string) bool {
-	_, err := fs.Stat(files, path.Join(folder, "go.mod"))
-	return err == nil
+// inOtherModule reports whether a folder belongs to a module other than the root's. Its code runs in other targets,
+// such as "make clients".
+func inOtherModule(files fs.FS, folder string) bool {
+	for ; folder != "."; folder = path.Dir(folder) {
+		if _, err := fs.Stat(files, path.Join(folder, "go.mod")); err == nil {
+			return true
+		}
+	}
+	return false
 }
 
 // listNotRun returns the number of pages, and the position and reason of each block that is marked as not run.
