@@ -57,7 +57,7 @@ func parseName(name string) (e entry, ok bool) {
 	return e, false
 }
 
-// catalog lists the files of a folder, each kind in ascending order.
+// catalog lists the files of a folder. The bases and the segments are in ascending order.
 type catalog struct{ bases, segments, markers []entry }
 
 func newCatalog(entries []entry) (c catalog) {
@@ -211,12 +211,13 @@ func (c catalog) inOrder() []entry {
 	return all
 }
 
-// oldestNeeded returns the newest base at or before the horizon. With all later files it restores every moment since
-// the horizon that any files restore. After a gap, it is the last base before the gap until the horizon has passed
-// the gap's end.
+// oldestNeeded returns the newest base at or before the horizon that lies inside no segment. With all later files it
+// restores every moment since the horizon that any files restore. After a gap, it is the last base before the gap until
+// the horizon has passed the gap's end.
 func (c catalog) oldestNeeded(horizon ports.Timestamp) (base entry, ok bool) {
 	for _, b := range c.bases {
-		if b.through <= horizon {
+		passes := func(s entry) bool { return s.after < b.through && b.through < s.through }
+		if b.through <= horizon && !slices.ContainsFunc(c.segments, passes) {
 			base, ok = b, true
 		}
 	}

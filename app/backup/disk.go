@@ -60,13 +60,17 @@ func stage(d disk, name string, write func(io.Writer) error) (int64, error) {
 	return counter.size, nil
 }
 
-// commit gives a staged file its name.
+// commit durably gives a staged file its name, or removes the file.
 func commit(d disk, name string) error {
 	if err := d.rename(name+partialSuffix, name); err != nil {
 		discard(d, name)
 		return err
 	}
-	return d.sync()
+	err := d.sync()
+	if err != nil {
+		_ = d.remove(name) // otherwise each attempt would leave another base
+	}
+	return err
 }
 
 // discard removes a partial file. If that fails, the next run removes it.

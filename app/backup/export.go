@@ -106,12 +106,13 @@ type moment struct {
 // prepare reads the files of a moment, and avoids damaged ones where it can. The caller closes the changes.
 func (f *folder) prepare(ctx context.Context, at ports.Timestamp, keys app.KeyRange, tempDir string) (*moment, error) {
 	var damage error
-	for checksAll := len(f.markers) > 0; ; checksAll = false {
+	for isFirst := true; ; isFirst = false {
 		files := f.chain(at)
 		if len(files) == 0 {
 			return nil, cmp.Or(damage, f.gapError(at))
 		}
-		if checksAll { // a foreign base must not shorten the interval of a marker
+		// Another base may report a mismatch whose marker is missing, and a foreign one must not end a marker's interval.
+		if isFirst {
 			if _, err := f.checkAll(ctx, f.without(files[0]).bases, false); err != nil {
 				return nil, err
 			}

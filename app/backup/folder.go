@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -25,6 +26,8 @@ const (
 	identityName  = "backup.json"
 	lockName      = "backup.lock"
 	partialSuffix = ".partial"
+	// mismatchMember is in the first line of a base that has a marker.
+	mismatchMember = "mismatch"
 	// maxHeadLine limits backup.json and first lines. Two bounds of the greatest length fit.
 	maxHeadLine = 2 << 20
 )
@@ -136,7 +139,8 @@ func openFolder(dir fs.FS) (*folder, error) {
 }
 
 // read opens a base or a segment, checks that its first line agrees with its name and with backup.json, and passes it
-// to use. The file's defects become a [*FileError]; other errors of use are returned as they are.
+// to use. The file's defects become a [*FileError]; other errors of use are returned as they are. If a base reports a
+// mismatch, read adds its marker to the catalog.
 func (f *folder) read(ctx context.Context, e entry, use func(*fileReader) error) error {
 	if err := rangeread.ContextError(ctx, "backup"); err != nil {
 		return err
@@ -181,6 +185,9 @@ func (f *folder) readFirstLine(r *fileReader) error {
 	case h.Raw || !sameRange(h.Range, f.keys):
 		return errors.New("its range is not that of " + identityName)
 	default:
+		if marker := markerAt(h.Timestamp); o[mismatchMember] != nil && !slices.Contains(f.markers, marker) {
+			f.markers = append(f.markers, marker)
+		}
 		r.base, err = dumpfile.OpenJSON(io.MultiReader(bytes.NewReader(line), f.lines), h, false, dumpfile.MaxPairSize)
 		return err
 	}

@@ -31,7 +31,8 @@ const (
 // Keep the client open until then. The GC barrier stays until it expires, or until [app.Admin.DeleteBarrier].
 //
 // Outages and a full disk only delay the backup. If GC has passed the position, or the source was replaced, the backup
-// has a gap and goes on with a new base. Memory use does not grow with the data or the backlog.
+// has a gap and goes on with a new base. If gaps recur, the distance between such bases doubles, up to DumpEvery.
+// Memory use does not grow with the data or the backlog.
 //
 // Run fails, and changes nothing, with [ErrInUse], [ErrOtherSource], [ErrNoBackup] for a folder with other files,
 // [ErrDamaged] if backup.json or the newest file is damaged, and [dump.ErrKind] for raw keys. It also ends if the
@@ -51,9 +52,11 @@ func Run(ctx context.Context, db *app.Client, dir string, opts Options) error {
 
 // runner is one call of Run. Its goroutine follows the source and publishes segments, and another one takes bases.
 //
-//	open ──▶ verify ──equal──▶ follow ──the barrier has vanished──▶ verify
-//	  │        │ differs         ▲ │
-//	  └─new─▶ start anew ────────┘ └──too old──▶ start anew
+//	open ──new──▶ start anew ──▶ follow ◀──resume── open
+//	                 ▲   ▲        │ │ ▲
+//	                 │   └─too old┘ │ └──equal───┐
+//	                 │              └─no barrier─▶ verify
+//	                 └──────────differs────────────┘
 type runner struct {
 	db          *app.Client
 	disk        disk
@@ -70,6 +73,9 @@ type runner struct {
 	nextBase   ports.Timestamp
 	// baseBackoff is the distance between the attempts of a base that keeps failing.
 	baseBackoff time.Duration
+	// repaired is the time of the last repair, and repairBackoff the least distance of the next one from it.
+	repaired      time.Time
+	repairBackoff time.Duration
 
 	mu       sync.Mutex
 	progress Progress
@@ -107,7 +113,7 @@ func (r *runner) run(ctx, work context.Context, abort func()) (err error) {
 		if err != nil && ctx.Err() == nil && isFinal(err) {
 			return err
 		}
-		if err != nil && !isLoss(err) && !errors.Is(err, errUnproven) {
+		if err != nil && !needsRepair(err) {
 			r.backOff(ctx, &backoff, err)
 		}
 	}
@@ -128,24 +134,48 @@ func (r *runner) advance(ctx, work context.Context, previous error) error {
 	switch {
 	case r.position == 0:
 		return r.startAnew(ctx)
-	case isLoss(previous):
-		r.log.Warn("the backup has a gap, and starts with a new base", "after", describe(r.position), "error", previous)
-		r.update(func(p *Progress) { p.Gaps++ })
-		return r.startAnew(ctx)
-	case errors.Is(previous, errUnproven):
-		r.log.Warn("the GC barrier has vanished or moved; the backup compares the source with its files")
-		return r.retry(ctx, func() error { return r.verifySource(ctx) })
+	case needsRepair(previous):
+		return r.repair(ctx, previous)
 	default:
 		return r.follow(ctx, work)
 	}
 }
 
+// repair reads the whole source after following has ended with cause: to verify it, or for the base after a gap. A
+// cause that persists must not fill the disk with bases, so the distance between repairs doubles up to DumpEvery. A
+// scheduled base resets it.
+func (r *runner) repair(ctx context.Context, cause error) error {
+	r.stopBackground()
+	if wait := time.Until(r.repaired.Add(r.repairBackoff)); wait > 0 {
+		r.backOff(ctx, &wait, cause)
+	}
+	if ctx.Err() != nil {
+		return nil
+	}
+	defer func() {
+		r.repaired = time.Now()
+		r.repairBackoff = min(max(2*r.repairBackoff, r.opts.Every), r.opts.DumpEvery)
+	}()
+	if errors.Is(cause, errUnproven) {
+		r.log.Warn("the GC barrier has vanished or moved; the backup compares the source with its files")
+		cause = r.verifySource(ctx)
+	}
+	if !needsRepair(cause) {
+		return cause
+	}
+	r.log.Warn("the backup has a gap, and starts with a new base", "after", describe(r.position), "error", cause)
+	r.update(func(p *Progress) { p.Gaps++ })
+	return r.startAnew(ctx)
+}
+
 // errReplaced means that the source does not have the backup's data at its position.
 var errReplaced = errors.New("the source differs from the backup, and may have been replaced")
 
-// isLoss reports whether err shows that the changes after the position cannot be read any more.
-func isLoss(err error) bool {
-	return errors.Is(err, app.ErrTooOld) || errors.Is(err, app.ErrProtocol) || errors.Is(err, errReplaced)
+// needsRepair reports whether err shows that the changes after the position cannot be read any more, or that they may
+// be those of another source.
+func needsRepair(err error) bool {
+	return errors.Is(err, app.ErrTooOld) || errors.Is(err, app.ErrProtocol) || errors.Is(err, errReplaced) ||
+		errors.Is(err, errUnproven)
 }
 
 // isFinal reports whether err ends the backup, because waiting does not help.
@@ -162,7 +192,7 @@ func isFinal(err error) bool {
 func (r *runner) retry(ctx context.Context, step func() error) error {
 	for backoff := minBackoff; ; {
 		err := step()
-		if err == nil || ctx.Err() != nil || isFinal(err) || isLoss(err) || errors.Is(err, errUnproven) {
+		if err == nil || ctx.Err() != nil || isFinal(err) || needsRepair(err) {
 			return err
 		}
 		r.backOff(ctx, &backoff, err)

@@ -25,8 +25,6 @@ type barrier struct {
 	turn chan struct{}
 	// The barrier is expected between lowest and highest, which differ while a move may or may not be applied.
 	lowest, highest ports.Timestamp
-	// isOverdue is set while the position is too old for a barrier.
-	isOverdue bool
 	// hasWarned is set once a collector that ignores barriers was reported.
 	hasWarned bool
 }
@@ -54,7 +52,7 @@ func (b *barrier) check(ctx context.Context) error {
 		i >= 0 && state.Barriers[i].TTL > 0 && state.TxnSafePoint > state.Barriers[i].TS {
 		b.warnOfCollector()
 	}
-	if !b.isOverdue && (i < 0 || state.Barriers[i].TS < b.lowest || state.Barriers[i].TS > b.highest) {
+	if i < 0 || state.Barriers[i].TS < b.lowest || state.Barriers[i].TS > b.highest {
 		return errUnproven
 	}
 	return nil
@@ -68,7 +66,8 @@ func (b *barrier) warnOfCollector() {
 	}
 }
 
-// move sets the barrier at ts, until maxLag after the time of ts.
+// move sets the barrier at ts, until maxLag after the time of ts. If that time has passed, the barrier is set at the
+// present instead, where it only identifies the source.
 func (b *barrier) move(ctx context.Context, ts ports.Timestamp) error {
 	b.turn <- struct{}{}
 	defer func() { <-b.turn }()
@@ -78,13 +77,12 @@ func (b *barrier) move(ctx context.Context, ts ports.Timestamp) error {
 	}
 	ttl := b.maxLag - max(now.Time().Sub(ts.Time()), 0)
 	if ttl <= 0 {
-		b.isOverdue = true
-		return nil
+		ts, ttl = now, b.maxLag
 	}
-	b.highest = ts
+	b.lowest, b.highest = min(b.lowest, ts), max(b.highest, ts)
 	if err := b.db.Admin().SetBarrier(ctx, app.Barrier{Name: b.name, TS: ts, TTL: ttl}); err != nil {
 		return err
 	}
-	b.lowest, b.isOverdue = ts, false
+	b.lowest, b.highest = ts, ts
 	return nil
 }

@@ -49,7 +49,8 @@ func (r *runner) startBaseIfDue(ctx context.Context) {
 	go func() {
 		defer close(t.done)
 		if err == nil {
-			err = r.takeCheckedBase(ctx, t.at, release)
+			err = r.takeCheckedBase(ctx, t.at)
+			release()
 		}
 		if err != nil && ctx.Err() == nil {
 			r.log.Warn("a base has failed, and will be taken again", "error", err)
@@ -69,6 +70,7 @@ func (r *runner) stopBackground() {
 	r.background = nil
 	if t.err == nil {
 		r.scheduleAfter(t.at)
+		r.repairBackoff = 0
 		return
 	}
 	r.baseBackoff = min(max(2*r.baseBackoff, r.opts.Every), r.opts.DumpEvery, maxBaseBackoff)
@@ -98,10 +100,10 @@ func (r *runner) hold(ctx context.Context, ts ports.Timestamp) (release func(), 
 	}, nil
 }
 
-// takeCheckedBase publishes a base at the end of a segment. If it contradicts the earlier files, a marker precedes it.
-func (r *runner) takeCheckedBase(ctx context.Context, at ports.Timestamp, release func()) error {
-	base, err := r.stageBase(ctx, at)
-	release()
+// takeCheckedBase publishes a base at the end of a segment. If it contradicts the earlier files, a marker precedes it,
+// and its first line says so too, since a copy of the folder can lack the marker.
+func (r *runner) takeCheckedBase(ctx context.Context, at ports.Timestamp) error {
+	base, err := r.stageBase(ctx, at, "")
 	if err != nil {
 		return err
 	}
@@ -123,6 +125,12 @@ func (r *runner) takeCheckedBase(ctx context.Context, at ports.Timestamp, releas
 		r.log.Warn("a base contradicts the files before it: the change feed has omitted changes since the previous base",
 			"at", describe(at))
 		r.update(func(p *Progress) { p.Mismatches++ })
+		if base, err = r.stageBase(ctx, at, `,"`+mismatchMember+`":true`); err != nil {
+			return err
+		}
+		if err := r.barrier.check(ctx); err != nil {
+			return err
+		}
 	}
 	if err := r.commitBase(base); err != nil {
 		return err
@@ -134,44 +142,41 @@ func (r *runner) takeCheckedBase(ctx context.Context, at ports.Timestamp, releas
 // verifySource compares the source with the folder at the position, after the barrier has vanished. If they are equal,
 // the source's later changes apply to the folder's data, and the backup goes on without a gap.
 func (r *runner) verifySource(ctx context.Context) error {
-	r.stopBackground()
-	if now, err := r.db.Timestamp(ctx); err != nil {
+	release := func() {}
+	defer func() { release() }()
+	err := r.retry(ctx, func() error {
+		if now, err := r.db.Timestamp(ctx); err != nil {
+			return err
+		} else if now < r.position {
+			return errReplaced
+		}
+		free, err := r.hold(ctx, r.position)
+		if err == nil {
+			release = free
+		}
 		return err
-	} else if now < r.position {
-		return errReplaced
-	}
-	release, err := r.hold(ctx, r.position)
+	})
 	if err != nil {
 		return err
 	}
-	defer release()
-	base, err := r.stageBase(ctx, r.position)
-	if err != nil {
-		return err
-	}
-	defer discard(r.disk, baseAt(base.at).name())
-	switch expected, err := r.checksumAt(ctx, base.at); {
-	case err != nil && !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrGap):
-		return err
-	case expected != base.checksum:
-		return errReplaced
-	}
-	if _, err := fs.Stat(r.disk, baseAt(base.at).name()); err != nil {
-		if err := r.commitBase(base); err != nil {
+	return r.retry(ctx, func() error {
+		expected, err := r.checksumAt(ctx, r.position)
+		if errors.Is(err, ErrDamaged) || errors.Is(err, ErrGap) {
+			return fmt.Errorf("%w: %w", errUnproven, err)
+		} else if err != nil {
 			return err
 		}
-	}
-	r.scheduleAfter(base.at)
-	if err := r.barrier.move(ctx, base.at); err != nil {
-		return err
-	}
-	r.prune(ctx, base.at)
-	return nil
+		if report, err := r.dump(ctx, io.Discard, r.position); err != nil {
+			return err
+		} else if report.Checksum != expected {
+			return errReplaced
+		}
+		return r.barrier.move(ctx, r.position)
+	})
 }
 
 // startAnew publishes a base at the present that follows no segment: the first one, or the one after a gap.
 func (r *runner) startAnew(ctx context.Context) error {
-	r.stopBackground()
 	for backoff := minBackoff; ; {
 		err := r.takeUncheckedBase(ctx)
 		if err == nil || ctx.Err() != nil || isFinal(err) {
@@ -198,9 +203,13 @@ func (r *runner) takeUncheckedBase(ctx context.Context) error {
 	if err := r.barrier.move(ctx, now); err != nil {
 		return err
 	}
-	base, err := r.stageBase(ctx, now)
+	base, err := r.stageBase(ctx, now, "")
 	if err != nil {
 		return err
+	}
+	defer discard(r.disk, baseAt(now).name())
+	if err := r.barrier.check(ctx); err != nil {
+		return fmt.Errorf("the source was replaced during a base, or a base takes longer than the maximum lag: %w", err)
 	}
 	if err := r.commitBase(base); err != nil {
 		return err
@@ -218,13 +227,17 @@ type stagedBase struct {
 	keys, size int64
 }
 
-// stageBase dumps the source into a partial file. The caller holds GC back.
-func (r *runner) stageBase(ctx context.Context, at ports.Timestamp) (stagedBase, error) {
+// dump writes the source's pairs at a timestamp. The caller holds GC back.
+func (r *runner) dump(ctx context.Context, w io.Writer, at ports.Timestamp) (dump.WriteReport, error) {
+	return dump.Write(ctx, r.db, w, dump.WriteOptions{Range: r.keys, At: at, NoBarrier: true})
+}
+
+// stageBase dumps the source into a partial file, whose first line gets the job and the text of further members.
+func (r *runner) stageBase(ctx context.Context, at ports.Timestamp, members string) (stagedBase, error) {
 	var report dump.WriteReport
 	size, err := stage(r.disk, baseAt(at).name(), func(w io.Writer) error {
 		return compress(w, func(w io.Writer) (err error) {
-			opts := dump.WriteOptions{Range: r.keys, At: at, NoBarrier: true}
-			report, err = dump.Write(ctx, r.db, &jobWriter{w: w, job: r.job}, opts)
+			report, err = r.dump(ctx, &memberWriter{w: w, members: `,"job":"` + r.job + `"` + members}, at)
 			return err
 		})
 	})
@@ -235,21 +248,21 @@ func (r *runner) stageBase(ctx context.Context, at ports.Timestamp) (stagedBase,
 	return stagedBase{at: at, checksum: report.Checksum, keys: report.Keys, size: size}, err
 }
 
-// jobWriter adds the member "job" to the first line of a dump.
-type jobWriter struct {
+// memberWriter adds members to the first line of a dump.
+type memberWriter struct {
 	w io.Writer
-	// job is empty once it is written.
-	job string
+	// members is the text that remains to be added. Write clears it after adding it.
+	members string
 }
 
 // Write implements [io.Writer]. The end of the first line must not be divided between calls.
-func (j *jobWriter) Write(p []byte) (int, error) {
+func (m *memberWriter) Write(p []byte) (int, error) {
 	text := p
-	if j.job != "" && bytes.Contains(p, []byte("}\n")) {
-		text = bytes.Replace(p, []byte("}\n"), []byte(`,"job":"`+j.job+"\"}\n"), 1)
-		j.job = ""
+	if m.members != "" && bytes.Contains(p, []byte("}\n")) {
+		text = bytes.Replace(p, []byte("}\n"), []byte(m.members+"}\n"), 1)
+		m.members = ""
 	}
-	if _, err := j.w.Write(text); err != nil {
+	if _, err := m.w.Write(text); err != nil {
 		return 0, err
 	}
 	return len(p), nil

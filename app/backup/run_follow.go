@@ -139,10 +139,12 @@ func (f *follower) slowest() *feed {
 	return slices.MinFunc(f.feeds, func(a, b *feed) int { return cmp.Compare(a.through, b.through) })
 }
 
-// accept takes a batch of the slowest feed, and adds the changes that all feeds have passed, in commit order.
+// accept stores a batch from the slowest feed. It then appends to the segment, in commit order, the pending changes of
+// all feeds up to the lowest of their resolved timestamps.
 func (f *follower) accept(ctx, work context.Context, batch app.WatchBatch) error {
 	source := f.slowest()
-	source.pending, source.through = batch.Changes, max(source.through, batch.Through)
+	source.pending = batch.Changes
+	source.through = max(source.through, batch.Through)
 	through := f.slowest().through
 	for {
 		var next *feed
@@ -162,7 +164,8 @@ func (f *follower) accept(ctx, work context.Context, batch app.WatchBatch) error
 			}
 		}
 		f.rows.add(change)
-		f.through, next.pending = change.CommitTS, next.pending[1:]
+		f.through = change.CommitTS
+		next.pending = next.pending[1:]
 	}
 }
 
@@ -180,7 +183,8 @@ func (f *follower) end(ctx, work context.Context, failure error) error {
 		return failure
 	}
 	f.log.Warn("a commit exceeds the watch's buffer; the backup compares two snapshots", "at", describe(e.CommitTS))
-	f.through, f.compared = e.CommitTS, []app.KeyRange{f.keys}
+	f.through = e.CommitTS
+	f.compared = []app.KeyRange{f.keys}
 	return f.cut(ctx, work)
 }
 
