@@ -18,7 +18,8 @@ const (
 )
 
 // Acquire waits until key has no live holder, and returns the lease. It polls at least once a second, also through
-// outages of the cluster, and waiters are not ordered. The caller must call [Lease.Release].
+// outages of the cluster. Waiters are not ordered, so a caller that releases and acquires again at once can keep the
+// others out. The caller must call [Lease.Release].
 //
 // ctx limits only the wait, not the lease. If it ends first, the error matches ctx's error, and also [ErrHeld] if the
 // last attempt found a holder. If that error's outcome is [app.Unknown], a record may block the key until it expires.
@@ -107,7 +108,7 @@ func (c *campaign) attempt(ctx context.Context) (*Lease, error) {
 	began := time.Now()
 	var written *Holder
 	var commit app.Commit
-	err := c.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+	err := updateRecord(ctx, c.db, func(ctx context.Context, tx *app.Txn) error {
 		start := tx.StartTS()
 		written, c.lastStart = nil, start
 		record, err := readRecord(ctx, tx, c.key)

@@ -12,6 +12,9 @@
 //  3. The holder's context ends before a successor acquires the lease, unless the holder's process is paused, or PD's
 //     time gains more than a third of the TTL.
 //
+// Acquisitions, renewals and releases use the client's defaults, and also [app.HighPriority], [app.Unlimited] and
+// [app.AllowDiskFull], so that neither the client's own load nor an almost full disk ends a lease.
+//
 // # Limits
 //
 // Only the writes of Lease.Update are fenced. Other systems must compare [Lease.Token]. A new holder must read through

@@ -15,8 +15,10 @@ import (
 // writes or locks has no commit timestamp; it starts while the lease is live.
 //
 // The end of the lease cancels the transaction, and the error then matches [ErrLost] or [ErrReleased]. That does not
-// mean that the transaction is aborted: [app.OutcomeOf] returns the outcome. [app.StartAt] with a timestamp from
-// before the acquisition causes [app.ErrMisuse].
+// mean that the transaction is aborted: [app.OutcomeOf] returns the outcome.
+//
+// [app.StartAt] with a timestamp from before the acquisition causes [app.ErrMisuse]. So does a write or deletion of the
+// lease's own key, which would defeat the fence, unless [app.Pipelined] has already flushed that write.
 func (l *Lease) Update(ctx context.Context, fn func(context.Context, *app.Txn) error, opts ...app.TxnOption) error {
 	const op = "fenced update"
 	switch {
@@ -41,7 +43,13 @@ func (l *Lease) Update(ctx context.Context, fn func(context.Context, *app.Txn) e
 		if err := l.checkLive(tx.StartTS()); err != nil {
 			return err
 		}
-		return fn(ctx, tx)
+		if err := fn(ctx, tx); err != nil {
+			return err
+		}
+		if _, err := tx.Written(l.key); err == nil {
+			return misuse(op, "transaction", "it writes the key of its own lease")
+		}
+		return nil
 	}, append(slices.Clip(opts), fence)...)
 	outcome = app.OutcomeOf(err)
 	return withCause(err, l.cause())

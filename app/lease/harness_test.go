@@ -32,10 +32,15 @@ type world struct {
 	*simtest.World
 	ctx      context.Context
 	ada, bob *app.Client
+	// clientOptions has the options of both clients.
+	clientOptions []app.ClientOption
 }
 
 func newWorld(w *simtest.World, opts ...app.ClientOption) *world {
-	return &world{World: w, ctx: w.Context(), ada: w.Client("ada", opts...), bob: w.Client("bob", opts...)}
+	return &world{
+		World: w, ctx: w.Context(), ada: w.Client("ada", opts...), bob: w.Client("bob", opts...),
+		clientOptions: slices.Clip(opts),
+	}
 }
 
 // run runs a test once without random faults, and then checks the invariants on the stored versions.

@@ -14,8 +14,8 @@ import (
 // If the lease was lost before fn returned, and ctx is not done, Lead discards fn's result and campaigns again. fn may
 // therefore run several times, but never concurrently. Otherwise Lead returns fn's result, or the error of Acquire.
 //
-// The release also follows a panic and the end of ctx. It takes at most a third of the TTL. If it fails, the record
-// expires by itself, so Lead does not report that.
+// The release also follows a panic and the end of ctx. It takes at most a third of the TTL, and at most 15 s. If it
+// fails, the record expires by itself, so Lead does not report that.
 func Lead(
 	ctx context.Context, db *app.Client, key []byte, fn func(context.Context, *Lease) error, opts ...Option,
 ) error {
@@ -38,7 +38,7 @@ func Lead(
 // run calls fn with a context that ends with ctx or the lease, and then releases the lease.
 func (l *Lease) run(ctx context.Context, fn func(context.Context, *Lease) error) error {
 	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), l.ttl/3)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout(l.ttl))
 		defer cancel()
 		_ = l.Release(ctx) // otherwise the record expires
 	}()

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -64,27 +65,36 @@ func (l *Lease) Token() ports.Timestamp { return l.token }
 // Release ends the lease, and deletes its record, so that a successor need not wait for the expiry. It leaves the
 // record of another holder alone. If a transaction of [Lease.Update] may still commit, Release first waits until it no
 // longer can, for about a second. After an error the record may stay until it expires. Release can be repeated, and
-// can follow a loss.
+// can follow a loss. If ctx ends with the lease, as [Lease.Context] does, only its deadline applies.
 func (l *Lease) Release(ctx context.Context) error {
 	if ctx == nil {
 		return misuse("release lease", "context", "nil")
 	}
 	l.end(ErrReleased)
-	var opts []app.TxnOption
+	if errors.Is(context.Cause(ctx), l.cause()) {
+		deadline, limited := ctx.Deadline()
+		ctx = context.WithoutCancel(ctx)
+		if limited {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithDeadline(ctx, deadline)
+			defer cancel()
+		}
+	}
+	var afterPending app.TxnOption
 	if bound := l.pendingBound(); bound != 0 {
-		opts = append(opts, app.CommitAfter(bound))
+		afterPending = app.CommitAfter(bound)
 	}
 	select {
 	case <-l.renewing:
 	case <-ctx.Done():
 	}
-	return l.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+	return updateRecord(ctx, l.db, func(ctx context.Context, tx *app.Txn) error {
 		record, err := readRecord(ctx, tx, l.key)
 		if record == nil || record.Token != l.token {
 			return err
 		}
 		return tx.Delete(l.key)
-	}, opts...)
+	}, afterPending)
 }
 
 // awaitEnd ends the lease when its local lifetime is over or its client is closed. It has a goroutine of its own,

@@ -46,6 +46,14 @@ func decode(key, data []byte) (*Holder, error) {
 	}, nil
 }
 
+// updateRecord runs a transaction that acquires, renews or releases a lease. It is small and must be timely, so it does
+// not queue behind the client's other work. It also runs on almost full disks, which a leader may have to clean up.
+func updateRecord(
+	ctx context.Context, db *app.Client, fn func(context.Context, *app.Txn) error, opt app.TxnOption,
+) error {
+	return db.Update(ctx, fn, app.HighPriority(), app.Unlimited(), app.AllowDiskFull(), opt)
+}
+
 // reader is a transaction or a snapshot.
 type reader interface {
 	Get(ctx context.Context, key []byte) ([]byte, error)

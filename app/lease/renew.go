@@ -43,7 +43,7 @@ func (l *Lease) renew(timeout time.Duration) (expires ports.Timestamp, err error
 	bound := app.AlsoValidUntil(func(_ context.Context, at ports.Timestamp) (ports.Timestamp, error) {
 		return stored, checkExpiry(stored, at)
 	})
-	err = l.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+	err = updateRecord(ctx, l.db, func(ctx context.Context, tx *app.Txn) error {
 		record, err := readRecord(ctx, tx, l.key)
 		switch {
 		case errors.Is(err, ErrFormat):

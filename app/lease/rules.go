@@ -72,6 +72,9 @@ func localLifetime(ttl time.Duration) time.Duration { return ttl / 3 * 2 }
 // renewalInterval is the longest time between the starts of two renewals, and the timeout of each.
 func renewalInterval(ttl time.Duration) time.Duration { return ttl / 6 }
 
+// releaseTimeout is how long Lead tries to release a lease. A long TTL must not keep a process from exiting.
+func releaseTimeout(ttl time.Duration) time.Duration { return min(ttl, defaultTTL) / 3 }
+
 // backoff returns the wait after a number of failed attempts, from 1.
 func backoff(failures int, seed ports.Timestamp) time.Duration {
 	return max(minBackoff, jitter(min(minBackoff<<min(failures-1, 6), maxBackoff), seed))
