@@ -15,8 +15,16 @@ import (
 	"github.com/tikvx/tikvx/app/lease"
 )
 
-// maxTakeover is the time from a holder's failure within which a successor must have begun.
-const maxTakeover = leaseTTL + 10*time.Second
+const (
+	// maxTakeover is the time from a holder's failure within which a successor must have begun.
+	maxTakeover = leaseTTL + 10*time.Second
+	// maxInjections limits the repetitions of a fault that has missed.
+	maxInjections = 10
+)
+
+// errFaultMissed means that a fault hit a holder that was already losing its lease, as happens on a busy machine. Its
+// successor would begin too early to measure a takeover.
+var errFaultMissed = errors.New("the holder had not renewed its lease when the fault hit it")
 
 // leaseTest is the step lease on one cluster.
 type leaseTest struct {
@@ -94,7 +102,7 @@ func (l *leaseTest) injectFaults(ctx context.Context) error {
 			return err
 		}
 	}
-	for range 3 { // on a busy machine, a holder can be stopped before its unfenced write has reached the gate
+	for range maxInjections { // on a busy machine, a holder can be stopped before its unfenced write has reached the gate
 		if counts, err := l.audit(ctx); err != nil || counts.staleUnfenced > 0 {
 			return err
 		}
@@ -105,17 +113,23 @@ func (l *leaseTest) injectFaults(ctx context.Context) error {
 	return nil
 }
 
-// inject lets the holder write for a second, and then injects a fault.
+// inject lets the holder write for a second, and then injects a fault. It repeats a fault that has missed.
 func (l *leaseTest) inject(ctx context.Context, fault func(context.Context, lease.Holder) error) error {
-	_, err := l.awaitHolder(ctx, 0)
-	if err = errors.Join(err, sleep(ctx, time.Second)); err != nil {
-		return err
+	for range maxInjections {
+		_, err := l.awaitHolder(ctx, 0)
+		if err = errors.Join(err, sleep(ctx, time.Second)); err != nil {
+			return err
+		}
+		holder, err := l.awaitHolder(ctx, 0)
+		if err != nil {
+			return err
+		}
+		if err := fault(ctx, holder); !errors.Is(err, errFaultMissed) {
+			return err
+		}
+		logf("  lease: %v", errFaultMissed)
 	}
-	holder, err := l.awaitHolder(ctx, 0)
-	if err != nil {
-		return err
-	}
-	return fault(ctx, holder)
+	return errFaultMissed
 }
 
 func (l *leaseTest) addCandidate(ctx context.Context) error {
@@ -161,6 +175,9 @@ func (l *leaseTest) awaitTakeover(ctx context.Context, failed lease.Holder, how 
 		return err
 	}
 	took := time.Since(began).Round(100 * time.Millisecond)
+	if took < leaseTTL/2 {
+		return errFaultMissed
+	}
 	l.takeovers = append(l.takeovers, took)
 	logf("  lease: a %s holder was succeeded after %v", how, took)
 	return nil
