@@ -22,8 +22,14 @@ type language struct {
 
 var languages = []language{
 	{name: "Go", folder: "peer/check", install: installGo},
-	{name: "Python", folder: "clients/python", install: installPython, tools: [][]string{{"python3", "-c", "import ensurepip"}}},
-	{name: "Java", folder: "clients/java", install: installJava, tools: [][]string{{"javac", "-version"}, {"mvn", "--version"}}},
+	{
+		name: "Python", folder: "clients/python", install: installPython,
+		tools: [][]string{{"python3", "-c", "import ensurepip"}},
+	},
+	{
+		name: "Java", folder: "clients/java", install: installJava,
+		tools: [][]string{{"javac", "-version"}, {"mvn", "--version"}},
+	},
 }
 
 // available returns the languages whose tools are installed. If required is set, a missing tool is an error.
