@@ -21,8 +21,8 @@ the exit status 0.
 The GC barrier backup-JOB keeps the changes that the folder still lacks, also while the command does not
 run, for at most --max-lag. "tikvx barriers delete" removes the barrier of a backup that is given up.
 
-TiKV does not report the keys that delete-range and destroy-range remove. The next base finds such a
-mismatch, and "tikvx backup status" reports it. --timeout applies to each request.`
+TiKV does not report the keys that "delete-range --all-versions" and "destroy-range" remove. The next base
+finds such a mismatch, and "tikvx backup status" reports it. --timeout applies to each request.`
 
 // backupRunFlags has the flags of the command "backup run".
 type backupRunFlags struct {

@@ -34,10 +34,12 @@ func newBackupFixture(t *testing.T, cfg sim.Config) backupFixture {
 	return backupFixture{cli{t: t, pd: cluster(t, cfg)}, filepath.Join(t.TempDir(), "backup")}
 }
 
-// start runs "backup run" until stop is called or the test ends. It returns once the folder has one more base.
+// start runs "backup run" until stop is called or the test ends. It returns once the folder has one more base, and the
+// segment that each run writes at its start.
 func (f backupFixture) start(flags ...string) (stderr *lockedBuffer, stop func()) {
 	ctx, cancel := context.WithCancelCause(f.t.Context())
-	stderr, ended, bases := &lockedBuffer{}, make(chan int, 1), len(f.files("base-*.gz"))
+	stderr, ended := &lockedBuffer{}, make(chan int, 1)
+	bases, segments := len(f.files("base-*.gz")), len(f.files("changes-*.gz"))
 	go func() {
 		args := append([]string{"backup", "run", f.dir, "--pd", f.pd}, flags...)
 		ended <- run(ctx, args, streams{out: io.Discard, stderr: stderr})
@@ -47,8 +49,9 @@ func (f backupFixture) start(flags ...string) (stderr *lockedBuffer, stop func()
 		require.Zero(f.t, <-ended, stderr.String())
 	})
 	f.t.Cleanup(stop)
-	require.Eventually(f.t, func() bool { return len(f.files("base-*.gz")) > bases || len(ended) > 0 },
-		time.Minute, time.Millisecond)
+	require.Eventually(f.t, func() bool {
+		return len(f.files("base-*.gz")) > bases && len(f.files("changes-*.gz")) > segments || len(ended) > 0
+	}, time.Minute, time.Millisecond)
 	return stderr, stop
 }
 
@@ -112,7 +115,7 @@ func TestBackupStatusListsWhatExportAccepts(t *testing.T) {
 	f.record()
 	out := f.expectBackup(0, "^$", "status", "--verify", "--max-age", "1h")
 	found := regexp.MustCompile(`^cluster +7000001\nkeys +from user/ to before user0\nGC barrier +(backup-\w+)\n` +
-		`bases +1\nsegments +1\nsize .*\nposition .* ago\n\nfrom .*\n(\S+) +(\S+) +(\d+) (\d+) +ok\n$`).
+		`bases +1\nsegments +2\nsize .*\nposition .* ago\n\nfrom .*\n(\S+) +(\S+) +(\d+) (\d+) +ok\n$`).
 		FindStringSubmatch(out)
 	require.NotNil(t, found, out)
 	for _, at := range found[2:] {
@@ -168,7 +171,7 @@ func TestBackupWithAMismatchFailsUnlessItIsAccepted(t *testing.T) {
 	t.Parallel()
 	f := newBackupFixture(t, sim.Config{})
 	moment := f.record()
-	status, _, stderr := call(t, "delete-range", "--prefix", "user/2", "--yes", "--pd", f.pd)
+	status, _, stderr := call(t, "delete-range", "--prefix", "user/2", "--all-versions", "--yes", "--pd", f.pd)
 	require.Zero(t, status, stderr)
 	_, stop := f.start("--prefix", "user/", "--every", "10ms", "--base-every", "10ms")
 	stop()
