@@ -244,3 +244,15 @@ func TestDamagedIdentityIsAnError(t *testing.T) {
 	_, _, err := export(files, ExportOptions{})
 	require.ErrorIs(t, err, ErrNoBackup)
 }
+
+func TestEditedValueIsFoundByTheChecksum(t *testing.T) {
+	var b builder
+	for _, e := range []entry{baseAt(1), {segmentKind, 1, 4}} {
+		files, _ := b.build("own", []step{{keys: [3]string{"b"}}})
+		file := files[e.name()]
+		file.Data = b.zip(bytes.Replace(unzip(t, file.Data), []byte(`"value":"own`), []byte(`"value":"odd`), 1))
+		_, _, err := export(files, ExportOptions{})
+		require.ErrorIs(t, err, ErrDamaged)
+		require.ErrorContains(t, err, "the checksum does not match")
+	}
+}
