@@ -30,7 +30,7 @@ type Options struct {
 	// Keep is the age up to which moments stay restorable.
 	Keep time.Duration
 	// MaxLag is the age of the position at which the GC barrier expires. A backup that stands still for longer gets a gap,
-	// and does not fill the source's disks. It must be at least twice Every.
+	// and does not fill the source's disks. It must be at least twice Every, and longer than a base takes.
 	MaxLag time.Duration
 	// TempDir is the directory for sorting changes when a base is checked. The default is [os.TempDir].
 	TempDir string

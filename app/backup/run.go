@@ -68,6 +68,8 @@ type runner struct {
 	barrier *barrier
 	// position is the newest timestamp that is durable in the folder, or 0.
 	position ports.Timestamp
+	// isComplete is set once the position has passed the time at which the backup was stopped.
+	isComplete bool
 	// background is the task that takes a base, or nil. nextBase is the position at which the next one is due.
 	background *task
 	nextBase   ports.Timestamp
@@ -116,6 +118,9 @@ func (r *runner) run(ctx, work context.Context, abort func()) (err error) {
 		if err != nil && !needsRepair(err) {
 			r.backOff(ctx, &backoff, err)
 		}
+	}
+	if !r.isComplete {
+		r.log.Warn("the backup could not reach the present before its stop; the next run continues at its position")
 	}
 	r.log.Info("the backup has stopped", "position", describe(r.position))
 	return nil

@@ -193,6 +193,7 @@ func (f *follower) finish(ctx, work context.Context) error {
 	waiting, cancel := context.WithTimeout(work, stopTimeout/2)
 	defer cancel()
 	now, err := f.db.Timestamp(waiting)
+	defer func() { f.isComplete = now != 0 && f.position >= now }()
 	for err == nil && f.through < now {
 		select {
 		case <-waiting.Done():

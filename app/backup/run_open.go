@@ -29,7 +29,7 @@ func (r *runner) open(ctx context.Context) (io.Closer, error) {
 	}
 	f, err := r.checkFolder()
 	if err == nil && f == nil {
-		err = r.checkKind(ctx)
+		err = r.retry(ctx, func() error { return r.checkKind(ctx) })
 	}
 	if err != nil {
 		return nil, err
@@ -72,15 +72,22 @@ func (r *runner) checkFolder() (*folder, error) {
 	return f, nil
 }
 
-// checkKind rejects a source that has only raw keys. Outside keyspaces it rejects any raw key in the range, since a
-// raw write into a watched region can stop its store.
+// checkKind rejects a source that has only raw keys, or whose stores reject the client's transactions. Outside
+// keyspaces it rejects any raw key in the range, since a raw write into a watched region can stop its store.
 func (r *runner) checkKind(ctx context.Context) error {
 	has := func(raw bool, keys app.KeyRange) bool { return rangeread.HasKeysAtStart(ctx, r.db, raw, keys) }
 	if has(true, r.keys) && (r.keyspace == ports.NullKeyspace || !has(false, r.keys)) ||
 		has(true, app.KeyRange{}) && !has(false, app.KeyRange{}) && !has(false, r.keys) {
 		return fmt.Errorf("%w: the source has raw keys, which have no continuous backup", dump.ErrKind)
 	}
-	return rangeread.ContextError(ctx, "backup")
+	snapshot, err := r.db.Snapshot(ctx)
+	if err == nil {
+		_, err = snapshot.Exists(ctx, key.Next(r.keys.Start))
+	}
+	if errors.Is(err, app.ErrTooOld) { // GC has passed a slow read, which the stores have accepted
+		return nil
+	}
+	return err
 }
 
 func (r *runner) openLocked(ctx context.Context) error {

@@ -121,6 +121,7 @@ func TestOutageDelaysTheBackupButNotItsStop(t *testing.T) {
 		began := time.Now()
 		w.NoErr(s.stop())
 		require.LessOrEqual(w, time.Since(began), stopTimeout)
+		require.Contains(w, w.logged(), "could not reach the present")
 
 		s = w.start()
 		time.Sleep(time.Minute)
@@ -128,6 +129,7 @@ func TestOutageDelaysTheBackupButNotItsStop(t *testing.T) {
 		w.catchUp()
 		w.NoErr(s.stop())
 		w.requireExport(ExportOptions{}, data{"a": "1", "r": "1"})
+		require.Equal(w, 1, strings.Count(w.logged(), "could not reach the present"))
 	})
 }
 
@@ -278,6 +280,13 @@ func TestDirectoryWithOtherFilesIsRejected(t *testing.T) {
 		w.NoErr(w.runFor(time.Second, w.db, dir, Options{}))
 		require.Subset(w, slices.Collect(maps.Keys(contents(w, dir))), []string{identityName, "lost+found"})
 	})
+}
+
+func TestClientThatTheStoresRejectCreatesNothing(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "backup")
+	for _, api := range []sim.API{sim.APIV2, sim.APIV1TTL} {
+		simulate(t, sim.Config{API: api}, func(w *world) { w.requireRejected(app.ErrRejected, w.db, dir, Options{}) })
+	}
 }
 
 func TestRawKeysAndInvalidOptionsAreRejected(t *testing.T) {
