@@ -37,7 +37,7 @@ below     = $(filter $(foreach l,$1,$(ROOT)/$l $(ROOT)/$l/%),$(PACKAGES))
 # The race detector makes tests many times slower. test uses it for the CONCURRENT packages, which implement the
 # library's concurrency. test-long uses it for all but the SERIAL packages, which run one goroutine at a time.
 CONCURRENT = $(addprefix $(ROOT)/,adapters/pd adapters/grpc app/drive app adapters/dial adapters/clock)
-SERIAL     = $(filter-out %/serve,$(call below,ports core app/lease adapters/sim proptest \
+SERIAL     = $(filter-out %/serve,$(call below,ports core app/backup app/lease adapters/sim proptest \
              $(addprefix examples/,counter election jobqueue receipt transfer) \
              $(addprefix tests/,arch client conform coretest mutants parity simrun watches watchmodel) \
              $(addprefix tests/tools/,cover platforms rootpage)))
