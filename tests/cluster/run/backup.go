@@ -177,6 +177,11 @@ func (b *backupTest) duringGCRound(ctx context.Context, isDone func() bool) erro
 	if err = errors.Join(err, b.endBackups(syscall.SIGKILL), sleep(ctx, 2*backupGCLife)); err != nil {
 		return err
 	}
+	for _, c := range b.backups { // GC will pass the snapshots before the positions
+		if err := c.check(ctx); err != nil {
+			return err
+		}
+	}
 	if b.gcRounds%2 == 1 {
 		b.absent = b.backups[b.gcRounds/2%len(b.backups)]
 	}

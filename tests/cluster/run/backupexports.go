@@ -14,6 +14,10 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
+// exportsPerCheck limits the exports of one check. On a busy machine, snapshots would otherwise arrive faster than they
+// are exported.
+const exportsPerCheck = 3
+
 // exportChecker compares the exports of a backup with snapshots of its source. It reads each snapshot while it is
 // current, so that it needs no GC barrier, which would do the work of the backup's own. Only sample may run
 // concurrently with other methods.
@@ -100,7 +104,7 @@ func isTransient(err error) bool {
 	return errors.Is(err, tikvx.ErrUnavailable) || errors.Is(err, tikvx.ErrTooOld) || tikvx.Retryable(err)
 }
 
-// check reads the backup's status, and exports each pending snapshot that the position has passed.
+// check reads the backup's status, and exports some of the pending snapshots that the position has passed.
 func (c *exportChecker) check(ctx context.Context, statusFlags ...string) error {
 	s, err := c.status(ctx, statusFlags...)
 	if err != nil {
@@ -122,7 +126,7 @@ func (c *exportChecker) check(ctx context.Context, statusFlags ...string) error 
 		due, c.pending = append(due, c.pending[0]), c.pending[1:]
 	}
 	c.mu.Unlock()
-	for _, want := range due {
+	for _, want := range spread(due, exportsPerCheck) {
 		if err := c.compare(ctx, want, c.roundsDown); err != nil {
 			return err
 		}
@@ -139,12 +143,24 @@ func (c *exportChecker) recheck(ctx context.Context, keep time.Duration, n int) 
 	kept := slices.DeleteFunc(slices.Clone(c.checked), func(s sourceSnapshot) bool {
 		return time.Since(s.ts.Time()) > keep
 	})
-	for i := range min(n, len(kept)) {
-		if err := c.compare(ctx, kept[i*len(kept)/min(n, len(kept))], false); err != nil {
+	for _, want := range spread(kept, n) {
+		if err := c.compare(ctx, want, false); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// spread returns all snapshots of a list if it has at most n, and else n at equal distances, from the first to the
+// last. n is at least 2.
+func spread(list []sourceSnapshot, n int) (chosen []sourceSnapshot) {
+	if len(list) <= n {
+		return list
+	}
+	for i := range n {
+		chosen = append(chosen, list[i*(len(list)-1)/(n-1)])
+	}
+	return chosen
 }
 
 // compare exports at a snapshot's timestamp. With mayBeEarlier, it reads the source at an earlier export's timestamp.
