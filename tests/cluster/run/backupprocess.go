@@ -28,6 +28,8 @@ type backupProcess struct {
 	prefix string
 	// flags name the cluster, and set the intervals.
 	flags []string
+	// env has additional environment variables.
+	env []string
 	// running is nil while the backup is stopped. exited is closed when that process has ended.
 	running *exec.Cmd
 	exited  chan struct{}
@@ -56,7 +58,7 @@ func (b *backupProcess) start(ctx context.Context) error {
 	}
 	defer log.Close() //nolint:errcheck // the child has its own descriptor
 	cmd := exec.CommandContext(ctx, b.command, append([]string{"backup", "run", b.dir}, b.flags...)...)
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), b.env...), log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		return err
@@ -89,6 +91,7 @@ func (b *backupProcess) end(signal syscall.Signal) error {
 // failure returns an error with the end of the backup's log.
 func (b *backupProcess) failure(text string) error {
 	log, err := os.ReadFile(b.dir + ".log")
+	log = traceLine.ReplaceAll(log, nil)
 	return errors.Join(fmt.Errorf("%s: %s; its log ends with:\n%s", b.name, text, log[max(len(log)-2000, 0):]), err)
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -278,7 +279,10 @@ func readDump(path string) (at tikvx.Timestamp, pairs map[string]string, _ error
 	}
 	pairs = map[string]string{}
 	for previous := ""; ; {
-		var row dumpRow
+		var row struct {
+			dumpRow
+			ValueHex string `json:"value_hex"` // in place of a value that is not text
+		}
 		switch err := lines.Decode(&row); {
 		case err != nil:
 			return 0, nil, err
@@ -287,7 +291,11 @@ func readDump(path string) (at tikvx.Timestamp, pairs map[string]string, _ error
 		case row.Key <= previous:
 			return 0, nil, fmt.Errorf("the dump has %q after %q", row.Key, previous)
 		}
-		pairs[row.Key], previous = row.Value, row.Key
+		binary, err := hex.DecodeString(row.ValueHex)
+		if err != nil {
+			return 0, nil, err
+		}
+		pairs[row.Key], previous = row.Value+string(binary), row.Key
 	}
 }
 

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -15,14 +16,21 @@ import (
 func main() {
 	becomeDyingWriter()
 	becomeCandidate()
+	becomeTeller()
 	var t test
 	flag.BoolVar(&t.quick, "quick", os.Getenv("QUICK") == "1", "shorter runs, and a frozen store for one lone caller only")
 	only := flag.String("only", os.Getenv("ONLY"), "run only these `STEPS`, with commas between them: "+stepNames())
 	keep := flag.Bool("keep", os.Getenv("KEEP") == "1", "keep data and logs, as after a failure on real TiKV")
+	length := flag.String("length", cmp.Or(os.Getenv("LENGTH"), "0"), "run the step together for this `TIME`")
 	flag.Parse()
+	var err error
+	if t.length, err = time.ParseDuration(*length); err != nil || t.length < 0 {
+		fmt.Fprintf(os.Stderr, "cluster: LENGTH is %q, not a duration such as 2m\n", *length)
+		os.Exit(2)
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	ctx, cancel := context.WithTimeout(ctx, 45*time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, 45*time.Minute+t.length)
 	defer cancel()
 	result, err := t.run(ctx, *only, *keep)
 	for _, w := range result.violations {

@@ -42,6 +42,8 @@ const (
 	waiting
 	// last runs after the elections lane. It is for steps that measure latency or throughput, or need all cores.
 	last
+	// named is for long steps, which run only if ONLY names them, at the end of the last lane. They use no stand-in server.
+	named
 )
 
 var steps = []step{
@@ -64,6 +66,7 @@ var steps = []step{
 	{name: "backupcost", lane: last, needsTiKV: true, run: measureBackupCost},
 	{name: "lease", lane: waiting, run: failOverLease},
 	{name: "quota", lane: last, needsTiKV: true, run: shareQuotas},
+	{name: "together", lane: named, run: runTogether},
 }
 
 func stepNames() string {
@@ -77,6 +80,8 @@ func stepNames() string {
 // test holds the state that all steps of a run share.
 type test struct {
 	quick bool
+	// length, if not 0, replaces the default length of the step "together".
+	length time.Duration
 	// only lists the steps to run. If it is empty, all steps run.
 	only    []string
 	servers rig.Servers
@@ -120,6 +125,7 @@ func (t *test) run(ctx context.Context, only string, keep bool) (sum result, err
 // prepare validates the selected steps and servers, and builds the programs.
 func (t *test) prepare(ctx context.Context, only string) error {
 	t.only = strings.FieldsFunc(only, func(r rune) bool { return r == ',' || r == ' ' })
+	needsRig := len(t.only) == 0
 	for _, name := range t.only {
 		i := slices.IndexFunc(steps, func(s step) bool { return s.name == name })
 		if i < 0 {
@@ -128,14 +134,18 @@ func (t *test) prepare(ctx context.Context, only string) error {
 		if steps[i].needsTiKV && os.Getenv("TIKV_SERVER") == "" {
 			return fmt.Errorf("the step %s needs a real TiKV: set TIKV_SERVER and PD_SERVER", name)
 		}
+		needsRig = needsRig || steps[i].lane != named
 	}
 	root, err := rig.Root()
 	if err != nil {
 		return err
 	}
 	logf("building programs")
-	if t.servers, err = rig.FromEnvironment(ctx, root); err != nil {
-		return err
+	t.servers = rig.Servers{StoreName: "tikvx serve", PDName: "its simulated PD"}
+	if needsRig || os.Getenv("TIKV_SERVER") != "" {
+		if t.servers, err = rig.FromEnvironment(ctx, root); err != nil {
+			return err
+		}
 	}
 	logf("on %v", t.servers)
 	if !t.servers.Real() {
@@ -182,7 +192,7 @@ func (t *test) runLanes(ctx context.Context, sum *result) (err error) {
 
 func (t *test) runLane(ctx context.Context, sum *result, l lane) error {
 	for _, s := range steps {
-		if s.lane == waiting && t.servers.Real() {
+		if s.lane == waiting && t.servers.Real() || s.lane == named && len(t.only) > 0 {
 			s.lane = last
 		}
 		if s.lane != l || len(t.only) > 0 && !slices.Contains(t.only, s.name) {

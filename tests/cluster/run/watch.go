@@ -222,14 +222,19 @@ func (w *watchTest) merge(ctx context.Context) error {
 	return w.cluster.merge(ctx, uint64(list[3].ID), uint64(list[2].ID))
 }
 
-// failStore kills or stops the leader of the first watched region. The mirrors must catch up before the store returns.
-func (w *watchTest) failStore(ctx context.Context, hang bool) error {
+// failLeader kills or stops the leader of the first watched region.
+func (w *watchTest) failLeader(ctx context.Context, hang bool) (repair func() error, _ error) {
 	list, err := w.regions(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	leader, _ := list[0].Peer(list[0].Leader)
-	repair, err := w.cluster.fail(ctx, uint64(leader.Store), hang)
+	return w.cluster.fail(ctx, uint64(leader.Store), hang)
+}
+
+// failStore kills or stops a leader. The mirrors must catch up before the store returns.
+func (w *watchTest) failStore(ctx context.Context, hang bool) error {
+	repair, err := w.failLeader(ctx, hang)
 	if err != nil {
 		return err
 	}

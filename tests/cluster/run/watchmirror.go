@@ -29,6 +29,8 @@ type mirror struct {
 	// While measures is set, delays collects the time between each change's commit and its arrival.
 	measures atomic.Bool
 	delays   []time.Duration
+	// afterTxn, if not nil, checks the pairs after each transaction.
+	afterTxn func(at tikvx.Timestamp)
 }
 
 type keyVersion struct {
@@ -36,10 +38,15 @@ type keyVersion struct {
 	commitTS tikvx.Timestamp
 }
 
+// emptyMirror returns a mirror that needs a snapshot.
+func emptyMirror(client *tikvx.Client) *mirror {
+	return &mirror{client: client, copies: map[tikvx.Timestamp]map[string]string{}, received: map[keyVersion]int{}}
+}
+
+// newMirror returns a mirror of the current pairs.
 func newMirror(ctx context.Context, client *tikvx.Client, resumes bool) (m *mirror, err error) {
-	m = &mirror{
-		client: client, resumes: resumes, copies: map[tikvx.Timestamp]map[string]string{}, received: map[keyVersion]int{},
-	}
+	m = emptyMirror(client)
+	m.resumes = resumes
 	m.start, err = client.Timestamp(ctx)
 	if err != nil {
 		return nil, err
@@ -123,13 +130,42 @@ func (m *mirror) apply(batch tikvx.WatchBatch) {
 				continue
 			}
 		}
-		m.checkSum(c.CommitTS)
+		m.checkTxn(c.CommitTS)
 	}
 	m.copies[batch.Through] = maps.Clone(m.pairs)
 	m.through.Store(uint64(batch.Through))
 }
 
-func (m *mirror) checkSum(at tikvx.Timestamp) {
+// applySnapshot applies a batch of a snapshot from Follow.
+func (m *mirror) applySnapshot(batch tikvx.WatchBatch) {
+	if batch.Reset {
+		m.pairs = map[string]string{}
+	}
+	for _, c := range batch.Changes {
+		m.pairs[string(c.Key)] = string(c.Value)
+	}
+	if batch.Through == 0 {
+		return
+	}
+	if batch.Through < m.position() {
+		m.failf("a snapshot goes back from %d to %d", m.position(), batch.Through)
+	}
+	m.checkTxn(batch.Through)
+	m.through.Store(uint64(batch.Through))
+}
+
+// forget drops the violations and what audit needs, so that the mirror's memory does not grow.
+func (m *mirror) forget() {
+	clear(m.copies)
+	clear(m.received)
+	m.wrong = nil
+}
+
+// checkTxn checks the pairs at the end of a transaction.
+func (m *mirror) checkTxn(at tikvx.Timestamp) {
+	if m.afterTxn != nil {
+		m.afterTxn(at)
+	}
 	sum := 0
 	for _, value := range m.pairs {
 		sum += balanceOf(value)

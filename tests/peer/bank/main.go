@@ -8,7 +8,9 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"os/signal"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/pingcap/log"
@@ -24,13 +26,14 @@ func main() {
 	accounts := flag.Int("accounts", 1000, "number of accounts")
 	initial := flag.Uint64("initial", 100, "balance with which every account started")
 	workers := flag.Int("workers", 4, "concurrent workers")
-	length := flag.Duration("for", 5*time.Second, "length of the run")
+	length := flag.Duration("for", 5*time.Second, "length of the run; SIGTERM ends it earlier")
 	mixed := flag.Bool("mixed", false, "async commits, commits in two phases and pessimistic transactions in turn")
+	pause := flag.Duration("pause", 0, "pause after each transfer and each audit")
 	flag.Parse()
 	log.ReplaceGlobals(zap.NewNop(), nil)
 	report, err := run(*pd, *length, *mixed, bank.Config{
 		Prefix: *prefix, Name: "client-go", Accounts: *accounts, Workers: *workers, Initial: *initial,
-		CallTimeout: 40 * time.Second,
+		CallTimeout: 40 * time.Second, Pause: *pause,
 	})
 	if err == nil {
 		err = json.NewEncoder(os.Stdout).Encode(report)
@@ -48,7 +51,9 @@ func run(pd string, length time.Duration, mixed bool, config bank.Config) (bank.
 	}
 	defer client.Close() //nolint:errcheck // the process ends
 	b := bank.Join(db{client: client, mixed: mixed, begun: new(atomic.Uint64)}, config)
-	ctx, cancel := context.WithTimeout(context.Background(), length)
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	ctx, cancel := context.WithTimeout(ctx, length)
 	defer cancel()
 	b.Run(ctx)
 	return b.Audit(context.Background())

@@ -54,6 +54,8 @@ type Config struct {
 	Initial uint64
 	// CallTimeout bounds one transfer.
 	CallTimeout time.Duration
+	// Pause is the time that a worker waits after each transfer, and the auditor after each snapshot.
+	Pause time.Duration
 }
 
 // Bank is a running workload.
@@ -115,12 +117,14 @@ func (b *Bank) Run(ctx context.Context) {
 			random := rand.New(rand.NewPCG(uint64(w), 1))
 			for n := 0; ctx.Err() == nil; n++ {
 				b.transfer(ctx, random, b.receipt(w, n))
+				time.Sleep(b.config.Pause)
 			}
 		})
 	}
 	workers.Go(func() {
 		for ctx.Err() == nil {
 			b.auditOnce(ctx)
+			time.Sleep(b.config.Pause)
 		}
 	})
 	workers.Wait()
