@@ -66,7 +66,7 @@ func parseExpiry(text []byte) (seconds int64, ok bool) {
 	return max(t.Unix(), 1), err == nil
 }
 
-// pair decodes a row. An unknown member is an error, since the load would lose it.
+// Pair decodes a row. An unknown member is an error, since the load would lose it.
 func (o Object) Pair() (p Pair, err error) {
 	if p.Key, err = o.bytes("key"); err != nil {
 		return Pair{}, err

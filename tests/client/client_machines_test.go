@@ -72,12 +72,12 @@ func awaitsItsCaller(m sm.Machine) bool {
 	return slices.ContainsFunc(idle, func(state string) bool { return strings.HasPrefix(m.String(), state) })
 }
 
-// machinesInSource returns the sorted names of all state machines that report their steps in app and core.
+// machinesInSource returns the sorted names of all state machines that report their steps in the library.
 func machinesInSource(t *testing.T) []string {
 	t.Helper()
 	visit, names := regexp.MustCompile(`env\.Visit\("([^"]+)"`), map[string]bool{}
 	module := os.DirFS("../..")
-	for _, dir := range []string{"app", "core"} {
+	for _, dir := range []string{"app", "core", "internal"} {
 		require.NoError(t, fs.WalkDir(module, dir, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err
