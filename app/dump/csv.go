@@ -14,12 +14,12 @@ import (
 // CSVOptions describe a CSV or TSV file. With the zero value, a header must name the columns "key" and "value".
 //
 // By default a field may be quoted as in RFC 4180, in TSV too. Its content is loaded unchanged, including spaces and
-// quoted line breaks. Only if the header has one space after each comma or semicolon, that space is dropped in all
-// rows; a quote after it opens a field only in the key's and the value's column.
+// quoted line breaks. There is one exception: if the header has one space after each comma or semicolon, that space is
+// dropped in all rows. A quote after such a space opens a quoted field only in the key and value columns.
 //
 // All rows must have the same number of fields, at most 65,536. Empty rows and other columns are ignored. The header
 // must be within the first 100 lines and 64 KiB after the skipped lines. A line above it is an error if it could be
-// data. Any other line that may have been meant otherwise is named in a warning that matches [ErrAmbiguous].
+// data. Any other ambiguous line causes a warning that matches [ErrAmbiguous].
 type CSVOptions struct {
 	// Columns names the key column and the value column, in this order: by a name in the header, in any letter case, or
 	// by a number, counted from 1.
@@ -27,8 +27,9 @@ type CSVOptions struct {
 	// NoHeader means that the first row holds data. Columns must then be numbers, and is optional if the file has only two
 	// columns.
 	NoHeader bool
-	// Separator is the ASCII character between fields. If it is 0, a first line such as "sep=;" names it, or it is the
-	// only one of comma, semicolon and tab that gives the columns. For PostgreSQL and MySQL the default is tab.
+	// Separator is the ASCII character between fields. If it is 0, it is taken from a first line such as "sep=;", or
+	// else detected: exactly one of comma, semicolon and tab must yield the columns. For PostgreSQL and MySQL the
+	// default is tab.
 	Separator rune
 	// Skip is the number of lines at the start of the file that are ignored, whatever they contain.
 	Skip int
@@ -36,8 +37,9 @@ type CSVOptions struct {
 	Dialect Dialect
 	// Spaced states that a space after a separator is padding, which is dropped. It needs a dialect with quotes.
 	Spaced bool
-	// Verbatim states that these are data: the text NULL and quotes in a database's dialect, a CR at the end of a row in
-	// MySQL's, a row of white space, a row that looks like a header, and a byte-order mark at the start of a row.
+	// Verbatim loads as data what would otherwise cause a warning or an error. That is a row of white space, a row that
+	// looks like a header, a byte-order mark at the start of a row, the text NULL and quotes in a database's dialect,
+	// and a CR at the end of a row in MySQL's dialect.
 	Verbatim bool
 }
 
@@ -91,7 +93,7 @@ func openCSV(
 	if opts.Verbatim && opts.Dialect == DialectMySQL {
 		s.rows.firstEnding = "\n"
 	}
-	// The first key may begin with a CR, which the search has taken for an empty line.
+	// The first key may begin with a CR, which the search for the layout has taken for an empty line.
 	s.rows.endedCR = opts.NoHeader && bytes.IndexByte(head[:layout.offset], '\r') >= 0
 	_, _ = text.Discard(layout.offset) // within the head
 	if !opts.NoHeader {
@@ -225,7 +227,8 @@ func (s *csvSource) checkField(i int, column string) error {
 	return nil
 }
 
-// isName reports whether a field is the name of a column, also as the first field of an appended file.
+// isName reports whether a field equals a column's name. It ignores the marks that precede the first field of an
+// appended file.
 func isName(field []byte, name string) bool {
 	if rest, isMarked := cutJoinMarks(field); isMarked {
 		field = bytes.Trim(rest, `"`)

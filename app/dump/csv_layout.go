@@ -167,7 +167,8 @@ func (s *layoutSearch) isRow(line string) bool {
 	})
 }
 
-// checkEmpty warns of a line before the first row of a file without a header, if it was taken for empty but has a key.
+// checkEmpty applies to a file without a header. It warns if a line before the first row was skipped as empty, although
+// it could be read as a row with a key.
 func (s *layoutSearch) checkEmpty(l csvLayout, empty []textLine) {
 	syntax := l.csvSyntax
 	if syntax.dialect == DialectDefault {
@@ -258,8 +259,8 @@ func (s *layoutSearch) column(fields []string, which int) int {
 	return slices.IndexFunc(fields, func(field string) bool { return sameName(field, s.names[which]) })
 }
 
-// check rejects an ambiguous layout, and collects the warnings. fields is its first row, and above has the earlier
-// lines that are not blank.
+// check rejects an ambiguous layout, and collects the warnings. fields is the table's first row, and above lists the
+// earlier lines that are not blank.
 func (s *layoutSearch) check(l csvLayout, fields []string, above []textLine) error {
 	width := len(fields)
 	if s.opts.NoHeader && len(s.opts.Columns) == 0 && width > 2 {
@@ -285,8 +286,8 @@ func (s *layoutSearch) check(l csvLayout, fields []string, above []textLine) err
 	return nil
 }
 
-// couldBeData reports whether a line above a header of width fields looks like a row. A title does not: it is a
-// comment, leaves cells empty, or has a space after each comma although the header has none.
+// couldBeData reports whether a line above a header of width fields looks like a row. A line counts as a title instead
+// if it is a comment, leaves cells empty, or has a space after each comma although the header has none.
 func (l *csvLayout) couldBeData(line string, width int) bool {
 	row := firstRow(line, l.csvSyntax, true)
 	if len(row) != width || row[l.key] == "" || row[l.value] == "" || line[0] == '#' {

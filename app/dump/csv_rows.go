@@ -28,29 +28,32 @@ type csvSyntax struct {
 type csvRows struct {
 	csvSyntax
 	text *bufio.Reader
-	// maxRow is the greatest length of a row in the text. Fields after the first keep are only counted.
+	// maxRow is the maximum length of a row in the text. Only the first keep fields of a row are stored; later ones are
+	// only counted.
 	maxRow, keep int
 	// line is the first line of the current row, and nextLine the line of the next byte.
 	line, nextLine int
 	afterCR        bool
-	// endedCR and endedLF are set once a row has ended with CR or CRLF, and with LF alone.
+	// endedCR is set once a row has ended with CR or CRLF, and endedLF once a row has ended with LF alone.
 	endedCR, endedLF bool
 	// unterminated is set if the current row ends with the text, without a line ending.
 	unterminated bool
 	// firstEnding is the line ending of the rows in DialectMySQL, or empty before the end of the first.
 	firstEnding string
-	// loaded has the indexes of the key column and the value column, and is nil while the header is read. After a dropped
-	// space, a quote opens a field only in the header and in these columns: elsewhere it could swallow rows unnoticed.
+	// loaded holds the indexes of the key column and the value column, and is nil while the header is read. After a
+	// dropped space, a quote opens a field only in the header and in these columns: elsewhere it could swallow rows
+	// unnoticed.
 	loaded []int
 
-	// content has the kept fields of the current row, without quotes and escapes. count is the number of all its fields.
+	// content holds the kept fields of the current row, without quotes and escapes. count is the number of all its
+	// fields.
 	content []byte
 	fields  []csvField
 	count   int
 	// length is the length of the row in the text, without escaped characters.
 	length int
-	// hasEscapedBreak is set if a backslash, which is data in the dialect, precedes a separator, a line ending or a quote.
-	// hasQuoted is set if a quote has opened a field.
+	// hasEscapedBreak is set if a backslash precedes a separator, a line ending or a quote, in a dialect that treats
+	// backslashes as data. hasQuoted is set if a quote has opened a field.
 	hasEscapedBreak, hasQuoted bool
 	// blank is set if the text of the row has only separators, white space and the end-of-file mark of Windows. filled is
 	// set if a field is not empty.
@@ -196,7 +199,7 @@ func (r *csvRows) mayBeQuoted(f *csvField) bool {
 	return r.dialect.hasQuotes() && (!f.unspaced || r.loaded == nil || slices.Contains(r.loaded, r.count))
 }
 
-// countLine counts the line that c ends, if any. It reports whether c is the LF of a CRLF.
+// countLine counts the line that c ends, if any. It returns true if c is the LF of a CRLF, which ends no further line.
 func (r *csvRows) countLine(c byte) bool {
 	endsCRLF := r.afterCR && c == '\n'
 	if r.afterCR = c == '\r'; r.afterCR || c == '\n' && !endsCRLF {
@@ -239,7 +242,7 @@ func (r *csvRows) readEscape(f *csvField) error {
 	return nil
 }
 
-// endsMySQLRow reports whether c, which is CR or LF, ends a row. It reads the LF of a CRLF that does.
+// endsMySQLRow reports whether c, which is CR or LF, ends a row. If a CRLF ends the row, it also consumes the LF.
 func (r *csvRows) endsMySQLRow(c byte) (bool, error) {
 	ending := "\n"
 	if c == '\r' {

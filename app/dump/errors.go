@@ -17,8 +17,8 @@ var (
 	ErrIncomplete = dumpfile.ErrIncomplete
 	// ErrChecksum means that the pairs of a dump do not match the count or the checksum in its last line.
 	ErrChecksum = dumpfile.ErrChecksum
-	// ErrAmbiguous means that another writer of such files could have meant other pairs by a line. It matches warnings,
-	// and errors with [LoadOptions.Strict].
+	// ErrAmbiguous means that the pairs of a line depend on which program wrote the file. It matches warnings and, with
+	// [LoadOptions.Strict], errors.
 	ErrAmbiguous = errors.New("the input is ambiguous")
 	// ErrKind means that raw and transactional keys would be mixed, or that one kind was mistaken for the other.
 	ErrKind = errors.New("the other kind of keys")
@@ -55,7 +55,8 @@ func formatError(line int, format string, args ...any) error {
 	return &FormatError{Line: line, Err: fmt.Errorf(format, args...)}
 }
 
-// ambiguity is a warning about the meaning of a line. Its text names the line, and the flag that settles the question.
+// ambiguity is a warning about the meaning of a line. Its text names the line, and the flag that resolves the
+// ambiguity.
 type ambiguity struct {
 	line int
 	text string
@@ -98,8 +99,8 @@ func (e *NotEmptyError) Is(target error) bool { return target == ErrNotEmpty }
 type LoadError struct {
 	// Name is [LoadOptions.Name].
 	Name string
-	// Written is the number of pairs that the call wrote, and Deleted the number of keys that it deleted. InDoubt is the
-	// number of further keys that may be written or deleted.
+	// Written is the number of pairs that the call wrote, and Deleted the number of keys that it deleted. InDoubt is
+	// the number of further writes and deletes whose outcome is unknown.
 	Written, Deleted, InDoubt int64
 	// Err is the cause. Unless the load is Atomic, its outcome concerns only the batch that failed.
 	Err error

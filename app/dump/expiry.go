@@ -26,8 +26,8 @@ func (c *clusterClock) now() int64 { return c.cluster.Add(time.Since(c.local)).U
 // ttlRequests is the number of TTL requests in flight for one page.
 const ttlRequests = 16
 
-// readExpiry sets the time of expiry of raw pairs from their TTLs, or to gone for a key that no longer exists. retry
-// repeats a request that has failed.
+// readExpiry reads the TTLs of raw pairs, and sets each pair's time of expiry. A key that no longer exists gets the
+// value gone. retry repeats a request that has failed.
 func readExpiry(
 	ctx context.Context, raw *app.Raw, clock *clusterClock, pairs []dumpfile.Pair,
 	retry func(context.Context, func() error) error,

@@ -23,7 +23,7 @@ type input struct {
 	header *Header
 	raw    bool
 	pairRules
-	// selected is the range of the pairs that are returned, and outside the number of other pairs so far.
+	// selected is the range of the pairs that are returned. outside counts the pairs so far that lie outside it.
 	selected app.KeyRange
 	outside  int64
 	// longestKey and largestPair describe the pairs so far, and lastExpiry is their latest time of expiry.
@@ -33,10 +33,11 @@ type input struct {
 	ambiguities ambiguities
 }
 
-// extreme describes the pair that is greatest by some measure.
+// extreme describes the pair with the highest measure so far, such as the longest key: its line, and the size to name
+// in a warning.
 type extreme struct{ measure, size, line int }
 
-// offer considers a pair, for which a warning would name size.
+// offer replaces e if a pair has a higher measure.
 func (e *extreme) offer(measure, size, line int) {
 	if measure > e.measure {
 		*e = extreme{measure: measure, size: size, line: line}
@@ -47,7 +48,8 @@ func (e *extreme) offer(measure, size, line int) {
 type pairRules struct {
 	limits                app.Limits
 	emptyKey, emptyValues bool
-	// asksOfEmpty is set if an empty field is loaded although the caller has not stated that it is no NULL.
+	// asksOfEmpty is set if an empty field is loaded as an empty value, but causes a warning because it may stand for
+	// NULL.
 	asksOfEmpty bool
 }
 

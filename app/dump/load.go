@@ -20,7 +20,8 @@ const (
 
 // Load writes the pairs of r into the cluster. Without Replace it deletes nothing. r may hold a dump, JSON Lines as
 // "tikvx scan --json" prints them, CSV or TSV; in UTF-8 or UTF-16; and compressed with gzip or not. Empty input is an
-// error, since a dump that failed early leaves it. Every error is a [*LoadError], and the report is valid with it.
+// error, since it may be the result of a dump that failed early. Every error is a [*LoadError], and the report is valid
+// with it.
 //
 // # Verification
 //
@@ -56,12 +57,12 @@ const (
 // With Replace, the range has exactly the input's pairs after a successful call, if its writers were stopped. Load
 // compares the range with the input, calls Confirm, writes the pairs that differ, and only then deletes the keys that
 // the input lacks. After a failure or a crash, each key therefore has its old value or the input's, and repeating the
-// call finishes it. Keys that a dump cannot hold (see [Omission]) are not deleted. A raw pair differs if its time of
-// expiry does, by more than two seconds; finding that out costs one request for each key, on stores with enable-ttl.
+// call finishes it. Keys that a dump cannot hold (see [Omission]) are not deleted. A raw pair also differs if the times
+// of expiry are more than two seconds apart. On stores with enable-ttl, that comparison costs one request for each key.
 //
 // A store does not publish its size limits. So the longest key and the largest pair are written first, in one
 // transaction, and a store that rejects either leaves the range unchanged. Raw keys have no transactions, so Load first
-// tests the length with the delete of a key that does not exist.
+// tests the key length by deleting a key of that length that does not exist.
 //
 // # Writes
 //
@@ -98,15 +99,15 @@ type loader struct {
 	// raw is nil for transactional keys.
 	raw    *app.Raw
 	limits app.Limits
-	// txnRules lets a transaction write every pair that the input has accepted.
+	// txnRules is the option that lets a transaction write every pair that the input has accepted.
 	txnRules app.TxnOption
 	clock    clusterClock
 	// sorter holds input that is unsorted or can be read only once, and deletions the keys that Replace will delete.
 	sorter, deletions dumpfile.Sorter
 	// reopen returns the pairs from the start, in key order. It is nil for a dump that can be read only once.
 	reopen func() (dumpfile.Source, error)
-	// lastExisting is the greatest key of the input that the comparison has found in the cluster and that the writers
-	// will meet. It is nil if there is none, and not nil for the empty key.
+	// lastExisting is the greatest key of the input that already exists in the cluster. Writers must look for existing
+	// keys only up to there. It is nil if there is none, and not nil for the empty key.
 	lastExisting []byte
 	// storesHaveTTLs is set if checkTTLs has found stores with enable-ttl.
 	storesHaveTTLs bool
@@ -217,7 +218,8 @@ func (l *loader) prepare(ctx context.Context, in *input) error {
 	l.report.Header, l.report.Raw, l.limits = in.header, in.raw, in.limits
 	l.txnRules = rangeread.AccessOf(l.db).ForeignTxn(in.limits)
 	if l.opts.Replace {
-		// The input has passed its limits. They do not apply to the keys that are deleted, nor to two pairs together.
+		// The input's limits have already been checked. They must not apply to the keys that are deleted, or to two
+		// pairs together.
 		l.txnRules = rangeread.AccessOf(l.db).ForeignTxn(app.Limits{
 			Key: dumpfile.MaxKeySize, Entry: dumpfile.MaxPairSize, Txn: 2 * dumpfile.MaxPairSize,
 		})

@@ -23,8 +23,8 @@ const (
 // keyspacePrefixLen is the length of the prefix that the stores see before each key of a keyspace.
 const keyspacePrefixLen = 4
 
-// entrySize estimates from above the size of the Raft entry that writes a pair. A prewrite has the encoded key in two
-// column families, and once more as the lock's primary.
+// entrySize returns an upper bound of the size of the Raft entry that writes a pair. A prewrite contains the encoded
+// key in two column families, and once more as the lock's primary.
 func entrySize(p *dumpfile.Pair) int { return len(p.Value) + 4*len(p.Key) + 512 }
 
 // defaultKeyLimit returns the length of the longest key of the load's kind that stores accept by default.
@@ -80,7 +80,7 @@ func (l *loader) warnOfSizes(in *input) {
 	}
 }
 
-// checkTTLs finds out whether the stores have enable-ttl, if the load depends on it. It fails if they have not, and the
+// checkTTLs finds out whether the stores have enable-ttl, if the load depends on it. It fails if they do not, and the
 // input has pairs that will expire.
 func (l *loader) checkTTLs(ctx context.Context, in *input) error {
 	if l.raw == nil {

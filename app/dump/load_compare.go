@@ -57,7 +57,7 @@ func nextStored(ctx context.Context, pages *rangeread.Pager) (stored []dumpfile.
 	return stored, err
 }
 
-// retryRead gives a read as many attempts as a batch gets, which outlast an election.
+// retryRead retries a read as often as a batch is retried, which is long enough for an election.
 func retryRead(ctx context.Context, read func() error) error {
 	for attempt := 1; ; attempt++ {
 		if err := read(); attempt == maxAttempts || !app.Retryable(err) || ctx.Err() != nil {

@@ -15,13 +15,13 @@ import (
 // when it is written, and again when it is read.
 const expiryTolerance = 2
 
-// differ is a source of the writes that make a range equal to the input, in key order: the input's pairs that the range
-// lacks, and the keys that the input lacks, as gone. It scans only keys above those that it has returned, so it never
-// meets the locks or the results of these writes.
+// differ is a source of the writes that make a range equal to the input, in key order. It returns the input's pairs
+// that the range lacks, and the range's keys that the input lacks, marked as gone. It scans only keys above those that
+// it has returned, so it never meets the locks or the results of these writes.
 type differ struct {
 	ctx    context.Context
 	loader *loader
-	// skipped has the keys that are already written.
+	// skipped lists the keys that are already written.
 	skipped [][]byte
 
 	input dumpfile.Source
@@ -97,7 +97,7 @@ func (d *differ) fill() (err error) {
 	return err
 }
 
-// compare returns the write for the least key that is left, which is in the input, in the range, or in both.
+// compare returns the write for the smallest remaining key. inInput and inRange say where that key occurs.
 func (d *differ) compare(inInput, inRange bool) (write dumpfile.Pair, isNeeded bool, _ error) {
 	l := d.loader
 	if inInput && slices.ContainsFunc(d.skipped, func(k []byte) bool { return bytes.Equal(k, d.wanted.Key) }) {
@@ -145,8 +145,9 @@ func (d *differ) isEqual() (bool, error) {
 	return want == got || want > 0 && got > 0 && max(want-got, got-want) <= expiryTolerance, nil
 }
 
-// mayDelete reports whether a dump would have held a stored pair, so that its absence from the input means something.
-// Scans never return the empty transactional key.
+// mayDelete reports whether Replace may delete a stored pair that the input lacks. It must not if a dump could not have
+// held the pair, because its absence from the input then means nothing. The empty transactional key needs no check,
+// because scans never return it.
 func (l *loader) mayDelete(stored *dumpfile.Pair) bool {
 	return stored.FitsDump() && !(l.seesVersions && rangeread.IsVersionKey(stored.Key))
 }

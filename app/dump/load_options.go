@@ -22,11 +22,12 @@ type LoadOptions struct {
 	// Replace makes the range equal to the input: it also deletes the keys that the input lacks. It implies Overwrite and
 	// Strict. An edited dump and other input need Range or All.
 	Replace bool
-	// Range limits the load to these keys, and All states that it covers all keys. Either must lie inside the range of a
-	// dump, unless that is Edited. Pairs outside Range are read, but not loaded.
+	// Range limits the load to these keys, and All states that it covers all keys. For a dump, the selected keys must
+	// lie inside the dump's range, unless Edited is set. Pairs outside Range are read, but not loaded.
 	Range app.KeyRange
 	All   bool
-	// Strict turns the warnings that match [ErrAmbiguous] into errors. Each names the option that settles it.
+	// Strict turns the warnings that match [ErrAmbiguous] into errors. Each names the option that resolves the
+	// ambiguity.
 	Strict bool
 	// LastWins states that the last line of a repeated key is the intended one, so that it causes no warning.
 	LastWins bool
@@ -41,8 +42,8 @@ type LoadOptions struct {
 	// Edited accepts a dump whose rows were changed, added or removed. It still needs its first and its last line, and
 	// keeps its kind of keys. Its count and checksum are ignored, and its rows load like those of other input.
 	Edited bool
-	// AnyValueSize exempts a dump from the limits on values that the client has from [app.WithLimits]. The default
-	// limits never apply to a dump.
+	// AnyValueSize exempts a dump from the limits on values that were set with [app.WithLimits]. The default limits
+	// never apply to a dump.
 	AnyValueSize bool
 	// CSV describes CSV and TSV input.
 	CSV CSVOptions
@@ -55,8 +56,8 @@ type LoadOptions struct {
 	TempDir string
 	// OnProgress, if not nil, is called on the caller's goroutine when a phase begins, and as the input is read.
 	OnProgress func(LoadReport)
-	// OnWarning, if not nil, is called on the caller's goroutine for each of the report's Warnings. Those about the input
-	// precede the first write; for a dump that is written as it arrives, they precede the write of the pair.
+	// OnWarning, if not nil, is called on the caller's goroutine for each of the report's Warnings. Warnings about the
+	// input precede the first write. If a dump is written as it arrives, a warning precedes the write of its pair.
 	OnWarning func(error)
 	// Confirm, if not nil, is called once on the caller's goroutine, after the checks and before the first write. With
 	// Replace the report has the Plan. An error ends the load. A dry run does not call it.

@@ -15,9 +15,9 @@ import (
 
 // replacement is the result of the comparison that precedes the writes of a load with Replace.
 type replacement struct {
-	// longest and largest are the pairs with the longest key and of the greatest size among those to be written.
+	// Among the pairs to be written, longest has the longest key, and largest has the greatest size.
 	longest, largest dumpfile.Pair
-	// splits divides the pairs that are added. Other keys already have their regions.
+	// splits collects split keys among the added pairs. The existing keys already have their regions.
 	splits  splitKeys
 	isEmpty bool
 }
@@ -115,7 +115,7 @@ func (l *loader) countUnwritten(diff *differ) {
 	l.expired.Store(diff.expired)
 }
 
-// deferDeletions returns the pairs of src that are to be written, and adds its other keys to l.deletions.
+// deferDeletions returns a source with the writes of src. It collects the deletions of src in l.deletions instead.
 func (l *loader) deferDeletions(src dumpfile.Source) dumpfile.Source {
 	return dumpfile.SourceFunc(func() (dumpfile.Pair, error) {
 		for {
@@ -141,7 +141,7 @@ func (l *loader) writeExtremes(ctx context.Context, r *replacement) ([]dumpfile.
 		if !isEntryTooLarge(err) {
 			return pairs, sizeError(err, &r.longest)
 		}
-		// The two pairs may have shared a request that was too large only for both.
+		// Only the two pairs together may have been too large, so write them one by one.
 	default:
 		if err := l.probeRawKeySize(ctx, r.longest.Key); err != nil {
 			return nil, sizeError(err, &r.longest)
@@ -160,7 +160,7 @@ const minProbedKeySize = 256
 
 // probeRawKeySize fails if the stores reject raw keys as long as k, and changes no pair. It deletes a key of that
 // length that does not exist, since TiKV checks a delete as it does a put (src/storage/mod.rs: check_key_size). That
-// key ends with a hash: a late delete of k itself could undo its write.
+// key is derived from a hash of k. Deleting k itself would be unsafe: a late delete could undo the later write of k.
 func (l *loader) probeRawKeySize(ctx context.Context, k []byte) error {
 	if len(k) < minProbedKeySize {
 		return nil

@@ -109,7 +109,8 @@ func (d *digest) add(p *dumpfile.Pair) {
 	*d = ((*d^sums)*prime ^ digest(p.Expires)) * prime
 }
 
-// verifiedSource reads a file again. Unless it has the verified pairs, it fails, at the latest in place of its end.
+// verifiedSource reads a verified file again. If the file has changed, it returns an error, at the latest instead of
+// io.EOF.
 type verifiedSource struct {
 	src       dumpfile.Source
 	left      int64

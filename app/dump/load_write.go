@@ -161,7 +161,8 @@ func (l *loader) writeAtomically(ctx context.Context, open openFunc) error {
 type putCount struct{ written, deleted, existing int64 }
 
 // put adds pairs to a transaction. Unless it may overwrite, it inserts them, so that the commit fails if another client
-// has created one of the keys. It first looks for existing keys if compare is set or the comparison has found some.
+// has created one of the keys. It leaves out the keys that already exist if compare is set, or if the check of the
+// range has found existing keys.
 func (l *loader) put(ctx context.Context, tx *app.Txn, batch []dumpfile.Pair, compare bool, n *putCount) error {
 	set := tx.Insert
 	if l.opts.Overwrite || l.opts.Replace {
@@ -276,7 +277,7 @@ func (l *loader) countRaw(applied *atomic.Int64, n int, err error) {
 }
 
 // withTTLs returns the pairs that have not expired, with their remaining TTLs. With Replace, a pair that has expired
-// since its comparison gets the least TTL, because the key would otherwise keep its old value.
+// since its comparison gets a TTL of one second, because the key would otherwise keep its old value.
 func (l *loader) withTTLs(batch []dumpfile.Pair) []app.KV {
 	const maxSeconds = int64(math.MaxInt64 / time.Second)
 	pairs, now := make([]app.KV, 0, len(batch)), l.clock.now()

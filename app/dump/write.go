@@ -237,7 +237,8 @@ func (d *dumper) checkKind(ctx context.Context) (err error) {
 	if d.hasOwnKind {
 		return nil
 	}
-	// has searches a whole range, and outlasts an outage. After a failure the dump must not pass for a valid, empty one.
+	// has searches a whole range, and retries during an outage. Its error fails the dump, which must not look like a
+	// valid, empty one.
 	has := func(raw bool, r app.KeyRange) (found bool) {
 		if err == nil {
 			err = d.retry(ctx, func() (err error) {
@@ -332,7 +333,7 @@ func (d *dumper) retry(ctx context.Context, read func() error) error {
 }
 
 // await backs off after a read has failed with err. It returns an error if the read must not be repeated. A dump cannot
-// be resumed, so it outlasts elections and restarts; its GC barrier keeps the snapshot readable meanwhile.
+// be resumed, so it retries during elections and restarts; its GC barrier keeps the snapshot readable meanwhile.
 func (d *dumper) await(ctx context.Context, o *outage, err error) error {
 	if o.began.IsZero() {
 		o.began = time.Now()

@@ -23,13 +23,13 @@ const (
 // taggedGeneration names the generation of client-go's last tag.
 const taggedGeneration = "v2.0.7"
 
-// generation has the program's builds for one generation of client-go's API.
+// generation holds the program's builds for one generation of client-go's API.
 type generation struct{ name, clientGo, module string }
 
 // program is an executable with its flags.
 type program []string
 
-// programs returns client-go's program and the module's.
+// programs returns the build against client-go, and the build against the module clientgo.
 func (g generation) programs() [2]program { return [2]program{{g.clientGo, "-hangs"}, {g.module}} }
 
 // buildAll builds the four programs in dir, and the command tikvx as server. It has no deadline: with empty caches, the
