@@ -214,6 +214,13 @@ var guarantees = []guarantee{
 	{"Interrupted loads can be repeated", []string{"app/dump/TestKilledLoadIsFinishedByRepeatingIt"}},
 	{"A restore never leaves less", []string{"app/dump/TestReplaceNeverLeavesLess"}},
 	{"An import is right, or says so", []string{"app/dump/TestTablesLoadExactlyOrSaySo"}},
+	{"An export is exact, or fails", []string{
+		"app/backup/TestExportsEqualSnapshotsUnderFaults", "app/backup/TestDamageNeverGivesAWrongExport",
+	}},
+	{"Kills leave no gap", []string{
+		"app/backup/TestPowerLossBeforeEachOperation", "app/backup/TestFailedOperationOnlyDelaysTheBackup",
+	}},
+	{"Retention keeps recent moments", []string{"app/backup/TestRetentionKeepsEveryMomentSinceTheHorizon"}},
 	{"Deleting all versions", []string{"TestAdminDeleteRangeRemovesAllVersions"}},
 	{"Destroying a range", []string{"TestDestroyRangeIsBlockedUntilGCHasPassed"}},
 	{"Flashback restores the range", []string{
