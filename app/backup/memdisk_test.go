@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"testing/fstest"
 )
@@ -24,7 +25,11 @@ type memDisk struct {
 	files, durable map[string]*memFile
 	pending        []nameChange
 	isFull         bool
-	writer         *process
+	// maxBases, unless it is 0, makes the disk full while it has more bases, including a partial one.
+	maxBases int
+	// refusals counts the writes that found the disk full.
+	refusals int
+	writer   *process
 }
 
 type memFile struct {
@@ -96,6 +101,28 @@ func (d *memDisk) setFull(isFull bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.isFull = isFull
+}
+
+func (d *memDisk) setMaxBases(n int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.maxBases = n
+}
+
+func (d *memDisk) hasRefused() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.refusals > 0
+}
+
+func (d *memDisk) hasRoom() bool {
+	bases := 0
+	for name := range d.files {
+		if strings.HasPrefix(name, "base") {
+			bases++
+		}
+	}
+	return !d.isFull && (d.maxBases == 0 || bases <= d.maxBases)
 }
 
 func (d *memDisk) change(c nameChange) {
@@ -203,8 +230,9 @@ type openFile struct {
 func (f openFile) Write(data []byte) (n int, _ error) {
 	err := f.p.do("write", f.name, func() (err error) {
 		n = len(data)
-		if f.p.isFull {
+		if !f.p.hasRoom() {
 			n, err = n/2, errFull
+			f.p.refusals++
 		}
 		f.file.data = append(f.file.data, data[:n]...)
 		return err

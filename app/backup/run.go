@@ -30,13 +30,15 @@ const (
 // When ctx ends, Run follows the source up to the present, writes a last segment and returns nil, within ten seconds.
 // Keep the client open until then. The GC barrier stays until it expires, or until [app.Admin.DeleteBarrier].
 //
-// Outages and a full disk only delay the backup. If GC has passed the position, or the source was replaced, the backup
-// has a gap and goes on with a new base. If gaps recur, the distance between such bases doubles, up to DumpEvery.
-// Memory use does not grow with the data or the backlog.
+// Outages, rejected requests and a full disk only delay the backup. So does a transaction that is writing in the range,
+// until it ends; [app.WatchHook] reports what the backup's watches wait for. If GC has passed the position, or the
+// source was replaced, the backup has a gap and goes on with a new base. If gaps recur, the distance between such bases
+// doubles, up to DumpEvery. Memory use does not grow with the data or the backlog.
 //
 // Run fails, and changes nothing, with [ErrInUse], [ErrOtherSource], [ErrNoBackup] for a folder with other files,
-// [ErrDamaged] if backup.json or the newest file is damaged, and [dump.ErrKind] for raw keys. It also ends if the
-// client is closed or rejected, or if the cluster does not support watches or GC barriers.
+// [ErrDamaged] if backup.json or the newest file is damaged, [dump.ErrKind] for raw keys, and [app.ErrRejected] if the
+// stores reject the client of a new backup. It also ends if the client is closed, or if the cluster does not support
+// watches or GC barriers.
 //
 // Outside keyspaces, TiKV's change feed loses the keys that begin with "r". If the range can hold such keys, each
 // segment compares two snapshots of them, and only the ends of segments can be restored.
@@ -112,7 +114,7 @@ func (r *runner) run(ctx, work context.Context, abort func()) (err error) {
 		if r.position != before {
 			backoff = minBackoff
 		}
-		if err != nil && ctx.Err() == nil && isFinal(err) {
+		if err != nil && ctx.Err() == nil && r.isFinal(err) {
 			return err
 		}
 		if err != nil && !needsRepair(err) {
@@ -183,21 +185,23 @@ func needsRepair(err error) bool {
 		errors.Is(err, errUnproven)
 }
 
-// isFinal reports whether err ends the backup, because waiting does not help.
-func isFinal(err error) bool {
+// isFinal reports whether err ends the backup, because waiting does not help. A rejection is final only before the
+// backup has a job. Later its cause may pass, as that of a disabled keyspace, a store's I/O error, or a store of
+// another cluster at a reused address does.
+func (r *runner) isFinal(err error) bool {
 	var e *app.Error
 	if !errors.As(err, &e) {
 		return errors.Is(err, dump.ErrKind)
 	}
 	return e.Code == app.ErrClosed || e.Code == app.ErrUnsupported || e.Code == app.ErrMisuse ||
-		e.Code == app.ErrRejected && e.Fault != ports.FaultFlashbackInProgress
+		e.Code == app.ErrRejected && r.job == "" && e.Fault != ports.FaultFlashbackInProgress
 }
 
 // retry repeats a step until it succeeds, ctx ends, or its error calls for another step.
 func (r *runner) retry(ctx context.Context, step func() error) error {
 	for backoff := minBackoff; ; {
 		err := step()
-		if err == nil || ctx.Err() != nil || isFinal(err) || needsRepair(err) {
+		if err == nil || ctx.Err() != nil || r.isFinal(err) || needsRepair(err) {
 			return err
 		}
 		r.backOff(ctx, &backoff, err)

@@ -103,6 +103,7 @@ func (r *runner) hold(ctx context.Context, ts ports.Timestamp) (release func(), 
 // takeCheckedBase publishes a base at the end of a segment. If it contradicts the earlier files, a marker precedes it,
 // and its first line says so too, since a copy of the folder can lack the marker.
 func (r *runner) takeCheckedBase(ctx context.Context, at ports.Timestamp) error {
+	r.prune(ctx, at)
 	base, err := r.stageBase(ctx, at, "")
 	if err != nil {
 		return err
@@ -132,11 +133,7 @@ func (r *runner) takeCheckedBase(ctx context.Context, at ports.Timestamp) error 
 			return err
 		}
 	}
-	if err := r.commitBase(base); err != nil {
-		return err
-	}
-	r.prune(ctx, at)
-	return nil
+	return r.commitBase(base)
 }
 
 // verifySource compares the source with the folder at the position, after the barrier has vanished. If they are equal,
@@ -179,7 +176,7 @@ func (r *runner) verifySource(ctx context.Context) error {
 func (r *runner) startAnew(ctx context.Context) error {
 	for backoff := minBackoff; ; {
 		err := r.takeUncheckedBase(ctx)
-		if err == nil || ctx.Err() != nil || isFinal(err) {
+		if err == nil || ctx.Err() != nil || r.isFinal(err) {
 			return err
 		}
 		r.backOff(ctx, &backoff, err)
@@ -203,6 +200,7 @@ func (r *runner) takeUncheckedBase(ctx context.Context) error {
 	if err := r.barrier.move(ctx, now); err != nil {
 		return err
 	}
+	r.prune(ctx, now)
 	base, err := r.stageBase(ctx, now, "")
 	if err != nil {
 		return err
@@ -216,7 +214,6 @@ func (r *runner) takeUncheckedBase(ctx context.Context) error {
 	}
 	r.position = now
 	r.scheduleAfter(now)
-	r.prune(ctx, now)
 	return nil
 }
 
@@ -303,8 +300,8 @@ func (r *runner) checksumAt(ctx context.Context, at ports.Timestamp) (string, er
 	return sum.Text(), nil
 }
 
-// prune deletes the files that no moment needs which is younger than Keep at the timestamp now. After a failure the
-// next base tries again.
+// prune deletes the files that no moment needs which is younger than Keep at the timestamp now. The newest intact base
+// always stays. It runs before a base, so that the base has their room, and after a segment could not be written.
 func (r *runner) prune(ctx context.Context, now ports.Timestamp) {
 	if err := r.deleteBefore(ctx, shift(now, -r.opts.Keep)); err != nil && ctx.Err() == nil {
 		r.log.Warn("old files of the backup cannot be deleted", "error", err)

@@ -172,7 +172,7 @@ func (f *follower) accept(ctx, work context.Context, batch app.WatchBatch) error
 // end publishes what precedes the error of a watch. A comparison then carries the backup over a commit that exceeds
 // the watch's buffer.
 func (f *follower) end(ctx, work context.Context, failure error) error {
-	if isFinal(failure) {
+	if f.isFinal(failure) {
 		return failure
 	}
 	if err := f.cut(ctx, work); err != nil {
@@ -255,6 +255,7 @@ func (f *follower) publishSegment(ctx context.Context, segment entry) error {
 		})
 	})
 	if err != nil {
+		f.makeRoom(ctx, err)
 		return err
 	}
 	f.position = segment.through
@@ -266,6 +267,17 @@ func (f *follower) publishSegment(ctx context.Context, segment entry) error {
 		p.Bytes += size
 	})
 	return nil
+}
+
+// makeRoom applies retention after an error of the disk. No base is due while the position stands still, so a full disk
+// would otherwise keep its expired files forever.
+func (r *runner) makeRoom(ctx context.Context, failure error) {
+	if errors.As(failure, new(*app.Error)) || needsRepair(failure) {
+		return
+	}
+	if now, err := r.db.Timestamp(ctx); err == nil {
+		r.prune(ctx, now)
+	}
 }
 
 // compareSnapshots writes the differences of a range between the two ends of a segment, as changes at its end.

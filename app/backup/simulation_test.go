@@ -204,7 +204,11 @@ func (w *trial) exportSome() {
 	status := inspect(w, dir)
 	require.Empty(w, status.Damaged)
 	require.GreaterOrEqual(w, status.Position, position)
-	oldest := max(first, shift(status.Position, -w.opts.Keep))
+	now := status.Position
+	if w.disk.hasRefused() {
+		w.Do(func(c *sim.World) { now = max(now, c.Allocated()) }) // on a full disk, retention does not wait for the position
+	}
+	oldest := min(max(first, shift(now, -w.opts.Keep)), status.Position)
 	at := oldest + (status.Position-oldest)/1000*fraction
 	at = []ports.Timestamp{at, at, oldest, 0}[choice]
 	pairs, ts, err := export(dir, ExportOptions{At: at})
