@@ -58,7 +58,11 @@ func parseName(name string) (e entry, ok bool) {
 }
 
 // catalog lists the files of a folder. The bases and the segments are in ascending order.
-type catalog struct{ bases, segments, markers []entry }
+type catalog struct {
+	bases, segments, markers []entry
+	// witnesses are the damaged bases whose first line is intact. They restore nothing, but still limit a mismatch.
+	witnesses []entry
+}
 
 func newCatalog(entries []entry) (c catalog) {
 	slices.SortFunc(entries, func(a, b entry) int {
@@ -136,9 +140,8 @@ func (c catalog) chain(at ports.Timestamp) (files []entry) {
 // changes since the base that precedes it.
 func (c catalog) isMismatched(base, at ports.Timestamp) bool {
 	return at > base && slices.ContainsFunc(c.markers, func(m entry) bool {
-		return m.through > base && !slices.ContainsFunc(c.bases, func(b entry) bool {
-			return at <= b.through && b.through < m.through
-		})
+		isBetween := func(b entry) bool { return at <= b.through && b.through < m.through }
+		return m.through > base && !slices.ContainsFunc(c.bases, isBetween) && !slices.ContainsFunc(c.witnesses, isBetween)
 	})
 }
 

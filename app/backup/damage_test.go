@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"slices"
 	"strings"
@@ -213,6 +214,8 @@ func TestDamageNeverGivesAWrongExport(t *testing.T) {
 		}
 		if pairs, ts, err := export(files, ExportOptions{}); err == nil {
 			require.Equal(t, source[ts], pairs)
+			f, _ := openFolder(files) // the export has opened it
+			require.Equal(t, f.newest().through, ts, "the export is older than the folder")
 		}
 	})
 }
@@ -243,6 +246,46 @@ func TestDamagedIdentityIsAnError(t *testing.T) {
 	delete(files, identityName)
 	_, _, err := export(files, ExportOptions{})
 	require.ErrorIs(t, err, ErrNoBackup)
+}
+
+func TestCutDumpStillLimitsAMismatch(t *testing.T) {
+	files, _ := new(builder).build("own", []step{{hasBase: true}, {hasBase: true, isMismatched: true}})
+	cut := files[baseAt(4).name()]
+	cut.Data = cut.Data[:len(cut.Data)-1]
+	require.Equal(t, []Interval{{1, 4, false}, {5, 6, true}, {7, 7, false}}, inspect(t, files).Intervals)
+	_, _, err := export(files, ExportOptions{At: 4})
+	require.NoError(t, err)
+}
+
+func TestMissingSegmentDoesNotAgeTheNewestMoment(t *testing.T) {
+	files, source := new(builder).build("own", []step{{}, {keys: [3]string{"b"}}, {}})
+	delete(files, entry{segmentKind, 4, 7}.name())
+	_, _, err := export(files, ExportOptions{})
+	require.ErrorIs(t, err, ErrGap)
+	pairs, _, err := export(files, ExportOptions{At: 4})
+	require.NoError(t, err)
+	require.Equal(t, source[4], pairs)
+}
+
+// privateFile is a folder in which one file belongs to another user.
+type privateFile struct {
+	fs.FS
+	name string
+}
+
+func (p privateFile) Open(name string) (fs.File, error) {
+	if name == p.name {
+		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrPermission}
+	}
+	return p.FS.Open(name)
+}
+
+// The remedy for damage is to remove the file, and a damaged file lets a base pass without its check.
+func TestFileOfAnotherUserIsNotDamaged(t *testing.T) {
+	files, _ := new(builder).build("own", []step{{}})
+	_, _, err := export(privateFile{files, entry{segmentKind, 1, 4}.name()}, ExportOptions{})
+	require.ErrorIs(t, err, fs.ErrPermission)
+	require.NotErrorIs(t, err, ErrDamaged)
 }
 
 func TestEditedValueIsFoundByTheChecksum(t *testing.T) {

@@ -26,7 +26,7 @@ import (
 // Export verifies all files that it needs before its first line. If one is damaged, it uses an older base where that
 // helps, and otherwise fails with [ErrDamaged]. It fails with [ErrGap] or [ErrMismatch] for a moment that cannot be
 // restored. If the backup has a gap, a call without At fails with ErrGap too: the source may have been replaced, and
-// its newest state is then rarely what is wanted.
+// its newest state is then rarely what is wanted. So does one whose newest segments follow a missing file.
 //
 // Memory use does not grow with the data; changes beyond 32 MiB are sorted in a temporary file. After an error the
 // output lacks its last line. Export does not close w.
@@ -35,6 +35,9 @@ func Export(ctx context.Context, dir fs.FS, w io.Writer, opts ExportOptions) (re
 		return report, rangeread.Misuse("export", "argument", "nil")
 	}
 	f, err := openFolder(dir)
+	if err == nil && len(f.missing()) > 0 { // a listing can miss a file that is published meanwhile
+		f, err = openFolder(dir)
+	}
 	if err == nil {
 		err = f.export(ctx, w, opts, &report)
 	}
@@ -62,6 +65,9 @@ func (f *folder) export(ctx context.Context, w io.Writer, opts ExportOptions, re
 			return fmt.Errorf("%w: it has no base", ErrGap)
 		case hasGap(intervals):
 			return fmt.Errorf("%w: it has a gap, so its source may have been replaced; name a moment", ErrGap)
+		case intervals[len(intervals)-1].Through < f.newest().through:
+			return fmt.Errorf("%w: a file is missing after %s, so the newer ones cannot be used; name a moment", ErrGap,
+				describe(intervals[len(intervals)-1].Through))
 		default:
 			opts.At = intervals[len(intervals)-1].Through
 		}

@@ -147,7 +147,9 @@ func (f *folder) read(ctx context.Context, e entry, use func(*fileReader) error)
 	}
 	r := &fileReader{ctx: ctx, entry: e}
 	file, err := f.dir.Open(e.name())
-	if err != nil {
+	if errors.Is(err, fs.ErrPermission) { // the file may be intact, as after a run by another user
+		return err
+	} else if err != nil {
 		return r.defect(err)
 	}
 	defer file.Close()
@@ -158,7 +160,11 @@ func (f *folder) read(ctx context.Context, e entry, use func(*fileReader) error)
 	if err := f.readFirstLine(r); err != nil {
 		return r.defect(err)
 	}
-	return use(r)
+	err = use(r)
+	if e.kind == baseKind && errors.Is(err, ErrDamaged) {
+		f.witnesses = append(f.witnesses, e)
+	}
+	return err
 }
 
 func (f *folder) readFirstLine(r *fileReader) error {
