@@ -82,6 +82,8 @@ func explainBackup(dir string, err error) error {
 	text := func(remedy string) string { return dir + ": " + err.Error() + remedy }
 	misuse := &tikvx.Error{}
 	errors.As(err, &misuse)
+	file := &backup.FileError{}
+	errors.As(err, &file)
 	switch {
 	case misuse.Argument == "MaxLag":
 		return usageError("--max-lag must be at least twice --every")
@@ -97,6 +99,8 @@ func explainBackup(dir string, err error) error {
 		return usageError(text(`; "tikvx backup status" lists the moments for --at`))
 	case errors.Is(err, backup.ErrMismatch):
 		return errors.New(text("; choose another moment, or export it anyway with --accept-mismatch"))
+	case file.Name == "backup.json":
+		return errors.New(text("; restore it from a copy, or write it again as the manual's dump-format.md shows"))
 	case errors.Is(err, backup.ErrDamaged):
 		return errors.New(text(`; "tikvx backup status --verify" lists the moments that can be restored`))
 	case errors.Is(err, backup.ErrInUse):

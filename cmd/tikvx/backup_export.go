@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -64,10 +65,11 @@ func (f *backupExportFlags) parse(cmd *cobra.Command, dir string) (err error) {
 	return err
 }
 
-// isInFolder reports whether the file at path, or the target of a link there, is an entry of dir.
+// isInFolder reports whether path is in dir, or is a symbolic or hard link to one of its files.
 func isInFolder(path, dir string) bool {
-	resolved, err := filepath.EvalSymlinks(path)
-	return sameFile(filepath.Dir(path), dir) || err == nil && sameFile(filepath.Dir(resolved), dir)
+	entries, _ := os.ReadDir(dir) // the export reports the error
+	isTarget := func(e os.DirEntry) bool { return sameFile(path, filepath.Join(dir, e.Name())) }
+	return sameFile(filepath.Dir(path), dir) || slices.ContainsFunc(entries, isTarget)
 }
 
 func (f *backupExportFlags) export(cmd *cobra.Command, t *target, dir string) error {

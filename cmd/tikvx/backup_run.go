@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,6 +18,10 @@ The folder gets a base, which is a dump, and then segments with all later change
 DIR, or continues the backup in it. It retries during outages and on a full disk, and logs to standard
 error, also each minute in which it does not advance. SIGTERM or Ctrl-C ends it with a last segment and
 the exit status 0.
+
+DIR needs room for --keep and one more base. Older files are deleted before each base, and when the disk
+is full; if that is not enough, restart with a lower --keep. Checking a base sorts the changes since the
+previous one in TMPDIR, and no base is written while that fails.
 
 The GC barrier backup-JOB keeps the changes that the folder still lacks, also while the command does not
 run, for at most --max-lag. "tikvx barriers delete" removes the barrier of a backup that is given up.
@@ -91,7 +96,29 @@ func (f *backupRunFlags) run(cmd *cobra.Command, t *target, dir string) error {
 		}
 		defer stop()
 	}
-	return t.run(cmd, job{needsPD: true, timeoutPerCall: true, do: func(ctx context.Context, db *tikvx.Client) error {
-		return explainBackup(dir, backup.Run(ctx, db, dir, f.options))
-	}})
+	return t.run(cmd, job{
+		needsPD: true, timeoutPerCall: true,
+		options: []tikvx.ClientOption{tikvx.WithHooks(&stallLog{to: f.options.Logger})},
+		do: func(ctx context.Context, db *tikvx.Client) error {
+			return explainBackup(dir, backup.Run(ctx, db, dir, f.options))
+		},
+	})
+}
+
+// stallLog is a hook that logs, at most once a minute, what a watch of the backup waits for.
+type stallLog struct {
+	to *slog.Logger
+	// mu protects quietUntil, the earliest time of the next record. A backup can have two watches.
+	mu         sync.Mutex
+	quietUntil time.Time
+}
+
+// OnWatchProgress implements [tikvx.WatchHook].
+func (s *stallLog) OnWatchProgress(_ context.Context, p tikvx.WatchProgress) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if now := time.Now(); p.Waiting != "" && !now.Before(s.quietUntil) {
+		s.quietUntil = now.Add(time.Minute)
+		s.to.Warn("the change feed is stalled", "behind", p.Lag.Round(time.Second), "waiting", p.Waiting)
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -106,7 +107,18 @@ func TestBackupRestoresAMoment(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "\x1f\x8b", string(saved[:2]))
 	f.expectBackup(statusUsage, "^tikvx: the range is ", "export", "--prefix", "other")
-	f.expectBackup(statusUsage, "--output is in the backup's folder", "export", "-o", f.files("base-*")[0])
+	base, link := f.files("base-*")[0], path+".link"
+	require.NoError(t, os.Link(base, link))
+	for _, output := range []string{base, base + ".new", link} {
+		f.expectBackup(statusUsage, "--output is in the backup's folder", "export", "-o", output)
+	}
+
+	identity := filepath.Join(f.dir, "backup.json")
+	require.NoError(t, os.WriteFile(identity, nil, 0o600))
+	f.expectBackup(statusFailed, "write it again", "export", "-o", path)
+	kept, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.Equal(t, saved, kept)
 }
 
 func TestBackupStatusListsWhatExportAccepts(t *testing.T) {
@@ -220,6 +232,15 @@ func TestBackupMetricsHaveTheAgeOfThePosition(t *testing.T) {
 	m.progress.Store(&backup.Progress{Position: tikvx.TimestampAt(now.Add(-1500 * time.Millisecond)), Gaps: 2})
 	require.Contains(t, string(m.text(now)), "\ntikvx_backup_position_age_seconds 1.5\n")
 	require.Contains(t, string(m.text(now)), "\ntikvx_backup_gaps_total 2\n")
+}
+
+func TestBackupLogsWhatItsWatchesWaitFor(t *testing.T) {
+	var log strings.Builder
+	hook := stallLog{to: slog.New(slog.NewTextHandler(&log, nil))}
+	for _, waiting := range []string{"", "a lock", "a store"} {
+		hook.OnWatchProgress(t.Context(), tikvx.WatchProgress{Lag: 16 * time.Second, Waiting: waiting})
+	}
+	require.Regexp(t, `^[^\n]* level=WARN .* behind=16s waiting="a lock"\n$`, log.String())
 }
 
 func TestBackupRejectsBadInput(t *testing.T) {
