@@ -139,7 +139,7 @@ type Checksum struct {
 	pending []byte
 }
 
-// hashPiece is the size from which bytes are hashed.
+// hashPiece is the number of bytes that are collected before they are hashed. Larger values are hashed directly.
 const hashPiece = 8 << 10
 
 // NewChecksum returns the checksum of no pairs.

@@ -15,21 +15,22 @@ import (
 	"github.com/tikvx/tikvx/internal/jsonbytes"
 )
 
-// The limits of a line of JSON. A row has three members, and the first line of a dump eight, none of them nested; the
-// rest is room for later releases.
+// The limits of a line of JSON. A row has three members, and the first line of a dump has eight, none of them nested.
+// The limits leave room for later releases.
 const (
 	maxMembers = 64
 	maxNesting = 32
 	// maxOtherBytes limits all of a line but the key and the value: names, white space and other members.
 	maxOtherBytes = 2 << 20
-	// sizeSlack is how far a key or pair is read beyond its limit, so that the error for a near miss names its size.
+	// sizeSlack is how far a key or pair is read beyond its limit, so that the error can name the size of a pair that
+	// is only slightly too large.
 	sizeSlack = 1 << 10
 	// pieceSize is the unit in which a long string is collected, so that rejecting it takes no more memory than its limit.
 	pieceSize = 1 << 20
 )
 
-// Object holds the members of a JSON object. The members for which holdsBytes is true are decoded, and the others have
-// their text.
+// Object holds the members of a JSON object. The members for which holdsBytes is true are decoded, and the others are
+// kept as JSON text.
 type Object map[string][]byte
 
 // holdsBytes reports whether a member is one of those that jsonbytes.AppendMember writes.
@@ -51,9 +52,9 @@ type objectReader struct {
 	text *bufio.Reader
 	// maxPair is the greatest size of the key with the value.
 	maxPair int
-	// pairBytes and otherBytes count what the line has had so far.
+	// pairBytes counts the bytes of the line's key and value so far, and otherBytes all its other bytes.
 	pairBytes, otherBytes int
-	// readErr is an error of text other than io.EOF. It is the true cause of any other error.
+	// readErr is an error from reading text, other than io.EOF. If it is set, it is the true cause of any parse error.
 	readErr error
 }
 

@@ -25,8 +25,8 @@ type jsonSource struct {
 	ended bool
 }
 
-// OpenJSON returns a source of pairs that have at most maxPair bytes. header is the first line of file, or nil. The
-// rows of an edited dump may be any rows.
+// OpenJSON returns a source of pairs that have at most maxPair bytes. header is the first line of file, or nil. With
+// edited, the count and checksum of a dump are not verified.
 func OpenJSON(file io.Reader, header *Header, edited bool, maxPair int) (Source, error) {
 	s := &jsonSource{text: bufio.NewReaderSize(textfile.NewReader(file), BlockSize), line: 1, maxPair: maxPair}
 	if header == nil {
@@ -174,5 +174,5 @@ func BlankError(line int) error {
 	return lineError(line, "more than %d bytes of empty lines follow", MaxBlankBytes)
 }
 
-// BOM is the byte-order mark, which a file that was appended to another has at the start of a line.
+// BOM is the byte-order mark. In concatenated files it can occur at the start of any line.
 const BOM = "\ufeff"

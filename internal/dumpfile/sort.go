@@ -111,7 +111,7 @@ func (s *Sorter) Close() {
 	}
 }
 
-// run is a sorted sequence of pairs. A merge holds one key of each run, but only one value in all.
+// run is a sorted sequence of pairs. A merge keeps one key of each run in memory, but only one value in total.
 type run interface {
 	// nextKey advances to the next pair, and returns it without its value. It returns io.EOF after the last one.
 	nextKey() (Pair, error)
@@ -184,12 +184,12 @@ func recordError(err error) error {
 // Merger merges runs, and returns the first pair of each key.
 type Merger struct {
 	cursors cursorHeap
-	// last has the key and the line of the previous pair, if started is set. buffer is the memory for its value.
+	// last holds the key and the line of the previous pair, if started is set. buffer is the memory for its value.
 	last    Pair
 	started bool
 	buffer  []byte
-	// Duplicates is the number of pairs that were dropped so far. The first of them is in IgnoredLine, and the pair that
-	// was returned in its place in WinningLine.
+	// Duplicates is the number of pairs that were dropped so far. IgnoredLine is the line of the first of them, and
+	// WinningLine is the line of the pair that was returned in its place.
 	Duplicates               int64
 	IgnoredLine, WinningLine int
 }
