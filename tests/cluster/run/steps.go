@@ -42,7 +42,7 @@ const (
 	waiting
 	// last runs after the elections lane. It is for steps that measure latency or throughput, or need all cores.
 	last
-	// named is for long steps, which run only if ONLY names them, at the end of the last lane. They use no stand-in server.
+	// named is for long steps, which run only if ONLY names them, at the end of the last lane. They need no rig.
 	named
 )
 
