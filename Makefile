@@ -3,7 +3,7 @@ SHELL       := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 MAKEFLAGS   += --no-print-directory
 .DEFAULT_GOAL := help
-.PHONY: help demo test short-plain short-raced test-long long-plain long-raced
+.PHONY: help demo test short-plain short-waiting test-long long-plain long-raced
 .PHONY: props compat sim explore replay lists mutants conform pages picture
 .PHONY: clients dropin cluster rig bench allocs cover dashboard docs lint fuzz ci nightly
 .PHONY: oldest-go newest-go release try-release
@@ -43,6 +43,8 @@ SERIAL     = $(filter-out %/serve,$(call below,ports core app/backup app/lease a
              $(addprefix tests/tools/,cover platforms rootpage)))
 # The slowest packages start first, so that no core is idle at the end.
 SLOWEST    = ./tests/client ./tests/simrun/run
+# The WAITING packages mostly wait for sockets and timers, as the CONCURRENT ones do, so test runs them beside the others.
+WAITING    = $(ROOT)/cmd/tikvx $(ROOT)/adapters/sim/serve $(ROOT)
 
 comma    := ,
 space    := $(subst ,, )
@@ -53,16 +55,16 @@ test:        ## run go vet and the tests, with few seeds (-short); they need no 
 	@echo "test: compiling and go vet, which take several minutes the first time"
 	@go vet ./...
 	@echo "test: $(words $(PACKAGES)) packages, $(words $(CONCURRENT)) of them with the race detector"
-	@$(MAKE) -j 2 short-plain short-raced
+	@$(MAKE) -j 2 short-plain short-waiting
 	@echo "test: ok packages=$(words $(PACKAGES))"
 
 short-plain:
-	@$(GOTEST) -short $(SLOWEST) $(filter-out $(CONCURRENT),$(PACKAGES))
-	@go -C tests/workload test ./...
+	@$(GOTEST) -short $(SLOWEST) $(filter-out $(CONCURRENT) $(WAITING),$(PACKAGES))
 
-# These tests mostly wait for sockets and timers.
-short-raced:
+short-waiting:
 	@$(GOTEST) -short -race $(CONCURRENT)
+	@$(GOTEST) -short $(WAITING)
+	@go -C tests/workload test ./...
 
 test-long:   ## run the same tests with all their seeds and data, and more of them with the race detector
 	@$(MAKE) -j 2 long-plain long-raced

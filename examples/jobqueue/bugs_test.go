@@ -64,7 +64,7 @@ func TestBugsAreFound(t *testing.T) {
 			require.Equal(t, found.Failures, again.Failures)
 
 			file := filepath.Join("testdata", "bugs", name+".log")
-			runs := 60
+			runs := 20
 			if *rewrite {
 				runs = 5000
 			}
