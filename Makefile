@@ -43,7 +43,7 @@ SERIAL     = $(filter-out %/serve,$(call below,ports core app/backup app/lease a
              $(addprefix tests/tools/,cover platforms rootpage)))
 # The slowest packages start first, so that no core is idle at the end.
 SLOWEST    = ./tests/client ./tests/simrun/run
-# The WAITING packages mostly wait for sockets and timers, as the CONCURRENT ones do, so test runs them beside the others.
+# The WAITING packages mostly wait for sockets and timers, as the CONCURRENT ones do. test runs them beside the others.
 WAITING    = $(ROOT)/cmd/tikvx $(ROOT)/adapters/sim/serve $(ROOT)
 
 comma    := ,

@@ -23,13 +23,16 @@ import (
 // program is killed when this process exits.
 func startMetered(cmd *exec.Cmd, output, log string) error {
 	const flags = os.O_CREATE | os.O_APPEND | os.O_WRONLY
-	stdout, errOut := os.OpenFile(output, flags, 0o644)
-	defer stdout.Close() //nolint:errcheck // the child has its own descriptor
-	stderr, errLog := os.OpenFile(log, flags, 0o644)
-	defer stderr.Close() //nolint:errcheck // the child has its own descriptor
-	if err := errors.Join(errOut, errLog); err != nil {
+	stdout, err := os.OpenFile(output, flags, 0o644)
+	if err != nil {
 		return err
 	}
+	defer stdout.Close() //nolint:errcheck // the child has its own descriptor
+	stderr, err := os.OpenFile(log, flags, 0o644)
+	if err != nil {
+		return err
+	}
+	defer stderr.Close() //nolint:errcheck // the child has its own descriptor
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(cmd.Environ(), runtimeTraces), stdout, stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return cmd.Start()
