@@ -39,6 +39,14 @@ func (p pending) within(d time.Duration) string {
 	}
 }
 
+// cancelled returns a cancelled context. client-go sends a request with it or not, as the scheduler decides, so neither
+// the result of such a call nor its effect can be compared. The module's own tests cover both.
+func cancelled() context.Context {
+	ctx, cancel := context.WithCancel(ctx)
+	cancel()
+	return ctx
+}
+
 // returns discards the results of a call.
 func returns(...any) any { return "returns" }
 

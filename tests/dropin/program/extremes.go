@@ -72,7 +72,6 @@ func runRawExtremes(pd []string) {
 	}
 	try("batch put of nothing", func(ctx context.Context) error { return c.BatchPutWithTTL(ctx, nil, nil, []uint64{}) })
 	try("batch delete of nothing", func(ctx context.Context) error { return c.BatchDelete(ctx, nil) })
-	try("cancelled delete range", func(context.Context) error { return c.DeleteRange(cancelled(), d, e) })
 	for _, names := range [][2]string{{"write", ""}, {"", "write"}, {"", "unknown"}} {
 		opts := []rawkv.RawOption{rawkv.SetColumnFamily(names[0]), rawkv.SetColumnFamily(names[1])}
 		try(fmt.Sprintf("delete in the families %q", names), func(ctx context.Context) error {

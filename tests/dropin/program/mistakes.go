@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"math"
 	"time"
 
@@ -11,12 +10,6 @@ import (
 	"github.com/tikv/client-go/v2/tikv"
 	"github.com/tikv/client-go/v2/txnkv"
 )
-
-func cancelled() context.Context {
-	ctx, cancel := context.WithCancel(ctx)
-	cancel()
-	return ctx
-}
 
 // txnMistakes makes the calls at the edges of the transactional API.
 func txnMistakes(c *txnkv.Client) {
@@ -47,7 +40,6 @@ func txnMistakes(c *txnkv.Client) {
 	locker := write(c, "y/a")
 	ok(locker.LockKeysWithWaitTime(ctx, kv.LockNoWait, []byte("y/a"), []byte("y/b"), key))
 	show("length with locked keys", locker.Set(key, key), locker.Len(), locker.Size(), locker.Rollback())
-	show("cancelled commit", write(c, "y/cancelled").Commit(cancelled()))
 	large := write(c)
 	show("value of 7 MiB", large.Set([]byte("y/large"), make([]byte, 7<<20)), large.Len(), large.Size(), large.Commit(ctx))
 
@@ -76,7 +68,7 @@ func txnMistakes(c *txnkv.Client) {
 		regions, err := c.DeleteRange(ctx, []byte(r[0]), []byte(r[1]), 1)
 		show("delete range", regions, err)
 	}
-	values, err = batchGet(c.GetSnapshot(now(c)), [][]byte{key, []byte("y/other"), []byte("y/cancelled")})
+	values, err = batchGet(c.GetSnapshot(now(c)), [][]byte{key, []byte("y/other")})
 	show("keys after the mistakes", values, err)
 	at := time.UnixMilli(1_700_000_000_123)
 	show("timestamps", oracle.GoTimeToTS(at), oracle.ComposeTS(5, 7), oracle.GetTimeFromTS(oracle.GoTimeToTS(at)) == at)
@@ -94,7 +86,6 @@ func rawMistakes(c *rawkv.Client) {
 	_, _, err = c.SetAtomicForCAS(false).CompareAndSwap(ctx, key, nil, key)
 	show("swap without the atomic mode", err, err.Error())
 	show("unknown column family", c.Put(ctx, key, key, rawkv.SetColumnFamily("unknown")))
-	show("cancelled put", c.Put(cancelled(), key, key))
 	value, err := c.Get(ctx, nil)
 	show("raw get of the empty key", value, err)
 	values, err := c.BatchGet(ctx, [][]byte{key, nil})
