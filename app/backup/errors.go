@@ -15,8 +15,8 @@ var (
 	ErrGap = errors.New("the backup does not have this moment")
 	// ErrMismatch means that the base after a moment contradicts the files before it, so the moment may lack changes.
 	ErrMismatch = errors.New("the backup has missed changes")
-	// ErrDamaged means that a file is cut off, altered, renamed, or belongs to another backup. Every [*FileError] matches
-	// it.
+	// ErrDamaged means that a file is cut off, altered, renamed or unreadable, or belongs to another backup. Every
+	// [*FileError] matches it.
 	ErrDamaged = errors.New("a file of the backup is damaged")
 )
 
@@ -28,10 +28,17 @@ type FileError struct {
 	Err error
 
 	entry entry
+	// isReadError is set if the file system has failed, so the file itself may be intact.
+	isReadError bool
 }
 
 // Error implements error.
-func (e *FileError) Error() string { return e.Name + " is damaged: " + e.Err.Error() }
+func (e *FileError) Error() string {
+	if e.isReadError {
+		return e.Name + " cannot be read: " + e.Err.Error()
+	}
+	return e.Name + " is damaged: " + e.Err.Error()
+}
 
 // Is makes the error match [ErrDamaged].
 func (e *FileError) Is(target error) bool { return target == ErrDamaged }

@@ -41,7 +41,7 @@ func TestStoredFolderIsRead(t *testing.T) {
 			{firstBase, secondBase, false}, {secondBase + 1, mismatchedBase - 1, true}, {mismatchedBase, beforeGap, false},
 			{afterGap, lastPosition, false},
 		},
-		Position: lastPosition, Dumps: 4, Segments: 10, Bytes: 3177,
+		Position: lastPosition, LastDump: afterGap, Dumps: 4, Segments: 10, Bytes: 3177,
 	}, inspect(t, os.DirFS(stored)))
 	for at, want := range map[ports.Timestamp]any{
 		0:                ErrGap,

@@ -3,6 +3,7 @@ package backup
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"encoding/json"
@@ -98,6 +99,8 @@ type folder struct {
 	catalog
 	// misnamed lists the names that begin like those of the format, and are invalid.
 	misnamed []string
+	// readErr is the last error of the file system while a base or a segment was opened or read.
+	readErr error
 	// unzip and lines are reused for each file.
 	unzip gzip.Reader
 	lines *bufio.Reader
@@ -129,10 +132,10 @@ func openFolder(dir fs.FS) (*folder, error) {
 	}
 	defer file.Close()
 	text, err := io.ReadAll(io.LimitReader(file, maxHeadLine))
-	if err == nil {
-		f.identity, err = parseIdentity(text)
-	}
 	if err != nil {
+		return nil, err
+	}
+	if f.identity, err = parseIdentity(text); err != nil {
 		return nil, &FileError{Name: identityName, Err: err}
 	}
 	return f, nil
@@ -146,14 +149,20 @@ func (f *folder) read(ctx context.Context, e entry, use func(*fileReader) error)
 		return err
 	}
 	r := &fileReader{ctx: ctx, entry: e}
+	defer func() { f.readErr = cmp.Or(r.file.err, f.readErr) }()
 	file, err := f.dir.Open(e.name())
-	if errors.Is(err, fs.ErrPermission) { // the file may be intact, as after a run by another user
+	switch {
+	case errors.Is(err, fs.ErrPermission): // the file may be intact, as after a run by another user
 		return err
-	} else if err != nil {
+	case errors.Is(err, fs.ErrNotExist):
+		return r.defect(err)
+	case err != nil:
+		r.file.err = err
 		return r.defect(err)
 	}
 	defer file.Close()
-	if err := f.unzip.Reset(file); err != nil {
+	r.file.Reader = file
+	if err := f.unzip.Reset(&r.file); err != nil {
 		return r.defect(err)
 	}
 	f.lines.Reset(&f.unzip)
@@ -219,10 +228,26 @@ func readLine(r *bufio.Reader, buffer *[]byte, limit int) ([]byte, error) {
 	return nil, errors.New("a line is too long")
 }
 
+// errorRecorder keeps the error of a file's read, which the decoders may replace with their own.
+type errorRecorder struct {
+	io.Reader
+	err error
+}
+
+// Read implements [io.Reader].
+func (r *errorRecorder) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	if err != nil && !errors.Is(err, io.EOF) {
+		r.err = err
+	}
+	return n, err
+}
+
 // fileReader is the source of a base's pairs or a segment's changes. It returns io.EOF only for an intact file.
 type fileReader struct {
 	ctx   context.Context
 	entry entry
+	file  errorRecorder
 	// One of base and segment is set.
 	base    dumpfile.Source
 	segment *segmentReader
@@ -255,6 +280,9 @@ func (r *fileReader) Next() (p dumpfile.Pair, err error) {
 var errCut = errors.New("it is cut off")
 
 func (r *fileReader) defect(err error) error {
+	if r.file.err != nil {
+		return &FileError{Name: r.entry.name(), Err: r.file.err, entry: r.entry, isReadError: true}
+	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		err = errCut
 	}

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"io/fs"
@@ -10,11 +11,13 @@ import (
 	"strings"
 	"sync"
 	"testing/fstest"
+	"testing/iotest"
 )
 
 var (
 	errFull   = errors.New("no space left on device")
 	errKilled = errors.New("the process is dead")
+	errIO     = errors.New("input/output error")
 )
 
 // memDisk is a folder in memory that can be full, and that loses what was not synced when the power fails.
@@ -29,8 +32,24 @@ type memDisk struct {
 	maxBases int
 	// refusals counts the writes that found the disk full.
 	refusals int
-	writer   *process
+	// unreadable, unless it is nil, selects the files whose reads fail.
+	unreadable *readFault
+	writer     *process
 }
+
+// readFault fails the reads of the files whose names have a prefix: when they are opened, or halfway through.
+type readFault struct {
+	prefix string
+	atOpen bool
+}
+
+// brokenFile is a file whose reads fail.
+type brokenFile struct {
+	fs.File
+	data io.Reader
+}
+
+func (f brokenFile) Read(p []byte) (int, error) { return f.data.Read(p) }
 
 type memFile struct {
 	data   []byte
@@ -109,6 +128,12 @@ func (d *memDisk) setMaxBases(n int) {
 	d.maxBases = n
 }
 
+func (d *memDisk) setUnreadable(fault *readFault) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.unreadable = fault
+}
+
 func (d *memDisk) hasRefused() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -167,7 +192,15 @@ func (p *process) Open(name string) (fs.File, error) {
 		return p.copy().Open(name)
 	}
 	defer p.mu.Unlock()
-	return fstest.MapFS{name: {Data: f.data}}.Open(name)
+	file, err := fstest.MapFS{name: {Data: f.data}}.Open(name)
+	switch fault := p.unreadable; {
+	case fault == nil || !strings.HasPrefix(name, fault.prefix):
+		return file, err
+	case fault.atOpen:
+		return nil, errIO
+	default:
+		return brokenFile{file, io.MultiReader(bytes.NewReader(f.data[:len(f.data)/2]), iotest.ErrReader(errIO))}, err
+	}
 }
 
 func (p *process) lock() (io.Closer, error) {

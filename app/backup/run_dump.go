@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"slices"
 	"time"
 
 	"github.com/tikvx/tikvx/app"
@@ -16,8 +14,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// maxBaseBackoff limits the distance between the attempts of a base that keeps failing.
-const maxBaseBackoff = time.Hour
+const (
+	// maxBaseBackoff limits the distance between the attempts of a base that keeps failing.
+	maxBaseBackoff = time.Hour
+	// rereadTimeout is the time after which a file that cannot be read counts as damaged.
+	rereadTimeout = 10 * time.Minute
+)
 
 // task is a base that is taken while the backup follows the source.
 type task struct {
@@ -278,13 +280,25 @@ func (r *runner) commitBase(base stagedBase) error {
 	return nil
 }
 
-// checksumAt returns the checksum of the folder's pairs at the end of a file.
+// checksumAt returns the checksum of the folder's pairs at the end of a file. Damage costs the backup the check of a
+// base, or leaves a gap, so checksumAt repeats failed reads until rereadTimeout.
 func (r *runner) checksumAt(ctx context.Context, at ports.Timestamp) (string, error) {
-	f, err := openFolder(r.disk)
-	if err != nil {
-		return "", err
+	deadline := time.Now().Add(rereadTimeout)
+	for backoff := minBackoff; ; {
+		f, err := openFolder(r.disk)
+		if err != nil {
+			return "", err
+		}
+		sum, err := f.checksumAt(ctx, at, r.opts.TempDir)
+		if !errors.Is(err, ErrDamaged) || f.readErr == nil || time.Now().After(deadline) {
+			return sum, err
+		}
+		r.backOff(ctx, &backoff, err)
 	}
-	m, err := f.prepare(ctx, at, app.KeyRange{}, r.opts.TempDir)
+}
+
+func (f *folder) checksumAt(ctx context.Context, at ports.Timestamp, tempDir string) (string, error) {
+	m, err := f.prepare(ctx, at, app.KeyRange{}, tempDir)
 	if err != nil {
 		return "", err
 	}
@@ -298,50 +312,4 @@ func (r *runner) checksumAt(ctx context.Context, at ports.Timestamp) (string, er
 		return "", err
 	}
 	return sum.Text(), nil
-}
-
-// prune deletes the files that no moment needs which is younger than Keep at the timestamp now. The newest intact base
-// always stays. It runs before a base, so that the base has their room, and after a segment could not be written.
-func (r *runner) prune(ctx context.Context, now ports.Timestamp) {
-	if err := r.deleteBefore(ctx, shift(now, -r.opts.Keep)); err != nil && ctx.Err() == nil {
-		r.log.Warn("old files of the backup cannot be deleted", "error", err)
-	}
-}
-
-func (r *runner) deleteBefore(ctx context.Context, horizon ports.Timestamp) error {
-	f, err := openFolder(r.disk)
-	if err != nil {
-		return err
-	}
-	for c := f.catalog; ; {
-		kept, ok := c.oldestNeeded(horizon)
-		bases, rest := f.before(kept)
-		if !ok || len(bases)+len(rest) == 0 {
-			return nil
-		}
-		// An older base can stand in for a damaged one.
-		if err := f.check(ctx, kept, true); errors.Is(err, ErrDamaged) {
-			r.log.Warn("the backup has a damaged file", "error", err)
-			c = c.without(kept)
-			continue
-		} else if err != nil {
-			return err
-		}
-		return r.deleteInOrder(bases, rest)
-	}
-}
-
-// deleteInOrder deletes each group of files durably before the next.
-func (r *runner) deleteInOrder(groups ...[]entry) error {
-	for _, group := range slices.DeleteFunc(groups, func(g []entry) bool { return len(g) == 0 }) {
-		for _, e := range group {
-			if err := r.disk.remove(e.name()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return err
-			}
-		}
-		if err := r.disk.sync(); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -114,8 +114,11 @@ func (r *runner) openLocked(ctx context.Context) error {
 func (r *runner) resume(ctx context.Context, f *folder) error {
 	newest := f.newest()
 	if newest.through != 0 {
-		if err := f.check(ctx, newest, newest.kind == segmentKind); err != nil {
+		err := f.check(ctx, newest, newest.kind == segmentKind)
+		if errors.Is(err, ErrDamaged) && f.readErr == nil {
 			return fmt.Errorf("%w; restore it from a copy, or remove it", err)
+		} else if err != nil {
+			return err
 		}
 	}
 	status, err := f.inspect(ctx, false)

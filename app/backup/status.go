@@ -24,6 +24,8 @@ type Status struct {
 	Intervals []Interval
 	// Position is the end of the last interval, or 0 if there is none.
 	Position ports.Timestamp
+	// LastDump is the timestamp of the newest base that is not damaged, or 0.
+	LastDump ports.Timestamp
 	// Dumps and Segments are the numbers of bases and segments, and Bytes is their size.
 	Dumps, Segments int
 	Bytes           int64
@@ -81,6 +83,9 @@ func (f *folder) inspect(ctx context.Context, verify bool) (Status, error) {
 	}
 	for _, name := range f.misnamed {
 		s.Damaged = append(s.Damaged, &FileError{Name: name, Err: errors.New("no file of a backup has such a name")})
+	}
+	if n := len(f.bases); n > 0 {
+		s.LastDump = f.bases[n-1].through
 	}
 	s.Intervals = f.intervals()
 	if n := len(s.Intervals); n > 0 {

@@ -70,7 +70,9 @@ type backupStatus struct {
 	now time.Time
 }
 
-func (s *backupStatus) age() time.Duration { return max(s.now.Sub(s.Position.Time()), 0) }
+func (s *backupStatus) age(ts tikvx.Timestamp) string {
+	return formatDuration(max(s.now.Sub(ts.Time()), 0))
+}
 
 // problems returns the reasons for the exit status 1. oldest is the oldest acceptable position.
 func (s *backupStatus) problems(oldest tikvx.Timestamp) (problems backupProblems) {
@@ -85,7 +87,7 @@ func (s *backupStatus) problems(oldest tikvx.Timestamp) (problems backupProblems
 	if s.Position == 0 {
 		problems = append(problems, "no moment can be restored")
 	} else if s.Position < oldest {
-		problems = append(problems, "the position is "+formatDuration(s.age())+" old, which exceeds --max-age")
+		problems = append(problems, "the position is "+s.age(s.Position)+" old, which exceeds --max-age")
 	}
 	return problems
 }
@@ -99,7 +101,8 @@ func (s *backupStatus) print(w io.Writer) error {
 	fmt.Fprintf(out, "keys\t%s\nGC barrier\t%s\n", describeRange(s.Range), escaped(s.Barrier))
 	fmt.Fprintf(out, "bases\t%d\nsegments\t%d\nsize\t%.1f MiB\n", s.Dumps, s.Segments, float64(s.Bytes)/(1<<20))
 	if s.Position != 0 {
-		fmt.Fprintf(out, "position\t%s, %s ago\n", formatMoment(s.Position), formatDuration(s.age()))
+		fmt.Fprintf(out, "last base\t%s, %s ago\n", formatMoment(s.LastDump), s.age(s.LastDump))
+		fmt.Fprintf(out, "position\t%s, %s ago\n", formatMoment(s.Position), s.age(s.Position))
 		fmt.Fprint(out, "\nfrom\tthrough\ttimestamps\tstate\n")
 	}
 	for _, i := range s.Intervals {
@@ -144,6 +147,7 @@ func (s *backupStatus) printJSON(w io.Writer) error {
 		Cluster   uint64            `json:"cluster,string"`
 		Keyspace  *tikvx.KeyspaceID `json:"keyspace_id,omitempty"`
 		Position  timestampJSON     `json:"position"`
+		LastBase  timestampJSON     `json:"last_base"`
 		Bases     int               `json:"bases"`
 		Segments  int               `json:"segments"`
 		Bytes     int64             `json:"bytes"`
@@ -151,7 +155,8 @@ func (s *backupStatus) printJSON(w io.Writer) error {
 		Damaged   []damage          `json:"damaged"`
 	}{
 		Job: s.Job, Barrier: s.Barrier, Cluster: s.Cluster, Position: newTimestampJSON(s.Position, s.now),
-		Bases: s.Dumps, Segments: s.Segments, Bytes: s.Bytes, Intervals: []interval{}, Damaged: []damage{},
+		LastBase: newTimestampJSON(s.LastDump, s.now), Bases: s.Dumps, Segments: s.Segments, Bytes: s.Bytes,
+		Intervals: []interval{}, Damaged: []damage{},
 	}
 	if s.Keyspace != tikvx.NullKeyspace {
 		result.Keyspace = &s.Keyspace

@@ -127,7 +127,7 @@ func TestBackupStatusListsWhatExportAccepts(t *testing.T) {
 	f.record()
 	out := f.expectBackup(0, "^$", "status", "--verify", "--max-age", "1h")
 	found := regexp.MustCompile(`^cluster +7000001\nkeys +from user/ to before user0\nGC barrier +(backup-\w+)\n` +
-		`bases +1\nsegments +2\nsize .*\nposition .* ago\n\nfrom .*\n(\S+) +(\S+) +(\d+) (\d+) +ok\n$`).
+		`bases +1\nsegments +2\nsize .*\nlast base .* ago\nposition .* ago\n\nfrom .*\n(\S+) +(\S+) +(\d+) (\d+) +ok\n$`).
 		FindStringSubmatch(out)
 	require.NotNil(t, found, out)
 	for _, at := range found[2:] {
@@ -136,6 +136,7 @@ func TestBackupStatusListsWhatExportAccepts(t *testing.T) {
 	out = f.expectBackup(1, "^tikvx: the position is .* old, which exceeds --max-age\n$", "status", "--json",
 		"--max-age", "2100-01-01T00:00:00Z")
 	require.True(t, json.Valid([]byte(out)), out)
+	require.Contains(t, out, `"last_base":{"ts":"`+found[4]+`"`)
 	require.Regexp(t, `"position":\{"ts":"`+found[5]+`".*"mismatch":false\}\],"damaged":\[\],"from":"user/","to":"user0"`,
 		out)
 

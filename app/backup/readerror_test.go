@@ -1,0 +1,102 @@
+package backup
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+)
+
+// These tests cover intact files that the file system fails to read, as a network file system does during an outage.
+
+// forEachReadFault runs a test for each kind of file and each way in which its read can fail.
+func forEachReadFault(t *testing.T, test func(*world, *readFault)) {
+	for _, prefix := range []string{identityName, "base", "changes"} {
+		for _, atOpen := range []bool{true, false} {
+			t.Run(fmt.Sprint(prefix, " atOpen=", atOpen), func(t *testing.T) {
+				simulate(t, sim.Config{}, func(w *world) {
+					w.opts.Range = watchedKeys
+					w.write(data{"a": "1", "b": "1"})
+					test(w, &readFault{prefix, atOpen})
+				})
+			})
+		}
+	}
+}
+
+func TestPassingReadErrorHidesNoMismatch(t *testing.T) {
+	forEachReadFault(t, func(w *world, fault *readFault) {
+		w.opts.DumpEvery = 6 * time.Second
+		s := w.start()
+		w.catchUp()
+		w.disk.setUnreadable(fault)
+		w.destroy("a")
+		moment := w.catchUp()
+		time.Sleep(10 * time.Second)
+		w.disk.setUnreadable(nil)
+		w.awaitBase()
+		w.NoErr(s.stop())
+		w.requireError(moment, ErrMismatch)
+	})
+}
+
+func TestPassingReadErrorLeavesNoGap(t *testing.T) {
+	forEachReadFault(t, func(w *world, fault *readFault) {
+		s := w.start()
+		w.catchUp()
+		w.catchUp()
+		w.disk.setUnreadable(fault)
+		w.deleteBarrier()
+		time.Sleep(10 * time.Second)
+		w.disk.setUnreadable(nil)
+		w.catchUp()
+		w.NoErr(s.stop())
+		require.Len(w, w.status().Intervals, 1)
+	})
+}
+
+func TestReadErrorIsNotReportedAsAReasonToRemoveAFile(t *testing.T) {
+	forEachReadFault(t, func(w *world, fault *readFault) {
+		s := w.start()
+		w.catchUp()
+		w.NoErr(s.stop())
+		if fault.prefix == "base" { // leave the base as the newest file
+			files := w.disk.copy()
+			for name := range files {
+				if e, _ := parseName(name); e.kind == segmentKind {
+					delete(files, name)
+				}
+			}
+			w.disk.restore(files)
+		}
+		w.disk.setUnreadable(fault)
+		err := w.start().wait()
+		require.ErrorIs(w, err, errIO)
+		require.NotRegexp(w, "damaged|remove", err.Error())
+	})
+}
+
+func TestLastingReadErrorOnlyDelaysTheNextBase(t *testing.T) {
+	simulate(t, sim.Config{}, func(w *world) {
+		w.opts.Range, w.opts.Every, w.opts.DumpEvery = watchedKeys, 20*time.Second, 20*time.Second
+		w.write(data{"a": "1"})
+		s := w.start()
+		first := w.awaitBase()
+		w.disk.setUnreadable(&readFault{prefix: baseAt(first).name()})
+		w.await(rereadTimeout+2*time.Minute, "second base", func(p Progress) bool { return p.LastDump > first })
+		w.NoErr(s.stop())
+		require.Contains(w, w.logged(), "a base cannot be compared")
+
+		dir := &process{memDisk: w.disk}
+		got, _, err := export(dir, ExportOptions{})
+		w.NoErr(err)
+		require.Equal(w, data{"a": "1"}, got)
+		status := inspect(w, dir)
+		require.Len(w, status.Damaged, 1)
+		require.EqualError(w, status.Damaged[0], baseAt(first).name()+" cannot be read: "+errIO.Error())
+		require.Greater(w, status.LastDump, first)
+	})
+}
