@@ -181,8 +181,8 @@ func (m *Split) onResult(env *sm.Env, i int, out *sm.Effects) {
 		m.fan.Regroup(i)
 	case route.Failed:
 		if w.Data.keyCount == 0 && r.Failure.Fault == ports.FaultFlashbackInProgress {
-			// This error confirms the region, because the store checks the epoch first (raftstore: store/fsm/peer.rs:
-			// pre_propose_raft_command).
+			// The read was sent only to confirm that the cached region is current. FlashbackInProgress confirms that
+			// too, because the store checks the epoch first (raftstore: store/fsm/peer.rs: pre_propose_raft_command).
 			m.regions[w.Batch.From] = w.Call.Region().Region
 			m.fan.Release(i)
 			return

@@ -81,11 +81,13 @@ func (m *Query) ask(env *sm.Env, now ports.Instant, ask *ports.Ask, out *sm.Effe
 // maxWalk limits the cached regions that one call of nextUncached visits.
 const maxWalk = 1024
 
-// nextUncached returns the first region bound in [start, end) whose region must be loaded, because it is not cached or
-// lacks needed buckets. It returns nil if there is none.
+// nextUncached returns the key from which a descending query preloads a page of regions, or nil to preload nothing. PD
+// lists regions only in ascending order, so the query preloads from the start of [start, end) although it reads from
+// the end.
 //
-// PD lists regions only in ascending order. So when a descending query misses a region at the end of its range, it
-// loads a page of regions from the start. The first miss loads no page, because the query may cover only one region.
+// The key is the first region bound whose region is not cached or lacks needed buckets. Each call continues from
+// l.preloaded, and returns nil if it finds no such bound within maxWalk regions. The first call always returns nil,
+// because the query may cover only one region.
 func (l *lookups) nextUncached(env *sm.Env, now ports.Instant, start, end []byte, needsBuckets bool) []byte {
 	if l.preloaded == nil {
 		l.preloaded = start

@@ -39,7 +39,8 @@ type Call struct {
 	// gen is the generation of the awaited lookup.
 	gen  uint32
 	call route.Call
-	// mayBeApplied is true if an attempt may have been applied in a way that the routed call does not know of.
+	// mayBeApplied is set if an attempt may have been applied although call.MayBeApplied reports false: for example
+	// after a gRPC rejection, or after a region error from a method that writes more than once.
 	mayBeApplied bool
 	changed      bool
 	reply        []byte `fp:"-"`

@@ -234,7 +234,8 @@ type storeWanted struct{}
 
 // probeBackoff is the backoff state of a store's probes.
 type probeBackoff struct {
-	// probes counts the failed probes since a call last needed the store.
+	// probes counts the consecutive failed probes, up to steadyProbes+dormantDoublings. It restarts when the store
+	// moves, or a call needs it while it is dormant. It stays at 1 while requests to the store are forwarded.
 	probes uint8
 	// due is when the next probe would be sent without the backoff.
 	due ports.Instant

@@ -32,15 +32,15 @@ type ReadSet struct {
 	overflowed bool
 }
 
-// Witness receives the reads of serializable transactions, for checkers that know the stores' true state. A client
-// accepts it as a hook, and then calls none of its other methods.
+// Witness receives the reads of serializable transactions, for checkers that know the stores' true state. It is passed
+// to a client as a hook. The client calls only Serialized, even if the value implements other hook interfaces.
 type Witness interface {
-	// Serialized reports the timestamp at which a transaction's reads must be true, apart from its own writes. reads no
-	// longer changes.
+	// Serialized reports that a transaction is serialized at the timestamp at: its reads must match the stores' data at
+	// that timestamp, ignoring its own writes. The client does not modify reads after the call.
 	//
-	// Before a commit sends anything, Serialized is called with at = 0, which means commit_ts if the transaction commits.
-	// If a transaction commits without locking a key, or its reads are validated without a commit, at is the timestamp at
-	// which it is serialized.
+	// Before a commit sends any request, Serialized is called with at = 0, which stands for the commit_ts if the
+	// transaction commits. It is called with an actual timestamp if the transaction commits without locking a key, or
+	// if its reads are validated without a commit.
 	Serialized(startTS, at ports.Timestamp, reads *ReadSet)
 }
 

@@ -48,8 +48,8 @@ func (c *Commit) Contention() Contention {
 	return found
 }
 
-// afterContention ends a commit whose prewrite has deferred batches. If the caller has cancelled, no second commit
-// follows, so the transaction is aborted.
+// afterContention ends a commit whose prewrite has left some batches to a second commit; see [Contention]. If the
+// caller has cancelled (c.answered), no second commit follows, so the transaction is aborted.
 func (c *Commit) afterContention(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	conflict := sm.Failure{Code: sm.FailConflict}
 	if c.answered {

@@ -34,8 +34,8 @@ type progress struct {
 	// lockFree is the timestamp up to which the last search for locks has found no pending commit, or 0. A scan that
 	// begins now resolves the span up to there.
 	lockFree ports.Timestamp
-	// idle counts the ticks since resolved last advanced, except those during a scan. interrupted is set if a
-	// registration has ended since then.
+	// idle counts the ticks since resolved last advanced or [Watch.rescan] reset the count. Ticks in the state scanning
+	// do not count. interrupted is set if a registration has ended since resolved last advanced.
 	idle        uint16
 	interrupted bool
 }

@@ -193,8 +193,9 @@ func (t *transition) showLocked(o observation, options pessimistic.LockOptions) 
 	}
 }
 
-// keepsLocks reports whether the client cannot have lost a lock. Most faults can remove one, and so can another client
-// that rolls back a former primary.
+// keepsLocks reports whether the client is certain to still hold every lock that it has acquired. It may have lost a
+// lock if the search injects faults, if a program aborts transactions, or if the transaction has changed its primary:
+// another client may then roll back the former primary.
 func (t *transition) keepsLocks() bool {
 	return t.x.config.Budget == Budget{} && !t.x.aborting && t.c.primaries < 2
 }

@@ -24,7 +24,8 @@ const (
 	churnKeys = 200
 )
 
-// backupTest is the step "backup". It has the cluster, the bank and the region faults of the step "watch".
+// backupTest is the state of the test step "backup". It reuses the cluster, the bank workload and the region faults of
+// the step "watch".
 type backupTest struct {
 	watchTest
 	// length is the least time with faults. sampleEvery is the mean time between two snapshots to export.

@@ -24,8 +24,8 @@ const (
 	calmTime = 10 * time.Second
 )
 
-// installation is the step "together". It has the bank and the region faults of the step "watch", the takeovers of the
-// step "lease", and the exports of the step "backup".
+// installation is the state of the test step "together". It reuses the bank workload and the region faults of the step
+// "watch", the lease takeovers of the step "lease", and the export checks of the step "backup".
 type installation struct {
 	watchTest
 	// length is the least time with faults, gcLife the GC life time, and backupKeep the backup's --keep.
@@ -79,7 +79,8 @@ func (in *installation) failf(format string, args ...any) {
 	logf("  together: wrong: "+format, args...)
 }
 
-// run returns the counts of the last line.
+// run starts the cluster and the programs, injects faults, checks the results and restores the backup. It returns the
+// name=value counts for the summary line that runTogether prints.
 func (in *installation) run(ctx context.Context, sum *result) (counts string, err error) {
 	ctx, cancel := context.WithCancel(ctx) // kills the programs after a failure
 	defer cancel()
@@ -261,7 +262,8 @@ func (in *installation) failHolder(ctx context.Context, kill bool) error {
 	return nil
 }
 
-// checkGC checks that the GC safe point keeps its distance, and that GC has left no older lock.
+// checkGC checks that the txn safe point is at least gcLife old, and that the next GC round is not overdue. Below the
+// GC safe point, no lock may remain and a read must fail.
 func (in *installation) checkGC(ctx context.Context) error {
 	state, err := in.client.Admin().GCState(ctx)
 	if err != nil {

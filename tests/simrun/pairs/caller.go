@@ -163,7 +163,8 @@ func (c *caller) runSteps(steps []step) error {
 	return nil
 }
 
-// runStep makes a call and checks its error. It repeats a call outside the transaction that may succeed later.
+// runStep makes the step's call and checks its error. Only a call on the transaction returns its error. Any other call
+// is retried while it fails with ErrUnavailable, unless the run has already found a violation.
 func (c *caller) runStep(s *step) error {
 	features, misuse := c.features(s)
 	for {
