@@ -161,15 +161,29 @@ func (r *run) checkKey(t *txn, k string, commitTS ports.Timestamp, stored map[st
 	fail := func(text string) { r.failf("%s at %d: %q: %s", t.caller.name, commitTS, k, text) }
 	w, written := t.writes[k]
 	got, isStored := stored[k]
-	if written && w.inserted && !w.found && !got.found || !t.hasWrites() {
-		return // the key is only checked
-	}
-	before, beforeTS := r.versionAt(k, commitTS-1)
 	if w.omitted() {
 		written = false
 		if isStored {
 			fail("it has written an entry that it should omit")
 		}
+	}
+	// The commit checks that a key which was inserted and deleted is absent, but need not lock or write it.
+	isOnlyChecked := w.inserted && !w.found && !got.found
+	if isOnlyChecked && !r.wasAbsent(k, t.start, cmp.Or(commitTS, r.latest())) {
+		fail("it has inserted and deleted a key that has always existed")
+	}
+	if !t.hasWrites() {
+		if isStored && !isOnlyChecked {
+			fail("it has a version, but nothing to write")
+		}
+		return // the remaining checks need a commit_ts
+	}
+	before, beforeTS := r.versionAt(k, commitTS-1)
+	if since, locked := t.locked[k]; locked && beforeTS > since {
+		fail("another transaction has written the key while it was locked")
+	}
+	if isOnlyChecked {
+		return
 	}
 	if written && (!isStored || got != w.value) {
 		fail("the write is lost")
@@ -180,12 +194,17 @@ func (r *run) checkKey(t *txn, k string, commitTS ports.Timestamp, stored map[st
 	if w.inserted && before.found {
 		fail("it has inserted a key that exists")
 	}
-	if since, locked := t.locked[k]; locked && beforeTS > since {
-		fail("another transaction has written the key while it was locked")
-	}
 	if exists, asserted := t.asserted[k]; asserted && t.checksAssertions() && exists != before.found {
 		fail("its assertion is false")
 	}
+}
+
+// wasAbsent reports whether a key is absent at some timestamp of an interval.
+func (r *run) wasAbsent(k string, from, to ports.Timestamp) bool {
+	return slices.ContainsFunc(r.timestamps(from, to, k), func(ts ports.Timestamp) bool {
+		v, _ := r.versionAt(k, ts)
+		return !v.found
+	})
 }
 
 // checksAssertions reports whether the commit checks all assertions.
