@@ -69,8 +69,8 @@ type Event struct {
 	Collected bool
 	// EndOfStream marks the empty reply that follows the last reply of a [Stream].
 	EndOfStream bool
-	// Connecting marks a probe that has timed out while its connection was still being set up. The attempt goes on for up
-	// to [ConnectLimit], so a later probe may succeed.
+	// Connecting marks a probe that has timed out while its connection was still being set up. The connection attempt goes
+	// on for up to [ConnectLimit], so a later probe may succeed.
 	Connecting bool
 	// KeyspaceGroup is the keyspace group of PD's timestamp service that allocated TS, or 0 without that service.
 	KeyspaceGroup uint32

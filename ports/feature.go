@@ -32,9 +32,9 @@ const (
 	// FeatureAssertions means that a prewrite checks assertions on the existence of keys. A store without the feature
 	// ignores the assertions.
 	FeatureAssertions
-	// FeatureSharedLockDeadlocks means that a wait for a shared lock goes to the deadlock detector. A store without the
-	// feature lets the transactions of such a deadlock wait until they time out. See [StoreLacks]; a [FeatureSource] does
-	// not report it.
+	// FeatureSharedLockDeadlocks means that a wait for a shared lock goes to the deadlock detector. On a store without the
+	// feature, transactions that deadlock through a shared lock wait until they time out. A [FeatureSource] does not
+	// report this feature; use [StoreLacks].
 	FeatureSharedLockDeadlocks
 	// FeatureWatches means that a store can serve a change feed safely. A store without the feature panics if a lock in a
 	// watched region is removed without a rollback record, and its key is then prewritten.

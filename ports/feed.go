@@ -87,8 +87,9 @@ type FeedEventKind uint8
 const (
 	// FeedRows carries Rows.
 	FeedRows FeedEventKind = iota
-	// FeedResolved promises that no commit at or below Resolved will follow. It counts only after [RowInitialized], and
-	// may be lower than an earlier one. TiKV's message for several regions becomes one event for each.
+	// FeedResolved promises that no commit at or below Resolved will follow. The promise holds only after
+	// [RowInitialized], and Resolved may be lower than in an earlier event. If TiKV sends one resolved timestamp for
+	// several regions, each region gets an event of its own.
 	FeedResolved
 	// FeedRegionError carries Fault: NotLeader, EpochNotMatch, RegionNotFound or ServerIsBusy. An error of unknown type is
 	// [FaultOther]. TiKV reports most of its internal errors as RegionNotFound.

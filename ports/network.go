@@ -8,8 +8,8 @@ import "time"
 // default).
 const SilenceLimit = time.Second
 
-// ConnectLimit is how long a connection may take to be set up, including name resolution and the handshakes. Requests
-// and probes do not wait that long, but later ones use the connection.
+// ConnectLimit is how long a connection may take to be set up, including name resolution and the handshakes. A request
+// or a probe may time out sooner. The setup then continues, so that later ones can use the connection.
 const ConnectLimit = 10 * time.Second
 
 // Network sends requests to stores.

@@ -30,8 +30,8 @@ type feature struct {
 }
 
 // features returns the TiKV features that the client uses and that were added after version 3 (tikv:
-// src/server/service/kv.rs of each release). Features added after 8.5 are dated 9.0.0-beta.2, the name of the next
-// version at that time.
+// src/server/service/kv.rs of each release). Features that were added after 8.5 are listed under 9.0.0-beta.2, which
+// was the name of TiKV's next version when they were added.
 func features() [16]feature {
 	next := version{9, 0, 0, rankBeta + 2}
 	return [...]feature{
@@ -122,7 +122,8 @@ func StoreLacks(s *Store, f Features) bool {
 }
 
 // StoreMayLack reports whether the store lacks one of the features f, or would lack it after a restart with another
-// patch of its minor version. PD admits such a store (PD: pkg/versioninfo, IsCompatible).
+// patch of its minor version. PD lets a store restart with any patch of its minor version (PD: pkg/versioninfo,
+// IsCompatible).
 func StoreMayLack(s *Store, f Features) bool {
 	v, ok := parseVersion(s.Version)
 	all := features()

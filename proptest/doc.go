@@ -26,7 +26,7 @@
 // against write skew must succeed within a bound, even for a distant client that competes with a writer that never
 // pauses.
 //
-// TestPairs runs the plans of package tests/simrun/pairs, in which every pair of options and calls can meet.
+// TestPairs runs the plans of package tests/simrun/pairs, which can combine any two options or calls.
 //
 // Every test run generates the same 1000 scripts for each property. To generate other scripts, and to replay a script
 // with a trace of the cluster:

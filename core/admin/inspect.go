@@ -17,8 +17,8 @@ type InspectSpec struct {
 	Verb ports.Verb
 	// Range is the key range. Only ScanLock reads more than Range.Start. The memory is borrowed until the machine is Done.
 	Range ports.KeyRange `fp:"shared"`
-	// MaxTS is the maximum start_ts of the locks to read, or the read timestamp of Get. Get ignores locks and the GC safe
-	// point. Limit is the maximum number of locks.
+	// MaxTS is the maximum start_ts of the locks that ScanLock reads, or the read timestamp of Get. Get ignores locks and
+	// the GC safe point. Limit is the maximum number of locks that ScanLock reads.
 	MaxTS    ports.Timestamp
 	Limit    int
 	Deadline ports.Instant

@@ -185,9 +185,9 @@ func (b *Backoff) Next(kind Kind, rnd *sm.Rand, ceiling time.Duration) time.Dura
 	return delay
 }
 
-// After returns the backoff after a failed attempt that lasted for took. It is that of Next, unless the attempt lasted
-// at least as long as the first backoff. Such an attempt has already limited the rate of retries, so After returns 0
-// and resets the backoff.
+// After returns the backoff that follows a failed attempt of the duration took. It returns the same as Next, unless the
+// attempt lasted at least as long as the kind's first backoff. Such a slow attempt already limits the rate of retries,
+// so After then returns 0 and resets the backoff.
 func (b *Backoff) After(kind Kind, rnd *sm.Rand, took time.Duration) time.Duration {
 	delay := b.Next(kind, rnd, 0)
 	if took < kind.curve().base {

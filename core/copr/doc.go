@@ -9,8 +9,8 @@
 //   - Each key of the query belongs to exactly one task or part, however regions change.
 //   - Tasks are started in scan order, and a worker is free whenever the first unfinished task is queued. The task that
 //     the caller waits for can therefore always be sent.
-//   - Any other task is not sent while the unread parts exceed [Spec].Unread, and not started while a call waits under
-//     the store limit.
+//   - All other tasks are held back: they are not sent while the unread parts exceed [Spec].Unread, and not started
+//     while a call waits for a slot under the store limit.
 //   - An ordered query returns a task's error only after all parts before that task.
 //   - A part is returned only after a check of the GC safe point that began after the part's reply arrived.
 package copr

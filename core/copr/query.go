@@ -175,9 +175,9 @@ func (m *Query) deadlineFrom(now ports.Instant) ports.Instant {
 	return min(m.spec.Deadline, now.Add(m.spec.Timeout))
 }
 
-// mayRestart records the failure of a child machine, and reports whether the child must be started again with
-// waitDeadline. A child that has timed out is restarted unless the caller has itself waited for a whole timeout: the
-// child's time may have passed while the caller processed a part. Any other failure is final.
+// mayRestart reports whether a child machine that has failed with f must be started again, with waitDeadline. If so, it
+// records f in m.expired. A child that has timed out is restarted unless the caller has itself waited for a whole
+// timeout, because the child's time may have passed while the caller processed a part. Any other failure is final.
 func (m *Query) mayRestart(now ports.Instant, f *sm.Failure) bool {
 	if f.Code == sm.FailDeadline && (m.state == queryYielding || now < m.waitDeadline) {
 		m.expired = sm.Refer(*f)

@@ -24,7 +24,7 @@ type task struct {
 	store ports.StoreID
 	// lock is the lock that must be resolved before the task is sent again, or nil.
 	lock *ports.Lock `fp:"shared"`
-	// outlasted is the execution limit that the task's plan has exceeded, or 0.
+	// outlasted is the longest execution limit that an attempt of the task has exceeded, or 0. A retry needs a longer one.
 	outlasted time.Duration
 	// failure ends an ordered query once the parts before the task have been taken; see [Query.failTask].
 	failure sm.FailureRef
@@ -127,8 +127,9 @@ func (m *Query) release(i int) {
 	w.task = task{}
 }
 
-// failTask ends the query because a worker's task has failed. An ordered query first yields the parts before the task,
-// as a scan does, so that its result does not depend on how far it has read ahead. It starts no later task.
+// failTask ends the query because a worker's task has failed. Like a scan, an ordered query first yields the parts that
+// precede the task, so that the caller's results do not depend on how far the query has read ahead. Meanwhile the query
+// starts no task that follows the failed one.
 func (m *Query) failTask(env *sm.Env, now ports.Instant, i int, f sm.Failure, out *sm.Effects) {
 	if !m.spec.Ordered {
 		m.fail(env, now, f, out)
@@ -145,8 +146,8 @@ func (m *Query) reachedFailure() bool {
 		m.isFirst(m.position(&m.pending[0].span))
 }
 
-// maxRanges limits the caller's ranges in one request, and so its size and the work of one attempt. A store may get
-// twice as many; see [isFalsePoint].
+// maxRanges limits how many of the caller's ranges go into one request. That bounds the request's size and the work of
+// one attempt. The request may still have twice as many ranges, because a range can be sent as two; see [isFalsePoint].
 const maxRanges = 10_000
 
 // divide splits a span into the keys that one request to a region covers, and the others. The scan of the span must

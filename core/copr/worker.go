@@ -158,8 +158,9 @@ func (m *Query) onReady(env *sm.Env, now ports.Instant, i int, out *sm.Effects) 
 	env.Leave()
 }
 
-// onTooHeavy cancels a Ready call whose plan has exceeded an execution limit, if the deadline allows no longer limit
-// for the next attempt. The task is restarted if the caller's deadline is later than the call's; otherwise it fails.
+// onTooHeavy cancels a Ready call instead of sending it. Its plan has already exceeded an execution limit, and the
+// call's deadline allows no longer one. The task is restarted if the caller's deadline is later than the call's;
+// otherwise the task fails.
 func (m *Query) onTooHeavy(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := m.workers[i]
 	env.Enter(hopWorkers + uint8(i))

@@ -142,9 +142,9 @@ func (c Codec) decodeError(e *ports.KeyError) bool {
 // timestampSize is the length of the timestamp at the end of a version's key.
 const timestampSize = 8
 
-// OfVersion returns the key of the newer version that has failed an RCCheckTS read, and false for any other error. TiKV
-// names such a version by its encoded key and its timestamp, while all other errors have plain keys (tikv:
-// src/storage/mvcc/reader/point_getter.rs: load_data; scanner/forward.rs and backward.rs).
+// OfVersion returns the plain key of a write conflict that an RCCheckTS read has got for a newer version, and false for
+// any other error. TiKV names such a version by its encoded key and its timestamp, while all other errors have plain
+// keys (tikv: src/storage/mvcc/reader/point_getter.rs: load_data; scanner/forward.rs and backward.rs).
 func OfVersion(e *ports.KeyError) ([]byte, bool) {
 	if e.Reason != ports.ConflictRCCheckTS || e.ConflictCommitTS == 0 || len(e.Key) <= timestampSize {
 		return nil, false
@@ -153,8 +153,8 @@ func OfVersion(e *ports.KeyError) ([]byte, bool) {
 	return plain, err == nil
 }
 
-// stripVersionKey removes the prefix from the key of a version, which stays encoded; see [OfVersion]. It reports
-// whether the error has such a key.
+// stripVersionKey removes the keyspace prefix from an error's key if that key names a version; see [OfVersion]. The key
+// stays encoded and keeps its timestamp. stripVersionKey reports whether the error has such a key.
 func (c Codec) stripVersionKey(e *ports.KeyError) bool {
 	plain, isVersion := OfVersion(e)
 	switch {

@@ -7,8 +7,9 @@ import "github.com/tikvx/tikvx/ports"
 //
 // A Tell event without a cause grants the slot, for the duration of the step that handles the event. If that step sends
 // a request from the claim's address to the store, the request keeps the slot until its result arrives. Otherwise the
-// slot is free again after the step. The claim fails at the lookup's deadline. The cause is [ports.CauseRejected] if a
-// reply has freed one of the store's slots within the last [ports.SilenceLimit], and [ports.CauseTimeout] otherwise.
+// slot is free again after the step. A claim that is not granted by the lookup's deadline fails. The cause is then
+// [ports.CauseRejected] if a reply has freed one of the store's slots within the last [ports.SilenceLimit], and
+// [ports.CauseTimeout] otherwise.
 type SlotClaim struct {
 	// Priority orders the waiting claims. Claims of equal priority are granted in the order of Since, and then of their
 	// arrival.

@@ -14,8 +14,8 @@ type Action struct {
 	Kind Kind
 	// Keys are sorted and distinct.
 	Keys [][]byte
-	// TS is the read timestamp of a read, and the for_update_ts of a release or a heartbeat. For Done it is the timestamp
-	// of the locked versions. If the call has no keys, it is the read timestamp.
+	// TS is the read timestamp of a read, and the for_update_ts of a release or a heartbeat. For Done it is the highest
+	// timestamp at which the call's keys were locked or found absent, or the read timestamp if the call has no keys.
 	TS ports.Timestamp
 	// Acquire holds the parameters of an Acquire action. The driver fills in Began, Patience, Leaves, Deadline and
 	// Attributes, and clears Force and MayForce if the stores lack fair locking.
@@ -43,8 +43,8 @@ const (
 	// ReadCommitTS reads Keys at TS with the commit timestamps of their values.
 	ReadCommitTS
 	// RaiseMaxTS reads Keys at TS from their leaders, which raises the stores' max_ts: these keys can then only be
-	// committed above TS. The values are not needed. Locks are released after this action, so the driver also performs it
-	// for a cancelled call, with a short timeout.
+	// committed above TS. The values are not needed. The session releases locks only after this action, so the driver
+	// performs it even for a cancelled call, then with a short timeout.
 	RaiseMaxTS
 	// Acquire runs [txn.Acquire].
 	Acquire
@@ -146,8 +146,9 @@ const (
 	Misuse
 	// Ended means that [Session.Close] was called.
 	Ended
-	// StaleEntry means that a write buffer entry that the commit omits has hidden a newer version of its key. Repeating a
-	// statement does not help, because it would read the entry again.
+	// StaleEntry means that the application has read an omitted entry of the write buffer (rule 11), although the key has
+	// a newer version that differs. Repeating the statement does not help, because the statement would read the entry
+	// again.
 	StaleEntry
 )
 

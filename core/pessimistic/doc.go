@@ -22,15 +22,15 @@
 //  9. Advance moves the read timestamp to a new timestamp. The transaction has then not read: its earlier reads of
 //     unlocked keys are no longer protected.
 //  10. A lock with [LockOptions].At follows rule 3 or 4 with that timestamp as the read timestamp of its keys, whether
-//     or not the transaction has read, and also if it returns values. Later reads return the locked version. A key
-//     that the transaction has itself locked above that timestamp is a conflict too. A call for shared locks may add a
-//     written key as the primary. If that key has a newer version, its lock stays reserved, and a later call checks
-//     it.
+//     or not the transaction has read, and also if it returns values. Later reads return the locked version. A key that
+//     the transaction has itself locked above that timestamp is a conflict too. A call for shared locks may add a
+//     written key as the primary. If that primary has a newer version, its lock stays reserved, and a later call checks
+//     the version.
 //  11. An omitted entry is an entry of the write buffer that the commit does not write, because it is marked as equal
 //     to the stored version. It counts as a read of its key, even after rules 9 and 10. A later lock of the key, by a
 //     call or by the commit, fails if the key has a newer record and differs from the entry.
-//  12. Before a failed statement releases a key that it has read, it raises max_ts of the key's store to the read
-//     timestamp.
+//  12. Before a failed statement releases the lock of a key that it has read, the session raises the max_ts of the
+//     key's store to the read timestamp.
 //
 // # Why they suffice
 //
@@ -39,9 +39,9 @@
 // written without a lock against start_ts; if the read timestamp has advanced, the commit locks them first.
 //
 // A lock is acquired in two steps. First it is reserved: the store has the lock, but the lock call has not returned it
-// to the application. When every key of the call has passed the checks, all locks are granted at once. A lock stays
-// reserved after an earlier run of a statement, or as the primary to which other locks refer. A later call checks it
-// like a new lock.
+// to the application. When every key of the call has passed the checks, all locks are granted at once. A lock can
+// outlast its call as reserved: if an earlier run of a statement has acquired it, or if it is the primary to which
+// other locks refer. A later call checks a reserved lock like a new one.
 //
 // A store that finds the transaction's own lock checks no version. After a late or duplicate request, that lock may
 // cover a newer version than the transaction knows. The prewrite therefore checks the for_update_ts of every lock that

@@ -290,8 +290,8 @@ type lockMode struct {
 	// for_update_ts.
 	force bool
 	// checksEntry is set if the request must return the values, which [Session.hidesChange] compares with omitted entries.
-	// exact is set if ts comes from an [entryRead]. Not every newer record is a conflict then, so the request must return
-	// the record's timestamp.
+	// exact is set if ts comes from an [entryRead]. A newer record is then a conflict only if its value differs from the
+	// entry, so the request must lock the key anyway and return the record's timestamp.
 	checksEntry, exact bool
 }
 
@@ -313,7 +313,8 @@ func (s *Session) lockModeOf(w *lockTarget) (lockMode, bool) {
 	case !s.hasRead && s.locks.releasedTS < s.readTS && !s.call.contended:
 		m.ts = s.readTS // saves a request to PD unless the key has changed
 	}
-	// A store reports no timestamp for an absent key that it does not lock, so OnlyIfExists compares only the values.
+	// With OnlyIfExists, a store neither locks an absent key nor reports its newest record's timestamp. Such a call
+	// therefore compares an omitted entry only by value.
 	read := s.entries.byKey[string(w.key)]
 	if w.hasEntryRead && (m.ts == 0 || read.ts < m.ts) && !s.call.options.OnlyIfExists {
 		m.ts, m.checksConflict, m.exact = read.ts, false, true
@@ -435,7 +436,8 @@ func (s *Session) reserve(r *Result) {
 }
 
 // grant hands the call's locks to the application. It fails the call instead if an inserted key exists, or if an
-// omitted entry has hidden a change. It is the only step of a call that changes the versions that the application sees.
+// omitted entry has hidden a change. grant is the only step of a call that changes the versions that the application
+// sees.
 func (s *Session) grant() {
 	c, l := &s.call, &s.locks
 	for i := range c.targets {

@@ -52,12 +52,13 @@ func (s *Session) Mark(key []byte, set, unset buffer.Marks, writes *buffer.Buffe
 	return s.entries.Mark(key, set, unset, s.entryReadTS(key), writes)
 }
 
-// entryReadTS returns the read timestamp for an entry that is marked now: the entry may hide any later change of its
-// key.
+// entryReadTS returns the timestamp of the read that is implied if key's entry is marked as omitted now. The entry may
+// hide any change of the key after that timestamp.
 //
-// Outside a statement that is advancedTS, because the application may have read a snapshot of its own, and a lock may
-// have moved readTS past that snapshot since. A key that was locked without its value cannot be compared with the
-// entry, so it gets the timestamp at which the transaction reads that key.
+// Outside a statement the result is advancedTS instead of readTS: the application may have read the key from a snapshot
+// of its own, and a lock may have moved readTS past that snapshot since. The exception is a key that was locked without
+// its value. Its version cannot be compared with the entry, so the result is the timestamp at which the transaction
+// reads that key.
 func (s *Session) entryReadTS(key []byte) ports.Timestamp {
 	switch k := s.locks.keys[string(key)]; {
 	case s.statement.running && !s.statement.hadRead:

@@ -132,11 +132,13 @@ func (s *Session) leaveStatement(succeeded bool) {
 	*st = statement{}
 }
 
-// undoneLocks are the locks that a finished statement has reserved.
+// undoneLocks are the locks that a finished statement has reserved. Those that are not granted are about to be
+// released.
 //
-// seen lists the keys that the application has read at readTS. Their values came from the locks, so their stores have
-// only seen a lower for_update_ts. After the release, another transaction's one-phase or async commit could therefore
-// get a commit_ts below readTS. A RaiseMaxTS before the release prevents that.
+// seen lists those of the keys that the application has read as of readTS. Their values came from lock requests with a
+// for_update_ts below readTS, so their stores' max_ts may be below readTS too. After the release, another transaction's
+// one-phase or async commit could therefore get a commit_ts below readTS. A RaiseMaxTS before the release prevents
+// that.
 type undoneLocks struct {
 	keys, seen [][]byte `fp:"shared"`
 	readTS     ports.Timestamp

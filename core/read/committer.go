@@ -10,8 +10,9 @@ import (
 )
 
 // A committer is a transaction that validates its reads while it holds prewrite locks. It stops waiting for a younger
-// transaction's lock after both maxCommitterWait and maxCommitterChecks status checks. A younger committer needs about
-// two checks' worth of round trips to abort, so the number of checks adapts the wait to the cluster's latency.
+// transaction's lock once maxCommitterWait has passed and it has made maxCommitterChecks status checks. The count of
+// checks lengthens the wait on a slow cluster: a younger committer needs about as long as two status checks to abort
+// and release its locks.
 const (
 	maxCommitterWait   = 100 * time.Millisecond
 	maxCommitterChecks = 4
@@ -45,12 +46,13 @@ func (w *committerWait) beginRound(o *Options, locks []ports.Lock) {
 }
 
 // endRound returns the failure that ends the read after a round of lock resolution, or the zero failure if the read
-// goes on. A committer fails at once if an older transaction blocks it, so the oldest of several always proceeds.
+// goes on. A committer fails at once if an older transaction blocks it. So if several committers block each other, only
+// the oldest keeps waiting.
 //
-// An older transaction whose primary has no lock is not validating, so the committer waits as for a younger one. If the
-// committer itself has locked that primary, the older transaction is about to roll back, or has done so. Its rollback
-// record may be gone: TiKV deletes a rollback record when it writes the key's next one (tikv:
-// src/storage/txn/actions/check_txn_status.rs, collapse_prev_rollback).
+// An older transaction whose primary has no lock is not validating, so the committer waits for it as for a younger one.
+// If the committer itself has locked that primary, the older transaction is about to roll back, or has done so. The
+// status check may not show that rollback, because TiKV deletes a rollback record when it writes the key's next
+// rollback record (tikv: src/storage/txn/actions/check_txn_status.rs, collapse_prev_rollback).
 func (w *committerWait) endRound(o *Options, now ports.Instant, r *lock.Result) sm.Failure {
 	blockers := w.blockers
 	w.blockers = nil

@@ -17,9 +17,9 @@ type Options struct {
 	// CommitTS makes [Get] and [BatchGet] also return the commit_ts of each value.
 	CommitTS bool
 	// Committer, if not 0, is the start_ts of a transaction that repeats its reads while it holds prewrite locks. The read
-	// bypasses those locks. If a live older transaction blocks it, it fails at once with [sm.FailConflict]. It waits
-	// briefly first if the blocking transaction is younger, or has no primary lock. The read is a child machine of the
-	// commit, and emits no [sm.EffectAnswer].
+	// bypasses those locks. If a live older transaction blocks the read, the read fails at once with [sm.FailConflict]. If
+	// the blocking transaction is younger, or has no primary lock, the read waits briefly before it fails. The read is a
+	// child machine of the commit, and emits no [sm.EffectAnswer].
 	Committer ports.Timestamp
 	// Unlocked says that Committer holds no locks. No deadlock is possible then, so the read waits for locks as usual.
 	Unlocked bool

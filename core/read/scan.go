@@ -248,8 +248,8 @@ func (m *ScanPage) onReply(env *sm.Env, now ports.Instant, reply *ports.ScanRepl
 }
 
 // validPairs reports whether a reply's pairs lie in the requested range, are in scan order, and do not exceed the
-// limit. Locked keys may appear at any position. An empty key is invalid: a scan begins after it, and as a range bound
-// it would mean unbounded.
+// limit. Locked keys may appear at any position. An empty key is invalid, because every scan begins after the empty
+// key, and because as the bound of the next page it would mean unbounded.
 func (m *ScanPage) validPairs(pairs []ports.Pair) bool {
 	if len(pairs) > int(m.request.Limit) {
 		return false

@@ -11,8 +11,8 @@ import (
 
 // A coprocessor plan can keep a healthy store busy for its whole timeout, and the coprocessor has its own queue and
 // memory quota. A slow or rejected plan therefore says nothing about the region's leader, and must not make other calls
-// avoid it (tikv: src/coprocessor/endpoint.rs, make_error_response_common). A plan that gets no response even after its
-// execution limit does count against the store.
+// avoid it (tikv: src/coprocessor/endpoint.rs, make_error_response_common). A plan counts against the store only if no
+// response arrives even after its execution limit has passed.
 
 // runsPlan reports whether the call sends a coprocessor plan.
 func (c *Call) runsPlan() bool { return c.spec.Verb == ports.VerbCoprocessor }
@@ -42,14 +42,15 @@ func (c *Call) extendTimeout(now ports.Instant) {
 // into smaller requests.
 func (c *Call) isIndivisible() bool { return c.runsPlan() || c.spec.Verb.Opaque() }
 
-// isLastChance reports whether this is the last attempt of an indivisible request: too little time is left to follow it
-// with an attempt of twice the timeout. The last attempt ignores the timeout and gets all the remaining time.
+// isLastChance reports whether the next attempt of an indivisible request is its last: the time left does not suffice
+// for a further attempt with twice the timeout. The last attempt ignores the timeout and gets all the remaining time.
 func (c *Call) isLastChance(left time.Duration) bool {
 	return left/4 < c.spec.Timeout && c.isIndivisible()
 }
 
-// Outlasted returns the execution limit of the plan in flight if the reply in ev shows that the plan has exceeded it,
-// and 0 otherwise. It also returns 0 if the limit was shortened because another replica can be tried next.
+// Outlasted checks whether the reply in ev shows that the plan in flight has exceeded its execution limit. If so it
+// returns that limit, and otherwise 0. It also returns 0 if the limit was shortened because another replica can be
+// tried next.
 func (c *Call) Outlasted(ev *ports.Event) time.Duration {
 	limit := c.header.MaxExecution
 	if ev.Kind != ports.EventReply || ev.Reply == nil || c.round.timeout > 0 || ev.Now.Sub(c.sentAt) < limit-limit/10 {
@@ -71,7 +72,7 @@ func (c *Call) AllowsMoreThan(limit time.Duration, now ports.Instant) bool {
 func (c *Call) onPlanError(env *sm.Env, now ports.Instant, f *ports.RegionFault, out *sm.Effects) bool {
 	switch {
 	case f.Kind == ports.FaultServerIsBusy && f.Deadline && c.mode == asLeader && c.hasAlternatives:
-		// The leader gets the full timeout only after the other replicas.
+		// The leader has exceeded a shortened limit. Try the other replicas before it gets the full timeout.
 		c.record(f.Kind, ports.Cause{Text: f.Text})
 		c.editState(c.target).triedAsReplica = true
 		c.backOff(env, now, backoff.StaleCommand, 0, out)

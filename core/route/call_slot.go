@@ -14,9 +14,10 @@ import (
 // sent, and the parent builds and checks the request afterwards.
 //
 // A stuck store never frees its slots, and a call that only waited would never learn that the leader has moved. So each
-// wait is limited. Afterwards the call reports the peer to the caches, as it would after an unanswered request, and
-// picks a peer again. It keeps its place in the queues. A leader whose queue is moving is not reported: requests to
-// other peers would take slots from calls that can be served, and each report causes a query to PD.
+// wait is limited. When a wait times out, the call reports the peer to the caches, as it would after an unanswered
+// request, and picks a peer again. The call keeps its place in the queues. A leader is not reported if its store is
+// still freeing slots: requests to other peers would take slots from calls that can be served, and each report causes a
+// query to PD.
 
 // A wait for a slot lasts as long as the call has been queued so far, within these bounds.
 const minSlotWait, maxSlotWait = time.Second, 8 * time.Second
@@ -53,8 +54,9 @@ func (c *Call) claimSlot(env *sm.Env, now ports.Instant, out *sm.Effects) {
 }
 
 // slotWait returns how long the call waits for a slot of the target's store. A read that another replica can serve
-// waits for the timeout of one attempt. A leader request to a follower will probably only return the leader's name, so
-// it leaves most of the caller's time for the request to the leader.
+// waits for the timeout of one attempt. A follower that gets a request meant for the leader will probably respond with
+// NotLeader. The call therefore waits only briefly for a follower's slot, to leave most of the caller's time for the
+// request to the leader.
 func (c *Call) slotWait(now ports.Instant) time.Duration {
 	wait := min(max(now.Sub(c.queuedAt), minSlotWait), maxSlotWait)
 	switch {

@@ -23,8 +23,8 @@ import (
 // overlapping entry is rejected. TiKV increases the epoch's version with every split and merge, so of two regions that
 // contain the same key, the region with the greater version is newer. But versions start again after an unsafe recovery
 // or a restore from a backup. So an entry needs verification when its leader fails to serve a call, or when PD
-// contradicts it. A served call verifies it. Once an entry has needed verification for newerRegionWait, any region that
-// overlaps the entry is accepted.
+// contradicts it. A served call verifies the entry. Once an entry has needed verification for newerRegionWait, any
+// region that overlaps the entry is accepted.
 //
 // The zero value is an empty cache. Not safe for concurrent use; its views are.
 type RegionTable struct {

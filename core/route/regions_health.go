@@ -63,9 +63,9 @@ func (t *RegionTable) onUnserved(env *sm.Env, now ports.Instant, f *ports.Fact, 
 	}
 }
 
-// markConflictingEntry is called when a lookup needs PD's region r, but a cached entry has kept r out of the cache. It
-// marks that entry as needing verification. Otherwise an entry that no call uses would block the lookup until its TTL
-// ends.
+// markConflictingEntry marks the cached entry that keeps PD's region r out of the cache as needing verification. It is
+// called when a lookup needs r. Without the mark, an entry that no call uses would block the lookup until the entry's
+// TTL ends.
 func (t *RegionTable) markConflictingEntry(now ports.Instant, r *ports.Region) {
 	old := t.conflictingEntry(now, r)
 	if old == nil || old.RegionVersion == r.RegionVersion || failureMarks(old).Since != 0 {

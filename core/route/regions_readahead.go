@@ -14,8 +14,8 @@ import (
 // walkRegions is the number of adjacent regions that a walk must have crossed before the cache reads ahead.
 const walkRegions = 4
 
-// readAhead is called after the load l has returned one region, with the range loaded. If l looks like a step of a
-// walk, it loads the regions that the walk will need next.
+// readAhead starts to load the regions that a walk will need next, if the load l looks like a step of a walk. loaded is
+// the range of the region that l has just returned.
 func (t *RegionTable) readAhead(env *sm.Env, now ports.Instant, l *load, loaded ports.KeyRange, out *sm.Effects) {
 	if t.aheadGen != 0 || t.breaker.isOpen() {
 		return
@@ -55,7 +55,8 @@ func (cs chunks) gapAbove(rng ports.KeyRange) (gap ports.KeyRange, walks bool) {
 
 // gapBelow returns uncached keys that precede the entry for rng, if a descending walk has arrived at that entry. PD
 // lists regions only in ascending order, so a page from the start of a large gap would be far from the walk. The gap is
-// therefore limited to the common key prefix of the regions that the walk has crossed last, up to a page of them.
+// therefore limited to the keys with the prefix that the start keys of the walk's last regions have in common. At most
+// a page of regions counts for that prefix.
 func (cs chunks) gapBelow(rng ports.KeyRange, page int) (gap ports.KeyRange, walks bool) {
 	at, _ := cs.floor(rng.Start)
 	top, crossed := at, 0

@@ -21,8 +21,9 @@ const (
 )
 
 // leaderStalled is the fact that a region's presumed leader was unresponsive or busy. If a coprocessor plan got no
-// response, the fact's Wait is the plan's execution limit. That time counts towards stallTime. A query sends its plans
-// together, so it would otherwise need a second timeout to detect the stall.
+// response, the fact's Wait is the plan's execution limit. That time counts towards stallTime. A coprocessor query
+// sends its plans concurrently, so they all time out at once, and the stall would otherwise be detected only after a
+// second timeout.
 type leaderStalled struct{}
 
 // stall tracks a stalled store.
@@ -38,7 +39,8 @@ type stall struct {
 // onStalled counts a region in which the store has stalled.
 func (s *store) onStalled(now ports.Instant, region ports.RegionID, waited time.Duration) {
 	q, e := &s.stall, *s.entry
-	// If several plans time out together, the first has already made the store Suspect. The others still count.
+	// If several plans time out together, the first has already made the store Suspect. The regions of the other plans
+	// still count as stalled.
 	responds := e.Liveness == sm.Reachable || isForwarded(&e) || e.Liveness == sm.Suspect && waited > 0
 	switch {
 	case !responds, e.Stalled > 0 && q.region == region:

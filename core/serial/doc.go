@@ -4,11 +4,11 @@
 //
 // # The rule
 //
-// If all reads of a transaction give the same results at commit_ts, the transaction has run at that one instant,
-// whatever other transactions do. A read is called true at a timestamp if it gives the same result there. Results are
-// compared, not versions, so a key may have been changed and changed back. The second read raises the stores' max_ts,
-// so no later one-phase or async commit lands at or below commit_ts. A two-phase commit that locks a key later gets a
-// higher commit_ts from PD.
+// If all reads of a transaction give the same results at commit_ts, the transaction is equivalent to one that ran
+// entirely at commit_ts, whatever other transactions do. A read is called true at a timestamp if it gives the same
+// result there. Results are compared, not versions, so a key may have been changed and changed back. The second read
+// raises the stores' max_ts, so no later one-phase or async commit lands at or below commit_ts. A two-phase commit that
+// locks a key later gets a higher commit_ts from PD.
 //
 // Validating before commit_ts is known would be wrong: a snapshot could then see a later transaction without an earlier
 // one (Fekete, O'Neil and O'Neil, "A Read-Only Transaction Anomaly Under Snapshot Isolation", 2004). Each commit_ts
@@ -22,5 +22,6 @@
 //
 // Two validations can therefore wait for each other, and no store detects that deadlock. The younger transaction aborts
 // at once, and the older one waits for a bounded time; see [read.Options].Committer. A younger transaction also aborts
-// if its prewrite meets a validating transaction's lock while it may hold other locks. It waits for one backoff first.
+// if its prewrite meets a validating transaction's lock while it may hold other locks. That prewrite waits for one
+// backoff before it aborts.
 package serial

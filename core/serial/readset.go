@@ -26,7 +26,7 @@ type ReadSet struct {
 	scans []*scan
 	parts []RangeRead
 	// ownKeys is the set of keys within parts that the transaction has written itself, stored as tombstones. The parts
-	// share its memory, so a key that many scans pass is kept once.
+	// hold views of it, so a key in the ranges of many scans is stored only once.
 	ownKeys buffer.Buffer `fp:"-"`
 	// overflowed is set once there were more than MaxReads reads. The set is then empty, and records nothing.
 	overflowed bool
@@ -87,7 +87,8 @@ func (s *ReadSet) find(k []byte) int {
 	return -1
 }
 
-// admit reports whether the set has room for another read. If not, it frees its memory.
+// admit reports whether the set has room for another read. If it has none, admit marks the set as overflowed and drops
+// all its reads.
 func (s *ReadSet) admit() bool {
 	if s.Len() >= MaxReads {
 		*s = ReadSet{overflowed: true}

@@ -28,8 +28,8 @@ type scan struct {
 	pages, uncut int
 }
 
-// A scan cuts a new part when that part has reached 1/partGrowth of all pages so far. So each of the first pages is a
-// part, and the number of parts then grows with the logarithm of the scan's length.
+// A scan ends its current part once that part has 1/partGrowth of all the scan's pages so far. So each of the first
+// pages is a part of its own, and the number of parts then grows with the logarithm of the scan's length.
 const partGrowth = 16
 
 // Scan records the start of a scan, which has read nothing yet. own holds the transaction's writes, which the scan
@@ -43,7 +43,7 @@ func (s *ReadSet) Scan(rng ports.KeyRange, reverse, keysOnly bool, own buffer.Vi
 }
 
 // Page records that a scan requests at most limit pairs from rest, the part of its range that it has not fetched. The
-// call affects only the requests of a validation, not its result.
+// call determines how a validation divides the range into requests, and does not affect the validation's result.
 func (s *ReadSet) Page(id ScanID, rest ports.KeyRange, limit int) {
 	if s.overflowed {
 		return
@@ -122,8 +122,8 @@ func (s *ReadSet) addPart(part RangeRead) {
 // passes reports whether a key lies beyond a boundary, in the scan's direction.
 func (c *scan) passes(k, bound []byte) bool { return (bytes.Compare(k, bound) >= 0) != c.open.reverse }
 
-// canCut reports whether a boundary lies inside the open range, beyond the other cuts and the last pair. That can be
-// false when a pessimistic scan restarts at a new read timestamp, and fetches a page again.
+// canCut reports whether a boundary lies inside the open range, beyond the other cuts and the last pair. A boundary can
+// fail this test when a pessimistic scan restarts at a new read timestamp, and fetches a page again.
 func (c *scan) canCut(bound []byte) bool {
 	rest := c.open.Range
 	if n := len(c.cuts); n > 0 {

@@ -14,7 +14,8 @@ import (
 // digest is a SHA-256 hash. Users choose the data, so a weaker hash would let them hide a change.
 type digest [sha256.Size]byte
 
-// with returns the digest of a list of pairs after one more pair. value is nil if only the key was read.
+// with returns the digest of the list of pairs that d describes, extended by one pair. value is nil if only the key was
+// read.
 func (d digest) with(key, value []byte) digest {
 	var space [160]byte
 	valueSum := sha256.Sum256(value)
@@ -142,9 +143,9 @@ func (r *RangeRead) add(s *summary, key, value []byte) {
 	s.bytes, s.largest = s.bytes+len(key)+len(value), max(s.largest, len(key)+len(value))
 }
 
-// limit returns the page size for reading the range again, at most longest. It is one more than the expected number of
-// pairs, so that an unchanged range of one page needs no second request to find its end. Each of the transaction's own
-// writes may hide a stored pair, and so adds one.
+// limit returns the page size for reading the range again, at most longest. The size is one more than the expected
+// number of pairs, so that an unchanged range of one page needs no second request to find its end. Each of the
+// transaction's own writes may hide a stored pair, and so adds one.
 func (r *RangeRead) limit(longest int) int {
 	pairs := r.seen.pairs
 	if r.pageLimit > 0 {

@@ -27,8 +27,8 @@ type Validation struct {
 	spec   Spec
 	// nextKey and nextRange are the indexes of the first reads that no worker has taken.
 	nextKey, nextRange int
-	// The event tokens of workers[i] begin with i+1. busy is the set of the workers that are reading, and load is the sum
-	// of their loads.
+	// workers run the reads in parallel. The event tokens of workers[i] begin with i+1. busy is the set of the workers
+	// that are reading, and load is the sum of their loads.
 	workers []worker
 	busy    fanout.Set
 	load    int
@@ -105,7 +105,7 @@ func (v *Validation) Start(env *sm.Env, now ports.Instant, spec Spec, out *sm.Ef
 func (v *Validation) Done() bool { return v.state == validationFinished }
 
 // Failure returns the reason why a finished validation has not passed. It is [sm.FailConflict] if a read has changed,
-// or if another transaction is changing it.
+// or if another transaction's lock may change the read's result.
 func (v *Validation) Failure() sm.FailureRef { return v.failure }
 
 // Changed returns the read that has caused [sm.FailConflict], and false after any other result.

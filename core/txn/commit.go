@@ -26,8 +26,8 @@ import (
 // With Params.Check, fetching leads to asking, where the caller accepts or rejects commit_ts. With Params.Bounded,
 // asking also precedes prewriting, and follows fetching if commit_ts exceeds the caller's bound.
 //
-// With Params.Reads, validating precedes deciding if a read is not protected by a lock. Its failure leads to rolling
-// back. Each commit_ts is validated.
+// With Params.Reads, the state validating precedes deciding if some read is not protected by a lock. A failed
+// validation leads to rolling back. If the machine fetches a new commit_ts, it validates the reads again.
 //
 // With [Locks].Blind, prewriting may lead to finished with a [Contention].
 //
@@ -159,8 +159,9 @@ type Params struct {
 	// Reads makes the transaction serializable: it commits only if these reads give the same results at commit_ts. It is
 	// nil for snapshot isolation, and in a pipelined transaction. The machine does not keep the pointer.
 	Reads *serial.ReadSet
-	// ValidateAt, if not 0, makes a machine without keys validate Reads at this timestamp instead of a new one. It must
-	// come from PD. The transaction must have released its locks: the validation waits for other locks like any read.
+	// ValidateAt, if not 0, is the timestamp at which a machine without keys validates Reads, instead of fetching a new
+	// one. The timestamp must come from PD. The transaction must have released its locks: the validation waits for other
+	// locks like any read.
 	ValidateAt ports.Timestamp
 }
 

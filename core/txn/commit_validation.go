@@ -10,8 +10,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// initValidation prepares the validation of a serializable transaction, if a read needs one. It then disables one-phase
-// and async commit, whose commit_ts is unknown until the transaction has committed.
+// initValidation prepares the validation of a serializable transaction, if some read must be repeated at commit_ts. In
+// that case it disables one-phase and async commit, because their commit_ts is unknown until the transaction has
+// committed.
 func (c *Commit) initValidation(p *Params) {
 	if len(c.writes.locked) == 0 && !p.Locks.pessimistic() && p.Locks.ReadTS <= p.StartTS {
 		return // the transaction changes nothing, and has run at start_ts
@@ -33,8 +34,9 @@ func (c *Commit) initValidation(p *Params) {
 	c.minCommitTS = c.common.floorTS + 1
 }
 
-// appendImpliedReads appends the reads that the write buffer implies without locking their keys. An entry that the
-// commit omits claims to equal the stored version, and a CheckNotExists mutation claims that the key is absent.
+// appendImpliedReads appends the reads that the write buffer implies for keys that the prewrite does not lock. An entry
+// that the commit omits claims to equal the stored version, and a CheckNotExists mutation claims that the key is
+// absent.
 func (w *writes) appendImpliedReads(reads []serial.KeyRead, p *Params) []serial.KeyRead {
 	for i := range w.mutations {
 		if m := &w.mutations[i]; m.Kind == ports.KindCheckNotExists {

@@ -17,8 +17,8 @@ import (
 //	                   └─ a newer version, which may be locked
 //
 // A key that was written after ForUpdateTS is a write conflict. With Move, the key is locked at a newer for_update_ts
-// from PD instead. If that conflicts too, MayForce allows a forced request, which locks the key despite a newer
-// version. Keys that are locked by then keep their locks, since no other transaction can change them. A transaction's
+// from PD instead. If that request conflicts too, MayForce allows a forced request, which locks the key despite a newer
+// version. Keys that are already locked keep their locks, since no other transaction can change them. A transaction's
 // first call locks the primary before all other keys, and sends heartbeats while it waits for the other keys. After a
 // failure the caller gets the error, and the call's keys are unlocked in the background. Not safe for concurrent use.
 type Acquire struct {
@@ -41,8 +41,8 @@ type acquireData struct {
 	needsNewTS bool
 	// escalation switches to forced requests after repeated write conflicts; see [AcquireParams].MayForce.
 	escalation escalation
-	// forcedTS is the highest commit_ts at which a forced request has locked its key. PD may not have issued it yet, so no
-	// request uses it.
+	// forcedTS is the highest for_update_ts that a store has chosen for a forced request: the commit_ts of the key's
+	// newest version. PD may not have issued that timestamp yet, so no lock request uses it.
 	forcedTS ports.Timestamp
 	// mayHoldLocks is set if a finished request has locked its keys, or may have.
 	mayHoldLocks bool
@@ -55,8 +55,8 @@ type acquireData struct {
 	firstTS       ports.Timestamp
 	// finishedTxn is the start_ts of a finished transaction that has left locks behind.
 	finishedTxn ports.Timestamp
-	// sharedSince is when the call first waited for a shared lock without deadlock detection, or 0. sharingSince is when
-	// a call with Shared began to lock its keys.
+	// sharedSince is when the call first waited for a shared lock on a store that detects no deadlock through such a wait,
+	// or 0. sharingSince is when a call that requests shared locks itself began to lock its keys.
 	sharedSince, sharingSince ports.Instant
 	// abandoned counts the requests that are still in flight after the call has failed. needsRelease is set if a key may
 	// have been locked since the last release started.
@@ -143,7 +143,7 @@ type Held struct {
 	Exists bool
 	// TS is the for_update_ts of the lock. The key has no newer record.
 	TS ports.Timestamp
-	// Forced is set if the request was forced. PD may then not have issued TS yet.
+	// Forced is set if the request had WakeUpModeForceLock. PD may then not have issued TS yet.
 	Forced bool
 }
 

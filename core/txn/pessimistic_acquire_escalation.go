@@ -6,16 +6,17 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// escalation keeps an Acquire from starving. If a key's writes follow each other faster than a timestamp travels from
-// PD to the store, every new for_update_ts is stale when it arrives. A forced request cannot conflict, but it locks
-// only one key, and costs the transaction another timestamp. It is therefore used only after a new timestamp has not
-// helped.
+// escalation keeps an Acquire from starving. If a key is written more often than a timestamp can travel from PD to the
+// store, every new for_update_ts is stale when it arrives. A forced request cannot conflict, but it locks only one key,
+// and costs the transaction another timestamp. Requests are therefore forced only after a retry with a new
+// for_update_ts has conflicted too.
 type escalation struct {
 	// moves counts the timestamps that were fetched because of write conflicts, up to movesBeforeForce.
 	moves uint8
 	// singles is the number of keys that are still to be requested one at a time, because their batches have conflicted.
 	singles int
-	// last is the write conflict that caused the last retry, or nil if a lock caused it. It is only used for errors.
+	// last is the write conflict that caused the last retry, or nil if a lock caused it. It is used only to describe a
+	// timeout; see [Acquire.Retried].
 	last *ports.KeyError `fp:"-"`
 }
 
@@ -60,8 +61,8 @@ func (a *Acquire) isForced(b *fanout.Batch) bool {
 }
 
 // nextBatch assigns a batch to a worker, and returns the worker or -1. Batches that have conflicted come first, and
-// their keys are requested one at a time, in order. Concurrent requests could deadlock two calls that would each have
-// locked their keys with one request.
+// their keys are requested one at a time, in order. If those requests ran concurrently, two calls could lock the same
+// keys in different orders and deadlock, which one request for the whole batch would not have caused.
 func (a *Acquire) nextBatch(env *sm.Env, now ports.Instant, rules fanout.Rules, out *sm.Effects) int {
 	single := a.escalation.singles > 0
 	if single {

@@ -62,9 +62,10 @@ func (a *Acquire) deadlockFailure(key []byte, by sm.Wait) sm.Failure {
 	}}
 }
 
-// versionCheck asks PD for a store's version before a batch sends it a request for shared locks. The caller of an
-// Acquire has checked the versions before the call. But a store can restart with an older patch while the call waits
-// for it, and such a store panics at the request. A store registers its version before it serves.
+// versionCheck asks PD for a store's version before a batch requests shared locks from that store. The caller of an
+// Acquire has checked the versions before the call. But while the call waits for a store, the store can restart with an
+// older patch release, which panics at such a request. PD knows the new version by then, because a store registers with
+// PD before it serves requests.
 //
 //	idle ──the store may have restarted──▶ asked ──a version with shared locks──▶ idle, and the request is sent
 //	                                        │ ▲ └──an older version──▶ the call fails
@@ -103,7 +104,8 @@ func (a *Acquire) sharedLockStore(env *sm.Env, i int) *sm.Store {
 	return nil
 }
 
-// noteResponse records that worker i's store has executed the request, so that the next one needs no check.
+// noteResponse records that worker i's store has executed a request for shared locks, so that the batch's next request
+// needs no version check.
 func (a *Acquire) noteResponse(env *sm.Env, i int) {
 	if s := a.sharedLockStore(env, i); s != nil {
 		a.fan.Worker(i).Data.batch.version = versionCheck{store: s.ID, failEpoch: s.FailEpoch}

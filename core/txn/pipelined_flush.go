@@ -27,8 +27,8 @@ type flush struct {
 	fan lockFanout[flushBatch]
 	// broadcast collects the stores that any flush of the transaction has written to.
 	broadcast statusBroadcast
-	// emptyValues is set once any flush of the transaction has put an empty value. BufferBatchGet returns the same for a
-	// deletion (tikv: src/storage/mod.rs, buffer_batch_get), so only the kind of the lock tells the two apart.
+	// emptyValues is set once any flush of the transaction has put an empty value. BufferBatchGet returns an empty value
+	// for a deletion too (tikv: src/storage/mod.rs, buffer_batch_get), so only the kind of the lock tells the two apart.
 	emptyValues bool
 }
 
@@ -92,8 +92,9 @@ func (b flushBatch) fingerprint(h *sm.Hash) {
 // pipelined transaction has more work to lose, and most owners finish within it.
 const flushLockWait = 5 * time.Second
 
-// flushBatchFactor is the size of a flush's batch, as a multiple of a prewrite's: 64 KiB by default. Each request is a
-// Raft entry, and a load gains more from few entries than from the low latency of small ones.
+// flushBatchFactor is the size of a flush's batch, as a multiple of a prewrite's: 64 KiB by default. Each request
+// becomes one Raft entry, and a pipelined transaction gains more from fewer entries than from the lower latency of
+// small ones.
 const flushBatchFactor = 4
 
 // flushScanLimit is the page size of the ScanLock requests with which a flush finds its earlier deletions.

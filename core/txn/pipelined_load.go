@@ -46,8 +46,8 @@ type loadData struct {
 	// minKey and maxKey are the smallest and the largest key of all generations.
 	minKey, maxKey []byte `fp:"shared"`
 	// aliveUntil is the earliest instant at which the primary's lock can expire. rewrittenAt is the start of the current
-	// generation if that generation rewrites the primary, else 0. A rewrite resets the lock's TTL and min_commit_ts, and
-	// may undo heartbeats that were sent after it.
+	// generation if that generation rewrites the primary, else 0. A rewrite resets the lock's TTL and min_commit_ts. It
+	// may therefore undo a heartbeat that was sent later but applied earlier.
 	aliveUntil, rewrittenAt ports.Instant
 	// broadcastTS is the last min_commit_ts that was broadcast to the stores, or that was withheld because a rewrite of
 	// the primary may have undone it.
@@ -132,8 +132,8 @@ func (l *Load) Ended() bool {
 	return l.state == loadFinished || l.state == loadUndoing && l.rangeFinisher.state > rangeLeading
 }
 
-// EmptyValues reports whether a generation has put an empty value. A read of the flushed writes then cannot tell such a
-// key from a deleted one without the kind of its lock.
+// EmptyValues reports whether a generation has put an empty value. A read of the flushed writes then needs the kind of
+// a key's lock to tell an empty value from a deletion.
 func (l *Load) EmptyValues() bool { return l.flush.emptyValues }
 
 // Extent describes the transaction's locks. Its Primary is nil if there are none.

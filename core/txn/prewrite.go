@@ -44,7 +44,7 @@ type prewriteData struct {
 	// primaryAssigned is set once a worker has the primary's batch. That batch goes first, so that a client that meets a
 	// secondary lock finds the primary's lock.
 	primaryAssigned bool
-	// primaryAtLeader is set once the primary's batch was sent to the presumed leader, or was served by another peer.
+	// primaryAtLeader is set once the primary's batch was sent to the presumed leader, or any peer has executed it.
 	primaryAtLeader bool
 	primaryLocked   bool
 	// primaryFirst holds back all other batches until the primary is locked. There are two reasons:

@@ -20,7 +20,8 @@ type prewriteBatch struct {
 	blockedSince ports.Instant
 	conflict     *ports.KeyError `fp:"shared"`
 	// validator is the start_ts of the validating transaction whose lock the last request has met, or 0. givesWay is set
-	// if the previous request has met the same transaction, so the batch must not wait again; see giveWayToValidation.
+	// if the request before the last has met the same transaction, so that the batch must fail instead of waiting again;
+	// see giveWayToValidation.
 	validator ports.Timestamp
 	givesWay  bool
 	// request is rebuilt for each attempt.
@@ -217,11 +218,12 @@ func (p *prewrite) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.
 // clears the wait otherwise. The wait is limited for a pessimistic lock and, if the batch may have been applied, for a
 // later transaction's lock. With failOnLock the wait is limited for every lock.
 //
-// If longTTL is not 0, the other batches leave locks that no reader can bypass: those of an async commit or of a
-// validation. The wait is then also limited for a lock whose TTL is at least longTTL. Such a lock may belong to a
-// pipelined transaction whose program is still reading, and is blocked by this transaction. TiKV reports every TTL as 0
-// to the prewrite of a pessimistic transaction (tikv: src/storage/txn/actions/prewrite.rs, lock_info), so a pessimistic
-// transaction that validates its reads limits its wait for all locks.
+// longTTL is not 0 if this transaction's other batches leave locks that no reader can bypass, because it uses async
+// commit or validates its reads. The wait is then also limited for a lock whose TTL is at least longTTL. Such a lock
+// may belong to a pipelined transaction whose application is still reading, and whose read waits for this transaction's
+// locks. TiKV reports every TTL as 0 to the prewrite of a pessimistic transaction (tikv:
+// src/storage/txn/actions/prewrite.rs, lock_info), so a pessimistic transaction that validates its reads limits its
+// wait for all locks.
 func (b *prewriteBatch) recordBlocking(
 	now ports.Instant, t *commonParams, locks []ports.Lock, mayBeApplied bool, longTTL time.Duration,
 ) {
@@ -245,12 +247,13 @@ func (b *prewriteBatch) recordBlocking(
 	b.blockedSince, b.conflict = 0, nil
 }
 
-// giveWayToValidation limits the batch's wait to one backoff if the lock belongs to a live transaction that validates
-// its reads. Such a lock has no min_commit_ts. That validation may be waiting for the locks of this transaction's other
-// batches. It would time out before this prewrite does, and the queued writers of a key would abort one by one.
+// giveWayToValidation limits the batch's wait to one backoff if one of the locks belongs to a live transaction that
+// validates its reads. Such a lock is recognized by its min_commit_ts of 0. The owner's validation may be waiting for
+// the locks of this transaction's other batches. Without the limit, the validation would time out before this prewrite
+// does, and the transactions that queue for a key would abort one after another.
 //
 // The batch does not fail at once, because the lock's owner may have fetched its commit_ts before this transaction
-// began. That owner ignores this transaction's locks, and its write is no conflict.
+// began. Such an owner ignores this transaction's locks, and its write does not conflict with this prewrite.
 func (b *prewriteBatch) giveWayToValidation(t *commonParams, locks []ports.Lock) {
 	i := slices.IndexFunc(locks, func(l ports.Lock) bool {
 		return l.MinCommitTS == 0 && !l.Pessimistic() && len(l.Shared) == 0

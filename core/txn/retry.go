@@ -24,17 +24,17 @@ type Retry struct {
 	commitTime time.Duration
 }
 
-// The backoff of a serializable transaction grows with the duration of its failed commit. It is limited to
-// maxCommitTimes that duration, to maxCrowdBackoff, and to a quarter of the time until the deadline.
+// The backoff of a serializable transaction grows with the duration of its failed commit. That growth is limited to
+// maxCommitTimes times the duration, to maxCrowdBackoff, and to a quarter of the time until the deadline.
 const (
 	maxCommitTimes  = 16
 	maxCrowdBackoff = 5 * time.Second
 )
 
-// SerializableCommitFailed records the duration of a failed commit, and later backoffs grow with it. Competing
-// serializable transactions cannot bypass each other's locks, so each checks the status of all others. If many retried
-// within the duration of one commit, these checks would overload the store, and delay the very rollbacks that they wait
-// for.
+// SerializableCommitFailed records the duration of a failed commit, so that later backoffs grow with that duration.
+// Competing serializable transactions cannot bypass each other's locks, so each checks the status of all others. If
+// many of them retried within the duration of one commit, these status checks would overload the store, and delay the
+// rollbacks for which the transactions wait.
 func (r *Retry) SerializableCommitFailed(took time.Duration) { r.commitTime = took }
 
 // Next reports whether a run with the outcome o should be retried, and after which backoff. There is no retry after

@@ -65,14 +65,14 @@ type buffer struct {
 	entries
 	// prewriteBytes is the size of the prewrites of all spans.
 	prewriteBytes int
-	// ceiling is the highest commit_ts whose changes are kept, or noLimit. If the changes of the next commit_ts alone
-	// exceed the buffer, oversize is the size that they had reached; otherwise it is 0.
+	// ceiling is the highest commit_ts whose changes are kept, or noLimit. If the changes with the commit_ts ceiling+1
+	// alone exceed the buffer, oversize is the size that they had reached when they were dropped; otherwise it is 0.
 	ceiling  ports.Timestamp
 	oversize int
 }
 
-// batchChanges limits the size of a batch, to keep a step short. A batch that has reached it only takes the remaining
-// changes of the current commit_ts.
+// batchChanges limits the number of changes in a batch, to keep a step short. A batch exceeds the limit only to include
+// all changes of its last commit_ts.
 const batchChanges = 1 << 13
 
 func (b *buffer) hasUpTo(ts ports.Timestamp) bool { return !b.empty() && b.first().CommitTS <= ts }

@@ -1,21 +1,24 @@
 // Package watch turns the change feeds of stores into the changes of a key range, in commit order and exactly once.
 //
-// Invariant: a scan at [Spec].After, with all batches applied, equals a scan at the last batch's Through.
+// Invariant: applying all batches to a snapshot of the range at [Spec].After gives the snapshot at the last batch's
+// Through.
 //
 // # Progress
 //
 // The range is divided into spans without gaps. A span lies in one region while it is registered, and has its own
-// resolved timestamp: all its changes up to there are in the buffer or were yielded. When a registration ends, the span
-// is registered again from that timestamp. The buffer is an ordered set, so a change that comes twice is kept once. A
-// batch ends at the lowest resolved timestamp or earlier. A registration begins with a scan for the versions above a
-// checkpoint, and no batch passes that checkpoint until it has been compared with the GC safe point.
+// resolved timestamp: every change of the span up to that timestamp is in the buffer or was yielded. When a
+// registration ends, the span is registered again from that timestamp. The buffer is an ordered set, so a change that
+// comes twice is kept once. A batch ends at the lowest resolved timestamp or earlier. A registration begins with the
+// store's incremental scan, which reads the versions above the registration's checkpoint. GC may have removed some of
+// those versions, so no batch goes beyond the checkpoint until the watch has compared the checkpoint with the GC safe
+// point.
 //
 // # Stalls
 //
-// A span is stalled if its store sends no usable resolved timestamp. The watch then searches the span for locks. If it
-// finds no prewrite below a timestamp T, it registers the span again. When that registration's scan ends, the span is
-// resolved up to T. The search has raised the store's max_ts like a read, so every commit up to T was applied before
-// the scan.
+// A span is stalled if its store sends no usable resolved timestamp. The watch then searches the span for locks. If the
+// search finds no prewrite below a timestamp T, the watch registers the span again. When that registration's scan ends,
+// the span is resolved up to T. That is safe because the search has raised the store's max_ts like a read, so every
+// commit up to T was applied before the scan.
 //
 // A store keeps tracking a lock that was removed without a write record, for as long as the region has a registration.
 // A span that was stalled by such a stale lock gets a companion: a registration of an empty range in the same region,
@@ -28,8 +31,8 @@
 // The ceiling is the highest commit timestamp whose changes the watch keeps. A change that the watch cannot keep lowers
 // the ceiling to just below that change's commit timestamp. That happens when the buffer is full, and when a commit's
 // prewrite is missing or ambiguous. All changes above the ceiling are dropped. Once every span has reached the ceiling,
-// the watch closes its feeds, yields what it has, and registers the range again. The new scans read the dropped changes
-// as complete versions, so no value is ever guessed.
+// the watch closes its feeds, yields the buffered changes, and registers the range again. The new scans return each
+// dropped change as a committed row with its value, so no value is ever guessed.
 //
 // # Time
 //

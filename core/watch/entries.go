@@ -11,12 +11,13 @@ import (
 // Change.
 type entry struct {
 	Change
-	// committed and rolledBack record the prewrite's outcome until the scan has ended, because live rows and scanned rows
-	// arrive in any order.
+	// committed and rolledBack record a commit or a rollback that arrives during the span's scan. It is applied when the
+	// scan ends, because live rows and scanned rows arrive in any order. committed is the commit_ts, or 0. A commit that
+	// the watch does not keep is recorded as a rollback.
 	committed  ports.Timestamp
 	rolledBack bool
-	// written is set if a prewrite row has arrived. ambiguous is set if two different prewrite rows arrived during the
-	// scan, so that the newer one is unknown.
+	// written is set if a prewrite row has arrived. ambiguous is set if two prewrite rows with different values or kinds
+	// arrived during the scan. The watch cannot tell which of them is newer.
 	written, ambiguous bool
 }
 
@@ -112,7 +113,8 @@ func (s *entries) remove(p position) *entry {
 	return e
 }
 
-// without deletes an element, and gives back the memory of a list that has shrunk to a quarter. An empty result is nil.
+// without deletes element i of list. If at most a quarter of the capacity then remains in use, it copies the list to
+// free the rest. An empty result is nil.
 func without[T any](list []T, i int) []T {
 	list = slices.Delete(list, i, i+1)
 	if len(list) <= cap(list)/4 {

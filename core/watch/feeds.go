@@ -20,12 +20,13 @@ type feed struct {
 	// 0.
 	silent, pingedAt uint16
 	// sinceResolved counts the ticks since the last resolved timestamp. gaps holds the last two intervals between resolved
-	// timestamps, in ticks, apart from those of 0.
+	// timestamps, in ticks, newest first. An interval of 0 ticks is not recorded.
 	sinceResolved uint16
 	gaps          [2]uint16
 	// spans counts the registered spans.
 	spans int
-	// uses maps each region to the number of registration IDs that it has used on the feed, and ids is their sum.
+	// uses maps each region to the number of registration IDs that it has used on the feed. Pings count under region 0.
+	// ids is the sum over all other regions.
 	uses map[ports.RegionID]uint64 `fp:"-"`
 	ids  int                       `fp:"-"`
 }
@@ -33,8 +34,8 @@ type feed struct {
 const (
 	// probeTicks is the silence after which a feed's store is probed, and the interval of further probes.
 	probeTicks = 3
-	// pingTicks is how long a store may take to answer a ping. It doubles with each timeout, since one message can take
-	// longer on a slow network.
+	// pingTicks is how long a store may take to answer a ping; see [Watch.checkSilence]. It doubles with each timeout,
+	// because on a slow network the answer may wait behind one large message.
 	pingTicks = 3
 	// A feed is replaced when it has used more than idsPerSpan IDs for each of its spans, plus spareIDs. That bounds its
 	// memory and its number of request IDs. The price is one extra scan for every idsPerSpan registrations.
@@ -62,7 +63,8 @@ func (f *feed) newID(region ports.RegionID, group requestGroup) ports.FeedID {
 }
 
 // interval returns the ticks between the store's resolved timestamps (cdc.min-ts-interval), or 0 if that is not known
-// yet. It needs two gaps, because the first one is partial and a tick can fall between the messages of one round.
+// yet. It takes the larger of the last two gaps, because one gap can be too short: the first starts when the feed
+// opens, and a tick can fall between two messages that the store sends for the same interval.
 func (f *feed) interval() uint16 {
 	if f.gaps[1] == 0 {
 		return 0
@@ -115,7 +117,7 @@ func (w *Watch) closeFeed(store ports.StoreID, out *sm.Effects) {
 }
 
 // tickFeeds counts a tick for each feed, and closes those that are not needed. A hung store or a stuck stream sends no
-// error, so a silent store is probed and its feed is pinged. It reports whether a ping has timed out.
+// error, so a silent store is probed and its feed is pinged. tickFeeds reports whether a ping has timed out.
 func (w *Watch) tickFeeds(env *sm.Env, now ports.Instant, out *sm.Effects) (timedOut bool) {
 	for i := len(w.feeds) - 1; i >= 0; i-- {
 		f := &w.feeds[i]
@@ -135,8 +137,8 @@ func (w *Watch) tickFeeds(env *sm.Env, now ports.Instant, out *sm.Effects) (time
 	return timedOut
 }
 
-// checkSilence probes the store of a silent feed, and pings the feed unless the store's interval explains the silence.
-// The protocol has no ping, but a store rejects the registration of region 0 at once (endpoint.rs: on_register).
+// checkSilence probes the store of a silent feed. If a resolved timestamp is overdue, it also pings the feed. The
+// protocol has no ping, so it registers region 0 instead, which a store rejects at once (endpoint.rs: on_register).
 func (w *Watch) checkSilence(env *sm.Env, now ports.Instant, f *feed, out *sm.Effects) {
 	if f.silent%probeTicks == 0 && f.probe == 0 {
 		tok := env.Token()
@@ -210,7 +212,7 @@ func (w *Watch) onMessage(env *sm.Env, f *feed, ev *ports.Event, out *sm.Effects
 		if e.Kind == ports.FeedResolved {
 			f.noteResolved()
 		}
-		// A ping and the events of an ended registration have an ID that is not known.
+		// The answer to a ping and the late events of an ended registration have IDs that are not in byID, and are skipped.
 		if i, ok := w.spans.byID[registrationID{f.to.Store, e.FeedID}]; ok {
 			w.onEvent(env, ev.Now, i, e, out)
 		}

@@ -27,7 +27,8 @@ type locator struct {
 const (
 	// maxLocators is the number of spans that are located concurrently.
 	maxLocators = 16
-	// rawProbeKeys is the number of keys of a region among which the watch looks for a raw one.
+	// rawProbeKeys is the number of keys that a locator reads from the start of a region, to find out whether the region
+	// holds raw keys.
 	rawProbeKeys = 16
 )
 
@@ -176,8 +177,8 @@ func (w *Watch) probeRequest(env *sm.Env, l *locator) ports.Request {
 	return &ports.ScanLockRequest{Range: ports.KeyRange{Start: start, End: key.Next(start)}, Limit: 1}
 }
 
-// hasRawKey reports whether a locator's reply has a raw key. A raw scan also returns the long values of transactions,
-// each under an encoded key with a timestamp.
+// hasRawKey reports whether a locator's reply has a key that the raw API has written. A raw scan also returns the long
+// values of transactions. Their keys are encoded and end with a timestamp, so a key that cannot be decoded is raw.
 func hasRawKey(reply ports.Reply) bool {
 	const timestampLen = 8
 	scan, ok := reply.(*ports.RawScanReply)
@@ -187,7 +188,8 @@ func hasRawKey(reply ports.Reply) bool {
 	})
 }
 
-// joinSpans makes span i cover all that follows it in its region, so that merged regions have one registration.
+// joinSpans makes span i end where its region ends, or with the watched range. It absorbs the following spans in that
+// region, so that a region needs only one registration after a merge.
 func (w *Watch) joinSpans(env *sm.Env, now ports.Instant, i int, region *sm.Region, out *sm.Effects) {
 	end := env.Codec.UserBound(nil, region.Range.End)
 	w.spans.cut(i, end)

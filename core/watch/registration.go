@@ -15,13 +15,15 @@ type registration struct {
 	// scanResolves is the timestamp up to which the span is resolved when the scan ends. It is the span's lockFree at the
 	// time of the registration.
 	scanResolves ports.Timestamp
-	// silent counts the ticks since the last event.
+	// silent counts the ticks since the registration's last event. The companion's events do not reset it.
 	silent uint16
-	// blocked is set if the store's last resolved timestamp was old, or the same as before.
+	// blocked is set if a lock seems to hold back the resolved timestamp: the last one equalled the span's, or was at
+	// least stallTicks old.
 	blocked bool
 	// nearRaw is set if the region can hold keys that begin with 'r', which TiKV's change feed mistakes for raw keys.
 	nearRaw bool
-	// prewrites holds the span's pending prewrites below the ceiling. dropped is set if some were dropped to save memory.
+	// prewrites holds the span's pending prewrites whose start_ts is below the ceiling. dropped is set if some were
+	// dropped to save memory.
 	prewrites entries
 	dropped   bool
 }
@@ -37,13 +39,15 @@ const (
 	// longest backoff in ticks.
 	eagerRetries = 2
 	maxBackoff   = 4
-	// A live registration ends when it has been silent for silentTicks more than its store's interval.
+	// silentTicks is how much longer than its store's interval of resolved timestamps a live registration may be silent.
+	// The watch then ends the registration.
 	silentTicks = 4
-	// A registration ends after scanTicks of silence during its scan, and while the store's interval is not known. A store
-	// sends nothing while a scan waits for other scans or finds no rows (initializer.rs: initialize; delegate.rs:
+	// scanTicks is how long a registration may be silent during its scan, or while its store's interval is not known. A
+	// store sends nothing while a scan waits for other scans or finds no rows (initializer.rs: initialize; delegate.rs:
 	// on_min_ts).
 	scanTicks = 64
-	// These limits double with each timeout, up to maxTimeouts times. A scan then has nine hours.
+	// silentTicks, scanTicks and pingTicks double with each timeout, at most maxTimeouts times. A scan may then be silent
+	// for nine hours.
 	maxTimeouts = 9
 )
 
@@ -73,9 +77,9 @@ func (w *Watch) register(env *sm.Env, i int, region *sm.Region, to ports.Endpoin
 	w.report.registrations++
 }
 
-// feedRange returns the bounds of a registration for a range that is not empty. Its end is always above its start: TiKV
-// ignores both bounds if one is empty (service.rs: handle_register), and panics if they are reversed (delegate.rs:
-// on_min_ts).
+// feedRange returns the bounds with which the non-empty range r is registered. The returned end is never empty, and is
+// above the start: TiKV ignores both bounds if one is empty (service.rs: handle_register), and panics if they are
+// reversed (delegate.rs: on_min_ts).
 func feedRange(codec key.Codec, r ports.KeyRange) ports.KeyRange {
 	if len(r.End) == 0 && codec.Keyspace == nil {
 		r.End = codec.AboveAll()
@@ -86,7 +90,7 @@ func feedRange(codec key.Codec, r ports.KeyRange) ports.KeyRange {
 	return ports.KeyRange{Start: codec.RegionKey(nil, r.Start), End: codec.RegionBound(nil, r.End)}
 }
 
-// emptyRange returns the bounds of a registration without keys, in the region of a key.
+// emptyRange returns the bounds of a registration that covers no key. Both lie in the region of the key at.
 func emptyRange(codec key.Codec, at []byte) ports.KeyRange {
 	bound := codec.RegionKey(nil, at)
 	return ports.KeyRange{Start: bound, End: bound}
@@ -194,8 +198,9 @@ func (w *Watch) onEvent(env *sm.Env, now ports.Instant, i int, e *ports.FeedEven
 	}
 }
 
-// onResolved handles a resolved timestamp. If the span has a companion, it uses the companion's timestamps instead of
-// its own, unless it has dropped prewrites.
+// onResolved advances a live span to a resolved timestamp. A span with a companion uses the companion's timestamps, but
+// does not pass the start_ts of its oldest pending prewrite. If the span has dropped prewrites, the oldest one is not
+// known, so the span uses the timestamps of its own registration.
 func (w *Watch) onResolved(env *sm.Env, now ports.Instant, s *span, e *ports.FeedEvent) {
 	source := s.id
 	if s.hasCompanion() && !s.dropped {
@@ -213,8 +218,9 @@ func (w *Watch) onResolved(env *sm.Env, now ports.Instant, s *span, e *ports.Fee
 	w.spans.raise(s, resolved)
 }
 
-// onRegistrationEnded handles a store's error. It does not update the caches: the next locator's request meets the same
-// region error, if it still applies.
+// onRegistrationEnded schedules a new registration of span i after a store has ended the current one with an error. It
+// does not update the region cache or the store cache: the next locator's request meets the same region error, if it
+// still applies.
 func (w *Watch) onRegistrationEnded(i int, e *ports.FeedEvent, out *sm.Effects) {
 	s, fault := &w.spans.all[i], ports.FaultNone
 	if e.Fault != nil {

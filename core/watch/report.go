@@ -29,7 +29,8 @@ const (
 	NoticeUnresolved
 	// NoticeFull means that the buffer is full.
 	NoticeFull
-	// NoticeStalled means that the watch has not moved for a while. The progress says what it waits for.
+	// NoticeStalled means that the watch has made no progress for a while. [ports.WatchProgress].Waiting says what the
+	// watch waits for.
 	NoticeStalled
 	noticeKinds
 )
@@ -84,11 +85,12 @@ type report struct {
 
 const (
 	// reportTicks is how long a watch may make no progress before it reports what it waits for. patientTicks applies
-	// instead if it only waits for a store's next resolved timestamp, whose interval may be long.
+	// instead if the watch only waits for a store's next resolved timestamp, because a store may send them at long
+	// intervals.
 	reportTicks  = 15
 	patientTicks = 45
-	// snapshotTicks is how long a snapshot may take before it is reported. Its pages do not count as progress, because GC
-	// may invalidate the snapshot before it is complete.
+	// snapshotTicks is how long the caller may scan the snapshot of [AfterSnapshot] before the watch reports a stall. The
+	// pages of that scan do not count as progress, because GC may invalidate the snapshot before the scan is complete.
 	snapshotTicks = 30
 )
 

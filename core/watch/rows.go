@@ -66,9 +66,9 @@ func (w *Watch) onRow(s *span, row *ports.FeedRow) {
 	}
 }
 
-// keeps reports whether a commit of a span belongs into the buffer. A secondary can be committed long after its
-// commit_ts, which may then be below the watch's start. A commit within a batch that was already yielded contradicts
-// the store's resolved timestamp, and fails the watch.
+// keeps reports whether a commit in span s belongs in the buffer. A secondary can be committed long after its
+// commit_ts, which may then be below the watch's start. If a commit belongs to a batch that was already yielded, it
+// contradicts the store's resolved timestamp, and keeps fails the watch.
 func (w *Watch) keeps(s *span, commitTS ports.Timestamp) bool {
 	switch {
 	case commitTS <= w.spec.After, s.state == spanScanning && commitTS <= s.resolved:
@@ -83,9 +83,10 @@ func (w *Watch) keeps(s *span, commitTS ports.Timestamp) bool {
 	return commitTS <= w.buffer.ceiling
 }
 
-// onPrewrite keeps a prewrite. A later flush of a pipelined transaction can repeat it with another value. After the
-// scan, the last value counts. Once prewrites were dropped during a scan, no more are kept until it ends: a row may be
-// older than a dropped one.
+// onPrewrite records a prewrite until its commit or rollback arrives. A later flush of a pipelined transaction can
+// prewrite the key again with another value. After the span's scan, rows arrive in order, so the last value counts.
+// During the scan they do not. So once the span has dropped prewrites during its scan, it records no more until the
+// scan ends: a row may be older than a dropped one.
 func (w *Watch) onPrewrite(s *span, key []byte, row *ports.FeedRow) {
 	if row.StartTS >= w.buffer.ceiling || s.state == spanScanning && s.dropped {
 		return
@@ -160,7 +161,7 @@ func (w *Watch) onInitialized(s *span) {
 		case p.written && !p.ambiguous:
 			w.buffer.add(p.commit(p.committed))
 		default:
-			// The scan has usually found this commit as a complete version.
+			// The prewrite is missing or ambiguous, but the scan has usually returned this commit with its value.
 			if _, found := w.buffer.find(&p.commit(p.committed).Change); !found {
 				w.buffer.lowerCeiling(p.CommitTS)
 			}
@@ -169,7 +170,8 @@ func (w *Watch) onInitialized(s *span) {
 	w.buffer.prewriteBytes += s.prewrites.bytes
 }
 
-// dropPrewrites frees the prewrites of all spans. A later commit of one of them lowers the ceiling.
+// dropPrewrites frees the prewrites of all spans. Their values are lost, so the commit of such a prewrite lowers the
+// ceiling: at once if the commit was noted during a scan, and otherwise when it arrives.
 func (w *Watch) dropPrewrites() {
 	for i := range w.spans.all {
 		s := &w.spans.all[i]

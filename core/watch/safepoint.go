@@ -7,7 +7,8 @@ import (
 )
 
 // safePointCheck compares the checkpoints of finished scans with the GC safe point, because the stores scan without
-// checking it. It always asks PD: client-go's GC on PD 8.5 publishes no safe point that could be cached.
+// checking it. It always requests the safe point from PD, because client-go's GC on PD 8.5 publishes no safe point that
+// could be cached.
 type safePointCheck struct {
 	check gc.Check
 	// checking is the checkpoint that check compares. queued is the lowest checkpoint of the scans that have ended since

@@ -32,8 +32,8 @@ type search struct {
 	// page holds one prewrite of each transaction whose locks are being resolved.
 	page []prewrite
 
-	// lockFree is the lowest start_ts of the prewrites that were found, or else maxTS. No commit up to there is pending in
-	// the ranges. blocker is a prewrite of the oldest live transaction, or zero.
+	// lockFree is the lowest start_ts of the prewrites that were found, or maxTS if there were none. No commit at or below
+	// lockFree is pending in the ranges. blocker is a prewrite of the oldest live transaction, or zero.
 	lockFree ports.Timestamp
 	blocker  prewrite
 	failure  sm.FailureRef
@@ -72,7 +72,7 @@ func addTxn(list []prewrite, p prewrite) []prewrite {
 
 func (s *search) done() bool { return s.state == searchDone }
 
-// start begins to search at least one range for prewrites with a start_ts up to maxTS.
+// start begins to search ranges, which must not be empty, for prewrites with a start_ts up to maxTS.
 func (s *search) start(
 	env *sm.Env, now ports.Instant, ranges []ports.KeyRange, maxTS ports.Timestamp, a ports.Attributes, out *sm.Effects,
 ) {

@@ -21,8 +21,8 @@ type span struct {
 	progress
 	// staleLock is set if the store tracks a lock that no longer exists. The next registration then needs a companion.
 	staleLock bool
-	// failures counts the registrations that have ended since the span last advanced or was searched. backoff is the
-	// number of ticks until the span is queued.
+	// failures counts the consecutive registrations that have ended or could not be located. A resolved timestamp resets
+	// it, and so does [Watch.rescan]. backoff is the number of ticks until the span is queued.
 	failures, backoff uint8
 	registration
 }
@@ -31,8 +31,8 @@ type span struct {
 type progress struct {
 	// resolved is the timestamp up to which the changes are known. It is the checkpoint of a scanning span.
 	resolved ports.Timestamp
-	// lockFree is the timestamp up to which the last search for locks has found no pending commit, or 0. A scan that
-	// begins now resolves the span up to there.
+	// lockFree is the highest timestamp up to which a search for locks has found no pending commit, or 0. If the span is
+	// registered now, it is resolved up to lockFree when the registration's scan ends.
 	lockFree ports.Timestamp
 	// idle counts the ticks since resolved last advanced or [Watch.rescan] reset the count. Ticks in the state scanning
 	// do not count. interrupted is set if a registration has ended since resolved last advanced.
@@ -98,8 +98,8 @@ func (l *spanList) dequeue() (int, bool) {
 	return 0, false
 }
 
-// lowest returns the lowest resolved timestamp. It visits the spans only after all spans with the previous result have
-// advanced.
+// lowest returns the lowest resolved timestamp of all spans. The result is cached, and is computed again only when
+// every span at that timestamp has advanced.
 func (l *spanList) lowest() ports.Timestamp {
 	if l.atLow > 0 {
 		return l.low
@@ -117,7 +117,7 @@ func (l *spanList) lowest() ports.Timestamp {
 	return l.low
 }
 
-// raise advances a span's resolved timestamp, unless it is there already.
+// raise advances a span's resolved timestamp. It does nothing if the span has already reached the given timestamp.
 func (l *spanList) raise(s *span, to ports.Timestamp) {
 	if to <= s.resolved {
 		return
@@ -129,8 +129,8 @@ func (l *spanList) raise(s *span, to ports.Timestamp) {
 	s.failures = 0
 }
 
-// cut ends span i, which is not registered, before the key end, and queues the rest as a new span. It does nothing if
-// end is unbounded or outside the span.
+// cut splits span i, which is not registered, at the key end. The keys from end onwards become a new span, which is
+// queued. cut does nothing if end is unbounded, is the span's first key, or lies outside the span.
 func (l *spanList) cut(i int, end []byte) {
 	s := &l.all[i]
 	if len(end) == 0 || !s.keys.Contains(end) || bytes.Equal(end, s.keys.Start) {

@@ -45,8 +45,8 @@ const (
 	maxProbedTxns = 16
 )
 
-// isStalled reports whether a span needs a search. A span that only waits for its store's next resolved timestamp does
-// not, however long the store's interval is.
+// isStalled reports whether a span needs a search for locks. A span that only waits for its store's next resolved
+// timestamp needs none, however long the store's interval is.
 func (w *Watch) isStalled(s *span) bool {
 	if s.idle < stallTicks || s.resolved >= w.buffer.ceiling {
 		return false
@@ -54,8 +54,9 @@ func (w *Watch) isStalled(s *span) bool {
 	return s.interrupted || s.blocked || s.state == spanLive && s.idle > w.silenceLimit(s)
 }
 
-// stalledRanges returns the runs of stalled spans whose resolved timestamps are less than below. It leaves out the
-// spans that are being located or scanned, whose result is still to come.
+// stalledRanges returns the key ranges of the stalled spans whose resolved timestamps are less than below. Adjacent
+// spans form one range. It leaves out the spans that are being located or scanned, because their new registrations may
+// still advance them.
 func (w *Watch) stalledRanges(below ports.Timestamp) (ranges []ports.KeyRange) {
 	for _, s := range w.spans.inOrder() {
 		if s.state == spanLocating || s.state == spanScanning || s.resolved >= below || !w.isStalled(s) {
@@ -71,7 +72,7 @@ func (w *Watch) stalledRanges(below ports.Timestamp) (ranges []ports.KeyRange) {
 }
 
 // tickStall begins a search if a span is stalled. While a live transaction is known to block the watch, the spans that
-// have reached its start_ts are not searched: that would read all its locks again.
+// have reached its start_ts are not searched: such a search would read all of the transaction's locks again.
 func (w *Watch) tickStall(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	st := &w.stall
 	if st.backoff > 0 {
@@ -92,7 +93,8 @@ func (w *Watch) tickStall(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	w.startFetch(env, now, out)
 }
 
-// startSearch searches up to a timestamp from PD. A store rejects one that PD has not reached, so it is not estimated.
+// startSearch starts the search for locks up to maxTS. maxTS is fetched from PD instead of being estimated, because a
+// store rejects a timestamp that PD has not reached.
 func (w *Watch) startSearch(env *sm.Env, now ports.Instant, maxTS ports.Timestamp, out *sm.Effects) {
 	var ranges []ports.KeyRange
 	for _, p := range w.probedPrewrites() {
@@ -106,8 +108,8 @@ func (w *Watch) startSearch(env *sm.Env, now ports.Instant, maxTS ports.Timestam
 }
 
 // probedPrewrites returns the prewrites that a search checks one by one while a live transaction blocks the watch. The
-// first is the blocker's. With FirstCommit there is also one of each other transaction: resolving a dead client's lock
-// may commit it, which ends the watch despite the blocker.
+// first is the blocker's. With FirstCommit, one prewrite of each other transaction follows, up to maxProbedTxns:
+// resolving a dead client's lock may commit that transaction, which ends the watch despite the blocker.
 func (w *Watch) probedPrewrites() []prewrite {
 	if w.stall.blocker.startTS == 0 {
 		return nil

@@ -69,7 +69,7 @@ type Demand struct{}
 type Watch struct {
 	spec  Spec
 	state watchState
-	// prefix is the keyspace's prefix of the keys in rows.
+	// prefix is the keyspace prefix with which the keys of a feed's rows begin.
 	prefix []byte `fp:"shared"`
 	// timer is the generation of the next tick.
 	timer uint32
@@ -80,7 +80,8 @@ type Watch struct {
 	spans    spanList
 	locators []locator
 	feeds    []feed
-	// timeouts counts the ticks at which silence has ended a registration, since Through last advanced.
+	// timeouts counts the ticks since the last batch at which a ping or a silent registration has timed out, up to
+	// maxTimeouts. Each doubles the time that the watch waits for a silent store.
 	timeouts  uint8
 	stall     stall
 	safePoint safePointCheck
@@ -99,7 +100,8 @@ type caller struct {
 	// waiting is set while the caller waits for a batch. Otherwise bytes is the size of the batch that it processes.
 	waiting bool
 	bytes   int
-	// batch is the result of the last step, until TakeBatch. found is the result of FirstCommit.
+	// batch is the batch that the last step has completed, until TakeBatch takes it. found is the commit_ts that has ended
+	// a watch with FirstCommit, or 0.
 	batch Batch `fp:"-"`
 	found ports.Timestamp
 }
@@ -155,15 +157,16 @@ func (w *Watch) TakeBatch() (Batch, bool) {
 	return b, b.Through != 0
 }
 
-// Through returns the Through of the last batch, or else the watch's start. With [FirstCommit], the range has no change
-// between the start and that timestamp.
+// Through returns the Through of the last batch. Before the first batch it returns [Spec].After. With [FirstCommit],
+// the range has no change above Spec.After and up to the returned timestamp.
 func (w *Watch) Through() ports.Timestamp { return w.caller.through }
 
 // Found returns the commit timestamp that has ended a watch with [FirstCommit], or 0.
 func (w *Watch) Found() ports.Timestamp { return w.caller.found }
 
-// Oversize returns the commit timestamp whose changes exceed the buffer, and the size that they had reached. The result
-// is valid only if the machine is Done, has not failed, and [Watch.Found] returns 0.
+// Oversize describes a watch that has ended because the changes of one commit timestamp exceed the buffer. It returns
+// that timestamp, and the size that its changes had reached when they were dropped. The result is valid only if the
+// machine is Done, has not failed, and [Watch.Found] returns 0.
 func (w *Watch) Oversize() (commitTS ports.Timestamp, size int) {
 	return w.buffer.ceiling + 1, w.buffer.oversize
 }
@@ -296,7 +299,8 @@ func (w *Watch) onStartFetched(now ports.Instant) {
 	}
 }
 
-// checkStart compares the watch's start with the safe point, before any store scans from there.
+// checkStart schedules the comparison of [Spec].After with the GC safe point. No span is registered until that check
+// has passed.
 func (w *Watch) checkStart() {
 	w.state = watchChecking
 	w.safePoint.add(w.spec.After)
@@ -383,7 +387,8 @@ func (w *Watch) resume() {
 	w.spans.all[0].interrupted = true
 }
 
-// stopFollowing ends all feeds, and all requests for them.
+// stopFollowing closes all feeds, cancels the locators and the search for locks, and drops the spans. The buffered
+// changes stay.
 func (w *Watch) stopFollowing(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	for i := range w.feeds {
 		out.Cancel(w.feeds[i].stream)
@@ -406,7 +411,8 @@ func (w *Watch) complete() ports.Timestamp {
 	return through
 }
 
-// yield completes a batch if the caller waits for one and there is progress.
+// yield hands over the next batch if the caller waits for one and the batch would advance Through. Unless the watch is
+// paused, a batch without changes waits until emptyBatchGap after the previous batch.
 func (w *Watch) yield(now ports.Instant) {
 	through := w.complete()
 	if !w.caller.waiting || through <= w.caller.through {

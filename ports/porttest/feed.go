@@ -262,8 +262,8 @@ func (f *feedReader) awaitResolved(id ports.FeedID, ts ports.Timestamp) ports.Ti
 	}
 }
 
-// expectEnd awaits the pending More, and the replies that were on the way, until the feed fails. A further More must
-// fail, too.
+// expectEnd checks that the feed ends with cause. It awaits the pending More, and skips the replies that were already
+// on the way. A further More must fail, too.
 func (f *feedReader) expectEnd(cause ports.CauseKind) {
 	f.t.Helper()
 	ev := f.box.awaitTok(tok(f.count))

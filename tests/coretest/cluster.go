@@ -213,7 +213,8 @@ func (c *Cluster) Respond(e *sm.Effect) ports.Event {
 // maxResponses is the number of responses after which a machine counts as never finishing.
 const maxResponses = 20_000
 
-// Complete feeds a response. It sometimes repeats that or an earlier response, which the machine must ignore.
+// Complete steps the machine with a response. It then sometimes delivers that or an earlier response again, which the
+// machine must ignore.
 func (c *Cluster) Complete(ev ports.Event) {
 	if c.past = append(c.past, ev); len(c.past) > maxResponses {
 		c.T.Fatalf("no end: %s", c.Machine)

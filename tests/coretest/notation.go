@@ -89,8 +89,8 @@ func Region(text string) ports.Region {
 		strings.ReplaceAll(peers, ",", " "))))
 }
 
-// Lock parses "key<primary@T10", which ttl=3000, size=600, fu=T12, pessimistic, shared, async and file may follow after
-// commas. "key{lock|lock}" is a set of shared locks.
+// Lock parses a lock such as "key<primary@T10". These attributes may follow, each after a comma: ttl=3000, size=600,
+// fu=T12, pessimistic, shared, async and file. "key{lock|lock}" is a set of shared locks.
 func Lock(text string) ports.Lock {
 	if name, members, ok := strings.Cut(strings.TrimSuffix(text, "}"), "{"); ok {
 		l := ports.Lock{Key: []byte(name)}

@@ -88,7 +88,8 @@ func Reply(r ports.Reply) ports.Event { return ports.Event{Kind: ports.EventRepl
 // Always returns a command that responds with the same reply each time.
 func Always(r ports.Reply) Command { return func([]string) ports.Event { return Reply(r) } }
 
-// RegionError returns a reply with a region error. It serves for any command: a call checks the error first.
+// RegionError returns a reply with a region error. The reply is a GetReply, but can answer any command, because a call
+// checks for a region error before it looks at the reply's type.
 func RegionError(f ports.RegionFault) ports.Event {
 	return Reply(&ports.GetReply{ReplyHeader: ports.ReplyHeader{Fault: &f}})
 }

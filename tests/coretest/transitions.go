@@ -28,7 +28,8 @@ type Transitions struct {
 	Moves         Moves
 	// Awaits is the number of the effect that the machine awaits. The default is the newest.
 	Awaits int
-	// Event has the payload of all events. Tell, if set, replaces its cause in a Tell event.
+	// Event is the template of all events that Check feeds; Check sets the kind and the token. Tell, if set, replaces the
+	// kind of the template's cause in a Tell event.
 	Event ports.Event
 	Tell  ports.CauseKind
 	// Final is the state in which the machine is done. The default is "finished".

@@ -32,7 +32,7 @@ type state struct {
 	cached   []region
 	requests []request
 	tick     ports.Tok
-	// through is the position of the caller, which is busy from a batch until its next demand.
+	// through is the Through of the last batch. busy is set from a batch until the caller demands the next one.
 	through ports.Timestamp
 	busy    bool
 	// violation is the first broken invariant.
@@ -88,7 +88,8 @@ func (s *state) loadRegions() {
 	s.cached, s.env.Regions = s.regions, view
 }
 
-// post steps the machine with an event, and with the responses that take no step of their own.
+// post steps the machine with an event. It then delivers the responses that the model gives at once instead of as steps
+// of the search, such as timestamps and lookups.
 func (s *state) post(first ports.Event) {
 	const maxEvents = 1000
 	events := []ports.Event{first}

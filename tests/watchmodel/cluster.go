@@ -45,8 +45,8 @@ func (w write) locked() bool { return w.flushes > 0 && !w.finished }
 // txn has the timestamps that a transaction has got so far.
 type txn struct{ startTS, commitTS ports.Timestamp }
 
-// event is an event of a feed. It has at most one row, which belongs to the write with the given index, after its nth
-// flush.
+// event is an event of a feed. It has at most one row. write is the index of the row's write in cluster.writes, and
+// flushes is that write's number of prewrites at the time of the row.
 type event struct {
 	id       ports.FeedID
 	kind     ports.FeedEventKind
@@ -63,7 +63,8 @@ type registration struct {
 	start, end byte
 	checkpoint ports.Timestamp
 	ends       bool
-	// scan lists the rows that the scan has yet to send. It is filled when snapshot is set, and never modified.
+	// snapshot is set once the scan has taken its snapshot. scan then lists the rows that the scan has yet to send. Its
+	// elements are never modified.
 	snapshot bool
 	scan     []event
 	// resolved is the last resolved timestamp that was sent.
@@ -134,7 +135,8 @@ func (c *cluster) timestamp() ports.Timestamp {
 	return c.now
 }
 
-// canAdvance reports whether a transaction has a next step. It begins only when no other one is writing its keys.
+// canAdvance reports whether a transaction has a next step. A transaction begins only when no other one is writing its
+// keys.
 func (c *cluster) canAdvance(t int) bool {
 	open := false
 	for _, w := range c.writes {
@@ -271,7 +273,7 @@ func (c *cluster) resolvedOf(r *registration) ports.Timestamp {
 	return resolved
 }
 
-// resolve makes the stores send resolved timestamps: the new ones, or all.
+// resolve makes the stores send the resolved timestamps that have changed. With all, they also repeat the others.
 func (c *cluster) resolve(all bool) {
 	for n := range c.feeds {
 		f := &c.feeds[n]
@@ -330,7 +332,8 @@ func (c *cluster) merge() {
 // value returns the value of a write's nth flush.
 func value(w write, flushes uint8) []byte { return []byte{'0' + byte(w.txn), '0' + flushes} }
 
-// message converts an event for the watch. Values count as long, so a commit row has none.
+// message converts an event to the reply that the watch receives. All values are treated as too long to be stored in a
+// write record, so a commit row has no value.
 func (c *cluster) message(e event) *ports.FeedReply {
 	m := ports.FeedEvent{FeedID: e.id, Kind: e.kind, Resolved: e.resolved}
 	switch {

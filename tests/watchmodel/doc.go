@@ -13,5 +13,6 @@
 // within its buffer. It may end only with the error that GC or an oversized transaction explains. When no step is left,
 // time passes without further faults, and the watch must catch up.
 //
-// Backoffs of routing take no time, stores always respond, and no client dies. Seeded simulations cover these.
+// In the model, routing backoffs take no time, stores always respond, and no client dies. The seeded simulations cover
+// the cases that this leaves out.
 package watchmodel

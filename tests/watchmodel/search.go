@@ -144,8 +144,8 @@ func (s *state) stall() {
 	}
 }
 
-// next returns the possible steps. If only optional ones remain, it first checks that the watch catches up without
-// them.
+// next returns the possible steps, and whether the state counts as an end. If only optional steps remain, next first
+// checks that the watch catches up without them.
 func (s *state) next() (steps []step, end bool) {
 	if s.violation != "" {
 		return nil, true

@@ -77,7 +77,8 @@ type mutator struct {
 	next  int
 }
 
-// valueSize counts the locations and the values within a value, including itself.
+// valueSize describes one visited value. locations counts the places in it that the mutator can change, and values
+// counts the value itself and all values nested in it.
 type valueSize struct{ locations, values int }
 
 // isTarget counts a location and reports whether it is the one to change.
