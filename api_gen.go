@@ -94,7 +94,7 @@ import (
 //	func (*Client) Watch(ctx context.Context, r KeyRange, after Timestamp, opts ...WatchOption) iter.Seq2[WatchBatch, error]
 //
 // [app.Client.Watch] yields every change of the transactional keys in r that is committed
-// after the timestamp, once and in commit order.
+// after the timestamp after, once and in commit order.
 //
 //	func (*Client) Follow(ctx context.Context, r KeyRange, after Timestamp, opts ...WatchOption) iter.Seq2[WatchBatch, error]
 //
@@ -102,8 +102,8 @@ import (
 //
 //	func (*Client) WaitForChange(ctx context.Context, r KeyRange, after Timestamp) (Timestamp, error)
 //
-// [app.Client.WaitForChange] returns the commit timestamp of some change in r that is
-// committed after the timestamp, as soon as a store reports one.
+// [app.Client.WaitForChange] waits until a store reports a change in r with a commit
+// timestamp above after, and returns that commit timestamp.
 //
 // # Client methods: raw keys and administration
 //
@@ -320,8 +320,8 @@ func WithTiDBOrigin() ClientOption { return app.WithTiDBOrigin() }
 
 // WithEmptyValues lets [app.Txn.Put] and [app.Txn.Insert] write an empty value, which is
 // [ErrMisuse] by default. TiKV stores such a key, and this client finds it with or without
-// the option. Get and BatchGet of client-go, and therefore TiDB, report it as absent,
-// while their scans return it.
+// the option. But client-go, which TiDB uses, reports the key as absent in Get and
+// BatchGet, and returns it in scans.
 func WithEmptyValues() ClientOption { return app.WithEmptyValues() }
 
 // WithStoreLimit limits the requests that the client has in flight to each store. The
@@ -330,19 +330,21 @@ func WithEmptyValues() ClientOption { return app.WithEmptyValues() }
 // Further requests wait in the client: those with [HighPriority] first, those with
 // [LowPriority] last, and otherwise in the order of their arrival. A request whose call is
 // cancelled or reaches its deadline meanwhile is certainly not sent, and
-// [app.Error.Awaited] names the store. A replica read tries the next replica when it has
-// waited for the timeout of one attempt. Hooks and [Cost] see the wait as a pause with the
-// reason "storeLimit".
+// [app.Error.Awaited] names the store. A replica read that has waited as long as one
+// attempt may take tries the next replica. Hooks and [Cost] see the wait as a pause with
+// the reason "storeLimit".
 //
-// If a queue has not moved for a second, or a call times out in it, the client checks
-// whether the region's leader has moved; the call keeps its place meanwhile. A commit
-// sends its other prewrites only after that of its primary key.
+// If a store's queue has not moved for a second, or a call times out in the queue, the
+// client checks whether the region's leader has moved. The call keeps its place in the
+// queue during that check. A commit sends the prewrite of its primary key before its other
+// prewrites.
 //
-// These requests neither wait nor count, so that a full store cannot keep a transaction
-// from finishing: the commits of prewritten keys, rollbacks, heartbeats, lock resolution,
-// and pessimistic lock requests, which wait for other transactions in the store. Nor do
-// requests that address a whole store instead of a region. Prewrites count. A streamed
-// coprocessor request counts only until its first reply.
+// Some requests neither wait nor count against the limit, so that a store at its limit
+// cannot keep a transaction from finishing. These are the commits of prewritten keys,
+// rollbacks, heartbeats, lock resolution, and pessimistic lock requests, which wait for
+// other transactions in the store. Requests that address a whole store instead of a region
+// are exempt too. Prewrites are not exempt. A streamed coprocessor request counts only
+// until its first reply.
 func WithStoreLimit(n int) ClientOption { return app.WithStoreLimit(n) }
 
 // WithConnections sets the maximum number of connections that carry requests to one store,
@@ -351,8 +353,9 @@ func WithStoreLimit(n int) ClientOption { return app.WithStoreLimit(n) }
 //
 // The client begins with one connection. It opens another when each has about 4 MiB of
 // requests and expected responses in flight, or 4,096 small requests. A connection is
-// closed after a minute without requests. Streams, plans for TiFlash and requests of one's
-// own (package app/query) share one further connection, which does not count.
+// closed after a minute without requests. Streams, plans for TiFlash and requests that the
+// application has encoded (package app/query) share one further connection, which does not
+// count against the maximum.
 func WithConnections(most int) ClientOption { return app.WithConnections(most) }
 
 // WithCompression compresses requests to stores with gzip, and accepts compressed
@@ -362,14 +365,15 @@ func WithConnections(most int) ClientOption { return app.WithConnections(most) }
 // compression. The option has no effect on requests to PD, or on a client from [app.New].
 func WithCompression() ClientOption { return app.WithCompression() }
 
-// WithKeepalive sets after how long without data a connection to a store gets an HTTP/2
-// ping, and how long the client waits for the acknowledgement before it closes the
-// connection. interval is at least 10 s and timeout at least 50 ms; 0 selects the
-// defaults, 10 s and 3 s. The pings find idle connections that are broken. A store that
-// hangs while requests are in flight is detected within about two seconds, whatever the
-// values. On Linux, the connection also closes when TCP has no acknowledgement for sent
-// data within timeout, so a very short timeout makes one lost packet end it. The option
-// has no effect on connections to PD, or on a client from [app.New].
+// WithKeepalive configures the HTTP/2 pings on connections to stores. The client sends a
+// ping after interval without data, and closes the connection if the ping is not
+// acknowledged within timeout. interval is at least 10 s and timeout at least 50 ms; 0
+// selects the defaults, 10 s and 3 s. The pings find idle connections that are broken. A
+// store that hangs while requests are in flight is detected within about two seconds,
+// whatever the values. On Linux, the connection also closes when TCP has no
+// acknowledgement for sent data within timeout, so with a very short timeout one lost
+// packet can close the connection. The option has no effect on connections to PD, or on a
+// client from [app.New].
 func WithKeepalive(interval, timeout time.Duration) ClientOption {
 	return app.WithKeepalive(interval, timeout)
 }
@@ -685,8 +689,8 @@ func TimestampAt(t time.Time) Timestamp { return ports.TimestampAt(t) }
 //
 //	func (*Txn) ReadOnly() bool
 //
-// [app.Txn.ReadOnly] reports whether the transaction has no writes, locks or assertions,
-// so that its commit would send nothing.
+// [app.Txn.ReadOnly] reports whether the transaction's commit would send nothing: it has
+// no writes, locks or assertions, and no reads that [Serializable] must validate.
 //
 //	func (*Txn) Finished() bool
 //
@@ -746,10 +750,11 @@ type Savepoint = app.Savepoint
 type TxnOption = app.TxnOption
 
 // Serializable makes a transaction behave as if it had run alone, at one instant between
-// its start and the end of its commit. It prevents write skew and phantoms. Transactions
-// are serializable as a whole only if every one that both reads and writes uses the
-// option: a transaction without it can still act on a stale read. [WithTxnDefaults] sets
-// it for a client; no transaction of that client can opt out.
+// its start and the end of its commit. It prevents write skew and phantoms. A set of
+// transactions is serializable only if every transaction in it that both reads and writes
+// uses the option: a transaction without it can still act on a stale read.
+// [WithTxnDefaults] sets the option for a client; no transaction of that client can opt
+// out.
 //
 // The commit locks the written keys, gets its timestamp, and reads everything again at
 // that timestamp: keys, absent keys, and ranges as far as the application has consumed
@@ -763,16 +768,18 @@ type TxnOption = app.TxnOption
 //
 // The price is a two-phase commit and one more round of parallel reads, during which
 // readers of the written keys wait. Keys that the transaction also writes or locks
-// exclusively are not read again. If it has read no other keys, it commits like any
-// transaction. A transaction without writes and locks is serialized at its start
-// timestamp, and its commit sends nothing. The exception is a [Pessimistic] transaction
-// that has made a lock call or run a Statement. After more than [MaxSerializableReads]
-// reads, a commit that would send requests fails with [ErrTooLarge] instead.
+// exclusively are not read again. A transaction that has read no other keys commits as it
+// would without the option. A transaction without writes and locks is serialized at its
+// start timestamp, and its commit sends nothing. The exception is a [Pessimistic]
+// transaction that has made a lock call or run a Statement. After more than
+// [MaxSerializableReads] reads, a commit that would send requests fails with [ErrTooLarge]
+// instead.
 //
 // A Pessimistic transaction can see a state that never existed, because a lock call reads
-// newer data than earlier reads. Update validates such reads before it returns its
-// function's error, or the commit's [ErrKeyExists] or [ErrAssertion]. After
-// [app.Client.Begin], only a successful commit proves that the reads were consistent.
+// at a newer timestamp than the transaction's earlier reads. Update validates such reads
+// before it returns its function's error, or the commit's [ErrKeyExists] or
+// [ErrAssertion]. After [app.Client.Begin], only a successful commit proves that the reads
+// were consistent.
 //
 // Writers do not wait for a transaction that has only read their keys, so quick writers
 // can starve a slow transaction. Such a transaction should be Pessimistic, and read the
@@ -1065,8 +1072,8 @@ func OnlyIfExists() LockOption { return app.OnlyIfExists() }
 // transaction has no exclusive lock yet, the call locks the first key that the transaction
 // has written; if the transaction has written nothing, the call fails with [ErrMisuse].
 // With [app.LockAt], the call does not report a conflict on that written key: a later Lock
-// of the key reports it, or else the commit. The transaction uses two-phase commit. Before
-// TiKV 8.5.6 the call fails with [ErrUnsupported].
+// of the key reports the conflict, or else the commit does. The transaction uses two-phase
+// commit. Before TiKV 8.5.6 the call fails with [ErrUnsupported].
 func Shared() LockOption { return app.Shared() }
 
 // ---- Snapshots and replica reads ----
@@ -1391,8 +1398,8 @@ type Iterator = app.Iterator
 //
 //	type WatchBatch struct {
 //		// Changes are ordered by commit timestamp, transaction and key. The changes of one commit
-//		// timestamp are never split between batches, so a batch holds whole transactions, as far
-//		// as they lie in the watched range. The caller owns their memory.
+//		// timestamp are never split between batches, so a batch holds all of a transaction's
+//		// changes in the watched range. The caller owns the memory of the changes.
 //		Changes []Change
 //		// Through is the timestamp up to which all changes have been yielded. Pass it to Watch to
 //		// resume. Follow leaves it 0 until the last batch of a snapshot.
@@ -1653,8 +1660,8 @@ type Checksum = app.Checksum
 //		// "value", "range", "limit", "timestamp", …
 //		Argument string
 //		// Size and Limit are set for ErrTooLarge, in bytes. Limit is 0 if TiKV enforced the limit
-//		// without reporting it. If Argument is "reads", they count reads instead, and Size is
-//		// Limit + 1; see MaxSerializableReads.
+//		// without reporting it. If Argument is "reads", Size and Limit count reads instead of
+//		// bytes, and Size is Limit + 1; see MaxSerializableReads.
 //		Size, Limit int
 //
 //		// Key is the key on which a transaction failed (ErrConflict, ErrKeyExists), nil when TiKV
@@ -1680,9 +1687,12 @@ type Checksum = app.Checksum
 //		// CallOnly is set for ErrDeadlock if the cycle waits for a lock that the failed call, or
 //		// its Txn.Statement, has taken and now releases. Repeating that call or statement can then
 //		// succeed. Otherwise the cycle waits for an earlier lock, and ends only with the
-//		// transaction. For ErrConflict it is set if the failed lock call can succeed with a newer
-//		// LockAt, or after another Txn.Advance. That requires a call outside a Statement that has
-//		// used LockAt or followed Advance, and a transaction that can still commit.
+//		// transaction.
+//		//
+//		// For ErrConflict, CallOnly is set if the failed lock call can succeed with a newer
+//		// LockAt, or after another Txn.Advance. That requires that the call used LockAt or came
+//		// after Advance, that it ran outside a Statement, and that the transaction can still
+//		// commit.
 //		CallOnly bool
 //		// Keys has the outcome for each key of a raw batch, in key order.
 //		Keys []KeyOutcome
@@ -1758,8 +1768,8 @@ const (
 	// ErrKeyExists means that a key to be inserted already exists.
 	ErrKeyExists Code = app.ErrKeyExists
 	// ErrTxnAborted means that another operation rolled the transaction back, such as a reader
-	// that found its locks expired, or that an entry marked as Unchanged has hidden a newer
-	// version. Retry the transaction.
+	// that found its locks expired, or that a write marked as Unchanged has hidden a newer
+	// version of its key from the transaction's reads. Retry the transaction.
 	ErrTxnAborted Code = app.ErrTxnAborted
 	// ErrTxnTooOld means that the transaction has run too long to commit, regardless of GC
 	// (for which see ErrTooOld). Retry it, and finish sooner.
@@ -1808,8 +1818,9 @@ const (
 	ErrLockTimeout Code = app.ErrLockTimeout
 	// ErrDeadlock means that transactions wait for each other's locks. Error.WaitChain has the
 	// cycle. Retry the transaction; Client.Update does so. TiKV 8.5 detects no deadlock
-	// through a shared lock. There a transaction that holds locks also gets ErrDeadlock after
-	// waiting two or three seconds for a shared lock, with only that wait in WaitChain.
+	// through a shared lock. On that version, a transaction that holds locks therefore also
+	// gets ErrDeadlock after waiting two or three seconds for a shared lock. WaitChain then
+	// lists only that wait.
 	ErrDeadlock Code = app.ErrDeadlock
 	// ErrAssertion means that Txn.AssertExists or Txn.AssertAbsent failed for Error.Key, or
 	// that CheckCommitTS or ValidUntil rejected the commit timestamp.
@@ -2209,8 +2220,7 @@ func Unlimited() RequestOption { return app.Unlimited() }
 //
 //	func (*Admin) TxnStatus(ctx context.Context, id TxnID) (TxnStatus, error)
 //
-// [app.Admin.TxnStatus] returns the current state of a transaction, without waiting for it
-// to end as [app.Client.ResolveOutcome] does.
+// [app.Admin.TxnStatus] returns the current state of a transaction.
 //
 //	func (*Admin) ResolveLocks(ctx context.Context, r KeyRange, maxTS Timestamp, opts ...RangeOption) (RangeReport, error)
 //
@@ -2405,10 +2415,13 @@ const (
 //		// CommitTS is the commit timestamp of a committed transaction.
 //		CommitTS Timestamp
 //		// TTL is the time until the lock on the primary key expires, unless a heartbeat extends
-//		// it. It is 0 if the transaction has ended. With the outcome Unknown, 0 means that the
-//		// stores show no such lock: the transaction has not locked its primary key yet, has ended
-//		// without leaving a record there, or other transactions' shared locks on that key hide its
-//		// state. That status can last for good; Client.ResolveOutcome decides such a transaction.
+//		// it. It is 0 if the transaction has ended.
+//		//
+//		// With the outcome Unknown, a TTL of 0 means that the stores show no lock of the
+//		// transaction on its primary key. Either the transaction has not locked that key yet, or
+//		// it has ended without leaving a record there, or other transactions' shared locks on the
+//		// key hide its state. This status may never change; Client.ResolveOutcome decides the
+//		// outcome of such a transaction.
 //		TTL time.Duration
 //	}
 type TxnStatus = app.TxnStatus
@@ -3331,8 +3344,8 @@ type Locking = app.Locking
 // Hooks adds hooks for the calls of one transaction, snapshot, raw view or job, and for
 // the background work that these calls cause. They are called after the hooks of
 // [WithHooks], and follow the same rules. They do not see the calls of other transactions
-// or views, even if these use the same context. If a value is no valid hook, the calls
-// fail with [ErrMisuse].
+// or views, even if these use the same context. If an element of list is not a valid hook,
+// the calls fail with [ErrMisuse].
 func Hooks(list ...Hook) RequestOption { return app.Hooks(list...) }
 
 // LockHook is notified when a call encounters another transaction's lock.

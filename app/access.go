@@ -50,15 +50,15 @@ func (a Access) RawProbe(opts ...RawOption) *Raw {
 	return view
 }
 
-// GivenLimits returns the limits as they were passed to [WithLimits]. A limit that was left at its default is 0.
+// GivenLimits returns the limits as they were passed to [WithLimits]. A limit that was not set is 0, not its default.
 func (a Access) GivenLimits() Limits { return a.snapshot.client.settings.givenLimits }
 
-// AllowsEmptyValues reports whether the client has [WithEmptyValues].
+// AllowsEmptyValues reports whether the client was opened with [WithEmptyValues].
 func (a Access) AllowsEmptyValues() bool { return a.snapshot.client.settings.emptyValues }
 
 // ForeignTxn returns an option for a transaction that writes pairs which other clients have created, such as those of a
-// dump. The transaction gets the given limits, and accepts empty values. If the option follows [Pipelined], it also
-// switches off [Serializable] and [Pessimistic], which the client's defaults may have set.
+// dump. The transaction gets the given limits, and accepts empty values. If the option comes after [Pipelined] in the
+// list of options, it also switches off [Serializable] and [Pessimistic], which the client's defaults may have set.
 func (a Access) ForeignTxn(l Limits) TxnOption { return foreignTxn(l) }
 
 type foreignTxn Limits
@@ -79,8 +79,8 @@ func (a Access) ForeignRaw(opts ...RawOption) *Raw {
 	return view
 }
 
-// HasEmptyKey reports whether the snapshot has the empty transactional key. TiKV stores it, but no other call reads or
-// writes it. A lock on that key is ignored.
+// HasEmptyKey reports whether the transactional key of length 0 has a value in the snapshot. TiKV can store that key,
+// but no other call of this client reads or writes it. A lock on that key is ignored.
 func (a Access) HasEmptyKey(ctx context.Context, op string) (bool, error) {
 	if err := a.CheckRead(ctx, op); err != nil {
 		return false, err

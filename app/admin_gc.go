@@ -320,7 +320,7 @@ func (a *Admin) EstimateGarbage(ctx context.Context, r KeyRange, keep time.Durat
 		return g, err
 	}
 	for _, k := range s.keys {
-		versions, err := a.versions(ctx, "versions", k, false) // the stores keep a stale long value, too
+		versions, err := a.versions(ctx, "versions", k, false) // not exact: an overwritten long value takes up space, too
 		if err != nil {
 			return Garbage{}, err
 		}

@@ -99,8 +99,9 @@ func (a *Admin) Versions(ctx context.Context, k []byte) (_ []Version, err error)
 	return a.versions(ctx, op, k, true)
 }
 
-// versions reads the versions of a key. With exact it checks each long value with hasEmptyValue. Without exact, a
-// version whose value is empty may show an overwritten long value instead.
+// versions reads the versions of a key. A version whose value is empty can appear with a long value that its
+// transaction has overwritten. If exact is set, versions corrects that with one request for each long value; see
+// hasEmptyValue.
 func (a *Admin) versions(ctx context.Context, op string, k []byte, exact bool) ([]Version, error) {
 	var info ports.MvccInfo
 	spec := admin.InspectSpec{Verb: ports.VerbMvccGetByKey, Range: KeyRange{Start: k, End: key.Next(k)}}
@@ -243,17 +244,20 @@ type TxnStatus struct {
 	Outcome Outcome
 	// CommitTS is the commit timestamp of a committed transaction.
 	CommitTS ports.Timestamp
-	// TTL is the time until the lock on the primary key expires, unless a heartbeat extends it. It is 0 if the
-	// transaction has ended. With the outcome Unknown, 0 means that the stores show no such lock: the transaction has not
-	// locked its primary key yet, has ended without leaving a record there, or other transactions' shared locks on that
-	// key hide its state. That status can last for good; [Client.ResolveOutcome] decides such a transaction.
+	// TTL is the time until the lock on the primary key expires, unless a heartbeat extends it. It is 0 if the transaction
+	// has ended.
+	//
+	// With the outcome Unknown, a TTL of 0 means that the stores show no lock of the transaction on its primary key.
+	// Either the transaction has not locked that key yet, or it has ended without leaving a record there, or other
+	// transactions' shared locks on the key hide its state. This status may never change; [Client.ResolveOutcome] decides
+	// the outcome of such a transaction.
 	TTL time.Duration
 }
 
-// TxnStatus returns the current state of a transaction, without waiting for it to end as [Client.ResolveOutcome] does.
-// If the lock on the primary key has expired, the call ends the transaction, as any read of its keys would. It aborts
-// no transaction otherwise. It fails with [ErrTooOld] if GC may have removed the transaction's commit record. An error
-// says nothing about the transaction, so its outcome is [Unknown].
+// TxnStatus returns the current state of a transaction. Unlike [Client.ResolveOutcome], it does not wait for the
+// transaction to end. If the lock on the primary key has expired, the call ends the transaction, as any read of its
+// keys would. It aborts no transaction otherwise. It fails with [ErrTooOld] if GC may have removed the transaction's
+// commit record. An error says nothing about the transaction, so its outcome is [Unknown].
 func (a *Admin) TxnStatus(ctx context.Context, id TxnID) (_ TxnStatus, err error) {
 	const op = "transaction status"
 	c := a.client

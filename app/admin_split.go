@@ -231,7 +231,7 @@ func (a *Admin) scatter(ctx context.Context, op string, regions []Region, s spli
 // beginScatter asks PD to scatter regions. PD rejects new regions until their leaders have reported them, and regions
 // that are hot, lack replicas or have another operator. Each round retries all remaining regions, so that one rejected
 // region does not block the others. The call fails if PD accepts no region within timeout. It returns the IDs of the
-// accepted regions, and overwrites regions.
+// accepted regions, and modifies the elements of the slice regions.
 func (a *Admin) beginScatter(
 	ctx context.Context, op string, regions []Region, group string, timeout time.Duration,
 ) (accepted []ports.RegionID, _ error) {
@@ -257,7 +257,7 @@ func (a *Admin) beginScatter(
 			return accepted, nil
 		}
 		if backoff == minScatterBackoff && a.isSingleStore(ctx, op) {
-			return accepted, nil // PD's default of three replicas is never reached, and no region could move
+			return accepted, nil // one store never has PD's default of three replicas, and no region could move
 		}
 		now := a.client.driver.Now()
 		if len(regions) < len(ids) {

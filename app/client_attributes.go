@@ -71,9 +71,9 @@ func (unlimitedOption) applyRange(s *rangeSettings)   { s.attributes.Unlimited =
 
 func (o withResourceGroup) applyClient(s *clientSettings) { s.attributes.ResourceGroup = string(o) }
 
-// TaskID names the task that requests belong to, such as one SQL statement. A store's read pool accounts the
-// coprocessor requests with the same ID and timestamp together, and lowers their priority as their total time grows.
-// TiKV distinguishes tasks by the low 16 bits. The default is 0: all requests at one timestamp are one task.
+// TaskID names the task that requests belong to, such as one SQL statement. A store's read pool adds up the time of the
+// coprocessor requests with the same ID and timestamp, and lowers their priority as that total grows. TiKV
+// distinguishes tasks by the low 16 bits. The default is 0: all requests at one timestamp are one task.
 func TaskID(id uint64) RequestOption {
 	return idsOption(func(ids *ports.RequestIDs) { ids.Task = id })
 }
@@ -93,9 +93,9 @@ const (
 // maxTraceID is the maximum length of a trace ID, which every request repeats.
 const maxTraceID = 256
 
-// TraceID sends a trace ID with requests, under which a store logs the events that flags select, such as
-// [TraceRequests]. Stores without trace events ignore both. An ID of more than 256 bytes causes [ErrMisuse]. The
-// default is no ID.
+// TraceID sends a trace ID with requests. A store logs the requests' trace events under that ID, and flags, such as
+// [TraceRequests], selects the events. A store that does not support trace events ignores the ID and the flags. An ID
+// of more than 256 bytes causes [ErrMisuse]. The default is no ID.
 func TraceID(id []byte, flags uint64) RequestOption {
 	if len(id) > maxTraceID {
 		return invalidOption("TraceID", "longer than 256 bytes")
@@ -112,7 +112,7 @@ func (o idsOption) applySnapshot(s *readSettings) { o.apply(&s.attributes) }
 func (o idsOption) applyRaw(s *rawSettings)       { o.apply(&s.options.Attributes) }
 func (o idsOption) applyRange(s *rangeSettings)   { o.apply(&s.attributes) }
 
-// apply replaces the IDs with a changed copy, because views share them.
+// apply replaces a.IDs with a changed copy, because other snapshots or raw views may share the old value.
 func (o idsOption) apply(a *ports.Attributes) {
 	var ids ports.RequestIDs
 	if a.IDs != nil {

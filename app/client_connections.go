@@ -146,16 +146,17 @@ func (c *Client) driverKnobs() sm.Knobs {
 //
 // Further requests wait in the client: those with [HighPriority] first, those with [LowPriority] last, and otherwise in
 // the order of their arrival. A request whose call is cancelled or reaches its deadline meanwhile is certainly not
-// sent, and [Error.Awaited] names the store. A replica read tries the next replica when it has waited for the timeout
-// of one attempt. Hooks and [Cost] see the wait as a pause with the reason "storeLimit".
+// sent, and [Error.Awaited] names the store. A replica read that has waited as long as one attempt may take tries the
+// next replica. Hooks and [Cost] see the wait as a pause with the reason "storeLimit".
 //
-// If a queue has not moved for a second, or a call times out in it, the client checks whether the region's leader has
-// moved; the call keeps its place meanwhile. A commit sends its other prewrites only after that of its primary key.
+// If a store's queue has not moved for a second, or a call times out in the queue, the client checks whether the
+// region's leader has moved. The call keeps its place in the queue during that check. A commit sends the prewrite of
+// its primary key before its other prewrites.
 //
-// These requests neither wait nor count, so that a full store cannot keep a transaction from finishing: the commits of
-// prewritten keys, rollbacks, heartbeats, lock resolution, and pessimistic lock requests, which wait for other
-// transactions in the store. Nor do requests that address a whole store instead of a region. Prewrites count. A
-// streamed coprocessor request counts only until its first reply.
+// Some requests neither wait nor count against the limit, so that a store at its limit cannot keep a transaction from
+// finishing. These are the commits of prewritten keys, rollbacks, heartbeats, lock resolution, and pessimistic lock
+// requests, which wait for other transactions in the store. Requests that address a whole store instead of a region are
+// exempt too. Prewrites are not exempt. A streamed coprocessor request counts only until its first reply.
 func WithStoreLimit(n int) ClientOption { return storeLimit(n) }
 
 type storeLimit int
@@ -174,7 +175,8 @@ const (
 //
 // The client begins with one connection. It opens another when each has about 4 MiB of requests and expected responses
 // in flight, or 4,096 small requests. A connection is closed after a minute without requests. Streams, plans for
-// TiFlash and requests of one's own (package app/query) share one further connection, which does not count.
+// TiFlash and requests that the application has encoded (package app/query) share one further connection, which does
+// not count against the maximum.
 func WithConnections(most int) ClientOption { return connectionsOption(most) }
 
 type connectionsOption int
@@ -191,12 +193,12 @@ type compressionOption struct{}
 
 func (compressionOption) applyClient(s *clientSettings) { s.connection.Compression = true }
 
-// WithKeepalive sets after how long without data a connection to a store gets an HTTP/2 ping, and how long the client
-// waits for the acknowledgement before it closes the connection. interval is at least 10 s and timeout at least 50 ms;
-// 0 selects the defaults, 10 s and 3 s. The pings find idle connections that are broken. A store that hangs while
-// requests are in flight is detected within about two seconds, whatever the values. On Linux, the connection also
-// closes when TCP has no acknowledgement for sent data within timeout, so a very short timeout makes one lost packet
-// end it. The option has no effect on connections to PD, or on a client from [New].
+// WithKeepalive configures the HTTP/2 pings on connections to stores. The client sends a ping after interval without
+// data, and closes the connection if the ping is not acknowledged within timeout. interval is at least 10 s and timeout
+// at least 50 ms; 0 selects the defaults, 10 s and 3 s. The pings find idle connections that are broken. A store that
+// hangs while requests are in flight is detected within about two seconds, whatever the values. On Linux, the
+// connection also closes when TCP has no acknowledgement for sent data within timeout, so with a very short timeout one
+// lost packet can close the connection. The option has no effect on connections to PD, or on a client from [New].
 func WithKeepalive(interval, timeout time.Duration) ClientOption {
 	return keepaliveOption{interval, timeout}
 }

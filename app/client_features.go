@@ -11,8 +11,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// patchFeatures are the features that a store loses if it restarts with an older patch of its minor version, which PD
-// admits. versionTTL is how long the client relies on PD's report of them.
+// patchFeatures are the features that were added in a patch release. A store can lose them, because PD lets a store
+// restart with an older patch release of the same minor version. The client therefore relies on PD's report of these
+// features only for versionTTL.
 const (
 	patchFeatures = ports.FeatureSharedLocks
 	versionTTL    = time.Second

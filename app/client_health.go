@@ -13,10 +13,10 @@ import (
 )
 
 // Ping checks that the cluster is reachable: PD returns a timestamp and the list of stores, and at least one store
-// passes a health check. It does not retry, so it returns within seconds; it waits up to 10 s only for a connection
-// that is still being set up. On failure it returns an [ErrUnavailable] that says which server did not respond, and
-// why; [Error.Last] lists the stores that were tried. It reads and writes no data. Other calls retry for longer, so
-// they can succeed although Ping has just failed.
+// passes a health check. It does not retry, so it returns within seconds, but it waits up to 10 s for a connection that
+// is still being set up. On failure it returns an [ErrUnavailable] that says which server did not respond, and why;
+// [Error.Last] lists the stores that were tried. It reads and writes no data. Other calls retry for longer, so they can
+// succeed although Ping has just failed.
 func (c *Client) Ping(ctx context.Context) (err error) {
 	const op = "ping"
 	defer c.observe(&ctx, &err, op, 0, nil).end(&err)
@@ -132,9 +132,9 @@ func (c *Client) Usage() Usage { return c.driver.Usage() }
 // calls are slow, and sends no request; [Admin.LockWaits] asks the stores for the lock waits of all clients. Safe for
 // concurrent use.
 //
-// A lock is listed from a store's report of it until the blocked request gets its next response. A store reports a lock
-// to a pessimistic lock request only after a wait of up to a second. Waiter is a read timestamp for reads. Holder is 0
-// for a lock call that queues behind another call of this client for the same keys.
+// A lock is listed from the time that a store reports it until the blocked request gets its next response. A store
+// reports a lock to a pessimistic lock request only after a wait of up to a second. For a blocked read, Waiter is the
+// read timestamp. Holder is 0 for a lock call that queues behind another call of this client for the same keys.
 func (c *Client) Waiting() []Wait {
 	var waits []Wait
 	for _, b := range c.driver.Blockers() {
@@ -149,7 +149,7 @@ func (c *Client) Waiting() []Wait {
 	return waits
 }
 
-// appendWaits appends a Wait for each key of each call that has not been admitted yet.
+// appendWaits appends a Wait for each key of each lock call that still waits in one of the client's lock queues.
 func (qs *lockQueues) appendWaits(waits []Wait) []Wait {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()

@@ -87,8 +87,8 @@ type limitsOption Limits
 func (o limitsOption) applyClient(s *clientSettings) { s.limits = Limits(o) }
 
 // WithEmptyValues lets [Txn.Put] and [Txn.Insert] write an empty value, which is [ErrMisuse] by default. TiKV stores
-// such a key, and this client finds it with or without the option. Get and BatchGet of client-go, and therefore TiDB,
-// report it as absent, while their scans return it.
+// such a key, and this client finds it with or without the option. But client-go, which TiDB uses, reports the key as
+// absent in Get and BatchGet, and returns it in scans.
 func WithEmptyValues() ClientOption { return emptyValues{} }
 
 type emptyValues struct{}
@@ -252,7 +252,7 @@ type clientSettings struct {
 	logger      *slog.Logger
 	observer    ports.Observer
 	hooks       []Hook
-	// witnesses are the hooks of checkers, which get the reads of serializable transactions.
+	// witnesses are the hooks through which checkers receive the reads of serializable transactions.
 	witnesses []serial.Witness
 	// readWitness is the hook of a checker that records the reads of all transactions, or nil.
 	readWitness record.Witness

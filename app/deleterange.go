@@ -192,7 +192,7 @@ type deleteBatchMode struct{ contended bool }
 
 func (o deleteBatchMode) applyTxn(t *Txn) {
 	t.commitOpts.pessimistic, t.commitOpts.lockWrites, t.flusher = o.contended, o.contended, nil
-	t.reads = nil // a batch deletes whatever it finds, and promises nothing about the range
+	t.reads = nil // not Serializable: a batch need not detect keys that are added to its range
 }
 
 // advance records a committed batch, and doubles the batch limit up to maxDeleteKeys.

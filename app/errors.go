@@ -23,7 +23,8 @@ const (
 	// ErrKeyExists means that a key to be inserted already exists.
 	ErrKeyExists
 	// ErrTxnAborted means that another operation rolled the transaction back, such as a reader that found its locks
-	// expired, or that an entry marked as [Unchanged] has hidden a newer version. Retry the transaction.
+	// expired, or that a write marked as [Unchanged] has hidden a newer version of its key from the transaction's reads.
+	// Retry the transaction.
 	ErrTxnAborted
 	// ErrTxnTooOld means that the transaction has run too long to commit, regardless of GC (for which see [ErrTooOld]).
 	// Retry it, and finish sooner.
@@ -64,9 +65,9 @@ const (
 	// ErrLockTimeout means that another transaction held the lock for longer than the timeout of [WaitUpTo].
 	ErrLockTimeout
 	// ErrDeadlock means that transactions wait for each other's locks. [Error.WaitChain] has the cycle. Retry the
-	// transaction; [Client.Update] does so. TiKV 8.5 detects no deadlock through a shared lock. There a transaction that
-	// holds locks also gets ErrDeadlock after waiting two or three seconds for a shared lock, with only that wait in
-	// WaitChain.
+	// transaction; [Client.Update] does so. TiKV 8.5 detects no deadlock through a shared lock. On that version, a
+	// transaction that holds locks therefore also gets ErrDeadlock after waiting two or three seconds for a shared lock.
+	// WaitChain then lists only that wait.
 	ErrDeadlock
 	// ErrAssertion means that [Txn.AssertExists] or [Txn.AssertAbsent] failed for [Error.Key], or that [CheckCommitTS]
 	// or [ValidUntil] rejected the commit timestamp.
@@ -151,7 +152,7 @@ type Error struct {
 	// "timestamp", …
 	Argument string
 	// Size and Limit are set for ErrTooLarge, in bytes. Limit is 0 if TiKV enforced the limit without reporting it. If
-	// Argument is "reads", they count reads instead, and Size is Limit + 1; see [MaxSerializableReads].
+	// Argument is "reads", Size and Limit count reads instead of bytes, and Size is Limit + 1; see [MaxSerializableReads].
 	Size, Limit int
 
 	// Key is the key on which a transaction failed (ErrConflict, ErrKeyExists),
@@ -174,9 +175,11 @@ type Error struct {
 	WaitChain []Wait
 	// CallOnly is set for ErrDeadlock if the cycle waits for a lock that the failed call, or its [Txn.Statement], has
 	// taken and now releases. Repeating that call or statement can then succeed. Otherwise the cycle waits for an earlier
-	// lock, and ends only with the transaction. For ErrConflict it is set if the failed lock call can succeed with a newer
-	// [LockAt], or after another [Txn.Advance]. That requires a call outside a Statement that has used LockAt or followed
-	// Advance, and a transaction that can still commit.
+	// lock, and ends only with the transaction.
+	//
+	// For ErrConflict, CallOnly is set if the failed lock call can succeed with a newer [LockAt], or after another
+	// [Txn.Advance]. That requires that the call used LockAt or came after Advance, that it ran outside a Statement, and
+	// that the transaction can still commit.
 	CallOnly bool
 	// Keys has the outcome for each key of a raw batch, in key order.
 	Keys []KeyOutcome
@@ -206,7 +209,7 @@ type Error struct {
 	keyspace string
 	// timedOut is set if the context's deadline or the default timeout has passed.
 	timedOut bool
-	// permanent is set if the same call can never succeed, although its code is transient.
+	// permanent is set if repeating the call can never succeed, although Code is normally retryable.
 	permanent bool
 	// retriedAfter is the code of the error that caused the call's last retry, or 0.
 	retriedAfter Code

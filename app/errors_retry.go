@@ -20,8 +20,8 @@ func withRuns(err error, runs int) error {
 }
 
 // withCause makes the final error of a retry loop also match last, the error that caused the last retry, so that
-// contention is not mistaken for an outage. last may be nil. An error whose outcome is unknown stays as it is: last
-// says that nothing was applied, and would invite a retry.
+// contention is not mistaken for an outage. last may be nil. If the outcome of err is not NotApplied, err is returned
+// unchanged: last says that nothing was applied, so matching it could make the caller repeat a write.
 func withCause(err, last error) error {
 	var e, cause *Error
 	if last == nil || !errors.As(err, &e) || OutcomeOf(err) != NotApplied || errors.Is(last, e) {
@@ -34,9 +34,10 @@ func withCause(err, last error) error {
 	return err
 }
 
-// withRetries applies withRuns and withCause to an error that the application's function has returned. The application
-// may share that error, so it is wrapped and not modified. An error of the application's own type is returned as it is,
-// because callers may assert its type. An error from a nested retry loop keeps that loop's count.
+// withRetries adds the number of runs and the error that caused the last retry to an error that the application's
+// function has returned; see withRuns and withCause. The application may use that error elsewhere, so it is wrapped and
+// not modified. An error from fmt.Errorf or errors.Join gets only the cause. An error of the application's own type is
+// returned as it is, because callers may assert its type. An error from a nested retry loop keeps that loop's count.
 func withRetries(err error, runs int, last error) error {
 	if OutcomeOf(err) != NotApplied {
 		return err

@@ -112,7 +112,7 @@ type hooksOption []Hook
 
 func (o hooksOption) applyClient(s *clientSettings) {
 	for _, h := range o {
-		switch w := h.(type) { // a witness does not observe calls, so calls need not be measured for it
+		switch w := h.(type) { // witnesses are kept apart from hooks, so that they do not cause calls to be measured
 		case serial.Witness:
 			s.witnesses = append(s.witnesses, w)
 		case record.Witness:
@@ -348,8 +348,8 @@ func (c *Client) notifyWork(ctx context.Context, b ports.Background) {
 
 // Hooks adds hooks for the calls of one transaction, snapshot, raw view or job, and for the background work that these
 // calls cause. They are called after the hooks of [WithHooks], and follow the same rules. They do not see the calls of
-// other transactions or views, even if these use the same context. If a value is no valid hook, the calls fail with
-// [ErrMisuse].
+// other transactions or views, even if these use the same context. If an element of list is not a valid hook, the calls
+// fail with [ErrMisuse].
 func Hooks(list ...Hook) RequestOption {
 	h, problem := hooksOf(list, nil)
 	if problem != "" {
@@ -372,7 +372,8 @@ func invalidOption(name, problem string) RequestOption {
 type callSettings struct {
 	// costs lists the targets of ReportCost.
 	costs []*Cost
-	// hooks has one element for each Hooks option. allHooks caches them, together with the client's hooks.
+	// hooks has one element for each Hooks option. allHooks caches the result of hooksOn: the client's hooks, followed by
+	// these.
 	hooks    []*hooks
 	allHooks atomic.Pointer[hooks]
 	// invalid is the name of an option with an invalid argument, which problem describes.
@@ -397,8 +398,8 @@ func (o callOption) applyCall(to **callSettings) {
 	*to = next
 }
 
-// callSettingsOf adds the options that change callSettings to to, for a call that begins before its transaction or view
-// exists.
+// callSettingsOf returns the callSettings that result from applying opts to a copy of to. It ignores options that do
+// not change callSettings. It is for a call that begins before its transaction or view exists.
 func callSettingsOf[O any](to *callSettings, opts []O) *callSettings {
 	for _, o := range opts {
 		if o, ok := any(o).(interface{ applyCall(**callSettings) }); ok {
@@ -450,8 +451,8 @@ func (h *hooks) add(o *hooks) {
 	h.admits = append(h.admits, o.admits...)
 }
 
-// scopedCall returns the client's call that ctx belongs to, if that call has its own hooks or an invalid option. It
-// returns nil otherwise, without a look at ctx if no call of the client ever had such options.
+// scopedCall returns the call of this client that ctx belongs to, if that call has the option [Hooks] or an invalid
+// option. Otherwise it returns nil. It skips the lookup in ctx if no call of the client has ever had such an option.
 func (c *Client) scopedCall(ctx context.Context) *observedCall {
 	if !c.scoped.Load() {
 		return nil
@@ -475,27 +476,29 @@ func (c *Client) hooksFor(ctx context.Context) *hooks {
 
 // AdmitHook can refuse, delay or tag requests. Pass it to [WithHooks] or [Hooks].
 //
-// A request is offered once, before it is first sent and before it waits for resource group tokens. If its region
-// splits or merges, its keys are offered again as new requests. These requests are never offered:
+// Admit is called once for each request, before the request is first sent and before it waits for resource group
+// tokens. If the region splits or merges, Admit is called again for the new requests that carry the keys. It is never
+// called for these requests:
 //   - those that commit, roll back or keep alive a transaction, scan or resolve locks, or finish a flashback;
 //   - those that repeat a write that may have been applied;
 //   - those that are sent after their call has returned, except the flushes of a [Pipelined] transaction;
 //   - those that are addressed to PD or to a whole store, such as the requests of [Admin.DestroyRange].
 //
-// The client does not read the requests that an application has encoded itself, so it offers all of those that go to a
-// region. Otherwise a refusal leaves no locks, and a refused commit is [Aborted].
+// A refusal leaves no locks, and a refused commit is [Aborted]. This does not hold for requests that the application
+// has encoded itself: the client does not decode them, so it calls Admit for all of them that go to a region.
 type AdmitHook interface {
-	// Admit decides on one request. firstKey is the request's first key, or the bound at which its scan begins. It belongs
-	// to the hook. r names the store that the client has chosen so far.
+	// Admit decides on one request. firstKey is the request's first key, or the bound at which its scan begins. The hook
+	// may keep or modify firstKey. r names the store that the client has chosen so far.
 	//
-	// A tag that is not empty replaces that of [ResourceTag] for this request and its retries. An error fails the call
-	// with [ErrRefused], which wraps it. A panic is logged and also refuses the request. Several hooks are asked in order:
-	// the first error ends the round, and the last tag wins.
+	// If the returned tag is not empty, it replaces the [ResourceTag] for this request and its retries. An error fails the
+	// call with [ErrRefused], which wraps it. A panic is logged and also refuses the request. Several hooks are called in
+	// order until one returns an error, and the last tag that is not empty wins.
 	//
 	// Unlike other hooks, Admit may block. It runs on its own goroutine, concurrently for the requests of one call, and
-	// the transaction's heartbeats continue. A commit offers its other prewrites only after that of its primary key was
-	// admitted. ctx has the values and the deadline of the call's context, and is done when the answer is no longer
-	// needed. The call does not wait for Admit beyond its own deadline, but [Client.Close] does.
+	// the transaction's heartbeats continue. In a commit, Admit is called for the other prewrites only after it has
+	// admitted the prewrite of the primary key. ctx has the values and the deadline of the call's context, and is done
+	// when the answer is no longer needed. The call does not wait for Admit beyond the call's deadline, but [Client.Close]
+	// waits until Admit returns.
 	Admit(ctx context.Context, r RequestStart, firstKey []byte) (tag []byte, err error)
 }
 
@@ -526,7 +529,8 @@ func refusalOf(answer *sm.Admission) error {
 	return withoutCodes(answer.Err)
 }
 
-// withoutCodes prepares the error of an application's callback for wrapping: see [foreignError]. err may be nil.
+// withoutCodes hides any [Code] or [*Error] in the error of an application's callback, so that the client can wrap that
+// error in its own; see [foreignError]. err may be nil.
 func withoutCodes(err error) error {
 	var code Code
 	var e *Error
@@ -536,8 +540,8 @@ func withoutCodes(err error) error {
 	return err
 }
 
-// foreignError wraps a callback's error that comes from another call of a client. It hides that call's code. Otherwise
-// a refused read could match [ErrNotFound], and a refused commit [ErrConflict].
+// foreignError wraps the error that a callback has got from a client call of its own, and hides that error's code.
+// Otherwise a refused read could match [ErrNotFound], and a refused commit [ErrConflict].
 type foreignError struct{ err error }
 
 // Error implements error.

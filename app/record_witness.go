@@ -16,7 +16,7 @@ func (c *Client) followTxn(startTS ports.Timestamp) *record.Reads {
 	return c.settings.readWitness.Follow(startTS)
 }
 
-// witnessKey records a read of one key, with its value or without.
+// witnessKey records a read of one key. Unless withValue is set, the read has shown only whether the key exists.
 func witnessKey(reads *record.Reads, key, value []byte, found, withValue bool) {
 	switch {
 	case reads == nil:
@@ -34,7 +34,7 @@ func (s *Snapshot) witnessGet(key, value []byte, err error) {
 	}
 }
 
-// witnessPairs records a read of keys that has found pairs.
+// witnessPairs records a batch read of keys whose result is pairs. A key that pairs lacks is recorded as absent.
 func (s *Snapshot) witnessPairs(keys [][]byte, pairs Pairs, err error) {
 	if s.witnessed == nil || err != nil {
 		return
@@ -45,7 +45,7 @@ func (s *Snapshot) witnessPairs(keys [][]byte, pairs Pairs, err error) {
 	}
 }
 
-// witnessVersions records a read of keys that has found versions.
+// witnessVersions is witnessPairs for a read whose result is versions.
 func (s *Snapshot) witnessVersions(keys [][]byte, versions []Version, err error) {
 	if s.witnessed == nil {
 		return
@@ -64,8 +64,9 @@ func (s *scan) witness(reads *record.Reads, own buffer.View) {
 	}
 }
 
-// witnessCommit ends the recording when a commit begins. It first adds the implied reads: the entries of the write
-// buffer that the commit only checks or omits, and strict assertions.
+// witnessCommit ends the recording of reads when a commit begins. It first records what the transaction assumes about
+// stored data, as if it had read that: the entries of the write buffer that the commit only checks or omits, and strict
+// assertions.
 func (t *Txn) witnessCommit() {
 	reads := t.witnessed
 	if reads == nil {

@@ -120,7 +120,7 @@ type scan struct {
 	unrecorded *ports.KeyRange
 	// pageBuf is the previous page's slice, which the next page reuses.
 	pageBuf []ports.KV
-	// txn is the additional state of a transaction's scan; each page and pair passes through it. It is nil otherwise.
+	// txn is nil unless the scan belongs to a transaction. It then fetches each page and selects each pair.
 	txn *txnScan
 	// witnessed lists the results for a [record.Witness]. It is nil unless a witness records the scan's transaction.
 	witnessed *record.Scan

@@ -366,8 +366,8 @@ func (c *Client) sortKeys(op string, keys [][]byte) ([][]byte, error) {
 	return key.Sorted(keys), nil
 }
 
-// Exists reports whether a key has a value. The store does not send the value, except with [CacheReads] and at
-// [ports.MaxTimestamp]. For small values [Snapshot.Get] is cheaper.
+// Exists reports whether a key has a value. The store does not send the value, unless the snapshot has [CacheReads] or
+// reads at [ports.MaxTimestamp]. For small values [Snapshot.Get] is cheaper.
 func (s *Snapshot) Exists(ctx context.Context, key []byte) (_ bool, err error) {
 	const op = "exists"
 	defer s.client.observe(&ctx, &err, op, 1, s.options.cost).end(&err)

@@ -415,8 +415,9 @@ func storeMax(newest *atomic.Uint64, ts ports.Timestamp) {
 // prepare_snap_ctx). The client never knows for certain which peer is the leader. It therefore sends a read at an
 // unresolved timestamp as a replica read, whose read index request does raise max_ts.
 //
-// Only the leader serves a checked read. Another replica would neither raise max_ts nor see the leader's memory locks
-// (tikv: src/storage/mod.rs: need_check_locks_in_replica_read), and in a stale read it can miss a newer version.
+// Only the leader serves a read with [ReadCommittedChecked]. Another replica would neither raise max_ts nor see the
+// leader's memory locks (tikv: src/storage/mod.rs: need_check_locks_in_replica_read), and in a stale read it can miss a
+// newer version.
 func (s *Snapshot) readOptions(withTS bool) read.Options {
 	o := s.options.readOptions(withTS)
 	r := o.Attributes.Replicas

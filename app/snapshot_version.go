@@ -87,8 +87,8 @@ type versionPage struct {
 	keys     [][]byte
 	// stopped is set when the caller has broken out of the loop or an error was yielded.
 	stopped bool
-	// witnessed lists the results for a [record.Witness], or is nil. It is filled here because the underlying scan reads
-	// ahead of the caller. yielded counts the versions that the caller has received.
+	// witnessed lists the results for a [record.Witness], or is nil. The underlying scan does not record them, because it
+	// reads ahead of what the caller has received. yielded counts the versions that the caller has received.
 	witnessed *record.Scan
 	yielded   int
 }

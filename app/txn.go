@@ -25,8 +25,9 @@ type Txn struct {
 	startTS  ports.Timestamp
 	began    ports.Instant
 	guard    useGuard
-	// locks is nil unless the transaction is pessimistic. hasLocks is set once locks is. Scans read hasLocks, because they
-	// run outside the guard between two pages, when Configure may be setting locks.
+	// locks is nil unless the transaction is pessimistic. hasLocks is set after locks has been assigned. A scan tests
+	// hasLocks instead of locks, because it runs outside the guard between two pages, when Configure may be assigning
+	// locks.
 	locks    *txnLocks
 	hasLocks atomic.Bool
 	// checks is nil until it is first needed.
@@ -92,8 +93,9 @@ func (t *Txn) Len() int { return t.measure((*buffer.Buffer).Len) }
 // Size returns the bytes of the keys that [Txn.Len] counts and of their values. [Limits] bounds this size.
 func (t *Txn) Size() int { return t.measure((*buffer.Buffer).Size) }
 
-// ReadOnly reports whether the transaction has no writes, locks or assertions, so that its commit would send nothing.
-// It is false while another goroutine is writing, and once the transaction has finished.
+// ReadOnly reports whether the transaction's commit would send nothing: it has no writes, locks or assertions, and no
+// reads that [Serializable] must validate. It is false while another goroutine is writing, and once the transaction has
+// finished.
 func (t *Txn) ReadOnly() bool {
 	if t.guard.enterRead() != guardOK {
 		return false

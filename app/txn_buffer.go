@@ -228,14 +228,15 @@ func (t *Txn) Savepoint() Savepoint {
 }
 
 // Rollback undoes all writes since the savepoint, and invalidates all later savepoints. The savepoint itself stays
-// valid, and can be rolled back to again. Locks stay, and so do assertions without the option [Assertions].
+// valid, and can be rolled back to again. Locks are kept. Assertions are undone only if the transaction has the option
+// [Assertions].
 func (s Savepoint) Rollback() error {
 	return s.apply("roll back to savepoint", (*buffer.Buffer).RollbackTo)
 }
 
 // Release keeps the writes since the savepoint, and invalidates the savepoint and all later ones, whose methods then
-// fail with [ErrMisuse]. Releasing is optional: released or not, a savepoint keeps overwritten values in memory only as
-// long as the application refers to it.
+// fail with [ErrMisuse]. Releasing is optional. The values that were overwritten since a savepoint stay in memory only
+// as long as the application refers to the savepoint, whether or not it was released.
 func (s Savepoint) Release() error { return s.apply("release savepoint", (*buffer.Buffer).Release) }
 
 // Writes returns a sequence of the keys that the transaction has written, deleted or marked since the savepoint, with

@@ -19,8 +19,8 @@ type engineSettings struct {
 	// onMemory is set by [OnMemory], or nil. memory is the last figure that it was given.
 	onMemory onMemory
 	memory   int
-	// validUntil is set by [ValidUntil], or nil. alsoValidUntil has the functions of [AlsoValidUntil]. boundErr is the
-	// error of the last request for a bound.
+	// validUntil is the function of [ValidUntil], or nil. alsoValidUntil lists the functions of [AlsoValidUntil]. boundErr
+	// is the error that one of them has returned in the last call of askBound, or nil.
 	validUntil     validUntil
 	alsoValidUntil []validUntil
 	boundErr       error
@@ -89,12 +89,13 @@ func (t *Txn) Advance(ctx context.Context) (_ ports.Timestamp, err error) {
 }
 
 // Snapshot returns a snapshot at the transaction's current read timestamp, with the transaction's options and then
-// opts. It serves coprocessor plans, reads with commit timestamps, and reads with options of their own. The snapshot
-// shows neither the transaction's writes nor the newer versions that it has locked. It keeps its timestamp when the
-// transaction's changes, and stays usable after the transaction has finished.
+// opts. Use it for coprocessor plans, for reads that return commit timestamps, and for reads that need other options.
+// The snapshot shows neither the transaction's writes nor the newer versions that it has locked. It keeps its timestamp
+// when the transaction's read timestamp changes, and stays usable after the transaction has finished.
 //
-// The call counts as a read without a lock: see [Txn.Lock]. If it runs concurrently with a write, the snapshot's reads
-// fail with [ErrMisuse]. In a [Serializable] transaction they always do, and the snapshot's timestamp is 0.
+// Calling Snapshot counts as a read without a lock: see [Txn.Lock]. If the call runs concurrently with a write, the
+// snapshot's reads fail with [ErrMisuse]. In a [Serializable] transaction the snapshot's reads always fail with
+// ErrMisuse, and its timestamp is 0.
 func (t *Txn) Snapshot(opts ...SnapshotOption) *Snapshot {
 	s := Snapshot{client: t.snapshot.client, options: t.snapshot.options, witnessed: t.witnessed}
 	if t.isSerializable() {
@@ -114,14 +115,15 @@ func (t *Txn) Snapshot(opts ...SnapshotOption) *Snapshot {
 }
 
 // LockAt sets the for_update_ts of a lock call in a [Pessimistic] transaction: the call fails with [ErrConflict] if
-// another transaction has written or locked one of the keys after ts. The transaction stays usable. It is for a
+// another transaction has written or locked one of the keys after ts. The transaction stays usable. The option is for a
 // statement that reads at a timestamp of its own, with [Client.SnapshotAt], and then locks the keys that it changes.
-// After a conflict it repeats both steps at a newer timestamp.
+// After a conflict the statement repeats both steps at a newer timestamp.
 //
-// For these keys ts replaces the transaction's read timestamp in the check that [Txn.Lock] or [Shared] describes. The
-// check also applies with [ReturnValues], and before the transaction's first read. Later reads of the keys return the
-// locked versions, so the call fetches their values if the transaction keeps reading at an older timestamp. A key that
-// the transaction has itself locked at a later timestamp than ts also causes ErrConflict, and stays locked.
+// For the keys of the call, ts replaces the transaction's read timestamp in the check that [Txn.Lock] or [Shared]
+// describes. The check also applies with [ReturnValues], and before the transaction's first read. Later reads of the
+// keys return the locked versions, so the call fetches their values if the transaction keeps reading at an older
+// timestamp. A key that the transaction has itself locked at a later timestamp than ts also causes ErrConflict, and
+// stays locked.
 //
 // ts must come from PD, and must not be before the start timestamp. The option fails with [ErrMisuse] without
 // Pessimistic, with [Serializable], and in a [Txn.Statement].
@@ -150,17 +152,17 @@ func (t *Txn) setReadTS(ts ports.Timestamp) {
 	}
 }
 
-// ValidUntil bounds a transaction's commit timestamp, for instance by the lease of the schema that its writes are based
-// on. Before the first prewrite the commit calls fn with the lowest timestamp at which it can still commit, and fn
-// returns the highest one that it accepts. If the commit timestamp turns out to be higher, the commit calls fn again
-// with that timestamp. Unlike [CheckCommitTS], the option keeps one-phase and async commit: a store that would exceed
-// the bound falls back to two-phase commit. A [Pipelined] transaction that has flushed asks only for its commit
-// timestamp.
+// ValidUntil sets an upper bound on a transaction's commit timestamp, such as the end of the schema lease that its
+// writes depend on. Before the first prewrite the commit calls fn with at, the lowest commit timestamp that is still
+// possible. fn returns the highest commit timestamp that it accepts. If the commit timestamp turns out to be higher,
+// the commit calls fn again with that timestamp. Unlike [CheckCommitTS], the option keeps one-phase and async commit: a
+// store that would exceed the bound falls back to two-phase commit. A [Pipelined] transaction that has flushed calls fn
+// only with its commit timestamp.
 //
 // If fn returns an error or a timestamp below at, the transaction is aborted with [ErrAssertion], which wraps that
-// error, and [Client.Update] does not retry it. A commit whose [Txn.AssertExists] or [Txn.AssertAbsent] has failed
-// calls fn once more, with the current timestamp, and reports a refusal in place of the assertion: an outdated schema
-// can make assertions fail.
+// error, and [Client.Update] does not retry it. If [Txn.AssertExists] or [Txn.AssertAbsent] has failed, the commit
+// calls fn once more, with the current timestamp. If fn rejects that timestamp, the commit reports the rejection
+// instead of the failed assertion, because an outdated schema can make assertions fail.
 //
 // fn gets the commit's context and runs on its goroutine. It must not use the transaction, and must return quickly,
 // because no heartbeats are sent meanwhile. If it panics, the transaction is aborted and the panic continues. A
@@ -173,11 +175,12 @@ type validUntil func(context.Context, ports.Timestamp) (ports.Timestamp, error)
 
 func (o validUntil) applyTxn(t *Txn) { t.ensureEngine().validUntil = o }
 
-// AlsoValidUntil is like [ValidUntil], but adds a bound to the transaction's others, and no later option replaces it.
-// The lowest bound counts. It is for a library that runs its caller's transactions, such as package lease.
+// AlsoValidUntil is like [ValidUntil], but its bound applies in addition to the transaction's other bounds, and no
+// later option replaces it. The lowest bound counts. The option is for a library that runs its caller's transactions,
+// such as package lease.
 //
-// The commit calls the function of ValidUntil first, and then these in the order of the options, until one refuses. A
-// nil fn causes [ErrMisuse].
+// The commit calls the function of ValidUntil first, and then those of AlsoValidUntil in the order of the options,
+// until one returns an error or a timestamp below at. A nil fn causes [ErrMisuse].
 func AlsoValidUntil(fn func(ctx context.Context, at ports.Timestamp) (ports.Timestamp, error)) TxnOption {
 	return alsoValidUntil(fn)
 }
@@ -214,9 +217,10 @@ func (e *engineSettings) askBound(ctx context.Context, at ports.Timestamp) ports
 	return lowest
 }
 
-// explainAssertion completes the [ErrAssertion] of a commit with [ValidUntil]. If a store has reported the failed
-// assertion, it first asks whether the transaction is still valid. It returns other errors unchanged, and so one whose
-// outcome is unknown: the transaction's own commit can make the assertion of a retried prewrite fail.
+// explainAssertion adds the error of a [ValidUntil] function to the [ErrAssertion] of an aborted commit. If a store has
+// reported a failed assertion, explainAssertion first calls the functions with the current timestamp; if they reject
+// it, the rejection replaces the error. Other errors are returned unchanged. That includes an ErrAssertion whose
+// outcome is unknown, because the transaction's own commit can make the assertion of a retried prewrite fail.
 func (t *Txn) explainAssertion(ctx context.Context, op string, deadline ports.Instant, err error) error {
 	if !t.engine.bounded() {
 		return err

@@ -526,7 +526,7 @@ func (p *flusher) failOnPanic() {
 	p.unlockAndWake()
 }
 
-// releaseResources releases the GC hold and the context callback of a transaction that can no longer commit, because
+// releaseResources releases the GC barrier and the context callback of a transaction that can no longer commit, because
 // the application may never finish it. If machineDone is set, the rollback is over, and the transaction is also
 // unregistered from the client.
 func (p *flusher) releaseResources(machineDone bool) {

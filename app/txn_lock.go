@@ -44,8 +44,9 @@ type Locked struct {
 //   - the transaction holds other locks, and the call is [Shared], is part of a [Txn.Statement], or finds that its
 //     queue has not moved for 100 ms.
 //
-// Writers with a lower latency to the store can overtake a call that locks the newest version at most twice. The call
-// then requests the changed keys one at a time, with fair locking. [Shared] locks have no such protection.
+// A call that locks the newest version can be overtaken by writers with a lower latency to the store, but at most
+// twice. After that the call requests the changed keys one at a time, with fair locking. [Shared] locks have no such
+// protection.
 //
 // Whenever a key is released, each queue and each call that waits at the store sends a request. Lock a key that
 // hundreds of transactions contend for in a separate call, before other keys.
@@ -179,8 +180,8 @@ func (onlyIfExists) applyLock(s *lockSettings) { s.Values, s.OnlyIfExists = true
 // The stores require the transaction's primary to have an exclusive lock. If the transaction has no exclusive lock yet,
 // the call locks the first key that the transaction has written; if the transaction has written nothing, the call fails
 // with [ErrMisuse]. With [LockAt], the call does not report a conflict on that written key: a later Lock of the key
-// reports it, or else the commit. The transaction uses two-phase commit. Before TiKV 8.5.6 the call fails with
-// [ErrUnsupported].
+// reports the conflict, or else the commit does. The transaction uses two-phase commit. Before TiKV 8.5.6 the call
+// fails with [ErrUnsupported].
 func Shared() LockOption { return shared{} }
 
 type shared struct{}

@@ -151,8 +151,8 @@ func (allowDiskFull) applyTxn(t *Txn) { t.snapshot.options.attributes.AllowedOnA
 // [TwoPhaseOnly], [CausalConsistency], [SplitLargeWrites] and [ReportCommit] are always allowed. The priorities,
 // [ResourceGroup], [Unlimited], [ResourceTag], [TxnSource] and [AllowDiskFull] are allowed unless the transaction is
 // already pessimistic. [Pessimistic] is allowed until the first assertion, or the first call of [Txn.Lock] or [Txn.ID].
-// Lock then treats the transaction as if it had read without a lock, and open scans and marked entries follow the rules
-// of pessimistic transactions. A [Pipelined] transaction allows no option.
+// After Pessimistic is added, Lock treats the transaction as if it had read without a lock, and scans in progress and
+// writes with [Marks] follow the rules of pessimistic transactions. A [Pipelined] transaction allows no option.
 func (t *Txn) Configure(opts ...TxnOption) error {
 	const op = "configure"
 	if err := t.checkNotPipelined(op, "Configure"); err != nil {
@@ -179,7 +179,7 @@ func (t *Txn) whyNotLate(o TxnOption) string {
 	switch o.(type) {
 	case nil, twoPhaseOnly, causalConsistency, splitLargeWrites, reportCommit:
 	case priorityOption, resourceGroup, resourceTag, unlimitedOption, txnSource, allowDiskFull:
-		if t.locks != nil { // heartbeats and releases read the attributes in the background
+		if t.locks != nil { // heartbeats and lock releases read the attributes in the background
 			return "request options cannot change once the transaction is pessimistic"
 		}
 	case pessimisticMode:

@@ -98,12 +98,13 @@ func (t *Txn) versionsAt(
 	return versions, err
 }
 
-// raiseMaxTSWait limits how long a failed statement waits for its RaiseMaxTS. If its context is done, releaseWait
-// applies instead.
+// raiseMaxTSWait limits how long a failed statement waits for the read that raises the stores' max_ts. If the
+// statement's context is done, releaseWait applies instead.
 const raiseMaxTSWait = time.Second
 
-// raiseMaxTS performs [pessimistic.RaiseMaxTS], and reports whether it has succeeded. The read is not the
-// application's, so it is neither recorded nor served by a replica.
+// raiseMaxTS reads keys at ts from their leaders, so that the keys can only be committed above ts; see
+// [pessimistic.RaiseMaxTS]. It reports whether the read has succeeded. The read is not the application's, so it is
+// neither recorded nor served by a replica.
 func (t *Txn) raiseMaxTS(ctx context.Context, keys [][]byte, ts ports.Timestamp) bool {
 	c := t.snapshot.client
 	now := c.driver.Now()
@@ -313,8 +314,9 @@ func (t *Txn) lockError(ctx context.Context, op string, runErr error, f *sm.Fail
 	return e
 }
 
-// markCallOnly sets [Error].CallOnly in the deadlock or conflict error of a lock call that has ended. For a conflict it
-// is set only if the application chooses the call's timestamp: otherwise the same call would fail again.
+// markCallOnly sets [Error].CallOnly in the deadlock or conflict error of a lock call that has ended. For a conflict,
+// CallOnly is set only if the application chooses the call's for_update_ts, with LockAt or Advance: otherwise repeating
+// the call would fail again.
 func (t *Txn) markCallOnly(err error, s *lockSettings) {
 	var e *Error
 	if !errors.As(err, &e) {

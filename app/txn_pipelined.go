@@ -189,8 +189,9 @@ func (p *flusher) readFlushed(ctx context.Context, op string, keys [][]byte) (ow
 	return own, rest, nil
 }
 
-// fetchFlushed returns the flushed writes of sorted keys. Their values are not nil, also for deletions. It fails if a
-// key may be missing only because the transaction was rolled back.
+// fetchFlushed returns the flushed writes of sorted keys. Their values are not nil, even for deletions. If a key has no
+// flushed write, fetchFlushed checks that the transaction is still alive, and fails otherwise: a rollback could have
+// removed the write.
 func (p *flusher) fetchFlushed(ctx context.Context, op string, keys [][]byte) ([]Version, error) {
 	pairs, err := p.bufferBatchGet(ctx, op, keys)
 	if err != nil {
@@ -213,9 +214,10 @@ func (p *flusher) fetchFlushed(ctx context.Context, op string, keys [][]byte) ([
 	return writes, err
 }
 
-// findEmptyValues distinguishes empty values from deletions: it clears Deleted in each write whose lock is a put. It
-// reports whether it has found the lock of every write with Deleted. Each scan begins at the next such key and ends
-// after one page, so the locks between distant keys are not read.
+// findEmptyValues distinguishes empty values from deletions, which BufferBatchGet returns alike. It scans the locks of
+// the writes that have Deleted set, and clears Deleted where the lock is a put. It reports whether it has found all
+// these locks. Each scan begins at the next key whose lock is still needed and ends after one page, so the locks
+// between distant keys are not read.
 func (p *flusher) findEmptyValues(ctx context.Context, op string, writes []Version) (complete bool, err error) {
 	var open []*Version
 	for i := range writes {

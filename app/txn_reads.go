@@ -19,9 +19,10 @@ import (
 //     prevents lost updates.
 //   - A [serial.ReadSet] gets the result afterwards. It prevents write skew.
 //
-// Each function looks at the transaction's kind when it runs, because [Txn.Configure] can change it at any time.
+// Each function checks anew whether the transaction is pessimistic, because [Txn.Configure] can make it so at any time.
 
-// becomePessimistic gives the transaction a session. The caller has exclusive access.
+// becomePessimistic creates the transaction's lock state, with its [pessimistic.Session]. The caller has exclusive
+// access.
 func (t *Txn) becomePessimistic() {
 	s := &t.commitOpts
 	t.locks = new(txnLocks)
@@ -167,7 +168,8 @@ func (t *Txn) lockedVersions() buffer.View {
 	return withSession(t.locks, (*pessimistic.Session).Versions)
 }
 
-// keepsResults reports whether a validation or a witness needs the results of reads.
+// keepsResults reports whether the results of reads must be recorded: for the validation of a serializable commit, or
+// for a witness.
 func (t *Txn) keepsResults() bool { return t.isSerializable() || t.witnessed != nil }
 
 // sawKey records the result of a read at ts, or of a locked version if ts is 0.
@@ -193,8 +195,8 @@ func (t *Txn) sawKeys(sorted [][]byte, ts ports.Timestamp, pairs Pairs, withValu
 	}
 }
 
-// sawLockCall records what the result of a lock call says about its sorted keys. The check of an inserted key shows
-// whether the key exists, also if the call fails.
+// sawLockCall records what the result of a lock call says about its sorted keys. Locking an inserted key checks that
+// the key is absent, so the call shows whether that key exists even if it fails with ErrKeyExists.
 func (t *Txn) sawLockCall(sorted [][]byte, s *lockSettings, pairs Pairs, err error) {
 	switch {
 	case !t.keepsResults():
@@ -213,7 +215,8 @@ func (t *Txn) sawLockCall(sorted [][]byte, s *lockSettings, pairs Pairs, err err
 	}
 }
 
-// sawLockedExistence records whether a key exists, if the transaction has locked it and knows that.
+// sawLockedExistence records whether a key exists, if the transaction has locked the key and has learned whether it
+// exists.
 func (t *Txn) sawLockedExistence(key []byte) {
 	state := withSession(t.locks, func(s *pessimistic.Session) buffer.State {
 		_, state := s.Version(key)

@@ -67,7 +67,8 @@ func (t *Txn) attachScan(s *scan) *txnScan {
 type txnScan struct {
 	txn *Txn
 	id  serial.ScanID
-	// entered is set if the caller stays in the guard for the whole scan. Other scans enter it for each page.
+	// entered is set if the caller has entered the transaction's guard for the whole scan. Otherwise the scan enters the
+	// guard for each page.
 	entered bool
 	// view holds the transaction's own writes, and lastKey is the last key visited.
 	view    buffer.View
@@ -147,8 +148,9 @@ func (x *txnScan) mergeLocked(s *scan, pair ports.KV, fromView bool) (_ ports.KV
 	return pair, borrowed, exists
 }
 
-// nextLocked returns a cursor at the first locked version after lastKey whose key the transaction has not written. The
-// cursor is invalid if there is none up to the key last, or up to the end of the range if last is nil.
+// nextLocked returns a cursor at the next locked version that the scan must return: the first after x.lastKey whose key
+// the transaction has not written. The search ends at the key last, inclusive, or at the end of the range if last is
+// nil. The cursor is invalid if the search finds nothing.
 func (x *txnScan) nextLocked(s *scan, locked *buffer.View, last []byte) buffer.Cursor {
 	rng, beyond := s.settings.keyRange, 1
 	var c buffer.Cursor

@@ -19,9 +19,9 @@ import (
 const MaxSerializableReads = serial.MaxReads
 
 // Serializable makes a transaction behave as if it had run alone, at one instant between its start and the end of its
-// commit. It prevents write skew and phantoms. Transactions are serializable as a whole only if every one that both
-// reads and writes uses the option: a transaction without it can still act on a stale read. [WithTxnDefaults] sets it
-// for a client; no transaction of that client can opt out.
+// commit. It prevents write skew and phantoms. A set of transactions is serializable only if every transaction in it
+// that both reads and writes uses the option: a transaction without it can still act on a stale read. [WithTxnDefaults]
+// sets the option for a client; no transaction of that client can opt out.
 //
 // The commit locks the written keys, gets its timestamp, and reads everything again at that timestamp: keys, absent
 // keys, and ranges as far as the application has consumed them. If a result differs, or another transaction is
@@ -31,14 +31,16 @@ const MaxSerializableReads = serial.MaxReads
 // entry that the commit omits because it is marked [Unchanged] or [Fresh] counts as a read that has returned the entry.
 //
 // The price is a two-phase commit and one more round of parallel reads, during which readers of the written keys wait.
-// Keys that the transaction also writes or locks exclusively are not read again. If it has read no other keys, it
-// commits like any transaction. A transaction without writes and locks is serialized at its start timestamp, and its
-// commit sends nothing. The exception is a [Pessimistic] transaction that has made a lock call or run a Statement.
-// After more than [MaxSerializableReads] reads, a commit that would send requests fails with [ErrTooLarge] instead.
+// Keys that the transaction also writes or locks exclusively are not read again. A transaction that has read no other
+// keys commits as it would without the option. A transaction without writes and locks is serialized at its start
+// timestamp, and its commit sends nothing. The exception is a [Pessimistic] transaction that has made a lock call or
+// run a Statement. After more than [MaxSerializableReads] reads, a commit that would send requests fails with
+// [ErrTooLarge] instead.
 //
-// A Pessimistic transaction can see a state that never existed, because a lock call reads newer data than earlier
-// reads. Update validates such reads before it returns its function's error, or the commit's [ErrKeyExists] or
-// [ErrAssertion]. After [Client.Begin], only a successful commit proves that the reads were consistent.
+// A Pessimistic transaction can see a state that never existed, because a lock call reads at a newer timestamp than the
+// transaction's earlier reads. Update validates such reads before it returns its function's error, or the commit's
+// [ErrKeyExists] or [ErrAssertion]. After [Client.Begin], only a successful commit proves that the reads were
+// consistent.
 //
 // Writers do not wait for a transaction that has only read their keys, so quick writers can starve a slow transaction.
 // Such a transaction should be Pessimistic, and read the keys that often change with [Txn.BatchGetForUpdate].
@@ -67,8 +69,8 @@ type readLog struct {
 	txn *Txn
 	mu  sync.Mutex
 	set serial.ReadSet
-	// sealed is set once the commit has begun. A scan on another goroutine can still return a pair then, which cannot
-	// affect the writes.
+	// sealed is set once the commit has begun. A scan on another goroutine can still return a pair after that. The pair is
+	// not recorded, because it can no longer affect the transaction's writes.
 	sealed bool
 }
 
@@ -110,8 +112,8 @@ func (r *readLog) seal() *serial.ReadSet {
 	return &r.set
 }
 
-// succeeded notifies the witnesses after a successful commit or validation that has no commit_ts. Such a transaction is
-// serialized at the timestamp of its validation, or else at start_ts.
+// succeeded tells the witnesses at which timestamp a transaction without a commit_ts is serialized, after its commit or
+// validation has succeeded. That is the timestamp of the validation, or start_ts if there was none.
 func (r *readLog) succeeded(o *txn.Outcome) {
 	if r != nil && o.CommitTS == 0 {
 		r.seal()
@@ -128,18 +130,20 @@ func (r *readLog) notify(at ports.Timestamp) {
 	}
 }
 
-// readsSeveralTimestamps reports whether a serializable transaction needs a validation even without writes and locks.
+// readsSeveralTimestamps reports whether a serializable transaction may have read at a timestamp other than start_ts.
+// Its reads must then be validated even if it has no writes and no locks.
 func (t *Txn) readsSeveralTimestamps() bool {
 	return t.reads.len() > 0 && withSession(t.locks, (*pessimistic.Session).LeftStart)
 }
 
 // validateError validates the transaction's reads after Update's function has returned fnErr. It returns fnErr if the
 // reads are consistent. Otherwise the function may have acted on a state that never existed, and the result is the
-// validation's error. The transaction still holds its locks, so transactions that wait for them cannot fail the
-// validation.
+// validation's error. The exception is a validation that could not finish: fnErr is then returned if it says nothing
+// about the data (see isCallFailure). The transaction still holds its locks, so transactions that wait for them cannot
+// fail the validation.
 func (t *Txn) validateError(ctx context.Context, op string, deadline ports.Instant, fnErr error) error {
 	if OutcomeOf(fnErr) == Unknown {
-		return fnErr // another attempt could repeat a write that the function has made outside the transaction
+		return fnErr // a retry could repeat a write that the function has made outside the transaction
 	}
 	err := t.validateReads(ctx, op, deadline, t.reads.seal(), 0)
 	if err == nil || !t.retry.matches(err) && isCallFailure(ctx, fnErr) {

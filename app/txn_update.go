@@ -18,9 +18,11 @@ import (
 // If fn returns an error, Update rolls the transaction back and returns the error unchanged. Update retries instead
 // after a conflict or deadlock of a lock call, and after [ErrTooOld] if garbage collection has passed the transaction's
 // start timestamp. If fn panics, the transaction is rolled back and the panic continues. Update never retries after an
-// [Unknown] outcome. If time runs out after a retry and the transaction is aborted, the error of the interrupted call
-// also matches the error that caused the last retry, such as [ErrConflict]. If fn has returned the interrupted call's
-// error, as it is or with %w, the result wraps fn's error.
+// [Unknown] outcome.
+//
+// If a retry times out and its transaction is aborted, the error of the interrupted call also matches the error that
+// caused the last retry, such as [ErrConflict]. If the interrupted call was made by fn, and fn has returned that call's
+// error, directly or wrapped with %w, Update returns an error that wraps fn's.
 //
 // A transaction that is both [Serializable] and [Pessimistic] may have read at several timestamps. Update then
 // validates its reads before it returns fn's error, or the commit's [ErrKeyExists] or [ErrAssertion], and retries if a
@@ -133,7 +135,7 @@ func (t *Txn) callManaged(
 	return err
 }
 
-// call calls Update's function. However the function ends, the caller has its turn on a simulated host afterwards.
+// call calls Update's function. Afterwards, even after a panic, it waits until a simulated host lets the caller run.
 func (t *Txn) call(ctx context.Context, fn func(context.Context, *Txn) error) error {
 	defer t.snapshot.client.driver.AwaitTurn()
 	return fn(ctx, t)

@@ -13,8 +13,8 @@ import (
 // WatchBatch is one step of a [Client.Watch] or a [Client.Follow].
 type WatchBatch struct {
 	// Changes are ordered by commit timestamp, transaction and key. The changes of one commit timestamp are never split
-	// between batches, so a batch holds whole transactions, as far as they lie in the watched range. The caller owns their
-	// memory.
+	// between batches, so a batch holds all of a transaction's changes in the watched range. The caller owns the memory of
+	// the changes.
 	Changes []Change
 	// Through is the timestamp up to which all changes have been yielded. Pass it to Watch to resume. Follow leaves it 0
 	// until the last batch of a snapshot.
@@ -60,14 +60,14 @@ func SingleKey(key []byte) KeyRange {
 	return KeyRange{Start: bytes.Clone(key), End: append(bytes.Clone(key), 0)}
 }
 
-// Watch yields every change of the transactional keys in r that is committed after the timestamp, once and in commit
-// order. A scan at that timestamp, with all batches applied, equals a scan at the last batch's Through. A batch without
-// changes reports progress, about once a second. Each loop over the result is a new watch.
+// Watch yields every change of the transactional keys in r that is committed after the timestamp after, once and in
+// commit order. Applying all batches so far to a scan at after gives the same pairs as a scan at the last batch's
+// Through. A batch without changes reports progress, about once a second. Each loop over the result is a new watch.
 //
-// A change is yielded when the stores have resolved its commit timestamp for the whole range. They do so every second,
-// but not past the start of a transaction that is writing in the range. Outages delay a watch, and the default timeout
-// does not apply. A stalled watch reports what it waits for, in the log and in [WatchProgress]. It ends when the loop
-// is left, or with one of these errors:
+// A change is yielded when the resolved timestamp of the whole range has reached its commit timestamp. The stores
+// advance the resolved timestamp every second, but not past the start timestamp of a transaction that is writing in the
+// range. Outages delay a watch, and the default timeout does not apply. A stalled watch reports what it waits for, in
+// the log and in [WatchProgress]. A watch ends when the loop is left, or with one of these errors:
 //
 //   - [ErrCancelled], [ErrUnavailable] or [ErrClosed], if ctx ends or the client is closed.
 //   - [ErrTooOld], if GC has passed the position from which a region must be read. A watch does not hold back GC. After
@@ -99,10 +99,10 @@ func (c *Client) Watch(
 	})
 }
 
-// WaitForChange returns the commit timestamp of some change in r that is committed after the timestamp, as soon as a
-// store reports one. It does not wait for the resolved timestamp, so there may be earlier changes, and it does not say
-// which key has changed: read the range at the result or later. The default timeout does not apply. The limits and
-// errors are those of [Client.Watch].
+// WaitForChange waits until a store reports a change in r with a commit timestamp above after, and returns that commit
+// timestamp. It does not wait for the resolved timestamp, so the change need not be the earliest. It does not say which
+// key has changed: read the range at the returned timestamp or later. The default timeout does not apply. The limits
+// and errors are those of [Client.Watch].
 //
 // If ctx ends first, WaitForChange returns the error together with the timestamp up to which r is known to be
 // unchanged. That timestamp is never below after. Pass it to the next call, so that a long poll stays ahead of GC. Each
@@ -142,8 +142,8 @@ func (c *Client) watchSpec(r KeyRange, after ports.Timestamp, opts []WatchOption
 	return spec
 }
 
-// oversizeError returns the error for a commit timestamp whose changes have reached size, and exceed the buffer. The
-// error's text continues with the size.
+// oversizeError returns the error for a commit timestamp whose changes exceed the watch's buffer of limit bytes. size
+// is a lower bound of their size. Text ends in mid-sentence, because [Error.Error] appends the size.
 func oversizeError(op string, commitTS ports.Timestamp, size, limit int) *Error {
 	e := tooLarge(op, "commit", size, limit)
 	e.CommitTS = commitTS

@@ -18,9 +18,9 @@ import (
 // decrease; pass the last one as after to resume.
 //
 // A snapshot's pairs are yielded as puts, in key order, in batches that fit into the [WatchBuffer]. Their CommitTS is
-// the snapshot's timestamp, and they have no StartTS or Previous. The first batch of a snapshot has Reset, and only the
-// last has a Through. A new snapshot can begin before the previous one is complete. A snapshot does not hold back GC,
-// so the loop must process it within the GC life time.
+// the snapshot's timestamp, and they have no StartTS or Previous. The first batch of a snapshot has Reset set, and only
+// the last has a Through other than 0. A new snapshot can begin before the previous one is complete. A snapshot does
+// not hold back GC, so the loop must process it within the GC life time.
 //
 // Outages only delay Follow, even during a snapshot. If it must start over repeatedly, it logs that and waits for up to
 // 30 s before each snapshot. It ends with the other errors of Watch, and has the same limits.
@@ -53,7 +53,8 @@ const (
 	maxSnapshotPage   = 1024
 )
 
-// follower is one loop over [Client.Follow]. Its methods return nil, or false, when the caller has left the loop.
+// follower is one loop over [Client.Follow]. When the caller breaks out of the loop, its methods return a nil error;
+// yieldSnapshot also returns false.
 type follower struct {
 	client *Client
 	ctx    context.Context
@@ -61,7 +62,7 @@ type follower struct {
 	yield  func(WatchBatch, error) bool
 }
 
-// run runs one watch after another, until one has a final error.
+// run runs watches until one ends with an error that a new snapshot cannot cure, or the caller leaves the loop.
 func (f *follower) run() error {
 	if f.spec.After == 0 {
 		f.spec.Mode = watch.AfterSnapshot
@@ -86,8 +87,8 @@ func nextFollowBackoff(last, limit time.Duration) time.Duration {
 	return min(max(2*last, minFollowBackoff), limit)
 }
 
-// watch yields the batches of one watch, after its snapshot if it has one. It returns how long the watch has lasted
-// without the snapshot.
+// watch yields the batches of one watch, after its snapshot if it has one. It returns how long the watch has lasted,
+// not counting the time for the snapshot.
 func (f *follower) watch() (time.Duration, error) {
 	w, err := f.client.startWatch(f.ctx, opFollow, f.spec)
 	if err != nil {
@@ -131,8 +132,9 @@ func (f *follower) yieldSnapshot(w *watcher) (bool, error) {
 			size += watch.SizeOf(&page[i])
 		}
 	}
-	// The scan checks the published safe point, and so misses a GC worker that publishes none. The watch asks PD for the
-	// GC safe point before its second batch.
+	// Before the snapshot is reported as complete, make sure that GC has not passed it. The scan checks only the safe
+	// point that the GC worker publishes, and a worker may publish none. So wait for the watch's second batch, before
+	// which the watch asks PD for the GC safe point.
 	w.demand()
 	if _, err := w.next(); err != nil {
 		return false, err

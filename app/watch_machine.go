@@ -28,7 +28,7 @@ type watcher struct {
 	// batch is the next result, if its Through is not 0. err is the reason why the machine has ended.
 	batch watch.Batch
 	err   *Error
-	// through is the position of the machine.
+	// through is the machine's latest [watch.Watch.Through].
 	through ports.Timestamp
 	// wait is the caller's wait for a batch or an error, or nil.
 	wait *drive.Nap
@@ -86,7 +86,7 @@ func (w *watcher) yieldBatches(yield func(WatchBatch, error) bool) error {
 	}
 }
 
-// position returns the timestamp that the machine has reached.
+// position returns the machine's latest [watch.Watch.Through].
 func (w *watcher) position() ports.Timestamp {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -157,7 +157,7 @@ type watchMachine struct {
 	watch.Watch
 	watcher *watcher
 	limit   int
-	// quietUntil is the time before which each kind of notice is not logged again.
+	// quietUntil holds, for each kind of notice, the earliest time at which that kind may be logged again.
 	quietUntil [watch.NoticeKinds]ports.Instant
 }
 

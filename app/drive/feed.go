@@ -5,7 +5,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// feedStream lets an operation keep a change feed among its streams. Observers do not see its receives.
+// feedStream adapts a change feed to [ports.Stream], so that an operation can keep it in its list of streams. The
+// messages of a feed are not reported to observers.
 type feedStream struct{ ports.Feed }
 
 // More implements [ports.Stream].

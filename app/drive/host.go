@@ -47,10 +47,11 @@ type Host struct {
 	// Enter, if not nil, is called at the start of every use of the driver, before shared state is accessed. A simulated
 	// host whose callers are ordinary goroutines blocks them in Enter, and releases them one at a time.
 	Enter func()
-	// AwaitTurn, if not nil, is called where control passes from application code, which may have blocked, to the
-	// client: at the start of a call, and after a callback or the body of a loop. It blocks like Enter, but always
-	// returns, and may be called during a step. It returns the number of the caller's turn. last is the caller's previous
-	// result, or 0.
+	// AwaitTurn, if not nil, lets a simulated host run one caller at a time although application code may block. It is
+	// called wherever control passes from application code to the client: at the start of a call, and after a callback or
+	// the body of a loop. Like Enter, it blocks until it is the caller's turn to run. Unlike Enter, it always returns, and
+	// may be called during a machine's step. The result is the number of the turn, and last is the result of the caller's
+	// previous call, or 0.
 	AwaitTurn func(last uint64) uint64
 	// Stopwatch returns the time by which hooks and costs measure a call; nil means [ports.Timers].Now. It is called
 	// outside Enter, on any goroutine.
@@ -79,7 +80,8 @@ func (d *Driver) Stopwatch() ports.Instant {
 	return d.Now()
 }
 
-// AwaitTurn lets a simulated host block a caller that comes from application code: see Host.AwaitTurn.
+// AwaitTurn blocks until a simulated host lets the caller run. Call it after application code has run; see
+// Host.AwaitTurn.
 func (d *Driver) AwaitTurn() {
 	if await := d.cfg.Host.AwaitTurn; await != nil {
 		await(0)

@@ -263,7 +263,7 @@ func (o *operation) reportRegionLoad(act *activity, ev *ports.Event) {
 
 // reportBackoff reports a finished backoff.
 func (o *operation) reportBackoff(act *activity, now ports.Instant) {
-	elapsed := max(now.Sub(act.startedAt), 0) // a resumed wait for the store limit may end with an older event
+	elapsed := max(now.Sub(act.startedAt), 0) // a resumed wait for a store slot may end with an event posted earlier
 	if o.meter != nil {
 		o.meter.Add(Pause(act.reason, elapsed))
 	}

@@ -88,7 +88,8 @@ func (p *Pool[T]) HostFor(ctx context.Context, init func(*T)) (Kept, error) {
 	return k, nil
 }
 
-// Start is like HostFor, but must not be called during a machine's step: a simulated host may block the caller.
+// Start is like HostFor, but a simulated host may first block the caller. Start must therefore not be called during a
+// machine's step.
 func (p *Pool[T]) Start(ctx context.Context, init func(*T)) (Kept, error) {
 	p.driver.admit()
 	return p.HostFor(ctx, init)
@@ -155,8 +156,8 @@ func (k Kept) Learn(value any) {
 }
 
 // Running reports whether the state machine still runs. A machine stops without a final step if it panics, or if Close
-// abandons it. A simulated host may block the caller here, so call Running before any other method after application
-// code has run.
+// abandons it. After application code has run, call Running before any other method of k, because this is where a
+// simulated host blocks the caller until its turn.
 func (k Kept) Running() bool {
 	k.op.driver.admit()
 	k.op.mu.Lock()

@@ -133,7 +133,8 @@ func (s *storeSlots) stateOf(c *slotClaim) claimState {
 	return c.state
 }
 
-// expiryCause returns the cause with which a claim for a store fails; see [limit.SlotClaim].
+// expiryCause returns the cause of failure for a claim that has reached its deadline: CauseRejected if the store is
+// busy but still replies, and CauseTimeout otherwise; see [limit.SlotClaim].
 func (s *storeSlots) expiryCause(store ports.StoreID, now ports.Instant) ports.Cause {
 	s.mu.Lock()
 	defer s.mu.Unlock()

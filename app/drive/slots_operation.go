@@ -32,8 +32,9 @@ func (o *operation) enterClaim(c *slotClaim, now ports.Instant) {
 	}
 }
 
-// handleTell is like handle, for a Tell that may concern a claim. The claim's state decides which result the state
-// machine gets, because the claim may have been suspended since the event was posted.
+// handleTell passes a Tell event to the state machine, as handle does. If the event is the result of a slot claim, the
+// claim's current state decides what the machine gets, because the claim may have been suspended since the event was
+// posted.
 func (o *operation) handleTell(ev *ports.Event) {
 	i := slices.IndexFunc(o.claims, func(c *slotClaim) bool { return c.tok == ev.Tok })
 	if i < 0 {

@@ -18,8 +18,8 @@ import (
 // dropped in all rows. A quote after such a space opens a quoted field only in the key and value columns.
 //
 // All rows must have the same number of fields, at most 65,536. Empty rows and other columns are ignored. The header
-// must be within the first 100 lines and 64 KiB after the skipped lines. A line above it is an error if it could be
-// data. Any other ambiguous line causes a warning that matches [ErrAmbiguous].
+// must be within the first 100 lines and 64 KiB after the skipped lines. A line above the header is an error if that
+// line could be data. Any other ambiguous line causes a warning that matches [ErrAmbiguous].
 type CSVOptions struct {
 	// Columns names the key column and the value column, in this order: by a name in the header, in any letter case, or
 	// by a number, counted from 1.
@@ -93,7 +93,8 @@ func openCSV(
 	if opts.Verbatim && opts.Dialect == DialectMySQL {
 		s.rows.firstEnding = "\n"
 	}
-	// The first key may begin with a CR, which the search for the layout has taken for an empty line.
+	// The layout search has skipped any CR before the first row as an empty line, but that CR could also be the start of
+	// the first key. Count it as a line ending, so that a file whose rows end with LF causes a warning.
 	s.rows.endedCR = opts.NoHeader && bytes.IndexByte(head[:layout.offset], '\r') >= 0
 	_, _ = text.Discard(layout.offset) // within the head
 	if !opts.NoHeader {
@@ -159,7 +160,8 @@ func (s *csvSource) skipEmpty() error {
 	return dumpfile.BlankError(first)
 }
 
-// hasBlankKey reports whether an empty row could be loaded, with a key of white space.
+// hasBlankKey reports whether the current row, which counts as empty, could also be loaded as a pair whose key is white
+// space.
 func (s *csvSource) hasBlankKey() bool {
 	r := s.rows
 	hasWidth := r.count == s.width || s.width == 0 && r.count > max(s.key, s.value) && r.count <= maxFields
@@ -227,17 +229,18 @@ func (s *csvSource) checkField(i int, column string) error {
 	return nil
 }
 
-// isName reports whether a field equals a column's name. It ignores the marks that precede the first field of an
-// appended file.
+// isName reports whether a field equals a column's name. It ignores a leading byte-order mark or end-of-file mark; see
+// cutJoinMarks.
 func isName(field []byte, name string) bool {
 	if rest, isMarked := cutJoinMarks(field); isMarked {
 		field = bytes.Trim(rest, `"`)
 	}
-	const padding = 64 // spares the copy of a large value
+	const padding = 64 // a much longer field cannot match, so it is not copied
 	return len(field) <= 2*len(name)+padding && sameName(string(field), name)
 }
 
-// cutJoinMarks returns a field without the marks that precede the first row of an appended file.
+// cutJoinMarks returns a field without a leading end-of-file mark and byte-order mark. When files are concatenated,
+// these marks can precede the first row of each appended file.
 func cutJoinMarks(field []byte) (rest []byte, found bool) {
 	rest = bytes.TrimPrefix(bytes.TrimPrefix(field, []byte{endOfFileMark}), []byte(dumpfile.BOM))
 	return rest, len(rest) < len(field)

@@ -19,9 +19,9 @@ type csvDoubts struct {
 	// asksOfEmpty is copied from [pairRules].
 	asksOfEmpty bool
 
-	// quoteLine, escapeLine and crLine are the first lines whose pairs depend on whether quotes, backslashes and CRs are
-	// data. spaceLine is the first line in which a space is dropped, and openQuoteLine the first in which a quote after a
-	// space is not closed. Each is 0 until there is such a line.
+	// Each of these is the first line with a certain ambiguity, or 0 if there is none yet. In quoteLine, escapeLine and
+	// crLine, the pair depends on whether quotes, backslashes and CRs, respectively, are data. In spaceLine, a space after
+	// a separator is dropped. In openQuoteLine, a quote after such a space is not closed.
 	quoteLine, escapeLine, crLine, spaceLine, openQuoteLine int
 	// plainWidth is the number of fields in each line if quotes are data. needsQuotes is set once the file cannot be read
 	// that way, which shows that it is CSV.
@@ -91,7 +91,8 @@ func (d *csvDoubts) checkSyntax() {
 	}
 }
 
-// checkQuotes checks whether a dialect without quotes would read the current row differently, or could not read it.
+// checkQuotes rereads the current row as a dialect without quotes would. It sets quoteLine if that gives another pair,
+// and needsQuotes if it gives rows of different widths, which rules such a dialect out.
 func (d *csvDoubts) checkQuotes() {
 	r := d.source.rows
 	var widths []int
@@ -102,7 +103,7 @@ func (d *csvDoubts) checkQuotes() {
 			continue
 		}
 		if r.loaded == nil {
-			d.needsQuotes = true // a column's name has no quotes
+			d.needsQuotes = true // this is the header, and quotes would not be part of a column's name
 			return
 		}
 		matters = matters || slices.Contains(r.loaded, i)
@@ -205,8 +206,9 @@ func (d *csvDoubts) checkField(i int) {
 const quotesAreData = "the quotes around a field are loaded as data; --verbatim confirms that; otherwise export " +
 	"without quotes, or as CSV for --dialect csv"
 
-// looksEscaped reports whether a database could have written the backslashes of a field as escapes. It cannot have
-// written C:\dir, for example. TSV rarely follows the rules of CSV, so there every backslash counts.
+// looksEscaped reports whether a field has backslashes that could all be a database's escapes. That is false for
+// C:\dir, for example, because \d is no escape. TSV rarely follows the rules of CSV, so in TSV every backslash counts
+// as an escape.
 func looksEscaped(text []byte, separator byte) bool {
 	_, rest, found := bytes.Cut(text, []byte(`\`))
 	for more := found; more && len(rest) > 0 && separator != '\t'; {
@@ -233,8 +235,8 @@ func isEnclosed(r *csvRows) bool {
 	return bytes.HasPrefix(first, []byte(`"`)) && bytes.HasSuffix(last, []byte(`"`))
 }
 
-// checkCandidates removes the separators that do not occur in the current row. It stops once a row has had a
-// quote: with another separator, later rows could be the rest of a quoted field.
+// checkCandidates removes from d.candidates the separators that do not occur in the current row. It removes no more
+// after a row with a quote: with another separator, later rows could be the rest of a quoted field.
 func (d *csvDoubts) checkCandidates() {
 	r := d.source.rows
 	if d.rows == 1 || !d.hasQuote {
@@ -243,7 +245,8 @@ func (d *csvDoubts) checkCandidates() {
 	d.hasQuote = d.hasQuote || bytes.IndexByte(r.content, '"') >= 0
 }
 
-// checkSpaces looks for spaces that were dropped because the header has one.
+// checkSpaces records the ambiguities that arise when the space after each separator is dropped because the header has
+// such spaces: see spaceLine and openQuoteLine.
 func (d *csvDoubts) checkSpaces() {
 	r := d.source.rows
 	for i, f := range r.fields {

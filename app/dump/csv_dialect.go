@@ -9,7 +9,7 @@ import (
 type Dialect uint8
 
 const (
-	// DialectDefault is DialectCSV, with a warning for a TSV file that another dialect would read differently.
+	// DialectDefault is DialectCSV, with a warning for a file that another dialect would read differently.
 	DialectDefault Dialect = iota
 	// DialectCSV has fields that may be in double quotes, as in RFC 4180. A backslash is an ordinary character.
 	DialectCSV
@@ -18,8 +18,8 @@ const (
 	// for itself. The field \N is NULL, and the line \. ends the data.
 	DialectPostgreSQL
 	// DialectMySQL is the default format of MySQL's SELECT INTO OUTFILE, and that of "mysql --batch". It has no quotes,
-	// and the escapes \0, \b, \n, \r, \t and \Z. Any other character after a backslash stands for itself. The field \N
-	// is NULL. MySQL does not escape CR, so rows end with LF, or with CRLF if the first one does.
+	// and the escapes \0, \b, \n, \r, \t and \Z. Any other character after a backslash stands for itself. The field \N is
+	// NULL. MySQL does not escape CR, so rows end with LF, or with CRLF if the first row ends with CRLF.
 	DialectMySQL
 	// DialectNone has neither quotes nor escapes, so no field contains a separator or a line break.
 	DialectNone

@@ -20,7 +20,7 @@ type csvLayout struct {
 	key, value int
 }
 
-// detectedSeparators are the separators that need no option.
+// detectedSeparators are the separators that are tried if [CSVOptions].Separator is 0.
 const detectedSeparators = ",;\t"
 
 // maxHeaderLine is the last line in which a header is recognized.
@@ -34,7 +34,8 @@ type layoutSearch struct {
 	numbers [2]int
 	// separators has the candidates.
 	separators string
-	// warnings name the lines that the search has skipped, or has taken for the header by its position.
+	// warnings receives a warning for each line that the search skips, and for a line that it takes for the header only
+	// because of its position.
 	warnings *ambiguities
 }
 
@@ -98,7 +99,7 @@ func (s *layoutSearch) run(head string) (csvLayout, error) {
 	var above, empty []textLine
 	lines, isExcel := head, false
 	if s.opts.Dialect != DialectMySQL {
-		lines = strings.ReplaceAll(head, "\r", "\n") // has the same offsets
+		lines = strings.ReplaceAll(head, "\r", "\n") // offsets in lines are also valid in head
 	}
 	for n, offset, end := 1+s.opts.Skip, 0, 0; n-s.opts.Skip <= maxHeaderLine && end < len(head); n, offset = n+1, end {
 		line, _, _ := strings.Cut(lines[offset:], "\n")
@@ -139,7 +140,7 @@ func (s *layoutSearch) run(head string) (csvLayout, error) {
 	return csvLayout{}, s.notFound(above)
 }
 
-// isEmpty reports whether a line has no content with any of the separators.
+// isEmpty reports whether a line has no content, whichever of the candidate separators the file uses.
 func (s *layoutSearch) isEmpty(line string) bool {
 	switch {
 	case s.opts.Dialect.hasEscapes():
@@ -167,8 +168,8 @@ func (s *layoutSearch) isRow(line string) bool {
 	})
 }
 
-// checkEmpty applies to a file without a header. It warns if a line before the first row was skipped as empty, although
-// it could be read as a row with a key.
+// checkEmpty warns if a file has no header, and a line before its first row was skipped as empty although that line
+// could be read as a row with a key.
 func (s *layoutSearch) checkEmpty(l csvLayout, empty []textLine) {
 	syntax := l.csvSyntax
 	if syntax.dialect == DialectDefault {
@@ -226,7 +227,7 @@ func (s *layoutSearch) syntaxOf(text string, separator byte) csvSyntax {
 	return csvSyntax{dialect: s.opts.Dialect, separator: separator, spaced: spaced || s.opts.Spaced}
 }
 
-// inProse reports whether a separator is one that a space follows in prose.
+// inProse reports whether a separator is punctuation, which ordinary text follows with a space.
 func inProse(separator byte) bool { return separator == ',' || separator == ';' }
 
 // firstRow returns the fields of the first row of text, or nil if it is malformed. lazy allows stray quotes.

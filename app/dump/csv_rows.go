@@ -38,11 +38,12 @@ type csvRows struct {
 	endedCR, endedLF bool
 	// unterminated is set if the current row ends with the text, without a line ending.
 	unterminated bool
-	// firstEnding is the line ending of the rows in DialectMySQL, or empty before the end of the first.
+	// firstEnding is the line ending that all rows must have in DialectMySQL: that of the first row, unless it was preset.
+	// It is empty until it is known.
 	firstEnding string
 	// loaded holds the indexes of the key column and the value column, and is nil while the header is read. After a
-	// dropped space, a quote opens a field only in the header and in these columns: elsewhere it could swallow rows
-	// unnoticed.
+	// dropped space, a quote opens a field only in the header and in these columns: in an ignored column, an unclosed
+	// quote could make the following rows part of that field, and nobody would notice.
 	loaded []int
 
 	// content holds the kept fields of the current row, without quotes and escapes. count is the number of all its
@@ -50,7 +51,7 @@ type csvRows struct {
 	content []byte
 	fields  []csvField
 	count   int
-	// length is the length of the row in the text, without escaped characters.
+	// length is the number of bytes of the row in the text. An escape counts as one byte.
 	length int
 	// hasEscapedBreak is set if a backslash precedes a separator, a line ending or a quote, in a dialect that treats
 	// backslashes as data. hasQuoted is set if a quote has opened a field.
@@ -226,7 +227,7 @@ func (r *csvRows) endField(f *csvField) {
 
 // readEscape reads what follows a backslash in the field f.
 func (r *csvRows) readEscape(f *csvField) error {
-	text, err := r.text.Peek(maxEscape) // the reader repeats its error
+	text, err := r.text.Peek(maxEscape) // if text is not empty, a later read returns the error again
 	switch {
 	case len(text) > 0:
 	case errors.Is(err, io.EOF):

@@ -17,8 +17,8 @@ var (
 	ErrIncomplete = dumpfile.ErrIncomplete
 	// ErrChecksum means that the pairs of a dump do not match the count or the checksum in its last line.
 	ErrChecksum = dumpfile.ErrChecksum
-	// ErrAmbiguous means that the pairs of a line depend on which program wrote the file. It matches warnings and, with
-	// [LoadOptions.Strict], errors.
+	// ErrAmbiguous means that the pairs of a line depend on which program wrote the file. Warnings match it, and so do the
+	// errors that they become with [LoadOptions.Strict].
 	ErrAmbiguous = errors.New("the input is ambiguous")
 	// ErrKind means that raw and transactional keys would be mixed, or that one kind was mistaken for the other.
 	ErrKind = errors.New("the other kind of keys")
@@ -75,7 +75,7 @@ func (list *ambiguities) add(line int, format string, args ...any) {
 	*list = append(*list, &ambiguity{line: line, text: fmt.Sprintf(format, args...)})
 }
 
-// NotEmptyError names a key that prevents a load without Overwrite and Replace. It matches [ErrNotEmpty].
+// NotEmptyError names a key that makes a load fail if neither Overwrite nor Replace is set. It matches [ErrNotEmpty].
 type NotEmptyError struct {
 	// Key exists in the cluster. It never appears in the text.
 	Key []byte

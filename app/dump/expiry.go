@@ -12,10 +12,11 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// clusterClock is PD's clock. It converts between TTLs and times of expiry, so that the local clock may be wrong.
+// clusterClock estimates PD's time, from one PD timestamp and the local time that has elapsed since. TTLs are converted
+// to and from times of expiry with it, so a wrong local clock does no harm.
 type clusterClock struct{ cluster, local time.Time }
 
-// newClock returns the clock on which the current time is that of now.
+// newClock returns a clock that starts at now, a timestamp that PD has just issued.
 func newClock(now ports.Timestamp) clusterClock {
 	return clusterClock{cluster: now.Time(), local: time.Now()}
 }
@@ -27,7 +28,7 @@ func (c *clusterClock) now() int64 { return c.cluster.Add(time.Since(c.local)).U
 const ttlRequests = 16
 
 // readExpiry reads the TTLs of raw pairs, and sets each pair's time of expiry. A key that no longer exists gets the
-// value gone. retry repeats a request that has failed.
+// time [dumpfile.Gone]. retry repeats a request that has failed.
 func readExpiry(
 	ctx context.Context, raw *app.Raw, clock *clusterClock, pairs []dumpfile.Pair,
 	retry func(context.Context, func() error) error,

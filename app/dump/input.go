@@ -16,7 +16,7 @@ import (
 	"github.com/tikvx/tikvx/internal/textfile"
 )
 
-// input is the source of a load in any format. It rejects the pairs that its rules do not allow.
+// input reads the pairs of a load, in any of the formats. It fails on a pair that its pairRules do not allow.
 type input struct {
 	src dumpfile.Source
 	// header is nil unless the input is a dump that was not edited.
@@ -33,8 +33,8 @@ type input struct {
 	ambiguities ambiguities
 }
 
-// extreme describes the pair with the highest measure so far, such as the longest key: its line, and the size to name
-// in a warning.
+// extreme describes the pair with the highest measure so far. The measure is the length of the key, or the size of the
+// pair's Raft entry. size and line are what a warning reports about that pair.
 type extreme struct{ measure, size, line int }
 
 // offer replaces e if a pair has a higher measure.
@@ -53,7 +53,7 @@ type pairRules struct {
 	asksOfEmpty bool
 }
 
-// rulesFunc returns the rules for a kind of keys, in a dump or in other input.
+// rulesFunc returns the rules for an input. raw says whether it has raw keys, and isDump whether it is a dump.
 type rulesFunc func(raw, isDump bool) pairRules
 
 // maxHeadBytes limits the search for the first line. The longest first line of a dump fits, even in UTF-16.

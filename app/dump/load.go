@@ -21,7 +21,7 @@ const (
 // Load writes the pairs of r into the cluster. Without Replace it deletes nothing. r may hold a dump, JSON Lines as
 // "tikvx scan --json" prints them, CSV or TSV; in UTF-8 or UTF-16; and compressed with gzip or not. Empty input is an
 // error, since it may be the result of a dump that failed early. Every error is a [*LoadError], and the report is valid
-// with it.
+// even after an error.
 //
 // # Verification
 //
@@ -42,8 +42,9 @@ const (
 // # Existing keys and interrupted loads
 //
 // Without Overwrite and Replace, every key that exists in the range must have the value that the input gives it.
-// Otherwise Load fails with a [*NotEmptyError] before the first write. An interrupted load leaves only such keys, even
-// if its process was killed, so repeating the call finishes it. Load keeps no state of its own.
+// Otherwise Load fails with a [*NotEmptyError] before the first write. An interrupted load has written only keys with
+// the input's values, even if its process was killed, so repeating the call finishes the load. Load keeps no state of
+// its own.
 //
 // A transactional key that another client creates during the load is not overwritten either: the load ends with a
 // NotEmptyError. Raw writes are unconditional, and have no such protection. Only values are compared, so without
@@ -54,15 +55,16 @@ const (
 //
 // # Replacing a range
 //
-// With Replace, the range has exactly the input's pairs after a successful call, if its writers were stopped. Load
-// compares the range with the input, calls Confirm, writes the pairs that differ, and only then deletes the keys that
-// the input lacks. After a failure or a crash, each key therefore has its old value or the input's, and repeating the
-// call finishes it. Keys that a dump cannot hold (see [Omission]) are not deleted. A raw pair also differs if the times
-// of expiry are more than two seconds apart. On stores with enable-ttl, that comparison costs one request for each key.
+// With Replace, the range has exactly the input's pairs after a successful call, provided that no other client writes
+// to the range meanwhile. Load compares the range with the input, calls Confirm, writes the pairs that differ, and only
+// then deletes the keys that the input lacks. After a failure or a crash, each key therefore has its old value or the
+// input's, and repeating the call finishes it. Keys that a dump cannot hold (see [Omission]) are not deleted. A raw
+// pair also differs if the times of expiry are more than two seconds apart. On stores with enable-ttl, that comparison
+// costs one request for each key.
 //
-// A store does not publish its size limits. So the longest key and the largest pair are written first, in one
-// transaction, and a store that rejects either leaves the range unchanged. Raw keys have no transactions, so Load first
-// tests the key length by deleting a key of that length that does not exist.
+// A store does not publish its size limits. Load therefore first writes the pair with the longest key and the largest
+// pair, in one transaction. If a store rejects either, the range is unchanged. Raw keys have no transactions, so Load
+// first tests the key length by deleting a key of that length that does not exist.
 //
 // # Writes
 //
@@ -106,8 +108,8 @@ type loader struct {
 	sorter, deletions dumpfile.Sorter
 	// reopen returns the pairs from the start, in key order. It is nil for a dump that can be read only once.
 	reopen func() (dumpfile.Source, error)
-	// lastExisting is the greatest key of the input that already exists in the cluster. Writers must look for existing
-	// keys only up to there. It is nil if there is none, and not nil for the empty key.
+	// lastExisting is the greatest key of the input that already exists in the cluster. The writers look for existing keys
+	// only up to lastExisting. It is nil if no key of the input exists, and empty but not nil if it is the empty key.
 	lastExisting []byte
 	// storesHaveTTLs is set if checkTTLs has found stores with enable-ttl.
 	storesHaveTTLs bool
@@ -194,7 +196,8 @@ func (l *loader) confirm() error {
 	return l.opts.Confirm(l.currentReport())
 }
 
-// rulesOf is the loader's rulesFunc. The pairs of a dump were in a cluster, so only explicit limits restrict them.
+// rulesOf is the loader's rulesFunc. The pairs of a dump were in a cluster, so only the limits given to
+// [app.WithLimits] apply to them, and not the defaults.
 func (l *loader) rulesOf(raw, isDump bool) pairRules {
 	access := rangeread.AccessOf(l.db)
 	switch {
@@ -218,8 +221,8 @@ func (l *loader) prepare(ctx context.Context, in *input) error {
 	l.report.Header, l.report.Raw, l.limits = in.header, in.raw, in.limits
 	l.txnRules = rangeread.AccessOf(l.db).ForeignTxn(in.limits)
 	if l.opts.Replace {
-		// The input's limits have already been checked. They must not apply to the keys that are deleted, or to two
-		// pairs together.
+		// The input's pairs have already been checked against in.limits. These limits must not apply to the keys that Replace
+		// deletes, or to the sum of the two pairs that writeExtremes writes in one transaction.
 		l.txnRules = rangeread.AccessOf(l.db).ForeignTxn(app.Limits{
 			Key: dumpfile.MaxKeySize, Entry: dumpfile.MaxPairSize, Txn: 2 * dumpfile.MaxPairSize,
 		})

@@ -65,7 +65,8 @@ func (l *loader) checkInput(ctx context.Context, in *input) (err error) {
 	return l.checkTTLs(ctx, in)
 }
 
-// warnOfSizes warns, once each, of a key and of a pair that stores reject by default.
+// warnOfSizes warns if the input has a key, or a pair, that exceeds the stores' default limits. It gives each of the
+// two warnings once.
 func (l *loader) warnOfSizes(in *input) {
 	if e := in.longestKey; !l.warnedOfKey && e.measure > key.DefaultLongest-keyspacePrefixLen &&
 		e.measure > l.defaultKeyLimit() {

@@ -48,7 +48,7 @@ func (l *loader) checkRange(
 	return false, nil
 }
 
-// nextStored reads the next page of a comparison.
+// nextStored reads the next page of the cluster's pairs, for a comparison with the input.
 func nextStored(ctx context.Context, pages *rangeread.Pager) (stored []dumpfile.Pair, _ error) {
 	err := retryRead(ctx, func() (err error) {
 		stored, _, err = pages.Next(ctx)
@@ -57,7 +57,8 @@ func nextStored(ctx context.Context, pages *rangeread.Pager) (stored []dumpfile.
 	return stored, err
 }
 
-// retryRead retries a read as often as a batch is retried, which is long enough for an election.
+// retryRead makes up to maxAttempts attempts at a read, as for a batch of writes. That is enough to outlast a leader
+// election.
 func retryRead(ctx context.Context, read func() error) error {
 	for attempt := 1; ; attempt++ {
 		if err := read(); attempt == maxAttempts || !app.Retryable(err) || ctx.Err() != nil {

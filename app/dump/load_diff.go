@@ -16,8 +16,8 @@ import (
 const expiryTolerance = 2
 
 // differ is a source of the writes that make a range equal to the input, in key order. It returns the input's pairs
-// that the range lacks, and the range's keys that the input lacks, marked as gone. It scans only keys above those that
-// it has returned, so it never meets the locks or the results of these writes.
+// that the range lacks, and the range's keys that the input lacks, with Expires set to [dumpfile.Gone]. It scans only
+// keys above those that it has returned, so it never meets the locks or the new values of the load's own writes.
 type differ struct {
 	ctx    context.Context
 	loader *loader
@@ -35,8 +35,8 @@ type differ struct {
 	hasExpiry bool
 
 	plan Plan
-	// equal and expired count the input's pairs that need no write. lostTTLs counts the pairs that differ only in having
-	// a TTL.
+	// equal and expired count the input's pairs that need no write. lostTTLs counts the stored pairs that have the input's
+	// value, but have a TTL where the input has none.
 	equal, expired, lostTTLs int64
 	// rangeHasKeys is set once the scan has found a key.
 	rangeHasKeys bool
@@ -126,7 +126,7 @@ func (d *differ) compare(inInput, inRange bool) (write dumpfile.Pair, isNeeded b
 	return d.wanted, !isEqual, err
 }
 
-// isEqual reports whether the current pair of the range has the value and the time of expiry of the input's.
+// isEqual reports whether the current stored pair has the same value and time of expiry as the input's current pair.
 func (d *differ) isEqual() (bool, error) {
 	l, stored := d.loader, &d.stored[0]
 	if !bytes.Equal(d.wanted.Value, stored.Value) {
@@ -145,9 +145,9 @@ func (d *differ) isEqual() (bool, error) {
 	return want == got || want > 0 && got > 0 && max(want-got, got-want) <= expiryTolerance, nil
 }
 
-// mayDelete reports whether Replace may delete a stored pair that the input lacks. It must not if a dump could not have
-// held the pair, because its absence from the input then means nothing. The empty transactional key needs no check,
-// because scans never return it.
+// mayDelete reports whether Replace may delete a stored pair that the input lacks. A pair that a dump cannot hold must
+// stay, because the input would lack it even if it existed when the dump was written. The empty transactional key needs
+// no check, because scans never return it.
 func (l *loader) mayDelete(stored *dumpfile.Pair) bool {
 	return stored.FitsDump() && !(l.seesVersions && rangeread.IsVersionKey(stored.Key))
 }

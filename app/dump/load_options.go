@@ -10,20 +10,20 @@ import (
 type LoadOptions struct {
 	// Name names the input in errors, usually by its path.
 	Name string
-	// Raw loads raw keys. A dump states its kind of keys, and needs no option; with a dump of transactional keys the
-	// option causes [ErrKind]. Other input is transactional by default.
+	// Raw loads raw keys. A dump states its kind of keys, so it does not need Raw; for a dump of transactional keys, Raw
+	// causes [ErrKind]. Other input is transactional by default.
 	Raw bool
-	// RawOptions configure the writes of raw keys. Pass [app.Atomic] if other clients use compare-and-swap on these
-	// keys. A write whose response is lost is then not retried, and ends the load. With transactional input they
-	// cause [app.ErrMisuse].
+	// RawOptions configure the writes of raw keys. Pass [app.Atomic] if other clients use compare-and-swap on these keys.
+	// A write whose response is lost is then not retried, and ends the load. With transactional input, RawOptions cause
+	// [app.ErrMisuse].
 	RawOptions []app.RawOption
 	// Overwrite allows other data in the range. The input's keys get the input's values, and other keys stay.
 	Overwrite bool
 	// Replace makes the range equal to the input: it also deletes the keys that the input lacks. It implies Overwrite and
 	// Strict. An edited dump and other input need Range or All.
 	Replace bool
-	// Range limits the load to these keys, and All states that it covers all keys. For a dump, the selected keys must
-	// lie inside the dump's range, unless Edited is set. Pairs outside Range are read, but not loaded.
+	// Range limits the load to a key range, and All states that the load covers all keys. For a dump, the selected range
+	// must lie inside the dump's range, unless Edited is set. Pairs outside Range are read, but not loaded.
 	Range app.KeyRange
 	All   bool
 	// Strict turns the warnings that match [ErrAmbiguous] into errors. Each names the option that resolves the
@@ -39,8 +39,8 @@ type LoadOptions struct {
 	Atomic bool
 	// DryRun verifies the input and checks the range. It splits no region and changes no key.
 	DryRun bool
-	// Edited accepts a dump whose rows were changed, added or removed. It still needs its first and its last line, and
-	// keeps its kind of keys. Its count and checksum are ignored, and its rows load like those of other input.
+	// Edited accepts a dump whose rows were changed, added or removed. The dump still needs its first and its last line,
+	// and keeps its kind of keys. Its count and checksum are ignored, and its rows load like those of other input.
 	Edited bool
 	// AnyValueSize exempts a dump from the limits on values that were set with [app.WithLimits]. The default limits
 	// never apply to a dump.
@@ -63,7 +63,7 @@ type LoadOptions struct {
 	// Replace the report has the Plan. An error ends the load. A dry run does not call it.
 	Confirm func(LoadReport) error
 
-	// runSize and chunkSize replace defaultRunSize and defaultChunkSize in tests.
+	// runSize and chunkSize replace [dumpfile.DefaultRunSize] and defaultChunkSize in tests.
 	runSize, chunkSize int
 }
 
@@ -82,8 +82,8 @@ func (o *LoadOptions) check() error {
 // namesRange reports whether the options name the range of the load.
 func (o *LoadOptions) namesRange() bool { return o.All || !dumpfile.IsWhole(o.Range) }
 
-// rangeOf returns the range of a load. header is nil unless the input is a dump that was not edited. If the input's
-// keys determine the range, the result is the zero range.
+// rangeOf returns the range of a load. header is nil unless the input is a dump that was not edited. If neither the
+// options nor the header name a range, the result is the zero range, and the input's keys determine the range later.
 func (o *LoadOptions) rangeOf(header *Header) (app.KeyRange, error) {
 	switch {
 	case header == nil && o.Replace && !o.namesRange():

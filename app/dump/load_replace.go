@@ -27,8 +27,8 @@ type replacement struct {
 //	compare ──▶ confirm ──▶ write the extremes ──▶ split ──▶ compare again and write ──▶ delete
 //
 // The first comparison keeps only counts, so memory and disk do not grow with the pairs that differ. The second one
-// collects the keys to delete. They are deleted only if every write has succeeded, and the input was unchanged to its
-// end.
+// collects the keys to delete. They are deleted only if every write has succeeded, and the input has been read to its
+// end without a sign that it has changed.
 func (l *loader) replace(ctx context.Context) error {
 	r, err := l.planReplacement(ctx)
 	if err != nil || l.opts.DryRun {
@@ -109,7 +109,7 @@ func (l *loader) planReplacement(ctx context.Context) (*replacement, error) {
 	return r, nil
 }
 
-// countUnwritten reports the pairs that a finished comparison has found equal or expired.
+// countUnwritten stores, for the report, the numbers of pairs that a finished comparison has found equal or expired.
 func (l *loader) countUnwritten(diff *differ) {
 	l.existing.Store(diff.equal)
 	l.expired.Store(diff.expired)
@@ -141,7 +141,7 @@ func (l *loader) writeExtremes(ctx context.Context, r *replacement) ([]dumpfile.
 		if !isEntryTooLarge(err) {
 			return pairs, sizeError(err, &r.longest)
 		}
-		// Only the two pairs together may have been too large, so write them one by one.
+		// The Raft entry with both pairs is too large, but each pair alone may fit. Write them one by one.
 	default:
 		if err := l.probeRawKeySize(ctx, r.longest.Key); err != nil {
 			return nil, sizeError(err, &r.longest)
@@ -158,9 +158,10 @@ func (l *loader) writeExtremes(ctx context.Context, r *replacement) ([]dumpfile.
 // minProbedKeySize is the length below which every store is assumed to accept a key.
 const minProbedKeySize = 256
 
-// probeRawKeySize fails if the stores reject raw keys as long as k, and changes no pair. It deletes a key of that
-// length that does not exist, since TiKV checks a delete as it does a put (src/storage/mod.rs: check_key_size). That
-// key is derived from a hash of k. Deleting k itself would be unsafe: a late delete could undo the later write of k.
+// probeRawKeySize fails if the stores reject raw keys as long as k, and changes no pair. It deletes an absent key of
+// that length, since TiKV checks the key size of a delete as it does for a put (src/storage/mod.rs: check_key_size).
+// The absent key is derived from a hash of k. Deleting k itself would be unsafe: a late delete could undo the later
+// write of k.
 func (l *loader) probeRawKeySize(ctx context.Context, k []byte) error {
 	if len(k) < minProbedKeySize {
 		return nil

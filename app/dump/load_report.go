@@ -50,7 +50,8 @@ type LoadReport struct {
 	// Plan is the result of the comparison of a load with Replace, also in a dry run.
 	Plan Plan
 	// Former is a timestamp at which the range can be read as it was before this call, until GC passes it. It is set only
-	// with Replace, for transactional keys, and if the Plan is not empty. OnProgress gets it before the first write.
+	// with Replace, for transactional keys, and if the Plan is not empty. OnProgress receives a report with Former before
+	// the first write.
 	Former ports.Timestamp
 	// Written is the number of pairs that were written, and Deleted the number of deleted keys. InDoubt is the number of
 	// writes and deletes whose outcome is unknown; it is 0 after a successful load.

@@ -17,12 +17,13 @@ const (
 	maxSplits         = 1024
 )
 
-// splitKeys selects keys at equal distances from ascending pairs of unknown total size.
+// splitKeys selects split keys from pairs that arrive in key order, with about the same number of bytes between any two
+// split keys. The total size of the pairs is not known in advance.
 type splitKeys struct {
 	// stride is the distance in bytes. If it is negative, no keys are selected.
 	stride int64
 	keys   [][]byte
-	// offsets has the size of the pairs before each of the keys.
+	// offsets[i] is the total size of the pairs before keys[i].
 	offsets []int64
 }
 
@@ -30,7 +31,8 @@ func (l *loader) newSplitKeys() splitKeys {
 	return splitKeys{stride: cmp.Or(l.opts.RegionSize, defaultRegionSize)}
 }
 
-// offer considers a key that follows pairs of the given total size.
+// offer selects k as a split key if it lies at least stride bytes after the previous one. offset is the total size of
+// the pairs before k. Above maxSplits keys, offer drops every other key and doubles the stride.
 func (s *splitKeys) offer(k []byte, offset int64) {
 	previous := int64(0)
 	if n := len(s.offsets); n > 0 {

@@ -61,7 +61,8 @@ func (l *loader) verify(ctx context.Context, in *input, r io.Reader, rewind func
 	return in, s.splits.keys, err
 }
 
-// survey reads ascending pairs to their end.
+// survey reads src to its end, and returns what it has learned about the pairs, such as their number and the split
+// keys. It fails with errUnsorted unless the keys ascend.
 func (l *loader) survey(ctx context.Context, src dumpfile.Source) (*surveyor, error) {
 	s := &surveyor{src: src, loader: l, splits: l.newSplitKeys()}
 	return s, dumpfile.Drain(l.begin(ctx, Verifying, s), nil)
@@ -100,7 +101,7 @@ func (s *surveyor) Next() (dumpfile.Pair, error) {
 	return p, nil
 }
 
-// digest is a fast hash of a sequence of pairs, which shows whether two passes over a file have read the same.
+// digest is a fast hash of a sequence of pairs, which shows whether two passes over a file have read the same pairs.
 type digest uint64
 
 func (d *digest) add(p *dumpfile.Pair) {

@@ -34,8 +34,8 @@ func (l *loader) chunkSize() int { return cmp.Or(l.opts.chunkSize, defaultChunkS
 // openFunc begins a phase, and returns its pairs in key order.
 type openFunc func(context.Context) (dumpfile.Source, error)
 
-// write writes pairs, and deletes the keys that are gone. After a failure it lets the batches in flight finish, so that
-// their outcomes are known.
+// write writes the pairs of the source that open returns, and deletes the keys of those marked [dumpfile.Gone]. After a
+// failure it lets the batches in flight finish, so that their outcomes are known.
 func (l *loader) write(ctx context.Context, open openFunc) error {
 	if l.opts.Atomic {
 		return l.writeAtomically(ctx, open)
@@ -160,9 +160,9 @@ func (l *loader) writeAtomically(ctx context.Context, open openFunc) error {
 // putCount counts the pairs that a transaction writes or deletes, and those that it omits because they exist.
 type putCount struct{ written, deleted, existing int64 }
 
-// put adds pairs to a transaction. Unless it may overwrite, it inserts them, so that the commit fails if another client
-// has created one of the keys. It leaves out the keys that already exist if compare is set, or if the check of the
-// range has found existing keys.
+// put adds pairs to a transaction. Without Overwrite and Replace it uses Insert, so that the commit fails if another
+// client has created one of the keys. In that case, if compare is set or the check of the range has found existing
+// keys, put first reads the keys and leaves out those that exist.
 func (l *loader) put(ctx context.Context, tx *app.Txn, batch []dumpfile.Pair, compare bool, n *putCount) error {
 	set := tx.Insert
 	if l.opts.Overwrite || l.opts.Replace {
@@ -221,7 +221,8 @@ func (l *loader) commit(ctx context.Context, attempts int, attempt func(compare 
 	}
 }
 
-// writeRaw writes a raw batch, or deletes it if its keys are gone. It retries only if no pair may have been applied.
+// writeRaw writes a raw batch, or deletes its keys if they are marked [dumpfile.Gone]. It retries a write only if
+// certainly no pair was applied.
 func (l *loader) writeRaw(ctx context.Context, batch []dumpfile.Pair) error {
 	if batch[0].Expires == dumpfile.Gone {
 		return l.deleteRaw(ctx, batch)
@@ -255,7 +256,8 @@ func (l *loader) deleteRaw(ctx context.Context, batch []dumpfile.Pair) error {
 	}
 }
 
-// countRaw counts the n keys of a raw call that has returned err, as applied or as unknown.
+// countRaw counts the n keys of a raw call that has returned err. It adds the keys that were applied to applied, and
+// those whose outcome is unknown to l.inDoubt.
 func (l *loader) countRaw(applied *atomic.Int64, n int, err error) {
 	count := func(outcome app.Outcome, n int) {
 		switch outcome {

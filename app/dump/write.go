@@ -50,8 +50,8 @@ type WriteReport struct {
 	Regions int
 	// Checksum is the checksum in the last line. It is empty until the dump is complete.
 	Checksum string
-	// OtherKind is set if keys of the other kind, which the dump does not cover, were found anywhere in the keyspace or
-	// cluster. OtherKindInRange is set if some were found in the dump's range.
+	// OtherKind is set if keys of the kind that the dump does not cover, raw or transactional, were found anywhere in the
+	// keyspace or cluster. OtherKindInRange is set if some were found in the dump's range.
 	OtherKind, OtherKindInRange bool
 	// Omitted lists the pairs of the range that the dump lacks, because Load could not write them.
 	Omitted []Omission
@@ -82,8 +82,8 @@ const (
 //
 // Transactional keys are read at one timestamp, under a GC barrier, so the dump is a snapshot however long it takes. A
 // collector that ignores barriers, such as client-go's on PD 8.5, can still pass that timestamp. So the dump asks PD
-// for the safe point after its last read, and then fails with [app.ErrTooOld]. A dump of raw keys is not a snapshot: it
-// may or may not contain concurrent writes.
+// for the safe point after its last read, and fails with [app.ErrTooOld] if GC has passed the timestamp. A dump of raw
+// keys is not a snapshot: it may or may not contain concurrent writes.
 //
 // Regions are read concurrently, and rows are written in key order. Each region is read at most about 8 MiB ahead of w,
 // or 16 pairs if they are larger, so a slow writer slows the dump down and costs no memory. For the same reason,
@@ -91,7 +91,8 @@ const (
 // ctx limits the call's duration; the client's default timeout applies to each request. A read that fails for a
 // transient reason, such as an election, is repeated for two minutes.
 //
-// [Load] restores every pair that Write writes. The report's Omitted names the pairs for which that is impossible.
+// [Load] restores every pair that Write writes. Write leaves out the pairs that Load could not restore, and lists them
+// in the report's Omitted.
 //
 // A dump that finds no keys of its kind fails with [ErrKind] if its range has the other kind, or if the cluster
 // or the client's keyspace has only that kind. A wrong Raw option therefore does not yield a valid, empty backup.
@@ -237,8 +238,8 @@ func (d *dumper) checkKind(ctx context.Context) (err error) {
 	if d.hasOwnKind {
 		return nil
 	}
-	// has searches a whole range, and retries during an outage. Its error fails the dump, which must not look like a
-	// valid, empty one.
+	// has searches a whole range for one kind of keys, and retries during an outage. If the search fails, the dump fails
+	// too: otherwise a dump of the wrong kind could look like a valid, empty one.
 	has := func(raw bool, r app.KeyRange) (found bool) {
 		if err == nil {
 			err = d.retry(ctx, func() (err error) {
@@ -257,7 +258,7 @@ func (d *dumper) checkKind(ctx context.Context) (err error) {
 	}
 	switch {
 	case report.OtherKindInRange && d.opts.At != 0 && has(own, d.opts.Range):
-		return nil // the range has both kinds now, and had no keys at that time
+		return nil // the range has both kinds now, and had no keys of the dump's kind at opts.At
 	case report.OtherKindInRange && !dumpfile.IsWhole(d.opts.Range):
 		scope = "range"
 	case report.OtherKindInRange:
@@ -302,7 +303,8 @@ func (d *dumper) plan(ctx context.Context, regions chan<- chan page, tasks *sync
 		return nil
 	}
 	for {
-		// An error always precedes the last region, so rest does not begin at an unbounded end.
+		// A retryable error can occur only before the last region is queued. So a retry never finds rest.Start set to the
+		// empty end key of an unbounded range, which would mean the first key.
 		_, err := d.admin.ForEachRegion(ctx, rest, queue, app.Parallel(1))
 		if err == nil {
 			return nil
@@ -356,7 +358,7 @@ func (d *dumper) failure(ctx context.Context) error {
 	select {
 	case <-d.barrierLost:
 		if err := rangeread.AccessOf(d.db).CheckCall(ctx, "dump"); errors.Is(err, app.ErrClosed) {
-			return err // closing a client ends its barrier
+			return err // the barrier was lost only because the client was closed
 		}
 		return ErrBarrierLost
 	default:

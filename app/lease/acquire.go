@@ -18,12 +18,12 @@ const (
 )
 
 // Acquire waits until key has no live holder, and returns the lease. It polls at least once a second, also through
-// outages of the cluster. Waiters are not ordered, so a caller that releases and acquires again at once can keep the
-// others out. The caller must call [Lease.Release].
+// outages of the cluster. Waiters are not served in order, so a caller that releases the lease and at once acquires it
+// again can starve the others. The caller must call [Lease.Release].
 //
-// ctx limits only the wait, not the lease. If it ends first, the error matches ctx's error, and also [ErrHeld] if the
-// last attempt found a holder. If that error's outcome is [app.Unknown], a record may block the key until it expires.
-// A key with other data causes [ErrFormat].
+// ctx limits only the wait, not the lease. If ctx ends first, the error matches ctx's error, and also [ErrHeld] if the
+// last attempt found a holder. If the error's outcome is [app.Unknown], an attempt may have written a lease record,
+// which blocks the key until the record expires. A key whose value is not a lease record causes [ErrFormat].
 func Acquire(ctx context.Context, db *app.Client, key []byte, opts ...Option) (*Lease, error) {
 	c, err := newCampaign(ctx, db, key, opts)
 	if err != nil {
@@ -31,7 +31,7 @@ func Acquire(ctx context.Context, db *app.Client, key []byte, opts ...Option) (*
 	}
 	var last error
 	for failures := 1; ; failures++ {
-		attemptCtx, cancel := context.WithTimeout(ctx, localLifetime(c.ttl)/2) // a later success would not be fresh
+		attemptCtx, cancel := context.WithTimeout(ctx, localLifetime(c.ttl)/2) // isFresh would reject a slower attempt
 		l, err := c.attempt(attemptCtx)
 		cancel()
 		switch {
@@ -50,8 +50,8 @@ func Acquire(ctx context.Context, db *app.Client, key []byte, opts ...Option) (*
 	}
 }
 
-// TryAcquire is like [Acquire], but fails with [ErrHeld] if key has a live holder, and returns the error of an outage.
-// It takes over an expired record at once.
+// TryAcquire is like [Acquire], but fails with [ErrHeld] if key has a live holder, and returns an error during an
+// outage instead of waiting. It takes over an expired record at once.
 func TryAcquire(ctx context.Context, db *app.Client, key []byte, opts ...Option) (*Lease, error) {
 	c, err := newCampaign(ctx, db, key, opts)
 	if err != nil {
@@ -77,7 +77,7 @@ type campaign struct {
 	settings
 	db  *app.Client
 	key []byte
-	// unused has the tokens of attempts that may have committed, but returned no lease.
+	// unused lists the tokens of attempts that may have committed, but returned no lease.
 	unused []ports.Timestamp
 	// lastStart is the start timestamp of the last transaction.
 	lastStart ports.Timestamp
@@ -113,7 +113,7 @@ func (c *campaign) attempt(ctx context.Context) (*Lease, error) {
 		written, c.lastStart = nil, start
 		record, err := readRecord(ctx, tx, c.key)
 		if err != nil || !mayAcquire(record, start, c.unused) {
-			return err // a held lease is no error here, or metrics would count each poll as a failed call
+			return err // nil if the lease is held: an error would make metrics count each poll as a failed call
 		}
 		written = &Holder{Key: c.key, Value: c.value, Token: start, Expires: later(start, c.ttl)}
 		return tx.Put(c.key, written.encode())

@@ -12,13 +12,14 @@ import (
 
 // Update is [app.Client.Update] with a fence: the transaction commits only at a timestamp at which the lease is live.
 // The fence is a bound on the commit timestamp ([app.AlsoValidUntil]), and sends no request. A transaction without
-// writes or locks has no commit timestamp; it starts while the lease is live.
+// writes or locks has no commit timestamp; only its start timestamp is checked against the lease.
 //
 // The end of the lease cancels the transaction, and the error then matches [ErrLost] or [ErrReleased]. That does not
 // mean that the transaction is aborted: [app.OutcomeOf] returns the outcome.
 //
 // [app.StartAt] with a timestamp from before the acquisition causes [app.ErrMisuse]. So does a write or deletion of the
-// lease's own key, which would defeat the fence, unless [app.Pipelined] has already flushed that write.
+// lease's own key, which would defeat the fence. Update cannot detect such a write once a [app.Pipelined] transaction
+// has flushed it.
 func (l *Lease) Update(ctx context.Context, fn func(context.Context, *app.Txn) error, opts ...app.TxnOption) error {
 	const op = "fenced update"
 	switch {
@@ -31,13 +32,13 @@ func (l *Lease) Update(ctx context.Context, fn func(context.Context, *app.Txn) e
 		return err
 	}
 	ctx, c := l.enter(ctx)
-	outcome := app.Unknown // stays after a panic
+	outcome := app.Unknown // the outcome if fn panics
 	defer func() { l.leave(c, outcome) }()
 	fence := app.AlsoValidUntil(func(_ context.Context, at ports.Timestamp) (ports.Timestamp, error) {
 		return l.grant(c, at)
 	})
 	err := l.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
-		if tx.StartTS() < l.acquired { // it could read, and with CausalConsistency commit, in an earlier tenure
+		if tx.StartTS() < l.acquired { // it could read, or with CausalConsistency commit, under an earlier holder
 			return misuse(op, "StartAt", "before the lease was acquired")
 		}
 		if err := l.checkLive(tx.StartTS()); err != nil {
@@ -55,8 +56,8 @@ func (l *Lease) Update(ctx context.Context, fn func(context.Context, *app.Txn) e
 	return withCause(err, l.cause())
 }
 
-// withCause makes the error of an interrupted transaction match the cause of the lease's end, which may be nil. It
-// keeps the error's outcome.
+// withCause makes the error of a cancelled transaction also match cause, the reason why the lease has ended. cause is
+// nil if the lease has not ended. The error's outcome is preserved.
 func withCause(err, cause error) error {
 	interrupted := errors.Is(err, context.Canceled) || errors.Is(err, app.ErrClosed)
 	if cause == nil || !interrupted || errors.Is(err, cause) {
@@ -65,7 +66,7 @@ func withCause(err, cause error) error {
 	return fmt.Errorf("%w: %w", cause, err)
 }
 
-// call is work that the end of the lease cancels.
+// call is a running [Lease.Update], or the running function of [Lead]. It is cancelled when the lease ends.
 type call struct {
 	cancel context.CancelCauseFunc
 	// bound is the highest commit timestamp that the call was granted, or 0. The lease's mutex guards it.
@@ -85,7 +86,8 @@ func (l *Lease) enter(ctx context.Context) (context.Context, *call) {
 	return ctx, c
 }
 
-// leave unregisters a call. The bound of a transaction that may still commit outlives it.
+// leave unregisters a call. If the outcome is unknown, the call's transaction may still commit, so its bound is kept in
+// l.unknownBound.
 func (l *Lease) leave(c *call, outcome app.Outcome) {
 	c.cancel(nil)
 	l.mu.Lock()
@@ -110,8 +112,8 @@ func (l *Lease) checkLiveLocked(at ports.Timestamp) error {
 	return context.Cause(l.ctx)
 }
 
-// grant returns the highest commit timestamp of a call's transaction, which cannot commit below at. No bound is
-// granted once the lease has ended.
+// grant returns the highest commit timestamp that the fence allows for the transaction of c. at is the transaction's
+// lowest possible commit timestamp. grant fails once the lease has ended.
 func (l *Lease) grant(c *call, at ports.Timestamp) (ports.Timestamp, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

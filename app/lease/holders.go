@@ -29,8 +29,8 @@ func Get(ctx context.Context, s *app.Snapshot, key []byte) (Holder, error) {
 }
 
 // List returns the holders of the keys with a prefix that are live at the snapshot's timestamp, in key order. A key
-// with other data yields [ErrFormat] and a Holder with only that key, and the loop may continue. Any other error is
-// the last item.
+// whose value is not a lease record yields [ErrFormat] and a Holder with only that key, and the loop may continue. Any
+// other error is the last item.
 func List(ctx context.Context, s *app.Snapshot, prefix []byte) iter.Seq2[Holder, error] {
 	prefix = bytes.Clone(prefix)
 	return func(yield func(Holder, error) bool) {
@@ -51,7 +51,7 @@ func List(ctx context.Context, s *app.Snapshot, prefix []byte) iter.Seq2[Holder,
 	}
 }
 
-// checkSnapshot rejects a snapshot without a time by which records expire.
+// checkSnapshot rejects a nil snapshot, and one at MaxTimestamp, at which every record would count as expired.
 func checkSnapshot(op string, s *app.Snapshot) error {
 	switch {
 	case s == nil:
@@ -62,9 +62,10 @@ func checkSnapshot(op string, s *app.Snapshot) error {
 	return nil
 }
 
-// Prune deletes the expired records of the keys with a prefix, which holders have left without a release. It returns
-// how many it has certainly deleted, also with an error. It leaves keys with other data alone, and reports them with
-// [ErrFormat] after it has pruned the rest. It is safe beside holders and candidates.
+// Prune deletes the expired lease records among the keys with a prefix. Such records remain when holders stop without a
+// release. Prune returns how many it has certainly deleted, even if it fails. It skips keys whose value is not a lease
+// record, and returns [ErrFormat] for them after it has pruned the rest. It may run while other clients hold or acquire
+// the leases.
 func Prune(ctx context.Context, db *app.Client, prefix []byte) (int, error) {
 	if err := checkCall(ctx, "prune leases", db); err != nil {
 		return 0, err

@@ -11,11 +11,12 @@ import (
 // Lead acquires the lease on key as [Acquire] does, calls fn, and releases the lease. fn's context ends with ctx or the
 // lease, and fn should then return.
 //
-// If the lease was lost before fn returned, and ctx is not done, Lead discards fn's result and campaigns again. fn may
-// therefore run several times, but never concurrently. Otherwise Lead returns fn's result, or the error of Acquire.
+// If the lease was lost before fn returned, and ctx is not done, Lead discards fn's result and acquires the lease
+// again. fn may therefore run several times, but never concurrently. Otherwise Lead returns fn's result, or the error
+// of Acquire.
 //
-// The release also follows a panic and the end of ctx. It takes at most a third of the TTL, and at most 15 s. If it
-// fails, the record expires by itself, so Lead does not report that.
+// Lead also releases the lease if fn panics or ctx ends. The release takes at most a third of the TTL, and at most
+// 15 s. Lead does not report a failed release, because the record then expires by itself.
 func Lead(
 	ctx context.Context, db *app.Client, key []byte, fn func(context.Context, *Lease) error, opts ...Option,
 ) error {
@@ -40,7 +41,7 @@ func (l *Lease) run(ctx context.Context, fn func(context.Context, *Lease) error)
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout(l.ttl))
 		defer cancel()
-		_ = l.Release(ctx) // otherwise the record expires
+		_ = l.Release(ctx) // after a failure the record expires by itself
 	}()
 	tenure, c := l.enter(ctx)
 	defer l.leave(c, app.NotApplied)

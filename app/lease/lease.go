@@ -10,8 +10,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Lease is one tenure of a key, from its acquisition until it is lost or released. It is renewed in the background, and
-// is safe for concurrent use.
+// Lease is a holder's lease on one key, from its acquisition until it is lost or released. It is renewed in the
+// background, and is safe for concurrent use.
 type Lease struct {
 	db         *app.Client
 	key, value []byte
@@ -22,19 +22,19 @@ type Lease struct {
 
 	ctx    context.Context
 	cancel context.CancelCauseFunc
-	// timer fires when the local lifetime is over.
+	// timer fires when the lease has not been renewed for its localLifetime.
 	timer *time.Timer
 	// renewing is closed when the renewals have stopped.
 	renewing chan struct{}
 
-	// mu guards the fields below, and orders the end of the lease with the grants of bounds. It is never held during a
-	// call of the client.
+	// mu guards the fields below, and ensures that grant returns no commit bound after the lease has ended. It is never
+	// held during a call of the client.
 	mu sync.Mutex
 	// expires is the expiry that the last confirmed acquisition or renewal has written.
 	expires ports.Timestamp
 	// renewalErr is the error of the last renewal, or nil.
 	renewalErr error
-	// calls has the running calls of Update and the function of Lead.
+	// calls is the set of the running calls of Update and the function of Lead.
 	calls map[*call]struct{}
 	// unknownBound is the highest bound of a finished transaction whose outcome is unknown, or 0.
 	unknownBound ports.Timestamp
@@ -54,8 +54,8 @@ func hold(db *app.Client, record *Holder, ttl time.Duration, acquired ports.Time
 }
 
 // Context returns a context that ends with the lease. Its [context.Cause] matches [ErrReleased] or [ErrLost]. A lease
-// is lost two thirds of the TTL after its last successful renewal began, when the holder finds that its record has
-// expired or was changed, and when the client is closed.
+// is lost in three cases: two thirds of the TTL have passed since its last successful renewal began; the holder finds
+// that its record has expired or was changed; or the client is closed.
 func (l *Lease) Context() context.Context { return l.ctx }
 
 // Token returns the fencing token: the start timestamp of the acquisition, which is greater than the token of every
@@ -63,9 +63,10 @@ func (l *Lease) Context() context.Context { return l.ctx }
 func (l *Lease) Token() ports.Timestamp { return l.token }
 
 // Release ends the lease, and deletes its record, so that a successor need not wait for the expiry. It leaves the
-// record of another holder alone. If a transaction of [Lease.Update] may still commit, Release first waits until it no
-// longer can, for about a second. After an error the record may stay until it expires. Release can be repeated, and
-// can follow a loss. If ctx ends with the lease, as [Lease.Context] does, only its deadline applies.
+// record of another holder alone. If a transaction of [Lease.Update] may still commit, Release first waits until that
+// is no longer possible, which takes about a second. After an error the record may stay until it expires. Release may
+// be called again, and after the lease was lost. If ctx is cancelled by the end of the lease, as [Lease.Context] is,
+// Release ignores the cancellation and respects only ctx's deadline.
 func (l *Lease) Release(ctx context.Context) error {
 	if ctx == nil {
 		return misuse("release lease", "context", "nil")
@@ -110,7 +111,7 @@ func (l *Lease) awaitEnd() {
 		defer l.mu.Unlock()
 		reason := "it was not renewed in time"
 		if l.renewalErr != nil {
-			reason += "; last renewal: " + l.renewalErr.Error() // as text, since its outcome is not a caller's
+			reason += "; last renewal: " + l.renewalErr.Error() // not wrapped: OutcomeOf must not report the renewal
 		}
 		l.endLocked(lost(reason))
 	}
@@ -133,7 +134,8 @@ func (l *Lease) endLocked(cause error) {
 	}
 }
 
-// cause returns why the lease has ended, or nil. After Close it does not wait for awaitEnd to notice.
+// cause returns why the lease has ended, or nil. If the client is closed, cause ends the lease itself, since awaitEnd
+// may not have done so yet.
 func (l *Lease) cause() error {
 	select {
 	case <-l.db.Done():

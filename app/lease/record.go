@@ -46,8 +46,9 @@ func decode(key, data []byte) (*Holder, error) {
 	}, nil
 }
 
-// updateRecord runs a transaction that acquires, renews or releases a lease. It is small and must be timely, so it does
-// not queue behind the client's other work. It also runs on almost full disks, which a leader may have to clean up.
+// updateRecord runs a transaction that acquires, renews or releases a lease. The transaction is small and must not be
+// late, so it does not queue behind the client's other work. It also runs on almost full disks, because the lease's
+// holder may be the program that frees space.
 func updateRecord(
 	ctx context.Context, db *app.Client, fn func(context.Context, *app.Txn) error, opt app.TxnOption,
 ) error {

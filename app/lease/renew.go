@@ -34,8 +34,8 @@ func (l *Lease) keepRenewing(began time.Time) {
 	}
 }
 
-// renew extends the record in one transaction, and returns the new expiry. The commit is bounded by the stored expiry:
-// a late commit would revive a token that readers have seen expired.
+// renew extends the record in one transaction, and returns the new expiry. The commit timestamp must not exceed the
+// stored expiry: a late commit would revive a token that readers have seen expired.
 func (l *Lease) renew(timeout time.Duration) (expires ports.Timestamp, err error) {
 	ctx, cancel := context.WithTimeout(l.ctx, timeout)
 	defer cancel()
@@ -61,7 +61,8 @@ func (l *Lease) renew(timeout time.Duration) (expires ports.Timestamp, err error
 	return expires, err
 }
 
-// renewed applies the result of a renewal that started at began. One whose outcome is unknown extends nothing.
+// renewed applies the result of a renewal that started at began. A renewal whose outcome is unknown does not extend the
+// lease.
 func (l *Lease) renewed(began time.Time, expires ports.Timestamp, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -27,21 +27,23 @@ func later(ts ports.Timestamp, d time.Duration) ports.Timestamp {
 // isLive reports whether a record is live at a timestamp.
 func isLive(record *Holder, at ports.Timestamp) bool { return record != nil && at <= record.Expires }
 
-// mayAcquire reports whether a transaction may replace the record that it has read at its start timestamp. unused has
-// the tokens that the same campaign may have written. No lease was returned for them, so they fence no transaction.
+// mayAcquire reports whether a transaction may replace the record that it has read at its start timestamp. It may if
+// the record is not live, or if the record's token is in unused. unused lists the tokens that earlier attempts of the
+// same campaign may have written. No Lease was returned for these tokens, so no transaction relies on them.
 func mayAcquire(record *Holder, start ports.Timestamp, unused []ports.Timestamp) bool {
 	return !isLive(record, start) || slices.Contains(unused, record.Token)
 }
 
 // isFresh reports whether a new lease has more than half of its local lifetime left. elapsed is the duration of the
-// acquisition on the monotonic clock. The timestamps show a jump of PD's clock during the acquisition.
+// acquisition on the monotonic clock. token and commit, its start and commit timestamps, give the duration on PD's
+// clock, which may have jumped meanwhile.
 func isFresh(ttl, elapsed time.Duration, token, commit ports.Timestamp) bool {
 	half := localLifetime(ttl) / 2
 	return elapsed < half && commit < later(token, half)
 }
 
-// checkRenewal returns an [ErrLost] unless the record that a renewal has read at its start timestamp is the token's,
-// and live.
+// checkRenewal returns an [ErrLost] unless the record has the given token and is live at start, the start timestamp of
+// the renewal that has read it.
 func checkRenewal(record *Holder, token, start ports.Timestamp) error {
 	switch {
 	case record == nil:
@@ -75,7 +77,7 @@ func renewalInterval(ttl time.Duration) time.Duration { return ttl / 6 }
 // releaseTimeout is how long Lead tries to release a lease. A long TTL must not keep a process from exiting.
 func releaseTimeout(ttl time.Duration) time.Duration { return min(ttl, defaultTTL) / 3 }
 
-// backoff returns the wait after a number of failed attempts, from 1.
+// backoff returns the wait after the given number of failed attempts, which is at least 1.
 func backoff(failures int, seed ports.Timestamp) time.Duration {
 	return max(minBackoff, jitter(min(minBackoff<<min(failures-1, 6), maxBackoff), seed))
 }

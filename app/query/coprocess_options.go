@@ -89,8 +89,9 @@ func Streamed() PlanOption { return planOption(func(s *planSettings) { s.streame
 // OnTiFlash lets TiFlash's replicas run the plan, one request for each region. If a replica fails, the next one is
 // tried; TiKV never runs the plan. Replicas that PD reports as pending or down are tried last. [app.PreferStores]
 // applies, and the snapshot's other replica options do not. A region without such a replica is [app.ErrRejected], after
-// the client has waited a few seconds for PD to report one. TiFlash does not make the check of
-// [app.ReadCommittedChecked], which needs a leader, so a plan on such a snapshot may miss newer versions.
+// the client has waited a few seconds for PD to report one. Only a leader can check for newer versions as
+// [app.ReadCommittedChecked] requires. On TiFlash, a plan on such a snapshot may therefore miss a newer version without
+// failing.
 //
 // The option needs a [PlanDAG], and excludes [Pages], [PageBytes], [ByBucket], [ByStore], [Streamed] and
 // [CacheResults]. To send one request to each store, use [Direct.Assign] and [Direct.Stream].
@@ -172,7 +173,8 @@ func (s *planSettings) fill(spec *copr.Spec) {
 		}
 		spec.Options.Attributes.Replicas = replicas
 		if spec.Options.Isolation == ports.IsolationRCCheckTS {
-			// A checked read on another replica would not raise the leader's max_ts, so a commit could land below it.
+			// An RCCheckTS read on a replica other than the leader would not raise the leader's max_ts, so a later commit could
+			// get a commit_ts below the read timestamp.
 			spec.Options.Isolation = ports.IsolationSI
 		}
 	}

@@ -126,9 +126,10 @@ func (d *Direct) Forget(ctx context.Context, regions ...app.Region) error {
 	return d.forget(ctx, op, func(m *direct.Forget) { m.InitRegions(regions) })
 }
 
-// ForgetStore marks what the client has cached about a store as needing verification. The next call to each region that
-// the store has led first asks another peer for the leader, and the store's address is requested from PD again.
-// Requests in flight are not affected. Call it when the store's leaders have been moved away for a planned restart.
+// ForgetStore marks what the client has cached about a store as needing verification. For each region whose cached
+// leader is on that store, the next call first asks another peer for the leader. The store's address is requested from
+// PD again. Requests in flight are not affected. Call it when the store's leaders have been moved away for a planned
+// restart.
 func (d *Direct) ForgetStore(ctx context.Context, id ports.StoreID) error {
 	const op = "forget store"
 	if err := d.access.CheckCall(ctx, op); err != nil {

@@ -26,7 +26,8 @@ type Reads struct {
 	statementKeys, statementScans int
 	// frozen is set once the commit has begun. Later results cannot affect the writes.
 	frozen bool
-	// committedBy is an upper bound of the transaction's read timestamps once it has committed, and 0 before.
+	// committedBy is 0 until the transaction has committed. Then it is an upper bound of the transaction's read
+	// timestamps.
 	committedBy ports.Timestamp
 }
 
@@ -114,8 +115,9 @@ func (r *Reads) CommittedBy() ports.Timestamp {
 	return r.committedBy
 }
 
-// List returns the reads of keys and the scans. The Range of each scan is the part that it has read: up to its last
-// pair, or all of it if the application has seen its end.
+// List returns the reads of single keys, and the scans. Each scan's Range is cut to the part that the application has
+// consumed: up to the last pair, or the whole range if the application has seen the end. The pairs of a sampled scan
+// are returned as reads of single keys.
 func (r *Reads) List() (keys []Result, scans []Scan) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -22,8 +22,8 @@ import (
 // Version is the version of the format that is written, and the newest that is read.
 const Version = 1
 
-// The largest key, and the largest key with its value, that a dump can hold. A transaction writes no longer key, and a
-// line stays shorter than 2 GiB.
+// The largest key, and the largest key with its value, that a dump can hold. MaxKeySize is the longest key that a
+// transaction can write. MaxPairSize keeps a line shorter than 2 GiB.
 const (
 	MaxKeySize  = buffer.MaxKeySize
 	MaxPairSize = math.MaxInt32 / 8
@@ -43,7 +43,7 @@ const (
 	TrailerMember = "tikvx_dump_end"
 )
 
-// KindName returns the value of the member "keys".
+// KindName returns the name of a kind of keys, as the header's member "keys" has it.
 func KindName(raw bool) string {
 	if raw {
 		return "raw"
@@ -51,7 +51,7 @@ func KindName(raw bool) string {
 	return "transactional"
 }
 
-// AppendHeader appends a first line.
+// AppendHeader appends the first line of a dump.
 func AppendHeader(dst []byte, h *Header) []byte {
 	dst = fmt.Appendf(dst, `{"%s":%d,"keys":"%s",`, HeaderMember, h.Version, KindName(h.Raw))
 	dst = AppendRange(dst, h.Range)
@@ -63,7 +63,7 @@ func AppendHeader(dst []byte, h *Header) []byte {
 	return append(dst, "}\n"...)
 }
 
-// ParseHeader reads a first line. It ignores unknown members, which later releases may add.
+// ParseHeader reads the first line of a dump. It ignores unknown members, which later releases may add.
 func ParseHeader(o Object) (*Header, error) {
 	var h Header
 	if json.Unmarshal(o[HeaderMember], &h.Version) != nil || h.Version < 1 {
@@ -87,7 +87,7 @@ func ParseHeader(o Object) (*Header, error) {
 	return &h, nil
 }
 
-// Timestamp returns a member that is a string of digits.
+// Timestamp parses the named member, which must be a string of digits, as a timestamp.
 func (o Object) Timestamp(name string) (ports.Timestamp, error) {
 	var digits string
 	_ = json.Unmarshal(o[name], &digits) // an empty string is rejected below
@@ -167,18 +167,19 @@ func (c *Checksum) flush() {
 	c.pending = c.pending[:0]
 }
 
-// Text returns the checksum as the last line has it.
+// Text returns the checksum in the form that it has in the last line of a dump.
 func (c *Checksum) Text() string {
 	c.flush()
 	return "sha256:" + hex.EncodeToString(c.hash.Sum(nil))
 }
 
-// AppendTrailer appends a last line.
+// AppendTrailer appends the last line of a dump.
 func AppendTrailer(dst []byte, c *Checksum) []byte {
 	return fmt.Appendf(dst, `{"%s":true,"count":%d,"checksum":"%s"}`+"\n", TrailerMember, c.Count, c.Text())
 }
 
-// checkTrailer compares a last line with the pairs that preceded it.
+// checkTrailer compares the count and the checksum in o, the last line of a dump, with c, which covers the pairs that
+// were read.
 func checkTrailer(o Object, c *Checksum) error {
 	var count int64
 	var sum string

@@ -39,7 +39,8 @@ func holdsBytes(name string) bool {
 }
 
 var (
-	// errNoObject omits the error of encoding/json, which quotes the input.
+	// errNoObject is returned for malformed JSON. It does not wrap the error of encoding/json, which would quote the
+	// input.
 	errNoObject  = errors.New("not a JSON object")
 	errOtherText = fmt.Errorf("the line has more than %d bytes beside its key and its value", maxOtherBytes)
 	// errLongString is replaced by an error that names the string's limit.
@@ -140,7 +141,7 @@ func (r *objectReader) skipSpace() byte {
 	}
 }
 
-// accept drops white space and c, if c follows it.
+// accept skips white space. If the next byte is c, it consumes c and returns true.
 func (r *objectReader) accept(c byte) bool {
 	if r.skipSpace() != c {
 		return false
@@ -159,7 +160,7 @@ func (r *objectReader) readBytes(name string) ([]byte, error) {
 	subject, isHex := strings.CutSuffix(name, "_hex")
 	used, limit := &r.pairBytes, r.maxPair+sizeSlack
 	if subject != "key" && subject != "value" {
-		used, limit = &r.otherBytes, maxOtherBytes // read reports this limit
+		used, limit = &r.otherBytes, maxOtherBytes // r.read returns errOtherText if this limit is exceeded
 	}
 	isKeyLimit := subject == "key" && *used+MaxKeySize+sizeSlack < limit
 	if isKeyLimit {
@@ -178,8 +179,9 @@ func (r *objectReader) readBytes(name string) ([]byte, error) {
 	return b, err
 }
 
-// readString decodes a string after its opening quote, and also its digits if isHex is set. It adds the size of the
-// result to used, which must stay within limit. The result is not nil.
+// readString decodes a string whose opening quote has been consumed. If isHex is set, it also decodes the content from
+// hexadecimal. It adds the size of the result to *used, and fails with errLongString if *used exceeds limit. The result
+// is not nil.
 func (r *objectReader) readString(used *int, limit int, isHex bool) ([]byte, error) {
 	const longestEscape = 2 * jsonbytes.UnitLen
 	errDigits := func() error { return errors.New("not pairs of hexadecimal digits") }

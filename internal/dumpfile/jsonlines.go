@@ -9,7 +9,7 @@ import (
 	"github.com/tikvx/tikvx/internal/textfile"
 )
 
-// jsonSource reads JSON Lines: a dump, or rows without a first and a last line. It skips empty lines.
+// jsonSource reads JSON Lines: a dump, or plain rows without a dump's header and trailer. It skips empty lines.
 type jsonSource struct {
 	text *bufio.Reader
 	// line is the number of the line of the next byte.
@@ -131,7 +131,7 @@ func (s *jsonSource) Next() (Pair, error) {
 	return p, nil
 }
 
-// readOther reads a line that the fast path has declined. It returns io.EOF for a valid last line.
+// readOther reads a line that readFast could not read. It returns io.EOF if that is the valid last line of a dump.
 func (s *jsonSource) readOther() (p Pair, _ error) {
 	o, err := s.readObject()
 	switch {

@@ -5,8 +5,8 @@ import "bytes"
 // Pair is a key with its value.
 type Pair struct {
 	Key, Value []byte
-	// Expires is the time at which a raw pair expires, in seconds since 1970, or 0 if it never does. It is gone for a key
-	// that does not exist, or that is to be deleted.
+	// Expires is the time at which a raw pair expires, in seconds since 1970, or 0 if it never does. It is [Gone] for a
+	// key that does not exist, or that is to be deleted.
 	Expires int64
 	// Line is the line of the input on which the pair begins.
 	Line int

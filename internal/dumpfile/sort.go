@@ -18,7 +18,8 @@ const DefaultRunSize = 32 << 20
 
 // Sorter sorts pairs by key with an external merge sort. Of pairs with equal keys it keeps the one on the last line.
 type Sorter struct {
-	// Dir is the directory of the temporary file, and RunSize the memory at which the buffer is written to that file.
+	// Dir is the directory of the temporary file, and RunSize is the size in bytes at which the buffered pairs are sorted
+	// and written to that file as one run.
 	Dir     string
 	RunSize int
 	buffer  Buffer
@@ -78,7 +79,7 @@ func (s *Sorter) writeRun() (err error) {
 	return err
 }
 
-// Sorted returns the pairs in key order. It may be called more than once, after the last add.
+// Sorted returns the pairs in key order. It may be called more than once, but only after the last call of Add.
 func (s *Sorter) Sorted() (*Merger, error) {
 	slices.SortFunc(s.buffer.Pairs, comparePairs)
 	runs := []run{&memoryRun{rest: s.buffer.Pairs}}
@@ -188,7 +189,7 @@ type Merger struct {
 	last    Pair
 	started bool
 	buffer  []byte
-	// Duplicates is the number of pairs that were dropped so far. IgnoredLine is the line of the first of them, and
+	// Duplicates is the number of pairs that were dropped so far. IgnoredLine is the lowest line number among them, and
 	// WinningLine is the line of the pair that was returned in its place.
 	Duplicates               int64
 	IgnoredLine, WinningLine int

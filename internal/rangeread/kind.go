@@ -10,24 +10,27 @@ import (
 )
 
 const (
-	// ProbeRegions and probeTimeout limit the search of HasKeysAtStart, which would visit every region of a cluster that
-	// lacks the kind.
+	// ProbeRegions and probeTimeout limit the search of HasKeysAtStart. Without them it would visit every region of a
+	// cluster that has no keys of the wanted kind.
 	ProbeRegions = 16
 	probeTimeout = 2 * time.Second
-	// probeKeys is the number of keys among which a search looks for a raw one.
+	// probeKeys is the number of keys that a search for raw keys reads outside keyspaces. One is not enough, because a raw
+	// scan there also returns the versions of transactional keys; see IsVersionKey.
 	probeKeys = 16
 )
 
-// HasKeysAtStart reports whether it finds a kind of keys in the first regions of a range. An error counts as none.
+// HasKeysAtStart reports whether the first regions of a range have raw keys, or transactional keys if raw is false. It
+// returns false if the search fails.
 func HasKeysAtStart(ctx context.Context, db *app.Client, raw bool, r app.KeyRange) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	found, _ := FindKeys(ctx, db, raw, r, ProbeRegions) // an error means that none was found
+	found, _ := FindKeys(ctx, db, raw, r, ProbeRegions) // found is false after an error
 	return found
 }
 
-// FindKeys searches for a kind of keys in the first regions of a range, or in all of them if regions is 0. Stores that
-// reject the kind have no such keys.
+// FindKeys reports whether a range has raw keys, or transactional keys if raw is false. regions is the number of
+// regions to search from the start of the range, or 0 for all. If the stores reject requests for that kind of keys, the
+// result is false.
 func FindKeys(ctx context.Context, db *app.Client, raw bool, r app.KeyRange, regions int) (bool, error) {
 	admin, scan := db.Admin().Raw(), AccessOf(db).RawProbe().Scan
 	switch {
@@ -41,8 +44,9 @@ func FindKeys(ctx context.Context, db *app.Client, raw bool, r app.KeyRange, reg
 		}
 		admin, scan = db.Admin(), snapshot.Scan
 	default:
-		// With API version 1, this column family has the commit records (TiKV: src/storage/mod.rs: rawkv_cf). Stores with
-		// another version reject one of the two kinds, and the scan is empty or fails.
+		// With API version 1, a raw scan of the column family "write" finds the commit records of transactional keys (TiKV:
+		// src/storage/mod.rs: rawkv_cf). Stores with another version reject one of the two kinds, and the scan is empty or
+		// fails.
 		scan = AccessOf(db).RawProbe(app.ColumnFamily("write")).Scan
 		r = app.KeyRange{Start: encodedBound(r.Start), End: encodedBound(r.End)}
 	}
@@ -67,7 +71,8 @@ func FindKeys(ctx context.Context, db *app.Client, raw bool, r app.KeyRange, reg
 	return false, nil
 }
 
-// encodedBound returns the bound of a transactional range as the stores have it.
+// encodedBound returns a bound of a transactional range in the stores' memcomparable encoding. An open bound stays
+// open.
 func encodedBound(k []byte) []byte {
 	if len(k) == 0 {
 		return nil

@@ -11,8 +11,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// CheckSafePoint fails with [app.ErrTooOld] if GC has passed ts. It asks PD, whatever the client has cached. Stores
-// drop versions only after PD has the safe point, so success shows that all earlier reads at ts were complete.
+// CheckSafePoint fails with [app.ErrTooOld] if GC has passed ts. It always asks PD, and ignores the safe point that the
+// client has cached. Stores drop versions only after PD has the safe point, so success shows that all earlier reads at
+// ts were complete.
 func CheckSafePoint(ctx context.Context, db *app.Client, op string, ts ports.Timestamp) error {
 	access := AccessOf(db)
 	if err := access.CheckCall(ctx, op); err != nil {
