@@ -25,7 +25,8 @@ var (
 	errAlertLost    = errors.New("the server reset the connection, maybe because it requires a client certificate")
 )
 
-// observe makes a handshake with cfg record its certificate in c. It selects the certificate as crypto/tls does.
+// observe changes cfg so that its handshake records in c which client certificate it sends. The certificate is selected
+// as in crypto/tls.
 func (c *clientCert) observe(cfg *tls.Config) {
 	get, now := cfg.GetClientCertificate, cfg.Time
 	if now == nil {
@@ -70,9 +71,9 @@ func (c *clientCert) onSent(chain *tls.Certificate, now time.Time) {
 	}
 }
 
-// explain returns a clearer error if the client certificate may have caused err, which occurred before the server sent
-// any data. EOF is kept unless the certificate has a known defect, because EOF also occurs with servers that accept the
-// client.
+// explain returns a clearer error in place of err if the client certificate may be the cause. err must have occurred
+// before the server sent any data. An EOF is returned unchanged unless the certificate has a known defect, because a
+// server that accepts the certificate can also close the connection.
 func (c *clientCert) explain(err error) error {
 	var network net.Error
 	switch {

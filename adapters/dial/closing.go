@@ -11,8 +11,9 @@ import (
 // closeGrace is how long a connection may take to close gracefully.
 const closeGrace = 100 * time.Millisecond
 
-// CloseWith returns credentials whose sockets are closed shortly after ctx is done, even if a write is blocked. On
-// their own, gRPC and TLS each wait 5 s for room in the send buffer for their last message.
+// CloseWith returns credentials whose sockets are closed shortly after ctx is done, even if a write is blocked.
+// Otherwise closing a connection with a full send buffer is slow: gRPC and TLS each wait 5 s to send their last
+// message.
 func CloseWith(ctx context.Context, c credentials.TransportCredentials) credentials.TransportCredentials {
 	return closingCredentials{TransportCredentials: c, lifetime: ctx}
 }

@@ -16,17 +16,18 @@ import (
 )
 
 // Until a connection is established, a store that is slow to connect looks like a store that hangs. Requests and probes
-// therefore time out as usual, but their connection attempt continues for up to ports.ConnectLimit. The attempt is
-// parked, and the next user with the same path and purpose takes it over:
+// therefore time out as usual, but their connection attempt continues for up to ports.ConnectLimit. Meanwhile the
+// channel is "parked": the network keeps it for the next caller of acquire with the same path and purpose.
 //
 //	acquire ──▶ in use ──release──▶ closed
 //	             ▲  │ release while connecting
 //	     acquire │  ▼
 //	            parked ──failure, connect limit, idle timeout──▶ closed
 //
-// A probe also parks an established channel that was parked before, so that later probes need not connect.
+// If a probe succeeds on a channel that was parked before, it parks the established channel again, so that later probes
+// of the slow store need not connect.
 
-// purpose is what a channel carries.
+// purpose is the kind of traffic that a channel carries.
 type purpose uint8
 
 const (
@@ -53,12 +54,12 @@ type channel struct {
 	link     atomic.Pointer[link]
 	// steppedAt is when the last step of connecting ended: the dial, or the TLS handshake. It is 0 during the dial.
 	steppedAt atomic.Int64
-	// slow is set once the channel has been parked. unpark stops the goroutine that expires the parked channel.
+	// slow is set once the channel has been parked. unpark stops the goroutine that runs expireParked for the channel.
 	slow   bool
 	unpark context.CancelFunc
 }
 
-// channels holds the parked channels, and what earlier dials have shown about each address.
+// channels holds the parked channels, and records which addresses are quick to dial.
 type channels struct {
 	mu     sync.Mutex
 	parked map[channelKey]*channel
@@ -70,8 +71,9 @@ type channels struct {
 // probe recognizes a stopped process, whose kernel still accepts connections.
 const stallAfter = ports.SilenceLimit * 3 / 4
 
-// acquire returns the parked channel if it is established or its connection attempt is making progress, and otherwise a
-// new one. The caller must release it. It fails if the address is malformed.
+// acquire returns a channel for a path and purpose: the parked channel if that is established or still making progress
+// in connecting, and otherwise a new one. The caller must release the channel. acquire fails if the address is
+// malformed.
 func (n *Network) acquire(p path, purpose purpose) (*channel, error) {
 	key := channelKey{p, purpose}
 	n.channels.mu.Lock()
@@ -97,7 +99,7 @@ func (n *Network) acquire(p path, purpose purpose) (*channel, error) {
 	return c, err
 }
 
-// track wraps the connection of a link.
+// track wraps a link's network connection, so that its reads update c.progress and its writes notify c.link.
 func (c *channel) track(conn net.Conn) net.Conn {
 	return &trackedConn{Conn: conn, progress: &c.progress, onWrite: func() {
 		if l := c.link.Load(); l != nil {
@@ -107,7 +109,8 @@ func (c *channel) track(conn net.Conn) net.Conn {
 }
 
 // advancing reports whether a channel's connection attempt may be slow rather than stalled. That is the case if its
-// last step has ended recently, or if it is still dialling an address whose dials are not known to be quick.
+// dial or TLS handshake has ended within stallAfter, or if it is still dialling an address that is not in quickDial. An
+// attempt that has failed or has reached ports.ConnectLimit is not advancing.
 func (n *Network) advancing(c *channel) bool {
 	n.channels.mu.Lock()
 	defer n.channels.mu.Unlock()
@@ -125,7 +128,8 @@ func (n *Network) advancingLocked(c *channel) bool {
 	return now.Sub(steppedAt) < stallAfter
 }
 
-// release parks a channel that is still connecting, or that is established if keep is set. It closes any other channel.
+// release ends the caller's use of a channel. It parks the channel if it is still connecting, or if it is established
+// and keep is set. Otherwise it closes the channel.
 func (n *Network) release(c *channel, keep bool) {
 	c.link.Store(nil)
 	if state := c.GetState(); state != connectivity.Connecting && (!keep || state != connectivity.Ready) {
@@ -141,8 +145,8 @@ func (n *Network) release(c *channel, keep bool) {
 	}
 }
 
-// park keeps the better of c and the channel that is already parked: the established one, or else the older one. It
-// returns the other.
+// park parks c. If a channel with the same key is already parked, only one of the two stays, and park returns the other
+// for the caller to close. An established channel is preferred, and otherwise the older one.
 func (n *Network) park(c *channel, unpark context.CancelFunc) (loser *channel) {
 	n.channels.mu.Lock()
 	defer n.channels.mu.Unlock()
@@ -168,7 +172,8 @@ func (n *Network) expireParked(parked context.Context, c *channel) {
 		c.WaitForStateChange(idle, connectivity.Ready)
 	}
 	n.channels.mu.Lock()
-	// If parked is done while the network is open, another user has taken the channel, and may have parked it again.
+	// If the context parked was cancelled while the network is open, this goroutine is no longer responsible for the
+	// channel: another caller has acquired it, and may have parked it again.
 	expired := n.channels.parked[c.key] == c && (parked.Err() == nil || n.ctx.Err() != nil)
 	if expired {
 		delete(n.channels.parked, c.key)
@@ -198,7 +203,7 @@ func (n *Network) forgetChannels(to ports.Endpoint) {
 	}
 }
 
-// timedCredentials record the steps of a channel's connection attempt.
+// timedCredentials record when a channel's dial and TLS handshake end, and whether the dial was quick.
 type timedCredentials struct {
 	credentials.TransportCredentials
 	network *Network

@@ -19,8 +19,9 @@ import (
 
 var _ ports.Feeder = (*Network)(nil)
 
-// feed is the stream of a change feed. It has a goroutine for each receive, and one while requests are queued. Between
-// receives nothing reads the stream, so flow control holds the store back.
+// feed is the gRPC stream of a change feed. Each call of More starts a goroutine that receives one message, and a
+// writer goroutine runs while requests are queued. Between receives nothing reads the stream, so flow control slows the
+// store down to the pace of the receiver.
 type feed struct {
 	network *Network
 	// conn is nil if no connection can be made; refusal is then the reason.
@@ -46,9 +47,9 @@ type feed struct {
 // TiKV's default for raft-entry-max-size.
 //
 // A message of live changes holds all rows of one write with their previous values, and so can have any size. A message
-// above the limit ends the feed, and the scans of the next feed deliver its rows in pieces of about a megabyte. An
-// oversize message during a scan may be a single row, which cannot be divided. The limit then doubles for each new
-// feed, until a feed has finished its scans.
+// above the limit ends the feed, and the scans of the next feed deliver the same rows in messages of about a megabyte.
+// That does not help if a single row exceeds the limit. So if an oversize message arrives during a scan, the next feed
+// on the connection gets twice the limit. Once a feed has finished its scans, new feeds get the original limit again.
 const (
 	feedMessageLimit = 20 << 20
 	maxFeedDoublings = 6
@@ -107,7 +108,8 @@ func (f *feed) send(request []byte) {
 	}
 }
 
-// write sends requests until the queue is empty. It drops them after a failure, which the next receive reports.
+// write sends requests until the queue is empty. After the stream has failed it discards them; the next receive reports
+// the failure.
 func (f *feed) write() {
 	stream, err := f.open()
 	for {
@@ -177,7 +179,8 @@ func (f *feed) receive(tok ports.Tok, sink ports.Sink) {
 	sink.Post(ports.Event{Kind: ports.EventReply, Tok: tok, Now: n.clock.Now(), Reply: reply, Lease: m})
 }
 
-// onOversizeMessage raises the limit for the next feed if the message may have been a row of a scan.
+// onOversizeMessage doubles the message size limit for the next feed if a scan is running, because the message may have
+// been a single row of that scan.
 func (f *feed) onOversizeMessage() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -186,7 +189,8 @@ func (f *feed) onOversizeMessage() {
 	}
 }
 
-// noteEndedScans updates f.scanning, and restores the limit for later feeds when the last scan has ended.
+// noteEndedScans removes the registrations whose scans have ended from f.scanning. When none is left, it resets the
+// message size limit for later feeds.
 func (f *feed) noteEndedScans(events []ports.FeedEvent) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -204,7 +208,8 @@ func (f *feed) noteEndedScans(events []ports.FeedEvent) {
 	}
 }
 
-// causeOf returns the cause for an error of the stream, or of the attempt to open it.
+// causeOf converts an error of the stream, or of the attempt to open it, to a cause. If the error shows that the
+// connection has failed, causeOf also retires the connection.
 func (f *feed) causeOf(err error, opened bool) ports.Cause {
 	switch {
 	case f.network.ctx.Err() != nil:

@@ -12,16 +12,17 @@ import (
 
 // feedConn is a connection that carries only change feeds, so that their backlogs delay no request.
 //
-// It is not probed: the receiver of a silent feed probes the store, cancels the feed and opens another. A connection
-// that is silent when one of its feeds ends is retired, so that the next feed dials again.
+// The network does not probe this connection. Instead, the receiver of a silent feed probes the store, cancels the feed
+// and opens another. If a feed ends after a receive has waited for feedSilence without a message on the connection, the
+// connection is retired, so that the next feed dials again.
 type feedConn struct {
 	network *Network
 	to      ports.Endpoint
 	client  *channel
-	// ctx is the parent of all feeds. It ends with the connection.
+	// ctx is the parent of the contexts of the connection's feeds. It ends with the connection.
 	ctx    context.Context
 	cancel context.CancelCauseFunc
-	// awaitedSince is the time of the first receive since the last message, or 0.
+	// awaitedSince is when the first receive began after the last message on any of the feeds, or 0 if none has begun.
 	awaitedSince atomic.Int64
 	// retired means that the connection takes no new feeds, and ends with its last one.
 	retired atomic.Bool
@@ -34,8 +35,8 @@ type feedConn struct {
 }
 
 const (
-	// maxFeeds is the number of feeds on a connection. TiKV allows 1,024 streams (server.grpc-concurrent-stream), and
-	// further ones would wait.
+	// maxFeeds is the maximum number of feeds on a connection. TiKV allows 1,024 streams on a connection
+	// (server.grpc-concurrent-stream), and further streams would wait.
 	maxFeeds = 500
 	// feedSilence is the time without a message after which a connection counts as silent. By default a store sends
 	// resolved timestamps every second.
@@ -44,8 +45,8 @@ const (
 
 var errStoreMoved = errors.New(storeMoved.Text)
 
-// useFeedConn returns a connection to a store for one more feed, which must call release when it ends. It returns nil
-// and the reason if no connection can be made.
+// useFeedConn returns a connection to a store for a new feed, and counts the feed. The caller must call
+// [feedConn.release] when the feed ends. If no connection can be made, useFeedConn returns nil and the reason.
 func (n *Network) useFeedConn(to ports.Endpoint) (*feedConn, ports.Cause) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

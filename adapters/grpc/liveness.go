@@ -92,12 +92,15 @@ func (c *conn) probe(l *link) {
 	case probeAnswered(result):
 		cause = streamStuck
 	case connecting && l.uploading():
-		cause = dialTimedOut(c.address()) // proves nothing, so the upload gets its time
+		// A probe that is still connecting does not show that the store hangs. With this cause, finishProbe keeps the link
+		// until the requests have had time to upload.
+		cause = dialTimedOut(c.address())
 	}
 	c.finishProbe(l, cause, n.clock.Now())
 }
 
-// uploading reports whether the requests in flight are large enough to explain the silence.
+// uploading reports whether the requests in flight are so large that the store may be silent only because it is still
+// receiving them.
 func (l *link) uploading() bool {
 	l.conn.mu.Lock()
 	defer l.conn.mu.Unlock()

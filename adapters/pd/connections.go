@@ -51,7 +51,7 @@ type connections struct {
 // a ping for nearly every timestamp.
 const window = 1 << 20
 
-// newConnections returns an empty set, whose sockets do not outlive ctx.
+// newConnections returns an empty set of connections. Their sockets are closed shortly after ctx is done.
 func newConnections(ctx context.Context, cfg *Config, watch grpc.UnaryClientInterceptor) *connections {
 	delays := backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second}
 	c := &connections{list: new(sync.Map), scheme: "http://"}

@@ -15,24 +15,24 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A leader that hangs keeps its connections open, so only the other members can report its successor. While a request
-// waits for an unresponsive leader, the client asks the members who leads, and resends the request as soon as there is
-// a new one.
+// A PD leader that hangs keeps its connections open, so only the other members can report its successor. While a
+// request waits for an unresponsive leader, the client asks the members who leads, and resends the request as soon as
+// they name a new leader.
 
 const (
 	// suspectAfter is how long a request waits for an unresponsive leader before the leader is refreshed.
 	suspectAfter = 500 * time.Millisecond
-	// refreshInterval is the minimum time between two such refreshes. It is also how long one member may delay a refresh
-	// before the others are asked.
+	// refreshInterval is the minimum time between two refreshes that checkLeader schedules. It is also how long a refresh
+	// waits for one member before it asks the others; see hedge.
 	refreshInterval = 250 * time.Millisecond
 )
 
 // errLeaderReplaced is the cause with which a request to a former leader is cancelled.
 var errLeaderReplaced = errors.New("PD has another leader")
 
-// checkLeader schedules a refresh of the leader if a request has waited for suspectAfter since sentAt, and the leader
-// has been unresponsive as long. It returns true instead if such a request waits for a leader that has been replaced.
-// It does not block.
+// checkLeader reports whether a request that was sent to leader at sentAt should be resent, because it has waited for
+// suspectAfter and PD has another leader now. If the request has waited that long but no new leader is known, and the
+// leader has responded to nothing for suspectAfter, checkLeader schedules a refresh of the leader. It does not block.
 func (m *members) checkLeader(leader string, sentAt, now ports.Instant) (replaced bool) {
 	if now.Sub(sentAt) < suspectAfter {
 		return false
@@ -72,12 +72,14 @@ type discoveryKey struct{}
 
 func isDiscovery(ctx context.Context) bool { return ctx.Value(discoveryKey{}) != nil }
 
-// hedge runs call, a GetMembers call of PD's client library on conn. If the response is late, hedge also asks the other
-// members, and puts the first response that names a leader into reply. The library itself asks one member after the
-// other, and would wait a second for one that hangs.
+// hedge keeps a member that hangs from delaying a refresh of the leader. PD's client library asks one member after the
+// other, and would wait a second for such a member. hedge runs call, the library's GetMembers call on conn. If there is
+// no response within refreshInterval, hedge also asks the other members, and puts the first response that names a
+// leader into reply.
 //
-// The library also shares a call among concurrent refreshes. If conn is replaced meanwhile, the call therefore moves to
-// the new connection: otherwise the leader search that follows the replacement would share the failure of the old call.
+// If the call fails because conn was replaced meanwhile, hedge repeats it on the new connection. The library shares one
+// call among concurrent refreshes, so the leader search that follows the replacement would otherwise fail with the old
+// call.
 func (m *members) hedge(
 	ctx context.Context, conn *grpc.ClientConn, reply *pdpb.GetMembersResponse, call func(context.Context) error,
 ) error {

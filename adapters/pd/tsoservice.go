@@ -84,8 +84,9 @@ func (s *tsoService) probeProxy() {
 	})
 }
 
-// route returns the route of the next stream to PD. With [Config.TimestampProxy] only the first stream goes through a
-// follower without a probe: after a failure, any follower may be a former leader that hangs.
+// route returns the route of the next stream to PD. With [Config.TimestampProxy], the first stream goes through any
+// follower. A later stream uses a follower as its proxy only if that follower has passed a probe, because after a
+// failure any follower may be a former leader that hangs.
 func (s *tsoService) route() route {
 	r := s.pd.route(s.cfg.TimestampProxy && !s.opened)
 	s.opened = true

@@ -73,8 +73,8 @@ type Config struct {
 	// FeedInterval is the interval at which stores send resolved timestamps to watches. The default is TiKV's 1 s
 	// (cdc.min-ts-interval), and the minimum is [MinInterval].
 	FeedInterval time.Duration
-	// FeedMemory limits the bytes that a store buffers for all its change feeds. Beyond it, a write ends the feeds of its
-	// region. The default is TiKV's 512 MiB (cdc.sink-memory-quota).
+	// FeedMemory limits the bytes that a store buffers for all its change feeds. While the limit is reached, a write ends
+	// all registrations of the written region. The default is TiKV's 512 MiB (cdc.sink-memory-quota).
 	FeedMemory int
 	// RaftEntryMaxSize limits the bytes of keys and values in one write. The default is TiKV's 8 MiB
 	// (raftstore.raft-entry-max-size). The primary key counts once for each lock.

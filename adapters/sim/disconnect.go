@@ -40,6 +40,6 @@ func (w *World) Disconnect(c *Client, id ports.StoreID, way Way, d time.Duration
 // The client's goroutines and timers keep running, and its change feeds and health probes keep working. A store
 // executes a held request even if the client has timed out, while PD drops it.
 //
-// Another Pause replaces the end of the pause, so a d of 0 ends it, as [World.Heal] does. d may be [ports.Forever]. A
-// pause counts as [FaultFreeze], and is never injected at random.
+// A second call for a paused client replaces the end of the pause, so a d of 0 ends the pause. [World.Heal] ends it
+// too. d may be [ports.Forever]. A pause counts as [FaultFreeze], and is never injected at random.
 func (w *World) Pause(client string, d time.Duration) bool { return w.network.Pause(client, d) }

@@ -11,7 +11,7 @@ import (
 // fetched earlier (components/cdc/src/endpoint.rs: causal_ts_provider).
 const apiV2FeedLag = 2 * time.Second
 
-// serveFeeds gives the stores their change feed.
+// serveFeeds starts the stores' change feed server, and records the world's origin.
 func (w *World) serveFeeds() {
 	config := feed.Config{Interval: w.config.FeedInterval, Memory: w.config.FeedMemory}
 	if w.config.API == APIV2 {

@@ -9,10 +9,10 @@ import (
 // trimInterval is the interval at which [World.ReclaimMemory] drops the data that expires without GC.
 const trimInterval = time.Minute
 
-// ReclaimMemory prepares the world for a long run in real time. From then on every update of the GC safe point is
-// followed by a full compaction, instead of one that the chooser selects, and [World.Ambiguous] forgets the
-// transactions below that safe point. Expired raw keys are dropped every minute, so the world always has a next event.
-// Package serve calls this method.
+// ReclaimMemory makes the world free the memory of obsolete data, for a long run in real time. From then on, every
+// update of the GC safe point is followed by a compaction that drops all garbage, instead of the part that the chooser
+// selects, and [World.Ambiguous] forgets the transactions below that safe point. Expired raw keys are dropped every
+// minute, so the world never runs out of events. Package serve calls this method.
 func (w *World) ReclaimMemory() {
 	if w.pd.FullCompaction != nil {
 		return

@@ -7,7 +7,8 @@ import (
 )
 
 // The methods below change regions, their peers, the connections between stores, and disks. Package region implements
-// them. Pictures do not draw the splits, merges, transfers and changes of peers as faults.
+// them. The picture of a run does not mark the splits, merges, leader transfers and peer changes from these methods as
+// faults.
 
 // Split splits the region that contains key. The key is in PD's key space, and becomes the start of the upper part.
 // Split returns false if key is already a region boundary.

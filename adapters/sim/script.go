@@ -25,13 +25,14 @@ var ErrScript = script.ErrScript
 // (the request includes the primary key) and key. nth is the first matching request that is affected, and times is the
 // number of affected requests. Both default to 1.
 //
-// key matches a request that has the key, or a range that contains it. The key has Go's escapes, and needs quotes if
-// it has a space. In a keyspace it matches with and without the keyspace's prefix.
+// The condition key matches a request that names the key, or has a range that contains it. Write the key with Go's
+// escapes, and in quotes if it has a space. In a keyspace it matches with and without the keyspace's prefix.
 //
-// The actions lose-request, lose-reply, busy (ServerIsBusy) and delay affect the request itself. A delayed request
-// reaches the store later by the time of by, at most 24h, even if its client has timed out. Other requests overtake it,
-// and it counts as [FaultSlow]. These actions affect the store or its peer after it has executed the request and before
-// it responds:
+// The actions lose-request, lose-reply, busy (ServerIsBusy) and delay affect the request itself. The argument by says
+// how much later a delayed request reaches the store, at most 24h. The request arrives even if its client has timed
+// out, and other requests overtake it. A delay counts as [FaultSlow].
+//
+// The following actions affect the store or its peer after it has executed the request and before it responds:
 //
 //   - crash and hang stop the store;
 //   - isolate cuts the store off from all other stores;

@@ -9,8 +9,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The change feed's messages (cdcpb.proto) are converted without kvproto's package cdcpb, so that programs do not link
-// it. The tests compare the two.
+// The change feed's messages (cdcpb.proto) are encoded and decoded without kvproto's package cdcpb, so that programs do
+// not link that package. The tests compare the results with those of cdcpb.
 
 // The gRPC method of the change feed, and the metadata that lets one stream register a region several times.
 const (

@@ -132,7 +132,7 @@ func decodeRow(row *ports.FeedRow, body []byte) bool {
 		case f.isNumber(rowKind):
 			row.Kind = ports.RowUnknown
 			if f.value <= uint64(ports.RowInitialized) {
-				row.Kind = ports.RowKind(f.value) // the port has the protocol's values
+				row.Kind = ports.RowKind(f.value) // ports.RowKind has the same numbers as cdcpb
 			}
 		case f.isNumber(rowOp):
 			row.Deleted = f.value == opDelete
@@ -227,8 +227,8 @@ const (
 	otherClusterText    = "the store belongs to cluster "
 )
 
-// tooOldVersion encodes [ports.FeedTooOld], which cdcpb lacks: it is sent as the required version of a compatibility
-// error. Other clients treat that error as final.
+// tooOldVersion encodes [ports.FeedTooOld], for which cdcpb has no error. The event is sent as a compatibility error
+// with this text as the required version. Other clients treat a compatibility error as final.
 const tooOldVersion = "none: the checkpoint is from before the cluster's data"
 
 // firstField returns the field with the number 1, or the zero field if the message has none.
@@ -242,8 +242,8 @@ func firstField(body []byte) (first field) {
 	return first
 }
 
-// FeedMessages encodes the events of a store of the given cluster, in their order. Like TiKV it gives resolved
-// timestamps their own messages, and joins the regions that share a request ID and a timestamp.
+// FeedMessages encodes the events of a store of the given cluster as messages, in order. Like TiKV, it sends resolved
+// timestamps in separate messages. Adjacent regions with the same request ID and resolved timestamp share a message.
 func FeedMessages(cluster uint64, events []ports.FeedEvent) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for rest := events; len(rest) > 0; {

@@ -57,10 +57,12 @@ func decodeDetails(verb ports.Verb, details []byte, e *ports.Expense) {
 	e.Work = workOf(&scan, &write, &times)
 }
 
-// batchGetTimes corrects the wait and process times of a batch get. TiKV puts whole milliseconds into their fields for
-// nanoseconds (src/storage/mod.rs: batch_get, buffer_batch_get). If the values, read as milliseconds, exceed the
-// duration of the whole read, they are nanoseconds after all. The process time's fraction of a millisecond is recovered
-// from three exact fields: the read's duration, less its waits for a thread and for the snapshot.
+// batchGetTimes corrects the wait and process times of a batch get. TiKV reports both in whole milliseconds, although
+// their fields are meant for nanoseconds (src/storage/mod.rs: batch_get, buffer_batch_get). If their sum, read as
+// milliseconds, would exceed the duration of the whole read, they really are nanoseconds and stay unchanged.
+//
+// The fraction of a millisecond that the process time has lost is recovered from three exact fields: the read's
+// duration, less its waits for a thread and for the snapshot.
 func batchGetTimes(wait, process time.Duration, times, scan *detailValues) (_, _ time.Duration) {
 	const fieldRead, fieldSnapshot, fieldPoolWait = 4, 10, 13 // in TimeDetailV2 and ScanDetailV2
 	read := times.duration(fieldRead)

@@ -28,8 +28,9 @@ func (e *callState) recordStall(t *sim.Attempt, f *ports.RegionFault) {
 	}
 }
 
-// Queued records the waits under the store limit that preceded attempt t. Since its previous attempt, the call has
-// waited for d in total, and has given up waiting for the stores in skipped. Call it before [Stores.Submitted].
+// Queued records how the client's limit on requests in flight to a store has delayed attempt t. Since its previous
+// attempt, the call has waited under that limit for d in total, and has given up waiting for the stores in skipped.
+// Call Queued before [Stores.Submitted].
 func (m *Stores) Queued(t *sim.Attempt, d time.Duration, skipped []ports.StoreID) {
 	a := m.stateOf(t.Client)
 	if a.calls[t.Caller] == nil && len(skipped) == 0 {

@@ -256,7 +256,8 @@ func (m *Invariants) onRead(hdr *ports.Header, req ports.Request, reply ports.Re
 			return
 		}
 		for _, k := range q.Keys {
-			failed := func(p ports.Pair) bool { // the conflict of a checked read fails the whole call
+			// A write conflict on any key (isolation level RCCheckTS) fails the whole BatchGet, and so the read of k.
+			failed := func(p ports.Pair) bool {
 				return p.Err != nil && (p.Err.Kind == ports.KeyWriteConflict || string(p.Err.Lock.Key) == string(k))
 			}
 			if !slices.ContainsFunc(r.Pairs, failed) {
@@ -288,8 +289,8 @@ func (m *Invariants) recordRead(hdr *ports.Header, key []byte, ts ports.Timestam
 		}
 	}
 	if len(hdr.ResolvedLocks) > 0 {
-		// No reader can push a lock without a min_commit_ts. A read that bypasses such a lock is therefore its owner's
-		// validation, which checks the state just below its commit_ts.
+		// No reader can push the commit_ts of a lock that has no min_commit_ts. A read that bypasses such a lock therefore
+		// comes from the lock's own transaction, which validates its reads against the data just below its commit_ts.
 		if l := m.data.Lock(key); l != nil && l.MinCommitTS == 0 && l.Kind != ports.KindPessimisticLock &&
 			slices.Contains(hdr.ResolvedLocks, l.StartTS) {
 			ts--

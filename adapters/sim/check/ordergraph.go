@@ -11,8 +11,8 @@ import (
 
 // orderGraph has a node for each transaction, and an edge for each [Precedence].
 type orderGraph struct {
-	// All edges are labelled writeRead, whatever their cause: the cycle search of dependencies would skip cycles with
-	// adjacent anti-dependencies.
+	// All edges are labelled writeRead, whatever their cause. With their true labels, [dependencies.cycle] would skip the
+	// cycles with two adjacent anti-dependencies, which snapshot isolation allows but a serial order does not.
 	dependencies
 	nodes map[ports.Timestamp]int
 	// times holds each node's preferred place in the order: the commit_ts of a writer, and the start_ts of a reader.
@@ -25,7 +25,8 @@ type orderGraph struct {
 	depth int
 }
 
-// reason explains an edge. depth is the search depth of the choice that has added it, or 0 if every order needs it.
+// reason explains an edge. depth is the search depth of the choice that has added the edge, or 0 if every serial order
+// needs the edge.
 type reason struct {
 	Precedence
 	depth int
@@ -50,7 +51,7 @@ func (g *orderGraph) require(p Precedence) {
 	}
 }
 
-// retract removes the edge that was added last.
+// retract removes the edge of p, which must be the edge that was added last.
 func (g *orderGraph) retract(p *Precedence) {
 	e := g.ends(p)
 	delete(g.reasons, e)

@@ -88,8 +88,9 @@ func (m *Invariants) clearLockHits(reader ports.Timestamp, key []byte) {
 	}
 }
 
-// Asked reports a PD query that duplicates a query that the same client has in flight. Queries for the store list are
-// exempt, because application calls send these queries independently, and so are queries that need a newer response.
+// Asked reports a PD query that duplicates a query that the same client has in flight. Two kinds are exempt: queries
+// for the store list, which application calls send independently, and queries with [ports.Query].Separate, which need a
+// newer response.
 func (m *Invariants) Asked(client string, q *ports.Query, waiting bool) {
 	if waiting && q.Kind != ports.QueryStores && !q.Separate {
 		m.report("%s asks PD for the %v of %q, and waits for that answer already", client, q.Kind, q.Key)

@@ -32,7 +32,7 @@ func Serializable(txns []SerializableTxn, store Store) []string {
 	return wrong
 }
 
-// fitsLater reports whether all reads match the data after some commit within the transaction's bounds.
+// fitsLater reports whether all reads match the data at some commit_ts in (From, To] of a key that was read.
 func (t *SerializableTxn) fitsLater(store Store) bool {
 	return slices.ContainsFunc(t.Reads, func(r Read) bool {
 		return slices.ContainsFunc(store.Versions(r.Key), func(v Version) bool {
@@ -41,7 +41,8 @@ func (t *SerializableTxn) fitsLater(store Store) bool {
 	})
 }
 
-// staleRead returns the first read that does not match the data at ts, or nil. store returns the oldest version first.
+// staleRead returns the first read that does not match the data at ts, or nil. It ignores the transaction's own
+// versions. store must list a key's versions oldest first.
 func (t *SerializableTxn) staleRead(store Store, ts ports.Timestamp) *Read {
 	for i := range t.Reads {
 		r := &t.Reads[i]

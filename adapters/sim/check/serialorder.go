@@ -9,7 +9,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// ObservedTxn is a committed transaction with the results of its reads, except those of its own writes.
+// ObservedTxn is a committed transaction with the results of its reads. Reads that returned the transaction's own
+// writes are left out.
 type ObservedTxn struct {
 	// End is the commit_ts. For a transaction without one, it is an upper bound of its read timestamps.
 	Start, End ports.Timestamp
@@ -49,8 +50,8 @@ type Precedence struct {
 //
 // Reads are compared by result. So writing the same value conflicts with no read, and changing a value does not
 // conflict with a read of the key's existence. If a key was changed and changed back while a transaction ran, the read
-// may come before or after these changes. If the key had the result only before the transaction began, the read is
-// attributed to the last such version. If the key never had the result, the read is ignored.
+// may come before or after these changes. If only versions that were replaced before the transaction began match a
+// read, the read is attributed to the newest of them. A read that matches no state of the key is ignored.
 func SerialOrder(txns []ObservedTxn, versions map[string][]Version) []Precedence {
 	g := orderGraph{nodes: map[ports.Timestamp]int{}, reasons: map[[2]int]reason{}}
 	keys := slices.Sorted(maps.Keys(versions))
@@ -108,12 +109,13 @@ func (h *keyHistory) runs(same func(a, b *Version) bool) []run {
 	return runs
 }
 
-// at returns the state at a timestamp.
+// at returns the index of the state that a read at ts sees.
 func (h *keyHistory) at(ts ports.Timestamp) int {
 	return sort.Search(len(h.states), func(i int) bool { return h.states[i].Commit > ts }) - 1
 }
 
-// sources returns the runs from which a transaction may have got a result, oldest first.
+// sources returns the runs of states in which transaction t may have made the read r, oldest first. These are the
+// matching runs during t, or else the last matching run before t began.
 func (h *keyHistory) sources(t *ObservedTxn, r *Read) (sources []run) {
 	runs := h.sameValue
 	if r.Unseen {
@@ -141,7 +143,8 @@ func (g *orderGraph) addWrites(h *keyHistory) {
 	}
 }
 
-// addScan adds a read of each key that the range has had at any time. histories begins at the start of the range.
+// addScan adds a scan as one read for each key of its range that has ever had a version. histories is sorted by key,
+// and begins at the start of the range.
 func (g *orderGraph) addScan(t *ObservedTxn, s *ObservedScan, histories []keyHistory) {
 	found := make(map[string]Read, len(s.Pairs))
 	for _, r := range s.Pairs {
@@ -176,8 +179,8 @@ func (g *orderGraph) addRead(t *ObservedTxn, h *keyHistory, r Read, scan *ports.
 	}
 }
 
-// shorten rotates a cycle so that it begins at the oldest transaction whose read was changed. It also merges successive
-// writes of one key into one step.
+// shorten prepares a cycle for display. It rotates the cycle to begin at the oldest transaction that has read a key
+// which the next transaction changed. It also merges successive writes of one key into one step.
 func shorten(cycle []Precedence) (short []Precedence) {
 	first := 0
 	for i, p := range cycle {

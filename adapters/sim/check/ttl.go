@@ -100,8 +100,8 @@ func (m *Invariants) checkRollbackIfNotExist(q *ports.CheckTxnStatusRequest) {
 }
 
 // SubmittedByOwner is like [Invariants.Submitted], for a status check by the client that has prewritten the
-// transaction. That client is querying the outcome of its own commit. It may roll the transaction back after the
-// minimum TTL, even if another client has seen a lock with a longer one.
+// transaction. That client is querying the outcome of its own commit. It may roll the transaction back once the minimum
+// TTL has passed, even if another client has seen a lock with a longer TTL.
 func (m *Invariants) SubmittedByOwner(q *ports.CheckTxnStatusRequest) {
 	m.checkFatalRequest(q)
 	if q.LockTS.Physical()+m.minTTL.Milliseconds() >= m.allocated().Physical() {

@@ -103,9 +103,9 @@ func (s *Server) Close() {
 	s.cluster.Do(func(w *sim.World) { w.Record(nil) })
 }
 
-// guard rejects cross-site requests from browsers. It checks the Host of every request, because the state and the
-// events show keys and values, and a browser's GET may look like any client's. hosts lists the host names that are
-// allowed in addition to loopback.
+// guard rejects cross-site requests from browsers. It checks the Host header of every request, whoever sends it: a
+// browser's GET may look like that of any other client, and the responses with the cluster's state and events reveal
+// keys and values. hosts lists the host names that are allowed in addition to loopback.
 func guard(next http.Handler, hosts ...string) http.Handler {
 	g := origin.Guard{Hosts: hosts, Page: "/"}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -21,8 +21,8 @@ func entrySize(c *network.Call) int {
 	return c.Size()
 }
 
-// locksSize estimates the Raft entry size of a request that writes locks. entrySize uses it for the requests that a
-// call does not keep in its buffer, because the call does not know their size.
+// locksSize estimates the Raft entry size of a request that writes locks. It is needed for PessimisticLock and Flush
+// requests: a [network.Call] does not keep them in its buffer, and so does not know their size.
 func locksSize(primary []byte, mutations []ports.Mutation) (size int) {
 	for i := range mutations {
 		size += len(primary) + len(mutations[i].Key) + len(mutations[i].Value)

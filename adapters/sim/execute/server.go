@@ -25,8 +25,8 @@ type Server struct {
 	Executed func(c *network.Call, s *store.Store)
 	// Violated is called with each [Violation]. If it is nil, the simulator panics instead.
 	Violated func(Violation)
-	// RawPut is called for each raw key of API v1 that was written to the default column family. It returns why that
-	// crashes TiKV, or "".
+	// RawPut is called for each raw key of API v1 that was written to the default column family. It returns the reason why
+	// the write would crash TiKV, or "".
 	RawPut func(region ports.RegionID, key []byte) (crashReason string)
 	// FeedCrash is called after each request. It returns the reason why the request would crash TiKV's change feed, or "".
 	FeedCrash func() (crashReason string)

@@ -76,8 +76,9 @@ func (srv *Server) crashReason(req ports.Request) string {
 	return ""
 }
 
-// checkVersion reports a request for shared locks that reaches a store which does not support them. Such a store panics
-// while it converts the request, before it looks at the region (v8.5.5: src/storage/txn/commands/mod.rs).
+// checkVersion reports a violation if a request for shared locks reaches a store whose version does not support them.
+// Such a store panics while it converts the request, before it looks at the region (v8.5.5:
+// src/storage/txn/commands/mod.rs).
 func (srv *Server) checkVersion(c *network.Call, s *store.Store) {
 	q, ok := c.Request.(*ports.PessimisticLockRequest)
 	if !ok || !slices.ContainsFunc(q.Mutations, func(m ports.Mutation) bool {

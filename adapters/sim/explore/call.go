@@ -105,7 +105,7 @@ func (t *transition) call(op *Op) {
 	}
 }
 
-// touch adds a write buffer entry that is marked Unchanged for each of the keys that has no entry yet.
+// touch performs [Touch]. Each of the keys that is not in the write buffer yet gets an entry that is marked Unchanged.
 func (t *transition) touch(keys []string) {
 	c := t.c
 	for _, k := range keys {
@@ -121,7 +121,8 @@ func (t *transition) touch(keys []string) {
 	}
 }
 
-// insertAndDelete inserts and deletes each of the keys that has no entry yet, so that the commit checks its absence.
+// insertAndDelete performs [InsertAndDelete]. Each of the keys that is not in the write buffer yet is inserted and
+// deleted again, so that the commit checks that the key is absent.
 func (t *transition) insertAndDelete(keys []string) {
 	for _, k := range keys {
 		if h := &t.c.history; !h.buffers(k) {
@@ -334,13 +335,14 @@ func (t *transition) recordConflict() {
 		t.edge.conflict = c.start // the commit also validates the reads of discarded statement runs
 	}
 	if t.edge.conflict == ports.MaxTimestamp && slices.ContainsFunc(c.program.Ops[:c.op], isScan) {
-		t.edge.conflict = c.start // a scan is a read without a lock, also if it returns only own writes
+		t.edge.conflict = c.start // a scan reads without a lock, even if it returns only the transaction's own writes
 	}
 	if c.op < len(c.program.Ops) {
 		if o, _ := c.lockOptions(); o.At != 0 {
-			t.edge.conflict = o.At // whatever the transaction has read before
+			t.edge.conflict = o.At // a lock call at a given timestamp conflicts with commits above it, whatever was read before
 			held := func(k string) bool { return slices.Contains(c.history.locked, k) }
-			if slices.ContainsFunc(c.program.Ops[c.op].Keys, held) { // any commit may have moved that lock above o.At
+			// If a key is locked already, any other transaction's commit may have raised its lock's for_update_ts above o.At.
+			if slices.ContainsFunc(c.program.Ops[c.op].Keys, held) {
 				t.edge.conflict = c.start
 			}
 		}

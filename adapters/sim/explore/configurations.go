@@ -245,8 +245,8 @@ func heartbeats() []Config {
 	return list
 }
 
-// releaseConfigs are the configurations on TiKV 8.5, which reports a missing lock in another form. A commit meets that
-// error after its locks have expired, and may have lost a response before.
+// releaseConfigs returns the configurations that run on TiKV 8.5, which reports TxnLockNotFound only as the text of a
+// retryable error. Their faults lead a commit to that error: its locks expire, and it may have lost a response before.
 func releaseConfigs() []Config {
 	twoRegions := scenarios()[3]
 	oneRegion := scenario{name: "writer and reader in one region", clients: twoRegions.clients, bounds: []string{}}

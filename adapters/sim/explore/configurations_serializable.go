@@ -44,13 +44,13 @@ func skewScenarios() []serialScenario {
 		inOneRegion("limited scans", "bc", first, last),
 		inOneRegion("scan of an own write", "", merges, doctor("a", "b")),
 	} {
-		// With three transactions, one can find that the oldest one's lock has expired while its owner is in a backoff. So
-		// all may abort.
+		// With three transactions (c.large), all may abort: one of them can find the oldest transaction's lock expired while
+		// that transaction is in a backoff.
 		list = append(list, serialScenario{c, true, !c.large})
 	}
-	// These prewrite a common key, so both can abort: the older one's prewrite fails at the younger one's lock, while the
-	// younger one's validation fails at the older one's lock. Waiting would not help the older one, which would then meet
-	// a rollback record.
+	// In the following scenarios the two transactions prewrite a common key, so both can abort. The older transaction's
+	// prewrite fails at the younger one's lock, while the younger one's validation fails at the older one's lock. Waiting
+	// would not help the older transaction, which would then meet a rollback record.
 	return append(list,
 		serialScenario{inTwoRegions("insert that is deleted", "", absent("a", "b"), absent("b", "a")), true, false},
 		serialScenario{inTwoRegions("common key", "", doctor("c", "ab"), doctor("b", "a")), false, false})
@@ -94,8 +94,9 @@ func (c *serialScenario) config(polls uint8, faults ...Fault) Config {
 	return config
 }
 
-// serializableConfigs returns the configurations that a suite adds. The long suite has each single fault, or only a
-// crash if there are three transactions, and lets locks be checked again while other steps are possible.
+// serializableConfigs returns the configurations of the serializable scenarios for a suite. The short suite runs each
+// scenario without faults and with each of its quick faults. The long suite adds each other single fault (only a crash
+// if there are three transactions), the scenario's pairs of faults, and a configuration with [Config].Polls set to 1.
 func serializableConfigs(f suite) []Config {
 	var list []Config
 	for _, c := range serialScenarios() {
@@ -121,8 +122,9 @@ func serializableConfigs(f suite) []Config {
 	return list
 }
 
-// Anomalies returns configurations of [Configurations] with snapshot isolation in place of serializable transactions.
-// The search of each ends with the violation [NoSerialOrder].
+// Anomalies returns the configurations that show what snapshot isolation allows. They are serializable scenarios of
+// [Configurations] with Serializable turned off in every program. The search of each ends with the violation
+// [NoSerialOrder].
 func Anomalies() []Config {
 	var list []Config
 	for _, c := range serialScenarios() {

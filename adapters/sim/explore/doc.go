@@ -20,8 +20,8 @@
 // Time is not modelled: any in-flight item can be delayed arbitrarily. Four rules replace clocks. Locks expire when the
 // oracle's time advances beyond all TTLs. A client may recheck a lock a given number of times, and further backoffs end
 // only when no other step is possible. If no other step is possible while a client waits for a lock, the lock expires.
-// A prewrite with an ambiguous error is retried once, and then the deadline passes. The short wait of a validation
-// likewise ends only with the lock, or with the deadline.
+// A prewrite with an ambiguous error is retried once, and then the deadline passes. The short wait of a serializable
+// commit's validation for a lock has no timeout either: it ends when the lock is gone or the deadline passes.
 //
 // Stores choose the commit_ts of one-phase and async commits above their max_ts, which reads advance. A new leader gets
 // its max_ts from the oracle. A store responds immediately to a request for a locked key, and the client backs off.
@@ -61,8 +61,9 @@
 //   - Without faults, operators and expired locks, a transaction loses no lock unless it has given up a primary. A
 //     write conflict then needs a read, and another transaction that was not committed before it.
 //
-// The results of a serializable program must match the data at its commit_ts. With [Config].SerialOrder, some order of
-// the transactions, whatever their timestamps, must give all their results and the final data (serializable.go).
+// The results of a serializable program must match the data at its commit_ts. With [Config].SerialOrder, there must
+// also be an order in which the transactions, run one after the other, would get the same results and leave the same
+// final data. That order need not follow their timestamps (serializable.go).
 //
 // # The search
 //

@@ -33,10 +33,10 @@ type history struct {
 type view struct {
 	// writes is the write buffer: the last write of each key.
 	writes []observation
-	// unchanged lists the entries that were marked as unchanged, with the read timestamp at that time. writes may have
-	// replaced them.
+	// unchanged lists the write buffer entries that were marked Unchanged, each with the read timestamp at that time. An
+	// entry of writes for the same key takes precedence.
 	unchanged []observation
-	// absent lists the keys that were inserted and deleted again. writes may have replaced them.
+	// absent lists the keys that were inserted and deleted again. An entry of writes for the same key takes precedence.
 	absent []string
 	// locked lists the keys that a call has reported as locked.
 	locked []string
@@ -116,8 +116,8 @@ func (v *view) touched(key string) bool {
 	return slices.ContainsFunc(v.unchanged, func(o observation) bool { return o.key == key })
 }
 
-// lastSeen returns the content of an entry that the program marks as unchanged at the read timestamp ts: the value that
-// it has seen last, or else absence.
+// lastSeen returns the write buffer entry that [Touch] adds for a key at the read timestamp ts. The entry has the value
+// that the program has last seen of the key. It is a deletion if the program has seen no value.
 func (v *view) lastSeen(key string, ts ports.Timestamp) observation {
 	o := observation{key: key, at: ts}
 	for _, p := range v.conds {
@@ -250,7 +250,8 @@ func (v *view) beginRun(outer *view) {
 	v.snapshot, v.unprotected = 0, false
 }
 
-// keepReads records the values that a failed statement has seen under its locks as reads at its read timestamp.
+// keepReads is called when a statement has failed. The values that the statement has read under its own locks lose the
+// protection of these locks, so keepReads records them as plain reads at the statement's read timestamp.
 func (h *history) keepReads(st *statement) {
 	for _, p := range h.conds {
 		own := slices.Contains(h.locked, p.key) && !slices.Contains(st.outer.locked, p.key)

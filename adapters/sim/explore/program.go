@@ -60,8 +60,8 @@ const (
 	Timestamp
 	GuardAt
 	ShareAt
-	// Touch puts the keys that the transaction has not written into the write buffer, and marks them as unchanged. An
-	// entry has the value that the program has seen last, or is a deletion.
+	// Touch adds a write buffer entry that is marked Unchanged for each of the keys that the transaction has not written.
+	// The entry has the value that the program has last seen of the key, or is a deletion if it has seen none.
 	Touch
 	// Scan reads the range from the first to the last of the keys, or all keys if there are none. ScanFirst takes only
 	// the first pair of that range, and ScanLast only the last.

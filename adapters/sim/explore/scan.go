@@ -41,7 +41,8 @@ func (t *transition) beginScan(op *Op) {
 	t.readPage(op, op.scanRange())
 }
 
-// readPage reads all pairs of the next region, also if the program takes only the first.
+// readPage starts to read the next region of rest, the part of the scan's range that is left. It reads all pairs of
+// that region, even if the program takes only the first.
 func (t *transition) readPage(op *Op, rest ports.KeyRange) {
 	m := &read.ScanPage{}
 	m.Init(rest, t.c.readTS(), len(t.x.keys)+1, op.Kind == ScanLast, false, read.Options{}, deadline)
@@ -84,7 +85,8 @@ func (t *transition) finishPage(m *read.ScanPage) {
 	t.complete(false)
 }
 
-// scanned returns what a scan finds of a key. own is set if that is an entry of the write buffer.
+// scanned returns a scan's result for key k: its entry in the write buffer, or else its locked version, or else its
+// pair in page. own is set if the result comes from the write buffer.
 func (t *transition) scanned(k string, page []ports.KV) (_ observation, own bool) {
 	c := t.c
 	value, state := c.history.buffer().Get([]byte(k))

@@ -11,15 +11,15 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// result is something that a call has returned to the program. The results give a serializable transaction its read
-// set, and the checks of this file compare them with the versions in the engine.
+// result is something that a call has returned to the program, such as a key's value. A serializable transaction's read
+// set is built from its results, and the checks of this file compare the results with the versions in the engine.
 type result struct {
 	// The observation's timestamp is the read timestamp, or 0 if a lock protects the result.
 	observation
 	kind resultKind
 	// own is set if a scan has met an entry of the write buffer.
 	own bool
-	// scan and writes are the operation and the write buffer of a scan that begins.
+	// scan and writes are set for the kind scanBegan: the scan's operation, and the write buffer when the scan began.
 	scan   *Op
 	writes view
 }
@@ -37,7 +37,8 @@ const (
 	scanEnded
 )
 
-// show records a result, if a check or the commit needs it.
+// show records a result in the client's history, if the program is serializable or [Config].SerialOrder is set. Results
+// after the call of Commit are ignored.
 func (t *transition) show(r result) {
 	if h := &t.c.history; (t.c.program.Serializable || t.x.config.SerialOrder) && !h.sealed {
 		h.results = with(h.results, r, nil)
@@ -55,7 +56,7 @@ func (r *result) fingerprint(h *sm.Hash) {
 	}
 }
 
-// readSet returns the read set of the results, which it records as the real client does.
+// readSet builds the transaction's read set from its results, with the same calls as the real client.
 func (h *history) readSet() *serial.ReadSet {
 	reads := &serial.ReadSet{}
 	var scan serial.ScanID
@@ -95,7 +96,8 @@ func (v *version) applyTo(state map[string]string) {
 	}
 }
 
-// staleResult returns the first result from the stores that a state contradicts, or nil.
+// staleResult returns the first result that differs from the data in state, or nil. It skips the results that came from
+// the write buffer.
 func (h *history) staleResult(state map[string]string) *result {
 	for i := range h.results {
 		r := &h.results[i]
@@ -126,8 +128,9 @@ func (c *client) checkSerializable(e *engine) string {
 	return "has succeeded, and no timestamp has all that it saw"
 }
 
-// claimsWrongly reports whether a serializable transaction commits with an unchanged entry that is a deletion, although
-// the key existed at its start. [Touch] writes such an entry for a key that the program has not read.
+// claimsWrongly reports whether a serializable transaction has called Commit with an Unchanged entry which claims that
+// a key is absent, although the key existed at the start_ts. [Touch] adds such an entry for a key that the program has
+// not read.
 func (c *client) claimsWrongly(e *engine) bool {
 	if !c.history.sealed || !c.program.Serializable {
 		return false

@@ -208,7 +208,7 @@ type statement struct {
 	first int
 	// outer is the program's view before the statement.
 	outer view
-	// readTS is the read timestamp of a run that is ending, and 0 before.
+	// readTS is the read timestamp of the statement's current run. It is 0 until that run reaches its last operation.
 	readTS ports.Timestamp
 }
 

@@ -401,7 +401,7 @@ func (x *Explorer) apply(s *state, st step) string {
 	return ""
 }
 
-// applyStep applies a member's step with the current regions.
+// applyStep applies a member's step to s, and passes it the current region layout of s.
 func (x *Explorer) applyStep(s *state, st step, kind edgeKind, arg uint64) string {
 	return x.move(s, int(st.client), s.layout, kind, int(st.item), arg)
 }

@@ -109,8 +109,8 @@ func (k *Kernel) Focus(s Subject) (previous Subject) {
 	return previous
 }
 
-// OnRequest runs a change of regions that a test or a client has asked for, and returns its result. The change still
-// counts as a fault, but its trace events have [view.Event].Requested.
+// OnRequest runs a change of regions that a test or a client has asked for, and returns its result. The change counts
+// as a fault, like a random one, but [view.Event].Requested is set in its trace events.
 func (k *Kernel) OnRequest(change func() bool) bool {
 	defer func(previous bool) { k.tracer.requested = previous }(k.tracer.requested)
 	k.tracer.requested = true

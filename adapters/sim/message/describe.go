@@ -231,7 +231,7 @@ func describeValue(v reflect.Value) string {
 			text.WriteString(describeValue(v.Index(i)))
 		}
 		return text.String()
-	case reflect.Uint8: // traces have the numbers of other enumerations
+	case reflect.Uint8: // traces show other enumerations as numbers, not names
 		return fmt.Sprintf(" %d", v.Uint())
 	}
 	return fmt.Sprintf(" %v", v.Interface())

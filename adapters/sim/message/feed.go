@@ -65,8 +65,8 @@ type feedLease struct {
 	bytes []byte
 }
 
-// SealFeedReply copies the keys and values of a reply, whose size is at most size. Releasing the lease overwrites the
-// reply, so that a receiver that still uses it fails its tests.
+// SealFeedReply moves a reply's keys and values into memory that the returned lease owns. size is an upper bound of
+// their total length. Releasing the lease zeroes the reply, so that tests detect a receiver that uses it afterwards.
 func SealFeedReply(reply *ports.FeedReply, size int) ports.Lease {
 	l := &feedLease{reply: reply, bytes: make([]byte, 0, size)}
 	for i := range reply.Events {

@@ -47,8 +47,9 @@ func (e *Engine) Clear() {
 	}
 }
 
-// ObserveWrites passes each later write record to f, which borrows it. w is nil if [Engine.DeleteRange] or
-// [Engine.Clear] destroys the key's records. A record may be passed more than once. A clone has no observer.
+// ObserveWrites makes the engine call f with each write record that it stores from now on. f must not keep its
+// arguments. w is nil if [Engine.DeleteRange] or [Engine.Clear] destroys the key's records. A record may be passed more
+// than once. A clone of the engine does not call f.
 func (e *Engine) ObserveWrites(f func(key []byte, w *Write)) { e.writeObserver = f }
 
 func (e *Engine) reportWrite(key []byte, w *Write) {

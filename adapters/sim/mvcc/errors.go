@@ -27,7 +27,8 @@ func alreadyExists(key []byte) *ports.KeyError {
 	return &ports.KeyError{Kind: ports.KeyAlreadyExists, Key: key}
 }
 
-// txnLockNotFound returns the error of a commit that finds no lock. TiKV 8.5 has only a text for it.
+// txnLockNotFound returns the error of a commit that finds no lock. TiKV 8.5 reports it only as the text of a retryable
+// error.
 func (e *Engine) txnLockNotFound(key []byte, start, commit ports.Timestamp) *ports.KeyError {
 	if e.TiKV85 {
 		return &ports.KeyError{Kind: ports.KeyRetryable, Text: fmt.Sprintf(

@@ -2,8 +2,8 @@ package mvcc
 
 import "github.com/tikvx/tikvx/ports"
 
-// maxReportedSource is the largest transaction source whose rows a change feed sends. TiKV takes a larger one for the
-// mark of a schema change's backfill (components/cdc/src/txn_source.rs: is_lossy_ddl_reorg_source_set).
+// maxReportedSource is the largest txn_source whose rows a change feed sends. To TiKV, a larger value marks the
+// backfill of a schema change (components/cdc/src/txn_source.rs: is_lossy_ddl_reorg_source_set).
 const maxReportedSource = 255
 
 // FeedRow is a row of the change feed, before the store filters it.
@@ -58,9 +58,9 @@ func committedRow(at *entry[columns], w *Write) ports.FeedRow {
 	}
 }
 
-// writeRow returns the row of a write record that is about to be applied (delegate.rs: decode_write). A version that
-// replaces no prewrite comes from 1PC or a flashback (txn/commands/flashback_to_version.rs: one_pc). A Lock record
-// leaves an empty row.
+// writeRow returns the row of a write record that is about to be applied (delegate.rs: decode_write). A Put or Delete
+// that commits a prewritten lock gives a RowCommit. One without such a lock comes from 1PC or a flashback, and gives a
+// complete RowCommitted (txn/commands/flashback_to_version.rs: one_pc). A Lock record gives an empty row.
 func writeRow(at *entry[columns], w *Write) ports.FeedRow {
 	switch {
 	case w.Kind == ports.KindRollback && w.Protected: // the row has the record's short value, which marks the protection

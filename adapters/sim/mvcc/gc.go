@@ -40,7 +40,8 @@ func (e *Engine) Collect(x Extent, safePoint ports.Timestamp, deletions bool) in
 	}
 }
 
-// maxSpare is the number of unused locks, or of unused write records of a key, whose memory [Engine.Collect] keeps.
+// maxSpare bounds the unused memory that [Engine.Collect] keeps for reuse. Collect frees the list of free locks if it
+// is longer than maxSpare, and shrinks a key's array of write records only if more than maxSpare slots are unused.
 const maxSpare = 64
 
 // shrink returns the write records in a smaller array if theirs is mostly unused.

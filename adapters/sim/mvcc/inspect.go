@@ -69,11 +69,11 @@ func (e *Engine) info(c *columns) ports.MvccInfo {
 	return info
 }
 
-// reflush updates the orphans, the long values that nothing refers to, when next replaces the lock of a pipelined
-// transaction. A flush writes a long value to the default column family, but never removes one
-// (txn/actions/prewrite.rs: write_lock). Neither does a rollback or GC, unless the lock or record refers to the value
-// (txn/actions/check_txn_status.rs: rollback_lock). TiKV keeps orphans for ever; the engine drops them with the key's
-// last record.
+// reflush updates c.orphans when next replaces the lock of the same pipelined transaction. An orphan is a long value in
+// the default column family that no lock or write record refers to. It arises because a flush writes a long value
+// there, but never removes an earlier one (txn/actions/prewrite.rs: write_lock). A rollback or GC removes only a value
+// that the lock or record refers to (txn/actions/check_txn_status.rs: rollback_lock). TiKV keeps orphans for ever; the
+// engine drops them with the key's last record.
 func (c *columns) reflush(next *Lock) {
 	wasLong, isLong := len(c.lock.Value) > shortValueMaxLen, len(next.Value) > shortValueMaxLen
 	if wasLong == isLong {
@@ -99,9 +99,9 @@ type lastChange struct {
 	versions uint64
 }
 
-// nextLastChange returns the lastChange of a new lock. If the newest record has no lastChange, as with a rollback, TiKV
-// searches the older records for a value. A Delete that it finds there counts as no version (txn/actions/common.rs:
-// next_last_change_info).
+// nextLastChange returns the lastChange of a new lock on the key. If the newest write record has no lastChange, as with
+// a rollback, TiKV searches the older records for a value. If that search ends at a Delete, the result says that the
+// key has no earlier version (txn/actions/common.rs: next_last_change_info).
 func (c *columns) nextLastChange() lastChange {
 	none := lastChange{versions: 1}
 	for i := len(c.writes) - 1; i >= 0; i-- {

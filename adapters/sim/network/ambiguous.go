@@ -10,7 +10,7 @@ import (
 // Ambiguous reports whether a request that can commit the transaction ended without a definite result.
 func (n *Network) Ambiguous(start ports.Timestamp) bool { return n.ambiguous[start] }
 
-// ForgetAmbiguous removes the marks of the transactions that began before a timestamp.
+// ForgetAmbiguous makes [Network.Ambiguous] forget the transactions with a start_ts below before.
 func (n *Network) ForgetAmbiguous(before ports.Timestamp) {
 	maps.DeleteFunc(n.ambiguous, func(start ports.Timestamp, _ bool) bool { return start < before })
 }

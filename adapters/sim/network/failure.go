@@ -54,7 +54,7 @@ func (n *Network) onSilence(c *Call) {
 func (n *Network) reset(l *link, arrives bool, cause ports.CauseKind) {
 	l.open = false
 	l.failStreams(cause)
-	if cause != ports.CauseHung { // the receiver of a feed must notice silence itself
+	if cause != ports.CauseHung { // a hung store only silences a feed, and its receiver must notice that
 		l.endFeeds(cause)
 	}
 	for _, c := range l.calls {

@@ -34,7 +34,8 @@ const maxFeedReply = 1 << 20
 // stops, the client's connections to the store are reset, or one of its replies is lost. While the store hangs or the
 // client is cut off from it, the feed is silent.
 type Feed struct {
-	// ID orders the feeds of a cluster. Store is nil unless a store of this cluster has accepted the stream.
+	// ID numbers the cluster's feeds in the order in which they were opened. Store is nil unless a store of this cluster
+	// has accepted the stream.
 	ID    uint64
 	Store *store.Store
 	// Queued is the size of the events that the client has not received yet.
@@ -46,7 +47,7 @@ type Feed struct {
 	requests       []func()
 	requestArrival ports.Instant
 	queue          []queuedEvent
-	// sink is nil unless a More is pending. delivering is set while its event is scheduled.
+	// sink is nil unless a call of More waits for its result. delivering is set while that result is scheduled.
 	sink       ports.Sink
 	tok        ports.Tok
 	delivering bool
@@ -159,7 +160,7 @@ func (f *Feed) More(tok ports.Tok, sink ports.Sink) {
 // Cancel implements [ports.Feed].
 func (f *Feed) Cancel() { f.end(streamEnded) }
 
-// scheduleDelivery schedules the event for a pending More, if there is an event or the feed has ended.
+// scheduleDelivery schedules the result of a pending call of More, if events are queued or the feed has ended.
 func (f *Feed) scheduleDelivery() {
 	n := f.client.network
 	switch {

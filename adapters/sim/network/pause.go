@@ -9,12 +9,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// pause holds back the requests of the clients with one name. It belongs to a name because a served cluster has a
-// client for each connection.
+// pause holds back the requests of all clients with one name. It applies to a name rather than to one [Client], because
+// a served cluster has a Client for each connection.
 type pause struct {
 	client string
 	until  ports.Instant
-	// held lists the arrivals of the requests at the stores and at PD, in order.
+	// held lists the simulator events in which the held requests arrive at a store or at PD, in their original order.
 	held []kernel.Event
 }
 
@@ -76,7 +76,7 @@ func (n *Network) pauseOf(client string) *pause {
 	return nil
 }
 
-// holdCall holds back a request that arrives at a store if its client is paused, and reports whether it has.
+// holdCall postpones a request's arrival at a store if its client is paused. It reports whether it has done so.
 func (n *Network) holdCall(arrival *step) bool {
 	c := arrival.call
 	p := n.pauseOf(c.Client.name)
@@ -91,7 +91,8 @@ func (n *Network) holdCall(arrival *step) bool {
 	return true
 }
 
-// maxDuplicateWait limits the time that a duplicate waits for its held original, since a pause may have no end.
+// maxDuplicateWait limits how long the duplicate of a held request waits for that request to arrive. The limit is
+// needed because a pause may have no end.
 const maxDuplicateWait = 24 * time.Hour
 
 // holdQuery is holdCall for a request that arrives at PD.

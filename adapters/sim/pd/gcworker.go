@@ -48,8 +48,8 @@ func (d *Driver) Compact() {
 	}
 }
 
-// compact drops a region's garbage, and returns the number of records. TiKV applies the null keyspace's GC safe point
-// to all data (src/server/gc_worker/gc_manager.rs: poll_safe_point) and ignores the safe points of keyspaces with
+// compact drops a region's garbage, and returns the number of dropped records. TiKV applies the null keyspace's GC safe
+// point to all data (src/server/gc_worker/gc_manager.rs: poll_safe_point) and ignores the safe points of keyspaces with
 // keyspace-level GC.
 func (d *Driver) compact(r *region.Region, deletions bool) int {
 	dropped := d.Regions.Engine.Collect(r.Extent(), d.gcState(ports.NullKeyspace).gc, deletions)

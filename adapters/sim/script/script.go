@@ -150,7 +150,7 @@ func parseRule(words []string) (rule, error) {
 	return r, nil
 }
 
-// setDuration parses the argument by or for.
+// setDuration parses value as the duration of the rule. name is the name of the argument: "by" or "for".
 func (r *rule) setDuration(name, value string) error {
 	d, err := time.ParseDuration(value)
 	switch {

@@ -16,8 +16,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// feedRelay connects a client's stream with a simulated change feed. It adds the checks that the port cannot express
-// (tikv: components/cdc/src/service.rs, endpoint.rs: on_register).
+// feedRelay connects a client's gRPC stream with a simulated change feed. It also makes TiKV's checks of the request
+// fields that [ports.FeedRegistration] lacks, such as the TiCDC version and the cluster ID (tikv:
+// components/cdc/src/service.rs, endpoint.rs: on_register).
 type feedRelay struct {
 	cluster   *Cluster
 	stream    grpc.ServerStream
@@ -119,7 +120,7 @@ func (r *feedRelay) onRequest(body []byte) error {
 		return r.send(ports.FeedEvent{FeedID: req.FeedID, Kind: ports.FeedOtherCluster})
 	case req.OtherAPI:
 		return r.send(ports.FeedEvent{FeedID: req.FeedID, Kind: ports.FeedIncompatible})
-	case req.Checkpoint != 0 && req.Checkpoint < r.origin: // the changes since then are lost, as after a restart
+	case req.Checkpoint != 0 && req.Checkpoint < r.origin: // older data is gone, as after a restart of the server
 		return r.send(ports.FeedEvent{FeedID: req.FeedID, Kind: ports.FeedTooOld})
 	default:
 		r.registered[req.FeedID] = true

@@ -11,8 +11,8 @@ import (
 
 // writeHistory keeps every version that the stores commit, also those that GC drops later.
 type writeHistory struct {
-	// versions maps each key to its versions by start_ts. A key whose versions were destroyed has a nil map: reads of it
-	// cannot be placed among its writes.
+	// versions maps each key to its versions by start_ts. A key whose versions were destroyed has a nil map, and is not
+	// checked, because its reads can no longer be ordered relative to its writes.
 	versions map[string]map[ports.Timestamp]check.Version
 	// commits maps the start_ts of each committed transaction to its commit_ts.
 	commits map[ports.Timestamp]ports.Timestamp
@@ -56,7 +56,7 @@ func (h *writeHistory) add(key []byte, w *mvcc.Write) {
 	}
 }
 
-// addLocks adds the versions that committed transactions have left as locks.
+// addLocks adds the versions of committed transactions whose locks have not been resolved yet.
 func (h *writeHistory) addLocks(e *mvcc.Engine) {
 	e.Walk(func(key []byte, l *mvcc.Lock, _ []mvcc.Write) bool {
 		if l == nil {
@@ -92,7 +92,7 @@ func asyncCommitTS(e *mvcc.Engine, l *mvcc.Lock) ports.Timestamp {
 	return commit
 }
 
-// inKeyspace returns the versions of the keys with a prefix, by their keys without it.
+// inKeyspace returns the versions of the keys that begin with a keyspace's prefix. The result's keys lack the prefix.
 func (h *writeHistory) inKeyspace(prefix string) map[string][]check.Version {
 	all := map[string][]check.Version{}
 	for stored, versions := range h.versions {

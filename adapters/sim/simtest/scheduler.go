@@ -33,7 +33,7 @@ type scheduler struct {
 	progress *atomic.Uint64
 	// goroutine is the ID of the world goroutine.
 	goroutine uint64
-	// turn changes at the start and at the end of each turn. It is never 0.
+	// turn numbers the turns, for awaitTurn. It changes at the start and at the end of each turn, and is never 0.
 	turn atomic.Uint64
 
 	mu     sync.Mutex
@@ -211,15 +211,15 @@ func (s *scheduler) enterAs(a *actor) {
 	s.exitIfClosing()
 }
 
-// awaitTurn implements [drive.Host].AwaitTurn. Unlike enter, it returns if the scheduler is closing, so that a call
-// with a cancelled context or on a closed client still returns its error. It needs no stack trace if the caller's last
-// turn has not ended.
+// awaitTurn implements [drive.Host].AwaitTurn. Unlike enter, it does not end the goroutine if the scheduler is closing,
+// so that a call with a cancelled context or on a closed client still returns its error. If the turn numbered last has
+// not ended, awaitTurn returns at once, without taking a stack trace to identify the goroutine.
 func (s *scheduler) awaitTurn(last uint64) uint64 {
 	if last == s.turn.Load() {
 		return last
 	}
 	id := goroutineID()
-	if id == s.goroutine { // a hook or an interceptor
+	if id == s.goroutine { // a hook or an interceptor runs on the world goroutine, and needs no turn
 		return 0
 	}
 	s.takeTurn(s.actorOf(id))
@@ -392,7 +392,9 @@ func (s *scheduler) shutdown(cancel func()) (left []*actor) {
 		if len(left) == 0 {
 			return nil
 		}
-		if day == 1 { // not earlier, because calls with a cancelled context return instead of exiting
+		// Cancel the contexts only after the first day. A call with a cancelled context returns an error to its task, instead
+		// of ending the goroutine.
+		if day == 1 {
 			cancel()
 		}
 		s.progress.Add(1)

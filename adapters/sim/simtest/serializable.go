@@ -13,8 +13,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// readWitness is a hook that keeps the reads of a client's serializable transactions. It has a mutex because calls do
-// not take turns once the scheduler is closing.
+// readWitness is a hook that keeps the reads of a client's serializable transactions. It needs a mutex because client
+// calls can run concurrently once the scheduler is closing.
 type readWitness struct {
 	mu   sync.Mutex
 	txns []serializedTxn

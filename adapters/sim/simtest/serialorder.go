@@ -23,13 +23,14 @@ import (
 // transactions that have begun earlier are ignored.
 //
 // In a serial order each read returns the result that the application got, and the writes of each key follow their
-// commit timestamps. Reads count as they do for [app.Serializable]: by their results, and a scan as far as the
-// application has consumed it. So do the reads of [app.Txn.Snapshot], except for plans and requests of one's own. Only
-// the last attempt of an [app.Txn.Statement] counts. The stores' data decides whether a commit with an unknown outcome
-// counts.
+// commit timestamps. Reads are compared as for [app.Serializable]: by their results, and a scan only as far as the
+// application has consumed it. Reads through [app.Txn.Snapshot] are included, except for coprocessor plans and requests
+// that the application builds itself. Only the last attempt of an [app.Txn.Statement] is included. A transaction whose
+// commit had an unknown outcome is included if the stores' data shows that it has committed.
 //
-// Other snapshots and transactions that were rolled back are not checked, even if they have only read. Neither are keys
-// whose versions [app.Admin.DeleteRange] or [sim.World.DeleteAll] has destroyed since the call.
+// The reads of other snapshots are not checked. Neither are transactions that were rolled back, even if they have only
+// read, nor keys whose versions [app.Admin.DeleteRange] or [sim.World.DeleteAll] has destroyed since
+// RequireSerializable was called.
 func (w *World) RequireSerializable() {
 	w.sched.enter()
 	if w.serialOrder.Load() == nil {
@@ -86,7 +87,7 @@ func (w *World) checkSerialOrder() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.writes.addLocks(w.sim.Engine())
-	// No transaction spans keyspaces, so each has an order of its own.
+	// No transaction spans keyspaces, so each keyspace is checked separately.
 	keyspaces := map[string][]check.ObservedTxn{}
 	for _, t := range o.txns {
 		if end := cmp.Or(o.writes.commits[t.start], t.reads.CommittedBy()); end != 0 {
@@ -102,7 +103,7 @@ func (w *World) checkSerialOrder() {
 	}
 }
 
-// observed returns the transaction as the checker takes it.
+// observed converts the transaction to the input of [check.SerialOrder]. end is the value for [check.ObservedTxn].End.
 func (t *followedTxn) observed(end ports.Timestamp) check.ObservedTxn {
 	keys, scans := t.reads.List()
 	observed := check.ObservedTxn{Start: t.start, End: end, Reads: checkedReads(keys)}
@@ -163,7 +164,7 @@ func (o *serialOrder) name(start ports.Timestamp, recorded []view.Transaction) s
 	return sender.Sender() + "'s " + name
 }
 
-// explain says what the later transaction of a precedence has done to the earlier one.
+// explain describes why p.Then must follow p.First, as a phrase whose subject is p.Then, such as `overwrote its "a"`.
 func explain(p *check.Precedence) string {
 	read := quote(p.Key)
 	switch {

@@ -48,8 +48,8 @@ type commitReporter struct {
 	client string
 }
 
-// OnCommitEnd implements [app.CommitHook]. It does not wait for the scheduler, because recording must not change a
-// run. A commit that returns without having been scheduled has sent nothing.
+// OnCommitEnd implements [app.CommitHook]. It does not wait for a turn, because recording must not change a run. It
+// ignores a commit that ends without holding the turn: such a commit has sent no request.
 func (c commitReporter) OnCommitEnd(_ context.Context, end app.CommitEnd) {
 	if c.w.sched.holdsTurn() {
 		c.w.sim.Report(view.Event{Kind: view.Result, Client: c.client, Outcome: view.Outcome(end.Outcome.String())})

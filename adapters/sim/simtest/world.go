@@ -322,7 +322,7 @@ func (w *World) failAt(trace, kind, format string, args ...any) {
 // serializable transactions must match the stored data.
 func (w *World) conclude() {
 	w.Wait()
-	w.cancel() // goroutines in the background see the end of their context, not a closed client
+	w.cancel() // first, so that background goroutines see a cancelled context rather than a closed client
 	ctx, cancel := context.WithTimeout(context.Background(), Calm)
 	defer cancel()
 	for i, db := range w.clients {

@@ -65,8 +65,8 @@ func (s *Store) Meta() ports.Store {
 	return meta
 }
 
-// Defer postpones f until the store resumes, and returns true, if the store hangs. f is never called if the store
-// crashes first. For a store that does not hang, Defer does nothing and returns false.
+// Defer postpones f if the store hangs, and reports whether it has done so. A postponed f is called when the store
+// resumes, or never if the store crashes first. If the store does not hang, Defer does not call f.
 func (s *Store) Defer(f func()) bool {
 	if s.Hung {
 		s.Backlog = append(s.Backlog, deferred(f))

@@ -102,7 +102,8 @@ type Event struct {
 	// Text describes the event. Detail lists the fields of a message, one per line, or has a failure's call stack.
 	Text   string `json:"text,omitempty"`
 	Detail string `json:"detail,omitempty"`
-	// Cycle is set in a [Failure] of transactions that have no serial order. Each step begins where the previous one ends.
+	// Cycle is set in a [Failure] event if the transactions have no serial order. The First of each element is the Then of
+	// the previous element.
 	Cycle []Precedence `json:"cycle,omitempty"`
 }
 

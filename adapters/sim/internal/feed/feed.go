@@ -37,7 +37,7 @@ type Server struct {
 	stores   map[*store.Store]*endpoint
 	feeds    map[*network.Feed]map[ports.FeedID]*registration
 	observed map[ports.RegionID]*observedRegion
-	// crash is the result of the next TakeCrash.
+	// crash is the reason why a write since the last call of TakeCrash would crash TiKV, or "".
 	crash string
 }
 
@@ -61,8 +61,9 @@ type observedRegion struct {
 	// version and term are the region's epoch version and Raft term when its first registration began.
 	version, term uint64
 	registrations []*registration
-	// locks maps the key of each Put or Delete lock to its start_ts. Only rows update it, so a lock that a range deletion
-	// has removed stays until the region's last registration ends (delegate.rs: LockTracker).
+	// locks maps the key of each Put or Delete lock to its start_ts. Only the feed's rows update the map, and a range
+	// deletion has none. So the entry of a lock that a range deletion has removed stays until the region's last
+	// registration ends (delegate.rs: LockTracker).
 	locks map[string]ports.Timestamp
 }
 

@@ -9,7 +9,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// observe begins a registration's live rows. The region's first registration collects its locks.
+// observe makes a registration receive the rows of its region's writes from now on. For the region's first
+// registration, it also collects the region's existing locks.
 func (srv *Server) observe(r *registration) {
 	o := srv.observed[r.Region]
 	if o == nil || !srv.validateRegion(o) {
@@ -38,7 +39,7 @@ func (o *observedRegion) track(rows []mvcc.FeedRow) {
 	}
 }
 
-// onRegionChanged checks an observed region once the current event has finished changing it.
+// onRegionChanged schedules validateRegion for an observed region, to run after the event that is changing the region.
 func (srv *Server) onRegionChanged(r *region.Region) {
 	if o := srv.observed[r.ID]; o != nil {
 		srv.After(srv.Now(), func() { srv.validateRegion(o) })
@@ -57,7 +58,7 @@ func (srv *Server) validateRegion(o *observedRegion) bool {
 		return true
 	case err == nil:
 		err = &ports.RegionFault{Kind: ports.FaultNotLeader}
-	case len(err.Regions) == 1: // only a split names its regions
+	case len(err.Regions) == 1: // EpochNotMatch lists the current regions only after a split
 		err.Regions = nil
 	}
 	srv.failRegion(o, regionError(err))
@@ -82,8 +83,9 @@ func (srv *Server) onRows(key []byte, rows []mvcc.FeedRow) {
 	srv.broadcast(o, rows)
 }
 
-// replacesLock reports whether a row prewrites a key whose last lock was removed without a write record. TiKV before
-// 8.5.4 asserts that this never happens (delegate.rs: push_lock).
+// replacesLock reports whether a row prewrites a key for which o.locks still has another transaction's lock, because
+// that lock was removed without a write record. TiKV before 8.5.4 asserts that this never happens (delegate.rs:
+// push_lock).
 func (o *observedRegion) replacesLock(rows []mvcc.FeedRow) bool {
 	return slices.ContainsFunc(rows, func(row mvcc.FeedRow) bool {
 		start, tracked := o.locks[string(row.Key)]
@@ -126,8 +128,9 @@ const (
 	maxRawFlags   = 3
 )
 
-// withoutRawPrefix drops the rows that TiKV takes for raw keys of API v2, whatever its own API version (delegate.rs:
-// sink_put). It returns false if such a row does not decode as a raw value, which ends the region's registrations.
+// withoutRawPrefix drops the rows whose keys begin with rawPrefix. TiKV's change feed treats them as raw keys of API
+// v2, even on a store with another API version (delegate.rs: sink_put). ok is false if the value of such a row does not
+// decode as a raw value, which ends the region's registrations.
 func withoutRawPrefix(rows []mvcc.FeedRow) (rest []mvcc.FeedRow, ok bool) {
 	rest = rows[:0]
 	for _, row := range rows {
@@ -141,8 +144,8 @@ func withoutRawPrefix(rows []mvcc.FeedRow) (rest []mvcc.FeedRow, ok bool) {
 	return rest, true
 }
 
-// OnRawPut handles the put of a raw key of API v1, which the feed takes for a transactional key with a timestamp. It
-// returns why the put crashes TiKV, or "" (delegate.rs: sink_txn_put).
+// OnRawPut handles the put of a raw key of API v1, which TiKV's change feed mistakes for a transactional key that ends
+// with a timestamp. It returns the reason why the put would crash TiKV, or "" (delegate.rs: sink_txn_put).
 func (srv *Server) OnRawPut(id ports.RegionID, key []byte) (crashReason string) {
 	switch o := srv.observed[id]; {
 	case o == nil || !srv.validateRegion(o):

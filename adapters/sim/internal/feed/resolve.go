@@ -39,8 +39,8 @@ func (srv *Server) tick(e *endpoint) {
 	sendResolved(advanced)
 }
 
-// minTS returns the highest resolved timestamp that the store may report, which is 0 without PD. It raises max_ts, so
-// that 1PC and async commit choose higher commit timestamps from now on.
+// minTS returns the highest resolved timestamp that the store may report, or 0 while PD is unavailable. It also raises
+// the store's max_ts, so that later 1PC and async commits get a commit_ts above the result.
 func (srv *Server) minTS(e *endpoint) ports.Timestamp {
 	if !srv.PD.Serves() {
 		return 0
@@ -53,8 +53,9 @@ func (srv *Server) minTS(e *endpoint) ports.Timestamp {
 	return min(ts, e.store.Memory.Oldest())
 }
 
-// oldestLock returns the lowest start_ts of the locks in the registration's range, or [ports.MaxTimestamp]. Unlike for
-// safe-ts, the locks of a pipelined transaction count with their start_ts (delegate.rs: on_min_ts).
+// oldestLock returns the lowest start_ts of the locks in the registration's range, or [ports.MaxTimestamp] if there is
+// none. A pipelined transaction's locks also count with their start_ts here, unlike in the computation of safe-ts
+// (delegate.rs: on_min_ts).
 func (r *registration) oldestLock() ports.Timestamp {
 	oldest := ports.MaxTimestamp
 	for key, start := range r.observed.locks {
@@ -68,9 +69,9 @@ func (r *registration) oldestLock() ports.Timestamp {
 // firstGroup is the number of regions in a request ID's first message of resolved timestamps.
 const firstGroup = 8
 
-// sendResolved sends resolved timestamps. The regions of a request ID form groups of growing size, the slowest first,
-// and all regions of a group get its lowest timestamp. A region's timestamp can therefore go back (endpoint.rs:
-// emit_resolved_ts).
+// sendResolved sends each registration a resolved timestamp. Like TiKV, it sorts the regions of one request ID by their
+// resolved timestamps, lowest first, and divides them into groups of growing size. Every region gets the lowest
+// timestamp of its group, so a region can get a lower timestamp than it got before (endpoint.rs: emit_resolved_ts).
 func sendResolved(list []*registration) {
 	byRequest := func(a, b *registration) int {
 		return cmp.Or(cmp.Compare(a.feed.ID, b.feed.ID), cmp.Compare(a.Request, b.Request))

@@ -46,15 +46,17 @@ func (srv *Server) startScans(e *endpoint) {
 	}
 }
 
-// clip sets the part of the region that the registration covers (delegate.rs: ObservedRange). An empty bound does not
-// decode, so the store ignores both bounds (service.rs: handle_register).
+// clip sets the part of the region that the registration covers (delegate.rs: ObservedRange). If either bound of the
+// requested range is empty, TiKV fails to decode it, and the registration covers the whole region (service.rs:
+// handle_register).
 func (r *registration) clip() {
 	x := r.observed.region.Extent()
 	r.extent, r.whole = x, true
 	if len(r.Range.Start) == 0 || len(r.Range.End) == 0 {
 		return
 	}
-	// Only the region's first registration is compared with its bounds (delegate.rs: finish_scan_locks).
+	// TiKV checks whether a range covers the whole region only for the region's first registration (delegate.rs:
+	// finish_scan_locks).
 	r.whole = r.observed.registrations[0] == r
 	if bytes.Compare(r.Range.Start, x.Start) > 0 {
 		x.Start, r.whole = r.Range.Start, false
@@ -80,7 +82,8 @@ func (srv *Server) scanLater(r *registration, step func()) {
 	srv.After(srv.Now()+delay, run)
 }
 
-// sendBacklog sends the next event of a scan. While faults are injected, it can be smaller than usual.
+// sendBacklog sends the next event of a scan, or pauses the scan if too much is queued on its feed. While faults are
+// injected, the event can have fewer rows than usual.
 func (srv *Server) sendBacklog(r *registration) {
 	r.paused = r.feed.Queued >= scanWindow
 	if r.paused {

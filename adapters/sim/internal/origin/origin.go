@@ -1,6 +1,6 @@
-// Package origin keeps web pages of other sites away from the HTTP ports of a served cluster, which have no
-// authentication. Such a page can make a browser send requests directly, or by DNS rebinding: under the page's own host
-// name, after that name has been pointed at the port.
+// Package origin rejects the requests that web pages of other sites send to the HTTP ports of a served cluster, which
+// have no authentication. Such a page can make a browser send requests directly to a port. It can also use DNS
+// rebinding: its own host name is made to resolve to the cluster's address, so that its requests look same-origin.
 package origin
 
 import (
