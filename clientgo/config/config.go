@@ -13,7 +13,7 @@ type Config struct {
 	PDClient   PDClient
 	// Security names the TLS files of transactional clients. A raw client takes its own as an argument.
 	Security Security
-	// EnableForwarding reaches an unreachable leader through another store.
+	// EnableForwarding sends the requests for an unreachable leader through another store.
 	EnableForwarding bool
 	// EnableAsyncCommit and Enable1PC are the defaults for each transaction's SetEnableAsyncCommit and SetEnable1PC.
 	EnableAsyncCommit, Enable1PC bool

@@ -1,5 +1,5 @@
-// Package error has the errors of client-go's API. Programs compare their identities, types and texts, so all three are
-// client-go's.
+// Package error has the errors of client-go's API. Programs recognize errors by comparing values, types or texts, so
+// all three match client-go's.
 package error
 
 import (
@@ -34,7 +34,7 @@ var (
 	ErrTiKVServerBusy = errors.New("tikv server busy")
 	// ErrTiKVDiskFull means that a write timed out on a store whose disk is full.
 	ErrTiKVDiskFull = errors.New("tikv disk full")
-	// ErrRegionUnavailable means that a call timed out on another region error.
+	// ErrRegionUnavailable means that a call timed out on a region error other than ServerIsBusy and DiskFull.
 	ErrRegionUnavailable = errors.New("region unavailable")
 
 	// ErrBodyMissing means that a server's response violated the protocol.
@@ -55,7 +55,7 @@ func IsErrWriteConflict(err error) bool { return errors.As(err, new(*ErrWriteCon
 // ErrWriteConflict means that another transaction has written a key first. Retry the transaction.
 type ErrWriteConflict struct{ *kvrpcpb.WriteConflict }
 
-// NewErrWriteConflictWithArgs returns a write conflict with these fields, as for a program's tests.
+// NewErrWriteConflictWithArgs returns a write conflict with these fields, for example for a program's tests.
 func NewErrWriteConflictWithArgs(
 	startTS, conflictTS, conflictCommitTS uint64, key []byte, reason kvrpcpb.WriteConflict_Reason,
 ) *ErrWriteConflict {
@@ -66,7 +66,8 @@ func NewErrWriteConflictWithArgs(
 
 func (e *ErrWriteConflict) Error() string { return "write conflict { " + e.String() + " }" }
 
-// ErrWriteConflictInLatch is the conflict of client-go's local latches. The module has none, and never returns it.
+// ErrWriteConflictInLatch is the conflict of client-go's local latches. This module has no latches, and never returns
+// this error.
 type ErrWriteConflictInLatch struct{ StartTS uint64 }
 
 func (e *ErrWriteConflictInLatch) Error() string {

@@ -13,7 +13,7 @@ type KeyRange struct{ StartKey, EndKey []byte }
 func NextKey(key []byte) []byte { return slices.Concat(key, []byte{0}) }
 
 // PrefixNextKey increments key as a big-endian number of the same length, which gives a key after all keys with that
-// prefix. The result is empty, as an end without a bound, if the number overflows.
+// prefix. If the number overflows, the result is empty, which as the end of a range means no upper bound.
 func PrefixNextKey(key []byte) []byte {
 	next := bytes.Clone(key)
 	for i := range slices.Backward(next) {

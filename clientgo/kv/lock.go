@@ -22,7 +22,7 @@ type LockCtx struct {
 	ReturnValues, CheckExistence bool
 	// LockOnlyIfExists leaves absent keys unlocked. It needs ReturnValues.
 	LockOnlyIfExists bool
-	// Values maps each key to its result. The call holds ValuesLock while it writes them.
+	// Values maps each key to its result. The lock call holds ValuesLock while it writes to the map.
 	Values     map[string]ReturnedValue
 	ValuesLock sync.Mutex
 
@@ -52,13 +52,13 @@ func (c *LockCtx) LockWaitTime() int64 {
 	return c.waitTime
 }
 
-// InitReturnValues asks for the values of about capacity keys.
+// InitReturnValues makes the lock call return the keys' values. capacity is the expected number of keys.
 func (c *LockCtx) InitReturnValues(capacity int) {
 	c.ReturnValues = true
 	c.initValues(capacity)
 }
 
-// InitCheckExistence asks whether each of about capacity keys exists.
+// InitCheckExistence makes the lock call report whether each key exists. capacity is the expected number of keys.
 func (c *LockCtx) InitCheckExistence(capacity int) {
 	c.CheckExistence = true
 	c.initValues(capacity)

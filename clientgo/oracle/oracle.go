@@ -11,7 +11,7 @@ import (
 // GlobalTxnScope is the only scope of timestamps that PD has.
 const GlobalTxnScope = "global"
 
-// Option is the parameter of a request for a timestamp. Every scope gets a global timestamp.
+// Option is the parameter of a request for a timestamp. TxnScope is ignored: every timestamp is global.
 type Option struct{ TxnScope string }
 
 // Oracle provides PD's timestamps.

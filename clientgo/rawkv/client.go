@@ -56,8 +56,8 @@ func WithGRPCDialOptions(opts ...grpc.DialOption) ClientOpt {
 	return func(o *options) { o.dial = append(o.dial, opts...) }
 }
 
-// WithPDOptions passes options of PD's client. The timeout, forwarding and gRPC's dial options apply; for the latter,
-// see [WithGRPCDialOptions]. The other options only tune PD's client, and are ignored.
+// WithPDOptions passes options of PD's client library. Only the timeout, forwarding and gRPC dial options have an
+// effect, the last under the rules of [WithGRPCDialOptions]. The other options only tune that library, and are ignored.
 func WithPDOptions(opts ...opt.ClientOption) ClientOpt {
 	return func(o *options) { o.pd = append(o.pd, opts...) }
 }
@@ -91,7 +91,7 @@ func NewClientWithOpts(ctx context.Context, pdAddrs []string, opts ...ClientOpt)
 // Wrap returns a client that uses db, with its options and its limits. Closing the client closes db.
 func Wrap(db *tikvx.Client) *Client { return (&Client{client: connect.Wrap(db)}).configure("", false) }
 
-// Unwrap returns the tikvx client behind c. Calls of both can be mixed.
+// Unwrap returns the tikvx client behind c. A program may use both clients side by side.
 func Unwrap(c *Client) *tikvx.Client {
 	if c.client == nil {
 		return nil
@@ -118,7 +118,8 @@ func (c *Client) ClusterID() uint64 {
 // GetPDClient returns the client's connection to PD.
 func (c *Client) GetPDClient() *tikv.PDClient { return tikv.NewRawPDClient(c.client) }
 
-// SetAtomicForCAS switches the atomic mode, which [Client.CompareAndSwap] needs. All writers of a key must agree on it.
+// SetAtomicForCAS turns the atomic mode on or off. [Client.CompareAndSwap] needs that mode. All writers of a key must
+// use the same mode.
 func (c *Client) SetAtomicForCAS(on bool) *Client {
 	if s := c.settings.Load(); s != nil {
 		c.configure(s.family, on)
@@ -173,7 +174,7 @@ func (keysOnly) apply(o *callOptions)          { o.keysOnly = true }
 // SetColumnFamily selects the column family of a call. The empty name selects the client's.
 func SetColumnFamily(name string) RawOption { return columnFamily(name) }
 
-// ScanKeyOnly makes a scan return empty values. They are not nil.
+// ScanKeyOnly makes a scan return only keys. Each value is then an empty slice, not nil.
 func ScanKeyOnly() RawOption { return keysOnly{} }
 
 // resolve applies a call's options on top of the client's settings.

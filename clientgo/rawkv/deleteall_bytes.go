@@ -2,5 +2,5 @@
 
 package rawkv
 
-// emptyBoundsDeleteAll is false for client-go v2.0.7, which takes two empty bounds for an empty range.
+// emptyBoundsDeleteAll is false for client-go v2.0.7, whose DeleteRange deletes nothing if both bounds are empty.
 const emptyBoundsDeleteAll = false

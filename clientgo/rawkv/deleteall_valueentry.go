@@ -2,5 +2,6 @@
 
 package rawkv
 
-// emptyBoundsDeleteAll is true for client-go since February 2026, which takes two empty bounds for all keys.
+// emptyBoundsDeleteAll is true for client-go since February 2026, whose DeleteRange deletes all keys if both bounds are
+// empty.
 const emptyBoundsDeleteAll = true

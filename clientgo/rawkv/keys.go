@@ -80,7 +80,8 @@ func (c *Client) BatchPut(ctx context.Context, keys, values [][]byte, opts ...Ra
 	return c.BatchPutWithTTL(ctx, keys, values, nil, opts...)
 }
 
-// BatchPutWithTTL is [Client.BatchPut] with a TTL in seconds for each key, or for none.
+// BatchPutWithTTL is [Client.BatchPut] with TTLs. ttls has a TTL in seconds for each key, or is empty if no key
+// expires.
 func (c *Client) BatchPutWithTTL(ctx context.Context, keys, values [][]byte, ttls []uint64, opts ...RawOption) error {
 	switch {
 	case len(keys) != len(values):
@@ -108,8 +109,9 @@ func (c *Client) BatchDelete(ctx context.Context, keys [][]byte, opts ...RawOpti
 	return convert.Error(ctx, c.view(opts).BatchDelete(ctx, keys))
 }
 
-// CompareAndSwap sets a key if it has the previous value, or if it does not exist and previous is nil. It returns the
-// value that it found, as [Client.Get] would, and whether it has set the key. It needs [Client.SetAtomicForCAS].
+// CompareAndSwap sets a key to value if its current value equals previous. A nil previous means that the key must not
+// exist. CompareAndSwap returns the value that it found, as [Client.Get] would, and whether it has set the key. It
+// needs [Client.SetAtomicForCAS].
 func (c *Client) CompareAndSwap(
 	ctx context.Context, key, previous, value []byte, opts ...RawOption,
 ) ([]byte, bool, error) {

@@ -23,8 +23,8 @@ func (c *Client) Scan(
 	return c.scan(ctx, start, end, limit, nil, opts)
 }
 
-// ReverseScan returns up to limit pairs of [lower, upper) in descending order. As in client-go, an empty upper bound is
-// the first key, so that nothing is returned.
+// ReverseScan returns up to limit pairs of [lower, upper) in descending order. As in client-go, an empty upper does not
+// mean "no bound": it is the smallest key, so the scan returns nothing.
 func (c *Client) ReverseScan(
 	ctx context.Context, upper, lower []byte, limit int, opts ...RawOption,
 ) (keys, values [][]byte, err error) {
@@ -62,9 +62,9 @@ func (c *Client) scan(
 	return keys, values, nil
 }
 
-// DeleteRange deletes the keys in [start, end), region by region and outside the atomic mode. An empty end means no
-// upper bound. Two empty bounds delete nothing, as in client-go v2.0.7. With the build tag valueentry they delete every
-// key, as in its later versions.
+// DeleteRange deletes the keys in [start, end), region by region. It never uses the atomic mode. An empty end means no
+// upper bound. If both bounds are empty, it deletes nothing, as in client-go v2.0.7. With the build tag valueentry it
+// then deletes every key, as in later versions of client-go.
 func (c *Client) DeleteRange(ctx context.Context, start, end []byte, opts ...RawOption) error {
 	if convert.EmptyRange(start, end) || len(start) == 0 && len(end) == 0 && !emptyBoundsDeleteAll {
 		return nil
@@ -79,8 +79,8 @@ const keyspacePrefixLen = 4
 // prefix of each key.
 type RawChecksum struct{ Crc64Xor, TotalKvs, TotalBytes uint64 }
 
-// Checksum summarizes [start, end) of the default column family, the only one that TiKV sums up. As in client-go, the
-// options have no effect.
+// Checksum returns the checksum of [start, end) in the default column family, the only one for which TiKV computes
+// checksums. As in client-go, the options have no effect.
 func (c *Client) Checksum(ctx context.Context, start, end []byte, opts ...RawOption) (RawChecksum, error) {
 	if convert.EmptyRange(start, end) {
 		return RawChecksum{}, nil

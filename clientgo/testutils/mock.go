@@ -55,7 +55,7 @@ func (m *MockClient) Open() (*tikvx.Client, error) {
 	return embed.Client(c.wall, fmt.Sprint("client", c.clients), app.FastCommits(), connect.Limits())
 }
 
-// Close stops the cluster. Close its stores first.
+// Close stops the cluster. Close each tikv.KVStore that uses the cluster first.
 func (m *MockClient) Close() error {
 	c := m.cluster
 	c.mu.Lock()
@@ -67,7 +67,8 @@ func (m *MockClient) Close() error {
 	return nil
 }
 
-// start starts the cluster, and returns its regions. An error appears when a client is opened.
+// start starts the cluster, and returns its regions. If that fails, it returns one placeholder region, and
+// [MockClient.Open] reports the error.
 func (c *MockCluster) start(stores int, splits [][]byte) (regions []ports.Region) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -12,8 +12,8 @@ import (
 // DeleteRange destroys all versions and locks in [start, end) outside any transaction, in up to concurrency regions at
 // a time. It returns the number of regions that it has finished. See [tikvx.Admin.DeleteRange].
 //
-// An empty end means no upper bound. Two empty bounds outside a keyspace are an error, and so is a concurrency below 1:
-// client-go completes neither call.
+// An empty end means no upper bound. Two empty bounds outside a keyspace are an error, and so is a concurrency below 1.
+// In client-go, a call with such arguments does not complete either.
 func (s *KVStore) DeleteRange(
 	ctx context.Context, start, end []byte, concurrency int,
 ) (completedRegions int, err error) {
@@ -52,9 +52,9 @@ func WithConcurrency(regions int) GCOpt { return func() {} }
 
 // GC lets the stores drop the versions that no snapshot at or after safePoint can see, and returns the new safe point.
 //
-// Unlike in client-go, readers first learn of the safe point, so that they fail instead of missing versions. The call
-// therefore takes at least 100 s if the safe point moves. It also stops at barriers, and fails in a cluster whose GC
-// belongs to a TiDB. See [tikvx.Admin.GC].
+// Unlike in client-go, GC first gives readers time to learn of the new safe point, so that an older read fails instead
+// of missing versions. The call therefore takes at least 100 s if the safe point moves. GC does not move the safe point
+// past a GC barrier, and fails in a cluster in which TiDB runs GC. See [tikvx.Admin.GC].
 func (s *KVStore) GC(ctx context.Context, safePoint uint64, opts ...GCOpt) (newSafePoint uint64, err error) {
 	ctx, release := s.client.UntilClose(ctx)
 	defer release()

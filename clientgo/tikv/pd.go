@@ -43,7 +43,7 @@ func (o pdOracle) GetStaleTimestamp(ctx context.Context, _ string, seconds uint6
 // client's whole interface: use [tikvx.Admin] for stores and safe points.
 type PDClient struct {
 	client *connect.Client
-	// admin decodes the bounds of regions for the client's kind of keys.
+	// admin decodes region bounds as raw or as transactional keys, depending on the client.
 	admin *tikvx.Admin
 }
 
@@ -62,8 +62,8 @@ func (p *PDClient) GetTS(ctx context.Context) (physical, logical int64, err erro
 	return oracle.ExtractPhysical(ts), oracle.ExtractLogical(ts), err
 }
 
-// UpdateOption checks the type of an option's value, and ignores it: these options only tune the transport to PD. To
-// set them, open a client with [tikvx.WithPD] and pass it to [Wrap].
+// UpdateOption only checks that value has the option's type. The option has no effect: these options only tune the
+// transport to PD. To set them, open a client with [tikvx.WithPD] and pass it to [Wrap].
 func (p *PDClient) UpdateOption(option opt.DynamicOption, value any) error {
 	var ok bool
 	switch option {

@@ -13,8 +13,8 @@ import (
 )
 
 // ScanRegions returns the first limit regions that overlap [start, end), or all of them if limit is not positive. An
-// empty end means no upper bound. The arguments and the regions' bounds are user keys. The options are ignored: PD's
-// leader responds, and without buckets.
+// empty end means no upper bound. The arguments and the regions' bounds are user keys. The options are ignored: the
+// request always goes to PD's leader, and the regions have no buckets.
 func (p *PDClient) ScanRegions(
 	ctx context.Context, start, end []byte, limit int, _ ...opt.GetRegionOption,
 ) (regions []*router.Region, _ error) {

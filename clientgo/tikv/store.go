@@ -39,7 +39,7 @@ func NewTxnClient(pdAddrs []string) (*KVStore, error) {
 // transactions are [tikvx.Serializable] by default, the store's transactions can read, but neither write nor lock.
 func Wrap(db *tikvx.Client) *KVStore { return &KVStore{client: connect.Wrap(db)} }
 
-// Unwrap returns the tikvx client behind s. Calls of both can be mixed.
+// Unwrap returns the tikvx client behind s. A program may use the store and that client side by side.
 func Unwrap(s *KVStore) *tikvx.Client { return s.client.DB }
 
 // Close ends reads and lock waits at once, rolls back open transactions, and closes the connections. It waits up to 3 s

@@ -16,8 +16,9 @@ type TestCluster interface {
 
 // NewTestTiKVStore returns a store on a simulated cluster. client and pdClient come from testutils.NewMockTiKV.
 //
-// The other parameters must be zero. client-go's hijack functions wrap its inner clients: inject faults with package
-// simtest instead. Local latches, which would change the errors of conflicts, do not exist.
+// The other parameters must be zero. In client-go the hijack functions wrap its internal clients, which this module
+// lacks; inject faults with package simtest instead. This module also has no local latches, which would change the
+// errors that conflicts return.
 func NewTestTiKVStore(
 	client, pdClient TestCluster, clientHijack, pdClientHijack *struct{}, localLatches uint,
 ) (*KVStore, error) {

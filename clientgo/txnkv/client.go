@@ -57,7 +57,7 @@ func NewClient(pdAddrs []string, opts ...ClientOpt) (*Client, error) {
 	for _, apply := range opts {
 		apply(&o)
 	}
-	if o.api == kvrpcpb.APIVersion_V1TTL { // has only raw keys
+	if o.api == kvrpcpb.APIVersion_V1TTL { // a cluster with V1TTL has only raw keys
 		return nil, fmt.Errorf("unknown api version: %d", o.api)
 	}
 	db, err := connect.OpenTxn(pdAddrs, o.api, o.keyspace)
@@ -70,7 +70,7 @@ func NewClient(pdAddrs []string, opts ...ClientOpt) (*Client, error) {
 // Wrap returns a client that uses db, with its options and its limits. Closing the client closes db.
 func Wrap(db *tikvx.Client) *Client { return &Client{KVStore: tikv.Wrap(db)} }
 
-// Unwrap returns the tikvx client behind c. Calls of both can be mixed.
+// Unwrap returns the tikvx client behind c. A program may use both clients side by side.
 func Unwrap(c *Client) *tikvx.Client { return tikv.Unwrap(c.KVStore) }
 
 // GetTimestamp returns the current timestamp.

@@ -55,8 +55,8 @@ func (c *Client) Timestamp(ctx context.Context) (uint64, error) {
 // closeGrace is how long Close waits for writes in flight, for secondaries and for the release of locks.
 const closeGrace = 3 * time.Second
 
-// Close ends reads and lock waits at once, and abandons other work after closeGrace. It returns no error for that: each
-// abandoned call reports its own outcome, and other clients resolve the remaining locks.
+// Close ends reads and lock waits at once, and abandons other work after closeGrace. Abandoned work is not an error of
+// Close: each abandoned call reports its own outcome, and other clients resolve the remaining locks.
 func (c *Client) Close() error {
 	c.cancel()
 	ctx, cancel := context.WithTimeout(context.Background(), closeGrace)

@@ -17,7 +17,7 @@ import (
 	"github.com/tikv/client-go/v2/internal/convert"
 )
 
-// Bounds of tikvx's options. client-go accepts values beyond them.
+// The bounds that tikvx sets for its options. client-go accepts values beyond them, so Open clamps such values.
 const (
 	maxConnections       = 64
 	minKeepaliveInterval = 10 * time.Second
@@ -36,7 +36,8 @@ type Settings struct {
 	Dial     app.DialOptions
 }
 
-// Limits lifts the limits on entries, raw values and transactions, which client-go does not have by default.
+// Limits returns the option that lifts tikvx's size limits on entries, raw values and transactions. client-go has no
+// such limits by default.
 func Limits() tikvx.ClientOption {
 	return tikvx.WithLimits(tikvx.Limits{Entry: math.MaxInt32, Value: math.MaxInt32, Txn: math.MaxInt})
 }

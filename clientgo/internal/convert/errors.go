@@ -63,8 +63,9 @@ func Error(ctx context.Context, err error) error {
 	}
 }
 
-// timeoutCause returns the context's error if the caller set the deadline, and otherwise names what the call waited
-// for.
+// timeoutCause returns client-go's error for a call that has timed out. That is context.DeadlineExceeded if the
+// caller's own deadline has passed, and otherwise the error for what the call was waiting for: a lock, PD, a region or
+// a store.
 func timeoutCause(ctx context.Context, e *tikvx.Error) error {
 	_, hasDeadline := ctx.Deadline()
 	switch {
@@ -117,15 +118,15 @@ type caused struct {
 
 func (e *caused) Error() string { return e.cause.Error() + ": " + reword(e.detail).Error() }
 
-// Cause serves errors.Cause of github.com/pkg/errors, which programs of client-go use.
+// Cause supports errors.Cause of github.com/pkg/errors, which programs written for client-go use.
 func (e *caused) Cause() error  { return e.cause }
 func (e *caused) Unwrap() error { return e.cause }
 
 // As makes tikvx's error available to [errors.As].
 func (e *caused) As(target any) bool { return errors.As(e.detail, target) }
 
-// undetermined is the error of a write with an unknown outcome. It hides the reason from its text and from [errors.Is],
-// because programs retry a timeout or a conflict, and a retry could apply the write twice.
+// undetermined is the error of a write with an unknown outcome. Neither its text nor [errors.Is] reveals the underlying
+// failure, because programs retry after a timeout or a conflict, and a retry could apply the write twice.
 type undetermined struct{ detail *tikvx.Error }
 
 func (*undetermined) Error() string        { return tikverr.ErrResultUndetermined.Error() }

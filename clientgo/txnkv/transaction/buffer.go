@@ -53,14 +53,14 @@ func (b txnBuffer) page(r tikvx.KeyRange, reverse bool, n int) (writes []app.Wri
 	return writes, nil
 }
 
-// pessimisticBuffer is the buffer of a pessimistic transaction between its lock calls. A tikvx transaction that has
-// lost a lock rejects reads of its writes, and client-go's does not, so the mirror serves them.
+// pessimisticBuffer is the buffer of a pessimistic transaction between its lock calls. It reads the writes from the
+// mirror, because a tikvx transaction that has lost a lock rejects such reads, while client-go allows them.
 type pessimisticBuffer struct {
 	*mirror
 	tx *tikvx.Txn
 }
 
-// page prefers the transaction's buffer, which is sorted.
+// page reads from tx, whose writes are already sorted. It falls back to the mirror if tx has lost a lock.
 func (b pessimisticBuffer) page(r tikvx.KeyRange, reverse bool, n int) ([]app.Write, error) {
 	writes, err := txnBuffer{b.tx}.page(r, reverse, n)
 	if errors.Is(err, tikvx.ErrConflict) {
@@ -110,7 +110,7 @@ func (m *mirror) Written(key []byte) (app.Write, error) {
 	return app.Write{Key: bytes.Clone(key), Value: bytes.Clone(value), Deleted: value == nil}, nil
 }
 
-// page returns the whole range, because each call must search and sort all keys.
+// page ignores the page size and returns the whole range, because each call has to search and sort the unordered map.
 func (m *mirror) page(r tikvx.KeyRange, reverse bool, _ int) (writes []app.Write, _ error) {
 	for key, value := range m.values {
 		if key >= string(r.Start) && (len(r.End) == 0 || key < string(r.End)) {

@@ -16,7 +16,8 @@ import (
 // CommitTS returns the commit timestamp, or 0 if no write or lock was committed.
 func (t *KVTxn) CommitTS() uint64 { return get(t, &t.commitTS) }
 
-// errNoStartTS rejects a lock or a commit of writes without a start timestamp.
+// errNoStartTS rejects a lock call or a commit of writes in a transaction that has math.MaxUint64 in place of a start
+// timestamp.
 var errNoStartTS = errors.New("a transaction that starts at math.MaxUint64 can only read")
 
 // Commit commits and finishes the transaction. After an error it has taken no effect, unless the error is
@@ -51,8 +52,9 @@ type commitSettings struct {
 	fast, causal bool
 }
 
-// finish marks the transaction as finished, and ends the lock call in flight. After it only the setters change fields,
-// so the caller may read the others without mu.
+// finish marks the transaction as finished, cancels the lock call in flight, and waits for that call to end. Afterwards
+// other goroutines can change only the setters' fields, whose values finish returns. The caller may read all other
+// fields without mu.
 func (t *KVTxn) finish() (commitSettings, error) {
 	t.mu.Lock()
 	if t.finished != nil {
@@ -70,7 +72,8 @@ func (t *KVTxn) finish() (commitSettings, error) {
 	return final, nil
 }
 
-// prepareCommit passes the setters' values and the remaining locks to tx.
+// prepareCommit passes the setters' values to tx, and then the locks that were left for the commit: the optimistic
+// locks and those of blind writes.
 func (t *KVTxn) prepareCommit(ctx context.Context, final commitSettings) error {
 	switch {
 	case t.refused != nil:
@@ -95,8 +98,9 @@ func (t *KVTxn) prepareCommit(ctx context.Context, final commitSettings) error {
 	return t.lockBlindWrites(ctx)
 }
 
-// passOptimisticLocks makes the commit check the optimistically locked keys for changes since the start. tx gets them
-// only now, because it could not become pessimistic afterwards.
+// passOptimisticLocks passes the optimistically locked keys to tx, so that the commit fails if one has changed since
+// the start timestamp. This is left until the commit, because tx cannot become pessimistic after a call of its Lock
+// method.
 func (t *KVTxn) passOptimisticLocks(ctx context.Context) error {
 	var keys [][]byte
 	for key, pessimistic := range t.locked {
@@ -137,8 +141,8 @@ func (t *KVTxn) lockBlindWrites(ctx context.Context) error {
 	return err
 }
 
-// label passes attributes to tx. It ignores errors: a pessimistic tx keeps its attributes, and that must not fail the
-// call.
+// label passes the request attributes to tx. Once tx is pessimistic, it rejects new attributes and keeps its old ones.
+// label ignores that error, which must not fail a commit or a lock call.
 func (t *KVTxn) label(a convert.Attributes) {
 	if opts := convert.Options[tikvx.TxnOption](a); len(opts) > 0 {
 		_ = t.tx.Configure(opts...)

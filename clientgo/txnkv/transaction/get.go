@@ -11,7 +11,8 @@ import (
 	"github.com/tikv/client-go/v2/internal/convert"
 )
 
-// written returns the transaction's own write of a key. A deleted key is written, and its error is ErrNotExist.
+// written returns the transaction's own write of a key, and whether there is one. For a key that the transaction has
+// deleted, it returns true and ErrNotExist.
 func (t *KVTxn) written(ctx context.Context, key []byte) (value []byte, written bool, err error) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -29,7 +30,8 @@ func (t *KVTxn) written(ctx context.Context, key []byte) (value []byte, written 
 	return w.Value, true, convert.Error(ctx, err)
 }
 
-// batchGet looks keys up in the transaction's writes, and passes the others to stored. result converts a written value.
+// batchGet looks keys up in the transaction's writes, and calls stored to read the remaining keys from the snapshot.
+// result converts a written value to the result type.
 func batchGet[V any](
 	ctx context.Context, t *KVTxn, keys [][]byte, result func([]byte) V, stored func([][]byte) (map[string]V, error),
 ) (map[string]V, error) {

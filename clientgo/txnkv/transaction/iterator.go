@@ -13,10 +13,11 @@ import (
 	"github.com/tikv/client-go/v2/txnkv/txnsnapshot"
 )
 
-// Iter returns an iterator over [start, end) with the transaction's writes. An empty end means no upper bound.
+// Iter returns an iterator over [start, end) that includes the transaction's own writes. An empty end means no upper
+// bound.
 //
-// The transaction may write meanwhile. As in client-go, the iterator has already found the next written key of its
-// range, and sees new writes only from that key on.
+// The transaction may write while the iterator is open. As in client-go, the iterator looks ahead to the next key of
+// its range that the transaction has written. It sees a new write only at or after that key.
 func (t *KVTxn) Iter(start, end []byte) (txnsnapshot.Iterator, error) {
 	stored, err := t.GetSnapshot().Iter(start, end)
 	if err != nil {
@@ -74,7 +75,8 @@ func (m *merged) Key() []byte {
 	return m.stored.Key()
 }
 
-// Value returns the newest write of a written key, which is empty after a deletion.
+// Value returns the current pair's value. For a key that the transaction has written, that is its newest write, which
+// is empty if the key was deleted after the iterator reached it.
 func (m *merged) Value() []byte {
 	if !m.onWrite {
 		return m.stored.Value()
@@ -110,7 +112,8 @@ func (m *merged) Close() {
 	m.writes, m.drained, m.onWrite = nil, true, false
 }
 
-// settle skips deleted and overwritten pairs, and decides which of the two sources has the current pair.
+// settle moves to the next visible pair, and sets onWrite if that pair comes from the writes rather than the snapshot.
+// It skips deleted keys, and stored pairs that the transaction has overwritten.
 func (m *merged) settle() error {
 	for m.onWrite = false; ; m.skipWrite() {
 		if err := m.loadWrites(); err != nil || len(m.writes) == 0 {
@@ -163,7 +166,7 @@ func (m *merged) loadWrites() error {
 	case len(m.writes) == 0 && m.drained:
 		return nil
 	case m.copiedAt != 0 && m.outdated():
-		page = 1 // a program that writes at each step would discard the rest
+		page = 1 // the program writes while it iterates, so its next write would outdate a longer page
 	case len(m.writes) > 0:
 		return nil
 	}

@@ -181,8 +181,9 @@ func (t *KVTxn) unlocked(ctx context.Context, f func(context.Context)) {
 	f(ctx)
 }
 
-// checkUnchanged returns a write conflict if a key's value at the start timestamp differs from its value at the earlier
-// timestamp since. tikvx cannot lock below the start timestamp, so its own conflict check misses such a change.
+// checkUnchanged returns a write conflict if a key's value at the start timestamp differs from its value at since, a
+// ForUpdateTS below the start timestamp. tikvx cannot lock at such a timestamp, so its own conflict check misses a
+// change between the two.
 func (t *KVTxn) checkUnchanged(ctx context.Context, keys [][]byte, since uint64) error {
 	before, err := t.client.DB.SnapshotAt(tikvx.Timestamp(since)).BatchGet(ctx, keys)
 	if err != nil {
@@ -204,8 +205,8 @@ func (t *KVTxn) checkUnchanged(ctx context.Context, keys [][]byte, since uint64)
 // maxWait bounds a lock wait time, so that it fits into a duration.
 const maxWait = int64(math.MaxInt64 / time.Millisecond / 2)
 
-// acquire locks keys. Without a deadline, tikvx stops waiting for a lock after its default timeout, so acquire repeats
-// the call for as long as it only waits for a live transaction.
+// acquire takes the pessimistic locks of keys. If ctx has no deadline, tikvx stops waiting for a lock after its default
+// timeout. acquire then repeats the call, as long as the only obstacle is the lock of a live transaction.
 func (t *KVTxn) acquire(ctx context.Context, call *kv.LockCtx, keys [][]byte) (tikvx.Pairs, error) {
 	if call.ForUpdateTS != 0 && call.ForUpdateTS < t.startTS {
 		if err := t.checkUnchanged(ctx, keys, call.ForUpdateTS); err != nil {

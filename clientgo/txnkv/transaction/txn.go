@@ -19,10 +19,11 @@ import (
 )
 
 // KVTxn is a transaction. It reads its own writes, and everything else at its start timestamp, even after it has locked
-// a key. Safe for concurrent use: a lock call waits for an earlier one, and no other call waits for a lock or a commit.
+// a key. It is safe for concurrent use. Lock calls run one at a time, and other calls do not wait for a lock or a
+// commit.
 //
-// Its [tikvx.Txn] begins with the first write or lock. Until then it is only a snapshot, so any number of readers can
-// share a start timestamp, and can go on reading after Commit or Rollback.
+// The underlying [tikvx.Txn] begins with the first write or lock. Until then a KVTxn is only a snapshot, so any number
+// of read-only transactions can share a start timestamp, and can go on reading after Commit or Rollback.
 type KVTxn struct {
 	client   *connect.Client
 	startTS  uint64
@@ -59,7 +60,8 @@ type KVTxn struct {
 // the newest versions and cannot commit writes.
 func New(db *tikvx.Client, startTS uint64) *KVTxn { return Begin(connect.Wrap(db), startTS) }
 
-// Begin is [New] for this module's stores, whose Close ends the transaction's reads and lock waits.
+// Begin is [New] for package tikv. It takes the client of a KVStore, so that closing that KVStore ends the
+// transaction's reads and lock waits.
 func Begin(c *connect.Client, startTS uint64) *KVTxn {
 	defaults := config.GetGlobalConfig()
 	return &KVTxn{
@@ -74,7 +76,7 @@ func (t *KVTxn) StartTS() uint64 { return t.startTS }
 // String returns the start timestamp as text.
 func (t *KVTxn) String() string { return strconv.FormatUint(t.startTS, 10) }
 
-// GetSnapshot returns the snapshot that serves the transaction's reads. Its setters apply to them.
+// GetSnapshot returns the snapshot that serves the transaction's reads. The snapshot's setters also affect these reads.
 func (t *KVTxn) GetSnapshot() *txnsnapshot.KVSnapshot {
 	t.hasRead.Store(true)
 	return t.snapshot
@@ -103,15 +105,15 @@ func (t *KVTxn) begin(ctx context.Context) (err error) {
 	case t.tx != nil:
 		return nil
 	case t.startTS == math.MaxUint64:
-		t.tx, err = t.client.DB.Begin(ctx) // only as a buffer
+		t.tx, err = t.client.DB.Begin(ctx) // tx only buffers the writes, which cannot be committed
 	default:
 		t.tx, err = t.client.DB.Begin(ctx, tikvx.StartAt(tikvx.Timestamp(t.startTS)))
 	}
-	// Reads do not go through tx. Its Snapshot method counts as a read, so after this call tx never overwrites a newer
-	// version of an unlocked key, whatever the client's defaults are. A snapshot timestamp of 0 means that tx is
-	// serializable.
+	// KVTxn reads from its own snapshot, so tx would take every write for a blind write. Calling tx.Snapshot counts as a
+	// read. After it, tx never overwrites a newer version of an unlocked key, whatever the client's defaults are. The
+	// snapshot's timestamp is 0 if tx is serializable.
 	if err == nil && t.tx.Snapshot().TS() == 0 {
-		t.tx = nil // it has no locks yet
+		t.tx = nil // tx has no locks yet, so it needs no rollback
 		return errSerializable
 	}
 	return err

@@ -19,7 +19,8 @@ func (t *KVTxn) measure() totals {
 	return totals{}
 }
 
-// IsReadOnly reports whether the transaction has neither writes nor locks.
+// IsReadOnly reports whether the transaction has neither writes nor locks. A write whose error fails the commit counts
+// as a write.
 func (t *KVTxn) IsReadOnly() bool { return get(t, &t.refused) == nil && t.Len() == 0 }
 
 func (t *KVTxn) hasWrites() bool {
@@ -46,8 +47,9 @@ func (t *KVTxn) Size() int {
 	return size
 }
 
-// Set writes a value, which must not be empty, when the transaction commits. Any error other than
-// ErrCannotSetNilValue also fails the commit. As in client-go, a write does not report a lost lock; the commit does.
+// Set buffers a write of a key until the commit. The value must not be empty. After any error other than
+// ErrCannotSetNilValue, the commit fails too. As in client-go, Set does not report that the transaction has lost a
+// lock; the commit does.
 func (t *KVTxn) Set(key, value []byte) error {
 	if len(value) == 0 {
 		return tikverr.ErrCannotSetNilValue
@@ -94,8 +96,9 @@ func apply(tx *tikvx.Txn, key, value []byte) error {
 	return tx.Put(key, value)
 }
 
-// refuse converts the error of a write, and makes the commit fail. client-go checks keys only at the commit, so its
-// programs may ignore the error of a write. They would otherwise commit a part of the transaction. The caller holds mu.
+// refuse converts the error of a write, and records it so that the commit fails. client-go checks keys only at the
+// commit, so programs written for it may ignore the error of a write. Without the record, such a program would commit
+// only a part of its transaction. The caller holds mu.
 func (t *KVTxn) refuse(err error) error {
 	err = convert.Error(context.Background(), err)
 	t.refused = cmp.Or(t.refused, err)

@@ -54,7 +54,8 @@ type settings struct {
 // New returns the snapshot of a tikvx client at ts.
 func New(db *tikvx.Client, ts uint64) *KVSnapshot { return At(connect.Wrap(db), ts) }
 
-// At is [New] for this module's stores, whose Close ends the snapshot's reads.
+// At is [New] for package tikv. It takes the client of a KVStore, so that closing that KVStore ends the snapshot's
+// reads.
 func At(c *connect.Client, ts uint64) *KVSnapshot {
 	return &KVSnapshot{client: c, settings: settings{ts: ts}}
 }
@@ -148,8 +149,8 @@ func (s *KVSnapshot) options() []tikvx.SnapshotOption {
 	return opts
 }
 
-// current returns the snapshot that serves a read. At math.MaxUint64, a read with multiKey gets a new timestamp from
-// PD, because its keys would otherwise not be read consistently.
+// current returns the tikvx snapshot for a read. If the timestamp is math.MaxUint64 and the read covers several keys
+// (multiKey), current gets a new timestamp from PD, because the keys would otherwise not be read consistently.
 func (s *KVSnapshot) current(ctx context.Context, multiKey bool) (*tikvx.Snapshot, error) {
 	s.mu.Lock()
 	if multiKey && s.settings.ts == math.MaxUint64 {
@@ -159,7 +160,7 @@ func (s *KVSnapshot) current(ctx context.Context, multiKey bool) (*tikvx.Snapsho
 	}
 	defer s.mu.Unlock()
 	if s.view == nil {
-		// tikvx rejects the timestamp 0. Nothing is committed at 1 either.
+		// tikvx rejects the timestamp 0, so read at 1 instead. Nothing is committed at either timestamp.
 		s.view = s.client.DB.SnapshotAt(tikvx.Timestamp(max(s.settings.ts, 1)), s.options()...)
 	}
 	return s.view, nil
