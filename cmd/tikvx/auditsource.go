@@ -10,8 +10,9 @@ import (
 	"github.com/tikvx/tikvx/app/audit"
 )
 
-// maxPipedLine limits a line of an input that is copied, so that an endless line does not fill the disk. It leaves room
-// for the lines of other programs in a log; a line of a record has at most 34 KB.
+// maxPipedLine limits the length of a line that is copied from standard input or a pipe to a temporary file, so that an
+// endless line does not fill the disk. A line of an audit record has at most 34 KB, but the input may be a log that
+// also has longer lines from other programs.
 const maxPipedLine = 16 << 20
 
 // auditSources has the inputs of an audit. The audit reads each input twice.

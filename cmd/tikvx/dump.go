@@ -118,7 +118,7 @@ func (f *dumpFlags) dump(ctx context.Context, db *tikvx.Client, t *target) (err 
 	return nil
 }
 
-// otherKindHint says how to dump the other kind of keys.
+// otherKindHint says which flags to change in order to dump raw instead of transactional keys, or the reverse.
 func (f *dumpFlags) otherKindHint() string {
 	switch hint := otherKindHint(f.options.Raw); {
 	case f.options.TTLs:

@@ -41,7 +41,8 @@ func (o *dumpOutput) open() (_ io.Writer, err error) {
 	return o.file.Writer, nil
 }
 
-// Write implements [io.Writer]. It opens the destination, so a command that fails earlier leaves no file.
+// Write implements [io.Writer]. The first write creates the file if open has not, so a command that fails before it has
+// any output leaves no file.
 func (o *dumpOutput) Write(p []byte) (int, error) {
 	w, err := o.open()
 	if err != nil {
@@ -50,8 +51,8 @@ func (o *dumpOutput) Write(p []byte) (int, error) {
 	return w.Write(p)
 }
 
-// finish makes the output durable. failure is the command's error, or nil if the dump is complete; finish returns it,
-// or else its own error.
+// finish makes the output durable. failure is the command's error, or nil if the dump is complete. finish returns
+// failure if it is set, and otherwise any error from syncing or replacing the file.
 func (o *dumpOutput) finish(failure error) error {
 	switch {
 	case o.file != nil:

@@ -62,7 +62,7 @@ func (k *keyFlags) readList(ctx context.Context, s *streams) ([][]byte, error) {
 	return keys, nil
 }
 
-// maxNamedBlanks is the number of skipped lines of white space that get a warning of their own.
+// maxNamedBlanks limits the warnings that name a line which is skipped because it has only white space.
 const maxNamedBlanks = 10
 
 // maxKeyLine is the size of the longest key, with four characters for each byte and two bytes for each character.

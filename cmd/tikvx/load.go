@@ -110,7 +110,7 @@ func (f *loadFlags) run(ctx context.Context, db *tikvx.Client, t *target, in *lo
 	}
 	var declined error
 	f.options.Confirm = func(r dump.LoadReport) error {
-		if r.Keys > 0 || f.options.Replace { // a dump that is written as it arrives is not counted yet
+		if r.Keys > 0 || f.options.Replace { // a dump that is loaded while it is read has no counts yet
 			noteOutside(&r)
 		}
 		if f.asks() {
@@ -131,8 +131,8 @@ func (f *loadFlags) run(ctx context.Context, db *tikvx.Client, t *target, in *lo
 	return f.print(t.out, &report)
 }
 
-// withEmptyCluster runs do with a client of an empty simulated cluster, whichever cluster the flags name. If inKeyspace
-// is set, the client uses a keyspace, because its prefix lowers the limit of a key's length.
+// withEmptyCluster runs do with a client of an empty simulated cluster, even if the flags name a real one. If
+// inKeyspace is set, the client uses a keyspace, because a keyspace's prefix lowers the maximum length of a key.
 func withEmptyCluster(
 	ctx context.Context, inKeyspace bool, opts []tikvx.ClientOption, do func(context.Context, *tikvx.Client) error,
 ) error {
@@ -234,8 +234,8 @@ func withMaxPair(mib int) tikvx.ClientOption {
 	return tikvx.WithLimits(tikvx.Limits{Entry: mib << 20, Txn: mib << 20, Value: mib << 20})
 }
 
-// load runs a load with a progress bar. It prints the warnings and the timestamp of the data before a replacement as
-// they arise.
+// load runs a load, with a progress bar if standard error is a terminal. It prints each warning when it arises. With
+// --replace it also prints how to recover the replaced data, as soon as the timestamp of that data is known.
 func (t *target) load(
 	ctx context.Context, db *tikvx.Client, in *loadInput, opts dump.LoadOptions,
 ) (dump.LoadReport, error) {

@@ -10,14 +10,15 @@ import (
 	"github.com/tikvx/tikvx/app/dump"
 )
 
-// loadFlagOf maps the options in the errors of a load to their flags.
+// loadFlagOf maps the name of a load option, as it appears in an error, to the flag that sets the option.
 var loadFlagOf = map[string]string{
 	"Atomic": "--atomic", "RawOptions": "--for-cas without --raw",
 	"CSV.Columns": "--columns", "CSV.Separator": "--separator",
 }
 
-// explainLoad converts the errors that the input or a flag can remedy into usage errors, with that remedy. A
-// partial load is no usage error, since its exit status must say that keys were written.
+// explainLoad turns an error that the user can remedy, by changing the input or a flag, into a usage error that names
+// the remedy. The error of a partial load gets the remedy too, but does not become a usage error, because its exit
+// status must say that keys were written.
 func explainLoad(err error) error {
 	withRemedy := func(remedy string) error {
 		if isPartialLoad(err) {

@@ -36,7 +36,7 @@ type replaceResult struct {
 	Former tikvx.Timestamp `json:"former_ts,omitempty,string"`
 }
 
-// rangeOfInput returns the range of a dump, or else that of the load.
+// rangeOfInput returns the range in the dump's header, or the load's range if the input has no such header.
 func rangeOfInput(r *dump.LoadReport) tikvx.KeyRange {
 	if r.Header != nil {
 		return r.Header.Range
@@ -101,9 +101,9 @@ func describeReplacement(r *dump.LoadReport, where string) string {
 	return "replace the " + kind + describeRange(r.Range) + where + ": " + describePlan(r)
 }
 
-// formerStateAdvice returns the commands that dump the data as it was before a replacement, and that protect it from
-// GC. The dump covers only the load's range, since a restore from a full dump would revert the writes to all other
-// keys.
+// formerStateAdvice returns advice with two commands: one dumps the data as it was before a load with --replace, and
+// the other protects that data from GC. The suggested dump covers only the load's range, because restoring a full dump
+// would also revert the writes to all other keys.
 func formerStateAdvice(r *dump.LoadReport, keyspace string) string {
 	var scope, bounds string
 	if keyspace != "" {

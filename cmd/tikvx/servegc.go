@@ -13,8 +13,9 @@ import (
 )
 
 // startCollector runs GC rounds on a served cluster until stop is called. It runs the same GC worker as the command
-// "gc", with a client that bypasses the network. The worker of [sim.Config].GCLife would not do: it resolves no locks,
-// and with a short life time it drops versions while network clients still rely on their cached safe point.
+// "gc", with a client that bypasses the network. The simulator's own GC worker ([sim.Config].GCLife) is not suitable:
+// it resolves no locks, and with a short life time it drops versions while network clients still rely on their cached
+// safe point.
 func startCollector(
 	ctx context.Context, t *target, cluster *serve.Cluster, lifetime time.Duration,
 ) (stop func(), err error) {

@@ -53,12 +53,13 @@ func watchCommand(t *target) *cobra.Command {
 	return cmd
 }
 
-// parseSince returns the position that the flags describe. It clears --from if that is a time.
+// parseSince returns the time from which the watch starts. Together with --prefix, --from means a time rather than a
+// key, so parseSince then takes its value and clears the flag.
 func (f *watchFlags) parseSince(cmd *cobra.Command) (pastTime, error) {
 	if err := rejectEmpty(cmd, "since"); err != nil {
 		return pastTime{}, err
 	}
-	fromIsTime := f.keys.prefix != "" && cmd.Flags().Changed("from") // a prefix has no first key
+	fromIsTime := f.keys.prefix != "" && cmd.Flags().Changed("from") // with --prefix, --from cannot be a key
 	switch from := f.keys.from; {
 	case fromIsTime && f.since != "":
 		return pastTime{}, usageError("with --prefix, --from and --since exclude each other")
@@ -108,7 +109,7 @@ func (f *watchFlags) watch(cmd *cobra.Command, t *target, args []string) error {
 	if err != nil {
 		return err
 	}
-	// The signal of a broken pipe would end the process before it has printed its position.
+	// Catch SIGPIPE, which would otherwise end the process before it has printed the position to resume from.
 	brokenPipe := make(chan os.Signal, 1)
 	signal.Notify(brokenPipe, syscall.SIGPIPE)
 	err = t.run(cmd, job{
@@ -117,7 +118,7 @@ func (f *watchFlags) watch(cmd *cobra.Command, t *target, args []string) error {
 	})
 	signal.Stop(brokenPipe)
 	if pipe, ok := t.out.(*pipeWriter); ok && errors.Is(err, syscall.EPIPE) {
-		_, _ = pipe.w.Write([]byte{'\n'}) // raises the signal, which ends the process as it ends other filters
+		_, _ = pipe.w.Write([]byte{'\n'}) // raises SIGPIPE again, so that the process ends like other Unix filters
 	}
 	var e *tikvx.Error
 	switch {
@@ -130,7 +131,7 @@ func (f *watchFlags) watch(cmd *cobra.Command, t *target, args []string) error {
 	return err
 }
 
-// run prints the changes, and then the flag that resumes after them.
+// run prints the changes. When the watch ends, it prints the flag with which another watch resumes after them.
 func (f *watchFlags) run(ctx context.Context, t *target, db *tikvx.Client, r tikvx.KeyRange, since pastTime) error {
 	if since.name == "--from" {
 		t.note("with --prefix, --from is a time; --since means the same, and works with any range")
@@ -141,8 +142,8 @@ func (f *watchFlags) run(ctx context.Context, t *target, db *tikvx.Client, r tik
 	}
 	printed, err := f.print(ctx, t, db, r, after)
 	if since.age > 0 && printed == after && errors.Is(err, tikvx.ErrTooOld) {
-		// A served cluster may be younger than --since asks for. All its changes then lie within that time, so the watch can
-		// start at 0. That fails too if GC has run.
+		// The time of --since may lie before the creation of a cluster of "tikvx serve". All of that cluster's changes are
+		// then recent enough, so the watch can start at 0. If GC has run, that fails with ErrTooOld too.
 		printed, err = f.print(ctx, t, db, r, 0)
 		printed = max(printed, after)
 	}
@@ -180,8 +181,8 @@ func canResume(err error) bool {
 	return !slices.ContainsFunc(final, func(code error) bool { return errors.Is(err, code) })
 }
 
-// print prints the changes until the watch or the output fails. It returns the timestamp up to which all are printed,
-// or 0 within a snapshot.
+// print prints the changes until the watch or the output fails. It returns the timestamp up to which it has printed all
+// changes, or 0 if it ends in the middle of a snapshot.
 func (f *watchFlags) print(
 	ctx context.Context, t *target, db *tikvx.Client, r tikvx.KeyRange, after tikvx.Timestamp,
 ) (tikvx.Timestamp, error) {
@@ -211,7 +212,8 @@ func (f *watchFlags) print(
 	return after, ctx.Err()
 }
 
-// printChanges prints the changes that follow a timestamp, and returns the timestamp up to which it has done so.
+// printChanges prints changes, which were all committed above the timestamp after. It returns the timestamp up to which
+// it has printed them, also if a write fails.
 func (f *watchFlags) printChanges(t *target, changes []tikvx.Change, after tikvx.Timestamp) (tikvx.Timestamp, error) {
 	var lines []byte
 	for i := range changes {

@@ -1,6 +1,6 @@
 // Package election elects at most one leader among candidates. Its tests show how simtest.Exhaust finds a write skew by
-// varying the order of tasks, with World.RequireSerializable in place of an assertion, and that a guard key or
-// tikvx.Serializable prevents it.
+// varying the order of tasks. They need no assertion for that, because World.RequireSerializable detects the skew. They
+// also show that a guard key or tikvx.Serializable prevents it.
 package election
 
 import (

@@ -27,7 +27,8 @@ const (
 	leaderKey = "example/leader/lease"
 	reportKey = "example/leader/report"
 	members   = "example/leader/members/"
-	// ttl is short, for a quick takeover. The default outlasts the failure of a store.
+	// ttl is the TTL of the leases. It is short, for a quick takeover. The default TTL is long enough for a lease to
+	// survive the failure of a store.
 	ttl = 6 * time.Second
 )
 
@@ -61,7 +62,7 @@ func work(ctx context.Context, db *tikvx.Client, name string, elected chan<- str
 	if err != nil {
 		return err
 	}
-	defer member.Release(context.WithoutCancel(ctx)) //nolint:errcheck // otherwise the record expires
+	defer member.Release(context.WithoutCancel(ctx)) //nolint:errcheck // if this fails, the lease expires
 
 	return lease.Lead(ctx, db, []byte(leaderKey), func(ctx context.Context, l *lease.Lease) error {
 		// The transaction commits only while the lease is held, even if this process is paused in the middle.
@@ -90,7 +91,7 @@ func run(ctx context.Context, open func(name string) (*tikvx.Client, error), out
 		stop(nil)
 		workers.Wait()
 		for _, db := range clients {
-			_ = db.Close(context.Background()) // the leases are released
+			_ = db.Close(context.Background()) // the workers have released their leases
 		}
 	}()
 	for _, name := range []string{"ada", "bob", "cat"} {
@@ -110,7 +111,7 @@ func run(ctx context.Context, open func(name string) (*tikvx.Client, error), out
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case name := <-elected:
-			time.Sleep(time.Second) // lets the other workers join, and a crashed one's membership expire
+			time.Sleep(time.Second) // lets the other workers join, and a crashed worker's lease on its membership expire
 			alive, err := listMembers(ctx, clients[name])
 			if err != nil {
 				return err
