@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// checkEnums requires that every exported enumeration of a library layer prints its name. It needs a String or Error
-// method, and if that method mentions any of the exported constants, it must cover all their values.
+// checkEnums requires that every exported enumeration of a library layer prints its constants by name. The type needs a
+// String or Error method. If that method mentions any of the type's exported constants, it must cover all their values.
 func checkEnums(p *pkg) []violation {
 	if p.layer == nil || !p.layer.library {
 		return nil
@@ -23,7 +23,7 @@ func checkEnums(p *pkg) []violation {
 		}
 		used := valuesIn(p, method.Body, e.typ)
 		missing := slices.DeleteFunc(slices.Clone(e.constants), func(c *types.Const) bool { return used[c.Val().String()] })
-		if len(missing) == len(e.constants) { // the names are in a table of the package
+		if len(missing) == len(e.constants) { // the method mentions no constant, so assume that it uses a table
 			continue
 		}
 		for _, c := range missing {
@@ -39,8 +39,8 @@ type enumeration struct {
 	constants []*types.Const
 }
 
-// enumerations returns the package's exported integer types that have a const block with several of their exported
-// constants. A block with a shift or a conversion declares a set of flags, and does not count.
+// enumerations returns the package's exported integer types that have at least two exported constants. A const block
+// with a left shift, a conversion or a call is taken to declare flags, and its constants do not count.
 func enumerations(p *pkg) []*enumeration {
 	var list []*enumeration
 	for _, f := range p.files {
@@ -108,7 +108,7 @@ func printingMethod(p *pkg, typ *types.Named) *ast.FuncDecl {
 	return nil
 }
 
-// valuesIn returns the values of the constants of typ that are mentioned below n.
+// valuesIn returns the values of the constants of typ that the syntax tree n mentions.
 func valuesIn(p *pkg, n ast.Node, typ types.Type) map[string]bool {
 	used := map[string]bool{}
 	ast.Inspect(n, func(n ast.Node) bool {

@@ -120,8 +120,9 @@ func compareTransactions(ctx context.Context, root string, programs []executable
 	return rows, err
 }
 
-// compareRaw measures the selected operations on raw keys. With API v1 they cannot share a cluster with transactions,
-// so they get a new one. On the cluster of the flag -pd they run only if they are selected by name.
+// compareRaw measures the selected operations on raw keys. With API v1, raw keys cannot share a cluster with
+// transactions, so compareRaw starts a new cluster. If the flag -pd names a cluster, it uses that one, and runs only
+// the operations that are selected by name.
 func compareRaw(ctx context.Context, root string, programs []executable, isTiKV bool, o options) (rows []row, _ error) {
 	operations := o.selected(rawOperations)
 	if len(operations) == 0 || o.pd != "" && len(o.only) == 0 {

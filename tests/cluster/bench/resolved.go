@@ -19,8 +19,8 @@ type inbox chan ports.Event
 // Post implements [ports.Sink].
 func (in inbox) Post(ev ports.Event) { in <- ev }
 
-// readResolved records the resolved timestamps of watchedKey's region until ctx ends. It starts again a few times,
-// because PD splits a new cluster's region.
+// readResolved records the resolved timestamps of watchedKey's region until ctx ends. It registers up to ten times,
+// because PD splits the region of a new cluster, and a split ends the registration.
 func readResolved(ctx context.Context, endpoint string, after ports.Timestamp, resolved *progress) (err error) {
 	for attempt := 0; attempt < 10 && ctx.Err() == nil; attempt++ {
 		time.Sleep(time.Duration(attempt) * 100 * time.Millisecond)
@@ -29,7 +29,8 @@ func readResolved(ctx context.Context, endpoint string, after ports.Timestamp, r
 	return err
 }
 
-// readFeed reads one registration without any client logic, until it fails.
+// readFeed registers watchedKey with its leader's change feed, bypassing the client, and records the resolved
+// timestamps until the feed fails.
 func readFeed(ctx context.Context, endpoint string, after ports.Timestamp, resolved *progress) error {
 	ticks := clock.New()
 	defer ticks.Close()

@@ -12,12 +12,12 @@ const (
 	// has no such isolation, so the baseline is twoPhases: the same transaction with TwoPhaseOnly instead.
 	serializable, twoPhases = "serializable", "read-4-put"
 	serializableInFlight    = 32
-	// serializableBudget is the least ratio of their throughputs.
+	// serializableBudget is the target for the throughput of serializable, as a fraction of that of twoPhases.
 	serializableBudget = 0.75
 )
 
-// compareSerializable measures both transactions in interleaved rounds of one new process. The row's peer is the
-// transaction without the option.
+// compareSerializable measures the operations serializable and twoPhases in interleaved rounds of one new process. The
+// row's peer is twoPhases.
 func compareSerializable(ctx context.Context, ours executable, on target, o options) (row, error) {
 	programs, stop, err := startAndLoad(ctx, []executable{ours}, "load", "-pd", on.pd)
 	if err != nil {

@@ -8,8 +8,9 @@ import (
 	"github.com/tikvx/tikvx/tests/cluster/rig"
 )
 
-// onTiKVOrSimulator calls measure with the programs' arguments for the target if that is a TiKV, and otherwise for a
-// new simulated cluster. unistore has no raw keys or pipelined transactions, and does not split on request.
+// onTiKVOrSimulator calls measure with the arguments that point a benchmark program at a cluster. The cluster is the
+// target if that is a TiKV. Otherwise it is a new simulated cluster, because unistore has no raw keys or pipelined
+// transactions, and does not split on request.
 func onTiKVOrSimulator(ctx context.Context, root string, on target, measure func(args ...string) error) error {
 	if on.isTiKV {
 		return measure("-pd", on.pd)
@@ -17,7 +18,7 @@ func onTiKVOrSimulator(ctx context.Context, root string, on target, measure func
 	return withSimulator(ctx, root, false, func(pd string) error { return measure("-pd", pd, "-simulated") })
 }
 
-// withSimulator calls measure with PD's address of a new cluster of tikvx serve.
+// withSimulator starts a simulated cluster with tikvx serve, and calls measure with the address of its PD.
 func withSimulator(ctx context.Context, root string, raw bool, measure func(pd string) error) error {
 	server := filepath.Join(root, "out", "bench-tikvx")
 	if err := rig.BuildProgram(ctx, root, server, "./cmd/tikvx"); err != nil {

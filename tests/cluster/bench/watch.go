@@ -16,8 +16,8 @@ import (
 const watch = "watch"
 
 const (
-	// waitBudget limits the median delay of WaitForChange after the writer's response. watchBudget limits the median delay
-	// of Watch after the resolved timestamp that covers the commit has reached a plain reader of the feed.
+	// waitBudget limits the median time from the return of a commit to the return of WaitForChange. watchBudget limits the
+	// median time by which Watch yields a commit later than readFeed receives a resolved timestamp that covers it.
 	waitBudget, watchBudget = 20 * time.Millisecond, 100 * time.Millisecond
 	// commitsPerRound is the number of measured commits in each round.
 	commitsPerRound = 5
@@ -47,8 +47,8 @@ func measureWatch(ctx context.Context, root string, o options) error {
 // delays holds one sample for each commit. A watcher may see a commit before the event from which its delay is
 // measured, so samples can be negative.
 type delays struct {
-	// wait and watch are measured from the writer's response. beyond is measured from the arrival of the resolved
-	// timestamp.
+	// wait and watch are the delays of WaitForChange and Watch after the commit has returned. beyond is the delay of Watch
+	// after readFeed has received a resolved timestamp that covers the commit.
 	wait, watch, beyond []time.Duration
 }
 
@@ -76,7 +76,7 @@ func (p *progress) advance(to tikvx.Timestamp) {
 	p.positions, p.times = append(p.positions, to), append(p.times, time.Now())
 }
 
-// await waits until the position has reached ts, and returns when it did.
+// await waits until the position has reached ts, and returns the time at which that happened.
 func (p *progress) await(ctx context.Context, ts tikvx.Timestamp) (at time.Time, _ error) {
 	for at.IsZero() && ctx.Err() == nil {
 		time.Sleep(20 * time.Millisecond)
@@ -125,7 +125,7 @@ func measureDelays(ctx context.Context, pd string, commits int) (d delays, _ err
 		if last, committed, notified, err = commitWhileWaiting(ctx, writer, watcher, last); err != nil {
 			return d, errors.Join(err, context.Cause(ctx))
 		}
-		yielded, _ := watched.await(ctx, last) // the next call returns the same error
+		yielded, _ := watched.await(ctx, last) // resolved.await below returns the same error
 		reference, err := resolved.await(ctx, last)
 		if err != nil {
 			return d, err
@@ -136,7 +136,8 @@ func measureDelays(ctx context.Context, pd string, commits int) (d delays, _ err
 	return d, nil
 }
 
-// commitWhileWaiting commits while WaitForChange waits, and returns when each of the two calls has returned.
+// commitWhileWaiting commits while WaitForChange waits. It returns the commit_ts, and the times at which the commit and
+// WaitForChange returned.
 func commitWhileWaiting(
 	ctx context.Context, writer, watcher *tikvx.Client, after tikvx.Timestamp,
 ) (_ tikvx.Timestamp, committed, notified time.Time, _ error) {

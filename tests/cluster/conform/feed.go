@@ -14,8 +14,8 @@ import (
 	"github.com/tikvx/tikvx/tests/conform"
 )
 
-// recordFeed records the scripts of the change feed on a new TiKV with API v1. It then checks that a keyspace of
-// another new TiKV responds in the same way.
+// recordFeed runs the change feed scripts on a new TiKV with API v1, and records the responses. It then checks that
+// another new TiKV, with API v2, gives the same responses in a keyspace.
 func recordFeed(ctx context.Context, tikv, pd string) (bool, error) {
 	if tikv == "" || pd == "" {
 		return false, errors.New("-record-feed needs -tikv and -pd")
@@ -51,7 +51,8 @@ func recordFeed(ctx context.Context, tikv, pd string) (bool, error) {
 	return true, nil
 }
 
-// playFeed records the scripts, or in a keyspace plays them.
+// playFeed runs the scripts and records the responses. If keyspace is set, it instead compares the responses with the
+// recorded ones.
 func playFeed(ctx context.Context, endpoint string, keyspace bool, scripts []*conform.Script) (failure error) {
 	ticks := clock.New()
 	defer ticks.Close()

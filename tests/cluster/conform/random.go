@@ -69,9 +69,10 @@ func (c *comparison) play(ctx context.Context, target *conform.Target, raw bool)
 	return nil
 }
 
-// awaitFeatures waits until a new store keeps pessimistic locks in memory and records their keys' last change. It
-// enables both when a heartbeat's response tells it the cluster's version (tikv: src/storage/txn/scheduler.rs,
-// pessimistic_lock_mode; src/storage/txn/actions/acquire_pessimistic_lock.rs, LAST_CHANGE_TS).
+// awaitFeatures waits until a new store keeps pessimistic locks in memory and records last_change_ts in them. The store
+// enables both features when it learns the cluster's version from PD's response to a heartbeat (tikv:
+// src/storage/txn/scheduler.rs, pessimistic_lock_mode; src/storage/txn/actions/acquire_pessimistic_lock.rs,
+// LAST_CHANGE_TS).
 func awaitFeatures(ctx context.Context, pair *conform.Comparison) error {
 	probe := []string{"lock start=10 for-update=10 primary=a keys=(a)", "mvcc-by-key k=a"}
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// Merge merges the region source into its neighbour target, and waits until PD reports that it is gone.
+// Merge merges the region source into its neighbour target, and waits until PD no longer lists source.
 func (c *Cluster) Merge(ctx context.Context, source, target uint64) error {
 	return await(ctx, fmt.Sprintf("region %d is merged into region %d", source, target), func() (bool, error) {
 		list, err := c.regions(ctx)
@@ -21,8 +21,8 @@ func (c *Cluster) Merge(ctx context.Context, source, target uint64) error {
 	})
 }
 
-// AwaitKeyspaceSplits waits until PD has split a new cluster of real TiKV at the four bounds of the keyspace DEFAULT,
-// which it does with any API version.
+// AwaitKeyspaceSplits waits until PD has split a new cluster of real TiKV at the start and end of the raw range and of
+// the transactional range of the keyspace DEFAULT. PD makes these four splits with any API version.
 func (c *Cluster) AwaitKeyspaceSplits(ctx context.Context) error {
 	return c.awaitRegions(ctx, 5, len(c.Stores))
 }

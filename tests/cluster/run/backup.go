@@ -18,9 +18,10 @@ const (
 	// backupKeep is the backups' --keep, and backupGCLife the source's GC life time.
 	backupKeep   = 8 * time.Minute
 	backupGCLife = time.Second
-	// leastBases is the number of bases that each backup must write.
+	// leastBases is the minimum number of bases (full snapshots) that each backup must write.
 	leastBases = 3
-	// churnKeys is the number of keys under each prefix that are updated, inserted and deleted beside the bank.
+	// churnKeys is the number of keys, under each of two prefixes, that are updated, inserted and deleted concurrently
+	// with the bank's transfers.
 	churnKeys = 200
 )
 
@@ -28,7 +29,8 @@ const (
 // the step "watch".
 type backupTest struct {
 	watchTest
-	// length is the least time with faults. sampleEvery is the mean time between two snapshots to export.
+	// length is the minimum duration of the fault injection. sampleEvery is the mean time between two snapshots of the
+	// source that are read for comparison with exports.
 	length, sampleEvery time.Duration
 	// backups has a backup of the bank's prefix, and one of all keys.
 	backups []*exportChecker
@@ -78,7 +80,8 @@ func (b *backupTest) run(ctx context.Context, sum *result) (err error) {
 	return b.restoreIntoEmpty(ctx, b.backups[1])
 }
 
-// backUp runs the backups from their first base until they are given up.
+// backUp starts the backups, and checks them under load and faults. It then stops them, deletes their GC barriers, and
+// checks their exports again.
 func (b *backupTest) backUp(ctx context.Context) (err error) {
 	ctx, cancel := context.WithCancel(ctx) // kills the backups after a failure
 	defer cancel()
@@ -159,8 +162,8 @@ func (b *backupTest) hasBases() bool {
 	return !slices.ContainsFunc(b.backups, func(c *exportChecker) bool { return len(c.bases) < leastBases })
 }
 
-// writePaced calls write at most ten times a second, until ctx ends. The outcomes do not matter: the source's snapshots
-// are the reference.
+// writePaced calls write at most ten times a second, until ctx ends. It ignores transient errors: exports are compared
+// with the source's snapshots, so it does not matter which writes commit.
 func writePaced(ctx context.Context, write func() error) error {
 	for sleep(ctx, 100*time.Millisecond) == nil {
 		if err := write(); err != nil && ctx.Err() == nil && !isTransient(err) {
@@ -170,15 +173,15 @@ func writePaced(ctx context.Context, write func() error) error {
 	return nil
 }
 
-// duringGCRound injects faults during one GC round, which takes minutes, or until isDone. The round begins while the
-// backups are stopped for longer than the GC life time, so that only their barriers hold it back. In every second
-// round one of them stays stopped until the end.
+// duringGCRound injects faults during one GC round, which takes minutes, or until isDone. The round begins after the
+// backups have been stopped for longer than the GC life time, so that only their GC barriers hold back the safe point.
+// In every second round, one backup stays stopped until the round ends.
 func (b *backupTest) duringGCRound(ctx context.Context, isDone func() bool) error {
 	before, err := b.client.Admin().GCState(ctx)
 	if err = errors.Join(err, b.endBackups(syscall.SIGKILL), sleep(ctx, 2*backupGCLife)); err != nil {
 		return err
 	}
-	for _, c := range b.backups { // GC will pass the snapshots before the positions
+	for _, c := range b.backups { // now, because GC may remove the versions below each backup's position
 		if err := c.check(ctx); err != nil {
 			return err
 		}
@@ -253,7 +256,7 @@ func (b *backupTest) startBackups(ctx context.Context) (err error) {
 	return err
 }
 
-// endBackups sends a signal to all backups at once, and waits for their ends.
+// endBackups sends a signal to all backups at once, and waits for them to exit.
 func (b *backupTest) endBackups(signal syscall.Signal) error {
 	var ending sync.WaitGroup
 	failures := make([]error, len(b.backups))
@@ -288,8 +291,8 @@ func (b *backupTest) killBackups(ctx context.Context) (err error) {
 	return err
 }
 
-// killStore kills the leader of a region of the bank, and in half of the cases the backups too. They must catch up
-// before the store returns.
+// killStore kills the store that leads a random region of the bank, and in half of the cases the backups too. The
+// backups must catch up before the store is restarted.
 func (b *backupTest) killStore(ctx context.Context) error {
 	list, err := b.regions(ctx)
 	if err != nil {

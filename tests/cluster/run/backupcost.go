@@ -22,7 +22,7 @@ const (
 )
 
 // measureBackupCost measures the throughput of unpaced writers on three stores, with and without a backup of all keys.
-// The periods alternate, so that other load on the machine affects both alike.
+// Periods with and without the backup alternate, so that other load on the machine affects both alike.
 func measureBackupCost(ctx context.Context, t *test, _ *result) error {
 	ctx, cancel := context.WithCancel(ctx) // kills the backup after a failure
 	defer cancel()

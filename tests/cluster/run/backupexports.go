@@ -19,22 +19,25 @@ import (
 const exportsPerCheck = 3
 
 // exportChecker compares the exports of a backup with snapshots of its source. It reads each snapshot while it is
-// current, so that it needs no GC barrier, which would do the work of the backup's own. Only sample may run
-// concurrently with other methods.
+// current, and so needs no GC barrier. Such a barrier would hide a failure of the backup's own barrier. Only sample may
+// run concurrently with other methods.
 type exportChecker struct {
 	*backupProcess
 	client *tikvx.Client
 	// roundsDown is set if the backup's range overlaps the keys that begin with "r", outside keyspaces. An export may then
-	// be at the start of its segment, which GC must not pass before check has run.
+	// round its timestamp down to the start of its segment. check reads the source at that earlier timestamp, so check
+	// must run before GC passes it.
 	roundsDown bool
 
 	mu sync.Mutex
-	// pending has the snapshots that were not exported yet, and checked the others, both in ascending order.
+	// pending lists the snapshots that await their comparison, and checked those that matched their export. Both are in
+	// timestamp order.
 	pending, checked []sourceSnapshot
 
 	exports int
 	wrong   []string
-	// gaps has the first timestamp after each gap, and bases the name of each base, that a check has seen.
+	// gaps is the set of the first timestamps after the gaps that check has seen in the backup. bases is the set of the
+	// base files that check has seen.
 	gaps  map[tikvx.Timestamp]bool
 	bases map[string]bool
 }
@@ -71,7 +74,7 @@ func readSnapshot(
 	return s, nil
 }
 
-// difference describes a key in which pairs differ from the snapshot, or returns "".
+// difference describes one key on which pairs and the snapshot disagree, or returns "" if they are equal.
 func (s sourceSnapshot) difference(pairs map[string]string) string {
 	for _, side := range []map[string]string{s.pairs, pairs} {
 		for key := range side {
@@ -104,7 +107,8 @@ func isTransient(err error) bool {
 	return errors.Is(err, tikvx.ErrUnavailable) || errors.Is(err, tikvx.ErrTooOld) || tikvx.Retryable(err)
 }
 
-// check reads the backup's status, and exports some of the pending snapshots that the position has passed.
+// check records the problems, gaps and bases of the backup. It then takes the pending snapshots that the backup's
+// position has passed, compares up to exportsPerCheck of them with exports, and drops the others.
 func (c *exportChecker) check(ctx context.Context, statusFlags ...string) error {
 	s, err := c.status(ctx, statusFlags...)
 	if err != nil {
@@ -134,8 +138,9 @@ func (c *exportChecker) check(ctx context.Context, statusFlags ...string) error 
 	return nil
 }
 
-// recheck verifies all files, and exports up to n snapshots again that are at most as old as the backup's --keep. They
-// have meanwhile outlived retention, and GC in the source. The backup must be stopped.
+// recheck verifies all files of the backup, and compares up to n checked snapshots with new exports. It chooses
+// snapshots no older than keep, the backup's --keep: neither the backup's retention nor GC in the source may have
+// changed their exports. The backup must be stopped.
 func (c *exportChecker) recheck(ctx context.Context, keep time.Duration, n int) error {
 	if err := c.check(ctx, "--verify"); err != nil {
 		return err
@@ -151,8 +156,7 @@ func (c *exportChecker) recheck(ctx context.Context, keep time.Duration, n int) 
 	return nil
 }
 
-// spread returns all snapshots of a list if it has at most n, and else n at equal distances, from the first to the
-// last. n is at least 2.
+// spread returns up to n evenly spaced snapshots of list, including the first and the last. n is at least 2.
 func spread(list []sourceSnapshot, n int) (chosen []sourceSnapshot) {
 	if len(list) <= n {
 		return list
@@ -163,7 +167,8 @@ func spread(list []sourceSnapshot, n int) (chosen []sourceSnapshot) {
 	return chosen
 }
 
-// compare exports at a snapshot's timestamp. With mayBeEarlier, it reads the source at an earlier export's timestamp.
+// compare exports the backup at want's timestamp, and records any difference from want. If mayBeEarlier is set, the
+// export may have an earlier timestamp, and is then compared with the source at that timestamp.
 func (c *exportChecker) compare(ctx context.Context, want sourceSnapshot, mayBeEarlier bool) error {
 	path := c.dir + ".export"
 	file, err := os.Create(path)

@@ -72,8 +72,8 @@ func (b *backupProcess) start(ctx context.Context) error {
 	return nil
 }
 
-// end sends a signal to the process, if it runs, and waits for its end. It fails if the process has ended by itself, or
-// if the exit status after SIGTERM is not 0. The backup must have advanced before a SIGTERM.
+// end sends a signal to the process, if it runs, and waits for it to exit. It fails if the process had already exited,
+// or if the exit status after SIGTERM is not 0. The backup must have advanced before a SIGTERM.
 func (b *backupProcess) end(signal syscall.Signal) error {
 	cmd := b.running
 	if cmd == nil {
@@ -100,7 +100,7 @@ type backupStatus struct {
 	Barrier   string
 	Position  backupMoment
 	Intervals []struct{ From, Through backupMoment }
-	// problem is the command's message if it has found one.
+	// problem is the output of the command if it has reported a problem with the backup, or else "".
 	problem string
 }
 
@@ -131,7 +131,8 @@ func (b *backupProcess) awaitPresent(ctx context.Context, client *tikvx.Client) 
 	if err != nil {
 		return err
 	}
-	// Names have 20 digits and end with the file's newest timestamp. Listing them costs less than a process.
+	// A file's name ends with its newest timestamp, in 20 digits. Listing the names is cheaper than running "tikvx backup
+	// status".
 	wanted := fmt.Sprintf("%020d.jsonl.gz", now)
 	for {
 		names, _ := filepath.Glob(filepath.Join(b.dir, "*.jsonl.gz")) // the pattern is valid
@@ -175,7 +176,7 @@ func (b *backupProcess) restore(ctx context.Context, at tikvx.Timestamp, target 
 	return loadErr
 }
 
-// giveUp ends the backup in order, and deletes its GC barrier.
+// giveUp stops the backup with SIGTERM, and deletes its GC barrier.
 func (b *backupProcess) giveUp(ctx context.Context, client *tikvx.Client, cluster ...string) error {
 	if err := b.end(syscall.SIGTERM); err != nil {
 		return err

@@ -18,7 +18,7 @@ const (
 	// seatLimit of them may exist.
 	seatsStart, seatsEnd = "l", "v"
 	seatLimit            = 5
-	// bookingTimeout is how long a booking may take to meet a condition.
+	// bookingTimeout limits how long [booking.await] waits for its condition.
 	bookingTimeout = time.Minute
 	// checkedCommits is the maximum number of commits whose reads are compared with the stored versions.
 	checkedCommits = 300
@@ -136,8 +136,8 @@ func (b *booking) awaitCommits(ctx context.Context, n int) error {
 	return b.await(ctx, fmt.Sprint(n, " transactions commit"), func() bool { return len(b.commits) >= want })
 }
 
-// checkReads reports each commit whose transaction has read other seats than those that existed just before its
-// commit_ts. Call it after stop.
+// checkReads checks up to checkedCommits of the commits: the seats that a transaction has read must be those that
+// existed just before its commit_ts. It records each mismatch as a violation. Call it after stop.
 func (b *booking) checkReads(ctx context.Context) error {
 	for i := 0; i < len(b.commits); i += 1 + len(b.commits)/checkedCommits {
 		c := b.commits[i]

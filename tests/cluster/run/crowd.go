@@ -12,11 +12,12 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// The keys of a crowd. They lie in different regions of an empty unistore.
+// The counter key and the seats' prefix of [runCrowd]. They lie in different regions of an empty unistore.
 const crowdCount, crowdSeats = "crowd/count", "x/crowd/"
 
-// runCrowd starts serializable writers at once. Each counts the seats, takes one, and writes the count to a common key
-// in another region. All must commit within the default timeout. onTiKV says that the regions have yet to be split.
+// runCrowd checks that contending serializable writers all commit within the default timeout. The writers start at
+// once. Each counts the seats, takes one, and writes the count to a common key in another region. If onTiKV is set,
+// there are more writers, and runCrowd first splits the region between the count and the seats.
 func runCrowd(ctx context.Context, client *tikvx.Client, onTiKV bool) error {
 	writers := 8
 	if onTiKV {

@@ -179,8 +179,9 @@ func (d *dumpTest) restoreInto(ctx context.Context, pd, backup string) error {
 	return d.replace(ctx, pd, backup)
 }
 
-// dumpDuringElection kills the leader of all regions once a dump has begun. The dump reads one region at a time and
-// blocks on its pipe, so it has most regions still to read. Its timeout is shorter than an election.
+// dumpDuringElection checks that a dump survives an election that lasts longer than the dump's --timeout. It kills the
+// store that leads all regions once the dump's first output arrives. The dump reads one region at a time and blocks on
+// its pipe, so it has most regions still to read.
 func (d *dumpTest) dumpDuringElection(ctx context.Context, cluster *rig.Cluster) error {
 	victim := cluster.Stores[0]
 	if err := errors.Join(cluster.AwaitReplicas(ctx), cluster.LeadEverything(ctx, victim)); err != nil {

@@ -28,12 +28,13 @@ type replaceTest struct {
 	*dumpTest
 	pd, backup string
 	client     *tikvx.Client
-	// damaged holds the range before the first replace.
+	// damaged holds the pairs of the range after [replaceTest.damage] has changed it, and before any replace.
 	damaged map[string]string
 }
 
-// replace changes the restored range. It then checks two cases. A replace with a pair above a store's limit must change
-// nothing. A replace that is killed twice must lose nothing, and repeating it must finish it.
+// replace tests "tikvx load --replace" on the restored range, which it first damages. A replace with a pair above a
+// store's size limit must change nothing. A replace that is killed twice must lose nothing, and a third run must
+// complete it.
 func (d *dumpTest) replace(ctx context.Context, pd, backup string) error {
 	client, err := tikvx.Open(ctx, []string{pd})
 	if err != nil {
@@ -106,7 +107,8 @@ func (r *replaceTest) damage(ctx context.Context) (changed []string, err error) 
 	return changed, err
 }
 
-// replaceWithRejected replaces the range with a small pair and with one that exceeds a limit of the stores.
+// replaceWithRejected tries to replace the range with a small pair and with row, which exceeds the stores' setting
+// limit. The command must fail, name the setting, and leave the range unchanged.
 func (r *replaceTest) replaceWithRejected(ctx context.Context, limit string, row dumpRow) error {
 	path := filepath.Join(r.dir, "rejected.jsonl")
 	text := fmt.Sprintf(`{"tikvx_dump":1,"keys":"transactional","from":"","to":"","timestamp":"1"}
@@ -127,7 +129,8 @@ func (r *replaceTest) replaceWithRejected(ctx context.Context, limit string, row
 	return nil
 }
 
-// killAt kills a replace once it has restored or deleted the key witness, and checks what it leaves.
+// killAt starts a replace, and kills it once it has restored or deleted the key witness. Each key of the backup must
+// then have its damaged or its restored value, and no key may be deleted while pairs remain to be written.
 func (r *replaceTest) killAt(ctx context.Context, witness string) error {
 	cmd := r.load(ctx, r.backup, "--parallel", "1")
 	if err := cmd.Start(); err != nil {
@@ -174,7 +177,8 @@ func (r *replaceTest) killAt(ctx context.Context, witness string) error {
 	return nil
 }
 
-// awaitChange polls a key until it no longer has its damaged value. It fails if running ends before.
+// awaitChange polls a key until it no longer has its damaged value. It fails if the context running ends first, which
+// means that the replace has exited.
 func (r *replaceTest) awaitChange(ctx, running context.Context, key string) error {
 	ticker := time.NewTicker(2 * time.Millisecond)
 	defer ticker.Stop()

@@ -18,7 +18,8 @@ type faultyCluster interface {
 	endpoint() string
 	// merge merges a region into its neighbour, and waits until that is done.
 	merge(ctx context.Context, source, target uint64) error
-	// fail kills a store, or with hang stops it with its connections open. repair waits until the store serves again.
+	// fail kills a store or, if hang is set, suspends it with its connections open. repair restarts or resumes the store,
+	// and waits until it serves again.
 	fail(ctx context.Context, store uint64, hang bool) (repair func() error, _ error)
 	// close stops the servers. It returns the problems that they have reported. The run searches TiKV's logs separately.
 	close() []string
@@ -70,7 +71,8 @@ func (c realCluster) close() []string {
 type controlledCluster struct {
 	server      *rig.Program
 	pd, control string
-	// complaints receives the server's further output when it has ended: the requests that would crash a real store.
+	// complaints receives, once the server has exited, the lines that it printed after its addresses. They report requests
+	// that would crash a real store.
 	complaints chan []string
 }
 

@@ -18,7 +18,7 @@ import (
 const (
 	// maxTakeover is the time from a holder's failure within which a successor must have begun.
 	maxTakeover = leaseTTL + 10*time.Second
-	// maxInjections limits the repetitions of a fault that has missed.
+	// maxInjections limits how often a fault is repeated because it had no usable effect; see errFaultMissed.
 	maxInjections = 10
 )
 
@@ -26,17 +26,18 @@ const (
 // successor would begin too early to measure a takeover.
 var errFaultMissed = errors.New("the holder had not renewed its lease when the fault hit it")
 
-// leaseTest is the step lease on one cluster.
+// leaseTest is the state of the test step "lease" on one cluster.
 type leaseTest struct {
 	*test
 	cluster faultyCluster
 	client  *tikvx.Client
-	// candidates has the processes by their IDs.
+	// candidates maps a process ID to the process, which campaigns for the lease.
 	candidates map[string]*exec.Cmd
 	takeovers  []time.Duration
 }
 
-// leaseCounts counts the stored versions. A write is stale if its token was not live at its commit timestamp.
+// leaseCounts counts the versions that the lease holders have written. A write is stale if its fencing token was not
+// that of the lease's holder at its commit_ts. writes and stale count only fenced writes.
 type leaseCounts struct{ tenures, writes, stale, staleUnfenced int }
 
 // failOverLease lets three processes campaign for a lease and write with and without its fence. Holders are stopped
@@ -113,7 +114,7 @@ func (l *leaseTest) injectFaults(ctx context.Context) error {
 	return nil
 }
 
-// inject lets the holder write for a second, and then injects a fault. It repeats a fault that has missed.
+// inject lets the holder write for a second, and then injects a fault. It tries again after errFaultMissed.
 func (l *leaseTest) inject(ctx context.Context, fault func(context.Context, lease.Holder) error) error {
 	for range maxInjections {
 		_, err := l.awaitHolder(ctx, 0)
@@ -183,7 +184,8 @@ func (l *leaseTest) awaitTakeover(ctx context.Context, failed lease.Holder, how 
 	return nil
 }
 
-// stopHolder stops the holder, with requests about to leave, until its successor has begun.
+// stopHolder makes the holder's requests wait at its [requestGate], and suspends the holder until its successor has
+// acquired the lease.
 func (l *leaseTest) stopHolder(ctx context.Context, holder lease.Holder) error {
 	p := l.candidates[string(holder.Value)].Process
 	if err := errors.Join(p.Signal(syscall.SIGUSR1), sleep(ctx, time.Second), p.Signal(syscall.SIGSTOP)); err != nil {

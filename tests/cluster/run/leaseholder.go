@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// leaseHolderVariable is the environment variable that makes this program a candidate. It has PD's endpoint.
+	// leaseHolderVariable is the environment variable that makes this program a candidate for the lease. Its value is PD's
+	// endpoint.
 	leaseHolderVariable = "TIKVX_LEASE_HOLDER"
 
 	leaseTTL = 6 * time.Second
@@ -42,7 +43,8 @@ func startCandidate(ctx context.Context, pd string) (*exec.Cmd, error) {
 	return cmd, cmd.Start()
 }
 
-// becomeCandidate does not return if this process was started by [startCandidate].
+// becomeCandidate campaigns for the lease and never returns, if this process was started by [startCandidate]. Otherwise
+// it does nothing.
 func becomeCandidate() {
 	pd := os.Getenv(leaseHolderVariable)
 	if pd == "" {
@@ -64,13 +66,14 @@ func becomeCandidate() {
 	os.Exit(1)
 }
 
-// leaseWriter writes the holder's token, again and again. Its keys are its own: a write conflict with the successor
-// would hide a missing fence.
+// leaseWriter repeatedly writes the holder's fencing token. No other writer uses its keys, because a write conflict
+// with the holder's successor would hide a missing fence.
 type leaseWriter struct {
-	// prefixes has a prefix for each key. A writer under unfencedPrefix relies on the lease's context alone.
+	// prefixes lists the prefix of each key that a transaction writes. A writer under unfencedPrefix uses no fence, and
+	// stops only when the lease's context ends.
 	prefixes []string
 	option   tikvx.TxnOption
-	// gated is the command that waits at the gate, or VerbNone.
+	// gated is the command type whose requests wait at the [requestGate], or VerbNone.
 	gated ports.Verb
 }
 
@@ -83,7 +86,7 @@ var leaseWriters = []leaseWriter{
 	{prefixes: []string{unfencedPrefix}, gated: ports.VerbPrewrite},
 }
 
-// write runs transactions until ctx ends. Their outcomes do not matter: the stores' versions are the reference.
+// write runs transactions until ctx ends. It ignores their outcomes, because the audit reads the stored versions.
 func (w leaseWriter) write(ctx context.Context, client *tikvx.Client, l *lease.Lease, name string, gate *requestGate) {
 	update := l.Update
 	if w.prefixes[0] == unfencedPrefix {

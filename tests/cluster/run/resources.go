@@ -54,8 +54,8 @@ func (m *resourceMeter) sample(ctx context.Context) {
 }
 
 // check logs the median of each resource in the second and in the last quarter of its samples. If judges is set, it
-// reports a resource whose lower quartile in the last quarter exceeds its upper quartile in the second by more than the
-// slack. Quartiles ignore the connections that come and go with faults.
+// also reports leaks. A resource leaks if its lower quartile in the last quarter exceeds its upper quartile in the
+// second quarter by more than its slack. Using quartiles ignores the connections that come and go with faults.
 func (m *resourceMeter) check(judges bool, failf func(string, ...any)) error {
 	log, err := os.ReadFile(m.log)
 	if err != nil {
@@ -74,7 +74,7 @@ func (m *resourceMeter) check(judges bool, failf func(string, ...any)) error {
 		samples []int
 		slack   int
 	}{
-		{"goroutines", goroutines, 9}, // one connection,
+		{"goroutines", goroutines, 9}, // the slack allows for one more connection
 		{"descriptors", m.descriptors, 2},
 		{"heap_mib", numbersIn(string(log), liveHeapLine), 2},
 		{"resident_mib", m.resident, 8},

@@ -21,9 +21,10 @@ const (
 	splitsPerKill = 4
 )
 
-// keepRangeRule checks that serializable transactions keep a rule over a range while client-go reads that range, and
-// that the same transactions break the rule without the option. On a real TiKV the range also splits, and stores are
-// killed. Otherwise it runs on a single unistore, which does not split regions on request. It begins with runCrowd.
+// keepRangeRule checks that serializable transactions never book more than seatLimit seats, while client-go also counts
+// the seats, and that the same transactions exceed the limit with snapshot isolation. On a real TiKV the seats' range
+// also splits, and stores are killed. Otherwise the step runs on a single unistore, which does not split regions on
+// request. The step begins with runCrowd.
 func keepRangeRule(ctx context.Context, t *test, sum *result) error {
 	logf("a limit on the keys of a range")
 	config := rig.Config{Stores: 1}
@@ -79,7 +80,7 @@ func breakRangeRule(ctx context.Context, client *tikvx.Client) error {
 }
 
 // splitAndKill splits the seats' range, kills a store that leads all regions, and restarts it. Transactions must commit
-// after each of these.
+// after each split, and while the store is down.
 func splitAndKill(ctx context.Context, cluster *rig.Cluster, victim *rig.Process, b *booking) error {
 	logf("  the range splits; %s leads all regions and is killed", victim.Name)
 	for range splitsPerKill {

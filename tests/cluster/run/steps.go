@@ -30,7 +30,8 @@ type lane int
 const (
 	// background runs during all other lanes. It is for steps that wait most of the time.
 	background lane = iota
-	// backgroundOrLast is a second background lane. On a real TiKV, whose stores need the cores, it runs after last.
+	// backgroundOrLast is a second background lane. On a real TiKV, whose stores need the cores, it instead runs after the
+	// lane last.
 	backgroundOrLast
 	// first runs before the elections lane.
 	first
@@ -42,7 +43,8 @@ const (
 	waiting
 	// last runs after the elections lane. It is for steps that measure latency or throughput, or need all cores.
 	last
-	// named is for long steps, which run only if ONLY names them, at the end of the last lane. They need no rig.
+	// named is for long steps, which run only if ONLY names them, at the end of the last lane. Without a real TiKV they
+	// use tikvx serve, so they need none of the rig's servers.
 	named
 )
 

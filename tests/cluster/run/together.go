@@ -28,7 +28,7 @@ const (
 // "watch", the lease takeovers of the step "lease", and the export checks of the step "backup".
 type installation struct {
 	watchTest
-	// length is the least time with faults, gcLife the GC life time, and backupKeep the backup's --keep.
+	// length is the minimum duration of the fault injection, gcLife the GC life time, and backupKeep the backup's --keep.
 	length, gcLife, backupKeep time.Duration
 	began                      time.Time
 
@@ -37,20 +37,22 @@ type installation struct {
 	backup  *exportChecker
 	ledger  *ledger
 	probe   outageProbe
-	// meters has the meter of the collector, which is the teller that runs GC, and then those of the other programs.
+	// meters lists the resource meters. The first measures the collector, which is the teller that runs GC. The others
+	// measure the client-go program and the backup.
 	meters []*resourceMeter
 
 	faults int
 	// safePoints has each GC safe point that was seen.
 	safePoints map[tikvx.Timestamp]bool
-	// longest maps the name of a bound on progress to its longest wait.
+	// longest maps the name of a [bound] to the longest wait that was measured for it.
 	longest map[string]time.Duration
 	wrong   []string
 }
 
-// runTogether runs a serializable bank under a lease, a client-go program on clientgo, Follow, a continuous backup and
-// GC, while regions split and merge, and stores and lease holders fail. It then restores a moment in the middle. It
-// runs for 30 minutes on three TiKV stores, or else for five on tikvx serve.
+// runTogether tests several features at once: a serializable bank under a lease, a client-go program built on the
+// module clientgo, Follow, a continuous backup and GC. Meanwhile regions split and merge, and stores and lease holders
+// fail. It then restores the backup to the middle of the run. It runs for 30 minutes on three TiKV stores, or else for
+// five on tikvx serve.
 func runTogether(ctx context.Context, t *test, sum *result) error {
 	in := &installation{
 		watchTest: watchTest{test: t}, length: 5 * time.Minute,
@@ -231,7 +233,8 @@ func (in *installation) splitBank(ctx context.Context) error {
 	}
 }
 
-// withoutStore kills or stops a leader of the bank. Everything must make progress before the store returns.
+// withoutStore kills the store that leads the bank's first region, or suspends it if hang is set. All programs must
+// make progress before the store is repaired.
 func (in *installation) withoutStore(ctx context.Context, hang bool) error {
 	repair, err := in.failLeader(ctx, hang)
 	if err != nil {
@@ -240,8 +243,9 @@ func (in *installation) withoutStore(ctx context.Context, hang bool) error {
 	return errors.Join(in.awaitProgress(ctx, false), repair())
 }
 
-// failHolder kills or stops the holder of the lease, and waits for its successor. The collector is never killed, so
-// that its resources can be compared over the whole run: it is stopped, and its successor is killed.
+// failHolder kills or suspends the holder of the lease, and waits for its successor. The teller that runs GC (the
+// collector) is never killed, so that its resources can be compared over the whole run. If it is the holder to kill, it
+// is suspended instead, and its successor is killed.
 func (in *installation) failHolder(ctx context.Context, kill bool) error {
 	for range 3 { // the collector may regain a lease that its successor loses
 		holder, err := in.tellers.awaitHolder(ctx, 0)
@@ -276,7 +280,8 @@ func (in *installation) checkGC(ctx context.Context) error {
 	if in.gcLife < 200*time.Second {
 		round = 5 * time.Minute
 	}
-	// The next round began when the safe point's round ended, or with the run. It may take catchUpWithin to resolve locks.
+	// The next GC round began when the round that set the safe point ended, or else at the start of the run. It may take
+	// catchUpWithin longer than round, to resolve locks.
 	nextBegan := in.began
 	if state.SafePoint != 0 {
 		in.safePoints[state.SafePoint] = true
@@ -329,7 +334,7 @@ func (in *installation) restoreMiddle(ctx context.Context) (keys int, err error)
 	return len(after.pairs), in.endBackup(ctx, before, after)
 }
 
-// endBackup stops the backup. It checks the exports at the last snapshots, and at older ones again.
+// endBackup stops the backup. It compares exports with the snapshots in last, and again with some older snapshots.
 func (in *installation) endBackup(ctx context.Context, last ...sourceSnapshot) error {
 	b := in.backup
 	b.pending = append(b.pending, last...)

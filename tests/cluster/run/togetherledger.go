@@ -16,8 +16,9 @@ import (
 // compareEvery is the time between two comparisons of the ledger's copy with a scan.
 const compareEvery = 5 * time.Second
 
-// ledger follows the tellers' bank. Beyond the checks of a mirror, it checks the overdraft rule and the fence of each
-// transfer, and collects the receipts. It checks during the run, because GC removes the evidence.
+// ledger checks the tellers' bank through a [mirror] that Follow keeps current. It also checks that no joint balance is
+// negative and that each transfer has committed while its teller held the lease, and it collects the receipts. It
+// checks during the run, because GC removes the versions that the checks read.
 type ledger struct {
 	client *tikvx.Client
 	mirror *mirror
@@ -26,13 +27,15 @@ type ledger struct {
 	// audited is the Through of the last audited batch.
 	audited atomic.Uint64
 
-	// The other fields belong to audit. receipts has the committed receipts, and copies counts the compared copies.
+	// Only audit uses the other fields while it runs. receipts is the set of the committed receipts, and copies counts the
+	// copies of the mirror that were compared with a scan.
 	receipts map[string]bool
 	copies   int
 	wrong    []string
 }
 
-// ledgerEntry is a batch, with the copy after it and the violations in it.
+// ledgerEntry holds the changes of a batch, a copy of the mirror after the batch, and the violations that the mirror
+// has found in the batch.
 type ledgerEntry struct {
 	changes []tikvx.Change
 	copy    sourceSnapshot

@@ -41,7 +41,7 @@ func startMetered(cmd *exec.Cmd, output, log string) error {
 // tellerPool starts the tellers, injects their faults, and audits their events.
 type tellerPool struct {
 	leaseTest
-	// life ends all tellers, and started counts them.
+	// life is the context of the tellers' processes, which are killed when it ends. started counts the processes.
 	life    context.Context
 	started int
 	// stops has the start and the end of each period in which a teller was stopped.
@@ -79,7 +79,8 @@ func (p *tellerPool) stop(ctx context.Context, holder lease.Holder) error {
 	return err
 }
 
-// replace kills the holder with requests about to leave, starts another teller, and waits for a successor.
+// replace kills the holder while its requests wait at its [requestGate], starts another teller, and waits for a
+// successor.
 func (p *tellerPool) replace(ctx context.Context, holder lease.Holder) error {
 	id := string(holder.Value)
 	if err := errors.Join(p.candidates[id].Process.Signal(syscall.SIGUSR1), sleep(ctx, time.Second)); err != nil {
@@ -101,7 +102,8 @@ func (p *tellerPool) killAll() (err error) {
 	return err
 }
 
-// tellerCounts counts tenures, and the outcomes that ResolveOutcome has determined and that have stayed unknown.
+// tellerCounts counts the tenures of the lease, the transfers for which ResolveOutcome was called, and the transfers
+// whose outcome has stayed unknown.
 type tellerCounts struct{ tenures, resolved, unknown int }
 
 // audit compares the outcomes that the ended tellers have reported with the committed receipts. It also checks that

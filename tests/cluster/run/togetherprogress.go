@@ -13,7 +13,8 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// bound is the time in which something must make progress while the cluster serves reads.
+// bound limits the time that a part of the installation may take to make progress. Outages, in which the cluster serves
+// no reads, do not count.
 type bound struct {
 	name  string
 	limit time.Duration
@@ -28,8 +29,8 @@ type wait struct {
 	err          error
 }
 
-// awaitProgress waits until each part of the installation has made progress. If calm is set, all have caught up since
-// the last fault, and the manual's bounds apply.
+// awaitProgress waits until each part of the installation has made progress. Set calm if all parts have caught up since
+// the last fault: the manual's bounds then apply, instead of catchUpWithin.
 func (in *installation) awaitProgress(ctx context.Context, calm bool) (err error) {
 	changeOf := func(prefix string) func(context.Context) error {
 		return func(ctx context.Context) error { return awaitChange(ctx, in.client, prefix) }
@@ -57,7 +58,7 @@ func (in *installation) awaitProgress(ctx context.Context, calm bool) (err error
 	return err
 }
 
-// judge records a wait, and returns its error.
+// judge records a wait, and reports a violation if it has exceeded its bound. It returns the wait's error.
 func (in *installation) judge(w wait) error {
 	if w.err != nil {
 		return fmt.Errorf("%s, after %v: %w", w.name, w.took, w.err)
@@ -69,7 +70,8 @@ func (in *installation) judge(w wait) error {
 	return nil
 }
 
-// logWaits logs the longest waits, with their outages included. A run that is mostly an outage has not checked bounds.
+// logWaits logs the longest waits, including their outages. It fails the run if outages took over half of it, because
+// the bounds are not checked during an outage.
 func (in *installation) logWaits() {
 	var text strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(in.longest)) {
@@ -139,7 +141,8 @@ func (p *outageProbe) outage() time.Duration {
 	return p.total + p.overdue()
 }
 
-// measure waits for progress. Whatever the outages, it gives up after twice catchUpWithin.
+// measure times one call of b.await, and the outages during it. It gives up after twice catchUpWithin, including
+// outages.
 func (p *outageProbe) measure(ctx context.Context, b bound) wait {
 	ctx, cancel := context.WithTimeout(ctx, 2*catchUpWithin)
 	defer cancel()

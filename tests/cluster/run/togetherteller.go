@@ -20,10 +20,12 @@ import (
 const (
 	// tellerVariable is the environment variable that makes this program a [teller].
 	tellerVariable = "TIKVX_TELLER"
-	// receiptPrefix is followed by a key for each process and worker, whose value names the worker's last transfer. A key
-	// shared with the successor would cause write conflicts, which would hide a missing fence.
+	// receiptPrefix is the prefix of the receipts' keys. Each worker of each teller has its own key, whose value names the
+	// worker's last transfer. A key shared with the next lease holder would cause write conflicts, which would hide a
+	// missing fence.
 	receiptPrefix = "watch/receipt/"
-	// tellerTTL is the lease's TTL, and maxTellerTakeover the time from a holder's failure to its successor.
+	// tellerTTL is the lease's TTL. maxTellerTakeover limits the time from a holder's failure until its successor has the
+	// lease.
 	tellerTTL         = 15 * time.Second
 	maxTellerTakeover = tellerTTL + maxTakeover - leaseTTL
 	// tellerPause is the time between two rounds of transfers.
@@ -60,7 +62,7 @@ func (e tellerEvent) report() {
 // tenureName is the prefix of a tenure's receipts.
 func tenureName(token tikvx.Timestamp) string { return string(tokenText(token)) + "/" }
 
-// becomeTeller does not return if this process was started as a [teller].
+// becomeTeller runs a [teller] and never returns, if this process was started as one. Otherwise it does nothing.
 func becomeTeller() {
 	settings := os.Getenv(tellerVariable)
 	if settings == "" {
@@ -75,7 +77,8 @@ func becomeTeller() {
 	os.Exit(1)
 }
 
-// run returns the first error of its tasks.
+// run starts the teller's tasks: the cache, the campaign for the lease and, if GCLife is set, GC. It returns the result
+// of the first task that ends.
 func (t *teller) run(ctx context.Context) (err error) {
 	t.client, err = openIn(ctx, t.PD, "", tikvx.WithLogger(slog.Default()), tikvx.WithTxnDefaults(tikvx.Serializable()))
 	if err != nil {
@@ -146,7 +149,7 @@ type withdrawal struct {
 	from, to int
 	key      []byte
 	receipt  string
-	// gated is the command that waits at the gate.
+	// gated is the command type whose requests wait at the [requestGate].
 	gated ports.Verb
 }
 

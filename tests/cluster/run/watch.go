@@ -15,7 +15,8 @@ import (
 // catchUpWithin is the time in which a watch must pass the current timestamp, also during an election.
 const catchUpWithin = 90 * time.Second
 
-// watchCounts counts the changes that the mirrors have received, and compares them with the stores' versions.
+// watchCounts counts the changes that the mirrors have received, and those that were lost or repeated according to the
+// stores' versions.
 type watchCounts struct {
 	changes, lost, repeated int
 	// delays lists the delay of each change during the contention.
@@ -59,7 +60,7 @@ func watchBank(ctx context.Context, t *test, sum *result) error {
 	return err
 }
 
-// watchTest is the step on one cluster.
+// watchTest is the state of the test step "watch" on one cluster.
 type watchTest struct {
 	*test
 	// keyspace is "" for API v1.
@@ -155,8 +156,8 @@ type watchFault struct {
 	inject func(context.Context) error
 }
 
-// faults returns the faults in their order. The quick form has each once, and no stopped store. Its contention begins
-// while the watches still wait for the locks of the killed writers.
+// faults returns the faults in the order of their injection. A quick run injects each once and suspends no store. In a
+// quick run, the contention begins while the watches still wait for the locks of the killed writers.
 func (w *watchTest) faults() []watchFault {
 	splits, merges := watchFault{"splits", w.split}, watchFault{"merges", w.merge}
 	kill := watchFault{"a killed store", func(ctx context.Context) error { return w.failStore(ctx, false) }}
@@ -222,7 +223,7 @@ func (w *watchTest) merge(ctx context.Context) error {
 	return w.cluster.merge(ctx, uint64(list[3].ID), uint64(list[2].ID))
 }
 
-// failLeader kills or stops the leader of the first watched region.
+// failLeader kills the store that leads the first watched region, or suspends it if hang is set.
 func (w *watchTest) failLeader(ctx context.Context, hang bool) (repair func() error, _ error) {
 	list, err := w.regions(ctx)
 	if err != nil {
@@ -232,7 +233,7 @@ func (w *watchTest) failLeader(ctx context.Context, hang bool) (repair func() er
 	return w.cluster.fail(ctx, uint64(leader.Store), hang)
 }
 
-// failStore kills or stops a leader. The mirrors must catch up before the store returns.
+// failStore calls failLeader, and requires that the mirrors catch up before the store is repaired.
 func (w *watchTest) failStore(ctx context.Context, hang bool) error {
 	repair, err := w.failLeader(ctx, hang)
 	if err != nil {

@@ -18,7 +18,8 @@ const (
 	maxWatchDelay = 11 * time.Second
 )
 
-// staleKey gets a lock that is rolled back without a record. It lies in the region of the last account.
+// staleKey is the key on which [watchTest.loseConflict] leaves a stale lock: the lock is rolled back without a rollback
+// record, so the store's change feed keeps tracking it. The key lies in the region of the last account.
 var staleKey = []byte("watch/stale")
 
 // contentionTime returns how long the writers contend.
@@ -32,8 +33,9 @@ func (w *watchTest) contentionTime() time.Duration {
 	return 30 * time.Second
 }
 
-// contend runs writers of every kind on a few accounts. Meanwhile the range has a pessimistic lock and a stale lock,
-// and another client's watch makes the store keep tracking the stale one. The first mirror measures its delays.
+// contend runs writers of every kind on a few accounts, while the first mirror measures its delays. Meanwhile the
+// watched range has a pessimistic lock, and the stale lock on staleKey. Another client's watch stays registered with
+// the region, so that the store keeps tracking the stale lock.
 func (w *watchTest) contend(ctx context.Context) error {
 	other, err := openIn(ctx, w.cluster.endpoint(), w.keyspace)
 	if err != nil {
@@ -99,8 +101,9 @@ func (w *watchTest) putZero(ctx context.Context, key []byte) (tikvx.Timestamp, e
 	return commit.TS, err
 }
 
-// loseConflict loses a write conflict on a primary key in another region. The transaction starts at the commit
-// timestamp of staleKey, so its rollback there leaves no record.
+// loseConflict leaves the stale lock on staleKey. Its transaction writes staleKey, and fails with a write conflict on
+// its primary key in another region. Its start_ts is the commit_ts of staleKey's version, so the rollback of staleKey
+// leaves no rollback record.
 func (w *watchTest) loseConflict(ctx context.Context) error {
 	primary := []byte("a")
 	if _, err := w.client.Admin().SplitRegions(ctx, [][]byte{watchedRange.Start}); err != nil {

@@ -15,7 +15,7 @@ import (
 // mirror is a copy of the watched bank. Only position and measures may be used while follow runs.
 type mirror struct {
 	client *tikvx.Client
-	// resumes makes the mirror leave its loop after each batch, and start a new watch.
+	// resumes makes the mirror end its watch after each batch with changes, and start a new one from its position.
 	resumes bool
 	start   tikvx.Timestamp
 	through atomic.Uint64
@@ -23,7 +23,7 @@ type mirror struct {
 	// copies maps each Through to the pairs at that timestamp. They are compared with scans only at the end, because a
 	// scan would resolve the locks that the watch must resolve.
 	copies map[tikvx.Timestamp]map[string]string
-	// received counts how often each version has come.
+	// received counts how often the watch has delivered each version.
 	received map[keyVersion]int
 	wrong    []string
 	// While measures is set, delays collects the time between each change's commit and its arrival.
@@ -154,7 +154,8 @@ func (m *mirror) applySnapshot(batch tikvx.WatchBatch) {
 	m.through.Store(uint64(batch.Through))
 }
 
-// forget drops the violations and what audit needs, so that the mirror's memory does not grow.
+// forget drops the violations, and the copies and counts that only audit needs, so that the mirror's memory does not
+// grow.
 func (m *mirror) forget() {
 	clear(m.copies)
 	clear(m.received)

@@ -52,7 +52,8 @@ type balanceTxn interface {
 	Delete(key []byte) error
 }
 
-// putBalance deletes an empty account. It pads every third balance, so that TiKV keeps it outside the lock.
+// putBalance writes an account's balance, or deletes the account if the balance is 0. It pads multiples of 3 to 300
+// bytes, so that TiKV stores the value in the default CF and not in the lock.
 func putBalance(tx balanceTxn, account, balance int) error {
 	switch {
 	case balance == 0:
@@ -94,8 +95,8 @@ func transfer(ctx context.Context, writer watchWriter, from, to, amount int) err
 	})
 }
 
-// transferAtRandom runs transfers among the first accounts until ctx ends. Their outcomes do not matter: the stores'
-// versions are the reference.
+// transferAtRandom runs transfers among the accounts numbered below accounts, until ctx ends. It ignores conflicts and
+// outages: the mirrors are compared with the stored versions, so it does not matter which transfers commit.
 func transferAtRandom(ctx context.Context, writer watchWriter, accounts int) error {
 	for sleep(ctx, 20*time.Millisecond) == nil {
 		pair := rand.Perm(accounts)
@@ -137,7 +138,8 @@ func (d dyingWriter) start(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// becomeDyingWriter does not return if this process was started as a [dyingWriter].
+// becomeDyingWriter runs a [dyingWriter] and never returns, if this process was started as one. Otherwise it does
+// nothing.
 func becomeDyingWriter() {
 	settings := os.Getenv(dyingWriterVariable)
 	if settings == "" {
