@@ -17,7 +17,7 @@ type args struct {
 	list   []datadriven.CmdArg
 	input  string
 	prefix string
-	// named, if set, returns the timestamp with a name.
+	// named, if set, resolves a timestamp's name, such as "t1".
 	named func(string) (ports.Timestamp, error)
 	// err is the error of the first invalid argument.
 	err error

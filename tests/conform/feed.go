@@ -14,15 +14,15 @@ import (
 
 // The commands of the change feed share one feed for each script:
 //
-//	register id=1 from=a to=b checkpoint=t0   registers the region of from; "infinite" and wrong=… as elsewhere
+//	register id=1 from=a to=b checkpoint=t0   registers the region of the key from; also takes "infinite" and wrong=…
 //	deregister id=1
 //	events                                    the rows and errors since the last such command
 //	events resolved                           also waits for the resolved timestamps, and shows the last of each id
 //
-// A store sends the rows of one write in no fixed order, so those after "initialized" are sorted by key.
+// A store sends the rows of one write in no fixed order, so the rows after "initialized" are sorted by key.
 
-// rowsDelay is the time in which a store sends its rows. resolvedDelay also lets its resolved timestamp catch up,
-// which is up to 3 s old with API v2.
+// rowsDelay is how long "events" waits for a store's rows. resolvedDelay is the wait of "events resolved", in which the
+// store's resolved timestamp must also catch up: with API v2 it lags by up to 3 s.
 const rowsDelay, resolvedDelay = time.Second, 6 * time.Second
 
 // scriptFeed is the change feed of a script.
@@ -89,7 +89,7 @@ func (p *player) deregister(a *args) (string, error) {
 	return p.events(a)
 }
 
-// feedLine is a line of the answer to "events", with its place there.
+// feedLine is a line of the output of "events". The lines are sorted by id, stage and key.
 type feedLine struct {
 	id    uint64
 	stage int
@@ -97,7 +97,8 @@ type feedLine struct {
 	text  string
 }
 
-// The stages of a registration's lines.
+// The stages of a registration, in the order of the output: the rows of the initial scan, later rows, the resolved
+// timestamp, and the error that ends the registration.
 const (
 	stageScan = iota
 	stageLive
@@ -167,7 +168,7 @@ func (p *player) appendEvent(lines []feedLine, e *ports.FeedEvent) []feedLine {
 func (p *player) formatRow(r *ports.FeedRow) string {
 	text, commit := r.Kind.String(), p.nameOf(r.CommitTS)
 	if !slices.ContainsFunc(p.script.steps, func(s step) bool { return (&args{list: s.args}).text("commit") == commit }) {
-		commit = "now" // the store has chosen it, and PD may hand out the same timestamp later
+		commit = "now" // the store has chosen this commit_ts, so it may equal a named timestamp by chance
 	}
 	for _, f := range []struct {
 		present bool

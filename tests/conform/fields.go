@@ -40,7 +40,7 @@ func writeValue(b *strings.Builder, v reflect.Value) {
 			writeValue(b, v.Index(i))
 		}
 		b.WriteByte(']')
-	case reflect.Uint8: // recorded responses have the numbers of enumerations
+	case reflect.Uint8: // recorded responses show enumerations as numbers, not as names
 		fmt.Fprint(b, v.Uint())
 	default:
 		fmt.Fprint(b, v.Interface())

@@ -24,8 +24,8 @@ func RecordedIn(root string) []Recorded {
 	}
 }
 
-// FeedScripts returns the recorded scripts of the change feed. A keyspace gives the same responses as API v1, except to
-// the scripts in the directory feed-v1, which are then left out.
+// FeedScripts returns the recorded scripts of the change feed. If keyspace is set, it leaves out the directory feed-v1,
+// which has the only scripts whose responses differ between API v1 and a keyspace.
 func FeedScripts(root string, keyspace bool) ([]*Script, error) {
 	scripts, err := Scripts(path.Join(root, "recorded", "feed"))
 	if err != nil || keyspace {

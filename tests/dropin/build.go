@@ -13,7 +13,8 @@ import (
 const (
 	clientGo = "github.com/tikv/client-go/v2"
 	tikvx    = "github.com/tikvx/tikvx"
-	// source is the program's folder. newerModule has the module files for the newer client-go.
+	// source is the folder of the client-go program under test. newerModule is the folder whose go.mod and go.sum select
+	// the newer generation of client-go.
 	source      = "tests/dropin/program"
 	newerModule = "tests/peer"
 	// workload is a module that newerModule requires through a relative path. The program does not use it.
@@ -23,7 +24,8 @@ const (
 // taggedGeneration names the generation of client-go's last tag.
 const taggedGeneration = "v2.0.7"
 
-// generation holds the program's builds for one generation of client-go's API.
+// generation holds the paths of the program's two builds for one generation of client-go's API: the build against
+// client-go, and the build against the module clientgo.
 type generation struct{ name, clientGo, module string }
 
 // program is an executable with its flags.
@@ -32,8 +34,8 @@ type program []string
 // programs returns the build against client-go, and the build against the module clientgo.
 func (g generation) programs() [2]program { return [2]program{{g.clientGo, "-hangs"}, {g.module}} }
 
-// buildAll builds the four programs in dir, and the command tikvx as server. It has no deadline: with empty caches, the
-// time depends on the machine and the network alone.
+// buildAll builds the four programs in dir, and the command tikvx at the path server. It has no deadline, because with
+// empty caches the build time depends only on the machine and the network.
 func buildAll(ctx context.Context, dir, server string) ([]generation, error) {
 	root, err := os.Getwd()
 	if err != nil {
@@ -102,8 +104,8 @@ func (b build) run(ctx context.Context, dir string) (string, error) {
 	return program, err
 }
 
-// publish commits the working tree's Go files to a new Git repository in dir, and tags both modules. It returns the
-// environment in which the go command fetches them from there, into a module cache of its own.
+// publish commits the working tree's Go files to a new Git repository in dir, and tags the modules tikvx and clientgo.
+// It returns the environment in which the go command fetches both from that repository, into a separate module cache.
 func publish(ctx context.Context, dir string) (env []string, _ error) {
 	repository := filepath.Join(dir, "tikvx.git")
 	git := []string{"git", "-c", "user.name=dropin", "-c", "user.email=dropin@example.com", "--git-dir", repository}

@@ -25,7 +25,7 @@ type cluster struct {
 // controlPattern matches the note in which tikvx serve names its control port.
 var controlPattern = regexp.MustCompile(`control port at (http://[^\s;]+)`)
 
-// startCluster starts a cluster for a part's keys, whose regions divide them.
+// startCluster starts tikvx serve in the mode that a part needs, and splits the part's keys among regions.
 func startCluster(ctx context.Context, server string, p part) (*cluster, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	mode := "--raw=" + strconv.FormatBool(p.raw)
@@ -100,7 +100,8 @@ func runPart(ctx context.Context, program program, pd string, p part, flag strin
 	return strings.Split(strings.TrimSpace(out), "\n"), err
 }
 
-// faultTime is the least time for which the bank runs under faults. A slow machine needs longer for its first commit.
+// faultTime is the minimum time for which the bank runs under faults. The faults last longer if the bank has not yet
+// had both a commit and an unknown outcome, as on a slow machine.
 const faultTime = 4 * time.Second
 
 // runBank runs the program's bank under faults, and returns its audit. It fails unless the audit has commits, unknown

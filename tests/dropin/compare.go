@@ -45,8 +45,8 @@ func compare(theirs, ours []string, known []*difference) (found []error) {
 }
 
 // tolerated reports whether the module's output line is an acceptable replacement for client-go's. The module may
-// return where client-go blocks. If client-go's call has succeeded, the module must not change any further keys,
-// whatever differences.tsv says.
+// return where client-go blocks. If client-go's call has succeeded, the module must make no change to the keys that
+// client-go has not made, even if differences.tsv lists the line.
 func tolerated(theirLine, ourLine string, known []*difference) bool {
 	label, theirs, _ := strings.Cut(theirLine, ": ")
 	ours, sameLabel := strings.CutPrefix(ourLine, label+": ")

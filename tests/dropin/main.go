@@ -1,11 +1,12 @@
 // Command dropin shows that a program of client-go behaves the same on the module clientgo. Run it from the
 // repository's root, as make dropin does.
 //
-// It builds the folder program against both generations of client-go and against the module, runs each build on a new
-// cluster of tikvx serve, and compares their lines. differences.tsv lists the lines that must differ, with the reasons.
-// The module's builds also run a bank under faults. One of them gets the module from a clone, and the other from a tag.
+// It builds the program in tests/dropin/program for two generations of client-go's API, each against client-go and
+// against the module. It runs each build on a new cluster of tikvx serve, and compares their output lines.
+// differences.tsv lists the lines that must differ, with the reasons. The two builds against the module also run a bank
+// under faults. One of them gets the module from the working tree, and the other from a Git tag.
 //
-// QUICK=1 in the environment selects a share of the comparison.
+// QUICK=1 in the environment runs a subset of the comparison.
 //
 // With -txn, -raw or -v2 it compares on real clusters instead, without outages and the bank. It deletes all their keys.
 package main
@@ -52,8 +53,8 @@ var allParts = []part{
 	{name: "freeze", keyspace: true, outage: true},
 }
 
-// parts returns the parts to run. The quick subset omits keyspaces and outages, which mostly wait. It runs the extremes
-// and the concurrent calls only for the first generation.
+// parts returns the parts to run. The quick subset omits keyspaces, and the outages, which mostly wait. It runs the
+// extremes and the concurrent calls only for taggedGeneration.
 func (g generation) parts() []part {
 	return slices.DeleteFunc(slices.Clone(allParts), func(p part) bool {
 		random := p.name == "txn" || p.name == "raw"

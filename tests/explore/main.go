@@ -62,7 +62,7 @@ func run(quick bool, only, path string, update, blind bool) error {
 	if blind {
 		rows = nil
 	}
-	// The rate is per second of CPU time, so machine load does not affect it. It leaves out the watch's model.
+	// The rate is per second of CPU time, so machine load does not affect it. It does not include tests/watchmodel.
 	seconds := max(processor.Time(), 1).Seconds()
 	watches, err := searchWatches(quick, only, update, blind)
 	if err = errors.Join(report(configs, results, rows), findAnomalies(only), err); err != nil {
@@ -81,7 +81,8 @@ func run(quick bool, only, path string, update, blind bool) error {
 	return nil
 }
 
-// findAnomalies searches the configurations that must have no serial order, and prints a line for each.
+// findAnomalies searches the configurations in which the checker must find a history without a serial order, and prints
+// a line for each. It fails if the checker finds none.
 func findAnomalies(only string) error {
 	for _, c := range explore.Anomalies() {
 		if !strings.Contains(c.Name, only) {

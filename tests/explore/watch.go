@@ -10,10 +10,10 @@ import (
 	"github.com/tikvx/tikvx/tests/watchmodel"
 )
 
-// watchTable has the numbers of states of the watch's configurations.
+// watchTable is the file with the expected number of states for each configuration of package watchmodel.
 const watchTable = "tests/watchmodel/testdata/states.tsv"
 
-// quickWatchStates limits the watch's configurations that QUICK=1 searches.
+// quickWatchStates is the largest number of states of a watchmodel configuration that QUICK=1 searches.
 const quickWatchStates = 40_000
 
 // searchWatches searches the configurations of package watchmodel, and prints a line for each. It returns their numbers

@@ -55,8 +55,8 @@ func (k kills) write(root string) error {
 	return os.WriteFile(file, []byte(k.String()), 0o644)
 }
 
-// killers returns the killers to try on a mutant, in order. The cached killer is the first, unless the mutant no longer
-// lists it.
+// killers returns the killers to try on a mutant, in order. The cached killer comes first, unless the mutant's entry no
+// longer lists it.
 func (k kills) killers(e *entry) []kill {
 	var list []kill
 	for _, text := range slices.Concat(e.kills, e.units) {

@@ -21,8 +21,8 @@ const (
 	byExplore = "explore "
 )
 
-// limit is the time limit of a search or a test, excluding the build. Seeds are limited by their number instead, so
-// that a slow machine kills the same mutants; seedsLimit is only a backstop.
+// limit is the time limit of a search or a test, excluding the build. A run of seeds is limited to maxSeeds seeds
+// instead, so that a slow machine kills the same mutants. Its time limit, seedsLimit, is only a backstop.
 const (
 	limit      = 60 * time.Second
 	maxSeeds   = 1000

@@ -48,14 +48,14 @@ func runBank(pd []string) {
 			}
 		})
 	}
-	_, _ = io.Copy(io.Discard, os.Stdin) // any end is the signal
+	_, _ = io.Copy(io.Discard, os.Stdin) // EOF or an error ends the transfers
 	stop.Store(true)
 	workers.Wait()
 	audit(c, &outcomes)
 }
 
-// transfer moves money, and retries the errors that JuiceFS retries. A retry of a transfer that has taken effect would
-// find its receipt.
+// transfer moves money, and retries the errors that JuiceFS retries. If it retries a transfer that has taken effect,
+// transferOnce finds the receipt and panics.
 func transfer(c *txnkv.Client, d draws, worker int, receipt string) (err error) {
 	from, to := d.IntN(accounts), d.IntN(accounts)
 	for range 5 {
@@ -94,7 +94,8 @@ func transferOnce(c *txnkv.Client, worker int, from, to, receipt []byte) error {
 	return txn.Commit(ctx)
 }
 
-// audit prints the number of each outcome, and of wrong outcomes and totals.
+// audit prints how many transfers have committed, failed or an unknown outcome. wrong counts the outcomes that disagree
+// with the stored receipts, plus one if the total of the accounts is wrong.
 func audit(c *txnkv.Client, outcomes *sync.Map) {
 	it, err := c.GetSnapshot(now(c)).Iter(nil, nil)
 	pairs := must(drain(it, err, 1<<30))

@@ -39,8 +39,8 @@ func (p pending) within(d time.Duration) string {
 	}
 }
 
-// cancelled returns a cancelled context. client-go sends a request with it or not, as the scheduler decides, so neither
-// the result of such a call nor its effect can be compared. The module's own tests cover both.
+// cancelled returns a cancelled context. Whether client-go sends a request with such a context depends on goroutine
+// scheduling, so neither the call's result nor its effect can be compared. The module's own tests cover both.
 func cancelled() context.Context {
 	ctx, cancel := context.WithCancel(ctx)
 	cancel()
@@ -50,11 +50,11 @@ func cancelled() context.Context {
 // returns discards the results of a call.
 func returns(...any) any { return "returns" }
 
-// scenario is a call that is made while another one, if there is one, is waiting.
+// scenario is a call to compare. If waiting is not nil, it is started first, and call is made while it blocks.
 type scenario struct {
 	label         string
 	waiting, call func() any
-	// ends is set if the call may end the waiting one.
+	// ends is set if call may unblock waiting. The result of waiting is then printed too.
 	ends bool
 }
 
@@ -169,7 +169,7 @@ func outage(kind string) func(pd []string) {
 	}
 }
 
-// outageCalls prepares single calls.
+// outageCalls returns the scenarios that make transactional calls during an outage.
 func outageCalls(c *txnkv.Client) (scenarios []scenario) {
 	add := func(label string, call func() any) { scenarios = append(scenarios, scenario{label: label, call: call}) }
 	ok(pessimistic(c).LockKeysWithWaitTime(ctx, kv.LockNoWait, []byte("x/held")))
@@ -202,7 +202,7 @@ func outageCalls(c *txnkv.Client) (scenarios []scenario) {
 	return scenarios
 }
 
-// outageCloses prepares clients that are closed during a call.
+// outageCloses returns the scenarios that close a client while one of its calls waits for the end of an outage.
 func outageCloses(pd []string) (scenarios []scenario) {
 	add := func(label string, c io.Closer, waiting func() any) {
 		scenarios = append(scenarios, scenario{

@@ -26,7 +26,7 @@ type store interface {
 // a region's start, a very low one and a very high one.
 var baseline = []string{"\x00", "a", "b", "c", "d", "g", "h", "i", "\xff\xff\xff"}
 
-// baselineContents is the contents after a reset to the baseline, once they have been read.
+// baselineContents caches the store's contents after a reset to the baseline. It is nil until they are first read.
 var baselineContents map[string]string
 
 // timeLimit returns the timeout of a call. Only the calls in which client-go hangs get a short one, so that a slow
@@ -72,7 +72,7 @@ func summary(value []byte) string { return fmt.Sprintf("%x/%d", crc32.ChecksumIE
 
 type txnStore struct{ c *txnkv.Client }
 
-// pairs returns keys and values in turn.
+// pairs returns all pairs as a flat list: key, value, key, value.
 func (s txnStore) pairs() [][]byte {
 	it, err := s.c.GetSnapshot(now(s.c)).Iter(nil, nil)
 	return must(drain(it, err, math.MaxInt32))
@@ -86,8 +86,8 @@ func (s txnStore) contents() map[string]string {
 	return contents
 }
 
-// reset writes each key in a transaction of its own. A secondary is committed in the background, so on TiKV it could
-// outlive the next deletion of its range, or conflict with the next lock call.
+// reset writes each key in a transaction of its own, so that none is a secondary. A secondary is committed in the
+// background, so on TiKV it could outlive the next deletion of its range, or conflict with the next lock call.
 func (s txnStore) reset(keys []string) {
 	txn, intact := write(s.c), map[string]bool{}
 	for pair := range slices.Chunk(s.pairs(), 2) {

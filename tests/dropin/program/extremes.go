@@ -212,7 +212,8 @@ func txnKeyExtremes(c *txnkv.Client, k named[[]byte], try func(string, func(cont
 	value, err := get(write(c), key)
 	values, batchErr := batchGet(write(c), [][]byte{key, []byte("d"), key})
 	show("gets of key "+k.name, value, err, values, batchErr)
-	// commit ignores the result of a call, as many programs do, and commits it together with an ordinary write.
+	// commit makes a call in a transaction that also has an ordinary write. It ignores the call's error, as many programs
+	// do, and commits the transaction.
 	commit := func(label string, call func(*txnkv.KVTxn) error) {
 		try(label, func(ctx context.Context) error {
 			txn := write(c, "f")

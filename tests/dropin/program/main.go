@@ -56,7 +56,7 @@ func openRaw(pd []string) *rawkv.Client {
 		rawkv.WithGRPCDialOptions(grpc.WithUserAgent("dropin"))))
 }
 
-// show prints the results of a call. It tells nil from empty, and prints an error as its kind.
+// show prints the results of a call. It distinguishes nil from empty, and prints an error as its kind.
 func show(label string, results ...any) {
 	for i, r := range results {
 		results[i] = describe(r)
@@ -90,7 +90,7 @@ func describe(result any) string {
 	return fmt.Sprint(result)
 }
 
-// kind returns what programs match in an error.
+// kind describes an error by the properties that programs test: its identity, its type or the start of its text.
 func kind(err error) string {
 	var conflict *tikverr.ErrWriteConflict
 	switch {

@@ -91,5 +91,5 @@ func rawMistakes(c *rawkv.Client) {
 	values, err := c.BatchGet(ctx, [][]byte{key, nil})
 	show("raw batch get with the empty key", values, err)
 	show("raw put of the empty key", c.Put(ctx, nil, key))
-	_ = c.Delete(ctx, nil) // only client-go has written the key, and the module's run could not delete it
+	_ = c.Delete(ctx, nil) // clean up after client-go: a later run of the module cannot delete the empty key
 }

@@ -35,7 +35,7 @@ func (d draws) rawValue() []byte {
 	return [][]byte{nil, {}, []byte("0"), d.value(), d.value()}[d.IntN(5)]
 }
 
-// ordered returns a range that ends after its start. client-go v2.0.7 does not check the ranges that it deletes.
+// ordered returns a range whose end is not below its start. client-go v2.0.7 does not check the ranges that it deletes.
 func (d draws) ordered() (start, end []byte) {
 	if start, end = d.key(), d.key(); bytes.Compare(start, end) > 0 {
 		return end, start

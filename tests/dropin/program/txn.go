@@ -89,7 +89,7 @@ func randomTxn(c *txnkv.Client, seed int) {
 	show(label+" newest", newest, err)
 }
 
-// configure calls a setter.
+// configure calls a random setter of the transaction or of its snapshot.
 func configure(d draws, txn *txnkv.KVTxn) {
 	switch snapshot, on := txn.GetSnapshot(), d.IntN(2) == 0; d.IntN(7) {
 	case 0:

@@ -98,7 +98,7 @@ func prepare(client *txnkv.Client, name string, plan []byte) (measure.Operation,
 	return nil, fmt.Errorf("unknown operation %q", name)
 }
 
-// writeLarge commits a pipelined transaction. client-go flushes its buffer from 16 MiB on.
+// writeLarge commits a pipelined transaction. client-go flushes its buffer once that holds at least 16 MiB.
 func writeLarge(ctx context.Context, client *txnkv.Client, name string, keys int) error {
 	tx, err := client.Begin(tikv.WithPipelinedMemDB())
 	if err != nil {

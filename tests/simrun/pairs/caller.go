@@ -28,7 +28,8 @@ type caller struct {
 	// txn is the current attempt, and used the features of its calls.
 	txn  *txn
 	used usage
-	// startAt, commitAfter, reported and progress are the arguments of options.
+	// startAt, commitAfter, reported and progress are the arguments or results of the options StartAt, CommitAfter,
+	// ReportCommit and OnProgress.
 	startAt, commitAfter ports.Timestamp
 	reported             app.Commit
 	progress             app.RangeReport
@@ -128,7 +129,8 @@ func (c *caller) runTxn() error {
 	return c.checkError(nil, err)
 }
 
-// begun starts the model of an attempt. Its start_ts must not be below fresh.
+// begun creates the model for a new attempt of the transaction. Its start_ts must not be below fresh, the greatest
+// commit_ts that was acknowledged before the attempt began.
 func (c *caller) begun(tx *app.Txn, fresh ports.Timestamp) {
 	c.attempts++
 	c.scopes = c.plan.scopesOf(c.program) // without the options that an earlier attempt has configured
@@ -199,7 +201,8 @@ func (c *caller) runStep(s *step) error {
 	}
 }
 
-// checkError reports an error that the call, or the transaction if s is nil, must not have. It returns the error.
+// checkError reports a violation if the step s must not fail with err. s is nil for an error of the transaction as a
+// whole, such as that of its commit. It returns err.
 func (c *caller) checkError(s *step, err error) error {
 	var e *app.Error
 	if !errors.As(err, &e) {
@@ -246,7 +249,8 @@ func (c *caller) mayFail(s *step, e *app.Error) bool {
 	return false
 }
 
-// checkErrorKey checks that an error names a key of its call, as the caller has given it.
+// checkErrorKey checks that an error's Key, if any, is one for which ofCall is true, and that its WaitChain has only
+// keys of the run. The keys must be in the caller's form, without a keyspace's prefix.
 func (c *caller) checkErrorKey(e *app.Error, ofCall func(string) bool) {
 	if e.Key != nil && !ofCall(string(e.Key)) {
 		c.failf("Error.Key is %q, which is no key of the call: %v", e.Key, e)

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// target is the object of a call.
+// target is the kind of value on which a call is made.
 type target uint8
 
 const (
@@ -27,7 +27,7 @@ type call struct {
 	takes   []reflect.Type
 	options []string
 	run     func(*caller, *step) error
-	// weight is how much more often than usual the call is drawn.
+	// weight is the relative frequency with which the call is drawn.
 	weight int
 }
 
@@ -44,7 +44,8 @@ func newCall(names string, on target, weight int, run func(*caller, *step) error
 	return c
 }
 
-// scope returns the features that can meet in the call, without the sources of a snapshot.
+// scope returns the features that can be used together in the call. It leaves out sources, the calls that create a
+// snapshot.
 func (c *call) scope() set {
 	s := setOf(c.names...).with(c.options...)
 	if c.on == onTxn {

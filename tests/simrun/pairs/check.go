@@ -49,7 +49,8 @@ func (r *run) checkHeader(start ports.Timestamp, a *sim.Attempt) {
 	}
 }
 
-// checkLeftovers checks that a healthy cluster has no lock and no GC barrier left. After faults it resolves the locks.
+// checkLeftovers checks that a healthy cluster has no lock and no GC barrier left. After faults it instead resolves the
+// remaining locks.
 func (r *run) checkLeftovers(operator *client) {
 	if r.plan.raw {
 		return
@@ -138,8 +139,9 @@ func (r *run) checkTxn(t *txn) {
 	}
 }
 
-// checkSerializable checks that the reads of a committed transaction match the data at its commit_ts, or at one
-// timestamp if it has none. A key that it has inserted must be absent then, also if it has deleted the key again.
+// checkSerializable checks that the reads of a committed transaction match the data at its commit_ts or, if it has no
+// commit_ts, at some single timestamp. A key that the transaction has inserted must be absent at that timestamp, even
+// if the transaction has deleted it again.
 func (r *run) checkSerializable(t *txn, commitTS ports.Timestamp) {
 	serial := check.SerializableTxn{Start: t.start, From: cmp.Or(commitTS, t.start), To: cmp.Or(commitTS, r.latest())}
 	for _, got := range t.stored {

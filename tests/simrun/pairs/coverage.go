@@ -2,9 +2,9 @@ package pairs
 
 // Coverage records the pairs of features that have run together. The zero value is empty.
 //
-// Features that can be used in one call, such as a scan and its options, count only if they were. Other pairs count if
-// they were used in one transaction of one client. Only calls that returned a checked result count, in transactions
-// that ran to their end. A pair that cannot be used counts once it has caused ErrMisuse.
+// A pair that can be used in one call, such as a scan and one of its options, counts only if it was used in one call.
+// Any other pair counts if it was used in one transaction of one client. Only calls that returned a checked result
+// count, in transactions that ran to their end. A forbidden pair counts once it has caused ErrMisuse.
 type Coverage struct {
 	inCall, inTxn, refusedInCall, refusedInTxn matrix
 	// configured holds the options that were given to Configure.
@@ -26,7 +26,8 @@ func (m *matrix) join(a, b set) {
 	}
 }
 
-// usage holds the features of each call of one transaction.
+// usage holds the features of each call of one transaction: served for the calls that succeeded, and refused for those
+// that failed with ErrMisuse.
 type usage struct {
 	served, refused []set
 	configured      set
@@ -53,7 +54,8 @@ func (c *Coverage) add(u *usage) {
 	}
 }
 
-// pair is two different features. inCall and refused say how they must be covered: in one call, and by an ErrMisuse.
+// pair is two different features. If inCall is set, it is covered only by one call that has both. If refused is set,
+// the pair is forbidden, and is covered only by an ErrMisuse.
 type pair struct {
 	a, b            int
 	inCall, refused bool

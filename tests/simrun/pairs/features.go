@@ -8,7 +8,8 @@ import (
 // set is a set of features, as a bitmap of their numbers.
 type set [4]uint64
 
-// The catalogue of features. It is built once, because the functions in the lists refer to it.
+// The catalogue of features. init builds it, because the functions in the lists of options and calls refer to it, so an
+// initializer would form a cycle.
 var (
 	// features lists the names of all features in ascending order, and numbers maps each name to its index.
 	features []string

@@ -58,7 +58,7 @@ func varied[O any](name string, make func(site) O) option {
 	return option{name: name, kind: reflect.TypeFor[O](), make: func(s site) any { return make(s) }}
 }
 
-// ofOneTxn is an option whose arguments belong to a caller.
+// ofOneTxn returns an option whose arguments belong to one caller's transaction.
 func ofOneTxn(name string, make func(*caller) app.TxnOption) option {
 	o := varied(name, func(s site) app.TxnOption { return make(s.caller) })
 	o.ofOneTxn = true
@@ -231,7 +231,7 @@ func optionsOfKind(kinds ...reflect.Type) []string {
 	return names
 }
 
-// build makes those of the named options that are an O.
+// build creates the named options that implement the option type O, and skips the others.
 func build[O any](s site, names []string) []O {
 	var list []O
 	for _, name := range names {

@@ -15,7 +15,7 @@ var sharedKeys = []string{"a1", "a2", "b/abcdefgh", "b2", "c1"}
 // Plan is a cluster, its clients, and the calls that they make.
 type Plan struct {
 	seed uint64
-	// weather says what disturbs the calls. splits are the initial region boundaries.
+	// weather is the kind of disturbance during the run. splits are the initial region boundaries.
 	weather weather
 	splits  []string
 	// raw is set if the callers use only raw keys, without a transaction.
@@ -72,8 +72,8 @@ type step struct {
 	arg  int
 	// body lists the calls of a statement, or those that the caller makes in the middle of a scan.
 	body []step
-	// late lists the options for Configure. They do not count as features of the call, because its rules depend on earlier
-	// calls.
+	// late lists the options for Configure. They do not count as features of the call, because whether Configure accepts
+	// them depends on earlier calls.
 	late []string
 }
 
@@ -88,8 +88,8 @@ func (s *step) key() string { return s.keys[s.arg/7%len(s.keys)] }
 
 func (s *step) limit() int { return 1 + s.arg%3 }
 
-// scopes holds the features that apply to a call from outside. client holds those of its client, and txn adds those of
-// its transaction.
+// scopes holds the features that a call inherits. client holds those of its client, and txn holds those of its client
+// and its transaction.
 type scopes struct {
 	client, txn set
 	// rawRefused is set if the client serves only transactional keys.
@@ -160,7 +160,7 @@ func pick[T any](d drawer, values ...T) T { return values[d.IntN(len(values))] }
 
 func (d drawer) oneIn(n int) bool { return d.IntN(n) == 0 }
 
-// some returns one in n of the names, in their order.
+// some returns a random subset of the names, in their order. It keeps each with the probability 1/n.
 func (d drawer) some(names []string, n int) []string {
 	var kept []string
 	for _, name := range names {
@@ -191,7 +191,7 @@ func (d drawer) client(common []string) clientPlan {
 	return c
 }
 
-// One in rarelyRefused of the drawn combinations that the manual forbids is kept.
+// A drawn combination that the manual forbids is kept with the probability 1/rarelyRefused.
 const rarelyRefused = 5
 
 func (d drawer) program() program {
@@ -303,7 +303,7 @@ func (d drawer) complete(s *step, sc *scopes) {
 	}
 }
 
-// suits reports whether the plan can have a call at some place.
+// suits reports whether the call c is allowed at the place in the plan that sc describes.
 func (d drawer) suits(c *call, sc *scopes) bool {
 	switch {
 	case d.plan.raw:
@@ -392,7 +392,8 @@ func (p *Plan) Reduce() {
 	}
 }
 
-// consistent reports whether the clients agree on their keyspace and record, and use their defaults.
+// consistent reports whether both clients or neither have WithKeyspace, likewise for WithRecord, and whether each
+// client with defaults has WithTxnDefaults.
 func (p *Plan) consistent() bool {
 	a, b := setOf(p.clients[0].options...), setOf(p.clients[1].options...)
 	return a.has("WithKeyspace") == b.has("WithKeyspace") && a.has("WithRecord") == b.has("WithRecord") &&

@@ -11,8 +11,8 @@ import (
 // locks block the prewrite of the primary's batch for a whole TTL. Without a primary lock, no heartbeat can keep the
 // other prewrites alive. The zero value is ready for use.
 type BlockedPrimaries struct {
-	// blocked marks the transactions whose last prewrite of the primary has met a lock. rolledBack marks those that
-	// another transaction has then rolled back, because their primary had no lock.
+	// blocked marks the transactions whose last prewrite of the primary's batch has met a lock. rolledBack marks the
+	// blocked transactions that another transaction has rolled back, because their primary had no lock.
 	blocked, rolledBack map[ports.Timestamp]bool
 }
 

@@ -85,7 +85,8 @@ func rawDelete(c *caller, s *step, raw *app.Raw) ([]read, error) {
 	return c.setRaw(raw.Delete(c.ctx, []byte(s.key())), rawValue{}, s.key())
 }
 
-// swapped checks the result of a swap that should succeed if the key's existence is as given.
+// swapped checks the result of a swap of k to v, and updates the model. The swap must succeed exactly if the key's
+// existence in the model equals exists.
 func (c *caller) swapped(k string, exists bool, v rawValue, swap app.Swap, err error) ([]read, error) {
 	if err != nil {
 		return nil, err

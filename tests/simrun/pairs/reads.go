@@ -127,7 +127,7 @@ func (c *caller) newView(from, to ports.Timestamp, reads ...read) *view {
 	return v
 }
 
-// latest returns the greatest timestamp at which a commit can have been applied so far.
+// latest returns an upper bound on the commit_ts of all commits so far.
 func (r *run) latest() ports.Timestamp { return r.world.Allocated() + 1 }
 
 // versionAt returns the value of a key at a timestamp and its commit_ts, according to the versions stored so far.
@@ -145,7 +145,7 @@ func (r *run) newest(k string) value {
 	return v
 }
 
-// timestamps returns from, and the commit_ts of each later version of the keys up to to.
+// timestamps returns from, followed by the commit_ts of each version of the keys in (from, to].
 func (r *run) timestamps(from, to ports.Timestamp, keys ...string) []ports.Timestamp {
 	list := []ports.Timestamp{from}
 	for _, k := range keys {
@@ -158,7 +158,8 @@ func (r *run) timestamps(from, to ports.Timestamp, keys ...string) []ports.Times
 	return list
 }
 
-// everSince reports whether a key has existed, or has been absent, at some timestamp from ts on.
+// everSince reports whether, at some timestamp from ts on, the key k has existed (if exists is set) or has been absent
+// (if it is not).
 func (r *run) everSince(ts ports.Timestamp, k string, exists bool) bool {
 	return slices.ContainsFunc(r.timestamps(ts, ports.MaxTimestamp, k), func(at ports.Timestamp) bool {
 		v, _ := r.versionAt(k, at)

@@ -2,7 +2,8 @@ package pairs
 
 import "slices"
 
-// rule says that a call with all of some features is ErrMisuse, unless it also has one of the features in unless.
+// rule says that a call with all features in all is ErrMisuse, unless it also has one of the features in unless. A rule
+// without unless is called an exclusion.
 type rule struct {
 	all    set
 	unless []string
@@ -86,7 +87,7 @@ func incompatible(a, b string) bool {
 			both = both.with(r.unless[0])
 		}
 	}
-	// Raw keys beside transactional keys need a keyspace, which has no column families.
+	// A client needs a keyspace to use both raw and transactional keys, and a keyspace has no column families.
 	return forbidden(both) || both.has("ColumnFamily") && !rawFeatures().hasAll(both)
 }
 

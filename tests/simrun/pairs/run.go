@@ -194,7 +194,7 @@ func (r *run) main(task *sim.Task) {
 	r.checkHistory()
 }
 
-// load writes three of the shared keys. It reports whether it has succeeded.
+// load writes three of the shared keys, and reports whether it has succeeded.
 func (r *run) load(db *client) bool {
 	ctx, cancel := embed.Context(r.world, longBound)
 	defer cancel()
@@ -291,8 +291,8 @@ func (m monitor) Submitted(a *sim.Attempt) {
 	}
 }
 
-// queriesOutcome reports whether a request may be one of AbortTxn or ResolveOutcome. They have seen no lock, and so do
-// not wait for its TTL.
+// queriesOutcome reports whether a request may be a CheckTxnStatus from AbortTxn or ResolveOutcome. These calls have
+// met no lock, and so do not wait for a TTL to expire. The invariants would report that.
 func (m monitor) queriesOutcome(request ports.Request) bool {
 	q, ok := request.(*ports.CheckTxnStatusRequest)
 	return ok && m.byStart[q.LockTS] != nil && m.byStart[q.LockTS].queried

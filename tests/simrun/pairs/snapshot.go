@@ -54,7 +54,7 @@ func (c *caller) withSnapshot(source string, opts []app.SnapshotOption, f func(*
 		return fresh(c.ctx, snap)
 	case "Txn.Snapshot":
 		snap := c.txn.Snapshot(opts...)
-		if !c.scopes.txn.has("Serializable") { // whose snapshot has no timestamp, and refuses all reads
+		if !c.scopes.txn.has("Serializable") { // with it, the snapshot has no timestamp and rejects all reads
 			v := c.txnView()
 			v.from, v.to = max(v.from, snap.TS()), min(v.to, snap.TS())
 		}
@@ -74,7 +74,8 @@ func (c *caller) withSnapshot(source string, opts []app.SnapshotOption, f func(*
 	return f(c.db.SnapshotAt(ts, opts...))
 }
 
-// readSnapshot reads a snapshot. After the conflict of a checked read it reads a new snapshot without the check.
+// readSnapshot reads a snapshot with f, and records the reads for the final check. If a read with ReadCommittedChecked
+// fails with a conflict, it reads again in a new snapshot without that option.
 func (c *caller) readSnapshot(s *step, snap *app.Snapshot, f snapshotRead) error {
 	reads, err := f(c, s, snap)
 	isolation := lastOf(s.options, "ReadCommitted", "ReadCommittedChecked")
@@ -93,7 +94,8 @@ func (c *caller) readSnapshot(s *step, snap *app.Snapshot, f snapshotRead) error
 	return err
 }
 
-// isCheckedConflict reports whether a checked read has failed with a conflict, and checks the error's key.
+// isCheckedConflict reports whether a read with ReadCommittedChecked has failed with a conflict. If so, it also checks
+// the error's key.
 func (c *caller) isCheckedConflict(s *step, err error) bool {
 	var e *app.Error
 	if lastOf(s.options, "ReadCommitted", "ReadCommittedChecked") != "ReadCommittedChecked" ||
@@ -285,7 +287,7 @@ func (c *caller) split(s *step) error {
 	_, err := c.db.Admin().SplitRegions(c.ctx, [][]byte{[]byte(s.key())}, build[app.SplitOption](c.site(s), s.options)...)
 	hasty := lastOf(s.options, "Scatter", "ScatterWithoutWaiting") == "ScatterWithoutWaiting"
 	if hasty && !c.healthy() && errors.Is(err, app.ErrRejected) {
-		return errSkipped // an outage of PD can use up the three seconds for which it retries
+		return errSkipped // an outage of PD can outlast the three seconds for which the scatter is retried
 	}
 	bound := c.world.Boundary([]byte(c.prefix + s.key()))
 	if err == nil && c.plan.weather == calm &&

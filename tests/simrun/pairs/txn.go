@@ -30,20 +30,23 @@ type txn struct {
 	floor ports.Timestamp
 	// touched holds the keys that calls have written, locked or asserted, or have tried to. inserts holds the keys of all
 	// inserts, and claimed all assertions. maybeLocked holds the keys that a call may have locked without reporting it.
-	// marked holds the keys that have had an entry which the commit omits.
+	// shared is true for the keys with a shared lock. marked holds the keys for which [caller.keepEntry] has buffered an
+	// entry that the commit omits.
 	touched, inserts, maybeLocked, shared, marked map[string]bool
 	claimed                                       map[claim]bool
 	savepoints                                    []savepoint
 	// serial counts the writes.
 	serial int
-	// lockAt is the argument of LockAt. approved, the bounds and memory are set by the callbacks of options.
+	// lockAt is the argument of LockAt. The callbacks of CheckCommitTS, ValidUntil, AlsoValidUntil and OnMemory set
+	// approved, bound, addedBound and memory, respectively.
 	lockAt, approved, bound, addedBound ports.Timestamp
 	memory                              int
 	// id is the result of ID, if the call has succeeded. checked is the last error that was checked.
 	id      *app.TxnID
 	checked *app.Error
 	// outcome and commit are the results that the caller has received. ended is set after a commit or a rollback. aborted
-	// is set if AbortTxn came before that. queried is set once the caller asks for the outcome.
+	// is set if the caller has called AbortTxn before the transaction ended. queried is set once the caller has called
+	// AbortTxn or ResolveOutcome.
 	outcome                 app.Outcome
 	commit                  app.Commit
 	ended, aborted, queried bool
@@ -70,8 +73,8 @@ type write struct {
 	serial   int
 	// basis is the value that the write must replace, or nil if the caller has not seen one.
 	basis *value
-	// entry is the stored version that the key's entry claimed to equal when it was marked as unchanged, or nil. It stays
-	// the basis of later writes, even if the read timestamp moves.
+	// entry is the stored value that the caller had read when [caller.keepEntry] marked the key as Unchanged or Fresh, or
+	// nil. It stays the basis of later writes, even if the read timestamp moves.
 	entry *value
 }
 
@@ -97,7 +100,8 @@ func newTxn(c *caller, tx *app.Txn) *txn {
 	}
 }
 
-// unprotect forgets what the caller has seen of those keys that are not locked.
+// unprotect exempts the given keys from the check for lost updates, by forgetting the values that the caller has read.
+// It skips locked keys.
 func (t *txn) unprotect(keys ...string) {
 	for _, k := range keys {
 		if _, locked := t.locked[k]; locked {
@@ -117,7 +121,8 @@ func (t *txn) unprotect(keys ...string) {
 	}
 }
 
-// hasWrites reports whether the commit writes a version. A key that was inserted and deleted is only checked.
+// hasWrites reports whether the commit writes a version. It writes none for a key that was inserted and then deleted:
+// it only checks that such a key is absent.
 func (t *txn) hasWrites() bool {
 	for _, w := range t.writes {
 		if (w.found || !w.inserted) && !w.omitted() {

@@ -7,7 +7,8 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// identify gets the transaction's ID. It is skipped if the transaction has no primary yet.
+// identify gets and checks the transaction's ID. The step is skipped if ID fails because the transaction has no primary
+// yet.
 func (c *caller) identify(*step) error {
 	t := c.txn
 	id, err := t.ID()

@@ -9,7 +9,7 @@ import (
 )
 
 // Configure always accepts the options in alwaysLate, and accepts those in optimisticLate until the transaction is
-// pessimistic. Pessimistic has a rule of its own.
+// pessimistic. For the option Pessimistic itself, see [caller.configure].
 var (
 	alwaysLate     = []string{"TwoPhaseOnly", "CausalConsistency", "SplitLargeWrites", "ReportCommit"}
 	optimisticLate = []string{
@@ -26,7 +26,8 @@ func (d drawer) lateOptions() []string {
 	return d.shuffled(names)
 }
 
-// configure adds options to the transaction, and checks that it is refused exactly as the manual says.
+// configure adds options to the transaction, and checks that Configure fails with ErrMisuse exactly when the manual
+// says so.
 func (c *caller) configure(s *step) error {
 	t := c.txn
 	err := t.Configure(build[app.TxnOption](site{c.run, c.db, c, nil, c.arg}, s.late)...)
@@ -42,7 +43,8 @@ func (c *caller) configure(s *step) error {
 			mustRefuse = mustRefuse || !slices.Contains(alwaysLate, name)
 		case !t.pessimistic:
 			mustRefuse = mustRefuse || len(t.locked) > 0 || t.id != nil
-			// An assertion may be ignored or undone, and OnlyIfExists does not say whether it has locked a written key.
+			// Assertions and locks forbid Pessimistic, but the model is unsure of them here: an assertion may have been ignored
+			// or undone, and OnlyIfExists does not say whether it has locked a written key.
 			mayRefuse = len(t.claimed) > 0 || slices.Contains(slices.Collect(maps.Values(t.maybeLocked)), true)
 		}
 	}

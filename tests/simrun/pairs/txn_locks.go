@@ -44,7 +44,8 @@ func (c *caller) batchGetForUpdate(s *step) error {
 	})
 }
 
-// acquire makes a lock call, and updates the model. Some callers continue after they have given up waiting.
+// acquire makes a lock call, and updates the model. If the call fails because of NoWait or WaitUpTo, half of the steps
+// ignore the error, so that the transaction continues.
 func (c *caller) acquire(s *step, keys []string, lock func([]app.LockOption) ([]read, error)) error {
 	t := c.txn
 	_, misuse := c.features(s)
@@ -81,7 +82,8 @@ func (c *caller) acquire(s *step, keys []string, lock func([]app.LockOption) ([]
 	return nil
 }
 
-// preparePrimary gives a transaction a key that a call with Shared can lock exclusively.
+// preparePrimary writes a key if the transaction has no writes. A lock call with Shared needs a written key, which it
+// locks exclusively as the primary.
 func (c *caller) preparePrimary(s *step) error {
 	t := c.txn
 	if !t.hasWrites() {
@@ -112,13 +114,13 @@ func (c *caller) repeatLockAt(s *step, lock func([]app.LockOption) ([]read, erro
 			return reads, err
 		}
 	}
-	if c.healthy() { // after a lost lock, the conflict is one of the whole transaction
+	if c.healthy() { // after a fault has removed a lock, every attempt may conflict
 		c.failf("no progress: %d attempts at new timestamps fail with %v", maxLockAtAttempts, err)
 	}
 	return nil, err
 }
 
-// recordLock records that a call has locked a key, and checks r, the call's result for it, unless that is nil.
+// recordLock records that a call has locked the key k. It also checks r, the call's result for k, unless r is nil.
 func (c *caller) recordLock(s *step, k string, r *read) {
 	t := c.txn
 	w, written := t.writes[k]

@@ -8,7 +8,8 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// txnView returns the view of the transaction's reads without a lock.
+// txnView returns the view that collects the transaction's reads of unlocked keys. It creates the view if there is
+// none.
 func (c *caller) txnView() *view {
 	t := c.txn
 	if t.view == nil {
@@ -20,10 +21,10 @@ func (c *caller) txnView() *view {
 	return t.view
 }
 
-// saw checks the reads of the transaction.
+// saw checks reads of the transaction against its own writes, and records the other reads for the final check.
 func (c *caller) saw(reads []read) { c.sawOver(c.txn.writes, reads) }
 
-// sawOver checks reads that see the given writes in place of the stored versions.
+// sawOver is like saw, but takes the transaction's own writes from the argument writes.
 func (c *caller) sawOver(writes map[string]write, reads []read) {
 	t := c.txn
 	for _, r := range reads {
@@ -49,7 +50,8 @@ func (c *caller) sawOver(writes map[string]write, reads []read) {
 	}
 }
 
-// sawLocked checks the read of a key that a pessimistic transaction may have locked. certain is set if it has.
+// sawLocked checks the read of a key that a pessimistic transaction may have locked. certain is set if the key is known
+// to be locked.
 func (c *caller) sawLocked(r read, certain bool) {
 	if !certain || !c.healthy() {
 		c.newView(c.txn.start, c.latest(), r)
@@ -81,7 +83,7 @@ func (c *caller) batchGet(s *step) error {
 	return err
 }
 
-// openScan follows a scan, in the middle of which the caller runs the step's body.
+// openScan checks the pairs of a scan as they arrive, and runs the step's body in the middle of the scan.
 type openScan struct {
 	*caller
 	step *step
@@ -90,7 +92,7 @@ type openScan struct {
 	// pairs are the pairs so far. checked is the number of keys that the checks have covered.
 	pairs   []app.KV
 	checked int
-	// pause is the number of pairs before the body.
+	// pause is the number of pairs after which the step's body runs.
 	pause int
 }
 

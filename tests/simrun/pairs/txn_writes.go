@@ -7,7 +7,8 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// wrote records a write, unless it has failed with err. A write of a key with a shared lock is skipped.
+// wrote records a write in the model, unless it has failed with err. It turns the ErrMisuse for a key with a shared
+// lock into errSkipped.
 func (t *txn) wrote(err error, k string, v value) error {
 	t.touched[k] = true
 	if t.shared[k] && errors.Is(err, app.ErrMisuse) {
@@ -37,8 +38,8 @@ func (c *caller) delete(s *step) error {
 	return c.txn.wrote(c.txn.Delete([]byte(s.key())), s.key(), value{})
 }
 
-// likelyKey returns a shared key that the transaction has not touched, preferably one whose existence is as given.
-// One step in eight takes any such key.
+// likelyKey returns one of sharedKeys that the transaction has not touched and whose existence equals exists, or false
+// if there is none. One step in eight ignores the existence.
 func (c *caller) likelyKey(s *step, exists bool) (string, bool) {
 	for _, k := range slices.Concat(s.keys, sharedKeys) {
 		if !c.txn.touched[k] && (c.newest(k).found == exists || s.arg%8 == 0) {

@@ -90,8 +90,9 @@ func (c *callChecker) OnCallEnd(ctx context.Context, call app.CallEnd) {
 	}
 }
 
-// includesFlushes reports whether a call may report the requests and the backoff of a pipelined transaction's earlier
-// flushes. A rollback does, and so does a commit whose prewrite phase is 0, or longer than the call itself.
+// includesFlushes reports whether a call's cost may include the requests and the backoff of a pipelined transaction's
+// earlier flushes. That is so for a rollback, and for a commit whose prewrite phase took 0 or longer than the call
+// itself.
 func includesFlushes(call app.CallEnd) bool {
 	prewrite := call.Cost.Phases.Prewrite
 	return call.Op == "rollback" || call.Op == "commit" && (prewrite == 0 || prewrite > call.Cost.Elapsed)

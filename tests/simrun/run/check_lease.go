@@ -64,9 +64,10 @@ func (h *leaseHistory) decode(v sim.Version) leaseRecord {
 	return r
 }
 
-// checkContexts checks that no context is still running whose lease has a successor, unless PD's time has gained more
-// than a third of the TTL. A running context was renewed in the last two thirds of the TTL, so the successor's token
-// must be a whole TTL beyond PD's time at the start of that period.
+// checkContexts checks that a lease's context has ended once the lease has a successor. An overlap is allowed only if
+// PD's clock has gained more than a third of the TTL on the local clock. A lease with a running context was renewed in
+// the last two thirds of the TTL. So an overlap is a violation unless the successor's token is at least a whole TTL
+// beyond PD's time at the start of that period.
 func (h *leaseHistory) checkContexts(w *sim.World) {
 	var newest ports.Timestamp
 	if versions := w.Versions([]byte(leaseKey)); len(versions) > 0 {

@@ -68,8 +68,8 @@ func (h *watchHistory) between(keys app.KeyRange, after, through ports.Timestamp
 	return list
 }
 
-// wrong returns the first wrong batch of each call. A batch must have exactly the changes since the previous one. It
-// must be called at the end of a run, when no further commit can fall into a batch.
+// wrong describes the first wrong batch of each call. A batch of Watch must have exactly the changes since the previous
+// batch. Call wrong at the end of a run, when no further commit can fall into a batch.
 func (h *watchHistory) wrong() (wrong []string) {
 	all := h.between(app.KeyRange{}, 0, ports.MaxTimestamp)
 	for _, c := range h.calls {
@@ -85,8 +85,8 @@ func (h *watchHistory) wrong() (wrong []string) {
 	return wrong
 }
 
-// checkCopy applies the batches of a call of Follow. At each Through, the copy must equal the result of the run's
-// changes, which are in order.
+// checkCopy applies the batches of a call of Follow to a copy of the range. At each Through, the copy must equal the
+// result of applying the run's changes up to that timestamp. all lists the run's changes in commit order.
 func (c *watchCall) checkCopy(all []app.Change) string {
 	got, want, last := map[string]string{}, map[string]string{}, ports.Timestamp(0)
 	apply := func(pairs map[string]string, change *app.Change) {
@@ -169,8 +169,8 @@ type feedKey struct {
 	id   ports.FeedID
 }
 
-// seenRegistration records what a registration has sent during its scan. rows maps each write to its last row, and is
-// nil after the scan.
+// seenRegistration records the rows that a store has sent during a registration's initial scan. rows maps each write to
+// its last row, and is nil after the scan.
 type seenRegistration struct {
 	rows map[writeID]seenRow
 }

@@ -20,8 +20,8 @@ const (
 )
 
 // delayChecker checks during a run that watches stay within their delay bound. At each sample it records the furthest
-// position that a watch could have: the current time, or the start_ts of the oldest unexpired prewrite in its range.
-// The watch must have reached the lowest of these positions from the last interval + watchSlack.
+// position that a watch could have: the current timestamp, or the start_ts of the oldest unexpired prewrite in its
+// range. The watch must have reached the lowest position recorded within the last interval + watchSlack.
 type delayChecker struct {
 	world *sim.World
 	// prefix is the keyspace's prefix in the stores.
@@ -85,7 +85,7 @@ func (c *delayChecker) limit(keys app.KeyRange, now ports.Timestamp, locks []por
 		}
 		ttl := l.TTL
 		if primary := c.world.Lock(l.Primary); primary != nil && primary.StartTS == l.StartTS {
-			ttl = primary.TTL // heartbeats extend only that
+			ttl = primary.TTL // heartbeats extend only the primary's TTL
 		}
 		if now.Physical() <= l.StartTS.Physical()+int64(ttl) {
 			limit = min(limit, l.StartTS)

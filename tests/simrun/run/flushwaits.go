@@ -8,7 +8,7 @@ import (
 )
 
 // maxFlushWait is how long a flush waits for a pessimistic lock, according to the manual. No store detects a deadlock
-// between a flush and a pessimistic transaction, so other calls that need their keys may wait as long.
+// between a flush and a pessimistic transaction, so other calls that need the keys of either may wait as long.
 const maxFlushWait = 5 * time.Second
 
 // flushWaits maps the start_ts of a pipelined transaction to the first and the last time that its flushes met a

@@ -57,8 +57,8 @@ type slotChecker struct {
 	inFlight map[ports.StoreID]int
 	// waits lists the claims whose machines have not received a result, oldest call first.
 	waits []slotWait
-	// queued holds the calls that have claimed a slot since their last attempt. stepped is the operation of the last step,
-	// whose requests are being submitted.
+	// queued holds the calls that have claimed a slot since their last attempt. stepped identifies the operation whose
+	// state machine has made the last step. The requests that are being submitted belong to it.
 	queued  map[callAddress]*queueTime
 	stepped *sm.Env
 }
@@ -122,7 +122,8 @@ func (c *slotChecker) count(a *sim.Attempt, n int) {
 	}
 }
 
-// reportQueued tells the checker of backoffs how long an attempt has waited. It does nothing for a nil checker.
+// reportQueued reports to the backoff checker how long an attempt has waited for a slot, and which stores it has
+// skipped. It does nothing if c is nil.
 func (c *slotChecker) reportQueued(a *sim.Attempt) {
 	if c == nil {
 		return
@@ -192,7 +193,8 @@ func (c *slotChecker) onGranted(i int, out *sm.Effects) {
 	for j := range c.waits[:i] {
 		w := &c.waits[j]
 		ahead := w.priority == granted.priority || w.priority == ports.PriorityHigh || granted.priority == ports.PriorityLow
-		// A slot may be granted between the expiry of a claim and its renewal, at the same instant.
+		// A claim made at this instant does not count as overtaken: the slot may have been granted between the claim's expiry
+		// and its renewal.
 		if now := c.observer.world.Now(); w.store == granted.store && ahead && w.why != overtaken && w.claimedAt < now {
 			w.dueAt, w.why = now, overtaken
 		}

@@ -109,7 +109,7 @@ const (
 	MarkForwarded
 	// MarkRefused: a hook refused a request.
 	MarkRefused
-	// Watches: their results, and what they did or survived.
+	// Marks of the watch scenarios: results that watches have delivered, and events that they have caused or survived.
 	MarkWatched
 	MarkAwaited
 	MarkWatchResumed
@@ -130,7 +130,7 @@ const (
 	// Commits of serializable transactions with writes, and their conflicts.
 	MarkSerializable
 	MarkSerializableConflict
-	// Leases: fenced writes, and the ends of expired records.
+	// Marks of the lease scenario: a fenced write has committed, or an expired lease was taken over or pruned.
 	MarkFenced
 	MarkLeaseTakenOver
 	MarkLeasePruned

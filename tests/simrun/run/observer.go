@@ -26,7 +26,7 @@ type observer struct {
 	marks      Marks
 	// batches is a direct-mapped table of first prewrites, indexed by slot. A colliding transaction replaces the entry.
 	batches [1024]firstBatch
-	// owners maps each transaction's start_ts to the client that has prewritten it.
+	// owners maps each transaction's start_ts to the client that has sent its prewrites or flushes.
 	owners map[ports.Timestamp]*sim.Client
 	// lostPrimaries is a direct-mapped table of the transactions whose heartbeat did not find the primary lock.
 	lostPrimaries [1024]ports.Timestamp

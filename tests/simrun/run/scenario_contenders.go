@@ -116,9 +116,10 @@ func (r *contenderScenario) startCrowd() {
 	}
 }
 
-// startStreams starts quick writers of the counters on the near client, which continue until all other contenders have
-// committed. The other contenders may be slow and far, and lock what they read, as the manual advises for hot keys. One
-// of them loads keys of its own.
+// startStreams starts two quick writers on the near client, which increment the counters until all other contenders
+// have returned. The three other contenders may be slow and far, and lock what they read, as the manual advises for hot
+// keys. Each of them may instead write a counter without reading it, or write a key of its own in a pipelined
+// transaction.
 func (r *contenderScenario) startStreams() {
 	w := r.world
 	keys := byteKeys("counter/0", "counter/1", "counter/2")[:draw(w, 1, counters)]
@@ -168,7 +169,7 @@ func (r *contenderScenario) startStreams() {
 	}
 }
 
-// incrementAll locks counters, works, and increments them.
+// incrementAll locks the counters, sleeps for work, and increments them.
 func incrementAll(ctx context.Context, task *sim.Task, tx *app.Txn, keys [][]byte, work time.Duration) error {
 	pairs, err := tx.BatchGetForUpdate(ctx, keys)
 	task.Sleep(work)
@@ -180,7 +181,8 @@ func incrementAll(ctx context.Context, task *sim.Task, tx *app.Txn, keys [][]byt
 	return err
 }
 
-// sumCounters follows the manual's advice for a slow reader of a range: it scans the keys, and locks their values.
+// sumCounters follows the manual's advice for a slow reader of a range: it scans only the keys, and then reads their
+// values with BatchGetForUpdate. It writes the number of counters to the key "total".
 func sumCounters(ctx context.Context, task *sim.Task, tx *app.Txn, work time.Duration) error {
 	keys, err := scanKeys(ctx, tx, "counter/")
 	if err != nil {

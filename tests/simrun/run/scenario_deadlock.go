@@ -26,7 +26,8 @@ const (
 	deadlockTimeout = deadlockTasks * deadlockTxns * 4 * time.Second
 )
 
-// deadlockScenario counts in each key how many transactions have locked it exclusively.
+// deadlockScenario is one run of the scenario. Each committed transaction appends a byte to the keys that it has locked
+// exclusively, so a value's length counts those transactions.
 type deadlockScenario struct {
 	world      *sim.World
 	violations []string

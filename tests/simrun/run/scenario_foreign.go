@@ -193,8 +193,8 @@ func valuesOf(pairs app.Pairs) map[string]string {
 	return found
 }
 
-// checkSnapshot reads a group twice, with any calls and possibly through a read cache. Its keys must all have the same
-// value or all be absent, and both reads must agree.
+// checkSnapshot reads a group twice, each time with a random one of groupReads, and possibly through a read cache. The
+// group's keys must all have the same value or all be absent, and both reads must agree.
 func (r *foreignScenario) checkSnapshot(ctx context.Context, w *sim.World, snap *app.Snapshot, group [][]byte) {
 	if w.Choose(sim.SiteWorkload, 4) == 1 {
 		snap = snap.With(app.CacheReads())

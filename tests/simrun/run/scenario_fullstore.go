@@ -15,8 +15,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Parameters of the full store scenario. Plans occupy all slots that a client's store limit allows at one store, while
-// the client makes other calls.
+// Parameters of the full store scenario. Coprocessor requests occupy all slots that a client's store limit allows at
+// one store, the "full" store, while the client makes other calls.
 const (
 	// One seed in fullStoreSeeds also runs this scenario.
 	fullStoreSeeds                = 8
@@ -83,7 +83,7 @@ func runFullStoreScenario(seed uint64, trace io.Writer, opts ...app.ClientOption
 	return r.violations
 }
 
-// occupySlots keeps as many plans running as the limit allows.
+// occupySlots keeps as many coprocessor requests in flight at the full store as the store limit allows.
 func (r *fullStoreScenario) occupySlots() {
 	plan := query.Plan{Kind: query.PlanDAG, Data: []byte(sim.PlanAscending)}
 	for i := range r.limit {
@@ -152,8 +152,8 @@ func (r *fullStoreScenario) runBesideSlowPlans(t *sim.Task) {
 	}
 }
 
-// runBesideStuckPlans makes calls after the store's reads have stopped and its leaders have moved. The store still
-// passes its probes.
+// runBesideStuckPlans checks that calls recover after the full store has stopped serving reads and its regions' leaders
+// have moved to another store. The full store still passes its health probes.
 func (r *fullStoreScenario) runBesideStuckPlans(t *sim.Task) {
 	w := r.world
 	w.QueueReads(fullStore, time.Hour)

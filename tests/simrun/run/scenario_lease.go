@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// leaseSeeds is the period of the seeds that run the lease scenario. It is odd, so both commit modes occur.
+	// One seed in leaseSeeds runs the lease scenario. The number is odd, so that the scenario runs both with and without
+	// fast commits.
 	leaseSeeds      = 11
 	leaseCandidates = 3
 	// leaseFaultPeriod is how long faults are injected, in TTLs.
@@ -110,7 +111,8 @@ func (s *leaseScenario) tick() (now ports.Timestamp) {
 	return now
 }
 
-// injectFault sometimes pauses a client or steps PD's clock: at once, or at the most harmful request.
+// injectFault sometimes pauses a client or steps PD's clock, either at once or at one of the client's next Prewrite or
+// Commit requests, where the fault is most harmful.
 func (s *leaseScenario) injectFault() {
 	w := s.w
 	if w.Choose(int(s.ttl/leaseTick)/2) != 1 {
@@ -146,8 +148,8 @@ func (s *leaseScenario) injectFault() {
 	}
 }
 
-// awaitTakeover heals the cluster and closes the holders' clients, which leave their records. A candidate must then
-// acquire the lease within the TTL and takeoverSlack of PD's time.
+// awaitTakeover heals the cluster and closes the holders' clients without releasing their leases. A candidate must then
+// acquire the lease within the TTL plus takeoverSlack, measured in PD's time.
 func (s *leaseScenario) awaitTakeover() {
 	var healedAt ports.Timestamp
 	s.w.Do(func(world *sim.World) {

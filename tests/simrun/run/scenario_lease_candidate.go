@@ -66,7 +66,7 @@ func (c *candidate) run(ctx context.Context) {
 	}
 }
 
-// step campaigns once, or prunes.
+// step campaigns for the lease once and writes under it, or prunes expired leases.
 func (c *candidate) step(ctx context.Context) error {
 	acquire, key, ttl := lease.Acquire, []byte(leaseKey), lease.TTL(c.ttl)
 	switch c.w.Choose(6) {

@@ -120,7 +120,8 @@ func (r *recoveryScenario) call(ctx context.Context, key []byte, writes bool) (e
 	})
 }
 
-// showPieces makes PD return pieces, and the stores serve them, until the result is called.
+// showPieces makes PD return each region as pieces, and makes the stores serve requests for those pieces. Calling
+// recreate ends both, so that the real regions, with their small versions, replace the pieces.
 func (r *recoveryScenario) showPieces() (recreate func()) {
 	w := r.world
 	removePD := w.InterceptPD(func(x *sim.PDExchange) {

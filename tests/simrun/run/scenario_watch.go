@@ -25,8 +25,8 @@ const (
 	catchUpTime = time.Minute
 	// watchGCLifeTime is shorter than some outages, so that GC overtakes watchers.
 	watchGCLifeTime = 600 * time.Millisecond
-	// tightWatchBuffer is just large enough for the largest transaction, so that prewrites are dropped. smallWatchBuffer
-	// holds one transaction of each writer, since fast commits can share a commit timestamp.
+	// tightWatchBuffer is just large enough for the largest transaction, so that a watch has to drop buffered prewrites.
+	// smallWatchBuffer holds one transaction of each writer, since fast commits can share a commit timestamp.
 	tightWatchBuffer = 2 << 10
 	smallWatchBuffer = 3 * tightWatchBuffer
 )
@@ -45,10 +45,11 @@ type watchScenario struct {
 	collects, hangs bool
 	history         *watchHistory
 	delays          *delayChecker
-	// writers and watchers count the running tasks. goal is 0 until the last writer has returned.
+	// writers and watchers count the running tasks. goal is the timestamp that all watchers must reach. It is 0 until the
+	// last writer has returned.
 	writers, watchers int
 	goal              ports.Timestamp
-	// following is set while the follower, which is not among the watchers, runs.
+	// following is set while the task that calls Follow runs. watchers does not count that task.
 	following bool
 	// values counts the written values, which are all different.
 	values int
@@ -87,7 +88,7 @@ func runWatchScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *w
 	return r
 }
 
-// run runs the scenario in its world, and closes that.
+// run runs the scenario in r.world, and then closes the world.
 func (r *watchScenario) run(o *observer) {
 	w, limits := r.world, knobs(r.world, true)
 	defer w.Close()
@@ -130,7 +131,7 @@ func (r *watchScenario) init(seed uint64, inKeyspace bool, opts []app.ClientOpti
 	}
 }
 
-// createWorld creates the world with its checkers. It returns nil after a violation.
+// createWorld creates the world with its checkers. If that fails, it reports a violation and returns nil.
 func (r *watchScenario) createWorld(config sim.Config) *observer {
 	w, err := sim.New(config)
 	if err != nil {
@@ -282,7 +283,7 @@ func (r *watchScenario) write(ctx context.Context, t *sim.Task, db *app.Client) 
 		}
 	}
 	if err == nil && r.choose(64) == 1 {
-		err = r.set(tx, []byte("receipt")) // without a keyspace, it ends the feeds of its region
+		err = r.set(tx, []byte("receipt")) // outside a keyspace, a key beginning with "r" ends its region's feeds
 	}
 	if err != nil || r.choose(16) == 1 {
 		return errors.Join(err, tx.Rollback(ctx))
@@ -291,7 +292,7 @@ func (r *watchScenario) write(ctx context.Context, t *sim.Task, db *app.Client) 
 	return err
 }
 
-// set deletes a key, or writes a value that is empty, short, or too long for a commit's row.
+// set deletes a key, or writes a value that is empty, short, or too long for TiKV to keep in the write record.
 func (r *watchScenario) set(tx *app.Txn, key []byte) error {
 	r.values++
 	switch r.choose(8) {
@@ -309,7 +310,7 @@ func (r *watchScenario) set(tx *app.Txn, key []byte) error {
 type watcher struct {
 	name string
 	keys app.KeyRange
-	// clients take turns. buffer is the size for WatchBuffer.
+	// clients lists the clients that make the calls, in turn. buffer is the size for WatchBuffer.
 	clients []*app.Client
 	buffer  int
 	// While faults are injected, a slow watcher sleeps in its loop, and a restless one ends its calls early.
@@ -363,9 +364,9 @@ func (r *watchScenario) startWatchers() {
 	})
 }
 
-// checkDelay checks a watcher's delay bound from the time of healing until the watcher has finished. The check begins
-// only after the watcher has caught up once if it may have a backlog in a small buffer, may be reading a snapshot, or
-// waits for an election.
+// checkDelay checks a watcher's delay bound from the time of healing until the watcher has finished. Some watchers must
+// first catch up once before the check begins: those that may have a backlog in a small buffer, may be reading a
+// snapshot, or may be waiting for an election.
 func (r *watchScenario) checkDelay(w *watcher) {
 	hasCaughtUp := w.buffer == app.DefaultWatchBuffer && w.through != 0 && !r.hangs
 	r.delays.watches = append(r.delays.watches, &checkedWatch{
@@ -447,8 +448,8 @@ func (r *watchScenario) follow(t *sim.Task, w *watcher, db *app.Client) bool {
 	return false
 }
 
-// skipCollected moves a position that GC has passed to the current timestamp. It reports any other error as a
-// violation, and then returns false.
+// skipCollected handles the error of a watch. If err is ErrTooOld and GC has passed *position, it moves *position to
+// the current timestamp. It reports any other error as a violation, and then returns false.
 func (r *watchScenario) skipCollected(name string, err error, position *ports.Timestamp) bool {
 	passed := slices.ContainsFunc(r.world.GCStates(), func(s ports.GCState) bool {
 		return s.Keyspace == ports.NullKeyspace && s.TxnSafePoint > *position
@@ -462,8 +463,8 @@ func (r *watchScenario) skipCollected(name string, err error, position *ports.Ti
 	return true
 }
 
-// awaitChanges calls WaitForChange until the writers have returned and the range has no newer version. Once the cluster
-// is healed, a call must return such a version if there is one.
+// awaitChanges calls WaitForChange until the writers have returned and the range has no version newer than the last
+// result. Once the writers have returned, a call must return such a version if there is one.
 func (r *watchScenario) awaitChanges(t *sim.Task, db *app.Client, keys app.KeyRange, after ports.Timestamp) {
 	for r.goal == 0 || len(r.history.between(keys, after, ports.MaxTimestamp)) > 0 {
 		limit := time.Second

@@ -18,8 +18,8 @@ import (
 // stallScenario runs watches on a cluster without faults, together with everything that can stall them:
 //
 //  1. Writers lose conflicts, hold locks, crash and write keys that begin with "r", and regions change. Each watch must
-//     stay within its bound.
-//  2. Only a plain writer and a pessimistic lock remain. After one more bound, each watch must be as prompt as the
+//     stay within its delay bound: the interval of the resolved timestamps, plus watchSlack.
+//  2. Only a plain writer and a pessimistic lock remain. After twice that bound, each watch must be as prompt as the
 //     stores' interval allows, and must cause no more scans.
 type stallScenario struct {
 	watchScenario
@@ -71,7 +71,8 @@ func (r *stallScenario) OnWatchProgress(_ context.Context, p app.WatchProgress) 
 }
 
 // startSteadyWatchers starts up to three watchers. The second watches a few keys of both regions, none of which gets a
-// stale lock. It therefore never registers again, so the stores keep tracking such locks.
+// stale lock. It therefore never registers again, and its registrations make the stores keep tracking the stale locks
+// on the regions' other keys.
 func (r *stallScenario) startSteadyWatchers() (watchers []*watcher) {
 	middle := app.KeyRange{Start: append(watchKey(watchKeys/2-1), 'z'), End: append(watchKey(watchKeys/2), 0)}
 	ranges := []app.KeyRange{app.PrefixRange([]byte("t/")), middle, r.drawRange()}
@@ -138,8 +139,9 @@ func (r *stallScenario) holdLock(ctx context.Context, t *sim.Task, db *app.Clien
 	return err
 }
 
-// loseConflict loses a write conflict on a primary key in another region. The transaction has started at the commit_ts
-// of key's last version, so the rollback of key leaves no record.
+// loseConflict leaves a stale lock on key, which the store's change feed keeps tracking. Its transaction writes key,
+// and fails with a write conflict on its primary key in another region. Its start_ts is the commit_ts of key's last
+// version, so the rollback of key leaves no rollback record.
 func (r *stallScenario) loseConflict(
 	ctx context.Context, _ *sim.Task, db *app.Client, _ *sim.Client, key []byte,
 ) error {
@@ -165,7 +167,8 @@ func (r *stallScenario) loseConflict(
 	return nil
 }
 
-// writeReceipts ends the feeds of a region again and again, unless the run is in a keyspace.
+// writeReceipts repeatedly writes a key that begins with "r". Outside a keyspace, each such write ends the change feeds
+// of the key's region.
 func (r *stallScenario) writeReceipts(ctx context.Context, t *sim.Task, db *app.Client, _ *sim.Client, _ []byte) error {
 	for pause := draw(r.world, 300*time.Millisecond, 900*time.Millisecond); r.world.Now() < r.calmAt; t.Sleep(pause) {
 		if _, err := r.put(ctx, db, []byte("receipts")); err != nil {

@@ -62,14 +62,15 @@ func (r *simulation) validates() bool {
 }
 
 // serializableLoad runs serializable transactions that read some keys and ranges and write other keys, concurrently
-// with readers and with writers of every other kind. It records the results of the calls, and so does not depend on
-// what the client remembers of them. There are only three values, so that keys often change back.
+// with readers and with writers of every other kind. It records the results of the reads itself, so the check does not
+// depend on the client's read set. A key has one of two values or is absent, so it often returns to an earlier state.
 type serializableLoad struct {
 	world *sim.World
 	tally load.Tally
 	// txns lists the transactions with writes, each of which also writes a receipt.
 	txns []check.Txn
-	// serial lists the serializable transactions that have called Commit. Their receipts tell when they have committed.
+	// serial lists the serializable transactions that have called Commit. The commit_ts of one with writes is that of its
+	// receipt.
 	serial []check.SerializableTxn
 	// validated counts the serializable commits with writes, and refused those that ended with a conflict.
 	validated, refused uint64
@@ -77,7 +78,7 @@ type serializableLoad struct {
 
 func serializableKey(i int) []byte { return fmt.Appendf(nil, "s/%02d", i) }
 
-// receiptOf returns a transaction's receipt, which lies after the other keys.
+// receiptOf returns the key of a transaction's receipt. It sorts after the workload's other keys.
 func receiptOf(start ports.Timestamp) string { return fmt.Sprint("sr/", uint64(start)) }
 
 // Name implements [load.Workload].

@@ -26,7 +26,8 @@ func (c *serializableCaller) someKey() int {
 	return (c.near + c.world.Choose(sim.SiteWorkload, 4)) % serializableKeys
 }
 
-// run makes up to three reads and up to two writes. Some transactions also read after their writes.
+// run makes a short random sequence of calls: reads (r), writes (w), a write that a savepoint undoes (u), and an insert
+// that is deleted again (i).
 func (c *serializableCaller) run(ctx context.Context) error {
 	calls := draw(c.world, "rw", "rrw", "rrrww", "rwr", "rr", "ruw", "iw")
 	if c.blind {
@@ -99,7 +100,8 @@ func (c *serializableCaller) get(ctx context.Context, k int) error {
 	return c.sawValue(k, value, err)
 }
 
-// getForUpdate does not wait for a lock, so that the workload has no deadlocks.
+// getForUpdate locks and reads a key in a pessimistic transaction, and otherwise only reads it. It does not wait for a
+// lock, so this call cannot deadlock.
 func (c *serializableCaller) getForUpdate(ctx context.Context, k int) error {
 	if !c.pessimistic {
 		return c.get(ctx, k)

@@ -24,8 +24,8 @@ func loadPage(root string) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Users of the root package call tikvx.Open in place of app.Open. Comments contrast app.New with it, so that name
-	// stays.
+	// Users of the root package call tikvx.Open in place of app.Open, so references to app.Open become Open. app.New gets
+	// no root name, because comments contrast it with Open.
 	p := &page{source: src, rootNames: map[symbol]string{{"app", "Open"}: "Open"}}
 	var all []*declaration
 	for _, s := range subjects {
