@@ -5,10 +5,12 @@ import (
 	"go/token"
 	"go/types"
 	"slices"
+	"strconv"
+	"strings"
 )
 
 // checkEnums requires that every exported enumeration of a library layer prints its constants by name. The type needs a
-// String or Error method. If that method mentions any of the type's exported constants, it must cover all their values.
+// String or Error method, which must cover the values of all exported constants, by itself or through a table.
 func checkEnums(p *pkg) []violation {
 	if p.layer == nil || !p.layer.library {
 		return nil
@@ -21,11 +23,8 @@ func checkEnums(p *pkg) []violation {
 			violations = append(violations, p.on(name.Pos(), "enumeration %s has no String method", name.Name()))
 			continue
 		}
-		used := valuesIn(p, method.Body, e.typ)
-		missing := slices.DeleteFunc(slices.Clone(e.constants), func(c *types.Const) bool { return used[c.Val().String()] })
-		if len(missing) == len(e.constants) { // the method mentions no constant, so assume that it uses a table
-			continue
-		}
+		named := namedValues(p, method.Body, e.typ)
+		missing := slices.DeleteFunc(slices.Clone(e.constants), func(c *types.Const) bool { return named[c.Val().String()] })
 		for _, c := range missing {
 			violations = append(violations, p.on(c.Pos(), "%s.%s has no name for %s", name.Name(), method.Name, c.Name()))
 		}
@@ -63,7 +62,7 @@ func enumerations(p *pkg) []*enumeration {
 // p.
 func addConstant(p *pkg, list []*enumeration, obj types.Object) []*enumeration {
 	c, ok := obj.(*types.Const)
-	if !ok || !c.Exported() {
+	if !ok || !c.Exported() || strings.HasPrefix(c.Name(), "Num") { // NumX counts the values
 		return list
 	}
 	typ, named := c.Type().(*types.Named)
@@ -108,16 +107,50 @@ func printingMethod(p *pkg, typ *types.Named) *ast.FuncDecl {
 	return nil
 }
 
-// valuesIn returns the values of the constants of typ that the syntax tree n mentions.
-func valuesIn(p *pkg, n ast.Node, typ types.Type) map[string]bool {
-	used := map[string]bool{}
-	ast.Inspect(n, func(n ast.Node) bool {
-		if id, ok := n.(*ast.Ident); ok {
-			if c, ok := p.info.Uses[id].(*types.Const); ok && c.Type() == typ {
-				used[c.Val().String()] = true
+// namedValues returns the values of typ that have a name in a method's body, or in the variables and functions of p
+// that it uses. A value has a name if its constant is mentioned, or if it indexes a list of strings without keys.
+func namedValues(p *pkg, body ast.Node, typ types.Type) map[string]bool {
+	named, unvisited := map[string]bool{}, definitions(p)
+	var visit func(ast.Node) bool
+	visit = func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.Ident:
+			obj := p.info.Uses[n]
+			if c, ok := obj.(*types.Const); ok && c.Type() == typ {
+				named[c.Val().String()] = true
+			}
+			if definition := unvisited[obj]; definition != nil {
+				delete(unvisited, obj)
+				ast.Inspect(definition, visit)
+			}
+		case *ast.CompositeLit:
+			for i, element := range n.Elts {
+				if text, ok := element.(*ast.BasicLit); ok && text.Kind == token.STRING {
+					named[strconv.Itoa(i)] = true
+				}
 			}
 		}
 		return true
-	})
-	return used
+	}
+	ast.Inspect(body, visit)
+	return named
+}
+
+// definitions maps the functions and the package-level variables of p to their declarations.
+func definitions(p *pkg) map[types.Object]ast.Node {
+	found := map[types.Object]ast.Node{}
+	for _, f := range p.files {
+		for _, decl := range f.ast.Decls {
+			if d, ok := decl.(*ast.FuncDecl); ok {
+				found[p.info.Defs[d.Name]] = d
+			} else if d, ok := decl.(*ast.GenDecl); ok && d.Tok == token.VAR {
+				for _, spec := range d.Specs {
+					for _, id := range spec.(*ast.ValueSpec).Names {
+						found[p.info.Defs[id]] = spec
+					}
+				}
+			}
+		}
+	}
+	return found
 }
