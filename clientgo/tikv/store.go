@@ -37,6 +37,7 @@ func NewTxnClient(pdAddrs []string) (*KVStore, error) {
 
 // Wrap returns a store that uses db, with its options and its limits. Closing the store closes db. If db's
 // transactions are [tikvx.Serializable] by default, the store's transactions can read, but neither write nor lock.
+// If they are [tikvx.Pessimistic] by default, a transaction's priority, resource group and tag apply only to its reads.
 func Wrap(db *tikvx.Client) *KVStore { return &KVStore{client: connect.Wrap(db)} }
 
 // Unwrap returns the tikvx client behind s. A program may use the store and that client side by side.
