@@ -77,8 +77,10 @@ func (f *folder) export(ctx context.Context, w io.Writer, opts ExportOptions, re
 		return err
 	}
 	defer m.changes.Close()
-	if !opts.AcceptMismatch && f.isMismatched(m.base.through, m.at) {
-		return fmt.Errorf("%w: the base after %s contradicts the files before it", ErrMismatch, describe(m.at))
+	if !opts.AcceptMismatch {
+		if err := f.checkMismatch(ctx, m, opts.TempDir); err != nil {
+			return err
+		}
 	}
 	report.Header = dump.Header{Version: dump.Version, Range: opts.Range, Timestamp: m.at}
 	if opts.Gzip {

@@ -29,6 +29,8 @@ const (
 	partialSuffix = ".partial"
 	// mismatchMember is in the first line of a base that has a marker.
 	mismatchMember = "mismatch"
+	// uncheckedMember is in the first line of a base that could not be compared with the files before it.
+	uncheckedMember = "unchecked"
 	// maxHeadLine limits backup.json and first lines. Two bounds of the greatest length fit.
 	maxHeadLine = 2 << 20
 )
@@ -99,6 +101,8 @@ type folder struct {
 	catalog
 	// misnamed lists the names that begin like those of the format, and are invalid.
 	misnamed []string
+	// unchecked lists the bases whose first line has been read, and has uncheckedMember.
+	unchecked []entry
 	// readErr is the last error of the file system while a base or a segment was opened or read.
 	readErr error
 	// unzip and lines are reused for each file.
@@ -202,6 +206,9 @@ func (f *folder) readFirstLine(r *fileReader) error {
 	default:
 		if marker := markerAt(h.Timestamp); o[mismatchMember] != nil && !slices.Contains(f.markers, marker) {
 			f.markers = append(f.markers, marker)
+		}
+		if o[uncheckedMember] != nil && !slices.Contains(f.unchecked, r.entry) {
+			f.unchecked = append(f.unchecked, r.entry)
 		}
 		r.base, err = dumpfile.OpenJSON(io.MultiReader(bytes.NewReader(line), f.lines), h, false, dumpfile.MaxPairSize)
 		return err

@@ -60,6 +60,7 @@ type Progress struct {
 // InspectOptions configure [Inspect].
 type InspectOptions struct {
 	// Verify reads every base and segment to its end, and checks it. Otherwise only names and first lines are checked.
+	// Verify also compares each base that was published unchecked with the files before it, sorting in [os.TempDir].
 	Verify bool
 }
 

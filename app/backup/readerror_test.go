@@ -100,3 +100,47 @@ func TestLastingReadErrorOnlyDelaysTheNextBase(t *testing.T) {
 		require.Greater(w, status.LastDump, first)
 	})
 }
+
+func TestUncheckedBaseIsComparedOnceTheFilesAreBack(t *testing.T) {
+	for _, isOmitted := range []bool{true, false} {
+		simulate(t, sim.Config{}, func(w *world) {
+			w.opts.Range, w.opts.DumpEvery = watchedKeys, 10*time.Second
+			w.write(data{"a": "1", "b": "1"})
+			s := w.start()
+			first := w.awaitBase()
+			if isOmitted {
+				w.destroy("a")
+			}
+			moment := w.catchUp()
+			w.catchUp()
+			w.NoErr(s.stop())
+
+			files := w.disk.copy()
+			f, err := openFolder(files)
+			w.NoErr(err)
+			lost := f.newest().name()
+			lostFile := files[lost]
+			s = w.start()
+			w.catchUp()
+			w.NoErr((&process{memDisk: w.disk}).remove(lost))
+			second := w.awaitBase()
+			w.NoErr(s.stop())
+			require.Contains(w, w.logged(), "a base cannot be compared")
+			w.requireExport(ExportOptions{At: moment}, data{"a": "1", "b": "1"}) // like a moment after the last base
+
+			files = w.disk.copy()
+			files[lost] = lostFile
+			w.disk.restore(files)
+			if isOmitted {
+				w.requireError(moment, ErrMismatch)
+				require.Contains(w, w.status().Intervals, Interval{first + 1, second - 1, true})
+			} else {
+				w.requireExact(moment)
+				require.Len(w, w.status().Intervals, 1)
+			}
+			w.requireExport(ExportOptions{At: moment, AcceptMismatch: true}, data{"a": "1", "b": "1"})
+			w.requireExport(ExportOptions{At: first}, data{"a": "1", "b": "1"})
+			w.requireExact(second)
+		})
+	}
+}

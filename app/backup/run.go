@@ -15,8 +15,9 @@ import (
 )
 
 const (
-	// stopTimeout limits an orderly stop. Half of it is for reaching the present, and half for the last segment.
-	stopTimeout = 10 * time.Second
+	// stopTimeout limits an orderly stop. Half of it is for reaching the present, and half for the last segment. It
+	// leaves a second of the promised ten for cleaning up.
+	stopTimeout = 9 * time.Second
 	// The backoff after a failure doubles from minBackoff to maxBackoff.
 	minBackoff = 250 * time.Millisecond
 	maxBackoff = 30 * time.Second
@@ -27,8 +28,9 @@ const (
 // Run keeps a continuous backup of transactional keys in the directory dir, which it creates if necessary. It resumes
 // an existing backup without a gap, also after a crash, unless GC has passed its position.
 //
-// When ctx ends, Run follows the source up to the present, writes a last segment and returns nil, within ten seconds.
-// Keep the client open until then. The GC barrier stays until it expires, or until [app.Admin.DeleteBarrier].
+// When ctx ends, Run follows the source up to the present, writes a last segment and returns nil, within ten seconds
+// unless a call of the file system hangs. Keep the client open until then. The GC barrier stays until it expires, or
+// until [app.Admin.DeleteBarrier].
 //
 // Outages, rejected requests and a full disk only delay the backup. So does a transaction that is writing in the range,
 // until it ends; [app.WatchHook] reports what the backup's watches wait for. If GC has passed the position, or the

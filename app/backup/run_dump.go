@@ -8,9 +8,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/dump"
-	"github.com/tikvx/tikvx/internal/dumpfile"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -103,7 +101,8 @@ func (r *runner) hold(ctx context.Context, ts ports.Timestamp) (release func(), 
 }
 
 // takeCheckedBase publishes a base at the end of a segment. If it contradicts the earlier files, a marker precedes it,
-// and its first line says so too, since a copy of the folder can lack the marker.
+// and its first line says so too, since a copy of the folder can lack the marker. If the earlier files are damaged or
+// missing, its first line asks readers to compare them later.
 func (r *runner) takeCheckedBase(ctx context.Context, at ports.Timestamp) error {
 	r.prune(ctx, at)
 	base, err := r.stageBase(ctx, at, "")
@@ -111,9 +110,11 @@ func (r *runner) takeCheckedBase(ctx context.Context, at ports.Timestamp) error 
 		return err
 	}
 	defer discard(r.disk, baseAt(at).name())
+	var member string
 	expected, err := r.checksumAt(ctx, at)
 	if errors.Is(err, ErrDamaged) || errors.Is(err, ErrGap) {
-		r.log.Warn("a base cannot be compared with the files before it", "error", err)
+		r.log.Warn("a base cannot be compared with the files before it, since one is damaged or missing", "error", err)
+		member = uncheckedMember
 	} else if err != nil {
 		return err
 	}
@@ -128,7 +129,10 @@ func (r *runner) takeCheckedBase(ctx context.Context, at ports.Timestamp) error 
 		r.log.Warn("a base contradicts the files before it: the change feed has omitted changes since the previous base",
 			"at", describe(at))
 		r.update(func(p *Progress) { p.Mismatches++ })
-		if base, err = r.stageBase(ctx, at, `,"`+mismatchMember+`":true`); err != nil {
+		member = mismatchMember
+	}
+	if member != "" {
+		if base, err = r.stageBase(ctx, at, `,"`+member+`":true`); err != nil {
 			return err
 		}
 		if err := r.barrier.check(ctx); err != nil {
@@ -293,23 +297,6 @@ func (r *runner) checksumAt(ctx context.Context, at ports.Timestamp) (string, er
 		if !errors.Is(err, ErrDamaged) || f.readErr == nil || time.Now().After(deadline) {
 			return sum, err
 		}
-		r.backOff(ctx, &backoff, err)
+		r.backOff(ctx, &backoff, fmt.Errorf("comparing the files with the source: %w", err))
 	}
-}
-
-func (f *folder) checksumAt(ctx context.Context, at ports.Timestamp, tempDir string) (string, error) {
-	m, err := f.prepare(ctx, at, app.KeyRange{}, tempDir)
-	if err != nil {
-		return "", err
-	}
-	defer m.changes.Close()
-	sum := dumpfile.NewChecksum()
-	err = f.pairs(ctx, m, func(p *dumpfile.Pair) error {
-		sum.Add(p)
-		return nil
-	})
-	if err != nil {
-		return "", err
-	}
-	return sum.Text(), nil
 }

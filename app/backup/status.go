@@ -78,6 +78,13 @@ func (f *folder) inspect(ctx context.Context, verify bool) (Status, error) {
 	if s.Damaged, err = f.checkAll(ctx, files, verify); err != nil {
 		return Status{}, err
 	}
+	if verify {
+		for _, base := range f.unchecked {
+			if err := f.recheck(ctx, base, ""); err != nil {
+				return Status{}, err
+			}
+		}
+	}
 	for _, e := range missing {
 		s.Damaged = append(s.Damaged, &FileError{Name: e.name(), Err: fs.ErrNotExist})
 	}

@@ -19,7 +19,7 @@ DIR, or continues the backup in it. It retries during outages and on a full disk
 error, also each minute in which it does not advance. SIGTERM or Ctrl-C ends it with a last segment and
 the exit status 0.
 
-DIR needs room for --keep and one more base. Older files are deleted before each base, and when the disk
+DIR needs room for --keep and two more bases. Older files are deleted before each base, and when the disk
 is full; if that is not enough, restart with a lower --keep. Checking a base sorts the changes since the
 previous one in TMPDIR, and no base is written while that fails.
 

@@ -1,0 +1,67 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// checksumAt returns the checksum of the pairs that the folder restores at a timestamp.
+func (f *folder) checksumAt(ctx context.Context, at ports.Timestamp, tempDir string) (string, error) {
+	m, err := f.prepare(ctx, at, app.KeyRange{}, tempDir)
+	if err != nil {
+		return "", err
+	}
+	defer m.changes.Close()
+	sum := dumpfile.NewChecksum()
+	err = f.pairs(ctx, m, func(p *dumpfile.Pair) error {
+		sum.Add(p)
+		return nil
+	})
+	if err != nil {
+		return "", err
+	}
+	return sum.Text(), nil
+}
+
+// recheck compares a base that was published unchecked with the files before it, which may be whole again. If they
+// differ, it adds the base's marker to the catalog. It does nothing if they still cannot be compared.
+func (f *folder) recheck(ctx context.Context, base entry, tempDir string) error {
+	all := f.catalog
+	f.catalog = all.without(base)
+	expected, err := f.checksumAt(ctx, base.through, tempDir)
+	f.catalog = all
+	var actual string
+	if err == nil {
+		actual, err = f.checksumAt(ctx, base.through, tempDir)
+	}
+	if errors.Is(err, ErrDamaged) || errors.Is(err, ErrGap) {
+		return nil
+	}
+	if err == nil && actual != expected {
+		f.markers = append(f.markers, markerAt(base.through))
+	}
+	return err
+}
+
+// checkMismatch returns [ErrMismatch] if a later base contradicts the changes that a moment needs.
+func (f *folder) checkMismatch(ctx context.Context, m *moment, tempDir string) error {
+	for _, base := range f.unchecked {
+		suspected := f.catalog
+		suspected.markers = []entry{markerAt(base.through)}
+		if !suspected.isMismatched(m.base.through, m.at) {
+			continue // the base says nothing about this moment
+		}
+		if err := f.recheck(ctx, base, tempDir); err != nil {
+			return err
+		}
+	}
+	if f.isMismatched(m.base.through, m.at) {
+		return fmt.Errorf("%w: the base after %s contradicts the files before it", ErrMismatch, describe(m.at))
+	}
+	return nil
+}
