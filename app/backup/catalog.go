@@ -20,7 +20,8 @@ const (
 	markerKind
 )
 
-// entry is the name of a base, a segment or a mismatch marker. Only a segment's after is less than its through.
+// entry is the parsed name of a base, a segment or a mismatch marker. A segment holds the changes in (after, through].
+// For a base or a marker, both fields are its timestamp.
 type entry struct {
 	kind           kind
 	after, through ports.Timestamp
@@ -46,7 +47,7 @@ func parseName(name string) (e entry, ok bool) {
 	if len(parts) < 2 {
 		return e, false
 	}
-	after, _ := strconv.ParseUint(parts[1], 10, 64) // after an error the names differ
+	after, _ := strconv.ParseUint(parts[1], 10, 64) // an invalid number fails the comparison of names below
 	through, _ := strconv.ParseUint(parts[len(parts)-1], 10, 64)
 	e = entry{after: ports.Timestamp(after), through: ports.Timestamp(through)}
 	for _, e.kind = range []kind{baseKind, segmentKind, markerKind} {
@@ -60,7 +61,8 @@ func parseName(name string) (e entry, ok bool) {
 // catalog lists the files of a folder. The bases and the segments are in ascending order.
 type catalog struct {
 	bases, segments, markers []entry
-	// witnesses are the damaged bases whose first line is intact. They restore nothing, but still limit a mismatch.
+	// witnesses are the damaged bases whose first line is intact. They restore nothing, but a later marker still covers
+	// only the changes after them.
 	witnesses []entry
 }
 
@@ -75,7 +77,7 @@ func newCatalog(entries []entry) (c catalog) {
 	return c
 }
 
-// without returns the catalog that lacks some bases and segments.
+// without returns a copy of the catalog without the given bases and segments.
 func (c catalog) without(entries ...entry) catalog {
 	drop := map[entry]bool{}
 	for _, e := range entries {
@@ -97,7 +99,7 @@ func (c catalog) newest() (newest entry) {
 	return newest
 }
 
-// link says how a timestamp is reached: from which base, and through which file last.
+// link describes the chain of files that reaches a timestamp: the timestamp of its base, and its last file.
 type link struct {
 	base ports.Timestamp
 	last entry
@@ -136,8 +138,8 @@ func (c catalog) chain(at ports.Timestamp) (files []entry) {
 	return files
 }
 
-// isMismatched reports whether a marker puts the changes after a base, up to a moment, in doubt. A marker covers the
-// changes since the base that precedes it.
+// isMismatched reports whether a mismatch marker covers any of the changes in (base, at]. A marker covers the changes
+// between the preceding base and its own timestamp.
 func (c catalog) isMismatched(base, at ports.Timestamp) bool {
 	return at > base && slices.ContainsFunc(c.markers, func(m entry) bool {
 		isBetween := func(b entry) bool { return at <= b.through && b.through < m.through }
@@ -186,8 +188,8 @@ func hasGap(intervals []Interval) bool {
 	return false
 }
 
-// missing returns the files whose absence cuts later segments off. Segments before the oldest base are the rest of an
-// interrupted deletion.
+// missing returns the absent files that later segments need: one segment for each hole, or a base if there is none. It
+// ignores segments before the oldest base, which an interrupted deletion has left behind.
 func (c catalog) missing() (files []entry) {
 	if len(c.bases) == 0 {
 		if len(c.segments) > 0 {
@@ -214,9 +216,9 @@ func (c catalog) inOrder() []entry {
 	return all
 }
 
-// oldestNeeded returns the newest base at or before the horizon that lies inside no segment. With all later files it
-// restores every moment since the horizon that any files restore. After a gap, it is the last base before the gap until
-// the horizon has passed the gap's end.
+// oldestNeeded returns the oldest base that retention must keep: the newest one at or before the horizon whose
+// timestamp is not strictly inside a segment. That base and the later files restore every moment since the horizon that
+// the whole folder restores. If the horizon lies in a gap, the result is the last base before the gap.
 func (c catalog) oldestNeeded(horizon ports.Timestamp) (base entry, ok bool) {
 	for _, b := range c.bases {
 		passes := func(s entry) bool { return s.after < b.through && b.through < s.through }
@@ -227,8 +229,8 @@ func (c catalog) oldestNeeded(horizon ports.Timestamp) (base entry, ok bool) {
 	return base, ok
 }
 
-// before returns the files that are obsolete if a base stays with all later files. The bases must be gone before the
-// rest is deleted.
+// before returns the files that are obsolete if base and all later files are kept. The caller must delete bases before
+// rest, which lists the segments and markers.
 func (c catalog) before(base entry) (bases, rest []entry) {
 	bases = slices.DeleteFunc(slices.Clone(c.bases), func(e entry) bool { return e.through >= base.through })
 	rest = slices.DeleteFunc(slices.Concat(c.segments, c.markers), func(e entry) bool { return e.through > base.through })

@@ -28,8 +28,9 @@ func (f *folder) checksumAt(ctx context.Context, at ports.Timestamp, tempDir str
 	return sum.Text(), nil
 }
 
-// recheck compares a base that was published unchecked with the files before it, which may be whole again. If they
-// differ, it adds the base's marker to the catalog. It does nothing if they still cannot be compared.
+// recheck compares a base that has uncheckedMember with the files before it, which may have been restored since the
+// base was published. If they differ, it adds the base's marker to the catalog. It does nothing if a file is still
+// damaged or missing.
 func (f *folder) recheck(ctx context.Context, base entry, tempDir string) error {
 	all := f.catalog
 	f.catalog = all.without(base)

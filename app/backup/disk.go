@@ -38,7 +38,7 @@ func publish(d disk, name string, write func(io.Writer) error) (int64, error) {
 	return size, commit(d, name)
 }
 
-// stage writes and syncs the partial file of a name, or removes it after an error.
+// stage writes and syncs the file name+partialSuffix, and returns its size. After an error it removes the file.
 func stage(d disk, name string, write func(io.Writer) error) (int64, error) {
 	file, err := d.create(name + partialSuffix)
 	if err != nil {
@@ -60,7 +60,7 @@ func stage(d disk, name string, write func(io.Writer) error) (int64, error) {
 	return counter.size, nil
 }
 
-// commit durably gives a staged file its name, or removes the file.
+// commit renames a staged file to its final name, and syncs the folder. After an error it removes the file.
 func commit(d disk, name string) error {
 	if err := d.rename(name+partialSuffix, name); err != nil {
 		discard(d, name)
@@ -68,7 +68,7 @@ func commit(d disk, name string) error {
 	}
 	err := d.sync()
 	if err != nil {
-		_ = d.remove(name) // otherwise each attempt would leave another base
+		_ = d.remove(name) // a base is retried under a new name, so failed attempts would pile up
 	}
 	return err
 }

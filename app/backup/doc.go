@@ -4,8 +4,9 @@
 //
 // Invariant: an export has exactly the pairs of a dump at the timestamp that the export names, or it fails.
 //
-// The folder has bases, which are dumps, and segments, which hold the changes between two timestamps. Files never
-// change, so an incomplete copy of the folder is a shorter backup. docs/dump-format.md specifies the format.
+// The folder has bases, which are dumps, and segments, which hold the changes between two timestamps. The newest
+// timestamp that they reach is the backup's position. Files never change, so an incomplete copy of the folder is a
+// shorter backup. docs/dump-format.md specifies the format.
 //
 // TiKV's change feed omits [app.Admin.DeleteRange], [app.Admin.DestroyRange], imported files and some flashbacks. Only
 // the next base reveals them. Until then exports lack these changes, and afterwards they fail with [ErrMismatch].

@@ -20,13 +20,14 @@ import (
 
 // Export writes one moment of a backup to w, as a dump. It needs no cluster and no lock, so [Run] may go on meanwhile.
 //
-// The report's Header has the timestamp of the dump. It is less than [ExportOptions].At if that lies inside a segment
-// that is not exact: the moment is then rounded down to the segment's start, which is no error.
+// The report's Header has the timestamp of the dump. If [ExportOptions].At lies inside a segment that was made by
+// comparing two snapshots (see [Run]), the moment is rounded down to the segment's start, which is no error.
 //
-// Export verifies all files that it needs before its first line. If one is damaged, it uses an older base where that
-// helps, and otherwise fails with [ErrDamaged]. It fails with [ErrGap] or [ErrMismatch] for a moment that cannot be
-// restored. If the backup has a gap, a call without At fails with ErrGap too: the source may have been replaced, and
-// its newest state is then rarely what is wanted. So does one whose newest segments follow a missing file.
+// Export verifies all files that it needs before it writes its first line. If one is damaged, it uses an older base
+// where that helps, and otherwise fails with [ErrDamaged]. It fails with [ErrGap] or [ErrMismatch] for a moment that
+// cannot be restored. If the backup has a gap, a call without At fails with ErrGap too: the source may have been
+// replaced, and its newest state is then rarely what is wanted. A call without At also fails with ErrGap if the newest
+// segments follow a missing file.
 //
 // Memory use does not grow with the data; changes beyond 32 MiB are sorted in a temporary file. After an error the
 // output lacks its last line. Export does not close w.
@@ -111,7 +112,7 @@ type moment struct {
 	changes dumpfile.Sorter
 }
 
-// prepare reads the files of a moment, and avoids damaged ones where it can. The caller closes the changes.
+// prepare reads the files of a moment, and avoids damaged ones where it can. The caller closes the result's changes.
 func (f *folder) prepare(ctx context.Context, at ports.Timestamp, keys app.KeyRange, tempDir string) (*moment, error) {
 	var damage error
 	for isFirst := true; ; isFirst = false {
@@ -119,7 +120,8 @@ func (f *folder) prepare(ctx context.Context, at ports.Timestamp, keys app.KeyRa
 		if len(files) == 0 {
 			return nil, cmp.Or(damage, f.gapError(at))
 		}
-		// Another base may report a mismatch whose marker is missing, and a foreign one must not end a marker's interval.
+		// Read the first lines of the other bases. One may report a mismatch whose marker file is missing. One that
+		// belongs to another backup must leave the catalog, or it would shorten the interval that a marker covers.
 		if isFirst {
 			if _, err := f.checkAll(ctx, f.without(files[0]).bases, false); err != nil {
 				return nil, err
@@ -153,7 +155,8 @@ func (f *folder) gapError(at ports.Timestamp) error {
 	return fmt.Errorf("%w: it begins at %s", ErrGap, describe(intervals[0].From))
 }
 
-// collect verifies the base of a moment, and sorts the changes of its segments.
+// collect verifies the base of a moment, and sorts the changes of its segments. If m.at lies inside a segment that is
+// not exact, collect rounds it down to the segment's start.
 func (f *folder) collect(ctx context.Context, m *moment, segments []entry) error {
 	if err := f.check(ctx, m.base, true); err != nil {
 		return err

@@ -27,11 +27,11 @@ const (
 	identityName  = "backup.json"
 	lockName      = "backup.lock"
 	partialSuffix = ".partial"
-	// mismatchMember is in the first line of a base that has a marker.
+	// mismatchMember is a JSON member in the first line of a base that contradicts the files before it.
 	mismatchMember = "mismatch"
 	// uncheckedMember is in the first line of a base that could not be compared with the files before it.
 	uncheckedMember = "unchecked"
-	// maxHeadLine limits backup.json and first lines. Two bounds of the greatest length fit.
+	// maxHeadLine limits the size of backup.json and of a file's first line. A range with the longest keys fits.
 	maxHeadLine = 2 << 20
 )
 
@@ -101,7 +101,7 @@ type folder struct {
 	catalog
 	// misnamed lists the names that begin like those of the format, and are invalid.
 	misnamed []string
-	// unchecked lists the bases whose first line has been read, and has uncheckedMember.
+	// unchecked lists the bases that have uncheckedMember, among those whose first line has been read.
 	unchecked []entry
 	// readErr is the last error of the file system while a base or a segment was opened or read.
 	readErr error
@@ -258,7 +258,7 @@ type fileReader struct {
 	// One of base and segment is set.
 	base    dumpfile.Source
 	segment *segmentReader
-	// unchecked is the size of the pairs since ctx was checked.
+	// unchecked is the size of the pairs read since the last check of whether ctx has ended.
 	unchecked int
 }
 
@@ -283,7 +283,7 @@ func (r *fileReader) Next() (p dumpfile.Pair, err error) {
 	return p, rangeread.ContextError(r.ctx, "backup")
 }
 
-// errCut replaces io.EOF within a file, which callers would take for the end of its rows.
+// errCut replaces an io.EOF in the middle of a file, because callers would take io.EOF for the regular end.
 var errCut = errors.New("it is cut off")
 
 func (r *fileReader) defect(err error) error {

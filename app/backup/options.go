@@ -23,14 +23,15 @@ const (
 type Options struct {
 	// Range is the key range to back up.
 	Range app.KeyRange
-	// Every is the interval between segments, and thus about the most that a loss of the cluster loses.
+	// Every is the interval between segments. If the cluster is lost, the backup lacks at most about that much time.
 	Every time.Duration
 	// DumpEvery is the interval between bases. A base is a dump of the whole range.
 	DumpEvery time.Duration
 	// Keep is the age up to which moments stay restorable.
 	Keep time.Duration
-	// MaxLag is the age of the position at which the GC barrier expires. A backup that stands still for longer gets a gap,
-	// and does not fill the source's disks. It must be at least twice Every, and longer than a base takes.
+	// MaxLag is the age of the position at which the GC barrier expires. A backup that does not advance for longer gets
+	// a gap, rather than blocking GC until the source's disks are full. MaxLag must be at least twice Every, and longer
+	// than a base takes.
 	MaxLag time.Duration
 	// TempDir is the directory for sorting changes when a base is checked. The default is [os.TempDir].
 	TempDir string
@@ -53,14 +54,15 @@ type Progress struct {
 	LastDump ports.Timestamp
 	// Segments, Dumps and Changes count what this call of Run has published, and Bytes is the size of those files.
 	Segments, Dumps, Changes, Bytes int64
-	// Gaps and Mismatches count those that this call of Run has found.
+	// Gaps and Mismatches count the gaps and mismatches that this call of Run has found.
 	Gaps, Mismatches int64
 }
 
 // InspectOptions configure [Inspect].
 type InspectOptions struct {
 	// Verify reads every base and segment to its end, and checks it. Otherwise only names and first lines are checked.
-	// Verify also compares each base that was published unchecked with the files before it, sorting in [os.TempDir].
+	// If [Run] could not compare a base with the files before it, because one was damaged or missing, Verify also makes
+	// that comparison, sorting in [os.TempDir].
 	Verify bool
 }
 

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// stopTimeout limits an orderly stop. Half of it is for reaching the present, and half for the last segment. It
-	// leaves a second of the promised ten for cleaning up.
+	// stopTimeout limits an orderly stop. Half of it is for reaching the present, and half for the last segment. Run
+	// promises to return within ten seconds, which leaves one second for cleaning up.
 	stopTimeout = 9 * time.Second
 	// The backoff after a failure doubles from minBackoff to maxBackoff.
 	minBackoff = 250 * time.Millisecond
@@ -34,13 +34,13 @@ const (
 //
 // Outages, rejected requests and a full disk only delay the backup. So does a transaction that is writing in the range,
 // until it ends; [app.WatchHook] reports what the backup's watches wait for. If GC has passed the position, or the
-// source was replaced, the backup has a gap and goes on with a new base. If gaps recur, the distance between such bases
+// source was replaced, the backup has a gap and goes on with a new base. If gaps recur, the wait before each such base
 // doubles, up to DumpEvery. Memory use does not grow with the data or the backlog.
 //
 // Run fails, and changes nothing, with [ErrInUse], [ErrOtherSource], [ErrNoBackup] for a folder with other files,
 // [ErrDamaged] if backup.json or the newest file is damaged, [dump.ErrKind] for raw keys, and [app.ErrRejected] if the
-// stores reject the client of a new backup. It also ends if the client is closed, or if the cluster does not support
-// watches or GC barriers.
+// stores reject the client of a new backup. If the newest file is a base, only its first line is checked. Run also ends
+// if the client is closed, or if the cluster does not support watches or GC barriers.
 //
 // Outside keyspaces, TiKV's change feed loses the keys that begin with "r". If the range can hold such keys, each
 // segment compares two snapshots of them, and only the ends of segments can be restored.
@@ -77,9 +77,9 @@ type runner struct {
 	// background is the task that takes a base, or nil. nextBase is the position at which the next one is due.
 	background *task
 	nextBase   ports.Timestamp
-	// baseBackoff is the distance between the attempts of a base that keeps failing.
+	// baseBackoff is the interval between the attempts of a base that keeps failing.
 	baseBackoff time.Duration
-	// repaired is the time of the last repair, and repairBackoff the least distance of the next one from it.
+	// repaired is when the last repair ended. The next one starts at least repairBackoff later.
 	repaired      time.Time
 	repairBackoff time.Duration
 
@@ -150,9 +150,10 @@ func (r *runner) advance(ctx, work context.Context, previous error) error {
 	}
 }
 
-// repair reads the whole source after following has ended with cause: to verify it, or for the base after a gap. A
-// cause that persists must not fill the disk with bases, so the distance between repairs doubles up to DumpEvery. A
-// scheduled base resets it.
+// repair reads the whole source after follow has failed with cause. If the GC barrier has vanished or moved, it
+// compares the source with the folder. If that fails, or for any other cause, it starts with a new base after a gap. A
+// cause that persists must not fill the disk with bases, so the wait between repairs doubles up to DumpEvery. A
+// successful scheduled base resets the wait.
 func (r *runner) repair(ctx context.Context, cause error) error {
 	r.stopBackground()
 	if wait := time.Until(r.repaired.Add(r.repairBackoff)); wait > 0 {
@@ -187,9 +188,9 @@ func needsRepair(err error) bool {
 		errors.Is(err, errUnproven)
 }
 
-// isFinal reports whether err ends the backup, because waiting does not help. A rejection is final only before the
-// backup has a job. Later its cause may pass, as that of a disabled keyspace, a store's I/O error, or a store of
-// another cluster at a reused address does.
+// isFinal reports whether err ends the backup, because waiting does not help. ErrRejected is final only for a new
+// backup that has no job ID yet, and never during a flashback. Later its cause may be temporary: a disabled keyspace, a
+// store's I/O error, or a store of another cluster at a reused address.
 func (r *runner) isFinal(err error) bool {
 	var e *app.Error
 	if !errors.As(err, &e) {
@@ -199,7 +200,7 @@ func (r *runner) isFinal(err error) bool {
 		e.Code == app.ErrRejected && r.job == "" && e.Fault != ports.FaultFlashbackInProgress
 }
 
-// retry repeats a step until it succeeds, ctx ends, or its error calls for another step.
+// retry repeats a step until it succeeds, ctx ends, or its error is final or needs a repair.
 func (r *runner) retry(ctx context.Context, step func() error) error {
 	for backoff := minBackoff; ; {
 		err := step()

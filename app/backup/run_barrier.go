@@ -21,16 +21,17 @@ type barrier struct {
 	log    *slog.Logger
 	name   string
 	maxLag time.Duration
-	// turn has one slot. It protects the other fields, and keeps a check from overlapping a move.
+	// turn is a mutex, as a channel with one slot. It protects the fields below, and keeps check and move from
+	// overlapping.
 	turn chan struct{}
-	// The barrier is expected between lowest and highest, which differ while a move may or may not be applied.
+	// PD should have the barrier between lowest and highest. They differ while the outcome of a move is unknown.
 	lowest, highest ports.Timestamp
 	// hasWarned is set once a collector that ignores barriers was reported.
 	hasWarned bool
 }
 
-// newBarrier returns the barrier of a backup whose newest file is given. The run that wrote the file may have ended
-// before it moved the barrier.
+// newBarrier returns the barrier of a backup whose newest file is given. It expects the barrier anywhere between the
+// two ends of that file, because the run that wrote the file may have ended before it moved the barrier.
 func newBarrier(r *runner, newest entry) *barrier {
 	return &barrier{
 		db: r.db, log: r.log, name: r.barrierName(), maxLag: r.opts.MaxLag, turn: make(chan struct{}, 1),
@@ -38,7 +39,8 @@ func newBarrier(r *runner, newest entry) *barrier {
 	}
 }
 
-// check returns errUnproven unless the source has the barrier. Success vouches for all that was read before.
+// check returns errUnproven unless the source has the barrier at the expected timestamp. Success shows that all earlier
+// reads came from the backup's source, and not from a replacement.
 func (b *barrier) check(ctx context.Context) error {
 	b.turn <- struct{}{}
 	defer func() { <-b.turn }()
@@ -66,7 +68,7 @@ func (b *barrier) warnOfCollector() {
 	}
 }
 
-// move sets the barrier at ts, until maxLag after the time of ts. If that time has passed, the barrier is set at the
+// move sets the barrier at ts, to expire when ts is maxLag old. If ts is already that old, the barrier is set at the
 // present instead, where it only identifies the source.
 func (b *barrier) move(ctx context.Context, ts ports.Timestamp) error {
 	b.turn <- struct{}{}

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// maxBaseBackoff limits the distance between the attempts of a base that keeps failing.
+	// maxBaseBackoff limits the interval between the attempts of a base that keeps failing.
 	maxBaseBackoff = time.Hour
 	// rereadTimeout is the time after which a file that cannot be read counts as damaged.
 	rereadTimeout = 10 * time.Minute
@@ -28,7 +28,7 @@ type task struct {
 	err  error
 }
 
-// startBaseIfDue starts a base at the position, unless one is being taken.
+// startBaseIfDue starts a base at the position if one is due, and none is being taken.
 func (r *runner) startBaseIfDue(ctx context.Context) {
 	if r.background != nil {
 		select {
@@ -44,7 +44,7 @@ func (r *runner) startBaseIfDue(ctx context.Context) {
 	t := &task{at: r.position, done: make(chan struct{})}
 	ctx, t.cancel = context.WithCancel(ctx)
 	r.background = t
-	// The hold must exist before the backup's own barrier moves on.
+	// Hold GC back at t.at now, before the next segment moves the backup's own barrier past it.
 	release, err := r.hold(ctx, t.at)
 	go func() {
 		defer close(t.done)
@@ -100,9 +100,10 @@ func (r *runner) hold(ctx context.Context, ts ports.Timestamp) (release func(), 
 	}, nil
 }
 
-// takeCheckedBase publishes a base at the end of a segment. If it contradicts the earlier files, a marker precedes it,
-// and its first line says so too, since a copy of the folder can lack the marker. If the earlier files are damaged or
-// missing, its first line asks readers to compare them later.
+// takeCheckedBase publishes a base at the end of a segment, and compares it with the earlier files. If they differ, it
+// publishes a mismatch marker first. It also records the mismatch in the base's first line, since a copy of the folder
+// can lack the marker. If the earlier files are damaged or missing, the base's first line gets uncheckedMember, which
+// asks readers to make the comparison later.
 func (r *runner) takeCheckedBase(ctx context.Context, at ports.Timestamp) error {
 	r.prune(ctx, at)
 	base, err := r.stageBase(ctx, at, "")
@@ -118,7 +119,8 @@ func (r *runner) takeCheckedBase(ctx context.Context, at ports.Timestamp) error 
 	} else if err != nil {
 		return err
 	}
-	// The base of a replaced source must not put the last good interval in doubt.
+	// Check that the source was not replaced. Another source's base would differ from the files, and its marker would
+	// make the correct changes since the previous base fail with ErrMismatch.
 	if err := r.barrier.check(ctx); err != nil {
 		return err
 	}
@@ -202,7 +204,8 @@ func (r *runner) takeUncheckedBase(ctx context.Context) error {
 		return err
 	}
 	defer release()
-	// After a crash, this barrier beyond the position proves nothing, and the source is verified again.
+	// If the process crashes before the base is published, the next run finds the barrier beyond the position. It does
+	// not accept that barrier as its own, and verifies the source again.
 	if err := r.barrier.move(ctx, now); err != nil {
 		return err
 	}
@@ -235,7 +238,8 @@ func (r *runner) dump(ctx context.Context, w io.Writer, at ports.Timestamp) (dum
 	return dump.Write(ctx, r.db, w, dump.WriteOptions{Range: r.keys, At: at, NoBarrier: true})
 }
 
-// stageBase dumps the source into a partial file, whose first line gets the job and the text of further members.
+// stageBase dumps the source into a partial file. It adds the job ID and members, which is JSON text with a leading
+// comma or empty, to the file's first line.
 func (r *runner) stageBase(ctx context.Context, at ports.Timestamp, members string) (stagedBase, error) {
 	var report dump.WriteReport
 	size, err := stage(r.disk, baseAt(at).name(), func(w io.Writer) error {
@@ -284,8 +288,8 @@ func (r *runner) commitBase(base stagedBase) error {
 	return nil
 }
 
-// checksumAt returns the checksum of the folder's pairs at the end of a file. Damage costs the backup the check of a
-// base, or leaves a gap, so checksumAt repeats failed reads until rereadTimeout.
+// checksumAt returns the checksum of the folder's pairs at a timestamp at which a file ends. It retries errors of the
+// file system until rereadTimeout, because reporting ErrDamaged leaves a base unchecked or causes a gap.
 func (r *runner) checksumAt(ctx context.Context, at ports.Timestamp) (string, error) {
 	deadline := time.Now().Add(rereadTimeout)
 	for backoff := minBackoff; ; {

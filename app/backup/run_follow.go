@@ -37,7 +37,7 @@ func (r *runner) divide() (watched, compared []app.KeyRange) {
 	return clip(clip(nil, "", "r"), "s", ""), clip(nil, "r", "s")
 }
 
-// feed is one watch. It is read only while no other feed is behind it, so it holds at most one batch.
+// feed is one watch. The follower receives only from the slowest feed, so pending holds at most one batch.
 type feed struct {
 	results chan feedResult
 	// pending are the changes up to through that the segment does not have yet.
@@ -169,8 +169,8 @@ func (f *follower) accept(ctx, work context.Context, batch app.WatchBatch) error
 	}
 }
 
-// end publishes what precedes the error of a watch. A comparison then carries the backup over a commit that exceeds
-// the watch's buffer.
+// end publishes the changes collected before a watch failed. If the cause is a commit that exceeds the watch's buffer,
+// end then publishes a segment up to that commit by comparing two snapshots, so that the backup can continue after it.
 func (f *follower) end(ctx, work context.Context, failure error) error {
 	if f.isFinal(failure) {
 		return failure
@@ -220,7 +220,7 @@ func (f *follower) cut(ctx, work context.Context) error {
 		return err
 	}
 	f.rows = rows{text: f.rows.text[:0]}
-	// The barrier has just been checked. After a failure it is checked again.
+	// publishSegment has just checked the barrier, so the first move needs no check. The retries check it again.
 	err := f.barrier.move(work, f.position)
 	if err != nil {
 		err = f.retry(work, func() error { return f.moveBarrier(work) })
@@ -269,8 +269,8 @@ func (f *follower) publishSegment(ctx context.Context, segment entry) error {
 	return nil
 }
 
-// makeRoom applies retention after an error of the disk. No base is due while the position stands still, so a full disk
-// would otherwise keep its expired files forever.
+// makeRoom deletes expired files after an error of the disk. Normally that happens before a base, but no base becomes
+// due while the position does not advance, so a full disk would keep its expired files forever.
 func (r *runner) makeRoom(ctx context.Context, failure error) {
 	if errors.As(failure, new(*app.Error)) || needsRepair(failure) {
 		return

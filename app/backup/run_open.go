@@ -138,7 +138,8 @@ func (r *runner) resume(ctx context.Context, f *folder) error {
 			discard(r.disk, name)
 		}
 	}
-	// The previous run may have ended before it synced the newest name, and the barrier must not pass what can be lost.
+	// The previous run may have ended before it synced the folder. Sync it now, so that the barrier does not advance
+	// past a file that a crash could still lose.
 	if err := r.disk.sync(); err != nil {
 		return err
 	}

@@ -9,8 +9,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// prune deletes the files that no moment needs which is younger than Keep at the timestamp now. The newest intact base
-// always stays. It runs before a base, so that the base has their room, and after a segment could not be written.
+// prune deletes the files that are needed only for moments more than Keep before now. The newest intact base always
+// stays. It runs before a base, to make room for it, and also when a backup resumes and after a segment could not be
+// written.
 func (r *runner) prune(ctx context.Context, now ports.Timestamp) {
 	if err := r.deleteBefore(ctx, shift(now, -r.opts.Keep)); err != nil && ctx.Err() == nil {
 		r.log.Warn("old files of the backup cannot be deleted", "error", err)

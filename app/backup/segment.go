@@ -29,7 +29,8 @@ type rows struct {
 	count int64
 }
 
-// add encodes a change. A dump omits the pairs that it cannot hold, so their keys are left out or count as deleted.
+// add encodes a change. A dump omits the pairs that it cannot hold, and segments must agree with it. So add skips a key
+// that is empty or too long, and records a pair that is too large as a deletion.
 func (r *rows) add(c *app.Change) {
 	if len(c.Key) == 0 || len(c.Key) > dumpfile.MaxKeySize {
 		return
@@ -85,14 +86,14 @@ type segmentReader struct {
 	line, key, value []byte
 }
 
-// openSegment returns the reader of the rows after a first line, which has the members o.
+// openSegment returns a reader of a segment's rows. first is the segment's first line, and o is that line parsed.
 func openSegment(lines *bufio.Reader, first []byte, o dumpfile.Object, e entry, keys app.KeyRange) (
 	*segmentReader, error,
 ) {
 	if err := checkVersion(o, segmentMember); err != nil {
 		return nil, err
 	}
-	after, _ := o.Timestamp("after") // no name has the 0 of an error
+	after, _ := o.Timestamp("after") // an error gives 0, which matches no valid name
 	through, _ := o.Timestamp("through")
 	if after != e.after || through != e.through {
 		return nil, errRenamed
@@ -104,7 +105,8 @@ func openSegment(lines *bufio.Reader, first []byte, o dumpfile.Object, e entry, 
 	return r, nil
 }
 
-// next returns the next change; a delete expires at [dumpfile.Gone]. It returns io.EOF after a valid last line.
+// next returns the next change. A deletion has Expires set to [dumpfile.Gone]. After a valid last line, next returns
+// io.EOF.
 func (r *segmentReader) next() (dumpfile.Pair, error) {
 	line, err := readLine(r.lines, &r.line, maxRowLine)
 	if errors.Is(err, io.EOF) {

@@ -29,8 +29,8 @@ type Status struct {
 	// Dumps and Segments are the numbers of bases and segments, and Bytes is their size.
 	Dumps, Segments int
 	Bytes           int64
-	// Damaged lists the damaged files. Intervals omits the moments that need them. Files that are missing before a later
-	// segment are listed under the name of one segment that would replace them.
+	// Damaged lists the damaged files. Intervals omits the moments that need them. Consecutive missing files before a
+	// later segment are listed once, under the name of a segment that would span the hole.
 	Damaged []*FileError
 }
 
@@ -54,7 +54,8 @@ func Inspect(ctx context.Context, dir fs.FS, opts InspectOptions) (Status, error
 			return Status{}, wrap("inspect", err)
 		}
 		s, err := f.inspect(ctx, opts.Verify)
-		// A listing can miss a file that is published meanwhile, and retention can delete one that it has.
+		// Retry once if a file is absent: the listing can miss a file that is published meanwhile, and retention can
+		// delete a file after it was listed.
 		isAbsent := func(e *FileError) bool { return errors.Is(e, fs.ErrNotExist) }
 		if err != nil || attempt == 2 || !slices.ContainsFunc(s.Damaged, isAbsent) {
 			return s, wrap("inspect", err)

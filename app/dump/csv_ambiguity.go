@@ -113,7 +113,8 @@ func (d *csvDoubts) checkQuotes() {
 			case c == r.separator:
 				width++
 			case c == '\n':
-				// Without quoting, a row would end here. Two rows of different widths rule that out, so keep at most three.
+				// In a dialect without quotes, a row would end here. Two different row widths are enough to rule such a
+				// dialect out, so widths keeps at most three entries.
 				widths, width = slices.Compact(append(widths[:min(len(widths), 2)], width)), 1
 			case c == '\r':
 				hasCR = hasCR || !bytes.HasPrefix(text[j:], []byte("\r\n"))

@@ -35,7 +35,7 @@ type backupRunFlags struct {
 	options  backup.Options
 	// metrics is the address of the metrics server, or "".
 	metrics string
-	// raw is the flag --raw of other commands, which only gets an explanation.
+	// raw is the hidden flag --raw. It exists only so that the command can explain that raw keys are not supported.
 	raw bool
 }
 

@@ -121,8 +121,8 @@ func (s *backupStatus) print(w io.Writer) error {
 	return out.Flush()
 }
 
-// formatStart returns the first whole millisecond of an interval, so that --at accepts the text. An interval within one
-// millisecond has none, and --at needs its timestamp.
+// formatStart returns the start of an interval, rounded up to a whole millisecond so that --at accepts the text. If the
+// rounded time lies beyond the interval, it returns the start rounded down, and --at needs the timestamp instead.
 func formatStart(i backup.Interval) string {
 	next := tikvx.TimestampAt(i.From.Time().Add(time.Millisecond))
 	if i.From.Logical() == 0 || next > i.Through {

@@ -14,8 +14,8 @@ import (
 // walkRegions is the number of adjacent regions that a walk must have crossed before the cache reads ahead.
 const walkRegions = 4
 
-// readAhead starts to load the regions that a walk will need next, if the load l looks like a step of a walk. loaded is
-// the range of the region that l has just returned.
+// readAhead starts to load the next page of regions if the lookup l appears to come from a walk over adjacent regions,
+// such as a scan. loaded is the range of the region that l has just returned.
 func (t *RegionTable) readAhead(env *sm.Env, now ports.Instant, l *load, loaded ports.KeyRange, out *sm.Effects) {
 	if t.aheadGen != 0 || t.breaker.isOpen() {
 		return

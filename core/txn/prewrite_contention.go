@@ -13,9 +13,9 @@ import (
 type Contention struct {
 	// Keys are sorted. None of them is locked or prewritten by the transaction.
 	Keys [][]byte
-	// CheckFirst is set if the first key is the primary, and is inserted or asserted. A newer version of that key is then
-	// a conflict. The second commit locks the key only to keep it as the primary, because a late copy of the rejected
-	// prewrite would name it as the primary.
+	// CheckFirst is set if Keys[0] is the primary, and is inserted or asserted. The caller must then treat a newer
+	// version of that key as a conflict. The key is locked only so that it stays the primary of the second commit: a
+	// late copy of the rejected prewrite would still name it as the primary.
 	CheckFirst bool
 	// Primary is the key to which the prewrites refer; nil if nothing is prewritten.
 	Primary []byte

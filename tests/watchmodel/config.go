@@ -32,7 +32,7 @@ type Config struct {
 	LateSnapshots bool
 	// Stalls is how often the watch may stand still for long enough to search for locks, while other steps remain.
 	Stalls int
-	// SlowCaller makes the demand for the next batch a step of its own.
+	// SlowCaller makes the caller ask for the next batch in a separate step, instead of as soon as it gets a batch.
 	SlowCaller bool
 	// Room is the number of changes that the buffer holds, or 0 for any number.
 	Room int

@@ -53,9 +53,10 @@
 //
 //   - Reads of keys that are not locked return the versions of one timestamp; each run of a statement has its own,
 //     and Advance begins a new one.
-//   - A committed write or lock follows the version that the program last saw of the key, or that it has locked.
-//   - After a read, no record of another transaction lies between the read timestamp and the commit of a key that was
-//     written, or locked exclusively without its value. Under a shared lock no other version does.
+//   - When a write or a lock commits, the key's previous version is the one that the program last saw or has locked.
+//   - Once the program has read any key, a key that it writes, or locks exclusively without its value, has no record of
+//     another transaction between the read timestamp and the commit. A key under a shared lock has no other version in
+//     that interval.
 //   - The commit timestamp is above every timestamp at which the transaction has read, and within the program's bound.
 //   - A key that is marked as unchanged gets no new version.
 //   - Without faults, operators and expired locks, a transaction loses no lock unless it has given up a primary. A
