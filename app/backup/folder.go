@@ -258,8 +258,8 @@ type fileReader struct {
 	// One of base and segment is set.
 	base    dumpfile.Source
 	segment *segmentReader
-	// unchecked is the size of the pairs read since the last check of whether ctx has ended.
-	unchecked int
+	// sinceCancelCheck is the size of the pairs read since the last check of whether ctx has ended.
+	sinceCancelCheck int
 }
 
 // Next implements [dumpfile.Source].
@@ -275,11 +275,11 @@ func (r *fileReader) Next() (p dumpfile.Pair, err error) {
 	case err != nil:
 		return p, r.defect(err)
 	}
-	r.unchecked += p.Size() + dumpfile.PairOverhead
-	if r.unchecked < dumpfile.BlockSize {
+	r.sinceCancelCheck += p.Size() + dumpfile.PairOverhead
+	if r.sinceCancelCheck < dumpfile.BlockSize {
 		return p, nil
 	}
-	r.unchecked = 0
+	r.sinceCancelCheck = 0
 	return p, rangeread.ContextError(r.ctx, "backup")
 }
 

@@ -183,7 +183,7 @@ func (r *runner) verifySource(ctx context.Context) error {
 // startAnew publishes a base at the present that follows no segment: the first one, or the one after a gap.
 func (r *runner) startAnew(ctx context.Context) error {
 	for backoff := minBackoff; ; {
-		err := r.takeUncheckedBase(ctx)
+		err := r.takeStartingBase(ctx)
 		if err == nil || ctx.Err() != nil || r.isFinal(err) {
 			return err
 		}
@@ -191,7 +191,7 @@ func (r *runner) startAnew(ctx context.Context) error {
 	}
 }
 
-func (r *runner) takeUncheckedBase(ctx context.Context) error {
+func (r *runner) takeStartingBase(ctx context.Context) error {
 	now, err := r.db.Timestamp(ctx)
 	if err != nil {
 		return err
