@@ -20,8 +20,10 @@ import (
 //	idle ──begin──▶ working ──every key is locked──▶ finished
 //	                   └──failure, cancel──▶ failing ──no request is in flight──▶ finished
 //
-// The primary is locked before all other keys, so a client that meets a secondary lock finds the transaction alive. All
-// requests are idempotent: a store ignores a Flush whose generation is not newer than the lock's.
+// The primary's batch is sent before all others, so a client that meets a secondary lock finds the transaction alive.
+// Only while another transaction blocks the primary are the other keys of its batch locked without it; a client that
+// meets them waits, and rolls the transaction back after their TTL. All requests are idempotent: a store ignores a
+// Flush whose generation is not newer than the lock's.
 type flush struct {
 	flushData
 	fan lockFanout[flushBatch]
