@@ -30,7 +30,7 @@ func (f *folder) checksumAt(ctx context.Context, at ports.Timestamp, tempDir str
 
 // recheck compares a base that has uncheckedMember with the files before it, which may have been restored since the
 // base was published. If they differ, it adds the base's marker to the catalog. It does nothing if a file is still
-// damaged or missing.
+// damaged, missing or unreadable, so that such a file fails only the moments that need it.
 func (f *folder) recheck(ctx context.Context, base entry, tempDir string) error {
 	all := f.catalog
 	f.catalog = all.without(base)

@@ -43,7 +43,7 @@ type csvRows struct {
 	firstEnding string
 	// loaded holds the indexes of the key column and the value column, and is nil while the header is read. After a
 	// dropped space, a quote opens a field only in the header and in these columns: in an ignored column, an unclosed
-	// quote could make the following rows part of that field, and nobody would notice.
+	// quote could make the following rows part of that field, without any error.
 	loaded []int
 
 	// content holds the kept fields of the current row, without quotes and escapes. count is the number of all its

@@ -103,7 +103,7 @@ func (s *Server) Close() {
 	s.cluster.Do(func(w *sim.World) { w.Record(nil) })
 }
 
-// guard rejects cross-site requests from browsers. It checks the Host header of every request, whoever sends it: a
+// guard rejects cross-site requests from browsers. It checks the Host header of every request, from any client: a
 // browser's GET may look like that of any other client, and the responses with the cluster's state and events reveal
 // keys and values. hosts lists the host names that are allowed in addition to loopback.
 func guard(next http.Handler, hosts ...string) http.Handler {
