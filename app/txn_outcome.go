@@ -75,6 +75,9 @@ func TxnIDOf(err error) (TxnID, bool) {
 // [Client.ResolveOutcome]. An application that persists the ID before the commit can determine the outcome after a
 // crash. ID fails with [ErrMisuse] unless the transaction has written a key or, if it is [Pessimistic], has locked a
 // key.
+//
+// The primary lock that the ID names stays even if its [Txn.Statement] fails. Read that key with [Txn.GetForUpdate]
+// before you write or lock it again, or that can fail with [ErrConflict].
 func (t *Txn) ID() (TxnID, error) {
 	const op = "transaction id"
 	if err := t.enterWrite(op); err != nil {

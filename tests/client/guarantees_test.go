@@ -106,7 +106,10 @@ var guarantees = []guarantee{
 		"TestSharedLockOfWrittenKeyIsExclusive",
 	}},
 	{"Statements retry", []string{"TestStatementRetriesAfterANewerVersion", "TestStatementsLoseNoUpdate"}},
-	{"Failed calls have no effect", []string{"TestFailedLockDoesNotHideAWriteConflict"}},
+	{"Failed calls have no effect", []string{
+		"TestFailedLockDoesNotHideAWriteConflict",
+		"TestPrimaryKeptForTheTxnIDMustBeReadAgain",
+	}},
 	{"Commits follow reads", []string{"TestCausalCommitFollowsStatementReads"}},
 	{"Aborts are final", []string{"TestAbortedTransactionNeverCommits", "TestCommitWaitsBrieflyForFormerPrimary"}},
 	{"Advance starts over", []string{

@@ -302,6 +302,20 @@ func TestOmittedEntryThatHidesNothingCanBeOverwritten(t *testing.T) {
 	require.Equal(t, "newer=2 not stored=2 undone=2", c.get("newer", "not stored", "undone"))
 }
 
+// A lock with OnlyIfExists does not learn when its key has last changed, so it takes a wrong entry for a change.
+func TestOnlyIfExistsAbortsForAWrongEntry(t *testing.T) {
+	t.Parallel()
+	for entry, want := range map[string]error{"a=1": nil, "a=wrong": app.ErrTxnAborted} {
+		c := newCluster(t)
+		c.put("a=1")
+		c.inTxn(func(ctx context.Context, tx *app.Txn) {
+			require.NoError(t, errors.Join(putPairs(tx, entry), tx.Mark(b("a"), app.Unchanged, 0)))
+			require.NoError(t, errorOf(tx.Advance(ctx)))
+			require.ErrorIs(t, errorOf(tx.Lock(ctx, keyList("a"), app.OnlyIfExists())), want)
+		}, app.Pessimistic())
+	}
+}
+
 // The attempt's rollback removes the entry, so the next attempt reads the new version.
 func TestChangeAfterLockAtRepeatsAStatementWithAnOmittedEntry(t *testing.T) {
 	t.Parallel()

@@ -256,3 +256,31 @@ func loseLocks(w *simtest.World) {
 		require.Empty(w, world.Locks())
 	})
 }
+
+// A failed statement keeps the primary lock that the transaction's ID names. If that lock is newer than the read
+// timestamp, it may cover a version that the transaction has not read. A write of the key is then a conflict although
+// no other transaction runs, unless the application reads the key under its lock first.
+func TestPrimaryKeptForTheTxnIDMustBeReadAgain(t *testing.T) {
+	t.Parallel()
+	for _, readsAgain := range []bool{false, true} {
+		run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+			ctx, tx := w.Context(), beginLocking(w, db)
+			for _, named := range []bool{false, true} { // the second statement runs at a new timestamp
+				require.ErrorIs(w, tx.Statement(ctx, func(ctx context.Context) error {
+					w.NoErr(errorOf(tx.BatchGetForUpdate(ctx, keyList("a"))))
+					if named {
+						w.NoErr(errorOf(tx.ID()))
+					}
+					return errGivenUp
+				}), errGivenUp)
+			}
+			require.Equal(w, 1, storedLocks(w))
+			want := error(tikvx.ErrConflict)
+			if readsAgain {
+				w.NoErr(errorOf(tx.BatchGetForUpdate(ctx, keyList("a"))))
+				want = nil
+			}
+			require.ErrorIs(w, finishTxn(w, tx, tx.Put(b("a"), b("v"))), want)
+		})
+	}
+}

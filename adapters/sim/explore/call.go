@@ -330,9 +330,10 @@ func (t *transition) recordConflict() {
 	if c.statement.running {
 		before = &c.statement.outer
 	}
-	t.edge.conflict = before.horizon(c.start)
+	t.edge.conflict, t.edge.claimedAbsent = before.horizon(c.start), nil
 	if c.program.Serializable && c.history.sealed {
 		t.edge.conflict = c.start // the commit also validates the reads of discarded statement runs
+		t.edge.claimedAbsent = c.history.claimedAbsent()
 	}
 	if t.edge.conflict == ports.MaxTimestamp && slices.ContainsFunc(c.program.Ops[:c.op], isScan) {
 		t.edge.conflict = c.start // a scan reads without a lock, even if it returns only the transaction's own writes

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 )
 
@@ -71,6 +72,23 @@ func TestDrawnPrograms(t *testing.T) {
 		c.Limit = 2_000
 		requireNoViolation(t, c)
 	})
+}
+
+// These programs fail although they run alone, in the ways that the manual states.
+func TestConflictsThatNeedNoOtherTransaction(t *testing.T) {
+	begin, fail := BeginStatement.on(""), FailStatement.on("")
+	for _, p := range []Program{
+		program("wrong entry, locked", Touch.on("a"), Advance.on(""), LockIfExists.on("a"), Write.on("a")),
+		program("wrong entry, locked twice", Touch.on("a"), Advance.on(""), begin, LockIfExists.on("a"), Lock.on("a"), fail).
+			goingOn(),
+		serializable("wrong entry, validated", Touch.on("a"), Get.on("c"), LockIfExists.on("b"), Write.on("")),
+		program("kept primary", begin, Lock.on("a"), fail, begin, Lock.on("a"), PinPrimary.on(""), fail, Write.on("a")),
+	} {
+		alone := inOneRegion(p.Name, "a", p)
+		r := New(alone.config(0)).Run()
+		require.Empty(t, r.Violation, p.Name)
+		require.True(t, r.Exhausted, p.Name)
+	}
 }
 
 func requireNoViolation(t *rapid.T, c Config) {

@@ -116,6 +116,17 @@ func (v *view) touched(key string) bool {
 	return slices.ContainsFunc(v.unchanged, func(o observation) bool { return o.key == key })
 }
 
+// claimedAbsent returns the keys whose unchanged entries are deletions.
+func (v *view) claimedAbsent() []string {
+	var keys []string
+	for _, o := range v.unchanged {
+		if !o.found {
+			keys = append(keys, o.key)
+		}
+	}
+	return keys
+}
+
 // lastSeen returns the write buffer entry that [Touch] adds for a key at the read timestamp ts. The entry has the value
 // that the program has last seen of the key. It is a deletion if the program has seen no value.
 func (v *view) lastSeen(key string, ts ports.Timestamp) observation {

@@ -3,6 +3,7 @@ package explore
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/core/txn"
@@ -237,8 +238,9 @@ func (c *client) checkTerminal(e *engine) string {
 
 // checkUnexplainedFailure checks a call that failed although there was no fault, no operator and no expired lock. The
 // transaction then cannot have lost its locks. A write conflict requires another transaction that was not yet committed
-// at the read timestamp, or an unchanged entry that a serializable commit has found to be wrong.
+// at the read timestamp, or an unchanged entry that the call has found to be wrong.
 func (x *Explorer) checkUnexplainedFailure(s *state, member int, e *edge) string {
+	existed := func(key string) bool { return s.engine.visible(key, e.to.start).exists() }
 	switch {
 	case s.leaps != 0 || s.spent != Budget{} || x.aborting:
 		return ""
@@ -246,7 +248,7 @@ func (x *Explorer) checkUnexplainedFailure(s *state, member int, e *edge) string
 		return "aborted as if it had ended, and no lock has expired"
 	case e.conflict == ports.MaxTimestamp:
 		return "a write conflict, although it has read nothing without a lock"
-	case s.clients[member].client.claimsWrongly(s.engine):
+	case slices.ContainsFunc(e.claimedAbsent, existed):
 		return ""
 	}
 	for i := range x.config.Clients {

@@ -128,20 +128,6 @@ func (c *client) checkSerializable(e *engine) string {
 	return "has succeeded, and no timestamp has all that it saw"
 }
 
-// claimsWrongly reports whether a serializable transaction has called Commit with an Unchanged entry which claims that
-// a key is absent, although the key existed at the start_ts. [Touch] adds such an entry for a key that the program has
-// not read.
-func (c *client) claimsWrongly(e *engine) bool {
-	if !c.history.sealed || !c.program.Serializable {
-		return false
-	}
-	state := e.stateAt(c.start, c.start)
-	return slices.ContainsFunc(c.history.unchanged, func(o observation) bool {
-		_, exists := state[o.key]
-		return exists && !o.found
-	})
-}
-
 func (c *client) succeeded() bool { return c.answered && c.outcome == txn.Committed }
 
 // NoSerialOrder is the violation of [Config].SerialOrder.

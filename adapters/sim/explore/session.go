@@ -1,6 +1,7 @@
 package explore
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 
@@ -146,10 +147,11 @@ func (t *transition) finishCall(a *pessimistic.Action) {
 	c := t.c
 	op, ok := &c.program.Ops[c.op], a.Verdict == pessimistic.OK
 	switch v := a.Verdict; {
+	case (v == pessimistic.Conflict || v == pessimistic.StaleEntry) && c.keptForID(a.Key):
 	case v == pessimistic.Conflict:
 		t.recordConflict()
 	case v == pessimistic.StaleEntry:
-		t.edge.conflict = c.start
+		t.recordStaleEntry(string(a.Key))
 	case v == pessimistic.KeyExists && len(c.history.absent) > 0:
 	case v == pessimistic.Misuse, v == pessimistic.KeyExists, v == pessimistic.Ended:
 		t.report(fmt.Sprintf("a call was rejected (%s): %s", v, a.Text))
@@ -182,6 +184,26 @@ func (t *transition) finishCall(a *pessimistic.Action) {
 		ok, c.statement = ok || op.Kind == FailStatement && !c.statement.failed, statement{}
 	}
 	t.complete(!ok)
+}
+
+// keptForID reports whether key is a primary that [PinPrimary] has kept locked although its statement was undone. The
+// session cannot check such a lock against an older read timestamp, so its conflict needs no other transaction.
+func (c *client) keptForID(key []byte) bool {
+	pinned := slices.ContainsFunc(c.program.Ops[:c.op], func(op Op) bool { return op.Kind == PinPrimary })
+	return pinned && bytes.Equal(key, c.session.Primary()) && !slices.Contains(c.history.locked, string(key))
+}
+
+// recordStaleEntry records that a call has failed because of a key's unchanged entry. [LockIfExists] compares only the
+// values, so it cannot tell a wrong entry from a change. The later lock calls of a statement's run repeat its failure.
+func (t *transition) recordStaleEntry(key string) {
+	c := t.c
+	t.edge.conflict, t.edge.claimedAbsent = c.start, nil
+	comparedByValue := slices.ContainsFunc(c.program.Ops[:c.op+1], func(op Op) bool {
+		return op.Kind == LockIfExists && slices.Contains(op.Keys, key)
+	})
+	if comparedByValue && slices.Contains(c.history.claimedAbsent(), key) {
+		t.edge.claimedAbsent = []string{key}
+	}
 }
 
 // showLocked records what a lock call has returned of a key.
