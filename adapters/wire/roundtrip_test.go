@@ -231,6 +231,9 @@ func TestRequestRoundTrip(t *testing.T) {
 		if hdr.API != ports.API2 {
 			hdr.Keyspace = 0 // the null keyspace is sent
 		}
+		if hdr.IDs != nil && *hdr.IDs == (ports.RequestIDs{}) {
+			hdr.IDs = nil // zero fields are not sent
+		}
 		cluster := rapid.Uint64().Draw(t, "cluster")
 		body := encoder.Append([]byte("before"), cluster, &hdr, req)
 		require.Equal(t, "before", string(body[:6]))
