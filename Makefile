@@ -51,6 +51,10 @@ space    := $(subst ,, )
 # Compiler, linker and tests allocate much and keep little.
 GOTEST   := GOGC=$${GOGC:-300} go test -vet=off
 
+# The properties draw the same cases in every run, so that a failure comes from the change under test. RAPID_SEED=0 draws
+# new cases, as the nightly run does.
+test test-long: export RAPID_SEED ?= 1
+
 test:        ## run go vet and the tests, with few seeds (-short); they need no TiKV
 	@echo "test: compiling and go vet, which take several minutes the first time"
 	@go vet ./...
