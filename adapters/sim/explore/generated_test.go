@@ -91,6 +91,16 @@ func TestConflictsThatNeedNoOtherTransaction(t *testing.T) {
 	}
 }
 
+// A deadlock ends when the statement's lock on a expires. Its read of a is then out of date, and must not be written
+// back.
+func TestStatementLosesALockInADeadlock(t *testing.T) {
+	p := program("loses a", BeginStatement.on(""), Lock.on("a"), Lock.on("b"), FailStatement.on(""), Write.on("a"))
+	rivals := inTwoRegions("", "", p, writer("ab").fast())
+	r := New(rivals.config(0)).Run()
+	require.Empty(t, r.Violation)
+	require.True(t, r.Exhausted)
+}
+
 func requireNoViolation(t *rapid.T, c Config) {
 	if violation := New(c).Run().Violation; violation != "" {
 		var text strings.Builder

@@ -17,6 +17,8 @@ type history struct {
 	view
 	// reads lists the reads from the stores, including those of statement runs that were retried.
 	reads []observation
+	// keptReads lists what failed statements have read under their locks: see [history.keepReads].
+	keptReads []observation
 	// results lists what the calls have returned to the program, if serializability is checked.
 	results []result
 	// sealed is set once the program has called Commit. keys lists the keys that the commit must cover, primary first.
@@ -270,8 +272,8 @@ func (h *history) keepReads(st *statement) {
 			continue
 		}
 		p.at = st.readTS
-		if !slices.Contains(h.reads, p.observation) {
-			h.reads = with(h.reads, p.observation, nil)
+		if !slices.Contains(h.keptReads, p.observation) {
+			h.keptReads = with(h.keptReads, p.observation, nil)
 		}
 	}
 }
@@ -345,10 +347,14 @@ func (h *history) close() {
 	}
 }
 
-// check compares the history with data in which all locks are resolved, and returns the violation, if any.
-func (h *history) check(e *engine, start ports.Timestamp) string {
-	commit := e.commitOf(start)
-	for _, o := range h.reads {
+// check compares the history with data in which all locks are resolved, and returns the violation, if any. expired
+// says whether locks have expired, after which a read under a lock may be out of date.
+func (h *history) check(e *engine, start ports.Timestamp, expired bool) string {
+	commit, reads := e.commitOf(start), h.reads
+	if !expired {
+		reads = slices.Concat(reads, h.keptReads)
+	}
+	for _, o := range reads {
 		switch v := e.visible(o.key, o.at); {
 		case v.exists() != o.found || v.value != o.value:
 			return fmt.Sprintf("read %q of %s, which was %q", o.value, o.key, v.value)
@@ -407,6 +413,7 @@ func (p *precondition) check(e *engine, commit ports.Timestamp) string {
 func (h *history) fingerprint(hash *sm.Hash) {
 	h.view.fingerprint(hash)
 	hashObservations(hash, h.reads)
+	hashObservations(hash, h.keptReads)
 	hash.Int(len(h.results))
 	for i := range h.results {
 		h.results[i].fingerprint(hash)

@@ -81,7 +81,7 @@ func TestHistoryChecksPreconditions(t *testing.T) {
 		var h history
 		c.calls(&h)
 		h.seal()
-		if got := h.check(e, 3); c.wrong == "" {
+		if got := h.check(e, 3, false); c.wrong == "" {
 			require.Empty(t, got, name)
 		} else {
 			require.Contains(t, got, c.wrong, name)

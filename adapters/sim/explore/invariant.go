@@ -205,7 +205,7 @@ func (x *Explorer) checkTerminal(s *state) string {
 		if c == nil {
 			break
 		}
-		if wrong := c.checkTerminal(e); wrong != "" {
+		if wrong := c.checkTerminal(e, s.leaps != 0); wrong != "" {
 			return fmt.Sprintf("%s (c%d) %s", tsName(max(c.start, c.target.start)), i+1, wrong)
 		}
 	}
@@ -215,8 +215,8 @@ func (x *Explorer) checkTerminal(s *state) string {
 	return ""
 }
 
-// checkTerminal checks a client against data in which all locks are resolved.
-func (c *client) checkTerminal(e *engine) string {
+// checkTerminal checks a client against data in which all locks are resolved. expired says whether locks have expired.
+func (c *client) checkTerminal(e *engine, expired bool) string {
 	if c.program.aborts() {
 		if got := e.commitOf(c.target.start); c.answered && got != c.commitTS {
 			return fmt.Sprintf("was reported to an operator as committed at %s, and it was at %s",
@@ -229,7 +229,7 @@ func (c *client) checkTerminal(e *engine) string {
 			return "is committed in part"
 		}
 	}
-	wrong := c.history.check(e, c.start)
+	wrong := c.history.check(e, c.start, expired)
 	if wrong == "" && c.program.Serializable {
 		return c.checkSerializable(e)
 	}

@@ -215,9 +215,9 @@ func (t *transition) showLocked(o observation, options pessimistic.LockOptions) 
 	}
 }
 
-// keepsLocks reports whether the client is certain to still hold every lock that it has acquired. It may have lost a
-// lock if the search injects faults, if a program aborts transactions, or if the transaction has changed its primary:
-// another client may then roll back the former primary.
+// keepsLocks reports whether the client holds every lock that it has acquired, unless one expires in a deadlock. It may
+// have lost a lock if the search injects faults, if a program aborts transactions, or if the transaction has changed
+// its primary: another client may then roll back the former primary.
 func (t *transition) keepsLocks() bool {
 	return t.x.config.Budget == Budget{} && !t.x.aborting && t.c.primaries < 2
 }
