@@ -20,8 +20,8 @@ import (
 // arrived, the reported outcome must match the stored data.
 func TestReportedOutcomeMatchesStoredData(t *testing.T) {
 	outcomes, modes, pessimistic := map[OutcomeKind]int{}, map[Mode]int{}, map[Mode]int{}
-	for range 10 {
-		rapid.Check(t, func(t *rapid.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		for range 10 { // ten calls of Check would draw the same cases if the seed is fixed
 			c := runRandomCommit(t)
 			o := c.Outcome()
 			outcomes[o.Kind]++
@@ -32,8 +32,8 @@ func TestReportedOutcomeMatchesStoredData(t *testing.T) {
 			default:
 				modes[o.Mode]++
 			}
-		})
-	}
+		}
+	})
 	if !testing.Short() { // a short run has too few cases
 		for kind := Unknown; kind <= Aborted; kind++ {
 			if outcomes[kind] == 0 {

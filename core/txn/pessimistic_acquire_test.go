@@ -123,9 +123,11 @@ func TestAcquireKeepsMachineContract(t *testing.T) {
 
 // With any responses in any order, an Acquire has a pending effect until it is done, and unblocks its caller once.
 func TestAcquireAlwaysFinishes(t *testing.T) {
-	for range 20 {
-		rapid.Check(t, runRandomAcquire)
-	}
+	rapid.Check(t, func(t *rapid.T) {
+		for range 20 {
+			runRandomAcquire(t)
+		}
+	})
 }
 
 func runRandomAcquire(t *rapid.T) {
