@@ -147,7 +147,7 @@ func (t *transition) finishCall(a *pessimistic.Action) {
 	c := t.c
 	op, ok := &c.program.Ops[c.op], a.Verdict == pessimistic.OK
 	switch v := a.Verdict; {
-	case (v == pessimistic.Conflict || v == pessimistic.StaleEntry) && c.keptForID(a.Key):
+	case v == pessimistic.Conflict && c.keptForID(a.Key):
 	case v == pessimistic.Conflict:
 		t.recordConflict()
 	case v == pessimistic.StaleEntry:
@@ -189,7 +189,11 @@ func (t *transition) finishCall(a *pessimistic.Action) {
 // keptForID reports whether key is a primary that [PinPrimary] has kept locked although its statement was undone. The
 // session cannot check such a lock against an older read timestamp, so its conflict needs no other transaction.
 func (c *client) keptForID(key []byte) bool {
-	pinned := slices.ContainsFunc(c.program.Ops[:c.op], func(op Op) bool { return op.Kind == PinPrimary })
+	inStatement, pinned := false, false
+	for _, op := range c.program.Ops[:c.op] {
+		inStatement = op.Kind == BeginStatement || inStatement && !op.endsStatement()
+		pinned = pinned || inStatement && op.Kind == PinPrimary
+	}
 	return pinned && bytes.Equal(key, c.session.Primary()) && !slices.Contains(c.history.locked, string(key))
 }
 
