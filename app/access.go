@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"log/slog"
 
 	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/key"
@@ -25,6 +26,9 @@ func (a Access) Client() *Client { return a.snapshot.client }
 
 // Driver returns the client's driver.
 func (a Access) Driver() *drive.Driver { return a.snapshot.client.driver }
+
+// Logger returns the logger of [WithLogger], or nil.
+func (a Access) Logger() *slog.Logger { return a.snapshot.client.settings.logger }
 
 // TS returns the snapshot's timestamp.
 func (a Access) TS() ports.Timestamp { return a.snapshot.ts }

@@ -62,7 +62,7 @@ var layers = []layer{
 	{name: "smtest", folders: []string{"core/sm/smtest"}, imports: []string{"ports", "core"},
 		library: true, api: true, isTestSupport: true, tests: []string{"core"}},
 	{name: "textfile", folders: []string{"internal/textfile", "internal/jsonbytes"}, library: true},
-	{name: "app", folders: []string{"app", "internal/dumpfile", "internal/rangeread"},
+	{name: "app", folders: []string{"app", "internal/dumpfile", "internal/rangeread", "internal/retrylog"},
 		imports: []string{"ports", "core", "textfile"}, library: true, api: true},
 	{name: "query", folders: []string{"app/query"}, imports: []string{"ports", "core", "app"}, library: true, api: true},
 

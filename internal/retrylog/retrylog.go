@@ -1,0 +1,104 @@
+// Package retrylog writes the warnings of loops that retry without end, so that a failing service does not look like an
+// idle one. Such a loop warns at each loss, and at least once a minute while it fails, with the cause.
+package retrylog
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+)
+
+// Interval is the minimum time between two warnings of [Loop.Failed]. It is half a minute, so that a loop that reports
+// a failure at least once a minute, at even intervals, also warns at least once a minute.
+const Interval = 30 * time.Second
+
+// Loop is the log of one retry loop. It is safe for concurrent use. The arguments args of its methods are further
+// attributes, as for [slog.Logger.Log].
+type Loop struct {
+	// Logger gets the warnings. If it is nil, nothing is logged.
+	Logger *slog.Logger
+	// Now is the loop's clock. The default is [time.Now].
+	Now func() time.Time
+
+	mu sync.Mutex
+	// failingSince is the time of the first failure after the last success, or zero.
+	failingSince time.Time
+	// quietUntil is the earliest time of the next warning of Failed. A success does not reset it, so that a loop that
+	// fails every other time does not flood the log.
+	quietUntil time.Time
+}
+
+// Failed reports a failure that the loop will retry. It warns unless it has done so in the last [Interval]. The warning
+// has the attributes "error", unless cause is nil, and "for", the time since the failures began.
+func (l *Loop) Failed(ctx context.Context, message string, cause error, args ...any) {
+	if l.Logger == nil {
+		return
+	}
+	if failing, due := l.recordFailure(); due {
+		l.warn(ctx, message, cause, append([]any{"for", failing.Round(time.Second)}, args...))
+	}
+}
+
+func (l *Loop) recordFailure() (failing time.Duration, due bool) {
+	clock := l.Now
+	if clock == nil {
+		clock = time.Now
+	}
+	now := clock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.failingSince.IsZero() {
+		l.failingSince = now
+	}
+	if now.Before(l.quietUntil) {
+		return 0, false
+	}
+	l.quietUntil = now.Add(Interval)
+	return now.Sub(l.failingSince), true
+}
+
+// Succeeded reports that the failures have ended.
+func (l *Loop) Succeeded() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.failingSince = time.Time{}
+}
+
+// Lost warns at once that the loop has lost something, such as a lease or its position.
+func (l *Loop) Lost(ctx context.Context, message string, cause error, args ...any) {
+	if l.Logger != nil {
+		l.warn(ctx, message, cause, args)
+	}
+}
+
+// Pending calls [Loop.Failed] after each [Interval] of package time, until stop is called. It covers an attempt or a
+// backoff that may take more than a minute.
+func (l *Loop) Pending(ctx context.Context, message string, cause error, args ...any) (stop func()) {
+	if l.Logger == nil {
+		return func() {}
+	}
+	stopped := make(chan struct{})
+	var reporter sync.WaitGroup
+	reporter.Go(func() {
+		for {
+			select {
+			case <-stopped:
+				return
+			case <-time.After(Interval):
+				l.Failed(ctx, message, cause, args...)
+			}
+		}
+	})
+	return func() {
+		close(stopped)
+		reporter.Wait()
+	}
+}
+
+func (l *Loop) warn(ctx context.Context, message string, cause error, args []any) {
+	if cause != nil {
+		args = append(args[:len(args):len(args)], "error", cause)
+	}
+	l.Logger.WarnContext(ctx, message, args...)
+}
