@@ -50,14 +50,14 @@ func writeFolder(b *testing.B, d disk, keys int) {
 		return err
 	})
 	for ts := ports.Timestamp(1); ts <= ports.Timestamp(keys/1000); ts++ {
-		var changes rows
+		var changes []app.Change
 		for range 1000 {
 			p := pair(int(random.Uint64() % uint64(keys)))
-			changes.add(&app.Change{Key: p.Key, Value: p.Value, CommitTS: ts + 1})
+			changes = append(changes, app.Change{Key: p.Key, Value: p.Value, CommitTS: ts + 1})
 		}
 		segment := entry{segmentKind, ts, ts + 1}
 		write(segment, func(w io.Writer) error {
-			_, err := w.Write(segmentText(id.job, segment, true, &changes))
+			_, err := w.Write(segmentText(id.job, segment, nil, changes))
 			return err
 		})
 	}
@@ -68,7 +68,11 @@ func BenchmarkExport(b *testing.B) {
 	for _, keys := range []int{200_000, 2_000_000} {
 		b.Run(fmt.Sprint(keys), func(b *testing.B) {
 			dir := b.TempDir()
-			writeFolder(b, osDisk{path: dir}, keys)
+			d := newOSDisk(dir)
+			lock, err := d.lock()
+			require.NoError(b, err)
+			defer lock.Close()
+			writeFolder(b, d, keys)
 			before, _ := usage(b)
 			for b.Loop() {
 				report, err := Export(b.Context(), os.DirFS(dir), io.Discard, ExportOptions{})

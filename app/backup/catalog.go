@@ -18,10 +18,11 @@ const (
 	baseKind kind = iota
 	segmentKind
 	markerKind
+	noteKind
 )
 
-// entry is the parsed name of a base, a segment or a mismatch marker. A segment holds the changes in (after, through].
-// For a base or a marker, both fields are its timestamp.
+// entry is the parsed name of a base, a segment, a mismatch marker or a note. A segment holds the changes in
+// (after, through]. For the other kinds, both fields are the timestamp.
 type entry struct {
 	kind           kind
 	after, through ports.Timestamp
@@ -29,38 +30,51 @@ type entry struct {
 
 func baseAt(ts ports.Timestamp) entry   { return entry{baseKind, ts, ts} }
 func markerAt(ts ports.Timestamp) entry { return entry{markerKind, ts, ts} }
+func noteAt(ts ports.Timestamp) entry   { return entry{noteKind, ts, ts} }
+
+// affixes has the text before and after the timestamps in the names of each kind.
+var affixes = [...]struct{ prefix, suffix string }{
+	baseKind: {"base-", ".jsonl.gz"}, segmentKind: {"changes-", ".jsonl.gz"}, markerKind: {"mismatch-", ""},
+	noteKind: {"backup-", ".json"},
+}
 
 func (e entry) name() string {
-	switch e.kind {
-	case baseKind:
-		return fmt.Sprintf("base-%020d.jsonl.gz", uint64(e.through))
-	case segmentKind:
-		return fmt.Sprintf("changes-%020d-%020d.jsonl.gz", uint64(e.after), uint64(e.through))
-	default:
-		return fmt.Sprintf("mismatch-%020d", uint64(e.through))
+	a := affixes[e.kind]
+	if e.kind == segmentKind {
+		return fmt.Sprintf("%s%020d-%020d%s", a.prefix, uint64(e.after), uint64(e.through), a.suffix)
 	}
+	return fmt.Sprintf("%s%020d%s", a.prefix, uint64(e.through), a.suffix)
 }
 
 // parseName is the inverse of entry.name.
-func parseName(name string) (e entry, ok bool) {
-	parts := strings.Split(strings.TrimSuffix(name, ".jsonl.gz"), "-")
-	if len(parts) < 2 {
-		return e, false
-	}
-	after, _ := strconv.ParseUint(parts[1], 10, 64) // an invalid number fails the comparison of names below
-	through, _ := strconv.ParseUint(parts[len(parts)-1], 10, 64)
-	e = entry{after: ports.Timestamp(after), through: ports.Timestamp(through)}
-	for _, e.kind = range []kind{baseKind, segmentKind, markerKind} {
-		if e.name() == name {
-			return e, 0 < after && after <= through && (after < through) == (e.kind == segmentKind)
+func parseName(name string) (entry, bool) {
+	parse := func(digits string) ports.Timestamp {
+		n, err := strconv.ParseUint(digits, 10, 64)
+		if err != nil || len(digits) != 20 {
+			return 0
 		}
+		return ports.Timestamp(n)
 	}
-	return e, false
+	for k, a := range affixes {
+		digits, hasPrefix := strings.CutPrefix(name, a.prefix)
+		digits, hasSuffix := strings.CutSuffix(digits, a.suffix)
+		if !hasPrefix || !hasSuffix {
+			continue
+		}
+		after, through, hasTwo := strings.Cut(digits, "-")
+		if kind(k) == segmentKind {
+			e := entry{segmentKind, parse(after), parse(through)}
+			return e, 0 < e.after && e.after < e.through
+		}
+		ts := parse(after)
+		return entry{kind(k), ts, ts}, ts != 0 && !hasTwo
+	}
+	return entry{}, false
 }
 
-// catalog lists the files of a folder. The bases and the segments are in ascending order.
+// catalog lists the files of a folder. The bases, segments and notes are in ascending order.
 type catalog struct {
-	bases, segments, markers []entry
+	bases, segments, markers, notes []entry
 	// witnesses are the damaged bases whose first line is intact. They restore nothing, but a later marker still covers
 	// only the changes after them.
 	witnesses []entry
@@ -71,7 +85,7 @@ func newCatalog(entries []entry) (c catalog) {
 		return cmp.Or(cmp.Compare(a.after, b.after), cmp.Compare(a.through, b.through))
 	})
 	for _, e := range entries {
-		list := [...]*[]entry{baseKind: &c.bases, segmentKind: &c.segments, markerKind: &c.markers}[e.kind]
+		list := [...]*[]entry{&c.bases, &c.segments, &c.markers, &c.notes}[e.kind]
 		*list = append(*list, e)
 	}
 	return c
@@ -178,14 +192,14 @@ func (c catalog) intervals() (merged []Interval) {
 	return merged
 }
 
-// hasGap reports whether a moment between two intervals cannot be restored.
-func hasGap(intervals []Interval) bool {
+// gapsOf returns the spans between intervals that cannot be restored.
+func gapsOf(intervals []Interval) (gaps []Span) {
 	for i := 1; i < len(intervals); i++ {
 		if intervals[i].From-1 > intervals[i-1].Through {
-			return true
+			gaps = append(gaps, Span{intervals[i-1].Through, intervals[i].From})
 		}
 	}
-	return false
+	return gaps
 }
 
 // missing returns the absent files that later segments need: one segment for each hole, or a base if there is none. It
@@ -230,9 +244,9 @@ func (c catalog) oldestNeeded(horizon ports.Timestamp) (base entry, ok bool) {
 }
 
 // before returns the files that are obsolete if base and all later files are kept. The caller must delete bases before
-// rest, which lists the segments and markers.
+// rest, which lists the segments, markers and notes.
 func (c catalog) before(base entry) (bases, rest []entry) {
-	bases = slices.DeleteFunc(slices.Clone(c.bases), func(e entry) bool { return e.through >= base.through })
-	rest = slices.DeleteFunc(slices.Concat(c.segments, c.markers), func(e entry) bool { return e.through > base.through })
-	return bases, rest
+	isKept := func(e entry) bool { return e.through > base.through || e == base || e == noteAt(base.through) }
+	bases = slices.DeleteFunc(slices.Clone(c.bases), isKept)
+	return bases, slices.DeleteFunc(slices.Concat(c.segments, c.markers, c.notes), isKept)
 }

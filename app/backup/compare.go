@@ -5,14 +5,13 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/internal/dumpfile"
 	"github.com/tikvx/tikvx/ports"
 )
 
 // checksumAt returns the checksum of the pairs that the folder restores at a timestamp.
 func (f *folder) checksumAt(ctx context.Context, at ports.Timestamp, tempDir string) (string, error) {
-	m, err := f.prepare(ctx, at, app.KeyRange{}, tempDir)
+	m, err := f.prepare(ctx, ExportOptions{At: at, TempDir: tempDir}, true)
 	if err != nil {
 		return "", err
 	}
@@ -62,7 +61,7 @@ func (f *folder) checkMismatch(ctx context.Context, m *moment, tempDir string) e
 		}
 	}
 	if f.isMismatched(m.base.through, m.at) {
-		return fmt.Errorf("%w: the base after %s contradicts the files before it", ErrMismatch, describe(m.at))
+		return fmt.Errorf("%w: the next base contradicts the files before it", ErrMismatch)
 	}
 	return nil
 }

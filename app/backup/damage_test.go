@@ -75,10 +75,13 @@ func baseText(job string, at ports.Timestamp, pairs data, isMismatched bool) []b
 	return dumpfile.AppendTrailer(text, sum)
 }
 
-func segmentText(job string, e entry, isExact bool, changes *rows) []byte {
+func segmentText(job string, e entry, compared *comparison, changes []app.Change) []byte {
 	var text bytes.Buffer
-	w, _ := beginSegment(&text, job, e, isExact) // a buffer does not fail
-	_, _ = w.write(changes), w.end()
+	w := beginSegment(&text, job, e, compared)
+	for i := range changes {
+		_ = w.Add(&changes[i]) // a buffer does not fail
+	}
+	_ = w.End()
 	return text.Bytes()
 }
 
@@ -90,7 +93,11 @@ func (b *builder) build(job string, steps []step) (fstest.MapFS, map[ports.Times
 		identityName: {Data: id.encode()}, baseAt(now).name(): {Data: b.zip(baseText(job, now, pairs, false))},
 	}
 	for _, s := range steps {
-		var changes rows
+		var changes []app.Change
+		var compared *comparison
+		if !s.isExact {
+			compared = &comparison{}
+		}
 		segment := entry{segmentKind, now, now + 3}
 		if s.isMismatched {
 			pairs[fmt.Sprint("imported", now)] = job
@@ -108,10 +115,10 @@ func (b *builder) build(job string, steps []step) (fstest.MapFS, map[ports.Times
 			if !s.isExact {
 				change.CommitTS = segment.through
 			}
-			changes.add(&change)
+			changes = append(changes, change)
 			source[now] = maps.Clone(pairs)
 		}
-		files[segment.name()] = &fstest.MapFile{Data: b.zip(segmentText(job, segment, s.isExact, &changes))}
+		files[segment.name()] = &fstest.MapFile{Data: b.zip(segmentText(job, segment, compared, changes))}
 		if s.hasBase {
 			files[baseAt(now).name()] = &fstest.MapFile{Data: b.zip(baseText(job, now, pairs, s.isMismatched))}
 		}

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -13,10 +14,15 @@ import (
 )
 
 // disk is the folder as Run uses it. Tests replace it with one that fails and loses writes.
+//
+// Reads follow the folder's path, and so see what other readers see. Changes go to the directory that was locked, even
+// if the path now leads to another one.
 type disk interface {
 	fs.FS
 	// lock creates the folder if necessary, and fails with ErrInUse if it is locked.
 	lock() (io.Closer, error)
+	// checkLock fails with ErrFolderLost unless the path leads to the file that lock has locked.
+	checkLock() error
 	create(name string) (diskFile, error)
 	rename(from, to string) error
 	remove(name string) error
@@ -27,6 +33,33 @@ type disk interface {
 type diskFile interface {
 	io.WriteCloser
 	Sync() error
+}
+
+// guardedDisk is a disk that changes a name only after check has succeeded.
+type guardedDisk struct {
+	disk
+	check func() error
+}
+
+func (d guardedDisk) create(name string) (diskFile, error) {
+	if err := d.check(); err != nil {
+		return nil, err
+	}
+	return d.disk.create(name)
+}
+
+func (d guardedDisk) rename(from, to string) error {
+	if err := d.check(); err != nil {
+		return err
+	}
+	return d.disk.rename(from, to)
+}
+
+func (d guardedDisk) remove(name string) error {
+	if err := d.check(); err != nil {
+		return err
+	}
+	return d.disk.remove(name)
 }
 
 // publish writes a file so that it is complete or absent after a crash. It returns the file's size.
@@ -60,14 +93,15 @@ func stage(d disk, name string, write func(io.Writer) error) (int64, error) {
 	return counter.size, nil
 }
 
-// commit renames a staged file to its final name, and syncs the folder. After an error it removes the file.
+// commit renames a staged file to its final name, and syncs the folder. After an error it removes the file,
+// unless that has replaced the settings.
 func commit(d disk, name string) error {
 	if err := d.rename(name+partialSuffix, name); err != nil {
 		discard(d, name)
 		return err
 	}
 	err := d.sync()
-	if err != nil {
+	if err != nil && name != settingsName {
 		_ = d.remove(name) // a base is retried under a new name, so failed attempts would pile up
 	}
 	return err
@@ -91,13 +125,44 @@ func (c *countingWriter) Write(p []byte) (int, error) {
 type osDisk struct {
 	fs.FS
 	path string
+	// root and locked are the open directory and its lock file, once lock has succeeded.
+	root   *os.Root
+	locked *os.File
 }
 
-func (d osDisk) lock() (io.Closer, error) {
+func newOSDisk(path string) *osDisk { return &osDisk{FS: os.DirFS(path), path: path} }
+
+func (d *osDisk) lock() (_ io.Closer, err error) {
 	if err := makeDir(d.path); err != nil {
 		return nil, err
 	}
-	return lockFile(filepath.Join(d.path, lockName))
+	if d.root, err = os.OpenRoot(d.path); err != nil {
+		return nil, err
+	}
+	if d.locked, err = lockFile(filepath.Join(d.path, lockName)); err != nil {
+		_ = d.root.Close() // nothing was written
+		return nil, err
+	}
+	return d, nil
+}
+
+// Close releases the lock.
+func (d *osDisk) Close() error { return errors.Join(d.locked.Close(), d.root.Close()) }
+
+func (d *osDisk) checkLock() error {
+	own, err := d.locked.Stat()
+	// The lock must be both in the directory that is read and in the one that is written.
+	for _, dir := range []fs.FS{d.FS, d.root.FS()} {
+		switch found, statErr := fs.Stat(dir, lockName); {
+		case errors.Is(statErr, fs.ErrNotExist):
+			return fmt.Errorf("%w: %s is gone", ErrFolderLost, lockName)
+		case statErr != nil || err != nil:
+			return cmp.Or(statErr, err)
+		case !os.SameFile(own, found):
+			return fmt.Errorf("%w: %s was replaced", ErrFolderLost, lockName)
+		}
+	}
+	return nil
 }
 
 // makeDir durably creates a directory and its parents.
@@ -112,17 +177,15 @@ func makeDir(path string) error {
 	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	return syncDir(parent)
+	return syncDir(os.Open, parent)
 }
 
-func (d osDisk) create(name string) (diskFile, error) {
-	return os.OpenFile(filepath.Join(d.path, name), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+func (d *osDisk) create(name string) (diskFile, error) {
+	return d.root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 }
 
-func (d osDisk) rename(from, to string) error {
-	return os.Rename(filepath.Join(d.path, from), filepath.Join(d.path, to))
-}
+func (d *osDisk) rename(from, to string) error { return d.root.Rename(from, to) }
 
-func (d osDisk) remove(name string) error { return os.Remove(filepath.Join(d.path, name)) }
+func (d *osDisk) remove(name string) error { return d.root.Remove(name) }
 
-func (d osDisk) sync() error { return syncDir(d.path) }
+func (d *osDisk) sync() error { return syncDir(d.root.Open, ".") }

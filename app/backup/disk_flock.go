@@ -5,14 +5,13 @@ package backup
 import (
 	"cmp"
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 	"syscall"
 )
 
 // lockFile creates a file if necessary, and locks it until it is closed or the process ends.
-func lockFile(path string) (io.Closer, error) {
+func lockFile(path string) (*os.File, error) {
 	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
@@ -28,8 +27,8 @@ func lockFile(path string) (io.Closer, error) {
 	return nil, &fs.PathError{Op: "lock", Path: path, Err: err}
 }
 
-func syncDir(path string) error {
-	dir, err := os.Open(path)
+func syncDir(open func(string) (*os.File, error), path string) error {
+	dir, err := open(path)
 	if err != nil {
 		return err
 	}

@@ -4,13 +4,13 @@ package backup
 
 import (
 	"errors"
-	"io"
 	"io/fs"
+	"os"
 )
 
 // lockFile fails, since this platform has no file lock that the package knows.
-func lockFile(path string) (io.Closer, error) {
+func lockFile(path string) (*os.File, error) {
 	return nil, &fs.PathError{Op: "lock", Path: path, Err: errors.ErrUnsupported}
 }
 
-func syncDir(string) error { return nil }
+func syncDir(func(string) (*os.File, error), string) error { return nil }

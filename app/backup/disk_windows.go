@@ -2,14 +2,13 @@ package backup
 
 import (
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 	"syscall"
 )
 
 // lockFile creates a file if necessary, and denies others the right to write it until it is closed or the process ends.
-func lockFile(path string) (io.Closer, error) {
+func lockFile(path string) (*os.File, error) {
 	const sharingViolation = syscall.Errno(32)
 	name, err := syscall.UTF16PtrFromString(path)
 	if err != nil {
@@ -27,4 +26,4 @@ func lockFile(path string) (io.Closer, error) {
 }
 
 // syncDir does nothing, because package os cannot sync a directory on Windows.
-func syncDir(string) error { return nil }
+func syncDir(func(string) (*os.File, error), string) error { return nil }

@@ -8,11 +8,18 @@ var (
 	ErrOtherSource = errors.New("the folder has the backup of another source")
 	// ErrInUse means that another call of [Run], in any process, writes to the folder.
 	ErrInUse = errors.New("another backup is writing to the folder")
-	// ErrNoBackup means that the folder has no backup.json. [Run] returns it only if the folder has other files.
+	// ErrNoBackup means that the folder has no backup.json. [Run] returns it only if the folder has other files,
+	// or with [Options].Existing.
 	ErrNoBackup = errors.New("the folder is not a backup")
+	// ErrFolderLost means that the folder of a running backup was removed, unmounted or replaced: its backup.json or its
+	// lock is gone, or is another's.
+	ErrFolderLost = errors.New("the folder is no longer that of this backup")
 	// ErrGap means that the folder's files do not reach a moment: it lies before the oldest base, in a gap, or beyond the
 	// position.
 	ErrGap = errors.New("the backup does not have this moment")
+	// ErrInexact means that a moment lies so far inside a compared segment that its export needs
+	// [ExportOptions].AcceptEarlier. Such an error also matches ErrGap.
+	ErrInexact = errors.New("the export would be much earlier")
 	// ErrMismatch means that the base after a moment contradicts the files before it, so the moment may lack changes.
 	ErrMismatch = errors.New("the backup has missed changes")
 	// ErrDamaged means that a file is cut off, altered, renamed or unreadable, or belongs to another backup. Every

@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
+	"slices"
 	"time"
 
 	"github.com/tikvx/tikvx/app"
@@ -20,8 +22,9 @@ import (
 
 // Export writes one moment of a backup to w, as a dump. It needs no cluster and no lock, so [Run] may go on meanwhile.
 //
-// The report's Header has the timestamp of the dump. If [ExportOptions].At lies inside a segment that was made by
-// comparing two snapshots (see [Run]), the moment is rounded down to the segment's start, which is no error.
+// The report's Header has the timestamp of the dump. If [ExportOptions].At lies inside a segment that has compared two
+// snapshots of exported keys (see [Run]), the moment is rounded down to the segment's start. If that is more than twice
+// [Options].Every and more than a minute earlier, Export fails with [ErrInexact].
 //
 // Export verifies all files that it needs before it writes its first line. If one is damaged, it uses an older base
 // where that helps, and otherwise fails with [ErrDamaged]. It fails with [ErrGap] or [ErrMismatch] for a moment that
@@ -31,18 +34,62 @@ import (
 //
 // Memory use does not grow with the data; changes beyond 32 MiB are sorted in a temporary file. After an error the
 // output lacks its last line. Export does not close w.
-func Export(ctx context.Context, dir fs.FS, w io.Writer, opts ExportOptions) (report dump.WriteReport, _ error) {
+func Export(ctx context.Context, dir fs.FS, w io.Writer, opts ExportOptions) (dump.WriteReport, error) {
 	if ctx == nil || dir == nil || w == nil {
-		return report, rangeread.Misuse("export", "argument", "nil")
+		return dump.WriteReport{}, rangeread.Misuse("export", "argument", "nil")
 	}
-	f, err := openFolder(dir)
-	if err == nil && len(f.missing()) > 0 { // a listing can miss a file that is published meanwhile
-		f, err = openFolder(dir)
-	}
+	f, err := openSettled(dir)
 	if err == nil {
-		err = f.export(ctx, w, opts, &report)
+		err = f.complete(&opts)
 	}
+	if err != nil {
+		return dump.WriteReport{}, wrap("export", err)
+	}
+	report, err := f.export(ctx, w, opts, true)
 	return report, wrap("export", err)
+}
+
+// ExportReport describes an export and its source.
+type ExportReport struct {
+	dump.WriteReport
+	// Job, Cluster and Keyspace are as in [Status].
+	Job      string
+	Cluster  uint64
+	Keyspace ports.KeyspaceID
+}
+
+// ExportToFile is like [Export], but replaces the content of a regular file, and reads the base only once. It verifies
+// the base while it writes, and starts over if the base is damaged and an older one helps. After an error the file may
+// hold unverified rows, without a last line. ExportToFile neither syncs nor closes the file.
+func ExportToFile(ctx context.Context, dir fs.FS, file *os.File, opts ExportOptions) (ExportReport, error) {
+	if ctx == nil || dir == nil || file == nil {
+		return ExportReport{}, rangeread.Misuse("export", "argument", "nil")
+	}
+	f, err := openSettled(dir)
+	if err == nil {
+		err = f.complete(&opts)
+	}
+	if err != nil {
+		return ExportReport{}, wrap("export", err)
+	}
+	report := ExportReport{Job: f.job, Cluster: f.cluster, Keyspace: f.keyspace}
+	for damage := error(nil); ; {
+		if _, err := file.Seek(0, io.SeekStart); err != nil {
+			return report, wrap("export", err)
+		}
+		if err := file.Truncate(0); err != nil {
+			return report, wrap("export", err)
+		}
+		report.WriteReport, err = f.export(ctx, file, opts, false)
+		var defect *FileError
+		switch {
+		case errors.Is(err, ErrGap):
+			return report, wrap("export", cmp.Or(damage, err))
+		case !errors.As(err, &defect) || !slices.Contains(f.bases, defect.entry):
+			return report, wrap("export", err)
+		}
+		damage, f.catalog = cmp.Or(damage, err), f.without(defect.entry)
+	}
 }
 
 // wrap names the operation in an error that is not the client's.
@@ -53,46 +100,85 @@ func wrap(op string, err error) error {
 	return fmt.Errorf("tikvx: %s: %w", op, err)
 }
 
-func (f *folder) export(ctx context.Context, w io.Writer, opts ExportOptions, report *dump.WriteReport) error {
-	if dumpfile.IsWhole(opts.Range) {
-		opts.Range = f.keys
-	}
-	if dumpfile.IsReversed(opts.Range) || !dumpfile.Covers(f.keys, opts.Range) {
-		return rangeread.Misuse("export", "range", "not inside the range of the backup")
-	}
-	if opts.At == 0 {
-		switch intervals := f.intervals(); {
-		case len(intervals) == 0:
-			return fmt.Errorf("%w: it has no base", ErrGap)
-		case hasGap(intervals):
-			return fmt.Errorf("%w: it has a gap, so its source may have been replaced; name a moment", ErrGap)
-		case intervals[len(intervals)-1].Through < f.newest().through:
-			return fmt.Errorf("%w: a file is missing after %s, so the newer ones cannot be used; name a moment", ErrGap,
-				describe(intervals[len(intervals)-1].Through))
-		default:
-			opts.At = intervals[len(intervals)-1].Through
-		}
-	}
-	m, err := f.prepare(ctx, opts.At, opts.Range, opts.TempDir)
-	if err != nil {
+var errNoBase = fmt.Errorf("%w: it has no base", ErrGap)
+
+// complete checks the options of an export, and sets their Range and At if these are zero.
+func (f *folder) complete(opts *ExportOptions) (err error) {
+	if opts.Range, err = f.selectRange("export", opts.Range); err != nil || opts.At != 0 {
 		return err
 	}
-	defer m.changes.Close()
-	if !opts.AcceptMismatch {
-		if err := f.checkMismatch(ctx, m, opts.TempDir); err != nil {
-			return err
+	intervals := f.intervals()
+	switch {
+	case len(intervals) == 0:
+		return errNoBase
+	case len(gapsOf(intervals)) > 0:
+		return fmt.Errorf("%w: it has a gap, so its source may have been replaced; name a moment", ErrGap)
+	}
+	opts.At = intervals[len(intervals)-1].Through
+	if opts.At < f.newest().through {
+		return fmt.Errorf("%w: a file is missing after %s, so the newer ones cannot be used; name a moment", ErrGap,
+			describe(opts.At))
+	}
+	return nil
+}
+
+// export writes the dump for completed options. If verifyFirst is set, it verifies the base before it writes.
+func (f *folder) export(
+	ctx context.Context, w io.Writer, opts ExportOptions, verifyFirst bool,
+) (report dump.WriteReport, err error) {
+	m, err := f.prepareAccepted(ctx, opts, verifyFirst)
+	if opts.WholeMillisecond && (errors.Is(err, ErrGap) || errors.Is(err, ErrMismatch)) {
+		for _, e := range f.inOrder() {
+			if e.through <= opts.At || e.through.Physical() != opts.At.Physical() {
+				continue
+			}
+			opts.At = e.through
+			if later, laterErr := f.prepareAccepted(ctx, opts, verifyFirst); laterErr == nil {
+				m, err = later, nil
+				break
+			}
 		}
 	}
-	report.Header = dump.Header{Version: dump.Version, Range: opts.Range, Timestamp: m.at}
-	if opts.Gzip {
-		return compress(w, func(w io.Writer) error { return f.writeDump(ctx, m, w, report) })
+	if err != nil {
+		return report, err
 	}
-	return f.writeDump(ctx, m, w, report)
+	defer m.changes.Close()
+	report.Header = dump.Header{Version: dump.Version, Range: opts.Range, Timestamp: m.at}
+	write := func(w io.Writer) error { return f.writeDump(ctx, m, w, &report) }
+	if opts.Gzip {
+		err = compress(w, write)
+	} else {
+		err = write(w)
+	}
+	return report, err
+}
+
+// prepareAccepted is prepare, but also fails for a mismatch that the options do not accept.
+func (f *folder) prepareAccepted(ctx context.Context, opts ExportOptions, verifyBase bool) (*moment, error) {
+	m, err := f.prepare(ctx, opts, verifyBase)
+	if err != nil || opts.AcceptMismatch {
+		return m, err
+	}
+	if err := f.checkMismatch(ctx, m, opts.TempDir); err != nil {
+		m.changes.Close()
+		return nil, err
+	}
+	return m, nil
 }
 
 // describe returns a timestamp with its time.
-func describe(ts ports.Timestamp) string {
-	return fmt.Sprintf("%d (%s)", uint64(ts), ts.Time().UTC().Format(time.RFC3339))
+func describe(ts ports.Timestamp) string { return describeAs(ts, ts.Time()) }
+
+func describeAs(ts ports.Timestamp, t time.Time) string {
+	return fmt.Sprintf("%d (%s)", uint64(ts), t.UTC().Format("2006-01-02T15:04:05.000Z"))
+}
+
+// describeStart returns the first timestamp of an interval, with the first whole millisecond in it if there is one.
+func describeStart(i Interval) string {
+	if next := shift(i.From, time.Millisecond); i.From.Logical() != 0 && next <= i.Through {
+		return describeAs(i.From, next.Time())
+	}
+	return describe(i.From)
 }
 
 // compress calls write with a writer that compresses into w.
@@ -104,7 +190,7 @@ func compress(w io.Writer, write func(io.Writer) error) error {
 	return z.Close()
 }
 
-// moment is a verified base with the sorted changes up to a timestamp.
+// moment is a base with the sorted changes up to a timestamp.
 type moment struct {
 	base    entry
 	at      ports.Timestamp
@@ -112,8 +198,10 @@ type moment struct {
 	changes dumpfile.Sorter
 }
 
-// prepare reads the files of a moment, and avoids damaged ones where it can. The caller closes the result's changes.
-func (f *folder) prepare(ctx context.Context, at ports.Timestamp, keys app.KeyRange, tempDir string) (*moment, error) {
+// prepare reads the segments of the moment opts.At, and also its base if verifyBase is set. It avoids damaged files
+// where it can. The caller closes the result's changes.
+func (f *folder) prepare(ctx context.Context, opts ExportOptions, verifyBase bool) (*moment, error) {
+	at := opts.At
 	var damage error
 	for isFirst := true; ; isFirst = false {
 		files := f.chain(at)
@@ -127,9 +215,15 @@ func (f *folder) prepare(ctx context.Context, at ports.Timestamp, keys app.KeyRa
 				return nil, err
 			}
 		}
-		m := &moment{base: files[0], at: at, keys: keys}
-		m.changes = dumpfile.Sorter{Dir: tempDir, RunSize: dumpfile.DefaultRunSize}
-		err := f.collect(ctx, m, files[1:])
+		m := &moment{base: files[0], at: at, keys: opts.Range}
+		m.changes = dumpfile.Sorter{Dir: opts.TempDir, RunSize: dumpfile.DefaultRunSize}
+		var err error
+		if verifyBase {
+			err = f.check(ctx, m.base, true)
+		}
+		if err == nil {
+			err = f.collect(ctx, m, files[1:], opts.AcceptEarlier)
+		}
 		if err == nil {
 			return m, nil
 		}
@@ -146,25 +240,27 @@ func (f *folder) gapError(at ports.Timestamp) error {
 	intervals := f.intervals()
 	for i := len(intervals) - 1; i >= 0; i-- {
 		if end := intervals[i].Through; end < at {
-			return fmt.Errorf("%w: the last one before %s is %s", ErrGap, describe(at), describe(end))
+			return fmt.Errorf("%w: the last one before it is %s", ErrGap, describe(end))
 		}
 	}
 	if len(intervals) == 0 {
-		return fmt.Errorf("%w: it has no base", ErrGap)
+		return errNoBase
 	}
-	return fmt.Errorf("%w: it begins at %s", ErrGap, describe(intervals[0].From))
+	return fmt.Errorf("%w: it begins at %s", ErrGap, describeStart(intervals[0]))
 }
 
-// collect verifies the base of a moment, and sorts the changes of its segments. If m.at lies inside a segment that is
-// not exact, collect rounds it down to the segment's start.
-func (f *folder) collect(ctx context.Context, m *moment, segments []entry) error {
-	if err := f.check(ctx, m.base, true); err != nil {
-		return err
-	}
+// collect sorts the changes of a moment's segments. If m.at lies inside a segment that has compared any of m.keys,
+// collect rounds it down to the segment's start.
+func (f *folder) collect(ctx context.Context, m *moment, segments []entry, acceptEarlier bool) error {
 	order := 0
 	for _, s := range segments {
+		var refusal error
 		err := f.read(ctx, s, func(r *fileReader) error {
-			if m.at < s.through && !r.segment.exact {
+			if compared := r.segment.compared; m.at < s.through && compared.covers(m.keys) {
+				if compared.isTooEarly(s.after, m.at) && !acceptEarlier {
+					refusal = fmt.Errorf("%w: %w, by %v: it has only the moments %s and %s", ErrGap, ErrInexact,
+						m.at.Time().Sub(s.after.Time()).Round(time.Second), describe(s.after), describe(s.through))
+				}
 				m.at = s.after
 			}
 			return dumpfile.Drain(r, func(p dumpfile.Pair) error {
@@ -176,7 +272,7 @@ func (f *folder) collect(ctx context.Context, m *moment, segments []entry) error
 				return m.changes.Add(p)
 			})
 		})
-		if err != nil {
+		if err := cmp.Or(err, refusal); err != nil {
 			return err
 		}
 	}

@@ -41,6 +41,7 @@ func TestStoredFolderIsRead(t *testing.T) {
 			{firstBase, secondBase, false}, {secondBase + 1, mismatchedBase - 1, true}, {mismatchedBase, beforeGap, false},
 			{afterGap, lastPosition, false},
 		},
+		Gaps: []Span{{beforeGap, afterGap}}, LastDumpKeys: -1,
 		Position: lastPosition, LastDump: afterGap, Dumps: 4, Segments: 10, Bytes: 3177,
 	}, inspect(t, os.DirFS(stored)))
 	for at, want := range map[ports.Timestamp]any{
@@ -74,13 +75,15 @@ func TestStoredFolderWouldBeWrittenTheSame(t *testing.T) {
 	require.Equal(t, string(files[identityName].Data), string(f.encode()))
 	for _, e := range f.segments {
 		require.NoError(t, f.read(t.Context(), e, func(r *fileReader) error {
-			var changes rows
+			var changes []app.Change
 			err := dumpfile.Drain(r, func(p dumpfile.Pair) error {
 				isDeleted := p.Expires == dumpfile.Gone
-				changes.add(&app.Change{Key: p.Key, Value: p.Value, Deleted: isDeleted, CommitTS: r.segment.timestamp})
+				changes = append(changes, app.Change{
+					Key: bytes.Clone(p.Key), Value: bytes.Clone(p.Value), Deleted: isDeleted, CommitTS: r.segment.timestamp,
+				})
 				return nil
 			})
-			require.Equal(t, string(unzip(t, files[e.name()].Data)), string(segmentText(f.job, e, r.segment.exact, &changes)))
+			require.Equal(t, string(unzip(t, files[e.name()].Data)), string(segmentText(f.job, e, r.segment.compared, changes)))
 			return err
 		}))
 	}

@@ -6,9 +6,7 @@ import (
 	"cmp"
 	"compress/gzip"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"slices"
@@ -18,13 +16,11 @@ import (
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/internal/dumpfile"
 	"github.com/tikvx/tikvx/internal/rangeread"
-	"github.com/tikvx/tikvx/ports"
 )
 
 const (
 	// version is the version of the folder's format, and of its segments.
 	version       = 1
-	identityName  = "backup.json"
 	lockName      = "backup.lock"
 	partialSuffix = ".partial"
 	// mismatchMember is a JSON member in the first line of a base that contradicts the files before it.
@@ -35,74 +31,26 @@ const (
 	maxHeadLine = 2 << 20
 )
 
-// identity is the content of backup.json.
-type identity struct {
-	job      string
-	cluster  uint64
-	keyspace ports.KeyspaceID
-	keys     app.KeyRange
-}
-
-func (id *identity) barrierName() string { return "backup-" + id.job }
-
-func (id *identity) encode() []byte {
-	text := fmt.Appendf(nil, `{"tikvx_backup":%d,"job":"%s","cluster":"%d",`, version, id.job, id.cluster)
-	if id.keyspace != ports.NullKeyspace {
-		text = fmt.Appendf(text, `"keyspace":%d,`, uint32(id.keyspace))
-	}
-	return append(dumpfile.AppendRange(text, id.keys), "}\n"...)
-}
-
-func parseIdentity(text []byte) (id identity, _ error) {
-	var line bytes.Buffer
-	if json.Compact(&line, bytes.TrimPrefix(text, []byte(dumpfile.BOM))) != nil {
-		return id, errors.New("it is not JSON")
-	}
-	o, err := dumpfile.ParseObject(line.Bytes())
-	if err != nil {
-		return id, err
-	}
-	if err := checkVersion(o, "tikvx_backup"); err != nil {
-		return id, err
-	}
-	const jobLetters = "abcdefghijklmnopqrstuvwxyz0123456789"
-	if json.Unmarshal(o["job"], &id.job) != nil || id.job == "" || strings.Trim(id.job, jobLetters) != "" {
-		return id, errors.New(`"job" is not a string of small letters and digits`)
-	}
-	if id.cluster, err = strconv.ParseUint(strings.Trim(string(o["cluster"]), `"`), 10, 64); err != nil {
-		return id, errors.New(`"cluster" is not a string of digits`)
-	}
-	id.keyspace = ports.NullKeyspace
-	if o["keyspace"] != nil && json.Unmarshal(o["keyspace"], &id.keyspace) != nil {
-		return id, errors.New(`"keyspace" is not an ID`)
-	}
-	id.keys, err = o.Range()
-	return id, err
-}
-
-func checkVersion(o dumpfile.Object, member string) error {
-	switch v, _ := strconv.Atoi(string(o[member])); {
-	case v < 1:
-		return fmt.Errorf("%q is not a positive number", member)
-	case v > version:
-		return fmt.Errorf("it has version %d, and this release reads up to version %d", v, version)
-	}
-	return nil
-}
-
 func sameRange(a, b app.KeyRange) bool {
 	return bytes.Equal(a.Start, b.Start) && bytes.Equal(a.End, b.End)
 }
 
 // folder reads the files of a backup. It is not safe for concurrent use.
+//
+// All readers of a backup go through it, and it asks only two things of dir: one listing of ".", and to open a file by
+// its name and read it from the start.
 type folder struct {
 	dir fs.FS
+	// listing has the files of catalog, as dir has listed them.
+	listing []fs.DirEntry
 	identity
 	catalog
 	// misnamed lists the names that begin like those of the format, and are invalid.
 	misnamed []string
 	// unchecked lists the bases that have uncheckedMember, among those whose first line has been read.
 	unchecked []entry
+	// inexact lists the segments, among those whose first line has been read, that have moments which need AcceptEarlier.
+	inexact map[entry]app.KeyRange
 	// readErr is the last error of the file system while a base or a segment was opened or read.
 	readErr error
 	// unzip and lines are reused for each file.
@@ -115,34 +63,45 @@ func openFolder(dir fs.FS) (*folder, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &folder{dir: dir, lines: bufio.NewReaderSize(nil, dumpfile.BlockSize)}
+	f := &folder{dir: dir, inexact: map[entry]app.KeyRange{}}
 	var entries []entry
 	for _, item := range list {
 		prefix, _, _ := strings.Cut(item.Name(), "-")
 		switch e, ok := parseName(item.Name()); {
 		case ok:
 			entries = append(entries, e)
+			f.listing = append(f.listing, item)
 		case strings.HasSuffix(item.Name(), partialSuffix):
 		case prefix == "base" || prefix == "changes" || prefix == "mismatch":
 			f.misnamed = append(f.misnamed, item.Name())
 		}
 	}
 	f.catalog = newCatalog(entries)
-	file, err := dir.Open(identityName)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w: it has no %s", ErrNoBackup, identityName)
-	} else if err != nil {
+	if f.identity, err = readIdentity(dir); err != nil {
 		return nil, err
-	}
-	defer file.Close()
-	text, err := io.ReadAll(io.LimitReader(file, maxHeadLine))
-	if err != nil {
-		return nil, err
-	}
-	if f.identity, err = parseIdentity(text); err != nil {
-		return nil, &FileError{Name: identityName, Err: err}
 	}
 	return f, nil
+}
+
+// openSettled is openFolder for readers beside a running backup. It lists the folder again if a file is missing, since
+// a listing can miss a file that is published meanwhile.
+func openSettled(dir fs.FS) (*folder, error) {
+	f, err := openFolder(dir)
+	if err == nil && len(f.missing()) > 0 {
+		return openFolder(dir)
+	}
+	return f, err
+}
+
+// selectRange returns the range that an option names: a part of the backup's range, or all of it for the zero value.
+func (f *folder) selectRange(op string, r app.KeyRange) (app.KeyRange, error) {
+	if dumpfile.IsWhole(r) {
+		return f.keys, nil
+	}
+	if dumpfile.IsReversed(r) || !dumpfile.Covers(f.keys, r) {
+		return r, rangeread.Misuse(op, "range", "not inside the range of the backup")
+	}
+	return r, nil
 }
 
 // read opens a base or a segment, checks that its first line agrees with its name and with backup.json, and passes it
@@ -169,6 +128,9 @@ func (f *folder) read(ctx context.Context, e entry, use func(*fileReader) error)
 	if err := f.unzip.Reset(&r.file); err != nil {
 		return r.defect(err)
 	}
+	if f.lines == nil {
+		f.lines = bufio.NewReaderSize(nil, dumpfile.BlockSize)
+	}
 	f.lines.Reset(&f.unzip)
 	if err := f.readFirstLine(r); err != nil {
 		return r.defect(err)
@@ -181,7 +143,7 @@ func (f *folder) read(ctx context.Context, e entry, use func(*fileReader) error)
 }
 
 func (f *folder) readFirstLine(r *fileReader) error {
-	line, err := readLine(f.lines, new([]byte), maxHeadLine)
+	line, err := readHeadLine(f.lines)
 	if err != nil {
 		return err
 	}
@@ -190,10 +152,13 @@ func (f *folder) readFirstLine(r *fileReader) error {
 		return err
 	}
 	if string(o["job"]) != strconv.Quote(f.job) {
-		return errors.New("it belongs to another backup")
+		return errForeign
 	}
 	if r.entry.kind == segmentKind {
 		r.segment, err = openSegment(f.lines, line, o, r.entry, f.keys)
+		if err == nil && r.segment.compared != nil && r.segment.compared.isTooEarly(r.entry.after, r.entry.through-1) {
+			f.inexact[r.entry] = r.segment.compared.keys
+		}
 		return err
 	}
 	switch h, err := dumpfile.ParseHeader(o); {
@@ -215,24 +180,21 @@ func (f *folder) readFirstLine(r *fileReader) error {
 	}
 }
 
-var errRenamed = errors.New("its name does not agree with its first line")
+var (
+	errRenamed = errors.New("its name does not agree with its first line")
+	errForeign = errors.New("it belongs to another backup")
+)
 
-// readLine returns the next line with its newline. A long line is collected in buffer.
-func readLine(r *bufio.Reader, buffer *[]byte, limit int) ([]byte, error) {
-	for *buffer = (*buffer)[:0]; len(*buffer) <= limit; {
+// readHeadLine returns the first line of a file, with its newline.
+func readHeadLine(r *bufio.Reader) (line []byte, _ error) {
+	for len(line) <= maxHeadLine {
 		piece, err := r.ReadSlice('\n')
-		switch {
-		case err == nil && len(*buffer) == 0:
-			return piece, nil
-		case err == nil:
-			*buffer = append(*buffer, piece...)
-			return *buffer, nil
-		case !errors.Is(err, bufio.ErrBufferFull):
-			return nil, err
+		line = append(line, piece...)
+		if !errors.Is(err, bufio.ErrBufferFull) {
+			return line, err
 		}
-		*buffer = append(*buffer, piece...)
 	}
-	return nil, errors.New("a line is too long")
+	return nil, errors.New("its first line is too long")
 }
 
 // errorRecorder keeps the error of a file's read, which the decoders may replace with their own.

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -42,11 +43,14 @@ type world struct {
 	// db is the application's client, and own that of the backup.
 	db, own *app.Client
 	disk    *memDisk
-	// opts, segmentSize, watchBuffer and before configure the next run.
+	// opts, the limits and before configure the next run.
 	opts        Options
 	segmentSize int
-	watchBuffer app.WatchOption
+	watchBuffer int
+	backlogAge  time.Duration
 	before      func(op, name string) error
+	// clockOffset is the sum of the steps of the local clock.
+	clockOffset atomic.Int64
 
 	mu  sync.Mutex
 	log strings.Builder
@@ -58,7 +62,8 @@ type world struct {
 func newWorld(sw *simtest.World, opts ...app.ClientOption) *world {
 	w := &world{
 		World: sw, db: sw.Client("application", opts...), own: sw.Client("backup", opts...),
-		disk: newMemDisk(sw.Seed(), nil), segmentSize: maxSegment,
+		disk: newMemDisk(sw.Seed(), nil), segmentSize: maxSegment, watchBuffer: app.DefaultWatchBuffer,
+		backlogAge: backlogAge,
 	}
 	w.opts = Options{Every: 2 * time.Second, Logger: slog.New(slog.NewTextHandler(w, nil)), OnProgress: w.report}
 	return w
@@ -76,6 +81,8 @@ func simulate(t *testing.T, cfg sim.Config, test func(*world), opts ...app.Clien
 		t.Fatalf("%s\n%s\n%s", f, f.Trace, w.logged())
 	}
 }
+
+func (w *world) clock() time.Time { return time.Now().Add(time.Duration(w.clockOffset.Load())) }
 
 // Write collects the log.
 func (w *world) Write(p []byte) (int, error) {
@@ -128,7 +135,10 @@ func (w *world) launch(s *service) {
 	work, abort := context.WithCancel(w.Context())
 	ctx, terminate := context.WithCancel(work)
 	s.terminate, s.abort = terminate, abort
-	r := runner{db: w.own, disk: s.process, opts: w.opts, segmentSize: w.segmentSize, watchBuffer: w.watchBuffer}
+	r := runner{
+		db: w.own, disk: s.process, opts: w.opts, clock: w.clock,
+		segmentSize: w.segmentSize, watchBuffer: w.watchBuffer, backlogAge: w.backlogAge,
+	}
 	go func() {
 		defer close(s.done)
 		s.err = r.run(ctx, work, abort)

@@ -161,6 +161,8 @@ type process struct {
 	// before, if not nil, is called before each operation that changes the disk. Its error fails the operation.
 	before func(op, name string) error
 	isDead bool
+	// isUnlocked is set once the lock file is gone, or the folder's path leads elsewhere.
+	isUnlocked bool
 }
 
 func (p *process) die() {
@@ -211,6 +213,15 @@ func (p *process) lock() (io.Closer, error) {
 		p.writer = p
 		return nil
 	})
+}
+
+func (p *process) checkLock() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.isUnlocked {
+		return ErrFolderLost
+	}
+	return nil
 }
 
 // Close releases the lock.

@@ -10,7 +10,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The defaults of [Options].
+// The defaults of [Options]. DefaultDumpEvery is that of the flag --base-every.
 const (
 	DefaultEvery     = 30 * time.Second
 	DefaultDumpEvery = 24 * time.Hour
@@ -19,25 +19,32 @@ const (
 )
 
 // Options configure [Run]. The zero value backs up all transactional keys of the client's keyspace, or of the cluster.
-// All options but Range may change from one run to the next. Ages are measured on PD's clock.
+// All options but Range may change from one run to the next.
 type Options struct {
 	// Range is the key range to back up.
 	Range app.KeyRange
 	// Every is the interval between segments. If the cluster is lost, the backup lacks at most about that much time.
 	Every time.Duration
-	// DumpEvery is the interval between bases. A base is a dump of the whole range.
+	// DumpEvery is the interval between dumps of the whole range. Flags, metrics and the manual call such a dump a base,
+	// and this option --base-every.
 	DumpEvery time.Duration
-	// Keep is the age up to which moments stay restorable.
+	// Keep is the age up to which moments stay restorable. Files are deleted only when it has passed both on PD's clock
+	// and on the local one. 0 selects the value that the folder has recorded, and DefaultKeep for a new backup. If an
+	// existing folder has none, 0 selects DefaultKeep or the age of its second-oldest base, whichever is larger.
 	Keep time.Duration
 	// MaxLag is the age of the position at which the GC barrier expires. A backup that does not advance for longer gets
 	// a gap, rather than blocking GC until the source's disks are full. MaxLag must be at least twice Every, and longer
 	// than a base takes.
 	MaxLag time.Duration
-	// TempDir is the directory for sorting changes when a base is checked. The default is [os.TempDir].
+	// Existing makes Run fail with [ErrNoBackup] instead of beginning a new backup, as on a bare mount point.
+	Existing bool
+	// TempDir is the directory for sorting changes when a base is checked, and for a large backlog. The default is
+	// [os.TempDir].
 	TempDir string
-	// Logger, if not nil, gets a record for each start, base and stop, and at level Debug for each segment. It gets
-	// warnings for failures that are retried, gaps, mismatches, collectors that ignore barriers, and each minute in which
-	// an overdue position has not advanced. Records contain no keys or values.
+	// Logger, if not nil, gets a record for each start, base, deletion and stop, and at level Debug for each segment. It
+	// gets warnings for failures that are retried, gaps, mismatches, missing files, raw keys, a second writer, collectors
+	// that ignore barriers, and each minute in which an overdue position has not advanced. Records contain no keys or
+	// values.
 	Logger *slog.Logger
 	// OnProgress, if not nil, is called once the folder is open, and after each published file. Calls do not overlap, may
 	// come from any goroutine, and must return quickly.
@@ -48,14 +55,18 @@ type Options struct {
 type Progress struct {
 	// Job is the backup's ID, and Barrier the name of its GC barrier.
 	Job, Barrier string
-	// Position is the newest restorable timestamp. It is 0 until the first base is published.
+	// Position is the newest timestamp that the folder's files restore. It is 0 until the first base is published. If
+	// files are removed, it falls back until the next base.
 	Position ports.Timestamp
-	// LastDump is the timestamp of the newest base, or 0.
+	// LastDump is the timestamp of the newest dump, or 0. Flags, metrics and the manual call such a dump a base.
 	LastDump ports.Timestamp
-	// Segments, Dumps and Changes count what this call of Run has published, and Bytes is the size of those files.
+	// Segments, Dumps (bases) and Changes count what this call of Run has published, and Bytes is the size of those files.
 	Segments, Dumps, Changes, Bytes int64
 	// Gaps and Mismatches count the gaps and mismatches that this call of Run has found.
 	Gaps, Mismatches int64
+	// FolderGaps and FolderMismatches are the numbers of gaps and of intervals with a mismatch that the folder has now,
+	// including those of earlier runs.
+	FolderGaps, FolderMismatches int64
 }
 
 // InspectOptions configure [Inspect].
@@ -70,22 +81,28 @@ type InspectOptions struct {
 type ExportOptions struct {
 	// At is the moment to export; 0 selects the position.
 	At ports.Timestamp
+	// WholeMillisecond states that At stands for a time, which is less precise than a timestamp. If At itself cannot be
+	// restored, the export is then at the end of a file within the same millisecond, if there is one.
+	WholeMillisecond bool
 	// Range, unless it is the zero value, selects a part of the backup's range. A range that exceeds the backup's causes
 	// [app.ErrMisuse].
 	Range app.KeyRange
 	// AcceptMismatch exports a moment that would fail with [ErrMismatch]. The result may lack changes.
 	AcceptMismatch bool
+	// AcceptEarlier exports a moment that would fail with [ErrInexact], as of the start of its segment.
+	AcceptEarlier bool
 	// Gzip compresses the output.
 	Gzip bool
 	// TempDir is the directory for sorting more than 32 MiB of changes. The default is [os.TempDir].
 	TempDir string
 }
 
-// withDefaults returns the options with their defaults, or the error for an invalid option.
+// withDefaults returns the options with their defaults, or the error for an invalid option. The default of Keep
+// depends on the folder.
 func (o Options) withDefaults() (Options, error) {
 	const op = "backup"
 	o.Every, o.DumpEvery = cmp.Or(o.Every, DefaultEvery), cmp.Or(o.DumpEvery, DefaultDumpEvery)
-	o.Keep, o.MaxLag = cmp.Or(o.Keep, DefaultKeep), cmp.Or(o.MaxLag, DefaultMaxLag)
+	o.MaxLag = cmp.Or(o.MaxLag, DefaultMaxLag)
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}

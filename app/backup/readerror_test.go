@@ -34,7 +34,7 @@ func TestPassingReadErrorHidesNoMismatch(t *testing.T) {
 		w.catchUp()
 		w.disk.setUnreadable(fault)
 		w.destroy("a")
-		moment := w.catchUp()
+		moment := w.now() // the position waits while backup.json cannot be read
 		time.Sleep(10 * time.Second)
 		w.disk.setUnreadable(nil)
 		w.awaitBase()

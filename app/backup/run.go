@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"os"
 	"sync"
 	"time"
 
@@ -21,7 +20,7 @@ const (
 	// The backoff after a failure doubles from minBackoff to maxBackoff.
 	minBackoff = 250 * time.Millisecond
 	maxBackoff = 30 * time.Second
-	// maxSegment is the size of the rows at which a segment ends early.
+	// maxSegment is the size of the changes at which a segment ends early.
 	maxSegment = 32 << 20
 )
 
@@ -35,7 +34,11 @@ const (
 // Outages, rejected requests and a full disk only delay the backup. So does a transaction that is writing in the range,
 // until it ends; [app.WatchHook] reports what the backup's watches wait for. If GC has passed the position, or the
 // source was replaced, the backup has a gap and goes on with a new base. If gaps recur, the wait before each such base
-// doubles, up to DumpEvery. Memory use does not grow with the data or the backlog.
+// doubles, up to DumpEvery. Memory use does not grow with the data or the backlog; a large backlog is sorted in TempDir.
+//
+// Run checks the folder before it reports a position or moves the barrier. If a file that the position needs is gone,
+// it takes a base at once. If backup.json or the lock is gone or replaced, it ends with [ErrFolderLost], and leaves the
+// barrier where it is. If a backup on a copy of the folder moves the barrier, one of the two goes on with a new one.
 //
 // Run fails, and changes nothing, with [ErrInUse], [ErrOtherSource], [ErrNoBackup] for a folder with other files,
 // [ErrDamaged] if backup.json or the newest file is damaged, [dump.ErrKind] for raw keys, and [app.ErrRejected] if the
@@ -43,14 +46,17 @@ const (
 // if the client is closed, or if the cluster does not support watches or GC barriers.
 //
 // Outside keyspaces, TiKV's change feed loses the keys that begin with "r". If the range can hold such keys, each
-// segment compares two snapshots of them, and only the ends of segments can be restored.
+// segment compares two snapshots of them, and they can be restored only at the ends of segments.
 func Run(ctx context.Context, db *app.Client, dir string, opts Options) error {
 	if ctx == nil || db == nil || dir == "" {
 		return rangeread.Misuse("backup", "argument", "nil or empty")
 	}
 	work, abort := context.WithCancel(context.WithoutCancel(ctx))
 	defer abort()
-	r := runner{db: db, disk: osDisk{os.DirFS(dir), dir}, opts: opts, segmentSize: maxSegment}
+	r := runner{
+		db: db, disk: newOSDisk(dir), opts: opts, clock: time.Now,
+		segmentSize: maxSegment, watchBuffer: app.DefaultWatchBuffer, backlogAge: backlogAge,
+	}
 	return wrap("backup", r.run(ctx, work, abort))
 }
 
@@ -62,21 +68,30 @@ func Run(ctx context.Context, db *app.Client, dir string, opts Options) error {
 //	                 │              └─no barrier─▶ verify
 //	                 └──────────differs────────────┘
 type runner struct {
-	db          *app.Client
-	disk        disk
-	opts        Options
-	log         *slog.Logger
-	segmentSize int
-	watchBuffer app.WatchOption
+	db   *app.Client
+	disk disk
+	opts Options
+	log  *slog.Logger
+	// clock is the local wall clock, by which retention goes. Tests change it and the three limits.
+	clock                    func() time.Time
+	segmentSize, watchBuffer int
+	backlogAge               time.Duration
 	identity
-	barrier *barrier
+	// settings change only while no base is being taken.
+	settings settings
+	// written has the estimated local times of the bases that an early release has left without notes.
+	written   map[entry]time.Time
+	inventory inventory
+	barrier   *barrier
 	// position is the newest timestamp that is durable in the folder, or 0.
 	position ports.Timestamp
 	// isComplete is set once the position has passed the time at which the backup was stopped.
 	isComplete bool
-	// background is the task that takes a base, or nil. nextBase is the position at which the next one is due.
+	// background is the task that takes a base, or nil.
 	background *task
-	nextBase   ports.Timestamp
+	// lastBase is the timestamp of the base from which the position is restored, or 0. After a failed base, no other
+	// starts before the position retryBase.
+	lastBase, retryBase ports.Timestamp
 	// baseBackoff is the interval between the attempts of a base that keeps failing.
 	baseBackoff time.Duration
 	// repaired is when the last repair ended. The next one starts at least repairBackoff later.
@@ -96,6 +111,7 @@ func (r *runner) run(ctx, work context.Context, abort func()) (err error) {
 		return err
 	}
 	r.log = r.opts.Logger
+	r.inventory.turn = make(chan struct{}, 1)
 	lock, err := r.open(ctx)
 	if err != nil {
 		return ignoreStop(ctx, err)
@@ -116,7 +132,7 @@ func (r *runner) run(ctx, work context.Context, abort func()) (err error) {
 		if r.position != before {
 			backoff = minBackoff
 		}
-		if err != nil && ctx.Err() == nil && r.isFinal(err) {
+		if err != nil && ctx.Err() == nil && r.isFinal(err) || errors.Is(err, ErrFolderLost) {
 			return err
 		}
 		if err != nil && !needsRepair(err) {
@@ -194,7 +210,7 @@ func needsRepair(err error) bool {
 func (r *runner) isFinal(err error) bool {
 	var e *app.Error
 	if !errors.As(err, &e) {
-		return errors.Is(err, dump.ErrKind)
+		return errors.Is(err, dump.ErrKind) || errors.Is(err, ErrFolderLost)
 	}
 	return e.Code == app.ErrClosed || e.Code == app.ErrUnsupported || e.Code == app.ErrMisuse ||
 		e.Code == app.ErrRejected && r.job == "" && e.Fault != ports.FaultFlashbackInProgress
@@ -240,7 +256,7 @@ func (r *runner) update(change func(*Progress)) {
 	defer r.mu.Unlock()
 	before := r.progress.Position
 	change(&r.progress)
-	if r.progress.Position != before || r.advanced.IsZero() {
+	if r.progress.Position > before || r.advanced.IsZero() {
 		r.advanced, r.failure = time.Now(), nil
 	}
 	if r.opts.OnProgress != nil {

@@ -19,13 +19,21 @@ var errUnproven = errors.New("the GC barrier has vanished or moved")
 type barrier struct {
 	db     *app.Client
 	log    *slog.Logger
-	name   string
 	maxLag time.Duration
+	// checkFolder must succeed before each move.
+	checkFolder func() error
 	// turn is a mutex, as a channel with one slot. It protects the fields below, and keeps check and move from
 	// overlapping.
 	turn chan struct{}
+	name string
 	// PD should have the barrier between lowest and highest. They differ while the outcome of a move is unknown.
 	lowest, highest ports.Timestamp
+	// seen is where this run has last found or set the barrier, or 0 if it was absent. It is valid if isSeen is set.
+	seen   ports.Timestamp
+	isSeen bool
+	// isShared is set once another writer has moved the barrier forward during this run. A barrier that is ahead when
+	// the run begins shows no such writer: the folder may have been restored from an older copy.
+	isShared bool
 	// hasWarned is set once a collector that ignores barriers was reported.
 	hasWarned bool
 }
@@ -34,8 +42,8 @@ type barrier struct {
 // two ends of that file, because the run that wrote the file may have ended before it moved the barrier.
 func newBarrier(r *runner, newest entry) *barrier {
 	return &barrier{
-		db: r.db, log: r.log, name: r.barrierName(), maxLag: r.opts.MaxLag, turn: make(chan struct{}, 1),
-		lowest: newest.after, highest: newest.through,
+		db: r.db, log: r.log, name: r.settings.barrier, maxLag: r.opts.MaxLag, checkFolder: r.checkOwnership,
+		turn: make(chan struct{}, 1), lowest: newest.after, highest: newest.through,
 	}
 }
 
@@ -54,10 +62,37 @@ func (b *barrier) check(ctx context.Context) error {
 		i >= 0 && state.Barriers[i].TTL > 0 && state.TxnSafePoint > state.Barriers[i].TS {
 		b.warnOfCollector()
 	}
-	if i < 0 || state.Barriers[i].TS < b.lowest || state.Barriers[i].TS > b.highest {
+	var found ports.Timestamp
+	if i >= 0 {
+		found = state.Barriers[i].TS
+	}
+	b.isShared = b.isShared || b.isSeen && found > max(b.seen, b.highest)
+	b.seen, b.isSeen = found, true
+	if i < 0 || found < b.lowest || found > b.highest || b.isShared {
 		return errUnproven
 	}
 	return nil
+}
+
+// claimBarrier sets the barrier at ts, wherever it is now. If a backup on a copy of the folder moves it too,
+// claimBarrier leaves it to that backup, and records and sets a barrier with a new name. No base may be in progress.
+func (r *runner) claimBarrier(ctx context.Context, ts ports.Timestamp) error {
+	if err := r.barrier.check(ctx); err != nil && !errors.Is(err, errUnproven) {
+		return err
+	}
+	if r.barrier.isShared {
+		renamed := r.settings
+		renamed.barrier = barrierPrefix + newID()
+		if err := r.publishJSON(settingsName, renamed.members()); err != nil {
+			return err
+		}
+		r.log.Warn("a second writer, probably on a copy of the folder, moves the GC barrier; the backup takes a new one",
+			"shared", r.settings.barrier, "barrier", renamed.barrier)
+		r.settings = renamed
+		r.barrier = newBarrier(r, baseAt(ts))
+		r.update(func(p *Progress) { p.Barrier = renamed.barrier })
+	}
+	return r.barrier.move(ctx, ts)
 }
 
 func (b *barrier) warnOfCollector() {
@@ -77,6 +112,9 @@ func (b *barrier) move(ctx context.Context, ts ports.Timestamp) error {
 	if err != nil {
 		return err
 	}
+	if err := b.checkFolder(); err != nil {
+		return err
+	}
 	ttl := b.maxLag - max(now.Time().Sub(ts.Time()), 0)
 	if ttl <= 0 {
 		ts, ttl = now, b.maxLag
@@ -86,5 +124,6 @@ func (b *barrier) move(ctx context.Context, ts ports.Timestamp) error {
 		return err
 	}
 	b.lowest, b.highest = ts, ts
+	b.seen, b.isSeen = ts, true
 	return nil
 }

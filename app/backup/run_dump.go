@@ -28,7 +28,8 @@ type task struct {
 	err  error
 }
 
-// startBaseIfDue starts a base at the position if one is due, and none is being taken.
+// startBaseIfDue starts a base at the position if one is due, and none is being taken. A base is due at once if the
+// position cannot be restored.
 func (r *runner) startBaseIfDue(ctx context.Context) {
 	if r.background != nil {
 		select {
@@ -38,7 +39,7 @@ func (r *runner) startBaseIfDue(ctx context.Context) {
 			return
 		}
 	}
-	if r.position < r.nextBase {
+	if r.position < r.retryBase || r.lastBase != 0 && r.position < shift(r.lastBase, r.opts.DumpEvery) {
 		return
 	}
 	t := &task{at: r.position, done: make(chan struct{})}
@@ -74,11 +75,11 @@ func (r *runner) stopBackground() {
 		return
 	}
 	r.baseBackoff = min(max(2*r.baseBackoff, r.opts.Every), r.opts.DumpEvery, maxBaseBackoff)
-	r.nextBase = shift(r.position, r.baseBackoff)
+	r.retryBase = shift(r.position, r.baseBackoff)
 }
 
 func (r *runner) scheduleAfter(base ports.Timestamp) {
-	r.nextBase, r.baseBackoff = shift(base, r.opts.DumpEvery), 0
+	r.lastBase, r.retryBase, r.baseBackoff = base, 0, 0
 }
 
 // hold keeps GC from passing ts until release is called, but no longer than MaxLag, since a write can hang.
@@ -106,11 +107,6 @@ func (r *runner) hold(ctx context.Context, ts ports.Timestamp) (release func(), 
 // asks readers to make the comparison later.
 func (r *runner) takeCheckedBase(ctx context.Context, at ports.Timestamp) error {
 	r.prune(ctx, at)
-	base, err := r.stageBase(ctx, at, "")
-	if err != nil {
-		return err
-	}
-	defer discard(r.disk, baseAt(at).name())
 	var member string
 	expected, err := r.checksumAt(ctx, at)
 	if errors.Is(err, ErrDamaged) || errors.Is(err, ErrGap) {
@@ -119,6 +115,11 @@ func (r *runner) takeCheckedBase(ctx context.Context, at ports.Timestamp) error 
 	} else if err != nil {
 		return err
 	}
+	base, err := r.stageBase(ctx, at, member)
+	if err != nil {
+		return err
+	}
+	defer discard(r.disk, baseAt(at).name())
 	// Check that the source was not replaced. Another source's base would differ from the files, and its marker would
 	// make the correct changes since the previous base fail with ErrMismatch.
 	if err := r.barrier.check(ctx); err != nil {
@@ -130,18 +131,17 @@ func (r *runner) takeCheckedBase(ctx context.Context, at ports.Timestamp) error 
 		}
 		r.log.Warn("a base contradicts the files before it: the change feed has omitted changes since the previous base",
 			"at", describe(at))
-		r.update(func(p *Progress) { p.Mismatches++ })
-		member = mismatchMember
-	}
-	if member != "" {
-		if base, err = r.stageBase(ctx, at, `,"`+member+`":true`); err != nil {
+		if _, err := r.survey(ctx, markerAt(at), func(p *Progress) { p.Mismatches++ }); err != nil {
+			return err
+		}
+		if base, err = r.stageBase(ctx, at, mismatchMember); err != nil {
 			return err
 		}
 		if err := r.barrier.check(ctx); err != nil {
 			return err
 		}
 	}
-	return r.commitBase(base)
+	return r.commitBase(ctx, base)
 }
 
 // verifySource compares the source with the folder at the position, after the barrier has vanished. If they are equal,
@@ -176,7 +176,7 @@ func (r *runner) verifySource(ctx context.Context) error {
 		} else if report.Checksum != expected {
 			return errReplaced
 		}
-		return r.barrier.move(ctx, r.position)
+		return r.claimBarrier(ctx, r.position)
 	})
 }
 
@@ -206,7 +206,7 @@ func (r *runner) takeStartingBase(ctx context.Context) error {
 	defer release()
 	// If the process crashes before the base is published, the next run finds the barrier beyond the position. It does
 	// not accept that barrier as its own, and verifies the source again.
-	if err := r.barrier.move(ctx, now); err != nil {
+	if err := r.claimBarrier(ctx, now); err != nil {
 		return err
 	}
 	r.prune(ctx, now)
@@ -218,7 +218,7 @@ func (r *runner) takeStartingBase(ctx context.Context) error {
 	if err := r.barrier.check(ctx); err != nil {
 		return fmt.Errorf("the source was replaced during a base, or a base takes longer than the maximum lag: %w", err)
 	}
-	if err := r.commitBase(base); err != nil {
+	if err := r.commitBase(ctx, base); err != nil {
 		return err
 	}
 	r.position = now
@@ -230,6 +230,7 @@ func (r *runner) takeStartingBase(ctx context.Context) error {
 type stagedBase struct {
 	at         ports.Timestamp
 	checksum   string
+	member     string
 	keys, size int64
 }
 
@@ -238,13 +239,17 @@ func (r *runner) dump(ctx context.Context, w io.Writer, at ports.Timestamp) (dum
 	return dump.Write(ctx, r.db, w, dump.WriteOptions{Range: r.keys, At: at, NoBarrier: true})
 }
 
-// stageBase dumps the source into a partial file. It adds the job ID and members, which is JSON text with a leading
-// comma or empty, to the file's first line.
-func (r *runner) stageBase(ctx context.Context, at ports.Timestamp, members string) (stagedBase, error) {
+// stageBase dumps the source into a partial file. It adds the job ID to the file's first line, and also member, unless
+// that is empty.
+func (r *runner) stageBase(ctx context.Context, at ports.Timestamp, member string) (stagedBase, error) {
+	members := `,"job":"` + r.job + `"`
+	if member != "" {
+		members += `,"` + member + `":true`
+	}
 	var report dump.WriteReport
 	size, err := stage(r.disk, baseAt(at).name(), func(w io.Writer) error {
 		return compress(w, func(w io.Writer) (err error) {
-			report, err = r.dump(ctx, &memberWriter{w: w, members: `,"job":"` + r.job + `"` + members}, at)
+			report, err = r.dump(ctx, &memberWriter{w: w, members: members}, at)
 			return err
 		})
 	})
@@ -252,7 +257,10 @@ func (r *runner) stageBase(ctx context.Context, at ports.Timestamp, members stri
 		r.log.Warn("the backup lacks pairs that a dump cannot hold", "pairs", len(report.Omitted),
 			"first", report.Omitted[0].Reason)
 	}
-	return stagedBase{at: at, checksum: report.Checksum, keys: report.Keys, size: size}, err
+	if err == nil && report.OtherKindInRange {
+		r.log.Warn("the range also has raw keys, which the backup lacks")
+	}
+	return stagedBase{at: at, checksum: report.Checksum, member: member, keys: report.Keys, size: size}, err
 }
 
 // memberWriter adds members to the first line of a dump.
@@ -275,17 +283,27 @@ func (m *memberWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (r *runner) commitBase(base stagedBase) error {
+// commitBase publishes the note of a staged base, and then the base.
+func (r *runner) commitBase(ctx context.Context, base stagedBase) error {
+	n := note{
+		settings: r.settings, at: base.at, count: base.keys, written: r.clock(),
+		mismatch: base.member == mismatchMember, unchecked: base.member == uncheckedMember,
+	}
+	if err := r.publishJSON(noteAt(n.at).name(), n.members()); err != nil {
+		return err
+	}
 	if err := commit(r.disk, baseAt(base.at).name()); err != nil {
+		_ = r.disk.remove(noteAt(n.at).name()) // otherwise retention removes it
 		return err
 	}
 	r.log.Info("a base is published", "at", describe(base.at), "keys", base.keys, "bytes", base.size)
-	r.update(func(p *Progress) {
-		p.Position, p.LastDump = max(p.Position, base.at), base.at
-		p.Dumps++
-		p.Bytes += base.size
+	return r.retry(ctx, func() error {
+		_, err := r.survey(ctx, baseAt(base.at), func(p *Progress) {
+			p.Dumps++
+			p.Bytes += base.size
+		})
+		return err
 	})
-	return nil
 }
 
 // checksumAt returns the checksum of the folder's pairs at a timestamp at which a file ends. It retries errors of the
@@ -293,7 +311,7 @@ func (r *runner) commitBase(base stagedBase) error {
 func (r *runner) checksumAt(ctx context.Context, at ports.Timestamp) (string, error) {
 	deadline := time.Now().Add(rereadTimeout)
 	for backoff := minBackoff; ; {
-		f, err := openFolder(r.disk)
+		f, err := r.openOwn()
 		if err != nil {
 			return "", err
 		}

@@ -11,13 +11,15 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/core/watch"
 	"github.com/tikvx/tikvx/internal/dumpfile"
 	"github.com/tikvx/tikvx/internal/rangeread"
 	"github.com/tikvx/tikvx/ports"
 )
 
-// divide returns the parts of the backup's range that can be watched, and the part whose snapshots must be compared.
-func (r *runner) divide() (watched, compared []app.KeyRange) {
+// divide returns the parts of the backup's range that can be watched, and the part whose snapshots must be compared, or
+// nil.
+func (r *runner) divide() (watched []app.KeyRange, compared *comparison) {
 	if r.keyspace != ports.NullKeyspace {
 		return []app.KeyRange{r.keys}, nil
 	}
@@ -34,7 +36,10 @@ func (r *runner) divide() (watched, compared []app.KeyRange) {
 		}
 		return append(list, part)
 	}
-	return clip(clip(nil, "", "r"), "s", ""), clip(nil, "r", "s")
+	if lost := clip(nil, "r", "s"); lost != nil {
+		compared = &comparison{keys: lost[0], every: r.opts.Every}
+	}
+	return clip(clip(nil, "", "r"), "s", ""), compared
 }
 
 // feed is one watch. The follower receives only from the slowest feed, so pending holds at most one batch.
@@ -66,7 +71,7 @@ func (r *runner) startFeeds(ctx context.Context, ranges []app.KeyRange, tasks *s
 		})
 	}
 	for _, keys := range ranges {
-		start(r.db.Watch(ctx, keys, r.position, app.WithoutPrevious(), r.watchBuffer))
+		start(r.watch(ctx, keys, r.position))
 	}
 	if len(ranges) == 0 {
 		start(func(yield func(app.WatchBatch, error) bool) {
@@ -85,9 +90,12 @@ func (r *runner) startFeeds(ctx context.Context, ranges []app.KeyRange, tasks *s
 type follower struct {
 	*runner
 	feeds    []*feed
-	compared []app.KeyRange
-	// rows are the watched changes after the position, up to through.
-	rows    rows
+	compared *comparison
+	// slowComparisons counts the consecutive comparisons that took at least catchUpStep.
+	slowComparisons int
+	// changes are the watched changes after the position, up to through, and size is the memory that they take.
+	changes []app.Change
+	size    int
 	through ports.Timestamp
 }
 
@@ -154,19 +162,55 @@ func (f *follower) accept(ctx, work context.Context, batch app.WatchBatch) error
 			}
 		}
 		if next == nil || next.pending[0].CommitTS > through {
+			if err := f.cutCatchUp(ctx, work, through, through); err != nil {
+				return err
+			}
 			f.through = through
 			return nil
 		}
 		change := &next.pending[0]
-		if len(f.rows.text) >= f.segmentSize && change.CommitTS > f.through {
+		if err := f.cutCatchUp(ctx, work, change.CommitTS, through); err != nil {
+			return err
+		}
+		if f.size >= f.segmentSize && change.CommitTS > f.through {
 			if err := f.cut(ctx, work); err != nil {
 				return err
 			}
 		}
-		f.rows.add(change)
+		f.changes = append(f.changes, *change)
+		f.size += watch.SizeOf(change)
 		f.through = change.CommitTS
+		*change = app.Change{} // the batch must not keep the memory of published changes
 		next.pending = next.pending[1:]
 	}
+}
+
+// catchUpStep returns the length of a segment during a catch-up. The stores resolve timestamps only once a second.
+func (f *follower) catchUpStep() time.Duration { return max(f.opts.Every, time.Second) }
+
+// cutCatchUp publishes a segment for each step of the source's time before next, while the position is more than two
+// steps behind resolved. Compared keys can be restored only at the ends of segments, so a stop or a long transaction
+// must not become one segment. The follower has all changes before next.
+//
+// If comparisons take longer than a step, the backup would never catch up, and cutCatchUp does nothing. One slow
+// comparison may be due to an outage. A backlog beyond MaxLag may be a step of PD's clock by years, and only its end is
+// cut.
+func (f *follower) cutCatchUp(ctx, work context.Context, next, resolved ports.Timestamp) error {
+	step := f.catchUpStep()
+	for f.compared != nil && f.slowComparisons < 2 && shift(f.position, step) < shift(resolved, -step) {
+		end := max(shift(f.position, step), f.through)
+		if f.position < shift(resolved, -f.opts.MaxLag) {
+			end = max(end, shift(resolved, -f.opts.MaxLag/2))
+		}
+		if end >= next {
+			break
+		}
+		f.through = end
+		if err := f.cut(ctx, work); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // end publishes the changes collected before a watch failed. If the cause is a commit that exceeds the watch's buffer,
@@ -184,7 +228,7 @@ func (f *follower) end(ctx, work context.Context, failure error) error {
 	}
 	f.log.Warn("a commit exceeds the watch's buffer; the backup compares two snapshots", "at", describe(e.CommitTS))
 	f.through = e.CommitTS
-	f.compared = []app.KeyRange{f.keys}
+	f.compared = &comparison{keys: f.keys, every: f.opts.Every}
 	return f.cut(ctx, work)
 }
 
@@ -216,12 +260,29 @@ func (f *follower) cut(ctx, work context.Context) error {
 		return nil
 	}
 	segment := entry{segmentKind, f.position, f.through}
-	if err := f.retry(work, func() error { return f.publishSegment(work, segment) }); err != nil {
+	var count, size int64
+	err := f.retry(work, func() (err error) {
+		count, size, err = f.publishSegment(work, segment)
+		return err
+	})
+	if err != nil {
 		return err
 	}
-	f.rows = rows{text: f.rows.text[:0]}
+	f.position, f.changes, f.size = segment.through, nil, 0
+	f.log.Debug("a segment is published", "position", describe(f.position), "changes", count)
+	err = f.retry(work, func() (err error) {
+		f.lastBase, err = f.survey(work, segment, func(p *Progress) {
+			p.Segments++
+			p.Changes += count
+			p.Bytes += size
+		})
+		return err
+	})
+	if err != nil {
+		return err
+	}
 	// publishSegment has just checked the barrier, so the first move needs no check. The retries check it again.
-	err := f.barrier.move(work, f.position)
+	err = f.barrier.move(work, f.position)
 	if err != nil {
 		err = f.retry(work, func() error { return f.moveBarrier(work) })
 	}
@@ -231,48 +292,52 @@ func (f *follower) cut(ctx, work context.Context) error {
 	return err
 }
 
-func (f *follower) publishSegment(ctx context.Context, segment entry) error {
-	var count int64
-	size, err := publish(f.disk, segment.name(), func(w io.Writer) error {
+// publishSegment returns the number of the segment's changes, and the size of its file.
+func (f *follower) publishSegment(ctx context.Context, segment entry) (count, size int64, err error) {
+	size, err = publish(f.disk, segment.name(), func(w io.Writer) error {
 		return compress(w, func(w io.Writer) error {
-			s, err := beginSegment(w, f.job, segment, len(f.compared) == 0)
-			if err == nil {
-				err = s.write(&f.rows)
-			}
-			for _, keys := range f.compared {
-				if err == nil {
-					err = compareSnapshots(ctx, f.db, keys, segment, s)
+			s := beginSegment(w, f.job, segment, f.compared)
+			for i := range f.changes {
+				if err := s.Add(&f.changes[i]); err != nil {
+					return err
 				}
 			}
-			if err == nil {
-				err = f.barrier.check(ctx)
-			}
-			if err != nil {
+			if err := f.addCompared(ctx, segment, s); err != nil {
 				return err
 			}
-			count = s.count
-			return s.end()
+			if err := f.barrier.check(ctx); err != nil {
+				return err
+			}
+			count = s.Count
+			return s.End()
 		})
 	})
 	if err != nil {
 		f.makeRoom(ctx, err)
+	}
+	return count, size, err
+}
+
+// addCompared writes the changes of the compared keys, if there are any, and notes whether that was slow.
+func (f *follower) addCompared(ctx context.Context, segment entry, s *dumpfile.ChangeWriter) error {
+	if f.compared == nil {
+		return nil
+	}
+	began := time.Now()
+	if err := compareSnapshots(ctx, f.db, f.compared.keys, segment, s); err != nil {
 		return err
 	}
-	f.position = segment.through
-	f.log.Debug("a segment is published", "position", describe(f.position), "changes", count)
-	f.update(func(p *Progress) {
-		p.Position = segment.through
-		p.Segments++
-		p.Changes += count
-		p.Bytes += size
-	})
+	f.slowComparisons++
+	if time.Since(began) < f.catchUpStep() {
+		f.slowComparisons = 0
+	}
 	return nil
 }
 
 // makeRoom deletes expired files after an error of the disk. Normally that happens before a base, but no base becomes
 // due while the position does not advance, so a full disk would keep its expired files forever.
 func (r *runner) makeRoom(ctx context.Context, failure error) {
-	if errors.As(failure, new(*app.Error)) || needsRepair(failure) {
+	if errors.As(failure, new(*app.Error)) || needsRepair(failure) || r.isFinal(failure) {
 		return
 	}
 	if now, err := r.db.Timestamp(ctx); err == nil {
@@ -281,26 +346,19 @@ func (r *runner) makeRoom(ctx context.Context, failure error) {
 }
 
 // compareSnapshots writes the differences of a range between the two ends of a segment, as changes at its end.
-func compareSnapshots(ctx context.Context, db *app.Client, keys app.KeyRange, segment entry, s *segmentWriter) error {
-	var found rows
+func compareSnapshots(
+	ctx context.Context, db *app.Client, keys app.KeyRange, segment entry, s *dumpfile.ChangeWriter,
+) error {
 	before, after := scanAt(ctx, db, keys, segment.after), scanAt(ctx, db, keys, segment.through)
 	err := join(before, after, func(old, current *dumpfile.Pair) error {
 		switch {
 		case current == nil:
-			found.add(&app.Change{Key: old.Key, Deleted: true, CommitTS: segment.through})
+			return s.Add(&app.Change{Key: old.Key, Deleted: true, CommitTS: segment.through})
 		case old == nil || !bytes.Equal(old.Value, current.Value):
-			found.add(&app.Change{Key: current.Key, Value: current.Value, CommitTS: segment.through})
+			return s.Add(&app.Change{Key: current.Key, Value: current.Value, CommitTS: segment.through})
 		}
-		if len(found.text) < dumpfile.BlockSize {
-			return nil
-		}
-		err := s.write(&found)
-		found = rows{text: found.text[:0]}
-		return err
+		return nil
 	})
-	if err == nil {
-		err = s.write(&found)
-	}
 	if err != nil {
 		return err
 	}

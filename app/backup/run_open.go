@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -42,7 +41,6 @@ func (r *runner) open(ctx context.Context) (io.Closer, error) {
 		_ = lock.Close() // nothing was written to it
 		return nil, err
 	}
-	r.update(func(p *Progress) { p.Job, p.Barrier = r.job, r.barrierName() })
 	return lock, nil
 }
 
@@ -50,6 +48,8 @@ func (r *runner) open(ctx context.Context) (io.Closer, error) {
 func (r *runner) checkFolder() (*folder, error) {
 	f, err := openFolder(r.disk)
 	switch {
+	case r.opts.Existing && (errors.Is(err, ErrNoBackup) || errors.Is(err, fs.ErrNotExist)):
+		return nil, fmt.Errorf("%w: it has no %s, and a new backup is not to begin", ErrNoBackup, identityName)
 	case errors.Is(err, ErrNoBackup):
 		list, err := fs.ReadDir(r.disk, ".")
 		for _, item := range list {
@@ -92,21 +92,35 @@ func (r *runner) checkKind(ctx context.Context) error {
 
 func (r *runner) openLocked(ctx context.Context) error {
 	f, err := r.checkFolder() // another writer may have come and gone
+	if err == nil {
+		err = r.disk.checkLock()
+	}
 	if err != nil {
 		return err
 	}
 	if f != nil {
+		r.job = f.job
+	} else {
+		r.job = newID()
+		if err := r.publishJSON(identityName, nil); err != nil {
+			return err
+		}
+	}
+	r.disk = guardedDisk{r.disk, r.checkOwnership}
+	if f != nil {
 		return r.resume(ctx, f)
 	}
-	r.job = strings.ToLower(rand.Text()[:16])
-	r.barrier = newBarrier(r, entry{})
-	_, err = publish(r.disk, identityName, func(w io.Writer) error {
-		_, err := w.Write(r.encode())
-		return err
-	})
-	if err == nil {
-		r.log.Info("a new backup starts", "job", r.job)
-	}
+	r.useSettings(settings{})
+	r.log.Info("a new backup starts", "job", r.job)
+	return r.begin(ctx, entry{})
+}
+
+// begin sets the position at the newest file, which is durable, and makes the first report.
+func (r *runner) begin(ctx context.Context, newest entry) (err error) {
+	r.position = newest.through
+	r.barrier = newBarrier(r, newest)
+	r.inventory.lastSegment = r.position
+	r.lastBase, err = r.survey(ctx, baseAt(r.position), func(p *Progress) { p.Job, p.Barrier = r.job, r.settings.barrier })
 	return err
 }
 
@@ -121,13 +135,18 @@ func (r *runner) resume(ctx context.Context, f *folder) error {
 			return err
 		}
 	}
+	if err := r.resumeSettings(ctx, f); err != nil {
+		return err
+	}
 	status, err := f.inspect(ctx, false)
 	if err != nil {
 		return err
 	}
 	for _, damage := range status.Damaged {
 		r.log.Warn("the backup has a damaged file", "error", damage)
+		r.inventory.damaged = append(r.inventory.damaged, damage.entry)
 	}
+	r.inventory.markers = f.markers
 	list, err := fs.ReadDir(r.disk, ".")
 	if err != nil {
 		return err
@@ -143,18 +162,9 @@ func (r *runner) resume(ctx context.Context, f *folder) error {
 	if err := r.disk.sync(); err != nil {
 		return err
 	}
-	r.job, r.position = f.job, newest.through
-	r.barrier = newBarrier(r, newest)
-	r.progress.Position = r.position
-	// If the position cannot be restored, a base is due at once.
-	if files := f.chain(r.position); len(files) > 0 && !f.isMismatched(files[0].through, r.position) {
-		r.nextBase = shift(files[0].through, r.opts.DumpEvery)
+	if status.LastDump != 0 {
+		r.prune(ctx, status.LastDump) // a lower Keep must make room even if no base fits on the disk
 	}
-	if n := len(f.bases); n > 0 {
-		last := f.bases[n-1].through
-		r.progress.LastDump = last
-		r.prune(ctx, last) // a lower Keep must make room even if no base fits on the disk
-	}
-	r.log.Info("the backup resumes", "job", r.job, "position", describe(r.position))
-	return nil
+	r.log.Info("the backup resumes", "job", r.job, "position", describe(newest.through), "keep", r.settings.keep)
+	return r.begin(ctx, newest)
 }

@@ -56,7 +56,13 @@ func TestPowerLossBeforeEachOperation(t *testing.T) {
 			require.Empty(w, status.Damaged)
 			require.Len(w, status.Intervals, 1)
 			require.True(w, !hasEnded || status.Intervals[0].From > w.first, "no base was deleted")
-			require.Len(w, w.disk.copy(), 1+status.Dumps+status.Segments, "a partial file is left")
+			files := w.disk.copy()
+			for name := range files {
+				require.NotContains(w, name, partialSuffix)
+				if e, ok := parseName(name); ok && e.kind == baseKind {
+					require.Contains(w, files, noteAt(e.through).name())
+				}
+			}
 		})
 	}
 }

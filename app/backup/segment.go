@@ -3,92 +3,62 @@ package backup
 import (
 	"bufio"
 	"bytes"
-	"crypto/sha256"
-	"errors"
 	"fmt"
-	"hash"
 	"io"
-	"strconv"
+	"time"
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/internal/dumpfile"
-	"github.com/tikvx/tikvx/internal/jsonbytes"
 	"github.com/tikvx/tikvx/ports"
 )
 
-const (
-	segmentMember    = "tikvx_changes"
-	segmentEndMember = "tikvx_changes_end"
-	// maxRowLine is the length of the longest row, whose bytes are all escaped.
-	maxRowLine = jsonbytes.UnitLen*dumpfile.MaxPairSize + 1<<10
-)
+const segmentMember = "tikvx_changes"
 
-// rows holds encoded changes.
-type rows struct {
-	text  []byte
-	count int64
+// comparison describes the part of a segment that has only the differences between the snapshots at its two ends. An
+// exact segment has none.
+type comparison struct {
+	keys app.KeyRange
+	// every is the interval between segments with which the segment was written. It is 0 if the first line records
+	// neither it nor the keys, which are then all keys.
+	every time.Duration
 }
 
-// add encodes a change. A dump omits the pairs that it cannot hold, and segments must agree with it. So add skips a key
-// that is empty or too long, and records a pair that is too large as a deletion.
-func (r *rows) add(c *app.Change) {
-	if len(c.Key) == 0 || len(c.Key) > dumpfile.MaxKeySize {
-		return
+// covers reports whether any key of a range was compared. c may be nil.
+func (c *comparison) covers(r app.KeyRange) bool {
+	isBefore := func(start, end []byte) bool { return len(end) == 0 || bytes.Compare(start, end) < 0 }
+	return c != nil && isBefore(c.keys.Start, r.End) && isBefore(r.Start, c.keys.End)
+}
+
+// isTooEarly reports whether rounding at down to start needs [ExportOptions].AcceptEarlier.
+func (c *comparison) isTooEarly(start, at ports.Timestamp) bool {
+	early := at.Time().Sub(start.Time())
+	return early > time.Minute && early/2 > c.every
+}
+
+// beginSegment returns a writer of a segment's uncompressed text. compared is nil for an exact segment.
+func beginSegment(w io.Writer, job string, e entry, compared *comparison) *dumpfile.ChangeWriter {
+	line := fmt.Appendf(nil, `{"%s":%d,"job":"%s","after":"%d","through":"%d","exact":%t`,
+		segmentMember, version, job, uint64(e.after), uint64(e.through), compared == nil)
+	if compared != nil && compared.every != 0 {
+		line = appendDuration(dumpfile.AppendRange(append(line, ','), compared.keys), everyMember, compared.every)
 	}
-	r.count++
-	r.text = jsonbytes.AppendMember(append(r.text, '{'), "key", c.Key)
-	if c.Deleted || len(c.Key)+len(c.Value) > dumpfile.MaxPairSize {
-		r.text = append(r.text, `,"deleted":true`...)
-	} else {
-		r.text = jsonbytes.AppendMember(append(r.text, ','), "value", c.Value)
-	}
-	r.text = strconv.AppendUint(append(r.text, `,"timestamp":"`...), uint64(c.CommitTS), 10)
-	r.text = append(r.text, "\"}\n"...)
-}
-
-// segmentWriter writes the uncompressed text of a segment.
-type segmentWriter struct {
-	w     io.Writer
-	hash  hash.Hash
-	count int64
-}
-
-func beginSegment(w io.Writer, job string, e entry, exact bool) (*segmentWriter, error) {
-	s := &segmentWriter{w: w, hash: sha256.New()}
-	line := fmt.Appendf(nil, `{"%s":%d,"job":"%s","after":"%d","through":"%d","exact":%t}`+"\n",
-		segmentMember, version, job, uint64(e.after), uint64(e.through), exact)
-	return s, s.write(&rows{text: line})
-}
-
-func (s *segmentWriter) write(r *rows) error {
-	s.count += r.count
-	s.hash.Write(r.text)
-	_, err := s.w.Write(r.text)
-	return err
-}
-
-func (s *segmentWriter) end() error {
-	_, err := fmt.Fprintf(s.w, `{"%s":true,"count":%d,"checksum":"sha256:%x"}`+"\n",
-		segmentEndMember, s.count, s.hash.Sum(nil))
-	return err
+	return dumpfile.NewChangeWriter(w, append(line, "}\n"...))
 }
 
 // segmentReader reads the changes of a segment.
 type segmentReader struct {
-	lines *bufio.Reader
+	rows  *dumpfile.ChangeReader
 	entry entry
 	keys  app.KeyRange
-	exact bool
-	hash  hash.Hash
-	count int64
+	// compared is nil if the segment is exact.
+	compared *comparison
 	// timestamp is the commit timestamp of the last change that was returned.
-	timestamp        ports.Timestamp
-	line, key, value []byte
+	timestamp ports.Timestamp
 }
 
 // openSegment returns a reader of a segment's rows. first is the segment's first line, and o is that line parsed.
 func openSegment(lines *bufio.Reader, first []byte, o dumpfile.Object, e entry, keys app.KeyRange) (
-	*segmentReader, error,
+	_ *segmentReader, err error,
 ) {
 	if err := checkVersion(o, segmentMember); err != nil {
 		return nil, err
@@ -98,72 +68,29 @@ func openSegment(lines *bufio.Reader, first []byte, o dumpfile.Object, e entry, 
 	if after != e.after || through != e.through {
 		return nil, errRenamed
 	}
-	r := &segmentReader{
-		lines: lines, entry: e, keys: keys, exact: string(o["exact"]) == "true", hash: sha256.New(), timestamp: after + 1,
+	r := &segmentReader{rows: dumpfile.NewChangeReader(lines, first), entry: e, keys: keys, timestamp: after + 1}
+	if string(o["exact"]) == "true" {
+		return r, nil
 	}
-	r.hash.Write(first)
-	return r, nil
+	r.compared = &comparison{keys: keys, every: parseDuration(o, everyMember)}
+	if r.compared.every != 0 {
+		r.compared.keys, err = o.Range()
+	}
+	return r, err
 }
 
 // next returns the next change. A deletion has Expires set to [dumpfile.Gone]. After a valid last line, next returns
 // io.EOF.
 func (r *segmentReader) next() (dumpfile.Pair, error) {
-	line, err := readLine(r.lines, &r.line, maxRowLine)
-	if errors.Is(err, io.EOF) {
-		err = errCut
-	}
-	if err != nil {
-		return dumpfile.Pair{}, err
-	}
-	p, ts, ok := r.parseRow(line)
+	p, ts, err := r.rows.Next()
 	switch {
-	case !ok:
-		return p, r.checkEnd(line)
+	case err != nil:
+		return p, err
 	case ts < r.timestamp || ts > r.entry.through:
-		return p, fmt.Errorf("line %d: the timestamp is out of order", r.count+2)
+		return p, fmt.Errorf("line %d: the timestamp is out of order", p.Line)
 	case len(p.Key) == 0 || !p.FitsDump() || !r.keys.Contains(p.Key):
-		return p, fmt.Errorf("line %d: the backup cannot have this key", r.count+2)
+		return p, fmt.Errorf("line %d: the backup cannot have this key", p.Line)
 	}
 	r.timestamp = ts
-	r.count++
-	r.hash.Write(line)
 	return p, nil
-}
-
-// parseRow reads a row in the form of rows.add.
-func (r *segmentReader) parseRow(line []byte) (p dumpfile.Pair, _ ports.Timestamp, ok bool) {
-	if r.key, line, ok = dumpfile.CutMember(r.key[:0], line, `{"key`); !ok {
-		return p, 0, false
-	}
-	p.Key = r.key
-	if rest, isDelete := bytes.CutPrefix(line, []byte(`,"deleted":true`)); isDelete {
-		p.Expires, line = dumpfile.Gone, rest
-	} else {
-		r.value, line, ok = dumpfile.CutMember(r.value[:0], line, `,"value`)
-		p.Value = r.value
-	}
-	line, opens := bytes.CutPrefix(line, []byte(`,"timestamp":"`))
-	line, closes := bytes.CutSuffix(line, []byte("\"}\n"))
-	if !ok || !opens || !closes {
-		return p, 0, false
-	}
-	ts, err := strconv.ParseUint(string(line), 10, 64)
-	return p, ports.Timestamp(ts), err == nil
-}
-
-// checkEnd returns io.EOF if line is the valid last line, and nothing follows it.
-func (r *segmentReader) checkEnd(line []byte) error {
-	o, err := dumpfile.ParseObject(line)
-	switch {
-	case err != nil || o[segmentEndMember] == nil:
-		return fmt.Errorf("line %d: not a change", r.count+2)
-	case string(o["count"]) != strconv.FormatInt(r.count, 10):
-		return fmt.Errorf("its last line does not count its %d changes", r.count)
-	case string(o["checksum"]) != fmt.Sprintf(`"sha256:%x"`, r.hash.Sum(nil)):
-		return errors.New("the checksum does not match")
-	}
-	if _, err := r.lines.ReadByte(); err != nil {
-		return err
-	}
-	return errors.New("text follows its last line")
 }

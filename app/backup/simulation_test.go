@@ -83,7 +83,8 @@ func newTrial(sw *simtest.World, opts ...app.ClientOption) *trial {
 	w.opts.DumpEvery = time.Duration(3+w.Choose(10)) * time.Second
 	w.opts.Keep = time.Duration(1+w.Choose(20)) * time.Second
 	w.segmentSize = []int{maxSegment, 300}[w.Choose(2)]
-	w.watchBuffer = app.WatchBuffer([]int{app.DefaultWatchBuffer, 2 << 10}[w.Choose(2)])
+	w.watchBuffer = []int{app.DefaultWatchBuffer, 2 << 10}[w.Choose(2)]
+	w.backlogAge = 3 * time.Second
 	return &trial{world: w, end: time.Now().Add(turmoil), writes: map[string]data{}}
 }
 

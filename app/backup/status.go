@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"slices"
+	"time"
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/internal/rangeread"
@@ -22,10 +23,19 @@ type Status struct {
 	Range app.KeyRange
 	// Intervals are the restorable moments, in ascending order. Two intervals touch only if they differ in Mismatch.
 	Intervals []Interval
+	// Gaps are the spans between the intervals.
+	Gaps []Span
+	// Inexact lists the long compared segments within the intervals; see [ErrInexact].
+	Inexact []InexactSpan
 	// Position is the end of the last interval, or 0 if there is none.
 	Position ports.Timestamp
-	// LastDump is the timestamp of the newest base that is not damaged, or 0.
+	// LastDump is the timestamp of the newest dump that is not damaged, or 0. Flags, metrics and the manual call such a
+	// dump a base.
 	LastDump ports.Timestamp
+	// LastDumpKeys is the number of keys in that base, or -1 if the folder does not record it.
+	LastDumpKeys int64
+	// Keep, Every and DumpEvery are the [Options] of the last run, or 0 if the folder does not record them.
+	Keep, Every, DumpEvery time.Duration
 	// Dumps and Segments are the numbers of bases and segments, and Bytes is their size.
 	Dumps, Segments int
 	Bytes           int64
@@ -40,6 +50,19 @@ type Interval struct {
 	From, Through ports.Timestamp
 	// Mismatch is set if [Export] fails with [ErrMismatch] for these moments.
 	Mismatch bool
+}
+
+// Span is the time between two timestamps, without them.
+type Span struct {
+	// After and Before are the nearest timestamps outside the span.
+	After, Before ports.Timestamp
+}
+
+// InexactSpan is a span in which some keys can be restored only as they were at After.
+type InexactSpan struct {
+	Span
+	// Range has these keys. An export of other keys is exact.
+	Range app.KeyRange
 }
 
 // Inspect describes a backup. It needs no cluster and no lock. Damaged files are part of the status, not an error,
@@ -66,12 +89,15 @@ func Inspect(ctx context.Context, dir fs.FS, opts InspectOptions) (Status, error
 // inspect describes the folder, and removes damaged files from its catalog.
 func (f *folder) inspect(ctx context.Context, verify bool) (Status, error) {
 	s := Status{
-		Job: f.job, Barrier: f.barrierName(), Cluster: f.cluster, Keyspace: f.keyspace, Range: f.keys,
+		Job: f.job, Barrier: barrierPrefix + f.job, Cluster: f.cluster, Keyspace: f.keyspace, Range: f.keys,
 		Dumps: len(f.bases), Segments: len(f.segments),
 	}
 	files, missing := f.inOrder(), f.missing()
-	for _, e := range files {
-		if info, err := fs.Stat(f.dir, e.name()); err == nil { // checkAll reports the error
+	for _, item := range f.listing {
+		if e, _ := parseName(item.Name()); e.kind != baseKind && e.kind != segmentKind {
+			continue
+		}
+		if info, err := item.Info(); err == nil { // checkAll reports the error
 			s.Bytes += info.Size()
 		}
 	}
@@ -99,5 +125,39 @@ func (f *folder) inspect(ctx context.Context, verify bool) (Status, error) {
 	if n := len(s.Intervals); n > 0 {
 		s.Position = s.Intervals[n-1].Through
 	}
+	s.Gaps = gapsOf(s.Intervals)
+	links := f.links()
+	for _, e := range f.segments {
+		if keys, isInexact := f.inexact[e]; isInexact && links[e.after].base != 0 {
+			s.Inexact = append(s.Inexact, InexactSpan{Span{e.after, e.through}, keys})
+		}
+	}
+	f.inspectMetadata(&s)
 	return s, nil
+}
+
+// inspectMetadata adds the settings and the notes to a status. Exports need neither, so an absent one is no damage.
+func (f *folder) inspectMetadata(s *Status) {
+	isIntact := func(name string, err error) bool {
+		if defect := (*FileError)(nil); errors.As(err, &defect) {
+			s.Damaged = append(s.Damaged, defect)
+		} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			s.Damaged = append(s.Damaged, &FileError{Name: name, Err: err, isReadError: true})
+		}
+		return err == nil
+	}
+	use := func(recorded settings) {
+		s.Barrier, s.Keep, s.Every, s.DumpEvery = recorded.barrier, recorded.keep, recorded.every, recorded.dumpEvery
+	}
+	s.LastDumpKeys = -1
+	for _, e := range f.notes {
+		n, err := f.readNote(e.through)
+		if isIntact(e.name(), err) && n.at == s.LastDump {
+			s.LastDumpKeys = n.count
+			use(n.settings)
+		}
+	}
+	if recorded, err := f.readSettings(); isIntact(settingsName, err) {
+		use(recorded)
+	}
 }

@@ -149,7 +149,7 @@ func TestEveryMomentOfAKeyspaceIsExact(t *testing.T) {
 
 func TestCommitBeyondTheWatchBufferIsCompared(t *testing.T) {
 	simulate(t, sim.Config{}, func(w *world) {
-		w.opts.Range, w.watchBuffer = watchedKeys, app.WatchBuffer(1<<10)
+		w.opts.Range, w.watchBuffer = watchedKeys, 1<<10
 		s := w.start()
 		w.catchUp()
 		moments := []ports.Timestamp{

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"slices"
 	"strings"
@@ -57,6 +58,8 @@ type objectReader struct {
 	pairBytes, otherBytes int
 	// readErr is an error from reading text, other than io.EOF. If it is set, it is the true cause of any parse error.
 	readErr error
+	// consumed, if not nil, gets the text that the reader has consumed.
+	consumed hash.Hash
 }
 
 // ParseObject reads a line that is already in memory.
@@ -128,7 +131,16 @@ func (r *objectReader) buffered(n int) []byte {
 // advance drops the byte that peek has returned.
 func (r *objectReader) advance() {
 	r.otherBytes++
-	_, _ = r.text.Discard(1) // the byte is buffered
+	r.discard(1)
+}
+
+// discard drops n buffered bytes.
+func (r *objectReader) discard(n int) {
+	if r.consumed != nil {
+		text, _ := r.text.Peek(n)
+		r.consumed.Write(text)
+	}
+	_, _ = r.text.Discard(n)
 }
 
 // skipSpace drops white space within the line, and returns the next byte.
@@ -201,7 +213,7 @@ func (r *objectReader) readString(used *int, limit int, isHex bool) ([]byte, err
 		}
 		*used += len(piece) - before
 		rest := text[n:]
-		_, _ = r.text.Discard(n) // the bytes are buffered
+		r.discard(n)
 		switch {
 		case *used > limit:
 			return nil, errLongString
