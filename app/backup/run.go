@@ -190,7 +190,9 @@ func (r *runner) repair(ctx context.Context, cause error) error {
 		return cause
 	}
 	r.log.Warn("the backup has a gap, and starts with a new base", "after", describe(r.position), "error", cause)
-	r.update(func(p *Progress) { p.Gaps++ })
+	if err := r.resurvey(ctx, func(p *Progress) { p.Gaps++ }); err != nil {
+		return err
+	}
 	return r.startAnew(ctx)
 }
 

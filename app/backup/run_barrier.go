@@ -90,7 +90,6 @@ func (r *runner) claimBarrier(ctx context.Context, ts ports.Timestamp) error {
 			"shared", r.settings.barrier, "barrier", renamed.barrier)
 		r.settings = renamed
 		r.barrier = newBarrier(r, baseAt(ts))
-		r.update(func(p *Progress) { p.Barrier = renamed.barrier })
 	}
 	return r.barrier.move(ctx, ts)
 }

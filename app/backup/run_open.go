@@ -120,7 +120,7 @@ func (r *runner) begin(ctx context.Context, newest entry) (err error) {
 	r.position = newest.through
 	r.barrier = newBarrier(r, newest)
 	r.inventory.lastSegment = r.position
-	r.lastBase, err = r.survey(ctx, baseAt(r.position), func(p *Progress) { p.Job, p.Barrier = r.job, r.settings.barrier })
+	r.lastBase, err = r.survey(ctx, baseAt(r.position), func(*Progress) {})
 	return err
 }
 

@@ -124,10 +124,19 @@ func (r *runner) survey(ctx context.Context, published entry, count func(*Progre
 		if isBroken {
 			p.Gaps++
 		}
+		p.Job, p.Barrier = r.job, r.settings.barrier
 		p.describe(f.bases, intervals)
 	})
 	r.completeMetadata(ctx, f)
 	return v.chainBase, nil
+}
+
+// resurvey is survey for an event that has published no base and no segment.
+func (r *runner) resurvey(ctx context.Context, count func(*Progress)) error {
+	return r.retry(ctx, func() error {
+		_, err := r.survey(ctx, entry{kind: noteKind}, count)
+		return err
+	})
 }
 
 // describe sets the fields of the progress that come from the folder.

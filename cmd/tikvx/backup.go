@@ -4,6 +4,8 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,7 +23,7 @@ func backupCommand(t *target) *cobra.Command {
 		Long: "Keep a folder from which a range of transactional keys can be restored as it was at any recent moment.\n" +
 			"\"tikvx dump\" writes a single snapshot instead, also of raw keys.",
 		Example: "  tikvx backup run /backups/meta --all\n" +
-			"  tikvx backup export /backups/meta --at 10m | tikvx load --replace --yes",
+			"  tikvx backup restore /backups/meta --at 10m",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return cmd.Help()
@@ -29,7 +31,8 @@ func backupCommand(t *target) *cobra.Command {
 			return unknownCommand(cmd, args[0])
 		},
 	}
-	cmd.AddCommand(backupRunCommand(t), backupStatusCommand(t), backupExportCommand(t))
+	cmd.AddCommand(backupRunCommand(t), backupStatusCommand(t), backupExportCommand(t), backupChangesCommand(t),
+		backupRestoreCommand(t))
 	for _, sub := range cmd.Commands() {
 		sub.ValidArgsFunction = cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs)
 	}
@@ -54,10 +57,35 @@ func oneFolder(cmd *cobra.Command, args []string) error {
 func (t *target) openBackup(cmd *cobra.Command, dir string) (fs.FS, error) {
 	t.warnIgnored(cmd, "the command only reads the folder",
 		"pd", "timeout", "ca", "cert", "key", "record", "keyspace", "resource-group")
+	return openBackupFolder(dir)
+}
+
+// openBackupFolder returns the files of the backup at dir. Every command that reads a backup gets them here.
+func openBackupFolder(dir string) (fs.FS, error) {
 	if _, err := os.Stat(dir); err != nil {
 		return nil, usageError(err.Error())
 	}
 	return os.DirFS(dir), nil
+}
+
+// addBackupRangeFlags adds the flags that select a part of a backup's range.
+func addBackupRangeFlags(cmd *cobra.Command, r *rangeFlags) {
+	r.requireExplicit = true
+	r.add(cmd)
+	cmd.Flags().Lookup("all").Usage = "all keys of the backup, as without a range"
+}
+
+// parseBackupRange returns the range of those flags, which is zero for all keys of the backup.
+func parseBackupRange(cmd *cobra.Command, r *rangeFlags) (tikvx.KeyRange, error) {
+	if !slices.ContainsFunc([]string{"prefix", "from", "to"}, cmd.Flags().Changed) {
+		return tikvx.KeyRange{}, nil
+	}
+	return r.parse()
+}
+
+// namesTime reports whether a flag that takes a [pastTime] is set to a time or an age, and not to a timestamp.
+func namesTime(cmd *cobra.Command, flag string) bool {
+	return strings.Trim(cmd.Flags().Lookup(flag).Value.String(), "0123456789") != ""
 }
 
 // parseLocalTime parses the value of a flag that takes a [pastTime]. An age counts back from now, the local time. The
@@ -95,6 +123,8 @@ func explainBackup(dir string, err error) error {
 		return usageError(text(""))
 	case errors.Is(err, backup.ErrOtherSource):
 		return usageError(text(`; "tikvx backup status" prints its source, and each source needs its own folder`))
+	case errors.Is(err, backup.ErrInexact):
+		return usageError(text("; choose one of them, or a range without the compared keys, or add --accept-earlier"))
 	case errors.Is(err, backup.ErrGap):
 		return usageError(text(`; "tikvx backup status" lists the moments for --at`))
 	case errors.Is(err, backup.ErrMismatch):
@@ -103,7 +133,7 @@ func explainBackup(dir string, err error) error {
 		return errors.New(text("; restore it from a copy, or write it again as the manual's dump-format.md shows"))
 	case errors.Is(err, backup.ErrDamaged):
 		return errors.New(text(`; "tikvx backup status --verify" lists the moments that can be restored`))
-	case errors.Is(err, backup.ErrInUse):
+	case errors.Is(err, backup.ErrInUse), errors.Is(err, backup.ErrFolderLost):
 		return errors.New(text(""))
 	}
 	return err

@@ -9,19 +9,21 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tikvx/tikvx/app/backup"
+	"github.com/tikvx/tikvx/app/dump"
 )
 
 const backupExportHelp = `Write a dump of the backup in DIR as its keys were at a moment.
 
-"tikvx load --replace" restores that dump. The command needs no cluster, and an age counts back from the
-local clock. --prefix, --from and --to select a part of the backup's range. Sorting more than 32 MiB of
-changes takes a file in TMPDIR.
+"tikvx load --replace" restores that dump, and "tikvx backup restore" does both. The command needs no
+cluster, and an age counts back from the local clock. --prefix, --from and --to select a part of the
+backup's range. Sorting more than 32 MiB of changes takes a file in TMPDIR.
 
 An export has exactly the pairs that the cluster had at the timestamp which it names, or it fails. A
 failed export lacks its last line, and "tikvx load --replace" then changes nothing. Where the backup has
-only the two ends of a segment, the export is at the earlier end, and a message says so.`
+only the two ends of a segment, the export is at the earlier end, and a message says so. If that is more
+than twice the backup's --every and more than a minute earlier, the export needs --accept-earlier.`
 
-// backupExportFlags has the flags of the command "backup export".
+// backupExportFlags has the flags of the command "backup export", which "backup restore" has too.
 type backupExportFlags struct {
 	keyRange rangeFlags
 	path     string
@@ -29,22 +31,28 @@ type backupExportFlags struct {
 }
 
 func backupExportCommand(t *target) *cobra.Command {
-	f := backupExportFlags{keyRange: rangeFlags{requireExplicit: true}}
+	var f backupExportFlags
 	cmd := &cobra.Command{
 		Use: "export DIR", Short: "Write a backup's keys at a moment, as a dump", Long: backupExportHelp,
-		SuggestFor: []string{"restore"}, Args: oneFolder,
+		Args: oneFolder,
 		Example: "  tikvx backup export /backups/meta --at 2026-05-04T12:00:00Z | tikvx load --replace --yes\n" +
 			"  tikvx backup export /backups/meta --at 2h --prefix user/ -o users.jsonl.gz",
 		RunE: func(cmd *cobra.Command, args []string) error { return f.export(cmd, t, args[0]) },
 	}
-	f.keyRange.add(cmd)
-	flags := cmd.Flags()
-	flags.Lookup("all").Usage = "all keys of the backup, as without a range"
-	flags.String("at", "", pastTimeHelp+" (default: the newest moment)")
+	f.add(cmd)
 	addDumpOutputFlag(cmd, &f.path)
+	return cmd
+}
+
+// add adds the flags that select the moment and the keys.
+func (f *backupExportFlags) add(cmd *cobra.Command) {
+	addBackupRangeFlags(cmd, &f.keyRange)
+	flags := cmd.Flags()
+	flags.String("at", "", pastTimeHelp+" (default: the newest moment)")
 	flags.BoolVar(&f.options.AcceptMismatch, "accept-mismatch", false,
 		"export a moment although the next base shows that the backup missed changes")
-	return cmd
+	flags.BoolVar(&f.options.AcceptEarlier, "accept-earlier", false,
+		"export the start of a compared segment although that is much earlier than --at")
 }
 
 // parse validates the flags, and completes f.options.
@@ -52,15 +60,13 @@ func (f *backupExportFlags) parse(cmd *cobra.Command, dir string) (err error) {
 	if err := rejectEmpty(cmd, "at", "output"); err != nil {
 		return err
 	}
-	if f.path != "-" && isInFolder(f.path, dir) {
+	if f.path != "-" && f.path != "" && isInFolder(f.path, dir) {
 		return usageError("--output is in the backup's folder, which is only for the backup's own files")
 	}
-	if slices.ContainsFunc([]string{"prefix", "from", "to"}, cmd.Flags().Changed) {
-		if f.options.Range, err = f.keyRange.parse(); err != nil {
-			return err
-		}
+	if f.options.Range, err = parseBackupRange(cmd, &f.keyRange); err != nil {
+		return err
 	}
-	f.options.Gzip = hasGzipName(f.path)
+	f.options.Gzip, f.options.WholeMillisecond = hasGzipName(f.path), namesTime(cmd, "at")
 	f.options.At, err = parseLocalTime(cmd, "at", time.Now())
 	return err
 }
@@ -85,11 +91,16 @@ func (f *backupExportFlags) export(cmd *cobra.Command, t *target, dir string) er
 	if err = out.finish(err); err != nil {
 		return explainBackup(dir, err)
 	}
+	f.noteMoment(t, &report)
+	return nil
+}
+
+// noteMoment says which moment an export has reached.
+func (f *backupExportFlags) noteMoment(t *target, report *dump.WriteReport) {
 	at := report.Header.Timestamp
-	if asked := f.options.At; asked != 0 && asked != at {
+	if asked := f.options.At; at < asked {
 		t.note("the backup does not have each commit around %s, so the export is %v earlier",
 			formatMoment(asked), asked.Time().Sub(at.Time()))
 	}
 	t.note("exported %s at timestamp %d (%s)", formatKeyCount(report.Keys, false), at, formatMoment(at))
-	return nil
 }

@@ -65,11 +65,13 @@ func (m *backupMetrics) text(now time.Time) (text []byte) {
 		}
 		return max(now.Sub(ts.Time()), 0).Round(time.Millisecond).Seconds()
 	}
+	ahead := max(p.Position.Time().Sub(now), 0).Round(time.Millisecond)
 	for _, metric := range []struct {
 		name, kind, help string
 		value            float64
 	}{
 		{"position_age_seconds", "gauge", "Age of the newest restorable moment; +Inf if there is none.", age(p.Position)},
+		{"position_ahead_seconds", "gauge", "Time by which the position is ahead of the local clock.", ahead.Seconds()},
 		{"base_age_seconds", "gauge", "Age of the newest base; +Inf if there is none.", age(p.LastDump)},
 		{"bases_total", "counter", "Bases written.", float64(p.Dumps)},
 		{"segments_total", "counter", "Segments written.", float64(p.Segments)},
@@ -77,6 +79,8 @@ func (m *backupMetrics) text(now time.Time) (text []byte) {
 		{"written_bytes_total", "counter", "Size of the bases and segments written.", float64(p.Bytes)},
 		{"gaps_total", "counter", "Gaps, whose moments cannot be restored.", float64(p.Gaps)},
 		{"mismatches_total", "counter", "Bases that contradicted the files before them.", float64(p.Mismatches)},
+		{"folder_gaps", "gauge", "Gaps in the folder, including those of earlier runs.", float64(p.FolderGaps)},
+		{"folder_mismatches", "gauge", "Intervals of the folder that have a mismatch.", float64(p.FolderMismatches)},
 	} {
 		text = fmt.Appendf(text, "# HELP %[1]s %[2]s\n# TYPE %[1]s %[3]s\n%[1]s %[4]g\n",
 			"tikvx_backup_"+metric.name, metric.help, metric.kind, metric.value)

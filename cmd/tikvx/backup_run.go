@@ -17,11 +17,11 @@ const backupRunHelp = `Back up a range of transactional keys to the folder DIR, 
 The folder gets a base, which is a dump, and then segments with all later changes. The command creates
 DIR, or continues the backup in it. It retries during outages and on a full disk, and logs to standard
 error, also each minute in which it does not advance. SIGTERM or Ctrl-C ends it with a last segment and
-the exit status 0.
+the exit status 0. It ends with an error if DIR is removed, unmounted or replaced.
 
 DIR needs room for --keep and two more bases. Older files are deleted before each base, and when the disk
 is full; if that is not enough, restart with a lower --keep. Checking a base sorts the changes since the
-previous one in TMPDIR, and no base is written while that fails.
+previous one in TMPDIR, and no base is written while that fails. A large backlog is sorted there too.
 
 The GC barrier backup-JOB keeps the changes that the folder still lacks, also while the command does not
 run, for at most --max-lag. "tikvx barriers delete" removes the barrier of a backup that is given up.
@@ -52,7 +52,9 @@ func backupRunCommand(t *target) *cobra.Command {
 	flags, o := cmd.Flags(), &f.options
 	flags.Var(newDurationFlag(&o.Every, backup.DefaultEvery), "every", "`TIME` between two segments")
 	flags.Var(newDurationFlag(&o.DumpEvery, backup.DefaultDumpEvery), "base-every", "`TIME` between two bases")
-	flags.Var(newDurationFlag(&o.Keep, backup.DefaultKeep), "keep", "`TIME` for which a moment stays restorable")
+	flags.Var(newDurationFlag(&o.Keep, backup.DefaultKeep), "keep", "`TIME` for which a moment stays restorable; without\n"+
+		"the flag, an existing backup keeps its recorded value")
+	flags.BoolVar(&o.Existing, "existing", false, "fail instead of beginning a new backup, as on a bare mount point")
 	flags.Var(newDurationFlag(&o.MaxLag, backup.DefaultMaxLag), "max-lag",
 		"longest `TIME` that the backup holds GC back; a longer stop leaves a gap")
 	flags.StringVar(&f.metrics, "metrics", "", "serve Prometheus metrics at `ADDRESS` (PORT on 127.0.0.1, or HOST:PORT)")
@@ -74,6 +76,9 @@ func (f *backupRunFlags) parse(cmd *cobra.Command) (err error) {
 		if flag.value <= 0 {
 			return usageError(flag.name + " must be positive")
 		}
+	}
+	if !cmd.Flags().Changed("keep") {
+		o.Keep = 0 // only a given value may lower the recorded one
 	}
 	if err := rejectEmpty(cmd, "metrics"); err != nil {
 		return err
@@ -113,11 +118,15 @@ type stallLog struct {
 	quietUntil time.Time
 }
 
+// waitsForCaller is the [tikvx.WatchProgress].Waiting of a watch that the backup itself holds up, as on a full disk.
+// The backup then logs its own reason.
+const waitsForCaller = "the body of its loop"
+
 // OnWatchProgress implements [tikvx.WatchHook].
 func (s *stallLog) OnWatchProgress(_ context.Context, p tikvx.WatchProgress) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if now := time.Now(); p.Waiting != "" && !now.Before(s.quietUntil) {
+	if now := time.Now(); p.Waiting != "" && p.Waiting != waitsForCaller && !now.Before(s.quietUntil) {
 		s.quietUntil = now.Add(time.Minute)
 		s.to.Warn("the change feed is stalled", "behind", p.Lag.Round(time.Second), "waiting", p.Waiting)
 	}

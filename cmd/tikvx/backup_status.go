@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -29,7 +30,9 @@ func backupStatusCommand(t *target) *cobra.Command {
 		Use: "status DIR", Short: "Print the moments that a backup can restore", Args: oneFolder,
 		Long: "Print the source of the backup in DIR, and the intervals that it can restore. The command needs no\n" +
 			"cluster, and works on a copy of the folder and while the backup runs. The exit status is 1 if a file is\n" +
-			"damaged, an interval has a mismatch, nothing can be restored, or the position is older than --max-age.",
+			"damaged, an interval has a mismatch, or nothing can be restored.\n\n" +
+			"With --max-age it is also 1 if the position is older than that or more than a minute in the future, if a\n" +
+			"gap has ended within the last day, or if the last base is older than twice the recorded --base-every.",
 		Example: "  tikvx backup status /backups/meta --max-age 5m",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s := backupStatus{now: time.Now()}
@@ -51,6 +54,7 @@ func backupStatusCommand(t *target) *cobra.Command {
 			} else {
 				err = s.print(t.out)
 			}
+			s.note(t)
 			if problems := s.problems(oldest); err == nil && len(problems) > 0 {
 				return problems
 			}
@@ -74,7 +78,8 @@ func (s *backupStatus) age(ts tikvx.Timestamp) string {
 	return formatDuration(max(s.now.Sub(ts.Time()), 0))
 }
 
-// problems returns the reasons for the exit status 1. oldest is the oldest acceptable position.
+// problems returns the reasons for the exit status 1. oldest is the oldest acceptable position, or 0 without
+// --max-age.
 func (s *backupStatus) problems(oldest tikvx.Timestamp) (problems backupProblems) {
 	if n := len(s.Damaged); n == 1 {
 		problems = append(problems, "1 file is damaged")
@@ -89,7 +94,33 @@ func (s *backupStatus) problems(oldest tikvx.Timestamp) (problems backupProblems
 	} else if s.Position < oldest {
 		problems = append(problems, "the position is "+s.age(s.Position)+" old, which exceeds --max-age")
 	}
+	if oldest == 0 || s.Position == 0 {
+		return problems
+	}
+	if ahead := s.Position.Time().Sub(s.now); ahead > time.Minute {
+		problems = append(problems, "the position is "+formatDuration(ahead)+" in the future: PD's clock or this one is wrong")
+	}
+	if slices.ContainsFunc(s.Gaps, func(gap backup.Span) bool { return s.now.Sub(gap.Before.Time()) < 24*time.Hour }) {
+		problems = append(problems, "the last day has a gap")
+	}
+	if s.DumpEvery != 0 && s.now.Sub(s.LastDump.Time())/2 > s.DumpEvery {
+		problems = append(problems, "the last base is "+s.age(s.LastDump)+" old, which exceeds twice --base-every")
+	}
 	return problems
+}
+
+// note prints the size of the last base, the gaps and the inexact spans to standard error.
+func (s *backupStatus) note(t *target) {
+	if s.LastDumpKeys >= 0 {
+		t.note("the last base has %s", formatKeyCount(s.LastDumpKeys, false))
+	}
+	for _, gap := range s.Gaps {
+		t.note("gap: no moment between %s and %s can be restored", formatMoment(gap.After), formatMoment(gap.Before))
+	}
+	for _, span := range s.Inexact {
+		t.note("inexact: the keys %s have no moment between %s and %s", describeRange(span.Range),
+			formatMoment(span.After), formatMoment(span.Before))
+	}
 }
 
 func (s *backupStatus) print(w io.Writer) error {
@@ -141,6 +172,15 @@ func (s *backupStatus) printJSON(w io.Writer) error {
 		File   string `json:"file"`
 		Reason string `json:"reason"`
 	}
+	type span struct {
+		After  timestampJSON `json:"after"`
+		Before timestampJSON `json:"before"`
+	}
+	newSpan := func(x backup.Span) span {
+		after, before := newTimestampJSON(x.After, s.now), newTimestampJSON(x.Before, s.now)
+		after.Time, before.Time = formatMoment(x.After), formatMoment(x.Before)
+		return span{after, before}
+	}
 	result := struct {
 		Job       string            `json:"job"`
 		Barrier   string            `json:"barrier"`
@@ -151,15 +191,27 @@ func (s *backupStatus) printJSON(w io.Writer) error {
 		Bases     int               `json:"bases"`
 		Segments  int               `json:"segments"`
 		Bytes     int64             `json:"bytes"`
+		BaseKeys  *int64            `json:"last_base_keys,omitempty"`
+		Gaps      []span            `json:"gaps"`
+		Inexact   []json.RawMessage `json:"inexact"`
 		Intervals []interval        `json:"intervals"`
 		Damaged   []damage          `json:"damaged"`
 	}{
 		Job: s.Job, Barrier: s.Barrier, Cluster: s.Cluster, Position: newTimestampJSON(s.Position, s.now),
 		LastBase: newTimestampJSON(s.LastDump, s.now), Bases: s.Dumps, Segments: s.Segments, Bytes: s.Bytes,
-		Intervals: []interval{}, Damaged: []damage{},
+		Gaps: []span{}, Inexact: []json.RawMessage{}, Intervals: []interval{}, Damaged: []damage{},
 	}
 	if s.Keyspace != tikvx.NullKeyspace {
 		result.Keyspace = &s.Keyspace
+	}
+	if s.LastDumpKeys >= 0 {
+		result.BaseKeys = &s.LastDumpKeys
+	}
+	for _, gap := range s.Gaps {
+		result.Gaps = append(result.Gaps, newSpan(gap))
+	}
+	for _, x := range s.Inexact {
+		result.Inexact = append(result.Inexact, encodeWithRange(newSpan(x.Span), x.Range))
 	}
 	for _, i := range s.Intervals {
 		from, through := newTimestampJSON(i.From, s.now), newTimestampJSON(i.Through, s.now)
@@ -169,9 +221,13 @@ func (s *backupStatus) printJSON(w io.Writer) error {
 	for _, file := range s.Damaged {
 		result.Damaged = append(result.Damaged, damage{file.Name, file.Err.Error()})
 	}
-	line := appendEncoded(nil, result)
-	line = jsonbytes.AppendMember(append(line[:len(line)-1], ','), "from", s.Range.Start)
-	line = jsonbytes.AppendMember(append(line, ','), "to", s.Range.End)
-	_, err := w.Write(append(line, "}\n"...))
+	_, err := w.Write(append(encodeWithRange(result, s.Range), '\n'))
 	return err
+}
+
+// encodeWithRange returns a struct as a JSON object, with the additional members "from" and "to".
+func encodeWithRange(object any, r tikvx.KeyRange) []byte {
+	text := appendEncoded(nil, object)
+	text = jsonbytes.AppendMember(append(text[:len(text)-1], ','), "from", r.Start)
+	return append(jsonbytes.AppendMember(append(text, ','), "to", r.End), '}')
 }

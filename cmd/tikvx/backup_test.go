@@ -125,7 +125,7 @@ func TestBackupStatusListsWhatExportAccepts(t *testing.T) {
 	t.Parallel()
 	f := newBackupFixture(t, sim.Config{})
 	f.record()
-	out := f.expectBackup(0, "^$", "status", "--verify", "--max-age", "1h")
+	out := f.expectBackup(0, "^tikvx: the last base has 2 keys\n$", "status", "--verify", "--max-age", "1h")
 	found := regexp.MustCompile(`^cluster +7000001\nkeys +from user/ to before user0\nGC barrier +(backup-\w+)\n` +
 		`bases +1\nsegments +2\nsize .*\nlast base .* ago\nposition .* ago\n\nfrom .*\n(\S+) +(\S+) +(\d+) (\d+) +ok\n$`).
 		FindStringSubmatch(out)
@@ -133,9 +133,10 @@ func TestBackupStatusListsWhatExportAccepts(t *testing.T) {
 	for _, at := range found[2:] {
 		f.expectBackup(0, "^tikvx: exported", "export", "--at", at)
 	}
-	out = f.expectBackup(1, "^tikvx: the position is .* old, which exceeds --max-age\n$", "status", "--json",
+	out = f.expectBackup(1, "\ntikvx: the position is .* old, which exceeds --max-age\n$", "status", "--json",
 		"--max-age", "2100-01-01T00:00:00Z")
 	require.True(t, json.Valid([]byte(out)), out)
+	require.Contains(t, out, `"last_base_keys":2,"gaps":[],"inexact":[],`)
 	require.Contains(t, out, `"last_base":{"ts":"`+found[4]+`"`)
 	require.Regexp(t, `"position":\{"ts":"`+found[5]+`".*"mismatch":false\}\],"damaged":\[\],"from":"user/","to":"user0"`,
 		out)
@@ -233,12 +234,16 @@ func TestBackupMetricsHaveTheAgeOfThePosition(t *testing.T) {
 	m.progress.Store(&backup.Progress{Position: tikvx.TimestampAt(now.Add(-1500 * time.Millisecond)), Gaps: 2})
 	require.Contains(t, string(m.text(now)), "\ntikvx_backup_position_age_seconds 1.5\n")
 	require.Contains(t, string(m.text(now)), "\ntikvx_backup_gaps_total 2\n")
+	m.progress.Store(&backup.Progress{Position: tikvx.TimestampAt(now.Add(time.Hour)), FolderGaps: 1, FolderMismatches: 3})
+	for _, want := range []string{"position_ahead_seconds 3600", "folder_gaps 1", "folder_mismatches 3"} {
+		require.Contains(t, string(m.text(now)), "\ntikvx_backup_"+want+"\n")
+	}
 }
 
 func TestBackupLogsWhatItsWatchesWaitFor(t *testing.T) {
 	var log strings.Builder
 	hook := stallLog{to: slog.New(slog.NewTextHandler(&log, nil))}
-	for _, waiting := range []string{"", "a lock", "a store"} {
+	for _, waiting := range []string{"", waitsForCaller, "a lock", "a store"} {
 		hook.OnWatchProgress(t.Context(), tikvx.WatchProgress{Lag: 16 * time.Second, Waiting: waiting})
 	}
 	require.Regexp(t, `^[^\n]* level=WARN .* behind=16s waiting="a lock"\n$`, log.String())
@@ -252,27 +257,32 @@ func TestBackupRejectsBadInput(t *testing.T) {
 	require.NoError(t, os.WriteFile(notes, nil, 0o600))
 	paths := strings.NewReplacer("NEW", f.dir, "FOREIGN", filepath.Dir(notes), "FILE", notes, "PD", f.pd, "RAW", raw.pd)
 	for line, want := range map[string]string{
-		"restore":                             `did you mean export\?`,
-		"run --all":                           `usage: tikvx backup run DIR`,
-		"run NEW --pd PD":                     `no range is named`,
-		"run NEW --all":                       `no cluster is named`,
-		"run NEW --prefix= --pd PD":           `no range is named`,
-		"run NEW --from a --to a --pd PD":     `the range is empty`,
-		"run NEW --all --pd PD --every 0":     `--every must be positive`,
-		"run NEW --all --pd PD --keep -1h":    `--keep must be positive`,
-		"run NEW --all --pd PD --max-lag 40s": `--max-lag must be at least twice --every`,
-		"run NEW --all --pd PD --metrics web": `--metrics is neither a port nor host:port`,
-		"run NEW --all --pd RAW":              `raw keys have no continuous backup`,
-		"run NEW --all --pd RAW --raw":        `raw keys have no continuous backup`,
-		"run FOREIGN --all --pd PD":           `not a backup`,
-		"run FILE --all --pd PD":              `is not a folder`,
-		"status NEW":                          regexp.QuoteMeta(f.dir),
-		"status FOREIGN":                      `not a backup`,
-		"status FOREIGN --max-age soon":       `--max-age: neither a timestamp`,
-		"export FOREIGN":                      `not a backup`,
-		"export FOREIGN --at=":                `--at is empty`,
-		"export FOREIGN --prefix=":            `no range is named`,
-		"export FOREIGN --at 30000d":          `--at: the time is not after the start of 1970`,
+		"restore FOREIGN":                       `no cluster is named`,
+		"restore FOREIGN --pd PD":               `not a backup`,
+		"restore FOREIGN --pd PD -o -":          `--output needs a file`,
+		"changes FOREIGN":                       `not a backup`,
+		"changes FOREIGN --since 1h --until 2h": `--until is before --since`,
+		"run NEW --all --pd PD --existing":      `a new backup is not to begin`,
+		"run --all":                             `usage: tikvx backup run DIR`,
+		"run NEW --pd PD":                       `no range is named`,
+		"run NEW --all":                         `no cluster is named`,
+		"run NEW --prefix= --pd PD":             `no range is named`,
+		"run NEW --from a --to a --pd PD":       `the range is empty`,
+		"run NEW --all --pd PD --every 0":       `--every must be positive`,
+		"run NEW --all --pd PD --keep -1h":      `--keep must be positive`,
+		"run NEW --all --pd PD --max-lag 40s":   `--max-lag must be at least twice --every`,
+		"run NEW --all --pd PD --metrics web":   `--metrics is neither a port nor host:port`,
+		"run NEW --all --pd RAW":                `raw keys have no continuous backup`,
+		"run NEW --all --pd RAW --raw":          `raw keys have no continuous backup`,
+		"run FOREIGN --all --pd PD":             `not a backup`,
+		"run FILE --all --pd PD":                `is not a folder`,
+		"status NEW":                            regexp.QuoteMeta(f.dir),
+		"status FOREIGN":                        `not a backup`,
+		"status FOREIGN --max-age soon":         `--max-age: neither a timestamp`,
+		"export FOREIGN":                        `not a backup`,
+		"export FOREIGN --at=":                  `--at is empty`,
+		"export FOREIGN --prefix=":              `no range is named`,
+		"export FOREIGN --at 30000d":            `--at: the time is not after the start of 1970`,
 	} {
 		args := []string{"backup"}
 		for word := range strings.FieldsSeq(line) {

@@ -23,7 +23,7 @@ func parseTimestamp(name, input string) (tikvx.Timestamp, error) {
 		}
 		return ts, nil
 	}
-	at, err := time.Parse(time.RFC3339, input)
+	at, err := time.Parse(time.RFC3339, strings.Replace(input, " ", "T", 1)) // RFC 3339 allows a space too
 	if err != nil {
 		return 0, usageError(name + ": neither a timestamp nor a time as 2026-05-04T12:00:00Z, nor an age as 5m or 7d")
 	}

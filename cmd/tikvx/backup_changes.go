@@ -1,0 +1,121 @@
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app/backup"
+	"github.com/tikvx/tikvx/internal/jsonbytes"
+)
+
+const backupChangesHelp = `Print the changes that the backup in DIR has recorded, in commit order.
+
+A line has the commit's time, and then the columns of "tikvx watch": the commit timestamp, put or delete,
+the key and the value. To undo a commit, restore the moment at its timestamp minus 1. The command needs no
+cluster, and an age counts back from the local clock. It warns of gaps and mismatches, whose changes it lacks.
+
+For keys that a segment has compared, the backup has only the difference between the segment's two ends.
+Such a line begins with "by", and has the time and the timestamp of the segment's end.`
+
+// backupChangesFlags has the flags of the command "backup changes".
+type backupChangesFlags struct {
+	keyRange rangeFlags
+	json     bool
+}
+
+func backupChangesCommand(t *target) *cobra.Command {
+	var f backupChangesFlags
+	cmd := &cobra.Command{
+		Use: "changes DIR", Short: "Print the changes in a backup, with their times", Long: backupChangesHelp,
+		Example: "  tikvx backup changes /backups/meta --prefix user/7 --since 2h", Args: oneFolder,
+		RunE: func(cmd *cobra.Command, args []string) error { return f.print(cmd, t, args[0]) },
+	}
+	addBackupRangeFlags(cmd, &f.keyRange)
+	flags := cmd.Flags()
+	flags.String("since", "", "start after a "+pastTimeHelp)
+	flags.String("until", "", "end at a "+pastTimeHelp)
+	flags.BoolVar(&f.json, "json", false, "print one JSON object per change; a compared one also has the start of its\n"+
+		"segment, as compared_after")
+	return cmd
+}
+
+func (f *backupChangesFlags) parse(cmd *cobra.Command) (o backup.ChangesOptions, err error) {
+	if err := rejectEmpty(cmd, "since", "until"); err != nil {
+		return o, err
+	}
+	if o.Range, err = parseBackupRange(cmd, &f.keyRange); err != nil {
+		return o, err
+	}
+	now := time.Now()
+	if o.Since, err = parseLocalTime(cmd, "since", now); err != nil {
+		return o, err
+	}
+	if o.Until, err = parseLocalTime(cmd, "until", now); err != nil {
+		return o, err
+	}
+	if namesTime(cmd, "until") { // the time of a printed line includes that line
+		o.Until = tikvx.TimestampAt(o.Until.Time().Add(time.Millisecond)) - 1
+	}
+	if o.Until != 0 && o.Until < o.Since {
+		return o, usageError("--until is before --since")
+	}
+	return o, nil
+}
+
+func (f *backupChangesFlags) print(cmd *cobra.Command, t *target, dir string) error {
+	options, err := f.parse(cmd)
+	if err != nil {
+		return err
+	}
+	folder, err := t.openBackup(cmd, dir)
+	if err != nil {
+		return err
+	}
+	out, hasCompared := bufio.NewWriter(t.out), false
+	report, err := backup.Changes(cmd.Context(), folder, options, func(c backup.Change) error {
+		hasCompared = hasCompared || c.Compared
+		_, err := out.Write(f.appendChange(out.AvailableBuffer(), &c))
+		return err
+	})
+	if err := cmp.Or(err, out.Flush()); err != nil {
+		return explainBackup(dir, err)
+	}
+	if hasCompared {
+		t.note("some keys were compared, not watched: their time is the end of the segment in which they changed")
+	}
+	for _, gap := range report.Gaps {
+		t.note("warning: the backup lacks the changes between %s and %s", formatMoment(gap.After), formatMoment(gap.Before))
+	}
+	for _, i := range report.Mismatches {
+		t.note("warning: the backup has missed changes between %s and %s", formatMoment(i.From), formatMoment(i.Through))
+	}
+	t.note("listed the changes from %s to %s", formatMoment(report.Since), formatMoment(report.Until))
+	return nil
+}
+
+func (f *backupChangesFlags) appendChange(line []byte, c *backup.Change) []byte {
+	if !f.json {
+		if c.Compared {
+			line = append(line, "by "...)
+		}
+		change := tikvx.Change{Key: c.Key, Value: c.Value, Deleted: c.Deleted, CommitTS: c.CommitTS}
+		asWatch := watchFlags{keys: f.keyRange}
+		return asWatch.appendChange(fmt.Appendf(line, "%s\t", formatMoment(c.CommitTS)), &change)
+	}
+	line = fmt.Appendf(line, `{"commit_ts":"%d","time":%q,`, c.CommitTS, formatMoment(c.CommitTS))
+	if c.Compared {
+		line = fmt.Appendf(line, `"compared_after":"%d",`, c.After)
+	}
+	if c.Deleted {
+		line = jsonbytes.AppendMember(append(line, `"op":"delete",`...), "key", c.Key)
+	} else {
+		line = jsonbytes.AppendMember(append(line, `"op":"put",`...), "key", c.Key)
+		line = jsonbytes.AppendMember(append(line, ','), "value", c.Value)
+	}
+	return append(line, "}\n"...)
+}

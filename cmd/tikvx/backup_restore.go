@@ -1,0 +1,142 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app/backup"
+	"github.com/tikvx/tikvx/app/dump"
+	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/internal/rangeread"
+)
+
+const backupRestoreHelp = `Make a range of the cluster what it was at a moment of the backup in DIR. Stop its writers first.
+
+The command exports the moment to a private file in TMPDIR. It shows the source and the target, the moment
+that it has reached, and the numbers of keys to add, change and delete. It then asks, and goes on as
+"tikvx load --replace". To finish an interrupted restore, run it again with the timestamp that it has shown.
+
+--prefix, --from and --to select a part of the backup's range. An age counts back from the local clock.
+--timeout applies to each batch, not to the whole command.`
+
+// backupRestoreFlags has the flags of the command "backup restore".
+type backupRestoreFlags struct {
+	backupExportFlags
+	load loadFlags
+}
+
+func backupRestoreCommand(t *target) *cobra.Command {
+	f := backupRestoreFlags{load: loadFlags{options: dump.LoadOptions{Replace: true, AnyValueSize: true}}}
+	cmd := &cobra.Command{
+		Use: "restore DIR", Short: "Restore a range to a moment of a backup", Long: backupRestoreHelp, Args: oneFolder,
+		Example: "  tikvx backup restore /backups/meta --at 2026-05-04T12:00:00Z\n" +
+			"  tikvx backup restore /backups/meta --at 2h --prefix user/7/ --dry-run",
+		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, t, args[0]) },
+	}
+	f.add(cmd)
+	flags := cmd.Flags()
+	flags.StringVarP(&f.path, "output", "o", "", "also keep the export in `FILE`, with gzip if its name ends in .gz")
+	completeFiles(cmd, "output")
+	flags.BoolVar(&f.load.yes, "yes", false, "do not ask for confirmation")
+	flags.BoolVar(&f.load.options.DryRun, "dry-run", false, "write nothing; count the keys to add, change and delete")
+	flags.BoolVar(&f.load.options.Atomic, "atomic", false, "restore all keys or none, in one pipelined transaction")
+	return cmd
+}
+
+func (f *backupRestoreFlags) run(cmd *cobra.Command, t *target, dir string) error {
+	if f.path == "-" {
+		return usageError(`--output needs a file; "tikvx backup export" writes to standard output`)
+	}
+	if err := f.parse(cmd, dir); err != nil {
+		return err
+	}
+	folder, err := openBackupFolder(dir)
+	if err != nil {
+		return err
+	}
+	return t.run(cmd, job{
+		needsPD: true, timeoutPerCall: true, options: []tikvx.ClientOption{withMaxPair(defaultMaxPairMiB)},
+		do: func(ctx context.Context, db *tikvx.Client) error { return f.restore(ctx, t, db, dir, folder) },
+	})
+}
+
+func (f *backupRestoreFlags) restore(ctx context.Context, t *target, db *tikvx.Client, dir string, folder fs.FS) error {
+	where, err := f.load.bounds.scope(ctx, db, t)
+	if err != nil {
+		return err
+	}
+	file, err := os.CreateTemp("", "tikvx-restore-")
+	if err != nil {
+		return fmt.Errorf("temporary file: %w", err)
+	}
+	// A file without a name disappears even if the process is killed. Windows cannot remove an open file.
+	if os.Remove(file.Name()) != nil {
+		defer os.Remove(file.Name()) //nolint:errcheck // the result does not depend on it
+	}
+	defer file.Close()
+	f.options.Gzip = f.options.Gzip || f.path == ""
+	source, err := backup.ExportToFile(ctx, folder, file, f.options)
+	if err != nil {
+		return explainBackup(dir, err)
+	}
+	if err := f.keep(t, file); err != nil {
+		return err
+	}
+	targetKeyspace := tikvx.NullKeyspace
+	if k := rangeread.AccessOf(db).Codec(key.Txn).Keyspace; k != nil {
+		targetKeyspace = k.ID
+	}
+	t.note("source: %s, backup %s", describeSource(source.Cluster, source.Keyspace), source.Job)
+	t.note("target: %s", describeSource(db.Admin().ClusterID(), targetKeyspace))
+	f.noteMoment(t, &source.WriteReport)
+	return f.replace(ctx, t, db, file, where)
+}
+
+func describeSource(cluster uint64, keyspace tikvx.KeyspaceID) string {
+	if keyspace == tikvx.NullKeyspace {
+		return fmt.Sprintf("cluster %d, no keyspace", cluster)
+	}
+	return fmt.Sprintf("cluster %d, keyspace ID %d", cluster, keyspace)
+}
+
+// keep copies the export to --output, if that is set, and rewinds it.
+func (f *backupRestoreFlags) keep(t *target, export *os.File) error {
+	_, err := export.Seek(0, io.SeekStart)
+	if err != nil || f.path == "" {
+		return err
+	}
+	out := &dumpOutput{t: t, path: f.path}
+	_, err = io.Copy(out, export)
+	if err := out.finish(err); err != nil {
+		return err
+	}
+	_, err = export.Seek(0, io.SeekStart)
+	return err
+}
+
+// replace loads the export. where names the cluster.
+func (f *backupRestoreFlags) replace(ctx context.Context, t *target, db *tikvx.Client, export *os.File, where string) error {
+	var declined error
+	f.load.options.Confirm = func(r dump.LoadReport) error {
+		if f.load.yes {
+			t.note("this will %s", describeReplacement(&r, where))
+		} else {
+			declined = t.confirm(ctx, describeReplacement(&r, where))
+		}
+		return declined
+	}
+	report, err := t.load(ctx, db, &loadInput{r: export, name: "the export"}, f.load.options)
+	switch {
+	case declined != nil:
+		return declined
+	case err != nil:
+		return explainLoad(err)
+	}
+	return f.load.print(t.out, &report)
+}
