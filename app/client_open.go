@@ -275,5 +275,7 @@ func (c *Client) codec(mode key.Mode) key.Codec {
 		codec.Keyspace = &key.Keyspace{ID: c.keyspace.ID, OwnGC: c.keyspace.OwnGC, Name: c.keyspace.Name}
 		codec.Longest = cmp.Or(codec.Longest, maxRawKeyLen) + key.PrefixLen
 	}
+	// A lower limit binds only this client, so the stores may hold longer keys.
+	codec.Longest = max(codec.Longest, key.DefaultLongest)
 	return codec
 }

@@ -3,6 +3,7 @@ package app
 import (
 	"bytes"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/tikvx/tikvx/core/admin"
@@ -131,16 +132,16 @@ func runRangeStep(
 	o.Endable()
 	runErr := o.Run(ctx)
 	outcome, rest := NotApplied, report.Rest
+	var skipped []KeyRange
 	if runErr != nil || o.Machine.Changed() || report.Regions > 0 {
 		outcome = Unknown
 	}
 	if runErr == nil {
 		report.Regions += o.Machine.Regions()
 		rest = append(o.Machine.Rest(), report.Rest[1:]...)
+		skipped = o.Machine.Skipped()
 	}
-	if report.Rest = rest; len(rest) == 0 {
-		report.Rest = nil
-	}
+	report.Rest = slices.Concat(rest, skipped)
 	if results != nil && runErr == nil {
 		results(&o.Machine)
 	}
@@ -148,6 +149,32 @@ func runRangeStep(
 	o.Release()
 	if runErr = closedIfCancelled(ctx, runErr, &failure); runErr != nil || failure.Failed() {
 		return opError(ctx, op, outcome, runErr, &failure)
+	}
+	return a.checkSkipped(ctx, op, spec.Range, skipped, report)
+}
+
+// checkSkipped examines the single keys that the deletion of r has left out, which are at the end of report.Rest. It
+// removes those that have no data. The others stay, and fail the job once they are all that r contains.
+func (a *Admin) checkSkipped(
+	ctx context.Context, op string, r KeyRange, skipped []KeyRange, report *RangeReport,
+) error {
+	for _, single := range skipped {
+		var info ports.MvccInfo
+		spec := admin.InspectSpec{Verb: ports.VerbMvccGetByKey, Range: single}
+		if err := a.inspect(ctx, op, spec, func(m *admin.Inspect) { info = m.Info() }); err != nil {
+			return withUnknownOutcome(err)
+		}
+		isSingle := func(x KeyRange) bool { return bytes.Equal(x.Start, single.Start) && bytes.Equal(x.End, single.End) }
+		switch {
+		case info.Lock == nil && len(info.Writes) == 0 && len(info.Values) == 0:
+			report.Rest = slices.DeleteFunc(report.Rest, isSingle)
+		case isSingle(r):
+			return withUnknownOutcome(newError(op, ErrRejected, "", "TiKV cannot delete the last possible key before "+
+				"a region boundary that is not an encoded key; merge the two regions, or use DestroyRange"))
+		}
+	}
+	if len(report.Rest) == 0 {
+		report.Rest = nil
 	}
 	return nil
 }

@@ -1,7 +1,7 @@
 package wire
 
 import (
-	"strings"
+	"bytes"
 
 	"github.com/pingcap/kvproto/pkg/errorpb"
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
@@ -78,9 +78,12 @@ var readCodecs = codecTable{
 	},
 }
 
-// aboveAllKeys is greater than every key that TiKV accepts (storage.max-key-size, 8 KiB). It replaces the empty upper
-// bound of a reverse scan, because TiKV finds nothing if that bound is empty (src/server/service/kv.rs, future_scan).
-var aboveAllKeys = strings.Repeat("\xff", 8<<10+1)
+// aboveAllKeys returns a key that is greater than start and than every key that TiKV accepts (storage.max-key-size,
+// 8 KiB). It replaces the empty upper bound of a reverse scan, because TiKV finds nothing if that bound is empty
+// (src/server/service/kv.rs, future_scan).
+func aboveAllKeys(start []byte) []byte { return bytes.Repeat([]byte{0xFF}, aboveAllLen(start)) }
+
+func aboveAllLen(start []byte) int { return max(8<<10, len(start)) + 1 }
 
 // scanBounds returns the bounds of a scan in the order of the protocol: a reverse scan starts at its upper bound.
 func scanBounds(r ports.KeyRange, reverse bool) (start, end []byte) {
@@ -88,7 +91,7 @@ func scanBounds(r ports.KeyRange, reverse bool) (start, end []byte) {
 	case !reverse:
 		return r.Start, r.End
 	case len(r.End) == 0:
-		return []byte(aboveAllKeys), r.Start
+		return aboveAllKeys(r.Start), r.Start
 	}
 	return r.End, r.Start
 }
@@ -99,7 +102,7 @@ func scanRange(start, end []byte, reverse bool) ports.KeyRange {
 	switch {
 	case !reverse:
 		return ports.KeyRange{Start: start, End: end}
-	case string(start) == aboveAllKeys:
+	case len(start) == aboveAllLen(end) && bytes.Equal(start, aboveAllKeys(end)):
 		return ports.KeyRange{Start: end}
 	case len(start) == 0:
 		end = append(end, 0)

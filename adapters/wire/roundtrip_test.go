@@ -476,6 +476,13 @@ func TestReverseScansHaveAnUpperBound(t *testing.T) {
 	require.Equal(t, "a", string(m.EndKey))
 	require.Greater(t, string(m.StartKey), string(bytes.Repeat([]byte{0xFF}, 8<<10)), "above the greatest key")
 
+	open.Range.Start = bytes.Repeat([]byte{0xFF}, 9000)
+	require.NoError(t, m.Unmarshal(new(Encoder).Append(nil, 1, &ports.Header{}, open)))
+	require.Greater(t, string(m.StartKey), string(m.EndKey), "above a start that is longer than any key")
+	decoded, err := DecodeRequest(ports.VerbScan, marshal(t, &m))
+	require.NoError(t, err)
+	require.Equal(t, open.Range, decoded.Request.(*ports.ScanRequest).Range)
+
 	m.StartKey = nil
 	got, err := DecodeRequest(ports.VerbScan, marshal(t, &m))
 	require.NoError(t, err)

@@ -80,6 +80,7 @@ func (o *operation) perform() {
 	for i := range o.out.List {
 		e := &o.out.List[i]
 		o.latestDeadline = max(o.latestDeadline, e.At)
+		guardRanges(e)
 		switch e.Kind {
 		case sm.EffectSend:
 			if o.observed {

@@ -125,7 +125,7 @@ func TestRangeJobMatchesModel(t *testing.T) {
 		whole := c.drawRange()
 		verbs := []ports.Verb{ports.VerbDeleteRange, ports.VerbRawChecksum, ports.VerbPrepareFlashbackToVersion}
 		spec := admin.RangeSpec{
-			Verb: rapid.SampledFrom(verbs).Draw(t, "verb"), Last: []byte{0xFF}, Bounds: whole,
+			Verb: rapid.SampledFrom(verbs).Draw(t, "verb"), Bounds: whole,
 			Regions: rapid.IntRange(0, 3).Draw(t, "regions"), Workers: rapid.IntRange(1, 3).Draw(t, "workers"),
 			Patience: time.Hour, Deadline: ports.Never,
 		}

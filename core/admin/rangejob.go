@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/core/fanout"
+	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/route"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
@@ -18,8 +19,7 @@ type RangeSpec struct {
 	// timestamps are the parameters of a flashback. ResolveLock commits the locks of StartTS at CommitTS.
 	Verb                       ports.Verb
 	StartTS, CommitTS, Version ports.Timestamp
-	// Range is the key range. Its memory is borrowed until the machine is Done. Last is the end key that DeleteRange sends
-	// for an unbounded range.
+	// Range is the key range. Its memory is borrowed until the machine is Done. Last is ignored.
 	Range ports.KeyRange `fp:"shared"`
 	Last  []byte         `fp:"shared"`
 	// Whole makes each request cover its whole region. The job fails if a region extends beyond Bounds; see
@@ -57,8 +57,10 @@ type RangeJob struct {
 	latePrepares []ports.KeyRange `fp:"shared"`
 	// unprepared lists the ranges that responded to FlashbackToVersion with FlashbackNotPrepared.
 	unprepared []ports.KeyRange `fp:"shared"`
-	sum        Checksum
-	failure    sm.Failure
+	// skipped lists the keys of completed regions that DeleteRange cannot cover.
+	skipped []ports.KeyRange `fp:"shared"`
+	sum     Checksum
+	failure sm.Failure
 }
 
 // Checksum is the result of TiKV's RawChecksum for one or more regions.
@@ -66,7 +68,9 @@ type Checksum struct{ XOR, Pairs, Bytes uint64 }
 
 // jobWorker holds one routed call and the storage for its request.
 type jobWorker struct {
-	call        route.Call
+	call route.Call
+	// skipped is the region's last possible key if the request leaves it out; see [key.Codec.Fit].
+	skipped     []byte                                 `fp:"shared"`
 	deleteRange ports.DeleteRangeRequest               `fp:"-"`
 	prepare     ports.PrepareFlashbackToVersionRequest `fp:"-"`
 	flashback   ports.FlashbackToVersionRequest        `fp:"-"`
@@ -105,6 +109,11 @@ func (m *RangeJob) Late() []ports.KeyRange { return slices.Clone(m.latePrepares)
 // Unprepared returns the ranges that count as completed because their regions were not in a flashback. The caller owns
 // the slice.
 func (m *RangeJob) Unprepared() []ports.KeyRange { return slices.Clone(m.unprepared) }
+
+// Skipped returns the single keys that count as completed although DeleteRange has left them out. Each is directly
+// followed by a region boundary that is not an encoded key, so no range within its region includes it. The caller owns
+// the slice.
+func (m *RangeJob) Skipped() []ports.KeyRange { return slices.Clone(m.skipped) }
 
 // Changed reports whether a request was, or may have been, applied in any region.
 func (m *RangeJob) Changed() bool { return m.mayBeApplied }
@@ -196,6 +205,15 @@ func (m *RangeJob) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) 
 		// per part, but finishing the flashback removes only the first.
 		part = ports.KeyRange{Start: env.Codec.UserBound(nil, region.Start), End: env.Codec.UserBound(nil, region.End)}
 	}
+	if m.spec.Verb == ports.VerbDeleteRange {
+		// TiKV takes an empty end key literally (src/server/service/kv.rs: future_delete_range). It rejects a range that is
+		// empty or exceeds the region (components/raftstore/src/store/fsm/apply.rs: handle_delete_range).
+		part, w.skipped = env.Codec.Fit(env.Codec.Bounded(part), region.End)
+		if part.Empty() {
+			m.completeRegion(env, now, i, out)
+			return
+		}
+	}
 	env.Enter(uint8(1 + i))
 	w.call.Send(env, now, m.request(w, part), out)
 	env.Leave()
@@ -228,9 +246,6 @@ func (m *RangeJob) request(w *jobWorker, part ports.KeyRange) ports.Request {
 		return &w.checksum
 	default:
 		w.deleteRange = ports.DeleteRangeRequest{Range: part}
-		if len(part.End) == 0 {
-			w.deleteRange.Range.End = s.Last
-		}
 		return &w.deleteRange
 	}
 }
@@ -259,6 +274,14 @@ func (m *RangeJob) onResult(env *sm.Env, now ports.Instant, i int, out *sm.Effec
 	}
 	m.mayBeApplied = true
 	m.noteLatePrepare(w)
+	m.completeRegion(env, now, i, out)
+}
+
+// completeRegion records that worker i's share is done, and continues with the rest of its part.
+func (m *RangeJob) completeRegion(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
+	if k := m.workers[i].skipped; len(k) > 0 {
+		m.skipped = append(m.skipped, ports.KeyRange{Start: k, End: key.Next(k)})
+	}
 	m.regions++
 	if m.parts.Leave(i) {
 		m.start(env, now, i, out)
@@ -319,10 +342,11 @@ func (m *RangeJob) CloneInto(dst *RangeJob) {
 	m.parts.CloneInto(&parts)
 	for i := range m.workers {
 		m.workers[i].call.CloneInto(&workers[i].call)
+		workers[i].skipped = m.workers[i].skipped
 	}
 	*dst = *m
 	dst.parts, dst.workers, dst.latePrepares = parts, workers, slices.Clone(m.latePrepares)
-	dst.unprepared = slices.Clone(m.unprepared)
+	dst.unprepared, dst.skipped = slices.Clone(m.unprepared), slices.Clone(m.skipped)
 }
 
 // Fingerprint implements [sm.Machine].
@@ -346,12 +370,13 @@ func (m *RangeJob) Fingerprint(h *sm.Hash) {
 	h.Int(len(m.workers))
 	for i := range m.workers {
 		m.workers[i].call.Fingerprint(h)
+		h.Bytes(m.workers[i].skipped)
 	}
 	h.Int(m.regions)
 	h.Range(m.outsideRegion)
 	h.Bool(m.boundsExceeded)
 	h.Bool(m.mayBeApplied)
-	for _, list := range [...][]ports.KeyRange{m.latePrepares, m.unprepared} {
+	for _, list := range [...][]ports.KeyRange{m.latePrepares, m.unprepared, m.skipped} {
 		h.Int(len(list))
 		for _, r := range list {
 			h.Range(r)

@@ -34,7 +34,7 @@ func TestRangeJobClipsRequestsToRegions(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := &admin.RangeJob{}
 			m.Init(admin.RangeSpec{
-				Verb: c.verb, StartTS: 5, CommitTS: 9, Version: 3, Range: all, Last: []byte{0xFF}, Workers: 2,
+				Verb: c.verb, StartTS: 5, CommitTS: 9, Version: 3, Range: all, Workers: 2,
 				Patience: time.Minute, Deadline: ports.Never,
 			})
 			r := coretest.NewRunner(m)

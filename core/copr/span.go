@@ -115,7 +115,7 @@ func (s *span) appendRequest(dst []ports.KeyRange, env *sm.Env, regionEnd []byte
 			r.Start = s.firstKey()
 		}
 		if i == len(s.list)-1 {
-			r.End, point = fitEnd(env, r.End, regionEnd)
+			r, point = env.Codec.Fit(env.Codec.Bounded(r), regionEnd) // a table scan reads the point alone
 		}
 		switch {
 		case bytes.Compare(r.Start, r.End) >= 0: // only the point is left
@@ -130,26 +130,6 @@ func (s *span) appendRequest(dst []ports.KeyRange, env *sm.Env, regionEnd []byte
 		dst = append(dst, ports.KeyRange{Start: point, End: pointEnd(point)})
 	}
 	return dst
-}
-
-// fitEnd returns the end of a request's last interval. If no end key fits between the region's last possible key and
-// the region's end, the interval ends before that key, which is also returned as point. A table scan reads it alone.
-func fitEnd(env *sm.Env, end, regionEnd []byte) (fitted, point []byte) {
-	if len(end) == 0 {
-		end = env.Codec.AboveAll()
-	}
-	exceeds := func() bool { return len(regionEnd) > 0 && bytes.Compare(env.RegionKey(end), regionEnd) > 0 }
-	if !exceeds() {
-		return end, nil
-	}
-	// The region's end is not a complete encoded key.
-	if k := env.Codec.UserEnd(nil, regionEnd); len(k) > 0 {
-		end = k
-	}
-	if !exceeds() {
-		return end, nil
-	}
-	return end[:len(end)-1], end[:len(end)-1]
 }
 
 // mayBePoint reports whether k can be a whole row key or index key, and not only the prefix of a table or an index. A

@@ -45,7 +45,8 @@ type Codec struct {
 // (storage.max-key-size, 8 KiB), which applies to the encoded form.
 const DefaultLongest = 7279
 
-// AboveAll returns a user key that is greater than every stored key.
+// AboveAll returns a user key that is greater than every stored key. The start of a range can be greater still; see
+// [Codec.Bounded].
 func (c Codec) AboveAll() []byte {
 	return bytes.Repeat([]byte{0xFF}, cmp.Or(c.Longest, DefaultLongest)+1)
 }

@@ -66,9 +66,9 @@ func (w *rangeWalk) clipToRegion(env *sm.Env) {
 // requestRange returns the clipped range for a request. If the region's end is not a complete encoded key, clipped.End
 // lies past the region's end and must be lowered, because TiKV rejects a range that extends past the region.
 func (w *rangeWalk) requestRange(env *sm.Env) ports.KeyRange {
-	r, end := w.clipped, w.call.Region().Range.End
-	if len(r.End) > 0 && len(end) > 0 && bytes.Compare(env.RegionKey(r.End), end) > 0 {
-		r.End = env.Codec.UserEnd(nil, end)
+	r, last := env.Codec.Fit(w.clipped, w.call.Region().Range.End)
+	if last != nil {
+		return w.clipped // a lower end would leave out a key
 	}
 	return r
 }

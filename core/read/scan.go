@@ -157,17 +157,16 @@ func (m *ScanPage) onReady(env *sm.Env, now ports.Instant, out *sm.Effects) {
 // range cannot be unbounded. If no end key fits between the region's last possible key and the region's end, the last
 // possible key is read with a BatchGet after the keys before it.
 func (m *ScanPage) sendInKeyspace(env *sm.Env, now ports.Instant, bound []byte, out *sm.Effects) {
-	end := env.Codec.UserEnd(nil, bound)
-	if exceedsRegionEnd(env, end, bound) {
-		end = end[:len(end)-1]
-		if bytes.Compare(m.clipped.Start, end) >= 0 {
-			m.lastKeyGet = ports.BatchGetRequest{Keys: [][]byte{end}, TS: m.readTS}
-			m.send(env, now, &m.lastKeyGet, out)
-			return
-		}
-		m.clipped.End = end
+	fitted, last := env.Codec.Fit(m.clipped, bound)
+	if fitted.Empty() {
+		m.lastKeyGet = ports.BatchGetRequest{Keys: [][]byte{last}, TS: m.readTS}
+		m.send(env, now, &m.lastKeyGet, out)
+		return
 	}
-	m.request.Range.End = end
+	if last != nil {
+		m.clipped = fitted
+	}
+	m.request.Range = fitted
 	m.send(env, now, &m.request, out)
 }
 
