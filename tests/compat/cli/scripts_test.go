@@ -14,6 +14,9 @@ func TestCopies(t *testing.T) { runScript(t, "testdata/copies.sh") }
 // A shell script imports tables and watches their changes. Written against 71fc77bb.
 func TestFeed(t *testing.T) { runScript(t, "testdata/feed.sh") }
 
+// A shell script restores a continuous backup, and lists leases. Written against b7ad5137.
+func TestDrill(t *testing.T) { runScript(t, "testdata/drill.sh") }
+
 // runScript runs a script that starts its own clusters.
 func runScript(t *testing.T, path string) {
 	t.Parallel()
