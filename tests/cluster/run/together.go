@@ -16,8 +16,6 @@ import (
 )
 
 const (
-	// backedUpPrefix covers the watched bank and the accounts of the client-go program, but not the lease.
-	backedUpPrefix = "w"
 	// segmentEvery is the backup's --every.
 	segmentEvery = 2 * time.Second
 	// calmTime is the least time between two faults.
@@ -50,9 +48,9 @@ type installation struct {
 }
 
 // runTogether tests several features at once: a serializable bank under a lease, a client-go program built on the
-// module clientgo, Follow, a continuous backup and GC. Meanwhile regions split and merge, and stores and lease holders
-// fail. It then restores the backup to the middle of the run. It runs for 30 minutes on three TiKV stores, or else for
-// five on tikvx serve.
+// module clientgo, Follow, a continuous backup of all keys and GC. Meanwhile regions split and merge, and stores and
+// lease holders fail. It then restores the backup to the middle of the run. It runs for 30 minutes on three TiKV
+// stores, or else for five on tikvx serve.
 func runTogether(ctx context.Context, t *test, sum *result) error {
 	in := &installation{
 		watchTest: watchTest{test: t}, length: 5 * time.Minute,
@@ -132,10 +130,10 @@ func (in *installation) startPrograms(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	process := in.newBackup("together-backup", pd, backedUpPrefix, fmt.Sprint("--every=", segmentEvery),
+	process := in.newBackup("together-backup", pd, "", fmt.Sprint("--every=", segmentEvery),
 		fmt.Sprint("--base-every=", in.length/10), fmt.Sprint("--keep=", in.backupKeep))
 	process.env = []string{runtimeTraces}
-	in.backup = newExportChecker(process, in.client, false)
+	in.backup = newExportChecker(process, in.client, true)
 	if err := process.start(ctx); err != nil {
 		return err
 	}
@@ -312,7 +310,7 @@ func (in *installation) restoreMiddle(ctx context.Context) (keys int, err error)
 		return 0, fmt.Errorf("no export from the second half was equal to the source: %q", b.wrong[:min(len(b.wrong), 3)])
 	}
 	want := b.checked[i]
-	before, err := readSnapshot(ctx, in.client, backedUpPrefix, 0)
+	before, err := readSnapshot(ctx, in.client, "", 0)
 	if err != nil {
 		return 0, err
 	}
@@ -322,7 +320,7 @@ func (in *installation) restoreMiddle(ctx context.Context) (keys int, err error)
 	if err := b.restore(ctx, want.ts, "--pd", in.cluster.endpoint()); err != nil {
 		return 0, err
 	}
-	after, err := readSnapshot(ctx, in.client, backedUpPrefix, 0)
+	after, err := readSnapshot(ctx, in.client, "", 0)
 	if err != nil {
 		return 0, err
 	}
