@@ -102,3 +102,4 @@ jobs:
           "$pd" --version
           printf 'TIKV_SERVER=%s\nPD_SERVER=%s\n' "$tikv" "$pd" >>"$GITHUB_ENV"
       - run: make cluster QUICK=1
+      - run: make cluster ONLY=manual

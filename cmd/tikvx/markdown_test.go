@@ -63,7 +63,7 @@ func parseBlocks(text string) (blocks []block) {
 			for _, m := range inlinePattern.FindAllStringSubmatch(part, -1) {
 				b := block{language: "sh", text: strings.Join(strings.Fields(m[1]), " ")}
 				if isMention(b.text) {
-					b.notRun = "only names a command"
+					b.notRun = "needs arguments"
 				}
 				blocks = append(blocks, b)
 			}
@@ -96,7 +96,8 @@ func isMention(line string) bool {
 
 // runnable reports whether the block is a script that the tests run.
 func (b block) runnable() bool {
-	return b.language == "sh" && b.notRun == "" && !externalPattern.MatchString(b.text) &&
+	selected := b.notRun == "" || *realClusters != "" && !strings.Contains(b.notRun, "needs")
+	return b.language == "sh" && selected && !externalPattern.MatchString(b.text) &&
 		(len(b.commands()) > 0 || strings.Contains(b.text, "go run "))
 }
 

@@ -21,6 +21,8 @@
 //   - A "tikvx serve" line in a block replaces the cluster at its address, unless it has --faults.
 //   - Prompts are confirmed, and "gc" is a dry run.
 //   - A command in running text is run too, unless it is only a command's name or has a placeholder such as FILE.
+//
+// pages_real_test.go has the rules for a run on a real TiKV.
 
 package main
 
@@ -76,6 +78,7 @@ func TestCommandsOfPages(t *testing.T) {
 					}
 				}
 			}
+			r.awaitWriters()
 		})
 	}
 }
@@ -179,33 +182,59 @@ type pageRun struct {
 	path, folder string
 	// clusters has the endpoints of the clusters that were started.
 	clusters map[clusterName]string
+
+	// real lists the real clusters. backup is the folder of the last backup service, as the page names it. mustWait is
+	// set from the start of a service until the other clients have worked beside it.
+	real     []realCluster
+	backup   string
+	mustWait bool
 }
 
 // clusterName identifies a cluster by its documented address and its kind of keys.
 type clusterName struct {
 	address string
 	raw     bool
+	// needs is the result of [clusterNeeds], or "" without real clusters.
+	needs string
+}
+
+// at returns the name of the cluster of the same kind at an address.
+func (n clusterName) at(address string) clusterName {
+	n.address = address
+	return n
+}
+
+// kindOf returns the kind of cluster that a block needs, without an address.
+func kindOf(text string) clusterName {
+	kind := clusterName{raw: rawPattern.MatchString(text)}
+	if *realClusters != "" {
+		kind.needs = clusterNeeds(text)
+	}
+	return kind
 }
 
 // run runs a block, and returns its standard output without times and timestamps.
 func (r *pageRun) run(b block) string {
 	var out, script string
-	raw := rawPattern.MatchString(b.text)
-	for line := range strings.Lines(b.text) {
+	kind := kindOf(b.text)
+	for line := range strings.Lines(strings.ReplaceAll(b.text, "\\\n", " ")) {
 		switch line = strings.TrimSuffix(line, "\n"); {
 		case servePattern.MatchString(line):
-			out, script = out+r.script(script, raw), ""
+			out, script = out+r.script(script, kind), ""
 			r.serve(line)
+		case *realClusters != "" && isService(line):
+			out, script = out+r.script(script, kind), ""
+			r.startService(line, kind)
 		case !setupPattern.MatchString(line):
 			script += line + "\n"
 		}
 	}
-	return timePattern.ReplaceAllString(out+r.script(script, raw), "")
+	return timePattern.ReplaceAllString(out+r.script(script, kind), "")
 }
 
 // serve runs a documented "serve" command on a free port.
 func (r *pageRun) serve(line string) {
-	name := clusterName{documentedEndpoint, rawPattern.MatchString(line)}
+	name := kindOf(line).at(documentedEndpoint)
 	if m := listenPattern.FindStringSubmatch(line); m != nil {
 		name.address = m[1]
 	}
@@ -218,7 +247,11 @@ func (r *pageRun) serve(line string) {
 
 // endpoint returns the endpoint of a cluster, which it starts at the first use.
 func (r *pageRun) endpoint(name clusterName) string {
-	if r.clusters[name] == "" {
+	switch {
+	case r.clusters[name] != "":
+	case *realClusters != "":
+		r.clusters[name] = r.startReal(name)
+	default:
 		line := fmt.Sprint("tikvx serve --listen 127.0.0.1:0 --raw=", name.raw)
 		r.clusters[name] = startServer(r.t, r.folder, r.path, line)
 	}
@@ -226,27 +259,36 @@ func (r *pageRun) endpoint(name clusterName) string {
 }
 
 // script runs a script against the page's clusters, and returns its standard output.
-func (r *pageRun) script(text string, raw bool) string {
+func (r *pageRun) script(text string, kind clusterName) string {
 	if strings.TrimSpace(text) == "" {
 		return ""
 	}
-	root, err := filepath.Abs(repository)
-	require.NoError(r.t, err)
-	script := addressPattern.ReplaceAllStringFunc(text, func(a string) string { return r.endpoint(clusterName{a, raw}) })
-	for _, host := range endpointPattern.FindAllStringSubmatch(script, -1) {
-		require.Equal(r.t, "127.0.0.1", host[1], "an address needs the port 2379: %s", text)
-	}
-	script = strings.ReplaceAll(script, "go run ./", "go -C "+shellQuote(root)+" run ./")
-	cmd := shellCommand(r.t, r.folder, r.path, "bash -e -o pipefail -c "+shellQuote(script))
-	cmd.Env = append(cmd.Env, endpointsVariable+"="+r.endpoint(clusterName{documentedEndpoint, raw}))
+	r.awaitWriters()
+	cmd := r.command(r.withOwnMoments(text), kind)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	require.NoError(r.t, err, "%s%s", text, &stderr)
-	if !messagePattern.MatchString(text) {
+	if *realClusters != "" {
+		r.t.Logf("%s%s", text, &stderr)
+	} else if !messagePattern.MatchString(text) {
 		require.Empty(r.t, stderr.String(), text)
 	}
 	return string(out)
+}
+
+// command returns the command that runs a script with the test's own addresses and paths.
+func (r *pageRun) command(text string, kind clusterName) *exec.Cmd {
+	root, err := filepath.Abs(repository)
+	require.NoError(r.t, err)
+	script := addressPattern.ReplaceAllStringFunc(text, func(a string) string { return r.endpoint(kind.at(a)) })
+	for _, host := range endpointPattern.FindAllStringSubmatch(script, -1) {
+		require.Equal(r.t, "127.0.0.1", host[1], "an address needs the port 2379: %s", text)
+	}
+	script = strings.ReplaceAll(r.withOwnFolder(script), "go run ./", "go -C "+shellQuote(root)+" run ./")
+	cmd := shellCommand(r.t, r.folder, r.path, "bash -e -o pipefail -c "+shellQuote(script))
+	cmd.Env = append(cmd.Env, endpointsVariable+"="+r.endpoint(kind.at(documentedEndpoint)))
+	return cmd
 }
 
 // The examples in the help texts work when they are run in order.

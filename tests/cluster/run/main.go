@@ -17,11 +17,12 @@ func main() {
 	becomeDyingWriter()
 	becomeCandidate()
 	becomeTeller()
+	becomeNeighbour()
 	var t test
 	flag.BoolVar(&t.quick, "quick", os.Getenv("QUICK") == "1", "shorter runs, and a frozen store for one lone caller only")
 	only := flag.String("only", os.Getenv("ONLY"), "run only these `STEPS`, with commas between them: "+stepNames())
 	keep := flag.Bool("keep", os.Getenv("KEEP") == "1", "keep data and logs, as after a failure on real TiKV")
-	length := flag.String("length", cmp.Or(os.Getenv("LENGTH"), "0"), "run the step together for this `TIME`")
+	length := flag.String("length", cmp.Or(os.Getenv("LENGTH"), "0"), "the `TIME` of the steps together and manual")
 	flag.Parse()
 	var err error
 	if t.length, err = time.ParseDuration(*length); err != nil || t.length < 0 {

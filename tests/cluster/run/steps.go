@@ -69,6 +69,7 @@ var steps = []step{
 	{name: "lease", lane: waiting, run: failOverLease},
 	{name: "quota", lane: last, needsTiKV: true, run: shareQuotas},
 	{name: "together", lane: named, run: runTogether},
+	{name: "manual", lane: named, needsTiKV: true, run: runManual},
 }
 
 func stepNames() string {
@@ -82,7 +83,7 @@ func stepNames() string {
 // test holds the state that all steps of a run share.
 type test struct {
 	quick bool
-	// length, if not 0, replaces the default length of the step "together".
+	// length, if not 0, replaces the default length of the steps "together" and "manual".
 	length time.Duration
 	// only lists the steps to run. If it is empty, all steps run.
 	only    []string
