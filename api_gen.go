@@ -1306,9 +1306,12 @@ type ScanOption = app.ScanOption
 // and an empty end no upper bound; both are the default. An end before the start causes
 // [ErrMisuse].
 //
-// A scan has one range: of several [Range] and [Prefix] options the last one applies.
-// [From], [After] and [Before] narrow it.
+// A scan has one range: of several [Range], [Within] and [Prefix] options the last one
+// applies. [From], [After] and [Before] narrow it.
 func Range(start, end []byte) ScanOption { return app.Range(start, end) }
+
+// Within is [Range] for a [KeyRange], such as one of package app/tuple.
+func Within(r KeyRange) ScanOption { return app.Within(r) }
 
 // Prefix restricts a scan to the keys that begin with prefix. It replaces an earlier
 // [Range]. To page through a prefix, add [After].

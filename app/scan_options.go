@@ -26,11 +26,14 @@ type scanSettings struct {
 // Range restricts a scan to the keys in [start, end). An empty start means no lower bound, and an empty end no upper
 // bound; both are the default. An end before the start causes [ErrMisuse].
 //
-// A scan has one range: of several [Range] and [Prefix] options the last one applies. [From], [After] and [Before]
-// narrow it.
+// A scan has one range: of several [Range], [Within] and [Prefix] options the last one applies. [From], [After] and
+// [Before] narrow it.
 func Range(start, end []byte) ScanOption {
 	return rangeOption{bytes.Clone(start), bytes.Clone(end)}
 }
+
+// Within is [Range] for a [KeyRange], such as one of package app/tuple.
+func Within(r KeyRange) ScanOption { return Range(r.Start, r.End) }
 
 // Prefix restricts a scan to the keys that begin with prefix. It replaces an earlier [Range]. To page through a prefix,
 // add [After].

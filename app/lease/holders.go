@@ -32,13 +32,18 @@ func Get(ctx context.Context, s *app.Snapshot, key []byte) (Holder, error) {
 // whose value is not a lease record yields [ErrFormat] and a Holder with only that key, and the loop may continue. Any
 // other error is the last item.
 func List(ctx context.Context, s *app.Snapshot, prefix []byte) iter.Seq2[Holder, error] {
-	prefix = bytes.Clone(prefix)
+	return ListRange(ctx, s, app.PrefixRange(prefix))
+}
+
+// ListRange is [List] for the keys of a range, such as one of package app/tuple.
+func ListRange(ctx context.Context, s *app.Snapshot, r app.KeyRange) iter.Seq2[Holder, error] {
+	within := app.Within(r)
 	return func(yield func(Holder, error) bool) {
 		if err := checkSnapshot("list leases", s); err != nil {
 			yield(Holder{}, err)
 			return
 		}
-		for kv, err := range s.Scan(ctx, app.Prefix(prefix)) {
+		for kv, err := range s.Scan(ctx, within) {
 			if err != nil {
 				yield(Holder{}, err)
 				return
@@ -67,6 +72,11 @@ func checkSnapshot(op string, s *app.Snapshot) error {
 // record, and returns [ErrFormat] for them after it has pruned the rest. It may run while other clients hold or acquire
 // the leases.
 func Prune(ctx context.Context, db *app.Client, prefix []byte) (int, error) {
+	return PruneRange(ctx, db, app.PrefixRange(prefix))
+}
+
+// PruneRange is [Prune] for the keys of a range.
+func PruneRange(ctx context.Context, db *app.Client, r app.KeyRange) (int, error) {
 	if err := checkCall(ctx, "prune leases", db); err != nil {
 		return 0, err
 	}
@@ -77,7 +87,7 @@ func Prune(ctx context.Context, db *app.Client, prefix []byte) (int, error) {
 	var expired [][]byte
 	var formatErr error
 	pruned := 0
-	for kv, err := range s.Scan(ctx, app.Prefix(prefix)) {
+	for kv, err := range s.Scan(ctx, app.Within(r)) {
 		if err != nil {
 			return pruned, err
 		}

@@ -90,6 +90,28 @@ func TestListAndPruneTellLiveExpiredAndOtherKeysApart(t *testing.T) {
 	})
 }
 
+func TestListRangeAndPruneRangeStayInTheirRange(t *testing.T) {
+	groupA := app.KeyRange{Start: []byte("a/"), End: []byte("a/3")}
+	run(t, func(w *world) {
+		for _, group := range []string{"a/", "a/3"} {
+			w.put(group+"1", (&Holder{Token: 1, Expires: 2}).encode())
+			w.put(group+"2", (&Holder{Token: 1, Expires: math.MaxInt64}).encode())
+		}
+		var listed [][]byte
+		for h, err := range ListRange(w.ctx, w.snapshot(), groupA) {
+			w.NoErr(err)
+			listed = append(listed, h.Key)
+		}
+		require.Equal(w, [][]byte{[]byte("a/2")}, listed)
+		for i, r := range []app.KeyRange{{Start: []byte("a/"), End: []byte("a/")}, groupA} {
+			pruned, err := PruneRange(w.ctx, w.bob, r)
+			w.NoErr(err)
+			require.Equal(w, i, pruned)
+		}
+		require.Len(w, w.versions("a/31"), 1)
+	})
+}
+
 func TestPruneSparesARecordThatWasReplacedAfterItsScan(t *testing.T) {
 	for _, verb := range []ports.Verb{ports.VerbScan, ports.VerbBatchGet} {
 		run(t, func(w *world) {

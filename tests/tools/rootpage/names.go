@@ -28,7 +28,7 @@ var subjects = []subject{
 		ReadOption NotFillCache RequestSource ReplicaRead ReplicaPolicy Leader... PreferStores BusyThreshold
 		AttemptTimeout VotersOnly`},
 	{"Scans", `
-		ScanOption Range Prefix From After Before Limit Reverse KeysOnly PageSize Sample Iterator`},
+		ScanOption Range Within Prefix From After Before Limit Reverse KeysOnly PageSize Sample Iterator`},
 	{"Watches", `
 		WatchBatch Change WatchOption WatchBuffer DefaultWatchBuffer WithoutPrevious SingleKey WatchHook WatchProgress`},
 	{"Raw keys", `
