@@ -90,8 +90,13 @@ func feedRange(codec key.Codec, r ports.KeyRange) ports.KeyRange {
 	return ports.KeyRange{Start: codec.RegionKey(nil, r.Start), End: codec.RegionBound(nil, r.End)}
 }
 
-// emptyRange returns the bounds of a registration that covers no key. Both lie in the region of the key at.
+// emptyRange returns the bounds of a registration that covers no key, at the key at. They are never the empty key. TiKV
+// would take that end as unbounded for rows but not for the registration's heap of locks, and panic when a row removes
+// a lock that the heap lacks (delegate.rs: ObservedRange, sink_downstream_tidb).
 func emptyRange(codec key.Codec, at []byte) ports.KeyRange {
+	if len(at) == 0 {
+		at = key.First()
+	}
 	bound := codec.RegionKey(nil, at)
 	return ports.KeyRange{Start: bound, End: bound}
 }
