@@ -58,8 +58,12 @@ type FlashbackJob struct {
 // overwritten them by mistake. The range may be of any size. The overwritten versions stay readable at their own
 // timestamps.
 //
-// Stop all writers of the range first. TiKV rolls back all locks when it closes a region, including the locks of a
-// transaction that has just committed. That transaction can then also lose its writes outside the range.
+// First stop everything that writes or locks keys of the range, or stores can crash. TiKV rolls back all locks when it
+// closes a region, and TiKV 8.5.7 panics if it meets two [Shared] locks on one key. A transaction that has just
+// committed can also lose its writes, even outside the range.
+//
+// The call fails with [ErrBlocked] if running transactions hold shared locks in the range. It looks for them before it
+// changes anything, and again before it closes each region. That narrows the window for a crash, but does not close it.
 //
 // During the flashback the range cannot be written, and can be read only at timestamps before the flashback began.
 // Transactions with locks in the range are rolled back. If the call ends early, the range stays closed until
@@ -102,6 +106,9 @@ func (a *Admin) Flashback(
 	f.job = FlashbackJob{
 		Range: cloneRange(r), To: to, StartTS: start, Rest: report.Rest, Keyspace: a.client.keyspaceName(),
 		Cluster: a.ClusterID(),
+	}
+	if err := f.checkSharedLocks(ctx); err != nil {
+		return report, err
 	}
 	// Set the barrier before saving: a saved job without a barrier counts as finished.
 	f.barrier = barrierOf(&f.job)
@@ -257,6 +264,8 @@ type flashback struct {
 	resumed, cancelling bool
 	// barrier is the name of the GC barrier that marks this call as the job's owner; see admin_flashback_barrier.go.
 	barrier string
+	// sharedResolved lists the regions whose abandoned shared locks this call has resolved.
+	sharedResolved []KeyRange
 }
 
 func (f *flashback) run(ctx context.Context) error {
@@ -292,6 +301,11 @@ func (f *flashback) run(ctx context.Context) error {
 // begin resolves older locks, splits regions at the range's bounds, and makes the barrier permanent. It must finish
 // before the first region is closed.
 func (f *flashback) begin(ctx context.Context) error {
+	if f.resumed {
+		if err := f.checkSharedLocks(ctx); err != nil {
+			return err
+		}
+	}
 	_, _, _, err := resolveRange(ctx, f.admin.client, f.op, poolsOf(f.admin.client).lockRanges, lock.RangeSpec{
 		Range: f.job.Range, MaxTS: f.job.StartTS, All: true,
 		Workers: f.settings.parallel, Attributes: f.settings.attributes,
@@ -335,7 +349,8 @@ func (f *flashback) prepare(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := f.runPhase(ctx, admin.RangeSpec{Verb: ports.VerbPrepareFlashbackToVersion}); err != nil {
+	spec := admin.RangeSpec{Verb: ports.VerbPrepareFlashbackToVersion, RejectShared: true}
+	if err := f.runPhase(ctx, spec); err != nil {
 		return err
 	}
 	// Fetch two timestamps and use the second as commit_ts. A store may have committed another transaction at max_ts + 1,
@@ -362,10 +377,13 @@ func (f *flashback) runPhase(ctx context.Context, spec admin.RangeSpec) error {
 			return err
 		}
 		first := f.report.Rest[0]
-		var outside *KeyRange
+		var outside, shared *KeyRange
 		err := runRangeStep(ctx, f.admin, f.op, spec, &f.settings, &f.report, func(m *admin.RangeJob) {
 			if region, crossed := m.Outside(); crossed {
 				outside = &region
+			}
+			if region, found := m.Shared(); found {
+				shared = &region
 			}
 			f.job.Late = append(f.job.Late, m.Late()...)
 			f.job.Unsure = append(f.job.Unsure, m.Unprepared()...)
@@ -378,6 +396,9 @@ func (f *flashback) runPhase(ctx context.Context, spec admin.RangeSpec) error {
 			resplits++
 			err = f.splitAtBounds(ctx, *outside)
 		}
+		if shared != nil {
+			err = f.onSharedLocks(ctx, *shared)
+		}
 		if err == nil && f.job.Phase == FlashbackFinishing {
 			err = f.fenceLateRegions(ctx)
 		}
@@ -387,7 +408,7 @@ func (f *flashback) runPhase(ctx context.Context, spec admin.RangeSpec) error {
 		if err != nil {
 			return err
 		}
-		if f.settings.progress != nil && outside == nil {
+		if f.settings.progress != nil && outside == nil && shared == nil {
 			f.settings.progress(f.report)
 		}
 	}

@@ -41,8 +41,7 @@ func (f *flashback) fenceLateRegions(ctx context.Context) error {
 		}
 		// Split at the smallest key after the region's start.
 		err := f.split(ctx, [][]byte{slices.Concat(codec.Stored(r).Start, []byte{0})})
-		var e *Error
-		if errors.As(err, &e) && e.Fault == ports.FaultFlashbackInProgress {
+		if isClosedRegion(err) {
 			err = f.reopen(ctx, r)
 		}
 		if err != nil {
@@ -52,6 +51,12 @@ func (f *flashback) fenceLateRegions(ctx context.Context) error {
 	}
 	f.job.Late = left
 	return nil
+}
+
+// isClosedRegion reports whether a request has failed because a flashback has closed its region.
+func isClosedRegion(err error) bool {
+	var e *Error
+	return errors.As(err, &e) && e.Fault == ports.FaultFlashbackInProgress
 }
 
 // isPending reports whether r overlaps a range that remains in the current phase.

@@ -39,8 +39,10 @@ func flashbackCommand(t *target) *cobra.Command {
 		Long: "Restore the keys of a range to the values that they had at an earlier time, for example after a\n" +
 			"mistake. The range rejects reads and writes until the flashback has ended. The job is saved to a\n" +
 			"file first: if the command stops early, run it with only --job to resume. GC is blocked in the whole\n" +
-			"cluster until the flashback has ended. Stop all writers of the range first: a transaction that\n" +
-			"commits while the flashback starts can lose writes, even outside the range.\n\n" +
+			"cluster until the flashback has ended.\n\n" +
+			"First stop everything that writes or locks keys of the range. Shared locks that are taken while the\n" +
+			"flashback starts can crash stores, and a transaction that commits then can lose writes, even outside\n" +
+			"the range. The command fails if it finds shared locks of running transactions.\n\n" +
 			"Keep the file for an hour after the end. If regions still reject requests because of the flashback,\n" +
 			"--end reopens them. If the file is lost before the end, --cancel reopens the range with its current\n" +
 			"data. NUMBER is the first number in the name of the GC barrier, which 'tikvx barriers' shows as\n" +
@@ -139,6 +141,7 @@ func (f *flashbackFlags) begin(t *target) (flashbackRun, error) {
 		}
 		if !f.yes {
 			what := "lock all keys " + describeRange(r) + where + ", and undo what was written since " + formatTime(at)
+			what += " (whatever writes or locks these keys must be stopped, or stores can crash)"
 			if err := t.confirm(ctx, what); err != nil {
 				return tikvx.RangeReport{}, err
 			}

@@ -26,6 +26,9 @@ type RangeSpec struct {
 	// [RangeJob.Outside].
 	Whole  bool
 	Bounds ports.KeyRange `fp:"shared"`
+	// RejectShared makes the job scan a region for shared locks before each attempt, and fail if it finds one; see
+	// [RangeJob.Shared].
+	RejectShared bool
 	// Regions is the maximum number of regions to process (0 means no limit). Workers is the number of regions processed
 	// concurrently.
 	Regions, Workers int
@@ -51,6 +54,9 @@ type RangeJob struct {
 	// outsideRegion is the range of a region that extends beyond spec.Bounds. It is valid if boundsExceeded is true.
 	outsideRegion  ports.KeyRange `fp:"shared"`
 	boundsExceeded bool
+	// sharedRegion holds the keys of a region that has a shared lock. It is valid if sharedFound is true.
+	sharedRegion ports.KeyRange `fp:"shared"`
+	sharedFound  bool
 	// mayBeApplied is true if a request was, or may have been, applied in any region.
 	mayBeApplied bool
 	// latePrepares lists the ranges that a store may still prepare for a flashback, because an attempt got no response.
@@ -69,6 +75,10 @@ type Checksum struct{ XOR, Pairs, Bytes uint64 }
 // jobWorker holds one routed call and the storage for its request.
 type jobWorker struct {
 	call route.Call
+	// check runs while call is Ready. deadline limits both.
+	check    sharedCheck
+	deadline ports.Instant
+
 	// skipped is the region's last possible key if the request leaves it out; see [key.Codec.Fit].
 	skipped     []byte                                 `fp:"shared"`
 	deleteRange ports.DeleteRangeRequest               `fp:"-"`
@@ -101,6 +111,10 @@ func (m *RangeJob) Rest() []ports.KeyRange { return m.parts.Rest() } // see Regi
 // Outside returns the range, in PD's key space, of the region that failed the job by extending beyond Bounds, and
 // whether there was such a region.
 func (m *RangeJob) Outside() (ports.KeyRange, bool) { return m.outsideRegion, m.boundsExceeded }
+
+// Shared returns the keys of the region that failed the job by having a shared lock, and whether there was such a
+// region.
+func (m *RangeJob) Shared() (ports.KeyRange, bool) { return m.sharedRegion, m.sharedFound }
 
 // Late returns the ranges that a store may still prepare for a flashback at any later time, because an attempt got no
 // response. The caller owns the slice.
@@ -139,7 +153,11 @@ func (m *RangeJob) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		m.fail(sm.Failure{Code: sm.FailCancelled}, out)
 	case m.parts.Busy(hop - 1):
 		env.Enter(uint8(hop))
-		m.workers[hop-1].call.Step(env, ev, out)
+		if w := &m.workers[hop-1]; env.Hop(ev) == hopCheck {
+			w.check.step(env, ev, out)
+		} else {
+			w.call.Step(env, ev, out)
+		}
 		env.Leave()
 		m.onCallState(env, ev.Now, hop-1, out)
 		m.advance(env, ev.Now, out)
@@ -171,10 +189,11 @@ func (m *RangeJob) regionLimitReached() bool {
 
 // start routes a call to the region of worker i's next key.
 func (m *RangeJob) start(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
+	w := &m.workers[i]
+	w.deadline = min(m.spec.Deadline, now.Add(m.spec.Patience))
 	env.Enter(uint8(1 + i))
-	m.workers[i].call.Start(env, now, route.Spec{
-		Verb: m.spec.Verb, By: route.ByKey, Key: m.parts.From(i),
-		Deadline: min(m.spec.Deadline, now.Add(m.spec.Patience)), Attributes: m.spec.Attributes,
+	w.call.Start(env, now, route.Spec{
+		Verb: m.spec.Verb, By: route.ByKey, Key: m.parts.From(i), Deadline: w.deadline, Attributes: m.spec.Attributes,
 	}, out)
 	env.Leave()
 	m.onCallState(env, now, i, out)
@@ -214,9 +233,35 @@ func (m *RangeJob) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) 
 			return
 		}
 	}
+	if m.spec.RejectShared && !m.checkShared(env, now, i, part, out) {
+		return
+	}
 	env.Enter(uint8(1 + i))
 	w.call.Send(env, now, m.request(w, part), out)
 	env.Leave()
+	if w.call.Sending() { // otherwise the call waits for a slot of the store, and is Ready again
+		w.check.state = checkDue
+	}
+}
+
+// checkShared reports whether worker i's region has passed the check for shared locks. It starts the check if it is
+// due, and fails the job if the check has failed.
+func (m *RangeJob) checkShared(env *sm.Env, now ports.Instant, i int, keys ports.KeyRange, out *sm.Effects) bool {
+	w := &m.workers[i]
+	if w.check.state == checkDue {
+		env.Enter(uint8(1 + i))
+		w.check.start(env, now, keys, w.deadline, m.spec.Attributes, out)
+		env.Leave()
+	}
+	switch w.check.state {
+	case checkFound:
+		m.sharedRegion, m.sharedFound = keys, true
+		m.fail(sm.Failure{Code: sm.FailRejected, Text: "a region has shared locks"}, out)
+	case checkFailed:
+		m.fail(w.check.failure, out)
+	case checkDue, checkScanning, checkPassed:
+	}
+	return w.check.state == checkPassed
 }
 
 // withinBounds reports whether a region lies entirely within spec.Bounds.
@@ -343,6 +388,8 @@ func (m *RangeJob) CloneInto(dst *RangeJob) {
 	for i := range m.workers {
 		m.workers[i].call.CloneInto(&workers[i].call)
 		workers[i].skipped = m.workers[i].skipped
+		m.workers[i].check.cloneInto(&workers[i].check)
+		workers[i].deadline = m.workers[i].deadline
 	}
 	*dst = *m
 	dst.parts, dst.workers, dst.latePrepares = parts, workers, slices.Clone(m.latePrepares)
@@ -360,6 +407,7 @@ func (m *RangeJob) Fingerprint(h *sm.Hash) {
 	h.Bytes(s.Last)
 	h.Bool(s.Whole)
 	h.Range(s.Bounds)
+	h.Bool(s.RejectShared)
 	h.Int(s.Regions)
 	h.Int(s.Workers)
 	h.Uint(uint64(s.Patience))
@@ -371,10 +419,14 @@ func (m *RangeJob) Fingerprint(h *sm.Hash) {
 	for i := range m.workers {
 		m.workers[i].call.Fingerprint(h)
 		h.Bytes(m.workers[i].skipped)
+		m.workers[i].check.fingerprint(h)
+		h.Instant(m.workers[i].deadline)
 	}
 	h.Int(m.regions)
 	h.Range(m.outsideRegion)
 	h.Bool(m.boundsExceeded)
+	h.Range(m.sharedRegion)
+	h.Bool(m.sharedFound)
 	h.Bool(m.mayBeApplied)
 	for _, list := range [...][]ports.KeyRange{m.latePrepares, m.unprepared, m.skipped} {
 		h.Int(len(list))
