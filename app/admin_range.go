@@ -11,6 +11,7 @@ import (
 
 	"github.com/tikvx/tikvx/core/admin"
 	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/core/lock"
 	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -52,6 +53,9 @@ func (a *Admin) ForEachRegion(
 // transactions that write there can fail in unexpected ways. Use it only for ranges that are no longer in use. For raw
 // keys use [Raw.DeleteRange].
 //
+// The call first resolves the range's locks, and rolls back the running transactions that hold them. A lock that is
+// written after that can stop [Client.StaleTimestamp] until its region splits or gets another leader.
+//
 // Only ctx limits the call's duration. To resume after an error, repeat the call on each range in the report's Rest.
 // Pessimistic locks are released last, so a failed call can leave some outside Rest; they expire as usual.
 func (a *Admin) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOption) (report RangeReport, err error) {
@@ -68,6 +72,14 @@ func (a *Admin) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOption
 	defer a.client.recordChange()()
 	spec := admin.RangeSpec{Verb: ports.VerbDeleteRange, Last: a.client.keyAfterAll()}
 	for len(report.Rest) > 0 {
+		later, err := a.clearLocks(ctx, op, report.Rest[0], progressRegions, &settings)
+		if err != nil {
+			return report, err
+		}
+		if len(later) > 0 {
+			cleared := KeyRange{Start: report.Rest[0].Start, End: later[0].Start}
+			report.Rest = slices.Concat([]KeyRange{cleared}, later, report.Rest[1:])
+		}
 		if err := runRangeStep(ctx, a, op, spec, &settings, &report, nil); err != nil {
 			return report, err
 		}
@@ -82,6 +94,18 @@ func (a *Admin) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOption
 		}
 	}
 	return report, nil
+}
+
+// clearLocks resolves all locks in the first regions of r, or in all of them if regions is 0, and returns the rest of
+// r. It must precede a physical deletion: a store's safe timestamp keeps tracking a deleted lock, which no call can
+// find any more (components/resolved_ts/src/cmd.rs: group_row_changes).
+func (a *Admin) clearLocks(
+	ctx context.Context, op string, r KeyRange, regions int, s *rangeSettings,
+) (rest []KeyRange, err error) {
+	_, _, rest, err = resolveRange(ctx, a.client, op, poolsOf(a.client).lockRanges, lock.RangeSpec{
+		Range: r, MaxTS: ports.MaxTimestamp, All: true, Regions: regions, Workers: s.parallel, Attributes: s.attributes,
+	})
+	return rest, err
 }
 
 // DestroyOption configures [Admin.DestroyRange].
@@ -107,6 +131,8 @@ const destroyTimeout = 5 * time.Minute
 // [ErrBlocked] until GC has passed the end of that use. Destroying a range therefore takes two calls. The first call's
 // error gives a timestamp. Once GC has passed that timestamp, call again with the timestamp in [UnusedSince].
 //
+// Like [Admin.DeleteRange], the call first resolves the range's locks.
+//
 // The client never retries the request. After an error some stores may have destroyed the range; the call can be
 // repeated.
 func (a *Admin) DestroyRange(ctx context.Context, r KeyRange, opts ...DestroyOption) (err error) {
@@ -116,7 +142,7 @@ func (a *Admin) DestroyRange(ctx context.Context, r KeyRange, opts ...DestroyOpt
 	if err := a.checkTxnCall(ctx, op); err != nil {
 		return err
 	}
-	settings := rangeSettings{}
+	settings := c.rangeSettingsOf(nil)
 	if err := settings.check(op, r); err != nil || r.Empty() {
 		return err
 	}
@@ -127,6 +153,9 @@ func (a *Admin) DestroyRange(ctx context.Context, r KeyRange, opts ...DestroyOpt
 		}
 	}
 	if err := a.checkUnused(ctx, op, s.since); err != nil {
+		return err
+	}
+	if _, err := a.clearLocks(ctx, op, r, 0, &settings); err != nil {
 		return err
 	}
 	// A store panics if a bound is empty (src/server/service/kv.rs: unsafe_destroy_range).
