@@ -20,6 +20,9 @@ func (w *World) serveFeeds() {
 	server := feed.New(w.network, w.regions, config)
 	w.server.RawPut = server.OnRawPut
 	w.server.FeedCrash = server.TakeCrash
+	server.Violated = func(client, request, reason string) {
+		w.server.Report(Violation{Client: client, Request: request, Reason: reason})
+	}
 	w.origin = ports.ComposeTimestamp(w.pd.Clock().UnixMilli(), 0)
 }
 

@@ -252,6 +252,52 @@ func TestShortRawKeyInAWatchedRegionIsAViolation(t *testing.T) {
 	require.Equal(t, ports.Never, f.Next(), "a store without feeds has nothing to do")
 }
 
+// registerRange registers a part of the first region.
+func (f *feedTest) registerRange(request uint64, start, end string) {
+	r := f.Regions()[0]
+	f.feed.Register(&ports.FeedRegistration{
+		FeedID: ports.FeedID{Request: request, Region: r.ID}, Epoch: r.Epoch,
+		Range: ports.KeyRange{Start: mvcc.AppendEncoded(nil, []byte(start)), End: mvcc.AppendEncoded(nil, []byte(end))},
+	})
+}
+
+func TestFatalRegistrationsAreViolations(t *testing.T) {
+	for bounds, want := range map[[2]string][]string{
+		{"\x00", "\x00"}: nil,
+		{"b", "a"}:       {"the range begins above its end"},
+		{"", ""}: {
+			"the range ends at the empty key", "a registration's count of the transaction's locks becomes negative",
+		},
+	} {
+		f := newFeedTest(t, sim.Config{})
+		var reasons []string
+		f.OnViolation(func(v sim.Violation) { reasons = append(reasons, v.Reason) })
+		start := f.prewrite("k", "1", false)
+		f.registerRange(1, bounds[0], bounds[1])
+		f.after(3 * time.Second)
+		f.submit(&ports.BatchRollbackRequest{Keys: [][]byte{[]byte("k")}, StartTS: start})
+		f.after(time.Second)
+		require.Equal(t, want, reasons, "%q", bounds)
+	}
+}
+
+// The first registration of a region with 10,000 locks takes 10 ms to collect them.
+func TestReplacingALockDuringTheFirstRegistrationIsAViolation(t *testing.T) {
+	for delay, want := range map[time.Duration]int{3 * time.Millisecond: 1, time.Second: 0} {
+		f, violations := newFeedTest(t, sim.Config{}), 0
+		f.OnViolation(func(sim.Violation) { violations++ })
+		for i := range 10_000 {
+			f.prewrite(fmt.Sprint("k", i), "1", false)
+		}
+		f.register(1)
+		f.after(delay)
+		f.Engine().DeleteRange(ports.KeyRange{Start: []byte("k0"), End: []byte("k1")}, mvcc.Extent{})
+		f.submit(&ports.PrewriteRequest{Mutations: putOf("k0", "2"), Primary: []byte("k0"), StartTS: f.Reserve(1)})
+		f.after(time.Second)
+		require.Equal(t, want, violations, "after %v", delay)
+	}
+}
+
 func TestFeedMissesGCAndRangeDeletions(t *testing.T) {
 	f := following(t, sim.Config{})
 	f.prewrite("a", "1", true)

@@ -9,8 +9,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A request that makes a real store exit is reported when it is sent, or, if it is fatal only with a certain lock, when
-// it meets that lock. The requests include those of the "ends-…" probes, which run on a real TiKV.
+// A request that makes a real store exit is reported when it is sent, or, if that depends on the stored data, when it
+// is executed. The requests include those of the "ends-…" probes, which run on a real TiKV.
 func TestFatalRequestsAreViolations(t *testing.T) {
 	a, b := []byte("a"), []byte("b")
 	twice := [][]byte{b, a, b}
@@ -23,8 +23,13 @@ func TestFatalRequestsAreViolations(t *testing.T) {
 			&ports.BatchRollbackRequest{Keys: twice, StartTS: 5}, &ports.ResolveLockRequest{Keys: twice, StartTS: 5},
 			&ports.RawBatchPutRequest{Pairs: []ports.KV{{Key: a}, {Key: a}}, CF: "lock"},
 		},
-		"the range begins above its end": {&ports.ScanLockRequest{Range: ports.KeyRange{Start: b, End: a}, MaxTS: 5}},
-		"the range lacks a bound":        {&ports.UnsafeDestroyRangeRequest{Range: ports.KeyRange{Start: a}}},
+		"the range begins above its end": {
+			&ports.ScanLockRequest{Range: ports.KeyRange{Start: b, End: a}, MaxTS: 5},
+			&ports.UnsafeDestroyRangeRequest{Range: ports.KeyRange{Start: b, End: a}},
+		},
+		"a one-phase commit has no mutation":   {&ports.PrewriteRequest{Primary: a, StartTS: 5, TryOnePC: true}},
+		"keys are resolved without a start_ts": {&ports.ResolveLockRequest{Keys: [][]byte{a}}},
+		"the range lacks a bound":              {&ports.UnsafeDestroyRangeRequest{Range: ports.KeyRange{Start: a}}},
 		"a timestamp is ahead of PD": {
 			&ports.GetRequest{Key: a, TS: 1 << 62}, &ports.CheckTxnStatusRequest{Primary: a, LockTS: 5, CurrentTS: 1 << 62},
 		},
@@ -75,6 +80,74 @@ func TestSharedPrimaryRollbackIsViolation(t *testing.T) {
 	}
 }
 
+// violationsOf sends the requests in order, and returns the reasons of their violations.
+func violationsOf(s *harness, requests ...ports.Request) (reasons []string) {
+	s.w.OnViolation(func(v Violation) { reasons = append(reasons, v.Reason) })
+	for _, req := range requests {
+		s.await(s.send(req))
+	}
+	return reasons
+}
+
+// What counts is the write that is applied: these requests name no key twice.
+func TestEndingTwoSharedLocksInOneWriteIsViolation(t *testing.T) {
+	share := func(start ports.Timestamp) ports.Request {
+		return &ports.PessimisticLockRequest{
+			Mutations: []ports.Mutation{{Kind: ports.KindSharedPessimisticLock, Key: []byte("k")}}, Primary: []byte("p"),
+			StartTS: start, ForUpdateTS: start, TTL: 1000, WaitTimeout: -1,
+		}
+	}
+	for _, end := range []ports.Request{
+		&ports.PrepareFlashbackToVersionRequest{StartTS: 9, Version: 1},
+		&ports.ResolveLockRequest{Txns: []ports.TxnInfo{{StartTS: 5}, {StartTS: 6}}},
+	} {
+		require.Empty(t, violationsOf(newHarness(t, Config{Chooser: Boring{}}), share(5), end))
+		require.Equal(t, []string{"a key is there twice"},
+			violationsOf(newHarness(t, Config{Chooser: Boring{}}), share(5), share(6), end))
+	}
+}
+
+func TestRequestsInAFatalOrderAreViolations(t *testing.T) {
+	a, b := []byte("a"), []byte("b")
+	prewrite := func(key []byte, start ports.Timestamp) ports.Request {
+		return &ports.PrewriteRequest{Mutations: []ports.Mutation{{Key: key, Value: key}}, Primary: key, StartTS: start}
+	}
+	commit := func(key []byte, start, commit ports.Timestamp) ports.Request {
+		return &ports.CommitRequest{Keys: [][]byte{key}, Primary: key, StartTS: start, CommitTS: commit}
+	}
+	prepare := &ports.PrepareFlashbackToVersionRequest{StartTS: 10, Version: 1}
+	finish := &ports.FlashbackToVersionRequest{StartTS: 10, CommitTS: 11, Version: 1}
+	for reason, requests := range map[string][]ports.Request{
+		"a transaction commits below the min_commit_ts that it has broadcast": {
+			prewrite(a, 5), &ports.BroadcastTxnStatusRequest{Statuses: []ports.TxnStatus{{StartTS: 5, MinCommitTS: 9}}},
+			commit(a, 5, 8),
+		},
+		"a key has changed after the flashback's commit_ts": {
+			prewrite(a, 5), commit(a, 5, 6), prewrite(b, 7), commit(b, 7, 12), prepare, finish,
+		},
+		"a lock is rolled back although its transaction has committed the key": {
+			prewrite(a, 5), commit(a, 5, 6), prepare, finish, prepare,
+			&ports.PrepareFlashbackToVersionRequest{StartTS: 20, Version: 1},
+		},
+	} {
+		require.Equal(t, []string{reason}, violationsOf(newHarness(t, Config{Chooser: Boring{}}), requests...))
+	}
+}
+
+// A primary key's rollback only marks the record that was committed at its start_ts, which safe-ts does not notice.
+func TestSafeTSTracksALockWhoseRollbackOverlapsACommit(t *testing.T) {
+	s, keys := newHarness(t, Config{Chooser: Boring{}}), [][]byte{[]byte("a")}
+	prewrite := func(start ports.Timestamp) ports.Request {
+		return &ports.PrewriteRequest{Mutations: []ports.Mutation{{Key: keys[0]}}, Primary: keys[0], StartTS: start}
+	}
+	require.Empty(t, violationsOf(s, prewrite(5), &ports.CommitRequest{Keys: keys, StartTS: 5, CommitTS: 6},
+		prewrite(6), &ports.BatchRollbackRequest{Keys: keys, StartTS: 6}))
+	require.Nil(t, s.w.Lock(keys[0]))
+	require.EqualValues(t, 6, s.w.engine.Oldest(mvcc.Extent{}, nil))
+	require.Empty(t, violationsOf(s, prewrite(7), &ports.CommitRequest{Keys: keys, StartTS: 7, CommitTS: 8}))
+	require.Equal(t, ports.MaxTimestamp, s.w.engine.Oldest(mvcc.Extent{}, nil))
+}
+
 // A world that runs in real time does not panic on a violation.
 func TestViolationsPassInRealTime(t *testing.T) {
 	w, err := New(Config{Chooser: Boring{}})
@@ -89,6 +162,6 @@ func TestViolationsPanic(t *testing.T) {
 	s, a := newHarness(t, Config{Chooser: Boring{}}), []byte("a")
 	require.PanicsWithValue(t, "sim: client c has sent a request that ends the process of a TiKV: a key is there twice: "+
 		`s1 Prewrite r4.1 start 0.5 primary "a" keys "a" "a"`, func() {
-		s.send(&ports.PrewriteRequest{Mutations: []ports.Mutation{{Key: a}, {Key: a}}, Primary: a, StartTS: 5})
+		s.await(s.send(&ports.PrewriteRequest{Mutations: []ports.Mutation{{Key: a}, {Key: a}}, Primary: a, StartTS: 5}))
 	})
 }

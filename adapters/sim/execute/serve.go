@@ -39,6 +39,7 @@ func (srv *Server) onExecute(h *pendingRequest) {
 	c.Underway = c.Underway && h.duplicate
 	b := srv.Replies.New()
 	parked := srv.serve(h, b)
+	srv.reportCrash(c) // the request may have been applied although it has failed
 	if h.duplicate {
 		srv.Count(h.fault)
 	}
@@ -129,7 +130,7 @@ func (srv *Server) serveAdmitted(h *pendingRequest, b *message.Reply) (parked bo
 	if srv.holdMemoryLocks(h) || srv.Config.ResolveTime > 0 && srv.resolveStep(h) {
 		return true
 	}
-	if reason := srv.lockCrashReason(&c.Header, c.Request); reason != "" {
+	if reason := srv.lockCrashReason(c.Request); reason != "" {
 		srv.reportViolation(c, reason)
 	}
 	if !srv.Faultless() && srv.injectRawError(s, c, b) {
@@ -170,11 +171,7 @@ func (srv *Server) finishExecution(s *store.Store, c *network.Call, b *message.R
 	if c.Verb.Raw() && srv.RawPut != nil && c.Header.API != ports.API2 {
 		srv.checkRawPuts(c, b)
 	}
-	if srv.FeedCrash != nil {
-		if reason := srv.FeedCrash(); reason != "" {
-			srv.reportViolation(c, reason)
-		}
-	}
+	srv.reportCrash(c)
 	srv.Seal(b)
 	srv.Waits.Wake(s, true)
 	srv.Executed(c, s)

@@ -35,6 +35,8 @@ type Server struct {
 	// Methods are the stores' methods for opaque requests, by name.
 	Methods map[string]Method
 
+	// crash is the reason why the request that is being executed would crash TiKV, or "".
+	crash string
 	// opaque is the result of the opaque request that is being executed.
 	opaque opaqueResult
 	// freeRequests is a free list of pendingRequest objects.
@@ -58,6 +60,7 @@ func New(n *network.Network, data *mvcc.Engine, regions *region.Groups, config C
 		Network: n, Engine: data, Regions: regions, Waits: lockwait.New(n, data, regions), Config: config,
 	}
 	n.Server, n.Replies = srv, message.NewPool(RareReply)
+	data.OnCrash(srv.noteCrash)
 	return srv
 }
 

@@ -13,7 +13,7 @@ func (srv *Server) Broadcast(s *store.Store, q *ports.BroadcastTxnStatusRequest)
 		if !status.RolledBack && status.CommitTS == 0 {
 			status.MinCommitTS = max(status.StartTS, status.MinCommitTS)
 		}
-		s.Statuses.Hear(status, srv.Now())
+		srv.cacheStatus(s, status)
 	}
 }
 
@@ -21,8 +21,15 @@ func (srv *Server) Broadcast(s *store.Store, q *ports.BroadcastTxnStatusRequest)
 // known_txn_status).
 func (srv *Server) cacheCommit(s *store.Store, startTS, commitTS ports.Timestamp) {
 	if commitTS != 0 {
-		s.Statuses.Hear(ports.TxnStatus{StartTS: startTS, CommitTS: commitTS}, srv.Now())
+		srv.cacheStatus(s, ports.TxnStatus{StartTS: startTS, CommitTS: commitTS})
 	}
+}
+
+func (srv *Server) cacheStatus(s *store.Store, status ports.TxnStatus) {
+	if status.CommitTS != 0 && !status.RolledBack && s.Statuses.Contradicts(status.StartTS, status.CommitTS) {
+		srv.noteCrash("a transaction commits below the min_commit_ts that it has broadcast")
+	}
+	s.Statuses.Hear(status, srv.Now())
 }
 
 // knownCommitted reports whether a prewrite belongs to a pessimistic transaction that the status cache lists as

@@ -2,6 +2,7 @@ package execute
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 
 	"github.com/tikvx/tikvx/adapters/sim/message"
@@ -11,7 +12,7 @@ import (
 )
 
 // Violation is a request that would crash a real TiKV, and that a correct client never sends. The simulated store keeps
-// running and responds as well as it can.
+// running and responds as well as it can. The file assertions.go lists TiKV's assertions.
 type Violation struct {
 	// Client is the name of the process that has sent the request.
 	Client string
@@ -24,14 +25,33 @@ func (v Violation) String() string {
 	return "client " + v.Client + " has sent a request that ends the process of a TiKV: " + v.Reason + ": " + v.Request
 }
 
-// reportViolation passes a [Violation] to Violated, or panics if Violated is nil.
+// reportViolation reports that a call would crash TiKV.
 func (srv *Server) reportViolation(c *network.Call, reason string) {
-	v := Violation{Client: c.Client.Name(), Request: message.Describe(c.To.Store, &c.Header, c.Request), Reason: reason}
+	request := message.Describe(c.To.Store, &c.Header, c.Request)
+	srv.Report(Violation{Client: c.Client.Name(), Request: request, Reason: reason})
+}
+
+// Report passes a [Violation] to Violated, or panics if Violated is nil.
+func (srv *Server) Report(v Violation) {
 	srv.Printf("!! %s", v)
 	if srv.Violated == nil {
 		panic("sim: " + v.String())
 	}
 	srv.Violated(v)
+}
+
+// noteCrash records why the request that is being executed would crash TiKV.
+func (srv *Server) noteCrash(reason string) { srv.crash = cmp.Or(srv.crash, reason) }
+
+// reportCrash reports a call whose execution would have crashed the store or its change feed.
+func (srv *Server) reportCrash(c *network.Call) {
+	if srv.FeedCrash != nil {
+		srv.noteCrash(srv.FeedCrash())
+	}
+	if reason := srv.crash; reason != "" {
+		srv.crash = ""
+		srv.reportViolation(c, reason)
+	}
 }
 
 // crashReason returns why a request would crash TiKV regardless of the stored data, or "" if it would not.
@@ -41,14 +61,19 @@ func (srv *Server) crashReason(req ports.Request) string {
 	}
 	switch q := req.(type) {
 	case *ports.PrewriteRequest:
-		if len(q.Mutations) > 1 {
-			return duplicateKeyReason(req)
+		// src/storage/txn/commands/prewrite.rs: one_pc_commit
+		if q.TryOnePC && len(q.Mutations) == 0 {
+			return "a one-phase commit has no mutation"
 		}
-	case *ports.PessimisticLockRequest, *ports.FlushRequest, *ports.BatchRollbackRequest, *ports.ResolveLockRequest:
-		return duplicateKeyReason(req)
+	case *ports.ResolveLockRequest:
+		// src/storage/txn/commands/mod.rs: From<ResolveLockRequest>
+		if len(q.Keys) > 0 && q.StartTS == 0 {
+			return "keys are resolved without a start_ts"
+		}
 	case *ports.RawBatchPutRequest:
-		if q.CF == "lock" {
-			return duplicateKeyReason(req)
+		// components/resolved_ts/src/cmd.rs: group_row_changes
+		if keys := ports.KeysOf(req); q.CF == "lock" && keys.Repeat() {
+			return "a key is there twice"
 		}
 	case *ports.ScanLockRequest:
 		// components/raftstore/src/store/txn_ext.rs: scan_locks
@@ -64,6 +89,9 @@ func (srv *Server) crashReason(req ports.Request) string {
 		// src/server/service/kv.rs: unsafe_destroy_range
 		if len(q.Range.Start) == 0 || len(q.Range.End) == 0 {
 			return "the range lacks a bound"
+		}
+		if bytes.Compare(q.Range.Start, q.Range.End) > 0 {
+			return "the range begins above its end"
 		}
 	case *ports.BroadcastTxnStatusRequest:
 		// src/storage/mod.rs: update_txn_status_cache
@@ -135,65 +163,18 @@ func WritesTxnFamily(req ports.Request) bool {
 	return family == "write" || family == "lock"
 }
 
-// duplicateKeyReason returns a crash reason if a write contains a key twice, and "" otherwise. TiKV's resolved-ts
-// component cannot decode such a write (components/resolved_ts/src/cmd.rs: group_row_changes).
-func duplicateKeyReason(req ports.Request) string {
-	if keys := ports.KeysOf(req); keys.Repeat() {
-		return "a key is there twice"
+// lockCrashReason returns why a read would crash TiKV given the existing locks, or "" if it would not
+// (src/storage/mod.rs: buffer_batch_get).
+func (srv *Server) lockCrashReason(req ports.Request) string {
+	q, ok := req.(*ports.BufferBatchGetRequest)
+	if !ok {
+		return ""
 	}
-	return ""
-}
-
-// lockCrashReason returns why a request would crash TiKV given the existing locks, or "" if it would not.
-func (srv *Server) lockCrashReason(hdr *ports.Header, req ports.Request) string {
-	switch q := req.(type) {
-	case *ports.BufferBatchGetRequest:
-		// src/storage/mod.rs: buffer_batch_get
-		for _, key := range q.Keys {
-			l := srv.Engine.Lock(key)
-			if l != nil && l.StartTS == q.StartTS && (l.Kind == ports.KindPessimisticLock || l.Kind == ports.KindLock) {
-				return "the transaction holds a lock without data"
-			}
-		}
-	case *ports.BatchRollbackRequest:
-		return srv.sharedPrimaryReason(q.Keys, q.StartTS)
-	case *ports.ResolveLockRequest:
-		return srv.resolveCrashReason(hdr, q)
-	}
-	return ""
-}
-
-// sharedPrimaryReason returns a crash reason if a rollback of keys covers a shared lock that is its own primary, and ""
-// otherwise (src/storage/txn/actions/check_txn_status.rs: rollback_shared_lock).
-func (srv *Server) sharedPrimaryReason(keys [][]byte, startTS ports.Timestamp) string {
-	for _, key := range keys {
-		for _, l := range srv.Engine.Lock(key).Shared() {
-			if l.StartTS == startTS && bytes.Equal(l.Primary, key) {
-				return "a shared lock is its own primary"
-			}
+	for _, key := range q.Keys {
+		l := srv.Engine.Lock(key)
+		if l != nil && l.StartTS == q.StartTS && (l.Kind == ports.KindPessimisticLock || l.Kind == ports.KindLock) {
+			return "the transaction holds a lock without data"
 		}
 	}
 	return ""
-}
-
-// resolveCrashReason applies sharedPrimaryReason to a ResolveLock, which may cover a whole region and several
-// transactions.
-func (srv *Server) resolveCrashReason(hdr *ports.Header, q *ports.ResolveLockRequest) (reason string) {
-	keys := q.Keys
-	if len(keys) == 0 && q.CommitTS == 0 {
-		var found ports.ScanLockReply
-		all := &ports.ScanLockRequest{MaxTS: ports.MaxTimestamp}
-		srv.Engine.ScanLock(all, srv.Regions.ByID[hdr.Region.ID].Extent(), &found)
-		for i := range found.Locks {
-			if len(found.Locks[i].Shared) > 0 {
-				keys = append(keys, found.Locks[i].Key)
-			}
-		}
-	}
-	for _, t := range append([]ports.TxnInfo{{StartTS: q.StartTS, CommitTS: q.CommitTS}}, q.Txns...) {
-		if t.CommitTS == 0 && reason == "" {
-			reason = srv.sharedPrimaryReason(keys, t.StartTS)
-		}
-	}
-	return reason
 }

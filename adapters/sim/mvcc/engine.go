@@ -31,6 +31,8 @@ type Engine struct {
 	observer func(key []byte, rows []FeedRow)
 	// writeObserver is the function that was passed to [Engine.ObserveWrites], or nil.
 	writeObserver func(key []byte, w *Write)
+	// staleLocks holds the locks that only safe-ts still tracks, by key.
+	staleLocks map[string]staleLock
 	// intactFrom is the result of [Engine.IntactFrom].
 	intactFrom ports.Timestamp
 }
@@ -43,7 +45,7 @@ func (e *Engine) Clear() {
 	})
 	*e = Engine{
 		TiKV85: e.TiKV85, arena: arena{separate: e.arena.separate}, observer: e.observer, writeObserver: e.writeObserver,
-		intactFrom: ports.MaxTimestamp,
+		intactFrom: ports.MaxTimestamp, batch: batch{crash: e.batch.crash},
 	}
 }
 
@@ -73,6 +75,8 @@ type Release struct {
 // batch holds a command's pending changes (mvcc/txn.rs: MvccTxn). The command's reads do not see them.
 type batch struct {
 	changes []change
+	// crash is the function that was passed to [Engine.OnCrash], or nil.
+	crash func(reason string)
 }
 
 type changeKind uint8
@@ -121,6 +125,10 @@ func (e *Engine) entry(key []byte) *entry[columns] {
 
 // apply applies a command's changes.
 func (e *Engine) apply(b *batch) {
+	if b.crash != nil && len(b.changes) > 1 {
+		b.assert(!b.repeatsKey(), "a key is there twice")
+	}
+	e.trackStaleLocks(b)
 	if e.observer != nil {
 		e.report(b)
 	}

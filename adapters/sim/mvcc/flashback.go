@@ -90,6 +90,8 @@ func (e *Engine) restore(
 	b *batch, q *ports.FlashbackToVersionRequest, x Extent, first *entry[columns], onlyOne bool,
 ) (wrote bool) {
 	e.scanChanged(q.Range, x, q.Version, func(at *entry[columns]) bool {
+		// flashback_to_version_read_write
+		b.assert(at.value.lastChangeTS() <= q.CommitTS, "a key has changed after the flashback's commit_ts")
 		if at == first || at.value.lastChangeTS() >= q.CommitTS {
 			return true
 		}
@@ -138,7 +140,8 @@ func (e *Engine) firstChanged(r ports.KeyRange, x Extent, since ports.Timestamp)
 }
 
 // DeleteRange physically removes all locks and write records of the keys in the range and extent (src/storage/mod.rs:
-// delete_range; raftstore: store/fsm/apply.rs: handle_delete_range). In-memory pessimistic locks are kept.
+// delete_range; raftstore: store/fsm/apply.rs: handle_delete_range). In-memory pessimistic locks are kept, and safe-ts
+// keeps tracking the removed locks.
 func (e *Engine) DeleteRange(r ports.KeyRange, x Extent) {
 	e.intactFrom = ports.MaxTimestamp
 	at, _ := e.keys.seek(r.Start)
@@ -156,6 +159,7 @@ func (e *Engine) DeleteRange(r ports.KeyRange, x Extent) {
 			*kept = columns{lock: kept.lock}
 			at = e.keys.next(at)
 		default:
+			e.keepTracking(entry)
 			e.reportWrite(entry.key, nil)
 			at = e.keys.remove(at)
 		}

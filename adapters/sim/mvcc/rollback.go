@@ -42,16 +42,17 @@ func cleanup(b *batch, at *entry[columns], start ports.Timestamp) *ports.KeyErro
 // flushed keys (txn/actions/check_txn_status.rs: rollback_lock).
 func rollbackLock(b *batch, at *entry[columns], l *Lock) {
 	record := at.value.commitRecord(l.StartTS)
-	if record.committed() {
+	if record.committed() && b.crash == nil {
 		panic(fmt.Sprintf("mvcc: transaction %d is committed at %d and still holds a lock",
 			l.StartTS, record.write.CommitTS))
 	}
+	b.assert(!record.committed(), "a lock is rolled back although its transaction has committed the key")
 	if record.write == nil && !record.rolledBack {
-		// A shared lock is never a primary (rollback_shared_lock).
-		primary := !at.value.lock.isShared() && string(at.key) == string(l.Primary)
+		primary, shared := string(at.key) == string(l.Primary), at.value.lock.isShared()
+		b.assert(!primary || !shared, "a shared lock is its own primary") // rollback_shared_lock
 		// A flushed key's rollback is protected too. Otherwise a late flush could lock the key again, and be checked against
 		// other transactions' newer writes.
-		writeRollback(b, at, l.StartTS, primary || l.generation > 0, record.overlapped)
+		writeRollback(b, at, l.StartTS, primary && !shared || l.generation > 0, record.overlapped)
 		collapse(b, at, l.StartTS)
 	}
 	b.unlock(at, l.StartTS, 0)

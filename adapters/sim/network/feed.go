@@ -247,3 +247,6 @@ func (l *link) endFeeds(cause ports.CauseKind) {
 		l.feeds[len(l.feeds)-1].end(causeOf(cause))
 	}
 }
+
+// ClientName returns the name of the process that has opened the feed.
+func (f *Feed) ClientName() string { return f.client.Name() }

@@ -72,6 +72,9 @@ func (g *Groups) Serving(r *Region) (ports.Peer, bool) {
 
 // Change marks a region for the next report to PD.
 func (g *Groups) Change(r *Region) {
+	if g.Engine != nil {
+		g.rescanLocks(r)
+	}
 	if g.Changed != nil {
 		g.Changed(r)
 	}

@@ -15,6 +15,16 @@ type safeTSState struct {
 	At ports.Instant
 	// Advancing is set after a rejected stale read has triggered an update of safe-ts before the next tick.
 	Advancing bool
+	// version and term are the region's epoch version and Raft term when its locks were last scanned.
+	version, term uint64
+}
+
+// rescanLocks makes safe-ts forget the region's removed locks, if the region has a new range or leader.
+func (g *Groups) rescanLocks(r *Region) {
+	if r.Safe.version != r.Epoch.Version || r.Safe.term != r.Term {
+		r.Safe.version, r.Safe.term = r.Epoch.Version, r.Term
+		g.Engine.RescanLocks(r.Extent())
+	}
 }
 
 // AdvanceGap is how far a rejected stale read must be ahead of safe-ts, in milliseconds, to trigger an update before

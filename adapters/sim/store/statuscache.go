@@ -21,6 +21,8 @@ type StatusCache struct {
 	// that appending never copies entries.
 	pending       []cachedStatus
 	pendingChunks [][]cachedStatus
+	// heardRunning is set once the cache has had a running transaction.
+	heardRunning bool
 }
 
 const (
@@ -40,6 +42,7 @@ const StatusKept = 30 * time.Second
 
 // Hear adds a transaction status to the cache.
 func (c *StatusCache) Hear(status ports.TxnStatus, now ports.Instant) {
+	c.heardRunning = c.heardRunning || status.CommitTS == 0 && !status.RolledBack
 	c.pending = append(c.pending, cachedStatus{status, now})
 	if len(c.pending) < pendingChunkSize {
 		return
@@ -54,6 +57,16 @@ func (c *StatusCache) Hear(status ports.TxnStatus, now ports.Instant) {
 func (c *StatusCache) Of(start ports.Timestamp) ports.TxnStatus {
 	c.Flush()
 	return c.entries[start].TxnStatus
+}
+
+// Contradicts reports whether the cache has the transaction as running, with a min_commit_ts above commit. TiKV asserts
+// that no such commit is added (txn_status_cache.rs: upsert).
+func (c *StatusCache) Contradicts(start, commit ports.Timestamp) bool {
+	if !c.heardRunning {
+		return false
+	}
+	known := c.Of(start)
+	return known.CommitTS == 0 && !known.RolledBack && known.MinCommitTS > commit
 }
 
 // Flush moves the buffered entries into the cache, which evicts the expired ones. It changes no result.

@@ -8,6 +8,7 @@
 package feed
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -33,6 +34,8 @@ type Server struct {
 	*network.Network
 	regions *region.Groups
 	config  Config
+	// Violated is called with a registration that would crash TiKV.
+	Violated func(client, request, reason string)
 
 	stores   map[*store.Store]*endpoint
 	feeds    map[*network.Feed]map[ports.FeedID]*registration
@@ -65,6 +68,8 @@ type observedRegion struct {
 	// deletion has none. So the entry of a lock that a range deletion has removed stays until the region's last
 	// registration ends (delegate.rs: LockTracker).
 	locks map[string]ports.Timestamp
+	// preparedAt is the time at which the store has collected the locks that existed at the first registration.
+	preparedAt ports.Instant
 }
 
 // registration is a range of one region on one feed (delegate.rs: Downstream).
@@ -72,11 +77,13 @@ type registration struct {
 	ports.FeedRegistration
 	feed     *network.Feed
 	endpoint *endpoint
-	// observed is nil while the registration waits for a scan slot. extent is the part of Range in the region, and whole
-	// is set if the store treats it as the whole region.
-	observed *observedRegion
-	extent   mvcc.Extent
-	whole    bool
+	// observed is nil while the registration waits for a scan slot. extent is the part of Range in the region. rows holds
+	// the keys whose live rows are sent, unless whole is set, which means that the store sends those of the whole region.
+	observed     *observedRegion
+	extent, rows mvcc.Extent
+	whole        bool
+	// heap is nil until the registration's first resolved timestamp.
+	heap lockHeap
 	// backlog holds the scan's rows that have not been sent. paused is set while the scan waits for the client to read.
 	backlog  []ports.FeedRow
 	paused   bool
@@ -118,6 +125,10 @@ func (srv *Server) Register(f *network.Feed, request *ports.FeedRegistration) {
 	case srv.feeds[f][r.FeedID] != nil:
 		r.send(ports.FeedEvent{Kind: ports.FeedDuplicate})
 	default:
+		if reason := rangeCrashReason(r.Range); reason != "" {
+			srv.Violated(f.ClientName(), fmt.Sprintf("s%d Register r%d [%q, %q)", f.Store.ID, r.Region, r.Range.Start,
+				r.Range.End), reason)
+		}
 		srv.feeds[f][r.FeedID] = r
 		e.waiting = append(e.waiting, r)
 		srv.startScans(e)

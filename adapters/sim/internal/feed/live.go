@@ -1,7 +1,7 @@
 package feed
 
 import (
-	"slices"
+	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim/choose"
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
@@ -18,25 +18,14 @@ func (srv *Server) observe(r *registration) {
 		o = &observedRegion{
 			region: at, endpoint: r.endpoint, version: at.Epoch.Version, term: at.Term, locks: map[string]ports.Timestamp{},
 		}
-		o.track(srv.regions.Engine.ChangesAfter(at.Extent(), ports.MaxTimestamp))
+		srv.track(o, srv.regions.Engine.ChangesAfter(at.Extent(), ports.MaxTimestamp))
+		o.preparedAt = srv.Now().Add(time.Duration(len(o.locks)) * lockScanTime)
 		srv.observed[r.Region] = o
 		srv.regions.Engine.Observe(srv.onRows)
 		srv.regions.Changed = srv.onRegionChanged
 	}
 	r.observed, o.registrations = o, append(o.registrations, r)
 	r.clip()
-}
-
-// track updates the region's locks (delegate.rs: push_lock, pop_lock).
-func (o *observedRegion) track(rows []mvcc.FeedRow) {
-	for i := range rows {
-		switch row := &rows[i]; {
-		case row.Kind == ports.RowPrewrite:
-			o.locks[string(row.Key)] = row.StartTS
-		case o.locks[string(row.Key)] == row.StartTS:
-			delete(o.locks, string(row.Key))
-		}
-	}
 }
 
 // onRegionChanged schedules validateRegion for an observed region, to run after the event that is changing the region.
@@ -76,21 +65,8 @@ func (srv *Server) onRows(key []byte, rows []mvcc.FeedRow) {
 		srv.failRegion(o, regionNotFound())
 		return
 	}
-	if meta := o.endpoint.store.Meta(); o.replacesLock(rows) && ports.StoreLacks(&meta, ports.FeatureWatches) {
-		srv.crash = "the change feed of TiKV " + meta.Version + " still tracks another transaction's lock on the key"
-	}
-	o.track(rows)
+	srv.track(o, rows)
 	srv.broadcast(o, rows)
-}
-
-// replacesLock reports whether a row prewrites a key for which o.locks still has another transaction's lock, because
-// that lock was removed without a write record. TiKV before 8.5.4 asserts that this never happens (delegate.rs:
-// push_lock).
-func (o *observedRegion) replacesLock(rows []mvcc.FeedRow) bool {
-	return slices.ContainsFunc(rows, func(row mvcc.FeedRow) bool {
-		start, tracked := o.locks[string(row.Key)]
-		return row.Kind == ports.RowPrewrite && tracked && start != row.StartTS
-	})
 }
 
 // TakeCrash returns the reason why the rows since its previous call would crash TiKV, or "".
@@ -110,7 +86,7 @@ func (srv *Server) broadcast(o *observedRegion, rows []mvcc.FeedRow) {
 	for _, r := range o.registrations {
 		var own []ports.FeedRow
 		for i := range rows {
-			if !rows[i].Filtered && (r.whole || r.extent.Contains(rows[i].Key)) {
+			if !rows[i].Filtered && r.getsRows(rows[i].Key) {
 				own = append(own, rows[i].FeedRow)
 			}
 		}

@@ -53,19 +53,6 @@ func (srv *Server) minTS(e *endpoint) ports.Timestamp {
 	return min(ts, e.store.Memory.Oldest())
 }
 
-// oldestLock returns the lowest start_ts of the locks in the registration's range, or [ports.MaxTimestamp] if there is
-// none. A pipelined transaction's locks also count with their start_ts here, unlike in the computation of safe-ts
-// (delegate.rs: on_min_ts).
-func (r *registration) oldestLock() ports.Timestamp {
-	oldest := ports.MaxTimestamp
-	for key, start := range r.observed.locks {
-		if start < oldest && (r.whole || r.extent.Contains([]byte(key))) {
-			oldest = start
-		}
-	}
-	return oldest
-}
-
 // firstGroup is the number of regions in a request ID's first message of resolved timestamps.
 const firstGroup = 8
 

@@ -6,6 +6,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/choose"
 	"github.com/tikvx/tikvx/adapters/sim/kernel"
 	"github.com/tikvx/tikvx/adapters/sim/message"
+	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/adapters/sim/network"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -51,7 +52,7 @@ func (srv *Server) startScans(e *endpoint) {
 // handle_register).
 func (r *registration) clip() {
 	x := r.observed.region.Extent()
-	r.extent, r.whole = x, true
+	r.extent, r.rows, r.whole = x, x, true
 	if len(r.Range.Start) == 0 || len(r.Range.End) == 0 {
 		return
 	}
@@ -64,7 +65,26 @@ func (r *registration) clip() {
 	if len(x.End) == 0 || bytes.Compare(r.Range.End, x.End) < 0 {
 		x.End, r.whole = r.Range.End, false
 	}
-	r.extent = x
+	r.extent, r.rows = x, x
+	if endsAtEmptyKey(r.Range) {
+		r.rows.End = nil
+	}
+}
+
+// endsAtEmptyKey reports whether a range ends at the encoded empty key. TiKV compares rows with the decoded end, which
+// is empty and so means no end, but it compares locks with the encoded end (delegate.rs: is_key_in_range, to_range).
+func endsAtEmptyKey(r ports.KeyRange) bool { return bytes.Equal(r.End, mvcc.AppendEncoded(nil, nil)) }
+
+// rangeCrashReason returns why a registration of the range would crash TiKV, or "" if it would not.
+func rangeCrashReason(r ports.KeyRange) string {
+	switch {
+	case len(r.Start) == 0 || len(r.End) == 0:
+	case bytes.Compare(r.Start, r.End) > 0: // delegate.rs: on_min_ts
+		return "the range begins above its end"
+	case endsAtEmptyKey(r): // the store panics once a lock is removed that is older than the heap
+		return "the range ends at the empty key"
+	}
+	return ""
 }
 
 // scanLater schedules a step of a scan. While faults are injected, a step can outlast several transactions.
