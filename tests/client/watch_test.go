@@ -36,10 +36,17 @@ var watched = keyRange("a", "q")
 
 // follow starts a follower.
 func (c *cluster) follow(db *app.Client, after ports.Timestamp, opts ...app.WatchOption) *follower {
+	return c.followRange(db, watched, after, opts...)
+}
+
+// followRange starts a follower of another range.
+func (c *cluster) followRange(
+	db *app.Client, keys app.KeyRange, after ports.Timestamp, opts ...app.WatchOption,
+) *follower {
 	ctx, cancel := embed.Context(c.w, time.Hour)
 	f := &follower{c: c, cancel: cancel, through: after}
 	f.task = c.w.Go("follower", func(task *sim.Task) {
-		for batch, err := range db.Watch(ctx, watched, after, opts...) {
+		for batch, err := range db.Watch(ctx, keys, after, opts...) {
 			if f.err = err; err != nil {
 				continue
 			}
@@ -217,10 +224,31 @@ func TestWatchPassesALockThatDeleteRangeHasRemoved(t *testing.T) {
 	c.plantLocks(leftover{primary: "b", value: "1", ttl: time.Hour})
 	f, g := c.follow(c.db, after), c.follow(c.db, after)
 	c.idle(2 * time.Second)
-	c.must(func(ctx context.Context) error { return errorOf(c.db.Admin().DeleteRange(ctx, keyRange("b", "c"))) })
+	c.deleteWithLocks(keyRange("b", "c"))
 	c.put("d=1")
 	require.Equal(t, "d=1", f.catchUp(15*time.Second))
 	require.Equal(t, "d=1", g.catchUp(15*time.Second))
+}
+
+// The loser of a conflict has started at the commit timestamp of "c", so its lock there is removed without a record.
+// The watch passes that lock with a registration that must not end at the empty key, or the world panics.
+func TestWatchWithoutALowerBoundPassesAStaleLock(t *testing.T) {
+	c := newCluster(t, "m")
+	f := c.followRange(c.db, keyRange("", "r"), c.now())
+	c.idle(5 * time.Second)
+	c.put("c=1")
+	var loser *app.Txn
+	c.must(func(ctx context.Context) (err error) {
+		loser, err = c.db.Begin(ctx, app.StartAt(c.w.Versions(b("c"))[0].CommitTS))
+		return err
+	})
+	c.put("s=1")
+	require.NoError(t, putPairs(loser, "a=2", "c=2", "s=2"))
+	require.ErrorIs(t, errorOf(c.commit(loser)), app.ErrConflict)
+	c.put("d=1")
+	require.Equal(t, "c=1 d=1", f.catchUp(15*time.Second))
+	c.put("c=3")
+	require.Equal(t, "c=1 d=1 c=3", f.catchUp(3*time.Second))
 }
 
 func TestWatchBelowTheSafePointIsTooOld(t *testing.T) {

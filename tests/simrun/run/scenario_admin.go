@@ -62,7 +62,7 @@ func (r *adminScenario) report(format string, args ...any) {
 }
 
 // runAdminScenario runs admin tasks, a bank workload in a throttled resource group, a GC worker, and a snapshot with a
-// GC barrier. It then heals the cluster and checks that the bank's total is unchanged.
+// GC barrier. It then heals the cluster and checks that the bank's total is unchanged. The lockScenario follows.
 func runAdminScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *adminScenario {
 	r := &adminScenario{name: "administration"}
 	chooser := sim.NewSwarm(seed, adminFaults)
@@ -115,7 +115,7 @@ func runAdminScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *a
 	r.settle(ranges, admin)
 	r.done = ranges.Jobs
 	r.violations = slices.Concat(r.violations, bank.Check(o.archive), ranges.Check(o.archive), o.violations,
-		o.invariants.Wrong())
+		o.invariants.Wrong(), runLockScenario(seed, trace, opts...))
 	return r
 }
 

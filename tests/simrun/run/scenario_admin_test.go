@@ -41,3 +41,14 @@ func TestFlashbackOfMergedRegion(t *testing.T) {
 func TestFlashbackDuringPreparedMerge(t *testing.T) {
 	require.Empty(t, runAdminScenario(1485, nil).violations)
 }
+
+// TestAdminJobsBesideLocks runs each job on ranges that hold every kind of lock.
+func TestAdminJobsBesideLocks(t *testing.T) {
+	seeds := uint64(400)
+	if testing.Short() {
+		seeds = 20
+	}
+	for seed := range seeds {
+		require.Empty(t, runLockScenario(seed, nil), "seed %d", seed)
+	}
+}

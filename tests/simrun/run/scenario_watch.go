@@ -11,6 +11,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
@@ -242,14 +243,17 @@ func (r *watchScenario) startLockRemover() {
 			err = errors.Join(tx.Put(key, nil), tx.Flush(ctx))
 		}
 		if err == nil {
-			_, err = db.Admin().DeleteRange(ctx, app.PrefixRange(key))
-		}
-		if err == nil {
+			r.deleteLock(key)
 			r.marks[MarkWatchLockRemoved]++
 		}
 		process.Crash()
 		r.writers--
 	})
+}
+
+// deleteLock deletes a key with its lock, like a client whose DeleteRange does not resolve locks first.
+func (r *watchScenario) deleteLock(key []byte) {
+	r.world.Engine().DeleteRange(app.SingleKey(append([]byte(r.prefix), key...)), mvcc.Extent{})
 }
 
 // write runs an optimistic, serializable, pessimistic or pipelined transaction. A pipelined one flushes its keys

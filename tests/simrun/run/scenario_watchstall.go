@@ -70,12 +70,12 @@ func (r *stallScenario) OnWatchProgress(_ context.Context, p app.WatchProgress) 
 	r.registrations += p.Registrations
 }
 
-// startSteadyWatchers starts up to three watchers. The second watches a few keys of both regions, none of which gets a
+// startSteadyWatchers starts up to four watchers. The second watches a few keys of both regions, none of which gets a
 // stale lock. It therefore never registers again, and its registrations make the stores keep tracking the stale locks
-// on the regions' other keys.
+// on the regions' other keys. The third has no lower bound.
 func (r *stallScenario) startSteadyWatchers() (watchers []*watcher) {
 	middle := app.KeyRange{Start: append(watchKey(watchKeys/2-1), 'z'), End: append(watchKey(watchKeys/2), 0)}
-	ranges := []app.KeyRange{app.PrefixRange([]byte("t/")), middle, r.drawRange()}
+	ranges := []app.KeyRange{app.PrefixRange([]byte("t/")), middle, {End: []byte("b")}, r.drawRange()}
 	for i, keys := range ranges[:1+r.choose(len(ranges))] {
 		db, _ := r.open(fmt.Sprint("watcher", i+1), app.WithHooks(r))
 		w := &watcher{name: fmt.Sprint("watch", i+1), keys: keys, buffer: app.DefaultWatchBuffer, through: r.world.Reserve(1)}
@@ -109,7 +109,7 @@ func (r *stallScenario) startTrouble() {
 		name := fmt.Sprint("trouble", i)
 		db, process := r.open(name, app.FastCommits())
 		key := fmt.Append(watchKey(r.choose(watchKeys)), "-", i) // no other writer has this key
-		r.history.keys = append(r.history.keys, key)
+		r.history.keys = append(r.history.keys, key, inFirstRegion(key))
 		r.world.Go(name, func(t *sim.Task) {
 			ctx, cancel := embed.Context(r.world, time.Hour)
 			defer cancel()
@@ -139,13 +139,20 @@ func (r *stallScenario) holdLock(ctx context.Context, t *sim.Task, db *app.Clien
 	return err
 }
 
-// loseConflict leaves a stale lock on key, which the store's change feed keeps tracking. Its transaction writes key,
-// and fails with a write conflict on its primary key in another region. Its start_ts is the commit_ts of key's last
-// version, so the rollback of key leaves no rollback record.
+// inFirstRegion returns the counterpart of a key in the first region.
+func inFirstRegion(key []byte) []byte { return append([]byte("a"), key...) }
+
+// loseConflict leaves a stale lock on key or on its counterpart, which the store's change feed keeps tracking. Its
+// transaction writes both, and fails with a write conflict on the other one. Its start_ts is the commit_ts of the first
+// one's last version, so the rollback of that secondary key leaves no rollback record.
 func (r *stallScenario) loseConflict(
 	ctx context.Context, _ *sim.Task, db *app.Client, _ *sim.Client, key []byte,
 ) error {
-	primary := append([]byte("a"), key...)
+	contested := inFirstRegion(key)
+	primary := append([]byte("a+"), key...)
+	if r.choose(2) == 1 {
+		key, contested = contested, key
+	}
 	last, err := r.put(ctx, db, key)
 	if err != nil {
 		return err
@@ -154,10 +161,10 @@ func (r *stallScenario) loseConflict(
 	if err != nil {
 		return err
 	}
-	if _, err := r.put(ctx, db, primary); err != nil {
+	if _, err := r.put(ctx, db, contested); err != nil {
 		return err
 	}
-	if err := errors.Join(tx.Put(primary, nil), tx.Put(key, nil)); err != nil {
+	if err := errors.Join(tx.Put(primary, nil), tx.Put(contested, nil), tx.Put(key, nil)); err != nil {
 		return err
 	}
 	if _, err := tx.Commit(ctx); !errors.Is(err, app.ErrConflict) {
@@ -195,7 +202,7 @@ func (r *stallScenario) flushAndWait(
 		_, err = tx.Commit(ctx)
 		return err
 	case 1:
-		_, err = db.Admin().DeleteRange(ctx, app.SingleKey(key))
+		r.deleteLock(key)
 	}
 	process.Crash()
 	return err
