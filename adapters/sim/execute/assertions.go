@@ -22,18 +22,19 @@ package execute
 //
 // # Safe timestamp (components/resolved_ts/src)
 //
-//   - cmd.rs: group_row_changes. A write has two records of one key, or stores a key's lock twice. Causes are a repeated
-//     key, and a flashback or a ResolveLock that ends two shared locks of one key. Violation: mvcc.batch.repeatsKey, and
-//     crashReason for a raw write to the column family "lock".
+//   - cmd.rs: group_row_changes. A write has two records of one key, or stores a key's lock twice. Causes are a
+//     repeated key, and a flashback or a ResolveLock that ends two shared locks of one key. Violation:
+//     mvcc.batch.repeatsKey, and crashReason for a raw write to the column family "lock".
 //   - cmd.rs: group_row_changes; endpoint.rs: track_change_log. A raw key in the column family "write" or "lock" does
 //     not decode. Violation: WritesTxnFamily, with Config.StrictColumnFamilies.
 //   - cmd.rs: encode_rows. A key's changes have neither a record nor a lock. Unreachable: values alone make no row.
 //
 // # Transactions (src/storage/txn)
 //
-//   - actions/check_txn_status.rs: rollback_lock, rollback_shared_lock. The lock's transaction has committed the key, as
-//     after a late PrepareFlashbackToVersion. Violation: mvcc.rollbackLock.
-//   - actions/check_txn_status.rs: rollback_shared_lock. A shared lock is its own primary. Violation: mvcc.rollbackLock.
+//   - actions/check_txn_status.rs: rollback_lock, rollback_shared_lock. The lock's transaction has committed the key,
+//     as after a late PrepareFlashbackToVersion. Violation: mvcc.rollbackLock.
+//   - actions/check_txn_status.rs: rollback_shared_lock. A shared lock is its own primary. Violation:
+//     mvcc.rollbackLock.
 //   - actions/flashback_to_version.rs: flashback_to_version_read_write. A key has changed after the flashback's
 //     commit_ts. Violation: mvcc.Engine.restore.
 //   - txn_status_cache.rs: upsert. A transaction commits below the min_commit_ts that it has broadcast.
@@ -49,16 +50,16 @@ package execute
 //     Unreachable: the client forces only exclusive locks.
 //   - actions/check_txn_status.rs: make_rollback. A record's start_ts is not below its commit_ts. Unreachable: a
 //     commit_ts comes from PD after the prewrites, or from the stores.
-//   - txn_types/src/timestamp.rs: next, prev. A start_ts or for_update_ts is the largest timestamp, or a commit_ts is 0.
-//     Unreachable: the client writes only with timestamps that PD has reached.
+//   - txn_types/src/timestamp.rs: next, prev. A start_ts or for_update_ts is the largest timestamp, or a commit_ts is
+//     0. Unreachable: the client writes only with timestamps that PD has reached.
 //   - scheduler.rs: make_lock_waiting_after_resuming. A resumed request waits for a shared lock. Unreachable: the
 //     function's only caller fails such a request first.
 //   - The other assertions of actions, commands, latch.rs and scheduler.rs repeat a check of their callers.
 //
 // # Service and storage (src/server/service/kv.rs, src/storage/mod.rs)
 //
-//   - kv.rs: unsafe_destroy_range. A bound is empty, or the range is reversed, which the storage engine asserts
-//     (gc_worker.rs). Violation: crashReason.
+//   - kv.rs: unsafe_destroy_range. A bound is empty, or the range is reversed (raftstore: store/fsm/store.rs:
+//     clear_region_size_in_range). Violation: crashReason.
 //   - mod.rs: scan_lock (raftstore: store/txn_ext.rs: scan_locks). The range is reversed. Violation: crashReason.
 //   - mod.rs: buffer_batch_get. The transaction's lock has no data. Violation: Server.lockCrashReason.
 //   - mod.rs: update_txn_status_cache. A completed transaction has no outcome. Violation: crashReason.
@@ -68,10 +69,12 @@ package execute
 //
 // # Bounds with a meaning of their own
 //
+// The other commands survive a reversed range, but check.Invariants reports it in any request.
+//
 //   - A registration with an empty or undecodable bound covers its whole region (cdc: service.rs: handle_register). One
 //     that ends at the encoded empty key gets the rows of all later keys. See feed.registration.clip.
-//   - DeleteRange takes an empty end as the empty key, and rejects a range that is empty or reversed with a region error
-//     (raftstore: store/fsm/apply.rs: handle_delete_range). See execution.deleteRange.
+//   - DeleteRange takes an empty end as the empty key, and rejects a range that is empty or reversed with a region
+//     error (raftstore: store/fsm/apply.rs: handle_delete_range). See execution.deleteRange.
 //   - Scan, RawScan, ScanLock and the flashback commands take an empty end as the region's end. A reverse Scan takes an
 //     empty upper bound as the largest key, which only the last region accepts. See mvcc.Extent.Exceeded.
 //   - RawBatchScan takes an empty end as the next range's start, and rejects empty and reversed ranges (mod.rs:
