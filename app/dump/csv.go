@@ -15,7 +15,8 @@ import (
 //
 // By default a field may be quoted as in RFC 4180, in TSV too. Its content is loaded unchanged, including spaces and
 // quoted line breaks. There is one exception: if the header has one space after each comma or semicolon, that space is
-// dropped in all rows. A quote after such a space opens a quoted field only in the key and value columns.
+// dropped in all rows. In columns other than the key and the value, a field that is quoted after such a space must end
+// in the same line, within 64 KiB.
 //
 // All rows must have the same number of fields, at most 65,536. Empty rows and other columns are ignored. The header
 // must be within the first 100 lines and 64 KiB after the skipped lines. A line above the header is an error if that

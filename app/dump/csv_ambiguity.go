@@ -301,12 +301,17 @@ func (d *csvDoubts) finish() {
 		d.dialectHint())
 	d.warnAt(d.spaceLine, "the space after the separator is dropped, as in the header; "+confirmSpace+
 		"; remove it in the header if it is data")
-	d.warnAt(d.openQuoteLine, "a quote after a space opens no field in a column that is not loaded; "+confirmSpace)
+	d.warnAt(d.openQuoteLine, "a quote after a space is read as data, in a column that is not loaded; "+confirmSpace)
 	if len(d.candidates) > 0 {
 		d.warnAt(d.firstLine, fmt.Sprintf("%q separates the fields, although %q could too; name one with --separator",
 			separator, d.candidates[0]))
 	}
 	if d.enclosedRows == d.rows {
 		d.warnAt(d.firstLine, quotesAreData)
+	}
+	// No flag confirms this: a script that always passes the flag would lose keys after a failed export.
+	if r := d.source.rows; r.dialect.hasEscapes() && r.unterminated && !d.source.ended {
+		d.warnings.add(r.line, "line %d has no line ending, although the database ends every row with one, so the export "+
+			"may be cut off; repeat it, or add the line ending if it is complete", r.line)
 	}
 }

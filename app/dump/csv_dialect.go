@@ -5,7 +5,8 @@ import (
 	"unicode"
 )
 
-// Dialect says how the fields of a CSV or TSV file are quoted or escaped.
+// Dialect says how the fields of a CSV or TSV file are quoted or escaped. PostgreSQL and MySQL end every row with a
+// line ending, so in their dialects a last row without one causes a warning that the file may be cut off.
 type Dialect uint8
 
 const (

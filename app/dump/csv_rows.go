@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"errors"
 	"io"
-	"slices"
 
 	"github.com/tikvx/tikvx/internal/dumpfile"
 )
@@ -41,10 +40,10 @@ type csvRows struct {
 	// firstEnding is the line ending that all rows must have in DialectMySQL: that of the first row, unless it was preset.
 	// It is empty until it is known.
 	firstEnding string
-	// loaded holds the indexes of the key column and the value column, and is nil while the header is read. After a
-	// dropped space, a quote opens a field only in the header and in these columns: in an ignored column, an unclosed
-	// quote could make the following rows part of that field, without any error.
+	// loaded holds the indexes of the key column and the value column, and is nil while the header is read.
 	loaded []int
+	// ignoredQuotes says how the current row reads a quote after a dropped space in the other columns.
+	ignoredQuotes quoteReading
 
 	// content holds the kept fields of the current row, without quotes and escapes. count is the number of all its
 	// fields.
@@ -117,7 +116,12 @@ const (
 func (r *csvRows) readRow() error {
 	r.content, r.fields, r.count, r.line = r.content[:0], r.fields[:0], 0, r.nextLine
 	r.blank, r.filled, r.length = true, false, 0
-	r.hasEscapedBreak, r.hasQuoted = false, false
+	r.hasEscapedBreak, r.hasQuoted, r.ignoredQuotes = false, false, quotesUndecided
+	return r.readFields()
+}
+
+// readFields reads the fields of the current row.
+func (r *csvRows) readFields() error {
 	var f csvField
 	for state, previous := fieldStart, byte(0); r.length <= r.maxRow; r.length++ {
 		c, err := r.text.ReadByte()
@@ -193,11 +197,6 @@ func (r *csvRows) classify(previous, c byte) {
 	if previous == '\\' && (isBreak || c == '"') {
 		r.hasEscapedBreak = true
 	}
-}
-
-// mayBeQuoted reports whether a quote at the start of the current field f opens it.
-func (r *csvRows) mayBeQuoted(f *csvField) bool {
-	return r.dialect.hasQuotes() && (!f.unspaced || r.loaded == nil || slices.Contains(r.loaded, r.count))
 }
 
 // countLine counts the line that c ends, if any. It returns true if c is the LF of a CRLF, which ends no further line.

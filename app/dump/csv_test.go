@@ -203,14 +203,56 @@ func TestDialectsGiveTheExportedValues(t *testing.T) {
 	require.Equal(t, data{"a": "x|y"}, got)
 }
 
-func TestQuoteAfterASpaceOpensOnlyTheKeyAndTheValue(t *testing.T) {
+func TestQuoteAfterASpaceHidesNoRow(t *testing.T) {
 	for _, text := range []string{
 		"key, value, note\na,1, \"best\" one\nb,2, good\nc,3, fair\n",
 		"key, value, note\na,1, \"best one\nb,2, good\nc,3, 27\"\n",
 		"key, value, note\na,1, \"\nb,2, \"\nc,3, other\n",
 		"note, key, value\nx, \"a\", \"1\"\n\"x, y\", b, 2\nx, c, 3\n",
+		"key, value, owner\na, 1, \"Smith, John\"\r\nb, 2, Doe\nc, 3, \"\"\"Al\"\", Jr.\"",
+		"key, owner, value\na, \"Smith, John\", 1\nb, \"x, \", 2\nc, \",\", \"3\"\n",
+		"key, x, y, value\na, \"p, q\", \"best\" one, 1\nb, \"p, q\", 2\nc, \"27, \"p, q\", 3\n",
 	} {
 		require.Equal(t, data{"a": "1", "b": "2", "c": "3"}, mustRead(t, text), "%q", text)
+	}
+	_, err := readAll(pipe("key, value, note\na, 1, \"p, q\nb, 2, r\"\n"), LoadOptions{})
+	require.ErrorContains(t, err, "line 2: the row has 4 fields")
+
+	long := strings.Repeat("v", 2*csvSlack)
+	src, err := openCSV(pipe("key, owner, value\na, \"Smith, John\", "+long), &CSVOptions{}, pairRules{}, 1<<20,
+		new(ambiguities))
+	require.NoError(t, err)
+	pair, err := src.Next()
+	require.NoError(t, err)
+	require.Equal(t, long, string(pair.Value))
+}
+
+func TestCutExportOfADatabaseReplacesNothing(t *testing.T) {
+	const whole = "a\t1\nb\thello\nc\t3\n"
+	for _, dialect := range []Dialect{DialectPostgreSQL, DialectMySQL} {
+		simulate(t, sim.Config{Stores: 1}, 1, func(w *simtest.World, db *app.Client) {
+			opts := LoadOptions{Replace: true, All: true, CSV: headerless(dialect)}
+			_, err := Load(w.Context(), db, file(whole), opts)
+			require.NoError(w, err)
+			_, err = Load(w.Context(), db, file(whole[:9]), opts)
+			require.ErrorIs(w, err, ErrAmbiguous)
+			require.ErrorContains(w, err, "line 2 has no line ending")
+			require.Equal(w, data{"a": "1", "b": "hello", "c": "3"}, contents(w, db, false))
+		})
+	}
+}
+
+// An export that is cut within any row, even in the header or in a column that is not loaded, never loads in silence.
+func TestEveryCutWithinARowIsReported(t *testing.T) {
+	rows := []string{"key\tvalue\tnote\n", "a\tx\\\\\tone\n", "b\ty\ttwo\\\nlines\n"}
+	for _, dialect := range []Dialect{DialectPostgreSQL, DialectMySQL} {
+		for i, row := range rows {
+			for n := 1; n <= len(row); n++ {
+				text := strings.Join(rows[:i], "") + row[:n]
+				_, warnings, err := readTable(text, CSVOptions{Dialect: dialect, Verbatim: true}, true)
+				require.Equal(t, n < len(row), err != nil || len(warnings) > 0, "%v %q: %v", dialect, text, err)
+			}
+		}
 	}
 }
 
@@ -262,6 +304,9 @@ func TestEveryGuessGivesAWarning(t *testing.T) {
 		{"a,1\n\ufeffb,2\n", headerless(DialectCSV), []string{"line 2, .* joined"}},
 		{text: "key,value\na,1\nvalue,key\n2,b\n", want: []string{"line 3, .* looks like a header"}},
 		{text: "key, value, note\na,1, \"\nb,2, \"\n", want: []string{"line 2, .* a quote after a space"}},
+		{text: "key, value, owner\na,1, \"Smith, John\"\n"},
+		{"a\t1\n\\.", headerless(DialectPostgreSQL), nil},
+		{"a\t1\nb\t2", headerless(DialectPostgreSQL), []string{"line 2 has no line ending"}},
 		{"a\t\"1\"\n", headerless(DialectMySQL), nil},
 		{"a\t1\r\nb\t2\r\n", headerless(DialectMySQL), []string{"line 1, .* the CR .* --verbatim"}},
 		{"key\tvalue\r\na\t1\r\n", CSVOptions{Dialect: DialectMySQL}, nil},
