@@ -15,14 +15,19 @@ import (
 // The Wall's goroutine calls the sinks of a [WallClient] with no lock held. Tasks and each [Client] of the world run
 // inside the world's steps.
 type Wall struct {
-	start     time.Time
-	origin    ports.Instant
-	alarm     alarm
-	done      chan struct{}
-	closeOnce sync.Once
+	start  time.Time
+	origin ports.Instant
+
+	// control serializes Pause, Resume and Close. It is taken before mu.
+	control sync.Mutex
+	// done is closed when the goroutine ends. It is nil while there is no goroutine.
+	done   chan struct{}
+	closed bool
 
 	mu    sync.Mutex
 	world *World
+	// alarm is replaced only while there is no goroutine.
+	alarm alarm
 	// wakeAt is the instant for which the alarm is set, or 0 while the goroutine is awake.
 	wakeAt ports.Instant
 	posts  []network.Posting
@@ -30,22 +35,51 @@ type Wall struct {
 
 // NewWall starts running w in real time. Afterwards w may be used only through [Wall.Do].
 func NewWall(w *World) *Wall {
-	l := &Wall{
-		start: time.Now(), origin: w.Now(), alarm: newAlarm(), done: make(chan struct{}), world: w,
-	}
+	l := &Wall{start: time.Now(), origin: w.Now(), world: w}
 	if w.server.Violated == nil {
 		w.OnViolation(func(Violation) {})
 	}
 	w.network.Share()
-	go l.loop()
+	l.Resume()
 	return l
+}
+
+// Pause ends the Wall's goroutine, and keeps the world. The clock goes on, but no event is executed until
+// [Wall.Resume]. A paused Wall needs no Close, unless its world has tasks.
+func (l *Wall) Pause() {
+	l.control.Lock()
+	defer l.control.Unlock()
+	l.stop()
+}
+
+// Resume undoes [Wall.Pause]. It does nothing if the Wall is running or closed.
+func (l *Wall) Resume() {
+	l.control.Lock()
+	defer l.control.Unlock()
+	if l.done != nil || l.closed {
+		return
+	}
+	l.mu.Lock()
+	l.alarm, l.wakeAt = newAlarm(), 0
+	l.mu.Unlock()
+	l.done = make(chan struct{})
+	go l.loop(l.done)
+}
+
+// stop ends the goroutine, if there is one. The caller holds control.
+func (l *Wall) stop() {
+	if l.done != nil {
+		l.alarm.close()
+		<-l.done
+		l.done = nil
+	}
 }
 
 func (l *Wall) now() ports.Instant { return l.origin.Add(time.Since(l.start)) }
 
-// loop executes events until the Wall is closed.
-func (l *Wall) loop() {
-	defer close(l.done)
+// loop executes events until the Wall is paused or closed.
+func (l *Wall) loop(done chan<- struct{}) {
+	defer close(done)
 	for {
 		posts := l.advance()
 		for i := range posts {
@@ -95,11 +129,13 @@ func (l *Wall) Do(f func(w *World)) {
 // Close stops the goroutine and closes the world. Requests in flight get no response, so close the clients first.
 // Further calls only wait for the first call to finish.
 func (l *Wall) Close() {
-	l.closeOnce.Do(func() {
-		l.alarm.close()
-		<-l.done
+	l.control.Lock()
+	defer l.control.Unlock()
+	if !l.closed {
+		l.closed = true
+		l.stop()
 		l.world.Close()
-	})
+	}
 }
 
 // Client adds a client process whose ports are safe for concurrent use.

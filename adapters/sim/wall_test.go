@@ -78,3 +78,21 @@ func TestWallPostsToPlainClientsInsideStep(t *testing.T) {
 	defer wall.Close()
 	require.Equal(t, 1, <-seen, "the event is posted before the next step")
 }
+
+func TestPausedWallRunsOverdueEventsWhenItResumes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // fails if the paused Wall leaves a goroutine
+		w, err := sim.New(sim.Config{})
+		require.NoError(t, err)
+		wall, ran := sim.NewWall(w), make(chan struct{}, 1)
+		wall.Pause()
+		wall.Pause()
+		wall.Do(func(w *sim.World) { w.After(w.Now().Add(time.Second), func() { ran <- struct{}{} }) })
+		<-time.After(time.Minute)
+		require.Empty(t, ran)
+		wall.Resume()
+		wall.Resume()
+		synctest.Wait()
+		require.Len(t, ran, 1)
+		wall.Pause()
+	})
+}
