@@ -83,6 +83,14 @@ func (a Access) ForeignRaw(opts ...RawOption) *Raw {
 	return view
 }
 
+// AtomicWithResends returns an option like [Atomic], whose puts and deletes are retried like those of a plain view, as
+// in client-go. They are then not linearizable. A compare-and-swap is still not retried.
+func (Access) AtomicWithResends() RawOption { return atomicWithResends{} }
+
+type atomicWithResends struct{}
+
+func (atomicWithResends) applyRaw(s *rawSettings) { s.options.ForCAS, s.options.Resend = true, true }
+
 // HasEmptyKey reports whether the transactional key of length 0 has a value in the snapshot. TiKV can store that key,
 // but no other call of this client reads or writes it. A lock on that key is ignored.
 func (a Access) HasEmptyKey(ctx context.Context, op string) (bool, error) {

@@ -148,7 +148,8 @@ func drawKeys(t *rapid.T) [][]byte {
 
 const modelDeadline = ports.Instant(time.Hour)
 
-// A batch reports a correct outcome for each key under any network fault. With ForCAS it writes no key twice.
+// A batch reports a correct outcome for each key under any network fault. With ForCAS it writes no key twice,
+// unless Resend is set.
 func TestBatchMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := newRawCluster(t)
@@ -157,7 +158,7 @@ func TestBatchMatchesModel(t *testing.T) {
 		var b Batch
 		verbs := []ports.Verb{ports.VerbRawBatchGet, ports.VerbRawBatchPut, ports.VerbRawBatchDelete}
 		verb := rapid.SampledFrom(verbs).Draw(t, "verb")
-		opt := Options{ForCAS: rapid.Bool().Draw(t, "atomic")}
+		opt := Options{ForCAS: rapid.Bool().Draw(t, "atomic"), Resend: rapid.Bool().Draw(t, "resend")}
 		want := map[string]string{}
 		switch verb {
 		case ports.VerbRawBatchGet:
@@ -193,7 +194,7 @@ func TestBatchMatchesModel(t *testing.T) {
 			}
 		}
 		for k, n := range c.writes {
-			if opt.ForCAS && n > 1 {
+			if opt.ForCAS && !opt.Resend && n > 1 {
 				t.Fatalf("%s was written %d times", k, n)
 			}
 			if _, asked := slices.BinarySearchFunc(keys, []byte(k), bytes.Compare); !asked {

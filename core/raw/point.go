@@ -13,7 +13,9 @@ type Options struct {
 	CF string
 	// ForCAS makes writes linearizable with compare-and-swap on the same keys. They take the same latch (TiKV:
 	// RawPutRequest.for_cas), and are not retried once they may have been applied.
-	ForCAS     bool
+	ForCAS bool
+	// Resend makes ForCAS puts and deletes retry like plain ones. They keep the latch, but are no longer linearizable.
+	Resend     bool
 	Attributes ports.Attributes
 }
 
@@ -30,6 +32,7 @@ type Swap struct {
 func (o *Options) fingerprint(h *sm.Hash) {
 	h.Text(o.CF)
 	h.Bool(o.ForCAS)
+	h.Bool(o.Resend)
 	h.Attributes(&o.Attributes)
 }
 
