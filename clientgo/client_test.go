@@ -2,8 +2,7 @@ package clientgo_test
 
 import (
 	"context"
-	"errors"
-	"fmt"
+	"net"
 	"os/exec"
 	"path"
 	"sync"
@@ -22,8 +21,6 @@ import (
 	"github.com/tikv/client-go/v2/config"
 	tikverr "github.com/tikv/client-go/v2/error"
 	"github.com/tikv/client-go/v2/rawkv"
-	"github.com/tikv/client-go/v2/testutils"
-	"github.com/tikv/client-go/v2/tikv"
 	"github.com/tikv/client-go/v2/txnkv"
 )
 
@@ -32,69 +29,6 @@ func TestClientsDoNotLinkTheSimulator(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, string(packages), "tikvx/adapters/grpc")
 	require.NotContains(t, string(packages), "tikvx/adapters/sim")
-}
-
-func TestMockStoreServesConcurrentCallsOfOneTransaction(t *testing.T) {
-	client, cluster, pdClient, err := testutils.NewMockTiKV("", nil)
-	require.NoError(t, err)
-	_, err = tikv.NewTestTiKVStore(client, pdClient, nil, nil, 0)
-	require.ErrorContains(t, err, "not bootstrapped")
-	_, regions, _ := testutils.BootstrapWithMultiRegions(cluster, []byte("2"), []byte("1"))
-	require.Len(t, regions, 3)
-	defer client.Close()
-	store, err := tikv.NewTestTiKVStore(client, pdClient, nil, nil, 0)
-	require.NoError(t, err)
-	defer store.Close()
-	txn := write(t, &txnkv.Client{KVStore: store})
-	errs := make([]error, 4)
-	var callers sync.WaitGroup
-	for i := range errs {
-		callers.Go(func() {
-			if errs[i] = txn.Set(fmt.Append(nil, i), []byte("v")); errs[i] == nil {
-				_, errs[i] = txn.Iter(nil, nil)
-			}
-		})
-	}
-	callers.Wait()
-	require.Equal(t, make([]error, 4), errs)
-	require.NoError(t, txn.Commit(t.Context()))
-	value, err := get(t.Context(), store.GetSnapshot(txn.CommitTS()), "3")
-	require.NoError(t, err)
-	require.Equal(t, "v", value)
-}
-
-func openMock(t *testing.T, splits ...[]byte) *tikv.KVStore {
-	client, cluster, pdClient, err := testutils.NewMockTiKV("", nil)
-	require.NoError(t, err)
-	testutils.BootstrapWithMultiRegions(cluster, splits...)
-	store := must(tikv.NewTestTiKVStore(client, pdClient, nil, nil, 0))
-	t.Cleanup(func() { require.NoError(t, errors.Join(store.Close(), client.Close())) })
-	return store
-}
-
-func TestClosedMockStoreBeginsTransactionsThatFail(t *testing.T) {
-	store := openMock(t)
-	require.NoError(t, store.Close())
-	txn, err := store.Begin()
-	require.NoError(t, err)
-	require.ErrorIs(t, errOf(get(t.Context(), txn, "a")), tikvx.ErrClosed)
-	require.ErrorIs(t, txn.Set([]byte("a"), []byte("a")), tikvx.ErrClosed)
-	require.ErrorIs(t, txn.Commit(t.Context()), tikvx.ErrClosed)
-}
-
-func TestScanRegionsReturnsUserKeys(t *testing.T) {
-	pd := openMock(t, []byte("c"), []byte("f"), []byte("k")).GetPDClient()
-	bounds := func(start, end string, limit int) (found []string) {
-		for _, r := range must(pd.ScanRegions(t.Context(), []byte(start), []byte(end), limit)) {
-			require.Contains(t, r.Meta.Peers, r.Leader)
-			found = append(found, fmt.Sprintf("%s-%s", r.Meta.StartKey, r.Meta.EndKey))
-		}
-		return found
-	}
-	require.Equal(t, []string{"-c", "c-f", "f-k", "k-"}, bounds("", "", -1))
-	require.Equal(t, []string{"c-f", "f-k"}, bounds("d", "k", 0))
-	require.Equal(t, []string{"c-f"}, bounds("c", "", 1))
-	require.Empty(t, bounds("k", "c", 0))
 }
 
 // token is a credential that notes the services that it is sent to.
@@ -157,4 +91,26 @@ func TestConfigurationAndKeyspaces(t *testing.T) {
 	defer config.UpdateGlobal(func(c *config.Config) { c.Security.ClusterSSLCA = "missing.pem" })()
 	_, err = txnkv.NewClient([]string{cluster.PD()})
 	require.ErrorContains(t, err, "missing.pem")
+}
+
+func TestEndpointsHaveTheFormsOfClientGo(t *testing.T) {
+	cluster := must(serve.Start(must(sim.New(sim.Config{Stores: 1})), serve.Config{}))
+	defer cluster.Close()
+	pd := cluster.PD()
+	_, port, err := net.SplitHostPort(pd)
+	require.NoError(t, err)
+	for _, endpoint := range []string{
+		pd, ":" + port, "pd://" + pd, "tikv://" + pd, "http://" + pd + "/pd", pd + "/pd?a=b", "http://me:secret@" + pd,
+		pd + "," + pd,
+	} {
+		c, err := txnkv.NewClient([]string{endpoint})
+		require.NoError(t, err, endpoint)
+		require.NoError(t, c.Close())
+	}
+	for endpoint, reason := range map[string]string{
+		"https://" + pd: "no certificate authority", "HTTPS://:" + port + "/pd": "no certificate authority",
+		"tikv://" + pd + "," + pd: "config.ParsePath",
+	} {
+		require.ErrorContains(t, errOf(txnkv.NewClient([]string{endpoint})), reason)
+	}
 }

@@ -46,20 +46,6 @@ type PDClient struct {
 	PDServerTimeout uint `toml:"pd-server-timeout" json:"pd-server-timeout"`
 }
 
-// Security names the PEM files for TLS. TLS is off without ClusterSSLCA.
-type Security struct {
-	ClusterSSLCA   string `toml:"cluster-ssl-ca" json:"cluster-ssl-ca"`
-	ClusterSSLCert string `toml:"cluster-ssl-cert" json:"cluster-ssl-cert"`
-	ClusterSSLKey  string `toml:"cluster-ssl-key" json:"cluster-ssl-key"`
-	// ClusterVerifyCN is for servers that share this configuration. No client checks it, in client-go or here.
-	ClusterVerifyCN []string `toml:"cluster-verify-cn" json:"cluster-verify-cn"`
-}
-
-// NewSecurity returns a Security with these fields.
-func NewSecurity(ca, cert, key string, verifyCN []string) Security {
-	return Security{ClusterSSLCA: ca, ClusterSSLCert: cert, ClusterSSLKey: key, ClusterVerifyCN: verifyCN}
-}
-
 // DefaultConfig returns client-go's defaults.
 func DefaultConfig() Config {
 	return Config{TiKVClient: DefaultTiKVClient(), PDClient: DefaultPDClient(), CommitterConcurrency: 128}

@@ -37,6 +37,22 @@ var (
 	// ErrRegionUnavailable means that a call timed out on a region error other than ServerIsBusy and DiskFull.
 	ErrRegionUnavailable = errors.New("region unavailable")
 
+	// A call that timed out on one of these region errors matches it with errors.Is, besides ErrRegionUnavailable.
+	ErrTiKVStaleCommand          = errors.New("tikv stale command")
+	ErrTiKVMaxTimestampNotSynced = errors.New("tikv max timestamp not synced")
+	ErrRegionDataNotReady        = errors.New("region data not ready")
+	ErrRegionNotInitialized      = errors.New("region not Initialized")
+	ErrRegionRecoveryInProgress  = errors.New("region is being online unsafe recovered")
+	ErrIsWitness                 = errors.New("peer is witness")
+
+	// This module never returns these errors. client-go returns them only to TiDB, or not at all.
+	ErrTiDBShuttingDown           = errors.New("tidb server shutting down")
+	ErrQueryInterrupted           = errors.New(interruptedText)
+	ErrTiFlashServerTimeout       = errors.New("tiflash server timeout")
+	ErrTiFlashServerBusy          = errors.New("tiflash server busy")
+	ErrRegionFlashbackInProgress  = errors.New("region is in the flashback progress")
+	ErrRegionFlashbackNotPrepared = errors.New("region is not prepared for the flashback")
+
 	// ErrBodyMissing means that a server's response violated the protocol.
 	ErrBodyMissing = errors.New("response body is missing")
 	// ErrUnknown means that an invariant of the client was violated.
@@ -72,6 +88,29 @@ type ErrWriteConflictInLatch struct{ StartTS uint64 }
 
 func (e *ErrWriteConflictInLatch) Error() string {
 	return fmt.Sprintf("write conflict in latch,startTS: %d", e.StartTS)
+}
+
+// ErrKeyExist is the error of an insertion whose key exists. This module has no insertions, and never returns this
+// error.
+type ErrKeyExist struct{ *kvrpcpb.AlreadyExist }
+
+func (e *ErrKeyExist) Error() string { return e.String() }
+
+// IsErrKeyExist reports whether err is an [ErrKeyExist].
+func IsErrKeyExist(err error) bool { return errors.As(err, new(*ErrKeyExist)) }
+
+// ErrAssertionFailed is the error of a false assertion about a key. This module has no assertions, and never returns
+// this error.
+type ErrAssertionFailed struct{ *kvrpcpb.AssertionFailed }
+
+func (e *ErrAssertionFailed) Error() string { return "assertion failed { " + e.String() + " }" }
+
+// ErrTokenLimit is the error of client-go's limit on the requests to a store. This module has no such limit, and never
+// returns this error.
+type ErrTokenLimit struct{ StoreID uint64 }
+
+func (e *ErrTokenLimit) Error() string {
+	return fmt.Sprintf("Store token is up to the limit, store id = %d.", e.StoreID)
 }
 
 // ErrRetryable means that another client has rolled the transaction back. Retry the transaction.

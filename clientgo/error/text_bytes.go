@@ -2,5 +2,8 @@
 
 package error
 
-// noWaitText is spelled as in client-go v2.0.7.
-const noWaitText = "lock acquired failed and no wait is setted"
+// These texts are spelled as in client-go v2.0.7.
+const (
+	noWaitText      = "lock acquired failed and no wait is setted"
+	interruptedText = "query interruppted"
+)

@@ -2,5 +2,8 @@
 
 package error
 
-// noWaitText is spelled as in client-go after v2.0.7.
-const noWaitText = "lock acquired failed and no wait is set"
+// These texts are spelled as in client-go after v2.0.7.
+const (
+	noWaitText      = "lock acquired failed and no wait is set"
+	interruptedText = "query interrupted"
+)

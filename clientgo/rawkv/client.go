@@ -120,6 +120,9 @@ func (c *Client) GetPDClient() *tikv.PDClient { return tikv.NewRawPDClient(c.cli
 
 // SetAtomicForCAS turns the atomic mode on or off. [Client.CompareAndSwap] needs that mode. All writers of a key must
 // use the same mode.
+//
+// As in client-go, a put or delete whose response is lost is sent again in either mode, so it can overwrite a swap that
+// came between its two copies. A compare-and-swap is never sent again.
 func (c *Client) SetAtomicForCAS(on bool) *Client {
 	if s := c.settings.Load(); s != nil {
 		c.configure(s.family, on)
@@ -146,7 +149,7 @@ func (c *Client) newView(family string, atomic bool) *tikvx.Raw {
 		view = view.With(tikvx.ColumnFamily(family))
 	}
 	if atomic {
-		view = view.With(tikvx.Atomic())
+		view = view.With(app.AccessOf(c.client.DB.SnapshotAt(0)).AtomicWithResends())
 	}
 	return view
 }

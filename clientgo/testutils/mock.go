@@ -4,28 +4,34 @@ package testutils
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
-	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
 
 	"github.com/tikv/client-go/v2/internal/connect"
 )
 
-// MockCluster is a simulated cluster, which a Bootstrap function starts.
+// MockCluster is a simulated cluster, which a Bootstrap function creates. It has a goroutine only while a store is open
+// on it, and keeps its data in between.
 type MockCluster struct {
-	mu   sync.Mutex
+	mu sync.Mutex
+	// wall is nil before the bootstrap, and is paused while open is empty.
 	wall *sim.Wall
-	// err is the reason why wall is nil.
-	err     error
-	clients int
+	// err is the reason why no client can be opened, or nil.
+	err error
+	// open maps the process of each open client to that client. opened counts all clients so far.
+	open      map[*sim.WallClient]*tikvx.Client
+	opened    int
+	safePoint uint64
 }
 
 // MockClient opens clients of a [MockCluster] for tikv.NewTestTiKVStore.
@@ -48,26 +54,64 @@ func (m *MockClient) Open() (*tikvx.Client, error) {
 	c := m.cluster
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.wall == nil {
+	if c.err != nil {
 		return nil, c.err
 	}
-	c.clients++
-	return embed.Client(c.wall, fmt.Sprint("client", c.clients), app.FastCommits(), connect.Limits())
+	c.opened++
+	wall, open := c.wall, c.open
+	wall.Resume()
+	process := wall.Client(fmt.Sprint("client", c.opened))
+	release := func() {
+		process.Close()
+		delete(open, process)
+		if len(open) == 0 {
+			wall.Pause()
+		}
+	}
+	db, err := app.New(app.Ports{
+		Network: process, Oracle: process, Placement: process, Timers: process,
+		Close: func() {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			release()
+		},
+	}, app.FastCommits(), connect.Limits())
+	if err != nil {
+		release()
+		return nil, err
+	}
+	open[process] = db
+	return db, nil
 }
 
-// Close stops the cluster. Close each tikv.KVStore that uses the cluster first.
-func (m *MockClient) Close() error {
+// UpdateGCSafePoint raises the cluster's GC safe point, and returns it. As in client-go's mock store, the safe point is
+// only recorded: no version is dropped, and older snapshots stay readable.
+func (m *MockClient) UpdateGCSafePoint(_ context.Context, safePoint uint64) (uint64, error) {
 	c := m.cluster
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.wall != nil {
-		c.wall.Close()
+	if c.err != nil {
+		return 0, c.err
 	}
-	c.wall, c.err = nil, errors.New("the mock cluster is closed")
-	return nil
+	c.safePoint = max(c.safePoint, safePoint)
+	return c.safePoint, nil
 }
 
-// start starts the cluster, and returns its regions. If that fails, it returns one placeholder region, and
+// Close closes the stores that are still open on the cluster, and drops its data.
+func (m *MockClient) Close() error {
+	c := m.cluster
+	c.mu.Lock()
+	clients := slices.Collect(maps.Values(c.open))
+	c.wall, c.open, c.err = nil, nil, errors.New("the mock cluster is closed")
+	c.mu.Unlock()
+	var err error
+	for _, db := range clients {
+		err = errors.Join(err, connect.Wrap(db).Close())
+	}
+	return err
+}
+
+// start creates the cluster, and returns its regions. If that fails, it returns one placeholder region, and
 // [MockClient.Open] reports the error.
 func (c *MockCluster) start(stores int, splits [][]byte) (regions []ports.Region) {
 	c.mu.Lock()
@@ -79,7 +123,8 @@ func (c *MockCluster) start(stores int, splits [][]byte) (regions []ports.Region
 		return []ports.Region{{Peers: make([]ports.Peer, 1)}}
 	}
 	regions = world.Regions()
-	c.wall = sim.NewWall(world)
+	c.wall, c.open = sim.NewWall(world), map[*sim.WallClient]*tikvx.Client{}
+	c.wall.Pause()
 	return regions
 }
 

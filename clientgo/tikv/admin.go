@@ -13,14 +13,15 @@ import (
 // a time. It returns the number of regions that it has finished. See [tikvx.Admin.DeleteRange].
 //
 // An empty end means no upper bound. Two empty bounds outside a keyspace are an error, and so is a concurrency below 1.
-// In client-go, a call with such arguments does not complete either.
+// In client-go, a call with such arguments does not complete either. On a mock store two empty bounds delete every key,
+// as in client-go.
 func (s *KVStore) DeleteRange(
 	ctx context.Context, start, end []byte, concurrency int,
 ) (completedRegions int, err error) {
 	switch {
 	case convert.EmptyRange(start, end):
 		return 0, nil
-	case len(start) == 0 && len(end) == 0 && s.client.DB.Keyspace() == "":
+	case len(start) == 0 && len(end) == 0 && s.client.DB.Keyspace() == "" && s.mock == nil:
 		return 0, errNoBounds
 	case concurrency < 1:
 		return 0, errNoConcurrency
@@ -55,10 +56,15 @@ func WithConcurrency(regions int) GCOpt { return func() {} }
 // Unlike in client-go, GC first gives readers time to learn of the new safe point, so that an older read fails instead
 // of missing versions. The call therefore takes at least 100 s if the safe point moves. GC does not move the safe point
 // past a GC barrier, and fails in a cluster in which TiDB runs GC. See [tikvx.Admin.GC].
+//
+// On the mock store of package testutils, GC returns at once and drops no version, as in client-go.
 func (s *KVStore) GC(ctx context.Context, safePoint uint64, opts ...GCOpt) (newSafePoint uint64, err error) {
 	ctx, release := s.client.UntilClose(ctx)
 	defer release()
 	state, err := s.client.DB.Admin().GCState(ctx)
+	if recorder, isMock := s.mock.(safePointRecorder); isMock && err == nil {
+		return recorder.UpdateGCSafePoint(ctx, safePoint)
+	}
 	if err != nil || safePoint <= uint64(state.SafePoint) {
 		return uint64(state.SafePoint), convert.Error(ctx, err)
 	}

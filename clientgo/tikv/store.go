@@ -3,6 +3,7 @@ package tikv
 
 import (
 	"context"
+	"errors"
 
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
 	"github.com/tikvx/tikvx"
@@ -22,8 +23,8 @@ type (
 // KVStore is a connection to a cluster with transactional keys. Safe for concurrent use.
 type KVStore struct {
 	client *connect.Client
-	// mock is set for a store from [NewTestTiKVStore].
-	mock bool
+	// mock is nil unless the store is from [NewTestTiKVStore].
+	mock TestCluster
 }
 
 // NewTxnClient connects to the cluster with these PD endpoints, with the settings of package config.
@@ -78,7 +79,7 @@ func (s *KVStore) GetSnapshot(ts uint64) *txnsnapshot.KVSnapshot { return txnsna
 // CurrentTimestamp returns the current timestamp. PD has only the global scope.
 func (s *KVStore) CurrentTimestamp(txnScope string) (uint64, error) {
 	ts, err := s.client.Timestamp(context.Background())
-	if err != nil && s.mock && s.client.Context().Err() != nil {
+	if err != nil && s.mock != nil && (s.client.Context().Err() != nil || errors.Is(err, tikvx.ErrClosed)) {
 		// client-go's mock gives out timestamps after Close, and the goroutines that outlive a test rely on it.
 		return uint64(s.client.DB.Health().Timestamp), nil
 	}

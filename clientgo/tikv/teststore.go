@@ -1,6 +1,7 @@
 package tikv
 
 import (
+	"context"
 	"errors"
 
 	"github.com/tikvx/tikvx"
@@ -12,6 +13,11 @@ import (
 type TestCluster interface {
 	// Open returns a new client of the cluster.
 	Open() (*tikvx.Client, error)
+}
+
+// safePointRecorder is a [TestCluster] whose GC only records the safe point, as that of client-go's mock store does.
+type safePointRecorder interface {
+	UpdateGCSafePoint(ctx context.Context, safePoint uint64) (uint64, error)
 }
 
 // NewTestTiKVStore returns a store on a simulated cluster. client and pdClient come from testutils.NewMockTiKV.
@@ -29,5 +35,5 @@ func NewTestTiKVStore(
 	if err != nil {
 		return nil, err
 	}
-	return &KVStore{client: connect.Wrap(db), mock: true}, nil
+	return &KVStore{client: connect.Wrap(db), mock: client}, nil
 }

@@ -5,7 +5,7 @@ import "context"
 
 type sessionKey struct{}
 
-// SessionID is the context key of a session's ID. client-go only logs the ID, and this module logs nothing.
+// SessionID is the context key of a session's ID. Its only effect is that the ID 0 suppresses a commit's callback.
 var SessionID = sessionKey{}
 
 // SetSessionID returns a context with a session's ID.

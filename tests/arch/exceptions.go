@@ -17,6 +17,7 @@ var exceptions = []exception{
 	{"ports/admin.go", "enumeration KeyspaceID", "the constants are two special IDs, and an ID prints as a number"},
 	{"app/record/line.go", "enumeration Value", "the constants are special values of a hash, which prints as a number"},
 	{"clientgo/util/session.go", "in the path", "programs import client-go's package of this name"},
+	{"clientgo/util/codec/codec.go", "in the path", "programs import client-go's package of this name"},
 }
 
 // applyExceptions returns the violations that no exception covers, and the exceptions that cover no violation.

@@ -131,7 +131,8 @@ var layers = []layer{
 	{name: "pushdown", folders: []string{"examples/pushdown"}, imports: []string{"root", "query"},
 		modules: []string{tipb}},
 	// A module of its own with client-go's path. It has no protocol logic, so it may not import core.
-	{name: "clientgo", folders: []string{"clientgo"}, imports: []string{"root", "app", "ports", "sim", "sim with client"},
+	{name: "clientgo", folders: []string{"clientgo"},
+		imports: []string{"root", "app", "query", "ports", "sim", "sim with client"},
 		modules: []string{clientGo, kvproto, pdClient, grpc}},
 	{name: "watchmodel", folders: []string{"tests/watchmodel"}, imports: []string{"ports", "core", "smtest"},
 		isTestSupport: true, tests: []string{"sim with client"}},

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
@@ -74,8 +73,10 @@ func Open(ctx context.Context, endpoints []string, s Settings) (*tikvx.Client, e
 	if global.EnableForwarding {
 		opts = append(opts, tikvx.WithForwarding())
 	}
-	// client-go skips an empty endpoint, as from a list that ends with a comma.
-	endpoints = slices.DeleteFunc(slices.Clone(endpoints), func(e string) bool { return e == "" })
+	endpoints, err := endpointsOf(endpoints)
+	if err != nil {
+		return nil, err
+	}
 	db, err := tikvx.Open(ctx, endpoints, opts...)
 	return db, convert.Error(ctx, err)
 }

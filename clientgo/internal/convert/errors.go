@@ -122,6 +122,21 @@ func (e *caused) Error() string { return e.cause.Error() + ": " + reword(e.detai
 func (e *caused) Cause() error  { return e.cause }
 func (e *caused) Unwrap() error { return e.cause }
 
+// Is makes a timeout on a region error also match client-go's error for that region error.
+func (e *caused) Is(target error) bool {
+	return e.cause == tikverr.ErrRegionUnavailable && target == regionErrors[e.detail.Fault]
+}
+
+// regionErrors has the region errors for which client-go has errors of their own, apart from those of timeoutCause.
+var regionErrors = map[ports.FaultKind]error{
+	ports.FaultStaleCommand:          tikverr.ErrTiKVStaleCommand,
+	ports.FaultMaxTimestampNotSynced: tikverr.ErrTiKVMaxTimestampNotSynced,
+	ports.FaultDataIsNotReady:        tikverr.ErrRegionDataNotReady,
+	ports.FaultRegionNotInitialized:  tikverr.ErrRegionNotInitialized,
+	ports.FaultRecoveryInProgress:    tikverr.ErrRegionRecoveryInProgress,
+	ports.FaultIsWitness:             tikverr.ErrIsWitness,
+}
+
 // As makes tikvx's error available to [errors.As].
 func (e *caused) As(target any) bool { return errors.As(e.detail, target) }
 

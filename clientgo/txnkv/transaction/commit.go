@@ -28,8 +28,16 @@ func (t *KVTxn) Commit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	commit, err := t.commit(ctx, final)
+	set(t, &t.commitTS, uint64(commit.TS))
+	t.notify(ctx, final, commit, err)
+	return err
+}
+
+// commit commits a transaction that finish has marked as finished.
+func (t *KVTxn) commit(ctx context.Context, final commitSettings) (tikvx.Commit, error) {
 	if t.tx == nil {
-		return t.refused
+		return tikvx.Commit{}, t.refused
 	}
 	limited := ctx
 	if _, hasDeadline := ctx.Deadline(); !hasDeadline && t.tx.Size() >= 1<<20 {
@@ -39,17 +47,17 @@ func (t *KVTxn) Commit(ctx context.Context) error {
 	}
 	if err := t.prepareCommit(limited, final); err != nil {
 		_ = t.rollback(limited) // locks that it cannot release expire
-		return convert.Error(ctx, err)
+		return tikvx.Commit{}, convert.Error(ctx, err)
 	}
 	commit, err := t.tx.Commit(limited)
-	set(t, &t.commitTS, uint64(commit.TS))
-	return convert.Error(ctx, err)
+	return commit, convert.Error(ctx, err)
 }
 
 // commitSettings are the setters' values when Commit was called.
 type commitSettings struct {
-	attributes   convert.Attributes
-	fast, causal bool
+	attributes              convert.Attributes
+	onePhase, async, causal bool
+	onCommit                func(info string, err error)
 }
 
 // finish marks the transaction as finished, cancels the lock call in flight, and waits for that call to end. Afterwards
@@ -63,7 +71,9 @@ func (t *KVTxn) finish() (commitSettings, error) {
 	}
 	written, call := t.measure(), t.locking
 	t.finished = &written
-	final := commitSettings{attributes: t.attributes, fast: t.onePhase || t.async, causal: t.causal}
+	final := commitSettings{
+		attributes: t.attributes, onePhase: t.onePhase, async: t.async, causal: t.causal, onCommit: t.onCommit,
+	}
 	t.mu.Unlock()
 	if call != nil {
 		call.cancel()
@@ -83,7 +93,7 @@ func (t *KVTxn) prepareCommit(ctx context.Context, final commitSettings) error {
 	}
 	t.label(final.attributes)
 	var opts []tikvx.TxnOption
-	if !final.fast {
+	if !final.onePhase && !final.async {
 		opts = append(opts, tikvx.TwoPhaseOnly())
 	}
 	if final.causal {

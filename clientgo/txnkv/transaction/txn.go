@@ -51,6 +51,7 @@ type KVTxn struct {
 	locking                              *lockCall
 	attributes                           convert.Attributes
 	pessimistic, onePhase, async, causal bool
+	onCommit                             func(info string, err error)
 	// finished is nil until Commit or Rollback is called. That call then has the sole use of tx.
 	finished *totals
 	commitTS uint64

@@ -1,0 +1,39 @@
+package clientgo_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+
+	tikverr "github.com/tikv/client-go/v2/error"
+	"github.com/tikv/client-go/v2/rawkv"
+)
+
+func TestRawWritesSurviveTheCrashOfAStoreInBothModes(t *testing.T) {
+	key, keys := []byte("key"), [][]byte{[]byte("key")}
+	for verb, call := range map[string]func(*simtest.World, *rawkv.Client) error{
+		"RawPut":         func(w *simtest.World, c *rawkv.Client) error { return c.Put(w.Context(), key, key) },
+		"RawDelete":      func(w *simtest.World, c *rawkv.Client) error { return c.Delete(w.Context(), key) },
+		"RawBatchPut":    func(w *simtest.World, c *rawkv.Client) error { return c.BatchPut(w.Context(), keys, keys) },
+		"RawBatchDelete": func(w *simtest.World, c *rawkv.Client) error { return c.BatchDelete(w.Context(), keys) },
+	} {
+		for _, atomic := range []bool{false, true} {
+			runRaw(t, sim.Config{Stores: 3}, func(w *simtest.World, c *rawkv.Client) {
+				w.Script("crash verb=" + verb)
+				require.NoError(w, call(w, c.SetAtomicForCAS(atomic)), "%s, atomic: %t", verb, atomic)
+				w.Do(func(world *sim.World) { require.EqualValues(w, 1, world.Counts()[sim.FaultCrash], verb) })
+			})
+		}
+	}
+}
+
+// A second copy would find the first one's value, and report that it has not swapped.
+func TestCompareAndSwapIsNotSentAgain(t *testing.T) {
+	runRaw(t, sim.Config{Stores: 3}, func(w *simtest.World, c *rawkv.Client) {
+		w.Script("crash verb=RawCompareAndSwap")
+		_, _, err := c.SetAtomicForCAS(true).CompareAndSwap(w.Context(), []byte("key"), nil, []byte("value"))
+		require.ErrorIs(w, err, tikverr.ErrResultUndetermined)
+	})
+}
