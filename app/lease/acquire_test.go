@@ -109,8 +109,7 @@ func TestCancelledAcquireReportsARecordThatItMayHaveLeft(t *testing.T) {
 		_, err := Acquire(ctx, w.ada, []byte(leaseKey))
 		require.ErrorIs(w, err, context.Canceled)
 		require.Equal(w, app.Unknown, app.OutcomeOf(err))
-		_, err = w.holder()
-		w.NoErr(err)
+		require.Len(w, w.versions(leaseKey), 1)
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/retrylog"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -26,6 +27,7 @@ type Lease struct {
 	timer *time.Timer
 	// renewing is closed when the renewals have stopped.
 	renewing chan struct{}
+	log      retrylog.Loop
 
 	// mu guards the fields below, and ensures that grant returns no commit bound after the lease has ended. It is never
 	// held during a call of the client.
@@ -45,7 +47,7 @@ func hold(db *app.Client, record *Holder, ttl time.Duration, acquired ports.Time
 	l := &Lease{
 		db: db, key: record.Key, value: record.Value, ttl: ttl, token: record.Token, acquired: acquired,
 		timer: time.NewTimer(time.Until(began.Add(localLifetime(ttl)))), renewing: make(chan struct{}),
-		expires: record.Expires, calls: map[*call]struct{}{},
+		expires: record.Expires, calls: map[*call]struct{}{}, log: retrylog.Loop{Logger: loggerOf(db)},
 	}
 	l.ctx, l.cancel = context.WithCancelCause(context.Background())
 	go l.awaitEnd()
@@ -64,9 +66,10 @@ func (l *Lease) Token() ports.Timestamp { return l.token }
 
 // Release ends the lease, and deletes its record, so that a successor need not wait for the expiry. It leaves the
 // record of another holder alone. If a transaction of [Lease.Update] may still commit, Release first waits until that
-// is no longer possible, which takes about a second. After an error the record may stay until it expires. Release may
-// be called again, and after the lease was lost. If ctx is cancelled by the end of the lease, as [Lease.Context] is,
-// Release ignores the cancellation and respects only ctx's deadline.
+// is no longer possible, which takes about a second. If ctx ends first, Release fails, and the deletion continues in
+// the background. After an error the record may stay until it expires. Release may be called again, and after the lease
+// was lost. If ctx is cancelled by the end of the lease, as [Lease.Context] is, Release ignores the cancellation and
+// respects only ctx's deadline.
 func (l *Lease) Release(ctx context.Context) error {
 	if ctx == nil {
 		return misuse("release lease", "context", "nil")
@@ -81,6 +84,16 @@ func (l *Lease) Release(ctx context.Context) error {
 			defer cancel()
 		}
 	}
+	err := l.deleteRecord(ctx)
+	if err != nil && (ctx.Err() != nil || app.Retryable(err) || app.OutcomeOf(err) == app.Unknown) {
+		// After another failure the record expires by itself.
+		inBackground(l.db, cleanupTimeout(l.ttl), func(ctx context.Context) { _ = l.deleteRecord(ctx) })
+	}
+	return err
+}
+
+// deleteRecord deletes the record of an ended lease, after the lease's last possible commit.
+func (l *Lease) deleteRecord(ctx context.Context) error {
 	var afterPending app.TxnOption
 	if bound := l.pendingBound(); bound != 0 {
 		afterPending = app.CommitAfter(bound)
@@ -98,8 +111,8 @@ func (l *Lease) Release(ctx context.Context) error {
 	}, afterPending)
 }
 
-// awaitEnd ends the lease when its local lifetime is over or its client is closed. It has a goroutine of its own,
-// because a renewal can block.
+// awaitEnd ends the lease when its local lifetime is over or its client is closed, and logs a loss. It has a goroutine
+// of its own, because a renewal can block.
 func (l *Lease) awaitEnd() {
 	defer l.timer.Stop()
 	select {
@@ -107,14 +120,22 @@ func (l *Lease) awaitEnd() {
 	case <-l.db.Done():
 		l.end(lostByClose())
 	case <-l.timer.C:
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		reason := "it was not renewed in time"
-		if l.renewalErr != nil {
-			reason += "; last renewal: " + l.renewalErr.Error() // not wrapped: OutcomeOf must not report the renewal
-		}
-		l.endLocked(lost(reason))
+		l.timeOut()
 	}
+	if cause := context.Cause(l.ctx); errors.Is(cause, ErrLost) && !errors.Is(cause, app.ErrClosed) {
+		l.log.Lost(l.ctx, "a lease is lost", cause, "token", uint64(l.token))
+	}
+}
+
+// timeOut ends a lease whose local lifetime is over.
+func (l *Lease) timeOut() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	reason := "it was not renewed in time"
+	if l.renewalErr != nil {
+		reason += "; last renewal: " + l.renewalErr.Error() // not wrapped: OutcomeOf must not report the renewal
+	}
+	l.endLocked(lost(reason))
 }
 
 // end ends the lease and cancels its calls. Only the first cause counts.

@@ -22,9 +22,10 @@ type settings struct {
 // TTL sets how long a lease stays live after its last renewal, and so how long a successor waits for a holder that has
 // crashed. The default is 45 s, and the minimum is 6 s. The holder renews the lease six times per TTL.
 //
-// An outage of half the TTL can end a lease, and the election after a store's failure takes 10 to 20 s. When PD's
-// leader changes, PD's time jumps by up to its save interval of 3 to 5 s. With a TTL below three times that, a
-// successor can begin before the holder's context ends. Writes are fenced with any TTL.
+// A holder keeps its lease if each renewal takes less than a quarter of the TTL. An outage of more than two fifths of
+// the TTL can end a lease, and the election after a store's failure takes 10 to 20 s. When PD's leader changes, PD's
+// time jumps by up to its save interval of 3 to 5 s. With a TTL below three times that, a successor can begin before
+// the holder's context ends. Writes are fenced with any TTL.
 func TTL(d time.Duration) Option { return ttlOption(d) }
 
 type ttlOption time.Duration

@@ -55,9 +55,16 @@ func updateRecord(
 	return db.Update(ctx, fn, app.HighPriority(), app.Unlimited(), app.AllowDiskFull(), opt)
 }
 
-// reader is a transaction or a snapshot.
+// reader is a transaction, a snapshot, or [newest].
 type reader interface {
 	Get(ctx context.Context, key []byte) ([]byte, error)
+}
+
+// newest is a reader of the newest committed values, with the attributes of [updateRecord].
+type newest struct{ db *app.Client }
+
+func (n newest) Get(ctx context.Context, key []byte) ([]byte, error) {
+	return n.db.Get(ctx, key, app.HighPriority(), app.Unlimited())
 }
 
 // readRecord returns the record of a key, live or expired, or nil if the key does not exist.

@@ -9,29 +9,39 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
+const renewalFails = "a lease cannot be renewed"
+
 // keepRenewing renews the lease until it ends. began is the start of the acquisition.
 func (l *Lease) keepRenewing(began time.Time) {
 	defer close(l.renewing)
-	interval := renewalInterval(l.ttl)
-	seed, failures := l.token, 0
-	for {
-		if failures == 0 {
-			sleep(l.ctx, l.db, jitter(interval, seed)-time.Since(began))
-		} else {
-			sleep(l.ctx, l.db, backoff(failures, seed))
-		}
-		if l.cause() != nil {
-			return
-		}
-		began = time.Now()
-		expires, err := l.renew(interval)
+	seed, took := l.token, time.Since(began)
+	for l.cause() == nil {
+		sleep(l.ctx, l.db, jitter(renewalInterval(l.ttl), seed)-took)
+		seed, took = l.renewWithRetries(seed, took)
+	}
+}
+
+// renewWithRetries repeats a renewal until it succeeds or the lease ends. It returns the new expiry and the duration of
+// the successful attempt. last is the duration of the previous successful attempt.
+func (l *Lease) renewWithRetries(seed ports.Timestamp, last time.Duration) (ports.Timestamp, time.Duration) {
+	var failure error
+	for failures, first := 1, time.Now(); l.cause() == nil; failures++ {
+		began := time.Now()
+		stop := l.log.Pending(l.ctx, renewalFails, failure, "token", uint64(l.token))
+		expires, err := l.renew(renewalTimeout(l.ttl, began.Sub(first), last))
+		stop()
 		l.renewed(began, expires, err)
 		if err == nil {
-			seed, failures = expires, 0
-		} else {
-			failures++
+			l.log.Succeeded()
+			return expires, time.Since(began)
 		}
+		failure = err
+		if l.cause() == nil {
+			l.log.Failed(l.ctx, renewalFails, err, "token", uint64(l.token))
+		}
+		sleep(l.ctx, l.db, min(backoff(failures, seed), l.ttl/24))
 	}
+	return 0, 0
 }
 
 // renew extends the record in one transaction, and returns the new expiry. The commit timestamp must not exceed the

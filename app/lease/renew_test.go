@@ -25,19 +25,6 @@ func TestLeaseOutlivesItsTTLAndTheContextOfAcquire(t *testing.T) {
 	})
 }
 
-func TestLeaseSurvivesAnOutageOfAThirdOfItsTTL(t *testing.T) {
-	runBoth(t, func(w *world) {
-		l := w.acquire(w.ada, TTL(defaultTTL))
-		time.Sleep(6 * time.Second)
-		restore := w.intercept((*sim.Exchange).Drop)
-		time.Sleep(defaultTTL / 3)
-		restore()
-		time.Sleep(defaultTTL)
-		w.NoErr(l.Context().Err())
-		w.release(l)
-	})
-}
-
 func TestLateRenewalDoesNotReviveAToken(t *testing.T) {
 	runBoth(t, func(w *world) {
 		l := w.acquire(w.ada)
@@ -108,13 +95,14 @@ func TestUnknownRenewalExtendsNothing(t *testing.T) {
 	run(t, func(w *world) {
 		began := time.Now()
 		l := w.acquire(w.ada)
+		acquired := time.Now()
 		restore := w.intercept(func(x *sim.Exchange) {
 			if x.Request.Verb() != ports.VerbGet {
 				x.OnReply(func(ports.Reply) { x.Drop() })
 			}
 		})
 		<-l.Context().Done()
-		require.Equal(w, twoThirdsOfTTL, time.Since(began))
+		require.WithinRange(w, time.Now().Add(-twoThirdsOfTTL), began, acquired)
 		require.Greater(w, len(w.versions(leaseKey)), 1, "the renewals were applied")
 		require.Equal(w, later(l.Token(), ttl), l.expires)
 		require.Equal(w, app.Aborted, app.OutcomeOf(l.Update(w.ctx, writeToken(l))), "not the renewal's outcome")

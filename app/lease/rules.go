@@ -71,8 +71,40 @@ func commitBound(expires, at ports.Timestamp) ports.Timestamp {
 // The rest of the TTL is the margin for jumps of PD's clock.
 func localLifetime(ttl time.Duration) time.Duration { return ttl / 3 * 2 }
 
-// renewalInterval is the longest time between the starts of two renewals, and the timeout of each.
+// renewalInterval is the time between the starts of two renewals, unless the first takes longer.
 func renewalInterval(ttl time.Duration) time.Duration { return ttl / 6 }
+
+// healthyTime is the time within which a healthy candidate or holder finishes an acquisition or a renewal.
+func healthyTime(ttl time.Duration) time.Duration { return ttl / 4 }
+
+// timeoutFor returns the timeout with which a call waits for at least d for any one response. The client repeats a
+// request after three quarters of the time that its call has left.
+func timeoutFor(d time.Duration) time.Duration { return d / 3 * 4 }
+
+// acquisitionTimeout is the timeout of an attempt to acquire. isFresh would reject a slower attempt.
+func acquisitionTimeout(ttl time.Duration) time.Duration { return timeoutFor(healthyTime(ttl)) }
+
+// renewalTimeout returns the timeout of an attempt to renew. failing is the time since the first attempt of this
+// renewal began, and last is the duration of the last successful attempt. The first attempt has the time that a healthy
+// holder needs. Later ones are short, so that one is sent soon after an outage, unless the holder is known to be slow.
+func renewalTimeout(ttl, failing, last time.Duration) time.Duration {
+	return timeoutFor(max(healthyTime(ttl)-failing, ttl/16, last+last/4))
+}
+
+// mustYield reports whether a candidate lets others go first. A candidate that is too slow to learn that it has written
+// the record, or whose locks stay for long, would otherwise block the key for ever.
+func mustYield(failedWrites int) bool { return failedWrites >= 2 }
+
+// yieldTime is how long a yielding candidate leaves the key free. A healthy one polls, reads and acquires in that time.
+func yieldTime(ttl time.Duration) time.Duration { return maxBackoff + 2*healthyTime(ttl) }
+
+// isRenewal reports whether the record after is a renewal of the record before, which proves that it has a holder.
+func isRenewal(before, after *Holder) bool {
+	return before != nil && after != nil && before.Token == after.Token && before.Expires < after.Expires
+}
+
+// cleanupTimeout is how long a record is deleted in the background: a commit in flight may have to finish first.
+func cleanupTimeout(ttl time.Duration) time.Duration { return 2 * timeoutFor(healthyTime(ttl)) }
 
 // releaseTimeout is how long Lead tries to release a lease. A long TTL must not keep a process from exiting.
 func releaseTimeout(ttl time.Duration) time.Duration { return min(ttl, defaultTTL) / 3 }

@@ -56,20 +56,18 @@ func connectAndRun(pd string) error {
 	return run(ctx, open, os.Stdout)
 }
 
-// work joins the group, and campaigns until ctx ends. It sends its name to elected when it has written as the leader.
+// work keeps a worker in the group until ctx ends, and campaigns while it is a member. If an outage ends the
+// membership, Lead joins again.
 func work(ctx context.Context, db *tikvx.Client, name string, elected chan<- string) error {
-	member, err := lease.Acquire(ctx, db, []byte(members+name), lease.TTL(ttl), lease.Value([]byte(name)))
-	if err != nil {
-		return err
-	}
-	defer member.Release(context.WithoutCancel(ctx)) //nolint:errcheck // if this fails, the lease expires
+	return lease.Lead(ctx, db, []byte(members+name), func(ctx context.Context, _ *lease.Lease) error {
+		return campaign(ctx, db, name, elected)
+	}, lease.TTL(ttl), lease.Value([]byte(name)))
+}
 
+// campaign competes for the leadership until ctx ends. It sends name to elected when it has written as the leader.
+func campaign(ctx context.Context, db *tikvx.Client, name string, elected chan<- string) error {
 	return lease.Lead(ctx, db, []byte(leaderKey), func(ctx context.Context, l *lease.Lease) error {
-		// The transaction commits only while the lease is held, even if this process is paused in the middle.
-		err := l.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
-			return tx.Put([]byte(reportKey), []byte("written by "+name))
-		})
-		if err != nil {
+		if err := writeReport(ctx, l, name); err != nil {
 			return err
 		}
 		select {
@@ -79,6 +77,20 @@ func work(ctx context.Context, db *tikvx.Client, name string, elected chan<- str
 		<-ctx.Done()
 		return nil
 	}, lease.TTL(ttl))
+}
+
+// writeReport writes as the leader. It repeats the write after a passing failure, because an error that the leader's
+// function returns while it holds the lease ends Lead.
+func writeReport(ctx context.Context, l *lease.Lease, name string) error {
+	for {
+		// The transaction commits only while the lease is held, even if this process is paused in the middle.
+		err := l.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
+			return tx.Put([]byte(reportKey), []byte("written by "+name))
+		})
+		if ctx.Err() != nil || !tikvx.Retryable(err) && tikvx.OutcomeOf(err) != tikvx.Unknown {
+			return err
+		}
+	}
 }
 
 // run starts the workers, lets the first leader crash, and stops the others after the takeover.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -34,5 +35,21 @@ func TestAnotherWorkerTakesOver(t *testing.T) {
 		report, err := db.Get(w.Context(), []byte(reportKey))
 		w.NoErr(err)
 		require.Equal(w, "written by "+second, string(report))
+	})
+}
+
+func TestMemberComesBackAfterAnOutage(t *testing.T) {
+	simtest.RunBoth(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		ctx, leave := context.WithCancel(w.Context())
+		defer leave()
+		w.Go("ada", func(context.Context) error { return work(ctx, db, "ada", nil) })
+		time.Sleep(time.Second)
+		w.Do(func(c *sim.World) { c.RestartPD(2 * ttl) })
+		time.Sleep(3 * ttl)
+		alive, err := listMembers(ctx, db)
+		w.NoErr(err)
+		require.Equal(w, []string{"ada"}, alive)
+		leave()
+		w.Wait()
 	})
 }

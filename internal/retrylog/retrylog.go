@@ -5,6 +5,7 @@ package retrylog
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 )
@@ -20,6 +21,8 @@ type Loop struct {
 	Logger *slog.Logger
 	// Now is the loop's clock. The default is [time.Now].
 	Now func() time.Time
+	// Grace is how long failures must last before [Loop.Failed] warns of them.
+	Grace time.Duration
 
 	mu sync.Mutex
 	// failingSince is the time of the first failure after the last success, or zero.
@@ -36,7 +39,7 @@ func (l *Loop) Failed(ctx context.Context, message string, cause error, args ...
 		return
 	}
 	if failing, due := l.recordFailure(); due {
-		l.warn(ctx, message, cause, append([]any{"for", failing.Round(time.Second)}, args...))
+		l.warn(ctx, message, cause, append(slices.Clip(args), "for", failing.Round(time.Second)))
 	}
 }
 
@@ -51,7 +54,7 @@ func (l *Loop) recordFailure() (failing time.Duration, due bool) {
 	if l.failingSince.IsZero() {
 		l.failingSince = now
 	}
-	if now.Before(l.quietUntil) {
+	if now.Before(l.quietUntil) || now.Sub(l.failingSince) < l.Grace {
 		return 0, false
 	}
 	l.quietUntil = now.Add(Interval)
@@ -98,7 +101,7 @@ func (l *Loop) Pending(ctx context.Context, message string, cause error, args ..
 
 func (l *Loop) warn(ctx context.Context, message string, cause error, args []any) {
 	if cause != nil {
-		args = append(args[:len(args):len(args)], "error", cause)
+		args = append(slices.Clip(args), "error", cause)
 	}
 	l.Logger.WarnContext(ctx, message, args...)
 }

@@ -28,8 +28,8 @@ func TestFailuresAreLimitedAndLossesAreNot(t *testing.T) {
 		got = append(got, text)
 	}
 	require.Equal(t, []string{
-		"failed for=0s store=1 error=full", "failed for=30s store=1 error=full", "failed for=1m0s store=1 error=full",
-		"lost", "failed for=20s store=1 error=full",
+		"failed store=1 for=0s error=full", "failed store=1 for=30s error=full", "failed store=1 for=1m0s error=full",
+		"lost", "failed store=1 for=20s error=full",
 	}, got)
 }
 
