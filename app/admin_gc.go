@@ -65,6 +65,7 @@ func (a *Admin) ServeGC(ctx context.Context, keep time.Duration, opts ...GCOptio
 	}
 	c := a.client
 	random, backoff, last := sm.NewRand(c.driver.Draw()), minGCBackoff, ports.Instant(0)
+	log := c.driver.RetryLog()
 	for unfinished := false; ; {
 		r.report = GCReport{}
 		var err error
@@ -92,14 +93,15 @@ func (a *Admin) ServeGC(ctx context.Context, keep time.Duration, opts ...GCOptio
 		}
 		if err == nil {
 			backoff = minGCBackoff
+			log.Succeeded()
 			continue
 		}
-		if c.settings.logger != nil {
-			c.settings.logger.Warn("garbage collection failed and will be repeated", "error", err)
-		}
+		const failed = "garbage collection failed and will be repeated"
+		log.Failed(ctx, failed, err)
 		if err := c.driver.Await(ctx, backoff); err != nil {
 			return driverError(ctx, op, Unknown, err)
 		}
+		log.Failed(ctx, failed, err) // the backoff and the next round together may exceed a minute
 		backoff = min(2*backoff, maxGCBackoff)
 	}
 }

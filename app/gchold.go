@@ -10,6 +10,7 @@ import (
 	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/gc"
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/internal/retrylog"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -195,6 +196,7 @@ type gcHolds struct {
 type barrierMachine struct {
 	gc.Barrier
 	holds *gcHolds
+	log   *retrylog.Loop
 }
 
 // Step implements [sm.Machine].
@@ -202,6 +204,26 @@ func (b *barrierMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	b.Barrier.Step(env, ev, out)
 	if ev.Kind != ports.EventStart {
 		b.holds.deliver(b.Verdicts(), b.Cause(), ev.Kind == ports.EventCancel)
+	}
+	if ev.Kind != ports.EventCancel && b.log.Logger != nil {
+		b.report(ev)
+	}
+}
+
+// report logs the failure or the loss that an event has caused.
+func (b *barrierMachine) report(ev *ports.Event) {
+	ctx := context.Background()
+	var cause error
+	if c := b.Cause(); c.Kind != ports.CauseNone {
+		cause = holdError(ctx, "hold", &gc.Verdict{Cause: c})
+	}
+	switch {
+	case slices.ContainsFunc(b.Verdicts(), func(v gc.Verdict) bool { return v.State == gc.HolderLost }):
+		b.log.Lost(ctx, "the GC barrier is lost, and no longer protects its snapshots and transactions", cause)
+	case cause == nil:
+		b.log.Succeeded()
+	case ev.Kind == ports.EventRefused || ev.Kind == ports.EventPlaced:
+		b.log.Failed(ctx, "the GC barrier cannot be updated", cause)
 	}
 }
 
@@ -216,7 +238,10 @@ func (c *Client) startBarrier() error {
 	if set.started.Load() {
 		return nil
 	}
-	machine, err := poolsOf(c).barriers.Host(func(b *barrierMachine) { b.holds = set })
+	machine, err := poolsOf(c).barriers.Host(func(b *barrierMachine) {
+		b.holds, b.log = set, c.driver.RetryLog()
+		b.log.Grace = retrylog.Interval // a call that waits for the barrier reports its own failure
+	})
 	if err == nil {
 		set.machine = machine
 		set.started.Store(true)

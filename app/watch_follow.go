@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"log/slog"
 	"time"
 
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/watch"
+	"github.com/tikvx/tikvx/internal/retrylog"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -29,7 +29,7 @@ func (c *Client) Follow(
 ) iter.Seq2[WatchBatch, error] {
 	spec := c.watchSpec(r, after, opts)
 	return observeSeq(c, ctx, opFollow, nil, func(ctx context.Context, yield func(WatchBatch, error) bool) {
-		f := follower{client: c, ctx: ctx, spec: spec, yield: yield}
+		f := follower{client: c, ctx: ctx, spec: spec, yield: yield, log: c.driver.RetryLog()}
 		if err := f.run(); err != nil {
 			yield(WatchBatch{}, err)
 		}
@@ -60,6 +60,7 @@ type follower struct {
 	ctx    context.Context
 	spec   watch.Spec
 	yield  func(WatchBatch, error) bool
+	log    *retrylog.Loop
 }
 
 // run runs watches until one ends with an error that a new snapshot cannot cure, or the caller leaves the loop.
@@ -75,7 +76,7 @@ func (f *follower) run() error {
 		if watched >= stableWatch {
 			backoff = 0
 		}
-		f.warn("a follower starts over with a snapshot", backoff, err)
+		f.log.Lost(f.ctx, "a follower starts over with a snapshot", err, "backoff", backoff)
 		if err := f.sleep(backoff); err != nil {
 			return err
 		}
@@ -153,12 +154,13 @@ func (f *follower) readPage(pages *snapshotPages) ([]Change, error) {
 		page, err := pages.next(f.ctx)
 		var e *Error
 		if !errors.As(err, &e) || e.Code == ErrTooOld || !e.Retryable() && e.Fault != ports.FaultFlashbackInProgress {
+			f.log.Succeeded()
 			return page, err
 		}
 		if f.ctx.Err() != nil {
 			return nil, err
 		}
-		f.warn("a follower reads a page of its snapshot again", backoff, err)
+		f.log.Failed(f.ctx, "a follower reads a page of its snapshot again", err, "backoff", backoff)
 		if err := f.sleep(backoff); err != nil {
 			return nil, err
 		}
@@ -170,12 +172,6 @@ func (f *follower) sleep(d time.Duration) error {
 		return driverError(f.ctx, opFollow, NotApplied, err)
 	}
 	return f.client.checkCall(f.ctx, opFollow, txnKeys)
-}
-
-func (f *follower) warn(message string, backoff time.Duration, err error) {
-	if logger := f.client.settings.logger; logger != nil {
-		logger.LogAttrs(f.ctx, slog.LevelWarn, message, slog.Duration("backoff", backoff), slog.Any("error", err))
-	}
 }
 
 // snapshotPages reads a range of a snapshot. A scan's limit counts pairs and not bytes, so each page's limit is

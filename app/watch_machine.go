@@ -10,6 +10,7 @@ import (
 	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/watch"
+	"github.com/tikvx/tikvx/internal/retrylog"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -157,12 +158,9 @@ type watchMachine struct {
 	watch.Watch
 	watcher *watcher
 	limit   int
-	// quietUntil holds, for each kind of notice, the earliest time at which that kind may be logged again.
-	quietUntil [watch.NoticeKinds]ports.Instant
+	// logs has a log for each kind of notice that has occurred.
+	logs [watch.NoticeKinds]*retrylog.Loop
 }
-
-// noticeInterval is the minimum time between a watch's log records of one kind.
-const noticeInterval = 30 * time.Second
 
 // Step implements [sm.Machine].
 func (m *watchMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
@@ -175,9 +173,14 @@ func (m *watchMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		w.mu.Lock()
 		w.through = m.Through()
 		w.mu.Unlock()
+		for _, log := range m.logs {
+			if log != nil {
+				log.Succeeded()
+			}
+		}
 	}
 	if progress, notices, ok := m.TakeReport(env, ev.Now); ok {
-		m.report(ev.Now, progress, notices)
+		m.report(progress, notices)
 	}
 	switch batch, ok := m.TakeBatch(); {
 	case m.Found() != 0:
@@ -206,18 +209,20 @@ func (m *watchMachine) finalError() *Error {
 	return e
 }
 
-func (m *watchMachine) report(now ports.Instant, p WatchProgress, notices []watch.Notice) {
+func (m *watchMachine) report(p WatchProgress, notices []watch.Notice) {
 	w, c := m.watcher, m.watcher.client
 	if h := c.hooks; h != nil && w.id != 0 {
 		p.ID, p.Keyspace = w.id, c.keyspaceName()
 		notifyAll(h, h.watches, func(k WatchHook) { k.OnWatchProgress(w.ctx, p) })
 	}
 	for _, n := range notices {
-		if c.settings.logger == nil || now < m.quietUntil[n.Kind] {
+		if c.settings.logger == nil {
 			continue
 		}
-		m.quietUntil[n.Kind] = now.Add(noticeInterval)
-		attrs := []slog.Attr{slog.Uint64("watch", w.id), slog.Duration("lag", p.Lag)}
+		if m.logs[n.Kind] == nil {
+			m.logs[n.Kind] = c.driver.RetryLog()
+		}
+		attrs := []any{slog.Uint64("watch", w.id), slog.Duration("lag", p.Lag)}
 		for _, a := range [...]slog.Attr{
 			slog.Uint64("store", uint64(n.Store)), slog.Uint64("region", uint64(n.Region)),
 			slog.Uint64("start_ts", uint64(n.StartTS)),
@@ -229,9 +234,10 @@ func (m *watchMachine) report(now ports.Instant, p WatchProgress, notices []watc
 		if n.Kind == watch.NoticeStalled {
 			attrs = append(attrs, slog.String("waiting", p.Waiting))
 		}
+		var cause error
 		if n.Failure != nil {
-			attrs = append(attrs, slog.Any("error", opError(w.ctx, w.op, NotApplied, nil, n.Failure)))
+			cause = opError(w.ctx, w.op, NotApplied, nil, n.Failure)
 		}
-		c.settings.logger.LogAttrs(w.ctx, slog.LevelWarn, n.Kind.String(), attrs...)
+		m.logs[n.Kind].Failed(w.ctx, n.Kind.String(), cause, attrs...)
 	}
 }

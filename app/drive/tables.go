@@ -38,7 +38,7 @@ func (t *tableSet) start(d *Driver, on *loop, list []sm.Table) {
 	}
 	for _, machine := range list {
 		h := &table{Table: machine}
-		host(&h.op, machine, func() { t.publish(d, h) })
+		host(&h.op, d.withRetryLog(machine), func() { t.publish(d, h) })
 		_, h.op.unseeded = machine.(interface{ Unseeded() })
 		machine.Publish(&t.views)
 		t.list = append(t.list, h)

@@ -4,6 +4,7 @@ package retrylog
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"sync"
@@ -13,6 +14,8 @@ import (
 // Interval is the minimum time between two warnings of [Loop.Failed]. It is half a minute, so that a loop that reports
 // a failure at least once a minute, at even intervals, also warns at least once a minute.
 const Interval = 30 * time.Second
+
+var errPending = errors.New("the attempt has not returned")
 
 // Loop is the log of one retry loop. It is safe for concurrent use. The arguments args of its methods are further
 // attributes, as for [slog.Logger.Log].
@@ -76,10 +79,13 @@ func (l *Loop) Lost(ctx context.Context, message string, cause error, args ...an
 }
 
 // Pending calls [Loop.Failed] after each [Interval] of package time, until stop is called. It covers an attempt or a
-// backoff that may take more than a minute.
+// backoff that may take more than a minute. cause is the error of the previous attempt, or nil.
 func (l *Loop) Pending(ctx context.Context, message string, cause error, args ...any) (stop func()) {
 	if l.Logger == nil {
 		return func() {}
+	}
+	if cause == nil {
+		cause = errPending
 	}
 	stopped := make(chan struct{})
 	var reporter sync.WaitGroup
