@@ -19,6 +19,10 @@ func (w *World) RestartPD(d time.Duration) { w.pd.Restart(d) }
 // with stale data, unless a request demands fresh data (pkg/syncer/client.go).
 func (w *World) LagPD(d time.Duration) { w.pd.Lag(d) }
 
+// DelayPD makes each of PD's responses arrive d later at the clients with a name, or at all clients if the name is
+// empty. The delay outlasts [World.Heal], and ends with a call for the same name in which d is 0.
+func (w *World) DelayPD(client string, d time.Duration) { w.network.DelayPD(client, d) }
+
 // ResumePD ends an outage of PD.
 func (w *World) ResumePD() { w.pd.Resume() }
 

@@ -2,6 +2,7 @@ package network
 
 import (
 	"slices"
+	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim/choose"
 	"github.com/tikvx/tikvx/adapters/sim/kernel"
@@ -43,6 +44,8 @@ type Network struct {
 	topologyGen uint64
 	// pauses holds the pauses that have not ended.
 	pauses []*pause
+	// pdDelays has the additional delay of PD's responses for each client name. The empty name stands for all clients.
+	pdDelays map[string]time.Duration
 	// outbox has the events for concurrent clients.
 	outbox []Posting
 	// Free lists of finished objects.

@@ -1,6 +1,8 @@
 package network
 
 import (
+	"time"
+
 	"github.com/tikvx/tikvx/adapters/sim/choose"
 	"github.com/tikvx/tikvx/adapters/sim/kernel"
 	"github.com/tikvx/tikvx/ports"
@@ -82,9 +84,20 @@ func (n *Network) failQuery(q *pendingQuery, at ports.Instant, cause ports.Cause
 	n.scheduleQuery(q, at, stepDeliverResult).cause = cause
 }
 
+// DelayPD delays PD's responses to the clients with a name, or to all clients if the name is empty.
+func (n *Network) DelayPD(client string, d time.Duration) {
+	if n.pdDelays == nil {
+		n.pdDelays = map[string]time.Duration{}
+	}
+	n.pdDelays[client] = max(d, 0)
+}
+
 // respond schedules the delivery of a response. If the response would arrive after the deadline, the query times out
 // instead.
 func (n *Network) respond(q *pendingQuery, at ports.Instant) {
+	if n.pdDelays != nil && !q.isProbe {
+		at = at.Add(max(n.pdDelays[""], n.pdDelays[q.client.name]))
+	}
 	if at > q.deadline {
 		n.failQuery(q, q.deadline, ports.CauseTimeout)
 		return

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// One seed in leaseSeeds runs the lease scenario. The number is odd, so that the scenario runs both with and without
-	// fast commits.
+	// One seed in leaseSeeds runs the lease scenario, and another the slowness scenario. The number is odd, so that they
+	// run both with and without fast commits.
 	leaseSeeds      = 11
 	leaseCandidates = 3
 	// leaseFaultPeriod is how long faults are injected, in TTLs.
@@ -46,13 +46,17 @@ type leaseScenario struct {
 	marks      Marks
 }
 
-// addLeaseScenario runs the lease scenario, if the seed selects it.
+// addLeaseScenario runs a scenario of leases, if the seed selects one.
 func (r *Report) addLeaseScenario(trace io.Writer) {
-	if r.Seed%leaseSeeds == 5 {
-		own := runLeaseScenario(r.Seed, trace)
-		r.Wrong = append(r.Wrong, own.Wrong...)
-		r.Marks.Add(&own.Marks)
+	var own Report
+	switch r.Seed % leaseSeeds {
+	case 5:
+		own = runLeaseScenario(r.Seed, trace)
+	case 8:
+		own = runSlownessScenario(r.Seed, trace)
 	}
+	r.Wrong = append(r.Wrong, own.Wrong...)
+	r.Marks.Add(&own.Marks)
 }
 
 // runLeaseScenario runs the scenario on a cluster of its own.
@@ -62,8 +66,13 @@ func runLeaseScenario(seed uint64, trace io.Writer) Report {
 		Faults: sim.AllFaults, Trace: trace, TiKV85: onTiKV85(seed), Splits: [][]byte{[]byte("data/m"), []byte("e")},
 		Disturbance: 200 * time.Millisecond << (seed / 2 % 5),
 	}
+	return s.try(config, seed, s.run)
+}
+
+// try runs a test of the scenario, and returns its report.
+func (s *leaseScenario) try(config sim.Config, seed uint64, test simtest.Test) Report {
 	// A synctest bubble needs a testing.T, which a program does not have. Try reports nothing to it.
-	result := simtest.Try(new(testing.T), config, seed, s.run)
+	result := simtest.Try(new(testing.T), config, seed, test)
 	report := Report{Seed: seed, Marks: s.marks, Hash: result.Hash, Events: result.Events}
 	for _, f := range result.Failures {
 		report.Wrong = append(report.Wrong, "lease: "+f.Text)
@@ -88,6 +97,12 @@ func (s *leaseScenario) run(w *simtest.World, db *app.Client) {
 	s.awaitTakeover()
 	stop()
 	w.Wait()
+	s.checkHistory(db)
+}
+
+// checkHistory closes the candidates' clients, and checks the stored versions.
+func (s *leaseScenario) checkHistory(db *app.Client) {
+	w := s.w
 	s.resolveLocks(db)
 	w.Do(func(world *sim.World) {
 		s.history.checkRecords(world.Versions([]byte(leaseKey)), &s.marks)

@@ -25,8 +25,7 @@ type candidate struct {
 	last *lease.Lease
 }
 
-func (c *candidate) open() {
-	var opts []app.ClientOption
+func (c *candidate) open(opts ...app.ClientOption) {
 	if c.fast {
 		opts = append(opts, app.FastCommits())
 	}

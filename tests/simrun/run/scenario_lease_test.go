@@ -18,3 +18,12 @@ func TestLeasesFenceWrites(t *testing.T) {
 	require.NotZero(t, marks[MarkFenced])
 	require.NotZero(t, marks[MarkLeaseTakenOver])
 }
+
+// TestLeasesMakeProgressDespiteSlowness runs elections beside a party that stays slow. Each run must repeat.
+func TestLeasesMakeProgressDespiteSlowness(t *testing.T) {
+	for seed := range sized[uint64](12, 2) {
+		r := runSlownessScenario(seed, nil)
+		require.Empty(t, r.Wrong, "seed %d", seed)
+		require.Equal(t, r.Hash, runSlownessScenario(seed, nil).Hash, "seed %d", seed)
+	}
+}
