@@ -116,6 +116,15 @@ const (
 
 // probeRegions calls visit for each region that overlaps r, with the overlap and the region's closedState.
 func (f *flashback) probeRegions(ctx context.Context, r KeyRange, visit func(KeyRange, closedState)) error {
+	if f.admin.client.keyspace != nil && len(r.Start) == 0 {
+		// Regions starts a keyspace at its smallest key, and omits a region that ends there. A flashback closes it, too.
+		first := KeyRange{End: key.First()}
+		by, err := f.closedBy(ctx, first)
+		if err != nil {
+			return err
+		}
+		visit(first, by)
+	}
 	for region, err := range f.admin.Regions(ctx, r) {
 		if err != nil {
 			return err
