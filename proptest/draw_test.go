@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/tests/ranges"
 )
 
 // regionChanges are the faults that only change region boundaries, leaders and peers.
@@ -114,11 +115,11 @@ func (s *step) draw(t *rapid.T, letter rune, keys *rapid.Generator[string]) {
 	case 'o': // fillExpectedValues replaces "old" with the key's likely value
 		s.args = append(s.args, "old")
 	case 'r':
-		bounds := rapid.OneOf(keys, keys, rapid.Just(""))
+		r := drawSpace(t, keys).DrawAny(chooser(t))
 		if flag("prefix"); s.has("prefix") {
-			s.args = []string{bounds.Draw(t, "prefix")}
+			s.args = []string{string(r.Start)}
 		} else {
-			s.args = []string{bounds.Draw(t, "start"), bounds.Draw(t, "end")}
+			s.args = []string{string(r.Start), string(r.End)}
 		}
 	case 's':
 		s.limit = rapid.IntRange(0, 5).Draw(t, "limit")
@@ -171,8 +172,22 @@ func (s *step) drawContext(t *rapid.T) {
 func (s *step) drawBounds(t *rapid.T, keys *rapid.Generator[string]) {
 	for range rapid.SampledFrom([]int{0, 0, 1, 2}).Draw(t, "bounds") {
 		name := rapid.SampledFrom([]string{"from", "after", "before"}).Draw(t, "bound")
-		s.narrow = append(s.narrow, bound{name, rapid.OneOf(keys, keys, rapid.Just("")).Draw(t, "key")})
+		r := drawSpace(t, keys).Draw(chooser(t))
+		if name == "before" {
+			r.Start = r.End
+		}
+		s.narrow = append(s.narrow, bound{name, string(r.Start)})
 	}
+}
+
+// drawSpace draws the keys around which a range is generated. A script splits its regions at such keys, too.
+func drawSpace(t *rapid.T, keys *rapid.Generator[string]) ranges.Space {
+	some := slices.Compact(slices.Sorted(slices.Values(rapid.SliceOfN(keys, 2, 3).Draw(t, "near"))))
+	return ranges.Space{Keys: some, Boundaries: some}
+}
+
+func chooser(t *rapid.T) ranges.Choose {
+	return func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "range") }
 }
 
 // drawTxn draws options of a transaction.
@@ -213,6 +228,11 @@ func (d *scriptGenerator) script(t *rapid.T) *script {
 			args[n-1] = fmt.Sprintf("v%d", i+1)
 			if d.raw && i%7 == 6 && s.steps[i].verb != "batch-put" {
 				args[n-1] = "" // an empty value is different from an absent key
+			}
+		}
+		if d.raw && s.steps[i].verb == "delete-range" {
+			for j := range args { // TiKV rejects longer bounds; TestRangeCalls has them
+				args[j] = args[j][:min(len(args[j]), 8000)]
 			}
 		}
 		s.steps[i].args = args

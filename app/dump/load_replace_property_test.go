@@ -21,6 +21,7 @@ import (
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/internal/dumpfile"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/ranges"
 )
 
 // smallEntrySize is the raft-entry-max-size of the stores in a replaceCase.
@@ -76,13 +77,23 @@ func (c *replaceCase) current(db *app.Client) state {
 	return s
 }
 
+// drawRanges returns the range of a dump, and a part of that range.
+func (c *replaceCase) drawRanges() (dumped, selected app.KeyRange) {
+	space := ranges.Space{Keys: replaceKeys, Boundaries: []string{"\x00", "a", "\xed"}}
+	if selected = space.Draw(c.random.IntN); c.coin() {
+		return app.KeyRange{}, selected
+	}
+	if dumped = space.Draw(c.random.IntN); dumpfile.Covers(dumped, selected) {
+		return dumped, selected
+	}
+	return selected, selected
+}
+
 // draw fills the stores, and chooses the input and the options.
 func (c *replaceCase) draw(db *app.Client) {
 	c.put(c.randomData(), c.raw && c.coin())
 	c.old = c.current(db)
-	bounds := []app.KeyRange{{}, {End: []byte("c")}, {Start: []byte("a"), End: []byte("c")}, app.PrefixRange([]byte("a"))}
-	outer := c.random.IntN(len(bounds))
-	dumped, selected := bounds[outer], bounds[outer+c.random.IntN(len(bounds)-outer)]
+	dumped, selected := c.drawRanges()
 	c.opts = LoadOptions{
 		Replace: true, Raw: c.raw, Atomic: !c.raw && c.coin(), Range: selected, All: dumpfile.IsWhole(selected),
 		Parallel: 1 + c.random.IntN(3), RegionSize: 20, chunkSize: smallChunk, runSize: 1 << (8 + c.random.IntN(12)),
@@ -95,12 +106,14 @@ func (c *replaceCase) draw(db *app.Client) {
 		c.opts.Edited = form == 1
 	}
 	maps.DeleteFunc(pairs, func(k, _ string) bool { return !dumped.Contains([]byte(k)) || k == "" && !(c.raw && isDump) })
-	switch c.random.IntN(12) {
+	switch long := "a" + strings.Repeat("+", defaultStoredKeySize); c.random.IntN(8) {
 	case 0:
-		pairs["a+"], c.unloadable = strings.Repeat("v", smallEntrySize), true
+		if c.unloadable = selected.Contains([]byte("a+")); c.unloadable {
+			pairs["a+"] = strings.Repeat("v", smallEntrySize)
+		}
 	case 1:
-		if c.unloadable = isDump; isDump {
-			pairs["a"+strings.Repeat("+", defaultStoredKeySize)] = "1"
+		if c.unloadable = isDump && selected.Contains([]byte(long)); c.unloadable {
+			pairs[long] = "1"
 		}
 	}
 	c.want = maps.Clone(c.old)

@@ -19,21 +19,20 @@ import (
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/ranges"
 )
 
 // oddKey generates short keys that are prefixes and successors of each other.
 var oddKey = rapid.SliceOfN(rapid.SampledFrom([]byte{0, 1, 'a', 0xFE}), 1, 3)
 
-func drawRanges(t *rapid.T) (ranges []app.KeyRange) {
-	bounds := rapid.SliceOfN(oddKey, 0, 6).Draw(t, "bounds")
-	slices.SortFunc(bounds, bytes.Compare)
-	bounds = slices.Concat([][]byte{nil}, bounds, [][]byte{nil})
-	for i := range len(bounds) - 1 {
-		if rapid.IntRange(0, 3).Draw(t, "gap") < 3 {
-			ranges = append(ranges, app.KeyRange{Start: bounds[i], End: bounds[i+1]})
-		}
+func drawRanges(t *rapid.T) []app.KeyRange {
+	var near []string
+	for _, k := range rapid.SliceOfN(oddKey, 1, 6).Draw(t, "bounds") {
+		near = append(near, string(k))
 	}
-	return ranges
+	near = slices.Compact(slices.Sorted(slices.Values(near)))
+	choose := func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "range") }
+	return ranges.Space{Keys: near, Boundaries: near}.DrawList(choose, 6)
 }
 
 // drawOptions returns a plan with valid options. direction is 1 or -1 if the parts are ordered, and otherwise 0.
@@ -144,10 +143,10 @@ func drawQuery(t *rapid.T, codec key.Codec) randomQuery {
 }
 
 func (q randomQuery) check(w *planWorld) {
-	t, ranges, s := w.t, q.ranges, w.snapshot()
+	t, s := w.t, w.snapshot()
 	var got []string
 	var covered []app.KeyRange
-	for p, err := range query.Coprocess(w.ctx, s, q.plan, ranges, q.opts...) {
+	for p, err := range query.Coprocess(w.ctx, s, q.plan, q.ranges, q.opts...) {
 		require.NoError(t, err)
 		got, covered = append(got, w.keys(p)...), append(covered, p.Ranges...)
 		if len(q.splits) > 0 {
@@ -162,7 +161,7 @@ func (q randomQuery) check(w *planWorld) {
 		slices.Sort(got)
 	}
 	var want []string
-	for _, r := range ranges {
+	for _, r := range q.ranges {
 		for kv, err := range s.Scan(w.ctx, app.Range(r.Start, r.End)) {
 			require.NoError(t, err)
 			want = append(want, string(kv.Key))
@@ -170,7 +169,7 @@ func (q randomQuery) check(w *planWorld) {
 	}
 	require.Equal(t, want, got)
 	slices.SortFunc(covered, func(a, b app.KeyRange) int { return bytes.Compare(a.Start, b.Start) })
-	require.Equal(t, joinRanges(ranges), joinRanges(covered))
+	require.Equal(t, joinRanges(q.ranges), joinRanges(covered))
 }
 
 // contractChecker checks the clone and the fingerprint of a query when it first reaches each of some states.

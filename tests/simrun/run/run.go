@@ -128,6 +128,9 @@ func runRoutingScenarios(seed uint64, trace io.Writer, opts ...app.ClientOption)
 	if seed%fullStoreSeeds == 2 {
 		violations = append(violations, runFullStoreScenario(seed, trace, opts...)...)
 	}
+	if seed%rangesSeeds == 3 {
+		violations = append(violations, runRangesScenario(seed, trace, opts...)...)
+	}
 	if seed%recoverySeeds == 5 {
 		violations = append(violations, runRecoveryScenario(seed, trace, opts...)...)
 	}

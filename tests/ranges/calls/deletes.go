@@ -1,0 +1,66 @@
+package calls
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/core/key"
+)
+
+// expectDeleted returns err, or else checks that exactly the keys of r are gone.
+func (t *Target) expectDeleted(ctx context.Context, r app.KeyRange, err error) error {
+	return then(err, func() error { return t.expectData(ctx, r, "", original) })
+}
+
+func deleteInTxn(ctx context.Context, t *Target, r app.KeyRange) error {
+	err := t.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error { return tx.DeleteRange(ctx, r) })
+	return t.expectDeleted(ctx, r, err)
+}
+
+func deleteInBatches(ctx context.Context, t *Target, r app.KeyRange) error {
+	return t.expectDeleted(ctx, r, expectDone(t.db.DeleteRange(ctx, r)))
+}
+
+// maxRawBound is the length up to which TiKV accepts the bounds of a raw deletion, also in a keyspace
+// (src/storage/mod.rs: raw_delete_range).
+const maxRawBound = 8<<10 - key.PrefixLen
+
+func deleteRaw(ctx context.Context, t *Target, r app.KeyRange) error {
+	err := t.db.Raw().DeleteRange(ctx, r.Start, r.End)
+	if max(len(r.Start), len(r.End)) > maxRawBound && errors.Is(err, app.ErrTooLarge) {
+		return nil
+	}
+	return t.expectDeleted(ctx, r, err)
+}
+
+func deleteVersions(ctx context.Context, t *Target, r app.KeyRange) error {
+	return t.expectDeleted(ctx, r, expectDone(t.db.Admin().DeleteRange(ctx, r)))
+}
+
+// destroy declares the range unused since the target's only GC round, which takes minutes.
+func destroy(ctx context.Context, t *Target, r app.KeyRange) error {
+	if err := t.CollectGarbage(ctx); err != nil {
+		return err
+	}
+	return t.expectDeleted(ctx, r, t.db.Admin().DestroyRange(ctx, r, app.UnusedSince(t.collected)))
+}
+
+// CollectGarbage runs the GC round that DestroyRange needs, unless it has run. Call it before the calls that back up
+// data, whose barriers stay.
+func (t *Target) CollectGarbage(ctx context.Context) error {
+	if t.collected != 0 {
+		return nil
+	}
+	now, err := t.db.Timestamp(ctx)
+	if err != nil {
+		return err
+	}
+	report, err := t.db.Admin().GC(ctx, 0, app.UpTo(now))
+	if err != nil {
+		return fmt.Errorf("collecting garbage: %w", err)
+	}
+	t.collected = report.SafePoint
+	return nil
+}
