@@ -12,7 +12,7 @@ import (
 type StoresSpec struct {
 	Stores []ports.Endpoint
 	// Verb is the command: LockWaitInfo, StoreSafeTS (for all regions) or UnsafeDestroyRange (for Range). Range is
-	// borrowed until the machine is Done.
+	// borrowed until the machine is Done. Nothing is sent for a Range without keys.
 	Verb     ports.Verb
 	Range    ports.KeyRange `fp:"shared"`
 	Deadline ports.Instant
@@ -107,6 +107,9 @@ func (m *Stores) send(env *sm.Env, out *sm.Effects) {
 	m.state = storesAwaiting
 	var request ports.Request = &m.lockWaitInfo
 	switch verb := m.spec.Verb; {
+	case verb == ports.VerbUnsafeDestroyRange && m.spec.Range.Empty():
+		m.finish(out)
+		return
 	case verb == ports.VerbUnsafeDestroyRange:
 		m.destroy = ports.UnsafeDestroyRangeRequest{Range: m.spec.Range}
 		request = &m.destroy
