@@ -28,7 +28,9 @@ func passExtremeRanges(ctx context.Context, t *test, sum *result) error {
 		name     string
 		keyspace bool
 		raw      []bool
-	}{{"ranges-txn", false, []bool{false}}, {"ranges-raw", false, []bool{true}}, {"ranges-v2", true, []bool{false, true}}} {
+	}{
+		{"ranges-txn", false, []bool{false}}, {"ranges-raw", false, []bool{true}}, {"ranges-v2", true, []bool{false, true}},
+	} {
 		waits = append(waits, sum.runConcurrently(func(own *result) error {
 			settings := rig.Settings{"cdc.min-ts-interval": "200ms"}
 			if c.keyspace {

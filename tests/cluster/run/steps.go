@@ -68,6 +68,7 @@ var steps = []step{
 	{name: "backupcost", lane: last, needsTiKV: true, run: measureBackupCost},
 	{name: "lease", lane: waiting, run: failOverLease},
 	{name: "quota", lane: last, needsTiKV: true, run: shareQuotas},
+	{name: "ranges", lane: last, needsTiKV: true, run: passExtremeRanges},
 	{name: "together", lane: named, run: runTogether},
 	{name: "manual", lane: named, needsTiKV: true, run: runManual},
 }

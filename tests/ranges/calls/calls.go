@@ -45,6 +45,7 @@ func all() []Call {
 		{names: "app.Admin.ForEachRegion", keys: anyKeys, run: forEachRegion},
 		{names: "app.Admin.Locks app.Admin.ResolveLocks", run: listLocks},
 		{names: "app.Admin.EstimateGarbage", run: estimateGarbage},
+		{names: "lease.ListRange lease.PruneRange app.Within", run: listLeases},
 		{names: "app.Client.Watch", writes: true, run: watch},
 		{names: "app.Client.Follow", writes: true, run: follow},
 		{names: "app.Client.WaitForChange", writes: true, run: waitForChange},

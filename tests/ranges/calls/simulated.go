@@ -32,5 +32,7 @@ const pluginName = "count"
 
 // InstallPlugin installs the plug-in of a simulated target.
 func InstallPlugin(w *sim.World) {
-	w.InstallPlugin(pluginName, func(pairs []ports.Pair, _ []byte) ([]byte, error) { return make([]byte, len(pairs)), nil })
+	w.InstallPlugin(pluginName, func(pairs []ports.Pair, _ []byte) ([]byte, error) {
+		return make([]byte, len(pairs)), nil
+	})
 }

@@ -30,7 +30,9 @@ func (t *Target) watchable(r app.KeyRange) bool {
 }
 
 // expectChanges checks that the batches up to the timestamp through change each key of r once.
-func (t *Target) expectChanges(r app.KeyRange, batches iter.Seq2[app.WatchBatch, error], through ports.Timestamp) error {
+func (t *Target) expectChanges(
+	r app.KeyRange, batches iter.Seq2[app.WatchBatch, error], through ports.Timestamp,
+) error {
 	var keys []string
 	for batch, err := range batches {
 		if !t.watchable(r) {
