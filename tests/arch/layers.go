@@ -62,8 +62,9 @@ var layers = []layer{
 	{name: "smtest", folders: []string{"core/sm/smtest"}, imports: []string{"ports", "core"},
 		library: true, api: true, isTestSupport: true, tests: []string{"core"}},
 	{name: "textfile", folders: []string{"internal/textfile", "internal/jsonbytes"}, library: true},
+	{name: "tuplecodec", folders: []string{"internal/tuplecodec"}, library: true, pure: true},
 	{name: "app", folders: []string{"app", "internal/dumpfile", "internal/rangeread", "internal/retrylog"},
-		imports: []string{"ports", "core", "textfile"}, library: true, api: true},
+		imports: []string{"ports", "core", "textfile", "tuplecodec"}, library: true, api: true},
 	{name: "query", folders: []string{"app/query"}, imports: []string{"ports", "core", "app"}, library: true, api: true},
 
 	{name: "clock", folders: []string{"adapters/clock"}, imports: []string{"ports"}, library: true, api: true},
@@ -145,7 +146,7 @@ var layers = []layer{
 
 var belowRoot = []string{
 	"ports", "core", "app", "query", "clock", "dial", "wire", "grpc", "pd", "prometheus", "otel", "debug",
-	"sim", "sim with client", "sim/serve", "sim/control", "sim/view", "textfile",
+	"sim", "sim with client", "sim/serve", "sim/control", "sim/view", "textfile", "tuplecodec",
 }
 
 // simParts lists the layers that make up the simulated cluster.

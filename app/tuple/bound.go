@@ -1,0 +1,36 @@
+package tuple
+
+import "github.com/tikvx/tikvx/ports"
+
+// Bound narrows a range by the first element of its keys. All bounds of a range apply, in any order. If they exclude
+// every key, the range is empty. The zero Bound excludes nothing.
+//
+// A constant needs the element's type, as in From[uint64](10).
+type Bound[A Element] struct {
+	// start and end are suffixes of the space's prefix, or "" for no bound.
+	start, end string
+}
+
+// From keeps the keys whose element is a or greater.
+func From[A Element](a A) Bound[A] { return Bound[A]{start: encode(a)} }
+
+// After keeps the keys whose element is greater than a.
+func After[A Element](a A) Bound[A] { return Bound[A]{start: encode(a) + top} }
+
+// Before keeps the keys whose element is less than a.
+func Before[A Element](a A) Bound[A] { return Bound[A]{end: encode(a)} }
+
+// Through keeps the keys whose element is a or less.
+func Through[A Element](a A) Bound[A] { return Bound[A]{end: encode(a) + top} }
+
+// boundedRange returns the range of the keys that have a further element after the prefix, within the bounds.
+func boundedRange[A Element](s Space, bounds []Bound[A]) ports.KeyRange {
+	start, end := "\x00", top
+	for _, b := range bounds {
+		start = max(start, b.start)
+		if b.end != "" {
+			end = min(end, b.end)
+		}
+	}
+	return s.keyRange(start, end)
+}

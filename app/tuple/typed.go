@@ -1,0 +1,85 @@
+package tuple
+
+import "github.com/tikvx/tikvx/ports"
+
+// Of1 is a [Space] whose keys have one element after the space's own. Declare one by converting a Space.
+type Of1[A Element] Space
+
+// Key returns the key of the element. It allocates once, and the caller owns the result.
+func (s Of1[A]) Key(a A) []byte {
+	return Space(s).key(element(a))
+}
+
+// Parse is the inverse of Key. It fails with [ErrFormat] for any other bytes. Its results share no memory with key.
+func (s Of1[A]) Parse(key []byte) (a A, err error) {
+	err = Space(s).parse(key, &a)
+	return a, err
+}
+
+// With returns the space of the keys whose first element is a.
+func (s Of1[A]) With(a A) Space { return with(Space(s), a) }
+
+// Range returns the range of the keys whose first element is within all bounds. It excludes the space's own key.
+func (s Of1[A]) Range(bounds ...Bound[A]) ports.KeyRange { return boundedRange(Space(s), bounds) }
+
+// Of2 is a [Space] whose keys have two elements after the space's own. Declare one by converting a Space.
+type Of2[A, B Element] Space
+
+// Key returns the key of the elements. It allocates once, and the caller owns the result.
+func (s Of2[A, B]) Key(a A, b B) []byte {
+	return Space(s).key(element(a), element(b))
+}
+
+// Parse is the inverse of Key. It fails with [ErrFormat] for any other bytes. Its results share no memory with key.
+func (s Of2[A, B]) Parse(key []byte) (a A, b B, err error) {
+	err = Space(s).parse(key, &a, &b)
+	return a, b, err
+}
+
+// With returns the space of the keys whose first element is a.
+func (s Of2[A, B]) With(a A) Of1[B] { return Of1[B](with(Space(s), a)) }
+
+// Range returns the range of the keys whose first element is within all bounds. It excludes the space's own key.
+func (s Of2[A, B]) Range(bounds ...Bound[A]) ports.KeyRange { return boundedRange(Space(s), bounds) }
+
+// Of3 is a [Space] whose keys have three elements after the space's own. Declare one by converting a Space.
+type Of3[A, B, C Element] Space
+
+// Key returns the key of the elements. It allocates once, and the caller owns the result.
+func (s Of3[A, B, C]) Key(a A, b B, c C) []byte {
+	return Space(s).key(element(a), element(b), element(c))
+}
+
+// Parse is the inverse of Key. It fails with [ErrFormat] for any other bytes. Its results share no memory with key.
+func (s Of3[A, B, C]) Parse(key []byte) (a A, b B, c C, err error) {
+	err = Space(s).parse(key, &a, &b, &c)
+	return a, b, c, err
+}
+
+// With returns the space of the keys whose first element is a.
+func (s Of3[A, B, C]) With(a A) Of2[B, C] { return Of2[B, C](with(Space(s), a)) }
+
+// Range returns the range of the keys whose first element is within all bounds. It excludes the space's own key.
+func (s Of3[A, B, C]) Range(bounds ...Bound[A]) ports.KeyRange { return boundedRange(Space(s), bounds) }
+
+// Of4 is a [Space] whose keys have four elements after the space's own. Declare one by converting a Space.
+type Of4[A, B, C, D Element] Space
+
+// Key returns the key of the elements. It allocates once, and the caller owns the result.
+func (s Of4[A, B, C, D]) Key(a A, b B, c C, d D) []byte {
+	return Space(s).key(element(a), element(b), element(c), element(d))
+}
+
+// Parse is the inverse of Key. It fails with [ErrFormat] for any other bytes. Its results share no memory with key.
+func (s Of4[A, B, C, D]) Parse(key []byte) (a A, b B, c C, d D, err error) {
+	err = Space(s).parse(key, &a, &b, &c, &d)
+	return a, b, c, d, err
+}
+
+// With returns the space of the keys whose first element is a.
+func (s Of4[A, B, C, D]) With(a A) Of3[B, C, D] { return Of3[B, C, D](with(Space(s), a)) }
+
+// Range returns the range of the keys whose first element is within all bounds. It excludes the space's own key.
+func (s Of4[A, B, C, D]) Range(bounds ...Bound[A]) ports.KeyRange {
+	return boundedRange(Space(s), bounds)
+}
