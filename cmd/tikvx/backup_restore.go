@@ -125,9 +125,9 @@ func (f *backupRestoreFlags) replace(ctx context.Context, t *target, db *tikvx.C
 	var declined error
 	f.load.options.Confirm = func(r dump.LoadReport) error {
 		if f.load.yes {
-			t.note("this will %s", describeReplacement(&r, where))
+			t.note("this will %s", describeReplacement(&f.keyRange.keys, &r, where))
 		} else {
-			declined = t.confirm(ctx, describeReplacement(&r, where))
+			declined = t.confirm(ctx, describeReplacement(&f.keyRange.keys, &r, where))
 		}
 		return declined
 	}

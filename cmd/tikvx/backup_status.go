@@ -25,6 +25,7 @@ func (p backupProblems) Error() string { return strings.Join(p, "; ") }
 
 func backupStatusCommand(t *target) *cobra.Command {
 	var options backup.InspectOptions
+	var keys keyFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "status DIR", Short: "Print the moments that a backup can restore", Args: oneFolder,
@@ -35,6 +36,9 @@ func backupStatusCommand(t *target) *cobra.Command {
 			"gap has ended within the last day, or if the last base is older than twice the recorded --base-every.",
 		Example: "  tikvx backup status /backups/meta --max-age 5m",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if _, err := keys.parse("--key-format", ""); err != nil {
+				return err
+			}
 			s := backupStatus{now: time.Now()}
 			oldest, err := parseLocalTime(cmd, "max-age", s.now)
 			if err != nil {
@@ -52,15 +56,16 @@ func backupStatusCommand(t *target) *cobra.Command {
 			if asJSON {
 				err = s.printJSON(t.out)
 			} else {
-				err = s.print(t.out)
+				err = s.print(t.out, &keys)
 			}
-			s.note(t)
+			s.note(t, &keys)
 			if problems := s.problems(oldest); err == nil && len(problems) > 0 {
 				return problems
 			}
 			return err
 		},
 	}
+	keys.addFormat(cmd)
 	flags := cmd.Flags()
 	flags.BoolVar(&options.Verify, "verify", false, "read all files to their ends, and check their checksums")
 	flags.String("max-age", "", "fail if the position is before a "+pastTimeHelp)
@@ -110,7 +115,7 @@ func (s *backupStatus) problems(oldest tikvx.Timestamp) (problems backupProblems
 }
 
 // note prints the size of the last base, the gaps and the inexact spans to standard error.
-func (s *backupStatus) note(t *target) {
+func (s *backupStatus) note(t *target, keys *keyFlags) {
 	if s.LastDumpKeys >= 0 {
 		t.note("the last base has %s", formatKeyCount(s.LastDumpKeys, false))
 	}
@@ -118,18 +123,18 @@ func (s *backupStatus) note(t *target) {
 		t.note("gap: no moment between %s and %s can be restored", formatMoment(gap.After), formatMoment(gap.Before))
 	}
 	for _, span := range s.Inexact {
-		t.note("inexact: the keys %s have no moment between %s and %s", describeRange(span.Range),
+		t.note("inexact: the keys %s have no moment between %s and %s", keys.describeRange(span.Range),
 			formatMoment(span.After), formatMoment(span.Before))
 	}
 }
 
-func (s *backupStatus) print(w io.Writer) error {
+func (s *backupStatus) print(w io.Writer, keys *keyFlags) error {
 	out := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(out, "cluster\t%d\n", s.Cluster)
 	if s.Keyspace != tikvx.NullKeyspace {
 		fmt.Fprintf(out, "keyspace ID\t%d\n", s.Keyspace)
 	}
-	fmt.Fprintf(out, "keys\t%s\nGC barrier\t%s\n", describeRange(s.Range), escaped(s.Barrier))
+	fmt.Fprintf(out, "keys\t%s\nGC barrier\t%s\n", keys.describeRange(s.Range), escaped(s.Barrier))
 	fmt.Fprintf(out, "bases\t%d\nsegments\t%d\nsize\t%.1f MiB\n", s.Dumps, s.Segments, float64(s.Bytes)/(1<<20))
 	if s.Position != 0 {
 		fmt.Fprintf(out, "last base\t%s, %s ago\n", formatMoment(s.LastDump), s.age(s.LastDump))

@@ -18,7 +18,7 @@ type deleteRangeFlags struct {
 }
 
 func deleteRangeCommand(t *target) *cobra.Command {
-	d := deleteRangeFlags{bounds: rangeFlags{requireExplicit: true}}
+	d := deleteRangeFlags{bounds: rangeFlags{keys: t.keyFlags(), requireExplicit: true}}
 	cmd := &cobra.Command{
 		Use: "delete-range", Short: "Delete the keys of a range", Args: exactArgs(0),
 		Long: "Delete the keys of a range in batches, with one transaction per batch. Older snapshots still see the\n" +
@@ -45,6 +45,12 @@ func deleteRangeCommand(t *target) *cobra.Command {
 			return t.run(cmd, job{
 				raw: d.raw, needsPD: true, write: true, longRunning: true,
 				do: func(ctx context.Context, db *tikvx.Client) error { return d.run(ctx, db, t, r) },
+				inTxn: func(ctx context.Context, tx *tikvx.Txn) error {
+					if err := tx.DeleteRange(ctx, r); err != nil || !d.asJSON {
+						return err
+					}
+					return printJSON(t.out, jobReport{Done: true})
+				},
 			})
 		},
 	}
@@ -69,7 +75,7 @@ func (d *deleteRangeFlags) run(ctx context.Context, db *tikvx.Client, t *target,
 		if d.versions {
 			what = "delete all versions of all keys "
 		}
-		what += describeRange(r) + where
+		what += d.bounds.keys.describeRange(r) + where
 		if err := t.confirm(ctx, what); err != nil {
 			return err
 		}

@@ -47,7 +47,7 @@ func destroyRangeCommand(t *target) *cobra.Command {
 					return err
 				}
 				if since != "" && !yes {
-					if err := t.confirm(ctx, "destroy all keys "+describeRange(r)+where); err != nil {
+					if err := t.confirm(ctx, "destroy all keys "+bounds.keys.describeRange(r)+where); err != nil {
 						return err
 					}
 				}
@@ -70,21 +70,26 @@ func destroyRangeCommand(t *target) *cobra.Command {
 	return cmd
 }
 
-// describeRange formats a key range for a confirmation prompt.
-func describeRange(r tikvx.KeyRange) string {
-	text := "from the first key"
-	if len(r.Start) > 0 {
-		text = "from " + escaped(string(r.Start))
-	}
-	if len(r.End) == 0 {
-		return text + " to the last key"
-	}
-	return text + " to before " + escaped(string(r.End))
-}
-
 // confirm prompts the user to confirm an action, and returns an error unless the answer is "yes".
 func (t *target) confirm(ctx context.Context, action string) error {
 	t.note("this will %s; type yes to continue", action)
+	ask := t.readAnswer
+	if t.shell != nil {
+		ask = t.shell.ask
+	}
+	switch word, err := ask(ctx); {
+	case errors.Is(err, context.DeadlineExceeded):
+		return usageError("nothing was changed: no answer within --timeout")
+	case err != nil:
+		return fmt.Errorf("nothing was changed: %w", err)
+	case word != "yes":
+		return usageError(fmt.Sprintf("nothing was changed: %q is not yes", word))
+	}
+	return nil
+}
+
+// readAnswer returns the next line of standard input, or the error of ctx.
+func (t *target) readAnswer(ctx context.Context) (string, error) {
 	answer := make(chan string, 1)
 	go func() {
 		lines := textfile.NewScanner(t.in, 1<<10)
@@ -93,14 +98,8 @@ func (t *target) confirm(ctx context.Context, action string) error {
 	}()
 	select {
 	case <-ctx.Done():
-		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			return usageError("nothing was changed: no answer within --timeout")
-		}
-		return fmt.Errorf("nothing was changed: %w", ctx.Err())
+		return "", ctx.Err()
 	case word := <-answer:
-		if word == "yes" {
-			return nil
-		}
-		return usageError(fmt.Sprintf("nothing was changed: %q is not yes", word))
+		return word, nil
 	}
 }

@@ -22,7 +22,7 @@ func (e usageError) Error() string { return string(e) }
 // and was mistaken for a flag.
 func flagError(cmd *cobra.Command, err error) error {
 	text := err.Error()
-	if strings.HasPrefix(text, "unknown shorthand flag") && cmd.HasParent() {
+	if strings.HasPrefix(text, "unknown shorthand flag") && (cmd.HasParent() || !cmd.HasSubCommands()) {
 		text += "; arguments that begin with - go after --, as in " + cmd.CommandPath() + " -- -1"
 	}
 	return usageError(text)
@@ -37,6 +37,9 @@ var flagOf = map[string]string{
 // client's errors, including wrapped ones. simulated is true if the command ran on its own simulated cluster.
 func explain(err error, command string, simulated bool) string {
 	text := err.Error()
+	if errors.As(err, new(*statementError)) { // explained already, with the command of its line
+		return text
+	}
 	var clientErr *tikvx.Error
 	if errors.As(err, &clientErr) && clientErr.Code == tikvx.ErrMisuse && flagOf[clientErr.Argument] != "" {
 		text = flagOf[clientErr.Argument] + ": " + clientErr.Text
@@ -56,6 +59,7 @@ const repeatHint = "it may be partly done: run the command again to finish"
 // repeatableCommands lists the commands that can safely be run again after an unknown outcome.
 var repeatableCommands = []string{
 	"tikvx delete-range", "tikvx destroy-range", "tikvx load", "tikvx locks", "tikvx split",
+	"delete-range", // in the shell
 }
 
 func hintFor(err error, command string, simulated bool) string {

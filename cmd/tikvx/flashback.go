@@ -140,7 +140,8 @@ func (f *flashbackFlags) begin(t *target) (flashbackRun, error) {
 			return tikvx.RangeReport{}, err
 		}
 		if !f.yes {
-			what := "lock all keys " + describeRange(r) + where + ", and undo what was written since " + formatTime(at)
+			what := "lock all keys " + f.bounds.keys.describeRange(r) + where +
+				", and undo what was written since " + formatTime(at)
 			what += " (whatever writes or locks these keys must be stopped, or stores can crash)"
 			if err := t.confirm(ctx, what); err != nil {
 				return tikvx.RangeReport{}, err
@@ -198,7 +199,7 @@ func (f *flashbackFlags) checkSameRange(stored tikvx.KeyRange) error {
 	if err != nil || bytes.Equal(r.Start, stored.Start) && bytes.Equal(r.End, stored.End) {
 		return err
 	}
-	return usageError("--job: the file has the flashback of the keys " + describeRange(stored) +
+	return usageError("--job: the file has the flashback of the keys " + f.bounds.keys.describeRange(stored) +
 		"; another range needs another file")
 }
 
@@ -213,7 +214,7 @@ func (f *flashbackFlags) cancelJob(t *target) (flashbackRun, error) {
 	}
 	return func(ctx context.Context, db *tikvx.Client) (tikvx.RangeReport, error) {
 		if !f.yes {
-			if err := t.confirm(ctx, "cancel the flashback of all keys "+describeRange(r)); err != nil {
+			if err := t.confirm(ctx, "cancel the flashback of all keys "+f.bounds.keys.describeRange(r)); err != nil {
 				return tikvx.RangeReport{}, err
 			}
 		}

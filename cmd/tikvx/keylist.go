@@ -26,7 +26,7 @@ func (k *keyFlags) readList(ctx context.Context, s *streams) ([][]byte, error) {
 		list = withLF(list)
 	}
 	var keys [][]byte
-	warned, blanks := false, 0
+	warned, skipped := false, 0
 	for i, line := range bytes.Split(list, []byte("\n")) {
 		trimmed := bytes.TrimSpace(line)
 		if len(line) == 0 {
@@ -34,8 +34,8 @@ func (k *keyFlags) readList(ctx context.Context, s *streams) ([][]byte, error) {
 		}
 		name := fmt.Sprint("standard input, line ", i+1)
 		if isText && len(trimmed) == 0 {
-			blanks++
-			if blanks <= maxNamedBlanks {
+			skipped++
+			if skipped <= maxNamedBlanks {
 				s.note("warning: %s has only white space, and is skipped; give such a key as an argument", name)
 			}
 			continue
@@ -46,15 +46,15 @@ func (k *keyFlags) readList(ctx context.Context, s *streams) ([][]byte, error) {
 			return nil, err
 		case len(key) == 0:
 			return nil, usageError(name + ": empty")
-		case !isText || warned || notation(k.format) == asHex:
+		case !isText || warned || notation(k.format) == asHex || k.isTuple():
 		case len(trimmed) < len(line), bytes.Contains(line, []byte("\r")):
 			s.note("warning: %s: the key has a CR, or white space around it; it is used unchanged", name)
 			warned = true
 		}
 		keys = append(keys, key)
 	}
-	if blanks > maxNamedBlanks {
-		s.note("warning: more lines of only white space are skipped: %d", blanks-maxNamedBlanks)
+	if skipped > maxNamedBlanks {
+		s.note("warning: more lines of only white space are skipped: %d", skipped-maxNamedBlanks)
 	}
 	if len(keys) == 0 {
 		return nil, usageError("standard input is empty: it has no key")

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 
 	"github.com/spf13/cobra"
 
@@ -51,8 +52,8 @@ func (r *rangeFlags) parse() (tikvx.KeyRange, error) {
 	case r.all && named:
 		return none, usageError("--all and --prefix, --from or --to exclude each other")
 	}
-	prefix, err := r.parseBound("prefix", r.prefix)
-	if err != nil {
+	prefixed, err := r.keys.parsePrefix(r.prefix)
+	if err = cmp.Or(err, r.rejectEmpty("prefix", prefixed.Start)); err != nil {
 		return none, err
 	}
 	if bounds.Start, err = r.parseBound("from", r.from); err != nil {
@@ -61,8 +62,8 @@ func (r *rangeFlags) parse() (tikvx.KeyRange, error) {
 	if bounds.End, err = r.parseBound("to", r.to); err != nil {
 		return none, err
 	}
-	if len(prefix) > 0 {
-		return tikvx.PrefixRange(prefix), nil
+	if len(prefixed.Start) > 0 {
+		return prefixed, nil
 	}
 	if len(bounds.End) > 0 && bytes.Compare(bounds.Start, bounds.End) > 0 {
 		return none, usageError("--from and --to: end before start")
@@ -73,9 +74,13 @@ func (r *rangeFlags) parse() (tikvx.KeyRange, error) {
 // parseBound parses the key in one of the range flags.
 func (r *rangeFlags) parseBound(flag, input string) ([]byte, error) {
 	key, err := r.keys.parse("--"+flag, input)
-	if err == nil && len(key) == 0 && r.requireExplicit && r.isSet(flag) {
-		// An unset shell variable must not widen the range of a destructive command, even in "0x$KEY".
-		return nil, usageError("--prefix, --from or --to is empty; leave the flag out for no bound")
+	return key, cmp.Or(err, r.rejectEmpty(flag, key))
+}
+
+// rejectEmpty keeps an unset shell variable from widening the range of a destructive command, even in "0x$KEY".
+func (r *rangeFlags) rejectEmpty(flag string, key []byte) error {
+	if len(key) == 0 && r.requireExplicit && r.isSet(flag) {
+		return usageError("--prefix, --from or --to is empty; leave the flag out for no bound")
 	}
-	return key, err
+	return nil
 }

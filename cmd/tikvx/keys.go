@@ -1,16 +1,27 @@
 package main
 
 import (
+	"bytes"
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/internal/tuplecodec"
 )
 
 // keyFlags has the flags that define the kind and the notation of the keys on the command line.
 type keyFlags struct {
 	raw    bool
 	format string
+	// inShell is set if the arguments are words of the shell.
+	inShell bool
 }
+
+// keyFlags returns the key flags of a command that the shell also has.
+func (t *target) keyFlags() keyFlags { return keyFlags{inShell: t.shell != nil} }
+
+func (k *keyFlags) isTuple() bool { return notation(k.format) == asTuple }
 
 func (k *keyFlags) add(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&k.raw, "raw", false, "raw keys, without transactions; raw and transactional keys in one\n"+
@@ -21,17 +32,44 @@ func (k *keyFlags) add(cmd *cobra.Command) {
 func (k *keyFlags) addFormat(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&k.format, "key-format", string(asBytes),
 		"`FORMAT` of keys in this command line: hex, escaped (as terminals\n"+
-			"show them), or bytes (as they are)")
-	completeValues(cmd, "key-format", asBytes, asHex, asEscaped)
+			`show them), tuple (as ("order", 7); also prints keys so), or`+"\nbytes (as they are)")
+	completeValues(cmd, "key-format", asBytes, asHex, asEscaped, asTuple)
 }
 
 // parse decodes a key from an argument or flag. name identifies the argument in errors.
 func (k *keyFlags) parse(name, input string) ([]byte, error) {
-	key, err := notation(k.format).parse([]byte(input))
-	if err != nil {
-		return nil, usageError(name + ": " + err.Error())
+	key, _, err := k.decode(name, input)
+	return key, err
+}
+
+// parsePrefix returns the range of --prefix, which is zero for an empty prefix. A tuple selects the keys that begin
+// with its elements: ("ada") does not select ("ada\x00x"), although its bytes are a prefix of that key.
+func (k *keyFlags) parsePrefix(input string) (tikvx.KeyRange, error) {
+	prefix, isTuple, err := k.decode("--prefix", input)
+	switch {
+	case len(prefix) == 0:
+		return tikvx.KeyRange{}, err
+	case isTuple:
+		return tikvx.KeyRange{Start: prefix, End: []byte(string(prefix) + tuplecodec.Top)}, nil
 	}
-	return key, nil
+	return tikvx.PrefixRange(prefix), nil
+}
+
+// decode is [keyFlags.parse], and also reports whether the key was written as a tuple.
+func (k *keyFlags) decode(name, input string) (key []byte, isTuple bool, err error) {
+	if k.inShell {
+		key, isTuple, err = k.parseWord(input)
+	} else if key, err = notation(k.format).parse([]byte(input)); err == nil && k.isTuple() {
+		text, _ := plainText([]byte(input)) // parse has accepted it
+		isTuple = bytes.HasPrefix(bytes.TrimSpace(text), []byte("("))
+	}
+	switch {
+	case err != nil:
+		return nil, false, usageError(name + ": " + err.Error())
+	case k.inShell && name == "KEY" && len(key) == 0: // a script is checked before it runs
+		return nil, false, usageError("KEY: empty")
+	}
+	return key, isTuple, nil
 }
 
 // completeValues registers a flag's values for shell completion.

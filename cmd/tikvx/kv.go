@@ -11,7 +11,7 @@ import (
 )
 
 func getCommand(t *target) *cobra.Command {
-	var keys keyFlags
+	keys := t.keyFlags()
 	var out printer
 	var at readAtFlag
 	cmd := &cobra.Command{
@@ -30,8 +30,7 @@ func getCommand(t *target) *cobra.Command {
 			if err := cmp.Or(out.check(), at.parse(cmd, keys.raw)); err != nil {
 				return err
 			}
-			return t.run(cmd, job{raw: keys.raw, do: func(ctx context.Context, db *tikvx.Client) error {
-				value, err := get(ctx, db, keys.raw, &at, key)
+			show := func(value []byte, err error) error {
 				if err != nil {
 					return err
 				}
@@ -39,7 +38,12 @@ func getCommand(t *target) *cobra.Command {
 					err = out.value(key, value)
 				}
 				return out.close(err)
-			}})
+			}
+			return t.run(cmd, job{
+				raw:   keys.raw,
+				do:    func(ctx context.Context, db *tikvx.Client) error { return show(get(ctx, db, keys.raw, &at, key)) },
+				inTxn: func(ctx context.Context, tx *tikvx.Txn) error { return show(tx.Get(ctx, key)) },
+			})
 		},
 	}
 	keys.add(cmd)
@@ -60,7 +64,7 @@ func get(ctx context.Context, db *tikvx.Client, raw bool, at *readAtFlag, key []
 }
 
 func putCommand(t *target) *cobra.Command {
-	var keys keyFlags
+	keys := t.keyFlags()
 	var values valueFlags
 	var ttl time.Duration
 	var atomic atomicFlag
@@ -84,17 +88,20 @@ func putCommand(t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			value, err := values.parse(cmd.Context(), &t.streams, args[1])
+			value, err := values.parse(cmd.Context(), t, args[1])
 			if err != nil {
 				return err
 			}
+			write := func(_ context.Context, tx *tikvx.Txn) error { return tx.Put(key, value) }
 			put := func(ctx context.Context, db *tikvx.Client) error {
 				if keys.raw {
 					return atomic.view(db).Put(ctx, key, value, tikvx.TTL(ttl))
 				}
-				return db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error { return tx.Put(key, value) })
+				return db.Update(ctx, write)
 			}
-			return t.run(cmd, job{raw: keys.raw, write: true, options: []tikvx.ClientOption{allowEmpty.option()}, do: put})
+			return t.run(cmd, job{
+				raw: keys.raw, write: true, options: []tikvx.ClientOption{allowEmpty.option()}, do: put, inTxn: write,
+			})
 		},
 	}
 	keys.add(cmd)
@@ -107,7 +114,7 @@ func putCommand(t *target) *cobra.Command {
 
 func delCommand(t *target) *cobra.Command {
 	var atomic atomicFlag
-	var keys keyFlags
+	keys := t.keyFlags()
 	cmd := &cobra.Command{
 		Use: "del KEY", Aliases: []string{"delete"}, Short: "Delete a key", Args: exactArgs(1),
 		Long: "Delete a key. It is not an error if the key does not exist.",
@@ -119,12 +126,14 @@ func delCommand(t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.run(cmd, job{raw: keys.raw, write: true, do: func(ctx context.Context, db *tikvx.Client) error {
+			write := func(_ context.Context, tx *tikvx.Txn) error { return tx.Delete(key) }
+			del := func(ctx context.Context, db *tikvx.Client) error {
 				if keys.raw {
 					return atomic.view(db).Delete(ctx, key)
 				}
-				return db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error { return tx.Delete(key) })
-			}})
+				return db.Update(ctx, write)
+			}
+			return t.run(cmd, job{raw: keys.raw, write: true, do: del, inTxn: write})
 		},
 	}
 	keys.add(cmd)

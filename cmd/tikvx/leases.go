@@ -33,12 +33,12 @@ func leasesCommand(t *target) *cobra.Command {
 			if !cmd.Flags().Changed("prefix") {
 				return usageError(`--prefix is missing: the beginning of the leases' keys, or "" to read all keys`)
 			}
-			prefix, err := l.keys.parse("--prefix", l.prefix)
+			r, err := l.keys.parsePrefix(l.prefix)
 			if err != nil {
 				return err
 			}
 			return t.run(cmd, job{needsPD: true, timeoutPerCall: true, do: func(ctx context.Context, db *tikvx.Client) error {
-				return l.print(ctx, db, t, prefix)
+				return l.print(ctx, db, t, r)
 			}})
 		},
 	}
@@ -48,14 +48,14 @@ func leasesCommand(t *target) *cobra.Command {
 	return cmd
 }
 
-func (l *leasesFlags) print(ctx context.Context, db *tikvx.Client, t *target, prefix []byte) error {
+func (l *leasesFlags) print(ctx context.Context, db *tikvx.Client, t *target, r tikvx.KeyRange) error {
 	s, err := db.Snapshot(ctx)
 	if err != nil {
 		return err
 	}
 	out := tabwriter.NewWriter(t.out, 0, 0, 2, ' ', 0)
 	rows, skipped := 0, 0
-	for h, err := range lease.List(ctx, s, prefix) {
+	for h, err := range lease.ListRange(ctx, s, r) {
 		switch {
 		case errors.Is(err, lease.ErrFormat):
 			skipped++
@@ -73,7 +73,7 @@ func (l *leasesFlags) print(ctx context.Context, db *tikvx.Client, t *target, pr
 				}
 				fmt.Fprintln(out, "key\ttoken\texpires in\tvalue")
 			}
-			fmt.Fprintf(out, "%s\t%d\t%s\t%s\n", escaped(string(h.Key)), h.Token,
+			fmt.Fprintf(out, "%s\t%d\t%s\t%s\n", l.keys.show(h.Key), h.Token,
 				formatDuration(h.Expires.Time().Sub(s.TS().Time())), escaped(string(h.Value)))
 			rows++
 		}

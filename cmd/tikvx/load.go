@@ -114,7 +114,7 @@ func (f *loadFlags) run(ctx context.Context, db *tikvx.Client, t *target, in *lo
 			noteOutside(&r)
 		}
 		if f.asks() {
-			declined = t.confirm(ctx, describeReplacement(&r, where))
+			declined = t.confirm(ctx, describeReplacement(&f.bounds.keys, &r, where))
 		}
 		return declined
 	}
@@ -125,7 +125,7 @@ func (f *loadFlags) run(ctx context.Context, db *tikvx.Client, t *target, in *lo
 	case err != nil:
 		return explainLoad(err)
 	case f.verify && (report.Header != nil || report.Keys > 0):
-		t.note("%s has the keys %s", in.name, describeRange(rangeOfInput(&report)))
+		t.note("%s has the keys %s", in.name, f.bounds.keys.describeRange(rangeOfInput(&report)))
 	}
 	noteOutside(&report)
 	return f.print(t.out, &report)

@@ -93,12 +93,12 @@ func describeLoad(r *dump.LoadReport) string {
 }
 
 // describeReplacement describes a load with --replace for its confirmation. where names the cluster.
-func describeReplacement(r *dump.LoadReport, where string) string {
+func describeReplacement(keys *keyFlags, r *dump.LoadReport, where string) string {
 	kind := "keys "
 	if r.Raw {
 		kind = "raw keys "
 	}
-	return "replace the " + kind + describeRange(r.Range) + where + ": " + describePlan(r)
+	return "replace the " + kind + keys.describeRange(r.Range) + where + ": " + describePlan(r)
 }
 
 // formerStateAdvice returns advice with two commands: one dumps the data as it was before a load with --replace, and
@@ -109,15 +109,15 @@ func formerStateAdvice(r *dump.LoadReport, keyspace string) string {
 	if keyspace != "" {
 		scope = " --keyspace " + shellQuote(keyspace)
 	}
-	format := asBytes
-	if keys := string(r.Range.Start) + string(r.Range.End); strings.ContainsFunc(keys, isNotPlainASCII) {
-		format, bounds = asHex, " --key-format hex"
+	var keys keyFlags
+	if strings.ContainsFunc(string(r.Range.Start)+string(r.Range.End), isNotPlainASCII) {
+		keys.format, bounds = string(asHex), " --key-format hex"
 	}
 	if len(r.Range.Start) > 0 {
-		bounds += " --from " + format.argument(r.Range.Start)
+		bounds += " --from " + keys.argument(r.Range.Start)
 	}
 	if len(r.Range.End) > 0 {
-		bounds += " --to " + format.argument(r.Range.End)
+		bounds += " --to " + keys.argument(r.Range.End)
 	}
 	return fmt.Sprintf("on this cluster, tikvx dump --at %d%s%s gets the former state; to keep GC from passing it for a "+
 		"day, run tikvx barriers set before-replace-%[1]d --at %[1]d --ttl 24h%[3]s", r.Former, bounds, scope)

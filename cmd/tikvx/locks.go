@@ -113,7 +113,7 @@ func (l *locksFlags) print(
 				fmt.Fprintln(out, "transaction\tage\tkind\tkey\tprimary key")
 			}
 			fmt.Fprintf(out, "%d\t%s\t%s\t%s\t%s\n", k.StartTS, formatDuration(max(now.Time().Sub(k.StartTS.Time()), 0)),
-				lockKinds[k.Kind], escaped(string(k.Key)), escaped(string(k.Primary)))
+				lockKinds[k.Kind], l.bounds.keys.show(k.Key), l.bounds.keys.show(k.Primary))
 			n++
 		}
 	}
@@ -165,7 +165,7 @@ func (l *locksFlags) printWaits(ctx context.Context, db *tikvx.Client, t *target
 			_, _ = out.Write(append(jsonbytes.AppendMember(line, "key", w.Key), "}\n"...))
 			continue
 		}
-		fmt.Fprintf(out, "%d\t%d\t%s\n", w.Waiter, w.Holder, escaped(string(w.Key)))
+		fmt.Fprintf(out, "%d\t%d\t%s\n", w.Waiter, w.Holder, l.bounds.keys.show(w.Key))
 	}
 	if err := out.Flush(); err != nil {
 		return err

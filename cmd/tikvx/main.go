@@ -66,7 +66,7 @@ func run(ctx context.Context, args []string, s streams) int {
 		return statusAborted
 	}
 	s.note("%s", explain(err, cmd.CommandPath(), t.simulated))
-	if cause := (interruption{}); errors.As(context.Cause(ctx), &cause) {
+	if cause := (interruption{}); errors.As(err, &cause) || errors.As(context.Cause(ctx), &cause) {
 		return statusOfSignal(cause.signal)
 	}
 	return statusOf(err)
@@ -85,7 +85,8 @@ Exit status:
   0    done
   1    the key was not found; the audit has found anomalies;
        the transaction that "outcome" asks about is aborted;
-       the comparison of "raw cas" failed; "backup status" has found a problem
+       the comparison of "raw cas" failed; "backup status" has found a problem;
+       an "expect" of "shell" failed
   2    wrong command line or input
   3    the cluster was not reached, or did not respond in time
   4    outcome unknown: the write may have happened
@@ -119,7 +120,7 @@ func rootCommand(t *target) *cobra.Command {
 		barriersCommand(t), regionsCommand(t), storesCommand(t), keyspacesCommand(t), splitCommand(t), locksCommand(t),
 		leasesCommand(t), versionsCommand(t), deleteRangeCommand(t), destroyRangeCommand(t), flashbackCommand(t),
 		externalTimestampCommand(t), outcomeCommand(t), rawCommand(t), auditCommand(t), serveCommand(t),
-		demoCommand(t))
+		demoCommand(t), interpreterCommand(t))
 	rejectUnknownNames(root)
 	return root
 }

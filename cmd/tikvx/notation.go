@@ -27,7 +27,12 @@ const (
 	asHex notation = "hex"
 	// asEscaped is text with backslash escapes, as the command prints it on terminals.
 	asEscaped notation = "escaped"
+	// asTuple is the elements of a key of package app/tuple, in parentheses. Values do not have this notation.
+	asTuple notation = "tuple"
 )
+
+// blanks are the characters that separate the words of the shell, and may surround the elements of a tuple.
+const blanks = " \t"
 
 // parse decodes input.
 func (n notation) parse(input []byte) ([]byte, error) {
@@ -41,8 +46,10 @@ func (n notation) parse(input []byte) ([]byte, error) {
 		read = parseHex
 	case asEscaped:
 		read = parseEscaped
+	case asTuple:
+		read = parseTuple
 	default:
-		return nil, fmt.Errorf("no notation %q: there are bytes, text, hex and escaped", string(n))
+		return nil, fmt.Errorf("no notation %q: there are bytes, text, hex, escaped and, for keys, tuple", string(n))
 	}
 	text, err := plainText(input)
 	if err != nil {
@@ -84,25 +91,48 @@ func parseHex(text []byte) ([]byte, error) {
 }
 
 // parseEscaped decodes the backslash escapes of Go and C.
-func parseEscaped(input []byte) ([]byte, error) {
-	var parsed []byte
-	for text := string(input); len(text) > 0; {
-		r, multibyte, rest, err := strconv.UnquoteChar(text, 0)
-		switch {
-		case err == nil:
-		case strings.HasPrefix(text, `\'`), strings.HasPrefix(text, `\"`):
-			r, multibyte, rest = rune(text[1]), false, text[2:]
-		default:
-			return nil, fmt.Errorf(`invalid escape at %q; a backslash is written \\`, firstRunes(text, 4))
-		}
-		if multibyte {
-			parsed = utf8.AppendRune(parsed, r)
-		} else {
-			parsed = append(parsed, byte(r))
-		}
-		text = rest
+func parseEscaped(input []byte) (parsed []byte, err error) {
+	for text := string(input); len(text) > 0 && err == nil; {
+		parsed, text, err = cutCharacter(parsed, text)
 	}
-	return parsed, nil
+	return parsed, err
+}
+
+// cutCharacter decodes the character or escape at the start of text, and appends it to dst.
+func cutCharacter(dst []byte, text string) (_ []byte, rest string, _ error) {
+	r, multibyte, rest, err := strconv.UnquoteChar(text, 0)
+	switch {
+	case err == nil:
+	case strings.HasPrefix(text, `\'`), strings.HasPrefix(text, `\"`):
+		r, multibyte, rest = rune(text[1]), false, text[2:]
+	default:
+		return nil, "", fmt.Errorf(`invalid escape at %q; a backslash is written \\`, firstRunes(text, 4))
+	}
+	if multibyte {
+		return utf8.AppendRune(dst, r), rest, nil
+	}
+	return append(dst, byte(r)), rest, nil
+}
+
+func isQuote(c byte) bool { return c == '"' || c == '\'' }
+
+// cutQuoted decodes the quoted, escaped string at the start of text, and appends it to dst.
+func cutQuoted(dst []byte, text string) (_ []byte, rest string, err error) {
+	for rest = text[1:]; rest != ""; {
+		if rest[0] == text[0] {
+			return dst, rest[1:], nil
+		}
+		if dst, rest, err = cutCharacter(dst, rest); err != nil {
+			return nil, "", err
+		}
+	}
+	return nil, "", fmt.Errorf("the closing %c is missing", text[0])
+}
+
+// appendQuoted appends b as [cutQuoted] reads it.
+func appendQuoted(dst, b []byte) []byte {
+	text := bytes.ReplaceAll(appendPrintable(nil, b, ""), []byte(`"`), []byte(`\"`))
+	return append(append(append(dst, '"'), text...), '"')
 }
 
 func firstRunes(text string, n int) string {

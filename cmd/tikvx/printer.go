@@ -10,15 +10,16 @@ import (
 	"github.com/tikvx/tikvx/internal/jsonbytes"
 )
 
-// printer writes keys and values in the format that the flags select. By default it escapes them on a terminal, and
-// writes them unchanged otherwise.
+// printer writes keys and values in the format that the flags select. By default it escapes them on a terminal and
+// in the shell, and writes them unchanged otherwise.
 type printer struct {
 	json, hex bool
 	path      string
 
-	terminal bool
-	to       *bufio.Writer
-	file     *outputFile
+	// escapes is set on a terminal and in the shell. oneLine, which also escapes a value's newlines, only in the shell.
+	escapes, oneLine bool
+	to               *bufio.Writer
+	file             *outputFile
 }
 
 func (p *printer) add(cmd *cobra.Command) {
@@ -41,7 +42,8 @@ func (p *printer) open(t *target) error {
 	out := t.out
 	switch p.path {
 	case "":
-		p.terminal = isTerminal(out)
+		p.oneLine = t.shell != nil
+		p.escapes = p.oneLine || isTerminal(out)
 	case "-":
 	default:
 		file, err := t.createOutput(p.path)
@@ -74,7 +76,9 @@ func (p *printer) printBytes(b []byte) error {
 	switch {
 	case p.hex:
 		return p.line(fmt.Appendf(nil, "%x", b))
-	case p.terminal:
+	case p.oneLine:
+		return p.line(appendPrintable(nil, b, ""))
+	case p.escapes:
 		return p.line(appendPrintable(nil, b, "\n\t"))
 	default:
 		_, err := p.to.Write(b)
@@ -88,7 +92,7 @@ func (p *printer) line(text []byte) error {
 }
 
 // pair prints one key-value pair of a scan as a line.
-func (p *printer) pair(key, value []byte, keyOnly bool) error {
+func (p *printer) pair(keys *keyFlags, key, value []byte, keyOnly bool) error {
 	var line []byte
 	switch {
 	case p.json:
@@ -97,10 +101,12 @@ func (p *printer) pair(key, value []byte, keyOnly bool) error {
 		line = fmt.Appendf(nil, "%x", key)
 	case p.hex:
 		line = fmt.Appendf(nil, "%x\t%x", key, value)
-	case p.terminal && keyOnly:
-		line = appendPrintable(nil, key, "")
-	case p.terminal:
-		line = appendPrintable(append(appendPrintable(nil, key, ""), '\t'), value, "")
+	case (p.escapes || keys.isTuple()) && keyOnly:
+		line = keys.appendKey(nil, key)
+	case p.escapes:
+		line = appendPrintable(append(keys.appendKey(nil, key), '\t'), value, "")
+	case keys.isTuple():
+		line = append(append(keys.appendKey(nil, key), '\t'), value...)
 	case keyOnly:
 		line = key
 	default:

@@ -154,7 +154,7 @@ func rawCoprocessorCommand(t *target) *cobra.Command {
 			if err := out.check(); err != nil {
 				return err
 			}
-			input, err := data.parse(cmd.Context(), &t.streams, args[1])
+			input, err := data.parse(cmd.Context(), t, args[1])
 			if err != nil {
 				return err
 			}

@@ -89,13 +89,13 @@ func (c *casFlags) parse(ctx context.Context, t *target, args []string) (key, ol
 		return nil, nil, nil, err
 	}
 	if !c.absent {
-		old, err = c.values.parse(ctx, &t.streams, c.old)
+		old, err = c.values.parse(ctx, t, c.old)
 		if usage := usageError(""); errors.As(err, &usage) {
 			err = usageError(strings.Replace(string(usage), "VALUE", "--old", 1))
 		}
 	}
 	if err == nil && !c.delete {
-		value, err = c.values.parse(ctx, &t.streams, args[1])
+		value, err = c.values.parse(ctx, t, args[1])
 	}
 	return key, old, value, err
 }

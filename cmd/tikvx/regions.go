@@ -42,7 +42,7 @@ func regionsCommand(t *target) *cobra.Command {
 				if asJSON {
 					return printRegionsJSON(t, regions)
 				}
-				return printRegions(t, regions)
+				return printRegions(t, &bounds.keys, regions)
 			}})
 		},
 	}
@@ -68,7 +68,7 @@ func bucketsOf(buckets iter.Seq2[tikvx.Bucket, error]) iter.Seq2[tikvx.Region, e
 // tableRows is the number of rows that are aligned and flushed together, so that a long table starts to print early.
 const tableRows = 1000
 
-func printRegions(t *target, regions iter.Seq2[tikvx.Region, error]) error {
+func printRegions(t *target, keys *keyFlags, regions iter.Seq2[tikvx.Region, error]) error {
 	out := tabwriter.NewWriter(t.out, 0, 0, 2, ' ', 0)
 	n := 0
 	for r, err := range regions {
@@ -84,8 +84,8 @@ func printRegions(t *target, regions iter.Seq2[tikvx.Region, error]) error {
 		}
 		leader, stores := storesOf(&r)
 		fmt.Fprintf(out, "%d\t%s\t%s\t%s\t%s\n", r.ID, formatID(leader),
-			strings.ReplaceAll(strings.Trim(fmt.Sprint(stores), "[]"), " ", ","), escaped(string(r.Range.Start)),
-			escaped(string(r.Range.End)))
+			strings.ReplaceAll(strings.Trim(fmt.Sprint(stores), "[]"), " ", ","), keys.show(r.Range.Start),
+			keys.show(r.Range.End))
 		n++
 	}
 	return out.Flush()

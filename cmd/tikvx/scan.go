@@ -28,7 +28,7 @@ type scanFlags struct {
 }
 
 func scanCommand(t *target) *cobra.Command {
-	var s scanFlags
+	s := scanFlags{keys: t.keyFlags()}
 	cmd := &cobra.Command{
 		Use: "scan", Short: "Print the keys of a range with their values", Args: exactArgs(0),
 		Long: "Print the keys of a range with their values: one pair per line, separated by a tab. Use --json or\n" +
@@ -90,7 +90,7 @@ func (s *scanFlags) scan(cmd *cobra.Command, t *target) error {
 	if s.limit <= 0 {
 		return usageError("--limit must be positive; --all prints everything")
 	}
-	opts := append(s.order(), tikvx.Range(r.Start, r.End))
+	opts := append(s.order(), tikvx.Within(r))
 	switch {
 	case s.sample <= 0:
 		return usageError("--sample must be positive")
@@ -104,13 +104,17 @@ func (s *scanFlags) scan(cmd *cobra.Command, t *target) error {
 	} else {
 		opts = append(opts, tikvx.Limit(min(s.limit, math.MaxInt-1)+1)) // the extra key shows whether more keys follow
 	}
-	return t.run(cmd, job{raw: s.keys.raw, timeoutPerCall: s.all, do: func(ctx context.Context, db *tikvx.Client) error {
-		pairs, err := scan(ctx, db, s.keys.raw, &s.at, opts)
-		if err != nil {
-			return err
-		}
-		return s.print(t, pairs)
-	}})
+	return t.run(cmd, job{
+		raw: s.keys.raw, timeoutPerCall: s.all,
+		do: func(ctx context.Context, db *tikvx.Client) error {
+			pairs, err := scan(ctx, db, s.keys.raw, &s.at, opts)
+			if err != nil {
+				return err
+			}
+			return s.print(t, pairs)
+		},
+		inTxn: func(ctx context.Context, tx *tikvx.Txn) error { return s.print(t, tx.Scan(ctx, opts...)) },
+	})
 }
 
 // keyRange returns the range that the flags describe.
@@ -118,18 +122,21 @@ func (s *scanFlags) keyRange() (tikvx.KeyRange, error) {
 	if s.prefix != "" && (s.from != "" || s.to != "") {
 		return tikvx.KeyRange{}, usageError("--prefix and --from or --to exclude each other")
 	}
-	var prefix, from, to, after []byte
+	prefixed, err := s.keys.parsePrefix(s.prefix)
+	if err != nil {
+		return tikvx.KeyRange{}, err
+	}
+	var from, to, after []byte
 	for _, flag := range []struct {
 		name, written string
 		key           *[]byte
-	}{{"--prefix", s.prefix, &prefix}, {"--from", s.from, &from}, {"--to", s.to, &to}, {"--after", s.after, &after}} {
-		var err error
+	}{{"--from", s.from, &from}, {"--to", s.to, &to}, {"--after", s.after, &after}} {
 		if *flag.key, err = s.keys.parse(flag.name, flag.written); err != nil {
 			return tikvx.KeyRange{}, err
 		}
 	}
-	if len(prefix) > 0 {
-		from, to = prefix, key.PrefixEnd(prefix)
+	if len(prefixed.Start) > 0 {
+		from, to = prefixed.Start, prefixed.End
 	}
 	if len(after) == 0 {
 		return tikvx.KeyRange{Start: from, End: to}, nil
@@ -208,7 +215,7 @@ func (s *scanFlags) printPairs(t *target, pairs iter.Seq2[tikvx.KV, error], limi
 			writeErr = s.out.open(t)
 		}
 		if writeErr == nil {
-			writeErr = s.out.pair(kv.Key, kv.Value, s.keysOnly)
+			writeErr = s.out.pair(&s.keys, kv.Key, kv.Value, s.keysOnly)
 		}
 		if writeErr != nil {
 			break
@@ -227,28 +234,16 @@ func (s *scanFlags) printPairs(t *target, pairs iter.Seq2[tikvx.KV, error], limi
 // resumeFlags returns the flags that resume a scan after the key last. If the current --key-format cannot express that
 // key, it switches to the escaped format and repeats the other key flags in that format.
 func (s *scanFlags) resumeFlags(last []byte) string {
-	format := notation(s.keys.format)
-	if format != asBytes || bytes.Equal(appendPrintable(nil, last, `\`), last) {
-		return "--after " + format.argument(last)
+	if s.keys.inShell || notation(s.keys.format) != asBytes || bytes.Equal(appendPrintable(nil, last, `\`), last) {
+		return "--after " + s.keys.argument(last)
 	}
+	escaping := keyFlags{format: string(asEscaped)}
 	var b strings.Builder
 	b.WriteString("--key-format escaped")
 	for _, flag := range []struct{ name, written string }{{"prefix", s.prefix}, {"from", s.from}, {"to", s.to}} {
 		if flag.written != "" {
-			fmt.Fprintf(&b, " --%s %s", flag.name, asEscaped.argument([]byte(flag.written)))
+			fmt.Fprintf(&b, " --%s %s", flag.name, escaping.argument([]byte(flag.written)))
 		}
 	}
-	return b.String() + " --after " + asEscaped.argument(last)
-}
-
-// argument encodes a key in the notation, as a shell argument.
-func (n notation) argument(k []byte) string {
-	switch n {
-	case asHex:
-		return fmt.Sprintf("%x", k)
-	case asEscaped:
-		return shellQuote(string(appendPrintable(nil, k, "")))
-	default:
-		return shellQuote(string(k))
-	}
+	return b.String() + " --after " + escaping.argument(last)
 }

@@ -26,7 +26,7 @@ const (
 // statusOf returns the exit status for an error.
 func statusOf(err error) int {
 	switch {
-	case errors.Is(err, tikvx.ErrNotFound):
+	case errors.Is(err, tikvx.ErrNotFound), errors.Is(err, errUnexpected):
 		return statusNotFound
 	case errors.Is(err, errNotSwapped):
 		return statusNotSwapped

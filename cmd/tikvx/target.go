@@ -29,6 +29,8 @@ const (
 	caVariable, certVariable, keyVariable = "TIKVX_CA", "TIKVX_CERT", "TIKVX_KEY"
 )
 
+const errNegativeTimeout = usageError("--timeout is negative; 0 is no limit")
+
 // target has the global flags, which select the cluster, and the command's streams.
 type target struct {
 	streams
@@ -46,6 +48,8 @@ type target struct {
 	group string
 	// simulated is set if the command runs on its own simulated cluster.
 	simulated bool
+	// shell is set while the commands are lines of the shell.
+	shell *interpreter
 }
 
 func (t *target) flags(root *cobra.Command) {
@@ -95,7 +99,7 @@ func rejectEmpty(cmd *cobra.Command, flags ...string) error {
 // resolve determines the cluster from --pd or the environment, and validates the related flags.
 func (t *target) resolve(cmd *cobra.Command) error {
 	if t.timeout < 0 {
-		return usageError("--timeout is negative; 0 is no limit")
+		return errNegativeTimeout
 	}
 	source := "--pd"
 	if !cmd.Flags().Changed("pd") {
@@ -160,13 +164,24 @@ type job struct {
 	timeoutPerCall bool
 	// longRunning is set if the whole job is limited only by an explicit --timeout, not by the default.
 	longRunning bool
+	// notesSimulation is set if the job itself says that its cluster is simulated.
+	notesSimulation bool
 	// options are further options of the client.
 	options []tikvx.ClientOption
 	do      func(ctx context.Context, db *tikvx.Client) error
+	// inTxn does the work in a transaction of the shell. It is nil if the job cannot be part of one.
+	inTxn func(ctx context.Context, tx *tikvx.Txn) error
 }
 
-// run opens a client, runs the job and closes the client.
+// isLimited reports whether --timeout limits the whole job. explicit is false if the flag has its default.
+func (j *job) isLimited(explicit bool) bool { return !j.timeoutPerCall && (!j.longRunning || explicit) }
+
+// run opens a client, runs the job and closes the client. In the shell it only hands the job over, to be run later.
 func (t *target) run(cmd *cobra.Command, j job) error {
+	if t.shell != nil {
+		t.shell.parsed = j
+		return nil
+	}
 	if err := rejectEmpty(cmd, "keyspace", "resource-group", "record"); err != nil {
 		return err
 	}
@@ -177,7 +192,7 @@ func (t *target) run(cmd *cobra.Command, j job) error {
 		return usageError("no cluster is named: --pd and " + endpointsVariable + " are missing")
 	}
 	ctx := cmd.Context()
-	if t.timeout > 0 && !j.timeoutPerCall && (!j.longRunning || cmd.Flags().Changed("timeout")) {
+	if t.timeout > 0 && j.isLimited(cmd.Flags().Changed("timeout")) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, t.timeout)
 		defer cancel()
@@ -203,7 +218,7 @@ func (t *target) run(cmd *cobra.Command, j job) error {
 	defer cancel()
 	// An error of Close does not change the job's result.
 	_ = db.Close(closing)
-	if err == nil && t.simulated {
+	if err == nil && t.simulated && !j.notesSimulation {
 		t.note("neither --pd nor %s is set: this was a simulated cluster, which began empty and is gone now",
 			endpointsVariable)
 	}

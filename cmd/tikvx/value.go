@@ -32,18 +32,25 @@ func (v *valueFlags) add(cmd *cobra.Command) {
 	completeValues(cmd, "value-format", asBytes, asText, asHex, asEscaped)
 }
 
-// parse decodes a value from the argument itself, from standard input for "-", or from a file for "@FILE".
-func (v *valueFlags) parse(ctx context.Context, s *streams, arg string) ([]byte, error) {
+// parse decodes a value from the argument itself, from standard input for "-", or from a file for "@FILE". In the
+// shell these are plain values.
+func (v *valueFlags) parse(ctx context.Context, t *target, arg string) ([]byte, error) {
+	switch {
+	case notation(v.format) == asTuple:
+		return nil, usageError("--value-format: only keys are tuples")
+	case t.shell != nil:
+		return v.parseWord(arg)
+	}
 	input, path := []byte(arg), ""
 	if !v.literal {
 		var err error
 		switch name, isFile := strings.CutPrefix(arg, "@"); {
 		case arg == "-":
 			path = "standard input"
-			if isTerminal(s.in) {
-				s.note("type the value, and end it with a line of only Ctrl-D (on Windows Ctrl-Z)")
+			if isTerminal(t.in) {
+				t.note("type the value, and end it with a line of only Ctrl-D (on Windows Ctrl-Z)")
 			}
-			input, err = readAll(ctx, "VALUE", s.in)
+			input, err = readAll(ctx, "VALUE", t.in)
 		case isFile:
 			path = name
 			input, err = readFile(ctx, name)
@@ -60,7 +67,7 @@ func (v *valueFlags) parse(ctx context.Context, s *streams, arg string) ([]byte,
 		return nil, usageError("VALUE: " + err.Error())
 	}
 	if path != "" && notation(v.format) == asBytes && bytes.HasPrefix(value, []byte{0xEF, 0xBB, 0xBF}) {
-		s.note("the value begins with the byte-order mark of %s; --value-format text leaves it out", path)
+		t.note("the value begins with the byte-order mark of %s; --value-format text leaves it out", path)
 	}
 	return value, nil
 }

@@ -28,7 +28,7 @@ type watchFlags struct {
 }
 
 func watchCommand(t *target) *cobra.Command {
-	var f watchFlags
+	f := watchFlags{keys: rangeFlags{keys: t.keyFlags()}}
 	cmd := &cobra.Command{
 		Use: "watch [KEY]", Short: "Print the changes of a key or a range as they are committed",
 		Long: "Print the changes of a key or a range in commit order, until the process is interrupted. A line has the\n" +
@@ -114,19 +114,26 @@ func (f *watchFlags) watch(cmd *cobra.Command, t *target, args []string) error {
 	signal.Notify(brokenPipe, syscall.SIGPIPE)
 	err = t.run(cmd, job{
 		needsPD: true, timeoutPerCall: true, options: []tikvx.ClientOption{tikvx.WithHooks(&stallNotes{to: &t.streams})},
-		do: func(ctx context.Context, db *tikvx.Client) error { return f.run(ctx, t, db, r, since) },
+		do: func(ctx context.Context, db *tikvx.Client) error {
+			return nameWatchArgument(f.run(ctx, t, db, r, since), rangeName, since.name)
+		},
 	})
 	signal.Stop(brokenPipe)
 	if pipe, ok := t.out.(*pipeWriter); ok && errors.Is(err, syscall.EPIPE) {
 		_, _ = pipe.w.Write([]byte{'\n'}) // raises SIGPIPE again, so that the process ends like other Unix filters
 	}
+	return err
+}
+
+// nameWatchArgument turns the client's rejection of a range or a start time into an error about the command line.
+func nameWatchArgument(err error, rangeName, sinceName string) error {
 	var e *tikvx.Error
 	switch {
 	case !errors.As(err, &e) || e.Code != tikvx.ErrMisuse:
 	case e.Argument == "range":
 		return usageError(rangeName + ": " + e.Text)
 	case e.Argument == "timestamp":
-		return usageError(since.name + ": " + e.Text)
+		return usageError(sinceName + ": " + e.Text)
 	}
 	return err
 }
@@ -260,7 +267,7 @@ func (f *watchFlags) appendChange(line []byte, c *tikvx.Change) []byte {
 		op = "delete"
 	}
 	if !f.json {
-		line = appendPrintable(fmt.Appendf(line, "%d\t%s\t", c.CommitTS, op), c.Key, "")
+		line = f.keys.keys.appendKey(fmt.Appendf(line, "%d\t%s\t", c.CommitTS, op), c.Key)
 		if !c.Deleted {
 			line = appendPrintable(append(line, '\t'), c.Value, "")
 		}

@@ -1,0 +1,66 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/internal/tuplecodec"
+)
+
+// appendKey appends a key as one line of printable text: in the notation [asTuple] if that was chosen, and otherwise
+// escaped. The shell shows tuples unasked, and quotes a key that it would misread.
+func (k *keyFlags) appendKey(dst, key []byte) []byte {
+	if text, ok := k.appendIfTuple(dst, key); ok {
+		return text
+	}
+	if k.isTuple() || k.inShell && len(key) > 0 && (key[0] == '(' || isQuote(key[0])) {
+		return appendQuoted(dst, key)
+	}
+	return appendPrintable(dst, key, "")
+}
+
+// appendIfTuple appends key if it is shown as a tuple. Text such as "&" is a valid tuple too, so without --key-format
+// the shell shows only keys that begin with a control character as tuples.
+func (k *keyFlags) appendIfTuple(dst, key []byte) ([]byte, bool) {
+	if k.isTuple() || k.inShell && len(key) > 0 && key[0] < ' ' {
+		return appendTuple(dst, key)
+	}
+	return dst, false
+}
+
+// show is [keyFlags.appendKey] for a table or a message.
+func (k *keyFlags) show(key []byte) string { return string(k.appendKey(nil, key)) }
+
+// describeRange formats a key range for a confirmation prompt. The text follows the word "keys".
+func (k *keyFlags) describeRange(r tikvx.KeyRange) string {
+	if prefix, ok := k.appendIfTuple(nil, r.Start); ok && string(r.End) == string(r.Start)+tuplecodec.Top {
+		return "that begin with " + string(prefix)
+	}
+	text := "from the first key"
+	if len(r.Start) > 0 {
+		text = "from " + k.show(r.Start)
+	}
+	if len(r.End) == 0 {
+		return text + " to the last key"
+	}
+	return text + " to before " + k.show(r.End)
+}
+
+// argument encodes a key so that the same command reads it back, in a POSIX shell or in the command "shell".
+func (k *keyFlags) argument(key []byte) string {
+	text, isTuple := k.appendIfTuple(nil, key)
+	switch format := notation(k.format); {
+	case format == asHex:
+		return fmt.Sprintf("%x", key)
+	case !k.inShell && (format == asTuple || format == asEscaped):
+		return shellQuote(k.show(key))
+	case !k.inShell:
+		return shellQuote(string(key))
+	case isTuple:
+		return string(text)
+	case shellQuote(string(key)) == string(key) && !strings.HasPrefix(string(key), "-"):
+		return string(key)
+	}
+	return string(appendQuoted(nil, key))
+}

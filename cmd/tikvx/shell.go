@@ -1,0 +1,195 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tikvx/tikvx"
+)
+
+const shellHelp = `Words are separated by spaces, and grouped by single or double quotes. Backslash escapes
+(\x00, \n, \\) work everywhere. A key may be a tuple, as ("order", "ada", 7). A line that
+begins with # is a comment. Keys and values are always printed as escaped lines.`
+
+func interpreterCommand(t *target) *cobra.Command {
+	var allowEmpty allowEmptyFlag
+	cmd := &cobra.Command{
+		Use: "shell", Short: "Run commands and transactions, typed or from a script", Args: exactArgs(0),
+		Long: "Run get, put, del, scan, delete-range, count and watch on one client, and group them into serializable\n" +
+			"transactions with begin, expect, commit and rollback.\n\n" +
+			"On a terminal each command commits by itself until begin, and --timeout applies to each command.\n\n" +
+			"Other standard input is a script, which is one transaction. It is checked before it runs, and repeated\n" +
+			"after a conflict, within --timeout. A script that writes must end with commit, or with rollback for a\n" +
+			"trial. Exit status 1 means that an expect failed or a key was missing, and that nothing was written.\n\n" +
+			shellHelp,
+		Example: "  tikvx shell\n" +
+			"  tikvx shell < transfer.txt",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			s := &interpreter{t: t, hasTimeout: cmd.Flags().Changed("timeout")}
+			if isTerminal(t.in) {
+				return s.runTerminal(cmd, allowEmpty.option())
+			}
+			return s.runScript(cmd, allowEmpty.option())
+		},
+	}
+	allowEmpty.add(cmd)
+	return cmd
+}
+
+// interpreter turns the shell's lines into jobs. [session] runs those of a terminal, and [script] those of other input.
+type interpreter struct {
+	t *target
+	// hasTimeout is set if the shell was started with --timeout.
+	hasTimeout bool
+	// parsed is the job that the command of the current line has passed to [target.run].
+	parsed job
+	// ask reads the answer to a confirmation prompt. It is nil in a script, whose commands never ask.
+	ask func(context.Context) (string, error)
+}
+
+// statement is a line of the shell that was checked, and is ready to run.
+type statement struct {
+	// name is the command's name, without aliases. It is "" for a line without a command.
+	name string
+	// job is zero for begin, commit, rollback and exit.
+	job job
+	// timeout limits the whole statement. 0 means no limit.
+	timeout time.Duration
+}
+
+// limit returns the context in which the statement runs.
+func (s *statement) limit(ctx context.Context) (context.Context, context.CancelFunc) {
+	if s.timeout == 0 {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(ctx, s.timeout)
+}
+
+// parse checks a line, and sends nothing. inTxn says whether the line is part of a transaction. The statement has its
+// name also after an error, if the command is known.
+func (s *interpreter) parse(line string, inTxn bool) (st statement, err error) {
+	words, err := splitWords(line)
+	if len(words) == 0 {
+		return st, err
+	}
+	cmd, err := s.command(words[0])
+	if err != nil {
+		return st, err
+	}
+	st.name, s.parsed = cmd.Name(), job{}
+	if err := cmd.ParseFlags(words[1:]); err != nil {
+		return st, shellFlagError(cmd, err)
+	}
+	if cmd.Flags().Changed("help") {
+		return statement{name: "help", job: s.printing(commandHelp(cmd))}, nil
+	}
+	args := cmd.Flags().Args()
+	if err := cmd.ValidateArgs(args); err != nil {
+		return st, err
+	}
+	if err := rejectFlags(cmd, inTxn); err != nil {
+		return st, err
+	}
+	if err := cmd.RunE(cmd, args); err != nil {
+		return st, err
+	}
+	st.job = s.parsed
+	if inTxn && st.job.do != nil && st.job.inTxn == nil {
+		return st, usageError(st.name + " does not work in a transaction")
+	}
+	switch flag := cmd.Flags().Lookup("timeout"); {
+	case flag.Changed:
+		if st.timeout = time.Duration(*flag.Value.(*durationFlag)); st.timeout < 0 {
+			return st, errNegativeTimeout
+		} else if st.timeout == 0 {
+			st.timeout = noTimeout // a deadline overrides the client's default timeout
+		}
+	case st.job.isLimited(s.hasTimeout):
+		st.timeout = s.t.timeout
+	}
+	return st, nil
+}
+
+// foreignFlags maps the commands' flags that the shell rejects to the reason.
+var foreignFlags = [...]struct{ name, reason string }{
+	{"raw", "the shell has only transactional keys"},
+	{"atomic", "the shell has only transactional keys"},
+	{"ttl", "transactional keys do not expire"},
+	{"output", "the shell writes no files"},
+	{"allow-empty", "give it to tikvx shell itself"},
+}
+
+// connectionFlags lists the global flags that apply to the whole shell.
+var connectionFlags = []string{"pd", "ca", "cert", "key", "keyspace", "resource-group", "record"}
+
+func shellFlagError(cmd *cobra.Command, err error) error {
+	if name, ok := strings.CutPrefix(err.Error(), "unknown flag: --"); ok && slices.Contains(connectionFlags, name) {
+		return usageError("--" + name + " does not work in the shell: give it to tikvx shell itself")
+	}
+	return flagError(cmd, err)
+}
+
+func rejectFlags(cmd *cobra.Command, inTxn bool) error {
+	for _, flag := range foreignFlags {
+		if cmd.Flags().Changed(flag.name) {
+			return usageError("--" + flag.name + " does not work in the shell: " + flag.reason)
+		}
+	}
+	for _, name := range []string{"at", "all-versions", "sample", "allow-disk-full"} {
+		if inTxn && cmd.Flags().Changed(name) {
+			return usageError("--" + name + " does not work in a transaction")
+		}
+	}
+	return nil
+}
+
+// statementError is the error of a line of the shell.
+type statementError struct {
+	// line is the number of a script's line, or 0.
+	line int
+	// command is the name of the line's command, or "" if it is unknown.
+	command string
+	err     error
+}
+
+// Error returns the message of the command's error, with its hint.
+func (e *statementError) Error() string {
+	text := e.err.Error()
+	if e.command != "" || !errors.As(e.err, new(usageError)) {
+		text = explain(e.err, e.command, false)
+	}
+	if e.line > 0 {
+		return fmt.Sprintf("line %d: %s", e.line, text)
+	}
+	return text
+}
+
+// Unwrap returns the command's error, which decides the exit status.
+func (e *statementError) Unwrap() error { return e.err }
+
+// shellTxn is the kind of the shell's transactions. Without it, expect would not protect a key that is only read.
+func shellTxn() tikvx.TxnOption { return tikvx.Serializable() }
+
+// open opens the shell's client, and calls do with it. Meanwhile [target.run] only takes the commands' jobs.
+func (s *interpreter) open(
+	cmd *cobra.Command, do func(context.Context, *tikvx.Client) error, opts ...tikvx.ClientOption,
+) error {
+	s.t.shell = nil
+	return s.t.run(cmd, job{
+		timeoutPerCall: true, notesSimulation: true, options: opts,
+		do: func(ctx context.Context, db *tikvx.Client) error {
+			s.t.shell = s
+			if s.t.simulated {
+				s.t.note("neither --pd nor %s is set: this is a simulated cluster, which is empty and ends with the shell",
+					endpointsVariable)
+			}
+			return do(ctx, db)
+		},
+	})
+}

@@ -1,0 +1,194 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/serve"
+	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/porttest"
+)
+
+const transferScript = "expect balance/ada 100\nput balance/ada 70\nput balance/bob 30\ncommit\n"
+
+func TestScriptIsOneTransaction(t *testing.T) {
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	u.expectWithInput("# accounts\nbegin\n\n  expect balance/ada --absent\nset balance/ada 100\ncommit\nexit", "", "shell")
+	u.expectWithInput("put balance/ada 1\nget balance/ada\nrollback\n", "1\n", "shell")
+	for script, want := range map[string]string{
+		"put x 1\nexpect balance/ada 99\ncommit":       "line 2: expect failed: the key has another value",
+		"put x 1\nexpect balance/ada --absent\ncommit": "line 2: expect failed: the key exists",
+		"put x 1\n\nexpect y 1\ncommit":                "line 3: expect failed: the key does not exist",
+		"put x 1\nget y\ncommit":                       "line 2: key not found",
+	} {
+		status, _, stderr := callWith(t, script, "shell", "--pd", u.pd)
+		require.Equal(t, "tikvx: "+want+"\n", stderr)
+		require.Equal(t, 1, status)
+	}
+	u.expect("balance/ada\t100\n", "scan")
+	u.expectWithInput("\xEF\xBB\xBF"+strings.ReplaceAll(transferScript, "\n", "\r\n"), "", "shell")
+	u.expectWithInput("get balance/ada --hex\nget balance/ada\nget balance/bob", "3730\n70\n30\n", "shell")
+	u.expectWithInput("delete-range --prefix balance/\nput c 1\nscan\nrollback", "c\t1\n", "shell")
+	u.expectWithInput("del balance/ada\nscan\ncommit", "balance/bob\t30\n", "shell")
+
+	status, _, stderr := callWith(t, "put e ''\ncommit", "shell", "--pd", u.pd)
+	require.Equal(t, statusUsage, status)
+	require.Regexp(t, `line 1: .*--allow-empty`, stderr)
+	u.expectWithInput("put e ''\nexpect e \"\"\ncommit", "", "shell", "--allow-empty")
+}
+
+// No part of a script that writes is a script that writes, so a cut sends nothing.
+func TestTruncatedScriptIsRejected(t *testing.T) {
+	down := porttest.Refusing(t)
+	for n := strings.Index(transferScript, "put") + 1; n < len(transferScript)-1; n++ {
+		status, _, stderr := callWith(t, transferScript[:n], "shell", "--pd", down)
+		require.Equal(t, statusUsage, status, "%q: %s", transferScript[:n], stderr)
+	}
+	status, _, stderr := callWith(t, transferScript, "shell", "--pd", down)
+	require.Equal(t, statusUnreachable, status, stderr)
+}
+
+func TestScriptIsCheckedBeforeItRuns(t *testing.T) {
+	down := porttest.Refusing(t)
+	for line, want := range map[string]string{
+		"gett k":                            `unknown command "gett"; did you mean get\? \(see help\)`,
+		"put k":                             `usage: put KEY VALUE \[flags\] \(see put --help\)`,
+		"put k -5":                          `unknown shorthand flag.*as in put -- -1`,
+		"put k 'v":                          `word 3: the closing ' is missing`,
+		`put k \q`:                          `word 3: invalid escape`,
+		"put k (1)":                         `VALUE: only keys are tuples`,
+		"put (k) v":                         `word 2: element 1 of the tuple`,
+		"put (1)x v":                        `word 2: text follows the tuple`,
+		"put '' v":                          `KEY: empty`,
+		"put k v --raw":                     `--raw does not work in the shell`,
+		"put k v --allow-empty":             `--allow-empty does not work in the shell`,
+		"get k -o file":                     `--output does not work in the shell`,
+		"get k --keyspace a":                `--keyspace does not work in the shell`,
+		"get k --at 5m":                     `--at does not work in a transaction`,
+		"get k --timeout -1s":               `--timeout is negative`,
+		"delete-range --all --all-versions": `--all-versions does not work in a transaction`,
+		"delete-range --prefix ''":          `no range is named`,
+		"count":                             `count does not work in a transaction`,
+		"watch k":                           `watch does not work in a transaction`,
+		"expect k v --absent":               `usage: expect`,
+		"begin":                             `a script is one transaction: begin`,
+		"exit":                              `a script is one transaction: no command may follow exit`,
+		"rollback":                          `a script is one transaction: no command may follow rollback`,
+	} {
+		status, out, stderr := callWith(t, "put a 1\n"+line+"\ncommit\n", "shell", "--pd", down)
+		require.Regexp(t, `^tikvx: line [23]: `+want, stderr)
+		require.Equal(t, statusUsage, status, line)
+		require.Empty(t, out)
+	}
+}
+
+func TestWordsOfShell(t *testing.T) {
+	for script, want := range map[string]string{
+		`put "a b" 'c "d"\n'`:              `a b	c "d"\n`,
+		`put a"b c"d	\\x41\x00`:            `ab cd	\\x41\x00`,
+		`put "--json" '-5'`:                `--json	-5`,
+		`put -- -k -5`:                     `-k	-5`,
+		`put - @file`:                      `-	@file`,
+		`put a#b -`:                        `a#b	-`,
+		`put ("a b", 7) "(1)"`:             `("a b", 7)	(1)`,
+		`put '("a")' v`:                    `"(\"a\")"	v`,
+		`put & v`:                          `&	v`,
+		`put --key-format tuple '("a")' v`: `("a")	v`,
+		`put --key-format hex "00 ff" v`:   `\x00\xff	v`,
+		`put --key-format escaped \\n v`:   `\\n	v`,
+		`put k --value-format=escaped \\n`: `k	\\n`,
+		`put k --value-format "hex" 41`:    `k	A`,
+		`put ("a\x00") 1` + "\n" + `put ("a") 2` + "\n" + `delete-range --prefix=("a")`: `("a\x00")	1`,
+	} {
+		status, out, stderr := callWith(t, script+"\nscan\ncommit", "shell")
+		require.Zero(t, status, stderr)
+		require.Equal(t, want+"\n", out, script)
+		require.Regexp(t, `^tikvx: neither --pd nor TIKVX_PD is set: this is a simulated cluster[^\n]*\n$`, stderr)
+	}
+	_, out, stderr := callWith(t, "put (1,2) a\nput (2) b\nscan --limit 1\nhelp\nscan -h\nrollback", "shell")
+	require.Contains(t, stderr, "add --after (1, 2);")
+	require.Regexp(t, `(?s)expect KEY.*--keys-only`, out)
+	require.NotContains(t, out, "--raw")
+}
+
+// holdPrewrites holds the first n prewrites of a cluster. held is closed when all have arrived.
+func holdPrewrites(t *testing.T, n int) (pd string, held <-chan struct{}, release func()) {
+	w, err := sim.New(sim.Config{})
+	require.NoError(t, err)
+	var exchanges []*sim.Exchange
+	all := make(chan struct{})
+	w.Intercept(ports.VerbPrewrite, func(x *sim.Exchange) {
+		if len(exchanges) < n {
+			x.Hold()
+			if exchanges = append(exchanges, x); len(exchanges) == n {
+				close(all)
+			}
+		}
+	})
+	c, err := serve.Start(w, serve.Config{})
+	require.NoError(t, err)
+	t.Cleanup(c.Close)
+	return c.PD(), all, func() {
+		c.Do(func(*sim.World) {
+			for _, x := range exchanges {
+				x.Release()
+			}
+		})
+	}
+}
+
+// Both scripts have passed their expect before either commits.
+func TestOneOfTwoRacingScriptsCommits(t *testing.T) {
+	pd, held, release := holdPrewrites(t, 2)
+	var statuses [2]int
+	var outs [2]string
+	var scripts sync.WaitGroup
+	for i := range statuses {
+		scripts.Go(func() {
+			script := fmt.Sprintf("scan\nexpect owner --absent\nput owner %d\nget owner\ncommit", i)
+			statuses[i], outs[i], _ = callWith(t, script, "shell", "--pd", pd, "--timeout", "1m")
+		})
+	}
+	<-held
+	release()
+	scripts.Wait()
+	require.ElementsMatch(t, []int{0, 1}, statuses[:])
+	winner := statuses[0]
+	require.Equal(t, fmt.Sprintln(winner), outs[winner])
+	require.Equal(t, fmt.Sprintf("owner\t%d\n", winner), outs[1-winner], "only the last attempt prints")
+	cli{t: t, pd: pd}.expect(fmt.Sprint(winner), "get", "owner")
+}
+
+func TestExpectProtectsAKeyThatIsOnlyRead(t *testing.T) {
+	pd, held, release := holdPrewrites(t, 1)
+	done := make(chan int)
+	go func() {
+		status, _, _ := callWith(t, "expect closed --absent\nput order 1\ncommit", "shell", "--pd", pd, "--timeout", "1m")
+		done <- status
+	}()
+	<-held
+	u := cli{t: t, pd: pd}
+	u.expect("", "put", "closed", "yes")
+	release()
+	require.Equal(t, 1, <-done)
+	u.expect("closed\tyes\n", "scan")
+}
+
+func TestScriptNamesItsUnknownOutcome(t *testing.T) {
+	pd, held, _ := holdPrewrites(t, 1)
+	ctx, cancel := context.WithCancel(t.Context())
+	go func() {
+		<-held
+		cancel()
+	}()
+	var out strings.Builder
+	s := streams{in: strings.NewReader("put k v\ncommit"), out: &out, stderr: &out}
+	require.Equal(t, statusUnknown, run(ctx, []string{"shell", "--pd", pd}, s))
+	require.Regexp(t, `^tikvx: line 2: .*ask with "tikvx outcome \d+-6b"`, out.String())
+}

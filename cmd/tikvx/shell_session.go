@@ -1,0 +1,233 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tikvx/tikvx"
+)
+
+// session is the shell on a terminal.
+//
+//	each command commits ── begin ──▶ transaction ── any error but a missing key ──▶ failed
+//	         ▲                             │                                           │
+//	         └────── commit, rollback ─────┴───────── rollback, commit ────────────────┘
+//
+// The state "failed" rejects commands, so that the rest of a pasted block is not written. An error of begin also
+// leads there.
+type session struct {
+	*interpreter
+	db      *tikvx.Client
+	editor  *lineEditor
+	signals chan os.Signal
+	// out is standard output, without the wrapper of [interruptibleWriter].
+	out io.Writer
+	// tx is the open transaction, or nil. It is nil if failed is set.
+	tx     *tikvx.Txn
+	failed bool
+}
+
+// runTerminal reads and runs commands until exit, Ctrl-D or SIGTERM.
+func (s *interpreter) runTerminal(cmd *cobra.Command, opt tikvx.ClientOption) error {
+	// The first signal cancels the command's context for good, so that context applies only until the client is open.
+	ctx, cancel := context.WithCancel(context.WithoutCancel(cmd.Context()))
+	defer cancel()
+	detach := context.AfterFunc(cmd.Context(), cancel)
+	cmd.SetContext(ctx)
+	return s.open(cmd, func(ctx context.Context, db *tikvx.Client) error {
+		t := s.t
+		se := &session{interpreter: s, db: db, signals: make(chan os.Signal, 2), out: t.out}
+		signal.Notify(se.signals, os.Interrupt, syscall.SIGTERM)
+		defer signal.Stop(se.signals)
+		if !detach() {
+			return context.Canceled
+		}
+		if pipe, ok := t.out.(*pipeWriter); ok {
+			se.out = pipe.w
+		}
+		se.editor = &lineEditor{in: t.in.(*os.File), out: t.stderr, completions: s.completions}
+		if !isTerminal(t.stderr) && isTerminal(t.out) {
+			se.editor.out = t.out
+		}
+		s.ask = se.readAnswer
+		return se.run(ctx)
+	}, opt, tikvx.WithHooks(&stallNotes{to: &streams{stderr: s.t.stderr}}))
+}
+
+func (s *session) run(ctx context.Context) error {
+	defer func() {
+		if s.inTxn() {
+			s.rollback(ctx)
+		}
+	}()
+	for {
+		var done bool
+		var err error
+		received := s.untilSignal(ctx, func(ctx context.Context) { done, err = s.step(ctx) })
+		switch {
+		case received == syscall.SIGTERM:
+			return interruption{received}
+		case done:
+			return err
+		case received != nil:
+			// The terminal drops its unread input at Ctrl-C. What remains of a pasted block must not run either.
+			s.editor.discard()
+			if s.tx != nil {
+				s.t.note("interrupted")
+				s.fail(ctx)
+			}
+		}
+	}
+}
+
+// untilSignal calls f with a context that SIGINT and SIGTERM cancel. It returns the signal, or nil.
+func (s *session) untilSignal(ctx context.Context, f func(context.Context)) os.Signal {
+	ctx, cancel := context.WithCancel(ctx)
+	received := make(chan os.Signal)
+	go func() {
+		var got os.Signal
+		select {
+		case got = <-s.signals:
+			cancel()
+		case <-ctx.Done():
+		}
+		received <- got
+	}()
+	f(ctx)
+	cancel()
+	return <-received
+}
+
+func (s *session) inTxn() bool { return s.tx != nil || s.failed }
+
+func (s *session) prompt() string {
+	switch {
+	case s.failed:
+		return "tikvx (failed)> "
+	case s.tx != nil:
+		return "tikvx (txn)> "
+	}
+	return "tikvx> "
+}
+
+// step reads and runs one line, and prints its error. It reports whether the session is over, and why.
+func (s *session) step(ctx context.Context) (done bool, _ error) {
+	line, err := s.editor.readLine(ctx, s.prompt())
+	var st statement
+	switch {
+	case errors.Is(err, errLineCleared), errors.Is(err, context.Canceled):
+		return false, nil
+	case errors.Is(err, io.EOF):
+		return true, nil
+	case errors.As(err, new(usageError)):
+	case err != nil:
+		return true, err
+	default:
+		st, err = s.parse(line, s.inTxn())
+	}
+	if err == nil && st.name == "exit" {
+		return true, nil
+	}
+	if err == nil {
+		err = s.execute(ctx, &st)
+	} else if st.name != "begin" && startsWithBegin(line) {
+		st.name = "begin"
+	}
+	if err != nil {
+		s.t.note("%v", &statementError{command: st.name, err: err})
+		if missing := st.name == "get" && errors.Is(err, tikvx.ErrNotFound); !missing && s.tx != nil || st.name == "begin" {
+			s.fail(ctx)
+		}
+	}
+	return false, nil
+}
+
+// startsWithBegin reports whether a line that was not run was meant to begin a transaction.
+func startsWithBegin(line string) bool {
+	return strings.HasPrefix(strings.ToLower(strings.TrimSpace(line)), "begin")
+}
+
+func (s *session) execute(ctx context.Context, st *statement) (err error) {
+	s.t.interrupted, s.t.out = ctx.Done(), interruptibleWriter(ctx.Done(), s.out)
+	ctx, cancel := st.limit(ctx)
+	defer cancel()
+	switch ends := st.name == "commit" || st.name == "rollback"; {
+	case st.name == "":
+	case st.name == "help":
+		return st.job.do(ctx, s.db)
+	case ends && !s.inTxn():
+		return errors.New("no transaction is open: each command commits by itself until begin")
+	case ends && s.failed, st.name == "rollback":
+		s.rollback(ctx)
+	case s.failed:
+		return errors.New("not run: the transaction has failed; end it with rollback")
+	case st.name == "commit":
+		return s.commit(ctx)
+	case st.name == "begin" && s.tx != nil:
+		return errors.New("a transaction is already open")
+	case st.name == "begin":
+		s.tx, err = s.db.Begin(ctx, shellTxn())
+		return err
+	case s.tx != nil:
+		return st.job.inTxn(ctx, s.tx)
+	default:
+		return st.job.do(ctx, s.db)
+	}
+	return nil
+}
+
+// commit ends the transaction, whatever its outcome. A conflict is not retried, because the user may have chosen the
+// writes by what the reads printed.
+func (s *session) commit(ctx context.Context) error {
+	_, err := s.tx.Commit(ctx)
+	s.tx = nil
+	switch {
+	case err == nil:
+		s.t.note("committed")
+	case !isUnknown(err):
+		return fmt.Errorf("nothing was written: %w", err)
+	}
+	return err
+}
+
+func (s *session) rollback(ctx context.Context) {
+	s.dropTxn(ctx)
+	s.failed = false
+	s.t.note("rolled back: nothing was written")
+}
+
+// fail enters the state "failed".
+func (s *session) fail(ctx context.Context) {
+	s.dropTxn(ctx)
+	if !s.failed {
+		s.t.note("the transaction has failed; end it with rollback")
+	}
+	s.failed = true
+}
+
+func (s *session) dropTxn(ctx context.Context) {
+	if s.tx != nil {
+		_ = s.tx.Rollback(ctx) // an optimistic transaction has nothing on the stores
+		s.tx = nil
+	}
+}
+
+// readAnswer reads the answer to a confirmation prompt. In a pasted block that is the next line, which may be a begin.
+func (s *session) readAnswer(ctx context.Context) (string, error) {
+	line, err := s.editor.readLine(ctx, "> ")
+	if startsWithBegin(line) {
+		s.fail(ctx)
+	}
+	if errors.Is(err, errLineCleared) || errors.Is(err, io.EOF) {
+		return "", nil
+	}
+	return strings.TrimSpace(line), err
+}

@@ -1,0 +1,147 @@
+//go:build unix
+
+package main
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+)
+
+const idlePrompt, txnPrompt, failedPrompt = "tikvx> ", "tikvx (txn)> ", "tikvx (failed)> "
+
+// typist uses the shell on a pseudo-terminal.
+type typist struct {
+	*terminal
+	// seen is the length of the output that has been matched.
+	seen int
+}
+
+func startShell(t *testing.T, args ...string) *typist {
+	t.Helper()
+	s := &typist{terminal: onTerminal(t, append([]string{"shell"}, args...)...)}
+	s.send("", idlePrompt)
+	return s
+}
+
+// send presses keys, and waits until the terminal has shown each of the texts, in that order.
+func (s *typist) send(keys string, texts ...string) {
+	s.t.Helper()
+	s.press(keys)
+	for _, text := range texts {
+		for ended := false; !strings.Contains(s.text()[s.seen:], text); {
+			require.False(s.t, ended, "%q is not shown: %q", text, s.text()[s.seen:])
+			select {
+			case <-s.change:
+			case <-s.done:
+				ended = true
+			}
+		}
+		s.seen += strings.Index(s.text()[s.seen:], text) + len(text)
+	}
+}
+
+func (s *typist) leave(keys string, texts ...string) {
+	s.t.Helper()
+	s.send(keys, texts...)
+	status, shown := s.end()
+	require.Zero(s.t, status, shown)
+}
+
+func TestShellCommitsEachCommandUntilBegin(t *testing.T) {
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	s := startShell(t, "--pd", u.pd)
+	s.send("put a 1\r", idlePrompt)
+	u.expect("1", "get", "a")
+	s.send("commit\r", "no transaction is open", idlePrompt)
+	s.send("begin\r", txnPrompt)
+	s.send("put b 2\r", txnPrompt)
+	s.send("get c\r", "key not found", txnPrompt)
+	u.expect("a\t1\n", "scan")
+	s.send("commit\r", "committed", idlePrompt)
+	s.send("count\r", "2\n", idlePrompt)
+
+	s.send("begin\r", txnPrompt)
+	s.send("expect a 1\r", txnPrompt)
+	s.send("del b\r", txnPrompt)
+	u.expect("", "put", "a", "3")
+	s.send("commit\r", "nothing was written", "conflict", idlePrompt)
+
+	s.send("begin\r", txnPrompt)
+	s.send("delete-range --all\r", txnPrompt)
+	s.leave("\x04", "rolled back")
+	u.expect("a\t3\nb\t2\n", "scan")
+}
+
+func TestShellWritesNothingOfAPastedBlockWithAnError(t *testing.T) {
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	s := startShell(t, "--pd", u.pd)
+	for _, marks := range [][2]string{{pasteStart, pasteEnd}, {}} {
+		for start, want := range map[string]string{
+			"begin\rput a 1\rexpect a 2":                "expect failed",
+			"begin\rput a 1\rputt b 2":                  "unknown command",
+			"begin\rput a 1\rbegin":                     "already open",
+			"begin\rput a 'x\ty'":                       "a pasted tab",
+			"begin\rput a x\xffy":                       "not UTF-8",
+			"begin\rput a " + strings.Repeat("x", 5000): "more than 4094 bytes",
+			"begin now":                                 "usage: begin",
+			"begin '":                                   "is missing",
+			"delete-range --all\rbegin":                 "is not yes",
+		} {
+			block := marks[0] + start + "\rput z 1\r\ncommit\r" + marks[1]
+			s.send(block, want, failedPrompt, "not run", failedPrompt, "rolled back", idlePrompt)
+			s.send("count\r", "0\n", idlePrompt)
+		}
+	}
+	s.send(pasteStart+"begin\nput a é\nput b 2\ncommit\n"+pasteEnd, "committed", idlePrompt)
+	s.leave("exit\r")
+	u.expect("a\té\nb\t2\n", "scan")
+}
+
+func TestCtrlCEndsOnlyTheLineOrCommand(t *testing.T) {
+	pd, held, release := holdPrewrites(t, 1)
+	s := startShell(t, "--pd", pd, "--timeout", "0")
+	s.send("put lost 1\r")
+	<-held
+	s.send("\x03", `ask with "tikvx outcome `, idlePrompt)
+	s.send("put a 1\x03", idlePrompt)
+	s.send("put b 2\r", idlePrompt)
+	s.send("delete-range --all\r", "type yes", "> ")
+	s.send("\x03", "nothing was changed", idlePrompt)
+	for range 2 { // the second signal does not end the process either
+		s.send(pasteStart+"watch b --snapshot\rput c 3\r"+pasteEnd, "\tput\tb\t2\n", "complete")
+		s.send("\x03", "to resume", idlePrompt)
+	}
+	s.send("watch b --timeout 1ms\r", idlePrompt)
+	s.send("scan --keys-only\r", "\n", "b\n", idlePrompt)
+	s.send("delete-range --all\r", "type yes", "> ")
+	s.send("yes\r", "1 keys deleted", idlePrompt)
+	release() // the client would wait for it when it is closed
+
+	s.send("begin\r", txnPrompt)
+	s.send("put d\x03", txnPrompt)
+	require.NoError(t, s.cmd.Process.Signal(syscall.SIGTERM))
+	s.send("", "rolled back")
+	status, shown := s.end()
+	require.Equal(t, 143, status, shown)
+}
+
+func TestShellCompletesAndRecallsLines(t *testing.T) {
+	s := startShell(t)
+	require.Contains(t, s.text(), "this is a simulated cluster")
+	s.send("pu\t", "put ")
+	s.send("k value\r", idlePrompt)
+	s.send("de\t", "del")
+	s.send("\t", "del  delete-range")
+	s.send("\x03", "\n", idlePrompt)
+	s.send("get k --he\t", "--hex", "\n")
+	s.send("x\r", "76616c7565\n", idlePrompt)
+	s.send("scan --r\t", "--reverse ")
+	s.send("\r", "k\tvalue\n", idlePrompt)
+	s.send("\x1b[A\x1b[A\r", "76616c7565\n", idlePrompt)
+	s.leave("\x04")
+}

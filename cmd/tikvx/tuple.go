@@ -1,0 +1,146 @@
+package main
+
+import (
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/tikvx/tikvx/internal/tuplecodec"
+)
+
+// tupleExample shows the notation [asTuple] in errors.
+const tupleExample = `("order", 7, 1.5, true, b"\x00")`
+
+// quietNaN has the bits of the element nan, as in Python. A key with another NaN is printed as a string.
+const quietNaN = 0x7FF8 << 48
+
+// parseTuple decodes a key in the notation [asTuple]: a tuple, or a quoted string that has the key's bytes. Empty input
+// is the empty key, as in all notations.
+func parseTuple(input []byte) (key []byte, err error) {
+	rest := strings.TrimSpace(string(input))
+	switch {
+	case rest == "":
+	case rest[0] == '(':
+		key, rest, err = cutTuple(rest)
+	case isQuote(rest[0]):
+		key, rest, err = cutQuoted(nil, rest)
+	default:
+		return nil, errors.New("neither a tuple such as " + tupleExample + " nor a quoted string")
+	}
+	if err == nil && rest != "" {
+		return nil, errors.New("text follows the end of the key")
+	}
+	return key, err
+}
+
+// cutTuple decodes the tuple at the start of text, which begins with "(".
+func cutTuple(text string) (key []byte, rest string, err error) {
+	rest = text[1:]
+	for n := 1; ; n++ {
+		rest = strings.TrimLeft(rest, blanks)
+		if after, closed := strings.CutPrefix(rest, ")"); closed {
+			return key, after, nil
+		}
+		var e tuplecodec.Element
+		if e, rest, err = cutElement(rest); err != nil {
+			return nil, "", fmt.Errorf("element %d of the tuple: %w", n, err)
+		}
+		key = e.Append(key)
+		var more bool
+		rest, more = strings.CutPrefix(strings.TrimLeft(rest, blanks), ",")
+		if !more && !strings.HasPrefix(rest, ")") {
+			return nil, "", fmt.Errorf("a comma or ) must follow element %d of the tuple", n)
+		}
+	}
+}
+
+func cutElement(text string) (e tuplecodec.Element, rest string, err error) {
+	switch {
+	case text != "" && isQuote(text[0]):
+		data, rest, err := cutQuoted(nil, text)
+		return tuplecodec.Element{Kind: tuplecodec.String, String: string(data)}, rest, err
+	case len(text) > 1 && text[0] == 'b' && isQuote(text[1]):
+		data, rest, err := cutQuoted(nil, text[1:])
+		return tuplecodec.Element{Kind: tuplecodec.Bytes, Bytes: data}, rest, err
+	case strings.HasPrefix(text, "uuid("):
+		digits, rest, closed := strings.Cut(text[len("uuid("):], ")")
+		data, err := hex.DecodeString(strings.ReplaceAll(digits, "-", ""))
+		if !closed || err != nil || len(data) != len(e.UUID) {
+			return e, "", errors.New("uuid(…) needs 32 hexadecimal digits")
+		}
+		return tuplecodec.Element{Kind: tuplecodec.UUID, UUID: [16]byte(data)}, rest, nil
+	}
+	end := strings.IndexAny(text+",", ",)"+blanks)
+	e, err = parseUnquotedElement(text[:end])
+	return e, text[end:], err
+}
+
+// parseUnquotedElement decodes a boolean or a number. A number with only digits is an integer.
+func parseUnquotedElement(text string) (tuplecodec.Element, error) {
+	digits, negative := strings.CutPrefix(text, "-")
+	switch {
+	case text == "false":
+		return tuplecodec.Element{Kind: tuplecodec.Bool}, nil
+	case text == "true":
+		return tuplecodec.Element{Kind: tuplecodec.Bool, Number: 1}, nil
+	case text == "nan":
+		return tuplecodec.Element{Kind: tuplecodec.Float, Number: quietNaN}, nil
+	case digits != "" && strings.Trim(digits, "0123456789") == "":
+		n, err := strconv.ParseUint(digits, 10, 64)
+		if err != nil {
+			return tuplecodec.Element{}, errors.New("the integer has more than 64 bits")
+		}
+		return tuplecodec.Element{Kind: tuplecodec.Integer, Negative: negative && n > 0, Number: n}, nil
+	case digits == "inf", strings.ContainsAny(text, ".eE"):
+		if f, err := strconv.ParseFloat(text, 64); err == nil {
+			return tuplecodec.Element{Kind: tuplecodec.Float, Number: math.Float64bits(f)}, nil
+		}
+	}
+	return tuplecodec.Element{}, errors.New(`not a "string", b"bytes", number, true, false or uuid(…)`)
+}
+
+// appendTuple appends key as a tuple. It reports false, and appends nothing, unless that text reads back as key.
+func appendTuple(dst, key []byte) (_ []byte, ok bool) {
+	text := dst
+	for separator := "("; len(key) > 0; separator = ", " {
+		var e tuplecodec.Element
+		e, key, ok = tuplecodec.Cut(key)
+		if !ok || e.Kind == tuplecodec.Float && math.IsNaN(math.Float64frombits(e.Number)) && e.Number != quietNaN {
+			return dst, false
+		}
+		text = appendElement(append(text, separator...), &e)
+	}
+	if !ok {
+		return dst, false
+	}
+	return append(text, ')'), true
+}
+
+func appendElement(dst []byte, e *tuplecodec.Element) []byte {
+	switch e.Kind {
+	case tuplecodec.String:
+		return appendQuoted(dst, []byte(e.String))
+	case tuplecodec.Bytes:
+		return appendQuoted(append(dst, 'b'), e.Bytes)
+	case tuplecodec.Integer:
+		if e.Negative {
+			dst = append(dst, '-')
+		}
+		return strconv.AppendUint(dst, e.Number, 10)
+	case tuplecodec.Float:
+		text := strings.ToLower(strconv.FormatFloat(math.Float64frombits(e.Number), 'g', -1, 64))
+		if !strings.ContainsAny(text, ".en") { // inf and nan have an n
+			text += ".0"
+		}
+		return append(dst, strings.TrimPrefix(text, "+")...)
+	case tuplecodec.Bool:
+		return strconv.AppendBool(dst, e.Number == 1)
+	case tuplecodec.UUID:
+		u := e.UUID[:]
+		return fmt.Appendf(dst, "uuid(%x-%x-%x-%x-%x)", u[:4], u[4:6], u[6:8], u[8:10], u[10:])
+	}
+	return dst
+}
