@@ -55,12 +55,13 @@ func TestExamplesConnectAndShutDownWithCancelledContext(t *testing.T) {
 func TestExamplesSortOrdersByCustomerAndNumber(t *testing.T) {
 	simulate(t, func(w *simtest.World, db *tikvx.Client) {
 		for _, n := range []uint64{10, 256, 9, 1} {
-			put(w, db, orderKey("ada", n), fmt.Sprint(n))
+			put(w, db, orders.Key("ada", n), fmt.Sprint(n))
 		}
-		put(w, db, orderKey("adam", 999), "999")
-		orders, err := latestOrders(w.Context(), snapshot(w, db), "ada", 3)
+		put(w, db, orders.Key("adam", 999), "999")
+		put(w, db, orders.Key("ada\x00", 999), "999")
+		latest, err := latestOrders(w.Context(), snapshot(w, db), "ada", 3)
 		w.NoErr(err)
-		require.Equal(w, []string{"256", "10", "9"}, orders)
+		require.Equal(w, []string{"256", "10", "9"}, latest)
 	})
 }
 
@@ -72,7 +73,7 @@ func TestExamplesPageThroughEachKeyOnce(t *testing.T) {
 		for size, want := range []string{1: "1|2|3|4|", 2: "12|34|", 3: "123|4|", 4: "1234|", 5: "1234|"} {
 			got, cursor := "", []byte(nil)
 			for more := size > 0; more; more = cursor != nil {
-				pairs, next, err := page(w.Context(), db, []byte("p/"), cursor, size)
+				pairs, next, err := page(w.Context(), db, tikvx.PrefixRange([]byte("p/")), cursor, size)
 				w.NoErr(err)
 				for _, kv := range pairs {
 					got += string(kv.Value)
@@ -81,7 +82,7 @@ func TestExamplesPageThroughEachKeyOnce(t *testing.T) {
 			}
 			require.Equal(w, want, got)
 		}
-		pairs, _, err := page(w.Context(), db, []byte("p/"), []byte("0"), 9)
+		pairs, _, err := page(w.Context(), db, tikvx.PrefixRange([]byte("p/")), []byte("0"), 9)
 		w.NoErr(err)
 		require.Len(w, pairs, 4, "a cursor cannot leave the prefix")
 	})
@@ -173,7 +174,7 @@ func TestExamplesImportMoreThanTheTransactionLimit(t *testing.T) {
 		value := make([]byte, 4<<10)
 		w.NoErr(importRows(w.Context(), db, func(yield func(key, value []byte) bool) {
 			for n := range uint64(count) {
-				if !yield(orderKey("ada", n), value) {
+				if !yield(orders.Key("ada", n), value) {
 					return
 				}
 			}
@@ -203,22 +204,22 @@ func TestExamplesExpireAndClaimRawKeys(t *testing.T) {
 	})
 }
 
-func TestMirrorFollowsItsPrefix(t *testing.T) {
+func TestMirrorFollowsItsRange(t *testing.T) {
 	simulate(t, func(w *simtest.World, db *tikvx.Client) {
 		ctx, cancel := context.WithCancel(w.Context())
 		defer cancel()
 		w.NoErr(setEmail(ctx, db, "1", "old@example.com"))
 		var changed tikvx.Timestamp
-		err := mirror(ctx, db, []byte("email/"), func(pairs map[string]string, at tikvx.Timestamp) {
+		err := mirror(ctx, db, emails.Range(), func(pairs map[string]string, at tikvx.Timestamp) {
 			switch {
 			case changed == 0:
-				require.Equal(w, map[string]string{"email/old@example.com": "1"}, pairs)
+				require.Equal(w, map[string]string{string(emails.Key("old@example.com")): "1"}, pairs)
 				w.NoErr(setEmail(ctx, db, "1", "new@example.com"))
 				var err error
 				changed, err = db.Timestamp(ctx)
 				w.NoErr(err)
 			case at >= changed:
-				require.Equal(w, map[string]string{"email/new@example.com": "1"}, pairs)
+				require.Equal(w, map[string]string{string(emails.Key("new@example.com")): "1"}, pairs)
 				cancel()
 			}
 		})

@@ -2,44 +2,39 @@ package guide
 
 import (
 	"context"
-	"encoding/binary"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app/tuple"
 )
 
-// orderPrefix ends with a zero byte, so that the prefix of "ada" does not match "adam". Names must not contain one.
-func orderPrefix(customer string) []byte { return []byte("order/" + customer + "\x00") }
-
-// orderKey sorts by customer, and then by number.
-func orderKey(customer string, number uint64) []byte {
-	return binary.BigEndian.AppendUint64(orderPrefix(customer), number)
-}
+// orders has keys such as orders.Key("ada", 7), which sort by customer, and then by number.
+var orders = tuple.Of2[string, uint64](tuple.New("shop").Sub("order"))
 
 // latestOrders returns a customer's last n orders, newest first.
-func latestOrders(ctx context.Context, s *tikvx.Snapshot, customer string, n int) (orders []string, err error) {
-	for kv, err := range s.Scan(ctx, tikvx.Prefix(orderPrefix(customer)), tikvx.Reverse(), tikvx.Limit(n)) {
+func latestOrders(ctx context.Context, s *tikvx.Snapshot, customer string, n int) (latest []string, err error) {
+	for kv, err := range s.Scan(ctx, tikvx.Within(orders.With(customer).Range()), tikvx.Reverse(), tikvx.Limit(n)) {
 		if err != nil {
 			return nil, err
 		}
-		orders = append(orders, string(kv.Value))
+		latest = append(latest, string(kv.Value))
 	}
-	return orders, nil
+	return latest, nil
 }
 
-// page returns up to size pairs after the cursor, and the cursor of the next page. The cursor is nil before the first
-// page and after the last. size must be positive.
-func page(ctx context.Context, db *tikvx.Client, prefix, cursor []byte, size int) ([]tikvx.KV, []byte, error) {
+// page returns up to n pairs after the cursor, and the cursor of the next page. The cursor is nil before the first
+// page and after the last. n must be positive.
+func page(ctx context.Context, db *tikvx.Client, r tikvx.KeyRange, cursor []byte, n int) ([]tikvx.KV, []byte, error) {
 	s, err := db.Snapshot(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	var pairs []tikvx.KV
-	for kv, err := range s.Scan(ctx, tikvx.Prefix(prefix), tikvx.After(cursor), tikvx.Limit(size+1)) {
+	for kv, err := range s.Scan(ctx, tikvx.Within(r), tikvx.After(cursor), tikvx.Limit(n+1)) {
 		if err != nil {
 			return nil, nil, err
 		}
-		if len(pairs) == size { // the extra pair shows that another page follows
-			return pairs, pairs[size-1].Key, nil
+		if len(pairs) == n { // the extra pair shows that another page follows
+			return pairs, pairs[n-1].Key, nil
 		}
 		pairs = append(pairs, kv)
 	}

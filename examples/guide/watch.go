@@ -6,11 +6,13 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// mirror keeps a copy of the keys with a prefix until ctx ends. It calls use whenever the copy equals the snapshot at a
-// later timestamp.
-func mirror(ctx context.Context, db *tikvx.Client, prefix []byte, use func(map[string]string, tikvx.Timestamp)) error {
+// mirror keeps a copy of a range until ctx ends. It calls use whenever the copy equals the snapshot at a later
+// timestamp.
+func mirror(
+	ctx context.Context, db *tikvx.Client, r tikvx.KeyRange, use func(map[string]string, tikvx.Timestamp),
+) error {
 	pairs := map[string]string{}
-	for batch, err := range db.Follow(ctx, tikvx.PrefixRange(prefix), 0) {
+	for batch, err := range db.Follow(ctx, r, 0) {
 		if err != nil {
 			return err
 		}

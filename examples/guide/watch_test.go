@@ -17,7 +17,7 @@ func TestMirrorCatchesUpAfterFaults(t *testing.T) {
 	simtest.Run(t, sim.Config{Faults: sim.AllFaults}, func(w *simtest.World, db *tikvx.Client) {
 		w.Strict()
 		copies := make(chan map[string]string, 1000)
-		go mirror(w.Context(), w.Client("mirror"), []byte("email/"), func(pairs map[string]string, _ tikvx.Timestamp) {
+		go mirror(w.Context(), w.Client("mirror"), emails.Range(), func(pairs map[string]string, _ tikvx.Timestamp) {
 			copies <- maps.Clone(pairs)
 		})
 		w.Go("writer", func(ctx context.Context) error {
@@ -26,7 +26,8 @@ func TestMirrorCatchesUpAfterFaults(t *testing.T) {
 		})
 		w.Wait()
 		w.NoErr(setEmail(w.Context(), db, "1", "new@example.com"))
-		for want, began := map[string]string{"email/new@example.com": "1"}, time.Now(); !maps.Equal(<-copies, want); {
+		want := map[string]string{string(emails.Key("new@example.com")): "1"}
+		for began := time.Now(); !maps.Equal(<-copies, want); {
 			require.Less(w, time.Since(began), time.Minute)
 		}
 	})

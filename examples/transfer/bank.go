@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app/tuple"
 )
 
-// bank stores account balances as decimal text, and a receipt for each transfer. All its keys begin with prefix.
+// bank stores account balances as decimal text, and a receipt for each transfer. All its keys are in one space.
 type bank struct {
-	db     *tikvx.Client
-	prefix string
+	db    *tikvx.Client
+	space tuple.Space
 }
 
 // transfer is a request to move money between two accounts.
@@ -74,7 +75,7 @@ func (b bank) transfer(ctx context.Context, receipt string, t transfer) error {
 
 // try moves the money and writes the receipt atomically, in one transaction.
 func (b bank) try(ctx context.Context, receipt string, t transfer) error {
-	receiptKey := []byte(b.prefix + "receipt/" + receipt)
+	receiptKey := b.space.Sub("receipt").Sub(receipt).Key()
 	return b.db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
 		switch earlier, err := tx.Get(ctx, receiptKey); {
 		case err == nil && string(earlier) != t.String():
@@ -131,16 +132,8 @@ func (b bank) balance(
 // clear removes all accounts and receipts.
 func (b bank) clear(ctx context.Context) error {
 	return b.db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
-		for kv, err := range tx.Scan(ctx, tikvx.Prefix([]byte(b.prefix)), tikvx.KeysOnly()) {
-			if err != nil {
-				return err
-			}
-			if err := tx.Delete(kv.Key); err != nil {
-				return err
-			}
-		}
-		return nil
+		return tx.DeleteRange(ctx, b.space.Range())
 	})
 }
 
-func (b bank) account(name string) []byte { return []byte(b.prefix + "account/" + name) }
+func (b bank) account(name string) []byte { return b.space.Sub("account").Sub(name).Key() }

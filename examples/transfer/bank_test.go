@@ -12,6 +12,7 @@ import (
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/app/tuple"
 )
 
 // This test shows how to test a program with all faults enabled. Three tellers run the same orders concurrently. Each
@@ -21,7 +22,7 @@ func TestTransfersUnderFaults(t *testing.T) {
 		w.Strict()
 		for i := range 3 {
 			teller := fmt.Sprint("teller-", i)
-			bank := bank{db: w.Client(teller), prefix: "test/"}
+			bank := bank{db: w.Client(teller), space: tuple.New("test")}
 			timeout := time.Duration(w.Choose(1000)) * time.Millisecond
 			w.Go(teller, func(ctx context.Context) error {
 				shortCtx, cancel := context.WithTimeout(ctx, timeout)
@@ -31,7 +32,7 @@ func TestTransfersUnderFaults(t *testing.T) {
 			})
 		}
 		w.Wait()
-		ada, bob, err := bank{db: db, prefix: "test/"}.balances(w.Context(), "ada", "bob")
+		ada, bob, err := bank{db: db, space: tuple.New("test")}.balances(w.Context(), "ada", "bob")
 		w.NoErr(err)
 		require.Equal(w, []int{20, 80}, []int{ada, bob})
 	})
@@ -57,7 +58,7 @@ func runOrders(ctx context.Context, b bank) error {
 func TestReceiptCannotBeReusedForAnotherTransfer(t *testing.T) {
 	simtest.RunBoth(t, sim.Config{Faults: sim.AllFaults}, func(w *simtest.World, db *tikvx.Client) {
 		w.Strict()
-		bank := bank{db: db}
+		bank := bank{db: db, space: tuple.New("test")}
 		w.NoErr(bank.open(w.Context(), "ada", 100))
 		w.Go("teller", func(ctx context.Context) error {
 			w.NoErr(bank.transfer(ctx, "1", transfer{from: "ada", to: "bob", amount: 1}))

@@ -19,6 +19,7 @@ import (
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/app/tuple"
 )
 
 func main() {
@@ -53,9 +54,9 @@ func open(ctx context.Context, pd string) (*tikvx.Client, error) {
 	return db, err
 }
 
-// run makes a few transfers under its own key prefix, and then deletes its keys.
+// run makes a few transfers in its own space of keys, and then deletes its keys.
 func run(ctx context.Context, db *tikvx.Client, out io.Writer) (err error) {
-	bank := bank{db: db, prefix: "example/transfer/"}
+	bank := bank{db: db, space: tuple.New("example").Sub("transfer")}
 	defer func() {
 		cleanupCtx, cancelCleanup := cleanupContext(ctx)
 		defer cancelCleanup()

@@ -1,0 +1,133 @@
+// Package expiry shows transactional keys that expire, which TiKV itself has only for raw keys.
+//
+// Each value begins with its expiry. A read compares that with its own timestamp, so a key vanishes on time by PD's
+// clock, for all clients at once, whether or not it has been deleted yet. An index by expiry lets a sweeper free the
+// space without scanning the live keys.
+package expiry
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"time"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app/lease"
+	"github.com/tikvx/tikvx/app/tuple"
+)
+
+// sweepBatch is the most keys that one transaction of the sweeper deletes.
+const sweepBatch = 128
+
+var errFormat = errors.New("expiry: the value has no expiry")
+
+// Store has keys that expire. Expiries are Unix times in milliseconds.
+type Store struct {
+	db *tikvx.Client
+	// values maps a key to its expiry, in eight bytes, followed by its value.
+	values tuple.Of1[string]
+	// index has exactly one entry for each key in values: its expiry, and the key.
+	index tuple.Of2[int64, string]
+	// sweeper is the key of the sweeper's lease.
+	sweeper []byte
+}
+
+// New returns the store whose keys are in a space.
+func New(db *tikvx.Client, space tuple.Space) *Store {
+	return &Store{
+		db:      db,
+		values:  tuple.Of1[string](space.Sub("value")),
+		index:   tuple.Of2[int64, string](space.Sub("expiry")),
+		sweeper: space.Sub("sweeper").Key(),
+	}
+}
+
+// Put sets a key as part of a transaction. The key expires ttl after the transaction's start.
+func (s *Store) Put(ctx context.Context, tx *tikvx.Txn, key string, value []byte, ttl time.Duration) error {
+	if err := s.Delete(ctx, tx, key); err != nil {
+		return err
+	}
+	expiry := tx.StartTS().Time().Add(ttl).UnixMilli()
+	return errors.Join(
+		tx.Put(s.values.Key(key), append(binary.BigEndian.AppendUint64(nil, uint64(expiry)), value...)),
+		tx.Put(s.index.Key(expiry, key), []byte{1}), // a value must not be empty
+	)
+}
+
+// Get returns a key's value. It fails with ErrNotFound if the key has expired by the transaction's start.
+func (s *Store) Get(ctx context.Context, tx *tikvx.Txn, key string) ([]byte, error) {
+	expiry, value, err := s.read(ctx, tx, key)
+	if err == nil && expiry <= tx.StartTS().Physical() {
+		return nil, tikvx.ErrNotFound
+	}
+	return value, err
+}
+
+// Delete deletes a key, if it is stored, together with its index entry.
+func (s *Store) Delete(ctx context.Context, tx *tikvx.Txn, key string) error {
+	switch expiry, _, err := s.read(ctx, tx, key); {
+	case errors.Is(err, tikvx.ErrNotFound):
+		return nil
+	case err != nil:
+		return err
+	default:
+		return errors.Join(tx.Delete(s.values.Key(key)), tx.Delete(s.index.Key(expiry, key)))
+	}
+}
+
+// read returns what is stored for a key, even if it has expired.
+func (s *Store) read(ctx context.Context, tx *tikvx.Txn, key string) (expiry int64, value []byte, err error) {
+	stored, err := tx.Get(ctx, s.values.Key(key))
+	if err != nil {
+		return 0, nil, err
+	}
+	if len(stored) < 8 {
+		return 0, nil, errFormat
+	}
+	return int64(binary.BigEndian.Uint64(stored)), stored[8:], nil
+}
+
+// Sweep deletes expired keys at an interval, until ctx ends. Every process may call it: a lease lets one of them work,
+// so that they do not conflict. Sweep passes the error of a failed round to report, and tries again in the next.
+func (s *Store) Sweep(ctx context.Context, interval time.Duration, report func(error)) error {
+	return lease.Lead(ctx, s.db, s.sweeper, func(ctx context.Context, l *lease.Lease) error {
+		for ctx.Err() == nil {
+			var deleted int
+			err := l.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) (err error) {
+				deleted, err = s.deleteExpired(ctx, tx)
+				return err
+			})
+			if err == nil && deleted == sweepBatch {
+				continue // more keys may have expired
+			}
+			if err != nil && ctx.Err() == nil {
+				report(err)
+			}
+			select {
+			case <-ctx.Done():
+			case <-time.After(interval):
+			}
+		}
+		return ctx.Err()
+	})
+}
+
+// deleteExpired deletes a batch of expired keys. It cannot delete a key that a concurrent Put renews: both write the
+// key, so one of them conflicts and runs again.
+func (s *Store) deleteExpired(ctx context.Context, tx *tikvx.Txn) (deleted int, _ error) {
+	expired := s.index.Range(tuple.Through(tx.StartTS().Physical()))
+	for entry, err := range tx.Scan(ctx, tikvx.Within(expired), tikvx.KeysOnly(), tikvx.Limit(sweepBatch)) {
+		if err != nil {
+			return 0, err
+		}
+		_, key, err := s.index.Parse(entry.Key)
+		if err != nil {
+			return 0, err
+		}
+		if err := errors.Join(tx.Delete(entry.Key), tx.Delete(s.values.Key(key))); err != nil {
+			return 0, err
+		}
+		deleted++
+	}
+	return deleted, nil
+}
