@@ -125,7 +125,7 @@ picture:     ## redraw the README's picture of a failing run; needs Chromium
 	@go -C tests/pages test -vet=off -count=1 -run Election . -readme
 	@echo "picture: ok docs/failing-run.png"
 
-clients:     ## run the Go, Python and Java clients against tikvx serve; REQUIRE_CLIENTS=1 fails on missing tools
+clients:     ## run the Go, Python and Java clients against tikvx serve; ONLY=Python; REQUIRE_CLIENTS=1 fails on missing tools
 	@go run ./tests/clients
 
 dropin:      ## test the module clientgo, and compare it with client-go; QUICK=1 compares a share

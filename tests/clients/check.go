@@ -32,7 +32,7 @@ type result struct {
 var controlPattern = regexp.MustCompile(`control port at (http://[^\s;]+)`)
 
 // check runs a program against a cluster of its own.
-func check(ctx context.Context, server string, program []string, kind string) result {
+func check(ctx context.Context, server string, l *language, program []string, kind string) result {
 	ctx, cancel := context.WithTimeout(ctx, programTimeout)
 	defer cancel()
 	serve := exec.CommandContext(ctx, server, "serve", "--listen", "127.0.0.1:0", "--control", "127.0.0.1:0",
@@ -53,6 +53,12 @@ func check(ctx context.Context, server string, program []string, kind string) re
 	if control == nil {
 		stop()
 		return result{err: fmt.Errorf("tikvx serve did not start: %s", note)}
+	}
+	if l.readsTuples && kind == "txn" {
+		if err := writeTuple(ctx, strings.TrimSpace(pd)); err != nil {
+			stop()
+			return result{err: err}
+		}
 	}
 	later := make(chan []byte, 1)
 	go func() {

@@ -18,12 +18,14 @@ type language struct {
 	// install installs the client, builds the program in source, and returns the program's command. It writes only
 	// to the path out and to the tools' caches.
 	install func(ctx context.Context, source, out string) (command []string, err error)
+	// readsTuples is set if the program's checks of transactional keys expect the key of [writeTuple].
+	readsTuples bool
 }
 
 var languages = []language{
 	{name: "Go", folder: "peer/check", install: installGo},
 	{
-		name: "Python", folder: "clients/python", install: installPython,
+		name: "Python", folder: "clients/python", install: installPython, readsTuples: true,
 		tools: [][]string{{"python3", "-c", "import ensurepip"}},
 	},
 	{

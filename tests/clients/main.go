@@ -8,7 +8,8 @@
 // without faults, resets the cluster, and runs them again with faults that it sets through the control API. It prints a
 // line that begins with "wrong: " for each wrong answer, and finally "checks=N".
 //
-// A language whose tools are missing is named and left out, unless REQUIRE_CLIENTS is set.
+// A language whose tools are missing is named and left out, unless REQUIRE_CLIENTS is set. ONLY=Python selects
+// one language.
 package main
 
 import (
@@ -18,6 +19,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -43,7 +45,12 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	clients, err := available(ctx, languages, os.Getenv("REQUIRE_CLIENTS") != "")
+	only := os.Getenv("ONLY")
+	selected := slices.DeleteFunc(slices.Clone(languages), func(l language) bool { return only != "" && l.name != only })
+	if len(selected) == 0 {
+		return fmt.Errorf("ONLY: no language is named %q", only)
+	}
+	clients, err := available(ctx, selected, os.Getenv("REQUIRE_CLIENTS") != "")
 	if err != nil {
 		return err
 	}
@@ -76,7 +83,7 @@ func checkAll(ctx context.Context, server string, clients []language, commands [
 		// One language runs at a time, because a client's short timeouts suffer while another client starts.
 		var programs sync.WaitGroup
 		for k, kind := range kinds {
-			programs.Go(func() { results[c*len(kinds)+k] = check(ctx, server, commands[c], kind) })
+			programs.Go(func() { results[c*len(kinds)+k] = check(ctx, server, &clients[c], commands[c], kind) })
 		}
 		programs.Wait()
 	}

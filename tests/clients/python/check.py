@@ -6,9 +6,16 @@ The client has no TTL and no compare-and-swap.
 import json
 import sys
 import threading
+import types
 import urllib.request
+import uuid
 
+import fdb
 from tikv_client import RawClient, TransactionClient
+
+# fdb.tuple is plain Python, but imports fdb.impl, which loads FoundationDB's C library.
+fdb.impl = sys.modules["fdb.impl"] = types.ModuleType("fdb.impl")
+import fdb.tuple  # noqa: E402
 
 kind, pd, control = sys.argv[1:]
 faulty = False  # set in the second pass, in which inject has an effect
@@ -137,7 +144,17 @@ def txn(c):
         resume.join()
 
 
+def tuples(c):
+    """Reads the key that Go has written with package app/tuple."""
+    keys = fdb.tuple.range(("order", "adé\0"))
+    found = c.snapshot(c.current_timestamp(), False).scan(keys.start, keys.stop, 10)
+    want = ("order", "adé\0", -300, 2**64 - 1, -1.5, True, b"\0\xff", uuid.UUID(int=7))
+    check("a tuple key", [(fdb.tuple.unpack(key), value) for key, value in found], [(want, b"from Go")])
+
+
 run, client = (raw, RawClient.connect([pd])) if kind == "raw" else (txn, TransactionClient.connect([pd]))
+if kind == "txn":
+    tuples(client)
 run(client)
 post("reset")
 faulty = True
