@@ -271,7 +271,7 @@ func (s *rangeFinisher) String() string {
 
 // Flushed describes the locks that a pipelined transaction has written.
 type Flushed struct {
-	// Primary is in the first batch that is locked. Range covers all keys.
+	// Primary is locked before all other keys. Range covers all keys.
 	Primary []byte         `fp:"shared"`
 	Range   ports.KeyRange `fp:"shared"`
 	// Stores have peers of the regions with locks.

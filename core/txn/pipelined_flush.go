@@ -20,10 +20,9 @@ import (
 //	idle ──begin──▶ working ──every key is locked──▶ finished
 //	                   └──failure, cancel──▶ failing ──no request is in flight──▶ finished
 //
-// The primary's batch is sent before all others, so a client that meets a secondary lock finds the transaction alive.
-// Only while another transaction blocks the primary are the other keys of its batch locked without it; a client that
-// meets them waits, and rolls the transaction back after their TTL. All requests are idempotent: a store ignores a
-// Flush whose generation is not newer than the lock's.
+// The primary is locked before all other keys, so a client that meets a secondary lock finds the transaction alive. It
+// has a request of its own, because a store locks the other keys of a Flush even if a lock blocks one of them. All
+// requests are idempotent: a store ignores a Flush whose generation is not newer than the lock's.
 type flush struct {
 	flushData
 	fan lockFanout[flushBatch]
@@ -153,10 +152,11 @@ func (f *flush) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if f.common.excludeTokenWait {
 		rules.Call.Patient = now
 	}
+	maxKeys := rules.Keys
 	for f.state == flushWorking && !f.waitsForTokens() {
-		rules.Leads = fanout.NoLead
+		rules.Leads, rules.Keys = fanout.NoLead, maxKeys
 		if f.primaryPending {
-			rules.Leads = fanout.Alone
+			rules.Leads, rules.Keys = fanout.Alone, 1
 		}
 		i := f.fan.Next(env, now, &rules, out)
 		if i < 0 {
@@ -350,9 +350,6 @@ func (f *flush) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.Key
 		}
 		locks = append(locks, errs[e].Lock)
 	}
-	f.primaryPending = f.primaryPending && slices.ContainsFunc(locks, func(l ports.Lock) bool {
-		return len(l.Shared) > 0 || bytes.Equal(l.Key, f.common.primary)
-	})
 	b.recordBlocking(now, &f.common, locks, false, 0)
 	f.fan.resolve(env, now, i, lock.Spec{
 		Purpose: lock.Write, CallerTS: f.common.startTS, Attributes: f.common.attributes, Deadline: f.common.deadline,

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -57,4 +58,41 @@ func TestKeysOfAFlushInFlightAreReadFromMemory(t *testing.T) {
 		require.NoError(t, tx.Flush(ctx))
 		require.Equal(t, []uint64{1, 2, 3}, slices.Compact(generations))
 	}, app.Pipelined(), app.BufferSize(entries*entrySize))
+}
+
+// Another transaction holds the first key of a load, which becomes its primary, or the second key.
+func TestBlockedLoadBlocksNoReader(t *testing.T) {
+	t.Parallel()
+	rows := make([][]byte, 200)
+	for i := range rows {
+		rows[i] = fmt.Appendf(nil, "row/%03d", i)
+	}
+	for _, pipelined := range []bool{false, true} {
+		for _, held := range rows[:2] {
+			runSeed(t, sim.Config{TiKV85: true}, 1, func(w *simtest.World, db *app.Client) {
+				ctx := w.Context()
+				var holder *app.Txn
+				if pipelined {
+					var err error
+					holder, err = w.Client("holder").Begin(ctx, app.Pipelined())
+					w.NoErr(err)
+					w.NoErr(holder.Put(held, b("held")))
+					w.NoErr(holder.Flush(ctx))
+				} else {
+					holder = beginLocking(w, w.Client("holder"), string(held))
+				}
+				w.Go("load", func(ctx context.Context) error {
+					load := func(_ context.Context, tx *app.Txn) error { return putAll(tx, rows) }
+					return db.Update(ctx, load, app.Pipelined(), app.BufferSize(1000))
+				})
+				time.Sleep(100 * time.Millisecond) // virtual time
+				began := time.Now()
+				w.NoErr(w.Client("reader").View(ctx, func(ctx context.Context, s *app.Snapshot) error {
+					return errorOf(s.Exists(ctx, rows[7]))
+				}))
+				require.Less(w, time.Since(began), 500*time.Millisecond, "%s is held, pipelined: %v", held, pipelined)
+				w.NoErr(holder.Rollback(ctx))
+			})
+		}
+	}
 }

@@ -233,7 +233,7 @@ func (c *caller) mayFail(s *step, e *app.Error) bool {
 		return len(c.plan.programs) > 1 || t.aborted || !c.healthy()
 	case errors.Is(e, app.ErrTxnAborted):
 		changed := len(c.timestamps(t.start, ports.MaxTimestamp, k)) > 1
-		return (s == nil || t.pipelined) && c.primaries.RolledBack(t.start) || t.pessimistic && t.marked[k] && changed
+		return s == nil && c.primaries.RolledBack(t.start) || t.pessimistic && t.marked[k] && changed
 	case errors.Is(e, app.ErrDeadlock):
 		return t.pessimistic
 	case errors.Is(e, app.ErrLocked):

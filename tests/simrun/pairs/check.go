@@ -49,6 +49,23 @@ func (r *run) checkHeader(start ports.Timestamp, a *sim.Attempt) {
 	}
 }
 
+// checkFlush checks that an executed flush has locked no key before the primary. Readers of such a key would find no
+// transaction to push, and wait for the lock's TTL.
+func (r *run) checkFlush(q *ports.FlushRequest) {
+	isLocked := func(key []byte) bool {
+		l := r.world.Engine().Lock(key)
+		return l != nil && l.StartTS == q.StartTS
+	}
+	if isLocked(q.Primary) {
+		r.flushedPrimary[q.StartTS] = true
+	}
+	for _, m := range q.Mutations {
+		if !r.flushedPrimary[q.StartTS] && isLocked(m.Key) {
+			r.failf("%s blocks the readers of %q: it has locked the key before its primary", r.nameOf(q.StartTS), m.Key)
+		}
+	}
+}
+
 // checkLeftovers checks that a healthy cluster has no lock and no GC barrier left. After faults it instead resolves the
 // remaining locks.
 func (r *run) checkLeftovers(operator *client) {

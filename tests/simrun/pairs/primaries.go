@@ -9,7 +9,7 @@ import (
 
 // BlockedPrimaries finds the only commits that a healthy cluster may roll back. In such a commit, other transactions'
 // locks block the prewrite of the primary's batch for a whole TTL. Without a primary lock, no heartbeat can keep the
-// other prewrites alive. The flush of a pipelined transaction counts as its prewrite. The zero value is ready for use.
+// other prewrites alive. The zero value is ready for use.
 type BlockedPrimaries struct {
 	// blocked marks the transactions whose last prewrite of the primary's batch has met a lock. rolledBack marks the
 	// blocked transactions that another transaction has rolled back, because their primary had no lock.
@@ -23,16 +23,9 @@ func (m *BlockedPrimaries) Executed(request ports.Request, reply ports.Reply) {
 	}
 	switch q := request.(type) {
 	case *ports.PrewriteRequest:
-		if r, ok := reply.(*ports.PrewriteReply); ok && hasKey(q.Mutations, q.Primary) {
+		r, ok := reply.(*ports.PrewriteReply)
+		if ok && slices.ContainsFunc(q.Mutations, func(m ports.Mutation) bool { return bytes.Equal(m.Key, q.Primary) }) {
 			locked := func(e ports.KeyError) bool { return e.Kind == ports.KeyLocked }
-			m.blocked[q.StartTS] = slices.ContainsFunc(r.Errors, locked)
-		}
-	case *ports.FlushRequest:
-		if r, ok := reply.(*ports.FlushReply); ok && hasKey(q.Mutations, q.Primary) {
-			// A lock blocks only its own key in a flush.
-			locked := func(e ports.KeyError) bool {
-				return e.Kind == ports.KeyLocked && bytes.Equal(e.Lock.Key, q.Primary)
-			}
 			m.blocked[q.StartTS] = slices.ContainsFunc(r.Errors, locked)
 		}
 	case *ports.CheckTxnStatusRequest:
@@ -41,10 +34,6 @@ func (m *BlockedPrimaries) Executed(request ports.Request, reply ports.Reply) {
 			m.rolledBack[q.LockTS] = true
 		}
 	}
-}
-
-func hasKey(mutations []ports.Mutation, key []byte) bool {
-	return slices.ContainsFunc(mutations, func(m ports.Mutation) bool { return bytes.Equal(m.Key, key) })
 }
 
 // RolledBack reports whether a transaction was rolled back while it waited to prewrite its primary.

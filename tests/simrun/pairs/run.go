@@ -54,6 +54,8 @@ type run struct {
 	invariants *check.Invariants
 	primaries  BlockedPrimaries
 	clients    []*client
+	// flushedPrimary holds the start_ts of each pipelined transaction whose primary has been locked.
+	flushedPrimary map[ports.Timestamp]bool
 	// prefix is the prefix of the stored transactional keys. keys lists the shared keys, and each caller's own keys.
 	prefix string
 	keys   []string
@@ -87,6 +89,7 @@ func Run(p *Plan, config Config) Result {
 	r := &run{
 		Config: config, plan: p, keys: slices.Clone(sharedKeys), byStart: map[ports.Timestamp]*txn{},
 		acknowledged: map[string]ports.Timestamp{}, rawKeys: map[string]rawValue{},
+		flushedPrimary: map[ports.Timestamp]bool{},
 	}
 	for i := range p.programs {
 		r.keys = append(r.keys, ownKeys(i)...)
@@ -301,6 +304,9 @@ func (m monitor) queriesOutcome(request ports.Request) bool {
 func (m monitor) Executed(h *ports.Header, q ports.Request, r ports.Reply) {
 	m.invariants.Executed(h, q, r)
 	m.primaries.Executed(q, r)
+	if flush, ok := q.(*ports.FlushRequest); ok {
+		m.checkFlush(flush)
+	}
 }
 func (m monitor) Answered(a *sim.Attempt, r ports.Reply)            { m.invariants.Answered(a.Request, r) }
 func (monitor) Unanswered(*sim.Attempt, ports.CauseKind)            {}
