@@ -52,12 +52,20 @@ type Precedence struct {
 // conflict with a read of the key's existence. If a key was changed and changed back while a transaction ran, the read
 // may come before or after these changes. If only versions that were replaced before the transaction began match a
 // read, the read is attributed to the newest of them. A read that matches no state of the key is ignored.
+//
+// A history that is serial in the order of its timestamps takes about linear time and space. In any other history, each
+// scan costs as much as a read of every key that its range has ever had.
 func SerialOrder(txns []ObservedTxn, versions map[string][]Version) []Precedence {
-	g := orderGraph{nodes: map[ports.Timestamp]int{}, reasons: map[[2]int]reason{}}
 	keys := slices.Sorted(maps.Keys(versions))
 	histories := make([]keyHistory, len(keys))
 	for i, k := range keys {
 		histories[i] = newKeyHistory(k, versions[k])
+	}
+	if isSerialByTimestamps(txns, keys, histories) {
+		return nil
+	}
+	g := orderGraph{nodes: map[ports.Timestamp]int{}, reasons: map[[2]int]reason{}}
+	for i := range histories {
 		g.addWrites(&histories[i])
 	}
 	for i := range txns {
@@ -114,6 +122,12 @@ func (h *keyHistory) at(ts ports.Timestamp) int {
 	return sort.Search(len(h.states), func(i int) bool { return h.states[i].Commit > ts }) - 1
 }
 
+// gives reports whether a read of the i-th state has the result r.
+func (h *keyHistory) gives(i int, r *Read) bool {
+	v := &h.states[i]
+	return v.Deleted != r.Found && (v.Deleted || r.Unseen || string(v.Value) == r.Value)
+}
+
 // sources returns the runs of states in which transaction t may have made the read r, oldest first. These are the
 // matching runs during t, or else the last matching run before t began.
 func (h *keyHistory) sources(t *ObservedTxn, r *Read) (sources []run) {
@@ -126,7 +140,7 @@ func (h *keyHistory) sources(t *ObservedTxn, r *Read) (sources []run) {
 		newest--
 	}
 	for i := newest; i >= 0 && (i >= oldest || len(sources) == 0); i = runs[i].first - 1 {
-		if v := &h.states[i]; v.Deleted != r.Found && (v.Deleted || r.Unseen || string(v.Value) == r.Value) {
+		if h.gives(i, r) {
 			sources = append(sources, runs[i])
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -441,4 +442,31 @@ func TestRequireSerializableIgnoresDestroyedKeys(t *testing.T) {
 			})
 		}))
 	}
+}
+
+// One caller adds a job to a queue and takes it again, so each scan covers all keys that the queue has ever had.
+func TestRequireSerializableChecksAQueueInLinearSpace(t *testing.T) {
+	take := func(ctx context.Context, tx *app.Txn) error {
+		for job, err := range tx.Scan(ctx, app.Prefix(k("")), app.Limit(1)) {
+			return errors.Join(err, tx.Delete(job.Key))
+		}
+		return errors.New("no job")
+	}
+	allocated := func(checks bool) uint64 {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		result := simtest.Try(t, sim.Config{}, 1, func(w *simtest.World, db *app.Client) {
+			if checks {
+				w.RequireSerializable()
+			}
+			for i := range 300 {
+				update(w, db, put(fmt.Sprint(1000+i), "new"))
+				update(w, db, take)
+			}
+		})
+		require.Empty(t, result.Failures)
+		runtime.ReadMemStats(&after)
+		return after.TotalAlloc - before.TotalAlloc
+	}
+	require.Less(t, allocated(true), 2*allocated(false))
 }
