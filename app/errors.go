@@ -213,6 +213,8 @@ type Error struct {
 	permanent bool
 	// retriedAfter is the code of the error that caused the call's last retry, or 0.
 	retriedAfter Code
+	// retry is set if Update retries the transaction whose call has failed with this error.
+	retry *retryCause
 }
 
 // Wait records that one transaction waits for another transaction's lock on Key. Both are identified by their start
@@ -313,6 +315,9 @@ func (e *Error) Is(target error) bool {
 	if code, ok := target.(Code); ok {
 		serverTooOld := e.Code == ErrUnsupported && e.Cause == ports.CauseUnimplemented
 		return e.Code == code || e.Code.Is(code) || serverTooOld && code == ErrRejected
+	}
+	if search, ok := target.(*retrySearch); ok {
+		return search.accept(e.retry)
 	}
 	switch target {
 	case context.DeadlineExceeded:

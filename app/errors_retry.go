@@ -7,8 +7,61 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
 )
+
+// retryCause is a failure before the commit after which Update retries a transaction. It travels in the [Error], so it
+// does not matter which of several errors Update's function returns.
+type retryCause struct {
+	// client and startTS identify the transaction. The function may also return the error of another transaction.
+	client  *Client
+	startTS ports.Timestamp
+	outcome txn.Outcome
+}
+
+// attribute marks e as an error of the transaction that f has caused, and as a cause for a retry if f is retryable. It
+// returns e.
+func (t *Txn) attribute(e *Error, f *sm.Failure) *Error {
+	e.StartTS = t.startTS
+	if txn.Retryable(f) {
+		e.retry = &retryCause{t.snapshot.client, t.startTS, txn.Outcome{Kind: txn.Aborted, Failure: *f}}
+	}
+	return e
+}
+
+// retryCauseIn returns the first cause for a retry of the transaction that err wraps, or nil. An error with an unknown
+// outcome has none: a retry could repeat a write that Update's function has made outside the transaction.
+func (t *Txn) retryCauseIn(err error) *retryCause {
+	if OutcomeOf(err) != Aborted {
+		return nil
+	}
+	search := &retrySearch{txn: t}
+	if !errors.Is(err, search) {
+		return nil
+	}
+	return search.found
+}
+
+// retrySearch is a target of errors.Is that matches the errors with a retryCause of txn. errors.As would stop at the
+// first [Error], which may be another one.
+type retrySearch struct {
+	txn   *Txn
+	found *retryCause
+}
+
+// Error implements error.
+func (*retrySearch) Error() string { return "tikvx: a cause for a retry" }
+
+// accept stores c and returns true if c belongs to the transaction. c may be nil.
+func (s *retrySearch) accept(c *retryCause) bool {
+	if c == nil || c.client != s.txn.snapshot.client || c.startTS != s.txn.startTS {
+		return false
+	}
+	s.found = c
+	return true
+}
 
 // withRuns sets [Error].Runs in the final error of a loop that has run a function several times.
 func withRuns(err error, runs int) error {

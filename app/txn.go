@@ -36,8 +36,6 @@ type Txn struct {
 	reads *readLog
 	// witnessed lists the reads for a [record.Witness]. It is nil unless a witness records the transaction.
 	witnessed *record.Reads
-	// retry is set when a lock request or a flush has failed with an error after which Update retries the transaction.
-	retry *retryCause
 	// statement is the running Statement, or nil.
 	statement  atomic.Pointer[statement]
 	commitOpts commitSettings

@@ -354,8 +354,8 @@ func (c *lockCall) commit(a *pessimistic.Action) (_ pessimistic.Result, err erro
 // accordingly.
 func (t *Txn) abortBeforeCommit(err error, o *txn.Outcome) error {
 	*o = txn.Outcome{Kind: txn.Aborted}
-	if t.retry.matches(err) {
-		*o = t.retry.outcome
+	if cause := t.retryCauseIn(err); cause != nil {
+		*o = cause.outcome
 	}
 	var e *Error
 	if errors.As(err, &e) {

@@ -365,7 +365,7 @@ func (p *flusher) checkCommittable(op string) error {
 	case p.failure.Failed() && p.txn.snapshot.client.closed.Load():
 		p.err = newError(op, ErrClosed, "", "")
 	case p.failure.Failed():
-		p.err = opError(p.ctx, op, Aborted, nil, &p.failure)
+		p.err = p.txn.attribute(opError(p.ctx, op, Aborted, nil, &p.failure), &p.failure)
 		p.err.setInsertedValue(p.inFlight)
 	case p.ctx.Err() != nil:
 		p.err = newError(op, ErrCancelled, "", "")
@@ -375,20 +375,6 @@ func (p *flusher) checkCommittable(op string) error {
 	}
 	p.err.StartTS = p.txn.startTS
 	return p.withRegionError(p.err)
-}
-
-// retryCauseOr returns the flusher's failure as a cause for Update to retry, if the failure is retryable. Otherwise it
-// returns fallback.
-func (p *flusher) retryCauseOr(fallback *retryCause) *retryCause {
-	if p == nil {
-		return fallback
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.err == nil || !txn.Retryable(&p.failure) {
-		return fallback
-	}
-	return &retryCause{err: p.err, outcome: txn.Outcome{Kind: txn.Aborted, Failure: p.failure}}
 }
 
 // waitError returns the error of a call whose wait for a flush was ended by its context, its deadline or the client's

@@ -153,23 +153,7 @@ func (t *Txn) checkCommittable(op string) error {
 	if f == nil {
 		return nil
 	}
-	e := opError(context.Background(), op, NotApplied, nil, f)
-	e.StartTS = t.startTS
-	return e
-}
-
-// retryAfterLostLock returns a cause for Update to retry if err, the result of Update's function, came from
-// checkCommittable. Otherwise it returns fallback.
-func (t *Txn) retryAfterLostLock(err error, fallback *retryCause) *retryCause {
-	if t.locks == nil {
-		return fallback
-	}
-	var e *Error
-	f := t.locks.lost.Load()
-	if f != nil && errors.As(err, &e) && e.StartTS == t.startTS && e.Code == failureCodes[f.Code] {
-		return &retryCause{err: e, outcome: txn.Outcome{Kind: txn.Aborted, Failure: *f}}
-	}
-	return fallback
+	return t.attribute(opError(context.Background(), op, NotApplied, nil, f), f)
 }
 
 // checkLostLocks checks whether a locked key has a new version, if the primary's lock was lost since the last check.

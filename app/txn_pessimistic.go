@@ -302,16 +302,14 @@ func (c *lockCall) errorOf(end *pessimistic.End) (err error) {
 	return nil
 }
 
-// lockError returns the error of a failed lock call. If the failure is retryable, lockError also stores the failure in
-// t.retry for Update.
+// lockError returns the error of a failed lock call.
 func (t *Txn) lockError(ctx context.Context, op string, runErr error, f *sm.Failure) *Error {
 	e := opError(ctx, op, NotApplied, runErr, f)
-	e.StartTS = t.startTS
 	e.setInsertedValue(&t.buffer)
-	if runErr == nil && txn.Retryable(f) {
-		t.retry = &retryCause{err: e, outcome: txn.Outcome{Kind: txn.Aborted, Failure: *f}}
+	if runErr != nil {
+		f = &sm.Failure{} // the machine was interrupted, so its failure is not the cause
 	}
-	return e
+	return t.attribute(e, f)
 }
 
 // markCallOnly sets [Error].CallOnly in the deadlock or conflict error of a lock call that has ended. For a conflict,

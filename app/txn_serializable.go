@@ -146,7 +146,7 @@ func (t *Txn) validateError(ctx context.Context, op string, deadline ports.Insta
 		return fnErr // a retry could repeat a write that the function has made outside the transaction
 	}
 	err := t.validateReads(ctx, op, deadline, t.reads.seal(), 0)
-	if err == nil || !t.retry.matches(err) && isCallFailure(ctx, fnErr) {
+	if err == nil || t.retryCauseIn(err) == nil && isCallFailure(ctx, fnErr) {
 		return fnErr
 	}
 	return err
@@ -178,7 +178,7 @@ func isCallFailure(ctx context.Context, err error) bool {
 }
 
 // validateReads runs a commit machine without keys, which repeats reads at a timestamp, or at the current one if at is
-// 0. If the failure is retryable, it is stored in t.retry.
+// 0.
 func (t *Txn) validateReads(
 	ctx context.Context, op string, deadline ports.Instant, reads *serial.ReadSet, at ports.Timestamp,
 ) error {
@@ -199,13 +199,9 @@ func (t *Txn) validateReads(
 		t.reads.succeeded(&o)
 		return nil
 	}
-	e := opError(ctx, op, Aborted, runErr, &o.Failure)
-	e.StartTS = t.startTS
+	e := t.attribute(opError(ctx, op, Aborted, runErr, &o.Failure), &o.Failure)
 	if key, rng := changedRead(&operation.Machine); key != nil || rng != nil {
 		e.Key, e.Range = key, rng
-	}
-	if txn.Retryable(&o.Failure) {
-		t.retry = &retryCause{err: e, outcome: o}
 	}
 	return e
 }

@@ -53,13 +53,13 @@ func (c *Client) Update(
 		}
 		var o txn.Outcome
 		err = t.callManaged(ctx, op, deadline, fn)
-		switch {
+		switch cause := t.retryCauseIn(err); {
 		case err == nil:
 			if err = t.commitManaged(ctx, op, deadline, &o, &policy); err == nil {
 				return nil
 			}
-		case t.retry.matches(err):
-			o = t.retry.outcome
+		case cause != nil:
+			o = cause.outcome
 		case c.overtakenByGC(t.startTS, err):
 			o = txn.Outcome{Kind: txn.Aborted, Failure: sm.Failure{Code: sm.FailTooOld}}
 		case last != nil && c.outOfTime(ctx, deadline) && interrupted(err):
@@ -101,8 +101,8 @@ func (t *Txn) commitManaged(
 	}
 	policy.SerializableCommitFailed(driver.Now().Sub(begin))
 	err = t.validateCommitError(ctx, op, deadline, err)
-	if t.retry.matches(err) {
-		*o = t.retry.outcome
+	if cause := t.retryCauseIn(err); cause != nil {
+		*o = cause.outcome
 	}
 	return err
 }
@@ -128,8 +128,8 @@ func (t *Txn) callManaged(
 		}
 	}()
 	err := t.call(ctx, fn)
-	t.retry = t.retryAfterLostLock(err, t.flusher.retryCauseOr(t.retry))
-	if succeeded = err == nil; !succeeded && !t.retry.matches(err) && t.readsSeveralTimestamps() {
+	succeeded = err == nil
+	if !succeeded && t.retryCauseIn(err) == nil && t.readsSeveralTimestamps() {
 		return t.validateError(ctx, op, deadline, err)
 	}
 	return err
@@ -140,12 +140,3 @@ func (t *Txn) call(ctx context.Context, fn func(context.Context, *Txn) error) er
 	defer t.snapshot.client.driver.AwaitTurn()
 	return fn(ctx, t)
 }
-
-// retryCause is a failure before the commit after which Update retries the transaction.
-type retryCause struct {
-	err     *Error
-	outcome txn.Outcome
-}
-
-// matches reports whether err is this failure. c may be nil.
-func (c *retryCause) matches(err error) bool { return c != nil && errors.Is(err, c.err) }

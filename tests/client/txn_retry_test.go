@@ -241,3 +241,40 @@ func TestCallOnlyMeansThatTheCallCanSucceed(t *testing.T) {
 		})
 	}
 }
+
+// The function meets two conflicts of its own, and has the conflict of another transaction.
+func TestUpdateRetriesAfterAnyConflictOfItsTransaction(t *testing.T) {
+	t.Parallel()
+	unknown := &tikvx.Error{Code: tikvx.ErrUnavailable, Outcome: tikvx.Unknown}
+	for name, c := range map[string]struct {
+		result func(first, second, foreign error) error
+		runs   int
+	}{
+		"first":              {func(first, _, _ error) error { return first }, 2},
+		"second":             {func(_, second, _ error) error { return second }, 2},
+		"wrapped":            {func(first, _, _ error) error { return fmt.Errorf("booking: %w", first) }, 2},
+		"foreign":            {func(_, _, foreign error) error { return foreign }, 1},
+		"behind the foreign": {func(first, _, foreign error) error { return errors.Join(foreign, first) }, 2},
+		"unknown outcome":    {func(_, second, _ error) error { return errors.Join(second, unknown) }, 1},
+	} {
+		runSeed(t, sim.Config{}, 1, func(w *simtest.World, db *tikvx.Client) {
+			runs := 0
+			err := db.Update(w.Context(), func(ctx context.Context, tx *tikvx.Txn) error {
+				runs++
+				if runs > 1 {
+					return nil
+				}
+				other := beginLocking(w, db)
+				w.NoErr(errors.Join(errorOf(tx.Exists(ctx, b("a"))), errorOf(other.Exists(ctx, b("a")))))
+				commitPairs(w, db, "a", "1", "b", "1")
+				first, second, foreign := lock(ctx, tx, "a"), lock(ctx, tx, "b"), lock(ctx, other, "a")
+				for _, err := range []error{first, second, foreign} {
+					require.ErrorIs(w, err, tikvx.ErrConflict)
+				}
+				w.NoErr(other.Rollback(ctx))
+				return c.result(first, second, foreign)
+			}, tikvx.Pessimistic())
+			require.Equal(w, []any{c.runs, c.runs == 2}, []any{runs, err == nil}, "%s: %v", name, err)
+		})
+	}
+}
