@@ -25,11 +25,8 @@ type Txn struct {
 	startTS  ports.Timestamp
 	began    ports.Instant
 	guard    useGuard
-	// locks is nil unless the transaction is pessimistic. hasLocks is set after locks has been assigned. A scan tests
-	// hasLocks instead of locks, because it runs outside the guard between two pages, when Configure may be assigning
-	// locks.
-	locks    *txnLocks
-	hasLocks atomic.Bool
+	// locks holds the read timestamp and the reads of every transaction, and the locks of a pessimistic one.
+	locks txnLocks
 	// checks is nil until it is first needed.
 	checks *commitChecks
 	// reads is nil unless the transaction is serializable.
@@ -218,9 +215,7 @@ func (c *Client) begin(
 	}
 	t.snapshot.ts, t.witnessed = t.startTS, c.followTxn(t.startTS)
 	t.buffer.Reset(t.limits())
-	if t.commitOpts.pessimistic {
-		t.becomePessimistic()
-	}
+	t.initSession()
 	if t.holdsGC || t.flusher != nil {
 		t.gcHold = &Hold{client: c, ts: t.startTS}
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 
 	"github.com/tikvx/tikvx/core/buffer"
-	"github.com/tikvx/tikvx/core/pessimistic"
 	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -98,9 +97,6 @@ type commitChecks struct {
 	// that [Txn.ID] has chosen, or nil.
 	locked  buffer.Buffer
 	primary []byte
-	// entryReads holds the reads that an optimistic transaction's Unchanged and Fresh marks imply. The transaction needs
-	// them if it becomes pessimistic.
-	entryReads pessimistic.EntryReads
 }
 
 // ensureChecks returns the transaction's commitChecks, and allocates them on first use, since most transactions need

@@ -140,7 +140,7 @@ func (t *Txn) writeOf(e buffer.Entry, keysOnly bool) Write {
 		w.Value = bytes.Clone(e.Value)
 	}
 	w.Locked = t.checks.isLocked(e.Key) ||
-		withSession(t.locks, func(s *pessimistic.Session) bool { return s.Granted(e.Key) })
+		withSession(&t.locks, func(s *pessimistic.Session) bool { return s.Granted(e.Key) })
 	return w
 }
 

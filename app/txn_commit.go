@@ -112,7 +112,7 @@ func (t *Txn) commit(ctx context.Context, op string, deadline ports.Instant, o *
 // commitsNothing reports whether the transaction has no writes, locks or checks, and no reads to validate. The caller
 // has entered the guard.
 func (t *Txn) commitsNothing() bool {
-	return t.buffer.CommitsNothing() && t.checks.empty() && withSession(t.locks, (*pessimistic.Session).Len) == 0 &&
+	return t.buffer.CommitsNothing() && t.checks.empty() && withSession(&t.locks, (*pessimistic.Session).Len) == 0 &&
 		!t.flusher.hasStarted() && !t.readsSeveralTimestamps()
 }
 
@@ -135,7 +135,7 @@ func (t *Txn) commitNonEmpty(ctx context.Context, op string, deadline ports.Inst
 	t.splitRegions(ctx, op, deadline)
 	var mode CommitMode
 	var err error
-	if t.locks != nil {
+	if t.isPessimistic() {
 		mode, err = t.commitPessimistic(ctx, op, deadline, o)
 	} else {
 		mode, err = t.runCommit(ctx, op, deadline, o, &commitAttempt{locks: t.checks.locks()})

@@ -70,7 +70,7 @@ func (t *Txn) Advance(ctx context.Context) (_ ports.Timestamp, err error) {
 	const op = "advance"
 	c := t.snapshot.client
 	defer c.observe(&ctx, &err, op, 0, t.snapshot.options.cost).end(&err)
-	if t.locks == nil {
+	if !t.isPessimistic() {
 		return 0, misuse(op, "transaction", "Advance without Pessimistic")
 	}
 	if err := cmp.Or(t.checkNotSerializable(op, "Advance"), c.checkCall(ctx, op, txnKeys)); err != nil {

@@ -45,12 +45,18 @@ func (m *heartbeatMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	// stepping ensure that such a commit either knows that the primary may be locked again, or can be sure that it will
 	// not be.
 	h := m.shared
+	if h == nil {
+		return
+	}
 	h.stepping.Store(true)
 	defer h.stepping.Store(false)
 	if h.stopped.Load() && !m.Relocking() && ev.Kind != ports.EventStart && ev.Kind != ports.EventCancel {
 		return
 	}
 	m.KeepAlive.Step(env, ev, out)
+	if m.Done() {
+		m.shared = nil // the pooled machine must not keep the transaction in memory
+	}
 	if m.Relocking() {
 		h.locks.unverified.Store(true)
 		h.locks.relockInFlight.Store(true) // the commit does not wait for the response
@@ -83,7 +89,7 @@ func (h *heartbeat) stop() {
 // startHeartbeat starts the heartbeats for primary, and registers the transaction with its client. The primary was
 // locked at lockedAt or later.
 func (t *Txn) startHeartbeat(ctx context.Context, primary []byte, forUpdateTS ports.Timestamp, lockedAt ports.Instant) {
-	c, l := t.snapshot.client, t.locks
+	c, l := t.snapshot.client, &t.locks
 	h := &heartbeat{locks: l, gcHold: t.gcHold, holdAt: ports.Never}
 	if !t.holdsGC {
 		h.gcHold, h.holdAt = l.ensureGCHold(c, t.startTS), t.began.Add(gcHoldAge)
@@ -114,7 +120,7 @@ func (t *Txn) startHeartbeat(ctx context.Context, primary []byte, forUpdateTS po
 // stopHeartbeat stops the heartbeats and unregisters the transaction. It keeps the GC barrier, which a commit needs
 // until its outcome is decided.
 func (t *Txn) stopHeartbeat() {
-	l := t.locks
+	l := &t.locks
 	l.mu.Lock()
 	h := l.heartbeat
 	l.heartbeat = nil
@@ -146,9 +152,6 @@ func (l *txnLocks) releaseGCHold() {
 
 // checkCommittable returns an error if the transaction is pessimistic and can no longer commit; see txnLocks.lost.
 func (t *Txn) checkCommittable(op string) error {
-	if t.locks == nil {
-		return nil
-	}
 	f := t.locks.lost.Load()
 	if f == nil {
 		return nil
@@ -160,8 +163,8 @@ func (t *Txn) checkCommittable(op string) error {
 // Other clients consider such a transaction dead, and remove its locks when they meet them. The commit would detect the
 // conflict too; this check only reports it earlier. The caller has entered the guard.
 func (t *Txn) checkLostLocks(ctx context.Context, op string) error {
-	l := t.locks
-	if l == nil || !l.unverified.Load() || !l.unverified.Swap(false) || withSession(l, (*pessimistic.Session).Len) < 2 {
+	l := &t.locks
+	if !l.unverified.Load() || !l.unverified.Swap(false) || withSession(l, (*pessimistic.Session).Len) < 2 {
 		return nil
 	}
 	switch key, err := t.findOverwritten(ctx, op); {
@@ -178,7 +181,7 @@ func (t *Txn) checkLostLocks(ctx context.Context, op string) error {
 // findOverwritten returns a locked key that was written or deleted after the transaction's last for_update_ts, or nil
 // if there is none.
 func (t *Txn) findOverwritten(ctx context.Context, op string) ([]byte, error) {
-	l, c := t.locks, t.snapshot.client
+	l, c := &t.locks, t.snapshot.client
 	now, err := c.timestamp(ctx, op, c.deadline(ctx))
 	if err != nil {
 		return nil, err

@@ -239,7 +239,7 @@ func (t *Txn) lock(ctx context.Context, op string, keys [][]byte, opts []LockOpt
 	}
 	defer t.leaveLockCall(ctx)
 	lock := t.lockPessimistic
-	if t.locks == nil {
+	if !t.isPessimistic() {
 		lock = t.lockOptimistic
 	}
 	locked, err := lock(ctx, op, sorted, &s)

@@ -168,9 +168,6 @@ func (t *Txn) Configure(opts ...TxnOption) error {
 		}
 	}
 	t.applyOptions(opts)
-	if t.commitOpts.pessimistic && t.locks == nil {
-		t.becomePessimisticLate()
-	}
 	return nil
 }
 
@@ -179,11 +176,11 @@ func (t *Txn) whyNotLate(o TxnOption) string {
 	switch o.(type) {
 	case nil, twoPhaseOnly, causalConsistency, splitLargeWrites, reportCommit:
 	case priorityOption, resourceGroup, resourceTag, unlimitedOption, txnSource, allowDiskFull:
-		if t.locks != nil { // heartbeats and lock releases read the attributes in the background
+		if t.isPessimistic() { // heartbeats and lock releases read the attributes in the background
 			return "request options cannot change once the transaction is pessimistic"
 		}
 	case pessimisticMode:
-		if t.locks == nil && !t.checks.empty() {
+		if !t.isPessimistic() && !t.checks.empty() {
 			return "Pessimistic after Lock or an assertion"
 		}
 	default:

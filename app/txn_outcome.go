@@ -84,12 +84,12 @@ func (t *Txn) ID() (TxnID, error) {
 		return TxnID{}, err
 	}
 	defer t.guard.leaveWrite()
-	primary := withSession(t.locks, (*pessimistic.Session).PinPrimary)
+	primary := withSession(&t.locks, (*pessimistic.Session).PinPrimary)
 	switch {
 	case t.flusher != nil:
 		return t.flusher.txnID(op)
 	case primary != nil:
-	case t.locks != nil:
+	case t.isPessimistic():
 		return TxnID{}, misuse(op, "transaction", "nothing is locked yet")
 	case t.ensureChecks().primary != nil:
 		primary = t.checks.primary

@@ -19,8 +19,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// txnLocks is the lock state of a pessimistic transaction. Savepoints do not affect it. An optimistic transaction has a
-// nil *txnLocks.
+// txnLocks holds a transaction's session, and the state of its pessimistic locks. Savepoints do not affect it. An
+// optimistic transaction only reports its reads to the session.
 type txnLocks struct {
 	// mu guards the fields up to lastCleanupID: reads run concurrently, and a transaction may be rolled back while a call
 	// is locking keys.
@@ -46,21 +46,21 @@ type txnLocks struct {
 	relockInFlight atomic.Bool
 }
 
-// withSession calls f with the session while it holds the mutex. It returns the zero value if l is nil.
-func withSession[T any](l *txnLocks, f func(*pessimistic.Session) T) (result T) {
-	if l == nil {
-		return result
-	}
+// withSession calls f with the session while it holds the mutex.
+func withSession[T any](l *txnLocks, f func(*pessimistic.Session) T) T {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return f(&l.session)
 }
 
+// isPessimistic reports whether the transaction locks keys on the stores. [Txn.Configure] can change the result.
+func (t *Txn) isPessimistic() bool { return t.commitOpts.pessimistic }
+
 func (l *txnLocks) primary() []byte { return withSession(l, (*pessimistic.Session).Primary) }
 
 // checkNotShared rejects a write of a key whose lock is shared.
 func (t *Txn) checkNotShared(op string, key []byte) error {
-	if withSession(t.locks, func(s *pessimistic.Session) bool { return s.Shares(key) }) {
+	if t.isPessimistic() && withSession(&t.locks, func(s *pessimistic.Session) bool { return s.Shares(key) }) {
 		return misuse(op, "key", "both locked with Shared and written")
 	}
 	return nil
@@ -69,7 +69,7 @@ func (t *Txn) checkNotShared(op string, key []byte) error {
 // checkInsert rejects the insertion of a key that the transaction has not written, if the transaction has asserted that
 // the key exists, or has locked the key and found a value.
 func (t *Txn) checkInsert(op string, key, value []byte) error {
-	if t.checks == nil && t.locks == nil {
+	if t.checks == nil && !t.isPessimistic() {
 		return nil
 	}
 	switch _, state := t.buffer.Get(key); {
@@ -78,7 +78,7 @@ func (t *Txn) checkInsert(op string, key, value []byte) error {
 		return misuse(op, "key", "both AssertExists and Insert")
 	case !t.commitOpts.deferUniqueness:
 		t.sawLockedExistence(key)
-		if withSession(t.locks, func(s *pessimistic.Session) bool { return s.Exists(key) }) {
+		if withSession(&t.locks, func(s *pessimistic.Session) bool { return s.Exists(key) }) {
 			return lockedKeyExists(op, key, value)
 		}
 	}
@@ -158,13 +158,13 @@ func (t *Txn) newLockCall(ctx context.Context, op string, deadline ports.Instant
 // run begins a call of the session, and performs the session's actions until the call is done.
 func (c *lockCall) run(begin func(*pessimistic.Session) pessimistic.Action) pessimistic.Action {
 	t := c.txn
-	a := withSession(t.locks, begin)
+	a := withSession(&t.locks, begin)
 	for a.Kind != pessimistic.Done {
 		r, err := c.perform(&a)
 		r.Failed, c.err = r.Failed || err != nil, cmp.Or(c.err, err)
-		a = withSession(t.locks, func(s *pessimistic.Session) pessimistic.Action { return s.Next(&r) })
+		a = withSession(&t.locks, func(s *pessimistic.Session) pessimistic.Action { return s.Next(&r) })
 	}
-	if ts := withSession(t.locks, (*pessimistic.Session).ReadTS); ts != t.snapshot.ts {
+	if ts := withSession(&t.locks, (*pessimistic.Session).ReadTS); ts != t.snapshot.ts {
 		t.setReadTS(ts)
 	}
 	return a
@@ -320,11 +320,11 @@ func (t *Txn) markCallOnly(err error, s *lockSettings) {
 	if !errors.As(err, &e) {
 		return
 	}
-	choosesTS := s.hasAt || withSession(t.locks, (*pessimistic.Session).Advanced)
+	choosesTS := s.hasAt || withSession(&t.locks, (*pessimistic.Session).Advanced)
 	e.CallOnly = e.Code == ErrConflict && choosesTS && t.statement.Load() == nil && t.locks.lost.Load() == nil
 	if i := slices.IndexFunc(e.WaitChain, func(w Wait) bool { return w.Holder == t.startTS }); i >= 0 {
 		awaited := e.WaitChain[i].Key
-		e.CallOnly = len(awaited) > 0 && !withSession(t.locks, func(s *pessimistic.Session) bool { return s.Keeps(awaited) })
+		e.CallOnly = len(awaited) > 0 && !withSession(&t.locks, func(s *pessimistic.Session) bool { return s.Keeps(awaited) })
 	}
 }
 
@@ -350,7 +350,7 @@ const releaseWait = 100 * time.Millisecond
 // abortIfIdle rolls back a pessimistic or pipelined transaction of a closed client, unless a call is using it
 // exclusively.
 func (t *Txn) abortIfIdle(ctx context.Context) {
-	if (t.locks != nil || t.flusher != nil) && t.guard.tryAbort() == guardOK {
+	if (t.isPessimistic() || t.flusher != nil) && t.guard.tryAbort() == guardOK {
 		t.closedByClient.Store(true)
 		t.releaseLocks(ctx)
 	}
@@ -358,12 +358,12 @@ func (t *Txn) abortIfIdle(ctx context.Context) {
 
 // releaseLocks releases the locks of a finished transaction, unless a commit has taken them over.
 func (t *Txn) releaseLocks(ctx context.Context) {
-	c, l := t.snapshot.client, t.locks
+	c, l := t.snapshot.client, &t.locks
 	if t.flusher != nil {
 		t.flusher.rollback(ctx)
 		return
 	}
-	if l == nil || c.driver.Enter() != nil {
+	if !t.isPessimistic() || c.driver.Enter() != nil {
 		return
 	}
 	defer c.driver.Leave()
@@ -437,7 +437,7 @@ func (l *txnLocks) newCleanup() (int, *cleanup) {
 func (t *Txn) awaitCleanup(
 	ctx context.Context, op string, id int, deadline ports.Instant,
 ) (pessimistic.Cleanup, error) {
-	c, l := t.snapshot.client, t.locks
+	c, l := t.snapshot.client, &t.locks
 	l.mu.Lock()
 	awaited := l.cleanups[id]
 	l.mu.Unlock()

@@ -101,7 +101,7 @@ func (t *Txn) checkPipelined(op string) error {
 		t.flusher = nil
 		return nil
 	}
-	if t.commitOpts.pessimistic {
+	if t.isPessimistic() {
 		return t.checkNotPipelined(op, "Pessimistic")
 	}
 	return t.checkNotSerializable(op, "Pipelined")

@@ -19,28 +19,20 @@ import (
 //     prevents lost updates.
 //   - A [serial.ReadSet] gets the result afterwards. It prevents write skew.
 //
-// Each function checks anew whether the transaction is pessimistic, because [Txn.Configure] can make it so at any time.
+// Every transaction reports its reads to its session, because [Txn.Configure] can make it pessimistic at any time.
 
-// becomePessimistic creates the transaction's lock state, with its [pessimistic.Session]. The caller has exclusive
-// access.
-func (t *Txn) becomePessimistic() {
-	s := &t.commitOpts
-	t.locks = new(txnLocks)
-	t.locks.session.Init(pessimistic.Config{
+// initSession starts the transaction's [pessimistic.Session]. A transaction that begins as optimistic counts as having
+// read any key at start_ts, so a later lock never advances its read timestamp.
+func (t *Txn) initSession() {
+	s, session := &t.commitOpts, &t.locks.session
+	session.Init(pessimistic.Config{
 		StartTS: t.startTS, ChosenStart: t.explicitStart,
 		LockWrites: s.lockWrites, DeferUniqueness: s.deferUniqueness, FailOnLock: s.failOnLock,
 		Serializable: t.isSerializable(),
 	})
-	t.hasLocks.Store(true)
-}
-
-// becomePessimisticLate is becomePessimistic for a transaction that has run optimistically until now.
-func (t *Txn) becomePessimisticLate() {
-	entries := t.ensureChecks().entryReads
-	t.becomePessimistic()
-	t.locks.mu.Lock()
-	defer t.locks.mu.Unlock()
-	t.locks.session.ContinueOptimistic(entries)
+	if !t.isPessimistic() {
+		session.NoteScan()
+	}
 }
 
 // beginRead enters the guard for a read of stored data. After success the caller must call guard.leaveRead.
@@ -133,7 +125,7 @@ func (t *Txn) readKeys(ctx context.Context, op string, keys [][]byte) (Pairs, er
 // withValue is set. If the state is Absent, the caller reads the key at the read timestamp.
 func (t *Txn) readLocal(key []byte, withValue bool) ([]byte, buffer.State) {
 	value, state := t.buffer.Get(key)
-	if l := t.locks; state == buffer.Absent && l != nil {
+	if l := &t.locks; state == buffer.Absent {
 		l.mu.Lock()
 		value, state = l.session.Get(key)
 		l.mu.Unlock()
@@ -150,10 +142,7 @@ func (t *Txn) readLocal(key []byte, withValue bool) ([]byte, buffer.State) {
 // readAny notifies the pessimistic session of a read whose keys are not known, such as a scan, and returns the read
 // timestamp. It may be called outside the guard.
 func (t *Txn) readAny() ports.Timestamp {
-	if !t.hasLocks.Load() {
-		return t.startTS
-	}
-	return withSession(t.locks, func(s *pessimistic.Session) ports.Timestamp {
+	return withSession(&t.locks, func(s *pessimistic.Session) ports.Timestamp {
 		s.NoteScan()
 		return s.ReadTS()
 	})
@@ -162,10 +151,7 @@ func (t *Txn) readAny() ports.Timestamp {
 // lockedVersions returns the versions that a scan returns in place of those at the read timestamp. It may be called
 // outside the guard.
 func (t *Txn) lockedVersions() buffer.View {
-	if !t.hasLocks.Load() {
-		return buffer.View{}
-	}
-	return withSession(t.locks, (*pessimistic.Session).Versions)
+	return withSession(&t.locks, (*pessimistic.Session).Versions)
 }
 
 // keepsResults reports whether the results of reads must be recorded: for the validation of a serializable commit, or
@@ -218,7 +204,7 @@ func (t *Txn) sawLockCall(sorted [][]byte, s *lockSettings, pairs Pairs, err err
 // sawLockedExistence records whether a key exists, if the transaction has locked the key and has learned whether it
 // exists.
 func (t *Txn) sawLockedExistence(key []byte) {
-	state := withSession(t.locks, func(s *pessimistic.Session) buffer.State {
+	state := withSession(&t.locks, func(s *pessimistic.Session) buffer.State {
 		_, state := s.Version(key)
 		return state
 	})
@@ -230,10 +216,7 @@ func (t *Txn) sawLockedExistence(key []byte) {
 // markEntry changes the marks of a written key. An entry that the commit omits counts as a read of its key. The commit
 // of a serializable transaction finds such entries in the write buffer.
 func (t *Txn) markEntry(key []byte, set, unset buffer.Marks) buffer.Refusal {
-	if t.locks == nil {
-		return t.ensureChecks().entryReads.Mark(key, set, unset, t.startTS, &t.buffer)
-	}
-	return withSession(t.locks, func(s *pessimistic.Session) buffer.Refusal { return s.Mark(key, set, unset, &t.buffer) })
+	return withSession(&t.locks, func(s *pessimistic.Session) buffer.Refusal { return s.Mark(key, set, unset, &t.buffer) })
 }
 
 // sawScanBegin records the start of a scan that merges the writes in own.

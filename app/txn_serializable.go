@@ -133,7 +133,7 @@ func (r *readLog) notify(at ports.Timestamp) {
 // readsSeveralTimestamps reports whether a serializable transaction may have read at a timestamp other than start_ts.
 // Its reads must then be validated even if it has no writes and no locks.
 func (t *Txn) readsSeveralTimestamps() bool {
-	return t.reads.len() > 0 && withSession(t.locks, (*pessimistic.Session).LeftStart)
+	return t.reads.len() > 0 && withSession(&t.locks, (*pessimistic.Session).LeftStart)
 }
 
 // validateError validates the transaction's reads after Update's function has returned fnErr. It returns fnErr if the
@@ -164,7 +164,7 @@ func (t *Txn) validateCommitError(ctx context.Context, op string, deadline ports
 	var reads serial.ReadSet
 	t.reads.seal().CloneInto(&reads)
 	reads.Key(e.Key, 0, serial.Existence(e.Code == ErrKeyExists || t.checks.asserted(e.Key) != buffer.Present))
-	at := withSession(t.locks, (*pessimistic.Session).IssuedTS)
+	at := withSession(&t.locks, (*pessimistic.Session).IssuedTS)
 	return cmp.Or(t.validateReads(ctx, op, deadline, &reads, at), commitErr)
 }
 
@@ -189,7 +189,7 @@ func (t *Txn) validateReads(
 	operation := poolsOf(c).commits.Op()
 	defer operation.Release()
 	operation.Machine.Init(txn.Params{
-		StartTS: t.startTS, Began: t.began, Locks: withSession(t.locks, (*pessimistic.Session).WithoutLocks),
+		StartTS: t.startTS, Began: t.began, Locks: withSession(&t.locks, (*pessimistic.Session).WithoutLocks),
 		Deadline: deadline, Attributes: t.snapshot.options.attributes, Reads: reads, ValidateAt: at,
 	})
 	var o txn.Outcome

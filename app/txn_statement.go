@@ -49,7 +49,7 @@ func (t *Txn) Statement(ctx context.Context, fn func(context.Context) error) (er
 	if err := t.checkNotPipelined(op, "Statement"); err != nil {
 		return err
 	}
-	if t.locks == nil {
+	if !t.isPessimistic() {
 		return misuse(op, "transaction", "Statement without Pessimistic")
 	}
 	if err := c.checkCall(ctx, op, txnKeys); err != nil {
