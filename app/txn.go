@@ -55,6 +55,9 @@ type Txn struct {
 	explicitStart bool
 	// managed is set if Update commits or rolls back the transaction, and the application must not.
 	managed bool
+	// reservesOnRetry is set if Update has begun the transaction as serializable and pessimistic. A retry then first locks
+	// the keys of this transaction's lock calls.
+	reservesOnRetry bool
 	// closedByClient is set if [Client.Close] has rolled the transaction back.
 	closedByClient atomic.Bool
 	// recorded is set once the audit record contains a key of the transaction.

@@ -316,6 +316,7 @@ func (t *Txn) lockPessimistic(ctx context.Context, op string, keys [][]byte, s *
 	done := call.run(func(session *pessimistic.Session) pessimistic.Action {
 		return session.Lock(keys, s.LockOptions, &t.buffer)
 	})
+	t.recordRetryKeys(keys, s)
 	if err := call.errorOf(&done.End); err != nil {
 		t.markCallOnly(err, s)
 		return Locked{}, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/tikvx/tikvx/core/pessimistic"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
@@ -27,7 +28,9 @@ import (
 // A transaction that is both [Serializable] and [Pessimistic] may have read at several timestamps. Update then
 // validates its reads before it returns fn's error, or the commit's [ErrKeyExists] or [ErrAssertion], and retries if a
 // read has changed. If the validation cannot finish, Update returns the validation's error, unless fn's error comes
-// from a failed request or from ctx.
+// from a failed request or from ctx. Before a retry of such a transaction calls fn, it locks the keys of the last
+// attempt's lock calls, so that fn's reads cannot go stale while it waits for them. It leaves out the keys of calls
+// with [NoWait], [WaitUpTo] or [Shared], and holds the others until it finishes, even if fn does not lock them again.
 //
 // Only Update may finish the transaction: Commit and Rollback fail with [ErrMisuse] inside fn. After Update has
 // returned, calls of the transaction fail with [ErrFinished].
@@ -46,13 +49,14 @@ func (c *Client) Update(
 	random := sm.NewRand(c.driver.Draw())
 	var policy txn.Retry
 	var last error
+	var contended [][]byte
 	for attempts := 1; ; attempts++ {
 		t, err := c.begin(ctx, op, deadline, opts, attempts)
 		if err != nil {
 			return withCause(withRuns(err, attempts-1), last)
 		}
 		var o txn.Outcome
-		err = t.callManaged(ctx, op, deadline, fn)
+		err = t.callManaged(ctx, op, deadline, fn, &contended)
 		switch cause := t.retryCauseIn(err); {
 		case err == nil:
 			if err = t.commitManaged(ctx, op, deadline, &o, &policy); err == nil {
@@ -114,11 +118,12 @@ func (c *Client) overtakenByGC(startTS ports.Timestamp, err error) bool {
 	return errors.Is(err, ErrTooOld) && OutcomeOf(err) == Aborted && startTS < c.driver.SafePoint()
 }
 
-// callManaged calls Update's function, and rolls the transaction back if the function fails or panics.
+// callManaged calls Update's function, and rolls the transaction back if the function fails or panics. It first locks
+// the keys in contended. Once the function has run, it replaces them with the keys for the next attempt.
 func (t *Txn) callManaged(
-	ctx context.Context, op string, deadline ports.Instant, fn func(context.Context, *Txn) error,
+	ctx context.Context, op string, deadline ports.Instant, fn func(context.Context, *Txn) error, contended *[][]byte,
 ) error {
-	t.managed = true
+	t.managed, t.reservesOnRetry = true, t.isSerializable() && t.isPessimistic()
 	succeeded := false
 	defer func() {
 		if !succeeded {
@@ -127,7 +132,13 @@ func (t *Txn) callManaged(
 			t.releaseLocks(ctx)
 		}
 	}()
+	if err := t.reserve(ctx, op, deadline, *contended); err != nil {
+		return err
+	}
 	err := t.call(ctx, fn)
+	if t.reservesOnRetry {
+		*contended = withSession(&t.locks, func(*pessimistic.Session) [][]byte { return t.locks.retryKeys.Sorted() })
+	}
 	succeeded = err == nil
 	if !succeeded && t.retryCauseIn(err) == nil && t.readsSeveralTimestamps() {
 		return t.validateError(ctx, op, deadline, err)
@@ -139,4 +150,34 @@ func (t *Txn) callManaged(
 func (t *Txn) call(ctx context.Context, fn func(context.Context, *Txn) error) error {
 	defer t.snapshot.client.driver.AwaitTurn()
 	return fn(ctx, t)
+}
+
+// reserve locks keys before Update's function runs; see [pessimistic.Session.Reserve].
+func (t *Txn) reserve(ctx context.Context, op string, deadline ports.Instant, keys [][]byte) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	c := t.snapshot.client
+	if err := t.enterWrite(op); err != nil {
+		return err
+	}
+	defer t.leaveLockCall(ctx)
+	if err := c.enterDriver(op); err != nil {
+		return err
+	}
+	defer c.driver.Leave()
+	call := t.newLockCall(ctx, op, deadline, &lockSettings{})
+	done := call.run(func(s *pessimistic.Session) pessimistic.Action { return s.Reserve(keys) })
+	return call.errorOf(&done.End)
+}
+
+// recordRetryKeys records a lock call that has ended, for the next attempt of Update.
+func (t *Txn) recordRetryKeys(keys [][]byte, s *lockSettings) {
+	if !t.reservesOnRetry {
+		return
+	}
+	l := &t.locks
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.retryKeys.Add(&l.session, keys, s.LockOptions, !s.noWait && !s.hasTimeout)
 }

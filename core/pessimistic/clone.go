@@ -117,7 +117,7 @@ func (c *call) fingerprint(h *sm.Hash) {
 	h.Int(c.next)
 	h.Int(c.absentReads)
 	h.Keys(c.request)
-	hashBools(h, c.first, c.shared, c.values, c.commit, c.contended, c.prewritten)
+	hashBools(h, c.first, c.shared, c.values, c.commit, c.contended, c.prewritten, c.reserves)
 	hashBools(h, c.absent...)
 	h.Keys(c.reservedKeys)
 	h.TS(c.ts)

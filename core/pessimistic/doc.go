@@ -31,6 +31,8 @@
 //     call or by the commit, fails if the key has a newer record and differs from the entry.
 //  12. Before a failed statement releases the lock of a key that it has read, the session raises the max_ts of the
 //     key's store to the read timestamp.
+//  13. The retry of a serializable transaction first reserves the keys that its last run has waited for, by rule 1. Its
+//     reads then cannot go stale while it waits for those keys.
 //
 // # Why they suffice
 //
@@ -40,8 +42,8 @@
 //
 // A lock is acquired in two steps. First it is reserved: the store has the lock, but the lock call has not returned it
 // to the application. When every key of the call has passed the checks, all locks are granted at once. A lock can
-// outlast its call as reserved: if an earlier run of a statement has acquired it, or if it is the primary to which
-// other locks refer. A later call checks a reserved lock like a new one.
+// outlast its call as reserved: by rule 13, if an earlier run of a statement has acquired it, or if it is the primary
+// to which other locks refer. A later call checks a reserved lock like a new one.
 //
 // A store that finds the transaction's own lock checks no version. After a late or duplicate request, that lock may
 // cover a newer version than the transaction knows. The prewrite therefore checks the for_update_ts of every lock that

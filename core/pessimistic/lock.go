@@ -50,6 +50,8 @@ type call struct {
 	// commit is set if the call is Commit. contended is set if a commit machine has ended with a contention, and
 	// prewritten if it has left prewrites behind.
 	commit, contended, prewritten bool
+	// reserves is set if the call is Reserve.
+	reserves bool
 }
 
 type stage uint8
@@ -471,10 +473,10 @@ func (s *Session) grant() {
 	c.stage = finishing
 }
 
-// staysReserved reports whether the lock of a target must not be granted yet: the target is tentative, and its key has
-// a newer version than the transaction reads.
+// staysReserved reports whether the lock of a target must not be granted yet: the call is Reserve, or the target is
+// tentative and its key has a newer version than the transaction reads.
 func (s *Session) staysReserved(w *lockTarget) bool {
-	return w.tentative && s.locks.keys[string(w.key)].ts > s.baseTS(w.key)
+	return s.call.reserves || w.tentative && s.locks.keys[string(w.key)].ts > s.baseTS(w.key)
 }
 
 // fail ends the call and releases its locks. In a statement the locks are kept until the statement ends, because the

@@ -25,7 +25,7 @@ type Config struct {
 	Serializable bool
 }
 
-// Session is the client-side state of a pessimistic transaction. A call starts with [Session.Lock],
+// Session is the client-side state of a pessimistic transaction. A call starts with [Session.Lock], [Session.Reserve],
 // [Session.Advance], [Session.BeginStatement], [Session.EndStatement], [Session.AbortStatement] or [Session.Commit],
 // and continues with [Session.Next] until the action is Done. One call runs at a time. Not safe for concurrent use.
 type Session struct {

@@ -15,6 +15,17 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
+// delayRoundTrips makes each request to a store take 0.5 to 1.5 times roundTrip.
+func delayRoundTrips(w *simtest.World, roundTrip time.Duration) {
+	requests := 0
+	w.Intercept(ports.VerbNone, func(x *sim.Exchange) {
+		requests++
+		half := roundTrip/4 + roundTrip/2*time.Duration(requests*37%100)/100
+		x.Delay(half)
+		x.OnReply(func(ports.Reply) { x.Delay(half) })
+	})
+}
+
 // Each writer reads a range, inserts into it, and writes a common key in another region, as its primary or as a
 // secondary.
 func TestWritersOfACommonKeyAllFinish(t *testing.T) {
@@ -23,13 +34,7 @@ func TestWritersOfACommonKeyAllFinish(t *testing.T) {
 	writers := sized(50, 12)
 	for _, common := range []string{"count", "total"}[:sized(1, 2)] {
 		runSeed(t, sim.Config{Splits: keyList("n/", "t")}, 1, func(w *simtest.World, db *tikvx.Client) {
-			requests := 0
-			w.Intercept(ports.VerbNone, func(x *sim.Exchange) { // 0.5 to 1.5 times roundTrip
-				requests++
-				half := roundTrip/4 + roundTrip/2*time.Duration(requests*37%100)/100
-				x.Delay(half)
-				x.OnReply(func(ports.Reply) { x.Delay(half) })
-			})
+			delayRoundTrips(w, roundTrip)
 			began := time.Now()
 			for i := range writers {
 				w.Go(fmt.Sprint("writer", i), func(ctx context.Context) error {
@@ -42,6 +47,120 @@ func TestWritersOfACommonKeyAllFinish(t *testing.T) {
 			require.Less(w, time.Since(began), time.Duration(writers)*20*roundTrip, common)
 		})
 	}
+}
+
+// Each writer reads a range, inserts into it, and then locks a common key, with or without its value. Its first run
+// waits for the key with a stale scan. The second holds the key before it scans.
+func TestWritersThatReadAndThenLockAllFinish(t *testing.T) {
+	t.Parallel()
+	for _, opts := range [][]tikvx.LockOption{{tikvx.ReturnValues()}, nil} {
+		runSeed(t, sim.Config{Splits: keyList("n/")}, 1, func(w *simtest.World, db *tikvx.Client) {
+			w.RequireSerializable()
+			delayRoundTrips(w, 20*time.Millisecond)
+			for i := range sized(50, 12) {
+				w.Go(fmt.Sprint("writer", i), func(ctx context.Context) error {
+					runs := 0
+					err := db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+						runs++
+						return errors.Join(countAndInsert(i)(ctx, tx), errorOf(tx.Lock(ctx, keyList("count"), opts...)),
+							tx.Put(b("count"), fmt.Append(nil, i)))
+					}, tikvx.Serializable(), tikvx.Pessimistic())
+					require.LessOrEqual(w, runs, 2)
+					return err
+				})
+			}
+			w.Wait()
+		})
+	}
+}
+
+// keysLockedBy returns the keys that a transaction has locked on the stores.
+func keysLockedBy(w *simtest.World, tx *tikvx.Txn) (keys []string) {
+	w.Do(func(cluster *sim.World) {
+		for _, l := range cluster.Locks() {
+			if l.StartTS == tx.StartTS() {
+				keys = append(keys, string(l.Key))
+			}
+		}
+	})
+	return keys
+}
+
+// failOnChange makes a lock call of the transaction fail with a conflict on key.
+func failOnChange(ctx context.Context, w *simtest.World, db *tikvx.Client, tx *tikvx.Txn, key string) error {
+	w.NoErr(errorOf(tx.Exists(ctx, b(key))))
+	commitPairs(w, db, key, "changed")
+	return lock(ctx, tx, key)
+}
+
+func TestRetryFirstLocksTheKeysThatTheLastRunWaitedFor(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		opts []tikvx.TxnOption
+		want [][]string
+	}{
+		"both":        {[]tikvx.TxnOption{tikvx.Serializable(), tikvx.Pessimistic()}, [][]string{nil, {"a", "x"}, {"y"}}},
+		"pessimistic": {[]tikvx.TxnOption{tikvx.Pessimistic()}, [][]string{nil, nil, nil}},
+		"late":        {[]tikvx.TxnOption{tikvx.Serializable()}, [][]string{nil, nil, nil}},
+	} {
+		runSeed(t, sim.Config{}, 1, func(w *simtest.World, db *tikvx.Client) {
+			var held [][]string
+			w.NoErr(db.Update(w.Context(), func(ctx context.Context, tx *tikvx.Txn) error {
+				held = append(held, keysLockedBy(w, tx))
+				w.NoErr(tx.Configure(tikvx.Pessimistic()))
+				switch len(held) {
+				case 1:
+					w.NoErr(errors.Join(lock(ctx, tx, "a"), errorOf(tx.Lock(ctx, keyList("b"), tikvx.NoWait())),
+						errorOf(tx.Lock(ctx, keyList("c"), tikvx.WaitUpTo(time.Second))), lock(ctx, tx, "b", "c"),
+						errorOf(tx.Lock(ctx, keyList("d"), tikvx.Shared())),
+						errorOf(tx.Lock(ctx, keyList("e"), tikvx.OnlyIfExists()))))
+					return failOnChange(ctx, w, db, tx, "x")
+				case 2:
+					return failOnChange(ctx, w, db, tx, "y")
+				}
+				return nil
+			}, c.opts...))
+			require.Equal(w, c.want, held, name)
+		})
+	}
+}
+
+// The function cannot tell that the retry holds the key: its own lock call still finds that an inserted key exists.
+func TestKeyThatARetryHoldsIsCheckedLikeAnyOther(t *testing.T) {
+	t.Parallel()
+	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		runs := 0
+		err := db.Update(w.Context(), func(ctx context.Context, tx *tikvx.Txn) error {
+			runs++
+			if runs == 1 {
+				return failOnChange(ctx, w, db, tx, "k")
+			}
+			w.NoErr(tx.Insert(b("k"), b("mine")))
+			return lock(ctx, tx, "k")
+		}, tikvx.Serializable(), tikvx.Pessimistic())
+		var e *tikvx.Error
+		require.ErrorAs(w, err, &e)
+		require.Equal(w, []any{tikvx.ErrKeyExists, "lock", 2}, []any{e.Code, e.Op, runs})
+	})
+}
+
+func TestRetryThatWaitsForItsKeysEndsAtTheDeadline(t *testing.T) {
+	t.Parallel()
+	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		ctx, cancel := context.WithTimeout(w.Context(), 2*time.Second)
+		defer cancel()
+		var holder *tikvx.Txn
+		err := db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+			require.Nil(w, holder, "the function runs without its key")
+			err := errors.Join(lock(ctx, tx, "a"), failOnChange(ctx, w, db, tx, "hot"))
+			holder = beginLocking(w, db, "hot")
+			return err
+		}, tikvx.Serializable(), tikvx.Pessimistic())
+		e := requireTimedOutAfterConflicts(w, err, "Update")
+		require.Equal(w, holder.StartTS(), e.Awaited.Holder)
+		w.NoErr(holder.Rollback(w.Context()))
+		w.NoErr(beginLocking(w, db, "a", "hot").Rollback(w.Context()))
+	})
 }
 
 // keepWriting overwrites one of the items every 50 ms, until the returned function is called.

@@ -74,6 +74,8 @@ func (t *transition) call(op *Op) {
 	case Lock, Guard, TryLock, LockIfExists, CheckExistence, Share, ShareValues, GuardAt, ShareAt:
 		options, _ := c.lockOptions()
 		t.drive(t.session().Lock(keyBytes(op.Keys), options, c.history.buffer()))
+	case Reserve:
+		t.drive(t.session().Reserve(keyBytes(op.Keys)))
 	case Advance:
 		t.drive(t.session().Advance())
 	case Timestamp:

@@ -67,6 +67,8 @@ func rivalScenarios() []serialScenario {
 	moved := serializable("moved", Get.on("a"), LockIfExists.on("b"), Write.on(""))
 	relocks := serializable("relock a", Get.on("a"), Lock.on("a"), Write.on("a"))
 	rerun := serializable("rerun", Get.on("b"), Statement.on("a"), Write.on("a"))
+	retry := serializable("retry", Reserve.on("a"), Scan.on("ab"), Guard.on("a"), Write.on("a"))
+	unused := serializable("unused", Reserve.on("a"), Get.on("ab"), Write.on("c"))
 	list := []serialScenario{{ruleScenario: inOneRegion("read-only anomaly", "ac", copies, writer("a"), reader)}}
 	list[0].anomaly = true
 	for _, c := range []ruleScenario{
@@ -80,6 +82,8 @@ func rivalScenarios() []serialScenario {
 		inOneRegion("read, then lock", "a", relocks, writer("a")),
 		inOneRegion("no writes, two timestamps", "ab", moved, deleter("ab")),
 		inOneRegion("statement that is run again", "ab", rerun, writer("ab")),
+		inOneRegion("reserve, read, then lock", "a", retry, writer("ab")).with(Lose),
+		inOneRegion("reserved key that is only read", "a", unused, writer("ab")),
 	} {
 		list = append(list, serialScenario{ruleScenario: c})
 	}

@@ -71,6 +71,9 @@ const (
 	// InsertAndDelete inserts the keys that the transaction has not written, and deletes them again. The commit then
 	// checks that they are absent, without locking them.
 	InsertAndDelete
+	// Reserve locks the keys without returning them to the program, as the retry of a serializable transaction does. It
+	// must be the first operation.
+	Reserve
 )
 
 // String implements [fmt.Stringer].
@@ -82,7 +85,7 @@ func (k OpKind) String() string {
 		BeginStatement: "begin statement", EndStatement: "end statement", FailStatement: "fail statement",
 		FirstRun: "first run", PinPrimary: "pin primary", Flush: "flush", Abort: "abort", Advance: "advance",
 		Timestamp: "timestamp", GuardAt: "guard at", ShareAt: "share at", Touch: "touch", Scan: "scan",
-		ScanFirst: "scan first", ScanLast: "scan last", InsertAndDelete: "insert and delete",
+		ScanFirst: "scan first", ScanLast: "scan last", InsertAndDelete: "insert and delete", Reserve: "reserve",
 	}
 	if int(k) < len(names) {
 		return names[k]
@@ -141,7 +144,7 @@ func (p *Program) expand() Program {
 	}
 	full.Pessimistic = p.Pessimistic || slices.ContainsFunc(full.Ops, func(op Op) bool {
 		_, locks := op.Kind.lockOptions()
-		return locks || op.Kind == BeginStatement || op.Kind == PinPrimary || op.Kind == Advance
+		return locks || op.Kind == BeginStatement || op.Kind == PinPrimary || op.Kind == Advance || op.Kind == Reserve
 	})
 	return full
 }

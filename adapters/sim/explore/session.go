@@ -147,6 +147,8 @@ func (t *transition) finishCall(a *pessimistic.Action) {
 	c := t.c
 	op, ok := &c.program.Ops[c.op], a.Verdict == pessimistic.OK
 	switch v := a.Verdict; {
+	case (v == pessimistic.Conflict || v == pessimistic.Rerun) && c.hasReserved(a.Key):
+		t.report(fmt.Sprintf("a call has failed on %s, which the transaction has reserved (%s)", a.Key, v))
 	case v == pessimistic.Conflict && c.keptForID(a.Key):
 	case v == pessimistic.Conflict:
 		t.recordConflict()
@@ -184,6 +186,12 @@ func (t *transition) finishCall(a *pessimistic.Action) {
 		ok, c.statement = ok || op.Kind == FailStatement && !c.statement.failed, statement{}
 	}
 	t.complete(!ok)
+}
+
+// hasReserved reports whether [Reserve] has locked a key. That is unknown if the program ignores errors.
+func (c *client) hasReserved(key []byte) bool {
+	first := &c.program.Ops[0]
+	return first.Kind == Reserve && !c.program.GoesOn && slices.Contains(first.Keys, string(key))
 }
 
 // keptForID reports whether key is a primary that [PinPrimary] has kept locked although its statement was undone. The

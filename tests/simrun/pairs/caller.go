@@ -103,7 +103,9 @@ func (c *caller) runTxn() error {
 	}
 	var bodyErr error
 	body := func(_ context.Context, tx *app.Txn) error {
+		last := c.txn
 		c.begun(tx, fresh)
+		c.checkRetryLocks(last)
 		bodyErr = c.runSteps(c.body)
 		c.current = nil
 		return bodyErr

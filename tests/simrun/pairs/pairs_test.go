@@ -129,6 +129,25 @@ func TestEveryPairRuns(t *testing.T) {
 	require.Empty(t, unconfigured, "Configure never got these options")
 }
 
+// The plans reach retries that lock keys before their function runs.
+func TestRetriesThatLockFirstAreDrawn(t *testing.T) {
+	retries := 0
+	for seed := uint64(1); retries < 5; seed++ {
+		require.Less(t, seed, uint64(seedsForAllPairs))
+		p := Draw(seed)
+		if !slices.ContainsFunc(p.programs, func(prog program) bool {
+			return prog.opener == "Client.Update" && p.scopesOf(&prog).txn.hasAll(setOf("Serializable", "Pessimistic"))
+		}) {
+			continue
+		}
+		result := Run(p, Config{})
+		if len(result.Wrong) > 0 {
+			t.Fatal(p.Explain())
+		}
+		retries += result.LockedFirst
+	}
+}
+
 func TestRunsAreDeterministic(t *testing.T) {
 	for seed := range uint64(20) {
 		var first, second strings.Builder

@@ -43,6 +43,8 @@ type Result struct {
 	// Committed counts the committed transactions. Took is the time in which all callers finished.
 	Committed int
 	Took      time.Duration
+	// LockedFirst counts the retries that held locks before their function ran.
+	LockedFirst int
 }
 
 // run is one execution of a plan.

@@ -61,6 +61,9 @@ func (c *caller) acquire(s *step, keys []string, lock func([]app.LockOption) ([]
 		t.touched[k], t.maybeLocked[k] = true, t.maybeLocked[k] || c.scopes.txn.has("Txn.Statement")
 	}
 	reads, err := c.repeatLockAt(s, lock)
+	if !misuse {
+		t.recordWaits(s, keys, err)
+	}
 	gaveUp := errors.Is(err, app.ErrLocked) && s.has("NoWait") || errors.Is(err, app.ErrLockTimeout) && s.has("WaitUpTo")
 	if gaveUp && s.arg%2 == 0 {
 		return errSkipped
