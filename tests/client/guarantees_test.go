@@ -55,7 +55,8 @@ var guarantees = []guarantee{
 	{"Validations make progress", []string{
 		"TestReadersDoNotStarveAValidation", "TestOldestOfConflictingValidationsCommits",
 		"TestFiftyThatCountAndInsertAllFinish", "TestValidationEndsADeadlockWithAPrewrite",
-		"TestWritersOfACommonKeyAllFinish",
+		"TestWritersOfACommonKeyAllFinish", "TestWritersThatReadAndThenLockAllFinish",
+		"TestRetryFirstLocksTheKeysThatTheLastRunWaitedFor",
 	}},
 	{"Writers can starve a slow reader", []string{"TestSlowReaderCommitsIfItLocksTheKeysThatChange"}},
 	{"No read is left out", []string{
