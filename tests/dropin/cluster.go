@@ -80,8 +80,11 @@ func (c *cluster) post(path, body string) error {
 	return err
 }
 
-// runServed runs a part of the program on a new cluster, and returns its lines.
+// runServed runs a part of the program, on a new cluster if it needs one, and returns its lines.
 func runServed(ctx context.Context, server string, program program, p part) ([]string, error) {
+	if p.local {
+		return runPart(ctx, program, "", p, "-control=")
+	}
 	c, err := startCluster(ctx, server, p)
 	if err != nil {
 		return nil, err

@@ -3,6 +3,7 @@
 //
 // It builds the program in tests/dropin/program for two generations of client-go's API, each against client-go and
 // against the module. It runs each build on a new cluster of tikvx serve, and compares their output lines.
+// Some parts run on the mock store instead, and some under faults that pass in the middle of a call.
 // differences.tsv lists the lines that must differ, with the reasons. The two builds against the module also run a bank
 // under faults. One of them gets the module from the working tree, and the other from a Git tag.
 //
@@ -41,8 +42,10 @@ const quickSeeds = 10
 
 // part is a part of the program, with the kind of cluster that it needs.
 type part struct {
-	name                  string
-	raw, keyspace, outage bool
+	name          string
+	raw, keyspace bool
+	// outage is set if the part injects faults. local is set if it needs no cluster.
+	outage, local bool
 }
 
 var allParts = []part{
@@ -51,10 +54,13 @@ var allParts = []part{
 	{name: "txn-extremes", keyspace: true}, {name: "raw-extremes", raw: true, keyspace: true},
 	{name: "hang", keyspace: true, outage: true}, {name: "crash", keyspace: true, outage: true},
 	{name: "freeze", keyspace: true, outage: true},
+	{name: "passing-crash", keyspace: true, outage: true}, {name: "passing-transfer", keyspace: true, outage: true},
+	{name: "passing-busy", keyspace: true, outage: true}, {name: "passing-outages", keyspace: true, outage: true},
+	{name: "mock", local: true}, {name: "helpers", local: true},
 }
 
-// parts returns the parts to run. The quick subset omits keyspaces, and the outages, which mostly wait. It runs the
-// extremes and the concurrent calls only for taggedGeneration.
+// parts returns the parts to run. The quick subset omits keyspaces, and the outages, which mostly wait. It runs all
+// but the random calls only for taggedGeneration.
 func (g generation) parts() []part {
 	return slices.DeleteFunc(slices.Clone(allParts), func(p part) bool {
 		random := p.name == "txn" || p.name == "raw"
@@ -72,7 +78,7 @@ func (p part) String() string {
 // realPD returns the endpoint of the real cluster for a part, or "".
 func (p part) realPD() string {
 	switch {
-	case p.outage:
+	case p.outage, p.local:
 		return ""
 	case p.keyspace:
 		return *realV2
@@ -182,7 +188,7 @@ func (g generation) report(p part, result outputs, known []*difference) (problem
 	if found[0] == nil {
 		found = compare(result.lines[0], result.lines[1], known)
 	}
-	fmt.Printf("%-10s %-15s calls=%d differences=%d\n", g.name, p, len(result.lines[0]), len(found))
+	fmt.Printf("%-10s %-16s calls=%d differences=%d\n", g.name, p, len(result.lines[0]), len(found))
 	for _, err := range found[:min(len(found), 10)] {
 		problems = append(problems, fmt.Errorf("%s %s:\n%w", g.name, p, err))
 	}

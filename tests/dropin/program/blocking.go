@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/http"
 	"sync"
 	"time"
 
@@ -155,16 +154,7 @@ func outage(kind string) func(pd []string) {
 		c := openTxn(pd)
 		txnStore{c}.reset(baseline)
 		scenarios := append(outageCalls(c), outageCloses(pd)...)
-		paths := []string{"pd/freeze"}
-		if kind != "freeze" {
-			paths = []string{"stores/1/" + kind, "stores/2/" + kind, "stores/3/" + kind}
-		}
-		for _, path := range paths {
-			response := must(http.Post(*control+"/api/"+path, "application/json", nil))
-			if text := must(io.ReadAll(response.Body)); response.StatusCode != http.StatusOK {
-				panic(string(text))
-			}
-		}
+		beginOutage(kind)
 		play(scenarios)
 	}
 }

@@ -37,6 +37,8 @@ func main() {
 	map[string]func(pd []string){
 		"txn": runTxn, "raw": runRaw, "bank": runBank, "txn-extremes": runTxnExtremes, "raw-extremes": runRawExtremes,
 		"concurrent": runConcurrent, "hang": outage("hang"), "crash": outage("crash"), "freeze": outage("freeze"),
+		"passing-crash": passingFault("crash"), "passing-transfer": passingFault("transfer"),
+		"passing-busy": passingFault("busy"), "passing-outages": runPassingOutages, "mock": runMock, "helpers": runHelpers,
 	}[flag.Arg(0)](flag.Args()[1:])
 }
 

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+	"encoding/json"
 	"fmt"
 	"math"
 
@@ -8,7 +10,9 @@ import (
 	"github.com/tikv/client-go/v2/oracle"
 	"github.com/tikv/client-go/v2/tikv"
 	"github.com/tikv/client-go/v2/txnkv"
+	"github.com/tikv/client-go/v2/txnkv/transaction"
 	"github.com/tikv/client-go/v2/txnkv/txnutil"
+	"github.com/tikv/client-go/v2/util"
 )
 
 func runTxn(pd []string) {
@@ -18,6 +22,7 @@ func runTxn(pd []string) {
 		randomTxn(c, seed)
 	}
 	generationCalls(c)
+	commitCallbacks(c)
 	locks(c)
 	txnMistakes(c)
 	show("close", c.Close())
@@ -125,5 +130,29 @@ func randomRead(d draws, label string, r reader) {
 		it, err := descend(r, d.key(), d.bound())
 		pairs, err := drain(it, err, 1+d.IntN(80))
 		show(label+" iter reverse", pairs, err)
+	}
+}
+
+// commitCallbacks prints what the callbacks of commits receive.
+func commitCallbacks(c *txnkv.Client) {
+	commit := func(ctx context.Context, label string, txn *txnkv.KVTxn) {
+		var calls []string
+		txn.SetCommitCallback(func(text string, err error) {
+			var info transaction.TxnInfo
+			ok(json.Unmarshal([]byte(text), &info))
+			calls = append(calls, fmt.Sprintln(info.TxnScope, info.StartTS == txn.StartTS(), info.CommitTS > info.StartTS,
+				info.TxnCommitMode, info.AsyncCommitFallback, info.OnePCFallback, info.ErrMsg != "", describe(err)))
+		})
+		err := txn.Commit(ctx)
+		show("callback "+label, err, fmt.Sprintf("%q", calls))
+	}
+	loser, locker := write(c, "w/callback"), write(c)
+	ok(locker.LockKeysWithWaitTime(ctx, kv.LockNoWait, []byte("w/locked")))
+	commit(ctx, "of a write", write(c, "w/callback"))
+	commit(ctx, "of a conflict", loser)
+	commit(ctx, "of a lock", locker)
+	commit(ctx, "of a reader", write(c))
+	for id := range uint64(2) {
+		commit(util.SetSessionID(ctx, id), fmt.Sprint("in the session ", id), write(c, "w/session"))
 	}
 }
