@@ -2,7 +2,6 @@ package app
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"runtime"
 	"slices"
@@ -70,7 +69,7 @@ func (a *Admin) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOption
 		return report, err
 	}
 	defer a.client.recordChange()()
-	spec := admin.RangeSpec{Verb: ports.VerbDeleteRange, Last: a.client.keyAfterAll()}
+	spec := admin.RangeSpec{Verb: ports.VerbDeleteRange}
 	for len(report.Rest) > 0 {
 		later, err := a.clearLocks(ctx, op, report.Rest[0], progressRegions, &settings)
 		if err != nil {
@@ -162,9 +161,7 @@ func (a *Admin) DestroyRange(ctx context.Context, r KeyRange, opts ...DestroyOpt
 	if len(r.Start) == 0 {
 		r.Start = key.First()
 	}
-	if len(r.End) == 0 {
-		r.End = c.keyAfterAll()
-	}
+	r = c.codecs[txnKeys].Bounded(r)
 	defer c.recordChange()()
 	spec := admin.StoresSpec{Verb: ports.VerbUnsafeDestroyRange, Range: r}
 	return a.sendToAllStores(ctx, op, spec, destroyTimeout, func(*admin.Stores) {})
@@ -375,9 +372,4 @@ func (j *regionJob) report() RangeReport {
 		parts = nil
 	}
 	return RangeReport{Regions: j.regions, Rest: parts}
-}
-
-// keyAfterAll returns a key greater than every key that a transaction can write.
-func (c *Client) keyAfterAll() []byte {
-	return bytes.Repeat([]byte{0xFF}, cmp.Or(c.settings.maxTxnKeyLen, key.DefaultLongest)+1)
 }

@@ -19,9 +19,8 @@ type RangeSpec struct {
 	// timestamps are the parameters of a flashback. ResolveLock commits the locks of StartTS at CommitTS.
 	Verb                       ports.Verb
 	StartTS, CommitTS, Version ports.Timestamp
-	// Range is the key range. Its memory is borrowed until the machine is Done. Last is ignored.
+	// Range is the key range. Its memory is borrowed until the machine is Done.
 	Range ports.KeyRange `fp:"shared"`
-	Last  []byte         `fp:"shared"`
 	// Whole makes each request cover its whole region. The job fails if a region extends beyond Bounds; see
 	// [RangeJob.Outside].
 	Whole  bool
@@ -404,7 +403,6 @@ func (m *RangeJob) Fingerprint(h *sm.Hash) {
 	h.TS(s.CommitTS)
 	h.TS(s.Version)
 	h.Range(s.Range)
-	h.Bytes(s.Last)
 	h.Bool(s.Whole)
 	h.Range(s.Bounds)
 	h.Bool(s.RejectShared)

@@ -2,13 +2,40 @@ package client_test
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
 )
+
+// A start can be greater than any fixed stand-in for an unbounded end.
+func TestUnboundedRangeFromLongKeyIsNotReversed(t *testing.T) {
+	t.Parallel()
+	runTask(t, sim.Config{Splits: keyList("m")}, func(ctx context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
+		var sent []app.KeyRange
+		w.Intercept(ports.VerbUnsafeDestroyRange, func(x *sim.Exchange) {
+			sent = append(sent, x.Request.(*ports.UnsafeDestroyRangeRequest).Range)
+		})
+		require.NoError(t, put(ctx, db, "\xff\xff", "v"))
+		gc, err := db.Admin().GC(ctx, time.Minute)
+		require.NoError(t, err)
+		for _, length := range []int{7280, 7281, 9000} {
+			r := keyRange(strings.Repeat("\xff", length), "")
+			require.NoError(t, db.Admin().DestroyRange(ctx, r, app.UnusedSince(gc.SafePoint)))
+			_, err := db.Admin().DeleteRange(ctx, r)
+			require.NoError(t, err)
+		}
+		require.Len(t, sent, 3*len(w.Stores()))
+		require.False(t, slices.ContainsFunc(sent, app.KeyRange.Empty))
+		require.Len(t, w.Versions(b("\xff\xff")), 1)
+	})
+}
 
 // A client's own limit on the length of keys does not shorten the stand-ins.
 func TestAdminDeleteRangeCoversLongerKeysOfOtherClients(t *testing.T) {
