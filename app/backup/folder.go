@@ -175,8 +175,14 @@ func (f *folder) readFirstLine(r *fileReader) error {
 		if o[uncheckedMember] != nil && !slices.Contains(f.unchecked, r.entry) {
 			f.unchecked = append(f.unchecked, r.entry)
 		}
-		r.base, err = dumpfile.OpenJSON(io.MultiReader(bytes.NewReader(line), f.lines), h, false, dumpfile.MaxPairSize)
-		return err
+		r.base = dumpfile.SourceFunc(func() (_ dumpfile.Pair, err error) { // most readers need only the first line
+			r.base, err = dumpfile.OpenJSON(io.MultiReader(bytes.NewReader(line), f.lines), h, false, dumpfile.MaxPairSize)
+			if err != nil {
+				return dumpfile.Pair{}, err
+			}
+			return r.base.Next()
+		})
+		return nil
 	}
 }
 

@@ -23,19 +23,20 @@ func (r *runner) deleteBefore(ctx context.Context, horizon ports.Timestamp) erro
 	if err != nil {
 		return err
 	}
-	for c := f.catalog; ; {
+	c := f.catalog
+	c.bases = slices.DeleteFunc(slices.Clone(c.bases), func(b entry) bool {
+		return b.through > horizon || !r.isOldLocally(f, b)
+	})
+	for {
 		kept, ok := c.oldestNeeded(horizon)
 		bases, rest := f.before(kept)
 		if !ok || len(bases)+len(rest) == 0 {
 			return nil
 		}
-		c = c.without(kept)
-		if !r.isOldLocally(f, kept) {
-			continue
-		}
 		// An older base can stand in for a damaged one.
 		if err := f.check(ctx, kept, true); errors.Is(err, ErrDamaged) {
 			r.log.Warn("the backup has a damaged file", "error", err)
+			c = c.without(kept)
 			continue
 		} else if err != nil {
 			return err
