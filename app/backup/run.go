@@ -34,7 +34,7 @@ const (
 // Outages, rejected requests and a full disk only delay the backup. So does a transaction that is writing in the range,
 // until it ends; [app.WatchHook] reports what the backup's watches wait for. If GC has passed the position, or the
 // source was replaced, the backup has a gap and goes on with a new base. If gaps recur, the wait before each such base
-// doubles, up to DumpEvery. Memory use does not grow with the data or the backlog; a large backlog is sorted in TempDir.
+// doubles, up to DumpEvery. Memory use does not grow with the data or the backlog, which is sorted in TempDir.
 //
 // Run checks the folder before it reports a position or moves the barrier. If a file that the position needs is gone,
 // it takes a base at once. If backup.json or the lock is gone or replaced, it ends with [ErrFolderLost], and leaves the

@@ -195,7 +195,8 @@ func (b *backlog) split(ctx context.Context, keys app.KeyRange, after ports.Time
 			at = after
 		}
 		sample = keySample{}
-		for kv, err := range b.db.SnapshotAt(at, app.NotFillCache()).Scan(ctx, app.Range(keys.Start, keys.End), app.KeysOnly()) {
+		snapshot := b.db.SnapshotAt(at, app.NotFillCache())
+		for kv, err := range snapshot.Scan(ctx, app.Range(keys.Start, keys.End), app.KeysOnly()) {
 			if err == nil {
 				sample.add(kv.Key)
 			}
@@ -242,7 +243,8 @@ func (b *backlog) merge(yield func(app.WatchBatch, error) bool) error {
 			complete, commitSize = len(changes), 0
 		}
 		c := app.Change{
-			Key: bytes.Clone(p.Key[timestampLen:]), Value: bytes.Clone(p.Value), Deleted: p.Expires == dumpfile.Gone, CommitTS: ts,
+			Key: bytes.Clone(p.Key[timestampLen:]), Value: bytes.Clone(p.Value),
+			Deleted: p.Expires == dumpfile.Gone, CommitTS: ts,
 		}
 		changes = append(changes, c)
 		size += watch.SizeOf(&c)

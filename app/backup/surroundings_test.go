@@ -24,7 +24,8 @@ import (
 
 // In this property the source is healthy, and all else misbehaves: files vanish, the folder is swapped or copied and
 // run twice, either clock steps, options are left out, and the backup stops for hours. What the progress or the status
-// calls restorable must export exactly, nothing younger than the retention may be deleted, and each backup must recover.
+// calls restorable must export exactly, nothing younger than the retention may be deleted, and each backup must
+// recover.
 
 const (
 	day = 24 * time.Hour
@@ -131,7 +132,8 @@ func (s *surroundings) pass(d time.Duration) {
 	for range 3 {
 		pairs, elapsed := data{}, s.elapsed()
 		for range 2 {
-			pairs[trialKeys[s.random.IntN(len(trialKeys))]] = []string{fmt.Sprint(elapsed), fmt.Sprint(elapsed), deleted}[s.random.IntN(3)]
+			key := trialKeys[s.random.IntN(len(trialKeys))]
+			pairs[key] = []string{fmt.Sprint(elapsed), fmt.Sprint(elapsed), deleted}[s.random.IntN(3)]
 		}
 		at := s.write(pairs)
 		s.historyMu.Lock()
@@ -168,10 +170,11 @@ func (s *surroundings) stepAllClocks(pd, local time.Duration) {
 
 // misdeeds returns what the surroundings do to a site. A run does each once, in a random order.
 func (s *surroundings) misdeeds(x *site) map[string]func() {
-	stepOneOf := func(steps ...[2]time.Duration) func() {
+	type step = [2]time.Duration // of PD's clock and of the local one
+	stepOneOf := func(steps ...step) func() {
 		return func() {
-			step := steps[s.random.IntN(len(steps))]
-			x.interrupt(func() { s.stepAllClocks(step[0], step[1]) })
+			by := steps[s.random.IntN(len(steps))]
+			x.interrupt(func() { s.stepAllClocks(by[0], by[1]) })
 		}
 	}
 	return map[string]func(){
@@ -183,8 +186,8 @@ func (s *surroundings) misdeeds(x *site) map[string]func() {
 			n := 1 + 100*s.random.IntN(2)
 			x.interrupt(func() { x.vanish("base", 0, n) })
 		},
-		"PD's clock steps":      stepOneOf([2]time.Duration{40 * day}, [2]time.Duration{40 * day}, [2]time.Duration{-siteEvery}),
-		"the local clock steps": stepOneOf([2]time.Duration{0, 40 * day}, [2]time.Duration{0, -day}),
+		"PD's clock steps":      stepOneOf(step{40 * day}, step{40 * day}, step{-siteEvery}),
+		"the local clock steps": stepOneOf(step{0, 40 * day}, step{0, -day}),
 		"the folder is swapped": func() { x.swap() },
 		"the folder is copied": func() {
 			var files fstest.MapFS
@@ -208,8 +211,8 @@ func (s *surroundings) misdeeds(x *site) map[string]func() {
 		"a long stop": func() {
 			s.NoErr(x.service.stop())
 			for range 2 {
-				step := []time.Duration{3 * time.Hour, 10 * day}[s.random.IntN(2)]
-				s.stepAllClocks(step, step)
+				by := []time.Duration{3 * time.Hour, 10 * day}[s.random.IntN(2)]
+				s.stepAllClocks(by, by)
 				s.pass(time.Second)
 			}
 			x.restart(0)
@@ -232,7 +235,9 @@ func (s *surroundings) requireRecovery() {
 		s.NoErr(x.service.stop())
 		x.checkStatus()
 		p, status := x.progress(), x.status()
-		require.Equal(s, []any{status.Position, status.Barrier, len(status.Gaps)}, []any{p.Position, p.Barrier, int(p.FolderGaps)})
+		require.Equal(s, status.Position, p.Position)
+		require.Equal(s, status.Barrier, p.Barrier)
+		require.Len(s, status.Gaps, int(p.FolderGaps))
 		require.NotContains(s, x.logged(), "contradicts")
 		require.False(s, names[p.Barrier], "two backups share a barrier")
 		require.True(s, len(s.sites) > 1 || p.Barrier == barrierPrefix+p.Job, "a single backup has changed its barrier")
@@ -381,7 +386,8 @@ func (x *site) checkProgress(p Progress) {
 	if p.Position == 0 {
 		return
 	}
-	if at, err := x.export(x.files(), ExportOptions{At: p.Position, Range: x.all.opts.Range}); err != nil || at != p.Position {
+	at, err := x.export(x.files(), ExportOptions{At: p.Position, Range: x.all.opts.Range})
+	if err != nil || at != p.Position {
 		x.Errorf("the reported position %d is exported as %d: %v", p.Position, at, err)
 	}
 }

@@ -215,15 +215,11 @@ func TestOnlyAGivenKeepLowersTheRetention(t *testing.T) {
 			w.opts.Keep = 6 * day
 			w.runOnce()
 			require.Equal(w, 3, w.status().Dumps)
-			require.Equal(w, before-3, len(regexp.MustCompile("deleted expired files.* first=base-").FindAllString(w.logged(), -1)))
-			require.Len(w, slices.DeleteFunc(w.names(), func(name string) bool { return !strings.HasPrefix(name, "backup-") }), 3)
+			require.Len(w, regexp.MustCompile("deleted expired files.* first=base-").FindAllString(w.logged(), -1), before-3)
+			notes, _ := fs.Glob(w.disk.copy(), "backup-*") // the pattern is valid
+			require.Len(w, notes, 3)
 		})
 	}
-}
-
-func (w *world) names() []string {
-	names, _ := fs.Glob(w.disk.copy(), "*") // the pattern is valid
-	return names
 }
 
 func TestOneClockDeletesNothing(t *testing.T) {

@@ -85,9 +85,10 @@ const (
 // for the safe point after its last read, and fails with [app.ErrTooOld] if GC has passed the timestamp. A dump of raw
 // keys is not a snapshot: it may or may not contain concurrent writes.
 //
-// Regions are read concurrently, and rows are written in key order. Each region is read at most about 8 MiB ahead of w,
-// or 16 pairs if they are larger, so a slow writer slows the dump down and costs no memory. For the same reason,
-// regions that are much larger are read mostly one after the other; dump several ranges at once to speed that up. Only
+// Regions are read concurrently, and rows are written in key order. Each region is read about 8 MiB ahead of w, or 16
+// pairs if they are larger, so a slow writer slows the dump down and costs no memory. But a scan's limit counts pairs,
+// not bytes: where large values follow small ones, one response can have up to 1,024 of them, and is held whole.
+// Regions that are much larger are read mostly one after the other; dump several ranges at once to speed that up. Only
 // ctx limits the call's duration; the client's default timeout applies to each request. A read that fails for a
 // transient reason, such as an election, is repeated for two minutes.
 //
@@ -406,15 +407,28 @@ func (d *dumper) write(output []byte) error {
 func (d *dumper) readRegion(ctx context.Context, r app.KeyRange, pages chan<- page) error {
 	for pager := rangeread.NewPager(d.scan, r); ; {
 		var pairs []dumpfile.Pair
-		var size int
 		err := d.retry(ctx, func() (err error) {
-			pairs, size, err = pager.Next(ctx)
+			pairs, _, err = pager.Next(ctx)
 			return err
 		})
 		if err != nil || len(pairs) == 0 {
 			return err
 		}
-		p, err := d.encode(ctx, pairs, size)
+		if err := d.queue(ctx, pairs, pages); err != nil {
+			return err
+		}
+	}
+}
+
+// queue encodes pairs for the writer. It divides a response that is much larger than the pager intended, so that its
+// text is not held all at once.
+func (d *dumper) queue(ctx context.Context, pairs []dumpfile.Pair, pages chan<- page) error {
+	for len(pairs) > 0 {
+		n, size := 0, 0
+		for ; n < len(pairs) && size < 4*rangeread.PageBytes; n++ {
+			size += pairs[n].Size()
+		}
+		p, err := d.encode(ctx, pairs[:n], size)
 		if err != nil {
 			return err
 		}
@@ -423,7 +437,9 @@ func (d *dumper) readRegion(ctx context.Context, r app.KeyRange, pages chan<- pa
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
+		pairs = pairs[n:]
 	}
+	return nil
 }
 
 // encode returns the page for pairs whose keys and values have the given size.

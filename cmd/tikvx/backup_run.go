@@ -52,8 +52,8 @@ func backupRunCommand(t *target) *cobra.Command {
 	flags, o := cmd.Flags(), &f.options
 	flags.Var(newDurationFlag(&o.Every, backup.DefaultEvery), "every", "`TIME` between two segments")
 	flags.Var(newDurationFlag(&o.DumpEvery, backup.DefaultDumpEvery), "base-every", "`TIME` between two bases")
-	flags.Var(newDurationFlag(&o.Keep, backup.DefaultKeep), "keep", "`TIME` for which a moment stays restorable; without\n"+
-		"the flag, an existing backup keeps its recorded value")
+	flags.Var(newDurationFlag(&o.Keep, backup.DefaultKeep), "keep",
+		"`TIME` for which a moment stays restorable; without the flag,\nan existing backup keeps its recorded value")
 	flags.BoolVar(&o.Existing, "existing", false, "fail instead of beginning a new backup, as on a bare mount point")
 	flags.Var(newDurationFlag(&o.MaxLag, backup.DefaultMaxLag), "max-lag",
 		"longest `TIME` that the backup holds GC back; a longer stop leaves a gap")

@@ -10,8 +10,6 @@ import (
 	"sync"
 	"syscall"
 	"time"
-
-	"github.com/tikvx/tikvx"
 )
 
 const (
@@ -41,8 +39,8 @@ type backupTest struct {
 }
 
 // backUpBank runs two continuous backups of a bank while stores and backups are killed, regions split and merge, and GC
-// runs. It compares exports with the source's snapshots, and restores one into an empty cluster. It runs on three TiKV
-// stores, for 20 minutes if it is the only step, or else on tikvx serve.
+// runs. It compares exports with the source's snapshots, lists changes, and restores into an empty cluster. It runs on
+// three TiKV stores, for 20 minutes if it is the only step, or else on tikvx serve.
 func backUpBank(ctx context.Context, t *test, sum *result) error {
 	b := &backupTest{watchTest: watchTest{test: t}, length: time.Minute, sampleEvery: 3 * time.Second}
 	if t.quick {
@@ -308,38 +306,4 @@ func (b *backupTest) killStore(ctx context.Context) error {
 		err = b.killBackups(ctx)
 	}
 	return errors.Join(err, b.catchUp(ctx), repair())
-}
-
-// restoreIntoEmpty loads an export from the time of the faults into an empty cluster.
-func (b *backupTest) restoreIntoEmpty(ctx context.Context, c *exportChecker) error {
-	if len(c.checked) == 0 {
-		return errors.New("no export was equal to the source")
-	}
-	want := c.checked[len(c.checked)*9/10]
-	pd, stop, err := b.startEmpty(ctx, "backup-target")
-	if err != nil {
-		return err
-	}
-	defer stop()
-	if err := c.restore(ctx, want.ts, "--pd", pd); err != nil {
-		return err
-	}
-	client, err := tikvx.Open(ctx, []string{pd})
-	if err != nil {
-		return err
-	}
-	defer client.Close(ctx) //nolint:errcheck // the client only reads
-	got, err := readSnapshot(ctx, client, "", 0)
-	if err != nil {
-		return err
-	}
-	total := 0
-	for i := range watchedAccounts {
-		total += balanceOf(got.pairs[string(accountKey(i))])
-	}
-	logf("  backup: an empty cluster has got %d keys, and accounts with the sum %d", len(got.pairs), total)
-	if text := want.difference(got.pairs); text != "" || total != watchedAccounts*watchedBalance {
-		return fmt.Errorf("the restored cluster has the sum %d, want %d; %s", total, watchedAccounts*watchedBalance, text)
-	}
-	return nil
 }
