@@ -16,7 +16,7 @@ import (
 	"github.com/tikvx/tikvx/internal/rangeread"
 )
 
-const backupRestoreHelp = `Make a range of the cluster what it was at a moment of the backup in DIR. Stop its writers first.
+const backupRestoreHelp = `Make a range what it was at a moment of the backup in DIR. Stop its writers first.
 
 The command exports the moment to a private file in TMPDIR. It shows the source and the target, the moment
 that it has reached, and the numbers of keys to add, change and delete. It then asks, and goes on as
@@ -121,7 +121,9 @@ func (f *backupRestoreFlags) keep(t *target, export *os.File) error {
 }
 
 // replace loads the export. where names the cluster.
-func (f *backupRestoreFlags) replace(ctx context.Context, t *target, db *tikvx.Client, export *os.File, where string) error {
+func (f *backupRestoreFlags) replace(
+	ctx context.Context, t *target, db *tikvx.Client, export *os.File, where string,
+) error {
 	var declined error
 	f.load.options.Confirm = func(r dump.LoadReport) error {
 		if f.load.yes {

@@ -39,7 +39,8 @@ func TestBackupChangesFindsTheCommitThatRestoreUndoes(t *testing.T) {
 	restore := []string{"backup", "restore", f.dir, "--at", fmt.Sprint(deletion - 1), "--pd", f.pd}
 	status, _, stderr := callWith(t, "no\n", restore...)
 	require.Equal(t, statusUsage, status, stderr)
-	require.Regexp(t, `^tikvx: source: cluster 7000001, no keyspace, backup \w+\ntikvx: target: cluster 7000001, no keyspace\n`+
+	require.Regexp(t, `^tikvx: source: cluster 7000001, no keyspace, backup \w+\n`+
+		`tikvx: target: cluster 7000001, no keyspace\n`+
 		`tikvx: exported 3 keys at timestamp \d+ .*\n.*add 1, change 0 and delete 1 key; type yes`, stderr)
 	require.Contains(t, f.expectBackup(0, "exported", "restore", append(restore[3:], "--dry-run")...), "would add 1,")
 	f.expect("other\t0\nuser/2\tb\nuser/3\tc\nuser/4\td\n", "scan")

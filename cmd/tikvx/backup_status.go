@@ -103,7 +103,7 @@ func (s *backupStatus) problems(oldest tikvx.Timestamp) (problems backupProblems
 		return problems
 	}
 	if ahead := s.Position.Time().Sub(s.now); ahead > time.Minute {
-		problems = append(problems, "the position is "+formatDuration(ahead)+" in the future: PD's clock or this one is wrong")
+		problems = append(problems, "the position is "+formatDuration(ahead)+" in the future, so a clock is wrong")
 	}
 	if slices.ContainsFunc(s.Gaps, func(gap backup.Span) bool { return s.now.Sub(gap.Before.Time()) < 24*time.Hour }) {
 		problems = append(problems, "the last day has a gap")
