@@ -3,6 +3,7 @@ package admin_test
 import (
 	"bytes"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/tests/coretest"
+	"github.com/tikvx/tikvx/tests/ranges"
 )
 
 // adminCluster is the fake cluster around an administrative command. Its keys are letters, its regions split and merge
@@ -50,11 +52,11 @@ func (c *adminCluster) drawKey(label string) []byte { return []byte{letters[c.Dr
 
 // drawRange returns a random non-empty range.
 func (c *adminCluster) drawRange() ports.KeyRange {
-	r := ports.KeyRange{Start: c.drawKey("start")}
-	if end := c.drawKey("end"); bytes.Compare(r.Start, end) < 0 {
-		r.End = end
+	space := ranges.Space{Keys: strings.Split(letters, "")}
+	for _, r := range c.Regions[1:] {
+		space.Boundaries = append(space.Boundaries, string(r.Range.Start))
 	}
-	return r
+	return space.Draw(func(n int) int { return c.Draw(0, n-1, "range") })
 }
 
 func (c *adminCluster) serve(region ports.KeyRange, e *sm.Effect) ports.Reply {

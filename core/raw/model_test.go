@@ -14,6 +14,7 @@ import (
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/tests/coretest"
+	"github.com/tikvx/tikvx/tests/ranges"
 )
 
 var alphabet = []string{"a", "b", "ba", "c", "d", "e", "f", "g"}
@@ -92,10 +93,15 @@ func (c *rawCluster) checkBatchLimits(e *sm.Effect) {
 // serve executes a request, and counts its writes.
 func (c *rawCluster) serve(region ports.KeyRange, e *sm.Effect) ports.Reply {
 	if q, ok := e.Request.(*ports.RawDeleteRangeRequest); ok {
-		for _, k := range c.keysIn(q.Range, false) {
-			c.writes[k]++
+		covered, reply := c.keysIn(q.Range, false), c.Execute(region, e)
+		if reply.(*ports.RawWriteReply).Text == "" { // the store rejects a bound that is longer than any key
+			for _, k := range covered {
+				c.writes[k]++
+			}
 		}
-	} else if keys := ports.KeysOf(e.Request); e.Request.Verb().Proposes() {
+		return reply
+	}
+	if keys := ports.KeysOf(e.Request); e.Request.Verb().Proposes() {
 		keys.All(func(k []byte) bool { c.writes[string(k)]++; return true })
 	}
 	return c.Execute(region, e)
@@ -229,13 +235,7 @@ func (c *rawCluster) checkRead(t *rapid.T, b *Batch, keys [][]byte) {
 }
 
 func drawRange(t *rapid.T) ports.KeyRange {
-	bound := rapid.SampledFrom(append([]string{""}, alphabet...))
-	bounds := rapid.SliceOfNDistinct(bound, 2, 2, rapid.ID[string]).Draw(t, "range")
-	slices.Sort(bounds)
-	if rapid.Bool().Draw(t, "open") {
-		bounds[1] = ""
-	}
-	return ports.KeyRange{Start: []byte(bounds[0]), End: []byte(bounds[1])}
+	return ranges.Space{Keys: alphabet}.Draw(func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "range") })
 }
 
 // A paged scan returns each key of its range once, in order.

@@ -58,7 +58,7 @@ var layers = []layer{
 	{name: "porttest", folders: []string{"ports/porttest"}, imports: []string{"ports"},
 		library: true, api: true, isTestSupport: true, tests: []string{"ports"}},
 	{name: "core", folders: []string{"core"}, imports: []string{"ports"},
-		library: true, api: true, pure: true, tests: []string{"smtest", "coretest", "sim/mvcc"}},
+		library: true, api: true, pure: true, tests: []string{"smtest", "coretest", "ranges", "sim/mvcc"}},
 	{name: "smtest", folders: []string{"core/sm/smtest"}, imports: []string{"ports", "core"},
 		library: true, api: true, isTestSupport: true, tests: []string{"core"}},
 	{name: "textfile", folders: []string{"internal/textfile", "internal/jsonbytes"}, library: true},
@@ -140,6 +140,9 @@ var layers = []layer{
 	// Only tests import coretest. Its fake cluster keeps its data in the simulator's storage engine.
 	{name: "coretest", folders: []string{"tests/coretest"}, imports: []string{"ports", "core", "smtest", "sim/mvcc"},
 		modules: testModules, isTestSupport: true},
+	// The tests of core import the generator of ranges, but not the calls, which need the whole client.
+	{name: "ranges", folders: []string{"tests/ranges"}, imports: []string{"ports", "core"}, isTestSupport: true},
+	{name: "range calls", folders: []string{"tests/ranges/calls"}, unrestricted: true},
 	{name: "proptest", folders: []string{"proptest"}, unrestricted: true},
 	{name: "tests", folders: []string{"tests"}, unrestricted: true},
 }
