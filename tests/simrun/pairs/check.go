@@ -49,20 +49,20 @@ func (r *run) checkHeader(start ports.Timestamp, a *sim.Attempt) {
 	}
 }
 
-// checkFlush checks that an executed flush has locked no key before the primary. Readers of such a key would find no
-// transaction to push, and wait for the lock's TTL.
+// checkFlush checks that a flush locks other keys only if an earlier request has locked the primary. A lock on the
+// primary does not block the other keys of its request, whose readers would then wait for the TTL.
 func (r *run) checkFlush(q *ports.FlushRequest) {
 	isLocked := func(key []byte) bool {
 		l := r.world.Engine().Lock(key)
 		return l != nil && l.StartTS == q.StartTS
 	}
+	for _, m := range q.Mutations {
+		if !r.flushedPrimary[q.StartTS] && !bytes.Equal(m.Key, q.Primary) && isLocked(m.Key) {
+			r.failf("%s has locked %q before it knew that its primary is locked", r.nameOf(q.StartTS), m.Key)
+		}
+	}
 	if isLocked(q.Primary) {
 		r.flushedPrimary[q.StartTS] = true
-	}
-	for _, m := range q.Mutations {
-		if !r.flushedPrimary[q.StartTS] && isLocked(m.Key) {
-			r.failf("%s blocks the readers of %q: it has locked the key before its primary", r.nameOf(q.StartTS), m.Key)
-		}
 	}
 }
 
