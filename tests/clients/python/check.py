@@ -4,6 +4,7 @@ The client has no TTL and no compare-and-swap.
 """
 
 import json
+import os
 import sys
 import threading
 import types
@@ -159,4 +160,5 @@ run(client)
 post("reset")
 faulty = True
 run(client)
-print(f"checks={checks}")
+print(f"checks={checks}", flush=True)
+os._exit(0)  # a thread of the client that still runs while the interpreter shuts down aborts the process
