@@ -22,8 +22,8 @@ import (
 // exceeds the TTL of a killed neighbour's locks, and the default interval of a backup's segments.
 const serviceTime = time.Minute
 
-// manualTest is one run of the manual's commands. TestCommandsOfPages in cmd/tikvx runs them, and opens a connection for
-// each cluster that it needs. On it, each request is a line, and gets a line as its reply:
+// manualTest is one run of the manual's commands. TestCommandsOfPages in cmd/tikvx runs them, and opens a connection
+// for each cluster that it needs. On it, each request is a line, and gets a line as its reply:
 //
 //	NEEDS RAW   starts the cluster and its neighbours; the reply is PD's address or URL
 //	wait        is answered when the neighbours have worked for serviceTime

@@ -173,8 +173,8 @@ func (n *neighbour) insertChild(ctx context.Context) error {
 	}, tikvx.Pessimistic())
 }
 
-// loseAtCommitTS starts at the commit timestamp of a row, as is common after a one-phase commit, prewrites that row, and
-// loses a conflict in another region. TiKV then removes the row's lock without telling its change feed.
+// loseAtCommitTS starts at the commit timestamp of a row, as is common after a one-phase commit, prewrites that row,
+// and loses a conflict in another region. TiKV then removes the row's lock without telling its change feed.
 func (n *neighbour) loseAtCommitTS(ctx context.Context) error {
 	name := 200 + 2*rand.IntN(50)
 	primary, row, contested := n.key(0, name), n.key(0, name+1), n.key(3, name)
