@@ -80,8 +80,12 @@ func (s *slownessScenario) run(w *simtest.World, _ *app.Client) {
 	for i, c := range s.candidates {
 		w.Go(c.name, func(context.Context) error { return s.campaign(campaign, c, s.progress.campaigns[i]) })
 		s.wait(s.ttl / 4 * time.Duration(w.Choose(4)))
-		if i == 0 && s.sudden {
+		switch {
+		case i > 0:
+		case s.sudden:
 			s.slowDown()
+		default:
+			s.wait(s.ttl) // a slow candidate would otherwise lose each race, and never get to write
 		}
 	}
 	s.wait(2 * electionTTLs * s.ttl)
