@@ -7,7 +7,8 @@ import (
 
 // RetryKeys collects the keys that the retry of a serializable transaction reserves (rule 13). The zero value is empty.
 type RetryKeys struct {
-	// waits maps each key of a lock call to whether the retry may wait for it.
+	// waits maps each key of a lock call to whether the retry may wait for it. keys lists those that were ever true.
+	keys  [][]byte
 	waits map[string]bool
 }
 
@@ -23,15 +24,16 @@ func (r *RetryKeys) Add(s *Session, keys [][]byte, o LockOptions, waits bool) {
 			put(&r.waits, key, false)
 		case !known && (!o.OnlyIfExists || s.Granted(key)):
 			put(&r.waits, key, true)
+			r.keys = append(r.keys, bytes.Clone(key))
 		}
 	}
 }
 
 // Sorted returns the keys for [Session.Reserve].
 func (r *RetryKeys) Sorted() (keys [][]byte) {
-	for key, waits := range r.waits {
-		if waits {
-			keys = append(keys, []byte(key))
+	for _, key := range r.keys {
+		if r.waits[string(key)] {
+			keys = append(keys, key)
 		}
 	}
 	slices.SortFunc(keys, bytes.Compare)
