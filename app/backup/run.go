@@ -10,6 +10,7 @@ import (
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/dump"
 	"github.com/tikvx/tikvx/internal/rangeread"
+	"github.com/tikvx/tikvx/internal/retrylog"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -272,22 +273,21 @@ func (r *runner) reportStalls(ctx, work context.Context) {
 	defer cancel()
 	defer context.AfterFunc(work, cancel)()
 	limit := max(time.Minute, r.opts.Every+time.Minute/2)
+	log := retrylog.Loop{Logger: r.log}
 	for wait := limit; sleep(ctx, wait) == nil; {
 		r.mu.Lock()
 		stalled, position, failure := time.Since(r.advanced), r.progress.Position, r.failure
 		r.mu.Unlock()
 		if stalled < limit {
+			log.Succeeded()
 			wait = limit - stalled
 			continue
 		}
-		attrs := []any{"for", stalled.Round(time.Second), "position", "before the first base"}
+		attrs := []any{"unchanged", stalled.Round(time.Second), "position", "before the first base"}
 		if position != 0 {
 			attrs[3] = describe(position)
 		}
-		if failure != nil {
-			attrs = append(attrs, "error", failure)
-		}
-		r.log.Warn("the backup is not advancing", attrs...)
+		log.Failed(ctx, "the backup is not advancing", failure, attrs...)
 		wait = time.Minute
 	}
 }
