@@ -56,7 +56,7 @@ var allParts = []part{
 	{name: "freeze", keyspace: true, outage: true},
 	{name: "passing-crash", keyspace: true, outage: true}, {name: "passing-transfer", keyspace: true, outage: true},
 	{name: "passing-busy", keyspace: true, outage: true}, {name: "passing-outages", keyspace: true, outage: true},
-	{name: "mock", local: true}, {name: "helpers", local: true},
+	{name: "mock", local: true}, {name: "offline", local: true},
 }
 
 // parts returns the parts to run. The quick subset omits keyspaces, and the outages, which mostly wait. It runs all

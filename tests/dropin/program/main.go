@@ -38,7 +38,7 @@ func main() {
 		"txn": runTxn, "raw": runRaw, "bank": runBank, "txn-extremes": runTxnExtremes, "raw-extremes": runRawExtremes,
 		"concurrent": runConcurrent, "hang": outage("hang"), "crash": outage("crash"), "freeze": outage("freeze"),
 		"passing-crash": passingFault("crash"), "passing-transfer": passingFault("transfer"),
-		"passing-busy": passingFault("busy"), "passing-outages": runPassingOutages, "mock": runMock, "helpers": runHelpers,
+		"passing-busy": passingFault("busy"), "passing-outages": runPassingOutages, "mock": runMock, "offline": runOffline,
 	}[flag.Arg(0)](flag.Args()[1:])
 }
 

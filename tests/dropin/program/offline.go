@@ -10,8 +10,8 @@ import (
 	"github.com/tikv/client-go/v2/util/codec"
 )
 
-// runHelpers makes the calls that need no store.
-func runHelpers([]string) {
+// runOffline makes the calls that need no store.
+func runOffline([]string) {
 	for _, path := range []string{
 		"tikv://a:1,b:2", "TIKV://a:1/path?disableGC=TRUE&keyspaceName=k&other=1", "tikv://?disableGC=false",
 		"tikv://a:1?disableGC=1&keyspaceName=k", "http://a:1", "a:1", "", "tikv://%zz",
