@@ -11,11 +11,11 @@ import (
 	"github.com/tikv/client-go/v2/txnkv"
 )
 
-// openMock returns a client of a new mock store, with the same regions as the clusters of the other parts.
-func openMock() *txnkv.Client {
+// openMock returns a client of a new mock store, whose regions are split at these keys.
+func openMock(splits ...[]byte) *txnkv.Client {
 	client, cluster, pd, err := testutils.NewMockTiKV("", nil)
 	ok(err)
-	_, regions, peers := testutils.BootstrapWithMultiRegions(cluster, []byte("c"), []byte("dm"), []byte("g"))
+	_, regions, peers := testutils.BootstrapWithMultiRegions(cluster, splits...)
 	show("mock bootstrap", len(regions), len(peers))
 	return &txnkv.Client{KVStore: must(tikv.NewTestTiKVStore(client, pd, nil, nil, 0))}
 }
@@ -23,11 +23,14 @@ func openMock() *txnkv.Client {
 // runMock makes the calls of a program's tests on the mock store.
 func runMock([]string) {
 	goroutines := runtime.NumGoroutine()
-	c := openMock()
+	c := openMock() // client-go's newer mock panics if the bounds of a reverse scan are in different regions
 	for seed := range *seeds {
 		randomTxn(c, seed)
 	}
 	commitCallbacks(c)
+	ok(c.Close())
+
+	c = openMock([]byte("c"), []byte("dm"), []byte("g"))
 	s := txnStore{c}
 	s.reset(baseline)
 	for _, r := range extremeSpans() {
