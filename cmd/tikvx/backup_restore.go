@@ -133,7 +133,7 @@ func (f *backupRestoreFlags) replace(
 		}
 		return declined
 	}
-	report, err := t.load(ctx, db, &loadInput{r: export, name: "the export"}, f.load.options)
+	report, err := t.load(ctx, db, &loadInput{r: export, name: "the export"}, &f.keyRange.keys, f.load.options)
 	switch {
 	case declined != nil:
 		return declined

@@ -95,7 +95,7 @@ func (f *dumpFlags) dump(ctx context.Context, db *tikvx.Client, t *target) (err 
 	report, err := f.write(ctx, db, t, w)
 	err = out.finish(err)
 	for _, o := range report.Omitted {
-		t.note("warning: the dump lacks the key %.200q, which load could not restore: %s", o.Key, o.Reason)
+		t.note("warning: the dump lacks the key %s, which load could not restore: %s", f.keyRange.keys.quote(o.Key), o.Reason)
 	}
 	var failure *tikvx.Error
 	switch keys := formatKeyCount(report.Keys, f.options.Raw); {

@@ -32,6 +32,14 @@ func (k *keyFlags) appendIfTuple(dst, key []byte) ([]byte, bool) {
 // show is [keyFlags.appendKey] for a table or a message.
 func (k *keyFlags) show(key []byte) string { return string(k.appendKey(nil, key)) }
 
+// quote formats a key for a warning: as a tuple if that notation was chosen, or quoted. It cuts a long key.
+func (k *keyFlags) quote(key []byte) string {
+	if text, ok := k.appendIfTuple(nil, key); ok {
+		return fmt.Sprintf("%.200s", text)
+	}
+	return fmt.Sprintf("%.200q", key)
+}
+
 // describeRange formats a key range for a confirmation prompt. The text follows the word "keys".
 func (k *keyFlags) describeRange(r tikvx.KeyRange) string {
 	if prefix, ok := k.appendIfTuple(nil, r.Start); ok && string(r.End) == string(r.Start)+tuplecodec.Top {

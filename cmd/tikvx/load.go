@@ -118,7 +118,7 @@ func (f *loadFlags) run(ctx context.Context, db *tikvx.Client, t *target, in *lo
 		}
 		return declined
 	}
-	report, err := t.load(ctx, db, in, f.options)
+	report, err := t.load(ctx, db, in, &f.bounds.keys, f.options)
 	switch {
 	case declined != nil:
 		return declined
@@ -237,7 +237,7 @@ func withMaxPair(mib int) tikvx.ClientOption {
 // load runs a load, with a progress bar if standard error is a terminal. It prints each warning when it arises. With
 // --replace it also prints how to recover the replaced data, as soon as the timestamp of that data is known.
 func (t *target) load(
-	ctx context.Context, db *tikvx.Client, in *loadInput, opts dump.LoadOptions,
+	ctx context.Context, db *tikvx.Client, in *loadInput, keys *keyFlags, opts dump.LoadOptions,
 ) (dump.LoadReport, error) {
 	showProgress, clearProgress := func(dump.LoadReport) {}, func() {}
 	if isTerminal(t.stderr) {
@@ -256,7 +256,7 @@ func (t *target) load(
 		}
 		notedFormer = true
 		clearProgress()
-		t.note("%s", formerStateAdvice(&r, t.keyspace))
+		t.note("%s", formerStateAdvice(*keys, &r, t.keyspace))
 	}
 	if confirm := opts.Confirm; confirm != nil {
 		opts.Confirm = func(r dump.LoadReport) error {
@@ -267,7 +267,7 @@ func (t *target) load(
 	report, err := dump.Load(ctx, db, in.r, opts)
 	clearProgress()
 	if notEmpty := (*dump.NotEmptyError)(nil); errors.As(err, &notEmpty) {
-		t.note("the key in the way is %.200q", notEmpty.Key)
+		t.note("the key in the way is %s", keys.quote(notEmpty.Key))
 	}
 	return report, err
 }

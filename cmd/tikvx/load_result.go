@@ -104,13 +104,15 @@ func describeReplacement(keys *keyFlags, r *dump.LoadReport, where string) strin
 // formerStateAdvice returns advice with two commands: one dumps the data as it was before a load with --replace, and
 // the other protects that data from GC. The suggested dump covers only the load's range, because restoring a full dump
 // would also revert the writes to all other keys.
-func formerStateAdvice(r *dump.LoadReport, keyspace string) string {
+func formerStateAdvice(given keyFlags, r *dump.LoadReport, keyspace string) string {
 	var scope, bounds string
 	if keyspace != "" {
 		scope = " --keyspace " + shellQuote(keyspace)
 	}
 	var keys keyFlags
-	if strings.ContainsFunc(string(r.Range.Start)+string(r.Range.End), isNotPlainASCII) {
+	if given.isTuple() {
+		keys, bounds = given, " --key-format tuple"
+	} else if strings.ContainsFunc(string(r.Range.Start)+string(r.Range.End), isNotPlainASCII) {
 		keys.format, bounds = string(asHex), " --key-format hex"
 	}
 	if len(r.Range.Start) > 0 {

@@ -211,7 +211,7 @@ func (f *serveFlags) loadData(ctx context.Context, t *target, cluster *serve.Clu
 	if err != nil {
 		return err
 	}
-	report, err := t.load(ctx, db, in, dump.LoadOptions{Raw: f.config.RawKeys, AnyValueSize: true})
+	report, err := t.load(ctx, db, in, &keyFlags{}, dump.LoadOptions{Raw: f.config.RawKeys, AnyValueSize: true})
 	_ = db.Close(ctx) // an error of Close does not change the load's result
 	if err == nil {
 		t.note("%s", describeLoad(&report))

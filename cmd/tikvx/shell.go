@@ -25,8 +25,9 @@ func interpreterCommand(t *target) *cobra.Command {
 			"transactions with begin, expect, commit and rollback.\n\n" +
 			"On a terminal each command commits by itself until begin, and --timeout applies to each command.\n\n" +
 			"Other standard input is a script, which is one transaction. It is checked before it runs, and repeated\n" +
-			"after a conflict, within --timeout. A script that writes must end with commit, or with rollback for a\n" +
-			"trial. Exit status 1 means that an expect failed or a key was missing, and that nothing was written.\n\n" +
+			"after a conflict, within --timeout. A script that writes, or has begin, must end with commit, or with\n" +
+			"rollback for a trial. Exit status 1 means that an expect failed or a key was missing, and that nothing\n" +
+			"was written.\n\n" +
 			shellHelp,
 		Example: "  tikvx shell\n" +
 			"  tikvx shell < transfer.txt",
@@ -87,6 +88,10 @@ func (s *interpreter) parse(line string, inTxn bool) (st statement, err error) {
 		return st, shellFlagError(cmd, err)
 	}
 	if cmd.Flags().Changed("help") {
+		// A key or value such as -h must not turn a put or an expect into a line that succeeds and does nothing.
+		if len(words) > 2 || !isTerminal(s.t.in) {
+			return st, usageError("not run: -h and --help are flags; quote such a key or value, or use help " + st.name)
+		}
 		return statement{name: "help", job: s.printing(commandHelp(cmd))}, nil
 	}
 	args := cmd.Flags().Args()

@@ -97,6 +97,9 @@ func (e *lineEditor) readLine(ctx context.Context, prompt string) (string, error
 
 func (e *lineEditor) reject(what string) { e.rejection = usageError("not run: the line has " + what) }
 
+// hasMoreLines reports whether text has arrived behind the last line, as in a pasted block.
+func (e *lineEditor) hasMoreLines() bool { return len(bytes.TrimSpace(e.pending)) > 0 }
+
 // discard drops the input that was read ahead.
 func (e *lineEditor) discard() { e.pending, e.pasted = nil, 0 }
 

@@ -51,7 +51,7 @@ func (s *interpreter) runScript(cmd *cobra.Command, opt tikvx.ClientOption) erro
 func (s *interpreter) parseScript(ctx context.Context, text string) (*script, error) {
 	var parsed script
 	var step scriptStep
-	started, writes := false, false
+	started, needsEnd := false, false
 	for line := range strings.SplitSeq(text, "\n") {
 		if err := ctx.Err(); err != nil {
 			return nil, err
@@ -69,15 +69,16 @@ func (s *interpreter) parseScript(ctx context.Context, text string) (*script, er
 		case step.name == "begin" && started:
 			return nil, step.failed(usageError("a script is one transaction: begin can only be its first command"))
 		case step.name == "begin":
+			needsEnd = true
 		case step.job.inTxn == nil:
 			parsed.end = step
 		default:
 			parsed.steps = append(parsed.steps, step)
-			writes = writes || step.job.write
+			needsEnd = needsEnd || step.job.write
 		}
 		started = true
 	}
-	if writes && parsed.end.name != "commit" && parsed.end.name != "rollback" {
+	if needsEnd && parsed.end.name != "commit" && parsed.end.name != "rollback" {
 		return nil, usageError(fmt.Sprintf("line %d: the script ends without commit or rollback, and may be cut off; "+
 			"nothing was written", cmp.Or(parsed.end.line, step.line)))
 	}

@@ -50,7 +50,9 @@ func TestTruncatedScriptIsRejected(t *testing.T) {
 		status, _, stderr := callWith(t, transferScript[:n], "shell", "--pd", down)
 		require.Equal(t, statusUsage, status, "%q: %s", transferScript[:n], stderr)
 	}
-	status, _, stderr := callWith(t, transferScript, "shell", "--pd", down)
+	status, _, stderr := callWith(t, "begin\nexpect balance/ada 100\n", "shell", "--pd", down)
+	require.Equal(t, statusUsage, status, "begin shows a cut before the first write: %s", stderr)
+	status, _, stderr = callWith(t, transferScript, "shell", "--pd", down)
 	require.Equal(t, statusUnreachable, status, stderr)
 }
 
@@ -65,6 +67,9 @@ func TestScriptIsCheckedBeforeItRuns(t *testing.T) {
 		"put k (1)":                         `VALUE: only keys are tuples`,
 		"put (k) v":                         `word 2: element 1 of the tuple`,
 		"put (1)x v":                        `word 2: text follows the tuple`,
+		"put --key-format tuple '(1)' v":    `KEY: in the shell a tuple has no quotes`,
+		"expect k -h":                       `not run: -h and --help are flags`,
+		"del --help":                        `not run: -h and --help are flags`,
 		"put '' v":                          `KEY: empty`,
 		"put k v --raw":                     `--raw does not work in the shell`,
 		"put k v --allow-empty":             `--allow-empty does not work in the shell`,
@@ -99,7 +104,9 @@ func TestWordsOfShell(t *testing.T) {
 		`put ("a b", 7) "(1)"`:             `("a b", 7)	(1)`,
 		`put '("a")' v`:                    `"(\"a\")"	v`,
 		`put & v`:                          `&	v`,
-		`put --key-format tuple '("a")' v`: `("a")	v`,
+		`put --key-format tuple ("a") v`:   `("a")	v`,
+		`put --key-format tuple "(1)" v`:   `"(1)"	v`,
+		`put "-h" '(1)'`:                   `-h	(1)`,
 		`put --key-format hex "00 ff" v`:   `\x00\xff	v`,
 		`put --key-format escaped \\n v`:   `\\n	v`,
 		`put k --value-format=escaped \\n`: `k	\\n`,
@@ -111,7 +118,7 @@ func TestWordsOfShell(t *testing.T) {
 		require.Equal(t, want+"\n", out, script)
 		require.Regexp(t, `^tikvx: neither --pd nor TIKVX_PD is set: this is a simulated cluster[^\n]*\n$`, stderr)
 	}
-	_, out, stderr := callWith(t, "put (1,2) a\nput (2) b\nscan --limit 1\nhelp\nscan -h\nrollback", "shell")
+	_, out, stderr := callWith(t, "put (1,2) a\nput (2) b\nscan --limit 1\nhelp\nhelp scan\nrollback", "shell")
 	require.Contains(t, stderr, "add --after (1, 2);")
 	require.Regexp(t, `(?s)expect KEY.*--keys-only`, out)
 	require.NotContains(t, out, "--raw")

@@ -22,7 +22,8 @@ import (
 //	         └────── commit, rollback ─────┴───────── rollback, commit ────────────────┘
 //
 // The state "failed" rejects commands, so that the rest of a pasted block is not written. An error of begin also
-// leads there.
+// leads there, and so does one in a pasted block outside a transaction: the line may be a misspelt begin, or the expect
+// of a script.
 type session struct {
 	*interpreter
 	db      *tikvx.Client
@@ -33,6 +34,8 @@ type session struct {
 	// tx is the open transaction, or nil. It is nil if failed is set.
 	tx     *tikvx.Txn
 	failed bool
+	// failedOutside is set if failed was caused by a pasted block whose earlier commands have committed by themselves.
+	failedOutside bool
 }
 
 // runTerminal reads and runs commands until exit, Ctrl-D or SIGTERM.
@@ -138,14 +141,19 @@ func (s *session) step(ctx context.Context) (done bool, _ error) {
 	}
 	if err == nil {
 		err = s.execute(ctx, &st)
-	} else if st.name != "begin" && startsWithBegin(line) {
-		st.name = "begin"
 	}
-	if err != nil {
-		s.t.note("%v", &statementError{command: st.name, err: err})
-		if missing := st.name == "get" && errors.Is(err, tikvx.ErrNotFound); !missing && s.tx != nil || st.name == "begin" {
-			s.fail(ctx)
-		}
+	if err == nil {
+		return false, nil
+	}
+	s.t.note("%v", &statementError{command: st.name, err: err})
+	switch {
+	case s.failed, st.name == "get" && errors.Is(err, tikvx.ErrNotFound):
+	case s.tx != nil, st.name == "begin", startsWithBegin(line):
+		s.fail(ctx)
+	case st.name == "commit", st.name == "rollback", ctx.Err() != nil: // the block has ended, or is discarded
+	case s.editor.hasMoreLines():
+		s.failedOutside = true
+		s.fail(ctx)
 	}
 	return false, nil
 }
@@ -168,7 +176,7 @@ func (s *session) execute(ctx context.Context, st *statement) (err error) {
 	case ends && s.failed, st.name == "rollback":
 		s.rollback(ctx)
 	case s.failed:
-		return errors.New("not run: the transaction has failed; end it with rollback")
+		return errors.New("not run: " + s.failure())
 	case st.name == "commit":
 		return s.commit(ctx)
 	case st.name == "begin" && s.tx != nil:
@@ -200,15 +208,27 @@ func (s *session) commit(ctx context.Context) error {
 
 func (s *session) rollback(ctx context.Context) {
 	s.dropTxn(ctx)
-	s.failed = false
-	s.t.note("rolled back: nothing was written")
+	if s.failedOutside {
+		s.t.note("the commands after the error were not run")
+	} else {
+		s.t.note("rolled back: nothing was written")
+	}
+	s.failed, s.failedOutside = false, false
+}
+
+// failure explains the state "failed".
+func (s *session) failure() string {
+	if s.failedOutside {
+		return "the pasted block has failed; end it with rollback"
+	}
+	return "the transaction has failed; end it with rollback"
 }
 
 // fail enters the state "failed".
 func (s *session) fail(ctx context.Context) {
 	s.dropTxn(ctx)
 	if !s.failed {
-		s.t.note("the transaction has failed; end it with rollback")
+		s.t.note("%s", s.failure())
 	}
 	s.failed = true
 }

@@ -96,7 +96,14 @@ func TestShellWritesNothingOfAPastedBlockWithAnError(t *testing.T) {
 			s.send(block, want, failedPrompt, "not run", failedPrompt, "rolled back", idlePrompt)
 			s.send("count\r", "0\n", idlePrompt)
 		}
+		for _, start := range []string{"bgein", "\ufeffbegin", "tikvx> begin", "expect a 1", "expect a -h"} {
+			block := marks[0] + start + "\rput z 1\rcommit\r" + marks[1]
+			s.send(block, "the pasted block has failed", failedPrompt, "not run", "after the error were not run", idlePrompt)
+			s.send("count\r", "0\n", idlePrompt)
+		}
 	}
+	s.send("bgein\r\n", "unknown command", idlePrompt)
+	s.send("get a\rput -h\r", "key not found", idlePrompt, "--value-format", idlePrompt)
 	s.send(pasteStart+"begin\nput a é\nput b 2\ncommit\n"+pasteEnd, "committed", idlePrompt)
 	s.leave("exit\r")
 	u.expect("a\té\nb\t2\n", "scan")

@@ -10,6 +10,10 @@ import (
 // flagWithValue matches the start of a word such as --prefix=user/.
 var flagWithValue = regexp.MustCompile(`^--[a-z-]+=`)
 
+// singleQuotedParen begins the result of [splitWords] for a word that begins with '(, which is how a tuple is written
+// for a POSIX shell. It is the octal escape of the parenthesis, which no other result has.
+const singleQuotedParen = `\050`
+
 // splitWords splits a line of the shell into arguments. A comment has none.
 //
 // A tuple stays as it was written. Any other word loses its quotes, and is returned in the notation [asEscaped]. Its
@@ -53,6 +57,9 @@ func cutWord(text string) (word, rest string, err error) {
 			return "", "", err
 		}
 	}
+	if strings.HasPrefix(text, "'(") {
+		return string(appendPrintable([]byte(singleQuotedParen), data[1:], "")), rest, nil
+	}
 	if len(data) > 0 && (data[0] == '(' || data[0] == '-' && text[0] != '-') {
 		return string(appendPrintable(fmt.Appendf(nil, `\x%02x`, data[0]), data[1:], "")), rest, nil
 	}
@@ -67,15 +74,14 @@ func (k *keyFlags) parseWord(word string) (key []byte, isTuple bool, err error) 
 		key, _, err = cutTuple(word)
 		return key, true, err
 	}
-	if key, err = parseEscaped([]byte(word)); err != nil {
-		return nil, false, err
+	if k.isTuple() && strings.HasPrefix(word, singleQuotedParen) {
+		return nil, false, errors.New("in the shell a tuple has no quotes around it")
 	}
-	isTuple = k.isTuple() && len(key) > 0 && key[0] == '('
-	if notation(k.format) == asEscaped || k.isTuple() && !isTuple { // the word is decoded already
-		return key, false, nil
+	key, err = parseEscaped([]byte(word))
+	if err == nil && notation(k.format) != asEscaped && !k.isTuple() { // those two are decoded already
+		key, err = notation(k.format).parse(key)
 	}
-	key, err = notation(k.format).parse(key)
-	return key, isTuple, err
+	return key, false, err
 }
 
 // parseWord decodes a value from a result of [splitWords].

@@ -137,6 +137,18 @@ func TestTuplePrefixSelectsWholeElements(t *testing.T) {
 	})
 }
 
+func TestLoadNamesKeysAsTuples(t *testing.T) {
+	u := cli{t: t, pd: cluster(t, sim.Config{}), extraArgs: []string{"--key-format", "tuple"}}
+	u.expect("", "put", `("u", 1)`, "old")
+	_, dumped, _ := call(t, "dump", "--key-format", "tuple", "--prefix", `("u")`, "--pd", u.pd)
+	u.expect("", "put", `("u", 1)`, "new")
+	_, _, stderr := callWith(t, dumped, "load", "--key-format", "tuple", "--pd", u.pd)
+	require.Contains(t, stderr, `the key in the way is ("u", 1)`)
+	_, _, stderr = callWith(t, dumped, "load", "--replace", "--yes", "--key-format", "tuple", "--pd", u.pd)
+	require.Contains(t, stderr, ` --key-format tuple --from '("u")' --to '"\x02u\x00\xff"' gets the former state`)
+	u.expect("1\n", "count", "--from", `("u")`, "--to", `"\x02u\x00\xff"`)
+}
+
 func TestTablesShowTuples(t *testing.T) {
 	u := cli{t: t, pd: cluster(t, sim.Config{}), extraArgs: []string{"--key-format", "tuple"}}
 	ctx, members := t.Context(), tuple.Of1[string](tuple.New("m"))
