@@ -33,6 +33,8 @@ type Txn struct {
 	reads *readLog
 	// witnessed lists the reads for a [record.Witness]. It is nil unless a witness records the transaction.
 	witnessed *record.Reads
+	// lockLog is nil unless Update has begun the transaction as serializable and pessimistic.
+	lockLog *lockLog
 	// statement is the running Statement, or nil.
 	statement  atomic.Pointer[statement]
 	commitOpts commitSettings
@@ -55,9 +57,6 @@ type Txn struct {
 	explicitStart bool
 	// managed is set if Update commits or rolls back the transaction, and the application must not.
 	managed bool
-	// reservesOnRetry is set if Update has begun the transaction as serializable and pessimistic. A retry then first locks
-	// the keys of this transaction's lock calls.
-	reservesOnRetry bool
 	// closedByClient is set if [Client.Close] has rolled the transaction back.
 	closedByClient atomic.Bool
 	// recorded is set once the audit record contains a key of the transaction.

@@ -101,7 +101,11 @@ func Pessimistic() TxnOption { return pessimisticMode{} }
 
 type pessimisticMode struct{}
 
-func (pessimisticMode) applyTxn(t *Txn) { t.commitOpts.pessimistic = true }
+func (pessimisticMode) applyTxn(t *Txn) {
+	if !t.isPessimistic() { // Close reads the flag of a transaction with locks outside the guard
+		t.commitOpts.pessimistic = true
+	}
+}
 
 // DeferUniqueness makes a [Pessimistic] transaction check at its commit that inserted keys do not exist. By default the
 // check happens earlier, so that the application can continue with another key: [Txn.Lock] fails with [ErrKeyExists] if
@@ -316,7 +320,7 @@ func (t *Txn) lockPessimistic(ctx context.Context, op string, keys [][]byte, s *
 	done := call.run(func(session *pessimistic.Session) pessimistic.Action {
 		return session.Lock(keys, s.LockOptions, &t.buffer)
 	})
-	t.recordRetryKeys(keys, s)
+	t.recordRetryKeys(ctx, keys, s)
 	if err := call.errorOf(&done.End); err != nil {
 		t.markCallOnly(err, s)
 		return Locked{}, err

@@ -26,8 +26,6 @@ type txnLocks struct {
 	// is locking keys.
 	mu      sync.Mutex
 	session pessimistic.Session
-	// retryKeys is recorded only if Txn.reservesOnRetry is set.
-	retryKeys pessimistic.RetryKeys
 	// heartbeat is the running heartbeat, or nil. Once finished is set, no new heartbeat may run.
 	heartbeat *heartbeat
 	finished  bool

@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/tikvx/tikvx/core/pessimistic"
 	"github.com/tikvx/tikvx/core/sm"
@@ -28,9 +29,13 @@ import (
 // A transaction that is both [Serializable] and [Pessimistic] may have read at several timestamps. Update then
 // validates its reads before it returns fn's error, or the commit's [ErrKeyExists] or [ErrAssertion], and retries if a
 // read has changed. If the validation cannot finish, Update returns the validation's error, unless fn's error comes
-// from a failed request or from ctx. Before a retry of such a transaction calls fn, it locks the keys of the last
-// attempt's lock calls, so that fn's reads cannot go stale while it waits for them. It leaves out the keys of calls
-// with [NoWait], [WaitUpTo] or [Shared], and holds the others until it finishes, even if fn does not lock them again.
+// from a failed request or from ctx.
+//
+// If Update is given both options, a retry repeats the last attempt's lock calls, in their order and with the values,
+// before it calls fn. fn's reads then cannot go stale while it waits for those keys. The retry holds them until it
+// finishes, even if fn does not lock them again. It leaves out the keys of calls with [NoWait], [WaitUpTo] or [Shared],
+// and of calls whose context was cancelled or had an earlier deadline than ctx. fn locks these and any new keys after
+// the others, which can cause a deadlock even if all transactions lock their keys in the same order.
 //
 // Only Update may finish the transaction: Commit and Rollback fail with [ErrMisuse] inside fn. After Update has
 // returned, calls of the transaction fail with [ErrFinished].
@@ -49,7 +54,7 @@ func (c *Client) Update(
 	random := sm.NewRand(c.driver.Draw())
 	var policy txn.Retry
 	var last error
-	var contended [][]byte
+	var contended [][][]byte
 	for attempts := 1; ; attempts++ {
 		t, err := c.begin(ctx, op, deadline, opts, attempts)
 		if err != nil {
@@ -119,11 +124,15 @@ func (c *Client) overtakenByGC(startTS ports.Timestamp, err error) bool {
 }
 
 // callManaged calls Update's function, and rolls the transaction back if the function fails or panics. It first locks
-// the keys in contended. Once the function has run, it replaces them with the keys for the next attempt.
+// each list of keys in contended. Once the function has run, it replaces the lists with those for the next attempt.
 func (t *Txn) callManaged(
-	ctx context.Context, op string, deadline ports.Instant, fn func(context.Context, *Txn) error, contended *[][]byte,
+	ctx context.Context, op string, deadline ports.Instant, fn func(context.Context, *Txn) error, contended *[][][]byte,
 ) error {
-	t.managed, t.reservesOnRetry = true, t.isSerializable() && t.isPessimistic()
+	t.managed = true
+	if t.isSerializable() && t.isPessimistic() {
+		t.lockLog = new(lockLog)
+		t.lockLog.deadline, _ = ctx.Deadline()
+	}
 	succeeded := false
 	defer func() {
 		if !succeeded {
@@ -132,12 +141,14 @@ func (t *Txn) callManaged(
 			t.releaseLocks(ctx)
 		}
 	}()
-	if err := t.reserve(ctx, op, deadline, *contended); err != nil {
-		return err
+	for _, keys := range *contended {
+		if err := t.reserve(ctx, op, deadline, keys); err != nil {
+			return err
+		}
 	}
 	err := t.call(ctx, fn)
-	if t.reservesOnRetry {
-		*contended = withSession(&t.locks, func(*pessimistic.Session) [][]byte { return t.locks.retryKeys.Sorted() })
+	if t.lockLog != nil {
+		*contended = withSession(&t.locks, func(*pessimistic.Session) [][][]byte { return t.lockLog.keys.Calls() })
 	}
 	succeeded = err == nil
 	if !succeeded && t.retryCauseIn(err) == nil && t.readsSeveralTimestamps() {
@@ -154,9 +165,6 @@ func (t *Txn) call(ctx context.Context, fn func(context.Context, *Txn) error) er
 
 // reserve locks keys before Update's function runs; see [pessimistic.Session.Reserve].
 func (t *Txn) reserve(ctx context.Context, op string, deadline ports.Instant, keys [][]byte) error {
-	if len(keys) == 0 {
-		return nil
-	}
 	c := t.snapshot.client
 	if err := t.enterWrite(op); err != nil {
 		return err
@@ -171,13 +179,27 @@ func (t *Txn) reserve(ctx context.Context, op string, deadline ports.Instant, ke
 	return call.errorOf(&done.End)
 }
 
+// lockLog records the lock calls of one attempt of Update, whose keys the next attempt locks first.
+type lockLog struct {
+	// keys is guarded by the mutex of the transaction's session.
+	keys pessimistic.RetryKeys
+	// deadline is the deadline of Update's context, or zero.
+	deadline time.Time
+}
+
+// limitsWait reports whether ctx, the context of a lock call that has ended, allows a shorter wait than Update's.
+func (l *lockLog) limitsWait(ctx context.Context) bool {
+	deadline, ok := ctx.Deadline()
+	return ctx.Err() != nil || ok && (l.deadline.IsZero() || deadline.Before(l.deadline))
+}
+
 // recordRetryKeys records a lock call that has ended, for the next attempt of Update.
-func (t *Txn) recordRetryKeys(keys [][]byte, s *lockSettings) {
-	if !t.reservesOnRetry {
+func (t *Txn) recordRetryKeys(ctx context.Context, keys [][]byte, s *lockSettings) {
+	if t.lockLog == nil {
 		return
 	}
-	l := &t.locks
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.retryKeys.Add(&l.session, keys, s.LockOptions, !s.noWait && !s.hasTimeout)
+	waits := !s.noWait && !s.hasTimeout && !t.lockLog.limitsWait(ctx)
+	t.locks.mu.Lock()
+	defer t.locks.mu.Unlock()
+	t.lockLog.keys.Add(&t.locks.session, keys, s.LockOptions, waits)
 }

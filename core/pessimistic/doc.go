@@ -31,8 +31,8 @@
 //     call or by the commit, fails if the key has a newer record and differs from the entry.
 //  12. Before a failed statement releases the lock of a key that it has read, the session raises the max_ts of the
 //     key's store to the read timestamp.
-//  13. The retry of a serializable transaction first reserves the keys that its last run has waited for, by rule 1. Its
-//     reads then cannot go stale while it waits for those keys.
+//  13. The retry of a serializable transaction first reserves the keys that its last run has waited for, in the same
+//     order, by rule 1. Its reads then cannot go stale while it waits for those keys.
 //
 // # Why they suffice
 //

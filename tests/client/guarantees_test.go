@@ -56,7 +56,8 @@ var guarantees = []guarantee{
 		"TestReadersDoNotStarveAValidation", "TestOldestOfConflictingValidationsCommits",
 		"TestFiftyThatCountAndInsertAllFinish", "TestValidationEndsADeadlockWithAPrewrite",
 		"TestWritersOfACommonKeyAllFinish", "TestWritersThatReadAndThenLockAllFinish",
-		"TestRetryFirstLocksTheKeysThatTheLastRunWaitedFor",
+		"TestRetryFirstLocksTheKeysThatTheLastRunWaitedFor", "TestRetryLocksItsKeysInTheOrderOfTheLastRun",
+		"TestRetryLeavesOutKeysWhoseWaitAContextHasLimited",
 	}},
 	{"Writers can starve a slow reader", []string{"TestSlowReaderCommitsIfItLocksTheKeysThatChange"}},
 	{"No read is left out", []string{

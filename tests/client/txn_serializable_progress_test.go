@@ -125,6 +125,68 @@ func TestRetryFirstLocksTheKeysThatTheLastRunWaitedFor(t *testing.T) {
 	}
 }
 
+// Everybody locks "z" before "a". A retry that held "a" while it waited for "z" would deadlock with the holder of "z".
+func TestRetryLocksItsKeysInTheOrderOfTheLastRun(t *testing.T) {
+	t.Parallel()
+	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *tikvx.Client) {
+		runs := 0
+		w.NoErr(db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+			if runs++; runs > 1 {
+				require.ElementsMatch(w, []string{"a", "z"}, keysLockedBy(w, tx))
+				return nil
+			}
+			w.NoErr(lock(ctx, tx, "z"))
+			w.Go("neighbour", func(ctx context.Context) error {
+				other := beginLocking(w, db, "z")
+				time.Sleep(time.Second)
+				return finishTxn(w, other, errorOf(other.Lock(ctx, keyList("a"), tikvx.NoWait())))
+			})
+			time.Sleep(100 * time.Millisecond)
+			return failOnChange(ctx, w, db, tx, "a")
+		}, tikvx.Serializable(), tikvx.Pessimistic()))
+		w.Wait()
+	})
+}
+
+// The function tries to lock a key with a context of its own, and goes on without the key if it is busy.
+func TestRetryLeavesOutKeysWhoseWaitAContextHasLimited(t *testing.T) {
+	t.Parallel()
+	const patience = 50 * time.Millisecond
+	timeout := func(ctx context.Context) (context.Context, context.CancelFunc) {
+		return context.WithTimeout(ctx, patience)
+	}
+	timer := func(ctx context.Context) (context.Context, context.CancelFunc) {
+		ctx, cancel := context.WithCancel(ctx)
+		time.AfterFunc(patience, cancel)
+		return ctx, cancel
+	}
+	for name, c := range map[string]struct {
+		limit func(context.Context) (context.Context, context.CancelFunc)
+		key   string
+	}{"timed out": {timeout, "busy"}, "cancelled": {timer, "busy"}, "in time": {timeout, "free"}} {
+		run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+			holder := beginLocking(w, db, "busy")
+			later, cancel := context.WithTimeout(w.Context(), time.Minute)
+			defer cancel()
+			for _, ctx := range []context.Context{context.Background(), later} {
+				runs := 0
+				err := db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+					if runs++; runs > 1 {
+						require.Equal(w, []string{"x"}, keysLockedBy(w, tx), name)
+						return nil
+					}
+					try, cancel := c.limit(ctx)
+					defer cancel()
+					require.Equal(w, c.key == "free", lock(try, tx, c.key) == nil, name)
+					return failOnChange(ctx, w, db, tx, "x")
+				}, tikvx.Serializable(), tikvx.Pessimistic())
+				require.NoError(w, err, name)
+			}
+			w.NoErr(holder.Rollback(w.Context()))
+		})
+	}
+}
+
 // The function cannot tell that the retry holds the key: its own lock call still finds that an inserted key exists.
 func TestKeyThatARetryHoldsIsCheckedLikeAnyOther(t *testing.T) {
 	t.Parallel()

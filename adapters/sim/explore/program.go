@@ -71,8 +71,8 @@ const (
 	// InsertAndDelete inserts the keys that the transaction has not written, and deletes them again. The commit then
 	// checks that they are absent, without locking them.
 	InsertAndDelete
-	// Reserve locks the keys without returning them to the program, as the retry of a serializable transaction does. It
-	// must be the first operation.
+	// Reserve locks the keys without returning them to the program, as the retry of a serializable transaction does.
+	// Only a Reserve of other keys may precede it.
 	Reserve
 )
 

@@ -2,6 +2,7 @@ package explore
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -41,8 +42,9 @@ func TestDrawnSerializablePrograms(t *testing.T) {
 		p.Ops = slices.DeleteFunc(p.Ops, func(op Op) bool { return op.Kind == Advance || op.Kind == GuardAt })
 		extra := rapid.SampledFrom([]OpKind{Scan, ScanFirst, ScanLast, Get}).Draw(t, "read").on("ac")
 		p.Ops = slices.Insert(p.Ops, rapid.IntRange(0, len(p.Ops)-1).Draw(t, "position"), extra)
-		if reserved := rapid.SampledFrom([]string{"", "", "a", "b", "ab"}).Draw(t, "reserved"); reserved != "" {
-			p.Ops = slices.Insert(p.Ops, 0, Reserve.on(reserved))
+		reserved := rapid.SampledFrom([]string{"", "", "", "a", "b", "ab", "a b", "b a"}).Draw(t, "reserved")
+		for i, keys := range strings.Fields(reserved) {
+			p.Ops = slices.Insert(p.Ops, i, Reserve.on(keys))
 		}
 		p.Serializable, p.Pessimistic, c.SerialOrder, c.Limit = true, rapid.Bool().Draw(t, "pessimistic"), true, 500
 		requireNoViolation(t, c)

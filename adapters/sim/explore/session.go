@@ -190,8 +190,9 @@ func (t *transition) finishCall(a *pessimistic.Action) {
 
 // hasReserved reports whether [Reserve] has locked a key. That is unknown if the program ignores errors.
 func (c *client) hasReserved(key []byte) bool {
-	first := &c.program.Ops[0]
-	return first.Kind == Reserve && !c.program.GoesOn && slices.Contains(first.Keys, string(key))
+	return !c.program.GoesOn && slices.ContainsFunc(c.program.Ops[:c.op+1], func(op Op) bool {
+		return op.Kind == Reserve && slices.Contains(op.Keys, string(key))
+	})
 }
 
 // keptForID reports whether key is a primary that [PinPrimary] has kept locked although its statement was undone. The
