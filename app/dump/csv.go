@@ -15,8 +15,8 @@ import (
 //
 // By default a field may be quoted as in RFC 4180, in TSV too. Its content is loaded unchanged, including spaces and
 // quoted line breaks. There is one exception: if the header has one space after each comma or semicolon, that space is
-// dropped in all rows. In columns other than the key and the value, a field that is quoted after such a space must end
-// in the same line, within 64 KiB.
+// dropped in all rows. In columns other than the key and the value, a quote after such a space opens a field only if
+// the rows need that, and if the field ends within 64 KiB and encloses no line that could be a row.
 //
 // All rows must have the same number of fields, at most 65,536. Empty rows and other columns are ignored. The header
 // must be within the first 100 lines and 64 KiB after the skipped lines. A line above the header is an error if that
@@ -40,7 +40,7 @@ type CSVOptions struct {
 	Spaced bool
 	// Verbatim loads as data what would otherwise cause a warning or an error. That is a row of white space, a row that
 	// looks like a header, a byte-order mark at the start of a row, the text NULL and quotes in a database's dialect,
-	// and a CR at the end of a row in MySQL's dialect.
+	// a CR at the end of a row in MySQL's dialect, and a line that could be a row within quotes after a dropped space.
 	Verbatim bool
 }
 
@@ -104,7 +104,7 @@ func openCSV(
 		}
 		s.header = s.rows.strings()
 	}
-	s.rows.loaded = []int{s.key, s.value}
+	s.rows.loaded, s.rows.verbatim = []int{s.key, s.value}, opts.Verbatim
 	return s, nil
 }
 

@@ -2,10 +2,11 @@ package dump
 
 import (
 	"bufio"
-	"bytes"
 	"errors"
 	"io"
 	"slices"
+
+	"github.com/tikvx/tikvx/internal/dumpfile"
 )
 
 // quoteReading is how a row reads a quote that follows a dropped space in a column that is not loaded.
@@ -21,67 +22,95 @@ const (
 //
 // After a dropped space in a column that is not loaded, the quote may be data, as in `a, 1, "best one`. If it opened
 // the field, the following rows could become part of that field without any error. Such a quote therefore opens a field
-// only if the field ends in the same line, and if the row would otherwise have the wrong number of fields.
+// only if the text would otherwise have a row with the wrong number of fields. Unless verbatim is set, none of the
+// field's further lines may be a row.
 func (r *csvRows) mayBeQuoted(f *csvField) bool {
 	switch {
 	case !r.dialect.hasQuotes():
 		return false
 	case !f.unspaced || r.loaded == nil || slices.Contains(r.loaded, r.count):
 		return true
-	case r.ignoredQuotes == quotesAsData || !r.quotesSeparator():
+	case r.ignoredQuotes == quotesAsData:
 		return false
-	case r.ignoredQuotes == quotesUndecided && r.fitsUnquoted():
+	}
+	length, hasSeparator, hasLines := r.peekQuoted()
+	switch {
+	case length == len(`"`): // the field is empty, and so may be the row
+		return true
+	case hasLines && r.keep == maxFields: // the number of fields is not known yet
+		return false
+	case !hasLines && (!hasSeparator || r.ignoredQuotes == quotesAsSyntax):
+		return hasSeparator
+	}
+	allFit, hidesRow := r.tryAsData(length)
+	switch {
+	case allFit:
 		r.ignoredQuotes = quotesAsData
+		return false
+	case hidesRow && !r.verbatim:
 		return false
 	}
 	r.ignoredQuotes = quotesAsSyntax
 	return true
 }
 
-// quotesSeparator reports whether the text after an opening quote has a separator, and then a closing quote that ends
-// the field, all in the current line. It consumes nothing, and looks no further than the size of the buffer.
-func (r *csvRows) quotesSeparator() bool {
-	hasSeparator, closed := false, false
-	for n := 1; ; n++ {
-		text, err := r.text.Peek(n) // a later read returns the source's error again
+// peekQuoted describes the field that follows an opening quote. length includes the closing quote. All results are zero
+// unless a closing quote ends the field within the size of the buffer. It consumes nothing.
+func (r *csvRows) peekQuoted() (length int, hasSeparator, hasLines bool) {
+	for n, closed := 0, false; ; n++ {
+		text, err := r.text.Peek(n + 1) // a later read returns the source's error again
 		if err != nil {
-			return hasSeparator && closed && errors.Is(err, io.EOF)
+			if closed && errors.Is(err, io.EOF) {
+				return n, hasSeparator, hasLines
+			}
+			return 0, false, false
 		}
-		switch c := text[n-1]; {
-		case c == '"':
+		isSeparator, isLineEnd := text[n] == r.separator, dumpfile.IsLineEnd(text[n])
+		switch {
+		case text[n] == '"':
 			closed = !closed
-		case c == '\r', c == '\n':
-			return hasSeparator && closed
-		case closed:
-			return hasSeparator && c == r.separator
-		case c == r.separator:
-			hasSeparator = true
+		case !closed:
+			hasSeparator, hasLines = hasSeparator || isSeparator, hasLines || isLineEnd
+		case isSeparator || isLineEnd:
+			return n, hasSeparator, hasLines
+		default:
+			return 0, false, false
 		}
 	}
 }
 
-// fitsUnquoted reports whether the current row ends in this line with the expected number of fields, if no further
-// quote after a dropped space opens a column that is not loaded. The current field must be followed by a separator.
-func (r *csvRows) fitsUnquoted() bool {
-	line, whole := r.peekLine()
-	if !whole {
-		return false
-	}
-	line = line[bytes.IndexByte(line, r.separator):]
-	rest := newCSVRows(bufio.NewReaderSize(bytes.NewReader(line), len(line)), r.csvSyntax, r.line, len(line))
+// tryAsData reads the rest of the current row, and the rows that begin in the next length bytes, as if no quote after a
+// dropped space opened a column that is not loaded. It reports whether all of them have the expected number of fields,
+// and whether any but the current one has. It consumes nothing.
+func (r *csvRows) tryAsData(length int) (allFit, laterFits bool) {
+	const chunk = 64
+	ahead := &lookahead{text: r.text}
+	rest := newCSVRows(bufio.NewReaderSize(ahead, chunk), r.csvSyntax, r.line, r.maxRow)
 	rest.keep, rest.count, rest.loaded, rest.ignoredQuotes = 0, r.count, r.loaded, quotesAsData
-	return rest.readFields() == nil && rest.count == r.keep
-}
-
-// peekLine returns the rest of the current line without consuming it. whole is false if it does not fit the buffer.
-func (r *csvRows) peekLine() (line []byte, whole bool) {
-	for n := 1; ; n++ {
-		text, err := r.text.Peek(n)
-		if err != nil {
-			return text, errors.Is(err, io.EOF)
-		}
-		if c := text[n-1]; c == '\r' || c == '\n' {
-			return text[:n-1], true
+	allFit = rest.readFields(inUnquoted) == nil && rest.count == r.keep
+	for ahead.offset-rest.text.Buffered() < length {
+		rest.startRow()
+		rest.ignoredQuotes = quotesAsData
+		if err := rest.readFields(fieldStart); err != nil || !rest.isEmpty() {
+			fits := err == nil && rest.count == r.keep
+			allFit, laterFits = allFit && fits, laterFits || fits
 		}
 	}
+	return allFit, laterFits
+}
+
+// lookahead reads text without consuming it. It fails at the size of the text's buffer.
+type lookahead struct {
+	text   *bufio.Reader
+	offset int
+}
+
+func (l *lookahead) Read(p []byte) (int, error) {
+	if _, err := l.text.Peek(l.offset + 1); err != nil {
+		return 0, err
+	}
+	buffered, _ := l.text.Peek(l.text.Buffered())
+	n := copy(p, buffered[l.offset:])
+	l.offset += n
+	return n, nil
 }

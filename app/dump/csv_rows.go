@@ -44,6 +44,8 @@ type csvRows struct {
 	loaded []int
 	// ignoredQuotes says how the current row reads a quote after a dropped space in the other columns.
 	ignoredQuotes quoteReading
+	// verbatim lets such a quote enclose lines that could be rows.
+	verbatim bool
 
 	// content holds the kept fields of the current row, without quotes and escapes. count is the number of all its
 	// fields.
@@ -114,16 +116,21 @@ const (
 
 // readRow reads the text up to the next line ending that is neither quoted nor escaped.
 func (r *csvRows) readRow() error {
+	r.startRow()
+	return r.readFields(fieldStart)
+}
+
+// startRow forgets the current row.
+func (r *csvRows) startRow() {
 	r.content, r.fields, r.count, r.line = r.content[:0], r.fields[:0], 0, r.nextLine
 	r.blank, r.filled, r.length = true, false, 0
 	r.hasEscapedBreak, r.hasQuoted, r.ignoredQuotes = false, false, quotesUndecided
-	return r.readFields()
 }
 
-// readFields reads the fields of the current row.
-func (r *csvRows) readFields() error {
+// readFields reads the rest of the current row, from this state of a field.
+func (r *csvRows) readFields(state fieldState) error {
 	var f csvField
-	for state, previous := fieldStart, byte(0); r.length <= r.maxRow; r.length++ {
+	for previous := byte(0); r.length <= r.maxRow; r.length++ {
 		c, err := r.text.ReadByte()
 		switch {
 		case err == nil:
