@@ -62,6 +62,7 @@ func TestClosedMockStoreBeginsTransactionsThatFail(t *testing.T) {
 	require.NoError(t, store.Close())
 	txn, err := store.Begin()
 	require.NoError(t, err)
+	require.NotZero(t, txn.StartTS())
 	require.ErrorIs(t, errOf(get(t.Context(), txn, "a")), tikvx.ErrClosed)
 	require.ErrorIs(t, txn.Set([]byte("a"), []byte("a")), tikvx.ErrClosed)
 	require.ErrorIs(t, txn.Commit(t.Context()), tikvx.ErrClosed)
@@ -140,6 +141,23 @@ func TestMockStoreDoesNotWait(t *testing.T) {
 		require.ErrorIs(t, errOf(get(ctx, write(t, other), "z")), tikvx.ErrClosed)
 		require.ErrorIs(t, errOf(c.GC(ctx, safePoint)), tikvx.ErrClosed)
 		require.NoError(t, errors.Join(c.Close(), other.Close()))
-		require.Less(t, time.Since(began), 100*time.Millisecond)
+		require.Less(t, time.Since(began), 10*time.Millisecond)
+	})
+}
+
+func TestClosingTheMockClusterEndsALockWaitAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, open := newMock(t)
+		c, waited := open(), make(chan error)
+		holder, waiter := write(t, c), write(t, c)
+		holder.SetPessimistic(true)
+		waiter.SetPessimistic(true)
+		require.NoError(t, holder.LockKeysWithWaitTime(t.Context(), kv.LockNoWait, []byte("held")))
+		go func() { waited <- waiter.LockKeysWithWaitTime(t.Context(), kv.LockAlwaysWait, []byte("held")) }()
+		<-time.After(time.Millisecond)
+		began := time.Now()
+		require.NoError(t, client.Close())
+		require.Zero(t, time.Since(began))
+		require.ErrorIs(t, <-waited, tikvx.ErrClosed)
 	})
 }

@@ -81,6 +81,8 @@ func (m *MockClient) Open() (*tikvx.Client, error) {
 		return nil, err
 	}
 	open[process] = db
+	// A closed store begins transactions at its last timestamp, so it needs one. Later calls report any error.
+	_, _ = db.Timestamp(context.Background())
 	return db, nil
 }
 
@@ -97,18 +99,19 @@ func (m *MockClient) UpdateGCSafePoint(_ context.Context, safePoint uint64) (uin
 	return c.safePoint, nil
 }
 
-// Close closes the stores that are still open on the cluster, and drops its data.
+// Close closes the stores that are still open on the cluster, and drops its data. It waits for no call and no lock.
 func (m *MockClient) Close() error {
 	c := m.cluster
 	c.mu.Lock()
 	clients := slices.Collect(maps.Values(c.open))
 	c.wall, c.open, c.err = nil, nil, errors.New("the mock cluster is closed")
 	c.mu.Unlock()
-	var err error
+	cancelled, cancel := context.WithCancel(context.Background())
+	cancel()
 	for _, db := range clients {
-		err = errors.Join(err, connect.Wrap(db).Close())
+		_ = db.Close(cancelled) // each abandoned call reports its own outcome
 	}
-	return err
+	return nil
 }
 
 // start creates the cluster, and returns its regions. If that fails, it returns one placeholder region, and
@@ -117,7 +120,8 @@ func (c *MockCluster) start(stores int, splits [][]byte) (regions []ports.Region
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	splits = slices.CompactFunc(slices.SortedFunc(slices.Values(splits), bytes.Compare), bytes.Equal)
-	world, err := sim.New(sim.Config{Stores: stores, Splits: splits, Epoch: time.Now().UnixMilli()})
+	// The chooser picks the shortest delays, since they pass in real time.
+	world, err := sim.New(sim.Config{Stores: stores, Splits: splits, Epoch: time.Now().UnixMilli(), Chooser: sim.Boring{}})
 	c.err = err
 	if err != nil {
 		return []ports.Region{{Peers: make([]ports.Peer, 1)}}
