@@ -54,7 +54,10 @@ func explain(err error, command string, simulated bool) string {
 	return text
 }
 
-const repeatHint = "it may be partly done: run the command again to finish"
+const (
+	repeatHint     = "it may be partly done: run the command again to finish"
+	restoreCommand = "tikvx backup restore"
+)
 
 // repeatableCommands lists the commands that can safely be run again after an unknown outcome.
 var repeatableCommands = []string{
@@ -78,6 +81,9 @@ func hintFor(err error, command string, simulated bool) string {
 		return "PD's log has the reason; repeat the command when the traffic has ceased, or the replicas are complete"
 	case isPartialLoad(err) && command == "tikvx load":
 		return partialLoadHint(err)
+	case isPartialLoad(err) && command == restoreCommand:
+		// An age, or the newest moment of a running backup, would name another moment next time.
+		return "it may be partly done: remove the cause, and run the command again with the export's timestamp as --at"
 	case isUnknown(err) && slices.Contains(repeatableCommands, command):
 		return repeatHint
 	case isUnknown(err) && command == "tikvx raw cas":
@@ -88,11 +94,16 @@ func hintFor(err error, command string, simulated bool) string {
 		return `"tikvx locks" shows the transaction's locks; wait for it with a longer --timeout, or end it with ` +
 			`"tikvx locks abort"`
 	case errors.Is(err, tikvx.ErrRejected) && strings.Contains(err.Error(), "V1ttl, the request is of version V1"):
+		if strings.HasPrefix(command, "tikvx backup ") {
+			return "with enable-ttl and API version 1 a cluster has only raw keys, and a backup only transactional ones"
+		}
 		return "with enable-ttl and API version 1 a cluster has only raw keys, which need --raw"
 	case errors.Is(err, context.Canceled):
 		return "interrupted"
 	case command == "tikvx serve" && errors.As(err, new(usageError)) && strings.HasPrefix(err.Error(), "tikvx: load "):
 		return "see tikvx load --help; for its flags, start the cluster first and then run tikvx load"
+	case command == restoreCommand && errors.As(err, new(usageError)) && strings.HasPrefix(err.Error(), "tikvx: load "):
+		return "see tikvx load --help; for its flags, pipe tikvx backup export into tikvx load --replace"
 	case errors.As(err, new(usageError)), errors.Is(err, tikvx.ErrMisuse):
 		return "see " + command + " --help"
 	case errors.As(err, &endpoint):
