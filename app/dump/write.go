@@ -87,7 +87,8 @@ const (
 //
 // Regions are read concurrently, and rows are written in key order. Each region is read about 8 MiB ahead of w, or 16
 // pairs if they are larger, so a slow writer slows the dump down and costs no memory. But a scan's limit counts pairs,
-// not bytes: where large values follow small ones, one response can have up to 1,024 of them, and is held whole.
+// not bytes: where large values follow small ones, one response can have up to 1,024 of them. It is held whole,
+// and takes about three times its size: 200 values of 1 MB take 613 MiB after small values, and 70 MiB alone.
 // Regions that are much larger are read mostly one after the other; dump several ranges at once to speed that up. Only
 // ctx limits the call's duration; the client's default timeout applies to each request. A read that fails for a
 // transient reason, such as an election, is repeated for two minutes.
