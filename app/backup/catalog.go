@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/tikvx/tikvx/ports"
 )
@@ -200,6 +201,20 @@ func gapsOf(intervals []Interval) (gaps []Span) {
 		}
 	}
 	return gaps
+}
+
+// gaps returns the gaps between the catalog's intervals, and before them the span of the segments that have lost their
+// base. Retention leaves such segments behind if it is interrupted, but only before a base that is older than keep,
+// which is 0 if it is not known.
+func (c catalog) gaps(intervals []Interval, keep time.Duration) []Span {
+	if keep == 0 || len(intervals) == 0 || len(c.segments) == 0 {
+		return gapsOf(intervals)
+	}
+	lost := Span{c.segments[0].after, intervals[0].From}
+	if lost.After >= lost.Before || lost.Before <= shift(intervals[len(intervals)-1].Through, -keep) {
+		return gapsOf(intervals)
+	}
+	return append([]Span{lost}, gapsOf(intervals)...)
 }
 
 // missing returns the absent files that later segments need: one segment for each hole, or a base if there is none. It

@@ -127,13 +127,17 @@ func (f *folder) export(
 	ctx context.Context, w io.Writer, opts ExportOptions, verifyFirst bool,
 ) (report dump.WriteReport, err error) {
 	m, err := f.prepareAccepted(ctx, opts, verifyFirst)
-	if opts.WholeMillisecond && (errors.Is(err, ErrGap) || errors.Is(err, ErrMismatch)) {
+	isRounded := err == nil && m.at.Physical() < opts.At.Physical()
+	if opts.WholeMillisecond && (isRounded || errors.Is(err, ErrGap) || errors.Is(err, ErrMismatch)) {
 		for _, e := range f.inOrder() {
 			if e.through <= opts.At || e.through.Physical() != opts.At.Physical() {
 				continue
 			}
 			opts.At = e.through
 			if later, laterErr := f.prepareAccepted(ctx, opts, verifyFirst); laterErr == nil {
+				if isRounded {
+					m.changes.Close()
+				}
 				m, err = later, nil
 				break
 			}

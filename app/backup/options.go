@@ -36,6 +36,10 @@ type Options struct {
 	// a gap, rather than blocking GC until the source's disks are full. MaxLag must be at least twice Every, and longer
 	// than a base takes.
 	MaxLag time.Duration
+	// Buffer is the [app.WatchBuffer] of each watch, in bytes; the default is [app.DefaultWatchBuffer]. A backlog of one
+	// key, or one for which TempDir has no room, is read once for each full buffer. A commit that exceeds the buffer is
+	// found by comparing two snapshots of the whole range.
+	Buffer int
 	// Existing makes Run fail with [ErrNoBackup] instead of beginning a new backup, as on a bare mount point.
 	Existing bool
 	// TempDir is the directory for sorting changes when a base is checked, and for a large backlog. The default is
@@ -82,7 +86,7 @@ type ExportOptions struct {
 	// At is the moment to export; 0 selects the position.
 	At ports.Timestamp
 	// WholeMillisecond states that At stands for a time, which is less precise than a timestamp. If At itself cannot be
-	// restored, the export is then at the end of a file within the same millisecond, if there is one.
+	// restored exactly, the export is then at the end of a file within the same millisecond, if there is one.
 	WholeMillisecond bool
 	// Range, unless it is the zero value, selects a part of the backup's range. A range that exceeds the backup's causes
 	// [app.ErrMisuse].
@@ -115,6 +119,8 @@ func (o Options) withDefaults() (Options, error) {
 		return o, rangeread.Misuse(op, "DumpEvery", "negative")
 	case o.Keep < 0:
 		return o, rangeread.Misuse(op, "Keep", "negative")
+	case o.Buffer != 0 && o.Buffer < 1<<20:
+		return o, rangeread.Misuse(op, "Buffer", "less than 1 MiB")
 	case o.MaxLag/2 < o.Every:
 		return o, rangeread.Misuse(op, "MaxLag", "less than twice the interval between segments")
 	}

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -35,7 +36,10 @@ const (
 // Outages, rejected requests and a full disk only delay the backup. So does a transaction that is writing in the range,
 // until it ends; [app.WatchHook] reports what the backup's watches wait for. If GC has passed the position, or the
 // source was replaced, the backup has a gap and goes on with a new base. If gaps recur, the wait before each such base
-// doubles, up to DumpEvery. Memory use does not grow with the data or the backlog, which is sorted in TempDir.
+// doubles, up to DumpEvery.
+//
+// Memory use does not grow with the number of keys or with the backlog, which is sorted in TempDir. A commit takes
+// about twice its size, and a base as much as [dump.Write].
 //
 // Run checks the folder before it reports a position or moves the barrier. If a file that the position needs is gone,
 // it takes a base at once. If backup.json or the lock is gone or replaced, it ends with [ErrFolderLost], and leaves the
@@ -56,7 +60,7 @@ func Run(ctx context.Context, db *app.Client, dir string, opts Options) error {
 	defer abort()
 	r := runner{
 		db: db, disk: newOSDisk(dir), opts: opts, clock: time.Now,
-		segmentSize: maxSegment, watchBuffer: app.DefaultWatchBuffer, backlogAge: backlogAge,
+		segmentSize: maxSegment, watchBuffer: cmp.Or(opts.Buffer, app.DefaultWatchBuffer), backlogAge: backlogAge,
 	}
 	return wrap("backup", r.run(ctx, work, abort))
 }

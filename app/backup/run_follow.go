@@ -91,8 +91,8 @@ type follower struct {
 	*runner
 	feeds    []*feed
 	compared *comparison
-	// slowComparisons counts the consecutive comparisons that took at least catchUpStep.
-	slowComparisons int
+	// slowCuts counts the consecutive calls of cut that took at least catchUpStep.
+	slowCuts int
 	// changes are the watched changes after the position, up to through, and size is the memory that they take.
 	changes []app.Change
 	size    int
@@ -192,12 +192,12 @@ func (f *follower) catchUpStep() time.Duration { return max(f.opts.Every, time.S
 // steps behind resolved. Compared keys can be restored only at the ends of segments, so a stop or a long transaction
 // must not become one segment. The follower has all changes before next.
 //
-// If comparisons take longer than a step, the backup would never catch up, and cutCatchUp does nothing. One slow
-// comparison may be due to an outage. A backlog beyond MaxLag may be a step of PD's clock by years, and only its end is
-// cut.
+// If comparing and publishing a segment takes longer than a step, the backup would never catch up, and cutCatchUp does
+// nothing. One slow segment may be due to an outage. A backlog beyond MaxLag may be a step of PD's clock by years, and
+// only its end is cut.
 func (f *follower) cutCatchUp(ctx, work context.Context, next, resolved ports.Timestamp) error {
 	step := f.catchUpStep()
-	for f.compared != nil && f.slowComparisons < 2 && shift(f.position, step) < shift(resolved, -step) {
+	for f.compared != nil && f.slowCuts < 2 && shift(f.position, step) < shift(resolved, -step) {
 		end := max(shift(f.position, step), f.through)
 		if f.position < shift(resolved, -f.opts.MaxLag) {
 			end = max(end, shift(resolved, -f.opts.MaxLag/2))
@@ -259,6 +259,7 @@ func (f *follower) cut(ctx, work context.Context) error {
 	if f.through <= f.position {
 		return nil
 	}
+	defer f.notePace(time.Now())
 	segment := entry{segmentKind, f.position, f.through}
 	var count, size int64
 	err := f.retry(work, func() (err error) {
@@ -302,8 +303,10 @@ func (f *follower) publishSegment(ctx context.Context, segment entry) (count, si
 					return err
 				}
 			}
-			if err := f.addCompared(ctx, segment, s); err != nil {
-				return err
+			if f.compared != nil {
+				if err := compareSnapshots(ctx, f.db, f.compared.keys, segment, s); err != nil {
+					return err
+				}
 			}
 			if err := f.barrier.check(ctx); err != nil {
 				return err
@@ -318,20 +321,12 @@ func (f *follower) publishSegment(ctx context.Context, segment entry) (count, si
 	return count, size, err
 }
 
-// addCompared writes the changes of the compared keys, if there are any, and notes whether that was slow.
-func (f *follower) addCompared(ctx context.Context, segment entry, s *dumpfile.ChangeWriter) error {
-	if f.compared == nil {
-		return nil
-	}
-	began := time.Now()
-	if err := compareSnapshots(ctx, f.db, f.compared.keys, segment, s); err != nil {
-		return err
-	}
-	f.slowComparisons++
+// notePace counts a call of cut that was slow, whether the stores, PD or the disk took the time.
+func (f *follower) notePace(began time.Time) {
+	f.slowCuts++
 	if time.Since(began) < f.catchUpStep() {
-		f.slowComparisons = 0
+		f.slowCuts = 0
 	}
-	return nil
 }
 
 // makeRoom deletes expired files after an error of the disk. Normally that happens before a base, but no base becomes

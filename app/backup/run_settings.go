@@ -59,14 +59,24 @@ func (r *runner) resumeSettings(ctx context.Context, f *folder) error {
 		r.log.Warn("no retention is given or recorded; the backup keeps at least what the folder has", "keep", recorded.keep)
 	}
 	if len(f.notes) == 0 {
-		// An early release has written these bases. Their age on PD's clock stands in for their age on the local one.
 		r.written = map[entry]time.Time{}
 		for _, base := range f.bases {
-			r.written[base] = r.clock().Add(-now.Time().Sub(base.through.Time()))
+			r.written[base] = estimateWritten(base.through.Time(), now.Time(), r.clock())
 		}
 	}
 	r.useSettings(recorded)
 	return nil
+}
+
+// estimateWritten returns the local time at which an early release has written a base, from its time on PD's clock and
+// the present on both clocks. The base's age on PD's clock stands in for that on the local one. But PD's clock may have
+// jumped ahead since, so the base's own time counts if it is later, and is not in the local future.
+func estimateWritten(base, pd, local time.Time) time.Time {
+	written := local.Add(-pd.Sub(base))
+	if base.After(written) && !base.After(local.Add(time.Minute)) {
+		return base
+	}
+	return written
 }
 
 // publishJSON publishes a file with the members of backup.json and further ones.

@@ -126,6 +126,7 @@ func (r *runner) survey(ctx context.Context, published entry, count func(*Progre
 		}
 		p.Job, p.Barrier = r.job, r.settings.barrier
 		p.describe(f.bases, intervals)
+		p.FolderGaps = int64(len(f.gaps(intervals, r.settings.keep)))
 	})
 	r.completeMetadata(ctx, f)
 	return v.chainBase, nil
@@ -139,7 +140,7 @@ func (r *runner) resurvey(ctx context.Context, count func(*Progress)) error {
 	})
 }
 
-// describe sets the fields of the progress that come from the folder.
+// describe sets the position, the last base and the mismatches from the folder.
 func (p *Progress) describe(bases []entry, intervals []Interval) {
 	p.Position, p.LastDump, p.FolderMismatches = 0, 0, 0
 	if len(bases) > 0 {
@@ -152,5 +153,4 @@ func (p *Progress) describe(bases []entry, intervals []Interval) {
 			p.Position = i.Through
 		}
 	}
-	p.FolderGaps = int64(len(gapsOf(intervals)))
 }

@@ -300,7 +300,7 @@ func TestRawKeysAndInvalidOptionsAreRejected(t *testing.T) {
 	simulate(t, sim.Config{}, func(w *world) {
 		for _, opts := range []Options{
 			{Range: app.KeyRange{Start: []byte("b"), End: []byte("a")}}, {Every: -1}, {DumpEvery: -1}, {Keep: -1},
-			{MaxLag: -1}, {Every: time.Minute, MaxLag: time.Minute},
+			{MaxLag: -1}, {Buffer: -1}, {Buffer: 64}, {Every: time.Minute, MaxLag: time.Minute},
 		} {
 			w.requireRejected(app.ErrMisuse, w.db, dir, opts)
 		}

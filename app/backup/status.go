@@ -23,7 +23,7 @@ type Status struct {
 	Range app.KeyRange
 	// Intervals are the restorable moments, in ascending order. Two intervals touch only if they differ in Mismatch.
 	Intervals []Interval
-	// Gaps are the spans between the intervals.
+	// Gaps are the spans between the intervals, and the span before the first one if its base was lost within Keep.
 	Gaps []Span
 	// Inexact lists the long compared segments within the intervals; see [ErrInexact].
 	Inexact []InexactSpan
@@ -125,7 +125,6 @@ func (f *folder) inspect(ctx context.Context, verify bool) (Status, error) {
 	if n := len(s.Intervals); n > 0 {
 		s.Position = s.Intervals[n-1].Through
 	}
-	s.Gaps = gapsOf(s.Intervals)
 	links := f.links()
 	for _, e := range f.segments {
 		if keys, isInexact := f.inexact[e]; isInexact && links[e.after].base != 0 {
@@ -133,6 +132,7 @@ func (f *folder) inspect(ctx context.Context, verify bool) (Status, error) {
 		}
 	}
 	f.inspectMetadata(&s)
+	s.Gaps = f.gaps(s.Intervals, s.Keep)
 	return s, nil
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app/backup"
+	"github.com/tikvx/tikvx/app/dump"
 )
 
 // These tests cover the commands with which an operator finds a problem, and restores.
@@ -55,6 +56,29 @@ func TestBackupChangesFindsTheCommitThatRestoreUndoes(t *testing.T) {
 	require.Zero(t, status, stderr)
 	require.Equal(t, "loaded 0 keys; 1 deleted; 3 already present\n", out)
 	f.expect("other\t0\nuser/1\ta\nuser/2\tb\nuser/3\tc\n", "scan")
+}
+
+func TestAdviceAfterAFailedRestoreCanSucceed(t *testing.T) {
+	onlyRaw := &tikvx.Error{
+		Code: tikvx.ErrRejected, Outcome: tikvx.NotApplied, Text: "API version V1ttl, the request is of version V1",
+	}
+	for advice, err := range map[string]*dump.LoadError{
+		`written \(.*timestamp as --at\)$`:      {Written: 2, Err: &tikvx.Error{Code: tikvx.ErrUnavailable}},
+		`--mix-kinds.*pipe tikvx backup export`: {Name: "the export", Err: dump.ErrKind},
+		`only transactional ones\)$`:            {Err: onlyRaw},
+	} {
+		require.Regexp(t, advice, explain(explainLoad(err), "tikvx backup restore", false))
+	}
+}
+
+func TestBackupStatusFailsAfterTheLossOfTheOldestBase(t *testing.T) {
+	t.Parallel()
+	f := newBackupFixture(t, sim.Config{})
+	f.record()
+	_, stop := f.start("--prefix", "user/", "--every", "10ms", "--base-every", "10ms", "--buffer", "1")
+	stop()
+	require.NoError(t, os.Remove(f.files("base-*")[0]))
+	f.expectBackup(1, "gap: a base is lost.*\n.*the last day has a gap", "status", "--max-age", "1h")
 }
 
 func TestBackupChangesMarksComparedKeys(t *testing.T) {

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"log/slog"
+	"math"
 	"sync"
 	"time"
 
@@ -33,6 +34,8 @@ finds such a mismatch, and "tikvx backup status" reports it. --timeout applies t
 type backupRunFlags struct {
 	keyRange rangeFlags
 	options  backup.Options
+	// buffer is the size of a watch's buffer in MiB.
+	buffer int
 	// metrics is the address of the metrics server, or "".
 	metrics string
 	// raw is the hidden flag --raw. It exists only so that the command can explain that raw keys are not supported.
@@ -57,6 +60,7 @@ func backupRunCommand(t *target) *cobra.Command {
 	flags.BoolVar(&o.Existing, "existing", false, "fail instead of beginning a new backup, as on a bare mount point")
 	flags.Var(newDurationFlag(&o.MaxLag, backup.DefaultMaxLag), "max-lag",
 		"longest `TIME` that the backup holds GC back; a longer stop leaves a gap")
+	flags.IntVar(&f.buffer, "buffer", tikvx.DefaultWatchBuffer>>20, "hold at most `N` MiB of changes in each watch")
 	flags.StringVar(&f.metrics, "metrics", "", "serve Prometheus metrics at `ADDRESS` (PORT on 127.0.0.1, or HOST:PORT)")
 	flags.BoolVar(&f.raw, "raw", false, "")
 	flags.Lookup("raw").Hidden = true
@@ -77,6 +81,10 @@ func (f *backupRunFlags) parse(cmd *cobra.Command) (err error) {
 			return usageError(flag.name + " must be positive")
 		}
 	}
+	if f.buffer < 1 {
+		return usageError("--buffer must be positive")
+	}
+	o.Buffer = min(f.buffer, math.MaxInt>>20) << 20
 	if !cmd.Flags().Changed("keep") {
 		o.Keep = 0 // only a given value may lower the recorded one
 	}

@@ -120,6 +120,10 @@ func (s *backupStatus) note(t *target, keys *keyFlags) {
 		t.note("the last base has %s", formatKeyCount(s.LastDumpKeys, false))
 	}
 	for _, gap := range s.Gaps {
+		if gap.Before == s.Intervals[0].From {
+			t.note("gap: a base is lost, so no moment before %s can be restored", formatMoment(gap.Before))
+			continue
+		}
 		t.note("gap: no moment between %s and %s can be restored", formatMoment(gap.After), formatMoment(gap.Before))
 	}
 	for _, span := range s.Inexact {

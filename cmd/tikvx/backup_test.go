@@ -270,6 +270,7 @@ func TestBackupRejectsBadInput(t *testing.T) {
 		"run NEW --from a --to a --pd PD":       `the range is empty`,
 		"run NEW --all --pd PD --every 0":       `--every must be positive`,
 		"run NEW --all --pd PD --keep -1h":      `--keep must be positive`,
+		"run NEW --all --pd PD --buffer 0":      `--buffer must be positive`,
 		"run NEW --all --pd PD --max-lag 40s":   `--max-lag must be at least twice --every`,
 		"run NEW --all --pd PD --metrics web":   `--metrics is neither a port nor host:port`,
 		"run NEW --all --pd RAW":                `raw keys have no continuous backup`,
