@@ -18,6 +18,10 @@ type DeleteRange struct {
 	options Options
 	state   pointState
 	request ports.RawDeleteRangeRequest `fp:"-"`
+	// lastKey deletes a region's last possible key if no range within the region includes it.
+	lastKey ports.RawDeleteRequest `fp:"-"`
+	// sent is the verb of the current request.
+	sent ports.Verb
 
 	// progressed is true once the deletion has succeeded in at least one region.
 	progressed bool
@@ -70,14 +74,30 @@ func (d *DeleteRange) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	switch call.State() {
 	case route.Idle, route.Waiting:
 	case route.Ready:
-		d.walk.clipToRegion(env)
-		d.request = ports.RawDeleteRangeRequest{Range: d.walk.requestRange(env), CF: d.options.CF}
+		request := d.nextRequest(env)
+		d.sent = request.Verb()
 		env.Enter(hopCall)
-		call.Send(env, now, &d.request, out)
+		call.Send(env, now, request, out)
 		env.Leave()
 	case route.Finished:
 		d.onResult(env, now, out)
 	}
+}
+
+// nextRequest returns the request for the call's region. TiKV rejects a range that exceeds the region. If no end key fits
+// between the region's last possible key and its end, that key is deleted alone, after the keys before it.
+func (d *DeleteRange) nextRequest(env *sm.Env) ports.Request {
+	d.walk.clipToRegion(env)
+	fitted, last := env.Codec.Fit(d.walk.clipped, d.walk.call.Region().Range.End)
+	if last != nil && fitted.Empty() {
+		d.lastKey = ports.RawDeleteRequest{Key: last, CF: d.options.CF}
+		return &d.lastKey
+	}
+	if last != nil {
+		d.walk.clipped = fitted
+	}
+	d.request = ports.RawDeleteRangeRequest{Range: fitted, CF: d.options.CF}
+	return &d.request
 }
 
 func (d *DeleteRange) onResult(env *sm.Env, now ports.Instant, out *sm.Effects) {
@@ -88,7 +108,7 @@ func (d *DeleteRange) onResult(env *sm.Env, now ports.Instant, out *sm.Effects) 
 	}
 	reply, ok := r.Reply.(*ports.RawWriteReply)
 	switch {
-	case !ok || reply.Of != ports.VerbRawDeleteRange:
+	case !ok || reply.Of != d.sent:
 		d.fail(protocolFailure(), true, out)
 	case reply.Text != "":
 		f, mayBeApplied := textFailure(reply.Text)
@@ -130,6 +150,7 @@ func (d *DeleteRange) Fingerprint(h *sm.Hash) {
 	d.walk.fingerprint(h)
 	d.options.fingerprint(h)
 	h.Int(int(d.state))
+	h.Int(int(d.sent))
 	h.Bool(d.progressed)
 	h.Int(int(d.outcome))
 	d.failure.Fingerprint(h)

@@ -16,6 +16,8 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // ScanRanges returns the same pairs as a Scan of each range in turn, with any options and wherever the loop stops.
@@ -268,4 +270,22 @@ func TestRawRangesCrossArbitraryRegionBoundaries(t *testing.T) {
 		require.Equal(t, "a z", scan())
 	})
 	require.Empty(t, r.Failures)
+}
+
+// No end key fits between the key "nnn" and a boundary that directly follows its encoding.
+func TestRawDeleteRangeCrossesABoundaryThatDirectlyFollowsAKey(t *testing.T) {
+	t.Parallel()
+	c := newClusterWith(t, sim.Config{API: sim.APIV2, Keyspaces: []ports.Keyspace{{ID: 7, Name: "app"}}})
+	c.db, _ = c.client("raw", app.WithKeyspace("app"))
+	boundary := key.Codec{Mode: key.Raw, Keyspace: &key.Keyspace{ID: 7}}.RegionKey(nil, b("nnn"))
+	boundary[len(boundary)-1]++
+	require.True(t, c.w.Split(boundary))
+	for _, tt := range []struct{ from, to, left string }{
+		{"", "", ""}, {"b", "z", "a z"}, {"nnn", "", "a n"}, {"nnn", "nnn\x00", "a n o z"}, {"", "nnn", "nnn o z"},
+		{"nnn\x00", "", "a n nnn"},
+	} {
+		c.rawPut("a=v", "n=v", "nnn=v", "o=v", "z=v")
+		c.must(func(ctx context.Context) error { return c.db.Raw().DeleteRange(ctx, b(tt.from), b(tt.to)) })
+		require.Equal(t, tt.left, c.rawScan(c.db.Raw(), app.KeysOnly()), "%+v", tt)
+	}
 }
