@@ -122,6 +122,13 @@ func TestRequestsInAFatalOrderAreViolations(t *testing.T) {
 			prewrite(a, 5), &ports.BroadcastTxnStatusRequest{Statuses: []ports.TxnStatus{{StartTS: 5, MinCommitTS: 9}}},
 			commit(a, 5, 8),
 		},
+		"a secondary has both a pessimistic lock and a record of the lock's transaction": {
+			prewrite(a, 5), commit(a, 5, 6),
+			&ports.PessimisticLockRequest{
+				Mutations: []ports.Mutation{{Kind: ports.KindPessimisticLock, Key: a}}, Primary: b, StartTS: 5, ForUpdateTS: 7,
+			},
+			&ports.CheckSecondaryLocksRequest{Keys: [][]byte{a}, StartTS: 5},
+		},
 		"a key has changed after the flashback's commit_ts": {
 			prewrite(a, 5), commit(a, 5, 6), prewrite(b, 7), commit(b, 7, 12), prepare, finish,
 		},

@@ -19,6 +19,7 @@ package execute
 //   - delegate.rs: decode_lock. A lock has a short value and a long one. That takes a key twice in a write; see below.
 //   - delegate.rs: decode_write, also in resolved_ts/src/cmd.rs. A record has a GC fence but no overlapped rollback, or
 //     a rollback has a source. Unreachable: only make_rollback writes either, and it takes neither from a request.
+//   - old_value.rs: get_old_value. An insert or a lock mutation has an old value. Unreachable: prewrite caches none.
 //
 // # Safe timestamp (components/resolved_ts/src)
 //
@@ -32,7 +33,9 @@ package execute
 // # Transactions (src/storage/txn)
 //
 //   - actions/check_txn_status.rs: rollback_lock, rollback_shared_lock. The lock's transaction has committed the key,
-//     as after a late PrepareFlashbackToVersion. Violation: mvcc.rollbackLock.
+//     as after a late PrepareFlashbackToVersion, or if a start_ts is used twice. Violation: mvcc.rollbackLock.
+//   - commands/check_secondary_locks.rs: check_status_from_lock. A key has a record of a transaction, and also its
+//     pessimistic lock that was not forced. Violation: mvcc.decideSecondary.
 //   - actions/check_txn_status.rs: rollback_shared_lock. A shared lock is its own primary. Violation:
 //     mvcc.rollbackLock.
 //   - actions/flashback_to_version.rs: flashback_to_version_read_write. A key has changed after the flashback's

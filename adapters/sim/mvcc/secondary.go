@@ -39,7 +39,10 @@ func exclusiveTxnLock(at *entry[columns], start ports.Timestamp) *Lock {
 // Otherwise it rolls the key back and returns 0 (check_secondary_locks.rs: check_status_from_lock,
 // check_determined_txn_status).
 func decideSecondary(b *batch, at *entry[columns], start ports.Timestamp) ports.Timestamp {
-	if exclusiveTxnLock(at, start) != nil {
+	if l := exclusiveTxnLock(at, start); l != nil {
+		record := at.value.commitRecord(start)
+		b.assert(l.WithConflict || record.write == nil && !record.rolledBack, // unwrap_none
+			"a secondary has both a pessimistic lock and a record of the lock's transaction")
 		b.unlock(at, start, 0) // a pessimistic lock; its transaction has finished or is rolled back below
 	} else if record := at.value.commitRecord(start); at.value.lock != nil &&
 		record.write == nil && !record.rolledBack {
