@@ -19,6 +19,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/ranges"
 )
 
 var flagSeeds = flag.Int("seeds", 0, "number of seeds of the simulation of backups")
@@ -27,6 +28,8 @@ const turmoil = 40 * time.Second
 
 // The trial's keys lie on both sides of the range that the change feed loses, and inside it.
 var trialKeys = []string{"a", "b\xff\x00", "m", "q\xff", "r", "r1", "r\xff", "s", "s\"\n", "z"}
+
+var trialSpace = ranges.Space{Keys: trialKeys, Boundaries: []string{"c", "r5"}}
 
 // trial is a run of the simulation: writers, a backup that is killed again and again, and exports.
 type trial struct {
@@ -50,7 +53,7 @@ func TestExportsEqualSnapshotsUnderFaults(t *testing.T) {
 	for seed := range cmp.Or(*flagSeeds, cases(15)) {
 		cfg := sim.Config{
 			Faults: sim.AllFaults, Disturbance: time.Second, GCLife: 6 * time.Second,
-			Splits: [][]byte{[]byte("c"), []byte("r5")},
+			Splits: [][]byte{[]byte(trialSpace.Boundaries[0]), []byte(trialSpace.Boundaries[1])},
 		}
 		var opts []app.ClientOption
 		switch seed % 3 {
@@ -76,9 +79,7 @@ func newTrial(sw *simtest.World, opts ...app.ClientOption) *trial {
 		opts = append(opts, app.FastCommits())
 	}
 	w := newWorld(sw, opts...)
-	w.opts.Range = []app.KeyRange{
-		{}, {}, {End: []byte("r")}, {Start: []byte("b"), End: []byte("r2")}, app.PrefixRange([]byte("r")),
-	}[w.Choose(5)]
+	w.opts.Range = trialSpace.Draw(w.Choose)
 	w.opts.Every = time.Duration(1+w.Choose(3)) * time.Second
 	w.opts.DumpEvery = time.Duration(3+w.Choose(10)) * time.Second
 	w.opts.Keep = time.Duration(1+w.Choose(20)) * time.Second

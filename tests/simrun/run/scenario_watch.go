@@ -15,6 +15,7 @@ import (
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/ranges"
 )
 
 // Parameters of the watch scenario, in which watchers follow ranges while transactions of every kind write them.
@@ -55,6 +56,9 @@ type watchScenario struct {
 	// values counts the written values, which are all different.
 	values int
 }
+
+// receiptKey is written now and then. Outside a keyspace, a key beginning with "r" ends its region's feeds.
+const receiptKey = "receipt"
 
 func watchKey(i int) []byte { return fmt.Appendf(nil, "t/%02d", i) }
 
@@ -142,7 +146,7 @@ func (r *watchScenario) createWorld(config sim.Config) *observer {
 	o := observe(w)
 	w.Watch(&feedObserver{observer: o, seen: &r.marks, registrations: map[feedKey]*seenRegistration{}})
 	r.world = w
-	r.history = &watchHistory{archive: o.archive, prefix: r.prefix}
+	r.history = &watchHistory{archive: o.archive, prefix: r.prefix, keys: [][]byte{[]byte(receiptKey)}}
 	for i := range watchKeys {
 		r.history.keys = append(r.history.keys, watchKey(i))
 	}
@@ -287,7 +291,7 @@ func (r *watchScenario) write(ctx context.Context, t *sim.Task, db *app.Client) 
 		}
 	}
 	if err == nil && r.choose(64) == 1 {
-		err = r.set(tx, []byte("receipt")) // outside a keyspace, a key beginning with "r" ends its region's feeds
+		err = r.set(tx, []byte(receiptKey))
 	}
 	if err != nil || r.choose(16) == 1 {
 		return errors.Join(err, tx.Rollback(ctx))
@@ -410,13 +414,17 @@ func (r *watchScenario) keepCopy(t *sim.Task, w *watcher, db *app.Client) {
 	}
 }
 
-// drawRange returns a range of the written keys, which may be unbounded.
+// drawRange returns a range that a watch accepts. Outside keyspaces, that excludes the keys that begin with "r".
 func (r *watchScenario) drawRange() app.KeyRange {
-	from := r.choose(watchKeys - 1)
-	if r.choose(4) == 1 {
-		return app.KeyRange{Start: watchKey(from)}
+	space := ranges.Space{Boundaries: []string{string(watchKey(watchKeys / 2))}}
+	for i := range watchKeys {
+		space.Keys = append(space.Keys, string(watchKey(i)))
 	}
-	return app.KeyRange{Start: watchKey(from), End: watchKey(from + 1 + r.choose(watchKeys-from))}
+	keys := space.Draw(r.choose)
+	if excluded := app.PrefixRange([]byte("r")); r.prefix == "" && keys.Overlaps(excluded) {
+		keys.Start = excluded.End
+	}
+	return keys
 }
 
 func (r *watchScenario) caughtUp(w *watcher) bool { return r.goal != 0 && w.through >= r.goal }

@@ -75,8 +75,8 @@ func (r *stallScenario) OnWatchProgress(_ context.Context, p app.WatchProgress) 
 // on the regions' other keys. The third has no lower bound.
 func (r *stallScenario) startSteadyWatchers() (watchers []*watcher) {
 	middle := app.KeyRange{Start: append(watchKey(watchKeys/2-1), 'z'), End: append(watchKey(watchKeys/2), 0)}
-	ranges := []app.KeyRange{app.PrefixRange([]byte("t/")), middle, {End: []byte("b")}, r.drawRange()}
-	for i, keys := range ranges[:1+r.choose(len(ranges))] {
+	watched := []app.KeyRange{app.PrefixRange([]byte("t/")), middle, {End: []byte("b")}, r.drawRange()}
+	for i, keys := range watched[:1+r.choose(len(watched))] {
 		db, _ := r.open(fmt.Sprint("watcher", i+1), app.WithHooks(r))
 		w := &watcher{name: fmt.Sprint("watch", i+1), keys: keys, buffer: app.DefaultWatchBuffer, through: r.world.Reserve(1)}
 		r.delays.watches = append(r.delays.watches, &checkedWatch{
@@ -121,11 +121,13 @@ func (r *stallScenario) startTrouble() {
 	}
 }
 
-func (r *stallScenario) put(ctx context.Context, db *app.Client, key []byte) (ports.Timestamp, error) {
+func (r *stallScenario) put(
+	ctx context.Context, db *app.Client, key []byte, opts ...app.TxnOption,
+) (ports.Timestamp, error) {
 	var commit app.Commit
 	err := db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
 		return tx.Put(key, []byte("v"))
-	}, app.ReportCommit(&commit))
+	}, append(opts, app.ReportCommit(&commit))...)
 	return commit.TS, err
 }
 
@@ -153,7 +155,7 @@ func (r *stallScenario) loseConflict(
 	if r.choose(2) == 1 {
 		key, contested = contested, key
 	}
-	last, err := r.put(ctx, db, key)
+	last, err := r.put(ctx, db, key, app.TwoPhaseOnly()) // a fast commit's timestamp may be another's start_ts
 	if err != nil {
 		return err
 	}
@@ -178,7 +180,7 @@ func (r *stallScenario) loseConflict(
 // of the key's region.
 func (r *stallScenario) writeReceipts(ctx context.Context, t *sim.Task, db *app.Client, _ *sim.Client, _ []byte) error {
 	for pause := draw(r.world, 300*time.Millisecond, 900*time.Millisecond); r.world.Now() < r.calmAt; t.Sleep(pause) {
-		if _, err := r.put(ctx, db, []byte("receipts")); err != nil {
+		if _, err := r.put(ctx, db, []byte(receiptKey)); err != nil {
 			return err
 		}
 	}
