@@ -127,7 +127,7 @@ func coprocess(ctx context.Context, t *Target, r app.KeyRange) error {
 		return err
 	}
 	rows, parts := 0, []app.KeyRange(nil)
-	for part, err := range query.Coprocess(ctx, s, t.Plan, []app.KeyRange{r}) {
+	for part, err := range query.Coprocess(ctx, s, t.Plan, t.planRanges(r)) {
 		if err != nil {
 			return err
 		}
@@ -138,6 +138,17 @@ func coprocess(ctx context.Context, t *Target, r app.KeyRange) error {
 		rows, parts = rows+n, append(parts, part.Ranges...)
 	}
 	return errors.Join(t.expectCount(r, rows), t.expectDivided(r, parts))
+}
+
+// planRanges returns r, without lastKey if the plan cannot read it. Only a DAG reads single keys (tikv:
+// src/coprocessor/checksum.rs: ChecksumContext::new), and no other range within the region includes that key.
+func (t *Target) planRanges(r app.KeyRange) []app.KeyRange {
+	last := app.SingleKey([]byte(lastKey))
+	if t.Plan.Kind == query.PlanDAG || t.Keyspace || !r.Contains(last.Start) {
+		return []app.KeyRange{r}
+	}
+	return slices.DeleteFunc([]app.KeyRange{{Start: r.Start, End: last.Start}, {Start: last.End, End: r.End}},
+		app.KeyRange.Empty)
 }
 
 func locate(ctx context.Context, t *Target, r app.KeyRange) error {

@@ -45,6 +45,9 @@ type Target struct {
 // The values of all keys: between calls they have the first.
 const original, changed = "original", "changed"
 
+// lastKey is the last possible key of a region whose end is not an encoded key. It has no value.
+const lastKey = "nnnnnnn"
+
 // Prepare splits the regions and writes the keys. It returns the space that ranges must be drawn from.
 func (t *Target) Prepare(ctx context.Context) (_ ranges.Space, err error) {
 	if t.db, err = t.Open(ctx); err != nil {
@@ -57,8 +60,8 @@ func (t *Target) Prepare(ctx context.Context) (_ ranges.Space, err error) {
 	if _, err := t.admin().SplitRegions(ctx, bytesOf([]string{"\x00\x00", "m", "\xff"})); err != nil {
 		return t.space, err
 	}
-	if !t.Raw && !t.Keyspace { // boundaries that are not encoded keys; no end key fits between "nnnnnnn" and the second
-		if _, err := t.db.Admin().Raw().SplitRegions(ctx, bytesOf([]string{"c", "nnnnnnn\x00\xff"})); err != nil {
+	if !t.Raw && !t.Keyspace { // boundaries that are not encoded keys; no end key fits between lastKey and the second
+		if _, err := t.db.Admin().Raw().SplitRegions(ctx, bytesOf([]string{"c", lastKey + "\x00\xff"})); err != nil {
 			return t.space, err
 		}
 	}
