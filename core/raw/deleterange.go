@@ -84,8 +84,8 @@ func (d *DeleteRange) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 }
 
-// nextRequest returns the request for the call's region. TiKV rejects a range that exceeds the region. If no end key fits
-// between the region's last possible key and its end, that key is deleted alone, after the keys before it.
+// nextRequest returns the request for the call's region. TiKV rejects a range that exceeds the region. If no end key
+// fits between the region's last possible key and its end, that key is deleted alone, after the keys before it.
 func (d *DeleteRange) nextRequest(env *sm.Env) ports.Request {
 	d.walk.clipToRegion(env)
 	fitted, last := env.Codec.Fit(d.walk.clipped, d.walk.call.Region().Range.End)
