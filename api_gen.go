@@ -805,9 +805,9 @@ func CacheTxnReads() TxnOption { return app.CacheTxnReads() }
 // StartAt sets a transaction's start timestamp; the default is the current timestamp. ts
 // must come from [app.Client.Timestamp], and must be used for this transaction only: TiKV
 // identifies transactions by start timestamp, so two transactions that share a start
-// timestamp destroy each other's writes. In particular, ts must not come from
-// [app.Txn.StartTS] or [app.Snapshot.TS]. The client rejects a timestamp that it has used
-// recently with [ErrMisuse].
+// timestamp destroy each other's writes, and can crash a store. In particular, ts must not
+// come from [app.Txn.StartTS] or [app.Snapshot.TS]. The client rejects a timestamp that it
+// has used recently with [ErrMisuse], but does not know the timestamps of other clients.
 //
 // The commit conflicts with any write to its keys since ts. A [Pessimistic] transaction
 // advances its read timestamp with its first lock, as usual. A transaction that is more

@@ -77,6 +77,9 @@ const coprocessOp = "coprocess"
 // if a store rejects the plan. It is [app.ErrMisuse] for invalid ranges and options. If ctx has no deadline, the
 // client's default timeout limits each request with its retries; time in the body of the loop does not count.
 //
+// After a split at a raw key, TiKV may be unable to read a region's last possible key with other plans than [PlanDAG].
+// It then rejects the plan until the two regions are merged.
+//
 // Requests are sent only while the loop asks for its next part, so a slow loop slows the stores' work. Leaving the loop
 // abandons the requests in flight. Each loop over the sequence runs the plan again. The plan and the ranges are copied
 // when the loop starts.
