@@ -1,6 +1,14 @@
 package app
 
-import "github.com/tikvx/tikvx/ports"
+import (
+	"unicode/utf8"
+
+	"github.com/tikvx/tikvx/ports"
+)
+
+// notUTF8 describes an argument that cannot go into a string field of a request. A store that fails to decode a request
+// closes the stream, which fails the concurrent calls too.
+const notUTF8 = "not valid UTF-8"
 
 // HighPriority asks the stores to schedule requests before others. The default is
 // normal priority.
@@ -39,7 +47,12 @@ func (o resourceTag) applyRaw(s *rawSettings)       { s.options.Attributes.Resou
 func (o resourceTag) applyRange(s *rangeSettings)   { s.attributes.ResourceGroupTag = string(o) }
 
 // RequestSource sets the request source, a label in TiKV's resource accounting. The default is no label.
-func RequestSource(label string) ReadOption { return requestSource(label) }
+func RequestSource(label string) ReadOption {
+	if !utf8.ValidString(label) {
+		return invalidOption("RequestSource", notUTF8)
+	}
+	return requestSource(label)
+}
 
 type requestSource string
 
@@ -48,7 +61,12 @@ func (o requestSource) applySnapshot(s *readSettings) { s.attributes.RequestSour
 
 // ResourceGroup sets the resource group that is charged for requests; see [WithResourceGroup]. The name "" selects no
 // group. The default is the client's group.
-func ResourceGroup(name string) RequestOption { return resourceGroup(name) }
+func ResourceGroup(name string) RequestOption {
+	if !utf8.ValidString(name) {
+		return invalidOption("ResourceGroup", notUTF8)
+	}
+	return resourceGroup(name)
+}
 
 type resourceGroup string
 

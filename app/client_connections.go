@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"time"
+	"unicode/utf8"
 
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
@@ -214,6 +215,8 @@ func (s *clientSettings) checkStoreOptions(op string) error {
 	switch c := &s.connection; {
 	case s.knobs.StoreLimit < 0:
 		return misuse(op, "WithStoreLimit", "negative")
+	case !utf8.ValidString(s.attributes.ResourceGroup):
+		return misuse(op, "WithResourceGroup", notUTF8)
 	case c.Connections < 0 || c.Connections > maxConnections:
 		return misuse(op, "WithConnections", "not between 1 and 64")
 	case c.KeepaliveInterval != 0 && c.KeepaliveInterval < minKeepaliveInterval:

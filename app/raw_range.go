@@ -7,6 +7,7 @@ import (
 	"iter"
 	"slices"
 	"time"
+	"unicode/utf8"
 
 	"github.com/tikvx/tikvx/core/admin"
 	"github.com/tikvx/tikvx/core/buffer"
@@ -191,6 +192,10 @@ func (r *Raw) checkPlugin(ctx context.Context, op, plugin, version string, rng K
 		return misuse(op, "plug-in", "no name")
 	case version == "":
 		return misuse(op, "version", `none; "*" is any`)
+	case !utf8.ValidString(plugin):
+		return misuse(op, "plug-in", notUTF8)
+	case !utf8.ValidString(version):
+		return misuse(op, "version", notUTF8)
 	case r.settings.options.CF != "":
 		return misuse(op, "ColumnFamily", "not available for plug-ins")
 	case len(rng.End) > 0 && bytes.Compare(rng.Start, rng.End) > 0:
