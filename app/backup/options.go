@@ -34,7 +34,7 @@ type Options struct {
 	Keep time.Duration
 	// MaxLag is the age of the position at which the GC barrier expires. A backup that does not advance for longer gets
 	// a gap, rather than blocking GC until the source's disks are full. MaxLag must be at least twice Every, and longer
-	// than a base takes.
+	// than a base takes. 0 selects DefaultMaxLag, but does not shorten the barrier that an earlier run has left.
 	MaxLag time.Duration
 	// Buffer is the [app.WatchBuffer] of each watch, in bytes; the default is [app.DefaultWatchBuffer]. A backlog of one
 	// key, or one for which TempDir has no room, is read once for each full buffer. A commit that exceeds the buffer is

@@ -77,6 +77,8 @@ type runner struct {
 	disk disk
 	opts Options
 	log  *slog.Logger
+	// isLagGiven is false if opts.MaxLag is the default.
+	isLagGiven bool
 	// clock is the local wall clock, by which retention goes. Tests change it and the three limits.
 	clock                    func() time.Time
 	segmentSize, watchBuffer int
@@ -112,6 +114,7 @@ type runner struct {
 
 // run runs until ctx ends. work outlasts ctx for the last segment; abort cancels it.
 func (r *runner) run(ctx, work context.Context, abort func()) (err error) {
+	r.isLagGiven = r.opts.MaxLag != 0
 	if r.opts, err = r.opts.withDefaults(); err != nil {
 		return err
 	}

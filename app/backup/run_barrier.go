@@ -14,12 +14,18 @@ import (
 // errUnproven means that the barrier is not where the backup has left it, so the source may be another one.
 var errUnproven = errors.New("the GC barrier has vanished or moved")
 
+// ttlRounding exceeds what PD's whole seconds can add to a TTL that is read and set again, so that restarts never
+// extend a barrier.
+const ttlRounding = 3 * time.Second
+
 // barrier is the backup's GC barrier. It also identifies the source: a replacement can have the same cluster ID, but
 // it lacks the barrier or has an old one. It is safe for concurrent use.
 type barrier struct {
 	db     *app.Client
 	log    *slog.Logger
 	maxLag time.Duration
+	// isLagGiven is false if maxLag is the default.
+	isLagGiven bool
 	// checkFolder must succeed before each move.
 	checkFolder func() error
 	// turn is a mutex, as a channel with one slot. It protects the fields below, and keeps check and move from
@@ -31,6 +37,9 @@ type barrier struct {
 	// seen is where this run has last found or set the barrier, or 0 if it was absent. It is valid if isSeen is set.
 	seen   ports.Timestamp
 	isSeen bool
+	// granted is when the barrier of the previous run would have expired, or zero. Unless isLagGiven is set, no move
+	// sets an earlier expiry: that run may have had a longer maxLag, and GC cannot be undone.
+	granted time.Time
 	// isShared is set once another writer has moved the barrier forward during this run. A barrier that is ahead when
 	// the run begins shows no such writer: the folder may have been restored from an older copy.
 	isShared bool
@@ -43,7 +52,7 @@ type barrier struct {
 func newBarrier(r *runner, newest entry) *barrier {
 	return &barrier{
 		db: r.db, log: r.log, name: r.settings.barrier, maxLag: r.opts.MaxLag, checkFolder: r.checkOwnership,
-		turn: make(chan struct{}, 1), lowest: newest.after, highest: newest.through,
+		turn: make(chan struct{}, 1), lowest: newest.after, highest: newest.through, isLagGiven: r.isLagGiven,
 	}
 }
 
@@ -52,6 +61,7 @@ func newBarrier(r *runner, newest entry) *barrier {
 func (b *barrier) check(ctx context.Context) error {
 	b.turn <- struct{}{}
 	defer func() { <-b.turn }()
+	asked := time.Now()
 	state, err := b.db.Admin().GCState(ctx)
 	if err != nil {
 		return err
@@ -65,6 +75,9 @@ func (b *barrier) check(ctx context.Context) error {
 	var found ports.Timestamp
 	if i >= 0 {
 		found = state.Barriers[i].TS
+		if ttl := state.Barriers[i].TTL; !b.isSeen && !b.isLagGiven && ttl != app.Forever {
+			b.granted = asked.Add(ttl - ttlRounding)
+		}
 	}
 	b.isShared = b.isShared || b.isSeen && found > max(b.seen, b.highest)
 	b.seen, b.isSeen = found, true
@@ -102,8 +115,8 @@ func (b *barrier) warnOfCollector() {
 	}
 }
 
-// move sets the barrier at ts, to expire when ts is maxLag old. If ts is already that old, the barrier is set at the
-// present instead, where it only identifies the source.
+// move sets the barrier at ts, to expire when ts is maxLag old, but not before granted. If both have passed, the
+// barrier is set at the present instead, where it only identifies the source.
 func (b *barrier) move(ctx context.Context, ts ports.Timestamp) error {
 	b.turn <- struct{}{}
 	defer func() { <-b.turn }()
@@ -114,7 +127,7 @@ func (b *barrier) move(ctx context.Context, ts ports.Timestamp) error {
 	if err := b.checkFolder(); err != nil {
 		return err
 	}
-	ttl := b.maxLag - max(now.Time().Sub(ts.Time()), 0)
+	ttl := max(b.maxLag-max(now.Time().Sub(ts.Time()), 0), time.Until(b.granted))
 	if ttl <= 0 {
 		ts, ttl = now, b.maxLag
 	}

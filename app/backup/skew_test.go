@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"io/fs"
 	"regexp"
 	"strings"
 	"testing"
@@ -13,7 +14,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// These tests cover a disk that is slow, a clock that is wrong, a lost base, and times instead of timestamps.
+// These tests cover a disk that is slow, a wrong clock, a lost base, a forgotten option, and imprecise times.
 
 func TestCatchUpEndsOnADiskThatIsSlowerThanTheInterval(t *testing.T) {
 	simulate(t, sim.Config{}, func(w *world) {
@@ -107,4 +108,29 @@ func TestLossOfTheOldestBaseIsAGapUntilItWouldHaveExpired(t *testing.T) {
 		require.Empty(w, f.gaps(f.intervals(), time.Millisecond), "an interrupted deletion is no gap")
 		require.Empty(w, f.gaps(f.intervals(), 0))
 	})
+}
+
+func TestOnlyAGivenMaxLagGivesUpWhatTheBarrierHolds(t *testing.T) {
+	for maxLag, gaps := range map[time.Duration]int{0: 0, day: 1} {
+		simulate(t, sim.Config{GCLife: 6 * time.Second}, func(w *world) {
+			w.opts.Range, w.opts.MaxLag = watchedKeys, 7*day
+			w.runOnce()
+			w.skip(2 * day)
+			w.write(data{"a": "1"})
+			w.opts.MaxLag = maxLag
+			s := w.newService()
+			s.before = func(op, name string) error {
+				if op == "create" && strings.HasPrefix(name, affixes[segmentKind].prefix) {
+					return fs.ErrPermission
+				}
+				return nil
+			}
+			w.launch(s)
+			time.Sleep(30 * time.Second)
+			s.kill()
+			w.NoErr(s.wait())
+			w.runOnce()
+			require.Len(w, w.status().Gaps, gaps)
+		})
+	}
 }

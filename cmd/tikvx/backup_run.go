@@ -88,6 +88,9 @@ func (f *backupRunFlags) parse(cmd *cobra.Command) (err error) {
 	if !cmd.Flags().Changed("keep") {
 		o.Keep = 0 // only a given value may lower the recorded one
 	}
+	if !cmd.Flags().Changed("max-lag") {
+		o.MaxLag = 0 // only a given value may shorten the barrier
+	}
 	if err := rejectEmpty(cmd, "metrics"); err != nil {
 		return err
 	}
