@@ -17,7 +17,8 @@ const (
 // Acquire waits until key has no live holder, and returns the lease. It polls at least once a second, also through
 // outages and flashbacks, which it reports to the client's logger. Waiters are not served in order, so a caller that
 // releases the lease and at once acquires it again can starve the others. After two failed attempts to write the
-// record, Acquire gives other candidates half a TTL before each further one. The caller must call [Lease.Release].
+// record, Acquire gives other candidates half a TTL before each further one. A flashback may erase a live record, so
+// Acquire writes none until a TTL after it has met the flashback. The caller must call [Lease.Release].
 //
 // ctx limits only the wait, not the lease. If ctx ends first, the error matches ctx's error, and also [ErrHeld] if the
 // last attempt found a holder. If the error's outcome is [app.Unknown], an attempt may have written a lease record. It
@@ -43,6 +44,7 @@ func Acquire(ctx context.Context, db *app.Client, key []byte, opts ...Option) (*
 		case !isTransient(err):
 			return nil, err
 		}
+		c.metFlashback = c.metFlashback || isFlashback(err) && !isFlashback(last)
 		last = err
 		c.report(ctx, err)
 		sleep(ctx, db, backoff(polls, c.lastSeen))
@@ -51,9 +53,13 @@ func Acquire(ctx context.Context, db *app.Client, key []byte, opts ...Option) (*
 
 // isTransient reports whether a campaign continues after err.
 func isTransient(err error) bool {
+	return errors.Is(err, ErrHeld) || app.Retryable(err) || app.OutcomeOf(err) == app.Unknown || isFlashback(err)
+}
+
+// isFlashback reports whether a call has failed because a flashback has closed its region.
+func isFlashback(err error) bool {
 	var e *app.Error
-	return errors.Is(err, ErrHeld) || app.Retryable(err) || app.OutcomeOf(err) == app.Unknown ||
-		errors.As(err, &e) && e.Fault == ports.FaultFlashbackInProgress
+	return errors.As(err, &e) && e.Fault == ports.FaultFlashbackInProgress
 }
 
 // TryAcquire is like [Acquire], but fails with [ErrHeld] if key has a live holder, and returns an error during an

@@ -26,10 +26,16 @@ type campaign struct {
 
 	// failedWrites counts the attempts that have failed after they began to write, since a holder was last seen to renew.
 	failedWrites int
+	// forgiven is set if the campaign has been spared one yield in that time.
+	forgiven bool
 	// holder is the live record that the last poll has found, or nil. freeSince is the time of the first poll that found
 	// none after the last attempt or live record, or zero.
 	holder    *Holder
 	freeSince time.Time
+	// metFlashback is set from the first rejection by a flashback until heldUntil is updated. heldUntil is the last
+	// timestamp at which a holder whose record a flashback has erased or replaced can rely on its lease.
+	metFlashback bool
+	heldUntil    ports.Timestamp
 
 	log retrylog.Loop
 	// failure is the error that the campaign warns of. It is nil while the campaign only waits for a holder.
@@ -61,6 +67,13 @@ func (c *campaign) poll(ctx context.Context) (*Lease, error) {
 	defer c.log.Pending(ctx, campaignFails, c.failure)()
 	readCtx, cancelRead := context.WithTimeout(ctx, acquisitionTimeout(c.ttl))
 	defer cancelRead()
+	if c.metFlashback {
+		now, err := c.db.Timestamp(readCtx)
+		if err != nil {
+			return nil, err
+		}
+		c.metFlashback, c.heldUntil = false, later(now, c.ttl)
+	}
 	record, err := c.liveRecord(readCtx)
 	if err != nil {
 		return nil, err
@@ -106,7 +119,12 @@ func (c *campaign) liveRecord(ctx context.Context) (*Holder, error) {
 // observe updates the campaign for the live record that a poll has found, or nil.
 func (c *campaign) observe(record *Holder) {
 	if isRenewal(c.holder, record) {
-		c.failedWrites = 0
+		c.failedWrites, c.forgiven = 0, false
+	}
+	// Another candidate's record shows that writes succeed, so the failures may have been those of an outage. A healthy
+	// candidate would otherwise yield to each slow one in turn.
+	if record != nil && !slices.Contains(c.unused, record.Token) && mustYield(c.failedWrites) && !c.forgiven {
+		c.failedWrites, c.forgiven = 1, true
 	}
 	c.holder = record
 	switch {
@@ -140,7 +158,7 @@ func (c *campaign) attempt(ctx context.Context) (*Lease, error) {
 		start := tx.StartTS()
 		written, c.lastSeen = nil, start
 		record, err := readRecord(ctx, tx, c.key)
-		if err != nil || !mayAcquire(record, start, c.unused) {
+		if err != nil || !mayAcquire(record, start, c.unused) || start <= c.heldUntil {
 			return err // nil if the lease is held: an error would make metrics count each poll as a failed call
 		}
 		written = &Holder{Key: c.key, Value: c.value, Token: start, Expires: later(start, c.ttl)}

@@ -226,3 +226,99 @@ func TestCampaignWaitsThroughAFlashback(t *testing.T) {
 		require.Equal(w, 1, led)
 	})
 }
+
+// The flashback erases the record between two renewals, so the holder does not notice it at once.
+func TestWaiterOutlastsAHolderWhoseRecordAFlashbackHasErased(t *testing.T) {
+	runBoth(t, func(w *world) {
+		before := w.snapshot().TS()
+		first := w.acquire(w.ada, TTL(defaultTTL))
+		w.Go("flashback", func(ctx context.Context) error {
+			_, err := w.Client("operator").Admin().Flashback(ctx, app.PrefixRange([]byte(leaseKey)), before,
+				func(job app.FlashbackJob) error {
+					if job.Phase == app.FlashbackFinishing && len(job.Rest) > 0 {
+						time.Sleep(2 * maxBackoff)
+					}
+					return nil
+				})
+			return err
+		})
+		second := w.acquire(w.bob, TTL(defaultTTL))
+		require.ErrorIs(w, first.Update(w.ctx, writeToken(first)), ErrLost)
+		require.Greater(w, second.Token(), later(first.Token(), defaultTTL))
+		w.release(second)
+	})
+}
+
+// The healthy candidate has failed in an outage, so it yields like the slow ones.
+func TestCandidateThatYieldsLeadsBesideManySlowOnes(t *testing.T) {
+	const ttl = 15 * time.Second
+	for _, slow := range []int{3, 12} {
+		run(t, func(w *world) {
+			var slowLed, led int
+			restore := w.Intercept(ports.VerbPrewrite, (*sim.Exchange).Drop)
+			defer w.campaign(w.bob, ttl, &led)()
+			time.Sleep(ttl)
+			restore()
+			w.intercept(func(x *sim.Exchange) { delayReply(x, ttl/8) })
+			for range slow {
+				defer w.campaign(w.ada, ttl, &slowLed)()
+				time.Sleep(ttl / time.Duration(slow))
+			}
+			time.Sleep(2 * ttl)
+			require.Equal(w, 1, led+slowLed)
+		})
+	}
+}
+
+// Each request of the cleanup in turn arrives after the same client has acquired the lease again.
+func TestLateCleanupSparesTheNextLease(t *testing.T) {
+	for late := range 4 {
+		runBoth(t, func(w *world) {
+			w.abandonAcquisition(w.ada)
+			requests := 0
+			restore := w.intercept(func(x *sim.Exchange) {
+				if requests++; requests == late+1 {
+					x.Delay(ttl * 3 / 2)
+				}
+			})
+			time.Sleep(100 * time.Millisecond)
+			restore()
+			l := w.acquire(w.ada)
+			for range 2 * ttl / time.Second {
+				w.NoErr(l.Update(w.ctx, writeToken(l)))
+				require.ErrorIs(w, errorOf(TryAcquire(w.ctx, w.bob, []byte(leaseKey))), ErrHeld)
+				time.Sleep(time.Second)
+			}
+			w.release(l)
+		})
+	}
+}
+
+func TestCloseEndsTheCleanup(t *testing.T) {
+	for after := range 8 {
+		runBoth(t, func(w *world) {
+			w.abandonAcquisition(w.ada)
+			w.intercept(func(x *sim.Exchange) { x.Delay(20 * time.Millisecond) })
+			time.Sleep(time.Duration(after) * 10 * time.Millisecond)
+			began := time.Now()
+			w.NoErr(w.ada.Close(w.ctx))
+			require.Less(w, time.Since(began), time.Second)
+			l := w.acquire(w.bob)
+			require.Less(w, time.Since(began), ttl+2*maxBackoff)
+			w.NoErr(l.Update(w.ctx, writeToken(l)))
+			w.release(l)
+		})
+	}
+}
+
+// abandonAcquisition cancels an Acquire whose record is committed, before the reply arrives.
+func (w *world) abandonAcquisition(db *app.Client) {
+	defer w.intercept(func(x *sim.Exchange) {
+		if r, ok := x.Request.(*ports.PrewriteRequest); ok && r.TryOnePC || x.Request.Verb() == ports.VerbCommit {
+			delayReply(x, 200*time.Millisecond)
+		}
+	})()
+	ctx, cancel := context.WithTimeout(w.ctx, 100*time.Millisecond)
+	defer cancel()
+	require.Equal(w, app.Unknown, app.OutcomeOf(errorOf(Acquire(ctx, db, []byte(leaseKey), TTL(ttl)))))
+}
