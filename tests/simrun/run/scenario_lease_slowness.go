@@ -23,6 +23,8 @@ const (
 	// slowClient is the first candidate, for its requests to the stores. distantClient is that candidate for PD, too.
 	slowClient    slowParty = "slow client"
 	distantClient slowParty = "distant client"
+	// slowWriter is that candidate for its writes only.
+	slowWriter slowParty = "slow writer"
 	// slowStore is the store that leads the lease's region. slowDisk is that store for writes only.
 	slowStore slowParty = "slow store"
 	slowDisk  slowParty = "slow disk"
@@ -55,12 +57,26 @@ func runSlownessScenario(seed uint64, trace io.Writer) Report {
 	// The delay is between a twentieth and a half of the TTL. Short ones, with which a party is healthy, are more likely.
 	s.delay = s.ttl * 10 / time.Duration(20+random.Below(181))
 	s.onRequests, s.sudden = random.Below(2) == 0, random.Below(2) == 0
+	if seed/leaseSeeds%3 == 1 {
+		s.drawSlowWriter(&random)
+	}
 	config := sim.Config{Trace: trace, TiKV85: onTiKV85(seed), Splits: [][]byte{[]byte("e")}}
 	report := s.try(config, seed, s.run)
 	for i := range report.Wrong {
 		report.Wrong[i] += fmt.Sprintf(" (TTL %v, fast commits %t, %+v)", s.ttl, s.fast, s.slowness)
 	}
 	return report
+}
+
+// drawSlowWriter draws the most harmful candidate. It campaigns first and commits its record in each attempt, but does
+// not learn that within a third of the TTL. A candidate whose reads are slow, too, rarely gets that far each time.
+func (s *slownessScenario) drawSlowWriter(random *sm.Rand) {
+	writes := time.Duration(2) // Prewrite and Commit
+	if s.fast {
+		writes = 1
+	}
+	s.party, s.onRequests, s.sudden = slowWriter, false, false
+	s.delay = s.ttl / 3 / writes * time.Duration(105+random.Below(36)) / 100
 }
 
 func (s *slownessScenario) run(w *simtest.World, _ *app.Client) {
@@ -128,7 +144,7 @@ func (s *slownessScenario) slowDown() {
 			world.DelayPD("", s.delay)
 		case distantClient:
 			world.DelayPD(victim, s.delay)
-		case slowClient, slowStore, slowDisk:
+		case slowClient, slowWriter, slowStore, slowDisk:
 		}
 	})
 	for _, verb := range []ports.Verb{
@@ -136,7 +152,8 @@ func (s *slownessScenario) slowDown() {
 		ports.VerbCheckSecondaryLocks, ports.VerbResolveLock, ports.VerbTxnHeartBeat,
 	} {
 		s.w.Intercept(verb, func(x *sim.Exchange) {
-			fromVictim := x.Client == victim && (s.party == slowClient || s.party == distantClient)
+			fromVictim := x.Client == victim &&
+				(s.party == slowClient || s.party == distantClient || s.party == slowWriter && verb != ports.VerbGet)
 			toVictim := x.To.Store == store && (s.party == slowStore || s.party == slowDisk && verb != ports.VerbGet)
 			switch {
 			case !fromVictim && !toVictim:
