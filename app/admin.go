@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"time"
 
 	"github.com/tikvx/tikvx/ports"
 )
@@ -14,6 +15,8 @@ type Admin struct {
 	keyKind keyKind
 	// deadline, if not 0, is an additional deadline for PD requests and splits.
 	deadline ports.Instant
+	// timeout, if not 0, limits each PD request, whatever the deadline of its context.
+	timeout time.Duration
 	// keyspaceGC makes the requests for safe points refer to the client's keyspace instead of the cluster.
 	keyspaceGC bool
 }
@@ -150,8 +153,11 @@ func (a *Admin) kind() keyKind {
 	return keyKind(a.client.keyKind.Load())
 }
 
-// capDeadline returns the earlier of at and the Admin's own deadline, if it has one.
+// capDeadline returns the earliest of at, the Admin's own deadline and the end of its timeout, if it has those.
 func (a *Admin) capDeadline(at ports.Instant) ports.Instant {
+	if a.timeout != 0 {
+		at = min(at, a.client.driver.Now().Add(a.timeout))
+	}
 	if a.deadline != 0 {
 		return min(at, a.deadline)
 	}

@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/internal/retrylog"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -49,6 +50,7 @@ type GCReport struct {
 func (a *Admin) ServeGC(ctx context.Context, keep time.Duration, opts ...GCOption) error {
 	const op = "serve GC"
 	r := a.newGCRound(op, keep, opts)
+	r.log, r.admin.timeout = a.client.driver.RetryLog(), retrylog.Interval
 	interval := r.settings.interval
 	switch {
 	case r.settings.dryRun:
@@ -60,12 +62,15 @@ func (a *Admin) ServeGC(ctx context.Context, keep time.Duration, opts ...GCOptio
 	case interval == 0:
 		interval = min(keep, defaultGCInterval)
 	}
-	if err := r.check(ctx); err != nil && !errors.Is(err, ErrUnavailable) {
+	switch err := r.check(ctx); {
+	case err == nil:
+	case !errors.Is(err, ErrUnavailable):
 		return err
+	case ctx.Err() == nil:
+		r.log.Failed(ctx, gcFails, err)
 	}
 	c := a.client
 	random, backoff, last := sm.NewRand(c.driver.Draw()), minGCBackoff, ports.Instant(0)
-	log := c.driver.RetryLog()
 	for unfinished := false; ; {
 		r.report = GCReport{}
 		var err error
@@ -91,17 +96,18 @@ func (a *Admin) ServeGC(ctx context.Context, keep time.Duration, opts ...GCOptio
 			r.settings.onRound(r.report, err)
 			c.driver.AwaitTurn()
 		}
-		if err == nil {
+		if r.failure = err; err == nil {
 			backoff = minGCBackoff
-			log.Succeeded()
+			r.log.Succeeded()
 			continue
 		}
-		const failed = "garbage collection failed and will be repeated"
-		log.Failed(ctx, failed, err)
-		if err := c.driver.Await(ctx, backoff); err != nil {
+		r.warn(ctx)
+		if err := r.await(ctx, backoff); err != nil {
 			return driverError(ctx, op, Unknown, err)
 		}
-		log.Failed(ctx, failed, err) // the backoff and the next round together may exceed a minute
+		if !unfinished {
+			r.failure = nil // the next round may not be due for long
+		}
 		backoff = min(2*backoff, maxGCBackoff)
 	}
 }

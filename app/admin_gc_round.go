@@ -7,10 +7,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/gc"
 	"github.com/tikvx/tikvx/core/lock"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/txn"
+	"github.com/tikvx/tikvx/internal/retrylog"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -36,6 +38,9 @@ type gcRound struct {
 	expired []string
 	// noGCStates is set if PD has served a request of this round without the GC state API.
 	noGCStates bool
+	// log is the log of ServeGC, or nil for a single round. failure is the error of the work that ServeGC is repeating.
+	log     *retrylog.Loop
+	failure error
 }
 
 func (a *Admin) newGCRound(op string, keep time.Duration, opts []GCOption) gcRound {
@@ -131,9 +136,38 @@ func (r *gcRound) fetchState(ctx context.Context) (GCState, error) {
 	return gcStateOf(&reply.GC), nil
 }
 
-func (r *gcRound) attempt(ctx context.Context) error {
+func (r *gcRound) timestamp(ctx context.Context) (ports.Timestamp, error) {
 	c := r.admin.client
-	now, err := c.timestamp(ctx, r.op, c.deadline(ctx))
+	return c.timestamp(ctx, r.op, r.admin.capDeadline(c.deadline(ctx)))
+}
+
+const gcFails = "garbage collection failed and will be repeated"
+
+// warn logs the failure that ServeGC has not overcome yet, if there is one.
+func (r *gcRound) warn(ctx context.Context) {
+	if r.failure != nil {
+		r.log.Failed(ctx, gcFails, r.failure)
+	}
+}
+
+// await waits for d, and meanwhile repeats the warning of a failure.
+func (r *gcRound) await(ctx context.Context, d time.Duration) error {
+	for d > 0 {
+		step := d
+		if r.failure != nil {
+			step = min(d, retrylog.Interval)
+		}
+		if err := r.admin.client.driver.Await(ctx, step); err != nil {
+			return err
+		}
+		r.warn(ctx)
+		d -= step
+	}
+	return nil
+}
+
+func (r *gcRound) attempt(ctx context.Context) error {
+	now, err := r.timestamp(ctx)
 	if err != nil {
 		return err
 	}
@@ -167,7 +201,7 @@ func (r *gcRound) attempt(ctx context.Context) error {
 	age := time.Duration(now.Physical()-state.TxnSafePoint.Physical()) * time.Millisecond
 	wait := max(gcWait, txn.SafeAge-age)
 	r.reportProgress(GCProgress{Phase: GCWaiting, Wait: wait}, state.TxnSafePoint)
-	if err := c.driver.Await(ctx, wait); err != nil {
+	if err := r.await(ctx, wait); err != nil {
 		return driverError(ctx, r.op, Unknown, err)
 	}
 	return withUnknownOutcome(r.collect(ctx, state.TxnSafePoint)) // the txn safe point has moved
@@ -309,7 +343,7 @@ func (r *gcRound) resolveLocks(ctx context.Context, before ports.Timestamp, coun
 	}
 	r.reportProgress(progress, before)
 	for rest := []KeyRange{{}}; len(rest) > 0; {
-		regions, locks, left, err := resolveRange(ctx, r.admin.client, r.op, pool, lock.RangeSpec{
+		regions, locks, left, err := r.resolveAndWarn(ctx, pool, lock.RangeSpec{
 			Range: rest[0], MaxTS: before - 1, All: true, Count: count, Workers: gcWorkers, Regions: gcProgressRegions,
 			Attributes: attributes,
 		})
@@ -323,6 +357,31 @@ func (r *gcRound) resolveLocks(ctx context.Context, before ports.Timestamp, coun
 		}
 	}
 	return nil
+}
+
+// resolveAndWarn is resolveRange for a round. A step is silent until it times out, so ServeGC first tries with a short
+// timeout, to learn the cause of a failure. It then warns while it tries with the timeout that a slow store needs.
+func (r *gcRound) resolveAndWarn(
+	ctx context.Context, pool *drive.Pool[lock.RangeResolver], spec lock.RangeSpec,
+) (regions, locks int, rest []KeyRange, err error) {
+	c := r.admin.client
+	if r.log == nil {
+		return resolveRange(ctx, c, r.op, pool, spec)
+	}
+	if r.failure == nil {
+		short := spec
+		short.Patience = retrylog.Interval
+		regions, locks, rest, err = resolveRange(ctx, c, r.op, pool, short)
+		if !errors.Is(err, ErrUnavailable) || ctx.Err() != nil {
+			return regions, locks, rest, err
+		}
+		r.failure = err
+		r.warn(ctx)
+	}
+	defer r.log.Pending(ctx, gcFails, r.failure)()
+	regions, more, rest, err := resolveRange(ctx, c, r.op, pool, spec)
+	r.failure = err
+	return regions, locks + more, rest, err
 }
 
 // defaultGCInterval is the maximum default interval between GC rounds.
@@ -345,7 +404,7 @@ func (r *gcRound) waitUntilDue(ctx context.Context, interval time.Duration, last
 		if err != nil {
 			return err
 		}
-		now, err := c.timestamp(ctx, r.op, c.deadline(ctx))
+		now, err := r.timestamp(ctx)
 		if err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package app
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -216,7 +217,7 @@ func (a *Admin) resolveStep(
 func resolveRange(
 	ctx context.Context, c *Client, op string, pool *drive.Pool[lock.RangeResolver], spec lock.RangeSpec,
 ) (regions, locks int, rest []KeyRange, err error) {
-	spec.Patience, spec.Deadline = jobStepTimeout, c.jobDeadline(ctx)
+	spec.Patience, spec.Deadline = cmp.Or(spec.Patience, jobStepTimeout), c.jobDeadline(ctx)
 	o := pool.Op()
 	o.Machine.Init(spec)
 	o.Endable()

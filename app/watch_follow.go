@@ -150,8 +150,12 @@ func (f *follower) yieldSnapshot(w *watcher) (bool, error) {
 
 // readPage reads the next page of a snapshot. It retries during outages and flashbacks, and while live locks block it.
 func (f *follower) readPage(pages *snapshotPages) ([]Change, error) {
+	const failed = "a follower reads a page of its snapshot again"
+	var failure error
 	for backoff := minFollowBackoff; ; backoff = nextFollowBackoff(backoff, maxPageBackoff) {
+		stop := f.log.Pending(f.ctx, failed, failure) // a scan retries by itself until the context's deadline
 		page, err := pages.next(f.ctx)
+		stop()
 		var e *Error
 		if !errors.As(err, &e) || e.Code == ErrTooOld || !e.Retryable() && e.Fault != ports.FaultFlashbackInProgress {
 			f.log.Succeeded()
@@ -160,7 +164,8 @@ func (f *follower) readPage(pages *snapshotPages) ([]Change, error) {
 		if f.ctx.Err() != nil {
 			return nil, err
 		}
-		f.log.Failed(f.ctx, "a follower reads a page of its snapshot again", err, "backoff", backoff)
+		failure = err
+		f.log.Failed(f.ctx, failed, err, "backoff", backoff)
 		if err := f.sleep(backoff); err != nil {
 			return nil, err
 		}

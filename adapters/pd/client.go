@@ -41,8 +41,9 @@ type Config struct {
 	Timeout time.Duration
 	// Keyspace is the keyspace for which timestamps and safe points are requested; nil means no keyspace.
 	Keyspace *ports.KeyspaceID
-	// Logger receives the log lines of PD's client library, and a warning for each TiKV version in the cluster that is too
-	// old for some feature. If Logger is nil, these lines are dropped. If its handler panics, the line is lost.
+	// Logger receives the log lines of PD's client library, a warning for each TiKV version in the cluster that is too old
+	// for some feature, and warnings while requests are forwarded. If Logger is nil, these lines are dropped. If its
+	// handler panics, the line is lost.
 	Logger *slog.Logger
 	// Metrics registers the Prometheus metrics of PD's client library, process-wide. It must be set either for the first
 	// client that the process opens or for no client.

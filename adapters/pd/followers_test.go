@@ -3,6 +3,7 @@ package pd_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"strings"
 	"sync"
@@ -226,6 +227,29 @@ func TestForwardingLastsWhileTheLeaderIsUnreachable(t *testing.T) {
 		r.requireServed(r.requestAll(time.Second))
 		require.Equal(t, before, r.relayed.Load())
 		require.Zero(t, r.streams.Load())
+	})
+}
+
+// probeWarnings counts the log lines about failed probes that give a cause.
+type probeWarnings struct{ atomic.Int32 }
+
+func (p *probeWarnings) Write(line []byte) (int, error) {
+	if text := string(line); strings.Contains(text, "does not answer probes") && strings.Contains(text, " error=") {
+		p.Add(1)
+	}
+	return len(line), nil
+}
+
+func TestForwardingWarnsEachMinute(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
+		var warnings probeWarnings
+		r := newTrio(t, n, pd.Config{Forwarding: true, Logger: slog.New(slog.NewTextHandler(&warnings, nil))})
+		r.cutLeader(true)
+		r.requireServed(r.requestAll(10 * time.Second))
+		for range 3 {
+			time.Sleep(time.Minute)
+			require.Contains(t, []int32{1, 2}, warnings.Swap(0))
+		}
 	})
 }
 

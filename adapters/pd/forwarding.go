@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tikvx/tikvx/adapters/dial"
+	"github.com/tikvx/tikvx/internal/retrylog"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -101,6 +102,11 @@ func (m *members) recordSilence(r route) {
 // probeLeader probes an unreachable leader, and ends the forwarding when that is no longer needed.
 func (m *members) probeLeader(leader *string) {
 	defer m.unreachable.CompareAndSwap(leader, nil)
+	log := retrylog.Loop{Logger: m.logger, Grace: retrylog.Interval}
+	warn := func(err error) {
+		defer func() { _ = recover() }() // the logger's handler may panic
+		log.Failed(m.ctx, "PD's leader does not answer probes, so requests go through followers", err, "leader", *leader)
+	}
 	for {
 		select {
 		case <-time.After(leaderProbeInterval):
@@ -111,14 +117,16 @@ func (m *members) probeLeader(leader *string) {
 		if conn == nil || m.unreachable.Load() != leader || m.sd.GetServingURL() != *leader {
 			return
 		}
-		if m.probe(conn) {
+		err := m.probe(conn)
+		if err == nil || m.ctx.Err() != nil {
 			return
 		}
+		warn(err)
 	}
 }
 
-// probe reports whether a member responds. It replaces an unresponsive connection.
-func (m *members) probe(conn *grpc.ClientConn) bool {
+// probe returns nil if a member responds. It replaces an unresponsive connection.
+func (m *members) probe(conn *grpc.ClientConn) error {
 	err := dial.Within(m.ctx, m.clock, m.timeout, func(ctx context.Context) error {
 		_, err := pdpb.NewPDClient(conn).GetMembers(ctx, &pdpb.GetMembersRequest{})
 		return err
@@ -126,5 +134,5 @@ func (m *members) probe(conn *grpc.ClientConn) bool {
 	if status.Code(err) == codes.DeadlineExceeded {
 		m.reconnect(conn)
 	}
-	return err == nil
+	return err
 }

@@ -3,6 +3,7 @@ package pd
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"math"
 	"net/url"
 	"slices"
@@ -50,6 +51,8 @@ type members struct {
 	// URL, and otherwise nil.
 	forwarding  bool
 	unreachable atomic.Pointer[string]
+	// logger gets the warnings about that leader, and may be nil.
+	logger *slog.Logger
 
 	clusterIDs clusterIDs
 	bootstrap  bootstrap
@@ -79,7 +82,7 @@ func openMembers(
 		return nil, err
 	}
 	m := &members{clock: cfg.Clock, ctx: memberCtx, timeout: cfg.Timeout, searching: make(chan struct{}, 1)}
-	m.clusterIDs.clusters, m.forwarding = map[string]uint64{}, cfg.Forwarding
+	m.clusterIDs.clusters, m.forwarding, m.logger = map[string]uint64{}, cfg.Forwarding, cfg.Logger
 	m.readers.init(m)
 	m.relays.init(m)
 	m.conns = newConnections(memberCtx, &cfg, m.intercept)

@@ -76,7 +76,7 @@ func (s *tsoService) probeProxy() {
 	s.probing.Store(true)
 	s.pd.loops.Go(func() {
 		defer s.probing.Store(false)
-		if s.pd.probe(conn) {
+		if s.pd.probe(conn) == nil {
 			s.proxy.Store(&at)
 		} else {
 			s.pd.relays.record(at, false)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"log/slog"
 	"strings"
 	"time"
 
@@ -36,12 +38,14 @@ func gcCommand(t *target) *cobra.Command {
 			if err := c.check(cmd); err != nil {
 				return err
 			}
-			return t.run(cmd, job{needsPD: true, longRunning: true, do: func(ctx context.Context, db *tikvx.Client) error {
-				if c.once || c.dryRun {
-					return c.collect(ctx, db, t)
-				}
-				return c.serve(ctx, db, t)
-			}})
+			do, options := c.serve, []tikvx.ClientOption{logWarnings(t.stderr)}
+			if c.once || c.dryRun {
+				do, options = c.collect, nil
+			}
+			return t.run(cmd, job{
+				needsPD: true, longRunning: true, options: options,
+				do: func(ctx context.Context, db *tikvx.Client) error { return do(ctx, db, t) },
+			})
 		},
 	}
 	flags := cmd.Flags()
@@ -93,6 +97,11 @@ func (c *gcFlags) collect(ctx context.Context, db *tikvx.Client, t *target) erro
 		return err
 	}
 	return c.print(t, report)
+}
+
+// logWarnings makes the client write its warnings to w. A round can keep failing for minutes before it ends.
+func logWarnings(w io.Writer) tikvx.ClientOption {
+	return tikvx.WithLogger(slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelWarn})))
 }
 
 // serve runs GC rounds until ctx is done. That is not an error even if no round has completed, because another process

@@ -119,9 +119,9 @@ report   2026-05-04T11:40:00Z    20m     1h30m
 
 // serveGC runs the GC service on a simulated cluster until ctx is done. It must be called in a synctest bubble.
 func serveGC(ctx context.Context, t *testing.T) (out, stderr string, err error) {
-	db, _, err := embed.Open(sim.Config{Epoch: time.Now().UnixMilli()})
-	require.NoError(t, err)
 	var results, notes bytes.Buffer
+	db, _, err := embed.Open(sim.Config{Epoch: time.Now().UnixMilli()}, logWarnings(&notes))
+	require.NoError(t, err)
 	c := gcFlags{keep: 10 * time.Minute, every: 5 * time.Minute}
 	err = c.serve(ctx, db, &target{streams: streams{out: &results, stderr: &notes}})
 	require.NoError(t, db.Close(t.Context()))

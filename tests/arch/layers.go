@@ -63,8 +63,9 @@ var layers = []layer{
 		library: true, api: true, isTestSupport: true, tests: []string{"core"}},
 	{name: "textfile", folders: []string{"internal/textfile", "internal/jsonbytes"}, library: true},
 	{name: "tuplecodec", folders: []string{"internal/tuplecodec"}, library: true, pure: true},
-	{name: "app", folders: []string{"app", "internal/dumpfile", "internal/rangeread", "internal/retrylog"},
-		imports: []string{"ports", "core", "textfile", "tuplecodec"}, library: true, api: true},
+	{name: "retrylog", folders: []string{"internal/retrylog"}, library: true},
+	{name: "app", folders: []string{"app", "internal/dumpfile", "internal/rangeread"},
+		imports: []string{"ports", "core", "textfile", "tuplecodec", "retrylog"}, library: true, api: true},
 	{name: "query", folders: []string{"app/query"}, imports: []string{"ports", "core", "app"}, library: true, api: true},
 
 	{name: "clock", folders: []string{"adapters/clock"}, imports: []string{"ports"}, library: true, api: true},
@@ -74,7 +75,7 @@ var layers = []layer{
 		modules: []string{kvproto}, library: true},
 	{name: "grpc", folders: []string{"adapters/grpc"}, imports: []string{"ports", "wire", "dial"},
 		modules: []string{kvproto, grpc}, library: true},
-	{name: "pd", folders: []string{"adapters/pd"}, imports: []string{"ports", "wire", "dial"},
+	{name: "pd", folders: []string{"adapters/pd"}, imports: []string{"ports", "wire", "dial", "retrylog"},
 		modules: []string{kvproto, grpc, pdClient, pingcapLog, zap}, library: true},
 	// The call hooks are declared in app.
 	{name: "prometheus", folders: []string{"adapters/prometheus"}, imports: []string{"ports", "app"},

@@ -52,7 +52,7 @@ type endlessLoop struct {
 	fail func(*sim.World)
 	// failing is a part of the warnings while it fails, and lost of its warning at a loss, if it has something to lose.
 	failing, lost string
-	// delay is how long the loop needs to notice the fault.
+	// delay is how long the loop has nothing to send when the fault begins.
 	delay time.Duration
 }
 
@@ -85,6 +85,13 @@ func endlessLoops(t *testing.T) map[string]endlessLoop {
 			}
 		}
 	}
+	serveGC := func(after time.Duration) func(context.Context, *app.Client, *slog.Logger) {
+		return func(ctx context.Context, db *app.Client, _ *slog.Logger) {
+			time.Sleep(after)
+			_ = db.Admin().ServeGC(ctx, 10*time.Minute, app.Every(10*time.Second))
+		}
+	}
+	const gcFails, gcWait = "garbage collection failed", 99 * time.Second // a round first waits for all clients
 	return map[string]endlessLoop{
 		"leader": {
 			run: lead(0, 45*time.Second), fail: fillDisks, failing: "a lease cannot", lost: "a lease is lost",
@@ -97,12 +104,22 @@ func endlessLoops(t *testing.T) map[string]endlessLoop {
 		"watch":             {run: follow(0), fail: stopPD, failing: "a watch"},
 		"Follow's snapshot": {run: follow(2 * time.Second), fail: lose(ports.VerbScan), failing: "a follower"},
 		"caches":            {run: func(context.Context, *app.Client, *slog.Logger) {}, fail: stopPD, failing: "a cache"},
-		"ServeGC": {
+		"ServeGC":           {run: serveGC(2 * time.Second), fail: stopPD, failing: gcFails},
+		"GC round, PD":      {run: serveGC(0), fail: stopPD, failing: gcFails, delay: gcWait},
+		"GC round, stores":  {run: serveGC(0), fail: lose(ports.VerbScanLock), failing: gcFails, delay: gcWait},
+		"store probes": {
 			run: func(ctx context.Context, db *app.Client, _ *slog.Logger) {
-				_ = db.Admin().ServeGC(ctx, 10*time.Minute, app.Every(10*time.Second))
+				time.Sleep(2 * time.Second)
+				ctx, cancel := context.WithTimeout(ctx, time.Second)
+				defer cancel()
+				_, _ = db.Get(ctx, jobs.Start)
 			},
-			fail: stopPD, failing: "garbage collection failed",
-			delay: 200 * time.Second, // the steps of the round under way retry by themselves
+			fail: func(c *sim.World) {
+				for _, s := range c.Stores() {
+					c.Crash(s.ID)
+				}
+			},
+			failing: "does not answer probes",
 		},
 		"GC barrier": {
 			run: func(ctx context.Context, db *app.Client, _ *slog.Logger) {
@@ -122,6 +139,32 @@ func endlessLoops(t *testing.T) map[string]endlessLoop {
 }
 
 func TestEndlessLoopsWarnEachMinuteWhileTheyFail(t *testing.T) {
+	testEndlessLoops(t, context.WithCancel)
+}
+
+// A call retries by itself until its context's deadline, so its loop does not get to see a failure.
+func TestEndlessLoopsWarnDespiteADistantDeadline(t *testing.T) {
+	testEndlessLoops(t, func(ctx context.Context) (context.Context, context.CancelFunc) {
+		return context.WithTimeout(ctx, 24*time.Hour)
+	})
+}
+
+// The first, short try of a step ends before the reply.
+func TestServeGCAdvancesBesideASlowStore(t *testing.T) {
+	run(t, sim.Config{Epoch: simtest.Epoch}, func(w *simtest.World, db *app.Client) {
+		w.Intercept(ports.VerbScanLock, func(x *sim.Exchange) { x.Delay(25 * time.Second) })
+		ctx, stop := context.WithCancel(w.Context())
+		defer stop()
+		err := db.Admin().ServeGC(ctx, 10*time.Minute, app.OnRound(func(r app.GCReport, err error) {
+			w.NoErr(err)
+			require.NotZero(w, r.SafePoint)
+			stop()
+		}))
+		require.ErrorIs(w, err, context.Canceled)
+	})
+}
+
+func testEndlessLoops(t *testing.T, withEnd func(context.Context) (context.Context, context.CancelFunc)) {
 	const outage = 7 * time.Minute
 	for name, loop := range endlessLoops(t) {
 		t.Run(name, func(t *testing.T) {
@@ -129,7 +172,7 @@ func TestEndlessLoopsWarnEachMinuteWhileTheyFail(t *testing.T) {
 				var log timedLog
 				logger := slog.New(slog.NewTextHandler(&log, nil))
 				db := w.Client("service", app.WithLogger(logger))
-				ctx, stop := context.WithCancel(w.Context())
+				ctx, stop := withEnd(w.Context())
 				defer stop()
 				w.Go("loop", func(context.Context) error { loop.run(ctx, db, logger); return nil })
 				time.Sleep(time.Second)
