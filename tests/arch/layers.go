@@ -63,7 +63,7 @@ var layers = []layer{
 		library: true, api: true, isTestSupport: true, tests: []string{"core"}},
 	{name: "textfile", folders: []string{"internal/textfile", "internal/jsonbytes"}, library: true},
 	{name: "tuplecodec", folders: []string{"internal/tuplecodec"}, library: true, pure: true},
-	{name: "retrylog", folders: []string{"internal/retrylog"}, library: true},
+	{name: "retrylog", folders: []string{"internal/retrylog"}, library: true, api: true},
 	{name: "app", folders: []string{"app", "internal/dumpfile", "internal/rangeread"},
 		imports: []string{"ports", "core", "textfile", "tuplecodec", "retrylog"}, library: true, api: true},
 	{name: "query", folders: []string{"app/query"}, imports: []string{"ports", "core", "app"}, library: true, api: true},

@@ -56,7 +56,26 @@ type endlessLoop struct {
 	delay time.Duration
 }
 
+// storeProbeLoop is the probing of stores, which goes on after the call that has found them down.
+func storeProbeLoop() endlessLoop {
+	return endlessLoop{
+		run: func(ctx context.Context, db *app.Client, _ *slog.Logger) {
+			time.Sleep(2 * time.Second)
+			ctx, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			_, _ = db.Get(ctx, []byte("job"))
+		},
+		fail: func(c *sim.World) {
+			for _, s := range c.Stores() {
+				c.Crash(s.ID)
+			}
+		},
+		failing: "does not answer probes",
+	}
+}
+
 // endlessLoops lists every loop of the library that retries without end. Other retries end with their call's deadline.
+// The simulator has no probes of PD's leader, so package pd tests those.
 func endlessLoops(t *testing.T) map[string]endlessLoop {
 	jobs := app.KeyRange{Start: []byte("job/"), End: []byte("job0")}
 	stopPD := func(c *sim.World) { c.SilencePD(ports.Forever) }
@@ -107,20 +126,7 @@ func endlessLoops(t *testing.T) map[string]endlessLoop {
 		"ServeGC":           {run: serveGC(2 * time.Second), fail: stopPD, failing: gcFails},
 		"GC round, PD":      {run: serveGC(0), fail: stopPD, failing: gcFails, delay: gcWait},
 		"GC round, stores":  {run: serveGC(0), fail: lose(ports.VerbScanLock), failing: gcFails, delay: gcWait},
-		"store probes": {
-			run: func(ctx context.Context, db *app.Client, _ *slog.Logger) {
-				time.Sleep(2 * time.Second)
-				ctx, cancel := context.WithTimeout(ctx, time.Second)
-				defer cancel()
-				_, _ = db.Get(ctx, jobs.Start)
-			},
-			fail: func(c *sim.World) {
-				for _, s := range c.Stores() {
-					c.Crash(s.ID)
-				}
-			},
-			failing: "does not answer probes",
-		},
+		"store probes":      storeProbeLoop(),
 		"GC barrier": {
 			run: func(ctx context.Context, db *app.Client, _ *slog.Logger) {
 				if s, err := db.Snapshot(ctx); err == nil {
