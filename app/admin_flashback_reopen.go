@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tikvx/tikvx/core/admin"
 	"github.com/tikvx/tikvx/core/key"
@@ -88,17 +89,31 @@ func (f *flashback) openRegions(ctx context.Context, r KeyRange) error {
 			if len(step.Rest) > 0 {
 				opened.End = step.Rest[0].Start
 			}
-			if err := f.resolveOwnLocks(ctx, opened); err != nil {
+			if err := f.onceOpen(ctx, func() error { return f.resolveOwnLocks(ctx, opened) }); err != nil {
 				return err
 			}
 			report = step
 			continue
 		}
-		if err := runRangeStep(ctx, f.admin, f.op, locks, &f.settings, &report, nil); err != nil {
+		resolve := func() error { return runRangeStep(ctx, f.admin, f.op, locks, &f.settings, &report, nil) }
+		if err := f.onceOpen(ctx, resolve); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// onceOpen runs a step on regions that have just been reopened, and repeats it for up to five seconds while one appears
+// closed. A store replies when it has applied the reopening, and only then updates the state that it checks requests
+// against (components/raftstore/src/store/fsm/peer.rs: on_set_flashback_state).
+func (f *flashback) onceOpen(ctx context.Context, step func() error) error {
+	const firstPause, lastPause = 10 * time.Millisecond, 3 * time.Second
+	for pause := firstPause; ; pause *= 2 {
+		err := step()
+		if !isClosedRegion(err) || pause > lastPause || f.admin.client.sleep(ctx, "flashback", pause) != nil {
+			return err
+		}
+	}
 }
 
 // Any FlashbackToVersion request reopens a region, even if another flashback closed it (src/server/service/kv.rs:
