@@ -222,10 +222,13 @@ var guarantees = []guarantee{
 	{"An export is exact, or fails", []string{
 		"app/backup/TestExportsEqualSnapshotsUnderFaults", "app/backup/TestDamageNeverGivesAWrongExport",
 	}},
+	{"A reported position is in the folder", []string{
+		"app/backup/TestBackupTellsTheTruthInMisbehavingSurroundings", "app/backup/TestLostDirectoryEndsTheBackup"}},
 	{"Kills leave no gap", []string{
 		"app/backup/TestPowerLossBeforeEachOperation", "app/backup/TestFailedOperationOnlyDelaysTheBackup",
 	}},
-	{"Retention keeps recent moments", []string{"app/backup/TestRetentionKeepsEveryMomentSinceTheHorizon"}},
+	{"Retention keeps recent moments", []string{
+		"app/backup/TestRetentionKeepsEveryMomentSinceTheHorizon", "app/backup/TestOneClockDeletesNothing"}},
 	{"Deleting all versions", []string{"TestAdminDeleteRangeRemovesAllVersions"}},
 	{"Destroying a range", []string{"TestDestroyRangeIsBlockedUntilGCHasPassed"}},
 	{"Flashback restores the range", []string{
