@@ -7,7 +7,9 @@
 //   - A service, which is watch, backup run or gc, runs in the background from its line to the end of the page. The
 //     next command follows after the other clients have worked for a while.
 //   - The path /backups, the port of --metrics and the times that a backup command names are the test's own.
-//   - Commands may write to standard error.
+//   - The other clients are killed before a restore without --prefix, and start again after it. The manual demands that
+//     the range's writers are stopped.
+//   - Commands may write to standard error. The repository's own checks are left out.
 
 package main
 
@@ -34,6 +36,7 @@ var realClusters = flag.String("clusters", "", "get real clusters from the step 
 var (
 	servicePattern = regexp.MustCompile(`^tikvx (watch |backup run |gc --)`)
 	oneShotPattern = regexp.MustCompile(`--once|--dry-run`)
+	restorePattern = regexp.MustCompile(`^tikvx (.*load .*--replace|backup restore )`)
 	metricsPattern = regexp.MustCompile(`--metrics[ =]\S+`)
 	folderPattern  = regexp.MustCompile(`backup run (\S+)`)
 	backupPattern  = regexp.MustCompile(`tikvx backup [^|\n]*`)
@@ -112,10 +115,27 @@ func (r *pageRun) startService(line string, kind clusterName) {
 func (r *pageRun) awaitWriters() {
 	if r.mustWait {
 		r.mustWait = false
-		for _, c := range r.real {
-			c.ask(r.t, "wait")
-		}
+		r.askAll("wait")
 	}
+}
+
+func (r *pageRun) askAll(request string) {
+	for _, c := range r.real {
+		c.ask(r.t, request)
+	}
+}
+
+// restoresOthersKeys reports whether a line may replace keys that the other clients write.
+func restoresOthersKeys(line string) bool {
+	return restorePattern.MatchString(line) && !strings.Contains(line, "--prefix")
+}
+
+// withoutWriters runs a line while the other clients are dead. Their locks stay.
+func (r *pageRun) withoutWriters(line string, kind clusterName) string {
+	r.awaitWriters()
+	r.askAll("stop")
+	defer r.askAll("start")
+	return r.script(line+"\n", kind)
 }
 
 // withOwnFolder moves the backups of a script into the page's folder.

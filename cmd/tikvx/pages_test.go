@@ -108,7 +108,7 @@ func TestCommandNamesOfPages(t *testing.T) {
 // runChecks runs the block's commands that check this repository. They need no cluster.
 func runChecks(t *testing.T, b block) {
 	for line := range strings.Lines(b.text) {
-		if strings.HasPrefix(line, "go run ./tests/") {
+		if strings.HasPrefix(line, "go run ./tests/") && *realClusters == "" {
 			shell(t, repository, "", line)
 		}
 	}
@@ -225,6 +225,8 @@ func (r *pageRun) run(b block) string {
 		case *realClusters != "" && isService(line):
 			out, script = out+r.script(script, kind), ""
 			r.startService(line, kind)
+		case *realClusters != "" && restoresOthersKeys(line):
+			out, script = out+r.script(script, kind)+r.withoutWriters(line, kind), ""
 		case !setupPattern.MatchString(line):
 			script += line + "\n"
 		}

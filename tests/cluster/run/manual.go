@@ -27,6 +27,7 @@ const serviceTime = time.Minute
 //
 //	NEEDS RAW   starts the cluster and its neighbours; the reply is PD's address or URL
 //	wait        is answered when the neighbours have worked for serviceTime
+//	stop, start kill the neighbours, and start them again
 //
 // NEEDS is "any", "keyspaces" or "no-keyspaces", and RAW is true or false. The cluster ends with the connection.
 type manualTest struct {
@@ -135,14 +136,22 @@ func (m *manualTest) serveCluster(ctx context.Context, conn net.Conn) (err error
 	}
 	defer cluster.Close()
 	n.PD = cluster.Endpoint
-	stop, err := n.keepRunning(ctx, &m.counts)
-	if err != nil {
+	if err := n.runUntilKilled(ctx, &m.counts); err != nil { // the first command already meets abandoned locks
 		return err
 	}
+	stop := n.keepRunning(ctx, &m.counts)
 	defer func() { err = errors.Join(err, stop()) }()
 	_, err = fmt.Fprintf(conn, url+"\n", cluster.Endpoint)
 	for err == nil && requests.Scan() {
-		if err = sleep(ctx, cmp.Or(m.length, serviceTime)); err == nil {
+		switch requests.Text() {
+		case "stop":
+			err = stop()
+		case "start":
+			stop = n.keepRunning(ctx, &m.counts)
+		default:
+			err = sleep(ctx, cmp.Or(m.length, serviceTime))
+		}
+		if err == nil {
 			_, err = fmt.Fprintln(conn, "done")
 		}
 	}

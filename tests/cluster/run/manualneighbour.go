@@ -195,12 +195,8 @@ func (n *neighbour) writeRaw(ctx context.Context) error {
 	return errors.Join(raw.Put(ctx, n.anyKey(), anyValue()), raw.Delete(ctx, n.anyKey()))
 }
 
-// keepRunning starts one neighbour process after another, and kills each after a random time. It returns when the
-// first has been killed.
-func (n *neighbour) keepRunning(ctx context.Context, counts *neighbourCounts) (stop func() error, _ error) {
-	if err := n.runUntilKilled(ctx, counts); err != nil {
-		return nil, err
-	}
+// keepRunning starts one neighbour process after another, and kills each after a random time. stop kills the last.
+func (n *neighbour) keepRunning(ctx context.Context, counts *neighbourCounts) (stop func() error) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan error, 1)
 	go func() {
@@ -210,10 +206,10 @@ func (n *neighbour) keepRunning(ctx context.Context, counts *neighbourCounts) (s
 		}
 		ended <- err
 	}()
-	return func() error {
+	return sync.OnceValue(func() error {
 		cancel()
 		return <-ended
-	}, nil
+	})
 }
 
 // runUntilKilled runs one neighbour process. It fails if that ends by itself.
