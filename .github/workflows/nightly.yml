@@ -27,6 +27,7 @@ jobs:
           path: out/kills.tsv
           key: kills-${{ github.run_id }}
           restore-keys: kills-
+      - uses: mamba-org/setup-micromamba@v2
       - run: make nightly
 
   vulnerabilities:

@@ -85,6 +85,9 @@ func (f *folder) changes(ctx context.Context, opts ChangesOptions, visit func(Ch
 	report.Mismatches = slices.DeleteFunc(f.intervals(), func(i Interval) bool {
 		return !i.Mismatch || i.Through < report.Since || i.From > report.Until
 	})
+	f.expect(slices.DeleteFunc(slices.Clone(f.segments), func(s entry) bool {
+		return s.through <= report.Since || s.after >= report.Until
+	}))
 	done := report.Since
 	for _, s := range f.segments {
 		if s.through <= done || s.after >= report.Until || done >= report.Until {

@@ -8,6 +8,8 @@
 // timestamp that they reach is the backup's position. Only the recorded settings ever change, so an incomplete copy of
 // the folder is a shorter backup. docs/dump-format.md specifies the format.
 //
+// With [CopyOptions], Run also keeps a copy in object storage, which may be encrypted. [OpenCopies] reads it.
+//
 // TiKV's change feed omits [app.Admin.DeleteRange], [app.Admin.DestroyRange], imported files and some flashbacks. Only
 // the next base reveals them. Until then exports lack these changes, and afterwards they fail with [ErrMismatch].
 package backup

@@ -8,8 +8,8 @@ var (
 	ErrOtherSource = errors.New("the folder has the backup of another source")
 	// ErrInUse means that another call of [Run], in any process, writes to the folder.
 	ErrInUse = errors.New("another backup is writing to the folder")
-	// ErrNoBackup means that the folder has no backup.json. [Run] returns it only if the folder has other files,
-	// or with [Options].Existing.
+	// ErrNoBackup means that the folder has no backup.json, and for readers also no note of a base. [Run] returns it
+	// only if the folder has other files, or with [Options].Existing.
 	ErrNoBackup = errors.New("the folder is not a backup")
 	// ErrFolderLost means that the folder of a running backup was removed, unmounted or replaced: its backup.json or its
 	// lock is gone, or is another's.

@@ -134,11 +134,11 @@ func (f *folder) export(
 				continue
 			}
 			opts.At = e.through
-			if later, laterErr := f.prepareAccepted(ctx, opts, verifyFirst); laterErr == nil {
+			if later, laterErr := f.prepareAccepted(ctx, opts, verifyFirst); laterErr == nil || isCopyFailure(laterErr) {
 				if isRounded {
 					m.changes.Close()
 				}
-				m, err = later, nil
+				m, err = later, laterErr
 				break
 			}
 		}
@@ -257,6 +257,7 @@ func (f *folder) gapError(at ports.Timestamp) error {
 // collect rounds it down to the segment's start.
 func (f *folder) collect(ctx context.Context, m *moment, segments []entry, acceptEarlier bool) error {
 	order := 0
+	f.expect(segments)
 	for _, s := range segments {
 		var refusal error
 		err := f.read(ctx, s, func(r *fileReader) error {

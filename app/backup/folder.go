@@ -41,6 +41,9 @@ func sameRange(a, b app.KeyRange) bool {
 // its name and read it from the start.
 type folder struct {
 	dir fs.FS
+	// copy is dir if that is a copy in a store. noted then lists the bases whose first lines need not be downloaded.
+	copy  *Copy
+	noted []entry
 	// listing has the files of catalog, as dir has listed them.
 	listing []fs.DirEntry
 	identity
@@ -83,12 +86,12 @@ func openFolder(dir fs.FS) (*folder, error) {
 	return f, nil
 }
 
-// openSettled is openFolder for readers beside a running backup. It lists the folder again if a file is missing, since
-// a listing can miss a file that is published meanwhile.
+// openSettled is openReadable for readers beside a running backup. It lists the folder again if a file is missing,
+// since a listing can miss a file that is published meanwhile.
 func openSettled(dir fs.FS) (*folder, error) {
-	f, err := openFolder(dir)
+	f, err := openReadable(dir)
 	if err == nil && len(f.missing()) > 0 {
-		return openFolder(dir)
+		return openReadable(dir)
 	}
 	return f, err
 }
@@ -115,6 +118,8 @@ func (f *folder) read(ctx context.Context, e entry, use func(*fileReader) error)
 	defer func() { f.readErr = cmp.Or(r.file.err, f.readErr) }()
 	file, err := f.dir.Open(e.name())
 	switch {
+	case isCopyFailure(err):
+		return err
 	case errors.Is(err, fs.ErrPermission): // the file may be intact, as after a run by another user
 		return err
 	case errors.Is(err, fs.ErrNotExist):
@@ -266,6 +271,9 @@ func (r *fileReader) defect(err error) error {
 
 // check reads the first line of a file, or all of it.
 func (f *folder) check(ctx context.Context, e entry, whole bool) error {
+	if !whole && slices.Contains(f.noted, e) {
+		return nil
+	}
 	return f.read(ctx, e, func(r *fileReader) error {
 		if !whole {
 			return nil

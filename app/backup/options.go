@@ -42,6 +42,8 @@ type Options struct {
 	Buffer int
 	// Existing makes Run fail with [ErrNoBackup] instead of beginning a new backup, as on a bare mount point.
 	Existing bool
+	// Copy, if not nil, also copies the folder to object storage.
+	Copy *CopyOptions
 	// TempDir is the directory for sorting changes when a base is checked, and for a large backlog. The default is
 	// [os.TempDir].
 	TempDir string
@@ -50,8 +52,8 @@ type Options struct {
 	// that ignore barriers, and each minute in which an overdue position has not advanced. Records contain no keys or
 	// values.
 	Logger *slog.Logger
-	// OnProgress, if not nil, is called once the folder is open, and after each published file. Calls do not overlap, may
-	// come from any goroutine, and must return quickly.
+	// OnProgress, if not nil, is called once the folder is open, after each published file, and after uploads. Calls do
+	// not overlap, may come from any goroutine, and must return quickly.
 	OnProgress func(Progress)
 }
 
@@ -71,6 +73,9 @@ type Progress struct {
 	// FolderGaps and FolderMismatches are the numbers of gaps and of intervals with a mismatch that the folder has now,
 	// including those of earlier runs.
 	FolderGaps, FolderMismatches int64
+	// CopyPosition and CopyLastDump are Position and LastDump for the copy, by the store's hourly listing and the uploads
+	// that it has acknowledged since. They are 0 before the first listing.
+	CopyPosition, CopyLastDump ports.Timestamp
 }
 
 // InspectOptions configure [Inspect].

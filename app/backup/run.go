@@ -90,6 +90,8 @@ type runner struct {
 	written   map[entry]time.Time
 	inventory inventory
 	barrier   *barrier
+	// published wakes the copier. It has one slot.
+	published chan struct{}
 	// position is the newest timestamp that is durable in the folder, or 0.
 	position ports.Timestamp
 	// isComplete is set once the position has passed the time at which the backup was stopped.
@@ -120,6 +122,7 @@ func (r *runner) run(ctx, work context.Context, abort func()) (err error) {
 	}
 	r.log = r.opts.Logger
 	r.inventory.turn = make(chan struct{}, 1)
+	r.published = make(chan struct{}, 1)
 	lock, err := r.open(ctx)
 	if err != nil {
 		return ignoreStop(ctx, err)
@@ -128,6 +131,8 @@ func (r *runner) run(ctx, work context.Context, abort func()) (err error) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	defer abort()
+	ctx, finishCopy := r.startCopier(ctx, work)
+	defer func() { err = cmp.Or(finishCopy(), err) }()
 	defer r.stopBackground()
 	tasks.Go(func() {
 		r.reportStalls(ctx, work)

@@ -27,6 +27,9 @@ func (r *runner) open(ctx context.Context) (io.Closer, error) {
 		r.keyspace = keyspace.ID
 	}
 	f, err := r.checkFolder()
+	if err == nil {
+		err = r.checkCopy(ctx, f)
+	}
 	if err == nil && f == nil {
 		err = r.retry(ctx, func() error { return r.checkKind(ctx) })
 	}

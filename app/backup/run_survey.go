@@ -47,7 +47,7 @@ type inventory struct {
 	// lastBase and lastSegment are the timestamps up to which bases and segments are durable. A later file may have its
 	// name, and not be synced yet.
 	lastBase, lastSegment ports.Timestamp
-	// damaged lists the files that were damaged when the run began, and markers the mismatches that it knows of.
+	// damaged lists the files that the run or its copier has found damaged, and markers the known mismatches.
 	damaged, markers []entry
 	// chainBase is the timestamp of the base from which the position is restored, or 0 if it cannot be restored.
 	chainBase ports.Timestamp
@@ -79,6 +79,7 @@ func (v *inventory) usable(c catalog) catalog {
 // counters of the progress. survey returns the new inventory.chainBase.
 func (r *runner) survey(ctx context.Context, published entry, count func(*Progress)) (ports.Timestamp, error) {
 	v := &r.inventory
+	defer r.notifyCopier()
 	defer v.lock()()
 	began := time.Now()
 	switch published.kind {

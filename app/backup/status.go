@@ -72,7 +72,7 @@ func Inspect(ctx context.Context, dir fs.FS, opts InspectOptions) (Status, error
 		return Status{}, rangeread.Misuse("inspect", "argument", "nil")
 	}
 	for attempt := 1; ; attempt++ {
-		f, err := openFolder(dir)
+		f, err := openReadable(dir)
 		if err != nil {
 			return Status{}, wrap("inspect", err)
 		}
@@ -80,7 +80,7 @@ func Inspect(ctx context.Context, dir fs.FS, opts InspectOptions) (Status, error
 		// Retry once if a file is absent: the listing can miss a file that is published meanwhile, and retention can
 		// delete a file after it was listed.
 		isAbsent := func(e *FileError) bool { return errors.Is(e, fs.ErrNotExist) }
-		if err != nil || attempt == 2 || !slices.ContainsFunc(s.Damaged, isAbsent) {
+		if err != nil || attempt == 2 || f.copy != nil || !slices.ContainsFunc(s.Damaged, isAbsent) {
 			return s, wrap("inspect", err)
 		}
 	}
@@ -101,6 +101,10 @@ func (f *folder) inspect(ctx context.Context, verify bool) (Status, error) {
 			s.Bytes += info.Size()
 		}
 	}
+	if f.copy != nil && !verify {
+		files = nil // each first line would cost a download
+	}
+	f.expect(files)
 	var err error
 	if s.Damaged, err = f.checkAll(ctx, files, verify); err != nil {
 		return Status{}, err

@@ -13,6 +13,7 @@ import (
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/app/backup"
 	"github.com/tikvx/tikvx/app/dump"
+	"github.com/tikvx/tikvx/cmd/tikvx/internal/s3store"
 )
 
 const noRawBackup = `raw keys have no continuous backup, only "tikvx dump --raw"`
@@ -31,8 +32,8 @@ func backupCommand(t *target) *cobra.Command {
 			return unknownCommand(cmd, args[0])
 		},
 	}
-	cmd.AddCommand(backupRunCommand(t), backupStatusCommand(t), backupExportCommand(t), backupChangesCommand(t),
-		backupRestoreCommand(t))
+	cmd.AddCommand(backupRunCommand(t), acceptCopies(backupStatusCommand(t)), acceptCopies(backupExportCommand(t)),
+		acceptCopies(backupChangesCommand(t)), acceptCopies(backupRestoreCommand(t)))
 	for _, sub := range cmd.Commands() {
 		sub.ValidArgsFunction = cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs)
 	}
@@ -55,13 +56,24 @@ func oneFolder(cmd *cobra.Command, args []string) error {
 
 // openBackup returns the folder at dir for a command that uses no cluster.
 func (t *target) openBackup(cmd *cobra.Command, dir string) (fs.FS, error) {
-	t.warnIgnored(cmd, "the command only reads the folder",
-		"pd", "timeout", "ca", "cert", "key", "record", "keyspace", "resource-group")
-	return openBackupFolder(dir)
+	t.warnClusterFlags(cmd)
+	return openBackupFolder(cmd, dir)
 }
 
-// openBackupFolder returns the files of the backup at dir. Every command that reads a backup gets them here.
-func openBackupFolder(dir string) (fs.FS, error) {
+func (t *target) warnClusterFlags(cmd *cobra.Command) {
+	t.warnIgnored(cmd, "the command only reads the folder",
+		"pd", "timeout", "ca", "cert", "key", "record", "keyspace", "resource-group")
+}
+
+// openBackupFolder returns the files of the backup at dir, which may be the URL of a copy. The caller passes them to
+// [closeBackup].
+func openBackupFolder(cmd *cobra.Command, dir string) (fs.FS, error) {
+	if s3store.IsURL(dir) {
+		return openOnlyCopy(cmd, dir)
+	}
+	if cmd.Flags().Changed("identity") {
+		return nil, usageError(`--identity is only for a URL; decrypt downloaded objects with "age -d"`)
+	}
 	if _, err := os.Stat(dir); err != nil {
 		return nil, usageError(err.Error())
 	}
@@ -119,6 +131,10 @@ func explainBackup(dir string, err error) error {
 		return usageError("the range is " + misuse.Text)
 	case errors.Is(err, dump.ErrKind):
 		return usageError(err.Error() + "; " + noRawBackup)
+	case errors.Is(err, backup.ErrKey):
+		return usageError(text("; --identity must name the file of its secret key"))
+	case errors.Is(err, backup.ErrEncrypted):
+		return usageError(text("; add --encrypt-to, or choose another prefix"))
 	case errors.Is(err, backup.ErrNoBackup):
 		return usageError(text(""))
 	case errors.Is(err, backup.ErrOtherSource):

@@ -76,6 +76,7 @@ func (f *backupChangesFlags) print(cmd *cobra.Command, t *target, dir string) er
 	if err != nil {
 		return err
 	}
+	defer closeBackup(folder)
 	out, hasCompared := bufio.NewWriter(t.out), false
 	report, err := backup.Changes(cmd.Context(), folder, options, func(c backup.Change) error {
 		hasCompared = hasCompared || c.Compared

@@ -86,6 +86,7 @@ func (f *backupExportFlags) export(cmd *cobra.Command, t *target, dir string) er
 	if err != nil {
 		return err
 	}
+	defer closeBackup(folder)
 	out := &dumpOutput{t: t, path: f.path}
 	report, err := backup.Export(cmd.Context(), folder, out, f.options)
 	if err = out.finish(err); err != nil {

@@ -23,6 +23,8 @@ const metricsTimeout = 30 * time.Second
 type backupMetrics struct {
 	// progress is nil until the backup has opened its folder.
 	progress atomic.Pointer[backup.Progress]
+	// hasCopy adds the metrics of --copy-to.
+	hasCopy bool
 }
 
 // serve serves /metrics until stop is called. address is the value of --metrics.
@@ -81,7 +83,12 @@ func (m *backupMetrics) text(now time.Time) (text []byte) {
 		{"mismatches_total", "counter", "Bases that contradicted the files before them.", float64(p.Mismatches)},
 		{"folder_gaps", "gauge", "Gaps in the folder, including those of earlier runs.", float64(p.FolderGaps)},
 		{"folder_mismatches", "gauge", "Intervals of the folder that have a mismatch.", float64(p.FolderMismatches)},
+		{"copy_position_age_seconds", "gauge", "Age of the copy's position; +Inf if it has none.", age(p.CopyPosition)},
+		{"copy_base_age_seconds", "gauge", "Age of the copy's newest base; +Inf if it has none.", age(p.CopyLastDump)},
 	} {
+		if strings.HasPrefix(metric.name, "copy_") && !m.hasCopy {
+			continue
+		}
 		text = fmt.Appendf(text, "# HELP %[1]s %[2]s\n# TYPE %[1]s %[3]s\n%[1]s %[4]g\n",
 			"tikvx_backup_"+metric.name, metric.help, metric.kind, metric.value)
 	}

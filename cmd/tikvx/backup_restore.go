@@ -56,10 +56,11 @@ func (f *backupRestoreFlags) run(cmd *cobra.Command, t *target, dir string) erro
 	if err := f.parse(cmd, dir); err != nil {
 		return err
 	}
-	folder, err := openBackupFolder(dir)
+	folder, err := openBackupFolder(cmd, dir)
 	if err != nil {
 		return err
 	}
+	defer closeBackup(folder)
 	return t.run(cmd, job{
 		needsPD: true, timeoutPerCall: true, options: []tikvx.ClientOption{withMaxPair(defaultMaxPairMiB)},
 		do: func(ctx context.Context, db *tikvx.Client) error { return f.restore(ctx, t, db, dir, folder) },

@@ -129,7 +129,7 @@ func TestBackupStatusWithMaxAgeChecksMoreThanTheAge(t *testing.T) {
 		{backup.Status{Position: ago(-61 * time.Second)}, "in the future"},
 		{backup.Status{Position: ago(0), Gaps: gap(23 * time.Hour)}, "^the last day has a gap$"},
 	} {
-		s := backupStatus{test.status, now}
+		s := backupStatus{Status: test.status, now: now}
 		require.Regexp(t, test.want, s.problems(ago(time.Hour)).Error())
 		require.Empty(t, s.problems(0))
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/app/backup"
+	"github.com/tikvx/tikvx/cmd/tikvx/internal/s3store"
 )
 
 const backupRunHelp = `Back up a range of transactional keys to the folder DIR, until the process is interrupted.
@@ -27,6 +28,9 @@ previous one in TMPDIR, and no base is written while that fails. A large backlog
 The GC barrier backup-JOB keeps the changes that the folder still lacks, also while the command does not
 run, for at most --max-lag. "tikvx barriers delete" removes the barrier of a backup that is given up.
 
+With --copy-to, each file is also uploaded to PREFIX/JOB/. A failing bucket never delays the folder, and
+ends the command only at the first start with that URL.
+
 TiKV does not report the keys that "delete-range --all-versions" and "destroy-range" remove. The next base
 finds such a mismatch, and "tikvx backup status" reports it. --timeout applies to each request.`
 
@@ -36,6 +40,7 @@ type backupRunFlags struct {
 	options  backup.Options
 	// buffer is the size of a watch's buffer in MiB.
 	buffer int
+	copy   backupCopyFlags
 	// metrics is the address of the metrics server, or "".
 	metrics string
 	// raw is the hidden flag --raw. It exists only so that the command can explain that raw keys are not supported.
@@ -52,6 +57,7 @@ func backupRunCommand(t *target) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, t, args[0]) },
 	}
 	f.keyRange.add(cmd)
+	f.copy.add(cmd)
 	flags, o := cmd.Flags(), &f.options
 	flags.Var(newDurationFlag(&o.Every, backup.DefaultEvery), "every", "`TIME` between two segments")
 	flags.Var(newDurationFlag(&o.DumpEvery, backup.DefaultDumpEvery), "base-every", "`TIME` between two bases")
@@ -94,16 +100,22 @@ func (f *backupRunFlags) parse(cmd *cobra.Command) (err error) {
 	if err := rejectEmpty(cmd, "metrics"); err != nil {
 		return err
 	}
-	o.Range, err = f.keyRange.parse()
+	if o.Range, err = f.keyRange.parse(); err != nil {
+		return err
+	}
+	o.Copy, err = f.copy.options(cmd)
 	return err
 }
 
 func (f *backupRunFlags) run(cmd *cobra.Command, t *target, dir string) error {
+	if s3store.IsURL(dir) {
+		return usageError("DIR must be a local folder; --copy-to takes the URL")
+	}
 	if err := f.parse(cmd); err != nil {
 		return err
 	}
 	f.options.Logger = slog.New(slog.NewTextHandler(t.stderr, nil))
-	var metrics backupMetrics
+	metrics := backupMetrics{hasCopy: f.options.Copy != nil}
 	f.options.OnProgress = func(p backup.Progress) { metrics.progress.Store(&p) }
 	if f.metrics != "" {
 		stop, err := metrics.serve(f.metrics, f.options.Logger)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/app/backup"
+	"github.com/tikvx/tikvx/cmd/tikvx/internal/s3store"
 	"github.com/tikvx/tikvx/internal/jsonbytes"
 )
 
@@ -44,6 +45,18 @@ func backupStatusCommand(t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			show := func(s *backupStatus) error {
+				defer s.note(t, &keys)
+				if asJSON {
+					return s.printJSON(t.out)
+				}
+				return s.print(t.out, &keys)
+			}
+			if s3store.IsURL(args[0]) {
+				t.warnClusterFlags(cmd)
+				copies := copyStatus{options: options, now: s.now, oldest: oldest, show: show, isText: !asJSON}
+				return copies.run(cmd, t, args[0])
+			}
 			dir, err := t.openBackup(cmd, args[0])
 			if err != nil {
 				return err
@@ -53,12 +66,7 @@ func backupStatusCommand(t *target) *cobra.Command {
 			} else if err != nil {
 				return explainBackup(args[0], err)
 			}
-			if asJSON {
-				err = s.printJSON(t.out)
-			} else {
-				err = s.print(t.out, &keys)
-			}
-			s.note(t, &keys)
+			err = show(&s)
 			if problems := s.problems(oldest); err == nil && len(problems) > 0 {
 				return problems
 			}
@@ -77,6 +85,8 @@ func backupStatusCommand(t *target) *cobra.Command {
 type backupStatus struct {
 	backup.Status
 	now time.Time
+	// url is that of the job's copy, or "" for a folder.
+	url string
 }
 
 func (s *backupStatus) age(ts tikvx.Timestamp) string {
@@ -116,7 +126,7 @@ func (s *backupStatus) problems(oldest tikvx.Timestamp) (problems backupProblems
 
 // note prints the size of the last base, the gaps and the inexact spans to standard error.
 func (s *backupStatus) note(t *target, keys *keyFlags) {
-	if s.LastDumpKeys >= 0 {
+	if s.LastDumpKeys >= 0 && s.url == "" {
 		t.note("the last base has %s", formatKeyCount(s.LastDumpKeys, false))
 	}
 	for _, gap := range s.Gaps {
@@ -134,6 +144,9 @@ func (s *backupStatus) note(t *target, keys *keyFlags) {
 
 func (s *backupStatus) print(w io.Writer, keys *keyFlags) error {
 	out := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	if s.url != "" {
+		fmt.Fprintf(out, "copy\t%s\n", escaped(s.url))
+	}
 	fmt.Fprintf(out, "cluster\t%d\n", s.Cluster)
 	if s.Keyspace != tikvx.NullKeyspace {
 		fmt.Fprintf(out, "keyspace ID\t%d\n", s.Keyspace)
@@ -142,6 +155,9 @@ func (s *backupStatus) print(w io.Writer, keys *keyFlags) error {
 	fmt.Fprintf(out, "bases\t%d\nsegments\t%d\nsize\t%.1f MiB\n", s.Dumps, s.Segments, float64(s.Bytes)/(1<<20))
 	if s.Position != 0 {
 		fmt.Fprintf(out, "last base\t%s, %s ago\n", formatMoment(s.LastDump), s.age(s.LastDump))
+		if s.url != "" && s.LastDumpKeys >= 0 {
+			fmt.Fprintf(out, "its keys\t%d\n", s.LastDumpKeys)
+		}
 		fmt.Fprintf(out, "position\t%s, %s ago\n", formatMoment(s.Position), s.age(s.Position))
 		fmt.Fprint(out, "\nfrom\tthrough\ttimestamps\tstate\n")
 	}
@@ -191,6 +207,7 @@ func (s *backupStatus) printJSON(w io.Writer) error {
 		return span{after, before}
 	}
 	result := struct {
+		URL       string            `json:"url,omitempty"`
 		Job       string            `json:"job"`
 		Barrier   string            `json:"barrier"`
 		Cluster   uint64            `json:"cluster,string"`
@@ -207,7 +224,7 @@ func (s *backupStatus) printJSON(w io.Writer) error {
 		Damaged   []damage          `json:"damaged"`
 	}{
 		Job: s.Job, Barrier: s.Barrier, Cluster: s.Cluster, Position: newTimestampJSON(s.Position, s.now),
-		LastBase: newTimestampJSON(s.LastDump, s.now), Bases: s.Dumps, Segments: s.Segments, Bytes: s.Bytes,
+		LastBase: newTimestampJSON(s.LastDump, s.now), Bases: s.Dumps, Segments: s.Segments, Bytes: s.Bytes, URL: s.url,
 		Gaps: []span{}, Inexact: []json.RawMessage{}, Intervals: []interval{}, Damaged: []damage{},
 	}
 	if s.Keyspace != tikvx.NullKeyspace {

@@ -21,6 +21,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/serve"
 	"github.com/tikvx/tikvx/ports/porttest"
+	"github.com/tikvx/tikvx/tests/s3env"
 )
 
 // program is the executable name under which the test binary runs main instead of the tests; see [install].
@@ -41,6 +42,10 @@ func TestMain(m *testing.M) {
 		if err := os.Unsetenv(variable); err != nil {
 			panic(err)
 		}
+	}
+	// No server listens on port 0. A test with a bucket names its own.
+	if err := s3env.Isolate("127.0.0.1:0"); err != nil {
+		panic(err)
 	}
 	goleak.VerifyTestMain(m)
 }

@@ -24,12 +24,16 @@ const (
 	progressbar = "github.com/schollz/progressbar/v3"
 	sys         = "golang.org/x/sys"
 	term        = "golang.org/x/term"
+	awsSDK      = "github.com/aws/aws-sdk-go-v2"
+	smithy      = "github.com/aws/smithy-go"
+	age         = "filippo.io/age"
 )
 
 // testModules may be imported by tests only.
 var testModules = []string{
 	"github.com/stretchr/testify", "pgregory.net/rapid", "go.uber.org/goleak",
 	"github.com/anishathalye/porcupine", "github.com/cockroachdb/datadriven", "github.com/creack/pty",
+	"github.com/johannesboyne/gofakes3",
 }
 
 // layer is one row of the layer table. A package belongs to the layer with the longest folder that contains it.
@@ -127,7 +131,7 @@ var layers = []layer{
 
 	{name: "root", folders: []string{"."}, imports: belowRoot, library: true, api: true},
 	{name: "cmd", folders: []string{"cmd"}, imports: append([]string{"root"}, belowRoot...),
-		modules: []string{cobra, progressbar, term}},
+		modules: []string{cobra, progressbar, term, awsSDK, smithy, age}},
 	{name: "examples", folders: []string{"examples"}, imports: append([]string{"root"}, belowRoot...)},
 	// A module of its own, so that the library does not depend on tipb.
 	{name: "pushdown", folders: []string{"examples/pushdown"}, imports: []string{"root", "query"},

@@ -2,9 +2,12 @@ package client_test
 
 import (
 	"context"
+	"errors"
+	"io"
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -141,6 +144,39 @@ func endlessLoops(t *testing.T) map[string]endlessLoop {
 			},
 			fail: stopPD, failing: "the backup", delay: time.Minute,
 		},
+		"backup's copy":                  copyLoop(t, false),
+		"backup's copy, hanging uploads": copyLoop(t, true),
+	}
+}
+
+// failingStore is a store that discards its uploads. Once it is down, they fail or hang.
+type failingStore struct {
+	backup.Store
+	hangs  bool
+	isDown atomic.Bool
+}
+
+func (*failingStore) List(context.Context, string) ([]backup.Object, error) { return nil, nil }
+
+func (s *failingStore) Put(ctx context.Context, _ string, _ io.Reader, _ int64) error {
+	if !s.isDown.Load() {
+		return nil
+	}
+	if s.hangs {
+		<-ctx.Done()
+	}
+	return errors.New("the store is down")
+}
+
+func copyLoop(t *testing.T, hangs bool) endlessLoop {
+	store := &failingStore{hangs: hangs}
+	opts := backup.Options{Range: app.PrefixRange([]byte("job/")), Copy: &backup.CopyOptions{Store: store}}
+	return endlessLoop{
+		run: func(ctx context.Context, db *app.Client, log *slog.Logger) {
+			opts.Logger = log
+			_ = backup.Run(ctx, db, t.TempDir(), opts)
+		},
+		fail: func(*sim.World) { store.isDown.Store(true) }, failing: "the copy is not", delay: backup.DefaultEvery,
 	}
 }
 

@@ -71,6 +71,7 @@ var steps = []step{
 	{name: "ranges", lane: last, needsTiKV: true, run: passExtremeRanges},
 	{name: "together", lane: named, run: runTogether},
 	{name: "manual", lane: named, needsTiKV: true, run: runManual},
+	{name: "offsite", lane: named, run: copyOffsite},
 }
 
 func stepNames() string {

@@ -1,0 +1,152 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+)
+
+// parallelDownloads is the number of objects that a [Copy] downloads at a time.
+const parallelDownloads = 16
+
+// download is an object in a temporary file.
+type download struct {
+	// file is nil if the object has vanished since the listing.
+	file *os.File
+	size int64
+	// isNamed is set if the file could not be removed while it is open, as on Windows.
+	isNamed bool
+}
+
+func (d *download) close() {
+	if d.file == nil {
+		return
+	}
+	_ = d.file.Close() // its content is no longer needed
+	if d.isNamed {
+		_ = os.Remove(d.file.Name())
+	}
+}
+
+// Close removes the downloads. It always returns nil.
+func (c *Copy) Close() error {
+	c.dropDownloads(entry{})
+	return nil
+}
+
+func (c *Copy) dropDownloads(except entry) {
+	for e, d := range c.downloads {
+		if e != except {
+			d.close()
+			delete(c.downloads, e)
+		}
+	}
+}
+
+// read returns the decrypted content of a file.
+func (c *Copy) read(e entry) (io.Reader, error) {
+	if e.kind == baseKind {
+		c.lastBase = e
+	}
+	if c.downloads[e] == nil {
+		if err := c.downloadFrom(e); err != nil {
+			return nil, err
+		}
+	}
+	d := c.downloads[e]
+	if d.file == nil {
+		return nil, fs.ErrNotExist
+	}
+	content := io.NewSectionReader(d.file, 0, d.size)
+	if c.objects[e][0].isEncrypted() {
+		return c.opts.Decrypt(content)
+	}
+	return content, nil
+}
+
+// downloadFrom replaces the downloads with a file and those that are expected after it.
+func (c *Copy) downloadFrom(first entry) error {
+	c.dropDownloads(c.lastBase)
+	batch := []entry{first}
+	if i := slices.Index(c.expected, first); i >= 0 {
+		c.expected = c.expected[i:]
+		batch = slices.Clone(c.expected[:min(parallelDownloads, len(c.expected))])
+		batch = slices.DeleteFunc(batch, func(e entry) bool { return c.downloads[e] != nil })
+	}
+	results := make([]download, len(batch))
+	err := inParallel(c.ctx, len(batch), func(ctx context.Context, i int) error {
+		err := c.fetch(ctx, c.objects[batch[i]][0], &results[i])
+		if err != nil && !errors.Is(err, ErrKey) {
+			return storeError(ctx, err)
+		}
+		return err
+	})
+	if c.downloads == nil {
+		c.downloads = map[entry]*download{}
+	}
+	for i, e := range batch {
+		if err != nil {
+			results[i].close()
+		} else {
+			c.downloads[e] = &results[i]
+		}
+	}
+	return err
+}
+
+// fetch downloads an object into d, which the caller closes. It finds a wrong key at the start of the download.
+func (c *Copy) fetch(ctx context.Context, o Object, d *download) error {
+	if o.isEncrypted() && c.opts.Decrypt == nil {
+		return ErrKey
+	}
+	body, err := c.store.Open(ctx, o.Name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer body.Close()
+	if d.file, err = os.CreateTemp(c.opts.TempDir, "tikvx-download-"); err != nil {
+		return err
+	}
+	d.isNamed = os.Remove(d.file.Name()) != nil // a file without a name disappears even if the process is killed
+	saved := countingWriter{w: d.file}
+	source := &errorRecorder{Reader: io.TeeReader(body, &saved)}
+	if o.isEncrypted() {
+		if _, err := c.opts.Decrypt(source); source.err == nil && errors.Is(err, ErrKey) {
+			return err
+		}
+	}
+	if source.err == nil {
+		_, _ = io.Copy(io.Discard, source) // source records the error
+	}
+	d.size = saved.size
+	return source.err
+}
+
+// inParallel calls do for 0 to n-1, at most parallelDownloads at a time. The first error cancels the other calls.
+func inParallel(ctx context.Context, n int, do func(ctx context.Context, i int) error) (first error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var workers sync.WaitGroup
+	var failed sync.Once
+	var taken atomic.Int64
+	for range min(n, parallelDownloads) {
+		workers.Go(func() {
+			for i := int(taken.Add(1)); i <= n; i = int(taken.Add(1)) {
+				if err := do(ctx, i-1); err != nil {
+					failed.Do(func() { first = err })
+					cancel()
+					return
+				}
+			}
+		})
+	}
+	workers.Wait()
+	return first
+}

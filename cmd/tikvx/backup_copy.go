@@ -1,0 +1,180 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"strings"
+	"time"
+
+	"filippo.io/age"
+	"github.com/spf13/cobra"
+
+	"github.com/tikvx/tikvx/app/backup"
+	"github.com/tikvx/tikvx/cmd/tikvx/internal/s3store"
+	"github.com/tikvx/tikvx/internal/textfile"
+)
+
+// This file connects the backup commands to S3 and age. No message quotes a key's text, which may be a secret.
+
+const (
+	secretKeyPrefix = "AGE-SECRET-KEY-"
+	maxIdentityFile = 1 << 20
+
+	copyURLHelp = "\n\nDIR may be the URL of a copy, as in \"tikvx backup run --copy-to\", or that of one job in it."
+)
+
+// backupCopyFlags has the flags of "backup run" for the copy.
+type backupCopyFlags struct {
+	url        string
+	recipients []string
+	keep       time.Duration
+}
+
+func (f *backupCopyFlags) add(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringVar(&f.url, "copy-to", "", "also copy the folder to the `URL` s3://BUCKET/PREFIX; the AWS_* variables\n"+
+		"or a profile give the credentials, the region and the endpoint")
+	flags.StringArrayVar(&f.recipients, "encrypt-to", nil, "encrypt the copy to the public age `KEY` (repeatable)")
+	flags.Var(newDurationFlag(&f.keep, 0), "copy-keep",
+		"`TIME` for which the copy's moments stay restorable (default: delete nothing)")
+}
+
+// options validates the flags. It returns nil without --copy-to.
+func (f *backupCopyFlags) options(cmd *cobra.Command) (*backup.CopyOptions, error) {
+	switch isSet := cmd.Flags().Changed; {
+	case !isSet("copy-to") && (isSet("encrypt-to") || isSet("copy-keep")):
+		return nil, usageError("--encrypt-to and --copy-keep need --copy-to")
+	case !isSet("copy-to"):
+		return nil, nil
+	case isSet("copy-keep") && f.keep <= 0:
+		return nil, usageError("--copy-keep must be positive")
+	}
+	o := &backup.CopyOptions{Keep: f.keep}
+	var recipients []age.Recipient
+	for _, text := range f.recipients {
+		text = strings.TrimSpace(text)
+		if strings.Contains(strings.ToUpper(text), secretKeyPrefix) {
+			return nil, usageError(`--encrypt-to has a secret key; "age-keygen -y" prints its public key`)
+		}
+		parsed, err := age.ParseRecipients(strings.NewReader(text))
+		if err != nil || strings.Contains(text, "\n") {
+			return nil, usageError("--encrypt-to is not one public age key, which begins with age1")
+		}
+		recipients, o.Recipients = append(recipients, parsed...), append(o.Recipients, text)
+	}
+	if len(recipients) > 0 {
+		o.Encrypt = func(w io.Writer) (io.WriteCloser, error) { return age.Encrypt(w, recipients...) }
+		if _, err := o.Encrypt(io.Discard); err != nil { // as for a mix of classic and post-quantum keys
+			return nil, usageError("--encrypt-to: " + err.Error())
+		}
+	}
+	store, err := openStore(cmd, f.url)
+	if err != nil {
+		return nil, err
+	}
+	o.Store, o.Name = store, store.URL("")
+	return o, nil
+}
+
+func openStore(cmd *cobra.Command, url string) (*s3store.Store, error) {
+	location, err := s3store.Parse(url)
+	if err != nil {
+		return nil, usageError(err.Error())
+	}
+	store, err := s3store.New(cmd.Context(), location)
+	if err != nil {
+		return nil, usageError(err.Error())
+	}
+	return store, nil
+}
+
+// acceptCopies adds the flag and the help for copies to a command that reads a backup.
+func acceptCopies(cmd *cobra.Command) *cobra.Command {
+	cmd.Long += copyURLHelp
+	cmd.Flags().String("identity", "", "decrypt a copy with the secret age keys in `FILE`")
+	completeFiles(cmd, "identity")
+	return cmd
+}
+
+// parseIdentity returns the function that decrypts with the keys of --identity, or nil without that flag.
+func parseIdentity(cmd *cobra.Command) (func(io.Reader) (io.Reader, error), error) {
+	flag := cmd.Flags().Lookup("identity")
+	if !flag.Changed {
+		return nil, nil
+	}
+	if strings.Contains(strings.ToUpper(flag.Value.String()), secretKeyPrefix) {
+		return nil, usageError("--identity takes the name of a file, not the key itself")
+	}
+	file, err := os.Open(flag.Value.String())
+	if err != nil {
+		return nil, usageError("--identity: " + err.Error())
+	}
+	defer file.Close()
+	text, err := io.ReadAll(textfile.NewReader(io.LimitReader(file, maxIdentityFile)))
+	var identities []age.Identity
+	if err == nil {
+		identities, err = age.ParseIdentities(bytes.NewReader(text))
+	}
+	if err != nil {
+		return nil, usageError("--identity is not a file of secret keys as age-keygen writes it, without a passphrase")
+	}
+	return func(r io.Reader) (io.Reader, error) {
+		plain, err := age.Decrypt(r, identities...)
+		if errors.As(err, new(*age.NoIdentityMatchError)) {
+			return nil, backup.ErrKey
+		}
+		return plain, err
+	}, nil
+}
+
+// openCopies returns the copies at a URL, of which there is at least one.
+func openCopies(cmd *cobra.Command, url string) (*s3store.Store, []*backup.Copy, error) {
+	decrypt, err := parseIdentity(cmd)
+	if err != nil {
+		return nil, nil, err
+	}
+	store, err := openStore(cmd, url)
+	if err != nil {
+		return nil, nil, err
+	}
+	copies, err := backup.OpenCopies(cmd.Context(), store, backup.ReadOptions{Decrypt: decrypt})
+	if err == nil && len(copies) == 0 {
+		err = usageError(url + " has no copy of a backup")
+	}
+	return store, copies, err
+}
+
+// openOnlyCopy returns the copy at a URL. It never chooses among several: the newest may be that of an empty cluster.
+func openOnlyCopy(cmd *cobra.Command, url string) (fs.FS, error) {
+	store, copies, err := openCopies(cmd, url)
+	if err != nil {
+		return nil, err
+	}
+	if len(copies) == 1 {
+		return copies[0], nil
+	}
+	var choices []string
+	for _, c := range copies {
+		about := "nothing to restore"
+		if s, err := backup.Inspect(cmd.Context(), c, backup.InspectOptions{}); err == nil && s.Position != 0 {
+			about = "up to " + formatMoment(s.Position)
+			if s.LastDumpKeys >= 0 {
+				about += ", " + formatKeyCount(s.LastDumpKeys, false)
+			}
+		}
+		choices = append(choices, fmt.Sprintf("%s (%s)", store.URL(c.Folder()), about))
+	}
+	return nil, usageError(fmt.Sprintf("%s has the copies of %d jobs; name one: %s", url, len(copies),
+		strings.Join(choices, ", ")))
+}
+
+// closeBackup removes what was downloaded of a backup.
+func closeBackup(dir fs.FS) {
+	if c, ok := dir.(*backup.Copy); ok {
+		_ = c.Close() // it returns nil
+	}
+}

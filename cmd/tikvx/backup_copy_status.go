@@ -1,0 +1,79 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app/backup"
+)
+
+// copyStatus is the command "backup status" for a URL.
+type copyStatus struct {
+	options backup.InspectOptions
+	now     time.Time
+	// oldest is as for [backupStatus.problems].
+	oldest tikvx.Timestamp
+	// show prints the status of one job.
+	show func(*backupStatus) error
+	// isText is set if an empty line separates the jobs.
+	isText bool
+}
+
+// run prints the status of each job. With --max-age it judges only the newest job of each keyspace and range, since the
+// older ones are expected to have ended.
+func (c *copyStatus) run(cmd *cobra.Command, t *target, url string) error {
+	store, copies, err := openCopies(cmd, url)
+	if err != nil {
+		return err
+	}
+	var jobs []*backupStatus
+	var problems backupProblems
+	for i, job := range copies {
+		s := &backupStatus{now: c.now, url: store.URL(job.Folder())}
+		s.Status, err = backup.Inspect(cmd.Context(), job, c.options)
+		closeBackup(job)
+		if errors.Is(err, backup.ErrNoBackup) || errors.Is(err, backup.ErrDamaged) {
+			// An expiry rule leaves such remains of an ended job.
+			if text := s.url + " has no valid note, so it cannot be restored"; c.oldest == 0 || i == len(copies)-1 {
+				problems = append(problems, text)
+			} else {
+				t.note("%s", text)
+			}
+			continue
+		} else if err != nil {
+			return explainBackup(s.url, err)
+		}
+		if c.isText && len(jobs) > 0 {
+			fmt.Fprintln(t.out)
+		}
+		if err := c.show(s); err != nil {
+			return err
+		}
+		jobs = append(jobs, s)
+	}
+	if !c.options.Verify {
+		t.note("the objects' contents were not checked; --verify downloads and checks them all")
+	}
+	for i, s := range jobs {
+		if c.oldest != 0 && slices.ContainsFunc(jobs[i+1:], s.hasSameKeys) {
+			continue
+		}
+		for _, problem := range s.problems(c.oldest) {
+			problems = append(problems, s.url+": "+problem)
+		}
+	}
+	if len(problems) > 0 {
+		return problems
+	}
+	return nil
+}
+
+func (s *backupStatus) hasSameKeys(other *backupStatus) bool {
+	return s.Keyspace == other.Keyspace && slices.Equal(s.Range.Start, other.Range.Start) &&
+		slices.Equal(s.Range.End, other.Range.End)
+}

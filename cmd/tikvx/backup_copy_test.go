@@ -1,0 +1,125 @@
+package main
+
+import (
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"filippo.io/age"
+	"github.com/johannesboyne/gofakes3"
+	"github.com/johannesboyne/gofakes3/backend/s3mem"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/app/backup"
+	"github.com/tikvx/tikvx/tests/s3env"
+)
+
+const copyURL = "s3://bucket/meta"
+
+// serveBucket starts a service with the bucket of copyURL, and confines the SDK to it.
+func serveBucket(t *testing.T) {
+	backend := s3mem.New()
+	require.NoError(t, backend.CreateBucket("bucket"))
+	server := httptest.NewServer(gofakes3.New(backend).Server())
+	t.Cleanup(server.Close)
+	require.NoError(t, s3env.Isolate(server.Listener.Addr().String()))
+}
+
+// newAgeKey returns a key, and its file as an editor on Windows saves it.
+func newAgeKey(t *testing.T) (key *age.X25519Identity, path string) {
+	key, err := age.GenerateX25519Identity()
+	require.NoError(t, err)
+	path = filepath.Join(t.TempDir(), "key.txt")
+	require.NoError(t, os.WriteFile(path, []byte("\uFEFF# a comment\r\n"+key.String()+"\r\n"), 0o600))
+	return key, path
+}
+
+func TestBackupCopyRestoresAfterTheHostIsLost(t *testing.T) {
+	serveBucket(t)
+	key, keyFile := newAgeKey(t)
+	_, wrongFile := newAgeKey(t)
+	flags := []string{"--prefix", "user/", "--every", "1h", "--copy-to", copyURL, "--encrypt-to", key.Recipient().String()}
+	lost, copied := newBackupFixture(t, sim.Config{}), backupFixture{cli{t: t}, copyURL}
+	lost.expect("", "put", "user/1", "a")
+	_, stop := lost.start(flags...)
+	lost.expect("", "put", "user/2", "b")
+	stop()
+	require.Equal(t, lost.expectBackup(0, "", "export"), copied.expectBackup(0, "", "export", "--identity", keyFile))
+	require.Contains(t, copied.expectBackup(0, "", "changes", "--identity", keyFile), "put\tuser/2\tb")
+	copied.expectBackup(0, "contents were not checked", "status", "--max-age", "1h")
+	copied.expectBackup(statusBadBackup, copyURL+"/.*exceeds --max-age", "status", "--max-age", "1ms")
+	copied.expectBackup(0, "^$", "status", "--verify", "--identity", keyFile)
+	copied.expectBackup(statusUsage, "--identity must name", "status", "--verify")
+	copied.expectBackup(statusUsage, "--identity must name", "export", "--identity", wrongFile)
+	require.NoError(t, os.RemoveAll(lost.dir))
+
+	rebuilt, between := newBackupFixture(t, sim.Config{}), time.Now()
+	rebuilt.expectBackup(statusUsage, "add --encrypt-to", "run", "--all", "--copy-to", copyURL, "--pd", rebuilt.pd)
+	require.Eventually(t, func() bool { // the new cluster's clock is a second behind
+		return timestampOf(t, rebuilt.now()).Time().After(between)
+	}, time.Minute, 50*time.Millisecond)
+	log, stop := rebuilt.start(flags...)
+	stop()
+	require.Contains(t, log.String(), "the copy of another job")
+	out := copied.expectBackup(0, "", "status", "--max-age", formatMoment(tikvx.TimestampAt(between)))
+	jobs := regexp.MustCompile(`(?s)copy +(\S+).*its keys +1\n.*copy +(\S+).*its keys +0\n`).FindStringSubmatch(out)
+	require.NotNil(t, jobs, out)
+	require.Equal(t, 2, strings.Count(copied.expectBackup(0, "", "status", "--json"), `{"url":"`+copyURL))
+	restore := []string{"--identity", keyFile, "--yes", "--pd", rebuilt.pd}
+	copied.expectBackup(statusUsage, "name one: "+jobs[1]+".*1 key.*"+jobs[2]+".*0 keys", "restore", restore...)
+	copied.dir = jobs[1]
+	copied.expectBackup(0, "backup "+filepath.Base(jobs[1]), "restore", restore...)
+	rebuilt.expect("user/1\ta\nuser/2\tb\n", "scan")
+}
+
+func timestampOf(t *testing.T, text string) tikvx.Timestamp {
+	p, err := parsePastTime("--at", text)
+	require.NoError(t, err)
+	return p.ts
+}
+
+func TestBackupCopyRejectsBadInput(t *testing.T) {
+	serveBucket(t)
+	key, _ := newAgeKey(t)
+	secret, f := key.String(), newBackupFixture(t, sim.Config{})
+	cutKey := filepath.Join(t.TempDir(), "key.txt")
+	require.NoError(t, os.WriteFile(cutKey, []byte(secret[1:]), 0o600))
+	start := "run " + f.dir + " --all --pd " + f.pd
+	for line, want := range map[string]string{
+		"run " + copyURL + " --all":                                "DIR must be a local folder",
+		start + " --copy-keep 1d":                                  "need --copy-to",
+		start + " --copy-to bucket/meta":                           "must have the form s3://",
+		start + " --copy-to s3://id:" + secret + "@bucket":         "no valid bucket name",
+		start + " --copy-to s3://absent":                           "NoSuchBucket",
+		start + " --copy-to s3://bucket --copy-keep 0":             "must be positive",
+		start + " --copy-to s3://bucket --encrypt-to=":             "not one public age key",
+		start + " --copy-to s3://bucket --encrypt-to age1mistyped": "not one public age key",
+		start + " --copy-to s3://bucket --encrypt-to " + secret:    "has a secret key",
+		"status s3://bucket/empty":                                 "has no copy of a backup",
+		"export s3://bucket --identity " + secret:                  "not the key itself",
+		"export s3://bucket --identity " + cutKey:                  "not a file of secret keys",
+		"export s3://bucket --identity " + cutKey + ".absent":      "--identity: open",
+		"export . --identity " + cutKey:                            "only for a URL",
+	} {
+		status, _, stderr := call(t, strings.Fields("backup "+line)...)
+		require.NotZero(t, status, line)
+		require.Contains(t, stderr, want, line)
+		require.NotContains(t, stderr, secret[len(secretKeyPrefix):])
+		require.NoDirExists(t, f.dir)
+	}
+}
+
+func TestBackupCopyMetrics(t *testing.T) {
+	now := time.UnixMilli(1_000_000)
+	require.NotContains(t, string(new(backupMetrics).text(now)), "copy")
+	m := backupMetrics{hasCopy: true}
+	m.progress.Store(&backup.Progress{CopyPosition: tikvx.TimestampAt(now.Add(-time.Minute))})
+	require.Contains(t, string(m.text(now)), "\ntikvx_backup_copy_position_age_seconds 60\n")
+	require.Contains(t, string(m.text(now)), "\ntikvx_backup_copy_base_age_seconds +Inf\n")
+}

@@ -1,0 +1,135 @@
+// Package s3store implements [backup.Store] on a prefix of an S3 bucket. Credentials, region and endpoint come from the
+// environment and the profiles of the AWS SDK.
+package s3store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/smithy-go/logging"
+
+	"github.com/tikvx/tikvx/app/backup"
+)
+
+const (
+	// requestTimeout limits a request without content, including the SDK's retries, and a pause in a download.
+	requestTimeout = 20 * time.Second
+	dialTimeout    = 5 * time.Second
+	// onlyAddressVariable names the only address that may be dialed. Tests set it, also for the built command.
+	onlyAddressVariable = "TIKVX_TEST_S3_ADDRESS"
+)
+
+// Store is a prefix of a bucket. It is safe for concurrent use.
+type Store struct {
+	Location
+	client *s3.Client
+	// isUnconditional is set once the service has answered If-None-Match with "not implemented".
+	isUnconditional atomic.Bool
+	// Tests lower minPart and timeout.
+	minPart int64
+	timeout time.Duration
+}
+
+// New returns a store. It sends no request to the bucket.
+func New(ctx context.Context, at Location) (*Store, error) {
+	cfg, err := config.LoadDefaultConfig(ctx, config.WithLogger(logging.Nop{}),
+		config.WithHTTPClient(awshttp.NewBuildableClient().WithDialerOptions(configureDialer)),
+		// Some services reject the checksums that the SDK adds by default.
+		config.WithRequestChecksumCalculation(aws.RequestChecksumCalculationWhenRequired),
+		config.WithResponseChecksumValidation(aws.ResponseChecksumValidationWhenRequired))
+	if err != nil {
+		return nil, fmt.Errorf("the AWS configuration: %w", err)
+	}
+	client := s3.NewFromConfig(cfg, func(o *s3.Options) {
+		isCustom := o.BaseEndpoint != nil
+		if isCustom && o.Region == "" {
+			o.Region = "us-east-1"
+		}
+		o.UsePathStyle = isCustom
+		if at.pathStyle != nil {
+			o.UsePathStyle = *at.pathStyle
+		}
+	})
+	if client.Options().Region == "" {
+		return nil, errors.New("the bucket's region is unknown: set AWS_REGION, or AWS_ENDPOINT_URL_S3 for another service")
+	}
+	return &Store{Location: at, client: client, minPart: minPart, timeout: requestTimeout}, nil
+}
+
+var errOtherAddress = errors.New(onlyAddressVariable + " forbids this address")
+
+func configureDialer(d *net.Dialer) {
+	d.Timeout = dialTimeout
+	only := os.Getenv(onlyAddressVariable)
+	if only == "" {
+		return
+	}
+	d.Resolver = &net.Resolver{
+		PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, errOtherAddress },
+	}
+	d.Control = func(_, address string, _ syscall.RawConn) error {
+		if address != only {
+			return errOtherAddress
+		}
+		return nil
+	}
+}
+
+// request calls send with a deadline, and returns its error in a short form. op names the request.
+func (s *Store) request(ctx context.Context, op string, timeout time.Duration, send func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if _, err := s.client.Options().Credentials.Retrieve(ctx); err != nil {
+		return credentialsError(err)
+	}
+	return shorten(op, send(ctx))
+}
+
+// List implements [backup.Store].
+func (s *Store) List(ctx context.Context, prefix string) (list []backup.Object, _ error) {
+	input := &s3.ListObjectsV2Input{Bucket: &s.bucket, Prefix: s.key(prefix)}
+	for {
+		var page *s3.ListObjectsV2Output
+		err := s.request(ctx, "list", s.timeout, func(ctx context.Context) (err error) {
+			page, err = s.client.ListObjectsV2(ctx, input)
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		for _, o := range page.Contents {
+			name := strings.TrimPrefix(aws.ToString(o.Key), s.prefix)
+			list = append(list, backup.Object{Name: name, Size: aws.ToInt64(o.Size), Modified: aws.ToTime(o.LastModified)})
+		}
+		if !aws.ToBool(page.IsTruncated) {
+			return list, nil
+		}
+		if next := aws.ToString(page.NextContinuationToken); next == "" || next == aws.ToString(input.ContinuationToken) {
+			return nil, errors.New("list: the service has cut the listing off")
+		}
+		input.ContinuationToken = page.NextContinuationToken
+	}
+}
+
+// Delete implements [backup.Store].
+func (s *Store) Delete(ctx context.Context, name string) error {
+	err := s.request(ctx, "delete "+name, s.timeout, func(ctx context.Context) error {
+		_, err := s.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &s.bucket, Key: s.key(name)})
+		return err
+	})
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	return err
+}
