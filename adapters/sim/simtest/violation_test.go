@@ -19,9 +19,9 @@ func (discardSink) Post(ports.Event) {}
 func TestViolationsFailARun(t *testing.T) {
 	r := Try(t, sim.Config{}, 1, func(w *World, _ *app.Client) {
 		w.Do(func(world *sim.World) {
-			twice := &ports.BatchRollbackRequest{Keys: [][]byte{[]byte("a"), []byte("a")}, StartTS: 5}
+			unbounded := &ports.UnsafeDestroyRangeRequest{}
 			world.Client("rogue").Submit(
-				ports.Endpoint{Store: 1}, &ports.Header{}, twice, ports.Never, ports.Tok{Gen: 1}, discardSink{})
+				ports.Endpoint{Store: 1}, &ports.Header{}, unbounded, ports.Never, ports.Tok{Gen: 1}, discardSink{})
 		})
 		w.NoErr(w.Context().Err())
 		w.Errorf("the test went on")
@@ -29,5 +29,5 @@ func TestViolationsFailARun(t *testing.T) {
 	require.NotEmpty(t, r.Failures)
 	require.Equal(t, "violation", r.Failures[0].Kind)
 	require.Contains(t, r.Failures[0].Text, `client rogue has sent a request that ends the process of a TiKV`)
-	require.Contains(t, r.Failures[0].Text, `BatchRollback`)
+	require.Contains(t, r.Failures[0].Text, `UnsafeDestroyRange`)
 }

@@ -178,6 +178,9 @@ var options = []option{
 	varied("LockAt", func(s site) app.LockOption { return app.LockAt(s.caller.txn.lockAt) }),
 
 	varied("Range", func(s site) app.ScanOption { return app.Range(s.step.first(), key.Next(s.step.last())) }),
+	varied("Within", func(s site) app.ScanOption {
+		return app.Within(app.KeyRange{Start: s.step.first(), End: key.Next(s.step.last())})
+	}),
 	varied("Prefix", func(s site) app.ScanOption { return app.Prefix(s.step.first()[:1]) }),
 	varied("From", func(s site) app.ScanOption { return app.From(s.step.first()) }),
 	varied("After", func(s site) app.ScanOption { return app.After(s.step.first()) }),

@@ -54,9 +54,10 @@ func (c *caller) readsOfBatch(keys []string, pairs []app.KV) []read {
 
 // scanned returns those of the keys that the options of a scan select, in the order of the scan.
 func (s *step) scanned(keys []string) []string {
-	first, last, base := s.keys[0], s.keys[len(s.keys)-1], lastOf(s.options, "Range", "Prefix")
+	first, last, base := s.keys[0], s.keys[len(s.keys)-1], lastOf(s.options, "Range", "Within", "Prefix")
+	bounded := base == "Range" || base == "Within"
 	keys = slices.DeleteFunc(slices.Clone(keys), func(k string) bool {
-		return base == "Range" && (k < first || k > last) || base == "Prefix" && !strings.HasPrefix(k, first[:1]) ||
+		return bounded && (k < first || k > last) || base == "Prefix" && !strings.HasPrefix(k, first[:1]) ||
 			s.has("From") && k < first || s.has("After") && k <= first || s.has("Before") && k >= last
 	})
 	if s.has("Reverse") {

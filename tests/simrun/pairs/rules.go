@@ -40,7 +40,7 @@ func compileRules() {
 	excludes("Client.Get", "StaleRead", "CacheReads")
 	excludes("Sample", "Txn.Scan", "Txn.Iterator", "Txn.Writes", "Savepoint.Before", "Raw.Scan", "Raw.Iterator",
 		"Raw.ScanRanges")
-	excludes("Raw.ScanRanges", "Range", "Prefix")
+	excludes("Raw.ScanRanges", "Range", "Within", "Prefix")
 	excludes("Raw.DeleteRange", "Atomic")
 	excludes("ColumnFamily", "WithKeyspace", "Raw.Coprocessor")
 	excludes("OnTiFlash", "Pages", "PageBytes", "ByBucket", "ByStore", "Streamed", "CacheResults")
