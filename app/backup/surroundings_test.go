@@ -272,7 +272,7 @@ func (x *site) interrupt(f func()) {
 	x.stateMu.Unlock()
 	select {
 	case <-done:
-		time.Sleep(7)
+		time.Sleep(7 * time.Nanosecond)
 	case <-time.After(10 * time.Minute):
 		require.Fail(x, "the backup does not write", x.logged())
 	}

@@ -18,6 +18,7 @@ func ParsePath(path string) (pdAddrs []string, disableGC bool, keyspaceName stri
 		return nil, false, "", err
 	}
 	if u.Scheme != "tikv" {
+		//lint:ignore ST1005 the text is that of client-go
 		return nil, false, "", fmt.Errorf(wrongScheme, u.Scheme)
 	}
 	parameters := u.Query()
