@@ -136,7 +136,9 @@ func (c *copier) start(task func() (apply func())) {
 
 // round uploads what the copy lacks of the folder, and starts the next background task.
 func (c *copier) round(ctx context.Context) error {
+	var before objectSet
 	if c.objects == nil || time.Since(c.listed) >= listEvery {
+		before = c.objects
 		if err := c.list(ctx); err != nil {
 			return err
 		}
@@ -146,6 +148,7 @@ func (c *copier) round(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	c.warnOfLosses(before, local)
 	overtaken, err := c.uploadInOrder(ctx, local)
 	c.escalate()
 	switch {
@@ -193,13 +196,27 @@ func (c *copier) list(ctx context.Context) error {
 	return nil
 }
 
+// warnOfLosses logs the folder's files that the store had before its last listing, and has no longer. They are uploaded
+// again at once, so nothing else would show that a store loses objects.
+func (c *copier) warnOfLosses(before objectSet, local catalog) {
+	lost := slices.DeleteFunc(local.inOrder(), func(e entry) bool { return before[e] == nil || c.objects[e] != nil })
+	if len(lost) > 0 {
+		c.log.Warn("objects have vanished from the copy, and are uploaded again", "objects", len(lost),
+			"first", lost[0].name())
+	}
+}
+
+// durable returns an inventory that has only the bounds of the folder's durable files.
+func (c *copier) durable() *inventory {
+	v := &c.r.inventory
+	defer v.lock()()
+	return &inventory{lastBase: v.lastBase, lastSegment: v.lastSegment}
+}
+
 // listFolder returns the folder's durable files. It takes their bounds before the listing, which can miss a file that
 // is published meanwhile and yet have a later one.
 func (c *copier) listFolder() (catalog, error) {
-	unlock := c.r.inventory.lock()
-	durable := inventory{lastBase: c.r.inventory.lastBase, lastSegment: c.r.inventory.lastSegment}
-	unlock()
-	began := time.Now()
+	durable, began := c.durable(), time.Now()
 	f, err := c.r.openOwn()
 	if err != nil {
 		return catalog{}, err
@@ -318,11 +335,12 @@ func (c *copier) escalate() {
 	}
 }
 
-// report sets the fields of the progress that come from the copy.
+// report sets the fields of the progress that come from the copy. It ignores objects that are newer than the folder's
+// files: one that is named after a future moment would hide every outage until then.
 func (c *copier) report() {
-	began := time.Now()
+	durable, began := c.durable(), time.Now()
 	var copied Progress
-	files := c.objects.catalog()
+	files := durable.usable(c.objects.catalog())
 	copied.describe(files.bases, files.intervals())
 	c.r.update(func(p *Progress) { p.CopyPosition, p.CopyLastDump = copied.Position, copied.LastDump })
 	c.nextReport = time.Now().Add(max(time.Second, listingShare*time.Since(began)))

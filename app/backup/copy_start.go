@@ -43,6 +43,10 @@ func readDestination(dir fs.FS) (d destination, isRecorded bool) {
 // store. f is nil for a new backup.
 func (r *runner) checkCopy(ctx context.Context, f *folder) error {
 	o := r.opts.Copy
+	recorded, isRecorded := readDestination(r.disk)
+	if isRecorded && (o == nil || o.Name != recorded.name) {
+		r.log.Warn("the store that "+destinationName+" names no longer gets the folder's files", "store", recorded.name)
+	}
 	switch {
 	case o == nil:
 		return nil
@@ -53,7 +57,7 @@ func (r *runner) checkCopy(ctx context.Context, f *folder) error {
 	case o.Encrypt == nil && len(o.Recipients) > 0:
 		return rangeread.Misuse("backup", "Copy.Encrypt", "nil, although there are recipients")
 	}
-	switch recorded, isRecorded := readDestination(r.disk); {
+	switch {
 	case isRecorded && recorded == o.destination():
 		return nil
 	case recorded.name == o.Name && recorded.isEncrypted:
@@ -67,8 +71,16 @@ func (r *runner) checkCopy(ctx context.Context, f *folder) error {
 	if f != nil {
 		job = f.job
 	}
-	return o.checkEncryption(groupObjects(list), job)
+	folders := groupObjects(list)
+	if len(folders[""]) > 0 && (job == "" || len(folders[job]) == 0) {
+		return errTopLevel
+	}
+	return o.checkEncryption(folders, job)
 }
+
+// errTopLevel refuses a store that is itself the folder of a backup. Readers name that backup by the store alone, which
+// a job's subfolder would make ambiguous.
+var errTopLevel = errors.New("the store has the files of a backup at its top level; the copy needs another prefix")
 
 // checkEncryption returns [ErrEncrypted] if a job's uploads would be plain by mistake. A job that already has a plain
 // copy is not affected by other jobs.

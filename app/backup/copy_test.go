@@ -172,6 +172,7 @@ func TestHourlyListingRepairsAndPrunesTheCopy(t *testing.T) {
 		store.set(func() { delete(store.objects, lost) })
 		time.Sleep(2 * time.Minute)
 		require.Contains(w, store.content(), lost)
+		require.Regexp(w, "vanished from the copy.* objects=1 ", w.logged())
 		require.Contains(w, w.logged(), "cannot be deleted")
 		w.awaitCopy()
 		w.NoErr(s.stop())

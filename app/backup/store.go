@@ -39,8 +39,8 @@ type Object struct {
 // [OpenCopies] reads.
 //
 // The store never delays the folder or its retention. Its failures are retried, and logged each minute. They end Run
-// only until the folder has recorded a first upload to this store: then a failed listing, a refused upload and
-// [ErrEncrypted] do.
+// only until the folder has recorded a first upload to this store: then a failed listing, a refused upload,
+// [ErrEncrypted] and a backup's files at the store's top level do.
 type CopyOptions struct {
 	// Store gets the copy.
 	Store Store

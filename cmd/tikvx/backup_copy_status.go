@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"time"
 
@@ -39,7 +40,8 @@ func (c *copyStatus) run(cmd *cobra.Command, t *target, url string) error {
 		closeBackup(job)
 		if errors.Is(err, backup.ErrNoBackup) || errors.Is(err, backup.ErrDamaged) {
 			// An expiry rule leaves such remains of an ended job.
-			if text := s.url + " has no valid note, so it cannot be restored"; c.oldest == 0 || i == len(copies)-1 {
+			text := s.url + " has no valid note, so it cannot be restored"
+			if c.oldest == 0 || i == len(copies)-1 || hasObjectSince(job, c.oldest.Time()) {
 				problems = append(problems, text)
 			} else {
 				t.note("%s", text)
@@ -71,6 +73,15 @@ func (c *copyStatus) run(cmd *cobra.Command, t *target, url string) error {
 		return problems
 	}
 	return nil
+}
+
+// hasObjectSince reports whether a job has uploaded anything after a time, on the bucket's clock.
+func hasObjectSince(job *backup.Copy, since time.Time) bool {
+	list, _ := job.ReadDir(".") // it is in memory
+	return slices.ContainsFunc(list, func(item fs.DirEntry) bool {
+		info, err := item.Info()
+		return err == nil && info.ModTime().After(since)
+	})
 }
 
 func (s *backupStatus) hasSameKeys(other *backupStatus) bool {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -23,12 +24,13 @@ import (
 const copyURL = "s3://bucket/meta"
 
 // serveBucket starts a service with the bucket of copyURL, and confines the SDK to it.
-func serveBucket(t *testing.T) {
+func serveBucket(t *testing.T) *s3mem.Backend {
 	backend := s3mem.New()
 	require.NoError(t, backend.CreateBucket("bucket"))
 	server := httptest.NewServer(gofakes3.New(backend).Server())
 	t.Cleanup(server.Close)
 	require.NoError(t, s3env.Isolate(server.Listener.Addr().String()))
+	return backend
 }
 
 // newAgeKey returns a key, and its file as an editor on Windows saves it.
@@ -76,6 +78,22 @@ func TestBackupCopyRestoresAfterTheHostIsLost(t *testing.T) {
 	copied.dir = jobs[1]
 	copied.expectBackup(0, "backup "+filepath.Base(jobs[1]), "restore", restore...)
 	rebuilt.expect("user/1\ta\nuser/2\tb\n", "scan")
+}
+
+func TestBackupCopyStatusJudgesALiveJobWithoutAValidNote(t *testing.T) {
+	backend, now := serveBucket(t), uint64(tikvx.TimestampAt(time.Now()))
+	note := fmt.Sprintf(`{"tikvx_backup":1,"job":"b","cluster":"1","from":"","to":"","keep_ms":1,"every_ms":1,`+
+		`"base_every_ms":86400000,"barrier":"backup-b","timestamp":"%d","written":"2026-01-01T00:00:00Z"}`, now)
+	for name, text := range map[string]string{
+		fmt.Sprintf("meta/a/backup-%020d.json", now-1): "damaged",
+		fmt.Sprintf("meta/b/backup-%020d.json", now):   note,
+		fmt.Sprintf("meta/b/base-%020d.jsonl.gz", now): "not read",
+	} {
+		_, err := backend.PutObject("bucket", name, map[string]string{}, strings.NewReader(text), int64(len(text)), nil)
+		require.NoError(t, err)
+	}
+	backupFixture{cli{t: t}, copyURL + "/b"}.expectBackup(0, "", "status", "--max-age", "1h")
+	backupFixture{cli{t: t}, copyURL}.expectBackup(statusBadBackup, "/a has no valid note", "status", "--max-age", "1h")
 }
 
 func timestampOf(t *testing.T, text string) tikvx.Timestamp {

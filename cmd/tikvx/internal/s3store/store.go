@@ -96,6 +96,10 @@ func (s *Store) request(ctx context.Context, op string, timeout time.Duration, s
 	return shorten(op, send(ctx))
 }
 
+// errNotS3 rejects a response that has only the status of a success. The SDK takes any web page for an empty listing,
+// or for the receipt of an upload.
+var errNotS3 = errors.New("the answer is not that of an S3 service; check AWS_ENDPOINT_URL_S3")
+
 // List implements [backup.Store].
 func (s *Store) List(ctx context.Context, prefix string) (list []backup.Object, _ error) {
 	input := &s3.ListObjectsV2Input{Bucket: &s.bucket, Prefix: s.key(prefix)}
@@ -103,6 +107,9 @@ func (s *Store) List(ctx context.Context, prefix string) (list []backup.Object, 
 		var page *s3.ListObjectsV2Output
 		err := s.request(ctx, "list", s.timeout, func(ctx context.Context) (err error) {
 			page, err = s.client.ListObjectsV2(ctx, input)
+			if err == nil && page.Name == nil && page.IsTruncated == nil && len(page.Contents) == 0 {
+				return errNotS3
+			}
 			return err
 		})
 		if err != nil {

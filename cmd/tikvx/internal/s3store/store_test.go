@@ -270,3 +270,20 @@ func TestURLs(t *testing.T) {
 		require.NotContains(t, err.Error(), "hid")
 	}
 }
+
+func TestWebPageIsNoSuccess(t *testing.T) {
+	for _, page := range []string{"", "<html><body>welcome</body></html>"} {
+		serve(t, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+			if query := r.URL.Query(); query.Has("uploads") || query.Has("partNumber") {
+				next.ServeHTTP(w, r)
+			} else {
+				fmt.Fprint(w, page)
+			}
+		})
+		s := open(t, "s3://bucket")
+		_, err := s.List(t.Context(), "")
+		require.ErrorContains(t, err, errNotS3.Error())
+		require.ErrorContains(t, put(t, s, "small", randomBytes(10)), errNotS3.Error())
+		require.Error(t, put(t, s, "parts", randomBytes(1500)))
+	}
+}

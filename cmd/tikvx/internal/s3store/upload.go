@@ -63,9 +63,12 @@ func (s *Store) Put(ctx context.Context, name string, content io.Reader, size in
 		return s.putParts(ctx, name, r)
 	}
 	return s.create(ctx, name, s.timeout+r.transferTime(), func(ctx context.Context, ifNoneMatch *string) error {
-		_, err := s.client.PutObject(ctx, &s3.PutObjectInput{
+		out, err := s.client.PutObject(ctx, &s3.PutObjectInput{
 			Bucket: &s.bucket, Key: s.key(name), Body: r.body(), ContentMD5: r.checksum(), IfNoneMatch: ifNoneMatch,
 		})
+		if err == nil && out.ETag == nil {
+			return errNotS3
+		}
 		return err
 	})
 }
@@ -122,10 +125,13 @@ func (s *Store) putParts(ctx context.Context, name string, r *partReader) (err e
 		}
 	}
 	return s.create(ctx, name, completeTimeout, func(ctx context.Context, ifNoneMatch *string) error {
-		_, err := s.client.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{
+		out, err := s.client.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{
 			Bucket: &s.bucket, Key: s.key(name), UploadId: upload.UploadId, IfNoneMatch: ifNoneMatch,
 			MultipartUpload: &types.CompletedMultipartUpload{Parts: parts},
 		})
+		if err == nil && out.ETag == nil {
+			return errNotS3
+		}
 		return err
 	})
 }
