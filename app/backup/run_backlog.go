@@ -43,10 +43,11 @@ func (r *runner) watch(ctx context.Context, keys app.KeyRange, after ports.Times
 			b := backlog{runner: r, changes: dumpfile.Sorter{Dir: r.opts.TempDir, RunSize: r.watchBuffer / 2}}
 			var seen traffic
 			for batch, err := range r.watchWhole(ctx, keys, after) {
+				seen.add(batch.Changes) // the follower takes the batch over, and clears it
 				if !forward(batch, err) {
 					return
 				}
-				if seen.add(batch.Changes); !seen.fills(r.watchBuffer) {
+				if !seen.fills(r.watchBuffer) {
 					continue
 				}
 				if now, err := r.db.Timestamp(ctx); err == nil && after >= undivided && after < shift(now, -r.backlogAge) {
