@@ -48,13 +48,19 @@ func (f *flashback) resolveSharedLocks(ctx context.Context, r KeyRange) (found b
 	c := f.admin.client
 	err = f.forEachSharedLock(ctx, r, func(l *Lock) error {
 		found = true
-		_, _, _, err := resolveRange(ctx, c, f.op, poolsOf(c).lockRanges, lock.RangeSpec{
-			Range: SingleKey(l.Key), MaxTS: ports.MaxTimestamp, Workers: 1, Attributes: f.settings.attributes,
-		})
-		if f.job.Phase == FlashbackPreparing && isClosedRegion(err) {
-			return f.rollbackHolders(ctx, l)
+		resolve := func() error {
+			_, _, _, err := resolveRange(ctx, c, f.op, poolsOf(c).lockRanges, lock.RangeSpec{
+				Range: SingleKey(l.Key), MaxTS: ports.MaxTimestamp, Workers: 1, Attributes: f.settings.attributes,
+			})
+			return err
 		}
-		return err
+		if err := resolve(); f.job.Phase != FlashbackPreparing || !isClosedRegion(err) {
+			return err
+		}
+		if err := f.rollbackHolders(ctx, l); err != nil {
+			return err
+		}
+		return resolve() // the first attempt has not reached the holders whose primary keys lie outside the range
 	})
 	return found, err
 }
