@@ -28,11 +28,15 @@ type MockCluster struct {
 	wall *sim.Wall
 	// err is the reason why no client can be opened, or nil.
 	err error
-	// open maps the process of each open client to that client. opened counts all clients so far.
-	open      map[*sim.WallClient]*tikvx.Client
+	// open is set together with wall. It is a pointer because MockCluster must stay comparable. opened counts all clients
+	// so far.
+	open      *openClients
 	opened    int
 	safePoint uint64
 }
+
+// openClients maps the process of each open client to that client.
+type openClients map[*sim.WallClient]*tikvx.Client
 
 // MockClient opens clients of a [MockCluster] for tikv.NewTestTiKVStore.
 type MockClient struct{ cluster *MockCluster }
@@ -58,7 +62,7 @@ func (m *MockClient) Open() (*tikvx.Client, error) {
 		return nil, c.err
 	}
 	c.opened++
-	wall, open := c.wall, c.open
+	wall, open := c.wall, *c.open
 	wall.Resume()
 	process := wall.Client(fmt.Sprint("client", c.opened))
 	release := func() {
@@ -103,7 +107,10 @@ func (m *MockClient) UpdateGCSafePoint(_ context.Context, safePoint uint64) (uin
 func (m *MockClient) Close() error {
 	c := m.cluster
 	c.mu.Lock()
-	clients := slices.Collect(maps.Values(c.open))
+	var clients []*tikvx.Client
+	if c.open != nil {
+		clients = slices.Collect(maps.Values(*c.open))
+	}
 	c.wall, c.open, c.err = nil, nil, errors.New("the mock cluster is closed")
 	c.mu.Unlock()
 	cancelled, cancel := context.WithCancel(context.Background())
@@ -127,7 +134,7 @@ func (c *MockCluster) start(stores int, splits [][]byte) (regions []ports.Region
 		return []ports.Region{{Peers: make([]ports.Peer, 1)}}
 	}
 	regions = world.Regions()
-	c.wall, c.open = sim.NewWall(world), map[*sim.WallClient]*tikvx.Client{}
+	c.wall, c.open = sim.NewWall(world), &openClients{}
 	c.wall.Pause()
 	return regions
 }
