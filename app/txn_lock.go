@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -320,8 +321,11 @@ func (t *Txn) lockPessimistic(ctx context.Context, op string, keys [][]byte, s *
 	done := call.run(func(session *pessimistic.Session) pessimistic.Action {
 		return session.Lock(keys, s.LockOptions, &t.buffer)
 	})
-	t.recordRetryKeys(ctx, keys, s)
-	if err := call.errorOf(&done.End); err != nil {
+	err := call.errorOf(&done.End)
+	if !errors.Is(err, ErrMisuse) { // a rejected call has requested no lock
+		t.recordRetryKeys(ctx, keys, s)
+	}
+	if err != nil {
 		t.markCallOnly(err, s)
 		return Locked{}, err
 	}

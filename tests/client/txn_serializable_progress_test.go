@@ -114,6 +114,8 @@ func TestRetryFirstLocksTheKeysThatTheLastRunWaitedFor(t *testing.T) {
 						errorOf(tx.Lock(ctx, keyList("c"), tikvx.WaitUpTo(time.Second))), lock(ctx, tx, "b", "c"),
 						errorOf(tx.Lock(ctx, keyList("d"), tikvx.Shared())),
 						errorOf(tx.Lock(ctx, keyList("e"), tikvx.OnlyIfExists()))))
+					rejected := func(ctx context.Context) error { return errorOf(tx.Lock(ctx, keyList("a"), tikvx.Shared())) }
+					require.ErrorIs(w, tx.Statement(ctx, rejected), tikvx.ErrMisuse) // this call does not count
 					return failOnChange(ctx, w, db, tx, "x")
 				case 2:
 					return failOnChange(ctx, w, db, tx, "y")
