@@ -17,6 +17,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // A pipelined transaction commits all of its 100,000 keys while regions split, leaders move and stores are busy.
@@ -111,6 +112,33 @@ func TestPipelinedOutcomesAreCorrectUnderFaults(t *testing.T) {
 	}
 }
 
+// The property above rarely draws a commit that is applied while no reply arrives.
+func TestPipelinedCommitWithoutAReplyIsUnknown(t *testing.T) {
+	t.Parallel()
+	w, err := sim.New(sim.Config{Seed: 1})
+	require.NoError(t, err)
+	defer w.Close()
+	intercept(w, "writer", ports.VerbCommit, func(x *sim.Exchange) { x.OnReply(func(ports.Reply) { x.Drop() }) })
+	writer, _, err := embed.Tasks(w, "writer", 1)
+	require.NoError(t, err)
+	other, _, err := embed.Tasks(w, "other", 1)
+	require.NoError(t, err)
+	done := false
+	w.Go("writer", func(task *sim.Task) {
+		defer func() { done = true }()
+		ctx := context.Background() // at a context's deadline the caller would report Unknown without the commit
+		tx, err := writer.Begin(ctx, app.Pipelined(), app.BufferSize(tinyBufferBytes))
+		require.NoError(t, err)
+		require.NoError(t, tx.Put([]byte("a0/0"), []byte("v")))
+		require.NoError(t, tx.Flush(ctx))
+		_, err = tx.Commit(ctx)
+		require.Equal(t, app.Unknown, app.OutcomeOf(err), "%v", err)
+		task.Sleep(2 * time.Minute)
+		require.Equal(t, 1, countKeys(t, w, other, 0))
+	})
+	require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return done }))
+}
+
 // runPipelinedRound writes n keys in a pipelined transaction with the given timeout, and returns the outcome. If
 // rollBack is set, it does not commit: it waits for the timeout and rolls back, even while flushes are in flight.
 func runPipelinedRound(
@@ -141,7 +169,7 @@ func runPipelinedRound(
 }
 
 // countKeys returns the number of committed keys from one round.
-func countKeys(t *rapid.T, w *sim.World, db *app.Client, round int) (n int) {
+func countKeys(t require.TestingT, w *sim.World, db *app.Client, round int) (n int) {
 	ctx, cancel := embed.Context(w, time.Minute)
 	defer cancel()
 	s, err := db.Snapshot(ctx)
