@@ -25,7 +25,7 @@ func runMock([]string) {
 	goroutines := runtime.NumGoroutine()
 	c := openMock() // client-go's newer mock panics if the bounds of a reverse scan are in different regions
 	for seed := range *seeds {
-		randomTxn(c, seed)
+		randomTxn(c, seed, false) // client-go's mock ignores SetKeyOnly; the module's omits values, as TiKV does
 	}
 	commitCallbacks(c)
 	ok(c.Close())

@@ -19,7 +19,7 @@ func runTxn(pd []string) {
 	c := openTxn(pd)
 	txnStore{c}.reset(nil)
 	for seed := range *seeds {
-		randomTxn(c, seed)
+		randomTxn(c, seed, true)
 	}
 	generationCalls(c)
 	commitCallbacks(c)
@@ -51,8 +51,8 @@ func drain(it iterator, err error, limit int) (pairs [][]byte, _ error) {
 	return pairs, err
 }
 
-// randomTxn makes random calls of one transaction, while rivals commit.
-func randomTxn(c *txnkv.Client, seed int) {
+// randomTxn makes random calls of one transaction, while rivals commit. keyOnly allows SetKeyOnly(true).
+func randomTxn(c *txnkv.Client, seed int, keyOnly bool) {
 	d, before := newDraws(seed), now(c)
 	txn := must(c.Begin())
 	for step := range 30 {
@@ -72,7 +72,7 @@ func randomTxn(c *txnkv.Client, seed int) {
 		case choice == 6 && seed%5 == 0:
 			show(label+" lock", txn.LockKeysWithWaitTime(ctx, kv.LockNoWait, d.keys(2)...))
 		case choice == 7:
-			configure(d, txn)
+			configure(d, txn, keyOnly)
 		case choice < 11:
 			randomRead(d, label+" snapshot", c.GetSnapshot([]uint64{before, now(c)}[d.IntN(2)]))
 		default:
@@ -95,7 +95,7 @@ func randomTxn(c *txnkv.Client, seed int) {
 }
 
 // configure calls a random setter of the transaction or of its snapshot.
-func configure(d draws, txn *txnkv.KVTxn) {
+func configure(d draws, txn *txnkv.KVTxn, keyOnly bool) {
 	switch snapshot, on := txn.GetSnapshot(), d.IntN(2) == 0; d.IntN(7) {
 	case 0:
 		txn.SetEnable1PC(on)
@@ -104,7 +104,7 @@ func configure(d draws, txn *txnkv.KVTxn) {
 	case 2:
 		txn.SetPriority(txnutil.Priority(d.IntN(3)))
 	case 3:
-		snapshot.SetKeyOnly(on)
+		snapshot.SetKeyOnly(on && keyOnly)
 	case 4:
 		snapshot.SetScanBatchSize(d.IntN(6))
 	case 5:
