@@ -153,13 +153,13 @@ func TestRetryLocksItsKeysInTheOrderOfTheLastRun(t *testing.T) {
 // The function tries to lock a key with a context of its own, and goes on without the key if it is busy.
 func TestRetryLeavesOutKeysWhoseWaitAContextHasLimited(t *testing.T) {
 	t.Parallel()
-	const patience = 50 * time.Millisecond
+	const lockWait = 50 * time.Millisecond
 	timeout := func(ctx context.Context) (context.Context, context.CancelFunc) {
-		return context.WithTimeout(ctx, patience)
+		return context.WithTimeout(ctx, lockWait)
 	}
 	timer := func(ctx context.Context) (context.Context, context.CancelFunc) {
 		ctx, cancel := context.WithCancel(ctx)
-		time.AfterFunc(patience, cancel)
+		time.AfterFunc(lockWait, cancel)
 		return ctx, cancel
 	}
 	for name, c := range map[string]struct {
