@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/internal/dumpfile"
-	"github.com/tikvx/tikvx/internal/rangeread"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
+	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tikvx/tikvx/internal/rangeread"
+	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -10,7 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
 )
 
 // disk is the folder as Run uses it. Tests replace it with one that fails and loses writes.

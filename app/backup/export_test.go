@@ -12,7 +12,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/dump"
-	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/internal/rangeread"
+	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/dump"
-	"github.com/tikvx/tikvx/internal/rangeread"
+	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/internal/retrylog"
 	"github.com/tikvx/tikvx/ports"
 )

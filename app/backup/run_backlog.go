@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
 	"github.com/tikvx/tikvx/core/watch"
-	"github.com/tikvx/tikvx/internal/dumpfile"
 	"github.com/tikvx/tikvx/ports"
 )
 

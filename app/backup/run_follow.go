@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
+	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/core/watch"
-	"github.com/tikvx/tikvx/internal/dumpfile"
-	"github.com/tikvx/tikvx/internal/rangeread"
 	"github.com/tikvx/tikvx/ports"
 )
 

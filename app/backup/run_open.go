@@ -10,8 +10,8 @@ import (
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/dump"
+	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/core/key"
-	"github.com/tikvx/tikvx/internal/rangeread"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -7,7 +7,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
 	"github.com/tikvx/tikvx/internal/textfile"
 )
 

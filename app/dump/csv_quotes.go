@@ -6,7 +6,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
 )
 
 // quoteReading is how a row reads a quote that follows a dropped space in a column that is not loaded.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
 )
 
 // maxFields is the greatest number of fields in a row.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
 )
 
 // null stands for a NULL in a table.

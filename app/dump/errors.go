@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
 )
 
 // The errors of this package, for use with errors.Is. Errors of the cluster are those of package app.

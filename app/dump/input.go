@@ -11,8 +11,8 @@ import (
 	"io/fs"
 
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/internal/dumpfile"
-	"github.com/tikvx/tikvx/internal/rangeread"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
+	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/internal/textfile"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
 )
 
 // rowsOf returns the rows of pairs in key order.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/internal/rangeread"
+	"github.com/tikvx/tikvx/app/internal/rangeread"
 )
 
 // HasKeys reports whether it finds raw keys, or else transactional keys, in the client's keyspace, or in the cluster if

@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
+	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/core/key"
-	"github.com/tikvx/tikvx/internal/dumpfile"
-	"github.com/tikvx/tikvx/internal/rangeread"
 )
 
 // TiKV's default limits: raftstore.raft-entry-max-size for a write, and storage.max-key-size for a stored key.

@@ -8,8 +8,8 @@ import (
 	"iter"
 
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/internal/dumpfile"
-	"github.com/tikvx/tikvx/internal/rangeread"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
+	"github.com/tikvx/tikvx/app/internal/rangeread"
 )
 
 // checkRange returns a NotEmptyError unless each key in the range has its value in src, or the load overwrites. It

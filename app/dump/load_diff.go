@@ -7,8 +7,8 @@ import (
 	"io"
 	"slices"
 
-	"github.com/tikvx/tikvx/internal/dumpfile"
-	"github.com/tikvx/tikvx/internal/rangeread"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
+	"github.com/tikvx/tikvx/app/internal/rangeread"
 )
 
 // expiryTolerance is the difference, in seconds, up to which two times of expiry are equal. A TTL is rounded to seconds

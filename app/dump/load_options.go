@@ -2,8 +2,8 @@ package dump
 
 import (
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/internal/dumpfile"
-	"github.com/tikvx/tikvx/internal/rangeread"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
+	"github.com/tikvx/tikvx/app/internal/rangeread"
 )
 
 // LoadOptions configure [Load]. The zero value loads into a range that has no other data.

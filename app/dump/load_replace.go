@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/internal/dumpfile"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
 	"github.com/tikvx/tikvx/core/key"
-	"github.com/tikvx/tikvx/internal/dumpfile"
 	"github.com/tikvx/tikvx/ports"
 )
 

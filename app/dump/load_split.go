@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/internal/rangeread"
+	"github.com/tikvx/tikvx/app/internal/rangeread"
 )
 
 const (

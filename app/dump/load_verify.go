@@ -8,8 +8,8 @@ import (
 	"io"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
 	"github.com/tikvx/tikvx/core/key"
-	"github.com/tikvx/tikvx/internal/dumpfile"
 )
 
 var (

@@ -15,8 +15,8 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/internal/dumpfile"
-	"github.com/tikvx/tikvx/internal/rangeread"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
+	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -10,10 +10,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/backup"
 	"github.com/tikvx/tikvx/app/dump"
 	"github.com/tikvx/tikvx/core/key"
-	"github.com/tikvx/tikvx/internal/rangeread"
 )
 
 const backupRestoreHelp = `Make a range what it was at a moment of the backup in DIR. Stop its writers first.
@@ -90,7 +90,7 @@ func (f *backupRestoreFlags) restore(ctx context.Context, t *target, db *tikvx.C
 		return err
 	}
 	targetKeyspace := tikvx.NullKeyspace
-	if k := rangeread.AccessOf(db).Codec(key.Txn).Keyspace; k != nil {
+	if k := app.AccessOf(db.SnapshotAt(0)).Codec(key.Txn).Keyspace; k != nil {
 		targetKeyspace = k.ID
 	}
 	t.note("source: %s, backup %s", describeSource(source.Cluster, source.Keyspace), source.Job)

@@ -68,7 +68,7 @@ var layers = []layer{
 	{name: "textfile", folders: []string{"internal/textfile", "internal/jsonbytes"}, library: true},
 	{name: "tuplecodec", folders: []string{"internal/tuplecodec"}, library: true, pure: true},
 	{name: "retrylog", folders: []string{"internal/retrylog"}, library: true, api: true},
-	{name: "app", folders: []string{"app", "internal/dumpfile", "internal/rangeread"},
+	{name: "app", folders: []string{"app"},
 		imports: []string{"ports", "core", "textfile", "tuplecodec", "retrylog"}, library: true, api: true},
 	{name: "query", folders: []string{"app/query"}, imports: []string{"ports", "core", "app"}, library: true, api: true},
 

@@ -5,8 +5,8 @@ import (
 	"iter"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
 	"github.com/tikvx/tikvx/core/key"
-	"github.com/tikvx/tikvx/internal/dumpfile"
 )
 
 // ScanFunc is [app.Snapshot.Scan] or [app.Raw.Scan].
