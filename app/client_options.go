@@ -10,7 +10,6 @@ import (
 	"github.com/tikvx/tikvx/app/record"
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/key"
-	"github.com/tikvx/tikvx/core/serial"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -252,8 +251,6 @@ type clientSettings struct {
 	logger      *slog.Logger
 	observer    ports.Observer
 	hooks       []Hook
-	// witnesses are the hooks through which checkers receive the reads of serializable transactions.
-	witnesses []serial.Witness
 	// readWitness is the hook of a checker that records the reads of all transactions, or nil.
 	readWitness record.Witness
 	// recorder is nil without a flight recorder.

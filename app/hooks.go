@@ -12,7 +12,6 @@ import (
 
 	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/app/record"
-	"github.com/tikvx/tikvx/core/serial"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -112,12 +111,10 @@ type hooksOption []Hook
 
 func (o hooksOption) applyClient(s *clientSettings) {
 	for _, h := range o {
-		switch w := h.(type) { // witnesses are kept apart from hooks, so that they do not cause calls to be measured
-		case serial.Witness:
-			s.witnesses = append(s.witnesses, w)
-		case record.Witness:
+		// A witness is kept apart from hooks, so that it does not cause calls to be measured.
+		if w, ok := h.(record.Witness); ok {
 			s.readWitness = w
-		default:
+		} else {
 			s.hooks = append(s.hooks, h)
 		}
 	}

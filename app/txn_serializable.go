@@ -97,7 +97,7 @@ func (r *readLog) len() int {
 }
 
 // seal ends the recording, and returns the reads for a commit machine. The first call also passes them to the client's
-// witnesses.
+// witness.
 func (r *readLog) seal() *serial.ReadSet {
 	if r == nil {
 		return nil
@@ -112,7 +112,7 @@ func (r *readLog) seal() *serial.ReadSet {
 	return &r.set
 }
 
-// succeeded tells the witnesses at which timestamp a transaction without a commit_ts is serialized, after its commit or
+// succeeded tells the witness at which timestamp a transaction without a commit_ts is serialized, after its commit or
 // validation has succeeded. That is the timestamp of the validation, or start_ts if there was none.
 func (r *readLog) succeeded(o *txn.Outcome) {
 	if r != nil && o.CommitTS == 0 {
@@ -121,11 +121,11 @@ func (r *readLog) succeeded(o *txn.Outcome) {
 	}
 }
 
-// atCommitTS tells a [serial.Witness] that the reads must be true at commit_ts, if the transaction commits.
+// atCommitTS tells the client's witness that the reads must be true at commit_ts, if the transaction commits.
 const atCommitTS = 0
 
 func (r *readLog) notify(at ports.Timestamp) {
-	for _, w := range r.txn.snapshot.client.settings.witnesses {
+	if w := r.txn.snapshot.client.settings.readWitness; w != nil {
 		w.Serialized(r.txn.startTS, at, &r.set)
 	}
 }

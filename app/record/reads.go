@@ -6,14 +6,24 @@ import (
 
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/core/serial"
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Witness records the reads of transactions of every kind, for a checker that knows what the stores have committed. A
-// client accepts one as a hook.
+// Witness receives the reads of transactions, for a checker that knows what the stores have committed. A client accepts
+// one as a hook. It calls only these methods, even if the value implements other hook interfaces.
 type Witness interface {
-	// Follow is called when a transaction begins. It returns the list for the transaction's reads, or nil to ignore it.
+	// Follow is called when a transaction of any kind begins. It returns the list for the transaction's reads, or nil to
+	// ignore it.
 	Follow(startTS ports.Timestamp) *Reads
+	// Serialized reports that a serializable transaction is serialized at the timestamp at: its read set must match the
+	// stores' data at that timestamp, ignoring its own writes. Unlike [Reads], the set has digests in place of values, and
+	// keeps the reads of a statement that was retried. The client does not modify it after the call.
+	//
+	// Before a commit sends any request, Serialized is called with at = 0, which stands for the commit_ts if the
+	// transaction commits. It is called with an actual timestamp if the transaction commits without locking a key, or
+	// if its reads are validated without a commit.
+	Serialized(startTS, at ports.Timestamp, reads *serial.ReadSet)
 }
 
 // Reads lists the results that one transaction has returned to the application, apart from its own writes. Unlike a

@@ -32,18 +32,6 @@ type ReadSet struct {
 	overflowed bool
 }
 
-// Witness receives the reads of serializable transactions, for checkers that know the stores' true state. It is passed
-// to a client as a hook. The client calls only Serialized, even if the value implements other hook interfaces.
-type Witness interface {
-	// Serialized reports that a transaction is serialized at the timestamp at: its reads must match the stores' data at
-	// that timestamp, ignoring its own writes. The client does not modify reads after the call.
-	//
-	// Before a commit sends any request, Serialized is called with at = 0, which stands for the commit_ts if the
-	// transaction commits. It is called with an actual timestamp if the transaction commits without locking a key, or
-	// if its reads are validated without a commit.
-	Serialized(startTS, at ports.Timestamp, reads *ReadSet)
-}
-
 // maxLinearSearch is the number of keys up to which a ReadSet needs no index.
 const maxLinearSearch = 16
 

@@ -8,17 +8,22 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/record"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/serial"
 	"github.com/tikvx/tikvx/ports"
 )
 
-// readWitness is a hook that keeps the reads of a client's serializable transactions. It needs a mutex because client
-// calls can run concurrently once the scheduler is closing.
+// readWitness is the hook through which a client reports the reads of its transactions.
 type readWitness struct {
+	w      *World
+	client *client
+	// mu guards txns, because client calls can run concurrently once the scheduler is closing.
 	mu   sync.Mutex
 	txns []serializedTxn
 }
+
+var _ record.Witness = (*readWitness)(nil)
 
 // serializedTxn is a serializable transaction that has called Commit. at is the timestamp at which it is serialized, or
 // 0 for its commit_ts.
@@ -27,7 +32,7 @@ type serializedTxn struct {
 	reads     *serial.ReadSet
 }
 
-// Serialized implements [serial.Witness].
+// Serialized implements [record.Witness].
 func (r *readWitness) Serialized(start, at ports.Timestamp, reads *serial.ReadSet) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

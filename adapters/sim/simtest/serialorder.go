@@ -56,21 +56,15 @@ type followedTxn struct {
 	reads  *record.Reads
 }
 
-// txnFollower is the hook through which a client reports the reads of its transactions.
-type txnFollower struct {
-	w      *World
-	client *client
-}
-
 // Follow implements [record.Witness].
-func (f txnFollower) Follow(start ports.Timestamp) *record.Reads {
-	o := f.w.serialOrder.Load()
+func (r *readWitness) Follow(start ports.Timestamp) *record.Reads {
+	o := r.w.serialOrder.Load()
 	if o == nil {
 		return nil
 	}
-	t := followedTxn{start: start, client: f.client, reads: new(record.Reads)}
-	if f.w.sched.holdsTurn() {
-		t.task = f.w.sched.caller().lane
+	t := followedTxn{start: start, client: r.client, reads: new(record.Reads)}
+	if r.w.sched.holdsTurn() {
+		t.task = r.w.sched.caller().lane
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()

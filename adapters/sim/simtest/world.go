@@ -131,9 +131,10 @@ func (w *World) open(process *sim.Client, timers ports.Timers, opts []app.Client
 		Go:        w.sched.spawn,
 		Started:   func(d *drive.Driver) { c.driver = d },
 	}
+	c.witness.w, c.witness.client = w, c
 	own := []app.ClientOption{
 		app.WithHost(host), app.WithSeed(w.seed + uint64(len(w.clients))), app.WithPanics(),
-		app.WithHooks(&c.witness, txnFollower{w, c}),
+		app.WithHooks(&c.witness),
 	}
 	if w.fast {
 		own = append(own, app.FastCommits())
