@@ -2,7 +2,7 @@ package check
 
 import "github.com/tikvx/tikvx/ports"
 
-// onExistence checks the keys of a prewrite that must not exist (invariant 7). An inserted key is recorded and checked
+// onExistence checks the keys of a prewrite that must not exist. An inserted key is recorded and checked
 // at commit. A CheckNotExists key must be absent now if the prewrite succeeded. A store accepts a repeated prewrite of
 // a committed transaction without any check, so the success of such a prewrite proves nothing.
 func (m *Invariants) onExistence(t *txnState, q *ports.PrewriteRequest, reply ports.Reply) {
@@ -38,12 +38,12 @@ func (m *Invariants) visiblePutBelow(key []byte, ts ports.Timestamp) ports.Times
 	return 0
 }
 
-// recordTTL records the expiry of the primary lock with the given TTL (invariant 17).
+// recordTTL records the expiry of the primary lock with the given TTL, for checkTTLRollback.
 func (t *txnState) recordTTL(ttl uint64) {
 	t.expiry = max(t.expiry, lockExpiry(t.start.Physical()+int64(ttl)))
 }
 
-// checkTTLRollback reports a transaction that was rolled back as expired before its TTL had passed (invariant 17).
+// checkTTLRollback reports a transaction that was rolled back as expired before its TTL had passed.
 func (m *Invariants) checkTTLRollback(t *txnState, q *ports.CheckTxnStatusRequest, r *ports.CheckTxnStatusReply) {
 	if r.Action == ports.ActionTTLExpireRollback && int64(t.expiry) >= q.CurrentTS.Physical() {
 		m.report("%d is rolled back at %d, and was to live until %d", t.start, q.CurrentTS.Physical(), t.expiry)

@@ -7,7 +7,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// checkFatalRequest reports, at send time, a request that can crash a real store (invariant 23): a request with a
+// checkFatalRequest reports, at send time, a request that can crash a real store: a request with a
 // timestamp that PD has not allocated yet, a reversed range, or a write with a duplicate key. The check is stricter
 // than the stores, which tolerate some of these requests ([sim.Violation]).
 func (m *Invariants) checkFatalRequest(req ports.Request) {

@@ -7,8 +7,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// onFlushSent checks a flush that a client sends. Generations must not decrease, and no flush may follow the commit
-// (invariant 20).
+// onFlushSent checks a flush that a client sends. Generations must not decrease, and no flush may follow the commit.
 func (m *Invariants) onFlushSent(q *ports.FlushRequest) {
 	t := m.txn(q.StartTS)
 	t.sent++

@@ -223,7 +223,7 @@ func (m *Invariants) Executed(hdr *ports.Header, req ports.Request, reply ports.
 	}
 }
 
-// checkAllocated reports a timestamp that PD has not allocated yet (invariant 23).
+// checkAllocated reports a timestamp that PD has not allocated yet.
 func (m *Invariants) checkAllocated(what string, ts ports.Timestamp) {
 	if ts == 0 || ts == ports.MaxTimestamp {
 		return
@@ -241,7 +241,7 @@ func (m *Invariants) sourceTS(start, commit ports.Timestamp) ports.Timestamp {
 	return commit
 }
 
-// onRead records the keys that were read and the read timestamp (invariant 8).
+// onRead records the keys that were read and the read timestamp, so that onCommitted can check stable reads.
 func (m *Invariants) onRead(hdr *ports.Header, req ports.Request, reply ports.Reply) {
 	switch q := req.(type) {
 	case *ports.GetRequest:
@@ -329,8 +329,7 @@ func (m *Invariants) onPrewrite(q *ports.PrewriteRequest, reply ports.Reply) {
 	}
 }
 
-// checkPrimary reports a request that names a different primary than earlier requests of the transaction (invariant
-// 12).
+// checkPrimary reports a request that names a different primary than earlier requests of the transaction.
 func (m *Invariants) checkPrimary(t *txnState, primary []byte, what string) {
 	switch {
 	case t.primary.empty():
@@ -355,7 +354,7 @@ func (m *Invariants) onStatus(q *ports.CheckTxnStatusRequest, reply ports.Reply)
 	m.checkKey(t, q.Primary, false)
 }
 
-// onResolve checks that a ResolveLock request agrees with the transaction's outcome (invariants 11 and 16).
+// onResolve checks that a ResolveLock request agrees with the transaction's outcome.
 func (m *Invariants) onResolve(q *ports.ResolveLockRequest) {
 	t := m.txn(q.StartTS)
 	switch {
@@ -486,22 +485,22 @@ func hasOverlappedRollback(writes []mvcc.Write, start ports.Timestamp) bool {
 // onCommitted checks a newly committed version against earlier reads, locks and versions.
 func (m *Invariants) onCommitted(t *txnState, k *keyState, writes []mvcc.Write, record *mvcc.Write, prewrite bool) {
 	c, key := record.CommitTS, m.name(k)
-	if c <= t.start || c < t.minCommit || c <= t.forUpdate { // invariant 4
+	if c <= t.start || c < t.minCommit || c <= t.forUpdate { // timestamp order
 		m.report("%d is committed at %d: its locks were taken until %d and forbid less than %d", t.start, c, t.forUpdate,
 			t.minCommit)
 	}
-	if last, ok := m.readSince(key, c); ok && record.Kind != ports.KindLock { // invariant 8
+	if last, ok := m.readSince(key, c); ok && record.Kind != ports.KindLock { // stable reads
 		m.report("%d is committed on %q at %d, which was read at %d", t.start, key, c, last)
 	}
-	if k.inserted { // invariant 7
+	if k.inserted { // absence
 		if at := m.visiblePutBelow(key, c); at != 0 {
 			m.report("%d is committed on %q, which it inserted, and which was there since %d", t.start, key, at)
 		}
 	}
-	if t.aborted { // invariant 3
+	if t.aborted { // final outcome
 		m.report("%d is rolled back, and committed on %q", t.start, key)
 	}
-	// Invariants 5 and 6: no other transaction has written the key since start_ts or for_update_ts.
+	// No lost update: no other transaction has written the key since start_ts or for_update_ts.
 	since := max(t.start, t.forUpdate)
 	first := len(writes)
 	for first > 0 && writes[first-1].CommitTS > since {
@@ -517,12 +516,12 @@ func (m *Invariants) onCommitted(t *txnState, k *keyState, writes []mvcc.Write, 
 	case t.commit == 0:
 		t.commit = c
 		m.onFirstCommit(t, k, prewrite)
-	case t.commit != c: // invariant 2
+	case t.commit != c: // single commit_ts
 		m.report("%d is committed at %d, and on %q at %d", t.start, t.commit, key, c)
 	}
 }
 
-// onFirstCommit checks the first committed key of a transaction (invariant 1). The key must be the primary, and all
+// onFirstCommit checks atomicity at a transaction's first committed key. The key must be the primary, and all
 // other keys must be locked. Async commit and one-phase commit are exempt.
 func (m *Invariants) onFirstCommit(t *txnState, k *keyState, prewrite bool) {
 	if t.primary.empty() || t.async || prewrite {
@@ -549,7 +548,7 @@ func (m *Invariants) holdsLock(t *txnState, key []byte) bool {
 	return l != nil && l.StartTS == t.start
 }
 
-// onAborted checks a new rollback record against the transaction's outcome (invariants 3 and 11).
+// onAborted checks a new rollback record against the transaction's outcome.
 func (m *Invariants) onAborted(t *txnState, k *keyState) {
 	t.aborted = true
 	switch {
@@ -560,8 +559,7 @@ func (m *Invariants) onAborted(t *txnState, k *keyState) {
 	}
 }
 
-// Answered checks a reply against earlier replies. No transaction may be reported as both committed and rolled back
-// (invariant 10).
+// Answered checks a reply against earlier replies. No transaction may be reported as both committed and rolled back.
 func (m *Invariants) Answered(req ports.Request, reply ports.Reply) {
 	if reply.Region() != nil {
 		return
@@ -622,7 +620,7 @@ func (m *Invariants) recordOutcome(start ports.Timestamp, outcome Outcome) {
 	t.answered = outcome
 }
 
-// AtRest reports every transaction that is committed on only some of its keys (invariant 1). Call it when no request is
+// AtRest reports every transaction that is committed on only some of its keys. Call it when no request is
 // in flight and no lock remains.
 func (m *Invariants) AtRest() []string {
 	var wrong []string

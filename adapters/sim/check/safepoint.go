@@ -6,7 +6,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// SafePointMoved checks a GC state after a change (invariant 22). Safe points must not decrease, and the GC safe point
+// SafePointMoved checks a GC state after a change. Safe points must not decrease, and the GC safe point
 // must not exceed the txn safe point. The null keyspace's GC safe point lets stores delete data, so it may advance only
 // if no lock remains at or below it. locks lists all locks in the cluster.
 func (m *Invariants) SafePointMoved(now ports.GCState, locks []ports.Lock) {
