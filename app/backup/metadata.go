@@ -118,7 +118,8 @@ func readIdentity(dir fs.FS) (id identity, _ error) {
 	return id, err
 }
 
-// settings are the options that a run records, and the name of its GC barrier.
+// settings are the options that a run records, and the name of its GC barrier. dumpEvery is the interval between
+// bases.
 type settings struct {
 	keep, every, dumpEvery time.Duration
 	barrier                string

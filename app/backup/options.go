@@ -10,7 +10,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The defaults of [Options]. DefaultDumpEvery is that of the flag --base-every.
+// The defaults of [Options]. DefaultDumpEvery is the interval between bases, as for the flag --base-every.
 const (
 	DefaultEvery     = 30 * time.Second
 	DefaultDumpEvery = 24 * time.Hour
@@ -73,8 +73,8 @@ type Progress struct {
 	// FolderGaps and FolderMismatches are the numbers of gaps and of intervals with a mismatch that the folder has now,
 	// including those of earlier runs.
 	FolderGaps, FolderMismatches int64
-	// CopyPosition and CopyLastDump are Position and LastDump for the copy, by the store's hourly listing and the uploads
-	// that it has acknowledged since. They are 0 before the first listing.
+	// CopyPosition is the copy's position, and CopyLastDump the timestamp of its newest base, by the store's hourly
+	// listing and the uploads that it has acknowledged since. They are 0 before the first listing.
 	CopyPosition, CopyLastDump ports.Timestamp
 }
 

@@ -35,6 +35,7 @@ type Status struct {
 	// LastDumpKeys is the number of keys in that base, or -1 if the folder does not record it.
 	LastDumpKeys int64
 	// Keep, Every and DumpEvery are the [Options] of the last run, or 0 if the folder does not record them.
+	// DumpEvery is the interval between bases.
 	Keep, Every, DumpEvery time.Duration
 	// Dumps and Segments are the numbers of bases and segments, and Bytes is their size.
 	Dumps, Segments int
