@@ -39,7 +39,7 @@ below     = $(filter $(foreach l,$1,$(ROOT)/$l $(ROOT)/$l/%),$(PACKAGES))
 CONCURRENT = $(addprefix $(ROOT)/,adapters/pd adapters/grpc app/drive app adapters/dial adapters/clock)
 SERIAL     = $(filter-out %/serve,$(call below,ports core app/backup app/lease adapters/sim proptest \
              $(addprefix examples/,counter election jobqueue receipt transfer) \
-             $(addprefix tests/,arch client conform coretest mutants parity simrun watches watchmodel) \
+             $(addprefix tests/,arch client conform coretest mutants parity simrun watchmodel) \
              $(addprefix tests/tools/,cover platforms rootpage)))
 # The slowest packages start first, so that no core is idle at the end.
 SLOWEST    = ./tests/client ./tests/simrun/run
@@ -112,7 +112,7 @@ lists:       ## check that the mutants' patches apply, and that the tests named 
 mutants:     ## inject known bugs, and check that the tests detect each; QUICK=1 takes every eighth
 	@go run ./tests/mutants
 
-conform:     ## compare the simulated store with recorded TiKV responses and with other stores
+conform:     ## compare the simulated store with its scripts and with recorded TiKV responses
 	@go -C tests/cluster test -count=1 ./conform
 	@go run ./tests/tools/both
 	@go -C tests/cluster run ./conform

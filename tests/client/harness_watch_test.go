@@ -1,4 +1,4 @@
-package watches
+package client_test
 
 import (
 	"context"
@@ -17,22 +17,20 @@ import (
 )
 
 var (
-	jobs = tikvx.PrefixRange([]byte("job/"))
-	// twoRegions puts the primary key of loseConflict into a region of its own.
-	twoRegions = [][]byte{[]byte("b")}
+	jobRange = tikvx.PrefixRange([]byte("job/"))
+	// primaryApart puts the primary key of loseConflict into a region of its own.
+	primaryApart = [][]byte{[]byte("b")}
 )
 
-// run runs a test once, without faults.
-func run(t *testing.T, cfg sim.Config, test simtest.Test) {
+// runAtEpoch is like [run] on a cluster whose clock starts at [simtest.Epoch], as that of package time does.
+func runAtEpoch(t *testing.T, cfg sim.Config, test simtest.Test) {
 	t.Helper()
 	cfg.Epoch = simtest.Epoch
-	for _, failure := range simtest.Try(t, cfg, 1, test).Failures {
-		t.Error(failure)
-	}
+	runSeed(t, cfg, 1, test)
 }
 
-// put writes one key and returns the commit timestamp.
-func put(w *simtest.World, db *tikvx.Client, key, value string) tikvx.Timestamp {
+// putKey writes one key and returns the commit timestamp.
+func putKey(w *simtest.World, db *tikvx.Client, key, value string) tikvx.Timestamp {
 	var commit tikvx.Commit
 	w.NoErr(db.Update(w.Context(), func(_ context.Context, tx *tikvx.Txn) error {
 		return tx.Put([]byte(key), []byte(value))
@@ -40,7 +38,7 @@ func put(w *simtest.World, db *tikvx.Client, key, value string) tikvx.Timestamp 
 	return commit.TS
 }
 
-func now(w *simtest.World, db *tikvx.Client) tikvx.Timestamp {
+func freshTS(w *simtest.World, db *tikvx.Client) tikvx.Timestamp {
 	ts, err := db.Timestamp(w.Context())
 	w.NoErr(err)
 	return ts
@@ -49,52 +47,52 @@ func now(w *simtest.World, db *tikvx.Client) tikvx.Timestamp {
 // loseConflict lets a transaction of a client with fast commits lose a write conflict on its primary "a". It has
 // started at the commit timestamp of the last write to "job/1", so its rollback there leaves no record.
 func loseConflict(w *simtest.World, db *tikvx.Client) {
-	tx, err := db.Begin(w.Context(), tikvx.StartAt(put(w, db, "job/1", "old")))
+	tx, err := db.Begin(w.Context(), tikvx.StartAt(putKey(w, db, "job/1", "old")))
 	w.NoErr(err)
-	put(w, db, "a", "winner")
+	putKey(w, db, "a", "winner")
 	w.NoErr(tx.Put([]byte("a"), []byte("loser")))
 	w.NoErr(tx.Put([]byte("job/1"), []byte("loser")))
 	_, err = tx.Commit(w.Context())
 	require.ErrorIs(w, err, tikvx.ErrConflict)
 }
 
-// observer is the hook and the log of a client.
-type observer struct {
+// watchObserver is the hook and the log of a client.
+type watchObserver struct {
 	registrations, changes atomic.Int64
 	mu                     sync.Mutex
 	log                    strings.Builder
 	waiting                string
 }
 
-func (o *observer) OnWatchProgress(_ context.Context, p tikvx.WatchProgress) {
+func (o *watchObserver) OnWatchProgress(_ context.Context, p tikvx.WatchProgress) {
 	o.registrations.Add(int64(p.Registrations))
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.waiting = p.Waiting
 }
 
-func (o *observer) Write(p []byte) (int, error) {
+func (o *watchObserver) Write(p []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.log.Write(p)
 }
 
 // said returns the log, and what the last report waits for.
-func (o *observer) said() (log, waiting string) {
+func (o *watchObserver) said() (log, waiting string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.log.String(), o.waiting
 }
 
-func observed(w *simtest.World, name string, opts ...tikvx.ClientOption) (*tikvx.Client, *observer) {
-	o := new(observer)
+func observedClient(w *simtest.World, name string, opts ...tikvx.ClientOption) (*tikvx.Client, *watchObserver) {
+	o := new(watchObserver)
 	return w.Client(name, append(opts, tikvx.WithHooks(o), tikvx.WithLogger(slog.New(slog.NewTextHandler(o, nil))))...), o
 }
 
-// watch watches a range from now on, in a client of its own. An error before the end of the run fails the test.
-func watch(w *simtest.World, name string, r tikvx.KeyRange) *observer {
-	db, o := observed(w, name)
-	after := now(w, db)
+// startWatch watches a range from now on, in a client of its own. An error before the end of the run fails the test.
+func startWatch(w *simtest.World, name string, r tikvx.KeyRange) *watchObserver {
+	db, o := observedClient(w, name)
+	after := freshTS(w, db)
 	go func() {
 		for batch, err := range db.Watch(w.Context(), r, after) {
 			if w.Context().Err() == nil {
@@ -107,9 +105,9 @@ func watch(w *simtest.World, name string, r tikvx.KeyRange) *observer {
 }
 
 // delay writes a key, and returns how long it takes until the watch has yielded a change.
-func (o *observer) delay(w *simtest.World, db *tikvx.Client, key string) time.Duration {
+func (o *watchObserver) delay(w *simtest.World, db *tikvx.Client, key string) time.Duration {
 	before, began := o.changes.Load(), time.Now()
-	put(w, db, key, "v")
+	putKey(w, db, key, "v")
 	for o.changes.Load() == before && time.Since(began) < 2*time.Minute {
 		time.Sleep(100 * time.Millisecond)
 	}

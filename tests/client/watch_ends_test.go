@@ -1,4 +1,4 @@
-package watches
+package client_test
 
 import (
 	"context"
@@ -22,30 +22,32 @@ func setVersions(s *sim.World, version string) {
 	}
 }
 
-// loopError returns the error that ends a watch.
-func loopError(w *simtest.World, db *tikvx.Client, after tikvx.Timestamp, opts ...tikvx.WatchOption) (err error) {
+// watchError returns the error that ends a watch.
+func watchError(w *simtest.World, db *tikvx.Client, after tikvx.Timestamp, opts ...tikvx.WatchOption) (err error) {
 	ctx, cancel := context.WithTimeout(w.Context(), time.Minute)
 	defer cancel()
-	for _, err = range db.Watch(ctx, jobs, after, opts...) {
+	for _, err = range db.Watch(ctx, jobRange, after, opts...) {
 	}
 	return err
 }
 
 func TestWatchRefusesStoresThatItWouldCrash(t *testing.T) {
-	run(t, sim.Config{TiKV85: true}, func(w *simtest.World, db *tikvx.Client) {
+	t.Parallel()
+	runAtEpoch(t, sim.Config{TiKV85: true}, func(w *simtest.World, db *tikvx.Client) {
 		w.Do(func(s *sim.World) { s.SetStoreVersion(3, "8.5.3") })
-		after := now(w, db)
-		require.ErrorIs(w, loopError(w, db, after), tikvx.ErrUnsupported)
-		_, err := db.WaitForChange(w.Context(), jobs, after)
+		after := freshTS(w, db)
+		require.ErrorIs(w, watchError(w, db, after), tikvx.ErrUnsupported)
+		_, err := db.WaitForChange(w.Context(), jobRange, after)
 		require.ErrorIs(w, err, tikvx.ErrUnsupported)
-		for _, err := range db.Follow(w.Context(), jobs, 0) {
+		for _, err := range db.Follow(w.Context(), jobRange, 0) {
 			require.ErrorContains(w, err, "TiKV 8.5.3 is too old for watches")
 		}
 	})
 }
 
 func TestWatchEndsWhenItsStoreGoesBack(t *testing.T) {
-	run(t, sim.Config{TiKV85: true}, func(w *simtest.World, db *tikvx.Client) {
+	t.Parallel()
+	runAtEpoch(t, sim.Config{TiKV85: true}, func(w *simtest.World, db *tikvx.Client) {
 		w.Do(func(s *sim.World) {
 			s.After(s.Now().Add(5*time.Second), func() {
 				setVersions(s, "8.5.3")
@@ -55,17 +57,18 @@ func TestWatchEndsWhenItsStoreGoesBack(t *testing.T) {
 				}
 			})
 		})
-		require.ErrorIs(w, loopError(w, db, now(w, db)), tikvx.ErrUnsupported)
-		require.ErrorIs(w, loopError(w, db, now(w, db)), tikvx.ErrUnsupported, "a later watch of the same client")
+		require.ErrorIs(w, watchError(w, db, freshTS(w, db)), tikvx.ErrUnsupported)
+		require.ErrorIs(w, watchError(w, db, freshTS(w, db)), tikvx.ErrUnsupported, "a later watch of the same client")
 	})
 }
 
 // The version changes under a running feed, which a real store cannot do.
 func TestSimulatorReportsThePanicOfAnOldStore(t *testing.T) {
+	t.Parallel()
 	for version, want := range map[string]int{"8.5.3": 1, "8.5.4": 0} {
-		run(t, sim.Config{TiKV85: true, Splits: twoRegions}, func(w *simtest.World, plain *tikvx.Client) {
+		runAtEpoch(t, sim.Config{TiKV85: true, Splits: primaryApart}, func(w *simtest.World, plain *tikvx.Client) {
 			db, panics := w.Client("shop", app.FastCommits()), 0
-			watch(w, "watcher", jobs)
+			startWatch(w, "watcher", jobRange)
 			time.Sleep(time.Second)
 			w.Do(func(s *sim.World) {
 				setVersions(s, version)
@@ -82,22 +85,23 @@ func TestSimulatorReportsThePanicOfAnOldStore(t *testing.T) {
 }
 
 func TestWatchWithoutPreviousSurvivesDeleteRange(t *testing.T) {
-	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+	t.Parallel()
+	runAtEpoch(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 		const files = 70
 		buffer, value := tikvx.WatchBuffer(64<<10), strings.Repeat("x", 1<<10)
 		var after tikvx.Timestamp
 		for i := range files {
-			after = put(w, db, fmt.Sprint("job/", i), value)
+			after = putKey(w, db, fmt.Sprint("job/", i), value)
 		}
-		_, err := db.DeleteRange(w.Context(), jobs)
+		_, err := db.DeleteRange(w.Context(), jobRange)
 		w.NoErr(err)
 
-		err = loopError(w, db, after, buffer)
+		err = watchError(w, db, after, buffer)
 		var tooLarge *tikvx.Error
 		require.ErrorAs(w, err, &tooLarge)
 		require.ErrorIs(w, err, tikvx.ErrTooLarge)
 		require.ErrorContains(w, err, "their full size is unknown, and at least")
-		for batch, err := range db.Watch(w.Context(), jobs, after, buffer, tikvx.WithoutPrevious()) {
+		for batch, err := range db.Watch(w.Context(), jobRange, after, buffer, tikvx.WithoutPrevious()) {
 			w.NoErr(err)
 			require.Len(w, batch.Changes, files)
 			require.Nil(w, batch.Changes[0].Previous)
@@ -108,33 +112,35 @@ func TestWatchWithoutPreviousSurvivesDeleteRange(t *testing.T) {
 }
 
 func TestLongPollOfAQuietRangeOutlivesGC(t *testing.T) {
-	run(t, sim.Config{GCLife: time.Minute}, func(w *simtest.World, db *tikvx.Client) {
-		first := now(w, db)
+	t.Parallel()
+	runAtEpoch(t, sim.Config{GCLife: time.Minute}, func(w *simtest.World, db *tikvx.Client) {
+		first := freshTS(w, db)
 		after := first
 		for range 8 {
 			ctx, cancel := context.WithTimeout(w.Context(), 30*time.Second)
-			position, err := db.WaitForChange(ctx, jobs, after)
+			position, err := db.WaitForChange(ctx, jobRange, after)
 			cancel()
 			require.ErrorIs(w, err, context.DeadlineExceeded)
 			require.Greater(w, position, after)
 			after = position
 		}
-		position, err := db.WaitForChange(w.Context(), jobs, first)
+		position, err := db.WaitForChange(w.Context(), jobRange, first)
 		require.ErrorIs(w, err, tikvx.ErrTooOld)
 		require.False(w, tikvx.Retryable(err))
 		require.Zero(w, position)
 
 		ctx, cancel := context.WithCancel(w.Context())
 		cancel()
-		position, err = db.WaitForChange(ctx, jobs, after)
+		position, err = db.WaitForChange(ctx, jobRange, after)
 		require.ErrorIs(w, err, context.Canceled)
 		require.Equal(w, after, position)
 	})
 }
 
 func TestBackgroundWatchEndsWithTheContextOfItsRun(t *testing.T) {
-	run(t, sim.Config{}, func(w *simtest.World, _ *tikvx.Client) {
-		watch(w, "watcher", jobs)
+	t.Parallel()
+	runAtEpoch(t, sim.Config{}, func(w *simtest.World, _ *tikvx.Client) {
+		startWatch(w, "watcher", jobRange)
 		time.Sleep(2 * time.Second)
 	})
 }
@@ -145,18 +151,19 @@ func (ignoredEvents) Post(ports.Event) {}
 
 // The client has cached a safe point, and client-go's GC publishes none.
 func TestWatchNoticesTheGCOfClientGo(t *testing.T) {
-	run(t, sim.Config{NoGCStates: true}, func(w *simtest.World, db *tikvx.Client) {
-		after := put(w, db, "job/1", "v")
+	t.Parallel()
+	runAtEpoch(t, sim.Config{NoGCStates: true}, func(w *simtest.World, db *tikvx.Client) {
+		after := putKey(w, db, "job/1", "v")
 		_, err := db.SnapshotAt(after).Get(w.Context(), []byte("job/1"))
 		w.NoErr(err)
-		_, err = db.DeleteRange(w.Context(), jobs)
+		_, err = db.DeleteRange(w.Context(), jobRange)
 		w.NoErr(err)
-		request := &ports.AdminRequest{Kind: ports.AdminUpdateGCSafePoint, TS: now(w, db)}
+		request := &ports.AdminRequest{Kind: ports.AdminUpdateGCSafePoint, TS: freshTS(w, db)}
 		w.Do(func(s *sim.World) {
 			s.Client("client-go").AdministerServiceGC(request, ports.Never, ports.Tok{}, ignoredEvents{})
 		})
 		time.Sleep(time.Second)
 		w.Do((*sim.World).Compact)
-		require.ErrorIs(w, loopError(w, db, after), tikvx.ErrTooOld)
+		require.ErrorIs(w, watchError(w, db, after), tikvx.ErrTooOld)
 	})
 }

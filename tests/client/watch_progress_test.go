@@ -1,4 +1,4 @@
-package watches
+package client_test
 
 import (
 	"fmt"
@@ -15,13 +15,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// slack is how far a watch may be behind, beyond the stores' interval.
-const slack = 10 * time.Second
+// watchSlack is how far a watch may be behind, beyond the stores' interval.
+const watchSlack = 10 * time.Second
 
 func TestPessimisticLockBesideAStaleLockDoesNotStallAWatch(t *testing.T) {
+	t.Parallel()
 	for _, interval := range []time.Duration{time.Second, 30 * time.Second} {
-		run(t, sim.Config{Splits: twoRegions, FeedInterval: interval}, func(w *simtest.World, _ *tikvx.Client) {
-			db, o := w.Client("shop", app.FastCommits()), watch(w, "watcher", jobs)
+		runAtEpoch(t, sim.Config{Splits: primaryApart, FeedInterval: interval}, func(w *simtest.World, _ *tikvx.Client) {
+			db, o := w.Client("shop", app.FastCommits()), startWatch(w, "watcher", jobRange)
 			worker, err := db.Begin(w.Context(), tikvx.Pessimistic())
 			w.NoErr(err)
 			defer worker.Rollback(w.Context())
@@ -31,9 +32,9 @@ func TestPessimisticLockBesideAStaleLockDoesNotStallAWatch(t *testing.T) {
 
 			loseConflict(w, db)
 			for i := range 10 {
-				put(w, db, fmt.Sprint("job/new", i), "v")
+				putKey(w, db, fmt.Sprint("job/new", i), "v")
 			}
-			time.Sleep(interval + slack)
+			time.Sleep(interval + watchSlack)
 			require.EqualValues(w, 11, o.changes.Load())
 		})
 	}
@@ -41,13 +42,14 @@ func TestPessimisticLockBesideAStaleLockDoesNotStallAWatch(t *testing.T) {
 
 // The second watcher makes the store keep the stale lock.
 func TestWatchIsPromptAgainAfterAStaleLock(t *testing.T) {
-	for _, r := range []tikvx.KeyRange{jobs, tikvx.SingleKey([]byte("job/1"))} {
-		run(t, sim.Config{Splits: twoRegions}, func(w *simtest.World, _ *tikvx.Client) {
-			db, o := w.Client("shop", app.FastCommits()), watch(w, "watcher", r)
-			watch(w, "other", tikvx.PrefixRange([]byte("mail/")))
+	t.Parallel()
+	for _, r := range []tikvx.KeyRange{jobRange, tikvx.SingleKey([]byte("job/1"))} {
+		runAtEpoch(t, sim.Config{Splits: primaryApart}, func(w *simtest.World, _ *tikvx.Client) {
+			db, o := w.Client("shop", app.FastCommits()), startWatch(w, "watcher", r)
+			startWatch(w, "other", tikvx.PrefixRange([]byte("mail/")))
 			time.Sleep(5 * time.Second)
 			loseConflict(w, db)
-			time.Sleep(time.Second + slack)
+			time.Sleep(time.Second + watchSlack)
 			w.Do(func(s *sim.World) { require.Empty(w, s.Locks()) })
 
 			o.registrations.Store(0)
@@ -61,8 +63,9 @@ func TestWatchIsPromptAgainAfterAStaleLock(t *testing.T) {
 }
 
 func TestWatchAdvancesBesideKeysThatBeginWithR(t *testing.T) {
-	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
-		o, writer := watch(w, "watcher", jobs), w.Client("writer")
+	t.Parallel()
+	runAtEpoch(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		o, writer := startWatch(w, "watcher", jobRange), w.Client("writer")
 		go func() {
 			for w.Context().Err() == nil {
 				tx, err := writer.Begin(w.Context())
@@ -76,7 +79,7 @@ func TestWatchAdvancesBesideKeysThatBeginWithR(t *testing.T) {
 			}
 		}()
 		for range 10 {
-			require.Less(w, o.delay(w, db, "job/1"), time.Second+slack)
+			require.Less(w, o.delay(w, db, "job/1"), time.Second+watchSlack)
 		}
 		log, _ := o.said()
 		require.Contains(w, log, `keys that begin with \"r\"`)
@@ -84,9 +87,10 @@ func TestWatchAdvancesBesideKeysThatBeginWithR(t *testing.T) {
 }
 
 func TestLongIntervalIsNoReasonToScan(t *testing.T) {
+	t.Parallel()
 	for _, interval := range []time.Duration{5 * time.Second, 40 * time.Second} {
-		run(t, sim.Config{FeedInterval: interval}, func(w *simtest.World, db *tikvx.Client) {
-			o := watch(w, "watcher", jobs)
+		runAtEpoch(t, sim.Config{FeedInterval: interval}, func(w *simtest.World, db *tikvx.Client) {
+			o := startWatch(w, "watcher", jobRange)
 			for range 8 {
 				require.LessOrEqual(w, o.delay(w, db, "job/1"), interval+time.Second)
 			}
@@ -98,9 +102,10 @@ func TestLongIntervalIsNoReasonToScan(t *testing.T) {
 }
 
 func TestWatchDoesNotReadALiveTransactionAgainAndAgain(t *testing.T) {
-	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+	t.Parallel()
+	runAtEpoch(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 		const keys = 2500
-		o := watch(w, "watcher", jobs)
+		o := startWatch(w, "watcher", jobRange)
 		tx, err := db.Begin(w.Context(), tikvx.Pipelined())
 		w.NoErr(err)
 		defer tx.Rollback(w.Context())
@@ -127,6 +132,7 @@ func TestWatchDoesNotReadALiveTransactionAgainAndAgain(t *testing.T) {
 }
 
 func TestStalledWatchNamesTheServerThatIsAtFault(t *testing.T) {
+	t.Parallel()
 	eachStore := func(fault func(*sim.World, ports.StoreID)) func(*sim.World) {
 		return func(s *sim.World) {
 			for _, store := range s.Stores() {
@@ -139,8 +145,8 @@ func TestStalledWatchNamesTheServerThatIsAtFault(t *testing.T) {
 		"a direct connection":      eachStore((*sim.World).Crash),
 		"a store that is too busy": eachStore((*sim.World).Overload),
 	} {
-		run(t, sim.Config{}, func(w *simtest.World, _ *tikvx.Client) {
-			o := watch(w, "watcher", jobs)
+		runAtEpoch(t, sim.Config{}, func(w *simtest.World, _ *tikvx.Client) {
+			o := startWatch(w, "watcher", jobRange)
 			time.Sleep(5 * time.Second)
 			w.Do(fault)
 			time.Sleep(30 * time.Second)
@@ -155,16 +161,17 @@ func TestStalledWatchNamesTheServerThatIsAtFault(t *testing.T) {
 
 // TiKV forwards no change feed, as the manual says.
 func TestWatchWaitsForALeaderThatOnlyForwardingReaches(t *testing.T) {
-	run(t, sim.Config{}, func(w *simtest.World, _ *tikvx.Client) {
-		db, o := observed(w, "shop", tikvx.WithForwarding())
+	t.Parallel()
+	runAtEpoch(t, sim.Config{}, func(w *simtest.World, _ *tikvx.Client) {
+		db, o := observedClient(w, "shop", tikvx.WithForwarding())
 		seen := new(lastRequest)
 		w.Do(func(s *sim.World) { s.Watch(seen) })
-		after := put(w, db, "job/1", "v")
+		after := putKey(w, db, "job/1", "v")
 		w.Do(func(s *sim.World) { s.Disconnect(seen.client, seen.store, sim.BothWays, 2*time.Minute) })
 		repaired := time.Now().Add(2 * time.Minute)
-		put(w, db, "job/2", "forwarded")
+		putKey(w, db, "job/2", "forwarded")
 		go func() {
-			for batch := range db.Watch(w.Context(), jobs, after) {
+			for batch := range db.Watch(w.Context(), jobRange, after) {
 				o.changes.Add(int64(len(batch.Changes)))
 			}
 		}()
@@ -173,10 +180,10 @@ func TestWatchWaitsForALeaderThatOnlyForwardingReaches(t *testing.T) {
 		require.Equal(w, "a direct connection to the leader of a region", waiting)
 		require.Zero(w, o.changes.Load())
 
-		_, err := db.WaitForChange(w.Context(), jobs, after)
+		_, err := db.WaitForChange(w.Context(), jobRange, after)
 		w.NoErr(err)
-		require.WithinRange(w, time.Now(), repaired.Add(-time.Second), repaired.Add(slack))
-		time.Sleep(slack)
+		require.WithinRange(w, time.Now(), repaired.Add(-time.Second), repaired.Add(watchSlack))
+		time.Sleep(watchSlack)
 		require.EqualValues(w, 1, o.changes.Load())
 	})
 }

@@ -1,4 +1,4 @@
-package watches
+package client_test
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 )
 
-// mirror is a copy of jobs that checks each batch.
+// mirror is a copy of jobRange that checks each batch.
 type mirror struct {
 	pairs   map[string]string
 	through tikvx.Timestamp
@@ -39,15 +39,15 @@ func (m *mirror) apply(w *simtest.World, db *tikvx.Client, batch tikvx.WatchBatc
 	require.Greater(w, batch.Through, m.through)
 	m.through = batch.Through
 	want := map[string]string{}
-	for kv, err := range db.SnapshotAt(batch.Through).Scan(w.Context(), tikvx.Range(jobs.Start, jobs.End)) {
+	for kv, err := range db.SnapshotAt(batch.Through).Scan(w.Context(), tikvx.Range(jobRange.Start, jobRange.End)) {
 		w.NoErr(err)
 		want[string(kv.Key)] = string(kv.Value)
 	}
 	require.True(w, maps.Equal(want, m.pairs), "the copy has %d pairs, the scan %d", len(m.pairs), len(want))
 }
 
-// fill writes n values of 100 bytes in one transaction.
-func fill(w *simtest.World, db *tikvx.Client, n int, letter string) {
+// fillJobs writes n values of 100 bytes in one transaction.
+func fillJobs(w *simtest.World, db *tikvx.Client, n int, letter string) {
 	w.NoErr(db.Update(w.Context(), func(_ context.Context, tx *tikvx.Txn) error {
 		for i := range n {
 			w.NoErr(tx.Put(fmt.Append(nil, "job/", i), []byte(strings.Repeat(letter, 100))))
@@ -57,19 +57,20 @@ func fill(w *simtest.World, db *tikvx.Client, n int, letter string) {
 }
 
 func TestFollowStartsWithASnapshotInPagesWithinItsBuffer(t *testing.T) {
+	t.Parallel()
 	const buffer = 4 << 10
 	for _, pairs := range []int{0, 4, 100} {
-		run(t, sim.Config{Splits: [][]byte{[]byte("job/5")}}, func(w *simtest.World, db *tikvx.Client) {
-			fill(w, db, pairs, "a")
+		runAtEpoch(t, sim.Config{Splits: [][]byte{[]byte("job/5")}}, func(w *simtest.World, db *tikvx.Client) {
+			fillJobs(w, db, pairs, "a")
 			var m mirror
-			for batch, err := range db.Follow(w.Context(), jobs, 0, tikvx.WatchBuffer(buffer)) {
+			for batch, err := range db.Follow(w.Context(), jobRange, 0, tikvx.WatchBuffer(buffer)) {
 				w.NoErr(err)
 				require.LessOrEqual(w, len(batch.Changes)*(128+100), buffer)
 				m.apply(w, db, batch)
 				if m.pairs["job/last"] != "" {
 					break
 				}
-				put(w, db, "job/last", "v")
+				putKey(w, db, "job/last", "v")
 			}
 			require.Equal(w, 1, m.resets)
 			require.Len(w, m.pairs, pairs+1)
@@ -78,16 +79,17 @@ func TestFollowStartsWithASnapshotInPagesWithinItsBuffer(t *testing.T) {
 }
 
 func TestFollowResumesWithoutASnapshot(t *testing.T) {
-	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
-		after := put(w, db, "job/1", "v")
-		put(w, db, "job/2", "v")
-		for batch, err := range db.Follow(w.Context(), jobs, after) {
+	t.Parallel()
+	runAtEpoch(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		after := putKey(w, db, "job/1", "v")
+		putKey(w, db, "job/2", "v")
+		for batch, err := range db.Follow(w.Context(), jobRange, after) {
 			w.NoErr(err)
 			require.False(w, batch.Reset)
 			require.Len(w, batch.Changes, 1)
 			break
 		}
-		for name, r := range map[string]tikvx.KeyRange{"r": {}, "reversed": {Start: jobs.End, End: jobs.Start}} {
+		for name, r := range map[string]tikvx.KeyRange{"r": {}, "reversed": {Start: jobRange.End, End: jobRange.Start}} {
 			for _, err := range db.Follow(w.Context(), r, 0) {
 				require.ErrorIs(w, err, tikvx.ErrMisuse, name)
 			}
@@ -96,18 +98,19 @@ func TestFollowResumesWithoutASnapshot(t *testing.T) {
 }
 
 func TestFollowBacksOffIfEachCommitIsTooLarge(t *testing.T) {
-	run(t, sim.Config{}, func(w *simtest.World, writer *tikvx.Client) {
-		db, o := observed(w, "follower")
+	t.Parallel()
+	runAtEpoch(t, sim.Config{}, func(w *simtest.World, writer *tikvx.Client) {
+		db, o := observedClient(w, "follower")
 		var m mirror
 		began := time.Now()
-		for batch, err := range db.Follow(w.Context(), jobs, 0, tikvx.WatchBuffer(1<<10)) {
+		for batch, err := range db.Follow(w.Context(), jobRange, 0, tikvx.WatchBuffer(1<<10)) {
 			w.NoErr(err)
 			m.apply(w, writer, batch)
 			if time.Since(began) > 5*time.Minute {
 				break
 			}
 			if batch.Reset {
-				fill(w, writer, 10, fmt.Sprint(m.resets%10))
+				fillJobs(w, writer, 10, fmt.Sprint(m.resets%10))
 			}
 		}
 		require.InDelta(w, 20, m.resets, 3)
@@ -117,22 +120,23 @@ func TestFollowBacksOffIfEachCommitIsTooLarge(t *testing.T) {
 }
 
 func TestFollowSurvivesGCAndOutagesDuringItsSnapshot(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		gcLife time.Duration
 		resets int
 	}{"outage": {0, 1}, "outage and GC": {time.Minute, 2}} {
-		run(t, sim.Config{GCLife: c.gcLife}, func(w *simtest.World, writer *tikvx.Client) {
-			fill(w, writer, 50, "a")
-			db, o := observed(w, "follower")
+		runAtEpoch(t, sim.Config{GCLife: c.gcLife}, func(w *simtest.World, writer *tikvx.Client) {
+			fillJobs(w, writer, 50, "a")
+			db, o := observedClient(w, "follower")
 			var m mirror
-			for batch, err := range db.Follow(w.Context(), jobs, 0, tikvx.WatchBuffer(1<<10)) {
+			for batch, err := range db.Follow(w.Context(), jobRange, 0, tikvx.WatchBuffer(1<<10)) {
 				w.NoErr(err)
 				m.apply(w, writer, batch)
 				if batch.Through != 0 {
 					break
 				}
 				if batch.Reset && m.resets == 1 {
-					fill(w, writer, 50, "b")
+					fillJobs(w, writer, 50, "b")
 					w.Do(func(s *sim.World) {
 						for _, store := range s.Stores() {
 							s.Crash(store.ID)
@@ -149,11 +153,12 @@ func TestFollowSurvivesGCAndOutagesDuringItsSnapshot(t *testing.T) {
 }
 
 func TestFollowReportsASnapshotThatItsLoopNeverFinishes(t *testing.T) {
-	run(t, sim.Config{GCLife: time.Minute}, func(w *simtest.World, writer *tikvx.Client) {
-		fill(w, writer, 50, "a")
-		db, o := observed(w, "follower")
+	t.Parallel()
+	runAtEpoch(t, sim.Config{GCLife: time.Minute}, func(w *simtest.World, writer *tikvx.Client) {
+		fillJobs(w, writer, 50, "a")
+		db, o := observedClient(w, "follower")
 		began := time.Now()
-		for batch, err := range db.Follow(w.Context(), jobs, 0, tikvx.WatchBuffer(1<<10)) {
+		for batch, err := range db.Follow(w.Context(), jobRange, 0, tikvx.WatchBuffer(1<<10)) {
 			w.NoErr(err)
 			require.Zero(w, batch.Through)
 			if time.Since(began) > 45*time.Second {
@@ -167,15 +172,16 @@ func TestFollowReportsASnapshotThatItsLoopNeverFinishes(t *testing.T) {
 }
 
 func TestFollowEndsWithItsContextDuringABackoff(t *testing.T) {
-	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+	t.Parallel()
+	runAtEpoch(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 		ctx, cancel := context.WithTimeout(w.Context(), time.Minute)
 		defer cancel()
 		began := time.Now()
 		var last error
-		for batch, err := range db.Follow(ctx, jobs, 0, tikvx.WatchBuffer(1<<10)) {
+		for batch, err := range db.Follow(ctx, jobRange, 0, tikvx.WatchBuffer(1<<10)) {
 			last = err
 			if batch.Reset {
-				fill(w, db, 10, "a")
+				fillJobs(w, db, 10, "a")
 			}
 		}
 		require.ErrorIs(w, last, context.DeadlineExceeded)
