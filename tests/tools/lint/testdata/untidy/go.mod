@@ -1,5 +1,0 @@
-module untidy
-
-go 1.25.0
-
-require golang.org/x/mod v0.42.0
