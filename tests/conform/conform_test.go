@@ -25,7 +25,7 @@ func play(t *testing.T, folder string, raw bool) {
 			target, end, err := conform.Simulated(raw)
 			require.NoError(t, err)
 			defer end()
-			played := s.Play(target, nil)
+			played := s.Play(target)
 			require.NotZero(t, played.Commands)
 			for _, w := range played.Wrong {
 				t.Error(w)

@@ -19,7 +19,7 @@ func TestScriptsPassWithShiftedTimestamps(t *testing.T) {
 				target, end, err := conform.Simulated(false)
 				require.NoError(t, err)
 				defer end()
-				require.Empty(t, s.Play(target.Moved(time.Hour), nil).Wrong)
+				require.Empty(t, s.Play(target.Moved(time.Hour)).Wrong)
 			})
 		}
 	}

@@ -12,44 +12,29 @@ import (
 
 // Played is the result of running a script on a target.
 type Played struct {
-	// Commands is the number of commands that ran. Explained is the number of differences that the script explains.
-	Commands, Explained int
-	// Lacking is the unsupported command, or "end", at which the script stopped early.
-	Lacking string
+	// Commands is the number of commands that ran.
+	Commands int
 	// Wrong describes unexpected responses and errors in the script.
 	Wrong []string
 }
 
-// Lacking is the set of commands that a target does not support, as found by [Script.Probe].
-type Lacking map[string]bool
-
 // Play runs the script on a target.
-func (s *Script) Play(target *Target, lacking Lacking) Played {
-	p := player{script: s, target: target, lacking: lacking}
-	p.play()
-	return p.played
-}
-
-// Probe runs the commands that the script lists as unsupported by target, and returns their names.
-func (s *Script) Probe(target *Target) (Lacking, Played) {
-	lacking := Lacking{}
+func (s *Script) Play(target *Target) Played {
+	p := player{script: s, target: target, pending: map[string]*pending{}}
+	defer p.closeFeed()
 	for i := range s.steps {
-		if s.steps[i].on == target.Name {
-			lacking[s.steps[i].command] = true
-		}
+		p.step(&s.steps[i])
 	}
-	p := player{script: s, target: target, probing: true}
-	p.play()
-	return lacking, p.played
+	if len(p.pending) > 0 {
+		p.failf(&s.steps[len(s.steps)-1], "%d commands were not awaited", len(p.pending))
+	}
+	return p.played
 }
 
 // player runs one script.
 type player struct {
 	script  *Script
 	target  *Target
-	lacking Lacking
-	// probing is true if the script lists unsupported commands.
-	probing bool
 	pending map[string]*pending
 	played  Played
 	// fields holds the formatted fields of the last reply.
@@ -65,67 +50,21 @@ func (p *player) closeFeed() {
 	}
 }
 
-func (p *player) play() {
-	defer p.closeFeed()
-	s := p.script
-	p.pending = map[string]*pending{}
-	for i := range s.steps {
-		at := &s.steps[i]
-		mine := at.on == "" || at.on == p.target.Name
-		if mine && at.command == "end" {
-			p.played.Explained++
-		}
-		if mine && (p.lacking[at.command] || at.command == "end" || p.mayCrashStore(at)) {
-			p.played.Lacking = at.command
-			break
-		}
-		p.step(&s.steps[i], i)
-	}
-	if p.played.Lacking == "" && len(p.pending) > 0 {
-		p.failf(&s.steps[len(s.steps)-1], "%d commands were not awaited", len(p.pending))
-	}
-}
-
-// mayCrashStore reports whether a step could crash the target's process. The script stops before such a step.
-func (p *player) mayCrashStore(s *step) bool {
-	build, ok := lookupCommand(s.command)
-	if !ok {
-		return false
-	}
-	_, req := build(&args{list: s.args, input: s.input})
-	return !p.target.safeToSend(req)
-}
-
 func (p *player) failf(s *step, format string, args ...any) {
 	what := fmt.Sprintf(format, args...)
 	p.played.Wrong = append(p.played.Wrong,
 		fmt.Sprintf("%s:%d: %s on %s: %s", p.script.path, s.line, s.command, p.target.Name, what))
 }
 
-func (p *player) step(s *step, i int) {
-	if s.on != "" && s.on != p.target.Name {
-		return
-	}
-	if s.on != "" && !p.allowsTargetOnly(i) {
-		p.failf(s, "a command of this target alone follows no difference of it")
-		return
-	}
+func (p *player) step(s *step) {
 	answer, err := p.execute(s)
 	if err != nil {
 		p.failf(s, "%v", err)
 		return
 	}
 	p.played.Commands++
-	expected, explained := s.expectedOn(p.target.Name)
-	if explained || s.on != "" {
-		p.played.Explained++
-	}
-	switch {
-	case answer == expected:
-	case explained && answer == s.expected:
-		p.failf(s, "the difference is gone: it answers what is expected of all:\n%s", answer)
-	default:
-		p.failf(s, "answer\n%sexpected\n%s", answer, expected)
+	if answer != s.expected {
+		p.failf(s, "answer\n%sexpected\n%s", answer, s.expected)
 	}
 	if !strings.Contains(s.fields, "KeyHash=") {
 		p.fields = hashes.ReplaceAllString(p.fields, "")
@@ -133,17 +72,6 @@ func (p *player) step(s *step, i int) {
 	if s.fields != "" && p.fields != s.fields {
 		p.failf(s, "reply\n%s\nexpected\n%s\n", p.fields, s.fields)
 	}
-}
-
-// allowsTargetOnly reports whether step i may be restricted to this target. The step must be a probe, follow a
-// difference on this target, or follow another restricted step.
-func (p *player) allowsTargetOnly(i int) bool {
-	if p.probing || i == 0 {
-		return p.probing
-	}
-	before := &p.script.steps[i-1]
-	_, differs := before.expectedOn(p.target.Name)
-	return differs || before.on == p.target.Name
 }
 
 // execute runs one command and returns the response in script syntax.

@@ -26,15 +26,6 @@ type step struct {
 	expected string
 	// fields holds all fields of the recorded reply. It is empty if they were not recorded.
 	fields string
-	// on and why are set if the command runs on only one target.
-	on, why     string
-	differences []difference
-}
-
-// difference is the response that one target gives instead of the expected one.
-type difference struct {
-	on, why  string
-	expected string
 }
 
 // Scripts reads every script of a folder.
@@ -68,52 +59,14 @@ func parse(name, path, text string) (*Script, error) {
 	r := reader{lines: strings.Split(text, "\n")}
 	for {
 		next, ok, err := r.step()
-		if err == nil && ok {
-			err = s.add(next)
-		}
 		switch {
 		case err != nil:
 			return nil, fmt.Errorf("%s:%d: %w", path, next.line, err)
 		case !ok:
 			return s, nil
 		}
-	}
-}
-
-// add appends a command, or attaches a "differs" entry to the previous command.
-func (s *Script) add(next step) error {
-	if (next.on == "") != (next.why == "") {
-		return fmt.Errorf("on=… and why=(…) belong together")
-	}
-	var last *step
-	if len(s.steps) > 0 {
-		last = &s.steps[len(s.steps)-1]
-	}
-	switch {
-	case next.command == "end" && next.on == "":
-		return fmt.Errorf("an end without on=… and why=(…)")
-	case next.command != "differs":
 		s.steps = append(s.steps, next)
-		return nil
-	case next.on == "":
-		return fmt.Errorf("a difference without on=… and why=(…)")
-	case last == nil || last.on != "":
-		return fmt.Errorf("nothing to differ from")
-	case next.expected == last.expected:
-		return fmt.Errorf("a difference that is none")
 	}
-	last.differences = append(last.differences, difference{on: next.on, why: next.why, expected: next.expected})
-	return nil
-}
-
-// expectedOn returns the response expected from target. explained is true if it comes from a "differs" entry.
-func (s *step) expectedOn(target string) (answer string, explained bool) {
-	for _, d := range s.differences {
-		if d.on == target {
-			return d.expected, true
-		}
-	}
-	return s.expected, false
 }
 
 // reader splits a script into commands.
@@ -144,7 +97,6 @@ func (r *reader) step() (step, bool, error) {
 	if answer, fields, ok := strings.Cut("\n"+s.expected, "\n{"); ok {
 		s.expected, s.fields = strings.TrimPrefix(answer+"\n", "\n"), "{"+strings.TrimSuffix(fields, "\n")
 	}
-	s.on, s.why = text(s.args, "on"), text(s.args, "why")
 	return s, true, nil
 }
 

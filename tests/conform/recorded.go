@@ -37,22 +37,48 @@ func FeedScripts(root string, keyspace bool) ([]*Script, error) {
 
 // Record runs the script on a target, and replaces the expected responses in its file with those of the target.
 func (s *Script) Record(target *Target) error {
-	text, err := os.ReadFile(s.path)
+	text, err := s.transcript(target, false)
 	if err != nil {
 		return err
+	}
+	return os.WriteFile(s.path, []byte(text), 0o600)
+}
+
+// RecordFields runs the script on a target, and writes it to a file with the target's responses and all fields of its
+// replies. The file's first line names the target's version.
+func (s *Script) RecordFields(target *Target, file string) error {
+	version, err := target.Version()
+	if err != nil {
+		return err
+	}
+	text, err := s.transcript(target, true)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(file, fmt.Appendf(nil, "# Recorded on TiKV %s.\n\n%s", version, text), 0o600)
+}
+
+// transcript returns the script's text with the responses of a target in place of the expected ones.
+func (s *Script) transcript(target *Target, withFields bool) (string, error) {
+	text, err := os.ReadFile(s.path)
+	if err != nil {
+		return "", err
 	}
 	p := player{script: s, target: target, pending: map[string]*pending{}}
 	defer p.closeFeed()
 	r := reader{lines: strings.Split(string(text), "\n")}
-	var recorded string
+	var steps []string
 	for i := range s.steps {
 		answer, err := p.execute(&s.steps[i])
 		if err != nil {
-			return fmt.Errorf("%s:%d: %w", s.path, s.steps[i].line, err)
+			return "", fmt.Errorf("%s:%d: %w", s.path, s.steps[i].line, err)
+		}
+		if withFields && p.fields != "" {
+			answer += p.fields + "\n"
 		}
 		command, _ := r.until("----")
 		r.until("")
-		recorded += command + "----\n" + answer + "\n"
+		steps = append(steps, command+"----\n"+answer)
 	}
-	return os.WriteFile(s.path, []byte(strings.TrimSuffix(recorded, "\n")), 0o600)
+	return strings.Join(steps, "\n"), nil
 }

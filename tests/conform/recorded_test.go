@@ -1,6 +1,9 @@
 package conform_test
 
 import (
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -15,6 +18,30 @@ func TestRecorded(t *testing.T) {
 	}
 }
 
+func TestEveryScriptIsRecorded(t *testing.T) {
+	scripts, err := filepath.Glob("testdata/*/*")
+	require.NoError(t, err)
+	require.NotEmpty(t, scripts)
+	for _, script := range scripts {
+		require.FileExists(t, strings.Replace(script, "testdata", "recorded", 1), "see recorded/README.md")
+	}
+}
+
+func TestRecordHasTheTargetsVersionResponsesAndFields(t *testing.T) {
+	s, err := read(t, "# Absent.\nget k=a ts=1\n----\none\n\nget k=a ts=1 as=g\n----\n\nawait g\n----\n")
+	require.NoError(t, err)
+	target, end, err := conform.SimulatedLike("8.5.7", false)
+	require.NoError(t, err)
+	defer end()
+	file := filepath.Join(t.TempDir(), "record")
+	require.NoError(t, s.RecordFields(target, file))
+	text, err := os.ReadFile(file)
+	require.NoError(t, err)
+	const absent = "----\nnot found\n{NotFound=true}\n"
+	require.Equal(t, "# Recorded on TiKV 8.5.7.\n\n# Absent.\nget k=a ts=1\n"+absent+
+		"\nget k=a ts=1 as=g\n----\nsent\n\nawait g\n"+absent, string(text))
+}
+
 // TestRecordedFeed compares the simulator's change feed with that of a real TiKV.
 func TestRecordedFeed(t *testing.T) {
 	for name, keyspace := range map[string]bool{"v1": false, "keyspace": true} {
@@ -26,7 +53,7 @@ func TestRecordedFeed(t *testing.T) {
 				target, end, err := conform.SimulatedFeed(keyspace)
 				require.NoError(t, err)
 				defer end()
-				for _, w := range s.Play(target, nil).Wrong {
+				for _, w := range s.Play(target).Wrong {
 					t.Error(w)
 				}
 			})

@@ -12,7 +12,7 @@ import (
 
 // Target is a store under test, seen through the ports.
 type Target struct {
-	// Name identifies the target in a script's on= argument.
+	// Name identifies the target in failures. It is "sim" for the simulator.
 	Name      string
 	Network   ports.Network
 	Placement ports.Placement
@@ -32,9 +32,9 @@ type Target struct {
 const defaultKeyspace = "x\x00\x00\x00"
 
 // safeToSend reports whether a request may be sent to the target. Raw writes to the column families "write" and "lock"
-// can crash a real store, so only the simulator and client-go's mock receive them.
+// can crash a real store, so only the simulator receives them.
 func (t *Target) safeToSend(req ports.Request) bool {
-	return t.Name == "sim" || t.Name == "mock" || !execute.WritesTxnFamily(req)
+	return t.Name == "sim" || !execute.WritesTxnFamily(req)
 }
 
 // maxAttempts limits the attempts after region errors, and retryBackoff is the delay between them. PD needs some time

@@ -33,7 +33,8 @@ func TestRealStoresGetNoRawWritesToFamiliesOfTransactions(t *testing.T) {
 		defer end()
 		watch := &cfCounter{Network: target.Network}
 		target.Name, target.Network = name, watch
-		require.Empty(t, script.Play(target, nil).Wrong)
+		wrong := script.Play(target).Wrong
+		require.Equal(t, gets, len(wrong) == 0, wrong)
 		_, err = target.send([]byte("k"), sendOptions{}, &ports.RawDeleteRequest{Key: []byte("k"), CF: "lock"}).receive()
 		require.Equal(t, gets, err == nil, err)
 		require.Positive(t, watch.requests)

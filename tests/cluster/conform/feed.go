@@ -72,7 +72,7 @@ func playFeed(ctx context.Context, endpoint string, keyspace bool, scripts []*co
 			failure = errors.Join(failure, s.Record(target))
 			continue
 		}
-		for _, wrong := range s.Play(target, nil).Wrong {
+		for _, wrong := range s.Play(target).Wrong {
 			failure = errors.Join(failure, errors.New(wrong))
 		}
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/serve"
-	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/tests/cluster/rig"
 	"github.com/tikvx/tikvx/tests/conform"
 )
@@ -95,6 +94,9 @@ func futureTimestamps(raw bool) rig.Settings {
 	}
 }
 
+// tomorrow returns the timestamp offset of commands for a real TiKV.
+func tomorrow() time.Duration { return time.Duration(time.Now().Add(24 * time.Hour).UnixNano()) }
+
 // onTiKV compares the simulated cluster with a real TiKV. The commands' timestamps are a day ahead of PD's, because
 // otherwise the store would compute its results from PD's timestamps. Such future timestamps would crash a store
 // without the [futureTimestamps] settings, so onTiKV starts its own cluster and accepts no address.
@@ -110,7 +112,7 @@ func onTiKV(ctx context.Context, tikv, pd string, first, sequences uint64) (bool
 	if err != nil {
 		return false, err
 	}
-	c := &comparison{first: first, sequences: sequences, now: time.Duration(time.Now().Add(24 * time.Hour).UnixNano())}
+	c := &comparison{first: first, sequences: sequences, now: tomorrow()}
 	for _, raw := range []bool{false, true} {
 		if err := c.onNewTiKV(ctx, servers, raw); err != nil {
 			return false, err
@@ -148,11 +150,7 @@ func withNewTiKV(ctx context.Context, servers rig.Servers, settings rig.Settings
 }
 
 func (c *comparison) onStore(ctx context.Context, pd, store string, raw bool) error {
-	mode := key.Txn
-	if raw {
-		mode = key.Raw
-	}
-	target, end, err := connect(ctx, "random", pd, store, mode)
+	target, end, err := connect(ctx, pd, store, raw)
 	if err != nil {
 		return err
 	}

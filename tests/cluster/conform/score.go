@@ -7,47 +7,36 @@ import (
 	"github.com/tikvx/tikvx/tests/conform"
 )
 
-// score accumulates the script results of one target.
+// score accumulates the simulator's results for a set of scripts.
 type score struct {
-	name                                 string
-	scripts, passed, commands, explained int
-	// endedEarly counts the scripts that stopped at a command that the target does not support.
-	endedEarly int
-	// probesOK is false if a probe for unsupported commands got an unexpected response.
-	probesOK bool
+	scripts, passed, commands int
 }
 
-func newScore(name string) *score { return &score{name: name, probesOK: true} }
-
-// probe returns the commands that the target does not support.
-func (s *score) probe(script *conform.Script, target *conform.Target) conform.Lacking {
-	lacking, played := script.Probe(target)
-	s.explained += played.Explained
-	s.probesOK = len(played.Wrong) == 0
-	printFailures(played.Wrong)
-	return lacking
-}
-
-func (s *score) add(played conform.Played) {
-	s.scripts++
-	s.commands += played.Commands
-	s.explained += played.Explained
-	if played.Lacking != "" {
-		s.endedEarly++
+// play runs each script of a folder on a new simulated cluster, and prints the unexpected responses.
+func (s *score) play(folder string, raw bool) error {
+	scripts, err := conform.Scripts(folder)
+	if err != nil {
+		return err
 	}
-	if len(played.Wrong) == 0 {
-		s.passed++
+	for _, script := range scripts {
+		target, end, err := conform.Simulated(raw)
+		if err != nil {
+			return err
+		}
+		played := script.Play(target)
+		end()
+		s.scripts++
+		s.commands += played.Commands
+		if len(played.Wrong) == 0 {
+			s.passed++
+		}
+		for _, wrong := range played.Wrong {
+			fmt.Fprintln(os.Stderr, wrong)
+		}
 	}
-	printFailures(played.Wrong)
+	return nil
 }
 
-func printFailures(wrong []string) {
-	for _, w := range wrong {
-		fmt.Fprintln(os.Stderr, w)
-	}
-}
-
-func (s *score) print() {
-	fmt.Printf("  %s: scripts=%d/%d commands=%d explained=%d; %d scripts end early, at what it lacks\n",
-		s.name, s.passed, s.scripts, s.commands, s.explained, s.endedEarly)
+func (s *score) print(name string) {
+	fmt.Printf("  %s: scripts=%d/%d commands=%d\n", name, s.passed, s.scripts, s.commands)
 }

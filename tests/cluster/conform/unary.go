@@ -16,8 +16,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// unaryNetwork sends each request to one store as a unary gRPC call. unistore serves some commands only in this form.
-// Also, if a request crashes a store, the error is reported for that request.
+// unaryNetwork sends each request to one store as a unary gRPC call. If a request crashes the store, the error is
+// therefore reported for that request.
 type unaryNetwork struct {
 	conn    *grpc.ClientConn
 	cluster uint64
