@@ -1,5 +1,8 @@
-// Package tikvx is a client for TiKV. It offers transactions, serializable or with snapshot isolation, and
-// raw keys without transactions.
+// Package tikvx is a client for TiKV. It offers transactions, serializable or with snapshot isolation,
+// raw keys without transactions, watches, leases, dumps and continuous backups.
+//
+// The methods of [Client] and [Txn] are documented in package [github.com/tikvx/tikvx/app],
+// because the types here are aliases: use "go doc github.com/tikvx/tikvx/app Txn.Get".
 //
 //	db, err := tikvx.Open(ctx, []string{"127.0.0.1:2379"})
 //	if err != nil {
@@ -39,7 +42,8 @@
 // # Connections
 //
 // [ClientOption] lists the options of Open, such as [WithTLS], [WithKeyspace] and
-// [WithLimits]. [ParseURL] reads endpoints and options from one string.
+// [WithLimits]. [ParseURL] reads endpoints and options from one string. Open runs package
+// app on adapters/grpc, adapters/pd and adapters/clock, which most programs need not import.
 //
 // Clients share no options, connections or caches. The package's dependencies do have
 // process-wide state: PD's client library has one logger per process (see [WithLogger]) and
@@ -66,6 +70,20 @@
 //
 // A scan is a range loop over [KV] pairs. [ScanOption] lists its bounds and limits, such as
 // [Range], [After], [Limit] and [Reverse]. [Iterator] reads the same pairs without a loop.
+//
+// Package [github.com/tikvx/tikvx/app/tuple] builds keys from typed elements, so that a scan
+// returns them in the order of their elements.
+//
+// # Watches
+//
+// [app.Client.Watch] yields the changes of a range after a timestamp, in commit order and
+// exactly once. [app.Client.Follow] begins with a snapshot, and so keeps a copy of the range
+// up to date. [app.Client.WaitForChange] blocks until a range changes. See [WatchOption].
+//
+// # Leases
+//
+// Package [github.com/tikvx/tikvx/app/lease] provides locks, leader elections and lists of
+// members. Its fenced writes commit only while the lease is held.
 //
 // # Raw keys
 //
@@ -97,6 +115,13 @@
 // [Admin] lists and splits regions, manages keyspaces, resolves locks, runs GC and flashes
 // ranges back. A cluster without TiDB needs a program that runs GC; see [app.Admin.ServeGC].
 //
+// # Dumps and backups
+//
+// Package [github.com/tikvx/tikvx/app/dump] writes a range to a file, and loads dumps, JSON
+// Lines and CSV. Package [github.com/tikvx/tikvx/app/backup] keeps a continuous backup of
+// transactional keys in a folder, and exports a chosen moment of it as a dump. The commands
+// "tikvx dump", "tikvx load" and "tikvx backup" call these packages.
+//
 // # Resource control
 //
 // [WithResourceGroup] charges a client's requests to a resource group. [RequestOption] sets
@@ -108,6 +133,7 @@
 // requests and backoffs to a [Hook]; packages adapters/prometheus and adapters/otel provide
 // hooks for metrics and traces. [ReportCost] measures the [Cost] of calls,
 // [WithFlightRecorder] keeps the latest events, and [app.Client.Ping] checks the cluster.
+// Package adapters/debug serves a web page about a running client.
 //
 // # Query engines and tools
 //
