@@ -16,7 +16,11 @@ import (
 func TestEveryGuaranteeHasATest(t *testing.T) {
 	t.Parallel()
 	sources := map[string]string{}
-	for _, g := range guarantees {
+	var all []guarantee
+	for _, s := range guaranteeSections {
+		all = append(all, s.guarantees...)
+	}
+	for _, g := range all {
 		for _, test := range g.tests {
 			dir, name := path.Split(test)
 			if dir == "" {

@@ -1,14 +1,16 @@
 package client_test
 
 import (
+	"fmt"
 	"os"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
-// guarantee links a list item of docs/guarantees.md to its tests.
+// guarantee links a list item of the manual to its tests.
 type guarantee struct {
 	// name is the bold text with which the item begins, without its period.
 	name string
@@ -16,7 +18,20 @@ type guarantee struct {
 	tests []string
 }
 
-// guarantees lists the guarantees in the order of the page.
+// guaranteeSection is a part of the manual whose list items are guarantees.
+type guaranteeSection struct {
+	page, heading string
+	// guarantees are in the order of the page.
+	guarantees []guarantee
+}
+
+var guaranteeSections = []guaranteeSection{
+	{"guarantees.md", "# Guarantees", guarantees},
+	{"query.md", "## Guarantees for engines", engineGuarantees},
+	{"guide.md", "### Cheaper recipes", recipes},
+}
+
+// guarantees lists the guarantees of docs/guarantees.md.
 var guarantees = []guarantee{
 	{"Consistent snapshots", []string{"TestSnapshotReadsAreConsistent"}},
 	{"Fresh reads", []string{"TestAcknowledgedCommitsAreVisibleToAllClients"}},
@@ -28,46 +43,10 @@ var guarantees = []guarantee{
 	}},
 	{"Old snapshots", []string{"TestOldSnapshotsFail", "TestSafePointCheckDetectsGCImmediately"}},
 	{"Read committed", []string{"TestReadCommittedIgnoresLocksUnlessChecked"}},
-	{"Replica reads", []string{"TestEachReplicaPolicyReadsFromItsReplicas", "tests/simrun/run/TestSeedsOfReplicas"}},
-	{"Replica failover", []string{"TestReplicaReadFailsOverAfterASnapshotTimeout"}},
-	{"Attempt timeouts", []string{
-		"TestReadEndsAtTheLeaderWithoutItsAttemptTimeout",
-		"TestAttemptTimeoutSkipsASlowLeaderWithoutBlamingIt",
-	}},
 	{"Atomicity", []string{"TestSnapshotReadsAreConsistent"}},
 	{"No lost updates", []string{"TestNoLostUpdates"}},
 	{"Unique inserts", []string{"TestInsertIsUnique"}},
 	{"Reads do not conflict", []string{"TestWriteSkewIsPossible"}},
-	{"Serializable", []string{
-		"TestSerializablePreventsWriteSkew", "TestAnomaliesOfEachIsolationLevel", "TestFailedValidationNamesTheRead",
-	}},
-	{"Every result counts", []string{"TestSerializableValidatesWhatTheApplicationHasSeen"}},
-	{"The price is one round of reads", []string{
-		"TestValidationIsOneRoundOfParallelReads", "TestReadsThatNeedNoValidationCostNoRequest",
-	}},
-	{"Readers need no validation", []string{
-		"TestReadsThatNeedNoValidationCostNoRequest", "TestSerializableRejectsReadsOfSeveralTimestamps",
-	}},
-	{"Pessimistic reads need proof", []string{
-		"TestUpdateReturnsNoErrorOfAStateThatNeverExisted", "TestUpdateWithholdsAnErrorThatItCannotValidate",
-		"TestUpdateReturnsNoCommitErrorOfAStateThatNeverExisted", "TestRivalsDoNotStarveATrueCommitError",
-	}},
-	{"Validations make progress", []string{
-		"TestReadersDoNotStarveAValidation", "TestOldestOfConflictingValidationsCommits",
-		"TestFiftyThatCountAndInsertAllFinish", "TestValidationEndsADeadlockWithAPrewrite",
-		"TestWritersOfACommonKeyAllFinish", "TestWritersThatReadAndThenLockAllFinish",
-		"TestRetryFirstLocksTheKeysThatTheLastRunWaitedFor", "TestRetryLocksItsKeysInTheOrderOfTheLastRun",
-		"TestRetryLeavesOutKeysWhoseWaitAContextHasLimited",
-	}},
-	{"Writers can starve a slow reader", []string{"TestSlowReaderCommitsIfItLocksTheKeysThatChange"}},
-	{"No read is left out", []string{
-		"TestSerializableCoversOrRejectsEachMethod", "TestSerializableCoversOrRejectsEachOption",
-		"TestSerializableLimitsTheReadsOfAWriter",
-	}},
-	{"Write back what you read", []string{"TestWriteSkewIsPrevented"}},
-	{"Guard key", []string{"TestGuardKeyPreventsWriteSkew"}},
-	{"Foreign key", []string{"TestParentWithNewChildIsNotDeleted"}},
-	{"Unique index", []string{"TestLockEnforcesAUniqueIndex"}},
 	{"Automatic retries", []string{"TestNoLostUpdates", "TestUpdateRunsAgainAfterAReadThatIsTooOld"}},
 	{"Timeouts name their cause", []string{
 		"TestTimeoutMatchesTheConflictsThatCausedIt", "TestLockThatTimesOutMatchesItsConflicts",
@@ -87,6 +66,34 @@ var guarantees = []guarantee{
 	}},
 	{"A young safe point", []string{"TestCommitsHaveTwoPhasesWhileTheSafePointIsYoung"}},
 	{"Timestamp service", []string{"TestCommitsHaveTwoPhasesWhileThereIsATimestampService"}},
+	{"Serializable", []string{
+		"TestSerializablePreventsWriteSkew", "TestAnomaliesOfEachIsolationLevel", "TestFailedValidationNamesTheRead",
+	}},
+	{"Every result counts", []string{"TestSerializableValidatesWhatTheApplicationHasSeen"}},
+	{"The price is one round of reads", []string{
+		"TestValidationIsOneRoundOfParallelReads", "TestReadsThatNeedNoValidationCostNoRequest",
+	}},
+	{"Readers need no validation", []string{
+		"TestReadsThatNeedNoValidationCostNoRequest", "TestSerializableRejectsReadsOfSeveralTimestamps",
+	}},
+	{"Pessimistic reads need proof", []string{
+		"TestUpdateReturnsNoErrorOfAStateThatNeverExisted", "TestUpdateWithholdsAnErrorThatItCannotValidate",
+		"TestUpdateReturnsNoCommitErrorOfAStateThatNeverExisted", "TestRivalsDoNotStarveATrueCommitError",
+	}},
+	{"Validations make progress", []string{
+		"TestReadersDoNotStarveAValidation", "TestOldestOfConflictingValidationsCommits",
+		"TestFiftyThatCountAndInsertAllFinish", "TestValidationEndsADeadlockWithAPrewrite",
+		"TestWritersOfACommonKeyAllFinish", "TestWritersThatReadAndThenLockAllFinish",
+	}},
+	{"Retries lock first", []string{
+		"TestRetryFirstLocksTheKeysThatTheLastRunWaitedFor", "TestRetryLocksItsKeysInTheOrderOfTheLastRun",
+		"TestRetryLeavesOutKeysWhoseWaitAContextHasLimited",
+	}},
+	{"Writers can starve a slow reader", []string{"TestSlowReaderCommitsIfItLocksTheKeysThatChange"}},
+	{"No read is left out", []string{
+		"TestSerializableCoversOrRejectsEachMethod", "TestSerializableCoversOrRejectsEachOption",
+		"TestSerializableLimitsTheReadsOfAWriter",
+	}},
 	{"Mutual exclusion", []string{"TestLocksExcludeOthers"}},
 	{"No unseen overwrites", []string{
 		"TestOnlyKnownValuesAreOverwritten", "TestEachMethodThatReadsIsRecorded", "TestOpenScanFollowsALatePessimistic",
@@ -108,35 +115,9 @@ var guarantees = []guarantee{
 		"TestSharedLockOfWrittenKeyIsExclusive",
 	}},
 	{"Statements retry", []string{"TestStatementRetriesAfterANewerVersion", "TestStatementsLoseNoUpdate"}},
-	{"Failed calls have no effect", []string{
-		"TestFailedLockDoesNotHideAWriteConflict",
-		"TestPrimaryKeptForTheTxnIDMustBeReadAgain",
-	}},
+	{"Failed calls have no effect", []string{"TestFailedLockDoesNotHideAWriteConflict"}},
 	{"Commits follow reads", []string{"TestCausalCommitFollowsStatementReads"}},
 	{"Aborts are final", []string{"TestAbortedTransactionNeverCommits", "TestCommitWaitsBrieflyForFormerPrimary"}},
-	{"Advance starts over", []string{
-		"TestAdvanceReadsNewCommitsAndForgetsEarlierReads",
-		"TestAdvanceSeesACommitWhoseLockWasPassed",
-	}},
-	{"Omitted entries are reads", []string{
-		"TestOmittedEntryThatHidesAChangeAbortsTheTransaction",
-		"TestOmittedEntryThatHidesNothingCanBeOverwritten",
-	}},
-	{"Bounded wait after prewrites", []string{"TestBlindCommitWaitsWithPrewrites"}},
-	{"Prewrite deadlocks end", []string{"TestBlindCommitEndsDeadlockOfPrewrites"}},
-	{"First locks are served in order", []string{"TestWaitersGetTheLockInCallOrder"}},
-	{"Later locks are served in order", []string{
-		"TestManyLockWaitersAreServedInOrderAndCheaply",
-		"TestDeadlockIsDetectedBehindQueuedWaiters",
-	}},
-	{"Distant clients do not starve", []string{"TestDistantClientGetsHotKeys"}},
-	{"Queued calls are cheap", []string{
-		"TestManyLockWaitersAreServedInOrderAndCheaply",
-		"TestRequestsPerStatementAreBounded",
-	}},
-	{"Long waits are cheap", []string{"TestWaitsSendFewRequests"}},
-	{"Fair locking in statements", []string{"TestStatementsWaitInOrder", "TestStatementIsFair"}},
-	{"An overtaken statement keeps its rank", []string{"TestStatementKeepsItsPlaceWhenItsWaitIsRenewed"}},
 	{"Lost primary lock", []string{"TestLostPrimaryIsLockedAgain"}},
 	{"Lost secondary lock", []string{"TestLostSecondaryIsReported"}},
 	{"Shared locks block writers", []string{"TestExclusiveLockWaitsForAllSharedLocks"}},
@@ -148,6 +129,12 @@ var guarantees = []guarantee{
 	{"Lost shared lock", []string{"TestLostSharedLockAbortsTheCommit"}},
 	{"Deadlocks on TiKV 8.5", []string{
 		"TestDeadlockThroughSharedLockEnds", "TestLongWaitForSharedLockIsNoDeadlockWithoutLocks",
+	}},
+	{"Replica reads", []string{"TestEachReplicaPolicyReadsFromItsReplicas", "tests/simrun/run/TestSeedsOfReplicas"}},
+	{"Replica failover", []string{"TestReplicaReadFailsOverAfterASnapshotTimeout"}},
+	{"Attempt timeouts", []string{
+		"TestReadEndsAtTheLeaderWithoutItsAttemptTimeout",
+		"TestAttemptTimeoutSkipsASlowLeaderWithoutBlamingIt",
 	}},
 	{"Pipelined atomicity", []string{
 		"TestPipelinedReadsItsWritesAndCommitsAtomically",
@@ -165,13 +152,13 @@ var guarantees = []guarantee{
 	{"Each change once", []string{"TestWatchYieldsEachChangeOnceInCommitOrder", "TestWatchSurvivesChangesOfTheCluster"}},
 	{"Resuming", []string{"TestWatchResumesInAnotherClient", "TestWatchBelowTheSafePointIsTooOld"}},
 	{"A current copy", []string{
-		"tests/watches/TestFollowSurvivesGCAndOutagesDuringItsSnapshot",
-		"tests/watches/TestFollowBacksOffIfEachCommitIsTooLarge",
+		"TestFollowSurvivesGCAndOutagesDuringItsSnapshot",
+		"TestFollowBacksOffIfEachCommitIsTooLarge",
 	}},
 	{"Locks delay a watch", []string{"TestWatchResolvesTheLocksOfADeadClient", "TestWatchWaitsForALongTransaction"}},
 	{"A watch moves", []string{
 		"tests/simrun/run/TestWatchesStayWithinTheirBound", "core/watch/TestWatchThatDoesNotMoveSaysWhatItWaitsFor",
-		"tests/watches/TestWatchWaitsForALeaderThatOnlyForwardingReaches",
+		"TestWatchWaitsForALeaderThatOnlyForwardingReaches",
 	}},
 	{"A bounded buffer", []string{
 		"TestSlowWatchStaysWithinItsBufferAndDelaysNoOther",
@@ -256,21 +243,71 @@ var guarantees = []guarantee{
 	{"No result from damaged records", []string{"app/audit/TestDamagedLineIsNeverOK"}},
 }
 
-// Each list item of docs/guarantees.md has a row in the table, and each row has an item on the page and a test.
+// engineGuarantees lists the guarantees that only SQL engines meet.
+var engineGuarantees = []guarantee{
+	{"Advance starts over", []string{
+		"TestAdvanceReadsNewCommitsAndForgetsEarlierReads",
+		"TestAdvanceSeesACommitWhoseLockWasPassed",
+	}},
+	{"Failed statements stay repeatable", []string{
+		"TestReadOfAFailedStatementIsRepeatable",
+		"TestPrimaryKeptForTheTxnIDMustBeReadAgain",
+	}},
+	{"Omitted entries are reads", []string{
+		"TestOmittedEntryThatHidesAChangeAbortsTheTransaction",
+		"TestOmittedEntryThatHidesNothingCanBeOverwritten",
+	}},
+	{"Bounded wait after prewrites", []string{"TestBlindCommitWaitsWithPrewrites"}},
+	{"Prewrite deadlocks end", []string{"TestBlindCommitEndsDeadlockOfPrewrites"}},
+	{"First locks are served in order", []string{"TestWaitersGetTheLockInCallOrder"}},
+	{"Later locks are served in order", []string{
+		"TestManyLockWaitersAreServedInOrderAndCheaply",
+		"TestDeadlockIsDetectedBehindQueuedWaiters",
+	}},
+	{"Distant clients do not starve", []string{"TestDistantClientGetsHotKeys"}},
+	{"Queued calls are cheap", []string{
+		"TestManyLockWaitersAreServedInOrderAndCheaply",
+		"TestRequestsPerStatementAreBounded",
+	}},
+	{"Long waits are cheap", []string{"TestWaitsSendFewRequests"}},
+	{"Fair locking in statements", []string{"TestStatementsWaitInOrder", "TestStatementIsFair"}},
+	{"An overtaken statement keeps its rank", []string{"TestStatementKeepsItsPlaceWhenItsWaitIsRenewed"}},
+}
+
+// recipes lists the recipes against write skew.
+var recipes = []guarantee{
+	{"Write back what you read", []string{"TestWriteSkewIsPrevented"}},
+	{"Guard key", []string{"TestGuardKeyPreventsWriteSkew"}},
+	{"Foreign key", []string{"TestParentWithNewChildIsNotDeleted"}},
+	{"Unique index", []string{"TestLockEnforcesAUniqueIndex"}},
+}
+
+// Each list item of a section with guarantees has a row in its table, and each row has an item there and a test.
 func TestGuaranteesOfThePageAreInTheTable(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/guarantees.md")
-	require.NoError(t, err)
-	var onPage, inTable []string
 	listItem := regexp.MustCompile(`(?m)^ *(?:[-*]|\d+\.) (?:\*\*([^*]+)\.\*\*)?.*`)
-	for _, item := range listItem.FindAllStringSubmatch(string(page), -1) {
-		require.NotEmpty(t, item[1], "a guarantee must begin with a bold name: %s", item[0])
-		require.NotContains(t, onPage, item[1], "two guarantees have the same name")
-		onPage = append(onPage, item[1])
+	for _, s := range guaranteeSections {
+		var onPage, inTable []string
+		for _, item := range listItem.FindAllStringSubmatch(s.text(t), -1) {
+			require.NotEmpty(t, item[1], "a guarantee must begin with a bold name: %s", item[0])
+			require.NotContains(t, onPage, item[1], "two guarantees have the same name")
+			onPage = append(onPage, item[1])
+		}
+		for _, g := range s.guarantees {
+			require.NotEmpty(t, g.tests, "%q has no test", g.name)
+			inTable = append(inTable, g.name)
+		}
+		require.Equal(t, onPage, inTable, s.page)
 	}
-	for _, g := range guarantees {
-		require.NotEmpty(t, g.tests, "%q has no test", g.name)
-		inTable = append(inTable, g.name)
-	}
-	require.Equal(t, onPage, inTable)
+}
+
+// text returns the section up to the next heading of the same or a higher level.
+func (s guaranteeSection) text(t *testing.T) string {
+	t.Helper()
+	page, err := os.ReadFile("../../docs/" + s.page)
+	require.NoError(t, err)
+	_, text, found := strings.Cut(string(page), s.heading)
+	require.True(t, found, "%s has no heading %q", s.page, s.heading)
+	nextHeading := regexp.MustCompile(fmt.Sprintf(`(?m)^#{1,%d} `, strings.Count(s.heading, "#")))
+	return nextHeading.Split(text, 2)[0]
 }
