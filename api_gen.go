@@ -378,6 +378,13 @@ func WithKeepalive(interval, timeout time.Duration) ClientOption {
 	return app.WithKeepalive(interval, timeout)
 }
 
+// WithoutFrameEdits passes HTTP/2 frames between gRPC and the servers unchanged. By
+// default the client makes two edits. It acknowledges a server's ping up to 50 ms late,
+// which spares short requests a second write. And it replaces the underscores in the text
+// of a GOAWAY frame with spaces, since gRPC prints "too_many_pings" to standard error. Use
+// this option behind a proxy that measures the client by its replies to pings.
+func WithoutFrameEdits() ClientOption { return app.WithoutFrameEdits() }
+
 // PDOptions configure how a client uses PD; see [WithPD]. A zero field selects its
 // default. Followers, TimestampProxy, Forwarding and BatchWait apply to the connections
 // that the client opens; a simulated cluster ignores them.

@@ -12,6 +12,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"path"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -166,4 +167,17 @@ func TestOpenAcceptsParsedURL(t *testing.T) {
 	require.ErrorIs(t, err, tikvx.ErrMisuse)
 	_, err = tikvx.Open(t.Context(), []string{"tikv://" + c.PD()})
 	require.ErrorContains(t, err, "ParseURL")
+}
+
+// The client works with and without its edits of HTTP/2 frames. The stacks of the goroutines that read from PD and from
+// the stores show whether it makes them.
+func TestFrameEditsCanBeSwitchedOff(t *testing.T) {
+	for name, option := range map[string]tikvx.ClientOption{"on": nil, "off": tikvx.WithoutFrameEdits()} {
+		t.Run(name, func(t *testing.T) {
+			openAndUse(t, []string{serveWorld(t, sim.Config{}, serve.Config{}).PD()}, option)
+			stacks := make([]byte, 4<<20)
+			edited := strings.Count(string(stacks[:runtime.Stack(stacks, true)]), "dial.(*rewordingConn).Read(")
+			require.Equal(t, option == nil, edited > 0, "%d connections edit frames", edited)
+		})
+	}
 }

@@ -73,8 +73,8 @@ func connect(ctx context.Context, endpoints []string, c app.Connection) (app.Por
 	timers := clock.New()
 	placement, err := pd.Open(ctx, pd.Config{
 		Endpoints: endpoints, CA: security.CA, Cert: security.Cert, Key: security.Key, TLS: security.TLS, Clock: timers,
-		Logger: c.Logger, Dialer: c.Dialer, NoRawSyscalls: c.NoRawSyscalls, Timeout: c.PD.Timeout,
-		BatchWait: c.PD.BatchWait, Followers: c.PD.Followers, TimestampProxy: c.PD.TimestampProxy,
+		Logger: c.Logger, Dialer: c.Dialer, NoRawSyscalls: c.NoRawSyscalls, NoFrameEdits: c.NoFrameEdits,
+		Timeout: c.PD.Timeout, BatchWait: c.PD.BatchWait, Followers: c.PD.Followers, TimestampProxy: c.PD.TimestampProxy,
 		Forwarding: c.PD.Forwarding, DialOptions: forPD,
 	})
 	if err != nil {
@@ -83,9 +83,9 @@ func connect(ctx context.Context, endpoints []string, c app.Connection) (app.Por
 	}
 	network := grpc.New(grpc.Config{
 		ClusterID: placement.ClusterID(), CA: security.CA, Cert: security.Cert, Key: security.Key, TLS: security.TLS,
-		Clock: timers, Dialer: c.Dialer, NoRawSyscalls: c.NoRawSyscalls, Connections: c.Connections,
-		Compression: c.Compression, KeepaliveInterval: c.KeepaliveInterval, KeepaliveTimeout: c.KeepaliveTimeout,
-		DialOptions: &forStores,
+		Clock: timers, Dialer: c.Dialer, NoRawSyscalls: c.NoRawSyscalls, NoFrameEdits: c.NoFrameEdits,
+		Connections: c.Connections, Compression: c.Compression, KeepaliveInterval: c.KeepaliveInterval,
+		KeepaliveTimeout: c.KeepaliveTimeout, DialOptions: &forStores,
 	})
 	return app.Ports{
 		Network: network, Oracle: placement, Placement: placement, Timers: timers,

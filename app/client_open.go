@@ -91,6 +91,8 @@ type Connection struct {
 	}
 	// NoRawSyscalls is set by [WithoutRawSyscalls].
 	NoRawSyscalls bool
+	// NoFrameEdits is set by [WithoutFrameEdits].
+	NoFrameEdits bool
 	// Connections is the number given to [WithConnections], or 0.
 	Connections int
 	// Compression is set by [WithCompression].
@@ -183,6 +185,16 @@ func WithoutRawSyscalls() ClientOption { return noRawSyscalls{} }
 type noRawSyscalls struct{}
 
 func (noRawSyscalls) applyClient(s *clientSettings) { s.connection.NoRawSyscalls = true }
+
+// WithoutFrameEdits passes HTTP/2 frames between gRPC and the servers unchanged. By default the client makes two edits.
+// It acknowledges a server's ping up to 50 ms late, which spares short requests a second write. And it replaces the
+// underscores in the text of a GOAWAY frame with spaces, since gRPC prints "too_many_pings" to standard error. Use this
+// option behind a proxy that measures the client by its replies to pings.
+func WithoutFrameEdits() ClientOption { return noFrameEdits{} }
+
+type noFrameEdits struct{}
+
+func (noFrameEdits) applyClient(s *clientSettings) { s.connection.NoFrameEdits = true }
 
 // check describes a missing file name, or returns "". An empty CA must be rejected: PD's library and the adapters would
 // connect without TLS.

@@ -22,13 +22,18 @@ type Transport struct {
 	Dialer Dialer
 	// NoRawSyscalls disables raw system calls, so that package net does all reads and writes.
 	NoRawSyscalls bool
+	// NoFrameEdits disables [DelayPingReplies] and [RewordGoAway].
+	NoFrameEdits bool
 }
 
-// Credentials wraps security with the behaviour common to all of a client's connections: [DelayPingReplies],
-// [RewordGoAway], and raw system calls on Linux unless they are disabled.
+// Credentials wraps security with the behaviour common to all of a client's connections, as far as t does not disable
+// it: [DelayPingReplies], [RewordGoAway], and raw system calls on Linux.
 func (t Transport) Credentials(security credentials.TransportCredentials) credentials.TransportCredentials {
 	if !t.NoRawSyscalls {
 		security = rawCalls(security)
+	}
+	if t.NoFrameEdits {
+		return security
 	}
 	return DelayPingReplies(RewordGoAway(security))
 }

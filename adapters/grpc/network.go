@@ -34,6 +34,8 @@ type Config struct {
 	Dialer Dialer
 	// NoRawSyscalls disables raw system calls, so that package net does all socket reads and writes.
 	NoRawSyscalls bool
+	// NoFrameEdits passes HTTP/2 frames unchanged: replies to pings are not delayed, and a GOAWAY keeps its text.
+	NoFrameEdits bool
 	// Connections is the maximum number of connections that carry requests to one store; 0 means 4.
 	Connections int
 	// Compression compresses requests with gzip, and accepts responses that are compressed with it.
@@ -92,7 +94,7 @@ var _ ports.Network = (*Network)(nil)
 
 // New returns a network without connections.
 func New(cfg Config) *Network {
-	transport := dial.Transport{Dialer: cfg.Dialer, NoRawSyscalls: cfg.NoRawSyscalls}
+	transport := dial.Transport{Dialer: cfg.Dialer, NoRawSyscalls: cfg.NoRawSyscalls, NoFrameEdits: cfg.NoFrameEdits}
 	security := dial.Security{CA: cfg.CA, Cert: cfg.Cert, Key: cfg.Key, TLS: cfg.TLS}
 	n := &Network{
 		clusterID: cfg.ClusterID, clock: cfg.Clock, idleTimeout: cfg.IdleTimeout, conns: map[path]*conn{},

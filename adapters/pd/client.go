@@ -53,6 +53,8 @@ type Config struct {
 	Dialer Dialer
 	// NoRawSyscalls disables raw system calls, so that package net does all socket reads and writes.
 	NoRawSyscalls bool
+	// NoFrameEdits passes HTTP/2 frames unchanged: replies to pings are not delayed, and a GOAWAY keeps its text.
+	NoFrameEdits bool
 	// Followers sends region queries to PD's followers, unless a query needs a fresh result or buckets. The leader
 	// serves a query if the follower fails or has no region.
 	Followers bool

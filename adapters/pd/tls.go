@@ -9,5 +9,5 @@ func (c *Config) security() dial.Security {
 
 // transport returns the dialer and socket settings.
 func (c *Config) transport() dial.Transport {
-	return dial.Transport{Dialer: c.Dialer, NoRawSyscalls: c.NoRawSyscalls}
+	return dial.Transport{Dialer: c.Dialer, NoRawSyscalls: c.NoRawSyscalls, NoFrameEdits: c.NoFrameEdits}
 }

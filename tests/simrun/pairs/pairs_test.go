@@ -28,7 +28,7 @@ const (
 var undrawn = map[string]string{
 	"WithTLS": transportOnly, "WithTLSConfig": transportOnly, "WithDialer": transportOnly,
 	"WithoutRawSyscalls": transportOnly, "WithConnections": transportOnly, "WithCompression": transportOnly,
-	"WithKeepalive": transportOnly, "WithDialOptions": transportOnly,
+	"WithKeepalive": transportOnly, "WithDialOptions": transportOnly, "WithoutFrameEdits": transportOnly,
 	"DryRun": gcOnly, "UpTo": gcOnly, "OwnKeyspace": gcOnly, "Every": gcOnly, "BesideTiDB": gcOnly,
 	"OnRound": gcOnly, "OnGCProgress": gcOnly,
 	"UnusedSince": "only Admin.DestroyRange takes it, which destroys the versions that the checks read",

@@ -14,7 +14,7 @@ var subjects = []subject{
 		Client ClientOption DefaultTimeout WithDefaultTimeout WithKeyspace TLS WithTLS WithTLSConfig WithDialer
 		WithoutRawSyscalls WithForwarding WithZone Limits WithLimits WithTxnDefaults WithSafePointCheck WithTiDBOrigin
 		WithEmptyValues WithStoreLimit WithConnections WithCompression WithKeepalive
-		PDOptions WithPD WithPreload`},
+		WithoutFrameEdits PDOptions WithPD WithPreload`},
 	{"Keys and timestamps", `
 		KV Pairs Version KeyRange PrefixRange ports.Timestamp ports.MaxTimestamp ports.TimestampAt`},
 	{"Transactions", `
