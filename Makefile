@@ -5,7 +5,7 @@ MAKEFLAGS   += --no-print-directory
 .DEFAULT_GOAL := help
 .PHONY: help demo test short-plain short-waiting test-long long-plain long-raced
 .PHONY: props compat sim explore replay lists mutants conform pages picture
-.PHONY: clients dropin cluster rig bench allocs cover dashboard docs lint fuzz ci nightly
+.PHONY: clients dropin both cluster rig bench allocs cover dashboard docs lint fuzz ci nightly
 .PHONY: oldest-go newest-go release try-release
 
 SEEDS    ?= 200
@@ -114,7 +114,6 @@ mutants:     ## inject known bugs, and check that the tests detect each; QUICK=1
 
 conform:     ## compare the simulated store with its scripts and with recorded TiKV responses
 	@go -C tests/cluster test -count=1 ./conform
-	@go run ./tests/tools/both
 	@go -C tests/cluster run ./conform
 
 pages:       ## test the web pages in Chromium (on PATH, or CHROMIUM=PATH); screenshots go to out/pages
@@ -132,6 +131,9 @@ dropin:      ## test the module clientgo, and compare it with client-go; QUICK=1
 	@go -C clientgo test -vet=off ./...
 	@go -C clientgo test -vet=off -tags valueentry ./...
 	@go run ./tests/dropin
+
+both:        ## run client-go and tikvx in one program; CLIENT_GO=PATH takes client-go from a checkout
+	@go run ./tests/tools/both -checkout "$(CLIENT_GO)"
 
 cluster:     ## run end-to-end tests on stand-in servers, or on TIKV_SERVER=PATH PD_SERVER=PATH; QUICK=1, ONLY=STEP
 	@go -C tests/cluster run ./run

@@ -1,14 +1,11 @@
 // Command both builds a program that has client-go and tikvx in one module, and runs it on a simulated cluster.
 //
-// From commit b75f6efa8ddd (7 August 2026) on, client-go requires the same versions of PD's client, kvproto and gRPC as
-// tikvx. "go run ./tests/tools/both -version v2.0.8-0.20260807103401-b75f6efa8ddd" uses that version unmodified. The
-// default is the older version that tests/peer uses. A copy of it is patched for the newer dependencies, as client-go
-// itself was later.
+// It uses the version of client-go that docs/compatibility.md names, unmodified. Where the module proxy does not have
+// that version, -checkout names a checkout of it.
 package main
 
 import (
 	_ "embed"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"os"
@@ -23,21 +20,22 @@ import (
 var program string
 
 const (
-	clientGo       = "github.com/tikv/client-go/v2"
-	adaptedVersion = "v2.0.8-0.20250528090949-e84f1a780fa6"
+	clientGo = "github.com/tikv/client-go/v2"
+	// version is the first commit of client-go that requires the same PD client, kvproto and gRPC as tikvx.
+	version = "v2.0.8-0.20260807103401-b75f6efa8ddd"
 )
 
 func main() {
-	version := flag.String("version", adaptedVersion, "version of client-go")
+	checkout := flag.String("checkout", "", "take client-go from this `DIRECTORY`, and not from the module proxy")
 	flag.Parse()
-	if err := run(*version); err != nil {
+	if err := run(*checkout); err != nil {
 		fmt.Fprintln(os.Stderr, "both:", err)
 		os.Exit(1)
 	}
 	fmt.Println("both: ok")
 }
 
-func run(version string) error {
+func run(checkout string) error {
 	path, err := os.MkdirTemp("", "both")
 	if err != nil {
 		return err
@@ -47,26 +45,25 @@ func run(version string) error {
 	if err := os.WriteFile(filepath.Join(path, "main.go"), []byte(program), 0o600); err != nil {
 		return err
 	}
-	if err := m.write(version); err != nil {
+	if err := m.write(); err != nil {
 		return err
 	}
-	if version == adaptedVersion {
-		if err := m.adapt(); err != nil {
+	if checkout != "" {
+		if err := m.useCheckout(checkout); err != nil {
 			return err
 		}
 	}
-	if _, err := m.run("mod", "tidy"); err != nil {
+	if err := m.run("mod", "tidy"); err != nil {
 		return err
 	}
-	_, err = m.run("run", "-trimpath", ".") // -trimpath lets later runs in other directories reuse the build cache
-	return err
+	return m.run("run", "-trimpath", ".") // -trimpath lets later runs in other directories reuse the build cache
 }
 
 // module is the directory of the program's module.
 type module string
 
 // write creates a module that uses this checkout of tikvx and the same dependency versions.
-func (m module) write(version string) error {
+func (m module) write() error {
 	text, err := os.ReadFile("go.mod")
 	if err != nil {
 		return err
@@ -88,46 +85,21 @@ func (m module) write(version string) error {
 	return os.WriteFile(filepath.Join(string(m), "go.mod"), []byte(lines), 0o600)
 }
 
-// run runs the go command in the module and returns its standard output.
-func (m module) run(args ...string) ([]byte, error) {
-	cmd := exec.Command("go", args...)
-	cmd.Dir = string(m)
-	var problems strings.Builder
-	cmd.Stderr = &problems
-	out, err := cmd.Output()
+// useCheckout replaces client-go with the checkout at path.
+func (m module) useCheckout(path string) error {
+	path, err := filepath.Abs(path)
 	if err != nil {
-		return nil, fmt.Errorf("go %s: %w\n%s%s", strings.Join(args, " "), err, out, &problems)
+		return err
 	}
-	return out, nil
+	return m.run("mod", "edit", "-replace", clientGo+"="+path)
 }
 
-// adapt replaces client-go with a patched copy that compiles with the newer dependencies.
-func (m module) adapt() error {
-	out, err := m.run("mod", "download", "-json", clientGo+"@"+adaptedVersion)
-	if err != nil {
-		return err
+// run runs the go command in the module. Its output is part of the error.
+func (m module) run(args ...string) error {
+	cmd := exec.Command("go", args...)
+	cmd.Dir = string(m)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("go %s: %w\n%s", strings.Join(args, " "), err, out)
 	}
-	var source struct{ Dir string }
-	if err := json.Unmarshal(out, &source); err != nil {
-		return err
-	}
-	to := filepath.Join(string(m), "client-go")
-	if err := os.CopyFS(to, os.DirFS(source.Dir)); err != nil {
-		return err
-	}
-	for _, c := range changes {
-		path := filepath.Join(to, c.file)
-		text, err := os.ReadFile(path)
-		if err != nil {
-			return err
-		}
-		if !strings.Contains(string(text), c.old) {
-			return fmt.Errorf("%s has no %q", path, c.old)
-		}
-		if err := os.WriteFile(path, []byte(strings.ReplaceAll(string(text), c.old, c.new)), 0o600); err != nil {
-			return err
-		}
-	}
-	_, err = m.run("mod", "edit", "-replace", clientGo+"=./client-go")
-	return err
+	return nil
 }
