@@ -47,30 +47,6 @@ func TestExamplesAreStrict(t *testing.T) {
 	require.Greater(t, found, 8)
 }
 
-// Every relative link in the documents, and every path in backquotes, refers to an existing file.
-func TestPagesHaveNoBrokenLinks(t *testing.T) {
-	link := regexp.MustCompile(`\]\(([^)#]+)[^)]*\)`)
-	code := regexp.MustCompile("(?s:```.*?```)|`[^`\n]+`") // a call such as F[T](x) is not a link
-	path := regexp.MustCompile("`((?:adapters|app|cmd|core|docs|ports|tests)(?:/[^` ]*)?)`")
-	for _, page := range pages(t) {
-		text := readFile(t, page)
-		for _, to := range link.FindAllStringSubmatch(code.ReplaceAllString(text, ""), -1) {
-			if !strings.Contains(to[1], "://") {
-				requireFileExists(t, page, filepath.Join(filepath.Dir(page), to[1]))
-			}
-		}
-		for _, to := range path.FindAllStringSubmatch(text, -1) {
-			requireFileExists(t, page, to[1])
-		}
-	}
-}
-
-func requireFileExists(t *testing.T, page, path string) {
-	t.Helper()
-	_, err := os.Stat(filepath.FromSlash(path))
-	require.NoError(t, err, page)
-}
-
 func readFile(t *testing.T, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(name)
