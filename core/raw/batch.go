@@ -29,6 +29,9 @@ type Batch struct {
 
 	results  []ports.KV
 	outcomes []Outcome
+	// memory is the chunk into which results are copied. keyCount is the number of keys, which determines its size.
+	memory   []byte `fp:"-"`
+	keyCount int    `fp:"-"`
 }
 
 // batchRequest is a worker's storage for the request of each command type.
@@ -74,6 +77,7 @@ func (b *Batch) InitDelete(keys [][]byte, opt Options, deadline ports.Instant) {
 
 func (b *Batch) init(verb ports.Verb, keys [][]byte, opt Options, deadline ports.Instant) {
 	*b = Batch{verb: verb, options: opt, deadline: deadline, fan: b.fan, results: rows.Recycle(b.results)}
+	b.keyCount = len(keys)
 	b.fan.Start(keys, hopWorkers)
 }
 
@@ -85,7 +89,8 @@ func (b *Batch) Forget() {
 }
 
 // Pairs returns the pairs that were read, in no particular order. Absent keys have no pair, and after a failure the
-// result is incomplete. The slice is valid until Forget. The caller owns the keys and values.
+// result is incomplete. The slice is valid until Forget. The caller owns the keys and values, which share
+// allocations.
 func (b *Batch) Pairs() []ports.KV { return b.results }
 
 // Outcomes returns the outcome of each key of a write, in key order.
@@ -267,7 +272,11 @@ func (b *Batch) appendPairs(keys [][]byte, from []ports.Pair, owned bool) {
 			return
 		}
 	}
-	b.results = rows.Append(b.results, from, owned, false)
+	n := len(b.results)
+	b.results = rows.Append(b.results, from, true, false) // borrowed pairs are copied below
+	if added := b.results[n:]; !owned {
+		b.memory = rows.Copy(added, rows.Reserve(b.memory, rows.Size(added), len(keys), b.keyCount))
+	}
 }
 
 // markUnconfirmed records the outcome of keys whose write was not confirmed. It never overwrites an earlier Unknown.
@@ -314,7 +323,7 @@ func (b *Batch) CloneInto(dst *Batch) {
 	*dst = *b
 	dst.fan = fan
 	dst.outcomes = slices.Clone(b.outcomes)
-	dst.results = clonePairs(b.results)
+	dst.results, dst.memory = clonePairs(b.results), nil
 }
 
 // Fingerprint implements [sm.Machine].

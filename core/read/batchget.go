@@ -339,9 +339,6 @@ func (m *BatchGet) String() string {
 	return s
 }
 
-// maxValueChunk limits the memory allocated in advance for values.
-const maxValueChunk = 1 << 20
-
 // onReply handles the reply to worker i's request.
 func (m *BatchGet) onReply(i int, reply ports.Reply, out *sm.Effects) {
 	r, ok := reply.(*ports.BatchGetReply)
@@ -382,7 +379,11 @@ func (m *BatchGet) onReply(i int, reply ports.Reply, out *sm.Effects) {
 // has an unrequested or duplicate key.
 func (m *BatchGet) storePairs(b *fanout.Batch, pairs []ports.Pair, owned bool) (locked [][]byte, ok bool) {
 	if !owned {
-		m.growValueBuf(b, pairs)
+		size := 0
+		for i := range pairs {
+			size += len(pairs[i].Value)
+		}
+		m.valueBuf = rows.Reserve(m.valueBuf, size, len(b.Keys), len(m.keys))
 	}
 	places := rows.PlacesAmong(b.Keys)
 	for i := range pairs {
@@ -425,21 +426,4 @@ func (m *BatchGet) storeValue(b *fanout.Batch, at int, p *ports.Pair, owned bool
 	if m.commitTSs != nil {
 		m.commitTSs[index] = p.CommitTS
 	}
-}
-
-// growValueBuf ensures that valueBuf can hold the values of a reply. The first chunk is sized for all keys,
-// extrapolated from this batch. Each later chunk is twice as large as the previous one.
-func (m *BatchGet) growValueBuf(b *fanout.Batch, pairs []ports.Pair) {
-	size := 0
-	for i := range pairs {
-		size += len(pairs[i].Value)
-	}
-	if cap(m.valueBuf)-len(m.valueBuf) >= size && m.valueBuf != nil {
-		return
-	}
-	estimate := 2 * cap(m.valueBuf)
-	if m.valueBuf == nil {
-		estimate = size * len(m.keys) / len(b.Keys)
-	}
-	m.valueBuf = make([]byte, 0, max(size, min(estimate, maxValueChunk)))
 }

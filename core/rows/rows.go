@@ -23,7 +23,7 @@ func Append(list []ports.KV, from []ports.Pair, owned, keysOnly bool) []ports.KV
 		list[n+i] = kv
 	}
 	if !owned {
-		copyPairs(list[n:], keysOnly)
+		Copy(list[n:], make([]byte, 0, Size(list[n:])))
 	}
 	return list
 }
@@ -41,20 +41,42 @@ func Recycle(list []ports.KV) []ports.KV {
 	return list[:0]
 }
 
-// copyPairs replaces the keys and values in list with copies that share one allocation.
-func copyPairs(list []ports.KV, keysOnly bool) {
-	size := 0
+// Size returns the total size of the keys and values in list.
+func Size(list []ports.KV) (size int) {
 	for i := range list {
 		size += len(list[i].Key) + len(list[i].Value)
 	}
-	memory := make([]byte, 0, size)
+	return size
+}
+
+// Copy replaces the keys and values in list with copies in memory, which must have room for their [Size]. A nil value
+// stays nil. Copy returns the extended memory.
+func Copy(list []ports.KV, memory []byte) []byte {
 	for i := range list {
 		kv := &list[i]
 		kv.Key, memory = Carve(memory, kv.Key)
-		if !keysOnly {
+		if kv.Value != nil {
 			kv.Value, memory = Carve(memory, kv.Value)
 		}
 	}
+	return memory
+}
+
+// maxChunk limits the memory that Reserve allocates in advance.
+const maxChunk = 1 << 20
+
+// Reserve returns memory if it has room for size more bytes, and otherwise a new chunk, so that the replies to one
+// command share a few allocations. The bytes belong to the reply for batchKeys of the command's allKeys keys. The first
+// chunk is sized for all keys, extrapolated from that reply. Each later chunk is twice as large as the previous one.
+func Reserve(memory []byte, size, batchKeys, allKeys int) []byte {
+	if memory != nil && cap(memory)-len(memory) >= size {
+		return memory
+	}
+	estimate := 2 * cap(memory)
+	if memory == nil {
+		estimate = size * allKeys / batchKeys
+	}
+	return make([]byte, 0, max(size, min(estimate, maxChunk)))
 }
 
 // Carve appends b to memory, which must have enough capacity. It returns the copy, which is never nil, and the extended

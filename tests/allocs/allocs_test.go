@@ -61,30 +61,36 @@ func TestAllocsCommit(t *testing.T) {
 
 // TestAllocsBatchGet checks that the allocations of a batch get do not grow with the number of regions.
 func TestAllocsBatchGet(t *testing.T) {
-	var got []float64
-	for _, regions := range []int{2, 16, 64} {
-		c, w := open(t, regions)
-		var keys [][]byte
-		for i := range 128 {
-			keys = append(keys, []byte{byte(i % 64), byte(i)})
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		snap, err := c.Snapshot(ctx)
-		require.NoError(t, err)
-		calls := 0
-		got = append(got, measure(func() {
-			calls++
-			pairs, err := snap.BatchGet(ctx, keys)
-			if err != nil || len(pairs) != len(keys) {
-				t.Fatalf("%d pairs, %v", len(pairs), err)
-			}
-		}))
-		require.GreaterOrEqual(t, w.sent, calls*regions)
+	var keys [][]byte
+	for i := range 128 {
+		keys = append(keys, []byte{byte(i % 64), byte(i)})
 	}
-	t.Logf("batch get of 128 keys: %v", got)
-	require.LessOrEqual(t, got[1], got[0]+1)
-	require.LessOrEqual(t, got[2], got[0]+1)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for _, raw := range []bool{false, true} {
+		var got []float64
+		for _, regions := range []int{2, 16, 64} {
+			c, w := open(t, regions)
+			batchGet := c.Raw().BatchGet
+			if !raw {
+				snap, err := c.Snapshot(ctx)
+				require.NoError(t, err)
+				batchGet = snap.BatchGet
+			}
+			calls := 0
+			got = append(got, measure(func() {
+				calls++
+				pairs, err := batchGet(ctx, keys)
+				if err != nil || len(pairs) != len(keys) {
+					t.Fatalf("%d pairs, %v", len(pairs), err)
+				}
+			}))
+			require.GreaterOrEqual(t, w.sent, calls*regions)
+		}
+		t.Logf("batch get of 128 keys, raw=%t: %v", raw, got)
+		require.LessOrEqual(t, got[1], got[0]+1)
+		require.LessOrEqual(t, got[2], got[0]+1)
+	}
 }
 
 // TestAllocsHundredKeys checks that a batch get allocates only its slices and the buffers for keys and values.
