@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"os/exec"
 	"slices"
 	"sync"
@@ -50,7 +51,7 @@ type installation struct {
 // runTogether tests several features at once: a serializable bank under a lease, a client-go program built on the
 // module clientgo, Follow, a continuous backup of all keys and GC. Meanwhile regions split and merge, and stores and
 // lease holders fail. It then restores the backup to the middle of the run. It runs for 30 minutes on three TiKV
-// stores, or else for five on tikvx serve.
+// stores, or else for five on tikvx serve. With API=2 in the environment it runs in a keyspace.
 func runTogether(ctx context.Context, t *test, sum *result) error {
 	in := &installation{
 		watchTest: watchTest{test: t}, length: 5 * time.Minute,
@@ -58,6 +59,9 @@ func runTogether(ctx context.Context, t *test, sum *result) error {
 	}
 	if t.servers.Real() {
 		in.length = 30 * time.Minute
+	}
+	if os.Getenv("API") == "2" {
+		in.keyspace = "DEFAULT"
 	}
 	in.length = cmp.Or(t.length, in.length)
 	in.gcLife, in.backupKeep = max(in.length/5, time.Minute), max(in.length*3/4, 5*time.Minute)
@@ -79,6 +83,14 @@ func (in *installation) failf(format string, args ...any) {
 	logf("  together: wrong: "+format, args...)
 }
 
+// withKeyspace adds the run's keyspace, if it has one, to the flags of a command.
+func (in *installation) withKeyspace(flags ...string) []string {
+	if in.keyspace == "" {
+		return flags
+	}
+	return append(flags, "--keyspace", in.keyspace)
+}
+
 // run starts the cluster and the programs, injects faults, checks the results and restores the backup. It returns the
 // name=value counts for the summary line that runTogether prints.
 func (in *installation) run(ctx context.Context, sum *result) (counts string, err error) {
@@ -87,11 +99,11 @@ func (in *installation) run(ctx context.Context, sum *result) (counts string, er
 	if in.wallets.program, err = buildOnClientgo(ctx, "bank"); err != nil {
 		return "", err
 	}
-	if in.cluster, err = in.startFaulty(ctx, "together", false); err != nil {
+	if in.cluster, err = in.startFaulty(ctx, "together", in.keyspace != ""); err != nil {
 		return "", err
 	}
 	defer func() { in.wrong = append(in.wrong, in.cluster.close()...) }()
-	if in.client, err = openIn(ctx, in.cluster.endpoint(), ""); err != nil {
+	if in.client, err = openIn(ctx, in.cluster.endpoint(), in.keyspace); err != nil {
 		return "", err
 	}
 	defer in.client.Close(ctx) //nolint:errcheck // the run is over
@@ -126,14 +138,14 @@ func (in *installation) startPrograms(ctx context.Context) (err error) {
 	if err := openAccounts(ctx, in.client); err != nil {
 		return err
 	}
-	wallets, err := in.wallets.start(ctx, in.client, pd, in.dir)
+	wallets, err := in.wallets.start(ctx, in.client, pd, in.keyspace, in.dir)
 	if err != nil {
 		return err
 	}
-	process := in.newBackup("together-backup", pd, "", fmt.Sprint("--every=", segmentEvery),
-		fmt.Sprint("--base-every=", in.length/10), fmt.Sprint("--keep=", in.backupKeep))
+	process := in.newBackup("together-backup", pd, "", in.withKeyspace(fmt.Sprint("--every=", segmentEvery),
+		fmt.Sprint("--base-every=", in.length/10), fmt.Sprint("--keep=", in.backupKeep))...)
 	process.env = []string{runtimeTraces}
-	in.backup = newExportChecker(process, in.client, true)
+	in.backup = newExportChecker(process, in.client, in.keyspace == "")
 	if err := process.start(ctx); err != nil {
 		return err
 	}
@@ -143,7 +155,7 @@ func (in *installation) startPrograms(ctx context.Context) (err error) {
 	if in.ledger, err = newLedger(ctx, in.client); err != nil {
 		return err
 	}
-	in.tellers = tellerPool{life: ctx, leaseTest: leaseTest{
+	in.tellers = tellerPool{life: ctx, keyspace: in.keyspace, leaseTest: leaseTest{
 		test: in.test, cluster: in.cluster, client: in.client, candidates: map[string]*exec.Cmd{},
 	}}
 	in.began = time.Now()
@@ -317,7 +329,7 @@ func (in *installation) restoreMiddle(ctx context.Context) (keys int, err error)
 	if want.difference(before.pairs) == "" {
 		in.failf("the restore proves nothing: no key has changed since the middle")
 	}
-	if err := b.restore(ctx, want.ts, "--pd", in.cluster.endpoint()); err != nil {
+	if err := b.restore(ctx, want.ts, in.withKeyspace("--pd", in.cluster.endpoint())...); err != nil {
 		return 0, err
 	}
 	after, err := readSnapshot(ctx, in.client, "", 0)

@@ -41,6 +41,8 @@ func startMetered(cmd *exec.Cmd, output, log string) error {
 // tellerPool starts the tellers, injects their faults, and audits their events.
 type tellerPool struct {
 	leaseTest
+	// keyspace is "" for API v1.
+	keyspace string
 	// life is the context of the tellers' processes, which are killed when it ends. started counts the processes.
 	life    context.Context
 	started int
@@ -56,7 +58,7 @@ func (p *tellerPool) add(gcLife time.Duration) (*resourceMeter, error) {
 	if err != nil {
 		return nil, err
 	}
-	settings, err := json.Marshal(teller{PD: p.cluster.endpoint(), GCLife: gcLife})
+	settings, err := json.Marshal(teller{PD: p.cluster.endpoint(), Keyspace: p.keyspace, GCLife: gcLife})
 	if err != nil {
 		return nil, err
 	}
@@ -169,13 +171,16 @@ type walletProgram struct {
 }
 
 // start creates the accounts, starts the program, and returns a meter for it.
-func (w *walletProgram) start(ctx context.Context, client *tikvx.Client, pd, dir string) (*resourceMeter, error) {
+func (w *walletProgram) start(
+	ctx context.Context, client *tikvx.Client, pd, keyspace, dir string,
+) (*resourceMeter, error) {
 	config := bank.Config{Prefix: walletPrefix, Accounts: walletAccounts, Initial: initial}
 	if _, err := bank.Open(ctx, db{Client: client}, config); err != nil {
 		return nil, err
 	}
 	w.running = exec.CommandContext(ctx, w.program, "-pd", pd, "-prefix", walletPrefix, "-mixed", "-for", "1000h",
-		"-accounts", strconv.Itoa(walletAccounts), "-initial", strconv.Itoa(initial), "-workers", "2", "-pause", "1s")
+		"-accounts", strconv.Itoa(walletAccounts), "-initial", strconv.Itoa(initial), "-workers", "2", "-pause", "1s",
+		"-keyspace", keyspace)
 	w.report = filepath.Join(dir, "together-wallets.json")
 	log := filepath.Join(dir, "together-wallets.log")
 	if err := startMetered(w.running, w.report, log); err != nil {

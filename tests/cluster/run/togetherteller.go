@@ -35,7 +35,7 @@ const (
 // teller is one process of the bank's application. It keeps a cache of the accounts with Follow, and transfers money
 // while it holds the lease. Its standard output has a [tellerEvent] in each line.
 type teller struct {
-	PD string
+	PD, Keyspace string
 	// GCLife is the GC life time if the process runs GC, or else 0.
 	GCLife time.Duration
 
@@ -80,7 +80,8 @@ func becomeTeller() {
 // run starts the teller's tasks: the cache, the campaign for the lease and, if GCLife is set, GC. It returns the result
 // of the first task that ends.
 func (t *teller) run(ctx context.Context) (err error) {
-	t.client, err = openIn(ctx, t.PD, "", tikvx.WithLogger(slog.Default()), tikvx.WithTxnDefaults(tikvx.Serializable()))
+	t.client, err = openIn(ctx, t.PD, t.Keyspace, tikvx.WithLogger(slog.Default()),
+		tikvx.WithTxnDefaults(tikvx.Serializable()))
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pingcap/kvproto/pkg/kvrpcpb"
 	"github.com/pingcap/log"
 	"github.com/tikv/client-go/v2/txnkv"
 	"go.uber.org/zap"
@@ -22,6 +23,7 @@ import (
 
 func main() {
 	pd := flag.String("pd", "127.0.0.1:2379", "PD endpoint")
+	keyspace := flag.String("keyspace", "", "keyspace, which selects API v2")
 	prefix := flag.String("prefix", "bank", "prefix of the bank's keys")
 	accounts := flag.Int("accounts", 1000, "number of accounts")
 	initial := flag.Uint64("initial", 100, "balance with which every account started")
@@ -31,7 +33,7 @@ func main() {
 	pause := flag.Duration("pause", 0, "pause after each transfer and each audit")
 	flag.Parse()
 	log.ReplaceGlobals(zap.NewNop(), nil)
-	report, err := run(*pd, *length, *mixed, bank.Config{
+	report, err := run(*pd, *keyspace, *length, *mixed, bank.Config{
 		Prefix: *prefix, Name: "client-go", Accounts: *accounts, Workers: *workers, Initial: *initial,
 		CallTimeout: 40 * time.Second, Pause: *pause,
 	})
@@ -44,8 +46,12 @@ func main() {
 	}
 }
 
-func run(pd string, length time.Duration, mixed bool, config bank.Config) (bank.Report, error) {
-	client, err := txnkv.NewClient([]string{pd})
+func run(pd, keyspace string, length time.Duration, mixed bool, config bank.Config) (bank.Report, error) {
+	var options []txnkv.ClientOpt
+	if keyspace != "" {
+		options = append(options, txnkv.WithAPIVersion(kvrpcpb.APIVersion_V2), txnkv.WithKeyspace(keyspace))
+	}
+	client, err := txnkv.NewClient([]string{pd}, options...)
 	if err != nil {
 		return bank.Report{}, err
 	}
