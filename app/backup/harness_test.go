@@ -29,10 +29,10 @@ const deleted = "(deleted)"
 
 var keyspaces = []ports.Keyspace{{ID: 7, Name: "app"}, {ID: 8, Name: "other"}}
 
-// cases returns the number of cases of a test that has n of them, and a fifth of that with -short.
+// cases returns the number of cases of a test that has n of them, and a tenth of that, rounded up, with -short.
 func cases(n int) int {
 	if testing.Short() {
-		return n / 5
+		return (n + 9) / 10
 	}
 	return n
 }

@@ -24,7 +24,7 @@ import (
 
 // The first run creates the folder, publishes segments and bases, and deletes old files.
 func TestPowerLossBeforeEachOperation(t *testing.T) {
-	stride := int64(15 / cases(15)) // with -short, every fifth operation
+	stride := int64(15 / cases(15)) // with -short, every seventh operation
 	for n, hasEnded := int64(1), false; !hasEnded; n += stride {
 		simulate(t, sim.Config{}, func(w *world) {
 			w.opts.Range, w.opts.DumpEvery, w.opts.Keep = watchedKeys, time.Second, time.Second

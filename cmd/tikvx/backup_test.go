@@ -157,6 +157,9 @@ func TestFailedExportLetsNoReplaceChangeAKey(t *testing.T) {
 	require.NoError(t, err)
 	defer db.Close(t.Context())      //nolint:errcheck // the client writes nothing
 	for n := range len(export) - 1 { // a dump is complete without its last line break
+		if testing.Short() && n%7 != 0 {
+			continue
+		}
 		input := export[:n]
 		for _, bounds := range []dump.LoadOptions{{}, {All: true}, {Range: tikvx.PrefixRange([]byte("user/"))}} {
 			bounds.Replace = true

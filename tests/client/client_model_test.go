@@ -26,7 +26,7 @@ func TestTransactionsMatchAMapModel(t *testing.T) {
 		db := w.Client("patient", app.WithDefaultTimeout(2*time.Minute))
 		m := &mapModel{w: w, db: db, rand: rand.New(rand.NewPCG(w.Seed(), 1)), current: map[string]string{}}
 		w.Go("user", func(ctx context.Context) error {
-			for range 40 {
+			for range sized(40, 10) {
 				m.changeRegion()
 				if err := errors.Join(m.transact(ctx), m.checkOldSnapshot(ctx)); err != nil {
 					return err

@@ -20,10 +20,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A pipelined transaction commits all of its 100,000 keys while regions split, leaders move and stores are busy.
+// A pipelined transaction commits all of its many keys while regions split, leaders move and stores are busy.
 func TestLargePipelinedTransactionCommitsUnderFaults(t *testing.T) {
 	t.Parallel()
-	const n = 100_000
+	n := sized(100_000, 30_000)
 	faults := sim.FaultsOf(sim.FaultSplit, sim.FaultTransfer, sim.FaultBusy)
 	w, err := sim.New(sim.Config{
 		Chooser: sim.NewSeeded(1, faults), Faults: faults, Disturbance: 20 * time.Millisecond,

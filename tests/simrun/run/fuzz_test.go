@@ -11,7 +11,7 @@ import (
 // FuzzRun takes the faults from the fuzzer's bytes and the clients' calls from the seed. A shorter input means fewer
 // faults.
 func FuzzRun(f *testing.F) {
-	for seed := range sized[uint64](8, 2) {
+	for seed := sized[uint64](0, 7); seed < 8; seed++ {
 		f.Add(seed, []byte("\xff\x01\x00\xf0\x02\x7f\xff\x03\xff\x01\x05\x40\xff\x02"))
 	}
 	f.Fuzz(func(t *testing.T, seed uint64, bytes []byte) {

@@ -15,9 +15,17 @@ import (
 
 const hashes = "testdata/hashes.txt"
 
-// firstRuns returns the reports of the seeds 1 to 20. Several tests share them.
+// fewer returns all seeds, or the first n of them with the flag -short.
+func fewer(n int, seeds ...uint64) []uint64 {
+	if testing.Short() {
+		return seeds[:n]
+	}
+	return seeds
+}
+
+// firstRuns returns the reports of the seeds 1 to 20, or 1 to 7 with the flag -short. Several tests share them.
 var firstRuns = sync.OnceValue(func() (reports []run.Report) {
-	for seed := uint64(1); seed <= 20; seed++ {
+	for _, seed := range fewer(7, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20) {
 		reports = append(reports, run.Seed(seed, nil))
 	}
 	return reports
@@ -34,10 +42,14 @@ func TestHashes(t *testing.T) {
 	}
 	got := strings.Join(lines, "\n") + "\n"
 	if os.Getenv("UPDATE_HASHES") == "1" {
+		require.False(t, testing.Short(), "a short run has only some of the hashes")
 		require.NoError(t, os.WriteFile(hashes, []byte(got), 0o644))
 	}
 	want, err := os.ReadFile(hashes)
 	require.NoError(t, err)
+	if testing.Short() {
+		want = want[:min(len(got), len(want))]
+	}
 	require.Equal(t, string(want), got)
 }
 
@@ -94,7 +106,7 @@ func TestSeedsOfBulk(t *testing.T) {
 // changes, all faults, and runs in which no step may fail.
 func TestSeedsOfReplicas(t *testing.T) {
 	var marks run.Marks
-	for _, seed := range []uint64{40, 122, 163, 204, 245} {
+	for _, seed := range fewer(2, 40, 122, 163, 204, 245) {
 		r := run.Seed(seed, nil)
 		require.Equal(t, "replicas", r.Workload)
 		require.Empty(t, r.Wrong, "seed %d", seed)

@@ -9,7 +9,7 @@ import (
 // TestForeignTransactions checks that the client resolves every kind of transaction that a foreign client abandons.
 func TestForeignTransactions(t *testing.T) {
 	var left [numForeignKinds]uint64
-	for seed := range sized[uint64](40, 8) {
+	for seed := range sized[uint64](40, 3) {
 		r := runForeignScenario(seed, nil)
 		for _, wrong := range r.violations {
 			t.Errorf("seed %d: %s", seed, wrong)

@@ -10,7 +10,7 @@ import (
 // read may miss a version, while GC workers compete and crash and PD is upgraded.
 func TestCompetingGCWorkersRespectBarriers(t *testing.T) {
 	var rounds, barriers, refused, crashes, upgrades int
-	for seed := range uint64(12) {
+	for seed := range sized[uint64](12, 6) {
 		r := runGCRaceScenario(gcRaceSeeds*seed+6, nil, &tripleCounter{})
 		require.Empty(t, r.violations, "seed %d", seed)
 		rounds, barriers, refused, crashes = rounds+r.rounds, barriers+r.barriers, refused+r.rejected, crashes+r.crashes
