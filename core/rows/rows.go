@@ -62,8 +62,12 @@ func Copy(list []ports.KV, memory []byte) []byte {
 	return memory
 }
 
-// maxChunk limits the memory that Reserve allocates in advance.
-const maxChunk = 1 << 20
+// maxChunk limits the memory that Reserve allocates in advance. maxGrowth limits the first chunk to a multiple of the
+// first reply, which may be the only one with pairs.
+const (
+	maxChunk  = 1 << 20
+	maxGrowth = 64
+)
 
 // Reserve returns memory if it has room for size more bytes, and otherwise a new chunk, so that the replies to one
 // command share a few allocations. The bytes belong to the reply for batchKeys of the command's allKeys keys. The first
@@ -74,7 +78,8 @@ func Reserve(memory []byte, size, batchKeys, allKeys int) []byte {
 	}
 	estimate := 2 * cap(memory)
 	if memory == nil {
-		estimate = size * allKeys / batchKeys
+		rest := size * (allKeys - batchKeys) / batchKeys
+		estimate = min(size+rest+rest/8, maxGrowth*size) // an estimate that falls just short would triple the memory
 	}
 	return make([]byte, 0, max(size, min(estimate, maxChunk)))
 }

@@ -65,3 +65,13 @@ func TestRecycleClearsListAndDropsLargeOnes(t *testing.T) {
 	}
 	require.Nil(t, rows.Recycle(make([]ports.KV, 1000)))
 }
+
+func TestReserveStaysInProportionToTheReply(t *testing.T) {
+	require.Equal(t, 500, cap(rows.Reserve(nil, 500, 10, 10)), "the only reply")
+	require.Equal(t, 64*2000, cap(rows.Reserve(nil, 2000, 1, 1000)), "a small batch")
+	require.Equal(t, 2<<20, cap(rows.Reserve(nil, 2<<20, 1, 1000)), "a large reply")
+
+	first := rows.Reserve(nil, 1000, 10, 80)
+	require.Equal(t, cap(first), cap(rows.Reserve(first[:1000], 7100, 70, 80)), "slightly larger replies still fit")
+	require.Equal(t, 2*cap(first), cap(rows.Reserve(first[:cap(first)], 1, 1, 80)))
+}
