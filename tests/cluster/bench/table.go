@@ -109,7 +109,7 @@ type budget struct {
 	met    bool
 }
 
-// budgets compares a row with the budgets that docs/performance.md lists.
+// budgets compares a row with the targets for its operation.
 func budgets(r row) []budget {
 	cpu := r.ours.CPU / r.peer.CPU
 	oneKey := r.operation == "txn-put" || slices.Contains(limitOperations, r.operation)
