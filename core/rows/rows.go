@@ -66,7 +66,7 @@ func Copy(list []ports.KV, memory []byte) []byte {
 // first reply, which may be the only one with pairs.
 const (
 	maxChunk  = 1 << 20
-	maxGrowth = 64
+	maxGrowth = 128
 )
 
 // Reserve returns memory if it has room for size more bytes, and otherwise a new chunk, so that the replies to one

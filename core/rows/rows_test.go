@@ -68,7 +68,7 @@ func TestRecycleClearsListAndDropsLargeOnes(t *testing.T) {
 
 func TestReserveStaysInProportionToTheReply(t *testing.T) {
 	require.Equal(t, 500, cap(rows.Reserve(nil, 500, 10, 10)), "the only reply")
-	require.Equal(t, 64*2000, cap(rows.Reserve(nil, 2000, 1, 1000)), "a small batch")
+	require.Equal(t, 128*2000, cap(rows.Reserve(nil, 2000, 1, 1000)), "a small batch")
 	require.Equal(t, 2<<20, cap(rows.Reserve(nil, 2<<20, 1, 1000)), "a large reply")
 
 	first := rows.Reserve(nil, 1000, 10, 80)
