@@ -180,6 +180,7 @@ func TestTLSSecuresAllConnections(t *testing.T) {
 	all := tikvx.WithTLS(tikvx.TLS{CA: files.CA, Cert: files.Cert, Key: files.Key})
 	checkRoundTrip(t, strict, all)
 	checkRoundTrip(t, "https://"+strict, all)
+	checkRoundTrip(t, strict, all, tikvx.WithoutFrameEdits())
 
 	lenient := serveTLS(tls.NoClientCert)
 	checkRoundTrip(t, lenient, tikvx.WithTLS(tikvx.TLS{CA: files.CA}))
