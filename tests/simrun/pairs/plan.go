@@ -231,8 +231,10 @@ func callNamed(name string) *call {
 
 // call draws a call. Before Configure adds Pessimistic, it prefers calls that leave state behind, such as iterators and
 // marks. In a scan it prefers calls that change what the scan returns.
-func (d drawer) call(sc *scopes) *call {
+func (d drawer) call(sc *scopes, names []string) *call {
 	switch {
+	case len(names) > 0:
+		return callNamed(pick(d, names...))
 	case sc.latePessimistic && !d.oneIn(4):
 		return callNamed(pick(d, "Txn.Configure", "Txn.Configure", "Txn.Iterator", "Txn.Scan", "Txn.Mark", "Txn.Mark",
 			"Txn.Savepoint"))
@@ -242,10 +244,11 @@ func (d drawer) call(sc *scopes) *call {
 	return pick(d, weightedCalls...)
 }
 
-// step draws a call with its arguments, and adds to sc what the call configures.
-func (d drawer) step(sc *scopes) step {
+// step draws a call with its arguments, and adds to sc what the call configures. If names are given, the call is one of
+// them.
+func (d drawer) step(sc *scopes, names ...string) step {
 	for {
-		s := step{call: d.call(sc), arg: d.IntN(1 << 16)}
+		s := step{call: d.call(sc, names), arg: d.IntN(1 << 16)}
 		if !d.suits(s.call, sc) {
 			continue
 		}
@@ -290,6 +293,9 @@ func (d drawer) complete(s *step, sc *scopes) {
 	case "Txn.Scan", "Txn.Iterator":
 		if !sc.inScan && !d.oneIn(4) {
 			sc.inScan = true
+			if sc.latePessimistic && !d.oneIn(4) { // chance alone rarely gives these calls in this order
+				s.body = []step{d.step(sc, "Txn.Configure"), d.step(sc, "Txn.Advance", "Txn.BatchGetForUpdate")}
+			}
 			body(sc)
 			sc.inScan = false
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/tikvx/tikvx/app"
 )
@@ -96,6 +97,9 @@ type openScan struct {
 	pause int
 }
 
+// slowLoop is long enough for a short transaction of another caller.
+const slowLoop = 50 * time.Millisecond
+
 func (c *caller) openScan(s *step, pause int) *openScan {
 	return &openScan{caller: c, step: s, writes: maps.Clone(c.txn.writes), pause: pause}
 }
@@ -113,9 +117,13 @@ func (o *openScan) check(reads []read) {
 	o.checked = len(reads)
 }
 
+// runBody runs the step's body if it is due. Half of the bodies begin late, so that rivals commit while a page is open.
 func (o *openScan) runBody() error {
 	if len(o.pairs) != o.pause {
 		return nil
+	}
+	if len(o.step.body) > 0 && o.step.arg/12%2 == 0 {
+		o.world.Current().Sleep(slowLoop)
 	}
 	err := o.runSteps(o.step.body)
 	o.current = o.step
