@@ -223,6 +223,8 @@ func (c *Commit) Init(p Params) {
 		floorTS:    max(p.StartTS, p.Locks.ForUpdateTS, p.Locks.ReadTS), forUpdateTS: p.Locks.ForUpdateTS,
 		lateLocks: p.Locks.Late, failOnLock: p.FailOnLock, blind: p.Locks.Blind, concurrency: p.Pace,
 	}
+	// An earlier commit may have left async locks, and a serializable transaction's pessimistic locks cannot be pushed.
+	c.common.blocksReaders = p.Fast && p.Locks.Prewritten || p.Reads != nil && c.common.pessimistic()
 	c.checkTS, c.bounded, c.abortOnly = p.Check, p.Bounded, p.Abort
 	if p.Locks.Prewritten {
 		// The primary may have the min_commit_ts of the earlier commit, and a forced lock may have a timestamp that PD has

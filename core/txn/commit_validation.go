@@ -28,6 +28,7 @@ func (c *Commit) initValidation(p *Params) {
 		return
 	}
 	c.validation, c.fast, c.common.noPush = serial.NewValidation(keys, ranges), false, true
+	c.common.blocksReaders = true
 	c.validateAt = p.ValidateAt
 	// commit_ts must exceed floorTS. A store checks commit_ts against the lock's min_commit_ts, which is 0 here, so this
 	// machine must check it.

@@ -2,6 +2,7 @@ package txn
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -145,7 +146,7 @@ func (p *prewrite) setFastCommit(b *fanout.Batch, req *ports.PrewriteRequest) {
 		req.TryOnePC = true
 		return
 	}
-	req.UseAsyncCommit = true
+	req.UseAsyncCommit, p.common.blocksReaders = true, true
 	if b.Holds(p.primary) {
 		req.Secondaries = p.secondaries
 	}
@@ -200,7 +201,7 @@ func (p *prewrite) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.
 	}
 	if len(w.Batch.Keys) < len(p.mutations) || p.common.pessimistic() || p.common.failOnLock {
 		var longTTL time.Duration
-		if (p.fastSent && !w.Doubtful() || p.common.noPush) && len(w.Batch.Keys) < len(p.mutations) {
+		if p.common.blocksReaders && len(w.Batch.Keys) < len(p.mutations) {
 			longTTL = env.Knobs.HeartbeatTTL
 		}
 		w.Data.batch.recordBlocking(now, &p.common, locks, p.fastSent && w.Doubtful(), longTTL)
@@ -218,12 +219,8 @@ func (p *prewrite) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.
 // clears the wait otherwise. The wait is limited for a pessimistic lock and, if the batch may have been applied, for a
 // later transaction's lock. With failOnLock the wait is limited for every lock.
 //
-// longTTL is not 0 if this transaction's other batches leave locks that no reader can bypass, because it uses async
-// commit or validates its reads. The wait is then also limited for a lock whose TTL is at least longTTL. Such a lock
-// may belong to a pipelined transaction whose application is still reading, and whose read waits for this transaction's
-// locks. TiKV reports every TTL as 0 to the prewrite of a pessimistic transaction (tikv:
-// src/storage/txn/actions/prewrite.rs, lock_info), so a pessimistic transaction that validates its reads limits its
-// wait for all locks.
+// longTTL is not 0 if this transaction's other batches may leave locks that no reader can bypass. The wait is then also
+// limited for a lock that may belong to a pipelined transaction, whose application may be waiting in such a read.
 func (b *prewriteBatch) recordBlocking(
 	now ports.Instant, t *commonParams, locks []ports.Lock, mayBeApplied bool, longTTL time.Duration,
 ) {
@@ -234,7 +231,7 @@ func (b *prewriteBatch) recordBlocking(
 		}
 		for k := range owners {
 			l := &owners[k]
-			longLived := longTTL > 0 && (l.TTL >= uint64(longTTL.Milliseconds()) || l.TTL == 0 && t.noPush)
+			longLived := longTTL > 0 && t.mayBePipelined(l, longTTL)
 			if !t.failOnLock && !l.Pessimistic() && !longLived && (!mayBeApplied || l.StartTS < t.startTS) {
 				continue
 			}
@@ -245,6 +242,18 @@ func (b *prewriteBatch) recordBlocking(
 		}
 	}
 	b.blockedSince, b.conflict = 0, nil
+}
+
+// mayBePipelined reports whether a lock may belong to a pipelined transaction, whose locks have a TTL of at least
+// longTTL. TiKV reports every TTL as 0 to the prewrite of a pessimistic transaction (tikv:
+// src/storage/txn/actions/prewrite.rs, lock_info). A transaction that validates its reads then suspects every lock. Any
+// other suspects the locks with the largest txn_size, which all flushed locks have (tikv:
+// src/storage/txn/commands/flush.rs).
+func (t *commonParams) mayBePipelined(l *ports.Lock, longTTL time.Duration) bool {
+	if l.TTL == 0 {
+		return t.noPush || l.TxnSize == math.MaxUint64
+	}
+	return l.TTL >= uint64(longTTL.Milliseconds())
 }
 
 // giveWayToValidation limits the batch's wait to one backoff if one of the locks belongs to a live transaction that

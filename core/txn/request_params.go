@@ -37,6 +37,9 @@ type commonParams struct {
 	blind bool
 	// noPush writes locks without a min_commit_ts, which readers cannot push; see package serial.
 	noPush bool
+	// blocksReaders is set if the transaction may have a lock that readers cannot bypass: one without a min_commit_ts, or
+	// one of an async commit, which stays after a fallback to two-phase commit.
+	blocksReaders bool
 	// pipelined is set if flushes have locked the keys while the transaction grew.
 	pipelined bool
 	// excludeTokenWait extends the deadline by the time that flushes wait for resource group tokens.
@@ -132,6 +135,7 @@ func (t *commonParams) fingerprint(h *sm.Hash) {
 	h.Bool(t.failOnLock)
 	h.Bool(t.blind)
 	h.Bool(t.noPush)
+	h.Bool(t.blocksReaders)
 	h.Instant(t.fastUntil)
 	h.Int(t.concurrency)
 	h.Bool(t.pipelined)

@@ -342,31 +342,3 @@ func TestContendedCommitKeepsItsPrimary(t *testing.T) {
 		require.Equal(t, []string{"a", "a"}, primaries, name)
 	}
 }
-
-// An async commit has prewritten "a", which no reader can bypass, and meets a flushed lock on "z". The program of the
-// pipelined transaction then reads "a". The commit must give way.
-func TestAsyncCommitDoesNotBlockReadersBehindAPipelinedTransaction(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, "m")
-	c.put("a=old")
-	loader, _ := c.client("loader", app.WithTxnDefaults(app.Pipelined()))
-	fast, _ := c.client("fast", app.FastCommits())
-	var load *app.Txn
-	ctx, cancel := embed.Context(c.w, time.Minute) // a pipelined transaction ends with its context
-	defer cancel()
-	c.must(func(context.Context) (err error) {
-		if load, err = loader.Begin(ctx); err != nil {
-			return err
-		}
-		return errors.Join(load.Put(b("z"), b("loaded")), load.Flush(ctx))
-	})
-	tx := c.begin(fast, "a=new", "z=new")
-	var failure error
-	commit := c.start(func(ctx context.Context) { _, failure = tx.Commit(ctx) })
-	c.awaitCondition(time.Second, func() bool { return c.w.Lock(b("a")) != nil }, "the commit does not prewrite")
-	require.Less(t, c.must(func(ctx context.Context) error { return errorOf(loader.Get(ctx, b("a"))) }), time.Second)
-	c.await(commit)
-	require.ErrorIs(t, failure, app.ErrConflict)
-	require.NoError(t, errorOf(c.commit(load)))
-	require.Equal(t, "a=old z=loaded", c.get("a", "z"))
-}

@@ -1,0 +1,101 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// loadRival is a transaction that writes "a" and "z" while a pipelined transaction has flushed "n" and "z". The regions
+// begin at "m" and "x".
+type loadRival struct {
+	options []app.TxnOption
+	// steps run before the writes.
+	steps []txnStep
+	// losesRequest is set if the first prewrite of "z" gets no response.
+	losesRequest bool
+}
+
+func loadRivals() map[string]loadRival {
+	lock := func(key string) txnStep {
+		return func(ctx context.Context, tx *app.Txn) error { return errorOf(tx.Lock(ctx, keyList(key))) }
+	}
+	insert := func(_ context.Context, tx *app.Txn) error { return tx.Insert(b("z"), b("new")) }
+	blind := func(_ context.Context, tx *app.Txn) error { return putPairs(tx, "n=new") }
+	pessimistic := []app.TxnOption{app.Pessimistic()}
+	return map[string]loadRival{
+		"async commit":               {},
+		"async commit, lost request": {losesRequest: true},
+		"pessimistic without locks":  {options: pessimistic, steps: []txnStep{getKey("a")}},
+		// The store reports the TTL of the flushed lock as 0.
+		"pessimistic with a lock": {options: pessimistic, steps: []txnStep{getKey("a"), lock("a")}},
+		// The conflict on "n" ends the async commit, whose lock on "a" stays.
+		"fallback to two phases": {options: pessimistic, steps: []txnStep{lock("a"), blind, insert}},
+		// The primary "y" keeps its pessimistic lock, which has no min_commit_ts.
+		"serializable without a validation": {
+			options: []app.TxnOption{app.Pessimistic(), app.Serializable(), app.TwoPhaseOnly()},
+			steps:   []txnStep{lock("y"), insert},
+		},
+	}
+}
+
+// A commit has prewritten "a", which no reader can bypass, and meets a flushed lock on "z". The program of the
+// pipelined transaction then reads "a". The commit must give way.
+func TestCommitDoesNotBlockReadersBehindAPipelinedTransaction(t *testing.T) {
+	t.Parallel()
+	for name, rival := range loadRivals() {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, "m", "x")
+			c.put("a=old")
+			loader, _ := c.client("loader", app.WithTxnDefaults(app.Pipelined()))
+			fast, _ := c.client("fast", app.FastCommits())
+			var load, tx *app.Txn
+			ctx, cancel := embed.Context(c.w, time.Minute) // a pipelined transaction ends with its context
+			defer cancel()
+			c.must(func(context.Context) (err error) {
+				if load, err = loader.Begin(ctx); err != nil {
+					return err
+				}
+				return errors.Join(putPairs(load, "n=loaded", "z=loaded"), load.Flush(ctx))
+			})
+			c.must(func(ctx context.Context) (err error) {
+				if tx, err = fast.Begin(ctx, rival.options...); err != nil {
+					return err
+				}
+				for _, step := range rival.steps {
+					err = errors.Join(err, step(ctx, tx))
+				}
+				return errors.Join(err, putPairs(tx, "a=new", "z=new"))
+			})
+			loses := rival.losesRequest
+			c.w.Intercept(ports.VerbPrewrite, func(x *sim.Exchange) {
+				if loses && string(x.Request.(*ports.PrewriteRequest).Mutations[0].Key) == "z" {
+					loses = false
+					x.Fail(ports.CauseConnection)
+				}
+			})
+			var failure error
+			commit := c.start(func(ctx context.Context) { _, failure = tx.Commit(ctx) })
+			prewritten := func() bool { l := c.w.Lock(b("a")); return l != nil && l.Kind == ports.KindPut }
+			c.awaitCondition(time.Second, prewritten, "the commit does not prewrite")
+			limit, want := time.Second, app.ErrConflict
+			if rival.losesRequest { // the commit gives up, and learns its outcome once its locks have expired
+				limit, want = 5*time.Second, app.ErrTxnAborted
+			}
+			read := func(ctx context.Context, s *app.Snapshot) error { return errorOf(s.Get(ctx, b("a"))) }
+			require.Less(t, c.must(func(ctx context.Context) error { return loader.View(ctx, read) }), limit)
+			c.await(commit)
+			require.ErrorIs(t, failure, want)
+			require.NoError(t, errorOf(c.commit(load)))
+			require.Equal(t, "a=old z=loaded", c.get("a", "z"))
+		})
+	}
+}
