@@ -350,7 +350,7 @@ func (f *flush) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.Key
 		}
 		locks = append(locks, errs[e].Lock)
 	}
-	b.recordBlocking(now, &f.common, locks, false, 0)
+	b.recordBlocking(now, &f.common, locks, false, func(*ports.Lock) bool { return false })
 	f.fan.resolve(env, now, i, lock.Spec{
 		Purpose: lock.Write, CallerTS: f.common.startTS, Attributes: f.common.attributes, Deadline: f.common.deadline,
 		Lite: true, // resolving a whole region would scan this transaction's locks, too

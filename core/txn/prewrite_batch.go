@@ -200,11 +200,10 @@ func (p *prewrite) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.
 		locks = append(locks, errs[e].Lock)
 	}
 	if len(w.Batch.Keys) < len(p.mutations) || p.common.pessimistic() || p.common.failOnLock {
-		var longTTL time.Duration
-		if p.common.blocksReaders && len(w.Batch.Keys) < len(p.mutations) {
-			longTTL = env.Knobs.HeartbeatTTL
-		}
-		w.Data.batch.recordBlocking(now, &p.common, locks, p.fastSent && w.Doubtful(), longTTL)
+		holdsUpReads := p.common.blocksReaders && len(w.Batch.Keys) < len(p.mutations)
+		w.Data.batch.recordBlocking(now, &p.common, locks, p.fastSent && w.Doubtful(), func(l *ports.Lock) bool {
+			return holdsUpReads && p.mayBePipelined(env, l, w.Doubtful())
+		})
 		if p.common.noPush && len(w.Batch.Keys) < len(p.mutations) {
 			w.Data.batch.giveWayToValidation(&p.common, locks)
 		}
@@ -219,10 +218,10 @@ func (p *prewrite) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.
 // clears the wait otherwise. The wait is limited for a pessimistic lock and, if the batch may have been applied, for a
 // later transaction's lock. With failOnLock the wait is limited for every lock.
 //
-// longTTL is not 0 if this transaction's other batches may leave locks that no reader can bypass. The wait is then also
-// limited for a lock that may belong to a pipelined transaction, whose application may be waiting in such a read.
+// mayBeReading reports whether a lock's owner may be waiting in a read for the locks of this transaction's other
+// batches. The wait is then limited, too.
 func (b *prewriteBatch) recordBlocking(
-	now ports.Instant, t *commonParams, locks []ports.Lock, mayBeApplied bool, longTTL time.Duration,
+	now ports.Instant, t *commonParams, locks []ports.Lock, mayBeApplied bool, mayBeReading func(*ports.Lock) bool,
 ) {
 	for i := range locks {
 		owners := locks[i].Shared
@@ -231,8 +230,7 @@ func (b *prewriteBatch) recordBlocking(
 		}
 		for k := range owners {
 			l := &owners[k]
-			longLived := longTTL > 0 && t.mayBePipelined(l, longTTL)
-			if !t.failOnLock && !l.Pessimistic() && !longLived && (!mayBeApplied || l.StartTS < t.startTS) {
+			if !t.failOnLock && !l.Pessimistic() && !mayBeReading(l) && (!mayBeApplied || l.StartTS < t.startTS) {
 				continue
 			}
 			if b.blockedSince == 0 {
@@ -244,16 +242,19 @@ func (b *prewriteBatch) recordBlocking(
 	b.blockedSince, b.conflict = 0, nil
 }
 
-// mayBePipelined reports whether a lock may belong to a pipelined transaction, whose locks have a TTL of at least
-// longTTL. TiKV reports every TTL as 0 to the prewrite of a pessimistic transaction (tikv:
-// src/storage/txn/actions/prewrite.rs, lock_info). A transaction that validates its reads then suspects every lock. Any
-// other suspects the locks with the largest txn_size, which all flushed locks have (tikv:
-// src/storage/txn/commands/flush.rs).
-func (t *commonParams) mayBePipelined(l *ports.Lock, longTTL time.Duration) bool {
-	if l.TTL == 0 {
-		return t.noPush || l.TxnSize == math.MaxUint64
+// mayBePipelined reports whether a lock may belong to a pipelined transaction, the only kind whose application reads
+// while it holds prewritten locks. Flushed locks have a long TTL and the largest txn_size (tikv:
+// src/storage/txn/commands/flush.rs), but TiKV reports every TTL as 0 to the prewrite of a pessimistic transaction
+// (tikv: src/storage/txn/actions/prewrite.rs, lock_info).
+//
+// A validating commit goes by the TTL alone, and so does an async one that sees the TTL and can abort at once. These
+// also give way to other long transactions.
+func (p *prewrite) mayBePipelined(env *sm.Env, l *ports.Lock, doubtful bool) bool {
+	long := l.TTL >= uint64(env.Knobs.HeartbeatTTL.Milliseconds())
+	if long && p.fastSent && !doubtful {
+		return true
 	}
-	return l.TTL >= uint64(longTTL.Milliseconds())
+	return (long || l.TTL == 0) && (p.common.noPush || l.TxnSize == math.MaxUint64)
 }
 
 // giveWayToValidation limits the batch's wait to one backoff if one of the locks belongs to a live transaction that

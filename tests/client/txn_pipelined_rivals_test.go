@@ -47,6 +47,17 @@ func loadRivals() map[string]loadRival {
 	}
 }
 
+// losePrewriteOf breaks the connection during the next prewrite that begins with key.
+func (c *cluster) losePrewriteOf(key string) {
+	var remove func()
+	remove = c.w.Intercept(ports.VerbPrewrite, func(x *sim.Exchange) {
+		if string(x.Request.(*ports.PrewriteRequest).Mutations[0].Key) == key {
+			remove()
+			x.Fail(ports.CauseConnection)
+		}
+	})
+}
+
 // A commit has prewritten "a", which no reader can bypass, and meets a flushed lock on "z". The program of the
 // pipelined transaction then reads "a". The commit must give way.
 func TestCommitDoesNotBlockReadersBehindAPipelinedTransaction(t *testing.T) {
@@ -75,13 +86,9 @@ func TestCommitDoesNotBlockReadersBehindAPipelinedTransaction(t *testing.T) {
 				}
 				return errors.Join(err, putPairs(tx, "a=new", "z=new"))
 			})
-			loses := rival.losesRequest
-			c.w.Intercept(ports.VerbPrewrite, func(x *sim.Exchange) {
-				if loses && string(x.Request.(*ports.PrewriteRequest).Mutations[0].Key) == "z" {
-					loses = false
-					x.Fail(ports.CauseConnection)
-				}
-			})
+			if rival.losesRequest {
+				c.losePrewriteOf("z")
+			}
 			var failure error
 			commit := c.start(func(ctx context.Context) { _, failure = tx.Commit(ctx) })
 			prewritten := func() bool { l := c.w.Lock(b("a")); return l != nil && l.Kind == ports.KindPut }
@@ -98,4 +105,15 @@ func TestCommitDoesNotBlockReadersBehindAPipelinedTransaction(t *testing.T) {
 			require.Equal(t, "a=old z=loaded", c.get("a", "z"))
 		})
 	}
+}
+
+// After a lost request, a commit does not take a crashed client's lock for a flushed one because of its long TTL.
+func TestCommitWaitsForALongLockThatIsNotFlushed(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "m")
+	c.plantLocks(leftover{primary: "z", value: "crashed", ttl: 21 * time.Second})
+	fast, _ := c.client("fast", app.FastCommits())
+	c.losePrewriteOf("z")
+	require.NoError(t, errorOf(c.commit(c.begin(fast, "a=new", "z=new"))))
+	require.Equal(t, "a=new z=new", c.get("a", "z"))
 }
