@@ -448,7 +448,7 @@ func (f *flush) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Effec
 		f.onFailure(now, i, &r.Failure)
 		return
 	case r.Wait > 0 && b.blockedSince > 0 && now >= b.blockedSince.Add(maxWait):
-		f.fail(sm.Failure{Code: sm.FailConflict, KeyError: b.conflict})
+		f.fail(sm.Failure{Code: sm.FailConflict, KeyError: b.conflict, Wait: r.By})
 		return
 	}
 	if r.Wait > 0 {

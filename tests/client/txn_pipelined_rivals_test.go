@@ -10,6 +10,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -116,4 +117,31 @@ func TestCommitWaitsForALongLockThatIsNotFlushed(t *testing.T) {
 	c.losePrewriteOf("z")
 	require.NoError(t, errorOf(c.commit(c.begin(fast, "a=new", "z=new"))))
 	require.Equal(t, "a=new z=new", c.get("a", "z"))
+}
+
+// A flush gives up on a pessimistic lock, whose owner waits for the flushed key "a". That lock call then conflicts with
+// the rollback. The pipelined transaction must back off for long enough that the owner's retry finishes.
+func TestPipelinedRetryLetsItsRivalFinish(t *testing.T) {
+	t.Parallel()
+	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
+		loads := 0
+		w.Go("load", func(ctx context.Context) error {
+			return w.Client("loader").Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+				loads++
+				if err := errors.Join(putPairs(tx, "a=loaded"), tx.Flush(ctx)); err != nil {
+					return err
+				}
+				time.Sleep(50 * time.Millisecond) // virtual time
+				return putPairs(tx, "z=loaded")
+			}, app.Pipelined())
+		})
+		w.NoErr(db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+			if err := errors.Join(errorOf(tx.Exists(ctx, b("b"))), errorOf(tx.Lock(ctx, keyList("z")))); err != nil {
+				return err
+			}
+			time.Sleep(150 * time.Millisecond) // virtual time
+			return errorOf(tx.Lock(ctx, keyList("a")))
+		}, app.Pessimistic()))
+		require.Equal(w, 1, loads)
+	})
 }
