@@ -315,6 +315,9 @@ func (t *transition) checkFailure(what string, f *sm.Failure) {
 	case f.Code == sm.FailKeyExists && len(c.history.absent) > 0:
 	case f.Code == sm.FailConflict:
 		t.recordConflict()
+		if c.program.Serializable && c.history.sealed {
+			t.edge.gaveWayTo = f.Wait.Holder
+		}
 	case f.Code == sm.FailTxnAborted:
 		// An abort is expected if the transaction has abandoned a primary. Another client that meets a lock under the former
 		// primary rolls that lock back as stale. The rollback also removes a later lock of that key with the same

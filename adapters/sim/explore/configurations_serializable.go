@@ -110,10 +110,12 @@ func serializableConfigs(f suite) []Config {
 		} else if c.clients[0].expand().Pessimistic {
 			faults = append(faults, Forget)
 		}
+		if c.large == (f != short) {
+			list = append(list, c.config(1))
+		}
 		if f == short {
 			list, faults = append(list, c.config(0)), c.quick
 		} else {
-			list = append(list, c.config(1))
 			faults = slices.DeleteFunc(faults, func(f Fault) bool { return slices.Contains(c.quick, f) })
 			for _, pair := range c.pairs {
 				list = append(list, c.config(0, pair[:]...))

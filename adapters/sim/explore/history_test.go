@@ -92,10 +92,13 @@ func TestHistoryChecksPreconditions(t *testing.T) {
 // Without a fault, a write conflict needs a read and a concurrent transaction.
 func TestConflictsNeedAReason(t *testing.T) {
 	x := New(config(0, 0))
-	s := state{}
+	s, rival := state{}, &Program{}
 	s.clients[0].client = &client{phase: running}
-	s.clients[1].client = &client{phase: finished, outcome: txn.Committed, commitTS: 4}
+	s.clients[1].client = &client{phase: finished, outcome: txn.Committed, start: 2, commitTS: 4, program: rival}
 	require.Empty(t, x.checkUnexplainedFailure(&s, 0, &edge{conflict: 3}))
+	require.NotEmpty(t, x.checkUnexplainedFailure(&s, 0, &edge{conflict: 4, gaveWayTo: 2}), "snapshot isolation")
+	rival.Serializable = true
+	require.Empty(t, x.checkUnexplainedFailure(&s, 0, &edge{conflict: 4, gaveWayTo: 2}))
 	require.Contains(t, x.checkUnexplainedFailure(&s, 0, &edge{conflict: 4}),
 		"all other transactions were committed by T4")
 	require.Contains(t, x.checkUnexplainedFailure(&s, 0, &edge{conflict: ports.MaxTimestamp}), "has read nothing")

@@ -238,7 +238,8 @@ func (c *client) checkTerminal(e *engine, expired bool) string {
 
 // checkUnexplainedFailure checks a call that failed although there was no fault, no operator and no expired lock. The
 // transaction then cannot have lost its locks. A write conflict requires another transaction that was not yet committed
-// at the read timestamp, or an unchanged entry that the call has found to be wrong.
+// at the read timestamp, or an unchanged entry that the call has found to be wrong. A serializable commit may also give
+// way to the lock of another serializable transaction, whose commit_ts it cannot know.
 func (x *Explorer) checkUnexplainedFailure(s *state, member int, e *edge) string {
 	existed := func(key string) bool { return s.engine.visible(key, e.to.start).exists() }
 	switch {
@@ -253,7 +254,8 @@ func (x *Explorer) checkUnexplainedFailure(s *state, member int, e *edge) string
 	}
 	for i := range x.config.Clients {
 		c := s.clients[i].client
-		if i != member && c.phase != waiting && (c.outcome != txn.Committed || c.commitTS > e.conflict) {
+		rival := c.outcome != txn.Committed || c.commitTS > e.conflict || c.program.Serializable && c.start == e.gaveWayTo
+		if i != member && c.phase != waiting && rival {
 			return ""
 		}
 	}
