@@ -2343,6 +2343,12 @@ func Parallel(n int) RangeOption { return app.Parallel(n) }
 // They need space for their tombstones, and free none before garbage is collected.
 func DeleteOnFullDisk() RangeOption { return app.DeleteOnFullDisk() }
 
+// SkipLockScan makes [app.Admin.DeleteRange] omit its scan of the whole keyspace's locks,
+// so that the call needs only the regions of its range. Use it only if no transaction has
+// written or locked keys both inside and outside the range. Otherwise committed writes
+// outside the range can be lost, without an error. Other calls ignore the option.
+func SkipLockScan() RangeOption { return app.SkipLockScan() }
+
 // DestroyOption configures [app.Admin.DestroyRange].
 type DestroyOption = app.DestroyOption
 

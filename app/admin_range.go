@@ -52,8 +52,14 @@ func (a *Admin) ForEachRegion(
 // transactions that write there can fail in unexpected ways. Use it only for ranges that are no longer in use. For raw
 // keys use [Raw.DeleteRange].
 //
-// The call first resolves the range's locks, and rolls back the running transactions that hold them. A lock that is
-// written after that can stop [Client.StaleTimestamp] until its region splits or gets another leader.
+// The range can hold the only record that a transaction has committed, while its keys outside the range are still
+// locked. Before it deletes anything, the call therefore scans the locks of the whole keyspace, and resolves those of
+// every transaction whose primary key, or a secondary key of whose async commit, lies in the range. The scan needs
+// every region to be available, and reads at least 32 at a time, regardless of [Parallel]. [SkipLockScan] omits it.
+//
+// The call also resolves the range's own locks. It rolls back the running transactions whose locks it resolves, and
+// leaves all others alone. A transaction that writes to the range during the call can lose writes outside it, too, and
+// its lock can stop [Client.StaleTimestamp] until the region splits or gets another leader.
 //
 // Only ctx limits the call's duration. To resume after an error, repeat the call on each range in the report's Rest.
 // Pessimistic locks are released last, so a failed call can leave some outside Rest; they expire as usual.
@@ -66,6 +72,9 @@ func (a *Admin) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOption
 		return report, err
 	}
 	if err := settings.check(op, r); err != nil {
+		return report, err
+	}
+	if err := a.resolveDependents(ctx, op, r, &settings); err != nil {
 		return report, err
 	}
 	defer a.client.recordChange()()
@@ -93,6 +102,38 @@ func (a *Admin) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOption
 		}
 	}
 	return report, nil
+}
+
+// SkipLockScan makes [Admin.DeleteRange] omit its scan of the whole keyspace's locks, so that the call needs only the
+// regions of its range. Use it only if no transaction has written or locked keys both inside and outside the range.
+// Otherwise committed writes outside the range can be lost, without an error. Other calls ignore the option.
+func SkipLockScan() RangeOption { return skipLockScan{} }
+
+type skipLockScan struct{}
+
+func (skipLockScan) applyRange(s *rangeSettings) { s.skipLockScan = true }
+
+// lockScanParallel is the least number of regions that resolveDependents scans concurrently.
+const lockScanParallel = 32
+
+// resolveDependents resolves the locks, in the whole keyspace, of the transactions whose outcome depends on keys in r.
+// It must finish before any part of r is destroyed.
+func (a *Admin) resolveDependents(ctx context.Context, op string, r KeyRange, s *rangeSettings) error {
+	if s.skipLockScan || r.Empty() {
+		return nil
+	}
+	// A store rejects ScanLock while an async or one-phase prewrite that began before MaxTS is in flight
+	// (src/storage/mod.rs: scan_lock). Without a bound, one busy region could delay the scan forever.
+	c := a.client
+	now, err := c.timestamp(ctx, op, c.deadline(ctx))
+	if err != nil {
+		return err
+	}
+	_, _, _, err = resolveRange(ctx, c, op, poolsOf(c).lockRanges, lock.RangeSpec{
+		MaxTS: now, All: true, OnlyDependent: true, DependsOn: r,
+		Workers: max(s.parallel, lockScanParallel), Attributes: s.attributes,
+	})
+	return err
 }
 
 // clearLocks resolves all locks in the first regions of r, or in all of them if regions is 0, and returns the rest of

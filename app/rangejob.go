@@ -41,6 +41,8 @@ type rangeSettings struct {
 	// parallel is the number of regions processed concurrently; 0 selects the default.
 	parallel int
 	save     func(FlashbackJob) error
+	// skipLockScan is set by [SkipLockScan].
+	skipLockScan bool
 }
 
 // OnProgress calls fn after each step of a job that took effect, on the goroutine that runs the job. fn may retain the

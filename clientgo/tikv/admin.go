@@ -12,6 +12,10 @@ import (
 // DeleteRange destroys all versions and locks in [start, end) outside any transaction, in up to concurrency regions at
 // a time. It returns the number of regions that it has finished. See [tikvx.Admin.DeleteRange].
 //
+// As in client-go, the call ignores locks outside the range; see [tikvx.SkipLockScan]. If a transaction had keys both
+// inside and outside the range, and some are still locked, its committed writes outside the range can be lost. For such
+// a range, call [tikvx.Admin.DeleteRange] instead.
+//
 // An empty end means no upper bound. Two empty bounds outside a keyspace are an error, and so is a concurrency below 1.
 // In client-go, a call with such arguments does not complete either. On a mock store two empty bounds delete every key,
 // as in client-go.
@@ -28,7 +32,7 @@ func (s *KVStore) DeleteRange(
 	}
 	const maxParallel = 64
 	report, err := s.client.DB.Admin().DeleteRange(ctx, tikvx.KeyRange{Start: start, End: end},
-		tikvx.Parallel(min(concurrency, maxParallel)))
+		tikvx.Parallel(min(concurrency, maxParallel)), tikvx.SkipLockScan())
 	return report.Regions, convert.Error(ctx, err)
 }
 
@@ -37,8 +41,8 @@ var (
 	errNoConcurrency = errors.New("the concurrency is below 1; nothing was deleted")
 )
 
-// UnsafeDestroyRange has the effect of [KVStore.DeleteRange]. Unlike in client-go, it goes through Raft, so a store
-// that is down does not keep the keys.
+// UnsafeDestroyRange has the effect of [KVStore.DeleteRange], and the same danger for keys outside the range. Unlike in
+// client-go, it goes through Raft, so a store that is down does not keep the keys.
 func (s *KVStore) UnsafeDestroyRange(ctx context.Context, start, end []byte) error {
 	const concurrency = 8
 	_, err := s.DeleteRange(ctx, start, end, concurrency)

@@ -13,7 +13,7 @@ import (
 type deleteRangeFlags struct {
 	bounds                     rangeFlags
 	raw, versions, yes, asJSON bool
-	fullDisk                   bool
+	fullDisk, skipLockScan     bool
 	parallel                   parallelFlag
 }
 
@@ -25,7 +25,10 @@ func deleteRangeCommand(t *target) *cobra.Command {
 			"keys, and GC frees the space later. With --all-versions all versions are deleted at once, region by\n" +
 			"region, even those that snapshots can see. That is faster, but only safe for a range that is not in\n" +
 			"use. The command asks for confirmation. If it stops early, run it again to delete the rest. There is\n" +
-			"no overall time limit unless --timeout is given.",
+			"no overall time limit unless --timeout is given.\n\n" +
+			"With --all-versions the command first scans the locks of the whole keyspace, and resolves the\n" +
+			"transactions whose outcome is recorded in the range. --skip-lock-scan omits that scan. If a transaction\n" +
+			"had keys both inside and outside the range, its committed writes outside the range can then be lost.",
 		Example: "  tikvx delete-range --prefix log/2024/\n" +
 			"  tikvx delete-range --prefix tmp/ --all-versions",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -38,6 +41,9 @@ func deleteRangeCommand(t *target) *cobra.Command {
 			}
 			if d.parallel != 0 && !d.versions {
 				return usageError("--parallel needs --all-versions")
+			}
+			if d.skipLockScan && !d.versions {
+				return usageError("--skip-lock-scan needs --all-versions")
 			}
 			if d.fullDisk && (d.raw || d.versions) {
 				return usageError("--allow-disk-full is for transactions: not with --raw or --all-versions")
@@ -59,6 +65,7 @@ func deleteRangeCommand(t *target) *cobra.Command {
 	flags := cmd.Flags()
 	flags.BoolVar(&d.raw, "raw", false, "the keys are raw keys")
 	flags.BoolVar(&d.versions, "all-versions", false, "also delete the versions that snapshots can see")
+	flags.BoolVar(&d.skipLockScan, "skip-lock-scan", false, "with --all-versions, ignore locks outside the range")
 	flags.BoolVar(&d.fullDisk, "allow-disk-full", false, "also write to stores whose disks are almost full")
 	flags.BoolVar(&d.yes, "yes", false, "do not ask for confirmation")
 	flags.BoolVar(&d.asJSON, "json", false, "print a JSON object")
@@ -94,6 +101,9 @@ func (d *deleteRangeFlags) run(ctx context.Context, db *tikvx.Client, t *target,
 	opts := []tikvx.RangeOption{watch, d.parallel.option()}
 	if d.fullDisk {
 		opts = append(opts, tikvx.DeleteOnFullDisk())
+	}
+	if d.skipLockScan {
+		opts = append(opts, tikvx.SkipLockScan())
 	}
 	report, err := remove(ctx, r, opts...)
 	end()

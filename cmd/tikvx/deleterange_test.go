@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"io"
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -39,6 +41,25 @@ func TestDeleteRangeNeedsConfirmation(t *testing.T) {
 	raw.expect("", "put", "k", "v")
 	raw.expect(`{"done":true}`+"\n", "delete-range", "--all", "--yes", "--json")
 	raw.expect("", "scan")
+}
+
+func TestSkipLockScanScansOnlyTheRange(t *testing.T) {
+	var trace strings.Builder
+	c := clusterWithFaults(t, sim.Config{Splits: [][]byte{[]byte("m")}, Trace: &trace}, "")
+	u := cli{t: t, pd: c.PD(), extraArgs: []string{"--prefix", "a", "--all-versions", "--yes"}}
+	scanned := func() (regions []string) {
+		c.Do(func(*sim.World) { regions = regexp.MustCompile(`ScanLock r\d+`).FindAllString(trace.String(), -1) })
+		slices.Sort(regions)
+		return slices.Compact(regions)
+	}
+	u.expect("all versions deleted in 1 regions\n", "delete-range", "--skip-lock-scan")
+	require.Len(t, scanned(), 1)
+	u.expect("all versions deleted in 1 regions\n", "delete-range")
+	require.Len(t, scanned(), 2)
+
+	status, _, stderr := call(t, "delete-range", "--all", "--skip-lock-scan")
+	require.Equal(t, statusUsage, status)
+	require.Contains(t, stderr, "--skip-lock-scan needs --all-versions")
 }
 
 // A bound that decodes to the empty key, such as "0x$KEY" with an unset variable, must not mean all keys.

@@ -20,6 +20,10 @@ type RangeSpec struct {
 	MaxTS ports.Timestamp
 	// All also rolls back live transactions and resolves their locks. By default their locks remain.
 	All bool
+	// OnlyDependent skips the locks that can be resolved without the records of the keys in DependsOn. The memory of
+	// DependsOn is borrowed like that of Range.
+	OnlyDependent bool
+	DependsOn     ports.KeyRange `fp:"shared"`
 	// Count only counts the locks, without resolving them.
 	Count bool
 	// Regions is the maximum number of regions to process. 0 means no limit.
@@ -243,6 +247,10 @@ func (m *RangeResolver) onReply(env *sm.Env, now ports.Instant, i int, out *sm.E
 		m.startScan(env, now, i, out)
 	default:
 		locks := w.acceptPage(reply.Locks)
+		if m.spec.OnlyDependent {
+			locks = dependentLocks(locks, m.spec.DependsOn)
+			w.pageLocks = len(locks)
+		}
 		if w.pageLocks > 0 && !m.spec.Count {
 			m.resolve(env, now, i, locks, out)
 			return
@@ -391,6 +399,8 @@ func (s *RangeSpec) fingerprint(h *sm.Hash) {
 	h.Range(s.Range)
 	h.TS(s.MaxTS)
 	h.Bool(s.All)
+	h.Bool(s.OnlyDependent)
+	h.Range(s.DependsOn)
 	h.Bool(s.Count)
 	h.Int(s.Regions)
 	h.Int(s.Workers)

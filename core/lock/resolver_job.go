@@ -48,6 +48,23 @@ const (
 // groupLocks groups locks into jobs. It copies the keys and expands shared locks. ok is false if a lock has no start_ts
 // or no primary.
 func groupLocks(locks []ports.Lock) (jobs []job, ok bool) {
+	flat := expandShared(locks)
+	slices.SortFunc(flat, compareLocks)
+	for i := range flat {
+		l := &flat[i]
+		if l.StartTS == 0 || len(l.Primary) == 0 {
+			return nil, false
+		}
+		if n := len(jobs); n == 0 || !jobs[n-1].matches(l) {
+			jobs = append(jobs, newJob(l))
+		}
+		jobs[len(jobs)-1].add(l)
+	}
+	return jobs, true
+}
+
+// expandShared returns a new list in which each set of shared locks is replaced by its members.
+func expandShared(locks []ports.Lock) []ports.Lock {
 	flat := make([]ports.Lock, 0, len(locks))
 	for i := range locks {
 		l := &locks[i]
@@ -62,18 +79,7 @@ func groupLocks(locks []ports.Lock) (jobs []job, ok bool) {
 			flat = append(flat, member)
 		}
 	}
-	slices.SortFunc(flat, compareLocks)
-	for i := range flat {
-		l := &flat[i]
-		if l.StartTS == 0 || len(l.Primary) == 0 {
-			return nil, false
-		}
-		if n := len(jobs); n == 0 || !jobs[n-1].matches(l) {
-			jobs = append(jobs, newJob(l))
-		}
-		jobs[len(jobs)-1].add(l)
-	}
-	return jobs, true
+	return flat
 }
 
 // compareLocks orders locks by the fields that identify a job, then by key.

@@ -39,7 +39,7 @@ var subjects = []subject{
 	{"Priorities and resource control", `
 		RequestOption PriorityOption HighPriority LowPriority WithResourceGroup ResourceGroup ResourceTag Unlimited`},
 	{"Administration", `
-		Admin RangeOption RangeReport OnProgress Parallel DeleteOnFullDisk DestroyOption UnusedSince
+		Admin RangeOption RangeReport OnProgress Parallel DeleteOnFullDisk SkipLockScan DestroyOption UnusedSince
 		Lock ports.LockKind ports.KindPut... TxnStatus
 		Keyspace ports.KeyspaceID ports.DefaultKeyspace... KeyspaceState ports.KeyspaceEnabled...
 		FlashbackJob FlashbackPhase FlashbackBegun... SaveFlashback`},
