@@ -71,6 +71,7 @@ var promisedOfClientgo = []string{
 	clientgo + "/txnkv/txnsnapshot",
 	clientgo + "/txnkv/txnutil",
 	clientgo + "/util",
+	clientgo + "/util/codec",
 }
 
 // lenders are building blocks with a type that a promised package exports as an alias. Of their exports only those that

@@ -17,6 +17,9 @@ func TestFeed(t *testing.T) { runScript(t, "testdata/feed.sh") }
 // A shell script restores a continuous backup, and lists leases. Written against b7ad5137.
 func TestDrill(t *testing.T) { runScript(t, "testdata/drill.sh") }
 
+// A shell script finds the commit that damaged tuple keys, and restores the moment before it. Written against eccb49a5.
+func TestRescue(t *testing.T) { runScript(t, "testdata/rescue.sh") }
+
 // runScript runs a script that starts its own clusters.
 func runScript(t *testing.T, path string) {
 	t.Parallel()
