@@ -5,7 +5,7 @@ MAKEFLAGS   += --no-print-directory
 .DEFAULT_GOAL := help
 .PHONY: help demo test short-plain short-waiting test-long long-plain long-raced
 .PHONY: props compat sim explore replay lists mutants conform pages picture
-.PHONY: clients dropin both cluster rig bench allocs cover dashboard docs lint fuzz ci nightly
+.PHONY: clients dropin both cluster rig bench allocs cover dashboard alerts docs lint fuzz ci nightly
 .PHONY: oldest-go newest-go release try-release
 
 SEEDS    ?= 200
@@ -158,6 +158,9 @@ cover:       ## check test coverage and write out/cover.out; QUICK=1 runs only t
 
 dashboard:   ## check the Grafana dashboard's queries against a running client's metrics
 	@go -C tests/tools/dashboard run .
+
+alerts:      ## test the manual's alert rules; needs promtool
+	@tests/tools/alerts/run
 
 docs:        ## check the manual's code, commands and links
 	@go run ./tests/tools/docs

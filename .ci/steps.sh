@@ -20,12 +20,11 @@ begin() {
 
 is_selected() { ((${#selected[@]} == 0)) || [[ " ${selected[*]} " == *" $1 "* ]]; }
 
+as_root() { if ((EUID == 0)); then "$@"; else sudo -n "$@"; fi; }
+
 apt_install() {
-  local as_root=()
-  ((EUID == 0)) || as_root=(sudo -n)
-  ${as_root[@]+"${as_root[@]}"} apt-get update -qq &&
-    ${as_root[@]+"${as_root[@]}"} env DEBIAN_FRONTEND=noninteractive \
-      apt-get install -y -qq --no-install-recommends "$@" >/dev/null
+  as_root apt-get update -qq &&
+    as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >/dev/null
 }
 
 # step TARGET [SETTING…] runs a step and records its time. The function prepare_TARGET, if there is one, runs first.

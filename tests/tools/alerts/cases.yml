@@ -1,0 +1,176 @@
+# Cases for "promtool test rules". The script beside this file extracts rules.yml from the manual.
+# Each case lists all alerts that fire in it. Samples are 15 seconds apart, and a failed scrape makes a series stale.
+rule_files: [rules.yml]
+evaluation_interval: 15s
+
+tests:
+  - name: a silent PD restarts the unit every 20 seconds
+    interval: 15s
+    input_series:
+      - series: up{job="tikvx-backup", instance="a"}
+        values: 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1
+      - series: tikvx_backup_position_age_seconds{job="tikvx-backup", instance="a"}
+        values: Inf stale _ Inf Inf stale _ Inf Inf stale _ Inf Inf stale _ Inf Inf stale _ Inf Inf stale _ Inf Inf
+          stale _ Inf Inf stale _ Inf Inf stale _ Inf Inf stale _ Inf
+      - series: tikvx_backup_copy_position_age_seconds{job="tikvx-backup", instance="a"}
+        values: Inf stale _ Inf Inf stale _ Inf Inf stale _ Inf Inf stale _ Inf Inf stale _ Inf Inf stale _ Inf Inf
+          stale _ Inf Inf stale _ Inf Inf stale _ Inf Inf stale _ Inf
+    promql_expr_test:
+      - expr: group by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - {labels: '{alertname="BackupIsDown", instance="a"}', value: 1}
+          - {labels: '{alertname="BackupIsStale", instance="a"}', value: 1}
+          - {labels: '{alertname="BackupCopyIsStale", instance="a"}', value: 1}
+
+  - name: a slow crash loop fails few scrapes
+    interval: 15s
+    input_series:
+      - series: up{job="tikvx-backup", instance="a"}
+        values: 1x14 0 1x14 0 1x14 0
+      - series: tikvx_backup_position_age_seconds{job="tikvx-backup", instance="a"}
+        values: 1000x14 stale 1000x14 stale 1000x14 stale
+      - series: tikvx_backup_copy_position_age_seconds{job="tikvx-backup", instance="a"}
+        values: 1000x14 stale 1000x14 stale 1000x14 stale
+    promql_expr_test:
+      - expr: group by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 11m
+        exp_samples:
+          - {labels: '{alertname="BackupIsStale", instance="a"}', value: 1}
+          - {labels: '{alertname="BackupCopyIsStale", instance="a"}', value: 1}
+
+  - name: one job of two dies after ten minutes
+    interval: 15s
+    input_series:
+      - series: up{job="tikvx-backup", instance="a"}
+        values: 1x80
+      - series: tikvx_backup_position_age_seconds{job="tikvx-backup", instance="a"}
+        values: 20x80
+      - series: tikvx_backup_copy_position_age_seconds{job="tikvx-backup", instance="a"}
+        values: 20x80
+      - series: up{job="tikvx-backup", instance="b"}
+        values: 1x39 0x40
+      - series: tikvx_backup_position_age_seconds{job="tikvx-backup", instance="b"}
+        values: 20x39 stale
+      - series: tikvx_backup_copy_position_age_seconds{job="tikvx-backup", instance="b"}
+        values: 20x39 stale
+    promql_expr_test:
+      - expr: group by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 18m
+        exp_samples:
+          - {labels: '{alertname="BackupIsDown", instance="b"}', value: 1}
+
+  - name: a healthy day, with a reboot of a minute at noon
+    interval: 15s
+    input_series:
+      - series: up{job="tikvx-backup", instance="a"}
+        values: 1x2879 0x3 1x2880
+      - series: tikvx_backup_position_age_seconds{job="tikvx-backup", instance="a"}
+        values: 30x2879 stale _x3 Inf 30x2879
+      - series: tikvx_backup_copy_position_age_seconds{job="tikvx-backup", instance="a"}
+        values: 60x2879 stale _x3 Inf 60x2879
+      - series: tikvx_backup_base_age_seconds{job="tikvx-backup", instance="a"}
+        values: 0+15x2879 stale _x3 Inf 43275+15x2879
+      - series: tikvx_backup_copy_base_age_seconds{job="tikvx-backup", instance="a"}
+        values: 0+15x2879 stale _x3 Inf 43275+15x2879
+      - series: tikvx_backup_position_ahead_seconds{job="tikvx-backup", instance="a"}
+        values: 0x2879 stale _x3 0 0x2879
+      - series: tikvx_backup_folder_gaps{job="tikvx-backup", instance="a"}
+        values: 0x2879 stale _x3 0 0x2879
+      - series: tikvx_backup_folder_mismatches{job="tikvx-backup", instance="a"}
+        values: 0x2879 stale _x3 0 0x2879
+    promql_expr_test:
+      - expr: group by (alertname, instance) (count_over_time(ALERTS{alertstate="firing"}[1d]))
+        eval_time: 24h
+        exp_samples: []
+
+  - name: no backup is scraped
+    interval: 15s
+    input_series: []
+    promql_expr_test:
+      - expr: group by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="BackupIsAbsent"}', value: 1}
+
+  - name: one job of two lacks --copy-to
+    interval: 15s
+    input_series:
+      - series: up{job="tikvx-backup", instance="a"}
+        values: 1x60
+      - series: tikvx_backup_position_age_seconds{job="tikvx-backup", instance="a"}
+        values: 20x60
+      - series: tikvx_backup_copy_position_age_seconds{job="tikvx-backup", instance="a"}
+        values: 20x60
+      - series: up{job="tikvx-backup", instance="b"}
+        values: 1x60
+      - series: tikvx_backup_position_age_seconds{job="tikvx-backup", instance="b"}
+        values: 20x60
+    promql_expr_test:
+      - expr: group by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="BackupCopyIsAbsent", instance="b"}', value: 1}
+
+  - name: one job's position stalls, and another's bucket is down
+    interval: 15s
+    input_series:
+      - series: up{job="tikvx-backup", instance="a"}
+        values: 1x60
+      - series: tikvx_backup_position_age_seconds{job="tikvx-backup", instance="a"}
+        values: 0+15x60
+      - series: tikvx_backup_copy_position_age_seconds{job="tikvx-backup", instance="a"}
+        values: 0+15x60
+      - series: up{job="tikvx-backup", instance="b"}
+        values: 1x60
+      - series: tikvx_backup_position_age_seconds{job="tikvx-backup", instance="b"}
+        values: 20x60
+      - series: tikvx_backup_copy_position_age_seconds{job="tikvx-backup", instance="b"}
+        values: 600+15x60
+    promql_expr_test:
+      - expr: group by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 11m
+        exp_samples:
+          - {labels: '{alertname="BackupIsStale", instance="a"}', value: 1}
+          - {labels: '{alertname="BackupCopyIsStale", instance="b"}', value: 1}
+
+  - name: bases fail
+    interval: 15s
+    input_series:
+      - series: up{job="tikvx-backup", instance="a"}
+        values: 1x60
+      - series: tikvx_backup_position_age_seconds{job="tikvx-backup", instance="a"}
+        values: 20x60
+      - series: tikvx_backup_copy_position_age_seconds{job="tikvx-backup", instance="a"}
+        values: 20x60
+      - series: tikvx_backup_base_age_seconds{job="tikvx-backup", instance="a"}
+        values: 172800+15x60
+      - series: tikvx_backup_copy_base_age_seconds{job="tikvx-backup", instance="a"}
+        values: 172800+15x60
+    promql_expr_test:
+      - expr: group by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="BackupIsStale", instance="a"}', value: 1}
+          - {labels: '{alertname="BackupCopyIsStale", instance="a"}', value: 1}
+
+  - name: a wrong clock, a gap and a mismatch
+    interval: 15s
+    input_series:
+      - series: tikvx_backup_position_ahead_seconds{job="tikvx-backup", instance="a"}
+        values: 90x4
+      - series: tikvx_backup_folder_gaps{job="tikvx-backup", instance="b"}
+        values: 1x4
+      - series: tikvx_backup_folder_mismatches{job="tikvx-backup", instance="b"}
+        values: 0x4
+      - series: tikvx_backup_folder_gaps{job="tikvx-backup", instance="c"}
+        values: 0x4
+      - series: tikvx_backup_folder_mismatches{job="tikvx-backup", instance="c"}
+        values: 1x4
+    promql_expr_test:
+      - expr: group by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - {labels: '{alertname="BackupClockIsWrong", instance="a"}', value: 1}
+          - {labels: '{alertname="BackupIsIncomplete", instance="b"}', value: 1}
+          - {labels: '{alertname="BackupIsIncomplete", instance="c"}', value: 1}
