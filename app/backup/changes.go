@@ -19,6 +19,8 @@ type ChangesOptions struct {
 	Range app.KeyRange
 	// Since and Until select the changes after Since, up to and including Until. 0 is no bound.
 	Since, Until ports.Timestamp
+	// WithoutHistory is as in [ExportOptions].
+	WithoutHistory []string
 }
 
 // Change is a put or a delete that a backup has recorded.
@@ -49,7 +51,7 @@ type ChangesReport struct {
 //
 // A compared change is passed if its segment overlaps the selected time. Each segment is verified before its first
 // change, and a damaged one ends the call with [ErrDamaged]. If the folder has nothing of the selected time, Changes
-// fails with [ErrGap].
+// fails with [ErrGap]. If overlapping segments disagree, it fails with [ErrDiverged] before the first change.
 func Changes(ctx context.Context, dir fs.FS, opts ChangesOptions, visit func(Change) error) (ChangesReport, error) {
 	const op = "changes"
 	if ctx == nil || dir == nil || visit == nil {
@@ -59,6 +61,9 @@ func Changes(ctx context.Context, dir fs.FS, opts ChangesOptions, visit func(Cha
 		return ChangesReport{}, rangeread.Misuse(op, "Until", "before Since")
 	}
 	f, err := openSettled(dir)
+	if err == nil {
+		err = f.dropHistories(op, opts.WithoutHistory)
+	}
 	if err == nil {
 		opts.Range, err = f.selectRange(op, opts.Range)
 	}
@@ -82,6 +87,16 @@ func (f *folder) changes(ctx context.Context, opts ChangesOptions, visit func(Ch
 	if _, err := f.checkAll(ctx, f.bases, false); err != nil { // for the mismatches whose markers are missing
 		return report, err
 	}
+	histories := historyCheck{folder: f, selected: opts.Range}
+	for _, o := range f.overlaps() {
+		o.From, o.Through = max(o.From, report.Since+1), min(o.Through, report.Until)
+		if o.From > o.Through {
+			continue
+		}
+		if err := histories.checkSpan(ctx, o); err != nil {
+			return report, err
+		}
+	}
 	report.Mismatches = slices.DeleteFunc(f.intervals(), func(i Interval) bool {
 		return !i.Mismatch || i.Through < report.Since || i.From > report.Until
 	})
@@ -96,7 +111,8 @@ func (f *folder) changes(ctx context.Context, opts ChangesOptions, visit func(Ch
 		if s.after > done {
 			report.Gaps = append(report.Gaps, Span{done, s.after})
 		}
-		if err := f.visitSegment(ctx, s, ChangesOptions{opts.Range, done, report.Until}, visit); err != nil {
+		opts.Since, opts.Until = done, report.Until
+		if err := f.visitSegment(ctx, s, opts, visit); err != nil {
 			return report, err
 		}
 		done = s.through

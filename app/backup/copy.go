@@ -39,6 +39,10 @@ type copier struct {
 	settings settings
 	// isRecorded is set if the folder has recorded an upload to this store.
 	isRecorded bool
+	// resumed is the folder's position at the start of the run.
+	resumed ports.Timestamp
+	// subfolder is fixed by the first listing.
+	subfolder subfolder
 	// objects has the job's objects in the last listing, and the uploads since then. It is nil before the first listing.
 	objects objectSet
 	// listed is the time of that listing.
@@ -64,6 +68,7 @@ type copier struct {
 
 func newCopier(r *runner) *copier {
 	c := &copier{CopyOptions: r.opts.Copy, r: r, settings: r.settings, unreadable: map[entry]time.Time{}}
+	c.resumed = r.position
 	c.log = r.log.With("store", c.Name)
 	c.failures.Logger, c.baseLog.Logger = c.log, c.log
 	recorded, isRecorded := readDestination(r.disk)
@@ -148,6 +153,9 @@ func (c *copier) round(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if c.subfolder.since != 0 && len(c.objects)+len(local.bases) == 0 {
+		return errAwaitingBase
+	}
 	c.warnOfLosses(before, local)
 	overtaken, err := c.uploadInOrder(ctx, local)
 	c.escalate()
@@ -165,9 +173,9 @@ func (c *copier) round(ctx context.Context) error {
 
 // list replaces what the copier knows of the store. The first listing also has the other jobs.
 func (c *copier) list(ctx context.Context) error {
-	job, isFirst, prefix := c.r.job, c.objects == nil, ""
+	isFirst, prefix := c.objects == nil, ""
 	if !isFirst {
-		prefix = job + "/"
+		prefix = c.subfolder.name + "/"
 	}
 	stop := c.failures.Pending(ctx, copyFailing, c.lastErr)
 	list, err := c.Store.List(ctx, prefix)
@@ -176,17 +184,22 @@ func (c *copier) list(ctx context.Context) error {
 		return storeError(ctx, err)
 	}
 	folders := groupObjects(list)
-	if err := c.checkEncryption(folders, job); err != nil {
+	if isFirst {
+		err = c.chooseSubfolder(ctx, folders)
+	} else {
+		err = c.checkEncryption(folders, c.subfolder.name)
+	}
+	if err != nil {
 		return err
 	}
 	c.objects, c.damaged, c.listed, c.isPruneDue = objectSet{}, map[entry]bool{}, time.Now(), c.Keep > 0
-	maps.Copy(c.objects, folders[job])
+	maps.Copy(c.objects, folders[c.subfolder.name])
 	c.report()
 	if !isFirst {
 		return nil
 	}
 	for _, other := range slices.Sorted(maps.Keys(folders)) {
-		if other != job {
+		if other != c.subfolder.name {
 			c.log.Info("the store also has the copy of another job, which this one leaves alone", "job", other)
 		}
 	}
@@ -213,8 +226,8 @@ func (c *copier) durable() *inventory {
 	return &inventory{lastBase: v.lastBase, lastSegment: v.lastSegment}
 }
 
-// listFolder returns the folder's durable files. It takes their bounds before the listing, which can miss a file that
-// is published meanwhile and yet have a later one.
+// listFolder returns the folder's durable files that belong in the subfolder. It takes their bounds before the listing,
+// which can miss a file that is published meanwhile and yet have a later one.
 func (c *copier) listFolder() (catalog, error) {
 	durable, began := c.durable(), time.Now()
 	f, err := c.r.openOwn()
@@ -224,7 +237,7 @@ func (c *copier) listFolder() (catalog, error) {
 	if len(f.segments) > largeFolder {
 		c.nextRound = time.Now().Add(listingShare * time.Since(began))
 	}
-	return durable.usable(f.catalog), nil
+	return c.subfolder.filter(durable.usable(f.catalog)), nil
 }
 
 // uploadOrder returns the files of the folder and of the copy by their last timestamp, and within one timestamp as

@@ -113,8 +113,8 @@ func (c *Copy) readMetadata(hasIdentity bool) error {
 	return err
 }
 
-// Folder returns the name of the copy's folder in the store, which is the job's ID. It is "" if the store is that
-// folder.
+// Folder returns the name of the copy's folder in the store: the job's ID, or another ID if the job has moved to a new
+// subfolder (see [CopyOptions]). It is "" if the store is that folder.
 func (c *Copy) Folder() string { return c.folder }
 
 // ReadDir implements [fs.ReadDirFS]. The names lack the suffix ".age", and the sizes are those of the objects.
@@ -193,6 +193,7 @@ func openReadable(dir fs.FS) (*folder, error) {
 	if err != nil {
 		return nil, err
 	}
+	f.contested = f.overlapping()
 	if f.copy, _ = dir.(*Copy); f.copy != nil {
 		f.useNotes()
 	}

@@ -115,7 +115,7 @@ func (w *world) awaitCopy() ports.Timestamp {
 // checkStates checks each state that the job's copy has had.
 func (w *copyTrial) checkStates(expires bool) {
 	w.store.set(func() { w.store.onChange = nil })
-	job := w.progress().Job
+	job := w.subfolder()
 	var previous Status
 	for i, state := range w.states {
 		c := openCopies(w, objectsOf(state, job))[job]

@@ -67,11 +67,15 @@ func (r *runner) checkCopy(ctx context.Context, f *folder) error {
 	if err != nil {
 		return storeError(ctx, err)
 	}
+	folders := groupObjects(list)
 	var job string
 	if f != nil {
-		job = f.job
+		own, err := readSubfolder(r.disk, f.job)
+		if err != nil {
+			return err
+		}
+		job = own.lastUsed(folders, f.job)
 	}
-	folders := groupObjects(list)
 	if len(folders[""]) > 0 && (job == "" || len(folders[job]) == 0) {
 		return errTopLevel
 	}

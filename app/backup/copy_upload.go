@@ -18,7 +18,7 @@ import (
 
 // upload copies a file to the store. A defect of the file is a [*FileError].
 func (c *copier) upload(ctx context.Context, e entry) (Object, error) {
-	o := Object{Name: c.r.job + "/" + e.name()}
+	o := Object{Name: c.subfolder.name + "/" + e.name()}
 	var err error
 	switch e.kind {
 	case markerKind:

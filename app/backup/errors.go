@@ -22,6 +22,9 @@ var (
 	ErrInexact = errors.New("the export would be much earlier")
 	// ErrMismatch means that the base after a moment contradicts the files before it, so the moment may lack changes.
 	ErrMismatch = errors.New("the backup has missed changes")
+	// ErrDiverged means that overlapping segments disagree about the selected keys and time. The error names a file of
+	// each history, for [ExportOptions].WithoutHistory.
+	ErrDiverged = errors.New("the backup has two histories that disagree")
 	// ErrDamaged means that a file is cut off, altered, renamed or unreadable, or belongs to another backup. Every
 	// [*FileError] matches it.
 	ErrDamaged = errors.New("a file of the backup is damaged")

@@ -24,13 +24,14 @@ import (
 //
 // The report's Header has the timestamp of the dump. If [ExportOptions].At lies inside a segment that has compared two
 // snapshots of exported keys (see [Run]), the moment is rounded down to the segment's start. If that is more than twice
-// [Options].Every and more than a minute earlier, Export fails with [ErrInexact].
+// [Options].Every and more than a minute earlier, Export fails with [ErrInexact]. A segment of an early release records
+// neither Every nor its compared keys, so its limit is a minute, for all keys.
 //
 // Export verifies all files that it needs before it writes its first line. If one is damaged, it uses an older base
 // where that helps, and otherwise fails with [ErrDamaged]. It fails with [ErrGap] or [ErrMismatch] for a moment that
 // cannot be restored. If the backup has a gap, a call without At fails with ErrGap too: the source may have been
 // replaced, and its newest state is then rarely what is wanted. A call without At also fails with ErrGap if the newest
-// segments follow a missing file.
+// segments follow a missing file. If overlapping segments give different pairs, Export fails with [ErrDiverged].
 //
 // Memory use does not grow with the data; changes beyond 32 MiB are sorted in a temporary file. After an error the
 // output lacks its last line. Export does not close w.
@@ -104,6 +105,9 @@ var errNoBase = fmt.Errorf("%w: it has no base", ErrGap)
 
 // complete checks the options of an export, and sets their Range and At if these are zero.
 func (f *folder) complete(opts *ExportOptions) (err error) {
+	if err := f.dropHistories("export", opts.WithoutHistory); err != nil {
+		return err
+	}
 	if opts.Range, err = f.selectRange("export", opts.Range); err != nil || opts.At != 0 {
 		return err
 	}
@@ -157,13 +161,17 @@ func (f *folder) export(
 	return report, err
 }
 
-// prepareAccepted is prepare, but also fails for a mismatch that the options do not accept.
+// prepareAccepted is prepare, but also fails for two histories, and for a mismatch that the options do not accept.
 func (f *folder) prepareAccepted(ctx context.Context, opts ExportOptions, verifyBase bool) (*moment, error) {
 	m, err := f.prepare(ctx, opts, verifyBase)
-	if err != nil || opts.AcceptMismatch {
-		return m, err
+	if err != nil {
+		return nil, err
 	}
-	if err := f.checkMismatch(ctx, m, opts.TempDir); err != nil {
+	err = historyCheck{f, opts.Range, opts.TempDir}.checkMoment(ctx, opts.At)
+	if err == nil && !opts.AcceptMismatch {
+		err = f.checkMismatch(ctx, m, opts.TempDir)
+	}
+	if err != nil {
 		m.changes.Close()
 		return nil, err
 	}
@@ -200,6 +208,26 @@ type moment struct {
 	at      ports.Timestamp
 	keys    app.KeyRange
 	changes dumpfile.Sorter
+	// added counts the changes, so that the last one of a key wins.
+	added int
+}
+
+func newMoment(base entry, at ports.Timestamp, keys app.KeyRange, tempDir string) *moment {
+	m := &moment{base: base, at: at, keys: keys}
+	m.changes = dumpfile.Sorter{Dir: tempDir, RunSize: dumpfile.DefaultRunSize}
+	return m
+}
+
+// addChanges adds the changes that the moment needs from its next segment.
+func (m *moment) addChanges(r *fileReader) error {
+	return dumpfile.Drain(r, func(p dumpfile.Pair) error {
+		if r.segment.timestamp > m.at || !m.keys.Contains(p.Key) {
+			return nil
+		}
+		m.added++
+		p.Line = m.added
+		return m.changes.Add(p)
+	})
 }
 
 // prepare reads the segments of the moment opts.At, and also its base if verifyBase is set. It avoids damaged files
@@ -219,8 +247,7 @@ func (f *folder) prepare(ctx context.Context, opts ExportOptions, verifyBase boo
 				return nil, err
 			}
 		}
-		m := &moment{base: files[0], at: at, keys: opts.Range}
-		m.changes = dumpfile.Sorter{Dir: opts.TempDir, RunSize: dumpfile.DefaultRunSize}
+		m := newMoment(files[0], at, opts.Range, opts.TempDir)
 		var err error
 		if verifyBase {
 			err = f.check(ctx, m.base, true)
@@ -256,26 +283,19 @@ func (f *folder) gapError(at ports.Timestamp) error {
 // collect sorts the changes of a moment's segments. If m.at lies inside a segment that has compared any of m.keys,
 // collect rounds it down to the segment's start.
 func (f *folder) collect(ctx context.Context, m *moment, segments []entry, acceptEarlier bool) error {
-	order := 0
 	f.expect(segments)
 	for _, s := range segments {
 		var refusal error
 		err := f.read(ctx, s, func(r *fileReader) error {
 			if compared := r.segment.compared; m.at < s.through && compared.covers(m.keys) {
 				if compared.isTooEarly(s.after, m.at) && !acceptEarlier {
-					refusal = fmt.Errorf("%w: %w, by %v: it has only the moments %s and %s", ErrGap, ErrInexact,
-						m.at.Time().Sub(s.after.Time()).Round(time.Second), describe(s.after), describe(s.through))
+					refusal = fmt.Errorf("%w: %w, by %v: it has only the moments %s and %s of %s", ErrGap, ErrInexact,
+						m.at.Time().Sub(s.after.Time()).Round(time.Second), describe(s.after), describe(s.through),
+						compared.describeKeys(f.keys))
 				}
 				m.at = s.after
 			}
-			return dumpfile.Drain(r, func(p dumpfile.Pair) error {
-				if r.segment.timestamp > m.at || !m.keys.Contains(p.Key) {
-					return nil
-				}
-				order++
-				p.Line = order
-				return m.changes.Add(p)
-			})
+			return m.addChanges(r)
 		})
 		if err := cmp.Or(err, refusal); err != nil {
 			return err

@@ -48,6 +48,8 @@ type folder struct {
 	listing []fs.DirEntry
 	identity
 	catalog
+	// contested lists the segments that overlap another one, also if they are damaged. Only readers set it.
+	contested []entry
 	// misnamed lists the names that begin like those of the format, and are invalid.
 	misnamed []string
 	// unchecked lists the bases that have uncheckedMember, among those whose first line has been read.

@@ -58,6 +58,8 @@ func TestExportThatWouldBeMuchEarlierNeedsConsent(t *testing.T) {
 		w.runOnce()
 
 		w.requireError(at, ErrInexact)
+		_, _, err := export(w.disk.copy(), ExportOptions{At: at})
+		require.ErrorContains(w, err, "a range without them is exact")
 		spans := w.status().Inexact
 		require.Len(w, spans, 1)
 		require.Equal(w, app.PrefixRange([]byte("r")), spans[0].Range)
@@ -81,6 +83,7 @@ func TestInexactSegmentOfAnEarlyReleaseCoversAllKeysForAMinute(t *testing.T) {
 	require.EqualValues(t, 1, at)
 	_, _, err = export(files, ExportOptions{At: shift(1, time.Minute+time.Second), Range: watchedKeys})
 	require.ErrorIs(t, err, ErrInexact)
+	require.ErrorContains(t, err, "of all keys")
 }
 
 func TestTimeInTheErrorForAnEarlyMomentCanBeExported(t *testing.T) {

@@ -82,7 +82,7 @@ type Progress struct {
 type InspectOptions struct {
 	// Verify reads every base and segment to its end, and checks it. Otherwise only names and first lines are checked.
 	// If [Run] could not compare a base with the files before it, because one was damaged or missing, Verify also makes
-	// that comparison, sorting in [os.TempDir].
+	// that comparison, sorting in [os.TempDir]. It compares overlapping segments too.
 	Verify bool
 }
 
@@ -100,6 +100,8 @@ type ExportOptions struct {
 	AcceptMismatch bool
 	// AcceptEarlier exports a moment that would fail with [ErrInexact], as of the start of its segment.
 	AcceptEarlier bool
+	// WithoutHistory names files, as [ErrDiverged] does. The export ignores the histories that they belong to.
+	WithoutHistory []string
 	// Gzip compresses the output.
 	Gzip bool
 	// TempDir is the directory for sorting more than 32 MiB of changes. The default is [os.TempDir].

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tikvx/tikvx/app"
@@ -92,6 +93,8 @@ type runner struct {
 	barrier   *barrier
 	// published wakes the copier. It has one slot.
 	published chan struct{}
+	// copySince is the timestamp from which the copier needs a base for a new subfolder, or 0.
+	copySince atomic.Uint64
 	// position is the newest timestamp that is durable in the folder, or 0.
 	position ports.Timestamp
 	// isComplete is set once the position has passed the time at which the backup was stopped.

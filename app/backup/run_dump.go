@@ -29,7 +29,7 @@ type task struct {
 }
 
 // startBaseIfDue starts a base at the position if one is due, and none is being taken. A base is due at once if the
-// position cannot be restored.
+// position cannot be restored, or if the copy has moved to a new subfolder.
 func (r *runner) startBaseIfDue(ctx context.Context) {
 	if r.background != nil {
 		select {
@@ -39,7 +39,8 @@ func (r *runner) startBaseIfDue(ctx context.Context) {
 			return
 		}
 	}
-	if r.position < r.retryBase || r.lastBase != 0 && r.position < shift(r.lastBase, r.opts.DumpEvery) {
+	isDue := r.lastBase == 0 || r.position >= shift(r.lastBase, r.opts.DumpEvery) || r.isBaseAwaited()
+	if !isDue || r.position < r.retryBase {
 		return
 	}
 	t := &task{at: r.position, done: make(chan struct{})}

@@ -29,6 +29,14 @@ func (c *comparison) covers(r app.KeyRange) bool {
 	return c != nil && isBefore(c.keys.Start, r.End) && isBefore(r.Start, c.keys.End)
 }
 
+// describeKeys says whether an export of fewer keys could be exact. all is the backup's range.
+func (c *comparison) describeKeys(all app.KeyRange) string {
+	if sameRange(c.keys, all) {
+		return "all keys"
+	}
+	return `the keys that begin with "r", and a range without them is exact`
+}
+
 // isTooEarly reports whether rounding at down to start needs [ExportOptions].AcceptEarlier.
 func (c *comparison) isTooEarly(start, at ports.Timestamp) bool {
 	early := at.Time().Sub(start.Time())

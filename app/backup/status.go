@@ -27,6 +27,8 @@ type Status struct {
 	Gaps []Span
 	// Inexact lists the long compared segments within the intervals; see [ErrInexact].
 	Inexact []InexactSpan
+	// Overlaps lists the spans that more than one segment has.
+	Overlaps []Overlap
 	// Position is the end of the last interval, or 0 if there is none.
 	Position ports.Timestamp
 	// LastDump is the timestamp of the newest dump that is not damaged, or 0. Flags, metrics and the manual call such a
@@ -64,6 +66,14 @@ type InexactSpan struct {
 	Span
 	// Range has these keys. An export of other keys is exact.
 	Range app.KeyRange
+}
+
+// Overlap is a span that two writers have recorded in one copy.
+type Overlap struct {
+	// From and Through are the first and the last timestamp.
+	From, Through ports.Timestamp
+	// Diverged is set if the records disagree; see [ErrDiverged]. Only [InspectOptions].Verify compares them.
+	Diverged bool
 }
 
 // Inspect describes a backup. It needs no cluster and no lock. Damaged files are part of the status, not an error,
@@ -110,11 +120,10 @@ func (f *folder) inspect(ctx context.Context, verify bool) (Status, error) {
 	if s.Damaged, err = f.checkAll(ctx, files, verify); err != nil {
 		return Status{}, err
 	}
+	s.Overlaps = f.overlaps()
 	if verify {
-		for _, base := range f.unchecked {
-			if err := f.recheck(ctx, base, ""); err != nil {
-				return Status{}, err
-			}
+		if err := f.crossCheck(ctx, s.Overlaps); err != nil {
+			return Status{}, err
 		}
 	}
 	for _, e := range missing {
@@ -139,6 +148,24 @@ func (f *folder) inspect(ctx context.Context, verify bool) (Status, error) {
 	f.inspectMetadata(&s)
 	s.Gaps = f.gaps(s.Intervals, s.Keep)
 	return s, nil
+}
+
+// crossCheck compares the unchecked bases with the files before them, and marks the overlaps that have diverged.
+func (f *folder) crossCheck(ctx context.Context, overlaps []Overlap) error {
+	for _, base := range f.unchecked {
+		if err := f.recheck(ctx, base, ""); err != nil {
+			return err
+		}
+	}
+	for i, o := range overlaps {
+		err := historyCheck{folder: f}.checkSpan(ctx, o)
+		if errors.Is(err, ErrDiverged) {
+			overlaps[i].Diverged = true
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // inspectMetadata adds the settings and the notes to a status. Exports need neither, so an absent one is no damage.

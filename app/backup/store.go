@@ -9,7 +9,7 @@ import (
 )
 
 // Store is object storage for the copies of backups, such as a prefix of an S3 bucket. Each job has the objects whose
-// names begin with its ID and a slash.
+// names begin with the name of its subfolder and a slash; see [Copy.Folder].
 //
 // The methods must be safe for concurrent use, and must fail rather than wait without end. An error that matches
 // [io/fs.ErrPermission] is a refusal, which waiting does not cure. Errors are logged, so they must contain no secrets.
@@ -41,6 +41,9 @@ type Object struct {
 // The store never delays the folder or its retention. Its failures are retried, and logged each minute. They end Run
 // only until the folder has recorded a first upload to this store: then a failed listing, a refused upload,
 // [ErrEncrypted] and a backup's files at the store's top level do.
+//
+// If the copy has segments beyond the folder's position, as after the host has returned to a disk snapshot, Run warns
+// and leaves them alone. It takes a base, and copies from there on to a new subfolder, which it records in the folder.
 type CopyOptions struct {
 	// Store gets the copy.
 	Store Store

@@ -116,6 +116,12 @@ func parseLocalTime(cmd *cobra.Command, flag string, now time.Time) (tikvx.Times
 	return p.ts, err
 }
 
+// addHistoryFlag adds the flag that chooses between the histories of a mixed copy.
+func addHistoryFlag(cmd *cobra.Command, names *[]string) {
+	cmd.Flags().StringArrayVar(names, "without-history", nil,
+		"of two histories that disagree, ignore the one with the segment `NAME` (repeatable)")
+}
+
 // explainBackup adds the folder and a remedy to an error of package backup. Errors of the command line become usage
 // errors.
 func explainBackup(dir string, err error) error {
@@ -129,6 +135,8 @@ func explainBackup(dir string, err error) error {
 		return usageError("--max-lag must be at least twice --every")
 	case misuse.Code == tikvx.ErrMisuse && (misuse.Argument == "range" || misuse.Argument == "Range"):
 		return usageError("the range is " + misuse.Text)
+	case misuse.Argument == "WithoutHistory":
+		return usageError("--without-history is " + misuse.Text)
 	case errors.Is(err, dump.ErrKind):
 		return usageError(err.Error() + "; " + noRawBackup)
 	case errors.Is(err, backup.ErrKey):
@@ -140,7 +148,10 @@ func explainBackup(dir string, err error) error {
 	case errors.Is(err, backup.ErrOtherSource):
 		return usageError(text(`; "tikvx backup status" prints its source, and each source needs its own folder`))
 	case errors.Is(err, backup.ErrInexact):
-		return usageError(text("; choose one of them, or a range without the compared keys, or add --accept-earlier"))
+		return usageError(text("; choose one of the two moments, or add --accept-earlier"))
+	case errors.Is(err, backup.ErrDiverged):
+		return usageError(text("; give --without-history the file of the one to ignore. After a return to a disk " +
+			"snapshot, the history that ends first has the lost writes"))
 	case errors.Is(err, backup.ErrGap):
 		return usageError(text(`; "tikvx backup status" lists the moments for --at`))
 	case errors.Is(err, backup.ErrMismatch):

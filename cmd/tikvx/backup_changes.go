@@ -24,8 +24,9 @@ Such a line begins with "by", and has the time and the timestamp of the segment'
 
 // backupChangesFlags has the flags of the command "backup changes".
 type backupChangesFlags struct {
-	keyRange rangeFlags
-	json     bool
+	keyRange       rangeFlags
+	json           bool
+	withoutHistory []string
 }
 
 func backupChangesCommand(t *target) *cobra.Command {
@@ -36,6 +37,7 @@ func backupChangesCommand(t *target) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error { return f.print(cmd, t, args[0]) },
 	}
 	addBackupRangeFlags(cmd, &f.keyRange)
+	addHistoryFlag(cmd, &f.withoutHistory)
 	flags := cmd.Flags()
 	flags.String("since", "", "start after a "+pastTimeHelp)
 	flags.String("until", "", "end at a "+pastTimeHelp)
@@ -51,6 +53,7 @@ func (f *backupChangesFlags) parse(cmd *cobra.Command) (o backup.ChangesOptions,
 	if o.Range, err = parseBackupRange(cmd, &f.keyRange); err != nil {
 		return o, err
 	}
+	o.WithoutHistory = f.withoutHistory
 	now := time.Now()
 	if o.Since, err = parseLocalTime(cmd, "since", now); err != nil {
 		return o, err

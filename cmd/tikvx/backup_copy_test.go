@@ -1,6 +1,9 @@
 package main
 
 import (
+	"bytes"
+	"compress/gzip"
+	"crypto/sha256"
 	"fmt"
 	"net/http/httptest"
 	"os"
@@ -94,6 +97,33 @@ func TestBackupCopyStatusJudgesALiveJobWithoutAValidNote(t *testing.T) {
 	}
 	backupFixture{cli{t: t}, copyURL + "/b"}.expectBackup(0, "", "status", "--max-age", "1h")
 	backupFixture{cli{t: t}, copyURL}.expectBackup(statusBadBackup, "/a has no valid note", "status", "--max-age", "1h")
+}
+
+func TestBackupReadersNeedAChoiceBetweenTwoHistories(t *testing.T) {
+	const stored, position = "../../app/backup/testdata/version1", 463267600531456000
+	f := backupFixture{cli{t: t}, t.TempDir()}
+	require.NoError(t, os.CopyFS(f.dir, os.DirFS(stored)))
+	addSegment := func(through uint64, value string) string {
+		text := fmt.Appendf(nil, `{"tikvx_changes":1,"job":"a46dcaipbstxupwx","after":"%d","through":"%d","exact":true}
+{"key":"k","value":%q,"timestamp":"%d"}
+`, uint64(position), through, value, uint64(position+1))
+		var file bytes.Buffer
+		z := gzip.NewWriter(&file)
+		fmt.Fprintf(z, `%s{"tikvx_changes_end":true,"count":1,"checksum":"sha256:%x"}`+"\n", text, sha256.Sum256(text))
+		require.NoError(t, z.Close())
+		name := fmt.Sprintf("changes-%020d-%020d.jsonl.gz", uint64(position), through)
+		require.NoError(t, os.WriteFile(filepath.Join(f.dir, name), file.Bytes(), 0o600))
+		return name
+	}
+	first, second := addSegment(position+5, "noon"), addSegment(position+9, "morning")
+	f.expectBackup(statusBadBackup, "(?s)overlap: .*they disagree.*two histories", "status", "--verify")
+	for command, flag := range map[string]string{"export": "--at=", "changes": "--until="} {
+		moment := fmt.Sprint(flag, uint64(position+2))
+		f.expectBackup(statusUsage, first+".*"+second+".*--without-history", command, moment)
+		f.expectBackup(statusUsage, "--without-history is not the name", command, moment, "--without-history=noon")
+		require.Contains(t, f.expectBackup(0, "", command, moment, "--without-history", second), "noon")
+		require.Contains(t, f.expectBackup(0, "", command, moment, "--without-history", first), "morning")
+	}
 }
 
 func timestampOf(t *testing.T, text string) tikvx.Timestamp {

@@ -21,7 +21,8 @@ backup's range. Sorting more than 32 MiB of changes takes a file in TMPDIR.
 An export has exactly the pairs that the cluster had at the timestamp which it names, or it fails. A
 failed export lacks its last line, and "tikvx load --replace" then changes nothing. Where the backup has
 only the two ends of a segment, the export is at the earlier end, and a message says so. If that is more
-than twice the backup's --every and more than a minute earlier, the export needs --accept-earlier.`
+than twice the backup's --every and more than a minute earlier, the export needs --accept-earlier. For
+segments of early releases, which do not record --every, the limit is a minute.`
 
 // backupExportFlags has the flags of the command "backup export", which "backup restore" has too.
 type backupExportFlags struct {
@@ -47,6 +48,7 @@ func backupExportCommand(t *target) *cobra.Command {
 // add adds the flags that select the moment and the keys.
 func (f *backupExportFlags) add(cmd *cobra.Command) {
 	addBackupRangeFlags(cmd, &f.keyRange)
+	addHistoryFlag(cmd, &f.options.WithoutHistory)
 	flags := cmd.Flags()
 	flags.String("at", "", pastTimeHelp+" (default: the newest moment)")
 	flags.BoolVar(&f.options.AcceptMismatch, "accept-mismatch", false,

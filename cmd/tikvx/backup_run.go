@@ -29,7 +29,8 @@ The GC barrier backup-JOB keeps the changes that the folder still lacks, also wh
 run, for at most --max-lag. "tikvx barriers delete" removes the barrier of a backup that is given up.
 
 With --copy-to, each file is also uploaded to PREFIX/JOB/. A failing bucket never delays the folder, and
-ends the command only at the first start with that URL.
+ends the command only at the first start with that URL. If the copy is ahead of the folder, as after a return
+to a disk snapshot, it goes on in a new subfolder.
 
 TiKV does not report the keys that "delete-range --all-versions" and "destroy-range" remove. The next base
 finds such a mismatch, and "tikvx backup status" reports it. --timeout applies to each request.`

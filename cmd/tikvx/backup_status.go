@@ -32,7 +32,7 @@ func backupStatusCommand(t *target) *cobra.Command {
 		Use: "status DIR", Short: "Print the moments that a backup can restore", Args: oneFolder,
 		Long: "Print the source of the backup in DIR, and the intervals that it can restore. The command needs no\n" +
 			"cluster, and works on a copy of the folder and while the backup runs. The exit status is 1 if a file is\n" +
-			"damaged, an interval has a mismatch, or nothing can be restored.\n\n" +
+			"damaged, an interval has a mismatch, --verify finds two histories, or nothing can be restored.\n\n" +
 			"With --max-age it is also 1 if the position is older than that or more than a minute in the future, if a\n" +
 			"gap has ended within the last day, or if the last base is older than twice the recorded --base-every.",
 		Example: "  tikvx backup status /backups/meta --max-age 5m",
@@ -104,6 +104,9 @@ func (s *backupStatus) problems(oldest tikvx.Timestamp) (problems backupProblems
 	if slices.ContainsFunc(s.Intervals, func(i backup.Interval) bool { return i.Mismatch }) {
 		problems = append(problems, "an interval has a mismatch: it lacks changes that the next base has")
 	}
+	if slices.ContainsFunc(s.Overlaps, func(o backup.Overlap) bool { return o.Diverged }) {
+		problems = append(problems, "an overlap has two histories that disagree")
+	}
 	if s.Position == 0 {
 		problems = append(problems, "no moment can be restored")
 	} else if s.Position < oldest {
@@ -124,7 +127,7 @@ func (s *backupStatus) problems(oldest tikvx.Timestamp) (problems backupProblems
 	return problems
 }
 
-// note prints the size of the last base, the gaps and the inexact spans to standard error.
+// note prints the size of the last base, the gaps, the overlaps and the inexact spans to standard error.
 func (s *backupStatus) note(t *target, keys *keyFlags) {
 	if s.LastDumpKeys >= 0 && s.url == "" {
 		t.note("the last base has %s", formatKeyCount(s.LastDumpKeys, false))
@@ -135,6 +138,13 @@ func (s *backupStatus) note(t *target, keys *keyFlags) {
 			continue
 		}
 		t.note("gap: no moment between %s and %s can be restored", formatMoment(gap.After), formatMoment(gap.Before))
+	}
+	for _, o := range s.Overlaps {
+		verdict := "an export compares them"
+		if o.Diverged {
+			verdict = "they disagree"
+		}
+		t.note("overlap: two runs have recorded %s to %s, and %s", formatMoment(o.From), formatMoment(o.Through), verdict)
 	}
 	for _, span := range s.Inexact {
 		t.note("inexact: the keys %s have no moment between %s and %s", keys.describeRange(span.Range),
