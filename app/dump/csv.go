@@ -42,6 +42,10 @@ type CSVOptions struct {
 	// looks like a header, a byte-order mark at the start of a row, the text NULL and quotes in a database's dialect,
 	// a CR at the end of a row in MySQL's dialect, and a line that could be a row within quotes after a dropped space.
 	Verbatim bool
+	// DecodeKey, if not nil, returns the key that a field of the key column stands for. Its error ends the load before the
+	// first write, as a [*FormatError]. It is called for the rows in order, in each pass over the file, and must return
+	// the same key each time. It must not change or keep the field, but may return it.
+	DecodeKey func(field []byte) ([]byte, error)
 }
 
 // isCSV reports whether the input is CSV or TSV rather than JSON Lines. firstLine is its first line that is not blank.
@@ -214,6 +218,13 @@ func (s *csvSource) Next() (dumpfile.Pair, error) {
 		return dumpfile.Pair{}, err
 	}
 	s.doubts.checkRow()
+	if decode := s.doubts.opts.DecodeKey; decode != nil {
+		key, err := decode(p.Key)
+		if err != nil {
+			return dumpfile.Pair{}, &FormatError{Line: p.Line, Err: err}
+		}
+		p.Key = key
+	}
 	return p, nil
 }
 

@@ -29,7 +29,7 @@ func destroyRangeCommand(t *target) *cobra.Command {
 			if err := rejectEmpty(cmd, "unused-since"); err != nil {
 				return err
 			}
-			r, err := bounds.parse()
+			r, err := bounds.parseToChange()
 			if err != nil {
 				return err
 			}

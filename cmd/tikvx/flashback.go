@@ -114,7 +114,7 @@ func (f *flashbackFlags) plan(t *target) (flashbackRun, error) {
 }
 
 func (f *flashbackFlags) begin(t *target) (flashbackRun, error) {
-	r, err := f.bounds.parse()
+	r, err := f.bounds.parseToChange()
 	if err != nil {
 		return nil, err
 	}

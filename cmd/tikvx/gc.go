@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/cmd/tikvx/internal/syntax"
 )
 
 // gcFlags has the flags of the command "gc".
@@ -162,7 +163,7 @@ func (c *gcFlags) print(t *target, r tikvx.GCReport) error {
 	}
 	line := fmt.Sprintf(format, formatTime(r.SafePoint), locks)
 	if r.BlockedBy != "" {
-		line += "; held back by " + string(appendPrintable(nil, []byte(r.BlockedBy), ""))
+		line += "; held back by " + string(syntax.AppendEscaped(nil, []byte(r.BlockedBy), ""))
 	}
 	_, err := fmt.Fprintln(t.out, line)
 	return err

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/cmd/tikvx/internal/syntax"
 )
 
 func gcStatusCommand(t *target) *cobra.Command {
@@ -108,7 +109,7 @@ func (s *gcStatus) printBarriers(out io.Writer) {
 }
 
 // escaped escapes the unprintable characters of an untrusted name, so that it is safe to print on a terminal.
-func escaped(name string) string { return string(appendPrintable(nil, []byte(name), "")) }
+func escaped(name string) string { return string(syntax.AppendEscaped(nil, []byte(name), "")) }
 
 func formatTTL(ttl time.Duration) string {
 	switch ttl {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/cmd/tikvx/internal/syntax"
 	"github.com/tikvx/tikvx/internal/tuplecodec"
 )
 
@@ -14,17 +15,17 @@ func (k *keyFlags) appendKey(dst, key []byte) []byte {
 	if text, ok := k.appendIfTuple(dst, key); ok {
 		return text
 	}
-	if k.isTuple() || k.inShell && len(key) > 0 && (key[0] == '(' || isQuote(key[0])) {
-		return appendQuoted(dst, key)
+	if k.isTuple() || k.shell != nil && len(key) > 0 && (key[0] == '(' || syntax.IsQuote(key[0])) {
+		return syntax.AppendQuoted(dst, key)
 	}
-	return appendPrintable(dst, key, "")
+	return k.shell.appendData(dst, key)
 }
 
 // appendIfTuple appends key if it is shown as a tuple. Text such as "&" is a valid tuple too, so without --key-format
 // the shell shows only keys that begin with a control character as tuples.
 func (k *keyFlags) appendIfTuple(dst, key []byte) ([]byte, bool) {
-	if k.isTuple() || k.inShell && len(key) > 0 && key[0] < ' ' {
-		return appendTuple(dst, key)
+	if k.isTuple() || k.shell != nil && len(key) > 0 && key[0] < ' ' {
+		return syntax.AppendTuple(dst, key)
 	}
 	return dst, false
 }
@@ -61,14 +62,14 @@ func (k *keyFlags) argument(key []byte) string {
 	switch format := notation(k.format); {
 	case format == asHex:
 		return fmt.Sprintf("%x", key)
-	case !k.inShell && (format == asTuple || format == asEscaped):
+	case k.shell == nil && (format == asTuple || format == asEscaped):
 		return shellQuote(k.show(key))
-	case !k.inShell:
+	case k.shell == nil:
 		return shellQuote(string(key))
 	case isTuple:
 		return string(text)
 	case shellQuote(string(key)) == string(key) && !strings.HasPrefix(string(key), "-"):
 		return string(key)
 	}
-	return string(appendQuoted(nil, key))
+	return string(syntax.AppendQuoted(nil, key))
 }

@@ -14,12 +14,16 @@ import (
 type keyFlags struct {
 	raw    bool
 	format string
-	// inShell is set if the arguments are words of the shell.
-	inShell bool
+	// shell is set if the arguments are words of the shell.
+	shell *interpreter
+	// cmd is the command that has the flags.
+	cmd *cobra.Command
+	// tupleAsBytes names the first argument that looks like a tuple, but was read as bytes because no format is given.
+	tupleAsBytes string
 }
 
 // keyFlags returns the key flags of a command that the shell also has.
-func (t *target) keyFlags() keyFlags { return keyFlags{inShell: t.shell != nil} }
+func (t *target) keyFlags() keyFlags { return keyFlags{shell: t.shell} }
 
 func (k *keyFlags) isTuple() bool { return notation(k.format) == asTuple }
 
@@ -30,6 +34,7 @@ func (k *keyFlags) add(cmd *cobra.Command) {
 }
 
 func (k *keyFlags) addFormat(cmd *cobra.Command) {
+	k.cmd = cmd
 	cmd.Flags().StringVar(&k.format, "key-format", string(asBytes),
 		"`FORMAT` of keys in this command line: hex, escaped (as terminals\n"+
 			`show them), tuple (as ("order", 7); also prints keys so), or`+"\nbytes (as they are)")
@@ -57,7 +62,7 @@ func (k *keyFlags) parsePrefix(input string) (tikvx.KeyRange, error) {
 
 // decode is [keyFlags.parse], and also reports whether the key was written as a tuple.
 func (k *keyFlags) decode(name, input string) (key []byte, isTuple bool, err error) {
-	if k.inShell {
+	if k.shell != nil {
 		key, isTuple, err = k.parseWord(input)
 	} else if key, err = notation(k.format).parse([]byte(input)); err == nil && k.isTuple() {
 		text, _ := plainText([]byte(input)) // parse has accepted it
@@ -66,8 +71,10 @@ func (k *keyFlags) decode(name, input string) (key []byte, isTuple bool, err err
 	switch {
 	case err != nil:
 		return nil, false, usageError(name + ": " + err.Error())
-	case k.inShell && name == "KEY" && len(key) == 0: // a script is checked before it runs
+	case k.shell != nil && name == "KEY" && len(key) == 0: // a script is checked before it runs
 		return nil, false, usageError("KEY: empty")
+	case !isTuple:
+		k.warnOfTuple(name, key)
 	}
 	return key, isTuple, nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/serve"
+	"github.com/tikvx/tikvx/cmd/tikvx/internal/syntax"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -117,7 +118,7 @@ func TestBinaryDataRoundTrips(t *testing.T) {
 	copied, err := os.ReadFile(to)
 	require.NoError(t, err)
 	require.Equal(t, every, copied)
-	escaped := string(appendPrintable(nil, every, ""))
+	escaped := string(syntax.AppendEscaped(nil, every, ""))
 	u.expect(key+"\n", "get", "--key-format", "escaped", escaped, "--hex")
 	u.expect("", "put", "--value-format", "escaped", "k", escaped)
 	u.expect(key+"\n", "get", "k", "--hex")

@@ -40,6 +40,7 @@ const loadHelp = `Write the keys of a file into the cluster. Without --replace, 
 FILE is a dump, the output of scan --json, or CSV or TSV whose header names the columns key and value. It
 may be compressed with gzip. Without FILE, or with -, standard input is read. A dump states its kind of
 keys; other input is transactional unless --raw is given. If a key occurs twice, its last line wins.
+With --key-format tuple, the key column of CSV or TSV may have tuples.
 
 The whole input is verified before the first write. Only a dump from a pipe is written as it arrives,
 unless --replace is given. Other input from a pipe, and unsorted input, is sorted first; beyond 32 MiB
@@ -108,8 +109,14 @@ func (f *loadFlags) run(ctx context.Context, db *tikvx.Client, t *target, in *lo
 			t.note("%s has %s outside the range, which the load ignores", in.name, formatKeyCount(noted, r.Raw))
 		}
 	}
+	column := keyColumn{keys: &f.bounds.keys, input: in.name}
+	f.options.CSV.DecodeKey = column.decode
 	var declined error
 	f.options.Confirm = func(r dump.LoadReport) error {
+		declined = column.check(&r, f.options.Replace)
+		if declined != nil {
+			return declined
+		}
 		if r.Keys > 0 || f.options.Replace { // a dump that is loaded while it is read has no counts yet
 			noteOutside(&r)
 		}
@@ -119,6 +126,9 @@ func (f *loadFlags) run(ctx context.Context, db *tikvx.Client, t *target, in *lo
 		return declined
 	}
 	report, err := t.load(ctx, db, in, &f.bounds.keys, f.options)
+	if err == nil && f.options.DryRun { // a dry run does not call Confirm
+		declined = column.check(&report, f.options.Replace)
+	}
 	switch {
 	case declined != nil:
 		return declined
@@ -224,8 +234,12 @@ func (f *loadFlags) parse(cmd *cobra.Command) (err error) {
 	if !f.bounds.all && !slices.ContainsFunc([]string{"prefix", "from", "to"}, cmd.Flags().Changed) {
 		return nil
 	}
-	f.options.Range, err = f.bounds.parse()
 	f.options.All = f.bounds.all
+	if f.options.Replace {
+		f.options.Range, err = f.bounds.parseToChange()
+	} else {
+		f.options.Range, err = f.bounds.parse()
+	}
 	return err
 }
 

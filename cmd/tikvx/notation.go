@@ -12,6 +12,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
+	"github.com/tikvx/tikvx/cmd/tikvx/internal/syntax"
 	"github.com/tikvx/tikvx/internal/textfile"
 )
 
@@ -31,9 +32,6 @@ const (
 	asTuple notation = "tuple"
 )
 
-// blanks are the characters that separate the words of the shell, and may surround the elements of a tuple.
-const blanks = " \t"
-
 // parse decodes input.
 func (n notation) parse(input []byte) ([]byte, error) {
 	var read func([]byte) ([]byte, error)
@@ -45,9 +43,9 @@ func (n notation) parse(input []byte) ([]byte, error) {
 	case asHex:
 		read = parseHex
 	case asEscaped:
-		read = parseEscaped
+		read = syntax.Unescape
 	case asTuple:
-		read = parseTuple
+		read = syntax.ParseTuple
 	default:
 		return nil, fmt.Errorf("no notation %q: there are bytes, text, hex, escaped and, for keys, tuple", string(n))
 	}
@@ -88,77 +86,6 @@ func parseHex(text []byte) ([]byte, error) {
 		return nil, errors.New("an odd number of hexadecimal digits")
 	}
 	return parsed, nil
-}
-
-// parseEscaped decodes the backslash escapes of Go and C.
-func parseEscaped(input []byte) (parsed []byte, err error) {
-	for text := string(input); len(text) > 0 && err == nil; {
-		parsed, text, err = cutCharacter(parsed, text)
-	}
-	return parsed, err
-}
-
-// cutCharacter decodes the character or escape at the start of text, and appends it to dst.
-func cutCharacter(dst []byte, text string) (_ []byte, rest string, _ error) {
-	r, multibyte, rest, err := strconv.UnquoteChar(text, 0)
-	switch {
-	case err == nil:
-	case strings.HasPrefix(text, `\'`), strings.HasPrefix(text, `\"`):
-		r, multibyte, rest = rune(text[1]), false, text[2:]
-	default:
-		return nil, "", fmt.Errorf(`invalid escape at %q; a backslash is written \\`, firstRunes(text, 4))
-	}
-	if multibyte {
-		return utf8.AppendRune(dst, r), rest, nil
-	}
-	return append(dst, byte(r)), rest, nil
-}
-
-func isQuote(c byte) bool { return c == '"' || c == '\'' }
-
-// cutQuoted decodes the quoted, escaped string at the start of text, and appends it to dst.
-func cutQuoted(dst []byte, text string) (_ []byte, rest string, err error) {
-	for rest = text[1:]; rest != ""; {
-		if rest[0] == text[0] {
-			return dst, rest[1:], nil
-		}
-		if dst, rest, err = cutCharacter(dst, rest); err != nil {
-			return nil, "", err
-		}
-	}
-	return nil, "", fmt.Errorf("the closing %c is missing", text[0])
-}
-
-// appendQuoted appends b as [cutQuoted] reads it.
-func appendQuoted(dst, b []byte) []byte {
-	text := bytes.ReplaceAll(appendPrintable(nil, b, ""), []byte(`"`), []byte(`\"`))
-	return append(append(append(dst, '"'), text...), '"')
-}
-
-func firstRunes(text string, n int) string {
-	runes := []rune(text)
-	return string(runes[:min(n, len(runes))])
-}
-
-// appendPrintable appends b in the notation [asEscaped]: backslashes and unprintable characters are escaped. Characters
-// in except are not escaped.
-func appendPrintable(dst, b []byte, except string) []byte {
-	for len(b) > 0 {
-		r, size := utf8.DecodeRune(b)
-		switch {
-		case r == utf8.RuneError && size == 1:
-			dst = fmt.Appendf(dst, `\x%02x`, b[0])
-		case r == '\\' && !strings.ContainsRune(except, r):
-			dst = append(dst, `\\`...)
-		case strconv.IsPrint(r), strings.ContainsRune(except, r):
-			dst = append(dst, b[:size]...)
-		default:
-			quoted := strconv.AppendQuoteRune(nil, r)
-			dst = append(dst, quoted[1:len(quoted)-1]...)
-		}
-		b = b[size:]
-	}
-	return dst
 }
 
 // printJSON writes v as one line of JSON.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tikvx/tikvx/cmd/tikvx/internal/syntax"
 	"github.com/tikvx/tikvx/internal/jsonbytes"
 )
 
@@ -16,10 +17,12 @@ type printer struct {
 	json, hex bool
 	path      string
 
-	// escapes is set on a terminal and in the shell. oneLine, which also escapes a value's newlines, only in the shell.
-	escapes, oneLine bool
-	to               *bufio.Writer
-	file             *outputFile
+	// escapes is set on a terminal and in the shell.
+	escapes bool
+	// shell is set in the shell, which also escapes a value's newlines.
+	shell *interpreter
+	to    *bufio.Writer
+	file  *outputFile
 }
 
 func (p *printer) add(cmd *cobra.Command) {
@@ -42,8 +45,8 @@ func (p *printer) open(t *target) error {
 	out := t.out
 	switch p.path {
 	case "":
-		p.oneLine = t.shell != nil
-		p.escapes = p.oneLine || isTerminal(out)
+		p.shell = t.shell
+		p.escapes = p.shell != nil || isTerminal(out)
 	case "-":
 	default:
 		file, err := t.createOutput(p.path)
@@ -76,10 +79,10 @@ func (p *printer) printBytes(b []byte) error {
 	switch {
 	case p.hex:
 		return p.line(fmt.Appendf(nil, "%x", b))
-	case p.oneLine:
-		return p.line(appendPrintable(nil, b, ""))
+	case p.shell != nil:
+		return p.line(p.shell.appendData(nil, b))
 	case p.escapes:
-		return p.line(appendPrintable(nil, b, "\n\t"))
+		return p.line(syntax.AppendEscaped(nil, b, "\n\t"))
 	default:
 		_, err := p.to.Write(b)
 		return err
@@ -104,7 +107,7 @@ func (p *printer) pair(keys *keyFlags, key, value []byte, keyOnly bool) error {
 	case (p.escapes || keys.isTuple()) && keyOnly:
 		line = keys.appendKey(nil, key)
 	case p.escapes:
-		line = appendPrintable(append(keys.appendKey(nil, key), '\t'), value, "")
+		line = p.shell.appendData(append(keys.appendKey(nil, key), '\t'), value)
 	case keys.isTuple():
 		line = append(append(keys.appendKey(nil, key), '\t'), value...)
 	case keyOnly:

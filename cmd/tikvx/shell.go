@@ -11,14 +11,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/cmd/tikvx/internal/syntax"
 )
 
 const shellHelp = `Words are separated by spaces, and grouped by single or double quotes. Backslash escapes
-(\x00, \n, \\) work everywhere. A key may be a tuple, as ("order", "ada", 7). A line that
-begins with # is a comment. Keys and values are always printed as escaped lines.`
+(\x00, \n, \\) work everywhere. JSON needs single quotes, as '{"limit":20}'. A key may be a
+tuple without quotes, as ("order", "ada", 7). A line that begins with # is a comment. Keys
+and values are always printed as escaped lines.`
 
 func interpreterCommand(t *target) *cobra.Command {
 	var allowEmpty allowEmptyFlag
+	var readOnly bool
 	cmd := &cobra.Command{
 		Use: "shell", Short: "Run commands and transactions, typed or from a script", Args: exactArgs(0),
 		Long: "Run get, put, del, scan, delete-range, count and watch on one client, and group them into serializable\n" +
@@ -32,7 +35,9 @@ func interpreterCommand(t *target) *cobra.Command {
 		Example: "  tikvx shell\n" +
 			"  tikvx shell < transfer.txt",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			s := &interpreter{t: t, hasTimeout: cmd.Flags().Changed("timeout")}
+			s := &interpreter{
+				t: t, hasTimeout: cmd.Flags().Changed("timeout"), readOnly: readOnly, printsToTerminal: isTerminal(t.out),
+			}
 			if isTerminal(t.in) {
 				return s.runTerminal(cmd, allowEmpty.option())
 			}
@@ -40,6 +45,7 @@ func interpreterCommand(t *target) *cobra.Command {
 		},
 	}
 	allowEmpty.add(cmd)
+	cmd.Flags().BoolVar(&readOnly, "read-only", false, "reject put, del and delete-range")
 	return cmd
 }
 
@@ -48,6 +54,13 @@ type interpreter struct {
 	t *target
 	// hasTimeout is set if the shell was started with --timeout.
 	hasTimeout bool
+	readOnly   bool
+	// printsToTerminal is set if standard output is a terminal.
+	printsToTerminal bool
+	// warnedOfOutput is set once [interpreter.appendData] has warned.
+	warnedOfOutput bool
+	// line is the number of the script's line that is being parsed. It is 0 on a terminal.
+	line int
 	// parsed is the job that the command of the current line has passed to [target.run].
 	parsed job
 	// ask reads the answer to a confirmation prompt. It is nil in a script, whose commands never ask.
@@ -75,7 +88,7 @@ func (s *statement) limit(ctx context.Context) (context.Context, context.CancelF
 // parse checks a line, and sends nothing. inTxn says whether the line is part of a transaction. The statement has its
 // name also after an error, if the command is known.
 func (s *interpreter) parse(line string, inTxn bool) (st statement, err error) {
-	words, err := splitWords(line)
+	words, err := s.split(line)
 	if len(words) == 0 {
 		return st, err
 	}
@@ -105,6 +118,9 @@ func (s *interpreter) parse(line string, inTxn bool) (st statement, err error) {
 		return st, err
 	}
 	st.job = s.parsed
+	if s.readOnly && st.job.write {
+		return st, usageError(st.name + " does not work with --read-only")
+	}
 	if inTxn && st.job.do != nil && st.job.inTxn == nil {
 		return st, usageError(st.name + " does not work in a transaction")
 	}
@@ -121,6 +137,26 @@ func (s *interpreter) parse(line string, inTxn bool) (st statement, err error) {
 	return st, nil
 }
 
+// split returns the words of a line, and prints the warnings about them.
+func (s *interpreter) split(line string) ([]string, error) {
+	words, warnings, err := syntax.SplitWords(line)
+	if err != nil {
+		return nil, usageError(err.Error())
+	}
+	for _, warning := range warnings {
+		s.warn(warning)
+	}
+	return words, nil
+}
+
+// warn prints a warning about the line that is being parsed.
+func (s *interpreter) warn(text string) {
+	if s.line > 0 {
+		text = fmt.Sprintf("line %d: %s", s.line, text)
+	}
+	s.t.note("warning: %s", text)
+}
+
 // foreignFlags maps the commands' flags that the shell rejects to the reason.
 var foreignFlags = [...]struct{ name, reason string }{
 	{"raw", "the shell has only transactional keys"},
@@ -130,8 +166,8 @@ var foreignFlags = [...]struct{ name, reason string }{
 	{"allow-empty", "give it to tikvx shell itself"},
 }
 
-// connectionFlags lists the global flags that apply to the whole shell.
-var connectionFlags = []string{"pd", "ca", "cert", "key", "keyspace", "resource-group", "record"}
+// connectionFlags lists the flags that apply to the whole shell.
+var connectionFlags = []string{"pd", "ca", "cert", "key", "keyspace", "resource-group", "record", "read-only"}
 
 func shellFlagError(cmd *cobra.Command, err error) error {
 	if name, ok := strings.CutPrefix(err.Error(), "unknown flag: --"); ok && slices.Contains(connectionFlags, name) {

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/cmd/tikvx/internal/syntax"
 )
 
 // shellEntry is a command of the shell.
@@ -24,8 +25,8 @@ type shellEntry struct {
 
 // shellEntries lists the shell's commands in the order of its help.
 func shellEntries() []shellEntry {
-	control := func(name, short string) shellEntry {
-		return shellEntry{name: name, build: func(*target) *cobra.Command {
+	control := func(name, alias, short string) shellEntry {
+		return shellEntry{name: name, alias: alias, build: func(*target) *cobra.Command {
 			return &cobra.Command{
 				Use: name, Short: short, Args: exactArgs(0), RunE: func(*cobra.Command, []string) error { return nil },
 			}
@@ -34,12 +35,12 @@ func shellEntries() []shellEntry {
 	return []shellEntry{
 		{"get", "", getCommand}, {"put", "set", putCommand}, {"del", "delete", delCommand}, {"scan", "", scanCommand},
 		{"delete-range", "", deleteRangeCommand}, {"count", "", countCommand}, {"watch", "", watchCommand},
-		control("begin", "Begin a serializable transaction"),
+		control("begin", "", "Begin a serializable transaction"),
 		{"expect", "", expectCommand},
-		control("commit", "Commit the transaction"),
-		control("rollback", "End the transaction, and write nothing"),
+		control("commit", "", "Commit the transaction"),
+		control("rollback", "", "End the transaction, and write nothing"),
 		{"help", "", shellHelpCommand},
-		control("exit", "Roll back an open transaction, and leave the shell"),
+		control("exit", "quit", "Roll back an open transaction, and leave the shell"),
 	}
 }
 
@@ -52,7 +53,7 @@ func (s *interpreter) command(name string) (*cobra.Command, error) {
 		for _, e := range entries {
 			all.AddCommand(e.build(s.t))
 		}
-		return nil, usageError(unknownCommand(&all, firstRunes(name, 40)).Error() + " (see help)")
+		return nil, usageError(unknownCommand(&all, fmt.Sprintf("%.40s", name)).Error() + " (see help)")
 	}
 	cmd := entries[i].build(s.t)
 	flags := cmd.Flags()
@@ -97,9 +98,9 @@ func expectCommand(t *target) *cobra.Command {
 				case err != nil:
 					return err
 				case absent:
-					return fmt.Errorf("%w: the key exists", errUnexpected)
+					return fmt.Errorf("%w: the key exists%s", errUnexpected, t.describeFound(value))
 				case !bytes.Equal(value, want):
-					return fmt.Errorf("%w: the key has another value", errUnexpected)
+					return fmt.Errorf("%w: the key has another value%s", errUnexpected, t.describeFound(value))
 				}
 				return nil
 			}
@@ -112,6 +113,19 @@ func expectCommand(t *target) *cobra.Command {
 	values.add(cmd)
 	cmd.Flags().BoolVar(&absent, "absent", false, "the key must not exist")
 	return cmd
+}
+
+// describeFound returns the end of the message of an expect that has found value. It is empty in a script, whose
+// messages may go to a log.
+func (t *target) describeFound(value []byte) string {
+	const maxShown = 200
+	switch {
+	case !isTerminal(t.in):
+		return ""
+	case len(value) > maxShown:
+		return fmt.Sprintf("; found %d bytes that begin with %s", len(value), syntax.AppendQuoted(nil, value[:maxShown]))
+	}
+	return "; found " + string(syntax.AppendQuoted(nil, value))
 }
 
 func shellHelpCommand(t *target) *cobra.Command {
@@ -157,7 +171,7 @@ var flagInHelp = regexp.MustCompile(`(?m)^  (?:-\w,|   ) (--[\w-]+)`)
 
 // completions returns the commands or flags that begin with the word partial, which follows the text before.
 func (s *interpreter) completions(before, partial string) (names []string) {
-	words, err := splitWords(before)
+	words, _, err := syntax.SplitWords(before)
 	switch {
 	case err != nil:
 	case strings.TrimSpace(before) == "", slices.Equal(words, []string{"help"}):

@@ -57,6 +57,7 @@ func (s *interpreter) parseScript(ctx context.Context, text string) (*script, er
 			return nil, err
 		}
 		step.line++
+		s.line = step.line
 		var err error
 		step.statement, err = s.parse(line, true)
 		switch ended := parsed.end.name != ""; {
@@ -100,6 +101,7 @@ func (s *script) run(ctx context.Context, db *tikvx.Client, t *target) error {
 	err := db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
 		out.Reset()
 		notes.Reset()
+		t.shell.warnedOfOutput = false
 		for i := range s.steps {
 			current = &s.steps[i]
 			ctx, cancel := current.limit(ctx)

@@ -8,8 +8,10 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/adapters/sim/serve"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/ports/porttest"
@@ -64,6 +66,9 @@ func TestScriptIsCheckedBeforeItRuns(t *testing.T) {
 		"put k -5":                          `unknown shorthand flag.*as in put -- -1`,
 		"put k 'v":                          `word 3: the closing ' is missing`,
 		`put k \q`:                          `word 3: invalid escape`,
+		`put k {"limit":20}`:                `word 3: its quotes would be dropped; .* '\{"limit":20\}'`,
+		`put ['a'] v`:                       `word 2: its quotes would be dropped`,
+		`scan --prefix={"a`:                 `word 2: its quotes would be dropped`,
 		"put k (1)":                         `VALUE: only keys are tuples`,
 		"put (k) v":                         `word 2: element 1 of the tuple`,
 		"put (1)x v":                        `word 2: text follows the tuple`,
@@ -96,13 +101,14 @@ func TestScriptIsCheckedBeforeItRuns(t *testing.T) {
 func TestWordsOfShell(t *testing.T) {
 	for script, want := range map[string]string{
 		`put "a b" 'c "d"\n'`:              `a b	c "d"\n`,
-		`put a"b c"d	\\x41\x00`:            `ab cd	\\x41\x00`,
-		`put "--json" '-5'`:                `--json	-5`,
+		`put "ab cd"	\\x41\x00`:            `ab cd	\\x41\x00`,
 		`put -- -k -5`:                     `-k	-5`,
 		`put - @file`:                      `-	@file`,
 		`put a#b -`:                        `a#b	-`,
 		`put ("a b", 7) "(1)"`:             `("a b", 7)	(1)`,
-		`put '("a")' v`:                    `"(\"a\")"	v`,
+		`put --key-format bytes '("a")' v`: `"(\"a\")"	v`,
+		`put {a} '{"n":20}'`:               `{a}	{"n":20}`,
+		`put [1] {\"n\":20}`:               `[1]	{"n":20}`,
 		`put & v`:                          `&	v`,
 		`put --key-format tuple ("a") v`:   `("a")	v`,
 		`put --key-format tuple "(1)" v`:   `"(1)"	v`,
@@ -122,6 +128,65 @@ func TestWordsOfShell(t *testing.T) {
 	require.Contains(t, stderr, "add --after (1, 2);")
 	require.Regexp(t, `(?s)expect KEY.*--keys-only`, out)
 	require.NotContains(t, out, "--raw")
+}
+
+func TestShellWarnsOfQuotesWithTwoMeanings(t *testing.T) {
+	for line, want := range map[string]struct{ out, warning string }{
+		`put a"b c"d v`:     {`ab cd	v`, "line 2: word 2: the quotes inside it are dropped"},
+		`put k "a"'b'`:      {`k	ab`, "line 2: word 3: the quotes inside it are dropped"},
+		`put "--json" '-5'`: {`--json	-5`, "a printed key or value has quotes"},
+		`put '("a")' v`:     {`"(\"a\")"	v`, "line 2: KEY looks like a tuple"},
+		`put k '"a"'`:       {`k	"a"`, "a printed key or value has quotes"},
+	} {
+		status, out, stderr := callWith(t, "begin\n"+line+"\nscan\nscan\ncommit", "shell")
+		require.Zero(t, status, stderr)
+		require.Equal(t, strings.Repeat(want.out+"\n", 2), out)
+		require.Equal(t, 1, strings.Count(stderr, "warning: "+want.warning), stderr)
+	}
+}
+
+// A key or value that the shell has printed, given back as a word, is the same bytes, or gets a message.
+func TestPrintedWordsAreReadBackOrGetAMessage(t *testing.T) {
+	db, _, err := embed.Open(sim.Config{})
+	require.NoError(t, err)
+	ctx := t.Context()
+	defer func() { require.NoError(t, db.Close(ctx)) }()
+	pieces := rapid.SliceOfN(rapid.OneOf(rapid.StringN(1, 2, -1), rapid.SampledFrom([]string{
+		`"a"`, " ", `"`, "'", "{", "[", "(", "(1)", `\`, "-", "--", " --literal", "--to=", "#", "\t", "\xff", "\x02a\x00",
+	})), 1, 4)
+	rapid.Check(t, func(t *rapid.T) {
+		var out, messages strings.Builder
+		s := &interpreter{printsToTerminal: rapid.Bool().Draw(t, "terminal")}
+		s.t = &target{streams: streams{out: &out, stderr: &messages}, shell: s}
+		pair := [][]byte{[]byte("k"), []byte("v")}
+		pair[rapid.IntRange(0, 1).Draw(t, "column")] = []byte(strings.Join(pieces.Draw(t, "data"), ""))
+		tx, err := db.Begin(ctx)
+		require.NoError(t, err)
+		defer func() { require.NoError(t, tx.Rollback(ctx)) }()
+		require.NoError(t, tx.Put(pair[0], pair[1]))
+		scan, err := s.parse("scan", true)
+		require.NoError(t, err)
+		require.NoError(t, scan.job.inTxn(ctx, tx))
+		require.NoError(t, tx.Delete(pair[0]))
+
+		put, err := s.parse("put "+strings.TrimSuffix(out.String(), "\n"), true)
+		if err != nil || messages.Len() > 0 {
+			return
+		}
+		require.NoError(t, put.job.inTxn(ctx, tx))
+		value, err := tx.Get(ctx, pair[0])
+		require.NoError(t, err)
+		require.Equal(t, pair[1], value)
+	})
+}
+
+func TestReadOnlyScriptCannotWrite(t *testing.T) {
+	down := porttest.Refusing(t)
+	for _, line := range []string{"put k v", "set k v", "del k", "delete-range --all"} {
+		status, _, stderr := callWith(t, line+"\ncommit", "shell", "--read-only", "--pd", down)
+		require.Equal(t, statusUsage, status)
+		require.Regexp(t, "line 1: .* does not work with --read-only", stderr)
+	}
 }
 
 // holdPrewrites holds the first n prewrites of a cluster. held is closed when all have arrived.

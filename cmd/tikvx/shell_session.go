@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/cmd/tikvx/internal/prompt"
 )
 
 // session is the shell on a terminal.
@@ -27,10 +28,12 @@ import (
 type session struct {
 	*interpreter
 	db      *tikvx.Client
-	editor  *lineEditor
+	lines   *prompt.Reader
 	signals chan os.Signal
 	// out is standard output, without the wrapper of [interruptibleWriter].
 	out io.Writer
+	// screen gets the prompts and the acknowledgements of writes.
+	screen io.Writer
 	// tx is the open transaction, or nil. It is nil if failed is set.
 	tx     *tikvx.Txn
 	failed bool
@@ -56,13 +59,30 @@ func (s *interpreter) runTerminal(cmd *cobra.Command, opt tikvx.ClientOption) er
 		if pipe, ok := t.out.(*pipeWriter); ok {
 			se.out = pipe.w
 		}
-		se.editor = &lineEditor{in: t.in.(*os.File), out: t.stderr, completions: s.completions}
+		se.screen = t.stderr
 		if !isTerminal(t.stderr) && isTerminal(t.out) {
-			se.editor.out = t.out
+			se.screen = t.out
 		}
+		se.lines = prompt.NewReader(t.in.(*os.File), se.screen, s.completions)
+		se.nameCluster()
 		s.ask = se.readAnswer
 		return se.run(ctx)
 	}, opt, tikvx.WithHooks(&stallNotes{to: &streams{stderr: s.t.stderr}}))
+}
+
+// nameCluster says which data the session works on. [interpreter.open] says that of a simulated cluster.
+func (s *session) nameCluster() {
+	if s.t.simulated {
+		return
+	}
+	text := fmt.Sprintf("connected to cluster %d at %s", s.db.Admin().ClusterID(), strings.Join(s.t.pd, ","))
+	if s.t.keyspace != "" {
+		text += ", keyspace " + s.t.keyspace
+	}
+	if s.readOnly {
+		text += ", read-only"
+	}
+	s.t.note("%s", text)
 }
 
 func (s *session) run(ctx context.Context) error {
@@ -82,7 +102,7 @@ func (s *session) run(ctx context.Context) error {
 			return err
 		case received != nil:
 			// The terminal drops its unread input at Ctrl-C. What remains of a pasted block must not run either.
-			s.editor.discard()
+			s.lines.Discard()
 			if s.tx != nil {
 				s.t.note("interrupted")
 				s.fail(ctx)
@@ -123,16 +143,21 @@ func (s *session) prompt() string {
 
 // step reads and runs one line, and prints its error. It reports whether the session is over, and why.
 func (s *session) step(ctx context.Context) (done bool, _ error) {
-	line, err := s.editor.readLine(ctx, s.prompt())
+	line, err := s.lines.ReadLine(ctx, s.prompt())
 	var st statement
 	switch {
-	case errors.Is(err, errLineCleared), errors.Is(err, context.Canceled):
+	case errors.Is(err, prompt.ErrCleared), errors.Is(err, context.Canceled):
 		return false, nil
 	case errors.Is(err, io.EOF):
 		return true, nil
-	case errors.As(err, new(usageError)):
-	case err != nil:
+	case err != nil && !errors.Is(err, prompt.ErrRejected):
 		return true, err
+	case endsWithoutBegin(s.lines.NewBlock(line), s.inTxn()):
+		s.lines.Discard()
+		err = usageError("no line of the pasted block was run: it has a commit or rollback without begin")
+		line = "" // a begin in it must not lead to the state "failed"
+	case err != nil:
+		err = usageError(err.Error())
 	default:
 		st, err = s.parse(line, s.inTxn())
 	}
@@ -142,20 +167,45 @@ func (s *session) step(ctx context.Context) (done bool, _ error) {
 	if err == nil {
 		err = s.execute(ctx, &st)
 	}
-	if err == nil {
-		return false, nil
+	switch {
+	case err != nil:
+		s.handleError(ctx, line, &st, err)
+	case st.job.write:
+		fmt.Fprintln(s.screen, "OK")
 	}
+	return false, nil
+}
+
+// handleError prints the error of a line, and enters the state "failed" if later lines may depend on that line.
+func (s *session) handleError(ctx context.Context, line string, st *statement, err error) {
 	s.t.note("%v", &statementError{command: st.name, err: err})
 	switch {
 	case s.failed, st.name == "get" && errors.Is(err, tikvx.ErrNotFound):
 	case s.tx != nil, st.name == "begin", startsWithBegin(line):
 		s.fail(ctx)
 	case st.name == "commit", st.name == "rollback", ctx.Err() != nil: // the block has ended, or is discarded
-	case s.editor.hasMoreLines():
+	case s.lines.HasMoreLines():
 		s.failedOutside = true
 		s.fail(ctx)
 	}
-	return false, nil
+}
+
+// endsWithoutBegin reports whether a block of lines ends a transaction that is not open. Its author takes the lines for
+// one transaction, as in a script, but each would commit by itself. A near miss such as "ROLLBACK;" counts too.
+func endsWithoutBegin(block []string, inTxn bool) bool {
+	for _, line := range block {
+		line = strings.ToLower(strings.TrimLeft(strings.TrimSpace(line), `"'`))
+		switch {
+		case startsWithBegin(line):
+			inTxn = true
+		case strings.HasPrefix(line, "commit"), strings.HasPrefix(line, "rollback"):
+			if !inTxn {
+				return true
+			}
+			inTxn = false
+		}
+	}
+	return false
 }
 
 // startsWithBegin reports whether a line that was not run was meant to begin a transaction.
@@ -199,7 +249,7 @@ func (s *session) commit(ctx context.Context) error {
 	s.tx = nil
 	switch {
 	case err == nil:
-		s.t.note("committed")
+		fmt.Fprintln(s.screen, "OK, committed")
 	case !isUnknown(err):
 		return fmt.Errorf("nothing was written: %w", err)
 	}
@@ -242,11 +292,11 @@ func (s *session) dropTxn(ctx context.Context) {
 
 // readAnswer reads the answer to a confirmation prompt. In a pasted block that is the next line, which may be a begin.
 func (s *session) readAnswer(ctx context.Context) (string, error) {
-	line, err := s.editor.readLine(ctx, "> ")
+	line, err := s.lines.ReadLine(ctx, "> ")
 	if startsWithBegin(line) {
 		s.fail(ctx)
 	}
-	if errors.Is(err, errLineCleared) || errors.Is(err, io.EOF) {
+	if errors.Is(err, prompt.ErrCleared) || errors.Is(err, io.EOF) {
 		return "", nil
 	}
 	return strings.TrimSpace(line), err

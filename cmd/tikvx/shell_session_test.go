@@ -14,6 +14,8 @@ import (
 
 const idlePrompt, txnPrompt, failedPrompt = "tikvx> ", "tikvx (txn)> ", "tikvx (failed)> "
 
+const pasteStart, pasteEnd = "\x1b[200~", "\x1b[201~"
+
 // typist uses the shell on a pseudo-terminal.
 type typist struct {
 	*terminal
@@ -55,14 +57,14 @@ func (s *typist) leave(keys string, texts ...string) {
 func TestShellCommitsEachCommandUntilBegin(t *testing.T) {
 	u := cli{t: t, pd: cluster(t, sim.Config{})}
 	s := startShell(t, "--pd", u.pd)
-	s.send("put a 1\r", idlePrompt)
+	s.send("put a 1\r", "OK\n", idlePrompt)
 	u.expect("1", "get", "a")
 	s.send("commit\r", "no transaction is open", idlePrompt)
 	s.send("begin\r", txnPrompt)
 	s.send("put b 2\r", txnPrompt)
 	s.send("get c\r", "key not found", txnPrompt)
 	u.expect("a\t1\n", "scan")
-	s.send("commit\r", "committed", idlePrompt)
+	s.send("commit\r", "OK, committed", idlePrompt)
 	s.send("count\r", "2\n", idlePrompt)
 
 	s.send("begin\r", txnPrompt)
@@ -97,8 +99,9 @@ func TestShellWritesNothingOfAPastedBlockWithAnError(t *testing.T) {
 			s.send("count\r", "0\n", idlePrompt)
 		}
 		for _, start := range []string{"bgein", "\ufeffbegin", "tikvx> begin", "expect a 1", "expect a -h"} {
-			block := marks[0] + start + "\rput z 1\rcommit\r" + marks[1]
-			s.send(block, "the pasted block has failed", failedPrompt, "not run", "after the error were not run", idlePrompt)
+			block := marks[0] + start + "\rput z 1\r" + marks[1]
+			s.send(block, "the pasted block has failed", failedPrompt, "not run", failedPrompt)
+			s.send("commit\r", "after the error were not run", idlePrompt)
 			s.send("count\r", "0\n", idlePrompt)
 		}
 	}
@@ -107,6 +110,39 @@ func TestShellWritesNothingOfAPastedBlockWithAnError(t *testing.T) {
 	s.send(pasteStart+"begin\nput a é\nput b 2\ncommit\n"+pasteEnd, "committed", idlePrompt)
 	s.leave("exit\r")
 	u.expect("a\té\nb\t2\n", "scan")
+}
+
+func TestPastedBlockThatLacksItsBeginWritesNothing(t *testing.T) {
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	s := startShell(t, "--pd", u.pd)
+	for _, marks := range [][2]string{{pasteStart, pasteEnd}, {}} {
+		for _, block := range []string{
+			"put a 1\rrollback\r", "put a 1\rrollback", "# trial\n\tput a 1\n\tROLLBACK;\n", "put a 1\r\ncommit\r\n",
+			"bgein\rput a 1\rcommit\r", "begin\rput a 1\rcommit\rput b 2\rrollback\r",
+		} {
+			s.send(marks[0]+block+marks[1], "no line of the pasted block was run", idlePrompt)
+			u.expect("", "scan")
+		}
+		s.send("begin\r", txnPrompt)
+		s.send(marks[0]+"put a 1\rcommit\rput b 2\rcommit\r"+marks[1], "no line of the pasted block", failedPrompt)
+		s.send("commit\r", "rolled back", idlePrompt)
+		s.send("begin\r", txnPrompt)
+		s.send(marks[0]+"\tput a 1\r \t\tput b 2\r\tcommit\r"+marks[1], "OK, committed", idlePrompt)
+		u.expect("2 keys deleted\n", "delete-range", "--all", "--yes")
+	}
+	s.leave("quit\r")
+}
+
+func TestShellShowsWhatItWorksOn(t *testing.T) {
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	u.expect("", "put", "用户", `"a"`)
+	s := startShell(t, "--pd", u.pd, "--read-only")
+	require.Contains(t, s.text(), " at "+u.pd+", read-only\n")
+	s.send("delete-range --all --all-versions --yes\r", "does not work with --read-only", idlePrompt)
+	s.send("get 用户甲乙\x7f\x7f\r", "get 用户\n", `"\"a\""`, idlePrompt)
+	s.send("expect 用户 b\r", `another value; found "\"a\""`, idlePrompt)
+	s.send("expect 用户 --absent\r", `exists; found "\"a\""`, idlePrompt)
+	s.leave("quit\r")
 }
 
 func TestCtrlCEndsOnlyTheLineOrCommand(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"golang.org/x/term"
+
+	"github.com/tikvx/tikvx/cmd/tikvx/internal/syntax"
 )
 
 // streams has a command's standard input, standard output and standard error.
@@ -27,7 +29,7 @@ func oneLine(text string) string {
 	var lines []string
 	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); line != "" {
-			lines = append(lines, string(appendPrintable(nil, []byte(line), "\\")))
+			lines = append(lines, string(syntax.AppendEscaped(nil, []byte(line), "\\")))
 		}
 	}
 	return strings.Join(lines, "; ")

@@ -14,6 +14,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app/lease"
 	"github.com/tikvx/tikvx/app/tuple"
+	"github.com/tikvx/tikvx/cmd/tikvx/internal/syntax"
 	"github.com/tikvx/tikvx/internal/tuplecodec"
 )
 
@@ -28,7 +29,7 @@ func TestTupleNotationHasTheKeysOfPackageTuple(t *testing.T) {
 		`("t", true, false, b"\x00")`:     tuple.Of3[bool, bool, []byte](s).Key(true, false, []byte{0}),
 		`("t", -1, 18446744073709551615)`: tuple.Of2[int, uint64](s).Key(-1, math.MaxUint64),
 		`("t", 1.0, -0.0, 1e+21, -inf)`:   floats.Key(1, math.Copysign(0, -1), 1e21, math.Inf(-1)),
-		`("t", inf, nan, 0.0, 5e-324)`:    floats.Key(math.Inf(1), math.Float64frombits(quietNaN), 0, 5e-324),
+		`("t", inf, nan, 0.0, 5e-324)`:    floats.Key(math.Inf(1), math.Float64frombits(0x7FF8<<48), 0, 5e-324),
 
 		`("t", uuid(ab000000-0000-0000-0000-000000000001))`: tuple.Of1[[16]byte](s).Key([16]byte{0xAB, 15: 1}),
 
@@ -60,8 +61,8 @@ func checkReadBack(t require.TestingT, key []byte) {
 	require.NoError(t, err)
 	require.Equal(t, string(key), string(parsed))
 	for _, format := range []notation{asBytes, asEscaped, asHex} {
-		keys := keyFlags{format: string(format), inShell: true}
-		words, err := splitWords("--after=" + keys.argument(key))
+		keys := keyFlags{format: string(format), shell: &interpreter{}}
+		words, _, err := syntax.SplitWords("--after=" + keys.argument(key))
 		require.NoError(t, err)
 		require.Len(t, words, 1)
 		parsed, err := keys.parse("--after", strings.TrimPrefix(words[0], "--after="))
@@ -97,11 +98,11 @@ func FuzzNotation(f *testing.F) {
 		if key, err := tupleKeys.parse("KEY", text); err == nil {
 			checkReadBack(t, key)
 		}
-		words, _ := splitWords(text)
+		words, _, _ := syntax.SplitWords(text)
 		for _, word := range words {
-			keys := keyFlags{format: string(asBytes), inShell: true}
+			keys := keyFlags{format: string(asBytes), shell: &interpreter{}}
 			_, _, err := keys.parseWord(word)
-			require.True(t, err == nil || flagWithValue.MatchString(word), "%q: %v", word, err) // a flag may have a tuple
+			require.True(t, err == nil || strings.HasPrefix(word, "--"), "%q: %v", word, err) // a flag may have a tuple
 		}
 	})
 }

@@ -269,7 +269,7 @@ func (f *watchFlags) appendChange(line []byte, c *tikvx.Change) []byte {
 	if !f.json {
 		line = f.keys.keys.appendKey(fmt.Appendf(line, "%d\t%s\t", c.CommitTS, op), c.Key)
 		if !c.Deleted {
-			line = appendPrintable(append(line, '\t'), c.Value, "")
+			line = f.keys.keys.shell.appendData(append(line, '\t'), c.Value)
 		}
 		return append(line, '\n')
 	}

@@ -22,6 +22,7 @@ const (
 	otel        = "go.opentelemetry.io/otel"
 	cobra       = "github.com/spf13/cobra"
 	progressbar = "github.com/schollz/progressbar/v3"
+	readline    = "github.com/nyaosorg/go-readline-ny"
 	sys         = "golang.org/x/sys"
 	term        = "golang.org/x/term"
 	awsSDK      = "github.com/aws/aws-sdk-go-v2"
@@ -131,7 +132,7 @@ var layers = []layer{
 
 	{name: "root", folders: []string{"."}, imports: belowRoot, library: true, api: true},
 	{name: "cmd", folders: []string{"cmd"}, imports: append([]string{"root"}, belowRoot...),
-		modules: []string{cobra, progressbar, term, awsSDK, smithy, age}},
+		modules: []string{cobra, progressbar, readline, sys, term, awsSDK, smithy, age}},
 	{name: "examples", folders: []string{"examples"}, imports: append([]string{"root"}, belowRoot...)},
 	// A module of its own, so that the library does not depend on tipb.
 	{name: "pushdown", folders: []string{"examples/pushdown"}, imports: []string{"root", "query"},

@@ -1,6 +1,7 @@
-package main
+package syntax
 
 import (
+	"bytes"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -11,21 +12,21 @@ import (
 	"github.com/tikvx/tikvx/internal/tuplecodec"
 )
 
-// tupleExample shows the notation [asTuple] in errors.
+// tupleExample shows the notation of tuples in errors.
 const tupleExample = `("order", 7, 1.5, true, b"\x00")`
 
 // quietNaN has the bits of the element nan, as in Python. A key with another NaN is printed as a string.
 const quietNaN = 0x7FF8 << 48
 
-// parseTuple decodes a key in the notation [asTuple]: a tuple, or a quoted string that has the key's bytes. Empty input
+// ParseTuple decodes a key that is written as a tuple, or as a quoted string that has the key's bytes. Empty input
 // is the empty key, as in all notations.
-func parseTuple(input []byte) (key []byte, err error) {
+func ParseTuple(input []byte) (key []byte, err error) {
 	rest := strings.TrimSpace(string(input))
 	switch {
 	case rest == "":
 	case rest[0] == '(':
 		key, rest, err = cutTuple(rest)
-	case isQuote(rest[0]):
+	case IsQuote(rest[0]):
 		key, rest, err = cutQuoted(nil, rest)
 	default:
 		return nil, errors.New("neither a tuple such as " + tupleExample + " nor a quoted string")
@@ -34,6 +35,15 @@ func parseTuple(input []byte) (key []byte, err error) {
 		return nil, errors.New("text follows the end of the key")
 	}
 	return key, err
+}
+
+// IsTuple reports whether text is a tuple, and nothing else but white space.
+func IsTuple(text []byte) bool {
+	if !bytes.HasPrefix(bytes.TrimSpace(text), []byte("(")) {
+		return false
+	}
+	_, err := ParseTuple(text)
+	return err == nil
 }
 
 // cutTuple decodes the tuple at the start of text, which begins with "(".
@@ -59,10 +69,10 @@ func cutTuple(text string) (key []byte, rest string, err error) {
 
 func cutElement(text string) (e tuplecodec.Element, rest string, err error) {
 	switch {
-	case text != "" && isQuote(text[0]):
+	case text != "" && IsQuote(text[0]):
 		data, rest, err := cutQuoted(nil, text)
 		return tuplecodec.Element{Kind: tuplecodec.String, String: string(data)}, rest, err
-	case len(text) > 1 && text[0] == 'b' && isQuote(text[1]):
+	case len(text) > 1 && text[0] == 'b' && IsQuote(text[1]):
 		data, rest, err := cutQuoted(nil, text[1:])
 		return tuplecodec.Element{Kind: tuplecodec.Bytes, Bytes: data}, rest, err
 	case strings.HasPrefix(text, "uuid("):
@@ -102,8 +112,8 @@ func parseUnquotedElement(text string) (tuplecodec.Element, error) {
 	return tuplecodec.Element{}, errors.New(`not a "string", b"bytes", number, true, false or uuid(…)`)
 }
 
-// appendTuple appends key as a tuple. It reports false, and appends nothing, unless that text reads back as key.
-func appendTuple(dst, key []byte) (_ []byte, ok bool) {
+// AppendTuple appends key as a tuple. It reports false, and appends nothing, unless that text reads back as key.
+func AppendTuple(dst, key []byte) (_ []byte, ok bool) {
 	text := dst
 	for separator := "("; len(key) > 0; separator = ", " {
 		var e tuplecodec.Element
@@ -122,9 +132,9 @@ func appendTuple(dst, key []byte) (_ []byte, ok bool) {
 func appendElement(dst []byte, e *tuplecodec.Element) []byte {
 	switch e.Kind {
 	case tuplecodec.String:
-		return appendQuoted(dst, []byte(e.String))
+		return AppendQuoted(dst, []byte(e.String))
 	case tuplecodec.Bytes:
-		return appendQuoted(append(dst, 'b'), e.Bytes)
+		return AppendQuoted(append(dst, 'b'), e.Bytes)
 	case tuplecodec.Integer:
 		if e.Negative {
 			dst = append(dst, '-')

@@ -1,0 +1,105 @@
+// Package syntax reads and writes the text that stands for keys and values on the command line: backslash escapes,
+// tuples, and the words of the shell.
+package syntax
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// blanks are the characters that separate the words of the shell, and may surround the elements of a tuple.
+const blanks = " \t"
+
+// flagWithValue matches the start of a word such as --prefix=user/.
+var flagWithValue = regexp.MustCompile(`^--[a-z-]+=`)
+
+// SingleQuotedParen begins the result of [SplitWords] for a word that begins with '(, which is how a tuple is written
+// for a POSIX shell. It is the octal escape of the parenthesis, which no other result has.
+const SingleQuotedParen = `\050`
+
+// SplitWords splits a line of the shell into arguments. A comment has none.
+//
+// A tuple stays as it was written. Any other word loses its quotes, and is returned as [Unescape] reads it. Its first
+// character is escaped too if it would otherwise pass for a tuple, or for a flag although it was quoted.
+//
+// Quotes that enclose only a part of a word may have been meant as data. They cause a warning, and an error if the word
+// begins like JSON.
+func SplitWords(line string) (words, warnings []string, err error) {
+	line = strings.TrimLeft(line, blanks)
+	if strings.HasPrefix(line, "#") {
+		return nil, nil, nil
+	}
+	for line != "" {
+		flag := flagWithValue.FindString(line)
+		word, rest, partlyQuoted, err := cutWord(line[len(flag):])
+		if err != nil {
+			return nil, nil, fmt.Errorf("word %d: %w", len(words)+1, err)
+		}
+		words = append(words, flag+word)
+		if partlyQuoted {
+			warnings = append(warnings, fmt.Sprintf(
+				`word %d: the quotes inside it are dropped; quote the whole word, or write \" and \' to keep them`, len(words)))
+		}
+		line = strings.TrimLeft(rest, blanks)
+	}
+	return words, warnings, nil
+}
+
+var errBareJSON = errors.New(`its quotes would be dropped; put JSON in single quotes, as in '{"limit":20}', ` +
+	`and write \' for a single quote inside`)
+
+func cutWord(text string) (word, rest string, partlyQuoted bool, err error) {
+	if strings.HasPrefix(text, "(") {
+		word, rest, err = cutTupleWord(text)
+		return word, rest, false, err
+	}
+	var data []byte
+	parts, hasQuotes := 0, false
+	for rest = text; !endsWord(rest); parts++ {
+		cut := cutCharacter
+		if IsQuote(rest[0]) {
+			if text[0] == '{' || text[0] == '[' {
+				return "", "", false, errBareJSON
+			}
+			cut, hasQuotes = cutQuoted, true
+		}
+		if data, rest, err = cut(data, rest); err != nil {
+			return "", "", false, err
+		}
+	}
+	var start []byte
+	switch {
+	case strings.HasPrefix(text, "'("):
+		start, data = []byte(SingleQuotedParen), data[1:]
+	case len(data) > 0 && (data[0] == '(' || data[0] == '-' && text[0] != '-'):
+		start, data = fmt.Appendf(nil, `\x%02x`, data[0]), data[1:]
+	}
+	return string(AppendEscaped(start, data, "")), rest, hasQuotes && parts > 1, nil
+}
+
+func cutTupleWord(text string) (word, rest string, err error) {
+	_, rest, err = cutTuple(text)
+	if err == nil && !endsWord(rest) {
+		err = errors.New("text follows the tuple")
+	}
+	if err != nil {
+		return "", "", fmt.Errorf("%w; quote a word that is not a tuple", err)
+	}
+	return text[:len(text)-len(rest)], rest, nil
+}
+
+func endsWord(rest string) bool { return rest == "" || strings.IndexByte(blanks, rest[0]) >= 0 }
+
+// IsMisread reports whether a result of [AppendEscaped], as an argument in the shell, could stand for other bytes
+// without causing an error or a warning. Such a text has quotes or spaces around it, or a word that passes for a flag.
+func IsMisread(text string) bool {
+	switch {
+	case text == "":
+		return false
+	case strings.Trim(text, blanks) != text, strings.HasPrefix(text, "--"), strings.Contains(text, " --"):
+		return true
+	}
+	return IsQuote(text[0]) && text[len(text)-1] == text[0]
+}

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+
+	"github.com/tikvx/tikvx/app/dump"
+	"github.com/tikvx/tikvx/cmd/tikvx/internal/syntax"
+)
+
+// keyColumn reads the keys of a CSV or TSV file. With --key-format tuple, the first key decides whether the column has
+// tuples or text. With any other format it has text.
+type keyColumn struct {
+	keys *keyFlags
+	// input is the file's name.
+	input string
+	// hasTuples is set once a key looked like a tuple, and hasText once a key did not. Both stay unset for other input.
+	hasTuples, hasText bool
+}
+
+// decode is the load's [dump.CSVOptions].DecodeKey.
+func (c *keyColumn) decode(field []byte) ([]byte, error) {
+	if c.keys.isTuple() && !c.hasText && (c.hasTuples || bytes.HasPrefix(bytes.TrimSpace(field), []byte("("))) {
+		c.hasTuples = true
+		return syntax.ParseTuple(field)
+	}
+	switch {
+	case !syntax.IsTuple(field):
+		c.hasText = true
+	case c.keys.isTuple():
+		return nil, errors.New("the key is a tuple, but the first key is not; load the two kinds from separate files")
+	default:
+		c.hasTuples = true
+	}
+	return field, nil
+}
+
+// check is called after the whole input was read. It warns of tuples that were read as text, and rejects a replacement
+// that would delete the keys which the file was meant to have.
+func (c *keyColumn) check(r *dump.LoadReport, replaces bool) error {
+	if c.hasTuples && c.keys.lacksFormat() {
+		text := "keys of " + c.input + " look like tuples, but are read as bytes; " + c.keys.formatAdvice()
+		if replaces && !c.hasText && !hasOnlyParenKeys(r.Range) {
+			return usageError("nothing was changed: the " + text)
+		}
+		c.keys.warn(text)
+	}
+	if replaces && (c.hasTuples || c.hasText) && r.Keys == 0 {
+		return usageError("nothing was changed: no row of " + c.input + " is in the range, so --replace would only " +
+			"empty it; check the range, --columns and --key-format, or use delete-range")
+	}
+	return nil
+}
