@@ -56,6 +56,9 @@ func (f *backupRestoreFlags) run(cmd *cobra.Command, t *target, dir string) erro
 	if err := f.parse(cmd, dir); err != nil {
 		return err
 	}
+	if err := f.keyRange.keys.checkChange(f.options.Range); err != nil {
+		return err
+	}
 	folder, err := openBackupFolder(cmd, dir)
 	if err != nil {
 		return err

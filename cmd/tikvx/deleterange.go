@@ -32,7 +32,7 @@ func deleteRangeCommand(t *target) *cobra.Command {
 		Example: "  tikvx delete-range --prefix log/2024/\n" +
 			"  tikvx delete-range --prefix tmp/ --all-versions",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			r, err := d.bounds.parse()
+			r, err := d.bounds.parseToChange()
 			if err != nil {
 				return err
 			}

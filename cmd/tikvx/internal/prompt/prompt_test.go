@@ -79,7 +79,8 @@ func TestKeysMayArriveInParts(t *testing.T) {
 		pasteStart + "\t\tget" + pasteEnd: "get",
 		unusual:                           unusual,
 	} {
-		for _, from := range []io.Reader{strings.NewReader(sent + "\r"), iotest.OneByteReader(strings.NewReader(sent + "\r"))} {
+		sent += "\r"
+		for _, from := range []io.Reader{strings.NewReader(sent), iotest.OneByteReader(strings.NewReader(sent))} {
 			line, err := readerOf(from, io.Discard).edit(t.Context(), "> ", 80)
 			require.NoError(t, err)
 			require.Equal(t, want, line)
