@@ -1806,7 +1806,8 @@ const (
 	ErrUnavailable Code = app.ErrUnavailable
 	// ErrUnsupported means that the call encountered a lock that this version cannot resolve,
 	// or that TiKV or PD is too old for the call. In the second case the error also matches
-	// ErrRejected.
+	// ErrRejected. A store that requires a newer transaction protocol than this client's
+	// causes ErrUnsupported, too.
 	ErrUnsupported Code = app.ErrUnsupported
 	// ErrRejected means that TiKV or PD rejected the request, and that a retry will not help.
 	ErrRejected Code = app.ErrRejected

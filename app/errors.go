@@ -46,7 +46,8 @@ const (
 	// that must not be retried. In the first case the error also matches context.DeadlineExceeded. See [Error.Attempts].
 	ErrUnavailable
 	// ErrUnsupported means that the call encountered a lock that this version cannot resolve, or that TiKV or PD is too
-	// old for the call. In the second case the error also matches ErrRejected.
+	// old for the call. In the second case the error also matches ErrRejected. A store that requires a newer transaction
+	// protocol than this client's causes ErrUnsupported, too.
 	ErrUnsupported
 	// ErrRejected means that TiKV or PD rejected the request, and that a retry will not help.
 	ErrRejected

@@ -54,12 +54,16 @@ func opError(ctx context.Context, op string, outcome Outcome, runErr error, f *s
 		if e.Cause == ports.CauseUnimplemented {
 			e.Code, e.Text = ErrUnsupported, "the server is too old for this"
 		}
+	case sm.FailUnsupported:
+		if e.Fault == ports.FaultServerIsBusy {
+			e.Text = "the store requires a transaction protocol version that this client does not declare"
+		}
 	case sm.FailRefused:
 		e.Err = refusalOf(f.Refusal)
 	case sm.FailThrottled:
 		e.Text = "the resource group gets too few request units before the deadline"
 	case sm.FailConflict, sm.FailKeyExists, sm.FailTxnAborted, sm.FailTxnTooOld,
-		sm.FailUnsupported, sm.FailMisuse, sm.FailProtocol, sm.FailTooOld, sm.FailLocked, sm.FailLockTimeout,
+		sm.FailMisuse, sm.FailProtocol, sm.FailTooOld, sm.FailLocked, sm.FailLockTimeout,
 		sm.FailDeadlock, sm.FailAssertion:
 	}
 	return e

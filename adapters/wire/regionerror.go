@@ -35,6 +35,9 @@ func faultFromProto(e *errorpb.Error) *ports.RegionFault {
 		f.Wait, f.Backoff = boundedMillis(uint64(b.GetEstimatedWaitMs())), boundedMillis(b.GetBackoffMs())
 		f.Deadline = isDeadlineText(b.GetReason()) || isDeadlineText(f.Text)
 		f.Text = firstNonEmpty(f.Text, b.GetReason())
+		if !f.Deadline && !strings.HasPrefix(f.Text, b.GetReason()) {
+			f.Text = b.GetReason() + ": " + f.Text // the reason can decide whether the call retries
+		}
 	case ports.FaultStoreNotMatch:
 		f.Store = ports.StoreID(e.StoreNotMatch.GetActualStoreId())
 	case ports.FaultRaftEntryTooLarge:

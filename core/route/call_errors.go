@@ -82,6 +82,10 @@ func actionFor(f *ports.RegionFault) (errorAction, backoff.Kind) {
 // has no variant of its own (tikv: components/concurrency_manager).
 const invalidMaxTS = "invalid max_ts update"
 
+// protocolIncompatible is the reason of the ServerIsBusy with which a store rejects a request that needs a transaction
+// protocol version, and declares none (pingcap/kvproto#1534). Such a store is not busy.
+const protocolIncompatible = "txn_protocol_incompatible"
+
 // onRegionError handles a region error.
 func (c *Call) onRegionError(env *sm.Env, now ports.Instant, f *ports.RegionFault, out *sm.Effects) {
 	if overThreshold(f) && !c.spec.Verb.Proposes() {
@@ -101,6 +105,10 @@ func (c *Call) onRegionError(env *sm.Env, now ports.Instant, f *ports.RegionFaul
 		c.mayBeApplied = true
 	}
 	c.round.answered = c.round.answered || f.Kind != ports.FaultStoreNotMatch
+	if f.Kind == ports.FaultServerIsBusy && strings.HasPrefix(f.Text, protocolIncompatible) {
+		c.fail(sm.FailUnsupported)
+		return
+	}
 	if f.Kind == ports.FaultReadIndexNotReady && f.Deadline {
 		c.onSnapshotTimeout(env, now, out)
 		return
