@@ -2,7 +2,9 @@ package app
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"runtime"
 	"slices"
 	"strconv"
@@ -133,6 +135,11 @@ func (a *Admin) resolveDependents(ctx context.Context, op string, r KeyRange, s 
 		MaxTS: now, All: true, OnlyDependent: true, DependsOn: r,
 		Workers: max(s.parallel, lockScanParallel), Attributes: s.attributes,
 	})
+	var e *Error
+	if errors.As(err, &e) {
+		e.Outcome = NotApplied
+		e.Text = cmp.Or(e.Text, e.Detail, "failed") + " (while scanning the whole keyspace's locks; nothing was deleted)"
+	}
 	return err
 }
 
@@ -171,7 +178,8 @@ const destroyTimeout = 5 * time.Minute
 // [ErrBlocked] until GC has passed the end of that use. Destroying a range therefore takes two calls. The first call's
 // error gives a timestamp. Once GC has passed that timestamp, call again with the timestamp in [UnusedSince].
 //
-// Like [Admin.DeleteRange], the call first resolves the range's locks.
+// Like [Admin.DeleteRange], the call first resolves the range's locks, and scans the whole keyspace for the locks of
+// transactions whose outcome depends on the range.
 //
 // The client never retries the request. After an error some stores may have destroyed the range; the call can be
 // repeated.
@@ -193,6 +201,9 @@ func (a *Admin) DestroyRange(ctx context.Context, r KeyRange, opts ...DestroyOpt
 		}
 	}
 	if err := a.checkUnused(ctx, op, s.since); err != nil {
+		return err
+	}
+	if err := a.resolveDependents(ctx, op, r, &settings); err != nil {
 		return err
 	}
 	if _, err := a.clearLocks(ctx, op, r, 0, &settings); err != nil {

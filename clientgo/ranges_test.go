@@ -7,6 +7,7 @@ import (
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/ports"
 
 	"github.com/tikv/client-go/v2/rawkv"
 	"github.com/tikv/client-go/v2/txnkv"
@@ -35,6 +36,18 @@ func TestDeleteRangeRejectsWhatClientGoNeverCompletes(t *testing.T) {
 		w.NoErr(errOf(c.DeleteRange(ctx, []byte("c"), nil, 1)))
 		w.NoErr(c.UnsafeDestroyRange(ctx, nil, []byte("b")))
 		require.Equal(w, []string{"b=b"}, left())
+	})
+}
+
+func TestRangeDeletionsScanNoLocksOutsideTheRange(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
+		outside := false
+		w.Intercept(ports.VerbScanLock, func(x *sim.Exchange) {
+			outside = outside || x.Request.(*ports.ScanLockRequest).Range.Contains([]byte("z"))
+		})
+		w.NoErr(errOf(c.DeleteRange(w.Context(), []byte("a"), []byte("b"), 1)))
+		w.NoErr(c.UnsafeDestroyRange(w.Context(), []byte("a"), []byte("b")))
+		require.False(w, outside)
 	})
 }
 

@@ -228,7 +228,7 @@ func TestDeleteRangeReleasesLocksInTheLeadersMemory(t *testing.T) {
 			require.NoError(t, lock(t.Context(), tx, keys...))
 			defer func() { require.NoError(t, tx.Rollback(t.Context())) }()
 		}
-		_, err := db.Admin().DeleteRange(t.Context(), tikvx.KeyRange{Start: b("a"), End: b("x")})
+		_, err := db.Admin().DeleteRange(t.Context(), tikvx.KeyRange{Start: b("a"), End: b("x")}, app.SkipLockScan())
 		require.NoError(t, err)
 		locks := 0
 		wall.Do(func(s *sim.World) { locks = len(s.Locks()) })

@@ -18,6 +18,7 @@ import (
 // lockScenario runs administrative jobs on ranges that hold every kind of lock, of running transactions and of crashed
 // clients. As the manual demands, no transaction takes a lock or commits while a job sends requests. The cluster has no
 // faults, so every job must succeed, no store may crash, and the safe timestamp must not stay behind a removed lock.
+// No job may change a key outside its range; see [outsideWrite].
 type lockScenario struct {
 	world      *sim.World
 	seed       uint64
@@ -32,6 +33,7 @@ type lockScenario struct {
 	running []*app.Txn
 	sharing bool
 	clients int
+	outside []*outsideWrite
 }
 
 const (
@@ -111,7 +113,8 @@ func (r *lockScenario) runJob() error {
 	err = r.db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
 		return errors.Join(tx.Put(r.key("a"), []byte("v")), tx.Put(r.key("parent"), []byte("v")))
 	})
-	if err := errors.Join(err, errorOf(admin.SplitRegions(ctx, [][]byte{r.key("m")}))); err != nil {
+	bounds := [][]byte{r.key(""), r.key("m"), []byte("zone")}[r.choose(2):]
+	if err := errors.Join(err, errorOf(admin.SplitRegions(ctx, bounds)), r.writeOutside(ctx)); err != nil {
 		return err
 	}
 	r.lockRange(ctx, holderKinds)
@@ -126,6 +129,7 @@ func (r *lockScenario) runJob() error {
 		err = r.flashback(ctx, before)
 	}
 	r.release(ctx)
+	r.checkOutside(ctx)
 	r.checkSafeTS(ctx)
 	return err
 }
@@ -172,12 +176,8 @@ func (r *lockScenario) hold(ctx context.Context, kind holderKind) error {
 	}
 	switch {
 	case kind == holdCommitting:
-		committer := r.world.Go(process.Name(), func(*sim.Task) { _, _ = tx.Commit(ctx) }) // any outcome will do
-		r.task.Sleep(time.Duration(1+r.choose(16)) * time.Millisecond / 4)
-		process.Crash()
-		if !committer.Done() {
-			committer.Abandon()
-		}
+		after := time.Duration(1+r.choose(16)) * time.Millisecond / 4
+		r.crashDuring(process, after, func() { _, _ = tx.Commit(ctx) }) // any outcome will do
 	case r.choose(2) == 0:
 		process.Crash()
 	default:
@@ -198,8 +198,12 @@ func (r *lockScenario) release(ctx context.Context) {
 // destroy lets GC resolve the range's locks and pass the timestamp since, locks the range again, and destroys it.
 func (r *lockScenario) destroy(ctx context.Context, since ports.Timestamp) error {
 	r.release(ctx)
+	r.checkOutside(ctx)
 	r.task.Sleep(longGCLifeTime)
 	if _, err := r.db.Admin().GC(ctx, longGCLifeTime); err != nil {
+		return err
+	}
+	if err := r.writeOutside(ctx); err != nil {
 		return err
 	}
 	r.lockRange(ctx, holderKinds)
