@@ -173,7 +173,7 @@ func (r *Resolver) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		}
 		if j.stage == needsCheck && j.startTS > r.pool.fetch.TS() {
 			// TiKV panics on a request with a timestamp from the future, so wait instead of checking the status.
-			r.noteAlive(&j, max(ts.Sub(j.startTS, r.pool.fetch.TS()), time.Millisecond), false)
+			r.noteAlive(&j, txnStatus{remainingTTL: max(ts.Sub(j.startTS, r.pool.fetch.TS()), time.Millisecond)})
 			continue
 		}
 		r.startJob(env, now, j, i, out)
@@ -261,12 +261,12 @@ func (r *Resolver) onStatus(env *sm.Env, j job, v txnStatus, out *sm.Effects) {
 	env.MetLock(j.startTS, v.isFinal() || v.kind == statusOrphaned)
 	switch v.kind {
 	case statusAlive, statusUnknown:
-		r.noteAlive(&j, v.remainingTTL, v.noPrimary)
+		r.noteAlive(&j, v)
 		return
 	case statusPushed:
 		if !r.resolved.add(j.startTS) {
 			// The store returned the lock although it was listed as resolved, so the reader waits.
-			r.noteAlive(&j, v.remainingTTL, v.noPrimary)
+			r.noteAlive(&j, v)
 		}
 		return
 	case statusCommitted, statusRolledBack, statusOrphaned:
@@ -324,13 +324,17 @@ func (r *Resolver) txnSetForStatus(v *txnStatus) *txnSet {
 }
 
 // noteAlive records in the result that the job's transaction is alive, so the caller must wait.
-func (r *Resolver) noteAlive(j *job, remaining time.Duration, noPrimary bool) {
-	r.pool.result.Living += len(j.keys)
-	if r.pool.result.Wait == 0 || remaining < r.pool.result.Wait {
-		r.pool.result.Wait = remaining
+func (r *Resolver) noteAlive(j *job, v txnStatus) {
+	result := &r.pool.result
+	result.Living += len(j.keys)
+	if result.Wait == 0 || v.remainingTTL < result.Wait {
+		result.Wait = v.remainingTTL
 	}
-	if r.pool.result.By.Holder == 0 || j.startTS < r.pool.result.By.Holder {
-		r.pool.result.By, r.pool.result.NoPrimary = r.blocker(j), noPrimary
+	if result.By.Holder == 0 || j.startTS < result.By.Holder {
+		result.By, result.NoPrimary, result.PrimaryTTL = r.blocker(j), v.noPrimary, v.primaryTTL
+		if j.pessimistic { // the holder's prewrite will raise the TTL, however quickly it commits
+			result.PrimaryTTL = 0
+		}
 	}
 }
 
@@ -371,7 +375,7 @@ func (r *Resolver) Postpone(out *sm.Effects) {
 		j := r.pool.workers[first].job
 		r.Cancel(out)
 		r.pool.result = Result{}
-		r.noteAlive(&j, time.Second, false)
+		r.noteAlive(&j, txnStatus{remainingTTL: time.Second})
 	}
 }
 

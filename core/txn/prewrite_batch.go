@@ -20,11 +20,15 @@ type prewriteBatch struct {
 	// deadlock, or retries errors that leave the outcome open. conflict is the write conflict to report for such a lock.
 	blockedSince ports.Instant
 	conflict     *ports.KeyError `fp:"shared"`
-	// validator is the start_ts of the validating transaction whose lock the last request has met, or 0. givesWay is set
-	// if the request before the last has met the same transaction, so that the batch must fail instead of waiting again;
-	// see giveWayToValidation.
+	// validator is the start_ts of the validating transaction whose lock the last request has met, or 0.
 	validator ports.Timestamp
-	givesWay  bool
+	// owner is the start_ts of the transaction for which the batch waits while other batches block readers, or 0. ownerTTL
+	// is the first TTL that the batch has seen on its primary, and extended is set once it has seen a longer one.
+	owner    ports.Timestamp
+	ownerTTL uint64
+	extended bool
+	// givesWay is set if the batch must fail instead of waiting again; see giveWayToValidation and giveWayToExtension.
+	givesWay bool
 	// request is rebuilt for each attempt.
 	request ports.PrewriteRequest `fp:"-"`
 }
@@ -33,6 +37,9 @@ func (b prewriteBatch) fingerprint(h *sm.Hash) {
 	h.Instant(b.blockedSince)
 	h.KeyError(b.conflict)
 	h.TS(b.validator)
+	h.TS(b.owner)
+	h.Uint(b.ownerTTL)
+	h.Bool(b.extended)
 	h.Bool(b.givesWay)
 }
 
@@ -200,18 +207,27 @@ func (p *prewrite) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.
 		locks = append(locks, errs[e].Lock)
 	}
 	if len(w.Batch.Keys) < len(p.mutations) || p.common.pessimistic() || p.common.failOnLock {
-		holdsUpReads := p.common.blocksReaders && len(w.Batch.Keys) < len(p.mutations)
+		holdsUpReads := p.othersBlockReaders(&w.Batch)
+		w.Data.batch.givesWay = false
 		w.Data.batch.recordBlocking(now, &p.common, locks, p.fastSent && w.Doubtful(), func(l *ports.Lock) bool {
 			return holdsUpReads && p.mayBePipelined(env, l, w.Doubtful())
 		})
 		if p.common.noPush && len(w.Batch.Keys) < len(p.mutations) {
 			w.Data.batch.giveWayToValidation(&p.common, locks)
 		}
+		if !p.fastSent || !w.Doubtful() { // otherwise giving way would leave the outcome unknown
+			w.Data.batch.giveWayToExtension(&p.common, locks)
+		}
 	}
 	p.fan.resolve(env, now, i, lock.Spec{
 		Purpose: lock.Write, CallerTS: p.common.startTS, Attributes: p.common.attributes, Deadline: p.common.deadline,
 	}, locks, out)
 	p.onResolving(env, now, i, out)
+}
+
+// othersBlockReaders reports whether batches other than b may have written locks that readers cannot bypass.
+func (p *prewrite) othersBlockReaders(b *fanout.Batch) bool {
+	return p.common.blocksReaders && len(b.Keys) < len(p.mutations)
 }
 
 // recordBlocking starts the limited wait if one of the locks has an owner that may be waiting for this transaction, and
@@ -274,6 +290,34 @@ func (b *prewriteBatch) giveWayToValidation(t *commonParams, locks []ports.Lock)
 	}
 	b.givesWay = locks[i].StartTS == b.validator
 	b.validator, b.conflict = locks[i].StartTS, conflictWithLock(t.startTS, &locks[i], locks[i].StartTS).KeyError
+}
+
+// recordOwnerTTL records the TTL of the transaction for which the batch waits.
+func (b *prewriteBatch) recordOwnerTTL(r *lock.Result) {
+	switch {
+	case r.PrimaryTTL == 0:
+	case r.By.Holder != b.owner:
+		b.owner, b.ownerTTL, b.extended = r.By.Holder, r.PrimaryTTL, false
+	case r.PrimaryTTL > b.ownerTTL:
+		b.extended = true
+	}
+}
+
+// giveWayToExtension ends the batch's wait if the owner of one of the locks has extended its TTL during the wait. That
+// owner can keep its lock indefinitely, and may be waiting, through other transactions, for a reader that this
+// transaction blocks. A crashed client extends nothing, so the batch waits until its lock expires.
+func (b *prewriteBatch) giveWayToExtension(t *commonParams, locks []ports.Lock) {
+	if !b.extended {
+		return
+	}
+	owned := func(l ports.Lock) bool { return l.StartTS == b.owner }
+	for i := range locks {
+		if owned(locks[i]) || slices.ContainsFunc(locks[i].Shared, owned) {
+			b.givesWay = true
+			b.conflict = conflictWithLock(t.startTS, &locks[i], b.owner).KeyError
+			return
+		}
+	}
 }
 
 // onKeyError fails the prewrite, unless the transaction may be committed despite the error. A key error concerns one
@@ -381,6 +425,9 @@ func (p *prewrite) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Ef
 		return
 	}
 	if r.Wait > 0 {
+		if p.othersBlockReaders(&w.Batch) {
+			b.recordOwnerTTL(r)
+		}
 		w.Call.Blocked(r.By)
 		delay := maxLockBackoff(r)
 		if remaining := b.blockedSince.Add(p.lockWaitLimit(w.Doubtful())).Sub(now); b.blockedSince > 0 && delay >= remaining {
