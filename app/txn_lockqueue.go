@@ -76,6 +76,8 @@ type lockWaiter struct {
 	// that wait.
 	offers    int
 	offeredAt ports.Instant
+	// holderWait, if not 0, makes the call leave a queue that has not moved for that long.
+	holderWait time.Duration
 	// startTS and keys describe the call for [Client.Waiting].
 	startTS ports.Timestamp
 	keys    [][]byte
@@ -105,7 +107,9 @@ func (c *Client) enterQueue(ctx context.Context, p *txn.AcquireParams, inStateme
 	}
 	end := p.Patience.Add(-max(p.Patience.Sub(now)/reserveDivisor, time.Millisecond))
 	qs := &c.lockQueues
-	w := &lockWaiter{queues: qs, id: queueOf(p), wakeup: &drive.Nap{}, startTS: p.StartTS, keys: p.Keys}
+	w := &lockWaiter{
+		queues: qs, id: queueOf(p), wakeup: &drive.Nap{}, holderWait: p.HolderWait, startTS: p.StartTS, keys: p.Keys,
+	}
 	qs.join(w, now)
 	admitted := false
 	defer c.recordWait(ctx, "txnTurn", now)
@@ -164,6 +168,9 @@ func (qs *lockQueues) nextWait(w *lockWaiter, now, end ports.Instant) (*drive.Na
 		if w.id.holdsLocks {
 			until = min(until, q.activeSince.Add(queueStallTimeout))
 		}
+	}
+	if w.holderWait > 0 {
+		until = min(until, q.activeSince.Add(w.holderWait))
 	}
 	w.wakeup = &drive.Nap{}
 	return w.wakeup, min(until, end)

@@ -125,6 +125,8 @@ type lockCall struct {
 	op  string
 	// deadline is the call's deadline. waitDeadline is the lock wait deadline; 0 means not to wait for other transactions.
 	deadline, waitDeadline ports.Instant
+	// holderWait is set only for the early locks of a retry; see [pessimistic.ReserveLimits].
+	holderWait time.Duration
 	// features are the features that the stores must support for this call.
 	features ports.Features
 	// lockedAt is a lower bound of the instant at which the primary was locked.
@@ -210,6 +212,9 @@ func (c *lockCall) acquire(p *txn.AcquireParams) (pessimistic.Result, error) {
 	}
 	p.Began, p.Attributes = t.began, t.snapshot.options.attributes
 	p.Patience, p.Leaves, p.Deadline = c.waitDeadline, c.deadline, client.cleanupDeadline(c.ctx, c.deadline)
+	if c.holderWait > 0 { // ctx outlasts the call's deadline, so the machine itself must stop then
+		p.HolderWait, p.Deadline = c.holderWait, c.deadline
+	}
 	c.lockedAt = client.driver.Now()
 	waiter := client.enterQueue(c.ctx, p, t.statement.Load() != nil)
 	if waiter != nil {

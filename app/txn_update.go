@@ -13,9 +13,9 @@ import (
 
 // Update runs fn in a transaction and commits it. If the commit meets a conflict, or another operation has rolled the
 // transaction back, Update retries with a new transaction after an increasing backoff. It retries until ctx is done or,
-// if ctx has no deadline, for the duration of [WithDefaultTimeout]; the attempts of a [Pipelined] transaction do not
-// count against that timeout. fn may therefore be called several times, and should have no side effects outside the
-// transaction.
+// if ctx has no deadline, for the duration of [WithDefaultTimeout]. The attempts of a [Pipelined] transaction do not
+// count against that timeout, and each of its backoffs counts as at most a second. fn may therefore be called several
+// times, and should have no side effects outside the transaction.
 //
 // If fn returns an error, Update rolls the transaction back and returns the error unchanged. Update retries instead
 // after a conflict or deadlock of a lock call, and after [ErrTooOld] if garbage collection has passed the transaction's
@@ -33,9 +33,14 @@ import (
 //
 // If Update is given both options, a retry repeats the last attempt's lock calls, in their order and with the values,
 // before it calls fn. fn's reads then cannot go stale while it waits for those keys. The retry holds them until it
-// finishes, even if fn does not lock them again. It leaves out the keys of calls with [NoWait], [WaitUpTo] or [Shared],
-// and of calls whose context was cancelled or had an earlier deadline than ctx. fn locks these and any new keys after
-// the others, which can cause a deadlock even if all transactions lock their keys in the same order.
+// finishes, even if fn does not lock them again. It stops before the first call that requested a new key with [NoWait],
+// [WaitUpTo] or [Shared], that skipped a key because of [OnlyIfExists], or whose context was cancelled or had an
+// earlier deadline than ctx. If fn now locks other keys, it does so after the repeated calls, which can cause a
+// deadlock even if all transactions lock their keys in the same order.
+//
+// Since fn may no longer need those keys, the retry releases them and calls fn without them if a repeated call fails,
+// if one holder keeps it waiting a few seconds longer than Update had run before, or after three quarters of the
+// remaining time.
 //
 // Only Update may finish the transaction: Commit and Rollback fail with [ErrMisuse] inside fn. After Update has
 // returned, calls of the transaction fail with [ErrFinished].
@@ -54,14 +59,14 @@ func (c *Client) Update(
 	random := sm.NewRand(c.driver.Draw())
 	var policy txn.Retry
 	var last error
-	var contended [][][]byte
+	var early earlyLocks
 	for attempts := 1; ; attempts++ {
-		t, err := c.begin(ctx, op, deadline, opts, attempts)
+		t, err := c.beginAttempt(ctx, op, deadline, opts, attempts, &early)
 		if err != nil {
 			return withCause(withRuns(err, attempts-1), last)
 		}
 		var o txn.Outcome
-		err = t.callManaged(ctx, op, deadline, fn, &contended)
+		err = t.callManaged(ctx, op, deadline, fn, &early)
 		switch cause := t.retryCauseIn(err); {
 		case err == nil:
 			if err = t.commitManaged(ctx, op, deadline, &o, &policy); err == nil {
@@ -76,8 +81,9 @@ func (c *Client) Update(
 		default:
 			return err
 		}
-		if _, hasDeadline := ctx.Deadline(); t.flusher != nil && !hasDeadline {
-			deadline = deadline.Add(c.driver.Now().Sub(t.began))
+		if t.flusher != nil {
+			_, hasDeadline := ctx.Deadline()
+			deadline = policy.PipelinedRunFailed(&o, t.began, c.driver.Now(), deadline, !hasDeadline, &random)
 		}
 		backoff, retry := policy.Next(&o, c.driver.Now(), deadline, &random)
 		switch {
@@ -91,6 +97,61 @@ func (c *Client) Update(
 		if err := c.sleep(ctx, "txnRetry", backoff); err != nil {
 			return withCause(withRuns(driverError(ctx, op, Aborted, err), attempts), last)
 		}
+	}
+}
+
+// earlyLocks describes the locks that the next attempt of Update takes before its function runs.
+type earlyLocks struct {
+	// calls holds the keys of each lock call.
+	calls [][][]byte
+	// began is the start of the first attempt.
+	began ports.Instant
+}
+
+// beginAttempt begins a transaction of Update, with all of the early locks or none. If it cannot take them, it begins
+// another transaction: the snapshot of the first has aged, and its commit could need a released primary again.
+func (c *Client) beginAttempt(
+	ctx context.Context, op string, deadline ports.Instant, opts []TxnOption, attempt int, early *earlyLocks,
+) (*Txn, error) {
+	t, err := c.begin(ctx, op, deadline, opts, attempt)
+	if err != nil {
+		return nil, err
+	}
+	if attempt == 1 {
+		early.began = t.began
+	}
+	if len(early.calls) == 0 {
+		return t, nil
+	}
+	switch err := t.lockEarly(ctx, op, early.calls, pessimistic.NewReserveLimits(early.began, t.began, deadline)); {
+	case err == nil:
+		return t, nil
+	case interrupted(err) && c.outOfTime(ctx, deadline):
+		return nil, err
+	}
+	return c.begin(ctx, op, deadline, opts, attempt)
+}
+
+// lockEarly reserves the keys of each call in turn, and rolls the transaction back if one fails or panics.
+func (t *Txn) lockEarly(ctx context.Context, op string, calls [][][]byte, limits pessimistic.ReserveLimits) error {
+	t.managed = true
+	succeeded := false
+	defer t.abortUnless(ctx, &succeeded)
+	for _, keys := range calls {
+		if err := t.reserve(ctx, op, keys, limits); err != nil {
+			return err
+		}
+	}
+	succeeded = true
+	return nil
+}
+
+// abortUnless rolls back a transaction of Update unless *succeeded is set. It is meant to be deferred.
+func (t *Txn) abortUnless(ctx context.Context, succeeded *bool) {
+	if !*succeeded {
+		t.guard.forceAbort()
+		t.gcHold.releaseAsync()
+		t.releaseLocks(ctx)
 	}
 }
 
@@ -123,10 +184,10 @@ func (c *Client) overtakenByGC(startTS ports.Timestamp, err error) bool {
 	return errors.Is(err, ErrTooOld) && OutcomeOf(err) == Aborted && startTS < c.driver.SafePoint()
 }
 
-// callManaged calls Update's function, and rolls the transaction back if the function fails or panics. It first locks
-// each list of keys in contended. Once the function has run, it replaces the lists with those for the next attempt.
+// callManaged calls Update's function, and rolls the transaction back if the function fails or panics. It stores the
+// lock calls for the next attempt in early.
 func (t *Txn) callManaged(
-	ctx context.Context, op string, deadline ports.Instant, fn func(context.Context, *Txn) error, contended *[][][]byte,
+	ctx context.Context, op string, deadline ports.Instant, fn func(context.Context, *Txn) error, early *earlyLocks,
 ) error {
 	t.managed = true
 	if t.isSerializable() && t.isPessimistic() {
@@ -134,21 +195,10 @@ func (t *Txn) callManaged(
 		t.lockLog.deadline, _ = ctx.Deadline()
 	}
 	succeeded := false
-	defer func() {
-		if !succeeded {
-			t.guard.forceAbort()
-			t.gcHold.releaseAsync()
-			t.releaseLocks(ctx)
-		}
-	}()
-	for _, keys := range *contended {
-		if err := t.reserve(ctx, op, deadline, keys); err != nil {
-			return err
-		}
-	}
+	defer t.abortUnless(ctx, &succeeded)
 	err := t.call(ctx, fn)
 	if t.lockLog != nil {
-		*contended = withSession(&t.locks, func(*pessimistic.Session) [][][]byte { return t.lockLog.keys.Calls() })
+		early.calls = withSession(&t.locks, func(*pessimistic.Session) [][][]byte { return t.lockLog.keys.Calls() })
 	}
 	succeeded = err == nil
 	if !succeeded && t.retryCauseIn(err) == nil && t.readsSeveralTimestamps() {
@@ -164,7 +214,7 @@ func (t *Txn) call(ctx context.Context, fn func(context.Context, *Txn) error) er
 }
 
 // reserve locks keys before Update's function runs; see [pessimistic.Session.Reserve].
-func (t *Txn) reserve(ctx context.Context, op string, deadline ports.Instant, keys [][]byte) error {
+func (t *Txn) reserve(ctx context.Context, op string, keys [][]byte, limits pessimistic.ReserveLimits) error {
 	c := t.snapshot.client
 	if err := t.enterWrite(op); err != nil {
 		return err
@@ -174,7 +224,8 @@ func (t *Txn) reserve(ctx context.Context, op string, deadline ports.Instant, ke
 		return err
 	}
 	defer c.driver.Leave()
-	call := t.newLockCall(ctx, op, deadline, &lockSettings{})
+	call := t.newLockCall(ctx, op, limits.Deadline, &lockSettings{})
+	call.holderWait = limits.HolderWait
 	done := call.run(func(s *pessimistic.Session) pessimistic.Action { return s.Reserve(keys) })
 	return call.errorOf(&done.End)
 }

@@ -31,8 +31,9 @@
 //     call or by the commit, fails if the key has a newer record and differs from the entry.
 //  12. Before a failed statement releases the lock of a key that it has read, the session raises the max_ts of the
 //     key's store to the read timestamp.
-//  13. The retry of a serializable transaction first reserves the keys that its last run has waited for, in the same
-//     order, by rule 1. Its reads then cannot go stale while it waits for those keys.
+//  13. The retry of a serializable transaction first reserves the keys of a prefix of its last run's lock calls, in the
+//     same order, by rule 1. Its reads then cannot go stale while it waits for those keys. If that fails or exceeds the
+//     [ReserveLimits], a new transaction runs without them.
 //
 // # Why they suffice
 //

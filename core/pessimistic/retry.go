@@ -2,48 +2,69 @@ package pessimistic
 
 import (
 	"bytes"
-	"slices"
+	"time"
+
+	"github.com/tikvx/tikvx/ports"
 )
 
 // RetryKeys collects the keys that the retry of a serializable transaction reserves (rule 13). The zero value is empty.
+//
+// The keys are those of a prefix of the run's lock calls. The application may avoid deadlocks by the order of its
+// calls, and a retry that skipped one call and repeated a later one would invert that order.
 type RetryKeys struct {
-	// waits maps each key of a lock call to whether the retry may wait for it. calls lists, for each call, the keys that
-	// it has added to waits as true.
-	waits map[string]bool
-	calls [][][]byte
+	// calls lists, for each call of the prefix, the keys that no earlier call has requested. listed is their set.
+	calls  [][][]byte
+	listed map[string]bool
+	// complete is set once a call has ended the prefix.
+	complete bool
 }
 
 // Add records a lock call that has ended, in any way: a key on which it has failed is the most likely to be contended.
 // waits is false if the application has limited the call's lock wait. s is the session that has run the call.
 //
-// A key is left out if any call has requested it with a limited wait or as shared, since the retry would wait for it
-// without a limit, and lock it exclusively. A call with OnlyIfExists adds only the keys that it has locked.
+// The prefix ends before the first call that requests a new key in a way that [Session.Reserve] cannot repeat: with a
+// limited wait, as shared, or with OnlyIfExists and without locking it.
 func (r *RetryKeys) Add(s *Session, keys [][]byte, o LockOptions, waits bool) {
+	if r.complete {
+		return
+	}
 	var added [][]byte
 	for _, key := range keys {
-		switch _, known := r.waits[string(key)]; {
-		case !waits || o.Shared:
-			put(&r.waits, key, false)
-		case !known && (!o.OnlyIfExists || s.Granted(key)):
-			put(&r.waits, key, true)
-			added = append(added, bytes.Clone(key))
+		if r.listed[string(key)] {
+			continue
 		}
+		if !waits || o.Shared || o.OnlyIfExists && !s.Granted(key) {
+			r.complete = true
+			return
+		}
+		put(&r.listed, key, true)
+		added = append(added, bytes.Clone(key))
 	}
 	if added != nil {
 		r.calls = append(r.calls, added)
 	}
 }
 
-// Calls returns the keys for successive calls of [Session.Reserve]. They follow the recorded calls, because the
-// application may avoid deadlocks by the order of its calls, and a single call locks its keys in any order.
-func (r *RetryKeys) Calls() (calls [][][]byte) {
-	for _, keys := range r.calls {
-		keys = slices.DeleteFunc(slices.Clone(keys), func(key []byte) bool { return !r.waits[string(key)] })
-		if len(keys) > 0 {
-			calls = append(calls, keys)
-		}
-	}
-	return calls
+// Calls returns the keys for successive calls of [Session.Reserve]. A single call would lock them in any order.
+func (r *RetryKeys) Calls() [][][]byte { return r.calls }
+
+// ReserveLimits bound a retry's wait for its [RetryKeys], which the next run may not need.
+type ReserveLimits struct {
+	// HolderWait limits the wait for one lock holder. The queue for a hot key may take much longer, and a retry that left
+	// it would only join it again with stale reads.
+	HolderWait time.Duration
+	// Deadline ends all calls of Reserve, and leaves time for a run without the keys.
+	Deadline ports.Instant
+}
+
+// minHolderWait is how long a retry waits for a lock holder if its earlier runs have taken no time.
+const minHolderWait = time.Second
+
+// NewReserveLimits returns the limits for a transaction whose first run started at began. HolderWait grows with the
+// time since then, because a holder that runs the same function needs about as long as a run.
+func NewReserveLimits(began, now, deadline ports.Instant) ReserveLimits {
+	quarter := max(deadline.Sub(now)/4, time.Millisecond)
+	return ReserveLimits{HolderWait: min(minHolderWait+now.Sub(began), quarter), Deadline: deadline.Add(-quarter)}
 }
 
 // Reserve starts to lock keys, which must be sorted and distinct, and advances the read timestamp to their newest

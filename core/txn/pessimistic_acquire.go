@@ -3,6 +3,7 @@ package txn
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/tikvx/tikvx/core/fanout"
 	"github.com/tikvx/tikvx/core/sm"
@@ -131,6 +132,8 @@ type AcquireParams struct {
 	NoPush bool
 	// Patience is the lock wait deadline; 0 does not wait.
 	Patience ports.Instant
+	// HolderWait, if not 0, also ends the lock wait once the store has reported the same lock holder for that long.
+	HolderWait time.Duration
 	// Leaves is the caller's deadline. Requests that are in flight then may complete until Deadline.
 	Leaves     ports.Instant
 	Deadline   ports.Instant
@@ -478,6 +481,7 @@ func (p *AcquireParams) fingerprint(h *sm.Hash) {
 	h.Bool(p.Brief)
 	h.Bool(p.NoPush)
 	h.Instant(p.Patience)
+	h.Uint(uint64(p.HolderWait))
 	h.Instant(p.Leaves)
 	h.Instant(p.Deadline)
 	h.Attributes(&p.Attributes)

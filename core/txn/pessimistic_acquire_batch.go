@@ -125,6 +125,9 @@ func (a *Acquire) waitTimeout(i int, now ports.Instant) int64 {
 		}
 		maxWait = min(maxWait, max(blockedFor/10, deadlockCheckInterval))
 	}
+	if a.params.HolderWait > 0 {
+		maxWait = min(maxWait, a.params.HolderWait/2) // only a response shows who holds the lock
+	}
 	remaining := min(a.params.Patience.Sub(now), maxWait).Milliseconds()
 	if remaining > 0 && !w.Data.batch.noWait {
 		return remaining
@@ -264,7 +267,8 @@ func (a *Acquire) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Eff
 	case r.Wait > 0 && a.params.Patience == 0:
 		a.failure = sm.Failure{Code: sm.FailLocked, Wait: r.By}
 		return
-	case r.Wait > 0 && now >= a.params.Patience && a.params.Patience < a.params.Leaves:
+	case r.Wait > 0 && now >= a.params.Patience && a.params.Patience < a.params.Leaves,
+		r.Wait > 0 && a.params.HolderWait > 0 && now >= b.blockedSince.Add(a.params.HolderWait):
 		a.failure = sm.Failure{Code: sm.FailLockTimeout, Wait: r.By}
 		return
 	case r.Wait > 0 && a.presumesDeadlock(now, b, r.By.Holder):

@@ -22,6 +22,8 @@ type Retry struct {
 	runs int
 	// commitTime is how long the last failed commit of a serializable transaction has taken, or 0.
 	commitTime time.Duration
+	// loadBackoff is the minimum backoff after the last run of a pipelined transaction, or 0.
+	loadBackoff time.Duration
 }
 
 // The backoff of a serializable transaction grows with the duration of its failed commit. That growth is limited to
@@ -36,6 +38,33 @@ const (
 // many of them retried within the duration of one commit, these status checks would overload the store, and delay the
 // rollbacks for which the transactions wait.
 func (r *Retry) SerializableCommitFailed(took time.Duration) { r.commitTime = took }
+
+// maxRunTimes limits the backoff of a pipelined transaction, as a multiple of the duration of its failed run.
+const maxRunTimes = 4
+
+// PipelinedRunFailed draws the next backoff from the duration of a pipelined transaction's run, which lasted from began
+// until now. A load that retries while a rival is still running flushes keys that the rival has yet to write, and so
+// aborts it. The first retry is exempt, because a single conflict is usually with a short transaction.
+//
+// It returns the deadline for [Retry.Next]. An extensible deadline is postponed by the run, and by what the backoff
+// exceeds [maxRetryBackoff]. Any other deadline limits the backoff to a quarter of the remaining time.
+func (r *Retry) PipelinedRunFailed(
+	o *Outcome, began, now, deadline ports.Instant, extensible bool, rnd *sm.Rand,
+) ports.Instant {
+	took := now.Sub(began)
+	limit := took * time.Duration(min(2*r.runs, maxRunTimes))
+	if !extensible {
+		limit = min(limit, deadline.Sub(now)/4)
+	}
+	r.loadBackoff = 0
+	if o.Failure.Code == sm.FailConflict && limit > retryCap {
+		r.loadBackoff = limit/2 + time.Duration(rnd.Below(uint64(limit/2)))
+	}
+	if !extensible {
+		return deadline
+	}
+	return deadline.Add(took + max(r.loadBackoff-maxRetryBackoff, 0))
+}
 
 // Next reports whether a run with the outcome o should be retried, and after which backoff. There is no retry after
 // Unknown, or past the deadline.
@@ -54,6 +83,7 @@ func (r *Retry) Next(o *Outcome, now, deadline ports.Instant, rnd *sm.Rand) (pau
 	if byAge := min(holderAge(&o.Failure.Wait)/10, maxRetryBackoff); byAge > limit {
 		pause = byAge/2 + time.Duration(rnd.Below(uint64(byAge/2)))
 	}
+	pause = max(pause, r.loadBackoff)
 	if now.Add(pause) >= deadline {
 		return 0, false
 	}

@@ -107,3 +107,37 @@ func TestSerializableBackoffGrowsWithTheCommitTime(t *testing.T) {
 		require.InEpsilonSlice(t, c.limits, longest, 0.1)
 	}
 }
+
+func TestPipelinedBackoffGrowsWithTheRunTime(t *testing.T) {
+	rnd := sm.NewRand(1)
+	o := Outcome{Kind: Aborted, Failure: sm.Failure{Code: sm.FailConflict}}
+	now := ports.Instant(0).Add(time.Minute)
+	for _, c := range []struct {
+		extensible bool
+		deadline   ports.Instant
+		limits     []time.Duration
+	}{
+		{true, ports.Instant(0).Add(2 * time.Second), []time.Duration{2 * time.Minute, 4 * time.Minute, 4 * time.Minute}},
+		{false, now.Add(12 * time.Minute), []time.Duration{2 * time.Minute, 3 * time.Minute}},
+	} {
+		var r Retry
+		next := func() (pause, remaining time.Duration) {
+			deadline := r.PipelinedRunFailed(&o, 0, now, c.deadline, c.extensible, &rnd)
+			pause, again := r.Next(&o, now, deadline, &rnd)
+			require.True(t, again)
+			return pause, deadline.Sub(now) - pause
+		}
+		first, _ := next()
+		require.Less(t, first, retryBase)
+		for _, limit := range c.limits {
+			pause, remaining := next()
+			require.GreaterOrEqual(t, pause, limit/2)
+			require.Less(t, pause, limit)
+			if c.extensible {
+				require.Equal(t, time.Second, remaining, "a backoff counts as a second, so the retries end")
+			} else {
+				require.Equal(t, 12*time.Minute-pause, remaining)
+			}
+		}
+	}
+}

@@ -55,6 +55,10 @@ var guarantees = []guarantee{
 	{"Errors abort", []string{"TestUpdateAbortsOnTheFunctionsError"}},
 	{"No retry after an unknown outcome", []string{"TestUpdateDoesNotRetryAnUnknownOutcome"}},
 	{"Cancellation", []string{"app/TestCancelledPrewriteIsAborted", "app/TestCancelledCommitIsUnknown"}},
+	{"Commits that block readers give way", []string{
+		"TestCommitDoesNotBlockReadersBehindAPipelinedTransaction", "TestCommitDoesNotBlockReadersThroughAThirdTransaction",
+		"TestWhichCommitsGiveWayToAnExtendedLock", "TestCommitWaitsForALongLockThatIsNotFlushed",
+	}},
 	{"No quorum", []string{"TestWriteAtALeaderWithoutQuorumIsUnavailable"}},
 	{"A commit checks its own outcome", []string{"TestCommitQueriesItsOutcomeAfterAnAmbiguousReply"}},
 	{"Locks are cleaned up", []string{"TestClientResolvesItsLocksAfterAnUnknownOutcome"}},
@@ -87,7 +91,12 @@ var guarantees = []guarantee{
 	}},
 	{"Retries lock first", []string{
 		"TestRetryFirstLocksTheKeysThatTheLastRunWaitedFor", "TestRetryLocksItsKeysInTheOrderOfTheLastRun",
-		"TestRetryLeavesOutKeysWhoseWaitAContextHasLimited",
+		"TestRetryLeavesOutKeysWhoseWaitAContextHasLimited", "TestRetryRepeatsAPrefixOfTheLockCalls",
+		"TestRetriesKeepTheOrderOfSharedAndExclusiveLocks",
+	}},
+	{"Early locks are optional", []string{
+		"TestRetryDoesNotWaitForAKeyThatItNoLongerNeeds", "TestRetryReleasesItsEarlyLocksIfOneFails",
+		"TestRetryKeepsWaitingForAKeyThatChangesHands",
 	}},
 	{"Writers can starve a slow reader", []string{"TestSlowReaderCommitsIfItLocksTheKeysThatChange"}},
 	{"No read is left out", []string{
@@ -142,6 +151,7 @@ var guarantees = []guarantee{
 	}},
 	{"Bounded memory", []string{"TestPipelinedBufferIsBounded"}},
 	{"Early conflicts", []string{"TestPipelinedConflictFailsAllLaterCalls"}},
+	{"Competing loads back off", []string{"TestPipelinedLoadsOfTheSameKeysBothFinish"}},
 	{"Pipelined inserts", []string{"TestPipelinedInsertSeesFlushedWrites"}},
 	{"Pipelined range deletes", []string{"TestPipelinedDeleteRangeDeletesFlushedKeys"}},
 	{"Unsupported calls", []string{"TestUnsupportedPipelinedCallsAreMisuse"}},

@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -144,4 +145,97 @@ func TestPipelinedRetryLetsItsRivalFinish(t *testing.T) {
 		}, app.Pessimistic()))
 		require.Equal(w, 1, loads)
 	})
+}
+
+// A load has flushed "z". A two-phase commit of "n", "o" and "z" waits for it, and a commit of "a" and "o" waits for
+// that one. The load's program then reads "a". The last commit must give way, and all three must commit.
+func TestCommitDoesNotBlockReadersThroughAThirdTransaction(t *testing.T) {
+	t.Parallel()
+	for name, options := range map[string][]app.TxnOption{
+		"async": nil, "pessimistic": {app.Pessimistic()}, "serializable": {app.Serializable()},
+	} {
+		runSeed(t, sim.Config{Splits: keyList("m", "x"), TiKV85: true}, 1, func(w *simtest.World, _ *app.Client) {
+			db := w.Client("fast", app.FastCommits())
+			commitPairs(w, db, "a", "old", "b", "old")
+			w.Go("load", func(ctx context.Context) error {
+				return db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+					w.NoErr(errors.Join(putPairs(tx, "z=loaded"), tx.Flush(ctx)))
+					time.Sleep(time.Second) // virtual time, as below
+					began := time.Now()
+					err := db.View(ctx, func(ctx context.Context, s *app.Snapshot) error { return errorOf(s.Get(ctx, b("a"))) })
+					require.Less(w, time.Since(began), 3*time.Second, name)
+					return err
+				}, app.Pipelined())
+			})
+			w.Go("second", func(ctx context.Context) error {
+				time.Sleep(100 * time.Millisecond)
+				return db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
+					return putPairs(tx, "n=2", "o=2", "z=2")
+				}, app.TwoPhaseOnly())
+			})
+			time.Sleep(200 * time.Millisecond)
+			w.NoErr(db.Update(w.Context(), func(ctx context.Context, tx *app.Txn) error {
+				return errors.Join(getKey("b")(ctx, tx), lock(ctx, tx, "a"), putPairs(tx, "a=3", "o=3"))
+			}, options...))
+			w.Wait()
+		})
+	}
+}
+
+// The owner of the lock on "z" extends its TTL once, and then crashes.
+func TestWhichCommitsGiveWayToAnExtendedLock(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		options      []app.TxnOption
+		pairs        []string
+		losesRequest bool
+		want         error
+	}{
+		"async commit": {pairs: []string{"a=new", "z=new"}, want: app.ErrConflict},
+		"open outcome": {pairs: []string{"a=new", "z=new"}, losesRequest: true},
+		"two phases":   {pairs: []string{"a=new", "z=new"}, options: []app.TxnOption{app.TwoPhaseOnly()}},
+		"one region":   {pairs: []string{"y=new", "z=new"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, "m")
+			owner, _ := c.plantLocks(leftover{primary: "z", value: "slow", ttl: 2 * time.Second})
+			c.w.After(c.w.Now().Add(time.Second), func() {
+				request := &ports.TxnHeartBeatRequest{Primary: b("z"), StartTS: owner, AdviseLockTTL: 4000}
+				c.w.Engine().TxnHeartBeat(request, &ports.TxnHeartBeatReply{})
+			})
+			fast, _ := c.client("fast", app.FastCommits(), app.WithTxnDefaults(test.options...))
+			if test.losesRequest {
+				c.losePrewriteOf("z")
+			}
+			require.ErrorIs(t, errorOf(c.commit(c.begin(fast, test.pairs...))), test.want)
+		})
+	}
+}
+
+// Two loads write the same keys in opposite orders, so a retry that comes too soon aborts the other load. The longest
+// loads back off for more than the default timeout.
+func TestPipelinedLoadsOfTheSameKeysBothFinish(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(sized(12, 3)) {
+		perKey := []time.Duration{200 * time.Millisecond, 500 * time.Millisecond, time.Second}[seed%3]
+		runSeed(t, sim.Config{Splits: keyList("e")}, seed+1, func(w *simtest.World, _ *app.Client) {
+			db, runs := w.Client("loader", app.WithDefaultTimeout(5*time.Second)), 0
+			for _, keys := range []string{"abcdefgh", "hgfedcba"} {
+				w.Go(keys, func(ctx context.Context) error {
+					return db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+						runs++
+						require.LessOrEqual(w, runs, 10)
+						for _, key := range keys {
+							if err := errors.Join(putPairs(tx, fmt.Sprintf("%c=%s", key, keys)), tx.Flush(ctx)); err != nil {
+								return err
+							}
+							time.Sleep(perKey) // virtual time
+						}
+						return nil
+					}, app.Pipelined())
+				})
+			}
+			w.Wait()
+		})
+	}
 }

@@ -110,11 +110,8 @@ func TestRetryFirstLocksTheKeysThatTheLastRunWaitedFor(t *testing.T) {
 				w.NoErr(tx.Configure(tikvx.Pessimistic()))
 				switch len(held) {
 				case 1:
-					w.NoErr(errors.Join(lock(ctx, tx, "a"), errorOf(tx.Lock(ctx, keyList("b"), tikvx.NoWait())),
-						errorOf(tx.Lock(ctx, keyList("c"), tikvx.WaitUpTo(time.Second))), lock(ctx, tx, "b", "c"),
-						errorOf(tx.Lock(ctx, keyList("d"), tikvx.Shared())),
-						errorOf(tx.Lock(ctx, keyList("e"), tikvx.OnlyIfExists()))))
-					rejected := func(ctx context.Context) error { return errorOf(tx.Lock(ctx, keyList("a"), tikvx.Shared())) }
+					w.NoErr(lock(ctx, tx, "a"))
+					rejected := func(ctx context.Context) error { return errorOf(tx.Lock(ctx, keyList("b"), tikvx.Shared())) }
 					require.ErrorIs(w, tx.Statement(ctx, rejected), tikvx.ErrMisuse) // this call does not count
 					return failOnChange(ctx, w, db, tx, "x")
 				case 2:
@@ -174,9 +171,10 @@ func TestRetryLeavesOutKeysWhoseWaitAContextHasLimited(t *testing.T) {
 				runs := 0
 				err := db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
 					if runs++; runs > 1 {
-						require.Equal(w, []string{"x"}, keysLockedBy(w, tx), name)
+						require.Equal(w, []string{"a"}, keysLockedBy(w, tx), name)
 						return nil
 					}
+					w.NoErr(lock(ctx, tx, "a"))
 					try, cancel := c.limit(ctx)
 					defer cancel()
 					require.Equal(w, c.key == "free", lock(try, tx, c.key) == nil, name)
@@ -215,7 +213,9 @@ func TestRetryThatWaitsForItsKeysEndsAtTheDeadline(t *testing.T) {
 		defer cancel()
 		var holder *tikvx.Txn
 		err := db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
-			require.Nil(w, holder, "the function runs without its key")
+			if holder != nil {
+				return lock(ctx, tx, "hot")
+			}
 			err := errors.Join(lock(ctx, tx, "a"), failOnChange(ctx, w, db, tx, "hot"))
 			holder = beginLocking(w, db, "hot")
 			return err

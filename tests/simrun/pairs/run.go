@@ -25,6 +25,8 @@ const (
 	// call that starves until its deadline exceeds it. longBound applies instead after faults, or if a transaction is
 	// pipelined: a deadlock with a pipelined transaction ends only after seconds, and can recur.
 	healthyBound, longBound = 30 * time.Second, 3 * time.Minute
+	// readBound is the time in which a call of a snapshot returns on a calm cluster.
+	readBound = 8 * time.Second
 	// cleanupTime is the time in which a client removes the locks of its finished transactions.
 	cleanupTime = 5 * time.Second
 )
@@ -58,6 +60,8 @@ type run struct {
 	clients    []*client
 	// flushedPrimary holds the start_ts of each pipelined transaction whose primary has been locked.
 	flushedPrimary map[ports.Timestamp]bool
+	// blocked lists the start_ts of each lock request that another transaction has blocked.
+	blocked []ports.Timestamp
 	// prefix is the prefix of the stored transactional keys. keys lists the shared keys, and each caller's own keys.
 	prefix string
 	keys   []string
@@ -310,7 +314,12 @@ func (m monitor) Executed(h *ports.Header, q ports.Request, r ports.Reply) {
 		m.checkFlush(flush)
 	}
 }
-func (m monitor) Answered(a *sim.Attempt, r ports.Reply)            { m.invariants.Answered(a.Request, r) }
+
+func (m monitor) Answered(a *sim.Attempt, r ports.Reply) {
+	m.invariants.Answered(a.Request, r)
+	m.recordBlockedLock(a.Request, r)
+}
+
 func (monitor) Unanswered(*sim.Attempt, ports.CauseKind)            {}
 func (monitor) Asked(*sim.Client, *ports.Query)                     {}
 func (monitor) Probing(*sim.Client, ports.Endpoint)                 {}

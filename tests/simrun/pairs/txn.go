@@ -35,9 +35,10 @@ type txn struct {
 	touched, inserts, maybeLocked, shared, marked map[string]bool
 	claimed                                       map[claim]bool
 	savepoints                                    []savepoint
-	// awaited holds the keys of the lock calls that may wait without a limit. It is true for those that a retry must lock
-	// first. exempt holds the keys that a retry must not lock first.
-	awaited, exempt map[string]bool
+	// awaited holds the keys that a retry may lock first, and is true for those that it must. prefixEnded is set after a
+	// lock call at which a retry must stop, and prefixMayEnd after one at which it may.
+	awaited                   map[string]bool
+	prefixEnded, prefixMayEnd bool
 	// serial counts the writes.
 	serial int
 	// lockAt is the argument of LockAt. The callbacks of CheckCommitTS, ValidUntil, AlsoValidUntil and OnMemory set
@@ -100,7 +101,7 @@ func newTxn(c *caller, tx *app.Txn) *txn {
 		undoable:  undoable{map[string]write{}, map[string]ports.Timestamp{}, map[string]bool{}},
 		seen:      map[string]value{}, touched: map[string]bool{}, inserts: map[string]bool{},
 		maybeLocked: map[string]bool{}, shared: map[string]bool{}, marked: map[string]bool{}, claimed: map[claim]bool{},
-		awaited: map[string]bool{}, exempt: map[string]bool{},
+		awaited: map[string]bool{},
 	}
 }
 

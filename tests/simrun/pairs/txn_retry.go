@@ -2,25 +2,48 @@ package pairs
 
 import (
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // recordWaits records a lock call that has ended with err, for [caller.checkRetryLocks]. The model does not know
 // whether a call has begun if its error is no deadlock, nor which keys a call with OnlyIfExists has locked.
 func (t *txn) recordWaits(s *step, keys []string, err error) {
 	for _, k := range keys {
-		if s.has("NoWait") || s.has("WaitUpTo") || s.has("Shared") {
-			t.exempt[k] = true
-			continue
+		switch must, may := t.awaited[k]; {
+		case must || t.prefixEnded:
+		case s.has("NoWait") || s.has("WaitUpTo") || s.has("Shared"):
+			t.prefixMayEnd, t.prefixEnded = true, !may
+		default:
+			t.prefixMayEnd = t.prefixMayEnd || s.has("OnlyIfExists")
+			t.awaited[k] = !t.prefixMayEnd && (err == nil || errors.Is(err, app.ErrDeadlock))
 		}
-		t.awaited[k] = t.awaited[k] || !s.has("OnlyIfExists") && (err == nil || errors.Is(err, app.ErrDeadlock))
 	}
+}
+
+// recordBlockedLock records the transaction of a lock request that has met a lock or a deadlock.
+func (r *run) recordBlockedLock(request ports.Request, reply ports.Reply) {
+	locks, ok := reply.(*ports.PessimisticLockReply)
+	if ok && slices.ContainsFunc(locks.Errors, func(e ports.KeyError) bool {
+		return e.Kind == ports.KeyLocked || e.Kind == ports.KeyDeadlock
+	}) {
+		r.blocked = append(r.blocked, request.(*ports.PessimisticLockRequest).StartTS)
+	}
+}
+
+// mayHaveGivenUp reports whether a transaction that began between two attempts was blocked before any function ran.
+func (r *run) mayHaveGivenUp(last, next *txn) bool {
+	return slices.ContainsFunc(r.blocked, func(start ports.Timestamp) bool {
+		return last.start < start && start < next.start && r.byStart[start] == nil
+	})
 }
 
 // checkRetryLocks checks the locks with which an attempt begins, and adds them to its model. last is the previous
 // attempt of the same Update, or nil. Only the retry of a serializable and pessimistic transaction begins with locks.
+// They are those of a prefix of the last lock calls, or none if the retry has given them up.
 // A store can lose locks unless the cluster is calm.
 func (c *caller) checkRetryLocks(last *txn) {
 	t, held := c.txn, map[string]bool{}
@@ -30,12 +53,13 @@ func (c *caller) checkRetryLocks(last *txn) {
 		}
 	}
 	reserves := last != nil && c.scopes.txn.hasAll(setOf("Serializable", "Pessimistic"))
+	gaveUp := reserves && len(held) == 0 && c.mayHaveGivenUp(last, t)
 	for _, k := range sharedKeys {
 		var may, must bool
-		if reserves && !last.exempt[k] {
+		if reserves {
 			must, may = last.awaited[k]
 		}
-		if held[k] && !may || !held[k] && must && c.plan.weather == calm {
+		if held[k] && !may || !held[k] && must && !gaveUp && c.plan.weather == calm {
 			c.failf("whether the attempt begins with a lock on %q is %v", k, held[k])
 		}
 		t.touched[k], t.maybeLocked[k] = may, may

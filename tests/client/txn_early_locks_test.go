@@ -1,0 +1,186 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// The first run locks "a", makes the case's call, and fails on "x".
+func TestRetryRepeatsAPrefixOfTheLockCalls(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		option     tikvx.LockOption
+		keys, want []string
+	}{
+		"NoWait":           {tikvx.NoWait(), []string{"b"}, []string{"a"}},
+		"WaitUpTo":         {tikvx.WaitUpTo(time.Second), []string{"a", "b"}, []string{"a"}},
+		"Shared":           {tikvx.Shared(), []string{"b"}, []string{"a"}},
+		"a key is absent":  {tikvx.OnlyIfExists(), []string{"b", "c"}, []string{"a"}},
+		"all keys exist":   {tikvx.OnlyIfExists(), []string{"b"}, []string{"a", "b", "x"}},
+		"NoWait, held key": {tikvx.NoWait(), []string{"a"}, []string{"a", "x"}},
+		"Shared, held key": {tikvx.Shared(), []string{"a"}, []string{"a", "x"}},
+	} {
+		run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+			commitPairs(w, db, "b", "exists")
+			runs := 0
+			w.NoErr(db.Update(w.Context(), func(ctx context.Context, tx *tikvx.Txn) error {
+				runs++
+				if runs > 1 {
+					require.Equal(w, c.want, keysLockedBy(w, tx), name)
+					return nil
+				}
+				w.NoErr(errors.Join(lock(ctx, tx, "a"), errorOf(tx.Lock(ctx, keyList(c.keys...), c.option))))
+				return failOnChange(ctx, w, db, tx, "x")
+			}, tikvx.Serializable(), tikvx.Pessimistic()))
+		})
+	}
+}
+
+// All callers read a total, lock a parent, and then lock and raise the total. Four in five share the parent. A retry
+// that locked the total first would cause deadlocks, which TiKV 8.5 does not detect.
+func TestRetriesKeepTheOrderOfSharedAndExclusiveLocks(t *testing.T) {
+	t.Parallel()
+	callers := sized(30, 20)
+	runSeed(t, sim.Config{Splits: keyList("parent", "total"), TiKV85: true}, 1, func(w *simtest.World, db *tikvx.Client) {
+		commitPairs(w, db, "parent", "row", "total", "|")
+		w.Intercept(ports.VerbNone, func(x *sim.Exchange) { x.Delay(2 * time.Millisecond) })
+		for i := range callers {
+			mode := tikvx.Shared()
+			if i%5 == 4 {
+				mode = nil
+			}
+			w.Go(fmt.Sprint("caller", i), func(ctx context.Context) error {
+				return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+					if err := errors.Join(getKey("total")(ctx, tx), putPairs(tx, fmt.Sprint("child/", i, "=row")),
+						errorOf(tx.GetForUpdate(ctx, b("parent"), mode))); err != nil {
+						return err
+					}
+					return appendTo(ctx, tx, b("total"), 0)
+				}, tikvx.Serializable(), tikvx.Pessimistic())
+			})
+		}
+		w.Wait()
+		require.Len(w, newestValue(w, db, "total"), 1+callers)
+	})
+}
+
+// appendTo locks a key, works for some virtual time, and appends a byte to the key's value.
+func appendTo(ctx context.Context, tx *tikvx.Txn, key []byte, work time.Duration) error {
+	value, err := tx.GetForUpdate(ctx, key)
+	if err != nil {
+		return err
+	}
+	time.Sleep(work)
+	return tx.Put(key, append(value, '|'))
+}
+
+// A writer appends to the current segment. Meanwhile an archiver makes another segment current, and then keeps the old
+// one locked. The writer's retry waits for it at the store, or in the client's queue.
+func TestRetryDoesNotWaitForAKeyThatItNoLongerNeeds(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		timeout time.Duration
+		queued  int
+	}{"long timeout": {time.Hour, 0}, "short timeout": {600 * time.Millisecond, 0}, "in a queue": {time.Hour, 3}} {
+		runSeed(t, sim.Config{TiKV85: true}, 1, func(w *simtest.World, db *tikvx.Client) {
+			commitPairs(w, db, "current", "old", "old", "|")
+			w.Intercept(ports.VerbNone, func(x *sim.Exchange) {
+				if x.Client == "writer" {
+					x.Delay(5 * time.Millisecond)
+				}
+			})
+			writer := w.Client("writer")
+			w.Go("archiver", func(ctx context.Context) error {
+				time.Sleep(50 * time.Millisecond) // virtual time, as below
+				commitPairs(w, db, "current", "new", "new", "|")
+				tx := beginLocking(w, db, "old")
+				time.Sleep(20 * time.Second)
+				return tx.Rollback(ctx)
+			})
+			for i := range c.queued {
+				w.Go(fmt.Sprint("waiter", i), func(ctx context.Context) error {
+					time.Sleep(90 * time.Millisecond)
+					return beginLocking(w, writer, "old").Rollback(ctx)
+				})
+			}
+			ctx, cancel := context.WithTimeout(w.Context(), c.timeout)
+			defer cancel()
+			began := time.Now()
+			require.NoError(w, writer.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+				segment, err := tx.Get(ctx, b("current"))
+				if err != nil {
+					return err
+				}
+				return appendTo(ctx, tx, segment, 100*time.Millisecond)
+			}, tikvx.Serializable(), tikvx.Pessimistic()), name)
+			require.Less(w, time.Since(began), 4*time.Second, name)
+			require.Equal(w, "||", newestValue(w, db, "new"), name)
+			w.Wait()
+		})
+	}
+}
+
+// The retry gets "a", but not "x". Its function must then run without either, before the deadline.
+func TestRetryReleasesItsEarlyLocksIfOneFails(t *testing.T) {
+	t.Parallel()
+	hold := func(options ...tikvx.LockOption) func(*simtest.World, *tikvx.Txn) {
+		return func(w *simtest.World, rival *tikvx.Txn) {
+			w.NoErr(errorOf(rival.Lock(w.Context(), keyList("x"), options...)))
+		}
+	}
+	for name, block := range map[string]func(*simtest.World, *tikvx.Txn){
+		"locked": hold(), "shared": hold(tikvx.Shared()),
+		"no response": func(w *simtest.World, _ *tikvx.Txn) {
+			w.Intercept(ports.VerbPessimisticLock, func(x *sim.Exchange) {
+				if string(x.Request.(*ports.PessimisticLockRequest).Mutations[0].Key) == "x" {
+					x.Fail(ports.CauseConnection)
+				}
+			})
+		},
+	} {
+		run(t, sim.Config{TiKV85: true}, func(w *simtest.World, db *tikvx.Client) {
+			ctx, cancel := context.WithTimeout(w.Context(), 10*time.Second)
+			defer cancel()
+			rival, runs := beginLocking(w, db, "primary"), 0
+			require.NoError(w, db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+				runs++
+				if runs > 1 {
+					require.Empty(w, keysLockedBy(w, tx), name)
+					return errorOf(tx.Lock(ctx, keyList("a"), tikvx.NoWait()))
+				}
+				defer block(w, rival)
+				return errors.Join(lock(ctx, tx, "a"), failOnChange(ctx, w, db, tx, "x"))
+			}, tikvx.Serializable(), tikvx.Pessimistic()), name)
+			w.NoErr(rival.Rollback(w.Context()))
+		})
+	}
+}
+
+// Each caller holds a common key for two seconds. The retries stay in its queue, since the key changes hands.
+func TestRetryKeepsWaitingForAKeyThatChangesHands(t *testing.T) {
+	t.Parallel()
+	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		commitPairs(w, db, "total", "|")
+		for i := range 7 {
+			w.Go(fmt.Sprint("caller", i), func(ctx context.Context) error {
+				runs := 0
+				return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+					runs++
+					require.LessOrEqual(w, runs, 2)
+					return errors.Join(getKey("total")(ctx, tx), appendTo(ctx, tx, b("total"), 2*time.Second))
+				}, tikvx.Serializable(), tikvx.Pessimistic())
+			})
+		}
+		w.Wait()
+	})
+}
