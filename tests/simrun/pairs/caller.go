@@ -160,11 +160,39 @@ func (c *caller) endTxn(err error) error {
 // runSteps runs calls until one ends the transaction with an error.
 func (c *caller) runSteps(steps []step) error {
 	for i := range steps {
-		if err := c.runStep(&steps[i]); err != nil {
+		if steps[i].pause > 0 {
+			c.world.Current().Sleep(steps[i].pause)
+		}
+		s, err := c.chooseKeys(&steps[i])
+		if err != nil {
+			return err
+		}
+		if err := c.runStep(s); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// chooseKeys makes the read s.chosenBy, if there is one, and returns the step with the keys that its value selects.
+func (c *caller) chooseKeys(s *step) (*step, error) {
+	if s.chosenBy == nil {
+		return s, nil
+	}
+	if err := c.runStep(s.chosenBy); err != nil {
+		return nil, err
+	}
+	shift := 0
+	for _, b := range []byte(c.txn.seen[s.chosenBy.key()].data) {
+		shift += int(b)
+	}
+	chosen := *s
+	chosen.keys = nil
+	for _, k := range s.keys {
+		chosen.keys = append(chosen.keys, sharedKeys[(slices.Index(sharedKeys, k)+shift)%len(sharedKeys)])
+	}
+	slices.Sort(chosen.keys)
+	return &chosen, nil
 }
 
 // runStep makes the step's call and checks its error. Only a call on the transaction returns its error. Any other call
@@ -176,6 +204,9 @@ func (c *caller) runStep(s *step) error {
 		began := c.world.Now()
 		err := s.call.run(c, s)
 		c.current = s
+		if took := c.world.Now().Sub(began); s.call.on == onSnapshot && c.plan.weather == calm && took > readBound {
+			c.failf("no progress: the read takes %v", took)
+		}
 		if c.History != nil {
 			fmt.Fprintf(c.History, "%12v +%-12v %s %s: %v\n", time.Duration(began), c.world.Now().Sub(began), c.name,
 				s.call.names[0], err)

@@ -75,6 +75,9 @@ type step struct {
 	// late lists the options for Configure. They do not count as features of the call, because whether Configure accepts
 	// them depends on earlier calls.
 	late []string
+	// pause precedes the call. chosenBy, if not nil, is a Get that runs first, and whose value selects the call's keys.
+	pause    time.Duration
+	chosenBy *step
 }
 
 func (s *step) has(option string) bool { return slices.Contains(s.options, option) }
@@ -146,6 +149,9 @@ func Draw(seed uint64) *Plan {
 	}
 	for range 2 + d.IntN(3) {
 		p.programs = append(p.programs, d.program())
+	}
+	if !p.raw {
+		d.addDependencies()
 	}
 	return p
 }
@@ -341,6 +347,12 @@ func (d drawer) closing(opener string) (steps []step) {
 func (s *step) String() string {
 	text := strings.TrimSpace(s.source+" "+s.call.names[0]) +
 		fmt.Sprint(s.keys, slices.Concat(s.options, s.late), " #", s.arg)
+	if s.pause > 0 {
+		text += fmt.Sprint(" after ", s.pause)
+	}
+	if s.chosenBy != nil {
+		text += " chosen by " + s.chosenBy.key()
+	}
 	for i := range s.body {
 		text += "\n      " + s.body[i].String()
 	}
