@@ -264,7 +264,7 @@ func (c *statusCheck) onStatus(env *sm.Env, now ports.Instant, r *ports.CheckTxn
 
 // onPrimaryLocked handles the status of a transaction whose primary is still locked.
 func (c *statusCheck) onPrimaryLocked(env *sm.Env, now ports.Instant, r *ports.CheckTxnStatusReply, out *sm.Effects) {
-	v := txnStatus{kind: statusAlive, remainingTTL: c.remainingTTL(r.TTL), primaryTTL: r.TTL}
+	v := txnStatus{kind: statusAlive, remainingTTL: c.remainingTTL(r.TTL), ttl: r.TTL}
 	async := r.Lock != nil && r.Lock.UseAsyncCommit
 	switch {
 	case async && !c.forceSyncCommit && ts.Expired(c.query.startTS, r.TTL, c.query.currentTS):

@@ -33,7 +33,7 @@ func (c *statusCheck) onSharedPrimary(env *sm.Env, now ports.Instant, out *sm.Ef
 	case q.keepMissing:
 		c.finish(txnStatus{kind: statusUnknown})
 	case !ts.Expired(q.startTS, ttl, q.currentTS):
-		c.finish(txnStatus{kind: statusAlive, remainingTTL: c.remainingTTL(ttl)})
+		c.finish(txnStatus{kind: statusAlive, remainingTTL: c.remainingTTL(ttl), ttl: ttl})
 	case q.pessimistic:
 		// The transaction may be alive with another primary, so it must not be rolled back.
 		c.finish(txnStatus{kind: statusOrphaned})

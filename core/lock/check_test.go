@@ -81,7 +81,7 @@ func TestEveryActionMapsToStatus(t *testing.T) {
 			if action == ports.ActionMinCommitTSPushed {
 				expect = statusPushed
 			}
-			require.Equal(t, txnStatus{kind: expect, remainingTTL: 2961 * time.Millisecond, primaryTTL: 3000}, a.status,
+			require.Equal(t, txnStatus{kind: expect, remainingTTL: 2961 * time.Millisecond, ttl: 3000}, a.status,
 				"action %d", action)
 		}
 	}
@@ -94,7 +94,7 @@ func TestLockedPrimaryIsAlive(t *testing.T) {
 	require.Equal(t, txnStatus{kind: statusAlive, remainingTTL: time.Millisecond}, a.status)
 	a, r = startCheck(nil)
 	feedReply(r, &ports.CheckTxnStatusReply{TTL: 3000})
-	require.Equal(t, txnStatus{kind: statusAlive, remainingTTL: 2961 * time.Millisecond, primaryTTL: 3000}, a.status)
+	require.Equal(t, txnStatus{kind: statusAlive, remainingTTL: 2961 * time.Millisecond, ttl: 3000}, a.status)
 }
 
 func TestCheckHandlesEveryKeyError(t *testing.T) {

@@ -331,9 +331,9 @@ func (r *Resolver) noteAlive(j *job, v txnStatus) {
 		result.Wait = v.remainingTTL
 	}
 	if result.By.Holder == 0 || j.startTS < result.By.Holder {
-		result.By, result.NoPrimary, result.PrimaryTTL = r.blocker(j), v.noPrimary, v.primaryTTL
+		result.By, result.NoPrimary, result.HolderTTL = r.blocker(j), v.noPrimary, v.ttl
 		if j.pessimistic { // the holder's prewrite will raise the TTL, however quickly it commits
-			result.PrimaryTTL = 0
+			result.HolderTTL = 0
 		}
 	}
 }

@@ -162,7 +162,7 @@ func (w *workerPool) fingerprint(h *sm.Hash) {
 	h.Uint(uint64(w.result.Wait))
 	h.Int(w.result.Living)
 	w.result.By.Fingerprint(h)
-	h.Uint(w.result.PrimaryTTL)
+	h.Uint(w.result.HolderTTL)
 	h.Bool(w.result.NoPrimary)
 	w.fetch.Fingerprint(h)
 	hashJobs(h, w.checks)

@@ -58,9 +58,9 @@ type Result struct {
 	Wait time.Duration
 	// By identifies the lock holder if Wait is not 0. Among several holders it is the oldest transaction.
 	By sm.Wait
-	// PrimaryTTL is the TTL of that holder's primary lock, in milliseconds since its start_ts. Only the holder can raise
-	// it. It is 0 if it is unknown, or if the blocking lock is pessimistic.
-	PrimaryTTL uint64
+	// HolderTTL is that holder's TTL, in milliseconds since its start_ts. Only the holder can raise it. It is 0 if it is
+	// unknown, as with NoPrimary, or if the blocking lock is pessimistic.
+	HolderTTL uint64
 	// NoPrimary is set if the primary key of the blocking transaction has neither a lock nor a commit or rollback record.
 	NoPrimary bool
 	// Living is the number of blocking locks whose transactions are alive.

@@ -13,8 +13,8 @@ type txnStatus struct {
 	// commitTS is set for statusCommitted. remainingTTL is set for statusAlive and statusPushed, and is then never 0.
 	commitTS     ports.Timestamp
 	remainingTTL time.Duration
-	// primaryTTL is the TTL field of the primary's lock, or 0 if the primary is not locked.
-	primaryTTL uint64
+	// ttl is the TTL field from which remainingTTL was computed. It is 0 with noPrimary.
+	ttl uint64
 	// noPrimary is set if the primary key has neither a lock nor a record. The transaction then counts as alive only
 	// because the blocking lock has not expired.
 	noPrimary bool
@@ -52,6 +52,6 @@ func (v *txnStatus) fingerprint(h *sm.Hash) {
 	h.Uint(uint64(v.kind))
 	h.TS(v.commitTS)
 	h.Uint(uint64(v.remainingTTL))
-	h.Uint(v.primaryTTL)
+	h.Uint(v.ttl)
 	h.Bool(v.noPrimary)
 }

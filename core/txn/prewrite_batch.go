@@ -23,7 +23,7 @@ type prewriteBatch struct {
 	// validator is the start_ts of the validating transaction whose lock the last request has met, or 0.
 	validator ports.Timestamp
 	// owner is the start_ts of the transaction for which the batch waits while other batches block readers, or 0. ownerTTL
-	// is the first TTL that the batch has seen on its primary, and extended is set once it has seen a longer one.
+	// is its TTL when the wait began, and extended is set once the batch has seen a longer one.
 	owner    ports.Timestamp
 	ownerTTL uint64
 	extended bool
@@ -295,10 +295,10 @@ func (b *prewriteBatch) giveWayToValidation(t *commonParams, locks []ports.Lock)
 // recordOwnerTTL records the TTL of the transaction for which the batch waits.
 func (b *prewriteBatch) recordOwnerTTL(r *lock.Result) {
 	switch {
-	case r.PrimaryTTL == 0:
+	case r.HolderTTL == 0:
 	case r.By.Holder != b.owner:
-		b.owner, b.ownerTTL, b.extended = r.By.Holder, r.PrimaryTTL, false
-	case r.PrimaryTTL > b.ownerTTL:
+		b.owner, b.ownerTTL, b.extended = r.By.Holder, r.HolderTTL, false
+	case r.HolderTTL > b.ownerTTL:
 		b.extended = true
 	}
 }
