@@ -79,6 +79,12 @@ const (
 	SiteBuckets     = choose.SiteBuckets
 	SiteRawError    = choose.SiteRawError
 	SiteReorder     = choose.SiteReorder
+	SiteCutOff      = choose.SiteCutOff
+	SiteConflict    = choose.SiteConflict
+	SiteStall       = choose.SiteStall
+	SiteSuspension  = choose.SiteSuspension
+	SiteClocks      = choose.SiteClocks
+	SiteKill        = choose.SiteKill
 
 	// Sites is the number of sites.
 	Sites = choose.Sites
@@ -121,11 +127,23 @@ const (
 	FaultDestroyPeer   = choose.FaultDestroyPeer
 	FaultRawError      = choose.FaultRawError
 
+	// These are the classes of [AppFaults].
+	FaultCutOff     = choose.FaultCutOff
+	FaultConflict   = choose.FaultConflict
+	FaultStall      = choose.FaultStall
+	FaultSuspension = choose.FaultSuspension
+	FaultClocks     = choose.FaultClocks
+	FaultKill       = choose.FaultKill
+
 	// NumFaults is the number of fault classes.
 	NumFaults = choose.NumFaults
-	// AllFaults allows every class. OptimisticFaults allows the classes that affect clients without pessimistic locks.
+	// AllFaults allows every class that strikes the cluster or its messages. OptimisticFaults allows those that affect
+	// clients without pessimistic locks.
 	AllFaults        = choose.AllFaults
 	OptimisticFaults = choose.OptimisticFaults
+	// AppFaults allows the classes that the client cannot hide from an application: calls fail, functions run again, and
+	// processes stall or die. Only package simtest injects them.
+	AppFaults = choose.AppFaults
 )
 
 // ErrDecisions is returned for a text that is not a valid decision log.

@@ -69,6 +69,19 @@ const (
 	FaultDestroyPeer
 	// FaultRawError: a raw command is answered with an error text in place of a result.
 	FaultRawError
+
+	// FaultCutOff: a client loses its connections to the whole cluster until one of its calls has failed.
+	FaultCutOff
+	// FaultConflict: the commit of an optimistic Update meets a write conflict, so its function runs again.
+	FaultConflict
+	// FaultStall: a goroutine stands still at the start or the end of a call.
+	FaultStall
+	// FaultSuspension: a client stands still until GC has passed its snapshots and watches.
+	FaultSuspension
+	// FaultClocks: PD's clock steps, or the wall clock of a machine is wrong.
+	FaultClocks
+	// FaultKill: a process of the application dies, and is started again.
+	FaultKill
 	numFaults
 )
 
@@ -81,6 +94,7 @@ var faultNames = [numFaults]string{
 	"restart-pd", "merge", "move-peer", "lag", "lost-lock",
 	"partition", "disconnect", "freeze",
 	"disk-full", "overload", "undetermined", "blank-pd", "lag-pd", "destroy-peer", "raw-error",
+	"cut-off", "conflict", "stall", "suspension", "clocks", "kill",
 }
 
 // String returns the class's name.
@@ -94,8 +108,11 @@ func (f Fault) String() string {
 // FaultSet is a set of fault classes; the zero set allows none.
 type FaultSet uint64
 
-// AllFaults allows every class.
-const AllFaults FaultSet = 1<<numFaults - 1
+// AllFaults allows every class that strikes the cluster or its messages. The client hides most of their effects.
+const AllFaults FaultSet = 1<<FaultCutOff - 1
+
+// AppFaults allows the classes that the client cannot hide from an application. Only package simtest injects them.
+const AppFaults FaultSet = (1<<numFaults - 1) &^ AllFaults
 
 // OptimisticFaults are the classes of faults that clients without pessimistic locks can meet.
 const OptimisticFaults = AllFaults &^ (1 << FaultLostLock)

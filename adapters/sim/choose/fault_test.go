@@ -17,7 +17,13 @@ func TestManualListsEveryFaultClass(t *testing.T) {
 	constants := regexp.MustCompile(`(?m)^\t(Fault\w+)`).FindAllSubmatch(source, -1)
 	require.Len(t, constants, NumFaults)
 	var want []string
+	guide, err := os.ReadFile("../../../docs/simulation.md")
+	require.NoError(t, err)
 	for f := range numFaults {
+		if AppFaults.Has(f) {
+			require.Contains(t, string(guide), fmt.Sprintf("| `%s` | `%s` | ", f, constants[f][1]))
+			continue
+		}
 		strikes := "message"
 		if Disturbances.Has(f) {
 			strikes = "cluster"

@@ -39,6 +39,8 @@ var siteFaults = [numSites]FaultSet{
 	SiteStalePD: 1 << FaultStalePD, SiteGapPD: 1 << FaultGapPD,
 	SiteDisturb: Disturbances, SiteKeep: 1 << FaultLostLock, SiteHandOver: 1 << FaultLostLock,
 	SiteRawError: 1 << FaultRawError,
+	SiteCutOff:   1 << FaultCutOff, SiteConflict: 1 << FaultConflict, SiteStall: 1 << FaultStall,
+	SiteSuspension: 1 << FaultSuspension, SiteClocks: 1 << FaultClocks, SiteKill: 1 << FaultKill,
 }
 
 // NewSeeded returns a chooser with the default fault rates. It injects only the allowed fault classes.

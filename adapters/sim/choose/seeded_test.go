@@ -49,7 +49,7 @@ func TestSwarmSeedsEnableDifferentFaults(t *testing.T) {
 	texts := map[string]bool{}
 	const seeds = 300
 	for seed := range uint64(seeds) {
-		s := choose.NewSwarm(seed, choose.AllFaults)
+		s := choose.NewSwarm(seed, choose.AllFaults|choose.AppFaults)
 		texts[s.String()] = true
 		for f := range choose.Fault(choose.NumFaults) {
 			if s.Faults().Has(f) {

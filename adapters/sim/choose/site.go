@@ -71,6 +71,13 @@ const (
 	SiteRawError
 	// SiteReorder picks the task that overtakes the calling task, or none. Only package simtest consults it.
 	SiteReorder
+	// These sites inject the classes of [AppFaults], and pick each fault's variant. Only package simtest consults them.
+	SiteCutOff
+	SiteConflict
+	SiteStall
+	SiteSuspension
+	SiteClocks
+	SiteKill
 	numSites
 )
 
@@ -82,7 +89,7 @@ var siteNames = [numSites]string{
 	"request-lost", "reply-lost", "duplicate", "slow", "reset", "dial", "busy", "stale-command",
 	"oracle-gap", "oracle-slow", "stale-pd", "gap-pd", "disturb", "victim", "outage", "split", "workload", "scatter",
 	"merge", "move-peer", "catch-up", "compaction", "keep", "hand-over", "memory-lock", "blank-pd", "buckets", "raw-error",
-	"reorder",
+	"reorder", "cut-off", "conflict", "stall", "suspension", "clocks", "kill",
 }
 
 // String returns the site's name.

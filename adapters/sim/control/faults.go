@@ -130,7 +130,9 @@ func (s *Server) setFaults(_ *http.Request, p *faultsParams) error {
 func parseClasses(names []string) (sim.FaultSet, error) {
 	sets, valid := map[string]sim.FaultSet{"all": sim.AllFaults}, "all"
 	for f := range sim.Fault(sim.NumFaults) {
-		sets[f.String()], valid = sim.FaultsOf(f), valid+", "+f.String()
+		if sim.AllFaults.Has(f) {
+			sets[f.String()], valid = sim.FaultsOf(f), valid+", "+f.String()
+		}
 	}
 	var set sim.FaultSet
 	for _, name := range names {

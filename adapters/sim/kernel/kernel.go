@@ -131,6 +131,13 @@ func (k *Kernel) Count(f choose.Fault) {
 	k.Note(NoteFault, uint64(f), 0, 0)
 }
 
+// CountWith is Count for a fault that strikes the running task. The trace describes it with text.
+func (k *Kernel) CountWith(f choose.Fault, text string) {
+	k.tracer.faultText = text
+	k.Count(f)
+	k.tracer.faultText = ""
+}
+
 // Counts returns the number of injected faults per class.
 func (k *Kernel) Counts() choose.Counts { return k.counts }
 

@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -20,6 +21,8 @@ type tracer struct {
 	task string
 	// requested is set during [Kernel.OnRequest].
 	requested bool
+	// faultText is set during [Kernel.CountWith].
+	faultText string
 }
 
 // Subject is a request that a fault can strike.
@@ -46,6 +49,9 @@ func (k *Kernel) traceNote(n Note, a, b, c uint64) {
 		class := e.Fault
 		e = k.tracer.subject.Identify()
 		e.Kind, e.Fault = view.Fault, class
+	}
+	if k.tracer.faultText != "" {
+		e.Task, e.Text = cmp.Or(e.Task, k.TaskName()), k.tracer.faultText
 	}
 	e.Requested = n == NoteFault && k.tracer.requested
 	if e.Kind != "" {

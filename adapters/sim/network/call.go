@@ -101,6 +101,8 @@ func (n *Network) submit(
 	case deadline <= n.Now():
 		n.failCall(c, n.Now(), ports.EventUnsent, ports.CauseTimeout)
 	case !c.link.open && !n.dial(c):
+	case client.uplink.OnSend != nil:
+		client.uplink.send(c)
 	default:
 		n.send(c)
 	}
@@ -115,7 +117,7 @@ func (n *Network) dial(c *Call) bool {
 		// src/server/service/kv.rs: reject_if_cluster_id_mismatch
 		n.failCall(c, n.Now()+2*n.Travel(), ports.EventLost, ports.CauseOtherCluster)
 		return false
-	case s == nil || n.Fault(choose.SiteDial, choose.FaultDial):
+	case s == nil || c.Client.uplink.Down() || n.Fault(choose.SiteDial, choose.FaultDial):
 		n.failCall(c, n.Now()+n.Travel(), ports.EventUnsent, ports.CauseConnection)
 		return false
 	case s.Hung || n.Now() < c.link.blockedUntil:
@@ -241,7 +243,7 @@ func (n *Network) finishCall(c *Call) {
 // onArrive hands a request to its store.
 func (n *Network) onArrive(arrival *step) {
 	c, duplicate := arrival.call, arrival.kind == stepDuplicate
-	if n.holdCall(arrival) {
+	if n.holdCall(arrival) || c.Client.uplink.holdLate(arrival) {
 		return
 	}
 	if n.forwardingBlocked(c.link) {

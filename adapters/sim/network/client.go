@@ -33,6 +33,7 @@ type Client struct {
 	addressMissingAt map[ports.StoreID]ports.Instant
 	// fetchedBy names, while tracing is on, the task that fetched each timestamp.
 	fetchedBy map[ports.Timestamp]string
+	uplink    Uplink
 }
 
 var (
@@ -53,6 +54,7 @@ func (n *Network) Client(name string) *Client {
 	n.Clients = slices.DeleteFunc(n.Clients, (*Client).finished)
 	n.lastClient++
 	c := &Client{network: n, id: n.lastClient, name: name, addressMissingAt: map[ports.StoreID]ports.Instant{}}
+	c.uplink.client = c
 	n.Clients = append(n.Clients, c)
 	return c
 }
@@ -108,7 +110,7 @@ func (c *Client) Probe(to ports.Endpoint, deadline ports.Instant, tok ports.Tok,
 		n.failQuery(q, n.Now(), ports.CauseClosed)
 	case n.isOtherCluster(to.Address):
 		n.respond(q, n.Now()+2*n.Travel())
-	case s == nil:
+	case s == nil || c.uplink.Down():
 		n.failQuery(q, n.Now()+2*n.Travel(), ports.CauseConnection)
 	case s.Hung || n.Now() < c.link(to.Address).blockedUntil:
 		n.failQuery(q, deadline, ports.CauseTimeout)
@@ -205,10 +207,15 @@ func (c *Client) Close() {
 	if c.network.Interceptor != nil {
 		c.network.Interceptor.ClientClosed(c)
 	}
+	c.breakConnections(ports.CauseClosed)
+}
+
+// breakConnections fails everything that the client has in flight.
+func (c *Client) breakConnections(cause ports.CauseKind) {
 	for _, l := range c.links {
-		c.network.reset(l, true, ports.CauseClosed)
+		c.network.reset(l, true, cause)
 	}
 	for _, q := range c.queries {
-		c.network.failQuery(q, c.network.Now(), ports.CauseClosed)
+		c.network.failQuery(q, c.network.Now(), cause)
 	}
 }

@@ -71,7 +71,7 @@ func (c *Client) OpenFeed(to ports.Endpoint) ports.Feed {
 	case c.closed:
 		f.ended = causeOf(ports.CauseClosed)
 	case n.isOtherCluster(to.Address):
-	case s == nil || n.Fault(choose.SiteDial, choose.FaultDial):
+	case s == nil || c.uplink.Down() || n.Fault(choose.SiteDial, choose.FaultDial):
 		f.ended = causeOf(ports.CauseConnection)
 	case s.TiFlash:
 		f.ended = causeOf(ports.CauseUnimplemented)

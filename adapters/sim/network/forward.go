@@ -20,7 +20,7 @@ func (c *Client) ProbeVia(to, via ports.Endpoint, deadline ports.Instant, tok po
 	switch {
 	case c.closed:
 		n.failQuery(q, n.Now(), ports.CauseClosed)
-	case n.Stores.Listener(via.Address) == nil:
+	case n.Stores.Listener(via.Address) == nil || c.uplink.Down():
 		n.failQuery(q, n.Now()+2*n.Travel(), ports.CauseConnection)
 	case n.unresponsive(l):
 		n.failQuery(q, deadline, ports.CauseTimeout)

@@ -60,6 +60,9 @@ func (n *Network) sendToPD(q *pendingQuery, kind queryStepKind) {
 	case q.deadline <= n.Now():
 		n.failQuery(q, n.Now(), ports.CauseTimeout)
 		return
+	case q.client.uplink.Down():
+		n.failQuery(q, min(q.deadline, n.Now()+kernel.TravelTime), ports.CauseConnection)
+		return
 	}
 	q.client.pdRequestArrival = max(q.client.pdRequestArrival, n.Now()+n.pdLatency())
 	n.scheduleQuery(q, q.client.pdRequestArrival, kind)

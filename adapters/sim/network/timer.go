@@ -22,6 +22,10 @@ func (n *Network) arm(c *Client, at ports.Instant, tok ports.Tok, sink ports.Sin
 // Happen implements [kernel.Event].
 func (t *timer) Happen() {
 	n := t.client.network
+	if until := t.client.uplink.timersHeldUntil; n.Now() < until {
+		n.Add(until, t)
+		return
+	}
 	n.Note(kernel.NoteTimer, uint64(t.client.id), uint64(t.tok.Addr), uint64(t.tok.Gen))
 	if !t.client.crashed {
 		n.post(t.client, t.sink, &ports.Event{Kind: ports.EventTimer, Tok: t.tok, Now: n.Now()})

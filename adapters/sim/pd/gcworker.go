@@ -1,6 +1,7 @@
 package pd
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim/choose"
@@ -67,7 +68,7 @@ func (d *Driver) CollectLater() {
 // gcSafePointDelay is the time that the GC worker waits between advancing the txn safe point and the GC safe point. The
 // delay lets clients see the new txn safe point before data is deleted (tidb: store/gcworker waits for 100 s, a sixth
 // of the default GC life time).
-func (d *Driver) gcSafePointDelay() time.Duration { return min(d.config.GCLife/6, 100*time.Second) }
+func (d *Driver) gcSafePointDelay() time.Duration { return min(d.GCLife()/6, 100*time.Second) }
 
 // runGCRound advances the txn safe point as far as allowed, and schedules the GC safe point to follow.
 func (d *Driver) runGCRound() {
@@ -75,22 +76,45 @@ func (d *Driver) runGCRound() {
 		return
 	}
 	defer d.CollectLater()
-	target := ports.ComposeTimestamp(max(d.Clock().Add(-d.config.GCLife).UnixMilli(), 0), 0)
-	s := d.gcState(ports.NullKeyspace)
-	if target <= s.txn {
+	reached, ok := d.advanceToLife()
+	if !ok {
 		return
 	}
+	d.After(d.Now().Add(d.gcSafePointDelay()), func() {
+		if !d.Healed {
+			d.followTxnSafePoint(reached)
+		}
+	})
+}
+
+// GCLife returns the configured GC life time, or else TiDB's default (tidb_gc_life_time).
+func (d *Driver) GCLife() time.Duration { return cmp.Or(d.config.GCLife, 10*time.Minute) }
+
+// CollectAt schedules one round of GC, which also runs in a healed cluster. It returns the end of the round.
+func (d *Driver) CollectAt(at ports.Instant) ports.Instant {
+	end := at.Add(d.gcSafePointDelay())
+	d.After(at, func() {
+		reached, _ := d.advanceToLife()
+		d.After(end, func() { d.followTxnSafePoint(reached) })
+	})
+	return end
+}
+
+// advanceToLife advances the txn safe point towards the start of the GC life time, and returns it. ok is false if it
+// was there already.
+func (d *Driver) advanceToLife() (reached ports.Timestamp, ok bool) {
+	target := ports.ComposeTimestamp(max(d.Clock().Add(-d.GCLife()).UnixMilli(), 0), 0)
+	s := d.gcState(ports.NullKeyspace)
+	if target <= s.txn {
+		return s.txn, false
+	}
 	d.Administer(&ports.AdminRequest{Kind: ports.AdminAdvanceTxnSafePoint, Keyspace: ports.NullKeyspace, TS: target})
-	reached := s.txn
-	d.After(d.Now().Add(d.gcSafePointDelay()), func() { d.followTxnSafePoint(reached) })
+	return s.txn, true
 }
 
 // followTxnSafePoint advances the GC safe point to target, but keeps it below the start_ts of every lock. A real GC
 // worker would resolve those locks first; the simulator leaves that to clients.
 func (d *Driver) followTxnSafePoint(target ports.Timestamp) {
-	if d.Healed {
-		return
-	}
 	d.Regions.Engine.Walk(func(key []byte, lock *mvcc.Lock, _ []mvcc.Write) bool {
 		if lock == nil {
 			return true

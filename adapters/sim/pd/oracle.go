@@ -23,6 +23,11 @@ func (d *Driver) StoreClock() time.Time {
 func (d *Driver) StepClock(by time.Duration) {
 	d.Count(choose.FaultOracleGap)
 	d.Printf("-- PD's clock steps by %v", by)
+	d.MoveClock(by)
+}
+
+// MoveClock is StepClock for a caller that counts and reports the fault itself.
+func (d *Driver) MoveClock(by time.Duration) {
 	d.minPhysical = d.Physical()
 	d.clockOffset += by.Truncate(time.Millisecond)
 }

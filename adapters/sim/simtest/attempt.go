@@ -32,7 +32,11 @@ type Result struct {
 	// Hash is a hash of all events. Runs with equal hashes are equal.
 	Hash uint64
 
-	choices    []choice
+	plan      plan
+	choices   []choice
+	sometimes []condition
+	// hung is set if the run stood still on a mutex. It then has only a failure.
+	hung       bool
 	faultStats faultStats
 	// replayed is set if the decisions came from a transcript.
 	replayed bool
@@ -49,16 +53,15 @@ type Result struct {
 // Failed reports whether the run has any failure.
 func (r *Result) Failed() bool { return len(r.Failures) > 0 }
 
-// maxRunTime limits the virtual time of a run.
+// maxRunTime limits the virtual time of a run after its last fault of [sim.AppFaults].
 const maxRunTime = 6 * time.Hour
 
 // plan holds the parameters of one run.
 type plan struct {
 	seed uint64
-	// fast enables one-phase and async commit in the clients.
-	fast bool
-	// reorders lets the chooser vary the order of tasks.
-	reorders bool
+	mode
+	// strict is like a call of World.Strict.
+	strict bool
 	// transcript supplies the decisions. If it is nil, they come from the seed.
 	transcript *Transcript
 	// exhaustive, if set, supplies the decisions instead of the seed.
@@ -73,13 +76,14 @@ type plan struct {
 
 // replayPlan returns the plan that replays a transcript.
 func replayPlan(tr *Transcript) plan {
-	return plan{seed: tr.Seed, fast: tr.fast, reorders: tr.reorders, transcript: tr}
+	return plan{seed: tr.Seed, mode: tr.mode, transcript: tr}
 }
 
 // recorded reports whether the run needs a recorder.
-func (p plan) recorded() bool { return p.summary || p.draw || p.trace != nil }
+func (p *plan) recorded() bool { return p.summary || p.draw || p.trace != nil }
 
-// Try runs a test once with the faults that a seed selects.
+// Try runs a test once with the faults that a seed selects. If cfg.Faults has a class of [sim.AppFaults], the run is
+// that of [Check] with two-phase commit.
 func Try(t *testing.T, cfg sim.Config, seed uint64, test Test) *Result {
 	t.Helper()
 	return attempt(t, cfg, plan{seed: seed, summary: true}, test)
@@ -109,15 +113,35 @@ func runTwice(run func() *Result) (one *Result, where string, differs bool) {
 	return one, where, differs
 }
 
-// attempt makes one run in a new synctest bubble.
-func attempt(t *testing.T, cfg sim.Config, p plan, test Test) (r *Result) {
+// attempt makes one run in a new synctest bubble. The bubble runs on a goroutine of its own, so that a run that hangs on
+// a mutex can be left behind.
+func attempt(t *testing.T, cfg sim.Config, p plan, test Test) *Result {
 	t.Helper()
-	r = &Result{}
-	alive := watch(t.Name())
+	alive := watch(t.Name(), test)
 	defer alive.stop()
+	results := make(chan *Result, 1)
+	go func() {
+		defer close(results)
+		results <- runInBubble(t, cfg, p, alive, test)
+	}()
+	select {
+	case r, returned := <-results:
+		if !returned { // synctest has called FailNow, for example after a data race
+			t.FailNow()
+		}
+		return r
+	case f := <-alive.deadlock:
+		tr := &Transcript{Seed: p.seed, Failure: f}
+		return &Result{Transcript: tr, Failures: []Failure{f}, hung: true, log: &view.Log{}}
+	}
+}
+
+func runInBubble(t *testing.T, cfg sim.Config, p plan, alive *watchdog, test Test) (r *Result) {
+	r = &Result{plan: p}
 	defer func() {
-		// synctest panics if the bubble cannot end because goroutines remain.
-		if stuck := recover(); stuck != nil {
+		// synctest panics if the bubble cannot end because goroutines remain. That is no failure after a kill, since the
+		// process could not stop its goroutines.
+		if stuck := recover(); stuck != nil && r.Counts[sim.FaultKill] == 0 {
 			failures := leakedGoroutines(r.bubble, test)
 			if len(failures) == 0 {
 				failures = []Failure{{Kind: "stuck", Text: fmt.Sprint(stuck)}}
@@ -131,7 +155,12 @@ func attempt(t *testing.T, cfg sim.Config, p plan, test Test) (r *Result) {
 
 func (r *Result) run(cfg sim.Config, p plan, alive *watchdog, test Test) {
 	r.bubble = bubble()
+	alive.bubble.Store(&r.bubble)
 	chooser, err := p.newChooser(cfg)
+	if p.checked {
+		cfg.Faults = p.classes
+	}
+	cfg.Faults &^= sim.AppFaults
 	events := r.newSummary(cfg, p)
 	if err == nil {
 		cfg.Chooser = chooser
@@ -142,15 +171,16 @@ func (r *Result) run(cfg sim.Config, p plan, alive *watchdog, test Test) {
 		}
 		chooser.world, err = sim.New(cfg)
 	}
-	r.Transcript = &Transcript{Seed: p.seed, fast: p.fast, reorders: p.reorders}
+	r.Transcript = &Transcript{Seed: p.seed, mode: p.mode}
 	if err != nil {
 		r.Failures = []Failure{{Kind: "check", Text: err.Error()}}
 		return
 	}
 	sched := newScheduler(chooser.world, &alive.progress)
+	sched.staggered = p.checked
 	w := newWorld(chooser.world, sched, chooser, p)
 	if p.recorded() {
-		w.txns = &events.txns
+		w.txns, w.rawCalls = &events.txns, &events.raw
 		w.sim.Record(events)
 		defer events.describe(r.Transcript)
 	}
@@ -161,8 +191,9 @@ func (r *Result) run(cfg sim.Config, p plan, alive *watchdog, test Test) {
 	r.Counts, r.Events, r.Hash, r.unordered = w.sim.Counts(), w.sim.Events(), w.sim.Hash(), sched.unordered
 	r.faultStats = faultStats{
 		strict: w.strict, begun: chooser.begun, requests: chooser.requests, chances: chooser.chances,
-		lines: w.scriptLines(), lateGo: w.lateGo, injected: w.injected(),
+		lines: w.scriptLines(), lateGo: w.lateGo, injected: w.injected(), met: w.met,
 	}
+	r.sometimes = w.sometimes.list()
 	if w.order != nil {
 		r.faultStats.reorderings = w.order.made
 		if w.order.impossible {
@@ -190,22 +221,16 @@ func (r *Result) newSummary(cfg sim.Config, p plan) *summary {
 }
 
 // newChooser returns the chooser of a run.
-func (p plan) newChooser(cfg sim.Config) (*runChooser, error) {
+func (p *plan) newChooser(cfg sim.Config) (*runChooser, error) {
 	if cfg.Chooser != nil {
 		return nil, fmt.Errorf("simtest: Config.Chooser must be nil, because the seed determines the choices of a run")
 	}
-	var source sim.Chooser = sim.NewSwarm(p.seed, cfg.Faults)
-	if p.exhaustive != nil {
-		source = p.exhaustive
-	}
-	if p.transcript != nil {
-		decisions, err := p.transcript.decisions()
-		if err != nil {
-			return nil, err
-		}
-		source = sim.NewReplay(decisions)
+	source, err := p.newSource(cfg.Faults)
+	if err != nil {
+		return nil, err
 	}
 	s := newRunChooser(source)
+	s.seeded, _ = source.(*appChooser)
 	s.searched = p.exhaustive != nil
 	if p.transcript != nil {
 		s.description = fmt.Sprintf("a transcript of %d decisions", p.transcript.Len())
@@ -214,6 +239,33 @@ func (p plan) newChooser(cfg sim.Config) (*runChooser, error) {
 		s.choices = new([]choice)
 	}
 	return s, nil
+}
+
+// newSource returns the source of a run's decisions, and sets the fault classes of a checked run.
+func (p *plan) newSource(allowed sim.FaultSet) (sim.Chooser, error) {
+	if p.transcript != nil {
+		if allowed != 0 { // the test may have ruled out a class since the transcript was written
+			p.classes &= allowed | sim.AllFaults
+		}
+		decisions, err := p.transcript.decisions()
+		if err != nil {
+			return nil, err
+		}
+		return sim.NewReplay(decisions), nil
+	}
+	p.checked = p.checked || allowed&sim.AppFaults != 0
+	switch {
+	case p.exhaustive != nil && p.checked:
+		p.classes = allowed
+		return p.exhaustive, nil
+	case p.exhaustive != nil:
+		return p.exhaustive, nil
+	case p.checked:
+		c := newAppChooser(p.seed, p.fast, allowed)
+		p.classes = c.classes
+		return c, nil
+	}
+	return sim.NewSwarm(p.seed, allowed), nil
 }
 
 // runTest runs the test and the world until the test has finished.
@@ -236,11 +288,21 @@ func (r *Result) runTest(w *World, test Test) {
 				w.fail("panic", "%v\n%s", broken, debug.Stack())
 			}
 		}()
-		if !w.sched.runWorld(func() bool { return over || w.aborted }, maxRunTime) {
+		if !w.runWorld(func() bool { return over || w.aborted }) {
 			w.fail("stuck", "the test has not ended after %v%s", maxRunTime, w.unfinished())
 		}
 	}()
 	for _, a := range w.sched.shutdown(w.cancel) {
 		w.failAt(a.started, "stuck", "%s cannot be ended: it waits neither for the cluster nor for its context", a.name)
 	}
+}
+
+// runWorld runs the world until over returns true, and reports whether that has happened within maxRunTime.
+func (w *World) runWorld(over func() bool) bool {
+	for limit := maxRunTime; limit > 0; limit = w.faults.lastEnd().Add(maxRunTime).Sub(w.sched.now()) {
+		if w.sched.runWorld(over, limit) {
+			return true
+		}
+	}
+	return false
 }

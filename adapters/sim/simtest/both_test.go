@@ -12,8 +12,8 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// mode commits a transaction and returns its commit mode.
-func mode(w *World, db *app.Client) app.CommitMode {
+// commitMode commits a transaction and returns its commit mode.
+func commitMode(w *World, db *app.Client) app.CommitMode {
 	tx, err := db.Begin(w.Context())
 	w.NoErr(err)
 	w.NoErr(tx.Put([]byte("k"), []byte("v")))
@@ -26,12 +26,12 @@ func mode(w *World, db *app.Client) app.CommitMode {
 func TestSeedsAreRunBothWays(t *testing.T) {
 	ways := map[app.CommitMode][]uint64{}
 	RunBoth(t, sim.Config{Seed: 7}, func(w *World, db *app.Client) {
-		way := mode(w, db)
+		way := commitMode(w, db)
 		ways[way] = append(ways[way], w.Seed())
-		require.Equal(w, way, mode(w, w.Client("other")))
+		require.Equal(w, way, commitMode(w, w.Client("other")))
 		slow := w.Client("slow", app.WithTxnDefaults(app.TwoPhaseOnly()))
-		require.Equal(w, app.TwoPhase, mode(w, slow))
-		require.Equal(w, app.OnePhase, mode(w, w.Client("quick", app.FastCommits())))
+		require.Equal(w, app.TwoPhase, commitMode(w, slow))
+		require.Equal(w, app.OnePhase, commitMode(w, w.Client("quick", app.FastCommits())))
 	})
 	require.Len(t, ways, 2)
 	require.NotEmpty(t, ways[app.OnePhase])
@@ -40,7 +40,7 @@ func TestSeedsAreRunBothWays(t *testing.T) {
 
 // failOnFastLoss fails if a request was lost and transactions use one-phase commit.
 func failOnFastLoss(w *World, db *app.Client) {
-	way := mode(w, db)
+	way := commitMode(w, db)
 	w.Go("writer", func(ctx context.Context) error {
 		for range 30 {
 			_ = write(ctx, db, "k")
@@ -75,13 +75,13 @@ func TestTranscriptsRememberFastCommits(t *testing.T) {
 	for _, s := range []settings{{seeds: 1}, {replay: file}} {
 		next := newTestSession(t, &fakeReporter{}, messages, s, file, failOnFastLoss).search()
 		require.NotNil(t, next)
-		require.Equal(t, small, &Transcript{Seed: next.Transcript.Seed, fast: true, made: next.Transcript.made})
+		require.Equal(t, small, &Transcript{Seed: next.Transcript.Seed, mode: mode{fast: true}, made: next.Transcript.made})
 	}
 
 	// Without the line "commits fast", the fast subtest also replays with two-phase commit.
 	require.NoError(t, os.WriteFile(file, []byte("seed 0x7\n"), 0o600))
 	run = newTestSession(t, t, messages, settings{replay: file}, file, func(w *World, db *app.Client) {
-		require.Equal(w, app.TwoPhase, mode(w, db))
+		require.Equal(w, app.TwoPhase, commitMode(w, db))
 	})
 	run.fast = true
 	run.run()

@@ -18,6 +18,10 @@ type runChooser struct {
 	// fault in that time. In an exhaustive search, searched is set and chances counts the injected faults instead.
 	requests, chances int
 	searched          bool
+	// seeded is nil unless the application's faults come from a seed.
+	seeded *appChooser
+	// lasting is set while the application's faults can strike, which outlast the healing of the cluster.
+	lasting bool
 	// choices records all choices, if they are to be compared with another run.
 	choices *[]choice
 }
@@ -43,7 +47,7 @@ func (s *runChooser) Choose(site sim.Site, n int) int {
 		return 0
 	}
 	value := s.record.Choose(site, n)
-	if !s.world.Healed() {
+	if !s.world.Healed() || s.lasting {
 		if site == sim.SiteExecute { // PD requests do not count, because idle clients send them too
 			s.requests++
 		}

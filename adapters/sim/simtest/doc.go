@@ -2,21 +2,21 @@
 // repeated.
 //
 //	func TestTransfers(t *testing.T) {
-//		simtest.RunBoth(t, sim.Config{Faults: sim.AllFaults}, func(w *simtest.World, db *app.Client) {
-//			w.Strict()
+//		simtest.Check(t, sim.Config{}, func(w *simtest.World, db *app.Client) {
 //			w.NoErr(bank.Deposit(w.Context(), db, "ada", 100))
 //			for i := range 4 {
-//				w.Go(fmt.Sprint("teller-", i), func(ctx context.Context) error { return bank.Work(ctx, db) })
+//				w.Process(fmt.Sprint("teller-", i), bank.Work)
 //			}
 //			w.Wait() // faults happen until here; then the cluster is healthy again
 //			w.NoErr(bank.Audit(w.Context(), db))
 //		})
 //	}
 //
-// [RunBoth] runs the test for many seeds, each on a new cluster, in two modes: with two-phase commit only, and with
-// one-phase and async commit, as clients of a real cluster use them. [Run] uses only the first mode. The application is
-// ordinary code with goroutines, contexts and timers, and uses the real client. It runs in a testing/synctest bubble:
-// the clock advances only while every goroutine is blocked, and then jumps to the next event.
+// [Check] runs the test for many seeds, each on a new cluster, in two modes: with two-phase commit only, and with
+// one-phase and async commit, as clients of a real cluster use them. Calls fail, functions run again, and processes
+// stall or die. [Run] and [RunBoth] inject only the faults that their configuration names. The application is ordinary
+// code with goroutines, contexts and timers, and uses the real client. It runs in a testing/synctest bubble: the clock
+// advances only while every goroutine is blocked, and then jumps to the next event.
 //
 // # What makes runs repeat
 //
@@ -25,13 +25,15 @@
 //
 //   - memory that tasks share without waiting for each other;
 //   - the order of a map, a select with several ready cases, math/rand, or addresses;
-//   - the order in which goroutines that run at the same time start further ones.
+//   - the order in which goroutines that run at the same time start further ones;
+//   - the order of timers that expire at the same instant. [Check] separates the timers of different tasks.
 //
-// With -sim.check each seed runs twice, and the first decision that differs is reported.
+// The report of a failure warns if the run does not repeat. With -sim.check each seed runs twice, and the first
+// decision that differs is reported.
 //
 // Tasks must not wait for anything outside the bubble, such as network connections or processes. Do not hold a mutex
 // during a client call if another task may wait for that mutex: synctest does not count such a task as blocked, so the
-// clock stops and the call never returns. The run then fails with the stacks of all goroutines.
+// clock stops and the call never returns. The run then fails within seconds, and names the line that waits.
 //
 // # What fails a run
 //
@@ -40,6 +42,7 @@
 //   - a client that cannot be closed;
 //   - a request that would crash a real store ([sim.Violation]);
 //   - with [World.RequireSerializable], committed transactions that have no serial order;
+//   - committed data that [World.Always] rejects;
 //   - with [World.Strict], a test in which no fault could happen.
 //
 // [Run] reports the line of each failed check. It then shrinks the run, removing faults and delays as long as the test

@@ -40,7 +40,7 @@ func (s *session) exhaust(bounds sim.Bounds) {
 	if every := sim.NewExhaustive(bounds); s.replay == "" {
 		for more := true; more && failed == nil; more = every.Next() {
 			s.sequences++
-			r := s.runPlan(plan{seed: s.cfg.Seed, exhaustive: every, reorders: bounds.Reorderings > 0})
+			r := s.runPlan(plan{seed: s.cfg.Seed, exhaustive: every, mode: mode{reorders: bounds.Reorderings > 0}})
 			if failed = onlyFailed(r); s.t.Failed() {
 				failed = r
 			}

@@ -11,17 +11,34 @@ import (
 
 // writeHistory keeps every version that the stores commit, also those that GC drops later.
 type writeHistory struct {
-	// versions maps each key to its versions by start_ts. A key whose versions were destroyed has a nil map, and is not
-	// checked, because its reads can no longer be ordered relative to its writes.
+	// versions maps each key to its versions by start_ts.
 	versions map[string]map[ports.Timestamp]check.Version
 	// commits maps the start_ts of each committed transaction to its commit_ts.
 	commits map[ports.Timestamp]ports.Timestamp
+	// newest is the highest of them.
+	newest    ports.Timestamp
+	destroyed []destruction
+	// now returns the last timestamp that PD has allocated.
+	now func() ports.Timestamp
 }
 
-// followWrites returns a history that begins with the engine's data, and that the engine keeps current.
-func followWrites(e *mvcc.Engine) *writeHistory {
+// destruction is the removal of a key's versions, after all commits up to the timestamp at.
+type destruction struct {
+	key string
+	at  ports.Timestamp
+}
+
+// history returns the history of writes. It begins with the data at the first call, and the engine keeps it current.
+func (w *World) history() *writeHistory {
+	if w.writes == nil {
+		w.writes = followWrites(w.sim.Engine(), w.sim.Allocated)
+	}
+	return w.writes
+}
+
+func followWrites(e *mvcc.Engine, now func() ports.Timestamp) *writeHistory {
 	h := &writeHistory{
-		versions: map[string]map[ports.Timestamp]check.Version{}, commits: map[ports.Timestamp]ports.Timestamp{},
+		versions: map[string]map[ports.Timestamp]check.Version{}, commits: map[ports.Timestamp]ports.Timestamp{}, now: now,
 	}
 	e.Walk(func(key []byte, _ *mvcc.Lock, writes []mvcc.Write) bool {
 		for i := range writes {
@@ -36,15 +53,16 @@ func followWrites(e *mvcc.Engine) *writeHistory {
 // add records a write record of a key, or the destruction of the key's records if w is nil.
 func (h *writeHistory) add(key []byte, w *mvcc.Write) {
 	if w == nil {
-		h.versions[string(key)] = nil
+		h.destroyed = append(h.destroyed, destruction{string(key), max(h.now(), h.newest)})
 		return
 	}
 	if w.Kind == ports.KindRollback {
 		return
 	}
 	h.commits[w.StartTS] = w.CommitTS
+	h.newest = max(h.newest, w.CommitTS)
 	versions, known := h.versions[string(key)]
-	if w.Kind != ports.KindPut && w.Kind != ports.KindDelete || known && versions == nil {
+	if w.Kind != ports.KindPut && w.Kind != ports.KindDelete {
 		return
 	}
 	if !known {
@@ -92,7 +110,8 @@ func asyncCommitTS(e *mvcc.Engine, l *mvcc.Lock) ports.Timestamp {
 	return commit
 }
 
-// inKeyspace returns the versions of the keys that begin with a keyspace's prefix. The result's keys lack the prefix.
+// inKeyspace returns the versions of the keys that begin with a keyspace's prefix. The result's keys lack the prefix. It
+// omits the keys whose versions were destroyed, because their reads can no longer be ordered relative to their writes.
 func (h *writeHistory) inKeyspace(prefix string) map[string][]check.Version {
 	all := map[string][]check.Version{}
 	for stored, versions := range h.versions {
@@ -100,6 +119,11 @@ func (h *writeHistory) inKeyspace(prefix string) map[string][]check.Version {
 			for _, v := range versions {
 				all[key] = append(all[key], v)
 			}
+		}
+	}
+	for _, d := range h.destroyed {
+		if key, inside := strings.CutPrefix(d.key, prefix); inside {
+			delete(all, key)
 		}
 	}
 	return all

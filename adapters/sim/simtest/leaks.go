@@ -28,11 +28,10 @@ func leakedGoroutines(bubble string, test Test) []Failure {
 	if bubble == "" {
 		return nil
 	}
-	testRoot := pathRoot(runtime.FuncForPC(reflect.ValueOf(test).Pointer()).Name())
-	buf := make([]byte, 1<<20)
+	testRoot := rootOf(test)
 	var list []Failure
 	seen := map[string]bool{}
-	for stack := range strings.SplitSeq(string(buf[:runtime.Stack(buf, true)]), "\n\n") {
+	for stack := range strings.SplitSeq(allStacks(), "\n\n") {
 		header, frames, _ := strings.Cut(stack, "\n")
 		_, state, _ := strings.Cut(header, "[")
 		state, _, inside := strings.Cut(state, bubble+"]")
@@ -46,6 +45,11 @@ func leakedGoroutines(bubble string, test Test) []Failure {
 			"after the test has ended: stop it before the test returns, or make it wait for World.Context", state)})
 	}
 	return list
+}
+
+// rootOf returns the first path element of a test's package.
+func rootOf(test Test) string {
+	return pathRoot(runtime.FuncForPC(reflect.ValueOf(test).Pointer()).Name())
 }
 
 // framesOf formats a stack trace like [callers], with the go statement last. It omits calls in the standard library,

@@ -3,11 +3,9 @@ package simtest
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/tikvx/tikvx/adapters/sim"
@@ -18,9 +16,11 @@ import (
 // test>.log. As long as that file exists, Run replays it first. Commit it with the fix. Run also writes a picture of
 // the shrunk run to a new HTML file in [os.TempDir], and prints its path.
 //
-// Each seed enables a subset of the fault classes in cfg.Faults ([sim.NewSwarm]). cfg.Chooser must be nil. The flags
-// -sim.seed, -sim.seeds, -sim.check, -sim.replay and -sim.shrink change what is run. -sim.trace and -sim.html name
-// files for the trace and the picture.
+// Each seed selects the rates of the faults that strike messages, and switches some of them off ([sim.NewSwarm]). To
+// test how an application handles errors, use [Check]. cfg.Chooser must be nil.
+//
+// The flags -sim.seed, -sim.seeds, -sim.check, -sim.replay and -sim.shrink change what is run. -sim.trace and
+// -sim.html name files for the trace and the picture.
 func Run(t *testing.T, cfg sim.Config, test Test) {
 	t.Helper()
 	s := session{t: t, out: t, cfg: cfg, settings: flags(t), file: transcriptFile(t), test: test}
@@ -34,17 +34,43 @@ func Run(t *testing.T, cfg sim.Config, test Test) {
 // RunBoth.
 func RunBoth(t *testing.T, cfg sim.Config, test Test) {
 	t.Helper()
-	file := transcriptFile(t)
-	t.Run("two-phase", func(t *testing.T) {
-		t.Helper()
-		s := session{t: t, out: t, cfg: cfg, settings: flags(t), file: file, test: test}
-		s.run()
-	})
-	t.Run("fast", func(t *testing.T) {
-		t.Helper()
-		s := session{t: t, out: t, cfg: cfg, settings: flags(t), file: transcriptFile(t), test: test, fast: true}
-		s.run()
-	})
+	runBothModes(t, session{cfg: cfg, test: test})
+}
+
+// Check runs the test for each seed, in both commit modes, strictly, under faults of the cluster and of the
+// application. A cfg.Faults of zero means sim.AllFaults | sim.AppFaults.
+//
+// Each seed enables some of the classes. Those of [sim.AppFaults] strike as long as tasks run, up to 64 times in a run.
+// Any call of a task can therefore fail, with or without a deadline. Seeds, flags, reports and transcripts are those of
+// [RunBoth], and the test need not call [World.Strict].
+func Check(t *testing.T, cfg sim.Config, test Test) {
+	t.Helper()
+	cfg.Faults = cmp.Or(cfg.Faults, sim.AllFaults|sim.AppFaults)
+	runBothModes(t, session{cfg: cfg, test: test, mode: mode{checked: true}})
+}
+
+// runBothModes runs a copy of a session in each commit mode, and judges [World.Sometimes] over both.
+func runBothModes(t *testing.T, both session) {
+	t.Helper()
+	both.sometimes, both.file = new(conditions), transcriptFile(t)
+	complete := 0
+	for _, name := range []string{"two-phase", "fast"} {
+		t.Run(name, func(t *testing.T) {
+			t.Helper()
+			s := both
+			s.t, s.out, s.settings, s.oneOfBoth = t, t, flags(t), true
+			if name == "fast" {
+				s.fast, s.file = true, transcriptFile(t)
+			}
+			s.run()
+			if !t.Failed() && s.judgesSometimes() {
+				complete++
+			}
+		})
+	}
+	if complete == 2 {
+		both.sometimes.judge(t)
+	}
 }
 
 // transcriptFile returns the path of a test's transcript.
@@ -59,7 +85,7 @@ type reporter interface {
 	Logf(format string, args ...any)
 }
 
-// session is one call of [Run] or [Exhaust], or one subtest of [RunBoth].
+// session is one call of [Run] or [Exhaust], or one subtest of [RunBoth] or [Check].
 type session struct {
 	settings
 	t    *testing.T
@@ -67,8 +93,11 @@ type session struct {
 	cfg  sim.Config
 	file string
 	test Test
-	// fast enables fast commits for seeded runs. A transcript specifies its own commit mode.
-	fast bool
+	// mode applies to seeded runs. A transcript specifies its own.
+	mode
+	// sometimes collects the conditions of all runs. If oneOfBoth is set, it is shared with the other commit mode.
+	sometimes *conditions
+	oneOfBoth bool
 	// totals accumulates the fault statistics of all runs except shrinking runs. sequences counts the runs of an
 	// exhaustive search.
 	totals    faultTotals
@@ -115,7 +144,7 @@ func (s *session) search() *Result {
 		first = s.seed
 	}
 	for i := range s.seeds {
-		if r := s.runPlan(plan{seed: first + uint64(i), fast: s.fast}); r.Failed() || s.t.Failed() {
+		if r := s.runPlan(plan{seed: first + uint64(i), mode: s.mode}); r.Failed() || s.t.Failed() {
 			return r
 		}
 	}
@@ -132,7 +161,7 @@ func onlyFailed(r *Result) *Result {
 // runPlan makes one run. With -sim.check it makes two runs, which must be identical.
 func (s *session) runPlan(p plan) *Result {
 	s.t.Helper()
-	p.logChoices, p.draw = s.check, s.html != ""
+	p.logChoices, p.draw, p.strict = s.check, s.html != "", s.checked
 	if s.trace != "" {
 		file, err := os.Create(s.trace)
 		if err != nil {
@@ -161,91 +190,10 @@ func (s *session) runPlan(p plan) *Result {
 		r = run()
 	}
 	s.totals.add(r)
+	if s.sometimes == nil {
+		s.sometimes = new(conditions)
+	}
+	s.sometimes.merge(r.sometimes)
 	s.last = r
 	return r
-}
-
-// conclude logs the faults of a test that passed. It fails a strict test that no fault could affect.
-func (s *session) conclude() {
-	s.t.Helper()
-	if s.totals.runs == 0 { // no run could start
-		return
-	}
-	few := s.sequences == 0 && s.totals.runs < shortSeeds
-	findings := s.totals.findings(s.cfg.Faults, s.bounds)
-	message := fmt.Sprintf("%s passed; faults that happened: %s", s.describeRuns(),
-		cmp.Or(s.totals.counts.String(), "none"))
-	if s.bounds != nil {
-		message += "\n" + s.describeCoverage()
-	}
-	for _, f := range findings {
-		if s.totals.strict && (f.certain || !few) {
-			s.out.Errorf("%s", f.text)
-		} else {
-			message += "\n" + f.text
-		}
-	}
-	s.out.Logf("%s", message)
-	s.drawLast()
-}
-
-// describeRuns describes the runs for the log.
-func (s *session) describeRuns() string {
-	switch {
-	case s.replay != "":
-		return "the transcript " + s.replay
-	case s.sequences > 0:
-		return fmt.Sprintf("%d sequences of decisions", s.sequences)
-	case s.only:
-		return fmt.Sprintf("seed %#x", s.seed)
-	}
-	with := ""
-	if s.totals.runs > s.seeds {
-		with = " and the transcript " + filepath.ToSlash(s.file)
-	}
-	return fmt.Sprintf("%d seeds from %#x%s", s.seeds, s.cfg.Seed, with)
-}
-
-// report prints the failures and the commands to reproduce them.
-func (s *session) report(r *Result) {
-	s.t.Helper()
-	if r.Dealt == "" { // the cluster could not be created
-		s.out.Errorf("%s", r.Failures[0].Text)
-		return
-	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "the simulation failed with seed %#x\n", r.Transcript.Seed)
-	for _, f := range r.Failures {
-		b.WriteString(f.report())
-	}
-	if len(r.Failures) == 0 {
-		b.WriteString("  (the test failed its testing.T: give the *World to require and assert instead)\n")
-	}
-	switch {
-	case r.Searched:
-		fmt.Fprintf(&b, "found by:       run %d of the exhaustive search\n", s.sequences)
-	case r.replayed:
-		fmt.Fprintf(&b, "found by:       %s\n", r.Dealt)
-	default:
-		fmt.Fprintf(&b, "fault rates:    %s\n", r.Dealt)
-	}
-	fmt.Fprintf(&b, "injected:       %s\n", cmp.Or(r.Counts.String(), "none"))
-	name := "^" + strings.ReplaceAll(s.t.Name(), "/", "$/^") + "$"
-	if !r.Searched {
-		fmt.Fprintf(&b, "run it again:   go test -run '%s' -sim.seed=%#x\n", name, r.Transcript.Seed)
-	}
-	if s.replay != "" || len(r.Failures) == 0 || r.Failures[0].Kind == "diverged" {
-		s.out.Errorf("%s%s", b.String(), s.drawFailure(r, r.Transcript))
-		return
-	}
-	small := Shrink(s.t, s.cfg, r.Transcript, s.shrink, s.test)
-	b.WriteString(s.drawFailure(r, small))
-	if err := small.Write(s.file); err != nil {
-		fmt.Fprintf(&b, "no transcript:  %v\n", err)
-	} else {
-		fmt.Fprintf(&b, "or its %d of %d decisions:  go test -run '%s' -sim.replay=%s\n", small.Len(),
-			r.Transcript.Len(), name, filepath.ToSlash(s.file))
-		fmt.Fprintf(&b, "%s", small)
-	}
-	s.out.Errorf("%s", b.String())
 }

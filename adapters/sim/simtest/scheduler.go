@@ -2,7 +2,6 @@ package simtest
 
 import (
 	"cmp"
-	"context"
 	"runtime"
 	"slices"
 	"strconv"
@@ -35,9 +34,15 @@ type scheduler struct {
 	goroutine uint64
 	// turn numbers the turns, for awaitTurn. It changes at the start and at the end of each turn, and is never 0.
 	turn atomic.Uint64
+	// staggered gives each turn an instant of its own. scheduledTurns counts those turns.
+	staggered      bool
+	scheduledTurns ports.Instant
 
 	mu     sync.Mutex
 	actors []*actor
+	// byAddress has the IDs of the live goroutines that runActor runs. A stray goroutine is not listed, because the
+	// runtime can reuse its address unnoticed.
+	byAddress map[uintptr]uint64
 	// nextOrder is the position in the start order that the next actor gets.
 	nextOrder int
 	// named counts the actors of each name.
@@ -48,6 +53,8 @@ type scheduler struct {
 	closing bool
 	// unordered is set if stray goroutines arrived together and their start order is uncertain.
 	unordered bool
+	// hasProcesses is set once a process has started. From then on, a stray goroutine inherits its creator's process.
+	hasProcesses atomic.Bool
 }
 
 // noOrder is the order of a stray goroutine that has not had a turn yet.
@@ -63,6 +70,15 @@ type actor struct {
 	// while the order of tasks is varied.
 	task  bool
 	calls int
+	// spawned is set for a goroutine of the client or the simulation, whose calls are not the application's.
+	spawned bool
+	// call is the innermost call of a client that the actor is making, or nil.
+	call *call
+	// process is the process that the actor belongs to, or nil. orphan is set if that is not known, because the actor's
+	// creator is not. deadCalls counts the actor's calls after its process was killed.
+	process   *process
+	orphan    bool
+	deadCalls int
 	// started is the call stack of the World.Go call that started a task.
 	started   string
 	order     int
@@ -81,7 +97,7 @@ type actor struct {
 func newScheduler(w *sim.World, progress *atomic.Uint64) *scheduler {
 	s := &scheduler{
 		world: w, start: time.Now(), origin: w.Now(), kick: make(chan struct{}, 1), progress: progress,
-		named: map[string]int{}, goroutine: goroutineID(),
+		named: map[string]int{}, goroutine: goroutineID(), byAddress: map[uintptr]uint64{},
 	}
 	s.turn.Store(1)
 	return s
@@ -114,6 +130,9 @@ func (s *scheduler) newLane(name string) string {
 func (s *scheduler) runActor(a *actor, f func() error, ended func(err error, panicked any, stack []byte)) {
 	s.mu.Lock()
 	a.goroutine = goroutineID()
+	if address := goroutineAddress(); address != 0 {
+		s.byAddress[address] = a.goroutine
+	}
 	s.mu.Unlock()
 	var err error
 	defer func() {
@@ -133,6 +152,7 @@ func (s *scheduler) runActor(a *actor, f func() error, ended func(err error, pan
 // spawn runs f as a short-lived actor on a new goroutine. Only the running actor and the world goroutine may call it.
 func (s *scheduler) spawn(f func()) {
 	a := s.addActor("an AdmitHook")
+	a.spawned = true
 	a.lane = "" // the requests that it releases belong to other tasks
 	go s.runActor(a, func() error { f(); return nil }, func(_ error, panicked any, _ []byte) {
 		if panicked != nil {
@@ -151,11 +171,12 @@ func (s *scheduler) all() []*actor {
 	return slices.Clone(s.actors)
 }
 
-// finish marks an actor as finished.
+// finish marks the calling actor as finished.
 func (s *scheduler) finish(a *actor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a.done = true
+	delete(s.byAddress, goroutineAddress())
 }
 
 func (s *scheduler) finished(a *actor) bool {
@@ -165,9 +186,20 @@ func (s *scheduler) finished(a *actor) bool {
 }
 
 // self returns the actor of the calling goroutine.
-func (s *scheduler) self() *actor { return s.actorOf(goroutineID()) }
+func (s *scheduler) self() *actor { return s.actorOf(s.callerID()) }
 
-// actorOf returns the actor of a goroutine. An unknown goroutine becomes a stray actor.
+// callerID returns the ID of the calling goroutine, without a stack trace if it can.
+func (s *scheduler) callerID() uint64 {
+	s.mu.Lock()
+	id, known := s.byAddress[goroutineAddress()]
+	s.mu.Unlock()
+	if !known {
+		return goroutineID()
+	}
+	return id
+}
+
+// actorOf returns the actor of the calling goroutine, given its ID. An unknown goroutine becomes a stray actor.
 func (s *scheduler) actorOf(id uint64) *actor {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -177,21 +209,41 @@ func (s *scheduler) actorOf(id uint64) *actor {
 		}
 	}
 	a := &actor{order: noOrder, goroutine: id, stray: true, granted: make(chan struct{}, 1)}
+	if s.hasProcesses.Load() {
+		creator := creatorID()
+		a.orphan = true
+		if i := slices.IndexFunc(s.actors, func(a *actor) bool { return a.goroutine == creator }); i >= 0 && creator != 0 {
+			a.process, a.orphan = s.actors[i].process, s.actors[i].orphan
+		}
+	}
 	s.actors = append(s.actors, a)
 	return a
 }
 
 // caller returns the same actor as self, but faster, if that actor has called enter. Such an actor holds the turn,
-// unless it has blocked elsewhere since. caller avoids self where possible, because self needs a stack trace, which
-// costs more than most steps of the world.
+// unless it has blocked elsewhere since. caller avoids self where possible, because self can need a stack trace,
+// which costs more than most steps of the world.
 func (s *scheduler) caller() *actor {
-	s.mu.Lock()
-	holder := s.holder
-	s.mu.Unlock()
-	if holder != nil {
+	if holder := s.running(); holder != nil {
 		return holder
 	}
 	return s.self()
+}
+
+// running returns the actor that holds the turn, or nil while the world goroutine runs or the scheduler is closing.
+func (s *scheduler) running() *actor {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.holder
+}
+
+// adopt makes an actor whose process is not known a member of p.
+func (s *scheduler) adopt(a *actor, p *process) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if a.orphan && p != nil {
+		a.process, a.orphan = p, false
+	}
 }
 
 // enter blocks until the scheduler lets the calling goroutine run, which then holds the turn.
@@ -199,7 +251,7 @@ func (s *scheduler) enter() { s.enterAs(s.self()) }
 
 // holdsTurn reports whether the caller holds the turn.
 func (s *scheduler) holdsTurn() bool {
-	id := goroutineID()
+	id := s.callerID()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.holder != nil && s.holder.goroutine == id
@@ -218,7 +270,7 @@ func (s *scheduler) awaitTurn(last uint64) uint64 {
 	if last == s.turn.Load() {
 		return last
 	}
-	id := goroutineID()
+	id := s.callerID()
 	if id == s.goroutine { // a hook or an interceptor runs on the world goroutine, and needs no turn
 		return 0
 	}
@@ -268,8 +320,21 @@ func (s *scheduler) exitIfClosing() {
 func (s *scheduler) schedule(a *actor, at ports.Instant) {
 	if !a.scheduled {
 		a.scheduled = true
-		s.world.After(at, func() { s.grant(a) })
+		s.world.After(s.stagger(at), func() { s.grant(a) })
 	}
+}
+
+// staggerPeriod divides the durations for which applications sleep, and is short compared with a message's latency.
+const staggerPeriod = ports.Instant(10 * time.Microsecond)
+
+// stagger delays a turn until a nanosecond within staggerPeriod that no recent turn has had. Timers that are set in
+// different turns then expire at different instants. Go fires the timers of one instant in random order.
+func (s *scheduler) stagger(at ports.Instant) ports.Instant {
+	if !s.staggered {
+		return at
+	}
+	s.scheduledTurns++
+	return at + (s.scheduledTurns+staggerPeriod-at%staggerPeriod)%staggerPeriod
 }
 
 // grant gives the turn to an actor that is still waiting for it, and waits until every goroutine is blocked.
@@ -294,6 +359,12 @@ func (s *scheduler) grant(a *actor) {
 	s.mu.Lock()
 	s.holder = nil
 	s.mu.Unlock()
+	s.scheduleQueued()
+}
+
+// settle schedules the actors that an event of the world has started. Only the world goroutine may call it.
+func (s *scheduler) settle() {
+	synctest.Wait()
 	s.scheduleQueued()
 }
 
@@ -351,8 +422,7 @@ func (s *scheduler) runWorld(over func() bool, limit time.Duration) bool {
 	defer timer.Stop()
 	end := s.now().Add(limit)
 	for {
-		synctest.Wait()
-		s.scheduleQueued()
+		s.settle()
 		for s.world.Next() <= s.now() && !over() {
 			s.world.Step()
 			s.progress.Add(1)
@@ -385,7 +455,7 @@ func (s *scheduler) shutdown(cancel func()) (left []*actor) {
 				a.granted <- struct{}{}
 				synctest.Wait()
 			}
-			if !s.finished(a) && !a.stray {
+			if !s.finished(a) && !a.stray && !a.killed() {
 				left = append(left, a)
 			}
 		}
@@ -402,46 +472,4 @@ func (s *scheduler) shutdown(cancel func()) (left []*actor) {
 		synctest.Wait()
 	}
 	return left
-}
-
-// waiter blocks an actor until the driver wakes it.
-type waiter struct {
-	sched *scheduler
-	actor *actor
-	woken bool
-}
-
-// Wait implements [drive.Waiter]. The caller must have called enter, and holds the turn again when Wait returns.
-func (w *waiter) Wait(ctx context.Context) {
-	s := w.sched
-	if !w.woken && ctx.Err() == nil {
-		a := s.caller()
-		s.mu.Lock()
-		a.waiting = true
-		s.mu.Unlock()
-		w.actor = a
-		select {
-		case <-a.granted:
-			s.exitIfClosing()
-		case <-ctx.Done():
-			s.mu.Lock()
-			granted := !a.waiting // the grant raced with the cancellation
-			a.waiting = false
-			s.mu.Unlock()
-			if granted {
-				<-a.granted
-			}
-			s.enter()
-		}
-		w.actor = nil
-	}
-	w.woken = false
-}
-
-// Wake implements [drive.Waiter].
-func (w *waiter) Wake() {
-	w.woken = true
-	if w.actor != nil {
-		w.sched.schedule(w.actor, w.sched.world.Now())
-	}
 }

@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
-	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/record"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/serial"
@@ -51,7 +50,7 @@ func (w *World) checkSerializable() {
 			if stored == nil {
 				stored = indexData(w.sim.Engine())
 			}
-			if wrong := stored.check(t, app.AccessOf(c.SnapshotAt(0)).Codec(key.Txn)); wrong != "" {
+			if wrong := stored.check(t, c.codec()); wrong != "" {
 				w.failAt("", "violation", "%s: %s", c.name, wrong)
 				return
 			}

@@ -11,9 +11,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/check"
 	"github.com/tikvx/tikvx/adapters/sim/message"
 	"github.com/tikvx/tikvx/adapters/sim/view"
-	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/record"
-	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -34,7 +32,7 @@ import (
 func (w *World) RequireSerializable() {
 	w.sched.enter()
 	if w.serialOrder.Load() == nil {
-		w.serialOrder.Store(&serialOrder{trace: callers(), writes: followWrites(w.sim.Engine())})
+		w.serialOrder.Store(&serialOrder{trace: callers(), writes: w.history()})
 	}
 }
 
@@ -58,6 +56,7 @@ type followedTxn struct {
 
 // Follow implements [record.Witness].
 func (r *readWitness) Follow(start ports.Timestamp) *record.Reads {
+	r.w.onTxnBegin(start)
 	o := r.w.serialOrder.Load()
 	if o == nil {
 		return nil
@@ -85,7 +84,7 @@ func (w *World) checkSerialOrder() {
 	keyspaces := map[string][]check.ObservedTxn{}
 	for _, t := range o.txns {
 		if end := cmp.Or(o.writes.commits[t.start], t.reads.CommittedBy()); end != 0 {
-			prefix := string(app.AccessOf(t.client.SnapshotAt(0)).Codec(key.Txn).Prefix())
+			prefix := string(t.client.codec().Prefix())
 			keyspaces[prefix] = append(keyspaces[prefix], t.observed(end))
 		}
 	}

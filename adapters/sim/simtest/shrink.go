@@ -42,8 +42,12 @@ func (s *shrinker) try(made []decision) bool {
 		return false
 	}
 	s.runs--
-	next := &Transcript{Seed: s.best.Seed, fast: s.best.fast, reorders: s.best.reorders, made: made}
+	next := &Transcript{Seed: s.best.Seed, mode: s.best.mode, made: made}
 	r := attempt(s.t, s.cfg, replayPlan(next), s.test)
+	if r.hung { // each such run costs seconds, and leaves its goroutines behind
+		s.runs = 0
+		return false
+	}
 	if !r.Failed() || s.best.Failure.Kind != "" && s.best.Failure.Kind != r.Transcript.Failure.Kind {
 		return false
 	}

@@ -83,6 +83,7 @@ type faultStats struct {
 	injected bool
 	// reorderings counts the times that a task was held back. impossible counts the runs with an impossible order.
 	reorderings, impossible int
+	met                     encounters
 }
 
 // faultTotals accumulates the statistics of all runs of a test.
@@ -100,6 +101,7 @@ func (t *faultTotals) add(r *Result) {
 	t.counts.Add(&r.Counts)
 	t.strict = t.strict || r.faultStats.strict
 	t.begun = t.begun || r.faultStats.begun
+	t.met.add(r.faultStats.met)
 	t.requests += r.faultStats.requests
 	t.chances += r.faultStats.chances
 	t.reorderings += r.faultStats.reorderings

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -33,7 +34,7 @@ func runToEnd(t *testing.T, cfg sim.Config, s settings, test Test) (failed, logg
 	require.Empty(t, lenient.String(), "only strict tests fail")
 	out := &fakeReporter{}
 	newTestSession(t, out, cfg, s, "none", func(w *World, db *app.Client) { w.Strict(); test(w, db) }).run()
-	require.Equal(t, out.Len() == 0, lenient.logged.String() == out.logged.String())
+	require.Equal(t, out.Len() == 0, lenient.logged.String() == strings.TrimSuffix(out.logged.String(), noFailedCall))
 	return out.String(), lenient.logged.String()
 }
 
@@ -192,7 +193,7 @@ func TestFewSeedsReportOnlyCertainFindings(t *testing.T) {
 // With -v, a passing test logs its runs and their faults.
 func TestPassingTestLogsItsFaults(t *testing.T) {
 	_, logged := runToEnd(t, sim.Config{Seed: 0x10, Faults: sim.AllFaults}, settings{seeds: 20}, writeInTask)
-	require.Regexp(t, `^20 seeds from 0x10 passed; faults that happened: [a-z-]+=\d+ [-a-z0-9= ]+$`, logged)
+	require.Regexp(t, `^20 seeds from 0x10 passed; faults that happened: [a-z-]+=\d+ [-a-z0-9= ]+\nthe application met.*$`, logged)
 	_, logged = runToEnd(t, messages, settings{only: true, seed: 7, seeds: 1}, writeInTask)
 	require.Contains(t, logged, "seed 0x7 passed; faults that happened: ")
 

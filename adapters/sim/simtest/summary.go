@@ -12,6 +12,7 @@ import (
 type summary struct {
 	story []string
 	txns  view.Transactions
+	raw   view.RawCalls
 	// others also receive the events: the log for a picture, and a Config.Trace that is a recorder.
 	others []view.Recorder
 }
@@ -25,6 +26,7 @@ func (s *summary) Record(e view.Event) {
 		r.Record(e)
 	}
 	s.txns.Record(e)
+	s.raw.Record(e)
 	switch e.Kind {
 	case view.Fault, view.Cluster, view.Message, view.Hold, view.Failure:
 		line, _, _ := strings.Cut(e.String(), "\n")
@@ -35,7 +37,7 @@ func (s *summary) Record(e view.Event) {
 
 // describe sets the comments of a transcript.
 func (s *summary) describe(tr *Transcript) {
-	tr.Story = s.story
+	tr.Story, tr.RawCalls = s.story, s.raw.Lines()
 	for _, t := range s.txns.List() {
 		tr.Transactions = append(tr.Transactions, t.String())
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -16,23 +17,62 @@ import (
 // text also describes the failure and the events for human readers, and these comments are not parsed.
 //
 // The text consists of a line "seed 0x…", a line "commits fast" if the clients had [app.FastCommits], a line "order
-// varied" if the search could reorder tasks, one line per decision site in the format of [sim.Decisions], and comments
-// that begin with #. Seed is the seed of the original run. The clients' own random numbers still come from it.
+// varied" if the search could reorder tasks, a line "classes …" with the fault classes that [Check] has enabled, one
+// line per decision site in the format of [sim.Decisions], and comments that begin with #. Seed is the seed of the
+// original run. The clients' own random numbers still come from it.
 type Transcript struct {
 	Seed uint64
 	// Failure is the run's first failure, or empty if the run passed.
 	Failure Failure
 	// Story is the trace summary: the lines that begin with !! for faults, -- for cluster events, and ## for messages of
-	// tasks.
+	// tasks and for calls that failed.
 	Story []string
 	// Transactions has a line for each transaction, with its task, its reads, its writes and its outcome.
 	Transactions []string
+	// RawCalls has a line for each call on raw keys, with its task, its keys and its result.
+	RawCalls []string
 
-	// fast is set if the clients had fast commits.
+	mode
+	made []decision
+}
+
+// mode holds the settings of a run that a replay must repeat.
+type mode struct {
+	// fast enables one-phase and async commit in the clients.
 	fast bool
-	// reorders is set if the order of tasks could be varied.
+	// reorders lets the chooser vary the order of tasks.
 	reorders bool
-	made     []decision
+	// checked is set for a run of [Check], and for one that allows a class of [sim.AppFaults]. Its turns are staggered,
+	// and classes replaces Config.Faults.
+	checked bool
+	classes sim.FaultSet
+}
+
+// classesWord begins the line that lists the fault classes of a checked run.
+const classesWord = "classes"
+
+// formatClasses returns the names of the classes, each after a space.
+func formatClasses(set sim.FaultSet) string {
+	var b strings.Builder
+	for f := range sim.Fault(sim.NumFaults) {
+		if set.Has(f) {
+			b.WriteString(" " + f.String())
+		}
+	}
+	return b.String()
+}
+
+// parseClasses returns the classes with the given names.
+func parseClasses(names []string) (set sim.FaultSet, _ error) {
+	known := strings.Fields(formatClasses(sim.AllFaults | sim.AppFaults))
+	for _, name := range names {
+		i := slices.Index(known, name)
+		if i < 0 {
+			return 0, fmt.Errorf("there is no fault class %q", name)
+		}
+		set |= sim.FaultsOf(sim.Fault(i))
+	}
+	return set, nil
 }
 
 // fastLine marks a transcript with fast commits.
@@ -96,9 +136,11 @@ func (tr *Transcript) String() string {
 		b.WriteString("#\n")
 	}
 	writeComments(&b, tr.Story...)
-	if len(tr.Transactions) > 0 {
-		b.WriteString("#\n")
-		writeComments(&b, tr.Transactions...)
+	for _, lines := range [][]string{tr.Transactions, tr.RawCalls} {
+		if len(lines) > 0 {
+			b.WriteString("#\n")
+			writeComments(&b, lines...)
+		}
 	}
 	fmt.Fprintf(&b, "seed %#x\n", tr.Seed)
 	if tr.fast {
@@ -106,6 +148,9 @@ func (tr *Transcript) String() string {
 	}
 	if tr.reorders {
 		b.WriteString(reordersLine + "\n")
+	}
+	if tr.checked {
+		b.WriteString(classesWord + formatClasses(tr.classes) + "\n")
 	}
 	b.WriteString(tr.log())
 	return b.String()
@@ -180,6 +225,11 @@ func parse(text string) (tr *Transcript, n int, err error) {
 			tr.fast = true
 		case line == reordersLine:
 			tr.reorders = true
+		case strings.Fields(line)[0] == classesWord:
+			tr.checked = true
+			if tr.classes, err = parseClasses(strings.Fields(line)[1:]); err != nil {
+				return nil, n, err
+			}
 		default:
 			made, err := parseDecisions(line)
 			if err != nil {

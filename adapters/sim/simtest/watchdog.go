@@ -1,18 +1,20 @@
 package simtest
 
 import (
+	"cmp"
 	"fmt"
-	"runtime"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 )
 
 // hangTimeout is the real time after which a run without progress is considered hung. progressChecks is how often
-// progress is checked in that time.
+// progress is checked in that time. deadlockChecks is the number of consecutive checks that must find a deadlock.
 const (
 	hangTimeout    = time.Minute
-	progressChecks = 20
+	progressChecks = 120
+	deadlockChecks = 4
 )
 
 // watchdog detects, in real time, a run whose virtual clock has stopped. A goroutine that waits for a mutex does not
@@ -20,45 +22,86 @@ const (
 // run, because the task's response is delivered only when all other goroutines are blocked.
 type watchdog struct {
 	progress atomic.Uint64
+	// bubble is the name of the run's bubble in stack traces.
+	bubble atomic.Pointer[string]
+	// deadlock receives the failure of a run that a mutex has stopped.
+	deadlock chan Failure
 	quit     chan struct{}
 	ended    sync.WaitGroup
 }
 
-func watch(name string) *watchdog {
-	return watchWith(hangTimeout, func(stalled time.Duration, stacks string) {
+func watch(name string, test Test) *watchdog {
+	return watchWith(hangTimeout, test, func(stalled time.Duration, stacks string) {
 		panic(fmt.Sprintf("simtest: %s has made no progress for %v of real time. Is a mutex held across a call of the "+
 			"client, or does something wait for the network?\n\n%s", name, stalled.Round(time.Second), stacks))
 	})
 }
 
 // watchWith starts a watchdog that calls onHang, with the stall's duration and all stacks, after timeout without
-// progress.
-func watchWith(timeout time.Duration, onHang func(stalled time.Duration, stacks string)) *watchdog {
-	d := &watchdog{quit: make(chan struct{})}
+// progress, unless a mutex explains the stall.
+func watchWith(timeout time.Duration, test Test, onHang func(stalled time.Duration, stacks string)) *watchdog {
+	d := &watchdog{quit: make(chan struct{}), deadlock: make(chan Failure, 1)}
 	began := time.Now()
 	d.ended.Go(func() {
 		ticker := time.NewTicker(max(timeout/progressChecks, 1))
 		defer ticker.Stop()
-		for last := uint64(0); ; {
+		for last, deadlocked := uint64(0), 0; ; {
 			select {
 			case <-d.quit:
 				return
 			case <-ticker.C:
 			}
 			if now := d.progress.Load(); now != last {
-				last, began = now, time.Now()
+				last, began, deadlocked = now, time.Now(), 0
 				continue
 			}
-			stalled := time.Since(began)
-			if stalled < timeout {
-				continue
+			stalled, stacks := time.Since(began), allStacks()
+			waiter, idle := d.mutexWaiter(stacks)
+			deadlocked++
+			if waiter == "" || !idle {
+				deadlocked = 0
 			}
-			buf := make([]byte, 1<<20)
-			onHang(stalled, string(buf[:runtime.Stack(buf, true)]))
-			return
+			switch {
+			case deadlocked == deadlockChecks || waiter != "" && stalled >= timeout:
+				d.deadlock <- Failure{Kind: "stuck", Text: heldMutexText, Trace: framesOf(waiter, rootOf(test))}
+				return
+			case stalled >= timeout:
+				onHang(stalled, stacks)
+				return
+			}
 		}
 	})
 	return d
+}
+
+const heldMutexText = "a goroutine waits here for a mutex whose holder is in a call of the client, sleeps or waits. " +
+	"Virtual time stands still while a goroutine waits for a mutex, so the holder cannot continue.\n" +
+	"Unlock the mutex before the call, or replace it with a channel of capacity 1, or test this code in real time " +
+	"with embed.Open."
+
+// mutexWaiter returns the frames of a goroutine in the run's bubble that waits for a mutex, provided that no goroutine
+// in the bubble can run. idle is set if none outside it can run either, since such a goroutine might hold the mutex.
+// Neither result depends on the machine's speed.
+func (d *watchdog) mutexWaiter(stacks string) (waiter string, idle bool) {
+	bubble := d.bubble.Load()
+	if bubble == nil {
+		return "", false
+	}
+	idle = true
+	for stack := range strings.SplitSeq(stacks, "\n\n") {
+		header, frames, _ := strings.Cut(stack, "\n")
+		_, state, _ := strings.Cut(header, "[")
+		switch {
+		case strings.Contains(frames, "simtest.watchWith"), strings.HasPrefix(frames, "os/signal."):
+		case !strings.Contains(state, *bubble+"]"):
+			idle = idle && !strings.HasPrefix(state, "runn") && !strings.HasPrefix(state, "syscall")
+		case strings.HasPrefix(state, "sync.Mutex."), strings.HasPrefix(state, "sync.RWMutex."):
+			waiter = cmp.Or(waiter, frames)
+		case !strings.Contains(state, "(durable)"):
+			return "", false
+		}
+	}
+	return waiter, idle
 }
 
 func (d *watchdog) stop() {

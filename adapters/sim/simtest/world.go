@@ -5,18 +5,15 @@ import (
 	"context"
 	"fmt"
 	"runtime"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/view"
-	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/app/drive"
-	"github.com/tikvx/tikvx/ports"
 )
 
-// Turmoil is how long [World.Wait] injects faults. Calm is how long the tasks may take to finish after that.
+// Turmoil is how long [World.Wait] injects faults into the cluster. Calm is how long the tasks may take to finish after
+// that.
 const (
 	Turmoil = 5 * time.Second
 	Calm    = time.Minute
@@ -38,8 +35,13 @@ type World struct {
 	// fast enables one-phase and async commit in the clients.
 	fast bool
 	// txns is nil unless the run has a recorder. order is nil unless the order of tasks is varied.
-	txns   *view.Transactions
-	order  *reorderer
+	txns  *view.Transactions
+	order *reorderer
+	// rawCalls is nil unless the run has a recorder.
+	rawCalls *view.RawCalls
+	faults   *appFaults
+	// met counts what the application has met.
+	met    encounters
 	ctx    context.Context
 	cancel context.CancelFunc
 	// tasks is the set of running tasks.
@@ -55,6 +57,10 @@ type World struct {
 	strict bool
 	// serialOrder is set once RequireSerializable has been called.
 	serialOrder atomic.Pointer[serialOrder]
+	// writes is nil until a check needs the history of writes.
+	writes     *writeHistory
+	invariants []invariant
+	sometimes  conditions
 	// waited is set once Wait has returned, and healedCounts holds the fault counts at that time. lateGo is the call stack
 	// of the test's first World.Go call after that.
 	waited       bool
@@ -64,42 +70,13 @@ type World struct {
 	scripts []string
 }
 
-// client is a client of a run.
-type client struct {
-	*app.Client
-	name    string
-	driver  *drive.Driver
-	witness readWitness
-}
-
-// unfinished returns one line for each operation that is running or that Close has abandoned.
-func (c *client) unfinished() string {
-	var b strings.Builder
-	if c.driver == nil { // the test has replaced the client's host
-		return ""
-	}
-	for _, op := range c.driver.Unfinished() {
-		fmt.Fprintf(&b, "\n%s has not finished: %s", c.name, op)
-	}
-	return b.String()
-}
-
-// unfinished returns the unfinished operations of all clients. Only the running actor and the world goroutine may call
-// it.
-func (w *World) unfinished() string {
-	var b strings.Builder
-	for _, c := range w.clients {
-		b.WriteString(c.unfinished())
-	}
-	return b.String()
-}
-
 func newWorld(w *sim.World, sched *scheduler, chooser *runChooser, p plan) *World {
 	ctx, cancel := context.WithCancel(context.Background())
 	world := &World{
 		sched: sched, sim: w, chooser: chooser, seed: p.seed, fast: p.fast, ctx: ctx, cancel: cancel,
-		tasks: map[*actor]bool{},
+		tasks: map[*actor]bool{}, strict: p.strict,
 	}
+	world.faults = newAppFaults(world, p.classes&sim.AppFaults)
 	if p.reorders {
 		world.order = &reorderer{w: world}
 	}
@@ -108,137 +85,6 @@ func newWorld(w *sim.World, sched *scheduler, chooser *runChooser, p plan) *Worl
 		world.aborted = true
 	})
 	return world
-}
-
-// Client opens another client, which acts as a separate process with its own connections and caches. It is closed at
-// the end of the run. The name appears in traces and pictures.
-func (w *World) Client(name string, opts ...app.ClientOption) *app.Client {
-	w.sched.enter()
-	process := w.sim.Client(name)
-	return w.open(process, process, opts)
-}
-
-// open opens the client of a process. The caller must have called [scheduler.enter].
-func (w *World) open(process *sim.Client, timers ports.Timers, opts []app.ClientOption) *app.Client {
-	name := process.Name()
-	c := &client{name: name}
-	host := drive.Host{
-		NewWaiter: func() drive.Waiter { return &waiter{sched: w.sched} },
-		Direct:    true,
-		Enter:     w.sched.enter,
-		AwaitTurn: w.sched.awaitTurn,
-		Stopwatch: w.sched.now,
-		Go:        w.sched.spawn,
-		Started:   func(d *drive.Driver) { c.driver = d },
-	}
-	c.witness.w, c.witness.client = w, c
-	own := []app.ClientOption{
-		app.WithHost(host), app.WithSeed(w.seed + uint64(len(w.clients))), app.WithPanics(),
-		app.WithHooks(&c.witness),
-	}
-	if w.fast {
-		own = append(own, app.FastCommits())
-	}
-	if w.order != nil {
-		own = append(own, app.WithHooks(w.order))
-	}
-	if w.txns != nil {
-		own = append(own, app.WithHooks(commitReporter{w, name}))
-	}
-	db, err := app.New(app.Ports{
-		Network: process, Oracle: process, Placement: process, Timers: timers, Close: process.Close,
-	}, append(own, opts...)...)
-	if err != nil {
-		w.fail("check", "client %s: %v", name, err)
-		w.FailNow()
-	}
-	c.Client, w.clients = db, append(w.clients, c)
-	return db
-}
-
-// Go starts a task, whose context is cancelled at the end of the run. If the task returns an error, the run fails, so
-// the task must handle expected errors such as an unknown outcome itself. Fault injection starts with the first task.
-// Before that the cluster is healthy.
-//
-// Goroutines that the application starts itself are scheduled like tasks, and are exposed to the same faults. Wait does
-// not wait for them.
-func (w *World) Go(name string, f func(ctx context.Context) error) {
-	w.sched.enter()
-	w.chooser.begin()
-	byTest := w.sched.self() == w.main
-	a := w.sched.addActor(name)
-	a.started, a.task = callers(), true
-	if w.waited && byTest {
-		w.lateGo = cmp.Or(w.lateGo, a.started)
-	}
-	w.tasks[a] = true
-	go w.sched.runActor(a, func() error { return f(w.ctx) }, func(err error, panicked any, stack []byte) {
-		delete(w.tasks, a)
-		switch {
-		case panicked != nil:
-			w.fail("panic", "%s: %v\n%s", name, panicked, stack)
-			w.aborted = true
-		case err != nil:
-			w.failAt(a.started, "error", "%s: %v", name, err)
-			w.aborted = true
-		default:
-			w.sim.Logf("## %s has ended", name)
-		}
-		if w.order != nil {
-			w.order.ended(a)
-		}
-		w.unpark()
-	})
-}
-
-// Wait injects faults for [Turmoil] or until every task has finished. It then heals the cluster and waits for the
-// tasks. A task that has not finished after [Calm] fails the run. Code after Wait runs on a healthy cluster, including
-// tasks of a later [World.Go].
-func (w *World) Wait() { w.WaitFor(Turmoil, Calm) }
-
-// WaitFor is like [World.Wait], with the given durations.
-func (w *World) WaitFor(turmoil, calm time.Duration) {
-	w.sched.enter()
-	if w.sched.self() != w.main {
-		w.fail("check", "Wait was called by a task: only the test function may call it")
-		w.FailNow()
-	}
-	w.park(turmoil)
-	if !w.sim.Healed() {
-		w.sim.Heal()
-	}
-	if w.park(calm) || w.order != nil && w.order.giveUp() && w.park(calm) {
-		if !w.waited {
-			w.waited, w.healedCounts = true, w.sim.Counts()
-		}
-		return
-	}
-	operations := w.unfinished()
-	for _, a := range w.sched.all() {
-		if w.tasks[a] {
-			w.failAt(a.started, "stuck", "%s has not ended %v after the cluster was healed%s", a.name, calm, operations)
-			operations = "" // list the operations only once
-		}
-	}
-	w.FailNow()
-}
-
-// park waits up to limit for all tasks to finish, and reports whether they have.
-func (w *World) park(limit time.Duration) bool {
-	end := w.sim.Now().Add(limit)
-	w.sim.After(end, w.unpark)
-	for len(w.tasks) > 0 && w.sim.Now() < end {
-		w.parked = true
-		w.sched.suspend(w.main)
-	}
-	return len(w.tasks) == 0
-}
-
-func (w *World) unpark() {
-	if w.parked {
-		w.parked = false
-		w.sched.schedule(w.main, w.sim.Now())
-	}
 }
 
 // Context returns the context for the test's own calls. It is cancelled at the end of the run, before the clients
@@ -251,7 +97,7 @@ func (w *World) Seed() uint64 { return w.seed }
 // Choose returns a reproducible random number in [0, n) for the test's own choices, such as a key, an amount or a
 // delay. Shrinking lowers it towards 0.
 func (w *World) Choose(n int) int {
-	w.sched.enter()
+	w.enterAlive()
 	return w.sim.Choose(sim.SiteWorkload, n)
 }
 
@@ -277,8 +123,9 @@ func (w *World) Do(f func(*sim.World)) {
 
 // Logf writes a line to the trace, to the picture and to the transcript's Story.
 func (w *World) Logf(format string, args ...any) {
-	w.sched.enter()
-	w.sim.Logf("## "+format, args...)
+	if w.enterAlive() {
+		w.sim.Logf("## "+format, args...)
+	}
 }
 
 // NoErr fails the run and ends the caller's goroutine unless err is nil.
@@ -291,13 +138,14 @@ func (w *World) NoErr(err error) {
 
 // Errorf marks the run as failed and lets it continue.
 func (w *World) Errorf(format string, args ...any) {
-	w.sched.enter()
-	w.fail("check", format, args...)
+	if w.enterAlive() {
+		w.fail("check", format, args...)
+	}
 }
 
 // FailNow fails the run and exits the caller's goroutine. The run stops.
 func (w *World) FailNow() {
-	w.sched.enter()
+	w.enterOrStop()
 	if len(w.failures) == 0 {
 		w.fail("check", "the test called FailNow")
 	}
@@ -333,4 +181,5 @@ func (w *World) conclude() {
 	}
 	w.checkSerializable()
 	w.checkSerialOrder()
+	w.checkInvariants()
 }

@@ -239,7 +239,7 @@ func TestWatchdogReportsHang(t *testing.T) {
 			stacks string
 		}
 		barked := make(chan report)
-		d := watchWith(time.Minute, func(still time.Duration, stacks string) { barked <- report{still, stacks} })
+		d := watchWith(time.Minute, nil, func(still time.Duration, stacks string) { barked <- report{still, stacks} })
 		time.Sleep(4 * time.Second)
 		d.progress.Add(1)
 		r := <-barked
@@ -247,7 +247,7 @@ func TestWatchdogReportsHang(t *testing.T) {
 		require.GreaterOrEqual(t, r.still, time.Minute)
 		require.Less(t, time.Since(began), 75*time.Second)
 		d.stop()
-		d = watchWith(time.Hour, nil)
+		d = watchWith(time.Hour, nil, nil)
 		d.stop()
 	})
 }

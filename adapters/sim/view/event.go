@@ -149,7 +149,8 @@ const defaultClient = "client"
 // Sender returns the name of the event's task and client as the trace has it: "ada", "ada@shop", or "shop" for the
 // background work of the client shop.
 func (e Event) Sender() string {
-	if e.Task == "" || e.Client == "" || e.Client == e.Task || e.Client == defaultClient {
+	if e.Task == "" || e.Client == "" || e.Client == e.Task || strings.HasPrefix(e.Task, e.Client+"#") ||
+		e.Client == defaultClient {
 		return cmp.Or(e.Task, e.Client)
 	}
 	return e.Task + "@" + e.Client
@@ -209,6 +210,9 @@ func (e Event) describeRequest() string {
 
 // describeFault names a fault and the request that it struck: `reply-lost: ada's Commit "a" to s1 (request 4)`.
 func (e Event) describeFault() string {
+	if e.Request == "" && e.Fault != "" && e.Text != "" {
+		return e.Fault + ": " + e.Text
+	}
 	if e.Request == "" {
 		return cmp.Or(e.Text, e.Fault)
 	}
@@ -217,7 +221,8 @@ func (e Event) describeFault() string {
 	if e.PD {
 		return fmt.Sprintf("%s: %s's %s to PD", e.Fault, e.Sender(), what)
 	}
-	return fmt.Sprintf("%s: %s's %s to s%d (request %s)", e.Fault, e.Sender(), what, e.Store, e.Request)
+	line := fmt.Sprintf("%s: %s's %s to s%d (request %s) %s", e.Fault, e.Sender(), what, e.Store, e.Request, e.Text)
+	return strings.TrimSuffix(line, " ")
 }
 
 func quoteKeys(keys []string) []string {

@@ -58,7 +58,7 @@ function buildModel() {
     if (e.requested) return e.merged = true; // it is no fault, and the change in the cluster has its own row
     const cause = events[index - 1];
     if (e.kind === "cluster" && cause?.fault && cause === faults.at(-1) && cause.kind === "fault" && !cause.request &&
-      cause.at === e.at) {
+      !cause.text && cause.at === e.at) {
       e.fault = faults.pop().fault, cause.merged = true; // one row shows a fault of the cluster and its effect
     }
     if (e.kind === "fault" || e.fault || e.state === "held") faults.push(e);

@@ -1,0 +1,147 @@
+package simtest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// call is a call of a client that an actor is making.
+type call struct {
+	op     string
+	client *client
+	actor  *actor
+	// outer is the actor's enclosing call, such as the Update around a read.
+	outer *call
+	began ports.Instant
+	// deadline is that of the call's context, or zero.
+	deadline time.Time
+	// stack identifies the place in the application that has made the call.
+	stack uint64
+	// runs counts the transactions of an Update. unwritten is the start_ts of the last one, until its first prewrite.
+	runs      int
+	unwritten ports.Timestamp
+	// sent is set once the call has sent a request to a store, and wrote once that could make a write take effect.
+	sent, wrote, ended bool
+}
+
+// isWatch reports whether the call waits for changes.
+func (c *call) isWatch() bool {
+	return c.op == "watch" || c.op == "follow" || c.op == "wait for change"
+}
+
+// callHook follows the calls of one client.
+type callHook struct {
+	w      *World
+	client *client
+}
+
+// OnCallStart implements [app.CallHook]. The client has waited for the caller's turn.
+func (h callHook) OnCallStart(ctx context.Context, start app.CallStart) context.Context {
+	w, a := h.w, h.w.sched.running()
+	if a == nil || a.spawned || h.client.driver == nil {
+		return context.WithValue(ctx, h, nil) // hides the enclosing call
+	}
+	w.sched.adopt(a, h.client.process)
+	c := &call{op: start.Op, client: h.client, actor: a, outer: a.call, began: w.sim.Now()}
+	c.deadline, _ = ctx.Deadline()
+	a.call = c
+	w.faults.beforeCall(c)
+	if a.killed() {
+		w.onDeadCall(a, h.client)
+	}
+	return context.WithValue(ctx, h, c)
+}
+
+// OnCallEnd implements [app.CallHook].
+func (h callHook) OnCallEnd(ctx context.Context, end app.CallEnd) {
+	c, _ := ctx.Value(h).(*call)
+	if c == nil {
+		return
+	}
+	w, a := h.w, c.actor
+	if w.faults.classes != 0 {
+		w.sched.takeTurn(a) // a hook of the test may have blocked
+	}
+	if w.sched.running() != a {
+		a.call = c.outer
+		return
+	}
+	c.ended = true
+	failure := c.failure(end.Err)
+	w.recordCall(c, failure)
+	w.faults.afterCall(c, failure)
+	a.call = c.outer
+	a.exitIfKilledTask()
+}
+
+// failure returns the error with which the call itself has failed, or nil. A missing key is a result, and the error of
+// a nested call or of the application's function is only passed on.
+func (c *call) failure(err error) *app.Error {
+	var e *app.Error
+	if !errors.As(err, &e) || e.Code == app.ErrNotFound || c.passesOn(e) {
+		return nil
+	}
+	return e
+}
+
+func (c *call) passesOn(e *app.Error) bool {
+	return e.Op != c.op && (c.op == "update" || c.op == "view" || c.op == "statement")
+}
+
+// recordCall counts a call that has ended, and adds it to the transcript if it has failed or is a raw call.
+func (w *World) recordCall(c *call, failure *app.Error) {
+	result := "ok"
+	switch {
+	case c.actor.killed():
+		result = "killed"
+	case w.ctx.Err() != nil: // the end of the run has stopped a background goroutine
+		return
+	case failure != nil:
+		w.met.failed++
+		outcome := "nothing was written"
+		if failure.Outcome == app.Unknown {
+			w.met.unknown++
+			outcome = "outcome unknown"
+		}
+		result = fmt.Sprintf("fails: %s; %s", strings.TrimPrefix(failure.Code.Error(), "tikvx: "), outcome)
+		w.sim.Logf("## %s's %s %s", c.actor.lane, c.op, result)
+	}
+	if w.rawCalls != nil && strings.HasPrefix(c.op, "raw ") {
+		w.rawCalls.End(time.Duration(c.began), c.actor.lane, c.op, result)
+	}
+}
+
+// onTxnBegin notes that the running actor has begun a transaction.
+func (w *World) onTxnBegin(start ports.Timestamp) {
+	a := w.sched.running()
+	if a == nil || a.call == nil || a.call.op != "update" {
+		return
+	}
+	a.call.unwritten = start
+	a.call.runs++
+	if a.call.runs > 1 {
+		w.met.reruns++
+	}
+	w.faults.beforeFunction(a.call)
+}
+
+// encounters counts what an application has met: calls that failed, those of them with an unknown outcome, and further
+// runs of Update's function.
+type encounters struct{ failed, unknown, reruns int }
+
+func (e *encounters) add(other encounters) {
+	e.failed += other.failed
+	e.unknown += other.unknown
+	e.reruns += other.reruns
+}
+
+func (e *encounters) describe(kills uint64) string {
+	return fmt.Sprintf("the application met: %s (%d with an unknown outcome), %s that ran again, %s",
+		plural(e.failed, "failed call"), e.unknown, plural(e.reruns, "function"), plural(int(kills), "kill"))
+}

@@ -1,0 +1,103 @@
+package simtest
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/network"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/drive"
+	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// client is a client of a run.
+type client struct {
+	*app.Client
+	name    string
+	driver  *drive.Driver
+	witness readWitness
+	uplink  *network.Uplink
+	// process is the process that has opened the client, or nil.
+	process *process
+	// cutOff is nil unless the client is cut off. suspendedUntil is the end of its suspension.
+	cutOff         *cutOff
+	suspendedUntil ports.Instant
+	// lateSender is the actor whose next answered call releases the request that the uplink holds back, or nil.
+	lateSender *actor
+	// used is set once a goroutine other than the test's has called the client, and watches once it has begun a watch.
+	used, watches bool
+}
+
+// unfinished returns one line for each operation that is running or that Close has abandoned.
+func (c *client) unfinished() string {
+	var b strings.Builder
+	if c.driver == nil { // the test has replaced the client's host
+		return ""
+	}
+	for _, op := range c.driver.Unfinished() {
+		fmt.Fprintf(&b, "\n%s has not finished: %s", c.name, op)
+	}
+	return b.String()
+}
+
+// unfinished returns the unfinished operations of all clients. Only the running actor and the world goroutine may call
+// it.
+func (w *World) unfinished() string {
+	var b strings.Builder
+	for _, c := range w.clients {
+		b.WriteString(c.unfinished())
+	}
+	return b.String()
+}
+
+// Client opens another client, which acts as a separate process with its own connections and caches. It is closed at
+// the end of the run. The name appears in traces and pictures. A client that a [World.Process] opens is killed with it.
+func (w *World) Client(name string, opts ...app.ClientOption) *app.Client {
+	w.enterOrStop()
+	process := w.sim.Client(name)
+	return w.open(process, process, opts)
+}
+
+// open opens the client of a process. The caller must have called [scheduler.enter].
+func (w *World) open(process *sim.Client, timers ports.Timers, opts []app.ClientOption) *app.Client {
+	name := process.Name()
+	c := &client{name: name, uplink: network.UplinkOf(process), process: w.sched.caller().process}
+	host := drive.Host{
+		NewWaiter: func() drive.Waiter { return &waiter{sched: w.sched} },
+		Direct:    true,
+		Enter:     w.sched.enter,
+		AwaitTurn: w.sched.awaitTurn,
+		Stopwatch: w.sched.now,
+		Go:        w.sched.spawn,
+		Started:   func(d *drive.Driver) { c.driver = d },
+	}
+	c.witness.w, c.witness.client = w, c
+	own := []app.ClientOption{
+		app.WithHost(host), app.WithSeed(w.seed + uint64(len(w.clients))), app.WithPanics(),
+		app.WithHooks(&c.witness, callHook{w, c}),
+	}
+	if w.fast {
+		own = append(own, app.FastCommits())
+	}
+	if w.order != nil {
+		own = append(own, app.WithHooks(w.order))
+	}
+	if w.txns != nil {
+		own = append(own, app.WithHooks(commitReporter{w, name}))
+	}
+	db, err := app.New(app.Ports{
+		Network: process, Oracle: process, Placement: process, Timers: timers, Close: process.Close,
+	}, append(own, opts...)...)
+	if err != nil {
+		w.fail("check", "client %s: %v", name, err)
+		w.FailNow()
+	}
+	c.Client, w.clients = db, append(w.clients, c)
+	w.faults.attach(c)
+	return db
+}
+
+// codec returns the codec of the client's transactional keys.
+func (c *client) codec() key.Codec { return app.AccessOf(c.SnapshotAt(0)).Codec(key.Txn) }

@@ -1,0 +1,7 @@
+//go:build (amd64 || arm64) && gc && !purego
+
+package simtest
+
+// goroutineAddress returns the address of the calling goroutine's descriptor, which no other live goroutine has. It is
+// only compared, and a thousand times cheaper than [goroutineID]. The build tag purego switches it off.
+func goroutineAddress() uintptr

@@ -1,0 +1,154 @@
+package simtest
+
+import (
+	"context"
+	"runtime"
+	"time"
+
+	"github.com/tikvx/tikvx/app"
+)
+
+// Process runs main as a task with its own client. A fault can kill it, and then starts it again.
+//
+// Each start gets a new client and a new context, which ends when main returns or is killed. Variables outside main
+// survive a kill, like a disk or another service. The goroutines, tasks and clients that main starts belong to the
+// process, and nothing that they do after the kill reaches the cluster or fails the run.
+//
+// Go cannot stop a goroutine from outside. main's goroutine therefore exits from its current or next call, as by
+// [runtime.Goexit], and runs its deferred functions. The calls of these functions and of the other goroutines fail. A
+// goroutine that keeps calling, or calls another process's client, is stopped.
+func (w *World) Process(name string, main func(ctx context.Context, db *app.Client) error) {
+	w.enterOrStop()
+	w.sched.hasProcesses.Store(true)
+	w.startProcess(name, w.beginFaults(), main)
+}
+
+// process is one start of a [World.Process]. Only the running actor and the world goroutine use its fields.
+type process struct {
+	w    *World
+	main func(context.Context, *app.Client) error
+	// task runs main. It counts as running until the next start replaces it.
+	task *actor
+	// ctx ends when the process is killed.
+	ctx    context.Context
+	cancel context.CancelFunc
+	// exiting is set once the task of a killed process runs its deferred functions.
+	killed, exiting, restarting bool
+	// downtime is the time between the death of the process and its next start.
+	downtime time.Duration
+}
+
+func (w *World) startProcess(name, started string, main func(context.Context, *app.Client) error) {
+	p := &process{w: w, main: main}
+	p.ctx, p.cancel = context.WithCancel(w.ctx)
+	p.task = w.startTask(name, started, p, func() error {
+		ctx, cancel := context.WithCancel(p.ctx)
+		defer cancel()
+		return main(ctx, w.Client(name))
+	})
+}
+
+// killed reports whether the actor's process was killed.
+func (a *actor) killed() bool { return a.process != nil && a.process.killed }
+
+// running reports whether p is a process whose main function has neither returned nor been killed.
+func (p *process) running() bool { return p != nil && !p.killed && p.w.tasks[p.task] }
+
+// exitTimeout limits the wait for the task of a killed process, which may sleep, or wait for a stopped goroutine.
+const exitTimeout = time.Minute
+
+// kill ends the process. It does not cut off the client sending, whose request decides how that is done.
+func (p *process) kill(downtime time.Duration, sending *client) {
+	w := p.w
+	p.killed, p.downtime = true, downtime
+	w.faults.open++
+	for _, c := range w.clients {
+		if c.process != p {
+			continue
+		}
+		if c != sending {
+			c.uplink.Cut()
+		}
+		w.faults.endCutOff(c)
+		w.sched.spawn(func() {
+			p.cancel()
+			_ = c.Close(p.ctx) // it abandons the calls in flight, and returns the context's error
+		})
+	}
+	for _, a := range w.sched.all() {
+		if a.process == p && a.call != nil {
+			w.sched.schedule(a, w.sim.Now()) // ends a stall
+		}
+		if a.process == p && a != p.task && w.tasks[a] {
+			w.removeTask(a)
+		}
+	}
+	w.sim.After(w.sim.Now(), w.sched.settle)
+	w.sim.After(w.sim.Now().Add(exitTimeout), p.restart)
+}
+
+// onKilledTaskEnd starts the process again once its main function has ended, so that the two do not run side by side.
+func (p *process) onKilledTaskEnd(a *actor) {
+	if a == p.task {
+		p.restart()
+	}
+}
+
+func (p *process) restart() {
+	if p.restarting {
+		return
+	}
+	p.restarting = true
+	w := p.w
+	w.sim.After(w.sim.Now().Add(p.downtime), func() {
+		w.faults.closeOne()
+		w.sim.Logf("## %s starts again", p.task.name)
+		w.startProcess(p.task.name, p.task.started, p.main)
+		w.removeTask(p.task)
+		w.sched.settle()
+	})
+}
+
+// enterAlive waits for the caller's turn, and reports whether the caller's process, if it has one, is alive.
+func (w *World) enterAlive() bool {
+	w.sched.enter()
+	a := w.sched.caller()
+	a.exitIfKilledTask()
+	return !a.killed()
+}
+
+// enterOrStop is like enterAlive, but does not return to a goroutine of a killed process.
+func (w *World) enterOrStop() {
+	if !w.enterAlive() {
+		w.stop(w.sched.caller())
+	}
+}
+
+// exitIfKilledTask ends the main function of a killed process.
+func (a *actor) exitIfKilledTask() {
+	if p := a.process; a.killed() && a == p.task && !p.exiting {
+		p.exiting = true
+		runtime.Goexit()
+	}
+}
+
+// maxDeadCalls is the number of failing calls in which a goroutine of a killed process can wind down.
+const maxDeadCalls = 16
+
+// onDeadCall handles the start of a call by a goroutine of a killed process.
+func (w *World) onDeadCall(a *actor, c *client) {
+	a.exitIfKilledTask()
+	a.deadCalls++
+	if a.deadCalls > maxDeadCalls || c.process != a.process {
+		w.stop(a)
+	}
+}
+
+// stop does not return to the calling goroutine of a killed process. Any goroutine but that of the main function
+// blocks until the end of the run: if it exited, a WaitGroup or an errgroup would report its work as done.
+func (w *World) stop(a *actor) {
+	for a != a.process.task {
+		w.sched.suspend(a)
+	}
+	runtime.Goexit()
+}

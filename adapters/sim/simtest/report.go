@@ -1,0 +1,148 @@
+package simtest
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+)
+
+// conclude logs the faults of a test that passed. It fails a strict test that no fault could affect.
+func (s *session) conclude() {
+	s.t.Helper()
+	if s.totals.runs == 0 { // no run could start
+		return
+	}
+	few := s.sequences == 0 && s.totals.runs < shortSeeds
+	findings := s.totals.findings(s.cfg.Faults, s.bounds)
+	message := fmt.Sprintf("%s passed; faults that happened: %s", s.describeRuns(),
+		cmp.Or(s.totals.counts.String(), "none"))
+	if s.bounds != nil {
+		message += "\n" + s.describeCoverage()
+	}
+	for _, f := range findings {
+		if s.totals.strict && (f.certain || !few) {
+			s.out.Errorf("%s", f.text)
+		} else {
+			message += "\n" + f.text
+		}
+	}
+	message += "\n" + s.totals.met.describe(s.totals.counts[sim.FaultKill])
+	if s.totals.strict && s.totals.met.failed == 0 && s.bounds == nil && !s.checked {
+		message += noFailedCall
+	}
+	s.out.Logf("%s", message)
+	if !s.oneOfBoth && s.judgesSometimes() {
+		s.sometimes.judge(s.out)
+	}
+	s.drawLast()
+}
+
+const noFailedCall = "\nno call failed in any run, so no error handling was tested; simtest.Check makes calls fail"
+
+// judgesSometimes reports whether the session has run several seeds or a search.
+func (s *session) judgesSometimes() bool { return s.replay == "" && (s.seeds > 1 || s.bounds != nil) }
+
+// describeRuns describes the runs for the log.
+func (s *session) describeRuns() string {
+	switch {
+	case s.replay != "":
+		return "the transcript " + s.replay
+	case s.sequences > 0:
+		return fmt.Sprintf("%d sequences of decisions", s.sequences)
+	case s.only:
+		return fmt.Sprintf("seed %#x", s.seed)
+	}
+	with := ""
+	if s.totals.runs > s.seeds {
+		with = " and the transcript " + filepath.ToSlash(s.file)
+	}
+	return fmt.Sprintf("%d seeds from %#x%s", s.seeds, s.cfg.Seed, with)
+}
+
+// report prints the failures and the commands to reproduce them.
+func (s *session) report(r *Result) {
+	s.t.Helper()
+	if r.hung {
+		s.out.Errorf("the simulation stopped with seed %#x\n%s", r.Transcript.Seed, r.Failures[0].report())
+		return
+	}
+	if r.Dealt == "" { // the cluster could not be created
+		s.out.Errorf("%s", r.Failures[0].Text)
+		return
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "the simulation failed with seed %#x\n", r.Transcript.Seed)
+	for _, f := range r.Failures {
+		b.WriteString(f.report())
+	}
+	if len(r.Failures) == 0 {
+		b.WriteString("  (the test failed its testing.T: give the *World to require and assert instead)\n")
+	}
+	switch {
+	case r.Searched:
+		fmt.Fprintf(&b, "found by:       run %d of the exhaustive search\n", s.sequences)
+	case r.replayed:
+		fmt.Fprintf(&b, "found by:       %s\n", r.Dealt)
+	default:
+		fmt.Fprintf(&b, "fault rates:    %s\n", r.Dealt)
+	}
+	fmt.Fprintf(&b, "injected:       %s\n", cmp.Or(r.Counts.String(), "none"))
+	name := "^" + strings.ReplaceAll(s.t.Name(), "/", "$/^") + "$"
+	if !r.Searched {
+		fmt.Fprintf(&b, "run it again:   go test -run '%s' -sim.seed=%#x\n", name, r.Transcript.Seed)
+	}
+	if len(r.Failures) > 0 && r.Failures[0].Kind != "diverged" {
+		b.WriteString(s.describeRepetitions(r))
+	}
+	if s.replay != "" || len(r.Failures) == 0 || r.Failures[0].Kind == "diverged" {
+		s.out.Errorf("%s%s", b.String(), s.drawFailure(r, r.Transcript))
+		return
+	}
+	small := Shrink(s.t, s.cfg, r.Transcript, s.shrink, s.test)
+	b.WriteString(s.drawFailure(r, small))
+	if err := small.Write(s.file); err != nil {
+		fmt.Fprintf(&b, "no transcript:  %v\n", err)
+	} else {
+		fmt.Fprintf(&b, "or its %d of %d decisions:  go test -run '%s' -sim.replay=%s\n", small.Len(),
+			r.Transcript.Len(), name, filepath.ToSlash(s.file))
+		fmt.Fprintf(&b, "%s", small)
+	}
+	s.out.Errorf("%s", b.String())
+}
+
+// repetitions is how often a failed run is repeated to see whether it is deterministic.
+const repetitions = 10
+
+// describeRepetitions repeats a failed run. It returns the report's warning if a repetition differs, and otherwise "".
+func (s *session) describeRepetitions(failed *Result) string {
+	s.t.Helper()
+	p, cfg := failed.plan, s.cfg
+	if failed.Searched {
+		p = replayPlan(failed.Transcript)
+	}
+	p.trace, p.draw, p.logChoices, cfg.Trace = nil, false, false, nil
+	same := 0
+	for range repetitions {
+		r := attempt(s.t, cfg, p, s.test)
+		if r.hung {
+			break
+		}
+		if r.Failed() && r.Hash == failed.Hash {
+			same++
+		}
+	}
+	if same == repetitions {
+		return ""
+	}
+	return fmt.Sprintf("warning:        this run does not repeat: only %d of %d repetitions were the same. %s\n", same,
+		repetitions, usualCauses)
+}
+
+const usualCauses = `The usual causes are:
+  timers that expire at the same instant, as after equal sleeps (Check separates those of different tasks)
+  a select with several ready cases, the order of a map, or math/rand (use World.Choose)
+  goroutines that share memory without waiting for each other
+  state that is left from an earlier run`

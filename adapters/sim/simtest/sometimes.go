@@ -1,0 +1,60 @@
+package simtest
+
+import (
+	"maps"
+	"slices"
+	"sync"
+)
+
+// Sometimes fails the test unless ok is true in some run. A single seed or a replay does not judge it.
+//
+// It shows that a test reaches the case that it is about. Calls with the same name are one condition, and both commit
+// modes count together. A call that no run reaches is not judged, so call Sometimes outside the branch in question.
+func (w *World) Sometimes(name string, ok bool) {
+	w.sometimes.merge([]condition{{name: name, held: ok, trace: callers()}})
+}
+
+// condition is a condition of [World.Sometimes]. trace is the stack of its first call.
+type condition struct {
+	name, trace string
+	held        bool
+}
+
+// conditions collects the conditions of one or more runs. It is safe for concurrent use.
+type conditions struct {
+	mu     sync.Mutex
+	byName map[string]condition
+}
+
+func (cs *conditions) merge(list []condition) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if cs.byName == nil {
+		cs.byName = map[string]condition{}
+	}
+	for _, c := range list {
+		if _, known := cs.byName[c.name]; !known || c.held {
+			cs.byName[c.name] = c
+		}
+	}
+}
+
+// list returns the conditions in the order of their names.
+func (cs *conditions) list() (list []condition) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(cs.byName)) {
+		list = append(list, cs.byName[name])
+	}
+	return list
+}
+
+// judge reports each condition that has never held.
+func (cs *conditions) judge(out reporter) {
+	out.Helper()
+	for _, c := range cs.list() {
+		if !c.held {
+			out.Errorf("%s: Sometimes(%q) was false in every run", position(c.trace), c.name)
+		}
+	}
+}

@@ -1,0 +1,134 @@
+package simtest
+
+import (
+	"cmp"
+	"context"
+	"time"
+)
+
+// Go starts a task, whose context is cancelled at the end of the run. If the task returns an error, the run fails, so
+// the task must handle expected errors such as an unknown outcome itself. Fault injection starts with the first task.
+// Before that the cluster is healthy.
+//
+// Goroutines that the application starts itself are scheduled like tasks, and are exposed to the same faults. Wait does
+// not wait for them. A task that a [World.Process] starts is killed with it.
+func (w *World) Go(name string, f func(ctx context.Context) error) {
+	w.enterOrStop()
+	ctx, p := w.ctx, w.sched.caller().process
+	if p != nil {
+		ctx = p.ctx
+	}
+	w.startTask(name, w.beginFaults(), p, func() error { return f(ctx) })
+}
+
+// beginFaults starts fault injection for a new task, and returns the call stack of its start.
+func (w *World) beginFaults() string {
+	w.chooser.begin()
+	started := callers()
+	if w.waited && w.sched.caller() == w.main {
+		w.lateGo = cmp.Or(w.lateGo, started)
+	}
+	return started
+}
+
+// startTask runs f as a task of the process p, which may be nil.
+func (w *World) startTask(name, started string, p *process, f func() error) *actor {
+	a := w.sched.addActor(name)
+	a.started, a.task, a.process = started, true, p
+	w.tasks[a] = true
+	w.faults.onTasksChanged()
+	go w.sched.runActor(a, f, func(err error, panicked any, stack []byte) {
+		switch {
+		case a.killed():
+			p.onKilledTaskEnd(a)
+			return
+		case panicked != nil:
+			w.fail("panic", "%s: %v\n%s", name, panicked, stack)
+			w.aborted = true
+		case err != nil:
+			w.failAt(a.started, "error", "%s: %v", name, err)
+			w.aborted = true
+		default:
+			w.sim.Logf("## %s has ended", name)
+		}
+		w.removeTask(a)
+	})
+	return a
+}
+
+// removeTask stops waiting for a task.
+func (w *World) removeTask(a *actor) {
+	delete(w.tasks, a)
+	if w.order != nil {
+		w.order.ended(a)
+	}
+	w.faults.onTasksChanged()
+	w.unpark()
+}
+
+// Wait injects faults into the cluster for [Turmoil] or until every task has finished. It then heals the cluster and
+// waits for the tasks. A task that has not finished after [Calm] fails the run. Code after Wait runs on a healthy
+// cluster, including tasks of a later [World.Go].
+//
+// The faults of [sim.AppFaults] strike until every task has finished. After each of them the tasks get their whole time
+// again, and Wait returns when the last one has ended.
+func (w *World) Wait() { w.WaitFor(Turmoil, Calm) }
+
+// WaitFor is like [World.Wait], with the given durations.
+func (w *World) WaitFor(turmoil, calm time.Duration) {
+	w.sched.enter()
+	if w.sched.self() != w.main {
+		w.fail("check", "Wait was called by a task: only the test function may call it")
+		w.FailNow()
+	}
+	w.park(turmoil)
+	if !w.sim.Healed() {
+		w.sim.Heal()
+	}
+	if w.awaitTasks(turmoil, calm) || w.order != nil && w.order.giveUp() && w.park(calm) {
+		w.faults.finish()
+		if !w.waited {
+			w.waited, w.healedCounts = true, w.sim.Counts()
+		}
+		return
+	}
+	operations := w.unfinished()
+	for _, a := range w.sched.all() {
+		if w.tasks[a] {
+			w.failAt(a.started, "stuck", "%s has not ended %v after the cluster was healed%s", a.name, calm, operations)
+			operations = "" // list the operations only once
+		}
+	}
+	w.FailNow()
+}
+
+// awaitTasks waits for the tasks on a healed cluster, and reports whether they have finished in time. A fault of the
+// application can make a task start over, so the time begins anew when such a fault ends.
+func (w *World) awaitTasks(turmoil, calm time.Duration) bool {
+	for limit := calm; !w.park(limit); {
+		end := w.faults.lastEnd()
+		limit = end.Add(turmoil).Add(calm).Sub(w.sim.Now())
+		if end == 0 || limit <= 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// park waits up to limit for all tasks to finish, and reports whether they have.
+func (w *World) park(limit time.Duration) bool {
+	end := w.sim.Now().Add(limit)
+	w.sim.After(end, w.unpark)
+	for len(w.tasks) > 0 && w.sim.Now() < end {
+		w.parked = true
+		w.sched.suspend(w.main)
+	}
+	return len(w.tasks) == 0
+}
+
+func (w *World) unpark() {
+	if w.parked {
+		w.parked = false
+		w.sched.schedule(w.main, w.sim.Now())
+	}
+}
