@@ -4,7 +4,7 @@ SHELL       := /bin/bash
 MAKEFLAGS   += --no-print-directory
 .DEFAULT_GOAL := help
 .PHONY: help demo test short-plain short-waiting test-long long-plain long-raced
-.PHONY: props compat sim explore replay lists mutants conform pages picture
+.PHONY: props compat sim planted explore replay lists mutants conform pages picture
 .PHONY: clients dropin both cluster rig bench allocs cover dashboard alerts docs lint fuzz ci nightly
 .PHONY: oldest-go newest-go release try-release
 
@@ -39,7 +39,7 @@ below     = $(filter $(foreach l,$1,$(ROOT)/$l $(ROOT)/$l/%),$(PACKAGES))
 CONCURRENT = $(addprefix $(ROOT)/,adapters/pd adapters/grpc app/drive app adapters/dial adapters/clock)
 SERIAL     = $(filter-out %/serve,$(call below,ports core app/backup app/lease adapters/sim proptest \
              $(addprefix examples/,counter election jobqueue receipt transfer) \
-             $(addprefix tests/,arch client conform coretest mutants parity simrun watchmodel) \
+             $(addprefix tests/,arch client conform coretest mutants parity planted simrun watchmodel) \
              $(addprefix tests/tools/,cover platforms rootpage)))
 # The slowest packages start first, so that no core is idle at the end.
 SLOWEST    = ./tests/client ./tests/simrun/run
@@ -97,6 +97,10 @@ compat:      ## check that programs and files of released versions still work
 
 sim:         ## run and check simulated workloads with faults; SEEDS=200 runs
 	@go run ./tests/simrun -seeds $(SEEDS)
+
+planted:     ## count the planted bugs of applications that simtest.Check finds; their twins run for SEEDS=200
+	@go test -vet=off -count=1 -timeout 0 -v ./tests/planted -all -sim.seeds=$(SEEDS) | grep -vE '^ *(===|--- PASS|the application)| passed; '
+	@echo "planted: ok seeds=$(SEEDS)"
 
 explore:     ## search every interleaving of small configurations; QUICK=1 omits the large ones
 	@go run ./tests/explore

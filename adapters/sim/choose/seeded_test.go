@@ -56,7 +56,7 @@ func TestSwarmSeedsEnableDifferentFaults(t *testing.T) {
 				enabled[f]++
 			}
 		}
-		require.Equal(t, s.String(), choose.NewSwarm(seed, choose.AllFaults).String())
+		require.Equal(t, s.String(), choose.NewSwarm(seed, choose.AllFaults|choose.AppFaults).String())
 	}
 	require.Len(t, texts, seeds)
 	for f, n := range enabled {

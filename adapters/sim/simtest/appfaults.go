@@ -12,7 +12,8 @@ import (
 )
 
 // appFaults injects the classes of [sim.AppFaults], before and after the application's calls and at their requests.
-// Each fault is one decision, whose value is its variant. Only the running actor and the world goroutine use the fields.
+// Each fault is one decision, whose value is its variant. Only the running actor and the world goroutine use the
+// fields.
 type appFaults struct {
 	w       *World
 	classes sim.FaultSet

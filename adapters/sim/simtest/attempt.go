@@ -113,8 +113,8 @@ func runTwice(run func() *Result) (one *Result, where string, differs bool) {
 	return one, where, differs
 }
 
-// attempt makes one run in a new synctest bubble. The bubble runs on a goroutine of its own, so that a run that hangs on
-// a mutex can be left behind.
+// attempt makes one run in a new synctest bubble. The bubble runs on a goroutine of its own, so that a run that hangs
+// on a mutex can be left behind.
 func attempt(t *testing.T, cfg sim.Config, p plan, test Test) *Result {
 	t.Helper()
 	alive := watch(t.Name(), test)

@@ -110,8 +110,9 @@ func asyncCommitTS(e *mvcc.Engine, l *mvcc.Lock) ports.Timestamp {
 	return commit
 }
 
-// inKeyspace returns the versions of the keys that begin with a keyspace's prefix. The result's keys lack the prefix. It
-// omits the keys whose versions were destroyed, because their reads can no longer be ordered relative to their writes.
+// inKeyspace returns the versions of the keys that begin with a keyspace's prefix. The result's keys lack the prefix.
+// It omits the keys whose versions were destroyed, because their reads can no longer be ordered relative to their
+// writes.
 func (h *writeHistory) inKeyspace(prefix string) map[string][]check.Version {
 	all := map[string][]check.Version{}
 	for stored, versions := range h.versions {

@@ -53,8 +53,8 @@ func TestLogSaysWhatTheApplicationMet(t *testing.T) {
 		return out.logged.String()
 	}
 	require.Contains(t, logged(sim.FaultsOf(sim.FaultSlow)), noFailedCall)
-	require.Regexp(t, `met: [1-9]\d* failed calls \([1-9]\d* with an unknown outcome\), [1-9]\d* functions? that ran again, `+
-		`[1-9]\d* kills?$`, logged(sim.AppFaults))
+	require.Regexp(t, `met: [1-9]\d* failed calls \([1-9]\d* with an unknown outcome\), `+
+		`[1-9]\d* functions? that ran again, [1-9]\d* kills?$`, logged(sim.AppFaults))
 }
 
 func TestTimersOfOneInstantRepeatOrAreReported(t *testing.T) {

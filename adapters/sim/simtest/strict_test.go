@@ -193,7 +193,8 @@ func TestFewSeedsReportOnlyCertainFindings(t *testing.T) {
 // With -v, a passing test logs its runs and their faults.
 func TestPassingTestLogsItsFaults(t *testing.T) {
 	_, logged := runToEnd(t, sim.Config{Seed: 0x10, Faults: sim.AllFaults}, settings{seeds: 20}, writeInTask)
-	require.Regexp(t, `^20 seeds from 0x10 passed; faults that happened: [a-z-]+=\d+ [-a-z0-9= ]+\nthe application met.*$`, logged)
+	require.Regexp(t, `^20 seeds from 0x10 passed; faults that happened: [a-z-]+=\d+ [-a-z0-9= ]+\nthe application met.*$`,
+		logged)
 	_, logged = runToEnd(t, messages, settings{only: true, seed: 7, seeds: 1}, writeInTask)
 	require.Contains(t, logged, "seed 0x7 passed; faults that happened: ")
 
