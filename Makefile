@@ -78,6 +78,7 @@ test-long:   ## run the same tests with all their seeds and data, and more of th
 # of adapters/sim, and simtest, coordinate goroutines.
 long-plain:
 	@$(GOTEST) $(SLOWEST) $(SERIAL) ./adapters/dial
+	@$(GOTEST) -tags purego -run 'Repeat|Kill' ./adapters/sim/simtest
 
 long-raced:
 	@$(GOTEST) -race $(filter-out $(SERIAL),$(PACKAGES)) ./adapters/sim/simtest

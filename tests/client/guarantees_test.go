@@ -226,8 +226,12 @@ var guarantees = []guarantee{
 	}},
 	{"Retention keeps recent moments", []string{
 		"app/backup/TestRetentionKeepsEveryMomentSinceTheHorizon", "app/backup/TestOneClockDeletesNothing"}},
-	{"Deleting all versions", []string{"TestAdminDeleteRangeRemovesAllVersions"}},
-	{"Destroying a range", []string{"TestDestroyRangeIsBlockedUntilGCHasPassed"}},
+	{"Deleting all versions", []string{
+		"TestAdminDeleteRangeRemovesAllVersions", "TestRemovingARangeKeepsCommittedWritesOutsideIt",
+	}},
+	{"Destroying a range", []string{
+		"TestDestroyRangeIsBlockedUntilGCHasPassed", "TestRemovingARangeKeepsCommittedWritesOutsideIt",
+	}},
 	{"Flashback restores the range", []string{
 		"TestFlashbackRestoresOnlyItsRange",
 		"TestFlashbackRestoresItsRangeUnderFaults",
