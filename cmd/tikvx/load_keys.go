@@ -14,23 +14,23 @@ type keyColumn struct {
 	keys *keyFlags
 	// input is the file's name.
 	input string
-	// hasTuples is set once a key looked like a tuple, and hasText once a key did not. Both stay unset for other input.
-	hasTuples, hasText bool
+	// tuples counts the decoded keys that looked like tuples, and texts the others. Both stay 0 for other input.
+	tuples, texts int64
 }
 
 // decode is the load's [dump.CSVOptions].DecodeKey.
 func (c *keyColumn) decode(field []byte) ([]byte, error) {
-	if c.keys.isTuple() && !c.hasText && (c.hasTuples || bytes.HasPrefix(bytes.TrimSpace(field), []byte("("))) {
-		c.hasTuples = true
+	if c.keys.isTuple() && c.texts == 0 && (c.tuples > 0 || bytes.HasPrefix(bytes.TrimSpace(field), []byte("("))) {
+		c.tuples++
 		return syntax.ParseTuple(field)
 	}
 	switch {
 	case !syntax.IsTuple(field):
-		c.hasText = true
+		c.texts++
 	case c.keys.isTuple():
 		return nil, errors.New("the key is a tuple, but the first key is not; load the two kinds from separate files")
 	default:
-		c.hasTuples = true
+		c.tuples++
 	}
 	return field, nil
 }
@@ -38,14 +38,14 @@ func (c *keyColumn) decode(field []byte) ([]byte, error) {
 // check is called after the whole input was read. It warns of tuples that were read as text, and rejects a replacement
 // that would delete the keys which the file was meant to have.
 func (c *keyColumn) check(r *dump.LoadReport, replaces bool) error {
-	if c.hasTuples && c.keys.lacksFormat() {
+	if c.tuples > 0 && c.keys.lacksFormat() {
 		text := "keys of " + c.input + " look like tuples, but are read as bytes; " + c.keys.formatAdvice()
-		if replaces && !c.hasText && !hasOnlyParenKeys(r.Range) {
+		if replaces && c.tuples > c.texts && !hasOnlyParenKeys(r.Range) {
 			return usageError("nothing was changed: the " + text)
 		}
 		c.keys.warn(text)
 	}
-	if replaces && (c.hasTuples || c.hasText) && r.Keys == 0 {
+	if replaces && c.tuples+c.texts > 0 && r.Keys == 0 {
 		return usageError("nothing was changed: no row of " + c.input + " is in the range, so --replace would only " +
 			"empty it; check the range, --columns and --key-format, or use delete-range")
 	}

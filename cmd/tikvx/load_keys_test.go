@@ -47,6 +47,8 @@ func TestLoadChangesNothingIfItMisreadsTheKeys(t *testing.T) {
 		{"(),v", "--key-format tuple", 2, "line 2: the key is empty"},
 		{"(2),v\n( 2 ),w", "--key-format tuple --strict", 2, "--last-wins"},
 		{"(1),v", "--replace --all", 2, "look like tuples.*--key-format tuple"},
+		{"(1),v\n(2),v\na,v", "--replace --all", 2, "nothing was changed.*look like tuples"},
+		{"(1),v\na,v", "--replace --all --dry-run", 0, "warning: keys of standard input look like tuples"},
 		{"(1),v", "--dry-run --strict", 0, "warning: keys of standard input look like tuples"},
 		{"(1),v", "--dry-run --replace --all --key-format bytes", 0, "^$"},
 		{"a,v", "--dry-run --key-format tuple", 0, "^$"},
