@@ -199,7 +199,11 @@ func (c *copier) list(ctx context.Context) error {
 		return nil
 	}
 	for _, other := range slices.Sorted(maps.Keys(folders)) {
-		if other != c.subfolder.name {
+		switch {
+		case other == c.subfolder.name:
+		case c.subfolder.since != 0:
+			c.log.Info("the store also has an earlier subfolder of this job, or that of another job", "subfolder", other)
+		default:
 			c.log.Info("the store also has the copy of another job, which this one leaves alone", "job", other)
 		}
 	}

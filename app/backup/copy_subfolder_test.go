@@ -98,6 +98,8 @@ func TestEachReturnToASnapshotGetsOneSubfolderAndABase(t *testing.T) {
 			require.Empty(w, status.Damaged)
 			require.Equal(w, 1, status.Dumps)
 		}
+		require.Regexp(w, "an earlier subfolder of this job.*"+w.progress().Job, w.logged())
+		require.NotContains(w, w.logged(), "the copy of another job")
 	})
 }
 
