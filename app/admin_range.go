@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/tikvx/tikvx/core/admin"
@@ -77,7 +78,7 @@ func (a *Admin) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOption
 		return report, err
 	}
 	if err := a.resolveDependents(ctx, op, r, &settings); err != nil {
-		return report, err
+		return report, suggestSkipLockScan(err)
 	}
 	defer a.client.recordChange()()
 	spec := admin.RangeSpec{Verb: ports.VerbDeleteRange}
@@ -118,6 +119,9 @@ func (skipLockScan) applyRange(s *rangeSettings) { s.skipLockScan = true }
 // lockScanParallel is the least number of regions that resolveDependents scans concurrently.
 const lockScanParallel = 32
 
+// lockScanFailed ends the text of an error of that scan.
+const lockScanFailed = " (while scanning the whole keyspace's locks; nothing was deleted)"
+
 // resolveDependents resolves the locks, in the whole keyspace, of the transactions whose outcome depends on keys in r.
 // It must finish before any part of r is destroyed.
 func (a *Admin) resolveDependents(ctx context.Context, op string, r KeyRange, s *rangeSettings) error {
@@ -138,7 +142,17 @@ func (a *Admin) resolveDependents(ctx context.Context, op string, r KeyRange, s 
 	var e *Error
 	if errors.As(err, &e) {
 		e.Outcome = NotApplied
-		e.Text = cmp.Or(e.Text, e.Detail, "failed") + " (while scanning the whole keyspace's locks; nothing was deleted)"
+		e.Text = cmp.Or(e.Text, e.Detail, "failed") + lockScanFailed
+	}
+	return err
+}
+
+// suggestSkipLockScan names [SkipLockScan] in an error of the scan that a region outside the range may have caused.
+func suggestSkipLockScan(err error) error {
+	var e *Error
+	if errors.As(err, &e) && (e.Code == ErrUnavailable || e.Fault == ports.FaultFlashbackInProgress) &&
+		strings.HasSuffix(e.Text, lockScanFailed) {
+		e.Text += "; SkipLockScan omits the scan, and is safe only if no transaction had keys inside and outside the range"
 	}
 	return err
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // Nothing is deleted without confirmation. Old versions remain unless --all-versions is set.
@@ -60,6 +61,22 @@ func TestSkipLockScanScansOnlyTheRange(t *testing.T) {
 	status, _, stderr := call(t, "delete-range", "--all", "--skip-lock-scan")
 	require.Equal(t, statusUsage, status)
 	require.Contains(t, stderr, "--skip-lock-scan needs --all-versions")
+}
+
+func TestFailedLockScanNamesTheFlagThatOmitsIt(t *testing.T) {
+	c := clusterWithFaults(t, sim.Config{Splits: [][]byte{[]byte("m")}}, "")
+	c.Do(func(w *sim.World) {
+		w.Intercept(ports.VerbScanLock, func(x *sim.Exchange) {
+			if x.Request.(*ports.ScanLockRequest).Range.Contains([]byte("z")) {
+				x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultFlashbackInProgress})
+			}
+		})
+	})
+	args := []string{"delete-range", "--prefix", "a", "--all-versions", "--yes"}
+	status, _, stderr := call(t, append(args, "--pd", c.PD())...)
+	require.NotZero(t, status)
+	require.Contains(t, stderr, "nothing was deleted); --skip-lock-scan omits the scan, and is safe only if")
+	cli{t: t, pd: c.PD()}.expect("all versions deleted in 1 regions\n", append(args, "--skip-lock-scan")...)
 }
 
 // A bound that decodes to the empty key, such as "0x$KEY" with an unset variable, must not mean all keys.
