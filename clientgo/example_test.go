@@ -12,13 +12,12 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 
 	tikverr "github.com/tikv/client-go/v2/error"
+	"github.com/tikv/client-go/v2/testutils"
 	"github.com/tikv/client-go/v2/txnkv"
 )
 
 // visit is a function of a program for client-go. It counts a visit, and returns the total.
 func visit(ctx context.Context, c *txnkv.Client) (int, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
 	txn, err := c.Begin()
 	if err != nil {
 		return 0, err
@@ -35,13 +34,18 @@ func visit(ctx context.Context, c *txnkv.Client) (int, error) {
 }
 
 func TestOldCodeUnderFaults(t *testing.T) {
-	simtest.Run(t, sim.Config{Faults: sim.AllFaults}, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
-		client, counted, unknown := txnkv.Wrap(db), 0, 0
+	simtest.Check(t, sim.Config{}, func(w *simtest.World, _ *tikvx.Client) {
+		testutils.Simulate(w)
+		client, err := txnkv.NewClient(nil) // the endpoints are ignored
+		w.NoErr(err)
+		counted, unknown := 0, 0
 		for i := range 3 {
 			w.Go(fmt.Sprint("visitor-", i), func(ctx context.Context) error {
 				for range 5 {
-					if _, err := visit(ctx, client); err == nil {
+					call, cancel := context.WithTimeout(ctx, time.Second)
+					_, err := visit(call, client)
+					cancel()
+					if err == nil {
 						counted++
 					} else if tikverr.IsErrorUndetermined(err) {
 						unknown++

@@ -1,5 +1,5 @@
 // Package testutils puts tikvx's simulated cluster behind the mock store of client-go's API. The cluster runs in this
-// process, in real time and without faults. For faults, pass the client of package simtest to txnkv.Wrap.
+// process, in real time and without faults. For faults, call [Simulate] in a test of package simtest.
 package testutils
 
 import (

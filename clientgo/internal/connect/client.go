@@ -13,6 +13,8 @@ import (
 // Client is a tikvx client whose Close returns promptly, as client-go's does.
 type Client struct {
 	DB *tikvx.Client
+	// Simulated is set if the client runs in virtual time.
+	Simulated bool
 	// open is cancelled when Close begins.
 	open   context.Context
 	cancel context.CancelFunc
@@ -21,7 +23,7 @@ type Client struct {
 // Wrap returns the Client for db.
 func Wrap(db *tikvx.Client) *Client {
 	open, cancel := context.WithCancel(context.Background())
-	return &Client{DB: db, open: open, cancel: cancel}
+	return &Client{DB: db, Simulated: bubble() != "", open: open, cancel: cancel}
 }
 
 // Context returns a context without a deadline that Close cancels.

@@ -41,25 +41,39 @@ func Limits() tikvx.ClientOption {
 	return tikvx.WithLimits(tikvx.Limits{Entry: math.MaxInt32, Value: math.MaxInt32, Txn: math.MaxInt})
 }
 
-// Open connects to the cluster with these PD endpoints.
+// Open connects to the cluster with these PD endpoints, or to the cluster of [Simulate].
 func Open(ctx context.Context, endpoints []string, s Settings) (*tikvx.Client, error) {
-	global := config.GetGlobalConfig()
-	stores := &global.TiKVClient
-	if s.PD.Timeout != 0 {
-		s.PD.Timeout = min(max(s.PD.Timeout, minPDTimeout), maxPDTimeout)
-	}
-	opts := []tikvx.ClientOption{
-		Limits(), tikvx.WithPD(s.PD), app.WithDialOptions(s.Dial),
-		tikvx.WithConnections(int(min(stores.GrpcConnectionCount, maxConnections))),
-		tikvx.WithKeepalive(max(time.Duration(stores.GrpcKeepAliveTime)*time.Second, minKeepaliveInterval),
-			max(time.Duration(float64(stores.GrpcKeepAliveTimeout)*float64(time.Second)), minKeepaliveTimeout)),
-	}
+	opts := []tikvx.ClientOption{Limits()}
 	switch s.API {
 	case kvrpcpb.APIVersion_V1, kvrpcpb.APIVersion_V1TTL:
 	case kvrpcpb.APIVersion_V2:
 		opts = append(opts, tikvx.WithKeyspace(cmp.Or(s.Keyspace, "DEFAULT")))
 	default:
 		return nil, fmt.Errorf("unknown api version: %d", s.API)
+	}
+	if db, simulated, err := openSimulated(ctx, opts); simulated {
+		return db, err
+	}
+	endpoints, err := endpointsOf(endpoints)
+	if err != nil {
+		return nil, err
+	}
+	db, err := tikvx.Open(ctx, endpoints, append(opts, s.connectionOptions()...)...)
+	return db, convert.Error(ctx, err)
+}
+
+// connectionOptions returns the options for the connections to a real cluster.
+func (s Settings) connectionOptions() []tikvx.ClientOption {
+	global := config.GetGlobalConfig()
+	stores := &global.TiKVClient
+	if s.PD.Timeout != 0 {
+		s.PD.Timeout = min(max(s.PD.Timeout, minPDTimeout), maxPDTimeout)
+	}
+	opts := []tikvx.ClientOption{
+		tikvx.WithPD(s.PD), app.WithDialOptions(s.Dial),
+		tikvx.WithConnections(int(min(stores.GrpcConnectionCount, maxConnections))),
+		tikvx.WithKeepalive(max(time.Duration(stores.GrpcKeepAliveTime)*time.Second, minKeepaliveInterval),
+			max(time.Duration(float64(stores.GrpcKeepAliveTimeout)*float64(time.Second)), minKeepaliveTimeout)),
 	}
 	if files := (tikvx.TLS{CA: s.Security.ClusterSSLCA}); files.CA != "" {
 		if s.Security.ClusterSSLCert != "" && s.Security.ClusterSSLKey != "" {
@@ -73,12 +87,7 @@ func Open(ctx context.Context, endpoints []string, s Settings) (*tikvx.Client, e
 	if global.EnableForwarding {
 		opts = append(opts, tikvx.WithForwarding())
 	}
-	endpoints, err := endpointsOf(endpoints)
-	if err != nil {
-		return nil, err
-	}
-	db, err := tikvx.Open(ctx, endpoints, opts...)
-	return db, convert.Error(ctx, err)
+	return opts
 }
 
 // OpenTxn connects a transactional client, which takes TLS and PD's settings from the process-wide configuration.

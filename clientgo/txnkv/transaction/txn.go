@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"strconv"
-	"sync"
 	"sync/atomic"
 
 	"github.com/tikvx/tikvx"
@@ -32,7 +31,7 @@ type KVTxn struct {
 	hasRead atomic.Bool
 
 	// mu is not held while a call waits for a store.
-	mu sync.RWMutex
+	mu mutex
 	// tx buffers the writes and holds the locks. It is nil until the first write or lock.
 	tx *tikvx.Txn
 	// writeCount is the number of calls that have written. It tells an iterator that its copies are outdated.
@@ -66,7 +65,7 @@ func New(db *tikvx.Client, startTS uint64) *KVTxn { return Begin(connect.Wrap(db
 func Begin(c *connect.Client, startTS uint64) *KVTxn {
 	defaults := config.GetGlobalConfig()
 	return &KVTxn{
-		client: c, startTS: startTS, snapshot: txnsnapshot.At(c, startTS),
+		client: c, startTS: startTS, snapshot: txnsnapshot.At(c, startTS), mu: newMutex(c.Simulated),
 		onePhase: defaults.Enable1PC, async: defaults.EnableAsyncCommit,
 	}
 }
