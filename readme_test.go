@@ -43,6 +43,7 @@ func TestExamplesAreStrict(t *testing.T) {
 			require.Contains(t, begin, "\nw.Strict()", file)
 			found++
 		}
+		found += strings.Count(text, "simtest.Check(t, ") // Check is always strict
 	}
 	require.Greater(t, found, 8)
 }

@@ -82,8 +82,7 @@ func renew(ctx context.Context, w *simtest.World, s *Store, key string) {
 }
 
 func TestKeysExpireOnTimeAndAreSweptUnderFaults(t *testing.T) {
-	simtest.Run(t, sim.Config{Faults: sim.AllFaults}, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
+	simtest.Check(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 		s := New(db, space)
 		defer startSweeper(w, "sweeper-1", 500*time.Millisecond)()
 		defer startSweeper(w, "sweeper-2", 500*time.Millisecond)()

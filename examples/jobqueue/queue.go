@@ -1,5 +1,6 @@
 // Package jobqueue is a small application: a job queue in TiKV that any number of workers process concurrently. Each
-// job is done exactly once, despite lost messages, store failures and region changes.
+// job is done exactly once, despite lost messages, store failures and region changes. Only a worker that crashes
+// between doing a job and finishing it does that job again.
 //
 // The package demonstrates testing. queue_test.go tests the queue on a simulated cluster, and bugs_test.go shows that
 // those tests detect bugs.

@@ -18,8 +18,7 @@ import (
 func TestAnotherWorkerTakesOver(t *testing.T) {
 	// These faults cause no outage, which would end more leases than those of the crashed worker.
 	cfg := sim.Config{Faults: sim.FaultsOf(sim.FaultSplit, sim.FaultBusy)}
-	simtest.RunBoth(t, cfg, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
+	simtest.Check(t, cfg, func(w *simtest.World, db *tikvx.Client) {
 		var out strings.Builder
 		w.Go("main", func(ctx context.Context) error {
 			return run(ctx, func(name string) (*tikvx.Client, error) { return w.Client(name), nil }, &out)
@@ -52,5 +51,29 @@ func TestMemberComesBackAfterAnOutage(t *testing.T) {
 		require.Equal(w, []string{"ada"}, alive)
 		leave()
 		w.Wait()
+	})
+}
+
+// A worker leaves only after it has written as the leader, so the run ends only if each worker gets its turn.
+func TestEachWorkerLeadsDespiteFaults(t *testing.T) {
+	simtest.Check(t, sim.Config{}, func(w *simtest.World, _ *tikvx.Client) {
+		for _, name := range []string{"ada", "bob"} {
+			w.Process(name, func(ctx context.Context, db *tikvx.Client) error {
+				ctx, leave := context.WithCancel(ctx)
+				defer leave()
+				elected := make(chan string)
+				go func() {
+					select {
+					case <-elected:
+						time.AfterFunc(ttl/2, leave)
+					case <-ctx.Done():
+					}
+				}()
+				if err := work(ctx, db, name, elected); ctx.Err() == nil {
+					return fmt.Errorf("the worker has given up: %w", err)
+				}
+				return nil
+			})
+		}
 	})
 }

@@ -32,20 +32,22 @@ var (
 	errReceipt = errors.New("the receipt belongs to another transfer")
 )
 
-// attemptTimeout limits one attempt at a transfer. Without this limit, one attempt could use up the caller's deadline
+// attemptTimeout limits one attempt at a write. Without this limit, one attempt could use up the caller's deadline
 // and leave no time for a retry to determine the outcome.
 const attemptTimeout = 5 * time.Second
 
 // open creates an account. An existing account keeps its balance: an earlier call may have created it, and money may
 // have been moved since.
 func (b bank) open(ctx context.Context, account string, balance int) error {
-	err := b.db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
-		return tx.Insert(b.account(account), []byte(strconv.Itoa(balance)))
+	return retry(ctx, func(ctx context.Context) error {
+		err := b.db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
+			return tx.Insert(b.account(account), []byte(strconv.Itoa(balance)))
+		})
+		if errors.Is(err, tikvx.ErrKeyExists) {
+			return nil
+		}
+		return err
 	})
-	if errors.Is(err, tikvx.ErrKeyExists) {
-		return nil
-	}
-	return err
 }
 
 // transfer moves money exactly once, however often it is called with the same receipt. It retries after an unknown
@@ -54,10 +56,15 @@ func (b bank) open(ctx context.Context, account string, balance int) error {
 // If ctx is done first, OutcomeOf reports whether the money may have been moved. To find out, call transfer again with
 // the same receipt.
 func (b bank) transfer(ctx context.Context, receipt string, t transfer) error {
+	return retry(ctx, func(ctx context.Context) error { return b.try(ctx, receipt, t) })
+}
+
+// retry repeats an idempotent transaction after transient errors and unknown outcomes, until ctx is done.
+func retry(ctx context.Context, try func(context.Context) error) error {
 	var unknown error
 	for {
 		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
-		err := b.try(attempt, receipt, t)
+		err := try(attempt)
 		cancel()
 		switch {
 		case err == nil, errors.Is(err, errFunds), errors.Is(err, errReceipt):
@@ -92,12 +99,14 @@ func (b bank) try(ctx context.Context, receipt string, t transfer) error {
 		if source < t.amount {
 			return errFunds // Update rolls back and returns this error
 		}
-		target, err := b.balance(ctx, tx.Get, t.to)
+		if err := tx.Put(b.account(t.from), []byte(strconv.Itoa(source-t.amount))); err != nil {
+			return err
+		}
+		target, err := b.balance(ctx, tx.Get, t.to) // after the write, because it may be the same account
 		if err != nil {
 			return err
 		}
 		return errors.Join(
-			tx.Put(b.account(t.from), []byte(strconv.Itoa(source-t.amount))),
 			tx.Put(b.account(t.to), []byte(strconv.Itoa(target+t.amount))),
 			tx.Put(receiptKey, []byte(t.String())),
 		)

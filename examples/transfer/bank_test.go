@@ -16,16 +16,13 @@ import (
 )
 
 // This test shows how to test a program with all faults enabled. Three tellers run the same orders concurrently. Each
-// teller is interrupted and restarts from the first order. Every amount must be moved exactly once.
+// teller is interrupted or killed, and restarts from the first order. Every amount must be moved exactly once.
 func TestTransfersUnderFaults(t *testing.T) {
-	simtest.RunBoth(t, sim.Config{Faults: sim.AllFaults}, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
+	simtest.Check(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 		for i := range 3 {
-			teller := fmt.Sprint("teller-", i)
-			bank := bank{db: w.Client(teller), space: tuple.New("test")}
-			timeout := time.Duration(w.Choose(1000)) * time.Millisecond
-			w.Go(teller, func(ctx context.Context) error {
-				shortCtx, cancel := context.WithTimeout(ctx, timeout)
+			w.Process(fmt.Sprint("teller-", i), func(ctx context.Context, db *tikvx.Client) error {
+				bank := bank{db: db, space: tuple.New("test")}
+				shortCtx, cancel := context.WithTimeout(ctx, time.Duration(w.Choose(1000))*time.Millisecond)
 				defer cancel()
 				_ = runOrders(shortCtx, bank) // any outcome is acceptable here
 				return runOrders(ctx, bank)
@@ -56,8 +53,7 @@ func runOrders(ctx context.Context, b bank) error {
 }
 
 func TestReceiptCannotBeReusedForAnotherTransfer(t *testing.T) {
-	simtest.RunBoth(t, sim.Config{Faults: sim.AllFaults}, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
+	simtest.Check(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 		bank := bank{db: db, space: tuple.New("test")}
 		w.NoErr(bank.open(w.Context(), "ada", 100))
 		w.Go("teller", func(ctx context.Context) error {
