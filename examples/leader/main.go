@@ -123,8 +123,7 @@ func run(ctx context.Context, open func(name string) (*tikvx.Client, error), out
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case name := <-elected:
-			time.Sleep(time.Second) // lets the other workers join, and a crashed worker's lease on its membership expire
-			alive, err := listMembers(ctx, clients[name])
+			alive, err := awaitMembers(ctx, clients[name], len(clients))
 			if err != nil {
 				return err
 			}
@@ -136,6 +135,18 @@ func run(ctx context.Context, open func(name string) (*tikvx.Client, error), out
 			if err := clients[name].Close(ctx); err != nil { // like a crash, this releases no lease
 				return err
 			}
+			delete(clients, name)
+		}
+	}
+}
+
+// awaitMembers returns the members' names once there are n of them. A worker can be slow to join, and a crashed worker
+// stays a member until its lease expires.
+func awaitMembers(ctx context.Context, db *tikvx.Client, n int) ([]string, error) {
+	for {
+		time.Sleep(time.Second)
+		if names, err := listMembers(ctx, db); err != nil || len(names) == n {
+			return names, err
 		}
 	}
 }

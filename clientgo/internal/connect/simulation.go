@@ -17,8 +17,8 @@ type Simulation interface {
 	Context() context.Context
 }
 
-// simulations maps a bubble of testing/synctest to its Simulation. client-go's constructors have no parameter that could
-// identify a test, but each run has a bubble of its own. After the run the value is nil, so that a goroutine that
+// simulations maps a bubble of testing/synctest to its Simulation. client-go's constructors have no parameter that
+// could identify a test, but each run has a bubble of its own. After the run the value is nil, so that a goroutine that
 // reconnects while it winds down cannot reach a real cluster.
 var simulations sync.Map
 

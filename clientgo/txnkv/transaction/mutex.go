@@ -2,8 +2,8 @@ package transaction
 
 import "sync"
 
-// mutex is a sync.RWMutex that also works in a simulated test. There the holder can be stalled in any call of tikvx, and
-// virtual time advances only if the other goroutines wait on a channel.
+// mutex is a sync.RWMutex that also works in a simulated test. There the holder can be stalled in any call of tikvx,
+// and virtual time advances only if the other goroutines wait on a channel.
 type mutex struct {
 	rw sync.RWMutex
 	// simulated replaces rw unless it is nil. It has the capacity 1.
