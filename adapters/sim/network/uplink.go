@@ -1,6 +1,7 @@
 package network
 
 import (
+	"bytes"
 	"strconv"
 
 	"github.com/tikvx/tikvx/ports"
@@ -37,7 +38,7 @@ const (
 	CutUnsent
 	// CutLate holds the request back until [Uplink.DeliverLate].
 	CutLate
-	// RejectConflict answers a prewrite with a write conflict on its first key.
+	// RejectConflict answers a prewrite or a flush with a write conflict on its first key.
 	RejectConflict
 	// Lose loses the request, and keeps the connections.
 	Lose
@@ -134,14 +135,21 @@ func (n *Network) goesToLeader(c *Call) bool {
 	return ok && leader.Store == c.To.Store
 }
 
-// rejectPrewrite answers a prewrite with a write conflict, and does not execute it.
+// rejectPrewrite answers a prewrite or a flush with a write conflict, and does not execute it.
 func (n *Network) rejectPrewrite(c *Call) {
-	p, b := c.Request.(*ports.PrewriteRequest), n.Replies.New()
-	b.Header(ports.VerbPrewrite)
-	b.Prewrite.Errors = append(b.Prewrite.Errors, ports.KeyError{
-		Kind: ports.KeyWriteConflict, Key: p.Mutations[0].Key, Primary: p.Primary, StartTS: p.StartTS,
-		ConflictTS: p.StartTS, ConflictCommitTS: p.StartTS + 1,
-	})
+	b, start := n.Replies.New(), ports.TxnOf(c.Request)
+	b.Header(c.Verb)
+	conflict := ports.KeyError{
+		Kind: ports.KeyWriteConflict, StartTS: start, ConflictTS: start, ConflictCommitTS: start + 1,
+	}
+	switch r := c.Request.(type) {
+	case *ports.PrewriteRequest:
+		conflict.Key, conflict.Primary = r.Mutations[0].Key, r.Primary
+		b.Prewrite.Errors = append(b.Prewrite.Errors, conflict)
+	case *ports.FlushRequest:
+		conflict.Key, conflict.Primary = bytes.Clone(r.Mutations[0].Key), bytes.Clone(r.Primary)
+		b.Reply.(*ports.FlushReply).Errors = []ports.KeyError{conflict}
+	}
 	n.Seal(b)
 	c.sent = true
 	n.schedule(c, n.Now()+2*n.Travel(), stepReply).reply = b

@@ -2,6 +2,7 @@ package simtest
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -17,12 +18,15 @@ import (
 //
 // The stores decide which transactions have committed, whatever their callers were told. Since that is known only
 // afterwards, check is called at the end of the run, in the order of the timestamps. It should depend on data alone,
-// and must not modify the values. Each keyspace is checked separately, and its keys have no prefix.
+// and must not modify the values. Each keyspace is checked separately, and its keys have no prefix. A strict test
+// fails if check is never called.
 func (w *World) Always(name string, check func(data map[string][]byte) error) {
 	w.sched.enter()
 	h := w.history()
 	h.addLocks(w.sim.Engine())
-	w.invariants = append(w.invariants, invariant{name, callers(), check, maps.Clone(h.commits)})
+	w.invariants = append(w.invariants, &invariant{
+		name: name, trace: callers(), check: check, earlier: maps.Clone(h.commits),
+	})
 }
 
 // invariant is a check of [World.Always].
@@ -31,6 +35,8 @@ type invariant struct {
 	check       func(map[string][]byte) error
 	// earlier has the transactions that had committed when the check was added, by start_ts.
 	earlier map[ports.Timestamp]ports.Timestamp
+	// called is set once check has been called.
+	called bool
 }
 
 // change is a committed version of a key. Its Start is 0 if the key's versions were destroyed.
@@ -57,6 +63,10 @@ func (w *World) checkInvariants() {
 					message.FormatTS(last.Commit), view.Printable([]byte(last.key)), err)
 			}
 		}
+	}
+	for _, inv := range w.invariants {
+		unused := fmt.Sprintf("Always(%q) has checked nothing, because no transaction committed after it", inv.name)
+		w.sometimes.merge([]condition{{name: unused, trace: inv.trace, held: inv.called || !w.strict}})
 	}
 }
 
@@ -99,7 +109,7 @@ func (inv *invariant) replay(changes []change) (change, error) {
 		if !due || i+1 < len(changes) && changes[i+1].Commit == c.Commit && changes[i+1].Start != 0 {
 			continue
 		}
-		due = false
+		due, inv.called = false, true
 		if err := inv.check(maps.Clone(data)); err != nil {
 			return c, err
 		}

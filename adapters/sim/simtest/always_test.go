@@ -79,3 +79,13 @@ func TestSometimesIsJudgedOverSeveralSeeds(t *testing.T) {
 		writeInTask(w, db)
 	})
 }
+
+func TestStrictTestFailsIfAlwaysChecksNothing(t *testing.T) {
+	out := &fakeReporter{}
+	newTestSession(t, out, sim.Config{}, settings{seeds: 2}, "none", func(w *World, db *app.Client) {
+		w.Strict()
+		w.Always("raw", func(map[string][]byte) error { return errors.New("wrong") })
+		w.NoErr(db.Raw().Put(w.Context(), []byte("k"), []byte("v")))
+	}).run()
+	require.Contains(t, out.String(), `Always("raw") has checked nothing`)
+}

@@ -42,8 +42,6 @@ type opportunity struct {
 const (
 	// maxAppFaults limits the application's faults in a run. The second half is kept for places that have had none.
 	maxAppFaults = 64
-	// damping multiplies the rate of an opportunity after each of its faults.
-	damping = 0.25
 	// maxRate leaves a chance to get past every opportunity.
 	maxRate = 0.6
 )
@@ -94,7 +92,7 @@ func (c *appChooser) Choose(site sim.Site, n int) int {
 		return c.cluster.Choose(site, n)
 	}
 	strikes, b := c.strikes[c.next], c.bias()
-	rate := min(c.next.rate*b.intensity, maxRate) * math.Pow(damping, float64(strikes))
+	rate := min(c.next.rate*b.intensity, maxRate) * math.Pow(b.damping, float64(strikes))
 	if c.total >= maxAppFaults || c.total >= maxAppFaults/2 && strikes > 0 || c.random.Float64() >= rate {
 		return 0
 	}
@@ -109,8 +107,8 @@ func (c *appChooser) Choose(site sim.Site, n int) int {
 // bias makes a seed concentrate on some faults, since a mix of all of them hides many bugs (Groce et al., Swarm
 // Testing, ISSTA 2012).
 type bias struct {
-	// intensity multiplies the rates.
-	intensity float64
+	// intensity multiplies the rates. damping multiplies the rate of an opportunity after each of its faults.
+	intensity, damping float64
 	// If narrow is set, every fault has the same variant. variant is its position among them, from 0 to 1.
 	narrow  bool
 	variant float64
@@ -121,9 +119,12 @@ func (c *appChooser) bias() bias {
 	kind := opportunity{site: c.next.site, point: c.next.point}
 	b, drawn := c.biases[kind]
 	if !drawn {
-		b = bias{[...]float64{0.05, 0.3, 1, 1, 2}[c.random.IntN(5)], c.random.IntN(3) == 0, c.random.Float64()}
+		b = bias{[...]float64{0.05, 0.3, 1, 1, 2}[c.random.IntN(5)], 0.25, c.random.IntN(3) == 0, c.random.Float64()}
 		if c.focused {
 			b.intensity = max(b.intensity, 1)
+		}
+		if b.intensity < 1 { // rare faults can afford to reach the late passes of a loop
+			b.damping = 0.8
 		}
 		c.biases[kind] = b
 	}

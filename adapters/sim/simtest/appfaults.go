@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -23,6 +24,8 @@ type appFaults struct {
 	// end is the latest known end of a fault. open counts the faults in progress whose end is not known yet.
 	end  ports.Instant
 	open int
+	// unwritten maps the start_ts of each transaction of Update that has sent no write to its call's stack.
+	unwritten map[ports.Timestamp]uint64
 	// lostCommits has the start_ts of the transactions whose deciding request a cut-off has lost. Its copies are lost too.
 	// Otherwise the client would finish the commit in the background, and an unknown outcome would always be a commit.
 	lostCommits []ports.Timestamp
@@ -43,7 +46,7 @@ const (
 )
 
 func newAppFaults(w *World, classes sim.FaultSet) *appFaults {
-	return &appFaults{w: w, classes: classes}
+	return &appFaults{w: w, classes: classes, unwritten: map[ports.Timestamp]uint64{}}
 }
 
 // attach exposes a new client's requests to faults.
@@ -141,6 +144,13 @@ func (f *appFaults) count(class sim.Fault, format string, args ...any) {
 	f.network.CountWith(class, fmt.Sprintf(format, args...))
 }
 
+// countFor is count for a fault that belongs to another task than the running one, or to none.
+func (f *appFaults) countFor(lane string, class sim.Fault, format string, args ...any) {
+	defer f.network.NameTask(f.network.TaskName())
+	f.network.NameTask(lane)
+	f.count(class, format, args...)
+}
+
 // beforeCall injects the faults at the start of a call.
 func (f *appFaults) beforeCall(c *call) {
 	c.client.used = c.client.used || c.actor != f.w.main
@@ -149,11 +159,15 @@ func (f *appFaults) beforeCall(c *call) {
 		c.stack = stackID()
 	}
 	f.atBoundary(c, "before", false)
+	f.maybeKillLater(c)
 	f.maybeCutOffBefore(c)
 }
 
 // beforeFunction may stall an Update that has its start timestamp, and is about to call its function.
-func (f *appFaults) beforeFunction(c *call) {
+func (f *appFaults) beforeFunction(c *call, start ports.Timestamp) {
+	if f.classes.Has(sim.FaultConflict) {
+		f.unwritten[start] = c.stack
+	}
 	if c.actor != f.w.main && !c.actor.killed() {
 		f.maybeStall(c, opportunity{sim.SiteStall, c.stack, "inside", 2 * stallAtCall})
 	}
@@ -178,8 +192,12 @@ func (f *appFaults) atBoundary(c *call, point string, committed bool) {
 	if f.maybeKill(c, opportunity{sim.SiteKill, c.stack, point, kill}) {
 		return
 	}
-	f.maybeStepClock(opportunity{sim.SiteClocks, c.stack, "", clockStepAtCall})
-	f.maybeSuspend(c, opportunity{sim.SiteSuspension, c.stack, point, suspensionAtCall})
+	step, suspension := clockStepAtCall, suspensionAtCall
+	if c.ended && c.locks() { // only these faults let a live client's locks expire
+		step, suspension = 4*step, 4*suspension
+	}
+	f.maybeStepClock(opportunity{sim.SiteClocks, c.stack, "", step})
+	f.maybeSuspend(c, opportunity{sim.SiteSuspension, c.stack, point, suspension})
 	f.maybeStall(c, opportunity{sim.SiteStall, c.stack, point, stall})
 	f.awaitResumption(c)
 }
@@ -194,7 +212,11 @@ func (f *appFaults) onSend(sender *client, req ports.Request, toLeader bool) net
 		c = a.call
 		c.sent, c.wrote = true, c.wrote || commits(req)
 	}
-	if c != nil && f.maybeConflict(c, req) {
+	if c != nil && c.actor.killed() { // the call has begun on another process's client
+		f.lostCommits = append(f.lostCommits, cmp.Or(ports.TxnOf(req), ports.MaxTimestamp))
+		return network.Lose
+	}
+	if f.maybeConflict(req) {
 		return network.RejectConflict
 	}
 	if !toLeader && req.Verb().Proposes() { // the store is going to reject it anyway
@@ -217,58 +239,22 @@ func commits(req ports.Request) bool {
 	return req.Verb().Raw() && req.Verb().Proposes()
 }
 
-// maybeConflict may reject the first prewrite of a transaction of Update, which then runs its function again. It spares
-// pessimistic transactions, whose locks rule out a conflict, and those of Begin, whose callers would see a conflict
-// without a rival. A later prewrite could follow one that has already committed the transaction.
-func (f *appFaults) maybeConflict(c *call, req ports.Request) bool {
-	p, ok := req.(*ports.PrewriteRequest)
-	if !ok || p.StartTS != c.unwritten || p.ForUpdateTS != 0 {
+// maybeConflict may reject the first prewrite or flush of a transaction of Update, which then runs its function again.
+// It spares pessimistic transactions, whose locks rule out a conflict, and those of Begin, whose callers would see a
+// conflict without a rival. A later prewrite could follow one that has already committed the transaction.
+func (f *appFaults) maybeConflict(req ports.Request) bool {
+	p, prewrites := req.(*ports.PrewriteRequest)
+	stack, first := f.unwritten[ports.TxnOf(req)]
+	if !first || !prewrites && req.Verb() != ports.VerbFlush {
 		return false
 	}
-	c.unwritten = 0
-	d, strikes := draw(f, opportunity{sim.SiteConflict, c.stack, "", conflictAtCommit}, network.RejectConflict)
+	delete(f.unwritten, ports.TxnOf(req))
+	if prewrites && p.ForUpdateTS != 0 {
+		return false
+	}
+	d, strikes := draw(f, opportunity{sim.SiteConflict, stack, "", conflictAtCommit}, network.RejectConflict)
 	if strikes {
 		f.count(sim.FaultConflict, "%v, so the function runs again", d)
 	}
 	return strikes
-}
-
-// A killed process starts again at once, or when its locks and most leases have expired.
-const shortDowntime, longDowntime = 10 * time.Millisecond, 20 * time.Second
-
-// maybeKill may kill the process that makes a call.
-func (f *appFaults) maybeKill(c *call, at opportunity) bool {
-	p := c.actor.process
-	if !p.running() {
-		return false
-	}
-	downtime, strikes := draw(f, at, shortDowntime, longDowntime)
-	if strikes {
-		f.count(sim.FaultKill, "%s is killed %s its %s", p.task.lane, at.point, c.op)
-		p.kill(downtime, nil)
-	}
-	return strikes
-}
-
-// maybeKillAtRequest may kill the process that sends a write. c is nil if it does so in the background.
-func (f *appFaults) maybeKillAtRequest(sender *client, c *call, req ports.Request) network.Delivery {
-	p := sender.process
-	if !p.running() || !req.Verb().Proposes() {
-		return network.Deliver
-	}
-	at := opportunity{site: sim.SiteKill, point: req.Verb().Command().Name, rate: killAtCall}
-	if c != nil {
-		at.stack, at.rate = c.stack, killAtCommit
-	}
-	type variant struct {
-		delivery network.Delivery
-		downtime time.Duration
-	}
-	v, strikes := draw(f, at, variant{network.CutApplied, shortDowntime}, variant{network.CutLost, shortDowntime},
-		variant{network.CutApplied, longDowntime}, variant{network.CutLost, longDowntime})
-	if strikes {
-		f.count(sim.FaultKill, "%v, and %s is killed", v.delivery, p.task.lane)
-		p.kill(v.downtime, sender)
-	}
-	return v.delivery
 }

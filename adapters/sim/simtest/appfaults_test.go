@@ -96,8 +96,11 @@ func TestCutOffFailsCallsWhateverTheirDeadline(t *testing.T) {
 				return nil
 			})
 			w.Wait()
+			began := time.Now()
 			s, err := db.Snapshot(w.Context())
 			w.NoErr(err)
+			_, _ = s.Get(w.Context(), []byte("missing"))
+			require.Less(w, time.Since(began), time.Second, "the client has recovered")
 			for i, outcome := range outcomes {
 				stored, err := s.Exists(w.Context(), fmt.Append(nil, i))
 				w.NoErr(err)
@@ -138,6 +141,9 @@ func TestConflictsStrikeOnlyOptimisticUpdates(t *testing.T) {
 			require.Equal(w, 1, runs)
 			w.NoErr(db.Update(ctx, put))
 			w.Sometimes("the function runs again", runs > 2)
+			runs = 0
+			w.NoErr(db.Update(ctx, put, app.Pipelined()))
+			w.Sometimes("a pipelined function runs again", runs > 1)
 			tx, err := db.Begin(ctx)
 			w.NoErr(err)
 			w.NoErr(put(ctx, tx))

@@ -23,9 +23,8 @@ type call struct {
 	deadline time.Time
 	// stack identifies the place in the application that has made the call.
 	stack uint64
-	// runs counts the transactions of an Update. unwritten is the start_ts of the last one, until its first prewrite.
-	runs      int
-	unwritten ports.Timestamp
+	// runs counts the transactions of an Update.
+	runs int
 	// sent is set once the call has sent a request to a store, and wrote once that could make a write take effect.
 	sent, wrote, ended bool
 }
@@ -34,6 +33,9 @@ type call struct {
 func (c *call) isWatch() bool {
 	return c.op == "watch" || c.op == "follow" || c.op == "wait for change"
 }
+
+// locks reports whether the call can take pessimistic locks.
+func (c *call) locks() bool { return c.op == "lock" || strings.HasSuffix(c.op, " for update") }
 
 // callHook follows the calls of one client.
 type callHook struct {
@@ -77,7 +79,7 @@ func (h callHook) OnCallEnd(ctx context.Context, end app.CallEnd) {
 	w.recordCall(c, failure)
 	w.faults.afterCall(c, failure)
 	a.call = c.outer
-	a.exitIfKilledTask()
+	w.haltIfKilled(a)
 }
 
 // failure returns the error with which the call itself has failed, or nil. A missing key is a result, and the error of
@@ -123,12 +125,11 @@ func (w *World) onTxnBegin(start ports.Timestamp) {
 	if a == nil || a.call == nil || a.call.op != "update" {
 		return
 	}
-	a.call.unwritten = start
 	a.call.runs++
 	if a.call.runs > 1 {
 		w.met.reruns++
 	}
-	w.faults.beforeFunction(a.call)
+	w.faults.beforeFunction(a.call, start)
 }
 
 // encounters counts what an application has met: calls that failed, those of them with an unknown outcome, and further

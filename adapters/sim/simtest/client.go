@@ -68,7 +68,7 @@ func (w *World) open(process *sim.Client, timers ports.Timers, opts []app.Client
 		NewWaiter: func() drive.Waiter { return &waiter{sched: w.sched} },
 		Direct:    true,
 		Enter:     w.sched.enter,
-		AwaitTurn: w.sched.awaitTurn,
+		AwaitTurn: w.awaitTurn,
 		Stopwatch: w.sched.now,
 		Go:        w.sched.spawn,
 		Started:   func(d *drive.Driver) { c.driver = d },

@@ -77,7 +77,7 @@ func (f *appFaults) maybeStepClock(at opportunity) {
 // changeClock makes a change. Locks and leases can expire later by its size, so the fault lasts that long.
 func (f *appFaults) changeClock(change clockChange) {
 	if pd := f.network.PD; change.clock == nil {
-		f.count(sim.FaultClocks, "PD's clock steps by %v", change.by)
+		f.countFor("", sim.FaultClocks, "PD's clock steps by %v", change.by)
 		pd.MoveClock(change.by)
 		f.lasts(max(time.UnixMilli(pd.Physical()).Sub(pd.Clock()), 0))
 		return
@@ -86,7 +86,7 @@ func (f *appFaults) changeClock(change clockChange) {
 	if change.by < 0 {
 		direction = "behind"
 	}
-	f.count(sim.FaultClocks, "the clock of %s is %v %s", change.clock.machine, change.by.Abs(), direction)
+	f.countFor("", sim.FaultClocks, "the clock of %s is %v %s", change.clock.machine, change.by.Abs(), direction)
 	change.clock.offset.Store(int64(change.by))
 	f.lasts(change.by.Abs())
 }

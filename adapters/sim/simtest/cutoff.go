@@ -31,6 +31,8 @@ const (
 	maxCallTime, maxDeadline = 10 * time.Minute, 25 * time.Hour
 	// maxLateness limits how long after a cut-off a late request arrives.
 	maxLateness = 3 * time.Second
+	// recoveryTime covers that, and the backoffs with which a client reconnects.
+	recoveryTime = 5 * time.Second
 )
 
 // maybeCutOffBefore may cut a client off at the start of a call.
@@ -151,12 +153,12 @@ func (f *appFaults) endCutOff(c *client) {
 	c.cutOff = nil
 	c.uplink.Restore()
 	f.closeOne()
+	f.lasts(recoveryTime)
 	if cut.delivery == network.CutLate {
 		c.lateSender = cut.victim.actor
 		if cut.lingers {
 			c.lateSender = nil
 		}
 		f.w.sim.After(f.w.sim.Now().Add(maxLateness), c.uplink.DeliverLate)
-		f.lasts(maxLateness + time.Second) // the store must also execute it
 	}
 }

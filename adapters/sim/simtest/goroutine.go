@@ -2,9 +2,11 @@ package simtest
 
 import (
 	"bytes"
+	"context"
 	"runtime"
-	"runtime/debug"
+	"runtime/pprof"
 	"strconv"
+	"unsafe"
 )
 
 // goroutineID returns the ID of the calling goroutine, which package runtime exposes only in stack traces. The ID
@@ -26,13 +28,16 @@ func callStack() []byte {
 	return buf[:runtime.Stack(buf, false)]
 }
 
-// creatorID returns the ID of the goroutine that started the calling one, or 0 if a timer did.
-func creatorID() uint64 {
-	_, creator, _ := bytes.Cut(debug.Stack(), []byte("\ncreated by "))
-	creator, _, _ = bytes.Cut(creator, []byte("\n"))
-	_, digits, _ := bytes.Cut(creator, []byte(" in goroutine "))
-	id, _ := strconv.ParseUint(string(digits), 10, 64)
-	return id
+// lineage returns the profiler labels of the calling goroutine, which it has inherited from its creator unless it has
+// set its own. The result is only compared. Go keeps this function for other packages (go.dev/issue/67401).
+//
+//go:linkname lineage runtime/pprof.runtime_getProfLabel
+func lineage() unsafe.Pointer
+
+// beginLineage gives the calling goroutine, and all that descend from it, a new lineage.
+func beginLineage(task string) unsafe.Pointer {
+	pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels("task", task)))
+	return lineage()
 }
 
 // allStacks returns the stacks of all goroutines, the caller's first.

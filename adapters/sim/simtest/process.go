@@ -10,16 +10,16 @@ import (
 
 // Process runs main as a task with its own client. A fault can kill it, and then starts it again.
 //
-// Each start gets a new client and a new context, which ends when main returns or is killed. Variables outside main
-// survive a kill, like a disk or another service. The goroutines, tasks and clients that main starts belong to the
-// process, and nothing that they do after the kill reaches the cluster or fails the run.
+// Each start gets a new client and a new context, which end with it. Variables outside main survive a kill, like a disk
+// or another service. The goroutines, tasks and clients that main starts belong to the process, and nothing that they
+// do after the kill reaches the cluster or fails the run. A function of [time.AfterFunc] belongs to it once it calls
+// one of these clients.
 //
-// Go cannot stop a goroutine from outside. main's goroutine therefore exits from its current or next call, as by
-// [runtime.Goexit], and runs its deferred functions. The calls of these functions and of the other goroutines fail. A
-// goroutine that keeps calling, or calls another process's client, is stopped.
+// Go cannot stop a goroutine from outside, so each runs on until its current or next call, with a cancelled context.
+// There main's goroutine exits as by [runtime.Goexit], and the calls of its deferred functions fail. The other
+// goroutines block.
 func (w *World) Process(name string, main func(ctx context.Context, db *app.Client) error) {
 	w.enterOrStop()
-	w.sched.hasProcesses.Store(true)
 	w.startProcess(name, w.beginFaults(), main)
 }
 
@@ -34,6 +34,8 @@ type process struct {
 	cancel context.CancelFunc
 	// exiting is set once the task of a killed process runs its deferred functions.
 	killed, exiting, restarting bool
+	// deadCalls counts the calls of these functions.
+	deadCalls int
 	// downtime is the time between the death of the process and its next start.
 	downtime time.Duration
 }
@@ -70,7 +72,7 @@ func (p *process) kill(downtime time.Duration, sending *client) {
 			c.uplink.Cut()
 		}
 		w.faults.endCutOff(c)
-		w.sched.spawn(func() {
+		w.sched.spawnIn(p, func() {
 			p.cancel()
 			_ = c.Close(p.ctx) // it abandons the calls in flight, and returns the context's error
 		})
@@ -109,46 +111,62 @@ func (p *process) restart() {
 	})
 }
 
+// exitIfIdle closes the clients of a process whose last task has returned, which ends its leases and heartbeats.
+func (p *process) exitIfIdle() {
+	w := p.w
+	for a := range w.tasks {
+		if a.process == p {
+			return
+		}
+	}
+	for _, c := range w.clients {
+		if c.process == p {
+			w.sched.spawnIn(p, func() { _ = c.Close(w.ctx) }) // the end of the run abandons what is left
+		}
+	}
+}
+
 // enterAlive waits for the caller's turn, and reports whether the caller's process, if it has one, is alive.
 func (w *World) enterAlive() bool {
 	w.sched.enter()
 	a := w.sched.caller()
-	a.exitIfKilledTask()
+	w.haltIfKilled(a)
 	return !a.killed()
 }
 
 // enterOrStop is like enterAlive, but does not return to a goroutine of a killed process.
 func (w *World) enterOrStop() {
 	if !w.enterAlive() {
-		w.stop(w.sched.caller())
+		runtime.Goexit()
 	}
 }
 
-// exitIfKilledTask ends the main function of a killed process.
-func (a *actor) exitIfKilledTask() {
-	if p := a.process; a.killed() && a == p.task && !p.exiting {
+// haltIfKilled does not return to a goroutine of a killed process, except in the deferred functions of its main
+// function. The other goroutines block until the end of the run: if they exited, a WaitGroup or an errgroup would
+// report their work as done.
+func (w *World) haltIfKilled(a *actor) {
+	if !a.killed() || a.spawned {
+		return
+	}
+	p := a.process
+	for a != p.task {
+		w.sched.suspend(a)
+	}
+	if !p.exiting {
 		p.exiting = true
 		runtime.Goexit()
 	}
 }
 
-// maxDeadCalls is the number of failing calls in which a goroutine of a killed process can wind down.
+// maxDeadCalls ends a retry loop in a deferred function of a killed process.
 const maxDeadCalls = 16
 
 // onDeadCall handles the start of a call by a goroutine of a killed process.
 func (w *World) onDeadCall(a *actor, c *client) {
-	a.exitIfKilledTask()
-	a.deadCalls++
-	if a.deadCalls > maxDeadCalls || c.process != a.process {
-		w.stop(a)
+	w.haltIfKilled(a)
+	p := a.process
+	p.deadCalls++
+	if p.deadCalls > maxDeadCalls || c.process != p {
+		runtime.Goexit()
 	}
-}
-
-// stop does not return to the calling goroutine of a killed process. Any goroutine but that of the main function
-// blocks until the end of the run: if it exited, a WaitGroup or an errgroup would report its work as done.
-func (w *World) stop(a *actor) {
-	for a != a.process.task {
-		w.sched.suspend(a)
-	}
-	runtime.Goexit()
 }

@@ -29,7 +29,7 @@ func TestKilledProcessReachesNothing(t *testing.T) {
 			}
 			for _, db := range []*app.Client{db, second, shared} {
 				defer haunt(db)
-				go func() { <-ctx.Done(); haunt(db) }()
+				go func() { go func() { <-ctx.Done(); haunt(db) }() }()
 				w.Go("part", func(context.Context) error { <-ctx.Done(); haunt(db); return nil })
 			}
 			for i := range 3 {
@@ -74,4 +74,72 @@ func TestKillInsideACommitLeavesLocks(t *testing.T) {
 		})
 		w.WaitFor(Turmoil, Calm+Turmoil)
 	})
+}
+
+func TestKillsStrikeWorkersLoopsAndSleepers(t *testing.T) {
+	for name, part := range map[string]func(ctx context.Context, db *app.Client, begin, end func()){
+		"a worker": func(ctx context.Context, db *app.Client, begin, end func()) {
+			var wg sync.WaitGroup
+			wg.Go(func() { begin(); _ = write(ctx, db, "k"); end() })
+			wg.Wait()
+		},
+		"a scan": func(ctx context.Context, db *app.Client, begin, end func()) {
+			s, _ := db.Snapshot(ctx)
+			for kv := range s.Scan(ctx) {
+				if string(kv.Key) == "0" {
+					begin()
+				} else if string(kv.Key) == "4" {
+					end()
+				}
+			}
+		},
+		"a sleep": func(ctx context.Context, db *app.Client, begin, end func()) {
+			for range 5 {
+				_, _ = db.Timestamp(ctx)
+			}
+			begin()
+			time.Sleep(time.Second)
+			if ctx.Err() == nil {
+				end()
+			}
+		},
+	} {
+		passUnder(t, sim.FaultKill, func(w *World, db *app.Client) {
+			for i := range 5 {
+				w.NoErr(write(w.Context(), db, fmt.Sprint(i)))
+			}
+			open := 0
+			w.Process("ada", func(ctx context.Context, db *app.Client) error {
+				part(ctx, db, func() { open++ }, func() { open-- })
+				return nil
+			})
+			w.Wait()
+			w.Sometimes(name+" is killed", open > 0)
+		})
+	}
+}
+
+func TestProcessClosesItsClientWhenItReturns(t *testing.T) {
+	r := Try(t, sim.Config{}, 0, func(w *World, _ *app.Client) {
+		clients := make(chan *app.Client, 1)
+		w.Process("ada", func(_ context.Context, db *app.Client) error { clients <- db; return nil })
+		w.Go("bob", func(context.Context) error { <-(<-clients).Done(); return nil })
+	})
+	require.Empty(t, r.Failures)
+}
+
+func TestKillOfSeveralWorkersRepeats(t *testing.T) {
+	out := &fakeReporter{}
+	cfg := sim.Config{Faults: sim.FaultsOf(sim.FaultKill)}
+	newTestSession(t, out, cfg, settings{seeds: 20, check: true}, "none", func(w *World, _ *app.Client) {
+		w.Process("ada", func(ctx context.Context, db *app.Client) error {
+			var wg sync.WaitGroup
+			for i := range 3 {
+				wg.Go(func() { _ = write(ctx, db, fmt.Sprint(i)) })
+			}
+			wg.Wait()
+			return nil
+		})
+	}).run()
+	require.Empty(t, out.String())
 }

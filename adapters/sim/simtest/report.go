@@ -78,6 +78,9 @@ func (s *session) report(r *Result) {
 	for _, f := range r.Failures {
 		b.WriteString(f.report())
 	}
+	if strings.Contains(r.Transcript.Failure.Text, "after the cluster was healed") {
+		b.WriteString("  (if the tasks only need more time, call World.WaitFor in place of Wait)\n")
+	}
 	if len(r.Failures) == 0 {
 		b.WriteString("  (the test failed its testing.T: give the *World to require and assert instead)\n")
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing/synctest"
 	"time"
+	"unsafe"
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/ports"
@@ -53,8 +54,8 @@ type scheduler struct {
 	closing bool
 	// unordered is set if stray goroutines arrived together and their start order is uncertain.
 	unordered bool
-	// hasProcesses is set once a process has started. From then on, a stray goroutine inherits its creator's process.
-	hasProcesses atomic.Bool
+	// ancestors maps each lineage to the actor that began it. A stray goroutine belongs to its ancestor's process.
+	ancestors map[unsafe.Pointer]*actor
 }
 
 // noOrder is the order of a stray goroutine that has not had a turn yet.
@@ -74,11 +75,10 @@ type actor struct {
 	spawned bool
 	// call is the innermost call of a client that the actor is making, or nil.
 	call *call
-	// process is the process that the actor belongs to, or nil. orphan is set if that is not known, because the actor's
-	// creator is not. deadCalls counts the actor's calls after its process was killed.
-	process   *process
-	orphan    bool
-	deadCalls int
+	// process is the process that the actor belongs to, or nil. orphan is set if that is not known, as for the
+	// function of a timer.
+	process *process
+	orphan  bool
 	// started is the call stack of the World.Go call that started a task.
 	started   string
 	order     int
@@ -98,6 +98,7 @@ func newScheduler(w *sim.World, progress *atomic.Uint64) *scheduler {
 	s := &scheduler{
 		world: w, start: time.Now(), origin: w.Now(), kick: make(chan struct{}, 1), progress: progress,
 		named: map[string]int{}, goroutine: goroutineID(), byAddress: map[uintptr]uint64{},
+		ancestors: map[unsafe.Pointer]*actor{},
 	}
 	s.turn.Store(1)
 	return s
@@ -130,6 +131,7 @@ func (s *scheduler) newLane(name string) string {
 func (s *scheduler) runActor(a *actor, f func() error, ended func(err error, panicked any, stack []byte)) {
 	s.mu.Lock()
 	a.goroutine = goroutineID()
+	s.ancestors[beginLineage(a.name)] = a
 	if address := goroutineAddress(); address != 0 {
 		s.byAddress[address] = a.goroutine
 	}
@@ -150,9 +152,12 @@ func (s *scheduler) runActor(a *actor, f func() error, ended func(err error, pan
 }
 
 // spawn runs f as a short-lived actor on a new goroutine. Only the running actor and the world goroutine may call it.
-func (s *scheduler) spawn(f func()) {
+func (s *scheduler) spawn(f func()) { s.spawnIn(nil, f) }
+
+// spawnIn is spawn for an actor of a process.
+func (s *scheduler) spawnIn(p *process, f func()) {
 	a := s.addActor("an AdmitHook")
-	a.spawned = true
+	a.spawned, a.process = true, p
 	a.lane = "" // the requests that it releases belong to other tasks
 	go s.runActor(a, func() error { f(); return nil }, func(_ error, panicked any, _ []byte) {
 		if panicked != nil {
@@ -168,7 +173,7 @@ func (s *scheduler) spawn(f func()) {
 func (s *scheduler) all() []*actor {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Clone(s.actors)
+	return slices.SortedStableFunc(slices.Values(s.actors), func(a, b *actor) int { return a.order - b.order })
 }
 
 // finish marks the calling actor as finished.
@@ -209,12 +214,10 @@ func (s *scheduler) actorOf(id uint64) *actor {
 		}
 	}
 	a := &actor{order: noOrder, goroutine: id, stray: true, granted: make(chan struct{}, 1)}
-	if s.hasProcesses.Load() {
-		creator := creatorID()
+	if ancestor := s.ancestors[lineage()]; ancestor != nil {
+		a.process = ancestor.process
+	} else {
 		a.orphan = true
-		if i := slices.IndexFunc(s.actors, func(a *actor) bool { return a.goroutine == creator }); i >= 0 && creator != 0 {
-			a.process, a.orphan = s.actors[i].process, s.actors[i].orphan
-		}
 	}
 	s.actors = append(s.actors, a)
 	return a

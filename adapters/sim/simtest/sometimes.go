@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -11,10 +12,11 @@ import (
 // It shows that a test reaches the case that it is about. Calls with the same name are one condition, and both commit
 // modes count together. A call that no run reaches is not judged, so call Sometimes outside the branch in question.
 func (w *World) Sometimes(name string, ok bool) {
+	name = fmt.Sprintf("Sometimes(%q) was false in every run", name)
 	w.sometimes.merge([]condition{{name: name, held: ok, trace: callers()}})
 }
 
-// condition is a condition of [World.Sometimes]. trace is the stack of its first call.
+// condition must hold in some run. name is also the message if it does not, and trace is the stack of its first call.
 type condition struct {
 	name, trace string
 	held        bool
@@ -54,7 +56,7 @@ func (cs *conditions) judge(out reporter) {
 	out.Helper()
 	for _, c := range cs.list() {
 		if !c.held {
-			out.Errorf("%s: Sometimes(%q) was false in every run", position(c.trace), c.name)
+			out.Errorf("%s: %s", position(c.trace), c.name)
 		}
 	}
 }

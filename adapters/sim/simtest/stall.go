@@ -65,7 +65,7 @@ func (f *appFaults) maybeSuspend(c *call, at opportunity) {
 		if other != c.client && other.used && (other.process == nil || other.process.running()) {
 			candidates = append(candidates, other)
 			if other.watches { // a watch is a single call, so it offers no opportunities of its own
-				candidates, at.rate = append(candidates, other, other), 2*suspensionAtCall
+				candidates, at.rate = append(candidates, other, other), max(at.rate, 2*suspensionAtCall)
 			}
 		}
 	}
@@ -96,8 +96,9 @@ func (f *appFaults) resolveOldLocks() {
 
 func (f *appFaults) suspend(c *client, until ports.Instant) {
 	d := until.Sub(f.w.sim.Now())
-	f.count(sim.FaultSuspension, "%s is suspended for %v, while GC runs", c.name, d.Round(time.Second))
-	c.suspendedUntil = f.lasts(d)
+	f.countFor("", sim.FaultSuspension, "%s is suspended for %v, while GC runs", c.name, d.Round(time.Second))
+	c.suspendedUntil = until
+	f.lasts(d + recoveryTime)
 	c.uplink.Cut()
 	c.uplink.HoldTimers(until)
 	f.w.sim.After(until, c.uplink.Restore)

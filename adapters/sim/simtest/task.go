@@ -52,6 +52,9 @@ func (w *World) startTask(name, started string, p *process, f func() error) *act
 			w.sim.Logf("## %s has ended", name)
 		}
 		w.removeTask(a)
+		if p != nil {
+			p.exitIfIdle()
+		}
 	})
 	return a
 }

@@ -59,7 +59,7 @@ type World struct {
 	serialOrder atomic.Pointer[serialOrder]
 	// writes is nil until a check needs the history of writes.
 	writes     *writeHistory
-	invariants []invariant
+	invariants []*invariant
 	sometimes  conditions
 	// waited is set once Wait has returned, and healedCounts holds the fault counts at that time. lateGo is the call stack
 	// of the test's first World.Go call after that.

@@ -166,7 +166,7 @@ const errorText = text => text?.replace(/(?<=" by )\d+\.\d+/g, start => txnBySta
 
 function faultText(e) {
   if (!e.request) return e.text || e.fault;
-  return `${e.sender.name}'s ${e.verb} ${subjectText(e)}`.trim() + " to " + e.server.name;
+  return `${e.sender.name}'s ${e.verb} ${subjectText(e)}`.trim() + " to " + e.server.name + (e.text ? " " + e.text : "");
 }
 
 // ---- Filters

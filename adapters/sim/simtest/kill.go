@@ -1,0 +1,84 @@
+package simtest
+
+import (
+	"time"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/network"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// A killed process starts again at once, or when its locks and most leases have expired.
+const shortDowntime, longDowntime = 10 * time.Millisecond, 20 * time.Second
+
+// maybeKill may kill the process that makes a call.
+func (f *appFaults) maybeKill(c *call, at opportunity) bool {
+	p := c.actor.process
+	if !p.running() {
+		return false
+	}
+	downtime, strikes := draw(f, at, shortDowntime, longDowntime)
+	if strikes {
+		f.count(sim.FaultKill, "%s is killed %s its %s", p.task.lane, at.point, c.op)
+		p.kill(downtime, nil)
+	}
+	return strikes
+}
+
+// maybeKillAtRequest may kill the process that sends a write. c is nil if it does so in the background.
+func (f *appFaults) maybeKillAtRequest(sender *client, c *call, req ports.Request) network.Delivery {
+	p := sender.process
+	if !p.running() || !req.Verb().Proposes() {
+		return network.Deliver
+	}
+	at := opportunity{site: sim.SiteKill, point: req.Verb().Command().Name, rate: killAtCall}
+	if c != nil {
+		at.stack, at.rate = c.stack, killAtCommit
+	}
+	type variant struct {
+		delivery network.Delivery
+		downtime time.Duration
+	}
+	v, strikes := draw(f, at, variant{network.CutApplied, shortDowntime}, variant{network.CutLost, shortDowntime},
+		variant{network.CutApplied, longDowntime}, variant{network.CutLost, longDowntime})
+	if strikes {
+		f.count(sim.FaultKill, "%v, and %s is killed", v.delivery, p.task.lane)
+		p.kill(v.downtime, sender)
+	}
+	return v.delivery
+}
+
+// maybeKillLater may kill the process that begins a call some time later, while it sleeps or watches.
+func (f *appFaults) maybeKillLater(c *call) {
+	p, at := c.actor.process, opportunity{sim.SiteKill, c.stack, "later", killAtCall}
+	if !p.running() {
+		return
+	}
+	if c.isWatch() {
+		at.rate = killAtCommit
+	}
+	delay, strikes := draw(f, at, 20*time.Millisecond, 300*time.Millisecond, 3*time.Second)
+	if !strikes {
+		return
+	}
+	f.w.sim.After(f.w.sim.Now().Add(delay), func() {
+		if p.running() {
+			f.countFor(p.task.lane, sim.FaultKill, "%s is killed", p.task.lane)
+			p.kill(shortDowntime, nil)
+		}
+	})
+}
+
+// awaitTurn implements [drive.Host].AwaitTurn. A last other than 0 means that the body of a loop over a scan or a watch
+// has run, after which a process can be killed.
+func (w *World) awaitTurn(last uint64) uint64 {
+	turn := w.sched.awaitTurn(last)
+	if last == 0 || !w.faults.classes.Has(sim.FaultKill) {
+		return turn
+	}
+	if a := w.sched.running(); a != nil && a.call != nil {
+		w.faults.maybeKill(a.call, opportunity{sim.SiteKill, a.call.stack, "inside", 2 * killAtCall})
+		w.haltIfKilled(a)
+	}
+	return turn
+}
