@@ -88,6 +88,6 @@ func finds(t *testing.T, p program, block int) bool {
 		t.Logf("%s: block %d misses the bug", p.name, block)
 		return false
 	}
-	assert.False(t, strings.Contains(string(out), "does not repeat"), "%s: %s", p.name, out)
+	assert.NotRegexp(t, `of 10 repetitions, \d failed`, string(out), p.name)
 	return assert.True(t, strings.Contains(string(out), "WRONG"), "%s fails, but not with its check: %s", p.name, out)
 }

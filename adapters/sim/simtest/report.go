@@ -127,11 +127,14 @@ func (s *session) describeRepetitions(failed *Result) string {
 		p = replayPlan(failed.Transcript)
 	}
 	p.trace, p.draw, p.logChoices, cfg.Trace = nil, false, false, nil
-	same := 0
+	failures, same := 0, 0
 	for range repetitions {
 		r := attempt(s.t, cfg, p, s.test)
 		if r.hung {
 			break
+		}
+		if r.Failed() {
+			failures++
 		}
 		if r.Failed() && r.Hash == failed.Hash {
 			same++
@@ -140,12 +143,12 @@ func (s *session) describeRepetitions(failed *Result) string {
 	if same == repetitions {
 		return ""
 	}
-	return fmt.Sprintf("warning:        this run does not repeat: only %d of %d repetitions were the same. %s\n", same,
-		repetitions, usualCauses)
+	return fmt.Sprintf("warning:        this run does not repeat: of %d repetitions, %d failed and %d were the same. %s\n",
+		repetitions, failures, same, usualCauses)
 }
 
 const usualCauses = `The usual causes are:
   timers that expire at the same instant, as after equal sleeps (Check separates those of different tasks)
   a select with several ready cases, the order of a map, or math/rand (use World.Choose)
-  goroutines that share memory without waiting for each other
+  goroutines that share memory without waiting for each other, also after one has woken another (try -cpu=1)
   state that is left from an earlier run`
