@@ -44,26 +44,34 @@ const maxRunTimes = 4
 
 // PipelinedRunFailed draws the next backoff from the duration of a pipelined transaction's run, which lasted from began
 // until now. A load that retries while a rival is still running flushes keys that the rival has yet to write, and so
-// aborts it. The first retry is exempt, because a single conflict is usually with a short transaction.
+// aborts it. The first retry is exempt, because a single conflict is usually with a short transaction. So is a conflict
+// with a committed write, whose transaction has finished.
 //
-// It returns the deadline for [Retry.Next]. An extensible deadline is postponed by the run, and by what the backoff
-// exceeds [maxRetryBackoff]. Any other deadline limits the backoff to a quarter of the remaining time.
+// It returns the deadline for [Retry.Next]. An extensible deadline is postponed by the run, and by most of the
+// backoff: at most [maxRetryBackoff] counts. Any other deadline limits the backoff to a quarter of the time that
+// another run would leave.
 func (r *Retry) PipelinedRunFailed(
 	o *Outcome, began, now, deadline ports.Instant, extensible bool, rnd *sm.Rand,
 ) ports.Instant {
 	took := now.Sub(began)
 	limit := took * time.Duration(min(2*r.runs, maxRunTimes))
 	if !extensible {
-		limit = min(limit, deadline.Sub(now)/4)
+		limit = min(limit, (deadline.Sub(now)-took)/4)
 	}
 	r.loadBackoff = 0
-	if o.Failure.Code == sm.FailConflict && limit > retryCap {
+	if rivalMayBeRunning(&o.Failure) && limit > retryCap {
 		r.loadBackoff = limit/2 + time.Duration(rnd.Below(uint64(limit/2)))
 	}
 	if !extensible {
 		return deadline
 	}
-	return deadline.Add(took + max(r.loadBackoff-maxRetryBackoff, 0))
+	counted := min(max(deadline.Sub(began)/4, retryCap), maxRetryBackoff)
+	return deadline.Add(took + max(r.loadBackoff-counted, 0))
+}
+
+// rivalMayBeRunning reports whether f is a conflict with a transaction that is not known to have committed.
+func rivalMayBeRunning(f *sm.Failure) bool {
+	return f.Code == sm.FailConflict && (f.KeyError == nil || f.KeyError.ConflictCommitTS == 0)
 }
 
 // Next reports whether a run with the outcome o should be retried, and after which backoff. There is no retry after

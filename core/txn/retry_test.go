@@ -117,8 +117,8 @@ func TestPipelinedBackoffGrowsWithTheRunTime(t *testing.T) {
 		deadline   ports.Instant
 		limits     []time.Duration
 	}{
-		{true, ports.Instant(0).Add(2 * time.Second), []time.Duration{2 * time.Minute, 4 * time.Minute, 4 * time.Minute}},
-		{false, now.Add(12 * time.Minute), []time.Duration{2 * time.Minute, 3 * time.Minute}},
+		{true, ports.Instant(0).Add(5 * time.Second), []time.Duration{2 * time.Minute, 4 * time.Minute, 4 * time.Minute}},
+		{false, now.Add(13 * time.Minute), []time.Duration{2 * time.Minute, 3 * time.Minute}},
 	} {
 		var r Retry
 		next := func() (pause, remaining time.Duration) {
@@ -134,10 +134,38 @@ func TestPipelinedBackoffGrowsWithTheRunTime(t *testing.T) {
 			require.GreaterOrEqual(t, pause, limit/2)
 			require.Less(t, pause, limit)
 			if c.extensible {
-				require.Equal(t, time.Second, remaining, "a backoff counts as a second, so the retries end")
+				require.Equal(t, 4*time.Second, remaining, "a backoff counts as a second, so the retries end")
 			} else {
-				require.Equal(t, 12*time.Minute-pause, remaining)
+				require.Equal(t, 13*time.Minute-pause, remaining)
 			}
 		}
+	}
+}
+
+// Each run takes a minute. The timeouts suffice for the given number of runs.
+func TestPipelinedBackoffLeavesTimeForTheRetry(t *testing.T) {
+	for name, c := range map[string]struct {
+		commitTS   ports.Timestamp
+		timeout    time.Duration
+		extensible bool
+		runs       int
+	}{
+		"committed rival": {commitTS: 7, timeout: 301 * time.Second, runs: 5},
+		"near deadline":   {timeout: 181 * time.Second, runs: 3},
+		"short default":   {timeout: time.Second, extensible: true, runs: 5},
+	} {
+		var r Retry
+		var now ports.Instant
+		rnd, deadline := sm.NewRand(1), now.Add(c.timeout)
+		conflict := &ports.KeyError{Kind: ports.KeyWriteConflict, ConflictCommitTS: c.commitTS}
+		o := Outcome{Kind: Aborted, Failure: sm.Failure{Code: sm.FailConflict, KeyError: conflict}}
+		for range c.runs - 1 {
+			end := now.Add(time.Minute)
+			deadline = r.PipelinedRunFailed(&o, now, end, deadline, c.extensible, &rnd)
+			pause, again := r.Next(&o, end, deadline, &rnd)
+			require.True(t, again, name)
+			now = end.Add(pause)
+		}
+		require.True(t, c.extensible || now.Add(time.Minute) < deadline, name)
 	}
 }
