@@ -33,10 +33,11 @@ import (
 //
 // If Update is given both options, a retry repeats the last attempt's lock calls, in their order and with the values,
 // before it calls fn. fn's reads then cannot go stale while it waits for those keys. The retry holds them until it
-// finishes, even if fn does not lock them again. It stops before the first call that requested a new key with [NoWait],
-// [WaitUpTo] or [Shared], that skipped a key because of [OnlyIfExists], or whose context was cancelled or had an
-// earlier deadline than ctx. If fn now locks other keys, it does so after the repeated calls, which can cause a
-// deadlock even if all transactions lock their keys in the same order.
+// finishes, even if fn does not lock them again. It stops before the first call that requested a new key with [Shared],
+// or that did not get a key within a limited wait: with [NoWait], [WaitUpTo] or a shorter context than ctx. Other calls
+// with a limited wait are repeated without waiting, and only if an ordinary call follows. If fn now locks other keys,
+// it does so after the repeated calls, which can cause a deadlock even if all transactions lock their keys in the same
+// order.
 //
 // Since fn may no longer need those keys, the retry releases them and calls fn without them if a repeated call fails,
 // if one holder keeps it waiting a few seconds longer than Update had run before, or after three quarters of the
@@ -102,8 +103,7 @@ func (c *Client) Update(
 
 // earlyLocks describes the locks that the next attempt of Update takes before its function runs.
 type earlyLocks struct {
-	// calls holds the keys of each lock call.
-	calls [][][]byte
+	calls []pessimistic.RetryCall
 	// began is the start of the first attempt.
 	began ports.Instant
 }
@@ -133,12 +133,14 @@ func (c *Client) beginAttempt(
 }
 
 // lockEarly reserves the keys of each call in turn, and rolls the transaction back if one fails or panics.
-func (t *Txn) lockEarly(ctx context.Context, op string, calls [][][]byte, limits pessimistic.ReserveLimits) error {
+func (t *Txn) lockEarly(
+	ctx context.Context, op string, calls []pessimistic.RetryCall, limits pessimistic.ReserveLimits,
+) error {
 	t.managed = true
 	succeeded := false
 	defer t.abortUnless(ctx, &succeeded)
-	for _, keys := range calls {
-		if err := t.reserve(ctx, op, keys, limits); err != nil {
+	for _, call := range calls {
+		if err := t.reserve(ctx, op, call, limits); err != nil {
 			return err
 		}
 	}
@@ -198,7 +200,9 @@ func (t *Txn) callManaged(
 	defer t.abortUnless(ctx, &succeeded)
 	err := t.call(ctx, fn)
 	if t.lockLog != nil {
-		early.calls = withSession(&t.locks, func(*pessimistic.Session) [][][]byte { return t.lockLog.keys.Calls() })
+		early.calls = withSession(&t.locks, func(*pessimistic.Session) []pessimistic.RetryCall {
+			return t.lockLog.keys.Calls()
+		})
 	}
 	succeeded = err == nil
 	if !succeeded && t.retryCauseIn(err) == nil && t.readsSeveralTimestamps() {
@@ -214,7 +218,7 @@ func (t *Txn) call(ctx context.Context, fn func(context.Context, *Txn) error) er
 }
 
 // reserve locks keys before Update's function runs; see [pessimistic.Session.Reserve].
-func (t *Txn) reserve(ctx context.Context, op string, keys [][]byte, limits pessimistic.ReserveLimits) error {
+func (t *Txn) reserve(ctx context.Context, op string, r pessimistic.RetryCall, limits pessimistic.ReserveLimits) error {
 	c := t.snapshot.client
 	if err := t.enterWrite(op); err != nil {
 		return err
@@ -224,9 +228,9 @@ func (t *Txn) reserve(ctx context.Context, op string, keys [][]byte, limits pess
 		return err
 	}
 	defer c.driver.Leave()
-	call := t.newLockCall(ctx, op, limits.Deadline, &lockSettings{})
+	call := t.newLockCall(ctx, op, limits.Deadline, &lockSettings{noWait: r.NoWait})
 	call.holderWait = limits.HolderWait
-	done := call.run(func(s *pessimistic.Session) pessimistic.Action { return s.Reserve(keys) })
+	done := call.run(func(s *pessimistic.Session) pessimistic.Action { return s.Reserve(r.Keys) })
 	return call.errorOf(&done.End)
 }
 

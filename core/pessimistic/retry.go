@@ -13,27 +13,34 @@ import (
 // calls, and a retry that skipped one call and repeated a later one would invert that order.
 type RetryKeys struct {
 	// calls lists, for each call of the prefix, the keys that no earlier call has requested. listed is their set.
-	calls  [][][]byte
+	calls  []RetryCall
 	listed map[string]bool
 	// complete is set once a call has ended the prefix.
 	complete bool
 }
 
+// RetryCall is a lock call that a retry repeats.
+type RetryCall struct {
+	Keys [][]byte
+	// NoWait is set if the application has limited the call's wait, which it may do to lock keys out of order.
+	NoWait bool
+}
+
 // Add records a lock call that has ended, in any way: a key on which it has failed is the most likely to be contended.
 // waits is false if the application has limited the call's lock wait. s is the session that has run the call.
 //
-// The prefix ends before the first call that requests a new key in a way that [Session.Reserve] cannot repeat: with a
-// limited wait, as shared, or with OnlyIfExists and without locking it.
+// The prefix ends before the first call that requests a new key in a way that [Session.Reserve] cannot repeat: as
+// shared, or with a limited wait and without getting it. A key that OnlyIfExists has skipped is no part of the order.
 func (r *RetryKeys) Add(s *Session, keys [][]byte, o LockOptions, waits bool) {
 	if r.complete {
 		return
 	}
 	var added [][]byte
 	for _, key := range keys {
-		if r.listed[string(key)] {
+		if r.listed[string(key)] || waits && o.OnlyIfExists && !s.Granted(key) {
 			continue
 		}
-		if !waits || o.Shared || o.OnlyIfExists && !s.Granted(key) {
+		if o.Shared || !waits && !s.Granted(key) {
 			r.complete = true
 			return
 		}
@@ -41,12 +48,19 @@ func (r *RetryKeys) Add(s *Session, keys [][]byte, o LockOptions, waits bool) {
 		added = append(added, bytes.Clone(key))
 	}
 	if added != nil {
-		r.calls = append(r.calls, added)
+		r.calls = append(r.calls, RetryCall{Keys: added, NoWait: !waits})
 	}
 }
 
 // Calls returns the keys for successive calls of [Session.Reserve]. A single call would lock them in any order.
-func (r *RetryKeys) Calls() [][][]byte { return r.calls }
+// Calls with NoWait only keep the order of later calls, so the list does not end with one.
+func (r *RetryKeys) Calls() []RetryCall {
+	n := len(r.calls)
+	for n > 0 && r.calls[n-1].NoWait {
+		n--
+	}
+	return r.calls[:n]
+}
 
 // ReserveLimits bound a retry's wait for its [RetryKeys], which the next run may not need.
 type ReserveLimits struct {

@@ -22,10 +22,10 @@ func TestRetryRepeatsAPrefixOfTheLockCalls(t *testing.T) {
 		option     tikvx.LockOption
 		keys, want []string
 	}{
-		"NoWait":           {tikvx.NoWait(), []string{"b"}, []string{"a"}},
-		"WaitUpTo":         {tikvx.WaitUpTo(time.Second), []string{"a", "b"}, []string{"a"}},
+		"NoWait":           {tikvx.NoWait(), []string{"b"}, []string{"a", "b", "x"}},
+		"WaitUpTo":         {tikvx.WaitUpTo(time.Second), []string{"a", "b"}, []string{"a", "b", "x"}},
 		"Shared":           {tikvx.Shared(), []string{"b"}, []string{"a"}},
-		"a key is absent":  {tikvx.OnlyIfExists(), []string{"b", "c"}, []string{"a"}},
+		"a key is absent":  {tikvx.OnlyIfExists(), []string{"b", "c"}, []string{"a", "b", "x"}},
 		"all keys exist":   {tikvx.OnlyIfExists(), []string{"b"}, []string{"a", "b", "x"}},
 		"NoWait, held key": {tikvx.NoWait(), []string{"a"}, []string{"a", "x"}},
 		"Shared, held key": {tikvx.Shared(), []string{"a"}, []string{"a", "x"}},
@@ -71,6 +71,50 @@ func TestRetriesKeepTheOrderOfSharedAndExclusiveLocks(t *testing.T) {
 		}
 		w.Wait()
 		require.Len(w, newestValue(w, db, "total"), 1+callers)
+	})
+}
+
+// Each caller makes a lock call for a key of its own, and then raises a total. One retry must suffice.
+func TestRetryLocksAHotKeyThatFollowsAnOptionalLock(t *testing.T) {
+	t.Parallel()
+	for _, option := range []tikvx.LockOption{tikvx.NoWait(), tikvx.WaitUpTo(time.Second), tikvx.OnlyIfExists()} {
+		runSeed(t, sim.Config{Splits: keyList("total"), TiKV85: true}, 1, func(w *simtest.World, db *tikvx.Client) {
+			commitPairs(w, db, "total", "|")
+			w.Intercept(ports.VerbNone, func(x *sim.Exchange) { x.Delay(2 * time.Millisecond) })
+			for i := range 10 {
+				w.Go(fmt.Sprint("caller", i), func(ctx context.Context) error {
+					runs := 0
+					return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+						runs++
+						require.LessOrEqual(w, runs, 2)
+						return errors.Join(getKey("total")(ctx, tx), errorOf(tx.Lock(ctx, keyList(fmt.Sprint(i)), option)),
+							appendTo(ctx, tx, b("total"), 20*time.Millisecond))
+					}, tikvx.Serializable(), tikvx.Pessimistic())
+				})
+			}
+			w.Wait()
+		})
+	}
+}
+
+// The first run gets "a" with NoWait. A rival holds that key when the retry begins.
+func TestRetryDoesNotWaitWhereTheFunctionDidNot(t *testing.T) {
+	t.Parallel()
+	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		rival, runs, began := beginLocking(w, w.Client("rival"), "primary"), 0, time.Now()
+		w.NoErr(db.Update(w.Context(), func(ctx context.Context, tx *tikvx.Txn) error {
+			if runs++; runs > 1 {
+				require.Empty(w, keysLockedBy(w, tx))
+				return nil
+			}
+			w.NoErr(errorOf(tx.Lock(ctx, keyList("a"), tikvx.NoWait())))
+			w.Go("rival", func(ctx context.Context) error { return lock(ctx, rival, "a") })
+			time.Sleep(50 * time.Millisecond) // virtual time
+			return failOnChange(ctx, w, db, tx, "x")
+		}, tikvx.Serializable(), tikvx.Pessimistic()))
+		require.Less(w, time.Since(began), 500*time.Millisecond)
+		w.Wait()
+		w.NoErr(rival.Rollback(w.Context()))
 	})
 }
 

@@ -162,7 +162,11 @@ func TestRetryLeavesOutKeysWhoseWaitAContextHasLimited(t *testing.T) {
 	for name, c := range map[string]struct {
 		limit func(context.Context) (context.Context, context.CancelFunc)
 		key   string
-	}{"timed out": {timeout, "busy"}, "cancelled": {timer, "busy"}, "in time": {timeout, "free"}} {
+		want  []string
+	}{
+		"timed out": {timeout, "busy", []string{"a"}}, "cancelled": {timer, "busy", []string{"a"}},
+		"in time": {timeout, "free", []string{"a", "free", "x"}},
+	} {
 		run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 			holder := beginLocking(w, db, "busy")
 			later, cancel := context.WithTimeout(w.Context(), time.Minute)
@@ -171,7 +175,7 @@ func TestRetryLeavesOutKeysWhoseWaitAContextHasLimited(t *testing.T) {
 				runs := 0
 				err := db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
 					if runs++; runs > 1 {
-						require.Equal(w, []string{"a"}, keysLockedBy(w, tx), name)
+						require.Equal(w, c.want, keysLockedBy(w, tx), name)
 						return nil
 					}
 					w.NoErr(lock(ctx, tx, "a"))

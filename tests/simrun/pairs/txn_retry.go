@@ -15,10 +15,10 @@ func (t *txn) recordWaits(s *step, keys []string, err error) {
 	for _, k := range keys {
 		switch must, may := t.awaited[k]; {
 		case must || t.prefixEnded:
-		case s.has("NoWait") || s.has("WaitUpTo") || s.has("Shared"):
+		case s.has("Shared"):
 			t.prefixMayEnd, t.prefixEnded = true, !may
 		default:
-			t.prefixMayEnd = t.prefixMayEnd || s.has("OnlyIfExists")
+			t.prefixMayEnd = t.prefixMayEnd || s.has("OnlyIfExists") || s.has("NoWait") || s.has("WaitUpTo")
 			t.awaited[k] = !t.prefixMayEnd && (err == nil || errors.Is(err, app.ErrDeadlock))
 		}
 	}
