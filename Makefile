@@ -78,7 +78,6 @@ test-long:   ## run the same tests with all their seeds and data, and more of th
 # of adapters/sim, and simtest, coordinate goroutines.
 long-plain:
 	@$(GOTEST) $(SLOWEST) $(SERIAL) ./adapters/dial
-	@$(GOTEST) -tags purego -run 'Repeat|Kill' ./adapters/sim/simtest
 
 long-raced:
 	@$(GOTEST) -race $(filter-out $(SERIAL),$(PACKAGES)) ./adapters/sim/simtest
@@ -101,6 +100,7 @@ sim:         ## run and check simulated workloads with faults; SEEDS=200 runs
 
 planted:     ## count the planted bugs of applications that simtest.Check finds; their twins run for SEEDS=200
 	@go test -vet=off -count=1 -timeout 0 -v ./tests/planted -all -sim.seeds=$(SEEDS) | grep -vE '^ *(===|--- PASS|the application)| passed; '
+	@$(GOTEST) -tags purego -run 'Repeat|Kill' ./adapters/sim/simtest
 	@echo "planted: ok seeds=$(SEEDS)"
 
 explore:     ## search every interleaving of small configurations; QUICK=1 omits the large ones
