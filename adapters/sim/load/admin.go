@@ -206,7 +206,7 @@ func (a *stepRange) flashback(ctx context.Context) error {
 		job = j
 		if preparing := j.Phase == app.FlashbackPreparing; preparing && !writersStarted {
 			writersStarted = true
-			a.startWriters(ctx, &locked)
+			a.startWriters(ctx, &job, &locked)
 			a.t.World.Current().Sleep(time.Duration(a.t.choose(64)) * writerLatency / 4)
 		} else if preparing {
 			locked = locked || len(j.Rest) == 0
@@ -242,11 +242,14 @@ const writerLatency = 2 * time.Millisecond
 
 // startWriters starts tasks that write to the range until the flashback has locked all its regions. The flashback must
 // undo their commits too.
-func (a *stepRange) startWriters(ctx context.Context, locked *bool) {
+func (a *stepRange) startWriters(ctx context.Context, job *app.FlashbackJob, locked *bool) {
 	for i := range a.t.choose(3) {
 		a.t.World.Go(fmt.Sprint(a.prefix, "rival", i), func(t *sim.Task) {
 			for n := 0; n < 50 && !*locked && ctx.Err() == nil; n++ {
 				_ = runOnce(ctx, a.t.DB, func(_ context.Context, tx *app.Txn) error { // the flashback may abort the transaction
+					if job.CommitTS != 0 && tx.StartTS() > job.CommitTS { // PD has answered late, so the write would stay
+						return nil
+					}
 					return tx.Put([]byte(a.key(a.t.choose(stepKeys))), []byte("rival"))
 				})
 				t.Sleep(time.Duration(a.t.choose(4)) * writerLatency / 4)
