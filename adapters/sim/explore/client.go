@@ -197,7 +197,7 @@ func (x *Explorer) internClient(c *client, stepped bool) *client {
 	if c.layout != nil {
 		h.Uint(c.layout.fingerprint)
 	}
-	h.Text(c.program.Name)
+	h.Int(x.programIDs[c.program])
 	h.Uint(uint64(c.phase))
 	h.Int(c.op)
 	h.Int(c.part)

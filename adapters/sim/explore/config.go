@@ -64,16 +64,18 @@ func (b Budget) String() string {
 // StoredValue is the value of the keys in [Config].Stored.
 const StoredValue = "T0"
 
-// Config is one configuration for the model checker. Clients whose programs have the same name are treated as
-// interchangeable.
+// Config is one configuration for the model checker. One that cannot be searched as it is written ends with the
+// violation [InvalidConfig].
 type Config struct {
-	Name    string
+	Name string
+	// Clients are one to three programs. Clients whose programs are equal in all fields are interchangeable.
 	Clients []Program
-	// Bounds are the start keys of all regions but the first.
+	// Bounds are the start keys of all regions but the first, in any order.
 	Bounds []string
-	// SplitAt is the key at which the Split fault splits a region. It is empty if there are no splits.
+	// SplitAt is the key at which the Split fault splits a region. If it is empty, every key is tried.
 	SplitAt string
-	// Peers is the number of peers per region, 1 or 2. Each peer is on a different store.
+	// Peers is the number of peers per region, 1 or 2. Each peer is on a different store. With a budget for
+	// Transfer, a lower number means 2.
 	Peers  int
 	Budget Budget
 	// Polls is how often each client may recheck a blocking lock while other steps are possible.
@@ -87,7 +89,7 @@ type Config struct {
 	// TiKV85 makes the stores respond like TiKV 8.5 instead of TiKV's master branch.
 	TiKV85 bool
 	// SerialOrder requires that the transactions that commit or only read could have run one after the other. Otherwise
-	// the violation is [NoSerialOrder].
+	// the violation is [NoSerialOrder]. A pessimistic transaction counts only if it commits.
 	SerialOrder bool
 
 	// oneCommits, with SerialOrder, requires that at least one transaction commits, unless there was a fault.

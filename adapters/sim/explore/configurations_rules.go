@@ -32,7 +32,6 @@ func (c ruleScenario) lossy() ruleScenario {
 // on returns an operation on the given keys, one letter per key.
 func (k OpKind) on(keys string) Op { return Op{k, strings.Split(keys, "")} }
 
-// program returns a program. name must be unique within the scenario.
 func program(name string, ops ...Op) Program { return Program{Name: name, Ops: ops} }
 
 // inTwoRegions returns a scenario with key a in one region and all other keys in another. stored lists the keys that

@@ -97,5 +97,5 @@
 // TestDrawnPrograms searches random programs, which combine calls in more ways than the committed configurations do.
 //
 // The state counts are committed too (testdata/states.tsv), and each change needs an explanation in that file. `go run
-// ./tests/explore -update` writes new counts and leaves the explanation empty.
+// ./tests/explore -update -why TEXT` writes the new counts with that explanation.
 package explore

@@ -1,6 +1,9 @@
 package explore
 
 import (
+	"cmp"
+	"reflect"
+	"slices"
 	"time"
 
 	"github.com/tikvx/tikvx/core/sm"
@@ -22,6 +25,8 @@ type Result struct {
 	// Violation describes the violation at which the search ended, empty if there is none.
 	Violation string
 	Elapsed   time.Duration
+	// Unused is the part of the budget that no path has spent, such as a Forget without pessimistic locks.
+	Unused Budget
 }
 
 // maxCachedClients limits the interned client states, each of which takes a few KB with its memoized steps. At the
@@ -31,7 +36,16 @@ const maxCachedClients = 1 << 18
 // Explorer searches one configuration. Not safe for concurrent use.
 type Explorer struct {
 	config Config
-	knobs  sm.Knobs
+	// invalid is the reason why the configuration cannot be searched, and unrunnable why it cannot even be replayed.
+	invalid, unrunnable error
+	// givenPeers and givenBounds are the caller's values, which New may have changed in config.
+	givenPeers  int
+	givenBounds []string
+	// programIDs numbers the members' programs. Only equal programs share a number.
+	programIDs map[*Program]int
+	// splitKeys lists the keys at which a region may be split.
+	splitKeys []string
+	knobs     sm.Knobs
 	// keys lists all keys of the configuration, in order.
 	keys []string
 	// Each flag is set if any program has the property: fast for one-phase or async commit, locking for a pessimistic
@@ -72,16 +86,38 @@ func New(config Config) *Explorer {
 		cleanerProgram:   &Program{Name: "cleaner"},
 		heartbeatProgram: &Program{Name: "keeper"},
 	}
-	x.config.Clients = nil
+	x.unrunnable = config.checkRunnable()
+	x.invalid = cmp.Or(x.unrunnable, config.checkSearchable())
+	x.configureRegions()
+	x.config.Clients, x.config.Stored = nil, slices.Clone(config.Stored)
 	for i := range config.Clients {
 		p := config.Clients[i].expand()
 		x.config.Clients = append(x.config.Clients, p)
 		x.fast, x.locking, x.aborting = x.fast || p.Fast, x.locking || p.Pessimistic, x.aborting || p.aborts()
 	}
+	x.programIDs = map[*Program]int{x.cleanerProgram: -1, x.heartbeatProgram: -2}
+	for i := range x.config.Clients {
+		p := &x.config.Clients[i]
+		x.programIDs[p] = slices.IndexFunc(x.config.Clients, func(q Program) bool { return reflect.DeepEqual(*p, q) })
+	}
 	x.cleanerKnobs = x.knobs
 	x.cleanerKnobs.Workers = 1
 	x.reset()
 	return x
+}
+
+// configureRegions sorts the regions, and provides what the budget's splits and transfers need.
+func (x *Explorer) configureRegions() {
+	c := &x.config
+	x.givenPeers, x.givenBounds = c.Peers, slices.Clone(c.Bounds)
+	c.Bounds = sortedSet(c.Bounds)
+	if c.Budget[Transfer] > 0 {
+		c.Peers = max(c.Peers, storeCount)
+	}
+	x.splitKeys = []string{c.SplitAt}
+	if c.SplitAt == "" {
+		x.splitKeys = sortedSet(append(x.splitKeys, x.keys...))
+	}
 }
 
 func (x *Explorer) reset() {
@@ -90,7 +126,7 @@ func (x *Explorer) reset() {
 	x.edges, x.executions, x.replyList = map[edgeKey]*edge{}, map[executionKey]*execution{}, nil
 	x.leftLocks, x.heartbeatParams = map[uint64]*ports.Fact{}, map[uint64]*txn.KeepAliveParams{}
 	x.targets = map[uint64]target{}
-	x.seen, x.ends, x.result = fingerprintSet{}, fingerprintSet{}, Result{}
+	x.seen, x.ends, x.result = fingerprintSet{}, fingerprintSet{}, Result{Unused: x.config.Budget}
 }
 
 // initialState returns the state in which every search starts.
@@ -109,6 +145,10 @@ func (x *Explorer) initialState() state {
 // Run searches all behaviours depth first.
 func (x *Explorer) Run() Result {
 	x.reset()
+	if x.invalid != nil {
+		x.result.Violation = InvalidConfig + x.invalid.Error()
+		return x.result
+	}
 	began := time.Now()
 	s := x.initialState()
 	x.seen.add(s.fingerprint(x.config.noReduction))
@@ -121,6 +161,11 @@ func (x *Explorer) Run() Result {
 // visit searches from s. It returns false if the search must stop.
 func (x *Explorer) visit(s *state, depth int) bool {
 	x.result.Depth = max(x.result.Depth, depth)
+	if x.result.Unused != (Budget{}) {
+		for f, n := range s.spent {
+			x.result.Unused[f] = min(x.result.Unused[f], x.config.Budget[f]-n)
+		}
+	}
 	if depth > len(x.lists) {
 		x.lists = append(x.lists, nil)
 	}

@@ -12,8 +12,8 @@ import (
 // Picture replays a transcript, such as the result of [Explorer.Shortest], and returns its diagram. The diagram ends
 // with the violation, if there is one. A step that cannot be taken is an error.
 func (x *Explorer) Picture(transcript string) (*diagram.Picture, error) {
-	d := &drawing{x: x, waiting: map[flight]diagram.Event{}, late: map[flight]diagram.Event{}}
-	violation, err := x.replay(transcript, d.add)
+	d := &drawing{x: x.replayer(transcript), waiting: map[flight]diagram.Event{}, late: map[flight]diagram.Event{}}
+	violation, err := d.x.replay(transcript, d.add)
 	if err != nil {
 		return nil, err
 	}

@@ -102,6 +102,7 @@ type Op struct {
 // Program describes a client: it begins a transaction and performs the operations in order. At most one operation is a
 // Write, which must be the last operation of a pessimistic transaction. Without a Write the transaction is rolled back.
 type Program struct {
+	// Name labels the program in transcripts. It may be empty, and need not be unique.
 	Name string
 	Ops  []Op
 	// Fast enables one-phase commit and async commit (core/txn.Params).
@@ -130,8 +131,9 @@ func (p *Program) expand() Program {
 	full := *p
 	full.Ops = nil
 	for _, op := range p.Ops {
+		op.Keys = slices.Clone(op.Keys)
 		if op.Kind != Get {
-			op.Keys = slices.Compact(slices.Sorted(slices.Values(op.Keys)))
+			op.Keys = sortedSet(op.Keys)
 		}
 		ops := []Op{op}
 		if op.Kind == Statement || op.Kind == Attempt {
@@ -148,6 +150,9 @@ func (p *Program) expand() Program {
 	})
 	return full
 }
+
+// sortedSet returns a sorted copy of keys without duplicates.
+func sortedSet(keys []string) []string { return slices.Compact(slices.Sorted(slices.Values(keys))) }
 
 // aborts reports whether the program is an operator's.
 func (p *Program) aborts() bool { return len(p.Ops) > 0 && p.Ops[0].Kind == Abort }

@@ -20,7 +20,7 @@ func keysOf(c *Config) []string {
 			keys = append(keys, op.Keys...)
 		}
 	}
-	return slices.Compact(slices.Sorted(slices.Values(keys)))
+	return sortedSet(keys)
 }
 
 func isScan(op Op) bool { return op.Kind == Scan || op.Kind == ScanFirst || op.Kind == ScanLast }

@@ -96,14 +96,19 @@ func (v *version) applyTo(state map[string]string) {
 	}
 }
 
+// isStored reports whether the result describes a key in the stores.
+func (r *result) isStored() bool { return r.kind != scanBegan && r.kind != scanEnded && !r.own }
+
+func (r *result) matches(value string, found bool) bool {
+	return found == r.found && (r.kind == gotExistence || value == r.value)
+}
+
 // staleResult returns the first result that differs from the data in state, or nil. It skips the results that came from
 // the write buffer.
 func (h *history) staleResult(state map[string]string) *result {
 	for i := range h.results {
 		r := &h.results[i]
-		value, found := state[r.key]
-		stored := r.kind != scanBegan && r.kind != scanEnded && !r.own
-		if stored && (found != r.found || r.kind != gotExistence && value != r.value) {
+		if value, found := state[r.key]; r.isStored() && !r.matches(value, found) {
 			return r
 		}
 	}
@@ -139,8 +144,8 @@ func (x *Explorer) checkSerialOrder(s *state, e *engine) string {
 	commits := false
 	for i := range x.config.Clients {
 		c := s.clients[i].client
-		committed, reader := e.commitOf(c.start) != 0, !c.program.Pessimistic && len(c.history.writes) == 0
-		if commits = commits || committed; committed || c.succeeded() || reader && !c.history.sealed {
+		commits = commits || e.commitOf(c.start) != 0
+		if c.inSerialOrder(e) {
 			txns = append(txns, c)
 		}
 	}
@@ -151,6 +156,12 @@ func (x *Explorer) checkSerialOrder(s *state, e *engine) string {
 		return "no transaction has committed, although there was no fault"
 	}
 	return ""
+}
+
+// inSerialOrder reports whether a serial order must include the client's transaction.
+func (c *client) inSerialOrder(e *engine) bool {
+	reader := !c.program.Pessimistic && len(c.history.writes) == 0 && !c.history.sealed
+	return reader || c.succeeded() || e.commitOf(c.start) != 0
 }
 
 // hasSerialOrder reports whether the transactions can run one after the other from a state, with the results that they

@@ -19,7 +19,7 @@ type state struct {
 	engine  *engine
 	layout  *layout
 	// ticks counts the allocated timestamps. leaps counts how often the oracle's time has advanced beyond all TTLs.
-	ticks, leaps uint8
+	ticks, leaps uint32
 	// forced counts the steps that were taken because no other step was enabled.
 	forced uint8
 	spent  Budget
@@ -55,17 +55,11 @@ func (s *state) tick() uint64 {
 
 // fingerprint hashes the state. The order of the clients is ignored unless ordered is set.
 func (s *state) fingerprint(ordered bool) uint64 {
-	spent := uint64(0)
-	for _, b := range s.spent {
-		spent = spent<<6 | uint64(b)
-	}
 	d := fold(s.hashMembers(ordered), s.layout.fingerprint)
 	for _, ts := range s.maxTS {
-		if ts != 0 {
-			d = fold(d, uint64(ts))
-		}
+		d = fold(d, uint64(ts))
 	}
-	return fold(fold(d, spent), uint64(s.ticks)|uint64(s.leaps)<<8|uint64(s.forced)<<16)
+	return fold(fold(d, digestText(s.spent[:])), uint64(s.ticks)<<32|uint64(s.leaps)<<8|uint64(s.forced))
 }
 
 // outcome hashes the clients' results and the stored data, regardless of the path to them.
@@ -118,10 +112,12 @@ const (
 	stepPoll
 )
 
-// step is a transition. item is the index of the client's item, or of a region for a cluster fault.
+// step is a transition. item is the index of the client's item, of a split's key, or of a region for another
+// cluster fault.
 type step struct {
-	kind         stepKind
-	client, item uint8
+	kind   stepKind
+	client uint8
+	item   uint32
 }
 
 // maxForced limits the forced steps on a path. A client that needs more is reported as waiting forever.
@@ -174,7 +170,7 @@ func (x *Explorer) ownSteps(s *state, i int, list []step) (_ []step, alone bool)
 	awaited := 0
 	for j := range c.items {
 		it := &c.items[j]
-		st := step{client: n, item: uint8(j)}
+		st := step{client: n, item: uint32(j)}
 		switch it.kind {
 		case lateItem:
 			continue
@@ -246,7 +242,7 @@ next:
 				continue next
 			}
 		}
-		list = append(list, step{stepLate, uint8(i), uint8(j)})
+		list = append(list, step{stepLate, uint8(i), uint32(j)})
 	}
 	return list
 }
@@ -263,10 +259,10 @@ func (x *Explorer) memberFaults(s *state, i int, list []step) []step {
 	for j := range c.items {
 		kind := c.items[j].kind
 		if kind == requestItem && x.hasBudget(s, Duplicate) {
-			list = append(list, step{stepDuplicate, n, uint8(j)})
+			list = append(list, step{stepDuplicate, n, uint32(j)})
 		}
 		if (kind == requestItem || kind == replyItem) && x.hasBudget(s, Lose) {
-			list = append(list, step{stepLose, n, uint8(j)})
+			list = append(list, step{stepLose, n, uint32(j)})
 		}
 	}
 	if x.hasBudget(s, Late) && !c.late {
@@ -286,12 +282,16 @@ func (x *Explorer) memberFaults(s *state, i int, list []step) []step {
 
 // clusterFaults appends the faults that affect the cluster.
 func (x *Explorer) clusterFaults(s *state, list []step) []step {
-	if x.hasBudget(s, Split) && x.split(s.layout, x.config.SplitAt) != nil {
-		list = append(list, step{kind: stepSplit})
+	if x.hasBudget(s, Split) {
+		for i, key := range x.splitKeys {
+			if x.split(s.layout, key) != nil {
+				list = append(list, step{kind: stepSplit, item: uint32(i)})
+			}
+		}
 	}
 	if x.hasBudget(s, Transfer) {
 		for r := range s.layout.regions {
-			list = append(list, step{kind: stepTransfer, item: uint8(r)})
+			list = append(list, step{kind: stepTransfer, item: uint32(r)})
 		}
 	}
 	if x.hasBudget(s, Expire) {
@@ -300,7 +300,7 @@ func (x *Explorer) clusterFaults(s *state, list []step) []step {
 	if x.hasBudget(s, Forget) {
 		for r := range s.layout.regions {
 			if s.engine.data.InMemory(s.layout.extent(r)) {
-				list = append(list, step{kind: stepForget, item: uint8(r)})
+				list = append(list, step{kind: stepForget, item: uint32(r)})
 			}
 		}
 	}
@@ -321,7 +321,7 @@ func (x *Explorer) forcedSteps(s *state, list []step) []step {
 		}
 		for j := range c.items {
 			if c.items[j].kind == timerItem && c.items[j].timer == pollBackoff {
-				list = append(list, step{stepPoll, uint8(i), uint8(j)})
+				list = append(list, step{stepPoll, uint8(i), uint32(j)})
 			}
 		}
 	}
@@ -377,7 +377,7 @@ func (x *Explorer) apply(s *state, st step) string {
 		return x.applyStep(s, st, edgeLate, 0)
 	case stepSplit:
 		s.spent[Split]++
-		s.layout = x.split(s.layout, x.config.SplitAt)
+		s.layout = x.split(s.layout, x.splitKeys[item])
 	case stepTransfer:
 		s.spent[Transfer]++
 		s.layout = x.transfer(s.layout, item)

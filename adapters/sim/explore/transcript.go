@@ -2,6 +2,7 @@ package explore
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -13,14 +14,18 @@ type node struct {
 }
 
 // Shortest searches breadth first for a violation and returns the shortest transcript that leads to it. It returns ""
-// if there is no violation among the first limit states.
+// if there is no violation among the first limit states. A limit of 0 means none. Comments, which begin with "#", show
+// the values that were read, and the cycle of transactions behind [NoSerialOrder].
 func (x *Explorer) Shortest(limit int) string {
+	if x.invalid != nil {
+		return x.format(nil, InvalidConfig+x.invalid.Error())
+	}
 	x.reset()
 	first := x.initialState()
 	x.seen.add(first.fingerprint(x.config.noReduction))
 	nodes := []node{{state: first, parent: -1}}
 	var list []step
-	for at := 0; at < len(nodes) && len(nodes) <= limit; at++ {
+	for at := 0; at < len(nodes) && (limit <= 0 || len(nodes) <= limit); at++ {
 		s := nodes[at].state
 		list = x.enabled(&s, list[:0])
 		if wrong := x.checkState(&s, list); wrong != "" {
@@ -43,19 +48,37 @@ func (x *Explorer) Shortest(limit int) string {
 
 // transcript formats the path to a node.
 func (x *Explorer) transcript(nodes []node, at int, wrong string) string {
+	last := &nodes[at].state
 	var path []int
 	for ; nodes[at].parent >= 0; at = int(nodes[at].parent) {
 		path = append(path, at)
 	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "# %s\n", x.config.Name)
+	var lines []string
 	for i := len(path) - 1; i >= 0; i-- {
 		n := &nodes[path[i]]
 		before := &nodes[n.parent].state
-		b.WriteString(x.name(before, x.enabled(before, nil), n.step) + "\n")
+		lines = append(lines, x.name(before, x.enabled(before, nil), n.step))
+		if comment := commentOnReads(before, n.step); comment != "" {
+			lines = append(lines, comment)
+		}
 	}
-	return b.String() + "violation: " + wrong + "\n"
+	if wrong == NoSerialOrder {
+		lines = append(lines, x.commentOnCycle(last)...)
+	}
+	return x.format(lines, wrong)
 }
+
+// format returns a transcript: the configuration's name, the lines, and the violation.
+func (x *Explorer) format(lines []string, wrong string) string {
+	var b strings.Builder
+	for _, line := range slices.Concat([]string{"# " + x.config.Name}, lines, []string{"violation: " + wrong}) {
+		b.WriteString(oneLine(line) + "\n")
+	}
+	return b.String()
+}
+
+// oneLine escapes the line breaks that names, keys and values may contain.
+func oneLine(text string) string { return strings.ReplaceAll(text, "\n", `\n`) }
 
 // name returns the name of an enabled step. Steps with the same description are numbered.
 func (x *Explorer) name(s *state, list []step, st step) string {
@@ -78,7 +101,7 @@ func (x *Explorer) name(s *state, list []step, st step) string {
 func (x *Explorer) describe(s *state, st step) string {
 	switch st.kind {
 	case stepSplit:
-		return "the region is split at " + x.config.SplitAt
+		return "the region is split at " + x.splitKeys[st.item]
 	case stepTransfer:
 		return fmt.Sprintf("region %d gets another leader", s.layout.regions[st.item].ID)
 	case stepForget:
@@ -139,11 +162,31 @@ func (x *Explorer) describeOwn(s *state, st step) string {
 // Replay takes the steps of a transcript and returns the violation that they lead to, "" if there is none. A step
 // that cannot be taken is an error.
 func (x *Explorer) Replay(transcript string) (violation string, err error) {
-	return x.replay(transcript, func(*state, step, *state) {})
+	return x.replayer(transcript).replay(transcript, ignoreStep)
+}
+
+func ignoreStep(*state, step, *state) {}
+
+// replayer returns the explorer that can replay a transcript. That is x, unless the transcript comes from a release
+// that took Peers and Bounds literally.
+func (x *Explorer) replayer(transcript string) *Explorer {
+	literal := *x
+	literal.config.Peers, literal.config.Bounds = x.givenPeers, x.givenBounds
+	if x.config.Peers != x.givenPeers || !slices.Equal(x.config.Bounds, x.givenBounds) {
+		for _, candidate := range []*Explorer{x, &literal} {
+			if _, err := candidate.replay(transcript, ignoreStep); err == nil {
+				return candidate
+			}
+		}
+	}
+	return x
 }
 
 // replay implements [Explorer.Replay]. It calls visit after each step, with the states before and after the step.
 func (x *Explorer) replay(transcript string, visit func(*state, step, *state)) (violation string, err error) {
+	if x.unrunnable != nil {
+		return "", fmt.Errorf("explore: %s%w", InvalidConfig, x.unrunnable)
+	}
 	x.reset()
 	s := x.initialState()
 	for _, line := range strings.Split(transcript, "\n") {
@@ -153,7 +196,7 @@ func (x *Explorer) replay(transcript string, visit func(*state, step, *state)) (
 		list := x.enabled(&s, nil)
 		taken := false
 		for _, st := range list {
-			if taken = x.name(&s, list, st) == line; taken {
+			if taken = oneLine(x.name(&s, list, st)) == line; taken {
 				before := s
 				wrong := x.apply(&s, st)
 				if visit(&before, st, &s); wrong != "" {

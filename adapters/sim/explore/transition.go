@@ -56,8 +56,8 @@ type edgeKey struct {
 	arg    uint64
 	client uint32
 	layout uint32
+	item   uint32
 	kind   edgeKind
-	item   uint8
 }
 
 type edgeKind uint8
@@ -88,7 +88,7 @@ const (
 
 // edge returns the result of a client's step with the given regions.
 func (x *Explorer) edge(c *client, world *layout, kind edgeKind, item int, arg uint64) *edge {
-	k := edgeKey{arg: arg, client: c.id, layout: world.id, kind: kind, item: uint8(item)}
+	k := edgeKey{arg: arg, client: c.id, layout: world.id, kind: kind, item: uint32(item)}
 	if e := x.edges[k]; e != nil && !x.config.noMemo {
 		return e
 	}

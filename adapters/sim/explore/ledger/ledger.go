@@ -78,6 +78,14 @@ func (t *Table) Set(name string, states, ends int) {
 	t.put(name, r)
 }
 
+// Explain gives the reason for a configuration's changed count, if the change has no explanation yet.
+func (t *Table) Explain(name, why string) {
+	if r := t.rows[name]; r.before != 0 && r.why == "" {
+		r.why = strings.Join(strings.Fields(why), " ")
+		t.put(name, r)
+	}
+}
+
 // Check compares counts with the table. It returns a description of the problem, or "" if there is none.
 func (t *Table) Check(name string, states, ends int) string {
 	r, known := t.rows[name]
