@@ -103,8 +103,8 @@ planted:     ## count the planted bugs of applications that simtest.Check finds;
 	@$(GOTEST) -tags purego -run 'Repeat|Kill' ./adapters/sim/simtest
 	@echo "planted: ok seeds=$(SEEDS)"
 
-explore:     ## search every interleaving of small configurations; QUICK=1 omits the large ones
-	@go run ./tests/explore
+explore:     ## search every interleaving of small configurations; QUICK=1 omits the large ones; PART=1 to 7 takes a seventh
+	@go run ./tests/explore $(if $(PART),-part $(PART))
 
 replay:      ## repeat one simulated run with its trace and picture: make replay SEED=7
 	@: $${SEED:?make replay SEED=…}; go run ./tests/simrun -replay "$$SEED"

@@ -1,6 +1,6 @@
 // Command explore runs the model checker on the configurations of adapters/sim/explore, and compares the numbers of
 // states with that package's testdata/states.tsv. It then does the same for tests/watchmodel. QUICK=1 skips the
-// large configurations.
+// large configurations. A violation or a differing count fails the run, but does not end it.
 package main
 
 import (
@@ -9,12 +9,12 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim/explore"
-	"github.com/tikvx/tikvx/adapters/sim/explore/ledger"
 	"github.com/tikvx/tikvx/tests/support/processor"
 )
 
@@ -24,48 +24,44 @@ const maxTranscriptStates = 3_000_000
 // heavyStates is the number of states above which a configuration is searched alone, because it needs gigabytes.
 const heavyStates = 1_000_000
 
+// options holds the flags.
+type options struct {
+	quick, update, blind bool
+	only, table, why     string
+	part                 int
+}
+
 func main() {
-	quick := flag.Bool("quick", os.Getenv("QUICK") != "", "leave out the large configurations")
-	only := flag.String("only", "", "search only configurations whose name contains this")
-	table := flag.String("table", "adapters/sim/explore/testdata/states.tsv", "the committed numbers of states")
-	update := flag.Bool("update", false, "write the numbers of states to the table")
-	blind := flag.Bool("blind", false, "do not compare the numbers of states: violations only")
+	var o options
+	flag.BoolVar(&o.quick, "quick", os.Getenv("QUICK") != "", "leave out the large configurations")
+	flag.StringVar(&o.only, "only", "", "search only configurations whose name contains this")
+	flag.IntVar(&o.part, "part", 0, "search only this seventh of the configurations, from 1 to 7")
+	flag.StringVar(&o.table, "table", "adapters/sim/explore/testdata/states.tsv", "the committed numbers of states")
+	flag.BoolVar(&o.update, "update", false, "write the numbers of states to the table")
+	flag.StringVar(&o.why, "why", "", "with -update, the explanation of each changed number")
+	flag.BoolVar(&o.blind, "blind", false, "do not compare the numbers of states: violations only")
 	flag.Parse()
-	if err := run(*quick, *only, *table, *update, *blind); err != nil {
+	if err := run(o); err != nil {
 		fmt.Println("explore: FAILED:", err)
 		os.Exit(1)
 	}
 }
 
-func run(quick bool, only, path string, update, blind bool) error {
-	rows, err := ledger.Read(path)
+func run(o options) error {
+	table, err := readCounts(o.table, o)
 	if err != nil {
 		return err
 	}
-	var configs []explore.Config
-	for _, c := range explore.Configurations(quick) {
-		if strings.Contains(c.Name, only) {
-			configs = append(configs, c)
-		}
+	configs, err := selectPart(explore.Configurations(o.quick), table.rows, o.part)
+	if err != nil {
+		return err
 	}
-	results := search(configs, rows)
-	if update {
-		for i, r := range results {
-			if r.Exhausted {
-				rows.Set(configs[i].Name, r.States, r.Ends)
-			}
-		}
-		if err := rows.Write(path); err != nil {
-			return err
-		}
-	}
-	if blind {
-		rows = nil
-	}
+	configs = slices.DeleteFunc(configs, func(c explore.Config) bool { return !strings.Contains(c.Name, o.only) })
+	results := search(configs, table)
 	// The rate is per second of CPU time, so machine load does not affect it. It does not include tests/watchmodel.
 	seconds := max(processor.Time(), 1).Seconds()
-	watches, err := searchWatches(quick, only, update, blind)
-	if err = errors.Join(report(configs, results, rows), findAnomalies(only), err); err != nil {
+	watches, err := searchWatches(o)
+	if err = errors.Join(report(configs, results), table.err, findAnomalies(o.only), err); err != nil {
 		return err
 	}
 	var states int
@@ -99,23 +95,23 @@ func findAnomalies(only string) error {
 
 // search checks the configurations in parallel, one per processor, and prints a line for each. Configurations that need
 // much memory, according to the table, run sequentially.
-func search(configs []explore.Config, rows *ledger.Table) []explore.Result {
+func search(configs []explore.Config, table *counts) []explore.Result {
 	fmt.Printf("%-52s %10s %7s %12s %6s %8s\n", "configuration", "states", "ends", "transitions", "depth", "time")
 	var light, heavy []int
 	for i := range configs {
-		if rows.States(configs[i].Name) > heavyStates {
+		if table.rows.States(configs[i].Name) > heavyStates {
 			heavy = append(heavy, i)
 		} else {
 			light = append(light, i)
 		}
 	}
 	results := make([]explore.Result, len(configs))
-	inParallel(runtime.GOMAXPROCS(0), light, configs, results)
-	inParallel(1, heavy, configs, results)
+	inParallel(runtime.GOMAXPROCS(0), light, configs, results, table)
+	inParallel(1, heavy, configs, results, table)
 	return results
 }
 
-func inParallel(n int, which []int, configs []explore.Config, results []explore.Result) {
+func inParallel(n int, which []int, configs []explore.Config, results []explore.Result, table *counts) {
 	var printing sync.Mutex
 	var workers sync.WaitGroup
 	next := make(chan int)
@@ -126,6 +122,9 @@ func inParallel(n int, which []int, configs []explore.Config, results []explore.
 				results[i] = r
 				printing.Lock()
 				printLine(configs[i].Name, r.States, r.Ends, r.Transitions, r.Depth, r.Elapsed)
+				if r.Exhausted {
+					table.record(configs[i].Name, r.States, r.Ends)
+				}
 				printing.Unlock()
 			}
 		})
@@ -160,9 +159,8 @@ func showCounterexample(config explore.Config) {
 	fmt.Fprintln(os.Stderr, "explore: picture", path)
 }
 
-// report prints a transcript for each violation and returns the failures. If rows is nil, it does not compare the
-// numbers of states.
-func report(configs []explore.Config, results []explore.Result, rows *ledger.Table) error {
+// report prints a transcript for each violation and returns the failures.
+func report(configs []explore.Config, results []explore.Result) error {
 	var failures []error
 	for i, r := range results {
 		switch name := configs[i].Name; {
@@ -171,10 +169,6 @@ func report(configs []explore.Config, results []explore.Result, rows *ledger.Tab
 			showCounterexample(configs[i])
 		case !r.Exhausted:
 			failures = append(failures, fmt.Errorf("%s: not exhausted after %d states", name, r.States))
-		case rows != nil:
-			if wrong := rows.Check(name, r.States, r.Ends); wrong != "" {
-				failures = append(failures, fmt.Errorf("%s: %s", name, wrong))
-			}
 		}
 	}
 	return errors.Join(failures...)

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tikvx/tikvx/adapters/sim/explore/ledger"
 	"github.com/tikvx/tikvx/tests/watchmodel"
 )
 
@@ -18,33 +17,25 @@ const quickWatchStates = 40_000
 
 // searchWatches searches the configurations of package watchmodel, and prints a line for each. It returns their numbers
 // of states and transitions, and the violations.
-func searchWatches(quick bool, only string, update, blind bool) (results []watchmodel.Result, _ error) {
-	rows, err := ledger.Read(watchTable)
+func searchWatches(o options) (results []watchmodel.Result, _ error) {
+	table, err := readCounts(watchTable, o)
 	if err != nil {
 		return nil, err
 	}
 	var failures []error
 	for _, c := range watchmodel.Configurations() {
-		if !strings.Contains(c.Name, only) || quick && rows.States(c.Name) > quickWatchStates {
+		if !strings.Contains(c.Name, o.only) || o.quick && table.rows.States(c.Name) > quickWatchStates {
 			continue
 		}
 		began := time.Now()
 		r := watchmodel.Search(c)
 		results = append(results, r)
 		printLine(c.Name, r.States, r.Ends, r.Transitions, r.Depth, time.Since(began))
-		if update && r.Violation == "" {
-			rows.Set(c.Name, r.States, r.Ends)
-		}
-		wrong := r.Violation
-		if wrong == "" && !blind {
-			wrong = rows.Check(c.Name, r.States, r.Ends)
-		}
-		if wrong != "" {
-			failures = append(failures, fmt.Errorf("%s: %s", c.Name, wrong))
+		if r.Violation != "" {
+			failures = append(failures, fmt.Errorf("%s: %s", c.Name, r.Violation))
+		} else {
+			table.record(c.Name, r.States, r.Ends)
 		}
 	}
-	if update {
-		failures = append(failures, rows.Write(watchTable))
-	}
-	return results, errors.Join(failures...)
+	return results, errors.Join(append(failures, table.err)...)
 }
