@@ -253,6 +253,8 @@ type clientSettings struct {
 	hooks       []Hook
 	// readWitness is the hook of a checker that records the reads of all transactions, or nil.
 	readWitness record.Witness
+	// pacer is nil unless the witness is one.
+	pacer pacer
 	// recorder is nil without a flight recorder.
 	recorder *recorderOption
 	record   recordOption

@@ -114,6 +114,7 @@ func (o hooksOption) applyClient(s *clientSettings) {
 		// A witness is kept apart from hooks, so that it does not cause calls to be measured.
 		if w, ok := h.(record.Witness); ok {
 			s.readWitness = w
+			s.pacer, _ = h.(pacer)
 		} else {
 			s.hooks = append(s.hooks, h)
 		}

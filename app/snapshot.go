@@ -39,6 +39,9 @@ func (c *Client) Snapshot(ctx context.Context, opts ...SnapshotOption) (_ *Snaps
 	if err != nil {
 		return nil, err
 	}
+	if p := c.settings.pacer; p != nil {
+		p.OnOpen(ts, nil)
+	}
 	return c.SnapshotAt(ts, opts...), nil
 }
 
@@ -72,7 +75,10 @@ func (c *Client) View(
 }
 
 // TS returns the snapshot's timestamp.
-func (s *Snapshot) TS() ports.Timestamp { return s.ts }
+func (s *Snapshot) TS() ports.Timestamp {
+	s.client.noteTimestampUse("Snapshot.TS")
+	return s.ts
+}
 
 // With returns a snapshot at the same timestamp with additional options. Use it to set options for a single call.
 func (s *Snapshot) With(opts ...SnapshotOption) *Snapshot {

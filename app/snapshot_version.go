@@ -128,6 +128,9 @@ func (p *versionPage) flush(op string) bool {
 
 // getVersion reads one key. With withTS it also returns the key's commit_ts.
 func (s *Snapshot) getVersion(ctx context.Context, op string, key []byte, withTS bool) (Version, error) {
+	if s.ts == ports.MaxTimestamp {
+		s.client.awaitStep(op)
+	}
 	if s.cache != nil {
 		versions, err := s.cachedVersions(ctx, op, [][]byte{slices.Clone(key)}, withTS)
 		if err != nil || len(versions) > 0 {

@@ -76,7 +76,10 @@ func (c *Client) Begin(ctx context.Context, opts ...TxnOption) (_ *Txn, err erro
 
 // StartTS returns the transaction's start timestamp. It is also the read timestamp, unless [Txn.Lock] or
 // [Txn.Advance] has advanced the read timestamp.
-func (t *Txn) StartTS() ports.Timestamp { return t.startTS }
+func (t *Txn) StartTS() ports.Timestamp {
+	t.snapshot.client.noteTimestampUse("Txn.StartTS")
+	return t.startTS
+}
 
 // Finished reports whether a commit or rollback has finished the transaction. It is false while a commit is running,
 // and for a transaction that can no longer commit but was not rolled back yet. It may run concurrently with any call.
@@ -189,6 +192,7 @@ func (t *Txn) Rollback(ctx context.Context) (err error) {
 	case t.statement.Load() != nil:
 		return misuse(op, "transaction", "it is running a Statement")
 	}
+	t.awaitRollbackStep()
 	switch t.guard.tryAbort() {
 	case guardBusy:
 		return newError(op, ErrConcurrentUse, "", "")
@@ -229,6 +233,7 @@ func (c *Client) begin(
 	if t.flusher != nil {
 		t.flusher.open(ctx, t)
 	}
+	t.noteOpen()
 	return t, nil
 }
 

@@ -76,6 +76,7 @@ func (t *Txn) Commit(ctx context.Context) (_ Commit, err error) {
 	if t.statement.Load() != nil {
 		return Commit{}, misuse(op, "transaction", "it is running a Statement")
 	}
+	t.awaitCommitStep()
 	var o txn.Outcome
 	return t.commit(ctx, op, t.snapshot.client.deadline(ctx), &o)
 }
@@ -293,6 +294,9 @@ func (t *Txn) reportResult(o *txn.Outcome, mode CommitMode) Commit {
 	c := Commit{TS: o.CommitTS, Mode: mode}
 	for _, to := range t.commitOpts.reports {
 		*to = c
+	}
+	if p := t.snapshot.client.settings.pacer; p != nil && c.TS != 0 && (!t.managed || len(t.commitOpts.reports) > 0) {
+		p.OnCommitTS(c.TS)
 	}
 	return c
 }

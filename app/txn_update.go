@@ -95,6 +95,7 @@ func (c *Client) Update(
 			return withRuns(err, attempts)
 		}
 		last = err
+		c.awaitStep("retry")
 		if err := c.sleep(ctx, "txnRetry", backoff); err != nil {
 			return withCause(withRuns(driverError(ctx, op, Aborted, err), attempts), last)
 		}
@@ -203,6 +204,11 @@ func (t *Txn) callManaged(
 		early.calls = withSession(&t.locks, func(*pessimistic.Session) []pessimistic.RetryCall {
 			return t.lockLog.keys.Calls()
 		})
+	}
+	if err == nil {
+		t.awaitCommitStep()
+	} else {
+		t.awaitRollbackStep()
 	}
 	succeeded = err == nil
 	if !succeeded && t.retryCauseIn(err) == nil && t.readsSeveralTimestamps() {

@@ -1,0 +1,77 @@
+package app
+
+import (
+	"iter"
+
+	"github.com/tikvx/tikvx/ports"
+)
+
+// pacer is a record.Witness that also orders the steps of a client's callers, as the search of package simtest does. It
+// learns what call hooks cannot show: the steps inside a call, and the timestamps on which later calls depend.
+type pacer interface {
+	// AwaitStep blocks until the caller may take a step whose result depends on the steps of others.
+	AwaitStep(name string)
+	// OnOpen reports a new snapshot, or with a status a new transaction. A locking transaction takes locks before its
+	// commit.
+	OnOpen(ts ports.Timestamp, status func() (open, locking bool))
+	// OnWrites reports the writes of a transaction that is about to commit, if it can conflict only on their keys.
+	OnWrites(startTS ports.Timestamp, writes iter.Seq2[[]byte, []byte])
+	// OnCommitTS reports that the caller gets a commit timestamp.
+	OnCommitTS(ts ports.Timestamp)
+	// OnTimestampUse reports that the caller may depend on other timestamps. It is called on any goroutine.
+	OnTimestampUse(feature string)
+}
+
+func (c *Client) awaitStep(name string) {
+	if p := c.settings.pacer; p != nil {
+		p.AwaitStep(name)
+	}
+}
+
+// noteTimestampUse accepts the nil client of a zero Snapshot or Txn.
+func (c *Client) noteTimestampUse(feature string) {
+	if c != nil && c.settings.pacer != nil {
+		c.settings.pacer.OnTimestampUse(feature)
+	}
+}
+
+func (t *Txn) noteOpen() {
+	p := t.snapshot.client.settings.pacer
+	if p == nil {
+		return
+	}
+	if t.explicitStart {
+		p.OnTimestampUse("StartAt")
+	}
+	p.OnOpen(t.startTS, func() (open, locking bool) { return !t.Finished(), t.isLocking() })
+}
+
+func (t *Txn) isLocking() bool { return t.isPessimistic() || t.flusher != nil }
+
+// awaitCommitStep makes a commit that sends requests a step.
+func (t *Txn) awaitCommitStep() {
+	p := t.snapshot.client.settings.pacer
+	if p == nil || t.Finished() || t.ReadOnly() {
+		return
+	}
+	if t.commitOpts.causal || t.commitOpts.checkTS != nil || t.engine.bounded() {
+		p.OnTimestampUse("an option for the commit timestamp")
+	}
+	if !t.isLocking() && t.checks.empty() {
+		p.OnWrites(t.startTS, func(yield func(key, value []byte) bool) {
+			for w := range t.Writes() {
+				if !yield(w.Key, w.Value) {
+					return
+				}
+			}
+		})
+	}
+	p.AwaitStep("commit")
+}
+
+// awaitRollbackStep makes a rollback that can release locks a step.
+func (t *Txn) awaitRollbackStep() {
+	if p := t.snapshot.client.settings.pacer; p != nil && t.isLocking() && !t.Finished() {
+		p.AwaitStep("rollback")
+	}
+}
