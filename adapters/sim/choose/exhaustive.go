@@ -6,129 +6,171 @@ import (
 	"strings"
 )
 
-// Exhaustive enumerates all sequences of choices, one per run. It suits very small scenarios, and programs whose state
-// cannot be hashed, such as a user's application. (The model checker in package explore is faster for state machines.)
-// After each run, [Exhaustive.Next] advances to the next sequence.
+// Exhaustive enumerates all sequences of choices, one per run. It suits small scenarios that must be run from their
+// start, such as a user's application. (The model checker in package explore is faster for state machines.) After each
+// run, [Exhaustive.Next] advances to the next sequence.
 //
-// A deviation is a choice other than 0. With [Bounds].Reorderings, sequences with fewer deviations come first. Without
-// it, they advance like an odometer, which needs less memory.
+// A deviation is a choice other than 0. If the order of tasks is varied, sequences with fewer deviations come first.
+// Otherwise they advance like an odometer, which needs less memory.
 type Exhaustive struct {
-	bounds Bounds
-	varied [numSites]bool
-	// deviations defines the current run, in ascending order of position.
+	bounds  Bounds
+	budgets [numSites]budget
+	run     run
+	// frontier holds the forks that may have untried alternatives.
+	frontier []*fork
+	// visited maps each decision in a known state to its fork.
+	visited map[visit]*fork
+	// consulted and varied mark the sites that a run has consulted, and those that have had a fork.
+	consulted, varied [numSites]bool
+	coverage          Coverage
+}
+
+// run is the state of the current run.
+type run struct {
+	// deviations defines the run, in ascending order of position. The first made of them have happened.
 	deviations []deviation
-	// position counts the varied decisions of the current run. calls counts those at SiteReorder, and decisions counts the
-	// decisions at the other sites of the bounds, including those beyond Depth.
+	made       int
+	// spent counts these by budget.
+	spent [numBudgets]int32
+	// position counts the varied decisions. calls counts those at SiteReorder, and decisions counts those to which Depth
+	// applies, also beyond it.
 	position, calls, decisions int
-	// open lists the decisions of the current run at which a later run can add a deviation.
-	open []deviation
-	// frontier holds the finished runs that have untried extensions.
-	frontier []branch
-	coverage Coverage
-}
-
-// Bounds limit the decisions that an [Exhaustive] varies. All other choices are 0.
-type Bounds struct {
-	// Sites lists the sites to vary. If it is empty, all sites are varied. [SiteReorder] depends only on Reorderings.
-	Sites []Site
-	// Depth is the number of decisions at these sites, from the first, that are varied. With 0, none is varied; a
-	// negative value means no limit.
-	Depth int
-	// Most is the maximum number of nonzero choices at these sites in one run; 0 means no limit. Code that survives every
-	// pair of faults usually survives three faults as well.
-	Most int
-	// Reorderings is the maximum number of reorderings in one run of simtest.Exhaust; with 0, the order of tasks is not
-	// varied. A reordering holds one task back, before a call of the client, until another task has finished its next call
-	// or has ended. Depth and Most do not apply to reorderings.
-	Reorderings int
-}
-
-// Coverage describes the runs that an [Exhaustive] has finished.
-type Coverage struct {
-	// Runs holds the number of runs with 0, 1, 2, … deviations.
-	Runs []int
-	// Calls is the largest number of opportunities for a reordering in one run.
-	Calls int
-	// CutByDepth, CutByMost and CutByReorderings are set if that bound has excluded a sequence.
-	CutByDepth, CutByMost, CutByReorderings bool
-	// Depth is the smallest [Bounds].Depth that would not have cut these runs. It is 0 unless CutByDepth is set.
-	Depth int
+	// state is the argument of Visit for the next decision, or 0.
+	state    uint64
+	diverged bool
 }
 
 // deviation is a nonzero choice among n alternatives, at a position among a run's varied decisions.
 type deviation struct {
 	position, value, n int
-	reorders           bool
+	site               Site
 }
 
-// branch is a finished run. Each of its extensions adds one of the open deviations, with any value below its n.
-type branch struct{ deviations, open []deviation }
+// fork is a decision that the deviations in path lead to. Its alternatives up to value have been taken.
+type fork struct {
+	path []deviation
+	deviation
+}
+
+func (f *fork) exhausted() bool { return f.value == f.n-1 }
+
+// visit identifies a decision by all that its future depends on: the scenario's state, and the bounds that are left.
+type visit struct {
+	state                uint64
+	n                    int
+	faults, kills, depth int32
+	site                 Site
+}
 
 // NewExhaustive returns a chooser with the given bounds. All choices of its first run are 0.
 func NewExhaustive(b Bounds) *Exhaustive {
-	e := &Exhaustive{bounds: b}
-	for site := range numSites {
-		e.varied[site] = len(b.Sites) == 0
+	return &Exhaustive{bounds: b, budgets: b.budgets(), visited: map[visit]*fork{}}
+}
+
+// Visit gives a digest of the scenario's state at the next decision. With [Bounds].Reduce, each alternative of a
+// decision is tried once for each state, by whichever run gets there first.
+func (e *Exhaustive) Visit(state uint64) {
+	if e.bounds.Reduce && e.bounds.AllOrders {
+		e.run.state = state
 	}
-	for _, s := range b.Sites {
-		e.varied[s] = true
-	}
-	e.varied[SiteReorder] = b.Reorderings > 0
-	return e
 }
 
 // Choose implements [Chooser].
 func (e *Exhaustive) Choose(site Site, n int) int {
-	if !e.varied[site] {
+	r := &e.run
+	state := r.state
+	r.state = 0
+	if !e.varies(site) {
 		return 0
 	}
-	here := deviation{position: e.position, n: n, reorders: site == SiteReorder}
-	if here.reorders {
-		e.calls++
-	} else if e.decisions++; e.bounds.Depth >= 0 && e.decisions > e.bounds.Depth {
-		if e.affords(here) {
-			e.coverage.CutByDepth, e.coverage.Depth = true, max(e.coverage.Depth, e.decisions)
-		}
+	here := deviation{position: r.position, n: n, site: site}
+	r.position++
+	if r.made == len(r.deviations) && n > 1 && e.affords(site) {
+		e.branch(here, state)
+	}
+	if r.made == len(r.deviations) || r.deviations[r.made].position != here.position {
 		return 0
 	}
-	e.position++
-	for _, d := range e.deviations {
-		if d.position == here.position {
-			return min(d.value, n-1)
-		}
-		if d.position > here.position {
-			return 0
-		}
-	}
-	if n > 1 && e.affords(here) {
-		e.open = append(e.open, here)
-	}
-	return 0
+	d := r.deviations[r.made]
+	r.made++
+	r.spent[e.budgets[d.site]]++
+	r.diverged = r.diverged || d.site != site || d.n != n
+	return min(d.value, n-1)
 }
 
-// affords reports whether the bounds allow a run with the current deviations and d. If not, it records the cut.
-func (e *Exhaustive) affords(d deviation) bool {
-	used := 0
-	for _, earlier := range e.deviations {
-		if earlier.reorders == d.reorders {
-			used++
+// varies counts a decision, and reports whether it is within Sites and Depth.
+func (e *Exhaustive) varies(site Site) bool {
+	r := &e.run
+	e.consulted[site] = true
+	if e.budgets[site] != byMost {
+		if site == SiteReorder && e.budgets[site] != notVaried {
+			r.calls++
 		}
+		return e.budgets[site] != notVaried
 	}
-	switch {
-	case d.reorders && used >= e.bounds.Reorderings:
+	r.decisions++
+	if e.bounds.Depth < 0 || r.decisions <= e.bounds.Depth {
+		return true
+	}
+	if e.affords(site) {
+		e.coverage.CutByDepth, e.coverage.Depth = true, max(e.coverage.Depth, r.decisions)
+	}
+	return false
+}
+
+// affords reports whether the bounds allow one more deviation at a site. If not, it records the cut.
+func (e *Exhaustive) affords(site Site) bool {
+	b := e.budgets[site]
+	switch spent := int(e.run.spent[b]); {
+	case b == byReorderings && spent >= e.bounds.Reorderings:
 		e.coverage.CutByReorderings = true
-	case !d.reorders && e.bounds.Most != 0 && used >= e.bounds.Most:
+	case b == byMost && e.bounds.Most != 0 && spent >= e.bounds.Most:
 		e.coverage.CutByMost = true
+	case b == byKills && spent >= e.bounds.Kills:
+		e.coverage.CutByKills = true
 	default:
 		return true
 	}
 	return false
 }
 
+// branch adds a fork for a new decision. At a visited one, the run takes the next untried alternative, which saves a
+// run that would only repeat the way there.
+func (e *Exhaustive) branch(here deviation, state uint64) {
+	r := &e.run
+	at := visit{
+		state: state, n: here.n, site: here.site, faults: r.spent[byMost], kills: r.spent[byKills],
+		depth: int32(min(r.decisions, e.bounds.Depth)),
+	}
+	switch f := e.visited[at]; {
+	case f == nil:
+		f = &fork{r.deviations, here}
+		e.frontier = append(e.frontier, f)
+		e.varied[here.site] = true
+		e.coverage.Untried += here.n - 1
+		if state != 0 {
+			e.visited[at] = f
+		}
+	case !f.exhausted():
+		here.value = e.take(f).value
+		r.deviations = append(slices.Clip(r.deviations), here)
+	}
+}
+
+// take returns the next alternative of a fork.
+func (e *Exhaustive) take(f *fork) deviation {
+	f.value++
+	e.coverage.Untried--
+	if f.exhausted() {
+		f.path = nil
+	}
+	return f.deviation
+}
+
 // String prints the nonzero choices of the current run with their indexes: "one of every 3=1 7=2".
 func (e *Exhaustive) String() string {
 	var b strings.Builder
-	for _, d := range e.deviations {
+	for _, d := range e.run.deviations {
 		fmt.Fprintf(&b, " %d=%d", d.position, d.value)
 	}
 	return "one of every" + b.String()
@@ -137,45 +179,34 @@ func (e *Exhaustive) String() string {
 // Next finishes the current run, prepares the next one, and reports whether there is one.
 func (e *Exhaustive) Next() bool {
 	e.count()
-	fewestFirst := e.varied[SiteReorder]
-	if len(e.open) > 0 {
-		if !fewestFirst {
-			slices.Reverse(e.open)
+	e.run = run{}
+	for len(e.frontier) > 0 {
+		i, rest := len(e.frontier)-1, e.frontier[:len(e.frontier)-1] // depth first
+		if e.budgets[SiteReorder] != notVaried {
+			i, rest = 0, e.frontier[1:] // breadth first
 		}
-		e.frontier = append(e.frontier, branch{e.deviations, e.open})
+		if f := e.frontier[i]; !f.exhausted() {
+			path := slices.Clip(f.path)
+			e.run.deviations = append(path, e.take(f))
+			return true
+		}
+		e.frontier[i] = nil
+		e.frontier = rest
 	}
-	e.deviations, e.open, e.position, e.calls, e.decisions = nil, nil, 0, 0, 0
-	if len(e.frontier) == 0 {
-		return false
-	}
-	b := &e.frontier[len(e.frontier)-1] // depth first
-	if fewestFirst {
-		b = &e.frontier[0] // breadth first
-	}
-	next := &b.open[0]
-	next.value++
-	e.deviations = append(slices.Clone(b.deviations), *next)
-	if next.value == next.n-1 {
-		b.open = b.open[1:]
-	}
-	switch {
-	case len(b.open) > 0:
-	case fewestFirst:
-		*b, e.frontier = branch{}, e.frontier[1:]
-	default:
-		e.frontier = e.frontier[:len(e.frontier)-1]
-	}
-	return true
+	return false
 }
 
 // count adds the current run to the coverage.
 func (e *Exhaustive) count() {
-	c := &e.coverage
-	for len(c.Runs) <= len(e.deviations) {
+	c, r := &e.coverage, &e.run
+	for len(c.Runs) <= len(r.deviations) {
 		c.Runs = append(c.Runs, 0)
 	}
-	c.Runs[len(e.deviations)]++
-	c.Calls = max(c.Calls, e.calls)
+	c.Runs[len(r.deviations)]++
+	c.Calls = max(c.Calls, r.calls)
+	if r.diverged || r.made < len(r.deviations) {
+		c.Diverged++
+	}
 }
 
 // Coverage describes the runs that [Exhaustive.Next] has finished.
@@ -183,4 +214,14 @@ func (e *Exhaustive) Coverage() Coverage {
 	c := e.coverage
 	c.Runs = slices.Clone(c.Runs)
 	return c
+}
+
+// Unvaried returns the sites that a run has consulted, and at which no run can have a choice other than 0.
+func (e *Exhaustive) Unvaried() (sites []Site) {
+	for site := range numSites {
+		if e.consulted[site] && !e.varied[site] {
+			sites = append(sites, site)
+		}
+	}
+	return sites
 }
