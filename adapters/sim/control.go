@@ -113,7 +113,7 @@ func (w *World) Resume(id ports.StoreID) {
 // Heal ends all faults and stops fault injection. Afterwards the stores and PD are up and reachable. Messages in flight
 // still arrive, including late duplicates.
 func (w *World) Heal() {
-	w.kernel.Healed = true
+	w.kernel.Healed, w.kernel.Lasting = true, false
 	w.network.Rules.End()
 	w.endFaults()
 }
@@ -122,6 +122,7 @@ func (w *World) Heal() {
 // simulated garbage collection and buckets continue. Repair also removes all lines of scripts.
 func (w *World) Repair() {
 	w.SetFaults(0, nil)
+	clear(w.outages)
 	w.network.Rules = script.New(w.kernel)
 	w.endFaults()
 }
@@ -129,20 +130,24 @@ func (w *World) Repair() {
 // endFaults makes PD and all stores healthy and reachable.
 func (w *World) endFaults() {
 	w.note(kernel.NoteHeal, 0, 0, 0)
-	w.ResumePD()
+	w.afterOutage(pdOutage, w.ResumePD)
 	w.network.EndPauses()
 	for _, s := range w.stores {
-		w.Rejoin(s.ID)
-		w.SetDisk(s.ID, DiskNormal)
-		if s.Hung {
-			w.Resume(s.ID)
-		}
-		w.Relieve(s.ID)
-		s.ReadQueue = 0
-		if !s.Up {
-			w.Restart(s.ID, "")
-		}
+		w.afterOutage(s.ID, func() { w.repairStore(s) })
 	}
+	w.afterOutage(lagOutage, w.endLags)
+	w.pd.Learn()
+}
+
+func (w *World) repairStore(s *store.Store) {
+	w.Rejoin(s.ID)
+	w.SetDisk(s.ID, DiskNormal)
+	w.recoverStore(s)
+	s.ReadQueue = 0
+	w.Restart(s.ID, "")
+}
+
+func (w *World) endLags() {
 	for _, r := range w.regions.Ordered {
 		for i := len(r.Late) - 1; i >= 0; i-- {
 			if r.Late[i].Stage == region.LateBehind {
@@ -150,8 +155,7 @@ func (w *World) endFaults() {
 			}
 		}
 	}
-	w.pd.Learn()
 }
 
 // Healed reports whether Heal was called.
-func (w *World) Healed() bool { return w.kernel.Healed }
+func (w *World) Healed() bool { return w.kernel.Healed && !w.kernel.Lasting }

@@ -14,7 +14,7 @@ import (
 // Faults returns the fault classes that may be injected at random: [Config.Faults], or the last value of
 // [World.SetFaults]. After [World.Heal] there are none.
 func (w *World) Faults() FaultSet {
-	if w.kernel.Healed {
+	if w.Healed() {
 		return 0
 	}
 	return w.config.Faults
@@ -43,46 +43,55 @@ func (w *World) scheduleFault() {
 
 // injectFault injects one of the allowed cluster-level faults, or none, and schedules the next.
 func (w *World) injectFault() {
-	if w.faultScheduled = false; w.kernel.Healed {
+	if w.faultScheduled = false; w.kernel.Healed || w.noFaultTimer {
 		return
 	}
-	defer w.scheduleFault()
+	w.disturb(choose.Disturbances, target{})
+	w.scheduleFault()
+}
+
+// disturb lets the chooser inject one of the classes that are allowed, and reports whether it has.
+func (w *World) disturb(classes FaultSet, at target) bool {
 	var allowed [NumFaults]Fault
 	n := 0
 	for f := range Fault(NumFaults) {
-		if choose.Disturbances.Has(f) && w.config.Faults.Has(f) {
+		if classes.Has(f) && w.config.Faults.Has(f) {
 			allowed[n] = f
 			n++
 		}
 	}
 	i := w.choice(SiteDisturb, n+1)
-	if i == 0 {
-		return
+	if i > 0 {
+		w.inject(allowed[i-1], at)
 	}
-	switch allowed[i-1] {
+	return i > 0
+}
+
+func (w *World) inject(f Fault, at target) {
+	switch f {
 	case FaultSplit:
-		w.injectSplit()
+		w.injectSplit(at)
 	case FaultTransfer:
-		r := w.regions.Ordered[w.choose(SiteVictim, len(w.regions.Ordered))]
-		w.regions.Transfer(r.ID, r.Peers[w.choose(SiteCandidate, len(r.Peers))].Store)
+		w.regions.Transfer(w.choosePeer(at))
 	case FaultMerge:
-		w.regions.MergeSomewhere()
+		w.regions.MergeAt(w.chooseFrom(SiteVictim, at.region, len(w.regions.Ordered)), w.choose(SiteCandidate, 2) == 1)
 	case FaultLag:
-		w.injectLag()
+		region, on := w.choosePeer(at)
+		w.Lag(region, on, w.beginOutage(lagOutage, 1))
 	case FaultMovePeer:
-		w.regions.MovePeerSomewhere()
+		w.injectPeerMove(at)
 	case FaultDiskFull:
-		w.injectDiskFull()
+		w.injectDiskFull(at)
 	case FaultDisconnect, FaultFreeze:
-		w.injectConnectionFault(allowed[i-1])
+		w.injectConnectionFault(f, at)
 	case FaultCrash, FaultMove, FaultHang, FaultPartition, FaultOverload:
-		w.injectStoreFault(allowed[i-1])
+		w.injectStoreFault(f, at)
 	case FaultSilentPD:
-		w.SilencePD(w.outageDuration())
+		w.SilencePD(w.beginOutage(pdOutage, 1))
 	case FaultRestartPD:
-		w.RestartPD(w.outageDuration())
+		w.RestartPD(w.beginOutage(pdOutage, 1))
 	case FaultLagPD:
-		w.LagPD(slowFaultFactor * w.outageDuration())
+		w.LagPD(w.beginOutage(pdOutage, slowFaultFactor))
 	default:
 	}
 }
@@ -97,36 +106,43 @@ func (w *World) outageDuration() time.Duration {
 	return minOutage * time.Duration(1+w.choose(SiteOutage, 8))
 }
 
+// beginOutage returns a multiple of an outage's duration, and records its end.
+func (w *World) beginOutage(of ports.StoreID, factor time.Duration) time.Duration {
+	d := factor * w.outageDuration()
+	w.outages[of] = w.Now().Add(d)
+	return d
+}
+
 // maxRegions is the region count at which injected splits stop. A cluster that starts with at least this many regions
 // may double its count.
 const maxRegions = 64
 
 // injectSplit splits a region at a stored key.
-func (w *World) injectSplit() {
+func (w *World) injectSplit(at target) {
 	n, first := len(w.regions.Ordered), len(w.config.Splits)+1
 	if n >= maxRegions && (first < maxRegions || n >= 2*first) {
 		return
 	}
 	if n, key := w.regions.Stored(); n > 0 {
-		w.regions.Split(key(w.choose(SiteSplit, n)))
+		w.regions.Split(key(w.chooseFrom(SiteSplit, at.key, n)))
 	}
 }
 
 // injectStoreFault takes one store out of service temporarily. It does nothing unless all stores are healthy, because a
 // region needs a majority of its peers.
-func (w *World) injectStoreFault(f Fault) {
+func (w *World) injectStoreFault(f Fault, at target) {
 	for _, s := range w.stores {
 		if !s.Up || s.Hung || s.Alone() || s.Overloaded {
 			return
 		}
 	}
-	s := w.stores[w.choose(SiteVictim, len(w.stores))]
+	s := w.chooseStore(at)
 	duration := w.outageDuration()
 	endFault := func() { w.Restart(s.ID, s.Address) }
 	switch f {
 	case FaultPartition:
 		w.Isolate(s.ID)
-		w.After(w.Now().Add(w.outageDuration()), func() { w.Rejoin(s.ID) })
+		w.After(w.Now().Add(w.beginOutage(s.ID, 1)), func() { w.Rejoin(s.ID) })
 		return
 	case FaultHang:
 		w.Hang(s.ID)
@@ -143,7 +159,8 @@ func (w *World) injectStoreFault(f Fault) {
 		w.Crash(s.ID)
 	}
 	incarnation := s.Incarnation
-	w.After(w.Now().Add(duration), func() {
+	w.outages[s.ID] = w.Now().Add(duration)
+	w.After(w.outages[s.ID], func() {
 		if s.Incarnation == incarnation { // otherwise the fault has already ended
 			endFault()
 		}
@@ -171,31 +188,44 @@ func (w *World) newAddress(s *store.Store) string {
 	return fmt.Sprintf("store-%d:%d", s.ID, 20160+s.Incarnation)
 }
 
-// injectLag makes a follower lag temporarily.
-func (w *World) injectLag() {
-	r := w.regions.Ordered[w.choose(SiteVictim, len(w.regions.Ordered))]
-	p := r.Peers[w.choose(SiteCandidate, len(r.Peers))]
-	w.Lag(r.ID, p.Store, w.outageDuration())
+func (w *World) chooseStore(at target) *store.Store {
+	return w.stores[w.chooseFrom(SiteVictim, at.store, len(w.stores))]
+}
+
+func (w *World) choosePeer(at target) (ports.RegionID, ports.StoreID) {
+	r := w.regions.Ordered[w.chooseFrom(SiteVictim, at.region, len(w.regions.Ordered))]
+	return r.ID, r.Peers[w.chooseFrom(SiteCandidate, at.peer, len(r.Peers))].Store
+}
+
+// injectPeerMove moves the peer of the target's request, or any peer if there is no request.
+func (w *World) injectPeerMove(at target) {
+	if at.peer == 0 {
+		w.regions.MovePeerSomewhere()
+		return
+	}
+	at.peer--
+	region, from := w.choosePeer(at)
+	w.regions.MovePeer(region, from, w.regions.Vacant(w.regions.Find(region), from)[0])
 }
 
 // injectDiskFull fills a store's disk temporarily. At most one disk is full at a time.
-func (w *World) injectDiskFull() {
+func (w *World) injectDiskFull(at target) {
 	if w.regions.Full > 0 {
 		return
 	}
-	id := w.stores[w.choose(SiteVictim, len(w.stores))].ID
+	id := w.chooseStore(at).ID
 	w.SetDisk(id, DiskAlmostFull+DiskUsage(w.choose(SiteCandidate, 2)))
-	w.After(w.Now().Add(w.outageDuration()), func() { w.SetDisk(id, DiskNormal) })
+	w.After(w.Now().Add(w.beginOutage(id, 1)), func() { w.SetDisk(id, DiskNormal) })
 }
 
 // injectConnectionFault temporarily blocks the messages between one client and one store.
-func (w *World) injectConnectionFault(f Fault) {
+func (w *World) injectConnectionFault(f Fault, at target) {
 	clients := w.network.Living()
 	if len(clients) == 0 {
 		return
 	}
-	c := clients[w.choose(SiteVictim, len(clients))]
-	id := w.stores[w.choose(SiteVictim, len(w.stores))].ID
+	c := clients[w.chooseFrom(SiteVictim, at.client, len(clients))]
+	id := w.chooseStore(at).ID
 	way := Way(w.choose(SiteCandidate, network.Ways))
 	if f == FaultFreeze {
 		w.Freeze(c, id, way, w.outageDuration())

@@ -3,6 +3,7 @@ package sim
 import (
 	"slices"
 
+	"github.com/tikvx/tikvx/adapters/sim/choose"
 	"github.com/tikvx/tikvx/adapters/sim/network"
 	"github.com/tikvx/tikvx/adapters/sim/script"
 	"github.com/tikvx/tikvx/adapters/sim/store"
@@ -57,10 +58,13 @@ type ScriptLine = script.Line
 // lines that [World.Heal] has disabled.
 func (w *World) ScriptLines() []ScriptLine { return w.network.Rules.Lines(len(w.stores)) }
 
-// onExecuted applies the script rules that fire after a request has been executed.
+// onExecuted applies the faults and script rules that fire after a request has been executed.
 func (w *World) onExecuted(c *network.Call, s *store.Store) {
 	if w.config.HotTime > 0 && c.Verb.Proposes() {
 		w.pd.Written(c.Header.Region.ID)
+	}
+	if w.requestFaults > 0 {
+		w.disturbAtRequest(choose.Disturbances&^pdFaults, w.targetOf(c))
 	}
 	if w.network.Rules.Empty() {
 		return

@@ -36,6 +36,11 @@ type World struct {
 	formerAddresses []string
 	// faultScheduled is set while the next cluster-level fault is scheduled.
 	faultScheduled bool
+	// requestFaults is the number of cluster-level faults that may still strike at requests. noFaultTimer allows no others.
+	requestFaults int
+	noFaultTimer  bool
+	// outages has the end of the last outage that the chooser has injected, by store.
+	outages map[ports.StoreID]ports.Instant
 	// onReclaim is the function that was passed to [World.OnReclaim], or nil.
 	onReclaim func()
 }
@@ -46,6 +51,7 @@ func New(config Config) (*World, error) {
 		return nil, err
 	}
 	w := &World{config: config, kernel: kernel.New(config.Chooser, config.Faults)}
+	w.outages = map[ports.StoreID]ports.Instant{}
 	w.engine.TiKV85 = config.TiKV85
 	version := store.Version
 	if config.TiKV85 {

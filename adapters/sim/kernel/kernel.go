@@ -16,8 +16,8 @@ type Kernel struct {
 	// Chooser makes the nondeterministic decisions. Faults holds the fault classes that it may inject.
 	Chooser choose.Chooser
 	Faults  choose.FaultSet
-	// Healed stops the injection of new faults.
-	Healed bool
+	// Healed stops the injection of new faults, unless Lasting is set, and stops the cluster's periodic work.
+	Healed, Lasting bool
 	// Trace receives a line for each note for which Describe returns an event. A nil Trace disables tracing.
 	Trace    io.Writer
 	Describe func(n Note, a, b, c uint64) view.Event
@@ -106,11 +106,11 @@ func (k *Kernel) Choose(site choose.Site, n int) int {
 }
 
 // Faultless reports whether fault injection is off, so that fault sites can be skipped.
-func (k *Kernel) Faultless() bool { return k.Healed || k.Faults == 0 }
+func (k *Kernel) Faultless() bool { return k.Healed && !k.Lasting || k.Faults == 0 }
 
 // Choice is Choose for a fault site. It returns 0 if the cluster is healed or none of the site's faults is allowed.
 func (k *Kernel) Choice(site choose.Site, n int) int {
-	if k.Healed || k.Faults&site.Faults() == 0 {
+	if k.Faultless() || k.Faults&site.Faults() == 0 {
 		return 0
 	}
 	return k.Choose(site, n)

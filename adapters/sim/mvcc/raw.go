@@ -50,6 +50,18 @@ func (r Raw) recordSuperseded() {
 	}
 }
 
+// WalkRaw calls f for each raw key, expired or not, in the order of column families and keys. expires is a Unix time in
+// seconds, or 0.
+func (e *Engine) WalkRaw(f func(family int, key, value []byte, expires uint64)) {
+	for i := range e.raw {
+		family := &e.raw[i]
+		for at := (position{}); family.at(at) != nil; at = family.next(at) {
+			entry := family.at(at)
+			f(i, entry.key, entry.value.value, entry.value.expires)
+		}
+	}
+}
+
 // Outdated returns the number of old versions of raw keys.
 func (e *Engine) Outdated() int { return len(e.supersededAt) }
 

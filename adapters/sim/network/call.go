@@ -134,6 +134,9 @@ func (n *Network) dial(c *Call) bool {
 func (n *Network) send(c *Call) {
 	l := c.link
 	c.sent = true
+	if n.Sent != nil {
+		n.Sent(c)
+	}
 	if d, paused := n.applyScript(c, script.Pause); paused {
 		n.Pause(c.Client.name, d)
 	}

@@ -30,6 +30,9 @@ type Network struct {
 	Feeds FeedServer
 	// Interceptor is nil unless a test intercepts requests.
 	Interceptor Interceptor
+	// Sent, if set, is called with each request that is written to a store's connection, and with nil for each request
+	// to PD other than a poll of the safe point.
+	Sent func(*Call)
 	// Strangers lists the addresses of stores that belong to other clusters. A store of this cluster at the same address
 	// takes precedence.
 	Strangers []string

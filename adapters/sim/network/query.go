@@ -64,6 +64,9 @@ func (n *Network) sendToPD(q *pendingQuery, kind queryStepKind) {
 		n.failQuery(q, min(q.deadline, n.Now()+kernel.TravelTime), ports.CauseConnection)
 		return
 	}
+	if n.Sent != nil && !q.isSafePoint {
+		n.Sent(nil)
+	}
 	q.client.pdRequestArrival = max(q.client.pdRequestArrival, n.Now()+n.pdLatency())
 	n.scheduleQuery(q, q.client.pdRequestArrival, kind)
 }

@@ -189,6 +189,8 @@ func proposesWithoutRead(req ports.Request) bool {
 }
 
 // MergeSomewhere merges a region with one of its neighbours.
+//
+// Deprecated: Use [Groups.MergeAt].
 func (g *Groups) MergeSomewhere() {
 	g.MergeAt(g.Choose(choose.SiteVictim, len(g.Ordered)), g.Choose(choose.SiteCandidate, 2) == 1)
 }
