@@ -75,7 +75,7 @@ func TestSometimesIsJudgedOverSeveralSeeds(t *testing.T) {
 	require.Empty(t, judge(settings{seeds: 1, only: true}))
 
 	Check(t, sim.Config{}, func(w *World, db *app.Client) {
-		w.Sometimes("only one commit mode", w.fast)
+		w.Sometimes("only one commit mode", w.mode.fast)
 		writeInTask(w, db)
 	})
 }

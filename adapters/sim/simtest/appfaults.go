@@ -155,7 +155,7 @@ func (f *appFaults) countFor(lane string, class sim.Fault, format string, args .
 func (f *appFaults) beforeCall(c *call) {
 	c.client.used = c.client.used || c.actor != f.w.main
 	c.client.watches = c.client.watches || c.isWatch()
-	if f.active() {
+	if f.active() && f.w.chooser.seeded != nil {
 		c.stack = stackID()
 	}
 	f.atBoundary(c, "before", false)

@@ -141,7 +141,7 @@ func runInBubble(t *testing.T, cfg sim.Config, p plan, alive *watchdog, test Tes
 	defer func() {
 		// synctest panics if the bubble cannot end because goroutines remain. That is no failure after a kill, since the
 		// process could not stop its goroutines.
-		if stuck := recover(); stuck != nil && r.Counts[sim.FaultKill] == 0 {
+		if stuck := recover(); stuck != nil && r.Counts[sim.FaultKill] == 0 && !r.faultStats.search.ignored {
 			failures := leakedGoroutines(r.bubble, test)
 			if len(failures) == 0 {
 				failures = []Failure{{Kind: "stuck", Text: fmt.Sprint(stuck)}}
@@ -194,12 +194,7 @@ func (r *Result) run(cfg sim.Config, p plan, alive *watchdog, test Test) {
 		lines: w.scriptLines(), lateGo: w.lateGo, injected: w.injected(), met: w.met,
 	}
 	r.sometimes = w.sometimes.list()
-	if w.order != nil {
-		r.faultStats.reorderings = w.order.made
-		if w.order.impossible {
-			r.Failures, r.faultStats.impossible = nil, 1
-		}
-	}
+	r.faultStats.search = w.concludeSearch(r)
 	r.reported = len(r.Failures)
 	r.Transcript.record(chooser.record.Log(), r.Failures)
 	if chooser.choices != nil {
@@ -292,7 +287,7 @@ func (r *Result) runTest(w *World, test Test) {
 			w.fail("stuck", "the test has not ended after %v%s", maxRunTime, w.unfinished())
 		}
 	}()
-	for _, a := range w.sched.shutdown(w.cancel) {
+	for _, a := range w.sched.shutdown(w.cancel, w.search.ignored) {
 		w.failAt(a.started, "stuck", "%s cannot be ended: it waits neither for the cluster nor for its context", a.name)
 	}
 }

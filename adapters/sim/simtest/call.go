@@ -27,6 +27,8 @@ type call struct {
 	runs int
 	// sent is set once the call has sent a request to a store, and wrote once that could make a write take effect.
 	sent, wrote, ended bool
+	// stepped is set if the call has begun with a step of its own.
+	stepped bool
 }
 
 // isWatch reports whether the call waits for changes.
@@ -53,6 +55,10 @@ func (h callHook) OnCallStart(ctx context.Context, start app.CallStart) context.
 	c := &call{op: start.Op, client: h.client, actor: a, outer: a.call, began: w.sim.Now()}
 	c.deadline, _ = ctx.Deadline()
 	a.call = c
+	if a.stray && len(w.tasks) > 0 {
+		w.search.limits.add(limitGoroutines)
+	}
+	w.steps.beforeCall(c)
 	w.faults.beforeCall(c)
 	if a.killed() {
 		w.onDeadCall(a, h.client)
@@ -67,7 +73,7 @@ func (h callHook) OnCallEnd(ctx context.Context, end app.CallEnd) {
 		return
 	}
 	w, a := h.w, c.actor
-	if w.faults.classes != 0 {
+	if w.faults.classes != 0 || w.steps != nil {
 		w.sched.takeTurn(a) // a hook of the test may have blocked
 	}
 	if w.sched.running() != a {
@@ -77,9 +83,20 @@ func (h callHook) OnCallEnd(ctx context.Context, end app.CallEnd) {
 	c.ended = true
 	failure := c.failure(end.Err)
 	w.recordCall(c, failure)
+	w.steps.afterCall(c, end.Err)
 	w.faults.afterCall(c, failure)
+	if c.outer == nil {
+		w.steps.holdEarly(a)
+	}
 	a.call = c.outer
 	w.haltIfKilled(a)
+}
+
+// OnCommitEnd implements [app.CommitHook].
+func (h callHook) OnCommitEnd(_ context.Context, end app.CommitEnd) {
+	if h.w.sched.running() != nil && len(h.w.tasks) > 0 {
+		h.w.search.commitModes |= 1 << end.Commit.Mode
+	}
 }
 
 // failure returns the error with which the call itself has failed, or nil. A missing key is a result, and the error of

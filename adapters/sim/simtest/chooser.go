@@ -22,6 +22,8 @@ type runChooser struct {
 	seeded *appChooser
 	// lasting is set while the application's faults can strike, which outlast the healing of the cluster.
 	lasting bool
+	// around, if set, makes each decision of a search, in place of Choose.
+	around func(site sim.Site, n int) int
 	// choices records all choices, if they are to be compared with another run.
 	choices *[]choice
 }
@@ -43,9 +45,17 @@ func (s *runChooser) begin() { s.begun = true }
 
 // Choose implements [sim.Chooser].
 func (s *runChooser) Choose(site sim.Site, n int) int {
-	if !s.begun {
+	switch {
+	case s.around != nil:
+		return s.around(site, n)
+	case !s.begun:
 		return 0
 	}
+	return s.decide(site, n)
+}
+
+// decide gets a choice from the source, and records it.
+func (s *runChooser) decide(site sim.Site, n int) int {
 	value := s.record.Choose(site, n)
 	if !s.world.Healed() || s.lasting {
 		if site == sim.SiteExecute { // PD requests do not count, because idle clients send them too

@@ -78,7 +78,11 @@ func (w *World) open(process *sim.Client, timers ports.Timers, opts []app.Client
 		app.WithHost(host), app.WithSeed(w.seed + uint64(len(w.clients))), app.WithPanics(),
 		app.WithHooks(&c.witness, callHook{w, c}),
 	}
-	if w.fast {
+	var stores ports.Network = process
+	if w.steps != nil {
+		stores, own = tap{process, w.steps}, append(own, app.WithHooks(pacer{&c.witness, w.steps}))
+	}
+	if w.mode.fast {
 		own = append(own, app.FastCommits())
 	}
 	if w.order != nil {
@@ -88,7 +92,7 @@ func (w *World) open(process *sim.Client, timers ports.Timers, opts []app.Client
 		own = append(own, app.WithHooks(commitReporter{w, name}))
 	}
 	db, err := app.New(app.Ports{
-		Network: process, Oracle: process, Placement: process, Timers: timers, Close: process.Close,
+		Network: stores, Oracle: process, Placement: process, Timers: timers, Close: process.Close,
 	}, append(own, opts...)...)
 	if err != nil {
 		w.fail("check", "client %s: %v", name, err)

@@ -2,86 +2,173 @@ package simtest
 
 import (
 	"fmt"
-	"strings"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/choose"
 )
 
 // Exhaust runs a test with every sequence of decisions within bounds ([sim.Exhaustive]) instead of with seeds, for
-// example with every way to lose two messages. Like [Run], it fails t at the first failing sequence, writes a
-// transcript and a picture, and replays an existing transcript first. The test must be small: Exhaust makes one run per
-// sequence, and there are about as many sequences as ways to choose bounds.Most of the test's decisions.
+// example in every order and with every way to lose a message. Like [Run], it fails t at the first failing sequence,
+// writes a transcript and a picture, and replays an existing transcript first. The test must be small: Exhaust makes one
+// run per sequence.
 //
-// With bounds.Reorderings, Exhaust also varies the order of the tasks, and tries the runs with the fewest reorderings
-// and faults first. A reordering holds one task back, before a call of the client, until another task has finished the
-// next call that it starts, or has ended. Calls are those of [app.CallHook]: Update is one, and so is each read in its
-// function. Virtual time advances as usual meanwhile, so the held task can miss its deadline. If the other task cannot
-// proceed without the held one, the order is impossible, and Exhaust ignores that run.
+// With bounds.AllOrders, one task takes a step at a time. A step begins with a call of [app.CallHook], or with the
+// commit, rollback or retry of an Update, and includes the code up to the next step. The other tasks step while one
+// sleeps, waits for a lock or is delayed by a fault. With bounds.Reorderings, the tasks run side by side, and a few times
+// in a run one is held back for a call of another. In both cases timers fire as usual, so a held task can miss its
+// deadline.
 //
 // Decisions are counted from the start of the first task, as with a seed. With -v, a test that passes logs how many
-// runs it made and which bounds limited the search. Exhaust supports the flags -sim.check, -sim.html, -sim.replay,
-// -sim.shrink and -sim.trace.
+// runs it made and what it has not tried, and a long search logs its progress. A search that would pass the test's
+// deadline fails before it. Exhaust supports the flags -sim.check, -sim.html, -sim.replay, -sim.shrink and -sim.trace.
 func Exhaust(t *testing.T, cfg sim.Config, bounds sim.Bounds, test Test) {
 	t.Helper()
 	s := session{t: t, out: t, cfg: cfg, settings: flags(t), file: transcriptFile(t), test: test}
+	deadline, _ := t.Deadline()
+	s.pacing = newSearchClock(time.Now, deadline)
 	s.exhaust(bounds)
 }
 
 // exhaust implements [Exhaust].
 func (s *session) exhaust(bounds sim.Bounds) {
 	s.t.Helper()
-	if bounds.Reorderings < 0 {
-		s.out.Errorf("simtest: Bounds.Reorderings is %d, which is negative", bounds.Reorderings)
+	if problem := checkBounds(&bounds); problem != "" {
+		s.out.Errorf("simtest: Bounds.%s", problem)
 		return
 	}
 	s.seeds, s.only = 0, false // without seeds, search runs only the transcript, if there is one
 	failed := s.search()
-	if every := sim.NewExhaustive(bounds); s.replay == "" {
-		for more := true; more && failed == nil; more = every.Next() {
-			s.sequences++
-			r := s.runPlan(plan{seed: s.cfg.Seed, exhaustive: every, mode: mode{reorders: bounds.Reorderings > 0}})
-			if failed = onlyFailed(r); s.t.Failed() {
-				failed = r
-			}
-		}
-		s.bounds, s.coverage = &bounds, every.Coverage()
-	}
-	if failed != nil {
-		s.report(failed)
-		return
-	}
-	s.conclude()
-}
-
-// describeCoverage says how much a finished search has covered, and which bounds limited it.
-func (s *session) describeCoverage() string {
-	b, c := s.bounds, s.coverage
-	var runs, cuts []string
-	for deviations, n := range c.Runs {
-		runs = append(runs, fmt.Sprintf("%d with %d", n, deviations))
-	}
-	text := "runs by number of faults, delays and reorderings: " + strings.Join(runs, ", ")
-	if b.Reorderings > 0 {
-		text += fmt.Sprintf("\nreorderings: up to %d in a run, at up to %s", b.Reorderings, plural(c.Calls, "call"))
-	}
-	if n := s.totals.impossible; n > 0 {
-		text += fmt.Sprintf("; %s ignored, in which a task could not proceed without the held one", plural(n, "run"))
+	if failed == nil && s.replay == "" {
+		s.bounds, s.mode = &bounds, searchMode(s.cfg.Faults, &bounds)
+		failed = s.runPasses()
 	}
 	switch {
-	case c.CutByDepth && b.Depth == 0:
-		cuts = append(cuts, "Depth is 0, so no fault and no delay was varied")
-	case c.CutByDepth:
-		cuts = append(cuts, fmt.Sprintf("Depth is %d, and a run had %s", b.Depth, plural(c.Depth, "decision")))
+	case failed != nil:
+		s.report(failed)
+	case s.pacing.expired:
+		s.out.Errorf("the search is incomplete: the test's deadline is near, after %s\n%s\n%s", s.describeProgress(),
+			s.describeCoverage(), "raise -timeout, lower the bounds, or set Bounds.AllOrders and Bounds.Reduce")
+	default:
+		s.conclude()
 	}
-	if c.CutByMost {
-		cuts = append(cuts, fmt.Sprintf("Most is %d", b.Most))
+}
+
+// checkBounds returns what is wrong with the bounds, or "".
+func checkBounds(b *sim.Bounds) string {
+	switch {
+	case b.Reorderings < 0:
+		return fmt.Sprintf("Reorderings is %d, which is negative", b.Reorderings)
+	case b.Kills < 0:
+		return fmt.Sprintf("Kills is %d, which is negative", b.Kills)
+	case b.Reduce && !b.AllOrders:
+		return "Reduce needs Bounds.AllOrders"
+	case len(b.Sites) > 0 && int(slices.Max(b.Sites)) >= sim.Sites:
+		return fmt.Sprintf("Sites has the site %d, which does not exist", slices.Max(b.Sites))
 	}
-	if c.CutByReorderings {
-		cuts = append(cuts, fmt.Sprintf("Reorderings is %d", b.Reorderings))
+	return ""
+}
+
+// searchMode returns the mode of a search's runs. Without a limit on the number of faults, only time ends them.
+func searchMode(allowed sim.FaultSet, b *sim.Bounds) mode {
+	disturbs := b.Depth != 0 && (len(b.Sites) == 0 || slices.Contains(b.Sites, sim.SiteDisturb))
+	return mode{
+		reorders: b.Reorderings > 0 && !b.AllOrders, steps: b.AllOrders, mergesReads: b.Reduce, kills: b.Kills > 0,
+		atRequests: disturbs && allowed&choose.Disturbances != 0, outlasts: b.Most > 0,
 	}
-	if len(cuts) == 0 {
-		return text + "\nno bound limited the search"
+}
+
+// runPasses searches until a run fails, and returns that run. It starts over if the test turns out to need another
+// mode.
+func (s *session) runPasses() *Result {
+	s.t.Helper()
+	for {
+		failed := s.runPass()
+		switch {
+		case failed != nil, s.pacing.expired:
+			return failed
+		case s.mustStopReducing():
+			s.out.Logf("the search starts over without Reduce, which cannot compare the states of a test that uses %s",
+				s.totals.search.irreducible)
+			s.bounds.Reduce, s.mergesReads, s.holdsEarly = false, false, false
+		case s.totals.search.limits.has(limitDeadline) && !s.holdsEarly:
+			s.holdsEarly = true
+		default:
+			return nil
+		}
 	}
-	return text + "\nbounds that limited the search: " + strings.Join(cuts, "; ")
+}
+
+func (s *session) mustStopReducing() bool {
+	return s.bounds.Reduce && s.totals.search.irreducible != ""
+}
+
+// runPass runs every sequence of decisions in the session's mode.
+func (s *session) runPass() *Result {
+	s.t.Helper()
+	every, earlier := sim.NewExhaustive(*s.bounds), s.coverage
+	update := func() { s.coverage, s.unvaried = mergeCoverage(earlier, every.Coverage()), every.Unvaried() }
+	defer update()
+	for {
+		s.sequences++
+		r := s.runPlan(plan{seed: s.cfg.Seed, exhaustive: every, mode: s.mode})
+		if r.Failed() || s.t.Failed() {
+			return r
+		}
+		if !every.Next() || s.mustStopReducing() {
+			return nil
+		}
+		if s.pacing.tick() {
+			update()
+			s.out.Logf("searching: %s", s.describeProgress())
+		}
+		if s.pacing.expired {
+			return nil
+		}
+	}
+}
+
+// describeProgress describes a search whose next run is prepared.
+func (s *session) describeProgress() string {
+	return fmt.Sprintf("%s in %v, with at least %s to try", plural(s.sequences, "run"),
+		s.pacing.last.Sub(s.pacing.began).Round(time.Second), plural(s.coverage.Untried+1, "alternative"))
+}
+
+// progressInterval is the real time between two lines on a search's progress.
+const progressInterval = 10 * time.Second
+
+// searchClock follows the real time of a search. The zero value stands still.
+type searchClock struct {
+	now                 func() time.Time
+	began, last, logged time.Time
+	// end is when the search gives up, or zero. expired is set once the next run could pass it.
+	end     time.Time
+	expired bool
+}
+
+// newSearchClock returns a clock that leaves a tenth of the time until the deadline, which may be zero, to other tests.
+func newSearchClock(now func() time.Time, deadline time.Time) searchClock {
+	began := now()
+	c := searchClock{now: now, began: began, last: began, logged: began}
+	if !deadline.IsZero() {
+		c.end = deadline.Add(-min(deadline.Sub(began)/10, 30*time.Second))
+	}
+	return c
+}
+
+// tick notes the end of a run, and reports whether a line on the progress is due.
+func (c *searchClock) tick() bool {
+	if c.now == nil {
+		return false
+	}
+	now := c.now()
+	c.expired = !c.end.IsZero() && now.Add(now.Sub(c.last)).After(c.end)
+	c.last = now
+	if now.Sub(c.logged) < progressInterval {
+		return false
+	}
+	c.logged = now
+	return true
 }

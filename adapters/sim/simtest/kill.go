@@ -11,13 +11,21 @@ import (
 // A killed process starts again at once, or when its locks and most leases have expired.
 const shortDowntime, longDowntime = 10 * time.Millisecond, 20 * time.Second
 
+// drawKill is draw for a kill. The second half of the variants has the long downtime, which Bounds.Kills omits.
+func drawKill[V any](f *appFaults, at opportunity, variants ...V) (V, bool) {
+	if f.w.mode.kills {
+		variants = variants[:len(variants)/2]
+	}
+	return draw(f, at, variants...)
+}
+
 // maybeKill may kill the process that makes a call.
 func (f *appFaults) maybeKill(c *call, at opportunity) bool {
 	p := c.actor.process
 	if !p.running() {
 		return false
 	}
-	downtime, strikes := draw(f, at, shortDowntime, longDowntime)
+	downtime, strikes := drawKill(f, at, shortDowntime, longDowntime)
 	if strikes {
 		f.count(sim.FaultKill, "%s is killed %s its %s", p.task.lane, at.point, c.op)
 		p.kill(downtime, nil)
@@ -39,7 +47,7 @@ func (f *appFaults) maybeKillAtRequest(sender *client, c *call, req ports.Reques
 		delivery network.Delivery
 		downtime time.Duration
 	}
-	v, strikes := draw(f, at, variant{network.CutApplied, shortDowntime}, variant{network.CutLost, shortDowntime},
+	v, strikes := drawKill(f, at, variant{network.CutApplied, shortDowntime}, variant{network.CutLost, shortDowntime},
 		variant{network.CutApplied, longDowntime}, variant{network.CutLost, longDowntime})
 	if strikes {
 		f.count(sim.FaultKill, "%v, and %s is killed", v.delivery, p.task.lane)
@@ -51,7 +59,7 @@ func (f *appFaults) maybeKillAtRequest(sender *client, c *call, req ports.Reques
 // maybeKillLater may kill the process that begins a call some time later, while it sleeps or watches.
 func (f *appFaults) maybeKillLater(c *call) {
 	p, at := c.actor.process, opportunity{sim.SiteKill, c.stack, "later", killAtCall}
-	if !p.running() {
+	if !p.running() || f.w.mode.kills {
 		return
 	}
 	if c.isWatch() {
@@ -77,6 +85,7 @@ func (w *World) awaitTurn(last uint64) uint64 {
 		return turn
 	}
 	if a := w.sched.running(); a != nil && a.call != nil {
+		a.told.history.Add(1) // a kill after this round differs from one after the next
 		w.faults.maybeKill(a.call, opportunity{sim.SiteKill, a.call.stack, "inside", 2 * killAtCall})
 		w.haltIfKilled(a)
 	}

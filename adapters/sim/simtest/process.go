@@ -20,6 +20,7 @@ import (
 // goroutines block.
 func (w *World) Process(name string, main func(ctx context.Context, db *app.Client) error) {
 	w.enterOrStop()
+	w.search.limits.add(limitProcesses)
 	w.startProcess(name, w.beginFaults(), main)
 }
 
@@ -78,8 +79,8 @@ func (p *process) kill(downtime time.Duration, sending *client) {
 		})
 	}
 	for _, a := range w.sched.all() {
-		if a.process == p && a.call != nil {
-			w.sched.schedule(a, w.sim.Now()) // ends a stall
+		if a.process == p && (a.call != nil || a.pace.held()) {
+			w.sched.schedule(a, w.sim.Now()) // ends a stall or a hold
 		}
 		if a.process == p && a != p.task && w.tasks[a] {
 			w.removeTask(a)

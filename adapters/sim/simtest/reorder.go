@@ -12,7 +12,7 @@ import (
 )
 
 // reorderer varies the order of tasks. It is a hook of every client of a run. Before each call of a task, the chooser
-// may hold the task back until another task has finished its next call or has ended.
+// may hold the task back until another task has finished its running or its next call, or has ended.
 //
 // A held task only waits, like a goroutine that the operating system does not run. The world continues, so virtual time
 // advances as usual and every timer fires when it is due. Only the running actor and the world goroutine use the
@@ -20,14 +20,9 @@ import (
 type reorderer struct {
 	w     *World
 	holds []*hold
-	// made counts the reorderings of the run.
-	made int
-	// impossible is set if a hold had to be broken, because the other task could not proceed without the held one. The
-	// order that the chooser asked for does not exist, so the run proves nothing.
-	impossible bool
 }
 
-// hold is one reordering: task waits for the next call that other starts.
+// hold is one reordering: task waits for a call of other.
 type hold struct {
 	task, other *actor
 	// depth is the nesting depth of that call in other, or 0 until the call has started.
@@ -43,13 +38,13 @@ func (r *reorderer) OnCallStart(_ context.Context, c app.CallStart) context.Cont
 	if a == nil {
 		return nil
 	}
-	for !r.impossible {
-		others := r.candidates(a)
-		choice := r.w.sim.Choose(sim.SiteReorder, len(others)+1)
+	for !r.w.search.ignored {
+		holds := r.candidates(a)
+		choice := r.w.sim.Choose(sim.SiteReorder, len(holds)+1)
 		if choice == 0 {
 			break
 		}
-		r.hold(&hold{task: a, other: others[choice-1]}, c.Op)
+		r.hold(holds[choice-1], c.Op)
 	}
 	a.calls++
 	for _, h := range r.holds {
@@ -85,10 +80,21 @@ func (r *reorderer) enter() *actor {
 	return a
 }
 
-// candidates returns the tasks that a can wait for, in the order in which they were started. A task that is held back
-// for a, directly or through others, is excluded.
-func (r *reorderer) candidates(a *actor) []*actor {
-	return slices.DeleteFunc(r.w.sched.all(), func(other *actor) bool { return !r.w.tasks[other] || r.awaits(other, a) })
+// candidates returns the holds that a can begin: first those for the next call of each other task, in the order in which
+// the tasks were started, and then those for running calls. A task that is held back for a, directly or through others,
+// is excluded.
+func (r *reorderer) candidates(a *actor) []*hold {
+	var next, running []*hold
+	for _, other := range r.w.sched.all() {
+		if !r.w.tasks[other] || r.awaits(other, a) {
+			continue
+		}
+		next = append(next, &hold{task: a, other: other})
+		if other.calls > 0 {
+			running = append(running, &hold{task: a, other: other, depth: 1})
+		}
+	}
+	return append(next, running...)
 }
 
 // awaits reports whether from is to, or is held back until to proceeds.
@@ -105,11 +111,15 @@ func (r *reorderer) awaits(from, to *actor) bool {
 
 // hold blocks the calling task until h is released.
 func (r *reorderer) hold(h *hold, op string) {
-	r.made++
+	r.w.search.reorderings++
+	awaited := "next"
+	if h.depth > 0 {
+		awaited = "running"
+	}
 	r.holds = append(r.holds, h)
 	r.w.sim.Report(view.Event{
 		Kind: view.Hold, State: "held",
-		Text: fmt.Sprintf("%s is held back before its %s, for the next call of %s", h.task.lane, op, h.other.lane),
+		Text: fmt.Sprintf("%s is held back before its %s, for the %s call of %s", h.task.lane, op, awaited, h.other.lane),
 	})
 	r.w.sim.After(r.w.sim.Now().Add(maxHold), func() {
 		if slices.Contains(r.holds, h) {
@@ -145,7 +155,7 @@ func (r *reorderer) giveUp() bool {
 	if len(r.holds) == 0 {
 		return false
 	}
-	r.impossible = true
+	r.w.ignoreRest(limitImpossible)
 	r.release(func(*hold) bool { return true }, "the other task cannot proceed without it")
 	return true
 }

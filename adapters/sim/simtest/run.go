@@ -105,6 +105,9 @@ type session struct {
 	// bounds and coverage describe a finished exhaustive search. bounds is nil if there was none.
 	bounds   *sim.Bounds
 	coverage sim.Coverage
+	unvaried []sim.Site
+	// pacing is the clock of a search.
+	pacing searchClock
 	// last is the last run.
 	last *Result
 }

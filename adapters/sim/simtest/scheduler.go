@@ -38,6 +38,8 @@ type scheduler struct {
 	// staggered gives each turn an instant of its own. scheduledTurns counts those turns.
 	staggered      bool
 	scheduledTurns ports.Instant
+	// onIdle, if set, is called on the world goroutine when nothing more happens at the current instant.
+	onIdle func()
 
 	mu     sync.Mutex
 	actors []*actor
@@ -71,6 +73,9 @@ type actor struct {
 	// while the order of tasks is varied.
 	task  bool
 	calls int
+	// pace is the state of the actor's steps, and told a digest of all that it has learnt, in a search of all orders.
+	pace pace
+	told knowledge
 	// spawned is set for a goroutine of the client or the simulation, whose calls are not the application's.
 	spawned bool
 	// call is the innermost call of a client that the actor is making, or nil.
@@ -188,6 +193,13 @@ func (s *scheduler) finished(a *actor) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return a.done
+}
+
+// waitsForWorld reports whether the actor waits for an event of the world, and not for a timer or a channel.
+func (s *scheduler) waitsForWorld(a *actor) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return a.waiting
 }
 
 // self returns the actor of the calling goroutine.
@@ -433,6 +445,9 @@ func (s *scheduler) runWorld(over func() bool, limit time.Duration) bool {
 		if over() || s.now() >= end {
 			return over()
 		}
+		if s.onIdle != nil {
+			s.onIdle()
+		}
 		timer.Reset(min(s.world.Next(), end).Sub(s.now()))
 		select {
 		case <-timer.C:
@@ -442,8 +457,9 @@ func (s *scheduler) runWorld(over func() bool, limit time.Duration) bool {
 }
 
 // shutdown stops all actors: immediately if they wait for the world, and otherwise when they next call enter. It
-// returns the actors that remain after a month of virtual time, although all contexts were cancelled.
-func (s *scheduler) shutdown(cancel func()) (left []*actor) {
+// returns the actors that remain after a month of virtual time, although all contexts were cancelled. hurry cancels
+// them at once.
+func (s *scheduler) shutdown(cancel func(), hurry bool) (left []*actor) {
 	s.mu.Lock()
 	s.closing = true
 	s.mu.Unlock()
@@ -467,7 +483,7 @@ func (s *scheduler) shutdown(cancel func()) (left []*actor) {
 		}
 		// Cancel the contexts only after the first day. A call with a cancelled context returns an error to its task, instead
 		// of ending the goroutine.
-		if day == 1 {
+		if day == 1 || hurry {
 			cancel()
 		}
 		s.progress.Add(1)

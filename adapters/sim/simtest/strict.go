@@ -10,9 +10,8 @@ import (
 
 // Strict makes [Run] and [Exhaust] fail a test that passes without exercising faults. That is the case if no fault
 // could affect a store request in any run, if the test starts tasks after [World.Wait] has stopped all faults, or if a
-// script line affected no request in any run. With [sim.Bounds].Reorderings it is also the case if no
-// task could be reordered, and a search that varies only the order needs no fault. Call Strict at the start of the
-// test.
+// script line affected no request in any run. A search also fails if its [sim.Bounds] ask for orders or kills
+// that it cannot vary, and needs no fault if it varies only these. Call Strict at the start of the test.
 //
 // Conditions that depend on the seed are checked only if at least 5 seeds were run.
 func (w *World) Strict() {
@@ -81,9 +80,8 @@ type faultStats struct {
 	// after that Wait.
 	lateGo   string
 	injected bool
-	// reorderings counts the times that a task was held back. impossible counts the runs with an impossible order.
-	reorderings, impossible int
-	met                     encounters
+	search   searchStats
+	met      encounters
 }
 
 // faultTotals accumulates the statistics of all runs of a test.
@@ -104,8 +102,7 @@ func (t *faultTotals) add(r *Result) {
 	t.met.add(r.faultStats.met)
 	t.requests += r.faultStats.requests
 	t.chances += r.faultStats.chances
-	t.reorderings += r.faultStats.reorderings
-	t.impossible += r.faultStats.impossible
+	t.search.add(&r.faultStats.search)
 	t.lateGo = cmp.Or(t.lateGo, r.faultStats.lateGo)
 	t.injected = t.injected || r.faultStats.injected
 	if t.lineIndex == nil {
@@ -152,16 +149,20 @@ func (t *faultTotals) findings(allowed sim.FaultSet, bounds *sim.Bounds) []findi
 		testInjected = testInjected || t.counts[f] > 0 && (allowed == 0 || !t.begun && !layoutFaults.Has(f))
 	}
 	add := func(text string, sure bool) { list = append(list, finding{text, sure}) }
-	if allowed != 0 && t.lateGo != "" && !t.injected {
+	if (allowed != 0 || bounds != nil && bounds.Kills > 0) && t.lateGo != "" && !t.injected {
 		add(fmt.Sprintf("%s: no fault could affect this task: World.Wait had stopped all faults; "+
 			"test each round in a run of its own", position(t.lateGo)), true)
 	}
-	reorders := bounds != nil && bounds.Reorderings > 0
-	if reorders && t.reorderings == 0 {
+	variesTasks := bounds != nil && (bounds.Reorderings > 0 || bounds.AllOrders || bounds.Kills > 0)
+	switch {
+	case !variesTasks:
+	case bounds.Kills > 0 && t.counts[sim.FaultKill] == 0:
+		add("no process could be killed: Bounds.Kills needs a World.Process that calls the client", true)
+	case bounds.AllOrders && t.runs == 1, !bounds.AllOrders && bounds.Reorderings > 0 && t.search.reorderings == 0:
 		add("no task could be reordered: none called the client while another task was running", true)
 	}
 	switch {
-	case reorders && (allowed == 0 || bounds.Depth == 0): // the search is meant to inject no faults
+	case variesTasks && (allowed == 0 || bounds.Depth == 0): // the search is meant to inject no faults
 	case testInjected || allowed == 0 && len(t.lines) > 0: // the findings for the script lines suffice
 	case allowed == 0:
 		add("no fault could happen: Config.Faults is empty, and the test injects none with World.Script or World.Do", true)

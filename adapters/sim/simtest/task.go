@@ -3,6 +3,7 @@ package simtest
 import (
 	"cmp"
 	"context"
+	"runtime"
 	"time"
 )
 
@@ -23,7 +24,11 @@ func (w *World) Go(name string, f func(ctx context.Context) error) {
 
 // beginFaults starts fault injection for a new task, and returns the call stack of its start.
 func (w *World) beginFaults() string {
+	w.steps.begin()
 	w.chooser.begin()
+	if len(w.tasks) > 0 {
+		w.search.limits.add(limitOrder)
+	}
 	started := callers()
 	if w.waited && w.sched.caller() == w.main {
 		w.lateGo = cmp.Or(w.lateGo, started)
@@ -37,7 +42,13 @@ func (w *World) startTask(name, started string, p *process, f func() error) *act
 	a.started, a.task, a.process = started, true, p
 	w.tasks[a] = true
 	w.faults.onTasksChanged()
-	go w.sched.runActor(a, f, func(err error, panicked any, stack []byte) {
+	w.steps.onStart(a)
+	run := func() error {
+		w.steps.holdEarly(a)
+		w.haltIfKilled(a)
+		return f()
+	}
+	go w.sched.runActor(a, run, func(err error, panicked any, stack []byte) {
 		switch {
 		case a.killed():
 			p.onKilledTaskEnd(a)
@@ -65,6 +76,7 @@ func (w *World) removeTask(a *actor) {
 	if w.order != nil {
 		w.order.ended(a)
 	}
+	w.steps.onProgress()
 	w.faults.onTasksChanged()
 	w.unpark()
 }
@@ -74,21 +86,31 @@ func (w *World) removeTask(a *actor) {
 // cluster, including tasks of a later [World.Go].
 //
 // The faults of [sim.AppFaults] strike until every task has finished. After each of them the tasks get their whole time
-// again, and Wait returns when the last one has ended.
-func (w *World) Wait() { w.WaitFor(Turmoil, Calm) }
+// again, and Wait returns when the last one has ended. The faults of [Exhaust] also strike until the end.
+func (w *World) Wait() { w.wait(Turmoil, Calm, w.mode.outlasts) }
 
-// WaitFor is like [World.Wait], with the given durations.
-func (w *World) WaitFor(turmoil, calm time.Duration) {
+// WaitFor is like [World.Wait], with the given durations. The cluster's faults end after turmoil, also in a search.
+func (w *World) WaitFor(turmoil, calm time.Duration) { w.wait(turmoil, calm, false) }
+
+// wait implements Wait. If outlasts is set, the chooser's faults go on after turmoil.
+func (w *World) wait(turmoil, calm time.Duration, outlasts bool) {
 	w.sched.enter()
 	if w.sched.self() != w.main {
 		w.fail("check", "Wait was called by a task: only the test function may call it")
 		w.FailNow()
 	}
-	w.park(turmoil)
-	if !w.sim.Healed() {
-		w.sim.Heal()
+	w.steps.onWait(turmoil, calm)
+	if !w.park(turmoil) && w.sim.Faults() != 0 {
+		w.endTurmoil(turmoil, outlasts)
+	} else {
+		w.heal()
 	}
-	if w.awaitTasks(turmoil, calm) || w.order != nil && w.order.giveUp() && w.park(calm) {
+	ended := w.awaitTasks(turmoil, calm) || w.order != nil && w.order.giveUp() && w.park(calm)
+	w.heal()
+	if w.search.ignored && w.steps != nil {
+		runtime.Goexit() // the test should not take the run for a result
+	}
+	if ended {
 		w.faults.finish()
 		if !w.waited {
 			w.waited, w.healedCounts = true, w.sim.Counts()
@@ -105,11 +127,17 @@ func (w *World) WaitFor(turmoil, calm time.Duration) {
 	w.FailNow()
 }
 
+func (w *World) heal() {
+	if !w.sim.Healed() {
+		w.sim.Heal()
+	}
+}
+
 // awaitTasks waits for the tasks on a healed cluster, and reports whether they have finished in time. A fault of the
 // application can make a task start over, so the time begins anew when such a fault ends.
 func (w *World) awaitTasks(turmoil, calm time.Duration) bool {
 	for limit := calm; !w.park(limit); {
-		end := w.faults.lastEnd()
+		end := max(w.faults.lastEnd(), w.search.lastLateFault)
 		limit = end.Add(turmoil).Add(calm).Sub(w.sim.Now())
 		if end == 0 || limit <= 0 {
 			return false

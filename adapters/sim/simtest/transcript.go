@@ -17,7 +17,7 @@ import (
 // text also describes the failure and the events for human readers, and these comments are not parsed.
 //
 // The text consists of a line "seed 0x…", a line "commits fast" if the clients had [app.FastCommits], a line "order
-// varied" if the search could reorder tasks, a line "classes …" with the fault classes that [Check] has enabled, one
+// varied" or another for each setting of a search, a line "classes …" with the fault classes that [Check] has enabled, one
 // line per decision site in the format of [sim.Decisions], and comments that begin with #. Seed is the seed of the
 // original run. The clients' own random numbers still come from it.
 type Transcript struct {
@@ -42,6 +42,13 @@ type mode struct {
 	fast bool
 	// reorders lets the chooser vary the order of tasks.
 	reorders bool
+	// steps lets it order the tasks' steps. With mergesReads, reads of a snapshot are no steps. With holdsEarly, a task
+	// is held right after its previous call.
+	steps, mergesReads, holdsEarly bool
+	// kills offers the kills of Bounds.Kills.
+	kills bool
+	// atRequests offers cluster-level faults at requests. outlasts offers faults after Turmoil.
+	atRequests, outlasts bool
 	// checked is set for a run of [Check], and for one that allows a class of [sim.AppFaults]. Its turns are staggered,
 	// and classes replaces Config.Faults.
 	checked bool
@@ -75,11 +82,30 @@ func parseClasses(names []string) (set sim.FaultSet, _ error) {
 	return set, nil
 }
 
-// fastLine marks a transcript with fast commits.
-const fastLine = "commits fast"
+// modeSwitch is a setting of a mode, with the line of a transcript that turns it on.
+type modeSwitch struct {
+	line string
+	on   *bool
+}
 
-// reordersLine marks a transcript of a run in which the order of tasks could be varied.
-const reordersLine = "order varied"
+func (m *mode) switches() []modeSwitch {
+	return []modeSwitch{
+		{"commits fast", &m.fast}, {"order varied", &m.reorders}, {"steps ordered", &m.steps},
+		{"reads merged", &m.mergesReads}, {"tasks held early", &m.holdsEarly}, {"kills offered", &m.kills},
+		{"faults at requests", &m.atRequests}, {"faults until the end", &m.outlasts},
+	}
+}
+
+// switchOn turns on the setting of a line, and reports whether there is one.
+func (m *mode) switchOn(line string) bool {
+	for _, s := range m.switches() {
+		if s.line == line {
+			*s.on = true
+			return true
+		}
+	}
+	return false
+}
 
 // decision is the value of the index-th choice at a site.
 type decision struct {
@@ -143,11 +169,10 @@ func (tr *Transcript) String() string {
 		}
 	}
 	fmt.Fprintf(&b, "seed %#x\n", tr.Seed)
-	if tr.fast {
-		b.WriteString(fastLine + "\n")
-	}
-	if tr.reorders {
-		b.WriteString(reordersLine + "\n")
+	for _, s := range tr.switches() {
+		if *s.on {
+			b.WriteString(s.line + "\n")
+		}
 	}
 	if tr.checked {
 		b.WriteString(classesWord + formatClasses(tr.classes) + "\n")
@@ -221,10 +246,7 @@ func parse(text string) (tr *Transcript, n int, err error) {
 				return nil, n, fmt.Errorf("seed: %w", err)
 			}
 			seeded = true
-		case line == fastLine:
-			tr.fast = true
-		case line == reordersLine:
-			tr.reorders = true
+		case tr.switchOn(line):
 		case strings.Fields(line)[0] == classesWord:
 			tr.checked = true
 			if tr.classes, err = parseClasses(strings.Fields(line)[1:]); err != nil {

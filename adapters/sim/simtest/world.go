@@ -32,11 +32,14 @@ type World struct {
 	sim     *sim.World
 	chooser *runChooser
 	seed    uint64
-	// fast enables one-phase and async commit in the clients.
-	fast bool
+	mode    mode
 	// txns is nil unless the run has a recorder. order is nil unless the order of tasks is varied.
 	txns  *view.Transactions
 	order *reorderer
+	// steps is nil unless the chooser orders the tasks' steps.
+	steps *stepper
+	// search records what a search has left untried in this run.
+	search searchStats
 	// rawCalls is nil unless the run has a recorder.
 	rawCalls *view.RawCalls
 	faults   *appFaults
@@ -73,13 +76,11 @@ type World struct {
 func newWorld(w *sim.World, sched *scheduler, chooser *runChooser, p plan) *World {
 	ctx, cancel := context.WithCancel(context.Background())
 	world := &World{
-		sched: sched, sim: w, chooser: chooser, seed: p.seed, fast: p.fast, ctx: ctx, cancel: cancel,
+		sched: sched, sim: w, chooser: chooser, seed: p.seed, mode: p.mode, ctx: ctx, cancel: cancel,
 		tasks: map[*actor]bool{}, strict: p.strict,
 	}
 	world.faults = newAppFaults(world, p.classes&sim.AppFaults)
-	if p.reorders {
-		world.order = &reorderer{w: world}
-	}
+	world.prepareSearch(p)
 	w.OnViolation(func(v sim.Violation) {
 		world.fail("violation", "%s", v)
 		world.aborted = true
@@ -95,7 +96,8 @@ func (w *World) Context() context.Context { return w.ctx }
 func (w *World) Seed() uint64 { return w.seed }
 
 // Choose returns a reproducible random number in [0, n) for the test's own choices, such as a key, an amount or a
-// delay. Shrinking lowers it towards 0.
+// delay. Shrinking lowers it towards 0. Before the first task it returns 0, except in a search with
+// [sim.Bounds].AllOrders, which tries every value.
 func (w *World) Choose(n int) int {
 	w.enterAlive()
 	return w.sim.Choose(sim.SiteWorkload, n)
@@ -117,6 +119,9 @@ func (w *World) Script(text string) {
 // Do calls f with the simulated cluster, to inject faults, split regions or inspect data. f must not block.
 func (w *World) Do(f func(*sim.World)) {
 	w.sched.enter()
+	if len(w.tasks) > 0 {
+		w.steps.cannotReduce("World.Do")
+	}
 	f(w.sim)
 	w.attributeScripts()
 }

@@ -1,0 +1,133 @@
+package simtest
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/app"
+)
+
+// mergeCoverage returns the coverage of two passes of a search.
+func mergeCoverage(first, c sim.Coverage) sim.Coverage {
+	for deviations, n := range first.Runs {
+		if deviations == len(c.Runs) {
+			c.Runs = append(c.Runs, 0)
+		}
+		c.Runs[deviations] += n
+	}
+	c.CutByDepth = c.CutByDepth || first.CutByDepth
+	c.CutByMost = c.CutByMost || first.CutByMost
+	c.CutByKills = c.CutByKills || first.CutByKills
+	c.Depth = max(c.Depth, first.Depth)
+	c.Diverged += first.Diverged
+	return c
+}
+
+// phrases collects the parts of a report.
+type phrases []string
+
+func (p *phrases) addIf(applies bool, format string, args ...any) {
+	if applies {
+		*p = append(*p, fmt.Sprintf(format, args...))
+	}
+}
+
+// describeCoverage says how much a search has covered, and names all that it has not tried.
+func (s *session) describeCoverage() string {
+	var runs phrases
+	for deviations, n := range s.coverage.Runs {
+		runs.addIf(true, "%d with %d", n, deviations)
+	}
+	var lines phrases
+	lines.addIf(!s.bounds.Reduce, "runs by number of faults, delays and reorderings: %s", strings.Join(runs, ", "))
+	lines.addIf(s.reorders || s.steps, "%s", s.describeOrders())
+	lines.addIf(true, "commit mode: %s", s.describeCommitModes())
+	cuts := slices.Concat(s.cutsByBounds(), s.cutsByRuns())
+	lines.addIf(len(cuts) == 0 && !s.pacing.expired, "no bound limited the search")
+	lines.addIf(len(cuts) > 0, "bounds that limited the search: %s", strings.Join(cuts, "; "))
+	for _, text := range s.untried() {
+		lines.addIf(true, "not tried: %s", text)
+	}
+	return strings.Join(lines, "\n")
+}
+
+func (s *session) describeOrders() string {
+	var parts phrases
+	b, stats := s.bounds, &s.totals.search
+	parts.addIf(s.reorders, "reorderings: up to %d in a run, at up to %s", b.Reorderings, plural(s.coverage.Calls, "call"))
+	parts.addIf(s.steps, "orders: one step of one task at a time; the requests inside a step are not interleaved")
+	parts.addIf(b.Reduce, "reduced, for tasks that share only the cluster and ignore times below %v", clockResolution)
+	parts.addIf(stats.irreducible != "", "not reduced, because the test uses %s", stats.irreducible)
+	parts.addIf(stats.limits.has(limitImpossible), "%s ignored, in which a task could not proceed without the held one",
+		plural(stats.limits[limitImpossible], "run"))
+	return strings.Join(parts, "; ")
+}
+
+func (s *session) describeCommitModes() string {
+	var modes phrases
+	for _, m := range []app.CommitMode{app.TwoPhase, app.OnePhase, app.AsyncCommit} {
+		modes.addIf(s.totals.search.commitModes&(1<<m) != 0, "%v", m)
+	}
+	return cmp.Or(strings.Join(modes, ", "), "two-phase, but no task has committed")
+}
+
+// cutsByBounds names the fields of the bounds that have excluded runs.
+func (s *session) cutsByBounds() (cuts phrases) {
+	b, c, met := s.bounds, &s.coverage, &s.totals.search.limits
+	cuts.addIf(c.CutByDepth && b.Depth == 0, "Depth is 0, so no fault and no delay was varied")
+	cuts.addIf(c.CutByDepth && b.Depth != 0, "Depth is %d, and a run had %s", b.Depth, plural(c.Depth, "decision"))
+	cuts.addIf(c.CutByMost, "Most is %d", b.Most)
+	cuts.addIf(c.CutByReorderings, "Reorderings is %d", b.Reorderings)
+	cuts.addIf(c.CutByKills || met.has(limitProcesses) && s.totals.counts[sim.FaultKill] == 0, "Kills is %d", b.Kills)
+	cuts.addIf(met.has(limitOrder) && !s.reorders && !s.steps, "without AllOrders, the order of tasks was not varied")
+	cuts.addIf(met.has(limitEarlyChoice) || slices.Contains(s.unvaried, sim.SiteWorkload),
+		"without AllOrders, World.Choose always returned 0")
+	cuts.addIf(s.atRequests && !s.outlasts, "without Most, only one fault of the cluster struck at a request in a run")
+	return cuts
+}
+
+// cutsByRuns names the other limits that have cut a run.
+func (s *session) cutsByRuns() (cuts phrases) {
+	stats := &s.totals.search
+	cuts.addIf(stats.healedEarly && s.outlasts, "WaitFor ended the faults after %v, while tasks ran", stats.turmoil)
+	cuts.addIf(stats.healedEarly && !s.outlasts && s.bounds.Depth != 0,
+		"faults ended after %v (Turmoil or WaitFor), while tasks ran; with Most and Wait they go on", stats.turmoil)
+	missing := s.totals.counts.Missing(s.cfg.Faults)
+	cuts.addIf(len(missing) > 0, "these allowed faults never happened: %s", joinNames(missing))
+	cuts.addIf(stats.limits.has(limitSteps), "a run's order was varied for only %d steps", maxDecisions)
+	cuts.addIf(stats.limits.has(limitPolls), "a task was held for at most %d steps of tasks that poll", maxPolls)
+	cuts.addIf(stats.longestHold > 0, "a task was held for at most %v while no other stepped", stats.longestHold)
+	cuts.addIf(stats.limits.has(limitGoroutines), "goroutines that World.Go has not started were never held back")
+	cuts.addIf(s.coverage.Diverged > 0, "%s did not repeat, so the test is not deterministic, and runs may be missing",
+		plural(s.coverage.Diverged, "run"))
+	return cuts
+}
+
+// untried names what the search's model leaves out, as far as the test has met it.
+func (s *session) untried() (list phrases) {
+	met := &s.totals.search.limits
+	sites := slices.DeleteFunc(slices.Clone(s.unvaried), func(site sim.Site) bool {
+		return site == sim.SiteWorkload || site.Faults() != 0 // the cuts name these
+	})
+	list.addIf(len(sites) > 0 && s.bounds.Depth != 0, "other choices than the first at the sites %s", joinNames(sites))
+	list.addIf((s.steps || s.reorders) && s.totals.counts[sim.FaultStall] == 0,
+		"pauses between a call and the code after it, or while no other task sleeps or waits (see FaultStall)")
+	list.addIf(met.has(limitLockWait), "timeouts of lock waits whose holder could step")
+	list.addIf(met.has(limitPolling), "steps of other tasks between the later rounds of a task that polls")
+	list.addIf(met.has(limitDeadline), "runs in which one held call misses its deadline and another sets it after its hold")
+	list.addIf(s.kills, "a process that stays down for more than %v", shortDowntime)
+	list.addIf(s.cfg.GCLife > 0, "GC after Turmoil")
+	list.addIf(true, "other random backoffs than those of seed %#x", s.cfg.Seed)
+	return list
+}
+
+func joinNames[T fmt.Stringer](list []T) string {
+	var names phrases
+	for _, item := range list {
+		names.addIf(true, "%v", item)
+	}
+	return strings.Join(names, ", ")
+}

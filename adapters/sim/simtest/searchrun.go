@@ -1,0 +1,148 @@
+package simtest
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// limit is something in a run that can limit a search, and that the report must then name.
+type limit uint8
+
+const (
+	// limitOrder: several tasks have run at once. limitProcesses: one of them was a process.
+	limitOrder limit = iota
+	limitProcesses
+	// limitGoroutines: a goroutine that is no task has called a client.
+	limitGoroutines
+	// limitEarlyChoice: World.Choose was called before the first task.
+	limitEarlyChoice
+	// limitImpossible: a task was held for one that did not proceed.
+	limitImpossible
+	// limitDeadline: a call has missed its deadline before it could begin.
+	limitDeadline
+	// limitLockWait: a task has waited for a lock whose holder could step.
+	limitLockWait
+	// limitPolling: a task has polled. limitPolls: it has not stopped while another was held.
+	limitPolling
+	limitPolls
+	// limitSteps: the run has had more than maxDecisions decisions about its order.
+	limitSteps
+	numLimits
+)
+
+// limits counts the runs that have met each limit.
+type limits [numLimits]int
+
+func (ls *limits) add(l limit)      { ls[l] = 1 }
+func (ls *limits) has(l limit) bool { return ls[l] > 0 }
+
+// searchStats describes one or more runs of a search.
+type searchStats struct {
+	limits limits
+	// reorderings counts the times that a task was held back.
+	reorderings int
+	// commitModes has a bit for each app.CommitMode with which a task has committed.
+	commitModes uint8
+	// healedEarly is set if faults have ended while tasks ran, after turmoil.
+	healedEarly bool
+	turmoil     time.Duration
+	// longestHold is how long a task was held for one that did not proceed.
+	longestHold time.Duration
+	// irreducible names a feature that rules out Bounds.Reduce, if the test has used one.
+	irreducible string
+
+	// The remaining fields describe a single run. ignored is set once the order that the chooser has asked for has
+	// turned out to be impossible. Only the failures until then count, whose number is kept.
+	ignored bool
+	kept    int
+	// outlasted is set if faults were offered after Turmoil, and lastLateFault is the time of the last that struck.
+	outlasted     bool
+	lastLateFault ports.Instant
+}
+
+func (s *searchStats) add(run *searchStats) {
+	for l, n := range run.limits {
+		s.limits[l] += n
+	}
+	s.reorderings += run.reorderings
+	s.commitModes |= run.commitModes
+	s.healedEarly = s.healedEarly || run.healedEarly
+	s.turmoil = max(s.turmoil, run.turmoil)
+	s.longestHold = max(s.longestHold, run.longestHold)
+	s.irreducible = cmp.Or(s.irreducible, run.irreducible)
+}
+
+// prepareSearch applies the settings of a search, or of its transcript, to a new world.
+func (w *World) prepareSearch(p plan) {
+	switch {
+	case p.steps:
+		w.steps = newStepper(w, p.exhaustive)
+	case p.reorders:
+		w.order = &reorderer{w: w}
+	}
+	if p.kills {
+		w.faults.classes |= sim.FaultsOf(sim.FaultKill)
+	}
+	switch {
+	case p.atRequests && p.outlasts:
+		w.sim.DisturbAtRequests(math.MaxInt, !p.steps)
+	case p.atRequests: // each fault causes further requests, so the search would not end
+		w.sim.DisturbAtRequests(1, !p.steps)
+	}
+	if p.exhaustive != nil || p.steps || p.reorders || p.outlasts {
+		w.chooser.around = w.chooseInSearch
+	}
+}
+
+// chooseInSearch makes a decision of a search.
+func (w *World) chooseInSearch(site sim.Site, n int) int {
+	switch early := !w.chooser.begun; {
+	case w.search.ignored, early && site != sim.SiteWorkload:
+		return 0
+	case early && w.steps == nil:
+		w.search.limits.add(limitEarlyChoice)
+		return 0
+	}
+	w.steps.beforeChoice()
+	value := w.chooser.decide(site, n)
+	w.steps.afterChoice(site, value)
+	if value != 0 && site.Faults() != 0 && w.search.outlasted {
+		w.search.lastLateFault = w.sim.Now()
+	}
+	return value
+}
+
+// endTurmoil heals a cluster on which tasks still run. If outlasts is set, the chooser's faults go on.
+func (w *World) endTurmoil(turmoil time.Duration, outlasts bool) {
+	if outlasts {
+		w.search.outlasted = true
+		w.sim.HealScripted()
+		return
+	}
+	w.search.healedEarly, w.search.turmoil = true, turmoil
+	w.sim.Heal()
+}
+
+// ignoreRest ends the decisions of a run whose order is impossible. Later failures may be due to the futile wait.
+func (w *World) ignoreRest(reason limit) {
+	if s := &w.search; !s.ignored {
+		s.limits.add(reason)
+		s.ignored, s.kept = true, len(w.failures)
+	}
+}
+
+// concludeSearch completes the result of a run, and returns its statistics.
+func (w *World) concludeSearch(r *Result) searchStats {
+	if w.search.ignored {
+		r.Failures, r.sometimes = r.Failures[:w.search.kept], nil
+	}
+	r.Transcript.outlasts = w.search.outlasted || w.mode.outlasts && w.mode.atRequests
+	if w.steps != nil && w.mode.mergesReads {
+		w.search.irreducible = w.steps.state.obstacle()
+	}
+	return w.search
+}

@@ -1,0 +1,217 @@
+package simtest
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/kernel"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// runState computes the digests by which a reduced search recognises a state that another order has reached.
+//
+// A task's code is deterministic, so all that it has been told stands for its variables. To that a state adds the
+// stored data and locks, what the open snapshots see, and the time. It omits the values of timestamps. Whatever else has
+// a state of its own, such as an unfinished call or an outage, is represented by the path at its last change: it is equal
+// only if it has come about in the same way.
+type runState struct {
+	w *World
+	// search is nil unless the run belongs to a reduced search.
+	search *sim.Exhaustive
+	// path is a digest of the last state, and of all decisions and messages since.
+	path kernel.Digest
+	// faults has the path of each fault whose effects can last. background is the path of the last message that a client
+	// may follow up on its own, once faulty is set.
+	faults, background kernel.Digest
+	faulty             bool
+	storedState
+	// commits has the commit timestamps that tasks have been told, in ascending order.
+	commits []ports.Timestamp
+	// began is the start of the first task. All orders have the same data up to the timestamp common.
+	began  ports.Instant
+	common ports.Timestamp
+	begun  atomic.Bool
+	// feature names the first feature that rules out reduction.
+	feature atomic.Pointer[string]
+}
+
+// knowledge is the state of a task.
+type knowledge struct {
+	// history is a digest of its calls, results and choices, and of their times.
+	history kernel.Digest
+	// path is the run's path at the task's last step or message.
+	path kernel.Digest
+	// since is the last timestamp before its step.
+	since ports.Timestamp
+}
+
+// clockResolution is the difference in time that makes two states differ. Steps take far less.
+const clockResolution = 100 * time.Millisecond
+
+func newRunState(w *World, search *sim.Exhaustive) *runState {
+	st := &runState{w: w, path: kernel.Start}
+	if w.mode.mergesReads {
+		st.search = search
+	}
+	return st
+}
+
+func (st *runState) begin() {
+	st.began, st.common = st.w.sched.now(), st.w.sim.Allocated()
+	st.begun.Store(true)
+	st.readData()
+}
+
+func (st *runState) clock() uint64 { return uint64(st.w.sched.now().Sub(st.began) / clockResolution) }
+
+func (st *runState) cannotReduce(feature string) {
+	if st.begun.Load() {
+		st.feature.CompareAndSwap(nil, &feature)
+	}
+}
+
+// obstacle returns the feature that has ruled out reduction, or "".
+func (st *runState) obstacle() string {
+	if feature := st.feature.Load(); feature != nil {
+		return *feature
+	}
+	return ""
+}
+
+// tell adds an event and its time to the history of a task.
+func (st *runState) tell(a *actor, event string) {
+	a.told.history.Bytes([]byte(event))
+	a.told.history.Add(st.clock())
+	st.path.Add(uint64(a.told.history))
+	a.told.path = st.path
+}
+
+// onStart begins the history of a task. parent is nil if a process starts again.
+func (st *runState) onStart(a, parent *actor) {
+	if parent != nil {
+		st.tell(parent, "go")
+		a.told.history = parent.told.history
+	}
+	st.tell(a, a.lane)
+}
+
+func (st *runState) onStep(a *actor, step string) {
+	st.tell(a, step)
+	a.told.since = st.w.sim.Allocated()
+	st.markSteps(a)
+}
+
+func (st *runState) onCall(c *call) {
+	st.tell(c.actor, c.op)
+	c.actor.told.since = st.w.sim.Allocated()
+	switch over := len(st.w.tasks) == 0; {
+	case st.search == nil, over && (c.op == "timestamp" || c.op == "locks"):
+	case c.kind() == opaqueCall:
+		st.cannotReduce(fmt.Sprintf("the call %q", c.op))
+	case c.actor.stray && !over:
+		st.cannotReduce("a goroutine that World.Go has not started")
+	}
+}
+
+func (st *runState) onResult(c *call, err error) {
+	d := &c.actor.told.history
+	addFlags(d, err == nil, errors.Is(err, app.ErrConflict))
+	if e := (*app.Error)(nil); errors.As(err, &e) {
+		d.Bytes([]byte(e.Code.Error()))
+		d.Bytes(e.Key)
+		d.Add(uint64(e.Outcome))
+	}
+	st.tell(c.actor, "end")
+}
+
+// onCommitTS tells a task the rank of its commit timestamp, since the test can compare those of its tasks.
+func (st *runState) onCommitTS(a *actor, ts ports.Timestamp) {
+	rank, _ := slices.BinarySearch(st.commits, ts)
+	st.commits = slices.Insert(st.commits, rank, ts)
+	a.told.history.Add(uint64(digestOf(uint64(rank), uint64(len(st.commits)))))
+}
+
+func (st *runState) onRequest(x *exchange, to ports.StoreID, hdr *ports.Header, req ports.Request) {
+	st.onEvent(x, uint64(to))
+	reads := x.verb == ports.VerbGet || x.verb == ports.VerbBatchGet || x.verb == ports.VerbScan
+	switch {
+	case st.search == nil:
+	case st.w.faults.network.Interceptor != nil:
+		st.cannotReduce("an interceptor")
+	case hdr.Isolation != ports.IsolationSI:
+		st.cannotReduce("read committed isolation")
+	case x.verb == ports.VerbCoprocessor || x.verb.Opaque():
+		st.cannotReduce("requests that it builds itself")
+	case reads && x.call != nil && !st.covers(x.call.actor, ports.TxnOf(req)):
+		st.cannotReduce("the snapshot of an earlier call, or of another task")
+	}
+}
+
+// onEvent adds a request, or its end, to the path.
+func (st *runState) onEvent(x *exchange, detail uint64) {
+	st.path.Add(uint64(x.request))
+	st.path.Add(detail)
+	if x.call != nil && !x.call.ended {
+		x.call.actor.told.path = st.path
+	} else if st.faulty {
+		st.background = st.path
+	}
+}
+
+func (st *runState) beforeChoice() {
+	if st.search != nil {
+		st.search.Visit(uint64(st.path))
+	}
+}
+
+func (st *runState) afterChoice(site sim.Site, value int) {
+	st.path.Add(uint64(site))
+	st.path.Add(uint64(value))
+	switch a := st.w.sched.running(); {
+	case site == sim.SiteWorkload && a != nil && !a.stray:
+		st.tell(a, fmt.Sprint("choice ", value))
+	case value == 0, site == sim.SiteReorder:
+	case site == sim.SiteKill && st.w.mode.kills: // it leaves only histories that end, and locks
+	case site == sim.SiteRequestLost, site == sim.SiteReplyLost: // they leave only an unfinished call
+		st.faulty, st.background = true, digestOf(uint64(st.background), uint64(st.path))
+	default:
+		st.faulty = true
+		st.faults.Add(uint64(st.path))
+	}
+}
+
+// visit replaces the path by the digest of the current state, in which the stepper has a number of moves.
+func (st *runState) visit(s *stepper, moves int) {
+	if st.search == nil {
+		return
+	}
+	d := digestOf(uint64(moves), st.clock(), uint64(st.faults), uint64(st.data))
+	for _, a := range s.members {
+		d.Add(uint64(a.told.history))
+		d.Bytes([]byte(a.pace.next))
+		addFlags(&d, s.isMember(a), a.killed(), a.call.expired(), s.isMember(a) && a.pace.rounds.polls(st.data))
+		if s.inClient(a) {
+			d.Add(uint64(a.told.path))
+		}
+	}
+	for _, line := range st.w.sim.ScriptLines() {
+		st.faulty = true
+		if d.Add(uint64(line.Matched)); line.Struck > 0 {
+			d.Add(uint64(st.path))
+		}
+	}
+	if st.faulty && !slices.ContainsFunc(st.w.clients, (*client).busy) {
+		st.background = 0
+	}
+	d.Add(uint64(st.background))
+	st.addTransactions(&d, s)
+	st.path = d
+}
+
+// busy reports whether the client has an unfinished operation.
+func (c *client) busy() bool { return c.driver != nil && len(c.driver.Unfinished()) > 0 }

@@ -1,0 +1,309 @@
+package simtest
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+
+	"github.com/tikvx/tikvx/adapters/sim/kernel"
+	"github.com/tikvx/tikvx/adapters/sim/mvcc"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// storedState is the part of a [runState] that describes the stores' data, and the snapshots that can read it.
+type storedState struct {
+	// data is a digest of the newest values and of the locked keys, at the end of the last step. committing is set if one
+	// of these locks was prewritten.
+	data       kernel.Digest
+	committing bool
+	// snapshots has all snapshots and transactions, in the order of their timestamps.
+	snapshots []*snapshot
+}
+
+// snapshot is a snapshot or a transaction.
+type snapshot struct {
+	ts    ports.Timestamp
+	owner *actor
+	// name identifies it in all orders. It is its owner's history at its start.
+	name uint64
+	// scope is the View that it ends with, or nil. status is nil unless it is a transaction.
+	scope  *call
+	status func() (open, locking bool)
+	// writes is nil until only conflicts on these keys matter.
+	writes map[string]bool
+	// steps has the last timestamp before each step of a locking transaction.
+	steps []ports.Timestamp
+}
+
+// open adds the snapshot that a call has got.
+func (st *runState) open(c *call, ts ports.Timestamp, status func() (open, locking bool)) {
+	st.tell(c.actor, "open")
+	v := &snapshot{ts: ts, owner: c.actor, name: uint64(c.actor.told.history), status: status}
+	if c.opensView() {
+		v.scope = c.outer
+		v.scope.runs++
+	}
+	i, _ := st.find(ts)
+	st.snapshots = slices.Insert(st.snapshots, i, v)
+}
+
+func (st *runState) find(ts ports.Timestamp) (int, bool) {
+	return slices.BinarySearchFunc(st.snapshots, ts, func(v *snapshot, ts ports.Timestamp) int {
+		return cmp.Compare(v.ts, ts)
+	})
+}
+
+// nameOf returns the name of the transaction with a start timestamp.
+func (st *runState) nameOf(start ports.Timestamp) uint64 {
+	if i, found := st.find(start); found {
+		return st.snapshots[i].name
+	}
+	return uint64(start)
+}
+
+// isOpen reports whether the snapshot can be expected to be used again. covers checks that.
+func (st *runState) isOpen(v *snapshot) (open, locking bool) {
+	switch {
+	case v.owner.killed():
+		return false, false
+	case v.status != nil:
+		open, locking = v.status()
+		return open, open && locking
+	case v.scope != nil:
+		return !v.scope.ended, false
+	}
+	return st.w.tasks[v.owner] || v.owner == st.w.main && v.ts > st.common, false
+}
+
+// covers reports whether the states of the run have included what a task reads at a timestamp.
+func (st *runState) covers(a *actor, ts ports.Timestamp) bool {
+	return ts <= st.common || ts > a.told.since || slices.ContainsFunc(st.snapshots, func(v *snapshot) bool {
+		open, locking := st.isOpen(v)
+		return open && ts == v.ts || locking && ts > v.ts
+	})
+}
+
+// narrow notes that a transaction has done its reads, and adds its writes to its owner's history.
+func (st *runState) narrow(a *actor, start ports.Timestamp, prefix []byte, writes iter.Seq2[[]byte, []byte]) {
+	i, found := st.find(start)
+	if !found || st.search == nil {
+		return
+	}
+	v := st.snapshots[i]
+	v.writes = map[string]bool{}
+	for key, value := range writes {
+		v.writes[string(prefix)+string(key)] = true
+		a.told.history.Bytes(key)
+		a.told.history.Bytes(value)
+	}
+}
+
+// markSteps notes a step in the locking transactions of a task.
+func (st *runState) markSteps(a *actor) {
+	for _, v := range st.snapshots {
+		if _, locking := st.isOpen(v); locking && v.owner == a {
+			v.steps = append(v.steps, a.told.since)
+		}
+	}
+}
+
+// isLocking reports whether a task has an open transaction that takes locks before its commit.
+func (st *runState) isLocking(a *actor) bool {
+	return slices.ContainsFunc(st.snapshots, func(v *snapshot) bool {
+		_, locking := st.isOpen(v)
+		return locking && v.owner == a
+	})
+}
+
+// lockedByOther reports whether an open transaction of another running task has locked a key.
+func (st *runState) lockedByOther(a *actor, key string) bool {
+	return slices.ContainsFunc(holders(st.w.sim.Lock([]byte(key))), func(l mvcc.Lock) bool {
+		i, found := st.find(l.StartTS)
+		if !found {
+			return false
+		}
+		v := st.snapshots[i]
+		open, _ := st.isOpen(v)
+		return open && v.owner != a && st.w.steps.isMember(v.owner)
+	})
+}
+
+// holders returns a lock for each transaction that holds l, which may be nil.
+func holders(l *mvcc.Lock) []mvcc.Lock {
+	switch {
+	case l == nil:
+		return nil
+	case len(l.Shared()) > 0:
+		return l.Shared()
+	}
+	return []mvcc.Lock{*l}
+}
+
+// readData updates data and committing.
+func (st *runState) readData() {
+	d, engine := kernel.Start, st.w.sim.Engine()
+	st.committing = false
+	engine.Walk(func(key []byte, lock *mvcc.Lock, writes []mvcc.Write) bool {
+		addVisible(&d, key, writes, ports.MaxTimestamp)
+		for _, l := range holders(lock) {
+			d.Bytes(key)
+			d.Add(uint64(l.Kind))
+			st.committing = st.committing || l.Kind != ports.KindPessimisticLock
+		}
+		return true
+	})
+	engine.WalkRaw(func(family int, key, value []byte, expires uint64) {
+		d.Add(uint64(digestOf(uint64(family), expires)))
+		d.Bytes(key)
+		d.Bytes(value)
+	})
+	st.data = d
+}
+
+// addVisible adds the value that a key has at a timestamp, if any.
+func addVisible(d *kernel.Digest, key []byte, writes []mvcc.Write, ts ports.Timestamp) {
+	for i := len(writes) - 1; i >= 0; i-- {
+		switch w := &writes[i]; {
+		case w.CommitTS > ts:
+		case w.Kind == ports.KindPut:
+			d.Bytes(key)
+			d.Bytes(w.Value)
+			return
+		case w.Kind == ports.KindDelete:
+			return
+		}
+	}
+}
+
+// addTransactions adds what the newest data does not show: the open snapshots, the locks, and which transactions have
+// committed.
+func (st *runState) addTransactions(d *kernel.Digest, s *stepper) {
+	var open []*snapshot
+	for _, v := range st.snapshots {
+		if isOpen, _ := st.isOpen(v); isOpen {
+			open = append(open, v)
+		}
+	}
+	var sum kernel.Digest // a sum does not depend on the order
+	for i, v := range open {
+		sum += st.digestOfSnapshot(v, open[:i], s.inClient(v.owner))
+	}
+	d.Add(uint64(sum))
+	st.addRecords(d, open, st.addLocks(d, open))
+}
+
+// digestOfSnapshot returns what a snapshot sees, and on which keys its transaction would conflict. older has the open
+// snapshots before it, and inFlight is set if a call may be using it.
+func (st *runState) digestOfSnapshot(v *snapshot, older []*snapshot, inFlight bool) kernel.Digest {
+	d := digestOf(v.name)
+	st.w.sim.Engine().Walk(func(key []byte, _ *mvcc.Lock, writes []mvcc.Write) bool {
+		if v.writes == nil {
+			addVisible(&d, key, writes, v.ts)
+		}
+		if n := len(writes); n > 0 && v.mayWrite(string(key)) &&
+			(writes[n-1].CommitTS > v.ts || writes[n-1].StartTS == v.ts) {
+			d.Add(uint64(ports.KindLock))
+			d.Bytes(key)
+		}
+		return true
+	})
+	if _, locking := st.isOpen(v); locking || inFlight {
+		st.addLaterRecords(&d, v)
+	}
+	for _, other := range older { // age decides who waits for a lock, and whose rollback is a conflict for the other
+		if v.mayMeet(other) {
+			d += digestOf(v.name, other.name)
+		}
+	}
+	return d
+}
+
+func (v *snapshot) mayWrite(key string) bool {
+	return v.status != nil && (v.writes == nil || v.writes[key])
+}
+
+// mayMeet reports whether two transactions may write the same key.
+func (v *snapshot) mayMeet(other *snapshot) bool {
+	for key := range v.writes {
+		if other.mayWrite(key) {
+			return true
+		}
+	}
+	return v.status != nil && other.status != nil && v.writes == nil
+}
+
+// addLaterRecords adds, in their order, the records and the steps since the start of a transaction that can read at
+// later timestamps.
+func (st *runState) addLaterRecords(d *kernel.Digest, v *snapshot) {
+	type event struct {
+		at     ports.Timestamp
+		digest kernel.Digest
+	}
+	var events []event
+	st.w.sim.Engine().Walk(func(key []byte, _ *mvcc.Lock, writes []mvcc.Write) bool {
+		for i := len(writes) - 1; i >= 0 && writes[i].CommitTS > v.ts; i-- {
+			e := event{writes[i].CommitTS, digestOf(uint64(writes[i].Kind))}
+			e.digest.Bytes(key)
+			e.digest.Bytes(writes[i].Value)
+			events = append(events, e)
+		}
+		return true
+	})
+	for _, at := range v.steps {
+		events = append(events, event{at: at})
+	}
+	slices.SortStableFunc(events, func(a, b event) int { return cmp.Compare(a.at, b.at) })
+	for _, e := range events {
+		d.Add(uint64(e.digest))
+	}
+}
+
+// addLocks adds the locks, and returns the start timestamps of their transactions.
+func (st *runState) addLocks(d *kernel.Digest, open []*snapshot) (starts []ports.Timestamp) {
+	st.w.sim.Engine().Walk(func(_ []byte, lock *mvcc.Lock, _ []mvcc.Write) bool {
+		for _, l := range holders(lock) {
+			starts = append(starts, l.StartTS)
+			d.Add(st.nameOf(l.StartTS))
+			d.Bytes(l.Primary)
+			d.Bytes(l.Value)
+			d.Add((uint64(l.StartTS.Physical()) + l.TTL) / uint64(clockResolution.Milliseconds()))
+			addFlags(d, l.AsyncCommit, lock.ShrinkOnly())
+			d.Add(namesFrom(open, l.StartTS))
+			d.Add(namesFrom(open, l.MinCommitTS))
+		}
+		return true
+	})
+	return slices.Compact(starts)
+}
+
+// addRecords adds which transactions have committed, and the records that decide about the locks of others. For
+// [World.RequireSerializable] it adds the order of each key's versions.
+func (st *runState) addRecords(d *kernel.Digest, open []*snapshot, locking []ports.Timestamp) {
+	var committed uint64
+	ordered := st.w.serialOrder.Load() != nil
+	st.w.sim.Engine().Walk(func(key []byte, _ *mvcc.Lock, writes []mvcc.Write) bool {
+		for i := range writes {
+			w := &writes[i]
+			commits := w.Kind != ports.KindRollback
+			if commits {
+				committed += st.nameOf(w.StartTS)
+			}
+			if commits && ordered || slices.Contains(locking, w.StartTS) {
+				d.Bytes(key)
+				d.Add(uint64(digestOf(st.nameOf(w.StartTS), uint64(w.Kind), namesFrom(open, w.CommitTS))))
+			}
+		}
+		return true
+	})
+	d.Add(committed)
+}
+
+// namesFrom stands for a timestamp. It identifies the snapshots at or after it.
+func namesFrom(open []*snapshot, ts ports.Timestamp) (sum uint64) {
+	for _, v := range open {
+		if v.ts >= ts {
+			sum += v.name
+		}
+	}
+	return sum
+}

@@ -1,0 +1,277 @@
+package simtest
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/view"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// stepper lets the tasks take one step at a time, in the order that the chooser selects. The test's own goroutine
+// counts as a task until it calls Wait.
+//
+// A task is either held before its next step, or away: it steps, sleeps or waits. When a step is over, the chooser
+// selects a held task, or lets time pass until a task that is away has got further. Holding a task only delays it, so
+// each run is one that a real cluster can have.
+//
+// Only the running actor and the world goroutine use the fields. The methods that other parts of a World call do
+// nothing on a nil stepper.
+type stepper struct {
+	w     *World
+	state *runState
+	// members has the test's actor and all tasks that have ever run, in the order in which they were started.
+	members []*actor
+	// last has taken the last step. It is also the owner, until a fault delays it.
+	last, owner *actor
+	// progressed is when a task last began a step or got further.
+	progressed ports.Instant
+	// waitsUntil is 0 unless time passes for the tasks that are away. maxWait limits that time.
+	waitsUntil ports.Instant
+	maxWait    time.Duration
+	// alarm is the time of the last event that was added to end a step.
+	alarm ports.Instant
+	// arrivals counts the holds, and decisions the choices of a move.
+	arrivals, decisions int
+	polling             pollRound
+}
+
+// pace is the stepper's record of a task.
+type pace struct {
+	// next names the step before which the task is held, or is "". arrival is the number of the hold.
+	next    string
+	arrival int
+	// freeAt is the instant at which the task may begin a step without another hold, or 0.
+	freeAt ports.Instant
+	// overtaken is set if the trace shows the hold.
+	overtaken bool
+	// wanted has the keys that the task's step has tried to lock, or has found locked.
+	wanted []string
+	rounds rounds
+}
+
+func (p *pace) held() bool { return p.next != "" }
+
+const (
+	// quietTime exceeds the latency of a message. A step's background work is done if no event is due in that time.
+	quietTime = time.Millisecond
+	// backoffTime covers the backoffs of a call on a healthy cluster, and the restart of a process.
+	backoffTime = 20 * time.Millisecond
+	// maxStepTime ends a step although the cluster stays busy.
+	maxStepTime = 100 * time.Millisecond
+	// maxDecisions makes a run fair, and therefore end, even if its tasks can keep each other busy for ever.
+	maxDecisions = 1000
+)
+
+func newStepper(w *World, search *sim.Exhaustive) *stepper {
+	s := &stepper{w: w, state: newRunState(w, search), maxWait: maxHold}
+	w.sched.onIdle = s.onIdle
+	return s
+}
+
+// isMember reports whether the stepper orders the steps of an actor now.
+func (s *stepper) isMember(a *actor) bool {
+	w := s.w
+	return w.tasks[a] || a == w.main && len(w.tasks) > 0 && !w.parked
+}
+
+// hold blocks the running actor until it may take the named step.
+func (s *stepper) hold(a *actor, step string) {
+	w := s.w
+	free := a.pace.freeAt == w.sched.now()
+	a.pace.freeAt = 0
+	if free || !s.isMember(a) || a.killed() || w.search.ignored {
+		return
+	}
+	s.arrivals++
+	a.pace.next, a.pace.arrival = step, s.arrivals
+	a.pace.rounds.arrive(stackID())
+	s.onProgress()
+	inTime := a.call != nil && !a.call.ended && a.call.runs == 0 && !a.call.expired()
+	for a.pace.held() && !a.killed() {
+		w.sched.suspend(a)
+	}
+	a.pace.next = ""
+	if inTime && a.call.expired() && !a.call.outer.expired() && !w.search.ignored {
+		w.search.limits.add(limitDeadline)
+	}
+	s.state.onStep(a, step)
+}
+
+// onProgress is called when a task is held, has finished a call or has ended.
+func (s *stepper) onProgress() {
+	if s == nil {
+		return
+	}
+	s.progressed = s.w.sched.now()
+	if s.waitsUntil != 0 {
+		s.waitsUntil = 0
+		s.w.faults.closeOne()
+	}
+}
+
+// onIdle makes the next move if the last one is over.
+func (s *stepper) onIdle() {
+	switch now := s.w.sched.now(); {
+	case !slices.ContainsFunc(s.members, func(a *actor) bool { return a.pace.held() }), now < s.waitsUntil:
+	case s.waitsUntil != 0:
+		s.w.search.longestHold = s.maxWait
+		s.abandon(limitImpossible)
+	case s.w.sim.Next() <= now.Add(quietTime) && now < s.progressed.Add(maxStepTime):
+	case s.ownerWorks() && now < s.progressed.Add(backoffTime):
+		s.wakeAt(s.progressed.Add(backoffTime))
+	default:
+		s.move()
+	}
+}
+
+func (s *stepper) wakeAt(at ports.Instant) {
+	if s.alarm != at {
+		s.alarm = at
+		s.w.sim.After(at, func() {})
+	}
+}
+
+// ownerWorks reports whether the task of the last step is still in the client, or is being started again.
+func (s *stepper) ownerWorks() bool {
+	a := s.owner
+	return a != nil && s.isMember(a) && (a.killed() || s.inClient(a) && !a.call.isWatch() && !s.waitsForLock(a))
+}
+
+// inClient reports whether a task waits inside a call.
+func (s *stepper) inClient(a *actor) bool {
+	return a.call != nil && !a.pace.held() && !a.killed() && s.w.sched.waitsForWorld(a)
+}
+
+// waitsForLock reports whether a task waits for a lock that another task has yet to release. A call that has sent no
+// request waits in its client's queue, behind one that does.
+func (s *stepper) waitsForLock(a *actor) bool {
+	if !s.inClient(a) {
+		return false
+	}
+	keys := a.pace.wanted
+	if len(keys) == 0 && s.state.isLocking(a) {
+		for _, other := range s.members {
+			if s.inClient(other) && other.call.client == a.call.client {
+				keys = append(keys, other.pace.wanted...)
+			}
+		}
+	}
+	return slices.ContainsFunc(keys, func(key string) bool { return s.state.lockedByOther(a, key) })
+}
+
+// lineup sorts the tasks by what they can do next.
+type lineup struct {
+	// ready and polling have the held tasks, apart by whether their next step only repeats a poll.
+	ready, polling []*actor
+	// sleepers and pollingSleepers count the tasks that may get further as time passes.
+	sleepers, pollingSleepers int
+}
+
+func (s *stepper) lineUp() (l lineup) {
+	for _, a := range s.members {
+		if !s.isMember(a) {
+			continue
+		}
+		switch polls := a.pace.rounds.polls(s.state.data) && !a.killed(); {
+		case a.pace.held() && polls:
+			l.polling = append(l.polling, a)
+		case a.pace.held():
+			l.ready = append(l.ready, a)
+		case s.waitsForLock(a):
+			s.w.search.limits.add(limitLockWait)
+		case polls:
+			l.pollingSleepers++
+		default:
+			l.sleepers++
+		}
+	}
+	return l
+}
+
+// move lets the chooser select what happens next.
+func (s *stepper) move() {
+	s.state.readData()
+	l := s.lineUp()
+	switch {
+	case len(l.ready)+len(l.polling) == 0, s.continuePolling(&l):
+		return
+	case s.decisions == maxDecisions:
+		s.w.search.limits.add(limitSteps)
+		s.release(longestHeld(append(l.ready, l.polling...)))
+		return
+	}
+	// The task of the last step comes first, so that the first runs have the fewest switches. Reduction needs a list that
+	// depends only on the state.
+	if i := slices.Index(l.ready, s.last); i > 0 && !s.w.mode.mergesReads {
+		l.ready = slices.Concat(l.ready[i:], l.ready[:i])
+	}
+	var moves []func()
+	for _, a := range l.ready {
+		moves = append(moves, func() { s.release(a) })
+	}
+	if s.offerPolling(&l) {
+		moves = append(moves, func() { s.beginPolling(&l) })
+	}
+	if l.sleepers > 0 {
+		moves = append(moves, s.letTimePass)
+	}
+	if len(moves) > 1 {
+		s.decisions++
+	}
+	s.state.visit(s, len(moves))
+	moves[s.w.sim.Choose(sim.SiteReorder, len(moves))]()
+}
+
+func longestHeld(tasks []*actor) *actor {
+	return slices.MinFunc(tasks, func(a, b *actor) int { return cmp.Compare(a.pace.arrival, b.pace.arrival) })
+}
+
+// release lets a held task take its step.
+func (s *stepper) release(a *actor) {
+	s.traceSwitch(a)
+	a.pace.rounds.begin(s.state.data)
+	a.pace.next, a.pace.wanted = "", nil
+	s.last, s.owner = a, a
+	s.onProgress()
+	s.w.sched.schedule(a, s.w.sched.now())
+}
+
+// letTimePass holds all tasks until one of those that are away has got further. The time does not count against Calm.
+func (s *stepper) letTimePass() {
+	s.traceSwitch(nil)
+	s.owner = nil
+	s.waitsUntil = s.w.sched.now().Add(s.maxWait)
+	s.w.faults.open++
+	s.wakeAt(s.waitsUntil)
+}
+
+// abandon releases all tasks, since the move that the chooser has selected leads nowhere.
+func (s *stepper) abandon(reason limit) {
+	s.w.ignoreRest(reason)
+	for _, a := range s.members {
+		if a.pace.held() {
+			s.release(a)
+		}
+	}
+}
+
+// traceSwitch shows in the trace which tasks are overtaken by next, which may be nil.
+func (s *stepper) traceSwitch(next *actor) {
+	if s.w.txns == nil {
+		return
+	}
+	for _, a := range s.members {
+		if a != next && a.pace.held() && !a.pace.overtaken {
+			a.pace.overtaken = true
+			text := a.lane + " is held back before its " + a.pace.next
+			s.w.sim.Report(view.Event{Kind: view.Hold, State: "held", Task: a.lane, Text: text})
+		}
+	}
+	if next != nil && next.pace.overtaken {
+		next.pace.overtaken = false
+		s.w.sim.Report(view.Event{Kind: view.Hold, State: "running", Task: next.lane, Text: next.lane + " continues"})
+	}
+}

@@ -1,0 +1,164 @@
+package simtest
+
+import (
+	"iter"
+	"strings"
+	"time"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// callKind says how a reduced search treats a call.
+type callKind uint8
+
+const (
+	// opaqueCall may depend on timestamps, old versions or regions, which a state omits.
+	opaqueCall callKind = iota
+	// plainCall is a step. So is statusCall, which asks about another transaction.
+	plainCall
+	statusCall
+	// snapshotRead has the same result at any time, unless the client calls AwaitStep or a commit is under way.
+	snapshotRead
+	// finishingCall is a step only if the client calls AwaitStep.
+	finishingCall
+)
+
+func (c *call) kind() callKind {
+	switch c.op {
+	case "get", "batch get", "exists", "scan":
+		return snapshotRead
+	case "commit", "rollback":
+		return finishingCall
+	case "resolve outcome", "abort transaction":
+		return statusCall
+	case "update", "view", "snapshot", "begin", "statement", "flush", "delete range":
+		return plainCall
+	}
+	if c.locks() || strings.HasPrefix(c.op, "raw ") {
+		return plainCall
+	}
+	return opaqueCall
+}
+
+// expired reports whether the call, which may be nil, has passed the deadline of its context.
+func (c *call) expired() bool { return c != nil && !c.deadline.IsZero() && time.Until(c.deadline) <= 0 }
+
+// opensView reports whether the call gets the snapshot of the View around it.
+func (c *call) opensView() bool {
+	return c.op == "snapshot" && c.outer != nil && c.outer.op == "view" && c.outer.runs == 0
+}
+
+// begin is called before each task is started.
+func (s *stepper) begin() {
+	if s != nil && len(s.members) == 0 {
+		s.members = append(s.members, s.w.main)
+		s.state.begin()
+	}
+}
+
+func (s *stepper) onStart(a *actor) {
+	if s != nil {
+		s.members = append(s.members, a)
+		s.state.onStart(a, s.w.sched.running())
+	}
+}
+
+// onWait is called when the test begins to wait for the tasks. None of them may sleep for longer than the test waits.
+func (s *stepper) onWait(turmoil, calm time.Duration) {
+	if s != nil {
+		s.maxWait = min(turmoil, maxRunTime) + min(calm, maxRunTime)
+		s.onProgress()
+	}
+}
+
+// beforeCall holds the caller if its call is a step.
+func (s *stepper) beforeCall(c *call) {
+	if s == nil {
+		return
+	}
+	s.state.onCall(c)
+	merged := c.kind() == finishingCall || c.kind() == snapshotRead && !s.state.committing
+	if c.stepped = !c.opensView() && (!merged || !s.w.mode.mergesReads); c.stepped {
+		s.hold(c.actor, c.op)
+	}
+}
+
+func (s *stepper) afterCall(c *call, err error) {
+	if s != nil && !c.actor.stray {
+		s.state.onResult(c, err)
+		s.onProgress()
+	}
+}
+
+// holdEarly holds a task before the code that leads to its next call, if the mode asks for that. The call's deadline
+// then begins after the hold.
+func (s *stepper) holdEarly(a *actor) {
+	if s != nil && s.w.mode.holdsEarly {
+		s.hold(a, "next step")
+		a.pace.freeAt = s.w.sched.now()
+	}
+}
+
+func (s *stepper) beforeChoice() {
+	if s != nil {
+		s.state.beforeChoice()
+	}
+}
+
+func (s *stepper) afterChoice(site sim.Site, value int) {
+	if s == nil {
+		return
+	}
+	s.state.afterChoice(site, value)
+	if value != 0 && site.Faults() != 0 && site != sim.SiteKill {
+		s.owner = nil
+	}
+}
+
+// cannotReduce notes that the test uses a feature on which reduction would be wrong. Any goroutine may call it.
+func (s *stepper) cannotReduce(feature string) {
+	if s != nil {
+		s.state.cannotReduce(feature)
+	}
+}
+
+// pacer implements the interface of that name in package app.
+type pacer struct {
+	*readWitness
+	s *stepper
+}
+
+// caller returns the actor whose call is running, or nil.
+func (p pacer) caller() *actor {
+	if a := p.w.sched.running(); a != nil && a.call != nil {
+		return a
+	}
+	return nil
+}
+
+func (p pacer) AwaitStep(name string) {
+	if a := p.caller(); a != nil && (!a.call.stepped || a.call.op != name) {
+		p.s.hold(a, name)
+	}
+}
+
+func (p pacer) OnOpen(ts ports.Timestamp, status func() (open, locking bool)) {
+	if a := p.caller(); a != nil {
+		p.s.state.open(a.call, ts, status)
+	}
+}
+
+func (p pacer) OnWrites(start ports.Timestamp, writes iter.Seq2[[]byte, []byte]) {
+	if a := p.caller(); a != nil {
+		p.s.state.narrow(a, start, p.client.codec().Prefix(), writes)
+	}
+}
+
+func (p pacer) OnCommitTS(ts ports.Timestamp) {
+	if a := p.caller(); a != nil {
+		p.s.state.onCommitTS(a, ts)
+	}
+}
+
+func (p pacer) OnTimestampUse(feature string) { p.s.cannotReduce(feature) }

@@ -1,0 +1,101 @@
+package simtest
+
+import "github.com/tikvx/tikvx/adapters/sim/kernel"
+
+// A task that polls until another has acted has infinitely many orders. Once it only repeats itself, its steps are
+// therefore no moves of their own. A single move lets it poll until it does something new, as after a timeout.
+const (
+	// freeRounds is how often a task repeats a step, without learning anything, before it counts as polling.
+	freeRounds = 2
+	// maxPolls limits the steps of that move while a task that does not poll is held.
+	maxPolls = 128
+)
+
+// rounds detects that a task polls.
+type rounds struct {
+	// place is the call stack of the task's next step or, while the task is away, of its last.
+	place uint64
+	// messages is a digest of the current step's requests and replies, and seen has those of the earlier steps.
+	messages kernel.Digest
+	seen     map[kernel.Digest]bool
+	// repeats counts the steps at each place since the last new messages. looks has the data that they could see.
+	repeats map[uint64]int
+	looks   map[look]bool
+}
+
+type look struct {
+	place uint64
+	data  kernel.Digest
+}
+
+// arrive ends the task's step, and notes the place of the next.
+func (r *rounds) arrive(place uint64) {
+	if r.seen == nil {
+		r.seen, r.repeats, r.looks = map[kernel.Digest]bool{}, map[uint64]int{}, map[look]bool{}
+	}
+	if !r.seen[r.messages] {
+		clear(r.repeats)
+	}
+	r.seen[r.messages] = true
+	r.place = place
+}
+
+// begin begins the step at the task's place.
+func (r *rounds) begin(data kernel.Digest) {
+	r.repeats[r.place]++
+	r.looks[look{r.place, data}] = true
+	r.messages = kernel.Start
+}
+
+// polls reports whether the task only repeats itself, and has already seen this data.
+func (r *rounds) polls(data kernel.Digest) bool {
+	return r.repeats[r.place] >= freeRounds && r.looks[look{r.place, data}] && r.seen[r.messages]
+}
+
+// pollRound is the state of the move that lets tasks poll.
+type pollRound struct {
+	active bool
+	// ready and pollers are the numbers of those tasks at the start of the move, which ends when they change.
+	ready, pollers int
+	// steps counts the move's steps.
+	steps int
+	// offered identifies the situation in which the move was last offered.
+	offered look
+}
+
+func (l *lineup) pollers() int { return len(l.polling) + l.pollingSleepers }
+
+// offerPolling reports whether the chooser can let the tasks poll. That is offered once for each state of the data, and
+// whenever no other task is held.
+func (s *stepper) offerPolling(l *lineup) bool {
+	now := look{uint64(l.pollers()), s.state.data}
+	isNew := s.polling.offered != now
+	s.polling.offered = now
+	if l.pollers() == 0 {
+		return false
+	}
+	s.w.search.limits.add(limitPolling)
+	return isNew || len(l.ready) == 0
+}
+
+func (s *stepper) beginPolling(l *lineup) {
+	s.polling = pollRound{active: true, ready: len(l.ready), pollers: l.pollers()}
+	s.continuePolling(l)
+}
+
+// continuePolling makes the next step of an active move, and reports whether there was one.
+func (s *stepper) continuePolling(l *lineup) bool {
+	p := &s.polling
+	p.active = p.active && p.ready == len(l.ready) && p.pollers == l.pollers()
+	switch {
+	case !p.active:
+	case p.ready > 0 && p.steps == maxPolls:
+		s.abandon(limitPolls)
+	case len(l.polling) > 0:
+		p.steps++
+		s.release(longestHeld(l.polling))
+	default:
+		s.letTimePass()
+	}
+	return p.active
+}
