@@ -15,7 +15,8 @@ type pacer interface {
 	// commit.
 	OnOpen(ts ports.Timestamp, status func() (open, locking bool))
 	// OnWrites reports the writes of a transaction that is about to commit, if it can conflict only on their keys.
-	OnWrites(startTS ports.Timestamp, writes iter.Seq2[[]byte, []byte])
+	// validates is set if it checks its reads after the prewrite.
+	OnWrites(startTS ports.Timestamp, validates bool, writes iter.Seq2[[]byte, []byte])
 	// OnCommitTS reports that the caller gets a commit timestamp.
 	OnCommitTS(ts ports.Timestamp)
 	// OnTimestampUse reports that the caller may depend on other timestamps. It is called on any goroutine.
@@ -58,7 +59,7 @@ func (t *Txn) awaitCommitStep() {
 		p.OnTimestampUse("an option for the commit timestamp")
 	}
 	if !t.isLocking() && t.checks.empty() {
-		p.OnWrites(t.startTS, func(yield func(key, value []byte) bool) {
+		p.OnWrites(t.startTS, t.isSerializable(), func(yield func(key, value []byte) bool) {
 			for w := range t.Writes() {
 				if !yield(w.Key, w.Value) {
 					return

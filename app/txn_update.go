@@ -95,7 +95,6 @@ func (c *Client) Update(
 			return withRuns(err, attempts)
 		}
 		last = err
-		c.awaitStep("retry")
 		if err := c.sleep(ctx, "txnRetry", backoff); err != nil {
 			return withCause(withRuns(driverError(ctx, op, Aborted, err), attempts), last)
 		}

@@ -115,6 +115,7 @@ func (s *session) untried() (list phrases) {
 	list.addIf(len(sites) > 0 && s.bounds.Depth != 0, "other choices than the first at the sites %s", joinNames(sites))
 	list.addIf((s.steps || s.reorders) && s.totals.counts[sim.FaultStall] == 0,
 		"pauses between a call and the code after it, or while no other task sleeps or waits (see FaultStall)")
+	list.addIf(s.steps && s.totals.met.reruns > 0, "steps of other tasks between a conflict of Update and its retry")
 	list.addIf(met.has(limitLockWait), "timeouts of lock waits whose holder could step")
 	list.addIf(met.has(limitPolling), "steps of other tasks between the later rounds of a task that polls")
 	list.addIf(met.has(limitDeadline), "runs in which one held call misses its deadline and another sets it after its hold")

@@ -16,7 +16,7 @@ import (
 // run per sequence.
 //
 // With bounds.AllOrders, one task takes a step at a time. A step begins with a call of [app.CallHook], or with the
-// commit, rollback or retry of an Update, and includes the code up to the next step. The other tasks step while one
+// commit or rollback of an Update, and includes the code up to the next step. The other tasks step while one
 // sleeps, waits for a lock or is delayed by a fault. With bounds.Reorderings, the tasks run side by side, and a few times
 // in a run one is held back for a call of another. In both cases timers fire as usual, so a held task can miss its
 // deadline.

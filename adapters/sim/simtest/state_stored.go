@@ -31,6 +31,11 @@ type snapshot struct {
 	status func() (open, locking bool)
 	// writes is nil until only conflicts on these keys matter.
 	writes map[string]bool
+	// atomic is set if their prewrite locks all of them or none, and nothing can interrupt the commit. It can then be
+	// rolled back only if validates is set.
+	atomic, validates bool
+	// doomed is set if one of them has a newer record, in the state that is being computed.
+	doomed bool
 	// steps has the last timestamp before each step of a locking transaction.
 	steps []ports.Timestamp
 }
@@ -84,19 +89,28 @@ func (st *runState) covers(a *actor, ts ports.Timestamp) bool {
 }
 
 // narrow notes that a transaction has done its reads, and adds its writes to its owner's history.
-func (st *runState) narrow(a *actor, start ports.Timestamp, prefix []byte, writes iter.Seq2[[]byte, []byte]) {
+func (st *runState) narrow(
+	a *actor, start ports.Timestamp, validates bool, prefix []byte, writes iter.Seq2[[]byte, []byte],
+) {
 	i, found := st.find(start)
 	if !found || st.search == nil {
 		return
 	}
 	v := st.snapshots[i]
-	v.writes = map[string]bool{}
+	v.writes, v.validates = map[string]bool{}, validates
+	size := 0
 	for key, value := range writes {
 		v.writes[string(prefix)+string(key)] = true
 		a.told.history.Bytes(key)
 		a.told.history.Bytes(value)
+		size += len(key) + len(value)
 	}
+	w := st.w
+	v.atomic = size <= maxAtomicWrites && len(w.sim.Regions()) == 1 && w.sim.Faults()|w.faults.classes == 0 && !st.faulty
 }
+
+// maxAtomicWrites is far below the size at which a client splits a prewrite.
+const maxAtomicWrites = 256
 
 // markSteps notes a step in the locking transactions of a task.
 func (st *runState) markSteps(a *actor) {
@@ -196,6 +210,7 @@ func (st *runState) addTransactions(d *kernel.Digest, s *stepper) {
 // snapshots before it, and inFlight is set if a call may be using it.
 func (st *runState) digestOfSnapshot(v *snapshot, older []*snapshot, inFlight bool) kernel.Digest {
 	d := digestOf(v.name)
+	v.doomed = false
 	st.w.sim.Engine().Walk(func(key []byte, _ *mvcc.Lock, writes []mvcc.Write) bool {
 		if v.writes == nil {
 			addVisible(&d, key, writes, v.ts)
@@ -204,8 +219,9 @@ func (st *runState) digestOfSnapshot(v *snapshot, older []*snapshot, inFlight bo
 			(writes[n-1].CommitTS > v.ts || writes[n-1].StartTS == v.ts) {
 			d.Add(uint64(ports.KindLock))
 			d.Bytes(key)
+			v.doomed = v.atomic
 		}
-		return true
+		return !v.doomed // the store stops at the first conflict
 	})
 	if _, locking := st.isOpen(v); locking || inFlight {
 		st.addLaterRecords(&d, v)
@@ -222,8 +238,11 @@ func (v *snapshot) mayWrite(key string) bool {
 	return v.status != nil && (v.writes == nil || v.writes[key])
 }
 
-// mayMeet reports whether two transactions may write the same key.
+// mayMeet reports whether the order of two transactions' start timestamps can matter.
 func (v *snapshot) mayMeet(other *snapshot) bool {
+	if v.atomic && other.atomic && (v.doomed || other.doomed || !v.validates && !other.validates) {
+		return false
+	}
 	for key := range v.writes {
 		if other.mayWrite(key) {
 			return true

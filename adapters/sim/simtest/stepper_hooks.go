@@ -149,9 +149,9 @@ func (p pacer) OnOpen(ts ports.Timestamp, status func() (open, locking bool)) {
 	}
 }
 
-func (p pacer) OnWrites(start ports.Timestamp, writes iter.Seq2[[]byte, []byte]) {
+func (p pacer) OnWrites(start ports.Timestamp, validates bool, writes iter.Seq2[[]byte, []byte]) {
 	if a := p.caller(); a != nil {
-		p.s.state.narrow(a, start, p.client.codec().Prefix(), writes)
+		p.s.state.narrow(a, start, validates, p.client.codec().Prefix(), writes)
 	}
 }
 

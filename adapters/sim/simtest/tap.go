@@ -95,6 +95,7 @@ func (w walker) walk(v reflect.Value) {
 		if key := v.FieldByName("Key").Bytes(); len(key) > 0 && w.onLock != nil {
 			w.onLock(key)
 		}
+	case kind == reflect.Struct && v.Type() == reflect.TypeFor[ports.ReplyHeader](): // it only describes the reply's memory
 	case kind == reflect.Struct:
 		for i := range v.NumField() {
 			w.walk(v.Field(i))
