@@ -14,6 +14,8 @@ type pacer interface {
 	// OnOpen reports a new snapshot, or with a status a new transaction. A locking transaction takes locks before its
 	// commit.
 	OnOpen(ts ports.Timestamp, status func() (open, locking bool))
+	// OnDeadline reports the deadline of an Update, which its context need not have.
+	OnDeadline(ports.Instant)
 	// OnWrites reports the writes of a transaction that is about to commit, if it can conflict only on their keys.
 	// validates is set if it checks its reads after the prewrite.
 	OnWrites(startTS ports.Timestamp, validates bool, writes iter.Seq2[[]byte, []byte])
@@ -36,7 +38,7 @@ func (c *Client) noteTimestampUse(feature string) {
 	}
 }
 
-func (t *Txn) noteOpen() {
+func (t *Txn) noteOpen(deadline ports.Instant) {
 	p := t.snapshot.client.settings.pacer
 	if p == nil {
 		return
@@ -44,6 +46,7 @@ func (t *Txn) noteOpen() {
 	if t.explicitStart {
 		p.OnTimestampUse("StartAt")
 	}
+	p.OnDeadline(deadline)
 	p.OnOpen(t.startTS, func() (open, locking bool) { return !t.Finished(), t.isLocking() })
 }
 

@@ -233,7 +233,7 @@ func (c *Client) begin(
 	if t.flusher != nil {
 		t.flusher.open(ctx, t)
 	}
-	t.noteOpen()
+	t.noteOpen(deadline)
 	return t, nil
 }
 

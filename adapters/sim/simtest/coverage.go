@@ -99,7 +99,8 @@ func (s *session) cutsByRuns() (cuts phrases) {
 	cuts.addIf(len(missing) > 0, "these allowed faults never happened: %s", joinNames(missing))
 	cuts.addIf(stats.limits.has(limitSteps), "a run's order was varied for only %d steps", maxDecisions)
 	cuts.addIf(stats.limits.has(limitPolls), "a task was held for at most %d steps of tasks that poll", maxPolls)
-	cuts.addIf(stats.longestHold > 0, "a task was held for at most %v while no other stepped", stats.longestHold)
+	cuts.addIf(stats.longestHold > 0,
+		"while no other stepped, a task was held for at most %v, and an Update until its default timeout", stats.longestHold)
 	cuts.addIf(stats.limits.has(limitGoroutines), "goroutines that World.Go has not started were never held back")
 	cuts.addIf(s.coverage.Diverged > 0, "%s did not repeat, so the test is not deterministic, and runs may be missing",
 		plural(s.coverage.Diverged, "run"))
@@ -117,8 +118,11 @@ func (s *session) untried() (list phrases) {
 		"pauses between a call and the code after it, or while no other task sleeps or waits (see FaultStall)")
 	list.addIf(s.steps && s.totals.met.reruns > 0, "steps of other tasks between a conflict of Update and its retry")
 	list.addIf(met.has(limitLockWait), "timeouts of lock waits whose holder could step")
+	list.addIf(met.has(limitLockRounds), "faults in the later rounds of a wait for a lock")
 	list.addIf(met.has(limitPolling), "steps of other tasks between the later rounds of a task that polls")
 	list.addIf(met.has(limitDeadline), "runs in which one held call misses its deadline and another sets it after its hold")
+	list.addIf(s.bounds.Reduce && met.has(limitClock),
+		"runs that differ only in when a fault has cost time (for tasks that measure it, call World.Clock)")
 	list.addIf(s.kills, "a process that stays down for more than %v", shortDowntime)
 	list.addIf(s.cfg.GCLife > 0, "GC after Turmoil")
 	list.addIf(true, "other random backoffs than those of seed %#x", s.cfg.Seed)

@@ -26,6 +26,10 @@ const (
 	limitDeadline
 	// limitLockWait: a task has waited for a lock whose holder could step.
 	limitLockWait
+	// limitLockRounds: a call has asked about a lock again and again.
+	limitLockRounds
+	// limitClock: time has passed that the state omits.
+	limitClock
 	// limitPolling: a task has polled. limitPolls: it has not stopped while another was held.
 	limitPolling
 	limitPolls
@@ -105,6 +109,9 @@ func (w *World) chooseInSearch(site sim.Site, n int) int {
 		return 0
 	case early && w.steps == nil:
 		w.search.limits.add(limitEarlyChoice)
+		return 0
+	case site.Faults() != 0 && w.steps.onlyRepeats() && (site.Faults()&sim.AppFaults == 0 || w.steps.submitting):
+		w.search.limits.add(limitLockRounds)
 		return 0
 	}
 	w.steps.beforeChoice()

@@ -36,6 +36,8 @@ type runState struct {
 	began  ports.Instant
 	common ports.Timestamp
 	begun  atomic.Bool
+	// timed is set once the test has shown that it depends on time.
+	timed bool
 	// feature names the first feature that rules out reduction.
 	feature atomic.Pointer[string]
 }
@@ -48,6 +50,8 @@ type knowledge struct {
 	path kernel.Digest
 	// since is the last timestamp before its step.
 	since ports.Timestamp
+	// at is the time of the last event in history.
+	at ports.Instant
 }
 
 // clockResolution is the difference in time that makes two states differ. Steps take far less.
@@ -67,7 +71,21 @@ func (st *runState) begin() {
 	st.readData()
 }
 
-func (st *runState) clock() uint64 { return uint64(st.w.sched.now().Sub(st.began) / clockResolution) }
+// clock returns the time of the state. Each lost message costs time, which would make all later states differ. So time
+// counts only once a task has slept or stalled, or the test has asked for a clock or written a key with a TTL.
+func (st *runState) clock() uint64 {
+	ticks := uint64(st.w.sched.now().Sub(st.began) / clockResolution)
+	if ticks == 0 || !st.begun.Load() || st.timed || len(st.w.faults.clocks) > 0 {
+		return ticks
+	}
+	st.w.search.limits.add(limitClock)
+	return 0
+}
+
+// noteSleep is called for a task that has neither been held nor waited in a call since its last event.
+func (st *runState) noteSleep(a *actor) {
+	st.timed = st.timed || st.w.steps.isMember(a) && st.w.sched.now().Sub(a.told.at) >= clockResolution
+}
 
 func (st *runState) cannotReduce(feature string) {
 	if st.begun.Load() {
@@ -88,7 +106,7 @@ func (st *runState) tell(a *actor, event string) {
 	a.told.history.Bytes([]byte(event))
 	a.told.history.Add(st.clock())
 	st.path.Add(uint64(a.told.history))
-	a.told.path = st.path
+	a.told.path, a.told.at = st.path, st.w.sched.now()
 }
 
 // onStart begins the history of a task. parent is nil if a process starts again.
@@ -107,6 +125,7 @@ func (st *runState) onStep(a *actor, step string) {
 }
 
 func (st *runState) onCall(c *call) {
+	st.noteSleep(c.actor)
 	st.tell(c.actor, c.op)
 	c.actor.told.since = st.w.sim.Allocated()
 	switch over := len(st.w.tasks) == 0; {
@@ -147,7 +166,7 @@ func (st *runState) onRequest(x *exchange, to ports.StoreID, hdr *ports.Header, 
 		st.cannotReduce("read committed isolation")
 	case x.verb == ports.VerbCoprocessor || x.verb.Opaque():
 		st.cannotReduce("requests that it builds itself")
-	case reads && x.call != nil && !st.covers(x.call.actor, ports.TxnOf(req)):
+	case reads && x.call != nil && !x.call.actor.killed() && !st.covers(x.call.actor, ports.TxnOf(req)):
 		st.cannotReduce("the snapshot of an earlier call, or of another task")
 	}
 }
@@ -180,7 +199,7 @@ func (st *runState) afterChoice(site sim.Site, value int) {
 	case site == sim.SiteRequestLost, site == sim.SiteReplyLost: // they leave only an unfinished call
 		st.faulty, st.background = true, digestOf(uint64(st.background), uint64(st.path))
 	default:
-		st.faulty = true
+		st.faulty, st.timed = true, true
 		st.faults.Add(uint64(st.path))
 	}
 }
@@ -190,11 +209,17 @@ func (st *runState) visit(s *stepper, moves int) {
 	if st.search == nil {
 		return
 	}
+	for _, a := range s.members {
+		if s.isMember(a) && !a.pace.held() && !s.inClient(a) {
+			st.noteSleep(a)
+		}
+	}
 	d := digestOf(uint64(moves), st.clock(), uint64(st.faults), uint64(st.data))
 	for _, a := range s.members {
 		d.Add(uint64(a.told.history))
 		d.Bytes([]byte(a.pace.next))
-		addFlags(&d, s.isMember(a), a.killed(), a.call.expired(), s.isMember(a) && a.pace.rounds.polls(st.data))
+		d.Add(a.pace.rounds.place)
+		addFlags(&d, s.isMember(a), a.killed(), s.expired(a.call), s.isMember(a) && a.pace.rounds.polls(st.data))
 		if s.inClient(a) {
 			d.Add(uint64(a.told.path))
 		}

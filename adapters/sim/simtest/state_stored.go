@@ -167,6 +167,7 @@ func (st *runState) readData() {
 		return true
 	})
 	engine.WalkRaw(func(family int, key, value []byte, expires uint64) {
+		st.timed = st.timed || expires != 0
 		d.Add(uint64(digestOf(uint64(family), expires)))
 		d.Bytes(key)
 		d.Bytes(value)
@@ -285,7 +286,8 @@ func (st *runState) addLocks(d *kernel.Digest, open []*snapshot) (starts []ports
 			d.Add(st.nameOf(l.StartTS))
 			d.Bytes(l.Primary)
 			d.Bytes(l.Value)
-			d.Add((uint64(l.StartTS.Physical()) + l.TTL) / uint64(clockResolution.Milliseconds()))
+			left := l.StartTS.Physical() + int64(l.TTL) - st.w.faults.network.PD.Physical()
+			d.Add(uint64(max(left+500, 0) / 1000)) // in seconds
 			addFlags(d, l.AsyncCommit, lock.ShrinkOnly())
 			d.Add(namesFrom(open, l.StartTS))
 			d.Add(namesFrom(open, l.MinCommitTS))

@@ -3,9 +3,11 @@ package simtest
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/kernel"
 	"github.com/tikvx/tikvx/adapters/sim/view"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -24,7 +26,7 @@ type stepper struct {
 	state *runState
 	// members has the test's actor and all tasks that have ever run, in the order in which they were started.
 	members []*actor
-	// last has taken the last step. It is also the owner, until a fault delays it.
+	// last has taken the last step. It is also the owner, until it stalls or time is let pass.
 	last, owner *actor
 	// progressed is when a task last began a step or got further.
 	progressed ports.Instant
@@ -35,7 +37,11 @@ type stepper struct {
 	alarm ports.Instant
 	// arrivals counts the holds, and decisions the choices of a move.
 	arrivals, decisions int
-	polling             pollRound
+	// fresh and repeated count the requests in flight, by whether they only ask again about a lock.
+	fresh, repeated int
+	// submitting is set while a request is being sent.
+	submitting bool
+	polling    pollRound
 }
 
 // pace is the stepper's record of a task.
@@ -49,7 +55,9 @@ type pace struct {
 	overtaken bool
 	// wanted has the keys that the task's step has tried to lock, or has found locked.
 	wanted []string
-	rounds rounds
+	// answered has the requests of the step that have got a reply, each with the locks at its time.
+	answered []kernel.Digest
+	rounds   rounds
 }
 
 func (p *pace) held() bool { return p.next != "" }
@@ -59,6 +67,9 @@ const (
 	quietTime = time.Millisecond
 	// backoffTime covers the backoffs of a call on a healthy cluster, and the restart of a process.
 	backoffTime = 20 * time.Millisecond
+	// maxDelay covers a lost message and the locks of a dead process. deadlineMargin is the time that tasks get for their
+	// steps before a deadline.
+	maxDelay, deadlineMargin = 35 * time.Second, 100 * time.Millisecond
 	// maxStepTime ends a step although the cluster stays busy.
 	maxStepTime = 100 * time.Millisecond
 	// maxDecisions makes a run fair, and therefore end, even if its tasks can keep each other busy for ever.
@@ -74,7 +85,7 @@ func newStepper(w *World, search *sim.Exhaustive) *stepper {
 // isMember reports whether the stepper orders the steps of an actor now.
 func (s *stepper) isMember(a *actor) bool {
 	w := s.w
-	return w.tasks[a] || a == w.main && len(w.tasks) > 0 && !w.parked
+	return w.tasks[a] || a == w.main && (a.pace.held() || len(w.tasks) > 0 && !w.parked)
 }
 
 // hold blocks the running actor until it may take the named step.
@@ -85,16 +96,17 @@ func (s *stepper) hold(a *actor, step string) {
 	if free || !s.isMember(a) || a.killed() || w.search.ignored {
 		return
 	}
+	s.state.noteSleep(a)
 	s.arrivals++
 	a.pace.next, a.pace.arrival = step, s.arrivals
 	a.pace.rounds.arrive(stackID())
 	s.onProgress()
-	inTime := a.call != nil && !a.call.ended && a.call.runs == 0 && !a.call.expired()
+	inTime := a.call != nil && a.call.runs == 0 && !s.expired(a.call)
 	for a.pace.held() && !a.killed() {
 		w.sched.suspend(a)
 	}
 	a.pace.next = ""
-	if inTime && a.call.expired() && !a.call.outer.expired() && !w.search.ignored {
+	if inTime && s.expired(a.call) && !s.expired(a.call.outer) && !w.search.ignored {
 		w.search.limits.add(limitDeadline)
 	}
 	s.state.onStep(a, step)
@@ -102,9 +114,6 @@ func (s *stepper) hold(a *actor, step string) {
 
 // onProgress is called when a task is held, has finished a call or has ended.
 func (s *stepper) onProgress() {
-	if s == nil {
-		return
-	}
 	s.progressed = s.w.sched.now()
 	if s.waitsUntil != 0 {
 		s.waitsUntil = 0
@@ -120,8 +129,8 @@ func (s *stepper) onIdle() {
 		s.w.search.longestHold = s.maxWait
 		s.abandon(limitImpossible)
 	case s.w.sim.Next() <= now.Add(quietTime) && now < s.progressed.Add(maxStepTime):
-	case s.ownerWorks() && now < s.progressed.Add(backoffTime):
-		s.wakeAt(s.progressed.Add(backoffTime))
+	case now < s.ownerEnd():
+		s.wakeAt(s.ownerEnd())
 	default:
 		s.move()
 	}
@@ -134,10 +143,30 @@ func (s *stepper) wakeAt(at ports.Instant) {
 	}
 }
 
-// ownerWorks reports whether the task of the last step is still in the client, or is being started again.
-func (s *stepper) ownerWorks() bool {
+// ownerEnd returns until when the task of the last step may go on alone, or 0.
+//
+// A transaction takes effect at one instant, so it makes no difference whether others step while it is delayed, or
+// before or after that. The exception is a deadline that would pass meanwhile. A raw write can take effect twice, and an
+// interceptor can hold a request for another task.
+func (s *stepper) ownerEnd() ports.Instant {
 	a := s.owner
-	return a != nil && s.isMember(a) && (a.killed() || s.inClient(a) && !a.call.isWatch() && !s.waitsForLock(a))
+	switch {
+	case a == nil || !s.isMember(a):
+		return 0
+	case a.killed():
+		return s.progressed.Add(backoffTime)
+	case !s.inClient(a), a.call.isWatch(), strings.HasPrefix(a.call.op, "raw "), s.waitsForLock(a):
+		return 0
+	case a.call.kind() == opaqueCall, s.w.faults.network.Interceptor != nil:
+		return s.progressed.Add(backoffTime)
+	}
+	end := s.progressed.Add(maxDelay)
+	for _, other := range s.members {
+		if left := s.timeLeft(other.call); other.pace.held() && left > 0 && left < maxDelay+deadlineMargin {
+			end = min(end, s.w.sched.now().Add(left-deadlineMargin))
+		}
+	}
+	return max(end, s.progressed.Add(backoffTime))
 }
 
 // inClient reports whether a task waits inside a call.
@@ -233,17 +262,25 @@ func longestHeld(tasks []*actor) *actor {
 func (s *stepper) release(a *actor) {
 	s.traceSwitch(a)
 	a.pace.rounds.begin(s.state.data)
-	a.pace.next, a.pace.wanted = "", nil
+	a.pace.next, a.pace.wanted, a.pace.answered = "", nil, nil
 	s.last, s.owner = a, a
 	s.onProgress()
 	s.w.sched.schedule(a, s.w.sched.now())
 }
 
 // letTimePass holds all tasks until one of those that are away has got further. The time does not count against Calm.
+// No Update is held past the default timeout, which a test without deadlines does not expect.
 func (s *stepper) letTimePass() {
 	s.traceSwitch(nil)
 	s.owner = nil
 	s.waitsUntil = s.w.sched.now().Add(s.maxWait)
+	for _, a := range s.members {
+		for c := a.call; c != nil && a.pace.held(); c = c.outer {
+			if end := c.timeout.Add(-time.Second); c.deadline.IsZero() && end > s.w.sched.now() {
+				s.waitsUntil = min(s.waitsUntil, end)
+			}
+		}
+	}
 	s.w.faults.open++
 	s.wakeAt(s.waitsUntil)
 }

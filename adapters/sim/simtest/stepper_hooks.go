@@ -41,8 +41,21 @@ func (c *call) kind() callKind {
 	return opaqueCall
 }
 
-// expired reports whether the call, which may be nil, has passed the deadline of its context.
-func (c *call) expired() bool { return c != nil && !c.deadline.IsZero() && time.Until(c.deadline) <= 0 }
+// timeLeft returns the time until the first known deadline of a call, which may be nil, and of the calls around it.
+func (s *stepper) timeLeft(c *call) time.Duration {
+	left := ports.Forever
+	for ; c != nil && !c.ended; c = c.outer {
+		if !c.deadline.IsZero() {
+			left = min(left, time.Until(c.deadline))
+		}
+		if c.timeout != 0 {
+			left = min(left, c.timeout.Sub(s.w.sched.now()))
+		}
+	}
+	return left
+}
+
+func (s *stepper) expired(c *call) bool { return s.timeLeft(c) <= 0 }
 
 // opensView reports whether the call gets the snapshot of the View around it.
 func (c *call) opensView() bool {
@@ -61,6 +74,14 @@ func (s *stepper) onStart(a *actor) {
 	if s != nil {
 		s.members = append(s.members, a)
 		s.state.onStart(a, s.w.sched.running())
+	}
+}
+
+// onEnd is called before a task is removed.
+func (s *stepper) onEnd(a *actor) {
+	if s != nil {
+		s.state.noteSleep(a)
+		s.onProgress()
 	}
 }
 
@@ -111,7 +132,7 @@ func (s *stepper) afterChoice(site sim.Site, value int) {
 		return
 	}
 	s.state.afterChoice(site, value)
-	if value != 0 && site.Faults() != 0 && site != sim.SiteKill {
+	if value != 0 && site.Faults()&sim.AppFaults != 0 && site != sim.SiteKill && site != sim.SiteConflict {
 		s.owner = nil
 	}
 }
@@ -146,6 +167,12 @@ func (p pacer) AwaitStep(name string) {
 func (p pacer) OnOpen(ts ports.Timestamp, status func() (open, locking bool)) {
 	if a := p.caller(); a != nil {
 		p.s.state.open(a.call, ts, status)
+	}
+}
+
+func (p pacer) OnDeadline(deadline ports.Instant) {
+	if a := p.caller(); a != nil {
+		a.call.timeout = deadline
 	}
 }
 

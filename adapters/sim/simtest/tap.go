@@ -2,6 +2,7 @@ package simtest
 
 import (
 	"reflect"
+	"slices"
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/kernel"
@@ -26,8 +27,15 @@ func (t tap) Submit(
 		x.call = a.call
 		x.noteWantedKeys(req)
 	}
+	x.inFlight = &t.s.fresh
+	if x.call != nil && x.repeats() {
+		x.inFlight = &t.s.repeated
+	}
+	*x.inFlight++
 	x.state.onRequest(x, to.Store, hdr, req)
+	t.s.submitting = true
 	t.Client.Submit(to, hdr, req, deadline, tok, x)
+	t.s.submitting = false
 }
 
 // exchange is a request that waits for its reply.
@@ -38,11 +46,33 @@ type exchange struct {
 	call    *call
 	verb    ports.Verb
 	request kernel.Digest
+	// withLocks is 0 unless the step has met a lock. It is then a digest of the request and of those keys' locks.
+	withLocks kernel.Digest
+	// inFlight is the counter that includes the request.
+	inFlight *int
 }
+
+// repeats reports whether the step waits for locks, and has already got a reply to this request while they were the
+// same.
+func (x *exchange) repeats() bool {
+	p := &x.call.actor.pace
+	for _, key := range p.wanted {
+		if l := x.state.w.sim.Lock([]byte(key)); l != nil {
+			x.withLocks += digestOf(uint64(x.request), uint64(l.StartTS))
+		}
+	}
+	return x.withLocks != 0 && slices.Contains(p.answered, x.withLocks)
+}
+
+// onlyRepeats reports whether all requests in flight only ask again about a lock. A wait has dozens of these rounds,
+// and a search offers faults in the first.
+func (s *stepper) onlyRepeats() bool { return s != nil && s.repeated > 0 && s.fresh == 0 }
 
 func (x *exchange) want(key []byte) bool {
 	p := &x.call.actor.pace
-	p.wanted = append(p.wanted, string(key))
+	if !slices.Contains(p.wanted, string(key)) {
+		p.wanted = append(p.wanted, string(key))
+	}
 	return true
 }
 
@@ -56,14 +86,16 @@ func (x *exchange) noteWantedKeys(req ports.Request) {
 
 // Post implements [ports.Sink].
 func (x *exchange) Post(ev ports.Event) {
+	*x.inFlight--
 	if c := x.call; c != nil && ev.Reply != nil && ev.Reply.Region() == nil {
 		both := x.request
 		walker{digest: &both, onLock: x.want}.walk(reflect.ValueOf(ev.Reply))
-		if !c.ended {
-			c.actor.pace.rounds.messages.Add(uint64(both))
+		if p := &c.actor.pace; !c.ended && x.inFlight == &x.state.w.steps.fresh {
+			p.answered = append(p.answered, x.withLocks)
+			p.rounds.messages.Add(uint64(both))
 		}
 		if x.reachesCaller() {
-			c.actor.told.history.Add(uint64(both))
+			c.actor.told.history += resultOf(ev.Reply, both)
 		}
 	}
 	x.state.onEvent(x, uint64(ev.Kind))
@@ -76,6 +108,30 @@ func (x *exchange) reachesCaller() bool {
 		return x.verb == ports.VerbPessimisticLock // a retry's early locks
 	}
 	return !message.Foreign(x.verb) || x.call.kind() == statusCall
+}
+
+// resultOf returns what a reply adds to a history, given the digest of the whole exchange. For a read that is the sum of
+// its pairs, whatever locks it has met on the way.
+func resultOf(reply ports.Reply, whole kernel.Digest) (sum kernel.Digest) {
+	var pairs []ports.Pair
+	switch r := reply.(type) {
+	case *ports.GetReply:
+		if r.Err == nil {
+			return whole
+		}
+	case *ports.BatchGetReply:
+		pairs = r.Pairs
+	default:
+		return whole
+	}
+	for _, p := range pairs {
+		if d := kernel.Start; p.Err == nil {
+			d.Bytes(p.Key)
+			d.Bytes(p.Value)
+			sum += d
+		}
+	}
+	return sum
 }
 
 // walker adds a message to a digest, without the values of its timestamps and the details of locks.

@@ -72,11 +72,11 @@ func (w *World) startTask(name, started string, p *process, f func() error) *act
 
 // removeTask stops waiting for a task.
 func (w *World) removeTask(a *actor) {
+	w.steps.onEnd(a)
 	delete(w.tasks, a)
 	if w.order != nil {
 		w.order.ended(a)
 	}
-	w.steps.onProgress()
 	w.faults.onTasksChanged()
 	w.unpark()
 }
