@@ -24,6 +24,8 @@ type Retry struct {
 	commitTime time.Duration
 	// loadBackoff is the minimum backoff after the last run of a pipelined transaction, or 0.
 	loadBackoff time.Duration
+	// longestRun is the duration of the longest failed run of a pipelined transaction.
+	longestRun time.Duration
 }
 
 // The backoff of a serializable transaction grows with the duration of its failed commit. That growth is limited to
@@ -44,8 +46,9 @@ const maxRunTimes = 4
 
 // PipelinedRunFailed draws the next backoff from the duration of a pipelined transaction's run, which lasted from began
 // until now. A load that retries while a rival is still running flushes keys that the rival has yet to write, and so
-// aborts it. The first retry is exempt, because a single conflict is usually with a short transaction. So is a conflict
-// with a committed write, whose transaction has finished.
+// aborts it. The run counts as no longer than the longest earlier run, because a single slow run may have waited for a
+// store that has since recovered. The first retry is thus exempt. So is a conflict with a committed write, whose
+// transaction has finished.
 //
 // It returns the deadline for [Retry.Next]. An extensible deadline is postponed by the run, and by most of the
 // backoff: at most [maxRetryBackoff] counts. Any other deadline limits the backoff to a quarter of the time that
@@ -54,7 +57,8 @@ func (r *Retry) PipelinedRunFailed(
 	o *Outcome, began, now, deadline ports.Instant, extensible bool, rnd *sm.Rand,
 ) ports.Instant {
 	took := now.Sub(began)
-	limit := took * time.Duration(min(2*r.runs, maxRunTimes))
+	limit := min(took, r.longestRun) * time.Duration(min(2*r.runs, maxRunTimes))
+	r.longestRun = max(r.longestRun, took)
 	if !extensible {
 		limit = min(limit, (deadline.Sub(now)-took)/4)
 	}

@@ -142,6 +142,25 @@ func TestPipelinedBackoffGrowsWithTheRunTime(t *testing.T) {
 	}
 }
 
+// Only the second slow run causes a long backoff, even if a quick run lies between the two.
+func TestPipelinedBackoffIgnoresASingleSlowRun(t *testing.T) {
+	const quick, slow = 10 * time.Millisecond, 5 * time.Second
+	var r Retry
+	rnd := sm.NewRand(1)
+	o := Outcome{Kind: Aborted, Failure: sm.Failure{Code: sm.FailConflict}}
+	backoffAfter := func(run time.Duration) time.Duration {
+		now := ports.Instant(0).Add(run)
+		pause, again := r.Next(&o, now, r.PipelinedRunFailed(&o, 0, now, now.Add(time.Minute), true, &rnd), &rnd)
+		require.True(t, again)
+		return pause
+	}
+	for _, run := range []time.Duration{quick, quick, slow, quick} {
+		require.Less(t, backoffAfter(run), retryCap)
+	}
+	require.Greater(t, backoffAfter(slow), slow)
+	require.Less(t, backoffAfter(quick), retryCap)
+}
+
 // Each run takes a minute. The timeouts suffice for the given number of runs.
 func TestPipelinedBackoffLeavesTimeForTheRetry(t *testing.T) {
 	for name, c := range map[string]struct {
