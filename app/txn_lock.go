@@ -322,7 +322,7 @@ func (t *Txn) lockPessimistic(ctx context.Context, op string, keys [][]byte, s *
 		return session.Lock(keys, s.LockOptions, &t.buffer)
 	})
 	err := call.errorOf(&done.End)
-	if !errors.Is(err, ErrMisuse) { // a rejected call has requested no lock
+	if !errors.Is(err, ErrMisuse) && !errors.Is(err, ErrUnsupported) { // a rejected call is no part of the lock order
 		t.recordRetryKeys(ctx, keys, s)
 	}
 	if err != nil {

@@ -33,11 +33,12 @@ import (
 //
 // If Update is given both options, a retry repeats the last attempt's lock calls, in their order and with the values,
 // before it calls fn. fn's reads then cannot go stale while it waits for those keys. The retry holds them until it
-// finishes, even if fn does not lock them again. It stops before the first call that requested a new key with [Shared],
-// or that did not get a key within a limited wait: with [NoWait], [WaitUpTo] or a shorter context than ctx. Other calls
-// with a limited wait are repeated without waiting, and only if an ordinary call follows. If fn now locks other keys,
-// it does so after the repeated calls, which can cause a deadlock even if all transactions lock their keys in the same
-// order.
+// finishes, even if fn does not lock them again. It stops before the first call that did not get a key within a limited
+// wait: with [NoWait], [WaitUpTo] or a shorter context than ctx. Other calls with a limited wait are repeated without
+// waiting. These calls and [Shared] locks are repeated only if an ordinary call follows. If fn now writes a key whose
+// shared lock was repeated, or locks it exclusively, the commit or that lock call fails with ErrConflict, and Update
+// retries. If fn now locks other keys, it does so after the repeated calls, which can cause a deadlock even if all
+// transactions lock their keys in the same order.
 //
 // Since fn may no longer need those keys, the retry releases them and calls fn without them if a repeated call fails,
 // if one holder keeps it waiting a few seconds longer than Update had run before, or after three quarters of the
@@ -233,9 +234,15 @@ func (t *Txn) reserve(ctx context.Context, op string, r pessimistic.RetryCall, l
 		return err
 	}
 	defer c.driver.Leave()
-	call := t.newLockCall(ctx, op, limits.Deadline, &lockSettings{noWait: r.NoWait})
+	settings := lockSettings{LockOptions: pessimistic.LockOptions{Shared: r.Shared}, noWait: r.NoWait}
+	call := t.newLockCall(ctx, op, limits.Deadline, &settings)
 	call.holderWait = limits.HolderWait
-	done := call.run(func(s *pessimistic.Session) pessimistic.Action { return s.Reserve(r.Keys) })
+	done := call.run(func(s *pessimistic.Session) pessimistic.Action {
+		if r.Shared {
+			return s.ReserveShared(r.Keys)
+		}
+		return s.Reserve(r.Keys)
+	})
 	return call.errorOf(&done.End)
 }
 
@@ -261,5 +268,5 @@ func (t *Txn) recordRetryKeys(ctx context.Context, keys [][]byte, s *lockSetting
 	waits := !s.noWait && !s.hasTimeout && !t.lockLog.limitsWait(ctx)
 	t.locks.mu.Lock()
 	defer t.locks.mu.Unlock()
-	t.lockLog.keys.Add(&t.locks.session, keys, s.LockOptions, waits)
+	t.lockLog.keys.Add(&t.locks.session, keys, s.LockOptions, &t.buffer, waits)
 }

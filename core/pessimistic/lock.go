@@ -50,7 +50,7 @@ type call struct {
 	// commit is set if the call is Commit. contended is set if a commit machine has ended with a contention, and
 	// prewritten if it has left prewrites behind.
 	commit, contended, prewritten bool
-	// reserves is set if the call is Reserve.
+	// reserves is set if the call is Reserve or ReserveShared.
 	reserves bool
 }
 
@@ -238,6 +238,9 @@ func (s *Session) await() (Action, bool) {
 		case k == nil:
 		case k.cleanup != 0:
 			return Action{Kind: AwaitCleanup, Cleanup: k.cleanup}, true
+		case k.state == reserved && k.shared && !w.shared: // rule 14
+			s.fail(End{Verdict: Conflict, Key: w.key})
+			return Action{}, false
 		case k.state == reserved && s.conflicts(w, k.ts):
 			s.fail(End{Verdict: Conflict, Key: w.key})
 			return Action{}, false

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"time"
 
+	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -24,39 +25,60 @@ type RetryCall struct {
 	Keys [][]byte
 	// NoWait is set if the application has limited the call's wait, which it may do to lock keys out of order.
 	NoWait bool
+	// Shared selects [Session.ReserveShared] instead of [Session.Reserve]. It is never set in the first call.
+	Shared bool
 }
 
 // Add records a lock call that has ended, in any way: a key on which it has failed is the most likely to be contended.
-// waits is false if the application has limited the call's lock wait. s is the session that has run the call.
+// waits is false if the application has limited the call's lock wait. s is the session that has run the call, and
+// writes is its write buffer.
 //
-// The prefix ends before the first call that requests a new key in a way that [Session.Reserve] cannot repeat: as
-// shared, or with a limited wait and without getting it. A key that OnlyIfExists has skipped is no part of the order.
-func (r *RetryKeys) Add(s *Session, keys [][]byte, o LockOptions, waits bool) {
+// The prefix ends before the first call that has not got a new key within a limited wait. A key that OnlyIfExists has
+// skipped is no part of the order. As in [Session.Lock], a call for shared locks takes written keys exclusively, and
+// adds the first written key if it needs a primary.
+func (r *RetryKeys) Add(s *Session, keys [][]byte, o LockOptions, writes *buffer.Buffer, waits bool) {
 	if r.complete {
 		return
 	}
-	var added [][]byte
+	var exclusive, shared [][]byte
 	for _, key := range keys {
-		if r.listed[string(key)] || waits && o.OnlyIfExists && !s.Granted(key) {
-			continue
+		switch _, state := writes.Get(key); {
+		case r.listed[string(key)] || waits && o.OnlyIfExists && !s.Granted(key):
+		case !waits && !s.Granted(key):
+			r.complete = true
+			return
+		case o.Shared && state == buffer.Absent:
+			shared = append(shared, bytes.Clone(key))
+		default:
+			exclusive = append(exclusive, bytes.Clone(key))
 		}
-		if o.Shared || !waits && !s.Granted(key) {
+	}
+	if shared != nil && exclusive == nil && r.calls == nil {
+		primary := FirstWritten(writes)
+		if primary == nil { // the run has relied on a reserved primary
 			r.complete = true
 			return
 		}
-		put(&r.listed, key, true)
-		added = append(added, bytes.Clone(key))
+		exclusive = [][]byte{bytes.Clone(primary)}
 	}
-	if added != nil {
-		r.calls = append(r.calls, RetryCall{Keys: added, NoWait: !waits})
+	r.addCall(RetryCall{Keys: exclusive, NoWait: !waits})
+	r.addCall(RetryCall{Keys: shared, NoWait: !waits, Shared: true})
+}
+
+func (r *RetryKeys) addCall(c RetryCall) {
+	for _, key := range c.Keys {
+		put(&r.listed, key, true)
+	}
+	if c.Keys != nil {
+		r.calls = append(r.calls, c)
 	}
 }
 
-// Calls returns the keys for successive calls of [Session.Reserve]. A single call would lock them in any order.
-// Calls with NoWait only keep the order of later calls, so the list does not end with one.
+// Calls returns the calls that the retry makes in turn. A single call would lock their keys in any order. Calls with
+// NoWait or Shared only keep the order of later calls, so the list does not end with one.
 func (r *RetryKeys) Calls() []RetryCall {
 	n := len(r.calls)
-	for n > 0 && r.calls[n-1].NoWait {
+	for n > 0 && (r.calls[n-1].NoWait || r.calls[n-1].Shared) {
 		n--
 	}
 	return r.calls[:n]
@@ -82,12 +104,22 @@ func NewReserveLimits(began, now, deadline ports.Instant) ReserveLimits {
 }
 
 // Reserve starts to lock keys, which must be sorted and distinct, and advances the read timestamp to their newest
-// versions. Only calls of Reserve with other keys may precede it. The locks stay reserved, so a later Lock checks and
+// versions. Only calls that reserve other keys may precede it. The locks stay reserved, so a later Lock checks and
 // returns a key as if it had locked it. The requests fetch the values, which saves that Lock a round trip.
 func (s *Session) Reserve(keys [][]byte) Action {
-	c := call{options: LockOptions{Values: true}, reserves: true, targets: make([]lockTarget, len(keys))}
+	return s.beginReserve(keys, LockOptions{Values: true})
+}
+
+// ReserveShared is like [Session.Reserve], but takes shared locks and fetches no values. A call of Reserve must have
+// locked the primary.
+func (s *Session) ReserveShared(keys [][]byte) Action {
+	return s.beginReserve(keys, LockOptions{Shared: true})
+}
+
+func (s *Session) beginReserve(keys [][]byte, o LockOptions) Action {
+	c := call{options: o, reserves: true, targets: make([]lockTarget, len(keys))}
 	for i, key := range keys {
-		c.targets[i].key = key
+		c.targets[i] = lockTarget{key: key, shared: o.Shared}
 	}
 	return s.begin(c)
 }

@@ -205,10 +205,10 @@ func (s *Session) Version(key []byte) ([]byte, buffer.State) { return s.locks.ve
 // Versions returns all locked versions that are known. Absent keys are tombstones.
 func (s *Session) Versions() buffer.View { return s.locks.versions.View() }
 
-// Shares reports whether the transaction has a shared lock on a key, which it therefore cannot write.
+// Shares reports whether a call has returned a shared lock on a key, which the transaction therefore cannot write.
 func (s *Session) Shares(key []byte) bool {
 	k := s.locks.keys[string(key)]
-	return k != nil && k.shared
+	return k != nil && k.shared && k.state >= granted
 }
 
 // Granted reports whether a call has returned a lock on the key to the application.

@@ -12,6 +12,7 @@ import (
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -24,7 +25,7 @@ func TestRetryRepeatsAPrefixOfTheLockCalls(t *testing.T) {
 	}{
 		"NoWait":           {tikvx.NoWait(), []string{"b"}, []string{"a", "b", "x"}},
 		"WaitUpTo":         {tikvx.WaitUpTo(time.Second), []string{"a", "b"}, []string{"a", "b", "x"}},
-		"Shared":           {tikvx.Shared(), []string{"b"}, []string{"a"}},
+		"Shared":           {tikvx.Shared(), []string{"b"}, []string{"a", "b", "x"}},
 		"a key is absent":  {tikvx.OnlyIfExists(), []string{"b", "c"}, []string{"a", "b", "x"}},
 		"all keys exist":   {tikvx.OnlyIfExists(), []string{"b"}, []string{"a", "b", "x"}},
 		"NoWait, held key": {tikvx.NoWait(), []string{"a"}, []string{"a", "x"}},
@@ -95,6 +96,135 @@ func TestRetryLocksAHotKeyThatFollowsAnOptionalLock(t *testing.T) {
 			w.Wait()
 		})
 	}
+}
+
+// Each caller adds a child, shares the parent, and raises a total. Another transaction shares the parent throughout.
+func TestRetryLocksAHotKeyThatFollowsASharedLock(t *testing.T) {
+	t.Parallel()
+	const callers = 40
+	runSeed(t, sim.Config{Splits: keyList("parent", "total"), TiKV85: true}, 1, func(w *simtest.World, db *tikvx.Client) {
+		commitPairs(w, db, "parent", "row", "total", "|")
+		holder := beginLocking(w, db, "primary")
+		w.NoErr(share("parent")(w.Context(), holder))
+		w.Intercept(ports.VerbNone, func(x *sim.Exchange) { x.Delay(2 * time.Millisecond) })
+		for i := range callers {
+			w.Go(fmt.Sprint("caller", i), func(ctx context.Context) error {
+				ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+				defer cancel()
+				runs := 0
+				return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+					runs++
+					require.LessOrEqual(w, runs, 2)
+					return errors.Join(getKey("total")(ctx, tx), putPairs(tx, fmt.Sprint("child/", i, "=row")),
+						share("parent")(ctx, tx), appendTo(ctx, tx, b("total"), 20*time.Millisecond))
+				}, tikvx.Serializable(), tikvx.Pessimistic())
+			})
+		}
+		w.Wait()
+		require.Len(w, newestValue(w, db, "total"), 1+callers)
+		w.NoErr(holder.Rollback(w.Context()))
+	})
+}
+
+// The total decides whether a caller shares the parent, so many retries begin with the wrong kind of lock.
+func TestRetriesFinishIfTheirLockModeDependsOnARead(t *testing.T) {
+	t.Parallel()
+	const callers = 20
+	runSeed(t, sim.Config{Splits: keyList("parent", "total"), TiKV85: true}, 1, func(w *simtest.World, db *tikvx.Client) {
+		commitPairs(w, db, "parent", "row", "total", "|")
+		w.Intercept(ports.VerbNone, func(x *sim.Exchange) { x.Delay(2 * time.Millisecond) })
+		began := time.Now()
+		for i := range callers {
+			w.Go(fmt.Sprint("caller", i), func(ctx context.Context) error {
+				return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+					total, err := tx.Get(ctx, b("total"))
+					mode := tikvx.Shared()
+					if len(total)%3 == 0 {
+						mode = nil
+					}
+					if err := errors.Join(err, putPairs(tx, fmt.Sprint("child/", i, "=row")),
+						errorOf(tx.GetForUpdate(ctx, b("parent"), mode))); err != nil {
+						return err
+					}
+					return appendTo(ctx, tx, b("total"), 0)
+				}, tikvx.Serializable(), tikvx.Pessimistic())
+			})
+		}
+		w.Wait()
+		require.Less(w, time.Since(began), 5*time.Second)
+		require.Len(w, newestValue(w, db, "total"), 1+callers)
+	})
+}
+
+func share(key string) txnStep {
+	return func(ctx context.Context, tx *tikvx.Txn) error {
+		return errorOf(tx.Lock(ctx, keyList(key), tikvx.Shared()))
+	}
+}
+
+// The first run writes "a", shares "p", and fails on "x". The later runs take the case's steps instead.
+func TestRetryChangesItsUseOfASharedKey(t *testing.T) {
+	t.Parallel()
+	put := func(_ context.Context, tx *tikvx.Txn) error { return putPairs(tx, "p=new") }
+	rewrite := func(_ context.Context, tx *tikvx.Txn) error {
+		return errors.Join(putPairs(tx, "p=old"), tx.Mark(b("p"), app.Unchanged, 0))
+	}
+	update := func(ctx context.Context, tx *tikvx.Txn) error { return appendTo(ctx, tx, b("p"), 0) }
+	statement := func(ctx context.Context, tx *tikvx.Txn) error {
+		return tx.Statement(ctx, func(ctx context.Context) error { return update(ctx, tx) })
+	}
+	for name, c := range map[string]struct {
+		steps []txnStep
+		runs  int
+		want  string
+	}{
+		"unused":              {nil, 2, "old"},
+		"read and shared":     {[]txnStep{getKey("p"), share("p")}, 2, "old"},
+		"unchanged":           {[]txnStep{rewrite}, 2, "old"},
+		"written":             {[]txnStep{put}, 3, "new"},
+		"written and shared":  {[]txnStep{put, share("p")}, 3, "new"},
+		"locked":              {[]txnStep{update}, 3, "old|"},
+		"locked by statement": {[]txnStep{statement}, 3, "old|"},
+	} {
+		run(t, sim.Config{Splits: keyList("p"), TiKV85: true}, func(w *simtest.World, db *tikvx.Client) {
+			commitPairs(w, db, "p", "old")
+			runs := 0
+			require.NoError(w, db.Update(w.Context(), func(ctx context.Context, tx *tikvx.Txn) (err error) {
+				runs++
+				switch runs {
+				case 1:
+					return errors.Join(putPairs(tx, "a=child"), share("p")(ctx, tx), failOnChange(ctx, w, db, tx, "x"))
+				case 2:
+					require.Equal(w, []string{"a", "p", "x"}, keysLockedBy(w, tx), name)
+				}
+				for _, step := range c.steps {
+					err = errors.Join(err, step(ctx, tx))
+				}
+				return err
+			}, tikvx.Serializable(), tikvx.Pessimistic()), name)
+			require.Equal(w, c.runs, runs, name)
+			require.Equal(w, c.want, newestValue(w, db, "p"), name)
+		})
+	}
+}
+
+// The function falls back to an exclusive lock, because the store would panic at a shared one.
+func TestRetryDoesNotRepeatAnUnsupportedSharedLock(t *testing.T) {
+	t.Parallel()
+	run(t, sim.Config{TiKV85: true, Stores: 1}, func(w *simtest.World, _ *tikvx.Client) {
+		w.Do(func(world *sim.World) { world.SetStoreVersion(1, "8.5.5") })
+		db, runs := w.Client("late"), 0
+		w.NoErr(db.Update(w.Context(), func(ctx context.Context, tx *tikvx.Txn) error {
+			runs++
+			if runs > 1 {
+				require.Equal(w, []string{"a", "p", "x"}, keysLockedBy(w, tx))
+				return nil
+			}
+			w.NoErr(lock(ctx, tx, "a"))
+			require.ErrorIs(w, share("p")(ctx, tx), tikvx.ErrUnsupported)
+			return errors.Join(lock(ctx, tx, "p"), failOnChange(ctx, w, db, tx, "x"))
+		}, tikvx.Serializable(), tikvx.Pessimistic()))
+	})
 }
 
 // The first run gets "a" with NoWait. A rival holds that key when the retry begins.

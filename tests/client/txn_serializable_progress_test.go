@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -76,9 +77,10 @@ func TestWritersThatReadAndThenLockAllFinish(t *testing.T) {
 
 // keysLockedBy returns the keys that a transaction has locked on the stores.
 func keysLockedBy(w *simtest.World, tx *tikvx.Txn) (keys []string) {
+	owned := func(l ports.Lock) bool { return l.StartTS == tx.StartTS() }
 	w.Do(func(cluster *sim.World) {
 		for _, l := range cluster.Locks() {
-			if l.StartTS == tx.StartTS() {
+			if owned(l) || slices.ContainsFunc(l.Shared, owned) {
 				keys = append(keys, string(l.Key))
 			}
 		}

@@ -35,10 +35,12 @@ type txn struct {
 	touched, inserts, maybeLocked, shared, marked map[string]bool
 	claimed                                       map[claim]bool
 	savepoints                                    []savepoint
-	// awaited holds the keys that a retry may lock first, and is true for those that it must. prefixEnded is set after a
-	// lock call at which a retry must stop, and prefixMayEnd after one at which it may.
-	awaited                   map[string]bool
-	prefixEnded, prefixMayEnd bool
+	// awaited holds the keys that a retry may lock first, and is true for those that it must. awaitedShared lists the
+	// keys of calls with Shared, which it must lock if it locks a later key. prefixMayEnd is set after a lock call at
+	// which it may stop.
+	awaited       map[string]bool
+	awaitedShared []string
+	prefixMayEnd  bool
 	// serial counts the writes.
 	serial int
 	// lockAt is the argument of LockAt. The callbacks of CheckCommitTS, ValidUntil, AlsoValidUntil and OnMemory set

@@ -13,13 +13,25 @@ import (
 // whether a call has begun if its error is no deadlock, nor which keys a call with OnlyIfExists has locked.
 func (t *txn) recordWaits(s *step, keys []string, err error) {
 	for _, k := range keys {
-		switch must, may := t.awaited[k]; {
-		case must || t.prefixEnded:
-		case s.has("Shared"):
-			t.prefixMayEnd, t.prefixEnded = true, !may
-		default:
-			t.prefixMayEnd = t.prefixMayEnd || s.has("OnlyIfExists") || s.has("NoWait") || s.has("WaitUpTo")
-			t.awaited[k] = !t.prefixMayEnd && (err == nil || errors.Is(err, app.ErrDeadlock))
+		must, may := t.awaited[k]
+		if must {
+			continue
+		}
+		t.prefixMayEnd = t.prefixMayEnd || s.has("OnlyIfExists") || s.has("NoWait") || s.has("WaitUpTo")
+		listed := !t.prefixMayEnd && (err == nil || errors.Is(err, app.ErrDeadlock))
+		t.awaited[k] = listed && !s.has("Shared")
+		switch {
+		case listed && s.has("Shared"):
+			t.awaitedShared = append(t.awaitedShared, k)
+		case listed && !may:
+			for _, earlier := range t.awaitedShared {
+				t.awaited[earlier] = true
+			}
+		}
+	}
+	for k := range t.writes {
+		if s.has("Shared") && !t.awaited[k] {
+			t.awaited[k] = false // the call may have locked the key as the primary
 		}
 	}
 }
@@ -47,8 +59,9 @@ func (r *run) mayHaveGivenUp(last, next *txn) bool {
 // A store can lose locks unless the cluster is calm.
 func (c *caller) checkRetryLocks(last *txn) {
 	t, held := c.txn, map[string]bool{}
+	owned := func(l ports.Lock) bool { return l.StartTS == t.start }
 	for _, l := range c.world.Locks() {
-		if l.StartTS == t.start {
+		if owned(l) || slices.ContainsFunc(l.Shared, owned) {
 			held[strings.TrimPrefix(string(l.Key), c.prefix)] = true
 		}
 	}
