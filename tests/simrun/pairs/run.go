@@ -62,6 +62,8 @@ type run struct {
 	flushedPrimary map[ports.Timestamp]bool
 	// blocked lists the start_ts of each lock request that another transaction has blocked.
 	blocked []ports.Timestamp
+	// requested lists the keys of the lock requests that the stores have executed, by start_ts.
+	requested map[ports.Timestamp][]string
 	// prefix is the prefix of the stored transactional keys. keys lists the shared keys, and each caller's own keys.
 	prefix string
 	keys   []string
@@ -94,6 +96,7 @@ type client struct {
 func Run(p *Plan, config Config) Result {
 	r := &run{
 		Config: config, plan: p, keys: slices.Clone(sharedKeys), byStart: map[ports.Timestamp]*txn{},
+		requested:    map[ports.Timestamp][]string{},
 		acknowledged: map[string]ports.Timestamp{}, rawKeys: map[string]rawValue{},
 		flushedPrimary: map[ports.Timestamp]bool{},
 	}
@@ -317,7 +320,7 @@ func (m monitor) Executed(h *ports.Header, q ports.Request, r ports.Reply) {
 
 func (m monitor) Answered(a *sim.Attempt, r ports.Reply) {
 	m.invariants.Answered(a.Request, r)
-	m.recordBlockedLock(a.Request, r)
+	m.recordLockRequest(a.Request, r)
 }
 
 func (monitor) Unanswered(*sim.Attempt, ports.CauseKind)            {}

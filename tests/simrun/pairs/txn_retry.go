@@ -36,13 +36,20 @@ func (t *txn) recordWaits(s *step, keys []string, err error) {
 	}
 }
 
-// recordBlockedLock records the transaction of a lock request that has met a lock or a deadlock.
-func (r *run) recordBlockedLock(request ports.Request, reply ports.Reply) {
+// recordLockRequest records the keys of a lock request, and its transaction if it has met a lock or a deadlock.
+func (r *run) recordLockRequest(request ports.Request, reply ports.Reply) {
 	locks, ok := reply.(*ports.PessimisticLockReply)
-	if ok && slices.ContainsFunc(locks.Errors, func(e ports.KeyError) bool {
+	if !ok {
+		return
+	}
+	q := request.(*ports.PessimisticLockRequest)
+	for _, m := range q.Mutations {
+		r.requested[q.StartTS] = append(r.requested[q.StartTS], strings.TrimPrefix(string(m.Key), r.prefix))
+	}
+	if slices.ContainsFunc(locks.Errors, func(e ports.KeyError) bool {
 		return e.Kind == ports.KeyLocked || e.Kind == ports.KeyDeadlock
 	}) {
-		r.blocked = append(r.blocked, request.(*ports.PessimisticLockRequest).StartTS)
+		r.blocked = append(r.blocked, q.StartTS)
 	}
 }
 
@@ -74,6 +81,9 @@ func (c *caller) checkRetryLocks(last *txn) {
 		}
 		if held[k] && !may || !held[k] && must && !gaveUp && c.plan.weather == calm {
 			c.failf("whether the attempt begins with a lock on %q is %v", k, held[k])
+		}
+		if must && len(held) > 0 && !slices.Contains(c.requested[t.start], k) {
+			c.failf("the attempt begins with locks, but has not requested %q", k)
 		}
 		t.touched[k], t.maybeLocked[k] = may, may
 	}
