@@ -34,7 +34,7 @@
 //  13. The retry of a serializable transaction first reserves the keys of a prefix of its last run's lock calls, in the
 //     same order, by rule 1. Its reads then cannot go stale while it waits for those keys. If that fails or exceeds the
 //     [ReserveLimits], a new transaction runs without them.
-//  14. A reserved shared lock is a conflict for a call or a commit that needs the key exclusively. A store cannot upgrade
+//  14. A reserved shared lock is a conflict for a call or commit that needs the key exclusively. A store cannot upgrade
 //     the lock. Releasing it and locking the key again would wait for other holders, which wait for the later keys.
 //
 // # Why they suffice
