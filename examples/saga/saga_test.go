@@ -1,0 +1,46 @@
+package saga
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"strconv"
+	"testing"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+)
+
+var planted = flag.Bool("planted", false, "let the recovery forget that it has refused a transfer")
+
+func TestNoMoneyIsLost(t *testing.T) {
+	lossy := sim.Config{Faults: sim.FaultsOf(sim.FaultReplyLost)}
+	bounds := sim.Bounds{
+		AllOrders: true, Reduce: true, Kills: 1,
+		Sites: []sim.Site{sim.SiteReplyLost}, Depth: -1, Most: 1,
+	}
+	if testing.Short() {
+		bounds.Kills = 0
+	}
+	transfer := Transfer{ID: "1", From: "ada", To: "bob", Amount: 5, ForgetRefusal: *planted}
+	simtest.Exhaust(t, lossy, bounds, func(w *simtest.World, db *tikvx.Client) {
+		w.Strict()
+		w.Always("the money adds up", balanced)
+		w.Process("teller", transfer.Run)
+		w.Go("recovery", func(ctx context.Context) error { return transfer.Recover(ctx, db) })
+		w.Wait()
+		w.NoErr(transfer.Recover(w.Context(), db)) // the first recovery may have preceded the debit
+	})
+}
+
+// balanced requires that the payee has got what the payer has lost, unless the transfer is under way.
+func balanced(data map[string][]byte) error {
+	ada, _ := strconv.Atoi(string(data["ada"]))
+	bob, _ := strconv.Atoi(string(data["bob"]))
+	underWay := string(data["out/1"]) == strconv.Itoa(debited) && string(data["in/1"]) != strconv.Itoa(credited)
+	if !underWay && ada+bob != 0 {
+		return fmt.Errorf("ada has %d, and bob %d", ada, bob)
+	}
+	return nil
+}
