@@ -13,8 +13,8 @@ const pdFaults FaultSet = 1<<FaultSilentPD | 1<<FaultRestartPD | 1<<FaultLagPD
 
 // DisturbAtRequests lets the chooser inject up to limit cluster-level faults at requests: while one is on its way, and
 // between its execution and its reply. By default they strike the request's store, region or connection. A search needs
-// this, because a short program ends before the timer of [Config.Disturbance] fires. Unless keepTimer is set, that timer
-// injects no more faults.
+// this, because a short program ends before the timer of [Config.Disturbance] fires. Unless keepTimer is set, that
+// timer injects no more faults.
 func (w *World) DisturbAtRequests(limit int, keepTimer bool) {
 	w.requestFaults, w.noFaultTimer = limit, !keepTimer
 	w.network.Sent = func(c *network.Call) {

@@ -36,7 +36,8 @@ type World struct {
 	formerAddresses []string
 	// faultScheduled is set while the next cluster-level fault is scheduled.
 	faultScheduled bool
-	// requestFaults is the number of cluster-level faults that may still strike at requests. noFaultTimer allows no others.
+	// requestFaults is the number of cluster-level faults that may still strike at requests. noFaultTimer allows no
+	// others.
 	requestFaults int
 	noFaultTimer  bool
 	// outages has the end of the last outage that the chooser has injected, by store.

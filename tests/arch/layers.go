@@ -123,7 +123,7 @@ var layers = []layer{
 	}, imports: append([]string{"ports", "core", "app", "query", "sim"}, simParts...), library: true, isTestSupport: true},
 	// simtest registers flags in test binaries, so it is not a library layer.
 	{name: "simtest", folders: []string{"adapters/sim/simtest"},
-		imports: []string{"ports", "core", "app", "sim", "sim/message", "sim/mvcc", "sim/network", "sim/view",
+		imports: []string{"ports", "core", "app", "sim", "sim/kernel", "sim/message", "sim/mvcc", "sim/network", "sim/view",
 			"textfile"},
 		isTestSupport: true},
 	{name: "sim/serve", folders: []string{"adapters/sim/serve"}, imports: []string{"ports", "wire", "sim", "sim/view"},

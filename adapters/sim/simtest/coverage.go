@@ -120,7 +120,8 @@ func (s *session) untried() (list phrases) {
 	list.addIf(met.has(limitLockWait), "timeouts of lock waits whose holder could step")
 	list.addIf(met.has(limitLockRounds), "faults in the later rounds of a wait for a lock")
 	list.addIf(met.has(limitPolling), "steps of other tasks between the later rounds of a task that polls")
-	list.addIf(met.has(limitDeadline), "runs in which one held call misses its deadline and another sets it after its hold")
+	list.addIf(met.has(limitDeadline),
+		"runs in which one held call misses its deadline and another sets it after its hold")
 	list.addIf(s.bounds.Reduce && met.has(limitClock),
 		"runs that differ only in when a fault has cost time (for tasks that measure it, call World.Clock)")
 	list.addIf(s.kills, "a process that stays down for more than %v", shortDowntime)

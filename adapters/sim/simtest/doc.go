@@ -14,9 +14,10 @@
 //
 // [Check] runs the test for many seeds, each on a new cluster, in two modes: with two-phase commit only, and with
 // one-phase and async commit, as clients of a real cluster use them. Calls fail, functions run again, and processes
-// stall or die. [Run] and [RunBoth] inject only the faults that their configuration names. The application is ordinary
-// code with goroutines, contexts and timers, and uses the real client. It runs in a testing/synctest bubble: the clock
-// advances only while every goroutine is blocked, and then jumps to the next event.
+// stall or die. [Run] and [RunBoth] inject only the faults that their configuration names. [Exhaust] tries every order
+// and fault of a small test. The application is ordinary code with goroutines, contexts and timers, and uses the real
+// client. It runs in a testing/synctest bubble: the clock advances only while every goroutine is blocked, and then
+// jumps to the next event.
 //
 // # What makes runs repeat
 //

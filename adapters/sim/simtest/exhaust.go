@@ -7,19 +7,18 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
-	"github.com/tikvx/tikvx/adapters/sim/choose"
 )
 
 // Exhaust runs a test with every sequence of decisions within bounds ([sim.Exhaustive]) instead of with seeds, for
 // example in every order and with every way to lose a message. Like [Run], it fails t at the first failing sequence,
-// writes a transcript and a picture, and replays an existing transcript first. The test must be small: Exhaust makes one
-// run per sequence.
+// writes a transcript and a picture, and replays an existing transcript first. The test must be small: Exhaust makes
+// one run per sequence.
 //
 // With bounds.AllOrders, one task takes a step at a time. A step begins with a call of [app.CallHook], or with the
 // commit or rollback of an Update, and includes the code up to the next step. The other tasks step while one
-// sleeps, waits for a lock or is delayed by a fault. With bounds.Reorderings, the tasks run side by side, and a few times
-// in a run one is held back for a call of another. In both cases timers fire as usual, so a held task can miss its
-// deadline.
+// sleeps, waits for a lock or is delayed by a fault. With bounds.Reorderings, the tasks run side by side, and a few
+// times in a run one is held back for a call of another. In both cases timers fire as usual, so a held task can miss
+// its deadline.
 //
 // Decisions are counted from the start of the first task, as with a seed. With -v, a test that passes logs how many
 // runs it made and what it has not tried, and a long search logs its progress. A search that would pass the test's
@@ -76,7 +75,7 @@ func searchMode(allowed sim.FaultSet, b *sim.Bounds) mode {
 	disturbs := b.Depth != 0 && (len(b.Sites) == 0 || slices.Contains(b.Sites, sim.SiteDisturb))
 	return mode{
 		reorders: b.Reorderings > 0 && !b.AllOrders, steps: b.AllOrders, mergesReads: b.Reduce, kills: b.Kills > 0,
-		atRequests: disturbs && allowed&choose.Disturbances != 0, outlasts: b.Most > 0,
+		atRequests: disturbs && allowed&sim.SiteDisturb.Faults() != 0, outlasts: b.Most > 0,
 	}
 }
 

@@ -80,9 +80,9 @@ func (r *reorderer) enter() *actor {
 	return a
 }
 
-// candidates returns the holds that a can begin: first those for the next call of each other task, in the order in which
-// the tasks were started, and then those for running calls. A task that is held back for a, directly or through others,
-// is excluded.
+// candidates returns the holds that a can begin: first those for the next call of each other task, in the order in
+// which the tasks were started, and then those for running calls. A task that is held back for a, directly or through
+// others, is excluded.
 func (r *reorderer) candidates(a *actor) []*hold {
 	var next, running []*hold
 	for _, other := range r.w.sched.all() {

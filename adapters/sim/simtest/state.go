@@ -16,9 +16,9 @@ import (
 // runState computes the digests by which a reduced search recognises a state that another order has reached.
 //
 // A task's code is deterministic, so all that it has been told stands for its variables. To that a state adds the
-// stored data and locks, what the open snapshots see, and the time. It omits the values of timestamps. Whatever else has
-// a state of its own, such as an unfinished call or an outage, is represented by the path at its last change: it is equal
-// only if it has come about in the same way.
+// stored data and locks, what the open snapshots see, and the time. It omits the values of timestamps. Whatever else
+// has a state of its own, such as an unfinished call or an outage, is represented by the path at its last change: it is
+// equal only if it has come about in the same way.
 type runState struct {
 	w *World
 	// search is nil unless the run belongs to a reduced search.

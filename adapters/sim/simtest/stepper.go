@@ -146,8 +146,8 @@ func (s *stepper) wakeAt(at ports.Instant) {
 // ownerEnd returns until when the task of the last step may go on alone, or 0.
 //
 // A transaction takes effect at one instant, so it makes no difference whether others step while it is delayed, or
-// before or after that. The exception is a deadline that would pass meanwhile. A raw write can take effect twice, and an
-// interceptor can hold a request for another task.
+// before or after that. The exception is a deadline that would pass meanwhile. A raw write can take effect twice, and
+// an interceptor can hold a request for another task.
 func (s *stepper) ownerEnd() ports.Instant {
 	a := s.owner
 	switch {

@@ -110,8 +110,8 @@ func (x *exchange) reachesCaller() bool {
 	return !message.Foreign(x.verb) || x.call.kind() == statusCall
 }
 
-// resultOf returns what a reply adds to a history, given the digest of the whole exchange. For a read that is the sum of
-// its pairs, whatever locks it has met on the way.
+// resultOf returns what a reply adds to a history, given the digest of the whole exchange. For a read that is the sum
+// of its pairs, whatever locks it has met on the way.
 func resultOf(reply ports.Reply, whole kernel.Digest) (sum kernel.Digest) {
 	var pairs []ports.Pair
 	switch r := reply.(type) {
@@ -151,7 +151,7 @@ func (w walker) walk(v reflect.Value) {
 		if key := v.FieldByName("Key").Bytes(); len(key) > 0 && w.onLock != nil {
 			w.onLock(key)
 		}
-	case kind == reflect.Struct && v.Type() == reflect.TypeFor[ports.ReplyHeader](): // it only describes the reply's memory
+	case kind == reflect.Struct && v.Type() == reflect.TypeFor[ports.ReplyHeader](): // about memory only
 	case kind == reflect.Struct:
 		for i := range v.NumField() {
 			w.walk(v.Field(i))

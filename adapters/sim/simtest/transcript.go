@@ -17,8 +17,8 @@ import (
 // text also describes the failure and the events for human readers, and these comments are not parsed.
 //
 // The text consists of a line "seed 0x…", a line "commits fast" if the clients had [app.FastCommits], a line "order
-// varied" or another for each setting of a search, a line "classes …" with the fault classes that [Check] has enabled, one
-// line per decision site in the format of [sim.Decisions], and comments that begin with #. Seed is the seed of the
+// varied" or another for each setting of a search, a line "classes …" with the fault classes that [Check] has enabled,
+// one line per decision site in the format of [sim.Decisions], and comments that begin with #. Seed is the seed of the
 // original run. The clients' own random numbers still come from it.
 type Transcript struct {
 	Seed uint64
