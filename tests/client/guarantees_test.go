@@ -94,6 +94,10 @@ var guarantees = []guarantee{
 		"TestRetryLeavesOutKeysWhoseWaitAContextHasLimited", "TestRetryRepeatsAPrefixOfTheLockCalls",
 		"TestRetriesKeepTheOrderOfSharedAndExclusiveLocks",
 	}},
+	{"Shared locks stay shared", []string{
+		"TestRetryLocksAHotKeyThatFollowsASharedLock", "TestRetryChangesItsUseOfASharedKey",
+		"TestRetriesFinishIfTheirLockModeDependsOnARead",
+	}},
 	{"Early locks are optional", []string{
 		"TestRetryDoesNotWaitForAKeyThatItNoLongerNeeds", "TestRetryReleasesItsEarlyLocksIfOneFails",
 		"TestRetryKeepsWaitingForAKeyThatChangesHands",
