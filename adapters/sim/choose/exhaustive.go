@@ -16,8 +16,9 @@ type Exhaustive struct {
 	bounds  Bounds
 	budgets [numSites]budget
 	run     run
-	// frontier holds the forks that may have untried alternatives.
-	frontier []*fork
+	// frontiers hold the forks that may have untried alternatives, and take turns. turn is the index of the next.
+	frontiers [4][]*fork
+	turn      int
 	// visited maps each decision in a known state to its fork.
 	visited map[visit]*fork
 	// consulted and varied mark the sites that a run has consulted, and those that have had a fork.
@@ -145,7 +146,8 @@ func (e *Exhaustive) branch(here deviation, state uint64) {
 	switch f := e.visited[at]; {
 	case f == nil:
 		f = &fork{r.deviations, here}
-		e.frontier = append(e.frontier, f)
+		i := e.frontierOf(here.site)
+		e.frontiers[i] = append(e.frontiers[i], f)
 		e.varied[here.site] = true
 		e.coverage.Untried += here.n - 1
 		if state != 0 {
@@ -155,6 +157,17 @@ func (e *Exhaustive) branch(here deviation, state uint64) {
 		here.value = e.take(f).value
 		r.deviations = append(slices.Clip(r.deviations), here)
 	}
+}
+
+// frontierOf returns the frontier for a new fork. With AllOrders, runs are kept apart by whether they have faults and
+// kills. The many runs with both would otherwise delay a failure that needs only one of them, but a rare order.
+func (e *Exhaustive) frontierOf(site Site) int {
+	if !e.bounds.AllOrders {
+		return 0
+	}
+	spent := e.run.spent
+	spent[e.budgets[site]]++
+	return int(min(spent[byMost], 1) + 2*min(spent[byKills], 1))
 }
 
 // take returns the next alternative of a fork.
@@ -180,20 +193,32 @@ func (e *Exhaustive) String() string {
 func (e *Exhaustive) Next() bool {
 	e.count()
 	e.run = run{}
-	for len(e.frontier) > 0 {
-		i, rest := len(e.frontier)-1, e.frontier[:len(e.frontier)-1] // depth first
-		if e.budgets[SiteReorder] != notVaried {
-			i, rest = 0, e.frontier[1:] // breadth first
-		}
-		if f := e.frontier[i]; !f.exhausted() {
+	for range e.frontiers {
+		f := e.nextFork(&e.frontiers[e.turn])
+		e.turn = (e.turn + 1) % len(e.frontiers)
+		if f != nil {
 			path := slices.Clip(f.path)
 			e.run.deviations = append(path, e.take(f))
 			return true
 		}
-		e.frontier[i] = nil
-		e.frontier = rest
 	}
 	return false
+}
+
+// nextFork returns a frontier's next fork with an untried alternative, or nil. It removes the forks before it.
+func (e *Exhaustive) nextFork(frontier *[]*fork) *fork {
+	for forks := *frontier; len(forks) > 0; forks = *frontier {
+		i, rest := len(forks)-1, forks[:len(forks)-1] // depth first
+		if e.budgets[SiteReorder] != notVaried {
+			i, rest = 0, forks[1:] // breadth first
+		}
+		if !forks[i].exhausted() {
+			return forks[i]
+		}
+		forks[i] = nil
+		*frontier = rest
+	}
+	return nil
 }
 
 // count adds the current run to the coverage.
