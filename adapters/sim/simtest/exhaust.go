@@ -93,6 +93,8 @@ func (s *session) runPasses() *Result {
 				s.totals.search.irreducible)
 			s.bounds.Reduce, s.mergesReads, s.holdsEarly = false, false, false
 		case s.totals.search.limits.has(limitDeadline) && !s.holdsEarly:
+			s.out.Logf("held calls have missed their deadlines; after %s, a second pass holds tasks before they set them",
+				plural(s.sequences, "run"))
 			s.holdsEarly = true
 		default:
 			return nil
