@@ -14,7 +14,7 @@ type pacer interface {
 	// OnOpen reports a new snapshot, or with a status a new transaction. A locking transaction takes locks before its
 	// commit.
 	OnOpen(ts ports.Timestamp, status func() (open, locking bool))
-	// OnDeadline reports the deadline of an Update, which its context need not have.
+	// OnDeadline reports the deadline of an Update or a lock wait, which its context need not have.
 	OnDeadline(ports.Instant)
 	// OnWrites reports the writes of a transaction that is about to commit, if it can conflict only on their keys.
 	// validates is set if it checks its reads after the prewrite.
@@ -77,5 +77,11 @@ func (t *Txn) awaitCommitStep() {
 func (t *Txn) awaitRollbackStep() {
 	if p := t.snapshot.client.settings.pacer; p != nil && t.isLocking() && !t.Finished() {
 		p.AwaitStep("rollback")
+	}
+}
+
+func (c *Client) noteLockTimeout(s *lockSettings) {
+	if p := c.settings.pacer; p != nil && s.hasTimeout {
+		p.OnDeadline(c.driver.Now().Add(s.timeout))
 	}
 }

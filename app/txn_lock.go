@@ -314,6 +314,7 @@ func (t *Txn) lockPessimistic(ctx context.Context, op string, keys [][]byte, s *
 		return Locked{}, err
 	}
 	defer c.driver.Leave()
+	c.noteLockTimeout(s)
 	call := t.newLockCall(ctx, op, c.deadline(ctx), s)
 	if err := c.checkNotFuture(ctx, op, s.At, call.deadline); err != nil {
 		return Locked{}, err

@@ -27,7 +27,7 @@ type call struct {
 	runs int
 	// sent is set once the call has sent a request to a store, and wrote once that could make a write take effect.
 	sent, wrote, ended bool
-	// timeout is when an Update gives up, or 0.
+	// timeout is when an Update or a limited lock wait gives up, or 0.
 	timeout ports.Instant
 	// stepped is set if the call has begun with a step of its own.
 	stepped bool

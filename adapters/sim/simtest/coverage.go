@@ -114,10 +114,12 @@ func (s *session) untried() (list phrases) {
 		return site == sim.SiteWorkload || site.Faults() != 0 // the cuts name these
 	})
 	list.addIf(len(sites) > 0 && s.bounds.Depth != 0, "other choices than the first at the sites %s", joinNames(sites))
-	list.addIf((s.steps || s.reorders) && s.totals.counts[sim.FaultStall] == 0,
-		"pauses between a call and the code after it, or while no other task sleeps or waits (see FaultStall)")
+	stalls, holds := s.totals.counts[sim.FaultStall] > 0, s.steps || s.reorders
+	list.addIf(holds && !stalls, "pauses at the start of a task, or between a call and the code after it (see FaultStall)")
+	list.addIf(holds, "holds of another length than the steps, sleeps and waits of the other tasks")
+	list.addIf(stalls, "stalls of more than 30s, or between the six lengths of FaultStall")
 	list.addIf(s.steps && s.totals.met.reruns > 0, "steps of other tasks between a conflict of Update and its retry")
-	list.addIf(met.has(limitLockWait), "timeouts of lock waits whose holder could step")
+	list.addIf(met.has(limitLockWait), "timeouts of lock waits without a limit of their own, while the holder could step")
 	list.addIf(met.has(limitLockRounds), "faults in the later rounds of a wait for a lock")
 	list.addIf(met.has(limitPolling), "steps of other tasks between the later rounds of a task that polls")
 	list.addIf(met.has(limitDeadline),

@@ -16,7 +16,7 @@ import (
 //
 // With bounds.AllOrders, one task takes a step at a time. A step begins with a call of [app.CallHook], or with the
 // commit or rollback of an Update, and includes the code up to the next step. The other tasks step while one
-// sleeps, waits for a lock or is delayed by a fault. With bounds.Reorderings, the tasks run side by side, and a few
+// sleeps or waits for a lock. With bounds.Reorderings, the tasks run side by side, and a few
 // times in a run one is held back for a call of another. In both cases timers fire as usual, so a held task can miss
 // its deadline.
 //
@@ -49,7 +49,7 @@ func (s *session) exhaust(bounds sim.Bounds) {
 		s.report(failed)
 	case s.pacing.expired:
 		s.out.Errorf("the search is incomplete: the test's deadline is near, after %s\n%s\n%s", s.describeProgress(),
-			s.describeCoverage(), "raise -timeout, lower the bounds, or set Bounds.AllOrders and Bounds.Reduce")
+			s.describeCoverage(), "raise -timeout, or make fewer runs: with lower bounds, Reduce, or a few Reorderings")
 	default:
 		s.conclude()
 	}
@@ -74,8 +74,8 @@ func checkBounds(b *sim.Bounds) string {
 func searchMode(allowed sim.FaultSet, b *sim.Bounds) mode {
 	disturbs := b.Depth != 0 && (len(b.Sites) == 0 || slices.Contains(b.Sites, sim.SiteDisturb))
 	return mode{
-		reorders: b.Reorderings > 0 && !b.AllOrders, steps: b.AllOrders, mergesReads: b.Reduce, kills: b.Kills > 0,
-		atRequests: disturbs && allowed&sim.SiteDisturb.Faults() != 0, outlasts: b.Most > 0,
+		reorders: b.Reorderings > 0 && !b.AllOrders, steps: b.AllOrders, reduced: b.Reduce, mergesReads: b.Reduce,
+		kills: b.Kills > 0, atRequests: disturbs && allowed&sim.SiteDisturb.Faults() != 0, outlasts: b.Most > 0,
 	}
 }
 
@@ -91,7 +91,10 @@ func (s *session) runPasses() *Result {
 		case s.mustStopReducing():
 			s.out.Logf("the search starts over without Reduce, which cannot compare the states of a test that uses %s",
 				s.totals.search.irreducible)
-			s.bounds.Reduce, s.mergesReads, s.holdsEarly = false, false, false
+			s.bounds.Reduce = false
+			s.mode = searchMode(s.cfg.Faults, s.bounds)
+		case s.mustSeparateReads():
+			s.mergesReads, s.holdsEarly = false, false
 		case s.totals.search.limits.has(limitDeadline) && !s.holdsEarly:
 			s.out.Logf("held calls have missed their deadlines; after %s, a second pass holds tasks before they set them",
 				plural(s.sequences, "run"))
@@ -106,6 +109,10 @@ func (s *session) mustStopReducing() bool {
 	return s.bounds.Reduce && s.totals.search.irreducible != ""
 }
 
+func (s *session) mustSeparateReads() bool {
+	return s.mergesReads && s.totals.search.limits.has(limitTimedReads)
+}
+
 // runPass runs every sequence of decisions in the session's mode.
 func (s *session) runPass() *Result {
 	s.t.Helper()
@@ -118,7 +125,7 @@ func (s *session) runPass() *Result {
 		if r.Failed() || s.t.Failed() {
 			return r
 		}
-		if !every.Next() || s.mustStopReducing() {
+		if !every.Next() || s.mustStopReducing() || s.mustSeparateReads() {
 			return nil
 		}
 		if s.pacing.tick() {

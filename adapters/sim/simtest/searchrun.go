@@ -28,8 +28,10 @@ const (
 	limitLockWait
 	// limitLockRounds: a call has asked about a lock again and again.
 	limitLockRounds
-	// limitClock: time has passed that the state omits.
+	// limitClock: time has passed that the state omits. limitTimedReads: time has passed that it includes, so it matters
+	// when a snapshot is read.
 	limitClock
+	limitTimedReads
 	// limitPolling: a task has polled. limitPolls: it has not stopped while another was held.
 	limitPolling
 	limitPolls
@@ -148,7 +150,7 @@ func (w *World) concludeSearch(r *Result) searchStats {
 		r.Failures, r.sometimes = r.Failures[:w.search.kept], nil
 	}
 	r.Transcript.outlasts = w.search.outlasted || w.mode.outlasts && w.mode.atRequests
-	if w.steps != nil && w.mode.mergesReads {
+	if w.steps != nil && w.mode.reduced {
 		w.search.irreducible = w.steps.state.obstacle()
 	}
 	return w.search

@@ -38,6 +38,8 @@ type runState struct {
 	begun  atomic.Bool
 	// timed is set once the test has shown that it depends on time.
 	timed bool
+	// slept is the sum of the tasks' sleeps.
+	slept time.Duration
 	// feature names the first feature that rules out reduction.
 	feature atomic.Pointer[string]
 }
@@ -50,7 +52,7 @@ type knowledge struct {
 	path kernel.Digest
 	// since is the last timestamp before its step.
 	since ports.Timestamp
-	// at is the time of the last event in history.
+	// at is the time of the last event in history, or the end of the last sleep that was counted.
 	at ports.Instant
 }
 
@@ -59,7 +61,7 @@ const clockResolution = 100 * time.Millisecond
 
 func newRunState(w *World, search *sim.Exhaustive) *runState {
 	st := &runState{w: w, path: kernel.Start}
-	if w.mode.mergesReads {
+	if w.mode.reduced {
 		st.search = search
 	}
 	return st
@@ -75,16 +77,23 @@ func (st *runState) begin() {
 // counts only once a task has slept or stalled, or the test has asked for a clock or written a key with a TTL.
 func (st *runState) clock() uint64 {
 	ticks := uint64(st.w.sched.now().Sub(st.began) / clockResolution)
-	if ticks == 0 || !st.begun.Load() || st.timed || len(st.w.faults.clocks) > 0 {
+	switch {
+	case ticks == 0, len(st.w.tasks) == 0:
+	case st.timed, st.slept >= clockResolution, len(st.w.faults.clocks) > 0:
+		st.w.search.limits.add(limitTimedReads)
 		return ticks
+	default:
+		st.w.search.limits.add(limitClock)
 	}
-	st.w.search.limits.add(limitClock)
 	return 0
 }
 
 // noteSleep is called for a task that has neither been held nor waited in a call since its last event.
 func (st *runState) noteSleep(a *actor) {
-	st.timed = st.timed || st.w.steps.isMember(a) && st.w.sched.now().Sub(a.told.at) >= clockResolution
+	if now := st.w.sched.now(); st.w.steps.isMember(a) {
+		st.slept += now.Sub(a.told.at)
+		a.told.at = now
+	}
 }
 
 func (st *runState) cannotReduce(feature string) {
@@ -219,7 +228,8 @@ func (st *runState) visit(s *stepper, moves int) {
 		d.Add(uint64(a.told.history))
 		d.Bytes([]byte(a.pace.next))
 		d.Add(a.pace.rounds.place)
-		addFlags(&d, s.isMember(a), a.killed(), s.expired(a.call), s.isMember(a) && a.pace.rounds.polls(st.data))
+		d.Add(uint64(min(max(s.timeLeft(a.call), 0), backoffTime))) // a near deadline can pass within a step
+		addFlags(&d, s.isMember(a), a.killed(), s.isMember(a) && a.pace.rounds.polls(st.data))
 		if s.inClient(a) {
 			d.Add(uint64(a.told.path))
 		}

@@ -146,8 +146,8 @@ func (s *stepper) wakeAt(at ports.Instant) {
 // ownerEnd returns until when the task of the last step may go on alone, or 0.
 //
 // A transaction takes effect at one instant, so it makes no difference whether others step while it is delayed, or
-// before or after that. The exception is a deadline that would pass meanwhile. A raw write can take effect twice, and
-// an interceptor can hold a request for another task.
+// before or after that. The exceptions are a deadline that would pass meanwhile, and a lock call that need not wait. A
+// raw write can take effect twice, and an interceptor can hold a request for another task.
 func (s *stepper) ownerEnd() ports.Instant {
 	a := s.owner
 	switch {
@@ -162,6 +162,9 @@ func (s *stepper) ownerEnd() ports.Instant {
 	}
 	end := s.progressed.Add(maxDelay)
 	for _, other := range s.members {
+		if other != a && s.state.isLocking(other) {
+			end = 0
+		}
 		if left := s.timeLeft(other.call); other.pace.held() && left > 0 && left < maxDelay+deadlineMargin {
 			end = min(end, s.w.sched.now().Add(left-deadlineMargin))
 		}
@@ -209,7 +212,7 @@ func (s *stepper) lineUp() (l lineup) {
 			l.polling = append(l.polling, a)
 		case a.pace.held():
 			l.ready = append(l.ready, a)
-		case s.waitsForLock(a):
+		case s.waitsForLock(a) && !a.call.limitsLockWait():
 			s.w.search.limits.add(limitLockWait)
 		case polls:
 			l.pollingSleepers++
@@ -234,7 +237,7 @@ func (s *stepper) move() {
 	}
 	// The task of the last step comes first, so that the first runs have the fewest switches. Reduction needs a list that
 	// depends only on the state.
-	if i := slices.Index(l.ready, s.last); i > 0 && !s.w.mode.mergesReads {
+	if i := slices.Index(l.ready, s.last); i > 0 && !s.w.mode.reduced {
 		l.ready = slices.Concat(l.ready[i:], l.ready[:i])
 	}
 	var moves []func()

@@ -57,6 +57,12 @@ func (s *stepper) timeLeft(c *call) time.Duration {
 
 func (s *stepper) expired(c *call) bool { return s.timeLeft(c) <= 0 }
 
+// limitsLockWait reports whether the application has given a lock call less time than the call around it.
+func (c *call) limitsLockWait() bool {
+	shorter := c.outer != nil && !c.deadline.IsZero() && !c.deadline.Equal(c.outer.deadline)
+	return c.locks() && (c.timeout != 0 || shorter)
+}
+
 // opensView reports whether the call gets the snapshot of the View around it.
 func (c *call) opensView() bool {
 	return c.op == "snapshot" && c.outer != nil && c.outer.op == "view" && c.outer.runs == 0
@@ -109,6 +115,15 @@ func (s *stepper) afterCall(c *call, err error) {
 	if s != nil && !c.actor.stray {
 		s.state.onResult(c, err)
 		s.onProgress()
+	}
+}
+
+// beforeTask is called by a new task, before its function.
+func (s *stepper) beforeTask(a *actor) {
+	if s != nil {
+		s.w.faults.maybeStall(&call{op: "start", actor: a}, opportunity{site: sim.SiteStall, point: "before"})
+		s.holdEarly(a)
+		s.w.haltIfKilled(a)
 	}
 }
 

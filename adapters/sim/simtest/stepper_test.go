@@ -220,3 +220,51 @@ func TestReduceGrowsWithTheStatesAndNotWithTheOrders(t *testing.T) {
 	require.Empty(t, got.failure)
 	require.Less(t, got.runs, 5*5*5)
 }
+
+func TestLimitedLockWaitCanTimeOut(t *testing.T) {
+	impatient := func(ctx context.Context, _ *World, db *app.Client) string {
+		return fmt.Sprint(errors.Is(db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+			_, err := tx.Lock(ctx, [][]byte{[]byte("k")}, app.WaitUpTo(500*time.Millisecond))
+			return err
+		}, app.Pessimistic()), app.ErrLockTimeout))
+	}
+	require.Equal(t, []string{"0false", "0true"}, allOrders(t, tasksOf(locker("k"), impatient)).outcomes)
+
+	b := oneLoss
+	b.AllOrders, b.Reduce = true, true
+	require.Contains(t, searchFor(t, lostReplies, b, tasksOf(writer("k"), impatient)).outcomes, "true")
+}
+
+func TestReduceSeparatesReadsOnceTimeMatters(t *testing.T) {
+	reader := func(ctx context.Context, w *World, db *app.Client) (slow string) {
+		w.NoErr(db.View(ctx, func(ctx context.Context, s *app.Snapshot) error {
+			began := time.Now()
+			_, err := s.Exists(ctx, []byte("k"))
+			slow = fmt.Sprint(time.Since(began) > 250*time.Millisecond)
+			return err
+		}))
+		return slow
+	}
+	napper := func(ctx context.Context, w *World, db *app.Client) string {
+		for i := range 3 {
+			time.Sleep(90 * time.Millisecond)
+			sees(ctx, w, db, fmt.Sprint(i))
+		}
+		return ""
+	}
+	require.Equal(t, []string{"false", "true"}, allOrders(t, tasksOf(reader, napper)).outcomes)
+}
+
+func TestStallCanDelayTheStartOfATask(t *testing.T) {
+	cfg := sim.Config{Faults: sim.FaultsOf(sim.FaultStall)}
+	b := sim.Bounds{AllOrders: true, Sites: []sim.Site{sim.SiteStall}, Depth: -1, Most: 1}
+	got := searchFor(t, cfg, b, func(w *World, _ *app.Client) (order string) {
+		for _, name := range []string{"a", "b"} {
+			w.Go(name, func(context.Context) error { order += name; return nil })
+		}
+		w.Wait()
+		return order
+	})
+	require.Equal(t, []string{"ab", "ba"}, got.outcomes)
+	require.Contains(t, got.report, "not tried: stalls of more than 30s")
+}

@@ -44,8 +44,7 @@ func (w *World) startTask(name, started string, p *process, f func() error) *act
 	w.faults.onTasksChanged()
 	w.steps.onStart(a)
 	run := func() error {
-		w.steps.holdEarly(a)
-		w.haltIfKilled(a)
+		w.steps.beforeTask(a)
 		return f()
 	}
 	go w.sched.runActor(a, run, func(err error, panicked any, stack []byte) {

@@ -45,6 +45,8 @@ type mode struct {
 	// steps lets it order the tasks' steps. With mergesReads, reads of a snapshot are no steps. With holdsEarly, a task
 	// is held right after its previous call.
 	steps, mergesReads, holdsEarly bool
+	// reduced lists the tasks in an order that depends only on the state.
+	reduced bool
 	// kills offers the kills of Bounds.Kills.
 	kills bool
 	// atRequests offers cluster-level faults at requests. outlasts offers faults after Turmoil.
@@ -91,8 +93,8 @@ type modeSwitch struct {
 func (m *mode) switches() []modeSwitch {
 	return []modeSwitch{
 		{"commits fast", &m.fast}, {"order varied", &m.reorders}, {"steps ordered", &m.steps},
-		{"reads merged", &m.mergesReads}, {"tasks held early", &m.holdsEarly}, {"kills offered", &m.kills},
-		{"faults at requests", &m.atRequests}, {"faults until the end", &m.outlasts},
+		{"orders reduced", &m.reduced}, {"reads merged", &m.mergesReads}, {"tasks held early", &m.holdsEarly},
+		{"kills offered", &m.kills}, {"faults at requests", &m.atRequests}, {"faults until the end", &m.outlasts},
 	}
 }
 
