@@ -124,7 +124,7 @@ func (s *session) untried() (list phrases) {
 	list.addIf(met.has(limitPolling), "steps of other tasks between the later rounds of a task that polls")
 	list.addIf(met.has(limitDeadline),
 		"runs in which one held call misses its deadline and another sets it after its hold")
-	list.addIf(s.bounds.Reduce && met.has(limitClock),
+	list.addIf(s.mergesReads && met.has(limitClock),
 		"runs that differ only in when a fault has cost time (for tasks that measure it, call World.Clock)")
 	list.addIf(s.kills, "a process that stays down for more than %v", shortDowntime)
 	list.addIf(s.cfg.GCLife > 0, "GC after Turmoil")

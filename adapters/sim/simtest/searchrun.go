@@ -28,8 +28,8 @@ const (
 	limitLockWait
 	// limitLockRounds: a call has asked about a lock again and again.
 	limitLockRounds
-	// limitClock: time has passed that the state omits. limitTimedReads: time has passed that it includes, so it matters
-	// when a snapshot is read.
+	// limitClock: time has passed that the state omits. limitTimedReads: the test depends on that time, so it
+	// also matters when a snapshot is read.
 	limitClock
 	limitTimedReads
 	// limitPolling: a task has polled. limitPolls: it has not stopped while another was held.

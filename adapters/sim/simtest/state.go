@@ -38,8 +38,9 @@ type runState struct {
 	begun  atomic.Bool
 	// timed is set once the test has shown that it depends on time.
 	timed bool
-	// slept is the sum of the tasks' sleeps.
+	// slept is the sum of the tasks' sleeps, and wakes counts those that have ended.
 	slept time.Duration
+	wakes uint64
 	// feature names the first feature that rules out reduction.
 	feature atomic.Pointer[string]
 }
@@ -53,7 +54,8 @@ type knowledge struct {
 	// since is the last timestamp before its step.
 	since ports.Timestamp
 	// at is the time of the last event in history, or the end of the last sleep that was counted.
-	at ports.Instant
+	at     ports.Instant
+	asleep bool
 }
 
 // clockResolution is the difference in time that makes two states differ. Steps take far less.
@@ -74,14 +76,17 @@ func (st *runState) begin() {
 }
 
 // clock returns the time of the state. Each lost message costs time, which would make all later states differ. So time
-// counts only once a task has slept or stalled, or the test has asked for a clock or written a key with a TTL.
+// counts only in a test that sleeps, asks for a clock, writes a key with a TTL or meets an outage. The search of such a
+// test starts over without merging reads.
 func (st *runState) clock() uint64 {
 	ticks := uint64(st.w.sched.now().Sub(st.began) / clockResolution)
 	switch {
-	case ticks == 0, len(st.w.tasks) == 0:
+	case len(st.w.tasks) == 0:
+	case !st.w.mode.mergesReads:
+		return ticks<<32 | st.wakes
+	case ticks == 0:
 	case st.timed, st.slept >= clockResolution, len(st.w.faults.clocks) > 0:
 		st.w.search.limits.add(limitTimedReads)
-		return ticks
 	default:
 		st.w.search.limits.add(limitClock)
 	}
@@ -92,7 +97,16 @@ func (st *runState) clock() uint64 {
 func (st *runState) noteSleep(a *actor) {
 	if now := st.w.sched.now(); st.w.steps.isMember(a) {
 		st.slept += now.Sub(a.told.at)
+		a.told.asleep = a.told.asleep || now.Sub(a.told.at) > quietTime
 		a.told.at = now
+	}
+}
+
+// noteWake is noteSleep for a task that is running.
+func (st *runState) noteWake(a *actor) {
+	if st.noteSleep(a); a.told.asleep {
+		a.told.asleep = false
+		st.wakes++
 	}
 }
 
@@ -134,7 +148,7 @@ func (st *runState) onStep(a *actor, step string) {
 }
 
 func (st *runState) onCall(c *call) {
-	st.noteSleep(c.actor)
+	st.noteWake(c.actor)
 	st.tell(c.actor, c.op)
 	c.actor.told.since = st.w.sim.Allocated()
 	switch over := len(st.w.tasks) == 0; {

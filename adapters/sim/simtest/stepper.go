@@ -96,7 +96,7 @@ func (s *stepper) hold(a *actor, step string) {
 	if free || !s.isMember(a) || a.killed() || w.search.ignored {
 		return
 	}
-	s.state.noteSleep(a)
+	s.state.noteWake(a)
 	s.arrivals++
 	a.pace.next, a.pace.arrival = step, s.arrivals
 	a.pace.rounds.arrive(stackID())

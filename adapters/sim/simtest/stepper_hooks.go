@@ -86,7 +86,7 @@ func (s *stepper) onStart(a *actor) {
 // onEnd is called before a task is removed.
 func (s *stepper) onEnd(a *actor) {
 	if s != nil {
-		s.state.noteSleep(a)
+		s.state.noteWake(a)
 		s.onProgress()
 	}
 }
