@@ -157,5 +157,5 @@ func (w *World) endLags() {
 	}
 }
 
-// Healed reports whether Heal was called.
-func (w *World) Healed() bool { return w.kernel.Healed && !w.kernel.Lasting }
+// Healed reports whether Heal or HealScripted was called.
+func (w *World) Healed() bool { return w.kernel.Healed }

@@ -14,7 +14,7 @@ import (
 // Faults returns the fault classes that may be injected at random: [Config.Faults], or the last value of
 // [World.SetFaults]. After [World.Heal] there are none.
 func (w *World) Faults() FaultSet {
-	if w.Healed() {
+	if w.kernel.Faultless() {
 		return 0
 	}
 	return w.config.Faults

@@ -14,7 +14,7 @@ const pdFaults FaultSet = 1<<FaultSilentPD | 1<<FaultRestartPD | 1<<FaultLagPD
 // DisturbAtRequests lets the chooser inject up to limit cluster-level faults at requests: while one is on its way, and
 // between its execution and its reply. By default they strike the request's store, region or connection. A search needs
 // this, because a short program ends before the timer of [Config.Disturbance] fires. Unless keepTimer is set, that
-// timer injects no more faults.
+// timer injects no more faults. Otherwise it stops at the limit.
 func (w *World) DisturbAtRequests(limit int, keepTimer bool) {
 	w.requestFaults, w.noFaultTimer = limit, !keepTimer
 	w.network.Sent = func(c *network.Call) {
@@ -29,6 +29,7 @@ func (w *World) DisturbAtRequests(limit int, keepTimer bool) {
 func (w *World) disturbAtRequest(classes FaultSet, at target) {
 	if w.requestFaults > 0 && w.disturb(classes, at) {
 		w.requestFaults--
+		w.noFaultTimer = w.noFaultTimer || w.requestFaults == 0
 	}
 }
 

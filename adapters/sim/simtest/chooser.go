@@ -57,7 +57,7 @@ func (s *runChooser) Choose(site sim.Site, n int) int {
 // decide gets a choice from the source, and records it.
 func (s *runChooser) decide(site sim.Site, n int) int {
 	value := s.record.Choose(site, n)
-	if !s.world.Healed() || s.lasting {
+	if !s.world.Healed() || s.lasting || s.world.Faults() != 0 {
 		if site == sim.SiteExecute { // PD requests do not count, because idle clients send them too
 			s.requests++
 		}

@@ -85,7 +85,8 @@ func (s *session) cutsByBounds() (cuts phrases) {
 	cuts.addIf(met.has(limitOrder) && !s.reorders && !s.steps, "without AllOrders, the order of tasks was not varied")
 	cuts.addIf(met.has(limitEarlyChoice) || slices.Contains(s.unvaried, sim.SiteWorkload),
 		"without AllOrders, World.Choose always returned 0")
-	cuts.addIf(s.atRequests && !s.outlasts, "without Most, only one fault of the cluster struck at a request in a run")
+	cuts.addIf(s.atRequests && !s.outlasts,
+		"without a Most of 1 to %d, a run's first cluster fault at a request was its last", maxLastingFaults)
 	return cuts
 }
 
@@ -94,7 +95,8 @@ func (s *session) cutsByRuns() (cuts phrases) {
 	stats := &s.totals.search
 	cuts.addIf(stats.healedEarly && s.outlasts, "WaitFor ended the faults after %v, while tasks ran", stats.turmoil)
 	cuts.addIf(stats.healedEarly && !s.outlasts && s.bounds.Depth != 0,
-		"faults ended after %v (Turmoil or WaitFor), while tasks ran; with Most and Wait they go on", stats.turmoil)
+		"faults ended after %v (Turmoil or WaitFor), while tasks ran; they go on with Wait and a Most of 1 to %d",
+		stats.turmoil, maxLastingFaults)
 	missing := s.totals.counts.Missing(s.cfg.Faults)
 	cuts.addIf(len(missing) > 0, "these allowed faults never happened: %s", joinNames(missing))
 	cuts.addIf(stats.limits.has(limitSteps), "a run's order was varied for only %d steps", maxDecisions)

@@ -70,12 +70,17 @@ func checkBounds(b *sim.Bounds) string {
 	return ""
 }
 
-// searchMode returns the mode of a search's runs. Without a limit on the number of faults, only time ends them.
+// maxLastingFaults is the highest Most with which faults outlast Turmoil. With more, only time ends a search of a task
+// that retries.
+const maxLastingFaults = 5
+
+// searchMode returns the mode of a search's runs.
 func searchMode(allowed sim.FaultSet, b *sim.Bounds) mode {
 	disturbs := b.Depth != 0 && (len(b.Sites) == 0 || slices.Contains(b.Sites, sim.SiteDisturb))
 	return mode{
 		reorders: b.Reorderings > 0 && !b.AllOrders, steps: b.AllOrders, reduced: b.Reduce, mergesReads: b.Reduce,
-		kills: b.Kills > 0, atRequests: disturbs && allowed&sim.SiteDisturb.Faults() != 0, outlasts: b.Most > 0,
+		kills: b.Kills > 0, atRequests: disturbs && allowed&sim.SiteDisturb.Faults() != 0,
+		outlasts: b.Most > 0 && b.Most <= maxLastingFaults,
 	}
 }
 

@@ -104,8 +104,9 @@ func TestSearchOffersFaultsUntilTheTasksHaveEnded(t *testing.T) {
 	})
 	require.Contains(t, got.report, "WaitFor ended the faults after 1s")
 
-	b.Most = 0
-	require.Contains(t, searchFor(t, lostReplies, b, tasksOf(twice)).report, "faults ended after 5s")
+	for _, b.Most = range []int{0, 100} {
+		require.Contains(t, searchFor(t, lostReplies, b, tasksOf(twice)).report, "faults ended after 5s")
+	}
 }
 
 func TestOnlyTheTestsOwnFaultsEndAtTurmoil(t *testing.T) {
@@ -113,6 +114,7 @@ func TestOnlyTheTestsOwnFaultsEndAtTurmoil(t *testing.T) {
 		w.Script("lose-request times=1000")
 		w.Do(func(s *sim.World) { s.Crash(1); s.Crash(2) })
 		time.Sleep(2 * Turmoil)
+		w.Do(func(s *sim.World) { require.True(w, s.Healed()) })
 		return rawPutWithin(ctx, db, time.Second)
 	}))
 	require.Equal(t, []string{"+", "-"}, got.outcomes)
@@ -139,10 +141,10 @@ func TestSearchTriesEachClusterFaultInAShortProgram(t *testing.T) {
 	require.NotContains(t, got.report, "never happened")
 	require.Equal(t, []string{"+", "-"}, got.outcomes)
 
-	cfg.Faults, b.Most = sim.FaultsOf(sim.FaultSplit, sim.FaultLostLock), 0
+	cfg.Faults, b.Most = sim.FaultsOf(sim.FaultCrash, sim.FaultLostLock), 0
 	got = searchFor(t, cfg, b, test)
 	require.Contains(t, got.report, "these allowed faults never happened: lost-lock")
-	require.Contains(t, got.report, "without Most, only one fault")
+	require.Contains(t, got.report, "first cluster fault at a request was its last")
 }
 
 func TestChoicesAreVariedOrNamed(t *testing.T) {

@@ -127,7 +127,7 @@ func (w *World) wait(turmoil, calm time.Duration, outlasts bool) {
 }
 
 func (w *World) heal() {
-	if !w.sim.Healed() {
+	if !w.sim.Healed() || w.sim.Faults() != 0 {
 		w.sim.Heal()
 	}
 }
