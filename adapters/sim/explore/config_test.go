@@ -41,8 +41,6 @@ func TestInvalidConfigurationsAreRejected(t *testing.T) {
 		"4 clients":             {Clients: slices.Repeat(one, 4)},
 		"10 clients":            {Clients: slices.Repeat(one, 10)},
 		"Peers is 3":            {Clients: one, Peers: 3, Budget: Budget{Transfer: 1}},
-		"no split":              {Clients: one, Bounds: []string{"b"}, SplitAt: "b", Budget: Budget{Split: 1}},
-		"negative":              {Clients: []Program{{Bounds: -1}}},
 		"in a serializable":     {Clients: []Program{serializable("", Flush.on("a"), write)}},
 		"is unknown":            alone(Op{Kind: Reserve + 1}),
 		"needs a key":           alone(Abort.on("")),
@@ -105,6 +103,10 @@ func TestUnusedBudgetIsReported(t *testing.T) {
 	c := alone(Write.on("a"))
 	c.SplitAt, c.Budget = "b", Budget{Lose: 1, Crash: 3, Split: 2, Forget: 1}
 	require.Equal(t, Budget{Crash: 2, Split: 1, Forget: 1}, exhaust(t, c).Unused)
+
+	c = alone(Put.on("a"), Flush.on("a"), Write.on("c"))
+	c.SplitAt, c.Bounds, c.Budget = "b", []string{"b"}, Budget{Split: 1}
+	require.Equal(t, c.Budget, exhaust(t, c).Unused)
 }
 
 func TestCountersDoNotWrapAround(t *testing.T) {

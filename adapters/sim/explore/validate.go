@@ -32,11 +32,6 @@ func (c *Config) checkSearchable() error {
 		return errors.New("it has no clients")
 	case c.Budget[Transfer] > 0 && c.Peers > storeCount:
 		return fmt.Errorf("a transfer needs %d peers, and Peers is %d", storeCount, c.Peers)
-	case c.Budget[Split] > 0 && c.SplitAt != "" && slices.Contains(c.Bounds, c.SplitAt):
-		return fmt.Errorf("no split can happen, because SplitAt %q is in Bounds", c.SplitAt)
-	}
-	if i := slices.IndexFunc(c.Clients, func(p Program) bool { return p.Bounds < 0 }); i >= 0 {
-		return fmt.Errorf("c%d: Bounds is negative", i+1)
 	}
 	if err := c.checkOps((*Program).checkOrder); err != nil {
 		return err
@@ -72,7 +67,7 @@ func (p *Program) checkOrder(i int) string {
 		return "follows the commit, and is not a read"
 	case follows(Flush) && !follows(Write) && !is(Flush, Write):
 		return "follows a flush, and is not a flush or a write"
-	case is(Flush) && follows(Put, Delete, Touch, InsertAndDelete):
+	case is(Flush) && !follows(Flush) && slices.ContainsFunc(p.Ops[:i], op.omits):
 		return "would omit the earlier changes of the write buffer"
 	case is(Flush) && p.expand().Pessimistic:
 		return "cannot be in a pessimistic transaction"
@@ -82,6 +77,13 @@ func (p *Program) checkOrder(i int) string {
 		return "needs an earlier timestamp operation"
 	}
 	return ""
+}
+
+// omits reports whether the first flush would drop the effect of an earlier operation.
+func (op Op) omits(earlier Op) bool {
+	dropped := func(key string) bool { return !slices.Contains(op.Keys, key) }
+	return earlier.Kind == InsertAndDelete ||
+		slices.Contains([]OpKind{Put, Delete, Touch}, earlier.Kind) && slices.ContainsFunc(earlier.Keys, dropped)
 }
 
 // checkNesting checks an operation against the statement that contains it, if there is one.
