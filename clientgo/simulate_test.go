@@ -52,6 +52,14 @@ func TestSimulateConnectsEachConstructorToItsOwnRun(t *testing.T) {
 	}
 }
 
+func TestRequireSerializableDoesNotPassUnseenReads(t *testing.T) {
+	r := simtest.Try(t, sim.Config{}, 1, func(w *simtest.World, _ *tikvx.Client) {
+		testutils.Simulate(w)
+		w.RequireSerializable()
+	})
+	require.Contains(t, r.Transcript.Failure.Text, "cannot see the reads of client-go")
+}
+
 func TestSimulateEndsWithItsRun(t *testing.T) {
 	var late error
 	require.Empty(t, simtest.Try(t, sim.Config{}, 1, func(w *simtest.World, _ *tikvx.Client) {

@@ -15,6 +15,7 @@ type World interface {
 	Context() context.Context
 	Errorf(format string, args ...any)
 	FailNow()
+	HideReads(library string)
 }
 
 // Simulate connects a program to the cluster of a simulated test. Call it first in the function of simtest.Check.
@@ -29,4 +30,5 @@ func Simulate(w World) {
 		w.Errorf("testutils.Simulate was called outside a simulated run")
 		w.FailNow()
 	}
+	w.HideReads("client-go")
 }

@@ -36,6 +36,13 @@ func (w *World) RequireSerializable() {
 	}
 }
 
+// HideReads declares that the transactions of the named library read through snapshots of their own.
+// [World.RequireSerializable] cannot check these reads, and then fails the run instead of passing it.
+func (w *World) HideReads(library string) {
+	w.sched.enter()
+	w.hiddenReads = library
+}
+
 // serialOrder collects what [World.RequireSerializable] checks.
 type serialOrder struct {
 	// trace is the stack trace of the call of RequireSerializable.
@@ -75,6 +82,10 @@ func (r *readWitness) Follow(start ports.Timestamp) *record.Reads {
 func (w *World) checkSerialOrder() {
 	o := w.serialOrder.Load()
 	if o == nil {
+		return
+	}
+	if w.hiddenReads != "" {
+		w.failAt(o.trace, "check", "RequireSerializable cannot see the reads of %s; use World.Always", w.hiddenReads)
 		return
 	}
 	o.mu.Lock()

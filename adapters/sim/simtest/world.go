@@ -60,6 +60,8 @@ type World struct {
 	strict bool
 	// serialOrder is set once RequireSerializable has been called.
 	serialOrder atomic.Pointer[serialOrder]
+	// hiddenReads is the argument of HideReads, or "".
+	hiddenReads string
 	// writes is nil until a check needs the history of writes.
 	writes     *writeHistory
 	invariants []*invariant
