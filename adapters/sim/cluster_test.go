@@ -341,7 +341,7 @@ func TestInjectedSplitsUseStoredKeys(t *testing.T) {
 	for i := range 4 {
 		rawKeys, configured := i&1 != 0, i&2 != 0
 		s := newHarness(t, Config{Chooser: Boring{}, RawKeys: configured})
-		s.w.injectSplit()
+		s.w.injectSplit(target{})
 		require.Len(t, s.w.Regions(), 1, "nothing is there to split at")
 		for i := range 200 {
 			key := fmt.Sprintf("key-%03d", i)
@@ -353,7 +353,7 @@ func TestInjectedSplitsUseStoredKeys(t *testing.T) {
 		}
 		s.w.kernel.Chooser = NewSeeded(1, 0)
 		for range 200 {
-			s.w.injectSplit()
+			s.w.injectSplit(target{})
 		}
 		regions := s.w.Regions()
 		require.Len(t, regions, maxRegions)
@@ -370,7 +370,7 @@ func TestRawKeysSelectsSplitKeys(t *testing.T) {
 		s := newHarness(t, Config{Chooser: Boring{}, RawKeys: rawKeys})
 		s.await(s.send(put("raw", "1")))
 		s.await(s.send(prewriteOf(10, "txn", "txn")))
-		s.w.injectSplit()
+		s.w.injectSplit(target{})
 		want := mvcc.AppendEncoded(nil, []byte("txn"))
 		if rawKeys {
 			want = []byte("raw")

@@ -265,11 +265,11 @@ func TestEndedClientsAreForgotten(t *testing.T) {
 	require.Len(t, w.network.Clients, 1)
 	w.Client("ended").Close()
 	require.Equal(t, []*Client{living}, w.network.Living())
-	w.injectConnectionFault(FaultFreeze)
+	w.injectConnectionFault(FaultFreeze, target{})
 	require.EqualValues(t, 1, w.Counts()[FaultFreeze])
 	living.Close()
 	require.Empty(t, w.network.Living())
-	w.injectConnectionFault(FaultFreeze)
+	w.injectConnectionFault(FaultFreeze, target{})
 	require.EqualValues(t, 1, w.Counts()[FaultFreeze])
 }
 

@@ -79,7 +79,7 @@ func TestRequestedChangesOfRegionsAreMarkedAndInjectedOnesAreNot(t *testing.T) {
 	check(FaultCrash, false, func(ports.RegionID) { s.w.Crash(3) })
 	s.w.Restart(3, "")
 	s.write("a", "v")
-	check(FaultSplit, false, func(ports.RegionID) { s.w.injectSplit() })
+	check(FaultSplit, false, func(ports.RegionID) { s.w.injectSplit(target{}) })
 	for action, class := range map[string]Fault{"transfer": FaultTransfer, "move-peer": FaultMovePeer} {
 		check(class, false, func(ports.RegionID) {
 			require.NoError(t, s.w.Script(action))
