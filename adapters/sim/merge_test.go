@@ -186,7 +186,7 @@ func TestMergeIsInjected(t *testing.T) {
 		require.Equal(t, c.want, bounds(s.w))
 	}
 	s := newHarness(t, rawConfig(Boring{}, 0))
-	s.w.regions.MergeSomewhere()
+	s.w.inject(FaultMerge, target{})
 	require.Equal(t, "||", bounds(s.w), "a single region has no neighbour")
 }
 
@@ -203,12 +203,12 @@ func TestMergeAlignsPeersFirst(t *testing.T) {
 	s := newHarness(t, Config{Chooser: Boring{}, RawKeys: true, Stores: 5, Splits: [][]byte{[]byte("m")}})
 	s.w.regions.Ordered[1].Peers[0].Store = 5 // the regions are now on stores 1, 2, 3 and 5, 3, 4
 	for range 2 {
-		s.w.regions.MergeSomewhere()
+		s.w.inject(FaultMerge, target{})
 		s.drain()
 		require.Len(t, s.w.regions.Ordered, 2)
 	}
 	require.True(t, region.SameStores(s.w.regions.Ordered[0].Peers, s.w.regions.Ordered[1].Peers))
-	s.w.regions.MergeSomewhere()
+	s.w.inject(FaultMerge, target{})
 	s.drain()
 	require.Len(t, s.w.regions.Ordered, 1)
 }
