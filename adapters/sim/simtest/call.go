@@ -75,6 +75,7 @@ func (h callHook) OnCallEnd(ctx context.Context, end app.CallEnd) {
 		return
 	}
 	w, a := h.w, c.actor
+	defer w.sched.publish()
 	if w.faults.classes != 0 || w.steps != nil {
 		w.sched.takeTurn(a) // a hook of the test may have blocked
 	}

@@ -252,6 +252,10 @@ func (s *scheduler) running() *actor {
 	return s.holder
 }
 
+// publish shows the race detector that the caller's changes precede the next turn. The detector does not learn that
+// from synctest if the caller goes on to block in [sync.WaitGroup.Wait], during which it ignores all synchronization.
+func (s *scheduler) publish() { s.running() }
+
 // adopt makes an actor whose process is not known a member of p.
 func (s *scheduler) adopt(a *actor, p *process) {
 	s.mu.Lock()

@@ -101,6 +101,7 @@ func (w *World) Seed() uint64 { return w.seed }
 // delay. Shrinking lowers it towards 0. Before the first task it returns 0, except in a search with
 // [sim.Bounds].AllOrders, which tries every value.
 func (w *World) Choose(n int) int {
+	defer w.sched.publish()
 	w.enterAlive()
 	return w.sim.Choose(sim.SiteWorkload, n)
 }
@@ -109,6 +110,7 @@ func (w *World) Choose(n int) int {
 // primary key. See [sim.World.Script]. Scripts end when the cluster is healed. With -v, a passing test logs the lines
 // that affected no request. With [World.Strict], such lines fail the test.
 func (w *World) Script(text string) {
+	defer w.sched.publish()
 	w.sched.enter()
 	err := w.sim.Script(text)
 	w.attributeScripts()
@@ -120,6 +122,7 @@ func (w *World) Script(text string) {
 
 // Do calls f with the simulated cluster, to inject faults, split regions or inspect data. f must not block.
 func (w *World) Do(f func(*sim.World)) {
+	defer w.sched.publish()
 	w.sched.enter()
 	if len(w.tasks) > 0 {
 		w.steps.cannotReduce("World.Do")
@@ -130,6 +133,7 @@ func (w *World) Do(f func(*sim.World)) {
 
 // Logf writes a line to the trace, to the picture and to the transcript's Story.
 func (w *World) Logf(format string, args ...any) {
+	defer w.sched.publish()
 	if w.enterAlive() {
 		w.sim.Logf("## "+format, args...)
 	}
@@ -145,6 +149,7 @@ func (w *World) NoErr(err error) {
 
 // Errorf marks the run as failed and lets it continue.
 func (w *World) Errorf(format string, args ...any) {
+	defer w.sched.publish()
 	if w.enterAlive() {
 		w.fail("check", format, args...)
 	}
