@@ -34,12 +34,12 @@ func TestNoMoneyIsLost(t *testing.T) {
 	})
 }
 
-// balanced requires that the payee has got what the payer has lost, unless the transfer is under way.
+// balanced requires that the payee has got what the payer has lost, unless the transfer is in flight.
 func balanced(data map[string][]byte) error {
 	ada, _ := strconv.Atoi(string(data["ada"]))
 	bob, _ := strconv.Atoi(string(data["bob"]))
-	underWay := string(data["out/1"]) == strconv.Itoa(debited) && string(data["in/1"]) != strconv.Itoa(credited)
-	if !underWay && ada+bob != 0 {
+	inFlight := string(data["out/1"]) == strconv.Itoa(debited) && string(data["in/1"]) != strconv.Itoa(credited)
+	if !inFlight && ada+bob != 0 {
 		return fmt.Errorf("ada has %d, and bob %d", ada, bob)
 	}
 	return nil

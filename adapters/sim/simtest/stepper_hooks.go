@@ -18,7 +18,7 @@ const (
 	// plainCall is a step. So is statusCall, which asks about another transaction.
 	plainCall
 	statusCall
-	// snapshotRead has the same result at any time, unless the client calls AwaitStep or a commit is under way.
+	// snapshotRead has the same result at any time, unless the client calls AwaitStep or a commit is in flight.
 	snapshotRead
 	// finishingCall is a step only if the client calls AwaitStep.
 	finishingCall
