@@ -256,6 +256,12 @@ func (s *scheduler) running() *actor {
 // from synctest if the caller goes on to block in [sync.WaitGroup.Wait], during which it ignores all synchronization.
 func (s *scheduler) publish() { s.running() }
 
+// waitUntilBlocked waits until all other goroutines are blocked, and acquires what they have published.
+func (s *scheduler) waitUntilBlocked() {
+	synctest.Wait()
+	s.running()
+}
+
 // adopt makes an actor whose process is not known a member of p.
 func (s *scheduler) adopt(a *actor, p *process) {
 	s.mu.Lock()
@@ -372,7 +378,7 @@ func (s *scheduler) grant(a *actor) {
 	s.world.NameTask(a.lane)
 	s.turn.Add(1)
 	a.granted <- struct{}{}
-	synctest.Wait()
+	s.waitUntilBlocked()
 	s.turn.Add(1)
 	s.world.NameTask("")
 	s.mu.Lock()
@@ -383,7 +389,7 @@ func (s *scheduler) grant(a *actor) {
 
 // settle schedules the actors that an event of the world has started. Only the world goroutine may call it.
 func (s *scheduler) settle() {
-	synctest.Wait()
+	s.waitUntilBlocked()
 	s.scheduleQueued()
 }
 
@@ -476,7 +482,7 @@ func (s *scheduler) shutdown(cancel func(), hurry bool) (left []*actor) {
 			s.mu.Unlock()
 			if wanted {
 				a.granted <- struct{}{}
-				synctest.Wait()
+				s.waitUntilBlocked()
 			}
 			if !s.finished(a) && !a.stray && !a.killed() {
 				left = append(left, a)
@@ -492,7 +498,7 @@ func (s *scheduler) shutdown(cancel func(), hurry bool) (left []*actor) {
 		}
 		s.progress.Add(1)
 		time.Sleep(24 * time.Hour)
-		synctest.Wait()
+		s.waitUntilBlocked()
 	}
 	return left
 }
