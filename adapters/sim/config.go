@@ -113,6 +113,9 @@ type Config struct {
 	Epoch int64
 	// ClusterID is the ID that PD reports, [ClusterID] when zero. Stores reject requests with another ID.
 	ClusterID uint64
+	// Reads and Writes are the capacities of each TiKV store. By default a store serves any load at once. A capacity is
+	// not a fault, so it outlasts [World.Heal].
+	Reads, Writes Capacity
 }
 
 // MinInterval is the minimum interval of a periodic activity of the cluster. A shorter interval would starve requests,
@@ -177,7 +180,8 @@ func (c *Config) applyDefaults() error {
 			return fmt.Errorf("%w: the keys of Splits must be in ascending order, and not empty", ErrConfig)
 		}
 	}
-	if err := c.applyFeedDefaults(); err != nil {
+	err := cmp.Or(c.applyFeedDefaults(), checkCapacity("Reads", c.Reads), checkCapacity("Writes", c.Writes))
+	if err != nil {
 		return err
 	}
 	keyspaces, err := pd.CompleteKeyspaces(c.Keyspaces)

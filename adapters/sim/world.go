@@ -83,7 +83,7 @@ func New(config Config) (*World, error) {
 	w.server = execute.New(w.network, &w.engine, w.regions, execute.Config{
 		API: config.API, RaftEntryMaxSize: config.RaftEntryMaxSize, ResolveTime: config.ResolveTime,
 		StoreTimes: config.StoreTimes, SnapshotTimeouts: config.SnapshotTimeouts,
-		StrictColumnFamilies: config.StrictColumnFamilies,
+		StrictColumnFamilies: config.StrictColumnFamilies, Reads: config.Reads, Writes: config.Writes,
 	})
 	w.server.Executed = w.onExecuted
 	w.serveFeeds()

@@ -107,7 +107,7 @@ func (at execution) coprocess(q *ports.CoprocessorRequest, reply *ports.Coproces
 // serveTasks runs the tasks of a coprocessor request. Each task is checked like a request of its own, with the header
 // and the options of the enclosing request (src/coprocessor/endpoint.rs: process_batch_tasks).
 func (srv *Server) serveTasks(h *pendingRequest, b *message.Reply) {
-	if h.rejectedWait > 0 { // the busy threshold rejects the request as a whole
+	if h.rejected() || h.queued && h.expired() { // the request fails as a whole
 		return
 	}
 	s, q, reply := h.store, h.call.Request.(*ports.CoprocessorRequest), b.Rare.(*ports.CoprocessorReply)
@@ -119,9 +119,7 @@ func (srv *Server) serveTasks(h *pendingRequest, b *message.Reply) {
 		f := new(ports.RegionFault)
 		switch {
 		case s.Overloaded || !srv.Calm() && srv.Fault(choose.SiteBusy, choose.FaultBusy):
-			*f = ports.RegionFault{
-				Kind: ports.FaultServerIsBusy, Text: "Coprocessor task canceled due to exceeding max pending tasks",
-			}
+			*f = queueFullError(ports.VerbCoprocessor)
 		case srv.raiseMaxTSOrReject(s, h.call, f):
 		case s.Memory.Meets(&hdr, &own, &result):
 			f = nil

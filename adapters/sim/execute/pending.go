@@ -27,8 +27,21 @@ type pendingRequest struct {
 	arrived           ports.Instant
 	// rejectedWait is the estimated queue time of a read that exceeds its busy threshold, and 0 for all other requests.
 	rejectedWait time.Duration
+	// queued is true once the request has joined a queue. queueFull is true if a queue has rejected or evicted it.
+	queued, queueFull bool
+	// serviceTime is the time that the request takes of its store's capacity. It is 0 until the request's turn.
+	serviceTime time.Duration
 	// resumeKey is the encoded key at which a ResolveLock without keys continues. It is nil before the first step.
 	resumeKey []byte
+}
+
+// rejected reports whether a busy threshold or a full queue has rejected the request.
+func (h *pendingRequest) rejected() bool { return h.rejectedWait > 0 || h.queueFull }
+
+// expired reports whether the request has waited for longer than its MaxExecution. Its own service is not a wait.
+func (h *pendingRequest) expired() bool {
+	limit := h.call.Header.MaxExecution
+	return limit > 0 && h.server.Now().Sub(h.arrived)-h.serviceTime > limit && (!h.queued || checksDeadline(h.call.Verb))
 }
 
 // retain returns a copy of the request being executed, so that it can be scheduled again.

@@ -8,14 +8,19 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// readPoolWait returns how long a request waits in a store's read pool. If the wait exceeds the request's busy
-// threshold, the wait is returned as rejectedWait instead (src/read_pool.rs: check_busy_threshold).
-func readPoolWait(s *store.Store, c *network.Call) (wait, rejectedWait time.Duration) {
-	switch threshold := c.Header.BusyThreshold; {
-	case s.ReadQueue == 0 || c.Verb.Proposes() || c.Verb.StoreLevel():
+// readPoolWait returns the fixed wait of a request in a store's read pool. If that wait and the estimate for the
+// store's queue exceed the request's busy threshold, their sum is returned as rejectedWait instead (src/read_pool.rs:
+// check_busy_threshold).
+func (srv *Server) readPoolWait(s *store.Store, c *network.Call) (wait, rejectedWait time.Duration) {
+	if c.Verb.Proposes() || c.Verb.StoreLevel() {
 		return 0, 0
-	case threshold > 0 && s.ReadQueue > threshold:
-		return 0, s.ReadQueue
+	}
+	estimate := s.ReadQueue
+	if q := srv.queueFor(s, c.Verb); q != nil {
+		estimate += q.estimatedWait()
+	}
+	if threshold := c.Header.BusyThreshold; threshold > 0 && estimate > threshold {
+		return 0, estimate
 	}
 	return s.ReadQueue, 0
 }

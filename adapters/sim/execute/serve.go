@@ -28,12 +28,15 @@ func (srv *Server) onExecute(h *pendingRequest) {
 		srv.Add(max(srv.Now(), c.Arrival())+8*kernel.ExecuteTime, h.retain())
 		return
 	}
+	if srv.waitInQueue(h) {
+		return
+	}
 	if h.duplicate && c.Decided ||
-		h.rejectedWait == 0 &&
+		!h.rejected() &&
 			(c.Header.ReplicaRead && srv.waitForReadIndex(h) || srv.Regions.Cut > 0 && srv.waitForQuorum(h)) {
 		return
 	}
-	if len(s.Memory) > 0 && srv.waitForLatches(h) {
+	if len(s.Memory) > 0 && !h.queueFull && srv.waitForLatches(h) {
 		return
 	}
 	c.Underway = c.Underway && h.duplicate
@@ -79,6 +82,8 @@ func (srv *Server) serve(h *pendingRequest, b *message.Reply) (parked bool) {
 		return srv.serveOpaque(s, c, b)
 	case h.rejectedWait > 0:
 		*f = busyThresholdError(h.rejectedWait)
+	case h.queueFull:
+		*f = queueFullError(c.Verb)
 	case h.awaitingMerge:
 		if srv.checkMerge(h, f) {
 			return true
@@ -87,7 +92,7 @@ func (srv *Server) serve(h *pendingRequest, b *message.Reply) (parked bool) {
 		srv.Seal(b)
 		return false
 	case !s.Applying && (s.Overloaded || !srv.Calm()) && srv.rejectIfBusy(c, s, f):
-	case c.Header.MaxExecution > 0 && srv.Now().Sub(h.arrived) > c.Header.MaxExecution:
+	case h.expired():
 		// TiKV reports an exceeded deadline as ServerIsBusy (src/storage/errors.rs).
 		*f = ports.RegionFault{Kind: ports.FaultServerIsBusy, Deadline: true, Text: "deadline is exceeded"}
 	case srv.lostLeadership(h):
@@ -154,7 +159,7 @@ func (srv *Server) serveAdmitted(h *pendingRequest, b *message.Reply) (parked bo
 func (srv *Server) rejectIfBusy(c *network.Call, s *store.Store, f *ports.RegionFault) bool {
 	switch {
 	case srv.Scripted(c, script.Busy) || srv.Fault(choose.SiteBusy, choose.FaultBusy):
-		*f = ports.RegionFault{Kind: ports.FaultServerIsBusy, Text: "scheduler is busy"}
+		*f = ports.RegionFault{Kind: ports.FaultServerIsBusy, Text: schedulerBusy}
 	case s.Overloaded:
 		*f = ports.RegionFault{Kind: ports.FaultServerIsBusy, Text: "raftstore is busy"}
 	default:

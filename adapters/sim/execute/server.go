@@ -39,6 +39,8 @@ type Server struct {
 	crash string
 	// opaque is the result of the opaque request that is being executed.
 	opaque opaqueResult
+	// queues are the queues of stores with a capacity.
+	queues map[queueKey]*queue
 	// freeRequests is a free list of pendingRequest objects.
 	freeRequests kernel.Spare[pendingRequest]
 }
@@ -52,12 +54,14 @@ type Config struct {
 	SnapshotTimeouts, StrictColumnFamilies bool
 	StoreTimes                             bool
 	ResolveTime                            time.Duration
+	Reads, Writes                          Capacity
 }
 
 // New returns a cluster's server and registers it with the network. The caller must set Executed.
 func New(n *network.Network, data *mvcc.Engine, regions *region.Groups, config Config) *Server {
 	srv := &Server{
 		Network: n, Engine: data, Regions: regions, Waits: lockwait.New(n, data, regions), Config: config,
+		queues: map[queueKey]*queue{},
 	}
 	n.Server, n.Replies = srv, message.NewPool(RareReply)
 	data.OnCrash(srv.noteCrash)
@@ -84,15 +88,21 @@ func (srv *Server) Accept(c *network.Call, s *store.Store, duplicate bool, fault
 	h := srv.freeRequests.Take()
 	h.server, h.call, h.store, h.incarnation = srv, c, s, s.Incarnation
 	h.arrived, h.duplicate, h.fault = srv.Now(), duplicate, fault
-	wait, rejectedWait := readPoolWait(s, c)
+	wait, rejectedWait := srv.readPoolWait(s, c)
 	h.rejectedWait = rejectedWait
 	if wait > 0 {
 		srv.Limit(c)
 	}
 	srv.Add(srv.Now().Add(wait)+kernel.ExecuteTime*ports.Instant(1+srv.Choose(choose.SiteExecute, 8)), h)
-	if r := srv.Regions.Find(c.Header.Region.ID); r != nil {
-		if leader, ok := r.Leading(); ok && leader.Store == s.ID {
-			h.term = r.Term
+	h.term = srv.leaderTerm(h)
+}
+
+// leaderTerm returns the Raft term of a request's region, or 0 if the request's store is not the leader.
+func (srv *Server) leaderTerm(h *pendingRequest) uint64 {
+	if r := srv.Regions.Find(h.call.Header.Region.ID); r != nil {
+		if leader, ok := r.Leading(); ok && leader.Store == h.store.ID {
+			return r.Term
 		}
 	}
+	return 0
 }

@@ -28,6 +28,8 @@ func (srv *Server) reportDetails(h *pendingRequest, b *message.Reply) {
 func (srv *Server) reportTimes(h *pendingRequest, b *message.Reply) {
 	verb, total := h.call.Verb, srv.Now().Sub(h.arrived)
 	switch {
+	case h.queued:
+		b.Served = h.serviceTime
 	case verb.Proposes():
 		b.Served = total
 	case verb != ports.VerbGet || h.store.ReadQueue == 0:

@@ -1,0 +1,31 @@
+package sim
+
+import (
+	"fmt"
+
+	"github.com/tikvx/tikvx/adapters/sim/execute"
+)
+
+// Capacity limits the reads or the writes of each store. The store serves PerSecond requests a second, and rejects new
+// ones with ServerIsBusy while Queue requests wait. The zero value sets no limit, and a Queue of zero is unbounded.
+//
+// As in TiKV, a full queue still accepts writes of high priority, ResolveLock, and raw writes that are not atomic. A
+// read evicts one of a lower priority. A request that has expired when its turn comes fails at no cost, but scans and
+// raw reads are served however late.
+type Capacity = execute.Capacity
+
+// maxPerSecond is the highest rate whose service time in whole nanoseconds is exact to one percent.
+const maxPerSecond = 10_000_000
+
+// checkCapacity validates the named field of a [Config].
+func checkCapacity(field string, c Capacity) error {
+	switch {
+	case c.PerSecond < 0 || c.PerSecond > maxPerSecond:
+		return fmt.Errorf("%w: %s.PerSecond is %d, but must be from 0 to %d", ErrConfig, field, c.PerSecond, maxPerSecond)
+	case c.Queue < 0:
+		return fmt.Errorf("%w: %s.Queue is negative", ErrConfig, field)
+	case c.Queue > 0 && c.PerSecond == 0:
+		return fmt.Errorf("%w: %s.Queue needs %s.PerSecond", ErrConfig, field, field)
+	}
+	return nil
+}
