@@ -212,7 +212,9 @@ type Fact struct {
 	StartTS   Timestamp
 	CommitTS  Timestamp
 	Score     uint8
-	Left      *LeftLocks
+	// TimedOut means that the request of a FactStoreFailed got no response in time, on a connection that still works.
+	TimedOut bool
+	Left     *LeftLocks
 	// Value is the argument of FactValue: a pointer to a type that the table's package declares.
 	Value any
 }

@@ -130,6 +130,7 @@ func (c *Call) reportStoreMismatch(out *sm.Effects) {
 func (c *Call) reportStoreFailed(out *sm.Effects) {
 	reportFact(ports.Fact{
 		Kind: ports.FactStoreFailed, Store: c.endpoint.Store, Via: c.header.Via.Store, FailEpoch: c.failEpoch,
+		TimedOut: c.cause.Kind == ports.CauseTimeout,
 	}, out)
 }
 

@@ -50,6 +50,7 @@ type RegionTable struct {
 	pdErrorAt ports.Instant
 	breaker   breaker
 	preload   preload
+	budgets   reloadBudgets
 	// aheadGen is the generation of the read-ahead query in flight, or 0.
 	aheadGen uint32
 }
@@ -317,6 +318,7 @@ func (t *RegionTable) CloneInto(dst *RegionTable) {
 		dst.loads = append(dst.loads, t.loads[i].clone())
 	}
 	dst.lookups, dst.bucketLoads = t.lookups.clone(), cloneBucketLoads(t.bucketLoads)
+	dst.budgets = slices.Clone(t.budgets)
 	dst.free = append(free, t.free...)
 	dst.accessBits = append(marks, t.accessBits...)
 }
@@ -349,6 +351,7 @@ func (t *RegionTable) Fingerprint(h *sm.Hash) {
 	h.Instant(t.pdErrorAt)
 	t.breaker.fingerprint(h)
 	t.preload.fingerprint(h)
+	t.budgets.fingerprint(h)
 	h.Gen(t.aheadGen)
 }
 

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -48,11 +49,11 @@ func (t *RegionTable) onUnserved(env *sm.Env, now ports.Instant, f *ports.Fact, 
 	if d.Since == 0 && d.Unserved>>old.Leading&1 != 0 {
 		d.Since = now
 	}
-	due := now
+	due, failed := now, cmp.Or(f.Peer.Store, old.Peers[old.Leading].Store)
 	if f.Kind != ports.FactUnserved {
-		due = now.Add(reloadAhead * reloadInterval)
+		due, failed = now.Add(reloadAhead*reloadInterval), 0
 	}
-	if d.Reload <= due && t.reload(env, now, old, out) {
+	if d.Reload <= due && t.reload(env, now, old, failed, out) {
 		d.Reload = max(d.Reload, now).Add(reloadInterval)
 	}
 	if d != before {
@@ -113,23 +114,6 @@ func allUnserved(r *sm.Region, marks uint64) bool {
 	return true
 }
 
-// reload queries PD for the regions in an entry's range; the entry stays in use. It reports whether such a query is now
-// in flight.
-func (t *RegionTable) reload(env *sm.Env, now ports.Instant, r *sm.Region, out *sm.Effects) bool {
-	for i := range t.loads {
-		if l := &t.loads[i]; !l.inBackoff && l.touches(r.Range) {
-			return true
-		}
-	}
-	if t.atLoadLimit() {
-		return false
-	}
-	l := load{kind: ports.QueryRegions, key: r.Range.Start, end: r.Range.End, fresh: true}
-	t.query(env, now, &l, out)
-	t.loads = append(t.loads, l)
-	return true
-}
-
 // adoptPDLeader switches to the leader that PD reports, but only if the cached leader is marked as unserved. Otherwise
 // the leader that calls found through the region's peers is more recent than PD's.
 func (t *RegionTable) adoptPDLeader(env *sm.Env, reported *ports.Region) {
@@ -169,7 +153,7 @@ func (t *RegionTable) onReplicaMissed(env *sm.Env, now ports.Instant, f *ports.F
 		return
 	}
 	r, d := *old, failureMarks(old)
-	if d.Review != 0 && !t.reload(env, now, old, out) {
+	if d.Review != 0 && !t.reload(env, now, old, 0, out) {
 		return // too many loads are in flight; the next read reports the fact again
 	}
 	d.Review, r.Doubt = now.Add(refreshInterval), &d

@@ -35,6 +35,8 @@ type load struct {
 	// fresh demands a response from the PD leader, because an earlier response was unusable.
 	fresh   bool
 	retries backoff.Backoff
+	// charged is the store whose reload budget has paid for the query, or 0.
+	charged ports.StoreID
 }
 
 // covers reports whether the load's result may serve a lookup.
@@ -139,6 +141,7 @@ func (t *RegionTable) onPlaced(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 	t.recordResult(env, ev)
 	l := &t.loads[i]
+	t.settleReload(l, ev.Now, ev.Regions)
 	reached, further := l.key, false
 	for j := range ev.Regions {
 		r := &ev.Regions[j]
@@ -395,5 +398,6 @@ func (l *load) fingerprint(h *sm.Hash) {
 	h.Bool(l.stalled)
 	h.Bool(l.gap)
 	h.Bool(l.fresh)
+	h.Uint(uint64(l.charged))
 	l.retries.Fingerprint(h)
 }

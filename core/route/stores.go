@@ -186,7 +186,7 @@ func (t *StoreTable) onLearn(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 			t.onProxyFailed(env, ev.Now, s, f.Via, out)
 			break
 		}
-		s.onFailed(env, ev.Now, f.FailEpoch, out)
+		s.onFailed(env, ev.Now, f, out)
 	case ports.FactStoreAlive:
 		if f.Via == 0 {
 			s.onAlive()

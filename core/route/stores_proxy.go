@@ -33,8 +33,6 @@ type proxySearch struct {
 	next int
 	// searches counts the searches since the store last responded.
 	searches uint32
-	// trustedUntil rate-limits the direct probes that unserved calls trigger: none is sent before this instant.
-	trustedUntil ports.Instant
 }
 
 // proxyProbe is a probe through a candidate proxy. gen is 0 if the probe is not in flight.
@@ -49,8 +47,7 @@ func isForwarded(s *sm.Store) bool { return s.Via.Store != 0 }
 // onUnserved probes a store whose peer failed to serve a call; the store stays in use meanwhile. Calls with short
 // deadlines end before the network declares a store hung, so nothing else would start a proxy search for them.
 func (s *store) onUnserved(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if env.Knobs.Forwarding && s.entry.Liveness == sm.Reachable && s.probe == 0 && now >= s.proxy.trustedUntil {
-		s.proxy.trustedUntil = now.Add(env.Knobs.ProbeInterval)
+	if env.Knobs.Forwarding && s.entry.Liveness == sm.Reachable && s.probe == 0 && now >= s.nextProbe {
 		s.sendProbe(env, now, out)
 	}
 }
@@ -148,6 +145,5 @@ func (p *proxySearch) fingerprint(h *sm.Hash) {
 		h.Endpoint(probe.via)
 	}
 	h.Int(p.next)
-	h.Instant(p.trustedUntil)
 	h.Uint(uint64(p.searches))
 }

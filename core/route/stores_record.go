@@ -25,6 +25,8 @@ type store struct {
 	retries                  backoff.Backoff
 	// probe is the generation of the probe in flight, and probeTimer that of the timer before the next probe.
 	probe, probeTimer uint32
+	// nextProbe is the end of the interval that the last probe has used up.
+	nextProbe ports.Instant
 	// failures counts consecutive failed probes.
 	failures     uint32
 	probeBackoff probeBackoff
@@ -117,15 +119,24 @@ func (s *store) onUnknown(out *sm.Effects) bool {
 	return shown
 }
 
-// onFailed handles a failed request: it probes the store and resolves its address again. epoch is the store's fail
-// epoch when the request was sent. A request sent before the store was last found unreachable is ignored.
-func (s *store) onFailed(env *sm.Env, now ports.Instant, epoch uint32, out *sm.Effects) {
-	if !s.isCurrentEpoch(epoch) || s.entry.Liveness != sm.Reachable {
+// onFailed handles a failed request: it probes the store and resolves its address again. A request sent before the
+// store was last found unreachable is ignored.
+//
+// Each probe takes a new connection, and an overloaded store lets many requests time out. So a store gets one probe per
+// Knobs.ProbeInterval, and stays in use in between. Any failure other than a timeout may take the next interval's probe
+// early, so that a store that dies just after a probe is found at once.
+func (s *store) onFailed(env *sm.Env, now ports.Instant, f *ports.Fact, out *sm.Effects) {
+	if !s.isCurrentEpoch(f.FailEpoch) || s.entry.Liveness != sm.Reachable {
+		return
+	}
+	switch {
+	case s.nextProbe <= now, !f.TimedOut && s.nextProbe <= now.Add(env.Knobs.ProbeInterval):
+		s.sendProbe(env, now, out)
+	case s.probe == 0:
 		return
 	}
 	s.setLiveness(sm.Suspect)
 	s.failures = 0
-	s.sendProbe(env, now, out)
 	if s.query == 0 {
 		s.resolve(env, now, out)
 	}
@@ -188,6 +199,10 @@ func (s *store) probeAgain(env *sm.Env, now ports.Instant, out *sm.Effects) {
 func (s *store) sendProbe(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	tok := env.Token()
 	s.probe, s.probeTimer = tok.Gen, 0
+	if s.entry.Liveness != sm.Reachable {
+		s.nextProbe = now // a probe that was taken early does not count beyond an outage
+	}
+	s.nextProbe = max(s.nextProbe, now).Add(env.Knobs.ProbeInterval)
 	out.Probe(tok, s.endpoint(), now.Add(env.Knobs.ProbeTimeout))
 }
 
@@ -213,6 +228,7 @@ func (s *store) fingerprint(h *sm.Hash) {
 	s.retries.Fingerprint(h)
 	h.Gen(s.probe)
 	h.Gen(s.probeTimer)
+	h.Instant(s.nextProbe)
 	h.Uint(uint64(s.failures))
 	s.probeBackoff.fingerprint(h)
 	s.silence.fingerprint(h)

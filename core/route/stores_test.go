@@ -3,6 +3,7 @@ package route
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -102,4 +103,29 @@ func TestRestartedStoreGetsItsNewLabels(t *testing.T) {
 	place("b")
 	require.True(t, hasLabels(table.View().Store(1), []ports.Label{{Key: "zone", Value: "b"}}))
 	require.False(t, hasLabels(table.View().Store(1), []ports.Label{{Key: "zone", Value: "a"}}))
+}
+
+// Requests fail a hundred times a second for ten seconds, while the store responds to each probe.
+func TestStoreGetsOneProbePerInterval(t *testing.T) {
+	for timedOut, want := range map[bool]int{true: 10, false: 11} {
+		b := newHarness(&StoreTable{})
+		b.feed(ports.Event{Kind: ports.EventAsk, Ask: &ports.Ask{Kind: ports.AskStore, Store: 1, Deadline: ports.Never}})
+		b.feed(ports.Event{Kind: ports.EventPlaced, Tok: b.lastToken(), Stores: []ports.Store{storeMeta(1)}})
+		liveness := func() sm.Liveness { return b.m.(*StoreTable).View().Store(1).Liveness }
+		probes, failed := 0, &ports.Fact{Kind: ports.FactStoreFailed, Store: 1, TimedOut: timedOut}
+		for range 1000 {
+			b.now = b.now.Add(10 * time.Millisecond)
+			b.feed(ports.Event{Kind: ports.EventLearn, Fact: failed})
+			for _, e := range effectsOfKind(b, sm.EffectProbe) {
+				probes++
+				b.feed(ports.Event{Kind: ports.EventProbed, Tok: e.Tok})
+			}
+			require.Equal(t, sm.Reachable, liveness())
+		}
+		require.Equal(t, want, probes)
+		if timedOut {
+			b.feed(ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{Kind: ports.FactStoreFailed, Store: 1}})
+			require.Equal(t, sm.Suspect, liveness(), "a busy store that dies is avoided at once")
+		}
+	}
 }
