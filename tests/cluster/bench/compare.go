@@ -54,6 +54,11 @@ func compare(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
+	if slices.Contains(o.only, overload) {
+		if err := compareOverload(ctx, root, programs, o); err != nil || len(o.only) == 1 {
+			return err
+		}
+	}
 	var rows []row
 	var servers target
 	err = withTarget(ctx, root, o, func(on target) error {

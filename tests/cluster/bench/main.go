@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 )
 
 type options struct {
@@ -23,6 +24,10 @@ type options struct {
 	mib    float64
 	stores int
 	pd     string
+	// readQueue is TiKV's readpool.unified.max-tasks-per-worker, or 0 for its default.
+	readQueue int
+	// deadline is the time that a call may take under overload.
+	deadline time.Duration
 	// only lists the operations to measure. If it is empty, all are measured.
 	only []string
 }
@@ -37,6 +42,8 @@ func main() {
 	flag.Float64Var(&o.mib, "mib", o.mib, "size of the pipelined transaction in MiB")
 	flag.IntVar(&o.stores, "stores", 1, "number of stores: 1, or 3 of a real TiKV")
 	flag.StringVar(&o.pd, "pd", "", "PD endpoint of a running cluster; empty starts one")
+	flag.IntVar(&o.readQueue, "read-queue", 0, "reads that a real TiKV queues for each of its two read threads")
+	flag.DurationVar(&o.deadline, "deadline", 500*time.Millisecond, "deadline of each call under overload")
 	only := flag.String("only", os.Getenv("ONLY"), "measure only these `OPERATIONS`, with commas between them")
 	flag.Parse()
 	o.only = strings.FieldsFunc(*only, func(r rune) bool { return r == ',' || r == ' ' })
@@ -60,7 +67,7 @@ func (o options) selected(list []operation) []operation {
 
 // check validates the options.
 func (o options) check() error {
-	names := []string{pipelined, coprocess, watch, serializable}
+	names := []string{pipelined, coprocess, watch, serializable, overload}
 	for _, operation := range slices.Concat(txnOperations, rawOperations) {
 		names = append(names, operation.name)
 	}
@@ -74,6 +81,12 @@ func (o options) check() error {
 	}
 	if o.stores != 1 && (o.stores != 3 || !usesTiKV()) {
 		return fmt.Errorf("-stores %d: it is 1, or 3 with TIKV_SERVER", o.stores)
+	}
+	if o.readQueue != 0 && (o.readQueue < 2 || !usesTiKV() || o.pd != "") {
+		return fmt.Errorf("-read-queue %d: it is at least 2, needs TIKV_SERVER, and excludes -pd", o.readQueue)
+	}
+	if slices.Contains(o.only, overload) && (o.deadline <= 0 || !usesTiKV() && o.pd == "") {
+		return fmt.Errorf("%s needs TIKV_SERVER or -pd, and a positive -deadline", overload)
 	}
 	return nil
 }

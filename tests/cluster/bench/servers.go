@@ -44,7 +44,11 @@ func withTarget(ctx context.Context, root string, o options, measure func(target
 	if err != nil {
 		return err
 	}
-	cluster, err := rig.Start(ctx, servers, dir, rig.Config{Stores: o.stores})
+	config := rig.Config{Stores: o.stores}
+	if o.readQueue > 0 {
+		config.TiKV = rig.Settings{"readpool.unified.max-tasks-per-worker": o.readQueue}
+	}
+	cluster, err := rig.Start(ctx, servers, dir, config)
 	if err == nil {
 		err = measure(target{pd: cluster.Endpoint, name: name, isTiKV: cluster.Real})
 		cluster.Close()

@@ -30,6 +30,10 @@ func medians(rounds []metrics) metrics {
 		Allocs:     median(rounds, func(f metrics) float64 { return f.Allocs }),
 		Bytes:      median(rounds, func(f metrics) float64 { return f.Bytes }),
 		Peak:       median(rounds, func(f metrics) float64 { return f.Peak }),
+
+		Connections: median(rounds, func(f metrics) float64 { return f.Connections }),
+		Capacity:    median(rounds, func(f metrics) float64 { return f.Capacity }),
+		Goodput:     median(rounds, func(f metrics) float64 { return f.Goodput }),
 	}
 }
 

@@ -5,8 +5,11 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"time"
+
+	"google.golang.org/grpc/grpclog"
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/tests/workload/measure"
@@ -25,6 +28,8 @@ func main() {
 }
 
 func serve(pd, profile string, plan []byte, raw bool) error {
+	dials := new(measure.Dials)
+	grpclog.SetLoggerV2(grpclog.NewLoggerV2(dials, io.Discard, os.Stderr))
 	ctx := context.Background()
 	open, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -48,5 +53,6 @@ func serve(pd, profile string, plan []byte, raw bool) error {
 			return prepare(ctx, db, name, plan)
 		},
 		Large: func(ctx context.Context, name string, keys int) error { return writeLarge(ctx, db, name, keys) },
+		Dials: dials,
 	}, os.Stdin, os.Stdout)
 }

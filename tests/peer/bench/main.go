@@ -5,6 +5,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/tikv/client-go/v2/txnkv"
 	"github.com/tikv/client-go/v2/txnkv/transaction"
 	"go.uber.org/zap"
+	"google.golang.org/grpc/grpclog"
 
 	"github.com/tikvx/tikvx/tests/workload/measure"
 )
@@ -32,6 +34,8 @@ func main() {
 }
 
 func serve(ctx context.Context, pd []string, plan []byte, raw bool) error {
+	dials := new(measure.Dials)
+	grpclog.SetLoggerV2(grpclog.NewLoggerV2(dials, io.Discard, os.Stderr))
 	if raw {
 		client, err := rawkv.NewClientWithOpts(ctx, pd)
 		if err != nil {
@@ -48,6 +52,7 @@ func serve(ctx context.Context, pd []string, plan []byte, raw bool) error {
 	return measure.Serve(ctx, measure.Program{
 		Prepare: func(_ context.Context, name string) (measure.Operation, error) { return prepare(client, name, plan) },
 		Large:   func(ctx context.Context, name string, keys int) error { return writeLarge(ctx, client, name, keys) },
+		Dials:   dials,
 	}, os.Stdin, os.Stdout)
 }
 

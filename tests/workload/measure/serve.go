@@ -27,10 +27,13 @@ type Program struct {
 	// Large commits a pipelined transaction with the given number of keys of [LargeKey], and returns when its commit
 	// does. It is nil if the program does not support that.
 	Large func(ctx context.Context, name string, keys int) error
+	// Dials counts the program's connections. It is nil if the program does not support open loops.
+	Dials *Dials
 }
 
 // Serve reads one command per line and responds to each with one line of JSON. "load" writes the keys, and "table"
 // the table. "run OPERATION CONCURRENCY SECONDS" measures an operation, and "large NAME KEYS" one large transaction.
+// "offer OPERATION RATE DEADLINE LENGTH" runs an [OpenLoop], with its times in nanoseconds.
 func Serve(ctx context.Context, p Program, in io.Reader, out io.Writer) error {
 	lines := bufio.NewScanner(in)
 	answers := json.NewEncoder(out)
@@ -57,6 +60,14 @@ func execute(ctx context.Context, p Program, line string) (any, error) {
 	var keys, concurrency int
 	if _, err := fmt.Sscanf(line, "large %s %d", &name, &keys); err == nil && p.Large != nil {
 		return Once(name, func() error { return p.Large(ctx, name, keys) })
+	}
+	var load OpenLoop
+	if _, err := fmt.Sscanf(line, "offer %s %g %d %d", &name, &load.PerSecond, &load.Deadline, &load.Length); err == nil {
+		op, err := p.Prepare(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		return load.Run(ctx, op, p.Dials)
 	}
 	var seconds float64
 	if _, err := fmt.Sscanf(line, "run %s %d %g", &name, &concurrency, &seconds); err != nil {
