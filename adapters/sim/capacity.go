@@ -14,14 +14,20 @@ import (
 // raw reads are served however late.
 type Capacity = execute.Capacity
 
-// maxPerSecond is the highest rate whose service time in whole nanoseconds is exact to one percent.
-const maxPerSecond = 10_000_000
+// MaxPerSecond is the highest rate of a [Capacity]. Up to it, whole nanoseconds give a rate to within one percent.
+const MaxPerSecond = 10_000_000
+
+// RemoveCapacity ends the limits of [Config].Reads and Writes. New requests are served at once, and those that already
+// wait keep their turns.
+func (w *World) RemoveCapacity() {
+	w.server.Config.Reads, w.server.Config.Writes = Capacity{}, Capacity{}
+}
 
 // checkCapacity validates the named field of a [Config].
 func checkCapacity(field string, c Capacity) error {
 	switch {
-	case c.PerSecond < 0 || c.PerSecond > maxPerSecond:
-		return fmt.Errorf("%w: %s.PerSecond is %d, but must be from 0 to %d", ErrConfig, field, c.PerSecond, maxPerSecond)
+	case c.PerSecond < 0 || c.PerSecond > MaxPerSecond:
+		return fmt.Errorf("%w: %s.PerSecond is %d, but must be from 0 to %d", ErrConfig, field, c.PerSecond, MaxPerSecond)
 	case c.Queue < 0:
 		return fmt.Errorf("%w: %s.Queue is negative", ErrConfig, field)
 	case c.Queue > 0 && c.PerSecond == 0:

@@ -123,8 +123,17 @@ func TestCapacityLosesQueueInCrash(t *testing.T) {
 	}
 }
 
+func TestCapacityLastsUntilRemoved(t *testing.T) {
+	s := newSlowStore(t)
+	s.w.Heal()
+	reads := s.offer(3, anyGet(), ports.Header{})
+	s.w.RemoveCapacity()
+	s.requireServed(s.send(anyGet()), 0)
+	s.requireServed(reads[2], 3)
+}
+
 func TestCapacityIsValidated(t *testing.T) {
-	for _, c := range []Capacity{{PerSecond: -1}, {PerSecond: maxPerSecond + 1}, {Queue: 1}, {PerSecond: 1, Queue: -1}} {
+	for _, c := range []Capacity{{PerSecond: -1}, {PerSecond: MaxPerSecond + 1}, {Queue: 1}, {PerSecond: 1, Queue: -1}} {
 		for field, config := range map[string]Config{"Reads": {Reads: c}, "Writes": {Writes: c}} {
 			_, err := New(config)
 			require.ErrorIs(t, err, ErrConfig)

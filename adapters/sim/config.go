@@ -114,7 +114,7 @@ type Config struct {
 	// ClusterID is the ID that PD reports, [ClusterID] when zero. Stores reject requests with another ID.
 	ClusterID uint64
 	// Reads and Writes are the capacities of each TiKV store. By default a store serves any load at once. A capacity is
-	// not a fault, so it outlasts [World.Heal].
+	// not a fault, so it outlasts [World.Heal]. [World.RemoveCapacity] ends it.
 	Reads, Writes Capacity
 }
 

@@ -80,6 +80,8 @@ func serveCommand(t *target) *cobra.Command {
 	flags.Var(newDurationFlag(&f.gcLifetime, 0), "gc", "collect the versions that are older than `LIFETIME`, as 10m, so\n"+
 		"that memory levels off (default: keep them until a client runs GC)")
 	flags.BoolVar(&f.trace, "trace", false, "print each request, response and fault to standard error")
+	registerCapacity(cmd, "read", &f.config.Reads)
+	registerCapacity(cmd, "write", &f.config.Writes)
 	completeFiles(cmd, "load")
 	return cmd
 }
@@ -91,6 +93,9 @@ func (f *serveFlags) newWorld() (*sim.World, error) {
 	}
 	if f.config.ClusterID == 0 {
 		return nil, usageError("--cluster-id must be positive")
+	}
+	if err := cmp.Or(checkCapacity("read", f.config.Reads), checkCapacity("write", f.config.Writes)); err != nil {
+		return nil, err
 	}
 	api, known := parseAPI(f.api)
 	if !known {

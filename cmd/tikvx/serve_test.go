@@ -144,6 +144,9 @@ func TestServeRejectsBadListenFlags(t *testing.T) {
 		"--control localhost":              "neither a port nor host:port",
 		"--gc 0":                           "--gc must be positive",
 		"--cluster-id 0":                   "--cluster-id must be positive",
+		"--read-rate -1":                   "--read-rate must be from 0 to",
+		"--read-queue -1":                  "--read-queue must not be negative",
+		"--read-rate 9 --write-queue 1":    "--write-queue needs --write-rate",
 		"--gc 10":                          "not a duration",
 		"--tls-ca ca.pem":                  "TLS needs both --tls-cert and --tls-key",
 		"--tls-cert none --tls-key absent": "none",
@@ -172,4 +175,13 @@ func TestServeOpensTheControlPortAndPrintsRequestsAndFaults(t *testing.T) {
 	require.Regexp(t, `(?s)client ← timestamp.*client → \d+ s\d Prewrite .*"k"`, stderr.String())
 	require.Contains(t, stderr.String(), "!! crash")
 	require.NotContains(t, stderr.String(), "authentication")
+}
+
+func TestServeLimitsWriteRate(t *testing.T) {
+	t.Parallel()
+	pd, _, _ := serveInProcess(t, "--write-rate", "4", "--write-queue", "1")
+	began := time.Now()
+	status, _, stderr := call(t, "put", "k", "v", "--pd", pd)
+	require.Zero(t, status, stderr)
+	require.Greater(t, time.Since(began), 200*time.Millisecond)
 }
