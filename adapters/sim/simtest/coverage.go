@@ -129,6 +129,7 @@ func (s *session) untried() (list phrases) {
 	list.addIf(s.mergesReads && met.has(limitClock),
 		"runs that differ only in when a fault has cost time (for tasks that measure it, call World.Clock)")
 	list.addIf(s.kills, "a process that stays down for more than %v", shortDowntime)
+	list.addIf(s.steps && s.hasCapacity(), "queues that the calls of several tasks fill at once (see Reorderings)")
 	list.addIf(s.cfg.GCLife > 0, "GC after Turmoil")
 	list.addIf(true, "other random backoffs than those of seed %#x", s.cfg.Seed)
 	return list

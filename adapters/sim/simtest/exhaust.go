@@ -41,6 +41,10 @@ func (s *session) exhaust(bounds sim.Bounds) {
 	s.seeds, s.only = 0, false // without seeds, search runs only the transcript, if there is one
 	failed := s.search()
 	if failed == nil && s.replay == "" {
+		if bounds.Reduce && s.hasCapacity() { // a store's queues do not belong to a state
+			bounds.Reduce = false
+			s.totals.search.irreducible = "stores with a capacity"
+		}
 		s.bounds, s.mode = &bounds, searchMode(s.cfg.Faults, &bounds)
 		failed = s.runPasses()
 	}
@@ -54,6 +58,8 @@ func (s *session) exhaust(bounds sim.Bounds) {
 		s.conclude()
 	}
 }
+
+func (s *session) hasCapacity() bool { return s.cfg.Reads.PerSecond > 0 || s.cfg.Writes.PerSecond > 0 }
 
 // checkBounds returns what is wrong with the bounds, or "".
 func checkBounds(b *sim.Bounds) string {

@@ -225,3 +225,17 @@ func TestLongSearchLogsProgressAndFailsBeforeTheDeadline(t *testing.T) {
 	require.Contains(t, out.String(), "the search is incomplete: the test's deadline is near, after 54 runs")
 	require.NotContains(t, out.String(), "no bound limited")
 }
+
+// An abandoned request keeps a store busy, which no state of Reduce shows.
+func TestSearchWithCapacityIsNotReduced(t *testing.T) {
+	within := func(d time.Duration) func(context.Context, *World, *app.Client) string {
+		return func(ctx context.Context, _ *World, db *app.Client) string { return rawPutWithin(ctx, db, d) }
+	}
+	cfg := sim.Config{RawKeys: true, Writes: sim.Capacity{PerSecond: 10}}
+	test := tasksOf(within(20*time.Millisecond), within(150*time.Millisecond))
+	got := searchFor(t, cfg, sim.Bounds{AllOrders: true, Reduce: true}, test)
+	require.Empty(t, got.failure)
+	require.Equal(t, []string{"-+", "--"}, got.outcomes)
+	require.Contains(t, got.report, "not reduced, because the test uses stores with a capacity")
+	require.Contains(t, got.report, "queues that the calls of several tasks fill")
+}
