@@ -15,6 +15,7 @@ import (
 func (r *simulation) healAndCheck() {
 	w := r.world
 	w.Heal()
+	w.RemoveCapacity()
 	r.healed = w.Now()
 	if !r.runUntil(w.Now().Add(drainTime), r.finished) {
 		for _, t := range r.tasks {

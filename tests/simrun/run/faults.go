@@ -48,10 +48,10 @@ func faultProfileOf(seed uint64) faultProfile {
 }
 
 // maxRequestsPerKey limits the requests that a transaction may send per key. Without faults it needs a prewrite, a
-// commit, and a few more requests for conflicts. With faults the limit allows retries with backoff until the call times
-// out, but not a retry loop without backoff.
+// commit, and a few more requests for conflicts. With faults or full queues the limit allows retries with backoff until
+// the call times out, but not a retry loop without backoff.
 func (w *faultProfile) maxRequestsPerKey() float64 {
-	if w.faults == 0 {
+	if w.faults == 0 && w.stepTimeout > 0 {
 		return 6
 	}
 	return 100

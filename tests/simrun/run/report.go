@@ -1,6 +1,7 @@
 package run
 
 import (
+	"io"
 	"slices"
 
 	"github.com/tikvx/tikvx/adapters/sim"
@@ -46,6 +47,30 @@ func (r *Report) Add(o Report) {
 	}
 	r.Triples.Add(o.Triples)
 	r.Needed.Add(o.Needed)
+}
+
+// addFindings adds the violations and the coverage of another run of the same seed.
+func (r *Report) addFindings(o Report) {
+	r.Wrong = append(r.Wrong, o.Wrong...)
+	r.Marks.Add(&o.Marks)
+	r.Triples.Add(o.Triples)
+}
+
+// runAlone runs the workload without scenarios. Each violation in its report begins with name.
+func (r *simulation) runAlone(name string, trace io.Writer) Report {
+	if err := r.prepare(trace, func(c sim.Chooser) sim.Chooser { return c }); err != nil {
+		return Report{Wrong: []string{"prepare: " + err.Error()}}
+	}
+	defer r.world.Close()
+	if r.setUp() {
+		r.runFaultPhase()
+		r.healAndCheck()
+	}
+	r.fillReport()
+	for i, wrong := range r.report.Wrong {
+		r.report.Wrong[i] = name + ": " + wrong
+	}
+	return r.report
 }
 
 // fillReport fills in the report's counts and collects the checkers' violations.

@@ -93,6 +93,7 @@ func runSeed(seed uint64, trace io.Writer, wrap func(sim.Chooser) sim.Chooser) R
 	r.report.Wrong = slices.Concat(r.report.Wrong, gcOutcome.violations, foreign.violations, lasting.violations,
 		admin.violations, splits.failures, gcRace.violations, crossings, unhealthy.violations)
 	r.report.addSerializable(trace)
+	r.report.addOverloaded(trace)
 	r.report.addLeaseScenario(trace)
 	r.report.Marks[MarkForgotten] = gcOutcome.recordsGone
 	r.report.Marks[MarkResolvedSplit] = uint64(splits.splits)
@@ -144,6 +145,8 @@ type simulation struct {
 	world    *sim.World
 	profile  faultProfile
 	knobs    sm.Knobs
+	// capacity applies to the reads and to the writes of each store.
+	capacity sim.Capacity
 	// observer, calls and triples monitor all clients.
 	observer *observer
 	calls    *callChecker
@@ -158,6 +161,9 @@ type simulation struct {
 
 func (r *simulation) prepare(trace io.Writer, wrap func(sim.Chooser) sim.Chooser) error {
 	r.profile = faultProfileOf(r.report.Seed)
+	if r.overloaded() {
+		r.profile.stepTimeout, r.profile.duration = 0, faultPeriod // a full queue may fail a step
+	}
 	garbage := time.Duration(0)
 	if r.runsGC() {
 		garbage = workloadGCLifeTime
@@ -173,7 +179,7 @@ func (r *simulation) prepare(trace io.Writer, wrap func(sim.Chooser) sim.Chooser
 		RawKeys:    r.workload.RawKeys(), Trace: trace, Epoch: epoch, GCLife: garbage, SafeTSInterval: r.safeTSInterval(),
 		ResolveTime: time.Duration(r.report.Seed/2%2) * time.Millisecond, MaxReplicas: 3,
 		HotTime: time.Duration(r.report.Seed/4%2) * time.Second, BucketKeys: r.bucketKeys(),
-		TiKV85: onTiKV85(r.report.Seed),
+		TiKV85: onTiKV85(r.report.Seed), Reads: r.capacity, Writes: r.capacity,
 	})
 	if err != nil {
 		return err
@@ -306,6 +312,7 @@ func (r *simulation) setUp() bool {
 		return true
 	}
 	r.world.Heal()
+	r.world.RemoveCapacity()
 	if !r.runUntil(r.world.Now().Add(drainTime), holds) {
 		r.failf("the data was not set up within %v of healing", drainTime)
 	}

@@ -28,31 +28,15 @@ const (
 
 // addSerializable adds the violations and the coverage of the serializable workload, if the seed runs it.
 func (r *Report) addSerializable(trace io.Writer) {
-	if r.Seed%serializableSeeds != 8 {
-		return
+	if r.Seed%serializableSeeds == 8 {
+		r.addFindings(runSerializable(r.Seed, trace))
 	}
-	own := runSerializable(r.Seed, trace)
-	r.Wrong = append(r.Wrong, own.Wrong...)
-	r.Marks.Add(&own.Marks)
-	r.Triples.Add(own.Triples)
 }
 
 // runSerializable runs the serializable workload on a cluster of its own, with the seed's faults and checkers.
 func runSerializable(seed uint64, trace io.Writer) Report {
 	r := &simulation{report: Report{Seed: seed}, workload: &serializableLoad{}}
-	if err := r.prepare(trace, func(c sim.Chooser) sim.Chooser { return c }); err != nil {
-		return Report{Wrong: []string{"prepare: " + err.Error()}}
-	}
-	defer r.world.Close()
-	if r.setUp() {
-		r.runFaultPhase()
-		r.healAndCheck()
-	}
-	r.fillReport()
-	for i, wrong := range r.report.Wrong {
-		r.report.Wrong[i] = "serializable: " + wrong
-	}
-	return r.report
+	return r.runAlone("serializable", trace)
 }
 
 // validates reports whether the run has the serializable workload.
