@@ -1349,9 +1349,13 @@ func Reverse() ScanOption { return app.Reverse() }
 // KeysOnly makes a scan return nil values. The stores do not send the values.
 func KeysOnly() ScanOption { return app.KeysOnly() }
 
-// PageSize limits each request of a scan to n pairs; n must be positive, and is capped at
-// 1,024. By default the first page has 256 pairs, and later pages grow while the pairs are
-// small. A whole page is held in memory, so scans of large values need smaller pages.
+// PageSize makes each request of a scan ask for n pairs; n must be positive, and is capped
+// at 1,024. By default the first page has 256 pairs, and later pages aim at 1 MiB, judging
+// by the pairs of the page before.
+//
+// TiKV limits a page only in pairs. So the first page can have 256 large values, and a
+// page that follows small values up to 1,024. A page is held in memory, and delays other
+// responses from its store. Set PageSize if that is too much.
 func PageSize(n int) ScanOption { return app.PageSize(n) }
 
 // Sample makes a scan return the first pair and every n-th pair after it, for instance to

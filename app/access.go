@@ -91,6 +91,13 @@ type atomicWithResends struct{}
 
 func (atomicWithResends) applyRaw(s *rawSettings) { s.options.ForCAS, s.options.Resend = true, true }
 
+// LongPages returns an option that doubles the maximum of [PageSize], for jobs that read a whole range.
+func (Access) LongPages() ScanOption { return longPages{} }
+
+type longPages struct{}
+
+func (longPages) applyScan(s *scanSettings) { s.longPages = true }
+
 // HasEmptyKey reports whether the transactional key of length 0 has a value in the snapshot. TiKV can store that key,
 // but no other call of this client reads or writes it. A lock on that key is ignored.
 func (a Access) HasEmptyKey(ctx context.Context, op string) (bool, error) {

@@ -44,15 +44,24 @@ func (r *Raw) ScanRanges(ctx context.Context, ranges []KeyRange, opts ...ScanOpt
 			yield(KV{}, err)
 			return
 		}
-		for len(scans) > 0 {
-			n := min(len(scans), prefetchRanges)
-			r.prefetch(ctx, scans[:n])
-			for i := range scans[:n] {
-				if !scans[i].run(ctx, yield) {
+		// pairs and size count what the latest group of ranges has yielded. They size the first pages of the next group.
+		pairs, size := 0, 0
+		count := func(kv KV, err error) bool {
+			pairs++
+			size += len(kv.Key) + len(kv.Value)
+			return yield(kv, err)
+		}
+		for group := range slices.Chunk(scans, prefetchRanges) {
+			for i := range group {
+				group[i].fitPageLimit(pairs, size)
+			}
+			pairs, size = 0, 0
+			r.prefetch(ctx, group)
+			for i := range group {
+				if !group[i].run(ctx, count) {
 					return
 				}
 			}
-			scans = scans[n:]
 		}
 	})
 }
@@ -235,9 +244,11 @@ func (r *Raw) page(ctx context.Context, s *scan, limit int) ([]ports.KV, error) 
 }
 
 const (
-	// prefetchRanges is the number of ranges whose first pages are prefetched concurrently.
+	// prefetchRanges is the number of ranges whose first pages are prefetched concurrently. At a round trip of 30 ms it
+	// allows 530 short ranges a second. More would hold more pages in memory, for a loop that may end early.
 	prefetchRanges = 16
 	// prefetchTimeout limits the wait for prefetched pages. A page that takes longer is read when the loop needs it.
+	// The time suffices for a region lookup and a scan with round trips of 60 ms.
 	prefetchTimeout = 200 * time.Millisecond
 )
 
@@ -314,7 +325,7 @@ func (s *rangeScan) run(ctx context.Context, yield yieldPair) bool {
 		ok = yield(kv, err) && err == nil
 		return ok
 	})
-	s.first = nil
+	s.first, s.pageBuf = nil, nil
 	return ok
 }
 

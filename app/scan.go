@@ -7,6 +7,7 @@ import (
 	"github.com/tikvx/tikvx/app/record"
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/core/rows"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -110,8 +111,8 @@ type scan struct {
 	op       string
 	pages    pager
 	settings scanSettings
-	// pageLimit is the maximum number of pairs in the next page. It stays between minPage and maxPage.
-	pageLimit, minPage, maxPage int
+	// pageLimit is the maximum number of pairs in the next page. It never exceeds maxPage.
+	pageLimit, maxPage int
 	// rest is the part of the range that has not been read yet. It is valid only if more is set.
 	rest ports.KeyRange
 	more bool
@@ -152,10 +153,12 @@ func (s *scan) begin(c *Client, opts []ScanOption) error {
 		return misuse(s.op, "range", "end before start")
 	}
 	k := &c.settings.knobs
-	s.pageLimit, s.minPage, s.maxPage = k.ScanPage, k.ScanPage, k.LongPage()
+	s.pageLimit, s.maxPage = k.ScanPage, k.LongPage()
+	if s.settings.longPages {
+		s.maxPage *= 2
+	}
 	if s.settings.hasPageSize {
-		n := min(s.settings.pageSize, s.maxPage)
-		s.pageLimit, s.minPage, s.maxPage = n, n, n
+		s.pageLimit = min(s.settings.pageSize, s.maxPage)
 	}
 	s.rest, s.more = rng, !rng.Empty()
 	return nil
@@ -262,25 +265,22 @@ func (s *scan) fetchPage(ctx context.Context, n int, overlay *buffer.Overlay) (p
 	return page, err
 }
 
-// targetPageBytes is the intended size of a page's keys and values.
-const targetPageBytes = 128 << 10
-
 // adjustPageLimit computes the limit of the next page from the page just read. The limit doubles after each full page,
-// because most of a request's cost does not depend on the number of pairs. It is capped so that pairs of the same size
-// fit into targetPageBytes. If a loop ends early, the stores have read at most twice as many unused pairs as used
-// pairs, or one page of minPage pairs.
+// because most of a request's cost does not depend on the number of pairs. If a loop ends early, the stores have thus
+// read at most twice as many unused pairs as used pairs, or the first page.
 func (s *scan) adjustPageLimit(page []ports.KV) {
-	size := 0
-	for i := range page {
-		size += len(page[i].Key) + len(page[i].Value)
+	if len(page) >= s.pageLimit && !s.settings.hasPageSize {
+		s.pageLimit = min(2*s.pageLimit, s.maxPage)
 	}
-	if size == 0 {
-		return
+	s.fitPageLimit(len(page), rows.Size(page))
+}
+
+// fitPageLimit lowers the limit of the next page to suit earlier pairs of the given total size, unless [PageSize] has
+// fixed the limit.
+func (s *scan) fitPageLimit(pairs, size int) {
+	if !s.settings.hasPageSize {
+		s.pageLimit = rows.PageLimit(pairs, size, s.pageLimit)
 	}
-	if len(page) >= s.pageLimit {
-		s.pageLimit *= 2
-	}
-	s.pageLimit = min(s.pageLimit, max(len(page)*targetPageBytes/size, s.minPage), s.maxPage)
 }
 
 // setRest stores the part of the range that remains after a page. It copies the boundary key, which may share memory

@@ -21,6 +21,8 @@ type scanSettings struct {
 	// pageSize is valid if hasPageSize is set, and sampleStep if sampled is set.
 	pageSize, sampleStep int
 	hasPageSize, sampled bool
+	// longPages is set by [Access.LongPages].
+	longPages bool
 }
 
 // Range restricts a scan to the keys in [start, end). An empty start means no lower bound, and an empty end no upper
@@ -116,9 +118,11 @@ type keysOnlyOption struct{}
 
 func (keysOnlyOption) applyScan(s *scanSettings) { s.keysOnly = true }
 
-// PageSize limits each request of a scan to n pairs; n must be positive, and is capped at 1,024. By default the first
-// page has 256 pairs, and later pages grow while the pairs are small. A whole page is held in memory, so scans of large
-// values need smaller pages.
+// PageSize makes each request of a scan ask for n pairs; n must be positive, and is capped at 1,024. By default the
+// first page has 256 pairs, and later pages aim at 1 MiB, judging by the pairs of the page before.
+//
+// TiKV limits a page only in pairs. So the first page can have 256 large values, and a page that follows small values
+// up to 1,024. A page is held in memory, and delays other responses from its store. Set PageSize if that is too much.
 func PageSize(n int) ScanOption { return pageSizeOption(n) }
 
 type pageSizeOption int

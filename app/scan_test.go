@@ -104,10 +104,10 @@ func TestEmptyOrInvalidScanSendsNothing(t *testing.T) {
 // Pages of small pairs grow to four times the initial size. Large pairs shrink the pages again, and a partial page does
 // not grow them.
 func TestScanPageSizeAdaptsToPairSize(t *testing.T) {
-	s := scan{pageLimit: 256, minPage: 256, maxPage: 1024}
+	s := scan{pageLimit: 256, maxPage: 1024}
 	for _, page := range []struct{ pairs, length, next int }{
 		{256, 100, 512}, {512, 100, 1024}, {1024, 100, 1024}, {10, 100, 1024}, {0, 0, 1024},
-		{1024, 1000, 256}, {256, 1000, 256}, {256, 300, 436}, {436, 1 << 20, 256}, {256, 1, 512},
+		{1024, 4096, 256}, {256, 3000, 349}, {10, 200_000, 5}, {5, 2 << 20, 1}, {1, 1, 2}, {1, 1, 2},
 	} {
 		pairs := make([]ports.KV, page.pairs)
 		for i := range pairs {

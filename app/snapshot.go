@@ -315,6 +315,7 @@ func (s *Snapshot) page(ctx context.Context, sc *scan, limit int) ([]ports.KV, e
 	o := poolsOf(s.client).scanPages.Op()
 	o.Machine.Init(sc.rest, s.ts, limit, sc.settings.reverse, sc.settings.keysOnly, s.readOptions(false), deadline)
 	o.Machine.Reuse(sc.pageBuf)
+	o.Machine.Uncap() // the scan has applied its own maximum
 	if sampled {
 		o.Machine.Sample(uint32(min(sc.settings.sampleStep, math.MaxInt32)))
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tikvx/tikvx/app/record"
 	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/core/rows"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -61,12 +62,20 @@ func (s *Snapshot) ScanVersions(ctx context.Context, opts ...ScanOption) iter.Se
 		sc.settings.keysOnly, sc.witnessed = true, nil
 		var noWrites buffer.View
 		var scanErr error
+		first, limit := sc.pageLimit, sc.pageLimit
 		sc.run(ctx, &noWrites, func(kv KV, err error) bool {
 			if scanErr = err; err != nil {
 				return false
 			}
 			page.keys = append(page.keys, kv.Key)
-			return len(page.keys) < sc.minPage || page.flush(op)
+			if len(page.keys) < limit {
+				return true
+			}
+			more := page.flush(op)
+			if !sc.settings.hasPageSize {
+				limit = rows.PageLimit(limit, page.size, min(2*limit, first))
+			}
+			return more
 		})
 		switch {
 		case page.stopped || !page.flush(op):
@@ -85,6 +94,8 @@ type versionPage struct {
 	settings scanSettings
 	yield    func(Version, error) bool
 	keys     [][]byte
+	// size is the size of the keys and values that the latest batch get has read.
+	size int
 	// stopped is set when the caller has broken out of the loop or an error was yielded.
 	stopped bool
 	// witnessed lists the results for a [record.Witness], or is nil. The underlying scan does not record them, because it
@@ -103,7 +114,7 @@ func (p *versionPage) flush(op string) bool {
 	if len(p.keys) > 0 {
 		versions, err = p.snapshot.fetchVersions(p.ctx, op, p.keys, true)
 	}
-	p.keys = nil
+	p.keys, p.size = nil, 0
 	if err != nil {
 		p.yield(Version{}, err)
 		p.stopped = true
@@ -113,6 +124,7 @@ func (p *versionPage) flush(op string) bool {
 		slices.Reverse(versions)
 	}
 	for _, v := range versions {
+		p.size += len(v.Key) + len(v.Value)
 		if p.settings.keysOnly {
 			v.Value = nil
 		}

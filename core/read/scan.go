@@ -34,6 +34,8 @@ type ScanPage struct {
 	advanced          bool
 	limit             int
 	reverse, keysOnly bool
+	// uncapped is true if limit may exceed Knobs.LongPage.
+	uncapped bool
 	// sampleStep is the sampling step, or 0 to read all pairs.
 	sampleStep uint32
 	request    ports.ScanRequest `fp:"-"`
@@ -63,6 +65,9 @@ func (m *ScanPage) Reuse(list []ports.KV) {
 
 // Sample makes each request return its first pair and then every step-th pair. Call it after Init.
 func (m *ScanPage) Sample(step uint32) { m.sampleStep = step }
+
+// Uncap allows a page of more than Knobs.LongPage pairs. Call it after Init.
+func (m *ScanPage) Uncap() { m.uncapped = true }
 
 // Pairs returns the pairs in scan order. The caller owns them. They share allocations, so retaining one pair keeps
 // other pairs in memory.
@@ -102,7 +107,10 @@ func (m *ScanPage) start(env *sm.Env, now ports.Instant, out *sm.Effects) {
 			m.complete(sm.Failure{}, out)
 			return
 		}
-		m.limit = min(m.limit, env.Knobs.LongPage(), math.MaxInt32)
+		if !m.uncapped {
+			m.limit = min(m.limit, env.Knobs.LongPage())
+		}
+		m.limit = min(m.limit, math.MaxInt32)
 		m.routeRemaining(env, now, out)
 	}
 }
@@ -357,6 +365,7 @@ func (m *ScanPage) Fingerprint(h *sm.Hash) {
 	h.Int(m.limit)
 	h.Bool(m.reverse)
 	h.Bool(m.keysOnly)
+	h.Bool(m.uncapped)
 	h.Uint(uint64(m.sampleStep))
 	hashPairs(h, m.pairs)
 	h.Bool(m.more)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/core/rows"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -145,9 +146,9 @@ func (r *RangeRead) add(s *summary, key, value []byte) {
 
 // limit returns the page size for reading the range again, at most longest. The size is one more than the expected
 // number of pairs, so that an unchanged range of one page needs no second request to find its end. Each of the
-// transaction's own writes may hide a stored pair, and so adds one.
+// transaction's own writes may hide a stored pair, and so adds one. Large pairs get short pages, as in a scan.
 func (r *RangeRead) limit(longest int) int {
-	pairs := r.seen.pairs
+	pairs := rows.PageLimit(r.seen.pairs, r.seen.bytes, r.seen.pairs)
 	if r.pageLimit > 0 {
 		pairs = min(pairs, r.pageLimit)
 	}
