@@ -11,7 +11,8 @@ import (
 	"sync/atomic"
 )
 
-// parallelDownloads is the number of objects that a [Copy] downloads at a time.
+// parallelDownloads is the number of objects that a [Copy] downloads at a time. At a round trip of 30 ms it allows 530
+// small objects a second, so the 2,880 segments of a day take six seconds.
 const parallelDownloads = 16
 
 // download is an object in a temporary file.

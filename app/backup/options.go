@@ -44,8 +44,8 @@ type Options struct {
 	Existing bool
 	// Copy, if not nil, also copies the folder to object storage.
 	Copy *CopyOptions
-	// TempDir is the directory for sorting changes when a base is checked, and for a large backlog. The default is
-	// [os.TempDir].
+	// TempDir is the directory for sorting changes when a base is checked, for a large backlog, and for the regions that a
+	// base reads ahead. The default is [os.TempDir].
 	TempDir string
 	// Logger, if not nil, gets a record for each start, base, deletion and stop, and at level Debug for each segment. It
 	// gets warnings for failures that are retried, gaps, mismatches, missing files, raw keys, a second writer, collectors
@@ -55,6 +55,8 @@ type Options struct {
 	// OnProgress, if not nil, is called once the folder is open, after each published file, and after uploads. Calls do
 	// not overlap, may come from any goroutine, and must return quickly.
 	OnProgress func(Progress)
+	// Parallel is the number of regions that a base reads concurrently, at most 64. The default is 8.
+	Parallel int
 }
 
 // Progress is the state of a running backup.
@@ -128,6 +130,8 @@ func (o Options) withDefaults() (Options, error) {
 		return o, rangeread.Misuse(op, "Keep", "negative")
 	case o.Buffer != 0 && o.Buffer < 1<<20:
 		return o, rangeread.Misuse(op, "Buffer", "less than 1 MiB")
+	case o.Parallel < 0 || o.Parallel > rangeread.MaxReaders:
+		return o, rangeread.Misuse(op, "Parallel", "not between 1 and 64")
 	case o.MaxLag/2 < o.Every:
 		return o, rangeread.Misuse(op, "MaxLag", "less than twice the interval between segments")
 	}

@@ -237,7 +237,9 @@ type stagedBase struct {
 
 // dump writes the source's pairs at a timestamp. The caller holds GC back.
 func (r *runner) dump(ctx context.Context, w io.Writer, at ports.Timestamp) (dump.WriteReport, error) {
-	return dump.Write(ctx, r.db, w, dump.WriteOptions{Range: r.keys, At: at, NoBarrier: true})
+	return dump.Write(ctx, r.db, w, dump.WriteOptions{
+		Range: r.keys, At: at, NoBarrier: true, Parallel: r.opts.Parallel, TempDir: r.opts.TempDir,
+	})
 }
 
 // stageBase dumps the source into a partial file. It adds the job ID to the file's first line, and also member, unless

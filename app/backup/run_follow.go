@@ -304,7 +304,7 @@ func (f *follower) publishSegment(ctx context.Context, segment entry) (count, si
 				}
 			}
 			if f.compared != nil {
-				if err := compareSnapshots(ctx, f.db, f.compared.keys, segment, s); err != nil {
+				if err := f.compareSnapshots(ctx, f.compared.keys, segment, s); err != nil {
 					return err
 				}
 			}
@@ -341,11 +341,13 @@ func (r *runner) makeRoom(ctx context.Context, failure error) {
 }
 
 // compareSnapshots writes the differences of a range between the two ends of a segment, as changes at its end.
-func compareSnapshots(
-	ctx context.Context, db *app.Client, keys app.KeyRange, segment entry, s *dumpfile.ChangeWriter,
+func (r *runner) compareSnapshots(
+	ctx context.Context, keys app.KeyRange, segment entry, s *dumpfile.ChangeWriter,
 ) error {
-	before, after := scanAt(ctx, db, keys, segment.after), scanAt(ctx, db, keys, segment.through)
-	err := join(before, after, func(old, current *dumpfile.Pair) error {
+	before, after := r.scanAt(ctx, keys, segment.after), r.scanAt(ctx, keys, segment.through)
+	defer before.Close()
+	defer after.Close()
+	err := join(storedPairs(before), storedPairs(after), func(old, current *dumpfile.Pair) error {
 		switch {
 		case current == nil:
 			return s.Add(&app.Change{Key: old.Key, Deleted: true, CommitTS: segment.through})
@@ -358,16 +360,24 @@ func compareSnapshots(
 		return err
 	}
 	// A collector that ignores barriers may have removed versions, and a scan's own check can miss that.
-	return rangeread.CheckSafePoint(ctx, db, "backup", segment.after)
+	return rangeread.CheckSafePoint(ctx, r.db, "backup", segment.after)
 }
 
-// scanAt returns the pairs of a range at a timestamp.
-func scanAt(ctx context.Context, db *app.Client, keys app.KeyRange, ts ports.Timestamp) dumpfile.Source {
-	pager := rangeread.NewPager(db.SnapshotAt(ts, app.NotFillCache()).Scan, keys)
+// scanAt reads a range at a timestamp. It repeats no read, because a failed segment is written again as a whole.
+func (r *runner) scanAt(ctx context.Context, keys app.KeyRange, ts ports.Timestamp) *rangeread.Stream {
+	return rangeread.Regions{
+		Op: "backup", Range: keys, Admin: r.db.Admin(), Scan: r.db.SnapshotAt(ts, app.NotFillCache()).Scan,
+		Readers: cmp.Or(r.opts.Parallel, rangeread.DefaultReaders), TempDir: r.opts.TempDir,
+		Retry: func(_ context.Context, read func() error) error { return read() },
+	}.Stream(ctx)
+}
+
+// storedPairs returns the pairs of a stream one by one.
+func storedPairs(pages *rangeread.Stream) dumpfile.Source {
 	var page []dumpfile.Pair
 	return dumpfile.SourceFunc(func() (p dumpfile.Pair, err error) {
 		if len(page) == 0 {
-			page, _, err = pager.Next(ctx)
+			page, err = pages.Next()
 		}
 		if errors.Is(err, io.EOF) { // the cause of a failed request must not pass for the end of the range
 			return p, errors.New(err.Error())

@@ -24,21 +24,25 @@ func newClock(now ports.Timestamp) clusterClock {
 // now returns the current time in seconds since 1970.
 func (c *clusterClock) now() int64 { return c.cluster.Add(time.Since(c.local)).Unix() }
 
-// ttlRequests is the number of TTL requests in flight for one page.
+// ttlRequests is the number of TTL requests in flight for one page. At a round trip of 30 ms it allows 530 keys a
+// second. The option Parallel of a dump or load raises that rate.
 const ttlRequests = 16
 
 // readExpiry reads the TTLs of raw pairs, and sets each pair's time of expiry. A key that no longer exists gets the
-// time [dumpfile.Gone]. retry repeats a request that has failed.
+// time [dumpfile.Gone]. Pairs that a dump cannot hold are skipped. retry repeats a request that has failed.
 func readExpiry(
-	ctx context.Context, raw *app.Raw, clock *clusterClock, pairs []dumpfile.Pair,
+	ctx context.Context, raw *app.Raw, clock *clusterClock, pairs []dumpfile.Pair, inFlight int,
 	retry func(context.Context, func() error) error,
 ) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var tasks sync.WaitGroup
-	for share := range slices.Chunk(pairs, len(pairs)/ttlRequests+1) {
+	for share := range slices.Chunk(pairs, len(pairs)/inFlight+1) {
 		tasks.Go(func() {
 			for i := range share {
+				if !share[i].FitsDump() {
+					continue
+				}
 				var ttl time.Duration
 				err := retry(ctx, func() (err error) {
 					ttl, err = raw.TTL(ctx, share[i].Key)

@@ -14,8 +14,11 @@ import (
 )
 
 const (
+	// A batch takes two or three round trips. With 30 ms each, the default allows about 6 MB/s, and the maximum 45 MB/s.
 	defaultWriters = 32
 	maxWriters     = 256
+	// writersPerReader derives the number of regions that a comparison reads concurrently.
+	writersPerReader = maxWriters / rangeread.MaxReaders
 )
 
 // Load writes the pairs of r into the cluster. Without Replace it deletes nothing. r may hold a dump, JSON Lines as

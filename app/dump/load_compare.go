@@ -17,8 +17,9 @@ import (
 func (l *loader) checkRange(
 	ctx context.Context, src dumpfile.Source, visit func(p dumpfile.Pair, exists bool) error,
 ) (isEmpty bool, _ error) {
-	pages := rangeread.NewPager(l.scanCurrent, l.report.Range)
-	stored, err := nextStored(ctx, pages)
+	pages := l.readStored(ctx)
+	defer pages.Close()
+	stored, err := pages.Next()
 	if err != nil || len(stored) == 0 || l.opts.Overwrite {
 		return len(stored) == 0, err
 	}
@@ -40,7 +41,7 @@ func (l *loader) checkRange(
 			return false, err
 		}
 		if len(stored) == 0 {
-			if stored, err = nextStored(ctx, pages); err != nil {
+			if stored, err = pages.Next(); err != nil {
 				return false, err
 			}
 		}
@@ -48,13 +49,16 @@ func (l *loader) checkRange(
 	return false, nil
 }
 
-// nextStored reads the next page of the cluster's pairs, for a comparison with the input.
-func nextStored(ctx context.Context, pages *rangeread.Pager) (stored []dumpfile.Pair, _ error) {
-	err := retryRead(ctx, func() (err error) {
-		stored, _, err = pages.Next(ctx)
-		return err
-	})
-	return stored, err
+// readStored returns the cluster's pairs, for a comparison with the input. The caller must close the stream.
+func (l *loader) readStored(ctx context.Context) *rangeread.Stream {
+	admin := l.db.Admin()
+	if l.raw != nil {
+		admin = admin.Raw()
+	}
+	return rangeread.Regions{
+		Op: "load", Range: l.report.Range, Admin: admin, Scan: l.scanCurrent, TempDir: l.opts.TempDir, Retry: retryRead,
+		Readers: max(l.writers()/writersPerReader, 1),
+	}.Stream(ctx)
 }
 
 // retryRead makes up to maxAttempts attempts at a read, as for a batch of writes. That is enough to outlast a leader

@@ -29,7 +29,7 @@ type differ struct {
 	wanted                dumpfile.Pair
 	hasWanted, inputEnded bool
 
-	pages *rangeread.Pager
+	pages *rangeread.Stream
 	// stored is the rest of the current page. hasExpiry is set if its times of expiry have been read.
 	stored    []dumpfile.Pair
 	hasExpiry bool
@@ -42,14 +42,20 @@ type differ struct {
 	rangeHasKeys bool
 }
 
-// newDiffer begins a phase that compares the range with the input.
+// newDiffer begins a phase that compares the range with the input. The caller must close the differ.
 func (l *loader) newDiffer(ctx context.Context, phase Phase) (*differ, error) {
 	src, err := l.reopen()
 	if err != nil {
 		return nil, err
 	}
-	pages := rangeread.NewPager(l.scanCurrent, l.report.Range)
-	return &differ{ctx: ctx, loader: l, input: l.begin(ctx, phase, src), pages: pages}, nil
+	return &differ{ctx: ctx, loader: l, input: l.begin(ctx, phase, src), pages: l.readStored(ctx)}, nil
+}
+
+// close stops the reads of the range. d may be nil.
+func (d *differ) close() {
+	if d != nil {
+		d.pages.Close()
+	}
 }
 
 func (d *differ) Next() (dumpfile.Pair, error) {
@@ -91,7 +97,7 @@ func (d *differ) fill() (err error) {
 	if len(d.stored) > 0 {
 		return nil
 	}
-	d.stored, err = nextStored(d.ctx, d.pages)
+	d.stored, err = d.pages.Next()
 	d.hasExpiry = false
 	d.rangeHasKeys = d.rangeHasKeys || len(d.stored) > 0
 	return err
@@ -134,7 +140,7 @@ func (d *differ) isEqual() (bool, error) {
 	}
 	if l.storesHaveTTLs && !d.hasExpiry {
 		d.hasExpiry = true
-		if err := readExpiry(d.ctx, l.raw, &l.clock, d.stored, retryRead); err != nil {
+		if err := readExpiry(d.ctx, l.raw, &l.clock, d.stored, max(l.writers(), ttlRequests), retryRead); err != nil {
 			return false, err
 		}
 	}

@@ -47,7 +47,8 @@ type LoadOptions struct {
 	AnyValueSize bool
 	// CSV describes CSV and TSV input.
 	CSV CSVOptions
-	// Parallel is the number of batches in flight, at most 256. The default is 32. An Atomic load ignores it.
+	// Parallel is the number of batches in flight, at most 256. The default is 32. The writes of an Atomic load ignore
+	// it. A comparison with the stored pairs reads a quarter as many regions concurrently, as [Write] does.
 	Parallel int
 	// RegionSize is the size in bytes of the keys and values between two split keys. The default is 4 MiB; it doubles as
 	// often as necessary to keep the number of splits at 1,024 or less. A negative size splits no regions.

@@ -53,7 +53,9 @@ func (l *loader) replace(ctx context.Context) error {
 		return err
 	}
 	var diff *differ
+	defer func() { diff.close() }()
 	err = l.write(ctx, func(ctx context.Context) (_ dumpfile.Source, err error) {
+		diff.close() // that of an earlier attempt
 		if diff, err = l.newDiffer(ctx, Writing); err != nil || l.opts.Atomic {
 			return diff, err
 		}
@@ -79,6 +81,7 @@ func (l *loader) planReplacement(ctx context.Context) (*replacement, error) {
 	if err != nil {
 		return nil, err
 	}
+	defer diff.close()
 	r := &replacement{splits: l.newSplitKeys()}
 	var added, addedBytes int64
 	err = dumpfile.Drain(diff, func(p dumpfile.Pair) error {

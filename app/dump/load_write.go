@@ -48,7 +48,7 @@ func (l *loader) write(ctx context.Context, open openFunc) error {
 	}
 	chunks := make(chan []dumpfile.Pair)
 	var writers sync.WaitGroup
-	for range cmp.Or(l.opts.Parallel, defaultWriters) {
+	for range l.writers() {
 		writers.Go(func() {
 			for chunk := range chunks {
 				for batch := range l.batches(chunk) {
@@ -81,6 +81,8 @@ func (l *loader) write(ctx context.Context, open openFunc) error {
 	}
 	return context.Cause(stopped)
 }
+
+func (l *loader) writers() int { return cmp.Or(l.opts.Parallel, defaultWriters) }
 
 // forEachChunk copies the pairs of src into chunks. The last chunk is passed on only if src ends without an error.
 func (l *loader) forEachChunk(src dumpfile.Source, fn func([]dumpfile.Pair) error) error {

@@ -1,14 +1,11 @@
 package dump
 
 import (
-	"bytes"
 	"cmp"
-	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"sync"
 	"time"
 
@@ -38,6 +35,8 @@ type WriteOptions struct {
 	Parallel int
 	// OnProgress, if not nil, is called on the caller's goroutine after each piece of output.
 	OnProgress func(WriteReport)
+	// TempDir is the directory for regions that are read ahead of the output; see [Write]. The default is [os.TempDir].
+	TempDir string
 }
 
 // WriteReport describes a dump, or the part of it that has been written.
@@ -66,10 +65,6 @@ type Omission struct {
 }
 
 const (
-	defaultReaders = 8
-	maxReaders     = 64
-	// readAheadPages is the number of pages of one region that may wait for the writer.
-	readAheadPages = 16
 	// cleanupTimeout limits requests that are sent after the caller's context may have ended.
 	cleanupTimeout = 10 * time.Second
 	// maxOutage is how long a read is repeated after its first failure, with retryBackoff between the attempts. TiKV's
@@ -85,12 +80,15 @@ const (
 // for the safe point after its last read, and fails with [app.ErrTooOld] if GC has passed the timestamp. A dump of raw
 // keys is not a snapshot: it may or may not contain concurrent writes.
 //
-// Regions are read concurrently, and rows are written in key order. Each region is read about 8 MiB ahead of w, or 16
-// pairs if they are larger, so a slow writer slows the dump down and costs no memory. But a scan's limit counts pairs,
-// not bytes: where large values follow small ones, one response can have up to 1,024 of them. It is held whole,
-// and takes about three times its size: 200 values of 1 MB take 613 MiB after small values, and 70 MiB alone.
-// Regions that are much larger are read mostly one after the other; dump several ranges at once to speed that up. Only
-// ctx limits the call's duration; the client's default timeout applies to each request. A read that fails for a
+// Regions are read concurrently, and rows are written in key order. About 8 MiB of pairs for each of the Parallel
+// readers can wait in memory. If the stores are slower than w, further pairs wait in private files in TempDir, which
+// take at most 256 MiB for each reader. If those cannot be written, the dump goes on, but reads large regions mostly
+// one after the other.
+//
+// Responses aim at 1 MiB. But a scan's limit counts pairs, not bytes: where large values follow small ones, one
+// response can have up to 2,048 of them, from one region. It is held whole, and takes about three times its size.
+//
+// Only ctx limits the call's duration; the client's default timeout applies to each request. A read that fails for a
 // transient reason, such as an election, is repeated for two minutes.
 //
 // [Load] restores every pair that Write writes. Write leaves out the pairs that Load could not restore, and lists them
@@ -143,7 +141,7 @@ func (o *WriteOptions) check(ctx context.Context, db *app.Client, w io.Writer) e
 		return rangeread.Misuse(op, "argument", "nil")
 	case dumpfile.IsReversed(o.Range):
 		return rangeread.Misuse(op, "range", "end before start")
-	case o.Parallel < 0 || o.Parallel > maxReaders:
+	case o.Parallel < 0 || o.Parallel > rangeread.MaxReaders:
 		return rangeread.Misuse(op, "Parallel", "not between 1 and 64")
 	case o.Raw && o.At != 0:
 		return rangeread.Misuse(op, "At", "raw keys have no old versions")
@@ -160,8 +158,8 @@ func release(ctx context.Context, hold *app.Hold) {
 	_ = hold.Release(ctx)
 }
 
-// dumper is one call of Write. A planner goroutine starts a reader for each region, the readers encode pages, and the
-// caller's goroutine writes the pages in key order.
+// dumper is one call of Write. Pages are read and encoded concurrently, and the caller's goroutine writes them in key
+// order.
 type dumper struct {
 	db    *app.Client
 	admin *app.Admin
@@ -181,13 +179,6 @@ type dumper struct {
 	hasOwnKind bool
 }
 
-// page is a sequence of pairs with their output.
-type page struct {
-	pairs   []dumpfile.Pair
-	output  []byte
-	omitted []Omission
-}
-
 // omitEmptyKey reports the empty transactional key, which scans skip, if it exists in the range.
 func (d *dumper) omitEmptyKey(ctx context.Context, snapshot *app.Snapshot) error {
 	if len(d.opts.Range.Start) > 0 {
@@ -202,26 +193,12 @@ func (d *dumper) omitEmptyKey(ctx context.Context, snapshot *app.Snapshot) error
 	})
 }
 
-func (d *dumper) run(parent context.Context) error {
-	ctx, fail := context.WithCancelCause(parent)
-	var tasks sync.WaitGroup
-	defer tasks.Wait()
-	defer fail(nil)
-	// The writer holds one more region than the channel does.
-	regions := make(chan chan page, cmp.Or(d.opts.Parallel, defaultReaders)-1)
-	tasks.Go(func() {
-		defer close(regions)
-		if err := d.plan(ctx, regions, &tasks, fail); err != nil {
-			fail(err)
-		}
-	})
+func (d *dumper) run(ctx context.Context) error {
 	if err := d.write(d.compress(dumpfile.AppendHeader(nil, (*dumpfile.Header)(&d.report.Header)))); err != nil {
 		return err
 	}
-	for pages := range regions {
-		if err := d.writeRegion(ctx, pages); err != nil {
-			return err
-		}
+	if err := d.writeRows(ctx); err != nil {
+		return err
 	}
 	for _, check := range []func(context.Context) error{d.failure, d.checkKind, d.checkSafePoint} {
 		if err := check(ctx); err != nil {
@@ -283,40 +260,6 @@ func (d *dumper) checkSafePoint(ctx context.Context) error {
 	return d.retry(ctx, func() error { return rangeread.CheckSafePoint(ctx, d.db, "dump", d.report.Header.Timestamp) })
 }
 
-// plan queues the regions in key order, and starts their readers. A reader that fails calls fail before it closes its
-// channel, so the writer never mistakes a part of a region for the whole.
-func (d *dumper) plan(ctx context.Context, regions chan<- chan page, tasks *sync.WaitGroup, fail func(error)) error {
-	rest := d.opts.Range
-	var outage outage
-	queue := func(_ context.Context, part app.KeyRange) error {
-		pages := make(chan page, readAheadPages)
-		select {
-		case regions <- pages:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-		tasks.Go(func() {
-			defer close(pages)
-			if err := d.readRegion(ctx, part, pages); err != nil {
-				fail(err)
-			}
-		})
-		rest.Start, outage.began = part.End, time.Time{}
-		return nil
-	}
-	for {
-		// A retryable error can occur only before the last region is queued. So a retry never finds rest.Start set to the
-		// empty end key of an unbounded range, which would mean the first key.
-		_, err := d.admin.ForEachRegion(ctx, rest, queue, app.Parallel(1))
-		if err == nil {
-			return nil
-		}
-		if err := d.await(ctx, &outage, err); err != nil {
-			return err
-		}
-	}
-}
-
 // outage is a sequence of failed attempts.
 type outage struct {
 	// began is the time of the first failure, or zero.
@@ -368,30 +311,6 @@ func (d *dumper) failure(ctx context.Context) error {
 	}
 }
 
-func (d *dumper) writeRegion(ctx context.Context, pages <-chan page) error {
-	for p := range pages {
-		if err := d.failure(ctx); err != nil {
-			return err
-		}
-		if err := d.write(p.output); err != nil {
-			return err
-		}
-		for i := range p.pairs {
-			d.sum.Add(&p.pairs[i])
-			d.report.Bytes += int64(p.pairs[i].Size())
-			d.hasOwnKind = d.hasOwnKind || !d.opts.Raw || rangeread.InKeyspace(d.db) || !rangeread.IsVersionKey(p.pairs[i].Key)
-		}
-		d.report.Keys, d.report.Omitted = d.sum.Count, append(d.report.Omitted, p.omitted...)
-		d.progress()
-	}
-	if err := d.failure(ctx); err != nil {
-		return err
-	}
-	d.report.Regions++
-	d.progress()
-	return nil
-}
-
 func (d *dumper) progress() {
 	if d.opts.OnProgress != nil {
 		d.opts.OnProgress(d.report)
@@ -403,84 +322,4 @@ func (d *dumper) write(output []byte) error {
 		return fmt.Errorf("tikvx: dump: %w", err)
 	}
 	return nil
-}
-
-func (d *dumper) readRegion(ctx context.Context, r app.KeyRange, pages chan<- page) error {
-	for pager := rangeread.NewPager(d.scan, r); ; {
-		var pairs []dumpfile.Pair
-		err := d.retry(ctx, func() (err error) {
-			pairs, _, err = pager.Next(ctx)
-			return err
-		})
-		if err != nil || len(pairs) == 0 {
-			return err
-		}
-		if err := d.queue(ctx, pairs, pages); err != nil {
-			return err
-		}
-	}
-}
-
-// queue encodes pairs for the writer. It divides a response that is much larger than the pager intended, so that its
-// text is not held all at once.
-func (d *dumper) queue(ctx context.Context, pairs []dumpfile.Pair, pages chan<- page) error {
-	for len(pairs) > 0 {
-		n, size := 0, 0
-		for ; n < len(pairs) && size < 4*rangeread.PageBytes; n++ {
-			size += pairs[n].Size()
-		}
-		p, err := d.encode(ctx, pairs[:n], size)
-		if err != nil {
-			return err
-		}
-		select {
-		case pages <- p:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-		pairs = pairs[n:]
-	}
-	return nil
-}
-
-// encode returns the page for pairs whose keys and values have the given size.
-func (d *dumper) encode(ctx context.Context, pairs []dumpfile.Pair, size int) (page, error) {
-	var omitted []Omission
-	pairs = slices.DeleteFunc(pairs, func(p dumpfile.Pair) bool {
-		if p.FitsDump() {
-			return false
-		}
-		reason := fmt.Sprintf("too large: the key has %d bytes, and the value %d", len(p.Key), len(p.Value))
-		omitted, size = append(omitted, Omission{Key: bytes.Clone(p.Key), Reason: reason}), size-p.Size()
-		return true
-	})
-	if d.opts.TTLs && len(pairs) > 0 {
-		if err := readExpiry(ctx, rangeread.AccessOf(d.db).ForeignRaw(), &d.clock, pairs, d.retry); err != nil {
-			return page{}, err
-		}
-		pairs = slices.DeleteFunc(pairs, func(p dumpfile.Pair) bool { return p.Expires == dumpfile.Gone })
-	}
-	text := make([]byte, 0, size+len(pairs)*len(`{"key":"","value":""} `))
-	for i := range pairs {
-		text = dumpfile.AppendRow(text, &pairs[i])
-	}
-	return page{pairs: pairs, output: d.compress(text), omitted: omitted}, nil
-}
-
-// compress returns text as a gzip member if the options ask for it. A gzip file is a sequence of members (RFC 1952),
-// so the readers can compress their pages concurrently.
-func (d *dumper) compress(text []byte) []byte {
-	if !d.opts.Gzip {
-		return text
-	}
-	z, ok := d.compressors.Get().(*gzip.Writer)
-	if !ok {
-		z, _ = gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
-	}
-	defer d.compressors.Put(z)
-	var member bytes.Buffer
-	z.Reset(&member)
-	_, _ = z.Write(text) // writes to a bytes.Buffer do not fail
-	_ = z.Close()
-	return member.Bytes()
 }

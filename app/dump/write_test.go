@@ -179,24 +179,29 @@ func TestDumpFailsIfACollectorIgnoresItsBarrier(t *testing.T) {
 
 func TestSlowWriterLimitsTheReadAhead(t *testing.T) {
 	simulate(t, sim.Config{RawKeys: true}, 1, func(w *simtest.World, db *app.Client) {
-		pairs := numbered(rangeread.FirstPageKeys + 2*readAheadPages)
+		pairs := numbered(rangeread.FirstPageKeys + 16)
 		for k := range pairs {
-			pairs[k] = strings.Repeat("v", rangeread.PageBytes/2)
+			pairs[k] = strings.Repeat("v", rangeread.QueueMemory/2)
 		}
 		store(w, db, true, pairs)
 		scans := 0
 		w.Intercept(ports.VerbRawScan, func(x *sim.Exchange) {
 			if x.Request.(*ports.RawScanRequest).CF == "" { // not the search for transactional keys
 				scans++
+				x.Delay(time.Duration(scans-1) * 100 * time.Millisecond)
 			}
 		})
 		full := errors.New("disk full")
-		_, err := Write(w.Context(), db, writerFunc(func([]byte) error {
+		_, err := Write(w.Context(), db, writerFunc(func(p []byte) error {
+			if len(p) < rangeread.QueueMemory {
+				return nil // the first line
+			}
 			time.Sleep(10 * time.Second)
 			return full
-		}), WriteOptions{Raw: true})
+		}), WriteOptions{Raw: true, Parallel: 1})
 		require.ErrorIs(w, err, full)
-		w.Do(func(*sim.World) { require.Equal(w, readAheadPages+1, scans) })
+		// The first response is being written, two are queued, and the reader holds one.
+		w.Do(func(*sim.World) { require.Equal(w, 4, scans) })
 	})
 }
 

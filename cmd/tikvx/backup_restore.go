@@ -40,6 +40,7 @@ func backupRestoreCommand(t *target) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, t, args[0]) },
 	}
 	f.add(cmd)
+	f.load.addParallel(cmd)
 	flags := cmd.Flags()
 	flags.StringVarP(&f.path, "output", "o", "", "also keep the export in `FILE`, with gzip if its name ends in .gz")
 	completeFiles(cmd, "output")
@@ -52,6 +53,9 @@ func backupRestoreCommand(t *target) *cobra.Command {
 func (f *backupRestoreFlags) run(cmd *cobra.Command, t *target, dir string) error {
 	if f.path == "-" {
 		return usageError(`--output needs a file; "tikvx backup export" writes to standard output`)
+	}
+	if err := f.load.checkParallel(); err != nil {
+		return err
 	}
 	if err := f.parse(cmd, dir); err != nil {
 		return err

@@ -38,6 +38,7 @@ finds such a mismatch, and "tikvx backup status" reports it. --timeout applies t
 // backupRunFlags has the flags of the command "backup run".
 type backupRunFlags struct {
 	keyRange rangeFlags
+	parallel parallelFlag
 	options  backup.Options
 	// buffer is the size of a watch's buffer in MiB.
 	buffer int
@@ -59,6 +60,7 @@ func backupRunCommand(t *target) *cobra.Command {
 	}
 	f.keyRange.add(cmd)
 	f.copy.add(cmd)
+	f.parallel.add(cmd, "for a base, ")
 	flags, o := cmd.Flags(), &f.options
 	flags.Var(newDurationFlag(&o.Every, backup.DefaultEvery), "every", "`TIME` between two segments")
 	flags.Var(newDurationFlag(&o.DumpEvery, backup.DefaultDumpEvery), "base-every", "`TIME` between two bases")
@@ -91,6 +93,7 @@ func (f *backupRunFlags) parse(cmd *cobra.Command) (err error) {
 	if f.buffer < 1 {
 		return usageError("--buffer must be positive")
 	}
+	o.Parallel = int(f.parallel)
 	o.Buffer = min(f.buffer, math.MaxInt>>20) << 20
 	if !cmd.Flags().Changed("keep") {
 		o.Keep = 0 // only a given value may lower the recorded one

@@ -32,7 +32,7 @@ func dumpCommand(t *target) *cobra.Command {
 			"a count and a checksum. A dump that failed lacks that line, and tikvx load rejects it.\n\n" +
 			"Transactional keys are read at one timestamp, under a GC barrier. A dump of raw keys is not a snapshot.\n" +
 			"--timeout applies to each page of keys, not to the whole command. A page that times out is retried for up\n" +
-			"to two minutes.",
+			"to two minutes. Regions that are read ahead wait in TMPDIR, in at most 256 MiB times --parallel.",
 		Example: "  tikvx dump -o backup.jsonl.gz\n" +
 			"  tikvx dump --prefix user/ | tikvx load --pd new-pd:2379",
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -186,13 +186,24 @@ func (f *loadFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.dialect, "dialect", "", "CSV: the `NAME` of the rules for quotes and escapes: csv, postgresql\n"+
 		"(COPY), mysql (INTO OUTFILE, --batch) or none (default: csv, with a warning\nif the file depends on it)")
 	completeValues(cmd, "dialect", "csv", "postgresql", "mysql", "none")
-	flags.IntVar(&o.Parallel, "parallel", 32, "write `N` batches concurrently, 256 at most")
+	f.addParallel(cmd)
 	flags.IntVar(&f.maxPairMiB, "max-pair", defaultMaxPairMiB,
 		"reject a pair of more than `N` MiB; raise it for stores with a larger\n"+
 			"raft-entry-max-size; the default does not apply to a dump")
 	flags.BoolVar(&o.Edited, "edited", false, "accept a dump whose rows were changed; its first and last line must stay")
 	f.allowEmpty.add(cmd)
 	flags.BoolVar(&f.asJSON, "json", false, "print the result as a JSON object")
+}
+
+func (f *loadFlags) addParallel(cmd *cobra.Command) {
+	cmd.Flags().IntVar(&f.options.Parallel, "parallel", 32, "write `N` batches concurrently, 256 at most")
+}
+
+func (f *loadFlags) checkParallel() error {
+	if f.options.Parallel < 1 || f.options.Parallel > 256 {
+		return usageError("--parallel is not a number from 1 to 256")
+	}
+	return nil
 }
 
 // dialects maps the values of --dialect to their dialects.
@@ -203,11 +214,12 @@ var dialects = map[string]dump.Dialect{
 
 // parse validates the flags, and completes f.options.
 func (f *loadFlags) parse(cmd *cobra.Command) (err error) {
+	if err := f.checkParallel(); err != nil {
+		return err
+	}
 	switch o := &f.options; {
 	case o.Atomic && (o.Raw || f.forCAS):
 		return usageError("--atomic needs transactional keys; --for-cas writes raw keys in the atomic mode")
-	case o.Parallel < 1 || o.Parallel > 256:
-		return usageError("--parallel is not a number from 1 to 256")
 	case f.maxPairMiB < 1 || f.maxPairMiB > 256:
 		return usageError("--max-pair is not a number from 1 to 256")
 	case o.CSV.Skip < 0:

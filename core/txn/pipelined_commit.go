@@ -63,7 +63,9 @@ var rangeFinisherStates = [...]string{
 }
 
 const (
-	// rangeWorkers is the number of regions that are processed concurrently (client-go: 8).
+	// rangeWorkers is the number of regions that are processed concurrently (client-go: 8). At a round trip of 30 ms it
+	// allows 270 regions a second. That is enough: a store needs far longer to resolve the locks of a full region, and
+	// the outcome is already decided.
 	rangeWorkers = 8
 	// regionTimeout is how long one region may take without [lock.Progress].
 	regionTimeout = 2 * time.Minute

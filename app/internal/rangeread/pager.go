@@ -7,21 +7,25 @@ import (
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
 	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/core/rows"
 )
 
 // ScanFunc is [app.Snapshot.Scan] or [app.Raw.Scan].
 type ScanFunc func(context.Context, ...app.ScanOption) iter.Seq2[app.KV, error]
 
 const (
-	// PageBytes is the intended size of a page. The first page has FirstPageKeys pairs, since their size is unknown.
-	PageBytes     = 256 << 10
+	// FirstPageKeys is the limit of the first page, for which the size of the pairs is unknown. The limit then grows by at
+	// most pageGrowth times a page.
 	FirstPageKeys = 8
-	maxPageKeys   = 1024
+	pageGrowth    = 16
+	// maxPageKeys bounds the page in which large values follow small ones. At a round trip of 30 ms it allows 68,000
+	// pairs a second for each reader of [Regions].
+	maxPageKeys = 2048
 )
 
-// Pager reads a range page by page. It chooses the limit of each page itself, because the smallest default page of a
-// scan takes too much memory if the values are large.
-type Pager struct {
+// pager reads a range page by page, and can repeat a page that has failed. It sizes pages by the same rule as a scan,
+// but begins with a smaller one, because many pagers may start at once.
+type pager struct {
 	scan ScanFunc
 	// rest is the range that is not read yet, unless done is set.
 	rest app.KeyRange
@@ -30,25 +34,26 @@ type Pager struct {
 	limit int
 }
 
-func NewPager(scan ScanFunc, r app.KeyRange) *Pager {
-	return &Pager{scan: scan, rest: r, limit: FirstPageKeys}
+func newPager(scan ScanFunc, r app.KeyRange) *pager {
+	return &pager{scan: scan, rest: r, limit: FirstPageKeys}
 }
 
-// Next returns the next page, and the size of its keys and values. An empty page marks the end.
-func (p *Pager) Next(ctx context.Context) (pairs []dumpfile.Pair, size int, _ error) {
+// next returns the next page. An empty page marks the end.
+func (p *pager) next(ctx context.Context) ([]dumpfile.Pair, error) {
 	if p.done || p.rest.Empty() {
-		return nil, 0, nil
+		return nil, nil
 	}
-	pairs = make([]dumpfile.Pair, 0, p.limit)
-	for kv, err := range p.scan(ctx, app.Range(p.rest.Start, p.rest.End), app.Limit(p.limit), app.PageSize(p.limit)) {
+	pairs, size := make([]dumpfile.Pair, 0, p.limit), 0
+	page := p.scan(ctx, app.Within(p.rest), app.Limit(p.limit), app.PageSize(p.limit), app.Access{}.LongPages())
+	for kv, err := range page {
 		if err != nil {
-			return nil, 0, err
+			return nil, err
 		}
 		pairs, size = append(pairs, dumpfile.Pair{Key: kv.Key, Value: kv.Value}), size+len(kv.Key)+len(kv.Value)
 	}
 	if p.done = len(pairs) < p.limit; !p.done {
 		p.rest.Start = key.Next(pairs[len(pairs)-1].Key)
-		p.limit = min(max(PageBytes/(size/len(pairs)+1), 1), 16*p.limit, maxPageKeys)
+		p.limit = rows.PageLimit(len(pairs), size, min(pageGrowth*p.limit, maxPageKeys))
 	}
-	return pairs, size, nil
+	return pairs, nil
 }

@@ -1,0 +1,89 @@
+package rangeread
+
+import (
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"os"
+
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
+)
+
+// spillFile is a temporary file of pages, which the first write creates. One goroutine may write while another reads
+// earlier blocks.
+type spillFile struct {
+	file *os.File
+	size int64
+	// unlinked is set if the file has no name any more, so that it disappears even if the process is killed.
+	unlinked bool
+}
+
+// spillBlock locates a page in a spillFile. It has a CRC because a dump's checksum is computed only from what is read
+// back, and would not reveal damage.
+type spillBlock struct {
+	offset      int64
+	size, pairs int
+	crc         uint32
+}
+
+// spillHeaderLen is the size of the fields that precede a key and its value: their lengths and the time of expiry.
+const spillHeaderLen = 4 + 4 + 8
+
+func spilledSize(pairs []dumpfile.Pair) (size int) {
+	for i := range pairs {
+		size += spillHeaderLen + pairs[i].Size()
+	}
+	return size
+}
+
+func (f *spillFile) write(dir string, pairs []dumpfile.Pair) (_ spillBlock, err error) {
+	if f.file == nil {
+		f.file, err = os.CreateTemp(dir, "tikvx-pages-")
+		if err != nil {
+			return spillBlock{}, err
+		}
+		f.unlinked = os.Remove(f.file.Name()) == nil // Windows cannot remove an open file
+	}
+	data := make([]byte, 0, spilledSize(pairs))
+	for _, p := range pairs {
+		data = binary.BigEndian.AppendUint32(data, uint32(len(p.Key)))
+		data = binary.BigEndian.AppendUint32(data, uint32(len(p.Value)))
+		data = binary.BigEndian.AppendUint64(data, uint64(p.Expires))
+		data = append(append(data, p.Key...), p.Value...)
+	}
+	block := spillBlock{offset: f.size, size: len(data), pairs: len(pairs), crc: crc32.ChecksumIEEE(data)}
+	f.size += int64(len(data))
+	_, err = f.file.WriteAt(data, block.offset)
+	return block, err
+}
+
+func (f *spillFile) read(block spillBlock) ([]dumpfile.Pair, error) {
+	data := make([]byte, block.size)
+	if _, err := f.file.ReadAt(data, block.offset); err != nil {
+		return nil, errors.New(err.Error()) // io.EOF must not pass for the end of the range
+	}
+	if crc32.ChecksumIEEE(data) != block.crc {
+		return nil, errors.New("a page is damaged")
+	}
+	pairs := make([]dumpfile.Pair, block.pairs)
+	for i := range pairs {
+		middle := spillHeaderLen + int(binary.BigEndian.Uint32(data))
+		end := middle + int(binary.BigEndian.Uint32(data[4:]))
+		pairs[i] = dumpfile.Pair{
+			Key: data[spillHeaderLen:middle:middle], Value: data[middle:end:end],
+			Expires: int64(binary.BigEndian.Uint64(data[8:])),
+		}
+		data = data[end:]
+	}
+	return pairs, nil
+}
+
+func (f *spillFile) close() {
+	if f.file == nil {
+		return
+	}
+	_ = f.file.Close() // the content is no longer needed
+	if !f.unlinked {
+		_ = os.Remove(f.file.Name())
+	}
+}
