@@ -72,6 +72,8 @@ type fakePD struct {
 	// safePoint is the txn safe point, or the GC safe point if gcStates is not set.
 	safePoint uint64
 	gcStates  bool
+	// travel, if set before the first request, returns the delay of a TSO response. It delays no other response.
+	travel func() time.Duration
 }
 
 // newFakePD starts a PD on the loopback interface.
@@ -195,6 +197,7 @@ func (p *fakePD) GetClusterInfo(context.Context, *pdpb.GetClusterInfoRequest) (*
 }
 
 func (p *fakePD) Tso(stream pdpb.PD_TsoServer) error {
+	var sending sync.Mutex
 	for {
 		req, err := stream.Recv()
 		if err != nil {
@@ -205,7 +208,13 @@ func (p *fakePD) Tso(stream pdpb.PD_TsoServer) error {
 		if err != nil {
 			return err
 		}
-		if err := stream.Send(answer); err != nil {
+		if p.travel != nil {
+			time.AfterFunc(p.travel(), func() {
+				sending.Lock()
+				defer sending.Unlock()
+				_ = stream.Send(answer) // Recv returns the error too
+			})
+		} else if err := stream.Send(answer); err != nil {
 			return err
 		}
 	}
@@ -327,10 +336,12 @@ func (p *fakePD) BatchScanRegions(
 	if err := p.admit(); err != nil {
 		return nil, err
 	}
-	r := req.Ranges[0]
-	return &pdpb.BatchScanRegionsResponse{
-		Header: p.header(), Regions: p.overlapping(r.StartKey, r.EndKey, int(req.Limit), req.NeedBuckets),
-	}, nil
+	var found []*pdpb.Region
+	for _, r := range req.Ranges {
+		found = append(found, p.overlapping(r.StartKey, r.EndKey, int(req.Limit), req.NeedBuckets)...)
+	}
+	found = slices.CompactFunc(found, func(a, b *pdpb.Region) bool { return a.Region.Id == b.Region.Id })
+	return &pdpb.BatchScanRegionsResponse{Header: p.header(), Regions: found}, nil
 }
 
 func (p *fakePD) GetStore(_ context.Context, req *pdpb.GetStoreRequest) (*pdpb.GetStoreResponse, error) {

@@ -1,6 +1,7 @@
 package pd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,8 +14,8 @@ import (
 )
 
 // tsoClient batches timestamp requests over one TSO stream. Calls that arrive while a request is in flight share the
-// next request. The next request is sent once the response to the request in flight has been posted, or earlier if that
-// response is late. When a stream ends, the calls of its unanswered requests are retried on the next stream.
+// next request. The next request is sent once the response to the request in flight has been posted, or earlier as
+// [tsoPacing] allows. When a stream ends, the calls of its unanswered requests are retried on the next stream.
 //
 // If no request is in flight, the calling goroutine sends the request itself. One background goroutine opens streams
 // and receives responses. One timer serves all deadlines.
@@ -45,9 +46,8 @@ type tsoClient struct {
 	// listening is the clock for request timeouts; it excludes process pauses.
 	listening dial.ListeningClock
 	// maxTS is the highest timestamp received so far.
-	maxTS ports.Timestamp
-	// avgLatency is a moving average of the request latency.
-	avgLatency time.Duration
+	maxTS  ports.Timestamp
+	pacing tsoPacing
 	// nextRequest is the earliest time of the next request, if [Config.BatchWait] is set.
 	nextRequest ports.Instant
 	// failure is the cause of the last stream failure. The next response resets it to the zero cause.
@@ -93,15 +93,16 @@ type tsoRequest struct {
 	limit dial.Limit
 	// maxTSBefore is the highest timestamp received before the request was sent.
 	maxTSBefore ports.Timestamp
+	// overlaps means that another request was in flight when this one was sent.
+	overlaps bool
 }
 
 const (
 	// maxCount is the maximum number of timestamps in one request. PD can allocate 2^18 per millisecond.
 	maxCount = 10_000
-	// maxRequests limits the requests in flight.
+	// maxRequests limits the requests in flight. It is reached only if responses are late. Even one request at a time
+	// yields 330,000 timestamps a second at a round trip of 30 ms.
 	maxRequests = 8
-	// minLateAfter is the minimum time after which a response counts as late.
-	minLateAfter = 10 * time.Millisecond
 	// minCheckInterval is the minimum time between two checks of the deadlines.
 	minCheckInterval = time.Millisecond
 )
@@ -244,7 +245,9 @@ func (t *tsoClient) send(s *tsoStream) {
 		now := t.clock.Now()
 		t.listening.Read(now)
 		limit := t.listening.Limit(now.Add(t.members.timeout))
-		t.requests = append(t.requests, tsoRequest{calls: calls, sent: now, limit: limit, maxTSBefore: t.maxTS})
+		t.requests = append(t.requests, tsoRequest{
+			calls: calls, sent: now, limit: limit, maxTSBefore: t.maxTS, overlaps: len(t.requests) > 0,
+		})
 		if wait := t.service.cfg.BatchWait; wait > 0 {
 			t.nextRequest = now.Add(wait)
 		}
@@ -260,34 +263,38 @@ func (t *tsoClient) send(s *tsoStream) {
 	}
 }
 
-// batchDue returns the time at which the calls that [Config.BatchWait] holds back are sent, or [ports.Never] if there
-// are none. t.mu must be held.
+// batchDue returns the time for which the timer must be set to send the waiting calls, or [ports.Never]. t.mu must be
+// held.
 func (t *tsoClient) batchDue() ports.Instant {
-	if t.nextRequest == 0 || t.stream == nil || t.stream.sending || len(t.waiting) == 0 || len(t.requests) > 0 {
+	if t.stream == nil || t.stream.sending {
 		return ports.Never
 	}
-	return t.nextRequest
+	return cmp.Or(t.sendAt(), ports.Never)
 }
 
-// mustSend reports whether a request is due: calls are waiting, [Config.BatchWait] has passed, and either no request is
-// in flight or the last response is late.
-func (t *tsoClient) mustSend() bool {
+// sendAt returns when [Config.BatchWait] and the requests in flight allow the next request. It returns 0 if neither
+// holds the request back, and [ports.Never] if no call waits.
+func (t *tsoClient) sendAt() ports.Instant {
 	n := len(t.requests)
 	switch {
-	case len(t.waiting) == 0 || n == maxRequests || t.nextRequest != 0 && t.clock.Now() < t.nextRequest:
-		return false
+	case len(t.waiting) == 0 || n == maxRequests:
+		return ports.Never
 	case n == 0:
-		return true
+		return t.nextRequest
 	}
-	return t.clock.Now().Sub(t.requests[n-1].sent) >= t.lateAfter()
+	return max(t.nextRequest, t.requests[n-1].sent.Add(t.pacing.gap(n)))
 }
 
-// lateAfter returns the time after which a response counts as late. It is twice the average latency, so that it adapts
-// to a slow network.
-func (t *tsoClient) lateAfter() time.Duration { return max(minLateAfter, 2*t.avgLatency) }
+// mustSend reports whether a request is due.
+func (t *tsoClient) mustSend() bool {
+	at := t.sendAt()
+	return at == 0 || at != ports.Never && at <= t.clock.Now()
+}
 
 // checkInterval returns the time between two checks while a request is in flight.
-func (t *tsoClient) checkInterval() time.Duration { return min(t.lateAfter(), dial.ListenInterval) }
+func (t *tsoClient) checkInterval() time.Duration {
+	return min(t.pacing.lateAfter(), dial.ListenInterval)
+}
 
 // nextCalls removes and returns the calls of the next request.
 func (t *tsoClient) nextCalls() []tsoCall {
@@ -477,7 +484,8 @@ func (t *tsoClient) receive(s *tsoStream) (answered bool, err error) {
 		r := t.requests[0]
 		t.requests = slices.Delete(t.requests, 0, 1)
 		t.reuse(done)
-		t.avgLatency += (now.Sub(r.sent) - t.avgLatency) / 8
+		t.pacing.record(now, now.Sub(r.sent), r.overlaps)
+		t.retryIfOvertaken(r, last)
 		t.stream, t.failure, t.maxTS = s, ports.Cause{}, max(t.maxTS, last)
 		t.mu.Unlock()
 		answered = true
@@ -489,6 +497,21 @@ func (t *tsoClient) receive(s *tsoStream) (answered bool, err error) {
 			return answered, errOutdatedStream
 		}
 	}
+}
+
+// retryIfOvertaken puts the calls of r back into the queue if their timestamps are not above those of a response that
+// arrived while r was in flight. Responses name no request, so this one may belong to an earlier request, and its
+// timestamps may be older than the calls. t.mu must be held.
+func (t *tsoClient) retryIfOvertaken(r tsoRequest, last ports.Timestamp) {
+	if first := last - ports.Timestamp(len(r.calls)-1); first > t.maxTS || t.maxTS == r.maxTSBefore {
+		return
+	}
+	for _, c := range r.calls {
+		if c.sink != nil {
+			t.waiting = append(t.waiting, c)
+		}
+	}
+	clear(r.calls)
 }
 
 // postTimestamps posts one timestamp to each call of r. last is the highest timestamp in the response.
