@@ -145,6 +145,9 @@ type Ask struct {
 	Deadline Instant
 	// Value is the argument of AskValue: a pointer to a type that the table's package declares. It is immutable once sent.
 	Value any `fp:"-"`
+	// Keys, if set, are the only keys between Key and Until whose regions the caller needs next. They are immutable once
+	// sent.
+	Keys [][]byte `fp:"shared"`
 }
 
 // FactKind is the type of a [Fact].

@@ -24,6 +24,7 @@ var keyFields = map[string]string{
 	"Buckets.Keys":           "pd",
 	"Region.Range":           "pd", "StoreSafeTSRequest.Range": "pd",
 	"Ask.Key": "pd", "Ask.Until": "pd", "Query.Key": "pd", "Query.End": "pd", "Fact.Key": "pd",
+	"Ask.Keys": "pd", "Query.Keys": "pd",
 	"LeftLocks.Keys": "user", "OpaqueRequest.Data": "value", "OpaqueReply.Data": "value",
 
 	"CoprocessorRequest.Ranges": "user", "CoprocessorTask.Ranges": "user", "CoprocessorRequest.Data": "value",

@@ -34,6 +34,9 @@ type Query struct {
 	Buckets bool
 	// Separate forbids sharing the response of an identical query that is already in flight.
 	Separate bool
+	// Keys, if set, lets [QueryRegions] skip the regions that contain none of them. They are sorted, distinct and within
+	// [Key, End). An implementation may ignore them.
+	Keys [][]byte
 }
 
 // Placement looks up region and store metadata in PD. Every call results in exactly one [EventPlaced] or [EventRefused]

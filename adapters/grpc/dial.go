@@ -16,7 +16,7 @@ import (
 )
 
 // Connection settings. The flow control windows are as large as client-go's, so that they do not throttle a store's
-// responses. Fixed windows also turn off gRPC's bandwidth estimation.
+// responses: they allow 4 GB/s at a round trip of 30 ms. Fixed windows also turn off gRPC's bandwidth estimation.
 const (
 	window           = 128 << 20
 	keepaliveTime    = 10 * time.Second

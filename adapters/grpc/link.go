@@ -56,6 +56,7 @@ type link struct {
 }
 
 // Limits of one frame: the number of commands, and the size in bytes. A single request may be larger than maxFrame.
+// Frames are sent without waiting for responses, so these limits do not bound the throughput to a distant store.
 const (
 	maxBatch = 128
 	maxFrame = 256 << 10

@@ -38,7 +38,8 @@ type plainConn struct {
 
 const (
 	// streamWindow is the flow control window of a call on a plain connection. It limits how far a store gets ahead of
-	// the receiver of a stream. gRPC extends it for a longer message.
+	// the receiver of a stream. gRPC extends it for a longer message. At a round trip of 30 ms it allows 35 MB/s for
+	// each stream of short messages, and a query or a watch has at least one stream for each store.
 	streamWindow = 1 << 20
 	// maxProbeDoublings limits how often the interval between the probes of a silent store doubles.
 	maxProbeDoublings = 2

@@ -18,7 +18,7 @@ type slot struct {
 // the slot's use count.
 const indexBits = 22
 
-// maxSlots limits the calls in flight on one stream.
+// maxSlots limits the calls in flight on one stream. It allows 140 million a second at a round trip of 30 ms.
 const maxSlots = 1<<indexBits - 1
 
 // full reports whether every slot is in use.

@@ -48,7 +48,7 @@ type connections struct {
 }
 
 // window is the size of the flow control windows. A fixed size turns off gRPC's bandwidth estimation, which would send
-// a ping for nearly every timestamp.
+// a ping for nearly every timestamp. It allows 35 MB/s at a round trip of 30 ms, more than region queries need.
 const window = 1 << 20
 
 // newConnections returns an empty set of connections. Their sockets are closed shortly after ctx is done.

@@ -16,7 +16,7 @@ import (
 )
 
 // keyspacePage is the number of keyspaces requested from PD at a time. PD reads them in one etcd transaction, which
-// fails with more than 128 (pkg/keyspace/keyspace.go: LoadRangeKeyspace).
+// fails with more than 128 (pkg/keyspace/keyspace.go: LoadRangeKeyspace). That lists 3,300 a second with PD 30 ms away.
 const keyspacePage = 100
 
 func (a *adminCall) listKeyspaces(ctx context.Context, reply *ports.AdminReply) error {

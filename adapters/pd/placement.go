@@ -18,10 +18,12 @@ import (
 func (c *Client) Ask(query *ports.Query, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
 	kept := *query
 	kept.Key, kept.End = slices.Clone(query.Key), slices.Clone(query.End)
+	ranges := scanRanges(&kept)
+	kept.Keys = nil
 	c.calls.add(&unaryCall{
 		deadline: deadline, tok: tok, sink: sink, followerFirst: c.calls.useFollowers && followerMayServe(query),
 		invoke: func(ctx context.Context, conn *grpc.ClientConn, ev *ports.Event) error {
-			p := placementCall{unaryCalls: &c.calls, pd: pdpb.NewPDClient(conn), conn: conn, query: &kept}
+			p := placementCall{unaryCalls: &c.calls, pd: pdpb.NewPDClient(conn), conn: conn, query: &kept, ranges: ranges}
 			return p.send(ctx, ev)
 		},
 	})
@@ -30,9 +32,24 @@ func (c *Client) Ask(query *ports.Query, deadline ports.Instant, tok ports.Tok, 
 // placementCall is one query to PD about regions or stores.
 type placementCall struct {
 	*unaryCalls
-	pd    pdpb.PDClient
-	conn  *grpc.ClientConn
-	query *ports.Query
+	pd     pdpb.PDClient
+	conn   *grpc.ClientConn
+	query  *ports.Query
+	ranges []*pdpb.KeyRange
+}
+
+// scanRanges returns the ranges of a batch scan: one for each of the query's Keys, which it copies, or else the query's
+// whole range.
+func scanRanges(q *ports.Query) []*pdpb.KeyRange {
+	if len(q.Keys) == 0 {
+		return []*pdpb.KeyRange{{StartKey: q.Key, EndKey: q.End}}
+	}
+	ranges := make([]*pdpb.KeyRange, len(q.Keys))
+	for i, k := range q.Keys {
+		next := append(slices.Clip(k), 0)
+		ranges[i] = &pdpb.KeyRange{StartKey: next[:len(k)], EndKey: next}
+	}
+	return ranges
 }
 
 func (p *placementCall) send(ctx context.Context, ev *ports.Event) (err error) {
@@ -111,8 +128,7 @@ var maxKey = []byte(strings.Repeat("\xff", 16<<10))
 func (p *placementCall) scan(ctx context.Context) ([]*pdpb.Region, error) {
 	if !p.noBatchScans.appliesTo(p.conn) {
 		r, err := p.pd.BatchScanRegions(ctx, &pdpb.BatchScanRegionsRequest{
-			Header: p.header, NeedBuckets: p.query.Buckets, Limit: int32(p.query.Limit),
-			Ranges: []*pdpb.KeyRange{{StartKey: p.query.Key, EndKey: p.query.End}},
+			Header: p.header, NeedBuckets: p.query.Buckets, Limit: int32(p.query.Limit), Ranges: p.ranges,
 		})
 		if !p.noBatchScans.record(p.conn, err) {
 			return r.GetRegions(), responseError(err, r)

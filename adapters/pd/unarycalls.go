@@ -59,8 +59,9 @@ type unaryCall struct {
 	sink ports.Sink
 }
 
-// maxWorkers limits the concurrent requests to PD.
-const maxWorkers = 8
+// maxWorkers limits the concurrent requests to PD, to 530 a second at a round trip of 30 ms. The region cache asks for
+// many regions at once and takes about half of the workers, so that other requests do not wait behind a cold cache.
+const maxWorkers = 16
 
 func (q *unaryCalls) start(m *members, cfg Config) {
 	q.members, q.clock, q.header, q.useFollowers = m, cfg.Clock, newHeader(m.cluster), cfg.Followers

@@ -239,6 +239,7 @@ func (m *Request) Fingerprint(h *sm.Hash) {
 	h.Bool(q.Fresh)
 	h.Bool(q.Buckets)
 	h.Bool(q.Separate)
+	h.Keys(q.Keys)
 	h.Instant(m.deadline)
 	h.Uint(uint64(m.state))
 	h.Gen(m.gen)

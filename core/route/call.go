@@ -397,6 +397,7 @@ func (c *Call) onServed(env *sm.Env, now ports.Instant, reply ports.Reply, out *
 	s := env.Stores.Store(c.endpoint.Store)
 	if c.replicas() != nil {
 		c.requestRefresh(env, now, s, out)
+		c.reportLatency(now, s, out)
 	}
 	switch {
 	case hasFailureMarks(c.region, c.target, s):

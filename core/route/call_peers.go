@@ -152,6 +152,7 @@ func (c *Call) pick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if unreached {
 		c.round.timeout = c.unreachableTimeout()
 	}
+	c.reportTrial(now, s, out)
 	c.target, c.failEpoch = i, s.FailEpoch
 	c.endpoint = ports.Endpoint{Store: s.ID, Address: s.Address}
 	c.header.Via = c.proxyFor(s)

@@ -133,10 +133,12 @@ func (c *Call) rank(env *sm.Env, now ports.Instant, r *ports.Replicas, i int) in
 		return -1
 	}
 	rank := 0
-	switch {
+	switch slow := c.avoidedLatency(env, now, s); {
+	case r.BusyThreshold > 0 && slow > r.BusyThreshold:
+		rank = rankDegraded * int(max(slow, c.expectedDelay(s, now, i, selected)).Milliseconds())
 	case r.BusyThreshold > 0:
 		rank = rankDegraded * int(c.expectedDelay(s, now, i, selected).Milliseconds())
-	case isDegraded(s, now) || silent(c.region, i, now):
+	case slow > 0 || isDegraded(s, now) || silent(c.region, i, now):
 		rank |= rankDegraded
 	}
 	if !hasLabels(s, r.Labels) && !(leads && c.leaderFirst) {

@@ -9,8 +9,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Groups splits sorted user keys by region. When a region is not cached, the lookup covers all remaining keys, so that
-// one load from PD serves many keys.
+// Groups splits sorted user keys by region. When a region is not cached, the lookup also covers later keys, so that
+// one query to PD serves many keys.
 //
 //	idle ──Start──▶ asking ──found─▶ (group) ──▶ done
 //	                   ▲                │
@@ -26,6 +26,9 @@ type Groups struct {
 	deadline ports.Instant
 	list     []Group
 	failure  sm.FailureRef
+	// paged means that the last lookup asked for adjacent regions. listed is the number of groups at that lookup.
+	paged  bool
+	listed int
 }
 
 type groupsState uint8
@@ -51,6 +54,7 @@ func (g *Groups) Start(env *sm.Env, now ports.Instant, keys [][]byte, stale port
 func (g *Groups) Forget() {
 	g.state, g.waitGen, g.deadline, g.failure = groupsIdle, 0, 0, sm.FailureRef{}
 	g.keys, g.stale, g.list = nil, ports.RegionVersion{}, g.list[:0]
+	g.paged, g.listed = false, 0
 }
 
 // Step handles one event.
@@ -149,10 +153,42 @@ func (g *Groups) lookUp(env *sm.Env, now ports.Instant, from int, r *sm.Region, 
 	if last := len(g.keys) - 1; last > from {
 		ask.Until = slices.Clone(env.RegionKey(key.Next(g.keys[last])))
 	}
+	g.paged, g.listed = r != nil || g.prefersPage(env, from), len(g.list)
+	if !g.paged {
+		ask.Keys = g.nextUncached(env, now, from)
+	}
 	g.state = groupsAsking
 	tok := env.Token()
 	g.waitGen, ask.Waiter.Tok = tok.Gen, tok
 	out.Ask(tok, ask)
+}
+
+// prefersPage reports whether to look up the regions adjacent to keys[from], rather than the regions of single keys.
+// Pages suit dense keys, and single keys suit scattered ones. The density is unknown, so the method changes whenever a
+// lookup has yielded less than half of the regions that it could.
+func (g *Groups) prefersPage(env *sm.Env, from int) bool {
+	switch limit := env.Knobs.RegionsPerLoad; {
+	case len(g.keys)-from <= limit:
+		return false
+	case g.state == groupsAsking && len(g.list)-g.listed >= limit/2:
+		return g.paged
+	}
+	return !g.paged
+}
+
+// nextUncached returns keys after keys[from] whose regions are not cached, in PD's key space. If not all keys fit into
+// one query, it assumes that the next regions have as many keys as the last one, and takes one key for each.
+func (g *Groups) nextUncached(env *sm.Env, now ports.Instant, from int) (keys [][]byte) {
+	limit, stride := max(env.Knobs.RegionsPerLoad, 1), 1
+	if n := len(g.list); n > 0 {
+		stride = min(g.list[n-1].To-g.list[n-1].From, (len(g.keys)-from+limit-1)/limit)
+	}
+	for i := from + stride; i < len(g.keys) && len(keys) < limit-1; i += stride {
+		if env.Locate(g.keys[i], now) == nil {
+			keys = append(keys, slices.Clone(env.RegionKey(g.keys[i])))
+		}
+	}
+	return keys
 }
 
 func (g *Groups) finish(f sm.Failure) {
@@ -182,6 +218,8 @@ func (g *Groups) Fingerprint(h *sm.Hash) {
 	h.Keys(g.keys)
 	h.Version(g.stale)
 	h.Instant(g.deadline)
+	h.Bool(g.paged)
+	h.Int(g.listed)
 	h.Int(len(g.list))
 	for _, group := range g.list {
 		h.Version(group.Region)

@@ -106,7 +106,8 @@ func (m *Ping) probe(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	out.Probe(m.await(env, pingProbing), m.stores[0], min(m.deadline, now.Add(env.Knobs.ProbeTimeout)))
 }
 
-// maxConnecting is the number of stores that are probed in rotation while their connections are being set up.
+// maxConnecting is the number of stores that are probed in rotation while their connections are being set up. A ping
+// needs only one store, whatever the size of the cluster.
 const maxConnecting = 5
 
 func (m *Ping) onProbed(env *sm.Env, ev *ports.Event, out *sm.Effects) {

@@ -32,6 +32,9 @@ type RegionTable struct {
 	view    *regionView `fp:"-"`
 	changed bool        `fp:"-"`
 	loads   []load
+	batches []batch
+	// paging means that a lookup has been queued since a lookup last found no query in flight.
+	paging bool
 	// bucketLoads are the queries for buckets in flight.
 	bucketLoads []bucketLoad
 	// lookups are the pending lookups. Each is either covered by a load or queued.
@@ -68,10 +71,12 @@ func (t *RegionTable) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		t.onLearn(env, ev, out)
 	case ports.EventPlaced:
 		t.onPlaced(env, ev, out)
+		t.onBatch(env, ev, out)
 		t.onBucketsLoaded(env, ev, out)
 		t.onReadAhead(env, ev, out)
 	case ports.EventRefused:
 		t.onRefused(env, ev, out)
+		t.onBatch(env, ev, out)
 		t.onBucketsLoaded(env, ev, out)
 		t.onReadAhead(env, ev, out)
 	case ports.EventTimer:
@@ -158,7 +163,11 @@ func (t *RegionTable) onAsk(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		return
 	}
 	q := t.lookups.add(env, ask, out)
-	if !t.ensureLoad(env, ev.Now, &q.Ask, out) {
+	if queries, _ := t.countLoads(); queries == 0 {
+		t.paging = false
+	}
+	if !t.ensureLoad(env, ev.Now, q, out) {
+		t.paging = true
 		t.lookups.queue = append(t.lookups.queue, q)
 	}
 }
@@ -302,7 +311,7 @@ func (t *RegionTable) onTimer(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 }
 
 func (t *RegionTable) stateName() string {
-	if len(t.loads) > 0 {
+	if len(t.loads)+len(t.batches) > 0 {
 		return "loading"
 	}
 	return "idle"
@@ -318,7 +327,7 @@ func (t *RegionTable) CloneInto(dst *RegionTable) {
 		dst.loads = append(dst.loads, t.loads[i].clone())
 	}
 	dst.lookups, dst.bucketLoads = t.lookups.clone(), cloneBucketLoads(t.bucketLoads)
-	dst.budgets = slices.Clone(t.budgets)
+	dst.batches, dst.budgets = slices.Clone(t.batches), slices.Clone(t.budgets)
 	dst.free = append(free, t.free...)
 	dst.accessBits = append(marks, t.accessBits...)
 }
@@ -336,6 +345,11 @@ func (t *RegionTable) Fingerprint(h *sm.Hash) {
 	for i := range t.bucketLoads {
 		t.bucketLoads[i].fingerprint(h)
 	}
+	for _, b := range t.batches {
+		h.Gen(b.gen)
+		h.Keys(b.keys)
+	}
+	h.Bool(t.paging)
 	t.lookups.fingerprint(h)
 	h.Uint(uint64(t.slots))
 	h.Int(len(t.free))
@@ -358,5 +372,5 @@ func (t *RegionTable) Fingerprint(h *sm.Hash) {
 // String implements [sm.Machine].
 func (t *RegionTable) String() string {
 	return fmt.Sprintf("route.RegionTable %s: %d regions, %d loads, %d waiters",
-		t.stateName(), t.index.count, len(t.loads), t.lookups.len())
+		t.stateName(), t.index.count, len(t.loads)+len(t.batches), t.lookups.len())
 }

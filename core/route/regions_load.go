@@ -11,8 +11,12 @@ import (
 )
 
 // A lookup that no load covers starts a new load only while fewer than maxQueries queries are in flight and fewer than
-// maxLoads loads are waiting for PD. Other lookups are queued, and most of them are served by the results of earlier
-// loads. Stalled loads do not count against the limits while they back off.
+// maxLoads loads are waiting for PD. Other lookups are queued. Stalled loads do not count against the limits while they
+// back off.
+//
+// With PD 30 ms away the limits allow only 270 queries a second. So once lookups queue, each query fetches up to
+// Knobs.RegionsPerLoad regions, 34,000 a second in all: a page that begins at a lookup's key, or a batch for a long
+// queue (see regions_batches.go).
 const (
 	maxQueries = 8
 	maxLoads   = 64
@@ -21,8 +25,11 @@ const (
 // load is one region query to PD, with its retries. It exists as long as a pending lookup needs its result.
 type load struct {
 	kind ports.QueryKind
-	// key and end are the queried keys. Only QueryRegions uses end.
+	// key and end are the queried keys. Only QueryRegions and pages use end.
 	key, end []byte `fp:"shared"`
+	// page makes a QueryRegion also fetch the regions after key. Lookups of other keys do not wait for the page, which
+	// may end long before them.
+	page bool
 	// gen is the generation of the query in flight or of the backoff timer.
 	gen       uint32
 	inBackoff bool
@@ -69,8 +76,8 @@ func (l *load) touches(rng ports.KeyRange) bool {
 
 // ensureLoad starts a load for a lookup unless an existing load covers it. It returns false if a load is needed but the
 // limits allow none.
-func (t *RegionTable) ensureLoad(env *sm.Env, now ports.Instant, ask *ports.Ask, out *sm.Effects) bool {
-	if t.coveringLoad(-1, ask) != nil {
+func (t *RegionTable) ensureLoad(env *sm.Env, now ports.Instant, q *lookup, out *sm.Effects) bool {
+	if t.isCovered(q) {
 		return true
 	}
 	if t.atLoadLimit() {
@@ -79,21 +86,38 @@ func (t *RegionTable) ensureLoad(env *sm.Env, now ports.Instant, ask *ports.Ask,
 	if len(t.loads) == 0 && now.Sub(t.pdErrorAt) > env.Knobs.PDTimeout && !t.breaker.isOpen() {
 		t.pdError = ports.Cause{} // the error is from an earlier outage
 	}
+	if t.startBatch(env, now, q, out) {
+		return true
+	}
+	ask := &q.Ask
 	l := load{kind: ports.QueryRegion, key: ask.Key, fresh: ask.Newer != ports.RegionVersion{}}
 	switch {
 	case ask.Kind == ports.AskRegionByEnd:
 		l.kind = ports.QueryRegionByEnd
 	case ask.Until != nil && beforeEnd(ask.Key, ask.Until):
-		l.kind, l.end = ports.QueryRegions, ask.Until
+		l.page, l.end = true, ask.Until
+	case t.paging && !l.fresh:
+		l.page = t.aheadGen == 0 && (t.preload.gen == 0 || !bytes.Equal(t.preload.from, l.key)) // no page is fetched twice
 	}
 	t.query(env, now, &l, out)
 	t.loads = append(t.loads, l)
 	return true
 }
 
+// isCovered reports whether a lookup can wait for a load or a batch that exists.
+func (t *RegionTable) isCovered(q *lookup) bool {
+	return t.coveringLoad(-1, &q.Ask) != nil || !q.unbatched && t.inBatch(&q.Ask)
+}
+
 // atLoadLimit reports whether the limits forbid another load.
 func (t *RegionTable) atLoadLimit() bool {
-	queries, waiting := 0, 0
+	queries, waiting := t.countLoads()
+	return queries >= maxQueries || queries+waiting >= maxLoads
+}
+
+// countLoads returns the number of queries in flight, and the number of loads that back off after an error.
+func (t *RegionTable) countLoads() (queries, waiting int) {
+	queries = len(t.batches)
 	for i := range t.loads {
 		switch l := &t.loads[i]; {
 		case !l.inBackoff:
@@ -102,7 +126,7 @@ func (t *RegionTable) atLoadLimit() bool {
 			waiting++
 		}
 	}
-	return queries >= maxQueries || queries+waiting >= maxLoads
+	return queries, waiting
 }
 
 // query sends a load's query to PD. If the circuit breaker holds the query back, the load backs off instead.
@@ -111,8 +135,8 @@ func (t *RegionTable) query(env *sm.Env, now ports.Instant, l *load, out *sm.Eff
 	switch {
 	case l.gap:
 		q.Kind, q.Limit = ports.QueryRegions, 1
-	case l.kind == ports.QueryRegions:
-		q.End, q.Limit = l.end, max(env.Knobs.RegionsPerLoad, 1)
+	case l.kind == ports.QueryRegions, l.page:
+		q.Kind, q.End, q.Limit = ports.QueryRegions, l.end, max(env.Knobs.RegionsPerLoad, 1)
 	}
 	l.gen, l.inBackoff = t.send(env, now, q, out)
 	l.stalled, l.sentAt = false, now
@@ -381,7 +405,7 @@ func (t *RegionTable) startQueuedLoads(env *sm.Env, now ports.Instant, out *sm.E
 			return
 		}
 		t.lookups.visits++
-		t.ensureLoad(env, now, &q.Ask, out)
+		t.ensureLoad(env, now, q, out)
 	}
 }
 
@@ -397,6 +421,7 @@ func (l *load) fingerprint(h *sm.Hash) {
 	h.Instant(l.sentAt)
 	h.Bool(l.stalled)
 	h.Bool(l.gap)
+	h.Bool(l.page)
 	h.Bool(l.fresh)
 	h.Uint(uint64(l.charged))
 	l.retries.Fingerprint(h)

@@ -109,7 +109,8 @@ func (p *fakePD) find(q *ports.Query) (found []ports.Region) {
 				return []ports.Region{r}
 			}
 		case ports.QueryRegions:
-			if beforeEnd(q.Key, r.Range.End) && beforeEnd(r.Range.Start, q.End) && len(found) < q.Limit {
+			if beforeEnd(q.Key, r.Range.End) && beforeEnd(r.Range.Start, q.End) && len(found) < q.Limit &&
+				(q.Keys == nil || slices.ContainsFunc(q.Keys, r.Range.Contains)) {
 				found = append(found, r)
 			}
 		case ports.QueryStore, ports.QueryStores:
@@ -226,6 +227,10 @@ func TestLookupsSucceedOncePDHasAllRegions(t *testing.T) {
 				case 1:
 					if until := name(); bytes.Compare(until, ask.Key) > 0 {
 						ask.Until = until
+					}
+				case 2:
+					if other := name(); bytes.Compare(other, ask.Key) > 0 {
+						ask.Until, ask.Keys = []byte{}, [][]byte{other}
 					}
 				}
 				p.ask(asked, ask)

@@ -26,6 +26,8 @@ type regionLookups struct {
 
 type lookup struct {
 	ports.Ask
+	// unbatched means that a batch has failed to serve the lookup, which now needs a load.
+	unbatched bool
 	// heapIndex is the lookup's index in the heap, or notInHeap once it is answered.
 	heapIndex int `fp:"-"`
 }
@@ -110,20 +112,32 @@ func (q *regionLookups) down(i int) {
 	}
 }
 
-// next dequeues the oldest unanswered lookup. It returns nil if there is none.
-func (q *regionLookups) next() *lookup {
+// peek returns the first unanswered lookup of the queue, or nil if there is none.
+func (q *regionLookups) peek() *lookup {
 	for len(q.queue) > 0 {
-		x := q.queue[0]
-		q.queue[0] = nil
-		q.queue = q.queue[1:]
-		if len(q.queue) == 0 {
-			q.queue = nil
-		}
-		if x.heapIndex != notInHeap {
+		if x := q.queue[0]; x.heapIndex != notInHeap {
 			return x
 		}
+		q.dropFirst()
 	}
 	return nil
+}
+
+// next is like peek, and also dequeues the lookup.
+func (q *regionLookups) next() *lookup {
+	x := q.peek()
+	if x != nil {
+		q.dropFirst()
+	}
+	return x
+}
+
+func (q *regionLookups) dropFirst() {
+	q.queue[0] = nil
+	q.queue = q.queue[1:]
+	if len(q.queue) == 0 {
+		q.queue = nil
+	}
 }
 
 func (q *regionLookups) clone() regionLookups {
@@ -136,7 +150,7 @@ func (q *regionLookups) clone() regionLookups {
 		list = slices.Clone(list)
 		for i, x := range list {
 			if copies[x] == nil {
-				copies[x] = &lookup{Ask: copyAsk(&x.Ask), heapIndex: x.heapIndex}
+				copies[x] = &lookup{Ask: copyAsk(&x.Ask), unbatched: x.unbatched, heapIndex: x.heapIndex}
 			}
 			list[i] = copies[x]
 		}
@@ -171,6 +185,7 @@ func hashLookups(h *sm.Hash, list []*lookup) {
 		h.Bool(x != nil)
 		if x != nil {
 			h.Ask(&x.Ask)
+			h.Bool(x.unbatched)
 		}
 	}
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// preloadPages is the size of a preload's query, in multiples of [sm.Knobs].RegionsPerLoad.
+// preloadPages is the size of a preload's query, in multiples of [sm.Knobs].RegionsPerLoad. With PD 30 ms away, a
+// million regions take a minute. No call waits for them, so a higher rate would only burden PD.
 const preloadPages = 4
 
 // preload is the progress of loading the ranges of [sm.Knobs].Preload, which has one query in flight at a time. Lookups
@@ -67,7 +68,7 @@ func (t *RegionTable) queryPage(env *sm.Env, now ports.Instant, out *sm.Effects)
 	}, out)
 }
 
-// onPage inserts a page of regions, and marks them as used so that they do not expire. Gaps are skipped.
+// onPage inserts a page of regions, and renews those that are cached. Gaps are skipped.
 func (t *RegionTable) onPage(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	t.recordResult(env, ev)
 	p := &t.preload
@@ -79,9 +80,7 @@ func (t *RegionTable) onPage(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		if !t.insert(env, ev.Now, r, r.Leader) {
 			continue
 		}
-		if _, e := t.entry(&ports.Fact{Region: r.RegionVersion, Key: r.Range.Start}); e != nil {
-			t.setAccessBit(e.Slot)
-		}
+		t.renew(env, ev.Now, r)
 		t.completeLookups(r.Range, ev.Now, out)
 	}
 	t.pruneLoads(env, ev.Now, out)
@@ -112,12 +111,22 @@ func (p *preload) wait(env *sm.Env, until ports.Instant, label string, out *sm.E
 	out.Arm(tok, until, label)
 }
 
-// setAccessBit marks the entry in a slot as used.
-func (t *RegionTable) setAccessBit(slot uint32) {
-	for len(t.accessBits) <= int(slot/64) {
-		t.accessBits = append(t.accessBits, 0)
+// renew restarts the TTL of an entry whose version PD has just reported. Unlike use, this also renews an entry with a
+// peer on an unhealthy store, because PD has confirmed that the peer has no replacement yet. If the leader's store has
+// failed, the entry takes PD's leader, as a new entry would.
+func (t *RegionTable) renew(env *sm.Env, now ports.Instant, reported *ports.Region) {
+	at, old := t.entry(&ports.Fact{Region: reported.RegionVersion, Key: reported.Range.Start})
+	if old == nil || old.Expiry >= now.Add(env.Knobs.RegionTTL) {
+		return
 	}
-	t.accessBits[slot/64] |= 1 << (slot % 64)
+	r := *old
+	r.Expiry = t.expiry(env, now)
+	leading := peerIndex(r.Peers, reported.Leader)
+	if leading >= 0 && leading != r.Leading && storeEpoch(env, r.Peers[r.Leading].Store) != r.FailEpoch {
+		setLeader(env, &r, leading)
+	}
+	t.index.replace(at, &r)
+	t.changed = true
 }
 
 func (p *preload) fingerprint(h *sm.Hash) {

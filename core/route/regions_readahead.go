@@ -2,6 +2,7 @@ package route
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
@@ -9,7 +10,8 @@ import (
 
 // Scans and other calls that walk over a range look up one region at a time, each at the bound of the previous region.
 // The region cache recognizes such a walk by a run of adjacent entries, and loads a page of the next regions in the
-// background. No lookup waits for that query, and it is not retried.
+// background. No lookup waits for that query, and it is not retried. One page at a time is 4,300 regions a second with
+// PD 30 ms away; a faster walk gets further pages through its own lookups.
 
 // walkRegions is the number of adjacent regions that a walk must have crossed before the cache reads ahead.
 const walkRegions = 4
@@ -17,7 +19,7 @@ const walkRegions = 4
 // readAhead starts to load the next page of regions if the lookup l appears to come from a walk over adjacent regions,
 // such as a scan. loaded is the range of the region that l has just returned.
 func (t *RegionTable) readAhead(env *sm.Env, now ports.Instant, l *load, loaded ports.KeyRange, out *sm.Effects) {
-	if t.aheadGen != 0 || t.breaker.isOpen() {
+	if t.aheadGen != 0 || l.page || t.breaker.isOpen() {
 		return
 	}
 	var next ports.KeyRange
@@ -29,7 +31,7 @@ func (t *RegionTable) readAhead(env *sm.Env, now ports.Instant, l *load, loaded 
 	case l.kind == ports.QueryRegionByEnd && bytes.Equal(l.key, loaded.End):
 		next, walks = t.index.chunks.gapBelow(loaded, page)
 	}
-	if walks {
+	if walks && !slices.ContainsFunc(t.loads, func(l load) bool { return l.page && bytes.Equal(l.key, next.Start) }) {
 		t.aheadGen, _ = t.send(env, now, &ports.Query{
 			Kind: ports.QueryRegions, Key: next.Start, End: next.End, Limit: page,
 		}, out)
@@ -88,11 +90,16 @@ func (t *RegionTable) onReadAhead(env *sm.Env, ev *ports.Event, out *sm.Effects)
 		return
 	}
 	t.aheadGen = 0
+	t.insertResponse(env, ev, out)
+	t.pruneLoads(env, ev.Now, out)
+}
+
+// insertResponse caches the result of a query that is not retried, and answers the lookups that it serves.
+func (t *RegionTable) insertResponse(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	t.recordResult(env, ev)
 	for i := range ev.Regions {
 		if r := &ev.Regions[i]; t.insert(env, ev.Now, r, r.Leader) {
 			t.completeLookups(r.Range, ev.Now, out)
 		}
 	}
-	t.pruneLoads(env, ev.Now, out)
 }

@@ -203,7 +203,7 @@ func checkLookups(t require.TestingT, b *harness, table *RegionTable, name strin
 				require.Same(t, q, table.lookups.heap[q.heapIndex], name)
 				require.LessOrEqual(t, table.lookups.timer.at, q.Deadline, name)
 				require.True(t, last == nil || compareKeys(q.Kind, last.Key, q.Key) <= 0, "%s: out of order", name)
-				if table.coveringLoad(-1, &q.Ask) == nil {
+				if !table.isCovered(q) {
 					require.Contains(t, table.lookups.queue, q, "%s: no load covers %q, and it is not queued", name, q.Key)
 				}
 				last = q

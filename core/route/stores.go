@@ -96,7 +96,7 @@ func (t *StoreTable) Learns(env *sm.Env, _ ports.Instant, fact *ports.Fact) bool
 		ports.FactLocksLeft:
 	case ports.FactValue:
 		switch fact.Value.(type) {
-		case *labelsUsed, *leaderStalled, *storeWanted:
+		case *labelsUsed, *leaderStalled, *storeWanted, *readTimed, *slowStoreTried:
 			return true
 		}
 	}
@@ -211,6 +211,10 @@ func (t *StoreTable) onLearn(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 			s.onStalled(ev.Now, f.Region.ID, f.Wait)
 		case *storeWanted:
 			s.onWanted(env, ev.Now, out)
+		case *readTimed:
+			s.onReadTimed(ev.Now, f.Wait)
+		case *slowStoreTried:
+			s.avoidIfSlow(ev.Now)
 		case *labelsUsed:
 			t.onLabelsUsed(ev.Now, s)
 		}

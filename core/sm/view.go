@@ -2,6 +2,7 @@ package sm
 
 import (
 	"strconv"
+	"time"
 
 	"github.com/tikvx/tikvx/ports"
 )
@@ -104,6 +105,20 @@ type Store struct {
 	Stalled uint8
 	// Reviewed is the time at which reads last triggered a reload of all store labels.
 	Reviewed ports.Instant
+	// Latency is measured by point reads with a replica policy.
+	Latency Latency
+}
+
+// Latency is the client's measurement of how long a store takes to serve a read.
+type Latency struct {
+	// Usual is the moving average of the samples that were not slow. Last is the last sample, which ended at SampledAt.
+	// All are 0 before the first sample.
+	Usual, Last time.Duration
+	SampledAt   ports.Instant
+	// Slow counts the consecutive samples that were far above Usual.
+	Slow uint8
+	// AvoidUntil is the time until which reads prefer faster replicas.
+	AvoidUntil ports.Instant
 }
 
 // StoreView is an immutable snapshot of the store cache.

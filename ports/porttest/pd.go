@@ -201,6 +201,11 @@ func checkRegionScan(t *testing.T, r *PlacementRig) {
 	second := all[1].Range.Start
 	expectRegions(t, r.query(t, ports.Query{Kind: ports.QueryRegions, Key: second, Limit: len(all)}), all[1:]...)
 	expectRegions(t, r.query(t, ports.Query{Kind: ports.QueryRegions, End: second, Limit: len(all)}), all[0])
+	var keys [][]byte
+	for _, region := range all {
+		keys = append(keys, region.Range.Start, append(slices.Clone(region.Range.Start), 0))
+	}
+	expectRegions(t, r.query(t, ports.Query{Kind: ports.QueryRegions, Keys: keys, Limit: len(all)}), all...)
 }
 
 func checkBuckets(t *testing.T, r *PlacementRig) {

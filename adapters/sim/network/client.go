@@ -166,6 +166,10 @@ func (c *Client) submitQuery(query *ports.Query, deadline ports.Instant, tok por
 		c.regionLookups++
 	}
 	q.query.Key, q.query.End = slices.Clone(query.Key), slices.Clone(query.End)
+	q.query.Keys = nil
+	for _, k := range query.Keys {
+		q.query.Keys = append(q.query.Keys, slices.Clone(k))
+	}
 	c.network.sendToPD(q, stepPDRequest)
 }
 

@@ -17,7 +17,8 @@ func (c *Client) Crashed() bool { return c.crashed }
 func (c *Client) Waits(query *ports.Query) bool {
 	return slices.ContainsFunc(c.queries, func(q *pendingQuery) bool {
 		return q.isPlacement && !q.query.Separate && q.query.Kind == query.Kind && q.query.Store == query.Store &&
-			q.query.Buckets == query.Buckets && bytes.Equal(q.query.Key, query.Key) && bytes.Equal(q.query.End, query.End)
+			q.query.Buckets == query.Buckets && bytes.Equal(q.query.Key, query.Key) && bytes.Equal(q.query.End, query.End) &&
+			slices.EqualFunc(q.query.Keys, query.Keys, bytes.Equal)
 	})
 }
 

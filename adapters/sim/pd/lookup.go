@@ -59,11 +59,24 @@ func (d *Driver) findRegions(query *ports.Query, known Regions) []ports.Region {
 	case ports.QueryRegionByEnd:
 		list = known.FindByEnd(query.Key)
 	default:
-		list = known.Scan(query.Key, query.End, query.Limit)
+		list = scanRegions(query, known)
 	}
 	if len(list) > 0 && d.Fault(choose.SiteGapPD, choose.FaultGapPD) {
 		hole := d.Choose(choose.SiteOutage, len(list))
 		list = slices.Delete(slices.Clone(list), hole, hole+1)
+	}
+	return list
+}
+
+// scanRegions lists the regions of a query's range, or those of its keys (pkg/core/region.go: BatchScanRegions).
+func scanRegions(query *ports.Query, known Regions) (list []ports.Region) {
+	if len(query.Keys) == 0 {
+		return known.Scan(query.Key, query.End, query.Limit)
+	}
+	for _, k := range query.Keys {
+		if n := len(list); n == 0 || n != query.Limit && !list[n-1].Range.Contains(k) {
+			list = append(list, known.Find(k)...)
+		}
 	}
 	return list
 }
