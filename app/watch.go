@@ -41,6 +41,9 @@ const minWatchBuffer = 1 << 10
 // full, the watch drops its newest changes, and the stores later scan for them again. A backlog of n times the buffer
 // therefore costs about n scans of the range. If the changes of one commit timestamp exceed the buffer, the watch ends
 // with [ErrTooLarge] after all earlier changes. A size below 1 KiB causes [ErrMisuse].
+//
+// A watch catches up only if its buffer holds the writes that arrive during one scan of the range. Otherwise it logs a
+// warning with the size that it needs, which [WatchProgress] also reports.
 func WatchBuffer(size int) WatchOption { return watchBuffer(size) }
 
 type watchBuffer int

@@ -234,6 +234,9 @@ func (m *watchMachine) report(p WatchProgress, notices []watch.Notice) {
 		if n.Kind == watch.NoticeStalled {
 			attrs = append(attrs, slog.String("waiting", p.Waiting))
 		}
+		if n.Kind == watch.NoticeBehind {
+			attrs = append(attrs, slog.Int("needed_buffer_mib", p.NeededBuffer>>20+1))
+		}
 		var cause error
 		if n.Failure != nil {
 			cause = opError(w.ctx, w.op, NotApplied, nil, n.Failure)

@@ -137,4 +137,7 @@ type WatchProgress struct {
 	// without progress. The limit is 45 s if it only waits for a store's next resolved timestamp, and 30 s during a
 	// snapshot. The text contains no keys.
 	Waiting string
+	// NeededBuffer is not 0 if the watch has found, since the previous report, that it keeps falling behind because its
+	// buffer is too small. It is an estimate of the size in bytes with which the watch would catch up.
+	NeededBuffer int
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"iter"
+	"math"
 	"slices"
 	"time"
 
@@ -38,10 +39,12 @@ func (r *runner) watch(ctx context.Context, keys app.KeyRange, after ports.Times
 			isOpen = yield(batch, err) && err == nil
 			return isOpen
 		}
+		var divisions divisions
 		// Up to undivided, the range is read by one watch, whatever the backlog.
 		for undivided := after; isOpen; {
 			b := backlog{runner: r, changes: dumpfile.Sorter{Dir: r.opts.TempDir, RunSize: r.watchBuffer / 2}}
 			var seen traffic
+			start := after
 			for batch, err := range r.watchWhole(ctx, keys, after) {
 				seen.add(batch.Changes) // the follower takes the batch over, and clears it
 				if !forward(batch, err) {
@@ -54,7 +57,10 @@ func (r *runner) watch(ctx context.Context, keys app.KeyRange, after ports.Times
 					b.through = now
 					break
 				}
-				seen = traffic{}
+				seen, start = traffic{}, after
+			}
+			if needed := divisions.add(start, after, b.through, seen.size); needed > r.watchBuffer {
+				r.log.Warn("the backup does not catch up, because its buffer is too small", "needed_buffer_mib", needed>>20+1)
 			}
 			r.log.Info("the backup reads its backlog in parts", "after", describe(after))
 			err := b.readParts(ctx, keys, after, &seen)
@@ -74,6 +80,25 @@ func (r *runner) watchWhole(
 	ctx context.Context, keys app.KeyRange, after ports.Timestamp,
 ) iter.Seq2[app.WatchBatch, error] {
 	return r.db.Watch(ctx, keys, after, app.WithoutPrevious(), app.WatchBuffer(r.watchBuffer))
+}
+
+// divisions detects a backup that reads one backlog in parts after another, without gaining on its source.
+type divisions struct {
+	// through is the end of the previous backlog, and length is the time that it has covered.
+	through ports.Timestamp
+	length  time.Duration
+}
+
+// add records a backlog from start to through, whose changes up to seenThrough have the given size. If it directly
+// follows the previous backlog and is hardly shorter, add returns the buffer that would hold it, and otherwise 0.
+func (d *divisions) add(start, seenThrough, through ports.Timestamp, size int) (needed int) {
+	previous := *d
+	*d = divisions{through: through, length: through.Time().Sub(start.Time())}
+	if start != previous.through || d.length < previous.length/4*3 {
+		return 0
+	}
+	rate := float64(size) / max(seenThrough.Time().Sub(start.Time()), time.Millisecond).Seconds()
+	return int(min(rate*d.length.Seconds(), math.MaxInt/2))
 }
 
 // traffic summarizes the changes that a watch has yielded.

@@ -167,11 +167,11 @@ func (f *watchFlags) run(ctx context.Context, t *target, db *tikvx.Client, r tik
 	return err
 }
 
-// stallNotes is a hook that says on standard error what a watch waits for.
+// stallNotes is a hook that says on standard error what a watch waits for, or which buffer it needs.
 type stallNotes struct {
 	to *streams
-	// quietUntil is the earliest time of the next note.
-	quietUntil time.Time
+	// quietUntil is the earliest time of the next note of a stall, and bufferQuietUntil that of the buffer.
+	quietUntil, bufferQuietUntil time.Time
 }
 
 // OnWatchProgress implements [tikvx.WatchHook].
@@ -179,6 +179,11 @@ func (s *stallNotes) OnWatchProgress(_ context.Context, p tikvx.WatchProgress) {
 	if now := time.Now(); p.Waiting != "" && now.After(s.quietUntil) {
 		s.quietUntil = now.Add(30 * time.Second)
 		s.to.note("warning: the watch is %v behind, and waits for %s", p.Lag.Round(time.Second), p.Waiting)
+	}
+	if now := time.Now(); p.NeededBuffer > 0 && now.After(s.bufferQuietUntil) {
+		s.bufferQuietUntil = now.Add(30 * time.Second)
+		s.to.note("warning: the watch is %v behind and cannot catch up; it needs --buffer %d",
+			p.Lag.Round(time.Second), p.NeededBuffer>>20+1)
 	}
 }
 

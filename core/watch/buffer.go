@@ -72,7 +72,7 @@ type buffer struct {
 }
 
 // batchChanges limits the number of changes in a batch, to keep a step short. A batch exceeds the limit only to include
-// all changes of its last commit_ts.
+// all changes of its last commit_ts. The next batch needs no round trip.
 const batchChanges = 1 << 13
 
 func (b *buffer) hasUpTo(ts ports.Timestamp) bool { return !b.empty() && b.first().CommitTS <= ts }
@@ -144,6 +144,7 @@ func (w *Watch) shed() {
 		b.entries = entries{}
 	}
 	if b.ceiling != noLimit {
+		w.pace.filled = true
 		w.notify(Notice{Kind: NoticeFull})
 	}
 }

@@ -32,7 +32,8 @@
 // the ceiling to just below that change's commit timestamp. That happens when the buffer is full, and when a commit's
 // prewrite is missing or ambiguous. All changes above the ceiling are dropped. Once every span has reached the ceiling,
 // the watch closes its feeds, yields the buffered changes, and registers the range again. The new scans return each
-// dropped change as a committed row with its value, so no value is ever guessed.
+// dropped change as a committed row with its value, so no value is ever guessed. Such a round registers most spans
+// straight from the region cache, so it takes about as long as the stores' scans.
 //
 // # Time
 //

@@ -23,8 +23,8 @@ type feed struct {
 	// timestamps, in ticks, newest first. An interval of 0 ticks is not recorded.
 	sinceResolved uint16
 	gaps          [2]uint16
-	// spans counts the registered spans.
-	spans int
+	// spans counts the registered spans, and scans those of them that are scanning.
+	spans, scans int
 	// uses maps each region to the number of registration IDs that it has used on the feed. Pings count under region 0.
 	// ids is the sum over all other regions.
 	uses map[ports.RegionID]uint64 `fp:"-"`

@@ -25,8 +25,15 @@ type locator struct {
 }
 
 const (
-	// maxLocators is the number of spans that are located concurrently.
-	maxLocators = 16
+	// maxLocators is the number of spans that are located concurrently: 4,200 regions a second at a round trip of 30 ms.
+	// It limits only the start of a watch. The rounds after a full buffer send few requests; see [Watch.skipsProbe].
+	maxLocators = 128
+	// maxScans is the number of unfinished scans on one store at which no more locators start. It allows 8,500 regions a
+	// second for each store at 30 ms. A store runs six scans at a time, and queues at most 10,000 for all its clients
+	// (cdc.incremental-scan-concurrency-limit).
+	maxScans = 256
+	// maxStarts is the number of locators that one step starts, to keep it short. The next event starts more.
+	maxStarts = 1024
 	// rawProbeKeys is the number of keys that a locator reads from the start of a region, to find out whether the region
 	// holds raw keys.
 	rawProbeKeys = 16
@@ -34,17 +41,16 @@ const (
 
 // startLocators gives the queued spans to free locators.
 func (w *Watch) startLocators(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	for w.state == watchFollowing && len(w.spans.queue) > 0 {
-		n := slices.IndexFunc(w.locators, func(l locator) bool { return !l.busy })
-		if n < 0 && len(w.locators) == maxLocators {
+	for started := 0; started < maxStarts && w.state == watchFollowing && len(w.spans.queue) > 0; started++ {
+		n := w.freeLocator()
+		if n == maxLocators || w.atScanLimit() {
 			return
 		}
 		i, ok := w.spans.dequeue()
 		if !ok {
 			return
 		}
-		if n < 0 {
-			n = len(w.locators)
+		if n == len(w.locators) {
 			w.locators = append(w.locators, locator{})
 		}
 		l, s := &w.locators[n], &w.spans.all[i]
@@ -62,6 +68,36 @@ func (w *Watch) startLocators(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		env.Leave()
 		w.onCallState(env, now, n, out)
 	}
+}
+
+// freeLocator returns the index of a free locator, or the number of locators if all are busy.
+func (w *Watch) freeLocator() (n int) {
+	for n < len(w.locators) && w.locators[n].busy {
+		n++
+	}
+	return n
+}
+
+// atScanLimit reports whether a store has maxScans unfinished scans. The spans of other stores then wait too, because
+// the store of a queued span is not known.
+func (w *Watch) atScanLimit() bool {
+	for i := range w.feeds {
+		if w.feeds[i].scans >= maxScans {
+			return true
+		}
+	}
+	return false
+}
+
+// skipsProbe reports whether a locator whose call is Ready can register its span at the cached leader, without a
+// request. If the cache is stale, the store rejects the registration, and the next locator sends its request. The first
+// and the last region are always probed, because a merge may have added raw keys from outside the range. So is a store
+// without a feed, which may be down or have another version.
+func (w *Watch) skipsProbe(l *locator, regionEnd []byte) bool {
+	s, to := &w.spans.all[l.span], l.call.Endpoint()
+	f := w.feedOf(to.Store)
+	isInner := l.span != 0 && len(regionEnd) > 0 && w.spec.Range.Contains(regionEnd)
+	return s.probed && isInner && f != nil && f.to == to
 }
 
 func (w *Watch) stepLocator(env *sm.Env, ev *ports.Event, n int, out *sm.Effects) {
@@ -91,7 +127,13 @@ func (w *Watch) onCallState(env *sm.Env, now ports.Instant, n int, out *sm.Effec
 	l := &w.locators[n]
 	if l.call.State() == route.Ready {
 		// The rest of the span can be located meanwhile.
-		w.spans.cut(l.span, env.Codec.UserBound(nil, l.call.Region().Range.End))
+		end := env.Codec.UserBound(nil, l.call.Region().Range.End)
+		w.spans.cut(l.span, end)
+		if w.skipsProbe(l, end) {
+			w.onLocated(env, now, n, out)
+			return
+		}
+		w.spans.all[l.span].probed = false
 		env.Enter(uint8(hopLocators + n))
 		l.call.Send(env, now, w.probeRequest(env, l), out)
 		env.Leave()
@@ -150,11 +192,11 @@ func (w *Watch) onVersion(env *sm.Env, ev *ports.Event, n int, out *sm.Effects) 
 	}
 }
 
-// onLocated frees locator n, and registers its span where its request was served.
+// onLocated frees locator n, and registers its span where its call was routed.
 func (w *Watch) onLocated(env *sm.Env, now ports.Instant, n int, out *sm.Effects) {
 	l := &w.locators[n]
 	i, region, to := l.span, l.call.Region(), l.call.Endpoint()
-	*l = locator{}
+	w.cancelLocator(env, now, n, out)
 	w.joinSpans(env, now, i, region, out)
 	w.register(env, i, region, to, out)
 }

@@ -73,7 +73,9 @@ func (w *Watch) register(env *sm.Env, i int, region *sm.Region, to ports.Endpoin
 		s.id = send(groupOrdinary, feedRange(env.Codec, s.keys))
 	}
 	s.staleLock = false
+	s.probed = false
 	f.spans++
+	f.scans++
 	w.report.registrations++
 }
 
@@ -115,6 +117,9 @@ func (w *Watch) forget(i int) {
 	delete(w.spans.byID, registrationID{s.store, s.id})
 	delete(w.spans.byID, registrationID{s.store, s.companion})
 	w.feedOf(s.store).spans--
+	if s.state == spanScanning {
+		w.feedOf(s.store).scans--
+	}
 	w.buffer.prewriteBytes -= s.prewrites.bytes
 	s.registration = registration{}
 	s.state = spanLocating
@@ -158,7 +163,7 @@ func (w *Watch) silenceLimit(s *span) uint16 {
 func (w *Watch) tickSpans(out *sm.Effects) (timedOut bool) {
 	for i := range w.spans.all {
 		s := &w.spans.all[i]
-		if s.state != spanScanning && s.state != spanUnused {
+		if s.state != spanScanning && s.state != spanQueued && s.state != spanUnused {
 			increment(&s.idle)
 		}
 		switch {

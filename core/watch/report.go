@@ -32,6 +32,9 @@ const (
 	// NoticeStalled means that the watch has made no progress for a while. [ports.WatchProgress].Waiting says what the
 	// watch waits for.
 	NoticeStalled
+	// NoticeBehind means that the buffer fills faster than the range can be registered, so that the lag grows; see
+	// [ports.WatchProgress].NeededBuffer.
+	NoticeBehind
 	noticeKinds
 )
 
@@ -49,6 +52,7 @@ var noticeTexts = [noticeKinds]string{
 	NoticeUnresolved: "a watch could not resolve the locks that it waits for",
 	NoticeFull:       "a watch's buffer is full; the stores will scan for the newer changes again",
 	NoticeStalled:    "a watch does not move",
+	NoticeBehind:     "a watch falls behind, because its buffer fills before its regions are registered; enlarge it",
 }
 
 // String returns the message for a log.
@@ -59,7 +63,7 @@ func (k NoticeKind) String() string {
 	return "NoticeKind(" + strconv.Itoa(int(k)) + ")"
 }
 
-// Notice describes a delay that a watch will overcome by itself, for the log. Only the fields of its kind are set.
+// Notice describes a delay of a watch, for the log. Only the fields of its kind are set.
 type Notice struct {
 	Kind    NoticeKind
 	Store   ports.StoreID
@@ -73,7 +77,7 @@ func (n *Notice) awaitsPD() bool { return n != nil && n.Failure != nil && n.Fail
 
 // report collects what the watch reports to observers. It never affects the machine's behaviour.
 type report struct {
-	changes, registrations int
+	changes, registrations, neededBuffer int
 	// notices holds the first notice of each kind since the last report. due is set by each tick.
 	notices []Notice
 	due     bool
@@ -123,7 +127,7 @@ func (w *Watch) TakeReport(env *sm.Env, now ports.Instant) (p ports.WatchProgres
 	w.report = report{idle: r.idle, ended: r.ended}
 	p = ports.WatchProgress{
 		Through: w.caller.through, Regions: w.registeredSpans(), Buffered: w.Buffered(), Changes: r.changes,
-		Registrations: r.registrations, Ended: w.Done(), Waiting: w.waitingFor(),
+		Registrations: r.registrations, Ended: w.Done(), Waiting: w.waitingFor(), NeededBuffer: r.neededBuffer,
 	}
 	if w.spec.Mode != AfterSnapshot || w.caller.through != 0 {
 		p.Lag = w.age(env, now, w.caller.through)

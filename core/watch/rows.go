@@ -147,6 +147,7 @@ func (w *Watch) onInitialized(s *span) {
 	if s.state != spanScanning {
 		return
 	}
+	w.feedOf(s.store).scans--
 	s.state = spanLive
 	w.safePoint.add(s.resolved)
 	w.spans.raise(s, s.scanResolves)

@@ -31,12 +31,23 @@ type search struct {
 	resolver      lock.Resolver
 	// page holds one prewrite of each transaction whose locks are being resolved.
 	page []prewrite
+	findings
+}
 
+// findings is the result of a search.
+type findings struct {
 	// lockFree is the lowest start_ts of the prewrites that were found, or maxTS if there were none. No commit at or below
 	// lockFree is pending in the ranges. blocker is a prewrite of the oldest live transaction, or zero.
 	lockFree ports.Timestamp
 	blocker  prewrite
 	failure  sm.FailureRef
+}
+
+// addBlocker records p, which may be zero, if its transaction is the oldest live one so far.
+func (f *findings) addBlocker(p prewrite) {
+	if p.startTS != 0 && (f.blocker.startTS == 0 || p.startTS < f.blocker.startTS) {
+		f.blocker = p
+	}
 }
 
 type searchState uint8
@@ -53,7 +64,7 @@ const (
 	hopResolver
 )
 
-// lockPage is the number of locks in a page.
+// lockPage is the number of locks in a page: 17,000 a second at 30 ms, for each search, if all must be resolved.
 const lockPage = 1024
 
 // prewrite identifies the lock of a put or a delete.
@@ -76,7 +87,7 @@ func (s *search) done() bool { return s.state == searchDone }
 func (s *search) start(
 	env *sm.Env, now ports.Instant, ranges []ports.KeyRange, maxTS ports.Timestamp, a ports.Attributes, out *sm.Effects,
 ) {
-	*s = search{ranges: ranges, from: ranges[0].Start, maxTS: maxTS, attributes: a, lockFree: maxTS}
+	*s = search{ranges: ranges, from: ranges[0].Start, maxTS: maxTS, attributes: a, findings: findings{lockFree: maxTS}}
 	s.scanPage(env, now, out)
 }
 
@@ -195,8 +206,8 @@ func (s *search) onResolverState(env *sm.Env, now ports.Instant, out *sm.Effects
 		return
 	}
 	for _, p := range s.page {
-		if p.startTS == result.By.Holder && (s.blocker.startTS == 0 || p.startTS < s.blocker.startTS) {
-			s.blocker = p
+		if p.startTS == result.By.Holder {
+			s.addBlocker(p)
 		}
 	}
 	s.scanPage(env, now, out)

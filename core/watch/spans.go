@@ -21,6 +21,8 @@ type span struct {
 	progress
 	// staleLock is set if the store tracks a lock that no longer exists. The next registration then needs a companion.
 	staleLock bool
+	// probed is set if an earlier round has probed the span's regions, and this round has not tried to register it yet.
+	probed bool
 	// failures counts the consecutive registrations that have ended or could not be located. A resolved timestamp resets
 	// it, and so does [Watch.rescan]. backoff is the number of ticks until the span is queued.
 	failures, backoff uint8
@@ -34,8 +36,8 @@ type progress struct {
 	// lockFree is the highest timestamp up to which a search for locks has found no pending commit, or 0. If the span is
 	// registered now, it is resolved up to lockFree when the registration's scan ends.
 	lockFree ports.Timestamp
-	// idle counts the ticks since resolved last advanced or [Watch.rescan] reset the count. Ticks in the state scanning
-	// do not count. interrupted is set if a registration has ended since resolved last advanced.
+	// idle counts the ticks since resolved last advanced or [Watch.rescan] reset the count. Ticks in the states queued
+	// and scanning do not count. interrupted is set if a registration has ended since resolved last advanced.
 	idle        uint16
 	interrupted bool
 }
@@ -136,7 +138,7 @@ func (l *spanList) cut(i int, end []byte) {
 	if len(end) == 0 || !s.keys.Contains(end) || bytes.Equal(end, s.keys.Start) {
 		return
 	}
-	rest := span{keys: ports.KeyRange{Start: end, End: s.keys.End}, next: s.next, progress: s.progress}
+	rest := span{keys: ports.KeyRange{Start: end, End: s.keys.End}, next: s.next, progress: s.progress, probed: s.probed}
 	j := len(l.all)
 	if n := len(l.free); n > 0 {
 		j, l.free = l.free[n-1], l.free[:n-1]

@@ -303,12 +303,6 @@ func manyBounds(regions int) (bounds []string) {
 	return bounds
 }
 
-func TestLocatorsAreLimited(t *testing.T) {
-	r := live(t, Spec{}, manyBounds(100)...)
-	require.Len(t, r.spans.byID, 100)
-	require.Len(t, r.locators, maxLocators)
-}
-
 // BenchmarkRegions registers all regions, and follows them through ten resolved timestamps.
 func BenchmarkRegions(b *testing.B) {
 	for _, regions := range []int{1000, 10_000} {

@@ -18,7 +18,8 @@ type stall struct {
 	state stallState
 	// backoff is the number of ticks until the next search may begin.
 	backoff uint8
-	search  search
+	// searches run concurrently in the state searching, each on a share of the ranges.
+	searches []search
 	// ranges lists the runs of adjacent spans that the search covers, in key order.
 	ranges []ports.KeyRange `fp:"shared"`
 	// blocker is a prewrite of the oldest live transaction that the last search has found, or zero.
@@ -43,6 +44,11 @@ const (
 	searchBackoff = 2
 	// maxProbedTxns limits the number of other transactions that a search checks in addition to the blocker.
 	maxProbedTxns = 16
+	// maxSearches is the number of concurrent searches: 1,000 stalled regions a second at a round trip of 30 ms. Each gets
+	// at least searchRanges ranges, and a range has at most rangeSpans spans, which takes a second at 30 ms.
+	maxSearches  = 32
+	searchRanges = 4
+	rangeSpans   = 8
 )
 
 // isStalled reports whether a span needs a search for locks. A span that only waits for its store's next resolved
@@ -54,19 +60,21 @@ func (w *Watch) isStalled(s *span) bool {
 	return s.interrupted || s.blocked || s.state == spanLive && s.idle > w.silenceLimit(s)
 }
 
-// stalledRanges returns the key ranges of the stalled spans whose resolved timestamps are less than below. Adjacent
-// spans form one range. It leaves out the spans that are being located or scanned, because their new registrations may
-// still advance them.
+// stalledRanges returns the key ranges of the stalled spans whose resolved timestamps are less than below. Up to
+// rangeSpans adjacent spans form one range. It leaves out the spans that are being located or scanned, because their
+// new registrations may still advance them.
 func (w *Watch) stalledRanges(below ports.Timestamp) (ranges []ports.KeyRange) {
+	count := 0
 	for _, s := range w.spans.inOrder() {
 		if s.state == spanLocating || s.state == spanScanning || s.resolved >= below || !w.isStalled(s) {
 			continue
 		}
-		if last := len(ranges) - 1; last >= 0 && bytes.Equal(ranges[last].End, s.keys.Start) {
+		if last := len(ranges) - 1; count%rangeSpans != 0 && bytes.Equal(ranges[last].End, s.keys.Start) {
 			ranges[last].End = s.keys.End
 		} else {
 			ranges = append(ranges, s.keys)
 		}
+		count++
 	}
 	return ranges
 }
@@ -101,9 +109,14 @@ func (w *Watch) startSearch(env *sm.Env, now ports.Instant, maxTS ports.Timestam
 		ranges = append(ranges, ports.KeyRange{Start: p.key, End: key.Next(p.key)})
 	}
 	w.stall.state = stallSearching
-	env.Enter(hopSearch)
-	w.stall.search.start(env, now, append(ranges, w.stall.ranges...), maxTS, w.spec.Attributes, out)
-	env.Leave()
+	ranges = append(ranges, w.stall.ranges...)
+	for share := range slices.Chunk(ranges, max(searchRanges, (len(ranges)+maxSearches-1)/maxSearches)) {
+		n := len(w.stall.searches)
+		w.stall.searches = append(w.stall.searches, search{})
+		env.Enter(uint8(hopSearches + n))
+		w.stall.searches[n].start(env, now, share, maxTS, w.spec.Attributes, out)
+		env.Leave()
+	}
 	w.onSearchState(out)
 }
 
@@ -128,21 +141,34 @@ func (w *Watch) probedPrewrites() []prewrite {
 	return probed
 }
 
-func (w *Watch) stepSearch(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	if w.stall.state != stallSearching {
-		return
-	}
-	env.Enter(hopSearch)
-	w.stall.search.step(env, ev, out)
+func (w *Watch) stepSearch(env *sm.Env, ev *ports.Event, n int, out *sm.Effects) {
+	env.Enter(uint8(hopSearches + n))
+	w.stall.searches[n].step(env, ev, out)
 	env.Leave()
-	w.onSearchState(out)
+}
+
+// combinedFindings returns the findings of all searches, or false if one is not done.
+func (st *stall) combinedFindings() (all findings, done bool) {
+	all.lockFree = noLimit
+	for i := range st.searches {
+		s := &st.searches[i]
+		if !s.done() {
+			return all, false
+		}
+		all.lockFree = min(all.lockFree, s.lockFree)
+		all.addBlocker(s.blocker)
+		if s.failure.OrZero().Failed() {
+			all.failure = s.failure
+		}
+	}
+	return all, true
 }
 
 // onSearchState handles the result of the search, if it has one. After a failure the spans are still stalled, and are
 // searched again.
 func (w *Watch) onSearchState(out *sm.Effects) {
-	result := &w.stall.search
-	if !result.done() {
+	result, done := w.stall.combinedFindings()
+	if !done {
 		return
 	}
 	next := stall{backoff: searchBackoff, blocker: w.stall.blocker}
@@ -200,8 +226,8 @@ func (w *Watch) rescan(i int, lockFree ports.Timestamp, out *sm.Effects) {
 }
 
 func (w *Watch) cancelSearch(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	env.Enter(hopSearch)
-	w.stall.search.step(env, &ports.Event{Kind: ports.EventCancel, Now: now}, out)
-	env.Leave()
+	for n := range w.stall.searches {
+		w.stepSearch(env, &ports.Event{Kind: ports.EventCancel, Now: now}, n, out)
+	}
 	w.stall = stall{}
 }

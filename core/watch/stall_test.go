@@ -210,3 +210,22 @@ func TestWatchThatDoesNotMoveSaysWhatItWaitsFor(t *testing.T) {
 		require.Equal(t, NoticeStalled, notices[len(notices)-1].Kind)
 	}
 }
+
+func TestManyStalledRegionsAreSearchedConcurrently(t *testing.T) {
+	const searches = 3
+	const regions = searches * searchRanges * rangeSpans
+	store := &lockStore{locks: []ports.Lock{lockOf(ports.KindPut, "b", 60), lockOf(ports.KindPut, "k000050", 50)}}
+	r := live(t, Spec{}, manyBounds(regions)...)
+	r.reply = store.reply
+	r.ticks(stallTicks, func() {
+		for i := range ports.RegionID(regions) {
+			r.resolve(i+1, 20)
+		}
+	})
+	require.Len(t, store.scanned, regions)
+	require.Equal(t, []string{"[a,k000001)", "[k000032,k000033)", "[k000064,k000065)"}, store.scanned[:searches])
+	require.EqualValues(t, 50, r.stall.blocker.startTS)
+	for _, s := range r.spans.inOrder() {
+		require.EqualValues(t, 50, s.lockFree)
+	}
+}

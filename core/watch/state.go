@@ -23,7 +23,10 @@ func (w *Watch) CloneInto(dst *Watch) {
 	for i := range w.feeds {
 		dst.feeds[i].uses = maps.Clone(w.feeds[i].uses)
 	}
-	dst.stall.search = w.stall.search.clone()
+	dst.stall.searches = slices.Clone(w.stall.searches)
+	for i := range w.stall.searches {
+		dst.stall.searches[i] = w.stall.searches[i].clone()
+	}
 	dst.buffer.entries = w.buffer.clone()
 	dst.caller.batch.Changes = slices.Clone(w.caller.batch.Changes)
 	dst.report.notices = slices.Clone(w.report.notices)
@@ -129,7 +132,7 @@ func (s *span) fingerprint(h *sm.Hash) {
 		h.Uint(uint64(id.Region))
 	}
 	h.Uint(uint64(s.store))
-	for _, flag := range [...]bool{s.interrupted, s.staleLock, s.blocked, s.nearRaw, s.dropped} {
+	for _, flag := range [...]bool{s.interrupted, s.staleLock, s.probed, s.blocked, s.nearRaw, s.dropped} {
 		h.Bool(flag)
 	}
 	s.prewrites.fingerprint(h)
@@ -169,11 +172,15 @@ func (f *feed) fingerprint(h *sm.Hash) {
 		h.Uint(uint64(ticks))
 	}
 	h.Int(f.spans)
+	h.Int(f.scans)
 }
 
 func (s *stall) fingerprint(h *sm.Hash) {
 	h.Uint(uint64(s.state)<<8 | uint64(s.backoff))
-	s.search.fingerprint(h)
+	h.Int(len(s.searches))
+	for i := range s.searches {
+		s.searches[i].fingerprint(h)
+	}
 	fingerprintRanges(h, s.ranges)
 	s.blocker.fingerprint(h)
 }

@@ -90,6 +90,7 @@ type Watch struct {
 
 	failure sm.FailureRef
 	report  report `fp:"-"`
+	pace    pace   `fp:"-"`
 }
 
 // caller records what the watch has handed to its caller.
@@ -120,12 +121,12 @@ const (
 
 var watchStates = [...]string{"idle", "fetching", "snapshot", "checking", "following", "paused", "finished"}
 
-// These hops identify the children in event tokens. Locator i has the hop hopLocators+i.
+// These hops identify the children in event tokens. Search i has the hop hopSearches+i, and locator i hopLocators+i.
 const (
 	hopFetch = 1 + iota
 	hopSafePoint
-	hopSearch
-	hopLocators
+	hopSearches
+	hopLocators = hopSearches + maxSearches
 )
 
 const (
@@ -257,8 +258,9 @@ func (w *Watch) stepChild(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		w.stepFetch(env, ev, out)
 	case hop == hopSafePoint:
 		w.safePoint.step(env, ev, out)
-	case hop == hopSearch:
-		w.stepSearch(env, ev, out)
+	case hop >= hopSearches && int(hop-hopSearches) < len(w.stall.searches):
+		w.stepSearch(env, ev, int(hop-hopSearches), out)
+		w.onSearchState(out)
 	case hop >= hopLocators && int(hop-hopLocators) < len(w.locators):
 		w.stepLocator(env, ev, int(hop-hopLocators), out)
 	}
@@ -351,10 +353,13 @@ func (w *Watch) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 	w.checkSafePoint(env, now, out)
 	if w.state == watchChecking && w.safePoint.limit() == noLimit {
-		w.follow(w.spec.After)
+		w.follow(now, w.spec.After)
 		if w.spec.Mode == AfterSnapshot {
 			w.hand(now, Batch{Through: w.spec.After}, 0)
 		}
+	}
+	if w.state == watchFollowing {
+		w.pace.observe(now, w.spans.lowest())
 	}
 	if w.state == watchFollowing && w.spans.lowest() >= w.buffer.ceiling {
 		w.stopFollowing(env, now, out)
@@ -364,13 +369,14 @@ func (w *Watch) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		w.yield(now)
 	}
 	if w.state == watchPaused && w.caller.waiting && w.caller.through == w.buffer.ceiling {
-		w.resume()
+		w.resume(now)
 	}
 	w.startLocators(env, now, out)
 }
 
 // follow begins to register the whole range from a timestamp.
-func (w *Watch) follow(from ports.Timestamp) {
+func (w *Watch) follow(now ports.Instant, from ports.Timestamp) {
+	w.pace.begin(now, from)
 	w.state = watchFollowing
 	w.buffer.ceiling = noLimit
 	w.spans.reset(w.spec.Range, from)
@@ -378,13 +384,19 @@ func (w *Watch) follow(from ports.Timestamp) {
 
 // resume registers the range again from the ceiling. It ends the watch instead if the changes of the next commit_ts
 // exceed the buffer.
-func (w *Watch) resume() {
+func (w *Watch) resume(now ports.Instant) {
 	if w.buffer.oversize > 0 {
 		w.state = watchFinished
 		return
 	}
-	w.follow(w.buffer.ceiling)
+	if needed := w.pace.end(w.buffer.ceiling, w.spec.Buffer); needed > 0 {
+		w.report.neededBuffer = needed
+		w.notify(Notice{Kind: NoticeBehind})
+	}
+	w.follow(now, w.buffer.ceiling)
 	w.spans.all[0].interrupted = true
+	// A span advances only after it was probed, so all were probed if the watch has advanced.
+	w.spans.all[0].probed = w.caller.through > w.spec.After
 }
 
 // stopFollowing closes all feeds, cancels the locators and the search for locks, and drops the spans. The buffered

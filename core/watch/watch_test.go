@@ -154,7 +154,7 @@ func TestMachineContract(t *testing.T) {
 	r.rows(2, committed("g=1", 21))
 	r.ticks(2, repeat)
 	r.answer(sm.EffectTimestamp, ports.Event{Kind: ports.EventTimestamp, TS: current})
-	r.stall.search.page = []prewrite{{startTS: 20}}
+	r.stall.searches[0].page = []prewrite{{startTS: 20}}
 	r.regionError(3, ports.FaultNotLeader)
 	r.spans.free, r.spans.queue = []int{7}, []int{7}
 	smtest.Contract(t, &r.Watch)
