@@ -1442,6 +1442,10 @@ type WatchOption = app.WatchOption
 // of n times the buffer therefore costs about n scans of the range. If the changes of one
 // commit timestamp exceed the buffer, the watch ends with [ErrTooLarge] after all earlier
 // changes. A size below 1 KiB causes [ErrMisuse].
+//
+// A watch catches up only if its buffer holds the writes that arrive during one scan of
+// the range. Otherwise it logs a warning with the size that it needs, which
+// [WatchProgress] also reports.
 func WatchBuffer(size int) WatchOption { return app.WatchBuffer(size) }
 
 // DefaultWatchBuffer is the default of [WatchBuffer], 64 MiB.
@@ -1491,6 +1495,10 @@ type WatchHook = app.WatchHook
 //		// as stalled after 15 s without progress. The limit is 45 s if it only waits for a store's
 //		// next resolved timestamp, and 30 s during a snapshot. The text contains no keys.
 //		Waiting string
+//		// NeededBuffer is not 0 if the watch has found, since the previous report, that it keeps
+//		// falling behind because its buffer is too small. It is an estimate of the size in bytes
+//		// with which the watch would catch up.
+//		NeededBuffer int
 //	}
 type WatchProgress = app.WatchProgress
 
@@ -1593,6 +1601,11 @@ type WatchProgress = app.WatchProgress
 //	func (*Raw) With(opts ...RawOption) *Raw
 //
 // [app.Raw.With] returns a copy of the view with the given options applied.
+//
+//	func (*Raw) WithParallel(n int) *Raw
+//
+// [app.Raw.WithParallel] returns a copy of the view whose [app.Raw.Checksum] processes n
+// regions concurrently; see [Parallel].
 //
 //	func (*Raw) Limits() Limits
 //
@@ -2197,6 +2210,10 @@ func Unlimited() RequestOption { return app.Unlimited() }
 // [app.Admin.ForEachRegion] divides a range at region boundaries and calls fn for each
 // part, concurrently (see [Parallel]), for example to export all keys.
 //
+//	func (*Admin) WithParallel(n int) *Admin
+//
+// [app.Admin.WithParallel] returns an Admin whose jobs process n regions concurrently.
+//
 //	func (*Admin) Raw() *Admin
 //
 // [app.Admin.Raw] returns an Admin for raw keys: the keys and ranges that its calls take,
@@ -2341,7 +2358,8 @@ func OnProgress(fn func(RangeReport)) RangeOption { return app.OnProgress(fn) }
 
 // Parallel sets the number of regions that a job processes concurrently. The default is 8,
 // and the maximum is 64. It applies to the calls of [Admin]; [app.Client.DeleteRange]
-// ignores it.
+// ignores it. For calls without range options, such as [app.Admin.GC], see
+// [app.Admin.WithParallel].
 func Parallel(n int) RangeOption { return app.Parallel(n) }
 
 // DeleteOnFullDisk is [AllowDiskFull] for the transactions of [app.Client.DeleteRange].

@@ -19,6 +19,8 @@ type Admin struct {
 	timeout time.Duration
 	// keyspaceGC makes the requests for safe points refer to the client's keyspace instead of the cluster.
 	keyspaceGC bool
+	// parallel is the argument of WithParallel, or 0.
+	parallel int
 }
 
 // Admin returns the administrative interface to the client's cluster.
@@ -31,7 +33,17 @@ func (c *Client) Admin() *Admin { return &Admin{client: c} }
 // Raw keys have no versions and no locks. Calls on the versions or locks of a key or range, such as
 // [Admin.DeleteRange], [Admin.Flashback] and [Admin.Locks], fail with [ErrMisuse] and change nothing. Calls that take
 // no keys, such as [Admin.GC] and [Admin.LockWaits], are unaffected.
-func (a *Admin) Raw() *Admin { return &Admin{client: a.client, keyKind: rawKeys} }
+func (a *Admin) Raw() *Admin { return &Admin{client: a.client, keyKind: rawKeys, parallel: a.parallel} }
+
+// WithParallel returns an Admin whose jobs process n regions concurrently. It is the default of [Parallel], and also
+// applies to the calls that do not take that option: [Admin.GC], [Admin.ServeGC], [Admin.Locks], [Admin.DestroyRange],
+// [Admin.SplitRegions] and [Admin.EstimateGarbage]. If n is 0, each call uses its default. If n is negative or above
+// 64, these calls fail with [ErrMisuse].
+func (a *Admin) WithParallel(n int) *Admin {
+	view := *a
+	view.parallel = n
+	return &view
+}
 
 // ClusterID returns the ID that PD assigned to the cluster at bootstrap, or 0 if the client's ports do not know it.
 func (a *Admin) ClusterID() uint64 {

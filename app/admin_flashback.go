@@ -76,7 +76,7 @@ func (a *Admin) Flashback(
 	ctx context.Context, r KeyRange, to ports.Timestamp, save func(FlashbackJob) error, opts ...RangeOption,
 ) (report RangeReport, err error) {
 	const op = "flashback"
-	f := flashback{admin: a, op: op, save: save, settings: a.client.rangeSettingsOf(opts)}
+	f := flashback{admin: a, op: op, save: save, settings: a.rangeSettingsOf(opts)}
 	defer a.client.observe(&ctx, &err, op, 0, f.settings.cost).end(&err)
 	report = RangeReport{Rest: []KeyRange{cloneRange(r)}}
 	if err := a.checkTxnCall(ctx, op); err != nil {
@@ -141,7 +141,7 @@ func (a *Admin) ResumeFlashback(
 	ctx context.Context, job FlashbackJob, opts ...RangeOption,
 ) (report RangeReport, err error) {
 	const op = "resume flashback"
-	f := flashback{admin: a, op: op, job: job, settings: a.client.rangeSettingsOf(opts), resumed: true}
+	f := flashback{admin: a, op: op, job: job, settings: a.rangeSettingsOf(opts), resumed: true}
 	f.save = f.settings.save
 	if f.save == nil {
 		f.save = func(FlashbackJob) error { return nil }
@@ -183,7 +183,7 @@ func (a *Admin) CancelFlashback(
 	ctx context.Context, r KeyRange, start ports.Timestamp, opts ...RangeOption,
 ) (err error) {
 	const op = "cancel flashback"
-	f := flashback{admin: a, op: op, settings: a.client.rangeSettingsOf(opts), cancelling: true}
+	f := flashback{admin: a, op: op, settings: a.rangeSettingsOf(opts), cancelling: true}
 	f.job = FlashbackJob{Range: r, StartTS: start}
 	defer a.client.observe(&ctx, &err, op, 0, f.settings.cost).end(&err)
 	if err := a.checkTxnCall(ctx, op); err != nil {
@@ -221,7 +221,7 @@ func (a *Admin) CancelFlashback(
 // Only ctx limits the call's duration. After an error the call can be repeated.
 func (a *Admin) EndFlashback(ctx context.Context, job FlashbackJob, opts ...RangeOption) (err error) {
 	const op = "end flashback"
-	f := flashback{admin: a, op: op, job: job, settings: a.client.rangeSettingsOf(opts)}
+	f := flashback{admin: a, op: op, job: job, settings: a.rangeSettingsOf(opts)}
 	defer a.client.observe(&ctx, &err, op, 0, f.settings.cost).end(&err)
 	if err := a.checkTxnCall(ctx, op); err != nil {
 		return err

@@ -246,7 +246,7 @@ func (f *flashback) cancelWithoutBarrier(ctx context.Context, r KeyRange) error 
 // resolveOwnLocks resolves the flashback's locks in a range whose regions are open. If the flashback has already
 // committed the key, the lock is committed with the same commit_ts. Other locks are rolled back.
 func (f *flashback) resolveOwnLocks(ctx context.Context, r KeyRange) error {
-	for l, err := range f.admin.Locks(ctx, r, f.job.StartTS) {
+	for l, err := range f.admin.WithParallel(f.settings.parallel).Locks(ctx, r, f.job.StartTS) {
 		if err != nil {
 			return err
 		}

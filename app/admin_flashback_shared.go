@@ -83,7 +83,8 @@ func (f *flashback) rollbackHolders(ctx context.Context, l *Lock) error {
 
 // forEachSharedLock calls visit for each key of r that has shared locks, until the first error.
 func (f *flashback) forEachSharedLock(ctx context.Context, r KeyRange, visit func(*Lock) error) (err error) {
-	f.admin.scanLocks(ctx, f.op, r, ports.MaxTimestamp, func(l Lock, failure error) bool {
+	scanner := f.admin.WithParallel(f.settings.parallel)
+	scanner.scanLocks(ctx, f.op, r, ports.MaxTimestamp, func(l Lock, failure error) bool {
 		err = failure
 		if err == nil && len(l.Shared) > 0 {
 			err = visit(&l)

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -65,6 +66,9 @@ func (r *gcRound) check(ctx context.Context) error {
 		return misuse(r.op, "keep", "not above 0")
 	case s.hasUpTo && (!s.upTo.Readable() || s.upTo == ports.MaxTimestamp):
 		return misuse(r.op, "UpTo", "no snapshot has the timestamp")
+	}
+	if err := checkParallel(r.op, r.admin.parallel); err != nil {
+		return err
 	}
 	if err := r.checkKeyspace(ctx); err != nil || r.settings.besideTiDB {
 		return err
@@ -314,12 +318,8 @@ func (r *gcRound) dryRun(ctx context.Context, target ports.Timestamp, state *GCS
 	return r.resolveLocks(ctx, r.report.SafePoint, true)
 }
 
-const (
-	// gcWorkers is the number of regions whose locks are resolved concurrently (client-go: 8).
-	gcWorkers = 8
-	// gcProgressRegions is the number of regions between two progress reports.
-	gcProgressRegions = 1000
-)
+// gcProgressRegions is the number of regions between two progress reports.
+const gcProgressRegions = 1000
 
 // reportProgress calls the OnGCProgress function, except in a dry run. safePoint is the round's target.
 func (r *gcRound) reportProgress(p GCProgress, safePoint ports.Timestamp) {
@@ -344,8 +344,8 @@ func (r *gcRound) resolveLocks(ctx context.Context, before ports.Timestamp, coun
 	r.reportProgress(progress, before)
 	for rest := []KeyRange{{}}; len(rest) > 0; {
 		regions, locks, left, err := r.resolveAndWarn(ctx, pool, lock.RangeSpec{
-			Range: rest[0], MaxTS: before - 1, All: true, Count: count, Workers: gcWorkers, Regions: gcProgressRegions,
-			Attributes: attributes,
+			Range: rest[0], MaxTS: before - 1, All: true, Count: count, Regions: gcProgressRegions,
+			Workers: cmp.Or(r.admin.parallel, defaultParallel), Attributes: attributes,
 		})
 		progress.Regions += regions
 		r.report.Locks += locks

@@ -21,6 +21,8 @@ type Lock = ports.Lock
 // Locks iterates, in key order, over the locks in a range whose transactions began at or before maxTS. Pass
 // [ports.MaxTimestamp] for all locks. Locks of commits in progress are included; only locks that persist were abandoned
 // by their client. The call changes nothing; [Admin.ResolveLocks] removes abandoned locks. An error ends the loop.
+//
+// The call reads one region at a time. With [Admin.WithParallel] it reads that many regions ahead of the loop.
 func (a *Admin) Locks(ctx context.Context, r KeyRange, maxTS ports.Timestamp) iter.Seq2[Lock, error] {
 	const op = "locks"
 	return observeSeq(a.client, ctx, op, nil, func(ctx context.Context, yield func(Lock, error) bool) {
@@ -43,7 +45,7 @@ func (a *Admin) ResolveLocks(
 	ctx context.Context, r KeyRange, maxTS ports.Timestamp, opts ...RangeOption,
 ) (report RangeReport, err error) {
 	const op = "resolve locks"
-	c, settings := a.client, a.client.rangeSettingsOf(opts)
+	c, settings := a.client, a.rangeSettingsOf(opts)
 	defer c.observe(&ctx, &err, op, 0, settings.cost).end(&err)
 	report = RangeReport{Rest: []KeyRange{cloneRange(r)}}
 	if err := a.checkTxnCall(ctx, op); err != nil {
@@ -149,36 +151,6 @@ func (a *Admin) hasEmptyValue(ctx context.Context, op string, k []byte, ts ports
 	return empty, err
 }
 
-// lockPageSize is the number of locks per ScanLock request.
-const lockPageSize = 1024
-
-// scanLocks yields the locks of a range page by page, and at most one error as its last element.
-func (a *Admin) scanLocks(
-	ctx context.Context, op string, r KeyRange, maxTS ports.Timestamp, yield func(Lock, error) bool,
-) {
-	spec := admin.InspectSpec{Verb: ports.VerbScanLock, Range: r, MaxTS: maxTS, Limit: lockPageSize}
-	for more := !r.Empty(); more; {
-		var locks []Lock
-		err := a.inspect(ctx, op, spec, func(m *admin.Inspect) {
-			if locks = m.Locks(); len(locks) == 1 && len(locks[0].Shared) >= spec.Limit {
-				locks, spec.Limit = nil, 2*spec.Limit // a page cannot start within a shared lock's holders
-				return
-			}
-			spec.Range, more = m.Rest()
-			spec.Limit = lockPageSize
-		})
-		if err != nil {
-			yield(Lock{}, err)
-			return
-		}
-		for i := range locks {
-			if !yield(locks[i], nil) {
-				return
-			}
-		}
-	}
-}
-
 func (a *Admin) checkLockScan(ctx context.Context, op string, r KeyRange, maxTS ports.Timestamp) error {
 	if err := a.checkTxnCall(ctx, op); err != nil {
 		return err
@@ -188,6 +160,9 @@ func (a *Admin) checkLockScan(ctx context.Context, op string, r KeyRange, maxTS 
 		return misuse(op, "range", "end before start")
 	case !maxTS.Readable():
 		return misuse(op, "timestamp", "no transaction begins at it")
+	}
+	if err := checkParallel(op, a.parallel); err != nil {
+		return err
 	}
 	return a.client.checkNotFuture(ctx, op, maxTS, a.client.deadline(ctx))
 }

@@ -29,7 +29,7 @@ func (a *Admin) ForEachRegion(
 	ctx context.Context, r KeyRange, fn func(context.Context, KeyRange) error, opts ...RangeOption,
 ) (_ RangeReport, err error) {
 	const op = "for each region"
-	settings := a.client.rangeSettingsOf(opts)
+	settings := a.rangeSettingsOf(opts)
 	defer a.client.observe(&ctx, &err, op, 0, settings.cost).end(&err)
 	report := RangeReport{Rest: []KeyRange{cloneRange(r)}}
 	if err := a.client.checkCall(ctx, op, anyKeys); err != nil {
@@ -68,7 +68,7 @@ func (a *Admin) ForEachRegion(
 // Pessimistic locks are released last, so a failed call can leave some outside Rest; they expire as usual.
 func (a *Admin) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOption) (report RangeReport, err error) {
 	const op = "delete range with all versions"
-	settings := a.client.rangeSettingsOf(opts)
+	settings := a.rangeSettingsOf(opts)
 	defer a.client.observe(&ctx, &err, op, 0, settings.cost).end(&err)
 	report = RangeReport{Rest: []KeyRange{cloneRange(r)}}
 	if err := a.checkTxnCall(ctx, op); err != nil {
@@ -95,7 +95,7 @@ func (a *Admin) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOption
 			return report, err
 		}
 		if len(report.Rest) == 0 {
-			if err := a.rollbackRangeLocks(ctx, op, r, settings.attributes); err != nil {
+			if err := a.WithParallel(settings.parallel).rollbackRangeLocks(ctx, op, r, settings.attributes); err != nil {
 				report.Rest = []KeyRange{cloneRange(r)}
 				return report, withUnknownOutcome(err)
 			}
@@ -204,7 +204,7 @@ func (a *Admin) DestroyRange(ctx context.Context, r KeyRange, opts ...DestroyOpt
 	if err := a.checkTxnCall(ctx, op); err != nil {
 		return err
 	}
-	settings := c.rangeSettingsOf(nil)
+	settings := a.rangeSettingsOf(nil)
 	if err := settings.check(op, r); err != nil || r.Empty() {
 		return err
 	}

@@ -154,7 +154,7 @@ func (a *Admin) newRegionPager(op string, r KeyRange) *regionPager {
 	}
 }
 
-// regionPageSize is the maximum number of regions per PD request.
+// regionPageSize is the maximum number of regions per PD request: 17,000 a second at a round trip of 30 ms.
 const regionPageSize = 512
 
 // next returns the next page of regions, with user keys as bounds. An empty page marks the end.

@@ -80,6 +80,9 @@ func (a *Admin) SplitRegions(ctx context.Context, keys [][]byte, opts ...SplitOp
 			return nil, err
 		}
 	}
+	if err := checkParallel(op, a.parallel); err != nil {
+		return nil, err
+	}
 	var s splitSettings
 	for _, o := range opts {
 		if o != nil {
@@ -169,6 +172,7 @@ func runSplit(
 	if len(spec.Keys) == 0 {
 		return nil, nil
 	}
+	spec.Workers = max(a.parallel, 0)
 	spec.Patience, spec.Deadline = jobStepTimeout, a.capDeadline(a.client.jobDeadline(ctx))
 	o := pool.Op()
 	o.Machine.Init(spec)
@@ -189,7 +193,8 @@ func runSplit(
 }
 
 const (
-	// scatterBatchSize is the maximum number of regions per scatter request.
+	// scatterBatchSize is the maximum number of regions per scatter request: 2,100 a second at a round trip of 30 ms,
+	// while each region then needs snapshots sent to its new stores.
 	scatterBatchSize = 64
 	// minScatterBackoff and maxScatterBackoff bound the delay between scatter requests, and between polls of their
 	// progress.

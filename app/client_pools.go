@@ -38,6 +38,7 @@ type pools struct {
 	splits       *drive.Pool[admin.Split]
 	// clusterSplits takes split keys that already have their keyspace prefix.
 	clusterSplits *drive.Pool[admin.Split]
+	lockPages     *drive.Pool[admin.LockPages]
 	inspects      *drive.Pool[admin.Inspect]
 	rangeJobs     *drive.Pool[admin.RangeJob]
 	storeJobs     *drive.Pool[admin.Stores]
@@ -82,6 +83,7 @@ func newPools(driver *drive.Driver, txnCodec, rawCodec key.Codec) *pools {
 		pdRequests:    drive.NewPool[admin.Request](driver, txnCodec),
 		lockRanges:    drive.NewPool[lock.RangeResolver](driver, txnCodec),
 		rangeJobs:     drive.NewPool[admin.RangeJob](driver, txnCodec),
+		lockPages:     drive.NewPool[admin.LockPages](driver, txnCodec),
 		inspects:      drive.NewPool[admin.Inspect](driver, txnCodec),
 		storeJobs:     drive.NewPool[admin.Stores](driver, txnCodec),
 		clusterLocks:  drive.NewPool[lock.RangeResolver](driver, clusterCodec),

@@ -2,6 +2,7 @@ package app
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -54,7 +55,8 @@ type progressOption func(RangeReport)
 func (o progressOption) applyRange(s *rangeSettings) { s.progress = o }
 
 // Parallel sets the number of regions that a job processes concurrently. The default is 8, and the maximum is 64. It
-// applies to the calls of [Admin]; [Client.DeleteRange] ignores it.
+// applies to the calls of [Admin]; [Client.DeleteRange] ignores it. For calls without range options, such as
+// [Admin.GC], see [Admin.WithParallel].
 func Parallel(n int) RangeOption { return parallelOption(n) }
 
 type parallelOption int
@@ -69,6 +71,8 @@ type deleteOnFullDisk struct{}
 
 func (deleteOnFullDisk) applyRange(s *rangeSettings) { s.attributes.AllowedOnAlmostFull = true }
 
+// At a round trip of 30 ms, a pass over a range covers 270 regions a second by default, and 2,100 at most. The maximum
+// bounds the requests that one job can have in flight on a store.
 const (
 	defaultParallel = 8
 	maxParallel     = 64
@@ -79,10 +83,15 @@ func (s *rangeSettings) check(op string, r KeyRange) error {
 	if s.parallel == 0 {
 		s.parallel = defaultParallel
 	}
-	switch {
-	case len(r.End) > 0 && bytes.Compare(r.Start, r.End) > 0:
+	if len(r.End) > 0 && bytes.Compare(r.Start, r.End) > 0 {
 		return misuse(op, "range", "end before start")
-	case s.parallel < 0 || s.parallel > maxParallel:
+	}
+	return checkParallel(op, s.parallel)
+}
+
+// checkParallel validates a job's parallelism, where 0 selects the default.
+func checkParallel(op string, n int) error {
+	if n < 0 || n > maxParallel {
 		return misuse(op, "Parallel", "not between 1 and 64")
 	}
 	return nil
@@ -106,6 +115,13 @@ func (c *Client) rangeSettingsOf(opts []RangeOption) rangeSettings {
 	return s
 }
 
+// rangeSettingsOf applies the options of a job to the Admin's defaults.
+func (a *Admin) rangeSettingsOf(opts []RangeOption) rangeSettings {
+	s := a.client.rangeSettingsOf(opts)
+	s.parallel = cmp.Or(s.parallel, a.parallel)
+	return s
+}
+
 // jobStepTimeout is how long one step of a range job retries while the cluster is unresponsive (client-go: 100 s).
 const jobStepTimeout = 100 * time.Second
 
@@ -117,8 +133,8 @@ func (c *Client) jobDeadline(ctx context.Context) ports.Instant {
 	return ports.Never
 }
 
-// progressRegions is the number of regions after which a job reports its progress.
-const progressRegions = 64
+// progressRegions is the number of regions after which a job reports its progress. It is enough to occupy all workers.
+const progressRegions = maxParallel
 
 // runRangeStep runs a command in up to progressRegions regions of report.Rest[0], and updates the report. If results is
 // not nil, it is called before the state machine is released.

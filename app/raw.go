@@ -40,6 +40,8 @@ type rawSettings struct {
 	isProbe bool
 	// anyPair disables the checks of keys and values; see [Access.ForeignRaw].
 	anyPair bool
+	// parallel is the argument of [Raw.WithParallel], or 0.
+	parallel int
 }
 
 // Raw returns a view of the raw keys.
@@ -56,6 +58,13 @@ func (r *Raw) With(opts ...RawOption) *Raw {
 			o.applyRaw(&view.settings)
 		}
 	}
+	return view
+}
+
+// WithParallel returns a copy of the view whose [Raw.Checksum] processes n regions concurrently; see [Parallel].
+func (r *Raw) WithParallel(n int) *Raw {
+	view := r.With()
+	view.settings.parallel = n
 	return view
 }
 

@@ -130,7 +130,7 @@ func (r *Raw) Checksum(ctx context.Context, rng KeyRange) (_ Checksum, err error
 	if cf := r.settings.options.CF; cf != "" && cf != "default" {
 		return Checksum{}, misuse(op, "ColumnFamily", "TiKV has checksums of the default one only")
 	}
-	settings := rangeSettings{}
+	settings := rangeSettings{parallel: r.settings.parallel}
 	if err := settings.check(op, rng); err != nil || rng.Empty() {
 		return Checksum{}, err
 	}

@@ -9,7 +9,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// pruneBatch is the most records that one transaction of Prune deletes.
+// pruneBatch is the most records that one transaction of Prune deletes. At four round trips of 30 ms that is 1,000 a
+// second. A larger batch would conflict more often with new holders.
 const pruneBatch = 128
 
 // Get returns the holder of key at the snapshot's timestamp. It fails with [app.ErrNotFound] if the key has no live

@@ -17,6 +17,7 @@ func destroyRangeCommand(t *target) *cobra.Command {
 	bounds := rangeFlags{requireExplicit: true, crossesKeyspaces: true}
 	var since string
 	var yes, asJSON bool
+	var parallel parallelFlag
 	cmd := &cobra.Command{
 		Use: "destroy-range", Short: "Remove a range of keys from all disks, irreversibly", Args: exactArgs(0),
 		Long: "Remove a range from the disks of all stores at once. Use it only for keys that are never used again:\n" +
@@ -51,7 +52,7 @@ func destroyRangeCommand(t *target) *cobra.Command {
 						return err
 					}
 				}
-				err = db.Admin().DestroyRange(ctx, r, tikvx.UnusedSince(unused))
+				err = parallel.admin(db).DestroyRange(ctx, r, tikvx.UnusedSince(unused))
 				switch {
 				case !asJSON:
 				case err == nil:
@@ -64,6 +65,7 @@ func destroyRangeCommand(t *target) *cobra.Command {
 		},
 	}
 	bounds.add(cmd)
+	parallel.add(cmd, "")
 	cmd.Flags().StringVar(&since, "unused-since", "", "nothing has used the range since this\n"+pastTimeHelp)
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object, also for the timestamp that the second call needs")

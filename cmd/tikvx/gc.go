@@ -19,6 +19,7 @@ import (
 type gcFlags struct {
 	keep, every                    time.Duration
 	once, dryRun, besideTiDB, json bool
+	parallel                       parallelFlag
 }
 
 func gcCommand(t *target) *cobra.Command {
@@ -49,6 +50,7 @@ func gcCommand(t *target) *cobra.Command {
 			})
 		},
 	}
+	c.parallel.add(cmd, "")
 	flags := cmd.Flags()
 	flags.Var(newDurationFlag(&c.keep, 0), "keep", "`TIME` for which old versions can be read, as 10m")
 	flags.Var(newDurationFlag(&c.every, 0), "every", "`TIME` between two rounds (default: --keep, but at most 10m)")
@@ -92,7 +94,7 @@ func (c *gcFlags) options() []tikvx.GCOption {
 
 func (c *gcFlags) collect(ctx context.Context, db *tikvx.Client, t *target) error {
 	watch, end := t.showGCProgress()
-	report, err := db.Admin().GC(ctx, c.keep, append(c.options(), watch)...)
+	report, err := c.parallel.admin(db).GC(ctx, c.keep, append(c.options(), watch)...)
 	end()
 	if err != nil {
 		return err
@@ -122,7 +124,7 @@ func (c *gcFlags) serve(ctx context.Context, db *tikvx.Client, t *target) error 
 			stop(outputError{err})
 		}
 	})
-	err := db.Admin().ServeGC(ctx, c.keep, append(c.options(), each)...)
+	err := c.parallel.admin(db).ServeGC(ctx, c.keep, append(c.options(), each)...)
 	if ctx.Err() == nil {
 		return err
 	}

@@ -14,6 +14,7 @@ func gcEstimateCommand(t *target) *cobra.Command {
 	var bounds rangeFlags
 	var keep time.Duration
 	var asJSON bool
+	var parallel parallelFlag
 	cmd := &cobra.Command{
 		Use: "estimate", Short: "Estimate how much garbage the stores have", Args: exactArgs(0),
 		Long: "Estimate the old versions in a range that no snapshot within --keep needs. The command scans all\n" +
@@ -26,7 +27,7 @@ func gcEstimateCommand(t *target) *cobra.Command {
 				return err
 			}
 			return t.run(cmd, job{needsPD: true, longRunning: true, do: func(ctx context.Context, db *tikvx.Client) error {
-				g, err := db.Admin().EstimateGarbage(ctx, r, keep)
+				g, err := parallel.admin(db).EstimateGarbage(ctx, r, keep)
 				if err != nil {
 					return err
 				}
@@ -45,6 +46,7 @@ func gcEstimateCommand(t *target) *cobra.Command {
 		},
 	}
 	bounds.add(cmd)
+	parallel.add(cmd, "")
 	cmd.Flags().Var(newDurationFlag(&keep, 10*time.Minute), "keep", "`TIME` for which snapshots are to be readable")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
 	return cmd

@@ -38,9 +38,7 @@ func locksCommand(t *target) *cobra.Command {
 			switch {
 			case l.older < 0:
 				return usageError("--older is negative")
-			case l.parallel != 0 && !l.resolve:
-				return usageError("--parallel needs --resolve")
-			case l.waits && (l.resolve || l.older > 0 || l.bounds.hasBounds()):
+			case l.waits && (l.resolve || l.parallel != 0 || l.older > 0 || l.bounds.hasBounds()):
 				return usageError("--waits covers the whole cluster, and accepts no other flag than --json")
 			}
 			r, err := l.bounds.parse()
@@ -67,7 +65,7 @@ func locksCommand(t *target) *cobra.Command {
 		},
 	}
 	l.bounds.add(cmd)
-	l.parallel.add(cmd, "with --resolve, ")
+	l.parallel.add(cmd, "")
 	flags := cmd.Flags()
 	flags.Var(newDurationFlag(&l.older, 0), "older", "only locks of transactions that began longer than `TIME` ago")
 	flags.BoolVar(&l.resolve, "resolve", false, "remove the locks of dead clients: committed ones take effect, others\n"+
@@ -90,7 +88,7 @@ func (l *locksFlags) print(
 ) error {
 	out := tabwriter.NewWriter(t.out, 0, 0, 2, ' ', 0)
 	n := 0
-	for found, err := range db.Admin().Locks(ctx, r, before) {
+	for found, err := range l.parallel.admin(db).Locks(ctx, r, before) {
 		if err != nil {
 			_ = out.Flush() // print the rows that were read before the error
 			return err

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 
@@ -13,12 +14,16 @@ import (
 // confirmation prompt.
 const maxParallel = 64
 
+// defaultParallel is the default of --parallel.
+const defaultParallel = 8
+
 // parallelFlag is the flag --parallel of the commands that process a key range. It is 0 if the flag is not set.
 type parallelFlag int
 
 // add declares the flag. condition says when the flag applies, and is the start of its help text.
 func (p *parallelFlag) add(cmd *cobra.Command, condition string) {
-	help := fmt.Sprintf("%sprocess `N` regions concurrently, %d at most (default 8)", condition, maxParallel)
+	help := fmt.Sprintf("%sprocess `N` regions concurrently, %d at most (default %d)", condition, maxParallel,
+		defaultParallel)
 	cmd.Flags().Var(p, "parallel", help)
 }
 
@@ -28,6 +33,11 @@ func (p *parallelFlag) option() tikvx.RangeOption {
 		return nil
 	}
 	return tikvx.Parallel(int(*p))
+}
+
+// admin returns the client's Admin, with the flag's value or its default.
+func (p *parallelFlag) admin(db *tikvx.Client) *tikvx.Admin {
+	return db.Admin().WithParallel(cmp.Or(int(*p), defaultParallel))
 }
 
 // Set implements pflag.Value.

@@ -16,6 +16,7 @@ import (
 func TestParallelLimitsConcurrency(t *testing.T) {
 	for verb, args := range map[string][]string{
 		"DeleteRange":               {"delete-range", "--all-versions", "--yes"},
+		"Scan":                      {"gc", "estimate"},
 		"ScanLock":                  {"locks", "--resolve"},
 		"PrepareFlashbackToVersion": {"flashback", "--yes", "--job", filepath.Join(t.TempDir(), "job.json")},
 	} {
@@ -45,8 +46,9 @@ func TestInvalidParallelIsRejected(t *testing.T) {
 	for line, want := range map[string]string{
 		"delete-range --all --parallel 2":                "--parallel needs --all-versions",
 		"delete-range --all --all-versions --parallel 0": "not a number from 1 to 64",
-		"locks --parallel 2":                             "--parallel needs --resolve",
+		"locks --waits --parallel 2":                     "accepts no other flag",
 		"locks --resolve --parallel 65":                  "not a number from 1 to 64",
+		"gc --keep 1m --parallel 65":                     "not a number from 1 to 64",
 		"flashback --parallel many":                      "not a number from 1 to 64",
 	} {
 		status, _, stderr := call(t, strings.Fields(line)...)

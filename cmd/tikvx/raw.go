@@ -32,6 +32,7 @@ func rawCommand(t *target) *cobra.Command {
 func rawChecksumCommand(t *target) *cobra.Command {
 	var bounds rangeFlags
 	var asJSON bool
+	var parallel parallelFlag
 	cmd := &cobra.Command{
 		Use: "checksum", Short: "Print a checksum of the raw keys of a range", Args: exactArgs(0),
 		Long: "Print the checksum of the raw key-value pairs in a range, with their number and their size in bytes.\n" +
@@ -47,7 +48,7 @@ func rawChecksumCommand(t *target) *cobra.Command {
 			return t.run(cmd, job{
 				raw: true, needsPD: true, longRunning: true,
 				do: func(ctx context.Context, db *tikvx.Client) error {
-					sum, err := db.Raw().Checksum(ctx, r)
+					sum, err := db.Raw().WithParallel(int(parallel)).Checksum(ctx, r)
 					if err != nil {
 						return err
 					}
@@ -66,6 +67,7 @@ func rawChecksumCommand(t *target) *cobra.Command {
 		},
 	}
 	bounds.add(cmd)
+	parallel.add(cmd, "")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
 	return cmd
 }

@@ -14,6 +14,7 @@ import (
 type splitFlags struct {
 	keys                         keyFlags
 	raw, scatter, noWait, asJSON bool
+	parallel                     parallelFlag
 }
 
 func splitCommand(t *target) *cobra.Command {
@@ -46,6 +47,7 @@ func splitCommand(t *target) *cobra.Command {
 		},
 	}
 	s.keys.addFormat(cmd)
+	s.parallel.add(cmd, "")
 	flags := cmd.Flags()
 	flags.BoolVar(&s.raw, "raw", false, "the keys are raw keys")
 	flags.BoolVar(&s.scatter, "scatter", false, "spread the regions over the stores, and wait until they have moved")
@@ -74,7 +76,7 @@ func (s *splitFlags) parse(ctx context.Context, t *target, args []string) ([][]b
 }
 
 func (s *splitFlags) split(ctx context.Context, db *tikvx.Client, t *target, keys [][]byte) error {
-	admin := db.Admin()
+	admin := s.parallel.admin(db)
 	if s.raw {
 		admin = admin.Raw()
 	}

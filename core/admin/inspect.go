@@ -31,7 +31,8 @@ type Inspect struct {
 	spec  InspectSpec
 	state inspectState
 	call  route.Call
-	// rangeInRegion is the part of the range that lies in the region.
+	// rangeInRegion is the part of the range that lies in the region. It is valid if located is set.
+	located       bool
 	rangeInRegion ports.KeyRange            `fp:"shared"`
 	scanRequest   ports.ScanLockRequest     `fp:"-"`
 	mvccRequest   ports.MvccGetByKeyRequest `fp:"-"`
@@ -81,6 +82,17 @@ func (m *Inspect) Done() bool { return m.state == inspectFinished }
 // Step implements [sm.Machine].
 func (m *Inspect) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Visit("admin.Inspect", inspectStates[m.state], ev.Kind)
+	if m.Done() {
+		return
+	}
+	m.step(env, ev, out)
+	if m.Done() {
+		out.Answer()
+	}
+}
+
+// step is Step without the answer to the caller, for use as a child machine.
+func (m *Inspect) step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Enter(hopCall)
 	switch {
 	case m.state == inspectIdle && ev.Kind == ports.EventStart:
@@ -103,11 +115,11 @@ func (m *Inspect) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if m.state == inspectRouted && m.call.State() == route.Finished {
 		m.onResult()
 		m.state = inspectFinished
-		out.Answer()
 	}
 }
 
 func (m *Inspect) request(env *sm.Env) ports.Request {
+	m.located = true
 	m.rangeInRegion = fanout.Clip(env, m.spec.Range, m.call.Region().Range)
 	if m.spec.Verb == ports.VerbMvccGetByKey {
 		m.mvccRequest = ports.MvccGetByKeyRequest{Key: m.spec.Range.Start}
@@ -194,17 +206,22 @@ func (m *Inspect) CloneInto(dst *Inspect) {
 
 // Fingerprint implements [sm.Machine].
 func (m *Inspect) Fingerprint(h *sm.Hash) {
-	h.Uint(uint64(m.spec.Verb))
-	h.Range(m.spec.Range)
-	h.TS(m.spec.MaxTS)
-	h.Int(m.spec.Limit)
-	h.Instant(m.spec.Deadline)
+	m.spec.fingerprint(h)
 	h.Uint(uint64(m.state))
 	m.call.Fingerprint(h)
+	h.Bool(m.located)
 	h.Range(m.rangeInRegion)
 	h.Range(m.remaining)
 	h.Bool(m.more)
 	m.failure.Fingerprint(h)
+}
+
+func (s *InspectSpec) fingerprint(h *sm.Hash) {
+	h.Uint(uint64(s.Verb))
+	h.Range(s.Range)
+	h.TS(s.MaxTS)
+	h.Int(s.Limit)
+	h.Instant(s.Deadline)
 }
 
 // String implements [sm.Machine].

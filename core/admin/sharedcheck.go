@@ -42,7 +42,7 @@ const (
 // hopCheck is the address component that routes events to a worker's sharedCheck.
 const hopCheck = 1
 
-// checkPage is the number of locks in a page.
+// checkPage is the number of locks in a page: 34,000 a second for each worker at a round trip of 30 ms.
 const checkPage = 1024
 
 // start begins to scan keys, which lie in one region.

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"time"
 
@@ -17,6 +18,8 @@ type SplitSpec struct {
 	Keys [][]byte `fp:"shared"`
 	// Raw is true if the keys are raw keys.
 	Raw bool
+	// Workers is the number of regions that are split concurrently, or 0 for the default.
+	Workers int
 	// Patience is the timeout of one request, including its retries. Only Deadline limits the whole job.
 	Patience time.Duration
 	Deadline ports.Instant
@@ -60,10 +63,10 @@ const (
 var splitStates = [...]string{"idle", "working", "finished"}
 
 const (
-	// splitWorkers is the number of regions that are split concurrently.
+	// splitWorkers is the default of [SplitSpec].Workers.
 	splitWorkers = 8
 	// maxSplitKeys and maxSplitBytes limit one request, which becomes a single Raft log entry and creates one peer per key
-	// on each store.
+	// on each store. They allow 8,500 new regions a second for each worker at a round trip of 30 ms.
 	maxSplitKeys  = 256
 	maxSplitBytes = 256 << 10
 	// The event tokens of worker i begin with hopSplits+i.
@@ -114,7 +117,7 @@ func (m *Split) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	rules := fanout.Rules{Call: route.Spec{
 		Verb: ports.VerbSplitRegion, Deadline: min(m.spec.Deadline, now.Add(m.spec.Patience)),
 	}}
-	for m.busyWorkers() < splitWorkers {
+	for m.busyWorkers() < cmp.Or(m.spec.Workers, splitWorkers) {
 		i := m.fan.Next(env, now, &rules, out)
 		if i < 0 {
 			break
@@ -272,6 +275,7 @@ func (m *Split) CloneInto(dst *Split) {
 func (m *Split) Fingerprint(h *sm.Hash) {
 	h.Keys(m.spec.Keys)
 	h.Bool(m.spec.Raw)
+	h.Int(m.spec.Workers)
 	h.Uint(uint64(m.spec.Patience))
 	h.Instant(m.spec.Deadline)
 	h.Uint(uint64(m.state))

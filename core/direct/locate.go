@@ -52,7 +52,8 @@ const (
 
 var waitStates = [...]string{"idle", "waiting", "finished"}
 
-// maxPieces limits the pieces of one operation, so that a slow caller gets recent regions.
+// maxPieces limits the pieces of one operation, so that a slow caller gets recent regions. The next operation
+// needs no round trip if its regions are cached.
 const maxPieces = 128
 
 // Init prepares the machine, and EventStart starts it.

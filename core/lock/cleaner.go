@@ -50,7 +50,8 @@ type cleanupWorker struct {
 }
 
 const (
-	// maxCleanupWorkers limits the number of transactions that are cleaned up concurrently.
+	// maxCleanupWorkers limits the number of transactions that are cleaned up concurrently: 2,100 a second at a round
+	// trip of 30 ms. No caller waits for them, and a lock that stays is resolved by the next call that meets it.
 	maxCleanupWorkers = 64
 	// maxQueuedKeys limits the number of keys that wait for a worker.
 	maxQueuedKeys = 16 << 10

@@ -90,7 +90,8 @@ const (
 	rangeResolving
 )
 
-// scanLockLimit is the number of locks per ScanLock page (client-go: GCScanLockLimit).
+// scanLockLimit is the number of locks per ScanLock page (client-go: GCScanLockLimit). With three round trips of
+// 30 ms for a page, each worker resolves 11,000 locks a second, if they belong to few transactions.
 const scanLockLimit = 1024
 
 // maxRejections is how often resolving a page may be rejected before the job fails.

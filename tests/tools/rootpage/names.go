@@ -94,11 +94,11 @@ var methodGroups = map[string][]methodGroup{
 		{"writes", "Put BatchPut Delete BatchDelete DeleteRange"},
 		{"atomic writes", "CompareAndSwap PutIfAbsent CompareAndDelete"},
 		{"computation on the stores", "Checksum Coprocessor"},
-		{"options", "With Limits"},
+		{"options", "With WithParallel Limits"},
 	},
 	"Admin": {
 		{"cluster", "ClusterID Stores MinTimestamp ExternalTimestamp SetExternalTimestamp"},
-		{"regions", "Regions Buckets SplitRegions Scattering ForEachRegion Raw"},
+		{"regions", "Regions Buckets SplitRegions Scattering ForEachRegion WithParallel Raw"},
 		{"keyspaces", "Keyspaces CreateKeyspace SetKeyspaceState"},
 		{"versions and locks", "Versions Locks LockWaits TxnStatus ResolveLocks"},
 		{"garbage collection", "GC ServeGC GCState EstimateGarbage SetBarrier DeleteBarrier " +
