@@ -81,7 +81,7 @@ func TestContextComesFirst(t *testing.T) {
 			"Finished", "Snapshot", "Mark", "Written", "Writes", "Configure", "ReadOnly",
 		},
 		"Snapshot": {"TS", "With"},
-		"Raw":      {"With", "Limits"},
+		"Raw":      {"With", "WithParallel", "Limits"},
 	}
 	context := reflect.TypeFor[context.Context]()
 	for _, typ := range []reflect.Type{

@@ -228,7 +228,7 @@ func ExampleAdmin_gc() {
 			return
 		}
 		fmt.Printf("blocked by %q, %d locks to resolve\n", plan.BlockedBy, plan.Locks)
-		report, err := db.Admin().GC(ctx, 10*time.Minute) // takes 100 seconds or more
+		report, err := db.Admin().WithParallel(64).GC(ctx, 10*time.Minute) // takes 100 seconds or more
 		fmt.Println(report.Locks, "locks resolved,", err)
 	})
 	// Output:

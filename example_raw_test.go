@@ -124,7 +124,7 @@ func ExampleRaw_checksum() {
 	defer duplicate.Close(ctx)
 
 	a, err := db.Raw().Checksum(ctx, tikvx.KeyRange{})
-	b, otherErr := duplicate.Raw().Checksum(ctx, tikvx.KeyRange{})
+	b, otherErr := duplicate.Raw().WithParallel(64).Checksum(ctx, tikvx.KeyRange{})
 	fmt.Println(a == b, a.Pairs, errors.Join(err, otherErr))
 	// Output: true 30 <nil>
 }

@@ -124,7 +124,10 @@ var adminMethods = map[string]struct {
 		return err
 	}},
 
-	"Raw":       {takesNoKeys, false, func(s *adminFixture) error { return errorOf(s.admin.Raw().Stores(s.ctx)) }},
+	"Raw": {takesNoKeys, false, func(s *adminFixture) error { return errorOf(s.admin.Raw().Stores(s.ctx)) }},
+	"WithParallel": {takesNoKeys, false, func(s *adminFixture) error {
+		return errorOf(s.admin.WithParallel(2).Stores(s.ctx))
+	}},
 	"Stores":    {call: func(s *adminFixture) error { return errorOf(s.admin.Stores(s.ctx)) }},
 	"LockWaits": {call: func(s *adminFixture) error { return errorOf(s.admin.LockWaits(s.ctx)) }},
 	"ClusterID": {call: func(s *adminFixture) error {

@@ -31,9 +31,10 @@ var undrawn = map[string]string{
 	"WithKeepalive": transportOnly, "WithDialOptions": transportOnly, "WithoutFrameEdits": transportOnly,
 	"DryRun": gcOnly, "UpTo": gcOnly, "OwnKeyspace": gcOnly, "Every": gcOnly, "BesideTiDB": gcOnly,
 	"OnRound": gcOnly, "OnGCProgress": gcOnly,
-	"SkipLockScan": "only Admin.DeleteRange reads it, which destroys the versions that the checks read",
-	"UnusedSince":  "only Admin.DestroyRange takes it, which destroys the versions that the checks read",
-	"WatchBuffer":  watchOnly, "Client.Watch": watchOnly, "Client.WaitForChange": watchOnly,
+	"SkipLockScan":     "only Admin.DeleteRange reads it, which destroys the versions that the checks read",
+	"UnusedSince":      "only Admin.DestroyRange takes it, which destroys the versions that the checks read",
+	"Raw.WithParallel": "only Raw.Checksum reads it, whose regions are independent",
+	"WatchBuffer":      watchOnly, "Client.Watch": watchOnly, "Client.WaitForChange": watchOnly,
 	"WithoutPrevious": watchOnly, "Client.Follow": watchOnly,
 }
 

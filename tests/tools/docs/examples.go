@@ -92,7 +92,7 @@ func typeOf(e ast.Expr, vars map[string]string) string {
 		switch name := method.Sel.Name; {
 		case name == "Admin", name == "Raw" && receiver == "":
 			return name
-		case slices.Contains([]string{"Raw", "With"}, name):
+		case slices.Contains([]string{"Raw", "With", "WithParallel"}, name):
 			return receiver
 		}
 	}
