@@ -46,7 +46,7 @@ func newSpreadCluster(t *testing.T, cfg sim.Config, regions int) *spreadCluster 
 	for i := 1; i < regions; i++ {
 		bounds = append(bounds, fmt.Sprintf("k%07d", i))
 	}
-	cfg.Stores = atScale(99, 9)
+	cfg.Stores = atScale(63, 9) // the simulator has at most 64
 	c := &spreadCluster{
 		cluster: newClusterWith(t, cfg, bounds...), stores: cfg.Stores, regions: regions,
 		random: rand.New(rand.NewPCG(1, 2)),
