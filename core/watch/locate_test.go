@@ -46,3 +46,13 @@ func TestRoundAfterAFullBufferProbesFewRegions(t *testing.T) {
 	r.regionError(300, ports.FaultNotLeader)
 	require.Equal(t, []string{"k000300"}, probed)
 }
+
+func TestSlowScansAreNotBlamedOnPD(t *testing.T) {
+	r := newRig(t, Spec{}, "f")
+	r.begin()
+	r.env.SafePoint.Checked = true
+	r.rows(2, initialized)
+	require.Equal(t, start, r.safePoint.limit())
+	r.report.idle = reportTicks
+	require.Equal(t, "the scan of region 1 on store 1", r.waitingFor())
+}

@@ -149,7 +149,7 @@ func (w *Watch) waitingFor() string {
 		return "the body of its loop"
 	case w.state == watchFetching, w.stall.state == stallFetching && w.report.ended.awaitsPD():
 		return "a timestamp from PD"
-	case w.safePoint.limit() <= w.caller.through:
+	case w.awaitsSafePoint():
 		return "the GC safe point from PD"
 	}
 	for _, s := range w.spans.inOrder() {
@@ -158,6 +158,13 @@ func (w *Watch) waitingFor() string {
 		}
 	}
 	return ""
+}
+
+// awaitsSafePoint reports whether the check of the safe point is what holds the watch back. While the scans of many
+// regions end one after another, a check is always in flight, although PD responds promptly.
+func (w *Watch) awaitsSafePoint() bool {
+	awaitsSpan := w.state == watchFollowing && w.spans.lowest() <= w.caller.through
+	return w.safePoint.limit() <= w.caller.through && (!awaitsSpan || w.report.ended.awaitsPD())
 }
 
 func (w *Watch) spanWaitingFor(s *span) string {
