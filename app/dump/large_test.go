@@ -93,12 +93,12 @@ func TestLargeDumpIsNotBoundByRoundTrips(t *testing.T) {
 		// goal is in MB/s.
 		goal float64
 	}{
-		{farCluster{regions: 9, regionSize: 10e6, rowSize: 1000}, 100},
+		{farCluster{regions: 15, regionSize: 5e6, rowSize: 1000}, 100},
 		{farCluster{regions: 16, regionSize: 3e6, rowSize: 100}, 40},
 	} {
 		c := row.small
 		if os.Getenv("TIKVX_FULL_SIZE") == "1" {
-			c.regions, c.regionSize = 16, 96e6
+			c.regions, c.regionSize = 16, min(96e6, 240_000*c.rowSize) // the number of rows limits the test's time
 		}
 		c.run(t, func(t *testing.T, db *app.Client) {
 			var began time.Time // after the requests that precede the first line, whose number is fixed
