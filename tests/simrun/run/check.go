@@ -141,7 +141,8 @@ func (r *simulation) settle() {
 	db, _ := r.open("audit", r.report.Seed)
 	w.Go("audit", func(t *sim.Task) {
 		for !done {
-			ctx, cancel := embed.Context(w, load.CallTimeout)
+			// A crashed client's lock can outlive CallTimeout: its TTL is as long, and PD's clock may have been ahead.
+			ctx, cancel := embed.Context(w, 2*load.CallTimeout)
 			if err := r.workload.Settle(ctx, db); err != nil {
 				r.failf("the audit failed in a healed cluster: %v", err)
 			}
