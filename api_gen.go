@@ -328,11 +328,12 @@ func WithEmptyValues() ClientOption { return app.WithEmptyValues() }
 // default is 0, no limit; a negative n causes [ErrMisuse].
 //
 // Further requests wait in the client: those with [HighPriority] first, those with
-// [LowPriority] last, and otherwise in the order of their arrival. A request whose call is
-// cancelled or reaches its deadline meanwhile is certainly not sent, and
-// [app.Error.Awaited] names the store. A replica read that has waited as long as one
-// attempt may take tries the next replica. Hooks and [Cost] see the wait as a pause with
-// the reason "storeLimit".
+// [LowPriority] last, and otherwise in the order of their arrival. Once requests time out
+// in the queue, the oldest yield to those that can still succeed, and one with less time
+// left than the store needs is not sent. A request whose call is cancelled or reaches its
+// deadline meanwhile is certainly not sent, and [app.Error.Awaited] names the store. A
+// replica read that has waited as long as one attempt may take tries the next replica.
+// Hooks and [Cost] see the wait as a pause with the reason "storeLimit".
 //
 // If a store's queue has not moved for a second, or a call times out in the queue, the
 // client checks whether the region's leader has moved. The call keeps its place in the
@@ -346,6 +347,19 @@ func WithEmptyValues() ClientOption { return app.WithEmptyValues() }
 // are exempt too. Prewrites are not exempt. A streamed coprocessor request counts only
 // until its first reply.
 func WithStoreLimit(n int) ClientOption { return app.WithStoreLimit(n) }
+
+// WithoutOverloadControl makes the client send requests to an overloaded store as fast as
+// they are made.
+//
+// By default, a store that rejects requests, lets them time out or builds up a queue gets
+// a window: a limit on the reads, or the writes, in flight, which keeps its queue short
+// enough for the callers' deadlines. Further requests wait in the client, as under
+// [WithStoreLimit] and with the same exemptions. Prewrites of transactions that hold locks
+// go first, as do requests with both [HighPriority] and [Unlimited], such as those of
+// leases. A call that times out meanwhile fails with [ErrUnavailable], and
+// [Awaited].Overloaded is set. The window is removed two seconds after the overload has
+// ended.
+func WithoutOverloadControl() ClientOption { return app.WithoutOverloadControl() }
 
 // WithConnections sets the maximum number of connections that carry requests to one store,
 // from 1 to 64. The default, which 0 selects, is 4. The option has no effect on a client
@@ -1969,10 +1983,13 @@ func ParseTxnID(text string) (TxnID, error) { return app.ParseTxnID(text) }
 //		// Age is that transaction's age when its lock was last checked, or 0 if it was never
 //		// checked.
 //		Age time.Duration
-//		// Store is the store to which a request was not sent yet because of WithStoreLimit, or 0.
+//		// Store is the store to which a request was not sent yet because of WithStoreLimit or an
+//		// overload, or 0.
 //		Store StoreID
 //		// Admission is true if a request was not sent yet because an AdmitHook had not returned.
 //		Admission bool
+//		// Overloaded is true if Store was overloaded; see WithoutOverloadControl.
+//		Overloaded bool
 //	}
 type Awaited = app.Awaited
 
@@ -3001,8 +3018,18 @@ type Health = app.Health
 //		// Via is the store that forwards requests while this store is unreachable, or 0; see
 //		// WithForwarding.
 //		Via StoreID
+//		// Reads and Writes show whether the store is overloaded, and the requests that wait for
+//		// it.
+//		Reads, Writes StoreLoad
 //	}
 type StoreHealth = app.StoreHealth
+
+// StoreLoad describes a client's reads, or its writes, at one store.
+//
+// [app.StoreLoad] is declared as:
+//
+//	type StoreLoad limit.Load
+type StoreLoad = app.StoreLoad
 
 // CachedRegion is an entry of the client's region cache, without its key range.
 //

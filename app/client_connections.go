@@ -146,9 +146,11 @@ func (c *Client) driverKnobs() sm.Knobs {
 // negative n causes [ErrMisuse].
 //
 // Further requests wait in the client: those with [HighPriority] first, those with [LowPriority] last, and otherwise in
-// the order of their arrival. A request whose call is cancelled or reaches its deadline meanwhile is certainly not
-// sent, and [Error.Awaited] names the store. A replica read that has waited as long as one attempt may take tries the
-// next replica. Hooks and [Cost] see the wait as a pause with the reason "storeLimit".
+// the order of their arrival. Once requests time out in the queue, the oldest yield to those that can still succeed,
+// and one with less time left than the store needs is not sent. A request whose call is cancelled or reaches its
+// deadline meanwhile is certainly not sent, and [Error.Awaited] names the store. A replica read that has waited as long
+// as one attempt may take tries the next replica. Hooks and [Cost] see the wait as a pause with the reason
+// "storeLimit".
 //
 // If a store's queue has not moved for a second, or a call times out in the queue, the client checks whether the
 // region's leader has moved. The call keeps its place in the queue during that check. A commit sends the prewrite of
@@ -163,6 +165,20 @@ func WithStoreLimit(n int) ClientOption { return storeLimit(n) }
 type storeLimit int
 
 func (o storeLimit) applyClient(s *clientSettings) { s.storeLimit = int(o) }
+
+// WithoutOverloadControl makes the client send requests to an overloaded store as fast as they are made.
+//
+// By default, a store that rejects requests, lets them time out or builds up a queue gets a window: a limit on the
+// reads, or the writes, in flight, which keeps its queue short enough for the callers' deadlines. Further requests wait
+// in the client, as under [WithStoreLimit] and with the same exemptions. Prewrites of transactions that hold locks go
+// first, as do requests with both [HighPriority] and [Unlimited], such as those of leases. A call that times out
+// meanwhile fails with [ErrUnavailable], and [Awaited].Overloaded is set. The window is removed two seconds after the
+// overload has ended.
+func WithoutOverloadControl() ClientOption { return noWindows{} }
+
+type noWindows struct{}
+
+func (noWindows) applyClient(s *clientSettings) { s.noWindows = true }
 
 // Limits of the options for connections to stores.
 const (

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app/drive"
+	"github.com/tikvx/tikvx/core/limit"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -60,7 +61,12 @@ type StoreHealth struct {
 	Busy, Slow bool
 	// Via is the store that forwards requests while this store is unreachable, or 0; see [WithForwarding].
 	Via ports.StoreID
+	// Reads and Writes show whether the store is overloaded, and the requests that wait for it.
+	Reads, Writes StoreLoad
 }
+
+// StoreLoad describes a client's reads, or its writes, at one store.
+type StoreLoad = limit.Load
 
 // Health returns the client's current view of the cluster. It sends no request. Safe for concurrent use.
 func (c *Client) Health() Health {
@@ -82,9 +88,10 @@ func (c *Client) Health() Health {
 		if s.State == ports.StoreTombstone {
 			continue
 		}
+		reads, writes := c.driver.Load(s.ID)
 		h.Stores = append(h.Stores, StoreHealth{
 			ID: s.ID, Address: s.Address, Suspect: s.Liveness == sm.Suspect, Unreachable: s.Liveness == sm.Unreachable,
-			Busy: s.BusyUntil > now, Slow: s.SlowUntil > now, Via: s.Via.Store,
+			Busy: s.BusyUntil > now, Slow: s.SlowUntil > now, Via: s.Via.Store, Reads: reads, Writes: writes,
 		})
 	}
 	return h

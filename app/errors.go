@@ -346,10 +346,12 @@ type Awaited struct {
 	Holder ports.Timestamp
 	// Age is that transaction's age when its lock was last checked, or 0 if it was never checked.
 	Age time.Duration
-	// Store is the store to which a request was not sent yet because of [WithStoreLimit], or 0.
+	// Store is the store to which a request was not sent yet because of [WithStoreLimit] or an overload, or 0.
 	Store ports.StoreID
 	// Admission is true if a request was not sent yet because an [AdmitHook] had not returned.
 	Admission bool
+	// Overloaded is true if Store was overloaded; see [WithoutOverloadControl].
+	Overloaded bool
 }
 
 // text returns the suffix that describes the wait in an error message.
@@ -369,6 +371,9 @@ func (w *Awaited) text() string {
 	}
 	if w.Store != 0 {
 		s += "; waited at the limit of requests in flight to store " + strconv.FormatUint(uint64(w.Store), 10)
+	}
+	if w.Overloaded {
+		s += ", which is overloaded"
 	}
 	return s
 }

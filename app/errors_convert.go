@@ -279,7 +279,7 @@ func awaitedOf(f *sm.Failure) Awaited {
 	default:
 		return Awaited{}
 	}
-	w := Awaited{PD: f.Wait.PD, Holder: f.Wait.Holder, Store: f.Wait.Store}
+	w := Awaited{PD: f.Wait.PD, Holder: f.Wait.Holder, Store: f.Wait.Store, Overloaded: f.Wait.Overloaded}
 	if w.PD == sm.WaitAdmission {
 		w.PD, w.Admission = "", true
 	}

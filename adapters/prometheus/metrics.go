@@ -31,6 +31,7 @@ type Metrics struct {
 	locks, commits, jobs, jobErrors        *prometheus.CounterVec
 	lockWait, keysCommitted, bytesWritten  prometheus.Counter
 	operations, regions, txns, lockCleanup *prometheus.Desc
+	load                                   loadMetrics
 	watchLag                               prometheus.Histogram
 	watchChanges, watchRegistrations       prometheus.Counter
 
@@ -94,12 +95,13 @@ func New() *Metrics {
 		regions:     gauge("cached_regions", "Regions in the region caches of the watched clients."),
 		txns:        gauge("cached_transactions", "Entries in the clients' transaction status caches."),
 		lockCleanup: gauge("lock_cleanups", "Finished transactions whose locks are being removed."),
+		load:        newLoadMetrics(),
 		clients:     map[*app.Client]struct{}{},
 	}
 }
 
 // Watch includes db in the gauges of running operations, cached regions, cached transaction statuses and lock cleanups,
-// until stop is called.
+// and in the metrics of overloaded stores, until stop is called.
 func (m *Metrics) Watch(db *app.Client) (stop func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -123,7 +125,9 @@ func (m *Metrics) Describe(to chan<- *prometheus.Desc) {
 	for _, c := range m.collectors() {
 		c.Describe(to)
 	}
-	for _, d := range []*prometheus.Desc{m.operations, m.regions, m.txns, m.lockCleanup} {
+	for _, d := range []*prometheus.Desc{
+		m.operations, m.regions, m.txns, m.lockCleanup, m.load.window, m.load.queued, m.load.shed,
+	} {
 		to <- d
 	}
 }
@@ -132,6 +136,7 @@ func (m *Metrics) Describe(to chan<- *prometheus.Desc) {
 func (m *Metrics) Collect(to chan<- prometheus.Metric) {
 	var sum app.Usage
 	known := map[ports.StoreID]bool{}
+	loads := storeLoads{}
 	m.mu.Lock()
 	for db := range m.clients {
 		u := db.Usage()
@@ -141,10 +146,12 @@ func (m *Metrics) Collect(to chan<- prometheus.Metric) {
 		sum.Cleaning += u.Cleaning
 		for _, s := range db.Health().Stores {
 			known[s.ID] = true
+			loads.add(&s)
 		}
 	}
 	m.mu.Unlock()
 	m.failures.expire(known)
+	m.load.collect(to, loads)
 	for _, c := range m.collectors() {
 		c.Collect(to)
 	}

@@ -85,8 +85,7 @@ type Driver struct {
 	messages   messagePool
 	sleeps     *Pool[sleep]
 	draws      atomic.Uint64
-	// slots is nil without Knobs.StoreLimit.
-	slots *storeSlots
+	gates      gateSet
 	// admissions has the calls of admitters that have not returned.
 	admissions admissionSet
 	// metered is set once a call has used a [Meter].
@@ -156,9 +155,7 @@ func build(cfg Config, list []sm.Table) *Driver {
 	if calls, ok := cfg.Placement.(ports.ServiceGC); ok {
 		d.serviceGC = calls
 	}
-	if n := cfg.Knobs.StoreLimit; n > 0 {
-		d.slots = newStoreSlots(n, cfg.Timers)
-	}
+	d.gates.init()
 	d.sleeps = NewPool[sleep](d, key.Codec{})
 	d.closeWaiter = cfg.Host.NewWaiter()
 	for range 1 + operationLoops {

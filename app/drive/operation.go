@@ -89,6 +89,8 @@ type mailbox struct {
 	kept bool
 	// blocked lists the locks that the operation waits for. Only the runner changes it.
 	blocked []blockedCall
+	// sent has the requests in flight that occupy slots, including those of earlier uses.
+	sent []sentRequest
 	// parked is set while the caller runs application code: see [Op.Park]. Only the caller changes it.
 	parked bool
 }
@@ -118,9 +120,10 @@ func (o *operation) Post(ev ports.Event) {
 	if ev.Now == 0 {
 		ev.Now = o.driver.cfg.Timers.Now()
 	}
-	if slots := o.driver.slots; slots != nil && isResult(ev.Kind) {
-		// Free the slot after the event is posted, so that a store's failure can be recorded before the next request is sent.
-		defer slots.onResult(o, ev.Tok, ev.Kind, ev.Now)
+	if isResult(ev.Kind) {
+		// Pass the slot on after the event is posted, so that a store's failure can be recorded before the next request is
+		// sent.
+		defer notify(o.freeSlot(&ev)...)
 	}
 	o.mu.Lock()
 	if o.runner == unused || o.staleToken(ev.Tok) {
@@ -157,6 +160,7 @@ func (o *operation) run(ctx context.Context) error {
 		return err
 	}
 	o.entered = true
+	o.identifyCaller(ctx)
 	o.startObserving(ctx)
 	return o.runGuarded(ctx, true)
 }

@@ -67,11 +67,7 @@ func withSlots(t *testing.T, slots int, test func(t *testing.T, d *Driver, pool 
 		require.NoError(t, d.Close(t.Context()))
 		advanceTime(time.Second)
 		require.False(t, exceeded.Load())
-		d.slots.mu.Lock()
-		defer d.slots.mu.Unlock()
-		require.Empty(t, d.slots.occupied)
-		require.Empty(t, d.slots.queues)
-		require.Empty(t, d.slots.sent)
+		require.True(t, d.slotsOf(1).idle())
 	})
 }
 

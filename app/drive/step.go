@@ -18,6 +18,7 @@ func (o *operation) step() {
 		o.views = v
 		o.env.SetViews(&v.Views)
 	}
+	o.refreshWindows(ev)
 	// Events from different goroutines can arrive out of order, but the state machine's clock must never go back.
 	o.now = max(o.now, ev.Now)
 	ev.Now = o.now
@@ -86,14 +87,10 @@ func (o *operation) perform() {
 			if o.observed {
 				o.onSend(e)
 			}
-			if o.granted != nil {
-				o.useGrantedSlot(e)
-			}
+			o.occupySlot(e)
 			o.submit(e)
 		case sm.EffectOpen:
-			if o.granted != nil { // until the first reply, since a stream can stay open for any time
-				o.useGrantedSlot(e)
-			}
+			o.occupySlot(e) // until the first reply, since a stream can stay open for any time
 			o.openStream(e)
 		case sm.EffectMore:
 			o.receive(e)

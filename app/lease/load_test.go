@@ -90,3 +90,27 @@ func (w *world) leadInTurn(candidates int, opt app.TxnOption) {
 	w.readData()
 	require.Len(w, w.versions(dataKey), candidates)
 }
+
+func TestHolderThatOverloadsItsStoreKeepsItsLease(t *testing.T) {
+	cfg := twoRegions()
+	cfg.Stores, cfg.Reads, cfg.Writes = 1, sim.Capacity{PerSecond: 40}, sim.Capacity{PerSecond: 40}
+	runOn(t, cfg, func(w *world) {
+		l := w.acquire(w.ada)
+		const calls = 600
+		for i := range calls {
+			time.Sleep(2 * ttl / calls)
+			w.Go(fmt.Sprint("writer", i), func(ctx context.Context) error {
+				ctx, cancel := context.WithTimeout(ctx, ttl)
+				defer cancel()
+				_ = w.ada.Update(ctx, func(_ context.Context, tx *app.Txn) error { // only the load matters
+					return tx.Put(fmt.Append(nil, "a", i), []byte("v"))
+				}, app.HighPriority())
+				return nil
+			})
+		}
+		require.Positive(w, w.ada.Health().Stores[0].Writes.Queued)
+		w.Wait()
+		w.NoErr(context.Cause(l.Context()))
+		w.release(l)
+	})
+}

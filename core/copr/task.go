@@ -70,7 +70,7 @@ func (m *Query) maySend(t *task) bool {
 // task is started. Its pages would otherwise wait behind those of all later tasks, and so would the client's other
 // calls.
 func (m *Query) mayQueue(env *sm.Env, t *task) bool {
-	if env.Knobs.StoreLimit == 0 {
+	if !env.Throttled(sm.Reads) {
 		return true
 	}
 	for i := m.busy.Next(0); i >= 0; i = m.busy.Next(i + 1) {

@@ -1,5 +1,6 @@
-// Package limit implements the client side of resource control. [Groups] acquires resource groups' tokens from PD and
-// hands them to requests, and [Costs] computes a request's cost in request units (RU).
+// Package limit decides when a request may be sent. A [Gate] limits the requests in flight to a store, and adapts to
+// its overload. [Groups] acquires resource groups' tokens from PD and hands them to requests, and [Costs] computes a
+// request's cost in request units (RU).
 package limit
 
 import (

@@ -1,9 +1,12 @@
 package limit
 
-import "github.com/tikvx/tikvx/ports"
+import (
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
 
-// SlotClaim asks for one of the [sm.Knobs].StoreLimit slots of the store that the lookup names. The runner answers it
-// itself, because only the runner sees the results of requests whose operations have ended.
+// SlotClaim asks for a slot of the store that the lookup names. The runner answers it itself, from the store's
+// [Gate], because only the runner sees the results of requests whose operations have ended.
 //
 // A Tell event without a cause grants the slot, for the duration of the step that handles the event. If that step sends
 // a request from the claim's address to the store, the request keeps the slot until its result arrives. Otherwise the
@@ -16,6 +19,13 @@ type SlotClaim struct {
 	Priority ports.Priority
 	// Since is when the call made its first claim, so that a call that claims again keeps its place.
 	Since ports.Instant
+	// Until is the caller's deadline, or 0 if there is none.
+	Until ports.Instant
+	Lane  sm.Lane
+	// FollowUps is the number of further round trips that the caller needs before Until.
+	FollowUps uint8
+	// Urgent puts the claim before those of any priority, because locks or a lease depend on it.
+	Urgent bool
 }
 
 // SlotPause is the name under which observers see the wait for a slot.

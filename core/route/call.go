@@ -74,9 +74,11 @@ type Call struct {
 	endpoint  ports.Endpoint
 	failEpoch uint32
 	sentAt    ports.Instant
-	// queuedAt is when the call first waited under the store limit, or 0. It determines the call's place in the queue of
+	// queuedAt is when the call first claimed a slot, or 0. It determines the call's place in the queue of
 	// every store.
 	queuedAt ports.Instant
+	// overloaded means that the store had a window when the call last claimed a slot.
+	overloaded bool
 	// stream is the stream of the last attempt, if the spec asks for streams.
 	stream sm.Stream
 	// localEntry is a region entry, built from responses to this call, that is newer than the cached one. staleVersion is
@@ -264,9 +266,12 @@ func (c *Call) Send(env *sm.Env, now ports.Instant, req ports.Request, out *sm.E
 	req = env.Codec.Request(req, &out.Encoded)
 	if c.spec.Stream {
 		c.stream = out.Open(c.token(env), c.endpoint, &c.header, req, at)
-		return
+	} else {
+		out.Send(c.token(env), c.endpoint, &c.header, req, at)
 	}
-	out.Send(c.token(env), c.endpoint, &c.header, req, at)
+	if c.counts() {
+		out.Count(c.budget(now))
+	}
 }
 
 // Again routes the same spec again after a reply. It keeps the attempt history and the backoff counts.
@@ -321,7 +326,7 @@ func (c *Call) onCancel(env *sm.Env, now ports.Instant, out *sm.Effects) {
 			out.Cancel(c.stream)
 		}
 	}
-	if c.state == callQueued && now.Sub(c.queuedAt) >= minUnansweredTime {
+	if c.state == callQueued && now.Sub(c.queuedAt) >= minUnansweredTime && !c.window(env).Serving {
 		c.onNoSlot(out)
 	}
 	c.reportUnservedPeers(out)
@@ -455,7 +460,7 @@ func (c *Call) waitReason() sm.Wait {
 	case c.state == callPaying:
 		wait.PD = sm.WaitTokens
 	case c.state == callQueued:
-		wait.Store = c.endpoint.Store
+		wait.Store, wait.Overloaded = c.endpoint.Store, c.overloaded
 	case c.state == callResolving, c.endpoint.Address == "":
 		wait.PD = sm.WaitStore
 	}

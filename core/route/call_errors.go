@@ -345,8 +345,10 @@ const busyTime = 5 * time.Second
 // be tried immediately.
 func (c *Call) onBusy(env *sm.Env, now ports.Instant, f *ports.RegionFault, out *sm.Effects) {
 	t := c.editState(c.target)
-	demanded := f.Backoff
-	if demanded <= 0 {
+	demanded, soon := f.Backoff, c.retriesSoon(env, f)
+	if soon {
+		demanded = c.backoff.Next(backoff.TiKVRPC, &env.Rand, 0)
+	} else if demanded <= 0 {
 		demanded = c.backoff.Next(backoff.ServerBusy, &env.Rand, 0)
 	}
 	t.retryAt = now.Add(demanded)
@@ -356,7 +358,7 @@ func (c *Call) onBusy(env *sm.Env, now ports.Instant, f *ports.RegionFault, out 
 		reportFact(ports.Fact{Kind: ports.FactStoreBusy, Store: c.endpoint.Store, Wait: busyTime}, out)
 	}
 	if f.Wait == 0 && c.target == c.leader {
-		if !c.runsPlan() {
+		if !c.runsPlan() && !soon {
 			c.reportStalled(out)
 		}
 		if id := c.region.Peers[c.target].ID; c.round.busyPeer != id {
@@ -407,8 +409,8 @@ func (c *Call) onUnanswered(env *sm.Env, now ports.Instant, cause ports.Cause, o
 			c.reportSilent(c.target, c.endpoint.Store, out)
 		}
 		c.reportStalled(out)
-		// An attempt with a short timeout proves nothing about the store.
-		if now.Sub(c.sentAt) >= env.Knobs.ProbeTimeout {
+		// An attempt with a short timeout proves nothing about the store, nor does one in a long queue.
+		if now.Sub(c.sentAt) >= env.Knobs.ProbeTimeout && !c.window(env).Serving {
 			c.reportStoreFailed(out)
 		}
 	case ports.CauseNone, ports.CauseConnection, ports.CauseNotFound, ports.CauseHung:

@@ -9,9 +9,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// With a store limit, a call waits for a slot of the target's store before each attempt. A slot is room for one request
-// in flight. The call becomes Ready only when it has the slot. So the wait is not part of the attempt: nothing has been
-// sent, and the parent builds and checks the request afterwards.
+// With a store limit, or while the store is overloaded, a call waits for a slot of the target's store before each
+// attempt. A slot is room for one request in flight. The call becomes Ready only when it has the slot. So the wait is
+// not part of the attempt: nothing has been sent, and the parent builds and checks the request afterwards.
 //
 // A stuck store never frees its slots, and a call that only waited would never learn that the leader has moved. So each
 // wait is limited. When a wait times out, the call reports the peer to the caches, as it would after an unanswered
@@ -24,7 +24,56 @@ const minSlotWait, maxSlotWait = time.Second, 8 * time.Second
 
 // needsSlot reports whether the call must wait for a slot of the target's store.
 func (c *Call) needsSlot(env *sm.Env) bool {
-	return env.Knobs.StoreLimit > 0 && limit.NeedsSlot(c.spec.Verb) && !c.spec.Background && !env.HasSlot(c.endpoint.Store)
+	return (env.Knobs.StoreLimit > 0 || c.window(env).Active) && c.counts() && !env.HasSlot(c.endpoint.Store)
+}
+
+// counts reports whether the call's requests occupy slots.
+func (c *Call) counts() bool { return limit.NeedsSlot(c.spec.Verb) && !c.spec.Background }
+
+// window returns the window of the target's store.
+func (c *Call) window(env *sm.Env) sm.Window { return env.Windows.Of(c.endpoint.Store, c.spec.Verb) }
+
+// usefulUntil returns the time after which a response comes too late. A call that has outlived its caller has its own
+// deadline.
+func (c *Call) usefulUntil(now ports.Instant) ports.Instant {
+	if now < c.spec.Leaves {
+		return c.callerDeadline()
+	}
+	return c.spec.Deadline
+}
+
+// budget returns the [sm.Effect].Budget of the attempt that starts now.
+func (c *Call) budget(now ports.Instant) time.Duration {
+	if !limit.IsBrief(c.spec.Verb) || c.hasAttemptLimit() {
+		return 0
+	}
+	return c.usefulUntil(now).Sub(cmp.Or(c.queuedAt, now))
+}
+
+// followUps returns the [limit.SlotClaim].FollowUps. A commit does not begin at an overloaded store without the time
+// for its other prewrites and its second phase.
+func (c *Call) followUps() uint8 {
+	if c.overloaded && c.spec.Verb == ports.VerbPrewrite && !c.isUrgent() {
+		return 2
+	}
+	return 0
+}
+
+// retriesSoon reports whether a short backoff suffices after a region error. The window keeps the retries from flooding
+// a store whose queue was full, and a store that serves others is not stuck. If other clients keep the queue full, only
+// the requests that free locks hurry.
+func (c *Call) retriesSoon(env *sm.Env, f *ports.RegionFault) bool {
+	w := c.window(env)
+	return w.Serving && limit.QueueFull(f) && !c.hasFallbackPeer() &&
+		(!w.Shared || c.spec.HoldsLocks || c.spec.Verb == ports.VerbCommit || c.spec.Verb.Upkeep())
+}
+
+// isUrgent reports whether the call goes first at an overloaded store. A repeated prewrite does, because the window may
+// have appeared after the transaction's other prewrites were sent. Leases use high priority without a quota.
+func (c *Call) isUrgent() bool {
+	a := &c.spec.Attributes
+	return c.spec.HoldsLocks || c.spec.Verb == ports.VerbPrewrite && c.attempts > 0 ||
+		a.Priority == ports.PriorityHigh && a.Unlimited
 }
 
 // KeepsSlot reports whether a Ready call can send in this step. A slot is valid only in the step that made the call
@@ -44,12 +93,15 @@ func (c *Call) Queued() bool { return c.state == callQueued }
 
 // claimSlot waits for a slot.
 func (c *Call) claimSlot(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	c.state, c.queuedAt = callQueued, cmp.Or(c.queuedAt, now)
+	c.state, c.queuedAt, c.overloaded = callQueued, cmp.Or(c.queuedAt, now), c.window(env).Active
 	tok := c.token(env)
 	out.Ask(tok, &ports.Ask{
 		Kind: ports.AskValue, Store: c.endpoint.Store, Waiter: ports.Waiter{Tok: tok},
 		Deadline: min(c.spec.Deadline, now.Add(c.slotWait(now))),
-		Value:    &limit.SlotClaim{Priority: c.spec.Attributes.Priority, Since: c.queuedAt},
+		Value: &limit.SlotClaim{
+			Priority: c.spec.Attributes.Priority, Since: c.queuedAt, Until: c.usefulUntil(now),
+			Lane: sm.LaneOf(c.spec.Verb), Urgent: c.overloaded && c.isUrgent(), FollowUps: c.followUps(),
+		},
 	})
 }
 

@@ -65,6 +65,8 @@ type Spec struct {
 	NoProxy bool
 	// Background means that no caller waits for the request, but other transactions may. [ports.Verb.Upkeep] implies it.
 	Background bool
+	// HoldsLocks means that the request's transaction has locks, which it keeps until the request is served.
+	HoldsLocks bool
 	// Paid means that the request's tokens were acquired together with another request's.
 	Paid bool
 	// Admitted means that the request is not, or not again, offered to the application; see [sm.Offer].

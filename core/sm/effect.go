@@ -2,6 +2,7 @@ package sm
 
 import (
 	"strconv"
+	"time"
 
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/ports"
@@ -86,6 +87,10 @@ type Effect struct {
 	Waiter ports.Waiter
 	// Pause is the name under which observers see a backoff or a wait for a shared table. It is empty for other timers.
 	Pause string
+	// Counts means that the request of an EffectSend or EffectOpen occupies a slot of its store. Budget is then the time
+	// that its caller has for it, or 0 if its latency says nothing about the store's queue.
+	Counts bool
+	Budget time.Duration
 }
 
 // Effects is the list to which machines append their effects. The runner owns and reuses it; a machine never reads it.
@@ -115,6 +120,12 @@ func (o *Effects) add() *Effect {
 func (o *Effects) Send(tok ports.Tok, to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant) {
 	e := o.add()
 	e.Kind, e.Tok, e.To, e.Header, e.Request, e.At = EffectSend, tok, to, hdr, req, deadline
+}
+
+// Count makes the request that was just added occupy a slot of its store; see Effect.Counts.
+func (o *Effects) Count(budget time.Duration) {
+	e := &o.List[len(o.List)-1]
+	e.Counts, e.Budget = true, budget
 }
 
 // Timestamp requests a timestamp from PD.

@@ -35,6 +35,9 @@ type Env struct {
 	SafePoint SafePoint
 	// Trouble is the reason why region queries to PD currently fail. It is zero while they succeed.
 	Trouble ports.Cause
+	// Windows has the admission windows of the overloaded stores. Overloaded says for each lane whether there is any.
+	Windows    Windows
+	Overloaded [Lanes]bool
 	// Visitor counts visited transitions; nil in production.
 	Visitor Visitor
 	// Admits makes routed calls offer their requests to the application; see [Offer].

@@ -123,8 +123,9 @@ type Wait struct {
 	// Holder is the start_ts of the transaction whose lock blocked the operation, or 0. Seen is the current timestamp at
 	// the time the lock was checked, or 0 if it was not checked yet.
 	Holder, Seen ports.Timestamp
-	// Store is the store for which the operation waited because of [Knobs].StoreLimit, or 0.
-	Store ports.StoreID
+	// Store is the store at which the operation waited for a slot, or 0. Overloaded means that the store had a window.
+	Store      ports.StoreID
+	Overloaded bool
 }
 
 // Fingerprint implements part of [Machine].
@@ -133,6 +134,7 @@ func (w *Wait) Fingerprint(x *Hash) {
 	x.TS(w.Holder)
 	x.TS(w.Seen)
 	x.Uint(uint64(w.Store))
+	x.Bool(w.Overloaded)
 }
 
 // Failure describes why an operation failed. The zero Failure is no failure.

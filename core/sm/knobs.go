@@ -38,6 +38,8 @@ type Knobs struct {
 	// StoreLimit bounds the requests that the client has in flight to one store. 0 means no limit. Package limit says
 	// which requests count.
 	StoreLimit int
+	// NoWindows switches off the windows that limit the requests in flight to an overloaded store.
+	NoWindows bool
 	// CommitBatchBytes is the size at which a prewrite or commit batch is full (client-go: 16 KiB).
 	CommitBatchBytes int
 	// SplitBytes is the size of a transaction's writes to one region at which the region is split, if the transaction's

@@ -241,8 +241,8 @@ func (p *prewrite) distribute(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		switch {
 		case p.primaryFirst && !p.primaryLocked:
 			rules.Leads = fanout.Alone
-		case env.Admits && p.primarySentAt == 0, env.Knobs.StoreLimit > 0 && !p.primaryAtLeader:
-			// The application or the store limit may delay the primary's request. No heartbeat could keep the other locks
+		case env.Admits && p.primarySentAt == 0, env.Throttled(sm.Writes) && !p.primaryAtLeader:
+			// The application or a wait for a slot may delay the primary's request. No heartbeat could keep the other locks
 			// alive meanwhile.
 			rules.Leads = fanout.Only
 		case !p.primaryAssigned:
@@ -250,6 +250,7 @@ func (p *prewrite) distribute(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		default:
 			rules.Leads = fanout.NoLead
 		}
+		rules.Call.HoldsLocks = env.Overloaded[sm.Writes] && (p.primarySentAt != 0 || p.actions != nil)
 		i := p.fan.Next(env, now, &rules, out)
 		if i < 0 {
 			p.failure = p.fan.Failure()

@@ -75,7 +75,7 @@ func timeoutCause(ctx context.Context, e *tikvx.Error) error {
 		return tikverr.ErrResolveLockTimeout
 	case e.Awaited.PD != "":
 		return tikverr.NewErrPDServerTimeout("pd server timeout")
-	case e.Fault == ports.FaultServerIsBusy:
+	case e.Fault == ports.FaultServerIsBusy, e.Awaited.Overloaded:
 		return tikverr.ErrTiKVServerBusy
 	case e.Fault == ports.FaultDiskFull:
 		return tikverr.ErrTiKVDiskFull

@@ -13,7 +13,7 @@ var subjects = []subject{
 	{"Clients", `
 		Client ClientOption DefaultTimeout WithDefaultTimeout WithKeyspace TLS WithTLS WithTLSConfig WithDialer
 		WithoutRawSyscalls WithForwarding WithZone Limits WithLimits WithTxnDefaults WithSafePointCheck WithTiDBOrigin
-		WithEmptyValues WithStoreLimit WithConnections WithCompression WithKeepalive
+		WithEmptyValues WithStoreLimit WithoutOverloadControl WithConnections WithCompression WithKeepalive
 		WithoutFrameEdits PDOptions WithPD WithPreload`},
 	{"Keys and timestamps", `
 		KV Pairs Version KeyRange PrefixRange ports.Timestamp ports.MaxTimestamp ports.TimestampAt`},
@@ -52,7 +52,7 @@ var subjects = []subject{
 		GCOption DryRun Every OnRound OnGCProgress BesideTiDB GCReport GCProgress GCPhase GCWaiting... GCState Garbage
 		UpTo OwnKeyspace Barrier Forever`},
 	{"Observability", `
-		WithLogger WithFlightRecorder WithRecord Health StoreHealth CachedRegion Usage ReportCost Cost Pauses
+		WithLogger WithFlightRecorder WithRecord Health StoreHealth StoreLoad CachedRegion Usage ReportCost Cost Pauses
 		WithHooks Hook CallHook CallStart CallEnd CommitHook CommitEnd RequestHook RequestStart RequestEnd Expense
 		Work Phases Locking Hooks LockHook LockMet PauseHook Pause BackgroundHook Background
 		WithObserver ports.Observer ports.Attempt ports.Verb ports.VerbNone...`},

@@ -1,0 +1,195 @@
+package client_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// overloadSize is the capacity of a store and the load on it.
+type overloadSize struct {
+	perSecond, clients int
+	queue              time.Duration
+	factor             float64
+}
+
+func overloadSizes() (sizes []overloadSize) {
+	if os.Getenv("TIKVX_FULL_SIZE") == "" {
+		return []overloadSize{{160, 1, 2 * time.Second, 2}}
+	}
+	for _, factor := range []float64{1.2, 2, 5} {
+		sizes = append(sizes, overloadSize{1000, 1, 2 * time.Second, factor}, overloadSize{1000, 50, 2 * time.Second, factor})
+	}
+	return append(sizes, overloadSize{1000, 1, 200 * time.Millisecond, 5})
+}
+
+func TestLargeOverloadKeepsGoodput(t *testing.T) {
+	for _, work := range []struct {
+		name string
+		call loadCall
+		// requests is the number of requests that one call takes.
+		requests, goal float64
+	}{
+		{"get", loadGet, 1, 0.9}, {"raw put", loadRawPut, 1, 0.9}, {"batch get", loadBatchGet, 4, 0.8},
+		{"write two", loadWriteTwo, 4, 0.8}, {"read two", loadReadTwo, 2, 0.8},
+	} {
+		for _, size := range overloadSizes() {
+			t.Run(fmt.Sprint(work.name, size), func(t *testing.T) {
+				c, calls := capacityOf(size.perSecond, size.queue), float64(size.perSecond)/work.requests
+				s := newLoadedStore(t, sim.Config{RawKeys: work.name == "raw put", Reads: c, Writes: c})
+				l := s.load(s.clients("c", size.clients), work.call)
+				l.offer(calls/2, 0, 1).offer(calls*size.factor, 1, 13).offer(calls/2, 13, 18)
+				s.finish()
+				t.Logf("goodput %.2f, in the first 7 s %.2f", l.goodput(8, 13)/calls, l.goodput(1, 8)/calls)
+				require.GreaterOrEqual(t, l.goodput(8, 13)/calls, work.goal)
+				require.Zero(t, l.failures(16))
+				if work.name == "write two" {
+					l.checkOutcomes()
+				}
+			})
+		}
+	}
+}
+
+// checkOutcomes compares the results of loadWriteTwo with the stored keys.
+func (l *openLoad) checkOutcomes() {
+	for _, r := range l.results {
+		l.store.must(func(ctx context.Context) error {
+			return l.clients[0].View(ctx, func(ctx context.Context, snap *app.Snapshot) error {
+				pairs, err := snap.BatchGet(ctx, [][]byte{loadKey(r.n, 0), loadKey(r.n, 1)})
+				var e *app.Error
+				unknown := errors.As(r.err, &e) && e.Outcome == app.Unknown
+				if err == nil && (len(pairs) == 1 || !unknown && (len(pairs) == 2) != (r.err == nil)) {
+					return errors.Join(fmt.Errorf("call %d has written %d keys", r.n, len(pairs)), r.err)
+				}
+				return err
+			})
+		})
+	}
+}
+
+func TestOverloadIsReportedUntilItEnds(t *testing.T) {
+	var log bytes.Buffer
+	s := newLoadedStore(t, sim.Config{Reads: capacityOf(100, 2*time.Second)})
+	l := s.load(s.clients("c", 1, app.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))), loadGet)
+	var during app.StoreHealth
+	s.w.After(atSecond(3), func() { during = l.clients[0].Health().Stores[0] })
+	l.offer(200, 0, 4).offer(20, 4, 8)
+	s.finish()
+	require.Positive(t, during.Reads.Window)
+	require.Positive(t, during.Reads.Queued)
+	require.Zero(t, during.Writes)
+	require.Equal(t, app.StoreLoad{Shed: uint64(l.failures(0))}, l.clients[0].Health().Stores[0].Reads)
+	for _, r := range l.results {
+		if r.err != nil {
+			require.ErrorIs(t, r.err, app.ErrUnavailable)
+			require.ErrorContains(t, r.err, "to store 1, which is overloaded")
+		}
+	}
+	require.Equal(t, 1, strings.Count(log.String(), "a store is overloaded"))
+	require.Equal(t, 1, strings.Count(log.String(), "a store is no longer overloaded"))
+}
+
+func TestOverloadOfWritesFailsNoRead(t *testing.T) {
+	s := newLoadedStore(t, sim.Config{Writes: capacityOf(20, 2*time.Second)})
+	clients := s.clients("c", 1)
+	writes, reads := s.load(clients, loadWriteTwo).offer(50, 0, 5), s.load(clients, loadGet).offer(100, 0, 5)
+	s.finish()
+	require.Positive(t, writes.failures(0))
+	require.Zero(t, reads.failures(0))
+}
+
+func TestOverloadLeavesAShareBesideAClientThatDoesNotAdapt(t *testing.T) {
+	s := newLoadedStore(t, sim.Config{Reads: capacityOf(200, 200*time.Millisecond)})
+	l := s.load(s.clients("adapts", 1), loadGet).offer(200, 0, 12)
+	other := s.load(s.clients("other", 1, app.WithoutOverloadControl()), loadGet).offer(200, 0, 12)
+	s.finish()
+	require.Greater(t, l.goodput(2, 12), 200.0/4)
+	require.Zero(t, other.clients[0].Health().Stores[0].Reads)
+}
+
+func TestOverloadByABurstWithLongDeadlinesFailsNoneOfIt(t *testing.T) {
+	for _, opt := range []app.ClientOption{app.WithStoreLimit(0), app.WithStoreLimit(8)} {
+		for _, timeout := range []time.Duration{time.Second, 10 * time.Second} {
+			s := newLoadedStore(t, sim.Config{Reads: capacityOf(100, 0)})
+			clients := s.clients("c", 1, opt)
+			burst, steady := s.load(clients, loadGet).offer(700, 1, 2), s.load(clients, loadGet).offer(80, 0, 12)
+			burst.timeout, steady.timeout = 10*time.Second, timeout
+			s.finish()
+			require.Zero(t, burst.failures(0))
+		}
+	}
+}
+
+func TestOverloadUnderAFixedLimitKeepsGoodput(t *testing.T) {
+	s := newLoadedStore(t, sim.Config{Reads: capacityOf(100, 0)})
+	l := s.load(s.clients("c", 1, app.WithStoreLimit(10), app.WithoutOverloadControl()), loadReadTwo).offer(150, 0, 8)
+	s.finish()
+	require.Greater(t, l.goodput(4, 8), 0.9*50)
+}
+
+func TestOverloadIsNotAssumedForOtherTrouble(t *testing.T) {
+	busy := func(text string) func(*sim.Exchange) {
+		return func(x *sim.Exchange) {
+			x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultServerIsBusy, Text: text})
+		}
+	}
+	delay := func(d time.Duration) func(*sim.Exchange) { return func(x *sim.Exchange) { x.Delay(d) } }
+	for name, c := range map[string]struct {
+		regions string
+		timeout time.Duration
+		trouble func(*sim.Exchange)
+	}{
+		"distant store":      {"0123456789", time.Second, delay(400 * time.Millisecond)},
+		"absurd deadline":    {"0123456789", 15 * time.Millisecond, delay(40 * time.Millisecond)},
+		"one region rejects": {"3", time.Second, busy("scheduler is busy")},
+		"full mailboxes":     {"345", time.Second, busy("raftstore is busy")},
+		"stuck regions":      {"345", time.Second, delay(time.Minute)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var log bytes.Buffer
+			s := newLoadedStore(t, sim.Config{})
+			intercept(s.w, "c0", ports.VerbGet, func(x *sim.Exchange) {
+				if s.w.Now() > atSecond(0.5) && strings.IndexByte(c.regions, x.Request.(*ports.GetRequest).Key[0]) >= 0 {
+					c.trouble(x)
+				} else {
+					x.Delay(10 * time.Millisecond)
+				}
+			})
+			l := s.load(s.clients("c", 1, app.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))), loadGet)
+			var logged string
+			s.w.After(atSecond(3), func() { logged = log.String() })
+			l.offer(500, 0, 3).timeout = c.timeout
+			s.finish()
+			require.NotContains(t, logged, "overloaded")
+		})
+	}
+}
+
+// The store times out everything for two seconds, and stays slow afterwards.
+func TestOverloadWindowGrowsBackAtASlowStore(t *testing.T) {
+	s := newLoadedStore(t, sim.Config{})
+	intercept(s.w, "c0", ports.VerbGet, func(x *sim.Exchange) {
+		if now := s.w.Now(); now > atSecond(3) {
+			x.Delay(200 * time.Millisecond)
+		} else if now > atSecond(1) {
+			x.Delay(time.Minute)
+		}
+	})
+	l := s.load(s.clients("c", 1), loadGet).offer(100, 0, 20)
+	s.finish()
+	require.Zero(t, l.failures(14))
+	require.Zero(t, l.clients[0].Health().Stores[0].Reads.Window)
+}
