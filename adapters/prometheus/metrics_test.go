@@ -80,6 +80,9 @@ func TestMetricsCountCallsRequestsAndCommits(t *testing.T) {
 	} {
 		require.Equal(t, want, values[name], name)
 	}
+	for _, name := range []string{"window", "queued_requests", "shed_requests_total"} {
+		require.Contains(t, values, "tikvx_store_"+name+" kind=writes store=1")
+	}
 	for name := range values {
 		require.False(t, strings.Contains(name, "secret"), name)
 	}

@@ -104,7 +104,7 @@ func TestHolderThatOverloadsItsStoreKeepsItsLease(t *testing.T) {
 				defer cancel()
 				_ = w.ada.Update(ctx, func(_ context.Context, tx *app.Txn) error { // only the load matters
 					return tx.Put(fmt.Append(nil, "a", i), []byte("v"))
-				}, app.HighPriority())
+				})
 				return nil
 			})
 		}

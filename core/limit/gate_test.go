@@ -1,0 +1,89 @@
+package limit
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// gateRun applies random events to a gate.
+type gateRun struct {
+	*Gate
+	random  *rand.Rand
+	now     ports.Instant
+	tickets []*Ticket
+	sent    []*Request
+}
+
+func (r *gateRun) claim() {
+	until := r.now.Add(50 * time.Millisecond << r.random.IntN(7))
+	c := &Ticket{Expiry: until, Continues: r.random.IntN(4) == 0, SlotClaim: SlotClaim{
+		Since: r.now, Until: until, Lane: sm.Lane(r.random.IntN(2)), Priority: ports.Priority(r.random.IntN(3)),
+		Urgent: r.random.IntN(8) == 0,
+	}}
+	r.Enter(r.now, c)
+	r.tickets = append(r.tickets, c)
+}
+
+func (r *gateRun) answer() {
+	ev := ports.Event{Kind: ports.EventReply, Now: r.now}
+	reply := &ports.GetReply{}
+	switch ev.Reply = reply; r.random.IntN(12) {
+	case 0:
+		reply.Fault = &ports.RegionFault{Kind: ports.FaultServerIsBusy}
+	case 1:
+		ev.Kind, ev.Reply, ev.Cause.Kind = ports.EventLost, nil, ports.CauseTimeout
+	}
+	r.Finish(r.sent[0], &ev)
+	r.sent = r.sent[1:]
+}
+
+// step advances the time, and sends the requests of the granted claims.
+func (r *gateRun) step(t *testing.T) {
+	if r.now = r.now.Add(2 * time.Millisecond); r.now >= r.Due() {
+		r.Tick(r.now)
+	}
+	for c := r.Next(r.now); c != nil; c = r.Next(r.now) {
+		require.Less(t, r.now, c.Until, "granted too late")
+	}
+	r.tickets = slices.DeleteFunc(r.tickets, func(c *Ticket) bool {
+		if c.State() == TicketGranted {
+			verb := [...]ports.Verb{sm.Reads: ports.VerbGet, sm.Writes: ports.VerbPrewrite}[c.Lane]
+			req := &Request{Verb: verb, Region: ports.RegionID(1 + r.random.IntN(5)), Budget: c.budget()}
+			r.Send(r.now, req, c)
+			r.sent = append(r.sent, req)
+		}
+		return c.State() != TicketWaiting
+	})
+	require.True(t, r.limit == 0 || len(r.sent) <= r.limit)
+}
+
+func TestGateKeepsItsLimitAndLeaksNoSlot(t *testing.T) {
+	for seed := range uint64(12) {
+		r := gateRun{Gate: NewGate(&sm.Knobs{StoreLimit: int(seed % 2 * 40)}), random: rand.New(rand.NewPCG(seed, 0)), now: 1}
+		overloaded := false
+		for i := range 6000 {
+			switch n := r.random.IntN(10); {
+			case n < 6 && i < 2000:
+				r.claim()
+			case n == 6 && len(r.tickets) > 0:
+				r.Withdraw(r.now, r.tickets[r.random.IntN(len(r.tickets))])
+			case len(r.sent) > 0:
+				r.answer()
+			}
+			r.step(t)
+			overloaded = overloaded || r.Windows(r.now)[sm.Reads].Active
+		}
+		require.True(t, overloaded, "seed %d", seed)
+		require.True(t, r.Idle(), "seed %d", seed)
+		require.Empty(t, r.tickets)
+		require.Zero(t, r.windows[sm.Reads].inFlight)
+		require.Zero(t, r.windows[sm.Writes].inFlight)
+	}
+}
