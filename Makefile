@@ -4,7 +4,7 @@ SHELL       := /bin/bash
 MAKEFLAGS   += --no-print-directory
 .DEFAULT_GOAL := help
 .PHONY: help demo test short-plain short-waiting test-long long-plain long-raced
-.PHONY: props compat sim planted explore replay lists mutants conform pages picture
+.PHONY: props compat sim planted large explore replay lists mutants conform pages picture
 .PHONY: clients dropin both cluster rig bench allocs cover dashboard alerts docs lint fuzz ci nightly
 .PHONY: oldest-go newest-go release try-release
 
@@ -102,6 +102,10 @@ planted:     ## count the planted bugs of applications that simtest.Check finds;
 	@go test -vet=off -count=1 -timeout 0 -v ./tests/planted -all -sim.seeds=$(SEEDS) | grep -vE '^ *(===|--- PASS|the application)| passed; '
 	@$(GOTEST) -tags purego -run 'Repeat|Kill' ./adapters/sim/simtest
 	@echo "planted: ok seeds=$(SEEDS)"
+
+large:       ## run the tests of large, distant and overloaded clusters at full size
+	@TIKVX_FULL_SIZE=1 $(GOTEST) -timeout 0 -run '^TestLarge' ./tests/client ./app/dump
+	@echo "large: ok"
 
 explore:     ## search every interleaving of small configurations; QUICK=1 omits the large ones; PART=1 to 7 takes a seventh
 	@go run ./tests/explore $(if $(PART),-part $(PART))
