@@ -20,7 +20,7 @@ func TestSeriesOfFormerStoresAreDeleted(t *testing.T) {
 	require.NoError(t, registry.Register(m))
 	stores := func() (ids []string) {
 		for name := range gather(t, registry) {
-			if _, id, ok := strings.Cut(name, " store="); ok {
+			if _, id, ok := strings.Cut(name, " store="); ok && strings.HasPrefix(name, "tikvx_request_failures_total") {
 				ids = append(ids, id)
 			}
 		}
