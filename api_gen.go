@@ -354,9 +354,10 @@ func WithStoreLimit(n int) ClientOption { return app.WithStoreLimit(n) }
 // By default, a store that rejects requests, lets them time out or builds up a queue gets
 // a window: a limit on the reads, or the writes, in flight, which keeps its queue short
 // enough for the callers' deadlines. Further requests wait in the client, as under
-// [WithStoreLimit] and with the same exemptions. Prewrites of transactions that hold locks
-// go first, as do requests with both [HighPriority] and [Unlimited], such as those of
-// leases. A call that times out meanwhile fails with [ErrUnavailable], and
+// [WithStoreLimit] and with the same exemptions. The prewrites of pessimistic transactions
+// are exempt too, unless a store limit is set. Other prewrites of transactions that hold
+// locks go first, as do requests with both [HighPriority] and [Unlimited], such as those
+// of leases. A call that times out meanwhile fails with [ErrUnavailable], and
 // [Awaited].Overloaded is set. The window is removed two seconds after the overload has
 // ended.
 func WithoutOverloadControl() ClientOption { return app.WithoutOverloadControl() }

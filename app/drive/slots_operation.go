@@ -79,7 +79,7 @@ func (o *operation) occupySlot(send *sm.Effect) {
 	default:
 		return
 	}
-	r.Verb, r.Region, r.Budget = send.Request.Verb(), send.Header.Region.ID, send.Budget
+	r.Verb, r.Region, r.Priority, r.Budget = send.Request.Verb(), send.Header.Region.ID, send.Header.Priority, send.Budget
 	r.slots.send(o.now, &r.Request, claim)
 	o.mu.Lock()
 	o.sent = append(o.sent, r)

@@ -75,5 +75,9 @@ func (d *Driver) Load(store ports.StoreID) (reads, writes limit.Load) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.gate.Load(sm.Reads), s.gate.Load(sm.Writes)
+	reads, writes = s.gate.Load(sm.Reads), s.gate.Load(sm.Writes)
+	if d.aborted.Load() {
+		reads.Window, writes.Window = 0, 0
+	}
+	return reads, writes
 }

@@ -71,7 +71,11 @@ func (g *Gate) Send(now ports.Instant, r *Request, c *Ticket) {
 		g.Withdraw(now, c)
 	}
 	r.sentAt, r.epoch = now, g.occupy(r.lane())
-	r.inFlight = g.windows[r.lane()].inFlight
+	w := &g.windows[r.lane()]
+	r.inFlight = w.inFlight
+	if !IsBrief(r.Verb) && !w.overflows(now) {
+		r.epoch = w.discount()
+	}
 }
 
 // Finish frees the slot of a request that has ended with ev.
@@ -184,10 +188,14 @@ func (g *Gate) hasRoom(lane sm.Lane) bool {
 	return g.belowLimit() && g.windows[lane].hasRoom()
 }
 
-// bypass lets a claim of the first rank exceed the window, once in maxTick. When an overload begins, far more requests
-// are in flight than the window allows, and a lease could expire before they have drained.
+// bypass reports whether a claim may exceed the window. Besides scans and plans, one of the first rank may do so once
+// in maxTick. When an overload begins, far more requests are in flight than the window allows, and a lease could expire
+// before they have drained.
 func (g *Gate) bypass(now ports.Instant, c *Ticket) bool {
 	w := &g.windows[c.Lane]
+	if c.Long && !w.overflows(now) {
+		return g.belowLimit()
+	}
 	if c.rank() > 0 || !g.belowLimit() || now.Sub(w.bypassedAt) < maxTick {
 		return false
 	}
@@ -207,13 +215,10 @@ func (g *Gate) noteWait(now ports.Instant, lane sm.Lane) {
 // occupy takes a slot, and returns the epoch with which to free it.
 func (g *Gate) occupy(lane sm.Lane) uint32 {
 	g.occupied++
-	g.windows[lane].inFlight++
-	return g.windows[lane].epoch
+	return g.windows[lane].occupy()
 }
 
 func (g *Gate) free(lane sm.Lane, epoch uint32) {
 	g.occupied--
-	if w := &g.windows[lane]; epoch == w.epoch {
-		w.inFlight--
-	}
+	g.windows[lane].free(epoch)
 }

@@ -10,8 +10,9 @@ import (
 
 // Request is a request in flight that occupies a slot of a [Gate].
 type Request struct {
-	Verb   ports.Verb
-	Region ports.RegionID
+	Verb     ports.Verb
+	Region   ports.RegionID
+	Priority ports.Priority
 	// Budget is the time that the caller has for the request; see [sm.Effect].Budget.
 	Budget time.Duration
 

@@ -22,6 +22,8 @@ type SlotClaim struct {
 	// Until is the caller's deadline, or 0 if there is none.
 	Until ports.Instant
 	Lane  sm.Lane
+	// Long is set unless the command [IsBrief].
+	Long bool
 	// FollowUps is the number of further round trips that the caller needs before Until.
 	FollowUps uint8
 	// Urgent puts the claim before those of any priority, because locks or a lease depend on it.

@@ -24,7 +24,8 @@ const minSlotWait, maxSlotWait = time.Second, 8 * time.Second
 
 // needsSlot reports whether the call must wait for a slot of the target's store.
 func (c *Call) needsSlot(env *sm.Env) bool {
-	return (env.Knobs.StoreLimit > 0 || c.window(env).Active) && c.counts() && !env.HasSlot(c.endpoint.Store)
+	limited := env.Knobs.StoreLimit > 0 || c.window(env).Active && !c.spec.Pessimistic
+	return limited && c.counts() && !env.HasSlot(c.endpoint.Store)
 }
 
 // counts reports whether the call's requests occupy slots.
@@ -100,7 +101,8 @@ func (c *Call) claimSlot(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		Deadline: min(c.spec.Deadline, now.Add(c.slotWait(now))),
 		Value: &limit.SlotClaim{
 			Priority: c.spec.Attributes.Priority, Since: c.queuedAt, Until: c.usefulUntil(now),
-			Lane: sm.LaneOf(c.spec.Verb), Urgent: c.overloaded && c.isUrgent(), FollowUps: c.followUps(),
+			Lane: sm.LaneOf(c.spec.Verb), Long: !limit.IsBrief(c.spec.Verb),
+			Urgent: c.overloaded && c.isUrgent(), FollowUps: c.followUps(),
 		},
 	})
 }

@@ -114,6 +114,7 @@ func (c *Call) Fingerprint(h *sm.Hash) {
 	h.Int(c.spec.Bytes)
 	h.Bool(c.spec.Paid)
 	h.Bool(c.spec.HoldsLocks)
+	h.Bool(c.spec.Pessimistic)
 	h.Bool(c.spec.Admitted)
 	h.Attributes(&c.spec.Attributes)
 	h.Uint(uint64(c.state))

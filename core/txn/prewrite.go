@@ -228,7 +228,7 @@ func (p *prewrite) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 // distribute assigns batches to free workers.
 func (p *prewrite) distribute(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	rules := p.common.fanoutRules(env, ports.VerbPrewrite)
-	rules.Mutations, rules.Lead = p.mutations, p.primary
+	rules.Mutations, rules.Lead, rules.Call.Pessimistic = p.mutations, p.primary, p.actions != nil
 	for !p.failure.Failed() && !p.Done() {
 		if limited := needsTokens(env, &p.common); limited && !p.tokensPaid {
 			if busy := p.fan.Busy(); !busy.Empty() {
