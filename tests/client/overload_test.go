@@ -211,7 +211,7 @@ func TestOverloadWindowIsNotFilledByStuckRegions(t *testing.T) {
 }
 
 func TestOverloadWindowDoesNotHoldBackPessimisticPrewrites(t *testing.T) {
-	s := newLoadedStore(t, sim.Config{Writes: capacityOf(200, 200*time.Millisecond)})
+	s := newLoadedStore(t, sim.Config{Writes: capacityOf(200, 0)})
 	l := s.load(s.clients("c", 1), func(ctx context.Context, db *app.Client, n int) error {
 		return db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
 			if err := absentIsFine(tx.GetForUpdate(ctx, loadKey(n, 0))); err != nil {
