@@ -38,6 +38,7 @@ func (r *simulation) limitOptions() (opts []app.ClientOption, checker *slotCheck
 		checker = &slotChecker{
 			Visitor: &r.triples, observer: r.observer, limit: 1 + int((seed/storeLimitSeeds+nth)%3),
 			inFlight: map[ports.StoreID]int{}, queued: map[callAddress]*queueTime{},
+			sentAt: map[*sim.Attempt]ports.Instant{},
 		}
 		opts = append(opts, app.WithStoreLimit(checker.limit), app.WithVisitor(checker))
 	}
@@ -49,7 +50,7 @@ func (r *simulation) limitOptions() (opts []app.ClientOption, checker *slotCheck
 //   - the requests in flight to a store never exceed the limit;
 //   - the requests that are exempt do not wait;
 //   - no request starves: none is overtaken by a later one of the same or a lower priority, and none waits while its
-//     store has room.
+//     store has room. [slotChecker.mayWait] has the exceptions for overload.
 type slotChecker struct {
 	sm.Visitor
 	observer *observer
@@ -61,6 +62,11 @@ type slotChecker struct {
 	// state machine has made the last step. The requests that are being submitted belong to it.
 	queued  map[callAddress]*queueTime
 	stepped *sm.Env
+	// sentAt has the requests in flight, and slowest is the longest latency of a request so far.
+	sentAt  map[*sim.Attempt]ports.Instant
+	slowest time.Duration
+	// behind means that a request may have run out of time in a queue.
+	behind bool
 }
 
 // callAddress identifies a routed call by its operation and its address in the state machine.
@@ -88,6 +94,9 @@ type slotWait struct {
 	priority ports.Priority
 	// since is the call's place in the queue (see [limit.SlotClaim].Since), and claimedAt is the time of this claim.
 	since, claimedAt ports.Instant
+	// until is the caller's deadline, and windowed means that the store had a window during the wait.
+	until    ports.Instant
+	windowed bool
 	// dueAt is when the claim should have been granted, and why is the reason. why is empty if it is not due yet.
 	dueAt ports.Instant
 	why   string
@@ -111,6 +120,12 @@ func (c *slotChecker) report(format string, args ...any) {
 func (c *slotChecker) count(a *sim.Attempt, n int) {
 	if c == nil || exempt(a.Header, a.Request.Verb()) {
 		return
+	}
+	if now := c.observer.world.Now(); n > 0 {
+		c.sentAt[a] = now
+	} else {
+		c.slowest = max(c.slowest, now.Sub(c.sentAt[a]))
+		delete(c.sentAt, a)
 	}
 	if c.inFlight[a.To.Store] += n; c.inFlight[a.To.Store] > c.limit {
 		c.report("%s has more than %d requests in flight to store %d", a.Client.Name(), c.limit, a.To.Store)
@@ -144,6 +159,7 @@ func (c *slotChecker) onClaim(env *sm.Env, e *sm.Effect, claim *limit.SlotClaim)
 	}
 	c.waits = slices.Insert(c.waits, at, slotWait{
 		env: env, tok: e.Tok, store: e.Ask.Store, priority: claim.Priority, since: claim.Since, claimedAt: now,
+		until: claim.Until,
 	})
 	if c.queued[call] == nil {
 		c.queued[call] = &queueTime{}
@@ -154,7 +170,7 @@ func (c *slotChecker) onClaim(env *sm.Env, e *sm.Effect, claim *limit.SlotClaim)
 
 // Inspect implements [sm.Inspector].
 func (c *slotChecker) Inspect(m sm.Machine, env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	c.checkOverdue()
+	c.checkOverdue(env)
 	c.stepped = env
 	if q := c.queued[callAddress{env, ev.Tok.Addr}]; q != nil && ev.Kind == ports.EventTell && q.claim == ev.Tok {
 		if q.total += c.observer.world.Now().Sub(q.claimedAt); ev.Cause.Kind != ports.CauseNone {
@@ -213,13 +229,23 @@ const (
 	hasRoom   = "the store has room"
 )
 
+// mayWait reports whether a claim may be passed over: its store has a window, it has less time left than a request may
+// take, or it is old enough to yield after that has happened to another claim.
+func (c *slotChecker) mayWait(env *sm.Env, w *slotWait, now ports.Instant) bool {
+	_, windowed := env.Windows[w.store]
+	late := w.until.Sub(now) <= c.slowest
+	w.windowed, c.behind = w.windowed || windowed, c.behind || late
+	return w.windowed || late || c.behind && now.Sub(w.since) > w.until.Sub(w.since)/8
+}
+
 // checkOverdue reports the claims that were due at an earlier instant. Within one instant, operations are stepped in
 // any order.
-func (c *slotChecker) checkOverdue() {
+func (c *slotChecker) checkOverdue(env *sm.Env) {
 	now := c.observer.world.Now()
 	for i := range c.waits {
 		w := &c.waits[i]
 		switch {
+		case c.mayWait(env, w, now):
 		case w.why == "" && c.inFlight[w.store] < c.limit:
 			w.dueAt, w.why = now, hasRoom
 		case w.why != "" && now.Sub(w.dueAt) > time.Millisecond:
