@@ -1,6 +1,7 @@
 package run
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/check"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/adapters/sim/load"
+	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -146,6 +148,7 @@ func (r *simulation) settle() {
 			if err := r.workload.Settle(ctx, db); err != nil {
 				r.failf("the audit failed in a healed cluster: %v", err)
 			}
+			r.resolveLockOnlyKeys(ctx, db, locks())
 			cancel()
 			t.Sleep(time.Second) // readers resolve locks in the background
 			done = len(locks()) == 0
@@ -155,5 +158,19 @@ func (r *simulation) settle() {
 		left := locks()
 		r.failf("%d locks are left, the first on %q of %d with primary %q", len(left), left[0].Key, left[0].StartTS,
 			left[0].Primary)
+	}
+}
+
+// resolveLockOnlyKeys resolves the locks that are left if none of them changes its key. Readers pass such locks.
+func (r *simulation) resolveLockOnlyKeys(ctx context.Context, db *app.Client, left []ports.Lock) {
+	if len(left) == 0 || slices.ContainsFunc(left, func(l ports.Lock) bool { return l.Kind != ports.KindLock }) {
+		return
+	}
+	snap, err := db.Snapshot(ctx)
+	if err == nil {
+		_, err = db.Admin().ResolveLocks(ctx, app.KeyRange{}, snap.TS())
+	}
+	if err != nil {
+		r.failf("the audit cannot resolve locks in a healed cluster: %v", err)
 	}
 }
