@@ -148,8 +148,10 @@ func TestRepeatedLogLinesAreRateLimited(t *testing.T) {
 			require.Equal(t, ports.EventRefused, r.query(ports.Query{Kind: ports.QueryRegion}, 200*time.Millisecond).Kind)
 			time.Sleep(200 * time.Millisecond) // in virtual time
 		}
-		for i, c := range clients {
-			c.Close()
+		for _, c := range clients {
+			c.Close() // both first, since the library's lines go to the loggers of all clients
+		}
+		for i := range logs {
 			lines := bytes.Count(logs[i].Bytes(), []byte("cannot update member"))
 			require.Greater(t, lines, 3)
 			require.Less(t, lines, 30, "%s", &logs[i])
