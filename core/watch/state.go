@@ -175,14 +175,14 @@ func (f *feed) fingerprint(h *sm.Hash) {
 	h.Int(f.scans)
 }
 
-func (s *stall) fingerprint(h *sm.Hash) {
-	h.Uint(uint64(s.state)<<8 | uint64(s.backoff))
-	h.Int(len(s.searches))
-	for i := range s.searches {
-		s.searches[i].fingerprint(h)
+func (st *stall) fingerprint(h *sm.Hash) {
+	h.Uint(uint64(st.state)<<8 | uint64(st.backoff))
+	h.Int(len(st.searches))
+	for i := range st.searches {
+		st.searches[i].fingerprint(h)
 	}
-	fingerprintRanges(h, s.ranges)
-	s.blocker.fingerprint(h)
+	fingerprintRanges(h, st.ranges)
+	st.blocker.fingerprint(h)
 }
 
 func (s *search) fingerprint(h *sm.Hash) {
