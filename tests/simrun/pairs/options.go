@@ -95,6 +95,7 @@ var options = []option{
 	plain("WithForwarding", app.WithForwarding()),
 	plain("WithSafePointCheck", app.WithSafePointCheck()),
 	plain("WithTiDBOrigin", app.WithTiDBOrigin()),
+	plain("WithoutOverloadControl", app.WithoutOverloadControl()),
 	plain("WithResourceGroup", app.WithResourceGroup(clientGroup)),
 	plain("WithPD", app.WithPD(app.PDOptions{Timeout: time.Second, ClockInterval: time.Second, BreakAt: 0.9})),
 	plain("WithPreload", app.WithPreload(app.KeyRange{}, 5*time.Second)),
