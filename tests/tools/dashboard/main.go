@@ -160,7 +160,7 @@ func runWorkload(m *metrics.Metrics) error {
 		return err
 	}
 	defer db.Close(ctx)
-	defer m.Watch(db)()
+	m.Watch(db) // until the scrape, since only watched clients have the metrics of their stores
 	put := func(db *app.Client) error {
 		return db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
 			return errors.Join(tx.Put([]byte("a"), []byte("1")), tx.Put([]byte("b"), []byte("2")))
