@@ -71,13 +71,13 @@ func (o *occupancy) overtaken(r *Request) bool { return o.servedUpTo.Sub(r.sentA
 
 // age drops the previous epoch if its requests have been overtaken, and both epochs if the store has long been silent.
 func (o *occupancy) age(now ports.Instant, latency time.Duration) {
-	patience := min(2*latency, ports.SilenceLimit)
+	timeout := min(2*latency, ports.SilenceLimit)
 	switch {
-	case now.Sub(o.answeredAt) >= max(patience, maxTarget):
+	case now.Sub(o.answeredAt) >= max(timeout, maxTarget):
 		o.nextEpoch(now)
 		o.nextEpoch(now)
 		o.answeredAt = now
-	case now.Sub(o.epochAt) >= max(patience, maxTick) && (o.previous == 0 || o.servedUpTo > o.epochAt):
+	case now.Sub(o.epochAt) >= max(timeout, maxTick) && (o.previous == 0 || o.servedUpTo > o.epochAt):
 		o.nextEpoch(now)
 	}
 }
