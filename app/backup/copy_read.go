@@ -193,6 +193,7 @@ func openReadable(dir fs.FS) (*folder, error) {
 	if err != nil {
 		return nil, err
 	}
+	f.findKeyspaceName()
 	f.contested = f.overlapping()
 	if f.copy, _ = dir.(*Copy); f.copy != nil {
 		f.useNotes()

@@ -53,10 +53,11 @@ func Export(ctx context.Context, dir fs.FS, w io.Writer, opts ExportOptions) (du
 // ExportReport describes an export and its source.
 type ExportReport struct {
 	dump.WriteReport
-	// Job, Cluster and Keyspace are as in [Status].
-	Job      string
-	Cluster  uint64
-	Keyspace ports.KeyspaceID
+	// Job, Cluster, Keyspace and KeyspaceName are as in [Status].
+	Job          string
+	Cluster      uint64
+	Keyspace     ports.KeyspaceID
+	KeyspaceName string
 }
 
 // ExportToFile is like [Export], but replaces the content of a regular file, and reads the base only once. It verifies
@@ -73,7 +74,7 @@ func ExportToFile(ctx context.Context, dir fs.FS, file *os.File, opts ExportOpti
 	if err != nil {
 		return ExportReport{}, wrap("export", err)
 	}
-	report := ExportReport{Job: f.job, Cluster: f.cluster, Keyspace: f.keyspace}
+	report := ExportReport{Job: f.job, Cluster: f.cluster, Keyspace: f.keyspace, KeyspaceName: f.keyspaceName}
 	for damage := error(nil); ; {
 		if _, err := file.Seek(0, io.SeekStart); err != nil {
 			return report, wrap("export", err)

@@ -135,7 +135,7 @@ func (s *memStore) List(ctx context.Context, prefix string) (list []Object, _ er
 	err := s.do(ctx, "list", prefix, func() error {
 		for name, o := range s.objects {
 			if strings.HasPrefix(name, prefix) {
-				list = append(list, Object{name, int64(len(o.data)), o.modified})
+				list = append(list, Object{Name: name, Size: int64(len(o.data)), Modified: o.modified})
 			}
 		}
 		return nil

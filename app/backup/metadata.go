@@ -32,7 +32,9 @@ type identity struct {
 	job      string
 	cluster  uint64
 	keyspace ports.KeyspaceID
-	keys     app.KeyRange
+	// keyspaceName is "" outside keyspaces, and in the files of early releases.
+	keyspaceName string
+	keys         app.KeyRange
 }
 
 // encode returns the text of backup.json, with further members. Each of these begins with a comma.
@@ -40,6 +42,10 @@ func (id *identity) encode(members ...byte) []byte {
 	text := fmt.Appendf(nil, `{"tikvx_backup":%d,"job":"%s","cluster":"%d",`, version, id.job, id.cluster)
 	if id.keyspace != ports.NullKeyspace {
 		text = fmt.Appendf(text, `"keyspace":%d,`, uint32(id.keyspace))
+	}
+	if id.keyspaceName != "" {
+		name, _ := json.Marshal(id.keyspaceName) // a string has an encoding
+		text = fmt.Appendf(text, `"keyspace_name":%s,`, name)
 	}
 	return append(append(dumpfile.AppendRange(text, id.keys), members...), "}\n"...)
 }
@@ -61,6 +67,9 @@ func parseIdentity(o dumpfile.Object) (id identity, err error) {
 	id.keyspace = ports.NullKeyspace
 	if o["keyspace"] != nil && json.Unmarshal(o["keyspace"], &id.keyspace) != nil {
 		return id, errors.New(`"keyspace" is not an ID`)
+	}
+	if o["keyspace_name"] != nil && json.Unmarshal(o["keyspace_name"], &id.keyspaceName) != nil {
+		return id, errors.New(`"keyspace_name" is not a string`)
 	}
 	id.keys, err = o.Range()
 	return id, err
@@ -116,6 +125,29 @@ func readIdentity(dir fs.FS) (id identity, _ error) {
 		err = fmt.Errorf("%w: it has no %s", ErrNoBackup, identityName)
 	}
 	return id, err
+}
+
+// keyspaceNameIn returns the keyspace's name in a JSON file of the backup, or "" if it cannot be read there.
+func (f *folder) keyspaceNameIn(file string) (name string) {
+	_ = readJSON(f.dir, file, func(id identity, _ dumpfile.Object) error {
+		if id.job == f.job {
+			name = id.keyspaceName
+		}
+		return nil
+	})
+	return name
+}
+
+// findKeyspaceName completes the identity of a backup that an early release has begun. backup.json is never replaced,
+// so only settings.json and the later notes record the name.
+func (f *folder) findKeyspaceName() {
+	if f.keyspaceName != "" || f.keyspace == ports.NullKeyspace {
+		return
+	}
+	f.keyspaceName = f.keyspaceNameIn(settingsName)
+	if f.keyspaceName == "" && len(f.notes) > 0 {
+		f.keyspaceName = f.keyspaceNameIn(lastOf(f.notes).name())
+	}
 }
 
 // settings are the options that a run records, and the name of its GC barrier. dumpEvery is the interval between

@@ -24,7 +24,7 @@ func (r *runner) open(ctx context.Context) (io.Closer, error) {
 	}
 	r.identity = identity{cluster: r.db.Admin().ClusterID(), keyspace: ports.NullKeyspace, keys: r.opts.Range}
 	if keyspace := access.Codec(key.Txn).Keyspace; keyspace != nil {
-		r.keyspace = keyspace.ID
+		r.keyspace, r.keyspaceName = keyspace.ID, keyspace.Name
 	}
 	f, err := r.checkFolder()
 	if err == nil {

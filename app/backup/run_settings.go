@@ -92,7 +92,8 @@ func (r *runner) publishJSON(name string, members []byte) error {
 // does not hold the backup up, because retention may first have to make room. The next call tries again.
 func (r *runner) completeMetadata(ctx context.Context, f *folder) {
 	var err error
-	if recorded, _ := f.readSettings(); string(recorded.members()) != string(r.settings.members()) {
+	recorded, _ := f.readSettings()
+	if string(recorded.members()) != string(r.settings.members()) || f.keyspaceNameIn(settingsName) != r.keyspaceName {
 		err = r.publishJSON(settingsName, r.settings.members())
 	}
 	for _, base := range f.bases {

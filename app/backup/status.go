@@ -19,6 +19,8 @@ type Status struct {
 	// Cluster is the source's cluster ID. Keyspace is its keyspace's ID, or [ports.NullKeyspace].
 	Cluster  uint64
 	Keyspace ports.KeyspaceID
+	// KeyspaceName is the keyspace's name, or "" if the backup does not record one.
+	KeyspaceName string
 	// Range is the key range that is backed up.
 	Range app.KeyRange
 	// Intervals are the restorable moments, in ascending order. Two intervals touch only if they differ in Mismatch.
@@ -101,7 +103,7 @@ func Inspect(ctx context.Context, dir fs.FS, opts InspectOptions) (Status, error
 func (f *folder) inspect(ctx context.Context, verify bool) (Status, error) {
 	s := Status{
 		Job: f.job, Barrier: barrierPrefix + f.job, Cluster: f.cluster, Keyspace: f.keyspace, Range: f.keys,
-		Dumps: len(f.bases), Segments: len(f.segments),
+		KeyspaceName: f.keyspaceName, Dumps: len(f.bases), Segments: len(f.segments),
 	}
 	files, missing := f.inOrder(), f.missing()
 	for _, item := range f.listing {

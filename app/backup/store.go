@@ -33,6 +33,9 @@ type Object struct {
 	Size int64
 	// Modified is when it was written, on the store's clock. An object without that time is never deleted.
 	Modified time.Time
+	// Archived is set if its storage class keeps Open from reading it, as for an object of S3's classes GLACIER and
+	// DEEP_ARCHIVE that has not been restored.
+	Archived bool
 }
 
 // CopyOptions make [Run] copy its folder to a store. The copy is at every instant a valid, shorter backup, which
