@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +18,11 @@ import (
 )
 
 const noRawBackup = `raw keys have no continuous backup, only "tikvx dump --raw"`
+
+const copyURLForm = "s3://BUCKET/PREFIX, and AWS_ENDPOINT_URL_S3 names another service"
+
+// urlPattern matches a URL of any scheme. A single letter is a drive on Windows.
+var urlPattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]+://`)
 
 func backupCommand(t *target) *cobra.Command {
 	cmd := &cobra.Command{
@@ -71,10 +77,14 @@ func openBackupFolder(cmd *cobra.Command, dir string) (fs.FS, error) {
 	if s3store.IsURL(dir) {
 		return openOnlyCopy(cmd, dir)
 	}
+	_, err := os.Stat(dir)
+	if err != nil && urlPattern.MatchString(dir) { // err quotes the URL, which may contain a secret
+		return nil, usageError("the URL of a copy has the form " + copyURLForm)
+	}
 	if cmd.Flags().Changed("identity") {
 		return nil, usageError(`--identity is only for a URL; decrypt downloaded objects with "age -d"`)
 	}
-	if _, err := os.Stat(dir); err != nil {
+	if err != nil {
 		return nil, usageError(err.Error())
 	}
 	return os.DirFS(dir), nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"os"
 	"strings"
 	"time"
@@ -44,7 +45,7 @@ func (f *backupCopyFlags) add(cmd *cobra.Command) {
 }
 
 // options validates the flags. It returns nil without --copy-to.
-func (f *backupCopyFlags) options(cmd *cobra.Command) (*backup.CopyOptions, error) {
+func (f *backupCopyFlags) options(cmd *cobra.Command, log *slog.Logger) (*backup.CopyOptions, error) {
 	switch isSet := cmd.Flags().Changed; {
 	case !isSet("copy-to") && (isSet("encrypt-to") || isSet("copy-keep")):
 		return nil, usageError("--encrypt-to and --copy-keep need --copy-to")
@@ -77,6 +78,10 @@ func (f *backupCopyFlags) options(cmd *cobra.Command) (*backup.CopyOptions, erro
 		return nil, err
 	}
 	o.Store, o.Name = store, store.URL("")
+	store.OnRetry = func(err error) {
+		log.Warn("a request to the bucket has failed, and is retried", "store", o.Name, "limit", s3store.RetryTime,
+			"error", err)
+	}
 	return o, nil
 }
 
@@ -141,6 +146,8 @@ func openCopies(cmd *cobra.Command, url string) (*s3store.Store, []*backup.Copy,
 	if err != nil {
 		return nil, nil, err
 	}
+	messages := streams{stderr: cmd.ErrOrStderr()}
+	store.OnRetry = func(err error) { messages.note("%v; retrying for up to %v", err, s3store.RetryTime) }
 	copies, err := backup.OpenCopies(cmd.Context(), store, backup.ReadOptions{Decrypt: decrypt})
 	if err == nil && len(copies) == 0 {
 		err = usageError(url + " has no copy of a backup")

@@ -4,6 +4,8 @@ import (
 	"context"
 	"log/slog"
 	"math"
+	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -107,18 +109,18 @@ func (f *backupRunFlags) parse(cmd *cobra.Command) (err error) {
 	if o.Range, err = f.keyRange.parse(); err != nil {
 		return err
 	}
-	o.Copy, err = f.copy.options(cmd)
+	o.Copy, err = f.copy.options(cmd, o.Logger)
 	return err
 }
 
 func (f *backupRunFlags) run(cmd *cobra.Command, t *target, dir string) error {
-	if s3store.IsURL(dir) {
-		return usageError("DIR must be a local folder; --copy-to takes the URL")
+	f.options.Logger = slog.New(slog.NewTextHandler(t.stderr, nil))
+	if err := checkLocalFolder(dir, f.options.Logger); err != nil {
+		return err
 	}
 	if err := f.parse(cmd); err != nil {
 		return err
 	}
-	f.options.Logger = slog.New(slog.NewTextHandler(t.stderr, nil))
 	metrics := backupMetrics{hasCopy: f.options.Copy != nil}
 	f.options.OnProgress = func(p backup.Progress) { metrics.progress.Store(&p) }
 	if f.metrics != "" {
@@ -138,6 +140,18 @@ func (f *backupRunFlags) run(cmd *cobra.Command, t *target, dir string) error {
 			return explainBackup(dir, backup.Run(ctx, db, dir, f.options))
 		},
 	})
+}
+
+// checkLocalFolder rejects a URL as DIR. A backup that already exists in a local folder of such a name continues.
+func checkLocalFolder(dir string, log *slog.Logger) error {
+	if !urlPattern.MatchString(dir) {
+		return nil
+	}
+	if _, err := os.Stat(filepath.Join(dir, "backup.json")); err != nil || s3store.IsURL(dir) {
+		return usageError("DIR must be a local folder; --copy-to takes the URL " + copyURLForm)
+	}
+	log.Warn("DIR looks like a URL, but is a folder on this host; only --copy-to uploads to a bucket")
+	return nil
 }
 
 // stallLog is a hook that logs, at most once a minute, what a watch of the backup waits for.

@@ -5,35 +5,41 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
-// download reads an object. If a response breaks off after it has delivered something, download requests the rest.
+// download reads an object. If a response breaks off, download requests the rest.
 type download struct {
 	ctx   context.Context
 	store *Store
 	name  string
 	// etag identifies the object's version, since two encryptions of one file differ.
 	etag *string
-	// start is the offset at which body began, and offset that of its next byte.
-	start, offset int64
-	body          io.ReadCloser
+	// offset is that of the next byte of body.
+	offset int64
+	body   io.ReadCloser
 	// cancel ends the request of body. stall calls it if the service is silent for too long.
 	cancel context.CancelCauseFunc
 	stall  *time.Timer
+	// retrier counts the failures since the last byte. err is set once it has given up.
+	retrier retrier
+	err     error
 }
 
 // Open implements [backup.Store].
 func (s *Store) Open(ctx context.Context, name string) (io.ReadCloser, error) {
-	d := &download{ctx: ctx, store: s, name: name}
-	if err := d.get(); err != nil {
+	d := &download{ctx: ctx, store: s, name: name, retrier: s.newRetrier("get " + name)}
+	if err := d.retrier.do(ctx, d.get); err != nil {
 		return nil, err
 	}
 	return d, nil
 }
+
+var errNoResume = errors.New("the download broke off, and the service cannot resume it")
 
 // get requests the object from the offset on.
 func (d *download) get() error {
@@ -42,49 +48,56 @@ func (d *download) get() error {
 	if d.offset > 0 {
 		input.Range = aws.String(fmt.Sprintf("bytes=%d-", d.offset))
 	}
-	// The body outlives the deadline of request, so a timer limits the wait for each response and each read.
+	// A body may take any time, so a timer limits the wait for each response and each read.
 	ctx, cancel := context.WithCancelCause(d.ctx)
 	stall := time.AfterFunc(s.timeout, func() { cancel(context.DeadlineExceeded) })
 	defer stall.Stop()
-	var out *s3.GetObjectOutput
-	err := s.request(ctx, "get "+d.name, s.timeout, func(context.Context) (err error) {
-		if out, err = s.client.GetObject(ctx, input); err != nil {
-			return errors.Join(err, context.Cause(ctx))
-		}
-		if d.offset > 0 && out.ContentRange == nil {
-			_ = out.Body.Close() // it is not read
-			return errors.New("the download broke off, and the service cannot resume it")
-		}
-		return nil
-	})
+	out, err := s.client.GetObject(ctx, input)
 	if err != nil {
-		cancel(nil)
-		return err
+		defer cancel(nil)
+		return errors.Join(err, context.Cause(ctx))
 	}
-	d.body, d.etag, d.start, d.cancel, d.stall = out.Body, out.ETag, d.offset, cancel, stall
+	d.body, d.cancel, d.stall = out.Body, cancel, stall
+	if d.offset == 0 {
+		d.etag = out.ETag
+	} else if !d.isContinuedBy(out) {
+		_ = d.Close() // the body is not read
+		return errNoResume
+	}
 	return nil
 }
 
+// isContinuedBy reports whether a response has the rest of the same version. A service may ignore Range or If-Match.
+func (d *download) isContinuedBy(out *s3.GetObjectOutput) bool {
+	return strings.HasPrefix(aws.ToString(out.ContentRange), fmt.Sprintf("bytes %d-", d.offset)) &&
+		(out.ETag == nil || d.etag == nil || *out.ETag == *d.etag)
+}
+
 // Read implements [io.Reader].
-func (d *download) Read(p []byte) (int, error) {
-	for {
+func (d *download) Read(p []byte) (n int, err error) {
+	for n == 0 && d.err == nil {
 		d.stall.Reset(d.store.timeout)
-		n, err := d.body.Read(p)
+		n, err = d.body.Read(p)
 		d.stall.Stop()
-		d.offset += int64(n)
-		switch {
-		case err == nil || errors.Is(err, io.EOF):
+		if n > 0 {
+			d.offset += int64(n)
+			d.retrier = d.store.newRetrier(d.retrier.op)
+		}
+		if err == nil || errors.Is(err, io.EOF) {
 			return n, err
-		case n > 0: // the next read fails again
-			return n, nil
-		case d.offset == d.start || d.ctx.Err() != nil:
-			return 0, shorten("get "+d.name, err)
 		}
-		_ = d.Close() // the response is broken
-		if err := d.get(); err != nil {
-			return 0, err
-		}
+		d.err = d.resume(err)
 	}
+	return n, d.err
+}
+
+// resume replaces a body that has failed.
+func (d *download) resume(cause error) error {
+	_ = d.Close() // the response is broken
+	if err := d.retrier.backOff(d.ctx, cause); err != nil {
+		return err
+	}
+	return d.retrier.do(d.ctx, d.get)
 }
 
 // Close implements [io.Closer].

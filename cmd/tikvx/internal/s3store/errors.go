@@ -7,8 +7,9 @@ import (
 	"io/fs"
 	"net/http"
 	"net/url"
+	"regexp"
 
-	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
+	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 )
@@ -42,23 +43,86 @@ func shorten(op string, err error) error {
 	var answer smithy.APIError
 	var response *smithyhttp.ResponseError
 	var transport *url.Error
+	var missing credentialsError
 	switch {
-	case err == nil:
-		return nil
+	case errors.As(err, &missing):
+		return missing.error
 	case errors.As(err, &answer) && errors.As(err, &response):
 		return &serviceError{op, answer.ErrorCode(), answer.ErrorMessage(), response.HTTPStatusCode()}
+	case errors.As(err, &response) && response.HTTPStatusCode() >= http.StatusBadRequest: // such as a proxy's page
+		return &serviceError{op: op, code: http.StatusText(response.HTTPStatusCode()), status: response.HTTPStatusCode()}
 	case errors.Is(err, context.DeadlineExceeded):
 		return errors.New(op + ": the service has not answered in time")
 	case errors.As(err, &transport):
 		err = transport.Err
 	}
-	return errors.New(op + ": " + err.Error())
+	return errors.New(op + ": " + userInfo.ReplaceAllString(err.Error(), "...@"))
 }
 
-// credentialsError explains why the SDK has no credentials.
-func credentialsError(err error) error {
-	if errors.As(err, new(*processcreds.ProviderError)) { // its text quotes the program's output
-		return errors.New("no credentials: the profile's credential_process has failed, or its output is invalid")
+// userInfo matches a URL up to the end of its KEY:SECRET@.
+var userInfo = regexp.MustCompile(`\S+@`)
+
+// failureKind says what can cure a failed attempt.
+type failureKind int
+
+const (
+	// permanent: nothing.
+	permanent failureKind = iota
+	// transient: waiting, unless the endpoint is wrong.
+	transient
+	// throttled: waiting.
+	throttled
+	// denied: credentials that have already been replaced.
+	denied
+	// expired: new credentials, which may be yet to come.
+	expired
+	// unsigned: the recovery of the credentials' source, which has provided none.
+	unsigned
+)
+
+// classify returns the kind of an error of the SDK, or of a response's body.
+func classify(err error) failureKind {
+	var answer *serviceError
+	switch {
+	case errors.As(err, new(credentialsError)):
+		return unsigned
+	case errors.Is(err, errNotS3), errors.Is(err, errNoResume):
+		return permanent
+	case retry.RetryableError{}.IsErrorRetryable(err).Bool(): // clock skew, which the SDK corrects in the next attempt
+		return transient
+	case errors.As(shorten("", err), &answer):
+		return answer.kind()
 	}
-	return shorten("no credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a profile or a role", err)
+	return transient
+}
+
+func (e *serviceError) kind() failureKind {
+	if _, ok := retry.DefaultThrottleErrorCodes[e.code]; ok {
+		return throttled
+	}
+	switch e.code {
+	case "ExpiredToken", "InvalidToken", "TokenRefreshRequired", "InvalidAccessKeyId":
+		return expired
+	case "RequestTimeout", "IncompleteBody", "BadDigest", "OperationAborted", "KMS.ThrottlingException":
+		return transient
+	}
+	switch e.status {
+	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
+		return throttled
+	case http.StatusUnauthorized, http.StatusForbidden:
+		return denied
+	case http.StatusNotImplemented, http.StatusInsufficientStorage:
+		return permanent
+	}
+	if e.status == http.StatusRequestTimeout || e.status >= http.StatusInternalServerError {
+		return transient
+	}
+	return permanent
+}
+
+// mayRejectHeader reports whether a request's error may mean that the service lacks one of its headers.
+func mayRejectHeader(err error) bool {
+	var answer *serviceError
+	return errors.As(err, &answer) && answer.kind() == permanent &&
+		(answer.status == http.StatusBadRequest || answer.status == http.StatusNotImplemented)
 }

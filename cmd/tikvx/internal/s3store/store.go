@@ -3,17 +3,19 @@
 package s3store
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -23,7 +25,7 @@ import (
 )
 
 const (
-	// requestTimeout limits a request without content, including the SDK's retries, and a pause in a download.
+	// requestTimeout limits an attempt of a request without content, and a pause in a download.
 	requestTimeout = 20 * time.Second
 	dialTimeout    = 5 * time.Second
 	// onlyAddressVariable names the only address that may be dialed. Tests set it, also for the built command.
@@ -33,38 +35,66 @@ const (
 // Store is a prefix of a bucket. It is safe for concurrent use.
 type Store struct {
 	Location
-	client *s3.Client
-	// isUnconditional is set once the service has answered If-None-Match with "not implemented".
+	// OnRetry, if set before the first request, gets the error of a request that is retried for [RetryTime]. It is
+	// called at most twice a minute, and its calls do not overlap.
+	OnRetry func(error)
+
+	client      *s3.Client
+	credentials credentials
+	// endpointErr fails each request. It does not fail [New], since a backup must restart without its bucket.
+	endpointErr error
+	// hasSucceeded is set once a request has shown that the settings are right. Until then firstAttempts limits retries.
+	hasSucceeded  atomic.Bool
+	firstAttempts int
+	// isUnconditional is set once the service has accepted an upload only without If-None-Match.
 	isUnconditional atomic.Bool
-	// Tests lower minPart and timeout.
+	// mu protects quietUntil, the earliest time of the next call of OnRetry.
+	mu         sync.Mutex
+	quietUntil time.Time
+	// Tests replace minPart, timeout and clock.
 	minPart int64
 	timeout time.Duration
+	clock   clock
 }
 
 // New returns a store. It sends no request to the bucket.
 func New(ctx context.Context, at Location) (*Store, error) {
-	cfg, err := config.LoadDefaultConfig(ctx, config.WithLogger(logging.Nop{}),
+	cfg, err := loadConfig(ctx)
+	if err != nil {
+		return nil, shorten("the AWS configuration", err)
+	}
+	s := &Store{
+		Location: at, credentials: credentials{provider: cfg.Credentials},
+		firstAttempts: cmp.Or(cfg.RetryMaxAttempts, retry.DefaultMaxAttempts),
+		minPart:       minPart, timeout: requestTimeout, clock: clock{time.Now, time.After},
+	}
+	s.client = s3.NewFromConfig(cfg, s.configureClient)
+	if s.client.Options().Region == "" {
+		return nil, errors.New("the bucket's region is unknown: set AWS_REGION, or AWS_ENDPOINT_URL_S3 for another service")
+	}
+	return s, nil
+}
+
+func loadConfig(ctx context.Context) (aws.Config, error) {
+	return config.LoadDefaultConfig(ctx, config.WithLogger(logging.Nop{}),
 		config.WithHTTPClient(awshttp.NewBuildableClient().WithDialerOptions(configureDialer)),
 		// Some services reject the checksums that the SDK adds by default.
 		config.WithRequestChecksumCalculation(aws.RequestChecksumCalculationWhenRequired),
 		config.WithResponseChecksumValidation(aws.ResponseChecksumValidationWhenRequired))
-	if err != nil {
-		return nil, fmt.Errorf("the AWS configuration: %w", err)
+}
+
+func (s *Store) configureClient(o *s3.Options) {
+	o.Credentials = &s.credentials
+	o.Retryer, o.RetryMaxAttempts = aws.NopRetryer{}, 0
+	if o.BaseEndpoint != nil {
+		s.endpointErr = checkEndpoint(*o.BaseEndpoint)
+		o.Region = cmp.Or(o.Region, "us-east-1")
+		o.UsePathStyle = true
+		o.APIOptions = append(o.APIOptions, unsignAcceptEncoding)
 	}
-	client := s3.NewFromConfig(cfg, func(o *s3.Options) {
-		isCustom := o.BaseEndpoint != nil
-		if isCustom && o.Region == "" {
-			o.Region = "us-east-1"
-		}
-		o.UsePathStyle = isCustom
-		if at.pathStyle != nil {
-			o.UsePathStyle = *at.pathStyle
-		}
-	})
-	if client.Options().Region == "" {
-		return nil, errors.New("the bucket's region is unknown: set AWS_REGION, or AWS_ENDPOINT_URL_S3 for another service")
+	if s.pathStyle != nil {
+		o.UsePathStyle = *s.pathStyle
 	}
-	return &Store{Location: at, client: client, minPart: minPart, timeout: requestTimeout}, nil
 }
 
 var errOtherAddress = errors.New(onlyAddressVariable + " forbids this address")
@@ -84,16 +114,6 @@ func configureDialer(d *net.Dialer) {
 		}
 		return nil
 	}
-}
-
-// request calls send with a deadline, and returns its error in a short form. op names the request.
-func (s *Store) request(ctx context.Context, op string, timeout time.Duration, send func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	if _, err := s.client.Options().Credentials.Retrieve(ctx); err != nil {
-		return credentialsError(err)
-	}
-	return shorten(op, send(ctx))
 }
 
 // errNotS3 rejects a response that has only the status of a success. The SDK takes any web page for an empty listing,

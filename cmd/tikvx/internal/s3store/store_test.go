@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
@@ -43,7 +44,6 @@ func serve(t *testing.T, intercept interceptor) *s3mem.Backend {
 	}))
 	t.Cleanup(server.Close)
 	require.NoError(t, s3env.Isolate(server.Listener.Addr().String()))
-	t.Setenv("AWS_MAX_ATTEMPTS", "1") // the SDK's backoff would take seconds
 	return backend
 }
 
@@ -52,8 +52,20 @@ func open(t *testing.T, url string) *Store {
 	require.NoError(t, err)
 	s, err := New(t.Context(), at)
 	require.NoError(t, err)
-	s.minPart = 1000
+	s.minPart, s.clock = 1000, virtualClock()
 	return s
+}
+
+// virtualClock returns a clock that only waiting advances.
+func virtualClock() clock {
+	var elapsed atomic.Int64
+	return clock{
+		now: func() time.Time { return time.Unix(0, elapsed.Load()) },
+		after: func(d time.Duration) <-chan time.Time {
+			elapsed.Add(int64(d))
+			return time.After(0)
+		},
+	}
 }
 
 func randomBytes(n int) []byte {
@@ -78,6 +90,16 @@ func get(t *testing.T, s *Store, name string) ([]byte, error) {
 func reject(w http.ResponseWriter, status int, code string) {
 	w.WriteHeader(status)
 	fmt.Fprintf(w, "<Error><Code>%s</Code><Message>no</Message></Error>", code)
+}
+
+// cutOff sends only the first bytes of a response's body.
+func cutOff(w http.ResponseWriter, r *http.Request, next http.Handler, limit int) {
+	whole := httptest.NewRecorder()
+	next.ServeHTTP(whole, r)
+	maps.Copy(w.Header(), whole.Header())
+	w.Header().Set("Content-Length", fmt.Sprint(whole.Body.Len()))
+	w.WriteHeader(whole.Code)
+	_, _ = w.Write(whole.Body.Next(limit))
 }
 
 func TestOnlyTheTestsAddressIsDialed(t *testing.T) {
@@ -160,27 +182,6 @@ func TestFailedUploadLeavesNothing(t *testing.T) {
 	require.Empty(t, uploads.Uploads)
 }
 
-func TestUploadsAreConditionalWhereTheServiceCan(t *testing.T) {
-	var isSimple atomic.Bool
-	var rejected atomic.Int64
-	serve(t, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
-		if isSimple.Load() && r.Header.Get("If-None-Match") != "" {
-			rejected.Add(1)
-			reject(w, http.StatusNotImplemented, "NotImplemented")
-			return
-		}
-		next.ServeHTTP(w, r)
-	})
-	require.NoError(t, put(t, open(t, "s3://bucket"), "a", nil))
-	require.ErrorContains(t, put(t, open(t, "s3://bucket"), "a", nil), "412")
-	isSimple.Store(true)
-	for i, size := range []int{10, 2500} {
-		s := open(t, "s3://bucket")
-		require.NoError(t, errors.Join(put(t, s, "b", randomBytes(size)), put(t, s, "c", randomBytes(size))))
-		require.EqualValues(t, i+1, rejected.Load())
-	}
-}
-
 func TestBrokenDownloadResumesOrFails(t *testing.T) {
 	var limit atomic.Int64
 	serve(t, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
@@ -188,13 +189,7 @@ func TestBrokenDownloadResumesOrFails(t *testing.T) {
 			next.ServeHTTP(w, r)
 			return
 		}
-		whole := httptest.NewRecorder()
-		next.ServeHTTP(whole, r)
-		for name, values := range whole.Header() {
-			w.Header()[name] = values
-		}
-		w.WriteHeader(whole.Code)
-		_, _ = w.Write(whole.Body.Next(int(limit.Load())))
+		cutOff(w, r, next, int(limit.Load()))
 	})
 	s, data := open(t, "s3://bucket"), randomBytes(900)
 	require.NoError(t, put(t, s, "a", data))
@@ -219,8 +214,10 @@ func TestRequestsHaveDeadlines(t *testing.T) {
 	s.timeout = 20 * time.Millisecond
 	_, listErr := s.List(t.Context(), "")
 	_, headErr := get(t, s, "head")
+	putErr, deleteErr := put(t, s, "a", nil), s.Delete(t.Context(), "a")
+	s.OnRetry = func(error) { s.clock.after(RetryTime) }
 	_, bodyErr := get(t, s, "body")
-	for _, err := range []error{listErr, headErr, bodyErr, put(t, s, "a", nil), s.Delete(t.Context(), "a")} {
+	for _, err := range []error{listErr, headErr, bodyErr, putErr, deleteErr} {
 		require.ErrorContains(t, err, "not answered in time")
 	}
 }

@@ -5,9 +5,7 @@ import (
 	"context"
 	"crypto/md5"
 	"encoding/base64"
-	"errors"
 	"io"
-	"net/http"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -80,14 +78,17 @@ func (s *Store) create(
 	attempt := func(ifNoneMatch *string) error {
 		return s.request(ctx, "put "+name, timeout, func(ctx context.Context) error { return send(ctx, ifNoneMatch) })
 	}
-	if !s.isUnconditional.Load() {
-		var answer *serviceError
-		if err := attempt(aws.String("*")); !errors.As(err, &answer) || answer.status != http.StatusNotImplemented {
-			return err
-		}
+	if s.isUnconditional.Load() {
+		return attempt(nil)
+	}
+	if err := attempt(aws.String("*")); !mayRejectHeader(err) {
+		return err
+	}
+	err := attempt(nil)
+	if err == nil { // otherwise the header may not have been the cause
 		s.isUnconditional.Store(true)
 	}
-	return attempt(nil)
+	return err
 }
 
 // putParts makes a multipart upload. r has read the first part.
@@ -144,7 +145,10 @@ func (s *Store) abort(ctx context.Context, name string, id *string) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	_, _ = s.client.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{
-		Bucket: &s.bucket, Key: s.key(name), UploadId: id,
+	_ = s.request(ctx, "abort "+name, timeout, func(ctx context.Context) error {
+		_, err := s.client.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{
+			Bucket: &s.bucket, Key: s.key(name), UploadId: id,
+		})
+		return err
 	})
 }

@@ -1,0 +1,64 @@
+package main
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"runtime"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/johannesboyne/gofakes3"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/tests/s3env"
+)
+
+func TestBackupCopyReportsRetries(t *testing.T) {
+	service := gofakes3.New(serveBucket(t)).Server()
+	var throttled sync.Map
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.Contains(r.URL.Path, "/base-") {
+			if _, isRetry := throttled.LoadOrStore(r.Method, true); !isRetry {
+				w.WriteHeader(http.StatusTooManyRequests)
+				return
+			}
+		}
+		service.ServeHTTP(w, r)
+	}))
+	defer server.Close()
+	require.NoError(t, s3env.Isolate(server.Listener.Addr().String()))
+	f, copied := newBackupFixture(t, sim.Config{}), backupFixture{cli{t: t}, copyURL}
+	f.expect("", "put", "user/1", "a")
+	log, stop := f.start("--prefix", "user/", "--copy-to", copyURL)
+	stop()
+	require.Regexp(t, "is retried.*put .*status 429", log.String())
+	require.Contains(t, copied.expectBackup(0, "get .*status 429.*retrying for up to 5m", "export"), "user/1")
+}
+
+func TestBackupBeginsNoJobAtAURL(t *testing.T) {
+	f := newBackupFixture(t, sim.Config{})
+	t.Chdir(t.TempDir())
+	for _, url := range []string{"gs://bucket/meta", "S3A://bucket", "file:///meta", "https://key:hidden@host/meta"} {
+		for _, args := range [][]string{{"run", url, "--all", "--pd", f.pd}, {"status", url}, {"export", url}} {
+			status, _, stderr := call(t, append([]string{"backup"}, args...)...)
+			require.Equal(t, statusUsage, status)
+			require.Contains(t, stderr, copyURLForm)
+			require.NotContains(t, stderr, "hidden")
+		}
+	}
+	created, err := os.ReadDir(".")
+	require.NoError(t, err)
+	require.Empty(t, created)
+	if runtime.GOOS == "windows" { // its names have no colons
+		return
+	}
+	f.dir = "./gs://bucket/meta"
+	_, stop := f.start("--prefix", "user/")
+	stop()
+	f.dir = "gs://bucket/meta"
+	f.expectBackup(0, "", "status")
+	f.expectBackup(statusUsage, "(?s)is a folder on this host.*needs its own folder", "run", "--all", "--pd", f.pd)
+}
