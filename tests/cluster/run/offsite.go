@@ -36,6 +36,7 @@ const (
 type offsiteTest struct {
 	*test
 	bucket *rig.Seaweed
+	proxy  *throttlingProxy
 	// age is the path of that program, identity that of the secret key, and recipient the public key.
 	age, identity, recipient string
 	job                      *backupProcess
@@ -46,12 +47,18 @@ type offsiteTest struct {
 
 // copyOffsite keeps an encrypted copy of a backup in SeaweedFS, while the backup is killed and the bucket fails. It
 // then deletes the folder and the cluster, and restores from the copy. It runs on one TiKV store, or on tikvx serve.
+// One request in ten is throttled throughout.
 func copyOffsite(ctx context.Context, t *test, _ *result) error {
 	o := &offsiteTest{test: t, identity: filepath.Join(t.dir, "key.txt")}
 	if err := o.startBucket(ctx); err != nil {
 		return err
 	}
 	defer o.bucket.Kill()
+	o.proxy = startThrottlingProxy(o.bucket.Address)
+	defer o.proxy.Close()
+	if err := s3env.Isolate(o.proxy.Listener.Addr().String()); err != nil {
+		return err
+	}
 	if err := o.backUp(ctx); err != nil {
 		return err
 	}
@@ -60,12 +67,13 @@ func copyOffsite(ctx context.Context, t *test, _ *result) error {
 	}
 	size, err := o.decryptBase(ctx)
 	if err == nil {
-		fmt.Printf("offsite: ok restored_bytes=%d base_bytes=%d equal\n", len(o.want), size)
+		fmt.Printf("offsite: ok restored_bytes=%d base_bytes=%d throttled=%d equal\n", len(o.want), size,
+			o.proxy.requests.Load()/throttleEvery)
 	}
 	return err
 }
 
-// startBucket builds age, makes a key, starts SeaweedFS, and confines all later commands to it.
+// startBucket builds age, makes a key, and starts SeaweedFS.
 func (o *offsiteTest) startBucket(ctx context.Context) error {
 	root, err := rig.Root()
 	if err != nil {
@@ -94,10 +102,7 @@ func (o *offsiteTest) startBucket(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err = s3env.Isolate(o.bucket.Address); err == nil {
-		_, err = o.askFiler(ctx, http.MethodPost, "/")
-	}
-	if err != nil {
+	if _, err = o.askFiler(ctx, http.MethodPost, "/"); err != nil {
 		o.bucket.Kill()
 	}
 	return err
