@@ -103,6 +103,8 @@ func (e *serviceError) kind() failureKind {
 	switch e.code {
 	case "ExpiredToken", "InvalidToken", "TokenRefreshRequired", "InvalidAccessKeyId":
 		return expired
+	case "InvalidObjectState": // an archived object
+		return permanent
 	case "RequestTimeout", "IncompleteBody", "BadDigest", "OperationAborted", "KMS.ThrottlingException":
 		return transient
 	}

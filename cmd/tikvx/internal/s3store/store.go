@@ -8,7 +8,6 @@ import (
 	"errors"
 	"net"
 	"os"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -20,8 +19,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go/logging"
-
-	"github.com/tikvx/tikvx/app/backup"
 )
 
 const (
@@ -119,35 +116,6 @@ func configureDialer(d *net.Dialer) {
 // errNotS3 rejects a response that has only the status of a success. The SDK takes any web page for an empty listing,
 // or for the receipt of an upload.
 var errNotS3 = errors.New("the answer is not that of an S3 service; check AWS_ENDPOINT_URL_S3")
-
-// List implements [backup.Store].
-func (s *Store) List(ctx context.Context, prefix string) (list []backup.Object, _ error) {
-	input := &s3.ListObjectsV2Input{Bucket: &s.bucket, Prefix: s.key(prefix)}
-	for {
-		var page *s3.ListObjectsV2Output
-		err := s.request(ctx, "list", s.timeout, func(ctx context.Context) (err error) {
-			page, err = s.client.ListObjectsV2(ctx, input)
-			if err == nil && page.Name == nil && page.IsTruncated == nil && len(page.Contents) == 0 {
-				return errNotS3
-			}
-			return err
-		})
-		if err != nil {
-			return nil, err
-		}
-		for _, o := range page.Contents {
-			name := strings.TrimPrefix(aws.ToString(o.Key), s.prefix)
-			list = append(list, backup.Object{Name: name, Size: aws.ToInt64(o.Size), Modified: aws.ToTime(o.LastModified)})
-		}
-		if !aws.ToBool(page.IsTruncated) {
-			return list, nil
-		}
-		if next := aws.ToString(page.NextContinuationToken); next == "" || next == aws.ToString(input.ContinuationToken) {
-			return nil, errors.New("list: the service has cut the listing off")
-		}
-		input.ContinuationToken = page.NextContinuationToken
-	}
-}
 
 // Delete implements [backup.Store].
 func (s *Store) Delete(ctx context.Context, name string) error {
