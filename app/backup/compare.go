@@ -9,17 +9,21 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// checksumAt returns the checksum of the pairs that the folder restores at a timestamp.
+// checksumAt returns the checksum of the pairs that the folder restores at a timestamp. It reads each file once, unless
+// one is damaged.
 func (f *folder) checksumAt(ctx context.Context, at ports.Timestamp, tempDir string) (string, error) {
-	m, err := f.prepare(ctx, ExportOptions{At: at, TempDir: tempDir}, true)
-	if err != nil {
-		return "", err
-	}
-	defer m.changes.Close()
-	sum := dumpfile.NewChecksum()
-	err = f.pairs(ctx, m, func(p *dumpfile.Pair) error {
-		sum.Add(p)
-		return nil
+	var sum *dumpfile.Checksum
+	err := f.tryBases(func() error {
+		m, err := f.prepare(ctx, ExportOptions{At: at, TempDir: tempDir}, false)
+		if err != nil {
+			return err
+		}
+		defer m.changes.Close()
+		sum = dumpfile.NewChecksum()
+		return f.pairs(ctx, m, func(p *dumpfile.Pair) error {
+			sum.Add(p)
+			return nil
+		})
 	})
 	if err != nil {
 		return "", err

@@ -24,6 +24,8 @@ type disk interface {
 	// checkLock fails with ErrFolderLost unless the path leads to the file that lock has locked.
 	checkLock() error
 	create(name string) (diskFile, error)
+	// overwrite opens an existing file for writing from its start, and keeps its content.
+	overwrite(name string) (diskFile, error)
 	rename(from, to string) error
 	remove(name string) error
 	// sync makes the names in the folder durable.
@@ -182,6 +184,10 @@ func makeDir(path string) error {
 
 func (d *osDisk) create(name string) (diskFile, error) {
 	return d.root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+}
+
+func (d *osDisk) overwrite(name string) (diskFile, error) {
+	return d.root.OpenFile(name, os.O_WRONLY, 0)
 }
 
 func (d *osDisk) rename(from, to string) error { return d.root.Rename(from, to) }

@@ -75,20 +75,30 @@ func ExportToFile(ctx context.Context, dir fs.FS, file *os.File, opts ExportOpti
 		return ExportReport{}, wrap("export", err)
 	}
 	report := ExportReport{Job: f.job, Cluster: f.cluster, Keyspace: f.keyspace, KeyspaceName: f.keyspaceName}
-	for damage := error(nil); ; {
+	err = f.tryBases(func() (err error) {
 		if _, err := file.Seek(0, io.SeekStart); err != nil {
-			return report, wrap("export", err)
+			return err
 		}
 		if err := file.Truncate(0); err != nil {
-			return report, wrap("export", err)
+			return err
 		}
 		report.WriteReport, err = f.export(ctx, file, opts, false)
+		return err
+	})
+	return report, wrap("export", err)
+}
+
+// tryBases calls read, and calls it again without each base that it finds damaged. If no older base can stand in, the
+// error is that of the first one.
+func (f *folder) tryBases(read func() error) error {
+	for damage := error(nil); ; {
+		err := read()
 		var defect *FileError
 		switch {
 		case errors.Is(err, ErrGap):
-			return report, wrap("export", cmp.Or(damage, err))
+			return cmp.Or(damage, err)
 		case !errors.As(err, &defect) || !slices.Contains(f.bases, defect.entry):
-			return report, wrap("export", err)
+			return err
 		}
 		damage, f.catalog = cmp.Or(damage, err), f.without(defect.entry)
 	}

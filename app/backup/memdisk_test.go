@@ -238,6 +238,31 @@ func (p *process) create(name string) (diskFile, error) {
 	})
 }
 
+func (p *process) overwrite(name string) (diskFile, error) {
+	f := &overwrittenFile{openFile: openFile{p: p, name: name}}
+	return f, p.do("overwrite", name, func() error {
+		f.file = p.files[name]
+		if f.file == nil {
+			return fs.ErrNotExist
+		}
+		return nil
+	})
+}
+
+// overwrittenFile is an existing file whose writes replace its bytes. A power failure before its next sync damages it.
+type overwrittenFile struct {
+	openFile
+	offset int
+}
+
+func (f *overwrittenFile) Write(data []byte) (int, error) {
+	return len(data), f.p.do("write", f.name, func() error {
+		f.file.data, f.file.synced = slices.Clone(f.file.data), min(f.file.synced, f.offset)
+		f.offset += copy(f.file.data[f.offset:], data)
+		return nil
+	})
+}
+
 func (p *process) rename(from, to string) error {
 	return p.do("rename", to, func() error {
 		if p.files[from] == nil {

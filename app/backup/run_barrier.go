@@ -32,6 +32,8 @@ type barrier struct {
 	// overlapping.
 	turn chan struct{}
 	name string
+	// position is the timestamp that the last call of move has asked for.
+	position ports.Timestamp
 	// PD should have the barrier between lowest and highest. They differ while the outcome of a move is unknown.
 	lowest, highest ports.Timestamp
 	// seen is where this run has last found or set the barrier, or 0 if it was absent. It is valid if isSeen is set.
@@ -115,11 +117,18 @@ func (b *barrier) warnOfCollector() {
 	}
 }
 
+// pin returns the backup's position, and keeps the barrier from moving until unpin is called.
+func (b *barrier) pin() (position ports.Timestamp, unpin func()) {
+	b.turn <- struct{}{}
+	return b.position, func() { <-b.turn }
+}
+
 // move sets the barrier at ts, to expire when ts is maxLag old, but not before granted. If both have passed, the
 // barrier is set at the present instead, where it only identifies the source.
 func (b *barrier) move(ctx context.Context, ts ports.Timestamp) error {
 	b.turn <- struct{}{}
 	defer func() { <-b.turn }()
+	b.position = ts
 	now, err := b.db.Timestamp(ctx)
 	if err != nil {
 		return err

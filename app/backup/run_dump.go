@@ -1,14 +1,12 @@
 package backup
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"time"
 
-	"github.com/tikvx/tikvx/app/dump"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -21,14 +19,14 @@ const (
 
 // task is a base that is taken while the backup follows the source.
 type task struct {
-	at     ports.Timestamp
 	cancel func()
-	// err is valid once done is closed.
+	// at and err are valid once done is closed.
 	done chan struct{}
+	at   ports.Timestamp
 	err  error
 }
 
-// startBaseIfDue starts a base at the position if one is due, and none is being taken. A base is due at once if the
+// startBaseIfDue starts a base if one is due, and none is being taken. A base is due at once if the
 // position cannot be restored, or if the copy has moved to a new subfolder.
 func (r *runner) startBaseIfDue(ctx context.Context) {
 	if r.background != nil {
@@ -43,21 +41,16 @@ func (r *runner) startBaseIfDue(ctx context.Context) {
 	if !isDue || r.position < r.retryBase {
 		return
 	}
-	t := &task{at: r.position, done: make(chan struct{})}
+	t, due := &task{done: make(chan struct{})}, r.position
 	ctx, t.cancel = context.WithCancel(ctx)
 	r.background = t
-	// Hold GC back at t.at now, before the next segment moves the backup's own barrier past it.
-	release, err := r.hold(ctx, t.at)
 	go func() {
 		defer close(t.done)
-		if err == nil {
-			err = r.takeCheckedBase(ctx, t.at)
-			release()
+		r.prune(ctx, due)
+		t.at, t.err = r.takeCheckedBase(ctx)
+		if t.err != nil && ctx.Err() == nil {
+			r.log.Warn("a base has failed, and will be taken again", "error", t.err)
 		}
-		if err != nil && ctx.Err() == nil {
-			r.log.Warn("a base has failed, and will be taken again", "error", err)
-		}
-		t.err = err
 	}()
 }
 
@@ -102,47 +95,54 @@ func (r *runner) hold(ctx context.Context, ts ports.Timestamp) (release func(), 
 	}, nil
 }
 
-// takeCheckedBase publishes a base at the end of a segment, and compares it with the earlier files. If they differ, it
-// publishes a mismatch marker first. It also records the mismatch in the base's first line, since a copy of the folder
-// can lack the marker. If the earlier files are damaged or missing, the base's first line gets uncheckedMember, which
-// asks readers to make the comparison later.
-func (r *runner) takeCheckedBase(ctx context.Context, at ports.Timestamp) error {
-	r.prune(ctx, at)
-	var member string
-	expected, err := r.checksumAt(ctx, at)
-	if errors.Is(err, ErrDamaged) || errors.Is(err, ErrGap) {
-		r.log.Warn("a base cannot be compared with the files before it, since one is damaged or missing", "error", err)
-		member = uncheckedMember
-	} else if err != nil {
-		return err
-	}
-	base, err := r.stageBase(ctx, at, member)
+// takeCheckedBase publishes a base at the position, and returns its timestamp. It holds GC back only during the dump.
+// The base stays a partial file until it has been compared with the earlier files, so a crash leaves no base whose
+// mismatch is unknown.
+func (r *runner) takeCheckedBase(ctx context.Context) (ports.Timestamp, error) {
+	at, unpin := r.barrier.pin()
+	release, err := r.hold(ctx, at)
+	unpin()
 	if err != nil {
-		return err
+		return 0, err
+	}
+	base, err := r.stageBase(ctx, at)
+	release()
+	if err != nil {
+		return 0, err
 	}
 	defer discard(r.disk, baseAt(at).name())
 	// Check that the source was not replaced. Another source's base would differ from the files, and its marker would
 	// make the correct changes since the previous base fail with ErrMismatch.
-	if err := r.barrier.check(ctx); err != nil {
+	if err := r.retry(ctx, func() error { return r.barrier.check(ctx) }); err != nil {
+		return 0, err
+	}
+	if err := r.compareBase(ctx, &base); err != nil {
+		return 0, err
+	}
+	return at, r.commitBase(ctx, base)
+}
+
+// compareBase compares a staged base with the earlier files. If they differ, it publishes a mismatch marker. It also
+// records the mismatch in the base's first line, since a copy of the folder can lack the marker. If the earlier files
+// are damaged or missing, the first line gets uncheckedMember, which asks readers to make the comparison later.
+func (r *runner) compareBase(ctx context.Context, base *stagedBase) error {
+	expected, err := r.checksumAt(ctx, base.at)
+	switch {
+	case errors.Is(err, ErrDamaged) || errors.Is(err, ErrGap):
+		r.log.Warn("a base cannot be compared with the files before it, since one is damaged or missing", "error", err)
+		return base.addMember(r.disk, uncheckedMember)
+	case err != nil || expected == base.checksum:
 		return err
 	}
-	if expected != "" && expected != base.checksum {
-		if _, err := publish(r.disk, markerAt(at).name(), func(io.Writer) error { return nil }); err != nil {
-			return err
-		}
-		r.log.Warn("a base contradicts the files before it: the change feed has omitted changes since the previous base",
-			"at", describe(at))
-		if _, err := r.survey(ctx, markerAt(at), func(p *Progress) { p.Mismatches++ }); err != nil {
-			return err
-		}
-		if base, err = r.stageBase(ctx, at, mismatchMember); err != nil {
-			return err
-		}
-		if err := r.barrier.check(ctx); err != nil {
-			return err
-		}
+	if _, err := publish(r.disk, markerAt(base.at).name(), func(io.Writer) error { return nil }); err != nil {
+		return err
 	}
-	return r.commitBase(ctx, base)
+	r.log.Warn("a base contradicts the files before it: the change feed has omitted changes since the previous base",
+		"at", describe(base.at))
+	if _, err := r.survey(ctx, markerAt(base.at), func(p *Progress) { p.Mismatches++ }); err != nil {
+		return err
+	}
+	return base.addMember(r.disk, mismatchMember)
 }
 
 // verifySource compares the source with the folder at the position, after the barrier has vanished. If they are equal,
@@ -192,13 +192,24 @@ func (r *runner) startAnew(ctx context.Context) error {
 	}
 }
 
-func (r *runner) takeStartingBase(ctx context.Context) error {
+// present returns PD's timestamp, unless that is too early for a base after a gap.
+func (r *runner) present(ctx context.Context) (ports.Timestamp, error) {
 	now, err := r.db.Timestamp(ctx)
+	if err == nil && now <= r.position+1 {
+		err = fmt.Errorf("PD's clock is behind the position, at %s", describe(now))
+	}
+	return now, err
+}
+
+func (r *runner) takeStartingBase(ctx context.Context) error {
+	due, err := r.present(ctx)
 	if err != nil {
 		return err
 	}
-	if now <= r.position+1 {
-		return fmt.Errorf("PD's clock is behind the position, at %s", describe(now))
+	r.prune(ctx, due)
+	now, err := r.present(ctx)
+	if err != nil {
+		return err
 	}
 	release, err := r.hold(ctx, now)
 	if err != nil {
@@ -210,8 +221,7 @@ func (r *runner) takeStartingBase(ctx context.Context) error {
 	if err := r.claimBarrier(ctx, now); err != nil {
 		return err
 	}
-	r.prune(ctx, now)
-	base, err := r.stageBase(ctx, now, "")
+	base, err := r.stageBase(ctx, now)
 	if err != nil {
 		return err
 	}
@@ -225,65 +235,6 @@ func (r *runner) takeStartingBase(ctx context.Context) error {
 	r.position = now
 	r.scheduleAfter(now)
 	return nil
-}
-
-// stagedBase describes the partial file of a base.
-type stagedBase struct {
-	at         ports.Timestamp
-	checksum   string
-	member     string
-	keys, size int64
-}
-
-// dump writes the source's pairs at a timestamp. The caller holds GC back.
-func (r *runner) dump(ctx context.Context, w io.Writer, at ports.Timestamp) (dump.WriteReport, error) {
-	return dump.Write(ctx, r.db, w, dump.WriteOptions{
-		Range: r.keys, At: at, NoBarrier: true, Parallel: r.opts.Parallel, TempDir: r.opts.TempDir,
-	})
-}
-
-// stageBase dumps the source into a partial file. It adds the job ID to the file's first line, and also member, unless
-// that is empty.
-func (r *runner) stageBase(ctx context.Context, at ports.Timestamp, member string) (stagedBase, error) {
-	members := `,"job":"` + r.job + `"`
-	if member != "" {
-		members += `,"` + member + `":true`
-	}
-	var report dump.WriteReport
-	size, err := stage(r.disk, baseAt(at).name(), func(w io.Writer) error {
-		return compress(w, func(w io.Writer) (err error) {
-			report, err = r.dump(ctx, &memberWriter{w: w, members: members}, at)
-			return err
-		})
-	})
-	if err == nil && len(report.Omitted) > 0 {
-		r.log.Warn("the backup lacks pairs that a dump cannot hold", "pairs", len(report.Omitted),
-			"first", report.Omitted[0].Reason)
-	}
-	if err == nil && report.OtherKindInRange {
-		r.log.Warn("the range also has raw keys, which the backup lacks")
-	}
-	return stagedBase{at: at, checksum: report.Checksum, member: member, keys: report.Keys, size: size}, err
-}
-
-// memberWriter adds members to the first line of a dump.
-type memberWriter struct {
-	w io.Writer
-	// members is the text that remains to be added. Write clears it after adding it.
-	members string
-}
-
-// Write implements [io.Writer]. The end of the first line must not be divided between calls.
-func (m *memberWriter) Write(p []byte) (int, error) {
-	text := p
-	if m.members != "" && bytes.Contains(p, []byte("}\n")) {
-		text = bytes.Replace(p, []byte("}\n"), []byte(m.members+"}\n"), 1)
-		m.members = ""
-	}
-	if _, err := m.w.Write(text); err != nil {
-		return 0, err
-	}
-	return len(p), nil
 }
 
 // commitBase publishes the note of a staged base, and then the base.
@@ -310,17 +261,23 @@ func (r *runner) commitBase(ctx context.Context, base stagedBase) error {
 }
 
 // checksumAt returns the checksum of the folder's pairs at a timestamp at which a file ends. It retries errors of the
-// file system until rereadTimeout, because reporting ErrDamaged leaves a base unchecked or causes a gap.
-func (r *runner) checksumAt(ctx context.Context, at ports.Timestamp) (string, error) {
-	deadline := time.Now().Add(rereadTimeout)
+// file system for rereadTimeout after the first one, because reporting ErrDamaged leaves a base unchecked or causes a
+// gap, and any other error discards a finished dump.
+func (r *runner) checksumAt(ctx context.Context, at ports.Timestamp) (sum string, _ error) {
+	var deadline time.Time
 	for backoff := minBackoff; ; {
 		f, err := r.openOwn()
-		if err != nil {
-			return "", err
+		if err == nil {
+			sum, err = f.checksumAt(ctx, at, r.opts.TempDir)
+			if err == nil || errors.Is(err, ErrGap) || errors.Is(err, ErrDamaged) && f.readErr == nil {
+				return sum, err
+			}
 		}
-		sum, err := f.checksumAt(ctx, at, r.opts.TempDir)
-		if !errors.Is(err, ErrDamaged) || f.readErr == nil || time.Now().After(deadline) {
-			return sum, err
+		if deadline.IsZero() {
+			deadline = time.Now().Add(rereadTimeout)
+		}
+		if ctx.Err() != nil || r.isFinal(err) || time.Now().After(deadline) {
+			return "", err
 		}
 		r.backOff(ctx, &backoff, fmt.Errorf("comparing the files with the source: %w", err))
 	}

@@ -11,7 +11,8 @@ import (
 
 // prune deletes the files that are needed only for moments older than the retention, on both clocks. now is a
 // timestamp that PD has reached. The newest intact base always stays. prune runs before a base, to make room for it,
-// and also when a backup resumes and after a segment could not be written.
+// and also when a backup resumes and after a segment could not be written. It verifies a whole base, which can take
+// hours, so the new base's timestamp is chosen afterwards.
 func (r *runner) prune(ctx context.Context, now ports.Timestamp) {
 	if err := r.deleteBefore(ctx, shift(now, -r.settings.keep)); err != nil && ctx.Err() == nil {
 		r.log.Warn("old files of the backup cannot be deleted", "error", err)
