@@ -116,7 +116,7 @@ func (c *Copy) fetch(ctx context.Context, o Object, d *download) error {
 		return err
 	}
 	d.isNamed = os.Remove(d.file.Name()) != nil // a file without a name disappears even if the process is killed
-	saved := countingWriter{w: d.file}
+	saved := countingWriter{w: io.MultiWriter(d.file, c.meter)}
 	source := &errorRecorder{Reader: io.TeeReader(body, &saved)}
 	if o.isEncrypted() {
 		if _, err := c.opts.Decrypt(source); source.err == nil && errors.Is(err, ErrKey) {

@@ -45,6 +45,8 @@ type Copy struct {
 	downloads map[entry]*download
 	// lastBase is the base that was opened last. Its download is kept, since an export reads it twice.
 	lastBase entry
+	// meter is nil except during an export.
+	meter *exportMeter
 }
 
 // OpenCopies lists a store, reads the notes, and returns the copy of each job, ordered by their newest timestamps. The

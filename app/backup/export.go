@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bytes"
 	"cmp"
 	"compress/gzip"
 	"context"
@@ -39,13 +38,11 @@ func Export(ctx context.Context, dir fs.FS, w io.Writer, opts ExportOptions) (du
 	if ctx == nil || dir == nil || w == nil {
 		return dump.WriteReport{}, rangeread.Misuse("export", "argument", "nil")
 	}
-	f, err := openSettled(dir)
-	if err == nil {
-		err = f.complete(&opts)
-	}
+	f, err := beginExport(dir, &opts)
 	if err != nil {
 		return dump.WriteReport{}, wrap("export", err)
 	}
+	defer f.setMeter(nil)
 	report, err := f.export(ctx, w, opts, true)
 	return report, wrap("export", err)
 }
@@ -67,13 +64,11 @@ func ExportToFile(ctx context.Context, dir fs.FS, file *os.File, opts ExportOpti
 	if ctx == nil || dir == nil || file == nil {
 		return ExportReport{}, rangeread.Misuse("export", "argument", "nil")
 	}
-	f, err := openSettled(dir)
-	if err == nil {
-		err = f.complete(&opts)
-	}
+	f, err := beginExport(dir, &opts)
 	if err != nil {
 		return ExportReport{}, wrap("export", err)
 	}
+	defer f.setMeter(nil)
 	report := ExportReport{Job: f.job, Cluster: f.cluster, Keyspace: f.keyspace, KeyspaceName: f.keyspaceName}
 	err = f.tryBases(func() (err error) {
 		if _, err := file.Seek(0, io.SeekStart); err != nil {
@@ -86,6 +81,24 @@ func ExportToFile(ctx context.Context, dir fs.FS, file *os.File, opts ExportOpti
 		return err
 	})
 	return report, wrap("export", err)
+}
+
+// beginExport opens a folder, completes the options, and has the plan confirmed. The caller removes the folder's meter.
+func beginExport(dir fs.FS, opts *ExportOptions) (*folder, error) {
+	f, err := openSettled(dir)
+	if err == nil {
+		err = f.complete(opts)
+	}
+	if err == nil && opts.Confirm != nil {
+		if plan, ok := f.plan(opts); ok {
+			err = opts.Confirm(plan)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	f.setMeter(&exportMeter{report: opts.OnProgress})
+	return f, nil
 }
 
 // tryBases calls read, and calls it again without each base that it finds damaged. If no older base can stand in, the
@@ -213,166 +226,9 @@ func compress(w io.Writer, write func(io.Writer) error) error {
 	return z.Close()
 }
 
-// moment is a base with the sorted changes up to a timestamp.
-type moment struct {
-	base    entry
-	at      ports.Timestamp
-	keys    app.KeyRange
-	changes dumpfile.Sorter
-	// added counts the changes, so that the last one of a key wins.
-	added int
-}
-
-func newMoment(base entry, at ports.Timestamp, keys app.KeyRange, tempDir string) *moment {
-	m := &moment{base: base, at: at, keys: keys}
-	m.changes = dumpfile.Sorter{Dir: tempDir, RunSize: dumpfile.DefaultRunSize}
-	return m
-}
-
-// addChanges adds the changes that the moment needs from its next segment.
-func (m *moment) addChanges(r *fileReader) error {
-	return dumpfile.Drain(r, func(p dumpfile.Pair) error {
-		if r.segment.timestamp > m.at || !m.keys.Contains(p.Key) {
-			return nil
-		}
-		m.added++
-		p.Line = m.added
-		return m.changes.Add(p)
-	})
-}
-
-// prepare reads the segments of the moment opts.At, and also its base if verifyBase is set. It avoids damaged files
-// where it can. The caller closes the result's changes.
-func (f *folder) prepare(ctx context.Context, opts ExportOptions, verifyBase bool) (*moment, error) {
-	at := opts.At
-	var damage error
-	for isFirst := true; ; isFirst = false {
-		files := f.chain(at)
-		if len(files) == 0 {
-			return nil, cmp.Or(damage, f.gapError(at))
-		}
-		// Read the first lines of the other bases. One may report a mismatch whose marker file is missing. One that
-		// belongs to another backup must leave the catalog, or it would shorten the interval that a marker covers.
-		if isFirst {
-			if _, err := f.checkAll(ctx, f.without(files[0]).bases, false); err != nil {
-				return nil, err
-			}
-		}
-		m := newMoment(files[0], at, opts.Range, opts.TempDir)
-		var err error
-		if verifyBase {
-			err = f.check(ctx, m.base, true)
-		}
-		if err == nil {
-			err = f.collect(ctx, m, files[1:], opts.AcceptEarlier)
-		}
-		if err == nil {
-			return m, nil
-		}
-		m.changes.Close()
-		var defect *FileError
-		if !errors.As(err, &defect) {
-			return nil, err
-		}
-		damage, f.catalog = cmp.Or(damage, err), f.without(defect.entry)
-	}
-}
-
-func (f *folder) gapError(at ports.Timestamp) error {
-	intervals := f.intervals()
-	for i := len(intervals) - 1; i >= 0; i-- {
-		if end := intervals[i].Through; end < at {
-			return fmt.Errorf("%w: the last one before it is %s", ErrGap, describe(end))
-		}
-	}
-	if len(intervals) == 0 {
-		return errNoBase
-	}
-	return fmt.Errorf("%w: it begins at %s", ErrGap, describeStart(intervals[0]))
-}
-
-// collect sorts the changes of a moment's segments. If m.at lies inside a segment that has compared any of m.keys,
-// collect rounds it down to the segment's start.
-func (f *folder) collect(ctx context.Context, m *moment, segments []entry, acceptEarlier bool) error {
-	f.expect(segments)
-	for _, s := range segments {
-		var refusal error
-		err := f.read(ctx, s, func(r *fileReader) error {
-			if compared := r.segment.compared; m.at < s.through && compared.covers(m.keys) {
-				if compared.isTooEarly(s.after, m.at) && !acceptEarlier {
-					refusal = fmt.Errorf("%w: %w, by %v: it has only the moments %s and %s of %s", ErrGap, ErrInexact,
-						m.at.Time().Sub(s.after.Time()).Round(time.Second), describe(s.after), describe(s.through),
-						compared.describeKeys(f.keys))
-				}
-				m.at = s.after
-			}
-			return m.addChanges(r)
-		})
-		if err := cmp.Or(err, refusal); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// pairs passes the pairs of a moment to visit, in key order.
-func (f *folder) pairs(ctx context.Context, m *moment, visit func(*dumpfile.Pair) error) error {
-	changes, err := m.changes.Sorted()
-	if err != nil {
-		return err
-	}
-	return f.read(ctx, m.base, func(base *fileReader) error {
-		return join(base, changes, func(old, change *dumpfile.Pair) error {
-			if p := cmp.Or(change, old); p.Expires != dumpfile.Gone && m.keys.Contains(p.Key) {
-				return visit(p)
-			}
-			return nil
-		})
-	})
-}
-
-// join calls visit for each key of two sorted sources, with nil for a source that lacks the key.
-func join(left, right dumpfile.Source, visit func(left, right *dumpfile.Pair) error) error {
-	var pairs [2]dumpfile.Pair
-	var current [2]*dumpfile.Pair
-	for order := 0; ; {
-		for i, isUsed := range [2]bool{order <= 0, order >= 0} {
-			if !isUsed {
-				continue
-			}
-			var err error
-			current[i] = &pairs[i]
-			pairs[i], err = [2]dumpfile.Source{left, right}[i].Next()
-			if errors.Is(err, io.EOF) {
-				current[i] = nil
-			} else if err != nil {
-				return err
-			}
-		}
-		l, r := current[0], current[1]
-		switch {
-		case l == nil && r == nil:
-			return nil
-		case r == nil:
-			order = -1
-		case l == nil:
-			order = 1
-		default:
-			order = bytes.Compare(l.Key, r.Key)
-		}
-		if order < 0 {
-			r = nil
-		} else if order > 0 {
-			l = nil
-		}
-		if err := visit(l, r); err != nil {
-			return err
-		}
-	}
-}
-
 func (f *folder) writeDump(ctx context.Context, m *moment, w io.Writer, report *dump.WriteReport) error {
 	text, sum := dumpfile.AppendHeader(nil, (*dumpfile.Header)(&report.Header)), dumpfile.NewChecksum()
+	setKeys := func(p *ExportProgress) { p.Keys = report.Keys }
 	err := f.pairs(ctx, m, func(p *dumpfile.Pair) error {
 		sum.Add(p)
 		report.Keys++
@@ -383,6 +239,7 @@ func (f *folder) writeDump(ctx context.Context, m *moment, w io.Writer, report *
 		}
 		_, err := w.Write(text)
 		text = text[:0]
+		f.meter.update(setKeys)
 		return cmp.Or(err, rangeread.ContextError(ctx, "export"))
 	})
 	if err != nil {
@@ -391,6 +248,7 @@ func (f *folder) writeDump(ctx context.Context, m *moment, w io.Writer, report *
 	if _, err := w.Write(dumpfile.AppendTrailer(text, sum)); err != nil {
 		return err
 	}
+	f.meter.update(setKeys)
 	report.Checksum = sum.Text()
 	return nil
 }

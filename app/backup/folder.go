@@ -58,6 +58,8 @@ type folder struct {
 	inexact map[entry]app.KeyRange
 	// readErr is the last error of the file system while a base or a segment was opened or read.
 	readErr error
+	// meter is nil except during an export.
+	meter *exportMeter
 	// unzip and lines are reused for each file.
 	unzip gzip.Reader
 	lines *bufio.Reader

@@ -160,7 +160,9 @@ type process struct {
 	*memDisk
 	// before, if not nil, is called before each operation that changes the disk. Its error fails the operation.
 	before func(op, name string) error
-	isDead bool
+	// beforeOpen, if not nil, is called before a file is opened for reading.
+	beforeOpen func(name string)
+	isDead     bool
 	// isUnlocked is set once the lock file is gone, or the folder's path leads elsewhere.
 	isUnlocked bool
 }
@@ -187,6 +189,9 @@ func (p *process) do(op, name string, perform func() error) error {
 }
 
 func (p *process) Open(name string) (fs.File, error) {
+	if p.beforeOpen != nil {
+		p.beforeOpen(name)
+	}
 	p.mu.Lock()
 	f := p.files[name]
 	if f == nil {

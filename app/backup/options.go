@@ -34,7 +34,7 @@ type Options struct {
 	Keep time.Duration
 	// MaxLag is the age of the position at which the GC barrier expires. A backup that does not advance for longer gets
 	// a gap, rather than blocking GC until the source's disks are full. MaxLag must be at least twice Every, and longer
-	// than a base takes. 0 selects DefaultMaxLag, but does not shorten the barrier that an earlier run has left.
+	// than a base's dump takes. 0 selects DefaultMaxLag, but does not shorten the barrier that an earlier run has left.
 	MaxLag time.Duration
 	// Buffer is the [app.WatchBuffer] of each watch, in bytes; the default is [app.DefaultWatchBuffer]. A backlog of one
 	// key, or one for which TempDir has no room, is read once for each full buffer. A commit that exceeds the buffer is
@@ -108,6 +108,11 @@ type ExportOptions struct {
 	Gzip bool
 	// TempDir is the directory for sorting more than 32 MiB of changes. The default is [os.TempDir].
 	TempDir string
+	// Confirm, if not nil, is called once before any base or segment is read. Its error ends the export.
+	Confirm func(ExportPlan) error
+	// OnProgress, if not nil, is called after each piece that is downloaded or written. Calls do not overlap, may come
+	// from any goroutine, and must return quickly.
+	OnProgress func(ExportProgress)
 }
 
 // withDefaults returns the options with their defaults, or the error for an invalid option. The default of Keep

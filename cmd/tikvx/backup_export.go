@@ -90,7 +90,13 @@ func (f *backupExportFlags) export(cmd *cobra.Command, t *target, dir string) er
 	}
 	defer closeBackup(folder)
 	out := &dumpOutput{t: t, path: f.path}
-	report, err := backup.Export(cmd.Context(), folder, out, f.options)
+	monitor := newExportMonitor(t, folder)
+	options := monitor.attach(f.options)
+	if !monitor.hasTerminal || f.path == "" || f.path == "-" {
+		options.OnProgress = nil // the dump, or the command that reads it, may use the terminal
+	}
+	report, err := backup.Export(cmd.Context(), folder, out, options)
+	monitor.clear()
 	if err = out.finish(err); err != nil {
 		return explainBackup(dir, err)
 	}

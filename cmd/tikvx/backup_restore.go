@@ -22,6 +22,9 @@ The command exports the moment to a private file in TMPDIR. It shows the source 
 that it has reached, and the numbers of keys to add, change and delete. It then asks, and goes on as
 "tikvx load --replace". To finish an interrupted restore, run it again with the timestamp that it has shown.
 
+TMPDIR needs room for the export, which is about as large as the base, and for a copy also for the download
+of the base. The command fails at once if it has less.
+
 --prefix, --from and --to select a part of the backup's range. An age counts back from the local clock.
 --timeout applies to each batch, not to the whole command.`
 
@@ -89,28 +92,42 @@ func (f *backupRestoreFlags) restore(ctx context.Context, t *target, db *tikvx.C
 	}
 	defer file.Close()
 	f.options.Gzip = f.options.Gzip || f.path == ""
-	source, err := backup.ExportToFile(ctx, folder, file, f.options)
+	source, err := f.exportTo(ctx, t, folder, file)
 	if err != nil {
 		return explainBackup(dir, err)
 	}
 	if err := f.keep(t, file); err != nil {
 		return err
 	}
-	targetKeyspace := tikvx.NullKeyspace
+	into := &key.Keyspace{ID: tikvx.NullKeyspace}
 	if k := app.AccessOf(db.SnapshotAt(0)).Codec(key.Txn).Keyspace; k != nil {
-		targetKeyspace = k.ID
+		into = k
 	}
-	t.note("source: %s, backup %s", describeSource(source.Cluster, source.Keyspace), source.Job)
-	t.note("target: %s", describeSource(db.Admin().ClusterID(), targetKeyspace))
+	t.note("source: %s, backup %s", describeSource(source.Cluster, source.Keyspace, source.KeyspaceName), source.Job)
+	t.note("target: %s", describeSource(db.Admin().ClusterID(), into.ID, into.Name))
 	f.noteMoment(t, &source.WriteReport)
 	return f.replace(ctx, t, db, file, where)
 }
 
-func describeSource(cluster uint64, keyspace tikvx.KeyspaceID) string {
-	if keyspace == tikvx.NullKeyspace {
+// exportTo writes the export to a file in TMPDIR. It then removes the downloads, since the load may need their room.
+func (f *backupRestoreFlags) exportTo(
+	ctx context.Context, t *target, folder fs.FS, file *os.File,
+) (backup.ExportReport, error) {
+	defer closeBackup(folder)
+	monitor := newExportMonitor(t, folder)
+	defer monitor.clear()
+	monitor.isOutputTemporary = true
+	return backup.ExportToFile(ctx, folder, file, monitor.attach(f.options))
+}
+
+func describeSource(cluster uint64, keyspace tikvx.KeyspaceID, name string) string {
+	switch {
+	case keyspace == tikvx.NullKeyspace:
 		return fmt.Sprintf("cluster %d, no keyspace", cluster)
+	case name == "":
+		return fmt.Sprintf("cluster %d, keyspace ID %d", cluster, keyspace)
 	}
-	return fmt.Sprintf("cluster %d, keyspace ID %d", cluster, keyspace)
+	return fmt.Sprintf("cluster %d, keyspace ID %d (%s)", cluster, keyspace, escaped(name))
 }
 
 // keep copies the export to --output, if that is set, and rewinds it.

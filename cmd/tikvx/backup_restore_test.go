@@ -17,6 +17,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app/backup"
 	"github.com/tikvx/tikvx/app/dump"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // These tests cover the commands with which an operator finds a problem, and restores.
@@ -145,4 +146,14 @@ func TestBackupStatusHasSpansInItsJSON(t *testing.T) {
 	require.True(t, json.Valid([]byte(out.String())), out.String())
 	require.Regexp(t, `"gaps":\[\{"after":\{"ts":"1152921504606846976".*"inexact":\[\{"after".*"from":"r","to":"s"\}\]`,
 		out.String())
+}
+
+func TestBackupRestoreNamesBothKeyspaces(t *testing.T) {
+	t.Parallel()
+	keyspaces := []ports.Keyspace{{ID: 7, Name: "app"}, {ID: 8, Name: "drill"}}
+	f := newBackupFixture(t, sim.Config{API: sim.APIV2, Keyspaces: keyspaces})
+	_, stop := f.start("--all", "--keyspace", "app")
+	stop()
+	f.expectBackup(0, `source: .* ID 7 \(app\), .*\n.*target: .* ID 8 \(drill\)\n`, "restore",
+		"--pd", f.pd, "--keyspace", "drill", "--dry-run")
 }

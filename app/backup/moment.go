@@ -1,0 +1,173 @@
+package backup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// moment is a base with the sorted changes up to a timestamp.
+type moment struct {
+	base    entry
+	at      ports.Timestamp
+	keys    app.KeyRange
+	changes dumpfile.Sorter
+	// added counts the changes, so that the last one of a key wins.
+	added int
+}
+
+func newMoment(base entry, at ports.Timestamp, keys app.KeyRange, tempDir string) *moment {
+	m := &moment{base: base, at: at, keys: keys}
+	m.changes = dumpfile.Sorter{Dir: tempDir, RunSize: dumpfile.DefaultRunSize}
+	return m
+}
+
+// addChanges adds the changes that the moment needs from its next segment.
+func (m *moment) addChanges(r *fileReader) error {
+	return dumpfile.Drain(r, func(p dumpfile.Pair) error {
+		if r.segment.timestamp > m.at || !m.keys.Contains(p.Key) {
+			return nil
+		}
+		m.added++
+		p.Line = m.added
+		return m.changes.Add(p)
+	})
+}
+
+// prepare reads the segments of the moment opts.At, and also its base if verifyBase is set. It avoids damaged files
+// where it can. The caller closes the result's changes.
+func (f *folder) prepare(ctx context.Context, opts ExportOptions, verifyBase bool) (*moment, error) {
+	at := opts.At
+	var damage error
+	for isFirst := true; ; isFirst = false {
+		files := f.chain(at)
+		if len(files) == 0 {
+			return nil, cmp.Or(damage, f.gapError(at))
+		}
+		// Read the first lines of the other bases. One may report a mismatch whose marker file is missing. One that
+		// belongs to another backup must leave the catalog, or it would shorten the interval that a marker covers.
+		if isFirst {
+			if _, err := f.checkAll(ctx, f.without(files[0]).bases, false); err != nil {
+				return nil, err
+			}
+		}
+		m := newMoment(files[0], at, opts.Range, opts.TempDir)
+		var err error
+		if verifyBase {
+			err = f.check(ctx, m.base, true)
+		}
+		if err == nil {
+			err = f.collect(ctx, m, files[1:], opts.AcceptEarlier)
+		}
+		if err == nil {
+			return m, nil
+		}
+		m.changes.Close()
+		var defect *FileError
+		if !errors.As(err, &defect) {
+			return nil, err
+		}
+		damage, f.catalog = cmp.Or(damage, err), f.without(defect.entry)
+	}
+}
+
+func (f *folder) gapError(at ports.Timestamp) error {
+	intervals := f.intervals()
+	for i := len(intervals) - 1; i >= 0; i-- {
+		if end := intervals[i].Through; end < at {
+			return fmt.Errorf("%w: the last one before it is %s", ErrGap, describe(end))
+		}
+	}
+	if len(intervals) == 0 {
+		return errNoBase
+	}
+	return fmt.Errorf("%w: it begins at %s", ErrGap, describeStart(intervals[0]))
+}
+
+// collect sorts the changes of a moment's segments. If m.at lies inside a segment that has compared any of m.keys,
+// collect rounds it down to the segment's start.
+func (f *folder) collect(ctx context.Context, m *moment, segments []entry, acceptEarlier bool) error {
+	f.expect(segments)
+	for _, s := range segments {
+		var refusal error
+		err := f.read(ctx, s, func(r *fileReader) error {
+			if compared := r.segment.compared; m.at < s.through && compared.covers(m.keys) {
+				if compared.isTooEarly(s.after, m.at) && !acceptEarlier {
+					refusal = fmt.Errorf("%w: %w, by %v: it has only the moments %s and %s of %s", ErrGap, ErrInexact,
+						m.at.Time().Sub(s.after.Time()).Round(time.Second), describe(s.after), describe(s.through),
+						compared.describeKeys(f.keys))
+				}
+				m.at = s.after
+			}
+			return m.addChanges(r)
+		})
+		if err := cmp.Or(err, refusal); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// pairs passes the pairs of a moment to visit, in key order.
+func (f *folder) pairs(ctx context.Context, m *moment, visit func(*dumpfile.Pair) error) error {
+	changes, err := m.changes.Sorted()
+	if err != nil {
+		return err
+	}
+	return f.read(ctx, m.base, func(base *fileReader) error {
+		return join(base, changes, func(old, change *dumpfile.Pair) error {
+			if p := cmp.Or(change, old); p.Expires != dumpfile.Gone && m.keys.Contains(p.Key) {
+				return visit(p)
+			}
+			return nil
+		})
+	})
+}
+
+// join calls visit for each key of two sorted sources, with nil for a source that lacks the key.
+func join(left, right dumpfile.Source, visit func(left, right *dumpfile.Pair) error) error {
+	var pairs [2]dumpfile.Pair
+	var current [2]*dumpfile.Pair
+	for order := 0; ; {
+		for i, isUsed := range [2]bool{order <= 0, order >= 0} {
+			if !isUsed {
+				continue
+			}
+			var err error
+			current[i] = &pairs[i]
+			pairs[i], err = [2]dumpfile.Source{left, right}[i].Next()
+			if errors.Is(err, io.EOF) {
+				current[i] = nil
+			} else if err != nil {
+				return err
+			}
+		}
+		l, r := current[0], current[1]
+		switch {
+		case l == nil && r == nil:
+			return nil
+		case r == nil:
+			order = -1
+		case l == nil:
+			order = 1
+		default:
+			order = bytes.Compare(l.Key, r.Key)
+		}
+		if order < 0 {
+			r = nil
+		} else if order > 0 {
+			l = nil
+		}
+		if err := visit(l, r); err != nil {
+			return err
+		}
+	}
+}

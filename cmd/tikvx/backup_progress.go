@@ -1,0 +1,104 @@
+package main
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"time"
+
+	"github.com/schollz/progressbar/v3"
+
+	"github.com/tikvx/tikvx/app/backup"
+)
+
+// exportNoteInterval is the time between two lines of progress if standard error is not a terminal.
+const exportNoteInterval = 30 * time.Second
+
+// exportMonitor checks that an export fits into TMPDIR, and shows its progress.
+type exportMonitor struct {
+	t *target
+	// isOutputTemporary is set if the export itself is written to TMPDIR.
+	isCopy, isOutputTemporary, hasTerminal bool
+	plan                                   backup.ExportPlan
+	// bar is nil until it is first drawn.
+	bar   *progressbar.ProgressBar
+	shown time.Time
+}
+
+func newExportMonitor(t *target, folder fs.FS) *exportMonitor {
+	_, isCopy := folder.(*backup.Copy)
+	return &exportMonitor{t: t, isCopy: isCopy, hasTerminal: isTerminal(t.stderr), shown: time.Now()}
+}
+
+// attach returns the options with the monitor's callbacks.
+func (m *exportMonitor) attach(opts backup.ExportOptions) backup.ExportOptions {
+	opts.OnProgress = m.show
+	opts.Confirm = func(plan backup.ExportPlan) error {
+		m.plan = plan
+		if free, isKnown := freeSpace(os.TempDir()); isKnown {
+			return m.checkRoom(free)
+		}
+		return nil
+	}
+	return opts
+}
+
+// checkRoom fails if TMPDIR is plainly too small. It leaves out what the sizes of the files cannot predict: the sorted
+// changes, and the export of a part of the range.
+func (m *exportMonitor) checkRoom(free int64) error {
+	var needed int64
+	if m.isCopy {
+		needed = m.plan.BaseBytes
+	}
+	remedy := "set TMPDIR to a larger disk"
+	if m.isOutputTemporary && !m.plan.Partial {
+		if needed <= free {
+			remedy += `, or use "tikvx backup export -o FILE" and "tikvx load --replace FILE"`
+		}
+		needed += m.plan.BaseBytes
+	}
+	if needed <= free {
+		return nil
+	}
+	return fmt.Errorf("the temporary files need about %s, but %s has only %s free; %s",
+		formatFileSize(needed), os.TempDir(), formatFileSize(free), remedy)
+}
+
+func (m *exportMonitor) show(p backup.ExportProgress) {
+	switch elapsed := time.Since(m.shown); {
+	case m.hasTerminal && elapsed >= redrawInterval:
+		if m.bar == nil {
+			m.bar = newBar(m.t.stderr, -1, progressbar.OptionSetSpinnerChangeInterval(0))
+		}
+		m.bar.Describe(m.describe(p))
+	case elapsed >= exportNoteInterval:
+		m.t.note("%s", m.describe(p))
+	default:
+		return
+	}
+	m.shown = time.Now()
+}
+
+func (m *exportMonitor) describe(p backup.ExportProgress) string {
+	if p.Keys > 0 || !m.isCopy {
+		return "exporting: " + formatKeyCount(p.Keys, false)
+	}
+	total := max(m.plan.BaseBytes+m.plan.SegmentBytes, p.Downloaded)
+	return "downloading: " + formatFileSize(p.Downloaded) + " of " + formatFileSize(total)
+}
+
+// clear removes the progress from the terminal.
+func (m *exportMonitor) clear() {
+	if m.bar != nil {
+		_ = m.bar.Clear() // a drawing error does not fail the command
+	}
+}
+
+// formatFileSize returns a text such as "1.5 GiB".
+func formatFileSize(bytes int64) string {
+	size, units := float64(bytes)/1024, "KMGT"
+	for size >= 1024 && len(units) > 1 {
+		size, units = size/1024, units[1:]
+	}
+	return fmt.Sprintf("%.1f %ciB", size, units[0])
+}

@@ -1,0 +1,45 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/app/backup"
+)
+
+func TestBackupExportNeedsRoomForWhatGoesToTMPDIR(t *testing.T) {
+	whole, part := backup.ExportPlan{BaseBytes: 10, SegmentBytes: 5}, backup.ExportPlan{BaseBytes: 10, Partial: true}
+	for m, needed := range map[*exportMonitor]int64{
+		{plan: whole}:                                        0,
+		{plan: whole, isCopy: true}:                          10,
+		{plan: whole, isOutputTemporary: true}:               10,
+		{plan: whole, isOutputTemporary: true, isCopy: true}: 20,
+		{plan: part, isOutputTemporary: true}:                0,
+		{plan: part, isOutputTemporary: true, isCopy: true}:  10,
+	} {
+		require.NoError(t, m.checkRoom(needed))
+		require.ErrorContains(t, m.checkRoom(needed-1), "set TMPDIR")
+	}
+	confirm := (&exportMonitor{isCopy: true}).attach(backup.ExportOptions{}).Confirm
+	require.NoError(t, confirm(whole))
+	require.ErrorContains(t, confirm(backup.ExportPlan{BaseBytes: 1 << 60}), "need about 1048576.0 TiB, but")
+}
+
+func TestBackupRestoreShowsItsDownload(t *testing.T) {
+	for _, hasTerminal := range []bool{false, true} {
+		var stderr strings.Builder
+		m := exportMonitor{t: &target{}, isCopy: true, hasTerminal: hasTerminal}
+		m.t.stderr, m.plan = &stderr, backup.ExportPlan{BaseBytes: 1 << 30, SegmentBytes: 1 << 29}
+		m.show(backup.ExportProgress{Downloaded: 3 << 20})
+		require.Contains(t, stderr.String(), "downloading: 3.0 MiB of 1.5 GiB")
+		m.shown = time.Now().Add(time.Hour)
+		m.show(backup.ExportProgress{Keys: 1})
+		require.NotContains(t, stderr.String(), "exporting")
+		m.shown = time.Now().Add(-exportNoteInterval)
+		m.show(backup.ExportProgress{Keys: 2})
+		require.Contains(t, stderr.String(), "exporting: 2 keys")
+	}
+}
