@@ -38,7 +38,7 @@ func (r *simulation) limitOptions() (opts []app.ClientOption, checker *slotCheck
 		checker = &slotChecker{
 			Visitor: &r.triples, observer: r.observer, limit: 1 + int((seed/storeLimitSeeds+nth)%3),
 			inFlight: map[ports.StoreID]int{}, queued: map[callAddress]*queueTime{},
-			sentAt: map[*sim.Attempt]ports.Instant{},
+			sentAt: map[*sim.Attempt]ports.Instant{}, lanes: map[ports.StoreID]*[sm.Lanes]laneState{},
 		}
 		opts = append(opts, app.WithStoreLimit(checker.limit), app.WithVisitor(checker))
 	}
@@ -50,7 +50,7 @@ func (r *simulation) limitOptions() (opts []app.ClientOption, checker *slotCheck
 //   - the requests in flight to a store never exceed the limit;
 //   - the requests that are exempt do not wait;
 //   - no request starves: none is overtaken by a later one of the same or a lower priority, and none waits while its
-//     store has room. [slotChecker.mayWait] has the exceptions for overload.
+//     store has room. limits_order.go has these rules, and their exceptions for overload.
 type slotChecker struct {
 	sm.Visitor
 	observer *observer
@@ -62,11 +62,9 @@ type slotChecker struct {
 	// state machine has made the last step. The requests that are being submitted belong to it.
 	queued  map[callAddress]*queueTime
 	stepped *sm.Env
-	// sentAt has the requests in flight, and slowest is the longest latency of a request so far.
-	sentAt  map[*sim.Attempt]ports.Instant
-	slowest time.Duration
-	// behind means that a request may have run out of time in a queue.
-	behind bool
+	// sentAt has the requests in flight.
+	sentAt map[*sim.Attempt]ports.Instant
+	lanes  map[ports.StoreID]*[sm.Lanes]laneState
 }
 
 // callAddress identifies a routed call by its operation and its address in the state machine.
@@ -84,22 +82,6 @@ type queueTime struct {
 	total     time.Duration
 	// skipped are the stores of the claims that have expired.
 	skipped []ports.StoreID
-}
-
-// slotWait is a claim for a slot.
-type slotWait struct {
-	env      *sm.Env
-	tok      ports.Tok
-	store    ports.StoreID
-	priority ports.Priority
-	// since is the call's place in the queue (see [limit.SlotClaim].Since), and claimedAt is the time of this claim.
-	since, claimedAt ports.Instant
-	// until is the caller's deadline, and windowed means that the store had a window during the wait.
-	until    ports.Instant
-	windowed bool
-	// dueAt is when the claim should have been granted, and why is the reason. why is empty if it is not due yet.
-	dueAt ports.Instant
-	why   string
 }
 
 var _ sm.Inspector = (*slotChecker)(nil)
@@ -121,10 +103,12 @@ func (c *slotChecker) count(a *sim.Attempt, n int) {
 	if c == nil || exempt(a.Header, a.Request.Verb()) {
 		return
 	}
+	lane := c.lane(a.To.Store, sm.LaneOf(a.Request.Verb()))
+	lane.inFlight += n
 	if now := c.observer.world.Now(); n > 0 {
 		c.sentAt[a] = now
 	} else {
-		c.slowest = max(c.slowest, now.Sub(c.sentAt[a]))
+		lane.slowest, lane.endedAt = max(lane.slowest, now.Sub(c.sentAt[a])), now
 		delete(c.sentAt, a)
 	}
 	if c.inFlight[a.To.Store] += n; c.inFlight[a.To.Store] > c.limit {
@@ -154,12 +138,11 @@ func (c *slotChecker) reportQueued(a *sim.Attempt) {
 func (c *slotChecker) onClaim(env *sm.Env, e *sm.Effect, claim *limit.SlotClaim) {
 	now, call := c.observer.world.Now(), callAddress{env, e.Tok.Addr}
 	at := len(c.waits)
-	for at > 0 && c.waits[at-1].since > claim.Since {
+	for at > 0 && c.waits[at-1].Since > claim.Since {
 		at--
 	}
 	c.waits = slices.Insert(c.waits, at, slotWait{
-		env: env, tok: e.Tok, store: e.Ask.Store, priority: claim.Priority, since: claim.Since, claimedAt: now,
-		until: claim.Until,
+		env: env, tok: e.Tok, store: e.Ask.Store, SlotClaim: *claim, claimedAt: now,
 	})
 	if c.queued[call] == nil {
 		c.queued[call] = &queueTime{}
@@ -200,57 +183,5 @@ func (c *slotChecker) Inspect(m sm.Machine, env *sm.Env, ev *ports.Event, out *s
 	}
 	if m.Done() {
 		maps.DeleteFunc(c.queued, func(call callAddress, _ *queueTime) bool { return call.env == env })
-	}
-}
-
-// onGranted checks the step in which claim i is granted.
-func (c *slotChecker) onGranted(i int, out *sm.Effects) {
-	granted := c.waits[i]
-	for j := range c.waits[:i] {
-		w := &c.waits[j]
-		ahead := w.priority == granted.priority || w.priority == ports.PriorityHigh || granted.priority == ports.PriorityLow
-		// A claim made at this instant does not count as overtaken: the slot may have been granted between the claim's expiry
-		// and its renewal.
-		if now := c.observer.world.Now(); w.store == granted.store && ahead && w.why != overtaken && w.claimedAt < now {
-			w.dueAt, w.why = now, overtaken
-		}
-	}
-	for j := range out.List {
-		e := &out.List[j]
-		if e.Kind == sm.EffectSend && e.Tok.Addr == granted.tok.Addr && exempt(e.Header, e.Request.Verb()) {
-			c.report("%s has waited at the store limit", e.Request.Verb().Command().Name)
-		}
-	}
-}
-
-// The reasons why a claim is due.
-const (
-	overtaken = "a later request was sent"
-	hasRoom   = "the store has room"
-)
-
-// mayWait reports whether a claim may be passed over: its store has a window, it has less time left than a request may
-// take, or it is old enough to yield after that has happened to another claim.
-func (c *slotChecker) mayWait(env *sm.Env, w *slotWait, now ports.Instant) bool {
-	_, windowed := env.Windows[w.store]
-	late := w.until.Sub(now) <= c.slowest
-	w.windowed, c.behind = w.windowed || windowed, c.behind || late
-	return w.windowed || late || c.behind && now.Sub(w.since) > w.until.Sub(w.since)/8
-}
-
-// checkOverdue reports the claims that were due at an earlier instant. Within one instant, operations are stepped in
-// any order.
-func (c *slotChecker) checkOverdue(env *sm.Env) {
-	now := c.observer.world.Now()
-	for i := range c.waits {
-		w := &c.waits[i]
-		switch {
-		case c.mayWait(env, w, now):
-		case w.why == "" && c.inFlight[w.store] < c.limit:
-			w.dueAt, w.why = now, hasRoom
-		case w.why != "" && now.Sub(w.dueAt) > time.Millisecond:
-			c.report("a request still waits for store %d, although %s", w.store, w.why)
-			w.dueAt = now
-		}
 	}
 }
