@@ -26,6 +26,8 @@ type Snapshot struct {
 	cache *readCache
 	// witnessed lists the reads for a [record.Witness]. [Txn.Snapshot] copies it from the transaction.
 	witnessed *record.Reads
+	// holdsLocks is set in the snapshot of a transaction that holds pessimistic locks.
+	holdsLocks bool
 }
 
 // Snapshot returns a snapshot at the current timestamp, which it requests from PD.

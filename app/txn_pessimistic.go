@@ -89,7 +89,7 @@ func (t *Txn) checkInsert(op string, key, value []byte) error {
 func (t *Txn) versionsAt(
 	ctx context.Context, op string, keys [][]byte, ts ports.Timestamp, withTS bool,
 ) ([]pessimistic.Version, error) {
-	s := Snapshot{client: t.snapshot.client, ts: ts, options: t.snapshot.options}
+	s := Snapshot{client: t.snapshot.client, ts: ts, options: t.snapshot.options, holdsLocks: t.snapshot.holdsLocks}
 	found, err := s.getVersions(ctx, op, slices.Clone(keys), withTS)
 	versions := make([]pessimistic.Version, len(found))
 	for i, v := range found {
@@ -114,7 +114,7 @@ func (t *Txn) raiseMaxTS(ctx context.Context, keys [][]byte, ts ports.Timestamp)
 	}
 	o := poolsOf(c).batchGets.Op()
 	defer o.Release()
-	o.Machine.Init(keys, ts, read.Options{Attributes: t.snapshot.options.attributes}, deadline)
+	o.Machine.Init(keys, ts, read.Options{Attributes: t.snapshot.options.attributes, HoldsLocks: true}, deadline)
 	return o.Run(context.WithoutCancel(ctx)) == nil && !o.Machine.Failure().Failed()
 }
 
@@ -189,10 +189,12 @@ func (c *lockCall) perform(a *pessimistic.Action) (r pessimistic.Result, err err
 		r.Cleanup, err = t.awaitCleanup(c.ctx, c.op, a.Cleanup, c.deadline)
 	case pessimistic.StartHeartbeat:
 		t.startHeartbeat(c.ctx, a.Keys[0], a.TS, c.lockedAt)
+		t.snapshot.holdsLocks = true
 	case pessimistic.StopHeartbeat:
 		t.stopHeartbeat()
 		if c.outcome == nil {
 			t.locks.releaseGCHold() // outside a commit, this means that the primary was released
+			t.snapshot.holdsLocks = false
 		}
 	case pessimistic.Commit, pessimistic.Rollback:
 		return c.commit(a)

@@ -151,6 +151,7 @@ func (m *BatchGet) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	rules := fanout.Rules{
 		Call: route.Spec{
 			Verb: ports.VerbBatchGet, Deadline: m.deadline, Attributes: m.options.Attributes,
+			HoldsLocks: m.options.goesFirst(env),
 		},
 		Keys: env.Knobs.BatchGetKeys, Bytes: env.Knobs.BatchKeyBytes, Within: true,
 	}

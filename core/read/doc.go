@@ -23,4 +23,6 @@ type Options struct {
 	Committer ports.Timestamp
 	// Unlocked says that Committer holds no locks. No deadlock is possible then, so the read waits for locks as usual.
 	Unlocked bool
+	// HoldsLocks says that the read's transaction holds pessimistic locks, for which others may be waiting.
+	HoldsLocks bool
 }

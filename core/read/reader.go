@@ -133,6 +133,7 @@ func (r *reader) route(env *sm.Env, now ports.Instant, verb ports.Verb, by route
 	env.Enter(hopCall)
 	r.call.Start(env, now, route.Spec{
 		Verb: verb, By: by, Key: key, Deadline: r.deadline, Attributes: r.options.Attributes,
+		HoldsLocks: r.options.goesFirst(env),
 	}, out)
 	env.Leave()
 }
@@ -292,6 +293,12 @@ func (o *Options) Fingerprint(h *sm.Hash) {
 	h.Bool(o.CommitTS)
 	h.TS(o.Committer)
 	h.Bool(o.Unlocked)
+	h.Bool(o.HoldsLocks)
+}
+
+// goesFirst reports whether the read precedes others at an overloaded store, because its transaction holds locks.
+func (o *Options) goesFirst(env *sm.Env) bool {
+	return env.Overloaded[sm.Reads] && (o.HoldsLocks || o.Committer != 0 && !o.Unlocked)
 }
 
 // describe implements String for the machine with the given name.
