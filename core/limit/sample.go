@@ -15,6 +15,10 @@ const (
 	minTarget, maxTarget = 10 * time.Millisecond, 250 * time.Millisecond
 )
 
+func targetOf(budget time.Duration) time.Duration {
+	return min(max(budget/budgetShare, minTarget), maxTarget)
+}
+
 // sample sums up the results of about one round trip.
 type sample struct {
 	start ports.Instant
@@ -22,9 +26,13 @@ type sample struct {
 	results, expired, rejected int
 	// timed counts the requests whose latency measures the store's queue, and slow those that missed their target.
 	timed, slow int
-	// latency, target, budget and inFlight are sums over the timed requests.
-	latency, target, budget time.Duration
-	inFlight                int
+	// quick counts the timed requests that needed at most half of their target.
+	quick int
+	// prewrites means that there was a prewrite among the requests.
+	prewrites bool
+	// latency, target and inFlight are sums over the timed requests.
+	latency, target time.Duration
+	inFlight        int
 	// fullAt is the sum of the requests that were in flight after each rejection.
 	fullAt int
 	// region is the first region with a slow or rejected request. spread means that there was a second one, and partial
@@ -35,12 +43,14 @@ type sample struct {
 
 // addLatency records a timed request. base is the latency of the idle store.
 func (s *sample) addLatency(r *Request, latency, base time.Duration, expired bool) {
-	target := min(max(r.Budget/budgetShare, minTarget), maxTarget)
+	target := targetOf(r.Budget)
 	s.timed++
 	s.latency += latency
 	s.target += target
-	s.budget += min(r.Budget, time.Minute)
 	s.inFlight += r.inFlight
+	if latency <= base+target/2 {
+		s.quick++
+	}
 	switch {
 	case latency > base+target:
 		s.slow++

@@ -13,6 +13,8 @@ const (
 	// maxSampleTime. A client with fewer than minLoad requests in flight has nothing to hold back.
 	minResults, minLoad          = 8, 4
 	minSampleTime, maxSampleTime = 20 * time.Millisecond, 10 * time.Second
+	// minQueueTime is how long a queue must last before it counts as an overload.
+	minQueueTime = 100 * time.Millisecond
 	// calmTime is how long a window remains after the last rejection or wait.
 	calmTime = 2 * time.Second
 	// unknownBase stands in for the latency of a store that has served nothing yet.
@@ -37,9 +39,14 @@ type window struct {
 	// base is the lowest latency so far, and lastLatency that of the last served request. latency is the mean of the last
 	// sample in which most requests were served.
 	base, lastLatency, latency time.Duration
-	// onset is the latency at which the store's current queue was first seen, or 0.
-	onset time.Duration
-	floor floor
+	// lastOnTarget means that lastLatency met its request's target.
+	lastOnTarget bool
+	// onset is the latency at which the store's current queue was first seen, or 0. onsetAt is about when it began.
+	onset   time.Duration
+	onsetAt ports.Instant
+	// fullLoad is the number of requests that were in flight when the store's queue was first full.
+	fullLoad float64
+	floor    floor
 	// The times of the last served request, full queue, and rejection or wait.
 	servedAt, overflowAt, neededAt ports.Instant
 	// bypassedAt is when a request last exceeded the window; see [Gate.bypass].
@@ -93,10 +100,10 @@ func (w *window) observe(now ports.Instant, r *Request, res result) bool {
 		s.blame(r.Region)
 	case resultServed:
 		w.servedAt, w.lastLatency, w.base = now, latency, min(cmp.Or(w.base, latency), latency)
+		w.lastOnTarget = latency <= w.base+targetOf(r.Budget)
 	case resultExpired:
 	}
-	// A deadline that even the idle store could hardly meet says nothing.
-	if res != resultRejected && r.Budget >= 2*max(cmp.Or(w.base, unknownBase), minTarget) {
+	if res != resultRejected && !w.isAbsurd(r.Budget) {
 		s.addLatency(r, latency, w.base, res == resultExpired)
 	} else if res == resultExpired {
 		return false
@@ -104,12 +111,20 @@ func (w *window) observe(now ports.Instant, r *Request, res result) bool {
 	s.results++
 	if r.Verb == ports.VerbPrewrite {
 		w.notePrewrite(res)
+		s.prewrites = true
 	}
 	s.partial = s.partial || res == resultServed && r.Region == s.region
 	if w.active() {
 		return s.results >= minResults/2 && now.Sub(s.start) >= min(cmp.Or(s.mean(s.latency), w.latency), maxTarget)
 	}
 	return s.results >= minResults && now.Sub(s.start) >= minSampleTime || s.rejected == minResults && s.spread
+}
+
+// isAbsurd reports whether a caller's deadline is too short to say anything about the store: even the idle store could
+// hardly meet it, or it is shorter than a latency that is fine for other callers.
+func (w *window) isAbsurd(budget time.Duration) bool {
+	return budget < 2*max(cmp.Or(w.base, unknownBase), minTarget) ||
+		!w.active() && w.lastOnTarget && budget < w.lastLatency
 }
 
 func (w *window) notePrewrite(res result) {
@@ -141,12 +156,14 @@ func (w *window) detectOverload(now ports.Instant) bool {
 	latency := s.mean(s.latency)
 	if s.queued() {
 		w.onset = min(cmp.Or(w.onset, latency), latency)
+		w.onsetAt = cmp.Or(w.onsetAt, s.start.Add(-latency))
 	} else {
-		w.onset = 0
+		w.onset, w.onsetAt = 0, 0
 	}
 	grows := s.queued() && latency > w.onset*3/2
 	loaded := w.inFlight >= minLoad || s.inFlight > s.timed*minLoad/2
-	return loaded && (grows || s.collapsed() || s.overflowed() && s.rejected > 1 && w.serving(now))
+	lasts := now.Sub(w.onsetAt) >= minQueueTime
+	return loaded && (lasts && (grows || s.collapsed()) || s.overflowed() && s.rejected > 1 && w.serving(now))
 }
 
 // tick frees the slots that no longer count, and removes a window that is no longer needed.

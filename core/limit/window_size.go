@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"cmp"
 	"math/bits"
 	"time"
 
@@ -16,6 +17,8 @@ const (
 	floorShare, floorTime = 0.6, 5 * time.Second
 	// minExperiment is the load from which a single sample shows whether shrinking has helped.
 	minExperiment = 10
+	// keptShare is the share of its places in a short, full queue that a client keeps, whatever the others do.
+	keptShare = 0.35
 	// sharedAfter is the number of signals at the floor after which the queue counts as that of other clients.
 	sharedAfter = 3
 )
@@ -46,17 +49,18 @@ func (w *window) resize(now ports.Instant) {
 	if s.overflowed() {
 		full := float64(s.fullAt) / float64(s.rejected)
 		w.neededAt, load, fits = now, min(load, full), min(fits, full)
+		w.fullLoad = cmp.Or(w.fullLoad, full)
 	}
 	w.shrink(now, load, min(fits*shrinkTo, w.size))
 }
 
 // shrink sets the size, but not below the floor. load is the number of requests that caused the signal.
 func (w *window) shrink(now ports.Instant, load, size float64) {
-	f := &w.floor
+	f, settled := &w.floor, w.settled()
 	switch {
 	case w.sample.collapsed():
 		*f = floor{}
-	case f.load >= minExperiment && load < f.load*3/4 && w.latency > f.latency*15/16 && !w.sample.overflowed():
+	case settled && f.load >= minExperiment && load < f.load*3/4 && w.latency > f.latency*15/16 && !w.sample.overflowed():
 		// Far fewer requests took no less time. Return to the earlier throughput, with room for the backlog.
 		restored := f.load * float64(min(w.latency, 2*f.latency)) / float64(max(f.latency, 1)) * 5 / 4
 		*f = floor{size: restored, latency: w.latency, setAt: now, hits: 1}
@@ -65,12 +69,29 @@ func (w *window) shrink(now ports.Instant, load, size float64) {
 		*f = floor{size: min(load*floorShare, w.size*shrinkTo), load: load, latency: w.latency, setAt: now}
 	case w.sample.overflowed() && w.starvesCommits():
 		f.size, f.hits = min(f.size, load)*floorShare, 0
-	case size < f.size:
+	case settled && size < f.size:
 		if f.hits = min(f.hits+1, 8); f.hits > 1 {
 			f.size = min(f.size*float64(16+f.hits)/16, float64(2*w.inFlight+2))
 		}
 	}
-	w.size = max(size, f.size, 1)
+	w.size = max(size, f.size, w.keptSize(), 1)
+}
+
+// keptSize returns the size that a window keeps although the store rejects requests. Without it, transactions would
+// yield a short queue entirely to a client that does not adapt.
+func (w *window) keptSize() float64 {
+	if w.sample.overflowed() && !w.sample.collapsed() && w.fullLoad >= minExperiment && w.latency <= maxTarget {
+		return w.fullLoad * keptShare
+	}
+	return 0
+}
+
+// settled reports whether the sample shows the effect of shrinking to the floor. For transactions that takes three
+// round trips: one for the earlier prewrites to drain, one for their commits, which no window counts, and one to
+// measure. Before that, the client would take its own commits for the load of others.
+func (w *window) settled() bool {
+	s := &w.sample
+	return !s.prewrites || s.overflowed() || s.start.Sub(w.floor.setAt) >= 3*w.floor.latency
 }
 
 // starvesCommits reports whether so many prewrites are rejected that few transactions finish. Commits and rollbacks
@@ -88,7 +109,7 @@ func (w *window) grow(now ports.Instant, target time.Duration) {
 		return
 	case w.overflows(now):
 		size = size * 17 / 16
-	case s.timed == 0 || s.mean(s.latency) < w.base*5/4 || s.mean(s.latency) > w.base+target:
+	case s.timed == 0 || s.mean(s.latency) < w.base*5/4 || s.quick*4 >= s.timed && s.mean(s.latency) > w.base+target:
 		size += size // there is no queue, or only some requests are slow
 	default:
 		size = min(max(s.sizeFor(target), size), size+size)

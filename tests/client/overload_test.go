@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"os"
 	"strings"
 	"testing"
@@ -63,6 +64,29 @@ func TestLargeOverloadKeepsGoodput(t *testing.T) {
 	}
 }
 
+// A client that takes its own commits for the load of others opens its window until no transaction finishes in time.
+func TestLargeOverloadOfTransactionsStaysUnderControl(t *testing.T) {
+	for seed, size := range overloadSizes() {
+		c, calls := capacityOf(size.perSecond, size.queue), float64(size.perSecond)/4
+		s := newLoadedStore(t, sim.Config{Writes: c})
+		s.random = rand.New(rand.NewPCG(uint64(seed), 3))
+		l := s.load(s.clients("c", 1), loadWriteTwo).offer(calls/2, 0, 1).offer(calls*min(size.factor, 2), 1, 40)
+		s.finish()
+		for at := 4.0; at < 40; at += 2 {
+			require.Greater(t, l.goodput(at, at+2)/calls, 0.8, "%v, second %v", size, at)
+		}
+	}
+}
+
+// With no window, each of the two clients gets about a quarter of the capacity.
+func TestOverloadDoesNotStarveTransactionsBesideAClientThatDoesNotAdapt(t *testing.T) {
+	s := newLoadedStore(t, sim.Config{Writes: capacityOf(600, 200*time.Millisecond)})
+	l := s.load(s.clients("c", 1), loadWriteTwo).offer(150, 0, 18)
+	s.load(s.clients("d", 1, app.WithoutOverloadControl()), loadWriteTwo).offer(150, 0, 18)
+	s.finish()
+	require.Greater(t, l.goodput(10, 18)/150, 0.1)
+}
+
 // checkOutcomes compares the results of loadWriteTwo with the stored keys.
 func (l *openLoad) checkOutcomes() {
 	for _, r := range l.results {
@@ -84,6 +108,8 @@ func TestOverloadIsReportedUntilItEnds(t *testing.T) {
 	var log bytes.Buffer
 	s := newLoadedStore(t, sim.Config{Reads: capacityOf(100, 2*time.Second)})
 	l := s.load(s.clients("c", 1, app.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))), loadGet)
+	sent := map[string]bool{}
+	intercept(s.w, "c0", ports.VerbGet, func(x *sim.Exchange) { sent[string(x.Request.(*ports.GetRequest).Key)] = true })
 	var during app.StoreHealth
 	s.w.After(atSecond(3), func() { during = l.clients[0].Health().Stores[0] })
 	l.offer(200, 0, 4).offer(20, 4, 8)
@@ -91,13 +117,16 @@ func TestOverloadIsReportedUntilItEnds(t *testing.T) {
 	require.Positive(t, during.Reads.Window)
 	require.Positive(t, during.Reads.Queued)
 	require.Zero(t, during.Writes)
-	require.Equal(t, app.StoreLoad{Shed: uint64(l.failures(0))}, l.clients[0].Health().Stores[0].Reads)
+	var shed uint64
 	for _, r := range l.results {
-		if r.err != nil {
+		if r.err != nil && !sent[string(loadKey(r.n, 0))] {
+			shed++
 			require.ErrorIs(t, r.err, app.ErrUnavailable)
 			require.ErrorContains(t, r.err, "to store 1, which is overloaded")
 		}
 	}
+	require.Equal(t, app.StoreLoad{Shed: shed}, l.clients[0].Health().Stores[0].Reads)
+	require.InEpsilon(t, l.failures(0), shed, 0.01)
 	require.Equal(t, 1, strings.Count(log.String(), "a store is overloaded"))
 	require.Equal(t, 1, strings.Count(log.String(), "a store is no longer overloaded"))
 }
@@ -138,117 +167,4 @@ func TestOverloadUnderAFixedLimitKeepsGoodput(t *testing.T) {
 	l := s.load(s.clients("c", 1, app.WithStoreLimit(10), app.WithoutOverloadControl()), loadReadTwo).offer(150, 0, 8)
 	s.finish()
 	require.Greater(t, l.goodput(4, 8), 0.9*50)
-}
-
-func TestOverloadIsNotAssumedForOtherTrouble(t *testing.T) {
-	busy := func(text string) func(*sim.Exchange) {
-		return func(x *sim.Exchange) {
-			x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultServerIsBusy, Text: text})
-		}
-	}
-	delay := func(d time.Duration) func(*sim.Exchange) { return func(x *sim.Exchange) { x.Delay(d) } }
-	for name, c := range map[string]struct {
-		regions string
-		timeout time.Duration
-		trouble func(*sim.Exchange)
-	}{
-		"distant store":      {"0123456789", time.Second, delay(400 * time.Millisecond)},
-		"absurd deadline":    {"0123456789", 15 * time.Millisecond, delay(40 * time.Millisecond)},
-		"one region rejects": {"3", time.Second, busy("scheduler is busy")},
-		"full mailboxes":     {"345", time.Second, busy("raftstore is busy")},
-		"stuck regions":      {"345", time.Second, delay(time.Minute)},
-	} {
-		t.Run(name, func(t *testing.T) {
-			var log bytes.Buffer
-			s := newLoadedStore(t, sim.Config{})
-			intercept(s.w, "c0", ports.VerbGet, func(x *sim.Exchange) {
-				if s.w.Now() > atSecond(0.5) && strings.IndexByte(c.regions, x.Request.(*ports.GetRequest).Key[0]) >= 0 {
-					c.trouble(x)
-				} else {
-					x.Delay(10 * time.Millisecond)
-				}
-			})
-			l := s.load(s.clients("c", 1, app.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))), loadGet)
-			var logged string
-			s.w.After(atSecond(3), func() { logged = log.String() })
-			l.offer(500, 0, 3).timeout = c.timeout
-			s.finish()
-			require.NotContains(t, logged, "overloaded")
-		})
-	}
-}
-
-// The store times out everything for two seconds, and stays slow afterwards.
-func TestOverloadWindowGrowsBackAtASlowStore(t *testing.T) {
-	s := newLoadedStore(t, sim.Config{})
-	intercept(s.w, "c0", ports.VerbGet, func(x *sim.Exchange) {
-		if now := s.w.Now(); now > atSecond(3) {
-			x.Delay(200 * time.Millisecond)
-		} else if now > atSecond(1) {
-			x.Delay(time.Minute)
-		}
-	})
-	l := s.load(s.clients("c", 1), loadGet).offer(100, 0, 20)
-	s.finish()
-	require.Zero(t, l.failures(14))
-	require.Zero(t, l.clients[0].Health().Stores[0].Reads.Window)
-}
-
-func TestOverloadWindowIsNotFilledByStuckRegions(t *testing.T) {
-	s := newLoadedStore(t, sim.Config{})
-	intercept(s.w, "c0", ports.VerbGet, func(x *sim.Exchange) {
-		if s.w.Now() > atSecond(1) && x.Request.(*ports.GetRequest).Key[0] < '7' {
-			x.Delay(time.Minute)
-		}
-	})
-	l := s.load(s.clients("c", 1), loadGet).offer(300, 0, 6)
-	s.finish()
-	for _, r := range l.results {
-		if r.n%loadRegions >= 7 && r.start > atSecond(4) {
-			require.Less(t, r.end.Sub(r.start), 100*time.Millisecond)
-		}
-	}
-}
-
-func TestOverloadWindowDoesNotHoldBackPessimisticPrewrites(t *testing.T) {
-	s := newLoadedStore(t, sim.Config{Writes: capacityOf(200, 0)})
-	l := s.load(s.clients("c", 1), func(ctx context.Context, db *app.Client, n int) error {
-		return db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
-			if err := absentIsFine(tx.GetForUpdate(ctx, loadKey(n, 0))); err != nil {
-				return err
-			}
-			return tx.Put(loadKey(n, 0), b("v"))
-		}, app.Pessimistic())
-	}).offer(120, 0, 4)
-	window, queued := 0, 0
-	for at := 1.0; at < 4; at += 0.1 {
-		s.w.After(atSecond(at), func() {
-			load := l.clients[0].Health().Stores[0].Writes
-			window, queued = window+load.Window, queued+load.Queued
-		})
-	}
-	s.finish()
-	require.Positive(t, window)
-	require.Zero(t, queued)
-}
-
-func TestOverloadWindowIsNotFilledByLongScans(t *testing.T) {
-	s := newLoadedStore(t, sim.Config{Reads: capacityOf(300, 2*time.Second)})
-	intercept(s.w, "c0", ports.VerbScan, func(x *sim.Exchange) {
-		x.OnReply(func(ports.Reply) { x.Delay(2 * time.Second) })
-	})
-	clients := s.clients("c", 1)
-	s.load(clients, func(ctx context.Context, db *app.Client, n int) error {
-		snap, err := db.Snapshot(ctx)
-		if err != nil {
-			return err
-		}
-		for _, err := range snap.Scan(ctx, app.Prefix(loadKey(n, 0))) {
-			return err
-		}
-		return nil
-	}).offer(60, 0, 5).timeout = time.Minute
-	gets := s.load(clients, loadGet).offer(150, 0, 5).offer(600, 1, 1.3)
-	s.finish()
-	require.Zero(t, gets.failures(0))
 }

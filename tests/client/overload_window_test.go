@@ -1,0 +1,96 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// The store times out everything for two seconds, and stays slow afterwards.
+func TestOverloadWindowGrowsBackAtASlowStore(t *testing.T) {
+	s := newLoadedStore(t, sim.Config{})
+	intercept(s.w, "c0", ports.VerbGet, func(x *sim.Exchange) {
+		if now := s.w.Now(); now > atSecond(3) {
+			x.Delay(200 * time.Millisecond)
+		} else if now > atSecond(1) {
+			x.Delay(time.Minute)
+		}
+	})
+	l := s.load(s.clients("c", 1), loadGet).offer(100, 0, 20)
+	s.finish()
+	require.Zero(t, l.failures(14))
+	require.Zero(t, l.clients[0].Health().Stores[0].Reads.Window)
+}
+
+func TestOverloadWindowIsNotFilledByStuckRegions(t *testing.T) {
+	s := newLoadedStore(t, sim.Config{})
+	intercept(s.w, "c0", ports.VerbGet, func(x *sim.Exchange) {
+		if s.w.Now() > atSecond(1) && x.Request.(*ports.GetRequest).Key[0] < '7' {
+			x.Delay(time.Minute)
+		}
+	})
+	l := s.load(s.clients("c", 1), loadGet).offer(300, 0, 6)
+	s.finish()
+	for _, r := range l.results {
+		if r.n%loadRegions >= 7 && r.start > atSecond(4) {
+			require.Less(t, r.end.Sub(r.start), 100*time.Millisecond)
+		}
+	}
+}
+
+func TestOverloadWindowDoesNotHoldBackPessimisticPrewrites(t *testing.T) {
+	s := newLoadedStore(t, sim.Config{Writes: capacityOf(200, 0)})
+	l := s.load(s.clients("c", 1), func(ctx context.Context, db *app.Client, n int) error {
+		return db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+			if err := absentIsFine(tx.GetForUpdate(ctx, loadKey(n, 0))); err != nil {
+				return err
+			}
+			return tx.Put(loadKey(n, 0), b("v"))
+		}, app.Pessimistic())
+	}).offer(120, 0, 4)
+	window, queued := 0, 0
+	for at := 1.0; at < 4; at += 0.1 {
+		s.w.After(atSecond(at), func() {
+			load := l.clients[0].Health().Stores[0].Writes
+			window, queued = window+load.Window, queued+load.Queued
+		})
+	}
+	s.finish()
+	require.Positive(t, window)
+	require.Zero(t, queued)
+}
+
+func TestOverloadWindowIsNotFilledByLongScans(t *testing.T) {
+	s := newLoadedStore(t, sim.Config{Reads: capacityOf(300, 2*time.Second)})
+	intercept(s.w, "c0", ports.VerbScan, func(x *sim.Exchange) {
+		x.OnReply(func(ports.Reply) { x.Delay(2 * time.Second) })
+	})
+	clients := s.clients("c", 1)
+	s.load(clients, loadScan).offer(60, 0, 5).timeout = time.Minute
+	gets := s.load(clients, loadGet).offer(150, 0, 5).offer(600, 1, 1.3)
+	s.finish()
+	require.Zero(t, gets.failures(0))
+}
+
+// A burst queues three seconds of reads in the client.
+func TestOverloadServesTheReadsOfALockHolderFirst(t *testing.T) {
+	s := newLoadedStore(t, sim.Config{Reads: capacityOf(100, 0)})
+	clients := s.clients("c", 1)
+	s.load(clients, loadGet).offer(200, 0, 4).timeout = time.Minute
+	holders := s.load(clients, func(ctx context.Context, db *app.Client, n int) error {
+		return db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+			locked := absentIsFine(tx.GetForUpdate(ctx, loadKey(n, 0)))
+			_, err := tx.BatchGet(ctx, [][]byte{loadKey(n, 1), loadKey(n, 2)})
+			return errors.Join(locked, err, absentIsFine(tx.Get(ctx, loadKey(n, 3))))
+		}, app.Pessimistic())
+	}).offer(5, 3, 4)
+	s.finish()
+	require.Zero(t, holders.failures(0))
+}
