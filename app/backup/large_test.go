@@ -60,8 +60,9 @@ func TestMismatchSurvivesAFailureAtEachStepOfItsBase(t *testing.T) {
 				w.write(data{"a": "1", "b": "1"})
 				s := w.newService()
 				var steps atomic.Int64
-				s.before = func(_, name string) error {
-					if w.progress().Dumps != 1 || name == "." || strings.HasPrefix(name, "changes") || steps.Add(1) != step {
+				s.before = func(op, name string) error {
+					isStep := op == "overwrite" || !testing.Short() && name != "." && !strings.HasPrefix(name, "changes")
+					if w.progress().Dumps != 1 || !isStep || steps.Add(1) != step {
 						return nil
 					}
 					if isCrash {
