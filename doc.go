@@ -20,7 +20,7 @@
 //
 // # Everyday use
 //
-// The repository's docs/guide.md has recipes for common tasks, and a table of all errors.
+// The repository's docs/guide.md builds a first service, and links to recipes and a table of all errors.
 // Most programs need these ten names:
 //
 //   - [Open] connects to a cluster through its PD.

@@ -1,2 +1,2 @@
-// Package guide holds the code of docs/guide.md. Its tests run each function on a simulated cluster.
+// Package guide holds the code of the pages in docs/guide. Its tests run each function on a simulated cluster.
 package guide

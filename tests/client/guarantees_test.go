@@ -28,7 +28,7 @@ type guaranteeSection struct {
 var guaranteeSections = []guaranteeSection{
 	{"guarantees.md", "# Guarantees", guarantees},
 	{"query.md", "## Guarantees for engines", engineGuarantees},
-	{"guide.md", "### Cheaper recipes", recipes},
+	{"guide/concurrency.md", "### Cheaper recipes", recipes},
 }
 
 // guarantees lists the guarantees of docs/guarantees.md.
