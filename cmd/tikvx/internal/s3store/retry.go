@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"time"
-
-	"github.com/tikvx/tikvx/internal/retrylog"
 )
 
 // This file retries requests. The SDK's own retries are off: they share one deadline, and do not cover a response's
@@ -18,6 +16,8 @@ const RetryTime = 5 * time.Minute
 const (
 	minBackoff = 250 * time.Millisecond
 	maxBackoff = 5 * time.Second
+	// reportEvery is the minimum time between two calls of OnRetry.
+	reportEvery = 30 * time.Second
 )
 
 // clock is the time of the backoff.
@@ -119,7 +119,7 @@ func (s *Store) reportRetry(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if now := s.clock.now(); s.OnRetry != nil && !now.Before(s.quietUntil) {
-		s.quietUntil = now.Add(retrylog.Interval)
+		s.quietUntil = now.Add(reportEvery)
 		s.OnRetry(err)
 	}
 }
