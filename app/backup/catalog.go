@@ -249,19 +249,24 @@ func (c catalog) inOrder() []entry {
 // timestamp is not strictly inside a segment. That base and the later files restore every moment since the horizon that
 // the whole folder restores. If the horizon lies in a gap, the result is the last base before the gap.
 func (c catalog) oldestNeeded(horizon ports.Timestamp) (base entry, ok bool) {
-	for _, b := range c.bases {
+	for _, b := range slices.Backward(c.bases) {
 		passes := func(s entry) bool { return s.after < b.through && b.through < s.through }
 		if b.through <= horizon && !slices.ContainsFunc(c.segments, passes) {
-			base, ok = b, true
+			return b, true
 		}
 	}
-	return base, ok
+	return entry{}, false
+}
+
+// precedes reports whether a file serves only the moments before a base.
+func (e entry) precedes(base entry) bool {
+	return e.through <= base.through && e != base && e != noteAt(base.through)
 }
 
 // before returns the files that are obsolete if base and all later files are kept. The caller must delete bases before
 // rest, which lists the segments, markers and notes.
 func (c catalog) before(base entry) (bases, rest []entry) {
-	isKept := func(e entry) bool { return e.through > base.through || e == base || e == noteAt(base.through) }
+	isKept := func(e entry) bool { return !e.precedes(base) }
 	bases = slices.DeleteFunc(slices.Clone(c.bases), isKept)
 	return bases, slices.DeleteFunc(slices.Concat(c.segments, c.markers, c.notes), isKept)
 }

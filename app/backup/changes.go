@@ -84,7 +84,11 @@ func (f *folder) changes(ctx context.Context, opts ChangesOptions, visit func(Ch
 	if report.Since > report.Until {
 		return ChangesReport{}, fmt.Errorf("%w: its changes are from %s to %s", ErrGap, describe(first), describe(last))
 	}
-	if _, err := f.checkAll(ctx, f.bases, false); err != nil { // for the mismatches whose markers are missing
+	// The notes and the first lines report the mismatches whose markers are missing.
+	if err := f.requireNotes(report.Since + 1); err != nil {
+		return report, err
+	}
+	if _, err := f.checkAll(ctx, f.basesToCheck(f.bases, report.Since), false); err != nil {
 		return report, err
 	}
 	histories := historyCheck{folder: f, selected: opts.Range}

@@ -45,6 +45,7 @@ type copier struct {
 	subfolder subfolder
 	// objects has the job's objects in the last listing, and the uploads since then. It is nil before the first listing.
 	objects objectSet
+	copyHealth
 	// listed is the time of that listing.
 	listed     time.Time
 	isPruneDue bool
@@ -69,6 +70,7 @@ type copier struct {
 func newCopier(r *runner) *copier {
 	c := &copier{CopyOptions: r.opts.Copy, r: r, settings: r.settings, unreadable: map[entry]time.Time{}}
 	c.resumed = r.position
+	c.sizes, c.skipped = map[entry]int64{}, map[ports.Timestamp]skippedSpan{}
 	c.log = r.log.With("store", c.Name)
 	c.failures.Logger, c.baseLog.Logger = c.log, c.log
 	recorded, isRecorded := readDestination(r.disk)
@@ -141,13 +143,12 @@ func (c *copier) start(task func() (apply func())) {
 
 // round uploads what the copy lacks of the folder, and starts the next background task.
 func (c *copier) round(ctx context.Context) error {
-	var before objectSet
 	if c.objects == nil || time.Since(c.listed) >= listEvery {
-		before = c.objects
 		if err := c.list(ctx); err != nil {
 			return err
 		}
 	}
+	defer c.warnOfGaps()
 	defer c.report()
 	local, err := c.listFolder()
 	if err != nil {
@@ -156,9 +157,9 @@ func (c *copier) round(ctx context.Context) error {
 	if c.subfolder.since != 0 && len(c.objects)+len(local.bases) == 0 {
 		return errAwaitingBase
 	}
-	c.warnOfLosses(before, local)
 	overtaken, err := c.uploadInOrder(ctx, local)
 	c.escalate()
+	c.requestBase()
 	switch {
 	case err != nil || c.background != nil:
 	case c.isPruneDue:
@@ -192,8 +193,15 @@ func (c *copier) list(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	local, err := c.listFolder()
+	if err != nil {
+		return err
+	}
+	before := c.objects
 	c.objects, c.damaged, c.listed, c.isPruneDue = objectSet{}, map[entry]bool{}, time.Now(), c.Keep > 0
 	maps.Copy(c.objects, folders[c.subfolder.name])
+	c.warnOfLosses(before, local)
+	c.survey(local)
 	c.report()
 	if !isFirst {
 		return nil
@@ -211,16 +219,6 @@ func (c *copier) list(ctx context.Context) error {
 		c.log.Warn("the copy has earlier objects that are not encrypted", "objects", plain)
 	}
 	return nil
-}
-
-// warnOfLosses logs the folder's files that the store had before its last listing, and has no longer. They are uploaded
-// again at once, so nothing else would show that a store loses objects.
-func (c *copier) warnOfLosses(before objectSet, local catalog) {
-	lost := slices.DeleteFunc(local.inOrder(), func(e entry) bool { return before[e] == nil || c.objects[e] != nil })
-	if len(lost) > 0 {
-		c.log.Warn("objects have vanished from the copy, and are uploaded again", "objects", len(lost),
-			"first", lost[0].name())
-	}
 }
 
 // durable returns an inventory that has only the bounds of the folder's durable files.
@@ -246,8 +244,8 @@ func (c *copier) listFolder() (catalog, error) {
 
 // uploadOrder returns the files of the folder and of the copy by their last timestamp, and within one timestamp as
 // segment, marker, note, base. Each base of the folder has a note.
-func uploadOrder(local catalog, objects objectSet) []entry {
-	files := slices.Concat(local.segments, local.markers, local.bases, slices.Collect(maps.Keys(objects)))
+func uploadOrder(local catalog, copied []entry) []entry {
+	files := slices.Concat(local.segments, local.markers, local.bases, copied)
 	for _, base := range local.bases {
 		files = append(files, noteAt(base.through))
 	}
@@ -261,7 +259,8 @@ func uploadOrder(local catalog, objects objectSet) []entry {
 // uploadInOrder uploads the files that the copy lacks, except for the bases that segments overtake, which it returns.
 func (c *copier) uploadInOrder(ctx context.Context, local catalog) (overtaken []entry, _ error) {
 	restored := map[ports.Timestamp]bool{}
-	for _, e := range uploadOrder(local, c.objects) {
+	newest, reached := local.newest().through, ports.Timestamp(0)
+	for _, e := range uploadOrder(local, c.recent) {
 		switch {
 		case e.kind == segmentKind && !restored[e.after]:
 			continue
@@ -275,15 +274,21 @@ func (c *copier) uploadInOrder(ctx context.Context, local catalog) (overtaken []
 			if err := c.settle(e, o, err); err != nil {
 				return nil, err
 			}
+			if e.kind == baseKind && reached != 0 && c.isSound(e) {
+				c.skipped[e.through] = skippedSpan{Span{reached, e.through}, newest}
+			}
 			if time.Now().After(c.nextReport) {
 				c.report()
 			}
 		}
-		if c.objects[e] != nil && (e.kind == baseKind || e.kind == segmentKind) {
-			restored[e.through] = true
+		if c.isSound(e) && (e.kind == baseKind || e.kind == segmentKind) {
+			restored[e.through], reached = true, e.through
+		}
+		if c.isSound(e) && e.kind == segmentKind {
+			delete(c.skipped, e.through) // a late upload has closed the gap
 		}
 	}
-	if newest := local.newest().through; newest != 0 && !restored[newest] {
+	if newest != 0 && !restored[newest] {
 		return nil, errUnlinked
 	}
 	return overtaken, nil
@@ -311,15 +316,12 @@ func (c *copier) settle(e entry, o Object, err error) error {
 	var defect *FileError
 	switch {
 	case err == nil:
-		c.objects[e] = []Object{o}
+		c.addObject(e, o)
 		c.failures.Succeeded()
 		c.lastErr = nil
 		delete(c.unreadable, e)
 		if !c.isRecorded { // after a failure the next upload tries again
 			c.isRecorded = c.r.publishJSON(destinationName, c.destination().members()) == nil
-		}
-		if e.kind == baseKind {
-			c.log.Info("a base is copied", "at", describe(e.through), "object", o.Name)
 		}
 		return nil
 	case !errors.As(err, &defect):
@@ -350,15 +352,4 @@ func (c *copier) escalate() {
 			v.damaged, c.escalated = append(v.damaged, e), time.Now()
 		}
 	}
-}
-
-// report sets the fields of the progress that come from the copy. It ignores objects that are newer than the folder's
-// files: one that is named after a future moment would hide every outage until then.
-func (c *copier) report() {
-	durable, began := c.durable(), time.Now()
-	var copied Progress
-	files := durable.usable(c.objects.catalog())
-	copied.describe(files.bases, files.intervals())
-	c.r.update(func(p *Progress) { p.CopyPosition, p.CopyLastDump = copied.Position, copied.LastDump })
-	c.nextReport = time.Now().Add(max(time.Second, listingShare*time.Since(began)))
 }

@@ -8,8 +8,8 @@ import (
 
 // expired returns the files of a copy that retention may delete, in the order of deletion: bases first, and notes last.
 // local has the folder's files, whose newest timestamp stands for PD's clock. The store's clock is the time of the
-// newest object.
-func (s objectSet) expired(local catalog, keep time.Duration) []entry {
+// newest object. short lists the files that cannot serve as the bases that stay.
+func (s objectSet) expired(local catalog, keep time.Duration, short ...entry) []entry {
 	var now time.Time
 	for _, objects := range s {
 		for _, o := range objects {
@@ -26,11 +26,12 @@ func (s objectSet) expired(local catalog, keep time.Duration) []entry {
 		isLocal[e] = true
 	}
 	all := s.catalog()
-	if len(all.bases) < 2 {
+	sound := all.without(short...)
+	if len(sound.bases) < 2 {
 		return nil
 	}
 	// The newest base is no candidate for the oldest one that is kept, so two stay.
-	for c := all.without(all.bases[len(all.bases)-1]); ; {
+	for c := sound.without(lastOf(sound.bases)); ; {
 		kept, ok := c.oldestNeeded(shift(local.newest().through, -keep))
 		if !ok {
 			return nil
@@ -47,7 +48,7 @@ func (s objectSet) expired(local catalog, keep time.Duration) []entry {
 // startPrune deletes the expired objects in the background. It stops at the first failure, until the next listing.
 func (c *copier) startPrune(ctx context.Context, local catalog) {
 	c.isPruneDue = false
-	files := c.objects.expired(local, c.Keep)
+	files := c.objects.expired(local, c.Keep, c.shortObjects()...)
 	objects := make([][]Object, len(files))
 	for i, e := range files {
 		objects[i] = c.objects[e]
@@ -74,6 +75,7 @@ func (c *copier) startPrune(ctx context.Context, local catalog) {
 			for _, e := range files {
 				delete(c.objects, e)
 			}
+			c.recent = slices.DeleteFunc(c.recent, func(e entry) bool { return c.objects[e] == nil })
 		}
 	})
 }

@@ -30,8 +30,8 @@ type ReadOptions struct {
 // [Changes] in place of a folder, and close it afterwards. It is not safe for concurrent use.
 //
 // These functions download only the files that they need, 16 at a time, and fail with [ErrStore] or [ErrKey] if they
-// cannot. Without [InspectOptions].Verify, Inspect uses only names and notes, and so needs no key and finds no inexact
-// spans.
+// cannot. Without [InspectOptions].Verify, Inspect uses only the listing and the notes, and so needs no key and finds
+// no inexact spans. A note that cannot be read fails only the readers whose base is not newer than that note.
 type Copy struct {
 	ctx     context.Context
 	store   Store
@@ -40,6 +40,8 @@ type Copy struct {
 	objects objectSet
 	// metadata has the content of the notes by their names, and that of backup.json if another tool has uploaded it.
 	metadata map[string][]byte
+	// unreadable has the store's errors for those of these files that could not be read.
+	unreadable map[string]error
 	// expected lists the files that are about to be read, in order. downloads has those that are on the local disk.
 	expected  []entry
 	downloads map[entry]*download
@@ -74,6 +76,9 @@ func OpenCopies(ctx context.Context, store Store, opts ReadOptions) ([]*Copy, er
 		copies = append(copies, c)
 	}
 	slices.SortStableFunc(copies, func(a, b *Copy) int { return cmp.Compare(a.newest(), b.newest()) })
+	if err := checkAccess(copies); err != nil {
+		return nil, wrap(op, err)
+	}
 	return copies, nil
 }
 
@@ -92,24 +97,42 @@ func (c *Copy) readMetadata(hasIdentity bool) error {
 	for _, e := range c.objects.catalog().notes {
 		names = append(names, e.name())
 	}
-	texts := make([][]byte, len(names))
+	texts, errs := make([][]byte, len(names)), make([]error, len(names))
 	err := inParallel(c.ctx, len(names), func(ctx context.Context, i int) error {
-		body, err := c.store.Open(ctx, path.Join(c.folder, names[i]))
-		if errors.Is(err, fs.ErrNotExist) { // it has expired since the listing
-			return nil
-		} else if err == nil {
-			defer body.Close()
-			texts[i], err = io.ReadAll(io.LimitReader(body, maxHeadLine))
-		}
-		if err != nil {
-			return storeError(ctx, err)
-		}
-		return nil
+		texts[i], errs[i] = c.readText(ctx, names[i])
+		return ctx.Err()
 	})
-	c.metadata = map[string][]byte{}
-	for i, text := range texts {
-		if text != nil {
-			c.metadata[names[i]] = text
+	if err != nil {
+		return storeError(c.ctx, err)
+	}
+	c.metadata, c.unreadable = map[string][]byte{}, map[string]error{}
+	for i, name := range names {
+		if errs[i] == nil {
+			c.metadata[name] = texts[i]
+		} else if !errors.Is(errs[i], fs.ErrNotExist) { // otherwise it has expired since the listing
+			c.unreadable[name] = storeError(c.ctx, errs[i])
+		}
+	}
+	return nil
+}
+
+func (c *Copy) readText(ctx context.Context, name string) ([]byte, error) {
+	body, err := c.store.Open(ctx, path.Join(c.folder, name))
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	return io.ReadAll(io.LimitReader(body, maxHeadLine))
+}
+
+// checkAccess returns the store's error for a note if the store has failed for all of them.
+func checkAccess(copies []*Copy) (err error) {
+	for _, c := range copies {
+		if len(c.metadata) > 0 {
+			return nil
+		}
+		for _, name := range slices.Sorted(maps.Keys(c.unreadable)) {
+			err = c.unreadable[name]
 		}
 	}
 	return err
@@ -137,6 +160,9 @@ func (c *Copy) ReadDir(name string) ([]fs.DirEntry, error) {
 func (c *Copy) Open(name string) (fs.File, error) {
 	if text, ok := c.metadata[name]; ok {
 		return &objectFile{bytes.NewReader(text), name, Object{Size: int64(len(text))}}, nil
+	}
+	if err := c.unreadable[name]; err != nil {
+		return nil, err
 	}
 	e, ok := parseName(name)
 	if !ok || e.kind == noteKind || c.objects[e] == nil {
@@ -184,7 +210,7 @@ func (*objectFile) Sys() any { return nil }
 // [Copy], notes also stand in for the first lines of their bases.
 func openReadable(dir fs.FS) (*folder, error) {
 	f, err := openFolder(dir)
-	if errors.Is(err, ErrNoBackup) {
+	if errors.Is(err, ErrNoBackup) || isCopyFailure(err) {
 		list, _ := fs.ReadDir(dir, ".") // after an error, err stays
 		for _, item := range slices.Backward(list) {
 			if e, ok := parseName(item.Name()); ok && e.kind == noteKind && err != nil {
@@ -222,16 +248,16 @@ func (d notedFolder) ReadDir(name string) ([]fs.DirEntry, error) { return fs.Rea
 
 // useNotes takes from the notes what the first lines of the bases would say.
 func (f *folder) useNotes() {
-	for i, base := range f.bases {
-		n, err := f.readNote(base.through)
-		// The oldest base says nothing about a restorable moment. Its note is the first that an expiry rule deletes.
-		if err == nil || i == 0 {
+	for _, e := range f.notes {
+		base := baseAt(e.through)
+		n, err := f.readNote(e.through)
+		if err == nil || isCopyFailure(err) { // requireNotes reports the failure to the readers that need the note
 			f.noted = append(f.noted, base)
 		}
-		if marker := markerAt(base.through); n.mismatch && !slices.Contains(f.markers, marker) {
+		if marker := markerAt(e.through); n.mismatch && !slices.Contains(f.markers, marker) {
 			f.markers = append(f.markers, marker)
 		}
-		if n.unchecked {
+		if n.unchecked && slices.Contains(f.bases, base) {
 			f.unchecked = append(f.unchecked, base)
 		}
 	}

@@ -91,18 +91,36 @@ func (w *copyTrial) run(writes, expires bool) *service {
 			s = w.start()
 		}
 		if expires {
-			w.store.expire(w.opts.Keep + 2*w.opts.DumpEvery + 5*time.Second)
+			w.expire()
 		}
 		time.Sleep(time.Duration(w.store.choose(7000)) * time.Millisecond)
 		w.catchUp() // the store never holds the folder back
 	}
 	w.store.set(func() { w.store.failures = 0 })
-	if expires { // a start lists the store
-		w.NoErr(s.stop())
-		s = w.start()
-	}
 	w.awaitCopy()
 	return s
+}
+
+// expire deletes, in any order, some of the objects that a lifecycle rule of the recommended length may delete: those
+// before a base that is neither the newest nor within Keep of the copy's end.
+func (w *copyTrial) expire() {
+	job := w.subfolder()
+	c := openCopies(w, w.store.content())[job]
+	files, limit := c.objects.catalog(), ports.Timestamp(0)
+	for _, base := range files.bases[:len(files.bases)-1] {
+		if base.through <= shift(files.newest().through, -w.opts.Keep) {
+			limit = base.through
+		}
+	}
+	all := slices.Concat(files.inOrder(), files.notes)
+	w.store.set(func() {
+		for _, i := range w.store.random.Perm(len(all))[:len(all)/3] {
+			if all[i].after < limit {
+				delete(w.store.objects, c.objects[all[i]][0].Name)
+				w.store.onChange(maps.Clone(w.store.objects))
+			}
+		}
+	})
 }
 
 // awaitCopy waits until the copy has passed the present, which it returns.
@@ -119,21 +137,24 @@ func (w *copyTrial) checkStates(expires bool) {
 	var previous Status
 	for i, state := range w.states {
 		c := openCopies(w, objectsOf(state, job))[job]
-		if c == nil || expires && len(c.metadata) == 0 {
+		if c == nil {
 			continue
 		}
 		s, err := Inspect(context.Background(), c, InspectOptions{})
 		w.NoErr(err)
 		names := strings.Join(slices.Sorted(maps.Keys(state)), "\n")
-		if !expires {
-			require.Empty(w, s.Damaged, names)
-			require.GreaterOrEqual(w, s.Position, previous.Position, names)
-			require.GreaterOrEqual(w, s.Dumps, min(previous.Dumps, 2), names)
-			w.checkRetention(previous, s)
-		}
+		require.Empty(w, s.Damaged, names)
+		require.GreaterOrEqual(w, s.Position, previous.Position, names)
+		require.GreaterOrEqual(w, s.Dumps, min(previous.Dumps, 2), names)
+		w.checkRetention(previous, s, expires)
 		previous = s
 		if s.Position == 0 || i%8 != 0 && i != len(w.states)-1 {
 			continue
+		}
+		if len(s.Gaps) == 0 || s.Gaps[len(s.Gaps)-1].Before <= shift(s.Position, -w.opts.Keep) {
+			_, ts, err := export(c, ExportOptions{})
+			w.NoErr(err)
+			require.Equal(w, s.Position, ts)
 		}
 		interval := s.Intervals[w.store.choose(len(s.Intervals))]
 		at := interval.From + (interval.Through-interval.From)/4*ports.Timestamp(w.store.choose(5))
@@ -148,10 +169,13 @@ func (w *copyTrial) checkStates(expires bool) {
 }
 
 // checkRetention requires that a change of the store has lost no moment that is younger than the retention.
-func (w *copyTrial) checkRetention(before, after Status) {
+func (w *copyTrial) checkRetention(before, after Status, expires bool) {
 	var horizon ports.Timestamp
 	if keep := w.opts.Copy.Keep; keep != 0 {
 		horizon = shift(after.Position, -keep)
+	}
+	if expires {
+		horizon = max(horizon, shift(after.Position, -w.opts.Keep))
 	}
 	for _, old := range before.Intervals {
 		covers := func(i Interval) bool { return i.From <= max(old.From, horizon) && old.Through <= i.Through }

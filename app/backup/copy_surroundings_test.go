@@ -52,7 +52,7 @@ func TestObjectFromTheFutureHidesNoOutage(t *testing.T) {
 		w.awaitCopy()
 		w.NoErr(s.stop())
 		stopped := w.now()
-		store.objects[w.progress().Job+"/"+baseAt(shift(stopped, 24*time.Hour)).name()] = memObject{}
+		store.objects[w.progress().Job+"/"+baseAt(shift(stopped, 24*time.Hour)).name()] = memObject{data: make([]byte, 99)}
 		store.fail("put", "", errOutage)
 		s = w.start()
 		w.catchUp()

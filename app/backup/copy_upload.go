@@ -22,27 +22,33 @@ func (c *copier) upload(ctx context.Context, e entry) (Object, error) {
 	var err error
 	switch e.kind {
 	case markerKind:
-		err = c.put(ctx, o.Name, bytes.NewReader(nil), 0)
+		err = c.put(ctx, &o, bytes.NewReader(nil), 0)
 	case noteKind:
-		err = c.uploadNote(ctx, e, o.Name)
+		err = c.uploadNote(ctx, e, &o)
 	case baseKind, segmentKind:
 		if c.Encrypt != nil {
 			o.Name += encryptedSuffix
 		}
-		err = c.uploadVerified(ctx, e, o.Name)
+		err = c.uploadVerified(ctx, e, &o)
 	}
 	return o, err
 }
 
-// put creates an object. After an error it looks whether the object exists, since the store's reply may have been lost,
-// or a run on a copy of the folder may have uploaded it.
-func (c *copier) put(ctx context.Context, name string, content io.Reader, size int64) error {
-	err := c.Store.Put(ctx, name, content, size)
+// put creates the object o, and sets its size. After an error it looks whether the object exists, since the store's
+// reply may have been lost, or a run on a copy of the folder may have uploaded it. o is then as the store lists it.
+func (c *copier) put(ctx context.Context, o *Object, content io.Reader, size int64) error {
+	sent := countingWriter{w: io.Discard}
+	if o.isEncrypted() {
+		content = io.TeeReader(content, &sent)
+	}
+	err := c.Store.Put(ctx, o.Name, content, size)
 	if err == nil {
+		o.Size = max(size, sent.size)
 		return nil
 	}
-	list, listErr := c.Store.List(ctx, name)
-	if listErr == nil && slices.ContainsFunc(list, func(o Object) bool { return o.Name == name }) {
+	list, listErr := c.Store.List(ctx, o.Name)
+	if i := slices.IndexFunc(list, func(listed Object) bool { return listed.Name == o.Name }); listErr == nil && i >= 0 {
+		*o = list[i]
 		return nil
 	}
 	return storeError(ctx, err)
@@ -53,8 +59,9 @@ func (c *copier) reader(dir fs.FS) *folder {
 	return &folder{dir: dir, identity: c.r.identity, inexact: map[entry]app.KeyRange{}}
 }
 
-// uploadNote uploads a base's note, with the recipients. If the folder lacks a valid one, it makes one from the base.
-func (c *copier) uploadNote(ctx context.Context, e entry, name string) error {
+// uploadNote uploads a base's note, with the base's size and the recipients. If the folder lacks a valid note, it makes
+// one from the base.
+func (c *copier) uploadNote(ctx context.Context, e entry, o *Object) error {
 	f := c.reader(c.r.disk)
 	n, err := f.readNote(e.through)
 	if err != nil {
@@ -63,14 +70,15 @@ func (c *copier) uploadNote(ctx context.Context, e entry, name string) error {
 		}
 		n.settings, n.written, n.mismatch, n.unchecked = c.settings, c.r.clock(), len(f.markers) > 0, len(f.unchecked) > 0
 	}
+	n.size = c.fileSize(baseAt(e.through))
 	recipients, _ := json.Marshal(append([]string{}, c.Recipients...)) // strings have an encoding
 	text := f.encode(fmt.Appendf(n.members(), `,"recipients":%s`, recipients)...)
-	return c.put(ctx, name, bytes.NewReader(text), int64(len(text)))
+	return c.put(ctx, o, bytes.NewReader(text), int64(len(text)))
 }
 
 // uploadVerified checks the job and the checksum of a base or a segment, and uploads it. It opens the file only once,
 // so it uploads what it has checked, even if the folder is replaced meanwhile.
-func (c *copier) uploadVerified(ctx context.Context, e entry, name string) error {
+func (c *copier) uploadVerified(ctx context.Context, e entry, o *Object) error {
 	unreadable := func(err error) error { return &FileError{Name: e.name(), Err: err, entry: e, isReadError: true} }
 	file, err := c.r.disk.Open(e.name())
 	if err != nil {
@@ -90,14 +98,14 @@ func (c *copier) uploadVerified(ctx context.Context, e entry, name string) error
 	}
 	content := io.NewSectionReader(at, 0, info.Size())
 	if c.Encrypt == nil {
-		return c.put(ctx, name, content, info.Size())
+		return c.put(ctx, o, content, info.Size())
 	}
 	encrypted, w := io.Pipe()
 	var encrypting sync.WaitGroup
 	defer encrypting.Wait()
 	defer encrypted.Close()
 	encrypting.Go(func() { w.CloseWithError(c.encrypt(w, content)) })
-	return c.put(ctx, name, encrypted, info.Size())
+	return c.put(ctx, o, encrypted, info.Size())
 }
 
 func (c *copier) encrypt(w io.Writer, content io.Reader) error {

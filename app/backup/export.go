@@ -31,6 +31,7 @@ import (
 // cannot be restored. If the backup has a gap, a call without At fails with ErrGap too: the source may have been
 // replaced, and its newest state is then rarely what is wanted. A call without At also fails with ErrGap if the newest
 // segments follow a missing file. If overlapping segments give different pairs, Export fails with [ErrDiverged].
+// In a copy, a call without At ignores the gaps before [Status].Horizon.
 //
 // Memory use does not grow with the data; changes beyond 32 MiB are sorted in a temporary file. After an error the
 // output lacks its last line. Export does not close w.
@@ -139,7 +140,7 @@ func (f *folder) complete(opts *ExportOptions) (err error) {
 	switch {
 	case len(intervals) == 0:
 		return errNoBase
-	case len(gapsOf(intervals)) > 0:
+	case len(gapsSince(f.horizon(intervals), gapsOf(intervals))) > 0:
 		return fmt.Errorf("%w: it has a gap, so its source may have been replaced; name a moment", ErrGap)
 	}
 	opts.At = intervals[len(intervals)-1].Through
@@ -192,6 +193,9 @@ func (f *folder) prepareAccepted(ctx context.Context, opts ExportOptions, verify
 		return nil, err
 	}
 	err = historyCheck{f, opts.Range, opts.TempDir}.checkMoment(ctx, opts.At)
+	if err == nil {
+		err = f.requireNotes(m.base.through)
+	}
 	if err == nil && !opts.AcceptMismatch {
 		err = f.checkMismatch(ctx, m, opts.TempDir)
 	}

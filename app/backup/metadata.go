@@ -207,6 +207,8 @@ type note struct {
 	at ports.Timestamp
 	// count is the number of keys in the base. It is -1 in a note that was added to an existing base.
 	count int64
+	// size is the size of the base's file, or 0. Only the notes in a copy record it.
+	size int64
 	// mismatch and unchecked repeat the members of the base's first line.
 	mismatch, unchecked bool
 	// written is the time on the writer's local clock at which the base was published.
@@ -219,6 +221,9 @@ func (n *note) members() []byte {
 		n.written.UTC().Format(time.RFC3339Nano), mismatchMember, n.mismatch, uncheckedMember, n.unchecked)
 	if n.count >= 0 {
 		text = fmt.Appendf(text, `,"count":%d`, n.count)
+	}
+	if n.size > 0 {
+		text = fmt.Appendf(text, `,"bytes":%d`, n.size)
 	}
 	return text
 }
@@ -238,6 +243,8 @@ func (f *folder) readNote(at ports.Timestamp) (note, error) {
 			return errors.New(`"written" is not a time`)
 		case o["count"] != nil && json.Unmarshal(o["count"], &n.count) != nil:
 			return errors.New(`"count" is not a number`)
+		case o["bytes"] != nil && json.Unmarshal(o["bytes"], &n.size) != nil:
+			return errors.New(`"bytes" is not a number`)
 		}
 		return nil
 	})

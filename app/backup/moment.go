@@ -54,8 +54,8 @@ func (f *folder) prepare(ctx context.Context, opts ExportOptions, verifyBase boo
 		}
 		// Read the first lines of the other bases. One may report a mismatch whose marker file is missing. One that
 		// belongs to another backup must leave the catalog, or it would shorten the interval that a marker covers.
-		if isFirst {
-			if _, err := f.checkAll(ctx, f.without(files[0]).bases, false); err != nil {
+		if isFirst || f.copy != nil {
+			if _, err := f.checkAll(ctx, f.basesToCheck(f.without(files[0]).bases, files[0].through), false); err != nil {
 				return nil, err
 			}
 		}

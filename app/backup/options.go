@@ -78,6 +78,9 @@ type Progress struct {
 	// CopyPosition is the copy's position, and CopyLastDump the timestamp of its newest base, by the store's hourly
 	// listing and the uploads that it has acknowledged since. They are 0 before the first listing.
 	CopyPosition, CopyLastDump ports.Timestamp
+	// CopyGaps is the number of the copy's gaps that end within Keep of its position, or that this call of Run has left
+	// within that time.
+	CopyGaps int64
 }
 
 // InspectOptions configure [Inspect].

@@ -93,7 +93,7 @@ type runner struct {
 	barrier   *barrier
 	// published wakes the copier. It has one slot.
 	published chan struct{}
-	// copySince is the timestamp from which the copier needs a base for a new subfolder, or 0.
+	// copySince is the timestamp from which the copier needs a base, for a new subfolder or after damage, or 0.
 	copySince atomic.Uint64
 	// position is the newest timestamp that is durable in the folder, or 0.
 	position ports.Timestamp

@@ -65,9 +65,12 @@ func (r *runner) checkFolder() (*folder, error) {
 		return nil, nil
 	case err != nil:
 		return nil, err
+	}
+	f.findKeyspaceName()
+	switch {
 	case f.cluster != r.cluster:
 		return nil, fmt.Errorf("%w: its cluster has the ID %d, and this one %d", ErrOtherSource, f.cluster, r.cluster)
-	case f.keyspace != r.keyspace:
+	case f.keyspace != r.keyspace || f.keyspaceName != "" && f.keyspaceName != r.keyspaceName:
 		return nil, fmt.Errorf("%w: it has another keyspace", ErrOtherSource)
 	case !sameRange(f.keys, r.keys):
 		return nil, fmt.Errorf("%w: it has another range", ErrOtherSource)

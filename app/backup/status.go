@@ -47,6 +47,12 @@ type Status struct {
 	// Damaged lists the damaged files. Intervals omits the moments that need them. Consecutive missing files before a
 	// later segment are listed once, under the name of a segment that would span the hole.
 	Damaged []*FileError
+	// Horizon is, for a copy, its position minus the Keep in its newest note, and otherwise 0. Objects may expire in any
+	// order, so gaps and mismatches that end before it do not make a copy unhealthy. Exports inside them still fail.
+	Horizon ports.Timestamp
+	// Expired lists the missing, short and archived files and the unreadable notes that only moments before Horizon
+	// need. Damaged omits them.
+	Expired []*FileError
 }
 
 // Interval is a span of restorable moments.
@@ -105,7 +111,9 @@ func (f *folder) inspect(ctx context.Context, verify bool) (Status, error) {
 		Job: f.job, Barrier: barrierPrefix + f.job, Cluster: f.cluster, Keyspace: f.keyspace, Range: f.keys,
 		KeyspaceName: f.keyspaceName, Dumps: len(f.bases), Segments: len(f.segments),
 	}
-	files, missing := f.inOrder(), f.missing()
+	missing := f.missing()
+	s.Damaged = f.checkListing(verify)
+	files := f.inOrder()
 	for _, item := range f.listing {
 		if e, _ := parseName(item.Name()); e.kind != baseKind && e.kind != segmentKind {
 			continue
@@ -118,10 +126,11 @@ func (f *folder) inspect(ctx context.Context, verify bool) (Status, error) {
 		files = nil // each first line would cost a download
 	}
 	f.expect(files)
-	var err error
-	if s.Damaged, err = f.checkAll(ctx, files, verify); err != nil {
+	damaged, err := f.checkAll(ctx, files, verify)
+	if err != nil {
 		return Status{}, err
 	}
+	s.Damaged = append(s.Damaged, damaged...)
 	s.Overlaps = f.overlaps()
 	if verify {
 		if err := f.crossCheck(ctx, s.Overlaps); err != nil {
@@ -134,6 +143,18 @@ func (f *folder) inspect(ctx context.Context, verify bool) (Status, error) {
 	for _, name := range f.misnamed {
 		s.Damaged = append(s.Damaged, &FileError{Name: name, Err: errors.New("no file of a backup has such a name")})
 	}
+	f.inspectMoments(&s)
+	if err := f.requireNotes(s.LastDump); err != nil {
+		return Status{}, err
+	}
+	f.inspectMetadata(&s)
+	s.Gaps, s.Horizon = f.gaps(s.Intervals, s.Keep), f.horizon(s.Intervals)
+	f.separateExpired(&s)
+	return s, nil
+}
+
+// inspectMoments adds what the catalog restores to a status.
+func (f *folder) inspectMoments(s *Status) {
 	if n := len(f.bases); n > 0 {
 		s.LastDump = f.bases[n-1].through
 	}
@@ -147,9 +168,6 @@ func (f *folder) inspect(ctx context.Context, verify bool) (Status, error) {
 			s.Inexact = append(s.Inexact, InexactSpan{Span{e.after, e.through}, keys})
 		}
 	}
-	f.inspectMetadata(&s)
-	s.Gaps = f.gaps(s.Intervals, s.Keep)
-	return s, nil
 }
 
 // crossCheck compares the unchecked bases with the files before them, and marks the overlaps that have diverged.

@@ -29,7 +29,7 @@ type Store interface {
 type Object struct {
 	// Name is the object's whole name in the store.
 	Name string
-	// Size is its length in bytes.
+	// Size is its length in bytes. An object that is shorter than its file counts as damaged.
 	Size int64
 	// Modified is when it was written, on the store's clock. An object without that time is never deleted.
 	Modified time.Time
@@ -45,6 +45,9 @@ type Object struct {
 // only until the folder has recorded a first upload to this store: then a failed listing, a refused upload,
 // [ErrEncrypted] and a backup's files at the store's top level do.
 //
+// An object that the hourly listing shows as too short or archived is not replaced. Run warns, and takes a base if none
+// follows that object.
+//
 // If the copy has segments beyond the folder's position, as after the host has returned to a disk snapshot, Run warns
 // and leaves them alone. It takes a base, and copies from there on to a new subfolder, which it records in the folder.
 type CopyOptions struct {
@@ -56,7 +59,7 @@ type CopyOptions struct {
 	// Keep has passed both on PD's clock and on the store's, and its file is gone from the folder. Two bases always stay.
 	Keep time.Duration
 	// Encrypt, if not nil, returns a writer that encrypts a base or a segment into w. Such objects get the suffix ".age".
-	// Two calls may overlap.
+	// The output must be at least as long as the input. Two calls may overlap.
 	Encrypt func(w io.Writer) (io.WriteCloser, error)
 	// Recipients name the public keys of Encrypt in the notes of bases, which are not encrypted.
 	Recipients []string

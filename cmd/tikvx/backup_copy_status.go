@@ -38,9 +38,14 @@ func (c *copyStatus) run(cmd *cobra.Command, t *target, url string) error {
 		s := &backupStatus{now: c.now, url: store.URL(job.Folder())}
 		s.Status, err = backup.Inspect(cmd.Context(), job, c.options)
 		closeBackup(job)
-		if errors.Is(err, backup.ErrNoBackup) || errors.Is(err, backup.ErrDamaged) {
-			// An expiry rule leaves such remains of an ended job.
+		// Without --verify, only a note can have failed. That of an earlier job must not hide the later jobs.
+		isUnreadable := errors.Is(err, backup.ErrStore) && !c.options.Verify && i < len(copies)-1
+		if isUnreadable || errors.Is(err, backup.ErrNoBackup) || errors.Is(err, backup.ErrDamaged) {
+			// An expiry rule or a retired KMS key leaves such remains of an ended job.
 			text := s.url + " has no valid note, so it cannot be restored"
+			if isUnreadable {
+				text = s.url + ": " + err.Error()
+			}
 			if c.oldest == 0 || i == len(copies)-1 || hasObjectSince(job, c.oldest.Time()) {
 				problems = append(problems, text)
 			} else {
@@ -84,7 +89,12 @@ func hasObjectSince(job *backup.Copy, since time.Time) bool {
 	})
 }
 
+// hasSameKeys compares keyspaces by their names where both are recorded: a rebuilt cluster assigns other IDs.
 func (s *backupStatus) hasSameKeys(other *backupStatus) bool {
-	return s.Keyspace == other.Keyspace && slices.Equal(s.Range.Start, other.Range.Start) &&
+	isSameKeyspace := s.Keyspace == other.Keyspace
+	if s.KeyspaceName != "" && other.KeyspaceName != "" {
+		isSameKeyspace = s.KeyspaceName == other.KeyspaceName
+	}
+	return isSameKeyspace && slices.Equal(s.Range.Start, other.Range.Start) &&
 		slices.Equal(s.Range.End, other.Range.End)
 }

@@ -90,7 +90,7 @@ func TestBackupCopyStatusJudgesALiveJobWithoutAValidNote(t *testing.T) {
 	for name, text := range map[string]string{
 		fmt.Sprintf("meta/a/backup-%020d.json", now-1): "damaged",
 		fmt.Sprintf("meta/b/backup-%020d.json", now):   note,
-		fmt.Sprintf("meta/b/base-%020d.jsonl.gz", now): "not read",
+		fmt.Sprintf("meta/b/base-%020d.jsonl.gz", now): strings.Repeat("not read", 20),
 	} {
 		_, err := backend.PutObject("bucket", name, map[string]string{}, strings.NewReader(text), int64(len(text)), nil)
 		require.NoError(t, err)

@@ -85,6 +85,7 @@ func (m *backupMetrics) text(now time.Time) (text []byte) {
 		{"folder_mismatches", "gauge", "Intervals of the folder that have a mismatch.", float64(p.FolderMismatches)},
 		{"copy_position_age_seconds", "gauge", "Age of the copy's position; +Inf if it has none.", age(p.CopyPosition)},
 		{"copy_base_age_seconds", "gauge", "Age of the copy's newest base; +Inf if it has none.", age(p.CopyLastDump)},
+		{"copy_gaps", "gauge", "Gaps in the copy that have ended or arisen within --keep.", float64(p.CopyGaps)},
 	} {
 		if strings.HasPrefix(metric.name, "copy_") && !m.hasCopy {
 			continue

@@ -34,7 +34,9 @@ func backupStatusCommand(t *target) *cobra.Command {
 			"cluster, and works on a copy of the folder and while the backup runs. The exit status is 1 if a file is\n" +
 			"damaged, an interval has a mismatch, --verify finds two histories, or nothing can be restored.\n\n" +
 			"With --max-age it is also 1 if the position is older than that or more than a minute in the future, if a\n" +
-			"gap has ended within the last day, or if the last base is older than twice the recorded --base-every.",
+			"gap has ended within the last day, or if the last base is older than twice the recorded --base-every.\n\n" +
+			"In a copy, missing files, gaps and mismatches are only noted if they lie more than the recorded --keep\n" +
+			"before its position.",
 		Example: "  tikvx backup status /backups/meta --max-age 5m",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, err := keys.parse("--key-format", ""); err != nil {
@@ -101,7 +103,7 @@ func (s *backupStatus) problems(oldest tikvx.Timestamp) (problems backupProblems
 	} else if n > 1 {
 		problems = append(problems, fmt.Sprint(n, " files are damaged"))
 	}
-	if slices.ContainsFunc(s.Intervals, func(i backup.Interval) bool { return i.Mismatch }) {
+	if slices.ContainsFunc(s.Intervals, func(i backup.Interval) bool { return i.Mismatch && i.Through >= s.Horizon }) {
 		problems = append(problems, "an interval has a mismatch: it lacks changes that the next base has")
 	}
 	if slices.ContainsFunc(s.Overlaps, func(o backup.Overlap) bool { return o.Diverged }) {
@@ -118,7 +120,10 @@ func (s *backupStatus) problems(oldest tikvx.Timestamp) (problems backupProblems
 	if ahead := s.Position.Time().Sub(s.now); ahead > time.Minute {
 		problems = append(problems, "the position is "+formatDuration(ahead)+" in the future, so a clock is wrong")
 	}
-	if slices.ContainsFunc(s.Gaps, func(gap backup.Span) bool { return s.now.Sub(gap.Before.Time()) < 24*time.Hour }) {
+	isRecent := func(gap backup.Span) bool {
+		return gap.Before > s.Horizon && s.now.Sub(gap.Before.Time()) < 24*time.Hour
+	}
+	if slices.ContainsFunc(s.Gaps, isRecent) {
 		problems = append(problems, "the last day has a gap")
 	}
 	if s.DumpEvery != 0 && s.now.Sub(s.LastDump.Time())/2 > s.DumpEvery {
@@ -127,11 +132,30 @@ func (s *backupStatus) problems(oldest tikvx.Timestamp) (problems backupProblems
 	return problems
 }
 
-// note prints the size of the last base, the gaps, the overlaps and the inexact spans to standard error.
+// noteExpired prints what a copy lacks before its horizon to standard error.
+func (s *backupStatus) noteExpired(t *target) {
+	if n := len(s.Expired); n > 0 {
+		first := s.Expired[0]
+		t.note("expired: files older than --keep are unavailable (%d); the first is %s: %s", n, first.Name,
+			escaped(first.Err.Error()))
+	}
+	for _, i := range s.Intervals {
+		if i.Mismatch && i.Through < s.Horizon {
+			t.note("mismatch: %s to %s lacks changes, and is older than --keep", formatStart(i), formatMoment(i.Through))
+		}
+	}
+}
+
+// note prints the keyspace's name, the size of the last base, what has expired, the gaps, the overlaps and the inexact
+// spans to standard error.
 func (s *backupStatus) note(t *target, keys *keyFlags) {
+	if s.KeyspaceName != "" {
+		t.note("the backup %s is of the keyspace %s", s.Job, escaped(s.KeyspaceName))
+	}
 	if s.LastDumpKeys >= 0 && s.url == "" {
 		t.note("the last base has %s", formatKeyCount(s.LastDumpKeys, false))
 	}
+	s.noteExpired(t)
 	for _, gap := range s.Gaps {
 		if gap.Before == s.Intervals[0].From {
 			t.note("gap: a base is lost, so no moment before %s can be restored", formatMoment(gap.Before))
@@ -222,6 +246,7 @@ func (s *backupStatus) printJSON(w io.Writer) error {
 		Barrier   string            `json:"barrier"`
 		Cluster   uint64            `json:"cluster,string"`
 		Keyspace  *tikvx.KeyspaceID `json:"keyspace_id,omitempty"`
+		Name      string            `json:"keyspace_name,omitempty"`
 		Position  timestampJSON     `json:"position"`
 		LastBase  timestampJSON     `json:"last_base"`
 		Bases     int               `json:"bases"`
@@ -232,13 +257,14 @@ func (s *backupStatus) printJSON(w io.Writer) error {
 		Inexact   []json.RawMessage `json:"inexact"`
 		Intervals []interval        `json:"intervals"`
 		Damaged   []damage          `json:"damaged"`
+		Expired   []damage          `json:"expired,omitempty"`
 	}{
 		Job: s.Job, Barrier: s.Barrier, Cluster: s.Cluster, Position: newTimestampJSON(s.Position, s.now),
 		LastBase: newTimestampJSON(s.LastDump, s.now), Bases: s.Dumps, Segments: s.Segments, Bytes: s.Bytes, URL: s.url,
 		Gaps: []span{}, Inexact: []json.RawMessage{}, Intervals: []interval{}, Damaged: []damage{},
 	}
 	if s.Keyspace != tikvx.NullKeyspace {
-		result.Keyspace = &s.Keyspace
+		result.Keyspace, result.Name = &s.Keyspace, s.KeyspaceName
 	}
 	if s.LastDumpKeys >= 0 {
 		result.BaseKeys = &s.LastDumpKeys
@@ -256,6 +282,9 @@ func (s *backupStatus) printJSON(w io.Writer) error {
 	}
 	for _, file := range s.Damaged {
 		result.Damaged = append(result.Damaged, damage{file.Name, file.Err.Error()})
+	}
+	for _, file := range s.Expired {
+		result.Expired = append(result.Expired, damage{file.Name, file.Err.Error()})
 	}
 	_, err := w.Write(append(encodeWithRange(result, s.Range), '\n'))
 	return err
