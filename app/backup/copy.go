@@ -159,7 +159,7 @@ func (c *copier) round(ctx context.Context) error {
 	}
 	overtaken, err := c.uploadInOrder(ctx, local)
 	c.escalate()
-	c.requestBase()
+	c.requestBase(local)
 	switch {
 	case err != nil || c.background != nil:
 	case c.isPruneDue:

@@ -117,8 +117,9 @@ func (c *copier) noteDefects(files []entry) {
 
 // requestBase makes the run take a base unless one follows all defects. It does so at most hourly, or a store that
 // damages every object would fill the disk with bases.
-func (c *copier) requestBase() {
-	isNeeded := c.needsBase > max(c.durable().lastBase, ports.Timestamp(c.r.copySince.Load()))
+func (c *copier) requestBase(local catalog) {
+	lastBase := catalog{bases: local.bases}.newest().through
+	isNeeded := c.needsBase > max(lastBase, ports.Timestamp(c.r.copySince.Load()))
 	if isNeeded && time.Since(c.requested) >= listEvery {
 		c.r.copySince.Store(uint64(c.needsBase))
 		c.requested = time.Now()

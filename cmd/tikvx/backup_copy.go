@@ -166,14 +166,7 @@ func openOnlyCopy(cmd *cobra.Command, url string) (fs.FS, error) {
 	}
 	var choices []string
 	for _, c := range copies {
-		about := "nothing to restore"
-		if s, err := backup.Inspect(cmd.Context(), c, backup.InspectOptions{}); err == nil && s.Position != 0 {
-			about = "up to " + formatMoment(s.Position)
-			if s.LastDumpKeys >= 0 {
-				about += ", " + formatKeyCount(s.LastDumpKeys, false)
-			}
-		}
-		choices = append(choices, fmt.Sprintf("%s (%s)", store.URL(c.Folder()), about))
+		choices = append(choices, fmt.Sprintf("%s (%s)", store.URL(c.Folder()), describeJob(cmd, c)))
 	}
 	return nil, usageError(fmt.Sprintf("%s has the copies of %d jobs; name one: %s", url, len(copies),
 		strings.Join(choices, ", ")))

@@ -80,6 +80,34 @@ func (c *copyStatus) run(cmd *cobra.Command, t *target, url string) error {
 	return nil
 }
 
+// describeJob returns what a person needs to choose a job: its position, its size, its keyspace and its range.
+func describeJob(cmd *cobra.Command, job *backup.Copy) string {
+	s, err := backup.Inspect(cmd.Context(), job, backup.InspectOptions{})
+	if errors.Is(err, backup.ErrStore) {
+		return "a note cannot be read"
+	}
+	about := "nothing to restore"
+	if err != nil {
+		return about
+	}
+	if s.Position != 0 {
+		about = "up to " + formatMoment(s.Position)
+	}
+	if s.LastDumpKeys >= 0 {
+		about += ", " + formatKeyCount(s.LastDumpKeys, false)
+	}
+	if s.KeyspaceName != "" {
+		about += ", keyspace " + escaped(s.KeyspaceName)
+	} else if s.Keyspace != tikvx.NullKeyspace {
+		about += fmt.Sprint(", keyspace ID ", s.Keyspace)
+	}
+	var keys keyFlags
+	if flag := cmd.Flags().Lookup("key-format"); flag != nil {
+		keys.format = flag.Value.String()
+	}
+	return about + ", keys " + keys.describeRange(s.Range)
+}
+
 // hasObjectSince reports whether a job has uploaded anything after a time, on the bucket's clock.
 func hasObjectSince(job *backup.Copy, since time.Time) bool {
 	list, _ := job.ReadDir(".") // it is in memory

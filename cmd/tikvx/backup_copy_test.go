@@ -167,7 +167,8 @@ func TestBackupCopyMetrics(t *testing.T) {
 	now := time.UnixMilli(1_000_000)
 	require.NotContains(t, string(new(backupMetrics).text(now)), "copy")
 	m := backupMetrics{hasCopy: true}
-	m.progress.Store(&backup.Progress{CopyPosition: tikvx.TimestampAt(now.Add(-time.Minute))})
+	m.progress.Store(&backup.Progress{CopyPosition: tikvx.TimestampAt(now.Add(-time.Minute)), CopyGaps: 2})
+	require.Contains(t, string(m.text(now)), "\ntikvx_backup_copy_gaps 2\n")
 	require.Contains(t, string(m.text(now)), "\ntikvx_backup_copy_position_age_seconds 60\n")
 	require.Contains(t, string(m.text(now)), "\ntikvx_backup_copy_base_age_seconds +Inf\n")
 }

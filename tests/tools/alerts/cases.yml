@@ -174,3 +174,17 @@ tests:
           - {labels: '{alertname="BackupClockIsWrong", instance="a"}', value: 1}
           - {labels: '{alertname="BackupIsIncomplete", instance="b"}', value: 1}
           - {labels: '{alertname="BackupIsIncomplete", instance="c"}', value: 1}
+
+  - name: one copy has a gap across a restart, and another until a vanished object is uploaded again
+    interval: 15s
+    input_series:
+      - series: tikvx_backup_copy_gaps{job="tikvx-backup", instance="a"}
+        values: 1x19 stale _ 0 1x20
+      - series: tikvx_backup_copy_gaps{job="tikvx-backup", instance="b"}
+        values: 0x3 1x3 0x35
+    promql_expr_test:
+      - expr: group by (alertname, instance) (count_over_time(ALERTS{alertstate="firing"}[9m]))
+        eval_time: 9m
+        exp_samples:
+          - {labels: '{alertname="BackupCopyHasAGap", instance="a"}', value: 1}
+          - {labels: '{alertname="BackupIsAbsent"}', value: 1}
