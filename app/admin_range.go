@@ -60,9 +60,13 @@ func (a *Admin) ForEachRegion(
 // every transaction whose primary key, or a secondary key of whose async commit, lies in the range. The scan needs
 // every region to be available, and reads at least 32 at a time, regardless of [Parallel]. [SkipLockScan] omits it.
 //
-// The call also resolves the range's own locks. It rolls back the running transactions whose locks it resolves, and
-// leaves all others alone. A transaction that writes to the range during the call can lose writes outside it, too, and
-// its lock can stop [Client.StaleTimestamp] until the region splits or gets another leader.
+// The call also resolves the range's own locks. It treats every lock that it resolves as expired, so a running
+// transaction that has prewritten its primary key is rolled back, unless it is an async commit that has prewritten all
+// its keys: that one is committed. A transaction that holds only pessimistic locks loses those locks that the call
+// resolves, and its primary lock, but may still commit. All other transactions are left alone.
+//
+// A transaction that writes to the range during the call can lose writes outside it, too, and its lock can stop
+// [Client.StaleTimestamp] until the region splits or gets another leader.
 //
 // Only ctx limits the call's duration. To resume after an error, repeat the call on each range in the report's Rest.
 // Pessimistic locks are released last, so a failed call can leave some outside Rest; they expire as usual.
