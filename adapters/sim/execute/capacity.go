@@ -8,6 +8,22 @@ import (
 )
 
 // Capacity limits the reads or the writes of one store. The zero value sets no limit.
+//
+// The queues follow the rules of TiKV 8.5.7:
+//
+//   - Reads of high priority go first, and reads of low priority last. Among writes, those of high priority and
+//     ResolveLock go first.
+//   - If the read queue is full, a new read evicts the last read of a lower priority, or is rejected.
+//   - If the write queue is full, a new write is rejected, even a commit. The exceptions are the writes that go first,
+//     pessimistic rollbacks without keys, and raw writes that are not atomic.
+//   - A request whose time limit has passed when its turn comes fails without using capacity. Scans and raw reads are
+//     still served. The store does not notice that a caller has stopped waiting.
+//   - A read whose estimated wait exceeds its BusyThreshold is rejected at once. The threshold does not apply to
+//     writes.
+//
+// Unlike in TiKV, all requests cost the same, priorities are strict, and resource groups do not affect the order.
+// Replication, TiFlash stores and administrative commands such as splits use no capacity. With StoreTimes, responses
+// report the time that the request has spent in the queue.
 type Capacity struct {
 	// PerSecond is the number of requests that the store serves in a second, one after another and whatever their size.
 	// The maximum is ten million.

@@ -23,6 +23,29 @@ import (
 // Decisions are counted from the start of the first task, as with a seed. With -v, a test that passes logs how many
 // runs it made and what it has not tried, and a long search logs its progress. A search that would pass the test's
 // deadline fails before it. Exhaust supports the flags -sim.check, -sim.html, -sim.replay, -sim.shrink and -sim.trace.
+//
+// # Waits under AllOrders
+//
+// If a call misses its deadline before it could begin, the search runs a second time, and holds each task before it
+// sets the deadline. While a fault delays a call, the other tasks step if that call is raw, or if one of them is
+// pessimistic or near its deadline.
+//
+// If a task cannot proceed without a held task, as when it waits on a channel, the order is impossible. The search
+// counts that run and ignores the rest of it. A check that has failed earlier in the run still fails the test.
+//
+// # Equal states under Reduce
+//
+// A state consists of the newest data, the locks, what each open snapshot sees, all results that each task has
+// received, the sleeping tasks, and the faults and kills that are left. It also includes the time, in units of 100 ms,
+// once the tasks have slept that long, or the test has called [World.Clock] or written a raw key with a TTL. Each read
+// of a snapshot is then a separate step.
+//
+// # When faults end
+//
+// If bounds.Most is between 1 and 5, faults can happen until the tasks have ended, and the tasks' time limit starts
+// again after each fault. Otherwise faults end after [Turmoil], and each request meets at most one fault of the
+// cluster. The faults of [World.Script] and [World.Do] always end after Turmoil. [World.WaitFor] ends all faults after
+// the duration that it is given.
 func Exhaust(t *testing.T, cfg sim.Config, bounds sim.Bounds, test Test) {
 	t.Helper()
 	s := session{t: t, out: t, cfg: cfg, settings: flags(t), file: transcriptFile(t), test: test}

@@ -29,6 +29,13 @@ import (
 // The reads of other snapshots are not checked. Neither are transactions that were rolled back, even if they have only
 // read, nor keys whose versions [app.Admin.DeleteRange] or [sim.World.DeleteAll] has destroyed since
 // RequireSerializable was called.
+//
+// Because only results count, writing the same value again conflicts with no read. Neither does a change that is
+// reversed while the reader runs, if the reader fits before or after it in the order.
+//
+// Even without this call, every run compares the reads of committed [app.Serializable] transactions with the stored
+// data at their commit timestamps. That check skips transactions below the GC safe point, and stops once any versions
+// have been destroyed.
 func (w *World) RequireSerializable() {
 	w.sched.enter()
 	if w.serialOrder.Load() == nil {
