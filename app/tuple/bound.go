@@ -1,6 +1,11 @@
 package tuple
 
-import "github.com/tikvx/tikvx/ports"
+import (
+	"strings"
+
+	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/ports"
+)
 
 // Bound narrows a range by the first element of its keys. All bounds of a range apply, in any order. If they exclude
 // every key, the range is empty. The zero Bound excludes nothing.
@@ -22,6 +27,13 @@ func Before[A Element](a A) Bound[A] { return Bound[A]{end: encode(a)} }
 
 // Through keeps the keys whose element is a or less.
 func Through[A Element](a A) Bound[A] { return Bound[A]{end: encode(a) + top} }
+
+// Prefix keeps the keys whose element, a string or a byte string, begins with the bytes of a. For example,
+// Prefix("ad") keeps "ad", "ada" and "adam". An empty a keeps every element of its type.
+func Prefix[A ~string | ~[]byte](a A) Bound[A] {
+	start := strings.TrimSuffix(encode(a), "\x00") // without its terminator, the string can continue
+	return Bound[A]{start: start, end: string(key.PrefixEnd([]byte(start)))}
+}
 
 // boundedRange returns the range of the keys that have a further element after the prefix, within the bounds.
 func boundedRange[A Element](s Space, bounds []Bound[A]) ports.KeyRange {

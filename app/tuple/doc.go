@@ -12,6 +12,8 @@
 // encoding of "ada\x00x". Give each kind of record a name of its own, since a range also has the keys of all spaces
 // below its prefix. All types are immutable, and safe for concurrent use.
 //
+// [Prefix] selects the strings that begin with some text, and [Format] returns a key as text.
+//
 // # Elements
 //
 //   - Strings and byte strings may have any bytes, and sort bytewise. They are different types in a key. Other

@@ -18,3 +18,13 @@ func Example() {
 	// true
 	// false
 }
+
+func ExampleFormat() {
+	orders := tuple.Of2[string, uint64](tuple.New("shop").Sub("order"))
+
+	fmt.Println(tuple.Format(orders.Key("ada", 7)))
+	fmt.Println(tuple.Format([]byte("no tuple\n\xff")))
+	// Output:
+	// ("shop", "order", "ada", 7)
+	// "no tuple\n\xff"
+}

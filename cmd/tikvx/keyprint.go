@@ -25,7 +25,7 @@ func (k *keyFlags) appendKey(dst, key []byte) []byte {
 // the shell shows only keys that begin with a control character as tuples.
 func (k *keyFlags) appendIfTuple(dst, key []byte) ([]byte, bool) {
 	if k.isTuple() || k.shell != nil && len(key) > 0 && key[0] < ' ' {
-		return syntax.AppendTuple(dst, key)
+		return tuplecodec.AppendText(dst, key)
 	}
 	return dst, false
 }

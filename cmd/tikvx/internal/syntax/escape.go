@@ -1,7 +1,6 @@
 package syntax
 
 import (
-	"bytes"
 	"fmt"
 	"strconv"
 	"strings"
@@ -49,10 +48,7 @@ func cutQuoted(dst []byte, text string) (_ []byte, rest string, err error) {
 }
 
 // AppendQuoted appends b as [cutQuoted] reads it.
-func AppendQuoted(dst, b []byte) []byte {
-	text := bytes.ReplaceAll(AppendEscaped(nil, b, ""), []byte(`"`), []byte(`\"`))
-	return append(append(append(dst, '"'), text...), '"')
-}
+func AppendQuoted(dst, b []byte) []byte { return strconv.AppendQuote(dst, string(b)) }
 
 // AppendEscaped appends b as [Unescape] reads it: backslashes and unprintable characters are escaped. Characters
 // in except are not escaped.

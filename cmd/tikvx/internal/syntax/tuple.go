@@ -15,9 +15,6 @@ import (
 // tupleExample shows the notation of tuples in errors.
 const tupleExample = `("order", 7, 1.5, true, b"\x00")`
 
-// quietNaN has the bits of the element nan, as in Python. A key with another NaN is printed as a string.
-const quietNaN = 0x7FF8 << 48
-
 // ParseTuple decodes a key that is written as a tuple, or as a quoted string that has the key's bytes. Empty input
 // is the empty key, as in all notations.
 func ParseTuple(input []byte) (key []byte, err error) {
@@ -97,7 +94,7 @@ func parseUnquotedElement(text string) (tuplecodec.Element, error) {
 	case text == "true":
 		return tuplecodec.Element{Kind: tuplecodec.Bool, Number: 1}, nil
 	case text == "nan":
-		return tuplecodec.Element{Kind: tuplecodec.Float, Number: quietNaN}, nil
+		return tuplecodec.Element{Kind: tuplecodec.Float, Number: tuplecodec.QuietNaN}, nil
 	case digits != "" && strings.Trim(digits, "0123456789") == "":
 		n, err := strconv.ParseUint(digits, 10, 64)
 		if err != nil {
@@ -110,47 +107,4 @@ func parseUnquotedElement(text string) (tuplecodec.Element, error) {
 		}
 	}
 	return tuplecodec.Element{}, errors.New(`not a "string", b"bytes", number, true, false or uuid(…)`)
-}
-
-// AppendTuple appends key as a tuple. It reports false, and appends nothing, unless that text reads back as key.
-func AppendTuple(dst, key []byte) (_ []byte, ok bool) {
-	text := dst
-	for separator := "("; len(key) > 0; separator = ", " {
-		var e tuplecodec.Element
-		e, key, ok = tuplecodec.Cut(key)
-		if !ok || e.Kind == tuplecodec.Float && math.IsNaN(math.Float64frombits(e.Number)) && e.Number != quietNaN {
-			return dst, false
-		}
-		text = appendElement(append(text, separator...), &e)
-	}
-	if !ok {
-		return dst, false
-	}
-	return append(text, ')'), true
-}
-
-func appendElement(dst []byte, e *tuplecodec.Element) []byte {
-	switch e.Kind {
-	case tuplecodec.String:
-		return AppendQuoted(dst, []byte(e.String))
-	case tuplecodec.Bytes:
-		return AppendQuoted(append(dst, 'b'), e.Bytes)
-	case tuplecodec.Integer:
-		if e.Negative {
-			dst = append(dst, '-')
-		}
-		return strconv.AppendUint(dst, e.Number, 10)
-	case tuplecodec.Float:
-		text := strings.ToLower(strconv.FormatFloat(math.Float64frombits(e.Number), 'g', -1, 64))
-		if !strings.ContainsAny(text, ".en") { // inf and nan have an n
-			text += ".0"
-		}
-		return append(dst, strings.TrimPrefix(text, "+")...)
-	case tuplecodec.Bool:
-		return strconv.AppendBool(dst, e.Number == 1)
-	case tuplecodec.UUID:
-		u := e.UUID[:]
-		return fmt.Appendf(dst, "uuid(%x-%x-%x-%x-%x)", u[:4], u[4:6], u[6:8], u[8:10], u[10:])
-	}
-	return dst
 }
