@@ -38,7 +38,7 @@ below     = $(filter $(foreach l,$1,$(ROOT)/$l $(ROOT)/$l/%),$(PACKAGES))
 # library's concurrency. test-long uses it for all but the SERIAL packages, which run one goroutine at a time.
 CONCURRENT = $(addprefix $(ROOT)/,adapters/pd adapters/grpc app/drive app adapters/dial adapters/clock)
 SERIAL     = $(filter-out %/serve,$(call below,ports core app/backup app/lease adapters/sim proptest \
-             $(addprefix examples/,counter election jobqueue receipt saga transfer) \
+             $(addprefix examples/,counter election jobqueue likes receipt saga transfer) \
              $(addprefix tests/,arch client conform coretest judge mutants parity planted simrun watchmodel) \
              $(addprefix tests/tools/,cover platforms rootpage)))
 # The slowest packages start first, so that no core is idle at the end.

@@ -18,7 +18,8 @@ const (
 // outages and flashbacks, which it reports to the client's logger. Waiters are not served in order, so a caller that
 // releases the lease and at once acquires it again can starve the others. After two failed attempts to write the
 // record, Acquire gives other candidates half a TTL before each further one. A flashback may erase a live record, so
-// Acquire writes none until a TTL after it has met the flashback. The caller must call [Lease.Release].
+// Acquire writes none until a TTL after it has met the flashback. If it has not noticed the flashback, it acquires the
+// lease at once. The caller must call [Lease.Release].
 //
 // ctx limits only the wait, not the lease. If ctx ends first, the error matches ctx's error, and also [ErrHeld] if the
 // last attempt found a holder. If the error's outcome is [app.Unknown], an attempt may have written a lease record. It

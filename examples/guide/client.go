@@ -19,6 +19,17 @@ func connect(ctx context.Context, url string) (*tikvx.Client, error) {
 	return tikvx.Open(ctx, endpoints, append(opts, tikvx.WithLogger(slog.Default()))...)
 }
 
+// ready returns the handler of a readiness probe.
+func ready(db *tikvx.Client) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(r.Context(), time.Second)
+		defer cancel()
+		if db.Ping(ctx) != nil {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	}
+}
+
 // shutdown finishes the HTTP requests in flight, and then closes the client. ctx may already be cancelled.
 func shutdown(ctx context.Context, server *http.Server, db *tikvx.Client) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)

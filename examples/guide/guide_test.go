@@ -73,7 +73,7 @@ func TestExamplesPageThroughEachKeyOnce(t *testing.T) {
 		for size, want := range []string{1: "1|2|3|4|", 2: "12|34|", 3: "123|4|", 4: "1234|", 5: "1234|"} {
 			got, cursor := "", []byte(nil)
 			for more := size > 0; more; more = cursor != nil {
-				pairs, next, err := page(w.Context(), db, tikvx.PrefixRange([]byte("p/")), cursor, size)
+				pairs, next, err := page(w.Context(), snapshot(w, db), tikvx.PrefixRange([]byte("p/")), cursor, size)
 				w.NoErr(err)
 				for _, kv := range pairs {
 					got += string(kv.Value)
@@ -82,7 +82,7 @@ func TestExamplesPageThroughEachKeyOnce(t *testing.T) {
 			}
 			require.Equal(w, want, got)
 		}
-		pairs, _, err := page(w.Context(), db, tikvx.PrefixRange([]byte("p/")), []byte("0"), 9)
+		pairs, _, err := page(w.Context(), snapshot(w, db), tikvx.PrefixRange([]byte("p/")), []byte("0"), 9)
 		w.NoErr(err)
 		require.Len(w, pairs, 4, "a cursor cannot leave the prefix")
 	})

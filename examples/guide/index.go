@@ -36,3 +36,13 @@ func userByEmail(ctx context.Context, s *tikvx.Snapshot, email string) (string, 
 	id, err := s.Get(ctx, emails.Key(email))
 	return string(id), err
 }
+
+// takenEmail returns the address that a commit could not insert. It reports false for an error with any other cause.
+func takenEmail(err error) (email string, ok bool) {
+	var e *tikvx.Error
+	if !errors.As(err, &e) || e.Code != tikvx.ErrKeyExists {
+		return "", false
+	}
+	email, err = emails.Parse(e.Key) // fails for a key of another index
+	return email, err == nil
+}

@@ -23,11 +23,7 @@ func latestOrders(ctx context.Context, s *tikvx.Snapshot, customer string, n int
 
 // page returns up to n pairs after the cursor, and the cursor of the next page. The cursor is nil before the first
 // page and after the last. n must be positive.
-func page(ctx context.Context, db *tikvx.Client, r tikvx.KeyRange, cursor []byte, n int) ([]tikvx.KV, []byte, error) {
-	s, err := db.Snapshot(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
+func page(ctx context.Context, s *tikvx.Snapshot, r tikvx.KeyRange, cursor []byte, n int) ([]tikvx.KV, []byte, error) {
 	var pairs []tikvx.KV
 	for kv, err := range s.Scan(ctx, tikvx.Within(r), tikvx.After(cursor), tikvx.Limit(n+1)) {
 		if err != nil {
