@@ -4,8 +4,8 @@ import "sync"
 
 // ExportPlan describes the files that an export needs, by their sizes in the listing.
 type ExportPlan struct {
-	// BaseBytes is the size of the base, and SegmentBytes that of all its segments up to the moment.
-	BaseBytes, SegmentBytes int64
+	// DumpBytes is the size of the base, and SegmentBytes that of all its segments up to the moment.
+	DumpBytes, SegmentBytes int64
 	// Partial is set if the export has only a part of the backup's range. The files are read whole all the same.
 	Partial bool
 }
@@ -32,7 +32,7 @@ func (f *folder) plan(opts *ExportOptions) (ExportPlan, bool) {
 	for _, e := range files {
 		totals[e.name()] = &plan.SegmentBytes
 		if e.kind == baseKind {
-			totals[e.name()] = &plan.BaseBytes
+			totals[e.name()] = &plan.DumpBytes
 		}
 	}
 	for _, item := range f.listing {

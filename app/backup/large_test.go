@@ -149,7 +149,7 @@ func TestExportAnnouncesAndCountsItsDownloads(t *testing.T) {
 		_, _, err = export(c, opts)
 		w.NoErr(err)
 		require.False(w, plan.Partial)
-		require.Equal(w, c.objects[baseAt(w.progress().LastDump)][0].Size, plan.BaseBytes)
-		require.Equal(w, ExportProgress{Downloaded: plan.BaseBytes + plan.SegmentBytes, Keys: 2}, last)
+		require.Equal(w, c.objects[baseAt(w.progress().LastDump)][0].Size, plan.DumpBytes)
+		require.Equal(w, ExportProgress{Downloaded: plan.DumpBytes + plan.SegmentBytes, Keys: 2}, last)
 	})
 }

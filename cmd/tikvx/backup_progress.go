@@ -48,14 +48,14 @@ func (m *exportMonitor) attach(opts backup.ExportOptions) backup.ExportOptions {
 func (m *exportMonitor) checkRoom(free int64) error {
 	var needed int64
 	if m.isCopy {
-		needed = m.plan.BaseBytes
+		needed = m.plan.DumpBytes
 	}
 	remedy := "set TMPDIR to a larger disk"
 	if m.isOutputTemporary && !m.plan.Partial {
 		if needed <= free {
 			remedy += `, or use "tikvx backup export -o FILE" and "tikvx load --replace FILE"`
 		}
-		needed += m.plan.BaseBytes
+		needed += m.plan.DumpBytes
 	}
 	if needed <= free {
 		return nil
@@ -83,7 +83,7 @@ func (m *exportMonitor) describe(p backup.ExportProgress) string {
 	if p.Keys > 0 || !m.isCopy {
 		return "exporting: " + formatKeyCount(p.Keys, false)
 	}
-	total := max(m.plan.BaseBytes+m.plan.SegmentBytes, p.Downloaded)
+	total := max(m.plan.DumpBytes+m.plan.SegmentBytes, p.Downloaded)
 	return "downloading: " + formatFileSize(p.Downloaded) + " of " + formatFileSize(total)
 }
 

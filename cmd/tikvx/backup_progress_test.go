@@ -11,7 +11,7 @@ import (
 )
 
 func TestBackupExportNeedsRoomForWhatGoesToTMPDIR(t *testing.T) {
-	whole, part := backup.ExportPlan{BaseBytes: 10, SegmentBytes: 5}, backup.ExportPlan{BaseBytes: 10, Partial: true}
+	whole, part := backup.ExportPlan{DumpBytes: 10, SegmentBytes: 5}, backup.ExportPlan{DumpBytes: 10, Partial: true}
 	for m, needed := range map[*exportMonitor]int64{
 		{plan: whole}:                                        0,
 		{plan: whole, isCopy: true}:                          10,
@@ -25,14 +25,14 @@ func TestBackupExportNeedsRoomForWhatGoesToTMPDIR(t *testing.T) {
 	}
 	confirm := (&exportMonitor{isCopy: true}).attach(backup.ExportOptions{}).Confirm
 	require.NoError(t, confirm(whole))
-	require.ErrorContains(t, confirm(backup.ExportPlan{BaseBytes: 1 << 60}), "need about 1048576.0 TiB, but")
+	require.ErrorContains(t, confirm(backup.ExportPlan{DumpBytes: 1 << 60}), "need about 1048576.0 TiB, but")
 }
 
 func TestBackupRestoreShowsItsDownload(t *testing.T) {
 	for _, hasTerminal := range []bool{false, true} {
 		var stderr strings.Builder
 		m := exportMonitor{t: &target{}, isCopy: true, hasTerminal: hasTerminal}
-		m.t.stderr, m.plan = &stderr, backup.ExportPlan{BaseBytes: 1 << 30, SegmentBytes: 1 << 29}
+		m.t.stderr, m.plan = &stderr, backup.ExportPlan{DumpBytes: 1 << 30, SegmentBytes: 1 << 29}
 		m.show(backup.ExportProgress{Downloaded: 3 << 20})
 		require.Contains(t, stderr.String(), "downloading: 3.0 MiB of 1.5 GiB")
 		m.shown = time.Now().Add(time.Hour)
