@@ -16,15 +16,16 @@ func abortCommand(t *target) *cobra.Command {
 	var yes, asJSON bool
 	cmd := &cobra.Command{
 		Use: "abort TRANSACTION KEY", Short: "Roll back a transaction whose client hangs", Args: exactArgs(2),
-		Long: "Roll back the transaction that has locked a key, even if its client is alive. \"tikvx locks\" shows\n" +
-			"the transaction and the key. The command asks for confirmation, and prints the outcome: a\n" +
-			"transaction that is already committed stays committed. It removes the lock on KEY. The transaction's\n" +
-			"other locks are resolved when a read or write meets them, or by \"tikvx locks --resolve\".",
+		Long: "Roll back the transaction that has locked a key, even if its client is alive. \"tikvx locks\" prints\n" +
+			"the values to give as TRANSACTION and KEY. The command asks for confirmation, and prints the\n" +
+			"outcome: a transaction that is already committed stays committed. It removes the lock on KEY. The\n" +
+			"transaction's other locks are resolved when a read or write meets them, or by\n" +
+			"\"tikvx locks --resolve\".",
 		Example: "  tikvx locks abort 456789012345678901 user/7",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			start, err := strconv.ParseUint(args[0], 10, 64)
 			if err != nil {
-				return usageError("TRANSACTION is not a number")
+				return usageError("TRANSACTION must be the number in the first column of \"tikvx locks\"")
 			}
 			key, err := keys.parse("KEY", args[1])
 			if err != nil {
@@ -47,7 +48,7 @@ func abortCommand(t *target) *cobra.Command {
 					return err
 				}
 				if _, err := db.Admin().ResolveLocks(ctx, singleKeyRange(key), id.StartTS); err != nil {
-					t.note("the lock may still be there: %s", explain(err, "tikvx locks", false))
+					t.note("the lock on KEY may not have been removed: %s", explain(err, "tikvx locks", false))
 				}
 				if asJSON {
 					return printJSON(t.out, map[string]string{"outcome": outcome})

@@ -20,22 +20,24 @@ func auditCommand(t *target) *cobra.Command {
 	var asJSON, inLog bool
 	cmd := &cobra.Command{
 		Use: "audit FILE...", Short: "Check client records for isolation violations", Args: cobra.ArbitraryArgs,
-		Long: "Read the records of all clients of a cluster (from the option WithRecord, or --record of this\n" +
-			"program), and report violations of snapshot isolation: lost commits, lost updates, reads of old\n" +
-			"versions, and reads of aborted data. The command does not connect to a cluster. It skips keys that a\n" +
-			"client without a record has written. A key is shown as the first 16 digits of its SHA-256 hash; the\n" +
-			"hash includes the keyspace prefix, if there is one.\n\n" +
-			"FILE may be a pipe. If FILE is - or missing, standard input is read. A line from a pipe may have\n" +
-			"16 MiB at most.\n\n" +
-			"The last line has the result. The exit status is 1 if there are anomalies. Unreadable lines are\n" +
-			"listed; without anomalies the result is then \"inconclusive\", and the exit status is 2.",
+		Long: "Check that a cluster has kept its transactions isolated. Each client first records its reads and\n" +
+			"writes in a file, with the option WithRecord in Go or the flag --record of tikvx. The audit reads\n" +
+			"the records of all clients, and reports violations of snapshot isolation: lost commits, lost\n" +
+			"updates, reads of old versions, and reads of aborted data. The command does not connect to a\n" +
+			"cluster. It skips keys that a client without a record has written. A key is shown as the first 16\n" +
+			"digits of its SHA-256 hash; the hash includes the keyspace prefix, if there is one.\n\n" +
+			"FILE may be a pipe. If FILE is - or missing, standard input is read. A line from a pipe is limited\n" +
+			"to 16 MiB.\n\n" +
+			"The last line of the output gives the result. The exit status is 1 if there are anomalies.\n" +
+			"Unreadable lines are listed. If there are unreadable lines but no anomalies, the result is\n" +
+			"\"inconclusive\", and the exit status is 2.",
 		Example: "  tikvx --record calls.txt put greeting hello\n" +
 			"  tikvx audit calls.txt",
 		RunE: func(cmd *cobra.Command, files []string) error {
 			t.warnIgnored(cmd, "an audit does not connect to a cluster", "pd", "timeout", "ca", "cert", "key", "record")
 			share, ok := record.ShareOf(part)
 			if !ok || share == 0 {
-				return usageError("--share must be above 0, and 1 at most")
+				return usageError("--share must be greater than 0 and at most 1")
 			}
 			usage, implied := usageError("usage: "+cmd.UseLine()), len(files) == 0
 			if implied {
@@ -48,7 +50,7 @@ func auditCommand(t *target) *cobra.Command {
 			case err != nil:
 				return err
 			case implied && report.Calls == 0 && report.Unreadable == 0:
-				return usageError("standard input has no calls to check; " + usage.Error())
+				return usageError("standard input contains no recorded calls to check; " + usage.Error())
 			}
 			return printAudit(t, &report, asJSON)
 		},
@@ -56,10 +58,12 @@ func auditCommand(t *target) *cobra.Command {
 			return nil, cobra.ShellCompDirectiveDefault
 		},
 	}
-	cmd.Flags().Float64Var(&part, "share", 1, "check only this `SHARE` of all keys, to use less memory")
+	cmd.Flags().Float64Var(&part, "share", 1, "check only this `SHARE` of all keys, for example 0.1 for a\n"+
+		"tenth, to use less memory")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object for each anomaly, and one with the result")
 	cmd.Flags().BoolVar(&inLog, "log", false,
-		"the records are part of a log: skip prefixes, and the lines of\nother programs")
+		"read records that are mixed into a log: skip the logger's prefix on each\n"+
+			"line, and the lines of other programs")
 	return cmd
 }
 
@@ -80,7 +84,7 @@ func checkRecords(
 		err = usageError(err.Error())
 	}
 	if !inLog && slices.ContainsFunc(report.FirstUnreadable, hasPrefixReason) {
-		t.note("some lines have a prefix; --log reads records that are part of a log")
+		t.note("some lines have a prefix before the record; if the file is a log, add --log")
 	}
 	return report, err
 }
@@ -89,11 +93,11 @@ func hasPrefixReason(l audit.UnreadableLine) bool { return l.Reason == audit.Pre
 
 func printAudit(t *target, r *audit.Report, asJSON bool) error {
 	if r.Calls == 0 && r.OK() {
-		return usageError("the records have no calls to check")
+		return usageError("the records contain no reads or writes to check")
 	}
 	if r.Keys == 0 && r.OK() {
-		return usageError("no key of the records is in the share that is checked, which is the minimum of --share " +
-			"and the records' shares")
+		return usageError("nothing was checked: the sampled share of keys includes no recorded key; raise --share, " +
+			"or the share of keys that the clients record")
 	}
 	for _, l := range r.FirstUnreadable {
 		t.note("%v cannot be read: %s", l.Place, l.Reason)
@@ -107,12 +111,13 @@ func printAudit(t *target, r *audit.Report, asJSON bool) error {
 	}
 	switch {
 	case r.Anomalies > 0 && r.Unreadable > 0:
-		t.note("unreadable lines: %d; they may explain anomalies", r.Unreadable)
+		t.note("unreadable lines: %d; the anomalies may be false alarms caused by these lines", r.Unreadable)
 		return errAnomalies
 	case r.Anomalies > 0:
 		return errAnomalies
 	case r.Unreadable > 0:
-		return usageError(fmt.Sprintf("unreadable lines: %d; they may hide anomalies", r.Unreadable))
+		return usageError(fmt.Sprintf("unreadable lines: %d; the audit is inconclusive, "+
+			"because they may hide anomalies", r.Unreadable))
 	}
 	return nil
 }
@@ -131,15 +136,16 @@ func printAuditText(t *target, r *audit.Report) error {
 		fmt.Fprintf(t.out, "%d more on the same keys\n", more)
 	}
 	for _, name := range r.Open {
-		t.note("%s ends before its client was closed; reads that the missing part may explain are not judged", name)
+		t.note("the record %s ends before its client was closed, so it may lack writes; "+
+			"reads that may have seen such writes are not checked", name)
 	}
 	for _, left := range []struct {
 		n    int
 		what string
 	}{
-		{r.Foreign, "keys are left out: a client without a record has written them"},
-		{r.Undecided, "reads are not judged: a missing part of a record may explain them"},
-		{int(r.Skipped), "calls are not judged: they used raw keys, or read without snapshot isolation"},
+		{r.Foreign, "keys are not checked, because a client that kept no record has written them"},
+		{r.Undecided, "reads are not checked, because they may have seen writes that an incomplete record lacks"},
+		{int(r.Skipped), "calls are not checked, because they used raw keys, or read without snapshot isolation"},
 		{r.OtherLines, "lines of the log are skipped: they are not part of a record"},
 	} {
 		if left.n > 0 {

@@ -91,10 +91,10 @@ func TestAuditRejectsInvalidInput(t *testing.T) {
 		{"are the same file", []string{file, file}},
 		{"is not a file or pipe", []string{t.TempDir()}},
 		{"no record of a client", []string{other}},
-		{"the records have no calls to check", []string{empty}},
-		{"no key of the records is in the share", []string{file, "--share", "0.001"}},
-		{"--share must be above 0", []string{file, "--share", "0"}},
-		{"--share must be above 0", []string{file, "--share", "NaN"}},
+		{"the records contain no reads or writes to check", []string{empty}},
+		{"the sampled share of keys includes no recorded key", []string{file, "--share", "0.001"}},
+		{"--share must be greater than 0", []string{file, "--share", "0"}},
+		{"--share must be greater than 0", []string{file, "--share", "NaN"}},
 	} {
 		status, out, stderr := call(t, append([]string{"audit"}, c.args...)...)
 		require.Equal(t, 2, status, c.want)
@@ -121,7 +121,7 @@ func TestAuditReportsIncompleteRecords(t *testing.T) {
 	file = recordCommands(t, "put k 1 --raw", "get k --raw", "put t 1")
 	_, out, stderr = call(t, "audit", file)
 	require.Equal(t, "audit: ok calls=1 anomalies=0\n", out)
-	require.Contains(t, stderr, " calls are not judged: they used raw keys")
+	require.Contains(t, stderr, " calls are not checked, because they used raw keys")
 }
 
 // recordedText returns a record with three calls.
@@ -179,7 +179,8 @@ func TestAuditWithUnreadableLineIsNotOK(t *testing.T) {
 	require.Equal(t, 2, status)
 	require.Equal(t, "audit: inconclusive calls=2 anomalies=0 unreadable=1\n", out)
 	require.Equal(t, "tikvx: standard input, line 13 cannot be read: its kind or its numbers are damaged\n"+
-		"tikvx: unreadable lines: 1; they may hide anomalies (see tikvx audit --help)\n", stderr)
+		"tikvx: unreadable lines: 1; the audit is inconclusive, because they may hide anomalies (see tikvx audit --help)\n",
+		stderr)
 
 	status, out, stderr = callWith(t, text, "audit", "--json")
 	require.Equal(t, 2, status)
@@ -192,7 +193,7 @@ func TestAuditOfRecordInLog(t *testing.T) {
 	status, out, stderr := callWith(t, log, "audit")
 	require.Equal(t, 2, status)
 	require.Empty(t, out)
-	require.Contains(t, stderr, "--log reads")
+	require.Contains(t, stderr, "add --log")
 
 	status, out, stderr = callWith(t, log, "audit", "--log")
 	require.Zero(t, status, stderr)

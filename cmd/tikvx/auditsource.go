@@ -42,7 +42,7 @@ func (a *auditSources) open(ctx context.Context, s *streams, names []string) err
 		switch {
 		case name == "-":
 			if isTerminal(s.in) {
-				s.note("paste the record, and end it with a line of only Ctrl-D (on Windows Ctrl-Z)")
+				s.note("paste the record, and then press Ctrl-D on an empty line (Ctrl-Z on Windows)")
 			}
 			err = a.copy(ctx, "standard input", func() (io.ReadCloser, error) { return io.NopCloser(s.in), nil })
 		case infos[i].Mode().IsRegular():
@@ -86,7 +86,7 @@ func (a *auditSources) add(ctx context.Context, name string, open func() (io.Rea
 func (a *auditSources) copy(ctx context.Context, name string, open func() (io.ReadCloser, error)) error {
 	file, err := os.CreateTemp("", "tikvx-audit-")
 	if err != nil {
-		return fmt.Errorf("%s is read twice, and needs a temporary file: %w", name, err)
+		return fmt.Errorf("cannot create a temporary copy of %s, which the audit must read twice: %w", name, err)
 	}
 	a.copies = append(a.copies, file)
 	var size int64

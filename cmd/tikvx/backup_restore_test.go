@@ -66,7 +66,7 @@ func TestAdviceAfterAFailedRestoreCanSucceed(t *testing.T) {
 	for advice, err := range map[string]*dump.LoadError{
 		`written \(.*timestamp as --at\)$`:      {Written: 2, Err: &tikvx.Error{Code: tikvx.ErrUnavailable}},
 		`--mix-kinds.*pipe tikvx backup export`: {Name: "the export", Err: dump.ErrKind},
-		`only transactional ones\)$`:            {Err: onlyRaw},
+		`only transactional keys\)$`:            {Err: onlyRaw},
 	} {
 		require.Regexp(t, advice, explain(explainLoad(err), "tikvx backup restore", false))
 	}

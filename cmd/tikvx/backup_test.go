@@ -282,7 +282,7 @@ func TestBackupRejectsBadInput(t *testing.T) {
 		"run FILE --all --pd PD":                `is not a folder`,
 		"status NEW":                            regexp.QuoteMeta(f.dir),
 		"status FOREIGN":                        `not a backup`,
-		"status FOREIGN --max-age soon":         `--max-age: neither a timestamp`,
+		"status FOREIGN --max-age soon":         `--max-age: not a valid time`,
 		"export FOREIGN":                        `not a backup`,
 		"export FOREIGN --at=":                  `--at is empty`,
 		"export FOREIGN --prefix=":              `no range is named`,

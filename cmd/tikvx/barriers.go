@@ -65,7 +65,7 @@ func setBarrierCommand(t *target, asJSON *bool) *cobra.Command {
 			b := tikvx.Barrier{Name: args[0], TTL: ttl}
 			switch {
 			case !cmd.Flags().Changed("ttl"):
-				return usageError("--ttl is missing: the time after which the barrier expires, as 24h, or 0 for never")
+				return usageError("--ttl is missing: say how long the barrier should last, for example 24h, or 0 for no expiry")
 			case ttl < 0:
 				return usageError("--ttl is negative")
 			case ttl == 0:
@@ -95,7 +95,7 @@ func setBarrierCommand(t *target, asJSON *bool) *cobra.Command {
 			}})
 		},
 	}
-	cmd.Flags().StringVar(&at, "at", "", pastTimeHelp+" (default: now)")
+	cmd.Flags().StringVar(&at, "at", "", "protect the data as of "+pastTimeHelp+" (default: now)")
 	cmd.Flags().Var(newDurationFlag(&ttl, 0), "ttl", "`TIME` after which the barrier expires, 0 for never")
 	return cmd
 }
@@ -118,12 +118,12 @@ func deleteBarrierCommand(t *target) *cobra.Command {
 						continue
 					}
 					if strings.HasPrefix(b.Name, "flashback-") {
-						t.note("warning: a flashback has set this barrier and cannot be finished without it, so that its " +
-							"range may stay closed; flashback --job or --cancel ends it and deletes the barrier")
+						t.note("warning: a flashback needs this barrier to finish, and its range may stay blocked if you delete " +
+							"it; instead, end the flashback with flashback --job or --cancel, which also deletes the barrier")
 					}
 					if backupBarrier.MatchString(b.Name) {
-						t.note("warning: a backup has set this barrier, and may get a gap without it; " +
-							"a backup that still runs sets it again")
+						t.note("warning: a backup has set this barrier, and without it GC may remove changes that are not yet " +
+							"backed up; if the backup is still running, it will set the barrier again")
 					}
 					if !yes {
 						what := "let GC collect the versions that " + b.Name + " protects since " + formatTime(b.TS)

@@ -31,8 +31,9 @@ func countCommand(t *target) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "count", Short: "Print the number of keys in a range", Args: exactArgs(0),
 		Long: "Print the number of keys in a range, or of all keys. Regions are scanned concurrently, without\n" +
-			"values. Transactional keys are counted at one timestamp, under a GC barrier. A count of raw keys is\n" +
-			"not a snapshot. --timeout applies to each page of keys, not to the whole command.",
+			"values. Transactional keys are counted at one timestamp, which a GC barrier protects meanwhile. A\n" +
+			"count of raw keys is not a snapshot. --timeout applies to each page of keys, not to the whole\n" +
+			"command.",
 		Example: "  tikvx count --prefix user/\n" +
 			"  tikvx count --prefix user/ --at 5m   # five minutes ago",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -65,7 +66,7 @@ func countCommand(t *target) *cobra.Command {
 	}
 	c.keys.add(cmd)
 	c.addRange(cmd)
-	cmd.Flags().StringVar(&c.after, "after", "", "only keys after `KEY`")
+	cmd.Flags().StringVar(&c.after, "after", "", "count only the keys after `KEY`")
 	c.at.add(cmd)
 	c.parallel.add(cmd, "")
 	cmd.Flags().BoolVar(&c.asJSON, "json", false, "print a JSON object, with the read timestamp")

@@ -40,6 +40,6 @@ func TestCountReadsOneTimestampAndLeavesNoBarrier(t *testing.T) {
 	u.expect("", "barriers", "--json")
 	requireErrors(t, map[string]string{
 		"count":               `2 ^no cluster is named`,
-		"count --raw --at 5m": `2 ^--at and --raw exclude each other`,
+		"count --raw --at 5m": `2 ^--at and --raw cannot be used together`,
 	})
 }

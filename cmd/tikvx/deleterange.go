@@ -26,9 +26,10 @@ func deleteRangeCommand(t *target) *cobra.Command {
 			"region, even those that snapshots can see. That is faster, but only safe for a range that is not in\n" +
 			"use. The command asks for confirmation. If it stops early, run it again to delete the rest. There is\n" +
 			"no overall time limit unless --timeout is given.\n\n" +
-			"With --all-versions the command first scans the locks of the whole keyspace, and resolves the\n" +
-			"transactions whose outcome is recorded in the range. --skip-lock-scan omits that scan. If a transaction\n" +
-			"had keys both inside and outside the range, its committed writes outside the range can then be lost.",
+			"With --all-versions the command first scans the locks of the whole keyspace, because the range may\n" +
+			"contain the only commit record of a transaction that still has locks elsewhere. It finishes such\n" +
+			"transactions before it deletes anything. With --skip-lock-scan it omits the scan, and a transaction\n" +
+			"with keys both inside and outside the range can lose its committed writes outside the range.",
 		Example: "  tikvx delete-range --prefix log/2024/\n" +
 			"  tikvx delete-range --prefix tmp/ --all-versions",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -37,7 +38,7 @@ func deleteRangeCommand(t *target) *cobra.Command {
 				return err
 			}
 			if d.raw && d.versions {
-				return usageError("--raw and --all-versions exclude each other: raw keys have one version")
+				return usageError("--raw and --all-versions cannot be used together: raw keys have one version")
 			}
 			if d.parallel != 0 && !d.versions {
 				return usageError("--parallel needs --all-versions")
@@ -46,7 +47,8 @@ func deleteRangeCommand(t *target) *cobra.Command {
 				return usageError("--skip-lock-scan needs --all-versions")
 			}
 			if d.fullDisk && (d.raw || d.versions) {
-				return usageError("--allow-disk-full is for transactions: not with --raw or --all-versions")
+				return usageError("--allow-disk-full applies only to transactions, " +
+					"so it cannot be used with --raw or --all-versions")
 			}
 			return t.run(cmd, job{
 				raw: d.raw, needsPD: true, write: true, longRunning: true,
@@ -63,9 +65,11 @@ func deleteRangeCommand(t *target) *cobra.Command {
 	d.bounds.add(cmd)
 	d.parallel.add(cmd, "with --all-versions, ")
 	flags := cmd.Flags()
-	flags.BoolVar(&d.raw, "raw", false, "the keys are raw keys")
+	flags.BoolVar(&d.raw, "raw", false, "delete raw keys instead of transactional keys")
 	flags.BoolVar(&d.versions, "all-versions", false, "also delete the versions that snapshots can see")
-	flags.BoolVar(&d.skipLockScan, "skip-lock-scan", false, "with --all-versions, ignore locks outside the range")
+	flags.BoolVar(&d.skipLockScan, "skip-lock-scan", false,
+		"with --all-versions, do not scan for locks outside the range; unsafe if a\n"+
+			"transaction had keys both inside and outside it")
 	flags.BoolVar(&d.fullDisk, "allow-disk-full", false, "also write to stores whose disks are almost full")
 	flags.BoolVar(&d.yes, "yes", false, "do not ask for confirmation")
 	flags.BoolVar(&d.asJSON, "json", false, "print a JSON object")

@@ -93,7 +93,7 @@ func TestEmptyBoundIsRejectedInAnyNotation(t *testing.T) {
 		} {
 			status, _, stderr := call(t, slices.Concat(command, bounds, []string{"--yes", "--pd", u.pd})...)
 			require.Equal(t, statusUsage, status, "%q %q", command, bounds)
-			require.Contains(t, stderr, "is empty; leave the flag out for no bound")
+			require.Contains(t, stderr, "is empty; if you want no bound, leave the flag out")
 		}
 	}
 	u.expect("k\tv\n", "scan")
@@ -108,7 +108,8 @@ func TestInterruptedPromptChangesNothing(t *testing.T) {
 		defer cancel()
 		asking := target{streams: streams{in: in, stderr: io.Discard}}
 		err := asking.confirm(ctx, "delete")
-		require.Equal(t, "nothing was changed: no answer within --timeout (see tikvx delete-range --help)",
+		require.Equal(t,
+			"nothing was changed: the confirmation was not given within --timeout (see tikvx delete-range --help)",
 			explain(err, "tikvx delete-range", false))
 
 		ctx, interrupt := context.WithCancel(t.Context())

@@ -54,13 +54,14 @@ func demoCommand(t *target) *cobra.Command {
 			if length <= 0 {
 				return usageError("--for must be positive")
 			}
-			t.warnIgnored(cmd, "the demonstration has a simulated cluster of its own", "pd", "timeout", "ca", "cert", "key")
+			t.warnIgnored(cmd, "the demo always runs on its own simulated cluster", "pd", "timeout", "ca", "cert", "key")
 			return demo(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), length, seed)
 		},
 	}
-	cmd.Flags().Var(newDurationFlag(&length, 5*time.Second), "for", "time that the faults last")
-	cmd.Flags().Uint64Var(&seed, "seed", 1, "`N` selects the faults; the workers run in\n"+
-		"parallel, so that no run repeats exactly")
+	cmd.Flags().Var(newDurationFlag(&length, 5*time.Second), "for", "how long to inject faults")
+	cmd.Flags().Uint64Var(&seed, "seed", 1,
+		"choose the random faults with the seed `N`; runs with the same seed still\n"+
+			"differ, because the workers run in parallel")
 	return cmd
 }
 

@@ -21,9 +21,9 @@ func destroyRangeCommand(t *target) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "destroy-range", Short: "Remove a range of keys from all disks, irreversibly", Args: exactArgs(0),
 		Long: "Remove a range from the disks of all stores at once. Use it only for keys that are never used again:\n" +
-			"all data in the range is lost irreversibly, including recent writes. It takes two calls. The first\n" +
-			"call fails and prints a timestamp. When GC has passed that timestamp, call the command again with\n" +
-			"the timestamp in --unused-since. The second call asks for confirmation.",
+			"all data in the range is lost irreversibly, including recent writes. You must run the command twice.\n" +
+			"The first run destroys nothing: it fails and prints a timestamp. When GC has passed that timestamp,\n" +
+			"run the command again with the timestamp in --unused-since. The second run asks for confirmation.",
 		Example: "  tikvx destroy-range --prefix log/2024/\n" +
 			"  tikvx destroy-range --prefix log/2024/ --unused-since 456789012345678901",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -66,9 +66,10 @@ func destroyRangeCommand(t *target) *cobra.Command {
 	}
 	bounds.add(cmd)
 	parallel.add(cmd, "")
-	cmd.Flags().StringVar(&since, "unused-since", "", "nothing has used the range since this\n"+pastTimeHelp)
+	cmd.Flags().StringVar(&since, "unused-since", "", "declare that nothing has used the range since\n"+pastTimeHelp)
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object, also for the timestamp that the second call needs")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object, also in the first run, with the timestamp\n"+
+		"to give as --unused-since")
 	return cmd
 }
 
@@ -81,11 +82,11 @@ func (t *target) confirm(ctx context.Context, action string) error {
 	}
 	switch word, err := ask(ctx); {
 	case errors.Is(err, context.DeadlineExceeded):
-		return usageError("nothing was changed: no answer within --timeout")
+		return usageError("nothing was changed: the confirmation was not given within --timeout")
 	case err != nil:
 		return fmt.Errorf("nothing was changed: %w", err)
 	case word != "yes":
-		return usageError(fmt.Sprintf("nothing was changed: %q is not yes", word))
+		return usageError(fmt.Sprintf("nothing was changed: the answer was %q, and only yes confirms", word))
 	}
 	return nil
 }

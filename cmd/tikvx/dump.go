@@ -27,17 +27,19 @@ type dumpFlags struct {
 func dumpCommand(t *target) *cobra.Command {
 	var f dumpFlags
 	cmd := &cobra.Command{
-		Use: "dump", Short: "Back up a range of keys to a file that load reads", SuggestFor: []string{"export"},
-		Long: "Write the keys of a range, or all keys, with their values as JSON Lines, in key order. The last line has\n" +
-			"a count and a checksum. A dump that failed lacks that line, and tikvx load rejects it.\n\n" +
-			"Transactional keys are read at one timestamp, under a GC barrier. A dump of raw keys is not a snapshot.\n" +
-			"--timeout applies to each page of keys, not to the whole command. A page that times out is retried for up\n" +
-			"to two minutes. Regions that are read ahead wait in TMPDIR, in at most 256 MiB times --parallel.",
+		Use: "dump", Short: "Back up a range of keys to a file that tikvx load can restore", SuggestFor: []string{"export"},
+		Long: "Write the keys of a range, or all keys, with their values as JSON Lines, in key order. The last line\n" +
+			"contains a count and a checksum. A dump that failed lacks that line, and tikvx load rejects it.\n\n" +
+			"Transactional keys are read at one timestamp, which a GC barrier protects meanwhile. A dump of raw\n" +
+			"keys is not a snapshot. --timeout applies to each page of keys, not to the whole command. A page\n" +
+			"that times out is retried for up to two minutes. Data that is read ahead of the output is buffered\n" +
+			"in TMPDIR, and takes at most 256 MiB for each of the --parallel readers.",
 		Example: "  tikvx dump -o backup.jsonl.gz\n" +
 			"  tikvx dump --prefix user/ | tikvx load --pd new-pd:2379",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return usageError("usage: " + cmd.UseLine() + "; -o FILE names the output, and --prefix the keys")
+				return usageError("usage: " + cmd.UseLine() + "; name the output file with -o FILE, " +
+					"and select keys with --prefix")
 			}
 			if err := f.parse(cmd); err != nil {
 				return err
@@ -58,8 +60,10 @@ func dumpCommand(t *target) *cobra.Command {
 	flags := cmd.Flags()
 	addDumpOutputFlag(cmd, &f.path)
 	flags.BoolVar(&f.options.Raw, "raw", false, "dump raw keys")
-	flags.BoolVar(&f.options.TTLs, "ttls", false, "with --raw, store when each key expires; costs one request a key")
-	flags.BoolVar(&f.options.NoBarrier, "no-barrier", false, "set no GC barrier; the GC life time then limits the dump")
+	flags.BoolVar(&f.options.TTLs, "ttls", false, "with --raw, also save each key's expiry time, which costs one\n"+
+		"request per key")
+	flags.BoolVar(&f.options.NoBarrier, "no-barrier", false,
+		"set no GC barrier; the dump must then finish within the GC life time")
 	return cmd
 }
 
@@ -95,7 +99,8 @@ func (f *dumpFlags) dump(ctx context.Context, db *tikvx.Client, t *target) (err 
 	report, err := f.write(ctx, db, t, w)
 	err = out.finish(err)
 	for _, o := range report.Omitted {
-		t.note("warning: the dump lacks the key %s, which load could not restore: %s", f.keyRange.keys.quote(o.Key), o.Reason)
+		t.note("warning: the key %s was left out of the dump, because tikvx load could not restore it: %s",
+			f.keyRange.keys.quote(o.Key), o.Reason)
 	}
 	var failure *tikvx.Error
 	switch keys := formatKeyCount(report.Keys, f.options.Raw); {
@@ -110,7 +115,7 @@ func (f *dumpFlags) dump(ctx context.Context, db *tikvx.Client, t *target) (err 
 	case f.options.TTLs:
 		t.note("dumped %s; a raw dump is not a snapshot", keys)
 	default:
-		t.note("dumped %s; a raw dump is not a snapshot, and has TTLs only with --ttls", keys)
+		t.note("dumped %s; a raw dump is not a snapshot, and saves TTLs only if you add --ttls", keys)
 	}
 	if report.OtherKindInRange {
 		t.noteOtherKind(f.options.Raw)
@@ -122,7 +127,7 @@ func (f *dumpFlags) dump(ctx context.Context, db *tikvx.Client, t *target) (err 
 func (f *dumpFlags) otherKindHint() string {
 	switch hint := otherKindHint(f.options.Raw); {
 	case f.options.TTLs:
-		return hint + ", and --ttls too"
+		return hint + ", and also leave out --ttls"
 	case f.at.input != "":
 		return hint + ", and leave out --at"
 	default:
@@ -140,7 +145,11 @@ func otherKindHint(raw bool) string {
 
 // noteOtherKind warns that there are keys of the other kind. raw is the value of --raw.
 func (t *target) noteOtherKind(raw bool) {
-	t.note("warning: keys of the other kind were found; %s", otherKindHint(raw))
+	other := "raw"
+	if raw {
+		other = "transactional"
+	}
+	t.note("warning: %s keys were found, which you did not ask for; %s", other, otherKindHint(raw))
 }
 
 // write dumps to w. It shows a progress bar if standard error is a terminal that does not also show the dump.

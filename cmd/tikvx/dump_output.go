@@ -32,7 +32,8 @@ func (o *dumpOutput) open() (_ io.Writer, err error) {
 	}
 	if o.file == nil {
 		if ext := filepath.Ext(strings.TrimSuffix(strings.ToLower(o.path), ".gz")); ext == ".csv" || ext == ".tsv" {
-			o.t.note("warning: %s gets JSON Lines, not %s; dump has no other format", o.path, strings.ToUpper(ext[1:]))
+			o.t.note("warning: %s will contain JSON Lines, not %s, because a dump has no other format",
+				o.path, strings.ToUpper(ext[1:]))
 		}
 		if o.file, err = o.t.createOutput(o.path); err != nil {
 			return nil, err

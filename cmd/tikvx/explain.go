@@ -76,9 +76,10 @@ func hintFor(err error, command string, simulated bool) string {
 	case isUnknown(err) && errors.As(err, &clientErr) && clientErr.Op == "GC":
 		return "a GC round can be repeated at any time"
 	case isUnknown(err) && strings.HasSuffix(command, " flashback"):
-		return "the range may be closed: resume with --job alone, or repeat --cancel or --end"
+		return "the range may still reject reads and writes: resume the flashback with only --job FILE; " +
+			"if you used --cancel or --end, run that command again"
 	case isUnknown(err) && errors.Is(err, tikvx.ErrRejected) && strings.Contains(err.Error(), "does not scatter"):
-		return "PD's log has the reason; repeat the command when the traffic has ceased, or the replicas are complete"
+		return "PD's log gives the reason; run the command again when the regions are idle and have all their replicas"
 	case isPartialLoad(err) && command == "tikvx load":
 		return partialLoadHint(err)
 	case isPartialLoad(err) && command == restoreCommand:
@@ -95,23 +96,24 @@ func hintFor(err error, command string, simulated bool) string {
 			`"tikvx locks abort"`
 	case errors.Is(err, tikvx.ErrRejected) && strings.Contains(err.Error(), "V1ttl, the request is of version V1"):
 		if strings.HasPrefix(command, "tikvx backup ") {
-			return "with enable-ttl and API version 1 a cluster has only raw keys, and a backup only transactional ones"
+			return "with enable-ttl and API version 1 a cluster has only raw keys, " +
+				"but a backup covers only transactional keys"
 		}
 		return "with enable-ttl and API version 1 a cluster has only raw keys, which need --raw"
 	case errors.Is(err, context.Canceled):
 		return "interrupted"
 	case command == "tikvx serve" && errors.As(err, new(usageError)) && strings.HasPrefix(err.Error(), "tikvx: load "):
-		return "see tikvx load --help; for its flags, start the cluster first and then run tikvx load"
+		return "see tikvx load --help; to use the flags of load, start the cluster without --load and then run tikvx load"
 	case command == restoreCommand && errors.As(err, new(usageError)) && strings.HasPrefix(err.Error(), "tikvx: load "):
-		return "see tikvx load --help; for its flags, pipe tikvx backup export into tikvx load --replace"
+		return "see tikvx load --help; to use the flags of load, pipe tikvx backup export into tikvx load --replace"
 	case errors.As(err, new(usageError)), errors.Is(err, tikvx.ErrMisuse):
 		return "see " + command + " --help"
 	case errors.As(err, &endpoint):
-		return "is PD running there? --pd takes host:port, or several with commas"
+		return "is PD running there? --pd takes host:port, or a comma-separated list"
 	case errors.As(err, &clientErr) && clientErr.Op == "ping" && clientErr.Code == tikvx.ErrUnavailable:
 		return "are the stores up, and can they be reached from here?"
 	case errors.Is(err, tikvx.ErrUnavailable):
-		return "are all stores up? a longer --timeout gives elections time"
+		return "are all stores up? if a leader election is in progress, a longer --timeout can help"
 	case errors.As(err, &clientErr) && clientErr.Code == tikvx.ErrUnsupported && clientErr.Text == "":
 		return "another program left a lock of a kind that this version cannot resolve"
 	}

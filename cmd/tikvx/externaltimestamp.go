@@ -30,9 +30,9 @@ func externalTimestampCommand(t *target) *cobra.Command {
 	}
 	cmd.AddCommand(&cobra.Command{
 		Use: "set TIME", Short: "Raise the external timestamp", Args: exactArgs(1),
-		Long: "Raise the external timestamp to a time such as 2026-05-04T12:00:00Z, an age such as 5m, or a\n" +
-			"timestamp. It cannot be lowered. It does not block GC; use a GC barrier for that (see tikvx\n" +
-			"barriers --help).",
+		Long: "Raise the external timestamp to TIME, which is a date and time (2026-05-04T12:00:00Z), how long ago\n" +
+			"(5m), or a PD timestamp. The external timestamp cannot be lowered. It does not block GC; use a GC\n" +
+			"barrier for that (see tikvx barriers --help).",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			at, err := parsePastTime("TIME", args[0])
 			if err != nil {

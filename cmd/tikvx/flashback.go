@@ -43,13 +43,13 @@ func flashbackCommand(t *target) *cobra.Command {
 			"First stop everything that writes or locks keys of the range. Shared locks that are taken while the\n" +
 			"flashback starts can crash stores, and a transaction that commits then can lose writes, even outside\n" +
 			"the range. The command fails if it finds shared locks of running transactions.\n\n" +
-			"Keep the file for an hour after the end. If regions still reject requests because of the flashback,\n" +
-			"--end reopens them. If the file is lost before the end, --cancel reopens the range with its current\n" +
-			"data. NUMBER is the first number in the name of the GC barrier, which 'tikvx barriers' shows as\n" +
-			"flashback-NUMBER-...",
+			"Keep the job file for an hour after the flashback has ended. If regions still reject requests\n" +
+			"because of the flashback, --end reopens them. If you lose the file of an unfinished flashback,\n" +
+			"--cancel NUMBER reopens the range with its current data. NUMBER is the first number in the name of\n" +
+			"the GC barrier, which 'tikvx barriers' shows as flashback-NUMBER-...",
 		Example: "  tikvx flashback --prefix user/ --at 2026-05-04T12:00:00Z --job flashback.json\n" +
 			"  tikvx flashback --job flashback.json   # resume\n" +
-			"  tikvx flashback --job flashback.json --end   # open regions that are still closed after the end\n" +
+			"  tikvx flashback --job flashback.json --end   # reopen regions that still reject requests\n" +
 			"  tikvx flashback --cancel 456789012345678901 --all",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := rejectEmpty(cmd, "at"); err != nil {
@@ -71,10 +71,11 @@ func flashbackCommand(t *target) *cobra.Command {
 	f.bounds.add(cmd)
 	f.parallel.add(cmd, "")
 	flags := cmd.Flags()
-	flags.StringVar(&f.at, "at", "", pastTimeHelp)
+	flags.StringVar(&f.at, "at", "", "restore the data as of "+pastTimeHelp)
 	flags.StringVar(&f.path, "job", "", "`FILE` that stores the flashback's progress")
-	flags.BoolVar(&f.end, "end", false, "open regions that are still closed after the end")
-	flags.Uint64Var(&f.cancel, "cancel", 0, "cancel the flashback with this `NUMBER`, whose file is lost")
+	flags.BoolVar(&f.end, "end", false, "reopen regions that still reject requests after the flashback has ended")
+	flags.Uint64Var(&f.cancel, "cancel", 0, "cancel a flashback whose job file is lost; tikvx barriers\n"+
+		"shows its `NUMBER`")
 	flags.BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
 	flags.BoolVar(&f.asJSON, "json", false, "print a JSON object")
 	completeFiles(cmd, "job")
@@ -90,7 +91,7 @@ func (f *flashbackFlags) plan(t *target) (flashbackRun, error) {
 		return f.cancelJob(t)
 	}
 	if f.path == "" {
-		return nil, usageError("--job is missing: the file that stores the flashback's progress")
+		return nil, usageError("--job is missing: name a file in which the flashback can save its progress")
 	}
 	if t.record != "" && sameFile(f.path, t.record) {
 		return nil, usageError("--job and --record are the same file")
@@ -100,7 +101,7 @@ func (f *flashbackFlags) plan(t *target) (flashbackRun, error) {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	case err == nil && f.at != "":
-		return nil, usageError("--job: the file exists; without --at the command resumes its flashback")
+		return nil, usageError("--job: the file exists; leave out --at to resume its flashback, or name a new file")
 	case err != nil && f.end:
 		return nil, usageError(fmt.Sprintf("--job: %q does not exist", f.path))
 	case err == nil:
@@ -108,7 +109,8 @@ func (f *flashbackFlags) plan(t *target) (flashbackRun, error) {
 	case f.at == "" && !f.bounds.all && !f.bounds.hasBounds():
 		return nil, usageError(fmt.Sprintf("--job: %q does not exist: there is no flashback to resume", f.path))
 	case f.at == "":
-		return nil, usageError("--at is missing: the time to restore")
+		return nil, usageError("--at is missing: give the time to restore the range to, " +
+			"for example 5m for five minutes ago")
 	}
 	return f.begin(t)
 }
@@ -172,13 +174,13 @@ func (f *flashbackFlags) resume(t *target, stored []byte) (flashbackRun, error) 
 	}
 	switch {
 	case f.end && !j.Ended:
-		return nil, usageError("--end: the flashback has not ended; without --end the command resumes it")
+		return nil, usageError("--end: the flashback has not ended; leave out --end to resume it")
 	case f.end:
 		return func(ctx context.Context, db *tikvx.Client) (tikvx.RangeReport, error) {
 			return tikvx.RangeReport{}, db.Admin().EndFlashback(ctx, j.FlashbackJob, f.parallel.option())
 		}, nil
 	case j.Ended:
-		return nil, usageError("--job: the flashback has ended; --end opens regions that are still closed")
+		return nil, usageError("--job: the flashback has ended; if regions still reject requests, add --end to reopen them")
 	}
 	return func(ctx context.Context, db *tikvx.Client) (tikvx.RangeReport, error) {
 		watch, end := t.showRangeProgress(ctx, db.Admin(), j.Range, "flashback")
@@ -199,14 +201,15 @@ func (f *flashbackFlags) checkSameRange(stored tikvx.KeyRange) error {
 	if err != nil || bytes.Equal(r.Start, stored.Start) && bytes.Equal(r.End, stored.End) {
 		return err
 	}
-	return usageError("--job: the file has the flashback of the keys " + f.bounds.keys.describeRange(stored) +
-		"; another range needs another file")
+	return usageError("--job: the file belongs to a flashback of the keys " + f.bounds.keys.describeRange(stored) +
+		"; to restore a different range, name a new file")
 }
 
 // cancelJob returns the action that cancels a flashback whose job file is lost.
 func (f *flashbackFlags) cancelJob(t *target) (flashbackRun, error) {
 	if f.path != "" || f.at != "" || f.end {
-		return nil, usageError("--cancel is for a flashback whose file is lost, without --job, --at and --end")
+		return nil, usageError("--cancel is for a flashback whose job file is lost, and cannot be used with --job, " +
+			"--at or --end")
 	}
 	r, err := f.bounds.parse()
 	if err != nil {

@@ -39,7 +39,7 @@ func TestFlashbackRestoresOldValues(t *testing.T) {
 		`job.json2" does not exist`: {"--job", missing},
 		"no range is named":         {"--job", missing, "--at", "7"},
 		"does not exist":            {"--job", missing, "--end"},
-		"without --job":             {"--cancel", "7", "--job", file},
+		"cannot be used with --job": {"--cancel", "7", "--job", file},
 	} {
 		status, _, stderr := call(t, append(append([]string{"flashback"}, args...), "--pd", u.pd)...)
 		require.Equal(t, 2, status)
@@ -78,7 +78,7 @@ func TestFlashbackRejectsAnotherRange(t *testing.T) {
 	requireRejected := func(args ...string) {
 		status, _, stderr := call(t, append(args, "--job", file, "--pd", u.pd)...)
 		require.Equal(t, statusUsage, status, "%q", args)
-		require.Contains(t, stderr, "--job: the file has the flashback of the keys from a to before b")
+		require.Contains(t, stderr, "--job: the file belongs to a flashback of the keys from a to before b")
 	}
 	requireRejected("flashback", "--prefix", "b")
 	requireRejected("flashback", "--prefix", "a1")
@@ -99,7 +99,7 @@ func TestDeletingFlashbackBarrierWarns(t *testing.T) {
 
 	status, _, stderr := callWith(t, "yes\n", "barriers", "delete", name[0], "--pd", u.pd)
 	require.Zero(t, status, stderr)
-	require.Regexp(t, `cannot be finished without it.*flashback --job.*\n.*type yes`, stderr)
+	require.Regexp(t, `needs this barrier to finish.*flashback --job.*\n.*type yes`, stderr)
 	status, _, stderr = call(t, "flashback", "--job", file, "--pd", u.pd)
 	require.Equal(t, statusFailed, status)
 	require.Contains(t, stderr, "if its barrier was deleted or has expired, see flashback --cancel")

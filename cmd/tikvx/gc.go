@@ -52,12 +52,13 @@ func gcCommand(t *target) *cobra.Command {
 	}
 	c.parallel.add(cmd, "")
 	flags := cmd.Flags()
-	flags.Var(newDurationFlag(&c.keep, 0), "keep", "`TIME` for which old versions can be read, as 10m")
+	flags.Var(newDurationFlag(&c.keep, 0), "keep", "keep old versions readable for this `TIME`, for example 10m")
 	flags.Var(newDurationFlag(&c.every, 0), "every", "`TIME` between two rounds (default: --keep, but at most 10m)")
 	flags.BoolVar(&c.once, "once", false, "run one GC round, then exit")
 	flags.BoolVar(&c.dryRun, "dry-run", false, "change nothing, and print what a GC round would do")
-	flags.BoolVar(&c.besideTiDB, "beside-tidb", false, "collect although a TiDB uses the cluster, or although PD does\n"+
-		"not say whether one does")
+	flags.BoolVar(&c.besideTiDB, "beside-tidb", false,
+		"run GC even if a TiDB server uses the cluster, or if PD cannot\n"+
+			"tell whether one does")
 	flags.BoolVar(&c.json, "json", false, "print a JSON object for each round")
 	cmd.AddCommand(gcStatusCommand(t), gcEstimateCommand(t))
 	return cmd
@@ -67,11 +68,11 @@ func (c *gcFlags) check(cmd *cobra.Command) error {
 	hasInterval := cmd.Flags().Changed("every")
 	switch {
 	case !cmd.Flags().Changed("keep"):
-		return usageError("--keep is missing: the time for which old versions can be read, as 10m")
+		return usageError("--keep is missing: say how long old versions must stay readable, for example 10m")
 	case c.keep <= 0:
 		return usageError("--keep must be positive")
 	case hasInterval && (c.once || c.dryRun):
-		return usageError("--every and --once or --dry-run exclude each other")
+		return usageError("--every cannot be used with --once or --dry-run")
 	case hasInterval && c.every <= 0:
 		return usageError("--every must be positive")
 	}
@@ -116,7 +117,7 @@ func (c *gcFlags) serve(ctx context.Context, db *tikvx.Client, t *target) error 
 	collected := false
 	each := tikvx.OnRound(func(report tikvx.GCReport, err error) {
 		if err != nil {
-			t.note("the round failed and will be repeated: %s", explain(err, "tikvx gc", false))
+			t.note("the GC round failed and will be repeated: %s", explain(err, "tikvx gc", false))
 			return
 		}
 		collected = true
@@ -133,10 +134,10 @@ func (c *gcFlags) serve(ctx context.Context, db *tikvx.Client, t *target) error 
 	}
 	switch timeout := errors.Is(ctx.Err(), context.DeadlineExceeded); {
 	case timeout && collected:
-		t.note("--timeout has passed: garbage is not collected any more")
+		t.note("--timeout has expired, so this process stops collecting garbage")
 	case timeout:
-		t.note("--timeout has passed before a round was done: a round begins when it is due (--once begins at once), " +
-			"and takes 100 seconds or more")
+		t.note("--timeout expired before a GC round finished; a round takes at least 100 seconds, " +
+			"and without --once it first waits for its scheduled time")
 	}
 	return nil
 }

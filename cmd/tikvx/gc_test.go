@@ -150,14 +150,14 @@ func TestGCServesUntilTimeout(t *testing.T) {
 		defer cancel()
 		_, stderr, err := serveGC(ctx, t)
 		require.NoError(t, err)
-		require.Equal(t, gcStartMessage+"tikvx: --timeout has passed: garbage is not collected any more\n", stderr)
+		require.Equal(t, gcStartMessage+"tikvx: --timeout has expired, so this process stops collecting garbage\n", stderr)
 
 		ctx, cancel = context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		out, stderr, err := serveGC(ctx, t)
 		require.NoError(t, err)
 		require.Empty(t, out)
-		require.Contains(t, stderr, "--timeout has passed before a round was done")
+		require.Contains(t, stderr, "--timeout expired before a GC round finished")
 	})
 }
 
@@ -174,8 +174,8 @@ func TestGCTimesOutBeforeARoundIsDue(t *testing.T) {
 			require.NoError(t, c.serve(ctx, db, &target{streams: streams{out: &out, stderr: &stderr}}))
 			return stderr.String()
 		}
-		require.Contains(t, serve(), "not collected any more")
-		require.Contains(t, serve(), "a round begins when it is due")
+		require.Contains(t, serve(), "stops collecting garbage")
+		require.Contains(t, serve(), "waits for its scheduled time")
 		require.NoError(t, db.Close(t.Context()))
 	})
 }

@@ -17,9 +17,10 @@ func gcEstimateCommand(t *target) *cobra.Command {
 	var parallel parallelFlag
 	cmd := &cobra.Command{
 		Use: "estimate", Short: "Estimate how much garbage the stores have", Args: exactArgs(0),
-		Long: "Estimate the old versions in a range that no snapshot within --keep needs. The command scans all\n" +
-			"keys of the range, and reads the versions of 1,000 of them. Deleted keys are not counted. Sizes are\n" +
-			"for one replica, without compression. There is no overall time limit unless --timeout is given.",
+		Long: "Estimate how many old versions GC could remove from a range if it ran with the given --keep. The\n" +
+			"command scans all keys of the range, and reads the versions of 1,000 of them. Deleted keys are not\n" +
+			"counted. Sizes are for one replica, without compression. There is no overall time limit unless\n" +
+			"--timeout is given.",
 		Example: "  tikvx gc estimate --keep 10m --prefix user/",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := bounds.parse()
@@ -47,7 +48,8 @@ func gcEstimateCommand(t *target) *cobra.Command {
 	}
 	bounds.add(cmd)
 	parallel.add(cmd, "")
-	cmd.Flags().Var(newDurationFlag(&keep, 10*time.Minute), "keep", "`TIME` for which snapshots are to be readable")
+	cmd.Flags().Var(newDurationFlag(&keep, 10*time.Minute), "keep",
+		"assume that GC keeps old versions readable for this `TIME`")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
 	return cmd
 }

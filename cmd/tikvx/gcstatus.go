@@ -17,8 +17,9 @@ func gcStatusCommand(t *target) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "status", Short: "Print the safe points, and the barriers that block GC", Args: exactArgs(0),
-		Long: "Print the txn safe point, the GC safe point, and the GC barriers with their timestamps and remaining\n" +
-			"TTLs. GC does not advance beyond the oldest barrier.",
+		Long: "Print the oldest time at which snapshots can be read (the txn safe point), and the time up to which\n" +
+			"garbage is collected (the GC safe point). Then list the GC barriers with their timestamps and\n" +
+			"remaining TTLs. GC does not advance beyond the oldest barrier.",
 		Example: "  tikvx gc status",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return t.run(cmd, job{needsPD: true, do: func(ctx context.Context, db *tikvx.Client) error {

@@ -34,9 +34,9 @@ func (k *keyFlags) warn(text string) {
 // formatAdvice says how to choose between the two meanings of a text that looks like a tuple.
 func (k *keyFlags) formatAdvice() string {
 	if k.shell != nil {
-		return "write a tuple without quotes around it, or add --key-format bytes"
+		return "remove the quotes around it if you mean a tuple, or add --key-format bytes if you mean the text"
 	}
-	return "add --key-format tuple, or --key-format bytes"
+	return "add --key-format tuple if you mean a tuple, or --key-format bytes if you mean the text"
 }
 
 // hasOnlyParenKeys reports whether all keys of r begin with "(". A range between texts of tuples that is open at one
@@ -51,8 +51,8 @@ func (k *keyFlags) checkChange(r tikvx.KeyRange) error {
 	if k.tupleAsBytes == "" || hasOnlyParenKeys(r) {
 		return nil
 	}
-	return usageError("nothing was changed: with " + k.tupleAsBytes + " read as bytes, the range reaches beyond the " +
-		`keys that begin with "("; ` + k.formatAdvice())
+	return usageError("nothing was changed: with " + k.tupleAsBytes + " read as bytes and not as a tuple, " +
+		`the range includes more than the keys that begin with "("; ` + k.formatAdvice())
 }
 
 // parseToChange is [rangeFlags.parse] for a command that deletes or replaces the keys of the range.
@@ -79,6 +79,6 @@ func (k *keyFlags) checkNewBackup(ctx context.Context, db *tikvx.Client, dir str
 	for _, err := range db.SnapshotAt(now).Scan(ctx, tikvx.Within(r), tikvx.KeysOnly(), tikvx.Limit(1)) {
 		return err
 	}
-	return usageError("no backup was begun: with " + k.tupleAsBytes + " read as bytes, the range has no keys; " +
-		k.formatAdvice())
+	return usageError("no backup was begun: with " + k.tupleAsBytes + " read as bytes and not as a tuple, " +
+		"the range has no keys; " + k.formatAdvice())
 }

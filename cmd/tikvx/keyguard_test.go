@@ -45,7 +45,7 @@ func TestTupleWithoutItsFormatChangesNoOtherKeys(t *testing.T) {
 	}
 	status, _, stderr := callWith(t, `delete-range --to '("event", 2)'`+"\ncommit", "shell", "--pd", down)
 	require.Equal(t, statusUsage, status, stderr)
-	require.Regexp(t, "line 1: nothing was changed: .*without quotes", stderr)
+	require.Regexp(t, "line 1: nothing was changed: .*remove the quotes", stderr)
 }
 
 func TestTupleWithoutItsFormatBeginsNoEmptyBackup(t *testing.T) {

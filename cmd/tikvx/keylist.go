@@ -12,7 +12,7 @@ import (
 // readList reads keys from standard input, one per line, and skips empty lines. The list may hold binary keys, or text
 // in any encoding that package textfile knows. In text, a line of only white space is skipped with a warning.
 func (k *keyFlags) readList(ctx context.Context, s *streams) ([][]byte, error) {
-	limited := &lineLimiter{from: s.in, limit: maxKeyLine, name: "standard input", reason: "longer than any key"}
+	limited := &lineLimiter{from: s.in, limit: maxKeyLine, name: "standard input", reason: "too long to be a key"}
 	saved, err := readAll(ctx, "KEY", limited)
 	if err != nil {
 		return nil, err
@@ -48,16 +48,17 @@ func (k *keyFlags) readList(ctx context.Context, s *streams) ([][]byte, error) {
 			return nil, usageError(name + ": empty")
 		case !isText || warned || notation(k.format) == asHex || k.isTuple():
 		case len(trimmed) < len(line), bytes.Contains(line, []byte("\r")):
-			s.note("warning: %s: the key has a CR, or white space around it; it is used unchanged", name)
+			s.note("warning: %s: the key contains a carriage return, or begins or ends with white space; "+
+				"it is used unchanged", name)
 			warned = true
 		}
 		keys = append(keys, key)
 	}
 	if skipped > maxNamedBlanks {
-		s.note("warning: more lines of only white space are skipped: %d", skipped-maxNamedBlanks)
+		s.note("warning: further blank lines that were skipped: %d", skipped-maxNamedBlanks)
 	}
 	if len(keys) == 0 {
-		return nil, usageError("standard input is empty: it has no key")
+		return nil, usageError("standard input is empty: expected one key per line")
 	}
 	return keys, nil
 }

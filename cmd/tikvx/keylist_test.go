@@ -38,7 +38,7 @@ func TestSkippedLinesOfWhiteSpaceAreNamed(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "a|b", keys)
 	require.Contains(t, stderr, "standard input, line 3 has only white space, and is skipped")
-	require.Contains(t, stderr, "more lines of only white space are skipped: 2")
+	require.Contains(t, stderr, "further blank lines that were skipped: 2")
 	require.Equal(t, maxNamedBlanks+1, strings.Count(stderr, "\n"))
 }
 
@@ -58,14 +58,14 @@ func TestKeyWithInvisibleCharactersIsKeptWithWarning(t *testing.T) {
 		keys, stderr, err := readKeys(t, asBytes, "a\n"+key+"\n")
 		require.NoError(t, err)
 		require.Equal(t, "a|"+key, keys)
-		require.Contains(t, stderr, "line 2: the key has a CR, or white space around it")
+		require.Contains(t, stderr, "line 2: the key contains a carriage return, or begins or ends with white space")
 	}
 }
 
 func TestLongLineOfKeyListIsRejectedBeforeItsEnd(t *testing.T) {
 	input := strings.NewReader("a\r\nb\n" + strings.Repeat("k", 4*maxKeyLine))
 	_, err := new(keyFlags).readList(t.Context(), &streams{in: input})
-	require.ErrorContains(t, err, "standard input, line 3: longer than any key")
+	require.ErrorContains(t, err, "standard input, line 3: too long to be a key")
 	require.Greater(t, input.Len(), maxKeyLine)
 }
 

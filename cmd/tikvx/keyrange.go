@@ -26,14 +26,16 @@ func (r *rangeFlags) add(cmd *cobra.Command) {
 	r.keys.addFormat(cmd)
 	flags := cmd.Flags()
 	r.isSet = flags.Changed
-	flags.StringVar(&r.prefix, "prefix", "", "keys that begin with `KEY`")
-	flags.StringVar(&r.from, "from", "", "first `KEY`")
-	flags.StringVar(&r.to, "to", "", "end before `KEY`")
+	flags.StringVar(&r.prefix, "prefix", "", "select the keys that begin with `KEY`")
+	flags.StringVar(&r.from, "from", "", "start the range at `KEY` (inclusive)")
+	flags.StringVar(&r.to, "to", "", "end the range before `KEY` (exclusive)")
 	if r.requireExplicit {
-		flags.BoolVar(&r.all, "all", false, "all keys of the keyspace, or of a cluster without keyspaces")
+		flags.BoolVar(&r.all, "all", false, "select all keys of the keyspace, or of the cluster if it has no keyspaces")
 	}
 	if r.crossesKeyspaces {
-		flags.BoolVar(&r.allKeyspaces, "all-keyspaces", false, "the range is in physical keys, across all keyspaces")
+		flags.BoolVar(&r.allKeyspaces, "all-keyspaces", false,
+			"act across all keyspaces; the range's keys then include the\n"+
+				"keyspace prefix")
 	}
 }
 
@@ -46,11 +48,11 @@ func (r *rangeFlags) parse() (tikvx.KeyRange, error) {
 	named := r.hasBounds()
 	switch {
 	case r.prefix != "" && (r.from != "" || r.to != ""):
-		return none, usageError("--prefix and --from or --to exclude each other")
+		return none, usageError("--prefix cannot be used with --from or --to")
 	case r.requireExplicit && !named && !r.all:
-		return none, usageError("no range is named: --prefix, --from and --to, or --all")
+		return none, usageError("no range is named: select keys with --prefix, with --from and --to, or with --all")
 	case r.all && named:
-		return none, usageError("--all and --prefix, --from or --to exclude each other")
+		return none, usageError("--all cannot be used with --prefix, --from or --to")
 	}
 	prefixed, err := r.keys.parsePrefix(r.prefix)
 	if err = cmp.Or(err, r.rejectEmpty("prefix", prefixed.Start)); err != nil {
@@ -80,7 +82,7 @@ func (r *rangeFlags) parseBound(flag, input string) ([]byte, error) {
 // rejectEmpty keeps an unset shell variable from widening the range of a destructive command, even in "0x$KEY".
 func (r *rangeFlags) rejectEmpty(flag string, key []byte) error {
 	if len(key) == 0 && r.requireExplicit && r.isSet(flag) {
-		return usageError("--prefix, --from or --to is empty; leave the flag out for no bound")
+		return usageError("--prefix, --from or --to is empty; if you want no bound, leave the flag out")
 	}
 	return nil
 }

@@ -28,16 +28,17 @@ func (t *target) keyFlags() keyFlags { return keyFlags{shell: t.shell} }
 func (k *keyFlags) isTuple() bool { return notation(k.format) == asTuple }
 
 func (k *keyFlags) add(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&k.raw, "raw", false, "raw keys, without transactions; raw and transactional keys in one\n"+
-		"cluster destroy each other")
+	cmd.Flags().BoolVar(&k.raw, "raw", false,
+		"use raw keys, which bypass transactions; mixing raw and transactional keys\n"+
+			"in one cluster can corrupt both")
 	k.addFormat(cmd)
 }
 
 func (k *keyFlags) addFormat(cmd *cobra.Command) {
 	k.cmd = cmd
 	cmd.Flags().StringVar(&k.format, "key-format", string(asBytes),
-		"`FORMAT` of keys in this command line: hex, escaped (as terminals\n"+
-			`show them), tuple (as ("order", 7); also prints keys so), or`+"\nbytes (as they are)")
+		"`FORMAT` of the keys that you give: bytes (unchanged), hex, escaped\n"+
+			`(with backslash escapes), or tuple, for example ("order", 7);`+"\nwith tuple, keys are also printed as tuples")
 	completeValues(cmd, "key-format", asBytes, asHex, asEscaped, asTuple)
 }
 

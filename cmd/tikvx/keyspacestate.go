@@ -19,12 +19,12 @@ var keyspaceStates = []tikvx.KeyspaceState{
 func keyspaceStateCommand(t *target, asJSON *bool) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "state NAME STATE", Short: "Take a keyspace out of service, or into it again", Args: exactArgs(2),
+		Use: "state NAME STATE", Short: "Enable, disable or archive a keyspace", Args: exactArgs(2),
 		Long: "Change the state of a keyspace. New clients can only open an enabled keyspace; clients that are\n" +
-			"already open reject its keys about a minute later.\n\n" +
-			"An enabled keyspace can become disabled, and a disabled one enabled or\n" +
-			"archived. An archived keyspace can only become a tombstone, which is final. The command asks for\n" +
-			"confirmation before it sets archived or tombstone. No state removes data.",
+			"already open stop using a keyspace about a minute after it is disabled.\n\n" +
+			"An enabled keyspace can become disabled, and a disabled keyspace can be enabled again or archived.\n" +
+			"An archived keyspace can only become a tombstone, which is final. The command asks for confirmation\n" +
+			"before it sets archived or tombstone. No state removes data.",
 		Example: "  tikvx keyspaces state app disabled\n" +
 			"  tikvx keyspaces state app enabled",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -71,5 +71,5 @@ func parseKeyspaceState(input string) (tikvx.KeyspaceState, error) {
 			return s, nil
 		}
 	}
-	return 0, usageError(fmt.Sprintf("STATE %q is none of %s", input, strings.Join(stateNames(), ", ")))
+	return 0, usageError(fmt.Sprintf("STATE %q must be one of %s", input, strings.Join(stateNames(), ", ")))
 }

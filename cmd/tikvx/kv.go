@@ -108,7 +108,7 @@ func putCommand(t *target) *cobra.Command {
 	values.add(cmd)
 	atomic.add(cmd)
 	allowEmpty.add(cmd)
-	cmd.Flags().Var(newDurationFlag(&ttl, 0), "ttl", "TTL of a raw key, 0 for none")
+	cmd.Flags().Var(newDurationFlag(&ttl, 0), "ttl", "with --raw, let the key expire after this time; 0 means never")
 	return cmd
 }
 

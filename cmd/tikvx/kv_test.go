@@ -62,7 +62,7 @@ func TestRawPutSetsTTL(t *testing.T) {
 // Without --pd each command runs on its own simulated cluster, and prints a note about it.
 func TestClusterIsSimulatedWithoutPD(t *testing.T) {
 	const hint = "tikvx: neither --pd nor TIKVX_PD is set: " +
-		"this was a simulated cluster, which began empty and is gone now\n"
+		"the command ran on an empty simulated cluster, whose data is now discarded\n"
 	for _, raw := range [][]string{nil, {"--raw"}} {
 		for _, args := range [][]string{{"put", "k", "v"}, {"del", "k"}, {"scan"}} {
 			status, out, stderr := call(t, append(args, raw...)...)
@@ -156,7 +156,7 @@ func TestValuesOfAnySize(t *testing.T) {
 	require.Contains(t, stderr, "too large (entry)")
 	status, _, stderr = call(t, "put", "k", "@no/such", "--pd", u.pd)
 	require.Equal(t, 2, status)
-	require.Regexp(t, `^tikvx: VALUE: file "no/such": .*; --literal takes "@no/such" as text`, stderr)
+	require.Regexp(t, `^tikvx: VALUE: file "no/such": .*; add --literal if "@no/such" is the value`, stderr)
 }
 
 // Input in the text, hex and escaped formats is accepted with a byte-order mark, in UTF-16, and with CRLF.
@@ -184,7 +184,8 @@ func TestEditorEncodingsAreAccepted(t *testing.T) {
 	for _, c := range []struct{ format, input, want string }{
 		{"text", "\xe9t\xe9", "not text in UTF-8"}, {"text", "\xff\xfea", "not text in UTF-8"},
 		{"hex", "6g", `'g' is not a hexadecimal digit`}, {"hex", "666", "an odd number"},
-		{"escaped", `a\qb`, `invalid escape at "\\qb"; a backslash is written \\`}, {"base64", "a", `no notation "base64"`},
+		{"escaped", `a\qb`, `invalid escape at "\\qb"; a backslash is written \\`},
+		{"base64", "a", `unknown format "base64"`},
 	} {
 		status, _, stderr := callWith(t, c.input, "put", "k", "-", "--value-format", c.format, "--pd", u.pd)
 		require.Equal(t, 2, status)
@@ -252,6 +253,6 @@ func TestUnknownOutcomeHasOwnStatus(t *testing.T) {
 	t.Cleanup(c.Close)
 	status, _, stderr := call(t, "put", "k", "v", "--timeout", "1s", "--pd", c.PD())
 	require.Equal(t, 4, status, stderr)
-	require.Contains(t, stderr, `outcome unknown (the write may have happened: ask with "tikvx outcome `)
+	require.Contains(t, stderr, `outcome unknown (the write may have happened: check with "tikvx outcome `)
 	cli{t: t, pd: c.PD()}.expect("v", "get", "k")
 }

@@ -25,13 +25,13 @@ func leasesCommand(t *target) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "leases --prefix KEY", Short: "Print the holders of live leases", Args: exactArgs(0),
 		Long: "Print the holders of the live leases (package app/lease) whose keys begin with a prefix, with their\n" +
-			"tokens, values, and the time left without a renewal. Expired leases are omitted. Keys with other\n" +
-			"data are skipped, and counted in a warning.",
+			"tokens, values, and the time until each lease expires unless it is renewed. Expired leases are\n" +
+			"omitted. Keys that are not leases are skipped, and counted in a warning.",
 		Example: "  tikvx leases --prefix leader/\n" +
 			"  tikvx leases --prefix members/ --json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !cmd.Flags().Changed("prefix") {
-				return usageError(`--prefix is missing: the beginning of the leases' keys, or "" to read all keys`)
+				return usageError(`--prefix is missing: give the prefix of the leases' keys, or "" to read all keys`)
 			}
 			r, err := l.keys.parsePrefix(l.prefix)
 			if err != nil {
@@ -43,7 +43,7 @@ func leasesCommand(t *target) *cobra.Command {
 		},
 	}
 	l.keys.addFormat(cmd)
-	cmd.Flags().StringVar(&l.prefix, "prefix", "", "keys that begin with `KEY`")
+	cmd.Flags().StringVar(&l.prefix, "prefix", "", "select the keys that begin with `KEY`")
 	cmd.Flags().BoolVar(&l.asJSON, "json", false, "print a JSON object for each lease")
 	return cmd
 }
@@ -80,7 +80,7 @@ func (l *leasesFlags) print(ctx context.Context, db *tikvx.Client, t *target, r 
 	}
 	err = out.Flush()
 	if skipped > 0 {
-		t.note("warning: keys with this prefix that are not leases: %d", skipped)
+		t.note("warning: keys with this prefix that were skipped because they are not leases: %d", skipped)
 	}
 	return err
 }

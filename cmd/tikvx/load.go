@@ -38,19 +38,20 @@ const (
 const loadHelp = `Write the keys of a file into the cluster. Without --replace, nothing is deleted.
 
 FILE is a dump, the output of scan --json, or CSV or TSV whose header names the columns key and value. It
-may be compressed with gzip. Without FILE, or with -, standard input is read. A dump states its kind of
-keys; other input is transactional unless --raw is given. If a key occurs twice, its last line wins.
-With --key-format tuple, the key column of CSV or TSV may have tuples.
+may be compressed with gzip. Without FILE, or with -, standard input is read. A dump states whether its keys
+are raw or transactional; other input is transactional unless --raw is given. If a key occurs twice, its
+last line wins. With --key-format tuple, the key column of CSV or TSV may contain tuples.
 
-The whole input is verified before the first write. Only a dump from a pipe is written as it arrives,
-unless --replace is given. Other input from a pipe, and unsorted input, is sorted first; beyond 32 MiB
-that takes a file in TMPDIR.
+The whole input is verified before the first write. The exception is a dump from a pipe without
+--replace, which is written as it arrives. Other input from a pipe, and unsorted input, is sorted first.
+Sorting more than 32 MiB uses a temporary file in TMPDIR.
 
-With --replace the range becomes equal to the input; stop its writers first. The command asks, writes
-the pairs that differ, and only then deletes the keys that the input lacks. The range is that of the
-dump, or the part that --prefix, --from and --to name. Other input needs these flags, or --all.
+With --replace the range becomes equal to the input, so stop the range's writers first. The command asks
+for confirmation, writes the pairs that differ, and only then deletes the keys that are not in the input.
+A dump states its own range, which you can narrow with --prefix, or --from and --to. For other input you
+must give the range with these flags, or with --all.
 
-Without --replace and --overwrite the range must be empty, apart from keys that already have the input's
+Without --replace or --overwrite the range must be empty, apart from keys that already have the input's
 values. To finish an interrupted load, run the same command again. --timeout applies to each batch, not
 to the whole command.`
 
@@ -135,7 +136,7 @@ func (f *loadFlags) run(ctx context.Context, db *tikvx.Client, t *target, in *lo
 	case err != nil:
 		return explainLoad(err)
 	case f.verify && (report.Header != nil || report.Keys > 0):
-		t.note("%s has the keys %s", in.name, f.bounds.keys.describeRange(rangeOfInput(&report)))
+		t.note("%s covers the keys %s", in.name, f.bounds.keys.describeRange(rangeOfInput(&report)))
 	}
 	noteOutside(&report)
 	return f.print(t.out, &report)
@@ -160,10 +161,13 @@ func withEmptyCluster(
 
 func (f *loadFlags) add(cmd *cobra.Command) {
 	flags, o := cmd.Flags(), &f.options
-	flags.BoolVar(&o.Raw, "raw", false, "the input has raw keys; a dump does not need the flag")
-	flags.BoolVar(&f.forCAS, "for-cas", false, "write raw keys in the atomic mode, as the keys of raw cas require")
-	flags.BoolVar(&o.Overwrite, "overwrite", false, "load into a range that has other data; keys of the input get the\n"+
-		"input's values, and other keys stay")
+	flags.BoolVar(&o.Raw, "raw", false, "load the input as raw keys; not needed for a dump, which states its kind")
+	flags.BoolVar(&f.forCAS, "for-cas", false,
+		"write raw keys in the atomic mode, which is required for keys that are\n"+
+			"also used with raw cas")
+	flags.BoolVar(&o.Overwrite, "overwrite", false,
+		"allow existing data in the range: overwrite the keys that are in the\n"+
+			"input, and keep all other keys")
 	flags.BoolVar(&o.Replace, "replace", false, "make the range equal to the input, and delete its other keys; implies\n"+
 		"--strict")
 	flags.BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
@@ -174,23 +178,28 @@ func (f *loadFlags) add(cmd *cobra.Command) {
 	flags.BoolVar(&f.verify, "verify", false, "only check the input's format, sizes, count and checksum; uses no cluster")
 	flags.BoolVar(&o.DryRun, "dry-run", false, "write nothing; verify the input, and check it against the cluster;\n"+
 		"with --replace, count the keys to add, change and delete")
-	flags.BoolVar(&o.MixKinds, "mix-kinds", false, "load although the cluster has the other kind of keys, raw or\n"+
-		"transactional; the two kinds can corrupt each other")
-	flags.StringSliceVar(&o.CSV.Columns, "columns", nil, "CSV: the columns of `KEY,VALUE`, by name or by number from 1")
-	flags.BoolVar(&o.CSV.NoHeader, "no-header", false, "CSV: the first row has data")
+	flags.BoolVar(&o.MixKinds, "mix-kinds", false,
+		"load raw keys even if the cluster has transactional keys, or the reverse;\n"+
+			"the two kinds can corrupt each other")
+	flags.StringSliceVar(&o.CSV.Columns, "columns", nil,
+		"CSV: the two columns to load as `KEY,VALUE`, by name (id,name)\n"+
+			"or by position (1,2)")
+	flags.BoolVar(&o.CSV.NoHeader, "no-header", false, "CSV: the first row is data, not a header")
 	flags.StringVar(&f.separator, "separator", "", "CSV: the `CHARACTER` between fields, or tab; add a space, as in\n"+
 		"', ', to drop the space after each separator (default: detected)")
 	flags.BoolVar(&o.CSV.Verbatim, "verbatim", false, "CSV: load text that looks like NULL, quotes, a header or an\n"+
 		"empty row as data; warnings name this flag where it applies")
 	flags.IntVar(&o.CSV.Skip, "skip", 0, "CSV: ignore the first `N` lines, such as a title")
 	flags.StringVar(&f.dialect, "dialect", "", "CSV: the `NAME` of the rules for quotes and escapes: csv, postgresql\n"+
-		"(COPY), mysql (INTO OUTFILE, --batch) or none (default: csv, with a warning\nif the file depends on it)")
+		"(COPY), mysql (INTO OUTFILE, --batch) or none (default: csv, with a\n"+
+		"warning if another dialect would read the file differently)")
 	completeValues(cmd, "dialect", "csv", "postgresql", "mysql", "none")
 	f.addParallel(cmd)
 	flags.IntVar(&f.maxPairMiB, "max-pair", defaultMaxPairMiB,
-		"reject a pair of more than `N` MiB; raise it for stores with a larger\n"+
-			"raft-entry-max-size; the default does not apply to a dump")
-	flags.BoolVar(&o.Edited, "edited", false, "accept a dump whose rows were changed; its first and last line must stay")
+		"reject a key-value pair of more than `N` MiB; raise it if the stores have\n"+
+			"a larger raft-entry-max-size; for a dump it applies only if you give it")
+	flags.BoolVar(&o.Edited, "edited", false, "accept a dump whose rows you have edited; it must still have\n"+
+		"its first and last line")
 	f.allowEmpty.add(cmd)
 	flags.BoolVar(&f.asJSON, "json", false, "print the result as a JSON object")
 }
@@ -201,7 +210,7 @@ func (f *loadFlags) addParallel(cmd *cobra.Command) {
 
 func (f *loadFlags) checkParallel() error {
 	if f.options.Parallel < 1 || f.options.Parallel > 256 {
-		return usageError("--parallel is not a number from 1 to 256")
+		return usageError("--parallel must be a number from 1 to 256")
 	}
 	return nil
 }
@@ -219,15 +228,16 @@ func (f *loadFlags) parse(cmd *cobra.Command) (err error) {
 	}
 	switch o := &f.options; {
 	case o.Atomic && (o.Raw || f.forCAS):
-		return usageError("--atomic needs transactional keys; --for-cas writes raw keys in the atomic mode")
+		return usageError("--atomic needs transactional keys; to load raw keys for use with raw cas, " +
+			"give --for-cas instead")
 	case f.maxPairMiB < 1 || f.maxPairMiB > 256:
-		return usageError("--max-pair is not a number from 1 to 256")
+		return usageError("--max-pair must be a number from 1 to 256")
 	case o.CSV.Skip < 0:
 		return usageError("--skip is negative")
 	case cmd.Flags().Changed("dialect") && dialects[strings.ToLower(f.dialect)] == dump.DialectDefault:
-		return usageError("--dialect is not csv, postgresql, mysql or none")
+		return usageError("--dialect must be csv, postgresql, mysql or none")
 	case cmd.Flags().Changed("columns") && len(o.CSV.Columns) != 2:
-		return usageError("--columns needs two columns, as id,name or 1,2")
+		return usageError("--columns needs two columns, the key and the value, for example id,name or 1,2")
 	case f.separator == "tab" || f.separator == `\t`:
 		o.CSV.Separator = '\t'
 	case utf8.RuneCountInString(f.separator) == 1:
@@ -293,7 +303,7 @@ func (t *target) load(
 	report, err := dump.Load(ctx, db, in.r, opts)
 	clearProgress()
 	if notEmpty := (*dump.NotEmptyError)(nil); errors.As(err, &notEmpty) {
-		t.note("the key in the way is %s", keys.quote(notEmpty.Key))
+		t.note("the existing key that blocks the load is %s", keys.quote(notEmpty.Key))
 	}
 	return report, err
 }

@@ -26,20 +26,21 @@ func explainLoad(err error) error {
 		}
 		return usageError(err.Error() + remedy)
 	}
-	const editedHint = " (a dump then needs --edited)"
+	const editedHint = " (to load an edited dump, add --edited)"
 	var format *dump.FormatError
 	misuse := &tikvx.Error{}
 	errors.As(err, &misuse)
 	switch text := err.Error(); {
 	case misuse.Argument == "Replace":
-		return usageError("--replace needs a range, since only an unedited dump states one: --prefix, --from and --to, " +
-			"or --all")
+		return usageError("--replace needs a range unless the input is an unedited dump: give --prefix, " +
+			"--from and --to, or --all")
 	case misuse.Argument == "Range":
 		return usageError("the range is " + misuse.Text + "; --verify prints the dump's range")
 	case loadFlagOf[misuse.Argument] != "":
 		return usageError(loadFlagOf[misuse.Argument] + ": " + misuse.Text)
 	case errors.Is(err, dump.ErrNotEmpty):
-		return withRemedy("; --overwrite replaces the values of the input's keys, and --replace also deletes other keys")
+		return withRemedy("; add --overwrite to overwrite existing keys, " +
+			"or --replace to also delete the keys that are not in the input")
 	case errors.As(err, &format) && isAboveMaxPair(format):
 		return withRemedy("; --max-pair sets the limit")
 	case format != nil:
@@ -49,8 +50,8 @@ func explainLoad(err error) error {
 	case errors.Is(err, tikvx.ErrTooLarge):
 		return withRemedy("; raise the stores' storage.max-key-size, or leave the key out" + editedHint)
 	case errors.Is(err, dump.ErrKind):
-		return withRemedy("; check --raw unless the input is a dump, or use another cluster or a keyspace; " +
-			"--mix-kinds loads anyway")
+		return withRemedy("; use another cluster or a keyspace, or add --mix-kinds to load anyway; " +
+			"if the input is not a dump, check whether --raw is set as you intend")
 	}
 	return err
 }
@@ -67,13 +68,13 @@ func isAboveMaxPair(err *dump.FormatError) bool {
 func partialLoadHint(err error) string {
 	switch {
 	case errors.Is(err, dump.ErrIncomplete):
-		return "it is partly done: load a complete dump with --overwrite or --replace"
+		return "the load is partly done: load a complete dump with --overwrite or --replace"
 	case errors.Is(err, dump.ErrFormat) && !errors.Is(err, tikvx.ErrTooLarge):
 		return "to repair what the damaged input wrote, load an intact copy with --replace"
 	case errors.Is(err, tikvx.ErrUnavailable), errors.Is(err, context.Canceled), errors.Is(err, tikvx.ErrConflict):
 		return repeatHint
 	}
-	return "it is partly done: remove the cause, and then load again"
+	return "the load is partly done: remove the cause, and then load again"
 }
 
 // isPartialLoad reports whether err comes from a load that has written keys, or may have.

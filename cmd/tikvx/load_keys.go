@@ -28,7 +28,8 @@ func (c *keyColumn) decode(field []byte) ([]byte, error) {
 	case !syntax.IsTuple(field):
 		c.texts++
 	case c.keys.isTuple():
-		return nil, errors.New("the key is a tuple, but the first key is not; load the two kinds from separate files")
+		return nil, errors.New("the key is a tuple, but the file's first key is not; " +
+			"load tuple keys and text keys from separate files")
 	default:
 		c.tuples++
 	}

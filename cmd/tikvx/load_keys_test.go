@@ -42,7 +42,7 @@ func TestLoadChangesNothingIfItMisreadsTheKeys(t *testing.T) {
 		{"(2),v", "--key-format tuple --replace --prefix (1) --dry-run", 2, "no row of"},
 		{"1501,v", "--key-format hex --replace --prefix 15", 2, "no row of"},
 		{"(2),v\na,v", "--key-format tuple", 2, "line 3: neither a tuple"},
-		{"a,v\n(2),v", "--key-format tuple", 2, "line 3: the key is a tuple, but the first key is not"},
+		{"a,v\n(2),v", "--key-format tuple", 2, "line 3: the key is a tuple, but the file's first key is not"},
 		{"(a),v", "--key-format tuple", 2, "line 2: element 1"},
 		{"(),v", "--key-format tuple", 2, "line 2: the key is empty"},
 		{"(2),v\n( 2 ),w", "--key-format tuple --strict", 2, "--last-wins"},

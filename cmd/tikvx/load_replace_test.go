@@ -38,7 +38,7 @@ func TestReplaceAsksAndNamesTheFormerState(t *testing.T) {
 	require.Zero(t, status, stderr)
 	require.Equal(t, "loaded 2 keys; 1 deleted; 1 already present\n", out)
 	u.expect("other\t2\nuser/1\ta\nuser/2\tb\nuser/3\tc\n", "scan")
-	advice := regexp.MustCompile(`dump --at (\d+) --from user/ --to user0 gets .* run tikvx (barriers set .*)\n`).
+	advice := regexp.MustCompile(`dump --at (\d+) --from user/ --to user0 exports .* run tikvx (barriers set .*)\n`).
 		FindStringSubmatch(stderr)
 	require.NotNil(t, advice, stderr)
 	u.expect(advice[1]+"\n", strings.Fields(advice[2])...)
@@ -55,7 +55,7 @@ func TestAdviceOfAReplaceHasItsRangeAndKeyspace(t *testing.T) {
 	u.expectWithInput("key,value\nother,1\nü1,old", "loaded 2 keys\n", "load")
 	_, _, stderr := callWith(t, "key,value\nü1,new", "load", "--replace", "--yes", "--prefix", "ü",
 		"--keyspace", "DEFAULT", "--pd", u.pd)
-	advice := regexp.MustCompile(`tikvx (dump .*) gets .* run tikvx barriers .* --keyspace DEFAULT\n`).
+	advice := regexp.MustCompile(`tikvx (dump .*) exports .* run tikvx barriers .* --keyspace DEFAULT\n`).
 		FindStringSubmatch(stderr)
 	require.NotNil(t, advice, stderr)
 	status, former, stderr := call(t, append(strings.Fields(advice[1]), "--pd", u.pd)...)
@@ -87,7 +87,7 @@ func TestReplaceRejectsWhatItCannotDo(t *testing.T) {
 	require.NoError(t, os.WriteFile(path, []byte(part), 0o600))
 	status, out, stderr := call(t, "load", path, "--verify", "--json")
 	require.Zero(t, status)
-	require.Contains(t, stderr, "has the keys from a to before b\n")
+	require.Contains(t, stderr, "covers the keys from a to before b\n")
 	require.Contains(t, out, `,"from":"a","to":"b"}`+"\n")
 
 	longKey := strings.Replace(part, `"key":"a`, `"key":"a`+strings.Repeat("k", 7278), 1)
@@ -101,7 +101,7 @@ func TestDumpWarnsOfTheOtherKindOnlyInItsRange(t *testing.T) {
 	u.expect("", "put", "user/1", "ada")
 	u.expect("", "put", "--raw", "session/1", "ada")
 	for prefix, want := range map[string]string{
-		"user/": `^tikvx: dumped 1 key [^\n]*\n$`, "": "warning: keys of the other kind",
+		"user/": `^tikvx: dumped 1 key [^\n]*\n$`, "": "keys were found, which you did not ask for",
 		"session/": "the range has raw keys",
 	} {
 		_, _, stderr := call(t, "dump", "--prefix", prefix, "--pd", u.pd, "--keyspace", "DEFAULT")

@@ -121,8 +121,9 @@ func formerStateAdvice(given keyFlags, r *dump.LoadReport, keyspace string) stri
 	if len(r.Range.End) > 0 {
 		bounds += " --to " + keys.argument(r.Range.End)
 	}
-	return fmt.Sprintf("on this cluster, tikvx dump --at %d%s%s gets the former state; to keep GC from passing it for a "+
-		"day, run tikvx barriers set before-replace-%[1]d --at %[1]d --ttl 24h%[3]s", r.Former, bounds, scope)
+	return fmt.Sprintf("on this cluster, tikvx dump --at %d%s%s exports the data from before this load; to protect "+
+		"that data from GC for a day, run tikvx barriers set before-replace-%[1]d --at %[1]d --ttl 24h%[3]s",
+		r.Former, bounds, scope)
 }
 
 // isNotPlainASCII reports whether a terminal may show c as something other than itself.

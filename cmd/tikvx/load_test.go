@@ -46,8 +46,8 @@ func TestDumpHasTheRowsOfScanAndLoadsElsewhere(t *testing.T) {
 	to.expect("", "put", "a", "other")
 	status, _, stderr = call(t, "load", path, "--pd", to.pd)
 	require.Equal(t, statusUsage, status)
-	require.Regexp(t, `backup.gz: the range is not empty: .*; 0 keys were written; --overwrite `, stderr)
-	require.Contains(t, stderr, `the key in the way is "a"`)
+	require.Regexp(t, `backup.gz: the range is not empty: .*; 0 keys were written; add --overwrite `, stderr)
+	require.Contains(t, stderr, `the existing key that blocks the load is "a"`)
 	to.expect("loaded 1 key\n", "load", path, "--overwrite")
 
 	status, _, stderr = callWith(t, text[:strings.LastIndex(text, "{")], "load", "--pd", to.pd)
@@ -114,7 +114,7 @@ func TestLoadNamesWhatItHasToGuess(t *testing.T) {
 
 	status, _, stderr = call(t, "dump", "-o", filepath.Join(t.TempDir(), "x.CSV.gz"), "--pd", u.pd)
 	require.Zero(t, status, stderr)
-	require.Contains(t, stderr, "x.CSV.gz gets JSON Lines, not CSV")
+	require.Contains(t, stderr, "x.CSV.gz will contain JSON Lines, not CSV")
 }
 
 func TestServeStartsWithData(t *testing.T) {
@@ -158,7 +158,7 @@ func TestInterruptEndsLoadThatWaitsForInput(t *testing.T) {
 func TestDumpAndLoadRejectInvalidFlags(t *testing.T) {
 	requireErrors(t, map[string]string{
 		"dump":                 `2 ^no cluster is named`,
-		"dump backup":          `2 ^usage: tikvx dump .*; -o FILE names the output`,
+		"dump backup":          `2 ^usage: tikvx dump .*; name the output file with -o FILE`,
 		"dump --ttls":          `2 ^--ttls needs --raw`,
 		"dump --output=":       `2 ^--output is empty`,
 		"load":                 `2 ^no cluster is named`,
@@ -169,9 +169,9 @@ func TestDumpAndLoadRejectInvalidFlags(t *testing.T) {
 		"load --columns id":    `2 ^--columns needs two columns`,
 		"load --separator ab":  `2 ^--separator needs one character`,
 		"load --skip -1":       `2 ^--skip is negative`,
-		"load --dialect excel": `2 ^--dialect is not csv, postgresql, mysql or none`,
-		"load --parallel 0":    `2 ^--parallel is not a number from 1 to 256`,
-		"load --max-pair 1000": `2 ^--max-pair is not a number from 1 to 256`,
+		"load --dialect excel": `2 ^--dialect must be csv, postgresql, mysql or none`,
+		"load --parallel 0":    `2 ^--parallel must be a number from 1 to 256`,
+		"load --max-pair 1000": `2 ^--max-pair must be a number from 1 to 256`,
 		"serve --load=":        `2 ^--load is empty`,
 	})
 }
@@ -184,7 +184,7 @@ func TestVerifyUsesNoCluster(t *testing.T) {
 	status, out, stderr := callWith(t, text, "load", "--verify")
 	require.Zero(t, status, stderr)
 	require.Equal(t, "verified: 1 key; format and sizes are valid; count and checksum match\n", out)
-	require.Equal(t, "tikvx: standard input has the keys from the first key to the last key\n", stderr)
+	require.Equal(t, "tikvx: standard input covers the keys from the first key to the last key\n", stderr)
 	status, _, stderr = callWith(t, strings.Replace(text, `"1"}`, `"2"}`, 1), "load", "--verify")
 	require.Equal(t, statusUsage, status)
 	require.Contains(t, stderr, "the checksum does not match")
@@ -235,7 +235,7 @@ func TestForgottenRawFlagLosesNothing(t *testing.T) {
 
 	status, _, stderr = callWith(t, "key,value\na,2", "load", "--overwrite", "--pd", u.pd)
 	require.Equal(t, statusUsage, status)
-	require.Contains(t, stderr, "0 keys were written; check --raw")
+	require.Contains(t, stderr, "0 keys were written; use another cluster")
 
 	_, _, stderr = call(t, "count", "--pd", cluster(t, sim.Config{RawKeys: true, API: sim.APIV1TTL}))
 	require.Contains(t, stderr, "only raw keys, which need --raw")

@@ -39,7 +39,8 @@ func locksCommand(t *target) *cobra.Command {
 			case l.older < 0:
 				return usageError("--older is negative")
 			case l.waits && (l.resolve || l.parallel != 0 || l.older > 0 || l.bounds.hasBounds()):
-				return usageError("--waits covers the whole cluster, and accepts no other flag than --json")
+				return usageError("--waits covers the whole cluster, and cannot be used with a range, --older, " +
+					"--resolve or --parallel")
 			}
 			r, err := l.bounds.parse()
 			if err != nil {
@@ -67,10 +68,12 @@ func locksCommand(t *target) *cobra.Command {
 	l.bounds.add(cmd)
 	l.parallel.add(cmd, "")
 	flags := cmd.Flags()
-	flags.Var(newDurationFlag(&l.older, 0), "older", "only locks of transactions that began longer than `TIME` ago")
-	flags.BoolVar(&l.resolve, "resolve", false, "remove the locks of dead clients: committed ones take effect, others\n"+
-		"are rolled back")
-	flags.BoolVar(&l.waits, "waits", false, "print which transactions wait for locks of which others")
+	flags.Var(newDurationFlag(&l.older, 0), "older",
+		"select only the locks of transactions that began more than `TIME` ago")
+	flags.BoolVar(&l.resolve, "resolve", false,
+		"remove the locks of dead clients: finish their committed transactions, and\n"+
+			"roll back the others")
+	flags.BoolVar(&l.waits, "waits", false, "print each transaction that waits for a lock, and the lock's holder")
 	flags.BoolVar(&l.asJSON, "json", false, "print a JSON object for each lock")
 	cmd.AddCommand(abortCommand(t))
 	return cmd

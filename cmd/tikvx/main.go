@@ -74,12 +74,13 @@ func run(ctx context.Context, args []string, s streams) int {
 
 const longHelp = `Read and write a TiKV cluster.
 
---pd, or the environment variable TIKVX_PD, names the cluster. Without them each
-command runs on a simulated cluster of its own, which begins empty and keeps
-nothing; "tikvx serve" serves one to several commands, and to other programs.
+Give PD's address with --pd or in the environment variable TIKVX_PD. If neither is
+set, get, put, del, scan and shell run on an empty simulated cluster, which is
+discarded when the command exits. "tikvx serve" runs a simulated cluster that
+several commands and other programs can share.
 
-Results go to standard output, messages to standard error. On a terminal, keys and
-values are shown with escapes (\x00, \n, \\); in a pipe or a file they are as stored.
+Results go to standard output, and messages to standard error. On a terminal, keys
+and values are shown with escapes (\x00, \n, \\). A pipe or a file gets the stored bytes.
 
 Exit status:
   0    done

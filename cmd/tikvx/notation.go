@@ -47,7 +47,7 @@ func (n notation) parse(input []byte) ([]byte, error) {
 	case asTuple:
 		read = syntax.ParseTuple
 	default:
-		return nil, fmt.Errorf("no notation %q: there are bytes, text, hex, escaped and, for keys, tuple", string(n))
+		return nil, fmt.Errorf("unknown format %q: use bytes, text, hex, escaped or, for keys only, tuple", string(n))
 	}
 	text, err := plainText(input)
 	if err != nil {

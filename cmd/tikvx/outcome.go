@@ -26,11 +26,11 @@ func outcomeCommand(t *target) *cobra.Command {
 		Use: "outcome ID", Short: "Resolve the unknown outcome of a transaction", Args: exactArgs(1),
 		Long: "Print the outcome of a transaction: committed (exit status 0), aborted (1) or unknown (4). The ID is\n" +
 			"in the error message of the write whose outcome was unknown; programs get it from TxnIDOf or Txn.ID.\n" +
-			"It includes the keyspace. Use the cluster that was written to: any other cluster reports the\n" +
+			"The ID includes the keyspace. Use the cluster that was written to: any other cluster reports the\n" +
 			"transaction as aborted.\n\n" +
 			"The command waits while the transaction may still be committed: usually less than three seconds, and\n" +
-			"up to twenty if it held locks for a long time. The outcome stays unknown if --timeout expires first,\n" +
-			"or if GC has passed the transaction's start_ts.",
+			"up to twenty seconds if it held locks for a long time. The outcome stays unknown if --timeout\n" +
+			"expires first, or if GC has passed the transaction's start_ts.",
 		Example: "  tikvx outcome 456789012345678901-757365722f37",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := tikvx.ParseTxnID(args[0])
@@ -75,11 +75,11 @@ func unknownOutcomeHint(err error, command string) string {
 	id, hasID := tikvx.TxnIDOf(err)
 	switch {
 	case !hasID:
-		return "the write may have happened: read before you try again"
+		return "the write may have happened: read the data before you try again"
 	case command != "tikvx outcome":
-		return fmt.Sprintf(`the write may have happened: ask with "tikvx outcome %s" before you try again`, id)
+		return fmt.Sprintf(`the write may have happened: check with "tikvx outcome %s" before you try again`, id)
 	case errors.Is(err, tikvx.ErrTooOld):
 		return "GC may have removed the commit record: check the data itself"
 	}
-	return "ask again, with a longer --timeout"
+	return "run the command again with a longer --timeout"
 }

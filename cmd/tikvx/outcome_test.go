@@ -32,7 +32,7 @@ func TestOutcomeResolvesLostWrite(t *testing.T) {
 	c := clusterWithFaults(t, sim.Config{}, "lose-reply verb=Prewrite times=1000")
 	status, _, stderr := call(t, "put", "k", "v", "--timeout", "1s", "--pd", c.PD())
 	require.Equal(t, statusUnknown, status, stderr)
-	named := regexp.MustCompile(`ask with "tikvx outcome (\d+-6b)"`).FindStringSubmatch(stderr)
+	named := regexp.MustCompile(`check with "tikvx outcome (\d+-6b)"`).FindStringSubmatch(stderr)
 	require.NotNil(t, named, stderr)
 	cli{t: t, pd: c.PD()}.expect("committed\n", "outcome", named[1])
 }
@@ -41,7 +41,7 @@ func TestUnknownRawWriteNamesNoTransaction(t *testing.T) {
 	c := clusterWithFaults(t, sim.Config{RawKeys: true}, "lose-reply verb=RawPut times=1000")
 	status, _, stderr := call(t, "put", "--raw", "k", "v", "--timeout", "1s", "--pd", c.PD())
 	require.Equal(t, statusUnknown, status, stderr)
-	require.Contains(t, stderr, "(the write may have happened: read before you try again)")
+	require.Contains(t, stderr, "(the write may have happened: read the data before you try again)")
 }
 
 // Each outcome has its own exit status. The command takes the keyspace from the transaction ID.
@@ -71,7 +71,7 @@ func TestOutcomeCommand(t *testing.T) {
 	}
 
 	tx, id := begin("a")
-	ask(statusUnknown, "unknown\n", `\(ask again, with a longer --timeout\)`, id, "--timeout", "1s")
+	ask(statusUnknown, "unknown\n", `\(run the command again with a longer --timeout\)`, id, "--timeout", "1s")
 	commit, err := tx.Commit(ctx)
 	require.NoError(t, err, "the query has not aborted the transaction")
 	ask(statusOK, "committed\n", "^$", id, "--keyspace", "shop")

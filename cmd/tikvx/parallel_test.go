@@ -46,7 +46,7 @@ func TestInvalidParallelIsRejected(t *testing.T) {
 	for line, want := range map[string]string{
 		"delete-range --all --parallel 2":                "--parallel needs --all-versions",
 		"delete-range --all --all-versions --parallel 0": "not a number from 1 to 64",
-		"locks --waits --parallel 2":                     "accepts no other flag",
+		"locks --waits --parallel 2":                     "cannot be used with",
 		"locks --resolve --parallel 65":                  "not a number from 1 to 64",
 		"gc --keep 1m --parallel 65":                     "not a number from 1 to 64",
 		"flashback --parallel many":                      "not a number from 1 to 64",

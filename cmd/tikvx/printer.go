@@ -28,14 +28,15 @@ type printer struct {
 func (p *printer) add(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&p.json, "json", false, "print one JSON object per line; data that is not UTF-8 is printed in\n"+
 		"hexadecimal, under the names key_hex and value_hex")
-	cmd.Flags().BoolVar(&p.hex, "hex", false, "print hexadecimal digits")
-	cmd.Flags().StringVarP(&p.path, "output", "o", "", "write the bytes as they are to `FILE`, - is standard output")
+	cmd.Flags().BoolVar(&p.hex, "hex", false, "print keys and values in hexadecimal")
+	cmd.Flags().StringVarP(&p.path, "output", "o", "",
+		"write the output to `FILE` without escaping it; - means standard output")
 	completeFiles(cmd, "output")
 }
 
 func (p *printer) check() error {
 	if p.json && p.hex {
-		return usageError("--json and --hex exclude each other")
+		return usageError("--json and --hex cannot be used together")
 	}
 	return nil
 }

@@ -96,7 +96,7 @@ func rawScanRangesCommand(t *target) *cobra.Command {
 				return err
 			}
 			if s.limit < 0 {
-				return usageError("--limit is negative; 0 is no limit")
+				return usageError("--limit is negative; use 0 for no limit")
 			}
 			var opts []tikvx.ScanOption
 			if s.limit > 0 {
@@ -141,12 +141,12 @@ func rawCoprocessorCommand(t *target) *cobra.Command {
 	var out printer
 	var version string
 	cmd := &cobra.Command{
-		Use: "coprocessor PLUGIN DATA", Short: "Run a plug-in of the stores on the raw keys of a range", Args: exactArgs(2),
+		Use: "coprocessor PLUGIN DATA", Short: "Run a coprocessor plug-in on the raw keys of a range", Args: exactArgs(2),
 		Long: "Run a coprocessor plug-in on the raw keys of a range, region by region, and print each response.\n" +
 			"DATA is passed to each run, and has the same syntax as the VALUE of tikvx put. Stores load plug-ins\n" +
-			"from the directory in their setting coprocessor-v2.coprocessor-plugin-directory. A plug-in may\n" +
-			"write: after exit status 4 it may have run. --timeout applies to each region, not to the whole\n" +
-			"command.",
+			"from the directory in their setting coprocessor-v2.coprocessor-plugin-directory. A plug-in can write\n" +
+			"data, and exit status 4 means that it is unknown whether the plug-in ran. --timeout applies to each\n" +
+			"region, not to the whole command.",
 		Example: "  tikvx raw coprocessor sum '' --prefix session/",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := bounds.parse()
@@ -184,6 +184,6 @@ func rawCoprocessorCommand(t *target) *cobra.Command {
 	bounds.add(cmd)
 	data.add(cmd)
 	out.add(cmd)
-	cmd.Flags().StringVar(&version, "plugin-version", "*", "`VERSION` of the plug-in, as ^1.2")
+	cmd.Flags().StringVar(&version, "plugin-version", "*", "required `VERSION` of the plug-in, for example ^1.2")
 	return cmd
 }

@@ -29,9 +29,9 @@ func rawCASCommand(t *target) *cobra.Command {
 	var c casFlags
 	cmd := &cobra.Command{
 		Use: "cas KEY [VALUE]", Short: "Compare and swap a raw key",
-		Long: "Set a raw key to VALUE if its value is --old, or with --absent if it does not exist. --old has the\n" +
-			"same syntax as the VALUE of tikvx put. The swap is atomic only if all other writers of the key use\n" +
-			"the atomic mode too: this command, or put and del with --raw --atomic.\n\n" +
+		Long: "Set a raw key to VALUE only if its current value equals --old. With --absent, set the key only if it\n" +
+			"does not exist. --old has the same syntax as the VALUE of tikvx put. The swap is atomic only if all\n" +
+			"other writers of the key use the atomic mode too: this command, or put and del with --raw --atomic.\n\n" +
 			"Exit status 0 means swapped, and 1 that the comparison failed. After status 4 the swap may have\n" +
 			"happened, or may still happen: a request without a response is not sent again.",
 		Example: "  tikvx raw cas leader node-1 --absent --ttl 30s\n" +
@@ -74,7 +74,7 @@ func (c *casFlags) check(cmd *cobra.Command, args []string) error {
 	case c.absent == cmd.Flags().Changed("old"):
 		return usageError("exactly one of --old and --absent is needed")
 	case c.delete && (c.absent || c.ttl != 0):
-		return usageError("--delete and --absent or --ttl exclude each other")
+		return usageError("--delete cannot be used with --absent or --ttl")
 	case c.ttl < 0:
 		return usageError("--ttl is negative")
 	case !c.delete && !c.values.literal && c.old == "-" && args[1] == "-":
@@ -130,14 +130,16 @@ func (c *casFlags) report(t *target, swap tikvx.Swap) error {
 	case swap.Previous == nil:
 		return fmt.Errorf("%w: the key does not exist", errNotSwapped)
 	}
-	return fmt.Errorf("%w: the key has another value", errNotSwapped)
+	return fmt.Errorf("%w: the key does not have the expected value", errNotSwapped)
 }
 
 // atomicFlag is the flag --atomic of the commands "put" and "del".
 type atomicFlag bool
 
 func (a *atomicFlag) add(cmd *cobra.Command) {
-	cmd.Flags().BoolVar((*bool)(a), "atomic", false, "with --raw, write in the atomic mode, as raw cas requires")
+	cmd.Flags().BoolVar((*bool)(a), "atomic", false,
+		"with --raw, write in the atomic mode, which is required for keys that are\n"+
+			"also used with raw cas")
 }
 
 func (a *atomicFlag) check(raw bool) error {

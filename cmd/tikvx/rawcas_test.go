@@ -27,11 +27,11 @@ func TestCompareAndSwapReportsResultInExitStatus(t *testing.T) {
 	fails("does not exist", `{"swapped":false}`+"\n", "1", "--old", "", "--json")
 	u.expect("", "raw", "cas", "k", "1", "--absent")
 	fails("exists", "", "2", "--absent")
-	fails("has another value", `{"swapped":false,"previous":"1"}`+"\n", "2", "--old", "0", "--json")
+	fails("does not have the expected value", `{"swapped":false,"previous":"1"}`+"\n", "2", "--old", "0", "--json")
 	u.expectWithInput("1", `{"swapped":true,"previous":"1"}`+"\n", "raw", "cas", "k", "2", "--old", "-", "--json")
 	u.expect("2", "get", "--raw", "k")
 	u.expect("", "put", "--raw", "--atomic", "k", "3")
-	fails("has another value", "", "--old", "2", "--delete")
+	fails("does not have the expected value", "", "--old", "2", "--delete")
 	u.expect("", "raw", "cas", "k", "--old", "3", "--delete")
 	u.expect("0\n", "count", "--raw")
 }
@@ -92,7 +92,7 @@ func TestCompareAndSwapRejectsInvalidFlags(t *testing.T) {
 		"raw cas k v --old a --absent":            `2 ^exactly one of --old and --absent`,
 		"raw cas k a b":                           `2 ^usage: tikvx raw cas KEY VALUE, with --old`,
 		"raw cas k v --old a --delete":            `2 ^usage: tikvx raw cas KEY --old VALUE --delete`,
-		"raw cas k --absent --delete":             `2 ^--delete and --absent or --ttl exclude`,
+		"raw cas k --absent --delete":             `2 ^--delete cannot be used with --absent or --ttl`,
 		"raw cas k - --old -":                     `2 ^only one of VALUE and --old`,
 		"raw cas k 00 --old x --value-format hex": `2 ^--old: `,
 		"put k v --atomic":                        `2 ^--atomic needs --raw`,

@@ -35,6 +35,6 @@ func (r *recordWriter) close(t *target) {
 		err = *failed
 	}
 	if err != nil {
-		t.note("the record is incomplete: %v", err)
+		t.note("the file of --record is incomplete: %v", err)
 	}
 }

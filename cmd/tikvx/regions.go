@@ -47,7 +47,7 @@ func regionsCommand(t *target) *cobra.Command {
 		},
 	}
 	bounds.add(cmd)
-	cmd.Flags().BoolVar(&raw, "raw", false, "the keys are raw keys")
+	cmd.Flags().BoolVar(&raw, "raw", false, "treat the range and the regions' bounds as raw keys")
 	cmd.Flags().BoolVar(&buckets, "buckets", false, "print the buckets of each region")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object for each region")
 	return cmd

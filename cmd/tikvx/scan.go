@@ -39,7 +39,7 @@ func scanCommand(t *target) *cobra.Command {
 			"  tikvx scan --all --json -o keys.json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("limit") && s.all {
-				return usageError("--limit and --all exclude each other")
+				return usageError("--limit and --all cannot be used together")
 			}
 			return s.scan(cmd, t)
 		},
@@ -49,19 +49,20 @@ func scanCommand(t *target) *cobra.Command {
 	s.at.add(cmd)
 	s.addRange(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&s.after, "after", "", "resume after `KEY`, with --reverse before it")
+	flags.StringVar(&s.after, "after", "", "resume a scan after `KEY` (before it, with --reverse)")
 	flags.IntVar(&s.limit, "limit", 100, "print at most `N` keys")
 	flags.BoolVar(&s.all, "all", false, "print all keys; --timeout then applies to each page, not to the whole scan")
-	flags.IntVar(&s.sample, "sample", 1, "print one of `N` keys, and the first one of each region; not for raw keys")
+	flags.IntVar(&s.sample, "sample", 1, "print only one in every `N` keys, and the first key of each\n"+
+		"region; not for raw keys")
 	s.addOrder(cmd)
 	return cmd
 }
 
 func (s *scanFlags) addRange(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&s.prefix, "prefix", "", "keys that begin with `KEY`")
-	flags.StringVar(&s.from, "from", "", "first `KEY`")
-	flags.StringVar(&s.to, "to", "", "end before `KEY`")
+	flags.StringVar(&s.prefix, "prefix", "", "select the keys that begin with `KEY`")
+	flags.StringVar(&s.from, "from", "", "start the range at `KEY` (inclusive)")
+	flags.StringVar(&s.to, "to", "", "end the range before `KEY` (exclusive)")
 }
 
 func (s *scanFlags) addOrder(cmd *cobra.Command) {
@@ -96,7 +97,7 @@ func (s *scanFlags) scan(cmd *cobra.Command, t *target) error {
 	case s.sample <= 0:
 		return usageError("--sample must be positive")
 	case s.sample > 1 && s.keys.raw:
-		return usageError("--sample and --raw exclude each other")
+		return usageError("--sample and --raw cannot be used together")
 	case s.sample > 1:
 		opts = append(opts, tikvx.Sample(s.sample))
 	}
@@ -121,7 +122,7 @@ func (s *scanFlags) scan(cmd *cobra.Command, t *target) error {
 // keyRange returns the range that the flags describe.
 func (s *scanFlags) keyRange() (tikvx.KeyRange, error) {
 	if s.prefix != "" && (s.from != "" || s.to != "") {
-		return tikvx.KeyRange{}, usageError("--prefix and --from or --to exclude each other")
+		return tikvx.KeyRange{}, usageError("--prefix cannot be used with --from or --to")
 	}
 	prefixed, err := s.keys.parsePrefix(s.prefix)
 	if err != nil {
@@ -186,7 +187,7 @@ func (s *scanFlags) print(t *target, pairs iter.Seq2[tikvx.KV, error]) error {
 	case p.interrupted && p.last != nil:
 		t.note("the scan ended early; to resume after the last key, add %s", s.resumeFlags(p.last))
 	case p.more && p.err == nil:
-		t.note("there are more keys; to resume, add %s; to print all, --all", s.resumeFlags(p.last))
+		t.note("there are more keys; to resume, add %s; to print all keys, use --all", s.resumeFlags(p.last))
 	}
 	return p.err
 }

@@ -34,7 +34,7 @@ func TestScanResumesAfterLimit(t *testing.T) {
 	}
 }
 
-var resumeHint = regexp.MustCompile(`^tikvx: there are more keys; to resume, add (.*); to print all, --all\n$`)
+var resumeHint = regexp.MustCompile(`^tikvx: there are more keys; to resume, add (.*); to print all keys, use --all\n$`)
 
 // scanAllPages repeats a scan with the resume flags that each run prints, and returns all keys.
 func scanAllPages(t *testing.T, pd, flags string, limit int) []string {

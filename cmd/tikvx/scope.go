@@ -16,7 +16,7 @@ func (r *rangeFlags) scope(ctx context.Context, db *tikvx.Client, t *target) (st
 	cluster := "the cluster at " + escaped(strings.Join(t.pd, ","))
 	if t.keyspace != "" {
 		if r.allKeyspaces {
-			return "", usageError("--keyspace and --all-keyspaces exclude each other")
+			return "", usageError("--keyspace and --all-keyspaces cannot be used together")
 		}
 		return " in the keyspace " + escaped(t.keyspace) + " of " + cluster, nil
 	}
@@ -28,7 +28,8 @@ func (r *rangeFlags) scope(ctx context.Context, db *tikvx.Client, t *target) (st
 		return " in " + cluster, nil
 	}
 	if r.crossesKeyspaces && !r.allKeyspaces {
-		return "", usageError("the cluster has several keyspaces: --keyspace names one, --all-keyspaces means all of them")
+		return "", usageError("the cluster has several keyspaces: select one with --keyspace, " +
+			"or all of them with --all-keyspaces")
 	}
 	return " in all keyspaces of " + cluster, nil
 }

@@ -27,11 +27,11 @@ func TestRangeAcrossKeyspacesNeedsFlag(t *testing.T) {
 		order := append(args, "--prefix", "x", "--pd", u.pd)
 		status, _, stderr := call(t, append(order, "--yes")...)
 		require.Equal(t, 2, status, stderr)
-		require.Contains(t, stderr, "--keyspace names one, --all-keyspaces means all of them")
+		require.Contains(t, stderr, "select one with --keyspace, or all of them with --all-keyspaces")
 		for where, flags := range map[string][]string{
-			"all keyspaces of the cluster at " + u.pd:         {"--all-keyspaces"},
-			"the keyspace shop of the cluster at " + u.pd:     {"--keyspace", "shop"},
-			"--keyspace and --all-keyspaces exclude each oth": {"--keyspace", "shop", "--all-keyspaces"},
+			"all keyspaces of the cluster at " + u.pd:       {"--all-keyspaces"},
+			"the keyspace shop of the cluster at " + u.pd:   {"--keyspace", "shop"},
+			"--keyspace and --all-keyspaces cannot be used": {"--keyspace", "shop", "--all-keyspaces"},
 		} {
 			status, _, stderr = callWith(t, "no\n", append(order[:len(order):len(order)], flags...)...)
 			require.Equal(t, 2, status, stderr)

@@ -52,9 +52,10 @@ func serveCommand(t *target) *cobra.Command {
 	var f serveFlags
 	cmd := &cobra.Command{
 		Use: "serve", Short: "Serve a simulated cluster to clients in any language", Args: exactArgs(0),
-		Long: "Serve a simulated cluster, PD and stores, over their own protocols to clients in any language, until the\n" +
-			"process is interrupted. It keeps its data in memory only. The endpoint of PD is printed once clients can\n" +
-			"connect; they learn from PD where the stores listen, which is on the ports after PD's if these are free.",
+		Long: "Run a simulated cluster until the process is interrupted. It speaks the protocols of PD and TiKV, so\n" +
+			"clients in any language can use it. It keeps its data in memory only.\n\n" +
+			"The command prints PD's address as soon as clients can connect. Clients get the stores' addresses\n" +
+			"from PD. The stores listen on the ports that follow PD's port, if those are free.",
 		Example: "  tikvx serve\n" +
 			"  tikvx --pd 127.0.0.1:2379 put greeting hello   # in another terminal",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -68,17 +69,20 @@ func serveCommand(t *target) *cobra.Command {
 	f.listen.register(cmd)
 	flags.IntVar(&f.config.Stores, "stores", 3, "number of stores")
 	flags.Uint64Var(&f.config.ClusterID, "cluster-id", sim.ClusterID, "the `ID` that PD reports for the cluster")
-	flags.BoolVar(&f.config.RawKeys, "raw", false, "for clients that use raw keys")
-	flags.StringVar(&f.api, "api", "", "accept only what TiKV accepts with this `API`: v1, its default, has no TTL\n"+
-		"for raw keys; v1ttl, with enable-ttl, has no transactions; v2 has keyspaces (default: accept all)")
+	flags.BoolVar(&f.config.RawKeys, "raw", false, "serve clients that use raw keys instead of transactions")
+	flags.StringVar(&f.api, "api", "", "reject the requests that TiKV rejects with this `API` version: v1 (TiKV's\n"+
+		"default) has no TTLs for raw keys, v1ttl (v1 with enable-ttl) has no\n"+
+		"transactions, and v2 has keyspaces (default: accept all)")
 	flags.BoolVar(&f.faults, "faults", false, "inject faults: lost messages, crashes, splits, elections, …")
-	flags.Uint64Var(&f.config.Seed, "seed", 1, "`N` selects which faults are injected")
-	flags.StringVar(&f.load, "load", "", "start with the keys of a `FILE` that tikvx load reads; the endpoint is\n"+
-		"printed once they are written (with --api v2, to the keyspace DEFAULT)")
-	flags.StringVar(&f.control, "control", "", "open a control port at `ADDRESS` (PORT on 127.0.0.1, or HOST:PORT),\n"+
-		"with a page and a JSON API that inject faults")
-	flags.Var(newDurationFlag(&f.gcLifetime, 0), "gc", "collect the versions that are older than `LIFETIME`, as 10m, so\n"+
-		"that memory levels off (default: keep them until a client runs GC)")
+	flags.Uint64Var(&f.config.Seed, "seed", 1, "choose the random faults with the seed `N`")
+	flags.StringVar(&f.load, "load", "", "load `FILE` as tikvx load does, before printing PD's address; with --api\n"+
+		"v2 the keys go to the keyspace DEFAULT")
+	flags.StringVar(&f.control, "control", "",
+		"open a control port at `ADDRESS` (PORT on 127.0.0.1, or HOST:PORT), which\n"+
+			"serves a web page and a JSON API for injecting faults")
+	flags.Var(newDurationFlag(&f.gcLifetime, 0), "gc",
+		"remove old versions after `LIFETIME`, for example 10m, so that they do not\n"+
+			"fill the memory (default: keep them until a client runs GC)")
 	flags.BoolVar(&f.trace, "trace", false, "print each request, response and fault to standard error")
 	registerCapacity(cmd, "read", &f.config.Reads)
 	registerCapacity(cmd, "write", &f.config.Writes)
@@ -99,7 +103,7 @@ func (f *serveFlags) newWorld() (*sim.World, error) {
 	}
 	api, known := parseAPI(f.api)
 	if !known {
-		return nil, usageError(fmt.Sprintf("--api %q is none of v1, v1ttl and v2", f.api))
+		return nil, usageError(fmt.Sprintf("--api %q must be v1, v1ttl or v2", f.api))
 	}
 	f.config.API = api
 	// Clients may derive read timestamps from their own clocks, so PD's clock must match real time. A simulated world
@@ -170,7 +174,7 @@ func (f *serveFlags) serve(cmd *cobra.Command, t *target) error {
 	if _, err := fmt.Fprintln(t.out, cluster.PD()); err != nil {
 		return err
 	}
-	t.note("simulated cluster with %s; it keeps nothing when it ends (Ctrl-C)", where)
+	t.note("simulated cluster with %s; its data is lost when you stop it (Ctrl-C)", where)
 	returnFreedMemory(cmd.Context(), cluster)
 	return nil
 }

@@ -13,7 +13,8 @@ func registerCapacity(cmd *cobra.Command, kind string, c *sim.Capacity) {
 	cmd.Flags().IntVar(&c.PerSecond, kind+"-rate", 0,
 		fmt.Sprintf("each store serves `N` %s requests a second (default: no limit)", kind))
 	cmd.Flags().IntVar(&c.Queue, kind+"-queue", 0,
-		fmt.Sprintf("with --%s-rate, a store is busy while `N` %[1]ss wait (default: no limit)", kind))
+		fmt.Sprintf("with --%s-rate, a store responds with ServerIsBusy while `N` %[1]ss are\n"+
+			"queued (default: no limit)", kind))
 }
 
 // checkCapacity validates the flags of registerCapacity.

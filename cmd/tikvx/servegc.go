@@ -35,7 +35,7 @@ func startCollector(
 			}
 		}))
 		if ctx.Err() == nil {
-			t.note("garbage is not collected: %s", explain(err, "tikvx serve", false))
+			t.note("garbage collection has stopped: %s", explain(err, "tikvx serve", false))
 		}
 	})
 	return func() {

@@ -25,11 +25,13 @@ type serveListenFlags struct {
 
 func (f *serveListenFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&f.pd, "listen", "127.0.0.1:2379", "`HOST:PORT` of PD; port 0 is a free one")
-	flags.StringVar(&f.advertise, "advertise", "", "`HOST` under which clients reach PD and the stores; needed to\n"+
-		"listen on 0.0.0.0 or ::")
-	flags.StringVar(&f.storePorts, "store-ports", "", "`PORTS` of the stores, as 20160-20162 or with commas (default:\n"+
-		"the ports after PD's, or free ones)")
+	flags.StringVar(&f.pd, "listen", "127.0.0.1:2379", "`HOST:PORT` on which PD listens; port 0 picks a free port")
+	flags.StringVar(&f.advertise, "advertise", "",
+		"`HOST` that clients use to reach PD and the stores; required if you listen\n"+
+			"on 0.0.0.0 or ::")
+	flags.StringVar(&f.storePorts, "store-ports", "",
+		"`PORTS` of the stores, as a range (20160-20162) or a comma-separated list\n"+
+			"(default: the ports after PD's, or free ones)")
 	flags.StringVar(&f.cert, "tls-cert", "", "PEM `FILE` of the servers' certificate; switches TLS on")
 	flags.StringVar(&f.key, "tls-key", "", "PEM `FILE` of the servers' key")
 	flags.StringVar(&f.ca, "tls-ca", "", "PEM `FILE` of the authorities that must have signed a client's certificate\n"+
@@ -46,8 +48,8 @@ func (f *serveListenFlags) start(t *target, world *sim.World) (*serve.Cluster, e
 		return nil, usageError(fmt.Sprintf("--listen %q is not host:port", f.pd))
 	}
 	if (host == "" || net.ParseIP(host).IsUnspecified()) && f.advertise == "" {
-		return nil, usageError("--listen needs the host under which clients reach it, since PD's responses contain it; " +
-			"or name that host with --advertise")
+		return nil, usageError("--listen names no specific host, but PD must tell clients which host to connect to; " +
+			"give that host in --listen or with --advertise")
 	}
 	security, err := f.security()
 	if err != nil {
@@ -62,7 +64,7 @@ func (f *serveListenFlags) start(t *target, world *sim.World) (*serve.Cluster, e
 		return nil, usageError(strings.TrimPrefix(err.Error(), serve.ErrConfig.Error()+": "))
 	case errors.Is(err, syscall.EADDRINUSE) && f.storePorts == "":
 		free := net.JoinHostPort(host, "0")
-		return nil, fmt.Errorf("%s is in use by another program; --listen %s takes a free port", f.pd, free)
+		return nil, fmt.Errorf("%s is in use by another program; use --listen %s to pick a free port", f.pd, free)
 	case err != nil:
 		return nil, err
 	case f.ca == "":

@@ -15,22 +15,23 @@ import (
 )
 
 const shellHelp = `Words are separated by spaces, and grouped by single or double quotes. Backslash escapes
-(\x00, \n, \\) work everywhere. JSON needs single quotes, as '{"limit":20}'. A key may be a
-tuple without quotes, as ("order", "ada", 7). A line that begins with # is a comment. Keys
-and values are always printed as escaped lines.`
+(\x00, \n, \\) work everywhere. Put JSON in single quotes, for example '{"limit":20}'. Write
+a tuple key without quotes around it, for example ("order", "ada", 7). A line that begins
+with # is a comment. Special characters in printed keys and values are always escaped.`
 
 func interpreterCommand(t *target) *cobra.Command {
 	var allowEmpty allowEmptyFlag
 	var readOnly bool
 	cmd := &cobra.Command{
 		Use: "shell", Short: "Run commands and transactions, typed or from a script", Args: exactArgs(0),
-		Long: "Run get, put, del, scan, delete-range, count and watch on one client, and group them into serializable\n" +
-			"transactions with begin, expect, commit and rollback.\n\n" +
-			"On a terminal each command commits by itself until begin, and --timeout applies to each command.\n\n" +
-			"Other standard input is a script, which is one transaction. It is checked before it runs, and repeated\n" +
-			"after a conflict, within --timeout. A script that writes, or has begin, must end with commit, or with\n" +
-			"rollback for a trial. Exit status 1 means that an expect failed or a key was missing, and that nothing\n" +
-			"was written.\n\n" +
+		Long: "Run get, put, del, scan, delete-range, count and watch on one client, and group them into\n" +
+			"serializable transactions with begin, expect, commit and rollback.\n\n" +
+			"On a terminal, each command is committed at once unless you have opened a transaction with begin.\n" +
+			"--timeout applies to each command.\n\n" +
+			"If standard input is a file or a pipe, the shell runs it as a script, in one transaction. It checks\n" +
+			"all lines first, and retries the script after a conflict until --timeout expires. A script that\n" +
+			"writes or contains begin must end with commit, or with rollback to discard its writes. Exit status 1\n" +
+			"means that an expect failed or a key was missing, and that nothing was written.\n\n" +
 			shellHelp,
 		Example: "  tikvx shell\n" +
 			"  tikvx shell < transfer.txt",
@@ -103,7 +104,8 @@ func (s *interpreter) parse(line string, inTxn bool) (st statement, err error) {
 	if cmd.Flags().Changed("help") {
 		// A key or value such as -h must not turn a put or an expect into a line that succeeds and does nothing.
 		if len(words) > 2 || !isTerminal(s.t.in) {
-			return st, usageError("not run: -h and --help are flags; quote such a key or value, or use help " + st.name)
+			return st, usageError("not run: -h and --help are flags; quote them to use them as a key or value; " +
+				"for help, type help " + st.name)
 		}
 		return statement{name: "help", job: s.printing(commandHelp(cmd))}, nil
 	}
@@ -159,11 +161,11 @@ func (s *interpreter) warn(text string) {
 
 // foreignFlags maps the commands' flags that the shell rejects to the reason.
 var foreignFlags = [...]struct{ name, reason string }{
-	{"raw", "the shell has only transactional keys"},
-	{"atomic", "the shell has only transactional keys"},
+	{"raw", "only transactional keys are supported"},
+	{"atomic", "only transactional keys are supported"},
 	{"ttl", "transactional keys do not expire"},
 	{"output", "the shell writes no files"},
-	{"allow-empty", "give it to tikvx shell itself"},
+	{"allow-empty", "pass it when you start tikvx shell"},
 }
 
 // connectionFlags lists the flags that apply to the whole shell.
@@ -171,7 +173,7 @@ var connectionFlags = []string{"pd", "ca", "cert", "key", "keyspace", "resource-
 
 func shellFlagError(cmd *cobra.Command, err error) error {
 	if name, ok := strings.CutPrefix(err.Error(), "unknown flag: --"); ok && slices.Contains(connectionFlags, name) {
-		return usageError("--" + name + " does not work in the shell: give it to tikvx shell itself")
+		return usageError("--" + name + " does not work in the shell: pass it when you start tikvx shell")
 	}
 	return flagError(cmd, err)
 }

@@ -57,7 +57,7 @@ func (s *interpreter) command(name string) (*cobra.Command, error) {
 	}
 	cmd := entries[i].build(s.t)
 	flags := cmd.Flags()
-	flags.Var(newDurationFlag(new(time.Duration), 0), "timeout", "time for this whole command, 0 for no limit")
+	flags.Var(newDurationFlag(new(time.Duration), 0), "timeout", "time limit for this whole command, 0 for no limit")
 	flags.BoolP("help", "h", false, "print this help")
 	for _, flag := range foreignFlags {
 		_ = flags.MarkHidden(flag.name) // fails if the command lacks the flag
@@ -74,7 +74,7 @@ func expectCommand(t *target) *cobra.Command {
 	var values valueFlags
 	var absent bool
 	cmd := &cobra.Command{
-		Use: "expect KEY {VALUE | --absent}", Short: "Fail unless a key has a value, or does not exist",
+		Use: "expect KEY {VALUE | --absent}", Short: "Require a key to have the given value, or to be absent",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if absent {
 				return exactArgs(1)(cmd, args)
@@ -100,7 +100,7 @@ func expectCommand(t *target) *cobra.Command {
 				case absent:
 					return fmt.Errorf("%w: the key exists%s", errUnexpected, t.describeFound(value))
 				case !bytes.Equal(value, want):
-					return fmt.Errorf("%w: the key has another value%s", errUnexpected, t.describeFound(value))
+					return fmt.Errorf("%w: the key does not have the expected value%s", errUnexpected, t.describeFound(value))
 				}
 				return nil
 			}
@@ -130,7 +130,7 @@ func (t *target) describeFound(value []byte) string {
 
 func shellHelpCommand(t *target) *cobra.Command {
 	return &cobra.Command{
-		Use: "help [COMMAND]", Short: "List the commands, or the flags of one",
+		Use: "help [COMMAND]", Short: "List the commands, or show one command's flags",
 		Args: func(cmd *cobra.Command, args []string) error { return exactArgs(min(len(args), 1))(cmd, args) },
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {

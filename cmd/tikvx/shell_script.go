@@ -80,7 +80,7 @@ func (s *interpreter) parseScript(ctx context.Context, text string) (*script, er
 		started = true
 	}
 	if needsEnd && parsed.end.name != "commit" && parsed.end.name != "rollback" {
-		return nil, usageError(fmt.Sprintf("line %d: the script ends without commit or rollback, and may be cut off; "+
+		return nil, usageError(fmt.Sprintf("line %d: the script ends without commit or rollback, so it may be truncated; "+
 			"nothing was written", cmp.Or(parsed.end.line, step.line)))
 	}
 	return &parsed, nil

@@ -24,7 +24,7 @@ func TestScriptIsOneTransaction(t *testing.T) {
 	u.expectWithInput("# accounts\nbegin\n\n  expect balance/ada --absent\nset balance/ada 100\ncommit\nexit", "", "shell")
 	u.expectWithInput("put balance/ada 1\nget balance/ada\nrollback\n", "1\n", "shell")
 	for script, want := range map[string]string{
-		"put x 1\nexpect balance/ada 99\ncommit":       "line 2: expect failed: the key has another value",
+		"put x 1\nexpect balance/ada 99\ncommit":       "line 2: expect failed: the key does not have the expected value",
 		"put x 1\nexpect balance/ada --absent\ncommit": "line 2: expect failed: the key exists",
 		"put x 1\n\nexpect y 1\ncommit":                "line 3: expect failed: the key does not exist",
 		"put x 1\nget y\ncommit":                       "line 2: key not found",
@@ -66,13 +66,13 @@ func TestScriptIsCheckedBeforeItRuns(t *testing.T) {
 		"put k -5":                          `unknown shorthand flag.*as in put -- -1`,
 		"put k 'v":                          `word 3: the closing ' is missing`,
 		`put k \q`:                          `word 3: invalid escape`,
-		`put k {"limit":20}`:                `word 3: its quotes would be dropped; .* '\{"limit":20\}'`,
-		`put ['a'] v`:                       `word 2: its quotes would be dropped`,
-		`scan --prefix={"a`:                 `word 2: its quotes would be dropped`,
-		"put k (1)":                         `VALUE: only keys are tuples`,
+		`put k {"limit":20}`:                `word 3: the shell would drop its quotes; .* '\{"limit":20\}'`,
+		`put ['a'] v`:                       `word 2: the shell would drop its quotes`,
+		`scan --prefix={"a`:                 `word 2: the shell would drop its quotes`,
+		"put k (1)":                         `VALUE: only keys can be tuples`,
 		"put (k) v":                         `word 2: element 1 of the tuple`,
 		"put (1)x v":                        `word 2: text follows the tuple`,
-		"put --key-format tuple '(1)' v":    `KEY: in the shell a tuple has no quotes`,
+		"put --key-format tuple '(1)' v":    `KEY: in the shell, write a tuple without quotes`,
 		"expect k -h":                       `not run: -h and --help are flags`,
 		"del --help":                        `not run: -h and --help are flags`,
 		"put '' v":                          `KEY: empty`,
@@ -262,5 +262,5 @@ func TestScriptNamesItsUnknownOutcome(t *testing.T) {
 	var out strings.Builder
 	s := streams{in: strings.NewReader("put k v\ncommit"), out: &out, stderr: &out}
 	require.Equal(t, statusUnknown, run(ctx, []string{"shell", "--pd", pd}, s))
-	require.Regexp(t, `^tikvx: line 2: .*ask with "tikvx outcome \d+-6b"`, out.String())
+	require.Regexp(t, `^tikvx: line 2: .*check with "tikvx outcome \d+-6b"`, out.String())
 }

@@ -222,7 +222,7 @@ func (s *session) execute(ctx context.Context, st *statement) (err error) {
 	case st.name == "help":
 		return st.job.do(ctx, s.db)
 	case ends && !s.inTxn():
-		return errors.New("no transaction is open: each command commits by itself until begin")
+		return errors.New("no transaction is open: each command is committed at once unless you first type begin")
 	case ends && s.failed, st.name == "rollback":
 		s.rollback(ctx)
 	case s.failed:
@@ -269,7 +269,7 @@ func (s *session) rollback(ctx context.Context) {
 // failure explains the state "failed".
 func (s *session) failure() string {
 	if s.failedOutside {
-		return "the pasted block has failed; end it with rollback"
+		return "a command in the pasted block has failed; type rollback to continue"
 	}
 	return "the transaction has failed; end it with rollback"
 }

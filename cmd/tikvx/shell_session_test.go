@@ -92,7 +92,7 @@ func TestShellWritesNothingOfAPastedBlockWithAnError(t *testing.T) {
 			"begin\rput a " + strings.Repeat("x", 5000): "more than 4094 bytes",
 			"begin now":                                 "usage: begin",
 			"begin '":                                   "is missing",
-			"delete-range --all\rbegin":                 "is not yes",
+			"delete-range --all\rbegin":                 "only yes confirms",
 		} {
 			block := marks[0] + start + "\rput z 1\r\ncommit\r" + marks[1]
 			s.send(block, want, failedPrompt, "not run", failedPrompt, "rolled back", idlePrompt)
@@ -140,7 +140,7 @@ func TestShellShowsWhatItWorksOn(t *testing.T) {
 	require.Contains(t, s.text(), " at "+u.pd+", read-only\n")
 	s.send("delete-range --all --all-versions --yes\r", "does not work with --read-only", idlePrompt)
 	s.send("get 用户甲乙\x7f\x7f\r", "get 用户\n", `"\"a\""`, idlePrompt)
-	s.send("expect 用户 b\r", `another value; found "\"a\""`, idlePrompt)
+	s.send("expect 用户 b\r", `the expected value; found "\"a\""`, idlePrompt)
 	s.send("expect 用户 --absent\r", `exists; found "\"a\""`, idlePrompt)
 	s.leave("quit\r")
 }
@@ -150,7 +150,7 @@ func TestCtrlCEndsOnlyTheLineOrCommand(t *testing.T) {
 	s := startShell(t, "--pd", pd, "--timeout", "0")
 	s.send("put lost 1\r")
 	<-held
-	s.send("\x03", `ask with "tikvx outcome `, idlePrompt)
+	s.send("\x03", `check with "tikvx outcome `, idlePrompt)
 	s.send("put a 1\x03", idlePrompt)
 	s.send("put b 2\r", idlePrompt)
 	s.send("delete-range --all\r", "type yes", "> ")

@@ -14,7 +14,7 @@ func (k *keyFlags) parseWord(word string) (key []byte, isTuple bool, err error) 
 		return key, true, err
 	}
 	if k.isTuple() && strings.HasPrefix(word, syntax.SingleQuotedParen) {
-		return nil, false, errors.New("in the shell a tuple has no quotes around it")
+		return nil, false, errors.New("in the shell, write a tuple without quotes around it")
 	}
 	key, err = syntax.Unescape([]byte(word))
 	if err == nil && notation(k.format) != asEscaped && !k.isTuple() { // those two are decoded already
@@ -26,7 +26,7 @@ func (k *keyFlags) parseWord(word string) (key []byte, isTuple bool, err error) 
 // parseWord decodes a value from a result of [syntax.SplitWords].
 func (v *valueFlags) parseWord(word string) ([]byte, error) {
 	if strings.HasPrefix(word, "(") {
-		return nil, usageError("VALUE: only keys are tuples; quote a value that begins with (")
+		return nil, usageError("VALUE: only keys can be tuples; quote a value that begins with (")
 	}
 	value, err := syntax.Unescape([]byte(word))
 	if err == nil && notation(v.format) != asEscaped {

@@ -20,11 +20,11 @@ type splitFlags struct {
 func splitCommand(t *target) *cobra.Command {
 	var s splitFlags
 	cmd := &cobra.Command{
-		Use: "split KEY...", Short: "Split regions so that one begins at each key",
-		Long: "Split regions so that one begins at each key. Use it to pre-split a range that will soon get much\n" +
-			"data: TiKV splits regions automatically only when they have become large. If the only KEY is -, the\n" +
-			"keys are read from standard input, one per line. A key at which a region already begins is not an\n" +
-			"error. There is no overall time limit unless --timeout is given.",
+		Use: "split KEY...", Short: "Split regions so that each given key starts a region",
+		Long: "Split regions so that each given key starts a region. Use it to pre-split a range that will soon get\n" +
+			"much data: TiKV splits regions automatically only when they have become large. If the only KEY is -,\n" +
+			"the keys are read from standard input, one per line. A key at which a region already begins is not\n" +
+			"an error. There is no overall time limit unless --timeout is given.",
 		Example: "  tikvx split user/g user/n user/t --scatter\n" +
 			"  tikvx split - < keys.txt",
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -49,7 +49,7 @@ func splitCommand(t *target) *cobra.Command {
 	s.keys.addFormat(cmd)
 	s.parallel.add(cmd, "")
 	flags := cmd.Flags()
-	flags.BoolVar(&s.raw, "raw", false, "the keys are raw keys")
+	flags.BoolVar(&s.raw, "raw", false, "split at raw keys instead of transactional keys")
 	flags.BoolVar(&s.scatter, "scatter", false, "spread the regions over the stores, and wait until they have moved")
 	flags.BoolVar(&s.noWait, "no-wait", false, "do not wait for the regions to be scattered")
 	flags.BoolVar(&s.asJSON, "json", false, "print a JSON object for each region that begins at a KEY")

@@ -17,9 +17,9 @@ func storesCommand(t *target) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "stores", Short: "Print the stores of the cluster", Args: exactArgs(0),
-		Long: "Print the stores of the cluster with their addresses, states, labels and free disk space. A store is\n" +
-			"up, or offline while its regions are being moved away. Tombstone stores are omitted. A store that\n" +
-			"has sent PD no heartbeat for a minute is down, or cannot reach PD.",
+		Long: "Print the stores of the cluster with their addresses, states, labels and free disk space. A store's\n" +
+			"state is up in normal operation, and offline while its regions are being moved away. Tombstone\n" +
+			"stores are omitted. A store that has sent PD no heartbeat for a minute is down, or cannot reach PD.",
 		Example: "  tikvx stores",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return t.run(cmd, job{needsPD: true, do: func(ctx context.Context, db *tikvx.Client) error {

@@ -29,7 +29,7 @@ const (
 	caVariable, certVariable, keyVariable = "TIKVX_CA", "TIKVX_CERT", "TIKVX_KEY"
 )
 
-const errNegativeTimeout = usageError("--timeout is negative; 0 is no limit")
+const errNegativeTimeout = usageError("--timeout is negative; use 0 for no limit")
 
 // target has the global flags, which select the cluster, and the command's streams.
 type target struct {
@@ -54,17 +54,17 @@ type target struct {
 
 func (t *target) flags(root *cobra.Command) {
 	flags := root.PersistentFlags()
-	flags.StringSliceVar(&t.pd, "pd", nil, "`ENDPOINTS` of PD, as 127.0.0.1:2379, or several with commas,\n"+
-		"or a URL, as tikv://pd1:2379,pd2:2379?keyspace=app&ca=ca.pem\n"+
+	flags.StringSliceVar(&t.pd, "pd", nil, "`ENDPOINTS` of PD, separated by commas, for example 127.0.0.1:2379,\n"+
+		"or a URL such as tikv://pd1:2379,pd2:2379?keyspace=app&ca=ca.pem\n"+
 		"(default: the environment variable "+endpointsVariable+")")
 	flags.Var(newDurationFlag(&t.timeout, defaultTimeout), "timeout", "time to wait for the cluster, 0 for no limit")
 	flags.StringVar(&t.ca, "ca", "", "PEM `FILE` of the authorities that signed the cluster's certificates\n"+
 		"(default: the environment variable "+caVariable+")")
 	flags.StringVar(&t.cert, "cert", "", "PEM `FILE` of the client's certificate (default: "+certVariable+")")
 	flags.StringVar(&t.key, "key", "", "PEM `FILE` of the client's key (default: "+keyVariable+")")
-	flags.StringVar(&t.record, "record", "", "append a record of what is read and written to a `FILE`, for the\n"+
-		"command audit")
-	flags.StringVar(&t.keyspace, "keyspace", "", "`NAME` of the keyspace that has the keys (stores with API version 2)")
+	flags.StringVar(&t.record, "record", "", "append a record of the command's reads and writes to `FILE`,\n"+
+		"which tikvx audit can check")
+	flags.StringVar(&t.keyspace, "keyspace", "", "`NAME` of the keyspace to use; the stores must run API version 2")
 	flags.StringVar(&t.group, "resource-group", "", "`NAME` of the resource group whose quota the command uses")
 	for _, name := range []string{"ca", "cert", "key", "record"} {
 		completeFiles(root, name)
@@ -189,7 +189,7 @@ func (t *target) run(cmd *cobra.Command, j job) error {
 		return err
 	}
 	if j.needsPD && t.simulated {
-		return usageError("no cluster is named: --pd and " + endpointsVariable + " are missing")
+		return usageError("no cluster is named: give PD's address with --pd or in " + endpointsVariable)
 	}
 	ctx := cmd.Context()
 	if t.timeout > 0 && j.isLimited(cmd.Flags().Changed("timeout")) {
@@ -211,7 +211,7 @@ func (t *target) run(cmd *cobra.Command, j job) error {
 		return err
 	}
 	if j.raw && j.write && t.keyspace == "" && dump.HasKeys(ctx, db, false) {
-		t.note("warning: this cluster has transactional keys; raw and transactional keys destroy each other")
+		t.note("warning: this cluster has transactional keys; mixing them with raw keys can corrupt both")
 	}
 	err = j.do(ctx, db)
 	closing, cancel := context.WithTimeout(ctx, defaultTimeout)
@@ -219,7 +219,7 @@ func (t *target) run(cmd *cobra.Command, j job) error {
 	// An error of Close does not change the job's result.
 	_ = db.Close(closing)
 	if err == nil && t.simulated && !j.notesSimulation {
-		t.note("neither --pd nor %s is set: this was a simulated cluster, which began empty and is gone now",
+		t.note("neither --pd nor %s is set: the command ran on an empty simulated cluster, whose data is now discarded",
 			endpointsVariable)
 	}
 	return err
@@ -243,7 +243,8 @@ func (t *target) open(ctx context.Context, raw bool, opts []tikvx.ClientOption) 
 	}
 	db, err := tikvx.Open(ctx, t.pd, opts...)
 	if e := (*tikvx.Error)(nil); len(variables) > 0 && errors.As(err, &e) && e.Argument == "WithTLS" {
-		return nil, usageError("TLS files, with " + strings.Join(variables, " and ") + ": " + e.Text)
+		return nil, usageError("cannot use the TLS files, including those from " +
+			strings.Join(variables, " and ") + ": " + e.Text)
 	}
 	return db, err
 }

@@ -186,7 +186,7 @@ func TestTerminalShowsProgress(t *testing.T) {
 	s.await("transfers, ")
 	status, shown := s.end()
 	require.Zero(t, status, shown)
-	require.Contains(t, shown, "tikvx: --pd ignored: the demonstration has a simulated cluster of its own\n")
+	require.Contains(t, shown, "tikvx: --pd ignored: the demo always runs on its own simulated cluster\n")
 	require.Contains(t, shown, "\ndemo: ok ")
 }
 
@@ -207,7 +207,7 @@ func TestServe(t *testing.T) {
 	require.Equal(t, "127.0.0.1:2379", serving.Flag("listen").DefValue, "only this machine can connect")
 	status, _, wrong := call(t, "serve", "--api", "v3")
 	require.Equal(t, 2, status)
-	require.Contains(t, wrong, `--api "v3" is none of v1, v1ttl and v2`)
+	require.Contains(t, wrong, `--api "v3" must be v1, v1ttl or v2`)
 	for _, flags := range [][]string{nil, {"--raw", "--api", "v1", "--stores", "1"}, {"--faults", "--seed", "3"}} {
 		cmd := process(t, append([]string{"serve", "--listen", "127.0.0.1:0"}, flags...)...)
 		var stderr bytes.Buffer
@@ -233,14 +233,14 @@ func TestServe(t *testing.T) {
 		requireCurrentTime(t, pd)
 		status, _, taken := call(t, "serve", "--listen", pd)
 		require.Equal(t, 5, status)
-		require.Equal(t, "tikvx: "+pd+" is in use by another program; --listen 127.0.0.1:0 takes a free port\n", taken)
+		require.Equal(t, "tikvx: "+pd+" is in use by another program; use --listen 127.0.0.1:0 to pick a free port\n", taken)
 
 		require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
 		rest, err := io.ReadAll(out)
 		require.NoError(t, err)
 		require.Empty(t, rest)
 		require.NoError(t, cmd.Wait())
-		want := "tikvx: simulated cluster with PD at " + pd + "; it keeps nothing when it ends (Ctrl-C)\n"
+		want := "tikvx: simulated cluster with PD at " + pd + "; its data is lost when you stop it (Ctrl-C)\n"
 		require.Equal(t, want, stderr.String())
 	}
 }

@@ -18,20 +18,22 @@ func parseTimestamp(name, input string) (tikvx.Timestamp, error) {
 	if n, err := strconv.ParseUint(input, 10, 64); err == nil {
 		ts := tikvx.Timestamp(n)
 		if ts.Time().Year() < 2015 {
-			return 0, usageError(fmt.Sprintf("%s: the timestamp %d is %s; write a time as 2026-05-04T12:00:00Z",
+			return 0, usageError(fmt.Sprintf("%s: %d is too small for a PD timestamp (it would mean %s); "+
+				"write a time such as 2026-05-04T12:00:00Z",
 				name, n, formatTime(ts)))
 		}
 		return ts, nil
 	}
 	at, err := time.Parse(time.RFC3339, strings.Replace(input, " ", "T", 1)) // RFC 3339 allows a space too
 	if err != nil {
-		return 0, usageError(name + ": neither a timestamp nor a time as 2026-05-04T12:00:00Z, nor an age as 5m or 7d")
+		return 0, usageError(name + ": not a valid time; give a date and time (2026-05-04T12:00:00Z), " +
+			"how long ago (5m, 7d), or a PD timestamp")
 	}
 	return tikvx.TimestampAt(at), nil
 }
 
 // pastTimeHelp describes the forms of a [pastTime] in the help of a flag.
-const pastTimeHelp = "`TIME` as 2026-05-04T12:00:00Z, an age as 5m or 7d, or a timestamp"
+const pastTimeHelp = "`TIME`: a date and time (2026-05-04T12:00:00Z),\nhow long ago (5m, 7d), or a PD timestamp"
 
 // pastTime is a point in time on the command line: a timestamp, or an age.
 type pastTime struct {
@@ -51,7 +53,7 @@ func parsePastTime(name, input string) (pastTime, error) {
 		ts, err := parseTimestamp(name, input)
 		return pastTime{name: name, ts: ts}, err
 	case age < 0:
-		return pastTime{}, usageError(name + ": an age has no sign; 5m means five minutes ago")
+		return pastTime{}, usageError(name + ": leave out the minus sign; 5m means five minutes ago")
 	}
 	return pastTime{name: name, age: age, relative: true}, nil
 }
@@ -67,7 +69,7 @@ func (p pastTime) resolve(ctx context.Context, db *tikvx.Client) (tikvx.Timestam
 	}
 	at := now.Time().Add(-p.age)
 	if at.UnixMilli() <= 0 {
-		return 0, usageError(p.name + ": the age reaches back before 1970")
+		return 0, usageError(p.name + ": the duration is too long: it reaches back before 1970")
 	}
 	return tikvx.TimestampAt(at), nil
 }
@@ -79,7 +81,7 @@ type readAtFlag struct {
 }
 
 func (p *readAtFlag) add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&p.input, "at", "", "read at a "+pastTimeHelp)
+	cmd.Flags().StringVar(&p.input, "at", "", "read the data as of "+pastTimeHelp)
 }
 
 func (p *readAtFlag) parse(cmd *cobra.Command, raw bool) (err error) {
@@ -87,7 +89,7 @@ func (p *readAtFlag) parse(cmd *cobra.Command, raw bool) (err error) {
 	case !cmd.Flags().Changed("at"):
 		return nil
 	case raw:
-		return usageError("--at and --raw exclude each other: raw keys have no old versions")
+		return usageError("--at and --raw cannot be used together: raw keys have no old versions")
 	}
 	p.time, err = parsePastTime("--at", p.input)
 	return err

@@ -40,7 +40,7 @@ func TestUnixTimeIsNoTimestamp(t *testing.T) {
 		} {
 			status, _, stderr := call(t, append(args, "--pd", u.pd)...)
 			require.Equal(t, 2, status, "%v: %s", args, stderr)
-			require.Contains(t, stderr, fmt.Sprintf("the timestamp %d is 1970-", at))
+			require.Contains(t, stderr, fmt.Sprintf("%d is too small for a PD timestamp (it would mean 1970-", at))
 		}
 	}
 	u.expect("a\tkept\n", "scan")

@@ -134,7 +134,7 @@ func TestTuplePrefixSelectsWholeElements(t *testing.T) {
 	requireErrors(t, map[string]string{
 		"delete-range --key-format tuple --prefix ()": `2 ^--prefix, --from or --to is empty`,
 		"get --key-format tuple user/1":               `2 ^KEY: neither a tuple`,
-		"put k (1) --value-format tuple":              `2 ^--value-format: only keys are tuples`,
+		"put k (1) --value-format tuple":              `2 ^--value-format: only keys can be tuples`,
 	})
 }
 
@@ -144,9 +144,9 @@ func TestLoadNamesKeysAsTuples(t *testing.T) {
 	_, dumped, _ := call(t, "dump", "--key-format", "tuple", "--prefix", `("u")`, "--pd", u.pd)
 	u.expect("", "put", `("u", 1)`, "new")
 	_, _, stderr := callWith(t, dumped, "load", "--key-format", "tuple", "--pd", u.pd)
-	require.Contains(t, stderr, `the key in the way is ("u", 1)`)
+	require.Contains(t, stderr, `the existing key that blocks the load is ("u", 1)`)
 	_, _, stderr = callWith(t, dumped, "load", "--replace", "--yes", "--key-format", "tuple", "--pd", u.pd)
-	require.Contains(t, stderr, ` --key-format tuple --from '("u")' --to '"\x02u\x00\xff"' gets the former state`)
+	require.Contains(t, stderr, ` --key-format tuple --from '("u")' --to '"\x02u\x00\xff"' exports the data`)
 	u.expect("1\n", "count", "--from", `("u")`, "--to", `"\x02u\x00\xff"`)
 }
 

@@ -46,5 +46,6 @@ func TestTLSFilesComeFromFlagThenURLThenEnvironment(t *testing.T) {
 
 	status, _, stderr := call(t, "ping", "--pd", cluster(t, sim.Config{}))
 	require.Equal(t, statusUsage, status, stderr)
-	require.Regexp(t, `^tikvx: TLS files, with TIKVX_CA and TIKVX_CERT and TIKVX_KEY: .*variable-`, stderr)
+	require.Regexp(t,
+		`^tikvx: cannot use the TLS files, including those from TIKVX_CA and TIKVX_CERT and TIKVX_KEY: .*variable-`, stderr)
 }

@@ -26,9 +26,10 @@ type valueFlags struct {
 
 func (v *valueFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&v.format, "value-format", string(asBytes),
-		"`FORMAT` of VALUE, or of what the file contains: hex, escaped, text\n"+
-			"(without byte-order mark, carriage returns and last newline), or\nbytes (as they are)")
-	cmd.Flags().BoolVar(&v.literal, "literal", false, "VALUE is the value, also when it is - or begins with @")
+		"`FORMAT` of VALUE or of its file: bytes (unchanged), hex, escaped (with\n"+
+			"backslash escapes), or text (drops the byte-order mark, carriage returns\n"+
+			"and the last newline)")
+	cmd.Flags().BoolVar(&v.literal, "literal", false, "take VALUE literally, even if it is - or begins with @")
 	completeValues(cmd, "value-format", asBytes, asText, asHex, asEscaped)
 }
 
@@ -37,7 +38,7 @@ func (v *valueFlags) add(cmd *cobra.Command) {
 func (v *valueFlags) parse(ctx context.Context, t *target, arg string) ([]byte, error) {
 	switch {
 	case notation(v.format) == asTuple:
-		return nil, usageError("--value-format: only keys are tuples")
+		return nil, usageError("--value-format: only keys can be tuples")
 	case t.shell != nil:
 		return v.parseWord(arg)
 	}
@@ -48,7 +49,7 @@ func (v *valueFlags) parse(ctx context.Context, t *target, arg string) ([]byte, 
 		case arg == "-":
 			path = "standard input"
 			if isTerminal(t.in) {
-				t.note("type the value, and end it with a line of only Ctrl-D (on Windows Ctrl-Z)")
+				t.note("type the value, and then press Ctrl-D on an empty line (Ctrl-Z on Windows)")
 			}
 			input, err = readAll(ctx, "VALUE", t.in)
 		case isFile:
@@ -81,7 +82,8 @@ func readFile(ctx context.Context, path string) ([]byte, error) {
 		if errors.As(err, &reason) {
 			err = reason.Err
 		}
-		return nil, usageError(fmt.Sprintf("VALUE: file %q: %v; --literal takes %q as text", path, err, "@"+path))
+		return nil, usageError(fmt.Sprintf("VALUE: file %q: %v; add --literal if %q is the value itself",
+			path, err, "@"+path))
 	}
 	defer file.Close()
 	return readAll(ctx, "VALUE", file)
@@ -118,7 +120,8 @@ type allowEmptyFlag bool
 
 func (f *allowEmptyFlag) add(cmd *cobra.Command) {
 	cmd.Flags().BoolVar((*bool)(f), "allow-empty", false,
-		"write empty transactional values, which client-go's Get does not see")
+		"allow empty values for transactional keys; client-go's Get\n"+
+			"reports such keys as missing")
 }
 
 // option returns the client option of the flag, or nil.

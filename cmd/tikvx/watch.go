@@ -31,10 +31,11 @@ func watchCommand(t *target) *cobra.Command {
 	f := watchFlags{keys: rangeFlags{keys: t.keyFlags()}}
 	cmd := &cobra.Command{
 		Use: "watch [KEY]", Short: "Print the changes of a key or a range as they are committed",
-		Long: "Print the changes of a key or a range in commit order, until the process is interrupted. A line has the\n" +
-			"commit timestamp, put or delete, the key and the value, separated by tabs and escaped (\\x00, \\n, \\\\).\n" +
-			"When the command ends, it prints the flag that resumes after the last change. An outage only delays it.\n" +
-			"Without --keyspace the range must not overlap the keys that begin with r: TiKV does not report them.",
+		Long: "Print the changes of a key or a range in commit order, until the process is interrupted. Each line\n" +
+			"shows the commit timestamp, put or delete, the key and the value, separated by tabs and escaped\n" +
+			"(\\x00, \\n, \\\\). When the command ends, it prints the flag that resumes after the last change. If\n" +
+			"the cluster is unavailable, the command waits and then continues. Without --keyspace the range must\n" +
+			"not overlap the keys that begin with the letter r, because TiKV does not report changes to them.",
 		Example: "  tikvx watch --prefix user/\n" +
 			"  tikvx watch config/limit --snapshot\n" +
 			"  tikvx watch --from a --to m --since 5m --json",
@@ -43,13 +44,14 @@ func watchCommand(t *target) *cobra.Command {
 	}
 	f.keys.add(cmd)
 	flags := cmd.Flags()
-	flags.Lookup("from").Usage = "first `KEY`; with --prefix, another name for --since"
-	flags.StringVar(&f.since, "since", "", "start after a "+pastTimeHelp+"\n(default: now)")
-	flags.BoolVar(&f.snapshot, "snapshot", false, "first print all pairs as puts, between a reset line and a complete\n"+
-		"line, unless --since is given; print them again whenever the watch must start over")
+	flags.Lookup("from").Usage = "start the range at `KEY`; with --prefix, this flag means --since instead"
+	flags.StringVar(&f.since, "since", "", "print the changes after "+pastTimeHelp+" (default: now)")
+	flags.BoolVar(&f.snapshot, "snapshot", false, "first print the current pairs as puts, between the lines reset and\n"+
+		"complete; with --since, skip this first snapshot; a new snapshot is\n"+
+		"printed whenever the watch must start over")
 	flags.BoolVar(&f.json, "json", false, "print one JSON object per change, also with its start timestamp and the\n"+
 		"previous value; data that is not UTF-8 is printed in hexadecimal, under key_hex etc.")
-	flags.IntVar(&f.buffer, "buffer", tikvx.DefaultWatchBuffer>>20, "hold at most `N` MiB of changes")
+	flags.IntVar(&f.buffer, "buffer", tikvx.DefaultWatchBuffer>>20, "buffer at most `N` MiB of changes in memory")
 	return cmd
 }
 
@@ -62,7 +64,7 @@ func (f *watchFlags) parseSince(cmd *cobra.Command) (pastTime, error) {
 	fromIsTime := f.keys.prefix != "" && cmd.Flags().Changed("from") // with --prefix, --from cannot be a key
 	switch from := f.keys.from; {
 	case fromIsTime && f.since != "":
-		return pastTime{}, usageError("with --prefix, --from and --since exclude each other")
+		return pastTime{}, usageError("with --prefix, --from means the same as --since; give only one of the two")
 	case fromIsTime:
 		f.keys.from = ""
 		return parsePastTime("--from", from)
@@ -75,7 +77,7 @@ func (f *watchFlags) parseSince(cmd *cobra.Command) (pastTime, error) {
 // parseRange returns the range that the command line describes, and the name of the argument or flags that do so.
 func (f *watchFlags) parseRange(args []string) (r tikvx.KeyRange, name string, err error) {
 	if len(args) > 0 && f.keys.hasBounds() {
-		return r, "", usageError("KEY and --prefix, --from or --to exclude each other; for a start time, use --since")
+		return r, "", usageError("KEY cannot be used with --prefix, --from or --to; for a start time, use --since")
 	}
 	if len(args) > 0 {
 		key, err := f.keys.keys.parse("KEY", args[0])
@@ -141,7 +143,7 @@ func nameWatchArgument(err error, rangeName, sinceName string) error {
 // run prints the changes. When the watch ends, it prints the flag with which another watch resumes after them.
 func (f *watchFlags) run(ctx context.Context, t *target, db *tikvx.Client, r tikvx.KeyRange, since pastTime) error {
 	if since.name == "--from" {
-		t.note("with --prefix, --from is a time; --since means the same, and works with any range")
+		t.note("with --prefix, --from is read as the start time, not as a key; prefer --since, which works with any range")
 	}
 	after, err := since.resolve(ctx, db)
 	if err != nil {

@@ -41,7 +41,7 @@ func watchLines(t *testing.T, n int, args ...string) (lines string, resume []str
 	hint := regexp.MustCompile(`(?m)^tikvx: to resume after the last change, use (--\w+) (\d+)\n\z`)
 	require.Regexp(t, hint, stderr.String())
 	fromIsTime := slices.Contains(args, "--prefix") && slices.Contains(args, "--from")
-	require.Equal(t, fromIsTime, strings.HasPrefix(stderr.String(), "tikvx: with --prefix, --from is a time; --since"))
+	require.Equal(t, fromIsTime, strings.HasPrefix(stderr.String(), "tikvx: with --prefix, --from is read as the start"))
 	return regexp.MustCompile(`\d{15,}`).ReplaceAllString(lines, "TS"), hint.FindStringSubmatch(stderr.String())[1:]
 }
 
@@ -119,9 +119,9 @@ func TestWatchRejectsInvalidFlags(t *testing.T) {
 	pd := " --pd " + cluster(t, sim.Config{})
 	requireErrors(t, map[string]string{
 		"watch --prefix a":                      `2 ^no cluster is named`,
-		"watch --prefix a --to b":               `2 ^--prefix and --from or --to exclude each other`,
-		"watch --prefix a --from b":             `2 ^--from: neither a timestamp nor a time`,
-		"watch --prefix a --from 1m --since 1m": `2 ^with --prefix, --from and --since exclude each other`,
+		"watch --prefix a --to b":               `2 ^--prefix cannot be used with --from or --to`,
+		"watch --prefix a --from b":             `2 ^--from: not a valid time`,
+		"watch --prefix a --from 1m --since 1m": `2 ^with --prefix, --from means the same as --since; give only one`,
 		"watch --prefix a --since=":             `2 ^--since is empty`,
 		"watch --prefix a --buffer 0":           `2 ^--buffer must be positive`,
 		"watch --from b --to a":                 `2 ^--from and --to: end before start`,
@@ -130,7 +130,7 @@ func TestWatchRejectsInvalidFlags(t *testing.T) {
 		"watch receipt" + pd:                    `2 ^KEY: .*"r"`,
 		"watch" + pd:                            `2 ^no KEY, --prefix, --from or --to limits the range: .*"r"`,
 		"watch a b":                             `2 ^usage: tikvx watch \[KEY\]`,
-		"watch a --from 1m":                     `2 ^KEY and --prefix, --from or --to .*--since`,
+		"watch a --from 1m":                     `2 ^KEY cannot be used with --prefix, --from or --to; .*--since`,
 
 		"watch --prefix a --since 2100-01-01T00:00:00Z" + pd: `2 ^--since: PD`,
 	})

@@ -47,7 +47,7 @@ func SplitWords(line string) (words, warnings []string, err error) {
 	return words, warnings, nil
 }
 
-var errBareJSON = errors.New(`its quotes would be dropped; put JSON in single quotes, as in '{"limit":20}', ` +
+var errBareJSON = errors.New(`the shell would drop its quotes; put JSON in single quotes, as in '{"limit":20}', ` +
 	`and write \' for a single quote inside`)
 
 func cutWord(text string) (word, rest string, partlyQuoted bool, err error) {
