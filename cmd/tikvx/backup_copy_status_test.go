@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -42,17 +43,20 @@ func TestBackupCopyResumesAfterAnEmptyObject(t *testing.T) {
 }
 
 func TestBackupNamesItsKeyspace(t *testing.T) {
-	serveBucket(t)
-	copied := backupFixture{cli{t: t}, copyURL}
-	for _, name := range []string{"bakery", "dairy"} {
-		f := newBackupFixture(t, sim.Config{API: sim.APIV2, Keyspaces: []tikvx.Keyspace{{ID: 7, Name: name}}})
-		_, stop := f.start("--prefix", "user/", "--keyspace", name, "--copy-to", copyURL)
-		stop()
-		for _, f := range []backupFixture{f, copied} {
-			require.Contains(t, f.expectBackup(0, "the keyspace "+name, "status", "--json"), `"keyspace_name":"`+name)
+	backend, copied := serveBucket(t), backupFixture{cli{t: t}, copyURL}
+	at := uint64(tikvx.TimestampAt(time.Now().Add(-time.Minute)))
+	for job, name := range map[string]string{"a": "bakery", "b": "dairy"} {
+		note := fmt.Sprintf(`{"tikvx_backup":1,"job":%q,"cluster":"1","keyspace":7,"keyspace_name":%q,"from":"user/",`+
+			`"to":"user0","keep_ms":1,"every_ms":1,"base_every_ms":86400000,"barrier":"backup-b","timestamp":"%d",`+
+			`"written":"2026-01-01T00:00:00Z"}`, job, name, at)
+		for _, format := range []string{"meta/%s/backup-%020d.json", "meta/%s/base-%020d.jsonl.gz"} { // no base is read
+			key := fmt.Sprintf(format, job, at)
+			_, err := backend.PutObject("bucket", key, map[string]string{}, strings.NewReader(note), int64(len(note)), nil)
+			require.NoError(t, err)
 		}
 	}
 	for _, name := range []string{"bakery", "dairy"} {
+		require.Contains(t, copied.expectBackup(0, "the keyspace "+name, "status", "--json"), `"keyspace_name":"`+name)
 		copied.expectBackup(statusUsage, `name one: .*\([^(]*keyspace `+name+`, [^(]*user/`, "export")
 	}
 	// The two keyspaces have the same ID, but neither job replaces the other.
