@@ -18,7 +18,7 @@ type RangeSpec struct {
 	Range ports.KeyRange `fp:"shared"`
 	// MaxTS is the maximum start_ts of the locks to resolve.
 	MaxTS ports.Timestamp
-	// All also rolls back live transactions and resolves their locks. By default their locks remain.
+	// All treats the locks of live transactions as expired, and resolves them too. By default they remain.
 	All bool
 	// OnlyDependent skips the locks that can be resolved without the records of the keys in DependsOn. The memory of
 	// DependsOn is borrowed like that of Range.
