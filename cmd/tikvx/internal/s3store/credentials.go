@@ -3,11 +3,13 @@ package s3store
 import (
 	"context"
 	"errors"
+	"reflect"
 	"sync"
 	"sync/atomic"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
+	"github.com/aws/smithy-go/middleware"
 )
 
 // credentials provides the SDK's credentials, and loads them again after a failure. The SDK alone reads its files only
@@ -49,6 +51,28 @@ func (c *credentials) reload(ctx context.Context) {
 	if keys, err := cfg.Credentials.Retrieve(ctx); err == nil && (c.source == "" || c.source == keys.Source) {
 		c.provider = cfg.Credentials
 	}
+}
+
+var errEmptyGrant = errors.New("the answer has no credentials")
+
+// rejectEmptyGrants fails a call of STS or SSO that has only the status of a success. The SDK would panic on its nil
+// credentials, in a goroutine of its own.
+func rejectEmptyGrants(stack *middleware.Stack) error {
+	field, ok := map[string]string{
+		"AssumeRole": "Credentials", "AssumeRoleWithWebIdentity": "Credentials", "GetRoleCredentials": "RoleCredentials",
+	}[stack.ID()]
+	if !ok {
+		return nil
+	}
+	return stack.Initialize.Add(middleware.InitializeMiddlewareFunc("RejectEmptyGrants", func(
+		ctx context.Context, in middleware.InitializeInput, next middleware.InitializeHandler,
+	) (middleware.InitializeOutput, middleware.Metadata, error) {
+		out, metadata, err := next.HandleInitialize(ctx, in)
+		if err == nil && reflect.ValueOf(out.Result).Elem().FieldByName(field).IsNil() {
+			err = errEmptyGrant
+		}
+		return out, metadata, err
+	}), middleware.After)
 }
 
 // credentialsError carries the short error of [credentials.Retrieve] through the SDK.

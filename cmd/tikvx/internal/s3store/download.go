@@ -19,6 +19,8 @@ type download struct {
 	name  string
 	// etag identifies the object's version, since two encryptions of one file differ.
 	etag *string
+	// size is the object's length, or 0 if the service has not sent it.
+	size int64
 	// offset is that of the next byte of body.
 	offset int64
 	body   io.ReadCloser
@@ -58,13 +60,18 @@ func (d *download) get() error {
 		return errors.Join(err, context.Cause(ctx))
 	}
 	d.body, d.cancel, d.stall = out.Body, cancel, stall
-	if d.offset == 0 {
-		d.etag = out.ETag
-	} else if !d.isContinuedBy(out) {
-		_ = d.Close() // the body is not read
-		return errNoResume
+	switch {
+	case out.ETag == nil && out.LastModified == nil && out.ContentRange == nil:
+		err = errNotS3
+	case d.offset == 0:
+		d.etag, d.size = out.ETag, aws.ToInt64(out.ContentLength)
+	case !d.isContinuedBy(out):
+		err = errNoResume
 	}
-	return nil
+	if err != nil {
+		_ = d.Close() // the body is not read
+	}
+	return err
 }
 
 // isContinuedBy reports whether a response has the rest of the same version. A service may ignore Range or If-Match.
@@ -83,8 +90,13 @@ func (d *download) Read(p []byte) (n int, err error) {
 			d.offset += int64(n)
 			d.retrier = d.store.newRetrier(d.retrier.op)
 		}
-		if err == nil || errors.Is(err, io.EOF) {
-			return n, err
+		switch isEnd := errors.Is(err, io.EOF); {
+		case err == nil:
+			return n, nil
+		case d.offset >= d.size && (isEnd || d.size > 0):
+			return n, io.EOF
+		case isEnd:
+			err = io.ErrUnexpectedEOF
 		}
 		d.err = d.resume(err)
 	}

@@ -34,7 +34,8 @@ func (e *serviceError) Error() string {
 
 // Is makes an absent object match [fs.ErrNotExist], and a refusal [fs.ErrPermission].
 func (e *serviceError) Is(target error) bool {
-	isRefusal := e.status == http.StatusUnauthorized || e.status == http.StatusForbidden || e.code == "NoSuchBucket"
+	isRefusal := e.status == http.StatusUnauthorized || e.status == http.StatusForbidden ||
+		e.code == "AccessDenied" || e.code == "NoSuchBucket"
 	return target == fs.ErrNotExist && e.code == "NoSuchKey" || target == fs.ErrPermission && isRefusal
 }
 
@@ -59,8 +60,8 @@ func shorten(op string, err error) error {
 	return errors.New(op + ": " + userInfo.ReplaceAllString(err.Error(), "...@"))
 }
 
-// userInfo matches a URL up to the end of its KEY:SECRET@.
-var userInfo = regexp.MustCompile(`\S+@`)
+// userInfo matches a URL up to the end of its KEY:SECRET@, which may contain spaces.
+var userInfo = regexp.MustCompile(`\S+://.*@|\S+@`)
 
 // failureKind says what can cure a failed attempt.
 type failureKind int
@@ -74,6 +75,8 @@ const (
 	throttled
 	// denied: credentials that have already been replaced.
 	denied
+	// mismatched: as for denied, or the secret of a new key, if the two are written one after the other.
+	mismatched
 	// expired: new credentials, which may be yet to come.
 	expired
 	// unsigned: the recovery of the credentials' source, which has provided none.
@@ -86,7 +89,7 @@ func classify(err error) failureKind {
 	switch {
 	case errors.As(err, new(credentialsError)):
 		return unsigned
-	case errors.Is(err, errNotS3), errors.Is(err, errNoResume):
+	case errors.Is(err, errNoResume):
 		return permanent
 	case retry.RetryableError{}.IsErrorRetryable(err).Bool(): // clock skew, which the SDK corrects in the next attempt
 		return transient
@@ -103,7 +106,15 @@ func (e *serviceError) kind() failureKind {
 	switch e.code {
 	case "ExpiredToken", "InvalidToken", "TokenRefreshRequired", "InvalidAccessKeyId":
 		return expired
+	case "SignatureDoesNotMatch":
+		return mismatched
 	case "InvalidObjectState": // an archived object
+		return permanent
+	// CompleteMultipartUpload may send its errors with the status 200, which the SDK turns into 500.
+	case "AccessDenied":
+		return denied
+	case "NoSuchBucket", "NoSuchKey", "NoSuchUpload", "InvalidPart", "EntityTooSmall", "PreconditionFailed",
+		"ConditionalRequestConflict", "KMS.DisabledException":
 		return permanent
 	case "RequestTimeout", "IncompleteBody", "BadDigest", "OperationAborted", "KMS.ThrottlingException":
 		return transient

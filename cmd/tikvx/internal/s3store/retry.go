@@ -34,8 +34,8 @@ type retrier struct {
 	began, failingSince time.Time
 	failures            int
 	backoff             time.Duration
-	// isRenewed is set once the service has rejected the request's credentials.
-	isRenewed bool
+	// isRenewed is set once the service has rejected the request's credentials, and hasExpired once they have expired.
+	isRenewed, hasExpired bool
 }
 
 func (s *Store) newRetrier(op string) retrier {
@@ -75,7 +75,8 @@ func (r *retrier) backOff(ctx context.Context, cause error) error {
 	if ctx.Err() != nil {
 		return err
 	}
-	if kind == denied || kind == expired {
+	r.hasExpired = r.hasExpired || kind == expired
+	if kind == denied || kind == mismatched || kind == expired {
 		s.credentials.invalidate()
 		if !r.isRenewed {
 			r.isRenewed = true
@@ -87,7 +88,7 @@ func (r *retrier) backOff(ctx context.Context, cause error) error {
 	}
 	r.failures++
 	switch {
-	case kind == permanent || kind == denied:
+	case kind == permanent || kind == denied || kind == mismatched && !r.hasExpired:
 		return err
 	case !s.hasSucceeded.Load():
 		if !r.mayRetryFirst(kind) {

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/http"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -19,6 +20,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go/logging"
+	"github.com/aws/smithy-go/middleware"
 )
 
 const (
@@ -74,7 +76,8 @@ func New(ctx context.Context, at Location) (*Store, error) {
 
 func loadConfig(ctx context.Context) (aws.Config, error) {
 	return config.LoadDefaultConfig(ctx, config.WithLogger(logging.Nop{}),
-		config.WithHTTPClient(awshttp.NewBuildableClient().WithDialerOptions(configureDialer)),
+		config.WithHTTPClient(awshttp.NewBuildableClient().WithDialerOptions(configureDialer).WithTransportOptions(useHTTP1)),
+		config.WithAPIOptions([]func(*middleware.Stack) error{rejectEmptyGrants}),
 		// Some services reject the checksums that the SDK adds by default.
 		config.WithRequestChecksumCalculation(aws.RequestChecksumCalculationWhenRequired),
 		config.WithResponseChecksumValidation(aws.ResponseChecksumValidationWhenRequired))
@@ -92,6 +95,13 @@ func (s *Store) configureClient(o *s3.Options) {
 	if s.pathStyle != nil {
 		o.UsePathStyle = *s.pathStyle
 	}
+}
+
+// useHTTP1 makes a timeout close its connection. With HTTP/2, all retries would share the one that has gone silent.
+func useHTTP1(t *http.Transport) {
+	t.Protocols = new(http.Protocols)
+	t.Protocols.SetHTTP1(true)
+	t.TLSClientConfig.NextProtos = nil
 }
 
 var errOtherAddress = errors.New(onlyAddressVariable + " forbids this address")
@@ -114,7 +124,7 @@ func configureDialer(d *net.Dialer) {
 }
 
 // errNotS3 rejects a response that has only the status of a success. The SDK takes any web page for an empty listing,
-// or for the receipt of an upload.
+// for an object, or for the receipt of an upload.
 var errNotS3 = errors.New("the answer is not that of an S3 service; check AWS_ENDPOINT_URL_S3")
 
 // Delete implements [backup.Store].

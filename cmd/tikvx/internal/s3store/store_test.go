@@ -206,6 +206,7 @@ func TestRequestsHaveDeadlines(t *testing.T) {
 	defer close(ended)
 	serve(t, func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
 		if strings.HasSuffix(r.URL.Path, "/body") {
+			w.Header().Set("ETag", "tag")
 			w.(http.Flusher).Flush()
 		}
 		<-ended

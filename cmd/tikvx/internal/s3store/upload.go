@@ -96,6 +96,9 @@ func (s *Store) putParts(ctx context.Context, name string, r *partReader) (err e
 	var upload *s3.CreateMultipartUploadOutput
 	err = s.request(ctx, "put "+name, s.timeout, func(ctx context.Context) (err error) {
 		upload, err = s.client.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &s.bucket, Key: s.key(name)})
+		if err == nil && upload.UploadId == nil {
+			return errNotS3
+		}
 		return err
 	})
 	if err != nil {
@@ -113,6 +116,9 @@ func (s *Store) putParts(ctx context.Context, name string, r *partReader) (err e
 				Bucket: &s.bucket, Key: s.key(name), UploadId: upload.UploadId, PartNumber: aws.Int32(number),
 				Body: r.body(), ContentMD5: r.checksum(),
 			})
+			if err == nil && part.ETag == nil {
+				return errNotS3
+			}
 			if err == nil {
 				parts = append(parts, types.CompletedPart{ETag: part.ETag, PartNumber: aws.Int32(number)})
 			}
