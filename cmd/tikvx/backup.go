@@ -17,18 +17,18 @@ import (
 	"github.com/tikvx/tikvx/cmd/tikvx/internal/s3store"
 )
 
-const noRawBackup = `raw keys have no continuous backup, only "tikvx dump --raw"`
+const noRawBackup = `raw keys have no continuous backup; save them with "tikvx dump --raw"`
 
-const copyURLForm = "s3://BUCKET/PREFIX, and AWS_ENDPOINT_URL_S3 names another service"
+const copyURLForm = "s3://BUCKET/PREFIX (for a service other than AWS, also set AWS_ENDPOINT_URL_S3)"
 
 // urlPattern matches a URL of any scheme. A single letter is a drive on Windows.
 var urlPattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]+://`)
 
 func backupCommand(t *target) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "backup", Short: "Back up continuously to a folder, and restore to any moment", Args: cobra.ArbitraryArgs,
-		Long: "Keep a folder from which a range of transactional keys can be restored as it was at any recent moment.\n" +
-			"\"tikvx dump\" writes a single snapshot instead, also of raw keys.",
+		Use: "backup", Short: "Back up continuously, and restore to any point in time", Args: cobra.ArbitraryArgs,
+		Long: "Back up a range of transactional keys to a folder, and restore it to any recent point in time.\n" +
+			"To save a single snapshot, or to save raw keys, use \"tikvx dump\".",
 		Example: "  tikvx backup run /backups/meta --all\n" +
 			"  tikvx backup restore /backups/meta --at 10m",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -79,7 +79,7 @@ func openBackupFolder(cmd *cobra.Command, dir string) (fs.FS, error) {
 	}
 	_, err := os.Stat(dir)
 	if err != nil && urlPattern.MatchString(dir) { // err quotes the URL, which may contain a secret
-		return nil, usageError("the URL of a copy has the form " + copyURLForm)
+		return nil, usageError("the URL of a backup must have the form " + copyURLForm)
 	}
 	if cmd.Flags().Changed("identity") {
 		return nil, usageError(`--identity is only for a URL; decrypt downloaded objects with "age -d"`)
@@ -94,7 +94,7 @@ func openBackupFolder(cmd *cobra.Command, dir string) (fs.FS, error) {
 func addBackupRangeFlags(cmd *cobra.Command, r *rangeFlags) {
 	r.requireExplicit = true
 	r.add(cmd)
-	cmd.Flags().Lookup("all").Usage = "all keys of the backup, as without a range"
+	cmd.Flags().Lookup("all").Usage = "select all keys of the backup (the default)"
 }
 
 // parseBackupRange returns the range of those flags, which is zero for all keys of the backup.
@@ -121,7 +121,7 @@ func parseLocalTime(cmd *cobra.Command, flag string, now time.Time) (tikvx.Times
 		p.ts = tikvx.TimestampAt(now.Add(-p.age))
 	}
 	if err == nil && p.ts == 0 {
-		err = usageError("--" + flag + ": the time is not after the start of 1970")
+		err = usageError("--" + flag + ": the time must be after the start of 1970")
 	}
 	return p.ts, err
 }
@@ -129,7 +129,7 @@ func parseLocalTime(cmd *cobra.Command, flag string, now time.Time) (tikvx.Times
 // addHistoryFlag adds the flag that chooses between the histories of a mixed copy.
 func addHistoryFlag(cmd *cobra.Command, names *[]string) {
 	cmd.Flags().StringArrayVar(names, "without-history", nil,
-		"of two histories that disagree, ignore the one with the segment `NAME` (repeatable)")
+		"if the backup contains two conflicting histories, ignore the one\nthat includes the file `NAME` (repeatable)")
 }
 
 // explainBackup adds the folder and a remedy to an error of package backup. Errors of the command line become usage
@@ -150,26 +150,26 @@ func explainBackup(dir string, err error) error {
 	case errors.Is(err, dump.ErrKind):
 		return usageError(err.Error() + "; " + noRawBackup)
 	case errors.Is(err, backup.ErrKey):
-		return usageError(text("; --identity must name the file of its secret key"))
+		return usageError(text("; pass the file that contains the secret key to --identity"))
 	case errors.Is(err, backup.ErrEncrypted):
 		return usageError(text("; add --encrypt-to, or choose another prefix"))
 	case errors.Is(err, backup.ErrNoBackup):
 		return usageError(text(""))
 	case errors.Is(err, backup.ErrOtherSource):
-		return usageError(text(`; "tikvx backup status" prints its source, and each source needs its own folder`))
+		return usageError(text(`; "tikvx backup status" shows what it backs up; use a new folder for this source`))
 	case errors.Is(err, backup.ErrInexact):
-		return usageError(text("; choose one of the two moments, or add --accept-earlier"))
+		return usageError(text("; pass one of these two times to --at, or add --accept-earlier"))
 	case errors.Is(err, backup.ErrDiverged):
-		return usageError(text("; give --without-history the file of the one to ignore. After a return to a disk " +
-			"snapshot, the history that ends first has the lost writes"))
+		return usageError(text("; to ignore one history, pass its file to --without-history. If a disk was restored " +
+			"from a snapshot, the history that ends first contains the lost writes"))
 	case errors.Is(err, backup.ErrGap):
-		return usageError(text(`; "tikvx backup status" lists the moments for --at`))
+		return usageError(text(`; "tikvx backup status" lists the times that --at accepts`))
 	case errors.Is(err, backup.ErrMismatch):
-		return errors.New(text("; choose another moment, or export it anyway with --accept-mismatch"))
+		return errors.New(text("; choose another time, or add --accept-mismatch to accept data that may be wrong"))
 	case file.Name == "backup.json":
 		return errors.New(text("; restore it from a copy, or write it again as the manual's dump-format.md shows"))
 	case errors.Is(err, backup.ErrDamaged):
-		return errors.New(text(`; "tikvx backup status --verify" lists the moments that can be restored`))
+		return errors.New(text(`; "tikvx backup status --verify" lists the times that can still be restored`))
 	case errors.Is(err, backup.ErrInUse), errors.Is(err, backup.ErrFolderLost):
 		return errors.New(text(""))
 	}

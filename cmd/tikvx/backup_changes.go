@@ -15,12 +15,14 @@ import (
 
 const backupChangesHelp = `Print the changes that the backup in DIR has recorded, in commit order.
 
-A line has the commit's time, and then the columns of "tikvx watch": the commit timestamp, put or delete,
-the key and the value. To undo a commit, restore the moment at its timestamp minus 1. The command needs no
-cluster, and an age counts back from the local clock. It warns of gaps and mismatches, whose changes it lacks.
+Each line shows the time of the commit, followed by the columns of "tikvx watch": the commit timestamp, put
+or delete, the key and the value. To undo a commit, pass its timestamp minus 1 to "tikvx backup restore --at".
 
-For keys that a segment has compared, the backup has only the difference between the segment's two ends.
-Such a line begins with "by", and has the time and the timestamp of the segment's end.`
+The command needs no cluster. A relative time such as 2h counts back from the local clock. The command warns
+about periods in which the backup missed changes.
+
+A line that begins with "by" shows the latest possible time and timestamp of a change. The backup found that
+change by comparing two snapshots, so it does not know the exact commit.`
 
 // backupChangesFlags has the flags of the command "backup changes".
 type backupChangesFlags struct {
@@ -39,10 +41,10 @@ func backupChangesCommand(t *target) *cobra.Command {
 	addBackupRangeFlags(cmd, &f.keyRange)
 	addHistoryFlag(cmd, &f.withoutHistory)
 	flags := cmd.Flags()
-	flags.String("since", "", "start after a "+pastTimeHelp)
-	flags.String("until", "", "end at a "+pastTimeHelp)
-	flags.BoolVar(&f.json, "json", false, "print one JSON object per change; a compared one also has the start of its\n"+
-		"segment, as compared_after")
+	flags.String("since", "", "print the changes after "+pastTimeHelp)
+	flags.String("until", "", "print the changes up to "+pastTimeHelp)
+	flags.BoolVar(&f.json, "json", false, "print one JSON object per change; if its exact commit is unknown,\n"+
+		"the change happened between compared_after and commit_ts")
 	return cmd
 }
 
@@ -90,7 +92,7 @@ func (f *backupChangesFlags) print(cmd *cobra.Command, t *target, dir string) er
 		return explainBackup(dir, err)
 	}
 	if hasCompared {
-		t.note("some keys were compared, not watched: their time is the end of the segment in which they changed")
+		t.note("some changes were found by comparing snapshots, so they may have happened before the time shown")
 	}
 	for _, gap := range report.Gaps {
 		t.note("warning: the backup lacks the changes between %s and %s", formatMoment(gap.After), formatMoment(gap.Before))

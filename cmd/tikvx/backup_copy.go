@@ -25,7 +25,8 @@ const (
 	secretKeyPrefix = "AGE-SECRET-KEY-"
 	maxIdentityFile = 1 << 20
 
-	copyURLHelp = "\n\nDIR may be the URL of a copy, as in \"tikvx backup run --copy-to\", or that of one job in it."
+	copyURLHelp = "\n\nTo read from a bucket, give the URL from \"tikvx backup run --copy-to\" as DIR.\n" +
+		"To select one of several backups there, give its own URL, which \"tikvx backup status\" prints."
 )
 
 // backupCopyFlags has the flags of "backup run" for the copy.
@@ -39,9 +40,11 @@ func (f *backupCopyFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.url, "copy-to", "", "also copy the folder to the `URL` s3://BUCKET/PREFIX; the AWS_* variables\n"+
 		"or a profile give the credentials, the region and the endpoint")
-	flags.StringArrayVar(&f.recipients, "encrypt-to", nil, "encrypt the copy to the public age `KEY` (repeatable)")
+	flags.StringArrayVar(&f.recipients, "encrypt-to", nil,
+		"encrypt uploads with this public `KEY` from age-keygen (repeatable)")
 	flags.Var(newDurationFlag(&f.keep, 0), "copy-keep",
-		"`TIME` for which the copy's moments stay restorable (default: delete nothing)")
+		"keep this much `TIME` of history in the bucket, for example 30d,\n"+
+			"and delete older objects (default: delete nothing)")
 }
 
 // options validates the flags. It returns nil without --copy-to.
@@ -59,11 +62,11 @@ func (f *backupCopyFlags) options(cmd *cobra.Command, log *slog.Logger) (*backup
 	for _, text := range f.recipients {
 		text = strings.TrimSpace(text)
 		if strings.Contains(strings.ToUpper(text), secretKeyPrefix) {
-			return nil, usageError(`--encrypt-to has a secret key; "age-keygen -y" prints its public key`)
+			return nil, usageError(`--encrypt-to needs a public key, but got a secret key; "age-keygen -y" converts it`)
 		}
 		parsed, err := age.ParseRecipients(strings.NewReader(text))
 		if err != nil || strings.Contains(text, "\n") {
-			return nil, usageError("--encrypt-to is not one public age key, which begins with age1")
+			return nil, usageError("--encrypt-to must be one public age key, which begins with age1")
 		}
 		recipients, o.Recipients = append(recipients, parsed...), append(o.Recipients, text)
 	}
@@ -79,7 +82,7 @@ func (f *backupCopyFlags) options(cmd *cobra.Command, log *slog.Logger) (*backup
 	}
 	o.Store, o.Name = store, store.URL("")
 	store.OnRetry = func(err error) {
-		log.Warn("a request to the bucket has failed, and is retried", "store", o.Name, "limit", s3store.RetryTime,
+		log.Warn("a request to the bucket failed and will be retried", "store", o.Name, "limit", s3store.RetryTime,
 			"error", err)
 	}
 	return o, nil
@@ -100,7 +103,7 @@ func openStore(cmd *cobra.Command, url string) (*s3store.Store, error) {
 // acceptCopies adds the flag and the help for copies to a command that reads a backup.
 func acceptCopies(cmd *cobra.Command) *cobra.Command {
 	cmd.Long += copyURLHelp
-	cmd.Flags().String("identity", "", "decrypt a copy with the secret age keys in `FILE`")
+	cmd.Flags().String("identity", "", "decrypt a backup in a bucket with the secret keys in `FILE`, from age-keygen")
 	completeFiles(cmd, "identity")
 	return cmd
 }
@@ -125,7 +128,7 @@ func parseIdentity(cmd *cobra.Command) (func(io.Reader) (io.Reader, error), erro
 		identities, err = age.ParseIdentities(bytes.NewReader(text))
 	}
 	if err != nil {
-		return nil, usageError("--identity is not a file of secret keys as age-keygen writes it, without a passphrase")
+		return nil, usageError("--identity must be a file of secret keys from age-keygen, without a passphrase")
 	}
 	return func(r io.Reader) (io.Reader, error) {
 		plain, err := age.Decrypt(r, identities...)
@@ -150,7 +153,7 @@ func openCopies(cmd *cobra.Command, url string) (*s3store.Store, []*backup.Copy,
 	store.OnRetry = func(err error) { messages.note("%v; retrying for up to %v", err, s3store.RetryTime) }
 	copies, err := backup.OpenCopies(cmd.Context(), store, backup.ReadOptions{Decrypt: decrypt})
 	if err == nil && len(copies) == 0 {
-		err = usageError(url + " has no copy of a backup")
+		err = usageError(url + " contains no backup")
 	}
 	return store, copies, err
 }
@@ -168,7 +171,7 @@ func openOnlyCopy(cmd *cobra.Command, url string) (fs.FS, error) {
 	for _, c := range copies {
 		choices = append(choices, fmt.Sprintf("%s (%s)", store.URL(c.Folder()), describeJob(cmd, c)))
 	}
-	return nil, usageError(fmt.Sprintf("%s has the copies of %d jobs; name one: %s", url, len(copies),
+	return nil, usageError(fmt.Sprintf("%s contains the backups of %d jobs; pass one of these URLs: %s", url, len(copies),
 		strings.Join(choices, ", ")))
 }
 

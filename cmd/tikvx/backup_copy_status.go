@@ -42,7 +42,7 @@ func (c *copyStatus) run(cmd *cobra.Command, t *target, url string) error {
 		isUnreadable := errors.Is(err, backup.ErrStore) && !c.options.Verify && i < len(copies)-1
 		if isUnreadable || errors.Is(err, backup.ErrNoBackup) || errors.Is(err, backup.ErrDamaged) {
 			// An expiry rule or a retired KMS key leaves such remains of an ended job.
-			text := s.url + " has no valid note, so it cannot be restored"
+			text := s.url + " has no valid metadata file (backup-*.json), so it cannot be restored"
 			if isUnreadable {
 				text = s.url + ": " + err.Error()
 			}
@@ -84,7 +84,7 @@ func (c *copyStatus) run(cmd *cobra.Command, t *target, url string) error {
 func describeJob(cmd *cobra.Command, job *backup.Copy) string {
 	s, err := backup.Inspect(cmd.Context(), job, backup.InspectOptions{})
 	if errors.Is(err, backup.ErrStore) {
-		return "a note cannot be read"
+		return "a metadata file cannot be read"
 	}
 	about := "nothing to restore"
 	if err != nil {

@@ -30,7 +30,7 @@ func TestBackupCopyResumesAfterAnEmptyObject(t *testing.T) {
 	base := filepath.Base(f.files("base-*.gz")[0])
 	_, err = backend.PutObject("bucket", job+base, map[string]string{}, strings.NewReader(""), 0, nil)
 	require.NoError(t, err)
-	out := copied.expectBackup(statusBadBackup, "no moment can be restored", "status")
+	out := copied.expectBackup(statusBadBackup, "nothing that can be restored", "status")
 	require.Contains(t, out, base+" is damaged: its object is too short")
 
 	log, stop := f.start(flags...)
@@ -57,7 +57,7 @@ func TestBackupNamesItsKeyspace(t *testing.T) {
 	}
 	for _, name := range []string{"bakery", "dairy"} {
 		require.Contains(t, copied.expectBackup(0, "the keyspace "+name, "status", "--json"), `"keyspace_name":"`+name)
-		copied.expectBackup(statusUsage, `name one: .*\([^(]*keyspace `+name+`, [^(]*user/`, "export")
+		copied.expectBackup(statusUsage, `URLs: .*\([^(]*keyspace `+name+`, [^(]*user/`, "export")
 	}
 	// The two keyspaces have the same ID, but neither job replaces the other.
 	copied.expectBackup(statusBadBackup, "exceeds --max-age.*exceeds --max-age", "status", "--max-age", "1ms")

@@ -60,8 +60,8 @@ func TestBackupCopyRestoresAfterTheHostIsLost(t *testing.T) {
 	copied.expectBackup(0, "contents were not checked", "status", "--max-age", "1h")
 	copied.expectBackup(statusBadBackup, copyURL+"/.*exceeds --max-age", "status", "--max-age", "1ms")
 	copied.expectBackup(0, "^$", "status", "--verify", "--identity", keyFile)
-	copied.expectBackup(statusUsage, "--identity must name", "status", "--verify")
-	copied.expectBackup(statusUsage, "--identity must name", "export", "--identity", wrongFile)
+	copied.expectBackup(statusUsage, "the secret key to --identity", "status", "--verify")
+	copied.expectBackup(statusUsage, "the secret key to --identity", "export", "--identity", wrongFile)
 	require.NoError(t, os.RemoveAll(lost.dir))
 
 	rebuilt, between := newBackupFixture(t, sim.Config{}), time.Now()
@@ -77,7 +77,7 @@ func TestBackupCopyRestoresAfterTheHostIsLost(t *testing.T) {
 	require.NotNil(t, jobs, out)
 	require.Equal(t, 2, strings.Count(copied.expectBackup(0, "", "status", "--json"), `{"url":"`+copyURL))
 	restore := []string{"--identity", keyFile, "--yes", "--pd", rebuilt.pd}
-	copied.expectBackup(statusUsage, "name one: "+jobs[1]+".*1 key.*"+jobs[2]+".*0 keys", "restore", restore...)
+	copied.expectBackup(statusUsage, "URLs: "+jobs[1]+".*1 key.*"+jobs[2]+".*0 keys", "restore", restore...)
 	copied.dir = jobs[1]
 	copied.expectBackup(0, "backup "+filepath.Base(jobs[1]), "restore", restore...)
 	rebuilt.expect("user/1\ta\nuser/2\tb\n", "scan")
@@ -96,7 +96,8 @@ func TestBackupCopyStatusJudgesALiveJobWithoutAValidNote(t *testing.T) {
 		require.NoError(t, err)
 	}
 	backupFixture{cli{t: t}, copyURL + "/b"}.expectBackup(0, "", "status", "--max-age", "1h")
-	backupFixture{cli{t: t}, copyURL}.expectBackup(statusBadBackup, "/a has no valid note", "status", "--max-age", "1h")
+	backupFixture{cli{t: t}, copyURL}.expectBackup(statusBadBackup, "/a has no valid metadata file",
+		"status", "--max-age", "1h")
 }
 
 func TestBackupReadersNeedAChoiceBetweenTwoHistories(t *testing.T) {
@@ -146,12 +147,12 @@ func TestBackupCopyRejectsBadInput(t *testing.T) {
 		start + " --copy-to s3://id:" + secret + "@bucket":         "no valid bucket name",
 		start + " --copy-to s3://absent":                           "NoSuchBucket",
 		start + " --copy-to s3://bucket --copy-keep 0":             "must be positive",
-		start + " --copy-to s3://bucket --encrypt-to=":             "not one public age key",
-		start + " --copy-to s3://bucket --encrypt-to age1mistyped": "not one public age key",
-		start + " --copy-to s3://bucket --encrypt-to " + secret:    "has a secret key",
-		"status s3://bucket/empty":                                 "has no copy of a backup",
+		start + " --copy-to s3://bucket --encrypt-to=":             "must be one public age key",
+		start + " --copy-to s3://bucket --encrypt-to age1mistyped": "must be one public age key",
+		start + " --copy-to s3://bucket --encrypt-to " + secret:    "got a secret key",
+		"status s3://bucket/empty":                                 "contains no backup",
 		"export s3://bucket --identity " + secret:                  "not the key itself",
-		"export s3://bucket --identity " + cutKey:                  "not a file of secret keys",
+		"export s3://bucket --identity " + cutKey:                  "must be a file of secret keys",
 		"export s3://bucket --identity " + cutKey + ".absent":      "--identity: open",
 		"export . --identity " + cutKey:                            "only for a URL",
 	} {

@@ -12,17 +12,19 @@ import (
 	"github.com/tikvx/tikvx/app/dump"
 )
 
-const backupExportHelp = `Write a dump of the backup in DIR as its keys were at a moment.
+const backupExportHelp = `Write a dump of the data as it was at a point in time, from the backup in DIR.
 
-"tikvx load --replace" restores that dump, and "tikvx backup restore" does both. The command needs no
-cluster, and an age counts back from the local clock. --prefix, --from and --to select a part of the
-backup's range. Sorting more than 32 MiB of changes takes a file in TMPDIR.
+"tikvx load --replace" restores that dump, and "tikvx backup restore" does both steps. The command needs no
+cluster. A relative time such as 2h counts back from the local clock. --prefix, --from and --to select a part
+of the backup's range. More than 32 MiB of changes are sorted in a file in TMPDIR.
 
-An export has exactly the pairs that the cluster had at the timestamp which it names, or it fails. A
-failed export lacks its last line, and "tikvx load --replace" then changes nothing. Where the backup has
-only the two ends of a segment, the export is at the earlier end, and a message says so. If that is more
-than twice the backup's --every and more than a minute earlier, the export needs --accept-earlier. For
-segments of early releases, which do not record --every, the limit is a minute.`
+The dump contains exactly the pairs that the cluster held at the dump's timestamp, or the export fails. A
+failed export lacks the dump's last line, so "tikvx load --replace" rejects it and changes nothing.
+
+For some keys and periods, the backup records periodic snapshots instead of every commit. The export then
+uses the last snapshot before --at, and says so. It requires --accept-earlier if that snapshot precedes --at
+by more than a minute and by more than twice the backup's --every. For files of early releases, which do not
+record --every, the limit is a minute.`
 
 // backupExportFlags has the flags of the command "backup export", which "backup restore" has too.
 type backupExportFlags struct {
@@ -34,7 +36,7 @@ type backupExportFlags struct {
 func backupExportCommand(t *target) *cobra.Command {
 	var f backupExportFlags
 	cmd := &cobra.Command{
-		Use: "export DIR", Short: "Write a backup's keys at a moment, as a dump", Long: backupExportHelp,
+		Use: "export DIR", Short: "Export a point in time from a backup as a dump", Long: backupExportHelp,
 		Args: oneFolder,
 		Example: "  tikvx backup export /backups/meta --at 2026-05-04T12:00:00Z | tikvx load --replace --yes\n" +
 			"  tikvx backup export /backups/meta --at 2h --prefix user/ -o users.jsonl.gz",
@@ -50,11 +52,11 @@ func (f *backupExportFlags) add(cmd *cobra.Command) {
 	addBackupRangeFlags(cmd, &f.keyRange)
 	addHistoryFlag(cmd, &f.options.WithoutHistory)
 	flags := cmd.Flags()
-	flags.String("at", "", pastTimeHelp+" (default: the newest moment)")
+	flags.String("at", "", "use the data as of "+pastTimeHelp+" (default: the newest data)")
 	flags.BoolVar(&f.options.AcceptMismatch, "accept-mismatch", false,
-		"export a moment although the next base shows that the backup missed changes")
+		"continue even if the backup missed changes around --at,\nso that the data may be wrong")
 	flags.BoolVar(&f.options.AcceptEarlier, "accept-earlier", false,
-		"export the start of a compared segment although that is much earlier than --at")
+		"if the backup has only periodic snapshots around --at, use the\nprevious one even if it is much older")
 }
 
 // parse validates the flags, and completes f.options.
@@ -63,7 +65,7 @@ func (f *backupExportFlags) parse(cmd *cobra.Command, dir string) (err error) {
 		return err
 	}
 	if f.path != "-" && f.path != "" && isInFolder(f.path, dir) {
-		return usageError("--output is in the backup's folder, which is only for the backup's own files")
+		return usageError("--output must not be in the backup's folder")
 	}
 	if f.options.Range, err = parseBackupRange(cmd, &f.keyRange); err != nil {
 		return err
@@ -108,7 +110,7 @@ func (f *backupExportFlags) export(cmd *cobra.Command, t *target, dir string) er
 func (f *backupExportFlags) noteMoment(t *target, report *dump.WriteReport) {
 	at := report.Header.Timestamp
 	if asked := f.options.At; at < asked {
-		t.note("the backup does not have each commit around %s, so the export is %v earlier",
+		t.note("the backup did not record every commit around %s, so the exported data is from %v earlier",
 			formatMoment(asked), asked.Time().Sub(at.Time()))
 	}
 	t.note("exported %s at timestamp %d (%s)", formatKeyCount(report.Keys, false), at, formatMoment(at))

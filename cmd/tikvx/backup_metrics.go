@@ -34,7 +34,7 @@ func (m *backupMetrics) serve(address string, logger *slog.Logger) (stop func(),
 	}
 	_, port, _ := net.SplitHostPort(address) // the port is empty after an error
 	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
-		return nil, usageError("--metrics is neither a port nor host:port")
+		return nil, usageError("--metrics must be a port or host:port")
 	}
 	listener, err := net.Listen("tcp", address)
 	if err != nil {

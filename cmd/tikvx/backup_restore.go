@@ -16,17 +16,17 @@ import (
 	"github.com/tikvx/tikvx/core/key"
 )
 
-const backupRestoreHelp = `Make a range what it was at a moment of the backup in DIR. Stop its writers first.
+const backupRestoreHelp = `Restore a range to a point in time from the backup in DIR. Stop all writes to it first.
 
-The command exports the moment to a private file in TMPDIR. It shows the source and the target, the moment
-that it has reached, and the numbers of keys to add, change and delete. It then asks, and goes on as
-"tikvx load --replace". To finish an interrupted restore, run it again with the timestamp that it has shown.
+The command exports the data to a private file in TMPDIR. It shows the source and target clusters, the time
+of the data, and how many keys it will add, change and delete. After you confirm, it loads the data as
+"tikvx load --replace" does. To finish an interrupted restore, run it again with the shown timestamp as --at.
 
-TMPDIR needs room for the export, which is about as large as the base, and for a copy also for the download
-of the base. The command fails at once if it has less.
+TMPDIR needs space for the export, which is about as large as one full snapshot in the backup. A restore from
+a bucket needs twice that, because it also downloads the snapshot. The command fails at once if there is less.
 
---prefix, --from and --to select a part of the backup's range. An age counts back from the local clock.
---timeout applies to each batch, not to the whole command.`
+--prefix, --from and --to select a part of the backup's range. A relative time such as 2h counts back from the
+local clock. --timeout applies to each batch, not to the whole command.`
 
 // backupRestoreFlags has the flags of the command "backup restore".
 type backupRestoreFlags struct {
@@ -37,7 +37,7 @@ type backupRestoreFlags struct {
 func backupRestoreCommand(t *target) *cobra.Command {
 	f := backupRestoreFlags{load: loadFlags{options: dump.LoadOptions{Replace: true, AnyValueSize: true}}}
 	cmd := &cobra.Command{
-		Use: "restore DIR", Short: "Restore a range to a moment of a backup", Long: backupRestoreHelp, Args: oneFolder,
+		Use: "restore DIR", Short: "Restore a range to a point in time", Long: backupRestoreHelp, Args: oneFolder,
 		Example: "  tikvx backup restore /backups/meta --at 2026-05-04T12:00:00Z\n" +
 			"  tikvx backup restore /backups/meta --at 2h --prefix user/7/ --dry-run",
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, t, args[0]) },

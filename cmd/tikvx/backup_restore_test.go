@@ -79,7 +79,8 @@ func TestBackupStatusFailsAfterTheLossOfTheOldestBase(t *testing.T) {
 	_, stop := f.start("--prefix", "user/", "--every", "10ms", "--base-every", "10ms", "--buffer", "1")
 	stop()
 	require.NoError(t, os.Remove(f.files("base-*")[0]))
-	f.expectBackup(1, "gap: a base is lost.*\n.*the last day has a gap", "status", "--max-age", "1h")
+	f.expectBackup(1, "gap: a full snapshot is missing.*\n.*the backup has a gap within the last 24 hours",
+		"status", "--max-age", "1h")
 }
 
 func TestBackupChangesMarksComparedKeys(t *testing.T) {
@@ -89,8 +90,8 @@ func TestBackupChangesMarksComparedKeys(t *testing.T) {
 	f.expect("", "put", "r1", "a")
 	f.expect("", "put", "s1", "b")
 	stop()
-	require.Regexp(t, `^\S+Z\t\d+\tput\ts1\tb\nby \S+Z\t\d+\tput\tr1\ta\n$`, f.expectBackup(0, "were compared", "changes"))
-	require.Contains(t, f.expectBackup(0, "were compared", "changes", "--json"), `"compared_after":"`)
+	require.Regexp(t, `^\S+Z\t\d+\tput\ts1\tb\nby \S+Z\t\d+\tput\tr1\ta\n$`, f.expectBackup(0, "by comparing", "changes"))
+	require.Contains(t, f.expectBackup(0, "by comparing", "changes", "--json"), `"compared_after":"`)
 
 	stderr, stop := f.start("--all", "--every", "10ms", "--base-every", "10ms")
 	stop()
@@ -106,7 +107,7 @@ func TestBackupExportAcceptsTheTimesOfMessages(t *testing.T) {
 		_, _, stderr := call(t, append([]string{"backup", args[0], f.dir}, args[1:]...)...)
 		messages += stderr
 	}
-	require.Contains(t, messages, "gap: no moment between")
+	require.Contains(t, messages, "gap: no time between")
 	times := regexp.MustCompile(`[\d-]+T[\d:.]+Z`).FindAllString(messages, -1)
 	require.Len(t, times, 4, messages)
 	for _, at := range times {
@@ -126,9 +127,9 @@ func TestBackupStatusWithMaxAgeChecksMoreThanTheAge(t *testing.T) {
 	}{
 		{backup.Status{Position: ago(-time.Minute), LastDump: ago(99 * time.Hour), Gaps: gap(25 * time.Hour)}, "^$"},
 		{backup.Status{Position: ago(0), LastDump: ago(2 * time.Hour), DumpEvery: time.Hour}, "^$"},
-		{backup.Status{Position: ago(0), LastDump: ago(3 * time.Hour), DumpEvery: time.Hour}, "^the last base is"},
+		{backup.Status{Position: ago(0), LastDump: ago(3 * time.Hour), DumpEvery: time.Hour}, "^the last full snapshot"},
 		{backup.Status{Position: ago(-61 * time.Second)}, "in the future"},
-		{backup.Status{Position: ago(0), Gaps: gap(23 * time.Hour)}, "^the last day has a gap$"},
+		{backup.Status{Position: ago(0), Gaps: gap(23 * time.Hour)}, "^the backup has a gap within the last 24 hours$"},
 	} {
 		s := backupStatus{Status: test.status, now: now}
 		require.Regexp(t, test.want, s.problems(ago(time.Hour)).Error())

@@ -18,24 +18,29 @@ import (
 
 const backupRunHelp = `Back up a range of transactional keys to the folder DIR, until the process is interrupted.
 
-The folder gets a base, which is a dump, and then segments with all later changes. The command creates
-DIR, or continues the backup in it. It retries during outages and on a full disk, and logs to standard
-error, also each minute in which it does not advance. SIGTERM or Ctrl-C ends it with a last segment and
-the exit status 0. It ends with an error if DIR is removed, unmounted or replaced.
+The command writes a full snapshot (a "base") at intervals, and records all changes in small files
+("segments"). It creates DIR, or continues the backup that DIR contains. It retries during outages and
+while the disk is full. It logs to standard error, and warns once a minute while it makes no progress.
+On SIGTERM or Ctrl-C it writes a last segment and exits with status 0. It fails if DIR is removed,
+unmounted or replaced.
 
-DIR needs room for --keep and two more bases. Older files are deleted before each base, and when the disk
-is full; if that is not enough, restart with a lower --keep. Checking a base sorts the changes since the
-previous one in TMPDIR, and no base is written while that fails. A large backlog is sorted there too.
+DIR needs space for the files of the --keep period, plus two more bases. Expired files are deleted before
+each base and when the disk is full. If that frees too little space, restart with a lower --keep.
 
-The GC barrier backup-JOB keeps the changes that the folder still lacks, also while the command does not
-run, for at most --max-lag. "tikvx barriers delete" removes the barrier of a backup that is given up.
+The command sets a GC barrier named backup-JOB, where JOB is the backup's ID. The barrier stops garbage
+collection from removing changes that are not backed up yet, for at most --max-lag. It stays when the
+command exits, so remove it with "tikvx barriers delete" if you retire the backup.
 
-With --copy-to, each file is also uploaded to PREFIX/JOB/. A failing bucket never delays the folder, and
-ends the command only at the first start with that URL. If the copy is ahead of the folder, as after a return
-to a disk snapshot, it goes on in a new subfolder.
+With --copy-to, each file is also uploaded to PREFIX/JOB/ in a bucket. Failed uploads never delay the local
+backup, and end the command only at its first start with that URL. If the bucket has newer files than DIR,
+for example because the disk was restored from a snapshot, uploads continue in a new subfolder.
 
-TiKV does not report the keys that "delete-range --all-versions" and "destroy-range" remove. The next base
-finds such a mismatch, and "tikvx backup status" reports it. --timeout applies to each request.`
+TiKV's change feed does not report the keys that "delete-range --all-versions" and "destroy-range" remove.
+Each new base is therefore compared with the recorded changes, and "tikvx backup status" reports a
+difference as a mismatch. This check sorts the changes in TMPDIR, and no base is completed while sorting
+fails. A large backlog of changes is sorted there too.
+
+--timeout applies to each request, not to the whole command.`
 
 // backupRunFlags has the flags of the command "backup run".
 type backupRunFlags struct {
@@ -54,7 +59,7 @@ type backupRunFlags struct {
 func backupRunCommand(t *target) *cobra.Command {
 	f := backupRunFlags{keyRange: rangeFlags{requireExplicit: true}}
 	cmd := &cobra.Command{
-		Use: "run DIR", Short: "Write a range and all its changes to a folder, as a service", Long: backupRunHelp,
+		Use: "run DIR", Short: "Back up a range to a folder continuously", Long: backupRunHelp,
 		Example: "  tikvx backup run /backups/meta --all\n" +
 			"  tikvx backup run /backups/users --prefix user/ --every 5s --keep 30d --metrics 9464",
 		Args: oneFolder,
@@ -62,16 +67,18 @@ func backupRunCommand(t *target) *cobra.Command {
 	}
 	f.keyRange.add(cmd)
 	f.copy.add(cmd)
-	f.parallel.add(cmd, "for a base, ")
+	f.parallel.add(cmd, "for a full snapshot, ")
 	flags, o := cmd.Flags(), &f.options
-	flags.Var(newDurationFlag(&o.Every, backup.DefaultEvery), "every", "`TIME` between two segments")
-	flags.Var(newDurationFlag(&o.DumpEvery, backup.DefaultDumpEvery), "base-every", "`TIME` between two bases")
+	flags.Var(newDurationFlag(&o.Every, backup.DefaultEvery), "every", "`TIME` between two files of changes (segments)")
+	flags.Var(newDurationFlag(&o.DumpEvery, backup.DefaultDumpEvery), "base-every",
+		"`TIME` between two full snapshots (bases)")
 	flags.Var(newDurationFlag(&o.Keep, backup.DefaultKeep), "keep",
-		"`TIME` for which a moment stays restorable; without the flag,\nan existing backup keeps its recorded value")
-	flags.BoolVar(&o.Existing, "existing", false, "fail instead of beginning a new backup, as on a bare mount point")
+		"keep this much `TIME` of history; without the flag,\nan existing backup keeps its previous setting")
+	flags.BoolVar(&o.Existing, "existing", false,
+		"fail if DIR contains no backup yet, for example because\nits disk is not mounted")
 	flags.Var(newDurationFlag(&o.MaxLag, backup.DefaultMaxLag), "max-lag",
-		"longest `TIME` that the backup holds GC back; a longer stop leaves a gap")
-	flags.IntVar(&f.buffer, "buffer", tikvx.DefaultWatchBuffer>>20, "hold at most `N` MiB of changes in each watch")
+		"delay garbage collection by at most this `TIME`; a longer\noutage leaves a period that cannot be restored")
+	flags.IntVar(&f.buffer, "buffer", tikvx.DefaultWatchBuffer>>20, "buffer at most `N` MiB from each change feed")
 	flags.StringVar(&f.metrics, "metrics", "", "serve Prometheus metrics at `ADDRESS` (PORT on 127.0.0.1, or HOST:PORT)")
 	flags.BoolVar(&f.raw, "raw", false, "")
 	flags.Lookup("raw").Hidden = true
@@ -148,7 +155,7 @@ func checkLocalFolder(dir string, log *slog.Logger) error {
 		return nil
 	}
 	if _, err := os.Stat(filepath.Join(dir, "backup.json")); err != nil || s3store.IsURL(dir) {
-		return usageError("DIR must be a local folder; --copy-to takes the URL " + copyURLForm)
+		return usageError("DIR must be a local folder; to upload to a bucket, add --copy-to " + copyURLForm)
 	}
 	log.Warn("DIR looks like a URL, but is a folder on this host; only --copy-to uploads to a bucket")
 	return nil

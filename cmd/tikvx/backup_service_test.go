@@ -34,7 +34,7 @@ func TestBackupCopyReportsRetries(t *testing.T) {
 	f.expect("", "put", "user/1", "a")
 	log, stop := f.start("--prefix", "user/", "--copy-to", copyURL)
 	stop()
-	require.Regexp(t, "is retried.*put .*status 429", log.String())
+	require.Regexp(t, "be retried.*put .*status 429", log.String())
 	require.Contains(t, copied.expectBackup(0, "get .*status 429.*retrying for up to 5m", "export"), "user/1")
 }
 
@@ -60,5 +60,5 @@ func TestBackupBeginsNoJobAtAURL(t *testing.T) {
 	stop()
 	f.dir = "gs://bucket/meta"
 	f.expectBackup(0, "", "status")
-	f.expectBackup(statusUsage, "(?s)is a folder on this host.*needs its own folder", "run", "--all", "--pd", f.pd)
+	f.expectBackup(statusUsage, "(?s)is a folder on this host.*use a new folder", "run", "--all", "--pd", f.pd)
 }

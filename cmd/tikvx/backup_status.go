@@ -18,6 +18,23 @@ import (
 	"github.com/tikvx/tikvx/internal/jsonbytes"
 )
 
+const backupStatusHelp = `Print the source of the backup in DIR, and the time intervals that it can restore.
+
+The command needs no cluster. It also works while the backup runs, and on a duplicate of the folder. In its
+output, a "base" is a full snapshot, a "segment" is a file of changes, and the "position" is the newest time
+that can be restored.
+
+The exit status is 1 if a file is damaged, the backup has missed changes (a "mismatch"), nothing can be
+restored, or --verify finds two conflicting histories.
+
+With --max-age, the exit status is also 1 in these cases:
+  - The position is older than --max-age, or more than a minute in the future.
+  - A period that cannot be restored (a "gap") ended within the last 24 hours.
+  - The newest base is older than twice the backup's --base-every.
+
+In a bucket, old objects may expire. Missing files, gaps and mismatches there do not affect the exit status if
+they precede the position by more than the backup's --keep.`
+
 // backupProblems is the error of "backup status". It lists what is wrong with the backup.
 type backupProblems []string
 
@@ -29,14 +46,8 @@ func backupStatusCommand(t *target) *cobra.Command {
 	var keys keyFlags
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "status DIR", Short: "Print the moments that a backup can restore", Args: oneFolder,
-		Long: "Print the source of the backup in DIR, and the intervals that it can restore. The command needs no\n" +
-			"cluster, and works on a copy of the folder and while the backup runs. The exit status is 1 if a file is\n" +
-			"damaged, an interval has a mismatch, --verify finds two histories, or nothing can be restored.\n\n" +
-			"With --max-age it is also 1 if the position is older than that or more than a minute in the future, if a\n" +
-			"gap has ended within the last day, or if the last base is older than twice the recorded --base-every.\n\n" +
-			"In a copy, missing files, gaps and mismatches are only noted if they lie more than the recorded --keep\n" +
-			"before its position.",
+		Use: "status DIR", Short: "Check a backup, and print the times that it can restore", Args: oneFolder,
+		Long:    backupStatusHelp,
 		Example: "  tikvx backup status /backups/meta --max-age 5m",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, err := keys.parse("--key-format", ""); err != nil {
@@ -77,8 +88,8 @@ func backupStatusCommand(t *target) *cobra.Command {
 	}
 	keys.addFormat(cmd)
 	flags := cmd.Flags()
-	flags.BoolVar(&options.Verify, "verify", false, "read all files to their ends, and check their checksums")
-	flags.String("max-age", "", "fail if the position is before a "+pastTimeHelp)
+	flags.BoolVar(&options.Verify, "verify", false, "read every file completely, and verify its checksum")
+	flags.String("max-age", "", "fail if the newest restorable data is older than\n"+pastTimeHelp)
 	flags.BoolVar(&asJSON, "json", false, "print the result as a JSON object")
 	return cmd
 }
@@ -104,30 +115,31 @@ func (s *backupStatus) problems(oldest tikvx.Timestamp) (problems backupProblems
 		problems = append(problems, fmt.Sprint(n, " files are damaged"))
 	}
 	if slices.ContainsFunc(s.Intervals, func(i backup.Interval) bool { return i.Mismatch && i.Through >= s.Horizon }) {
-		problems = append(problems, "an interval has a mismatch: it lacks changes that the next base has")
+		problems = append(problems, "an interval has a mismatch: the next full snapshot shows that changes were missed")
 	}
 	if slices.ContainsFunc(s.Overlaps, func(o backup.Overlap) bool { return o.Diverged }) {
-		problems = append(problems, "an overlap has two histories that disagree")
+		problems = append(problems, "the backup contains two histories that disagree about the same period")
 	}
 	if s.Position == 0 {
-		problems = append(problems, "no moment can be restored")
+		problems = append(problems, "the backup contains nothing that can be restored")
 	} else if s.Position < oldest {
-		problems = append(problems, "the position is "+s.age(s.Position)+" old, which exceeds --max-age")
+		problems = append(problems, "the newest backed-up data is "+s.age(s.Position)+" old, which exceeds --max-age")
 	}
 	if oldest == 0 || s.Position == 0 {
 		return problems
 	}
 	if ahead := s.Position.Time().Sub(s.now); ahead > time.Minute {
-		problems = append(problems, "the position is "+formatDuration(ahead)+" in the future, so a clock is wrong")
+		problems = append(problems,
+			"the newest backed-up data is "+formatDuration(ahead)+" in the future, so a clock is wrong")
 	}
 	isRecent := func(gap backup.Span) bool {
 		return gap.Before > s.Horizon && s.now.Sub(gap.Before.Time()) < 24*time.Hour
 	}
 	if slices.ContainsFunc(s.Gaps, isRecent) {
-		problems = append(problems, "the last day has a gap")
+		problems = append(problems, "the backup has a gap within the last 24 hours")
 	}
 	if s.DumpEvery != 0 && s.now.Sub(s.LastDump.Time())/2 > s.DumpEvery {
-		problems = append(problems, "the last base is "+s.age(s.LastDump)+" old, which exceeds twice --base-every")
+		problems = append(problems, "the last full snapshot is "+s.age(s.LastDump)+" old, more than twice --base-every")
 	}
 	return problems
 }
@@ -141,7 +153,8 @@ func (s *backupStatus) noteExpired(t *target) {
 	}
 	for _, i := range s.Intervals {
 		if i.Mismatch && i.Through < s.Horizon {
-			t.note("mismatch: %s to %s lacks changes, and is older than --keep", formatStart(i), formatMoment(i.Through))
+			t.note("mismatch: the backup missed changes from %s to %s, but that period is older than --keep",
+				formatStart(i), formatMoment(i.Through))
 		}
 	}
 }
@@ -150,28 +163,29 @@ func (s *backupStatus) noteExpired(t *target) {
 // spans to standard error.
 func (s *backupStatus) note(t *target, keys *keyFlags) {
 	if s.KeyspaceName != "" {
-		t.note("the backup %s is of the keyspace %s", s.Job, escaped(s.KeyspaceName))
+		t.note("the backup %s was taken from the keyspace %s", s.Job, escaped(s.KeyspaceName))
 	}
 	if s.LastDumpKeys >= 0 && s.url == "" {
-		t.note("the last base has %s", formatKeyCount(s.LastDumpKeys, false))
+		t.note("the last full snapshot contains %s", formatKeyCount(s.LastDumpKeys, false))
 	}
 	s.noteExpired(t)
 	for _, gap := range s.Gaps {
 		if gap.Before == s.Intervals[0].From {
-			t.note("gap: a base is lost, so no moment before %s can be restored", formatMoment(gap.Before))
+			t.note("gap: a full snapshot is missing, so no time before %s can be restored", formatMoment(gap.Before))
 			continue
 		}
-		t.note("gap: no moment between %s and %s can be restored", formatMoment(gap.After), formatMoment(gap.Before))
+		t.note("gap: no time between %s and %s can be restored", formatMoment(gap.After), formatMoment(gap.Before))
 	}
 	for _, o := range s.Overlaps {
-		verdict := "an export compares them"
+		verdict := "an export will check that they agree"
 		if o.Diverged {
 			verdict = "they disagree"
 		}
-		t.note("overlap: two runs have recorded %s to %s, and %s", formatMoment(o.From), formatMoment(o.Through), verdict)
+		t.note("overlap: two backup runs both recorded the period from %s to %s, and %s",
+			formatMoment(o.From), formatMoment(o.Through), verdict)
 	}
 	for _, span := range s.Inexact {
-		t.note("inexact: the keys %s have no moment between %s and %s", keys.describeRange(span.Range),
+		t.note("inexact: the keys %s cannot be restored to a time between %s and %s", keys.describeRange(span.Range),
 			formatMoment(span.After), formatMoment(span.Before))
 	}
 }

@@ -110,7 +110,7 @@ func TestBackupRestoresAMoment(t *testing.T) {
 	base, link := f.files("base-*")[0], path+".link"
 	require.NoError(t, os.Link(base, link))
 	for _, output := range []string{base, base + ".new", link} {
-		f.expectBackup(statusUsage, "--output is in the backup's folder", "export", "-o", output)
+		f.expectBackup(statusUsage, "--output must not be in the backup's folder", "export", "-o", output)
 	}
 
 	identity := filepath.Join(f.dir, "backup.json")
@@ -125,7 +125,8 @@ func TestBackupStatusListsWhatExportAccepts(t *testing.T) {
 	t.Parallel()
 	f := newBackupFixture(t, sim.Config{})
 	f.record()
-	out := f.expectBackup(0, "^tikvx: the last base has 2 keys\n$", "status", "--verify", "--max-age", "1h")
+	out := f.expectBackup(0, "^tikvx: the last full snapshot contains 2 keys\n$", "status", "--verify",
+		"--max-age", "1h")
 	found := regexp.MustCompile(`^cluster +7000001\nkeys +from user/ to before user0\nGC barrier +(backup-\w+)\n` +
 		`bases +1\nsegments +2\nsize .*\nlast base .* ago\nposition .* ago\n\nfrom .*\n(\S+) +(\S+) +(\d+) (\d+) +ok\n$`).
 		FindStringSubmatch(out)
@@ -133,8 +134,8 @@ func TestBackupStatusListsWhatExportAccepts(t *testing.T) {
 	for _, at := range found[2:] {
 		f.expectBackup(0, "^tikvx: exported", "export", "--at", at)
 	}
-	out = f.expectBackup(1, "\ntikvx: the position is .* old, which exceeds --max-age\n$", "status", "--json",
-		"--max-age", "2100-01-01T00:00:00Z")
+	out = f.expectBackup(1, "\ntikvx: the newest backed-up data is .* old, which exceeds --max-age\n$",
+		"status", "--json", "--max-age", "2100-01-01T00:00:00Z")
 	require.True(t, json.Valid([]byte(out)), out)
 	require.Contains(t, out, `"last_base_keys":2,"gaps":[],"inexact":[],`)
 	require.Contains(t, out, `"last_base":{"ts":"`+found[4]+`"`)
@@ -204,7 +205,7 @@ func TestBackupOfAllKeysSaysThatAnExportIsEarlier(t *testing.T) {
 	f.expect("", "put", "r1", "a")
 	moment := f.now()
 	stop()
-	f.expectBackup(0, "so the export is .* earlier\n.*exported 0 keys", "export", "--at", moment)
+	f.expectBackup(0, "so the exported data is from .* earlier\n.*exported 0 keys", "export", "--at", moment)
 	f.expectBackup(0, "^tikvx: exported 1 key ", "export")
 }
 
@@ -275,7 +276,7 @@ func TestBackupRejectsBadInput(t *testing.T) {
 		"run NEW --all --pd PD --keep -1h":      `--keep must be positive`,
 		"run NEW --all --pd PD --buffer 0":      `--buffer must be positive`,
 		"run NEW --all --pd PD --max-lag 40s":   `--max-lag must be at least twice --every`,
-		"run NEW --all --pd PD --metrics web":   `--metrics is neither a port nor host:port`,
+		"run NEW --all --pd PD --metrics web":   `--metrics must be a port or host:port`,
 		"run NEW --all --pd RAW":                `raw keys have no continuous backup`,
 		"run NEW --all --pd RAW --raw":          `raw keys have no continuous backup`,
 		"run FOREIGN --all --pd PD":             `not a backup`,
@@ -286,7 +287,7 @@ func TestBackupRejectsBadInput(t *testing.T) {
 		"export FOREIGN":                        `not a backup`,
 		"export FOREIGN --at=":                  `--at is empty`,
 		"export FOREIGN --prefix=":              `no range is named`,
-		"export FOREIGN --at 30000d":            `--at: the time is not after the start of 1970`,
+		"export FOREIGN --at 30000d":            `--at: the time must be after the start of 1970`,
 	} {
 		args := []string{"backup"}
 		for word := range strings.FieldsSeq(line) {
