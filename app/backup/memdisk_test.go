@@ -41,6 +41,8 @@ type memDisk struct {
 type readFault struct {
 	prefix string
 	atOpen bool
+	// isDenied makes Open fail for lack of permission.
+	isDenied bool
 }
 
 // brokenFile is a file whose reads fail.
@@ -203,6 +205,8 @@ func (p *process) Open(name string) (fs.File, error) {
 	switch fault := p.unreadable; {
 	case fault == nil || !strings.HasPrefix(name, fault.prefix):
 		return file, err
+	case fault.isDenied:
+		return nil, fs.ErrPermission
 	case fault.atOpen:
 		return nil, errIO
 	default:

@@ -20,7 +20,7 @@ func forEachReadFault(t *testing.T, test func(*world, *readFault)) {
 				simulate(t, sim.Config{}, func(w *world) {
 					w.opts.Range = watchedKeys
 					w.write(data{"a": "1", "b": "1"})
-					test(w, &readFault{prefix, atOpen})
+					test(w, &readFault{prefix: prefix, atOpen: atOpen})
 				})
 			})
 		}
@@ -98,6 +98,22 @@ func TestLastingReadErrorOnlyDelaysTheNextBase(t *testing.T) {
 		require.Len(w, status.Damaged, 1)
 		require.EqualError(w, status.Damaged[0], baseAt(first).name()+" cannot be read: "+errIO.Error())
 		require.Greater(w, status.LastDump, first)
+	})
+}
+
+func TestFailingComparisonDiscardsNoDump(t *testing.T) {
+	simulate(t, sim.Config{FeedInterval: 5 * time.Second}, func(w *world) {
+		w.opts.Range, w.opts.Every, w.opts.DumpEvery = watchedKeys, 20*time.Second, 20*time.Second
+		w.write(data{"a": "1"})
+		s := w.start()
+		first := w.awaitBase()
+		w.disk.setUnreadable(&readFault{prefix: baseAt(first).name(), isDenied: true})
+		w.destroy("a")
+		moment := w.now()
+		w.await(rereadTimeout+2*time.Minute, "second base", func(p Progress) bool { return p.LastDump > first })
+		w.NoErr(s.stop())
+		w.requireExact(0)
+		w.requireError(moment, ErrMismatch)
 	})
 }
 

@@ -123,13 +123,16 @@ func (r *runner) takeCheckedBase(ctx context.Context) (ports.Timestamp, error) {
 }
 
 // compareBase compares a staged base with the earlier files. If they differ, it publishes a mismatch marker. It also
-// records the mismatch in the base's first line, since a copy of the folder can lack the marker. If the earlier files
-// are damaged or missing, the first line gets uncheckedMember, which asks readers to make the comparison later.
+// records the mismatch in the base's first line, since a copy of the folder can lack the marker. If the comparison
+// keeps failing, the first line gets uncheckedMember, which asks readers to make the comparison later.
 func (r *runner) compareBase(ctx context.Context, base *stagedBase) error {
 	expected, err := r.checksumAt(ctx, base.at)
 	switch {
 	case errors.Is(err, ErrDamaged) || errors.Is(err, ErrGap):
 		r.log.Warn("a base cannot be compared with the files before it, since one is damaged or missing", "error", err)
+		return base.addMember(r.disk, uncheckedMember)
+	case err != nil && ctx.Err() == nil && !r.isFinal(err): // such as a full TempDir, which another dump would not cure
+		r.log.Warn("a base cannot be compared with the files before it", "error", err)
 		return base.addMember(r.disk, uncheckedMember)
 	case err != nil || expected == base.checksum:
 		return err
@@ -261,8 +264,7 @@ func (r *runner) commitBase(ctx context.Context, base stagedBase) error {
 }
 
 // checksumAt returns the checksum of the folder's pairs at a timestamp at which a file ends. It retries errors of the
-// file system for rereadTimeout after the first one, because reporting ErrDamaged leaves a base unchecked or causes a
-// gap, and any other error discards a finished dump.
+// file system for rereadTimeout after the first one, because an error leaves a base unchecked or causes a gap.
 func (r *runner) checksumAt(ctx context.Context, at ports.Timestamp) (sum string, _ error) {
 	var deadline time.Time
 	for backoff := minBackoff; ; {
