@@ -47,7 +47,8 @@ type skippedSpan struct {
 func (c *copier) survey(local catalog) {
 	maps.DeleteFunc(c.sizes, func(e entry, _ int64) bool { return c.objects[e] == nil })
 	files := local.inOrder()
-	for _, e := range files {
+	withNotes := slices.Concat(files, local.notes) // an upload only adds members to a note
+	for _, e := range withNotes {
 		if c.objects[e] != nil && c.sizes[e] == 0 {
 			c.sizes[e] = c.fileSize(e)
 		}
@@ -61,7 +62,7 @@ func (c *copier) survey(local catalog) {
 			sound = append(sound, e)
 		}
 	}
-	c.noteDefects(slices.Concat(files, local.notes))
+	c.noteDefects(withNotes)
 	usable := c.durable().usable(newCatalog(sound))
 	horizon := shift(usable.newest().through, -c.settings.keep)
 	if len(files) > 0 {
@@ -74,9 +75,13 @@ func (c *copier) survey(local catalog) {
 // isSound reports whether the copy has an object without a defect for a file.
 func (c *copier) isSound(e entry) bool { return c.objects[e] != nil && c.defects[e] == nil }
 
-// fileSize returns the size of a file in the folder, or 0 if that is not known.
+// fileSize returns the size of a file in the folder, or 0 if that is not known. A damaged note has no size, since
+// another one is uploaded in its place.
 func (c *copier) fileSize(e entry) int64 {
 	info, err := fs.Stat(c.r.disk, e.name())
+	if err == nil && e.kind == noteKind {
+		_, err = c.reader(c.r.disk).readNote(e.through)
+	}
 	if err != nil {
 		return 0
 	}
@@ -89,10 +94,7 @@ func (c *copier) addObject(e entry, o Object) {
 		c.recent = slices.DeleteFunc(c.recent, func(listed entry) bool { return listed == e })
 		delete(c.defects, e)
 	}
-	c.objects[e], c.sizes[e] = []Object{o}, o.Size
-	if e.kind != noteKind {
-		c.sizes[e] = max(o.Size, c.fileSize(e))
-	}
+	c.objects[e], c.sizes[e] = []Object{o}, max(o.Size, c.fileSize(e))
 	if defect := c.objects.defect(e, c.sizes[e]); defect != nil {
 		c.defects[e] = defect
 		c.noteDefects([]entry{e})
@@ -153,7 +155,9 @@ func (c *copier) report() {
 	var copied Progress
 	files := durable.usable(newCatalog(c.recent))
 	intervals := files.intervals()
-	copied.describe(files.bases, intervals)
+	if len(files.notes) > 0 { // readers need one in place of backup.json
+		copied.describe(files.bases, intervals)
+	}
 	horizon := shift(copied.Position, -c.settings.keep)
 	maps.DeleteFunc(c.skipped, func(_ ports.Timestamp, s skippedSpan) bool { return s.found <= horizon })
 	c.gaps = map[ports.Timestamp]Span{}

@@ -22,6 +22,7 @@ func TestCopyResumesAtANewBaseAfterADefectiveObject(t *testing.T) {
 	}{
 		"empty base": {"/base-", 0, 1}, "cut base": {"/base-", 80, 1}, "archived base": {"/base-", 100, 1},
 		"empty segment": {"/changes-", 0, 1}, "cut segment": {"/changes-", 80, 1}, "empty note": {"/backup-", 0, 0},
+		"cut note": {"/backup-", 80, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulateCopy(t, func(w *world, store *memStore) {
@@ -58,19 +59,21 @@ func TestCopyResumesAtANewBaseAfterADefectiveObject(t *testing.T) {
 }
 
 func TestStoreThatLeavesEmptyObjectsCausesOneBaseAnHour(t *testing.T) {
-	simulateCopy(t, func(w *world, store *memStore) {
-		store.before = func(_ context.Context, op, name string) error {
-			if op == "put" && strings.Contains(name, "base-") {
-				store.set(func() { store.objects[name] = memObject{} })
+	for _, part := range []string{"/base-", "/backup-"} {
+		simulateCopy(t, func(w *world, store *memStore) {
+			store.before = func(_ context.Context, op, name string) error {
+				if op == "put" && strings.Contains(name, part) {
+					store.set(func() { store.objects[name] = memObject{} })
+				}
+				return nil
 			}
-			return nil
-		}
-		s := w.start()
-		time.Sleep(time.Minute)
-		w.NoErr(s.stop())
-		require.Zero(w, w.progress().CopyPosition)
-		require.EqualValues(w, 2, w.progress().Dumps)
-	})
+			s := w.start()
+			time.Sleep(time.Minute)
+			w.NoErr(s.stop())
+			require.Zero(w, w.progress().CopyPosition)
+			require.EqualValues(w, 2, w.progress().Dumps)
+		})
+	}
 }
 
 func TestOutageBeyondTheRetentionCountsAsAGap(t *testing.T) {
