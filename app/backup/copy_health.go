@@ -63,13 +63,29 @@ func (f *folder) checkListing(verify bool) (damaged []*FileError) {
 	return damaged
 }
 
+// availableChain is [catalog.chain], but avoids archived objects if other files reach the moment. It does not avoid an
+// unchecked base, which must be read to show that those files are complete.
+func (f *folder) availableChain(at ports.Timestamp) []entry {
+	isAvailable := func(e entry) bool {
+		return f.copy == nil || !f.copy.objects[e][0].Archived || slices.Contains(f.unchecked, e)
+	}
+	if files := f.without(slices.DeleteFunc(f.inOrder(), isAvailable)...).chain(at); len(files) > 0 {
+		return files
+	}
+	return f.chain(at)
+}
+
 // horizon returns [Status].Horizon. A folder in which a note stands in for backup.json is a downloaded copy.
 func (f *folder) horizon(intervals []Interval) ports.Timestamp {
 	if _, isDownloaded := f.dir.(notedFolder); f.copy == nil && !isDownloaded || len(intervals) == 0 {
 		return 0
 	}
 	for _, e := range slices.Backward(f.notes) {
-		if n, err := f.readNote(e.through); err == nil {
+		switch n, err := f.readNote(e.through); {
+		case err != nil:
+		case n.at < lastOf(f.bases).through: // a lost note may have recorded a longer retention
+			return shift(n.at, -n.keep)
+		default:
 			return shift(intervals[len(intervals)-1].Through, -n.keep)
 		}
 	}

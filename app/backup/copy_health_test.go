@@ -189,3 +189,33 @@ func TestOldMismatchOutlastsItsMarkerAndItsBase(t *testing.T) {
 		require.ErrorIs(w, err, ErrMismatch)
 	})
 }
+
+func TestOlderBaseStandsInForAnArchivedOne(t *testing.T) {
+	simulateCopy(t, func(w *world, store *memStore) {
+		w.copyBases()
+		c, status := w.listedStatus(newArchive(store, baseAt(w.progress().CopyLastDump).name()))
+		require.Equal(w, w.progress().Position, status.Position)
+		got, _, err := export(c, ExportOptions{})
+		w.NoErr(err)
+		require.Equal(w, data{"a": "1", "b": "13"}, got)
+
+		c, _ = w.listedStatus(newArchive(store, "base-"))
+		_, _, err = export(c, ExportOptions{})
+		require.ErrorIs(w, err, ErrStore)
+	})
+}
+
+func TestRetentionOfAnEarlierRunHidesNoGap(t *testing.T) {
+	simulateCopy(t, func(w *world, store *memStore) {
+		w.opts.Keep = time.Second
+		w.copyOnce()
+		w.replaceSource()
+		w.opts.Keep = time.Hour
+		w.copyOnce()
+		time.Sleep(5 * time.Second)
+		w.copyOnce()
+		delete(store.objects, w.copied(store).objects[noteAt(w.progress().LastDump)][0].Name)
+		_, _, err := export(w.copied(store), ExportOptions{})
+		require.ErrorIs(w, err, ErrGap)
+	})
+}

@@ -21,7 +21,7 @@ type ExportProgress struct {
 
 // plan returns the plan for completed options, or false if no files reach their moment.
 func (f *folder) plan(opts *ExportOptions) (ExportPlan, bool) {
-	files := f.chain(opts.At)
+	files := f.availableChain(opts.At)
 	for _, base := range f.bases {
 		if len(files) == 0 && opts.WholeMillisecond && base.through.Physical() == opts.At.Physical() {
 			files = []entry{base}

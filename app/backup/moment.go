@@ -48,7 +48,7 @@ func (f *folder) prepare(ctx context.Context, opts ExportOptions, verifyBase boo
 	at := opts.At
 	var damage error
 	for isFirst := true; ; isFirst = false {
-		files := f.chain(at)
+		files := f.availableChain(at)
 		if len(files) == 0 {
 			return nil, cmp.Or(damage, f.gapError(at))
 		}

@@ -49,6 +49,7 @@ type Status struct {
 	Damaged []*FileError
 	// Horizon is, for a copy, its position minus the Keep in its newest note, and otherwise 0. Objects may expire in any
 	// order, so gaps and mismatches that end before it do not make a copy unhealthy. Exports inside them still fail.
+	// If the newest base has lost its note, Keep counts back from the newest note that remains.
 	Horizon ports.Timestamp
 	// Expired lists the missing, short and archived files and the unreadable notes that only moments before Horizon
 	// need. Damaged omits them.
