@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -127,6 +128,9 @@ func (c *Copy) fetch(ctx context.Context, o Object, d *download) error {
 		_, _ = io.Copy(io.Discard, source) // source records the error
 	}
 	d.size = saved.size
+	if source.err == nil && d.size < o.Size { // not damage, which would make the reader skip the object
+		return fmt.Errorf("the download has %d of %d bytes", d.size, o.Size)
+	}
 	return source.err
 }
 

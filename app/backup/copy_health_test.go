@@ -48,14 +48,20 @@ func TestRecommendedLifecycleRuleLeavesAHealthyCopy(t *testing.T) {
 			}
 			return nil
 		}
-		s, holes := w.start(), 0
+		s, holes, ignored := w.start(), 0, 0
 		time.Sleep(rule)
 		for range 20 {
 			time.Sleep(time.Second)
 			store.expire(rule)
 			c, status := w.listedStatus(store)
 			require.Empty(w, status.Damaged)
-			_, ts, err := export(c, ExportOptions{})
+			_, ts, err := export(c, ExportOptions{Confirm: func(plan ExportPlan) error {
+				if plan.IgnoredGap != (Span{}) {
+					require.Contains(w, status.Gaps, plan.IgnoredGap)
+					ignored++
+				}
+				return nil
+			}})
 			w.NoErr(err)
 			require.Equal(w, status.Position, ts)
 			for _, gap := range status.Gaps {
@@ -66,6 +72,7 @@ func TestRecommendedLifecycleRuleLeavesAHealthyCopy(t *testing.T) {
 		}
 		w.NoErr(s.stop())
 		require.NotZero(w, holes)
+		require.NotZero(w, ignored)
 	})
 }
 
@@ -217,5 +224,15 @@ func TestRetentionOfAnEarlierRunHidesNoGap(t *testing.T) {
 		delete(store.objects, w.copied(store).objects[noteAt(w.progress().LastDump)][0].Name)
 		_, _, err := export(w.copied(store), ExportOptions{})
 		require.ErrorIs(w, err, ErrGap)
+	})
+}
+
+func TestDownloadThatIsShorterThanListedIsNoDamage(t *testing.T) {
+	simulateCopy(t, func(w *world, store *memStore) {
+		w.copyBases()
+		c, _ := w.listedStatus(store)
+		store.objects[c.objects[baseAt(w.progress().CopyLastDump)][0].Name] = memObject{}
+		_, _, err := export(c, ExportOptions{})
+		require.ErrorIs(w, err, ErrStore)
 	})
 }

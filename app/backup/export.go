@@ -86,12 +86,16 @@ func ExportToFile(ctx context.Context, dir fs.FS, file *os.File, opts ExportOpti
 
 // beginExport opens a folder, completes the options, and has the plan confirmed. The caller removes the folder's meter.
 func beginExport(dir fs.FS, opts *ExportOptions) (*folder, error) {
+	wantsNewest := opts.At == 0
 	f, err := openSettled(dir)
 	if err == nil {
 		err = f.complete(opts)
 	}
 	if err == nil && opts.Confirm != nil {
 		if plan, ok := f.plan(opts); ok {
+			if gaps := gapsOf(f.intervals()); wantsNewest && len(gaps) > 0 {
+				plan.IgnoredGap = gaps[len(gaps)-1]
+			}
 			err = opts.Confirm(plan)
 		}
 	}
@@ -126,7 +130,7 @@ func wrap(op string, err error) error {
 	return fmt.Errorf("tikvx: %s: %w", op, err)
 }
 
-var errNoBase = fmt.Errorf("%w: it has no base", ErrGap)
+var errNoBase = fmt.Errorf("%w: it contains no full snapshot", ErrGap)
 
 // complete checks the options of an export, and sets their Range and At if these are zero.
 func (f *folder) complete(opts *ExportOptions) (err error) {
@@ -141,11 +145,11 @@ func (f *folder) complete(opts *ExportOptions) (err error) {
 	case len(intervals) == 0:
 		return errNoBase
 	case len(gapsSince(f.horizon(intervals), gapsOf(intervals))) > 0:
-		return fmt.Errorf("%w: it has a gap, so its source may have been replaced; name a moment", ErrGap)
+		return fmt.Errorf("%w: it has a gap, so its source may have been replaced; specify the time to restore", ErrGap)
 	}
 	opts.At = intervals[len(intervals)-1].Through
 	if opts.At < f.newest().through {
-		return fmt.Errorf("%w: a file is missing after %s, so the newer ones cannot be used; name a moment", ErrGap,
+		return fmt.Errorf("%w: a file is missing after %s, so the newer ones cannot be used; specify a time", ErrGap,
 			describe(opts.At))
 	}
 	return nil

@@ -8,6 +8,9 @@ type ExportPlan struct {
 	DumpBytes, SegmentBytes int64
 	// Partial is set if the export has only a part of the backup's range. The files are read whole all the same.
 	Partial bool
+	// IgnoredGap is the newest gap before [Status].Horizon, if the export has no At. The source may have been replaced
+	// during it. It is zero if there is no such gap.
+	IgnoredGap Span
 }
 
 // ExportProgress is the state of a running export.

@@ -35,6 +35,10 @@ func (m *exportMonitor) attach(opts backup.ExportOptions) backup.ExportOptions {
 	opts.OnProgress = m.show
 	opts.Confirm = func(plan backup.ExportPlan) error {
 		m.plan = plan
+		if gap := plan.IgnoredGap; gap.Before != 0 {
+			m.t.note("the backup has an old gap that ends at %s; if the cluster was replaced then, this is the new "+
+				"cluster's data, and --at %d selects the old one's", gap.Before.Time().UTC().Format(time.RFC3339), gap.After)
+		}
 		if free, isKnown := freeSpace(os.TempDir()); isKnown {
 			return m.checkRoom(free)
 		}
