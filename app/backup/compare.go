@@ -65,7 +65,7 @@ func (f *folder) checkMismatch(ctx context.Context, m *moment, tempDir string) e
 		}
 	}
 	if f.isMismatched(m.base.through, m.at) {
-		return fmt.Errorf("%w: the next base contradicts the files before it", ErrMismatch)
+		return fmt.Errorf("%w: the next full snapshot does not match the recorded changes", ErrMismatch)
 	}
 	return nil
 }

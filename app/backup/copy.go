@@ -21,7 +21,7 @@ const (
 	maxUploadBackoff = 5 * time.Minute
 
 	copyFailing = "the copy is not advancing"
-	baseFailing = "the copy lacks a base, whose upload fails"
+	baseFailing = "the upload of a full snapshot keeps failing"
 )
 
 // copier uploads a run's files to its store.
@@ -210,9 +210,9 @@ func (c *copier) list(ctx context.Context) error {
 		switch {
 		case other == c.subfolder.name:
 		case c.subfolder.since != 0:
-			c.log.Info("the store also has an earlier subfolder of this job, or that of another job", "subfolder", other)
+			c.log.Info("the bucket also contains another subfolder, of this job or of another one", "subfolder", other)
 		default:
-			c.log.Info("the store also has the copy of another job, which this one leaves alone", "job", other)
+			c.log.Info("the bucket also contains the backup of another job, which is left unchanged", "job", other)
 		}
 	}
 	if _, plain := c.objects.count(); plain > 0 && c.Encrypt != nil {
@@ -294,7 +294,7 @@ func (c *copier) uploadInOrder(ctx context.Context, local catalog) (overtaken []
 	return overtaken, nil
 }
 
-var errUnlinked = errors.New("the newest segments follow a damaged or missing file, and wait for the next base")
+var errUnlinked = errors.New("a file is damaged or missing, so uploads resume with the next full snapshot")
 
 func (c *copier) startBase(ctx context.Context, base entry) {
 	c.start(func() func() {
@@ -335,7 +335,7 @@ func (c *copier) settle(e entry, o Object, err error) error {
 		}
 	}
 	c.damaged[e] = true
-	c.log.Warn("the copy skips a damaged file, and the segments that need it", "error", err)
+	c.log.Warn("a damaged file is not uploaded, nor are the changes that depend on it", "error", err)
 	return nil
 }
 

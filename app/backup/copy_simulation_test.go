@@ -48,7 +48,7 @@ func TestCopyIsAShorterBackupAndSurvivesItsHost(t *testing.T) {
 				w.NoErr(trial.run(false, false).stop())
 				trial.checkStates(false)
 				require.Equal(w, w.progress().Position, w.progress().CopyPosition, "the last segment is not copied")
-				require.Regexp(w, "the copy of another job.*"+lost.Job, w.logged())
+				require.Regexp(w, "the backup of another job.*"+lost.Job, w.logged())
 				for _, state := range trial.states {
 					require.Equal(w, before, objectsOf(state, lost.Job))
 				}

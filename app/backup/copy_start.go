@@ -45,7 +45,7 @@ func (r *runner) checkCopy(ctx context.Context, f *folder) error {
 	o := r.opts.Copy
 	recorded, isRecorded := readDestination(r.disk)
 	if isRecorded && (o == nil || o.Name != recorded.name) {
-		r.log.Warn("the store that "+destinationName+" names no longer gets the folder's files", "store", recorded.name)
+		r.log.Warn("the backup is no longer uploaded to the bucket recorded in "+destinationName, "store", recorded.name)
 	}
 	switch {
 	case o == nil:
@@ -84,7 +84,7 @@ func (r *runner) checkCopy(ctx context.Context, f *folder) error {
 
 // errTopLevel refuses a store that is itself the folder of a backup. Readers name that backup by the store alone, which
 // a job's subfolder would make ambiguous.
-var errTopLevel = errors.New("the store has the files of a backup at its top level; the copy needs another prefix")
+var errTopLevel = errors.New("the bucket has backup files directly under this prefix; choose another prefix")
 
 // checkEncryption returns [ErrEncrypted] if a job's uploads would be plain by mistake. A job that already has a plain
 // copy is not affected by other jobs.

@@ -19,7 +19,7 @@ import (
 // subfolderName is the folder's record of such a move.
 const subfolderName = "subfolder.json"
 
-var errAwaitingBase = errors.New("the new subfolder waits for its first base")
+var errAwaitingBase = errors.New("uploads to the new subfolder begin with the next full snapshot")
 
 // subfolder is the part of the store that a job writes to.
 type subfolder struct {
@@ -103,8 +103,8 @@ func (c *copier) moveIfRolledBack(ctx context.Context, objects objectSet) error 
 	if err := c.r.publishJSON(subfolderName, moved.members()); err != nil {
 		return err
 	}
-	c.log.Warn("the copy has segments that the folder lacks, as after a return to a disk snapshot; "+
-		"restore their moments from the old subfolder, since the copy goes on in a new one",
+	c.log.Warn("the bucket has changes that the folder lacks, perhaps because the disk was restored from a snapshot; "+
+		"they stay restorable from the old subfolder, and uploads continue in a new one",
 		"old", c.subfolder.name, "through", describe(newest.through), "new", moved.name)
 	c.subfolder = moved
 	return nil

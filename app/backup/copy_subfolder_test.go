@@ -14,7 +14,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 )
 
-const moveWarning = "the copy has segments that the folder lacks"
+const moveWarning = "the bucket has changes that the folder lacks"
 
 // The property of [copyTrial] for a host that returns from an earlier snapshot of its cluster and its folder. With even
 // seeds, the store is down for the whole first run after that.
@@ -98,8 +98,8 @@ func TestEachReturnToASnapshotGetsOneSubfolderAndABase(t *testing.T) {
 			require.Empty(w, status.Damaged)
 			require.Equal(w, 1, status.Dumps)
 		}
-		require.Regexp(w, "an earlier subfolder of this job.*"+w.progress().Job, w.logged())
-		require.NotContains(w, w.logged(), "the copy of another job")
+		require.Regexp(w, "another subfolder, of this job.*"+w.progress().Job, w.logged())
+		require.NotContains(w, w.logged(), "the backup of another job")
 	})
 }
 

@@ -13,7 +13,7 @@ import (
 
 func TestRunWarnsOfACopyThatItLeavesBehind(t *testing.T) {
 	simulateCopy(t, func(w *world, _ *memStore) {
-		const warning = "no longer gets the folder's files"
+		const warning = "no longer uploaded to the bucket"
 		for i, run := range []struct {
 			copy     *CopyOptions
 			warnings int

@@ -13,8 +13,8 @@ import (
 // This file keeps what the copier knows of the copy's health, and reports it.
 
 const (
-	objectsDamaged = "the copy has short or archived objects, and resumes at a later base"
-	copyHasGap     = "the copy has a gap, whose moments it cannot restore"
+	objectsDamaged = "the bucket has truncated or archived objects; the copy resumes at a later full snapshot"
+	copyHasGap     = "the copy has a gap: this period cannot be restored from the bucket"
 )
 
 // copyHealth is what the copier has concluded from its last listing and its uploads.

@@ -151,7 +151,7 @@ func TestCopySkipsDamagedAndForeignFiles(t *testing.T) {
 				w.awaitCopy() // through a new base, long before one is due
 				w.NoErr(s.stop())
 				require.Empty(w, store.called("put", bad.name()))
-				require.Contains(w, w.logged(), "skips a damaged file")
+				require.Contains(w, w.logged(), "a damaged file is not uploaded")
 				status := inspect(w, w.copied(store))
 				require.Empty(w, status.Damaged)
 				require.Len(w, status.Gaps, 1)

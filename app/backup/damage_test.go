@@ -216,7 +216,7 @@ func TestDamageNeverGivesAWrongExport(t *testing.T) {
 				require.False(t, isRestorable(steps, victim, at), "at %d: %v", at, err)
 			}
 			if err != nil || ts == at {
-				require.Equal(t, err == nil, isClean(status, at), "the status contradicts the export at %d: %v", at, err)
+				require.Equal(t, err == nil, isClean(status, at), "the status does not match the export at %d: %v", at, err)
 			}
 		}
 		if pairs, ts, err := export(files, ExportOptions{}); err == nil {

@@ -13,10 +13,10 @@ var (
 	ErrNoBackup = errors.New("the folder is not a backup")
 	// ErrFolderLost means that the folder of a running backup was removed, unmounted or replaced: its backup.json or its
 	// lock is gone, or is another's.
-	ErrFolderLost = errors.New("the folder is no longer that of this backup")
+	ErrFolderLost = errors.New("the backup's folder was removed, unmounted or replaced")
 	// ErrGap means that the folder's files do not reach a moment: it lies before the oldest base, in a gap, or beyond the
 	// position.
-	ErrGap = errors.New("the backup does not have this moment")
+	ErrGap = errors.New("the backup cannot restore this point in time")
 	// ErrInexact means that a moment lies so far inside a compared segment that its export needs
 	// [ExportOptions].AcceptEarlier. Such an error also matches ErrGap.
 	ErrInexact = errors.New("the export would be much earlier")

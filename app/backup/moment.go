@@ -83,7 +83,7 @@ func (f *folder) gapError(at ports.Timestamp) error {
 	intervals := f.intervals()
 	for i := len(intervals) - 1; i >= 0; i-- {
 		if end := intervals[i].Through; end < at {
-			return fmt.Errorf("%w: the last one before it is %s", ErrGap, describe(end))
+			return fmt.Errorf("%w: the nearest earlier time that it can restore is %s", ErrGap, describe(end))
 		}
 	}
 	if len(intervals) == 0 {
@@ -101,7 +101,7 @@ func (f *folder) collect(ctx context.Context, m *moment, segments []entry, accep
 		err := f.read(ctx, s, func(r *fileReader) error {
 			if compared := r.segment.compared; m.at < s.through && compared.covers(m.keys) {
 				if compared.isTooEarly(s.after, m.at) && !acceptEarlier {
-					refusal = fmt.Errorf("%w: %w, by %v: it has only the moments %s and %s of %s", ErrGap, ErrInexact,
+					refusal = fmt.Errorf("%w: %w, by %v: it has only snapshots at %s and %s of %s", ErrGap, ErrInexact,
 						m.at.Time().Sub(s.after.Time()).Round(time.Second), describe(s.after), describe(s.through),
 						compared.describeKeys(f.keys))
 				}

@@ -88,7 +88,7 @@ func TestLastingReadErrorOnlyDelaysTheNextBase(t *testing.T) {
 		w.disk.setUnreadable(&readFault{prefix: baseAt(first).name()})
 		w.await(rereadTimeout+2*time.Minute, "second base", func(p Progress) bool { return p.LastDump > first })
 		w.NoErr(s.stop())
-		require.Contains(w, w.logged(), "a base cannot be compared")
+		require.Contains(w, w.logged(), "snapshot cannot be checked")
 
 		dir := &process{memDisk: w.disk}
 		got, _, err := export(dir, ExportOptions{})
@@ -141,7 +141,7 @@ func TestUncheckedBaseIsComparedOnceTheFilesAreBack(t *testing.T) {
 			w.NoErr((&process{memDisk: w.disk}).remove(lost))
 			second := w.awaitBase()
 			w.NoErr(s.stop())
-			require.Contains(w, w.logged(), "a base cannot be compared")
+			require.Contains(w, w.logged(), "snapshot cannot be checked")
 			w.requireExport(ExportOptions{At: moment}, data{"a": "1", "b": "1"}) // like a moment after the last base
 
 			files = w.disk.copy()

@@ -156,7 +156,7 @@ func (r *runner) run(ctx, work context.Context, abort func()) (err error) {
 		}
 	}
 	if !r.isComplete {
-		r.log.Warn("the backup could not reach the present before its stop; the next run continues at its position")
+		r.log.Warn("the backup stopped before it had caught up; the next run continues where it left off")
 	}
 	r.log.Info("the backup has stopped", "position", describe(r.position))
 	return nil
@@ -199,7 +199,7 @@ func (r *runner) repair(ctx context.Context, cause error) error {
 		r.repairBackoff = min(max(2*r.repairBackoff, r.opts.Every), r.opts.DumpEvery)
 	}()
 	if errors.Is(cause, errUnproven) {
-		r.log.Warn("the GC barrier has vanished or moved; the backup compares the source with its files")
+		r.log.Warn("the GC barrier has vanished or moved; checking that the cluster still matches the backup")
 		cause = r.verifySource(ctx)
 	}
 	if !needsRepair(cause) {
@@ -253,7 +253,7 @@ func (r *runner) backOff(ctx context.Context, backoff *time.Duration, err error)
 	r.mu.Lock()
 	r.failure = err
 	r.mu.Unlock()
-	r.log.Warn("the backup tries again", "backoff", *backoff, "error", err)
+	r.log.Warn("a step of the backup failed and will be retried", "backoff", *backoff, "error", err)
 	_ = sleep(ctx, *backoff)
 	*backoff = min(2**backoff, maxBackoff)
 }

@@ -69,7 +69,7 @@ func (r *runner) watch(ctx context.Context, keys app.KeyRange, after ports.Times
 			}
 			b.changes.Close()
 			if err != nil && isOpen && ctx.Err() == nil {
-				r.log.Warn("the backlog cannot be read in parts; the stores will send it once for each full buffer", "error", err)
+				r.log.Warn("the backlog cannot be read in parts; TiKV will resend it each time the buffer fills", "error", err)
 			}
 			undivided = b.through
 		}
@@ -166,7 +166,7 @@ const timestampLen = 8
 func (b *backlog) readParts(ctx context.Context, keys app.KeyRange, after ports.Timestamp, seen *traffic) error {
 	parts := b.split(ctx, keys, after, seen)
 	if len(parts) == 1 {
-		b.log.Warn("the backlog of one key exceeds the watch's buffer; the stores will send it once for each full buffer")
+		b.log.Warn("the backlog of one key exceeds the watch's buffer; TiKV will resend it each time the buffer fills")
 	}
 	for _, part := range parts {
 		if err := b.read(ctx, part, after, len(parts) > 1); err != nil {

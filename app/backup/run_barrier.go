@@ -101,7 +101,7 @@ func (r *runner) claimBarrier(ctx context.Context, ts ports.Timestamp) error {
 		if err := r.publishJSON(settingsName, renamed.members()); err != nil {
 			return err
 		}
-		r.log.Warn("a second writer, probably on a copy of the folder, moves the GC barrier; the backup takes a new one",
+		r.log.Warn("another backup, probably in a duplicate of this folder, uses the same GC barrier; creating a new one",
 			"shared", r.settings.barrier, "barrier", renamed.barrier)
 		r.settings = renamed
 		r.barrier = newBarrier(r, baseAt(ts))

@@ -49,7 +49,7 @@ func (r *runner) startBaseIfDue(ctx context.Context) {
 		r.prune(ctx, due)
 		t.at, t.err = r.takeCheckedBase(ctx)
 		if t.err != nil && ctx.Err() == nil {
-			r.log.Warn("a base has failed, and will be taken again", "error", t.err)
+			r.log.Warn("a full snapshot failed and will be retried", "error", t.err)
 		}
 	}()
 }
@@ -129,7 +129,7 @@ func (r *runner) compareBase(ctx context.Context, base *stagedBase) error {
 	expected, err := r.checksumAt(ctx, base.at)
 	switch {
 	case errors.Is(err, ErrDamaged) || errors.Is(err, ErrGap):
-		r.log.Warn("a base cannot be compared with the files before it, since one is damaged or missing", "error", err)
+		r.log.Warn("the new full snapshot cannot be checked, since an earlier file is damaged or missing", "error", err)
 		return base.addMember(r.disk, uncheckedMember)
 	case err != nil && ctx.Err() == nil && !r.isFinal(err): // such as a full TempDir, which another dump would not cure
 		r.log.Warn("a base cannot be compared with the files before it", "error", err)
@@ -140,7 +140,7 @@ func (r *runner) compareBase(ctx context.Context, base *stagedBase) error {
 	if _, err := publish(r.disk, markerAt(base.at).name(), func(io.Writer) error { return nil }); err != nil {
 		return err
 	}
-	r.log.Warn("a base contradicts the files before it: the change feed has omitted changes since the previous base",
+	r.log.Warn("the new full snapshot does not match the recorded changes: the change feed has omitted some",
 		"at", describe(base.at))
 	if _, err := r.survey(ctx, markerAt(base.at), func(p *Progress) { p.Mismatches++ }); err != nil {
 		return err
@@ -199,7 +199,7 @@ func (r *runner) startAnew(ctx context.Context) error {
 func (r *runner) present(ctx context.Context) (ports.Timestamp, error) {
 	now, err := r.db.Timestamp(ctx)
 	if err == nil && now <= r.position+1 {
-		err = fmt.Errorf("PD's clock is behind the position, at %s", describe(now))
+		err = fmt.Errorf("PD's clock, at %s, is behind the newest data in the backup", describe(now))
 	}
 	return now, err
 }
@@ -230,7 +230,7 @@ func (r *runner) takeStartingBase(ctx context.Context) error {
 	}
 	defer discard(r.disk, baseAt(now).name())
 	if err := r.barrier.check(ctx); err != nil {
-		return fmt.Errorf("the source was replaced during a base, or a base takes longer than the maximum lag: %w", err)
+		return fmt.Errorf("a full snapshot took longer than the maximum lag, or the cluster was replaced meanwhile: %w", err)
 	}
 	if err := r.commitBase(ctx, base); err != nil {
 		return err

@@ -52,12 +52,12 @@ func (r *runner) checkFolder() (*folder, error) {
 	f, err := openFolder(r.disk)
 	switch {
 	case r.opts.Existing && (errors.Is(err, ErrNoBackup) || errors.Is(err, fs.ErrNotExist)):
-		return nil, fmt.Errorf("%w: it has no %s, and a new backup is not to begin", ErrNoBackup, identityName)
+		return nil, fmt.Errorf("%w: it has no %s, and an existing backup is required", ErrNoBackup, identityName)
 	case errors.Is(err, ErrNoBackup):
 		list, err := fs.ReadDir(r.disk, ".")
 		for _, item := range list {
 			if name := item.Name(); name != "lost+found" && name != lockName && name != identityName+partialSuffix {
-				return nil, fmt.Errorf("%w: it has no %s, and other files such as %q", ErrNoBackup, identityName, name)
+				return nil, fmt.Errorf("%w: it has no %s, but contains other files such as %q", ErrNoBackup, identityName, name)
 			}
 		}
 		return nil, err

@@ -107,6 +107,6 @@ func (r *runner) completeMetadata(ctx context.Context, f *folder) {
 		err = r.publishJSON(noteAt(n.at).name(), n.members())
 	}
 	if err != nil {
-		r.log.Warn("the backup cannot record its settings or a note", "error", err)
+		r.log.Warn("the backup cannot write its settings or a metadata file", "error", err)
 	}
 }

@@ -51,7 +51,7 @@ func (r *runner) stageBase(ctx context.Context, at ports.Timestamp) (stagedBase,
 			"first", report.Omitted[0].Reason)
 	}
 	if err == nil && report.OtherKindInRange {
-		r.log.Warn("the range also has raw keys, which the backup lacks")
+		r.log.Warn("the range also has raw keys, which are not backed up")
 	}
 	return stagedBase{at: at, checksum: report.Checksum, firstLine: head.line, keys: report.Keys, size: size}, err
 }

@@ -114,7 +114,7 @@ func (r *runner) survey(ctx context.Context, published entry, count func(*Progre
 	}
 	isBroken := len(files) == 0 && before != 0
 	if isBroken || v.chainBase != 0 && v.chainBase < before {
-		r.log.Warn("a base or a segment is gone from the folder; the backup takes a new base")
+		r.log.Warn("a backup file is gone from the folder; taking a new full snapshot")
 	}
 	intervals := f.intervals()
 	if len(f.segments) > largeFolder {

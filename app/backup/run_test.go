@@ -127,7 +127,7 @@ func TestOutageDelaysTheBackupButNotItsStop(t *testing.T) {
 		began := time.Now()
 		w.NoErr(s.stop())
 		require.LessOrEqual(w, time.Since(began), stopTimeout)
-		require.Contains(w, w.logged(), "could not reach the present")
+		require.Contains(w, w.logged(), "stopped before it had caught up")
 
 		s = w.start()
 		time.Sleep(time.Minute)
@@ -135,7 +135,7 @@ func TestOutageDelaysTheBackupButNotItsStop(t *testing.T) {
 		w.catchUp()
 		w.NoErr(s.stop())
 		w.requireExport(ExportOptions{}, data{"a": "1", "r": "1"})
-		require.Equal(w, 1, strings.Count(w.logged(), "could not reach the present"))
+		require.Equal(w, 1, strings.Count(w.logged(), "stopped before it had caught up"))
 	})
 }
 

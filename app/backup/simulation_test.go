@@ -115,7 +115,7 @@ func (w *trial) run(collects bool) {
 	require.Len(w, status.Intervals, 1, w.logged())
 	require.GreaterOrEqual(w, status.Position, last, "the last segment is missing")
 	require.NotContains(w, w.logged(), "has a gap")
-	require.NotContains(w, w.logged(), "contradicts")
+	require.NotContains(w, w.logged(), "does not match")
 	require.NotContains(w, w.logged(), "ignores barriers")
 	for range 5 {
 		w.exportSome()

@@ -71,7 +71,7 @@ var (
 	ErrStore = errors.New("the copy is not accessible")
 	// ErrEncrypted means that [CopyOptions].Encrypt is nil, although the job's copy is encrypted. A job without a copy
 	// gets it if that of any other job in the store is encrypted.
-	ErrEncrypted = errors.New("the store has an encrypted copy, and gets no plain uploads")
+	ErrEncrypted = errors.New("the bucket contains an encrypted backup, so uploads must be encrypted")
 	// ErrKey means that an object is encrypted, and [ReadOptions].Decrypt is nil or lacks its key.
 	ErrKey = errors.New("the key of the encrypted copy is missing")
 )

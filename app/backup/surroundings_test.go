@@ -238,7 +238,7 @@ func (s *surroundings) requireRecovery() {
 		require.Equal(s, status.Position, p.Position)
 		require.Equal(s, status.Barrier, p.Barrier)
 		require.Len(s, status.Gaps, int(p.FolderGaps))
-		require.NotContains(s, x.logged(), "contradicts")
+		require.NotContains(s, x.logged(), "does not match")
 		require.False(s, names[p.Barrier], "two backups share a barrier")
 		require.True(s, len(s.sites) > 1 || p.Barrier == barrierPrefix+p.Job, "a single backup has changed its barrier")
 		names[p.Barrier] = true

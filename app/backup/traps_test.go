@@ -282,7 +282,7 @@ func TestReplacedSourceLeavesAGap(t *testing.T) {
 	for name, replace := range map[string]func(*world, *service) *service{
 		"running": func(w *world, s *service) *service { w.replaceSource(); return s },
 		"stopped": func(w *world, s *service) *service { return restart(w, s, w.replaceSource) },
-		"during a base": func(w *world, s *service) *service {
+		"replaced meanwhile": func(w *world, s *service) *service {
 			return restart(w, s, func() {
 				w.opts.DumpEvery = time.Second
 				w.onceAt("create", "base", 0, w.replaceSource)

@@ -30,7 +30,7 @@ func TestCopyOfTheFolderStarvesNeitherBackup(t *testing.T) {
 			}
 			w.NoErr(first.stop())
 			w.NoErr(second.stop())
-			require.Equal(w, 1, strings.Count(w.logged(), "a second writer"))
+			require.Equal(w, 1, strings.Count(w.logged(), "uses the same GC barrier"))
 			require.NotEqual(w, w.status().Barrier, other.status().Barrier)
 			require.Zero(w, w.progress().Gaps+other.progress().Gaps)
 		})

@@ -71,7 +71,7 @@ func TestBackupCopyRestoresAfterTheHostIsLost(t *testing.T) {
 	}, time.Minute, 50*time.Millisecond)
 	log, stop := rebuilt.start(flags...)
 	stop()
-	require.Contains(t, log.String(), "the copy of another job")
+	require.Contains(t, log.String(), "the backup of another job")
 	out := copied.expectBackup(0, "", "status", "--max-age", formatMoment(tikvx.TimestampAt(between)))
 	jobs := regexp.MustCompile(`(?s)copy +(\S+).*its keys +1\n.*copy +(\S+).*its keys +0\n`).FindStringSubmatch(out)
 	require.NotNil(t, jobs, out)

@@ -100,7 +100,7 @@ func TestBackupRestoresAMoment(t *testing.T) {
 	f.expect("other\t0\nuser/1\ta\nuser/2\tb\nuser/3\tc\n", "scan")
 
 	path := filepath.Join(t.TempDir(), "part.jsonl.gz")
-	f.expectBackup(statusUsage, "does not have this moment.*backup status", "export", "--at", "1d", "-o", path)
+	f.expectBackup(statusUsage, "cannot restore this point in time.*backup status", "export", "--at", "1d", "-o", path)
 	require.NoFileExists(t, path)
 	f.expectBackup(0, "exported 1 key ", "export", "--from", "user/1", "--to", "user/3", "-o", path)
 	saved, err := os.ReadFile(path)
@@ -266,7 +266,7 @@ func TestBackupRejectsBadInput(t *testing.T) {
 		"restore FOREIGN --pd PD -o -":          `--output needs a file`,
 		"changes FOREIGN":                       `not a backup`,
 		"changes FOREIGN --since 1h --until 2h": `--until is before --since`,
-		"run NEW --all --pd PD --existing":      `a new backup is not to begin`,
+		"run NEW --all --pd PD --existing":      `an existing backup is required`,
 		"run --all":                             `usage: tikvx backup run DIR`,
 		"run NEW --pd PD":                       `no range is named`,
 		"run NEW --all":                         `no cluster is named`,

@@ -119,7 +119,7 @@ func TestLargeBackupSettles(t *testing.T) {
 			Range: zoneRange, Buffer: buffer, TempDir: z.TempDir(), Logger: slog.New(slog.NewTextHandler(&o, nil)),
 		}))
 		log, _ := o.said()
-		require.NotRegexp(z, "needed_buffer|could not reach the present", log)
+		require.NotRegexp(z, "needed_buffer|stopped before it had caught up", log)
 		require.GreaterOrEqual(z, o.registrations.Load(), int64(z.regions))
 		require.Equal(z, <-settled, o.registrations.Load(), "no region is registered again")
 	})
