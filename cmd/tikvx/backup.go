@@ -160,8 +160,8 @@ func explainBackup(dir string, err error) error {
 	case errors.Is(err, backup.ErrInexact):
 		return usageError(text("; pass one of these two times to --at, or add --accept-earlier"))
 	case errors.Is(err, backup.ErrDiverged):
-		return usageError(text("; to ignore one history, pass its file to --without-history. If a disk was restored " +
-			"from a snapshot, the history that ends first contains the lost writes"))
+		return usageError(text("; to ignore one history, pass its file to --without-history. To recover writes " +
+			"that were lost when a disk was restored from a snapshot, ignore the history that ends last"))
 	case errors.Is(err, backup.ErrGap):
 		return usageError(text(`; "tikvx backup status" lists the times that --at accepts`))
 	case errors.Is(err, backup.ErrMismatch):

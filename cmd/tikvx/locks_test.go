@@ -42,7 +42,7 @@ func TestLocksAndVersionsCommands(t *testing.T) {
 	status, out, stderr = call(t, "versions", "k", "--pd", pd)
 	require.Zero(t, status, stderr)
 	require.Regexp(t, `^committed +timestamp +transaction +change +value\n\S+Z +\d+ +\d+ +put +2\\n\n\S+Z .* 1\n$`, out)
-	require.Regexp(t, `^tikvx: the transaction \d+ has locked the key since `, stderr)
+	require.Regexp(t, `^tikvx: the key is locked by transaction \d+, which began at `, stderr)
 	require.NoError(t, tx.Rollback(t.Context()))
 	require.NoError(t, db.Close(t.Context()))
 	u.expect("", "del", "k")

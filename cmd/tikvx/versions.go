@@ -44,7 +44,7 @@ func printVersions(ctx context.Context, db *tikvx.Client, t *target, key []byte,
 			return err
 		}
 		for _, k := range expandSharedLock(&l) {
-			t.note("the transaction %d has locked the key since %s", k.StartTS, formatTime(k.StartTS))
+			t.note("the key is locked by transaction %d, which began at %s", k.StartTS, formatTime(k.StartTS))
 		}
 	}
 	if len(versions) == 0 {
