@@ -3,6 +3,7 @@ package run
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -23,29 +24,31 @@ const (
 // attemptTimeouts range from less than any round trip to more than an ordinary one.
 var attemptTimeouts = [...]time.Duration{10 * time.Microsecond, time.Millisecond, 20 * time.Millisecond}
 
-// limitOptions returns the limits of the next client, and the checker of its store limit if it has one. The values
-// come from the seed, so that they do not shift the chooser's decisions.
+// limitOptions returns the limits of the next client, and the checker of its slots if it has a store limit or its
+// stores are overloaded. The values come from the seed, so that they do not shift the chooser's decisions.
 func (r *simulation) limitOptions() (opts []app.ClientOption, checker *slotChecker) {
 	seed, nth := r.report.Seed, uint64(len(r.opened))
-	if nth == 1 { // the setup client is 0
-		return nil, nil
-	}
-	if seed%attemptTimeoutSeeds == attemptTimeoutRemainder {
+	isFirst := nth == 1 // the setup client is 0
+	if !isFirst && seed%attemptTimeoutSeeds == attemptTimeoutRemainder {
 		d := attemptTimeouts[(seed/attemptTimeoutSeeds+nth)%uint64(len(attemptTimeouts))]
 		opts = append(opts, app.WithTxnDefaults(app.AttemptTimeout(d)))
 	}
-	if seed%storeLimitSeeds == storeLimitRemainder {
-		checker = &slotChecker{
-			Visitor: &r.triples, observer: r.observer, limit: 1 + int((seed/storeLimitSeeds+nth)%3),
-			inFlight: map[ports.StoreID]int{}, queued: map[callAddress]*queueTime{},
-			sentAt: map[*sim.Attempt]ports.Instant{}, lanes: map[ports.StoreID]*[sm.Lanes]laneState{},
-		}
-		opts = append(opts, app.WithStoreLimit(checker.limit), app.WithVisitor(checker))
+	slots := math.MaxInt
+	if !isFirst && seed%storeLimitSeeds == storeLimitRemainder {
+		slots = 1 + int((seed/storeLimitSeeds+nth)%3)
+		opts = append(opts, app.WithStoreLimit(slots))
+	} else if !r.overloaded() {
+		return opts, nil
 	}
-	return opts, checker
+	checker = &slotChecker{
+		Visitor: &r.triples, observer: r.observer, limit: slots,
+		inFlight: map[ports.StoreID]int{}, queued: map[callAddress]*queueTime{},
+		sentAt: map[*sim.Attempt]ports.Instant{}, lanes: map[ports.StoreID]*[sm.Lanes]laneState{},
+	}
+	return append(opts, app.WithVisitor(checker)), checker
 }
 
-// slotChecker checks the store limit of one client:
+// slotChecker checks the store limit and the windows of one client:
 //
 //   - the requests in flight to a store never exceed the limit;
 //   - the requests that are exempt do not wait;
