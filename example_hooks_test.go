@@ -99,8 +99,10 @@ func ExampleWithFlightRecorder() {
 	fmt.Println(tikvx.OutcomeOf(db.Update(short, put, tikvx.TwoPhaseOnly())))
 	servers.Do(func(w *sim.World) { w.Heal() })
 
-	// The events also name times, stores, regions and transactions.
-	events := regexp.MustCompile(`request \w+|commit unknown`).FindAllString(report.String(), -1)
+	// The report also names times, stores, regions and transactions. It may include background work, such as the requests
+	// that resolve this transaction's locks, so this prints only the steps of the commit.
+	untilOutcome := strings.SplitAfter(report.String(), "commit unknown")[0]
+	events := regexp.MustCompile(`request (Prewrite|Commit)|commit unknown`).FindAllString(untilOutcome, -1)
 	fmt.Println(strings.Join(slices.Compact(events), "\n"))
 	// Output:
 	// unknown
