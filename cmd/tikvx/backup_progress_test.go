@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/app/backup"
 )
 
@@ -26,6 +27,19 @@ func TestBackupExportNeedsRoomForWhatGoesToTMPDIR(t *testing.T) {
 	confirm := (&exportMonitor{isCopy: true}).attach(backup.ExportOptions{}).Confirm
 	require.NoError(t, confirm(whole))
 	require.ErrorContains(t, confirm(backup.ExportPlan{DumpBytes: 1 << 60}), "need about 1048576.0 TiB, but")
+}
+
+func TestBackupExportMentionsAnIgnoredGap(t *testing.T) {
+	var stderr strings.Builder
+	m := exportMonitor{t: &target{}}
+	m.t.stderr = &stderr
+	confirm := m.attach(backup.ExportOptions{}).Confirm
+	require.NoError(t, confirm(backup.ExportPlan{}))
+	require.Empty(t, stderr.String())
+
+	end := tikvx.TimestampAt(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC))
+	require.NoError(t, confirm(backup.ExportPlan{IgnoredGap: backup.Span{After: 42, Before: end}}))
+	require.Regexp(t, "old gap that ends at 2026-03-01T12:00:00Z; .* --at 42 selects", stderr.String())
 }
 
 func TestBackupRestoreShowsItsDownload(t *testing.T) {

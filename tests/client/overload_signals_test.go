@@ -12,6 +12,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/query"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -90,15 +91,26 @@ func loadScan(ctx context.Context, db *app.Client, n int) error {
 	return err
 }
 
+func loadPlan(ctx context.Context, db *app.Client, n int) error {
+	snap, err := db.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	plan := query.Plan{Kind: query.PlanDAG, Data: b(sim.PlanAscending)}
+	return loopError(query.Coprocess(ctx, snap, plan, []ports.KeyRange{app.PrefixRange(loadKey(n, 0))}))
+}
+
 // The same growing delay is a signal for gets, but not for requests that may take any time.
 func TestOverloadIsAssumedOnlyForBriefRequests(t *testing.T) {
 	for verb, call := range map[ports.Verb]loadCall{
 		ports.VerbGet: loadGet, ports.VerbPessimisticLock: loadLock, ports.VerbScan: loadScan,
+		ports.VerbCoprocessor: loadPlan,
 	} {
 		s := newLoadedStore(t, sim.Config{})
 		intercept(s.w, "c0", verb, func(x *sim.Exchange) { x.Delay(s.w.Now().Sub(atSecond(0)) / 2) })
 		l := s.load(s.clients("c", 1), call).offer(100, 0, 2)
 		require.Equal(t, verb == ports.VerbGet, s.finishWithWindow(l.clients[0]), verb)
+		require.Positive(t, l.goodput(0, 3), verb)
 	}
 }
 
