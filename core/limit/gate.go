@@ -10,6 +10,7 @@ import (
 
 // Gate is the admission control for one store. It hands out slots, each the room for one request in flight, under the
 // fixed store limit and under the windows of an overloaded store. Reads and writes have separate windows.
+// Repeated rollbacks have slots of their own; see [backlog].
 //
 // The runner reports claims, requests and results. After each, it calls Next until that returns nil, and calls Tick at
 // the time that Due returns. Not safe for concurrent use.
@@ -20,6 +21,7 @@ type Gate struct {
 	occupied int
 	windows  [sm.Lanes]window
 	queues   [sm.Lanes]queue
+	backlog  backlog
 	expiries claimHeap
 	arrivals uint64
 	// answeredAt is when a reply last freed a slot while claims were waiting, and tickedAt the time of the last Tick.
@@ -40,6 +42,10 @@ func (g *Gate) Enter(now ports.Instant, c *Ticket) {
 		g.arrivals++
 		c.arrival = g.arrivals
 	}
+	if c.Rollback {
+		g.enterBacklog(now, c)
+		return
+	}
 	if g.hasRoom(c.Lane) || g.bypass(now, c) {
 		c.state, c.epoch = TicketGranted, g.occupy(c.Lane)
 		return
@@ -50,15 +56,31 @@ func (g *Gate) Enter(now ports.Instant, c *Ticket) {
 	g.noteWait(now, c.Lane)
 }
 
+func (g *Gate) enterBacklog(now ports.Instant, c *Ticket) {
+	b := &g.backlog
+	if b.hasRoom(&g.windows[sm.Writes]) {
+		c.state, c.epoch = TicketGranted, b.occupy()
+		return
+	}
+	c.state, c.yielded, b.neededAt = TicketWaiting, true, now
+	heap.Push(&b.waiting, c)
+	heap.Push(&g.expiries, c)
+}
+
 // Withdraw ends a claim's wait, or frees the slot that it was granted.
 func (g *Gate) Withdraw(now ports.Instant, c *Ticket) {
-	switch c.state {
-	case TicketWaiting:
+	switch {
+	case c.state == TicketWaiting && c.Rollback:
+		g.backlog.waiting.remove(c)
+		g.expiries.remove(c)
+	case c.state == TicketWaiting:
 		g.queues[c.Lane].leave(now, c)
 		g.expiries.remove(c)
-	case TicketGranted:
+	case c.state == TicketGranted && c.Rollback:
+		g.backlog.free(c.epoch)
+	case c.state == TicketGranted:
 		g.free(c.Lane, c.epoch)
-	case TicketIdle, TicketExpired:
+	default:
 		return
 	}
 	c.state = TicketIdle
@@ -70,6 +92,10 @@ func (g *Gate) Send(now ports.Instant, r *Request, c *Ticket) {
 	if c != nil {
 		g.Withdraw(now, c)
 	}
+	if IsRollback(r.Verb) {
+		r.sentAt, r.epoch = now, g.backlog.occupy()
+		return
+	}
 	r.sentAt, r.epoch = now, g.occupy(r.lane())
 	w := &g.windows[r.lane()]
 	r.inFlight = w.inFlight
@@ -80,6 +106,11 @@ func (g *Gate) Send(now ports.Instant, r *Request, c *Ticket) {
 
 // Finish frees the slot of a request that has ended with ev.
 func (g *Gate) Finish(r *Request, ev *ports.Event) {
+	if IsRollback(r.Verb) {
+		g.backlog.free(r.epoch)
+		g.backlog.observe(ev.Now, r, resultOf(ev))
+		return
+	}
 	g.free(r.lane(), r.epoch)
 	if ev.Kind == ports.EventReply && g.expiries.Len() > 0 {
 		g.answeredAt = ev.Now
@@ -91,6 +122,12 @@ func (g *Gate) Finish(r *Request, ev *ports.Event) {
 
 // Next grants the first waiting claim for which there is room and returns it, or returns nil.
 func (g *Gate) Next(now ports.Instant) (first *Ticket) {
+	if b := &g.backlog; b.waiting.Len() > 0 && b.hasRoom(&g.windows[sm.Writes]) {
+		first = b.waiting.first()
+		g.Withdraw(now, first)
+		first.state, first.epoch = TicketGranted, b.occupy()
+		return first
+	}
 	for lane := range sm.Lanes {
 		if g.queues[lane].Len() == 0 || !g.hasRoom(lane) {
 			continue
@@ -128,9 +165,10 @@ func (g *Gate) Due() ports.Instant {
 		if w.active() {
 			due = min(due, g.tickedAt.Add(maxTick))
 		}
-		if len(w.resting) > 0 {
-			due = min(due, w.resting[0])
-		}
+		due = min(due, w.nextRestEnd())
+	}
+	if g.backlog.paced() {
+		due = min(due, g.tickedAt.Add(maxTick), g.backlog.nextRestEnd())
 	}
 	return max(due, g.tickedAt.Add(minTick))
 }
@@ -146,6 +184,7 @@ func (g *Gate) Tick(now ports.Instant) (expired []*Ticket) {
 		w := &g.windows[lane]
 		w.tick(now, g.queues[lane].Len() > 0 && !w.hasRoom())
 	}
+	g.backlog.tick(now)
 	return expired
 }
 
@@ -163,7 +202,9 @@ func (g *Gate) ExpiryCause(now ports.Instant, c *Ticket) ports.Cause {
 
 // Windows returns the state of the store's windows.
 func (g *Gate) Windows(now ports.Instant) [sm.Lanes]sm.Window {
-	return [...]sm.Window{g.windows[sm.Reads].state(now), g.windows[sm.Writes].state(now)}
+	writes := g.windows[sm.Writes].state(now)
+	writes.Backlog = g.backlog.paced()
+	return [...]sm.Window{g.windows[sm.Reads].state(now), writes}
 }
 
 // Idle reports whether the gate has no request, claim or window.
@@ -181,7 +222,11 @@ type Load struct {
 
 // Load returns the load of a lane.
 func (g *Gate) Load(lane sm.Lane) Load {
-	return Load{Window: int(g.windows[lane].size), Queued: g.queues[lane].Len(), Shed: g.queues[lane].shed}
+	l := Load{Window: int(g.windows[lane].size), Queued: g.queues[lane].Len(), Shed: g.queues[lane].shed}
+	if lane == sm.Writes {
+		l.Queued += g.backlog.waiting.Len()
+	}
+	return l
 }
 
 func (g *Gate) hasRoom(lane sm.Lane) bool {

@@ -19,6 +19,8 @@ type gateRun struct {
 	now     ports.Instant
 	tickets []*Ticket
 	sent    []*Request
+	// rollbacks means that some claims are those of repeated rollbacks.
+	rollbacks bool
 }
 
 func (r *gateRun) claim() {
@@ -27,6 +29,9 @@ func (r *gateRun) claim() {
 		Since: r.now, Until: until, Lane: sm.Lane(r.random.IntN(2)), Priority: ports.Priority(r.random.IntN(3)),
 		Urgent: r.random.IntN(8) == 0,
 	}}
+	if r.rollbacks && r.random.IntN(3) == 0 {
+		c.Lane, c.Rollback = sm.Writes, true
+	}
 	r.Enter(r.now, c)
 	r.tickets = append(r.tickets, c)
 }
@@ -50,24 +55,29 @@ func (r *gateRun) step(t *testing.T) {
 		r.Tick(r.now)
 	}
 	for c := r.Next(r.now); c != nil; c = r.Next(r.now) {
-		require.Less(t, r.now, c.Until, "granted too late")
+		require.True(t, c.Rollback || r.now < c.Until, "granted too late")
 	}
 	r.tickets = slices.DeleteFunc(r.tickets, func(c *Ticket) bool {
 		if c.State() == TicketGranted {
 			verb := [...]ports.Verb{sm.Reads: ports.VerbGet, sm.Writes: ports.VerbPrewrite}[c.Lane]
+			if c.Rollback {
+				verb = ports.VerbBatchRollback
+			}
 			req := &Request{Verb: verb, Region: ports.RegionID(1 + r.random.IntN(5)), Budget: c.budget()}
 			r.Send(r.now, req, c)
 			r.sent = append(r.sent, req)
 		}
 		return c.State() != TicketWaiting
 	})
-	require.True(t, r.limit == 0 || len(r.sent) <= r.limit)
+	counted := slices.DeleteFunc(slices.Clone(r.sent), func(req *Request) bool { return IsRollback(req.Verb) })
+	require.True(t, r.limit == 0 || len(counted) <= r.limit)
 }
 
 func TestGateKeepsItsLimitAndLeaksNoSlot(t *testing.T) {
 	for seed := range uint64(12) {
 		r := gateRun{Gate: NewGate(&sm.Knobs{StoreLimit: int(seed % 2 * 40)}), random: rand.New(rand.NewPCG(seed, 0)), now: 1}
-		overloaded := false
+		r.rollbacks = seed%4 >= 2
+		overloaded, paced := false, false
 		for i := range 6000 {
 			switch n := r.random.IntN(10); {
 			case n < 6 && i < 2000:
@@ -79,11 +89,14 @@ func TestGateKeepsItsLimitAndLeaksNoSlot(t *testing.T) {
 			}
 			r.step(t)
 			overloaded = overloaded || r.Windows(r.now)[sm.Reads].Active
+			paced = paced || r.Windows(r.now)[sm.Writes].Backlog
 		}
 		require.True(t, overloaded, "seed %d", seed)
+		require.Equal(t, r.rollbacks, paced, "seed %d", seed)
 		require.True(t, r.Idle(), "seed %d", seed)
 		require.Empty(t, r.tickets)
 		require.Zero(t, r.windows[sm.Reads].inFlight)
 		require.Zero(t, r.windows[sm.Writes].inFlight)
+		require.Equal(t, len(r.backlog.resting), r.backlog.inFlight)
 	}
 }

@@ -51,6 +51,14 @@ func (o *occupancy) rest(until ports.Instant) {
 	o.inFlight, o.resting = o.inFlight+1, append(o.resting, until)
 }
 
+// nextRestEnd returns when the next resting slot becomes free, or [ports.Never].
+func (o *occupancy) nextRestEnd() ports.Instant {
+	if len(o.resting) == 0 {
+		return ports.Never
+	}
+	return o.resting[0]
+}
+
 func (o *occupancy) endRests(now ports.Instant) {
 	for len(o.resting) > 0 && o.resting[0] <= now {
 		o.inFlight, o.resting = o.inFlight-1, o.resting[1:]

@@ -26,9 +26,11 @@ type Request struct {
 type result uint8
 
 const (
-	// resultNone says nothing, like an error that concerns one region.
+	// resultNone says nothing, like most errors that concern one region.
 	resultNone result = iota
 	resultServed
+	// resultRedirected means that the peer is not the leader. The request may still have waited in the store's queue.
+	resultRedirected
 	// resultExpired means that the request ran out of time, in the client or in the store.
 	resultExpired
 	// resultRejected means that the store's queue was full.
@@ -50,6 +52,8 @@ func resultOf(ev *ports.Event) result {
 	switch f := ports.FaultOf(ev.Reply); {
 	case f == nil:
 		return resultServed
+	case f.Kind == ports.FaultNotLeader:
+		return resultRedirected
 	case f.Kind == ports.FaultServerIsBusy && f.Deadline:
 		return resultExpired
 	case QueueFull(f):

@@ -28,6 +28,8 @@ type SlotClaim struct {
 	FollowUps uint8
 	// Urgent puts the claim before those of any priority, because locks or a lease depend on it.
 	Urgent bool
+	// Rollback asks for one of the slots that pace repeated rollbacks. They are apart from the store's limit and windows.
+	Rollback bool
 }
 
 // SlotPause is the name under which observers see the wait for a slot.

@@ -101,6 +101,13 @@ func (w *window) observe(now ports.Instant, r *Request, res result) bool {
 	case resultServed:
 		w.servedAt, w.lastLatency, w.base = now, latency, min(cmp.Or(w.base, latency), latency)
 		w.lastOnTarget = latency <= w.base+targetOf(r.Budget)
+	case resultRedirected:
+		// During an election, retries fill a follower's queue, and these responses are the only sign of it. A quick one
+		// does not show that a write would be quick too.
+		if latency <= w.base+targetOf(r.Budget) {
+			return false
+		}
+		w.servedAt, w.lastLatency = now, latency
 	case resultExpired:
 	}
 	if res != resultRejected && !w.isAbsurd(r.Budget) {
@@ -113,7 +120,7 @@ func (w *window) observe(now ports.Instant, r *Request, res result) bool {
 		w.notePrewrite(res)
 		s.prewrites = true
 	}
-	s.partial = s.partial || res == resultServed && r.Region == s.region
+	s.partial = s.partial || (res == resultServed || res == resultRedirected) && r.Region == s.region
 	if w.active() {
 		return s.results >= minResults/2 && now.Sub(s.start) >= min(cmp.Or(s.mean(s.latency), w.latency), maxTarget)
 	}

@@ -260,6 +260,7 @@ func (c *Call) Send(env *sm.Env, now ports.Instant, req ports.Request, out *sm.E
 	if c.spec.Attributes.ResourceGroup != "" {
 		c.spendOnRequest(env, req, out)
 	}
+	counts := c.counts() || c.repeatsRollback()
 	c.attempts++
 	c.lookups, c.backedOff, c.sentAt = 0, false, now
 	c.state = callSending
@@ -269,7 +270,7 @@ func (c *Call) Send(env *sm.Env, now ports.Instant, req ports.Request, out *sm.E
 	} else {
 		out.Send(c.token(env), c.endpoint, &c.header, req, at)
 	}
-	if c.counts() {
+	if counts {
 		out.Count(c.budget(now))
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/core/limit"
+	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -50,4 +51,46 @@ func TestCallThatEndsInTheQueueReturnsItsTokens(t *testing.T) {
 		require.Equal(t, []limit.Spent{{Group: "g", Paid: 0.475}}, spent)
 		require.False(t, call.MayBeApplied())
 	}
+}
+
+// rollbackInBacklog returns a rollback that the cached leader has redirected, and that waits for a follower's slot.
+func rollbackInBacklog(t *testing.T) *harness {
+	spec := Spec{Verb: ports.VerbBatchRollback, Key: []byte("k"), Deadline: ports.Instant(time.Minute)}
+	b := newHarness(&parent{spec: spec})
+	b.env.Regions = smtest.Regions{smtest.Entry("2:1.1 [a,z) 21@1* 22@2 23@3")}
+	backlog := [sm.Lanes]sm.Window{sm.Writes: {Backlog: true}}
+	b.env.Windows = sm.Windows{1: backlog, 2: backlog, 3: backlog}
+	b.feed(ports.Event{Kind: ports.EventStart})
+	call := &b.m.(*parent).call
+	require.True(t, call.Sending(), "the first attempt must not wait")
+	for range 2 {
+		if call.Queued() {
+			b.feed(ports.Event{Kind: ports.EventTell, Tok: b.lastToken()})
+		}
+		b.feed(ports.Event{Kind: ports.EventReply, Tok: b.lastToken(), Reply: &ports.BatchRollbackReply{
+			ReplyHeader: ports.ReplyHeader{Fault: &ports.RegionFault{Kind: ports.FaultNotLeader}}}})
+		b.feed(ports.Event{Kind: ports.EventTimer, Tok: b.lastToken()})
+		require.True(t, call.Queued())
+	}
+	return b
+}
+
+func TestRollbackThatWaitsForAFollowerGoesToANewLeader(t *testing.T) {
+	b := rollbackInBacklog(t)
+	elected := 5 - b.out.List[0].Ask.Store
+	b.env.Regions = smtest.Regions{smtest.Entry(map[ports.StoreID]string{
+		2: "2:1.1 [a,z) 21@1 22@2* 23@3", 3: "2:1.1 [a,z) 21@1 22@2 23@3*",
+	}[elected])}
+	b.feed(ports.Event{Kind: ports.EventTell, Tok: b.lastToken()})
+	require.Equal(t, ports.AskValue, b.out.List[0].Ask.Kind)
+	require.Equal(t, elected, b.out.List[0].Ask.Store)
+}
+
+func TestRollbackThatGetsNoSlotBlamesNoPeer(t *testing.T) {
+	b := rollbackInBacklog(t)
+	store := b.out.List[0].Ask.Store
+	b.feed(ports.Event{Kind: ports.EventTell, Tok: b.lastToken(), Cause: ports.Cause{Kind: ports.CauseTimeout}})
+	require.Len(t, b.out.List, 1)
+	require.NotNil(t, b.out.List[0].Ask)
+	require.Equal(t, store, b.out.List[0].Ask.Store)
 }

@@ -27,15 +27,18 @@ func (l Lane) String() string {
 
 // Window is the state of the admission window of one lane of a store; see package limit.
 type Window struct {
-	// Active means that the store is overloaded, so that requests need a slot. The other fields imply it.
+	// Active means that the store is overloaded, so that requests need a slot. Serving and Shared imply it.
 	Active bool
-	// Serving means that the store has served a request of the lane within [ports.SilenceLimit]: it is busy, not stuck.
+	// Serving means that the store has served a request of the lane, or redirected one from its queue, within
+	// [ports.SilenceLimit]: it is busy, not stuck.
 	Serving bool
 	// Shared means that the store's queue stays full however little this client sends.
 	Shared bool
+	// Backlog means that so many rollbacks are repeated at the store that they need a slot.
+	Backlog bool
 }
 
-// Windows is an immutable snapshot of the stores that have an active window.
+// Windows is an immutable snapshot of the stores that have an active window or a backlog.
 type Windows map[ports.StoreID][Lanes]Window
 
 // Of returns the window for a command at a store.

@@ -18,7 +18,7 @@ import (
 
 const loadRegions = 10
 
-// loadedStore is a cluster of one store with a capacity.
+// loadedStore is a cluster whose stores have a capacity. Unless the configuration asks for more, it has one.
 type loadedStore struct {
 	*cluster
 	random *rand.Rand
@@ -31,7 +31,7 @@ func newLoadedStore(t *testing.T, cfg sim.Config) *loadedStore {
 	for i := 1; i < loadRegions; i++ {
 		bounds = append(bounds, fmt.Sprint(i))
 	}
-	cfg.Stores = 1
+	cfg.Stores = max(cfg.Stores, 1)
 	return &loadedStore{cluster: newClusterWith(t, cfg, bounds...), random: rand.New(rand.NewPCG(1, 2))}
 }
 

@@ -144,9 +144,12 @@ func (c *slotChecker) onClaim(env *sm.Env, e *sm.Effect, claim *limit.SlotClaim)
 	for at > 0 && c.waits[at-1].Since > claim.Since {
 		at--
 	}
-	c.waits = slices.Insert(c.waits, at, slotWait{
-		env: env, tok: e.Tok, store: e.Ask.Store, SlotClaim: *claim, claimedAt: now,
-	})
+	// Repeated rollbacks wait only for each other. Any other exempt request that waits is reported in onGranted.
+	if !claim.Rollback || !env.Windows[e.Ask.Store][sm.Writes].Backlog {
+		c.waits = slices.Insert(c.waits, at, slotWait{
+			env: env, tok: e.Tok, store: e.Ask.Store, SlotClaim: *claim, claimedAt: now,
+		})
+	}
 	if c.queued[call] == nil {
 		c.queued[call] = &queueTime{}
 	}

@@ -1,0 +1,68 @@
+package client_test
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// newFailingCluster returns three stores, of which the first two lead the regions. The first fails at second 2, and the
+// others cannot elect leaders until the given second.
+func newFailingCluster(t *testing.T, c sim.Capacity, fail func(*sim.World, ports.StoreID), until float64) *loadedStore {
+	s := newLoadedStore(t, sim.Config{Stores: 3, Writes: c})
+	for i, r := range s.w.Regions() {
+		s.w.Transfer(r.ID, ports.StoreID(1+i%2))
+	}
+	s.w.After(atSecond(2), func() {
+		fail(s.w, 1)
+		s.w.Sever(2, 3)
+	})
+	s.w.After(atSecond(until), func() { s.w.Mend(2, 3) })
+	return s
+}
+
+// checkAbortsLeftNoLocks requires that only calls of loadWriteTwo with an unknown outcome have left locks.
+func (l *openLoad) checkAbortsLeftNoLocks() {
+	for _, r := range l.results {
+		if r.err != nil && app.OutcomeOf(r.err) == app.Aborted {
+			require.Nil(l.store.t, cmp.Or(l.store.w.Lock(loadKey(r.n, 0)), l.store.w.Lock(loadKey(r.n, 1))), "call %d", r.n)
+		}
+	}
+}
+
+// The transactions that give up during an election leave rollbacks, which must not starve those that follow.
+func TestLargeOverloadSurvivesAFailover(t *testing.T) {
+	sizes := []overloadSize{{400, 1, 5 * time.Second, 2}}
+	if os.Getenv("TIKVX_FULL_SIZE") != "" {
+		sizes = append(sizes, overloadSize{2000, 1, 5 * time.Second, 2}, overloadSize{2000, 10, 5 * time.Second, 2},
+			overloadSize{2000, 1, 200 * time.Millisecond, 2})
+	}
+	for _, fault := range []struct {
+		name string
+		fail func(*sim.World, ports.StoreID)
+	}{{"crash", (*sim.World).Crash}, {"hang", (*sim.World).Hang}} {
+		for _, size := range sizes {
+			t.Run(fmt.Sprint(fault.name, size), func(t *testing.T) {
+				s := newFailingCluster(t, capacityOf(size.perSecond, size.queue), fault.fail, 10)
+				calls := float64(size.perSecond) / 4
+				l := s.load(s.clients("c", size.clients), loadWriteTwo).offer(calls*size.factor, 1, 18).offer(calls/2, 18, 22)
+				s.finish()
+				early, late := l.goodput(11, 13)/calls, l.goodput(15, 18)/calls
+				t.Logf("goodput %.2f, and in the first seconds %.2f", late, early)
+				require.GreaterOrEqual(t, early, map[int]float64{1: 0.6, 10: 0.2}[size.clients])
+				require.GreaterOrEqual(t, late, 0.8)
+				require.Zero(t, l.failures(21))
+				l.checkAbortsLeftNoLocks()
+				l.checkOutcomes()
+			})
+		}
+	}
+}
