@@ -174,6 +174,8 @@ func (o storeLimit) applyClient(s *clientSettings) { s.storeLimit = int(o) }
 // exempt too, unless a store limit is set. Other prewrites of transactions that hold locks go first, as do requests
 // with both [HighPriority] and [Unlimited], such as those of leases. A call that times out meanwhile fails with
 // [ErrUnavailable], and [Awaited].Overloaded is set. The window is removed two seconds after the overload has ended.
+// If many rollbacks have to be repeated at a store, as after a failover, they wait for each other. This option switches
+// that off too.
 func WithoutOverloadControl() ClientOption { return noWindows{} }
 
 type noWindows struct{}
