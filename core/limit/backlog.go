@@ -11,7 +11,7 @@ const (
 	// backlogStart is the number of repeated rollbacks in flight to a store from which they are paced. minBacklog of them
 	// may always be in flight.
 	backlogStart, minBacklog = 16, 4
-	// backlogTarget is how long a repeated rollback may wait in the store before fewer are sent.
+	// backlogTarget is how long a repeated rollback may wait in an overloaded store before fewer are sent.
 	backlogTarget = 50 * time.Millisecond
 )
 
@@ -50,8 +50,9 @@ func (b *backlog) hasRoom(writes *window) bool {
 }
 
 // observe records the result of a rollback whose slot was just freed. The slot of one that has failed rests, since the
-// next would fail too.
-func (b *backlog) observe(now ports.Instant, r *Request, res result) {
+// next would fail too. Slots are removed only while the store has a window for writes. Otherwise no caller suffers, and
+// a latency that merely varies would slow the backlog down.
+func (b *backlog) observe(now ports.Instant, r *Request, res result, writes *window) {
 	b.endRests(now)
 	b.noteResult(now, r, res)
 	if !b.paced() && b.inFlight >= backlogStart {
@@ -65,9 +66,9 @@ func (b *backlog) observe(now ports.Instant, r *Request, res result) {
 	}
 	switch {
 	case !b.paced():
-	case latency > b.base*3/2+backlogTarget:
+	case writes.active() && latency > b.base*3/2+backlogTarget:
 		b.size = max(b.size-1, minBacklog)
-	case res == resultServed && b.waiting.Len() > 0:
+	case res == resultServed && b.waiting.Len() > 0 && latency <= b.base*3/2+maxTarget:
 		b.size++
 	}
 }

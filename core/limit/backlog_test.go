@@ -70,6 +70,18 @@ func TestBacklogDrainsAtADistantStoreNewestFirst(t *testing.T) {
 	require.True(t, r.Idle())
 }
 
+func TestBacklogShrinksOnlyAtAnOverloadedStore(t *testing.T) {
+	for _, overloaded := range []bool{false, true} {
+		r := newBacklogRun(t, 5000)
+		r.run(3*time.Millisecond, time.Millisecond, nil)
+		if overloaded {
+			r.windows[sm.Writes] = window{size: 2, neededAt: r.now}
+		}
+		r.run(time.Second, 100*time.Millisecond, nil)
+		require.Equal(t, overloaded, r.backlog.size == minBacklog)
+	}
+}
+
 func TestBacklogPollsAFollowerSlowly(t *testing.T) {
 	r := newBacklogRun(t, 5000)
 	r.run(time.Second, time.Millisecond, &ports.RegionFault{Kind: ports.FaultNotLeader})

@@ -108,7 +108,7 @@ func (g *Gate) Send(now ports.Instant, r *Request, c *Ticket) {
 func (g *Gate) Finish(r *Request, ev *ports.Event) {
 	if IsRollback(r.Verb) {
 		g.backlog.free(r.epoch)
-		g.backlog.observe(ev.Now, r, resultOf(ev))
+		g.backlog.observe(ev.Now, r, resultOf(ev), &g.windows[sm.Writes])
 		return
 	}
 	g.free(r.lane(), r.epoch)

@@ -2,6 +2,7 @@ package limit
 
 import (
 	"cmp"
+	"math"
 	"time"
 
 	"github.com/tikvx/tikvx/ports"
@@ -33,6 +34,8 @@ type sample struct {
 	// latency, target and inFlight are sums over the timed requests.
 	latency, target time.Duration
 	inFlight        int
+	// squares is the sum of the squared latencies, in seconds.
+	squares float64
 	// fullAt is the sum of the requests that were in flight after each rejection.
 	fullAt int
 	// region is the first region with a slow or rejected request. spread means that there was a second one, and partial
@@ -46,6 +49,7 @@ func (s *sample) addLatency(r *Request, latency, base time.Duration, expired boo
 	target := targetOf(r.Budget)
 	s.timed++
 	s.latency += latency
+	s.squares += float64(latency.Seconds() * latency.Seconds())
 	s.target += target
 	s.inFlight += r.inFlight
 	if latency <= base+target/2 {
@@ -84,6 +88,14 @@ func (s *sample) collapsed() bool { return s.queued() && s.expired*2 > s.timed }
 
 // mean divides a sum over the timed requests by their number.
 func (s *sample) mean(sum time.Duration) time.Duration { return sum / time.Duration(max(s.timed, 1)) }
+
+// margin returns how far the mean latency may be off by chance: twice its standard error. It is small for a queue,
+// which delays all requests alike.
+func (s *sample) margin() time.Duration {
+	n, mean := float64(max(s.timed, 1)), s.mean(s.latency).Seconds()
+	variance := max(s.squares/n-float64(mean*mean), 0)
+	return time.Duration(2 * math.Sqrt(variance/max(n-1, 1)) * float64(time.Second))
+}
 
 // sizeFor returns the number of requests in flight at which the latency would be the given one, by Little's law.
 func (s *sample) sizeFor(latency time.Duration) float64 {

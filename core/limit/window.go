@@ -39,6 +39,8 @@ type window struct {
 	// base is the lowest latency so far, and lastLatency that of the last served request. latency is the mean of the last
 	// sample in which most requests were served.
 	base, lastLatency, latency time.Duration
+	// redirectBase is the lowest latency of a NotLeader response.
+	redirectBase time.Duration
 	// lastOnTarget means that lastLatency met its request's target.
 	lastOnTarget bool
 	// onset is the latency at which the store's current queue was first seen, or 0. onsetAt is about when it began.
@@ -84,6 +86,7 @@ func (w *window) observe(now ports.Instant, r *Request, res result) bool {
 	if s.results == 0 || now.Sub(s.start) > maxSampleTime {
 		*s = sample{start: now}
 	}
+	base := w.base
 	switch res {
 	case resultNone:
 		return false
@@ -100,18 +103,19 @@ func (w *window) observe(now ports.Instant, r *Request, res result) bool {
 		s.blame(r.Region)
 	case resultServed:
 		w.servedAt, w.lastLatency, w.base = now, latency, min(cmp.Or(w.base, latency), latency)
-		w.lastOnTarget = latency <= w.base+targetOf(r.Budget)
+		base, w.lastOnTarget = w.base, latency <= w.base+targetOf(r.Budget)
 	case resultRedirected:
 		// During an election, retries fill a follower's queue, and these responses are the only sign of it. A quick one
-		// does not show that a write would be quick too.
-		if latency <= w.base+targetOf(r.Budget) {
+		// does not enlarge a window, since it does not show that a write would be quick too.
+		w.redirectBase = min(cmp.Or(w.redirectBase, latency), latency)
+		if base = w.redirectBase; w.active() && latency <= base+targetOf(r.Budget) {
 			return false
 		}
 		w.servedAt, w.lastLatency = now, latency
 	case resultExpired:
 	}
 	if res != resultRejected && !w.isAbsurd(r.Budget) {
-		s.addLatency(r, latency, w.base, res == resultExpired)
+		s.addLatency(r, latency, base, res == resultExpired)
 	} else if res == resultExpired {
 		return false
 	}
@@ -167,7 +171,7 @@ func (w *window) detectOverload(now ports.Instant) bool {
 	} else {
 		w.onset, w.onsetAt = 0, 0
 	}
-	grows := s.queued() && latency > w.onset*3/2
+	grows := s.queued() && latency-s.margin() > w.onset*3/2
 	loaded := w.inFlight >= minLoad || s.inFlight > s.timed*minLoad/2
 	lasts := now.Sub(w.onsetAt) >= minQueueTime
 	return loaded && (lasts && (grows || s.collapsed()) || s.overflowed() && s.rejected > 1 && w.serving(now))
@@ -188,5 +192,5 @@ func (w *window) tick(now ports.Instant, waiting bool) {
 
 func (w *window) remove() {
 	w.endRests(ports.Never)
-	*w = window{occupancy: w.occupancy, base: w.base}
+	*w = window{occupancy: w.occupancy, base: w.base, redirectBase: w.redirectBase}
 }

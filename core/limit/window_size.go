@@ -65,7 +65,7 @@ func (w *window) shrink(now ports.Instant, load, size float64) {
 		restored := f.load * float64(min(w.latency, 2*f.latency)) / float64(max(f.latency, 1)) * 5 / 4
 		*f = floor{size: restored, latency: w.latency, setAt: now, hits: 1}
 	case f.setAt == 0, now.Sub(f.setAt) > floorTime && f.size > load && w.sample.overflowed(),
-		(w.latency - f.latency).Abs() > f.latency/4:
+		(w.latency - f.latency).Abs() > f.latency/4+w.sample.margin():
 		*f = floor{size: min(load*floorShare, w.size*shrinkTo), load: load, latency: w.latency, setAt: now}
 	case w.sample.overflowed() && w.starvesCommits():
 		f.size, f.hits = min(f.size, load)*floorShare, 0

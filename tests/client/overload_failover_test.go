@@ -3,6 +3,7 @@ package client_test
 import (
 	"cmp"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"testing"
 	"time"
@@ -64,5 +65,20 @@ func TestLargeOverloadSurvivesAFailover(t *testing.T) {
 				l.checkOutcomes()
 			})
 		}
+	}
+}
+
+// A latency that varies is no queue. It must not create a lasting window, nor slow down the rollbacks.
+func TestLargeOverloadIsNotAssumedAfterAFailoverWithVaryingLatency(t *testing.T) {
+	for seed := range uint64(len(overloadSizes())) {
+		s := newFailingCluster(t, sim.Capacity{}, (*sim.World).Crash, 6)
+		random := rand.New(rand.NewPCG(seed, 4))
+		s.w.Intercept(ports.VerbNone, func(x *sim.Exchange) {
+			x.Delay(time.Duration(20+random.IntN(380)) * time.Millisecond)
+		})
+		l := s.load(s.clients("c", 1), loadWriteTwo).offer(400, 1, 25)
+		s.finish()
+		require.Greater(t, l.goodput(8, 25), 380.0, "seed %d", seed)
+		l.checkAbortsLeftNoLocks()
 	}
 }

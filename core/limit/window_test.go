@@ -1,0 +1,54 @@
+package limit
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/ports"
+)
+
+// serveWithJitter reports a minute of requests whose latency varies between 20 and 400 ms, whatever their number. It
+// calls check after each.
+func serveWithJitter(w *window, seed uint64, check func()) {
+	random := rand.New(rand.NewPCG(seed, 0))
+	for now := ports.Instant(time.Second); now < ports.Instant(time.Minute); {
+		w.inFlight, w.neededAt = 80, now
+		if w.active() {
+			w.inFlight = min(w.inFlight, int(w.size))
+		}
+		now = now.Add(210 * time.Millisecond / time.Duration(w.inFlight))
+		r := Request{
+			Verb: ports.VerbPrewrite, Region: ports.RegionID(1 + random.IntN(9)), Budget: time.Second,
+			sentAt: now.Add(-time.Duration(20+random.IntN(380)) * time.Millisecond), inFlight: w.inFlight,
+		}
+		if w.observe(now, &r, resultServed) {
+			w.endSample(now, true)
+		}
+		check()
+	}
+}
+
+func TestWindowIsRarelyCreatedByAVaryingLatency(t *testing.T) {
+	created := 0
+	for seed := range uint64(20) {
+		var w window
+		serveWithJitter(&w, seed, func() {
+			if w.active() {
+				created++
+				w.remove()
+			}
+		})
+	}
+	require.Less(t, created, 10)
+}
+
+func TestWindowGrowsBackWhileTheLatencyVaries(t *testing.T) {
+	for seed := range uint64(20) {
+		w, largest := window{size: 2}, 0.0
+		serveWithJitter(&w, seed, func() { largest = max(largest, w.size) })
+		require.Greater(t, largest, 80.0, "seed %d", seed)
+	}
+}
