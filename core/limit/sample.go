@@ -39,7 +39,8 @@ type sample struct {
 	// fullAt is the sum of the requests that were in flight after each rejection.
 	fullAt int
 	// region is the first region with a slow or rejected request. spread means that there was a second one, and partial
-	// that the first has also served a request. others means that another region has served one without delay.
+	// that the first has also served a request, or timed out under a window. others means that another region has served
+	// one without delay.
 	region                  ports.RegionID
 	spread, partial, others bool
 }

@@ -124,7 +124,10 @@ func (w *window) observe(now ports.Instant, r *Request, res result) bool {
 		w.notePrewrite(res)
 		s.prewrites = true
 	}
-	s.partial = s.partial || (res == resultServed || res == resultRedirected) && r.Region == s.region
+	// At a store that is known to be overloaded, one region's timeouts count too. They may be all that the client sees.
+	if r.Region == s.region && (res == resultServed || res == resultRedirected || res == resultExpired && w.active()) {
+		s.partial = true
+	}
 	if w.active() {
 		return s.results >= minResults/2 && now.Sub(s.start) >= min(cmp.Or(s.mean(s.latency), w.latency), maxTarget)
 	}

@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -50,5 +51,21 @@ func TestWindowGrowsBackWhileTheLatencyVaries(t *testing.T) {
 		w, largest := window{size: 2}, 0.0
 		serveWithJitter(&w, seed, func() { largest = max(largest, w.size) })
 		require.Greater(t, largest, 80.0, "seed %d", seed)
+	}
+}
+
+func TestTimeoutsOfOneRegionShrinkAWindowButCreateNone(t *testing.T) {
+	for size, want := range map[float64]float64{0: 0, 1000: 1} {
+		w := window{size: size, base: time.Millisecond}
+		for now := ports.Instant(3 * time.Second); now < ports.Instant(5*time.Second); now = now.Add(time.Millisecond) {
+			w.inFlight = cmp.Or(int(w.size), 1000)
+			r := Request{
+				Verb: ports.VerbPrewrite, Region: 1, Budget: time.Second, sentAt: now.Add(-2 * time.Second), inFlight: w.inFlight,
+			}
+			if w.observe(now, &r, resultExpired) {
+				w.endSample(now, true)
+			}
+		}
+		require.Equal(t, want, w.size)
 	}
 }
