@@ -359,7 +359,8 @@ func WithStoreLimit(n int) ClientOption { return app.WithStoreLimit(n) }
 // locks go first, as do requests with both [HighPriority] and [Unlimited], such as those
 // of leases. A call that times out meanwhile fails with [ErrUnavailable], and
 // [Awaited].Overloaded is set. The window is removed two seconds after the overload has
-// ended.
+// ended. If many rollbacks have to be repeated at a store, as after a failover, they wait
+// for each other. This option switches that off too.
 func WithoutOverloadControl() ClientOption { return app.WithoutOverloadControl() }
 
 // WithConnections sets the maximum number of connections that carry requests to one store,
