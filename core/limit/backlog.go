@@ -11,7 +11,8 @@ const (
 	// backlogStart is the number of repeated rollbacks in flight to a store from which they are paced. minBacklog of them
 	// may always be in flight.
 	backlogStart, minBacklog = 16, 4
-	// backlogTarget is how long a repeated rollback may wait in an overloaded store before fewer are sent.
+	// backlogTarget is how long a repeated rollback may wait in an overloaded store before fewer are sent. The slot
+	// of a failed one rests for as long.
 	backlogTarget = 50 * time.Millisecond
 )
 
@@ -24,12 +25,12 @@ func IsRollback(verb ports.Verb) bool {
 //
 //	unpaced ──backlogStart in flight──▶ paced ──calmTime without a wait──▶ unpaced
 //
-// While a region has no leader, each transaction that gives up leaves a rollback, which outlives its caller. Unpaced,
-// they would flood the followers during the election, and then the new leader. New transactions would time out behind
-// them, and leave further rollbacks.
+// While a region has no leader, each transaction that gives up may leave a rollback, which outlives its caller. Sent
+// at once, these would flood the followers during the election, and then the new leader. New transactions would time
+// out behind them, and leave further rollbacks.
 //
 // The backlog has its own slots, so its requests wait only for each other. The newest goes first, because its locks
-// block others for longest. Those of the oldest have expired.
+// have the longest TTL left.
 type backlog struct {
 	// size is the number of slots, or 0 while rollbacks are not paced.
 	size int

@@ -62,7 +62,7 @@ func (g *Gate) enterBacklog(now ports.Instant, c *Ticket) {
 		c.state, c.epoch = TicketGranted, b.occupy()
 		return
 	}
-	c.state, c.yielded, b.neededAt = TicketWaiting, true, now
+	c.state, c.yielded, b.neededAt = TicketWaiting, true, now // among claims that have yielded, the newest goes first
 	heap.Push(&b.waiting, c)
 	heap.Push(&g.expiries, c)
 }

@@ -34,7 +34,8 @@ type sample struct {
 	// latency, target and inFlight are sums over the timed requests.
 	latency, target time.Duration
 	inFlight        int
-	// squares is the sum of the squared latencies, in seconds.
+	// squares is the sum of the squared latencies, in seconds. Its products are converted to float64 explicitly, which
+	// rules out a fused multiply-add, so that a seed gives the same run on every platform.
 	squares float64
 	// fullAt is the sum of the requests that were in flight after each rejection.
 	fullAt int
