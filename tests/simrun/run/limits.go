@@ -42,7 +42,7 @@ func (r *simulation) limitOptions() (opts []app.ClientOption, checker *slotCheck
 	}
 	checker = &slotChecker{
 		Visitor: &r.triples, observer: r.observer, limit: slots,
-		inFlight: map[ports.StoreID]int{}, queued: map[callAddress]*queueTime{},
+		inFlight: map[ports.StoreID]int{}, queued: map[callAddress]*queueTime{}, rollingBack: map[callAddress]bool{},
 		sentAt: map[*sim.Attempt]ports.Instant{}, lanes: map[ports.StoreID]*[sm.Lanes]laneState{},
 	}
 	return append(opts, app.WithVisitor(checker)), checker
@@ -51,7 +51,7 @@ func (r *simulation) limitOptions() (opts []app.ClientOption, checker *slotCheck
 // slotChecker checks the store limit and the windows of one client:
 //
 //   - the requests in flight to a store never exceed the limit;
-//   - the requests that are exempt do not wait;
+//   - the requests that are exempt do not wait, except that a repeated rollback may wait in a backlog;
 //   - no request starves: none is overtaken by a later one of the same or a lower priority, and none waits while its
 //     store has room. limits_order.go has these rules, and their exceptions for overload.
 type slotChecker struct {
@@ -65,6 +65,8 @@ type slotChecker struct {
 	// state machine has made the last step. The requests that are being submitted belong to it.
 	queued  map[callAddress]*queueTime
 	stepped *sm.Env
+	// rollingBack has the calls whose last attempt was a rollback.
+	rollingBack map[callAddress]bool
 	// sentAt has the requests in flight.
 	sentAt map[*sim.Attempt]ports.Instant
 	lanes  map[ports.StoreID]*[sm.Lanes]laneState
@@ -144,7 +146,10 @@ func (c *slotChecker) onClaim(env *sm.Env, e *sm.Effect, claim *limit.SlotClaim)
 	for at > 0 && c.waits[at-1].Since > claim.Since {
 		at--
 	}
-	// Repeated rollbacks wait only for each other. Any other exempt request that waits is reported in onGranted.
+	if claim.Rollback && !c.rollingBack[call] {
+		c.report("a request waits in the backlog of store %d, but repeats no rollback", e.Ask.Store)
+	}
+	// The claims of a backlog wait only for each other, so the rules of order do not apply.
 	if !claim.Rollback || !env.Windows[e.Ask.Store][sm.Writes].Backlog {
 		c.waits = slices.Insert(c.waits, at, slotWait{
 			env: env, tok: e.Tok, store: e.Ask.Store, SlotClaim: *claim, claimedAt: now,
@@ -177,6 +182,11 @@ func (c *slotChecker) Inspect(m sm.Machine, env *sm.Env, ev *ports.Event, out *s
 	for i := range out.List {
 		e := &out.List[i]
 		withdrawn = withdrawn || e.Kind == sm.EffectAnswer // the claims rest until the machine is stepped again
+		if e.Kind == sm.EffectSend {
+			verb := e.Request.Verb()
+			c.rollingBack[callAddress{env, e.Tok.Addr}] = verb == ports.VerbBatchRollback ||
+				verb == ports.VerbPessimisticRollback
+		}
 		if e.Kind != sm.EffectAsk {
 			continue
 		}
@@ -189,5 +199,6 @@ func (c *slotChecker) Inspect(m sm.Machine, env *sm.Env, ev *ports.Event, out *s
 	}
 	if m.Done() {
 		maps.DeleteFunc(c.queued, func(call callAddress, _ *queueTime) bool { return call.env == env })
+		maps.DeleteFunc(c.rollingBack, func(call callAddress, _ bool) bool { return call.env == env })
 	}
 }
