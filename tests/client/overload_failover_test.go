@@ -58,7 +58,7 @@ func TestLargeOverloadSurvivesAFailover(t *testing.T) {
 				s.finish()
 				early, late := l.goodput(11, 13)/calls, l.goodput(15, 18)/calls
 				t.Logf("goodput %.2f, and in the first seconds %.2f", late, early)
-				require.GreaterOrEqual(t, early, map[int]float64{1: 0.6, 10: 0.2}[size.clients])
+				require.GreaterOrEqual(t, early, map[int]float64{1: 0.6, 10: 0.4}[size.clients])
 				require.GreaterOrEqual(t, late, 0.8)
 				require.Zero(t, l.failures(21))
 				l.checkAbortsLeftNoLocks()
