@@ -30,6 +30,11 @@ func (a Access) Driver() *drive.Driver { return a.snapshot.client.driver }
 // Logger returns the logger of [WithLogger], or nil.
 func (a Access) Logger() *slog.Logger { return a.snapshot.client.settings.logger }
 
+// OnClose makes [Client.Close] call f when it begins, unless stop was called first. If the client is closed, OnClose
+// calls f at once. f must not block or use the client. Unlike a goroutine that waits for [Client.Done], f does not race
+// with the caller of Close.
+func (a Access) OnClose(f func()) (stop func()) { return a.snapshot.client.closers.add(f) }
+
 // TS returns the snapshot's timestamp.
 func (a Access) TS() ports.Timestamp { return a.snapshot.ts }
 

@@ -36,7 +36,8 @@ type Client struct {
 	recorder *recorder
 	closed   atomic.Bool
 	// done is closed after closed is set.
-	done chan struct{}
+	done    chan struct{}
+	closers closers
 	// keyspace is nil without [WithKeyspace].
 	keyspace *ports.Keyspace
 	// keyKind holds the kind of keys that the client was first used for.
@@ -103,6 +104,7 @@ func (c *Client) Close(ctx context.Context) error {
 		return nil
 	}
 	close(c.done)
+	c.closers.run()
 	if c.closePorts != nil {
 		defer c.closePorts() // deferred, since a hook may call runtime.Goexit
 	}

@@ -2,14 +2,17 @@ package lease
 
 import (
 	"context"
-	"log/slog"
 	"time"
 
 	"github.com/tikvx/tikvx/app"
 )
 
 // sleep waits until d has passed, ctx is done or the client is closed.
+//
+// Once d has passed, sleep also waits for its turn in a simulation, whichever event has woken it. What the caller does
+// next then does not depend on a race with the goroutine that ends the lease at the same instant.
 func sleep(ctx context.Context, db *app.Client, d time.Duration) {
+	due := time.Now().Add(d)
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -17,23 +20,20 @@ func sleep(ctx context.Context, db *app.Client, d time.Duration) {
 	case <-ctx.Done():
 	case <-db.Done():
 	}
+	if !time.Now().Before(due) {
+		accessOf(db).Driver().AwaitTurn()
+	}
 }
 
 // inBackground calls fn in a new goroutine, with a context that ends after the timeout or when the client is closed.
 func inBackground(db *app.Client, timeout time.Duration, fn func(context.Context)) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	stop := accessOf(db).OnClose(cancel)
 	go func() {
-		select {
-		case <-db.Done():
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
-	go func() {
+		defer stop()
 		defer cancel()
 		fn(ctx)
 	}()
 }
 
-// loggerOf returns the client's logger, or nil.
-func loggerOf(db *app.Client) *slog.Logger { return app.AccessOf(db.SnapshotAt(0)).Logger() }
+func accessOf(db *app.Client) app.Access { return app.AccessOf(db.SnapshotAt(0)) }

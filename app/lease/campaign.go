@@ -59,7 +59,7 @@ func newCampaign(ctx context.Context, db *app.Client, key []byte, opts []Option)
 	if err != nil {
 		return nil, err
 	}
-	return &campaign{settings: s, db: db, key: bytes.Clone(key), log: retrylog.Loop{Logger: loggerOf(db)}}, nil
+	return &campaign{settings: s, db: db, key: bytes.Clone(key), log: retrylog.Loop{Logger: accessOf(db).Logger()}}, nil
 }
 
 // poll reads the record, and tries to acquire the lease if it is free.

@@ -47,10 +47,14 @@ func hold(db *app.Client, record *Holder, ttl time.Duration, acquired ports.Time
 	l := &Lease{
 		db: db, key: record.Key, value: record.Value, ttl: ttl, token: record.Token, acquired: acquired,
 		timer: time.NewTimer(time.Until(began.Add(localLifetime(ttl)))), renewing: make(chan struct{}),
-		expires: record.Expires, calls: map[*call]struct{}{}, log: retrylog.Loop{Logger: loggerOf(db)},
+		expires: record.Expires, calls: map[*call]struct{}{}, log: retrylog.Loop{Logger: accessOf(db).Logger()},
 	}
 	l.ctx, l.cancel = context.WithCancelCause(context.Background())
-	go l.awaitEnd()
+	stop := accessOf(db).OnClose(func() { l.end(lostByClose()) })
+	go func() {
+		defer stop()
+		l.awaitEnd()
+	}()
 	go l.keepRenewing(began)
 	return l
 }
@@ -111,14 +115,12 @@ func (l *Lease) deleteRecord(ctx context.Context) error {
 	}, afterPending)
 }
 
-// awaitEnd ends the lease when its local lifetime is over or its client is closed, and logs a loss. It has a goroutine
-// of its own, because a renewal can block.
+// awaitEnd ends the lease when its local lifetime is over, and logs a loss. It has a goroutine of its own, because a
+// renewal can block.
 func (l *Lease) awaitEnd() {
 	defer l.timer.Stop()
 	select {
 	case <-l.ctx.Done():
-	case <-l.db.Done():
-		l.end(lostByClose())
 	case <-l.timer.C:
 		l.timeOut()
 	}
@@ -155,8 +157,8 @@ func (l *Lease) endLocked(cause error) {
 	}
 }
 
-// cause returns why the lease has ended, or nil. If the client is closed, cause ends the lease itself, since awaitEnd
-// may not have done so yet.
+// cause returns why the lease has ended, or nil. If the client is closed, cause ends the lease itself, since Close may
+// not have done so yet.
 func (l *Lease) cause() error {
 	select {
 	case <-l.db.Done():

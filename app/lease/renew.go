@@ -15,8 +15,12 @@ const renewalFails = "a lease cannot be renewed"
 func (l *Lease) keepRenewing(began time.Time) {
 	defer close(l.renewing)
 	seed, took := l.token, time.Since(began)
-	for l.cause() == nil {
+	for {
+		// The sleep comes first: before it, this goroutine races with the holder, which may release the lease at once.
 		sleep(l.ctx, l.db, jitter(renewalInterval(l.ttl), seed)-took)
+		if l.cause() != nil {
+			return
+		}
 		seed, took = l.renewWithRetries(seed, took)
 	}
 }
