@@ -24,8 +24,9 @@ const (
 // attemptTimeouts range from less than any round trip to more than an ordinary one.
 var attemptTimeouts = [...]time.Duration{10 * time.Microsecond, time.Millisecond, 20 * time.Millisecond}
 
-// limitOptions returns the limits of the next client, and the checker of its slots if it has a store limit or its
-// stores are overloaded. The values come from the seed, so that they do not shift the chooser's decisions.
+// limitOptions returns the limits of the next client, and the checker of its slots. Every client needs one, since
+// faults alone can create a window or a backlog. The values come from the seed, so that they do not shift the chooser's
+// decisions.
 func (r *simulation) limitOptions() (opts []app.ClientOption, checker *slotChecker) {
 	seed, nth := r.report.Seed, uint64(len(r.opened))
 	isFirst := nth == 1 // the setup client is 0
@@ -37,8 +38,6 @@ func (r *simulation) limitOptions() (opts []app.ClientOption, checker *slotCheck
 	if !isFirst && seed%storeLimitSeeds == storeLimitRemainder {
 		slots = 1 + int((seed/storeLimitSeeds+nth)%3)
 		opts = append(opts, app.WithStoreLimit(slots))
-	} else if !r.overloaded() {
-		return opts, nil
 	}
 	checker = &slotChecker{
 		Visitor: &r.triples, observer: r.observer, limit: slots,

@@ -40,7 +40,7 @@ type observer struct {
 	gcSafePoint ports.Timestamp
 	// committer is the task that has just sent a request that can commit its transaction.
 	committer *sim.Task
-	// slots has the checkers of the clients with a store limit or overloaded stores.
+	// slots maps each client of the workload to the checker of its slots.
 	slots map[*sim.Client]*slotChecker
 }
 

@@ -343,9 +343,7 @@ func (r *simulation) open(name string, seed uint64) (*app.Client, *sim.Client) {
 	if err != nil {
 		panic(err)
 	}
-	if slots != nil {
-		r.observer.slots[process] = slots
-	}
+	r.observer.slots[process] = slots
 	r.opened = append(r.opened, openClient{db, process, record})
 	return db, process
 }
