@@ -74,9 +74,10 @@ func (a *Admin) garbageOf(
 		read := func(i int) { versions[i], errs[i] = a.versions(ctx, "versions", batch[i], false) }
 		var others sync.WaitGroup
 		for i := 1; i < len(batch); i++ {
-			others.Go(func() { read(i) })
+			others.Go(a.client.driver.InOrder(func() { read(i) }))
 		}
 		read(0)
+		a.client.driver.AwaitTurn() // else the race detector misses that the read precedes a simulation's next turn
 		others.Wait()
 		if err := cmp.Or(errs...); err != nil {
 			return g, err

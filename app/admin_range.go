@@ -358,7 +358,7 @@ func (j *regionJob) run(ctx context.Context) error {
 			if j.settings.parallel == 1 {
 				j.results <- partResult{part: part, err: j.fn(ctx, part)}
 			} else {
-				go j.call(ctx, part)
+				go j.pager.admin.client.driver.InOrder(func() { j.call(ctx, part) })()
 			}
 		}
 		if len(j.running) == 0 {

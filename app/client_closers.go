@@ -1,11 +1,14 @@
 package app
 
-import "sync"
+import (
+	"container/list"
+	"sync"
+)
 
-// closers is the set of functions that [Client.Close] calls when it begins.
+// closers holds the functions that [Client.Close] calls when it begins.
 type closers struct {
 	mu     sync.Mutex
-	funcs  map[*func()]struct{}
+	funcs  list.List
 	closed bool
 }
 
@@ -18,24 +21,28 @@ func (c *closers) add(f func()) (remove func()) {
 		return func() {}
 	}
 	defer c.mu.Unlock()
-	if c.funcs == nil {
-		c.funcs = map[*func()]struct{}{}
-	}
-	c.funcs[&f] = struct{}{}
+	e := c.funcs.PushBack(f)
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		delete(c.funcs, &f)
+		c.funcs.Remove(e)
 	}
 }
 
-// run calls the registered functions, in no particular order.
+// run calls the functions in the order of their registration, so that simulated runs repeat.
 func (c *closers) run() {
-	c.mu.Lock()
-	funcs := c.funcs
-	c.funcs, c.closed = nil, true
-	c.mu.Unlock()
-	for f := range funcs {
-		(*f)()
+	for f := c.next(); f != nil; f = c.next() {
+		f()
 	}
+}
+
+// next ends registrations, and removes and returns the first function. It returns nil if none is left.
+func (c *closers) next() (f func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed = true
+	if e := c.funcs.Front(); e != nil {
+		f, _ = c.funcs.Remove(e).(func())
+	}
+	return f
 }

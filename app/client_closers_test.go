@@ -6,18 +6,19 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestClosersCallEachRegisteredFunctionOnce(t *testing.T) {
+func TestClosersCallEachRegisteredFunctionOnceInOrder(t *testing.T) {
 	var c closers
 	var called []string
 	add := func(name string) func() { return c.add(func() { called = append(called, name) }) }
-	removeKept := add("kept")
+	removeFirst := add("first")
 	add("removed")()
+	add("second")
 	require.Empty(t, called)
 
 	c.run()
-	require.Equal(t, []string{"kept"}, called)
-	removeKept()
+	require.Equal(t, []string{"first", "second"}, called)
+	removeFirst()
 	add("late")()
 	c.run()
-	require.Equal(t, []string{"kept", "late"}, called)
+	require.Equal(t, []string{"first", "second", "late"}, called)
 }

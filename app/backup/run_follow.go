@@ -60,7 +60,7 @@ func (r *runner) startFeeds(ctx context.Context, ranges []app.KeyRange, tasks *s
 	start := func(batches func(func(app.WatchBatch, error) bool)) {
 		f := &feed{results: make(chan feedResult), through: r.position}
 		feeds = append(feeds, f)
-		tasks.Go(func() {
+		rangeread.Go(r.db, tasks, func() {
 			for batch, err := range batches {
 				select {
 				case f.results <- feedResult{batch, err}:
@@ -366,7 +366,7 @@ func (r *runner) compareSnapshots(
 // scanAt reads a range at a timestamp. It repeats no read, because a failed segment is written again as a whole.
 func (r *runner) scanAt(ctx context.Context, keys app.KeyRange, ts ports.Timestamp) *rangeread.Stream {
 	return rangeread.Regions{
-		Op: "backup", Range: keys, Admin: r.db.Admin(), Scan: r.db.SnapshotAt(ts, app.NotFillCache()).Scan,
+		Op: "backup", Range: keys, Client: r.db, Admin: r.db.Admin(), Scan: r.db.SnapshotAt(ts, app.NotFillCache()).Scan,
 		Readers: cmp.Or(r.opts.Parallel, rangeread.DefaultReaders), TempDir: r.opts.TempDir,
 		Retry: func(_ context.Context, read func() error) error { return read() },
 	}.Stream(ctx)

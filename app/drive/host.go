@@ -62,6 +62,9 @@ type Host struct {
 	// Go runs f, which may block, concurrently with its caller. It is used for an [Admitter]. nil means a new goroutine
 	// or, if Direct is set, a plain call.
 	Go func(f func())
+	// InOrder, if not nil, wraps a function that the client runs on a goroutine of its own. A simulated host orders such
+	// goroutines by their calls of InOrder, since the Go runtime starts them in any order.
+	InOrder func(f func()) func()
 	// CanWait reports whether the current caller can block; nil means that every caller can. A simulated host whose
 	// callers are coroutines cannot suspend the goroutine that schedules them, but that goroutine may still close an idle
 	// client.
@@ -101,6 +104,15 @@ func YieldInTurn[T any](d *Driver, yield func(T, error) bool) func(T, error) boo
 	}
 }
 
+// InOrder returns f, prepared to run on a new goroutine that uses the client. Use it for each such goroutine, so that
+// simulated runs repeat; see Host.InOrder.
+func (d *Driver) InOrder(f func()) func() {
+	if wrap := d.cfg.Host.InOrder; wrap != nil {
+		return wrap(f)
+	}
+	return f
+}
+
 // CanWait reports whether the host can suspend the current caller.
 func (d *Driver) CanWait() bool { return d.cfg.Host.CanWait == nil || d.cfg.Host.CanWait() }
 
@@ -136,8 +148,8 @@ func (d *Driver) AfterFunc(ctx context.Context, f func()) (stop func() bool) {
 	if after := d.cfg.Host.AfterFunc; after != nil {
 		return after(ctx, f)
 	}
-	return context.AfterFunc(ctx, func() {
+	return context.AfterFunc(ctx, d.InOrder(func() {
 		d.admit()
 		f()
-	})
+	}))
 }

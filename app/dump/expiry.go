@@ -9,6 +9,7 @@ import (
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
+	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -31,14 +32,14 @@ const ttlRequests = 16
 // readExpiry reads the TTLs of raw pairs, and sets each pair's time of expiry. A key that no longer exists gets the
 // time [dumpfile.Gone]. Pairs that a dump cannot hold are skipped. retry repeats a request that has failed.
 func readExpiry(
-	ctx context.Context, raw *app.Raw, clock *clusterClock, pairs []dumpfile.Pair, inFlight int,
+	ctx context.Context, db *app.Client, raw *app.Raw, clock *clusterClock, pairs []dumpfile.Pair, inFlight int,
 	retry func(context.Context, func() error) error,
 ) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var tasks sync.WaitGroup
 	for share := range slices.Chunk(pairs, len(pairs)/inFlight+1) {
-		tasks.Go(func() {
+		rangeread.Go(db, &tasks, func() {
 			for i := range share {
 				if !share[i].FitsDump() {
 					continue

@@ -56,8 +56,8 @@ func (l *loader) readStored(ctx context.Context) *rangeread.Stream {
 		admin = admin.Raw()
 	}
 	return rangeread.Regions{
-		Op: "load", Range: l.report.Range, Admin: admin, Scan: l.scanCurrent, TempDir: l.opts.TempDir, Retry: retryRead,
-		Readers: max(l.writers()/writersPerReader, 1),
+		Op: "load", Range: l.report.Range, Client: l.db, Admin: admin, Scan: l.scanCurrent, TempDir: l.opts.TempDir,
+		Retry: retryRead, Readers: max(l.writers()/writersPerReader, 1),
 	}.Stream(ctx)
 }
 

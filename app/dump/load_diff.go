@@ -140,7 +140,8 @@ func (d *differ) isEqual() (bool, error) {
 	}
 	if l.storesHaveTTLs && !d.hasExpiry {
 		d.hasExpiry = true
-		if err := readExpiry(d.ctx, l.raw, &l.clock, d.stored, max(l.writers(), ttlRequests), retryRead); err != nil {
+		inFlight := max(l.writers(), ttlRequests)
+		if err := readExpiry(d.ctx, l.db, l.raw, &l.clock, d.stored, inFlight, retryRead); err != nil {
 			return false, err
 		}
 	}

@@ -27,12 +27,12 @@ type page struct {
 // writeRows writes the pairs of the range.
 func (d *dumper) writeRows(ctx context.Context) error {
 	regions := rangeread.Regions{
-		Op: "dump", Range: d.opts.Range, Admin: d.admin, Scan: d.scan, TempDir: d.opts.TempDir, Retry: d.retry,
-		Readers: cmp.Or(d.opts.Parallel, rangeread.DefaultReaders),
+		Op: "dump", Range: d.opts.Range, Client: d.db, Admin: d.admin, Scan: d.scan, TempDir: d.opts.TempDir,
+		Retry: d.retry, Readers: cmp.Or(d.opts.Parallel, rangeread.DefaultReaders),
 	}
 	if d.opts.TTLs {
 		regions.Amend = func(ctx context.Context, pairs []dumpfile.Pair) error {
-			return readExpiry(ctx, rangeread.AccessOf(d.db).ForeignRaw(), &d.clock, pairs, ttlRequests, d.retry)
+			return readExpiry(ctx, d.db, rangeread.AccessOf(d.db).ForeignRaw(), &d.clock, pairs, ttlRequests, d.retry)
 		}
 	}
 	ctx, cancel := context.WithCancel(ctx)

@@ -21,7 +21,7 @@ func sleep(ctx context.Context, db *app.Client, d time.Duration) {
 	case <-db.Done():
 	}
 	if !time.Now().Before(due) {
-		accessOf(db).Driver().AwaitTurn()
+		awaitTurn(db)
 	}
 }
 
@@ -29,11 +29,17 @@ func sleep(ctx context.Context, db *app.Client, d time.Duration) {
 func inBackground(db *app.Client, timeout time.Duration, fn func(context.Context)) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	stop := accessOf(db).OnClose(cancel)
-	go func() {
+	spawn(db, func() {
 		defer stop()
 		defer cancel()
 		fn(ctx)
-	}()
+	})
 }
+
+// spawn calls f in a new goroutine, which has a fixed place in a simulation's order.
+func spawn(db *app.Client, f func()) { go accessOf(db).Driver().InOrder(f)() }
+
+// awaitTurn blocks until a simulation lets the caller run. A goroutine calls it before it reads or changes a lease.
+func awaitTurn(db *app.Client) { accessOf(db).Driver().AwaitTurn() }
 
 func accessOf(db *app.Client) app.Access { return app.AccessOf(db.SnapshotAt(0)) }

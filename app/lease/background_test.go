@@ -2,6 +2,7 @@ package lease
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
 	"testing"
@@ -30,6 +31,19 @@ func TestRunsRepeatWhicheverGoroutineRunsFirst(t *testing.T) {
 			time.Sleep(time.Until(began.Add(jitter(renewalInterval(ttl), l.Token()))))
 			yield()
 			return l.Release(w.ctx)
+		},
+		"a release during the start of an update": func(w *world, yield func()) error {
+			l, updated := w.acquire(w.ada), make(chan error)
+			go func() { updated <- l.Update(w.ctx, writeToken(l)) }()
+			yield()
+			w.release(l)
+			return <-updated
+		},
+		"an update during the start of a release": func(w *world, yield func()) error {
+			l, released := w.acquire(w.ada), make(chan error)
+			go func() { released <- l.Release(w.ctx) }()
+			yield()
+			return errors.Join(l.Update(w.ctx, writeToken(l)), <-released)
 		},
 		"a look at the context after Close": func(w *world, yield func()) error {
 			ctx := w.acquire(w.ada).Context()

@@ -28,6 +28,7 @@ func (l *Lease) Update(ctx context.Context, fn func(context.Context, *app.Txn) e
 	case fn == nil:
 		return misuse(op, "function", "nil")
 	}
+	awaitTurn(l.db)
 	if err := l.cause(); err != nil {
 		return err
 	}

@@ -51,11 +51,11 @@ func hold(db *app.Client, record *Holder, ttl time.Duration, acquired ports.Time
 	}
 	l.ctx, l.cancel = context.WithCancelCause(context.Background())
 	stop := accessOf(db).OnClose(func() { l.end(lostByClose()) })
-	go func() {
+	spawn(db, func() {
 		defer stop()
 		l.awaitEnd()
-	}()
-	go l.keepRenewing(began)
+	})
+	spawn(db, func() { l.keepRenewing(began) })
 	return l
 }
 
@@ -78,6 +78,7 @@ func (l *Lease) Release(ctx context.Context) error {
 	if ctx == nil {
 		return misuse("release lease", "context", "nil")
 	}
+	awaitTurn(l.db)
 	l.end(ErrReleased)
 	if errors.Is(context.Cause(ctx), l.cause()) {
 		deadline, limited := ctx.Deadline()

@@ -71,6 +71,7 @@ func (w *World) open(process *sim.Client, timers ports.Timers, opts []app.Client
 		AwaitTurn: w.awaitTurn,
 		Stopwatch: w.sched.now,
 		Go:        w.sched.spawn,
+		InOrder:   w.sched.inOrder,
 		Started:   func(d *drive.Driver) { c.driver = d },
 	}
 	c.witness.w, c.witness.client = w, c

@@ -38,6 +38,8 @@ type scheduler struct {
 	// staggered gives each turn an instant of its own. scheduledTurns counts those turns.
 	staggered      bool
 	scheduledTurns ports.Instant
+	// lastRank is the last rank that inOrder has assigned.
+	lastRank atomic.Uint64
 	// onIdle, if set, is called on the world goroutine when nothing more happens at the current instant.
 	onIdle func()
 
@@ -46,6 +48,8 @@ type scheduler struct {
 	// byAddress has the IDs of the live goroutines that runActor runs. A stray goroutine is not listed, because the
 	// runtime can reuse its address unnoticed.
 	byAddress map[uintptr]uint64
+	// ranks maps the ID of each running goroutine of inOrder to its rank.
+	ranks map[uint64]uint64
 	// nextOrder is the position in the start order that the next actor gets.
 	nextOrder int
 	// named counts the actors of each name.
@@ -90,6 +94,8 @@ type actor struct {
 	goroutine uint64
 	stray     bool
 	granted   chan struct{}
+	// rank orders stray goroutines that have their first turn together.
+	rank uint64
 	// waiting is set while the actor waits for a grant. It is guarded by the scheduler's mutex.
 	waiting bool
 	// scheduled is set while an event that resumes the actor is pending. Only the running actor and the world goroutine
@@ -103,7 +109,7 @@ func newScheduler(w *sim.World, progress *atomic.Uint64) *scheduler {
 	s := &scheduler{
 		world: w, start: time.Now(), origin: w.Now(), kick: make(chan struct{}, 1), progress: progress,
 		named: map[string]int{}, goroutine: goroutineID(), byAddress: map[uintptr]uint64{},
-		ancestors: map[unsafe.Pointer]*actor{},
+		ancestors: map[unsafe.Pointer]*actor{}, ranks: map[uint64]uint64{},
 	}
 	s.turn.Store(1)
 	return s
@@ -225,7 +231,7 @@ func (s *scheduler) actorOf(id uint64) *actor {
 			return a
 		}
 	}
-	a := &actor{order: noOrder, goroutine: id, stray: true, granted: make(chan struct{}, 1)}
+	a := &actor{order: noOrder, rank: cmp.Or(s.ranks[id], noRank), goroutine: id, stray: true, granted: make(chan struct{}, 1)}
 	if ancestor := s.ancestors[lineage()]; ancestor != nil {
 		a.process = ancestor.process
 	} else {
@@ -404,41 +410,6 @@ func (s *scheduler) scheduleQueued() {
 	for _, a := range arrived {
 		s.schedule(a, s.now())
 	}
-}
-
-// orderStrays assigns an order to new stray goroutines, which World.Go did not start. It uses their start order,
-// because their arrival order depends on the Go scheduler.
-func (s *scheduler) orderStrays(arrived []*actor) {
-	var fresh []*actor
-	for _, a := range arrived {
-		if a.order == noOrder {
-			fresh = append(fresh, a)
-		}
-	}
-	slices.SortFunc(fresh, func(a, b *actor) int { return cmp.Compare(a.goroutine, b.goroutine) })
-	s.unordered = s.unordered || !startedInOrder(fresh)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, a := range fresh {
-		a.order, a.lane = s.nextOrder, s.newLane("goroutine")
-		s.nextOrder++
-	}
-}
-
-// idBlockSize is how many goroutine IDs a processor of the Go runtime reserves at once.
-const idBlockSize = 16
-
-// startedInOrder reports whether the order of the actors' goroutine IDs is certain to be their start order. The runtime
-// allocates IDs from one block per processor. If the starting goroutine is preempted, for example by a garbage
-// collection, and resumes on another processor, later goroutines can get lower IDs.
-func startedInOrder(actors []*actor) bool {
-	for i := 1; i < len(actors); i++ {
-		last, next := actors[i-1].goroutine-1, actors[i].goroutine-1
-		if last/idBlockSize != next/idBlockSize && (last%idBlockSize != idBlockSize-1 || next%idBlockSize != 0) {
-			return false
-		}
-	}
-	return true
 }
 
 // runWorld steps the world in the bubble's time until over returns true, for at most limit.

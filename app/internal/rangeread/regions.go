@@ -25,9 +25,10 @@ type Regions struct {
 	// Op names the call in errors.
 	Op    string
 	Range app.KeyRange
-	// Admin lists the regions, and Scan reads them. Both are for the same kind of keys.
-	Admin *app.Admin
-	Scan  ScanFunc
+	// Admin lists the regions, and Scan reads them. Both belong to Client, and are for the same kind of keys.
+	Client *app.Client
+	Admin  *app.Admin
+	Scan   ScanFunc
 	// Readers is the number of regions that are read concurrently, each with one scan request in flight.
 	Readers int
 	// TempDir is the directory for pages that are read far ahead; see [readAhead].
@@ -54,7 +55,7 @@ func (r Regions) Pages(ctx context.Context) iter.Seq2[[]dumpfile.Pair, error] {
 			<-ctx.Done()
 			j.ahead.stop()
 		})
-		j.tasks.Go(func() {
+		Go(r.Client, &j.tasks, func() {
 			defer close(j.queues)
 			if err := j.plan(ctx); err != nil {
 				fail(err)
@@ -65,6 +66,9 @@ func (r Regions) Pages(ctx context.Context) iter.Seq2[[]dumpfile.Pair, error] {
 		}
 	}
 }
+
+// Go runs f, which uses db, as a goroutine of tasks. Such goroutines have a fixed order in a simulation.
+func Go(db *app.Client, tasks *sync.WaitGroup, f func()) { tasks.Go(AccessOf(db).Driver().InOrder(f)) }
 
 // Stream is [Regions.Pages] for a consumer that merges the range with other input.
 type Stream struct {
@@ -155,7 +159,7 @@ func (j *regionsJob) startReader(ctx context.Context, part app.KeyRange) error {
 		return context.Cause(ctx)
 	}
 	j.slots <- struct{}{} // the running readers end with ctx
-	j.tasks.Go(func() {
+	Go(j.Client, &j.tasks, func() {
 		defer func() { <-j.slots }()
 		if err := j.read(ctx, part, q); err != nil {
 			j.fail(err)
