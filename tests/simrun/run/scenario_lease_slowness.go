@@ -182,9 +182,11 @@ func (s *slownessScenario) campaign(ctx context.Context, c *candidate, log *camp
 			})
 			ctx, cancel := context.WithTimeout(ctx, term)
 			defer cancel()
-			_ = c.write(ctx, l) // the history has the error
-			<-ctx.Done()
-			s.w.Do(func(*sim.World) { t.ended, t.cause = time.Now(), context.Cause(ctx) })
+			ends := make(chan time.Time, 1)
+			context.AfterFunc(ctx, func() { ends <- time.Now() }) // the write may return later
+			_ = c.write(ctx, l)                                   // the history has the error
+			ended := <-ends
+			s.w.Do(func(*sim.World) { t.ended, t.cause = ended, context.Cause(ctx) })
 			return nil
 		}, lease.TTL(s.ttl))
 		if err != nil && ctx.Err() == nil {
