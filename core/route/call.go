@@ -393,7 +393,7 @@ func (c *Call) onSending(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 func (c *Call) onServed(env *sm.Env, now ports.Instant, reply ports.Reply, out *sm.Effects) {
 	if c.mode == asLeader {
 		if c.target != c.region.Leading || c.failEpoch != c.region.FailEpoch || c.region == c.localEntry ||
-			unserved(c.region, c.target) {
+			unserved(c.region, c.target) || c.markedInFlight(env, now) {
 			c.reportLeading(c.target, out)
 		}
 		c.leader = c.target

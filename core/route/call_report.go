@@ -103,6 +103,21 @@ func ReportWanted(s *sm.Store, out *sm.Effects) {
 // reportFact sends a fact to the caches. Facts outlive the step, so each is allocated separately.
 func reportFact(f ports.Fact, out *sm.Effects) { out.Learn(&f) }
 
+// slowResponse is the latency from which other calls are likely to have given up on the same peer meanwhile.
+const slowResponse = 100 * time.Millisecond
+
+// markedInFlight reports whether another call has marked the target, the cached leader, as unserved while a slow
+// attempt was in flight. A heartbeat does that to a leader that is slower than the heartbeat's short deadline. Unless
+// the response clears the mark, the next call loses a slow round trip to a follower.
+func (c *Call) markedInFlight(env *sm.Env, now ports.Instant) bool {
+	if now.Sub(c.sentAt) < slowResponse {
+		return false
+	}
+	r := env.Regions.Find(c.region.Range.Start, now)
+	return r != nil && r.RegionVersion == c.region.RegionVersion && unserved(r, r.Leading) &&
+		r.Peers[r.Leading].ID == c.region.Peers[c.target].ID
+}
+
 // reportLeading reports to the region cache that peer i is the leader.
 func (c *Call) reportLeading(i int, out *sm.Effects) {
 	reportFact(ports.Fact{

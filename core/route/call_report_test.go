@@ -42,3 +42,32 @@ func TestPauseOfTheProcessIsNoEvidence(t *testing.T) {
 		}
 	}
 }
+
+// A slow leader's response clears the mark that another call has set meanwhile. It does not replace a newer leader.
+func TestSlowResponseClearsTheLeadersMark(t *testing.T) {
+	const before = "2:1.1 [a,z) 21@1* 22@2"
+	for _, c := range []struct {
+		meanwhile string
+		unserved  uint64
+		reported  bool
+	}{
+		{before, 0b01, true},
+		{before, 0b10, false},
+		{"2:1.1 [a,z) 21@1 22@2*", 0b11, false},
+		{"2:2.2 [a,z) 21@1* 22@2", 0b01, false},
+	} {
+		r := smtest.NewRunner(&parent{spec: readSpec()})
+		rawEnv(r)
+		r.Env.Regions, r.Env.Stores = smtest.Regions{smtest.Entry(before)}, smtest.Up(1, 2)
+		r.Feed(ports.Event{Kind: ports.EventStart})
+		send := r.Effects[slices.IndexFunc(r.Effects, func(e sm.Effect) bool { return e.Kind == sm.EffectSend })]
+		entry := smtest.Entry(c.meanwhile)
+		entry.Doubt = &sm.Doubt{Unserved: c.unserved}
+		r.Env.Regions, r.Now = smtest.Regions{entry}, r.Now.Add(slowResponse)
+		r.Feed(ports.Event{Kind: ports.EventReply, Tok: send.Tok, Reply: &ports.RawGetReply{}})
+		reported := slices.ContainsFunc(r.Effects, func(e sm.Effect) bool {
+			return e.Kind == sm.EffectLearn && e.Fact.Kind == ports.FactLeader
+		})
+		require.Equal(t, c.reported, reported, "%+v", c)
+	}
+}

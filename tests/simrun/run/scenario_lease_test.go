@@ -27,3 +27,11 @@ func TestLeasesMakeProgressDespiteSlowness(t *testing.T) {
 		require.Equal(t, r.Hash, runSlownessScenario(seed, nil).Hash, "seed %d", seed)
 	}
 }
+
+// In these seeds a healthy holder's round trips are longer than the deadline of its heartbeats. The heartbeats'
+// timeouts must not send the next renewal to a follower first.
+func TestSlowHolderKeepsItsLeaseDespiteHeartbeatTimeouts(t *testing.T) {
+	for _, seed := range []uint64{238, 264} {
+		require.Empty(t, runSlownessScenario(seed, nil).Wrong, "seed %d", seed)
+	}
+}
