@@ -25,7 +25,8 @@
 // [Lease.Token]. A new holder must read through snapshots or transactions: [app.Client.Get] and [app.ReadCommitted] can
 // miss a predecessor's commit that is still in flight. Deleting, restoring or flashing back a live record defeats the
 // fence until the next renewal. Each renewal leaves an MVCC version, so GC must run. A test on a simulated cluster must
-// release its leases.
+// release its leases. If a single write takes longer than the TTL of a lock, which is 3 s, candidates can roll back
+// each other's attempts, and an election can take more than a few TTLs.
 //
 // # Stored format
 //
