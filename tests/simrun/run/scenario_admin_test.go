@@ -1,6 +1,7 @@
 package run
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -13,7 +14,8 @@ import (
 func TestAdminJobsLoseNoData(t *testing.T) {
 	var done [load.NumAdminJobs]int
 	rounds, held, waits := 0, 0, 0
-	for seed := range uint64(6) {
+	// The rarest job occurs in a third of the seeds, so further seeds run until it has.
+	for seed := uint64(0); seed < 6 || seed < 30 && slices.Contains(done[:], 0); seed++ {
 		r := runAdminScenario(adminSeeds*seed+5, nil)
 		require.Empty(t, r.violations, "seed %d", seed)
 		for job, n := range r.done {
