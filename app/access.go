@@ -35,6 +35,10 @@ func (a Access) Logger() *slog.Logger { return a.snapshot.client.settings.logger
 // with the caller of Close.
 func (a Access) OnClose(f func()) (stop func()) { return a.snapshot.client.closers.add(f) }
 
+// AwaitStep blocks until a search of all orders lets the caller take the named step. Call it during the caller's turn,
+// before an action that other tasks can observe but that is no call of the client.
+func (a Access) AwaitStep(name string) { a.snapshot.client.awaitStep(name) }
+
 // TS returns the snapshot's timestamp.
 func (a Access) TS() ports.Timestamp { return a.snapshot.ts }
 

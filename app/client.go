@@ -100,6 +100,9 @@ func (c *Client) Close(ctx context.Context) error {
 		return misuse(op, "context", "nil")
 	}
 	c.driver.AwaitTurn()
+	if !c.closed.Load() {
+		c.awaitStep("close")
+	}
 	if !c.closed.CompareAndSwap(false, true) {
 		return nil
 	}

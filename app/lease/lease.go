@@ -79,6 +79,7 @@ func (l *Lease) Release(ctx context.Context) error {
 		return misuse("release lease", "context", "nil")
 	}
 	awaitTurn(l.db)
+	accessOf(l.db).AwaitStep("release")
 	l.end(ErrReleased)
 	if errors.Is(context.Cause(ctx), l.cause()) {
 		deadline, limited := ctx.Deadline()

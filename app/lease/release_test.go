@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -64,4 +65,22 @@ func TestLeadReturnsSoonDuringAnOutageWhateverTheTTL(t *testing.T) {
 		}, TTL(time.Hour)))
 		require.Equal(w, 15*time.Second, time.Since(returned))
 	})
+}
+
+// A search tries the order in which a fenced write commits between the releasing task's last call and its Release.
+func TestSearchHoldsATaskBackBeforeRelease(t *testing.T) {
+	outcomes := map[app.Outcome]bool{}
+	simtest.Exhaust(t, twoRegions(), sim.Bounds{AllOrders: true}, func(sw *simtest.World, _ *app.Client) {
+		w := newWorld(sw)
+		l := w.acquire(w.ada)
+		w.Go("writer", func(ctx context.Context) error {
+			outcomes[app.OutcomeOf(l.Update(ctx, writeToken(l)))] = true
+			return nil
+		})
+		w.Go("releaser", l.Release)
+		w.Wait()
+		w.checkVersions()
+	})
+	require.True(t, outcomes[app.Committed], outcomes)
+	require.True(t, outcomes[app.Aborted], outcomes)
 }

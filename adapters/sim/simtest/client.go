@@ -26,6 +26,8 @@ type client struct {
 	suspendedUntil ports.Instant
 	// lateSender is the actor whose next answered call releases the request that the uplink holds back, or nil.
 	lateSender *actor
+	// callers lists the tasks that have called the client, in a search of all orders.
+	callers []*actor
 	// used is set once a goroutine other than the test's has called the client, and watches once it has begun a watch.
 	used, watches bool
 }

@@ -14,11 +14,11 @@ import (
 // writes a transcript and a picture, and replays an existing transcript first. The test must be small: Exhaust makes
 // one run per sequence.
 //
-// With bounds.AllOrders, one task takes a step at a time. A step begins with a call of [app.CallHook], or with the
-// commit or rollback of an Update, and includes the code up to the next step. The other tasks step while one
-// sleeps or waits for a lock. With bounds.Reorderings, the tasks run side by side, and a few
-// times in a run one is held back for a call of another. In both cases timers fire as usual, so a held task can miss
-// its deadline.
+// With bounds.AllOrders, one task takes a step at a time. A step begins with a call of [app.CallHook], with the
+// commit or rollback of an Update, with a client's Close or with a lease's Release. It includes the code up to the next
+// step. The other tasks step while one sleeps or waits for a lock. With bounds.Reorderings, the tasks run side by side,
+// and a few times in a run one is held back for a call of another. In both cases timers fire as usual, so a held task
+// can miss its deadline.
 //
 // Decisions are counted from the start of the first task, as with a seed. With -v, a test that passes logs how many
 // runs it made and what it has not tried, and a long search logs its progress. A search that would pass the test's

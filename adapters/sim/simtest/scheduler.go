@@ -231,7 +231,8 @@ func (s *scheduler) actorOf(id uint64) *actor {
 			return a
 		}
 	}
-	a := &actor{order: noOrder, rank: cmp.Or(s.ranks[id], noRank), goroutine: id, stray: true, granted: make(chan struct{}, 1)}
+	a := &actor{order: noOrder, goroutine: id, stray: true, granted: make(chan struct{}, 1)}
+	a.rank = cmp.Or(s.ranks[id], noRank)
 	if ancestor := s.ancestors[lineage()]; ancestor != nil {
 		a.process = ancestor.process
 	} else {

@@ -2,6 +2,7 @@ package simtest
 
 import (
 	"iter"
+	"slices"
 	"strings"
 	"time"
 
@@ -104,6 +105,9 @@ func (s *stepper) beforeCall(c *call) {
 	if s == nil {
 		return
 	}
+	if s.isMember(c.actor) && !slices.Contains(c.client.callers, c.actor) {
+		c.client.callers = append(c.client.callers, c.actor)
+	}
 	s.state.onCall(c)
 	merged := c.kind() == finishingCall || c.kind() == snapshotRead && !s.state.committing
 	if c.stepped = !c.opensView() && (!merged || !s.w.mode.mergesReads); c.stepped {
@@ -174,9 +178,20 @@ func (p pacer) caller() *actor {
 }
 
 func (p pacer) AwaitStep(name string) {
-	if a := p.caller(); a != nil && (!a.call.stepped || a.call.op != name) {
-		p.s.hold(a, name)
+	a := p.w.sched.running()
+	if a == nil || a.call != nil && a.call.stepped && a.call.op == name {
+		return
 	}
+	// The reads of a snapshot, which reduction merges into one step, fail once their client is closed.
+	if name == "close" && p.s.isMember(a) && p.client.hasOtherCaller(a) {
+		p.s.cannotReduce("Close of a client that another task uses")
+	}
+	p.s.hold(a, name)
+}
+
+// hasOtherCaller reports whether a task other than a has called the client.
+func (c *client) hasOtherCaller(a *actor) bool {
+	return slices.ContainsFunc(c.callers, func(other *actor) bool { return other != a })
 }
 
 func (p pacer) OnOpen(ts ports.Timestamp, status func() (open, locking bool)) {

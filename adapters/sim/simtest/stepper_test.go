@@ -93,6 +93,30 @@ func TestAllOrdersRunsEachOrderOnce(t *testing.T) {
 	require.Contains(t, got.report, "the requests inside a step are not interleaved")
 }
 
+// Another task can step between a write and Close, and Close can come between two reads of a snapshot.
+func TestCloseIsAStep(t *testing.T) {
+	closer := func(ctx context.Context, w *World, db *app.Client) string {
+		w.NoErr(write(ctx, db, "k"))
+		w.NoErr(db.Close(ctx))
+		return ""
+	}
+	reader := func(ctx context.Context, _ *World, db *app.Client) (seen string) {
+		_ = db.View(ctx, func(ctx context.Context, s *app.Snapshot) error { // seen shows how far it gets
+			for _, key := range []string{"k", "l"} {
+				found, err := s.Exists(ctx, []byte(key))
+				if err != nil {
+					return err
+				}
+				seen += fmt.Sprint(found, " ")
+			}
+			return nil
+		})
+		return seen
+	}
+	got := allOrders(t, tasksOf(closer, reader))
+	require.Equal(t, []string{"", "false ", "false false ", "true ", "true false "}, got.outcomes)
+}
+
 func TestTaskThatWaitsForALockLetsTheOthersStep(t *testing.T) {
 	test := tasksOf(locker("k"), locker("k"), locker("k"))
 	got := searchFor(t, sim.Config{}, sim.Bounds{AllOrders: true, Reduce: true}, test)
