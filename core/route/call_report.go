@@ -108,9 +108,10 @@ const slowResponse = 100 * time.Millisecond
 
 // markedInFlight reports whether another call has marked the target, the cached leader, as unserved while a slow
 // attempt was in flight. A heartbeat does that to a leader that is slower than the heartbeat's short deadline. Unless
-// the response clears the mark, the next call loses a slow round trip to a follower.
+// the response clears the mark, the next call loses a slow round trip to a follower. An overloaded store keeps
+// the mark: clearing it there lowers the goodput after a failover.
 func (c *Call) markedInFlight(env *sm.Env, now ports.Instant) bool {
-	if now.Sub(c.sentAt) < slowResponse {
+	if now.Sub(c.sentAt) < slowResponse || c.window(env).Active {
 		return false
 	}
 	r := env.Regions.Find(c.region.Range.Start, now)
