@@ -147,7 +147,8 @@ func (d *Direct) callSpec(
 // are ErrRejected, and a method that the store lacks is ErrUnsupported.
 //
 // Some of TiFlash's methods, such as DispatchMPPTask and BatchCoprocessor, end the process of a TiKV. For a store that
-// is not TiFlash, all of its methods are ErrMisuse and are not sent.
+// is not TiFlash, all of its methods are ErrMisuse and are not sent. The receiver does not check the store ID, so if
+// another store has taken over the cached address before the client has learnt of it, that store gets the request.
 func (d *Direct) CallStore(
 	ctx context.Context, id ports.StoreID, method string, request []byte,
 ) (response []byte, err error) {

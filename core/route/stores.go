@@ -237,6 +237,9 @@ func (t *StoreTable) onPlaced(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	for j := range ev.Stores {
 		if meta := &ev.Stores[j]; meta.ID == s.entry.ID && usable(meta) {
 			s.onMeta(env, ev.Now, meta, out)
+			if s.entry.Address != before.Address {
+				t.resolveDisplaced(env, ev.Now, s.entry, out)
+			}
 			t.listing.due = t.listing.due || !known && meta.State != ports.StoreTombstone
 			t.changed = t.changed || !known || s.entry != before
 			t.completeLookups(s.entry.ID, ports.Cause{}, out)
@@ -245,6 +248,19 @@ func (t *StoreTable) onPlaced(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 	// PD returns no address while it does not have the store's metadata yet.
 	t.retry(env, ev.Now, s, out)
+}
+
+// resolveDisplaced asks PD again about each other store that is cached with the address of a new or moved store. Such a
+// store has moved too. Requests to a whole store would never reveal that, because the receiver does not check their
+// store ID.
+func (t *StoreTable) resolveDisplaced(env *sm.Env, now ports.Instant, by *sm.Store, out *sm.Effects) {
+	for i := range t.stores {
+		s := &t.stores[i]
+		displaced := s.entry.ID != by.ID && s.entry.Address == by.Address && by.State != ports.StoreTombstone
+		if displaced && s.resolved && s.entry.State != ports.StoreTombstone && s.query == 0 {
+			s.resolve(env, now, out)
+		}
+	}
 }
 
 func (t *StoreTable) onRefused(env *sm.Env, ev *ports.Event, out *sm.Effects) {

@@ -70,6 +70,7 @@ func (t *StoreTable) onStoreList(env *sm.Env, ev *ports.Event, out *sm.Effects) 
 		}
 		if s := t.record(meta.ID); !s.resolved {
 			s.onMeta(env, ev.Now, meta, out)
+			t.resolveDisplaced(env, ev.Now, s.entry, out)
 			t.changed = true
 			t.completeLookups(meta.ID, ports.Cause{}, out)
 		} else if !slices.Equal(s.entry.Labels, meta.Labels) || s.entry.Version != meta.Version {

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -51,4 +52,32 @@ func TestStoreListingDropsRemovedStore(t *testing.T) {
 	answer(ports.QueryStore, tombstone)
 	b.feed(ports.Event{Kind: ports.EventSweep})
 	require.Empty(t, b.out.List)
+}
+
+// The cache learns of the second store from its own query, or from the list of all stores.
+func TestStoreIsResolvedAgainWhenAnotherTakesItsAddress(t *testing.T) {
+	for _, listed := range []bool{false, true} {
+		table := &StoreTable{}
+		b := newHarness(table)
+		answer := func(stores ...ports.Store) {
+			i := slices.IndexFunc(b.out.List, func(e sm.Effect) bool { return e.Kind == sm.EffectQuery })
+			require.GreaterOrEqual(t, i, 0, "no query; listed: %t", listed)
+			b.feed(ports.Event{Kind: ports.EventPlaced, Tok: b.out.List[i].Tok, Stores: stores})
+		}
+		ask := func(id ports.StoreID) {
+			b.feed(ports.Event{Kind: ports.EventAsk, Ask: &ports.Ask{Kind: ports.AskStore, Store: id, Deadline: ports.Never}})
+		}
+		moved, successor := storeMeta(1), storeMeta(2)
+		moved.Address, successor.Address = "elsewhere", moved.Address
+		ask(1)
+		answer(storeMeta(1))
+		if listed {
+			b.feed(ports.Event{Kind: ports.EventSweep})
+		} else {
+			ask(2)
+		}
+		answer(successor, moved)
+		answer(moved)
+		require.Equal(t, "elsewhere", table.View().Store(1).Address)
+	}
 }
