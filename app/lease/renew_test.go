@@ -133,6 +133,17 @@ func TestChangedRecordEndsTheLeaseAndStays(t *testing.T) {
 	}
 }
 
+func TestLeaseHasEndedWhenCloseReturns(t *testing.T) {
+	run(t, func(w *world) {
+		err := Lead(w.ctx, w.ada, []byte(leaseKey), func(ctx context.Context, _ *Lease) error {
+			w.NoErr(w.ada.Close(w.ctx))
+			require.ErrorIs(w, context.Cause(ctx), ErrLost)
+			return nil
+		})
+		require.ErrorIs(w, err, app.ErrClosed)
+	})
+}
+
 func TestCloseEndsLeasesAndCampaigns(t *testing.T) {
 	runBoth(t, func(w *world) {
 		l := w.acquire(w.ada)
