@@ -32,7 +32,11 @@ func ready(db *tikvx.Client) http.HandlerFunc {
 
 // shutdown finishes the HTTP requests in flight, and then closes the client. ctx may already be cancelled.
 func shutdown(ctx context.Context, server *http.Server, db *tikvx.Client) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
-	defer cancel()
-	return errors.Join(server.Shutdown(ctx), db.Close(ctx))
+	serverCtx, cancelServer := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+	defer cancelServer()
+	err := server.Shutdown(serverCtx)
+
+	closeCtx, cancelClose := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+	defer cancelClose()
+	return errors.Join(err, db.Close(closeCtx))
 }

@@ -3,14 +3,18 @@ package guide
 import (
 	"context"
 	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/adapters/sim/serve"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 )
@@ -50,6 +54,53 @@ func TestExamplesConnectAndShutDownWithCancelledContext(t *testing.T) {
 	cancel()
 	require.NoError(t, shutdown(ctx, new(http.Server), db))
 	require.ErrorIs(t, db.Ping(t.Context()), tikvx.ErrClosed)
+}
+
+// pipeListener accepts the connections that are sent to it.
+type pipeListener chan net.Conn
+
+func (l pipeListener) Accept() (net.Conn, error) {
+	if conn, ok := <-l; ok {
+		return conn, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func (l pipeListener) Close() error {
+	close(l)
+	return nil
+}
+
+func (pipeListener) Addr() net.Addr { return &net.UnixAddr{} }
+
+func TestExamplesShutDownWithoutLocksAfterALongPoll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		other, wall, err := embed.Open(sim.Config{})
+		require.NoError(t, err)
+		defer func() { require.NoError(t, other.Close(t.Context())) }()
+		db, err := embed.Client(wall, "service")
+		require.NoError(t, err)
+		lock := func(db *tikvx.Client) {
+			tx, err := db.Begin(t.Context(), tikvx.Pessimistic())
+			require.NoError(t, err)
+			_, err = tx.Lock(t.Context(), [][]byte{[]byte("k")}, tikvx.NoWait())
+			require.NoError(t, err)
+		}
+		lock(db)
+
+		longPoll := func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
+		server, listener := &http.Server{Handler: http.HandlerFunc(longPoll)}, make(pipeListener)
+		go func() { _ = server.Serve(listener) }()
+		browser, conn := net.Pipe()
+		defer browser.Close()
+		listener <- conn
+		_, err = io.WriteString(browser, "GET / HTTP/1.0\r\n\r\n")
+		require.NoError(t, err)
+		synctest.Wait()
+
+		require.EqualError(t, shutdown(t.Context(), server, db), context.DeadlineExceeded.Error(), "only the server's")
+		lock(other)
+	})
 }
 
 func TestExamplesSortOrdersByCustomerAndNumber(t *testing.T) {
