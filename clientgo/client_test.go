@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,6 +18,8 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/serve"
 	"github.com/tikvx/tikvx/app"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/tikv/client-go/v2/config"
 	tikverr "github.com/tikv/client-go/v2/error"
@@ -61,6 +64,32 @@ func TestDialOptionsComeBeforeTheModules(t *testing.T) {
 
 	_, err := tikvx.Open(t.Context(), []string{cluster.PD()}, app.WithDialOptions(app.DialOptions{PD: "text"}))
 	require.ErrorIs(t, err, tikvx.ErrMisuse)
+}
+
+// PD is unavailable for the whole first attempt, as if the program had started before it.
+func TestNewClientWaitsForPD(t *testing.T) {
+	cluster := must(serve.Start(must(sim.New(sim.Config{RawKeys: true})), serve.Config{}))
+	defer cluster.Close()
+	open := func(opts ...opt.ClientOption) (*rawkv.Client, error) {
+		var first atomic.Pointer[grpc.ClientConn]
+		refuseFirst := grpc.WithChainUnaryInterceptor(func(
+			ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
+			callOpts ...grpc.CallOption,
+		) error {
+			first.CompareAndSwap(nil, conn)
+			if first.Load() == conn {
+				return status.Error(codes.Unavailable, "connection refused")
+			}
+			return invoke(ctx, method, req, reply, conn, callOpts...)
+		})
+		opts = append(opts, opt.WithGRPCDialOptions(refuseFirst))
+		return rawkv.NewClient(t.Context(), []string{cluster.PD()}, config.Security{}, opts...)
+	}
+	require.ErrorContains(t, errOf(open(opt.WithMaxErrorRetry(1))), "refused")
+	c, err := open()
+	require.NoError(t, err)
+	defer c.Close()
+	require.NoError(t, c.Put(t.Context(), []byte("a"), []byte("1")))
 }
 
 // The settings are those of go-ycsb and JuiceFS, which tikvx's own options reject.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tikv/client-go/v2/config"
 	"github.com/tikv/client-go/v2/internal/connect"
+	"github.com/tikv/client-go/v2/internal/convert"
 	"github.com/tikv/client-go/v2/tikv"
 )
 
@@ -56,8 +57,9 @@ func WithGRPCDialOptions(opts ...grpc.DialOption) ClientOpt {
 	return func(o *options) { o.dial = append(o.dial, opts...) }
 }
 
-// WithPDOptions passes options of PD's client library. Only the timeout, forwarding and gRPC dial options have an
-// effect, the last under the rules of [WithGRPCDialOptions]. The other options only tune that library, and are ignored.
+// WithPDOptions passes options of PD's client library. Only the timeout, the number of retries at the start,
+// forwarding and gRPC dial options have an effect, the last under the rules of [WithGRPCDialOptions]. The other options
+// only tune that library, and are ignored.
 func WithPDOptions(opts ...opt.ClientOption) ClientOpt {
 	return func(o *options) { o.pd = append(o.pd, opts...) }
 }
@@ -69,7 +71,8 @@ func NewClient(
 	return NewClientWithOpts(ctx, pdAddrs, WithSecurity(security), WithPDOptions(opts...))
 }
 
-// NewClientWithOpts connects to the cluster with these PD endpoints.
+// NewClientWithOpts connects to the cluster with these PD endpoints. While PD is unavailable, it retries until ctx is
+// done, for 100 seconds or for as many as [opt.WithMaxErrorRetry] gives.
 func NewClientWithOpts(ctx context.Context, pdAddrs []string, opts ...ClientOpt) (*Client, error) {
 	var o options
 	for _, apply := range opts {
@@ -81,6 +84,7 @@ func NewClientWithOpts(ctx context.Context, pdAddrs []string, opts ...ClientOpt)
 	}
 	o.Dial = app.DialOptions{Stores: o.dial, PD: pd.GRPCDialOptions}
 	o.PD = tikvx.PDOptions{Timeout: pd.Timeout, Forwarding: pd.EnableForwarding}
+	o.StartupWait = convert.Seconds(uint64(max(pd.MaxRetryTimes, 1)))
 	db, err := connect.Open(ctx, pdAddrs, o.Settings)
 	if err != nil {
 		return nil, err

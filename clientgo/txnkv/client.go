@@ -51,7 +51,8 @@ func WithAPIVersion(api kvrpcpb.APIVersion) ClientOpt { return func(o *options) 
 // WithKeyspace selects a keyspace. As in client-go, it applies only with API v2.
 func WithKeyspace(name string) ClientOpt { return func(o *options) { o.keyspace = name } }
 
-// NewClient connects to the cluster with these PD endpoints, with the settings of package config.
+// NewClient connects to the cluster with these PD endpoints, with the settings of package config. While PD is
+// unavailable, it retries for 100 seconds.
 func NewClient(pdAddrs []string, opts ...ClientOpt) (*Client, error) {
 	var o options
 	for _, apply := range opts {

@@ -33,6 +33,8 @@ type Settings struct {
 	Security config.Security
 	PD       tikvx.PDOptions
 	Dial     app.DialOptions
+	// StartupWait is how long Open retries while PD is unavailable; 0 is client-go's default.
+	StartupWait time.Duration
 }
 
 // Limits returns the option that lifts tikvx's size limits on entries, raw values and transactions. client-go has no
@@ -58,7 +60,8 @@ func Open(ctx context.Context, endpoints []string, s Settings) (*tikvx.Client, e
 	if err != nil {
 		return nil, err
 	}
-	db, err := tikvx.Open(ctx, endpoints, append(opts, s.connectionOptions()...)...)
+	opts = append(opts, s.connectionOptions()...)
+	db, err := awaitPD(ctx, s.StartupWait, func() (*tikvx.Client, error) { return tikvx.Open(ctx, endpoints, opts...) })
 	return db, convert.Error(ctx, err)
 }
 
