@@ -213,3 +213,22 @@ func TestOpenFailsFastWithoutPD(t *testing.T) {
 	require.NotErrorIs(t, err, context.DeadlineExceeded)
 	require.True(t, tikvx.Retryable(err))
 }
+
+func TestClientsThatShareALoggerLogALineOfPDsLibraryOnce(t *testing.T) {
+	world, err := sim.New(sim.Config{Stores: 1})
+	require.NoError(t, err)
+	cluster, err := serve.Start(world, serve.Config{})
+	require.NoError(t, err)
+	defer cluster.Close()
+	var log bytes.Buffer
+	logger := slog.New(slog.NewTextHandler(&log, nil))
+	var clients [2]*tikvx.Client
+	for i := range clients {
+		clients[i], err = tikvx.Open(t.Context(), []string{cluster.PD()}, tikvx.WithLogger(logger))
+		require.NoError(t, err)
+	}
+	for _, db := range clients {
+		require.NoError(t, db.Close(t.Context()))
+	}
+	require.Equal(t, 1, strings.Count(log.String(), "init cluster id"), log.String())
+}

@@ -30,6 +30,9 @@ func (a Access) Driver() *drive.Driver { return a.snapshot.client.driver }
 // Logger returns the logger of [WithLogger], or nil.
 func (a Access) Logger() *slog.Logger { return a.snapshot.client.settings.logger }
 
+// SafeLogger protects its users from a handler that panics or blocks, as [WithLogger] does for the client.
+func (a Access) SafeLogger(l *slog.Logger) *slog.Logger { return a.Client().settings.safeLogger(l) }
+
 // OnClose makes [Client.Close] call f when it begins, unless stop was called first. If the client is closed, OnClose
 // calls f at once. f must not block or use the client. Unlike a goroutine that waits for [Client.Done], f does not race
 // with the caller of Close.

@@ -89,7 +89,8 @@ const (
 // Close shuts the client down. New calls fail with [ErrClosed]. Close waits for running calls, and for commits that
 // have returned but still commit or roll back secondaries. Transactions that are not committed by then are aborted, and
 // their locks are released. If ctx ends first, Close abandons this work, and other clients resolve the remaining locks
-// when they encounter them. No goroutine of the client outlives Close. A second Close returns nil at once.
+// when they encounter them. No goroutine of the client outlives Close, unless the log handler blocks it. A second Close
+// returns nil at once.
 //
 // If ctx has no deadline, Close waits for calls until their own deadlines, and for cleanup as long as the cluster
 // serves its requests. If neither makes progress for [DefaultTimeout], or for the timeout of [WithDefaultTimeout] if

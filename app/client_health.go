@@ -10,6 +10,7 @@ import (
 	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/limit"
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/internal/safelog"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -48,6 +49,8 @@ type Health struct {
 	PD string
 	// Stores are the stores that the client has used, ordered by ID.
 	Stores []StoreHealth
+	// DroppedLogRecords counts the records that were dropped while the handler of [WithLogger] was blocked.
+	DroppedLogRecords uint64
 }
 
 // StoreHealth is the client's view of one store. Calls prefer stores for which none of the flags is set.
@@ -73,6 +76,7 @@ func (c *Client) Health() Health {
 	c.driver.AwaitTurn()
 	now, views := c.driver.Now(), c.driver.Views()
 	h := Health{Timestamp: c.driver.Reached(), PD: views.Trouble.Text}
+	h.DroppedLogRecords = safelog.Dropped(c.settings.logger)
 	if views.Clock.At > 0 {
 		current := views.Clock.TS.Time().Add(now.Sub(views.Clock.At))
 		h.Age = max(current.Sub(h.Timestamp.Time()), 0)

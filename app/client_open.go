@@ -80,7 +80,7 @@ func New(p Ports, opts ...ClientOption) (*Client, error) {
 type Connection struct {
 	// TLS holds the files given to [WithTLS], or nil.
 	TLS *TLS
-	// Logger receives the ports' log records; nil disables logging. Its handler may panic.
+	// Logger receives the ports' log records; nil disables logging.
 	Logger *slog.Logger
 	// TLSConfig is the configuration given to [WithTLSConfig]. If TLSConfig and TLS are both nil, connections are not
 	// encrypted.

@@ -99,6 +99,9 @@ func (emptyValues) applyClient(s *clientSettings) { s.emptyValues = true }
 // Broken invariants and panics in hooks are logged as errors, and everything else at debug level. If the handler
 // panics, only that record is lost.
 //
+// The client waits up to 250 ms for the handler to write a record. It then drops further records until the handler
+// returns, and counts them in [Health]. The handler's Enabled method must not block.
+//
 // Records from PD's client library keep their level, and a repeated record is logged once every ten seconds. That
 // library has one logger per process. If several clients are open, each client's logger receives the library's records.
 // If the program has set a pingcap/log logger itself, only that logger receives them.
@@ -106,9 +109,7 @@ func WithLogger(l *slog.Logger) ClientOption { return loggerOption{l} }
 
 type loggerOption struct{ logger *slog.Logger }
 
-func (o loggerOption) applyClient(s *clientSettings) {
-	s.logger, s.connection.Logger = o.logger, o.logger
-}
+func (o loggerOption) applyClient(s *clientSettings) { s.logger = o.logger }
 
 // WithObserver sets an observer, which receives client-wide events for metrics, without a context ([WithHooks] follows
 // individual calls instead). The default is none. The observer is called on callers' goroutines and on the client's
@@ -309,7 +310,8 @@ func settingsOf(opts []ClientOption) (clientSettings, error) {
 	s.maxTxnKeyLen = cmp.Or(s.limits.Key, longest)
 	s.givenLimits = s.limits
 	s.limits.setDefaults()
-	s.logger = safeLogger(s.logger)
+	s.logger = s.safeLogger(s.logger)
+	s.connection.Logger = s.logger
 	_, hookProblem := hooksOf(s.hooks, nil)
 	switch {
 	case s.recorder != nil && (s.recorder.events < 1 || s.recorder.events > maxFlightEvents):

@@ -13,6 +13,7 @@ import (
 	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/app/record"
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/internal/safelog"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -137,7 +138,7 @@ type hooks struct {
 // hookEntry is a hook with its panic counter.
 type hookEntry[H any] struct {
 	hook   H
-	panics *panicCounter
+	panics *safelog.Panics
 }
 
 // hooksOf groups hooks by the interfaces that they implement. It returns nil if there are none. problem describes the
@@ -151,7 +152,7 @@ func hooksOf(list []Hook, logger *slog.Logger) (h *hooks, problem string) {
 		if method := missingMethod(v); method != "" {
 			return nil, fmt.Sprintf("%T lacks %s", v, method)
 		}
-		p, known := new(panicCounter), false
+		p, known := new(safelog.Panics), false
 		known = addHook(&h.calls, v, p) || known
 		known = addHook(&h.commits, v, p) || known
 		known = addHook(&h.requests, v, p) || known
@@ -199,7 +200,7 @@ func missingMethod(v Hook) string {
 	return ""
 }
 
-func addHook[H any](to *[]hookEntry[H], v Hook, p *panicCounter) bool {
+func addHook[H any](to *[]hookEntry[H], v Hook, p *safelog.Panics) bool {
 	hook, ok := v.(H)
 	if ok {
 		*to = append(*to, hookEntry[H]{hook, p})
@@ -211,7 +212,7 @@ func addHook[H any](to *[]hookEntry[H], v Hook, p *panicCounter) bool {
 func (h *hookEntry[H]) run(logger *slog.Logger, call func(H)) {
 	defer func() {
 		if recovered := recover(); recovered != nil {
-			h.panics.report(logger, fmt.Sprintf("%T", h.hook), recovered)
+			h.panics.Report(logger, fmt.Sprintf("%T", h.hook), recovered)
 		}
 	}()
 	call(h.hook)

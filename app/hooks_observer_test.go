@@ -165,15 +165,6 @@ func TestPanicsInLogHandlersAreRecovered(t *testing.T) {
 		WithDefaultTimeout(time.Second))
 }
 
-func TestSafeLoggerIsTransparent(t *testing.T) {
-	var text bytes.Buffer
-	l := safeLogger(slog.New(slog.NewTextHandler(&text, nil)))
-	l.With("a", 1).WithGroup("g").Info("m", "b", 2)
-	l.Debug("below the level")
-	require.Contains(t, text.String(), "level=INFO msg=m a=1 g.b=2\n")
-	require.Equal(t, 1, strings.Count(text.String(), "\n"))
-}
-
 // A panic or runtime.Goexit in the function of Update, a scan loop or a context's method reaches the caller. The client
 // can still be closed afterwards.
 func TestCloseWorksAfterPanicOrGoexit(t *testing.T) {

@@ -12,6 +12,8 @@ import (
 	"github.com/pingcap/log"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
+
+	"github.com/tikvx/tikvx/internal/safelog"
 )
 
 // libraryLogger is the initial global logger of pingcap/log.
@@ -82,7 +84,8 @@ func (c *logCapture) updateLoggers() {
 	}
 	var loggers []*slog.Logger
 	for _, l := range c.clients {
-		if l != nil && !slices.Contains(loggers, l) {
+		same := func(other *slog.Logger) bool { return safelog.Unwrap(other) == safelog.Unwrap(l) }
+		if l != nil && !slices.ContainsFunc(loggers, same) {
 			loggers = append(loggers, l)
 		}
 	}

@@ -50,7 +50,7 @@ type Options struct {
 	// Logger, if not nil, gets a record for each start, base, deletion and stop, and at level Debug for each segment. It
 	// gets warnings for failures that are retried, gaps, mismatches, missing files, raw keys, a second writer, collectors
 	// that ignore barriers, and each minute in which an overdue position has not advanced. Records contain no keys or
-	// values.
+	// values. A handler that blocks loses records, as with [app.WithLogger].
 	Logger *slog.Logger
 	// OnProgress, if not nil, is called once the folder is open, after each published file, and after uploads. Calls do
 	// not overlap, may come from any goroutine, and must return quickly.

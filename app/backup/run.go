@@ -123,7 +123,7 @@ func (r *runner) run(ctx, work context.Context, abort func()) (err error) {
 	if r.opts, err = r.opts.withDefaults(); err != nil {
 		return err
 	}
-	r.log = r.opts.Logger
+	r.log = rangeread.AccessOf(r.db).SafeLogger(r.opts.Logger)
 	r.inventory.turn = make(chan struct{}, 1)
 	r.published = make(chan struct{}, 1)
 	lock, err := r.open(ctx)

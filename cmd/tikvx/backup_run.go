@@ -14,6 +14,7 @@ import (
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/app/backup"
 	"github.com/tikvx/tikvx/cmd/tikvx/internal/s3store"
+	"github.com/tikvx/tikvx/internal/safelog"
 )
 
 const backupRunHelp = `Back up a range of transactional keys to the folder DIR, until the process is interrupted.
@@ -121,7 +122,7 @@ func (f *backupRunFlags) parse(cmd *cobra.Command) (err error) {
 }
 
 func (f *backupRunFlags) run(cmd *cobra.Command, t *target, dir string) error {
-	f.options.Logger = slog.New(slog.NewTextHandler(t.stderr, nil))
+	f.options.Logger = safelog.New(slog.New(slog.NewTextHandler(t.stderr, nil)))
 	if err := checkLocalFolder(dir, f.options.Logger); err != nil {
 		return err
 	}

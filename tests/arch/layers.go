@@ -69,8 +69,9 @@ var layers = []layer{
 	{name: "textfile", folders: []string{"internal/textfile", "internal/jsonbytes"}, library: true},
 	{name: "tuplecodec", folders: []string{"internal/tuplecodec"}, library: true, pure: true},
 	{name: "retrylog", folders: []string{"internal/retrylog"}, library: true, api: true},
+	{name: "safelog", folders: []string{"internal/safelog"}, library: true, api: true},
 	{name: "app", folders: []string{"app"},
-		imports: []string{"ports", "core", "textfile", "tuplecodec", "retrylog"}, library: true, api: true},
+		imports: []string{"ports", "core", "textfile", "tuplecodec", "retrylog", "safelog"}, library: true, api: true},
 	{name: "query", folders: []string{"app/query"}, imports: []string{"ports", "core", "app"}, library: true, api: true},
 
 	{name: "clock", folders: []string{"adapters/clock"}, imports: []string{"ports"}, library: true, api: true},
@@ -80,7 +81,7 @@ var layers = []layer{
 		modules: []string{kvproto}, library: true},
 	{name: "grpc", folders: []string{"adapters/grpc"}, imports: []string{"ports", "wire", "dial"},
 		modules: []string{kvproto, grpc}, library: true},
-	{name: "pd", folders: []string{"adapters/pd"}, imports: []string{"ports", "wire", "dial", "retrylog"},
+	{name: "pd", folders: []string{"adapters/pd"}, imports: []string{"ports", "wire", "dial", "retrylog", "safelog"},
 		modules: []string{kvproto, grpc, pdClient, pingcapLog, zap}, library: true},
 	// The call hooks are declared in app.
 	{name: "prometheus", folders: []string{"adapters/prometheus"}, imports: []string{"ports", "app"},
@@ -156,7 +157,7 @@ var layers = []layer{
 
 var belowRoot = []string{
 	"ports", "core", "app", "query", "clock", "dial", "wire", "grpc", "pd", "prometheus", "otel", "debug",
-	"sim", "sim with client", "sim/serve", "sim/control", "sim/view", "textfile", "tuplecodec",
+	"sim", "sim with client", "sim/serve", "sim/control", "sim/view", "textfile", "tuplecodec", "safelog",
 }
 
 // simParts lists the layers that make up the simulated cluster.

@@ -1,0 +1,167 @@
+// Package safelog protects the client from a log handler that panics or blocks. The client logs on the goroutines that
+// refresh its caches and send its heartbeats, so a full pipe would otherwise stop every call.
+package safelog
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// Timeout is how long a handler may take for one record before it counts as blocked.
+	Timeout = 250 * time.Millisecond
+	// timeoutParts is the number of timers that measure Timeout. A pause of the whole process uses up only one of them.
+	timeoutParts = 5
+)
+
+// New returns a logger that recovers the panics of l's handler, and waits at most [Timeout] for each record. Until an
+// overdue handler returns, further records are dropped and counted. New returns nil for nil.
+func New(l *slog.Logger) *slog.Logger { return wrap(l, false) }
+
+// Inline is like [New], but calls the handler on the caller's goroutine, and waits without a limit. It is for
+// deterministic simulations, which allow no other goroutine or timer.
+func Inline(l *slog.Logger) *slog.Logger { return wrap(l, true) }
+
+func wrap(l *slog.Logger, inline bool) *slog.Logger {
+	if l == nil || guardOf(l) != nil {
+		return l
+	}
+	return slog.New(handler{l.Handler(), &guard{origin: l, inline: inline}})
+}
+
+// Unwrap returns the logger that [New] or [Inline] has made l from. It returns any other logger unchanged.
+func Unwrap(l *slog.Logger) *slog.Logger {
+	if g := guardOf(l); g != nil {
+		return g.origin
+	}
+	return l
+}
+
+// Dropped returns the number of records that l has dropped because its handler was blocked. l may be nil.
+func Dropped(l *slog.Logger) uint64 {
+	if g := guardOf(l); g != nil {
+		return g.dropped.Load()
+	}
+	return 0
+}
+
+// guard is the state that a wrapped logger shares with the loggers derived from it.
+type guard struct {
+	origin *slog.Logger
+	inline bool
+	panics Panics
+	// overdue counts the handler's calls that have exceeded Timeout and are still running.
+	overdue atomic.Int32
+	// dropped counts all dropped records, and unreported those that no warning has covered yet.
+	dropped, unreported atomic.Uint64
+}
+
+func guardOf(l *slog.Logger) *guard {
+	if l == nil {
+		return nil
+	}
+	h, _ := l.Handler().(handler)
+	return h.guard
+}
+
+// reportDropped warns of the records that were dropped since the last warning.
+func (g *guard) reportDropped() {
+	defer g.recoverPanic()
+	if n := g.unreported.Swap(0); n > 0 {
+		g.origin.Warn("the log was blocked, and records were dropped", "records", n)
+	}
+}
+
+// recoverPanic logs a handler's panic through the same handler, because the handler may have failed on only one record.
+// If the handler panics again, the report is lost.
+func (g *guard) recoverPanic() {
+	if recovered := recover(); recovered != nil {
+		defer func() { _ = recover() }()
+		g.panics.Report(g.origin, "Logger", recovered)
+	}
+}
+
+type handler struct {
+	next  slog.Handler
+	guard *guard
+}
+
+// Handle implements [slog.Handler]. Like [slog.Logger], it ignores the error of the wrapped handler.
+func (h handler) Handle(ctx context.Context, r slog.Record) error {
+	switch g := h.guard; {
+	case g.inline:
+		h.write(ctx, r)
+	case g.overdue.Load() > 0:
+		g.dropped.Add(1)
+		g.unreported.Add(1)
+	default:
+		h.writeWithTimeout(ctx, r.Clone())
+	}
+	return nil
+}
+
+func (h handler) write(ctx context.Context, r slog.Record) {
+	defer h.guard.recoverPanic()
+	_ = h.next.Handle(ctx, r)
+}
+
+// writeWithTimeout writes r on a new goroutine. The time until that goroutine is scheduled does not count as the
+// handler's.
+func (h handler) writeWithTimeout(ctx context.Context, r slog.Record) {
+	started, done := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(done)
+		close(started)
+		h.write(ctx, r)
+		h.guard.reportDropped()
+	}()
+	<-started
+	for range timeoutParts {
+		select {
+		case <-done:
+			return
+		case <-time.After(Timeout / timeoutParts):
+		}
+	}
+	h.guard.overdue.Add(1)
+	go func() {
+		<-done
+		h.guard.overdue.Add(-1)
+	}()
+}
+
+// Enabled implements [slog.Handler].
+func (h handler) Enabled(ctx context.Context, level slog.Level) bool {
+	defer h.guard.recoverPanic()
+	return h.next.Enabled(ctx, level)
+}
+
+// WithAttrs implements [slog.Handler].
+func (h handler) WithAttrs(attrs []slog.Attr) (with slog.Handler) {
+	with = h
+	defer h.guard.recoverPanic()
+	return handler{h.next.WithAttrs(attrs), h.guard}
+}
+
+// WithGroup implements [slog.Handler].
+func (h handler) WithGroup(name string) (with slog.Handler) {
+	with = h
+	defer h.guard.recoverPanic()
+	return handler{h.next.WithGroup(name), h.guard}
+}
+
+// Panics counts the panics of one hook.
+type Panics struct{ n atomic.Uint64 }
+
+// Report logs the first panic, and then each panic that doubles the count. A hook that panics once usually panics on
+// every call, and would flood the log. log may be nil.
+func (p *Panics) Report(log *slog.Logger, hook string, recovered any) {
+	if n := p.n.Add(1); log != nil && n&(n-1) == 0 {
+		log.LogAttrs(context.Background(), slog.LevelError, "panic in a hook", slog.String("hook", hook),
+			slog.String("panic", fmt.Sprint(recovered)), slog.Uint64("panics", n), slog.String("stack", string(debug.Stack())))
+	}
+}
