@@ -112,7 +112,6 @@ func (c *Client) Close(ctx context.Context) error {
 	if c.closePorts != nil {
 		defer c.closePorts() // deferred, since a hook may call runtime.Goexit
 	}
-	c.reportUnfinished(c.driver.Now())
 	// Use a cancelled context, so that each transaction releases its locks in the background. Its stores may be
 	// unresponsive.
 	cancelled, cancel := context.WithCancel(context.WithoutCancel(ctx)) // WithoutCancel avoids a goroutine

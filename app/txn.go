@@ -43,9 +43,6 @@ type Txn struct {
 	buffer buffer.Buffer
 	// viewMu serializes calls of buffer.View, since scans may start concurrently.
 	viewMu sync.Mutex
-	// firstLock records when and where the first key was locked, for reportUnfinished. It is nil if the transaction is
-	// exempt from that warning.
-	firstLock *lockSite
 	// flusher is nil unless the transaction is pipelined.
 	flusher *flusher
 	// gcHold is the transaction's GC barrier. If holdsGC is set ([HoldGC]), the barrier is acquired when the transaction

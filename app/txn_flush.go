@@ -213,9 +213,11 @@ func (p *flusher) maybeFlush() {
 func (p *flusher) startFlush(callCtx context.Context, deadline ports.Instant) {
 	t, c := p.txn, p.txn.snapshot.client
 	if p.sealedCount == 0 {
+		var unfinished unfinishedWarning
+		unfinished.init(t)
 		var ctx context.Context = meteredContext{p.ctx, &p.meter}
 		machine, err := poolsOf(c).flushers.HostFor(ctx, func(l *flushMachine) {
-			l.flusher = p
+			l.flusher, l.unfinished = p, unfinished
 			l.Init(txn.LoadParams{
 				StartTS: t.startTS, Began: t.began, Attributes: t.snapshot.options.attributes, Workers: p.workers,
 				FailOnLock: t.commitOpts.failOnLock,
@@ -231,7 +233,6 @@ func (p *flusher) startFlush(callCtx context.Context, deadline ports.Instant) {
 		p.machine = machine
 		finishing := p.finishing
 		p.mu.Unlock()
-		c.recordFirstLock(t)
 		c.openTxns.add(t)
 		if finishing || p.ctx.Err() != nil { // cancel may have run before the machine existed
 			machine.End()
@@ -452,7 +453,8 @@ func (p *flusher) chargeCall(ctx context.Context) {
 // flushMachine wraps [txn.Load] and publishes its progress to the flusher.
 type flushMachine struct {
 	txn.Load
-	flusher *flusher
+	flusher    *flusher
+	unfinished unfinishedWarning
 }
 
 // Step implements [sm.Machine].
@@ -466,11 +468,24 @@ func (l *flushMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}()
 	l.flusher.recordRegionError(ev)
 	l.Load.Step(env, ev, out)
+	l.warnIfUnfinished(ev.Now)
 	l.publish()
 	if l.Failure().Failed() {
 		l.flusher.releaseResources(l.Done())
 	}
 	returned = true
+}
+
+// warnIfUnfinished warns of a transaction that has stopped flushing. A load that makes progress may take hours.
+func (l *flushMachine) warnIfUnfinished(now ports.Instant) {
+	p := l.flusher
+	p.mu.Lock()
+	working := p.inFlight != nil || p.finishing || l.Failure().Failed()
+	p.mu.Unlock()
+	if working {
+		l.unfinished.postpone(now)
+	}
+	l.unfinished.logIfDue(now)
 }
 
 // publish copies the machine's progress to the flusher, and wakes the waiting calls if anything has changed.

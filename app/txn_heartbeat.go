@@ -32,11 +32,12 @@ type heartbeat struct {
 	stopped, stepping atomic.Bool
 }
 
-// heartbeatMachine wraps [txn.KeepAlive]. It reports lost locks to the transaction, and acquires the GC barrier when it
-// is due.
+// heartbeatMachine wraps [txn.KeepAlive]. It reports lost locks to the transaction, acquires the GC barrier when it is
+// due, and warns if the transaction does not finish.
 type heartbeatMachine struct {
 	txn.KeepAlive
-	shared *heartbeat
+	shared     *heartbeat
+	unfinished unfinishedWarning
 }
 
 // Step implements [sm.Machine].
@@ -64,6 +65,7 @@ func (m *heartbeatMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if h.stopped.Load() || ev.Kind == ports.EventCancel {
 		return
 	}
+	m.unfinished.logIfDue(ev.Now)
 	if f := m.Lost(); f != nil {
 		failure := *f // copy, since the machine is reused
 		h.locks.lost.Store(&failure)
@@ -96,6 +98,7 @@ func (t *Txn) startHeartbeat(ctx context.Context, primary []byte, forUpdateTS po
 	}
 	o := poolsOf(c).heartbeats.Op()
 	o.Machine.shared = h
+	o.Machine.unfinished.init(t)
 	o.Machine.Init(txn.KeepAliveParams{
 		StartTS: t.startTS, Began: t.began, Locked: lockedAt, Primary: primary, ForUpdateTS: forUpdateTS,
 		Attributes: t.snapshot.options.attributes, NoPush: t.isSerializable(),
@@ -105,7 +108,6 @@ func (t *Txn) startHeartbeat(ctx context.Context, primary []byte, forUpdateTS po
 	} else {
 		o.Release() // the client is closing, so the locks will expire
 	}
-	c.recordFirstLock(t)
 	l.mu.Lock()
 	l.heartbeat = h
 	c.openTxns.add(t)

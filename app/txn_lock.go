@@ -94,8 +94,8 @@ func (t *Txn) BatchGetForUpdate(ctx context.Context, keys [][]byte, opts ...Lock
 // read timestamp.
 //
 // Heartbeats keep the locks alive until the transaction finishes. A transaction from [Client.Begin] that is never
-// committed or rolled back keeps its locks for an hour. After a minute the client logs the source line that locked its
-// first key: see [WithLogger].
+// committed or rolled back keeps its locks for an hour, and so does a function of [Client.Update] that hangs. After a
+// minute the client logs the source line that locked the first key: see [WithLogger].
 //
 // Before TiKV 6.3, a call that locks keys fails with [ErrUnsupported].
 func Pessimistic() TxnOption { return pessimisticMode{} }

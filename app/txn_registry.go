@@ -3,16 +3,9 @@ package app
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"log/slog"
 	"maps"
-	"runtime"
 	"slices"
-	"strings"
 	"sync"
-	"time"
-
-	"github.com/tikvx/tikvx/ports"
 )
 
 // txnRegistry is the set of a client's transactions that hold locks on the stores. A caller that removes a transaction
@@ -20,8 +13,6 @@ import (
 type txnRegistry struct {
 	mu   sync.Mutex
 	txns map[*Txn]struct{}
-	// nextCheck is the earliest instant of the next search for unfinished transactions.
-	nextCheck ports.Instant
 }
 
 func (r *txnRegistry) add(t *Txn) {
@@ -82,88 +73,5 @@ func (r *txnRegistry) abortAll(ctx context.Context) {
 	for t := r.any(); t != nil; t = r.any() {
 		t.guard.forceAbort()
 		t.releaseLocks(ctx)
-	}
-}
-
-// A transaction that is dropped without Commit or Rollback is harmless unless it holds locks: the client then sends
-// heartbeats for an hour, and other transactions wait. To help find such leaks, the client records the call stack of a
-// transaction's first lock, which is cheap compared with the request. It logs a warning for a transaction that has held
-// locks for unfinishedAge. The search runs when another transaction locks its first key, and when the client is closed.
-
-// unfinishedAge is how long a transaction holds locks before it is reported as unfinished. It is also the minimum
-// interval between searches for such transactions.
-const unfinishedAge = time.Minute
-
-// lockSite records the time and the call stack of a transaction's first lock.
-type lockSite struct {
-	at       ports.Instant
-	callers  [12]uintptr
-	reported bool
-}
-
-// recordFirstLock records the lockSite of a transaction, and reports other transactions that have held locks for too
-// long. It must be called before the transaction is added to the registry.
-func (c *Client) recordFirstLock(t *Txn) {
-	if c.settings.logger == nil {
-		return
-	}
-	now := c.driver.Now()
-	if !t.managed {
-		s := &lockSite{at: now}
-		runtime.Callers(2, s.callers[:])
-		t.firstLock = s
-	}
-	if c.openTxns.checkDue(now) {
-		c.reportUnfinished(now)
-	}
-}
-
-// reportUnfinished logs a warning, once, for each transaction that has held locks for unfinishedAge.
-func (c *Client) reportUnfinished(now ports.Instant) {
-	if c.settings.logger == nil {
-		return
-	}
-	for _, t := range c.openTxns.takeUnfinished(now) {
-		s := t.firstLock
-		c.settings.logger.LogAttrs(context.Background(), slog.LevelWarn, "a transaction has locks and was not ended",
-			slog.Uint64("start", uint64(t.startTS)), slog.Duration("locked for", now.Sub(s.at)),
-			slog.String("locked at", s.location()))
-	}
-}
-
-// checkDue reports whether it is time to search for unfinished transactions. If so, it schedules the next search.
-func (r *txnRegistry) checkDue(now ports.Instant) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if now < r.nextCheck {
-		return false
-	}
-	r.nextCheck = now.Add(unfinishedAge)
-	return true
-}
-
-// takeUnfinished returns the transactions to report, oldest first, and marks them as reported.
-func (r *txnRegistry) takeUnfinished(now ports.Instant) []*Txn {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	var old []*Txn
-	for t := range r.txns {
-		if s := t.firstLock; s != nil && !s.reported && now.Sub(s.at) >= unfinishedAge {
-			s.reported = true
-			old = append(old, t)
-		}
-	}
-	slices.SortFunc(old, func(a, b *Txn) int { return cmp.Compare(a.startTS, b.startTS) })
-	return old
-}
-
-// location returns the file and line of the application's call into this package.
-func (s *lockSite) location() string {
-	frames := runtime.CallersFrames(s.callers[:])
-	for {
-		f, more := frames.Next()
-		if !more || !strings.HasPrefix(f.Function, "github.com/tikvx/tikvx/app.") {
-			return fmt.Sprintf("%s:%d", f.File, f.Line)
-		}
 	}
 }

@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"log/slog"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/drive"
 )
 
 // measure returns the number of allocations per call of f, after a warm-up.
@@ -57,6 +59,23 @@ func TestAllocsCommit(t *testing.T) {
 	t.Logf("one-key commit: %v", got)
 	require.LessOrEqual(t, got, 12.0)
 	require.NotZero(t, w.sent)
+}
+
+// With a logger, a transaction records the source line of its first lock. The direct host ends each heartbeat machine
+// at once, so that the next transaction reuses it.
+func TestAllocsOfAPessimisticUpdateDoNotGrowWithALogger(t *testing.T) {
+	key := []byte("key")
+	put := func(ctx context.Context, tx *app.Txn) error {
+		if _, err := tx.Lock(ctx, [][]byte{key}); err != nil {
+			return err
+		}
+		return tx.Put(key, key)
+	}
+	allocs := func(l *slog.Logger) float64 {
+		c, _ := open(t, 1, app.WithLogger(l), app.WithHost(drive.Host{Direct: true}))
+		return measure(func() { require.NoError(t, c.Update(t.Context(), put, app.Pessimistic())) })
+	}
+	require.Equal(t, allocs(nil), allocs(slog.New(slog.DiscardHandler)))
 }
 
 // TestAllocsBatchGet checks that the allocations of a batch get do not grow with the number of regions.

@@ -34,6 +34,7 @@ type replyBuffer struct {
 	cluster  *stubCluster
 	get      ports.GetReply
 	batch    ports.BatchGetReply
+	lock     ports.PessimisticLockReply
 	prewrite ports.PrewriteReply
 	commit   ports.CommitReply
 	scan     ports.ScanReply
@@ -79,6 +80,8 @@ func (w *stubCluster) Submit(_ ports.Endpoint, _ *ports.Header, req ports.Reques
 	case *ports.ScanRequest:
 		a.scan.Pairs = a.pairs(a.scan.Pairs, w.page(req.Range.Start, int(req.Limit)))
 		ev.Reply = &a.scan
+	case *ports.PessimisticLockRequest:
+		ev.Reply = &a.lock
 	case *ports.PrewriteRequest:
 		ev.Reply = &a.prewrite
 	case *ports.CommitRequest:
@@ -176,9 +179,9 @@ func (w *stubCluster) allRegions() []ports.Region {
 }
 
 // open returns a client of a new stub cluster.
-func open(t testing.TB, regions int) (*app.Client, *stubCluster) {
+func open(t testing.TB, regions int, opts ...app.ClientOption) (*app.Client, *stubCluster) {
 	w := &stubCluster{regions: regions}
-	c, err := app.New(app.Ports{Network: w, Oracle: w, Placement: w, Timers: w}, app.WithSeed(1))
+	c, err := app.New(app.Ports{Network: w, Oracle: w, Placement: w, Timers: w}, append(opts, app.WithSeed(1))...)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, c.Close(t.Context())) })
 	return c, w

@@ -505,8 +505,7 @@ func TestNoPairOfTxnCallsCausesAnInternalError(t *testing.T) {
 }
 
 // A transaction that keeps its locks because it was never finished is logged once, with the source line that locked its
-// first key. The log entry is written when another transaction locks a key, or when the client is closed. Finished
-// transactions and transactions that Update runs are not logged.
+// first key. Finished transactions are not logged.
 func TestUnfinishedTransactionsAreLogged(t *testing.T) {
 	t.Parallel()
 	for _, closing := range []bool{false, true} {
@@ -532,4 +531,45 @@ func TestUnfinishedTransactionsAreLogged(t *testing.T) {
 		require.Equal(t, 1, strings.Count(log.String(), "was not ended"), log.String())
 		require.Contains(t, log.String(), "tests/client/txn_lock_test.go:")
 	}
+}
+
+// The warning needs no other call of the client, and the transaction can still commit.
+func TestHangingUpdateIsLogged(t *testing.T) {
+	t.Parallel()
+	run(t, sim.Config{}, func(w *simtest.World, _ *app.Client) {
+		var log bytes.Buffer
+		db := w.Client("hanging", app.WithLogger(slog.New(slog.NewTextHandler(&log, nil))), app.WithDefaultTimeout(time.Hour))
+		w.NoErr(db.Update(w.Context(), func(ctx context.Context, tx *app.Txn) error {
+			w.NoErr(errorOf(tx.Lock(ctx, keyList("k"))))
+			time.Sleep(59 * time.Second)
+			require.Empty(w, log.String())
+			for _, d := range []time.Duration{16 * time.Second, 2 * time.Minute} {
+				time.Sleep(d)
+				require.Regexp(w, oneUnfinishedWarning, log.String())
+				require.Equal(w, 1, storedLocks(w))
+			}
+			return tx.Put(b("k"), b("v"))
+		}, app.Pessimistic()))
+	})
+}
+
+const oneUnfinishedWarning = `^.*was not ended.*tests/client/txn_calls_test.go:\d+"?\n$`
+
+// A pipelined transaction holds locks from its first flush on, but is logged only when it has stopped flushing.
+func TestUnfinishedPipelinedTxnIsReported(t *testing.T) {
+	t.Parallel()
+	run(t, sim.Config{}, func(w *simtest.World, _ *app.Client) {
+		var log bytes.Buffer
+		db := w.Client("loading", app.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+		w.NoErr(db.Update(w.Context(), func(_ context.Context, tx *app.Txn) error {
+			for _, key := range keyList("a", "b", "c") {
+				w.NoErr(tx.Put(key, b("value")))
+				time.Sleep(45 * time.Second)
+			}
+			require.Empty(w, log.String())
+			time.Sleep(time.Minute)
+			require.Regexp(w, oneUnfinishedWarning, log.String())
+			return nil
+		}, app.Pipelined(), app.BufferSize(2)))
+	})
 }
