@@ -45,6 +45,8 @@ type Client struct {
 	// openTxns tracks the open transactions whose locks Close must release.
 	openTxns   txnRegistry
 	lockQueues lockQueues
+	// probeLocksUntil is the instant until which lock calls first ask without waiting, because they expect expired locks.
+	probeLocksUntil atomic.Int64
 	// gcHolds tracks the timestamps that the client protects from GC.
 	gcHolds      gcHolds
 	recentStarts recentStartTS

@@ -222,12 +222,16 @@ func (c *lockCall) acquire(p *txn.AcquireParams) (pessimistic.Result, error) {
 	if waiter != nil {
 		defer client.leaveQueue(waiter)
 	}
+	p.Probe = c.lockedAt < ports.Instant(client.probeLocksUntil.Load())
 	o := poolsOf(client).locks.Op()
 	o.Endable() // Close may cancel the wait: a closed client needs no locks
 	o.Machine.Init(*p)
 	o.Machine.waiter, o.Machine.cleanup = waiter, nil
 	runErr := o.Run(c.ctx)
 	r, failure, retried := pessimistic.AcquireResult(&o.Machine.Acquire), *o.Machine.Failure(), o.Machine.Retried()
+	if o.Machine.RemovedExpired() {
+		client.probeLocksUntil.Store(int64(client.driver.Now().Add(txn.ProbePeriod)))
+	}
 	switch {
 	case runErr != nil:
 		r.Cleanup = pessimistic.Cleanup{Locked: true, Orphans: true}

@@ -56,6 +56,8 @@ type acquireData struct {
 	firstTS       ports.Timestamp
 	// finishedTxn is the start_ts of a finished transaction that has left locks behind.
 	finishedTxn ports.Timestamp
+	// removedExpired is only a result; see [Acquire.RemovedExpired].
+	removedExpired bool `fp:"-"`
 	// sharedSince is when the call first waited for a shared lock on a store that detects no deadlock through such a wait,
 	// or 0. sharingSince is when a call that requests shared locks itself began to lock its keys.
 	sharedSince, sharingSince ports.Instant
@@ -114,6 +116,9 @@ type AcquireParams struct {
 	Exact bool
 	// Ended is the start_ts of a finished transaction whose locks the previous call met; see [Acquire.Ended].
 	Ended ports.Timestamp
+	// Probe sends requests without a lock wait until one meets a lock. An expired lock is then resolved at once. Any other
+	// lock costs one more request, which waits as usual. See [ProbePeriod].
+	Probe bool
 	// Values requests the values of the keys.
 	Values bool
 	// Absent says by index which keys must have no value; the call fails otherwise. It may be shorter than Keys.
@@ -471,6 +476,7 @@ func (p *AcquireParams) fingerprint(h *sm.Hash) {
 	h.Bool(p.MayForce)
 	h.Bool(p.Exact)
 	h.TS(p.Ended)
+	h.Bool(p.Probe)
 	h.Bool(p.Values)
 	h.Int(len(p.Absent))
 	for _, absent := range p.Absent {

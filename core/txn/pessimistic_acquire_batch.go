@@ -20,6 +20,10 @@ type acquireBatch struct {
 	// noWait is set if the next request must not wait for locks. A finished transaction's lock was just removed, and the
 	// store would report that transaction's next lock only after the wait.
 	noWait bool
+	// probing is set if the last request would have waited for locks without [AcquireParams].Probe.
+	probing bool
+	// metExpired is set if the last request met an expired lock. Only [Acquire.RemovedExpired] depends on it.
+	metExpired bool `fp:"-"`
 	// blocker is the start_ts of the last lock that blocked the batch, or 0 for a shared lock. blockedSince is when that
 	// transaction first blocked the batch.
 	blocker      ports.Timestamp
@@ -41,6 +45,7 @@ type acquireBatch struct {
 
 func (b acquireBatch) fingerprint(h *sm.Hash) {
 	h.Bool(b.noWait)
+	h.Bool(b.probing)
 	h.TS(b.blocker)
 	h.Instant(b.blockedSince)
 	h.Bool(b.blockerCommitting)
@@ -105,6 +110,10 @@ func (a *Acquire) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 		MinCommitTS: a.common.minCommitTSAbove(a.forUpdateTS),
 		IsFirstLock: p.First && len(p.Keys) == 1, WaitTimeout: a.waitTimeout(i, now),
 		ReturnValues: p.Values, LockOnlyIfExists: p.OnlyIfExists, ForceLock: a.isForced(&w.Batch),
+	}
+	b.probing = p.Probe && b.request.WaitTimeout > 0
+	if b.probing {
+		b.request.WaitTimeout = -1
 	}
 	b.sentAt = now
 	a.fan.Send(env, now, i, &b.request, out)
@@ -215,6 +224,14 @@ func (a *Acquire) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.K
 			return
 		}
 	}
+	a.params.Probe = false
+	expired := a.anyExpired(now, locks)
+	if w.Data.batch.probing && !expired {
+		a.fan.Again(env, now, i, out)
+		a.onWorker(env, now, i, out)
+		return
+	}
+	w.Data.batch.metExpired = expired
 	a.escalation.last = nil
 	if len(locks) == 1 && locks[0].StartTS == a.finishedTxn && locks[0].Pessimistic() {
 		locks = presumedLocks(&locks[0], w.Batch.Keys)
@@ -278,9 +295,10 @@ func (a *Acquire) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Eff
 	a.finishedTxn = 0
 	if r.Wait == 0 {
 		a.finishedTxn, b.noWait = b.blocker, true
+		a.removedExpired = a.removedExpired || b.metExpired
 	}
 	w.Call.Blocked(r.By)
-	if r.Wait > 0 && !b.noWait && now.Sub(b.sentAt) < minQueuedTime {
+	if r.Wait > 0 && !b.noWait && !b.probing && now.Sub(b.sentAt) < minQueuedTime {
 		delay := min(maxLockBackoff(r), max(a.params.Patience.Sub(now), time.Millisecond))
 		a.fan.Pause(env, now, i, backoff.TxnLock, delay, out)
 	} else {

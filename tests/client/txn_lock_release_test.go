@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -93,6 +95,71 @@ func TestExpiredLocksCostOneWaitInTotal(t *testing.T) {
 		}
 		return err
 	})
+}
+
+// crashWithLocks leaves expired locks on keys, from transactions that have locked perTxn keys each.
+func (c *cluster) crashWithLocks(keys [][]byte, perTxn int) {
+	db, process := c.client("crashed")
+	for part := range slices.Chunk(keys, perTxn) {
+		c.must(func(ctx context.Context) error {
+			tx, err := db.Begin(ctx, app.Pessimistic())
+			if err != nil {
+				return err
+			}
+			return errorOf(tx.Lock(ctx, part))
+		})
+	}
+	process.Crash()
+	c.w.Run(c.w.Now().Add(time.Minute), nil)
+}
+
+func TestExpiredLocksCostSuccessiveTransactionsOneWait(t *testing.T) {
+	t.Parallel()
+	var keys [][]byte
+	for i := range 100 {
+		keys = append(keys, fmt.Appendf(nil, "k%04d", i))
+	}
+	for _, perTxn := range []int{1, len(keys)} {
+		c := newCluster(t)
+		c.crashWithLocks(keys, perTxn)
+		db, _ := c.client("successor")
+		waits := 0
+		for _, key := range keys {
+			began := c.w.Now()
+			c.must(c.beginAndLock(db, string(key)).Rollback)
+			if c.w.Now().Sub(began) > txn.LockWait/2 {
+				waits++
+			}
+			c.w.Run(c.w.Now().Add(time.Second), nil) // all keys together take longer than txn.ProbePeriod
+		}
+		require.Equal(t, 1, waits, "%d keys in each transaction", perTxn)
+	}
+}
+
+// After an expired lock, a wait for a live transaction costs one more request and no status check, for a limited time.
+func TestProbesForExpiredLocksCostLiveLocksOneRequest(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.crashWithLocks(keyList("expired"), 1)
+	holder, _ := c.client("holder")
+	var sent attempts
+	db, _ := c.client("successor", app.WithObserver(&sent))
+	contend := func() (requests int) {
+		tx := c.beginAndLock(holder, "live")
+		sent = nil
+		c.start(func(ctx context.Context) {
+			c.w.Current().Sleep(300 * time.Millisecond)
+			_ = tx.Rollback(ctx)
+		})
+		c.must(c.beginAndLock(db, "live").Rollback)
+		require.Zero(t, sent.count(ports.VerbCheckTxnStatus))
+		return sent.count(ports.VerbPessimisticLock)
+	}
+	usual := contend()
+	c.must(c.beginAndLock(db, "expired").Rollback)
+	require.Equal(t, usual+1, contend())
+	c.w.Run(c.w.Now().Add(txn.ProbePeriod), nil)
+	require.Equal(t, usual, contend())
 }
 
 // A transaction's first Lock call keeps its acquired locks alive while it waits for the remaining keys.
