@@ -1015,9 +1015,9 @@ func BufferSize(bytes int) TxnOption { return app.BufferSize(bytes) }
 // written keys has committed since the read timestamp.
 //
 // Heartbeats keep the locks alive until the transaction finishes. A transaction from
-// [app.Client.Begin] that is never committed or rolled back keeps its locks for an hour.
-// After a minute the client logs the source line that locked its first key: see
-// [WithLogger].
+// [app.Client.Begin] that is never committed or rolled back keeps its locks for an hour,
+// and so does a function of [app.Client.Update] that hangs. After a minute the client logs
+// the source line that locked the first key: see [WithLogger].
 //
 // Before TiKV 6.3, a call that locks keys fails with [ErrUnsupported].
 func Pessimistic() TxnOption { return app.Pessimistic() }
@@ -2950,6 +2950,10 @@ const Forever = app.Forever
 // panics in hooks are logged as errors, and everything else at debug level. If the handler
 // panics, only that record is lost.
 //
+// The client waits up to 250 ms for the handler to write a record. It then drops further
+// records until the handler returns, and counts them in [Health]. The handler's Enabled
+// method must not block.
+//
 // Records from PD's client library keep their level, and a repeated record is logged once
 // every ten seconds. That library has one logger per process. If several clients are open,
 // each client's logger receives the library's records. If the program has set a
@@ -3000,6 +3004,9 @@ func WithRecord(w io.Writer, share float64) ClientOption { return app.WithRecord
 //		PD string
 //		// Stores are the stores that the client has used, ordered by ID.
 //		Stores []StoreHealth
+//		// DroppedLogRecords counts the records that were dropped while the handler of WithLogger
+//		// was blocked.
+//		DroppedLogRecords uint64
 //	}
 type Health = app.Health
 
