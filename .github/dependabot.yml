@@ -31,3 +31,5 @@ updates:
       # These must match each other, and are updated by hand.
       - dependency-name: github.com/pingcap/kvproto
       - dependency-name: github.com/tikv/pd/client
+      # Newer versions raise uax29, which breaks programs of the library's users.
+      - dependency-name: github.com/nyaosorg/go-readline-ny
