@@ -20,6 +20,9 @@ func TestDrill(t *testing.T) { runScript(t, "testdata/drill.sh") }
 // A shell script finds the commit that damaged tuple keys, and restores the moment before it. Written against eccb49a5.
 func TestRescue(t *testing.T) { runScript(t, "testdata/rescue.sh") }
 
+// A shell script imports tuple keys, backs them up, drops them and restores them. Written against aefdebcb.
+func TestTidied(t *testing.T) { runScript(t, "testdata/tidied.sh") }
+
 // runScript runs a script that starts its own clusters.
 func runScript(t *testing.T, path string) {
 	t.Parallel()
