@@ -33,12 +33,12 @@ import (
 //
 // If Update is given both options, a retry repeats the last attempt's lock calls, in their order and with the values,
 // before it calls fn. fn's reads then cannot go stale while it waits for those keys. The retry holds them until it
-// finishes, even if fn does not lock them again. It stops before the first call that did not get a key within a limited
-// wait: with [NoWait], [WaitUpTo] or a shorter context than ctx. Other calls with a limited wait are repeated without
-// waiting. These calls and [Shared] locks are repeated only if an ordinary call follows. If fn now writes a key whose
-// shared lock was repeated, or locks it exclusively, the commit or that lock call fails with ErrConflict, and Update
-// retries. If fn now locks other keys, it does so after the repeated calls, which can cause a deadlock even if all
-// transactions lock their keys in the same order.
+// finishes, even if fn does not lock them again. It leaves out the keys that a call with [NoWait] did not get. It stops
+// before the first call that did not get a key within a limited wait: with [WaitUpTo] or a shorter context than ctx.
+// Other calls with NoWait or a limited wait are repeated without waiting. These calls and [Shared] locks are repeated
+// only if an ordinary call follows. If fn now writes a key whose shared lock was repeated, or locks it exclusively, the
+// commit or that lock call fails with ErrConflict, and Update retries. If fn now locks other keys, it does so after the
+// repeated calls, which can cause a deadlock even if all transactions lock their keys in the same order.
 //
 // Since fn may no longer need those keys, the retry releases them and calls fn without them if a repeated call fails,
 // if one holder keeps it waiting a few seconds longer than Update had run before, or after three quarters of the
@@ -265,8 +265,12 @@ func (t *Txn) recordRetryKeys(ctx context.Context, keys [][]byte, s *lockSetting
 	if t.lockLog == nil {
 		return
 	}
-	waits := !s.noWait && !s.hasTimeout && !t.lockLog.limitsWait(ctx)
+	waits := !s.hasTimeout && !t.lockLog.limitsWait(ctx)
 	t.locks.mu.Lock()
 	defer t.locks.mu.Unlock()
+	if s.noWait {
+		t.lockLog.keys.AddNoWait(&t.locks.session, keys, s.LockOptions, &t.buffer)
+		return
+	}
 	t.lockLog.keys.Add(&t.locks.session, keys, s.LockOptions, &t.buffer, waits)
 }

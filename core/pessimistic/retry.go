@@ -2,6 +2,7 @@ package pessimistic
 
 import (
 	"bytes"
+	"slices"
 	"time"
 
 	"github.com/tikvx/tikvx/core/buffer"
@@ -63,6 +64,13 @@ func (r *RetryKeys) Add(s *Session, keys [][]byte, o LockOptions, writes *buffer
 	}
 	r.addCall(RetryCall{Keys: exclusive, NoWait: !waits})
 	r.addCall(RetryCall{Keys: shared, NoWait: !waits, Shared: true})
+}
+
+// AddNoWait is [RetryKeys.Add] for a call that has not waited at all. The keys that it has not got are no part of the
+// order, and do not end the prefix: such a call cannot cause a deadlock, whichever keys the retry holds by then.
+func (r *RetryKeys) AddNoWait(s *Session, keys [][]byte, o LockOptions, writes *buffer.Buffer) {
+	granted := slices.DeleteFunc(slices.Clone(keys), func(key []byte) bool { return !s.Granted(key) })
+	r.Add(s, granted, o, writes, false)
 }
 
 func (r *RetryKeys) addCall(c RetryCall) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -29,10 +30,14 @@ func TestRetryRepeatsAPrefixOfTheLockCalls(t *testing.T) {
 		"a key is absent":  {tikvx.OnlyIfExists(), []string{"b", "c"}, []string{"a", "b", "x"}},
 		"all keys exist":   {tikvx.OnlyIfExists(), []string{"b"}, []string{"a", "b", "x"}},
 		"NoWait, held key": {tikvx.NoWait(), []string{"a"}, []string{"a", "x"}},
+		"NoWait, busy key": {tikvx.NoWait(), []string{"busy"}, []string{"a", "x"}},
+		"NoWait, one busy": {tikvx.NoWait(), []string{"a", "b", "busy"}, []string{"a", "x"}},
+		"WaitUpTo, busy":   {tikvx.WaitUpTo(time.Second), []string{"busy"}, []string{"a"}},
 		"Shared, held key": {tikvx.Shared(), []string{"a"}, []string{"a", "x"}},
 	} {
 		run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 			commitPairs(w, db, "b", "exists")
+			defer beginLocking(w, db, "busy").Rollback(w.Context())
 			runs := 0
 			w.NoErr(db.Update(w.Context(), func(ctx context.Context, tx *tikvx.Txn) error {
 				runs++
@@ -40,7 +45,9 @@ func TestRetryRepeatsAPrefixOfTheLockCalls(t *testing.T) {
 					require.Equal(w, c.want, keysLockedBy(w, tx), name)
 					return nil
 				}
-				w.NoErr(errors.Join(lock(ctx, tx, "a"), errorOf(tx.Lock(ctx, keyList(c.keys...), c.option))))
+				w.NoErr(lock(ctx, tx, "a"))
+				_, err := tx.Lock(ctx, keyList(c.keys...), c.option)
+				require.Equal(w, slices.Contains(c.keys, "busy"), err != nil, "%s: %v", name, err)
 				return failOnChange(ctx, w, db, tx, "x")
 			}, tikvx.Serializable(), tikvx.Pessimistic()))
 		})
@@ -96,6 +103,29 @@ func TestRetryLocksAHotKeyThatFollowsAnOptionalLock(t *testing.T) {
 			w.Wait()
 		})
 	}
+}
+
+// Each caller skips a job that another transaction has locked, and then raises a total. One retry must suffice.
+func TestRetryLocksAHotKeyThatFollowsAFailedNoWait(t *testing.T) {
+	t.Parallel()
+	runSeed(t, sim.Config{TiKV85: true}, 1, func(w *simtest.World, db *tikvx.Client) {
+		commitPairs(w, db, "total", "|")
+		holder := beginLocking(w, w.Client("holder"), "job")
+		for i := range 32 {
+			w.Go(fmt.Sprint("caller", i), func(ctx context.Context) error {
+				runs := 0
+				return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+					runs++
+					require.LessOrEqual(w, runs, 2)
+					w.NoErr(getKey("total")(ctx, tx))
+					require.ErrorIs(w, errorOf(tx.GetForUpdate(ctx, b("job"), tikvx.NoWait())), tikvx.ErrLocked)
+					return appendTo(ctx, tx, b("total"), 5*time.Millisecond)
+				}, tikvx.Serializable(), tikvx.Pessimistic())
+			})
+		}
+		w.Wait()
+		w.NoErr(holder.Rollback(w.Context()))
+	})
 }
 
 // Each caller adds a child, shares the parent, and raises a total. Another transaction shares the parent throughout.
