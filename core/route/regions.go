@@ -348,6 +348,7 @@ func (t *RegionTable) Fingerprint(h *sm.Hash) {
 	for _, b := range t.batches {
 		h.Gen(b.gen)
 		h.Keys(b.keys)
+		h.Keys(b.ends)
 	}
 	h.Bool(t.paging)
 	t.lookups.fingerprint(h)

@@ -188,6 +188,29 @@ func TestColdCacheVisitsEachLookupAFewTimes(t *testing.T) {
 	}
 }
 
+// Lookups of all kinds are queued, among them some that no batch takes. PD fails the first batches.
+func TestQueuedLookupsOfAllKindsOutlastFailedBatches(t *testing.T) {
+	const n = 60
+	p := newFakePD(adjacentRegions(n))
+	p.regions[0].Range.Start, p.regions[n-1].Range.End = nil, nil
+	p.env.Knobs.RegionsPerLoad = 8
+	for i := range n {
+		k := fmt.Appendf(nil, "k%04d", i*7%n)
+		p.ask(i, []ports.Ask{
+			{Key: k}, {Key: k, Until: []byte{}}, {Kind: ports.AskRegionByEnd, Key: k},
+			{Kind: ports.AskRegionByEnd, Key: append(k, 0)}, {Kind: ports.AskRegionByEnd},
+		}[i%5])
+	}
+	for step := 0; len(p.results) < n; step++ {
+		p.unresponsive = step < 3*maxQueries
+		p.advance()
+		checkLookups(t, p.harness, p.table, p.table.String())
+	}
+	for op, cause := range p.results {
+		require.Equal(t, ports.CauseNone, cause, "lookup %d", op)
+	}
+}
+
 // Whatever regions PD has, and whether or not it responds, each lookup is covered by a load or queued. All lookups
 // succeed once PD has every region.
 func TestLookupsSucceedOncePDHasAllRegions(t *testing.T) {

@@ -112,24 +112,16 @@ func (q *regionLookups) down(i int) {
 	}
 }
 
-// peek returns the first unanswered lookup of the queue, or nil if there is none.
-func (q *regionLookups) peek() *lookup {
+// next dequeues the first unanswered lookup. It returns nil if there is none.
+func (q *regionLookups) next() *lookup {
 	for len(q.queue) > 0 {
-		if x := q.queue[0]; x.heapIndex != notInHeap {
+		x := q.queue[0]
+		q.dropFirst()
+		if x.heapIndex != notInHeap {
 			return x
 		}
-		q.dropFirst()
 	}
 	return nil
-}
-
-// next is like peek, and also dequeues the lookup.
-func (q *regionLookups) next() *lookup {
-	x := q.peek()
-	if x != nil {
-		q.dropFirst()
-	}
-	return x
 }
 
 func (q *regionLookups) dropFirst() {
