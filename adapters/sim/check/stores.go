@@ -52,7 +52,8 @@ const (
 	// maxBusy is how often the first store that a call tries may return ServerIsBusy before the call must try another.
 	maxBusy = 2
 	// Within followerWindow after a query to the PD leader, a client must send the same query to PD followers fewer than
-	// maxFollowers times.
+	// maxFollowers times, unless a query has failed since. A failure caches nothing, so the next caller begins a new
+	// lookup, whose first query may go to a follower.
 	followerWindow = 200 * time.Millisecond
 	maxFollowers   = 3
 	// deadStoreTimeout is the maximum timeout of an attempt at a dead store while other stores respond.
@@ -116,6 +117,8 @@ type regionQuery struct {
 type leaderQuery struct {
 	at        ports.Instant
 	followers int
+	// failures is [sim.Client.FailedLookups] at that time.
+	failures int
 }
 
 // callState is the retry state of a routed call. tried lists the stores that the call has tried. answered lists the
@@ -436,18 +439,20 @@ func (m *Stores) Asked(c *sim.Client, q *ports.Query) {
 	a.lookups++
 	about := regionQuery{q.Kind, string(q.Key)}
 	if q.Fresh {
-		a.leaderQueries[about] = leaderQuery{at: now}
+		a.leaderQueries[about] = leaderQuery{at: now, failures: c.FailedLookups()}
 		return
 	}
 	r, ok := a.leaderQueries[about]
 	if !ok {
 		return
 	}
-	if r.followers++; now.Sub(r.at) > followerWindow {
+	if now.Sub(r.at) > followerWindow || c.FailedLookups() > r.failures {
 		delete(a.leaderQueries, about)
 		return
 	}
-	if a.leaderQueries[about] = r; r.followers == maxFollowers {
+	r.followers++
+	a.leaderQueries[about] = r
+	if r.followers == maxFollowers {
 		m.report(c, "asks PD's followers %d times for %q, after its leader", r.followers, q.Key)
 	}
 }

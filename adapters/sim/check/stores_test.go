@@ -231,6 +231,16 @@ func noAlternativeCases() map[string]func(*clientScript) {
 				c.Asked(c.client, &ports.Query{Kind: ports.QueryRegion, Key: []byte("k"), Fresh: i%4 == 0})
 			}
 		},
+		"first queries of short calls to PD's followers, while PD fails": func(c *clientScript) {
+			c.send(2, 1)
+			c.world.SilencePD(time.Second)
+			for i := range 5 {
+				q := &ports.Query{Kind: ports.QueryRegion, Key: []byte("k"), Fresh: i == 0}
+				c.Asked(c.client, q)
+				c.client.Ask(q, c.world.Now().Add(10*time.Millisecond), ports.Tok{}, discardSink{})
+				c.wait(20 * time.Millisecond)
+			}
+		},
 		"calls that paused while another peer served": func(c *clientScript) {
 			c.warmUp(2)
 			for call := range ports.Addr(8) {

@@ -20,8 +20,8 @@ type Client struct {
 	recentLinks [4]*link
 	// queries holds the in-flight PD requests and store probes.
 	queries []*pendingQuery
-	// regionLookups is the number of in-flight region lookups.
-	regionLookups int
+	// regionLookups is the number of in-flight region lookups, and failedLookups the number that have failed.
+	regionLookups, failedLookups int
 	// pdRequestArrival and pdReplyArrival are the arrival times of the last messages to and from PD.
 	pdRequestArrival, pdReplyArrival ports.Instant
 	closed, crashed                  bool

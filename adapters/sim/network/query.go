@@ -182,6 +182,9 @@ func (n *Network) deliverResult(q *pendingQuery, cause ports.CauseKind) {
 	q.client.queries = queries[:last]
 	if q.isRegionLookup() {
 		q.client.regionLookups--
+		if ev.Kind == ports.EventRefused {
+			q.client.failedLookups++
+		}
 	}
 	q.index = -1
 	q.refs--

@@ -28,6 +28,9 @@ func (c *Client) Vain(id ports.StoreID) ports.Instant { return c.addressMissingA
 // Locating reports whether the client has a region lookup in flight.
 func (c *Client) Locating() bool { return c.regionLookups > 0 }
 
+// FailedLookups returns the number of the client's region lookups that have ended with an error.
+func (c *Client) FailedLookups() int { return c.failedLookups }
+
 // isRegionLookup reports whether the query looks up regions.
 func (q *pendingQuery) isRegionLookup() bool {
 	return q.isPlacement && q.query.Kind != ports.QueryStore && q.query.Kind != ports.QueryStores
