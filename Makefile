@@ -9,6 +9,7 @@ MAKEFLAGS   += --no-print-directory
 .PHONY: oldest-go newest-go release try-release
 
 SEEDS    ?= 200
+FIRST    ?= 1
 CHECKS   ?= 20000
 FUZZTIME ?= 20s
 QUICK    ?=
@@ -95,8 +96,8 @@ compat:      ## check that programs and files of released versions still work
 	@echo "compat: ok packages=$$(go -C tests/compat list ./... | grep -c .) names=$$(grep -c . tests/compat/api/api.txt)" \
 		"clientgo=$$(cat tests/compat/api/clientgo*.txt | grep -c .)"
 
-sim:         ## run and check simulated workloads with faults; SEEDS=200 runs
-	@go run ./tests/simrun -seeds $(SEEDS)
+sim:         ## run and check simulated workloads with faults; SEEDS=200 runs, from the seed FIRST=1
+	@go run ./tests/simrun -seeds $(SEEDS) -first $(FIRST)
 
 planted:     ## count the planted bugs of applications that simtest.Check finds; their twins run for SEEDS=200
 	@go test -vet=off -count=1 -timeout 0 -v ./tests/planted -all -sim.seeds=$(SEEDS) | grep -vE '^ *(===|--- PASS|the application)| passed; '
