@@ -46,7 +46,7 @@ func (c *keyColumn) check(r *dump.LoadReport, replaces bool) error {
 		}
 		c.keys.warn(text)
 	}
-	if replaces && c.tuples+c.texts > 0 && r.Keys == 0 {
+	if replaces && c.tuples+c.texts > 0 && r.Keys == 0 && r.Plan.Delete > 0 {
 		return usageError("nothing was changed: no row of " + c.input + " is in the range, so --replace would only " +
 			"empty it; check the range, --columns and --key-format, or use delete-range")
 	}

@@ -40,6 +40,8 @@ func TestLoadChangesNothingIfItMisreadsTheKeys(t *testing.T) {
 	}{
 		{"a,v", "--key-format tuple --replace --prefix (1)", 2, "no row of standard input is in the range"},
 		{"(2),v", "--key-format tuple --replace --prefix (1) --dry-run", 2, "no row of"},
+		{"eu/1,v", "--replace --prefix asia/", 0, "1 key outside the range"},
+		{"eu/1,v", "--replace --prefix asia/ --dry-run", 0, "1 key outside the range"},
 		{"1501,v", "--key-format hex --replace --prefix 15", 2, "no row of"},
 		{"(2),v\na,v", "--key-format tuple", 2, "line 3: neither a tuple"},
 		{"a,v\n(2),v", "--key-format tuple", 2, "line 3: the key is a tuple, but the file's first key is not"},

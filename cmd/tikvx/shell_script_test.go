@@ -67,6 +67,7 @@ func TestScriptIsCheckedBeforeItRuns(t *testing.T) {
 		"put k 'v":                          `word 3: the closing ' is missing`,
 		`put k \q`:                          `word 3: invalid escape`,
 		`put k {"limit":20}`:                `word 3: the shell would drop its quotes; .* '\{"limit":20\}'`,
+		`put k [1,{"a": 2}]`:                `word 3: the shell would drop its quotes`,
 		`put ['a'] v`:                       `word 2: the shell would drop its quotes`,
 		`scan --prefix={"a`:                 `word 2: the shell would drop its quotes`,
 		"put k (1)":                         `VALUE: only keys can be tuples`,
@@ -95,6 +96,17 @@ func TestScriptIsCheckedBeforeItRuns(t *testing.T) {
 		require.Regexp(t, `^tikvx: line [23]: `+want, stderr)
 		require.Equal(t, statusUsage, status, line)
 		require.Empty(t, out)
+	}
+}
+
+func TestShellAcceptsQuotesAfterBracketsThatAreNoJSON(t *testing.T) {
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	for _, word := range []string{`{user1}:"first name"`, `[1]"a b"`, `{user:"a b"}`, `{"user 1"}:name`, `[a"b c"]`} {
+		status, _, stderr := callWith(t, "put "+word+" Ada\ncommit\n", "shell", "--pd", u.pd)
+		require.Zero(t, status, stderr)
+		require.Contains(t, stderr, "the quotes inside it are dropped")
+		key := strings.ReplaceAll(word, `"`, "")
+		u.expect(key+"\tAda\n", "scan", "--prefix", key)
 	}
 }
 

@@ -3,8 +3,10 @@
 package syntax
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"regexp"
 	"strings"
 )
@@ -60,7 +62,7 @@ func cutWord(text string) (word, rest string, partlyQuoted bool, err error) {
 	for rest = text; !endsWord(rest); parts++ {
 		cut := cutCharacter
 		if IsQuote(rest[0]) {
-			if text[0] == '{' || text[0] == '[' {
+			if !hasQuotes && beginsLikeJSON(text, len(text)-len(rest)) {
 				return "", "", false, errBareJSON
 			}
 			cut, hasQuotes = cutQuoted, true
@@ -77,6 +79,18 @@ func cutWord(text string) (word, rest string, partlyQuoted bool, err error) {
 		start, data = fmt.Appendf(nil, `\x%02x`, data[0]), data[1:]
 	}
 	return string(AppendEscaped(start, data, "")), rest, hasQuotes && parts > 1, nil
+}
+
+// quotedTag matches the start of a word such as {"user 1"}:name, whose braces enclose no JSON member.
+var quotedTag = regexp.MustCompile(`^\{("[^"\\]*"|'[^'\\]*')\}`)
+
+// beginsLikeJSON reports whether a word's first quote, at the given index, opens a string in a JSON object or array.
+func beginsLikeJSON(text string, quote int) bool {
+	if text[0] != '{' && text[0] != '[' || quotedTag.MatchString(text) {
+		return false
+	}
+	err := json.NewDecoder(strings.NewReader(text[:quote] + `""`)).Decode(new(any))
+	return errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 func cutTupleWord(text string) (word, rest string, err error) {
