@@ -179,7 +179,7 @@ func (c *copier) list(ctx context.Context) error {
 		prefix = c.subfolder.name + "/"
 	}
 	stop := c.failures.Pending(ctx, copyFailing, c.lastErr)
-	list, err := c.Store.List(ctx, prefix)
+	list, err := listObjects(ctx, c.Store, prefix)
 	stop()
 	if err != nil {
 		return storeError(ctx, err)

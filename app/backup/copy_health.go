@@ -25,7 +25,7 @@ func (s objectSet) defect(e entry, size int64) *FileError {
 	switch {
 	case e.kind == markerKind || s[e] == nil: // only a marker's name is read
 		return nil
-	case s[e][0].Size < max(size, minFileSize):
+	case s[e][0].Size != unknownSize && s[e][0].Size < max(size, minFileSize):
 		return &FileError{Name: e.name(), Err: errShort, entry: e}
 	case s[e][0].Archived:
 		return &FileError{Name: e.name(), Err: errArchived, entry: e, isReadError: true}

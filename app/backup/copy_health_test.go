@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"slices"
@@ -234,5 +235,50 @@ func TestDownloadThatIsShorterThanListedIsNoDamage(t *testing.T) {
 		store.objects[c.objects[baseAt(w.progress().CopyLastDump)][0].Name] = memObject{}
 		_, _, err := export(c, ExportOptions{})
 		require.ErrorIs(w, err, ErrStore)
+	})
+}
+
+// sizelessStore lists no sizes, and loses the reply to each upload of a base.
+type sizelessStore struct{ *memStore }
+
+func (s sizelessStore) List(ctx context.Context, prefix string) ([]Object, error) {
+	list, err := s.memStore.List(ctx, prefix)
+	for i := range list {
+		list[i].Size = 0
+	}
+	return list, err
+}
+
+func (s sizelessStore) Put(ctx context.Context, name string, content io.Reader, size int64) error {
+	err := s.memStore.Put(ctx, name, content, size)
+	if strings.Contains(name, "base-") {
+		return io.ErrUnexpectedEOF
+	}
+	return err
+}
+
+func TestStoreThatListsNoSizesHasAHealthyCopy(t *testing.T) {
+	simulateCopy(t, func(w *world, store *memStore) {
+		w.opts.Copy.Store, w.opts.DumpEvery = sizelessStore{store}, time.Hour
+		for i := range 2 {
+			s := w.start()
+			w.write(data{"b": fmt.Sprint(i)})
+			time.Sleep(10 * time.Second)
+			w.NoErr(s.stop())
+		}
+		c, status := w.listedStatus(sizelessStore{store})
+		require.Empty(w, status.Damaged)
+		require.Zero(w, status.Bytes)
+		require.Len(w, c.objects.catalog().bases, 1, "the job has found no defect")
+		got, _, err := export(c, ExportOptions{})
+		w.NoErr(err)
+		require.Equal(w, "1", got["b"])
+
+		for name := range store.objects {
+			store.objects[name] = memObject{}
+		}
+		list, err := listObjects(w.Context(), store, "")
+		w.NoErr(err)
+		require.Zero(w, list[0].Size, "these objects are empty indeed")
 	})
 }

@@ -61,7 +61,7 @@ func OpenCopies(ctx context.Context, store Store, opts ReadOptions) ([]*Copy, er
 	if ctx == nil || store == nil {
 		return nil, rangeread.Misuse(op, "argument", "nil")
 	}
-	list, err := store.List(ctx, "")
+	list, err := listObjects(ctx, store, "")
 	if err != nil {
 		return nil, wrap(op, storeError(ctx, err))
 	}
@@ -192,7 +192,7 @@ func (*objectFile) Close() error { return nil }
 func (f *objectFile) Name() string { return f.name }
 
 // Size implements [fs.FileInfo].
-func (f *objectFile) Size() int64 { return f.object.Size }
+func (f *objectFile) Size() int64 { return max(f.object.Size, 0) }
 
 // Mode implements [fs.FileInfo].
 func (*objectFile) Mode() fs.FileMode { return 0o400 }

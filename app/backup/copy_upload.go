@@ -46,7 +46,7 @@ func (c *copier) put(ctx context.Context, o *Object, content io.Reader, size int
 		o.Size = max(size, sent.size)
 		return nil
 	}
-	list, listErr := c.Store.List(ctx, o.Name)
+	list, listErr := listObjects(ctx, c.Store, o.Name)
 	if i := slices.IndexFunc(list, func(listed Object) bool { return listed.Name == o.Name }); listErr == nil && i >= 0 {
 		*o = list[i]
 		return nil

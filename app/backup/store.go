@@ -29,7 +29,8 @@ type Store interface {
 type Object struct {
 	// Name is the object's whole name in the store.
 	Name string
-	// Size is its length in bytes. An object that is shorter than its file counts as damaged.
+	// Size is its length in bytes. An object that is shorter than its file counts as damaged. A store that does
+	// not know sizes leaves all of them 0; a short object is then found only when it is read.
 	Size int64
 	// Modified is when it was written, on the store's clock. An object without that time is never deleted.
 	Modified time.Time

@@ -139,8 +139,8 @@ func parseIdentity(cmd *cobra.Command) (func(io.Reader) (io.Reader, error), erro
 	}, nil
 }
 
-// openCopies returns the copies at a URL, of which there is at least one.
-func openCopies(cmd *cobra.Command, url string) (*s3store.Store, []*backup.Copy, error) {
+// openCopies returns the copies at a URL, of which there is at least one. For failsFast, see [s3store.Store].
+func openCopies(cmd *cobra.Command, url string, failsFast bool) (*s3store.Store, []*backup.Copy, error) {
 	decrypt, err := parseIdentity(cmd)
 	if err != nil {
 		return nil, nil, err
@@ -149,6 +149,7 @@ func openCopies(cmd *cobra.Command, url string) (*s3store.Store, []*backup.Copy,
 	if err != nil {
 		return nil, nil, err
 	}
+	store.FailsFast = failsFast
 	messages := streams{stderr: cmd.ErrOrStderr()}
 	store.OnRetry = func(err error) { messages.note("%v; retrying for up to %v", err, s3store.RetryTime) }
 	copies, err := backup.OpenCopies(cmd.Context(), store, backup.ReadOptions{Decrypt: decrypt})
@@ -160,7 +161,7 @@ func openCopies(cmd *cobra.Command, url string) (*s3store.Store, []*backup.Copy,
 
 // openOnlyCopy returns the copy at a URL. It never chooses among several: the newest may be that of an empty cluster.
 func openOnlyCopy(cmd *cobra.Command, url string) (fs.FS, error) {
-	store, copies, err := openCopies(cmd, url)
+	store, copies, err := openCopies(cmd, url, false)
 	if err != nil {
 		return nil, err
 	}

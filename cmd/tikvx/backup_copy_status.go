@@ -28,7 +28,7 @@ type copyStatus struct {
 // run prints the status of each job. With --max-age it judges only the newest job of each keyspace and range, since the
 // older ones are expected to have ended.
 func (c *copyStatus) run(cmd *cobra.Command, t *target, url string) error {
-	store, copies, err := openCopies(cmd, url)
+	store, copies, err := openCopies(cmd, url, !c.options.Verify)
 	if err != nil {
 		return err
 	}

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/johannesboyne/gofakes3"
@@ -36,6 +38,35 @@ func TestBackupCopyReportsRetries(t *testing.T) {
 	stop()
 	require.Regexp(t, "be retried.*put .*status 429", log.String())
 	require.Contains(t, copied.expectBackup(0, "get .*status 429.*retrying for up to 5m", "export"), "user/1")
+}
+
+// The bucket lists its objects, and fails every download.
+func TestBackupStatusGivesUpOnAFailingBucket(t *testing.T) {
+	const notes = 100
+	backend := serveBucket(t)
+	for i := range notes {
+		name := fmt.Sprintf("meta/a/backup-%020d.json", i+1)
+		_, err := backend.PutObject("bucket", name, map[string]string{}, strings.NewReader("{}"), 2, nil)
+		require.NoError(t, err)
+	}
+	service := gofakes3.New(backend).Server()
+	for _, code := range []int{http.StatusInternalServerError, http.StatusServiceUnavailable} {
+		var downloads atomic.Int64
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if strings.HasSuffix(r.URL.Path, ".json") {
+				downloads.Add(1)
+				w.WriteHeader(code)
+				return
+			}
+			service.ServeHTTP(w, r)
+		}))
+		t.Cleanup(server.Close)
+		require.NoError(t, s3env.Isolate(server.Listener.Addr().String()))
+		status, _, stderr := call(t, "backup", "status", copyURL)
+		require.NotZero(t, status)
+		require.Contains(t, stderr, fmt.Sprint("status ", code))
+		require.Less(t, int(downloads.Load()), notes)
+	}
 }
 
 func TestBackupBeginsNoJobAtAURL(t *testing.T) {

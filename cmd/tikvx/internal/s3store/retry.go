@@ -57,6 +57,9 @@ func (r *retrier) do(ctx context.Context, attempt func() error) error {
 	if r.store.endpointErr != nil {
 		return r.store.endpointErr
 	}
+	if err := r.store.outage.Load(); err != nil {
+		return *err
+	}
 	for {
 		err := attempt()
 		if err == nil {
@@ -90,6 +93,11 @@ func (r *retrier) backOff(ctx context.Context, cause error) error {
 	switch {
 	case kind == permanent || kind == denied || kind == mismatched && !r.hasExpired:
 		return err
+	case s.FailsFast:
+		if r.failures >= s.firstAttempts || !r.mayRetryFirst(kind) {
+			s.outage.Store(&err)
+			return err
+		}
 	case !s.hasSucceeded.Load():
 		if !r.mayRetryFirst(kind) {
 			return err

@@ -37,6 +37,9 @@ type Store struct {
 	// OnRetry, if set before the first request, gets the error of a request that is retried for [RetryTime]. It is
 	// called at most twice a minute, and its calls do not overlap.
 	OnRetry func(error)
+	// FailsFast, if set before the first request, limits each request to a few attempts. Once a request has used them up,
+	// all later ones fail with its error.
+	FailsFast bool
 
 	client      *s3.Client
 	credentials credentials
@@ -45,6 +48,8 @@ type Store struct {
 	// hasSucceeded is set once a request has shown that the settings are right. Until then firstAttempts limits retries.
 	hasSucceeded  atomic.Bool
 	firstAttempts int
+	// outage is the error with which a store that FailsFast has given up.
+	outage atomic.Pointer[error]
 	// isUnconditional is set once the service has accepted an upload only without If-None-Match.
 	isUnconditional atomic.Bool
 	// mu protects quietUntil, the earliest time of the next call of OnRetry.
