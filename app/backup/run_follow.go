@@ -367,7 +367,7 @@ func (r *runner) compareSnapshots(
 func (r *runner) scanAt(ctx context.Context, keys app.KeyRange, ts ports.Timestamp) *rangeread.Stream {
 	return rangeread.Regions{
 		Op: "backup", Range: keys, Client: r.db, Admin: r.db.Admin(), Scan: r.db.SnapshotAt(ts, app.NotFillCache()).Scan,
-		Readers: cmp.Or(r.opts.Parallel, rangeread.DefaultReaders), TempDir: r.opts.TempDir,
+		Readers: cmp.Or(r.opts.Parallel, rangeread.DefaultReaders), TempDir: r.opts.TempDir, Logger: r.log,
 		Retry: func(_ context.Context, read func() error) error { return read() },
 	}.Stream(ctx)
 }

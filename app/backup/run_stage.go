@@ -31,7 +31,7 @@ type stagedBase struct {
 // dump writes the source's pairs at a timestamp. The caller holds GC back.
 func (r *runner) dump(ctx context.Context, w io.Writer, at ports.Timestamp) (dump.WriteReport, error) {
 	return dump.Write(ctx, r.db, w, dump.WriteOptions{
-		Range: r.keys, At: at, NoBarrier: true, Parallel: r.opts.Parallel, TempDir: r.opts.TempDir,
+		Range: r.keys, At: at, NoBarrier: true, Parallel: r.opts.Parallel, TempDir: r.opts.TempDir, Logger: r.log,
 	})
 }
 

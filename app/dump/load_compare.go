@@ -57,7 +57,7 @@ func (l *loader) readStored(ctx context.Context) *rangeread.Stream {
 	}
 	return rangeread.Regions{
 		Op: "load", Range: l.report.Range, Client: l.db, Admin: admin, Scan: l.scanCurrent, TempDir: l.opts.TempDir,
-		Retry: retryRead, Readers: max(l.writers()/writersPerReader, 1),
+		Retry: retryRead, Readers: max(l.writers()/writersPerReader, 1), Logger: l.opts.Logger,
 	}.Stream(ctx)
 }
 

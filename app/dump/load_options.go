@@ -1,6 +1,8 @@
 package dump
 
 import (
+	"log/slog"
+
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
 	"github.com/tikvx/tikvx/app/internal/rangeread"
@@ -55,6 +57,8 @@ type LoadOptions struct {
 	RegionSize int64
 	// TempDir is the directory for temporary files. The default is [os.TempDir].
 	TempDir string
+	// Logger gets a warning if a lack of space in TempDir slows reading. The default is the client's logger.
+	Logger *slog.Logger
 	// OnProgress, if not nil, is called on the caller's goroutine when a phase begins, and as the input is read.
 	OnProgress func(LoadReport)
 	// OnWarning, if not nil, is called on the caller's goroutine for each of the report's Warnings. Warnings about the

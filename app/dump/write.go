@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -37,6 +38,8 @@ type WriteOptions struct {
 	OnProgress func(WriteReport)
 	// TempDir is the directory for regions that are read ahead of the output; see [Write]. The default is [os.TempDir].
 	TempDir string
+	// Logger gets a warning if a lack of space in TempDir slows reading. The default is the client's logger.
+	Logger *slog.Logger
 }
 
 // WriteReport describes a dump, or the part of it that has been written.

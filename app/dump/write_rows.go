@@ -28,7 +28,7 @@ type page struct {
 func (d *dumper) writeRows(ctx context.Context) error {
 	regions := rangeread.Regions{
 		Op: "dump", Range: d.opts.Range, Client: d.db, Admin: d.admin, Scan: d.scan, TempDir: d.opts.TempDir,
-		Retry: d.retry, Readers: cmp.Or(d.opts.Parallel, rangeread.DefaultReaders),
+		Retry: d.retry, Readers: cmp.Or(d.opts.Parallel, rangeread.DefaultReaders), Logger: d.opts.Logger,
 	}
 	if d.opts.TTLs {
 		regions.Amend = func(ctx context.Context, pairs []dumpfile.Pair) error {

@@ -9,6 +9,7 @@ import (
 	"github.com/schollz/progressbar/v3"
 
 	"github.com/tikvx/tikvx/app/backup"
+	"github.com/tikvx/tikvx/internal/diskspace"
 )
 
 // exportNoteInterval is the time between two lines of progress if standard error is not a terminal.
@@ -39,7 +40,7 @@ func (m *exportMonitor) attach(opts backup.ExportOptions) backup.ExportOptions {
 			m.t.note("the backup has an old gap that ends at %s; if the cluster was replaced then, this is the new "+
 				"cluster's data, and --at %d selects the old one's", gap.Before.Time().UTC().Format(time.RFC3339), gap.After)
 		}
-		if free, isKnown := freeSpace(os.TempDir()); isKnown {
+		if free, isKnown := diskspace.Free(os.TempDir()); isKnown {
 			return m.checkRoom(free)
 		}
 		return nil
@@ -48,15 +49,17 @@ func (m *exportMonitor) attach(opts backup.ExportOptions) backup.ExportOptions {
 }
 
 // checkRoom fails if TMPDIR is plainly too small. It leaves out what the sizes of the files cannot predict: the sorted
-// changes, and the export of a part of the range.
+// changes, and the export of a part of the range. If the export would fit after deletions in the segments, it only
+// warns.
 func (m *exportMonitor) checkRoom(free int64) error {
 	var needed int64
 	if m.isCopy {
 		needed = m.plan.DumpBytes
 	}
+	fitsDownload := needed <= free
 	remedy := "set TMPDIR to a larger disk"
 	if m.isOutputTemporary && !m.plan.Partial {
-		if needed <= free {
+		if fitsDownload {
 			remedy += `, or use "tikvx backup export -o FILE" and "tikvx load --replace FILE"`
 		}
 		needed += m.plan.DumpBytes
@@ -64,8 +67,13 @@ func (m *exportMonitor) checkRoom(free int64) error {
 	if needed <= free {
 		return nil
 	}
-	return fmt.Errorf("the temporary files need about %s, but %s has only %s free; %s",
+	err := fmt.Errorf("the temporary files need about %s, but %s has only %s free; %s",
 		formatFileSize(needed), os.TempDir(), formatFileSize(free), remedy)
+	if fitsDownload && m.plan.SegmentBytes > 0 {
+		m.t.note("warning: unless many keys were deleted since the full snapshot, %v", err)
+		return nil
+	}
+	return err
 }
 
 func (m *exportMonitor) show(p backup.ExportProgress) {

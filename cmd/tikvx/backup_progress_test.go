@@ -12,7 +12,7 @@ import (
 )
 
 func TestBackupExportNeedsRoomForWhatGoesToTMPDIR(t *testing.T) {
-	whole, part := backup.ExportPlan{DumpBytes: 10, SegmentBytes: 5}, backup.ExportPlan{DumpBytes: 10, Partial: true}
+	whole, part := backup.ExportPlan{DumpBytes: 10}, backup.ExportPlan{DumpBytes: 10, Partial: true}
 	for m, needed := range map[*exportMonitor]int64{
 		{plan: whole}:                                        0,
 		{plan: whole, isCopy: true}:                          10,
@@ -27,6 +27,17 @@ func TestBackupExportNeedsRoomForWhatGoesToTMPDIR(t *testing.T) {
 	confirm := (&exportMonitor{isCopy: true}).attach(backup.ExportOptions{}).Confirm
 	require.NoError(t, confirm(whole))
 	require.ErrorContains(t, confirm(backup.ExportPlan{DumpBytes: 1 << 60}), "need about 1048576.0 TiB, but")
+}
+
+func TestBackupRestoreTriesASmallTMPDIRIfKeysMayHaveBeenDeleted(t *testing.T) {
+	var stderr strings.Builder
+	m := exportMonitor{t: &target{}, isCopy: true, isOutputTemporary: true}
+	m.t.stderr, m.plan = &stderr, backup.ExportPlan{DumpBytes: 10, SegmentBytes: 5}
+	require.Error(t, m.checkRoom(9), "the download cannot fit")
+	require.NoError(t, m.checkRoom(20))
+	require.Empty(t, stderr.String())
+	require.NoError(t, m.checkRoom(10))
+	require.Regexp(t, "warning: .*set TMPDIR", stderr.String())
 }
 
 func TestBackupExportMentionsAnIgnoredGap(t *testing.T) {

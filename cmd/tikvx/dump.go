@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"os/signal"
 	"syscall"
@@ -91,6 +92,7 @@ func (f *dumpFlags) dump(ctx context.Context, db *tikvx.Client, t *target) (err 
 		}
 		f.options.At = snapshot.TS()
 	}
+	f.options.Logger = slog.New(noteHandler{streams: &t.streams})
 	out := dumpOutput{t: t, path: f.path}
 	w, err := out.open()
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -280,6 +281,7 @@ func (t *target) load(
 		showProgress, clearProgress = showLoadProgress(t.stderr)
 	}
 	opts.Name = in.name
+	opts.Logger = slog.New(noteHandler{streams: &t.streams})
 	opts.OnWarning = func(warning error) {
 		clearProgress()
 		t.note("warning: %s", strings.ReplaceAll(warning.Error(), "tikvx: ", ""))

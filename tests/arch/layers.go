@@ -69,9 +69,11 @@ var layers = []layer{
 	{name: "textfile", folders: []string{"internal/textfile", "internal/jsonbytes"}, library: true},
 	{name: "tuplecodec", folders: []string{"internal/tuplecodec"}, library: true, pure: true},
 	{name: "retrylog", folders: []string{"internal/retrylog"}, library: true, api: true},
+	{name: "diskspace", folders: []string{"internal/diskspace"}, library: true},
 	{name: "safelog", folders: []string{"internal/safelog"}, library: true, api: true},
 	{name: "app", folders: []string{"app"},
-		imports: []string{"ports", "core", "textfile", "tuplecodec", "retrylog", "safelog"}, library: true, api: true},
+		imports: []string{"ports", "core", "textfile", "tuplecodec", "retrylog", "safelog", "diskspace"},
+		library: true, api: true},
 	{name: "query", folders: []string{"app/query"}, imports: []string{"ports", "core", "app"}, library: true, api: true},
 
 	{name: "clock", folders: []string{"adapters/clock"}, imports: []string{"ports"}, library: true, api: true},
@@ -133,7 +135,7 @@ var layers = []layer{
 		imports: []string{"ports", "core", "sim", "sim/script", "sim/serve", "sim/view"}, library: true},
 
 	{name: "root", folders: []string{"."}, imports: belowRoot, library: true, api: true},
-	{name: "cmd", folders: []string{"cmd"}, imports: append([]string{"root"}, belowRoot...),
+	{name: "cmd", folders: []string{"cmd"}, imports: append([]string{"root", "diskspace"}, belowRoot...),
 		modules: []string{cobra, progressbar, readline, sys, term, awsSDK, smithy, age}},
 	{name: "examples", folders: []string{"examples"}, imports: append([]string{"root"}, belowRoot...)},
 	// A module of its own, so that the library does not depend on tipb.

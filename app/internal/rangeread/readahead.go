@@ -1,10 +1,15 @@
 package rangeread
 
 import (
+	"bytes"
+	"errors"
 	"sync"
 	"time"
 
+	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
+	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/internal/diskspace"
 )
 
 const (
@@ -15,7 +20,14 @@ const (
 	spillPerReader = 256 << 20
 	// A consumer that has waited for less than 1/idleShare of the time is the bottleneck.
 	idleShare = 10
+	// The files take at most 1/freeShare of the disk's free space beyond keptFree.
+	freeShare = 4
+	keptFree  = 256 << 20
+	// The files are discarded if less than minFree is free. It exceeds what a job usually writes between two pages.
+	minFree = keptFree / 2
 )
+
+var errLowSpace = errors.New("little free space")
 
 // readAhead holds the pages that readers have read, and that the consumer has not taken yet.
 //
@@ -23,26 +35,36 @@ const (
 // other. Concurrent readers therefore gain time only if they can be whole regions ahead, which is too much for memory.
 // So pages beyond QueueMemory spill to a temporary file for each region. A reader waits instead if the consumer is the
 // bottleneck, if the files have reached their limit, or once a file could not be written.
+//
+// The job's output may be on the same disk, and may need all of it. So the files take only a share of the free space.
+// If the disk fills up nevertheless, they are discarded, and the consumer reads their pages from the stores again.
 type readAhead struct {
 	dir   string
 	began time.Time
+	// freeSpace is [diskspace.Free], except in tests.
+	freeSpace func(dir string) (free int64, isKnown bool)
 
-	// mu guards the remaining fields and the queues. It is not held during I/O.
+	// mu guards the remaining fields and the queues. It is not held while a file is read or written.
 	mu      sync.Mutex
 	changed sync.Cond
-	// room is the number of bytes that the files may still take, and spilled has the queues that may have a file.
-	room    int64
-	spilled map[*pageQueue]struct{}
+	// used is the size of the files, limit is its maximum, and spilled has the queues that may have a file.
+	used, limit int64
+	spilled     map[*pageQueue]struct{}
+	// writing counts the writes in progress.
+	writing int
+	// shortage is why the disk has last kept a reader from spilling, or nil.
+	shortage error
 	// idle is the total time of the consumer's finished waits, and waiting is set during a wait.
-	idle                 time.Duration
-	waiting              bool
-	spillFailed, stopped bool
+	idle    time.Duration
+	waiting bool
+	// spillEnded is set once the disk has failed or filled up.
+	spillEnded, stopped bool
 }
 
 // pageQueue holds the pages of one region. It has one reader.
 type pageQueue struct {
 	pages []queuedPage
-	// memory is the size of the pages in memory, and reserved is what the file has taken of [readAhead.room].
+	// memory is the size of the pages in memory, and reserved is the file's part of [readAhead.used].
 	memory   int
 	reserved int64
 	finished bool
@@ -54,10 +76,14 @@ type queuedPage struct {
 	pairs []dumpfile.Pair
 	size  int
 	block spillBlock
+	// keys is the range of the block.
+	keys app.KeyRange
 }
 
-func newReadAhead(dir string, room int64) *readAhead {
-	a := &readAhead{dir: dir, began: time.Now(), room: room, spilled: map[*pageQueue]struct{}{}}
+func newReadAhead(dir string, limit int64) *readAhead {
+	a := &readAhead{
+		dir: dir, began: time.Now(), freeSpace: diskspace.Free, limit: limit, spilled: map[*pageQueue]struct{}{},
+	}
 	a.changed.L = &a.mu
 	return a
 }
@@ -73,7 +99,10 @@ func (a *readAhead) push(q *pageQueue, pairs []dumpfile.Pair, size int) bool {
 			q.pages = append(q.pages, queuedPage{pairs: pairs, size: size})
 			q.memory += size
 			return true
-		case a.spillFailed, a.room < int64(size), !a.waiting && a.idle <= time.Since(a.began)/idleShare:
+		case a.spillEnded, a.used+int64(size) > a.limit, !a.waiting && a.idle <= time.Since(a.began)/idleShare:
+			a.changed.Wait()
+		case a.exceedsShare(size):
+			a.shortage = errLowSpace
 			a.changed.Wait()
 		case a.spill(q, pairs):
 			return true
@@ -82,21 +111,57 @@ func (a *readAhead) push(q *pageQueue, pairs []dumpfile.Pair, size int) bool {
 	return false
 }
 
+// exceedsShare reports whether another page would take the files beyond their share of the free space.
+func (a *readAhead) exceedsShare(size int) bool {
+	free, isKnown := a.freeSpace(a.dir)
+	return isKnown && a.used+int64(size) > (free+a.used-keptFree)/freeShare
+}
+
 // spill appends a page to the queue's file, and reports whether that succeeded. It releases mu while it writes.
 func (a *readAhead) spill(q *pageQueue, pairs []dumpfile.Pair) bool {
 	size := int64(spilledSize(pairs))
-	a.room -= size
+	a.used += size
 	q.reserved += size
 	a.spilled[q] = struct{}{}
+	a.writing++
 	a.mu.Unlock()
 	block, err := q.file.write(a.dir, pairs)
 	a.mu.Lock()
+	a.writing--
+	a.changed.Broadcast()
 	if err != nil {
-		a.spillFailed = true
+		a.spillEnded = true
+		a.shortage = err
 		return false
 	}
-	q.pages = append(q.pages, queuedPage{block: block})
+	keys := app.KeyRange{Start: bytes.Clone(pairs[0].Key), End: key.Next(pairs[len(pairs)-1].Key)}
+	q.pages = append(q.pages, queuedPage{block: block, keys: keys})
 	return true
+}
+
+// relieveDisk discards all files if the disk has failed or is nearly full. It returns why the disk has limited reading
+// ahead, or nil. Only the consumer calls it.
+func (a *readAhead) relieveDisk() (shortage error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.used == 0 {
+		return a.shortage
+	}
+	if free, isKnown := a.freeSpace(a.dir); isKnown && free < minFree {
+		a.spillEnded = true
+		a.shortage = errLowSpace
+	}
+	if a.spillEnded {
+		for a.writing > 0 {
+			a.changed.Wait()
+		}
+		for q := range a.spilled {
+			q.file.close()
+			q.reserved = 0
+		}
+		a.used = 0
+	}
+	return a.shortage
 }
 
 // finish marks the end of a queue.
@@ -107,13 +172,18 @@ func (a *readAhead) finish(q *pageQueue) {
 	a.changed.Broadcast()
 }
 
-// pop waits for the next page of a queue. It returns no pairs at the queue's end, and may do so after stop.
-func (a *readAhead) pop(q *pageQueue) ([]dumpfile.Pair, error) {
+// pop waits for the next page of a queue. It returns no pairs at the queue's end, and may do so after stop. For a
+// page that was discarded it returns the range to read again.
+func (a *readAhead) pop(q *pageQueue) (pairs []dumpfile.Pair, discarded *app.KeyRange, err error) {
 	page := a.take(q)
-	if page.block.pairs > 0 {
-		return q.file.read(page.block)
+	switch {
+	case page.block.pairs == 0:
+		return page.pairs, nil, nil
+	case q.file.closed:
+		return nil, &page.keys, nil
 	}
-	return page.pairs, nil
+	pairs, err = q.file.read(page.block)
+	return pairs, nil, err
 }
 
 func (a *readAhead) take(q *pageQueue) (page queuedPage) {
@@ -142,7 +212,7 @@ func (a *readAhead) release(q *pageQueue) {
 	q.file.close()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.room += q.reserved
+	a.used -= q.reserved
 	delete(a.spilled, q)
 }
 

@@ -24,8 +24,8 @@ func TestReaderSpillsOnlyWithinItsLimitsAndKeepsTheOrder(t *testing.T) {
 	const pages = 10
 	pageSize := int64(spilledSize(numberedPage(0)))
 	for name, c := range map[string]struct {
-		dir  string
-		room int64
+		dir        string
+		room, free int64
 		// The consumer has waited for one second, and then worked for busy.
 		busy  time.Duration
 		ahead int
@@ -33,10 +33,13 @@ func TestReaderSpillsOnlyWithinItsLimitsAndKeepsTheOrder(t *testing.T) {
 		"slow stores":   {room: spillPerReader, busy: time.Second, ahead: pages},
 		"slow consumer": {room: spillPerReader, busy: time.Minute, ahead: 1},
 		"no directory":  {dir: "missing", room: spillPerReader, ahead: 1},
+		"small disk":    {room: spillPerReader, free: keptFree, ahead: 1},
+		"share of disk": {room: spillPerReader, free: keptFree + freeShare*(QueueMemory+2*pageSize), ahead: 4},
 		"little room":   {room: QueueMemory + 2*pageSize, ahead: 4},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			a := newReadAhead(filepath.Join(t.TempDir(), c.dir), c.room)
+			a.freeSpace = func(string) (int64, bool) { return c.free - a.used, c.free > 0 }
 			var first, second pageQueue
 			time.AfterFunc(time.Second, func() { a.finish(&first) })
 			require.Zero(t, a.take(&first))
@@ -50,12 +53,12 @@ func TestReaderSpillsOnlyWithinItsLimitsAndKeepsTheOrder(t *testing.T) {
 			require.Len(t, second.pages, c.ahead, name)
 			require.Equal(t, QueueMemory, second.memory, name)
 			for i := range pages {
-				pairs, err := a.pop(&second)
+				pairs, _, err := a.pop(&second)
 				require.NoError(t, err, name)
 				require.Equal(t, numberedPage(i), pairs, name)
 			}
 			a.close()
-			require.Equal(t, c.room, a.room, name)
+			require.Zero(t, a.used, name)
 		})
 	}
 }

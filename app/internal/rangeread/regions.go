@@ -1,9 +1,12 @@
 package rangeread
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
+	"log/slog"
+	"os"
 	"sync"
 
 	"github.com/tikvx/tikvx/app"
@@ -33,10 +36,14 @@ type Regions struct {
 	Readers int
 	// TempDir is the directory for pages that are read far ahead; see [readAhead].
 	TempDir string
+	// Logger gets one warning if TempDir limits reading ahead. The default is the logger of Client.
+	Logger *slog.Logger
 	// Retry calls read, and may repeat it after an error.
 	Retry func(ctx context.Context, read func() error) error
 	// Amend, if not nil, may change the pairs of a page. The readers call it concurrently.
 	Amend func(context.Context, []dumpfile.Pair) error
+	// freeSpace, if not nil, replaces that of [readAhead] in a test.
+	freeSpace func(dir string) (free int64, isKnown bool)
 }
 
 // Pages yields the range's pairs in key order, and an empty page after each region. An error ends the loop. All
@@ -45,8 +52,11 @@ func (r Regions) Pages(ctx context.Context) iter.Seq2[[]dumpfile.Pair, error] {
 	return func(yield func([]dumpfile.Pair, error) bool) {
 		ctx, fail := context.WithCancelCause(ctx)
 		j := regionsJob{
-			Regions: r, fail: fail, ahead: newReadAhead(r.TempDir, int64(r.Readers)*spillPerReader),
+			Regions: r, fail: fail, ahead: newReadAhead(cmp.Or(r.TempDir, os.TempDir()), int64(r.Readers)*spillPerReader),
 			slots: make(chan struct{}, r.Readers), queues: make(chan *pageQueue, regionsPerReader*(r.Readers-1)),
+		}
+		if r.freeSpace != nil {
+			j.ahead.freeSpace = r.freeSpace
 		}
 		defer j.ahead.close()
 		defer j.tasks.Wait()
@@ -105,14 +115,16 @@ type regionsJob struct {
 	queues chan *pageQueue
 	tasks  sync.WaitGroup
 	fail   context.CancelCauseFunc
+	// hasWarned belongs to the consumer.
+	hasWarned bool
 }
 
 func (j *regionsJob) consume(ctx context.Context, yield func([]dumpfile.Pair, error) bool) error {
 	for q := range j.queues {
 		for more := true; more; {
-			pairs, err := j.ahead.pop(q)
+			pairs, err := j.nextPage(ctx, q)
 			if err != nil {
-				return fmt.Errorf("tikvx: %s: temporary file: %w", j.Op, err)
+				return cmp.Or(ContextError(ctx, j.Op), err)
 			}
 			if err := ContextError(ctx, j.Op); err != nil || !yield(pairs, nil) {
 				return err
@@ -122,6 +134,40 @@ func (j *regionsJob) consume(ctx context.Context, yield func([]dumpfile.Pair, er
 		j.ahead.release(q)
 	}
 	return ContextError(ctx, j.Op)
+}
+
+// nextPage returns the next page of a region, or no pairs at its end.
+func (j *regionsJob) nextPage(ctx context.Context, q *pageQueue) ([]dumpfile.Pair, error) {
+	for {
+		if shortage := j.ahead.relieveDisk(); shortage != nil {
+			j.warnOnce(ctx, shortage)
+		}
+		pairs, discarded, err := j.ahead.pop(q)
+		if err != nil {
+			return nil, fmt.Errorf("tikvx: %s: temporary file: %w", j.Op, err)
+		}
+		if discarded == nil {
+			return pairs, nil
+		}
+		pages := newPager(j.Scan, *discarded)
+		pages.limit = maxPageKeys // the range had one page
+		err = j.read(ctx, pages, func(page []dumpfile.Pair, _ int) bool {
+			pairs = append(pairs, page...)
+			return true
+		})
+		if err != nil || len(pairs) > 0 { // without a snapshot, the pairs may be gone by now
+			return pairs, err
+		}
+	}
+}
+
+func (j *regionsJob) warnOnce(ctx context.Context, shortage error) {
+	log := cmp.Or(j.Logger, AccessOf(j.Client).Logger())
+	if log != nil && !j.hasWarned {
+		log.WarnContext(ctx, "reading is slower because the temporary directory cannot hold the regions that are read ahead",
+			"dir", j.ahead.dir, "error", shortage)
+	}
+	j.hasWarned = true
 }
 
 // plan starts a reader for each region, in key order.
@@ -161,7 +207,8 @@ func (j *regionsJob) startReader(ctx context.Context, part app.KeyRange) error {
 	j.slots <- struct{}{} // the running readers end with ctx
 	Go(j.Client, &j.tasks, func() {
 		defer func() { <-j.slots }()
-		if err := j.read(ctx, part, q); err != nil {
+		push := func(pairs []dumpfile.Pair, size int) bool { return j.ahead.push(q, pairs, size) }
+		if err := j.read(ctx, newPager(j.Scan, part), push); err != nil {
 			j.fail(err)
 			return
 		}
@@ -170,8 +217,9 @@ func (j *regionsJob) startReader(ctx context.Context, part app.KeyRange) error {
 	return nil
 }
 
-func (j *regionsJob) read(ctx context.Context, part app.KeyRange, q *pageQueue) error {
-	for pages := newPager(j.Scan, part); ; {
+// read passes each page and its size in memory to push, which returns false once ctx is done.
+func (j *regionsJob) read(ctx context.Context, pages *pager, push func([]dumpfile.Pair, int) bool) error {
+	for {
 		var pairs []dumpfile.Pair
 		err := j.Retry(ctx, func() (err error) {
 			pairs, err = pages.next(ctx)
@@ -191,7 +239,7 @@ func (j *regionsJob) read(ctx context.Context, part app.KeyRange, q *pageQueue) 
 			for ; n < len(pairs) && size < 2*rows.PageBytes; n++ {
 				size += pairs[n].Size() + dumpfile.PairOverhead
 			}
-			if !j.ahead.push(q, pairs[:n:n], size) {
+			if !push(pairs[:n:n], size) {
 				return context.Cause(ctx)
 			}
 			pairs = pairs[n:]

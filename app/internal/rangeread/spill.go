@@ -16,6 +16,7 @@ type spillFile struct {
 	size int64
 	// unlinked is set if the file has no name any more, so that it disappears even if the process is killed.
 	unlinked bool
+	closed   bool
 }
 
 // spillBlock locates a page in a spillFile. It has a CRC because a dump's checksum is computed only from what is read
@@ -79,9 +80,10 @@ func (f *spillFile) read(block spillBlock) ([]dumpfile.Pair, error) {
 }
 
 func (f *spillFile) close() {
-	if f.file == nil {
+	if f.file == nil || f.closed {
 		return
 	}
+	f.closed = true
 	_ = f.file.Close() // the content is no longer needed
 	if !f.unlinked {
 		_ = os.Remove(f.file.Name())

@@ -1,14 +1,14 @@
 //go:build linux || darwin || freebsd
 
-package main
+package diskspace
 
 import (
 	"os"
 	"syscall"
 )
 
-// freeSpace returns the number of bytes that this user can still write to the file system of dir.
-func freeSpace(dir string) (free int64, isKnown bool) {
+// Free returns the number of bytes that this user can still write to the file system of dir.
+func Free(dir string) (free int64, isKnown bool) {
 	var s syscall.Statfs_t
 	if syscall.Statfs(dir, &s) != nil || s.Blocks == 0 { // ramfs and some FUSE file systems report no size
 		return 0, false

@@ -1,0 +1,75 @@
+package rangeread
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"iter"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
+)
+
+// The disk has some free space at first, and another amount once the first of three regions has been consumed.
+func TestReadingAheadLeavesTheDiskToTheOutput(t *testing.T) {
+	const perRegion, plenty = 20, 1 << 40
+	value := bytes.Repeat([]byte("v"), QueueMemory/FirstPageKeys)
+	test := func(w *simtest.World, db *app.Client) {
+		var want []string
+		for i := range 3 * perRegion {
+			want = append(want, fmt.Sprintf("%d/%02d", i/perRegion, i))
+			w.NoErr(db.Raw().Put(w.Context(), []byte(want[i]), value))
+		}
+		for name, c := range map[string]struct {
+			first, later int64
+			warnings     int
+			rereads      bool
+		}{
+			"large disk": {first: plenty, later: plenty},
+			"small disk": {first: 16 << 20, later: 0, warnings: 1},
+			"fills up":   {first: plenty, later: minFree - 1, warnings: 1, rereads: true},
+		} {
+			var free, scanned atomic.Int64
+			var log strings.Builder
+			free.Store(c.first)
+			regions := Regions{
+				Client: db, Admin: db.Admin().Raw(), Readers: 3, TempDir: t.TempDir(),
+				Logger:    slog.New(slog.NewTextHandler(&log, nil)),
+				Retry:     func(_ context.Context, read func() error) error { return read() },
+				freeSpace: func(string) (int64, bool) { return free.Load(), true },
+				Scan: func(ctx context.Context, opts ...app.ScanOption) iter.Seq2[app.KV, error] {
+					time.Sleep(time.Second) // virtual time
+					return db.Raw().Scan(ctx, opts...)
+				},
+				Amend: func(_ context.Context, pairs []dumpfile.Pair) error {
+					scanned.Add(int64(len(pairs)))
+					return nil
+				},
+			}
+			var got []string
+			for pairs, err := range regions.Pages(w.Context()) {
+				w.NoErr(err)
+				for _, p := range pairs {
+					got = append(got, string(p.Key))
+					require.Equal(w, value, p.Value, name)
+				}
+				if len(pairs) == 0 {
+					free.Store(c.later)
+				}
+			}
+			require.Equal(w, want, got, name)
+			require.Equal(w, c.rereads, int(scanned.Load()) > len(want), name)
+			require.Equal(w, c.warnings, strings.Count(log.String(), "little free space"), name)
+		}
+	}
+	require.Empty(t, simtest.Try(t, sim.Config{Splits: bytes.Fields([]byte("1 2"))}, 1, test).Failures)
+}
