@@ -116,8 +116,8 @@ type AcquireParams struct {
 	Exact bool
 	// Ended is the start_ts of a finished transaction whose locks the previous call met; see [Acquire.Ended].
 	Ended ports.Timestamp
-	// Probe sends requests without a lock wait until one meets a lock. An expired lock is then resolved at once. Any other
-	// lock costs one more request, which waits as usual. See [ProbePeriod].
+	// Probe sends requests without a lock wait until one meets a lock. That lock is resolved at once, unless it is
+	// pessimistic and has not expired. After a lock that has not expired, the next request waits. See [ProbePeriod].
 	Probe bool
 	// Values requests the values of the keys.
 	Values bool

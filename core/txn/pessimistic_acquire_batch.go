@@ -20,7 +20,8 @@ type acquireBatch struct {
 	// noWait is set if the next request must not wait for locks. A finished transaction's lock was just removed, and the
 	// store would report that transaction's next lock only after the wait.
 	noWait bool
-	// probing is set if the last request would have waited for locks without [AcquireParams].Probe.
+	// probing is set if the last request would have waited for locks without [AcquireParams].Probe, and has met no
+	// expired lock.
 	probing bool
 	// metExpired is set if the last request met an expired lock. Only [Acquire.RemovedExpired] depends on it.
 	metExpired bool `fp:"-"`
@@ -224,14 +225,12 @@ func (a *Acquire) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.K
 			return
 		}
 	}
-	a.params.Probe = false
-	expired := a.anyExpired(now, locks)
-	if w.Data.batch.probing && !expired {
+	a.noteExpiry(now, &w.Data.batch, locks)
+	if w.Data.batch.probing && len(locks) == 1 && locks[0].Pessimistic() { // its holder is probably alive
 		a.fan.Again(env, now, i, out)
 		a.onWorker(env, now, i, out)
 		return
 	}
-	w.Data.batch.metExpired = expired
 	a.escalation.last = nil
 	if len(locks) == 1 && locks[0].StartTS == a.finishedTxn && locks[0].Pessimistic() {
 		locks = presumedLocks(&locks[0], w.Batch.Keys)
@@ -293,7 +292,8 @@ func (a *Acquire) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Eff
 		return
 	}
 	a.finishedTxn = 0
-	if r.Wait == 0 {
+	expectsMore := r.Wait == 0 && !b.probing // a probe may have met an ordinary commit
+	if expectsMore {
 		a.finishedTxn, b.noWait = b.blocker, true
 		a.removedExpired = a.removedExpired || b.metExpired
 	}
@@ -302,7 +302,7 @@ func (a *Acquire) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Eff
 		delay := min(maxLockBackoff(r), max(a.params.Patience.Sub(now), time.Millisecond))
 		a.fan.Pause(env, now, i, backoff.TxnLock, delay, out)
 	} else {
-		b.noWait = r.Wait == 0
+		b.noWait = expectsMore
 		a.fan.Again(env, now, i, out)
 	}
 	a.onWorker(env, now, i, out)

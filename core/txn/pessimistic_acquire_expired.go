@@ -15,6 +15,15 @@ const ProbePeriod = 10 * time.Second
 // RemovedExpired reports whether the call has removed a lock whose TTL had expired; see [ProbePeriod].
 func (a *Acquire) RemovedExpired() bool { return a.removedExpired }
 
+// noteExpiry ends the call's probes, and records whether one of the locks that a batch has met is expired.
+func (a *Acquire) noteExpiry(now ports.Instant, b *acquireBatch, locks []ports.Lock) {
+	a.params.Probe = false
+	b.metExpired = a.anyExpired(now, locks)
+	if b.probing && b.metExpired {
+		b.probing, b.noWait = false, true
+	}
+}
+
 // anyExpired reports whether the TTL of one of the locks has expired, by the client's clock. Its transaction may still
 // be alive, because heartbeats extend only the primary's TTL.
 func (a *Acquire) anyExpired(now ports.Instant, locks []ports.Lock) bool {

@@ -162,6 +162,28 @@ func TestProbesForExpiredLocksCostLiveLocksOneRequest(t *testing.T) {
 	require.Equal(t, usual, contend())
 }
 
+// A prewritten lock may belong to a committed transaction although its TTL has not expired.
+func TestProbeChecksTheStatusOfAPrewrittenLock(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "m")
+	c.crashWithLocks(keyList("expired"), 1)
+	db, _ := c.client("successor")
+	c.must(c.beginAndLock(db, "expired").Rollback)
+	writer, _ := c.client("writer")
+	commits := 0
+	intercept(c.w, "writer", ports.VerbCommit, func(x *sim.Exchange) {
+		commits++
+		if commits > 1 {
+			x.Drop()
+		}
+	})
+	c.must(func(ctx context.Context) error { return put(ctx, writer, "a", "1", "z", "1") })
+	began := c.w.Now()
+	c.must(c.beginAndLock(db, "z").Rollback)
+	require.Less(t, c.w.Now().Sub(began), txn.LockWait/2)
+	require.Greater(t, commits, 1)
+}
+
 // A transaction's first Lock call keeps its acquired locks alive while it waits for the remaining keys.
 func TestPrimaryIsKeptAliveDuringALockWait(t *testing.T) {
 	t.Parallel()
