@@ -160,8 +160,8 @@ func (c *connections) intercept(
 	return nil
 }
 
-// replace closes an unresponsive connection and creates a new connection to the same URL. It does nothing while conn is
-// still connecting, because ports.ConnectLimit covers that case.
+// replace closes a connection and creates a new connection to the same URL. It does nothing while conn is still
+// connecting, because ports.ConnectLimit covers that case.
 func (c *connections) replace(conn *grpc.ClientConn) {
 	if conn == nil || conn.GetState() == connectivity.Connecting {
 		return

@@ -56,6 +56,7 @@ type members struct {
 
 	clusterIDs clusterIDs
 	bootstrap  bootstrap
+	denials    denials
 	// down holds the gRPC targets of unreachable followers.
 	down sync.Map
 	// started is true once sd and cluster have been set.
@@ -129,7 +130,7 @@ func (m *members) unresponsive(sentAt ports.Instant) bool {
 	return m.clock.Now().Sub(max(sentAt, ports.Instant(m.lastResponse.Load()))) >= m.timeout
 }
 
-// reconnect replaces an unresponsive connection.
+// reconnect replaces a connection that is unresponsive or leads to a wrong server.
 func (m *members) reconnect(conn *grpc.ClientConn) { m.conns.replace(conn) }
 
 // findLeader refreshes the leader after a call on failedConn has failed. Concurrent callers share one search, which

@@ -234,3 +234,17 @@ func TestUnresponsiveNewStreamTimesOut(t *testing.T) {
 		})
 	}
 }
+
+// The leader's name leads to a follower, which responds to everything but denies that it leads.
+func TestServerThatDeniesItsRoleIsDialledAgainWithBackoff(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
+		p := n.pd(t)
+		r := n.open(t, p)
+		p.do(func() { p.requestErr = status.Error(codes.Unavailable, "not leader") })
+		r.requestAll(time.Minute)
+		time.Sleep(900 * time.Millisecond)
+		require.Equal(t, 1, n.connections(), "a short election costs no connection")
+		time.Sleep(13 * time.Second)
+		require.Equal(t, 5, n.connections(), "the waits are 1, 2, 4 and 4 s")
+	})
+}

@@ -103,6 +103,9 @@ func (m *members) intercept(
 	if method == healthpb.Health_Check_FullMethodName && m.isParked(conn) {
 		return status.Error(codes.Unavailable, "the member is down")
 	}
+	if method != healthpb.Health_Check_FullMethodName && m.started.Load() {
+		invoke = m.checkingRole(invoke)
+	}
 	r, ok := reply.(*pdpb.GetMembersResponse)
 	ok = ok && m.started.Load()
 	call := func(ctx context.Context) error {

@@ -9,6 +9,9 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -402,6 +405,12 @@ func (t *tsoClient) serve() bool {
 		err = errNoResponse
 		t.service.reconnect(from, r.conn)
 	}
+	if !answered && !hung && isDenial(err) {
+		from.recordDenial(r.conn)
+	}
+	if status.Code(err) == codes.Unimplemented { // every version of PD serves timestamps
+		err = errNotOwnPD
+	}
 	searchErr := from.findLeader(r.direct)
 	t.fail(clusterErrorOr(searchErr, err))
 	return answered
@@ -418,7 +427,7 @@ func (t *tsoClient) fail(err error) {
 	t.failure = cause
 	t.mu.Unlock()
 	switch cause.Kind {
-	case ports.CauseRejected, ports.CauseUnimplemented, ports.CauseOtherCluster:
+	case ports.CauseRejected, ports.CauseOtherCluster:
 		t.failWaiting(cause)
 	default:
 	}
