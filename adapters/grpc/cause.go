@@ -20,6 +20,7 @@ var (
 	malformedResponse = ports.Cause{Kind: ports.CauseMalformed, Text: "the answer is malformed"}
 	malformedAddress  = ports.Cause{Kind: ports.CauseConnection, Text: "the address is malformed"}
 	unknownCommand    = ports.Cause{Kind: ports.CauseConnection, Text: "the store did not know a command on the stream"}
+	notTiKV           = ports.Cause{Kind: ports.CauseConnection, Text: "the server at the store's address is not TiKV"}
 	brokenStream      = ports.Cause{Kind: ports.CauseConnection, Text: "the stream is broken"}
 )
 

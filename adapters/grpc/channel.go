@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
@@ -25,7 +26,8 @@ import (
 //	            parked ──failure, connect limit, idle timeout──▶ closed
 //
 // If a probe succeeds on a channel that was parked before, it parks the established channel again, so that later probes
-// of the slow store need not connect.
+// of the slow store need not connect. Nothing verifies a parked channel, so it is dialled again after each
+// unverifiedTimeout.
 
 // purpose is the kind of traffic that a channel carries.
 type purpose uint8
@@ -54,9 +56,13 @@ type channel struct {
 	link     atomic.Pointer[link]
 	// steppedAt is when the last step of connecting ended: the dial, or the TLS handshake. It is 0 during the dial.
 	steppedAt atomic.Int64
+	// used is set once a stream has been opened, and lost once the socket of that stream was seen to take no more.
+	used, lost atomic.Bool
 	// slow is set once the channel has been parked. unpark stops the goroutine that runs expireParked for the channel.
 	slow   bool
 	unpark context.CancelFunc
+	// idle is how long the parked channels that this one replaces were unused.
+	idle time.Duration
 }
 
 // channels holds the parked channels, and records which addresses are quick to dial.
@@ -80,6 +86,7 @@ func (n *Network) acquire(p path, purpose purpose) (*channel, error) {
 	if c := n.channels.parked[key]; c != nil && (c.GetState() == connectivity.Ready || n.advancingLocked(c)) {
 		delete(n.channels.parked, key)
 		c.unpark()
+		c.idle = 0
 		n.channels.mu.Unlock()
 		return c, nil
 	}
@@ -97,6 +104,27 @@ func (n *Network) acquire(p path, purpose purpose) (*channel, error) {
 	c.ClientConn, err = grpc.NewClient("passthrough:///"+p.address(),
 		append(options, grpc.WithTransportCredentials(timedCredentials{security, n, c}))...)
 	return c, err
+}
+
+// openStream opens a stream with the package's codec.
+func (c *channel) openStream(
+	ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption,
+) (grpc.ClientStream, error) {
+	c.checkSocket()
+	stream, err := c.NewStream(ctx, desc, method, append(opts, grpc.ForceCodecV2(codec{}))...)
+	if err == nil {
+		c.used.Store(true)
+	}
+	return stream, err
+}
+
+// checkSocket reports whether new streams still use the socket of the first. After a GOAWAY, gRPC dials again for new
+// streams while the old ones continue, so their responses say nothing about the new socket.
+func (c *channel) checkSocket() bool {
+	if c.used.Load() && c.GetState() != connectivity.Ready {
+		c.lost.Store(true)
+	}
+	return !c.lost.Load()
 }
 
 // track wraps a link's network connection, so that its reads update c.progress and its writes notify c.link.
@@ -128,11 +156,11 @@ func (n *Network) advancingLocked(c *channel) bool {
 	return now.Sub(steppedAt) < stallAfter
 }
 
-// release ends the caller's use of a channel. It parks the channel if it is still connecting, or if it is established
-// and keep is set. Otherwise it closes the channel.
+// release ends the caller's use of a channel. It parks the channel if it is connecting for the first time, or if it is
+// established and keep is set. Otherwise it closes the channel.
 func (n *Network) release(c *channel, keep bool) {
 	c.link.Store(nil)
-	if state := c.GetState(); state != connectivity.Connecting && (!keep || state != connectivity.Ready) {
+	if state := c.GetState(); c.used.Load() || state != connectivity.Connecting && (!keep || state != connectivity.Ready) {
 		_ = c.Close() // fails only if it is closed twice
 		return
 	}
@@ -167,7 +195,7 @@ func (n *Network) expireParked(parked context.Context, c *channel) {
 	connecting, cancel := context.WithTimeout(parked, c.createdAt.Add(ports.ConnectLimit).Sub(n.clock.Now()))
 	defer cancel()
 	if c.WaitForStateChange(connecting, connectivity.Connecting) {
-		idle, cancel := context.WithTimeout(parked, n.idleTimeout)
+		idle, cancel := context.WithTimeout(parked, n.unverifiedTimeout())
 		defer cancel()
 		c.WaitForStateChange(idle, connectivity.Ready)
 	}
@@ -180,9 +208,28 @@ func (n *Network) expireParked(parked context.Context, c *channel) {
 		c.unpark()
 	}
 	n.channels.mu.Unlock()
-	if expired {
-		_ = c.Close()
+	if !expired {
+		return
 	}
+	established := c.GetState() == connectivity.Ready
+	_ = c.Close()
+	if idle := c.idle + n.unverifiedTimeout(); established && idle < n.idleTimeout && n.ctx.Err() == nil {
+		n.parkReplacement(c.key, idle)
+	}
+}
+
+// parkReplacement dials and parks a new channel, in place of one that may have fallen silent or lead to a wrong server.
+func (n *Network) parkReplacement(key channelKey, idle time.Duration) {
+	c, err := n.acquire(key.path, key.purpose)
+	if err != nil {
+		return
+	}
+	c.idle = idle
+	c.Connect()
+	ctx, cancel := context.WithTimeout(n.ctx, stallAfter)
+	defer cancel()
+	c.WaitForStateChange(ctx, connectivity.Idle)
+	n.release(c, true)
 }
 
 // forgetChannels closes the parked channels to and through an endpoint.

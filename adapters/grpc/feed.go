@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -30,15 +31,19 @@ type feed struct {
 	ctx     context.Context
 	// end cancels ctx and releases the connection, once.
 	end func()
-	// open opens the stream on its first call.
-	open func() (grpc.ClientStream, error)
+	// opening is set by the first call of open, which closes opened once it has set stream or openErr.
+	opening atomic.Bool
+	opened  chan struct{}
+	stream  grpc.ClientStream
+	openErr error
 
 	mu sync.Mutex
 	// queue holds the encoded requests that wait for the writer. writing is true while that goroutine runs.
 	queue   [][]byte
 	writing bool
-	// scanning holds the registrations whose scans have not ended.
-	scanning map[ports.FeedID]struct{}
+	// scanning holds the registrations whose scans have not ended. The value is false if the receiver expects a region
+	// error: for a registration that it has ended, and for a ping, which registers region 0.
+	scanning map[ports.FeedID]bool
 	// doublings is how often feedMessageLimit is doubled for this feed.
 	doublings int32
 }
@@ -55,11 +60,14 @@ const (
 	maxFeedDoublings = 6
 )
 
-var feedEnded = ports.Cause{Kind: ports.CauseConnection, Text: "the store has ended the change feed"}
+var (
+	feedEnded  = ports.Cause{Kind: ports.CauseConnection, Text: "the store has ended the change feed"}
+	wrongStore = ports.Cause{Kind: ports.CauseConnection, Text: "the server at the store's address denies its regions"}
+)
 
 // OpenFeed implements [ports.Feeder].
 func (n *Network) OpenFeed(to ports.Endpoint) ports.Feed {
-	f := &feed{network: n, end: func() {}, scanning: map[ports.FeedID]struct{}{}}
+	f := &feed{network: n, end: func() {}, scanning: map[ports.FeedID]bool{}}
 	f.conn, f.refusal = n.useFeedConn(to)
 	if f.conn == nil {
 		return f
@@ -70,24 +78,38 @@ func (n *Network) OpenFeed(to ports.Endpoint) ports.Feed {
 		f.conn.release()
 	})
 	f.doublings = f.conn.doublings.Load()
-	f.open = sync.OnceValues(func() (grpc.ClientStream, error) {
-		return f.conn.client.NewStream(metadata.AppendToOutgoingContext(ctx, wire.FeedFeatures, wire.FeedMultiplexing),
-			&grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, wire.ChangeFeed, grpc.ForceCodecV2(codec{}),
-			grpc.MaxCallRecvMsgSize(feedMessageLimit<<f.doublings))
-	})
+	f.opened = make(chan struct{})
 	return f
+}
+
+// open opens the stream on its first call. Other calls wait on a channel, because a wait in [sync.Once] would stop the
+// virtual time of testing/synctest.
+func (f *feed) open() (grpc.ClientStream, error) {
+	if f.opening.CompareAndSwap(false, true) {
+		ctx := metadata.AppendToOutgoingContext(f.ctx, wire.FeedFeatures, wire.FeedMultiplexing)
+		f.stream, f.openErr = f.conn.client.openStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true},
+			wire.ChangeFeed, grpc.MaxCallRecvMsgSize(feedMessageLimit<<f.doublings))
+		close(f.opened)
+	}
+	<-f.opened
+	return f.stream, f.openErr
 }
 
 // Register implements [ports.Feed].
 func (f *feed) Register(r *ports.FeedRegistration) {
 	f.mu.Lock()
-	f.scanning[r.FeedID] = struct{}{}
+	f.scanning[r.FeedID] = r.Region != 0
 	f.mu.Unlock()
 	f.send(wire.AppendFeedRegistration(nil, f.network.clusterID, r))
 }
 
 // Deregister implements [ports.Feed].
 func (f *feed) Deregister(id ports.FeedID) {
+	f.mu.Lock()
+	if f.scanning[id] {
+		f.scanning[id] = false
+	}
+	f.mu.Unlock()
 	f.send(wire.AppendFeedDeregistration(nil, f.network.clusterID, id))
 }
 
@@ -175,8 +197,33 @@ func (f *feed) receive(tok ports.Tok, sink ports.Sink) {
 		f.fail(ports.EventLost, malformedResponse, tok, sink)
 		return
 	}
+	if !f.checkRole(reply.Events) {
+		m.Release()
+		f.fail(ports.EventLost, wrongStore, tok, sink)
+		return
+	}
 	f.noteEndedScans(reply.Events)
 	sink.Post(ports.Event{Kind: ports.EventReply, Tok: tok, Now: n.clock.Now(), Reply: reply, Lease: m})
+}
+
+// checkRole retires the connection if the responses to registrations point to a wrong server. It returns false if the
+// feed must end, because its receiver would take these responses for ordinary changes of leaders.
+func (f *feed) checkRole(events []ports.FeedEvent) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for i := range events {
+		switch e := &events[i]; {
+		case e.Kind == ports.FeedOtherCluster:
+			f.conn.retired.Store(true)
+		case !f.scanning[e.FeedID]:
+		case e.Kind == ports.FeedRows:
+			f.conn.denials.reset()
+		case deniesRegion(e) && f.conn.denials.record(f.network.clock.Now()):
+			f.conn.retired.Store(true)
+			return false
+		}
+	}
+	return true
 }
 
 // onOversizeMessage doubles the message size limit for the next feed if a scan is running, because the message may have
@@ -209,7 +256,7 @@ func (f *feed) noteEndedScans(events []ports.FeedEvent) {
 }
 
 // causeOf converts an error of the stream, or of the attempt to open it, to a cause. If the error shows that the
-// connection has failed, causeOf also retires the connection.
+// connection has failed or may lead to a wrong server, causeOf also retires the connection.
 func (f *feed) causeOf(err error, opened bool) ports.Cause {
 	switch {
 	case f.network.ctx.Err() != nil:
@@ -223,7 +270,7 @@ func (f *feed) causeOf(err error, opened bool) ports.Cause {
 	case !opened:
 		f.conn.retired.Store(true)
 		return f.network.dialCause(f.conn.to.Address, err)
-	case !answeredByStore(err):
+	case !answeredByStore(err), deniesService(err):
 		f.conn.retired.Store(true)
 	}
 	cause := causeOf(err)

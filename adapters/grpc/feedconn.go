@@ -26,6 +26,7 @@ type feedConn struct {
 	awaitedSince atomic.Int64
 	// retired means that the connection takes no new feeds, and ends with its last one.
 	retired atomic.Bool
+	denials denials
 	// doublings is how often feedMessageLimit is doubled for the next feed.
 	doublings atomic.Int32
 
@@ -54,7 +55,7 @@ func (n *Network) useFeedConn(to ports.Endpoint) (*feedConn, ports.Cause) {
 		return nil, networkClosed
 	}
 	for _, c := range n.feedConns {
-		if c.to == to && c.feeds < maxFeeds && !c.retired.Load() && c.ctx.Err() == nil {
+		if c.to == to && c.feeds < maxFeeds && !c.retired.Load() && c.ctx.Err() == nil && c.client.checkSocket() {
 			c.feeds++
 			return c, ports.Cause{}
 		}
@@ -99,7 +100,7 @@ func (c *feedConn) release() {
 // run closes the connection when it has ended or is idle.
 func (c *feedConn) run() {
 	n := c.network
-	ticker := time.NewTicker(max(n.idleTimeout/4, ports.SilenceLimit/4))
+	ticker := time.NewTicker(max(n.unverifiedTimeout()/4, ports.SilenceLimit/4))
 	defer ticker.Stop()
 	for c.ctx.Err() == nil {
 		select {
@@ -107,7 +108,7 @@ func (c *feedConn) run() {
 		case <-ticker.C:
 			now := n.clock.Now()
 			n.mu.RLock()
-			if c.feeds == 0 && now.Sub(c.lastUsed) >= n.idleTimeout {
+			if c.feeds == 0 && now.Sub(c.lastUsed) >= n.unverifiedTimeout() {
 				c.cancel(nil)
 			}
 			n.mu.RUnlock()

@@ -3,9 +3,11 @@ package grpc
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
 
 	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/adapters/wire"
@@ -19,7 +21,7 @@ type link struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	// client is set before the stream is opened, and does not change after that.
-	client *grpc.ClientConn
+	client *channel
 	stream grpc.ClientStream
 
 	// conn.mu guards the fields below.
@@ -73,6 +75,7 @@ func newLink(c *conn, now ports.Instant) *link {
 func (l *link) run() {
 	defer l.cancel()
 	c := l.conn
+	c.network.awaitRedial(l.ctx, c.to)
 	client, err := c.network.acquire(c.path, forLink)
 	if err != nil {
 		c.fail(l, malformedAddress)
@@ -80,14 +83,15 @@ func (l *link) run() {
 	}
 	defer c.network.release(client, false)
 	client.link.Store(l)
-	l.client = client.ClientConn
+	l.client = client
 	stopDialTimer := dial.AfterLimit(c.network.clock, dialTimeout, func() { c.fail(l, dialTimedOut(c.address())) })
-	l.stream, err = openBatchStream(l.ctx, l.client)
+	l.stream, err = openBatchStream(l.ctx, client.ClientConn)
 	stopDialTimer()
 	if err != nil {
 		c.fail(l, c.network.dialCause(c.address(), err))
 		return
 	}
+	client.used.Store(true)
 	l.onStreamOpened(&client.progress)
 	var reading sync.WaitGroup
 	reading.Go(l.read)
@@ -269,6 +273,9 @@ func (l *link) onStreamEnd(err error) {
 			cause = unknownCommand
 		}
 		l.conn.mu.Unlock()
+	}
+	if cause == unknownCommand && strings.HasPrefix(status.Convert(err).Message(), "unknown service") {
+		cause = notTiKV // the next link may reach the store, and must batch its commands
 	}
 	l.conn.fail(l, cause)
 }

@@ -27,7 +27,8 @@ type Config struct {
 	TLS *tls.Config
 	// Clock is the clock that deadlines refer to. Required. It may post from any goroutine.
 	Clock ports.Timers
-	// IdleTimeout is how long a connection without requests is kept; 0 means a minute.
+	// IdleTimeout is how long a connection without requests is kept; 0 means a minute. One that has never been used, or
+	// only for change feeds, is kept for about 20 s at most.
 	IdleTimeout time.Duration
 	// Dialer, if set, makes all connections. It is given the addresses that the stores advertise, and certificates are
 	// verified against these addresses even if the dialer connects elsewhere. HTTPS_PROXY is then ignored.
@@ -79,6 +80,8 @@ type Network struct {
 	plainConns map[path]*plainConn
 	// feedConns lists the connections of change feeds.
 	feedConns []*feedConn
+	// redials has the endpoints that were forgotten recently.
+	redials map[ports.Endpoint]redial
 	// watcher receives store health notifications. Watch sets it.
 	watcher ports.Sink
 	closed  bool
@@ -100,6 +103,7 @@ func New(cfg Config) *Network {
 		clusterID: cfg.ClusterID, clock: cfg.Clock, idleTimeout: cfg.IdleTimeout, conns: map[path]*conn{},
 		transport: transport, options: dialOptions(transport, &cfg), connections: cmp.Or(cfg.Connections, defaultConnections),
 		channels: channels{parked: map[channelKey]*channel{}, quickDial: map[string]bool{}},
+		redials:  map[ports.Endpoint]redial{},
 	}
 	if n.idleTimeout <= 0 {
 		n.idleTimeout = time.Minute
@@ -111,6 +115,10 @@ func New(cfg Config) *Network {
 	n.frames.New = func() any { return new([]byte) }
 	return n
 }
+
+// unverifiedTimeout returns how long an idle connection is kept if nothing verifies it. Its next user would be the
+// first to notice that it has fallen silent, or leads to a wrong server.
+func (n *Network) unverifiedTimeout() time.Duration { return min(n.idleTimeout, 20*time.Second) }
 
 // UseYield has no effect.
 //
@@ -194,7 +202,9 @@ func (n *Network) Forget(to ports.Endpoint) {
 	n.forgetFeedConns(to)
 	n.forgetChannels(to)
 	var forgotten []*conn
+	now := n.clock.Now()
 	n.mu.Lock()
+	n.delayRedial(to, now)
 	for p, c := range n.conns {
 		if p.to == to || p.forwarded() && p.via == to {
 			forgotten = append(forgotten, c)

@@ -32,6 +32,10 @@ type plainConn struct {
 	quiet   int
 	// retired means that the connection takes no new calls, and ends with its last one.
 	retired bool
+	// denied means that the server may be a wrong one. The next check retires the connection, which spaces the dials.
+	denied bool
+	// responded is true once the server has responded to a call.
+	responded bool
 	// cause is the reason why the connection has ended.
 	cause ports.Cause
 }
@@ -43,6 +47,8 @@ const (
 	streamWindow = 1 << 20
 	// maxProbeDoublings limits how often the interval between the probes of a silent store doubles.
 	maxProbeDoublings = 2
+	// verifyInterval is the time between two health checks on the connection itself, and also their timeout.
+	verifyInterval = 10 * time.Second
 )
 
 // needsPlainConn reports whether a unary request must avoid the connection with the BatchCommands stream.
@@ -72,6 +78,7 @@ func (n *Network) usePlainConn(p path) (*plainConn, ports.Cause) {
 	}
 	n.plainConns[p] = c
 	n.goroutines.Go(c.run)
+	n.goroutines.Go(c.keepVerifying)
 	return c, ports.Cause{}
 }
 
@@ -108,6 +115,22 @@ func (c *plainConn) run() {
 	n.release(c.client, false)
 }
 
+// keepVerifying sends health checks over the connection itself, and retires it if one gets no response. gRPC pings only
+// a connection with open streams, and a probe's own connection may lead to another server.
+func (c *plainConn) keepVerifying() {
+	for {
+		select {
+		case <-c.ctx.Done():
+			return
+		case <-time.After(verifyInterval):
+		}
+		if !c.client.checkSocket() || !probeAnswered(c.network.checkHealth(c.path, c.client.ClientConn, verifyInterval)) {
+			c.retire()
+			return
+		}
+	}
+}
+
 // probe reports whether the store responds to a probe. A probe that times out while its own connection is still being
 // set up says nothing about c's established connection, so it is repeated for up to ports.ConnectLimit.
 func (c *plainConn) probe() (answered bool) {
@@ -124,8 +147,13 @@ func (c *plainConn) probe() (answered bool) {
 func (c *plainConn) check(now ports.Instant) ports.Instant {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.retired = c.retired || c.denied
+	idleTimeout := c.network.unverifiedTimeout()
+	if c.responded {
+		idleTimeout = c.network.idleTimeout
+	}
 	switch {
-	case c.calls == 0 && (c.retired || now >= c.lastUsed.Add(c.network.idleTimeout)):
+	case c.calls == 0 && (c.retired || now >= c.lastUsed.Add(idleTimeout)):
 		c.retired = true
 		c.cancel()
 	case now >= c.probeAt:
@@ -165,6 +193,7 @@ func (c *plainConn) scheduleProbe(quiet int) {
 func (c *plainConn) use() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.retired = c.retired || !c.client.checkSocket()
 	if !c.retired {
 		c.calls++
 	}
@@ -199,6 +228,7 @@ func (c *plainConn) endReceive(responded bool) {
 	defer c.mu.Unlock()
 	c.receiving--
 	if responded {
+		c.responded = true
 		c.scheduleProbe(0)
 	}
 }
@@ -208,6 +238,13 @@ func (c *plainConn) retire() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.retired = true
+}
+
+// recordDenial records an error for which [deniesService] is true.
+func (c *plainConn) recordDenial() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.denied = true
 }
 
 // end fails all calls with a cause.

@@ -59,7 +59,9 @@ func (n *Network) probe(p path, timeout time.Duration) (cause ports.Cause, conne
 	}
 	cause = n.checkHealth(p, cc.ClientConn, timeout)
 	connecting = cause.Kind == ports.CauseTimeout && n.advancing(cc)
-	n.release(cc, connecting || cc.slow && probeAnswered(cause))
+	// A server that keeps reporting that it does not serve may not be the store.
+	trusted := cause.Kind == ports.CauseNone || n.clock.Now().Sub(cc.createdAt) < ports.ConnectLimit
+	n.release(cc, connecting || cc.slow && probeAnswered(cause) && trusted)
 	return cause, connecting
 }
 

@@ -141,7 +141,7 @@ const maxStreamWait = 3650 * maxWait
 func (s *stream) exchange(in *incoming) error {
 	if s.call == nil {
 		desc := &grpc.StreamDesc{ServerStreams: !s.unary}
-		call, err := s.conn.client.NewStream(s.ctx, desc, s.method, grpc.ForceCodecV2(codec{}))
+		call, err := s.conn.client.openStream(s.ctx, desc, s.method)
 		if err != nil {
 			return err
 		}
@@ -177,6 +177,8 @@ func (s *stream) causeOf(err error) ports.Cause {
 	switch {
 	case !answeredByStore(err):
 		s.conn.retire()
+	case deniesService(err):
+		s.conn.recordDenial()
 	case s.verb.Opaque() && cause.Kind == ports.CauseConnection:
 		cause.Kind = ports.CauseRejected
 	}

@@ -39,6 +39,9 @@ func (l *link) runUnary(cl *call) {
 	case cause.Kind != ports.CauseNone:
 		cl.fail(kind, now, cause)
 	default:
+		if l.client.lost.Load() { // the stream's liveness checks do not cover the socket of this call
+			l.conn.fail(l, brokenStream)
+		}
 		cl.fail(kind, now, causeOf(err))
 	}
 }
@@ -47,7 +50,7 @@ func (l *link) runUnary(cl *call) {
 // NewStream fails, and Lost after that, because gRPC does not report whether the request was sent.
 func (l *link) exchange(ctx context.Context, cl *call, in *incoming) (ports.EventKind, error) {
 	n := l.conn.network
-	stream, err := l.client.NewStream(ctx, &grpc.StreamDesc{}, wire.Method(cl.verb), grpc.ForceCodecV2(codec{}))
+	stream, err := l.client.openStream(ctx, &grpc.StreamDesc{}, wire.Method(cl.verb))
 	if err != nil {
 		return ports.EventUnsent, err
 	}
