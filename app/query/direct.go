@@ -143,8 +143,8 @@ func (d *Direct) callSpec(
 // it.
 //
 // The outcome of an error is NotApplied if the store has certainly not executed the request, and otherwise Unknown. A
-// store that cannot be reached is ErrUnavailable at once. A gRPC error of the store and a store that PD does not know
-// are ErrRejected, and a method that the store lacks is ErrUnsupported.
+// store that cannot be reached is ErrUnavailable, unless PD reports a new address for it. A gRPC error of the store and
+// a store that PD does not know are ErrRejected, and a method that the store lacks is ErrUnsupported.
 //
 // Some of TiFlash's methods, such as DispatchMPPTask and BatchCoprocessor, end the process of a TiKV. For a store that
 // is not TiFlash, all of its methods are ErrMisuse and are not sent. The receiver does not check the store ID, so if
@@ -159,7 +159,9 @@ func (d *Direct) CallStore(
 		}
 		o := poolOf[direct.StoreCall](d.access, key.Txn).Op()
 		defer o.Release()
-		o.Machine.Init(direct.StoreSpec{Store: id, Method: method, Data: request, Deadline: d.access.Deadline(ctx)})
+		o.Machine.Init(direct.StoreSpec{
+			Store: id, Method: method, Data: request, Deadline: d.access.Deadline(ctx), FollowMove: true,
+		})
 		if err := d.storeError(ctx, op, o.Run(ctx), &o.Machine); err != nil {
 			return err
 		}
@@ -181,7 +183,9 @@ func (d *Direct) Stream(ctx context.Context, id ports.StoreID, method string, re
 	return observeSeq(ctx, d.access, op, func(ctx context.Context, yield func([]byte, error) bool) {
 		err := d.checkStoreCall(ctx, op, id, method)
 		if err == nil {
-			err = d.stream(ctx, op, direct.StoreSpec{Store: id, Method: method, Data: request, Stream: true}, yield)
+			err = d.stream(ctx, op, direct.StoreSpec{
+				Store: id, Method: method, Data: request, Stream: true, FollowMove: true,
+			}, yield)
 		}
 		if err != nil {
 			yield(nil, err)

@@ -371,10 +371,9 @@ func TestCallStoreTellsWhetherTheRequestCanHaveArrived(t *testing.T) {
 		w.fails(app.ErrUnavailable, app.Unknown, call(1))
 		w.Resume(1)
 		w.Crash(2)
-		w.Restart(2, "elsewhere:1")
 		w.fails(app.ErrUnavailable, app.NotApplied, call(2))
-		w.task.Sleep(time.Second)
-		w.NoError(call(2), "the failure has made the client ask for the new address")
+		w.Restart(2, "elsewhere:1")
+		w.NoError(call(2), "a request that was not sent goes to the new address")
 	})
 }
 

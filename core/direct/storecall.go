@@ -16,6 +16,8 @@ type StoreSpec struct {
 	// Stream opens a server stream.
 	Stream   bool
 	Deadline ports.Instant
+	// FollowMove asks PD for the store's address if the cached one cannot be reached, and tries a new address once.
+	FollowMove bool
 }
 
 // StoreCall sends an opaque request to a store, once. For a stream it answers its caller with each message, and
@@ -25,6 +27,9 @@ type StoreSpec struct {
 //	  └──the store is cached──────────────▲  │ ▲
 //	                                 message ▼ │ Start
 //	                                        yielded
+//
+//	receiving ──Unsent, with FollowMove──▶ verifying ──a new address──▶ receiving
+//	                                           └──otherwise──▶ finished
 type StoreCall struct {
 	spec    StoreSpec
 	state   storeState
@@ -46,10 +51,11 @@ const (
 	storeResolving
 	storeReceiving
 	storeYielded
+	storeVerifying
 	storeFinished
 )
 
-var storeStates = [...]string{"idle", "resolving", "receiving", "yielded", "finished"}
+var storeStates = [...]string{"idle", "resolving", "receiving", "yielded", "verifying", "finished"}
 
 // Init prepares the machine, and EventStart starts it.
 func (m *StoreCall) Init(spec StoreSpec) { *m = StoreCall{spec: spec} }
@@ -106,10 +112,14 @@ func (m *StoreCall) step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		if ev.Kind == ports.EventTell {
 			m.onResolved(env, ev, out)
 		}
+	case m.state == storeVerifying:
+		if ev.Kind == ports.EventTell {
+			m.onVerified(env, ev.Now, out)
+		}
 	case ev.Kind == ports.EventReply:
 		m.onReply(ev, out)
 	case ev.Kind == ports.EventLost, ev.Kind == ports.EventUnsent:
-		m.onUnanswered(ev, out)
+		m.onUnanswered(env, ev, out)
 	}
 }
 
@@ -184,7 +194,7 @@ func (m *StoreCall) onReply(ev *ports.Event, out *sm.Effects) {
 	}
 }
 
-func (m *StoreCall) onUnanswered(ev *ports.Event, out *sm.Effects) {
+func (m *StoreCall) onUnanswered(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	m.arrived = m.arrived || ev.Kind == ports.EventLost && ev.Cause.MayBeApplied()
 	f := sm.Failure{Code: sm.FailLost, Cause: ev.Cause}
 	f.History.Add(sm.Attempt{Store: m.store.ID, Cause: ev.Cause.Kind})
@@ -201,6 +211,29 @@ func (m *StoreCall) onUnanswered(ev *ports.Event, out *sm.Effects) {
 		m.report(ports.FactStoreFailed, out)
 	}
 	m.fail(f)
+	if m.spec.FollowMove && ev.Kind == ports.EventUnsent && ev.Cause.Kind == ports.CauseConnection && !m.arrived {
+		m.verifyAddress(env, ev.Now, out)
+	}
+}
+
+// verifyAddress asks PD whether the store has moved. The call's failure stands unless it has.
+func (m *StoreCall) verifyAddress(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	m.state = storeVerifying
+	m.spec.FollowMove = false
+	tok := m.token(env)
+	out.Ask(tok, &ports.Ask{
+		Kind: ports.AskStoreAgain, Store: m.spec.Store, Waiter: ports.Waiter{Tok: tok},
+		Deadline: min(m.spec.Deadline, now.Add(env.Knobs.ProbeTimeout)),
+	})
+}
+
+func (m *StoreCall) onVerified(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if s := env.Stores.Store(m.spec.Store); s == nil || s.Address == m.store.Address {
+		m.fail(m.failure)
+		return
+	}
+	m.failure = sm.Failure{}
+	m.resolve(env, now, out)
 }
 
 // report tells the store cache what the request has shown.
@@ -227,6 +260,7 @@ func (m *StoreCall) Fingerprint(h *sm.Hash) {
 	h.Text(m.spec.Method)
 	h.Bytes(m.spec.Data)
 	h.Bool(m.spec.Stream)
+	h.Bool(m.spec.FollowMove)
 	h.Instant(m.spec.Deadline)
 	h.Uint(uint64(m.state))
 	h.Gen(m.gen)
