@@ -80,6 +80,9 @@ func SingleKey(key []byte) KeyRange {
 //   - [ErrRejected], if a server rejects the client.
 //   - [ErrMisuse], for an empty range, for a timestamp that PD has not reached, and for raw keys.
 //
+// If an address leads to another cluster or to a server that is not TiKV, a watch that has yielded a batch warns and
+// retries. It ends with ErrRejected or ErrUnsupported only after a minute of such responses.
+//
 // [Admin.DeleteRange], [Admin.DestroyRange], imported files and GC yield no changes, and a flashback can be missed.
 //
 // Outside keyspaces, TiKV loses the changes of keys that begin with "r", so a range that can hold such keys causes

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/tikvx/tikvx/core/backoff"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/watch"
 	"github.com/tikvx/tikvx/internal/retrylog"
@@ -29,7 +30,7 @@ func (c *Client) Follow(
 ) iter.Seq2[WatchBatch, error] {
 	spec := c.watchSpec(r, after, opts)
 	return observeSeq(c, ctx, opFollow, nil, func(ctx context.Context, yield func(WatchBatch, error) bool) {
-		f := follower{client: c, ctx: ctx, spec: spec, yield: yield, log: c.driver.RetryLog()}
+		f := follower{client: c, ctx: ctx, spec: spec, body: yield, log: c.driver.RetryLog()}
 		if err := f.run(); err != nil {
 			yield(WatchBatch{}, err)
 		}
@@ -59,8 +60,15 @@ type follower struct {
 	client *Client
 	ctx    context.Context
 	spec   watch.Spec
-	yield  func(WatchBatch, error) bool
+	body   func(WatchBatch, error) bool
 	log    *retrylog.Loop
+	// running is set once a batch has been yielded. From then on the rejections of a wrong server are retried.
+	running bool
+}
+
+func (f *follower) yield(batch WatchBatch, err error) bool {
+	f.running = true
+	return f.body(batch, err)
 }
 
 // run runs watches until one ends with an error that a new snapshot cannot cure, or the caller leaves the loop.
@@ -81,6 +89,7 @@ func (f *follower) run() error {
 			return err
 		}
 		f.spec.Mode = watch.AfterSnapshot
+		f.spec.Restarted = f.running
 	}
 }
 
@@ -152,12 +161,12 @@ func (f *follower) yieldSnapshot(w *watcher) (bool, error) {
 func (f *follower) readPage(pages *snapshotPages) ([]Change, error) {
 	const failed = "a follower reads a page of its snapshot again"
 	var failure error
+	var wrongServer backoff.WrongServer
 	for backoff := minFollowBackoff; ; backoff = nextFollowBackoff(backoff, maxPageBackoff) {
 		stop := f.log.Pending(f.ctx, failed, failure) // a scan retries by itself until the context's deadline
 		page, err := pages.next(f.ctx)
 		stop()
-		var e *Error
-		if !errors.As(err, &e) || e.Code == ErrTooOld || !e.Retryable() && e.Fault != ports.FaultFlashbackInProgress {
+		if !f.allowRetry(err, &wrongServer) {
 			f.log.Succeeded()
 			return page, err
 		}
@@ -170,6 +179,16 @@ func (f *follower) readPage(pages *snapshotPages) ([]Change, error) {
 			return nil, err
 		}
 	}
+}
+
+// allowRetry reports whether a page is read again after err, which may be nil.
+func (f *follower) allowRetry(err error, wrongServer *backoff.WrongServer) bool {
+	var e *Error
+	if !errors.As(err, &e) || e.Code == ErrTooOld {
+		return false
+	}
+	return e.Retryable() || e.Fault == ports.FaultFlashbackInProgress ||
+		f.running && wrongServer.Allow(f.client.driver.Now(), e.Cause)
 }
 
 func (f *follower) sleep(d time.Duration) error {

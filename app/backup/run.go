@@ -12,6 +12,7 @@ import (
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/dump"
 	"github.com/tikvx/tikvx/app/internal/rangeread"
+	"github.com/tikvx/tikvx/core/backoff"
 	"github.com/tikvx/tikvx/internal/retrylog"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -23,6 +24,8 @@ const (
 	// The backoff after a failure doubles from minBackoff to maxBackoff.
 	minBackoff = 250 * time.Millisecond
 	maxBackoff = 30 * time.Second
+	// maxOutageBackoff applies instead while the cluster cannot be reached, so that the backup resumes soon after.
+	maxOutageBackoff = 10 * time.Second
 	// maxSegment is the size of the changes at which a segment ends early.
 	maxSegment = 32 << 20
 )
@@ -113,8 +116,9 @@ type runner struct {
 	mu       sync.Mutex
 	progress Progress
 	// advanced is the time at which the position last moved, and failure the last error since then.
-	advanced time.Time
-	failure  error
+	advanced    time.Time
+	failure     error
+	wrongServer backoff.WrongServer
 }
 
 // run runs until ctx ends. work outlasts ctx for the last segment; abort cancels it.
@@ -230,8 +234,19 @@ func (r *runner) isFinal(err error) bool {
 	if !errors.As(err, &e) {
 		return errors.Is(err, dump.ErrKind) || errors.Is(err, ErrFolderLost)
 	}
-	return e.Code == app.ErrClosed || e.Code == app.ErrUnsupported || e.Code == app.ErrMisuse ||
+	return e.Code == app.ErrClosed || e.Code == app.ErrUnsupported && !r.allowRetry(e) || e.Code == app.ErrMisuse ||
 		e.Code == app.ErrRejected && r.job == "" && e.Fault != ports.FaultFlashbackInProgress
+}
+
+// allowRetry records an ErrUnsupported, and reports whether to retry it because a store's address may lead to a server
+// that is not TiKV. Before the first segment the cluster may really lack change feeds or barriers, so only the reads of
+// a base are retried, whose errors count attempts.
+func (r *runner) allowRetry(e *app.Error) bool {
+	now := app.AccessOf(r.db.SnapshotAt(0)).Driver().Now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	running := r.progress.Segments > 0 || r.job != "" && e.Attempts > 0
+	return running && r.wrongServer.Allow(now, e.Cause)
 }
 
 // retry repeats a step until it succeeds, ctx ends, or its error is final or needs a repair.
@@ -255,7 +270,15 @@ func (r *runner) backOff(ctx context.Context, backoff *time.Duration, err error)
 	r.mu.Unlock()
 	r.log.Warn("a step of the backup failed and will be retried", "backoff", *backoff, "error", err)
 	_ = sleep(ctx, *backoff)
-	*backoff = min(2**backoff, maxBackoff)
+	*backoff = min(2**backoff, backoffLimit(err))
+}
+
+func backoffLimit(err error) time.Duration {
+	var e *app.Error
+	if errors.As(err, &e) && (e.Code == app.ErrUnavailable || backoff.IsWrongServer(e.Cause)) {
+		return maxOutageBackoff
+	}
+	return maxBackoff
 }
 
 func sleep(ctx context.Context, d time.Duration) error {
@@ -276,6 +299,7 @@ func (r *runner) update(change func(*Progress)) {
 	change(&r.progress)
 	if r.progress.Position > before || r.advanced.IsZero() {
 		r.advanced, r.failure = time.Now(), nil
+		r.wrongServer = backoff.WrongServer{}
 	}
 	if r.opts.OnProgress != nil {
 		r.opts.OnProgress(r.progress)

@@ -25,12 +25,21 @@ const (
 // last attempt found a holder. If the error's outcome is [app.Unknown], an attempt may have written a lease record. It
 // is deleted in the background, and blocks the key until it expires only if the cluster does not respond or the client
 // is closed first. A key whose value is not a lease record causes [ErrFormat].
+//
+// Once Acquire has read the key, it retries for a minute if an address leads to another cluster or to a server that is
+// not TiKV.
 func Acquire(ctx context.Context, db *app.Client, key []byte, opts ...Option) (*Lease, error) {
+	return awaitLease(ctx, db, key, opts, false)
+}
+
+// awaitLease implements Acquire. heldBefore means that the caller has held the lease with the same arguments.
+func awaitLease(ctx context.Context, db *app.Client, key []byte, opts []Option, heldBefore bool) (*Lease, error) {
 	c, err := newCampaign(ctx, db, key, opts)
 	if err != nil {
 		return nil, err
 	}
 	defer c.cleanUp()
+	c.running = heldBefore
 	var last error
 	for polls := 1; ; polls++ {
 		l, err := c.poll(ctx)
@@ -42,7 +51,7 @@ func Acquire(ctx context.Context, db *app.Client, key []byte, opts ...Option) (*
 				last = err
 			}
 			return nil, c.interrupted(ctx, last)
-		case !isTransient(err):
+		case !isTransient(err) && !c.allowRetry(err):
 			return nil, err
 		}
 		c.metFlashback = c.metFlashback || isFlashback(err) && !isFlashback(last)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	retry "github.com/tikvx/tikvx/core/backoff"
 	"github.com/tikvx/tikvx/internal/retrylog"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -36,6 +37,10 @@ type campaign struct {
 	// timestamp at which a holder whose record a flashback has erased or replaced can rely on its lease.
 	metFlashback bool
 	heldUntil    ports.Timestamp
+
+	// running is set once the key has been read, which shows that the client's settings are right.
+	running     bool
+	wrongServer retry.WrongServer
 
 	log retrylog.Loop
 	// failure is the error that the campaign warns of. It is nil while the campaign only waits for a holder.
@@ -78,10 +83,12 @@ func (c *campaign) poll(ctx context.Context) (*Lease, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.running = true
 	c.observe(record)
 	own := record != nil && slices.Contains(c.unused, record.Token)
 	switch yields := mustYield(c.failedWrites); {
 	case record != nil && !own:
+		c.wrongServer = retry.WrongServer{}
 		return nil, ErrHeld
 	case yields && own:
 		ctx, cancel := context.WithTimeout(ctx, cleanupTimeout(c.ttl))
@@ -133,6 +140,12 @@ func (c *campaign) observe(record *Holder) {
 	case c.freeSince.IsZero():
 		c.freeSince = time.Now()
 	}
+}
+
+// allowRetry records an error that is final for a single call, and reports whether the campaign continues.
+func (c *campaign) allowRetry(err error) bool {
+	var e *app.Error
+	return c.running && errors.As(err, &e) && c.wrongServer.Allow(accessOf(c.db).Driver().Now(), e.Cause)
 }
 
 // report logs the error of a poll. Waiting for a holder is no failure, unless the campaign yields: the record may then

@@ -25,8 +25,8 @@ func Lead(
 		return misuse("lead", "function", "nil")
 	}
 	key = bytes.Clone(key)
-	for {
-		l, err := Acquire(ctx, db, key, opts...)
+	for heldBefore := false; ; heldBefore = true {
+		l, err := awaitLease(ctx, db, key, opts, heldBefore)
 		if err != nil {
 			return err
 		}

@@ -165,7 +165,7 @@ func (w *Watch) onFeedResult(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		case ev.Kind == ports.EventReply:
 			w.onMessage(env, f, ev, out)
 		case ev.Kind == ports.EventLost, ev.Kind == ports.EventUnsent:
-			w.onFeedEnded(f.to.Store, ev.Cause, out)
+			w.onFeedEnded(ev.Now, f.to.Store, ev.Cause, out)
 		}
 		return
 	}
@@ -185,10 +185,11 @@ func (w *Watch) onProbed(env *sm.Env, f *feed, cause ports.Cause, out *sm.Effect
 
 // onFeedEnded handles a broken feed. If the store was removed, or belongs to another cluster, the next locator finds
 // that out.
-func (w *Watch) onFeedEnded(store ports.StoreID, cause ports.Cause, out *sm.Effects) {
+func (w *Watch) onFeedEnded(now ports.Instant, store ports.StoreID, cause ports.Cause, out *sm.Effects) {
 	switch cause.Kind {
 	case ports.CauseUnimplemented:
-		w.fail(sm.Failure{Code: sm.FailUnsupported, Cause: cause, Text: "a store serves no change feed"})
+		f := sm.Failure{Code: sm.FailUnsupported, Cause: cause, Text: "a store serves no change feed"}
+		w.onWrongServer(now, store, f, out)
 	case ports.CauseRejected:
 		w.fail(sm.Failure{Code: sm.FailRejected, Cause: cause})
 	case ports.CauseNone, ports.CauseTimeout, ports.CauseConnection, ports.CauseClosed, ports.CauseMalformed,
@@ -196,6 +197,16 @@ func (w *Watch) onFeedEnded(store ports.StoreID, cause ports.Cause, out *sm.Effe
 		w.notify(Notice{Kind: NoticeBroken, Store: store, Failure: &sm.Failure{Code: sm.FailDeadline, Cause: cause}})
 		w.closeFeed(store, out)
 	}
+}
+
+// onWrongServer closes the feed from a server that may not be the store, or ends the watch with f.
+func (w *Watch) onWrongServer(now ports.Instant, store ports.StoreID, f sm.Failure, out *sm.Effects) {
+	if !w.allowRetry(now, f.Cause) {
+		w.fail(f)
+		return
+	}
+	w.notify(Notice{Kind: NoticeBroken, Store: store, Failure: &f})
+	w.closeFeed(store, out)
 }
 
 func (w *Watch) onMessage(env *sm.Env, f *feed, ev *ports.Event, out *sm.Effects) {
@@ -215,6 +226,9 @@ func (w *Watch) onMessage(env *sm.Env, f *feed, ev *ports.Event, out *sm.Effects
 		// The answer to a ping and the late events of an ended registration have IDs that are not in byID, and are skipped.
 		if i, ok := w.spans.byID[registrationID{f.to.Store, e.FeedID}]; ok {
 			w.onEvent(env, ev.Now, i, e, out)
+			if e.Kind == ports.FeedOtherCluster {
+				return // f is closed
+			}
 		}
 	}
 }

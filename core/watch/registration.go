@@ -204,7 +204,8 @@ func (w *Watch) onEvent(env *sm.Env, now ports.Instant, i int, e *ports.FeedEven
 			Code: sm.FailUnsupported, Cause: ports.Cause{Text: e.Text}, Text: "a store's change feed is incompatible",
 		})
 	case ports.FeedOtherCluster:
-		w.fail(sm.Failure{Code: sm.FailRejected, Cause: ports.Cause{Kind: ports.CauseOtherCluster, Text: e.Text}})
+		cause := ports.Cause{Kind: ports.CauseOtherCluster, Text: e.Text}
+		w.onWrongServer(now, s.store, sm.Failure{Code: sm.FailRejected, Cause: cause}, out)
 	}
 }
 

@@ -72,6 +72,7 @@ func (w *Watch) Fingerprint(h *sm.Hash) {
 	h.Uint(uint64(w.spec.Mode))
 	h.Bool(w.spec.WithoutPrevious)
 	h.Attributes(&w.spec.Attributes)
+	h.Bool(w.spec.Restarted)
 	h.Uint(uint64(w.state))
 	h.Bytes(w.prefix)
 	h.Gen(w.timer)
@@ -91,6 +92,7 @@ func (w *Watch) Fingerprint(h *sm.Hash) {
 		w.feeds[i].fingerprint(h)
 	}
 	h.Uint(uint64(w.timeouts))
+	w.wrongServer.Fingerprint(h)
 	w.stall.fingerprint(h)
 	w.safePoint.check.Fingerprint(h)
 	h.TS(w.safePoint.checking)

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/tikvx/tikvx/core/backoff"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/ts"
@@ -45,6 +46,8 @@ type Spec struct {
 	// WithoutPrevious drops the previous values of changes on arrival.
 	WithoutPrevious bool
 	Attributes      ports.Attributes
+	// Restarted means that the watch replaces one that was running, so that it retries a wrong server from its start.
+	Restarted bool
 }
 
 // Batch holds the changes after the previous batch and up to Through, ordered by commit_ts, start_ts and key.
@@ -82,11 +85,12 @@ type Watch struct {
 	feeds    []feed
 	// timeouts counts the ticks since the last batch at which a ping or a silent registration has timed out, up to
 	// maxTimeouts. Each doubles the time that the watch waits for a silent store.
-	timeouts  uint8
-	stall     stall
-	safePoint safePointCheck
-	buffer    buffer
-	caller    caller
+	timeouts    uint8
+	wrongServer backoff.WrongServer
+	stall       stall
+	safePoint   safePointCheck
+	buffer      buffer
+	caller      caller
 
 	failure sm.FailureRef
 	report  report `fp:"-"`
@@ -251,10 +255,14 @@ func (w *Watch) startFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	env.Leave()
 }
 
+func (w *Watch) awaitsTimestamp() bool {
+	return w.state == watchFetching || w.stall.state == stallFetching
+}
+
 // stepChild passes an event to the child that its address names.
 func (w *Watch) stepChild(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	switch hop := env.Hop(ev); {
-	case hop == hopFetch && (w.state == watchFetching || w.stall.state == stallFetching):
+	case hop == hopFetch && w.awaitsTimestamp() && !w.fetch.Done():
 		w.stepFetch(env, ev, out)
 	case hop == hopSafePoint:
 		w.safePoint.step(env, ev, out)
@@ -277,6 +285,8 @@ func (w *Watch) stepFetch(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case f.Code == sm.FailDeadline:
 		w.notify(Notice{Kind: NoticeUnavailable, Failure: f})
 		w.startFetch(env, ev.Now, out)
+	case w.allowRetry(ev.Now, f.Cause):
+		w.notify(Notice{Kind: NoticeUnavailable, Failure: f}) // the next tick fetches again
 	case f.Failed():
 		w.fail(*f)
 	case w.state == watchFetching:
@@ -334,6 +344,9 @@ func (w *Watch) onTick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	w.armTick(env, now, out)
 	w.report.due = true
 	w.report.idle++
+	if w.awaitsTimestamp() && w.fetch.Done() {
+		w.startFetch(env, now, out)
+	}
 	if w.state != watchFollowing {
 		return
 	}
@@ -441,6 +454,7 @@ func (w *Watch) yield(now ports.Instant) {
 // hand hands a batch of the given size to the caller. With FirstCommit it only records the progress.
 func (w *Watch) hand(now ports.Instant, batch Batch, size int) {
 	w.timeouts = 0
+	w.wrongServer = backoff.WrongServer{}
 	w.report.moved(len(batch.Changes))
 	w.caller = caller{through: batch.Through, at: now, waiting: true}
 	if w.spec.Mode != FirstCommit {
@@ -448,6 +462,15 @@ func (w *Watch) hand(now ports.Instant, batch Batch, size int) {
 		w.caller.batch = batch
 		w.caller.bytes = size
 	}
+}
+
+// allowRetry records a failure that is final for a single call, and reports whether the watch retries it; see
+// [backoff.WrongServer]. It does so only if it has been running, because at its start the likely cause is a wrong
+// setting. A finished snapshot shows that the servers are the cluster's, but not that they serve change feeds.
+func (w *Watch) allowRetry(now ports.Instant, cause ports.Cause) bool {
+	scanned := w.spec.Mode == AfterSnapshot && w.state > watchSnapshot
+	running := w.spec.Restarted || w.caller.through > w.spec.After || scanned && cause.Kind == ports.CauseOtherCluster
+	return running && w.wrongServer.Allow(now, cause.Kind)
 }
 
 // fail ends the watch. Step then closes the feeds.

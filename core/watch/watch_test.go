@@ -163,3 +163,27 @@ func TestMachineContract(t *testing.T) {
 	r.post(ports.Event{Kind: ports.EventCancel})
 	require.Empty(t, r.notices())
 }
+
+func TestRestartedWatchRetriesAnotherClustersPDForAMinute(t *testing.T) {
+	r := newRig(t, Spec{Mode: AfterSnapshot, Restarted: true})
+	r.manual = true
+	r.begin()
+	for range 61 {
+		require.False(t, r.Done())
+		r.answer(sm.EffectTimestamp, ports.Event{Kind: ports.EventRefused, Cause: ports.Cause{Kind: ports.CauseOtherCluster}})
+		r.ticks(1)
+	}
+	require.Equal(t, sm.FailRejected, r.Failure().Code)
+}
+
+func TestRunningWatchReplacesTheFeedFromAWrongServer(t *testing.T) {
+	for name, deny := range map[string]func(*rig){
+		"no service":    func(r *rig) { r.breakFeed(1, ports.CauseUnimplemented) },
+		"other cluster": func(r *rig) { r.send(r.registered[1], ports.FeedEvent{Kind: ports.FeedOtherCluster}) },
+	} {
+		r := live(t, Spec{})
+		r.resolve(1, 50)
+		deny(r)
+		require.Equal(t, "cancel; open 1; register 1 [a,q) from 50", r.effects(), name)
+	}
+}
