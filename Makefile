@@ -4,7 +4,7 @@ SHELL       := /bin/bash
 MAKEFLAGS   += --no-print-directory
 .DEFAULT_GOAL := help
 .PHONY: help demo test short-plain short-waiting test-long long-plain long-raced
-.PHONY: props compat sim planted large explore replay lists mutants conform pages picture
+.PHONY: props compat sim recovery planted large explore replay lists mutants conform pages picture
 .PHONY: clients dropin both cluster rig bench allocs cover dashboard alerts docs lint fuzz ci nightly
 .PHONY: oldest-go newest-go release try-release
 
@@ -98,6 +98,11 @@ compat:      ## check that programs and files of released versions still work
 
 sim:         ## run and check simulated workloads with faults; SEEDS=200 runs, from the seed FIRST=1
 	@go run ./tests/simrun -seeds $(SEEDS) -first $(FIRST)
+
+recovery:    ## check that the gRPC and PD adapters recover from faults; SEEDS=200 new seeds, or those from SEED on
+	@$(GOTEST) -count=1 -timeout 60m -run '^TestClientRecovers$$' ./adapters/sim/serve \
+	  -recovery.seeds=$(SEEDS) -recovery.seed=$${SEED:-$$(date +%s)}
+	@echo "recovery: ok seeds=$(SEEDS)"
 
 planted:     ## count the planted bugs of applications that simtest.Check finds; their twins run for SEEDS=200
 	@go test -vet=off -count=1 -timeout 0 -v ./tests/planted -all -sim.seeds=$(SEEDS) | grep -vE '^ *(===|--- PASS|the application)| passed; '

@@ -95,11 +95,16 @@ type Cluster struct {
 // the current time with [sim.World.Run]. This allows tests with old versions, or with locks of clients that crashed
 // long ago. Start calls [sim.World.ReclaimMemory], so each GC round frees the memory of old versions.
 func Start(w *sim.World, cfg Config) (*Cluster, error) {
-	stores := w.Stores()
-	listeners, err := cfg.listen(len(stores))
+	listeners, err := cfg.listen(len(w.Stores()))
 	if err != nil {
 		return nil, err
 	}
+	return startOn(w, cfg, listeners), nil
+}
+
+// startOn serves PD on the first listener, and the stores on the others.
+func startOn(w *sim.World, cfg Config, listeners []net.Listener) *Cluster {
+	stores := w.Stores()
 	c := &Cluster{pd: cfg.advertised(listeners[0]), secure: cfg.TLS != nil, addresses: map[ports.StoreID]string{}}
 	for i := range stores {
 		c.addresses[stores[i].ID] = cfg.advertised(listeners[i+1])
@@ -112,7 +117,17 @@ func Start(w *sim.World, cfg Config) (*Cluster, error) {
 	c.wall = sim.NewWall(w)
 	c.caller = c.wall.Client(clientName)
 
-	pd := c.newServer(grpc.UnknownServiceHandler(rejectUnknown))
+	c.servePD(cfg, listeners[0])
+	for i := range stores {
+		service := &storeServer{cluster: c, id: stores[i].ID}
+		server := c.newServer(grpc.ForceServerCodecV2(passthroughCodec{}), grpc.UnknownServiceHandler(service.handle))
+		c.serve(server, newMuxListener(listeners[i+1], cfg.TLS, cfg.guard(service.httpAPI())))
+	}
+	return c
+}
+
+func (c *Cluster) servePD(cfg Config, l net.Listener, options ...grpc.ServerOption) {
+	pd := c.newServer(append(options, grpc.UnknownServiceHandler(rejectUnknown))...)
 	pdService := &pdServer{cluster: c, version: cfg.Version}
 	pdpb.RegisterPDServer(pd, pdService)
 	meta_storagepb.RegisterMetaStorageServer(pd, pdService)
@@ -121,13 +136,7 @@ func Start(w *sim.World, cfg Config) (*Cluster, error) {
 	keyspacepb.RegisterKeyspaceServer(pd, spaces)
 	resource_manager.RegisterResourceManagerServer(pd, &resourceManager{pd: pdService})
 	grpc_health_v1.RegisterHealthServer(pd, &pdHealth{cluster: c})
-	c.serve(pd, newMuxListener(listeners[0], cfg.TLS, cfg.guard(pdService.httpAPI(spaces))))
-	for i := range stores {
-		service := &storeServer{cluster: c, id: stores[i].ID}
-		server := c.newServer(grpc.ForceServerCodecV2(passthroughCodec{}), grpc.UnknownServiceHandler(service.handle))
-		c.serve(server, newMuxListener(listeners[i+1], cfg.TLS, cfg.guard(service.httpAPI())))
-	}
-	return c, nil
+	c.serve(pd, newMuxListener(l, cfg.TLS, cfg.guard(pdService.httpAPI(spaces))))
 }
 
 // newServer returns a gRPC server with the options that PD and the stores share. Its listener terminates TLS.
