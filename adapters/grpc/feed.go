@@ -186,6 +186,7 @@ func (f *feed) receive(tok ports.Tok, sink ports.Sink) {
 		return
 	}
 	f.conn.awaitedSince.Store(0)
+	f.conn.received.Add(int64(in.buffer.Len()))
 	m, ok := n.feedMessages.Get().(*feedMessage)
 	if !ok {
 		m = &feedMessage{pool: &n.feedMessages}

@@ -12,7 +12,7 @@ import (
 
 // feedConn is a connection that carries only change feeds, so that their backlogs delay no request.
 //
-// The network does not probe this connection. Instead, the receiver of a silent feed probes the store, cancels the feed
+// The network does not end a silent feed. Instead, the receiver of a silent feed probes the store, cancels the feed
 // and opens another. If a feed ends after a receive has waited for feedSilence without a message on the connection, the
 // connection is retired, so that the next feed dials again.
 type feedConn struct {
@@ -24,6 +24,8 @@ type feedConn struct {
 	cancel context.CancelCauseFunc
 	// awaitedSince is when the first receive began after the last message on any of the feeds, or 0 if none has begun.
 	awaitedSince atomic.Int64
+	// received counts the bytes of the feeds' messages.
+	received atomic.Int64
 	// retired means that the connection takes no new feeds, and ends with its last one.
 	retired atomic.Bool
 	denials denials
@@ -68,6 +70,7 @@ func (n *Network) useFeedConn(to ports.Endpoint) (*feedConn, ports.Cause) {
 	c.ctx, c.cancel = context.WithCancelCause(n.ctx)
 	n.feedConns = append(n.feedConns, c)
 	n.goroutines.Go(c.run)
+	n.goroutines.Go(c.keepVerifying)
 	return c, ports.Cause{}
 }
 
@@ -85,7 +88,7 @@ func (n *Network) forgetFeedConns(to ports.Endpoint) {
 // release records that one of the connection's feeds has ended.
 func (c *feedConn) release() {
 	now := c.network.clock.Now()
-	if since := ports.Instant(c.awaitedSince.Load()); since != 0 && now.Sub(since) >= feedSilence {
+	if c.isSilent(now) {
 		c.retired.Store(true)
 	}
 	c.network.mu.Lock()
@@ -95,6 +98,30 @@ func (c *feedConn) release() {
 	if c.feeds == 0 && c.retired.Load() {
 		c.cancel(nil)
 	}
+}
+
+// keepVerifying sends health checks over the connection itself, and retires it if one gets no response. If small
+// messages keep arriving meanwhile, no backlog has delayed the response, so the store does not get what the client
+// sends. The feeds then end, because their receivers would take a lost registration for a long scan.
+func (c *feedConn) keepVerifying() {
+	n := c.network
+	for awaitVerification(c.ctx) && c.client.checkSocket() {
+		before := c.received.Load()
+		if n.verify(c.client) {
+			continue
+		}
+		c.retired.Store(true)
+		received := c.received.Load() - before
+		if received > 0 && received < streamWindow/4 && !c.isSilent(n.clock.Now()) {
+			c.cancel(nil)
+		}
+	}
+}
+
+// isSilent reports whether a receive has waited for feedSilence without a message on the connection.
+func (c *feedConn) isSilent(now ports.Instant) bool {
+	since := ports.Instant(c.awaitedSince.Load())
+	return since != 0 && now.Sub(since) >= feedSilence
 }
 
 // run closes the connection when it has ended or is idle.

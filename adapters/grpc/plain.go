@@ -47,8 +47,6 @@ const (
 	streamWindow = 1 << 20
 	// maxProbeDoublings limits how often the interval between the probes of a silent store doubles.
 	maxProbeDoublings = 2
-	// verifyInterval is the time between two health checks on the connection itself, and also their timeout.
-	verifyInterval = 10 * time.Second
 )
 
 // needsPlainConn reports whether a unary request must avoid the connection with the BatchCommands stream.
@@ -118,13 +116,8 @@ func (c *plainConn) run() {
 // keepVerifying sends health checks over the connection itself, and retires it if one gets no response. gRPC pings only
 // a connection with open streams, and a probe's own connection may lead to another server.
 func (c *plainConn) keepVerifying() {
-	for {
-		select {
-		case <-c.ctx.Done():
-			return
-		case <-time.After(verifyInterval):
-		}
-		if !c.client.checkSocket() || !probeAnswered(c.network.checkHealth(c.path, c.client.ClientConn, verifyInterval)) {
+	for awaitVerification(c.ctx) {
+		if !c.client.checkSocket() || !c.network.verify(c.client) {
 			c.retire()
 			return
 		}

@@ -89,6 +89,10 @@ func (m *members) checkingRole(invoke grpc.UnaryInvoker) grpc.UnaryInvoker {
 			}
 		case status.Code(err) == codes.Unimplemented && !m.isOwnPD(ctx, conn, &server), m.isOtherCluster(info.GetHeader()):
 			return errNotOwnPD
+		case info != nil && status.Code(err) == codes.DeadlineExceeded:
+			// PD serves this poll from memory. After a GOAWAY, timestamps can still arrive over the old socket, so that the
+			// leader seems responsive while all other calls go to a server that hangs.
+			m.recordDenial(conn)
 		case strings.HasPrefix(method, "/pdpb.PD/") && deniesLeadership(err):
 			m.recordDenial(conn)
 		}

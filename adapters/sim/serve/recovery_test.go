@@ -23,7 +23,7 @@ import (
 
 var (
 	recoverySeed  = flag.Uint64("recovery.seed", 1, "the first seed of TestClientRecovers")
-	recoverySeeds = flag.Uint64("recovery.seeds", 3, "the number of its seeds")
+	recoverySeeds = flag.Uint64("recovery.seeds", 2, "the number of its seeds")
 )
 
 // recoveryTime is the time after the last fault within which a client has recovered.
@@ -42,6 +42,17 @@ func TestClientRecovers(t *testing.T) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { checkRecovery(t, seed) })
 		})
+	}
+}
+
+// Each of these seeds has found a defect that few others reach.
+func TestClientRecoversFromRareFaults(t *testing.T) {
+	for name, seed := range map[string]uint64{
+		"all stores lead to another cluster": 858,
+		"a feed's registrations are lost":    979,
+		"only timestamps reach PD's leader":  892,
+	} {
+		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { checkRecovery(t, seed) }) })
 	}
 }
 
