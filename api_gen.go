@@ -2950,7 +2950,8 @@ const Forever = app.Forever
 // panics in hooks are logged as errors, and everything else at debug level. If the handler
 // panics, only that record is lost.
 //
-// The client waits up to 250 ms for the handler to write a record. It then drops further
+// The client waits for the handler to write each record. If the handler writes nothing for
+// 250 ms, or keeps a record waiting behind others for 2 seconds, the client drops further
 // records until the handler returns, and counts them in [Health]. The handler's Enabled
 // method must not block.
 //

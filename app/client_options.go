@@ -99,8 +99,9 @@ func (emptyValues) applyClient(s *clientSettings) { s.emptyValues = true }
 // Broken invariants and panics in hooks are logged as errors, and everything else at debug level. If the handler
 // panics, only that record is lost.
 //
-// The client waits up to 250 ms for the handler to write a record. It then drops further records until the handler
-// returns, and counts them in [Health]. The handler's Enabled method must not block.
+// The client waits for the handler to write each record. If the handler writes nothing for 250 ms, or keeps a record
+// waiting behind others for 2 seconds, the client drops further records until the handler returns, and counts them in
+// [Health]. The handler's Enabled method must not block.
 //
 // Records from PD's client library keep their level, and a repeated record is logged once every ten seconds. That
 // library has one logger per process. If several clients are open, each client's logger receives the library's records.

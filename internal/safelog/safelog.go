@@ -7,19 +7,22 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
+	"sync"
 	"sync/atomic"
 	"time"
 )
 
 const (
-	// Timeout is how long a handler may take for one record before it counts as blocked.
+	// Timeout is how long a handler may finish no record before it counts as blocked.
 	Timeout = 250 * time.Millisecond
-	// timeoutParts is the number of timers that measure Timeout. A pause of the whole process uses up only one of them.
-	timeoutParts = 5
+	// tick is the step in which a wait is measured. A pause of the whole process counts as only one step.
+	tick = Timeout / 5
+	// maxWait limits the wait behind other records at a handler that is slow, but not blocked.
+	maxWait = 2 * time.Second
 )
 
-// New returns a logger that recovers the panics of l's handler, and waits at most [Timeout] for each record. Until an
-// overdue handler returns, further records are dropped and counted. New returns nil for nil.
+// New returns a logger that recovers the panics of l's handler, and waits for each record unless the handler is
+// blocked. Until an overdue handler returns, further records are dropped and counted. New returns nil for nil.
 func New(l *slog.Logger) *slog.Logger { return wrap(l, false) }
 
 // Inline is like [New], but calls the handler on the caller's goroutine, and waits without a limit. It is for
@@ -54,10 +57,15 @@ type guard struct {
 	origin *slog.Logger
 	inline bool
 	panics Panics
-	// overdue counts the handler's calls that have exceeded Timeout and are still running.
-	overdue atomic.Int32
-	// dropped counts all dropped records, and unreported those that no warning has covered yet.
-	dropped, unreported atomic.Uint64
+	// finished counts the handler's calls that have ended, and dropped the records that it has not been given.
+	finished, dropped atomic.Uint64
+
+	// mu guards the remaining fields.
+	mu sync.Mutex
+	// overdue counts the handler's calls that are still running although their callers have stopped waiting.
+	overdue int
+	// unreported counts the dropped records that no warning has covered yet.
+	unreported uint64
 }
 
 func guardOf(l *slog.Logger) *guard {
@@ -68,12 +76,51 @@ func guardOf(l *slog.Logger) *guard {
 	return h.guard
 }
 
-// reportDropped warns of the records that were dropped since the last warning.
-func (g *guard) reportDropped() {
-	defer g.recoverPanic()
-	if n := g.unreported.Swap(0); n > 0 {
-		g.origin.Warn("the log was blocked, and records were dropped", "records", n)
+// dropIfBlocked counts a record as dropped if the handler is overdue, and reports whether it has done so.
+func (g *guard) dropIfBlocked() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.overdue == 0 {
+		return false
 	}
+	g.dropped.Add(1)
+	g.unreported++
+	return true
+}
+
+// addOverdue changes the number of overdue calls. If none is left, it takes and returns the unreported count.
+func (g *guard) addOverdue(delta int) (unreported uint64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.overdue += delta
+	if g.overdue == 0 {
+		unreported, g.unreported = g.unreported, 0
+	}
+	return unreported
+}
+
+// await waits for a call of the handler, and reports whether it has ended in time. Most handlers write one record at a
+// time, so Timeout begins anew whenever another call ends.
+func (g *guard) await(done <-chan struct{}) bool {
+	finished := g.finished.Load()
+	for waited, limit := tick, Timeout; waited <= limit; waited += tick {
+		select {
+		case <-done:
+			return true
+		case <-time.After(tick):
+		}
+		if n := g.finished.Load(); n != finished {
+			finished = n
+			limit = min(waited+Timeout, maxWait)
+		}
+	}
+	return false
+}
+
+func (g *guard) reportDropped(records uint64) {
+	defer g.finished.Add(1)
+	defer g.recoverPanic()
+	g.origin.Warn("the log was blocked, and records were dropped", "records", records)
 }
 
 // recoverPanic logs a handler's panic through the same handler, because the handler may have failed on only one record.
@@ -95,10 +142,7 @@ func (h handler) Handle(ctx context.Context, r slog.Record) error {
 	switch g := h.guard; {
 	case g.inline:
 		h.write(ctx, r)
-	case g.overdue.Load() > 0:
-		g.dropped.Add(1)
-		g.unreported.Add(1)
-	default:
+	case !g.dropIfBlocked():
 		h.writeWithTimeout(ctx, r.Clone())
 	}
 	return nil
@@ -115,22 +159,20 @@ func (h handler) writeWithTimeout(ctx context.Context, r slog.Record) {
 	started, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
+		defer h.guard.finished.Add(1)
 		close(started)
 		h.write(ctx, r)
-		h.guard.reportDropped()
 	}()
 	<-started
-	for range timeoutParts {
-		select {
-		case <-done:
-			return
-		case <-time.After(Timeout / timeoutParts):
-		}
+	if h.guard.await(done) {
+		return
 	}
-	h.guard.overdue.Add(1)
+	h.guard.addOverdue(1)
 	go func() {
 		<-done
-		h.guard.overdue.Add(-1)
+		if records := h.guard.addOverdue(-1); records > 0 {
+			h.guard.reportDropped(records)
+		}
 	}()
 }
 

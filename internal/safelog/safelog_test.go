@@ -2,9 +2,13 @@ package safelog
 
 import (
 	"bytes"
+	"context"
+	"fmt"
 	"log/slog"
 	"runtime"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -88,4 +92,82 @@ func TestLoggerIsWrappedOnce(t *testing.T) {
 	require.Same(t, l, Unwrap(l))
 	require.Nil(t, New(nil))
 	require.Zero(t, Dropped(nil))
+}
+
+// serialHandler writes one record at a time, like slog's handlers. It waits on a channel, because virtual time does
+// not pass during a wait for a mutex.
+type serialHandler struct {
+	slog.Handler
+	turn chan struct{}
+}
+
+func (h serialHandler) Handle(ctx context.Context, r slog.Record) error {
+	h.turn <- struct{}{}
+	defer func() { <-h.turn }()
+	return h.Handler.Handle(ctx, r)
+}
+
+func (o *output) serialLogger() *slog.Logger {
+	return slog.New(serialHandler{o.logger().Handler(), make(chan struct{}, 1)})
+}
+
+func TestQueueAtAWorkingHandlerLosesAndReordersNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const callers, records = 1000, 3
+		out := output{before: func() { time.Sleep(time.Millisecond) }}
+		l := New(out.serialLogger())
+		var group sync.WaitGroup
+		for caller := range callers {
+			group.Go(func() {
+				for n := range records {
+					l.Info("m", "caller", caller, "n", n)
+				}
+			})
+		}
+		group.Wait()
+		require.Zero(t, Dropped(l))
+		next := make([]int, callers)
+		for line := range strings.Lines(out.String()) {
+			var caller, n int
+			_, err := fmt.Sscanf(line[strings.Index(line, "caller="):], "caller=%d n=%d", &caller, &n)
+			require.NoError(t, err)
+			require.Equal(t, next[caller], n)
+			next[caller]++
+		}
+		require.Equal(t, slices.Repeat([]int{records}, callers), next)
+	})
+}
+
+func TestWaitInAQueueIsLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		out := output{before: func() { time.Sleep(Timeout / 2) }}
+		l, began := New(out.serialLogger()), time.Now()
+		var group sync.WaitGroup
+		for range 100 {
+			group.Go(func() { l.Info("m") })
+		}
+		group.Wait()
+		require.Equal(t, maxWait, time.Since(began))
+		time.Sleep(time.Minute) // the handler works off its queue
+	})
+}
+
+// The warning about dropped records must not make the next record overdue, which would cause another warning.
+func TestSlowHandlerRecoversFromABlock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		unblocked := time.Now().Add(time.Second)
+		out := output{before: func() { time.Sleep(max(time.Until(unblocked), Timeout*3/4)) }}
+		l := New(out.serialLogger())
+		var dropped [2]uint64
+		for i := range dropped {
+			for range 100 {
+				l.Info("m")
+				time.Sleep(Timeout / 10)
+			}
+			dropped[i] = Dropped(l)
+		}
+		time.Sleep(time.Second)
+		require.Equal(t, dropped[0], dropped[1])
+		require.Equal(t, 1, strings.Count(out.String(), "were dropped"))
+	})
 }
