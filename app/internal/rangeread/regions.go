@@ -162,8 +162,11 @@ func (j *regionsJob) nextPage(ctx context.Context, q *pageQueue) ([]dumpfile.Pai
 }
 
 func (j *regionsJob) warnOnce(ctx context.Context, shortage error) {
-	log := cmp.Or(j.Logger, AccessOf(j.Client).Logger())
-	if log != nil && !j.hasWarned {
+	if j.hasWarned {
+		return
+	}
+	access := AccessOf(j.Client)
+	if log := access.SafeLogger(cmp.Or(j.Logger, access.Logger())); log != nil {
 		log.WarnContext(ctx, "reading is slower because the temporary directory cannot hold the regions that are read ahead",
 			"dir", j.ahead.dir, "error", shortage)
 	}

@@ -4,16 +4,19 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"iter"
 	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
@@ -72,4 +75,20 @@ func TestReadingAheadLeavesTheDiskToTheOutput(t *testing.T) {
 		}
 	}
 	require.Empty(t, simtest.Try(t, sim.Config{Splits: bytes.Fields([]byte("1 2"))}, 1, test).Failures)
+}
+
+func TestWarningDoesNotWaitForABlockedLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db, _, err := embed.Open(sim.Config{})
+		require.NoError(t, err)
+		defer db.Close(t.Context())
+		unread, fullPipe := io.Pipe()
+		defer time.AfterFunc(time.Minute, func() { _ = unread.Close() }).Stop()
+		defer unread.Close()
+		j := regionsJob{Regions: Regions{Client: db, Logger: slog.New(slog.NewTextHandler(fullPipe, nil))}}
+		j.ahead = newReadAhead("", 0)
+		began := time.Now()
+		j.warnOnce(t.Context(), errLowSpace)
+		require.Less(t, time.Since(began), time.Second)
+	})
 }
