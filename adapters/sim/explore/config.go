@@ -94,6 +94,8 @@ type Config struct {
 
 	// oneCommits, with SerialOrder, requires that at least one transaction commits, unless there was a fault.
 	oneCommits bool
+	// probes makes each lock call ask without waiting first, like a client that has just removed an expired lock.
+	probes bool
 	// noReduction disables all state-space reductions. noMemo disables memoization.
 	noReduction, noMemo bool
 	// store replaces the execution of requests, so that tests can inject store bugs. Nil selects the simulator's engine.

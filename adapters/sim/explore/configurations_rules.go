@@ -209,11 +209,28 @@ func pipelinedScenarios() []ruleScenario {
 	}
 }
 
+// probeScenarios ask for locks without waiting first. They meet live, expired, prewritten and shared locks.
+func probeScenarios() []ruleScenario {
+	one := program("lock a", Lock.on("a"), Write.on("a"))
+	statement := program("statement", Statement.on("a"), Write.on("a")).fast()
+	sharer := program("sharer", Lock.on("b"), Share.on("a"))
+	list := []ruleScenario{
+		inOneRegion("probe of a lock", "", one, one).with(Crash, Expire),
+		inOneRegion("probe by a statement", "", statement, one).with(Expire),
+		inOneRegion("probe of a shared lock", "a", one.fast(), sharer).with(Expire),
+	}
+	for i := range list {
+		list[i].probes = true
+	}
+	return list
+}
+
 // ruleConfigs returns the configurations of these scenarios that a suite adds.
 func ruleConfigs(f suite) []Config {
 	var list []Config
 	all := slices.Concat(readScenarios(), failureScenarios(), sharedScenarios(), rerunScenarios(),
-		blindWriteScenarios(), pipelinedScenarios(), advanceScenarios(), unchangedScenarios(), boundScenarios())
+		blindWriteScenarios(), pipelinedScenarios(), advanceScenarios(), unchangedScenarios(), boundScenarios(),
+		probeScenarios())
 	for _, c := range all {
 		if f == short {
 			list = append(list, c.config(0))

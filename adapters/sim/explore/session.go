@@ -70,6 +70,7 @@ func (t *transition) drive(a pessimistic.Action) {
 			if a.Acquire.First {
 				c.primaries = min(c.primaries+1, 2)
 			}
+			a.Acquire.Probe = t.x.config.probes
 			m := &txn.Acquire{}
 			m.Init(a.Acquire)
 			t.start(m)
