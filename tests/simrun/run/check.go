@@ -88,7 +88,7 @@ func (r *simulation) finishedTxns() map[ports.Timestamp]bool {
 		if unverifiable && t.Outcome == check.Unknown {
 			continue
 		}
-		if !gone[t.Task] && (once || t.Outcome == check.Committed && !r.usesForceLock()) {
+		if !gone[t.Task] && (once || t.Outcome == check.Committed && !r.observer.forcedTxns[t.Start]) {
 			clean[t.Start] = true
 		}
 	}

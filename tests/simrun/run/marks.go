@@ -48,6 +48,7 @@ const (
 	MarkRollback
 	MarkHeartbeat
 	MarkCrashLeftLocks
+	MarkExpiredLockRemoved
 	// Outcomes that applications receive, and special kinds of calls and runs.
 	MarkCommitted
 	MarkAborted
@@ -158,8 +159,8 @@ var markNames = [MarkIllness]string{
 	"expired transaction rolled back", "absent transaction rolled back", "lock is alive",
 	"lock of a committed transaction",
 	"resolve to commit", "resolve to rollback", "resolve by region", "resolve by keys", "read at the greatest timestamp",
-	"rollback sent", "heartbeat", "crashed client left locks", "told committed", "told aborted",
-	"told unknown", "write skew seen",
+	"rollback sent", "heartbeat", "crashed client left locks", "workload begun with an expired lock",
+	"told committed", "told aborted", "told unknown", "write skew seen",
 	"raw batches put in one order", "raw batches that may have arrived twice", "few faults, at points",
 	"commit whose record was collected before its client heard of it", "call without a deadline",
 	"call cancelled at the request that decides its commit", "garbage collected under a workload",

@@ -32,6 +32,10 @@ type observer struct {
 	lostPrimaries [1024]ports.Timestamp
 	lateLocks     lateLocks
 	flushWaits    flushWaits
+	// forcedTxns is the set of transactions that have locked a key with WakeUpModeForceLock, as statements do, and other
+	// lock calls after repeated conflicts. Such a request locks the key even if its duplicate arrives after the commit
+	// (tikv: src/storage/txn/actions/acquire_pessimistic_lock.rs).
+	forcedTxns map[ports.Timestamp]bool
 	// violations lists the requests that would crash a store.
 	violations []string
 	// mustSucceed is set if no call may time out in this run.
@@ -48,7 +52,7 @@ func observe(w *sim.World) *observer {
 	o := &observer{
 		world: w, archive: &archive{w, map[string][]mvcc.Write{}}, stores: check.NewStoresInPlace(w.RegionInPlace),
 		lateLocks: lateLocks{}, flushWaits: flushWaits{}, slots: map[*sim.Client]*slotChecker{},
-		owners: map[ports.Timestamp]*sim.Client{},
+		owners: map[ports.Timestamp]*sim.Client{}, forcedTxns: map[ports.Timestamp]bool{},
 	}
 	o.invariants, o.rounds = check.NewInvariants(o.archive, w.Allocated), check.NewRoundsBeside(o.stores, o.archive)
 	w.Watch(o)
@@ -141,6 +145,9 @@ func containsKey(keys [][]byte, key []byte) bool {
 func (o *observer) Executed(hdr *ports.Header, req ports.Request, reply ports.Reply) {
 	o.invariants.Executed(hdr, req, reply)
 	o.lateLocks.onExecuted(req)
+	if q, ok := req.(*ports.PessimisticLockRequest); ok && q.ForceLock {
+		o.forcedTxns[q.StartTS] = true
+	}
 	switch r := reply.(type) {
 	case *ports.GetReply:
 		if q, ok := req.(*ports.GetRequest); ok {

@@ -235,6 +235,7 @@ func (r *simulation) splits() [][]byte {
 // runFaultPhase runs the workload while faults are injected. If steps may fail, one client crashes.
 func (r *simulation) runFaultPhase() {
 	w := r.world
+	expired := r.leaveExpiredLocks()
 	end := w.Now().Add(r.profile.duration) // shorter with few faults, because more steps complete
 	for c := range clients {
 		db, process := r.open(fmt.Sprintf("c%d", c+1), r.report.Seed+uint64(c))
@@ -244,7 +245,12 @@ func (r *simulation) runFaultPhase() {
 		var own []*sim.Task
 		for i := range tasks {
 			name := fmt.Sprintf("c%d.t%d", c+1, i+1)
-			own = append(own, w.Go(name, func(*sim.Task) { r.work(db, name, end) }))
+			own = append(own, w.Go(name, func(*sim.Task) {
+				if i == 0 && expired != nil {
+					r.removeExpiredLock(db, expired[c])
+				}
+				r.work(db, name, end)
+			}))
 		}
 		r.tasks = append(r.tasks, own...)
 		if c == clients-1 && r.profile.stepTimeout == 0 {

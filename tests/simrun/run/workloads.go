@@ -53,8 +53,7 @@ func usesLocks(w load.Workload) bool {
 	return false
 }
 
-// usesForceLock reports whether transactions lock keys with WakeUpModeForceLock. Such a request locks the key even if
-// its duplicate arrives after the commit (tikv: src/storage/txn/actions/acquire_pessimistic_lock.rs).
+// usesForceLock reports whether the workload usually locks keys with WakeUpModeForceLock; see observer.forcedTxns.
 func (r *simulation) usesForceLock() bool {
 	switch r.workload.(type) {
 	case *load.StatementsLoad, *load.IndexLoad:
