@@ -101,7 +101,9 @@ func TestScriptIsCheckedBeforeItRuns(t *testing.T) {
 
 func TestShellAcceptsQuotesAfterBracketsThatAreNoJSON(t *testing.T) {
 	u := cli{t: t, pd: cluster(t, sim.Config{})}
-	for _, word := range []string{`{user1}:"first name"`, `[1]"a b"`, `{user:"a b"}`, `{"user 1"}:name`, `[a"b c"]`} {
+	for _, word := range []string{
+		`{user1}:"first name"`, `[1]"a b"`, `{user:"a b"}`, `{"user 1"}:name`, `["user 1"]:name`, `[a"b c"]`,
+	} {
 		status, _, stderr := callWith(t, "put "+word+" Ada\ncommit\n", "shell", "--pd", u.pd)
 		require.Zero(t, status, stderr)
 		require.Contains(t, stderr, "the quotes inside it are dropped")

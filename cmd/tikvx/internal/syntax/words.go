@@ -81,8 +81,8 @@ func cutWord(text string) (word, rest string, partlyQuoted bool, err error) {
 	return string(AppendEscaped(start, data, "")), rest, hasQuotes && parts > 1, nil
 }
 
-// quotedTag matches the start of a word such as {"user 1"}:name, whose braces enclose no JSON member.
-var quotedTag = regexp.MustCompile(`^\{("[^"\\]*"|'[^'\\]*')\}`)
+// quotedTag matches the start of a word such as {"user 1"}:name or ["user 1"]:name, which is no JSON.
+var quotedTag = regexp.MustCompile(`^\{("[^"\\]*"|'[^'\\]*')\}|^\[("[^"\\]*"|'[^'\\]*')\][^\s,;\]}]`)
 
 // beginsLikeJSON reports whether a word's first quote, at the given index, opens a string in a JSON object or array.
 func beginsLikeJSON(text string, quote int) bool {
