@@ -45,7 +45,11 @@ func Limits() tikvx.ClientOption {
 
 // Open connects to the cluster with these PD endpoints, or to the cluster of [Simulate].
 func Open(ctx context.Context, endpoints []string, s Settings) (*tikvx.Client, error) {
-	opts := []tikvx.ClientOption{Limits()}
+	opts, err := environmentOptions()
+	if err != nil {
+		return nil, err
+	}
+	opts = append(opts, Limits())
 	switch s.API {
 	case kvrpcpb.APIVersion_V1, kvrpcpb.APIVersion_V1TTL:
 	case kvrpcpb.APIVersion_V2:
@@ -56,7 +60,7 @@ func Open(ctx context.Context, endpoints []string, s Settings) (*tikvx.Client, e
 	if db, simulated, err := openSimulated(ctx, opts); simulated {
 		return db, err
 	}
-	endpoints, err := endpointsOf(endpoints)
+	endpoints, err = endpointsOf(endpoints)
 	if err != nil {
 		return nil, err
 	}
