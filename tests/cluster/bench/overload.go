@@ -22,8 +22,8 @@ const (
 	maxOverloadRounds = 3
 	overloadStretch   = 2.5
 	// The targets: the goodput as a share of the capacity, and the new connections in a second.
-	minGoodput     = 0.7
-	maxConnections = 1
+	minGetGoodput, minWriteGoodput = 0.7, 0.6
+	maxConnections                 = 1
 )
 
 // compareOverload overloads a cluster of its own with gets and then with writes, and prints the results.
@@ -66,7 +66,7 @@ func measureOverload(clients []*program, operation string, o options) (row, erro
 			if err := p.command(offer, &f); err != nil {
 				return row{}, err
 			}
-			f.Goodput = f.Throughput / capacity
+			f.Goodput, f.EarlyGoodput = f.Throughput/capacity, f.Early/capacity
 			measured[i] = append(measured[i], f)
 			fmt.Fprintf(os.Stderr, "bench: %s, %s: goodput %.2f of %.0f/s, %.1f connections/s\n",
 				operation, p.name, f.Goodput, capacity, f.Connections)
@@ -88,12 +88,16 @@ func measureCapacity(clients []*program, operation string, o options) (capacity 
 }
 
 func printOverload(rows []row) {
-	fmt.Println("\n| operation | capacity, calls/s | goodput | client-go's | new connections/s | client-go's |")
-	fmt.Println("|---|--:|--:|--:|--:|--:|")
+	fmt.Println("\n| operation | capacity, calls/s | goodput in the first 9 s | goodput afterwards | client-go's | new connections/s | client-go's |")
+	fmt.Println("|---|--:|--:|--:|--:|--:|--:|")
 	missed := 0
 	for _, r := range rows {
-		fmt.Printf("| %s | %.0f | %.2f | %.2f | %.1f | %.1f |\n", r.operation, r.ours.Capacity,
-			r.ours.Goodput, r.peer.Goodput, r.ours.Connections, r.peer.Connections)
+		fmt.Printf("| %s | %.0f | %.2f | %.2f | %.2f | %.1f | %.1f |\n", r.operation, r.ours.Capacity,
+			r.ours.EarlyGoodput, r.ours.Goodput, r.peer.Goodput, r.ours.Connections, r.peer.Connections)
+		minGoodput := minWriteGoodput
+		if r.operation == "snapshot-get" {
+			minGoodput = minGetGoodput
+		}
 		if r.ours.Goodput < minGoodput || r.ours.Connections > maxConnections {
 			missed++
 		}

@@ -27,9 +27,10 @@ type metrics struct {
 	Allocs     float64 `json:"allocs_per_op"`
 	Bytes      float64 `json:"bytes_per_op"`
 	Peak       float64 `json:"peak"`
-	// Only an overload has these. Goodput is Throughput as a share of Capacity.
-	Connections       float64 `json:"connections_per_s"`
-	Capacity, Goodput float64 `json:"-"`
+	// Only an overload has these. Goodput is Throughput as a share of Capacity, and EarlyGoodput is Early as one.
+	Early                           float64 `json:"early_ops_per_s"`
+	Connections                     float64 `json:"connections_per_s"`
+	Capacity, Goodput, EarlyGoodput float64 `json:"-"`
 }
 
 func start(ctx context.Context, name, path string, args ...string) (*program, error) {

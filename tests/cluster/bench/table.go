@@ -31,9 +31,10 @@ func medians(rounds []metrics) metrics {
 		Bytes:      median(rounds, func(f metrics) float64 { return f.Bytes }),
 		Peak:       median(rounds, func(f metrics) float64 { return f.Peak }),
 
-		Connections: median(rounds, func(f metrics) float64 { return f.Connections }),
-		Capacity:    median(rounds, func(f metrics) float64 { return f.Capacity }),
-		Goodput:     median(rounds, func(f metrics) float64 { return f.Goodput }),
+		Connections:  median(rounds, func(f metrics) float64 { return f.Connections }),
+		Capacity:     median(rounds, func(f metrics) float64 { return f.Capacity }),
+		Goodput:      median(rounds, func(f metrics) float64 { return f.Goodput }),
+		EarlyGoodput: median(rounds, func(f metrics) float64 { return f.EarlyGoodput }),
 	}
 }
 

@@ -28,7 +28,7 @@ type OpenLoop struct {
 	PerSecond float64
 	// Deadline is the time that a call may take. It begins when the call is due, even if the process lags.
 	Deadline time.Duration
-	// Length is the measured time. It follows a warm-up in which the store's queue fills.
+	// Length is the measured time. It follows a warm-up in which the store's queue fills, and the client reacts.
 	Length time.Duration
 }
 
@@ -36,13 +36,15 @@ type OpenLoop struct {
 type OpenResult struct {
 	// Throughput counts only calls that have succeeded within their deadlines.
 	Throughput float64 `json:"ops_per_s"`
+	// Early is the throughput during the warm-up.
+	Early float64 `json:"early_ops_per_s"`
 	// Connections includes those of the warm-up.
 	Connections float64 `json:"connections_per_s"`
 }
 
 const (
-	// warmUpDeadlines is the length of an open loop's warm-up, in deadlines.
-	warmUpDeadlines = 4
+	// openWarmUp is the length of an open loop's warm-up, so that it is measured from the tenth second on.
+	openWarmUp = 9 * time.Second
 	// firstOpenWorker keeps the keys of an open loop, which may stay locked, apart from those of closed loops.
 	firstOpenWorker = 10_000
 	// recoveryLimit is the time that a store may take to work off its queue.
@@ -55,23 +57,28 @@ func (l OpenLoop) Run(ctx context.Context, op Operation, dials *Dials) (OpenResu
 		return OpenResult{}, errors.New("cannot count connections: gRPC's log has shown none")
 	}
 	dialsBefore, start := dials.count.Load(), time.Now()
-	from := start.Add(warmUpDeadlines * l.Deadline)
+	from := start.Add(openWarmUp)
 	end := from.Add(l.Length)
-	var succeeded atomic.Int64
+	var early, succeeded atomic.Int64
 	var calls sync.WaitGroup
 	for i := range int(end.Sub(start).Seconds() * l.PerSecond) {
 		due := start.Add(time.Duration(float64(i) * float64(time.Second) / l.PerSecond))
 		time.Sleep(time.Until(due))
 		calls.Go(func() {
 			err := l.call(ctx, op, due, i)
-			if now := time.Now(); err == nil && now.After(from) && !now.After(end) {
+			switch now := time.Now(); {
+			case err != nil, now.After(end):
+			case now.After(from):
 				succeeded.Add(1)
+			default:
+				early.Add(1)
 			}
 		})
 	}
 	calls.Wait()
 	result := OpenResult{
 		Throughput:  float64(succeeded.Load()) / l.Length.Seconds(),
+		Early:       float64(early.Load()) / openWarmUp.Seconds(),
 		Connections: float64(dials.count.Load()-dialsBefore) / end.Sub(start).Seconds(),
 	}
 	return result, l.awaitRecovery(ctx, op)

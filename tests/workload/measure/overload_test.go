@@ -26,7 +26,7 @@ func TestOpenLoopCountsOnlyTimelySuccesses(t *testing.T) {
 			}
 			return nil
 		}, dials)
-		if want := (OpenResult{Throughput: 50, Connections: 25}); err != nil || got != want {
+		if want := (OpenResult{Throughput: 50, Early: 50, Connections: 25}); err != nil || got != want {
 			t.Fatalf("got %+v and %v, want %+v", got, err, want)
 		}
 	})
