@@ -351,16 +351,17 @@ func WithStoreLimit(n int) ClientOption { return app.WithStoreLimit(n) }
 // WithoutOverloadControl makes the client send requests to an overloaded store as fast as
 // they are made.
 //
-// By default, a store that rejects requests, lets them time out or builds up a queue gets
-// a window: a limit on the reads, or the writes, in flight, which keeps its queue short
-// enough for the callers' deadlines. Further requests wait in the client, as under
-// [WithStoreLimit] and with the same exemptions. The prewrites of pessimistic transactions
-// are exempt too, unless a store limit is set. Other prewrites of transactions that hold
-// locks go first, as do requests with both [HighPriority] and [Unlimited], such as those
-// of leases. A call that times out meanwhile fails with [ErrUnavailable], and
-// [Awaited].Overloaded is set. The window is removed two seconds after the overload has
-// ended. If many rollbacks have to be repeated at a store, as after a failover, they wait
-// for each other. This option switches that off too.
+// By default, a store gets a window if callers miss their deadlines in its queue, if it
+// rejects requests, or if its queue grows long enough to endanger the TTL of locks. A
+// window limits the reads, or the writes, in flight. If that does not shorten the latency,
+// the client returns to its earlier throughput. Requests beyond the window wait in the
+// client, as under [WithStoreLimit] and with the same exemptions. The prewrites of
+// pessimistic transactions are exempt too, unless a store limit is set. Other prewrites of
+// transactions that hold locks go first, as do requests with both [HighPriority] and
+// [Unlimited], such as those of leases. A call that times out meanwhile fails with
+// [ErrUnavailable], and [Awaited].Overloaded is set. The window is removed two seconds
+// after the overload has ended. If many rollbacks have to be repeated at a store, as after
+// a failover, they wait for each other. This option switches that off too.
 func WithoutOverloadControl() ClientOption { return app.WithoutOverloadControl() }
 
 // WithConnections sets the maximum number of connections that carry requests to one store,

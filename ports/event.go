@@ -217,7 +217,9 @@ type Fact struct {
 	Score     uint8
 	// TimedOut means that the request of a FactStoreFailed got no response in time, on a connection that still works.
 	TimedOut bool
-	Left     *LeftLocks
+	// KeepsSilent means that the request of a FactStoreAlive does not show that replica reads are in time again.
+	KeepsSilent bool
+	Left        *LeftLocks
 	// Value is the argument of FactValue: a pointer to a type that the table's package declares.
 	Value any
 }

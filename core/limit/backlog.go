@@ -44,10 +44,10 @@ type backlog struct {
 
 func (b *backlog) paced() bool { return b.size > 0 }
 
-// hasRoom reports whether a slot is free. The backlog has at least half as many slots as the store's window for writes,
-// so that it also drains during a lasting overload.
+// hasRoom reports whether a slot is free. The backlog has at least a quarter as many slots as the store's window for
+// writes, so that it also drains during a lasting overload.
 func (b *backlog) hasRoom(writes *window) bool {
-	return !b.paced() || b.inFlight < max(b.size, int(writes.size/2))
+	return !b.paced() || b.inFlight < max(b.size, int(writes.size*some))
 }
 
 // observe records the result of a rollback whose slot was just freed. The slot of one that has failed rests, since the

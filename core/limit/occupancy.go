@@ -74,8 +74,10 @@ func (o *occupancy) noteResult(now ports.Instant, r *Request, res result) {
 	}
 }
 
-// overtaken reports whether the store has served a request that was sent much later than r.
-func (o *occupancy) overtaken(r *Request) bool { return o.servedUpTo.Sub(r.sentAt) > maxTarget }
+// overtaken reports whether the store has served a request that was sent after most of r's latency had passed.
+func (o *occupancy) overtaken(r *Request, latency time.Duration) bool {
+	return o.servedUpTo.Sub(r.sentAt) > scale(latency, most)
+}
 
 // age drops the previous epoch if its requests have been overtaken, and both epochs if the store has long been silent.
 func (o *occupancy) age(now ports.Instant, latency time.Duration) {

@@ -43,3 +43,9 @@ const SlotPause = "storeLimit"
 func NeedsSlot(verb ports.Verb) bool {
 	return !verb.Upkeep() && verb != ports.VerbCommit && verb != ports.VerbPessimisticLock
 }
+
+// FillsWindow reports whether requests of a command count towards the window for writes, although they need no slot.
+// Otherwise a client would take its own commits, rollbacks and lock resolution for the load of others.
+func FillsWindow(verb ports.Verb) bool {
+	return verb == ports.VerbCommit || verb.Upkeep() && verb.Proposes()
+}

@@ -32,7 +32,7 @@ func serveWithJitter(w *window, seed uint64, check func()) {
 	}
 }
 
-func TestWindowIsRarelyCreatedByAVaryingLatency(t *testing.T) {
+func TestWindowIsNotCreatedByAVaryingLatency(t *testing.T) {
 	created := 0
 	for seed := range uint64(20) {
 		var w window
@@ -43,7 +43,7 @@ func TestWindowIsRarelyCreatedByAVaryingLatency(t *testing.T) {
 			}
 		})
 	}
-	require.Less(t, created, 10)
+	require.Zero(t, created)
 }
 
 func TestWindowGrowsBackWhileTheLatencyVaries(t *testing.T) {
@@ -55,9 +55,9 @@ func TestWindowGrowsBackWhileTheLatencyVaries(t *testing.T) {
 }
 
 func TestTimeoutsOfOneRegionShrinkAWindowButCreateNone(t *testing.T) {
-	for size, want := range map[float64]float64{0: 0, 1000: 1} {
-		w := window{size: size, base: time.Millisecond}
-		for now := ports.Instant(3 * time.Second); now < ports.Instant(5*time.Second); now = now.Add(time.Millisecond) {
+	for size, want := range map[float64]float64{0: 0, 1000: minLoad} {
+		w := window{size: size}
+		for now := ports.Instant(3 * time.Second); now < ports.Instant(8*time.Second); now = now.Add(time.Millisecond) {
 			w.inFlight = cmp.Or(int(w.size), 1000)
 			r := Request{
 				Verb: ports.VerbPrewrite, Region: 1, Budget: time.Second, sentAt: now.Add(-2 * time.Second), inFlight: w.inFlight,

@@ -126,11 +126,17 @@ func (c *Call) reportLeading(i int, out *sm.Effects) {
 	}, out)
 }
 
+// showsTimelyReads reports whether the response shows that the target serves replica reads in time. Writes have a queue
+// of their own, and a read that only the leader can serve may have waited for much longer than a replica read would.
+func (c *Call) showsTimelyReads(now ports.Instant) bool {
+	return c.hasFallbackPeer() || !c.spec.Verb.Proposes() && now.Sub(c.sentAt) < minUnansweredTime
+}
+
 // reportPeerAlive reports that the previously unresponsive target has responded.
-func (c *Call) reportPeerAlive(out *sm.Effects) {
+func (c *Call) reportPeerAlive(keepsSilent bool, out *sm.Effects) {
 	reportFact(ports.Fact{
 		Kind: ports.FactStoreAlive, Region: c.region.RegionVersion, Key: c.region.Range.Start,
-		Peer: c.region.Peers[c.target], Store: c.endpoint.Store, Via: c.header.Via.Store,
+		Peer: c.region.Peers[c.target], Store: c.endpoint.Store, Via: c.header.Via.Store, KeepsSilent: keepsSilent,
 	}, out)
 }
 

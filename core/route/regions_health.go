@@ -228,11 +228,14 @@ func unmarkSilent(d *sm.Doubt, i int) {
 	}
 }
 
-// hasFailureMarks reports whether the entry needs verification, or peer i or its store is marked as silent or stalled.
-// A successful response must then be reported, so that the caches clear the marks.
-func hasFailureMarks(r *sm.Region, i int, s *sm.Store) bool {
-	return r.Doubt != nil && (r.Doubt.Since != 0 || i < maxTrackedPeers && r.Doubt.Silent>>i&1 != 0) ||
-		s != nil && s.Silent+s.Stalled > 0
+// hasFailureMarks reports whether a region or its store has a mark that any served request clears.
+func hasFailureMarks(r *sm.Region, s *sm.Store) bool {
+	return r.Doubt != nil && r.Doubt.Since != 0 || s != nil && s.Stalled > 0
+}
+
+// hasSilentMarks reports whether peer i or its store is marked for a read that it left unanswered.
+func hasSilentMarks(r *sm.Region, i int, s *sm.Store) bool {
+	return r.Doubt != nil && i < maxTrackedPeers && r.Doubt.Silent>>i&1 != 0 || s != nil && s.Silent > 0
 }
 
 // onServed marks an entry as verified once one of its peers has served a request, and clears the peer's silent mark.
@@ -243,7 +246,7 @@ func (t *RegionTable) onServed(f *ports.Fact) {
 	}
 	r, d := *old, *old.Doubt
 	d.Since = 0
-	if i := peerIndex(old.Peers, f.Peer.ID); i >= 0 && i < maxTrackedPeers && d.Silent>>i&1 != 0 {
+	if i := peerIndex(old.Peers, f.Peer.ID); i >= 0 && i < maxTrackedPeers && d.Silent>>i&1 != 0 && !f.KeepsSilent {
 		unmarkSilent(&d, i)
 	}
 	if d != *old.Doubt {

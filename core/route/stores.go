@@ -191,7 +191,7 @@ func (t *StoreTable) onLearn(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		if f.Via == 0 {
 			s.onAlive()
 		}
-		s.onServed()
+		s.onServed(f.KeepsSilent)
 	case ports.FactStoreMismatch:
 		t.changed = s.onMismatch(env, ev.Now, f.FailEpoch, out) || t.changed
 	case ports.FactStoreBusy:

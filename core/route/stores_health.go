@@ -95,13 +95,18 @@ func (s *store) onSilent(now ports.Instant, region ports.RegionID) {
 	s.entry = &e
 }
 
-// onServed clears the store's silent and stalled marks.
-func (s *store) onServed() {
+// onServed clears the store's stalled mark, and its silent mark unless keepsSilent is set.
+func (s *store) onServed(keepsSilent bool) {
 	if s.entry.Silent+s.entry.Stalled == 0 {
 		return
 	}
 	e := *s.entry
-	e.Silent, e.Stalled = 0, 0
+	e.Stalled = 0
+	if keepsSilent {
+		s.entry = &e
+		return
+	}
+	e.Silent = 0
 	if e.BusyUntil == s.silence.until {
 		e.BusyUntil = 0
 	}

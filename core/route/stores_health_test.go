@@ -23,7 +23,7 @@ func TestStalledStoreIncrementsFailEpoch(t *testing.T) {
 		return s.entry.FailEpoch
 	}
 	require.Zero(t, stalls(0, 1, 2, 3, 4), "requests that are cancelled together")
-	s.onServed()
+	s.onServed(false)
 	require.Zero(t, stalls(time.Second, 1), "it has served")
 	require.Zero(t, stalls(time.Second, 1, 1, 2, 2), "two regions")
 	require.EqualValues(t, 1, stalls(0, 3))
@@ -41,7 +41,7 @@ func TestStoreSilentInSeveralRegionsIsDegraded(t *testing.T) {
 	}
 	s.onSilent(now, 2)
 	require.False(t, isDegraded(s.entry, now), "two regions")
-	s.onServed()
+	s.onServed(false)
 	s.onSilent(now, 3)
 	require.False(t, isDegraded(s.entry, now), "it has served")
 	s.onSilent(now, 4)
@@ -51,6 +51,6 @@ func TestStoreSilentInSeveralRegionsIsDegraded(t *testing.T) {
 	require.False(t, isDegraded(s.entry, now))
 	s.onSilent(now, 5)
 	require.True(t, isDegraded(s.entry, now.Add(2*silentTime-1)), "one more read is enough")
-	s.onServed()
+	s.onServed(false)
 	require.False(t, isDegraded(s.entry, now))
 }

@@ -27,12 +27,14 @@ func (l Lane) String() string {
 
 // Window is the state of the admission window of one lane of a store; see package limit.
 type Window struct {
-	// Active means that the store is overloaded, so that requests need a slot. Serving and Shared imply it.
+	// Active means that the store is overloaded, so that requests need a slot. Serving implies it.
 	Active bool
 	// Serving means that the store has served a request of the lane, or redirected one from its queue, within
 	// [ports.SilenceLimit]: it is busy, not stuck.
 	Serving bool
-	// Shared means that the store's queue stays full however little this client sends.
+	// Shared is always false.
+	//
+	// Deprecated: a store whose queue stays full, however little this client sends, has no window.
 	Shared bool
 	// Backlog means that so many rollbacks are repeated at the store that they need a slot.
 	Backlog bool

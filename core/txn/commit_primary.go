@@ -80,7 +80,7 @@ func (p *primaryCommit) begin(env *sm.Env, now ports.Instant, t *commonParams, w
 	env.Enter(hopCall)
 	p.call.Start(env, now, route.Spec{
 		Verb: ports.VerbCommit, By: route.ByKey, Key: t.primary, Deadline: t.deadline, Leaves: t.callerDeadline,
-		Attributes: t.attributes,
+		Attributes: t.attributes, Pessimistic: t.forUpdateTS != 0,
 	}, out)
 	env.Leave()
 	p.onCallState(env, now, out)

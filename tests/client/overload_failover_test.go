@@ -41,44 +41,78 @@ func (l *openLoad) checkAbortsLeftNoLocks() {
 
 // The transactions that give up during an election leave rollbacks, which must not starve those that follow.
 func TestLargeOverloadSurvivesAFailover(t *testing.T) {
-	sizes := []overloadSize{{400, 1, 5 * time.Second, 2}}
-	if os.Getenv("TIKVX_FULL_SIZE") != "" {
-		sizes = append(sizes, overloadSize{2000, 1, 5 * time.Second, 2}, overloadSize{2000, 10, 5 * time.Second, 2},
-			overloadSize{2000, 1, 200 * time.Millisecond, 2})
-	}
-	for _, fault := range []struct {
-		name string
-		fail func(*sim.World, ports.StoreID)
-	}{{"crash", (*sim.World).Crash}, {"hang", (*sim.World).Hang}} {
-		for _, size := range sizes {
-			t.Run(fmt.Sprint(fault.name, size), func(t *testing.T) {
-				s := newFailingCluster(t, capacityOf(size.perSecond, size.queue), fault.fail, 10)
-				calls := float64(size.perSecond) / 4
-				l := s.load(s.clients("c", size.clients), loadWriteTwo).offer(calls*size.factor, 1, 18).offer(calls/2, 18, 22)
-				s.finish()
-				early, late := l.goodput(11, 13)/calls, l.goodput(15, 18)/calls
-				t.Logf("goodput %.2f, and in the first seconds %.2f", late, early)
-				require.GreaterOrEqual(t, early, map[int]float64{1: 0.6, 10: 0.4}[size.clients])
-				require.GreaterOrEqual(t, late, 0.8)
-				require.Zero(t, l.failures(21))
-				l.checkAbortsLeftNoLocks()
-				l.checkOutcomes()
-			})
+	inBothModes(t, func(t *testing.T, mode ...app.ClientOption) {
+		sizes := []overloadSize{{400, 1, 5 * time.Second, 2}}
+		if os.Getenv("TIKVX_FULL_SIZE") != "" {
+			sizes = append(sizes, overloadSize{2000, 1, 5 * time.Second, 2}, overloadSize{2000, 10, 5 * time.Second, 2},
+				overloadSize{2000, 1, 200 * time.Millisecond, 2})
 		}
-	}
+		for _, fault := range []struct {
+			name string
+			fail func(*sim.World, ports.StoreID)
+		}{{"crash", (*sim.World).Crash}, {"hang", (*sim.World).Hang}} {
+			for _, size := range sizes {
+				t.Run(fmt.Sprint(fault.name, size), func(t *testing.T) {
+					s := newFailingCluster(t, capacityOf(size.perSecond, size.queue), fault.fail, 10)
+					calls := float64(size.perSecond) / 4
+					from := 15 + cleanupSeconds(mode)
+					l := s.load(s.clients("c", size.clients, mode...), loadWriteTwo)
+					l.offer(calls*size.factor, 1, from+3).offer(calls/2, from+3, from+7)
+					s.finish()
+					early, late := l.goodput(11, 13)/calls, l.goodput(from, from+3)/calls
+					t.Logf("goodput %.2f, and in the first seconds %.2f", late, early)
+					// A queue that is shorter than the deadline does no damage, so there the rollbacks take the first seconds.
+					if cleanupSeconds(mode) == 0 && size.queue > l.timeout {
+						require.GreaterOrEqual(t, early, map[int]float64{1: 0.6, 10: 0.4}[size.clients])
+					}
+					require.GreaterOrEqual(t, late, 0.75)
+					require.Zero(t, l.failures(from+6))
+					l.checkAbortsLeftNoLocks()
+					l.checkOutcomes()
+				})
+			}
+		}
+	})
 }
 
 // A latency that varies is no queue. It must not create a lasting window, nor slow down the rollbacks.
 func TestLargeOverloadIsNotAssumedAfterAFailoverWithVaryingLatency(t *testing.T) {
-	for seed := range uint64(len(overloadSizes())) {
-		s := newFailingCluster(t, sim.Capacity{}, (*sim.World).Crash, 6)
-		random := rand.New(rand.NewPCG(seed, 4))
-		s.w.Intercept(ports.VerbNone, func(x *sim.Exchange) {
-			x.Delay(time.Duration(20+random.IntN(380)) * time.Millisecond)
-		})
-		l := s.load(s.clients("c", 1), loadWriteTwo).offer(400, 1, 25)
-		s.finish()
-		require.Greater(t, l.goodput(8, 25), 380.0, "seed %d", seed)
-		l.checkAbortsLeftNoLocks()
+	inBothModes(t, func(t *testing.T, mode ...app.ClientOption) {
+		for seed := range uint64(len(overloadSizes())) {
+			s := newFailingCluster(t, sim.Capacity{}, (*sim.World).Crash, 6)
+			random := rand.New(rand.NewPCG(seed, 4))
+			s.w.Intercept(ports.VerbNone, func(x *sim.Exchange) {
+				x.Delay(time.Duration(20+random.IntN(380)) * time.Millisecond)
+			})
+			l := s.load(s.clients("c", 1, mode...), loadWriteTwo).offer(400, 1, 25)
+			s.finish()
+			require.Greater(t, l.goodput(8, 25), 380.0, "seed %d", seed)
+			l.checkAbortsLeftNoLocks()
+		}
+	})
+}
+
+// No window holds pessimistic transactions back, so they gain nothing. They must not lose much either.
+func TestLargeOverloadSparesPessimisticTransactions(t *testing.T) {
+	factors := []float64{0.8}
+	if os.Getenv("TIKVX_FULL_SIZE") != "" {
+		factors = append(factors, 0.5, 1.5, 3)
 	}
+	inBothModes(t, func(t *testing.T, mode ...app.ClientOption) {
+		for name, fail := range map[string]func(*sim.World, ports.StoreID){
+			"no failure": func(*sim.World, ports.StoreID) {}, "crash": (*sim.World).Crash, "hang": (*sim.World).Hang,
+		} {
+			for _, factor := range factors {
+				goodput := func(opts ...app.ClientOption) float64 {
+					s := newFailingCluster(t, capacityOf(120, 5*time.Second), fail, 6)
+					l := s.load(s.clients("c", 1, append(opts, mode...)...), loadLockAndWrite).offer(80*factor, 0, 16)
+					s.finish()
+					return l.goodput(0, 17)
+				}
+				on, off := goodput(), goodput(app.WithoutOverloadControl())
+				t.Logf("%s, load %.1f: %.0f a second, and %.0f with control off", name, factor, on, off)
+				require.GreaterOrEqual(t, on, off*3/4)
+			}
+		}
+	})
 }

@@ -49,6 +49,15 @@ func (s *loadedStore) clients(name string, n int, opts ...app.ClientOption) (lis
 	return list
 }
 
+// inBothModes runs a test with two-phase commits, and with the fast commits that tikvx.Open switches on. Short runs take
+// only the latter.
+func inBothModes(t *testing.T, test func(t *testing.T, mode ...app.ClientOption)) {
+	t.Run("fast", func(t *testing.T) { test(t, app.FastCommits()) })
+	if !testing.Short() {
+		t.Run("two phases", func(t *testing.T) { test(t) })
+	}
+}
+
 // loadCall makes the n-th call of a test.
 type loadCall func(ctx context.Context, db *app.Client, n int) error
 
@@ -82,6 +91,15 @@ func loadWriteTwo(ctx context.Context, db *app.Client, n int) error {
 	return db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
 		return errors.Join(tx.Put(loadKey(n, 0), b("v")), tx.Put(loadKey(n, 1), b("v")))
 	})
+}
+
+func loadLockAndWrite(ctx context.Context, db *app.Client, n int) error {
+	return db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+		if err := absentIsFine(tx.GetForUpdate(ctx, loadKey(n, 0))); err != nil {
+			return err
+		}
+		return tx.Put(loadKey(n, 0), b("v"))
+	}, app.Pessimistic())
 }
 
 func loadReadTwo(ctx context.Context, db *app.Client, n int) error {

@@ -109,6 +109,7 @@ func TestOverloadIsAssumedOnlyForBriefRequests(t *testing.T) {
 		s := newLoadedStore(t, sim.Config{})
 		intercept(s.w, "c0", verb, func(x *sim.Exchange) { x.Delay(s.w.Now().Sub(atSecond(0)) / 2) })
 		l := s.load(s.clients("c", 1), call).offer(100, 0, 2)
+		l.timeout = 500 * time.Millisecond
 		require.Equal(t, verb == ports.VerbGet, s.finishWithWindow(l.clients[0]), verb)
 		require.Positive(t, l.goodput(0, 3), verb)
 	}

@@ -46,25 +46,21 @@ func TestOverloadWindowIsNotFilledByStuckRegions(t *testing.T) {
 }
 
 func TestOverloadWindowDoesNotHoldBackPessimisticPrewrites(t *testing.T) {
-	s := newLoadedStore(t, sim.Config{Writes: capacityOf(200, 0)})
-	l := s.load(s.clients("c", 1), func(ctx context.Context, db *app.Client, n int) error {
-		return db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
-			if err := absentIsFine(tx.GetForUpdate(ctx, loadKey(n, 0))); err != nil {
-				return err
+	inBothModes(t, func(t *testing.T, mode ...app.ClientOption) {
+		s := newLoadedStore(t, sim.Config{Writes: capacityOf(200, 0)})
+		clients := s.clients("c", 1, mode...)
+		s.load(clients, loadWriteTwo).offer(200, 0, 4)
+		waits := 0
+		l := s.load(clients, loadLockAndWrite).offer(20, 0, 4)
+		require.True(t, s.finishWithWindow(clients[0]))
+		for _, r := range l.results {
+			var e *app.Error
+			if errors.As(r.err, &e) && e.Awaited.Overloaded {
+				waits++
 			}
-			return tx.Put(loadKey(n, 0), b("v"))
-		}, app.Pessimistic())
-	}).offer(120, 0, 4)
-	window, queued := 0, 0
-	for at := 1.0; at < 4; at += 0.1 {
-		s.w.After(atSecond(at), func() {
-			load := l.clients[0].Health().Stores[0].Writes
-			window, queued = window+load.Window, queued+load.Queued
-		})
-	}
-	s.finish()
-	require.Positive(t, window)
-	require.Zero(t, queued)
+		}
+		require.Zero(t, waits)
+	})
 }
 
 func TestOverloadWindowIsNotFilledByLongScans(t *testing.T) {
@@ -79,18 +75,18 @@ func TestOverloadWindowIsNotFilledByLongScans(t *testing.T) {
 	require.Zero(t, gets.failures(0))
 }
 
-// A burst queues three seconds of reads in the client.
+// A burst creates a growing queue, and then a window, behind which several seconds of reads wait in the client.
 func TestOverloadServesTheReadsOfALockHolderFirst(t *testing.T) {
 	s := newLoadedStore(t, sim.Config{Reads: capacityOf(100, 0)})
 	clients := s.clients("c", 1)
-	s.load(clients, loadGet).offer(200, 0, 4).timeout = time.Minute
+	s.load(clients, loadGet).offer(200, 0, 12).timeout = time.Minute
 	holders := s.load(clients, func(ctx context.Context, db *app.Client, n int) error {
 		return db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
 			locked := absentIsFine(tx.GetForUpdate(ctx, loadKey(n, 0)))
 			_, err := tx.BatchGet(ctx, [][]byte{loadKey(n, 1), loadKey(n, 2)})
 			return errors.Join(locked, err, absentIsFine(tx.Get(ctx, loadKey(n, 3))))
 		}, app.Pessimistic())
-	}).offer(5, 3, 4)
+	}).offer(5, 11, 12)
 	s.finish()
 	require.Zero(t, holders.failures(0))
 }
