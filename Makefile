@@ -40,7 +40,7 @@ below     = $(filter $(foreach l,$1,$(ROOT)/$l $(ROOT)/$l/%),$(PACKAGES))
 CONCURRENT = $(addprefix $(ROOT)/,adapters/pd adapters/grpc app/drive app adapters/dial adapters/clock)
 SERIAL     = $(filter-out %/serve,$(call below,ports core app/backup app/lease adapters/sim proptest \
              $(addprefix examples/,counter election jobqueue likes receipt saga transfer) \
-             $(addprefix tests/,arch client conform coretest judge mutants parity planted simrun watchmodel) \
+             $(addprefix tests/,arch client conform coretest days judge mutants parity planted simrun watchmodel) \
              $(addprefix tests/tools/,cover platforms rootpage)))
 # The slowest packages start first, so that no core is idle at the end.
 SLOWEST    = ./tests/client ./tests/simrun/run
@@ -109,8 +109,8 @@ planted:     ## count the planted bugs of applications that simtest.Check finds;
 	@$(GOTEST) -tags purego -run 'Repeat|Kill' ./adapters/sim/simtest
 	@echo "planted: ok seeds=$(SEEDS)"
 
-large:       ## run the tests of large, distant and overloaded clusters at full size
-	@TIKVX_FULL_SIZE=1 $(GOTEST) -timeout 0 -run '^TestLarge' ./tests/client ./app/dump
+large:       ## run the tests of large, distant and overloaded clusters at full size; DAYS=60 drawn days from FIRST_DAY=0
+	@TIKVX_FULL_SIZE=1 DAYS=$${DAYS:-60} $(GOTEST) -timeout 0 -run '^TestLarge' ./tests/client ./tests/days ./app/dump
 	@echo "large: ok"
 
 explore:     ## search every interleaving of small configurations; QUICK=1 omits the large ones; PART=1 to 7 takes a seventh
