@@ -45,6 +45,14 @@ type connections struct {
 	// list maps each URL to its *grpc.ClientConn. After moveTo it is the map that PD's client library uses.
 	list   *sync.Map
 	closed bool
+	// inUse holds the connections with requests in flight.
+	inUse map[*grpc.ClientConn]usage
+}
+
+// usage counts the requests in flight on a connection. If draining is set, the last of them closes it.
+type usage struct {
+	requests int
+	draining bool
 }
 
 // window is the size of the flow control windows. A fixed size turns off gRPC's bandwidth estimation, which would send
@@ -54,7 +62,7 @@ const window = 1 << 20
 // newConnections returns an empty set of connections. Their sockets are closed shortly after ctx is done.
 func newConnections(ctx context.Context, cfg *Config, watch grpc.UnaryClientInterceptor) *connections {
 	delays := backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second}
-	c := &connections{list: new(sync.Map), scheme: "http://"}
+	c := &connections{list: new(sync.Map), scheme: "http://", inUse: map[*grpc.ClientConn]usage{}}
 	if cfg.security().Encrypted() {
 		c.scheme = "https://"
 	}
@@ -160,6 +168,47 @@ func (c *connections) intercept(
 	return nil
 }
 
+// acquire counts a request on conn until release is called.
+func (c *connections) acquire(conn *grpc.ClientConn) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	u := c.inUse[conn]
+	u.requests++
+	c.inUse[conn] = u
+}
+
+func (c *connections) release(conn *grpc.ClientConn) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	u := c.inUse[conn]
+	u.requests--
+	if u.requests > 0 {
+		c.inUse[conn] = u
+		return
+	}
+	delete(c.inUse, conn)
+	if u.draining {
+		_ = conn.Close()
+	}
+}
+
+// drain replaces a connection, and closes it when its requests in flight have ended. The server may be executing them,
+// so they would otherwise be sent twice.
+func (c *connections) drain(conn *grpc.ClientConn) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.swap(conn) {
+		return
+	}
+	u, busy := c.inUse[conn]
+	if !busy {
+		_ = conn.Close()
+		return
+	}
+	u.draining = true
+	c.inUse[conn] = u
+}
+
 // replace closes a connection and creates a new connection to the same URL. It does nothing while conn is still
 // connecting, because ports.ConnectLimit covers that case.
 func (c *connections) replace(conn *grpc.ClientConn) {
@@ -168,6 +217,13 @@ func (c *connections) replace(conn *grpc.ClientConn) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.swap(conn) || c.inUse[conn].draining {
+		_ = conn.Close()
+	}
+}
+
+// swap lists a new connection in place of conn, and reports whether conn was listed. c.mu must be held.
+func (c *connections) swap(conn *grpc.ClientConn) (found bool) {
 	c.list.Range(func(at, listed any) bool {
 		if listed != any(conn) {
 			return true
@@ -175,9 +231,10 @@ func (c *connections) replace(conn *grpc.ClientConn) {
 		if next := c.dial(at.(string)); next != nil && !c.list.CompareAndSwap(at, conn, next) {
 			_ = next.Close()
 		}
-		_ = conn.Close()
+		found = true
 		return false
 	})
+	return found
 }
 
 // replaceAll replaces all connections.

@@ -130,7 +130,7 @@ func (m *members) unresponsive(sentAt ports.Instant) bool {
 	return m.clock.Now().Sub(max(sentAt, ports.Instant(m.lastResponse.Load()))) >= m.timeout
 }
 
-// reconnect replaces a connection that is unresponsive or leads to a wrong server.
+// reconnect replaces an unresponsive connection.
 func (m *members) reconnect(conn *grpc.ClientConn) { m.conns.replace(conn) }
 
 // findLeader refreshes the leader after a call on failedConn has failed. Concurrent callers share one search, which

@@ -2,6 +2,7 @@ package pd_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -246,5 +247,27 @@ func TestServerThatDeniesItsRoleIsDialledAgainWithBackoff(t *testing.T) {
 		require.Equal(t, 1, n.connections(), "a short election costs no connection")
 		time.Sleep(13 * time.Second)
 		require.Equal(t, 5, n.connections(), "the waits are 1, 2, 4 and 4 s")
+	})
+}
+
+// A new leader serves other requests before it allocates timestamps.
+func TestRedialLetsRequestsInFlightFinish(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
+		p := n.pd(t)
+		r := n.open(t, p)
+		p.do(func() { p.slowStores = true })
+		slow, deadline := make(porttest.Mailbox, 1), r.clock.Now().Add(time.Minute)
+		r.client.Ask(&ports.Query{Kind: ports.QueryStores}, deadline, ports.Tok{}, slow)
+		time.Sleep(time.Millisecond)
+		p.do(func() { p.requestErr = status.Error(codes.Unavailable, "not leader") }) // fails a resent request, too
+		r.client.Timestamp(deadline, ports.Tok{}, make(porttest.Mailbox, 1))
+		time.Sleep(2500 * time.Millisecond)
+		require.Equal(t, 2, n.connections())
+		p.do(func() { p.slowStores = false })
+		ev := slow.Next(t)
+		require.Equal(t, ports.EventPlaced, ev.Kind, ev.Cause.Text)
+		synctest.Wait()
+		_, err := n.conns[0].Write(nil)
+		require.Error(t, err, "the old connection ends with its last request")
 	})
 }

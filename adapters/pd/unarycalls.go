@@ -159,6 +159,8 @@ func (q *unaryCalls) execute(c *unaryCall) {
 // invoke sends a request once. It returns errLeaderReplaced if PD got a new leader while the request waited.
 func (q *unaryCalls) invoke(c *unaryCall, r route, ev *ports.Event) error {
 	m := q.members
+	m.conns.acquire(r.conn)
+	defer m.conns.release(r.conn)
 	ctx, cancel := context.WithCancelCause(r.outgoing(m.ctx))
 	defer cancel(nil)
 	defer m.watchLeader(r.leader, cancel)()

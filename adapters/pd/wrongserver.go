@@ -64,7 +64,7 @@ func (d *denials) record(target string, now ports.Instant) (redial bool) {
 // connection that is not established, since gRPC dials that one again.
 func (m *members) recordDenial(conn *grpc.ClientConn) {
 	if conn != nil && conn.GetState() == connectivity.Ready && m.denials.record(conn.Target(), m.clock.Now()) {
-		m.reconnect(conn)
+		m.conns.drain(conn)
 	}
 }
 
