@@ -233,7 +233,7 @@ func (c *plainConn) retire() {
 	c.retired = true
 }
 
-// recordDenial records an error for which [deniesService] is true.
+// recordDenial records an error that may come from a wrong server.
 func (c *plainConn) recordDenial() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -39,18 +39,35 @@ func (l *link) runUnary(cl *call) {
 	case cause.Kind != ports.CauseNone:
 		cl.fail(kind, now, cause)
 	default:
-		if l.client.lost.Load() { // the stream's liveness checks do not cover the socket of this call
-			l.conn.fail(l, brokenStream)
-		}
 		cl.fail(kind, now, causeOf(err))
 	}
 }
 
-// exchange sends a unary request and waits for the reply. It returns the event kind to post on error: Unsent if
-// NewStream fails, and Lost after that, because gRPC does not report whether the request was sent.
+// exchange sends a unary request over the link's socket. After a GOAWAY that socket takes no new calls, and the link's
+// liveness checks would not cover the one that gRPC dials instead, so the request goes over the plain connection.
 func (l *link) exchange(ctx context.Context, cl *call, in *incoming) (ports.EventKind, error) {
 	n := l.conn.network
-	stream, err := l.client.openStream(ctx, &grpc.StreamDesc{}, wire.Method(cl.verb))
+	if ctx.Err() != nil || l.client.checkSocket() {
+		return n.exchange(ctx, l.client, cl, in)
+	}
+	plain, refusal := n.usePlainConn(l.conn.path)
+	if plain == nil {
+		return ports.EventUnsent, status.Error(codes.Unavailable, refusal.Text)
+	}
+	defer plain.release()
+	plain.beginReceive()
+	kind, err := n.exchange(ctx, plain.client, cl, in)
+	plain.endReceive(err == nil)
+	if !answeredByStore(err) || deniesService(err) {
+		plain.recordDenial()
+	}
+	return kind, err
+}
+
+// exchange sends a unary request and waits for the reply. It returns the event kind to post on error: Unsent if
+// NewStream fails, and Lost after that, because gRPC does not report whether the request was sent.
+func (n *Network) exchange(ctx context.Context, client *channel, cl *call, in *incoming) (ports.EventKind, error) {
+	stream, err := client.openStream(ctx, &grpc.StreamDesc{}, wire.Method(cl.verb))
 	if err != nil {
 		return ports.EventUnsent, err
 	}
