@@ -100,6 +100,9 @@ func (f *feed) Register(r *ports.FeedRegistration) {
 	f.mu.Lock()
 	f.scanning[r.FeedID] = r.Region != 0
 	f.mu.Unlock()
+	if f.conn != nil && r.Region != 0 {
+		f.conn.registrations.Add(1)
+	}
 	f.send(wire.AppendFeedRegistration(nil, f.network.clusterID, r))
 }
 

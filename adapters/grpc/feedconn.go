@@ -26,6 +26,8 @@ type feedConn struct {
 	awaitedSince atomic.Int64
 	// received counts the bytes of the feeds' messages.
 	received atomic.Int64
+	// registrations counts the registrations that were sent, without pings.
+	registrations atomic.Int64
 	// retired means that the connection takes no new feeds, and ends with its last one.
 	retired atomic.Bool
 	denials denials
@@ -103,11 +105,23 @@ func (c *feedConn) release() {
 // keepVerifying sends health checks over the connection itself, and retires it if one gets no response. If small
 // messages keep arriving meanwhile, no backlog has delayed the response, so the store does not get what the client
 // sends. The feeds then end, because their receivers would take a lost registration for a long scan.
+//
+// After a GOAWAY no health check can use the feeds' socket. The feeds then end once a registration has been sent that
+// no successful check has followed.
 func (c *feedConn) keepVerifying() {
 	n := c.network
-	for awaitVerification(c.ctx) && c.client.checkSocket() {
+	var verified int64
+	for awaitVerification(c.ctx) {
+		sent := c.registrations.Load()
+		if !c.client.checkSocket() {
+			if sent > verified {
+				c.cancel(nil)
+			}
+			continue
+		}
 		before := c.received.Load()
 		if n.verify(c.client) {
+			verified = sent
 			continue
 		}
 		c.retired.Store(true)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -84,6 +85,31 @@ func TestWorkingStreamsDoNotHideAStalledRedial(t *testing.T) {
 		for _, c := range calls {
 			require.NoError(t, c.within(t.Context(), db, callLimit), c.name)
 		}
+	})
+}
+
+// After a GOAWAY no health check reaches the feeds' socket. It loses the registrations that follow a split, while the
+// resolved timestamps of another region keep arriving.
+func TestFeedLeavesADrainingSocketThatLosesRegistrations(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, sim.Config{})
+		db := s.open(t)
+		split := func(key string) {
+			_, err := db.Admin().SplitRegions(t.Context(), [][]byte{[]byte(key)})
+			require.NoError(t, err)
+		}
+		split(shards[1])
+		a := startApplication(t, db)
+		conns := s.connsOf(s.stores[0])
+		feeds := conns[len(conns)-1]
+		time.Sleep(10 * time.Second) // a health check follows the first registrations
+		feeds.goAway()
+		a.requireProgress(15 * time.Second)
+		require.True(t, slices.Contains(s.connsOf(s.stores[0]), feeds), "a GOAWAY alone ends no feed")
+		feeds.out.silence()
+		split(shards[2])
+		time.Sleep(time.Second)
+		a.requireProgress(recoveryTime)
 	})
 }
 
