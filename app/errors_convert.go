@@ -37,7 +37,7 @@ func opError(ctx context.Context, op string, outcome Outcome, runErr error, f *s
 	e := &Error{
 		Code: failureCodes[f.Code], Op: op, Outcome: outcome, Text: f.Text,
 		Attempts: f.History.Count, Last: lastAttempts(&f.History),
-		Fault: f.Fault, Cause: f.CauseKind(), Awaited: awaitedOf(f),
+		Fault: f.Fault, Cause: f.Cause.Kind, Awaited: awaitedOf(f),
 	}
 	e.setKeyError(f.KeyError)
 	e.explain(serverMessage(f))

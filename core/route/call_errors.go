@@ -156,6 +156,14 @@ func (c *Call) record(fault ports.FaultKind, cause ports.Cause) {
 	c.history.Add(sm.Attempt{Store: c.endpoint.Store, Fault: fault, Cause: cause.Kind})
 }
 
+// recordLookupFailure records why a lookup has failed. If the round is about to fail the call as rejected, the cause
+// remains the stores' rejection.
+func (c *Call) recordLookupFailure(cause ports.Cause) {
+	if c.rejectedRounds < maxRejectedRounds-1 || !c.allRejected() {
+		c.cause = cause
+	}
+}
+
 // countFailure records a failed attempt and counts it against the target peer.
 func (c *Call) countFailure(now ports.Instant, fault ports.FaultKind, cause ports.Cause) {
 	c.record(fault, cause)

@@ -201,3 +201,26 @@ func TestPermanentRegionErrorFailsTheCall(t *testing.T) {
 		require.Equal(c, sm.FailRejected, p.call.Result().Failure.Code)
 	})
 }
+
+// Store 1 rejects the request in each round, and then the lookup of store 2 fails.
+func TestFailedLookupDoesNotReplaceTheRejection(t *testing.T) {
+	for _, kind := range []ports.CauseKind{ports.CauseOtherCluster, ports.CauseRejected} {
+		r, p := startCall(t)
+		r.Env.Stores = smtest.Up(1)
+		rejection := ports.Cause{Kind: kind, Text: "the server's reason"}
+		results := map[callState]ports.Event{
+			callSending:   {Kind: ports.EventLost, Cause: rejection},
+			callResolving: {Kind: ports.EventTell, Cause: ports.Cause{Kind: ports.CauseTimeout}},
+		}
+		for i := 0; i < 20 && !p.Done(); i++ {
+			ev, ok := results[p.call.state]
+			if !ok {
+				r.Now = r.Now.Add(time.Second)
+				ev.Kind = ports.EventTimer
+			}
+			feedAndSummarize(r, ev)
+		}
+		require.Equal(t, sm.FailRejected, p.call.Result().Failure.Code)
+		require.Equal(t, rejection, p.call.Result().Failure.Cause)
+	}
+}

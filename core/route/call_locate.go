@@ -122,7 +122,7 @@ func (c *Call) onLocating(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		c.failPermanently(ev.Cause)
 		return
 	case ports.CauseTimeout, ports.CauseConnection, ports.CauseNotFound, ports.CauseHung:
-		c.cause = pdCause(env, ev.Cause)
+		c.recordLookupFailure(pdCause(env, ev.Cause))
 		c.staleVersion = ports.RegionVersion{}
 		if c.region == nil && ev.Now < c.spec.Deadline {
 			c.backOff(env, ev.Now, backoff.PDRPC, 0, out)

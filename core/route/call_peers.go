@@ -356,7 +356,7 @@ func (c *Call) onResolving(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		c.failPermanently(ev.Cause)
 		return
 	case ports.CauseTimeout, ports.CauseConnection, ports.CauseNotFound, ports.CauseHung:
-		c.cause = ev.Cause
+		c.recordLookupFailure(ev.Cause)
 		c.editState(c.target).failed = true
 	}
 	c.route(env, ev.Now, out)

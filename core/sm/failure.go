@@ -156,16 +156,6 @@ type Failure struct {
 	Text string
 }
 
-// CauseKind returns the kind of the failure's cause. A call that stores of another cluster have rejected looks up their
-// addresses before it gives up, and Cause is then the result of that lookup. CauseKind returns the rejection instead.
-func (f *Failure) CauseKind() ports.CauseKind {
-	h := &f.History
-	if f.Code == FailRejected && h.Count > 0 && h.Last[(h.Count-1)%HistorySize].Cause == ports.CauseOtherCluster {
-		return ports.CauseOtherCluster
-	}
-	return f.Cause.Kind
-}
-
 // Failed reports whether there is a failure.
 func (f *Failure) Failed() bool { return f.Code != FailNone }
 

@@ -201,7 +201,7 @@ func (w *Watch) onFeedEnded(now ports.Instant, store ports.StoreID, cause ports.
 
 // onWrongServer closes the feed from a server that may not be the store, or ends the watch with f.
 func (w *Watch) onWrongServer(now ports.Instant, store ports.StoreID, f sm.Failure, out *sm.Effects) {
-	if !w.allowRetry(now, f.CauseKind()) {
+	if !w.allowRetry(now, f.Cause) {
 		w.fail(f)
 		return
 	}

@@ -153,7 +153,7 @@ func (w *Watch) onCallState(env *sm.Env, now ports.Instant, n int, out *sm.Effec
 		w.onLocated(env, now, n, out)
 	case f.Code == sm.FailDeadline, f.Code == sm.FailThrottled, f.Fault == ports.FaultFlashbackInProgress:
 		w.onUnavailable(n, f, f.Code != sm.FailDeadline)
-	case w.allowRetry(now, f.CauseKind()):
+	case w.allowRetry(now, f.Cause):
 		w.onUnavailable(n, f, true)
 	default:
 		w.fail(*f)

@@ -32,7 +32,7 @@ func (w *Watch) checkSafePoint(env *sm.Env, now ports.Instant, out *sm.Effects) 
 	c := &w.safePoint
 	for c.check.Done() && c.limit() != noLimit {
 		switch f := c.check.Failure(); {
-		case f.Code == sm.FailDeadline, w.allowRetry(now, f.CauseKind()):
+		case f.Code == sm.FailDeadline, w.allowRetry(now, f.Cause):
 			w.notify(Notice{Kind: NoticeUnavailable, Failure: &f})
 			c.add(c.checking)
 		case f.Failed():

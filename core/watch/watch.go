@@ -285,7 +285,7 @@ func (w *Watch) stepFetch(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case f.Code == sm.FailDeadline:
 		w.notify(Notice{Kind: NoticeUnavailable, Failure: f})
 		w.startFetch(env, ev.Now, out)
-	case w.allowRetry(ev.Now, f.CauseKind()):
+	case w.allowRetry(ev.Now, f.Cause):
 		w.notify(Notice{Kind: NoticeUnavailable, Failure: f}) // the next tick fetches again
 	case f.Failed():
 		w.fail(*f)
@@ -467,10 +467,10 @@ func (w *Watch) hand(now ports.Instant, batch Batch, size int) {
 // allowRetry records a failure that is final for a single call, and reports whether the watch retries it; see
 // [backoff.WrongServer]. It does so only if it has been running, because at its start the likely cause is a wrong
 // setting. A finished snapshot shows that the servers are the cluster's, but not that they serve change feeds.
-func (w *Watch) allowRetry(now ports.Instant, cause ports.CauseKind) bool {
+func (w *Watch) allowRetry(now ports.Instant, cause ports.Cause) bool {
 	scanned := w.spec.Mode == AfterSnapshot && w.state > watchSnapshot
-	running := w.spec.Restarted || w.caller.through > w.spec.After || scanned && cause == ports.CauseOtherCluster
-	return running && w.wrongServer.Allow(now, cause)
+	running := w.spec.Restarted || w.caller.through > w.spec.After || scanned && cause.Kind == ports.CauseOtherCluster
+	return running && w.wrongServer.Allow(now, cause.Kind)
 }
 
 // fail ends the watch. Step then closes the feeds.
