@@ -49,8 +49,8 @@ func (s *loadedStore) clients(name string, n int, opts ...app.ClientOption) (lis
 	return list
 }
 
-// inBothModes runs a test with two-phase commits, and with the fast commits that tikvx.Open switches on. Short runs take
-// only the latter.
+// inBothModes runs a test with two-phase commits, and with the fast commits that tikvx.Open switches on. Short runs
+// take only the latter.
 func inBothModes(t *testing.T, test func(t *testing.T, mode ...app.ClientOption)) {
 	t.Run("fast", func(t *testing.T) { test(t, app.FastCommits()) })
 	if !testing.Short() {

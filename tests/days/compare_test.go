@@ -1,6 +1,6 @@
-// Package days checks that overload control does no harm. A day is a load on a cluster in virtual time. It runs with the
-// default and without overload control, with the same arrivals. The default must never be clearly worse, and must keep
-// its gain in a true overload.
+// Package days checks that overload control does no harm. A day is a load on a cluster in virtual time. It runs with
+// the default and without overload control, with the same arrivals. The default must never be clearly worse, and must
+// keep its gain in a true overload.
 //
 // "make large" runs all days. -v prints their figures, and SEED selects other arrivals.
 package days

@@ -88,7 +88,8 @@ func measureCapacity(clients []*program, operation string, o options) (capacity 
 }
 
 func printOverload(rows []row) {
-	fmt.Println("\n| operation | capacity, calls/s | goodput in the first 9 s | goodput afterwards | client-go's | new connections/s | client-go's |")
+	fmt.Println("\n| operation | capacity, calls/s | goodput in the first 9 s | goodput afterwards | " +
+		"client-go's | new connections/s | client-go's |")
 	fmt.Println("|---|--:|--:|--:|--:|--:|--:|")
 	missed := 0
 	for _, r := range rows {
