@@ -90,7 +90,7 @@ func TestLargeOverloadOfTransactionsStaysUnderControl(t *testing.T) {
 			s.random = rand.New(rand.NewPCG(uint64(seed), 3))
 			l := s.load(s.clients("c", 1, mode...), loadWriteTwo).offer(calls/2, 0, 1).offer(calls*min(size.factor, 2), 1, 40)
 			s.finish()
-			step := max(2, cleanupSeconds(mode)) // a further trial has its cleanup too
+			step := max(4, cleanupSeconds(mode)) // a lasting overload has further trials, each with its damage and cleanup
 			for at := 8 + cleanupSeconds(mode); at+step <= 40; at += step {
 				require.Greater(t, l.goodput(at, at+step)/calls, 0.75, "%v, second %v", size, at)
 			}

@@ -15,8 +15,8 @@ import (
 
 // quickDays run without TIKVX_FULL_SIZE too.
 var quickDays = []string{
-	"disk slows to 300 ms", "batch job of low priority with many workers",
-	"disk stalls for 7 s, and then takes as long as a window's target", "reads slow to 2 s",
+	"disk swings between 0 and 400 ms under fast commits", "batch job of low priority",
+	"disk stalls for 7 s, and then takes as long as a window's target",
 }
 
 func TestLargeNamedDays(t *testing.T) {
@@ -243,6 +243,27 @@ var days = []day{
 	{"a slow spell, and then a latency with a long tail", 1, afterASlowSpell(func(r *rig) float64 {
 		return 0.1 + 0.06*r.random.ExpFloat64()
 	})},
+	{"a slow spell, and then more demand", 1, func(r *rig) {
+		r.latency = func(*sim.Exchange) time.Duration { return r.about(seconds(1.3*r.ramp(1, 3)-r.ramp(4, 4.1)), true) }
+		r.calls("", get, sec).rate(40, 0, 6).rate(200, 6, 9)
+		r.calls("gets", get, sec).rate(200, 9, 15)
+	}},
+	{"an overload, and then a disk that is as slow as its queue was", 1, func(r *rig) {
+		r.slowdown = func(*sim.Exchange) float64 { return 1 + 39*(r.ramp(1, 1.1)-r.ramp(7, 7.1)) }
+		r.latency = func(*sim.Exchange) time.Duration { return r.about(210*ms, r.now() > 7) }
+		r.calls("", get, sec).rate(150, 0, 20)
+		r.calls("gets", get, sec).rate(150, 20, 25)
+	}},
+	{"reads slow to 1.8 s, and few callers have deadlines", 1, func(r *rig) {
+		r.latency = func(*sim.Exchange) time.Duration { return r.about(seconds(1.8*r.ramp(1, 6)), true) }
+		r.calls("job", get, noDeadline).rate(100, 0, 25)
+		r.calls("service", get, 3*sec).rate(4, 0, 25)
+	}},
+	{"a burst at a distant store with a short queue", 1, func(r *rig) {
+		r.reads.limit = 16
+		r.latency = func(*sim.Exchange) time.Duration { return r.about(150*ms, true) }
+		r.calls("gets", get, sec).rate(100, 0, 12).rate(8000, 2, 2.01).rate(300, 3, 12)
+	}},
 	{"flow control rejects one write in a hundred", 1, flowControl(0.01)},
 	{"flow control rejects one write in five", 1, flowControl(0.2)},
 	{"overloaded hot keys beside cold ones", 1, func(r *rig) {
