@@ -9,7 +9,9 @@ import (
 
 	"github.com/pingcap/kvproto/pkg/pdpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/status"
 
 	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/ports"
@@ -118,7 +120,8 @@ func (m *members) hedge(
 	if err != nil && len(found) > 0 {
 		*reply, err = *<-found, nil
 	}
-	if err == nil || conn.GetState() != connectivity.Shutdown {
+	// The library has given up on a call that has timed out, so its repetition could only waste a relayed response.
+	if err == nil || status.Code(err) == codes.DeadlineExceeded || conn.GetState() != connectivity.Shutdown {
 		return err
 	}
 	next, ok := m.sd.GetClientConns().Load(m.conns.url(strings.TrimPrefix(conn.Target(), targetPrefix)))

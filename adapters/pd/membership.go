@@ -81,7 +81,7 @@ func (c *connections) relay(
 	ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
 	opts ...grpc.CallOption,
 ) error {
-	if r, ok := reply.(*pdpb.GetMembersResponse); ok && isDiscovery(ctx) {
+	if r, ok := reply.(*pdpb.GetMembersResponse); ok && isDiscovery(ctx) && ctx.Err() == nil {
 		if relayed := c.relayed.Swap(nil); relayed != nil {
 			*r = *relayed
 			return nil
