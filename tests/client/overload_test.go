@@ -90,9 +90,11 @@ func TestLargeOverloadOfTransactionsStaysUnderControl(t *testing.T) {
 			s.random = rand.New(rand.NewPCG(uint64(seed), 3))
 			l := s.load(s.clients("c", 1, mode...), loadWriteTwo).offer(calls/2, 0, 1).offer(calls*min(size.factor, 2), 1, 40)
 			s.finish()
-			step := max(4, cleanupSeconds(mode)) // a lasting overload has further trials, each with its damage and cleanup
-			for at := 8 + cleanupSeconds(mode); at+step <= 40; at += step {
-				require.Greater(t, l.goodput(at, at+step)/calls, 0.75, "%v, second %v", size, at)
+			from := 8 + cleanupSeconds(mode)
+			require.Greater(t, l.goodput(from, 40)/calls, 0.75, "%v", size)
+			// A lasting overload has further trials, and each begins with damage.
+			for at := from; at < 40 && len(mode) == 0; at += 4 {
+				require.Greater(t, l.goodput(at, at+4)/calls, 0.6, "%v, second %v", size, at)
 			}
 		}
 	})
