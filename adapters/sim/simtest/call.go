@@ -14,6 +14,7 @@ import (
 // call is a call of a client that an actor is making.
 type call struct {
 	op     string
+	kind   callKind
 	client *client
 	actor  *actor
 	// outer is the actor's enclosing call, such as the Update around a read.
@@ -33,14 +34,6 @@ type call struct {
 	stepped bool
 }
 
-// isWatch reports whether the call waits for changes.
-func (c *call) isWatch() bool {
-	return c.op == "watch" || c.op == "follow" || c.op == "wait for change"
-}
-
-// locks reports whether the call can take pessimistic locks.
-func (c *call) locks() bool { return c.op == "lock" || strings.HasSuffix(c.op, " for update") }
-
 // callHook follows the calls of one client.
 type callHook struct {
 	w      *World
@@ -54,7 +47,7 @@ func (h callHook) OnCallStart(ctx context.Context, start app.CallStart) context.
 		return context.WithValue(ctx, h, nil) // hides the enclosing call
 	}
 	w.sched.adopt(a, h.client.process)
-	c := &call{op: start.Op, client: h.client, actor: a, outer: a.call, began: w.sim.Now()}
+	c := &call{op: start.Op, kind: kindOf(start.Op), client: h.client, actor: a, outer: a.call, began: w.sim.Now()}
 	c.deadline, _ = ctx.Deadline()
 	a.call = c
 	if a.stray && len(w.tasks) > 0 {
@@ -106,14 +99,10 @@ func (h callHook) OnCommitEnd(_ context.Context, end app.CommitEnd) {
 // a nested call or of the application's function is only passed on.
 func (c *call) failure(err error) *app.Error {
 	var e *app.Error
-	if !errors.As(err, &e) || e.Code == app.ErrNotFound || c.passesOn(e) {
+	if !errors.As(err, &e) || e.Code == app.ErrNotFound || c.runsFunction() && e.Op != c.op {
 		return nil
 	}
 	return e
-}
-
-func (c *call) passesOn(e *app.Error) bool {
-	return e.Op != c.op && (c.op == "update" || c.op == "view" || c.op == "statement")
 }
 
 // recordCall counts a call that has ended, and adds it to the transcript if it has failed or is a raw call.
@@ -134,7 +123,7 @@ func (w *World) recordCall(c *call, failure *app.Error) {
 		result = fmt.Sprintf("fails: %s; %s", strings.TrimPrefix(failure.Code.Error(), "tikvx: "), outcome)
 		w.sim.Logf("## %s's %s %s", c.actor.lane, c.op, result)
 	}
-	if w.rawCalls != nil && strings.HasPrefix(c.op, "raw ") {
+	if w.rawCalls != nil && c.kind == rawCall {
 		w.rawCalls.End(time.Duration(c.began), c.actor.lane, c.op, result)
 	}
 }
@@ -142,7 +131,7 @@ func (w *World) recordCall(c *call, failure *app.Error) {
 // onTxnBegin notes that the running actor has begun a transaction.
 func (w *World) onTxnBegin(start ports.Timestamp) {
 	a := w.sched.running()
-	if a == nil || a.call == nil || a.call.op != "update" {
+	if a == nil || a.call == nil || a.call.kind != updateCall {
 		return
 	}
 	a.call.runs++

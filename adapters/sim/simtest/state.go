@@ -152,8 +152,8 @@ func (st *runState) onCall(c *call) {
 	st.tell(c.actor, c.op)
 	c.actor.told.since = st.w.sim.Allocated()
 	switch over := len(st.w.tasks) == 0; {
-	case st.search == nil, over && (c.op == "timestamp" || c.op == "locks"):
-	case c.kind() == opaqueCall:
+	case st.search == nil, over && c.kind == inspectingCall:
+	case c.isOpaque():
 		st.cannotReduce(fmt.Sprintf("the call %q", c.op))
 	case c.actor.stray && !over:
 		st.cannotReduce("a goroutine that World.Go has not started")

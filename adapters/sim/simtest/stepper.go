@@ -3,7 +3,6 @@ package simtest
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
@@ -155,9 +154,9 @@ func (s *stepper) ownerEnd() ports.Instant {
 		return 0
 	case a.killed():
 		return s.progressed.Add(backoffTime)
-	case !s.inClient(a), a.call.isWatch(), strings.HasPrefix(a.call.op, "raw "), s.waitsForLock(a):
+	case !s.inClient(a), a.call.isWatch(), a.call.kind == rawCall, s.waitsForLock(a):
 		return 0
-	case a.call.kind() == opaqueCall, s.w.faults.network.Interceptor != nil:
+	case a.call.isOpaque(), s.w.faults.network.Interceptor != nil:
 		return s.progressed.Add(backoffTime)
 	}
 	end := s.progressed.Add(maxDelay)

@@ -3,44 +3,11 @@ package simtest
 import (
 	"iter"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/ports"
 )
-
-// callKind says how a reduced search treats a call.
-type callKind uint8
-
-const (
-	// opaqueCall may depend on timestamps, old versions or regions, which a state omits.
-	opaqueCall callKind = iota
-	// plainCall is a step. So is statusCall, which asks about another transaction.
-	plainCall
-	statusCall
-	// snapshotRead has the same result at any time, unless the client calls AwaitStep or a commit is in flight.
-	snapshotRead
-	// finishingCall is a step only if the client calls AwaitStep.
-	finishingCall
-)
-
-func (c *call) kind() callKind {
-	switch c.op {
-	case "get", "batch get", "exists", "scan":
-		return snapshotRead
-	case "commit", "rollback":
-		return finishingCall
-	case "resolve outcome", "abort transaction":
-		return statusCall
-	case "update", "view", "snapshot", "begin", "statement", "flush", "delete range":
-		return plainCall
-	}
-	if c.locks() || strings.HasPrefix(c.op, "raw ") {
-		return plainCall
-	}
-	return opaqueCall
-}
 
 // timeLeft returns the time until the first known deadline of a call, which may be nil, and of the calls around it.
 func (s *stepper) timeLeft(c *call) time.Duration {
@@ -66,7 +33,7 @@ func (c *call) limitsLockWait() bool {
 
 // opensView reports whether the call gets the snapshot of the View around it.
 func (c *call) opensView() bool {
-	return c.op == "snapshot" && c.outer != nil && c.outer.op == "view" && c.outer.runs == 0
+	return c.kind == snapshotCall && c.outer != nil && c.outer.kind == viewCall && c.outer.runs == 0
 }
 
 // begin is called before each task is started.
@@ -109,7 +76,7 @@ func (s *stepper) beforeCall(c *call) {
 		c.client.callers = append(c.client.callers, c.actor)
 	}
 	s.state.onCall(c)
-	merged := c.kind() == finishingCall || c.kind() == snapshotRead && !s.state.committing
+	merged := c.kind == finishingCall || c.kind == snapshotRead && !s.state.committing
 	if c.stepped = !c.opensView() && (!merged || !s.w.mode.mergesReads); c.stepped {
 		s.hold(c.actor, c.op)
 	}

@@ -104,10 +104,10 @@ func (x *exchange) Post(ev ports.Event) {
 
 // reachesCaller reports whether the reply can tell the application more than its call's error does.
 func (x *exchange) reachesCaller() bool {
-	if c := x.call; c.op == "update" || c.kind() == finishingCall {
+	if c := x.call; c.kind == updateCall || c.kind == finishingCall {
 		return x.verb == ports.VerbPessimisticLock // a retry's early locks
 	}
-	return !message.Foreign(x.verb) || x.call.kind() == statusCall
+	return !message.Foreign(x.verb) || x.call.kind == statusCall
 }
 
 // resultOf returns what a reply adds to a history, given the digest of the whole exchange. For a read that is the sum
