@@ -86,6 +86,8 @@ const (
 	SiteClocks      = choose.SiteClocks
 	SiteKill        = choose.SiteKill
 
+	SiteSplitRequest = choose.SiteSplitRequest
+
 	// Sites is the number of sites.
 	Sites = choose.Sites
 )

@@ -94,7 +94,7 @@ var layers = []layer{
 
 	// The parts of the simulated cluster import each other in one direction only. Package sim composes them.
 	{name: "sim/choose", folders: []string{"adapters/sim/choose"}, imports: []string{"textfile"}, library: true},
-	{name: "sim/view", folders: []string{"adapters/sim/view"}, library: true},
+	{name: "sim/view", folders: []string{"adapters/sim/view"}, imports: []string{"tuplecodec"}, library: true},
 	{name: "sim/kernel", folders: []string{"adapters/sim/kernel"}, imports: []string{"ports", "sim/choose", "sim/view"},
 		library: true},
 	{name: "sim/message", folders: []string{"adapters/sim/message"}, imports: []string{"ports", "sim/kernel", "sim/view"},
@@ -127,7 +127,7 @@ var layers = []layer{
 	// simtest registers flags in test binaries, so it is not a library layer.
 	{name: "simtest", folders: []string{"adapters/sim/simtest"},
 		imports: []string{"ports", "core", "app", "sim", "sim/kernel", "sim/message", "sim/mvcc", "sim/network", "sim/view",
-			"textfile"},
+			"textfile", "tuplecodec"},
 		isTestSupport: true},
 	{name: "sim/serve", folders: []string{"adapters/sim/serve"}, imports: []string{"ports", "wire", "sim", "sim/view"},
 		modules: []string{kvproto, grpc}, library: true},

@@ -78,6 +78,9 @@ const (
 	SiteSuspension
 	SiteClocks
 	SiteKill
+	// SiteSplitRequest picks the key of a request at which its region splits, or none. Only package simtest consults it,
+	// and never in a search.
+	SiteSplitRequest
 	numSites
 )
 
@@ -89,7 +92,7 @@ var siteNames = [numSites]string{
 	"request-lost", "reply-lost", "duplicate", "slow", "reset", "dial", "busy", "stale-command",
 	"oracle-gap", "oracle-slow", "stale-pd", "gap-pd", "disturb", "victim", "outage", "split", "workload", "scatter",
 	"merge", "move-peer", "catch-up", "compaction", "keep", "hand-over", "memory-lock", "blank-pd", "buckets", "raw-error",
-	"reorder", "cut-off", "conflict", "stall", "suspension", "clocks", "kill",
+	"reorder", "cut-off", "conflict", "stall", "suspension", "clocks", "kill", "split-request",
 }
 
 // String returns the site's name.

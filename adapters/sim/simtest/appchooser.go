@@ -17,6 +17,8 @@ import (
 type appChooser struct {
 	cluster *sim.Seeded
 	random  *rand.Rand
+	// splits is nil unless the seed splits regions inside requests.
+	splits *splitChooser
 	// classes are the fault classes that the seed has enabled. focused is set if it has only one.
 	classes sim.FaultSet
 	focused bool
@@ -55,6 +57,7 @@ func newAppChooser(seed uint64, fast bool, allowed sim.FaultSet) *appChooser {
 	c := &appChooser{
 		random: rand.New(rand.NewPCG(seed, stream)), strikes: map[opportunity]int{}, biases: map[opportunity]bias{},
 	}
+	c.splits = newSplitChooser(seed, fast, allowed)
 	c.selectClasses(seed, fast, allowed&sim.AppFaults)
 	if c.focused || c.classes != 0 && c.random.IntN(4) == 0 {
 		allowed = 0
@@ -88,6 +91,9 @@ func (c *appChooser) selectClasses(seed uint64, fast bool, allowed sim.FaultSet)
 
 // Choose implements [sim.Chooser].
 func (c *appChooser) Choose(site sim.Site, n int) int {
+	if site == sim.SiteSplitRequest {
+		return c.splits.choose(n)
+	}
 	if site.Faults()&sim.AppFaults == 0 {
 		return c.cluster.Choose(site, n)
 	}
@@ -133,7 +139,11 @@ func (c *appChooser) bias() bias {
 
 // String prints the seed, the rates of the cluster's faults and the application's fault classes.
 func (c *appChooser) String() string {
-	return fmt.Sprint(c.cluster) + formatClasses(c.classes&sim.AppFaults)
+	rates := fmt.Sprint(c.cluster)
+	if c.splits != nil {
+		rates += fmt.Sprintf(" %s=%.4f", sim.SiteSplitRequest, splitAtRequest)
+	}
+	return rates + formatClasses(c.classes&sim.AppFaults)
 }
 
 // stackID returns a hash of the calling goroutine's stack. Only the equality of two results is the same in every build.

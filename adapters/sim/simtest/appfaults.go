@@ -52,7 +52,7 @@ func newAppFaults(w *World, classes sim.FaultSet) *appFaults {
 // attach exposes a new client's requests to faults.
 func (f *appFaults) attach(c *client) {
 	f.network = c.uplink.Network()
-	if f.classes != 0 {
+	if f.classes != 0 || f.w.mode.splitsRequests {
 		c.uplink.OnSend = func(req ports.Request, toLeader bool) network.Delivery { return f.onSend(c, req, toLeader) }
 	}
 }
@@ -155,7 +155,7 @@ func (f *appFaults) countFor(lane string, class sim.Fault, format string, args .
 func (f *appFaults) beforeCall(c *call) {
 	c.client.used = c.client.used || c.actor != f.w.main
 	c.client.watches = c.client.watches || c.isWatch()
-	if f.active() && f.w.chooser.seeded != nil {
+	if (f.active() || f.splitsRequests()) && f.w.chooser.seeded != nil {
 		c.stack = stackID()
 	}
 	f.atBoundary(c, "before", false)
@@ -218,6 +218,9 @@ func (f *appFaults) onSend(sender *client, req ports.Request, toLeader bool) net
 	}
 	if f.maybeConflict(req) {
 		return network.RejectConflict
+	}
+	if c != nil && f.maybeSplit(c, req) { // the other faults are kept for the parts
+		return network.Deliver
 	}
 	if !toLeader && req.Verb().Proposes() { // the store is going to reject it anyway
 		return network.Deliver

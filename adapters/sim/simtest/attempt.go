@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"runtime/debug"
@@ -45,6 +46,11 @@ type Result struct {
 	unordered bool
 	// bubble is the name of the run's synctest bubble in stack traces.
 	bubble string
+	// labels has the profiler labels that name the run. allowedLeaks has the arguments of World.AllowLeaks.
+	labels       context.Context
+	allowedLeaks []string
+	// failedT is set if the run has reported a failure to a testing.T in place of its World.
+	failedT bool
 	// log has the events of a run whose plan asks for a picture. reported is the number of failures among them.
 	log      *view.Log
 	reported int
@@ -137,16 +143,11 @@ func attempt(t *testing.T, cfg sim.Config, p plan, test Test) *Result {
 }
 
 func runInBubble(t *testing.T, cfg sim.Config, p plan, alive *watchdog, test Test) (r *Result) {
-	r = &Result{plan: p}
+	showLabels()
+	r = &Result{plan: p, labels: p.labels(t.Name())}
 	defer func() {
-		// synctest panics if the bubble cannot end because goroutines remain. That is no failure after a kill, since the
-		// process could not stop its goroutines.
-		if stuck := recover(); stuck != nil && r.Counts[sim.FaultKill] == 0 && !r.faultStats.search.ignored {
-			failures := leakedGoroutines(r.bubble, test)
-			if len(failures) == 0 {
-				failures = []Failure{{Kind: "stuck", Text: fmt.Sprint(stuck)}}
-			}
-			r.Failures = append(r.Failures, failures...)
+		if stuck := recover(); stuck != nil { // synctest panics if the bubble cannot end because goroutines remain
+			r.Failures = append(r.Failures, r.leaks(stuck, test)...)
 		}
 	}()
 	synctest.Test(t, func(*testing.T) { r.run(cfg, p, alive, test) })
@@ -177,6 +178,7 @@ func (r *Result) run(cfg sim.Config, p plan, alive *watchdog, test Test) {
 		return
 	}
 	sched := newScheduler(chooser.world, &alive.progress)
+	sched.labels, events.sites.sched = r.labels, sched
 	sched.staggered = p.checked
 	w := newWorld(chooser.world, sched, chooser, p)
 	if p.recorded() {
@@ -184,6 +186,7 @@ func (r *Result) run(cfg sim.Config, p plan, alive *watchdog, test Test) {
 		w.sim.Record(events)
 		defer events.describe(r.Transcript)
 	}
+	defer r.awaitGoroutines(w, goroutinesCreated())
 	r.runTest(w, test)
 	w.cancel()
 	r.replayed = p.transcript != nil
@@ -258,6 +261,7 @@ func (p *plan) newSource(allowed sim.FaultSet) (sim.Chooser, error) {
 	case p.checked:
 		c := newAppChooser(p.seed, p.fast, allowed)
 		p.classes = c.classes
+		p.splitsRequests = c.splits != nil
 		return c, nil
 	}
 	return sim.NewSwarm(p.seed, allowed), nil

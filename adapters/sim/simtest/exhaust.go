@@ -156,7 +156,7 @@ func (s *session) runPass() *Result {
 	for {
 		s.sequences++
 		r := s.runPlan(plan{seed: s.cfg.Seed, exhaustive: every, mode: s.mode})
-		if r.Failed() || s.t.Failed() {
+		if r.Failed() || r.failedT {
 			return r
 		}
 		if !every.Next() || s.mustStopReducing() || s.mustSeparateReads() {

@@ -34,18 +34,18 @@ func callStack() []byte {
 //go:linkname lineage runtime/pprof.runtime_getProfLabel
 func lineage() unsafe.Pointer
 
-// beginLineage gives the calling goroutine, and all that descend from it, a new lineage.
-func beginLineage(task string) unsafe.Pointer {
-	pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels("task", task)))
+// beginLineage gives the calling goroutine, and all that descend from it, a new lineage with the run's labels.
+func beginLineage(labels context.Context, task string) unsafe.Pointer {
+	pprof.SetGoroutineLabels(pprof.WithLabels(labels, pprof.Labels("task", task)))
 	return lineage()
 }
 
 // allStacks returns the stacks of all goroutines, the caller's first.
 func allStacks() string {
-	for size := 1 << 20; ; size *= 4 {
+	for size := 1 << 16; ; size *= 16 {
 		buf := make([]byte, size)
 		if n := runtime.Stack(buf, true); n < size {
-			return string(buf[:n])
+			return withoutLabels(string(buf[:n]))
 		}
 	}
 }

@@ -5,7 +5,12 @@ import (
 	"fmt"
 	"reflect"
 	"runtime"
+	"runtime/metrics"
+	"slices"
 	"strings"
+	"time"
+
+	"github.com/tikvx/tikvx/adapters/sim"
 )
 
 // A synctest bubble can end only when all its goroutines have exited. Package testing/synctest reports that goroutines
@@ -13,8 +18,8 @@ import (
 
 // bubble returns the name of the calling goroutine's bubble in stack traces, or "" if there is none.
 func bubble() string {
-	var buf [128]byte
-	header, _, _ := strings.Cut(string(buf[:runtime.Stack(buf[:], false)]), "]:")
+	var buf [512]byte
+	header, _, _ := strings.Cut(withoutLabels(string(buf[:runtime.Stack(buf[:], false)])), "]:")
 	_, number, found := strings.Cut(header, ", synctest bubble ")
 	if !found {
 		return ""
@@ -22,27 +27,118 @@ func bubble() string {
 	return ", synctest bubble " + number
 }
 
-// leakedGoroutines returns a failure for each call stack at which a bubble's goroutines are still blocked after the
-// test.
-func leakedGoroutines(bubble string, test Test) []Failure {
+// AllowLeaks allows goroutines that the program cannot stop to outlive the run. A goroutine is allowed if the name of a
+// function on its stack, or of the function that started it, contains one of the given texts, such as
+// "cache.(*Cache).evict" or "github.com/ada/cache". Without arguments, all are allowed. Tasks must still end.
+//
+// An allowed goroutine stays blocked, and keeps its memory, until the process exits.
+func (w *World) AllowLeaks(functions ...string) {
+	defer w.sched.publish()
+	w.sched.enter()
+	if len(functions) == 0 {
+		functions = []string{""}
+	}
+	w.allowedLeaks = append(w.allowedLeaks, functions...)
+}
+
+// ignoresLeaks reports whether any goroutine may remain. A killed process could not stop its goroutines.
+func (r *Result) ignoresLeaks() bool {
+	return r.Counts[sim.FaultKill] > 0 || r.faultStats.search.ignored || slices.Contains(r.allowedLeaks, "")
+}
+
+// exitTime is the virtual time that goroutines get to exit after a run. firstExitCheck is the first part of it.
+const exitTime, firstExitCheck = time.Hour, 100 * time.Millisecond
+
+// awaitGoroutines lets time go on after a run, so that a goroutine that sleeps can see its cancelled context. It does
+// so only while goroutines remain, because time also fires the timers that the test has left behind. createdBefore is
+// the result of goroutinesCreated at the start of the run.
+func (r *Result) awaitGoroutines(w *World, createdBefore uint64) {
+	w.sched.waitUntilBlocked()
+	r.allowedLeaks = w.allowedLeaks
+	if r.ignoresLeaks() || w.sched.startedAll(goroutinesCreated()-createdBefore) {
+		return
+	}
+	for waited := time.Duration(0); waited < exitTime; {
+		if !slices.ContainsFunc(goroutinesIn(r.bubble), r.isLeak) {
+			return
+		}
+		step := min(max(waited/2, firstExitCheck), exitTime-waited)
+		time.Sleep(step)
+		waited += step
+		w.sched.waitUntilBlocked()
+		w.sched.progress.Add(1)
+	}
+}
+
+// goroutinesCreated returns the number of goroutines that the process has ever started, or 0 before Go 1.26.
+func goroutinesCreated() uint64 {
+	sample := []metrics.Sample{{Name: "/sched/goroutines-created:goroutines"}}
+	metrics.Read(sample)
+	if sample[0].Value.Kind() != metrics.KindUint64 {
+		return 0
+	}
+	return sample[0].Value.Uint64()
+}
+
+// startedAll reports whether the scheduler's own actors account for the n goroutines that the process has started
+// during the run. This spares such a run the stack traces, which stop the whole process.
+func (s *scheduler) startedAll(n uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return n == uint64(s.nextOrder) && !slices.ContainsFunc(s.actors, func(a *actor) bool { return a.stray })
+}
+
+// blockedGoroutine is a goroutine as a stack trace describes it.
+type blockedGoroutine struct{ state, frames string }
+
+// goroutinesIn returns the goroutines of a bubble, except the world goroutine and those of package synctest.
+func goroutinesIn(bubble string) (list []blockedGoroutine) {
 	if bubble == "" {
 		return nil
 	}
-	testRoot := rootOf(test)
-	var list []Failure
-	seen := map[string]bool{}
 	for stack := range strings.SplitSeq(allStacks(), "\n\n") {
 		header, frames, _ := strings.Cut(stack, "\n")
 		_, state, _ := strings.Cut(header, "[")
 		state, _, inside := strings.Cut(state, bubble+"]")
-		trace := framesOf(frames, testRoot)
-		if !inside || seen[trace] {
+		if inside && !strings.Contains(frames, "testing/synctest.") {
+			state, _, _ = strings.Cut(state, " (durable)")
+			list = append(list, blockedGoroutine{state, frames})
+		}
+	}
+	return list
+}
+
+// isLeak reports whether the test has not allowed a goroutine to remain.
+func (r *Result) isLeak(g blockedGoroutine) bool {
+	for line := range strings.Lines(g.frames) {
+		named := func(function string) bool { return strings.Contains(line, function) }
+		if !strings.HasPrefix(line, "\t") && slices.ContainsFunc(r.allowedLeaks, named) {
+			return false
+		}
+	}
+	return true
+}
+
+// leaks returns a failure for each call stack at which goroutines are still blocked, after synctest has panicked with
+// the value stuck.
+func (r *Result) leaks(stuck any, test Test) (list []Failure) {
+	if r.ignoresLeaks() {
+		return nil
+	}
+	left := goroutinesIn(r.bubble)
+	if len(left) == 0 {
+		return []Failure{{Kind: "stuck", Text: fmt.Sprint(stuck)}}
+	}
+	seen := map[string]bool{}
+	for _, g := range left {
+		trace := framesOf(g.frames, rootOf(test))
+		if !r.isLeak(g) || seen[trace] {
 			continue
 		}
 		seen[trace] = true
-		state, _, _ = strings.Cut(state, " (durable)")
 		list = append(list, Failure{Kind: "stuck", Trace: trace, Text: fmt.Sprintf("a goroutine still waits here (%s) "+
-			"after the test has ended: stop it before the test returns, or make it wait for World.Context", state)})
+			"after the test has ended: stop it before the test returns, or make it wait for World.Context. "+
+			"If the program cannot stop it, call World.AllowLeaks", g.state)})
 	}
 	return list
 }

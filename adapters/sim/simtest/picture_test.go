@@ -13,6 +13,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/tuple"
 )
 
 func readFile(t *testing.T, path string) string {
@@ -123,4 +124,55 @@ func TestTranscriptOfAReleaseIsReadWholeAndReplayed(t *testing.T) {
 	r := Replay(t, messages, tr, failOnLoss)
 	require.Equal(t, "check: a request was lost", r.Failures[0].String())
 	require.True(t, strings.HasSuffix(r.Transcript.String(), "\n"+decisions), "only the comments are new")
+}
+
+func TestTranscriptAndPictureShowTuples(t *testing.T) {
+	rooms := tuple.Of2[string, int](tuple.New("room"))
+	key := rooms.Key("oslo", 900)
+	r := attempt(t, sim.Config{}, plan{draw: true}, func(w *World, db *app.Client) {
+		w.Script("lose-reply verb=Commit")
+		w.NoErr(db.Update(w.Context(), func(ctx context.Context, tx *app.Txn) error {
+			for _, err := range tx.Scan(ctx, app.Within(rooms.Range())) {
+				w.NoErr(err)
+			}
+			return tx.Put(key, []byte("ada"))
+		}))
+		w.NoErr(w.Client("raw").Raw().Put(w.Context(), key, []byte("bob")))
+	})
+	for _, before := range []string{"Commit ", "writes ", "raw put "} {
+		require.Contains(t, r.Transcript.String(), before+tuple.Format(key))
+	}
+	require.NotContains(t, r.Transcript.String(), `\x02`)
+	var page strings.Builder
+	require.NoError(t, r.log.Picture("").WriteHTML(&page))
+	require.Contains(t, page.String(), `"(\"room\", \"oslo\", 900)"`)
+}
+
+func TestFaultsNameTheLineOfTheirCall(t *testing.T) {
+	var at string
+	test := func(w *World, _ *app.Client) {
+		w.Process("ada", func(ctx context.Context, db *app.Client) error {
+			for range 10 {
+				at = here(1)
+				_ = db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return tx.Delete([]byte("k")) })
+			}
+			return nil
+		})
+	}
+	for _, class := range []sim.Fault{
+		sim.FaultReplyLost, sim.FaultBusy, sim.FaultCutOff, sim.FaultConflict, sim.FaultStall, sim.FaultKill,
+	} {
+		r := &Result{}
+		for seed := uint64(0); r.Counts[class] == 0; seed++ {
+			require.Less(t, seed, uint64(100), class)
+			r = attempt(t, sim.Config{Faults: sim.FaultsOf(class)}, plan{seed: seed, draw: true}, test)
+		}
+		require.Regexp(t, "!! "+class.String()+": .*\n# +in the call at "+at+"\n", r.Transcript.String())
+		if class == sim.FaultCutOff {
+			require.Regexp(t, "update fails: .*\n# +in the call at "+at+"\n", r.Transcript.String())
+		}
+		var page strings.Builder
+		require.NoError(t, r.log.Picture("").WriteHTML(&page))
+		require.Contains(t, page.String(), `"detail":"`+at+`"`)
+	}
 }

@@ -53,16 +53,21 @@ func Check(t *testing.T, cfg sim.Config, test Test) {
 func runBothModes(t *testing.T, both session) {
 	t.Helper()
 	both.sometimes, both.file = new(conditions), transcriptFile(t)
-	complete := 0
+	both.parent = t
+	complete, failedT := 0, false
 	for _, name := range []string{"two-phase", "fast"} {
 		t.Run(name, func(t *testing.T) {
 			t.Helper()
+			if failedT { // a failed testing.T shows no further failure, so the seeds would seem to pass
+				t.Skip("the other commit mode has failed the enclosing testing.T")
+			}
 			s := both
 			s.t, s.out, s.settings, s.oneOfBoth = t, t, flags(t), true
 			if name == "fast" {
 				s.fast, s.file = true, transcriptFile(t)
 			}
 			s.run()
+			failedT = s.last != nil && s.last.failedT
 			if !t.Failed() && s.judgesSometimes() {
 				complete++
 			}
@@ -93,6 +98,8 @@ type session struct {
 	cfg  sim.Config
 	file string
 	test Test
+	// parent is the enclosing test of a commit mode's subtest, or nil.
+	parent *testing.T
 	// mode applies to seeded runs. A transcript specifies its own.
 	mode
 	// sometimes collects the conditions of all runs. If oneOfBoth is set, it is shared with the other commit mode.
@@ -134,7 +141,7 @@ func (s *session) search() *Result {
 		switch {
 		case err == nil:
 			r := s.runPlan(replayPlan(transcript))
-			if given || r.Failed() {
+			if given || r.Failed() || r.failedT {
 				return onlyFailed(r)
 			}
 		case given || !errors.Is(err, fs.ErrNotExist):
@@ -147,7 +154,7 @@ func (s *session) search() *Result {
 		first = s.seed
 	}
 	for i := range s.seeds {
-		if r := s.runPlan(plan{seed: first + uint64(i), mode: s.mode}); r.Failed() || s.t.Failed() {
+		if r := s.runPlan(plan{seed: first + uint64(i), mode: s.mode}); r.Failed() || r.failedT {
 			return r
 		}
 	}
@@ -155,7 +162,7 @@ func (s *session) search() *Result {
 }
 
 func onlyFailed(r *Result) *Result {
-	if r.Failed() {
+	if r.Failed() || r.failedT {
 		return r
 	}
 	return nil
@@ -182,6 +189,8 @@ func (s *session) runPlan(p plan) *Result {
 		}
 		return r
 	}
+	t := cmp.Or(s.parent, s.t) // the one that the test's function can refer to
+	failedBefore := t.Failed()
 	var r *Result
 	if s.check {
 		where, differs := "", false
@@ -192,6 +201,7 @@ func (s *session) runPlan(p plan) *Result {
 	} else {
 		r = run()
 	}
+	r.failedT = t.Failed() && !failedBefore
 	s.totals.add(r)
 	if s.sometimes == nil {
 		s.sometimes = new(conditions)

@@ -2,6 +2,7 @@ package simtest
 
 import (
 	"cmp"
+	"context"
 	"runtime"
 	"slices"
 	"strconv"
@@ -42,6 +43,8 @@ type scheduler struct {
 	lastRank atomic.Uint64
 	// onIdle, if set, is called on the world goroutine when nothing more happens at the current instant.
 	onIdle func()
+	// labels has the profiler labels that name the run.
+	labels context.Context
 
 	mu     sync.Mutex
 	actors []*actor
@@ -142,7 +145,7 @@ func (s *scheduler) newLane(name string) string {
 func (s *scheduler) runActor(a *actor, f func() error, ended func(err error, panicked any, stack []byte)) {
 	s.mu.Lock()
 	a.goroutine = goroutineID()
-	s.ancestors[beginLineage(a.name)] = a
+	s.ancestors[beginLineage(s.labels, a.name)] = a
 	if address := goroutineAddress(); address != 0 {
 		s.byAddress[address] = a.goroutine
 	}
@@ -237,6 +240,7 @@ func (s *scheduler) actorOf(id uint64) *actor {
 		a.process = ancestor.process
 	} else {
 		a.orphan = true
+		s.labelOrphan()
 	}
 	s.actors = append(s.actors, a)
 	return a

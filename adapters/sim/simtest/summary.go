@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -13,6 +14,9 @@ type summary struct {
 	story []string
 	txns  view.Transactions
 	raw   view.RawCalls
+	// storySites has the call site of each line of story, as sites has found it.
+	storySites []string
+	sites      callSites
 	// others also receive the events: the log for a picture, and a Config.Trace that is a recorder.
 	others []view.Recorder
 }
@@ -22,6 +26,8 @@ func (s *summary) Brief() bool { return len(s.others) == 0 }
 
 // Record implements [view.Recorder].
 func (s *summary) Record(e view.Event) {
+	site := s.sites.locate(&e)
+	e.Detail = cmp.Or(e.Detail, site)
 	for _, r := range s.others {
 		r.Record(e)
 	}
@@ -31,6 +37,7 @@ func (s *summary) Record(e view.Event) {
 	case view.Fault, view.Cluster, view.Message, view.Hold, view.Failure:
 		line, _, _ := strings.Cut(e.String(), "\n")
 		s.story = append(s.story, line)
+		s.storySites = append(s.storySites, site)
 	default:
 	}
 }
@@ -38,6 +45,7 @@ func (s *summary) Record(e view.Event) {
 // describe sets the comments of a transcript.
 func (s *summary) describe(tr *Transcript) {
 	tr.Story, tr.RawCalls = s.story, s.raw.Lines()
+	tr.callSites = s.storySites
 	for _, t := range s.txns.List() {
 		tr.Transactions = append(tr.Transactions, t.String())
 	}

@@ -10,9 +10,17 @@ import (
 
 // callers returns the current call stack as "file:line" lines, innermost first. It keeps the frames of the test and the
 // application, and omits the client, the simulator, package runtime and testify. The result may be empty.
-func callers() string {
-	pcs := make([]uintptr, 64)
-	frames := runtime.CallersFrames(pcs[:runtime.Callers(2, pcs)])
+func callers() string { return formatCallers(callerPCs(), func(_, _ string) bool { return false }) }
+
+// callerPCs returns the current call stack, which is much cheaper than formatting it.
+func callerPCs() []uintptr {
+	var pcs [64]uintptr
+	return slices.Clone(pcs[:runtime.Callers(2, pcs[:])])
+}
+
+// formatCallers formats a call stack like callers, and also omits the frames for which omit returns true.
+func formatCallers(pcs []uintptr, omit func(function, file string) bool) string {
+	frames := runtime.CallersFrames(pcs)
 	var lines []string
 	for more := true; more; {
 		var f runtime.Frame
@@ -20,7 +28,9 @@ func callers() string {
 		if f.File == "" || strings.HasPrefix(f.Function, "runtime.") || strings.Contains(f.Function, "stretchr/testify/") {
 			continue
 		}
-		lines = append(lines, f.File+":"+strconv.Itoa(f.Line))
+		if !omit(f.Function, f.File) {
+			lines = append(lines, f.File+":"+strconv.Itoa(f.Line))
+		}
 	}
 	return userFrames(lines)
 }
@@ -30,11 +40,12 @@ func callers() string {
 func userFrames(trace []string) string {
 	_, self, _, _ := runtime.Caller(0)
 	module := strings.TrimSuffix(self, "adapters/sim/simtest/trace.go")
+	folders := []string{"adapters", "app", "core", "internal"}
 	var kept []string
 	for _, line := range trace {
 		path, ours := strings.CutPrefix(line, module)
 		folder, _, _ := strings.Cut(path, "/")
-		ours = ours && slices.Contains([]string{"adapters", "app", "core"}, folder) && !strings.Contains(line, "_test.go:")
+		ours = ours && slices.Contains(folders, folder) && !strings.Contains(line, "_test.go:")
 		if !ours && !strings.Contains(line, "runtime/asm_") {
 			kept = append(kept, line)
 		}

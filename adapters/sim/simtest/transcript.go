@@ -11,6 +11,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/internal/textfile"
+	"github.com/tikvx/tikvx/internal/tuplecodec"
 )
 
 // Transcript reproduces a run. It holds the run's seed, every injected fault, and every delay above the minimum. Its
@@ -18,8 +19,9 @@ import (
 //
 // The text consists of a line "seed 0x…", a line "commits fast" if the clients had [app.FastCommits], a line "order
 // varied" or another for each setting of a search, a line "classes …" with the fault classes that [Check] has enabled,
-// one line per decision site in the format of [sim.Decisions], and comments that begin with #. Seed is the seed of the
-// original run. The clients' own random numbers still come from it.
+// a line "requests split" if it could split regions inside requests, one line per decision site in the format of
+// [sim.Decisions], and comments that begin with #. The comments show tuple keys as tuples, and the line of each call
+// that a fault has struck. Seed is the seed of the original run. The clients' own random numbers still come from it.
 type Transcript struct {
 	Seed uint64
 	// Failure is the run's first failure, or empty if the run passed.
@@ -34,6 +36,8 @@ type Transcript struct {
 
 	mode
 	made []decision
+	// callSites has, for each line of Story, the "file:line" of the call that it is about, or "".
+	callSites []string
 }
 
 // mode holds the settings of a run that a replay must repeat.
@@ -55,6 +59,8 @@ type mode struct {
 	// and classes replaces Config.Faults.
 	checked bool
 	classes sim.FaultSet
+	// splitsRequests offers a split of the region inside each request of a call.
+	splitsRequests bool
 }
 
 // classesWord begins the line that lists the fault classes of a checked run.
@@ -95,6 +101,7 @@ func (m *mode) switches() []modeSwitch {
 		{"commits fast", &m.fast}, {"order varied", &m.reorders}, {"steps ordered", &m.steps},
 		{"orders reduced", &m.reduced}, {"reads merged", &m.mergesReads}, {"tasks held early", &m.holdsEarly},
 		{"kills offered", &m.kills}, {"faults at requests", &m.atRequests}, {"faults until the end", &m.outlasts},
+		{"requests split", &m.splitsRequests},
 	}
 }
 
@@ -159,15 +166,15 @@ func (tr *Transcript) String() string {
 	var b strings.Builder
 	if tr.Failure.Text != "" {
 		for line := range strings.Lines(tr.Failure.brief()) {
-			writeComments(&b, strings.TrimSpace(line))
+			writeComments(&b, nil, strings.TrimSpace(line))
 		}
 		b.WriteString("#\n")
 	}
-	writeComments(&b, tr.Story...)
+	writeComments(&b, tr.callSites, tr.Story...)
 	for _, lines := range [][]string{tr.Transactions, tr.RawCalls} {
 		if len(lines) > 0 {
 			b.WriteString("#\n")
-			writeComments(&b, lines...)
+			writeComments(&b, nil, lines...)
 		}
 	}
 	fmt.Fprintf(&b, "seed %#x\n", tr.Seed)
@@ -184,14 +191,18 @@ func (tr *Transcript) String() string {
 }
 
 // writeComments writes up to maxStoryLines comments. It replaces line breaks, such as one in a task's name, because the
-// rest of the line would be read as decisions.
-func writeComments(b *strings.Builder, lines ...string) {
+// rest of the line would be read as decisions. It shows tuple keys as tuples, and a call site below its line.
+func writeComments(b *strings.Builder, callSites []string, lines ...string) {
 	for i, line := range lines {
 		if i == maxStoryLines {
 			fmt.Fprintf(b, "# … and %d more\n", len(lines)-i)
 			break
 		}
+		line = tuplecodec.ReplaceQuoted(line)
 		fmt.Fprintf(b, "# %s\n", strings.ReplaceAll(strings.ReplaceAll(line, "\n", " "), "\r", " "))
+		if i < len(callSites) && callSites[i] != "" {
+			fmt.Fprintf(b, "#                   in the call at %s\n", callSites[i])
+		}
 	}
 }
 

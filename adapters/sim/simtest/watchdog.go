@@ -57,13 +57,18 @@ func watchWith(timeout time.Duration, test Test, onHang func(stalled time.Durati
 			}
 			stalled, stacks := time.Since(began), allStacks()
 			waiter, idle := d.mutexWaiter(stacks)
+			text := heldMutexText
+			if waiter == "" {
+				waiter, idle = d.outsideWaiter(stacks)
+				text = outsideWaitText
+			}
 			deadlocked++
 			if waiter == "" || !idle {
 				deadlocked = 0
 			}
 			switch {
 			case deadlocked == deadlockChecks || waiter != "" && stalled >= timeout:
-				d.deadlock <- Failure{Kind: "stuck", Text: heldMutexText, Trace: framesOf(waiter, rootOf(test))}
+				d.deadlock <- Failure{Kind: "stuck", Text: text, Trace: framesOf(waiter, rootOf(test))}
 				return
 			case stalled >= timeout:
 				onHang(stalled, stacks)

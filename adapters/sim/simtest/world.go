@@ -73,6 +73,8 @@ type World struct {
 	lateGo       string
 	// scripts has, for each script line, the stack of the call that added it.
 	scripts []string
+	// allowedLeaks has the arguments of AllowLeaks.
+	allowedLeaks []string
 }
 
 func newWorld(w *sim.World, sched *scheduler, chooser *runChooser, p plan) *World {

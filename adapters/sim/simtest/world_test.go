@@ -116,6 +116,58 @@ func TestLeakedGoroutineIsReported(t *testing.T) {
 	require.Equal(t, started, filepath.Base(trace[len(trace)-1]))
 }
 
+func TestSleepingLoopIsNoLeak(t *testing.T) {
+	for _, period := range []time.Duration{time.Second, 12 * time.Second, time.Hour} {
+		for _, fails := range []bool{false, true} {
+			r := Try(t, sim.Config{}, 1, func(w *World, db *app.Client) {
+				ctx := w.Context()
+				go func() {
+					for ctx.Err() == nil {
+						_ = write(ctx, db, "heartbeat")
+						time.Sleep(period)
+					}
+				}()
+				time.Sleep(100 * time.Millisecond)
+				require.False(w, fails)
+			})
+			require.Equal(t, fails, r.Failed())
+			require.NotContains(t, fmt.Sprint(r.Failures), "stuck")
+		}
+	}
+}
+
+func TestTimeGoesOnOnlyWhileGoroutinesRemain(t *testing.T) {
+	for want, start := range map[time.Duration]func(*World){
+		0:               func(*World) {},
+		time.Nanosecond: func(w *World) { go func() { <-w.Context().Done() }() },
+		time.Microsecond: func(w *World) {
+			w.AllowLeaks("waitForEver")
+			go func() { _ = waitForEver() }()
+		},
+		time.Minute: func(*World) { go func() { <-time.Tick(time.Minute) }() },
+	} {
+		r := Try(t, sim.Config{}, 1, func(w *World, _ *app.Client) {
+			start(w)
+			time.AfterFunc(want*3/2+50*time.Millisecond, func() { t.Errorf("time went on long after %v", want) })
+		})
+		require.Empty(t, r.Failures)
+	}
+}
+
+func TestAllowedLeaksFailNoRun(t *testing.T) {
+	for functions, leaks := range map[string]int{"": 0, "other waitForEver": 0, "simtest.startWaiter": 1, "other": 2} {
+		r := Try(t, sim.Config{}, 1, func(w *World, _ *app.Client) {
+			w.AllowLeaks(strings.Fields(functions)...)
+			startWaiter()
+			go func() { _ = waitForEver() }()
+		})
+		require.Len(t, r.Failures, leaks, functions)
+	}
+}
+
+//go:noinline
+func startWaiter() { go func() { _ = waitForEver() }() }
+
 var waiting = here(2)
 
 func waitForEver() error { select {} }

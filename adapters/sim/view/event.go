@@ -99,7 +99,8 @@ type Event struct {
 	// State is the state that begins with a [Cluster] event for Store, or with a [Hold] event for Task: "crashed", "hung",
 	// "overloaded", "held" or "running".
 	State string `json:"state,omitempty"`
-	// Text describes the event. Detail lists the fields of a message, one per line, or has a failure's call stack.
+	// Text describes the event. Detail lists the fields of a message, one per line, or has a failure's call stack, or
+	// the file and line of the call that a fault has struck.
 	Text   string `json:"text,omitempty"`
 	Detail string `json:"detail,omitempty"`
 	// Cycle is set in a [Failure] event if the transactions have no serial order. The First of each element is the Then of

@@ -53,6 +53,9 @@ function buildModel() {
   const open = new Map(); // the event with which each lane's outage or hold began
   events.forEach((e, index) => {
     Object.assign(e, {index, sender: senderOf(e), server: serverOf(e)});
+    for (const part of [e, ...e.cycle || []]) {
+      for (const field of ["text", "error", "detail"]) part[field] = withTuples(part[field]);
+    }
     const ofRequest = e.request && e.sender && e.server && !e.requested;
     e.item = ofRequest ? addToRequest(e) : addItem({type: "event", first: e});
     if (e.requested) return e.merged = true; // it is no fault, and the change in the cluster has its own row
@@ -71,6 +74,7 @@ function buildModel() {
   for (const t of run.transactions) {
     const item = addItem({...t, type: "txn", first: events[t.first], last: events[t.last], sender: senderOf(t)});
     item.met = [];
+    item.error = withTuples(t.error);
     txnByStart.set(t.txn, item);
     txnByFirst.set(t.first, item);
     txnByLast.set(t.last, item);
@@ -115,6 +119,55 @@ function suspects(list) {
   return [...list.filter(isUnknown), ...list.filter(t => !isUnknown(t) && t.met.length > 0)];
 }
 
+// ---- Keys
+
+const tuples = new Map(Object.entries(run.tuples || {})); // the text of each quoted key that is a tuple
+const keyText = key => tuples.get(quote(key)) ?? quote(key);
+const withTuples = text => text?.replace(/"(?:[^"\\\n]|\\.)*"/g, quoted => tuples.get(quoted) ?? quoted);
+
+// forks maps the text of each key of the run to the positions at which it first differs from another key.
+const forks = new Map();
+
+function findForks() {
+  const keysOf = e => [e.keys || [], e.ranges || [], [...e.reads || [], ...e.writes || []].map(p => p.key)].flat(2);
+  const texts = [...new Set(events.flatMap(keysOf))].map(keyText).sort();
+  for (const list of [texts, [...texts].reverse()]) {
+    let previous = "", positions = [];
+    for (const text of list) {
+      let at = 0;
+      while (at < text.length && text[at] === previous[at]) at++;
+      positions = [...positions.filter(position => position < at), at];
+      forks.set(text, [...forks.get(text) || [], ...positions]);
+      previous = text;
+    }
+  }
+}
+
+// shortKey shortens the text of a key towards n characters. It keeps the start, the end and the characters around each
+// fork, so different keys stay different. The parts that the key shares with others go first.
+function shortKey(key, n) {
+  const text = keyText(key), before = 4, after = 8;
+  if (text.length <= n) return text;
+  let excess = text.length - n, short = "", from = 0, last = 0;
+  for (const at of [...forks.get(text) || [], text.length - before].sort((a, b) => a - b)) {
+    const end = at - before, start = Math.max(last + after, end - excess - 1);
+    if (end - start > 1) {
+      short += text.slice(from, start) + "…";
+      excess -= end - start - 1;
+      from = end;
+    }
+    last = at;
+  }
+  return short + text.slice(from);
+}
+
+// pairText shortens a key and its value towards n characters.
+function pairText(p, absent, n = Infinity) {
+  const rest = p.absent ? " " + absent : "=" + quote(p.value), least = Math.min(rest.length, 10);
+  const key = shortKey(p.key, n - least);
+  return key + clip(rest, Math.max(n - key.length, least));
+}
+
 // ---- Texts
 
 const quote = text => `"${text ?? ""}"`;
@@ -124,10 +177,10 @@ const count = (n, noun) => `${n.toLocaleString("en")} ${noun}${n === 1 ? "" : "s
 const time = e => run.untimed ? "" : (e.at / 1e9).toFixed(6);
 const duration = ns => ns >= 1e9 ? `${+(ns / 1e9).toFixed(2)} s` : `${+(ns / 1e6).toFixed(ns < 1e7 ? 2 : 0)} ms`;
 const abridge = (words, n) => words.slice(0, n).join(" ") + (words.length > n ? ` +${words.length - n}` : "");
-const pairText = (p, absent) => quote(p.key) + (p.absent ? " " + absent : "=" + quote(p.value));
-const readTexts = list => (list || []).map(p => pairText(p, "absent"));
-const writeTexts = list => (list || []).map(p => pairText(p, "deleted"));
-const rangeTexts = list => (list || []).map(([start, end]) => `[${quote(start)}, ${quote(end)})`);
+const readTexts = (list, n) => (list || []).map(p => pairText(p, "absent", n));
+const writeTexts = (list, n) => (list || []).map(p => pairText(p, "deleted", n));
+const rangeTexts = (list, n = Infinity) => (list || []).map(r => `[${r.map(key => shortKey(key, n / 2)).join(", ")})`);
+const siteText = e => e.kind === "fault" && e.detail ? " at " + e.detail : "";
 const outcomeText = t => t.outcome + (t.told && t.told !== t.outcome ? ", reported as " + t.told : "");
 
 const stepText = step => `${step.first.name} precedes ${step.then.name}, which ${step.text}`;
@@ -147,8 +200,8 @@ function requestTone(r) {
 
 // subjectText returns the keys of a request, with their values if it writes.
 function subjectText(e) {
-  if (e.writes) return abridge(writeTexts(e.writes).map(w => clip(w, 40)), 3);
-  return abridge([...(e.keys || []).map(quote), ...rangeTexts(e.ranges)].map(w => clip(w, 40)), 3);
+  if (e.writes) return abridge(writeTexts(e.writes, 40), 3);
+  return abridge([...(e.keys || []).map(key => shortKey(key, 40)), ...rangeTexts(e.ranges, 60)], 3);
 }
 
 // resultText returns the data that a request has read.
@@ -157,12 +210,12 @@ function resultText(r) {
   if (e?.kind !== "reply" || e.error) return "";
   if (e.pd) return e.txn || (e.text || "").replace(/^PD: /, "");
   if (!e.reads) return r.first.ranges && requestTone(r) === "read" ? "nothing" : "";
-  if (e.reads.length > 1 || r.first.ranges) return abridge(readTexts(e.reads).map(w => clip(w, 32)), 3);
+  if (e.reads.length > 1 || r.first.ranges) return abridge(readTexts(e.reads, 32), 3);
   return e.reads[0].absent ? "absent" : clip(quote(e.reads[0].value), 40);
 }
 
 // errorText replaces the start timestamp of a lock's owner with the name of that transaction.
-const errorText = text => text?.replace(/(?<=" by )\d+\.\d+/g, start => txnByStart.get(start)?.name ?? start);
+const errorText = text => text?.replace(/(?<=[")] by )\d+\.\d+/g, start => txnByStart.get(start)?.name ?? start);
 
 function faultText(e) {
   if (!e.request) return e.text || e.fault;
@@ -181,7 +234,8 @@ function readFilter() {
 }
 
 function touchesKey(e, key) {
-  return e.keys?.some(k => k.includes(key)) || e.reads?.some(p => p.key.includes(key)) ||
+  const matches = k => k.includes(key) || tuples.get(quote(k))?.includes(key);
+  return e.keys?.some(matches) || e.reads?.some(p => matches(p.key)) ||
     e.ranges?.some(([start, end]) => start <= key && (end === "" || key < end));
 }
 
@@ -513,9 +567,10 @@ function card(tone, heading, aside, body, item, e) {
 }
 
 function txnCard(t) {
-  const lines = [["scans  ", rangeTexts(t.scans)], ["reads  ", readTexts(t.reads)], ["writes ", writeTexts(t.writes)]]
+  const lines = [["scans  ", rangeTexts(t.scans, 60)], ["reads  ", readTexts(t.reads, 60)],
+    ["writes ", writeTexts(t.writes, 60)]]
     .flatMap(([verb, words]) => words.slice(0, 4).map((word, i) =>
-      (i ? "       " : verb) + clip(word, 60) + (i === 3 && words.length > 4 ? " …" : "")));
+      (i ? "       " : verb) + word + (i === 3 && words.length > 4 ? " …" : "")));
   const met = [...new Set(t.met.map(metText))], cause = causesOf(t).find(e => e.y !== undefined) ?? t.first;
   const node = card(outcomeTone(t), `${t.name} · ${t.sender.name}`, outcomeText(t), lines.join("\n"), t, cause);
   if (met.length > 0) {
@@ -528,7 +583,7 @@ function txnCard(t) {
 // metText describes a fault that a transaction has met.
 function metText(e) {
   if (e.kind === "hold") return firstLine(e.text);
-  return e.kind === "fault" ? `${e.fault} on its ${e.verb}` : `${e.verb} ${e.kind}: ${e.error}`;
+  return e.kind === "fault" ? `${e.fault} on its ${e.verb}${siteText(e)}` : `${e.verb} ${e.kind}: ${e.error}`;
 }
 
 function stepCard(step) {
@@ -538,7 +593,7 @@ function stepCard(step) {
 
 function faultCard(e) {
   if (e.kind === "hold") return card("warn", "reordering", time(e), e.text, e.item, e);
-  return card("bad", e.fault || "fault", time(e), e.request || e.text ? faultText(e) : "", e.item, e);
+  return card("bad", (e.fault || "fault") + siteText(e), time(e), e.request || e.text ? faultText(e) : "", e.item, e);
 }
 
 // section returns a heading and the cards of the first entries of a list.
@@ -682,6 +737,7 @@ function listen() {
 
 function start() {
   buildModel();
+  findForks();
   $("title").textContent = run.title;
   $("caption").textContent = $("caption").title = run.caption || "";
   Object.assign($("verdict"), {hidden: failures.length === 0, className: "bad", textContent: "failed"});

@@ -63,8 +63,9 @@ func (p *Picture) WriteHTML(w io.Writer) error {
 	// The encoder escapes "<", so no text can end the element.
 	if err := json.NewEncoder(b).Encode(struct {
 		*Picture
-		Transactions []Transaction `json:"transactions"`
-	}{p, txns.List()}); err != nil {
+		Transactions []Transaction     `json:"transactions"`
+		Tuples       map[string]string `json:"tuples,omitempty"`
+	}{p, txns.List(), tuplesOf(p.Events)}); err != nil {
 		return err
 	}
 	fmt.Fprintf(b, "</script>\n<script>%s</script>\n</html>\n", script)

@@ -1,0 +1,39 @@
+package simtest
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+const outsideWaitText = "a goroutine waits here for a channel or a WaitGroup from outside the run, such as a " +
+	"package's variable. Virtual time stands still during such a wait, so no call of the client can end.\n" +
+	"Make the channel or the WaitGroup inside the test's function, anew for each run."
+
+// outsideWaiter is like mutexWaiter for a goroutine that waits for a channel or a WaitGroup that does not belong to
+// the bubble. A goroutine outside that sleeps or waits for I/O may yet end the wait, and is not idle.
+func (d *watchdog) outsideWaiter(stacks string) (waiter string, idle bool) {
+	bubble := d.bubble.Load()
+	if bubble == nil {
+		return "", false
+	}
+	idle = true
+	for stack := range strings.SplitSeq(stacks, "\n\n") {
+		header, frames, _ := strings.Cut(stack, "\n")
+		_, state, _ := strings.Cut(header, "[")
+		is := func(states ...string) bool {
+			return slices.ContainsFunc(states, func(s string) bool { return strings.HasPrefix(state, s) })
+		}
+		switch {
+		case strings.Contains(frames, "simtest.watchWith"), strings.HasPrefix(frames, "os/signal."):
+		case !strings.Contains(state, *bubble+"]"):
+			idle = idle && !is("runn", "syscall", "sleep", "IO wait")
+		case strings.Contains(state, "(durable)"), is("sync.Mutex.", "sync.RWMutex."):
+		case is("chan ", "select", "sync.WaitGroup."):
+			waiter = cmp.Or(waiter, frames)
+		default:
+			return "", false
+		}
+	}
+	return waiter, idle
+}
