@@ -7,6 +7,7 @@ import (
 	"log/slog"
 
 	"github.com/tikvx/tikvx/app/drive"
+	"github.com/tikvx/tikvx/app/internal/search"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/read"
 	"github.com/tikvx/tikvx/core/sm"
@@ -41,6 +42,14 @@ func (a Access) OnClose(f func()) (stop func()) { return a.snapshot.client.close
 // AwaitStep blocks until a search of all orders lets the caller take the named step. Call it during the caller's turn,
 // before an action that other tasks can observe but that is no call of the client.
 func (a Access) AwaitStep(name string) { a.snapshot.client.awaitStep(name) }
+
+// Search returns the hooks of a search of all orders. Outside such a search they do nothing.
+func (a Access) Search() search.Hooks {
+	if p := a.snapshot.client.settings.pacer; p != nil {
+		return p
+	}
+	return search.None()
+}
 
 // TS returns the snapshot's timestamp.
 func (a Access) TS() ports.Timestamp { return a.snapshot.ts }

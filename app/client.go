@@ -148,7 +148,11 @@ func (c *Client) Timestamp(ctx context.Context) (_ ports.Timestamp, err error) {
 	if err := c.checkCall(ctx, op, anyKeys); err != nil {
 		return 0, err
 	}
-	return c.timestamp(ctx, op, c.deadline(ctx))
+	ts, err := c.timestamp(ctx, op, c.deadline(ctx))
+	if p := c.settings.pacer; p != nil && err == nil {
+		p.OnTimestamp(ts)
+	}
+	return ts, err
 }
 
 func (c *Client) timestamp(ctx context.Context, op string, deadline ports.Instant) (ports.Timestamp, error) {

@@ -3,12 +3,14 @@ package app
 import (
 	"iter"
 
+	"github.com/tikvx/tikvx/app/internal/search"
 	"github.com/tikvx/tikvx/ports"
 )
 
 // pacer is a record.Witness that also orders the steps of a client's callers, as the search of package simtest does. It
 // learns what call hooks cannot show: the steps inside a call, and the timestamps on which later calls depend.
 type pacer interface {
+	search.Hooks
 	// AwaitStep blocks until the caller may take a step whose result depends on the steps of others.
 	AwaitStep(name string)
 	// OnOpen reports a new snapshot, or with a status a new transaction. A locking transaction takes locks before its
@@ -17,12 +19,14 @@ type pacer interface {
 	// OnDeadline reports the deadline of an Update or a lock wait, which its context need not have.
 	OnDeadline(ports.Instant)
 	// OnWrites reports the writes of a transaction that is about to commit, if it can conflict only on their keys.
-	// validates is set if it checks its reads after the prewrite.
+	// validates is set if it checks its reads or its commit timestamp after the prewrite.
 	OnWrites(startTS ports.Timestamp, validates bool, writes iter.Seq2[[]byte, []byte])
 	// OnCommitTS reports that the caller gets a commit timestamp.
 	OnCommitTS(ts ports.Timestamp)
-	// OnTimestampUse reports that the caller may depend on other timestamps. It is called on any goroutine.
-	OnTimestampUse(feature string)
+	// OnTimestamp reports the result of [Client.Timestamp].
+	OnTimestamp(ts ports.Timestamp)
+	// OnCommitBounds reports that n functions bound the timestamp of the caller's commit.
+	OnCommitBounds(n int)
 }
 
 func (c *Client) awaitStep(name string) {
@@ -58,11 +62,14 @@ func (t *Txn) awaitCommitStep() {
 	if p == nil || t.Finished() || t.ReadOnly() {
 		return
 	}
-	if t.commitOpts.causal || t.commitOpts.checkTS != nil || t.engine.bounded() {
+	if t.commitOpts.causal || t.commitOpts.checkTS != nil || t.engine != nil && t.engine.validUntil != nil {
 		p.OnTimestampUse("an option for the commit timestamp")
 	}
+	if t.engine.bounded() && t.engine.validUntil == nil {
+		p.OnCommitBounds(len(t.engine.alsoValidUntil))
+	}
 	if !t.isLocking() && t.checks.empty() {
-		p.OnWrites(t.startTS, t.isSerializable(), func(yield func(key, value []byte) bool) {
+		p.OnWrites(t.startTS, t.isSerializable() || t.engine.bounded(), func(yield func(key, value []byte) bool) {
 			for w := range t.Writes() {
 				if !yield(w.Key, w.Value) {
 					return

@@ -57,7 +57,7 @@ func awaitLease(ctx context.Context, db *app.Client, key []byte, opts []Option, 
 		c.metFlashback = c.metFlashback || isFlashback(err) && !isFlashback(last)
 		last = err
 		c.report(ctx, err)
-		sleep(ctx, db, backoff(polls, c.lastSeen))
+		sleep(ctx, db, backoff(polls, searchOf(db).JitterSeed(c.lastSeen)))
 	}
 }
 
@@ -79,6 +79,7 @@ func TryAcquire(ctx context.Context, db *app.Client, key []byte, opts ...Option)
 	if err != nil {
 		return nil, err
 	}
+	defer searchOf(db).BeginOperation(ctx, "acquisition")()
 	defer c.cleanUp()
 	switch record, err := c.liveRecord(ctx); {
 	case err != nil:

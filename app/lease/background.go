@@ -32,6 +32,7 @@ func inBackground(db *app.Client, timeout time.Duration, fn func(context.Context
 	spawn(db, func() {
 		defer stop()
 		defer cancel()
+		defer searchOf(db).BeginOperation(ctx, "cleanup")()
 		fn(ctx)
 	})
 }

@@ -69,6 +69,7 @@ func newCampaign(ctx context.Context, db *app.Client, key []byte, opts []Option)
 
 // poll reads the record, and tries to acquire the lease if it is free.
 func (c *campaign) poll(ctx context.Context) (*Lease, error) {
+	defer searchOf(c.db).BeginOperation(ctx, "acquisition")()
 	defer c.log.Pending(ctx, campaignFails, c.failure)()
 	readCtx, cancelRead := context.WithTimeout(ctx, acquisitionTimeout(c.ttl))
 	defer cancelRead()
@@ -175,7 +176,7 @@ func (c *campaign) attempt(ctx context.Context) (*Lease, error) {
 			return err // nil if the lease is held: an error would make metrics count each poll as a failed call
 		}
 		written = &Holder{Key: c.key, Value: c.value, Token: start, Expires: later(start, c.ttl)}
-		return tx.Put(c.key, written.encode())
+		return tx.Put(c.key, announce(c.db, written))
 	}, app.ReportCommit(&commit))
 	switch {
 	case err == nil && written == nil:

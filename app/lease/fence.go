@@ -29,6 +29,7 @@ func (l *Lease) Update(ctx context.Context, fn func(context.Context, *app.Txn) e
 		return misuse(op, "function", "nil")
 	}
 	awaitTurn(l.db)
+	searchOf(l.db).OnLeaseUse(l.token)
 	if err := l.cause(); err != nil {
 		return err
 	}
@@ -39,10 +40,11 @@ func (l *Lease) Update(ctx context.Context, fn func(context.Context, *app.Txn) e
 		return l.grant(c, at)
 	})
 	err := l.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
-		if tx.StartTS() < l.acquired { // it could read, or with CausalConsistency commit, under an earlier holder
+		start := l.fencedStart(tx)
+		if start < l.acquired { // it could read, or with CausalConsistency commit, under an earlier holder
 			return misuse(op, "StartAt", "before the lease was acquired")
 		}
-		if err := l.checkLive(tx.StartTS()); err != nil {
+		if err := l.checkLive(start); err != nil {
 			return err
 		}
 		if err := fn(ctx, tx); err != nil {

@@ -59,10 +59,11 @@ func ListRange(ctx context.Context, s *app.Snapshot, r app.KeyRange) iter.Seq2[H
 
 // checkSnapshot rejects a nil snapshot, and one at MaxTimestamp, at which every record would count as expired.
 func checkSnapshot(op string, s *app.Snapshot) error {
-	switch {
-	case s == nil:
+	if s == nil {
 		return misuse(op, "snapshot", "nil")
-	case s.TS() == ports.MaxTimestamp:
+	}
+	searchOf(app.AccessOf(s).Client()).OnTimestampUse("the Holder of a lease")
+	if s.TS() == ports.MaxTimestamp {
 		return misuse(op, "snapshot", "every lease has expired at MaxTimestamp")
 	}
 	return nil
@@ -81,6 +82,7 @@ func PruneRange(ctx context.Context, db *app.Client, r app.KeyRange) (int, error
 	if err := checkCall(ctx, "prune leases", db); err != nil {
 		return 0, err
 	}
+	defer searchOf(db).BeginOperation(ctx, "pruning")()
 	s, err := db.Snapshot(ctx)
 	if err != nil {
 		return 0, err

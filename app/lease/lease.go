@@ -49,6 +49,7 @@ func hold(db *app.Client, record *Holder, ttl time.Duration, acquired ports.Time
 		timer: time.NewTimer(time.Until(began.Add(localLifetime(ttl)))), renewing: make(chan struct{}),
 		expires: record.Expires, calls: map[*call]struct{}{}, log: retrylog.Loop{Logger: accessOf(db).Logger()},
 	}
+	searchOf(db).OnLeaseUse(l.token)
 	l.ctx, l.cancel = context.WithCancelCause(context.Background())
 	stop := accessOf(db).OnClose(func() { l.end(lostByClose()) })
 	spawn(db, func() {
@@ -66,7 +67,10 @@ func (l *Lease) Context() context.Context { return l.ctx }
 
 // Token returns the fencing token: the start timestamp of the acquisition, which is greater than the token of every
 // earlier holder of the key. Another system can fence writes by rejecting tokens below the highest that it has seen.
-func (l *Lease) Token() ports.Timestamp { return l.token }
+func (l *Lease) Token() ports.Timestamp {
+	searchOf(l.db).OnTimestampUse("Lease.Token")
+	return l.token
+}
 
 // Release ends the lease, and deletes its record, so that a successor need not wait for the expiry. It leaves the
 // record of another holder alone. If a transaction of [Lease.Update] may still commit, Release first waits until that
@@ -80,6 +84,8 @@ func (l *Lease) Release(ctx context.Context) error {
 	}
 	awaitTurn(l.db)
 	accessOf(l.db).AwaitStep("release")
+	defer searchOf(l.db).ContinueOperation()()
+	searchOf(l.db).OnLeaseUse(l.token)
 	l.end(ErrReleased)
 	if errors.Is(context.Cause(ctx), l.cause()) {
 		deadline, limited := ctx.Deadline()

@@ -17,7 +17,7 @@ func (l *Lease) keepRenewing(began time.Time) {
 	seed, took := l.token, time.Since(began)
 	for {
 		// The sleep comes first: before it, this goroutine races with the holder, which may release the lease at once.
-		sleep(l.ctx, l.db, jitter(renewalInterval(l.ttl), seed)-took)
+		sleep(l.ctx, l.db, jitter(renewalInterval(l.ttl), searchOf(l.db).JitterSeed(seed))-took)
 		if l.cause() != nil {
 			return
 		}
@@ -43,7 +43,7 @@ func (l *Lease) renewWithRetries(seed ports.Timestamp, last time.Duration) (port
 		if l.cause() == nil {
 			l.log.Failed(l.ctx, renewalFails, err, "token", uint64(l.token))
 		}
-		sleep(l.ctx, l.db, min(backoff(failures, seed), l.ttl/24))
+		sleep(l.ctx, l.db, min(backoff(failures, searchOf(l.db).JitterSeed(seed)), l.ttl/24))
 	}
 	return 0, 0
 }
@@ -51,6 +51,7 @@ func (l *Lease) renewWithRetries(seed ports.Timestamp, last time.Duration) (port
 // renew extends the record in one transaction, and returns the new expiry. The commit timestamp must not exceed the
 // stored expiry: a late commit would revive a token that readers have seen expired.
 func (l *Lease) renew(timeout time.Duration) (expires ports.Timestamp, err error) {
+	defer searchOf(l.db).BeginOperation(l.ctx, "renewal")()
 	ctx, cancel := context.WithTimeout(l.ctx, timeout)
 	defer cancel()
 	var stored ports.Timestamp
@@ -70,7 +71,7 @@ func (l *Lease) renew(timeout time.Duration) (expires ports.Timestamp, err error
 		}
 		stored, expires = record.Expires, later(tx.StartTS(), l.ttl)
 		next := Holder{Value: l.value, Token: l.token, Expires: expires}
-		return tx.Put(l.key, next.encode())
+		return tx.Put(l.key, announce(l.db, &next))
 	}, bound)
 	return expires, err
 }

@@ -66,6 +66,7 @@ func (s *KVStore) Begin(opts ...TxnOption) (*KVTxn, error) {
 	if o.startTS != nil {
 		return transaction.Begin(s.client, *o.startTS), nil
 	}
+	defer s.client.HideTimestamps(0)()
 	ts, err := s.CurrentTimestamp(oracle.GlobalTxnScope)
 	if err != nil {
 		return nil, err

@@ -32,6 +32,8 @@ type call struct {
 	timeout ports.Instant
 	// stepped is set if the call has begun with a step of its own.
 	stepped bool
+	// internal is set if an [operation] makes the call, and fenced for the Update of a lease.
+	internal, fenced bool
 }
 
 // callHook follows the calls of one client.
@@ -49,6 +51,9 @@ func (h callHook) OnCallStart(ctx context.Context, start app.CallStart) context.
 	w.sched.adopt(a, h.client.process)
 	c := &call{op: start.Op, kind: kindOf(start.Op), client: h.client, actor: a, outer: a.call, began: w.sim.Now()}
 	c.deadline, _ = ctx.Deadline()
+	if a.operation != nil {
+		c.internal, c.kind = true, internalKindOf(c.op)
+	}
 	a.call = c
 	if a.stray && len(w.tasks) > 0 {
 		w.search.limits.add(limitGoroutines)

@@ -65,6 +65,17 @@ func kindOf(op string) callKind {
 	return opaqueCall
 }
 
+// internalKindOf is kindOf for a call that an [operation] makes.
+func internalKindOf(op string) callKind {
+	switch op {
+	case "timestamp":
+		return plainCall
+	case "begin": // at a timestamp that an earlier step has got
+		return snapshotRead
+	}
+	return kindOf(op)
+}
+
 // isOpaque reports whether a task that makes the call rules out reduction.
 func (c *call) isOpaque() bool {
 	return c.kind == opaqueCall || c.kind == watchCall || c.kind == inspectingCall

@@ -109,7 +109,7 @@ func searchMode(allowed sim.FaultSet, b *sim.Bounds) mode {
 	return mode{
 		reorders: b.Reorderings > 0 && !b.AllOrders, steps: b.AllOrders, reduced: b.Reduce, mergesReads: b.Reduce,
 		kills: b.Kills > 0, atRequests: disturbs && allowed&sim.SiteDisturb.Faults() != 0,
-		outlasts: b.Most > 0 && b.Most <= maxLastingFaults,
+		outlasts: b.Most > 0 && b.Most <= maxLastingFaults, revised: b.AllOrders,
 	}
 }
 

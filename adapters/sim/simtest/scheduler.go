@@ -87,6 +87,8 @@ type actor struct {
 	spawned bool
 	// call is the innermost call of a client that the actor is making, or nil.
 	call *call
+	// operation is nil unless the actor runs the code of a lease or of client-go's API, in a search of all orders.
+	operation *operation
 	// process is the process that the actor belongs to, or nil. orphan is set if that is not known, as for the
 	// function of a timer.
 	process *process

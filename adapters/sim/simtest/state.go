@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -30,6 +31,9 @@ type runState struct {
 	faults, background kernel.Digest
 	faulty             bool
 	storedState
+	leases leaseState
+	// finishedTxns is the set of the start timestamps of the finished transactions of client-go's API.
+	finishedTxns sync.Map
 	// commits has the commit timestamps that tasks have been told, in ascending order.
 	commits []ports.Timestamp
 	// began is the start of the first task. All orders have the same data up to the timestamp common.
@@ -155,7 +159,7 @@ func (st *runState) onCall(c *call) {
 	case st.search == nil, over && c.kind == inspectingCall:
 	case c.isOpaque():
 		st.cannotReduce(fmt.Sprintf("the call %q", c.op))
-	case c.actor.stray && !over:
+	case c.actor.stray && !c.isLeaseWork() && !over:
 		st.cannotReduce("a goroutine that World.Go has not started")
 	}
 }
@@ -258,6 +262,7 @@ func (st *runState) visit(s *stepper, moves int) {
 		st.background = 0
 	}
 	d.Add(uint64(st.background))
+	st.leases.addWorkers(&d)
 	st.addTransactions(&d, s)
 	st.path = d
 }

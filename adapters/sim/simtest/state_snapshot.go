@@ -91,7 +91,7 @@ func (st *runState) narrow(
 	for key, value := range writes {
 		v.writes[string(prefix)+string(key)] = true
 		a.told.history.Bytes(key)
-		a.told.history.Bytes(value)
+		a.told.history.Bytes(st.leases.canonical(value))
 		size += len(key) + len(value)
 	}
 	w := st.w

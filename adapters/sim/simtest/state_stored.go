@@ -35,7 +35,7 @@ func (st *runState) readData() {
 	d, engine := kernel.Start, st.w.sim.Engine()
 	st.committing = false
 	engine.Walk(func(key []byte, lock *mvcc.Lock, writes []mvcc.Write) bool {
-		addVisible(&d, key, writes, ports.MaxTimestamp)
+		st.addVisible(&d, key, writes, ports.MaxTimestamp)
 		for _, l := range holders(lock) {
 			d.Bytes(key)
 			d.Add(uint64(l.Kind))
@@ -53,13 +53,13 @@ func (st *runState) readData() {
 }
 
 // addVisible adds the value that a key has at a timestamp, if any.
-func addVisible(d *kernel.Digest, key []byte, writes []mvcc.Write, ts ports.Timestamp) {
+func (st *runState) addVisible(d *kernel.Digest, key []byte, writes []mvcc.Write, ts ports.Timestamp) {
 	for i := len(writes) - 1; i >= 0; i-- {
 		switch w := &writes[i]; {
 		case w.CommitTS > ts:
 		case w.Kind == ports.KindPut:
 			d.Bytes(key)
-			d.Bytes(w.Value)
+			st.addValue(d, w.Value)
 			return
 		case w.Kind == ports.KindDelete:
 			return
@@ -91,7 +91,7 @@ func (st *runState) digestOfSnapshot(v *snapshot, older []*snapshot, inFlight bo
 	v.doomed = false
 	st.w.sim.Engine().Walk(func(key []byte, _ *mvcc.Lock, writes []mvcc.Write) bool {
 		if v.writes == nil {
-			addVisible(&d, key, writes, v.ts)
+			st.addVisible(&d, key, writes, v.ts)
 		}
 		if n := len(writes); n > 0 && v.mayWrite(string(key)) &&
 			(writes[n-1].CommitTS > v.ts || writes[n-1].StartTS == v.ts) {
@@ -141,7 +141,7 @@ func (st *runState) addLaterRecords(d *kernel.Digest, v *snapshot) {
 		for i := len(writes) - 1; i >= 0 && writes[i].CommitTS > v.ts; i-- {
 			e := event{writes[i].CommitTS, digestOf(uint64(writes[i].Kind))}
 			e.digest.Bytes(key)
-			e.digest.Bytes(writes[i].Value)
+			st.addValue(&e.digest, writes[i].Value)
 			events = append(events, e)
 		}
 		return true
@@ -162,7 +162,7 @@ func (st *runState) addLocks(d *kernel.Digest, open []*snapshot) (starts []ports
 			starts = append(starts, l.StartTS)
 			d.Add(st.nameOf(l.StartTS))
 			d.Bytes(l.Primary)
-			d.Bytes(l.Value)
+			st.addValue(d, l.Value)
 			left := l.StartTS.Physical() + int64(l.TTL) - st.w.faults.network.PD.Physical()
 			d.Add(uint64(max(left+500, 0) / 1000)) // in seconds
 			addFlags(d, l.AsyncCommit, lock.ShrinkOnly())

@@ -76,13 +76,19 @@ func (s *stepper) beforeCall(c *call) {
 		c.client.callers = append(c.client.callers, c.actor)
 	}
 	s.state.onCall(c)
+	s.state.leases.onCall(c)
 	merged := c.kind == finishingCall || c.kind == snapshotRead && !s.state.committing
-	if c.stepped = !c.opensView() && (!merged || !s.w.mode.mergesReads); c.stepped {
+	c.stepped = !c.opensView() && !c.actor.inSingleStep() && (!merged || !s.w.mode.mergesReads)
+	if c.stepped {
 		s.hold(c.actor, c.op)
 	}
 }
 
 func (s *stepper) afterCall(c *call, err error) {
+	if s != nil && c.isLeaseWork() {
+		s.state.onResult(c, err)
+		return
+	}
 	if s != nil && !c.actor.stray {
 		s.state.onResult(c, err)
 		s.onProgress()
@@ -101,7 +107,7 @@ func (s *stepper) beforeTask(a *actor) {
 // holdEarly holds a task before the code that leads to its next call, if the mode asks for that. The call's deadline
 // then begins after the hold.
 func (s *stepper) holdEarly(a *actor) {
-	if s != nil && s.w.mode.holdsEarly {
+	if s != nil && s.w.mode.holdsEarly && !a.inSingleStep() {
 		s.hold(a, "next step")
 		a.pace.freeAt = s.w.sched.now()
 	}
@@ -146,7 +152,7 @@ func (p pacer) caller() *actor {
 
 func (p pacer) AwaitStep(name string) {
 	a := p.w.sched.running()
-	if a == nil || a.call != nil && a.call.stepped && a.call.op == name {
+	if a == nil || a.inSingleStep() || a.call != nil && a.call.stepped && a.call.op == name {
 		return
 	}
 	// The reads of a snapshot, which reduction merges into one step, fail once their client is closed.
@@ -159,12 +165,6 @@ func (p pacer) AwaitStep(name string) {
 // hasOtherCaller reports whether a task other than a has called the client.
 func (c *client) hasOtherCaller(a *actor) bool {
 	return slices.ContainsFunc(c.callers, func(other *actor) bool { return other != a })
-}
-
-func (p pacer) OnOpen(ts ports.Timestamp, status func() (open, locking bool)) {
-	if a := p.caller(); a != nil {
-		p.s.state.open(a.call, ts, status)
-	}
 }
 
 func (p pacer) OnDeadline(deadline ports.Instant) {
@@ -180,9 +180,7 @@ func (p pacer) OnWrites(start ports.Timestamp, validates bool, writes iter.Seq2[
 }
 
 func (p pacer) OnCommitTS(ts ports.Timestamp) {
-	if a := p.caller(); a != nil {
+	if a := p.caller(); a != nil && !a.call.internal {
 		p.s.state.onCommitTS(a, ts)
 	}
 }
-
-func (p pacer) OnTimestampUse(feature string) { p.s.cannotReduce(feature) }

@@ -22,7 +22,7 @@ func (t tap) Submit(
 ) {
 	x := &exchange{state: t.s.state, sink: sink, verb: req.Verb()}
 	x.request = digestOf(uint64(x.verb))
-	walker{digest: &x.request, keysOnly: true}.walk(reflect.ValueOf(req))
+	walker{digest: &x.request, keysOnly: true, canonical: x.state.leases.canonical}.walk(reflect.ValueOf(req))
 	if a := t.s.w.sched.running(); a != nil && a.call != nil {
 		x.call = a.call
 		x.noteWantedKeys(req)
@@ -89,7 +89,7 @@ func (x *exchange) Post(ev ports.Event) {
 	*x.inFlight--
 	if c := x.call; c != nil && ev.Reply != nil && ev.Reply.Region() == nil {
 		both := x.request
-		walker{digest: &both, onLock: x.want}.walk(reflect.ValueOf(ev.Reply))
+		walker{digest: &both, onLock: x.want, canonical: x.canonical}.walk(reflect.ValueOf(ev.Reply))
 		if p := &c.actor.pace; !c.ended && x.inFlight == &x.state.w.steps.fresh {
 			p.answered = append(p.answered, x.withLocks)
 			p.rounds.messages.Add(uint64(both))
@@ -139,6 +139,8 @@ type walker struct {
 	digest *kernel.Digest
 	// keysOnly omits all numbers, such as a request's TTL and timeout.
 	keysOnly bool
+	// canonical returns the form of a key or value that the digest gets.
+	canonical func([]byte) []byte
 	// onLock is called with the key of each lock in a reply.
 	onLock func(key []byte) bool
 }
@@ -157,7 +159,7 @@ func (w walker) walk(v reflect.Value) {
 			w.walk(v.Field(i))
 		}
 	case kind == reflect.Slice && v.Type().Elem().Kind() == reflect.Uint8:
-		w.digest.Bytes(v.Bytes())
+		w.digest.Bytes(w.canonical(v.Bytes()))
 	case kind == reflect.Slice:
 		w.digest.Add(uint64(v.Len()))
 		for i := range v.Len() {

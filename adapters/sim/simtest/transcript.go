@@ -49,6 +49,8 @@ type mode struct {
 	// steps lets it order the tasks' steps. With mergesReads, reads of a snapshot are no steps. With holdsEarly, a task
 	// is held right after its previous call.
 	steps, mergesReads, holdsEarly bool
+	// revised makes each operation of a lease one step, and adds steps inside calls. All new searches set it with steps.
+	revised bool
 	// reduced lists the tasks in an order that depends only on the state.
 	reduced bool
 	// kills offers the kills of Bounds.Kills.
@@ -102,6 +104,7 @@ func (m *mode) switches() []modeSwitch {
 		{"orders reduced", &m.reduced}, {"reads merged", &m.mergesReads}, {"tasks held early", &m.holdsEarly},
 		{"kills offered", &m.kills}, {"faults at requests", &m.atRequests}, {"faults until the end", &m.outlasts},
 		{"requests split", &m.splitsRequests},
+		{"steps revised", &m.revised},
 	}
 }
 

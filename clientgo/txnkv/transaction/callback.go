@@ -38,7 +38,9 @@ func (t *KVTxn) notify(ctx context.Context, final commitSettings, commit tikvx.C
 	if final.onCommit == nil || t.IsReadOnly() || ctx.Value(util.SessionID) == uint64(0) {
 		return
 	}
-	info := TxnInfo{TxnScope: oracle.GlobalTxnScope, StartTS: t.startTS, CommitTS: uint64(commit.TS), TxnCommitMode: "2pc"}
+	info := TxnInfo{
+		TxnScope: oracle.GlobalTxnScope, StartTS: t.StartTS(), CommitTS: uint64(commit.TS), TxnCommitMode: "2pc",
+	}
 	switch commit.Mode {
 	case tikvx.OnePhase:
 		info.TxnCommitMode = "1pc"

@@ -28,6 +28,7 @@ func (t *KVTxn) Commit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	defer t.client.OnFinish(t.startTS)
 	commit, err := t.commit(ctx, final)
 	set(t, &t.commitTS, uint64(commit.TS))
 	t.notify(ctx, final, commit, err)
@@ -162,8 +163,12 @@ func (t *KVTxn) label(a convert.Attributes) {
 // Rollback finishes the transaction, and releases its locks. It returns ErrInvalidTxn if the transaction has finished.
 // A lock call in flight ends with ErrInvalidTxn.
 func (t *KVTxn) Rollback() error {
-	if _, err := t.finish(); err != nil || t.tx == nil {
+	if _, err := t.finish(); err != nil {
 		return err
+	}
+	defer t.client.OnFinish(t.startTS)
+	if t.tx == nil {
+		return nil
 	}
 	ctx := context.Background()
 	return convert.Error(ctx, t.rollback(ctx))

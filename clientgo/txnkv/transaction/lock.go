@@ -22,11 +22,16 @@ import (
 func (t *KVTxn) LockKeysWithWaitTime(ctx context.Context, lockWaitTime int64, keys ...[]byte) (err error) {
 	var forUpdateTS uint64
 	if t.IsPessimistic() {
-		if forUpdateTS, err = t.client.Timestamp(ctx); err != nil {
+		if forUpdateTS, err = t.newForUpdateTS(ctx); err != nil {
 			return err
 		}
 	}
 	return t.LockKeys(ctx, kv.NewLockCtx(forUpdateTS, lockWaitTime, time.Now()), keys...)
+}
+
+func (t *KVTxn) newForUpdateTS(ctx context.Context) (uint64, error) {
+	defer t.client.HideTimestamps(t.startTS)()
+	return t.client.Timestamp(ctx)
 }
 
 // LockKeys locks keys until the transaction finishes. A pessimistic transaction waits for other holders, and gets a

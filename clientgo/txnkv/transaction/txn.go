@@ -71,10 +71,13 @@ func Begin(c *connect.Client, startTS uint64) *KVTxn {
 }
 
 // StartTS returns the start timestamp.
-func (t *KVTxn) StartTS() uint64 { return t.startTS }
+func (t *KVTxn) StartTS() uint64 {
+	t.client.OnTimestampUse("KVTxn.StartTS")
+	return t.startTS
+}
 
 // String returns the start timestamp as text.
-func (t *KVTxn) String() string { return strconv.FormatUint(t.startTS, 10) }
+func (t *KVTxn) String() string { return strconv.FormatUint(t.StartTS(), 10) }
 
 // GetSnapshot returns the snapshot that serves the transaction's reads. The snapshot's setters also affect these reads.
 func (t *KVTxn) GetSnapshot() *txnsnapshot.KVSnapshot {
@@ -104,9 +107,11 @@ func (t *KVTxn) begin(ctx context.Context) (err error) {
 		return tikverr.ErrInvalidTxn
 	case t.tx != nil:
 		return nil
-	case t.startTS == math.MaxUint64:
+	}
+	defer t.client.HideTimestamps(t.startTS)()
+	if t.startTS == math.MaxUint64 {
 		t.tx, err = t.client.DB.Begin(ctx) // tx only buffers the writes, which cannot be committed
-	default:
+	} else {
 		t.tx, err = t.client.DB.Begin(ctx, tikvx.StartAt(tikvx.Timestamp(t.startTS)))
 	}
 	// KVTxn reads from its own snapshot, so tx would take every write for a blind write. Calling tx.Snapshot counts as a

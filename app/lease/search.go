@@ -1,0 +1,30 @@
+package lease
+
+import (
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/search"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// searchOf returns the hooks of a search of all orders. It accepts the nil client of a zero Lease.
+func searchOf(db *app.Client) search.Hooks {
+	if db == nil {
+		return search.None()
+	}
+	return accessOf(db).Search()
+}
+
+// fencedStart tells a search that the lease fences tx, and returns the transaction's start timestamp.
+func (l *Lease) fencedStart(tx *app.Txn) ports.Timestamp {
+	hooks := searchOf(l.db)
+	hooks.OnFence()
+	defer hooks.HideTimestamps(0)()
+	return tx.StartTS()
+}
+
+// announce tells a search of a record that is about to be written, and returns its stored form.
+func announce(db *app.Client, record *Holder) []byte {
+	data := record.encode()
+	searchOf(db).OnLeaseRecord(data, record.Token, record.Expires)
+	return data
+}
