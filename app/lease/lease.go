@@ -28,6 +28,8 @@ type Lease struct {
 	// renewing is closed when the renewals have stopped.
 	renewing chan struct{}
 	log      retrylog.Loop
+	// awaitResumption blocks while a search pauses the lease's goroutines.
+	awaitResumption func()
 
 	// mu guards the fields below, and ensures that grant returns no commit bound after the lease has ended. It is never
 	// held during a call of the client.
@@ -51,6 +53,7 @@ func hold(db *app.Client, record *Holder, ttl time.Duration, acquired ports.Time
 	}
 	searchOf(db).OnLeaseUse(l.token)
 	l.ctx, l.cancel = context.WithCancelCause(context.Background())
+	l.awaitResumption = searchOf(db).OnLease(l.ctx, l.expiry)
 	stop := accessOf(db).OnClose(func() { l.end(lostByClose()) })
 	spawn(db, func() {
 		defer stop()
@@ -130,11 +133,18 @@ func (l *Lease) awaitEnd() {
 	select {
 	case <-l.ctx.Done():
 	case <-l.timer.C:
+		l.awaitResumption()
 		l.timeOut()
 	}
 	if cause := context.Cause(l.ctx); errors.Is(cause, ErrLost) && !errors.Is(cause, app.ErrClosed) {
 		l.log.Lost(l.ctx, "a lease is lost", cause, "token", uint64(l.token))
 	}
+}
+
+func (l *Lease) expiry() ports.Timestamp {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.expires
 }
 
 // timeOut ends a lease whose local lifetime is over.

@@ -18,6 +18,7 @@ func (l *Lease) keepRenewing(began time.Time) {
 	for {
 		// The sleep comes first: before it, this goroutine races with the holder, which may release the lease at once.
 		sleep(l.ctx, l.db, jitter(renewalInterval(l.ttl), searchOf(l.db).JitterSeed(seed))-took)
+		l.awaitResumption()
 		if l.cause() != nil {
 			return
 		}
@@ -44,6 +45,7 @@ func (l *Lease) renewWithRetries(seed ports.Timestamp, last time.Duration) (port
 			l.log.Failed(l.ctx, renewalFails, err, "token", uint64(l.token))
 		}
 		sleep(l.ctx, l.db, min(backoff(failures, searchOf(l.db).JitterSeed(seed)), l.ttl/24))
+		l.awaitResumption()
 	}
 	return 0, 0
 }

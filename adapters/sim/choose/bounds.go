@@ -17,11 +17,20 @@ type Bounds struct {
 	// AllOrders tries every order of the tasks' steps: calls of the client, and the commit of Update. It replaces
 	// Reorderings, and also tries every choice at [SiteWorkload]. Depth and Most apply to neither.
 	AllOrders bool
-	// Reduce skips equivalent orders; the tasks must affect each other only through the cluster. It needs AllOrders.
+	// Reduce skips equivalent orders; the tasks must affect each other only through the cluster. It needs AllOrders or
+	// Thorough.
 	Reduce bool
 	// Kills is how often in a run a Process may die, between calls or at any request. These kills need no fault class,
 	// and Sites, Depth and Most do not apply to them.
 	Kills int
+	// Thorough is AllOrders, and also pauses, expiries, goroutines and late writes. A task can be paused until a lease, a
+	// TTL or a deadline has expired; the calls of goroutines are steps; and a write whose call has failed can arrive
+	// between any two later steps. Without Reduce, the code between two calls is a step too. A search whose runs do not
+	// repeat, or have too many steps, fails as incomplete.
+	Thorough bool
+	// Expiries is how often in a run Thorough may pause tasks until something has expired; 0 means no limit. Set it if a
+	// task starts over after an expiry, because the search would otherwise never end.
+	Expiries int
 }
 
 // budget names the bound that limits the nonzero choices at a site.

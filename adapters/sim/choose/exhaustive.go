@@ -65,6 +65,7 @@ type visit struct {
 
 // NewExhaustive returns a chooser with the given bounds. All choices of its first run are 0.
 func NewExhaustive(b Bounds) *Exhaustive {
+	b.AllOrders = b.AllOrders || b.Thorough
 	return &Exhaustive{bounds: b, budgets: b.budgets(), visited: map[visit]*fork{}}
 }
 

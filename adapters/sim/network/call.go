@@ -33,6 +33,8 @@ type Call struct {
 	Verb ports.Verb
 	// sent is set once the request has been written to the connection.
 	sent bool
+	// arrived is set once it has reached the store. withheld cancels its scheduled arrival.
+	arrived, withheld bool
 	// Underway is set while the original request has not been executed yet. Duplicates run after the original, because
 	// only the first execution sends a reply.
 	Underway bool
@@ -90,6 +92,7 @@ func (n *Network) submit(
 	c.link.calls = append(c.link.calls, c)
 	c.refs, c.incarnation, c.sent, c.deadlineScheduled, c.silenceScheduled = 1, 0, false, false, false
 	c.Underway, c.Decided, c.delayedUntil = false, false, 0
+	c.arrived, c.withheld, client.uplink.lastCall = false, false, c
 	n.CallNote(kernel.NoteSubmit, c, uint64(c.Verb))
 	c.submittedAt = n.Now()
 	n.Monitor.Submitted(n.attempt(c))
@@ -246,9 +249,10 @@ func (n *Network) finishCall(c *Call) {
 // onArrive hands a request to its store.
 func (n *Network) onArrive(arrival *step) {
 	c, duplicate := arrival.call, arrival.kind == stepDuplicate
-	if n.holdCall(arrival) || c.Client.uplink.holdLate(arrival) {
+	if c.withheld && arrival.kind == stepArrive || n.holdCall(arrival) || c.Client.uplink.holdLate(arrival) {
 		return
 	}
+	c.arrived = c.arrived || !duplicate
 	if n.forwardingBlocked(c.link) {
 		n.onForwardingBlocked(arrival)
 		return

@@ -30,6 +30,8 @@ const (
 	stepDeadline
 	stepSilence
 	stepFail
+	// stepLate delivers a request that was withheld.
+	stepLate
 )
 
 // schedule schedules a step of a call. The caller must fill in the step before it calls schedule again.
@@ -56,7 +58,7 @@ func (h *step) clone() *step {
 func (h *step) Happen() {
 	n, c := h.network, h.call
 	switch h.kind {
-	case stepArrive, stepDuplicate:
+	case stepArrive, stepDuplicate, stepLate:
 		n.onArrive(h)
 	case stepReply:
 		n.onReply(c, h.reply)

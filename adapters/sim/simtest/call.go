@@ -55,7 +55,7 @@ func (h callHook) OnCallStart(ctx context.Context, start app.CallStart) context.
 		c.internal, c.kind = true, internalKindOf(c.op)
 	}
 	a.call = c
-	if a.stray && len(w.tasks) > 0 {
+	if a.stray && len(w.tasks) > 0 && !w.mode.thorough {
 		w.search.limits.add(limitGoroutines)
 	}
 	w.steps.beforeCall(c)
@@ -86,9 +86,7 @@ func (h callHook) OnCallEnd(ctx context.Context, end app.CallEnd) {
 	w.recordCall(c, failure)
 	w.steps.afterCall(c, end.Err)
 	w.faults.afterCall(c, failure)
-	if c.outer == nil {
-		w.steps.holdEarly(a)
-	}
+	w.steps.beforeReturn(c)
 	a.call = c.outer
 	w.haltIfKilled(a)
 }

@@ -80,6 +80,7 @@ func (s *session) cutsByBounds() (cuts phrases) {
 	cuts.addIf(c.CutByDepth && b.Depth == 0, "Depth is 0, so no fault and no delay was varied")
 	cuts.addIf(c.CutByDepth && b.Depth != 0, "Depth is %d, and a run had %s", b.Depth, plural(c.Depth, "decision"))
 	cuts.addIf(c.CutByMost, "Most is %d", b.Most)
+	cuts.addIf(met.has(limitExpiries), "Expiries is %d", b.Expiries)
 	cuts.addIf(c.CutByReorderings, "Reorderings is %d", b.Reorderings)
 	cuts.addIf(c.CutByKills || met.has(limitProcesses) && s.totals.counts[sim.FaultKill] == 0, "Kills is %d", b.Kills)
 	cuts.addIf(met.has(limitOrder) && !s.reorders && !s.steps, "without AllOrders, the order of tasks was not varied")

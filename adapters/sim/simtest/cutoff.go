@@ -63,8 +63,12 @@ func (f *appFaults) maybeCutOffAtRequest(c *call, req ports.Request) network.Del
 	later := late
 	later.lingers = true
 	lost := cutOff{delivery: network.CutLost, failures: 1}
-	cut, strikes := draw(f, at, applied, applied, applied, applied, lost, lost, late, late, later, later,
-		cutOff{delivery: network.CutUnsent, failures: 1}, cutOff{delivery: network.CutLost, failures: longCutOff})
+	variants := []cutOff{applied, applied, applied, applied, lost, lost, late, late, later, later}
+	if f.w.mode.thorough { // a lost write can arrive at any time
+		variants = []cutOff{applied, lost}
+	}
+	cut, strikes := draw(f, at, append(variants,
+		cutOff{delivery: network.CutUnsent, failures: 1}, cutOff{delivery: network.CutLost, failures: longCutOff})...)
 	if strikes {
 		f.beginCutOff(c, cut, cut.delivery.String())
 	}

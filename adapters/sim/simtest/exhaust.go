@@ -57,6 +57,7 @@ func Exhaust(t *testing.T, cfg sim.Config, bounds sim.Bounds, test Test) {
 // exhaust implements [Exhaust].
 func (s *session) exhaust(bounds sim.Bounds) {
 	s.t.Helper()
+	bounds.AllOrders = bounds.AllOrders || bounds.Thorough
 	if problem := checkBounds(&bounds); problem != "" {
 		s.out.Errorf("simtest: Bounds.%s", problem)
 		return
@@ -64,22 +65,48 @@ func (s *session) exhaust(bounds sim.Bounds) {
 	s.seeds, s.only = 0, false // without seeds, search runs only the transcript, if there is one
 	failed := s.search()
 	if failed == nil && s.replay == "" {
+		sharesMemory := !bounds.Reduce
 		if bounds.Reduce && s.hasCapacity() { // a store's queues do not belong to a state
 			bounds.Reduce = false
 			s.totals.search.irreducible = "stores with a capacity"
 		}
 		s.bounds, s.mode = &bounds, searchMode(s.cfg.Faults, &bounds)
+		s.holdsCode = s.thorough && sharesMemory
 		failed = s.runPasses()
 	}
 	switch {
 	case failed != nil:
 		s.report(failed)
+	case s.incompleteness() != "":
+		s.out.Errorf("the search is incomplete: %s\n%s", s.incompleteness(), s.describeCoverage())
 	case s.pacing.expired:
 		s.out.Errorf("the search is incomplete: the test's deadline is near, after %s\n%s\n%s", s.describeProgress(),
-			s.describeCoverage(), "raise -timeout, or make fewer runs: with lower bounds, Reduce, or a few Reorderings")
+			s.describeCoverage(), s.adviceOnRuns())
 	default:
 		s.conclude()
 	}
+}
+
+// incompleteness says why a thorough search cannot pass, or returns "".
+func (s *session) incompleteness() string {
+	switch {
+	case !s.thorough:
+	case s.coverage.Diverged > 0:
+		return "its runs do not repeat; run the test with cmd/simtest, which makes maps, select and random numbers repeat, " +
+			"and keep no state from one run to the next"
+	case s.totals.search.limits.has(limitSteps):
+		return fmt.Sprintf("a run has more than %d steps; if tasks can overtake each other for ever, "+
+			"set Bounds.Expiries or limit their attempts", maxDecisions)
+	}
+	return ""
+}
+
+func (s *session) adviceOnRuns() string {
+	const advice = "raise -timeout, or make fewer runs: with lower bounds, Reduce, or a few Reorderings"
+	if s.thorough && s.expiries == 0 {
+		return advice + "; if a task starts over after an expiry, the search ends only with Bounds.Expiries"
+	}
+	return advice
 }
 
 func (s *session) hasCapacity() bool { return s.cfg.Reads.PerSecond > 0 || s.cfg.Writes.PerSecond > 0 }
@@ -91,6 +118,10 @@ func checkBounds(b *sim.Bounds) string {
 		return fmt.Sprintf("Reorderings is %d, which is negative", b.Reorderings)
 	case b.Kills < 0:
 		return fmt.Sprintf("Kills is %d, which is negative", b.Kills)
+	case b.Expiries < 0:
+		return fmt.Sprintf("Expiries is %d, which is negative", b.Expiries)
+	case b.Expiries > 0 && !b.Thorough:
+		return "Expiries needs Bounds.Thorough"
 	case b.Reduce && !b.AllOrders:
 		return "Reduce needs Bounds.AllOrders"
 	case len(b.Sites) > 0 && int(slices.Max(b.Sites)) >= sim.Sites:
@@ -107,7 +138,8 @@ const maxLastingFaults = 5
 func searchMode(allowed sim.FaultSet, b *sim.Bounds) mode {
 	disturbs := b.Depth != 0 && (len(b.Sites) == 0 || slices.Contains(b.Sites, sim.SiteDisturb))
 	return mode{
-		reorders: b.Reorderings > 0 && !b.AllOrders, steps: b.AllOrders, reduced: b.Reduce, mergesReads: b.Reduce,
+		reorders: b.Reorderings > 0 && !b.AllOrders, steps: b.AllOrders, reduced: b.Reduce,
+		mergesReads: b.Reduce && !b.Thorough, thorough: b.Thorough, expiries: b.Expiries,
 		kills: b.Kills > 0, atRequests: disturbs && allowed&sim.SiteDisturb.Faults() != 0,
 		outlasts: b.Most > 0 && b.Most <= maxLastingFaults, revised: b.AllOrders,
 	}
@@ -120,7 +152,7 @@ func (s *session) runPasses() *Result {
 	for {
 		failed := s.runPass()
 		switch {
-		case failed != nil, s.pacing.expired:
+		case failed != nil, s.pacing.expired, s.incompleteness() != "":
 			return failed
 		case s.mustStopReducing():
 			s.out.Logf("the search starts over without Reduce, which cannot compare the states of a test that uses %s",
@@ -129,7 +161,9 @@ func (s *session) runPasses() *Result {
 			s.mode = searchMode(s.cfg.Faults, s.bounds)
 		case s.mustSeparateReads():
 			s.mergesReads, s.holdsEarly = false, false
-		case s.totals.search.limits.has(limitDeadline) && !s.holdsEarly:
+		case s.mustHoldCode():
+			s.holdsCode = true
+		case s.totals.search.limits.has(limitDeadline) && !s.holdsEarly && !s.thorough:
 			s.out.Logf("held calls have missed their deadlines; after %s, a second pass holds tasks before they set them",
 				plural(s.sequences, "run"))
 			s.holdsEarly = true
@@ -147,6 +181,11 @@ func (s *session) mustSeparateReads() bool {
 	return s.mergesReads && s.totals.search.limits.has(limitTimedReads)
 }
 
+// mustHoldCode reports whether a thorough search has yet to try holds before a task sets a deadline.
+func (s *session) mustHoldCode() bool {
+	return s.thorough && !s.holdsCode && s.totals.search.limits.has(limitDeadline)
+}
+
 // runPass runs every sequence of decisions in the session's mode.
 func (s *session) runPass() *Result {
 	s.t.Helper()
@@ -159,11 +198,14 @@ func (s *session) runPass() *Result {
 		if r.Failed() || r.failedT {
 			return r
 		}
-		if !every.Next() || s.mustStopReducing() || s.mustSeparateReads() {
+		if !every.Next() || s.mustStopReducing() || s.mustSeparateReads() || s.mustHoldCode() {
+			return nil
+		}
+		update()
+		if s.incompleteness() != "" {
 			return nil
 		}
 		if s.pacing.tick() {
-			update()
 			s.out.Logf("searching: %s", s.describeProgress())
 		}
 		if s.pacing.expired {

@@ -60,6 +60,7 @@ func (p pacer) enter(o operation) (end func()) {
 		defer p.w.sched.publish()
 		a.operation = nil
 		if o.singleStep && p.w.sched.running() == a && a.call == nil && !a.killed() {
+			p.s.slowPoller(a)
 			p.s.holdEarly(a)
 			p.w.haltIfKilled(a)
 		}
@@ -102,4 +103,7 @@ func (p pacer) OnOpen(ts ports.Timestamp, status func() (open, locking bool)) {
 		st.cannotReduce("a start timestamp of its own choice")
 	}
 	st.open(a.call, ts, status)
+	if a.call.kind == updateCall { // its function runs next
+		p.s.holdCode(a)
+	}
 }

@@ -37,6 +37,9 @@ const (
 	limitPolls
 	// limitSteps: the run has had more than maxDecisions decisions about its order.
 	limitSteps
+	// limitExpiries: Bounds.Expiries has ruled out a pause. limitJump: an expiry was beyond the reach of a pause.
+	limitExpiries
+	limitJump
 	numLimits
 )
 

@@ -264,6 +264,7 @@ func (st *runState) visit(s *stepper, moves int) {
 	d.Add(uint64(st.background))
 	st.leases.addWorkers(&d)
 	st.addTransactions(&d, s)
+	s.addThorough(&d)
 	st.path = d
 }
 

@@ -2,7 +2,9 @@ package simtest
 
 import (
 	"cmp"
+	"math"
 	"slices"
+	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim/kernel"
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
@@ -46,10 +48,25 @@ func (st *runState) readData() {
 	engine.WalkRaw(func(family int, key, value []byte, expires uint64) {
 		st.timed = st.timed || expires != 0
 		d.Add(uint64(digestOf(uint64(family), expires)))
+		addFlags(&d, st.w.mode.thorough && st.ttlLeft(expires) > 0)
 		d.Bytes(key)
 		d.Bytes(value)
 	})
 	st.data = d
+}
+
+// ttlLeft returns the time until a raw key expires, given as a Unix time. It is negative for a key without a TTL.
+func (st *runState) ttlLeft(expires uint64) time.Duration {
+	return time.Unix(int64(min(expires, math.MaxInt64/2)), 0).Sub(st.w.faults.network.PD.StoreClock())
+}
+
+// hasLocks reports whether a transaction has locked a key.
+func (st *runState) hasLocks(start ports.Timestamp) (found bool) {
+	st.w.sim.Engine().Walk(func(_ []byte, lock *mvcc.Lock, _ []mvcc.Write) bool {
+		found = slices.ContainsFunc(holders(lock), func(l mvcc.Lock) bool { return l.StartTS == start })
+		return !found
+	})
+	return found
 }
 
 // addVisible adds the value that a key has at a timestamp, if any.

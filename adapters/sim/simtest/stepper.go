@@ -41,6 +41,7 @@ type stepper struct {
 	// submitting is set while a request is being sent.
 	submitting bool
 	polling    pollRound
+	thorough
 }
 
 // pace is the stepper's record of a task.
@@ -57,6 +58,11 @@ type pace struct {
 	// answered has the requests of the step that have got a reply, each with the locks at its time.
 	answered []kernel.Digest
 	rounds   rounds
+	// began is the start of the task's last step.
+	began ports.Instant
+	// slept has the task's looks before it slept while another was held. outwaits is set once it has repeated one.
+	slept    map[look]bool
+	outwaits bool
 }
 
 func (p *pace) held() bool { return p.next != "" }
@@ -84,6 +90,9 @@ func newStepper(w *World, search *sim.Exhaustive) *stepper {
 // isMember reports whether the stepper orders the steps of an actor now.
 func (s *stepper) isMember(a *actor) bool {
 	w := s.w
+	if a.stray {
+		return s.ordersGoroutine(a)
+	}
 	return w.tasks[a] || a == w.main && (a.pace.held() || len(w.tasks) > 0 && !w.parked)
 }
 
@@ -95,16 +104,20 @@ func (s *stepper) hold(a *actor, step string) {
 	if free || !s.isMember(a) || a.killed() || w.search.ignored {
 		return
 	}
+	s.admit(a)
 	s.state.noteWake(a)
 	s.arrivals++
 	a.pace.next, a.pace.arrival = step, s.arrivals
-	a.pace.rounds.arrive(stackID())
+	a.pace.rounds.arrive(stackID(), w.sched.now())
 	s.onProgress()
 	inTime := a.call != nil && a.call.runs == 0 && !s.expired(a.call)
 	for a.pace.held() && !a.killed() {
 		w.sched.suspend(a)
 	}
-	a.pace.next = ""
+	a.pace.next, a.pace.began, a.pace.rounds.returnedAt = "", w.sched.now(), 0
+	if step == codeStep {
+		a.pace.rounds.returnedAt = w.sched.now()
+	}
 	if inTime && s.expired(a.call) && !s.expired(a.call.outer) && !w.search.ignored {
 		w.search.limits.add(limitDeadline)
 	}
@@ -123,7 +136,9 @@ func (s *stepper) onProgress() {
 // onIdle makes the next move if the last one is over.
 func (s *stepper) onIdle() {
 	switch now := s.w.sched.now(); {
-	case !slices.ContainsFunc(s.members, func(a *actor) bool { return a.pace.held() }), now < s.waitsUntil:
+	case !slices.ContainsFunc(s.members, func(a *actor) bool { return a.pace.held() }):
+		s.onAllAway()
+	case now < s.waitsUntil, now < s.pauses.until:
 	case s.waitsUntil != 0:
 		s.w.search.longestHold = s.maxWait
 		s.abandon(limitImpossible)
@@ -224,7 +239,12 @@ func (s *stepper) lineUp() (l lineup) {
 
 // move lets the chooser select what happens next.
 func (s *stepper) move() {
+	before := s.state.data
 	s.state.readData()
+	if s.w.mode.expiries > 0 && s.state.data != before && !s.onDataChanged() {
+		s.abandon(limitExpiries)
+		return
+	}
 	l := s.lineUp()
 	switch {
 	case len(l.ready)+len(l.polling) == 0, s.continuePolling(&l):
@@ -247,8 +267,9 @@ func (s *stepper) move() {
 		moves = append(moves, func() { s.beginPolling(&l) })
 	}
 	if l.sleepers > 0 {
-		moves = append(moves, s.letTimePass)
+		moves = append(moves, func() { s.awaitSleepers(&l) })
 	}
+	moves = append(moves, s.thoroughMoves()...)
 	if len(moves) > 1 {
 		s.decisions++
 	}
@@ -263,11 +284,24 @@ func longestHeld(tasks []*actor) *actor {
 // release lets a held task take its step.
 func (s *stepper) release(a *actor) {
 	s.traceSwitch(a)
+	a.pace.outwaits = a.pace.outwaits || a.pace.slept[look{a.pace.rounds.place, s.state.data}]
 	a.pace.rounds.begin(s.state.data)
 	a.pace.next, a.pace.wanted, a.pace.answered = "", nil, nil
-	s.last, s.owner = a, a
+	s.last, s.owner, s.pauses.idle = a, a, false
 	s.onProgress()
-	s.w.sched.schedule(a, s.w.sched.now())
+	at := s.w.sched.now()
+	if s.w.mode.holdsCode { // a recorded history must show that this step begins after the last has ended
+		at++
+	}
+	s.w.sched.schedule(a, at)
+}
+
+// awaitSleepers is the move that lets time pass.
+func (s *stepper) awaitSleepers(l *lineup) {
+	if len(l.ready) > 0 && s.w.mode.expiries > 0 {
+		s.noteSleepers()
+	}
+	s.letTimePass()
 }
 
 // letTimePass holds all tasks until one of those that are away has got further. The time does not count against Calm.
@@ -275,7 +309,7 @@ func (s *stepper) release(a *actor) {
 func (s *stepper) letTimePass() {
 	s.traceSwitch(nil)
 	s.owner = nil
-	s.waitsUntil = s.w.sched.now().Add(s.maxWait)
+	s.waitsUntil = max(s.w.sched.now(), s.polling.slowedUntil).Add(s.maxWait)
 	for _, a := range s.members {
 		for c := a.call; c != nil && a.pace.held(); c = c.outer {
 			if end := c.timeout.Add(-time.Second); c.deadline.IsZero() && end > s.w.sched.now() {

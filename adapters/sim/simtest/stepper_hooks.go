@@ -12,7 +12,10 @@ import (
 // timeLeft returns the time until the first known deadline of a call, which may be nil, and of the calls around it.
 func (s *stepper) timeLeft(c *call) time.Duration {
 	left := ports.Forever
-	for ; c != nil && !c.ended; c = c.outer {
+	for ; c != nil; c = c.outer {
+		if c.ended {
+			continue
+		}
 		if !c.deadline.IsZero() {
 			left = min(left, time.Until(c.deadline))
 		}
@@ -85,11 +88,14 @@ func (s *stepper) beforeCall(c *call) {
 }
 
 func (s *stepper) afterCall(c *call, err error) {
+	if s != nil && err != nil {
+		s.onFailure(c)
+	}
 	if s != nil && c.isLeaseWork() {
 		s.state.onResult(c, err)
 		return
 	}
-	if s != nil && !c.actor.stray {
+	if s != nil && (!c.actor.stray || s.isMember(c.actor)) {
 		s.state.onResult(c, err)
 		s.onProgress()
 	}
@@ -107,6 +113,7 @@ func (s *stepper) beforeTask(a *actor) {
 // holdEarly holds a task before the code that leads to its next call, if the mode asks for that. The call's deadline
 // then begins after the hold.
 func (s *stepper) holdEarly(a *actor) {
+	s.holdCode(a)
 	if s != nil && s.w.mode.holdsEarly && !a.inSingleStep() {
 		s.hold(a, "next step")
 		a.pace.freeAt = s.w.sched.now()

@@ -1,6 +1,9 @@
 package simtest
 
-import "github.com/tikvx/tikvx/adapters/sim/kernel"
+import (
+	"github.com/tikvx/tikvx/adapters/sim/kernel"
+	"github.com/tikvx/tikvx/ports"
+)
 
 // A task that polls until another has acted has infinitely many orders. Once it only repeats itself, its steps are
 // therefore no moves of their own. A single move lets it poll until it does something new, as after a timeout.
@@ -21,6 +24,12 @@ type rounds struct {
 	// repeats counts the steps at each place since the last new messages. looks has the data that they could see.
 	repeats map[uint64]int
 	looks   map[look]bool
+	// returned is the place of the last step that has ended a call, and returnedAt the time since which the task's own
+	// code runs, or 0. sleepsAfter is the last such place that a sleep has followed.
+	returned, sleepsAfter uint64
+	returnedAt            ports.Instant
+	// slowed is set while the task waits in slowPoller.
+	slowed bool
 }
 
 type look struct {
@@ -29,12 +38,16 @@ type look struct {
 }
 
 // arrive ends the task's step, and notes the place of the next.
-func (r *rounds) arrive(place uint64) {
+func (r *rounds) arrive(place uint64, now ports.Instant) {
+	if r.returnedAt != 0 && now.Sub(r.returnedAt) >= quietTime {
+		r.sleepsAfter = r.returned
+	}
 	if r.seen == nil {
 		r.seen, r.repeats, r.looks = map[kernel.Digest]bool{}, map[uint64]int{}, map[look]bool{}
 	}
 	if !r.seen[r.messages] {
 		clear(r.repeats)
+		r.sleepsAfter = 0
 	}
 	r.seen[r.messages] = true
 	r.place = place
@@ -49,8 +62,10 @@ func (r *rounds) begin(data kernel.Digest) {
 
 // polls reports whether the task only repeats itself, and has already seen this data.
 func (r *rounds) polls(data kernel.Digest) bool {
-	return r.repeats[r.place] >= freeRounds && r.looks[look{r.place, data}] && r.seen[r.messages]
+	return r.repeating() && r.looks[look{r.place, data}]
 }
+
+func (r *rounds) repeating() bool { return r.repeats[r.place] >= freeRounds && r.seen[r.messages] }
 
 // pollRound is the state of the move that lets tasks poll.
 type pollRound struct {
@@ -59,6 +74,9 @@ type pollRound struct {
 	ready, pollers int
 	// steps counts the move's steps.
 	steps int
+	// began is the start of the move, and slowedUntil the end of its last jump. slowed counts the tasks that wait for that.
+	began, slowedUntil ports.Instant
+	slowed             int
 	// offered identifies the situation in which the move was last offered.
 	offered look
 }
@@ -66,7 +84,7 @@ type pollRound struct {
 func (l *lineup) pollers() int { return len(l.polling) + l.pollingSleepers }
 
 // offerPolling reports whether the chooser can let the tasks poll. That is offered once for each state of the data, and
-// whenever no other task is held.
+// whenever no other task is held. A thorough search offers it as a pause.
 func (s *stepper) offerPolling(l *lineup) bool {
 	now := look{uint64(l.pollers()), s.state.data}
 	isNew := s.polling.offered != now
@@ -75,11 +93,19 @@ func (s *stepper) offerPolling(l *lineup) bool {
 		return false
 	}
 	s.w.search.limits.add(limitPolling)
+	if s.w.mode.thorough {
+		return len(l.ready) == 0 || s.mayPause()
+	}
 	return isNew || len(l.ready) == 0
 }
 
 func (s *stepper) beginPolling(l *lineup) {
-	s.polling = pollRound{active: true, ready: len(l.ready), pollers: l.pollers()}
+	s.polling = pollRound{active: true, ready: len(l.ready), pollers: l.pollers(), began: s.w.sched.now()}
+	if len(l.ready) == 0 {
+		s.resumeLeases()
+	} else if s.w.mode.thorough {
+		s.countPause()
+	}
 	s.continuePolling(l)
 }
 
@@ -89,7 +115,18 @@ func (s *stepper) continuePolling(l *lineup) bool {
 	p.active = p.active && p.ready == len(l.ready) && p.pollers == l.pollers()
 	switch {
 	case !p.active:
-	case p.ready > 0 && p.steps == maxPolls:
+		for _, a := range s.members {
+			s.wakePoller(a)
+		}
+		if p.slowedUntil > s.w.sched.now() { // the next move waits for the woken tasks
+			p.slowedUntil = 0
+			for _, c := range s.w.clients {
+				c.uplink.HoldTimers(c.suspendedUntil)
+			}
+			s.onOtherMove()
+			return true
+		}
+	case p.ready > 0 && p.steps == s.pollLimit():
 		s.abandon(limitPolls)
 	case len(l.polling) > 0:
 		p.steps++
@@ -98,4 +135,61 @@ func (s *stepper) continuePolling(l *lineup) bool {
 		s.letTimePass()
 	}
 	return p.active
+}
+
+// slowPoller lets a task stand still after a call, once a thorough search has let it poll for maxPolls steps. Each time
+// the move gets longer by a quarter, so it reaches a timeout at any rate of the polls, and overshoots little. The task
+// stands where it is going to sleep anyway, so that the deadline of a round does not pass.
+func (s *stepper) slowPoller(a *actor) {
+	w, p, r := s.w, &s.polling, &a.pace.rounds
+	r.returned, r.returnedAt = r.place, w.sched.now()
+	switch {
+	case !w.mode.thorough, w.search.ignored, !p.active, p.steps < maxPolls, s.pollsOutlasted(), !s.isMember(a):
+		return
+	case !r.polls(s.state.data), r.sleepsAfter != 0 && r.sleepsAfter != r.place:
+		return
+	}
+	for _, l := range s.leases {
+		if p.ready > 0 {
+			l.pause()
+		}
+	}
+	if now := w.sched.now(); p.slowedUntil <= now {
+		last, _ := s.pauseLimit()
+		if last <= now {
+			return
+		}
+		p.slowedUntil, p.slowed = min(now.Add(max(now.Sub(p.began)/4, clockResolution)), last), 0
+		w.faults.end = max(w.faults.end, p.slowedUntil)
+	}
+	p.steps, s.owner, r.slowed = maxPolls, nil, true
+	p.slowed++
+	if p.slowed == p.pollers {
+		s.restClients(p.slowedUntil)
+	}
+	w.sim.After(p.slowedUntil, func() { s.wakePoller(a) })
+	for r.slowed && !a.killed() {
+		w.sched.suspend(a)
+	}
+	r.returnedAt = w.sched.now()
+}
+
+// wakePoller ends the wait of slowPoller, if the task is in one.
+func (s *stepper) wakePoller(a *actor) {
+	if a.pace.rounds.slowed {
+		a.pace.rounds.slowed = false
+		s.w.sched.schedule(a, s.w.sched.now())
+	}
+}
+
+// pollsOutlasted reports whether the tasks have polled for longer than the longest jump.
+func (s *stepper) pollsOutlasted() bool { return s.w.sched.now().Sub(s.polling.began) > longestJump }
+
+// pollLimit returns the number of steps after which the move gives up. In a thorough search, each jump sets the count
+// back to maxPolls.
+func (s *stepper) pollLimit() int {
+	if s.w.mode.thorough {
+		return maxPolls + maxPolls/4
+	}
+	return maxPolls
 }

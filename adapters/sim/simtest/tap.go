@@ -36,6 +36,7 @@ func (t tap) Submit(
 	t.s.submitting = true
 	t.Client.Submit(to, hdr, req, deadline, tok, x)
 	t.s.submitting = false
+	t.s.onSubmitted(x, req)
 }
 
 // exchange is a request that waits for its reply.
@@ -50,6 +51,8 @@ type exchange struct {
 	withLocks kernel.Digest
 	// inFlight is the counter that includes the request.
 	inFlight *int
+	// answered is set once the request has got a reply.
+	answered bool
 }
 
 // repeats reports whether the step waits for locks, and has already got a reply to this request while they were the
@@ -87,6 +90,7 @@ func (x *exchange) noteWantedKeys(req ports.Request) {
 // Post implements [ports.Sink].
 func (x *exchange) Post(ev ports.Event) {
 	*x.inFlight--
+	x.answered = ev.Reply != nil
 	if c := x.call; c != nil && ev.Reply != nil && ev.Reply.Region() == nil {
 		both := x.request
 		walker{digest: &both, onLock: x.want, canonical: x.canonical}.walk(reflect.ValueOf(ev.Reply))

@@ -110,6 +110,7 @@ func (w *World) wait(turmoil, calm time.Duration, outlasts bool) {
 		runtime.Goexit() // the test should not take the run for a result
 	}
 	if ended {
+		w.steps.finishLateWrites()
 		w.faults.finish()
 		if !w.waited {
 			w.waited, w.healedCounts = true, w.sim.Counts()

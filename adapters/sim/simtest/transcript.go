@@ -51,6 +51,10 @@ type mode struct {
 	steps, mergesReads, holdsEarly bool
 	// revised makes each operation of a lease one step, and adds steps inside calls. All new searches set it with steps.
 	revised bool
+	// thorough adds the moves of Bounds.Thorough, and expiries is Bounds.Expiries. With holdsCode, the code between two
+	// calls is a step.
+	thorough, holdsCode bool
+	expiries            int
 	// reduced lists the tasks in an order that depends only on the state.
 	reduced bool
 	// kills offers the kills of Bounds.Kills.
@@ -105,6 +109,7 @@ func (m *mode) switches() []modeSwitch {
 		{"kills offered", &m.kills}, {"faults at requests", &m.atRequests}, {"faults until the end", &m.outlasts},
 		{"requests split", &m.splitsRequests},
 		{"steps revised", &m.revised},
+		{"search thorough", &m.thorough}, {"code held", &m.holdsCode},
 	}
 }
 
@@ -116,8 +121,16 @@ func (m *mode) switchOn(line string) bool {
 			return true
 		}
 	}
+	number, limits := strings.CutPrefix(line, expiriesPrefix)
+	if n, err := strconv.Atoi(number); limits && err == nil && n > 0 {
+		m.expiries = n
+		return true
+	}
 	return false
 }
+
+// expiriesPrefix begins the line that has Bounds.Expiries.
+const expiriesPrefix = "expiries "
 
 // decision is the value of the index-th choice at a site.
 type decision struct {
@@ -185,6 +198,9 @@ func (tr *Transcript) String() string {
 		if *s.on {
 			b.WriteString(s.line + "\n")
 		}
+	}
+	if tr.expiries > 0 {
+		fmt.Fprintf(&b, "%s%d\n", expiriesPrefix, tr.expiries)
 	}
 	if tr.checked {
 		b.WriteString(classesWord + formatClasses(tr.classes) + "\n")

@@ -23,6 +23,9 @@ type Hooks interface {
 	// OnTimestampUse reports that the application may depend on timestamps. It is called on any goroutine.
 	OnTimestampUse(feature string)
 
+	// OnLease reports a new lease, which ends with ctx. Its goroutines call the result before they act, and block in it
+	// while the search pauses them.
+	OnLease(ctx context.Context, expires func() ports.Timestamp) (awaitResumption func())
 	// OnLeaseRecord reports a lease record that is about to be written, and the timestamps in it.
 	OnLeaseRecord(record []byte, token, expires ports.Timestamp)
 	// OnLeaseUse reports that the caller has acquired a lease, releases it, or fences a transaction with it.
@@ -47,3 +50,5 @@ func (none) OnLeaseRecord(_ []byte, _, _ ports.Timestamp)  {}
 func (none) OnLeaseUse(ports.Timestamp)                    {}
 func (none) OnFence()                                      {}
 func (none) JitterSeed(ts ports.Timestamp) ports.Timestamp { return ts }
+
+func (none) OnLease(context.Context, func() ports.Timestamp) func() { return func() {} }

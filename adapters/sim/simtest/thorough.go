@@ -1,0 +1,99 @@
+package simtest
+
+import (
+	"slices"
+
+	"github.com/tikvx/tikvx/adapters/sim/kernel"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// thorough is the part of a [stepper] that only a search with Bounds.Thorough uses. Such a search has three further
+// kinds of moves: a pause, the end of a lease's pause, and the arrival of a late write.
+type thorough struct {
+	pauses pauses
+	leases []*heldLease
+	// sent has the writes that may become late, and late those that wait for their move.
+	sent, late []*sentWrite
+	// askedAt is the progress after which late writes were last offered while no task was held.
+	askedAt ports.Instant
+}
+
+// thoroughMoves returns the further moves.
+func (s *stepper) thoroughMoves() []func() {
+	if !s.w.mode.thorough {
+		return nil
+	}
+	return slices.Concat(s.leaseMoves(), s.lateMoves(), s.pauseMoves())
+}
+
+// addThorough adds to a state what the further moves depend on.
+func (s *stepper) addThorough(d *kernel.Digest) {
+	if s.w.mode.expiries > 0 {
+		d.Add(uint64(s.pauses.count))
+	}
+	d.Add(uint64(s.pauses.longest))
+	for _, l := range s.leases {
+		addFlags(d, l.paused())
+	}
+	for _, write := range s.late {
+		d.Add(uint64(write.path))
+	}
+}
+
+// ordersGoroutine reports whether a goroutine that World.Go has not started counts as a task now. One of the
+// application does during its calls. Between them, nothing shows whether it still exists.
+func (s *stepper) ordersGoroutine(a *actor) bool {
+	if !s.w.mode.thorough || a.rank != noRank {
+		return false
+	}
+	calls := a.call != nil || a == s.w.sched.running()
+	return a.pace.held() || calls && !a.killed() && len(s.w.tasks) > 0
+}
+
+// admit makes a goroutine a member at its first step.
+func (s *stepper) admit(a *actor) {
+	if a.stray && !slices.Contains(s.members, a) {
+		s.members = append(s.members, a)
+	}
+}
+
+// beforeReturn is called before the application gets the result of a call.
+func (s *stepper) beforeReturn(c *call) {
+	switch {
+	case s == nil, c.actor.inSingleStep():
+	case c.outer == nil:
+		s.slowPoller(c.actor)
+		s.holdEarly(c.actor)
+	default:
+		s.holdCode(c.actor)
+	}
+}
+
+// codeStep names a step that runs only the application's code.
+const codeStep = "own code"
+
+// holdCode makes the application's code up to its next call a step of its own, if the mode asks for that.
+func (s *stepper) holdCode(a *actor) {
+	if s != nil && s.w.mode.holdsCode && !a.inSingleStep() {
+		s.hold(a, codeStep)
+	}
+}
+
+// onOtherMove is called by a move that is no step of a task. The next move follows when its effects are over.
+func (s *stepper) onOtherMove() {
+	s.owner, s.pauses.idle = nil, false
+	s.onProgress()
+	s.wakeAt(s.w.sched.now() + 1)
+}
+
+// onAllAway is called while no task is held. A task may be waiting for the end of a lease or for a late write.
+func (s *stepper) onAllAway() {
+	if !s.w.mode.thorough || s.w.sim.Next() <= s.w.sched.now().Add(quietTime) {
+		return
+	}
+	s.resumeLeases()
+	if len(s.w.tasks) > 0 && !s.polling.active && s.askedAt != s.progressed {
+		s.askedAt = s.progressed
+		s.chooseLateWrite(false)
+	}
+}

@@ -1,0 +1,188 @@
+package simtest
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tikvx/tikvx/ports"
+)
+
+const (
+	// longestJump is the pause for timeouts that only the application knows of.
+	longestJump = time.Hour
+	// timeoutMargin is what a pause leaves to a call of its default timeout.
+	timeoutMargin = 5 * time.Second
+	// restMargin is the time in which an idle client catches up after a jump.
+	restMargin = 500 * time.Millisecond
+)
+
+// pauses describes the moves of a run in which time has jumped while tasks could have stepped.
+type pauses struct {
+	// count is what Bounds.Expiries limits. longest counts the longest jumps among them.
+	count, longest int
+	// until is the end of the last jump. idle is set if nothing else has moved since.
+	until ports.Instant
+	idle  bool
+}
+
+// mayPause reports whether the bounds allow another pause. If not, it records the cut.
+func (s *stepper) mayPause() bool {
+	if most := s.w.mode.expiries; most > 0 && s.pauses.count >= most {
+		s.w.search.limits.add(limitExpiries)
+		return false
+	}
+	return true
+}
+
+// pauseMoves returns a pause until each instant at which something is known to expire, and the longest jump.
+func (s *stepper) pauseMoves() (moves []func()) {
+	now := s.w.sched.now()
+	last, waiting := s.pauseLimit()
+	offer := func(expiry ports.Instant, leases ...*heldLease) {
+		if expiry > last {
+			s.w.search.limits.add(limitJump)
+			return
+		}
+		moves = append(moves, func() { s.pause(expiry.Add(quietTime), leases) })
+	}
+	if !s.pauses.idle { // one jump goes as far as two
+		for _, expiry := range s.expiries() {
+			offer(expiry)
+		}
+	}
+	for _, l := range s.leases {
+		if left := l.timeLeft(); left > 0 {
+			offer(now.Add(left), l)
+		}
+	}
+	if !s.pauses.idle && !waiting && last.Sub(now) > time.Second && s.pauses.longest < max(s.w.mode.expiries, 1) {
+		moves = append(moves, func() {
+			s.pauses.longest++
+			s.pause(last.Add(time.Second), s.leases)
+		})
+	}
+	if len(moves) > 0 && !s.mayPause() {
+		return nil
+	}
+	return moves
+}
+
+// pauseLimit returns the last expiry that a pause can reach, and reports whether a task waits inside a call. A test
+// without deadlines does not expect a default timeout.
+func (s *stepper) pauseLimit() (last ports.Instant, waiting bool) {
+	last = s.w.sched.now().Add(longestJump)
+	for _, a := range s.members {
+		if !s.isMember(a) || a.killed() {
+			continue
+		}
+		if s.inClient(a) && !a.call.isWatch() && !a.call.ended {
+			waiting = true
+			if s.timeLeft(a.call) == ports.Forever {
+				last = min(last, a.pace.began.Add(maxDelay))
+			}
+		}
+		for c := a.call; c != nil; c = c.outer {
+			if c.kind == updateCall && !c.ended && c.deadline.IsZero() && c.timeout > s.w.sched.now() {
+				last = min(last, c.timeout.Add(-timeoutMargin))
+			}
+		}
+	}
+	return last, waiting
+}
+
+// expiries returns the future ends of the raw keys' TTLs and of the calls' deadlines, in ascending order. It omits the
+// deadlines of a task that only repeats itself, which could miss one after the other for ever.
+func (s *stepper) expiries() (ends []ports.Instant) {
+	now := s.w.sched.now()
+	add := func(left time.Duration) {
+		if left > 0 {
+			ends = append(ends, now.Add(min(left, 2*longestJump)))
+		}
+	}
+	s.w.sim.Engine().WalkRaw(func(_ int, _, _ []byte, expires uint64) { add(s.state.ttlLeft(expires)) })
+	for _, a := range s.members {
+		if !s.isMember(a) || a.killed() || a.pace.rounds.repeating() {
+			continue
+		}
+		for c := a.call; c != nil; c = c.outer {
+			if !c.ended && !c.deadline.IsZero() {
+				add(time.Until(c.deadline))
+			}
+		}
+	}
+	slices.Sort(ends)
+	return slices.Compact(ends)
+}
+
+// pause holds all tasks until a time, and stops the renewals of some leases. The time does not count against Calm.
+func (s *stepper) pause(until ports.Instant, leases []*heldLease) {
+	s.traceSwitch(nil)
+	s.w.sim.Logf("## the tasks are paused for %v", until.Sub(s.w.sched.now()).Round(clockResolution/10))
+	for _, l := range leases {
+		l.pause()
+	}
+	s.countPause()
+	s.owner, s.pauses.until, s.pauses.idle = nil, until, true
+	s.w.faults.end = max(s.w.faults.end, until)
+	s.wakeAt(until)
+	s.restClients(until)
+	for _, a := range s.members {
+		clear(a.pace.rounds.looks) // the same data may now mean something else
+	}
+}
+
+// restClients stops the timers of idle clients until shortly before the end of a jump. Their refreshes would cost many
+// times as much as the rest of the run.
+func (s *stepper) restClients(until ports.Instant) {
+	actors := s.w.sched.all()
+	for _, c := range s.w.clients {
+		works := slices.ContainsFunc(actors, func(a *actor) bool {
+			calls := a.call != nil && a.call.client == c && !a.call.ended && !a.pace.held()
+			return calls || s.state.isLocking(a) && slices.Contains(c.callers, a)
+		})
+		if !works && !s.state.committing {
+			c.uplink.HoldTimers(max(until.Add(-restMargin), c.suspendedUntil))
+		}
+	}
+}
+
+func (s *stepper) countPause() {
+	s.pauses.count++
+	for _, a := range s.members {
+		a.pace.outwaits = false
+		clear(a.pace.slept)
+	}
+}
+
+// A retry loop can also outlast a timeout before it counts as polling. Tasks could overtake each other for ever that
+// way, so it counts as a pause if a task sleeps while another is held, looks at the same data again, and changes it.
+
+// noteSleepers is called when time passes although a task could step.
+func (s *stepper) noteSleepers() {
+	for _, a := range s.members {
+		for l := range a.pace.rounds.looks {
+			if a.pace.held() || l.data != s.state.data {
+				continue
+			}
+			if a.pace.slept == nil {
+				a.pace.slept = map[look]bool{}
+			}
+			a.pace.slept[l] = true
+		}
+	}
+}
+
+// onDataChanged counts such a pause, and reports whether the run is still within the bounds.
+func (s *stepper) onDataChanged() bool {
+	if s.last != nil && s.last.pace.outwaits {
+		if !s.mayPause() {
+			return false
+		}
+		s.countPause()
+	}
+	for _, a := range s.members {
+		a.pace.outwaits = false
+		clear(a.pace.slept)
+	}
+	return true
+}
