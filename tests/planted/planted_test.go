@@ -21,6 +21,7 @@ import (
 
 var (
 	all       = flag.Bool("all", false, "run every program, the faulty ones in five blocks of seeds")
+	seeded    = flag.Bool("seeded", false, "with -all, also run the programs that need cmd/simtest")
 	withBug   = flag.Bool("bug", false, "let TestProgram run the faulty programs instead of their twins")
 	firstSeed = flag.Uint64("first", 0, "the first seed of TestProgram")
 )
@@ -40,7 +41,11 @@ func selected(list []program) []program {
 
 // TestProgram is the test that a user would write.
 func TestProgram(t *testing.T) {
-	for _, p := range selected(slices.Concat(programs, reported)) {
+	list := slices.Concat(programs, reported)
+	if *seeded {
+		list = append(list, ordinary...)
+	}
+	for _, p := range selected(list) {
 		t.Run(p.name, func(t *testing.T) {
 			simtest.Check(t, sim.Config{RawKeys: p.raw, Seed: *firstSeed}, func(w *simtest.World, db *tikvx.Client) {
 				p.test(w, db, *withBug)
@@ -53,6 +58,10 @@ func TestBugsAreFound(t *testing.T) {
 	t.Run("everyday", func(t *testing.T) { requireScore(t, programs, 59.0/60) })
 	if *all {
 		t.Run("reported", func(t *testing.T) { requireScore(t, reported, 0.9) })
+	}
+	if *all && *seeded {
+		t.Run("ordinary", func(t *testing.T) { requireScore(t, ordinary, 1) })
+		t.Run("repeat", requireRepeats)
 	}
 }
 
@@ -80,13 +89,16 @@ func finds(t *testing.T, p program, block int) bool {
 	self, err := os.Executable()
 	require.NoError(t, err)
 	cmd := exec.Command(self, "-test.run=^TestProgram$/^"+p.name+"$", "-test.failfast", "-all", "-bug", "-sim.shrink=0",
-		"-sim.seeds=20", fmt.Sprint("-first=", 20*block))
+		"-sim.seeds=20", fmt.Sprint("-first=", 20*block), fmt.Sprint("-seeded=", *seeded))
 	cmd.Dir = t.TempDir()
 	cmd.Env = append(os.Environ(), "TMPDIR="+cmd.Dir, fmt.Sprint("GOMAXPROCS=", 1+7*(block%2)))
 	out, err := cmd.CombinedOutput()
 	if err == nil {
 		t.Logf("%s: block %d misses the bug", p.name, block)
 		return false
+	}
+	if *seeded {
+		assert.NotContains(t, string(out), "not repeat", p.name)
 	}
 	assert.NotRegexp(t, `of 10 repetitions, \d failed`, string(out), p.name)
 	return assert.True(t, strings.Contains(string(out), "WRONG"), "%s fails, but not with its check: %s", p.name, out)

@@ -44,6 +44,8 @@ type Result struct {
 	// unordered is set if the application started goroutines in an uncertain order, so that the run may not be
 	// reproducible.
 	unordered bool
+	// concurrent is set if the watchdog has left the order of goroutines to Go's scheduler.
+	concurrent bool
 	// bubble is the name of the run's synctest bubble in stack traces.
 	bubble string
 	// labels has the profiler labels that name the run. allowedLeaks has the arguments of World.AllowLeaks.
@@ -123,8 +125,10 @@ func runTwice(run func() *Result) (one *Result, where string, differs bool) {
 // on a mutex can be left behind.
 func attempt(t *testing.T, cfg sim.Config, p plan, test Test) *Result {
 	t.Helper()
+	p.seedsRuntime = p.seedsRuntime || hasOverlay
 	alive := watch(t.Name(), test)
 	defer alive.stop()
+	defer func() { alive.goRuntime().End() }()
 	results := make(chan *Result, 1)
 	go func() {
 		defer close(results)
@@ -135,6 +139,7 @@ func attempt(t *testing.T, cfg sim.Config, p plan, test Test) *Result {
 		if !returned { // synctest has called FailNow, for example after a data race
 			t.FailNow()
 		}
+		r.concurrent = alive.concurrent.Load()
 		return r
 	case f := <-alive.deadlock:
 		tr := &Transcript{Seed: p.seed, Failure: f}
@@ -155,6 +160,8 @@ func runInBubble(t *testing.T, cfg sim.Config, p plan, alive *watchdog, test Tes
 }
 
 func (r *Result) run(cfg sim.Config, p plan, alive *watchdog, test Test) {
+	runtime := seedRuntime(p.seed)
+	alive.runtime.Store(runtime)
 	r.bubble = bubble()
 	alive.bubble.Store(&r.bubble)
 	chooser, err := p.newChooser(cfg)
@@ -179,6 +186,7 @@ func (r *Result) run(cfg sim.Config, p plan, alive *watchdog, test Test) {
 	}
 	sched := newScheduler(chooser.world, &alive.progress)
 	sched.labels, events.sites.sched = r.labels, sched
+	sched.runtime = runtime
 	sched.staggered = p.checked
 	w := newWorld(chooser.world, sched, chooser, p)
 	if p.recorded() {
@@ -222,6 +230,9 @@ func (r *Result) newSummary(cfg sim.Config, p plan) *summary {
 func (p *plan) newChooser(cfg sim.Config) (*runChooser, error) {
 	if cfg.Chooser != nil {
 		return nil, fmt.Errorf("simtest: Config.Chooser must be nil, because the seed determines the choices of a run")
+	}
+	if !p.replayable() {
+		return nil, errNeedsOverlay
 	}
 	source, err := p.newSource(cfg.Faults)
 	if err != nil {
@@ -291,6 +302,7 @@ func (r *Result) runTest(w *World, test Test) {
 			w.fail("stuck", "the test has not ended after %v%s", maxRunTime, w.unfinished())
 		}
 	}()
+	w.reportMutexWaiters(r.bubble, test)
 	for _, a := range w.sched.shutdown(w.cancel, w.search.ignored) {
 		w.failAt(a.started, "stuck", "%s cannot be ended: it waits neither for the cluster nor for its context", a.name)
 	}

@@ -136,6 +136,9 @@ func (r *Result) leaks(stuck any, test Test) (list []Failure) {
 			continue
 		}
 		seen[trace] = true
+		if awaitsMutex(g.frames) {
+			g.state = "for a mutex"
+		}
 		list = append(list, Failure{Kind: "stuck", Trace: trace, Text: fmt.Sprintf("a goroutine still waits here (%s) "+
 			"after the test has ended: stop it before the test returns, or make it wait for World.Context. "+
 			"If the program cannot stop it, call World.AllowLeaks", g.state)})

@@ -65,6 +65,7 @@ func (p *process) kill(downtime time.Duration, sending *client) {
 	w := p.w
 	p.killed, p.downtime = true, downtime
 	w.faults.open++
+	w.sched.releaseMutexes(p)
 	for _, c := range w.clients {
 		if c.process != p {
 			continue
@@ -92,6 +93,7 @@ func (p *process) kill(downtime time.Duration, sending *client) {
 
 // onKilledTaskEnd starts the process again once its main function has ended, so that the two do not run side by side.
 func (p *process) onKilledTaskEnd(a *actor) {
+	p.w.sched.runtime.AbandonMutexes()
 	if a == p.task {
 		p.restart()
 	}
@@ -151,6 +153,7 @@ func (w *World) haltIfKilled(a *actor) {
 	}
 	p := a.process
 	for a != p.task {
+		w.sched.runtime.AbandonMutexes()
 		w.sched.suspend(a)
 	}
 	if !p.exiting {

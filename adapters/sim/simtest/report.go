@@ -21,6 +21,9 @@ func (s *session) conclude() {
 		cmp.Or(s.totals.counts.String(), "none"))
 	if s.bounds != nil {
 		message += "\n" + s.describeCoverage()
+		if hasOverlay {
+			message += unvariedRuntime
+		}
 	}
 	for _, f := range findings {
 		if s.totals.strict && (f.certain || !few) {
@@ -39,6 +42,9 @@ func (s *session) conclude() {
 	}
 	s.drawLast()
 }
+
+const unvariedRuntime = "\nthe search did not vary select, the order of maps, random numbers, or the order of " +
+	"goroutines between their calls; the seeds of simtest.Check vary them"
 
 const noFailedCall = "\nno call failed in any run, so no error handling was tested; simtest.Check makes calls fail"
 
@@ -95,7 +101,7 @@ func (s *session) report(r *Result) {
 	fmt.Fprintf(&b, "injected:       %s\n", cmp.Or(r.Counts.String(), "none"))
 	name := "^" + strings.ReplaceAll(s.t.Name(), "/", "$/^") + "$"
 	if !r.Searched {
-		fmt.Fprintf(&b, "run it again:   go test -run '%s' -sim.seed=%#x\n", name, r.Transcript.Seed)
+		fmt.Fprintf(&b, "run it again:   %s -run '%s' -sim.seed=%#x\n", testCommand(), name, r.Transcript.Seed)
 	}
 	if len(r.Failures) > 0 && r.Failures[0].Kind != "diverged" {
 		b.WriteString(s.describeRepetitions(r))
@@ -109,8 +115,8 @@ func (s *session) report(r *Result) {
 	if err := small.Write(s.file); err != nil {
 		fmt.Fprintf(&b, "no transcript:  %v\n", err)
 	} else {
-		fmt.Fprintf(&b, "or its %d of %d decisions:  go test -run '%s' -sim.replay=%s\n", small.Len(),
-			r.Transcript.Len(), name, filepath.ToSlash(s.file))
+		fmt.Fprintf(&b, "or its %d of %d decisions:  %s -run '%s' -sim.replay=%s\n", small.Len(),
+			r.Transcript.Len(), testCommand(), name, filepath.ToSlash(s.file))
 		fmt.Fprintf(&b, "%s", small)
 	}
 	s.out.Errorf("%s", b.String())
@@ -122,6 +128,9 @@ const repetitions = 10
 // describeRepetitions repeats a failed run. It returns the report's warning if a repetition differs, and otherwise "".
 func (s *session) describeRepetitions(failed *Result) string {
 	s.t.Helper()
+	if failed.concurrent {
+		return concurrentWarning
+	}
 	p, cfg := failed.plan, s.cfg
 	if failed.Searched {
 		p = replayPlan(failed.Transcript)
@@ -131,7 +140,7 @@ func (s *session) describeRepetitions(failed *Result) string {
 	for range repetitions {
 		r := attempt(s.t, cfg, p, s.test)
 		if r.hung {
-			break
+			return "warning:        this run does not repeat: a repetition stopped\n" + r.Failures[0].report()
 		}
 		if r.Failed() {
 			failures++
@@ -143,12 +152,26 @@ func (s *session) describeRepetitions(failed *Result) string {
 	if same == repetitions {
 		return ""
 	}
+	causes := usualCauses
+	if hasOverlay {
+		causes = unseededCauses
+	}
 	return fmt.Sprintf("warning:        this run does not repeat: of %d repetitions, %d failed and %d were the same. %s\n",
-		repetitions, failures, same, usualCauses)
+		repetitions, failures, same, causes)
 }
 
 const usualCauses = `The usual causes are:
   timers that expire at the same instant, as after equal sleeps (Check separates those of different tasks)
   a select with several ready cases, the order of a map, or math/rand (use World.Choose)
   goroutines that share memory without waiting for each other, also after one has woken another (try -cpu=1)
-  state that is left from an earlier run`
+  state that is left from an earlier run
+The seed decides all but the last if you replace go test with ` + overlayCommand
+
+const unseededCauses = `The seed does not decide:
+  state that is left from an earlier run, such as a cache, a sync.Pool, or the last time of a generator of UUIDv7
+  the order of a sync.Map, or of a map that has had more than 8 entries, if its keys contain pointers or channels
+  hash/maphash, and generators of random numbers that were seeded outside the run
+  files, the network, finalizers, and goroutines that were started outside the run`
+
+const concurrentWarning = "warning:        this run may not repeat: a goroutine kept the others waiting for seconds " +
+	"of real time, so Go's scheduler took over. Does it spin, or wait for something outside the run?\n"

@@ -80,6 +80,7 @@ func TestTimersOfOneInstantRepeatOrAreReported(t *testing.T) {
 			require.NotContains(t, out.String(), "does not repeat")
 		} else {
 			require.Contains(t, out.String(), "does not repeat")
+			require.Contains(t, out.String(), overlayCommand)
 		}
 	}
 }
@@ -106,6 +107,7 @@ func TestHeldMutexIsNamed(t *testing.T) {
 	out, err := cmd.CombinedOutput()
 	require.Error(t, err)
 	require.Contains(t, string(out), at+": stuck: a goroutine waits here for a mutex")
+	require.Contains(t, string(out), overlayCommand)
 	require.NotContains(t, string(out), "panic")
 }
 

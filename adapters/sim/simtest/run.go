@@ -139,6 +139,8 @@ func (s *session) search() *Result {
 	if path != "" {
 		transcript, err := ReadTranscript(path)
 		switch {
+		case err == nil && !given && !transcript.replayable():
+			s.out.Logf("%s was not replayed: %v", filepath.ToSlash(path), errNeedsOverlay)
 		case err == nil:
 			r := s.runPlan(replayPlan(transcript))
 			if given || r.Failed() || r.failedT {

@@ -32,6 +32,7 @@ type scheduler struct {
 	origin   ports.Instant
 	kick     chan struct{}
 	progress *atomic.Uint64
+	runtime  goRuntime
 	// goroutine is the ID of the world goroutine.
 	goroutine uint64
 	// turn numbers the turns, for awaitTurn. It changes at the start and at the end of each turn, and is never 0.
@@ -349,6 +350,7 @@ func (s *scheduler) exitIfClosing() {
 	closing := s.closing
 	s.mu.Unlock()
 	if closing {
+		s.runtime.AbandonMutexes()
 		runtime.Goexit()
 	}
 }

@@ -55,8 +55,11 @@ const idBlockSize = 16
 
 // startedInOrder reports whether the order of the actors' goroutine IDs is certain to be their start order. The runtime
 // allocates IDs from one block per processor. If the starting goroutine is preempted, for example by a garbage
-// collection, and resumes on another processor, later goroutines can get lower IDs.
+// collection, and resumes on another processor, later goroutines can get lower IDs. The overlay prevents that.
 func startedInOrder(actors []*actor) bool {
+	if hasOverlay {
+		return true
+	}
 	for i := 1; i < len(actors); i++ {
 		last, next := actors[i-1].goroutine-1, actors[i].goroutine-1
 		if last/idBlockSize != next/idBlockSize && (last%idBlockSize != idBlockSize-1 || next%idBlockSize != 0) {

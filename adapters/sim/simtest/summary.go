@@ -25,7 +25,9 @@ type summary struct {
 func (s *summary) Brief() bool { return len(s.others) == 0 }
 
 // Record implements [view.Recorder].
-func (s *summary) Record(e view.Event) {
+func (s *summary) Record(e view.Event) { unseeded(func() { s.record(e) }) }
+
+func (s *summary) record(e view.Event) {
 	site := s.sites.locate(&e)
 	e.Detail = cmp.Or(e.Detail, site)
 	for _, r := range s.others {

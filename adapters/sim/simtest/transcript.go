@@ -22,6 +22,7 @@ import (
 // a line "requests split" if it could split regions inside requests, one line per decision site in the format of
 // [sim.Decisions], and comments that begin with #. The comments show tuple keys as tuples, and the line of each call
 // that a fault has struck. Seed is the seed of the original run. The clients' own random numbers still come from it.
+// So do the choices of Go's runtime if there is a line "runtime seeded", which only cmd/simtest writes and replays.
 type Transcript struct {
 	Seed uint64
 	// Failure is the run's first failure, or empty if the run passed.
@@ -61,6 +62,8 @@ type mode struct {
 	kills bool
 	// atRequests offers cluster-level faults at requests. outlasts offers faults after Turmoil.
 	atRequests, outlasts bool
+	// seedsRuntime is set if the seed also decides the choices of Go's runtime, which needs the overlay.
+	seedsRuntime bool
 	// checked is set for a run of [Check], and for one that allows a class of [sim.AppFaults]. Its turns are staggered,
 	// and classes replaces Config.Faults.
 	checked bool
@@ -107,9 +110,9 @@ func (m *mode) switches() []modeSwitch {
 		{"commits fast", &m.fast}, {"order varied", &m.reorders}, {"steps ordered", &m.steps},
 		{"orders reduced", &m.reduced}, {"reads merged", &m.mergesReads}, {"tasks held early", &m.holdsEarly},
 		{"kills offered", &m.kills}, {"faults at requests", &m.atRequests}, {"faults until the end", &m.outlasts},
-		{"requests split", &m.splitsRequests},
 		{"steps revised", &m.revised},
 		{"search thorough", &m.thorough}, {"code held", &m.holdsCode},
+		{"requests split", &m.splitsRequests}, {"runtime seeded", &m.seedsRuntime},
 	}
 }
 
@@ -192,6 +195,9 @@ func (tr *Transcript) String() string {
 			b.WriteString("#\n")
 			writeComments(&b, nil, lines...)
 		}
+	}
+	if tr.seedsRuntime {
+		writeComments(&b, nil, "replay this transcript with "+overlayCommand)
 	}
 	fmt.Fprintf(&b, "seed %#x\n", tr.Seed)
 	for _, s := range tr.switches() {

@@ -17,6 +17,10 @@ const (
 	deadlockChecks = 4
 )
 
+// turnTimeout is the real time without progress after which the overlay stops running one goroutine at a time. The
+// running goroutine may be waiting for another without blocking, in a loop or in a system call.
+const turnTimeout = 10 * time.Second
+
 // watchdog detects, in real time, a run whose virtual clock has stopped. A goroutine that waits for a mutex does not
 // count as blocked in a synctest bubble. A task that holds the mutex while it waits for the cluster therefore stops the
 // run, because the task's response is delivered only when all other goroutines are blocked.
@@ -24,6 +28,9 @@ type watchdog struct {
 	progress atomic.Uint64
 	// bubble is the name of the run's bubble in stack traces.
 	bubble atomic.Pointer[string]
+	// runtime holds the run's goRuntime. concurrent is set once the watchdog has let the run go on concurrently.
+	runtime    atomic.Value
+	concurrent atomic.Bool
 	// deadlock receives the failure of a run that a mutex has stopped.
 	deadlock chan Failure
 	quit     chan struct{}
@@ -56,8 +63,14 @@ func watchWith(timeout time.Duration, test Test, onHang func(stalled time.Durati
 				continue
 			}
 			stalled, stacks := time.Since(began), allStacks()
+			if stalled >= turnTimeout && d.goRuntime().RunConcurrently() {
+				d.concurrent.Store(true)
+			}
 			waiter, idle := d.mutexWaiter(stacks)
 			text := heldMutexText
+			if hasOverlay { // the holder is outside the run, and may be sleeping
+				text, idle = outsideMutexText, false
+			}
 			if waiter == "" {
 				waiter, idle = d.outsideWaiter(stacks)
 				text = outsideWaitText
@@ -81,8 +94,12 @@ func watchWith(timeout time.Duration, test Test, onHang func(stalled time.Durati
 
 const heldMutexText = "a goroutine waits here for a mutex whose holder is in a call of the client, sleeps or waits. " +
 	"Virtual time stands still while a goroutine waits for a mutex, so the holder cannot continue.\n" +
-	"Unlock the mutex before the call, or replace it with a channel of capacity 1, or test this code in real time " +
+	"Run the test with " + overlayCommand + " in place of go test, which lets time go on.\n" +
+	"Or unlock the mutex before the call, or replace it with a channel of capacity 1, or test this code in real time " +
 	"with embed.Open."
+
+const outsideMutexText = "a goroutine has waited here for a minute of real time for a mutex that was locked outside " +
+	"this run, for example by a parallel test. The whole run waits for such a mutex."
 
 // mutexWaiter returns the frames of a goroutine in the run's bubble that waits for a mutex, provided that no goroutine
 // in the bubble can run. idle is set if none outside it can run either, since such a goroutine might hold the mutex.
@@ -107,6 +124,13 @@ func (d *watchdog) mutexWaiter(stacks string) (waiter string, idle bool) {
 		}
 	}
 	return waiter, idle
+}
+
+func (d *watchdog) goRuntime() goRuntime {
+	if r, begun := d.runtime.Load().(goRuntime); begun {
+		return r
+	}
+	return plainRuntime{}
 }
 
 func (d *watchdog) stop() {

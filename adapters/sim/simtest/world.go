@@ -137,7 +137,7 @@ func (w *World) Do(f func(*sim.World)) {
 func (w *World) Logf(format string, args ...any) {
 	defer w.sched.publish()
 	if w.enterAlive() {
-		w.sim.Logf("## "+format, args...)
+		unseeded(func() { w.sim.Logf("## "+format, args...) })
 	}
 }
 

@@ -1,0 +1,75 @@
+package simtest
+
+import (
+	"errors"
+	"sync"
+	"testing/synctest"
+	"unsafe"
+)
+
+// overlayCommand runs go test with an overlay of Go's runtime, through which the seed decides the runtime's choices.
+const overlayCommand = "go run github.com/tikvx/tikvx/cmd/simtest"
+
+// runtimeOverlay is the entry to the overlay, which adds these methods to [sync.Pool].
+type runtimeOverlay interface {
+	// SimBegin seeds the caller's bubble, whose other goroutines must be blocked. It returns a goRuntime.
+	SimBegin(seed uint64) any
+	// SimUnseeded sets whether the caller's choices bypass the seed, and returns the previous setting.
+	SimUnseeded(on bool) bool
+}
+
+var overlay, hasOverlay = any(new(sync.Pool)).(runtimeOverlay)
+
+// goRuntime controls Go's runtime in one run.
+type goRuntime interface {
+	// Kill makes each wait for a mutex final for the goroutines of some lineages. If expired is set, it also abandons
+	// their mutexes.
+	Kill(lineages []unsafe.Pointer, expired bool)
+	// AbandonMutexes lets other goroutines take the caller's mutexes. The caller may still call Unlock.
+	AbandonMutexes()
+	// RunConcurrently leaves the rest of the run to Go's scheduler if a goroutine is kept from running, and reports
+	// whether one was.
+	RunConcurrently() bool
+	// End unlocks the mutexes that the run still holds, since those in packages' variables outlive it.
+	End()
+}
+
+// plainRuntime is the goRuntime of plain go test.
+type plainRuntime struct{}
+
+func (plainRuntime) Kill([]unsafe.Pointer, bool) {}
+func (plainRuntime) AbandonMutexes()             {}
+func (plainRuntime) RunConcurrently() bool       { return false }
+func (plainRuntime) End()                        {}
+
+// seedRuntime seeds the caller's bubble if the test has the overlay.
+func seedRuntime(seed uint64) goRuntime {
+	if !hasOverlay {
+		return plainRuntime{}
+	}
+	synctest.Wait()
+	return overlay.SimBegin(seed).(goRuntime)
+}
+
+// unseeded calls f, which only some runs of a seed call, so that it does not shift the runtime's choices.
+func unseeded(f func()) {
+	if hasOverlay {
+		was := overlay.SimUnseeded(true)
+		defer overlay.SimUnseeded(was)
+	}
+	f()
+}
+
+// testCommand returns the command that runs tests as the current ones run.
+func testCommand() string {
+	if hasOverlay {
+		return overlayCommand
+	}
+	return "go test"
+}
+
+var errNeedsOverlay = errors.New(`simtest: the transcript has the line "runtime seeded", so replay it with ` +
+	overlayCommand + " in place of go test")
+
+// replayable reports whether this binary can repeat a run of the mode.
+func (m *mode) replayable() bool { return hasOverlay || !m.seedsRuntime }

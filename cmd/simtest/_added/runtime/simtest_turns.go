@@ -1,0 +1,111 @@
+package runtime
+
+import (
+	"internal/stringslite"
+	"unsafe"
+)
+
+// One goroutine of a run has the turn. Others that become runnable stay in the run's queue, where Go's scheduler does
+// not see them. The turn ends only where the program blocks, so preemption, garbage collection, system calls and
+// goroutines outside the run do not change the order.
+//
+//	blocked or new --simEnqueue--> queued --dispatch--> has the turn --onStatus--> blocked or dead
+//
+// The scheduler calls these functions where it allows no write barriers.
+
+// simEndsTurn reports whether a wait may depend on another goroutine of the run. Go's own wait for a mutex does not:
+// package sync lets a goroutine get that far only if the holder is outside the run.
+func simEndsTurn(why waitReason) bool {
+	switch why {
+	case waitReasonChanReceive, waitReasonChanSend, waitReasonSelect, waitReasonSyncWaitGroupWait, waitReasonIOWait:
+		return true
+	}
+	return why.isIdleInSynctest()
+}
+
+// onStatus ends the turn of a goroutine that blocks. It begins one for a goroutine that runs without having been
+// queued, such as a coroutine.
+func (r *SimRun) onStatus(gp *g, status uint32) {
+	if r == nil {
+		return
+	}
+	hasTurn := gp.sim.turn == r.bubble.id
+	switch {
+	case !hasTurn && status == _Grunning:
+		lock(&r.bubble.mu)
+		r.beginTurn(gp)
+		unlock(&r.bubble.mu)
+	case hasTurn && (status == _Gdead || status == _Gwaiting && simEndsTurn(gp.waitreason)):
+		lock(&r.bubble.mu)
+		gp.sim.turn = 0
+		r.busy--
+		unlock(&r.bubble.mu)
+	}
+}
+
+func (r *SimRun) beginTurn(gp *g) {
+	gp.sim.turn = r.bubble.id
+	r.busy++
+}
+
+// simEnqueue queues a runnable goroutine if it needs a turn, and reports whether it does. The bubble's root and the
+// caller of synctest.Wait need none, since they wake only when all others are blocked.
+func simEnqueue(gp *g) bool {
+	r := simRunOf(gp)
+	if r == nil || gp.sim.turn == r.bubble.id || gp == r.bubble.root || gp == r.bubble.waiter {
+		return false
+	}
+	lock(&r.bubble.mu)
+	gp.schedlink = r.queue
+	r.queue.set(gp)
+	r.queued++
+	r.dispatch()
+	unlock(&r.bubble.mu)
+	return true
+}
+
+// dispatch gives a free turn to the queued goroutine that the seed selects. The bubble is active while it fires timers,
+// parks a goroutine or switches coroutines. The caller holds the bubble's mutex.
+func (r *SimRun) dispatch() {
+	for r != nil && r.queued > 0 && (r.concurrent || r.busy == 0 && r.bubble.active == 0) {
+		link := &r.queue
+		if r.queued > 1 {
+			for range r.draw(simTurns) % uint64(r.queued) {
+				link = &link.ptr().schedlink
+			}
+		}
+		gp := link.ptr()
+		*link = gp.schedlink
+		r.queued--
+		r.beginTurn(gp)
+		runqput(getg().m.p.ptr(), gp, true)
+	}
+}
+
+// RunConcurrently leaves the rest of the run to Go's scheduler, provided that a goroutine is waiting for its turn. It
+// reports whether one was.
+func (r *SimRun) RunConcurrently() bool {
+	lock(&r.bubble.mu)
+	waited := r.queued > 0
+	r.concurrent = r.concurrent || waited
+	r.dispatch()
+	unlock(&r.bubble.mu)
+	return waited
+}
+
+// simYield ends the turn of a goroutine that calls Gosched at pc, and reports whether it has done so. It ignores the
+// runtime's own calls, whose number varies.
+//
+//go:yeswritebarrierrec
+func simYield(pc uintptr) bool {
+	if SimCurrent() == nil || stringslite.HasPrefix(funcname(findfunc(pc)), "runtime.") {
+		return false
+	}
+	gopark(simRequeue, nil, waitReasonSleep, traceBlockSleep, 1)
+	return true
+}
+
+func simRequeue(gp *g, _ unsafe.Pointer) bool {
+	ready(gp, 0, false)
+	return true
+}

@@ -1,0 +1,71 @@
+// Simtest runs go test so that simulated runs of ordinary Go programs repeat:
+//
+//	go run github.com/tikvx/tikvx/cmd/simtest ./...
+//
+// It takes the arguments of go test, and fails as it does. In a run of package
+// [github.com/tikvx/tikvx/adapters/sim/simtest], goroutines may then wait for mutexes, and the seed decides the order
+// of goroutines, select, timers and maps, and the numbers of math/rand and crypto/rand.
+//
+// The command builds the tests with an overlay of the standard library. It derives the overlay from the installed Go,
+// whose files it does not change, and keeps it in the folder tikvx-simtest of [os.UserCacheDir]. A program with the
+// overlay starts only if it is a test.
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"syscall"
+)
+
+func main() {
+	status, err := run(os.Args[1:])
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "simtest:", err)
+		status = 2
+	}
+	os.Exit(status)
+}
+
+// run returns the exit status of go test.
+func run(args []string) (int, error) {
+	chdir, args := cutChdir(args)
+	tc, err := findToolchain(chdir)
+	if err != nil {
+		return 0, err
+	}
+	c, err := userCache()
+	if err != nil {
+		return 0, err
+	}
+	cmd, err := tc.command(c, chdir, args)
+	if err != nil {
+		return 0, err
+	}
+	return execute(cmd)
+}
+
+// execute runs a command with this process's streams and signals, and returns its exit status.
+func execute(cmd *exec.Cmd) (int, error) {
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGQUIT)
+	defer signal.Stop(signals)
+	if err := cmd.Start(); err != nil {
+		return 0, err
+	}
+	ended := make(chan error)
+	go func() { ended <- cmd.Wait() }()
+	for {
+		select {
+		case s := <-signals:
+			_ = cmd.Process.Signal(s) // it may just have ended
+		case err := <-ended:
+			if status := cmd.ProcessState.ExitCode(); status >= 0 {
+				return status, nil
+			}
+			return 0, fmt.Errorf("go test: %w", err)
+		}
+	}
+}

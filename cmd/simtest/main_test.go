@@ -1,0 +1,91 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func installed(t *testing.T) toolchain {
+	tc, err := findToolchain(nil)
+	require.NoError(t, err)
+	return tc
+}
+
+func TestEditsMatchTheInstalledGoAndKeepItsLines(t *testing.T) {
+	src := os.DirFS(filepath.Join(installed(t).GOROOT, "src"))
+	files, err := derive(src)
+	require.NoError(t, err)
+	for name, text := range files {
+		_, err := parser.ParseFile(token.NewFileSet(), name, text, parser.SkipObjectResolution)
+		require.NoError(t, err)
+		if original, err := fs.ReadFile(src, name); err == nil {
+			require.Equal(t, bytes.Count(original, []byte("\n")), bytes.Count(text, []byte("\n")), name)
+		}
+	}
+}
+
+func TestUnknownGoRunsNothing(t *testing.T) {
+	dir := t.TempDir()
+	_, err := toolchain{GOROOT: dir, GOVERSION: "go1.99"}.command(cache(dir), nil, nil)
+	require.ErrorContains(t, err, "go1.99: nothing in runtime/")
+	require.ErrorContains(t, err, supported)
+	require.NoError(t, os.Remove(dir), "nothing was cached")
+}
+
+func TestToolchainInTheModuleCacheGetsAnotherPath(t *testing.T) {
+	tc, dir := installed(t), t.TempDir()
+	tc.GOMODCACHE = filepath.Dir(tc.GOROOT)
+	cmd, err := tc.command(cache(dir), []string{"-C=app"}, []string{"-tags", "a", "./..."})
+	require.NoError(t, err)
+	root, err := cache(dir).link(tc.GOROOT)
+	require.NoError(t, err)
+	require.Contains(t, cmd.Env, "GOROOT="+root)
+	overlay := strings.TrimPrefix(cmd.Args[3], "-overlay=")
+	require.Equal(t, []string{"test", "-C=app", "-overlay=" + overlay, "-tags", "a", "./..."}, cmd.Args[1:])
+
+	text, err := os.ReadFile(overlay)
+	require.NoError(t, err)
+	var index struct{ Replace map[string]string }
+	require.NoError(t, json.Unmarshal(text, &index))
+	require.FileExists(t, index.Replace[filepath.Join(root, "src", "runtime", "proc.go")])
+}
+
+func TestChdirStaysFirst(t *testing.T) {
+	for args, want := range map[string]string{"": "", "-C": "-C", "-C a b": "-C a", "--C=a b": "--C=a", "C a": ""} {
+		chdir, rest := cutChdir(strings.Fields(args))
+		require.Equal(t, want, strings.Join(chdir, " "))
+		require.Equal(t, strings.TrimSpace(args[len(want):]), strings.Join(rest, " "))
+	}
+}
+
+func TestSecondOverlayIsRejected(t *testing.T) {
+	_, err := toolchain{}.command("", nil, []string{".", "--overlay", "a.json"})
+	require.ErrorContains(t, err, "only one overlay")
+	_, err = toolchain{GOFLAGS: "-v -overlay=a.json"}.command("", nil, nil)
+	require.ErrorContains(t, err, "only one overlay")
+	require.False(t, hasOverlay([]string{"-tags", "overlay", "-args", "-overlay"}))
+}
+
+func TestCacheRewritesOnlyDamagedFiles(t *testing.T) {
+	c := cache(t.TempDir())
+	store := func() fs.FileInfo {
+		path, err := c.store("a.go", []byte("whole"))
+		require.NoError(t, err)
+		info, err := os.Stat(path)
+		require.NoError(t, err)
+		return info
+	}
+	first := store()
+	require.True(t, os.SameFile(first, store()))
+	require.NoError(t, os.Truncate(filepath.Join(string(c), first.Name()), 1))
+	require.Equal(t, first.Size(), store().Size())
+}
