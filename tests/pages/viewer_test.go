@@ -21,6 +21,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/adapters/sim/view"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/tuple"
 )
 
 var readme = flag.Bool("readme", false, "draw the README's picture anew")
@@ -155,6 +156,20 @@ func TestViewerFiltersByKeyTransactionAndTask(t *testing.T) {
 	require.NotContains(t, p.diagram(), "SafePoint")
 	p.click("#routine", "")
 	p.await(`(document.getElementById("scroller").scrollTop = 0, document.body.innerText.includes("SafePoint"))`)
+}
+
+func TestViewerShowsTuplesAndWhereKeysDiffer(t *testing.T) {
+	rooms, long := tuple.Of2[string, int](tuple.New("room")), strings.Repeat("same/", 12)
+	p := draw(t, sim.Config{}, 1, func(w *simtest.World, db *app.Client) {
+		w.Script("lose-reply verb=Commit")
+		for _, key := range []string{string(rooms.Key("oslo", 900)), long + "ada/" + long, long + "bob/" + long} {
+			_ = visit(w.Context(), db, key) // the first outcome is unknown
+		}
+	})
+	require.Contains(t, p.diagram(), `Get ("room", "oslo", 900)`)
+	require.Regexp(t, `Get "same/.*….*/ada/.*….*"`, p.diagram())
+	require.Regexp(t, `Get "same/.*….*/bob/.*….*"`, p.diagram())
+	p.awaitText("#panel", "in the call at viewer_test.go:")
 }
 
 func TestViewerShowsMarkupAsText(t *testing.T) {

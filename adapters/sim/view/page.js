@@ -180,7 +180,7 @@ const abridge = (words, n) => words.slice(0, n).join(" ") + (words.length > n ? 
 const readTexts = (list, n) => (list || []).map(p => pairText(p, "absent", n));
 const writeTexts = (list, n) => (list || []).map(p => pairText(p, "deleted", n));
 const rangeTexts = (list, n = Infinity) => (list || []).map(r => `[${r.map(key => shortKey(key, n / 2)).join(", ")})`);
-const siteText = e => e.kind === "fault" && e.detail ? " at " + e.detail : "";
+const siteText = e => e.kind === "fault" && e.detail ? "\nin the call at " + e.detail : "";
 const outcomeText = t => t.outcome + (t.told && t.told !== t.outcome ? ", reported as " + t.told : "");
 
 const stepText = step => `${step.first.name} precedes ${step.then.name}, which ${step.text}`;
@@ -583,7 +583,7 @@ function txnCard(t) {
 // metText describes a fault that a transaction has met.
 function metText(e) {
   if (e.kind === "hold") return firstLine(e.text);
-  return e.kind === "fault" ? `${e.fault} on its ${e.verb}${siteText(e)}` : `${e.verb} ${e.kind}: ${e.error}`;
+  return e.kind === "fault" ? `${e.fault} on its ${e.verb}` : `${e.verb} ${e.kind}: ${e.error}`;
 }
 
 function stepCard(step) {
@@ -593,7 +593,7 @@ function stepCard(step) {
 
 function faultCard(e) {
   if (e.kind === "hold") return card("warn", "reordering", time(e), e.text, e.item, e);
-  return card("bad", (e.fault || "fault") + siteText(e), time(e), e.request || e.text ? faultText(e) : "", e.item, e);
+  return card("bad", e.fault || "fault", time(e), e.request || e.text ? faultText(e) + siteText(e) : "", e.item, e);
 }
 
 // section returns a heading and the cards of the first entries of a list.
