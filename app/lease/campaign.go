@@ -90,6 +90,7 @@ func (c *campaign) poll(ctx context.Context) (*Lease, error) {
 	switch yields := mustYield(c.failedWrites); {
 	case record != nil && !own:
 		c.wrongServer = retry.WrongServer{}
+		searchOf(c.db).OnLeaseWait()
 		return nil, ErrHeld
 	case yields && own:
 		ctx, cancel := context.WithTimeout(ctx, cleanupTimeout(c.ttl))

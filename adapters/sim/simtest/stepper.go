@@ -58,8 +58,9 @@ type pace struct {
 	// answered has the requests of the step that have got a reply, each with the locks at its time.
 	answered []kernel.Digest
 	rounds   rounds
-	// began is the start of the task's last step.
-	began ports.Instant
+	// began is the start of the task's last step, and deadline that of the step's call, or zero.
+	began    ports.Instant
+	deadline time.Time
 	// slept has the task's looks before it slept while another was held. outwaits is set once it has repeated one.
 	slept    map[look]bool
 	outwaits bool
@@ -115,6 +116,9 @@ func (s *stepper) hold(a *actor, step string) {
 		w.sched.suspend(a)
 	}
 	a.pace.next, a.pace.began, a.pace.rounds.returnedAt = "", w.sched.now(), 0
+	if a.call != nil {
+		a.pace.deadline = a.call.deadline
+	}
 	if step == codeStep {
 		a.pace.rounds.returnedAt = w.sched.now()
 	}
@@ -214,6 +218,8 @@ type lineup struct {
 	ready, polling []*actor
 	// sleepers and pollingSleepers count the tasks that may get further as time passes.
 	sleepers, pollingSleepers int
+	// leaseWaiters counts those of the polling tasks that are in Acquire.
+	leaseWaiters int
 }
 
 func (s *stepper) lineUp() (l lineup) {
@@ -221,7 +227,11 @@ func (s *stepper) lineUp() (l lineup) {
 		if !s.isMember(a) {
 			continue
 		}
-		switch polls := a.pace.rounds.polls(s.state.data) && !a.killed(); {
+		polls := a.pace.rounds.polls(s.state.data) && !a.killed()
+		if polls && a.pace.rounds.awaitsLease {
+			l.leaseWaiters++
+		}
+		switch {
 		case a.pace.held() && polls:
 			l.polling = append(l.polling, a)
 		case a.pace.held():

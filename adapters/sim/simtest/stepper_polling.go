@@ -30,6 +30,9 @@ type rounds struct {
 	returnedAt            ports.Instant
 	// slowed is set while the task waits in slowPoller.
 	slowed bool
+	// awaitsLease is set if the last step was a futile poll of Acquire. That loop is known to end only with the lease or
+	// with its context, so it polls from its first round, and pauses cover its timeouts.
+	awaitsLease bool
 }
 
 type look struct {
@@ -50,6 +53,7 @@ func (r *rounds) arrive(place uint64, now ports.Instant) {
 		r.sleepsAfter = 0
 	}
 	r.seen[r.messages] = true
+	r.awaitsLease = r.awaitsLease && r.place == place
 	r.place = place
 }
 
@@ -57,7 +61,7 @@ func (r *rounds) arrive(place uint64, now ports.Instant) {
 func (r *rounds) begin(data kernel.Digest) {
 	r.repeats[r.place]++
 	r.looks[look{r.place, data}] = true
-	r.messages = kernel.Start
+	r.messages, r.awaitsLease = kernel.Start, false
 }
 
 // polls reports whether the task only repeats itself, and has already seen this data.
@@ -65,7 +69,9 @@ func (r *rounds) polls(data kernel.Digest) bool {
 	return r.repeating() && r.looks[look{r.place, data}]
 }
 
-func (r *rounds) repeating() bool { return r.repeats[r.place] >= freeRounds && r.seen[r.messages] }
+func (r *rounds) repeating() bool {
+	return r.awaitsLease || r.repeats[r.place] >= freeRounds && r.seen[r.messages]
+}
 
 // pollRound is the state of the move that lets tasks poll.
 type pollRound struct {
@@ -94,7 +100,7 @@ func (s *stepper) offerPolling(l *lineup) bool {
 	}
 	s.w.search.limits.add(limitPolling)
 	if s.w.mode.thorough {
-		return len(l.ready) == 0 || s.mayPause()
+		return len(l.ready) == 0 || l.pollers() > l.leaseWaiters && s.mayPause()
 	}
 	return isNew || len(l.ready) == 0
 }

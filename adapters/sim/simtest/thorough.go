@@ -74,7 +74,7 @@ const codeStep = "own code"
 
 // holdCode makes the application's code up to its next call a step of its own, if the mode asks for that.
 func (s *stepper) holdCode(a *actor) {
-	if s != nil && s.w.mode.holdsCode && !a.inSingleStep() {
+	if s != nil && s.w.mode.holdsCode && !a.inSingleStep() && !a.pace.rounds.awaitsLease {
 		s.hold(a, codeStep)
 	}
 }

@@ -28,6 +28,12 @@ func (p pacer) OnLease(ctx context.Context, expires func() ports.Timestamp) (awa
 	return l.awaitResumption
 }
 
+func (p pacer) OnLeaseWait() {
+	if a := p.operator(); a != nil && p.w.mode.thorough {
+		a.pace.rounds.awaitsLease = true
+	}
+}
+
 // awaitResumption blocks a goroutine of the lease while that is paused.
 func (l *heldLease) awaitResumption() {
 	w := l.s.w

@@ -101,7 +101,13 @@ func (s *stepper) expiries() (ends []ports.Instant) {
 	}
 	s.w.sim.Engine().WalkRaw(func(_ int, _, _ []byte, expires uint64) { add(s.state.ttlLeft(expires)) })
 	for _, a := range s.members {
-		if !s.isMember(a) || a.killed() || a.pace.rounds.repeating() {
+		if !s.isMember(a) || a.killed() {
+			continue
+		}
+		if a.pace.rounds.awaitsLease && !a.pace.deadline.IsZero() {
+			add(time.Until(a.pace.deadline))
+		}
+		if a.pace.rounds.repeating() {
 			continue
 		}
 		for c := a.call; c != nil; c = c.outer {

@@ -26,6 +26,8 @@ type Hooks interface {
 	// OnLease reports a new lease, which ends with ctx. Its goroutines call the result before they act, and block in it
 	// while the search pauses them.
 	OnLease(ctx context.Context, expires func() ports.Timestamp) (awaitResumption func())
+	// OnLeaseWait reports that the caller has found a lease held, and polls until it is free.
+	OnLeaseWait()
 	// OnLeaseRecord reports a lease record that is about to be written, and the timestamps in it.
 	OnLeaseRecord(record []byte, token, expires ports.Timestamp)
 	// OnLeaseUse reports that the caller has acquired a lease, releases it, or fences a transaction with it.
@@ -48,6 +50,7 @@ func (none) OnFinish(ports.Timestamp)                      {}
 func (none) OnTimestampUse(string)                         {}
 func (none) OnLeaseRecord(_ []byte, _, _ ports.Timestamp)  {}
 func (none) OnLeaseUse(ports.Timestamp)                    {}
+func (none) OnLeaseWait()                                  {}
 func (none) OnFence()                                      {}
 func (none) JitterSeed(ts ports.Timestamp) ports.Timestamp { return ts }
 
