@@ -53,7 +53,7 @@ func hold(db *app.Client, record *Holder, ttl time.Duration, acquired ports.Time
 	}
 	searchOf(db).OnLeaseUse(l.token)
 	l.ctx, l.cancel = context.WithCancelCause(context.Background())
-	l.awaitResumption = searchOf(db).OnLease(l.ctx, l.expiry)
+	l.awaitResumption = searchOf(db).OnLease(l.ctx, l.expiry, ttl-localLifetime(ttl))
 	stop := accessOf(db).OnClose(func() { l.end(lostByClose()) })
 	spawn(db, func() {
 		defer stop()

@@ -74,6 +74,8 @@ type plan struct {
 	transcript *Transcript
 	// exhaustive, if set, supplies the decisions instead of the seed.
 	exhaustive *sim.Exhaustive
+	// resumption, if set, stands between exhaustive and the run.
+	resumption *resumption
 	// trace, if set, receives the trace in addition to the configuration's writer. summary enables the comments of
 	// the transcript, and draw keeps the events for a picture.
 	trace         io.Writer
@@ -266,9 +268,9 @@ func (p *plan) newSource(allowed sim.FaultSet) (sim.Chooser, error) {
 	switch {
 	case p.exhaustive != nil && p.checked:
 		p.classes = allowed
-		return p.exhaustive, nil
+		return p.searchSource(), nil
 	case p.exhaustive != nil:
-		return p.exhaustive, nil
+		return p.searchSource(), nil
 	case p.checked:
 		c := newAppChooser(p.seed, p.fast, allowed)
 		p.classes = c.classes

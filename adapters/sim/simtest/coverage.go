@@ -48,6 +48,7 @@ func (s *session) describeCoverage() string {
 	cuts := slices.Concat(s.cutsByBounds(), s.cutsByRuns())
 	lines.addIf(len(cuts) == 0 && !s.pacing.expired, "no bound limited the search")
 	lines.addIf(len(cuts) > 0, "bounds that limited the search: %s", strings.Join(cuts, "; "))
+	lines.addIf(!s.thorough, "without Bounds.Thorough, this search can miss bugs: %s", strings.Join(s.missed(), "; "))
 	for _, text := range s.untried() {
 		lines.addIf(true, "not tried: %s", text)
 	}
@@ -59,6 +60,8 @@ func (s *session) describeOrders() string {
 	b, stats := s.bounds, &s.totals.search
 	parts.addIf(s.reorders, "reorderings: up to %d in a run, at up to %s", b.Reorderings, plural(s.coverage.Calls, "call"))
 	parts.addIf(s.steps, "orders: one step of one task at a time; the requests inside a step are not interleaved")
+	parts.addIf(s.thorough, "thorough, with pauses, goroutines and late writes")
+	parts.addIf(b.Expiries > 0, "Expiries is %d", b.Expiries)
 	parts.addIf(b.Reduce, "reduced, for tasks that share only the cluster and ignore times below %v", clockResolution)
 	parts.addIf(stats.irreducible != "", "not reduced, because the test uses %s", stats.irreducible)
 	parts.addIf(stats.limits.has(limitImpossible), "%s ignored, in which a task could not proceed without the held one",
@@ -101,13 +104,30 @@ func (s *session) cutsByRuns() (cuts phrases) {
 	missing := s.totals.counts.Missing(s.cfg.Faults)
 	cuts.addIf(len(missing) > 0, "these allowed faults never happened: %s", joinNames(missing))
 	cuts.addIf(stats.limits.has(limitSteps), "a run's order was varied for only %d steps", maxDecisions)
-	cuts.addIf(stats.limits.has(limitPolls), "a task was held for at most %d steps of tasks that poll", maxPolls)
+	cuts.addIf(stats.limits.has(limitPolls) && !s.thorough,
+		"a task was held for at most %d steps of tasks that poll, so no later timeout or TTL has expired", maxPolls)
+	cuts.addIf(stats.limits.has(limitJump) || stats.limits.has(limitPolls) && s.thorough,
+		"a wait or a TTL has outlasted the longest pause: %v, %v with locks, or nearly the default timeout in an Update",
+		longestJump, longestLocking)
 	cuts.addIf(stats.longestHold > 0,
 		"while no other stepped, a task was held for at most %v, and an Update until its default timeout", stats.longestHold)
 	cuts.addIf(stats.limits.has(limitGoroutines), "goroutines that World.Go has not started were never held back")
 	cuts.addIf(s.coverage.Diverged > 0, "%s did not repeat, so the test is not deterministic, and runs may be missing",
 		plural(s.coverage.Diverged, "run"))
 	return cuts
+}
+
+// missed names what only a thorough search tries, as far as the test has met it.
+func (s *session) missed() (list phrases) {
+	met := &s.totals.search.limits
+	list.addIf(met.has(limitLeases), "no lease has expired because its holder was held back")
+	list.addIf(true, "no TTL or deadline has expired unless a sleep, a wait or a fault took that long")
+	list.addIf(met.has(limitGoroutines), "goroutines have run in only one order")
+	list.addIf(s.steps && !s.bounds.Reduce && !s.holdsEarly && s.totals.counts[sim.FaultStall] == 0,
+		"no task has run between another's call and the code after it")
+	list.addIf(s.totals.met.unknown > 0 || s.totals.counts[sim.FaultKill] > 0,
+		"the write of a failed or killed call was not tried at each later step")
+	return list
 }
 
 // untried names what the search's model leaves out, as far as the test has met it.
@@ -118,14 +138,16 @@ func (s *session) untried() (list phrases) {
 	})
 	list.addIf(len(sites) > 0 && s.bounds.Depth != 0, "other choices than the first at the sites %s", joinNames(sites))
 	stalls, holds := s.totals.counts[sim.FaultStall] > 0, s.steps || s.reorders
-	list.addIf(holds && !stalls, "pauses at the start of a task, or between a call and the code after it (see FaultStall)")
-	list.addIf(holds, "holds of another length than the steps, sleeps and waits of the other tasks")
+	list.addIf(holds && !stalls && !s.thorough,
+		"pauses at the start of a task, or between a call and the code after it (see FaultStall)")
+	list.addIf(holds && !s.thorough, "holds of another length than the steps, sleeps and waits of the other tasks")
+	list.addIf(s.thorough, "pauses that end elsewhere than at an expiry, at the end of a sleep, or after %v", longestJump)
 	list.addIf(stalls, "stalls of more than 30s, or between the six lengths of FaultStall")
 	list.addIf(s.steps && s.totals.met.reruns > 0, "steps of other tasks between a conflict of Update and its retry")
 	list.addIf(met.has(limitLockWait), "timeouts of lock waits without a limit of their own, while the holder could step")
 	list.addIf(met.has(limitLockRounds), "faults in the later rounds of a wait for a lock")
 	list.addIf(met.has(limitPolling), "steps of other tasks between the later rounds of a task that polls")
-	list.addIf(met.has(limitDeadline),
+	list.addIf(met.has(limitDeadline) && !s.thorough,
 		"runs in which one held call misses its deadline and another sets it after its hold")
 	list.addIf(s.mergesReads && met.has(limitClock),
 		"runs that differ only in when a fault has cost time (for tasks that measure it, call World.Clock)")

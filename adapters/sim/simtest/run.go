@@ -185,7 +185,7 @@ func (s *session) runPlan(p plan) *Result {
 	}
 	searched := p.exhaustive != nil
 	run := func() *Result {
-		r := attempt(s.t, s.cfg, p, s.test)
+		r := s.attemptInOrder(p)
 		if p.exhaustive != nil && s.check { // the exhaustive chooser has advanced, so the second run replays the transcript
 			p.transcript, p.exhaustive = r.Transcript, nil
 		}

@@ -40,6 +40,10 @@ const (
 	// limitExpiries: Bounds.Expiries has ruled out a pause. limitJump: an expiry was beyond the reach of a pause.
 	limitExpiries
 	limitJump
+	// limitLeases: the renewals of a lease have not been held back with its holder.
+	limitLeases
+	// limitUnordered: goroutines have started in an uncertain order, so the run is made again.
+	limitUnordered
 	numLimits
 )
 
@@ -68,6 +72,8 @@ type searchStats struct {
 	// turned out to be impossible. Only the failures until then count, whose number is kept.
 	ignored bool
 	kept    int
+	// resumable is set if the run can be made again with a [resumption].
+	resumable bool
 	// outlasted is set if faults were offered after Turmoil, and lastLateFault is the time of the last that struck.
 	outlasted     bool
 	lastLateFault ports.Instant
@@ -87,6 +93,7 @@ func (s *searchStats) add(run *searchStats) {
 
 // prepareSearch applies the settings of a search, or of its transcript, to a new world.
 func (w *World) prepareSearch(p plan) {
+	w.search.resumable = p.resumption != nil && p.resumption.tries < maxResumptions
 	switch {
 	case p.steps:
 		w.steps = newStepper(w, p.exhaustive)
@@ -109,6 +116,9 @@ func (w *World) prepareSearch(p plan) {
 
 // chooseInSearch makes a decision of a search.
 func (w *World) chooseInSearch(site sim.Site, n int) int {
+	if w.sched.unordered && w.search.resumable {
+		w.ignoreRest(limitUnordered)
+	}
 	switch early := !w.chooser.begun; {
 	case w.search.ignored, early && site != sim.SiteWorkload:
 		return 0

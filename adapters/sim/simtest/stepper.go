@@ -105,7 +105,7 @@ func (s *stepper) hold(a *actor, step string) {
 	if free || !s.isMember(a) || a.killed() || w.search.ignored {
 		return
 	}
-	s.admit(a)
+	s.beforeHold(a)
 	s.state.noteWake(a)
 	s.arrivals++
 	a.pace.next, a.pace.arrival = step, s.arrivals
@@ -115,13 +115,8 @@ func (s *stepper) hold(a *actor, step string) {
 	for a.pace.held() && !a.killed() {
 		w.sched.suspend(a)
 	}
-	a.pace.next, a.pace.began, a.pace.rounds.returnedAt = "", w.sched.now(), 0
-	if a.call != nil {
-		a.pace.deadline = a.call.deadline
-	}
-	if step == codeStep {
-		a.pace.rounds.returnedAt = w.sched.now()
-	}
+	a.pace.next = ""
+	s.afterHold(a, step)
 	if inTime && s.expired(a.call) && !s.expired(a.call.outer) && !w.search.ignored {
 		w.search.limits.add(limitDeadline)
 	}
@@ -251,7 +246,7 @@ func (s *stepper) lineUp() (l lineup) {
 func (s *stepper) move() {
 	before := s.state.data
 	s.state.readData()
-	if s.w.mode.expiries > 0 && s.state.data != before && !s.onDataChanged() {
+	if s.w.mode.thorough && s.state.data != before && !s.onDataChanged() {
 		s.abandon(limitExpiries)
 		return
 	}
@@ -294,7 +289,7 @@ func longestHeld(tasks []*actor) *actor {
 // release lets a held task take its step.
 func (s *stepper) release(a *actor) {
 	s.traceSwitch(a)
-	a.pace.outwaits = a.pace.outwaits || a.pace.slept[look{a.pace.rounds.place, s.state.data}]
+	s.noteRetry(a)
 	a.pace.rounds.begin(s.state.data)
 	a.pace.next, a.pace.wanted, a.pace.answered = "", nil, nil
 	s.last, s.owner, s.pauses.idle = a, a, false
@@ -308,7 +303,7 @@ func (s *stepper) release(a *actor) {
 
 // awaitSleepers is the move that lets time pass.
 func (s *stepper) awaitSleepers(l *lineup) {
-	if len(l.ready) > 0 && s.w.mode.expiries > 0 {
+	if len(l.ready) > 0 && s.w.mode.thorough {
 		s.noteSleepers()
 	}
 	s.letTimePass()

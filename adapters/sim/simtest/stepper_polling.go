@@ -121,17 +121,7 @@ func (s *stepper) continuePolling(l *lineup) bool {
 	p.active = p.active && p.ready == len(l.ready) && p.pollers == l.pollers()
 	switch {
 	case !p.active:
-		for _, a := range s.members {
-			s.wakePoller(a)
-		}
-		if p.slowedUntil > s.w.sched.now() { // the next move waits for the woken tasks
-			p.slowedUntil = 0
-			for _, c := range s.w.clients {
-				c.uplink.HoldTimers(c.suspendedUntil)
-			}
-			s.onOtherMove()
-			return true
-		}
+		return s.endSlowPolls()
 	case p.ready > 0 && p.steps == s.pollLimit():
 		s.abandon(limitPolls)
 	case len(l.polling) > 0:
@@ -141,61 +131,4 @@ func (s *stepper) continuePolling(l *lineup) bool {
 		s.letTimePass()
 	}
 	return p.active
-}
-
-// slowPoller lets a task stand still after a call, once a thorough search has let it poll for maxPolls steps. Each time
-// the move gets longer by a quarter, so it reaches a timeout at any rate of the polls, and overshoots little. The task
-// stands where it is going to sleep anyway, so that the deadline of a round does not pass.
-func (s *stepper) slowPoller(a *actor) {
-	w, p, r := s.w, &s.polling, &a.pace.rounds
-	r.returned, r.returnedAt = r.place, w.sched.now()
-	switch {
-	case !w.mode.thorough, w.search.ignored, !p.active, p.steps < maxPolls, s.pollsOutlasted(), !s.isMember(a):
-		return
-	case !r.polls(s.state.data), r.sleepsAfter != 0 && r.sleepsAfter != r.place:
-		return
-	}
-	for _, l := range s.leases {
-		if p.ready > 0 {
-			l.pause()
-		}
-	}
-	if now := w.sched.now(); p.slowedUntil <= now {
-		last, _ := s.pauseLimit()
-		if last <= now {
-			return
-		}
-		p.slowedUntil, p.slowed = min(now.Add(max(now.Sub(p.began)/4, clockResolution)), last), 0
-		w.faults.end = max(w.faults.end, p.slowedUntil)
-	}
-	p.steps, s.owner, r.slowed = maxPolls, nil, true
-	p.slowed++
-	if p.slowed == p.pollers {
-		s.restClients(p.slowedUntil)
-	}
-	w.sim.After(p.slowedUntil, func() { s.wakePoller(a) })
-	for r.slowed && !a.killed() {
-		w.sched.suspend(a)
-	}
-	r.returnedAt = w.sched.now()
-}
-
-// wakePoller ends the wait of slowPoller, if the task is in one.
-func (s *stepper) wakePoller(a *actor) {
-	if a.pace.rounds.slowed {
-		a.pace.rounds.slowed = false
-		s.w.sched.schedule(a, s.w.sched.now())
-	}
-}
-
-// pollsOutlasted reports whether the tasks have polled for longer than the longest jump.
-func (s *stepper) pollsOutlasted() bool { return s.w.sched.now().Sub(s.polling.began) > longestJump }
-
-// pollLimit returns the number of steps after which the move gives up. In a thorough search, each jump sets the count
-// back to maxPolls.
-func (s *stepper) pollLimit() int {
-	if s.w.mode.thorough {
-		return maxPolls + maxPolls/4
-	}
-	return maxPolls
 }

@@ -50,10 +50,22 @@ func (s *stepper) ordersGoroutine(a *actor) bool {
 	return a.pace.held() || calls && !a.killed() && len(s.w.tasks) > 0
 }
 
-// admit makes a goroutine a member at its first step.
-func (s *stepper) admit(a *actor) {
+// beforeHold makes a goroutine a member at its first step, and notes the step's deadline.
+func (s *stepper) beforeHold(a *actor) {
 	if a.stray && !slices.Contains(s.members, a) {
 		s.members = append(s.members, a)
+	}
+	if p := &a.pace; a.call != nil && !a.call.deadline.Equal(p.deadline) {
+		p.deadline, p.rounds.awaitsLease = a.call.deadline, false // it is another call of Acquire, if any
+	}
+}
+
+// afterHold notes the start of a step.
+func (s *stepper) afterHold(a *actor, step string) {
+	p := &a.pace
+	p.began, p.rounds.returnedAt = s.w.sched.now(), 0
+	if step == codeStep {
+		p.rounds.returnedAt = p.began
 	}
 }
 

@@ -15,15 +15,19 @@ type heldLease struct {
 	// ctx ends with the lease, and expires returns the expiry that its holder has last written.
 	ctx     context.Context
 	expires func() ports.Timestamp
+	// margin is how long before that expiry the holder gives up.
+	margin time.Duration
 	// resumed is nil unless the goroutines are stopped.
-	resumed chan struct{}
+	resumed   chan struct{}
+	wasPaused bool
 }
 
-func (p pacer) OnLease(ctx context.Context, expires func() ports.Timestamp) (awaitResumption func()) {
+func (p pacer) OnLease(ctx context.Context, expires func() ports.Timestamp, margin time.Duration) func() {
 	if !p.w.mode.thorough {
+		p.w.search.limits.add(limitLeases)
 		return func() {}
 	}
-	l := &heldLease{s: p.s, holder: p.w.sched.caller(), ctx: ctx, expires: expires}
+	l := &heldLease{s: p.s, holder: p.w.sched.caller(), ctx: ctx, expires: expires, margin: margin}
 	p.s.leases = append(p.s.leases, l)
 	return l.awaitResumption
 }
@@ -52,18 +56,22 @@ func (l *heldLease) awaitResumption() {
 
 func (l *heldLease) paused() bool { return l.resumed != nil && l.ctx.Err() == nil }
 
-// timeLeft returns the time until the lease's record expires, or 0 if its holder has given it up.
-func (l *heldLease) timeLeft() time.Duration {
-	if l.ctx.Err() != nil && !l.holder.killed() {
-		return 0
+// timesLeft returns the times until the lease's record expires without renewals, and until its holder gives up.
+func (l *heldLease) timesLeft() []time.Duration {
+	switch left, ended := l.s.timeUntil(l.expires()), l.ctx.Err() != nil; {
+	case left <= 0, ended && !l.holder.killed() && !l.wasPaused:
+		return nil
+	case ended, left <= l.margin:
+		return []time.Duration{left}
+	default:
+		return []time.Duration{left, left - l.margin}
 	}
-	return time.Duration(l.expires().Physical()-l.s.w.faults.network.PD.Physical()+1) * time.Millisecond
 }
 
 func (l *heldLease) pause() {
 	if l.resumed == nil && l.ctx.Err() == nil {
 		l.s.w.sim.Logf("## the renewals of %s's lease are paused", l.holder.lane)
-		l.resumed = make(chan struct{})
+		l.resumed, l.wasPaused = make(chan struct{}), true
 	}
 }
 

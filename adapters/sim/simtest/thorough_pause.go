@@ -10,6 +10,8 @@ import (
 const (
 	// longestJump is the pause for timeouts that only the application knows of.
 	longestJump = time.Hour
+	// longestLocking is the age up to which a transaction with locks is paused. The client ends it after an hour.
+	longestLocking = 10 * time.Minute
 	// timeoutMargin is what a pause leaves to a call of its default timeout.
 	timeoutMargin = 5 * time.Second
 	// restMargin is the time in which an idle client catches up after a jump.
@@ -23,6 +25,8 @@ type pauses struct {
 	// until is the end of the last jump. idle is set if nothing else has moved since.
 	until ports.Instant
 	idle  bool
+	// retried is set once a task has repeated a step after a sleep, while another was held.
+	retried bool
 }
 
 // mayPause reports whether the bounds allow another pause. If not, it records the cut.
@@ -51,11 +55,11 @@ func (s *stepper) pauseMoves() (moves []func()) {
 		}
 	}
 	for _, l := range s.leases {
-		if left := l.timeLeft(); left > 0 {
+		for _, left := range l.timesLeft() {
 			offer(now.Add(left), l)
 		}
 	}
-	if !s.pauses.idle && !waiting && last.Sub(now) > time.Second && s.pauses.longest < max(s.w.mode.expiries, 1) {
+	if !waiting && last.Sub(now) > time.Second && s.offersLongestJump() {
 		moves = append(moves, func() {
 			s.pauses.longest++
 			s.pause(last.Add(time.Second), s.leases)
@@ -67,10 +71,22 @@ func (s *stepper) pauseMoves() (moves []func()) {
 	return moves
 }
 
+// offersLongestJump reports whether the run may have another longest jump. A run in which a task was held while another
+// retried has none, since it is tried in the run without those retries.
+func (s *stepper) offersLongestJump() bool {
+	p := &s.pauses
+	return !p.idle && !p.retried && p.longest < max(s.w.mode.expiries, 1)
+}
+
 // pauseLimit returns the last expiry that a pause can reach, and reports whether a task waits inside a call. A test
 // without deadlines does not expect a default timeout.
 func (s *stepper) pauseLimit() (last ports.Instant, waiting bool) {
 	last = s.w.sched.now().Add(longestJump)
+	for _, v := range s.state.snapshots {
+		if _, locking := s.state.isOpen(v); locking {
+			last = min(last, s.w.sched.now().Add(s.timeUntil(v.ts)+longestLocking))
+		}
+	}
 	for _, a := range s.members {
 		if !s.isMember(a) || a.killed() {
 			continue
@@ -88,6 +104,11 @@ func (s *stepper) pauseLimit() (last ports.Instant, waiting bool) {
 		}
 	}
 	return last, waiting
+}
+
+// timeUntil returns the time until PD's clock has passed a timestamp.
+func (s *stepper) timeUntil(ts ports.Timestamp) time.Duration {
+	return time.Duration(ts.Physical()-s.w.faults.network.PD.Physical()+1) * time.Millisecond
 }
 
 // expiries returns the future ends of the raw keys' TTLs and of the calls' deadlines, in ascending order. It omits the
@@ -175,6 +196,13 @@ func (s *stepper) noteSleepers() {
 			}
 			a.pace.slept[l] = true
 		}
+	}
+}
+
+// noteRetry is called before a task's step.
+func (s *stepper) noteRetry(a *actor) {
+	if a.pace.slept[look{a.pace.rounds.place, s.state.data}] {
+		a.pace.outwaits, s.pauses.retried = true, true
 	}
 }
 

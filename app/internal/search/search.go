@@ -4,6 +4,7 @@ package search
 
 import (
 	"context"
+	"time"
 
 	"github.com/tikvx/tikvx/ports"
 )
@@ -23,9 +24,9 @@ type Hooks interface {
 	// OnTimestampUse reports that the application may depend on timestamps. It is called on any goroutine.
 	OnTimestampUse(feature string)
 
-	// OnLease reports a new lease, which ends with ctx. Its goroutines call the result before they act, and block in it
-	// while the search pauses them.
-	OnLease(ctx context.Context, expires func() ports.Timestamp) (awaitResumption func())
+	// OnLease reports a new lease, which ends with ctx, or by the margin before it expires. Its goroutines call the
+	// result before they act, and block in it while the search pauses them.
+	OnLease(ctx context.Context, expires func() ports.Timestamp, margin time.Duration) (awaitResumption func())
 	// OnLeaseWait reports that the caller has found a lease held, and polls until it is free.
 	OnLeaseWait()
 	// OnLeaseRecord reports a lease record that is about to be written, and the timestamps in it.
@@ -54,4 +55,4 @@ func (none) OnLeaseWait()                                  {}
 func (none) OnFence()                                      {}
 func (none) JitterSeed(ts ports.Timestamp) ports.Timestamp { return ts }
 
-func (none) OnLease(context.Context, func() ports.Timestamp) func() { return func() {} }
+func (none) OnLease(context.Context, func() ports.Timestamp, time.Duration) func() { return func() {} }
