@@ -50,6 +50,7 @@ type GCReport struct {
 // on one cluster; they stagger their rounds.
 func (a *Admin) ServeGC(ctx context.Context, keep time.Duration, opts ...GCOption) error {
 	const op = "serve GC"
+	a.client.noteTimestampUse("Admin.ServeGC")
 	r := a.newGCRound(op, keep, opts)
 	r.log, r.admin.timeout = a.client.driver.RetryLog(), retrylog.Interval
 	interval := r.settings.interval

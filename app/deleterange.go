@@ -159,6 +159,7 @@ func (d *rangeDeletion) deleteBatch(ctx context.Context) error {
 	random := sm.NewRand(c.driver.Draw())
 	var policy txn.Retry
 	for contended := false; ; contended = true {
+		c.awaitPart("next batch")
 		t, err := c.begin(ctx, deletionOp, c.deadline(ctx), []TxnOption{deleteBatchMode{contended}}, 1)
 		if err != nil {
 			return err
@@ -170,6 +171,9 @@ func (d *rangeDeletion) deleteBatch(ctx context.Context) error {
 		}
 		// Keys that were found before a scan error are still deleted.
 		scanErr := b.collect(ctx, t, d.batchLimit)
+		if t.buffer.Len() > 0 {
+			c.awaitInnerStep("commit")
+		}
 		var o txn.Outcome
 		if _, err = t.commit(ctx, deletionOp, c.deadline(ctx), &o); err == nil {
 			d.advance(&b, t.buffer.Len())

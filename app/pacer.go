@@ -13,6 +13,10 @@ type pacer interface {
 	search.Hooks
 	// AwaitStep blocks until the caller may take a step whose result depends on the steps of others.
 	AwaitStep(name string)
+	// AwaitInnerStep is AwaitStep for a step that a replay of an older transcript skips.
+	AwaitInnerStep(name string)
+	// AwaitPart precedes each page or batch of a call that is not atomic. All but the first are inner steps.
+	AwaitPart(name string)
 	// OnOpen reports a new snapshot, or with a status a new transaction. A locking transaction takes locks before its
 	// commit.
 	OnOpen(ts ports.Timestamp, status func() (open, locking bool))
@@ -32,6 +36,18 @@ type pacer interface {
 func (c *Client) awaitStep(name string) {
 	if p := c.settings.pacer; p != nil {
 		p.AwaitStep(name)
+	}
+}
+
+func (c *Client) awaitInnerStep(name string) {
+	if p := c.settings.pacer; p != nil {
+		p.AwaitInnerStep(name)
+	}
+}
+
+func (c *Client) awaitPart(name string) {
+	if p := c.settings.pacer; p != nil {
+		p.AwaitPart(name)
 	}
 }
 

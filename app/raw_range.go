@@ -169,6 +169,7 @@ func (r *Raw) Coprocessor(
 		data := bytes.Clone(data)
 		ran := false
 		for more := !rest.Empty(); more; {
+			r.client.awaitPart("next region")
 			o := poolsOf(r.client).plugins.Op()
 			o.Machine.Init(rest, plugin, version, data, r.settings.options, r.client.deadline(ctx))
 			runErr := o.Run(ctx)
@@ -226,6 +227,7 @@ func (r *Raw) page(ctx context.Context, s *scan, limit int) ([]ports.KV, error) 
 	if err := r.client.checkKeyspaceState(s.op); err != nil {
 		return nil, err
 	}
+	r.client.awaitPart("next page")
 	o := poolsOf(r.client).rawPages.Op()
 	o.Machine.Init(s.rest, limit, s.settings.reverse, s.settings.keysOnly, r.settings.options, r.client.deadline(ctx))
 	o.Machine.Reuse(s.pageBuf)
@@ -301,6 +303,7 @@ func (r *Raw) prefetch(ctx context.Context, scans []rangeScan) {
 	for i := range scans {
 		ranges[i] = scans[i].scan.rest
 	}
+	r.client.awaitPart("next page")
 	o := poolsOf(r.client).firstPages.Op()
 	defer o.Release()
 	deadline := min(r.client.deadline(ctx), r.client.driver.Now().Add(prefetchTimeout))

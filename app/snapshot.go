@@ -303,6 +303,9 @@ func (s *Snapshot) beginScan(ctx context.Context, sc *scan, opts []ScanOption) e
 
 // page implements pager.
 func (s *Snapshot) page(ctx context.Context, sc *scan, limit int) ([]ports.KV, error) {
+	if s.options.isolation != ports.IsolationSI {
+		s.client.awaitPart("next page")
+	}
 	if err := s.client.checkKeyspaceState(sc.op); err != nil {
 		return nil, err
 	}

@@ -204,6 +204,7 @@ func (p *flusher) maybeFlush() {
 	idle := p.idle()
 	p.mu.Unlock()
 	if idle {
+		p.txn.snapshot.client.awaitInnerStep("flush")
 		p.startFlush(p.ctx, p.txn.snapshot.client.deadline(p.ctx))
 	}
 }

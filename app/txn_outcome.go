@@ -80,6 +80,7 @@ func TxnIDOf(err error) (TxnID, bool) {
 // before you write or lock it again, or that can fail with [ErrConflict].
 func (t *Txn) ID() (TxnID, error) {
 	const op = "transaction id"
+	t.snapshot.client.noteTimestampUse("Txn.ID")
 	if err := t.enterWrite(op); err != nil {
 		return TxnID{}, err
 	}

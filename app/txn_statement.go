@@ -133,6 +133,9 @@ func (s *statement) endAttempt(ctx context.Context, err error) (bool, error) {
 		return false, cmp.Or(err, guardErr)
 	}
 	defer s.txn.leaveLockCall(ctx)
+	if err != nil || s.failure != nil || s.attempts > 0 { // the session releases locks, or gets a new timestamp
+		s.txn.snapshot.client.awaitInnerStep("end of statement")
+	}
 	verdict, sessionErr := s.runSession(ctx, func(session *pessimistic.Session) pessimistic.Action {
 		return session.EndStatement(err == nil)
 	})

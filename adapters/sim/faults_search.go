@@ -27,6 +27,10 @@ func (w *World) DisturbAtRequests(limit int, keepTimer bool) {
 }
 
 func (w *World) disturbAtRequest(classes FaultSet, at target) {
+	if search, ok := w.kernel.Chooser.(interface{ CountApart(on bool) }); ok {
+		search.CountApart(true)
+		defer search.CountApart(false)
+	}
 	if w.requestFaults > 0 && w.disturb(classes, at) {
 		w.requestFaults--
 		w.noFaultTimer = w.noFaultTimer || w.requestFaults == 0

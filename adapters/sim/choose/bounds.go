@@ -6,7 +6,7 @@ type Bounds struct {
 	// AllOrders.
 	Sites []Site
 	// Depth is the number of decisions at these sites, from the first, that are varied. With 0, none is varied; a
-	// negative value means no limit.
+	// negative value means no limit. The cluster's faults at requests are counted separately, up to the same number.
 	Depth int
 	// Most is the maximum number of nonzero choices at these sites in one run; 0 means no limit.
 	Most int

@@ -36,6 +36,9 @@ type run struct {
 	// position counts the varied decisions. calls counts those at SiteReorder, and decisions counts those to which Depth
 	// applies, also beyond it.
 	position, calls, decisions int
+	// apart replaces decisions while countsApart is set.
+	apart       int
+	countsApart bool
 	// state is the argument of Visit for the next decision, or 0.
 	state    uint64
 	diverged bool
@@ -57,10 +60,10 @@ func (f *fork) exhausted() bool { return f.value == f.n-1 }
 
 // visit identifies a decision by all that its future depends on: the scenario's state, and the bounds that are left.
 type visit struct {
-	state                uint64
-	n                    int
-	faults, kills, depth int32
-	site                 Site
+	state                       uint64
+	n                           int
+	faults, kills, depth, apart int32
+	site                        Site
 }
 
 // NewExhaustive returns a chooser with the given bounds. All choices of its first run are 0.
@@ -76,6 +79,10 @@ func (e *Exhaustive) Visit(state uint64) {
 		e.run.state = state
 	}
 }
+
+// CountApart switches a second count of decisions on or off. [Bounds].Depth applies to each count separately. The
+// simulator uses it for the cluster's faults at requests, which would otherwise use up the depth of all other faults.
+func (e *Exhaustive) CountApart(on bool) { e.run.countsApart = on }
 
 // Choose implements [Chooser].
 func (e *Exhaustive) Choose(site Site, n int) int {
@@ -110,12 +117,16 @@ func (e *Exhaustive) varies(site Site) bool {
 		}
 		return e.budgets[site] != notVaried
 	}
-	r.decisions++
-	if e.bounds.Depth < 0 || r.decisions <= e.bounds.Depth {
+	count := &r.decisions
+	if r.countsApart {
+		count = &r.apart
+	}
+	*count++
+	if e.bounds.Depth < 0 || *count <= e.bounds.Depth {
 		return true
 	}
 	if e.affords(site) {
-		e.coverage.CutByDepth, e.coverage.Depth = true, max(e.coverage.Depth, r.decisions)
+		e.coverage.CutByDepth, e.coverage.Depth = true, max(e.coverage.Depth, *count)
 	}
 	return false
 }
@@ -142,7 +153,7 @@ func (e *Exhaustive) branch(here deviation, state uint64) {
 	r := &e.run
 	at := visit{
 		state: state, n: here.n, site: here.site, faults: r.spent[byMost], kills: r.spent[byKills],
-		depth: int32(min(r.decisions, e.bounds.Depth)),
+		depth: int32(min(r.decisions, e.bounds.Depth)), apart: int32(min(r.apart, e.bounds.Depth)),
 	}
 	switch f := e.visited[at]; {
 	case f == nil:

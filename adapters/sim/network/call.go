@@ -165,6 +165,7 @@ func (n *Network) send(c *Call) {
 	if at > c.deadline {
 		n.Limit(c)
 	}
+	n.noteArrival(c, at)
 	n.schedule(c, at, stepArrive)
 	c.Underway = true
 	if s := n.listener(c.link); s != nil {
@@ -215,8 +216,21 @@ func (n *Network) maybeDuplicate(c *Call, at ports.Instant) {
 	case copies == 2 && allowed.Has(choose.FaultLateDuplicate):
 		at += kernel.LateTime << n.Choose(choose.SiteOutage, 7)
 		n.schedule(c, at, stepDuplicate).fault = choose.FaultLateDuplicate
+	default:
+		return
+	}
+	n.noteArrival(c, at)
+}
+
+// noteArrival records when a write arrives, if it takes longer than on a healthy network.
+func (n *Network) noteArrival(c *Call, at ports.Instant) {
+	if at > n.Now().Add(time.Millisecond) && c.Request.Verb().Proposes() {
+		n.lastDelayedWrite = max(n.lastDelayedWrite, at)
 	}
 }
+
+// LastDelayedWrite returns when the last write that was delayed or duplicated reaches its store, or 0.
+func (n *Network) LastDelayedWrite() ports.Instant { return n.lastDelayedWrite }
 
 // Limit schedules the call's deadline. Limit is called only when the reply may arrive too late.
 func (n *Network) Limit(c *Call) {

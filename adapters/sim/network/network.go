@@ -67,6 +67,8 @@ type Network struct {
 	lastQuery uint64
 	// lastFeed is the most recently assigned feed ID.
 	lastFeed uint64
+
+	lastDelayedWrite ports.Instant
 }
 
 // Server handles requests on behalf of the stores.

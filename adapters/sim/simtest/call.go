@@ -26,6 +26,8 @@ type call struct {
 	stack uint64
 	// runs counts the transactions of an Update.
 	runs int
+	// parts counts the pages or batches of a call that takes a step for each.
+	parts int
 	// sent is set once the call has sent a request to a store, and wrote once that could make a write take effect.
 	sent, wrote, ended bool
 	// timeout is when an Update or a limited lock wait gives up, or 0.
@@ -87,6 +89,7 @@ func (h callHook) OnCallEnd(ctx context.Context, end app.CallEnd) {
 	w.steps.afterCall(c, end.Err)
 	w.faults.afterCall(c, failure)
 	w.steps.beforeReturn(c)
+	a.noteUse()
 	a.call = c.outer
 	w.haltIfKilled(a)
 }

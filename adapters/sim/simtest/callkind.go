@@ -13,6 +13,8 @@ const (
 	inspectingCall
 	// plainCall is a step whose result follows from the state, as are the kinds below unless they say otherwise.
 	plainCall
+	// deletionCall deletes a range, and may report its progress to a function of the application.
+	deletionCall
 	// rawCall reads or writes raw keys.
 	rawCall
 	// lockCall can take pessimistic locks.
@@ -39,8 +41,10 @@ func kindOf(op string) callKind {
 		return watchCall
 	case "timestamp", "locks":
 		return inspectingCall
-	case "begin", "flush", "delete range":
+	case "begin", "flush":
 		return plainCall
+	case "delete range":
+		return deletionCall
 	case "raw get", "raw batch get", "raw ttl", "raw scan", "raw scan of ranges", "raw checksum", "raw coprocessor",
 		"raw put", "raw batch put", "raw delete", "raw batch delete", "raw delete range",
 		"raw compare and swap", "raw put if absent", "raw compare and delete":

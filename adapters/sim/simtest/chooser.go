@@ -9,6 +9,7 @@ import (
 // runChooser is the chooser of a run. Until the first task starts it always chooses 0, which means no fault and no
 // delay. After that the choices come from a seed or a transcript.
 type runChooser struct {
+	source sim.Chooser
 	record *sim.Recorder
 	// description describes the source of the choices.
 	description string
@@ -38,7 +39,7 @@ type choice struct {
 func (q choice) String() string { return fmt.Sprintf("%s of %d → %d", q.site, q.n, q.value) }
 
 func newRunChooser(source sim.Chooser) *runChooser {
-	return &runChooser{record: sim.NewRecorder(source), description: fmt.Sprint(source)}
+	return &runChooser{source: source, record: sim.NewRecorder(source), description: fmt.Sprint(source)}
 }
 
 func (s *runChooser) begin() { s.begun = true }
@@ -52,6 +53,13 @@ func (s *runChooser) Choose(site sim.Site, n int) int {
 		return 0
 	}
 	return s.decide(site, n)
+}
+
+// CountApart passes on [sim.Exhaustive.CountApart].
+func (s *runChooser) CountApart(on bool) {
+	if search, ok := s.source.(*sim.Exhaustive); ok {
+		search.CountApart(on)
+	}
 }
 
 // decide gets a choice from the source, and records it.

@@ -81,6 +81,10 @@ func (f *appFaults) maybeKillLater(c *call) {
 // has run, after which a process can be killed.
 func (w *World) awaitTurn(last uint64) uint64 {
 	turn := w.sched.awaitTurn(last)
+	if w.steps != nil && turn != 0 {
+		w.sched.running().noteReturn()
+		w.sched.publish()
+	}
 	if last == 0 || !w.faults.classes.Has(sim.FaultKill) {
 		return turn
 	}
@@ -90,4 +94,32 @@ func (w *World) awaitTurn(last uint64) uint64 {
 		w.haltIfKilled(a)
 	}
 	return turn
+}
+
+// noteUse notes that the actor's own code runs, or has run, with all that the actor has been told.
+func (a *actor) noteUse() {
+	if !a.killed() {
+		a.told.used.Add(uint64(a.told.history))
+	}
+}
+
+// noteReturn is called when the application's code calls the client or returns to it. The body of a loop over a scan
+// does so even after a kill. The actor may be nil.
+func (a *actor) noteReturn() {
+	if a == nil {
+		return
+	}
+	a.noteUse()
+	if a.killed() && !a.process.exiting {
+		a.told.onlyUsed = false
+	}
+}
+
+// diesInCall reports whether a task that is killed now never sees the results of its current call. Kills before, inside
+// and after that call then leave the same variables behind, so a reduced search tells them apart only by the stores.
+func (w *World) diesInCall(a *actor) bool {
+	if a.call == nil || a.call.kind == deletionCall { // the stepper does not see its reports of progress
+		return false
+	}
+	return a == w.sched.running() || w.steps != nil && w.steps.inClient(a)
 }

@@ -63,6 +63,7 @@ const exitTimeout = time.Minute
 // kill ends the process. It does not cut off the client sending, whose request decides how that is done.
 func (p *process) kill(downtime time.Duration, sending *client) {
 	w := p.w
+	p.task.told.onlyUsed = w.diesInCall(p.task)
 	p.killed, p.downtime = true, downtime
 	w.faults.open++
 	w.sched.releaseMutexes(p)

@@ -53,6 +53,10 @@ type runState struct {
 type knowledge struct {
 	// history is a digest of its calls, results and choices, and of their times.
 	history kernel.Digest
+	// used is a digest of the part of history that the task's own code has seen. If onlyUsed is set, the task was killed
+	// before it could see the rest.
+	used     kernel.Digest
+	onlyUsed bool
 	// path is the run's path at the task's last step or message.
 	path kernel.Digest
 	// since is the last timestamp before its step.
@@ -221,6 +225,8 @@ func (st *runState) afterChoice(site sim.Site, value int) {
 	switch a := st.w.sched.running(); {
 	case site == sim.SiteWorkload && a != nil && !a.stray:
 		st.tell(a, fmt.Sprint("choice ", value))
+		a.noteUse()
+		a.told.onlyUsed = false
 	case value == 0, site == sim.SiteReorder:
 	case site == sim.SiteKill && st.w.mode.kills: // it leaves only histories that end, and locks
 	case site == sim.SiteRequestLost, site == sim.SiteReplyLost: // they leave only an unfinished call
@@ -243,10 +249,15 @@ func (st *runState) visit(s *stepper, moves int) {
 	}
 	d := digestOf(uint64(moves), st.clock(), uint64(st.faults), uint64(st.data))
 	for _, a := range s.members {
+		if a.told.onlyUsed && !s.isMember(a) {
+			d.Add(uint64(a.told.used))
+			continue
+		}
 		d.Add(uint64(a.told.history))
 		d.Bytes([]byte(a.pace.next))
 		d.Add(a.pace.rounds.place)
 		d.Add(uint64(min(max(s.timeLeft(a.call), 0), backoffTime))) // a near deadline can pass within a step
+		d.Add(uint64(s.exposedTime(a.call).Round(clockResolution)))
 		addFlags(&d, s.isMember(a), a.killed(), s.isMember(a) && a.pace.rounds.polls(st.data))
 		if s.inClient(a) {
 			d.Add(uint64(a.told.path))

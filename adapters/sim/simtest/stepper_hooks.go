@@ -28,6 +28,23 @@ func (s *stepper) timeLeft(c *call) time.Duration {
 
 func (s *stepper) expired(c *call) bool { return s.timeLeft(c) <= 0 }
 
+// exposedTime returns the time that a call, which may be nil, has left if a fault of another call can use that time up.
+// Otherwise it returns 0.
+func (s *stepper) exposedTime(c *call) time.Duration {
+	if c == nil || s.w.sim.Faults() == 0 {
+		return 0
+	}
+	if left := time.Until(c.deadline); !c.ended && left > 0 && left < maxDelay {
+		return left
+	}
+	return s.exposedTime(c.outer)
+}
+
+// canMergeRead reports whether a read of a snapshot has the same result whenever it runs.
+func (s *stepper) canMergeRead(c *call) bool {
+	return !s.state.committing && (!s.w.mode.revised || s.exposedTime(c) == 0)
+}
+
 // limitsLockWait reports whether the application has given a lock call less time than the call around it.
 func (c *call) limitsLockWait() bool {
 	shorter := c.outer != nil && !c.deadline.IsZero() && !c.deadline.Equal(c.outer.deadline)
@@ -70,6 +87,16 @@ func (s *stepper) onWait(turmoil, calm time.Duration) {
 	}
 }
 
+// onTasksEnded makes Wait last until the delayed writes have arrived, and the stores have executed them.
+func (s *stepper) onTasksEnded() {
+	if s == nil || !s.w.mode.revised {
+		return
+	}
+	if left := s.w.faults.network.LastDelayedWrite().Add(backoffTime).Sub(s.w.sim.Now()); left > 0 {
+		s.w.faults.lasts(left)
+	}
+}
+
 // beforeCall holds the caller if its call is a step.
 func (s *stepper) beforeCall(c *call) {
 	if s == nil {
@@ -80,7 +107,8 @@ func (s *stepper) beforeCall(c *call) {
 	}
 	s.state.onCall(c)
 	s.state.leases.onCall(c)
-	merged := c.kind == finishingCall || c.kind == snapshotRead && !s.state.committing
+	c.actor.noteUse()
+	merged := c.kind == finishingCall || c.kind == snapshotRead && s.canMergeRead(c)
 	c.stepped = !c.opensView() && !c.actor.inSingleStep() && (!merged || !s.w.mode.mergesReads)
 	if c.stepped {
 		s.hold(c.actor, c.op)
@@ -166,7 +194,27 @@ func (p pacer) AwaitStep(name string) {
 	if name == "close" && p.s.isMember(a) && p.client.hasOtherCaller(a) {
 		p.s.cannotReduce("Close of a client that another task uses")
 	}
+	a.noteUse()
 	p.s.hold(a, name)
+}
+
+func (p pacer) AwaitInnerStep(name string) {
+	if a := p.operator(); a != nil && !a.inSingleStep() {
+		a.noteUse()
+		p.s.hold(a, name)
+	}
+}
+
+func (p pacer) AwaitPart(name string) {
+	a := p.operator()
+	if a == nil || a.call == nil {
+		return
+	}
+	a.call.parts++
+	if a.call.parts > 1 {
+		p.AwaitInnerStep(name)
+		p.w.haltIfKilled(a)
+	}
 }
 
 // hasOtherCaller reports whether a task other than a has called the client.
@@ -189,5 +237,6 @@ func (p pacer) OnWrites(start ports.Timestamp, validates bool, writes iter.Seq2[
 func (p pacer) OnCommitTS(ts ports.Timestamp) {
 	if a := p.caller(); a != nil && !a.call.internal {
 		p.s.state.onCommitTS(a, ts)
+		a.noteUse() // ReportCommit stores the timestamp
 	}
 }

@@ -85,7 +85,8 @@ func (w *World) removeTask(a *actor) {
 // cluster, including tasks of a later [World.Go].
 //
 // The faults of [sim.AppFaults] strike until every task has finished. After each of them the tasks get their whole time
-// again, and Wait returns when the last one has ended. The faults of [Exhaust] also strike until the end.
+// again, and Wait returns when the last one has ended. The faults of [Exhaust] also strike until the end. In a
+// search of all orders, Wait also waits for the writes that a fault has delayed.
 func (w *World) Wait() { w.wait(Turmoil, Calm, w.mode.outlasts) }
 
 // WaitFor is like [World.Wait], with the given durations. The cluster's faults end after turmoil, also in a search.
@@ -111,6 +112,7 @@ func (w *World) wait(turmoil, calm time.Duration, outlasts bool) {
 	}
 	if ended {
 		w.steps.finishLateWrites()
+		w.steps.onTasksEnded()
 		w.faults.finish()
 		if !w.waited {
 			w.waited, w.healedCounts = true, w.sim.Counts()
