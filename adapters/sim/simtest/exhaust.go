@@ -15,7 +15,8 @@ import (
 // one run per sequence.
 //
 // With bounds.AllOrders, one task takes a step at a time. A step begins with a call of [app.CallHook], with the
-// commit or rollback of an Update, with a client's Close or with a lease's Release. It includes the code up to the next
+// commit or rollback of an Update, with a further page or batch of a call that is not atomic, or with a client's Close.
+// Each attempt to acquire a lease is a single step, and so is its release. A step includes the code up to the next
 // step. The other tasks step while one sleeps or waits for a lock. With bounds.Reorderings, the tasks run side by side,
 // and a few times in a run one is held back for a call of another. In both cases timers fire as usual, so a held task
 // can miss its deadline.

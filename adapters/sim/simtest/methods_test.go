@@ -75,6 +75,27 @@ func TestOutcomesOfEachMethod(t *testing.T) {
 	}
 }
 
+// A conflict splits the deletion into batches. The second deletes a key that was written after the first.
+func TestEachBatchOfADeletionIsAStep(t *testing.T) {
+	got := allOrders(t, func(w *World, db *app.Client) string {
+		s := scene{w.Context(), w, db}
+		txnData(s)
+		insertion := s.begin()
+		w.NoErr(insertion.Put(keyZ, newValue))
+		rewrite := s.begin()
+		w.NoErr(rewrite.Put(keyX, newValue))
+		return s.run(func(s scene) string {
+			return fmt.Sprint(must(db.DeleteRange(s, app.KeyRange{})).Items)
+		}, func(s scene) string {
+			_, _ = rewrite.Commit(s) // it conflicts if the deletion comes first
+			seen := readX(s)
+			must(insertion.Commit(s))
+			return seen
+		})
+	})
+	require.Contains(t, got.outcomes, "3/key-not-found")
+}
+
 // opaqueRows has the calls that switch Reduce off, whatever their arguments are.
 func opaqueRows() map[string]row {
 	rows := map[string]row{}

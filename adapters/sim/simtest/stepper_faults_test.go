@@ -32,18 +32,15 @@ func TestWaitOutlastsADelayedWrite(t *testing.T) {
 	require.Equal(t, []string{"$", "$$"}, got.outcomes)
 }
 
+// The request is lost, and its duplicate arrives after the call has failed.
 func TestWaitOutlastsALateDuplicate(t *testing.T) {
-	cfg := sim.Config{RawKeys: true, Faults: sim.FaultsOf(sim.FaultLateDuplicate)}
-	b := sim.Bounds{Sites: []sim.Site{sim.SiteDuplicate}, Depth: -1, Most: 1}
+	cfg := sim.Config{RawKeys: true, Faults: sim.FaultsOf(sim.FaultLateDuplicate, sim.FaultRequestLost)}
+	b := sim.Bounds{Sites: []sim.Site{sim.SiteDuplicate, sim.SiteRequestLost}, Depth: -1, Most: 2}
 	got := withAndWithoutReduce(t, cfg, b, func(w *World, db *app.Client) string {
-		w.Go("writer", func(ctx context.Context) error {
-			w.NoErr(db.Raw().Put(ctx, keyX, oldValue))
-			return db.Raw().Put(ctx, keyX, newValue)
-		})
-		w.Wait()
-		return shown(db.Raw().Get(w.Context(), keyX))
+		result := scene{w.Context(), w, db}.run(func(s scene) string { return rawPutWithin(s, db, time.Second/2) })
+		return result + scanned(db.Raw().Scan(w.Context()))
 	})
-	require.Equal(t, []string{"1", "2"}, got.outcomes)
+	require.Equal(t, []string{"+v", "-", "-v"}, got.outcomes)
 }
 
 // The depth just reaches the reply to the commit, after whose loss the deposit is repeated.
@@ -77,7 +74,9 @@ func TestFaultsAtRequestsLeaveTheDepthToOthers(t *testing.T) {
 // The reader has its snapshot, and is held before its read until the writer has timed out.
 func TestOneLostMessageCanMakeTwoCallsTimeOut(t *testing.T) {
 	writer := func(ctx context.Context, w *World, _ *app.Client) string {
-		return rawPutWithin(ctx, w.Client("raw"), time.Second)
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		return app.OutcomeOf(w.Client("raw").Raw(app.Atomic()).Put(ctx, keyZ, newValue)).String() + "/"
 	}
 	reader := func(ctx context.Context, _ *World, db *app.Client) (seen string) {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -88,7 +87,8 @@ func TestOneLostMessageCanMakeTwoCallsTimeOut(t *testing.T) {
 		})
 		return seen
 	}
-	require.Contains(t, withAndWithoutReduce(t, lostReplies, oneLoss, tasksOf(writer, reader)).outcomes, "-unavailable")
+	got := withAndWithoutReduce(t, lostReplies, oneLoss, tasksOf(writer, reader))
+	require.Contains(t, got.outcomes, "unknown/unavailable")
 }
 
 // Each program leaves a trace in memory inside a call, so kills before and after the call differ.
