@@ -25,6 +25,8 @@ type pacer interface {
 	// OnWrites reports the writes of a transaction that is about to commit, if it can conflict only on their keys.
 	// validates is set if it checks its reads or its commit timestamp after the prewrite.
 	OnWrites(startTS ports.Timestamp, validates bool, writes iter.Seq2[[]byte, []byte])
+	// OnItem reports that the body of the caller's loop over a scan or a watch is about to run.
+	OnItem()
 	// OnCommitTS reports that the caller gets a commit timestamp.
 	OnCommitTS(ts ports.Timestamp)
 	// OnTimestamp reports the result of [Client.Timestamp].
@@ -48,6 +50,18 @@ func (c *Client) awaitInnerStep(name string) {
 func (c *Client) awaitPart(name string) {
 	if p := c.settings.pacer; p != nil {
 		p.AwaitPart(name)
+	}
+}
+
+// yieldPaced returns a yield function that tells the client's pacer, if any, of each item.
+func yieldPaced[T any](c *Client, yield func(T, error) bool) func(T, error) bool {
+	p := c.settings.pacer
+	if p == nil {
+		return yield
+	}
+	return func(item T, err error) bool {
+		p.OnItem()
+		return yield(item, err)
 	}
 }
 

@@ -61,6 +61,8 @@ type pace struct {
 	// began is the start of the task's last step, and deadline that of the step's call, or zero.
 	began    ports.Instant
 	deadline time.Time
+	// inCode is set if that step is a codeStep.
+	inCode bool
 	// slept has the task's looks before it slept while another was held. outwaits is set once it has repeated one.
 	slept    map[look]bool
 	outwaits bool

@@ -28,10 +28,11 @@ func (s *stepper) thoroughMoves() []func() {
 
 // addThorough adds to a state what the further moves depend on.
 func (s *stepper) addThorough(d *kernel.Digest) {
-	if s.w.mode.expiries > 0 {
-		d.Add(uint64(s.pauses.count))
+	d.Add(uint64(min(s.pauses.count, s.w.mode.expiries)))
+	addFlags(d, !s.pauses.retried && s.hasLongestJumpLeft())
+	for _, a := range s.members {
+		addFlags(d, a.pace.outwaits)
 	}
-	d.Add(uint64(s.pauses.longest))
 	for _, l := range s.leases {
 		addFlags(d, l.paused())
 	}
@@ -64,7 +65,8 @@ func (s *stepper) beforeHold(a *actor) {
 func (s *stepper) afterHold(a *actor, step string) {
 	p := &a.pace
 	p.began, p.rounds.returnedAt = s.w.sched.now(), 0
-	if step == codeStep {
+	p.inCode = step == codeStep
+	if p.inCode {
 		p.rounds.returnedAt = p.began
 	}
 }
@@ -88,6 +90,14 @@ const codeStep = "own code"
 func (s *stepper) holdCode(a *actor) {
 	if s != nil && s.w.mode.holdsCode && !a.inSingleStep() && !a.pace.rounds.awaitsLease {
 		s.hold(a, codeStep)
+	}
+}
+
+// OnItem holds a task before the body of its loop over a new page of a scan.
+func (p pacer) OnItem() {
+	if a := p.caller(); a != nil && p.w.mode.holdsCode && !a.pace.inCode && !a.call.isWatch() {
+		p.s.holdCode(a)
+		p.w.haltIfKilled(a)
 	}
 }
 

@@ -74,8 +74,16 @@ func (s *stepper) pauseMoves() (moves []func()) {
 // offersLongestJump reports whether the run may have another longest jump. A run in which a task was held while another
 // retried has none, since it is tried in the run without those retries.
 func (s *stepper) offersLongestJump() bool {
-	p := &s.pauses
-	return !p.idle && !p.retried && p.longest < max(s.w.mode.expiries, 1)
+	return !s.pauses.idle && !s.pauses.retried && s.hasLongestJumpLeft()
+}
+
+// hasLongestJumpLeft reports whether the bounds allow one. Without Expiries a run has only one, since it can follow any
+// step.
+func (s *stepper) hasLongestJumpLeft() bool {
+	if s.w.mode.expiries > 0 {
+		return s.mayPause()
+	}
+	return s.pauses.longest == 0
 }
 
 // pauseLimit returns the last expiry that a pause can reach, and reports whether a task waits inside a call. A test
