@@ -4,7 +4,7 @@ SHELL       := /bin/bash
 MAKEFLAGS   += --no-print-directory
 .DEFAULT_GOAL := help
 .PHONY: help demo test short-plain short-waiting test-long long-plain long-raced
-.PHONY: props compat sim recovery planted large explore replay lists mutants conform pages picture
+.PHONY: props compat sim recovery planted protocols large explore replay lists mutants conform pages picture
 .PHONY: clients dropin both cluster rig bench allocs cover dashboard alerts docs lint fuzz ci nightly
 .PHONY: oldest-go newest-go release try-release
 
@@ -108,6 +108,10 @@ planted:     ## count the planted bugs of applications that simtest.Check finds;
 	@go test -vet=off -count=1 -timeout 0 -v ./tests/planted -all -sim.seeds=$(SEEDS) | grep -vE '^ *(===|--- PASS|the application)| passed; '
 	@$(GOTEST) -tags purego -run 'Repeat|Kill' ./adapters/sim/simtest
 	@echo "planted: ok seeds=$(SEEDS)"
+
+protocols:   ## search a lease, a lock and a queue thoroughly, with and without fencing
+	@$(GOTEST) -count=1 -timeout 30m -run '^TestThorough.*Protocols' ./adapters/sim/simtest -protocols
+	@echo "protocols: ok"
 
 large:       ## run the tests of large, distant and overloaded clusters at full size; DAYS=60 drawn days from FIRST_DAY=0
 	@TIKVX_FULL_SIZE=1 DAYS=$${DAYS:-60} $(GOTEST) -timeout 0 -run '^TestLarge' ./tests/client ./tests/days ./app/dump

@@ -25,6 +25,13 @@ import (
 // runs it made and what it has not tried, and a long search logs its progress. A search that would pass the test's
 // deadline fails before it. Exhaust supports the flags -sim.check, -sim.html, -sim.replay, -sim.shrink and -sim.trace.
 //
+// # Thorough searches
+//
+// bounds.Thorough adds pauses to AllOrders. Between any two steps, time can jump to the end of a raw key's TTL, of a
+// call's deadline or of a lease, or by an hour. Tasks that poll can go on for an hour, at any rate. Calls of goroutines
+// are steps, and without Reduce so is the code between two calls. A write whose call has failed can arrive between any
+// two later steps. The search fails as incomplete if its runs do not repeat, or if one has more than 1,000 steps.
+//
 // # Waits under AllOrders
 //
 // If a call misses its deadline before it could begin, the search runs a second time, and holds each task before it
@@ -39,7 +46,7 @@ import (
 // A state consists of the newest data, the locks, what each open snapshot sees, all results that each task has
 // received, the sleeping tasks, and the faults and kills that are left. It also includes the time, in units of 100 ms,
 // once the tasks have slept that long, or the test has called [World.Clock] or written a raw key with a TTL. Each read
-// of a snapshot is then a separate step.
+// of a snapshot is then a separate step. With Thorough, both always hold.
 //
 // # When faults end
 //

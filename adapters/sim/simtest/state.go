@@ -258,7 +258,7 @@ func (st *runState) visit(s *stepper, moves int) {
 		d.Add(a.pace.rounds.place)
 		d.Add(uint64(min(max(s.timeLeft(a.call), 0), backoffTime))) // a near deadline can pass within a step
 		d.Add(uint64(s.exposedTime(a.call).Round(clockResolution)))
-		addFlags(&d, s.isMember(a), a.killed(), s.isMember(a) && a.pace.rounds.polls(st.data))
+		addFlags(&d, s.isMember(a), a.killed(), s.isMember(a) && s.polls(a))
 		if s.inClient(a) {
 			d.Add(uint64(a.told.path))
 		}

@@ -224,7 +224,7 @@ func (s *stepper) lineUp() (l lineup) {
 		if !s.isMember(a) {
 			continue
 		}
-		polls := a.pace.rounds.polls(s.state.data) && !a.killed()
+		polls := s.polls(a) && !a.killed()
 		if polls && a.pace.rounds.awaitsLease {
 			l.leaseWaiters++
 		}

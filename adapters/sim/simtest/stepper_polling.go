@@ -24,6 +24,8 @@ type rounds struct {
 	// repeats counts the steps at each place since the last new messages. looks has the data that they could see.
 	repeats map[uint64]int
 	looks   map[look]bool
+	// follows maps a place to the one that has last come after it.
+	follows map[uint64]uint64
 	// returned is the place of the last step that has ended a call, and returnedAt the time since which the task's own
 	// code runs, or 0. sleepsAfter is the last such place that a sleep has followed.
 	returned, sleepsAfter uint64
@@ -47,6 +49,7 @@ func (r *rounds) arrive(place uint64, now ports.Instant) {
 	}
 	if r.seen == nil {
 		r.seen, r.repeats, r.looks = map[kernel.Digest]bool{}, map[uint64]int{}, map[look]bool{}
+		r.follows = map[uint64]uint64{}
 	}
 	if !r.seen[r.messages] {
 		clear(r.repeats)
@@ -54,6 +57,7 @@ func (r *rounds) arrive(place uint64, now ports.Instant) {
 	}
 	r.seen[r.messages] = true
 	r.awaitsLease = r.awaitsLease && r.place == place
+	r.follows[r.place] = place
 	r.place = place
 }
 

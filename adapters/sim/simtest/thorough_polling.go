@@ -1,5 +1,15 @@
 package simtest
 
+// polls reports whether a task only repeats itself. In a thorough search that must also hold for the step to which a
+// sleeper is going to wake, because the move that lets it poll costs a pause, and would end there.
+func (s *stepper) polls(a *actor) bool {
+	r := a.pace.rounds
+	if s.w.mode.thorough && !a.pace.held() && !r.awaitsLease && r.polls(s.state.data) {
+		r.place = r.follows[r.place]
+	}
+	return r.polls(s.state.data)
+}
+
 // slowPoller lets a task stand still after a call, once a thorough search has let it poll for maxPolls steps. Each time
 // the move gets longer by a quarter, so it reaches a timeout at any rate of the polls, and overshoots little. The task
 // stands where it is going to sleep anyway, so that the deadline of a round does not pass.
