@@ -3,6 +3,7 @@ package simtest
 import (
 	"context"
 	"fmt"
+	"maps"
 	"testing"
 
 	"github.com/tikvx/tikvx/adapters/sim"
@@ -20,9 +21,18 @@ func TestEachGuardSwitchesReduceOff(t *testing.T) {
 
 // guardRows has a row for each condition that switches Reduce off. A name with a dot is that of a method.
 func guardRows() map[string]row {
-	uses := func(obstacle string, task func(scene)) row {
-		return switchesOff(obstacle, func(s scene) func() { return func() { task(s) } })
-	}
+	rows := timestampGuardRows()
+	maps.Copy(rows, otherGuardRows())
+	return rows
+}
+
+// uses is switchesOff for a task that needs no preparation.
+func uses(obstacle string, task func(scene)) row {
+	return switchesOff(obstacle, func(s scene) func() { return func() { task(s) } })
+}
+
+// timestampGuardRows has the guards of timestamps and leases.
+func timestampGuardRows() map[string]row {
 	commitsWith := func(obstacle string, opt app.TxnOption) row {
 		return uses(obstacle, func(s scene) { s.tryPut(keyX, opt) })
 	}
@@ -75,7 +85,11 @@ func guardRows() map[string]row {
 		"Holder":       withLease("the Holder", func(s scene, _ *lease.Lease) { must(lease.Get(s, s.snapshot(), keyZ)) }),
 		"lease record": withLease("the record of a lease", func(s scene, _ *lease.Lease) { must(s.db.Get(s, keyZ)) }),
 		"shared lease": withLease("one lease in several tasks", func(s scene, l *lease.Lease) { s.w.Go("b", l.Release) }),
+	}
+}
 
+func otherGuardRows() map[string]row {
+	return map[string]row{
 		"Client.Close": race(txnData, readX, func(s scene) string {
 			return codeOf(s.db.Close(s))
 		}, "1/ok client-closed/ok").unreduced("Close of a client"),
