@@ -171,6 +171,8 @@ func (s *session) runPasses() *Result {
 			s.mergesReads, s.holdsEarly = false, false
 		case s.mustHoldCode():
 			s.holdsCode = true
+		case s.totals.search.limits.has(limitMasked) && !s.approaches:
+			s.approaches = true
 		case s.totals.search.limits.has(limitDeadline) && !s.holdsEarly && !s.thorough:
 			s.out.Logf("held calls have missed their deadlines; after %s, a second pass holds tasks before they set them",
 				plural(s.sequences, "run"))

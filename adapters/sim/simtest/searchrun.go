@@ -40,6 +40,8 @@ const (
 	// limitExpiries: Bounds.Expiries has ruled out a pause. limitJump: an expiry was beyond the reach of a pause.
 	limitExpiries
 	limitJump
+	// limitMasked: a pause could reach an expiry only by passing a timeout that had begun later.
+	limitMasked
 	// limitLeases: the renewals of a lease have not been held back with its holder.
 	limitLeases
 	// limitUnordered: goroutines have started in an uncertain order, so the run is made again.

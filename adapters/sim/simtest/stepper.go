@@ -254,7 +254,7 @@ func (s *stepper) move() {
 	}
 	l := s.lineUp()
 	switch {
-	case len(l.ready)+len(l.polling) == 0, s.continuePolling(&l):
+	case len(l.ready)+len(l.polling) == 0, s.stepAfterApproach(), s.continuePolling(&l):
 		return
 	case s.decisions == maxDecisions:
 		s.w.search.limits.add(limitSteps)

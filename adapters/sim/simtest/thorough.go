@@ -28,6 +28,7 @@ func (s *stepper) thoroughMoves() []func() {
 
 // addThorough adds to a state what the further moves depend on.
 func (s *stepper) addThorough(d *kernel.Digest) {
+	addFlags(d, s.pauses.approached > s.pauses.until)
 	d.Add(uint64(min(s.pauses.count, s.w.mode.expiries)))
 	addFlags(d, !s.pauses.retried && s.hasLongestJumpLeft())
 	for _, a := range s.members {

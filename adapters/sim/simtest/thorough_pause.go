@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -27,6 +28,11 @@ type pauses struct {
 	idle  bool
 	// retried is set once a task has repeated a step after a sleep, while another was held.
 	retried bool
+	// approached is the last expiry shortly before which a pause has ended. ranks orders the timers by their start.
+	approached ports.Instant
+	ranks      map[timerID]int
+	// next is the task that steps after the current pause, or nil for any.
+	next *actor
 }
 
 // mayPause reports whether the bounds allow another pause. If not, it records the cut.
@@ -42,16 +48,20 @@ func (s *stepper) mayPause() bool {
 func (s *stepper) pauseMoves() (moves []func()) {
 	now := s.w.sched.now()
 	last, waiting := s.pauseLimit()
+	var free []func()
 	offer := func(expiry ports.Instant, leases ...*heldLease) {
-		if expiry > last {
+		switch until := expiry.Add(quietTime); {
+		case expiry > last:
 			s.w.search.limits.add(limitJump)
-			return
+		case expiry <= s.pauses.approached:
+			free = append(free, func() { s.finishApproach(until, leases) })
+		default:
+			moves = append(moves, func() { s.pause(until, leases) })
 		}
-		moves = append(moves, func() { s.pause(expiry.Add(quietTime), leases) })
 	}
 	if !s.pauses.idle { // one jump goes as far as two
-		for _, expiry := range s.expiries() {
-			offer(expiry)
+		for _, e := range slices.CompactFunc(s.expiries(), expiry.coincides) {
+			offer(e.at)
 		}
 	}
 	for _, l := range s.leases {
@@ -65,10 +75,11 @@ func (s *stepper) pauseMoves() (moves []func()) {
 			s.pause(last.Add(time.Second), s.leases)
 		})
 	}
+	moves = append(moves, s.approachMoves(last)...)
 	if len(moves) > 0 && !s.mayPause() {
-		return nil
+		return free
 	}
-	return moves
+	return append(free, moves...)
 }
 
 // offersLongestJump reports whether the run may have another longest jump. A run in which a task was held while another
@@ -121,32 +132,34 @@ func (s *stepper) timeUntil(ts ports.Timestamp) time.Duration {
 
 // expiries returns the future ends of the raw keys' TTLs and of the calls' deadlines, in ascending order. It omits the
 // deadlines of a task that only repeats itself, which could miss one after the other for ever.
-func (s *stepper) expiries() (ends []ports.Instant) {
+func (s *stepper) expiries() (ends []expiry) {
 	now := s.w.sched.now()
-	add := func(left time.Duration) {
+	add := func(left time.Duration, of timerID) {
 		if left > 0 {
-			ends = append(ends, now.Add(min(left, 2*longestJump)))
+			ends = append(ends, expiry{now.Add(min(left, 2*longestJump)), of})
 		}
 	}
-	s.w.sim.Engine().WalkRaw(func(_ int, _, _ []byte, expires uint64) { add(s.state.ttlLeft(expires)) })
+	s.w.sim.Engine().WalkRaw(func(_ int, key, _ []byte, expires uint64) {
+		add(s.state.ttlLeft(expires), timerID{key: string(key), end: int64(expires)})
+	})
 	for _, a := range s.members {
 		if !s.isMember(a) || a.killed() {
 			continue
 		}
 		if a.pace.rounds.awaitsLease && !a.pace.deadline.IsZero() {
-			add(time.Until(a.pace.deadline))
+			add(time.Until(a.pace.deadline), timerID{task: a, end: a.pace.deadline.UnixNano()})
 		}
 		if a.pace.rounds.repeating() {
 			continue
 		}
 		for c := a.call; c != nil; c = c.outer {
 			if !c.ended && !c.deadline.IsZero() {
-				add(time.Until(c.deadline))
+				add(time.Until(c.deadline), timerID{task: a, end: c.deadline.UnixNano()})
 			}
 		}
 	}
-	slices.Sort(ends)
-	return slices.Compact(ends)
+	slices.SortFunc(ends, func(a, b expiry) int { return cmp.Compare(a.at, b.at) })
+	return ends
 }
 
 // pause holds all tasks until a time, and stops the renewals of some leases. The time does not count against Calm.

@@ -56,6 +56,8 @@ type mode struct {
 	// calls is a step.
 	thorough, holdsCode bool
 	expiries            int
+	// approaches adds pauses that end shortly before an expiry.
+	approaches bool
 	// reduced lists the tasks in an order that depends only on the state.
 	reduced bool
 	// kills offers the kills of Bounds.Kills.
@@ -111,7 +113,7 @@ func (m *mode) switches() []modeSwitch {
 		{"orders reduced", &m.reduced}, {"reads merged", &m.mergesReads}, {"tasks held early", &m.holdsEarly},
 		{"kills offered", &m.kills}, {"faults at requests", &m.atRequests}, {"faults until the end", &m.outlasts},
 		{"steps revised", &m.revised},
-		{"search thorough", &m.thorough}, {"code held", &m.holdsCode},
+		{"search thorough", &m.thorough}, {"code held", &m.holdsCode}, {"expiries approached", &m.approaches},
 		{"requests split", &m.splitsRequests}, {"runtime seeded", &m.seedsRuntime},
 	}
 }
