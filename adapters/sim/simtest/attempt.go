@@ -51,6 +51,8 @@ type Result struct {
 	// labels has the profiler labels that name the run. allowedLeaks has the arguments of World.AllowLeaks.
 	labels       context.Context
 	allowedLeaks []string
+	// slowExit is set if goroutines have stayed busy after the run for a noticeable real time.
+	slowExit bool
 	// failedT is set if the run has reported a failure to a testing.T in place of its World.
 	failedT bool
 	// log has the events of a run whose plan asks for a picture. reported is the number of failures among them.
@@ -136,21 +138,25 @@ func attempt(t *testing.T, cfg sim.Config, p plan, test Test) *Result {
 		defer close(results)
 		results <- runInBubble(t, cfg, p, alive, test)
 	}()
-	select {
-	case r, returned := <-results:
-		if !returned { // synctest has called FailNow, for example after a data race
-			t.FailNow()
+	for {
+		select {
+		case r, returned := <-results:
+			if !returned { // synctest has called FailNow, for example after a data race
+				t.FailNow()
+			}
+			r.concurrent = alive.concurrent.Load()
+			return r
+		case f := <-alive.suspicion:
+			t.Log(f.report())
+		case f := <-alive.deadlock:
+			tr := &Transcript{Seed: p.seed, Failure: f}
+			return &Result{Transcript: tr, Failures: []Failure{f}, hung: true, log: &view.Log{}}
 		}
-		r.concurrent = alive.concurrent.Load()
-		return r
-	case f := <-alive.deadlock:
-		tr := &Transcript{Seed: p.seed, Failure: f}
-		return &Result{Transcript: tr, Failures: []Failure{f}, hung: true, log: &view.Log{}}
 	}
 }
 
 func runInBubble(t *testing.T, cfg sim.Config, p plan, alive *watchdog, test Test) (r *Result) {
-	showLabels()
+	showLabels(t)
 	r = &Result{plan: p, labels: p.labels(t.Name())}
 	defer func() {
 		if stuck := recover(); stuck != nil { // synctest panics if the bubble cannot end because goroutines remain
@@ -196,7 +202,7 @@ func (r *Result) run(cfg sim.Config, p plan, alive *watchdog, test Test) {
 		w.sim.Record(events)
 		defer events.describe(r.Transcript)
 	}
-	defer r.awaitGoroutines(w, goroutinesCreated())
+	defer r.awaitGoroutines(w, alive, goroutinesCreated())
 	r.runTest(w, test)
 	w.cancel()
 	r.replayed = p.transcript != nil

@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"runtime"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -94,22 +96,73 @@ func TestLabelsAreRemovedFromStacks(t *testing.T) {
 	}
 }
 
-func TestWaitForAPackageVariableIsNamed(t *testing.T) {
-	lock := make(chan struct{}, 1)
-	at := here(5)
-	out := outputOfFailure(t, func() {
-		Run(t, sim.Config{}, func(w *World, db *app.Client) {
-			for range 2 {
-				w.Go("ada", func(ctx context.Context) error {
-					lock <- struct{}{}
-					defer func() { <-lock }()
-					return write(ctx, db, "k")
-				})
-			}
+func TestLabelsAreShownOnlyDuringTheirTests(t *testing.T) {
+	for before, during := range map[string]string{
+		"": "tracebacklabels=1", "a=1": "a=1,tracebacklabels=1",
+		"tracebacklabels=0": "tracebacklabels=0", "tracebacklabels=1": "tracebacklabels=1",
+	} {
+		t.Setenv("GODEBUG", before)
+		t.Run("outer", func(t *testing.T) {
+			Try(t, sim.Config{}, 0, func(*World, *app.Client) {})
+			t.Run("inner", showLabels)
+			require.Equal(t, during, os.Getenv("GODEBUG"))
 		})
+		require.Equal(t, before, os.Getenv("GODEBUG"))
+	}
+}
+
+func TestWaitForAPackageVariableIsNamed(t *testing.T) {
+	outside, waits := make(chan struct{}), make(chan string, 1)
+	at := here(3)
+	test := func(*World, *app.Client) {
+		waits <- bubble()
+		<-outside
+	}
+	var run sync.WaitGroup
+	run.Go(func() { Try(t, sim.Config{}, 0, test) })
+	defer run.Wait()
+	defer close(outside)
+	name := <-waits
+	for { // a watchdog this impatient can expire before the wait begins
+		early := make(chan struct{})
+		d := watchWith(10*time.Millisecond, test, func(time.Duration, string) { close(early) })
+		d.bubble.Store(&name)
+		select {
+		case <-early:
+		case f := <-d.deadlock:
+			require.Contains(t, f.report(), at+": stuck: a goroutine waits here for a channel")
+			return
+		}
+	}
+}
+
+func TestOutsideTimerMayEndAWait(t *testing.T) {
+	out := outputOfFailure(t, func() {
+		ready := make(chan struct{})
+		time.AfterFunc(3500*time.Millisecond, func() { close(ready) })
+		r := Try(t, sim.Config{}, 0, func(*World, *app.Client) { <-ready })
+		t.Errorf("the run has %d failures", len(r.Failures))
 	})
-	require.Contains(t, out, at+": stuck: a goroutine waits here for a channel")
-	require.NotContains(t, out, "panic")
+	require.Contains(t, out, "the run has 0 failures")
+}
+
+func TestBusyLeakDoesNotGetItsHour(t *testing.T) {
+	var alive watchdog
+	var rounds atomic.Int64
+	r := runInBubble(t, sim.Config{}, plan{}, &alive, func(*World, *app.Client) {
+		var tick func()
+		tick = func() {
+			rounds.Add(1)
+			alive.checks.Add(1) // as if each round took that much real time
+			time.AfterFunc(time.Second, tick)
+		}
+		tick()
+		startWaiter()
+	})
+	alive.goRuntime().End()
+	require.Len(t, r.Failures, 1)
+	require.True(t, r.slowExit)
+	require.Less(t, rounds.Load(), int64(60))
 }
 
 func TestOutsideWaitIsStuckOnlyIfNothingCanEndIt(t *testing.T) {

@@ -42,7 +42,7 @@ func beginLineage(labels context.Context, task string) unsafe.Pointer {
 
 // allStacks returns the stacks of all goroutines, the caller's first.
 func allStacks() string {
-	for size := 1 << 16; ; size *= 16 {
+	for size := 1<<14 + runtime.NumGoroutine()<<10; ; size *= 4 {
 		buf := make([]byte, size)
 		if n := runtime.Stack(buf, true); n < size {
 			return withoutLabels(string(buf[:n]))

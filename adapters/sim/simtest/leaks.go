@@ -49,21 +49,30 @@ func (r *Result) ignoresLeaks() bool {
 // exitTime is the virtual time that goroutines get to exit after a run. firstExitCheck is the first part of it.
 const exitTime, firstExitCheck = time.Hour, 100 * time.Millisecond
 
+// busyExitChecks limits the real time, in checks of the watchdog, that goroutines may spend running during exitTime.
+// A leaked loop with a period of microseconds would need hours. Allowed goroutines may be the busy ones, so a test that
+// has any gets no such limit.
+const busyExitChecks = 10
+
 // awaitGoroutines lets time go on after a run, so that a goroutine that sleeps can see its cancelled context. It does
 // so only while goroutines remain, because time also fires the timers that the test has left behind. createdBefore is
 // the result of goroutinesCreated at the start of the run.
-func (r *Result) awaitGoroutines(w *World, createdBefore uint64) {
+func (r *Result) awaitGoroutines(w *World, alive *watchdog, createdBefore uint64) {
 	w.sched.waitUntilBlocked()
 	r.allowedLeaks = w.allowedLeaks
 	if r.ignoresLeaks() || w.sched.startedAll(goroutinesCreated()-createdBefore) {
 		return
 	}
-	for waited := time.Duration(0); waited < exitTime; {
+	var busy int64
+	for waited := time.Duration(0); waited < exitTime && (busy < busyExitChecks || len(r.allowedLeaks) > 0); {
 		if !slices.ContainsFunc(goroutinesIn(r.bubble), r.isLeak) {
 			return
 		}
 		step := min(max(waited/2, firstExitCheck), exitTime-waited)
+		checks := alive.checks.Load()
 		time.Sleep(step)
+		busy += max(alive.checks.Load()-checks-1, 0) // one check can fall into the shortest step
+		r.slowExit = busy > 0
 		waited += step
 		w.sched.waitUntilBlocked()
 		w.sched.progress.Add(1)

@@ -11,7 +11,8 @@ const outsideWaitText = "a goroutine waits here for a channel or a WaitGroup fro
 	"Make the channel or the WaitGroup inside the test's function, anew for each run."
 
 // outsideWaiter is like mutexWaiter for a goroutine that waits for a channel or a WaitGroup that does not belong to
-// the bubble. A goroutine outside that sleeps or waits for I/O may yet end the wait, and is not idle.
+// the bubble. A goroutine outside that sleeps or waits for I/O may yet end the wait, and is not idle. So may a timer,
+// which no stack shows. An idle process is therefore only a reason for a warning.
 func (d *watchdog) outsideWaiter(stacks string) (waiter string, idle bool) {
 	bubble := d.bubble.Load()
 	if bubble == nil {
@@ -36,4 +37,13 @@ func (d *watchdog) outsideWaiter(stacks string) (waiter string, idle bool) {
 		}
 	}
 	return waiter, idle
+}
+
+// suspect warns of a wait at the given frames, unless a warning is pending.
+func (d *watchdog) suspect(trace string) {
+	const text = "the run fails if this wait lasts for a minute: " + outsideWaitText
+	select {
+	case d.suspicion <- Failure{Kind: "warning", Text: text, Trace: trace}:
+	default:
+	}
 }

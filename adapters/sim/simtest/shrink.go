@@ -44,7 +44,7 @@ func (s *shrinker) try(made []decision) bool {
 	s.runs--
 	next := &Transcript{Seed: s.best.Seed, mode: s.best.mode, made: made}
 	r := attempt(s.t, s.cfg, replayPlan(next), s.test)
-	if r.hung { // each such run costs seconds, and leaves its goroutines behind
+	if r.hung || r.slowExit && r.Failed() { // each such run costs seconds, and leaves its goroutines behind
 		s.runs = 0
 		return false
 	}

@@ -33,8 +33,12 @@ type watchdog struct {
 	concurrent atomic.Bool
 	// deadlock receives the failure of a run that a mutex has stopped.
 	deadlock chan Failure
-	quit     chan struct{}
-	ended    sync.WaitGroup
+	// suspicion receives a wait that seems endless, but that a timer outside the run may yet end.
+	suspicion chan Failure
+	// checks counts the checks of progress. It measures real time for code in the bubble.
+	checks atomic.Int64
+	quit   chan struct{}
+	ended  sync.WaitGroup
 }
 
 func watch(name string, test Test) *watchdog {
@@ -47,7 +51,7 @@ func watch(name string, test Test) *watchdog {
 // watchWith starts a watchdog that calls onHang, with the stall's duration and all stacks, after timeout without
 // progress, unless a mutex explains the stall.
 func watchWith(timeout time.Duration, test Test, onHang func(stalled time.Duration, stacks string)) *watchdog {
-	d := &watchdog{quit: make(chan struct{}), deadlock: make(chan Failure, 1)}
+	d := &watchdog{quit: make(chan struct{}), deadlock: make(chan Failure, 1), suspicion: make(chan Failure, 1)}
 	began := time.Now()
 	d.ended.Go(func() {
 		ticker := time.NewTicker(max(timeout/progressChecks, 1))
@@ -57,6 +61,7 @@ func watchWith(timeout time.Duration, test Test, onHang func(stalled time.Durati
 			case <-d.quit:
 				return
 			case <-ticker.C:
+				d.checks.Add(1)
 			}
 			if now := d.progress.Load(); now != last {
 				last, began, deadlocked = now, time.Now(), 0
@@ -80,6 +85,8 @@ func watchWith(timeout time.Duration, test Test, onHang func(stalled time.Durati
 				deadlocked = 0
 			}
 			switch {
+			case deadlocked == deadlockChecks && text == outsideWaitText:
+				d.suspect(framesOf(waiter, rootOf(test)))
 			case deadlocked == deadlockChecks || waiter != "" && stalled >= timeout:
 				d.deadlock <- Failure{Kind: "stuck", Text: text, Trace: framesOf(waiter, rootOf(test))}
 				return
