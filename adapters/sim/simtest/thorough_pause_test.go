@@ -271,3 +271,17 @@ func TestThoroughPausesTransactionsWithoutEndingThem(t *testing.T) {
 	}
 	requireOutcomes(t, sim.Config{}, thoroughReduced, tasksOf(locking), "0s", "10m0s")
 }
+
+// A task that polls must look again after an expiry, although no step has changed the data.
+func TestThoroughCountsAnExpiredKeyAsNewData(t *testing.T) {
+	requireOutcomes(t, rawCluster, oneExpiry, func(w *World, db *app.Client) string {
+		st := w.steps.state
+		w.NoErr(db.Raw().Put(w.Context(), []byte("k"), []byte("v"), app.TTL(time.Second)))
+		st.readData()
+		live := st.data
+		time.Sleep(2 * time.Second)
+		rawValue(w.Context(), db, "k")
+		st.readData()
+		return fmt.Sprint(st.data != live)
+	}, "true")
+}
