@@ -21,8 +21,9 @@ const (
 
 // pauses describes the moves of a run in which time has jumped while tasks could have stepped.
 type pauses struct {
-	// count is what Bounds.Expiries limits. longest counts the longest jumps among them.
-	count, longest int
+	// count is what Bounds.Expiries limits. longest is set if the longest jump is among them.
+	count   int
+	longest bool
 	// until is the end of the last jump. idle is set if nothing else has moved since.
 	until ports.Instant
 	idle  bool
@@ -71,7 +72,7 @@ func (s *stepper) pauseMoves() (moves []func()) {
 	}
 	if !waiting && last.Sub(now) > time.Second && s.offersLongestJump() {
 		moves = append(moves, func() {
-			s.pauses.longest++
+			s.pauses.longest = true
 			s.pause(last.Add(time.Second), s.leases)
 		})
 	}
@@ -94,7 +95,7 @@ func (s *stepper) hasLongestJumpLeft() bool {
 	if s.w.mode.expiries > 0 {
 		return s.mayPause()
 	}
-	return s.pauses.longest == 0
+	return !s.pauses.longest
 }
 
 // pauseLimit returns the last expiry that a pause can reach, and reports whether a task waits inside a call. A test

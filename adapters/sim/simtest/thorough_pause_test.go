@@ -139,7 +139,9 @@ func TestThoroughFailsProtocolsWithoutFencing(t *testing.T) {
 			requireReaches(t, sim.Config{}, oneExpiry, "stale", leaders(2, false, ttl))
 			for _, poll := range polls {
 				requireReaches(t, rawCluster, oneExpiry, "x", ttlLock(ttl, poll))
-				requireReaches(t, sim.Config{}, oneExpiry, "xx", jobQueue{workers: 2, visibility: ttl, poll: poll}.run)
+				if !testing.Short() {
+					requireReaches(t, sim.Config{}, oneExpiry, "xx", jobQueue{workers: 2, visibility: ttl, poll: poll}.run)
+				}
 			}
 		})
 	}
@@ -190,7 +192,9 @@ func pollsFor(timeout, poll time.Duration) taskFunc {
 
 func TestThoroughReachesATimeoutAtAnyPollRate(t *testing.T) {
 	for _, poll := range []time.Duration{10 * time.Millisecond, time.Second} {
-		requireReaches(t, sim.Config{}, oneExpiry, "timeout true", tasksOf(pollsFor(5*time.Minute, poll), writer("k")))
+		if !testing.Short() {
+			requireReaches(t, sim.Config{}, oneExpiry, "timeout true", tasksOf(pollsFor(5*time.Minute, poll), writer("k")))
+		}
 		requireReaches(t, sim.Config{}, oneExpiry, "timeout true", tasksOf(pollsFor(5*time.Minute, poll)))
 	}
 }

@@ -225,11 +225,16 @@ func TestThoroughStatesDifferInWhatLaterMovesDependOn(t *testing.T) {
 		"a paused lease":   func(s *stepper) { s.leases[0].resumed = make(chan struct{}) },
 		"a late write":     func(s *stepper) { s.late[0].path++ },
 	} {
-		s := &stepper{w: &World{mode: mode{thorough: true, expiries: 2}}, members: []*actor{{}}}
-		s.leases, s.late = []*heldLease{{ctx: t.Context()}}, []*sentWrite{{}}
-		change(s)
-		d := kernel.Start
-		s.addThorough(&d)
+		var d kernel.Digest
+		requireOutcomes(t, sim.Config{}, sim.Bounds{Thorough: true, Reduce: true, Expiries: 2},
+			func(w *World, _ *app.Client) string {
+				s := *w.steps
+				s.members, s.leases, s.late = []*actor{{}}, []*heldLease{{ctx: w.ctx}}, []*sentWrite{{}}
+				change(&s)
+				s.state.visit(&s, 2)
+				d = s.state.path
+				return ""
+			}, "")
 		require.Empty(t, seen[d], name)
 		seen[d] = name
 	}
