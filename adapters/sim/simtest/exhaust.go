@@ -73,13 +73,12 @@ func (s *session) exhaust(bounds sim.Bounds) {
 	s.seeds, s.only = 0, false // without seeds, search runs only the transcript, if there is one
 	failed := s.search()
 	if failed == nil && s.replay == "" {
-		sharesMemory := !bounds.Reduce
+		s.sharesMemory = !bounds.Reduce
 		if bounds.Reduce && s.hasCapacity() { // a store's queues do not belong to a state
 			bounds.Reduce = false
 			s.totals.search.irreducible = "stores with a capacity"
 		}
 		s.bounds, s.mode = &bounds, searchMode(s.cfg.Faults, &bounds)
-		s.holdsCode = s.thorough && sharesMemory
 		failed = s.runPasses()
 	}
 	switch {
@@ -171,6 +170,8 @@ func (s *session) runPasses() *Result {
 			s.mergesReads, s.holdsEarly = false, false
 		case s.mustHoldCode():
 			s.holdsCode = true
+		case s.thorough && s.sharesMemory && !s.holdsCode: // the longest jump would multiply these many runs by their steps
+			s.holdsCode, s.omitsLongestJump = true, true
 		case s.totals.search.limits.has(limitMasked) && !s.approaches:
 			s.approaches = true
 		case s.totals.search.limits.has(limitDeadline) && !s.holdsEarly && !s.thorough:

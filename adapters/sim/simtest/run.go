@@ -113,6 +113,8 @@ type session struct {
 	bounds   *sim.Bounds
 	coverage sim.Coverage
 	unvaried []sim.Site
+	// sharesMemory is set unless the test has asked for Reduce.
+	sharesMemory bool
 	// pacing is the clock of a search.
 	pacing searchClock
 	// last is the last run.

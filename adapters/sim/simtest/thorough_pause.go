@@ -86,7 +86,7 @@ func (s *stepper) pauseMoves() (moves []func()) {
 // offersLongestJump reports whether the run may have another longest jump. A run in which a task was held while another
 // retried has none, since it is tried in the run without those retries.
 func (s *stepper) offersLongestJump() bool {
-	return !s.pauses.idle && !s.pauses.retried && s.hasLongestJumpLeft()
+	return !s.w.mode.omitsLongestJump && !s.pauses.idle && !s.pauses.retried && s.hasLongestJumpLeft()
 }
 
 // hasLongestJumpLeft reports whether the bounds allow one. Without Expiries a run has only one, since it can follow any

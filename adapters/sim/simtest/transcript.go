@@ -58,6 +58,8 @@ type mode struct {
 	expiries            int
 	// approaches adds pauses that end shortly before an expiry.
 	approaches bool
+	// omitsLongestJump is set in a pass of a thorough search that follows one with that pause.
+	omitsLongestJump bool
 	// reduced lists the tasks in an order that depends only on the state.
 	reduced bool
 	// kills offers the kills of Bounds.Kills.
@@ -113,6 +115,7 @@ func (m *mode) switches() []modeSwitch {
 		{"orders reduced", &m.reduced}, {"reads merged", &m.mergesReads}, {"tasks held early", &m.holdsEarly},
 		{"kills offered", &m.kills}, {"faults at requests", &m.atRequests}, {"faults until the end", &m.outlasts},
 		{"steps revised", &m.revised},
+		{"longest jump omitted", &m.omitsLongestJump},
 		{"search thorough", &m.thorough}, {"code held", &m.holdsCode}, {"expiries approached", &m.approaches},
 		{"requests split", &m.splitsRequests}, {"runtime seeded", &m.seedsRuntime},
 	}
