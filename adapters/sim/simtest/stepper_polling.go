@@ -84,7 +84,7 @@ type pollRound struct {
 	ready, pollers int
 	// steps counts the move's steps.
 	steps int
-	// began is the start of the move, and slowedUntil the end of its last jump. slowed counts the tasks that wait for that.
+	// began is the start of the move, and slowedUntil the end of its last jump. slowed counts the tasks in that jump.
 	began, slowedUntil ports.Instant
 	slowed             int
 	// offered identifies the situation in which the move was last offered.
