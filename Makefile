@@ -6,7 +6,7 @@ MAKEFLAGS   += --no-print-directory
 .PHONY: help demo test short-plain short-waiting test-long long-plain long-raced
 .PHONY: props compat sim recovery planted protocols large explore replay lists mutants conform pages picture
 .PHONY: clients dropin both cluster rig bench allocs cover dashboard alerts docs lint fuzz ci nightly
-.PHONY: oldest-go newest-go release try-release
+.PHONY: overlay oldest-go newest-go release try-release
 
 SEEDS    ?= 200
 FIRST    ?= 1
@@ -112,6 +112,16 @@ planted:     ## count the planted bugs of applications that simtest.Check finds;
 protocols:   ## search a lease, a lock and a queue thoroughly, with and without fencing
 	@$(GOTEST) -count=1 -timeout 30m -run '^TestThorough.*Protocols' ./adapters/sim/simtest -protocols
 	@echo "protocols: ok"
+
+SIMTEST := go run ./cmd/simtest -vet=off -count=1 -timeout 30m
+
+overlay:     ## test cmd/simtest on the oldest and the newest Go, with the race detector, and on the planted bugs
+	@for version in $$(go list -m -f '{{.GoVersion}}') $$(go list -m -f '{{.Version}}' go@latest); do \
+	  echo "overlay: go$$version"; GOTOOLCHAIN=go$$version $(SIMTEST) -tags overlay ./tests/overlay; \
+	done
+	@$(SIMTEST) -race -short -tags overlay -skip 'Repeat|Command|Program' ./tests/overlay
+	@$(SIMTEST) -v ./tests/planted -all -seeded -sim.seeds=$(SEEDS) | grep -vE '^ *(===|--- PASS|the application)| passed; '
+	@echo "overlay: ok seeds=$(SEEDS)"
 
 large:       ## run the tests of large, distant and overloaded clusters at full size; DAYS=60 drawn days from FIRST_DAY=0
 	@TIKVX_FULL_SIZE=1 DAYS=$${DAYS:-60} $(GOTEST) -timeout 0 -run '^TestLarge' ./tests/client ./tests/days ./app/dump

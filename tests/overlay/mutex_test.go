@@ -118,8 +118,10 @@ func TestMutexesKeepTheirMeaning(t *testing.T) {
 		mu.Unlock()
 		require.True(w, mu.TryLock(), "any goroutine may unlock")
 
-		mu = sync.RWMutex{}
-		require.True(w, mu.TryLock(), "an overwritten mutex is unlocked")
+		var reused sync.Mutex
+		reused.Lock()
+		reused = sync.Mutex{}
+		require.True(w, reused.TryLock(), "an overwritten mutex is unlocked")
 	})
 }
 

@@ -1,5 +1,5 @@
-// Package simtest tests an application on a simulated TiKV cluster with faults. Time is virtual, and every run can be
-// repeated.
+// Package simtest tests an application on a simulated TiKV cluster with faults. Time is virtual, and a seed repeats the
+// faults of a run.
 //
 //	func TestTransfers(t *testing.T) {
 //		simtest.Check(t, sim.Config{}, func(w *simtest.World, db *app.Client) {
@@ -35,6 +35,11 @@
 // Tasks must not wait for anything outside the bubble, such as network connections or processes. Do not hold a mutex
 // during a client call if another task may wait for that mutex: synctest does not count such a task as blocked, so the
 // clock stops and the call never returns. The run then fails within seconds, and names the line that waits.
+//
+// This command takes the place of go test. Under it a run may wait for mutexes, and the seed also decides the order of
+// goroutines, select, timers and maps, and the numbers of math/rand and crypto/rand:
+//
+//	go run github.com/tikvx/tikvx/cmd/simtest ./...
 //
 // # What fails a run
 //
