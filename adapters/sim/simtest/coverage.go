@@ -141,7 +141,8 @@ func (s *session) untried() (list phrases) {
 	list.addIf(holds && !stalls && !s.thorough,
 		"pauses at the start of a task, or between a call and the code after it (see FaultStall)")
 	list.addIf(holds && !s.thorough, "holds of another length than the steps, sleeps and waits of the other tasks")
-	list.addIf(s.thorough, "pauses that end elsewhere than near an expiry, at the end of a sleep, or after %v", longestJump)
+	list.addIf(s.thorough,
+		"pauses that end elsewhere than near an expiry, at the end of a sleep, or after %v", longestJump)
 	list.addIf(s.omitsLongestJump,
 		"a pause of %v in a run that holds a task between a call and the code after it", longestJump)
 	list.addIf(stalls, "stalls of more than 30s, or between the six lengths of FaultStall")
