@@ -19,7 +19,7 @@ var (
 	pagePatterns = []string{"README.md", "CONTRIBUTING.md", "docs/*.md", "docs/*/*.md"}
 	// sourcePatterns match the Go files that documentation pages may quote.
 	sourcePatterns = []string{
-		"example*_test.go", "adapters/*/example_test.go", "adapters/sim/*/example_test.go",
+		"example*_test.go", "adapters/*/example_test.go", "adapters/sim/*/example*_test.go",
 		"examples/*/*.go", "tests/client/*_test.go", "app/query/example*_test.go", "app/lease/example_test.go",
 		"tests/peer/check/unported.go", "clientgo/example_test.go",
 	}
