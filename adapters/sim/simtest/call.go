@@ -20,6 +20,8 @@ type call struct {
 	// outer is the actor's enclosing call, such as the Update around a read.
 	outer *call
 	began ports.Instant
+	// ctx is the application's context, or nil.
+	ctx context.Context
 	// deadline is that of the call's context, or zero.
 	deadline time.Time
 	// stack identifies the place in the application that has made the call.
@@ -52,6 +54,7 @@ func (h callHook) OnCallStart(ctx context.Context, start app.CallStart) context.
 	}
 	w.sched.adopt(a, h.client.process)
 	c := &call{op: start.Op, kind: kindOf(start.Op), client: h.client, actor: a, outer: a.call, began: w.sim.Now()}
+	c.ctx = ctx
 	c.deadline, _ = ctx.Deadline()
 	if a.operation != nil {
 		c.internal, c.kind = true, internalKindOf(c.op)

@@ -145,6 +145,10 @@ func (s *session) untried() (list phrases) {
 		"pauses that end elsewhere than near an expiry, at the end of a sleep, or after %v", longestJump)
 	list.addIf(s.omitsLongestJump,
 		"a pause of %v in a run that holds a task between a call and the code after it", longestJump)
+	list.addIf(s.thorough && !s.holdsCode,
+		"pauses between a call and the code after it (for tasks that read the time there, call World.Clock)")
+	list.addIf(s.thorough && s.totals.counts[sim.FaultRequestLost] > 0,
+		"the late arrival of a lost write whose call has succeeded by a resend")
 	list.addIf(stalls, "stalls of more than 30s, or between the six lengths of FaultStall")
 	list.addIf(s.steps && s.totals.met.reruns > 0, "steps of other tasks between a conflict of Update and its retry")
 	list.addIf(met.has(limitLockWait), "timeouts of lock waits without a limit of their own, while the holder could step")

@@ -192,9 +192,10 @@ func (s *session) mustSeparateReads() bool {
 	return s.mergesReads && s.totals.search.limits.has(limitTimedReads)
 }
 
-// mustHoldCode reports whether a thorough search has yet to try holds before a task sets a deadline.
+// mustHoldCode reports whether a thorough search has yet to try holds before a task starts a timer.
 func (s *session) mustHoldCode() bool {
-	return s.thorough && !s.holdsCode && s.totals.search.limits.has(limitDeadline)
+	met := &s.totals.search.limits
+	return s.thorough && !s.holdsCode && (met.has(limitDeadline) || met.has(limitOwnTimer))
 }
 
 // runPass runs every sequence of decisions in the session's mode.

@@ -32,6 +32,7 @@ func (p pacer) operator() *actor {
 func (p pacer) BeginOperation(ctx context.Context, name string) (end func()) {
 	if a := p.operator(); a != nil && !a.spawned && !a.inSingleStep() {
 		c := &call{op: name, kind: plainCall, client: p.client, actor: a, outer: a.call, began: p.w.sim.Now()}
+		c.ctx = ctx
 		c.deadline, _ = ctx.Deadline()
 		c.internal = true
 		p.w.sched.adopt(a, p.client.process)

@@ -42,6 +42,8 @@ const (
 	limitJump
 	// limitMasked: a pause could reach an expiry only by passing a timeout that had begun later.
 	limitMasked
+	// limitOwnTimer: the test measures time by itself, so it matters when the code after a call runs.
+	limitOwnTimer
 	// limitLeases: the renewals of a lease have not been held back with its holder.
 	limitLeases
 	// limitUnordered: goroutines have started in an uncertain order, so the run is made again.

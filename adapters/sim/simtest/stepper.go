@@ -114,6 +114,7 @@ func (s *stepper) hold(a *actor, step string) {
 	a.pace.rounds.arrive(stackID(), w.sched.now())
 	s.onProgress()
 	inTime := a.call != nil && a.call.runs == 0 && !s.expired(a.call)
+	pauses := s.pauses.count
 	for a.pace.held() && !a.killed() {
 		w.sched.suspend(a)
 	}
@@ -122,6 +123,7 @@ func (s *stepper) hold(a *actor, step string) {
 	if inTime && s.expired(a.call) && !s.expired(a.call.outer) && !w.search.ignored {
 		w.search.limits.add(limitDeadline)
 	}
+	s.noteOwnTimers(a, s.pauses.count > pauses)
 	s.state.onStep(a, step)
 }
 

@@ -32,6 +32,8 @@ type pauses struct {
 	// approached is the last expiry shortly before which a pause has ended. ranks orders the timers by their start.
 	approached ports.Instant
 	ranks      map[timerID]int
+	// deadlines has those under which a task has taken a step.
+	deadlines []timerID
 	// next is the task that steps after the current pause, or nil for any.
 	next *actor
 }
