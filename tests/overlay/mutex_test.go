@@ -58,6 +58,35 @@ func TestMutexHeldOutsideTheRunTakesNoVirtualTime(t *testing.T) {
 	require.Empty(t, r.Failures)
 }
 
+func TestParallelRunsDoNotDeadlockOnSharedMutexes(t *testing.T) {
+	var shards [2]sync.Mutex
+	var runs sync.WaitGroup
+	defer runs.Wait()
+	for own := range shards {
+		test := func(w *simtest.World, _ *app.Client) {
+			w.Go("holder", func(context.Context) error {
+				shards[own].Lock()
+				defer shards[own].Unlock()
+				time.Sleep(time.Second)
+				return nil
+			})
+			w.Go("visitor", func(context.Context) error {
+				for range 20000 { // long enough in real time for the other run to begin
+					shards[1-own].Lock()
+					time.Sleep(time.Microsecond)
+					shards[1-own].Unlock()
+				}
+				return nil
+			})
+		}
+		runs.Go(func() {
+			if r := simtest.Try(t, sim.Config{}, 0, test); r.Failed() {
+				t.Error(r.Failures)
+			}
+		})
+	}
+}
+
 func TestKillFreesAPackagesMutex(t *testing.T) {
 	var mu sync.Mutex
 	for name, locked := range map[string]func(call func()){

@@ -130,6 +130,10 @@ func runTwice(run func() *Result) (one *Result, where string, differs bool) {
 func attempt(t *testing.T, cfg sim.Config, p plan, test Test) *Result {
 	t.Helper()
 	p.seedsRuntime = p.seedsRuntime || hasOverlay
+	if hasOverlay {
+		overlayRun.Lock()
+		defer overlayRun.Unlock()
+	}
 	alive := watch(t.Name(), test)
 	defer alive.stop()
 	defer func() { alive.goRuntime().End() }()

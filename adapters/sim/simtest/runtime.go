@@ -20,6 +20,10 @@ type runtimeOverlay interface {
 
 var overlay, hasOverlay = any(new(sync.Pool)).(runtimeOverlay)
 
+// overlayRun is held during each run with the overlay. A whole run waits for a mutex that is held outside it, and keeps
+// its own mutexes meanwhile. Two runs of a correct program could therefore deadlock on the mutexes of a package.
+var overlayRun sync.Mutex
+
 // goRuntime controls Go's runtime in one run.
 type goRuntime interface {
 	// Kill makes each wait for a mutex final for the goroutines of some lineages. If expired is set, it also abandons
