@@ -32,6 +32,9 @@ var edits = []edit{
 	// They queue for mutexes in virtual time.
 	{"sync/mutex.go sync/rwmutex.go", `(Mutex\) |\.w\.)(\w*[Ll]ock\()`, `${1}real$2`},
 
+	// Each run begins with empty pools.
+	{"sync/pool.go", `(Pool\) )(Get|Put)\(`, `${1}real$2(`},
+
 	// Random choices come from the seed.
 	{"runtime/select.go", `cheaprandn\(`, `simSelect(`},
 	{"math/rand/rand.go", `runtime\.rand\n`, "runtime.simMathRand\n"},

@@ -102,3 +102,21 @@ func TestSpinningGoroutineDoesNotHangTheRun(t *testing.T) {
 	})
 	require.Empty(t, r.Failures)
 }
+
+func TestEachRunHasItsOwnPools(t *testing.T) {
+	made := 0
+	timers := sync.Pool{New: func() any {
+		made++
+		return time.NewTimer(time.Hour)
+	}}
+	simtest.Run(t, sim.Config{}, func(w *simtest.World, _ *app.Client) {
+		made = 0
+		for range 3 {
+			timer := timers.Get().(*time.Timer)
+			timer.Reset(time.Second)
+			<-timer.C
+			timers.Put(timer)
+		}
+		require.Equal(w, 1, made)
+	})
+}

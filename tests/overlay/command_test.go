@@ -41,12 +41,12 @@ func TestCommandInAUsersModule(t *testing.T) {
 	require.NoError(t, err, out)
 	require.Contains(t, out, "coverage: 100.0%")
 
-	out, err = shell(command + " -run Jitter ./...")
+	out, err = shell(command + " -tags a,b -run Jitter ./...")
 	require.Error(t, err, out)
 	require.NotContains(t, out, "not repeat")
 	failure := regexp.MustCompile(`check: drew \d+`).FindString(out)
 	require.NotEmpty(t, failure, out)
-	replays := regexp.MustCompile(command+" -run .*").FindAllString(out, -1)
+	replays := regexp.MustCompile(command+" -tags=a,b -run .*").FindAllString(out, -1)
 	require.Len(t, replays, 2, out)
 	for _, line := range replays {
 		out, err = shell(line)

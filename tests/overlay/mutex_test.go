@@ -87,6 +87,49 @@ func TestParallelRunsDoNotDeadlockOnSharedMutexes(t *testing.T) {
 	}
 }
 
+func TestKillBetweenUnlockAndLock(t *testing.T) {
+	simtest.Check(t, sim.Config{Faults: sim.FaultsOf(sim.FaultKill)}, func(w *simtest.World, _ *app.Client) {
+		var mu sync.Mutex
+		flush := func(ctx context.Context, db *app.Client) {
+			mu.Lock()
+			defer mu.Unlock()
+			for range 3 {
+				mu.Unlock()
+				_, _ = db.Get(ctx, []byte("k"))
+				mu.Lock()
+			}
+		}
+		w.Process("flusher", func(ctx context.Context, db *app.Client) error {
+			var background sync.WaitGroup
+			background.Go(func() { flush(ctx, db) })
+			flush(ctx, db)
+			background.Wait()
+			return nil
+		})
+		w.Go("holder", func(context.Context) error {
+			for range 5 {
+				mu.Lock()
+				time.Sleep(time.Millisecond)
+				require.False(w, mu.TryLock())
+				mu.Unlock()
+			}
+			return nil
+		})
+	})
+}
+
+func TestFailureBetweenUnlockAndLock(t *testing.T) {
+	r := simtest.Try(t, sim.Config{}, 0, func(w *simtest.World, _ *app.Client) {
+		var mu sync.Mutex
+		mu.Lock()
+		defer mu.Unlock()
+		mu.Unlock()
+		w.NoErr(context.Canceled)
+		mu.Lock()
+	})
+	require.Len(t, r.Failures, 1)
+}
+
 func TestKillFreesAPackagesMutex(t *testing.T) {
 	var mu sync.Mutex
 	for name, locked := range map[string]func(call func()){

@@ -168,9 +168,10 @@ const usualCauses = `The usual causes are:
 The seed decides all but the last if you replace go test with ` + overlayCommand
 
 const unseededCauses = `The seed does not decide:
-  state that is left from an earlier run, such as a cache, a sync.Pool, or the last time of a generator of UUIDv7
+  state that is left from an earlier run, such as a cache, or the last time of a generator of UUIDv7
   the order of a sync.Map, or of a map that has had more than 8 entries, if its keys contain pointers or channels
   hash/maphash, and generators of random numbers that were seeded outside the run
+  values from the host, such as os.Getpid, os.Hostname and the names of temporary files
   files, the network, finalizers, and goroutines that were started outside the run`
 
 const concurrentWarning = "warning:        this run may not repeat: a goroutine kept the others waiting for seconds " +

@@ -2,6 +2,7 @@ package simtest
 
 import (
 	"errors"
+	"runtime/debug"
 	"sync"
 	"testing/synctest"
 	"unsafe"
@@ -66,10 +67,17 @@ func unseeded(f func()) {
 
 // testCommand returns the command that runs tests as the current ones run.
 func testCommand() string {
-	if hasOverlay {
-		return overlayCommand
+	if !hasOverlay {
+		return "go test"
 	}
-	return "go test"
+	if build, known := debug.ReadBuildInfo(); known {
+		for _, s := range build.Settings {
+			if s.Key == "-tags" {
+				return overlayCommand + " -tags=" + s.Value
+			}
+		}
+	}
+	return overlayCommand
 }
 
 var errNeedsOverlay = errors.New(`simtest: the transcript has the line "runtime seeded", so replay it with ` +

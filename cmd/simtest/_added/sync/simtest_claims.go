@@ -140,6 +140,9 @@ func (r *simRun) unlock(l simLock) {
 	r.enter()
 	defer r.leave()
 	c := r.endedClaim(l)
+	if r.unmatched(l, c) {
+		return
+	}
 	if c != nil {
 		*r.link(l, c) = c.next
 	}
@@ -150,6 +153,27 @@ func (r *simRun) unlock(l simLock) {
 		r.admit(l, true) // all waiting readers precede the next writer, as in Go
 	}
 	r.admit(l, false)
+}
+
+// unmatched reports whether an Unlock, which would end c, has lost its Lock to the simulation. That happens to a
+// deferred Unlock if the goroutine is ended in a call for which it has released the mutex.
+func (r *simRun) unmatched(l simLock, c *simClaim) bool {
+	goroutine, lineage := runtime.SimCaller()
+	if c != nil {
+		return c.goroutine != goroutine && r.killed(lineage) && !r.killed(c.lineage)
+	}
+	return r.killed(lineage) || l.free() && simExiting()
+}
+
+// simExiting reports whether the caller is in a deferred function that Goexit has called.
+func simExiting() bool {
+	var callers [32]uintptr
+	for _, pc := range callers[:runtime.Callers(0, callers[:])] {
+		if runtime.FuncForPC(pc-1).Name() == "runtime.Goexit" {
+			return true
+		}
+	}
+	return false
 }
 
 // endedClaim returns the claim that the caller's Unlock ends, which another goroutine may have made. It returns nil if

@@ -23,6 +23,7 @@ type simRun struct {
 	guard  uint32
 	claims [61]*simClaim
 	kills  *simKill
+	pools  *simPool
 	// claimed is the number of the last claim.
 	claimed uint64
 }
