@@ -45,7 +45,6 @@ func TestForgottenUnlockNamesTheWaitingLine(t *testing.T) {
 }
 
 func TestMutexHeldOutsideTheRunTakesNoVirtualTime(t *testing.T) {
-	t.Parallel()
 	var mu sync.Mutex
 	mu.Lock()
 	time.AfterFunc(4*time.Second, mu.Unlock) // plain go test gives up earlier
