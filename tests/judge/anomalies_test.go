@@ -120,6 +120,6 @@ func TestAnomaliesHappenWithoutTransactions(t *testing.T) {
 		for _, o := range a.transactions {
 			p.tasks = append(p.tasks, task{ops: o.body})
 		}
-		require.True(t, a.isIn(enumerate(p, 0, unlimited).outcomes), a.name)
+		require.True(t, a.isIn(enumerate(p, budget{}, unlimited).outcomes), a.name)
 	}
 }

@@ -1,6 +1,6 @@
 package judge
 
-// The interpreter follows docs/guarantees.md, and imports nothing. Each call is atomic, and time does not exist.
+// The interpreter follows docs/guarantees.md, and imports nothing. Each call is atomic, and takes no time.
 
 // A store maps each key to its value and its version. A snapshot is a copy.
 type store [len(keys)]struct {
@@ -29,6 +29,7 @@ type transaction struct {
 	start store // the snapshot at the start timestamp
 	view  store // the same with the transaction's writes
 	reads [len(keys)]bool
+	locks [len(keys)]bool
 }
 
 func (tx *transaction) wrote(key int) bool { return tx.view[key] != tx.start[key] }
@@ -47,7 +48,7 @@ func (tx *transaction) conflicts(data *store, serializable bool) bool {
 	return false
 }
 
-// buffer runs the body up to its next read.
+// buffer runs the body up to its next call.
 func (tx *transaction) buffer(body []op) {
 	for ; tx.next < len(body); tx.next++ {
 		o := body[tx.next]
@@ -80,52 +81,137 @@ type thread struct {
 	next     int
 	snapshot store
 	tx       transaction
+	asleep   timer
+	deadline timer
+	overdue  bool // the deadline has passed
+	lease    tenure
 }
 
 func newThread(log string) thread { return thread{notes: notes{log: log + started}} }
 
-// step makes the task's next call. The first op of a task has no condition.
-func (t *thread) step(ops []op, data *store, retry bool) {
-	switch o := ops[t.next]; o.verb {
-	case get:
-		t.read(data.get(o.key))
-	case scan:
-		t.read(data.scan())
-	case put:
-		data.put(o.key, o.value)
-	case swap:
-		t.read(data.get(o.key))
-		if data[o.key].value == o.old {
-			data.put(o.key, o.value)
-		}
-	case snapshot:
-		t.snapshot = *data
-	case snapshotGet:
-		t.read(t.snapshot.get(o.key))
-	case snapshotScan:
-		t.read(t.snapshot.scan())
-	case update, begin:
-		if !t.stepTransaction(o, data, retry || o.verb == update) {
-			return
-		}
-	}
+// skip moves on to the next op whose condition holds. The first op of a task has no condition.
+func (t *thread) skip(ops []op) {
 	t.next++
 	for t.next < len(ops) && !ops[t.next].when.holds(t.last) {
 		t.next++
 	}
 }
 
-func (t *thread) stepTransaction(o op, data *store, retry bool) (done bool) {
+// giveUp ends the task's transaction, if it has one, and logs the reason.
+func (t *thread) giveUp(reason string) {
+	t.tx = transaction{}
+	t.log += reason
+}
+
+type state struct {
+	budget
+	data     store
+	ttls     [len(keys)]timer
+	threads  [3]thread
+	variable byte
+	late     request // a write that is still in flight, although its call has failed
+}
+
+// step returns the state after the next call of task i. It is the same state if the task has to wait.
+func (s state) step(p program, i int) state {
+	t, ops := &s.threads[i], p.tasks[i].ops
+	switch o := ops[t.next]; {
+	case t.asleep > 0:
+		return s
+	case t.overdue && o.verb != sleep, o.fenced && t.lease != leading:
+		t.giveUp(failed)
+	case o.verb == lead && s.isLeased():
+		t.giveUp(refused)
+		t.next = len(ops)
+		return s
+	case !s.call(t, o, p.retry):
+		return s
+	}
+	t.skip(ops)
+	return s
+}
+
+func (s *state) call(t *thread, o op, retry bool) (done bool) {
+	switch o.verb {
+	case get:
+		t.read(s.data.get(o.key))
+	case scan:
+		t.read(s.data.scan())
+	case put:
+		s.write(o)
+	case swap:
+		t.read(s.data.get(o.key))
+		s.write(o)
+	case acquire:
+		return s.write(o)
+	case snapshot:
+		t.snapshot = s.data
+	case snapshotGet:
+		t.read(t.snapshot.get(o.key))
+	case snapshotScan:
+		t.read(t.snapshot.scan())
+	case update, begin:
+		return s.stepTransaction(t, o, retry || o.verb == update)
+	case lock:
+		return s.lock(t, o)
+	case sleep:
+		t.asleep = timer(o.ticks)
+	case deadline:
+		t.deadline = timer(o.ticks)
+	case assign:
+		s.variable = o.value
+	case inspect:
+		t.read(string(s.variable))
+	case lead:
+		t.lease = leading
+	case resign:
+		t.lease = noLease
+	}
+	return true
+}
+
+// write executes a raw write at the store.
+func (s *state) write(o op) (applied bool) {
+	if o.verb != put && s.data[o.key].value != o.old {
+		return false
+	}
+	s.data.put(o.key, o.value)
+	s.ttls[o.key] = timer(o.ticks)
+	return true
+}
+
+func (s *state) stepTransaction(t *thread, o op, retry bool) (done bool) {
 	switch {
 	case !t.tx.open:
-		t.tx = transaction{notes: t.notes, open: true, start: *data, view: *data}
-	case t.tx.next < len(o.body):
+		t.tx = transaction{notes: t.notes, open: true, start: s.data, view: s.data}
+	case t.tx.next == len(o.body):
+		return t.commit(&s.data, o.serializable, retry)
+	case o.body[t.tx.next].verb == get, o.body[t.tx.next].verb == scan:
 		t.tx.step(o.body[t.tx.next])
-	default:
-		return t.commit(data, o.serializable, retry)
+	case s.call(t, o.body[t.tx.next], retry):
+		t.tx.next++
+	case !t.tx.open:
+		return true
 	}
 	t.tx.buffer(o.body)
 	return false
+}
+
+// lock applies the rules "Mutual exclusion" and "Lock wait timeouts". The holder of a key can outlast any timeout.
+func (s *state) lock(t *thread, o op) (granted bool) {
+	for i := range s.threads {
+		if s.threads[i].tx.locks[o.key] {
+			if o.ticks != 0 {
+				t.giveUp(refused)
+			}
+			return false
+		}
+	}
+	t.tx.locks[o.key] = true
+	t.tx.start[o.key] = s.data[o.key]
+	t.tx.view[o.key] = s.data[o.key]
+	t.tx.read(s.data.get(o.key))
+	return true
 }
 
 func (t *thread) commit(data *store, serializable, retry bool) (done bool) {
@@ -144,82 +230,4 @@ func (t *thread) commit(data *store, serializable, retry bool) (done bool) {
 	}
 	t.notes = tx.notes
 	return true
-}
-
-type state struct {
-	data    store
-	threads [3]thread
-	kills   int
-}
-
-// successors returns the states after one call or one kill. A killed task starts again, and keeps only its log. The
-// write that a kill interrupts may or may not apply.
-func (s state) successors(p program) (states []state) {
-	for i, t := range p.tasks {
-		if s.threads[i].next == len(t.ops) {
-			continue
-		}
-		stepped := s
-		stepped.threads[i].step(t.ops, &stepped.data, p.retry)
-		states = append(states, stepped)
-		if s.kills == 0 {
-			continue
-		}
-		killed := s
-		killed.kills--
-		killed.threads[i] = newThread(s.threads[i].log)
-		states = append(states, killed)
-		if stepped.data != s.data {
-			killed.data = stepped.data
-			states = append(states, killed)
-		}
-	}
-	return states
-}
-
-// An enumeration is the interpreter's result.
-type enumeration struct {
-	outcomes map[string]bool
-	paths    int // sequences of calls and kills
-	reduced  int // the same, if each sequence ends at the first state that was visited before
-	limit    int
-}
-
-const unlimited = 1 << 30
-
-// enumerate tries every order. It stops early, with a partial result, if reduced exceeds the limit.
-func enumerate(p program, kills, limit int) enumeration {
-	e := enumeration{outcomes: map[string]bool{}, reduced: 1, limit: limit}
-	s := state{kills: kills}
-	for key := range s.data {
-		s.data.put(key, initial[key])
-	}
-	for i := range p.tasks {
-		s.threads[i] = newThread("")
-	}
-	e.paths = e.visit(p, s, map[state]int{})
-	return e
-}
-
-// visit collects the outcomes that s leads to, and returns the number of paths from s.
-func (e *enumeration) visit(p program, s state, visited map[state]int) int {
-	if paths, ok := visited[s]; ok || e.reduced > e.limit {
-		return paths
-	}
-	successors := s.successors(p)
-	if len(successors) == 0 {
-		var logs []string
-		for i := range p.tasks {
-			logs = append(logs, s.threads[i].log)
-		}
-		e.outcomes[outcome(logs, s.data.scan())] = true
-		return 1
-	}
-	e.reduced += len(successors) - 1
-	paths := 0
-	for _, next := range successors {
-		paths += e.visit(p, next, visited)
-	}
-	visited[s] = paths
-	return paths
 }

@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math"
@@ -14,7 +15,7 @@ import (
 )
 
 var (
-	programs = flag.Int("programs", 0, "the number of programs; by default 16, or 2 with -short")
+	programs = flag.Int("programs", 0, "the number of programs of each test; by default a few")
 	first    = flag.Int("first", 1, "the seed of the first program")
 )
 
@@ -64,6 +65,15 @@ func (s search) adapt(p program) program {
 	return p
 }
 
+// budget returns the faults that the search promises to try.
+func (s search) budget() budget {
+	b := budget{kills: s.bounds.Kills, unknowns: s.bounds.Most, lateKills: s.bounds.Thorough}
+	if s.bounds.Thorough {
+		b.expiries = cmp.Or(s.bounds.Expiries, unlimited)
+	}
+	return b
+}
+
 func (s search) paths(e enumeration) int {
 	if s.bounds.Reduce {
 		return e.reduced
@@ -77,8 +87,8 @@ func (c class) draw(seed int) (best program) {
 	raw, s, most := g.oneIn(3), c.searches[0], 0
 	for fitting := 0; fitting < 3; {
 		p := g.program(raw, c.minTasks)
-		e := enumerate(s.adapt(p), 0, c.limit)
-		if len(e.outcomes) < 2 || s.paths(enumerate(s.adapt(p), s.bounds.Kills, c.limit)) > c.limit {
+		e := enumerate(s.adapt(p), budget{}, c.limit)
+		if len(e.outcomes) < 2 || s.paths(enumerate(s.adapt(p), s.budget(), c.limit)) > c.limit {
 			continue
 		}
 		fitting++
@@ -89,15 +99,20 @@ func (c class) draw(seed int) (best program) {
 	return best
 }
 
+// compare requires each outcome within the search's budget, and no outcome that a cluster cannot have. The two sets
+// differ only if expiries are limited, since one sleep or pause of a search can cause several.
 func (s search) compare(t *testing.T, p program) (outcomes, runs int) {
 	p = s.adapt(p)
-	want := enumerate(p, s.bounds.Kills, unlimited).outcomes
+	b := s.budget()
+	want := enumerate(p, b, unlimited).outcomes
+	b.expiries = unlimited
+	possible := enumerate(p, b, unlimited).outcomes
 	t.Log("program:", p)
 	got, runs := exhaust(t, p, s.bounds)
 	if missing := difference(want, got); len(missing) > 0 {
 		t.Errorf("the search misses %d of %d outcomes:\n%s", len(missing), len(want), strings.Join(missing, "\n"))
 	}
-	if extra := difference(got, want); len(extra) > 0 {
+	if extra := difference(got, possible); len(extra) > 0 {
 		t.Errorf("the search finds outcomes that the interpreter does not:\n%s", strings.Join(extra, "\n"))
 	}
 	return len(want), runs
@@ -113,20 +128,20 @@ func difference(a, b map[string]bool) (onlyInA []string) {
 	return onlyInA
 }
 
-func programCount() int {
+func programCount(usual, short int) int {
 	switch {
 	case *programs > 0:
 		return *programs
 	case testing.Short():
-		return 2
+		return short
 	default:
-		return 16
+		return usual
 	}
 }
 
 func TestOutcomesOfDrawnPrograms(t *testing.T) {
 	compared, outcomes, runs := map[string]int{}, 0, 0
-	for seed := *first; seed < *first+programCount(); seed++ {
+	for seed := *first; seed < *first+programCount(16, 2); seed++ {
 		c := classes[seed%len(classes)]
 		p := c.draw(seed)
 		for _, s := range c.searches {

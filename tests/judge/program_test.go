@@ -11,12 +11,17 @@ const (
 	keys    = "abcd"
 	initial = "00--"
 	absent  = '-'
+	// expiring is the value of each pair with a TTL. The final data omits it.
+	expiring = 't'
 )
 
 // A task's log lists its reads and these events.
 const (
 	started = "start "
 	aborted = "aborted "
+	refused = "refused " // another task has the lock or the lease
+	failed  = "failed "  // the deadline has passed, or the lease is lost
+	unknown = "unknown " // the write may be applied
 )
 
 // A program uses either raw or transactional keys, as a client does.
@@ -27,13 +32,19 @@ type program struct {
 	fast  bool // one-phase and async commit
 	retry bool // a conflict of Begin and Commit is retried instead of logged
 
-	// pessimistic makes transactions lock each key before they write it. The interpreter has no locks.
+	// pessimistic makes transactions lock each key before they write it. The interpreter knows only the verb lock.
 	pessimistic bool
+
+	tick       time.Duration // the unit of op.ticks
+	poll       time.Duration // between the attempts of acquire
+	ownClients bool          // each task has a client of its own
+	persistent bool          // a call that fails without effect is repeated
 }
 
 type task struct {
 	offset time.Duration
 	ops    []op
+	inner  bool // the ops run in a goroutine that the task starts
 }
 
 type verb string
@@ -48,6 +59,14 @@ const (
 	snapshotScan verb = "snapshot.scan"
 	update       verb = "update"
 	begin        verb = "begin"
+	lock         verb = "lock"    // GetForUpdate; a transaction that does not get its key rolls back
+	acquire      verb = "acquire" // polls until it has created a raw key
+	sleep        verb = "sleep"
+	deadline     verb = "deadline" // applies to all later calls of the task
+	assign       verb = "assign"   // writes a variable that the tasks share
+	inspect      verb = "inspect"  // reads that variable
+	lead         verb = "lead"     // takes the lease, or else ends the task
+	resign       verb = "resign"
 )
 
 type op struct {
@@ -55,10 +74,15 @@ type op struct {
 	when         condition
 	key          int
 	old, value   byte
-	body         []op // of update and begin: get, scan and put
+	body         []op // of update and begin: get, scan, put, lock and sleep
 	serializable bool
 	rollback     bool // begin ends with Rollback; not interpreted
+	fenced       bool // the update is that of the task's lease
+	ticks        int  // a TTL, or the length of a sleep, a deadline or a lock wait; 0 means no limit
 }
+
+// noWait is the op.ticks of a lock that does not wait.
+const noWait = -1
 
 var readAll = op{verb: scan}
 
@@ -90,13 +114,19 @@ func (n *notes) read(result string) {
 }
 
 func outcome(logs []string, data string) string {
-	return strings.Join(logs, "| ") + "=> " + data
+	return strings.Join(logs, "| ") + "=> " + strings.ReplaceAll(data, string(expiring), string(absent))
 }
 
 func (p program) String() string {
 	text := fmt.Sprintf("raw=%t split=%t fast=%t retry=%t", p.raw, p.split, p.fast, p.retry)
+	if p.tick > 0 {
+		text += fmt.Sprintf(" tick=%v poll=%v ownClients=%t", p.tick, p.poll, p.ownClients)
+	}
 	for _, t := range p.tasks {
 		text += fmt.Sprintf("\n  after %v: %v", t.offset, t.ops)
+		if t.inner {
+			text += " in a goroutine"
+		}
 	}
 	return text
 }
@@ -104,7 +134,7 @@ func (p program) String() string {
 func (o op) String() string {
 	text := string(o.verb)
 	switch o.verb {
-	case get, snapshotGet:
+	case get, snapshotGet, lock, acquire:
 		text += fmt.Sprintf("(%c)", keys[o.key])
 	case put:
 		text += fmt.Sprintf("(%c,%c)", keys[o.key], o.value)
@@ -114,8 +144,16 @@ func (o op) String() string {
 		if o.serializable {
 			text += ".serializable"
 		}
+		if o.fenced {
+			text += ".fenced"
+		}
 		text += fmt.Sprint(o.body)
-	case scan, snapshot, snapshotScan:
+	case assign:
+		text += fmt.Sprintf("(%c)", o.value)
+	case scan, snapshot, snapshotScan, sleep, deadline, inspect, lead, resign:
+	}
+	if o.ticks != 0 {
+		text += fmt.Sprint("/", o.ticks)
 	}
 	if o.when.value != 0 {
 		return fmt.Sprintf("if(saw(%c)=%t){%s}", o.when.value, o.when.seen, text)
