@@ -102,7 +102,7 @@ func (g generator) locking(keys ...int) op {
 		o.body = append(o.body, op{verb: lock, key: key, ticks: pick(g, 0, 0, noWait, 1)})
 	}
 	if g.oneIn(5) {
-		o.body = append(o.body, g.sleep())
+		o.body = append(o.body, g.sleep().lasting(1)) // a pause leaves an Update only a few seconds of its timeout
 	}
 	write := g.op(put)
 	write.key = pick(g, keys...)

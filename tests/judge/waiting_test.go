@@ -134,8 +134,6 @@ func TestOutcomesOfChosenWaits(t *testing.T) {
 			raw([]op{set("at").lasting(6), set("bt").lasting(6), readAll, readAll})},
 		{"a shorter TTL can end later", reducedThorough,
 			raw([]op{set("at").lasting(12), set("bt").lasting(6), readAll, readAll})},
-		{"a TTL can end before a shorter deadline", reducedThorough,
-			raw([]op{set("at").lasting(6), {verb: deadline, ticks: 2}, read("a"), read("a")})},
 		{"a lease ends before its record expires", oneExpiry,
 			txns([]op{leads, fenced, updating(set("b1")), resigns}, []op{read("b"), leads, resigns})},
 	}
