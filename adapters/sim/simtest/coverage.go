@@ -142,7 +142,7 @@ func (s *session) untried() (list phrases) {
 		"pauses at the start of a task, or between a call and the code after it (see FaultStall)")
 	list.addIf(holds && !s.thorough, "holds of another length than the steps, sleeps and waits of the other tasks")
 	list.addIf(s.thorough,
-		"pauses that end elsewhere than near an expiry, at the end of a sleep, or after %v", longestJump)
+		"pauses that do not end near an expiry, at the end of a sleep, or after %v", longestJump)
 	list.addIf(s.omitsLongestJump,
 		"a pause of %v in a run that holds a task between a call and the code after it", longestJump)
 	list.addIf(s.thorough && !s.holdsCode,
