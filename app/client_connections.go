@@ -194,7 +194,7 @@ const (
 // which 0 selects, is 4. The option has no effect on a client from [New], whose ports are already connected.
 //
 // The client begins with one connection. It opens another when each has about 4 MiB of requests and expected responses
-// in flight, or 4,096 small requests. A connection is closed after a minute without requests. Streams, plans for
+// in flight, or 256 small requests. A connection is closed after a minute without requests. Streams, plans for
 // TiFlash and requests that the application has encoded (package app/query) share one further connection, which does
 // not count against the maximum.
 func WithConnections(most int) ClientOption { return connectionsOption(most) }

@@ -12,13 +12,18 @@ import (
 // later lanes become idle and close when the load falls. If all are full, it takes the one with the least load.
 //
 // A request never waits for an additional lane to connect, and cannot fail because that lane does not connect. The lane
-// is opened in the background, and gets requests once its stream is open.
+// is opened in the background, and gets requests once its stream is open. A lane is opened only after the store has
+// responded on all earlier ones, so the requests that pile up for a hung store open at most one.
 
 const (
 	defaultConnections = 4
 	// fullLoad is the load at which a lane is full. The load is the size of the calls in flight in KiB: for each call its
-	// request, the expected response, and 1 for the work that any request causes.
+	// request and the expected response, but at least minCallLoad.
 	fullLoad = 4 << 10
+	// fullCalls is the number of small calls that fill a lane. With fewer, the smaller frames of several lanes would cost
+	// CPU time at moderate loads. With more, one gRPC thread of a store would limit the client.
+	fullCalls   = 256
+	minCallLoad = fullLoad / fullCalls
 )
 
 // replySizes holds the moving average of the response size for each command type, in KiB. Small responses count as 0,
@@ -47,10 +52,15 @@ func (n *Network) lane(p path, now ports.Instant) *conn {
 		if !c.connect(now) {
 			break
 		}
-		if load := c.load.Load(); load < fullLoad {
+		load := c.load.Load()
+		if load < fullLoad {
 			return c
-		} else if load < best.load.Load() {
+		}
+		if load < best.load.Load() {
 			best = c
+		}
+		if !c.responsive() {
+			break
 		}
 	}
 	return best
@@ -90,7 +100,8 @@ func (l *link) onStreamOpened(progress *readProgress) {
 
 // addLoad counts the call in the load of a connection until removeLoad.
 func (c *call) addLoad(to *conn) {
-	c.lane, c.load = to, 1+int64(len(c.body)>>10)+int64(c.network.replySizes[c.verb].Load())
+	size := int64(len(c.body)>>10) + int64(c.network.replySizes[c.verb].Load())
+	c.lane, c.load = to, max(size, minCallLoad)
 	to.load.Add(c.load)
 }
 

@@ -23,12 +23,13 @@ import (
 // countingDialer counts the connections of an in-memory network, and their bytes.
 type countingDialer struct {
 	dialtest.Network
-	open, written, read atomic.Int64
+	dialed, open, written, read atomic.Int64
 	// refusing makes new connections fail.
 	refusing atomic.Bool
 }
 
 func (d *countingDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	d.dialed.Add(1)
 	if d.refusing.Load() {
 		return nil, errors.New("too many connections")
 	}
@@ -83,15 +84,24 @@ func withLanes(t *testing.T, cfg grpc.Config, test func(t *testing.T, r *laneRig
 	})
 }
 
+// start submits n requests, and returns the mailbox of their results.
+func (r *laneRig) start(n int, req ports.Request, timeout time.Duration) porttest.Mailbox {
+	box := make(porttest.Mailbox, n)
+	for i := range n {
+		to := ports.Endpoint{Store: 1, Address: r.store.address}
+		r.network.Submit(to, &header, req, r.clock.Now().Add(timeout), ports.Tok{Gen: 1}, box)
+		if i%(1+n/32) == 0 {
+			synctest.Wait() // lets new connections open
+		}
+	}
+	synctest.Wait()
+	return box
+}
+
 // burst has n requests in flight at once, and requires that all are served.
 func (r *laneRig) burst(n int, req ports.Request) {
 	r.store.hang()
-	box := make(porttest.Mailbox, n)
-	for range n {
-		to := ports.Endpoint{Store: 1, Address: r.store.address}
-		r.network.Submit(to, &header, req, r.clock.Now().Add(time.Minute), ports.Tok{Gen: 1}, box)
-		synctest.Wait()
-	}
+	box := r.start(n, req, time.Minute)
 	r.store.resume()
 	for range n {
 		ev := box.Next(r.t)
@@ -105,7 +115,6 @@ func largePut() ports.Request {
 
 func TestConnectionsFollowTheLoad(t *testing.T) {
 	withLanes(t, grpc.Config{Connections: 3}, func(t *testing.T, r *laneRig) {
-		r.burst(300, get("absent"))
 		r.burst(4, largePut())
 		require.EqualValues(t, 1, r.dialer.open.Load())
 		r.burst(9, largePut())
@@ -118,6 +127,48 @@ func TestConnectionsFollowTheLoad(t *testing.T) {
 			requireServed(t, r.send(r.store.address, get("absent"), time.Minute))
 		}
 		require.EqualValues(t, 1, r.dialer.open.Load())
+	})
+}
+
+func TestConnectionsFollowTheNumberOfSmallRequests(t *testing.T) {
+	withLanes(t, grpc.Config{}, func(t *testing.T, r *laneRig) {
+		for _, step := range []struct{ requests, dials int }{{256, 1}, {257, 2}, {512, 2}, {768, 3}, {1024, 4}, {1300, 4}} {
+			r.burst(step.requests, get("absent"))
+			require.EqualValues(t, step.dials, r.dialer.dialed.Load(), "%d requests", step.requests)
+		}
+		for range 3 {
+			<-time.After(25 * time.Second) // virtual time
+			r.burst(256, get("absent"))
+		}
+		require.EqualValues(t, 1, r.dialer.open.Load())
+	})
+}
+
+func TestHungStoreGetsOneAdditionalConnection(t *testing.T) {
+	streams := func(connections int) (n int) {
+		withLanes(t, grpc.Config{Connections: connections}, func(t *testing.T, r *laneRig) {
+			r.store.hang()
+			for range 6 {
+				r.start(800, get("absent"), time.Minute)
+				<-time.After(1500 * time.Millisecond) // virtual time
+			}
+			r.store.do(func() { n = r.store.streams })
+		})
+		return n
+	}
+	require.Equal(t, streams(1)+1, streams(64))
+}
+
+func TestOverloadedStoreKeepsItsConnections(t *testing.T) {
+	withLanes(t, grpc.Config{}, func(t *testing.T, r *laneRig) {
+		for range 6 {
+			r.store.hang()
+			r.start(900, get("absent"), 300*time.Millisecond)
+			<-time.After(700 * time.Millisecond) // virtual time; every response comes too late
+			r.store.resume()
+			synctest.Wait()
+		}
+		require.EqualValues(t, 4, r.dialer.dialed.Load())
 	})
 }
 
@@ -135,6 +186,8 @@ func TestRefusedAdditionalConnectionFailsNoRequest(t *testing.T) {
 	withLanes(t, grpc.Config{}, func(t *testing.T, r *laneRig) {
 		r.dialer.refusing.Store(true)
 		r.burst(7, largePut())
+		r.burst(600, get("absent"))
+		require.EqualValues(t, 2, r.dialer.dialed.Load(), "the next attempt waits for the backoff")
 	})
 }
 
