@@ -11,31 +11,6 @@ import (
 	"github.com/tikvx/tikvx/tests/cluster/rig"
 )
 
-// operation is a benchmarked operation with its numbers of concurrent calls.
-type operation struct {
-	name          string
-	concurrencies []int
-}
-
-var (
-	txnOperations = []operation{
-		{"snapshot-get", []int{1, 32, 256}},
-		{"txn-get", []int{1, 32, 256}},
-		{"txn-put", []int{1, 32, 256}},
-		{"txn-put-fast", []int{1, 32, 256}},
-		{"lock", []int{32}},
-		{"batchget-100", []int{1, 32, 256}},
-		{"scan-10000", []int{1, 8}},
-	}
-	rawOperations = []operation{
-		{"raw-get", []int{1, 32, 256}},
-		{"raw-put", []int{1, 32, 256}},
-		{"raw-batchget-100", []int{1, 32}},
-	}
-	// limitOperations lists the operations that the minimal loop in tests/peer/limit supports.
-	limitOperations = []string{"snapshot-get", "txn-get", "txn-put-fast", "raw-get", "raw-put"}
-)
-
 func compare(ctx context.Context, o options) error {
 	if err := o.check(); err != nil {
 		return err
@@ -130,7 +105,10 @@ func compareTransactions(ctx context.Context, root string, programs []executable
 // the operations that are selected by name.
 func compareRaw(ctx context.Context, root string, programs []executable, isTiKV bool, o options) (rows []row, _ error) {
 	operations := o.selected(rawOperations)
-	if len(operations) == 0 || o.pd != "" && len(o.only) == 0 {
+	if o.pd != "" {
+		operations = slices.DeleteFunc(operations, func(op operation) bool { return !slices.Contains(o.only, op.name) })
+	}
+	if len(operations) == 0 {
 		return nil, nil
 	}
 	measure := func(pd string) (err error) {
@@ -146,8 +124,30 @@ func compareRaw(ctx context.Context, root string, programs []executable, isTiKV 
 	return rows, err
 }
 
-// compareOperations starts the programs with args, loads the data and measures the operations.
+// compareOperations measures the operations. Those of a service run in new processes, in which tikvx records metrics.
 func compareOperations(
+	ctx context.Context, list []executable, operations []operation, o options, args ...string,
+) ([]row, error) {
+	var plain, observed []operation
+	for _, op := range operations {
+		if op.callers == service {
+			observed = append(observed, op)
+		} else {
+			plain = append(plain, op)
+		}
+	}
+	rows, err := measureRows(ctx, list, plain, o, args...)
+	if err != nil {
+		return nil, err
+	}
+	ours, peer := list[0], list[1]
+	ours.args = []string{"-metrics"}
+	serviceRows, err := measureRows(ctx, []executable{ours, peer}, observed, o, args...)
+	return append(rows, serviceRows...), err
+}
+
+// measureRows starts the programs with args, loads the data and measures the operations.
+func measureRows(
 	ctx context.Context, list []executable, operations []operation, o options, args ...string,
 ) ([]row, error) {
 	if len(operations) == 0 {
@@ -161,7 +161,7 @@ func compareOperations(
 	var rows []row
 	for _, compared := range operations {
 		for _, concurrency := range compared.concurrencies {
-			r, err := measureRow(programs, compared.name, concurrency, o)
+			r, err := measureRow(programs, compared.name, compared.callers, concurrency, o)
 			if err != nil {
 				return nil, err
 			}
@@ -182,7 +182,7 @@ func startAndLoad(
 		}
 	}
 	for _, b := range list {
-		p, err := start(ctx, b.name, b.binary, args...)
+		p, err := start(ctx, b.name, b.binary, slices.Concat(b.args, args)...)
 		if err != nil {
 			stop()
 			return nil, nil, err
@@ -197,7 +197,11 @@ func startAndLoad(
 }
 
 // executable is a built benchmark program.
-type executable struct{ name, binary string }
+type executable struct {
+	name, binary string
+	// args holds the arguments that only this program takes.
+	args []string
+}
 
 // buildPrograms builds the programs for tikvx, client-go and the minimal loop, in this order.
 func buildPrograms(ctx context.Context, root string) ([]executable, error) {
@@ -213,29 +217,30 @@ func buildPrograms(ctx context.Context, root string) ([]executable, error) {
 		if err := rig.BuildProgram(ctx, b.dir, binary, b.pkg); err != nil {
 			return nil, err
 		}
-		programs = append(programs, executable{b.name, binary})
+		programs = append(programs, executable{name: b.name, binary: binary})
 	}
 	return programs, nil
 }
 
 // measureRow measures one operation in interleaved rounds. The programs are in the order of [buildPrograms].
-func measureRow(programs []*program, operation string, concurrency int, o options) (row, error) {
+func measureRow(programs []*program, operation string, by callers, concurrency int, o options) (row, error) {
 	var measured [3][]metrics
-	fmt.Fprintf(os.Stderr, "bench: %s@%d\n", operation, concurrency)
+	r := row{operation: operation, callers: by, concurrency: concurrency}
+	fmt.Fprintln(os.Stderr, "bench:", r.name())
 	for range o.rounds {
 		for i, p := range programs {
 			if p.name == "limit" && !slices.Contains(limitOperations, operation) {
 				continue
 			}
-			f, err := p.run(operation, concurrency, o.seconds)
+			f, err := p.run(operation, by, concurrency, o.seconds)
 			if err != nil {
 				return row{}, err
 			}
 			measured[i] = append(measured[i], f)
 		}
 	}
-	return row{
-		operation: operation, concurrency: concurrency,
-		ours: medians(measured[0]), peer: medians(measured[1]), limit: medians(measured[2]),
-	}, nil
+	r.ours = medians(measured[0])
+	r.peer = medians(measured[1])
+	r.limit = medians(measured[2])
+	return r, nil
 }

@@ -14,7 +14,7 @@ func compareCoprocess(ctx context.Context, root string, list []executable, on ta
 			return err
 		}
 		defer stop()
-		r, err = measureRow(programs, coprocess, 1, o)
+		r, err = measureRow(programs, coprocess, workers, 1, o)
 		return err
 	})
 	return r, err

@@ -60,16 +60,20 @@ func (o options) wants(operation string) bool {
 	return len(o.only) == 0 || slices.Contains(o.only, operation)
 }
 
-// selected returns the operations of a list that are to be measured.
+// selected returns the operations of a list that are to be measured. The name "service" selects all with such callers.
 func (o options) selected(list []operation) []operation {
-	return slices.DeleteFunc(slices.Clone(list), func(op operation) bool { return !o.wants(op.name) })
+	return slices.DeleteFunc(slices.Clone(list), func(op operation) bool {
+		return !o.wants(op.name) && (op.callers != service || !o.wants(service.String()))
+	})
 }
 
 // check validates the options.
 func (o options) check() error {
-	names := []string{pipelined, coprocess, watch, serializable, overload}
+	names := []string{pipelined, coprocess, watch, serializable, overload, service.String()}
 	for _, operation := range slices.Concat(txnOperations, rawOperations) {
-		names = append(names, operation.name)
+		if !slices.Contains(names, operation.name) {
+			names = append(names, operation.name)
+		}
 	}
 	for _, name := range o.only {
 		if !slices.Contains(names, name) {

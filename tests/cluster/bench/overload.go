@@ -78,7 +78,7 @@ func measureOverload(clients []*program, operation string, o options) (row, erro
 // measureCapacity returns the throughput of the faster client in a closed loop.
 func measureCapacity(clients []*program, operation string, o options) (capacity float64, _ error) {
 	for _, p := range clients {
-		f, err := p.run(operation, capacityCalls, o.seconds)
+		f, err := p.run(operation, workers, capacityCalls, o.seconds)
 		if err != nil {
 			return 0, err
 		}

@@ -64,9 +64,9 @@ func (p *program) command(line string, response any) error {
 }
 
 // run measures one operation. A program that does not support the operation reports zeros.
-func (p *program) run(operation string, concurrency int, seconds float64) (metrics, error) {
+func (p *program) run(operation string, by callers, concurrency int, seconds float64) (metrics, error) {
 	var f metrics
-	err := p.command(fmt.Sprintf("run %s %d %g", operation, concurrency, seconds), &f)
+	err := p.command(fmt.Sprintf("%s %s %d %g", by.command(), operation, concurrency, seconds), &f)
 	return f, err
 }
 

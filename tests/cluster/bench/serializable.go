@@ -28,7 +28,7 @@ func compareSerializable(ctx context.Context, ours executable, on target, o opti
 	var measured [2][]metrics
 	for range o.rounds {
 		for i, name := range []string{serializable, twoPhases} {
-			f, err := programs[0].run(name, serializableInFlight, o.seconds)
+			f, err := programs[0].run(name, workers, serializableInFlight, o.seconds)
 			if err != nil {
 				return row{}, err
 			}

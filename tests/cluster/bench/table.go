@@ -41,11 +41,17 @@ func medians(rounds []metrics) metrics {
 // row holds the results of one operation at one concurrency.
 type row struct {
 	operation         string
+	callers           callers
 	concurrency       int
 	ours, peer, limit metrics
 }
 
-func (r row) name() string { return fmt.Sprintf("%s@%d", r.operation, r.concurrency) }
+func (r row) name() string {
+	if r.callers == workers {
+		return fmt.Sprintf("%s@%d", r.operation, r.concurrency)
+	}
+	return fmt.Sprintf("%v/%s@%d", r.callers, r.operation, r.concurrency)
+}
 
 // besideClientGo reports whether the row's peer is client-go, and not this client with other options.
 func (r row) besideClientGo() bool { return r.operation != serializable }
@@ -74,8 +80,8 @@ func printMetrics(w io.Writer, label, name string, f metrics) {
 
 // printRatios prints the ratios to client-go, as a table for docs/performance.md.
 func printRatios(w io.Writer, rows []row) {
-	fmt.Fprintln(w, "| operation | in flight | throughput | median latency | CPU | allocations |"+
-		" client-go's allocations | baseline throughput | baseline CPU | target |\n|"+strings.Repeat("---|", 10))
+	fmt.Fprintln(w, "| operation | callers | in flight | throughput | median latency | CPU | allocations |"+
+		" client-go's allocations | baseline throughput | baseline CPU | target |\n|"+strings.Repeat("---|", 11))
 	for _, r := range rows {
 		if !r.besideClientGo() {
 			continue
@@ -84,9 +90,9 @@ func printRatios(w io.Writer, rows []row) {
 		if r.limit.Throughput > 0 {
 			limit = fmt.Sprintf("%.2f | %.2f", r.limit.Throughput/r.peer.Throughput, r.limit.CPU/r.peer.CPU)
 		}
-		fmt.Fprintf(w, "| `%s` | %d | %.2f | %.2f | %.2f | %.0f | %.0f | %s | %s |\n", r.operation, r.concurrency,
-			r.ours.Throughput/r.peer.Throughput, r.ours.P50/r.peer.P50, r.ours.CPU/r.peer.CPU, r.ours.Allocs,
-			r.peer.Allocs, limit, verdict(r))
+		fmt.Fprintf(w, "| `%s` | %v | %d | %.2f | %.2f | %.2f | %.0f | %.0f | %s | %s |\n",
+			r.operation, r.callers, r.concurrency, r.ours.Throughput/r.peer.Throughput, r.ours.P50/r.peer.P50,
+			r.ours.CPU/r.peer.CPU, r.ours.Allocs, r.peer.Allocs, limit, verdict(r))
 	}
 	fmt.Fprintln(w)
 }
@@ -119,6 +125,12 @@ func budgets(r row) []budget {
 	cpu := r.ours.CPU / r.peer.CPU
 	oneKey := r.operation == "txn-put" || slices.Contains(limitOperations, r.operation)
 	switch {
+	case r.callers == service && r.concurrency > 256:
+		return []budget{{"CPU", cpu <= 0.6}, {"bytes", r.ours.Bytes <= 1800}}
+	case r.callers == service && r.operation == "view" && r.concurrency == 256:
+		return []budget{{"CPU", cpu <= 0.5}, {"bytes", r.ours.Bytes <= 1300}}
+	case r.callers == service:
+		return []budget{{"CPU", cpu <= 0.5}}
 	case oneKey && r.concurrency == 1:
 		return []budget{
 			{"latency", r.ours.P50 <= r.peer.P50}, {"CPU", r.limit.CPU == 0 || r.ours.CPU <= 1.15*r.limit.CPU},

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
@@ -31,6 +32,30 @@ func TestReportNamesTheBudgetsThatAreMissed(t *testing.T) {
 		r := row{operation: c.operation, concurrency: c.concurrency, ours: c.ours, peer: peer, limit: metrics{CPU: 40}}
 		if got := verdict(r); got != c.want {
 			t.Errorf("%s, %+v: %q, want %q", r.name(), c.ours, got, c.want)
+		}
+	}
+}
+
+func TestServiceHasItsOwnBudgets(t *testing.T) {
+	for concurrency, want := range map[int]string{32: "missed: CPU", 256: "missed: CPU, bytes", 4096: "kept"} {
+		r := row{
+			operation: "view", callers: service, concurrency: concurrency,
+			ours: metrics{CPU: 51, Bytes: 1301}, peer: metrics{CPU: 100},
+		}
+		if got := verdict(r); got != want {
+			t.Errorf("%s: %q, want %q", r.name(), got, want)
+		}
+	}
+}
+
+func TestSelectByOperationOrService(t *testing.T) {
+	for name, want := range map[string][]callers{"service": {service}, "raw-get": {workers, service}, "view": nil} {
+		var got []callers
+		for _, op := range (options{only: []string{name}}).selected(rawOperations) {
+			got = append(got, op.callers)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s selects %v, want %v", name, got, want)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/grpclog"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/prometheus"
 	"github.com/tikvx/tikvx/tests/workload/measure"
 )
 
@@ -20,20 +21,25 @@ func main() {
 	profile := flag.String("cpuprofile", "", "write a CPU profile of everything to this file")
 	simulated := flag.Bool("simulated", false, "the stores are those of tikvx serve, which run only toy plans")
 	raw := flag.Bool("raw", false, "the cluster has raw keys")
+	metrics := flag.Bool("metrics", false, "record Prometheus metrics, as client-go always does")
 	flag.Parse()
-	if err := serve(*pd, *profile, measure.Plan(*simulated), *raw); err != nil {
+	var options []tikvx.ClientOption
+	if *metrics {
+		options = append(options, tikvx.WithHooks(prometheus.New()))
+	}
+	if err := serve(*pd, *profile, measure.Plan(*simulated), *raw, options); err != nil {
 		fmt.Fprintln(os.Stderr, "ours:", err)
 		os.Exit(1)
 	}
 }
 
-func serve(pd, profile string, plan []byte, raw bool) error {
+func serve(pd, profile string, plan []byte, raw bool, options []tikvx.ClientOption) error {
 	dials := new(measure.Dials)
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(dials, io.Discard, os.Stderr))
 	ctx := context.Background()
 	open, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	db, err := tikvx.Open(open, []string{pd})
+	db, err := tikvx.Open(open, []string{pd}, options...)
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 
@@ -47,6 +48,10 @@ func prepare(ctx context.Context, db *tikvx.Client, name string, plan []byte) (m
 			_, err = tx.Get(ctx, keys.One(random))
 			return err
 		}, nil
+	case "view":
+		return viewOperation(db, keys), nil
+	case "update":
+		return updateOperation(db), nil
 	case "txn-put":
 		return putOperation(db, measure.Value(), tikvx.TwoPhaseOnly()), nil
 	case "txn-put-fast":
@@ -91,6 +96,34 @@ func prepare(ctx context.Context, db *tikvx.Client, name string, plan []byte) (m
 		}, nil
 	}
 	return nil, fmt.Errorf("unknown operation %q", name)
+}
+
+// viewOperation returns an operation that reads one key in a read-only transaction.
+func viewOperation(db *tikvx.Client, keys measure.Loaded) measure.Operation {
+	return func(ctx context.Context, random *rand.Rand, _ int) error {
+		return db.View(ctx, func(ctx context.Context, s *tikvx.Snapshot) error {
+			_, err := s.Get(ctx, keys.One(random))
+			return err
+		})
+	}
+}
+
+// updateOperation returns an operation that reads and writes two keys per transaction.
+func updateOperation(db *tikvx.Client) measure.Operation {
+	value := measure.Value()
+	return func(ctx context.Context, random *rand.Rand, worker int) error {
+		return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+			for _, key := range measure.OwnPair(random, worker) {
+				if _, err := tx.Get(ctx, key); err != nil && !errors.Is(err, tikvx.ErrNotFound) {
+					return err
+				}
+				if err := tx.Put(key, value); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
 }
 
 // putOperation returns an operation that writes one key per transaction.

@@ -10,6 +10,7 @@ import (
 	"os"
 
 	"github.com/pingcap/log"
+	tikverr "github.com/tikv/client-go/v2/error"
 	"github.com/tikv/client-go/v2/kv"
 	"github.com/tikv/client-go/v2/rawkv"
 	"github.com/tikv/client-go/v2/tikv"
@@ -68,7 +69,7 @@ func prepare(client *txnkv.Client, name string, plan []byte) (measure.Operation,
 			_, err := client.GetSnapshot(ts).Get(ctx, keys.One(random))
 			return err
 		}, nil
-	case "txn-get":
+	case "txn-get", "view":
 		return func(ctx context.Context, random *rand.Rand, _ int) error {
 			tx, err := client.Begin()
 			if err != nil {
@@ -77,6 +78,8 @@ func prepare(client *txnkv.Client, name string, plan []byte) (measure.Operation,
 			_, err = tx.Get(ctx, keys.One(random))
 			return err
 		}, nil
+	case "update":
+		return updateOperation(client), nil
 	case "txn-put":
 		return putOperation(client, func(*transaction.KVTxn, []byte) error { return nil }), nil
 	case "txn-put-fast":
@@ -143,6 +146,27 @@ func scan(client *txnkv.Client, ts uint64) error {
 func enableFastCommit(tx *transaction.KVTxn) {
 	tx.SetEnable1PC(true)
 	tx.SetEnableAsyncCommit(true)
+}
+
+// updateOperation returns an operation that reads and writes two keys per transaction.
+func updateOperation(client *txnkv.Client) measure.Operation {
+	value := measure.Value()
+	return func(ctx context.Context, random *rand.Rand, worker int) error {
+		tx, err := client.Begin()
+		if err != nil {
+			return err
+		}
+		enableFastCommit(tx)
+		for _, key := range measure.OwnPair(random, worker) {
+			if _, err := tx.Get(ctx, key); err != nil && !tikverr.IsErrNotFound(err) {
+				return err
+			}
+			if err := tx.Set(key, value); err != nil {
+				return err
+			}
+		}
+		return tx.Commit(ctx)
+	}
 }
 
 // putOperation returns an operation that writes one key per transaction. It calls prepare before the write.

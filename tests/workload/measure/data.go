@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 )
 
 // Keys is the number of keys that are loaded and read. ValueSize is the size of every value in bytes. BatchSize is the
@@ -44,6 +45,12 @@ func (l Loaded) Batch(random *rand.Rand) [][]byte {
 // OwnKey returns a random key that only this worker writes, so that the benchmark has no write conflicts.
 func OwnKey(random *rand.Rand, worker int) []byte {
 	return fmt.Appendf(nil, "put/%04d/%06d", worker, random.IntN(1000))
+}
+
+// OwnPair returns two adjacent keys that only this worker writes.
+func OwnPair(random *rand.Rand, worker int) [2][]byte {
+	second := append(OwnKey(random, worker), '+')
+	return [2][]byte{slices.Clip(second[:len(second)-1]), second}
 }
 
 // Value returns a new value.

@@ -3,9 +3,7 @@ package measure
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"runtime"
-	"sync"
 	"syscall"
 	"time"
 )
@@ -26,10 +24,12 @@ type Result struct {
 // warmUp is the length of the warm-up as a fraction of the measured time.
 const warmUp = 0.2
 
-// Run measures an operation for length, after a warm-up of a fifth of that. CPU time and allocations cover the whole
+// run measures an operation for length, after a warm-up of a fifth of that. CPU time and allocations cover the whole
 // process.
-func Run(ctx context.Context, op Operation, name string, concurrency int, length time.Duration) (Result, error) {
-	if err := runWorkers(ctx, op, concurrency, time.Duration(float64(length)*warmUp), new(histogram)); err != nil {
+func run(
+	ctx context.Context, call callers, op Operation, name string, concurrency int, length time.Duration,
+) (Result, error) {
+	if err := call(ctx, op, concurrency, time.Duration(float64(length)*warmUp), new(histogram)); err != nil {
 		return Result{}, err
 	}
 	latencies := new(histogram)
@@ -37,12 +37,15 @@ func Run(ctx context.Context, op Operation, name string, concurrency int, length
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	cpuBefore, start := cpuTime(), time.Now()
-	if err := runWorkers(ctx, op, concurrency, length, latencies); err != nil {
+	if err := call(ctx, op, concurrency, length, latencies); err != nil {
 		return Result{}, err
 	}
 	elapsed, cpuUsed := time.Since(start), cpuTime()-cpuBefore
 	runtime.ReadMemStats(&after)
 	n := float64(latencies.count())
+	if n == 0 {
+		return Result{}, fmt.Errorf("nothing finished in %v", length)
+	}
 	return Result{
 		Operation: name, Concurrency: concurrency,
 		Throughput: n / elapsed.Seconds(),
@@ -51,36 +54,6 @@ func Run(ctx context.Context, op Operation, name string, concurrency int, length
 		Allocs:     float64(after.Mallocs-before.Mallocs) / n,
 		Bytes:      float64(after.TotalAlloc-before.TotalAlloc) / n,
 	}, nil
-}
-
-// runWorkers calls op from concurrency goroutines for length and records the latencies.
-func runWorkers(ctx context.Context, op Operation, concurrency int, length time.Duration, latencies *histogram) error {
-	end := time.Now().Add(length)
-	errs := make([]error, concurrency)
-	var workers sync.WaitGroup
-	for w := range concurrency {
-		workers.Go(func() {
-			random := rand.New(rand.NewPCG(uint64(w), uint64(length)))
-			for begin := time.Now(); begin.Before(end); {
-				if errs[w] = op(ctx, random, w); errs[w] != nil {
-					return
-				}
-				now := time.Now()
-				latencies.add(now.Sub(begin))
-				begin = now
-			}
-		})
-	}
-	workers.Wait()
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	if latencies.count() == 0 {
-		return fmt.Errorf("nothing finished in %v", length)
-	}
-	return nil
 }
 
 func cpuTime() time.Duration {

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// Operation is one measured call. worker is the index of the calling goroutine.
+// Operation is one measured call. worker is an index that no other call in flight has.
 type Operation func(ctx context.Context, random *rand.Rand, worker int) error
 
 // Program is one of the compared programs.
@@ -32,7 +32,8 @@ type Program struct {
 }
 
 // Serve reads one command per line and responds to each with one line of JSON. "load" writes the keys, and "table"
-// the table. "run OPERATION CONCURRENCY SECONDS" measures an operation, and "large NAME KEYS" one large transaction.
+// the table. "run OPERATION CONCURRENCY SECONDS" measures an operation with workers in a loop, and "spawn" with the
+// same arguments with a goroutine and a deadline for each call. "large NAME KEYS" measures one large transaction.
 // "offer OPERATION RATE DEADLINE LENGTH" runs an [OpenLoop], with its times in nanoseconds.
 func Serve(ctx context.Context, p Program, in io.Reader, out io.Writer) error {
 	lines := bufio.NewScanner(in)
@@ -69,13 +70,18 @@ func execute(ctx context.Context, p Program, line string) (any, error) {
 		}
 		return load.Run(ctx, op, p.Dials)
 	}
+	var command string
 	var seconds float64
-	if _, err := fmt.Sscanf(line, "run %s %d %g", &name, &concurrency, &seconds); err != nil {
+	if _, err := fmt.Sscanf(line, "%s %s %d %g", &command, &name, &concurrency, &seconds); err != nil {
 		return nil, fmt.Errorf("unknown command: %w", err)
+	}
+	call := map[string]callers{"run": runWorkers, "spawn": runRequests}[command]
+	if call == nil {
+		return nil, fmt.Errorf("unknown command %q", command)
 	}
 	op, err := p.Prepare(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	return Run(ctx, op, name, concurrency, time.Duration(seconds*float64(time.Second)))
+	return run(ctx, call, op, name, concurrency, time.Duration(seconds*float64(time.Second)))
 }
