@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app/drive"
+	"github.com/tikvx/tikvx/app/internal/rawprefix"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/watch"
 	"github.com/tikvx/tikvx/internal/retrylog"
@@ -216,6 +217,9 @@ func (m *watchMachine) report(p WatchProgress, notices []watch.Notice) {
 		notifyAll(h, h.watches, func(k WatchHook) { k.OnWatchProgress(w.ctx, p) })
 	}
 	for _, n := range notices {
+		if n.Kind == watch.NoticeRawPrefix && m.StalledByRawPrefix() {
+			rawprefix.NotifyStall(w.ctx)
+		}
 		if c.settings.logger == nil {
 			continue
 		}

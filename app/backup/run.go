@@ -55,7 +55,8 @@ const (
 // if the client is closed, or if the cluster does not support watches or GC barriers.
 //
 // Outside keyspaces, TiKV's change feed loses the keys that begin with "r". If the range can hold such keys, each
-// segment compares two snapshots of them, and they can be restored only at the ends of segments.
+// segment compares two snapshots of them, and they can be restored only at the ends of segments. If writes of such keys
+// stall the feed of other keys in their region, Run splits that region at "r" and "s".
 func Run(ctx context.Context, db *app.Client, dir string, opts Options) error {
 	if ctx == nil || db == nil || dir == "" {
 		return rangeread.Misuse("backup", "argument", "nil or empty")

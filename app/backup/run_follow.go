@@ -57,6 +57,7 @@ type feedResult struct {
 
 // startFeeds watches ranges from the position. Without a range, one feed reports PD's timestamps.
 func (r *runner) startFeeds(ctx context.Context, ranges []app.KeyRange, tasks *sync.WaitGroup) (feeds []*feed) {
+	ctx = r.startSplitter(ctx, tasks)
 	start := func(batches func(func(app.WatchBatch, error) bool)) {
 		f := &feed{results: make(chan feedResult), through: r.position}
 		feeds = append(feeds, f)

@@ -242,7 +242,7 @@ func (w *Watch) onRegistrationEnded(i int, e *ports.FeedEvent, out *sm.Effects) 
 	case overloaded:
 		w.notify(Notice{Kind: NoticeCongested, Store: s.store, Region: s.id.Region})
 	case s.nearRaw && fault == ports.FaultRegionNotFound && s.failures > 0:
-		w.notify(Notice{Kind: NoticeRawPrefix, Store: s.store, Region: s.id.Region})
+		w.notifyRawPrefix(s)
 	}
 	if e.Kind == ports.FeedDuplicate || s.hasCompanion() {
 		w.deregister(i, out)

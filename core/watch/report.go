@@ -47,7 +47,7 @@ var noticeTexts = [noticeKinds]string{
 	NoticeSilent:      "a store sends nothing to a watch; registering again",
 	NoticeCongested:   "a store is too busy for a watch; registering again",
 	NoticeRawPrefix: `a region's feed ends repeatedly, probably at writes of keys that begin with "r"; ` +
-		`rename these keys, or use a keyspace`,
+		`rename these keys, use a keyspace, or ` + rawPrefixRemedy,
 	NoticeBlocked:    "a watch waits for a running transaction",
 	NoticeUnresolved: "a watch could not resolve the locks that it waits for",
 	NoticeFull:       "a watch's buffer is full; the stores will scan for the newer changes again",
@@ -85,6 +85,8 @@ type report struct {
 	// since the last batch that explains why a span is not registered, or nil.
 	idle  int
 	ended *Notice
+	// rawPrefixEnds counts the consecutive notices of the kind NoticeRawPrefix whose span held the next batch back.
+	rawPrefixEnds int
 }
 
 const (
@@ -103,6 +105,7 @@ func (r *report) moved(changes int) {
 	r.changes += changes
 	r.idle = 0
 	r.ended = nil
+	r.rawPrefixEnds = 0
 }
 
 func (w *Watch) notify(n Notice) {
@@ -124,7 +127,7 @@ func (w *Watch) TakeReport(env *sm.Env, now ports.Instant) (p ports.WatchProgres
 	if !r.due && !w.Done() {
 		return p, nil, false
 	}
-	w.report = report{idle: r.idle, ended: r.ended}
+	w.report = report{idle: r.idle, ended: r.ended, rawPrefixEnds: r.rawPrefixEnds}
 	p = ports.WatchProgress{
 		Through: w.caller.through, Regions: w.registeredSpans(), Buffered: w.Buffered(), Changes: r.changes,
 		Registrations: r.registrations, Ended: w.Done(), Waiting: w.waitingFor(), NeededBuffer: r.neededBuffer,
@@ -167,13 +170,19 @@ func (w *Watch) awaitsSafePoint() bool {
 	return w.safePoint.limit() <= w.caller.through && (!awaitsSpan || w.report.ended.awaitsPD())
 }
 
+// awaitsBlocker reports whether a span has reached the start_ts of a live transaction that blocks the watch.
+func (w *Watch) awaitsBlocker(s *span) bool {
+	return w.stall.blocker.startTS != 0 && w.stall.blocker.startTS <= s.resolved
+}
+
 func (w *Watch) spanWaitingFor(s *span) string {
 	region := fmt.Sprintf("region %d on store %d", s.id.Region, s.store)
 	switch ended := w.report.ended; {
-	case w.stall.blocker.startTS != 0 && w.stall.blocker.startTS <= s.resolved:
+	case w.awaitsBlocker(s):
 		return fmt.Sprintf("the running transaction %d, which has prewritten keys of the range", w.stall.blocker.startTS)
 	case ended != nil && ended.Kind == NoticeRawPrefix:
-		return fmt.Sprintf(`a pause in the writes to region %d of keys that begin with "r"`, ended.Region)
+		return fmt.Sprintf(`a pause in the writes to region %d of keys that begin with "r"; %s`, ended.Region,
+			rawPrefixRemedy)
 	case s.state == spanScanning:
 		return "the scan of " + region
 	case s.state == spanLive && s.blocked:
