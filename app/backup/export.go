@@ -187,6 +187,9 @@ func (f *folder) export(
 	} else {
 		err = write(w)
 	}
+	if err == nil && m.rounded != nil && opts.OnEarlier != nil {
+		opts.OnEarlier(*m.rounded)
+	}
 	return report, err
 }
 

@@ -22,6 +22,8 @@ type moment struct {
 	changes dumpfile.Sorter
 	// added counts the changes, so that the last one of a key wins.
 	added int
+	// rounded is the segment to whose start at was rounded down, or nil.
+	rounded *InexactSpan
 }
 
 func newMoment(base entry, at ports.Timestamp, keys app.KeyRange, tempDir string) *moment {
@@ -106,6 +108,7 @@ func (f *folder) collect(ctx context.Context, m *moment, segments []entry, accep
 						compared.describeKeys(f.keys))
 				}
 				m.at = s.after
+				m.rounded = &InexactSpan{Span{s.after, s.through}, compared.keys}
 			}
 			return m.addChanges(r)
 		})

@@ -116,6 +116,9 @@ type ExportOptions struct {
 	// OnProgress, if not nil, is called after each piece that is downloaded or written. Calls do not overlap, may come
 	// from any goroutine, and must return quickly.
 	OnProgress func(ExportProgress)
+	// OnEarlier, if not nil, is called at the end of an export whose moment was rounded down, with the segment and the
+	// keys that caused it.
+	OnEarlier func(InexactSpan)
 }
 
 // withDefaults returns the options with their defaults, or the error for an invalid option. The default of Keep

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/app/backup"
 	"github.com/tikvx/tikvx/app/dump"
 )
@@ -31,6 +32,8 @@ type backupExportFlags struct {
 	keyRange rangeFlags
 	path     string
 	options  backup.ExportOptions
+	// compared has the keys because of which the export precedes --at, if it does.
+	compared tikvx.KeyRange
 }
 
 func backupExportCommand(t *target) *cobra.Command {
@@ -71,6 +74,7 @@ func (f *backupExportFlags) parse(cmd *cobra.Command, dir string) (err error) {
 		return err
 	}
 	f.options.Gzip, f.options.WholeMillisecond = hasGzipName(f.path), namesTime(cmd, "at")
+	f.options.OnEarlier = func(span backup.InexactSpan) { f.compared = span.Range }
 	f.options.At, err = parseLocalTime(cmd, "at", time.Now())
 	return err
 }
@@ -109,9 +113,8 @@ func (f *backupExportFlags) export(cmd *cobra.Command, t *target, dir string) er
 // noteMoment says which moment an export has reached.
 func (f *backupExportFlags) noteMoment(t *target, report *dump.WriteReport) {
 	at := report.Header.Timestamp
-	if asked := f.options.At; at < asked {
-		t.note("the backup did not record every commit around %s, so the exported data is from %v earlier",
-			formatMoment(asked), asked.Time().Sub(at.Time()))
+	if at < f.options.At {
+		f.noteEarlier(t, &report.Header)
 	}
 	t.note("exported %s at timestamp %d (%s)", formatKeyCount(report.Keys, false), at, formatMoment(at))
 }
