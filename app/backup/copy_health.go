@@ -42,7 +42,7 @@ func (f *folder) listedDefect(e entry) *FileError {
 	if e.kind == baseKind {
 		n, _ = f.readNote(e.through) // without a note the size is 0
 	}
-	return f.copy.objects.defect(e, n.size)
+	return f.copy.objects.defect(e, f.copy.objects.leastSize(e, n.size, n.recipients))
 }
 
 // checkListing removes the short and the archived bases and segments from the catalog. With verify it leaves the short

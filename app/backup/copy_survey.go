@@ -50,7 +50,7 @@ func (c *copier) survey(local catalog) {
 	withNotes := slices.Concat(files, local.notes) // an upload only adds members to a note
 	for _, e := range withNotes {
 		if c.objects[e] != nil && c.sizes[e] == 0 {
-			c.sizes[e] = c.fileSize(e)
+			c.sizes[e] = c.objects.leastSize(e, c.fileSize(e), c.Recipients)
 		}
 	}
 	c.defects, c.needsBase = map[entry]*FileError{}, 0
@@ -94,7 +94,8 @@ func (c *copier) addObject(e entry, o Object) {
 		c.recent = slices.DeleteFunc(c.recent, func(listed entry) bool { return listed == e })
 		delete(c.defects, e)
 	}
-	c.objects[e], c.sizes[e] = []Object{o}, max(o.Size, c.fileSize(e))
+	c.objects[e] = []Object{o}
+	c.sizes[e] = max(o.Size, c.objects.leastSize(e, c.fileSize(e), c.Recipients))
 	if defect := c.objects.defect(e, c.sizes[e]); defect != nil {
 		c.defects[e] = defect
 		c.noteDefects([]entry{e})

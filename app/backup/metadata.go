@@ -209,6 +209,8 @@ type note struct {
 	count int64
 	// size is the size of the base's file, or 0. Only the notes in a copy record it.
 	size int64
+	// recipients are the [CopyOptions].Recipients of the run that uploaded the note. Only readNote sets them.
+	recipients []string
 	// mismatch and unchecked repeat the members of the base's first line.
 	mismatch, unchecked bool
 	// written is the time on the writer's local clock at which the base was published.
@@ -236,6 +238,7 @@ func (f *folder) readNote(at ports.Timestamp) (note, error) {
 			return err
 		}
 		n.mismatch, n.unchecked = string(o[mismatchMember]) == "true", string(o[uncheckedMember]) == "true"
+		_ = json.Unmarshal(o["recipients"], &n.recipients) // only the notes in a copy have them
 		switch ts, _ := o.Timestamp("timestamp"); {
 		case ts != at:
 			return errRenamed

@@ -62,7 +62,8 @@ type CopyOptions struct {
 	// Encrypt, if not nil, returns a writer that encrypts a base or a segment into w. Such objects get the suffix ".age".
 	// The output must be at least as long as the input. Two calls may overlap.
 	Encrypt func(w io.Writer) (io.WriteCloser, error)
-	// Recipients name the public keys of Encrypt in the notes of bases, which are not encrypted.
+	// Recipients name the public keys of Encrypt in the notes of bases, which are not encrypted. If they are native
+	// keys of age, an object that is shorter than the output of age counts as damaged.
 	Recipients []string
 }
 

@@ -25,8 +25,8 @@ type copyStatus struct {
 	isText bool
 }
 
-// run prints the status of each job. With --max-age it judges only the newest job of each keyspace and range, since the
-// older ones are expected to have ended.
+// run prints the status of each job. With --max-age it does not judge the jobs that later ones have replaced, since
+// they are expected to have ended.
 func (c *copyStatus) run(cmd *cobra.Command, t *target, url string) error {
 	store, copies, err := openCopies(cmd, url, !c.options.Verify)
 	if err != nil {
@@ -67,10 +67,7 @@ func (c *copyStatus) run(cmd *cobra.Command, t *target, url string) error {
 		t.note("the objects' contents were not checked; --verify downloads and checks them all")
 	}
 	for i, s := range jobs {
-		if c.oldest != 0 && slices.ContainsFunc(jobs[i+1:], s.hasSameKeys) {
-			continue
-		}
-		for _, problem := range s.problems(c.oldest) {
+		for _, problem := range c.jobProblems(jobs, i) {
 			problems = append(problems, s.url+": "+problem)
 		}
 	}

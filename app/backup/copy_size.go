@@ -1,0 +1,46 @@
+package backup
+
+import "strings"
+
+// A base's note is uploaded before the base, so it records the size of the file and not that of the encrypted object.
+// With age, that size follows from the file's size and the recipients (age-encryption.org/v1).
+const (
+	// ageFraming is the size of the header's first and last line, and of the payload's nonce.
+	ageFraming = 22 + 48 + 16
+	// Each chunk of the payload has an authentication tag.
+	ageChunk, ageTag = 64 << 10, 16
+	// The header has a stanza for each recipient: an X25519 key, or a hybrid post-quantum key.
+	x25519Stanza, hybridStanza = 98, 1557
+	// x25519RecipientLen is the length of an X25519 public key as text.
+	x25519RecipientLen = 62
+)
+
+// leastSize returns a lower bound for the size of a file's object. fileSize is 0 if it is not known.
+func (s objectSet) leastSize(e entry, fileSize int64, recipients []string) int64 {
+	expected := stanzasSize(recipients)
+	if fileSize == 0 || expected == 0 || s[e] == nil || !s[e][0].isEncrypted() {
+		return fileSize
+	}
+	withoutStanzas := ageFraming + fileSize + (fileSize+ageChunk-1)/ageChunk*ageTag
+	// A run with other recipients may have uploaded the object, so any whole number of stanzas is accepted.
+	found := s[e][0].Size - withoutStanzas
+	if found > 0 && (found%x25519Stanza == 0 || found%hybridStanza == 0) {
+		return s[e][0].Size
+	}
+	return withoutStanzas + expected
+}
+
+// stanzasSize returns the size of the recipients' stanzas, or 0 unless all are native keys of age.
+func stanzasSize(recipients []string) (size int64) {
+	for _, key := range recipients {
+		switch {
+		case strings.HasPrefix(key, "age1pq1"):
+			size += hybridStanza
+		case strings.HasPrefix(key, "age1") && len(key) == x25519RecipientLen:
+			size += x25519Stanza
+		default:
+			return 0
+		}
+	}
+	return size
+}
