@@ -12,7 +12,9 @@ func TestBackupStatusSkipsOnlyAReplacedJob(t *testing.T) {
 	// A job has run between two times, in minutes before now.
 	type job struct{ cluster, from, through int }
 	dead, now := job{1, 100, 60}, time.Now()
-	ago := func(minutes int) tikvx.Timestamp { return tikvx.TimestampAt(now.Add(-time.Duration(minutes) * time.Minute)) }
+	ago := func(minutes int) tikvx.Timestamp {
+		return tikvx.TimestampAt(now.Add(-time.Duration(minutes) * time.Minute))
+	}
 	for name, c := range map[string]struct {
 		jobs       []job
 		isReplaced bool

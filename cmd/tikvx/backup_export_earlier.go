@@ -25,7 +25,7 @@ func (f *backupExportFlags) noteEarlier(t *target, export *dump.Header) {
 	}
 	// Every other cause makes a segment compare the backup's whole range.
 	t.note(`the range can contain keys that begin with "r", of which the backup has only periodic snapshots, `+
-		"so all exported data is from %v before %s", early, formatMoment(asked))
+		"so the exported data is from %v earlier", early)
 	t.note("to get the other keys exactly, run the command with %s", strings.Join(runs, ", and again with "))
 }
 
