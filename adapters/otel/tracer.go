@@ -19,16 +19,23 @@ import (
 )
 
 // Tracer is a client hook that creates spans. Safe for concurrent use.
-type Tracer struct{ tracer trace.Tracer }
+type Tracer struct {
+	tracer trace.Tracer
+	// options are the options of every span. The array keeps Tracer comparable.
+	options *[1]trace.SpanStartOption
+}
 
 // New returns a hook that creates its spans with provider.
 func New(provider trace.TracerProvider) *Tracer {
-	return &Tracer{provider.Tracer("github.com/tikvx/tikvx")}
+	return &Tracer{
+		tracer:  provider.Tracer("github.com/tikvx/tikvx"),
+		options: &[1]trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindClient)},
+	}
 }
 
 // OnCallStart implements [app.CallHook].
 func (t *Tracer) OnCallStart(ctx context.Context, c app.CallStart) context.Context {
-	ctx, span := t.tracer.Start(ctx, "tikvx "+c.Op, trace.WithSpanKind(trace.SpanKindClient))
+	ctx, span := t.tracer.Start(ctx, "tikvx "+c.Op, t.options[:]...)
 	if span.IsRecording() {
 		span.SetAttributes(
 			attribute.String("db.system.name", "tikv"), attribute.String("db.operation.name", c.Op))
@@ -37,18 +44,18 @@ func (t *Tracer) OnCallStart(ctx context.Context, c app.CallStart) context.Conte
 			span.SetAttributes(attribute.Int("tikvx.keys", c.Keys))
 		}
 	}
-	return context.WithValue(ctx, spanKey{t, false}, span)
+	return context.WithValue(ctx, callSpanKey{t}, span)
 }
 
-// spanKey is the context key of a span that a Tracer has started for a call or for a request.
-type spanKey struct {
-	tracer  *Tracer
-	request bool
-}
+// The context keys of the spans that a Tracer has started. A key of one pointer needs no allocation.
+type (
+	callSpanKey    struct{ tracer *Tracer }
+	requestSpanKey struct{ tracer *Tracer }
+)
 
 // OnCallEnd implements [app.CallHook].
 func (t *Tracer) OnCallEnd(ctx context.Context, c app.CallEnd) {
-	span, ok := ctx.Value(spanKey{t, false}).(trace.Span)
+	span, ok := ctx.Value(callSpanKey{t}).(trace.Span)
 	if !ok {
 		return
 	}
@@ -97,19 +104,19 @@ func (t *Tracer) OnRequestStart(ctx context.Context, r ports.RequestStart) conte
 	if !trace.SpanFromContext(ctx).SpanContext().IsValid() {
 		return ctx
 	}
-	ctx, span := t.tracer.Start(ctx, "tikv "+r.Verb.Command().Name, trace.WithSpanKind(trace.SpanKindClient))
+	ctx, span := t.tracer.Start(ctx, "tikv "+r.Verb.Command().Name, t.options[:]...)
 	if span.IsRecording() {
 		span.SetAttributes(
 			attribute.Int64("tikv.store", int64(r.Store)), attribute.Int64("tikv.region", int64(r.Region)))
 		setServer(span, r.Address)
 		setNamespace(span, r.Keyspace)
 	}
-	return context.WithValue(ctx, spanKey{t, true}, span)
+	return context.WithValue(ctx, requestSpanKey{t}, span)
 }
 
 // OnRequestEnd implements [ports.RequestHook].
 func (t *Tracer) OnRequestEnd(ctx context.Context, r ports.RequestEnd) {
-	span, ok := ctx.Value(spanKey{t, true}).(trace.Span)
+	span, ok := ctx.Value(requestSpanKey{t}).(trace.Span)
 	if !ok {
 		return
 	}

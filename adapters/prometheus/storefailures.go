@@ -23,22 +23,23 @@ const maxSeriesAge = 365 * 24 * time.Hour
 type storeFailures struct {
 	*prometheus.CounterVec
 
+	// mu serializes changes of the series and of lastRequest.
 	mu sync.Mutex
-	// lastRequest holds the time of the last request to each store that has a time series.
-	lastRequest map[ports.StoreID]time.Time
+	// lastRequest maps the ID of each store that has a time series to the time of its last request, to within a second.
+	lastRequest sync.Map
 }
 
 // observe records a finished request. reason is empty if the store served the request.
 func (f *storeFailures) observe(store ports.StoreID, reason string) {
+	if reason == "" {
+		last, hasSeries := f.lastRequest.Load(store)
+		if !hasSeries || time.Since(last.(time.Time)).Abs() < time.Second {
+			return
+		}
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if _, hasSeries := f.lastRequest[store]; !hasSeries && reason == "" {
-		return
-	}
-	if f.lastRequest == nil {
-		f.lastRequest = map[ports.StoreID]time.Time{}
-	}
-	f.lastRequest[store] = time.Now()
+	f.lastRequest.Store(store, time.Now())
 	if reason != "" {
 		f.WithLabelValues(storeLabel(store), reason).Inc()
 	}
@@ -48,10 +49,11 @@ func (f *storeFailures) observe(store ports.StoreID, reason string) {
 func (f *storeFailures) expire(known map[ports.StoreID]bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for store, last := range f.lastRequest {
-		if age := time.Since(last); !known[store] && age >= storeSeriesTTL && age <= maxSeriesAge {
+	for key, last := range f.lastRequest.Range {
+		store, age := key.(ports.StoreID), time.Since(last.(time.Time))
+		if !known[store] && age >= storeSeriesTTL && age <= maxSeriesAge {
 			f.DeletePartialMatch(prometheus.Labels{"store": storeLabel(store)})
-			delete(f.lastRequest, store)
+			f.lastRequest.Delete(store)
 		}
 	}
 }
