@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"reflect"
+	"sync"
 	"testing"
 	"time"
 
@@ -139,4 +140,34 @@ func TestUpdateReportsItsBackoffs(t *testing.T) {
 		require.NotEmpty(t, seen.pauses)
 		require.NotZero(t, cost.Paused, "%+v", cost)
 	}, WithHooks(seen))
+}
+
+// A context may outlive its call, whose meter's memory then serves other calls.
+func TestRetainedContextsDoNotChangeTheCostOfOtherCalls(t *testing.T) {
+	withCluster(t, func(t *testing.T, _ *cluster, db *Client) {
+		put(t, db, "k=v")
+		view := func(ctx context.Context) (retained context.Context) {
+			var cost Cost
+			err := db.View(ctx, func(ctx context.Context, s *Snapshot) error {
+				retained = ctx
+				_, err := s.Get(ctx, b("k"))
+				return err
+			}, ReportCost(&cost))
+			if err != nil || cost.Requests != 1 || cost.Replicas != 1 {
+				t.Errorf("%v, %+v", err, cost)
+			}
+			return retained
+		}
+		var wg sync.WaitGroup
+		for range 20 {
+			retained := view(t.Context())
+			wg.Go(func() { view(retained) })
+			wg.Go(func() {
+				if _, err := db.Get(retained, b("k")); err != nil { // unobserved, so it charges the retained meter
+					t.Error(err)
+				}
+			})
+		}
+		wg.Wait()
+	})
 }

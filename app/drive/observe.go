@@ -2,7 +2,6 @@ package drive
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/tikvx/tikvx/core/backoff"
@@ -166,13 +165,7 @@ func (o *operation) onBackoffStart(e *sm.Effect) {
 // the hooks when the backoff ends.
 func (o *operation) reportLocks() {
 	if o.meter != nil {
-		s := Spending{Locks: len(o.env.Locks)}
-		for _, l := range o.env.Locks {
-			if l.Ended {
-				s.Resolved++
-			}
-		}
-		o.meter.Add(s)
+		o.chargeLocks()
 	}
 	if h := o.hooks; h != nil {
 		for _, l := range o.env.Locks {
@@ -191,33 +184,52 @@ func (o *operation) finishActivity(ev *ports.Event) {
 	default: // ignore other kinds of events, whose tokens may match a request's token by coincidence
 		return
 	}
-	i := slices.IndexFunc(o.inFlight, func(act activity) bool { return act.gen == ev.Tok.Gen })
+	i := o.activityIndex(ev.Tok.Gen)
 	if i < 0 {
 		return
 	}
 	act := o.inFlight[i]
 	last := len(o.inFlight) - 1
-	o.inFlight[i], o.inFlight[last] = o.inFlight[last], activity{}
+	o.inFlight[i] = o.inFlight[last]
+	o.inFlight[last] = activity{}
 	o.inFlight = o.inFlight[:last]
 	switch act.kind {
 	case requestActivity:
-		r := ports.RequestEnd{Attempt: act.attempt(ev.Now, ev.Cause.Kind), OtherZone: act.otherZone}
-		if ev.Kind == ports.EventReply {
-			if fault := ports.FaultOf(ev.Reply); fault != nil {
-				r.Attempt.Fault = fault.Kind
-			}
-			if m, ok := ev.Lease.(ports.Metered); ok {
-				r.Expense = m.Expense()
-			}
-			if lock, ok := ev.Reply.(*ports.PessimisticLockReply); ok && o.meter != nil {
-				o.meter.addLockReply(lock, &act)
-			}
+		var r ports.RequestEnd
+		act.describeEnd(&r, ev)
+		if lock, ok := ev.Reply.(*ports.PessimisticLockReply); ok && ev.Kind == ports.EventReply && o.meter != nil {
+			o.chargeLockReply(lock, &act)
 		}
 		o.reportRequest(&act, &r)
 	case queryActivity:
 		o.reportRegionLoad(&act, ev)
 	case backoffActivity:
 		o.reportBackoff(&act, ev.Now)
+	}
+}
+
+// activityIndex returns the index in inFlight of the activity with a token generation, or -1.
+func (o *operation) activityIndex(gen uint32) int {
+	for i := range o.inFlight {
+		if o.inFlight[i].gen == gen {
+			return i
+		}
+	}
+	return -1
+}
+
+// describeEnd fills r, which must be zero, for the request that ev completes.
+func (a *activity) describeEnd(r *ports.RequestEnd, ev *ports.Event) {
+	r.Attempt = a.attempt(ev.Now, ev.Cause.Kind)
+	r.OtherZone = a.otherZone
+	if ev.Kind != ports.EventReply {
+		return
+	}
+	if fault := ports.FaultOf(ev.Reply); fault != nil {
+		r.Attempt.Fault = fault.Kind
+	}
+	if m, ok := ev.Lease.(ports.Metered); ok {
+		r.Expense = m.Expense()
 	}
 }
 
@@ -240,7 +252,7 @@ func (o *operation) reportRequest(act *activity, r *ports.RequestEnd) {
 		o.hooks.OnRequestEnd(act.ctx, *r)
 	}
 	if o.meter != nil {
-		o.meter.addRequest(r)
+		o.chargeRequest(r)
 	}
 	if h := o.hooks; h != nil && r.Expense.Locked > 0 {
 		h.OnLockMet(o.ctx, ports.LockMet{Waited: r.Expense.Locked})
@@ -265,7 +277,7 @@ func (o *operation) reportRegionLoad(act *activity, ev *ports.Event) {
 func (o *operation) reportBackoff(act *activity, now ports.Instant) {
 	elapsed := max(now.Sub(act.startedAt), 0) // a resumed wait for a store slot may end with an event posted earlier
 	if o.meter != nil {
-		o.meter.Add(Pause(act.reason, elapsed))
+		o.chargePause(act.reason, elapsed)
 	}
 	if h := o.hooks; h != nil {
 		h.OnPause(o.ctx, ports.Pause{Reason: act.reason, Elapsed: elapsed})
@@ -288,11 +300,11 @@ func (o *operation) detach() {
 	for i := range o.inFlight {
 		switch act := &o.inFlight[i]; act.kind {
 		case requestActivity:
-			o.meter.addUnfinished(&ports.RequestEnd{
+			o.chargeUnfinished(&ports.RequestEnd{
 				Attempt: act.attempt(now, ports.CauseNone), Txn: act.txn, Abandoned: true, OtherZone: act.otherZone,
 			})
 		case backoffActivity:
-			o.meter.Add(Pause(act.reason, now.Sub(act.startedAt)))
+			o.chargePause(act.reason, now.Sub(act.startedAt))
 		case queryActivity:
 		}
 	}
@@ -302,6 +314,9 @@ func (o *operation) detach() {
 // reportEnd reports the requests and backoffs that are unfinished when the operation ends. For a background operation
 // it also calls OnHosted.
 func (o *operation) reportEnd(hosted bool) {
+	if !hosted && len(o.inFlight) == 0 && o.phase == sm.PhaseNone {
+		return
+	}
 	now := max(o.now, o.driver.cfg.Timers.Now())
 	o.cancelAdmissions()
 	o.enterPhase(sm.PhaseNone, now)
