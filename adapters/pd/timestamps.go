@@ -125,7 +125,10 @@ func (t *tsoClient) start(m *members, cfg Config) {
 	go t.run()
 }
 
+// request queues a call. All transactions pass through t.mu, so the common path under load makes only inlined calls
+// while it holds t.mu. Any other call may grow the stack of a new goroutine, which takes microseconds.
 func (t *tsoClient) request(deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
+	now := t.clock.Now()
 	t.mu.Lock()
 	if t.closed {
 		t.mu.Unlock()
@@ -134,7 +137,7 @@ func (t *tsoClient) request(deadline ports.Instant, tok ports.Tok, sink ports.Si
 	}
 	c := tsoCall{deadline: deadline, tok: tok, sink: sink}
 	if t.stream == nil {
-		c.setEarlyDeadline(t.clock.Now())
+		c.setEarlyDeadline(now)
 		select {
 		case t.wake <- struct{}{}:
 		default:
@@ -143,7 +146,17 @@ func (t *tsoClient) request(deadline ports.Instant, tok ports.Tok, sink ports.Si
 	check := c.nextCheck(0)
 	t.waiting = append(t.waiting, c)
 	t.earliest = min(t.earliest, check)
+	if t.joinsScheduledBatch(now, check) {
+		t.mu.Unlock()
+		return
+	}
 	t.sendAndUnlock(check)
+}
+
+// joinsScheduledBatch reports whether the newest waiting call needs neither a request nor a timer. That is so if an
+// earlier call already waits for a response or for the timer, and the timer fires by check. t.mu must be held.
+func (t *tsoClient) joinsScheduledBatch(now, check ports.Instant) bool {
+	return len(t.waiting) > 1 && len(t.requests) > 0 && now < t.alarm && t.alarm <= check
 }
 
 // sendAndUnlock sends a request if one is due, and releases t.mu. It ensures that the timer fires no later than check,

@@ -89,6 +89,26 @@ func TestTimestampCallsAreBatched(t *testing.T) {
 	})
 }
 
+func TestCallThatJoinsABatchKeepsItsDeadline(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
+		p := n.pd(t)
+		r := n.open(t, p)
+		require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
+		p.silence()
+		defer p.resume()
+		box := make(porttest.Mailbox, 4)
+		for range 3 {
+			r.client.Timestamp(r.clock.Now().Add(time.Minute), ports.Tok{}, box)
+		}
+		synctest.Wait()
+		deadline := r.clock.Now().Add(2 * time.Millisecond)
+		r.client.Timestamp(deadline, ports.Tok{}, box)
+		ev := box.Next(t)
+		require.Equal(t, ports.CauseTimeout, ev.Cause.Kind)
+		require.Equal(t, deadline, ev.Now)
+	})
+}
+
 // A response with the usual latency is not late, even on a slow network, so calls are still batched.
 func TestBatchingAdaptsToSlowNetwork(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, n *network) {
