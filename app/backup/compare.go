@@ -52,8 +52,13 @@ func (f *folder) recheck(ctx context.Context, base entry, tempDir string) error 
 	return err
 }
 
-// checkMismatch returns [ErrMismatch] if a later base contradicts the changes that a moment needs.
+var errContradicted = fmt.Errorf("%w: the next full snapshot does not match the recorded changes", ErrMismatch)
+
+// checkMismatch returns [ErrMismatch] if the record or a later base contradicts the changes that a moment needs.
 func (f *folder) checkMismatch(ctx context.Context, m *moment, tempDir string) error {
+	if err := f.checkRecord(m.at); err != nil {
+		return err
+	}
 	for _, base := range f.unchecked {
 		suspected := f.catalog
 		suspected.markers = []entry{markerAt(base.through)}
@@ -65,7 +70,7 @@ func (f *folder) checkMismatch(ctx context.Context, m *moment, tempDir string) e
 		}
 	}
 	if f.isMismatched(m.base.through, m.at) {
-		return fmt.Errorf("%w: the next full snapshot does not match the recorded changes", ErrMismatch)
+		return errContradicted
 	}
 	return nil
 }

@@ -39,8 +39,14 @@ type copier struct {
 	settings settings
 	// isRecorded is set if the folder has recorded an upload to this store.
 	isRecorded bool
-	// resumed is the folder's position at the start of the run.
+	// resumed is the folder's position at the start of the run, and started the time of that start.
 	resumed ports.Timestamp
+	started time.Time
+	// rollbacks await their comparison, which is not tried before retryComparison.
+	rollbacks       []rollback
+	retryComparison time.Time
+	// records has the subfolder's revisions of the record of defects.
+	records map[ports.Timestamp]Object
 	// subfolder is fixed by the first listing.
 	subfolder subfolder
 	// objects has the job's objects in the last listing, and the uploads since then. It is nil before the first listing.
@@ -70,7 +76,8 @@ type copier struct {
 func newCopier(r *runner) *copier {
 	c := &copier{CopyOptions: r.opts.Copy, r: r, settings: r.settings, unreadable: map[entry]time.Time{}}
 	c.resumed = r.position
-	c.sizes, c.skipped = map[entry]int64{}, map[ports.Timestamp]skippedSpan{}
+	c.started = time.Now()
+	c.sizes = map[entry]int64{}
 	c.log = r.log.With("store", c.Name)
 	c.failures.Logger, c.baseLog.Logger = c.log, c.log
 	recorded, isRecorded := readDestination(r.disk)
@@ -154,10 +161,20 @@ func (c *copier) round(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if c.background == nil && c.isComparisonDue() {
+		c.startComparison(ctx)
+	}
 	if c.subfolder.since != 0 && len(c.objects)+len(local.bases) == 0 {
 		return errAwaitingBase
 	}
+	if err := c.uploadRecord(ctx); err != nil {
+		return err
+	}
+	c.retryRepaired()
 	overtaken, err := c.uploadInOrder(ctx, local)
+	if err == nil {
+		err = c.uploadRecord(ctx) // with what the uploads have found
+	}
 	c.escalate()
 	c.requestBase(local)
 	switch {
@@ -197,10 +214,15 @@ func (c *copier) list(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	own, err := c.r.openOwn()
+	if err != nil {
+		return err
+	}
 	before := c.objects
 	c.objects, c.damaged, c.listed, c.isPruneDue = objectSet{}, map[entry]bool{}, time.Now(), c.Keep > 0
 	maps.Copy(c.objects, folders[c.subfolder.name])
 	c.warnOfLosses(before, local)
+	c.reviewRecord(list, own.catalog)
 	c.survey(local)
 	c.report()
 	if !isFirst {
@@ -268,14 +290,14 @@ func (c *copier) uploadInOrder(ctx context.Context, local catalog) (overtaken []
 		case e.kind == baseKind && restored[e.through]:
 			overtaken = append(overtaken, e)
 		default:
+			if e.kind == baseKind && reached != 0 {
+				c.recordGap(reached, e, newest)
+			}
 			stop := c.failures.Pending(ctx, copyFailing, c.lastErr)
 			o, err := c.upload(ctx, e)
 			stop()
 			if err := c.settle(e, o, err); err != nil {
 				return nil, err
-			}
-			if e.kind == baseKind && reached != 0 && c.isSound(e) {
-				c.skipped[e.through] = skippedSpan{Span{reached, e.through}, newest}
 			}
 			if time.Now().After(c.nextReport) {
 				c.report()
@@ -283,9 +305,6 @@ func (c *copier) uploadInOrder(ctx context.Context, local catalog) (overtaken []
 		}
 		if c.isSound(e) && (e.kind == baseKind || e.kind == segmentKind) {
 			restored[e.through], reached = true, e.through
-		}
-		if c.isSound(e) && e.kind == segmentKind {
-			delete(c.skipped, e.through) // a late upload has closed the gap
 		}
 	}
 	if newest != 0 && !restored[newest] {
@@ -335,6 +354,7 @@ func (c *copier) settle(e entry, o Object, err error) error {
 		}
 	}
 	c.damaged[e] = true
+	c.r.recordDamage(defect)
 	c.log.Warn("a damaged file is not uploaded, nor are the changes that depend on it", "error", err)
 	return nil
 }

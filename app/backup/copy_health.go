@@ -38,6 +38,11 @@ func (f *folder) listedDefect(e entry) *FileError {
 	if f.copy == nil {
 		return nil
 	}
+	if x, isShort := f.record.damageOf(e, inCopy); isShort {
+		if defect := f.copy.objects.defect(e, x.Size+1); defect != nil {
+			return defect
+		}
+	}
 	var n note
 	if e.kind == baseKind {
 		n, _ = f.readNote(e.through) // without a note the size is 0
@@ -75,9 +80,9 @@ func (f *folder) availableChain(at ports.Timestamp) []entry {
 	return f.chain(at)
 }
 
-// horizon returns [Status].Horizon. A folder in which a note stands in for backup.json is a downloaded copy.
+// horizon returns [Status].Horizon.
 func (f *folder) horizon(intervals []Interval) ports.Timestamp {
-	if _, isDownloaded := f.dir.(notedFolder); f.copy == nil && !isDownloaded || len(intervals) == 0 {
+	if f.place() != inCopy || len(intervals) == 0 {
 		return 0
 	}
 	for _, e := range slices.Backward(f.notes) {

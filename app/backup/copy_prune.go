@@ -53,6 +53,9 @@ func (c *copier) startPrune(ctx context.Context, local catalog) {
 	for i, e := range files {
 		objects[i] = c.objects[e]
 	}
+	if last := len(files) - 1; last >= 0 {
+		objects[last] = slices.Concat(c.supersededRecords(files[last].through), objects[last])
+	}
 	c.start(func() func() {
 		var err error
 		failed := slices.IndexFunc(objects, func(list []Object) bool {

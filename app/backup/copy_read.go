@@ -38,6 +38,8 @@ type Copy struct {
 	opts    ReadOptions
 	folder  string
 	objects objectSet
+	// revision is that of the newest record of defects, or 0. metadata has its content too.
+	revision ports.Timestamp
 	// metadata has the content of the notes by their names, and that of backup.json if another tool has uploaded it.
 	metadata map[string][]byte
 	// unreadable has the store's errors for those of these files that could not be read.
@@ -69,6 +71,7 @@ func OpenCopies(ctx context.Context, store Store, opts ReadOptions) ([]*Copy, er
 	var copies []*Copy
 	for _, folder := range slices.Sorted(maps.Keys(folders)) {
 		c := &Copy{ctx: ctx, store: store, opts: opts, folder: folder, objects: folders[folder]}
+		_, c.revision = recordsIn(list, folder)
 		hasIdentity := slices.ContainsFunc(list, func(o Object) bool { return o.Name == path.Join(folder, identityName) })
 		if err := c.readMetadata(hasIdentity); err != nil {
 			return nil, wrap(op, err)
@@ -96,6 +99,9 @@ func (c *Copy) readMetadata(hasIdentity bool) error {
 	}
 	for _, e := range c.objects.catalog().notes {
 		names = append(names, e.name())
+	}
+	if c.revision != 0 {
+		names = append(names, recordName(c.revision))
 	}
 	texts, errs := make([][]byte, len(names)), make([]error, len(names))
 	err := inParallel(c.ctx, len(names), func(ctx context.Context, i int) error {
@@ -150,6 +156,10 @@ func (c *Copy) ReadDir(name string) ([]fs.DirEntry, error) {
 	list := make([]fs.DirEntry, 0, len(c.objects))
 	for e, objects := range c.objects {
 		list = append(list, fs.FileInfoToDirEntry(&objectFile{name: e.name(), object: objects[0]}))
+	}
+	if name := recordName(c.revision); c.revision != 0 {
+		size := int64(len(c.metadata[name]))
+		list = append(list, fs.FileInfoToDirEntry(&objectFile{name: name, object: Object{Size: size}}))
 	}
 	slices.SortFunc(list, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
 	return list, nil
@@ -226,6 +236,7 @@ func openReadable(dir fs.FS) (*folder, error) {
 	if f.copy, _ = dir.(*Copy); f.copy != nil {
 		f.useNotes()
 	}
+	f.loadRecord()
 	return f, nil
 }
 

@@ -84,6 +84,7 @@ func (c *copier) chooseSubfolder(ctx context.Context, folders map[string]objectS
 	if err := c.moveIfRolledBack(ctx, folders[c.subfolder.name]); err != nil {
 		return err
 	}
+	c.queueRollbacks(folders)
 	c.r.copySince.Store(uint64(c.subfolder.since))
 	return nil
 }
@@ -97,6 +98,9 @@ func (c *copier) moveIfRolledBack(ctx context.Context, objects objectSet) error 
 	}
 	now, err := c.r.db.Timestamp(ctx)
 	if err != nil {
+		return err
+	}
+	if err := c.recordRollback(local, objects, newest, now); err != nil {
 		return err
 	}
 	moved := subfolder{name: newID(), since: now}

@@ -29,18 +29,10 @@ type copyHealth struct {
 	// needsBase is the timestamp from which a base follows all defects. requested is when the run was last asked for one.
 	needsBase ports.Timestamp
 	requested time.Time
-	// skipped has the gaps that this run's uploads have left, and gaps all that count, by the timestamps that end them.
-	skipped map[ports.Timestamp]skippedSpan
-	gaps    map[ports.Timestamp]Span
+	// gaps has the gaps that count, by the timestamps that end them.
+	gaps map[ports.Timestamp]Span
 	// loggedGaps is the value of gaps when they were last logged.
 	loggedGaps map[ports.Timestamp]Span
-}
-
-// skippedSpan is a gap before an uploaded base. It counts until the horizon passes found, the folder's position at that
-// upload: the gap of an outage beyond the retention lies before the horizon as soon as the copy has caught up.
-type skippedSpan struct {
-	Span
-	found ports.Timestamp
 }
 
 // survey finds the defects and the recent objects in a new listing. local has the folder's files.
@@ -80,7 +72,7 @@ func (c *copier) isSound(e entry) bool { return c.objects[e] != nil && c.defects
 func (c *copier) fileSize(e entry) int64 {
 	info, err := fs.Stat(c.r.disk, e.name())
 	if err == nil && e.kind == noteKind {
-		_, err = c.reader(c.r.disk).readNote(e.through)
+		_, err = c.r.reader(c.r.disk).readNote(e.through)
 	}
 	if err != nil {
 		return 0
@@ -160,11 +152,7 @@ func (c *copier) report() {
 		copied.describe(files.bases, intervals)
 	}
 	horizon := shift(copied.Position, -c.settings.keep)
-	maps.DeleteFunc(c.skipped, func(_ ports.Timestamp, s skippedSpan) bool { return s.found <= horizon })
-	c.gaps = map[ports.Timestamp]Span{}
-	for end, s := range c.skipped {
-		c.gaps[end] = s.Span
-	}
+	c.gaps = c.recordedGaps(intervals, horizon)
 	for _, gap := range gapsSince(horizon, files.gaps(intervals, c.settings.keep)) {
 		c.gaps[gap.Before] = gap
 	}

@@ -55,14 +55,14 @@ func (c *copier) put(ctx context.Context, o *Object, content io.Reader, size int
 }
 
 // reader returns a reader of the run's files in dir, without a listing.
-func (c *copier) reader(dir fs.FS) *folder {
-	return &folder{dir: dir, identity: c.r.identity, inexact: map[entry]app.KeyRange{}}
+func (r *runner) reader(dir fs.FS) *folder {
+	return &folder{dir: dir, identity: r.identity, inexact: map[entry]app.KeyRange{}}
 }
 
 // uploadNote uploads a base's note, with the base's size and the recipients. If the folder lacks a valid note, it makes
 // one from the base.
 func (c *copier) uploadNote(ctx context.Context, e entry, o *Object) error {
-	f := c.reader(c.r.disk)
+	f := c.r.reader(c.r.disk)
 	n, err := f.readNote(e.through)
 	if err != nil {
 		if err := f.check(ctx, baseAt(e.through), false); err != nil {
@@ -85,7 +85,7 @@ func (c *copier) uploadVerified(ctx context.Context, e entry, o *Object) error {
 		return unreadable(err)
 	}
 	defer file.Close()
-	if err := c.reader(borrowedFile{file}).check(ctx, e, true); err != nil {
+	if err := c.r.reader(borrowedFile{file}).check(ctx, e, true); err != nil {
 		return err
 	}
 	info, err := file.Stat()

@@ -21,6 +21,7 @@ var (
 	// [ExportOptions].AcceptEarlier. Such an error also matches ErrGap.
 	ErrInexact = errors.New("the export would be much earlier")
 	// ErrMismatch means that the base after a moment contradicts the files before it, so the moment may lack changes.
+	// It also marks the time that a folder has lost by a return to a disk snapshot; see [CopyOptions].
 	ErrMismatch = errors.New("the backup has missed changes")
 	// ErrDiverged means that overlapping segments disagree about the selected keys and time. The error names a file of
 	// each history, for [ExportOptions].WithoutHistory.

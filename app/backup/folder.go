@@ -16,6 +16,7 @@ import (
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
 	"github.com/tikvx/tikvx/app/internal/rangeread"
+	"github.com/tikvx/tikvx/ports"
 )
 
 const (
@@ -56,6 +57,12 @@ type folder struct {
 	unchecked []entry
 	// inexact lists the segments, among those whose first line has been read, that have moments which need AcceptEarlier.
 	inexact map[entry]app.KeyRange
+	// revisions are those of the record of defects in the listing. loadRecord sets record and recordErr.
+	revisions []ports.Timestamp
+	record    record
+	recordErr error
+	// found lists the defects that reads have met.
+	found []*FileError
 	// readErr is the last error of the file system while a base or a segment was opened or read.
 	readErr error
 	// meter is nil except during an export.
@@ -78,6 +85,8 @@ func openFolder(dir fs.FS) (*folder, error) {
 		case ok:
 			entries = append(entries, e)
 			f.listing = append(f.listing, item)
+		case parseRecordName(item.Name()) != 0:
+			f.revisions = append(f.revisions, parseRecordName(item.Name()))
 		case strings.HasSuffix(item.Name(), partialSuffix):
 		case prefix == "base" || prefix == "changes" || prefix == "mismatch":
 			f.misnamed = append(f.misnamed, item.Name())
@@ -114,12 +123,17 @@ func (f *folder) selectRange(op string, r app.KeyRange) (app.KeyRange, error) {
 // read opens a base or a segment, checks that its first line agrees with its name and with backup.json, and passes it
 // to use. The file's defects become a [*FileError]; other errors of use are returned as they are. If a base reports a
 // mismatch, read adds its marker to the catalog.
-func (f *folder) read(ctx context.Context, e entry, use func(*fileReader) error) error {
+func (f *folder) read(ctx context.Context, e entry, use func(*fileReader) error) (err error) {
 	if err := rangeread.ContextError(ctx, "backup"); err != nil {
 		return err
 	}
 	r := &fileReader{ctx: ctx, entry: e}
-	defer func() { f.readErr = cmp.Or(r.file.err, f.readErr) }()
+	defer func() {
+		f.readErr = cmp.Or(r.file.err, f.readErr)
+		if defect := (*FileError)(nil); errors.As(err, &defect) {
+			f.found = append(f.found, defect)
+		}
+	}()
 	file, err := f.dir.Open(e.name())
 	switch {
 	case isCopyFailure(err):
@@ -277,6 +291,9 @@ func (r *fileReader) defect(err error) error {
 func (f *folder) check(ctx context.Context, e entry, whole bool) error {
 	if !whole && slices.Contains(f.noted, e) {
 		return nil
+	}
+	if x, isDamaged := f.record.damageOf(e, inFolder); isDamaged && !whole && f.copy == nil {
+		return f.checkRecorded(ctx, x)
 	}
 	return f.read(ctx, e, func(r *fileReader) error {
 		if !whole {

@@ -73,12 +73,12 @@ type Progress struct {
 	// Gaps and Mismatches count the gaps and mismatches that this call of Run has found.
 	Gaps, Mismatches int64
 	// FolderGaps and FolderMismatches are the numbers of gaps and of intervals with a mismatch that the folder has now,
-	// including those of earlier runs.
+	// including those of earlier runs. A file that a run has found damaged counts as a gap.
 	FolderGaps, FolderMismatches int64
 	// CopyPosition is the copy's position, and CopyLastDump the timestamp of its newest base, by the store's hourly
 	// listing and the uploads that it has acknowledged since. They are 0 before the first listing.
 	CopyPosition, CopyLastDump ports.Timestamp
-	// CopyGaps is the number of the copy's gaps that end within Keep of its position, or that this call of Run has left
+	// CopyGaps is the number of the copy's gaps that end within Keep of its position, or that any run has left
 	// within that time.
 	CopyGaps int64
 }

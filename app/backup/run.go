@@ -147,6 +147,7 @@ func (r *runner) run(ctx, work context.Context, abort func()) (err error) {
 		_ = sleep(work, stopTimeout)
 		abort()
 	})
+	tasks.Go(func() { r.reverify(work) })
 	for backoff := minBackoff; ctx.Err() == nil; {
 		before := r.position
 		err = r.advance(ctx, work, err)

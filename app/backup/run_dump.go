@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/tikvx/tikvx/ports"
@@ -272,13 +273,18 @@ func (r *runner) checksumAt(ctx context.Context, at ports.Timestamp) (sum string
 		if err == nil {
 			sum, err = f.checksumAt(ctx, at, r.opts.TempDir)
 			if err == nil || errors.Is(err, ErrGap) || errors.Is(err, ErrDamaged) && f.readErr == nil {
+				r.recordDamage(slices.DeleteFunc(f.found, func(e *FileError) bool { return e.isReadError })...)
 				return sum, err
 			}
 		}
 		if deadline.IsZero() {
 			deadline = time.Now().Add(rereadTimeout)
 		}
-		if ctx.Err() != nil || r.isFinal(err) || time.Now().After(deadline) {
+		isOverdue := time.Now().After(deadline)
+		if isOverdue && f != nil {
+			r.recordDamage(f.found...)
+		}
+		if ctx.Err() != nil || r.isFinal(err) || isOverdue {
 			return "", err
 		}
 		r.backOff(ctx, &backoff, fmt.Errorf("comparing the files with the source: %w", err))

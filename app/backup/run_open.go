@@ -144,6 +144,9 @@ func (r *runner) resume(ctx context.Context, f *folder) error {
 	if err := r.resumeSettings(ctx, f); err != nil {
 		return err
 	}
+	if err := r.resumeRecord(f); err != nil {
+		return err
+	}
 	status, err := f.inspect(ctx, false)
 	if err != nil {
 		return err
@@ -159,7 +162,7 @@ func (r *runner) resume(ctx context.Context, f *folder) error {
 	}
 	for _, item := range list {
 		name, isPartial := strings.CutSuffix(item.Name(), partialSuffix)
-		if _, isOwn := parseName(name); isPartial && isOwn {
+		if _, isOwn := parseName(name); isPartial && (isOwn || parseRecordName(name) != 0) {
 			discard(r.disk, name)
 		}
 	}
@@ -168,6 +171,7 @@ func (r *runner) resume(ctx context.Context, f *folder) error {
 	if err := r.disk.sync(); err != nil {
 		return err
 	}
+	r.recordDamage(status.Damaged...)
 	if status.LastDump != 0 {
 		r.prune(ctx, status.LastDump) // a lower Keep must make room even if no base fits on the disk
 	}

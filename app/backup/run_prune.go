@@ -37,11 +37,13 @@ func (r *runner) deleteBefore(ctx context.Context, horizon ports.Timestamp) erro
 		// An older base can stand in for a damaged one.
 		if err := f.check(ctx, kept, true); errors.Is(err, ErrDamaged) {
 			r.log.Warn("the backup has a damaged file", "error", err)
+			r.recordDamage(f.found...)
 			c = c.without(kept)
 			continue
 		} else if err != nil {
 			return err
 		}
+		_ = r.amend(func(v *inventory) { v.addMismatches(f.catalog) }) // a full disk needs the deletion first
 		return r.deleteInOrder(bases, rest)
 	}
 }

@@ -49,6 +49,9 @@ type inventory struct {
 	lastBase, lastSegment ports.Timestamp
 	// damaged lists the files that the run or its copier has found damaged, and markers the known mismatches.
 	damaged, markers []entry
+	// record is the record of defects. isUnsaved is set while the folder lacks its latest change.
+	record    record
+	isUnsaved bool
 	// chainBase is the timestamp of the base from which the position is restored, or 0 if it cannot be restored.
 	chainBase ports.Timestamp
 	// nextListing is the earliest time at which a very large folder is listed again.
@@ -105,6 +108,7 @@ func (r *runner) survey(ctx context.Context, published entry, count func(*Progre
 	if err != nil {
 		return 0, err
 	}
+	listed := f.catalog
 	f.catalog = v.usable(f.catalog)
 	position, before := max(v.lastBase, v.lastSegment), v.chainBase
 	v.chainBase = 0
@@ -116,7 +120,12 @@ func (r *runner) survey(ctx context.Context, published entry, count func(*Progre
 	if isBroken || v.chainBase != 0 && v.chainBase < before {
 		r.log.Warn("a backup file is gone from the folder; taking a new full snapshot")
 	}
-	intervals := f.intervals()
+	if isBroken && !listed.hasFileBy(before) { // no name is left to show the gap
+		v.add(finding{Kind: foundGap, Place: inFolder, After: before - 1, Through: before, Found: position})
+	}
+	r.updateRecord(listed)
+	f.record = v.record
+	intervals, gaps := f.assess(r.settings.keep)
 	if len(f.segments) > largeFolder {
 		v.nextListing = time.Now().Add(listingShare * time.Since(began))
 	}
@@ -127,7 +136,7 @@ func (r *runner) survey(ctx context.Context, published entry, count func(*Progre
 		}
 		p.Job, p.Barrier = r.job, r.settings.barrier
 		p.describe(f.bases, intervals)
-		p.FolderGaps = int64(len(f.gaps(intervals, r.settings.keep)))
+		p.FolderGaps = gaps
 	})
 	r.completeMetadata(ctx, f)
 	return v.chainBase, nil

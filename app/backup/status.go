@@ -151,6 +151,7 @@ func (f *folder) inspect(ctx context.Context, verify bool) (Status, error) {
 	f.inspectMetadata(&s)
 	s.Gaps, s.Horizon = f.gaps(s.Intervals, s.Keep), f.horizon(s.Intervals)
 	f.separateExpired(&s)
+	f.inspectRecord(&s)
 	return s, nil
 }
 

@@ -51,6 +51,7 @@ type Object struct {
 //
 // If the copy has segments beyond the folder's position, as after the host has returned to a disk snapshot, Run warns
 // and leaves them alone. It takes a base, and copies from there on to a new subfolder, which it records in the folder.
+// Exports of the lost time from the folder fail with [ErrMismatch], unless Run finds its changes equal to the copy's.
 type CopyOptions struct {
 	// Store gets the copy.
 	Store Store

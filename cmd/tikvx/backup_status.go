@@ -115,7 +115,7 @@ func (s *backupStatus) problems(oldest tikvx.Timestamp) (problems backupProblems
 		problems = append(problems, fmt.Sprint(n, " files are damaged"))
 	}
 	if slices.ContainsFunc(s.Intervals, func(i backup.Interval) bool { return i.Mismatch && i.Through >= s.Horizon }) {
-		problems = append(problems, "an interval has a mismatch: the next full snapshot shows that changes were missed")
+		problems = append(problems, "an interval has a mismatch: changes were missed, or lost in a rollback of the folder")
 	}
 	if slices.ContainsFunc(s.Overlaps, func(o backup.Overlap) bool { return o.Diverged }) {
 		problems = append(problems, "the backup contains two histories that disagree about the same period")

@@ -1,0 +1,163 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"io"
+	"io/fs"
+	"slices"
+	"time"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// This file decides whether a folder that was rolled back has lost writes. The period counts as wrong until the folder
+// has caught up, and its changes prove equal to those in the old subfolder. A job usually can neither decrypt nor read
+// its objects, so it encodes each of their segments again, and compares the result with what it can see of the object.
+
+// rollback is a finding that this run has yet to compare with the objects of its old subfolder.
+type rollback struct {
+	finding
+	objects objectSet
+}
+
+// recordRollback records the period from the last file that the folder shares with the subfolder. The cluster may have
+// returned at any time before the run started, so the period lasts until then.
+func (c *copier) recordRollback(local catalog, objects objectSet, newest entry, now ports.Timestamp) error {
+	x := finding{
+		Kind: foundRollback, Place: inBoth, After: c.subfolder.since, Store: c.Name, Subfolder: c.subfolder.name,
+		Through: max(newest.through, shift(now, -time.Since(c.started)-time.Millisecond)), Copied: newest.through,
+	}
+	for _, e := range local.inOrder() {
+		if objects[e] != nil && e.through <= min(c.resumed, newest.after) {
+			x.After = max(x.After, e.through)
+		}
+	}
+	return c.r.amend(func(v *inventory) {
+		isSame := func(old finding) bool { return old.Subfolder == x.Subfolder && old.Copied == x.Copied }
+		if !slices.ContainsFunc(v.record.findings, isSame) {
+			v.add(x)
+		}
+	})
+}
+
+// queueRollbacks takes the objects of the recorded rollbacks from the first listing.
+func (c *copier) queueRollbacks(folders map[string]objectSet) {
+	c.rollbacks = nil
+	for _, x := range c.r.currentRecord().all(foundRollback, inFolder) {
+		c.rollbacks = append(c.rollbacks, rollback{x, folders[x.Subfolder]})
+	}
+}
+
+func (c *copier) isComparisonDue() bool {
+	return len(c.rollbacks) > 0 && c.durable().lastSegment >= c.rollbacks[0].Copied &&
+		!time.Now().Before(c.retryComparison)
+}
+
+// startComparison compares the next rollback in the background, and ends its finding if no write was lost.
+func (c *copier) startComparison(ctx context.Context) {
+	next := c.rollbacks[0]
+	c.start(func() func() {
+		isEqual, err := c.hasSameChanges(ctx, next)
+		if err != nil && !errors.Is(err, app.ErrTooOld) && !errors.Is(err, ErrDamaged) {
+			c.log.Info("the folder cannot be compared with the old subfolder yet", "old", next.Subfolder, "error", err)
+			return func() { c.retryComparison = time.Now().Add(time.Minute) }
+		}
+		c.log.Info("the folder's changes were compared with the old subfolder", "old", next.Subfolder, "equal", isEqual)
+		if isEqual {
+			_ = c.r.amend(func(v *inventory) { // the next survey reports a failure
+				v.drop(func(x finding) bool { return x == next.finding })
+			})
+		}
+		return func() { c.rollbacks = c.rollbacks[1:] }
+	})
+}
+
+// hasSameChanges reports whether the old subfolder has segments for all its time since the rollback, and the folder has
+// the changes of each.
+func (c *copier) hasSameChanges(ctx context.Context, x rollback) (bool, error) {
+	f, err := c.r.openOwn()
+	if err != nil {
+		return false, err
+	}
+	reached := x.After
+	for _, s := range x.objects.catalog().segments {
+		if s.through <= x.After {
+			continue
+		}
+		if s.after > reached {
+			return false, nil
+		}
+		isEqual, err := c.matches(ctx, x.objects[s][0], func(w io.Writer) error { return c.r.encodeAgain(ctx, f, s, w) })
+		if !isEqual {
+			return false, err
+		}
+		reached = max(reached, s.through)
+	}
+	return reached >= x.Copied, nil
+}
+
+// encodeAgain writes the text that a segment with the bounds of s would have. It takes the watched changes from the
+// folder, and the compared keys from the source, since the folder has them only as of other times.
+func (r *runner) encodeAgain(ctx context.Context, f *folder, s entry, w io.Writer) error {
+	_, compared := r.divide()
+	rows := beginSegment(w, r.job, s, compared)
+	add := func(c Change) error {
+		if compared != nil && compared.keys.Contains(c.Key) {
+			return nil
+		}
+		return rows.Add(&app.Change{Key: c.Key, Value: c.Value, Deleted: c.Deleted, CommitTS: c.CommitTS})
+	}
+	for _, own := range f.segments {
+		if !own.overlaps(s) {
+			continue
+		}
+		if err := f.visitSegment(ctx, own, ChangesOptions{Since: s.after, Until: s.through}, add); err != nil {
+			return err
+		}
+	}
+	if compared != nil {
+		if err := r.compareSnapshots(ctx, compared.keys, s, rows); err != nil {
+			return err
+		}
+	}
+	return rows.End()
+}
+
+// matches reports whether an object has the text that write produces. If the object is encrypted, or the job may not
+// read it, the size decides.
+func (c *copier) matches(ctx context.Context, o Object, write func(io.Writer) error) (bool, error) {
+	if o.isEncrypted() {
+		return c.matchesEncrypted(o, write)
+	}
+	own, stored := sha256.New(), sha256.New()
+	file := countingWriter{w: own}
+	if err := compress(&file, write); err != nil {
+		return false, err
+	}
+	body, err := c.Store.Open(ctx, o.Name)
+	if errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
+		return file.size == o.Size, nil
+	} else if err != nil {
+		return false, err
+	}
+	defer body.Close()
+	_, err = io.Copy(stored, body)
+	return err == nil && bytes.Equal(own.Sum(nil), stored.Sum(nil)), err
+}
+
+func (c *copier) matchesEncrypted(o Object, write func(io.Writer) error) (bool, error) {
+	if c.Encrypt == nil {
+		return false, nil
+	}
+	object := countingWriter{w: io.Discard}
+	plain, err := c.Encrypt(&object)
+	if err != nil {
+		return false, err
+	}
+	err = errors.Join(compress(plain, write), plain.Close())
+	return err == nil && object.size == o.Size, err
+}

@@ -1,0 +1,103 @@
+package backup
+
+import (
+	"fmt"
+	"io/fs"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// forEachAccess runs a test with a store whose objects the job can read, may not read, and cannot decrypt.
+func forEachAccess(t *testing.T, test func(*testing.T, *memStore, *CopyOptions)) {
+	for _, access := range []string{"readable", "denied", "encrypted"} {
+		t.Run(access, func(t *testing.T) {
+			store := newMemStore(0)
+			opts := &CopyOptions{Store: store, Name: "memory"}
+			switch access {
+			case "denied":
+				store.fail("open", "", fs.ErrPermission)
+			case "encrypted":
+				opts.Encrypt = scramble
+			}
+			test(t, store, opts)
+		})
+	}
+}
+
+func TestFolderDoesNotInventTheLostHours(t *testing.T) {
+	for _, key := range []string{"user/1", "room/1"} { // a watched key, and a compared one
+		forEachAccess(t, func(t *testing.T, store *memStore, opts *CopyOptions) {
+			morning, noon := data{key: "morning"}, data{key: "noon"}
+			var snapshot fstest.MapFS
+			var barrier app.Barrier
+			var shared, lost ports.Timestamp
+			begin := func(w *world) {
+				w.opts.Copy = opts
+				w.write(morning)
+				time.Sleep(time.Second)
+			}
+			simulate(t, sim.Config{}, func(w *world) {
+				begin(w)
+				w.copyOnce()
+				snapshot, barrier, shared = w.disk.copy(), w.gcState().Barriers[0], w.progress().Position
+				time.Sleep(3 * time.Second)
+				w.write(noon)
+				w.copyOnce()
+				lost = w.progress().CopyPosition
+			})
+			simulate(t, sim.Config{}, func(w *world) {
+				begin(w)
+				time.Sleep(20 * time.Second)
+				w.disk.restore(snapshot)
+				w.NoErr(w.db.Admin().SetBarrier(w.Context(), barrier))
+				for range 2 {
+					w.copyOnce()
+					require.EqualValues(w, 1, w.progress().FolderMismatches)
+					w.requireVerdict(w.disk.copy(), shared, morning)
+					w.requireVerdict(w.disk.copy(), lost, nil)
+					w.requireVerdict(w.disk.copy(), shift(lost, 5*time.Second), nil)
+					w.requireExact(0)
+				}
+				_, _, err := export(w.disk.copy(), ExportOptions{At: lost})
+				require.ErrorIs(w, err, ErrMismatch)
+				require.ErrorContains(w, err, w.progress().Job+` of the bucket "memory"`)
+				w.requireExport(ExportOptions{At: lost, AcceptMismatch: true}, morning)
+				w.requireVerdict(w.copied(store), lost, noon)
+				report, err := Changes(w.Context(), w.disk.copy(), ChangesOptions{}, func(Change) error { return nil })
+				w.NoErr(err)
+				require.Len(w, report.Mismatches, 1)
+			})
+		})
+	}
+}
+
+func TestFolderThatWentBackAloneStaysRestorable(t *testing.T) {
+	forEachAccess(t, func(t *testing.T, _ *memStore, opts *CopyOptions) {
+		simulate(t, sim.Config{}, func(w *world) {
+			w.opts.Copy = opts
+			_, err := w.db.Admin().SplitRegions(w.Context(), [][]byte{[]byte("b"), []byte("c")})
+			w.NoErr(err)
+			w.copyOnce()
+			snapshot, s := w.disk.copy(), w.start()
+			for i := range 6 {
+				value := fmt.Sprint(i)
+				w.write(data{"a": value, "b": value, "b2": deleted, "c": value, "room/1": value, "user/1": value})
+				time.Sleep(time.Second)
+			}
+			at := w.awaitCopy()
+			w.NoErr(s.stop())
+			w.disk.restore(snapshot)
+			w.copyOnce()
+			require.Contains(w, w.logged(), moveWarning)
+			require.Zero(w, w.progress().FolderMismatches)
+			w.requireExact(at)
+		})
+	})
+}
