@@ -2154,8 +2154,8 @@ func LowPriority() PriorityOption { return app.LowPriority() }
 // call fails at once with [ErrThrottled]. It fails with [ErrRejected] if PD has no such
 // group. While PD is unresponsive, units accrue at the last known rate. TiKV schedules
 // requests by their group's priority. A client returns its share when it is closed, or has
-// not used the group for a few seconds. It picks up changes to the group, and to the costs
-// in PD's configuration, within ten seconds.
+// not used the group for a minute. It picks up changes to the group, and to the costs in
+// PD's configuration, within ten seconds.
 //
 // Requests that finish a transaction, and heartbeats, never wait for tokens, because other
 // transactions wait for these requests. The group is still charged.

@@ -189,7 +189,7 @@ func (tidbOrigin) applyClient(s *clientSettings) { s.tidbOrigin = true }
 // If a request costs more than estimated, later requests wait for the difference. If the units will not be available
 // before the deadline, the call fails at once with [ErrThrottled]. It fails with [ErrRejected] if PD has no such group.
 // While PD is unresponsive, units accrue at the last known rate. TiKV schedules requests by their group's priority. A
-// client returns its share when it is closed, or has not used the group for a few seconds. It picks up changes to the
+// client returns its share when it is closed, or has not used the group for a minute. It picks up changes to the
 // group, and to the costs in PD's configuration, within ten seconds.
 //
 // Requests that finish a transaction, and heartbeats, never wait for tokens, because other transactions wait for these
