@@ -176,6 +176,9 @@ func (f *folder) export(
 			}
 		}
 	}
+	if refusal := (inexactError{}); errors.As(err, &refusal) && opts.OnEarlier != nil {
+		opts.OnEarlier(refusal.exact)
+	}
 	if err != nil {
 		return report, err
 	}
@@ -187,8 +190,8 @@ func (f *folder) export(
 	} else {
 		err = write(w)
 	}
-	if err == nil && m.rounded != nil && opts.OnEarlier != nil {
-		opts.OnEarlier(*m.rounded)
+	if err == nil && m.at < opts.At && opts.OnEarlier != nil {
+		opts.OnEarlier(m.exact)
 	}
 	return report, err
 }

@@ -22,9 +22,18 @@ type moment struct {
 	changes dumpfile.Sorter
 	// added counts the changes, so that the last one of a key wins.
 	added int
-	// rounded is the segment to whose start at was rounded down, or nil.
-	rounded *InexactSpan
+	// exact has the parts of keys for which at need not have been rounded down, if it was.
+	exact []app.KeyRange
 }
+
+// inexactError is an [ErrInexact] with the ranges that it does not concern.
+type inexactError struct {
+	error
+	exact []app.KeyRange
+}
+
+// Unwrap returns the error without the ranges.
+func (e inexactError) Unwrap() error { return e.error }
 
 func newMoment(base entry, at ports.Timestamp, keys app.KeyRange, tempDir string) *moment {
 	m := &moment{base: base, at: at, keys: keys}
@@ -108,15 +117,29 @@ func (f *folder) collect(ctx context.Context, m *moment, segments []entry, accep
 						compared.describeKeys(f.keys))
 				}
 				m.at = s.after
-				m.rounded = &InexactSpan{Span{s.after, s.through}, compared.keys}
+				m.exact = subtractRange(m.keys, compared.keys)
 			}
 			return m.addChanges(r)
 		})
-		if err := cmp.Or(err, refusal); err != nil {
+		if err != nil {
 			return err
+		}
+		if refusal != nil {
+			return inexactError{refusal, m.exact}
 		}
 	}
 	return nil
+}
+
+// subtractRange returns the parts of r before and after a range that overlaps it.
+func subtractRange(r, hole app.KeyRange) (parts []app.KeyRange) {
+	if bytes.Compare(r.Start, hole.Start) < 0 {
+		parts = append(parts, app.KeyRange{Start: r.Start, End: hole.Start})
+	}
+	if len(hole.End) > 0 && r.Contains(hole.End) {
+		parts = append(parts, app.KeyRange{Start: hole.End, End: r.End})
+	}
+	return parts
 }
 
 // pairs passes the pairs of a moment to visit, in key order.

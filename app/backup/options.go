@@ -116,9 +116,9 @@ type ExportOptions struct {
 	// OnProgress, if not nil, is called after each piece that is downloaded or written. Calls do not overlap, may come
 	// from any goroutine, and must return quickly.
 	OnProgress func(ExportProgress)
-	// OnEarlier, if not nil, is called at the end of an export whose moment was rounded down, with the segment and the
-	// keys that caused it.
-	OnEarlier func(InexactSpan)
+	// OnEarlier, if not nil, is called at the end of an export whose moment was rounded down, or which fails with
+	// [ErrInexact]. It gets the parts of the range, if any, whose export at At would be exact.
+	OnEarlier func(exact []app.KeyRange)
 }
 
 // withDefaults returns the options with their defaults, or the error for an invalid option. The default of Keep

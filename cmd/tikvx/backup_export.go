@@ -32,8 +32,8 @@ type backupExportFlags struct {
 	keyRange rangeFlags
 	path     string
 	options  backup.ExportOptions
-	// compared has the keys because of which the export precedes --at, if it does.
-	compared tikvx.KeyRange
+	// exact has the ranges that can be exported as of --at, if the whole range cannot.
+	exact []tikvx.KeyRange
 }
 
 func backupExportCommand(t *target) *cobra.Command {
@@ -74,7 +74,7 @@ func (f *backupExportFlags) parse(cmd *cobra.Command, dir string) (err error) {
 		return err
 	}
 	f.options.Gzip, f.options.WholeMillisecond = hasGzipName(f.path), namesTime(cmd, "at")
-	f.options.OnEarlier = func(span backup.InexactSpan) { f.compared = span.Range }
+	f.options.OnEarlier = func(exact []tikvx.KeyRange) { f.exact = exact }
 	f.options.At, err = parseLocalTime(cmd, "at", time.Now())
 	return err
 }
@@ -104,7 +104,7 @@ func (f *backupExportFlags) export(cmd *cobra.Command, t *target, dir string) er
 	report, err := backup.Export(cmd.Context(), folder, out, options)
 	monitor.clear()
 	if err = out.finish(err); err != nil {
-		return explainBackup(dir, err)
+		return f.explain(dir, err)
 	}
 	f.noteMoment(t, &report)
 	return nil

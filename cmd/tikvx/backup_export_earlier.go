@@ -1,12 +1,13 @@
 package main
 
 import (
-	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app/backup"
 	"github.com/tikvx/tikvx/app/dump"
 )
 
@@ -14,11 +15,7 @@ import (
 func (f *backupExportFlags) noteEarlier(t *target, export *dump.Header) {
 	asked := f.options.At
 	early := asked.Time().Sub(export.Timestamp.Time())
-	var runs []string
-	for _, exact := range subtractRange(export.Range, f.compared) {
-		runs = append(runs, fmt.Sprintf("--at %d %s", asked, formatRangeFlags(f.keyRange.keys, exact)))
-	}
-	if len(runs) == 0 {
+	if len(f.exact) == 0 {
 		t.note("the backup did not record every commit around %s, so the exported data is from %v earlier",
 			formatMoment(asked), early)
 		return
@@ -26,18 +23,24 @@ func (f *backupExportFlags) noteEarlier(t *target, export *dump.Header) {
 	// Every other cause makes a segment compare the backup's whole range.
 	t.note(`the range can contain keys that begin with "r", of which the backup has only periodic snapshots, `+
 		"so the exported data is from %v earlier", early)
-	t.note("to get the other keys exactly, run the command with %s", strings.Join(runs, ", and again with "))
+	t.note("%s", f.exactAdvice())
 }
 
-// subtractRange returns the parts of r before and after a range that overlaps it.
-func subtractRange(r, hole tikvx.KeyRange) (parts []tikvx.KeyRange) {
-	if bytes.Compare(r.Start, hole.Start) < 0 {
-		parts = append(parts, tikvx.KeyRange{Start: r.Start, End: hole.Start})
+// explain is explainBackup for an export. If that needs --accept-earlier, it adds the flags that avoid the need.
+func (f *backupExportFlags) explain(dir string, err error) error {
+	explained := explainBackup(dir, err)
+	if errors.Is(err, backup.ErrInexact) && len(f.exact) > 0 {
+		return usageError(explained.Error() + "; " + f.exactAdvice())
 	}
-	if len(hole.End) > 0 && r.Contains(hole.End) {
-		parts = append(parts, tikvx.KeyRange{Start: hole.End, End: r.End})
+	return explained
+}
+
+func (f *backupExportFlags) exactAdvice() string {
+	var runs []string
+	for _, exact := range f.exact {
+		runs = append(runs, fmt.Sprintf("--at %d %s", f.options.At, formatRangeFlags(f.keyRange.keys, exact)))
 	}
-	return parts
+	return "to get the other keys exactly, run the command with " + strings.Join(runs, ", and again with ")
 }
 
 // formatRangeFlags returns the flags that select a range. It uses hexadecimal keys unless both bounds are printable.

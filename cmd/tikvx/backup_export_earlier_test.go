@@ -1,11 +1,20 @@
 package main
 
 import (
+	"bytes"
+	"compress/gzip"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/app/backup"
 )
 
 func TestBackupOfAllKeysNamesTheFlagsOfAnExactRestore(t *testing.T) {
@@ -31,4 +40,31 @@ func TestBackupOfAllKeysNamesTheFlagsOfAnExactRestore(t *testing.T) {
 		f.expectBackup(0, "at timestamp "+good, "restore", "--at", good, part, "--yes", "--pd", f.pd)
 	}
 	f.expect("order/1\tpaid\nuser/1\tada\n", "scan")
+}
+
+func TestBackupRefusalOfAnEarlierTimeNamesTheSameFlags(t *testing.T) {
+	t.Parallel()
+	f := newBackupFixture(t, sim.Config{})
+	_, stop := f.start("--all")
+	stop()
+	s, err := backup.Inspect(t.Context(), os.DirFS(f.dir), backup.InspectOptions{})
+	require.NoError(t, err)
+	end := tikvx.TimestampAt(s.Position.Time().Add(time.Hour))
+	first := fmt.Appendf(nil, `{"tikvx_changes":1,"job":%q,"after":"%d","through":"%d","exact":false,`+
+		`"from":"r","to":"s","every_ms":30000}`+"\n", s.Job, s.Position, end)
+	var segment bytes.Buffer
+	z := gzip.NewWriter(&segment)
+	fmt.Fprintf(z, `%s{"tikvx_changes_end":true,"count":0,"checksum":"sha256:%x"}`+"\n", first, sha256.Sum256(first))
+	require.NoError(t, z.Close())
+	name := fmt.Sprintf("changes-%020d-%020d.jsonl.gz", s.Position, end)
+	require.NoError(t, os.WriteFile(filepath.Join(f.dir, name), segment.Bytes(), 0o600))
+
+	at := fmt.Sprintf("%d", end-1)
+	advice := "--accept-earlier; .* with --at " + at + " --to r, and again with --at " + at + ` --from s \(see`
+	f.expectBackup(2, advice, "export", "--at", at)
+	f.expectBackup(2, advice, "restore", "--at", at, "--dry-run", "--pd", f.pd)
+	f.expectBackup(2, `--accept-earlier \(see`, "export", "--at", at, "--prefix", "room/")
+	for _, part := range []string{"--to=r", "--from=s"} {
+		f.expectBackup(0, "at timestamp "+at, "export", "--at", at, part)
+	}
 }

@@ -94,7 +94,7 @@ func (f *backupRestoreFlags) restore(ctx context.Context, t *target, db *tikvx.C
 	f.options.Gzip = f.options.Gzip || f.path == ""
 	source, err := f.exportTo(ctx, t, folder, file)
 	if err != nil {
-		return explainBackup(dir, err)
+		return f.explain(dir, err)
 	}
 	if err := f.keep(t, file); err != nil {
 		return err
