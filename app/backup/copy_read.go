@@ -38,7 +38,8 @@ type Copy struct {
 	opts    ReadOptions
 	folder  string
 	objects objectSet
-	// revision is that of the newest record of defects, or 0. metadata has its content too.
+	// records has the revisions of the record of defects. revision is the newest one, or 0; metadata has its content too.
+	records  map[ports.Timestamp]Object
 	revision ports.Timestamp
 	// metadata has the content of the notes by their names, and that of backup.json if another tool has uploaded it.
 	metadata map[string][]byte
@@ -71,7 +72,7 @@ func OpenCopies(ctx context.Context, store Store, opts ReadOptions) ([]*Copy, er
 	var copies []*Copy
 	for _, folder := range slices.Sorted(maps.Keys(folders)) {
 		c := &Copy{ctx: ctx, store: store, opts: opts, folder: folder, objects: folders[folder]}
-		_, c.revision = recordsIn(list, folder)
+		c.records, c.revision = recordsIn(list, folder)
 		hasIdentity := slices.ContainsFunc(list, func(o Object) bool { return o.Name == path.Join(folder, identityName) })
 		if err := c.readMetadata(hasIdentity); err != nil {
 			return nil, wrap(op, err)
@@ -157,9 +158,8 @@ func (c *Copy) ReadDir(name string) ([]fs.DirEntry, error) {
 	for e, objects := range c.objects {
 		list = append(list, fs.FileInfoToDirEntry(&objectFile{name: e.name(), object: objects[0]}))
 	}
-	if name := recordName(c.revision); c.revision != 0 {
-		size := int64(len(c.metadata[name]))
-		list = append(list, fs.FileInfoToDirEntry(&objectFile{name: name, object: Object{Size: size}}))
+	for revision, o := range c.records {
+		list = append(list, fs.FileInfoToDirEntry(&objectFile{name: recordName(revision), object: o}))
 	}
 	slices.SortFunc(list, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
 	return list, nil
@@ -173,6 +173,13 @@ func (c *Copy) Open(name string) (fs.File, error) {
 	}
 	if err := c.unreadable[name]; err != nil {
 		return nil, err
+	}
+	if o, isRecord := c.records[parseRecordName(name)]; isRecord {
+		text, err := c.readText(c.ctx, name)
+		if err != nil {
+			return nil, storeError(c.ctx, err)
+		}
+		return &objectFile{bytes.NewReader(text), name, o}, nil
 	}
 	e, ok := parseName(name)
 	if !ok || e.kind == noteKind || c.objects[e] == nil {

@@ -29,9 +29,16 @@ func recordsIn(list []Object, subfolder string) (objects map[ports.Timestamp]Obj
 // reviewRecord compares the record with a new listing of the store. It ends the findings whose periods both places have
 // pruned, recalls the short objects, and makes a new revision if the store has spoiled the current one.
 func (c *copier) reviewRecord(list []Object, local catalog) {
-	c.records, _ = recordsIn(list, c.subfolder.name)
+	isFirst := c.records == nil
+	var newest ports.Timestamp
+	c.records, newest = recordsIn(list, c.subfolder.name)
 	copied := c.objects.catalog()
 	_ = c.r.amend(func(v *inventory) {
+		if isFirst && newest > v.resumedRevision { // the folder has lost that revision, so a new record follows it
+			v.record.revision = max(v.record.revision, newest)
+			v.record.first = 0
+			v.isChanged = true
+		}
 		v.drop(func(x finding) bool {
 			return x.Place == inBoth && !local.hasFileBy(x.Through) && !copied.hasFileBy(x.Through) ||
 				x.Place == inCopy && len(c.objects) == 0
@@ -41,7 +48,7 @@ func (c *copier) reviewRecord(list []Object, local catalog) {
 		}
 		o, isListed := c.records[v.record.revision]
 		isShort := o.Size != unknownSize && o.Size < int64(len(c.r.encode(v.record.members()...)))
-		v.isUnsaved = v.isUnsaved || isListed && (isShort || o.Archived)
+		v.isChanged = v.isChanged || isListed && (isShort || o.Archived)
 	})
 }
 
@@ -71,11 +78,22 @@ func (c *copier) recordedGaps(intervals []Interval, horizon ports.Timestamp) map
 	return gaps
 }
 
+// worstOf returns at most maxDamaged of the short files. If they are more, it first omits the segments that other
+// damage has cut off from their bases, since readers reject their periods anyway.
+func (s objectSet) worstOf(short []entry) []entry {
+	if len(short) <= maxDamaged {
+		return short
+	}
+	links := s.catalog().without(short...).links()
+	short = slices.DeleteFunc(short, func(e entry) bool { return e.kind == segmentKind && links[e.after].base == 0 })
+	return short[max(len(short)-maxDamaged, 0):]
+}
+
 // uploadRecord records the short objects, and uploads the record unless the copy has it.
 func (c *copier) uploadRecord(ctx context.Context) error {
 	short := newCatalog(c.shortObjects()).inOrder()
 	short = slices.DeleteFunc(short, func(e entry) bool { return c.objects[e] == nil })
-	short = short[max(len(short)-maxDamaged, 0):]
+	short = c.objects.worstOf(short)
 	_ = c.r.amend(func(v *inventory) {
 		v.drop(func(x finding) bool { return x.is(foundDamage, inCopy) && !slices.Contains(short, x.file()) })
 		for _, e := range short {

@@ -62,7 +62,9 @@ func (c *copier) startComparison(ctx context.Context) {
 	next := c.rollbacks[0]
 	c.start(func() func() {
 		isEqual, err := c.hasSameChanges(ctx, next)
-		if err != nil && !errors.Is(err, app.ErrTooOld) && !errors.Is(err, ErrDamaged) {
+		var defect *FileError
+		isDamaged := errors.As(err, &defect) && !defect.isReadError
+		if err != nil && !errors.Is(err, app.ErrTooOld) && !isDamaged {
 			c.log.Info("the folder cannot be compared with the old subfolder yet", "old", next.Subfolder, "error", err)
 			return func() { c.retryComparison = time.Now().Add(time.Minute) }
 		}

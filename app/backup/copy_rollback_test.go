@@ -101,3 +101,21 @@ func TestFolderThatWentBackAloneStaysRestorable(t *testing.T) {
 		})
 	})
 }
+
+func TestPassingReadErrorOnlyDelaysTheComparison(t *testing.T) {
+	simulateCopy(t, func(w *world, _ *memStore) {
+		w.copyOnce()
+		snapshot, shared := w.disk.copy(), w.progress().Position
+		at := w.write(data{"a": "2"})
+		w.copyOnce()
+		w.disk.restore(snapshot)
+		w.disk.setUnreadable(&readFault{prefix: fmt.Sprintf("changes-%020d", uint64(shared))})
+		s := w.start()
+		time.Sleep(10 * time.Second)
+		require.EqualValues(w, 1, w.progress().FolderMismatches)
+		w.disk.setUnreadable(nil)
+		w.await(2*time.Minute, "comparison", func(p Progress) bool { return p.FolderMismatches == 0 })
+		w.NoErr(s.stop())
+		w.requireExact(at)
+	})
+}

@@ -27,11 +27,13 @@ type subfolder struct {
 	name string
 	// since is the timestamp of the last move, or 0. Files that begin earlier are not uploaded.
 	since ports.Timestamp
+	// hasRecord is set if the move was entered in the record of defects, so that a folder without one has lost it.
+	hasRecord bool
 }
 
 // members returns the subfolder as members for [identity.encode].
 func (s subfolder) members() []byte {
-	return fmt.Appendf(nil, `,"subfolder":"%s","since":"%d"`, s.name, uint64(s.since))
+	return fmt.Appendf(nil, `,"subfolder":"%s","since":"%d","recorded":%t`, s.name, uint64(s.since), s.hasRecord)
 }
 
 // readSubfolder returns the subfolder of a job. A damaged record counts as absent, which at worst causes another move.
@@ -40,6 +42,7 @@ func readSubfolder(dir fs.FS, job string) (s subfolder, _ error) {
 		if id.job != job || json.Unmarshal(o["subfolder"], &s.name) != nil || !isID(s.name) {
 			return errForeign
 		}
+		s.hasRecord = string(o["recorded"]) == "true"
 		s.since, err = o.Timestamp("since")
 		return err
 	})
@@ -103,7 +106,7 @@ func (c *copier) moveIfRolledBack(ctx context.Context, objects objectSet) error 
 	if err := c.recordRollback(local, objects, newest, now); err != nil {
 		return err
 	}
-	moved := subfolder{name: newID(), since: now}
+	moved := subfolder{name: newID(), since: now, hasRecord: true}
 	if err := c.r.publishJSON(subfolderName, moved.members()); err != nil {
 		return err
 	}

@@ -292,7 +292,7 @@ func (f *folder) check(ctx context.Context, e entry, whole bool) error {
 	if !whole && slices.Contains(f.noted, e) {
 		return nil
 	}
-	if x, isDamaged := f.record.damageOf(e, inFolder); isDamaged && !whole && f.copy == nil {
+	if x, isDamaged := f.record.damageOf(e, f.place()); isDamaged && !whole && f.copy == nil {
 		return f.checkRecorded(ctx, x)
 	}
 	return f.read(ctx, e, func(r *fileReader) error {

@@ -85,7 +85,9 @@ type Progress struct {
 
 // InspectOptions configure [Inspect].
 type InspectOptions struct {
-	// Verify reads every base and segment to its end, and checks it. Otherwise only names and first lines are checked.
+	// Verify reads every base and segment to its end, and checks it. Otherwise only names and first lines are checked,
+	// and all of a folder's newest file if that is a segment.
+	//
 	// If [Run] could not compare a base with the files before it, because one was damaged or missing, Verify also makes
 	// that comparison, sorting in [os.TempDir]. It compares overlapping segments too.
 	Verify bool

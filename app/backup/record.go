@@ -77,6 +77,8 @@ func (x finding) file() entry {
 type record struct {
 	// revision is 0 if there is no record. No finding's period ends after it.
 	revision ports.Timestamp
+	// first is the revision with which the record began. Earlier ones belong to a record that the folder has lost.
+	first    ports.Timestamp
 	findings []finding
 }
 
@@ -115,7 +117,12 @@ func parseRecordName(name string) ports.Timestamp {
 // members returns the record as members for [identity.encode].
 func (r record) members() []byte {
 	list, _ := json.Marshal(append([]finding{}, r.findings...)) // strings and numbers have an encoding
-	return fmt.Appendf(nil, `,"defects":%s,"crc32":%d`, list, crc32.ChecksumIEEE(list))
+	first := fmt.Appendf(nil, `"%d"`, uint64(r.first))
+	return fmt.Appendf(nil, `,"first":%s,"defects":%s,"crc32":%s`, first, list, recordChecksum(first, list))
+}
+
+func recordChecksum(first, list []byte) string {
+	return fmt.Sprint(crc32.ChecksumIEEE(slices.Concat(first, list)))
 }
 
 // readRecord reads a revision of a job's record. After an error, the result has one finding of the kind foundUnknown.
@@ -124,14 +131,15 @@ func readRecord(dir fs.FS, job string, revision ports.Timestamp, p place) (recor
 	if revision == 0 {
 		return r, nil
 	}
-	err := readJSON(dir, recordName(revision), func(id identity, o dumpfile.Object) error {
+	err := readJSON(dir, recordName(revision), func(id identity, o dumpfile.Object) (err error) {
 		switch {
 		case id.job != job:
 			return errForeign
-		case string(o["crc32"]) != fmt.Sprint(crc32.ChecksumIEEE(o["defects"])):
+		case string(o["crc32"]) != recordChecksum(o["first"], o["defects"]):
 			return errors.New("its checksum does not match")
 		}
-		return json.Unmarshal(o["defects"], &r.findings)
+		r.first, err = o.Timestamp("first")
+		return errors.Join(err, json.Unmarshal(o["defects"], &r.findings))
 	})
 	if err != nil {
 		r.findings = []finding{{Kind: foundUnknown, Place: p, Through: revision}}

@@ -21,21 +21,69 @@ func (f *folder) place() place {
 	return inFolder
 }
 
-// loadRecord reads the newest record. A running job may replace it after the listing, and then it is listed again.
+// loadRecord reads the record, and makes up for one that the folder has lost.
 func (f *folder) loadRecord() {
-	revision := slices.Max(append(f.revisions, 0))
+	f.loadNewestRecord()
+	if f.place() == inCopy {
+		f.inheritFindings()
+		return
+	}
+	if f.record.revision != 0 {
+		return
+	}
+	moved, err := readSubfolder(f.dir, f.job)
+	if err != nil || !moved.hasRecord {
+		return
+	}
+	f.relistRecords() // the first listing may have missed a new revision
+	f.loadNewestRecord()
+	if f.record.revision == 0 {
+		f.record.findings = []finding{{Kind: foundUnknown, Place: inFolder, Through: moved.since}}
+	}
+}
+
+// loadNewestRecord reads the newest revision. A running job may replace it after the listing, which is then repeated.
+func (f *folder) loadNewestRecord() {
 	for {
-		f.record, f.recordErr = readRecord(f.dir, f.job, revision, f.place())
+		f.record, f.recordErr = readRecord(f.dir, f.job, f.newestRevision(), f.place())
 		if !errors.Is(f.recordErr, fs.ErrNotExist) {
 			return
 		}
-		list, _ := fs.ReadDir(f.dir, ".") // after an error, recordErr stays
-		for _, item := range list {
-			revision = max(revision, parseRecordName(item.Name()))
-		}
-		if revision == f.record.revision {
+		f.relistRecords()
+		if f.newestRevision() == f.record.revision {
 			return
 		}
+	}
+}
+
+func (f *folder) newestRevision() ports.Timestamp { return slices.Max(append(f.revisions, 0)) }
+
+// relistRecords adds the revisions that have appeared since the listing.
+func (f *folder) relistRecords() {
+	list, _ := fs.ReadDir(f.dir, ".") // after an error, the known revisions stay
+	for _, item := range list {
+		if revision := parseRecordName(item.Name()); revision > f.newestRevision() {
+			f.revisions = append(f.revisions, revision)
+		}
+	}
+}
+
+// inheritFindings adds what a copy still knows from the last revision of each record that the folder has lost. The job
+// cannot do that, since it may have no right to read objects. It omits gaps, which the names show.
+func (f *folder) inheritFindings() {
+	first := f.record.first
+	for _, revision := range slices.Backward(f.revisions) {
+		if revision >= first {
+			continue
+		}
+		earlier, err := readRecord(f.dir, f.job, revision, inCopy)
+		if errors.Is(err, fs.ErrNotExist) { // it has expired since the listing
+			continue
+		}
+		for _, kind := range []findingKind{foundDamage, foundMismatch, foundUnknown} {
+			f.record.findings = append(f.record.findings, earlier.all(kind, inCopy)...)
+		}
+		first = earlier.first
 	}
 }
 

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +17,8 @@ import (
 // maxDamaged limits the damaged files of each place in the record, so that it fits into maxHeadLine.
 const maxDamaged = 2000
 
-// add puts a finding into the record, in place of an earlier one about the same defect. The caller holds the lock.
+// add puts a finding into the record, in place of an earlier one about the same defect. A full record takes
+// no further damage, so that a flood of read errors displaces nothing. The caller holds the lock.
 func (v *inventory) add(x finding) {
 	if slices.Contains(v.record.findings, x) {
 		return
@@ -25,17 +27,17 @@ func (v *inventory) add(x finding) {
 		isSamePeriod := old.After == x.After && (old.Through == x.Through || x.Kind == foundGap)
 		return isSamePeriod && old.is(x.Kind, x.Place)
 	})
-	v.record.findings = append(v.record.findings, x) // drop has copied them
-	v.isUnsaved = true
-	if damaged := v.record.all(foundDamage, x.Place); len(damaged) > maxDamaged {
-		v.drop(func(old finding) bool { return old == damaged[0] })
+	if x.Kind == foundDamage && len(v.record.all(foundDamage, x.Place)) >= maxDamaged {
+		return
 	}
+	v.record.findings = append(v.record.findings, x) // drop has copied them
+	v.isChanged = true
 }
 
 // drop removes findings from the record. The caller holds the lock.
 func (v *inventory) drop(hasEnded func(finding) bool) {
 	kept := slices.DeleteFunc(slices.Clone(v.record.findings), hasEnded)
-	v.isUnsaved = v.isUnsaved || len(kept) < len(v.record.findings)
+	v.isChanged = v.isChanged || len(kept) < len(v.record.findings)
 	v.record.findings = kept
 }
 
@@ -51,37 +53,50 @@ func (r *runner) amend(change func(*inventory)) error {
 	return r.saveRecord()
 }
 
-// saveRecord publishes a changed record as a new revision, and removes the previous one. The caller holds the lock.
-func (r *runner) saveRecord() error {
-	v := &r.inventory
-	if !v.isUnsaved {
-		return nil
-	}
-	previous := v.record.revision
-	revision := max(previous+1, v.lastBase, v.lastSegment)
+// revise gives the record its next revision. The caller holds the lock.
+func (v *inventory) revise() {
+	revision := max(v.record.revision+1, v.lastBase, v.lastSegment)
 	for _, x := range v.record.findings {
 		revision = max(revision, x.Through)
 	}
-	if err := r.publishJSON(recordName(revision), v.record.members()); err != nil {
+	v.record.revision = revision
+	v.record.first = cmp.Or(v.record.first, revision)
+	v.isChanged = false
+}
+
+// saveRecord publishes a changed record as a new revision, and removes the previous one. The copier gets the revision
+// even if the disk is full. The caller holds the lock.
+func (r *runner) saveRecord() error {
+	v := &r.inventory
+	if v.isChanged {
+		v.revise()
+		r.notifyCopier()
+	}
+	if v.savedRevision == v.record.revision {
+		return nil
+	}
+	if err := r.publishJSON(recordName(v.record.revision), v.record.members()); err != nil {
 		return err
 	}
-	v.record.revision = revision
-	v.isUnsaved = false
-	if previous != 0 {
-		_ = r.disk.remove(recordName(previous)) // otherwise the next run removes it
+	if v.savedRevision != 0 {
+		_ = r.disk.remove(recordName(v.savedRevision)) // otherwise the next run removes it
 	}
-	r.notifyCopier()
+	v.savedRevision = v.record.revision
 	return nil
 }
 
-// resumeRecord continues the record of the backup in f. A damaged one is replaced by a finding that says so.
+// resumeRecord continues the record of the backup in f. A lost one is replaced by a finding that says so.
 func (r *runner) resumeRecord(f *folder) error {
 	f.loadRecord()
 	if f.recordErr != nil && !errors.Is(f.recordErr, ErrDamaged) {
 		return f.recordErr
 	}
 	r.inventory.record = f.record
-	r.inventory.isUnsaved = f.recordErr != nil
+	r.inventory.savedRevision = f.record.revision
+	if f.recordErr == nil {
+		r.inventory.resumedRevision = f.record.revision
+	}
+	r.inventory.isChanged = r.inventory.resumedRevision == 0 && len(f.record.findings) > 0
 	for _, revision := range f.revisions {
 		if revision < f.record.revision && r.disk.sync() == nil { // the newest revision must be durable first
 			_ = r.disk.remove(recordName(revision)) // readers ignore it
@@ -132,6 +147,10 @@ func (c catalog) hasFileBy(ts ports.Timestamp) bool {
 // updateRecord brings the record up to date with a listing of the folder. The caller holds the lock.
 func (r *runner) updateRecord(listed catalog) {
 	v := &r.inventory
+	if v.savedRevision == v.record.revision {
+		_, err := readRecord(r.disk, r.job, v.savedRevision, inFolder)
+		v.isChanged = v.isChanged || errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrDamaged)
+	}
 	v.addMismatches(listed)
 	v.drop(func(x finding) bool {
 		switch {
@@ -166,21 +185,33 @@ func (f *folder) assess(keep time.Duration) (_ []Interval, gaps int64) {
 	return intervals, int64(len(spans) + len(outsideGaps))
 }
 
+// damagedFiles returns the bases and segments that count as damaged. The record lacks those that were absent for a
+// while, and those beyond maxDamaged.
+func (r *runner) damagedFiles() []entry {
+	defer r.inventory.lock()()
+	files := slices.Clone(r.inventory.damaged)
+	for _, x := range r.inventory.record.all(foundDamage, inFolder) {
+		files = append(files, x.file())
+	}
+	return slices.Compact(newCatalog(files).without(entry{}).inOrder())
+}
+
 // reverify reads the damaged files again until ctx ends, and removes those that verify from the record. It does so each
 // minute, but takes at most 1/listingShare of the time.
 func (r *runner) reverify(ctx context.Context) {
 	for wait := time.Duration(0); sleep(ctx, wait) == nil; {
 		began := time.Now()
-		for _, x := range r.currentRecord().all(foundDamage, inFolder) {
-			if r.reader(r.disk).check(ctx, x.file(), true) != nil {
-				continue
+		intact := map[entry]bool{}
+		for _, e := range r.damagedFiles() {
+			if r.reader(r.disk).check(ctx, e, true) == nil {
+				r.log.Info("a damaged file is intact again", "file", e.name())
+				intact[e] = true
 			}
-			r.log.Info("a damaged file is intact again", "file", x.file().name())
-			_ = r.amend(func(v *inventory) { // the next survey reports a failure
-				v.drop(func(old finding) bool { return old == x })
-				v.damaged = slices.DeleteFunc(v.damaged, func(e entry) bool { return e == x.file() })
-			})
 		}
+		_ = r.amend(func(v *inventory) { // the next survey reports a failure
+			v.drop(func(x finding) bool { return x.is(foundDamage, inFolder) && intact[x.file()] })
+			v.damaged = slices.DeleteFunc(v.damaged, func(e entry) bool { return intact[e] })
+		})
 		wait = max(time.Minute, listingShare*time.Since(began))
 	}
 }

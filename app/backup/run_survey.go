@@ -49,9 +49,11 @@ type inventory struct {
 	lastBase, lastSegment ports.Timestamp
 	// damaged lists the files that the run or its copier has found damaged, and markers the known mismatches.
 	damaged, markers []entry
-	// record is the record of defects. isUnsaved is set while the folder lacks its latest change.
+	// record is the record of defects. isChanged is set while its latest change has no revision.
 	record    record
-	isUnsaved bool
+	isChanged bool
+	// savedRevision is the record's revision in the folder. resumedRevision is the one that the run has read, or 0.
+	savedRevision, resumedRevision ports.Timestamp
 	// chainBase is the timestamp of the base from which the position is restored, or 0 if it cannot be restored.
 	chainBase ports.Timestamp
 	// nextListing is the earliest time at which a very large folder is listed again.

@@ -114,7 +114,6 @@ func (f *folder) inspect(ctx context.Context, verify bool) (Status, error) {
 	}
 	missing := f.missing()
 	s.Damaged = f.checkListing(verify)
-	files := f.inOrder()
 	for _, item := range f.listing {
 		if e, _ := parseName(item.Name()); e.kind != baseKind && e.kind != segmentKind {
 			continue
@@ -123,11 +122,7 @@ func (f *folder) inspect(ctx context.Context, verify bool) (Status, error) {
 			s.Bytes += info.Size()
 		}
 	}
-	if f.copy != nil && !verify {
-		files = nil // each first line would cost a download
-	}
-	f.expect(files)
-	damaged, err := f.checkAll(ctx, files, verify)
+	damaged, err := f.inspectFiles(ctx, verify)
 	if err != nil {
 		return Status{}, err
 	}
@@ -153,6 +148,22 @@ func (f *folder) inspect(ctx context.Context, verify bool) (Status, error) {
 	f.separateExpired(&s)
 	f.inspectRecord(&s)
 	return s, nil
+}
+
+// inspectFiles checks the bases and segments, and removes the damaged ones from the catalog. Without verify it reads
+// only one whole file: a folder's newest one, if that is a segment. Its damage fails [Run], which then records nothing.
+func (f *folder) inspectFiles(ctx context.Context, verify bool) ([]*FileError, error) {
+	files, newest := f.inOrder(), f.newest()
+	if f.copy != nil && !verify {
+		files = nil // each first line would cost a download
+	}
+	f.expect(files)
+	damaged, err := f.checkAll(ctx, files, verify)
+	if err != nil || verify || f.copy != nil || !slices.Contains(f.segments, newest) {
+		return damaged, err
+	}
+	last, err := f.checkAll(ctx, []entry{newest}, true)
+	return append(damaged, last...), err
 }
 
 // inspectMoments adds what the catalog restores to a status.
