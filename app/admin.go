@@ -100,7 +100,7 @@ func (a *Admin) SetKeyspaceState(ctx context.Context, name string, s KeyspaceSta
 		return misuse(op, "name", problem)
 	}
 	if s > ports.KeyspaceTombstone {
-		return misuse(op, "state", "unknown")
+		return misuse(op, "state", "not a keyspace state; pass one of the constants of its type")
 	}
 	reply, err := a.callPD(ctx, op, ports.AdminRequest{Kind: ports.AdminKeyspace, Name: name})
 	if err != nil {
@@ -131,7 +131,7 @@ func (a *Admin) SetExternalTimestamp(ctx context.Context, ts ports.Timestamp) (e
 	const op = "set external timestamp"
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
 	if !ts.Readable() || ts == ports.MaxTimestamp {
-		return misuse(op, "timestamp", "no snapshot has it")
+		return misuse(op, "timestamp", "no snapshot has it; pass a timestamp from PD, such as a snapshot's")
 	}
 	_, err = a.callPD(ctx, op, ports.AdminRequest{Kind: ports.AdminSetExternalTimestamp, TS: ts})
 	return err
@@ -181,7 +181,7 @@ func (a *Admin) capDeadline(at ports.Instant) ports.Instant {
 // with the same bytes.
 func (a *Admin) checkTxnCall(ctx context.Context, op string) error {
 	if a.keyKind == rawKeys {
-		return misuse(op, "client", "the call is for transactional keys only, and Admin.Raw has chosen raw keys")
+		return misuse(op, "client", "the call is for transactional keys only, and Admin.Raw has chosen raw keys; omit Raw")
 	}
 	return a.client.checkCall(ctx, op, txnKeys)
 }

@@ -87,9 +87,9 @@ func (a *Admin) Flashback(
 	}
 	switch {
 	case save == nil:
-		return report, misuse(op, "save", "nil")
+		return report, misuse(op, "save", "must not be nil")
 	case !to.Readable() || to == ports.MaxTimestamp:
-		return report, misuse(op, "timestamp", "no snapshot has it")
+		return report, misuse(op, "timestamp", "no snapshot has it; pass a timestamp from PD, such as a snapshot's")
 	case r.Empty():
 		return RangeReport{}, nil
 	}
@@ -99,7 +99,7 @@ func (a *Admin) Flashback(
 	}
 	switch {
 	case to >= start:
-		return report, misuse(op, "timestamp", "PD has not reached it yet")
+		return report, misuse(op, "timestamp", "PD has not reached it yet; pass a timestamp that is not in the future")
 	case precedesTiKV(to, start):
 		return report, misuse(op, "timestamp", precedesTiKVText)
 	}
@@ -157,10 +157,11 @@ func (a *Admin) ResumeFlashback(
 	outside := func(r KeyRange) bool { return r.Empty() || !job.Range.Overlaps(r) }
 	if job.To == 0 || job.StartTS <= job.To || job.Phase > FlashbackFinishing || job.Range.Empty() ||
 		job.Phase == FlashbackFinishing && job.CommitTS <= job.StartTS || slices.ContainsFunc(job.Rest, outside) {
-		return report, misuse(op, "job", "not a job that was passed to save")
+		return report, misuse(op, "job",
+			"not a job that was passed to save; pass the last job that Flashback saved, unchanged")
 	}
 	if job.Phase != FlashbackFinishing && f.settings.save == nil {
-		return report, misuse(op, "SaveFlashback", "missing, and the job is not in its last phase")
+		return report, misuse(op, "SaveFlashback", "the job still has progress to save; add the option SaveFlashback")
 	}
 	if done, err := f.takeOver(ctx); done || err != nil {
 		return report, err
@@ -202,7 +203,8 @@ func (a *Admin) CancelFlashback(
 	case len(names) == 0:
 		return f.cancelWithoutBarrier(ctx, r)
 	case slices.ContainsFunc(names, f.inOtherKeyspace):
-		return misuse(op, "start", "the flashback is in another keyspace, which the name of its barrier shows")
+		return misuse(op, "start",
+			"the flashback is in another keyspace, which the name of its barrier shows; use that keyspace")
 	}
 	// A process that still works on the job will find its barrier missing, and stop.
 	if err := f.replaceBarriers(ctx, names, ports.Forever); err != nil {
@@ -241,7 +243,7 @@ func (a *Admin) EndFlashback(ctx context.Context, job FlashbackJob, opts ...Rang
 // checkJob rejects a job from another keyspace or cluster.
 func (a *Admin) checkJob(op string, job *FlashbackJob) error {
 	if own := a.ClusterID(); job.Cluster != 0 && own != 0 && job.Cluster != own {
-		return misuse(op, "job", "it belongs to the cluster "+strconv.FormatUint(job.Cluster, 10))
+		return misuse(op, "job", "it belongs to the cluster "+strconv.FormatUint(job.Cluster, 10)+"; connect to that one")
 	}
 	return a.client.checkSameKeyspace(op, "job", job.Keyspace)
 }
@@ -422,7 +424,8 @@ func (f *flashback) splitAtBounds(ctx context.Context, region KeyRange) error {
 		return !region.Contains(bound) || string(bound) == string(region.Start)
 	})
 	if len(keys) == 0 {
-		return newError(f.op, ErrRejected, "", "a region has keys outside the range, and cannot be split")
+		return newError(f.op, ErrRejected, "",
+			"a region has keys outside the range, and cannot be split; retry, or use region boundaries as the range")
 	}
 	return f.split(ctx, keys)
 }

@@ -156,7 +156,8 @@ func (f *flashback) finish(ctx context.Context) error {
 
 // notOwnerError returns the error for a call that no longer owns the job.
 func (f *flashback) notOwnerError() error {
-	return newError(f.op, ErrRejected, "", "another process has finished the flashback, or goes on with it")
+	return newError(f.op, ErrRejected, "",
+		"another process has finished the flashback, or goes on with it; leave the job to that process")
 }
 
 // checkOwner returns an error if this call no longer owns the job.

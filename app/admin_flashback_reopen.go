@@ -213,7 +213,7 @@ func (f *flashback) reopen(ctx context.Context, r KeyRange) error {
 // checkCovered returns an error if the job has closed any region outside r.
 func (f *flashback) checkCovered(ctx context.Context, r KeyRange) error {
 	if r.Empty() {
-		return misuse(f.op, "range", "empty")
+		return misuse(f.op, "range", "it has no keys; pass the flashback's range, or the range of all keys")
 	}
 	for _, outside := range []KeyRange{{End: r.Start}, {Start: r.End}} {
 		if len(outside.Start)+len(outside.End) == 0 {
@@ -223,7 +223,8 @@ func (f *flashback) checkCovered(ctx context.Context, r KeyRange) error {
 		case err != nil:
 			return err
 		case found:
-			return misuse(f.op, "range", "the flashback has closed keys outside it; the range of all keys is safe")
+			return misuse(f.op, "range",
+				"the flashback has closed keys outside it; pass its whole range, or the range of all keys")
 		}
 	}
 	return nil
@@ -235,7 +236,7 @@ func (f *flashback) cancelWithoutBarrier(ctx context.Context, r KeyRange) error 
 	case err != nil:
 		return err
 	case !found:
-		return misuse(f.op, "start", "no such flashback has a barrier, or has closed a region")
+		return misuse(f.op, "start", "no such flashback has a barrier, or has closed a region; check its start timestamp")
 	}
 	if err := f.reopen(ctx, r); err != nil {
 		return withUnknownOutcome(err)

@@ -38,7 +38,7 @@ func (a *Admin) EstimateGarbage(ctx context.Context, r KeyRange, keep time.Durat
 		return g, err
 	}
 	if keep < 0 {
-		return g, misuse(op, "keep", "negative")
+		return g, misuse(op, "keep", "must not be negative")
 	}
 	if err := checkParallel(op, a.parallel); err != nil {
 		return g, err

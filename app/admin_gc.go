@@ -56,11 +56,11 @@ func (a *Admin) ServeGC(ctx context.Context, keep time.Duration, opts ...GCOptio
 	interval := r.settings.interval
 	switch {
 	case r.settings.dryRun:
-		return misuse(op, "DryRun", "not with ServeGC; see GC")
+		return misuse(op, "DryRun", "ServeGC does not take this option; omit it, or call GC for one round")
 	case r.settings.hasUpTo:
-		return misuse(op, "UpTo", "not with ServeGC; see GC")
+		return misuse(op, "UpTo", "ServeGC does not take this option; omit it, or call GC for one round")
 	case interval < 0:
-		return misuse(op, "Every", "negative")
+		return misuse(op, "Every", "must not be negative")
 	case interval == 0:
 		interval = min(keep, defaultGCInterval)
 	}
@@ -258,9 +258,9 @@ func (a *Admin) setBarrier(ctx context.Context, op string, kind ports.AdminKind,
 	case !utf8.ValidString(b.Name): // PD stores the name as JSON, and would list an altered name
 		return misuse(op, "name", "not UTF-8")
 	case b.TTL <= 0:
-		return misuse(op, "TTL", "not above 0")
+		return misuse(op, "TTL", "must be positive")
 	case !b.TS.Readable() || b.TS == ports.MaxTimestamp:
-		return misuse(op, "timestamp", "no snapshot has it")
+		return misuse(op, "timestamp", "no snapshot has it; pass a timestamp from PD, such as a snapshot's")
 	}
 	_, err := a.callPD(ctx, op, ports.AdminRequest{Kind: kind, Name: b.Name, TS: b.TS, TTL: b.TTL})
 	return err

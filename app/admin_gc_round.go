@@ -63,9 +63,9 @@ func (r *gcRound) check(ctx context.Context) error {
 	}
 	switch s := &r.settings; {
 	case r.keep < 0 || r.keep == 0 && !s.hasUpTo:
-		return misuse(r.op, "keep", "not above 0")
+		return misuse(r.op, "keep", "must be positive")
 	case s.hasUpTo && (!s.upTo.Readable() || s.upTo == ports.MaxTimestamp):
-		return misuse(r.op, "UpTo", "no snapshot has the timestamp")
+		return misuse(r.op, "UpTo", "no snapshot has the timestamp; pass one from PD")
 	}
 	if err := checkParallel(r.op, r.admin.parallel); err != nil {
 		return err
@@ -92,7 +92,8 @@ func (r *gcRound) checkKeyspace(ctx context.Context) error {
 	case !r.settings.ownKeyspace:
 		return nil
 	case k == nil:
-		return misuse(r.op, "OwnKeyspace", "the client has no keyspace")
+		return misuse(r.op, "OwnKeyspace",
+			"the client has no keyspace; open the client with WithKeyspace, or omit this option")
 	case !k.OwnGC:
 		return newError(r.op, ErrRejected, "OwnKeyspace", rejectionTexts[ports.AdminRefusedSharedGC])
 	}
@@ -104,7 +105,7 @@ func (r *gcRound) checkKeyspace(ctx context.Context) error {
 func (r *gcRound) target(now ports.Timestamp) (ports.Timestamp, error) {
 	switch s := &r.settings; {
 	case s.hasUpTo && s.upTo > now:
-		return 0, misuse(r.op, "UpTo", "PD has not reached the timestamp yet")
+		return 0, misuse(r.op, "UpTo", "PD has not reached the timestamp yet; pass one that is not in the future")
 	case precedesTiKV(s.upTo, now):
 		return 0, misuse(r.op, "UpTo", precedesTiKVText)
 	case r.keep == 0:

@@ -55,7 +55,7 @@ func (a *Admin) ResolveLocks(
 		return report, err
 	}
 	if !maxTS.Readable() {
-		return report, misuse(op, "timestamp", "no transaction begins at it")
+		return report, misuse(op, "timestamp", "no transaction begins at it; pass a transaction's start timestamp")
 	}
 	if err := c.checkNotFuture(ctx, op, maxTS, c.deadline(ctx)); err != nil {
 		return report, err
@@ -159,7 +159,7 @@ func (a *Admin) checkLockScan(ctx context.Context, op string, r KeyRange, maxTS 
 	case len(r.End) > 0 && bytes.Compare(r.Start, r.End) > 0:
 		return misuse(op, "range", "end before start")
 	case !maxTS.Readable():
-		return misuse(op, "timestamp", "no transaction begins at it")
+		return misuse(op, "timestamp", "no transaction begins at it; pass a transaction's start timestamp")
 	}
 	if err := checkParallel(op, a.parallel); err != nil {
 		return err

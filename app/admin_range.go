@@ -39,7 +39,7 @@ func (a *Admin) ForEachRegion(
 		return report, err
 	}
 	if fn == nil {
-		return report, misuse(op, "function", "nil")
+		return report, misuse(op, "function", "must not be nil")
 	}
 	j := regionJob{
 		pager: a.newRegionPager(op, cloneRange(r)), rest: cloneRange(r), more: !r.Empty(), fn: fn, settings: &settings,
@@ -245,7 +245,7 @@ func (a *Admin) checkUnused(ctx context.Context, op string, since ports.Timestam
 	case err != nil:
 		return err
 	case since > now:
-		return misuse(op, "timestamp", "PD has not reached it yet")
+		return misuse(op, "timestamp", "PD has not reached it yet; pass a timestamp that is not in the future")
 	case since == 0:
 		since = now
 	case precedesTiKV(since, now):
@@ -308,7 +308,7 @@ func (a *Admin) rollbackLocks(ctx context.Context, op string, p txn.ReleaseParam
 	case o.Machine.Trouble() != nil:
 		return opError(ctx, op, Unknown, nil, o.Machine.Trouble())
 	case !o.Machine.Done():
-		e := newError(op, ErrUnavailable, "", "pessimistic locks were not released in time")
+		e := newError(op, ErrUnavailable, "", "pessimistic locks were not released in time; repeat the call")
 		if ctx.Err() != nil {
 			e.setContextError(ctx)
 		}

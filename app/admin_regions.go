@@ -206,7 +206,8 @@ func (l *regionPager) next(ctx context.Context) ([]Region, error) {
 func (l *regionPager) nextOrGap(ctx context.Context) ([]Region, error) {
 	page, err := l.next(ctx)
 	if err == nil && len(page) == 0 && l.gap {
-		return nil, newError(l.op, ErrUnavailable, "", "PD has no region for some keys of the range")
+		return nil, newError(l.op, ErrUnavailable, "",
+			"PD has no region for some keys of the range; retry when the stores have reported their regions")
 	}
 	return page, err
 }

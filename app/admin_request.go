@@ -135,7 +135,7 @@ func rejectionError(op string, r *ports.AdminRequest, why ports.AdminRefusal) *E
 		e.Code, e.Cause = ErrUnsupported, ports.CauseUnimplemented
 	case ports.AdminRefusedDecreasing:
 		if r.Kind == ports.AdminSetExternalTimestamp {
-			e.Text = "the external timestamp is already greater"
+			e.Text = "the external timestamp is already greater, and cannot decrease; pass a later one"
 		}
 	default:
 	}
@@ -144,26 +144,29 @@ func rejectionError(op string, r *ports.AdminRequest, why ports.AdminRefusal) *E
 
 // rejectionTexts holds the error text for each of PD's rejections.
 var rejectionTexts = [...]string{
-	ports.AdminRefusedOther:      "PD refused",
+	ports.AdminRefusedOther:      "PD refused; check PD's log, and retry",
 	ports.AdminRefusedArgument:   "a name or TTL is invalid for PD",
-	ports.AdminRefusedReserved:   "the name belongs to PD",
-	ports.AdminRefusedDecreasing: "the safe point is already greater",
-	ports.AdminRefusedBeyondTxn:  "the GC safe point would pass the txn safe point",
-	ports.AdminRefusedBehindTxn:  "garbage before a later timestamp is being collected already",
-	ports.AdminRefusedSharedGC:   "the keyspace has no garbage collection of its own",
+	ports.AdminRefusedReserved:   "the name belongs to PD; choose another name",
+	ports.AdminRefusedDecreasing: "the safe point is already greater, and cannot decrease; pass a later timestamp",
+	ports.AdminRefusedBeyondTxn: "the GC safe point would pass the txn safe point; " +
+		"run a whole GC round, which advances both",
+	ports.AdminRefusedBehindTxn:  "garbage before a later timestamp is being collected already; use a newer timestamp",
+	ports.AdminRefusedSharedGC:   "the keyspace has no garbage collection of its own; run GC for the whole cluster",
 	ports.AdminRefusedNoKeyspace: "there is no such keyspace",
 	ports.AdminRefusedNoRegion:   "there is no such region",
 
-	ports.AdminRefusedKeyspaceExists: "there is a keyspace with the name",
-	ports.AdminRefusedKeyspaceState:  "the keyspace cannot go from its present state to that one",
-	ports.AdminRefusedNoGroup:        "there is no such resource group",
-	ports.AdminRefusedFuture:         "PD has not reached the timestamp yet",
+	ports.AdminRefusedKeyspaceExists: "there is a keyspace with the name; use it, or choose another name",
+	ports.AdminRefusedKeyspaceState: "the keyspace cannot go from its present state to that one; " +
+		"the order is enabled, disabled, archived, tombstone",
+	ports.AdminRefusedNoGroup: "there is no such resource group",
+	ports.AdminRefusedFuture:  "PD has not reached the timestamp yet; pass one that is not in the future",
 
 	ports.AdminRefusedNoEtcd:   noGCStatesText,
 	ports.AdminRefusedGCStates: "PD's leader has no GC states, but another member has written some; finish the upgrade",
 }
 
-const noGCStatesText = "PD has no GC states, and its etcd, which takes their place, is not accessible"
+const noGCStatesText = "PD has no GC states, and its etcd, which takes their place, is not accessible; " +
+	"allow access, or upgrade PD"
 
 // unsupportedText returns the error text for a request that PD does not implement.
 func (a *Admin) unsupportedText(kind ports.AdminKind) string {
@@ -237,7 +240,8 @@ func (a *Admin) rowStores(ctx context.Context, op string) ([]ports.Store, error)
 		}
 	}
 	if len(rows) == 0 {
-		return nil, newError(op, ErrUnavailable, "", "PD returns no stores") // as during bootstrap
+		return nil, newError(op, ErrUnavailable, "",
+			"PD returns no stores; retry when a TiKV has joined the cluster") // as during bootstrap
 	}
 	return rows, nil
 }

@@ -52,7 +52,7 @@ func (a *Admin) Scattering(ctx context.Context, id ports.RegionID) (_ bool, err 
 	const op = "scattering"
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
 	if id == 0 {
-		return false, misuse(op, "region", "no region has the ID 0")
+		return false, misuse(op, "region", "no region has the ID 0; pass the ID of an existing region")
 	}
 	reply, err := a.callPD(ctx, op, ports.AdminRequest{Kind: ports.AdminScattering, Region: id})
 	return err == nil && reply.Scattering, err

@@ -100,7 +100,7 @@ const (
 func (c *Client) Close(ctx context.Context) error {
 	const op = "close"
 	if ctx == nil {
-		return misuse(op, "context", "nil")
+		return misuse(op, "context", "must not be nil")
 	}
 	c.driver.AwaitTurn()
 	if !c.closed.Load() {
@@ -179,7 +179,7 @@ func (c *Client) checkNotFuture(ctx context.Context, op string, ts ports.Timesta
 	case err != nil:
 		return err
 	case ts > now:
-		return misuse(op, "timestamp", "PD has not reached it yet")
+		return misuse(op, "timestamp", "PD has not reached it yet; pass a timestamp that is not in the future")
 	}
 	return nil
 }
@@ -189,7 +189,7 @@ func (c *Client) checkNotFuture(ctx context.Context, op string, ts ports.Timesta
 func (c *Client) checkCall(ctx context.Context, op string, kind keyKind) error {
 	switch {
 	case ctx == nil:
-		return misuse(op, "context", "nil")
+		return misuse(op, "context", "must not be nil")
 	case c.closed.Load():
 		return newError(op, ErrClosed, "", "")
 	case ctx.Err() != nil:
@@ -221,9 +221,9 @@ func (c *Client) useKeyKind(op string, kind keyKind) error {
 		return nil
 	}
 	if kind == rawKeys {
-		return misuse(op, "client", "it serves transactional keys")
+		return misuse(op, "client", "it serves transactional keys; open a second client for raw keys")
 	}
-	return misuse(op, "client", "it serves raw keys")
+	return misuse(op, "client", "it serves raw keys; open a second client for transactional keys")
 }
 
 func (c *Client) deadline(ctx context.Context) ports.Instant {

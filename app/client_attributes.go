@@ -116,7 +116,7 @@ const maxTraceID = 256
 // of more than 256 bytes causes [ErrMisuse]. The default is no ID.
 func TraceID(id []byte, flags uint64) RequestOption {
 	if len(id) > maxTraceID {
-		return invalidOption("TraceID", "longer than 256 bytes")
+		return invalidOption("TraceID", "must be at most 256 bytes long")
 	}
 	trace := string(id)
 	return idsOption(func(ids *ports.RequestIDs) { ids.Trace, ids.TraceFlags = trace, flags })

@@ -107,7 +107,7 @@ func (s *clientSettings) applyPD(op string) error {
 	case o.check() != "":
 		return misuse(op, "WithPD", o.check())
 	case p != nil && p.keys.Empty():
-		return misuse(op, "WithPreload", "the range has no keys")
+		return misuse(op, "WithPreload", "the range has no keys; its end must be after its start")
 	case p != nil && p.every != 0 && p.every < minPreloadInterval:
 		return misuse(op, "WithPreload", "the pause must be 0, or at least a second")
 	}
@@ -233,15 +233,15 @@ func (o keepaliveOption) applyClient(s *clientSettings) {
 func (s *clientSettings) checkStoreOptions(op string) error {
 	switch c := &s.connection; {
 	case s.knobs.StoreLimit < 0:
-		return misuse(op, "WithStoreLimit", "negative")
+		return misuse(op, "WithStoreLimit", "must not be negative")
 	case !utf8.ValidString(s.attributes.ResourceGroup):
 		return misuse(op, "WithResourceGroup", notUTF8)
 	case c.Connections < 0 || c.Connections > maxConnections:
-		return misuse(op, "WithConnections", "not between 1 and 64")
+		return misuse(op, "WithConnections", "must be between 1 and 64")
 	case c.KeepaliveInterval != 0 && c.KeepaliveInterval < minKeepaliveInterval:
-		return misuse(op, "WithKeepalive", "the interval is shorter than 10 s")
+		return misuse(op, "WithKeepalive", "the interval must be at least 10 s")
 	case c.KeepaliveTimeout != 0 && c.KeepaliveTimeout < minKeepaliveTimeout:
-		return misuse(op, "WithKeepalive", "the timeout is shorter than 50 ms")
+		return misuse(op, "WithKeepalive", "the timeout must be at least 50 ms")
 	}
 	return nil
 }

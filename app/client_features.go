@@ -116,7 +116,8 @@ func checkTimestampService(ctx context.Context, p *Ports, s *clientSettings) err
 	case !hasTimestampService(p.Oracle):
 		return nil
 	case s.knobs.FromTiDB:
-		return misuse(op, "WithTiDBOrigin", "the cluster has PD's timestamp service, and needs the stores' exact check")
+		return misuse(op, "WithTiDBOrigin",
+			"the cluster has PD's timestamp service, and needs the stores' exact check; omit this option")
 	case !s.hasKeyspace || p.Keyspace != nil:
 		return nil
 	}

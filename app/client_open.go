@@ -38,7 +38,7 @@ type Dial func(ctx context.Context, c Connection) (Ports, error)
 func Open(ctx context.Context, dial Dial, opts ...ClientOption) (*Client, error) {
 	const op = "open"
 	if ctx == nil {
-		return nil, misuse(op, "context", "nil")
+		return nil, misuse(op, "context", "must not be nil")
 	}
 	s, err := settingsOf(opts)
 	if err != nil {
@@ -69,7 +69,8 @@ func New(p Ports, opts ...ClientOption) (*Client, error) {
 	case err != nil:
 		return nil, err
 	case s.connection.TLS != nil || s.connection.TLSConfig != nil:
-		return nil, misuse("open", "WithTLS", "the ports are connected already")
+		return nil, misuse("open", "WithTLS",
+			"the ports are connected already; configure TLS where they are dialled, or use Open")
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), s.timeout)
 	defer cancel()
@@ -201,11 +202,11 @@ func (noFrameEdits) applyClient(s *clientSettings) { s.connection.NoFrameEdits =
 func (f *TLS) check() string {
 	switch {
 	case f.CA == "":
-		return "CA is not named"
+		return "CA is not named; give the file of the certificate authority"
 	case f.Cert == "" && f.Key != "":
-		return "Key has no Cert"
+		return "Key has no Cert; give both files, or neither"
 	case f.Cert != "" && f.Key == "":
-		return "Cert has no Key"
+		return "Cert has no Key; give both files, or neither"
 	}
 	return ""
 }
@@ -228,10 +229,10 @@ func dialError(ctx context.Context, op string, err error) error {
 // startClient validates the ports, looks up the keyspace and starts the driver.
 func startClient(ctx context.Context, p Ports, s clientSettings) (*Client, error) {
 	if p.Network == nil || p.Oracle == nil || p.Placement == nil || p.Timers == nil {
-		return nil, misuse("open", "ports", "a port is missing")
+		return nil, misuse("open", "ports", "a port is missing; set all required fields of Ports, or use Open")
 	}
 	if _, ok := p.Network.(ports.Forwarder); s.knobs.Forwarding && !ok {
-		return nil, misuse("open", "WithForwarding", "the network is no ports.Forwarder")
+		return nil, misuse("open", "WithForwarding", "the network does not implement ports.Forwarder; omit this option")
 	}
 	keyspace, err := enterKeyspace(ctx, &p, &s)
 	if err != nil {

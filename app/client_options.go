@@ -316,7 +316,7 @@ func settingsOf(opts []ClientOption) (clientSettings, error) {
 	_, hookProblem := hooksOf(s.hooks, nil)
 	switch {
 	case s.recorder != nil && (s.recorder.events < 1 || s.recorder.events > maxFlightEvents):
-		return s, misuse(op, "WithFlightRecorder", "events not between 1 and 1,000,000")
+		return s, misuse(op, "WithFlightRecorder", "the number of events must be between 1 and 1,000,000")
 	case hookProblem != "":
 		return s, misuse(op, "WithHooks", hookProblem)
 	case s.record.validate() != "":
@@ -326,11 +326,11 @@ func settingsOf(opts []ClientOption) (clientSettings, error) {
 	case s.connection.TLS != nil && s.connection.TLS.check() != "":
 		return s, misuse(op, "WithTLS", s.connection.TLS.check())
 	case s.nilTLS:
-		return s, misuse(op, "WithTLSConfig", "nil")
+		return s, misuse(op, "WithTLSConfig", "must not be nil")
 	case s.timeout <= 0:
-		return s, misuse(op, "WithDefaultTimeout", "not positive")
+		return s, misuse(op, "WithDefaultTimeout", "must be positive")
 	case min(s.limits.Key, s.limits.Entry, s.limits.Txn, s.limits.Value) < 0:
-		return s, misuse(op, "WithLimits", "negative")
+		return s, misuse(op, "WithLimits", "must not be negative")
 	case s.limits.Key > buffer.MaxKeySize:
 		return s, tooLarge(op, "WithLimits", s.limits.Key, buffer.MaxKeySize)
 	}

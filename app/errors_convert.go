@@ -47,7 +47,7 @@ func opError(ctx context.Context, op string, outcome Outcome, runErr error, f *s
 	case sm.FailDeadline:
 		e.Text, e.timedOut = cmp.Or(f.Text, "deadline passed"), true
 	case sm.FailLost:
-		e.Text = "no answer to a request that must not be repeated"
+		e.Text = "no answer to a request that must not be repeated; check whether it took effect before you retry"
 	case sm.FailNone:
 		e.Text = "failed without saying why"
 	case sm.FailRejected:
@@ -56,12 +56,12 @@ func opError(ctx context.Context, op string, outcome Outcome, runErr error, f *s
 		}
 	case sm.FailUnsupported:
 		if e.Fault == ports.FaultServerIsBusy {
-			e.Text = "the store requires a transaction protocol version that this client does not declare"
+			e.Text = "the store requires a transaction protocol version that this client does not declare; upgrade tikvx"
 		}
 	case sm.FailRefused:
 		e.Err = refusalOf(f.Refusal)
 	case sm.FailThrottled:
-		e.Text = "the resource group gets too few request units before the deadline"
+		e.Text = "the resource group gets too few request units before the deadline; slow down, or raise its quota"
 	case sm.FailConflict, sm.FailKeyExists, sm.FailTxnAborted, sm.FailTxnTooOld,
 		sm.FailMisuse, sm.FailProtocol, sm.FailTooOld, sm.FailLocked, sm.FailLockTimeout,
 		sm.FailDeadlock, sm.FailAssertion:
@@ -227,7 +227,7 @@ func (e *Error) explain(reason string) {
 		}
 		e.Text += " has closed the range: see ResumeFlashback, or CancelFlashback if its job is lost"
 	case isDecodeError(reason):
-		e.Text = "the range holds data that no transaction wrote, as raw keys"
+		e.Text = "the range holds data that no transaction wrote, as raw keys; keep raw and transactional keys apart"
 	case reason != "":
 		e.Text = ""
 	}

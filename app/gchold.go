@@ -48,7 +48,7 @@ func (s *Snapshot) Hold(ctx context.Context) (_ *Hold, err error) {
 		return nil, err
 	}
 	if !s.ts.Readable() || s.ts == ports.MaxTimestamp {
-		return nil, misuse(op, "timestamp", "no snapshot has it")
+		return nil, misuse(op, "timestamp", "no snapshot has it; pass a timestamp from PD, such as a snapshot's")
 	}
 	deadline := c.deadline(ctx)
 	if err := c.checkNotFuture(ctx, op, s.ts, deadline); err != nil {
@@ -68,7 +68,7 @@ func (h *Hold) Release(ctx context.Context) (err error) {
 	const op = "release"
 	defer h.client.observe(&ctx, &err, op, 0, nil).end(&err)
 	if ctx == nil {
-		return misuse(op, "context", "nil")
+		return misuse(op, "context", "must not be nil")
 	}
 	c := h.client
 	waiter := c.gcHolds.beginRelease(h)

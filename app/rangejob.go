@@ -92,7 +92,7 @@ func (s *rangeSettings) check(op string, r KeyRange) error {
 // checkParallel validates a job's parallelism, where 0 selects the default.
 func checkParallel(op string, n int) error {
 	if n < 0 || n > maxParallel {
-		return misuse(op, "Parallel", "not between 1 and 64")
+		return misuse(op, "Parallel", "must be between 1 and 64")
 	}
 	return nil
 }

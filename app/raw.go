@@ -222,7 +222,7 @@ func (r *Raw) swap(
 		return Swap{}, err
 	}
 	if !r.settings.options.ForCAS {
-		return Swap{}, misuse(op, "view", "not atomic")
+		return Swap{}, misuse(op, "view", "the call needs atomic mode, which all writers of the key must use; see Raw.Atomic")
 	}
 	err = cmp.Or(r.client.checkValue(op, s.Previous), r.client.checkValue(op, s.Value))
 	if err != nil {
@@ -301,7 +301,7 @@ func (r *Raw) checkCall(ctx context.Context, op string) error {
 		return err
 	}
 	if r.client.keyspace != nil && r.settings.options.CF != "" {
-		return misuse(op, "ColumnFamily", "not available in a keyspace")
+		return misuse(op, "ColumnFamily", "not available in a keyspace; omit this option")
 	}
 	return nil
 }
@@ -396,7 +396,7 @@ func putTTL(op string, opts []PutOption) (uint64, error) {
 // ttlSeconds rounds a TTL up to whole seconds, TiKV's unit.
 func ttlSeconds(op string, ttl time.Duration) (uint64, error) {
 	if ttl < 0 {
-		return 0, misuse(op, "ttl", "negative")
+		return 0, misuse(op, "ttl", "must not be negative")
 	}
 	whole := uint64(ttl / time.Second)
 	if ttl%time.Second > 0 {

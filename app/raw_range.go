@@ -79,7 +79,8 @@ func (r *Raw) DeleteRange(ctx context.Context, start, end []byte) (err error) {
 	rng := ports.KeyRange{Start: start, End: end}
 	switch {
 	case r.settings.options.ForCAS:
-		return misuse(op, "view", "atomic")
+		return misuse(op, "view",
+			"a range cannot be deleted in atomic mode; delete its keys one by one, or use a view that is not atomic")
 	case len(end) > 0 && bytes.Compare(start, end) > 0:
 		return misuse(op, "range", "end before start")
 	case rng.Empty():
@@ -128,7 +129,7 @@ func (r *Raw) Checksum(ctx context.Context, rng KeyRange) (_ Checksum, err error
 		return Checksum{}, err
 	}
 	if cf := r.settings.options.CF; cf != "" && cf != "default" {
-		return Checksum{}, misuse(op, "ColumnFamily", "TiKV has checksums of the default one only")
+		return Checksum{}, misuse(op, "ColumnFamily", "TiKV has checksums of the default one only; omit this option")
 	}
 	settings := rangeSettings{parallel: r.settings.parallel}
 	if err := settings.check(op, rng); err != nil || rng.Empty() {
@@ -199,15 +200,15 @@ func (r *Raw) checkPlugin(ctx context.Context, op, plugin, version string, rng K
 	}
 	switch {
 	case plugin == "":
-		return misuse(op, "plug-in", "no name")
+		return misuse(op, "plug-in", "the name must not be empty")
 	case version == "":
-		return misuse(op, "version", `none; "*" is any`)
+		return misuse(op, "version", `must not be empty; pass "*" to accept any version`)
 	case !utf8.ValidString(plugin):
 		return misuse(op, "plug-in", notUTF8)
 	case !utf8.ValidString(version):
 		return misuse(op, "version", notUTF8)
 	case r.settings.options.CF != "":
-		return misuse(op, "ColumnFamily", "not available for plug-ins")
+		return misuse(op, "ColumnFamily", "not available for plug-ins; omit this option")
 	case len(rng.End) > 0 && bytes.Compare(rng.Start, rng.End) > 0:
 		return misuse(op, "range", "end before start")
 	}
@@ -273,7 +274,7 @@ func (r *Raw) beginRanges(ctx context.Context, op string, ranges []KeyRange, opt
 		return nil, err
 	}
 	if rng := all.settings.base; rng.Start != nil || rng.End != nil {
-		return nil, misuse(op, "Range", "the ranges are an argument of the call")
+		return nil, misuse(op, "Range", "the ranges are an argument of the call; omit the options that set a range")
 	}
 	scans := make([]rangeScan, 0, len(ranges))
 	for i, rng := range ranges {

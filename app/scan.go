@@ -142,13 +142,13 @@ func (s *scan) begin(c *Client, opts []ScanOption) error {
 	_, isSnapshot := s.pages.(*Snapshot)
 	switch {
 	case s.settings.hasLimit && s.settings.limit <= 0:
-		return misuse(s.op, "limit", "not positive")
+		return misuse(s.op, "limit", "must be positive")
 	case s.settings.hasPageSize && s.settings.pageSize <= 0:
-		return misuse(s.op, "PageSize", "not positive")
+		return misuse(s.op, "PageSize", "must be positive")
 	case s.settings.sampled && s.settings.sampleStep <= 0:
-		return misuse(s.op, "Sample", "not positive")
+		return misuse(s.op, "Sample", "must be positive")
 	case s.settings.sampled && !isSnapshot:
-		return misuse(s.op, "Sample", "only scans of snapshots take samples")
+		return misuse(s.op, "Sample", "only scans of snapshots take samples; scan a Snapshot, or omit this option")
 	case len(rng.End) > 0 && bytes.Compare(rng.Start, rng.End) > 0:
 		return misuse(s.op, "range", "end before start")
 	}

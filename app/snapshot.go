@@ -67,7 +67,7 @@ func (c *Client) View(
 	const op = "view"
 	defer c.observe(&ctx, &err, op, 0, callSettingsOf(nil, opts)).end(&err)
 	if fn == nil {
-		return misuse(op, "function", "nil")
+		return misuse(op, "function", "must not be nil")
 	}
 	s, err := c.Snapshot(ctx, opts...)
 	if err != nil {
@@ -348,15 +348,17 @@ func (s *Snapshot) page(ctx context.Context, sc *scan, limit int) ([]ports.KV, e
 func (s *Snapshot) checkTS(op string, multiKey bool) error {
 	switch {
 	case s.options.ofSerializable:
-		return misuse(op, "snapshot", "belongs to a Serializable transaction, whose commit could not validate the read")
+		return misuse(op, "snapshot",
+			"belongs to a Serializable transaction, whose commit could not validate the read; read through the Txn")
 	case multiKey && s.ts == ports.MaxTimestamp:
 		return misuse(op, "timestamp", "only Get reads at ports.MaxTimestamp; db.Snapshot returns a snapshot of the present")
 	case s.ts == ports.MaxTimestamp && s.options.replicaOptions().Stale:
-		return misuse(op, "timestamp", "StaleRead cannot read the newest version")
+		return misuse(op, "timestamp",
+			"StaleRead cannot read the newest version; pass a timestamp in the past, or omit StaleRead")
 	case !s.ts.Readable():
-		return misuse(op, "timestamp", "nothing can be read at it")
+		return misuse(op, "timestamp", "nothing can be read at it; pass a timestamp from PD")
 	case s.cacheConflict() != "":
-		return misuse(op, "options", "both CacheReads and "+s.cacheConflict())
+		return misuse(op, "options", "both CacheReads and "+s.cacheConflict()+" are set; omit one of them")
 	}
 	return s.options.checkReplicaOptions(op)
 }

@@ -193,9 +193,10 @@ func (c *Client) StaleTimestamp(ctx context.Context) (_ ports.Timestamp, err err
 		// unresponsive.
 		return min(ts, cmp.Or(c.driver.Reached(), ts)), nil
 	case all.oldest != 0:
-		return 0, newError(op, ErrUnavailable, "", "all stores that answer are behind the GC safe point")
+		return 0, newError(op, ErrUnavailable, "",
+			"all stores that answer are behind the GC safe point; retry later, or read without StaleRead")
 	case err == nil:
-		err = newError(op, ErrUnavailable, "", "no replica serves stale reads yet")
+		err = newError(op, ErrUnavailable, "", "no replica serves stale reads yet; retry later, or read without StaleRead")
 	}
 	return 0, err
 }
@@ -211,7 +212,7 @@ func (c *Client) TimestampBefore(ctx context.Context, d time.Duration) (_ ports.
 		return 0, err
 	}
 	if d < 0 {
-		return 0, misuse(op, "duration", "negative")
+		return 0, misuse(op, "duration", "must not be negative")
 	}
 	clock, now := c.driver.Views().Clock, c.driver.Now()
 	if clock.TS == 0 {
@@ -223,7 +224,7 @@ func (c *Client) TimestampBefore(ctx context.Context, d time.Duration) (_ ports.
 	}
 	past := clock.TS.Physical() + (now.Sub(clock.At) - d).Milliseconds()
 	if past <= 0 {
-		return 0, misuse(op, "duration", "longer than there are timestamps")
+		return 0, misuse(op, "duration", "it reaches back before the first timestamp; pass a shorter duration")
 	}
 	return min(ports.ComposeTimestamp(past, 0), c.driver.Reached()), nil
 }
@@ -241,11 +242,11 @@ func (s *readSettings) checkReplicaOptions(op string) error {
 	switch r := s.replicas; {
 	case r == nil:
 	case r.BusyThreshold < 0:
-		return misuse(op, "BusyThreshold", "negative")
+		return misuse(op, "BusyThreshold", "must not be negative")
 	case r.AttemptTimeout < 0:
-		return misuse(op, "AttemptTimeout", "negative")
+		return misuse(op, "AttemptTimeout", "must not be negative")
 	case r.VotersOnly && r.Policy == Learner:
-		return misuse(op, "options", "both VotersOnly and ReplicaRead(Learner)")
+		return misuse(op, "options", "both VotersOnly and ReplicaRead(Learner) are set; omit one of them")
 	}
 	return nil
 }

@@ -183,11 +183,12 @@ func (t *Txn) Rollback(ctx context.Context) (err error) {
 	defer t.snapshot.client.observe(&ctx, &err, op, 0, t.snapshot.options.cost).end(&err)
 	switch {
 	case ctx == nil:
-		return misuse(op, "context", "nil")
+		return misuse(op, "context", "must not be nil")
 	case t.managed:
-		return misuse(op, "transaction", "Update commits or rolls it back")
+		return misuse(op, "transaction",
+			"Update commits or rolls it back; return nil from the function to commit, or an error to roll back")
 	case t.statement.Load() != nil:
-		return misuse(op, "transaction", "it is running a Statement")
+		return misuse(op, "transaction", "it is running a Statement; end the transaction after Statement has returned")
 	}
 	t.awaitRollbackStep()
 	switch t.guard.tryAbort() {
@@ -250,7 +251,8 @@ func (t *Txn) assignStartTS(ctx context.Context, op string, deadline ports.Insta
 	// even if PD's clock has jumped.
 	t.began = c.driver.Now()
 	if !c.recentStarts.add(t.startTS) {
-		return misuse(op, "StartAt", "another transaction has begun at this timestamp")
+		return misuse(op, "StartAt",
+			"another transaction has begun at this timestamp; get a new timestamp for each transaction")
 	}
 	return nil
 }
@@ -296,15 +298,15 @@ func (t *Txn) bufferError(op string, key, value []byte, r buffer.Refusal) error 
 	case buffer.TxnTooLarge:
 		return tooLarge(op, "transaction", t.buffer.Size()+size, limits.Total)
 	case buffer.KeyExists:
-		e := newError(op, ErrKeyExists, "", "put by this transaction")
+		e := newError(op, ErrKeyExists, "", "the key was already put by this transaction; use Put to overwrite it")
 		e.Key, e.Value = bytes.Clone(key), bytes.Clone(value)
 		return e
 	case buffer.SavepointGone:
-		return misuse(op, "savepoint", "released, or undone by a rollback to an older one")
+		return misuse(op, "savepoint", "released, or undone by a rollback to an older one; take a new savepoint")
 	case buffer.NotWritten:
-		return misuse(op, "key", "not written by this transaction")
+		return misuse(op, "key", "not written by this transaction; write the key before you mark it")
 	case buffer.InsertUnchanged:
-		return misuse(op, "key", "both Insert and Unchanged")
+		return misuse(op, "key", "an inserted key cannot be marked Unchanged; use Put, or omit the mark")
 	}
 	return newError(op, ErrInternal, "", "unknown refusal")
 }

@@ -73,9 +73,9 @@ func (t *Txn) assert(op string, key []byte, exists bool) error {
 	_, state := assertions.Get(key)
 	switch {
 	case state != buffer.Absent && exists != (state == buffer.Present):
-		return misuse(op, "key", "both AssertExists and AssertAbsent")
+		return misuse(op, "key", "both AssertExists and AssertAbsent were called for it; remove one of them")
 	case exists && t.buffer.Inserted(key):
-		return misuse(op, "key", "both AssertExists and Insert")
+		return misuse(op, "key", "both AssertExists and Insert were called for it; use Put, or remove the assertion")
 	case len(key) > t.limits().Key:
 		return t.bufferError(op, key, nil, buffer.KeyTooLarge)
 	case t.flusher != nil && (!bytes.Equal(key, t.engine.lastWritten) || !t.buffer.Commits(key)):

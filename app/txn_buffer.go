@@ -44,7 +44,7 @@ const (
 func (t *Txn) Mark(key []byte, set, unset Marks) error {
 	const op = "mark"
 	if buffer.Marks(set|unset)&^buffer.AllMarks != 0 {
-		return misuse(op, "marks", "unknown bits")
+		return misuse(op, "marks", "unknown bits are set; combine only the constants of Marks")
 	}
 	if err := t.checkNotPipelined(op, "Mark"); err != nil {
 		return err
@@ -274,7 +274,7 @@ func (s *Savepoint) check(op string) error {
 	if s.txn != nil || s.err != nil {
 		return s.err
 	}
-	return misuse(op, "savepoint", "of no transaction")
+	return misuse(op, "savepoint", "it is the zero value; get one from Txn.Savepoint")
 }
 
 // apply performs a rollback or a release. Neither may invalidate the savepoint of the running statement.
@@ -287,7 +287,7 @@ func (s *Savepoint) apply(op string, change func(*buffer.Buffer, buffer.Savepoin
 	}
 	defer s.txn.leaveWrite()
 	if running := s.txn.statement.Load(); running != nil && s.point.Before(running.writes) {
-		return misuse(op, "savepoint", "older than the Statement that runs")
+		return misuse(op, "savepoint", "older than the Statement that runs; use it after Statement has returned")
 	}
 	result := change(&s.txn.buffer, s.point)
 	if result == buffer.Accepted && s.assertions != nil {

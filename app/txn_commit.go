@@ -68,13 +68,15 @@ func (t *Txn) Commit(ctx context.Context) (_ Commit, err error) {
 	const op = "commit"
 	defer t.snapshot.client.observe(&ctx, &err, op, 0, t.snapshot.options.cost).end(&err)
 	if t.managed {
-		return Commit{}, misuse(op, "transaction", "Update commits or rolls it back")
+		return Commit{}, misuse(op, "transaction",
+			"Update commits or rolls it back; return nil from the function to commit, or an error to roll back")
 	}
 	if ctx == nil {
-		return Commit{}, misuse(op, "context", "nil")
+		return Commit{}, misuse(op, "context", "must not be nil")
 	}
 	if t.statement.Load() != nil {
-		return Commit{}, misuse(op, "transaction", "it is running a Statement")
+		return Commit{}, misuse(op, "transaction",
+			"it is running a Statement; end the transaction after Statement has returned")
 	}
 	t.awaitCommitStep()
 	var o txn.Outcome

@@ -43,12 +43,12 @@ func (e *engineSettings) check(op string) error {
 	switch {
 	case e == nil:
 	case e.assertionLevel > ports.AssertionsStrict:
-		return misuse(op, "Assertions", "unknown level")
+		return misuse(op, "Assertions", "unknown level; pass one of the constants of its type")
 	case slices.ContainsFunc(e.alsoValidUntil, func(fn validUntil) bool { return fn == nil }):
-		return misuse(op, "AlsoValidUntil", "nil")
+		return misuse(op, "AlsoValidUntil", "must not be nil")
 	case e.limits == nil:
 	case min(e.limits.Key, e.limits.Entry, e.limits.Total) < 0:
-		return misuse(op, "TxnLimits", "negative")
+		return misuse(op, "TxnLimits", "must not be negative")
 	case e.limits.Key > buffer.MaxKeySize:
 		return tooLarge(op, "TxnLimits", e.limits.Key, buffer.MaxKeySize)
 	}
@@ -71,7 +71,7 @@ func (t *Txn) Advance(ctx context.Context) (_ ports.Timestamp, err error) {
 	c := t.snapshot.client
 	defer c.observe(&ctx, &err, op, 0, t.snapshot.options.cost).end(&err)
 	if !t.isPessimistic() {
-		return 0, misuse(op, "transaction", "Advance without Pessimistic")
+		return 0, misuse(op, "transaction", "Advance without Pessimistic; begin the transaction with the option Pessimistic")
 	}
 	if err := cmp.Or(t.checkNotSerializable(op, "Advance"), c.checkCall(ctx, op, txnKeys)); err != nil {
 		return 0, err
@@ -234,7 +234,8 @@ func (t *Txn) explainAssertion(ctx context.Context, op string, deadline ports.In
 		if tsErr != nil || t.engine.askBound(ctx, now) >= now {
 			return err
 		}
-		e = newError(op, ErrAssertion, "", "the transaction is no longer valid")
+		e = newError(op, ErrAssertion, "",
+			"the transaction is no longer valid: its commit timestamp would pass its bound; see ValidUntil")
 		e.StartTS = t.startTS
 	}
 	e.Err = withoutCodes(t.engine.boundErr)

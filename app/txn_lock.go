@@ -208,13 +208,13 @@ func (s *lockSettings) apply(op string, opts []LockOption) error {
 	}
 	switch {
 	case s.hasTimeout && s.timeout <= 0:
-		return misuse(op, "wait", "not positive; NoWait does not wait")
+		return misuse(op, "wait", "WaitUpTo needs a positive duration; use NoWait to fail at once")
 	case s.hasTimeout && s.noWait:
-		return misuse(op, "wait", "both NoWait and WaitUpTo")
+		return misuse(op, "wait", "both NoWait and WaitUpTo are set; omit one of them")
 	case s.hasAt && (!s.At.Readable() || s.At == ports.MaxTimestamp):
 		return misuse(op, "LockAt", "not a timestamp from PD")
 	case s.Shared && s.OnlyIfExists:
-		return misuse(op, "option", "both Shared and OnlyIfExists; shared locks are taken on absent keys, too")
+		return misuse(op, "option", "Shared also locks absent keys; omit OnlyIfExists or Shared")
 	}
 	return nil
 }
@@ -276,10 +276,12 @@ func (t *Txn) withOwnWrites(sorted [][]byte, locked Pairs) Pairs {
 // lockOptimistic records keys that the commit must check for write conflicts.
 func (t *Txn) lockOptimistic(ctx context.Context, op string, keys [][]byte, s *lockSettings) (Locked, error) {
 	if s.Shared {
-		return Locked{}, misuse(op, "transaction", "Shared without Pessimistic")
+		return Locked{}, misuse(op, "transaction",
+			"Shared without Pessimistic; begin the transaction with the option Pessimistic")
 	}
 	if s.hasAt {
-		return Locked{}, misuse(op, "transaction", "LockAt without Pessimistic")
+		return Locked{}, misuse(op, "transaction",
+			"LockAt without Pessimistic; begin the transaction with the option Pessimistic")
 	}
 	locked := Locked{TS: t.snapshot.ts}
 	if s.Values || s.Existence {

@@ -178,14 +178,14 @@ func (t *Txn) whyNotLate(o TxnOption) string {
 	case nil, twoPhaseOnly, causalConsistency, splitLargeWrites, reportCommit:
 	case priorityOption, resourceGroup, resourceTag, unlimitedOption, txnSource, allowDiskFull:
 		if t.isPessimistic() { // heartbeats and lock releases read the attributes in the background
-			return "request options cannot change once the transaction is pessimistic"
+			return "request options cannot change once the transaction is pessimistic; set them earlier"
 		}
 	case pessimisticMode:
 		if !t.isPessimistic() && !t.checks.empty() {
-			return "Pessimistic after Lock or an assertion"
+			return "Pessimistic must be set before the first Lock or assertion"
 		}
 	default:
-		return "only for Begin and Update"
+		return "Configure cannot add this option; pass it to Begin or Update"
 	}
 	return ""
 }
@@ -219,9 +219,10 @@ func (t *Txn) applyOptions(lists ...[]TxnOption) {
 func (t *Txn) checkOptions(op string) error {
 	switch {
 	case t.explicitStart && (t.startTS == 0 || t.startTS == ports.MaxTimestamp || !t.startTS.Readable()):
-		return misuse(op, "StartAt", "no transaction can begin at it")
+		return misuse(op, "StartAt", "no transaction can begin at it; pass a new timestamp from PD")
 	case t.commitOpts.after != 0 && !t.commitOpts.after.Readable() || t.commitOpts.after == ports.MaxTimestamp:
-		return misuse(op, "CommitAfter", "no timestamp comes after it")
+		return misuse(op, "CommitAfter",
+			"no timestamp comes after it; pass a timestamp from PD, such as that of an earlier commit")
 	}
 	if err := t.snapshot.options.checkReplicaOptions(op); err != nil {
 		return err

@@ -56,7 +56,7 @@ func ParseTxnID(text string) (TxnID, error) {
 	ts, err := strconv.ParseUint(start, 10, 64)
 	key, hexErr := hex.DecodeString(primary)
 	if err != nil || hexErr != nil || ts == 0 || len(key) == 0 {
-		return invalid("not a timestamp, a hyphen and a key in hex")
+		return invalid("not a timestamp, a hyphen and a key in hex; pass the ID as it was printed")
 	}
 	return TxnID{StartTS: ports.Timestamp(ts), Primary: key, Keyspace: keyspace}, nil
 }
@@ -91,12 +91,12 @@ func (t *Txn) ID() (TxnID, error) {
 		return t.flusher.txnID(op)
 	case primary != nil:
 	case t.isPessimistic():
-		return TxnID{}, misuse(op, "transaction", "nothing is locked yet")
+		return TxnID{}, misuse(op, "transaction", "nothing is locked yet; ask for the ID after the first lock")
 	case t.ensureChecks().primary != nil:
 		primary = t.checks.primary
 	default:
 		if primary = pessimistic.FirstWritten(&t.buffer); primary == nil {
-			return TxnID{}, misuse(op, "transaction", "nothing is written yet")
+			return TxnID{}, misuse(op, "transaction", "nothing is written yet; ask for the ID after the first write")
 		}
 		t.checks.pinPrimary(primary)
 	}
@@ -182,7 +182,7 @@ func (c *Client) queryOutcome(ctx context.Context, q outcomeQuery) (Commit, erro
 func (c *Client) checkTxnID(op string, id TxnID) error {
 	err := cmp.Or(c.checkSameKeyspace(op, "transaction", id.Keyspace), c.checkKey(op, id.Primary))
 	if err == nil && (!id.StartTS.Readable() || id.StartTS == ports.MaxTimestamp) {
-		return misuse(op, "timestamp", "no transaction begins at it")
+		return misuse(op, "timestamp", "no transaction begins at it; pass a transaction's start timestamp")
 	}
 	return err
 }
@@ -272,7 +272,7 @@ func (c *Client) checkSameKeyspace(op, argument, keyspace string) error {
 		return nil
 	}
 	if keyspace == "" {
-		return misuse(op, argument, "it is of a client without a keyspace")
+		return misuse(op, argument, "it is of a client without a keyspace; use such a client")
 	}
-	return misuse(op, argument, "it is of the keyspace "+strconv.Quote(keyspace))
+	return misuse(op, argument, "it is of the keyspace "+strconv.Quote(keyspace)+"; use a client of that keyspace")
 }

@@ -61,7 +61,7 @@ func (l *txnLocks) primary() []byte { return withSession(l, (*pessimistic.Sessio
 // checkNotShared rejects a write of a key whose lock is shared.
 func (t *Txn) checkNotShared(op string, key []byte) error {
 	if t.isPessimistic() && withSession(&t.locks, func(s *pessimistic.Session) bool { return s.Shares(key) }) {
-		return misuse(op, "key", "both locked with Shared and written")
+		return misuse(op, "key", "a key that is locked with Shared cannot be written; lock it without Shared")
 	}
 	return nil
 }
@@ -75,7 +75,7 @@ func (t *Txn) checkInsert(op string, key, value []byte) error {
 	switch _, state := t.buffer.Get(key); {
 	case state != buffer.Absent:
 	case t.checks.asserted(key) == buffer.Present:
-		return misuse(op, "key", "both AssertExists and Insert")
+		return misuse(op, "key", "both AssertExists and Insert were called for it; use Put, or remove the assertion")
 	case !t.commitOpts.deferUniqueness:
 		t.sawLockedExistence(key)
 		if withSession(&t.locks, func(s *pessimistic.Session) bool { return s.Exists(key) }) {
@@ -300,7 +300,10 @@ func (c *lockCall) errorOf(end *pessimistic.End) (err error) {
 	case pessimistic.KeyExists:
 		return lockedKeyExists(c.op, end.Key, t.buffer.LastValue(end.Key))
 	case pessimistic.StaleEntry:
-		f := &sm.Failure{Code: sm.FailTxnAborted, Text: "an entry that is marked Unchanged or Fresh hides a newer version"}
+		f := &sm.Failure{
+			Code: sm.FailTxnAborted,
+			Text: "an entry that is marked Unchanged or Fresh hides a newer version; retry the transaction",
+		}
 		t.locks.lost.CompareAndSwap(nil, f)
 		e := t.lockError(c.ctx, c.op, nil, f)
 		e.Key = bytes.Clone(end.Key)
@@ -349,7 +352,7 @@ func (t *Txn) writeConflict(key []byte) *sm.Failure {
 
 // lockedKeyExists returns the error for inserting a key that the transaction has locked and found to exist.
 func lockedKeyExists(op string, key, value []byte) error {
-	e := newError(op, ErrKeyExists, "", "locked by this transaction")
+	e := newError(op, ErrKeyExists, "", "the key had a value when it was locked by this transaction")
 	e.Key, e.Value = bytes.Clone(key), bytes.Clone(value)
 	return e
 }
@@ -452,7 +455,10 @@ func (t *Txn) awaitCleanup(
 	l.mu.Lock()
 	awaited := l.cleanups[id]
 	l.mu.Unlock()
-	f := sm.Failure{Code: sm.FailDeadline, Text: "an earlier call of the transaction is still releasing the key"}
+	f := sm.Failure{
+		Code: sm.FailDeadline,
+		Text: "an earlier call of the transaction is still releasing the key; retry with a later deadline",
+	}
 	switch {
 	case c.driver.Nap(ctx, &awaited.done, deadline):
 		l.mu.Lock()

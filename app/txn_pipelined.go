@@ -69,7 +69,7 @@ func (t *Txn) Flush(ctx context.Context) (err error) {
 		return err
 	}
 	if t.flusher == nil {
-		return misuse(op, "transaction", "Flush without Pipelined")
+		return misuse(op, "transaction", "Flush without Pipelined; begin the transaction with the option Pipelined")
 	}
 	if err := t.enterWrite(op); err != nil {
 		return err
@@ -94,9 +94,9 @@ func (t *Txn) checkPipelined(op string) error {
 	case p == nil:
 		return nil
 	case p.workers < 1 || p.workers > fanout.MaxWorkers:
-		return misuse(op, "MaxFlushes", "not between 1 and 128")
+		return misuse(op, "MaxFlushes", "must be between 1 and 128")
 	case p.size < 1:
-		return misuse(op, "BufferSize", "not positive")
+		return misuse(op, "BufferSize", "must be positive")
 	case !p.enabled:
 		t.flusher = nil
 		return nil
@@ -112,7 +112,7 @@ func (t *Txn) checkNotPipelined(op, feature string) error {
 	if t.flusher == nil {
 		return nil
 	}
-	return misuse(op, "transaction", "both Pipelined and "+feature)
+	return misuse(op, "transaction", "both Pipelined and "+feature+" are used; omit one of them")
 }
 
 // txnID flushes the buffer, so that the primary is locked on its store, and returns the transaction's ID.
@@ -123,7 +123,7 @@ func (p *flusher) txnID(op string) (TxnID, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.extent.Primary == nil {
-		return TxnID{}, misuse(op, "transaction", "nothing is written yet")
+		return TxnID{}, misuse(op, "transaction", "nothing is written yet; ask for the ID after the first write")
 	}
 	return p.txn.snapshot.client.newTxnID(p.txn.startTS, p.extent.Primary), nil
 }

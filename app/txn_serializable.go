@@ -58,7 +58,7 @@ func (t *Txn) checkNotSerializable(op, feature string) error {
 	if !t.isSerializable() {
 		return nil
 	}
-	return misuse(op, "transaction", "both Serializable and "+feature)
+	return misuse(op, "transaction", "both Serializable and "+feature+" are used; omit one of them")
 }
 
 func (t *Txn) isSerializable() bool { return t.reads != nil }

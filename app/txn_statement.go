@@ -44,13 +44,13 @@ func (t *Txn) Statement(ctx context.Context, fn func(context.Context) error) (er
 	c := t.snapshot.client
 	defer c.observe(&ctx, &err, op, 0, t.snapshot.options.cost).end(&err)
 	if fn == nil {
-		return misuse(op, "function", "nil")
+		return misuse(op, "function", "must not be nil")
 	}
 	if err := t.checkNotPipelined(op, "Statement"); err != nil {
 		return err
 	}
 	if !t.isPessimistic() {
-		return misuse(op, "transaction", "Statement without Pessimistic")
+		return misuse(op, "transaction", "Statement without Pessimistic; begin the transaction with the option Pessimistic")
 	}
 	if err := c.checkCall(ctx, op, txnKeys); err != nil {
 		return err
@@ -86,7 +86,7 @@ func (s *statement) begin(ctx context.Context) error {
 	}
 	defer t.guard.leaveWrite()
 	if t.statement.Load() != nil {
-		return misuse(s.op, "transaction", "it is running another Statement")
+		return misuse(s.op, "transaction", "it is running another Statement; run one at a time, and do not nest them")
 	}
 	if _, err := s.runSession(ctx, (*pessimistic.Session).BeginStatement); err != nil {
 		return err

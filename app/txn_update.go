@@ -52,7 +52,7 @@ func (c *Client) Update(
 	const op = "update"
 	defer c.observe(&ctx, &err, op, 0, c.txnCallSettings(opts)).end(&err)
 	if fn == nil {
-		return misuse(op, "function", "nil")
+		return misuse(op, "function", "must not be nil")
 	}
 	if err := c.checkCall(ctx, op, txnKeys); err != nil {
 		return err

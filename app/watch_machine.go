@@ -42,7 +42,7 @@ func (c *Client) startWatch(ctx context.Context, op string, spec watch.Spec) (*w
 		return nil, err
 	}
 	if spec.Buffer < minWatchBuffer {
-		return nil, misuse(op, "WatchBuffer", "less than 1 KiB")
+		return nil, misuse(op, "WatchBuffer", "must be at least 1 KiB")
 	}
 	if problem := watch.CheckRange(c.codecs[txnKeys], spec.Range); problem != "" {
 		return nil, misuse(op, "range", problem)

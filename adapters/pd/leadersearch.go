@@ -60,7 +60,8 @@ const (
 )
 
 // errDifferentClusters reports endpoints of several clusters.
-var errDifferentClusters = errors.New("the endpoints belong to different clusters")
+var errDifferentClusters = errors.New("the endpoints belong to different clusters; " +
+	"list the members of one cluster only")
 
 // run polls until the leader responds, and returns the endpoints that have responded.
 func (l *leaderSearch) run(ctx context.Context) ([]string, error) {

@@ -50,13 +50,14 @@ func newLayoutSearch(opts *CSVOptions, warnings *ambiguities) (*layoutSearch, er
 	s := &layoutSearch{opts: opts, names: [2]string{"key", "value"}, separators: detectedSeparators, warnings: warnings}
 	switch {
 	case opts.Skip < 0:
-		return nil, rangeread.Misuse("load", "CSV.Skip", "negative")
+		return nil, rangeread.Misuse("load", "CSV.Skip", "must not be negative")
 	case opts.Dialect > DialectNone:
 		return nil, rangeread.Misuse("load", "CSV.Dialect", "unknown")
 	case opts.Dialect.hasEscapes() && opts.Separator == '\\':
-		return nil, rangeread.Misuse("load", "CSV.Separator", "a backslash, which begins an escape in this dialect")
+		return nil, rangeread.Misuse("load", "CSV.Separator",
+			"a backslash, which begins an escape in this dialect; choose another separator")
 	case opts.Spaced && !opts.Dialect.hasQuotes():
-		return nil, rangeread.Misuse("load", "CSV.Separator", "only the dialect csv drops a space after it")
+		return nil, rangeread.Misuse("load", "CSV.Separator", "only the dialect csv drops a space after it; remove the space")
 	case opts.Dialect.hasEscapes():
 		s.separators = "\t"
 	}

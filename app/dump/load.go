@@ -128,7 +128,7 @@ type loader struct {
 
 func (l *loader) load(ctx context.Context, r io.Reader) error {
 	if ctx == nil || l.db == nil || r == nil {
-		return rangeread.Misuse("load", "argument", "nil")
+		return rangeread.Misuse("load", "argument", "the context, the client and the reader must not be nil")
 	}
 	if err := l.opts.check(); err != nil {
 		return err
@@ -236,9 +236,9 @@ func (l *loader) prepare(ctx context.Context, in *input) error {
 	}
 	switch {
 	case in.raw && l.opts.Atomic:
-		return rangeread.Misuse("load", "Atomic", "the input has raw keys, which have no transactions")
+		return rangeread.Misuse("load", "Atomic", "the input has raw keys, which have no transactions; omit this option")
 	case !in.raw && len(l.opts.RawOptions) > 0:
-		return rangeread.Misuse("load", "RawOptions", "the input has transactional keys")
+		return rangeread.Misuse("load", "RawOptions", "the input has transactional keys; omit this option")
 	case in.raw:
 		now, err := l.db.Timestamp(ctx)
 		if err != nil {

@@ -105,7 +105,8 @@ func (l *loader) checkTTLs(ctx context.Context, in *input) error {
 	case needsTTLs:
 		return &app.Error{
 			Code: app.ErrRejected, Op: "load", Outcome: app.NotApplied,
-			Text: "pairs of the input expire, and the stores run without enable-ttl",
+			Text: "pairs of the input expire, and the stores run without enable-ttl; " +
+				"remove the TTLs, or use a cluster that has it",
 		}
 	}
 	return nil

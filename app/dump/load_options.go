@@ -75,11 +75,11 @@ type LoadOptions struct {
 func (o *LoadOptions) check() error {
 	switch {
 	case o.Parallel < 0 || o.Parallel > maxWriters:
-		return rangeread.Misuse("load", "Parallel", "not between 1 and 256")
+		return rangeread.Misuse("load", "Parallel", "must be between 1 and 256")
 	case dumpfile.IsReversed(o.Range):
 		return rangeread.Misuse("load", "range", "end before start")
 	case o.All && !dumpfile.IsWhole(o.Range):
-		return rangeread.Misuse("load", "All", "Range is set too")
+		return rangeread.Misuse("load", "All", "Range is set too; set only one of All and Range")
 	}
 	return nil
 }

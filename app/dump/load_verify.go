@@ -15,7 +15,7 @@ import (
 var (
 	// errUnsorted ends a survey at the first key that is not greater than its predecessor.
 	errUnsorted = errors.New("the keys are not in ascending order")
-	errChanged  = errors.New("the file changed during the load")
+	errChanged  = errors.New("the file changed during the load; load it again when nothing writes to it")
 )
 
 // verify reads the whole input, and sets l.reopen. It returns the input that it has read to the end, and the split

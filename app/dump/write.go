@@ -141,15 +141,15 @@ func (o *WriteOptions) check(ctx context.Context, db *app.Client, w io.Writer) e
 	const op = "dump"
 	switch {
 	case ctx == nil || db == nil || w == nil:
-		return rangeread.Misuse(op, "argument", "nil")
+		return rangeread.Misuse(op, "argument", "the context, the client and the writer must not be nil")
 	case dumpfile.IsReversed(o.Range):
 		return rangeread.Misuse(op, "range", "end before start")
 	case o.Parallel < 0 || o.Parallel > rangeread.MaxReaders:
-		return rangeread.Misuse(op, "Parallel", "not between 1 and 64")
+		return rangeread.Misuse(op, "Parallel", "must be between 1 and 64")
 	case o.Raw && o.At != 0:
-		return rangeread.Misuse(op, "At", "raw keys have no old versions")
+		return rangeread.Misuse(op, "At", "raw keys have no old versions; omit this option")
 	case o.TTLs && !o.Raw:
-		return rangeread.Misuse(op, "TTLs", "only raw keys have TTLs")
+		return rangeread.Misuse(op, "TTLs", "only raw keys have TTLs; omit this option")
 	}
 	return nil
 }

@@ -187,7 +187,8 @@ func (c *campaign) attempt(ctx context.Context) (*Lease, error) {
 		return hold(c.db, written, c.ttl, commit.TS, began), nil
 	case err == nil:
 		err = &app.Error{
-			Code: app.ErrUnavailable, Op: acquireOp, Outcome: app.Unknown, Text: "it took more than a third of the TTL",
+			Code: app.ErrUnavailable, Op: acquireOp, Outcome: app.Unknown,
+			Text: "it took more than a third of the TTL; retry, or choose a longer TTL",
 		}
 	}
 	c.unused = slices.DeleteFunc(c.unused, func(token ports.Timestamp) bool { return later(token, c.ttl) < c.lastSeen })

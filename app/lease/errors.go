@@ -36,9 +36,9 @@ func misuse(op, argument, text string) error {
 func checkCall(ctx context.Context, op string, db *app.Client) error {
 	switch {
 	case ctx == nil:
-		return misuse(op, "context", "nil")
+		return misuse(op, "context", "must not be nil")
 	case db == nil:
-		return misuse(op, "client", "nil")
+		return misuse(op, "client", "must not be nil")
 	}
 	return nil
 }

@@ -60,11 +60,11 @@ func ListRange(ctx context.Context, s *app.Snapshot, r app.KeyRange) iter.Seq2[H
 // checkSnapshot rejects a nil snapshot, and one at MaxTimestamp, at which every record would count as expired.
 func checkSnapshot(op string, s *app.Snapshot) error {
 	if s == nil {
-		return misuse(op, "snapshot", "nil")
+		return misuse(op, "snapshot", "must not be nil")
 	}
 	searchOf(app.AccessOf(s).Client()).OnTimestampUse("the Holder of a lease")
 	if s.TS() == ports.MaxTimestamp {
-		return misuse(op, "snapshot", "every lease has expired at MaxTimestamp")
+		return misuse(op, "snapshot", "every lease has expired at MaxTimestamp; pass a snapshot from Client.Snapshot")
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ func Lead(
 	ctx context.Context, db *app.Client, key []byte, fn func(context.Context, *Lease) error, opts ...Option,
 ) error {
 	if fn == nil {
-		return misuse("lead", "function", "nil")
+		return misuse("lead", "function", "must not be nil")
 	}
 	key = bytes.Clone(key)
 	for heldBefore := false; ; heldBefore = true {

@@ -83,7 +83,7 @@ func (l *Lease) Token() ports.Timestamp {
 // respects only ctx's deadline.
 func (l *Lease) Release(ctx context.Context) error {
 	if ctx == nil {
-		return misuse("release lease", "context", "nil")
+		return misuse("release lease", "context", "must not be nil")
 	}
 	awaitTurn(l.db)
 	accessOf(l.db).AwaitStep("release")

@@ -50,9 +50,9 @@ func settingsOf(op string, opts []Option) (settings, error) {
 	}
 	switch {
 	case s.ttl < minTTL:
-		return s, misuse(op, "TTL", "less than 6 s")
+		return s, misuse(op, "TTL", "must be at least 6 s")
 	case len(s.value) > maxValueSize:
-		return s, misuse(op, "Value", "more than 4 KiB")
+		return s, misuse(op, "Value", "must be at most 4 KiB")
 	}
 	return s, nil
 }

@@ -88,7 +88,9 @@ func Coprocess(
 ) iter.Seq2[Part, error] {
 	a := app.AccessOf(s)
 	if s == nil {
-		return func(yield func(Part, error) bool) { yield(Part{}, a.Misuse(coprocessOp, "snapshot", "nil")) }
+		return func(yield func(Part, error) bool) {
+			yield(Part{}, a.Misuse(coprocessOp, "snapshot", "must not be nil"))
+		}
 	}
 	return observeSeq(ctx, a, coprocessOp, func(ctx context.Context, yield func(Part, error) bool) {
 		settings := planSettingsOf(opts)

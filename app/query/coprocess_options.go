@@ -120,21 +120,21 @@ func planSettingsOf(opts []PlanOption) planSettings {
 func (s *planSettings) check(p Plan, replicas *ports.Replicas) (argument, problem string) {
 	switch {
 	case p.Kind != PlanDAG && p.Kind != PlanAnalyze && p.Kind != PlanChecksum:
-		return "plan", "unknown kind"
+		return "plan", "unknown kind; set Kind to PlanDAG, PlanAnalyze or PlanChecksum"
 	case len(p.Data) == 0:
-		return "plan", "no data"
+		return "plan", "no data; set Data to the encoded request"
 	case s.tasks <= 0:
-		return "Tasks", "not positive"
+		return "Tasks", "must be positive"
 	case s.unread <= 0:
-		return "Unread", "not positive"
+		return "Unread", "must be positive"
 	case s.paged && (s.firstRows <= 0 || s.mostRows < s.firstRows):
-		return "Pages", "first is not positive, or exceeds most"
+		return "Pages", "the size of the first page must be positive, and at most that of the largest"
 	case s.pagedByBytes && s.pageBytes <= 0:
-		return "PageBytes", "not positive"
+		return "PageBytes", "must be positive"
 	case s.batched && s.byStore <= 0:
-		return "ByStore", "not positive"
+		return "ByStore", "must be positive"
 	case s.caching && (s.cache == nil || s.cache.capacity <= 0):
-		return "CacheResults", "no cache, or its size is not positive"
+		return "CacheResults", "no cache, or its size is not positive; pass NewResultCache with a positive size"
 	}
 	if problem := s.conflict(p.Kind, replicas); problem != "" {
 		return "options", problem
@@ -148,13 +148,13 @@ func (s *planSettings) conflict(kind PlanKind, replicas *ports.Replicas) string 
 	switch {
 	case kind != PlanDAG && (paged || s.streamed):
 		// TiKV panics if it is asked to stream another kind (src/coprocessor/mod.rs: handle_streaming_request).
-		return "only a PlanDAG has pages and streams"
+		return "only a PlanDAG has pages and streams; omit Pages, PageBytes and Streamed"
 	case s.onTiFlash && (kind != PlanDAG || paged || s.byBucket || s.batched || s.streamed || s.caching):
 		return "OnTiFlash needs a PlanDAG, and excludes pages, ByBucket, ByStore, Streamed and CacheResults"
 	case s.streamed && (paged || s.batched || s.caching):
 		return "Streamed excludes pages, ByStore and CacheResults"
 	case s.batched && (paged || s.ordered):
-		return "ByStore excludes pages and an order"
+		return "ByStore excludes pages and an order; omit it, or omit Pages, PageBytes, InOrder and Descending"
 	case s.batched && replicas != nil && (replicas.Stale || replicas.Policy != ports.ReplicaLeader):
 		return "ByStore excludes replica reads and stale reads"
 	}

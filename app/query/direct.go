@@ -121,9 +121,10 @@ func (d *Direct) callSpec(
 	case min(m.Header, m.Fault) < 1 || max(m.Header, m.Fault) > maxField:
 		err = d.access.Misuse(op, "method", "Header and Fault must be field numbers")
 	case r.ID == 0:
-		err = d.access.Misuse(op, "region", "it has no ID")
+		err = d.access.Misuse(op, "region", "it has no ID; pass a region from Locate")
 	case replicas != nil && (replicas.Stale || replicas.Policy != app.Leader):
-		err = d.access.Misuse(op, "options", "Call addresses the leader, and does no replica reads")
+		err = d.access.Misuse(op, "options",
+			"Call addresses the leader, and does no replica reads; omit the options for replicas")
 	}
 	verb := ports.VerbOpaqueWrite
 	if m.ReadOnly {
@@ -221,7 +222,7 @@ func (d *Direct) checkStoreCall(ctx context.Context, op string, id ports.StoreID
 		return d.access.Misuse(op, "method", problem)
 	}
 	if id == 0 {
-		return d.access.Misuse(op, "store", "0 is no ID")
+		return d.access.Misuse(op, "store", "the ID must not be 0; pass one that PD has reported")
 	}
 	return nil
 }
@@ -249,7 +250,7 @@ func (d *Direct) requestError(
 	e := d.access.Error(ctx, op, outcome, runErr, f)
 	switch e.Code {
 	case app.ErrUnsupported:
-		e.Text = "the store does not have this method"
+		e.Text = "the store does not have this method; check its name and the store's version"
 	case app.ErrMisuse:
 		e.Argument = "method"
 	default:

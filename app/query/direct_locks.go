@@ -60,7 +60,7 @@ func (d *Direct) Resolve(ctx context.Context, reader ports.Timestamp, locks []ap
 func (d *Direct) checkResolve(ctx context.Context, op string, reader ports.Timestamp, locks []app.Lock) error {
 	switch {
 	case d.mode == key.Raw:
-		return d.access.Misuse(op, "client", "raw keys have no locks")
+		return d.access.Misuse(op, "client", "raw keys have no locks; call Resolve without Raw")
 	case slices.ContainsFunc(locks, incomplete):
 		return d.access.Misuse(op, "locks", "a lock lacks its key, its primary or its start timestamp")
 	case reader == 0:

@@ -89,7 +89,7 @@ func (d *Direct) Region(ctx context.Context, id ports.RegionID) (region app.Regi
 			return err
 		}
 		if id == 0 {
-			return d.access.Misuse(op, "region", "0 is no ID")
+			return d.access.Misuse(op, "region", "the ID must not be 0; pass one that PD has reported")
 		}
 		o := poolOf[admin.Request](d.access, d.mode).Op()
 		defer o.Release()
@@ -103,9 +103,9 @@ func (d *Direct) Region(ctx context.Context, id ports.RegionID) (region app.Regi
 		switch {
 		case len(found) == 0:
 			setRegionChanged(e)
-			e.Text = "PD has no such region"
+			e.Text = "PD has no such region; it may have merged, so call Locate again"
 		case !found[0].Range.Overlaps(own):
-			e.Text = "the region has no keys of the client"
+			e.Text = "the region has no keys of the client; use Locate to find the regions of its keyspace"
 		default:
 			region = direct.UserRegion(codec, &found[0])
 			return nil
@@ -136,7 +136,7 @@ func (d *Direct) ForgetStore(ctx context.Context, id ports.StoreID) error {
 		return err
 	}
 	if id == 0 {
-		return d.access.Misuse(op, "store", "0 is no ID")
+		return d.access.Misuse(op, "store", "the ID must not be 0; pass one that PD has reported")
 	}
 	return d.forget(ctx, op, func(m *direct.Forget) { m.InitStore(id) })
 }

@@ -13,7 +13,7 @@ func rangesProblem(ranges []app.KeyRange) string {
 		case len(r.End) > 0 && bytes.Compare(r.Start, r.End) > 0:
 			return "end before start"
 		case i > 0 && (len(ranges[i-1].End) == 0 || bytes.Compare(r.Start, ranges[i-1].End) < 0):
-			return "they overlap or do not ascend"
+			return "they overlap or do not ascend; sort the ranges, and merge those that overlap"
 		}
 	}
 	return ""

@@ -214,7 +214,9 @@ func (m *Split) onReply(env *sm.Env, i int, reply ports.Reply, out *sm.Effects) 
 	if m.recordRegions(env, w.Call.Divided(split.Regions, out), done-d.keyCount, done) != d.keyCount {
 		// TiKV strips the suffix of an encoded key if it mistakes that suffix for a timestamp (raftstore:
 		// coprocessor/split_observer.rs).
-		m.fan.Fail(sm.Failure{Code: sm.FailRejected, Text: "a region was split, but not at the key"})
+		m.fan.Fail(sm.Failure{
+			Code: sm.FailRejected, Text: "a region was split, but not at the key; check the regions' boundaries",
+		})
 		m.fan.Release(i)
 		return
 	}

@@ -290,7 +290,10 @@ func (m *Query) scansOtherWay(w *worker, scanned *ports.KeyRange) bool {
 }
 
 func otherWayFailure() sm.Failure {
-	return sm.Failure{Code: sm.FailMisuse, Text: "the plan scans backwards without Descending, or forwards with it"}
+	return sm.Failure{
+		Code: sm.FailMisuse,
+		Text: "the plan scans backwards without Descending, or forwards with it; make the option match the plan",
+	}
 }
 
 // planFailure returns the failure for a result with an error message.

@@ -54,7 +54,7 @@ func CheckMethod(method string) string {
 	case !rooted || !isName(service) || !isName(name):
 		return "the name does not have the form /package.Service/Method"
 	case takesStream(method):
-		return "it takes a stream of requests"
+		return "it takes a stream of requests; only methods with one request can be called"
 	}
 	return ""
 }

@@ -153,7 +153,9 @@ func (q *Inquiry) afterFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	case f.Failed():
 		q.finish(f.Get(), out)
 	case q.startTS >= q.fetch.TS():
-		q.finish(sm.Failure{Code: sm.FailMisuse, Text: "the transaction has not begun"}, out)
+		q.finish(sm.Failure{
+			Code: sm.FailMisuse, Text: "the transaction has not begun: its start timestamp is in the future; check the ID",
+		}, out)
 	default:
 		q.state = inquiryAsking
 		currentTS := q.fetch.TS()

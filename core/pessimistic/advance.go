@@ -4,7 +4,9 @@ package pessimistic
 // counts as not having read. Its locks and their versions stay. A call that fails changes nothing.
 func (s *Session) Advance() Action {
 	if s.statement.running {
-		return Action{End: End{Verdict: Misuse, Argument: "transaction", Text: "Advance in a Statement"}}
+		return Action{End: End{
+			Verdict: Misuse, Argument: "transaction", Text: "Advance in a Statement is not allowed; call it between statements",
+		}}
 	}
 	return s.begin(call{stage: advancing})
 }

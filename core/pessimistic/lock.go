@@ -165,16 +165,28 @@ func (s *Session) defersUniqueness(key []byte, writes *buffer.Buffer) bool {
 func (s *Session) checkLock(keys [][]byte, o LockOptions, writes *buffer.Buffer) End {
 	switch {
 	case !o.Shared && slices.ContainsFunc(keys, s.Shares):
-		return End{Verdict: Misuse, Argument: "key", Text: "locked both with Shared and without it"}
+		return End{
+			Verdict: Misuse, Argument: "key",
+			Text: "a shared lock cannot become exclusive; lock the key without Shared from the start",
+		}
 	case o.Shared && s.statement.running:
-		return End{Verdict: Misuse, Argument: "transaction", Text: "Shared in a Statement"}
+		return End{
+			Verdict: Misuse, Argument: "transaction",
+			Text: "Shared in a Statement is not allowed; take the shared lock outside it",
+		}
 	case o.At != 0 && s.statement.running:
-		return End{Verdict: Misuse, Argument: "transaction", Text: "LockAt in a Statement"}
+		return End{
+			Verdict: Misuse, Argument: "transaction",
+			Text: "LockAt in a Statement is not allowed; omit LockAt, or lock the key outside it",
+		}
 	case o.At != 0 && o.At < s.config.StartTS:
-		return End{Verdict: Misuse, Argument: "LockAt", Text: "before the transaction's start"}
+		return End{
+			Verdict: Misuse, Argument: "LockAt", Text: "the timestamp is before the transaction's start; pass a newer one",
+		}
 	case o.Shared && len(keys) > 0 && s.locks.primary == nil && FirstWritten(writes) == nil:
 		return End{
-			Verdict: Misuse, Argument: "transaction", Text: "Shared before anything is written, or locked without Shared",
+			Verdict: Misuse, Argument: "transaction",
+			Text: "a shared lock cannot come first; write another key, or lock one without Shared, before it",
 		}
 	case len(keys) > 0:
 		return s.statement.end

@@ -290,7 +290,9 @@ func (v *Validation) comparePage(env *sm.Env, w *worker) bool {
 }
 
 func (v *Validation) failChanged(c Change) {
-	v.fail(sm.Failure{Code: sm.FailConflict, Text: "a read has changed"}, c)
+	v.fail(sm.Failure{
+		Code: sm.FailConflict, Text: "another transaction has changed what this one read; retry the transaction",
+	}, c)
 }
 
 func (v *Validation) fail(f sm.Failure, c Change) {

@@ -36,7 +36,10 @@ func (c *Commit) onBound(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	c.boundAskedAt = 0
 	switch {
 	case c.exceedsBound(ts):
-		c.abort(env, now, sm.Failure{Code: sm.FailAssertion, Text: "the transaction is no longer valid"}, out)
+		c.abort(env, now, sm.Failure{
+			Code: sm.FailAssertion,
+			Text: "the transaction is no longer valid: its commit timestamp would pass its bound; see ValidUntil",
+		}, out)
 	case c.beforePrewrite():
 		if f := checkStart(env, now, &c.common); f.Failed() { // the caller may have taken long
 			c.abort(env, now, f, out)

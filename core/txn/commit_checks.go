@@ -39,7 +39,8 @@ func checkCommitTS(env *sm.Env, t *commonParams, commitTS ports.Timestamp) sm.Fa
 func checkMinCommitTS(e *ports.KeyError, commitTS ports.Timestamp) sm.Failure {
 	if ts.Sub(e.MinCommitTS, commitTS) > maxMinCommitTSPush {
 		return sm.Failure{
-			Code: sm.FailRejected, KeyError: e.Clone(), Text: "a least commit timestamp too far in the future",
+			Code: sm.FailRejected, KeyError: e.Clone(),
+			Text: "a store demands a commit timestamp too far in the future; look for a client that reads at future timestamps",
 		}
 	}
 	return sm.Failure{}

@@ -261,7 +261,9 @@ func (c *Commit) onAsked(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		return
 	}
 	if !c.allowed {
-		c.abort(env, now, sm.Failure{Code: sm.FailAssertion, Text: "the commit timestamp was refused"}, out)
+		c.abort(env, now, sm.Failure{
+			Code: sm.FailAssertion, Text: "the commit timestamp was refused by the application's check; see CheckCommitTS",
+		}, out)
 		return
 	}
 	c.validate(env, now, out)
@@ -281,7 +283,9 @@ func (c *Commit) commitPrimary(env *sm.Env, now ports.Instant, out *sm.Effects) 
 func (c *Commit) awaitTimestamp(env *sm.Env, now ports.Instant, current, target ports.Timestamp, out *sm.Effects) {
 	if now.Add(ts.Sub(target, current)) > c.common.deadline {
 		c.abort(env, now, sm.Failure{
-			Code: sm.FailDeadline, Text: "the deadline comes before", Wait: sm.Wait{PD: sm.WaitLater},
+			Code: sm.FailDeadline,
+			Text: "the deadline comes before PD can reach the required commit timestamp; " +
+				"allow more time", Wait: sm.Wait{PD: sm.WaitLater},
 		}, out)
 		return
 	}

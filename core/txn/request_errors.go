@@ -28,13 +28,14 @@ func failureOf(e *ports.KeyError) sm.Failure {
 		f.Code, f.Text = sm.FailRejected, "TiKV aborted the request"
 		if strings.Contains(e.Text, "PessimisticLockNotFound") || strings.Contains(e.Text, "PessimisticLockRolledBack") {
 			// Only the text shows that a pessimistic lock was lost and its key written since, or was rolled back.
-			f.Code, f.Text = sm.FailTxnAborted, "a lock was lost"
+			f.Code, f.Text = sm.FailTxnAborted, "a lock was lost; retry the transaction"
 		}
 		if strings.Contains(e.Text, "LockTypeNotMatch") {
-			f.Code, f.Text = sm.FailTxnAborted, "a late request of the transaction has left another kind of lock"
+			f.Code, f.Text = sm.FailTxnAborted, "a late request of the transaction has left another kind of lock; "+
+				"retry the transaction"
 		}
 		if strings.Contains(e.Text, "use Op::SharedLock to prewrite on a shared lock") {
-			f.Code, f.Text = sm.FailTxnAborted, "a failed call has left a shared lock on a written key"
+			f.Code, f.Text = sm.FailTxnAborted, "a failed call has left a shared lock on a written key; retry the transaction"
 		}
 	case ports.KeyAssertionFailed:
 		f.Code = sm.FailAssertion

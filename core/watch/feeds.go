@@ -188,7 +188,7 @@ func (w *Watch) onProbed(env *sm.Env, f *feed, cause ports.Cause, out *sm.Effect
 func (w *Watch) onFeedEnded(now ports.Instant, store ports.StoreID, cause ports.Cause, out *sm.Effects) {
 	switch cause.Kind {
 	case ports.CauseUnimplemented:
-		f := sm.Failure{Code: sm.FailUnsupported, Cause: cause, Text: "a store serves no change feed"}
+		f := sm.Failure{Code: sm.FailUnsupported, Cause: cause, Text: "a store serves no change feed; check its version"}
 		w.onWrongServer(now, store, f, out)
 	case ports.CauseRejected:
 		w.fail(sm.Failure{Code: sm.FailRejected, Cause: cause})

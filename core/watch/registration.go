@@ -198,10 +198,14 @@ func (w *Watch) onEvent(env *sm.Env, now ports.Instant, i int, e *ports.FeedEven
 	case ports.FeedRegionError, ports.FeedCongested, ports.FeedDuplicate:
 		w.onRegistrationEnded(i, e, out)
 	case ports.FeedTooOld:
-		w.fail(sm.Failure{Code: sm.FailTooOld, Text: "the cluster's data begins after the watch's position"})
+		w.fail(sm.Failure{
+			Code: sm.FailTooOld,
+			Text: "the cluster's data begins after the watch's position; scan the range again, and watch from there",
+		})
 	case ports.FeedIncompatible:
 		w.fail(sm.Failure{
-			Code: sm.FailUnsupported, Cause: ports.Cause{Text: e.Text}, Text: "a store's change feed is incompatible",
+			Code: sm.FailUnsupported, Cause: ports.Cause{Text: e.Text},
+			Text: "a store's change feed is incompatible; check its version",
 		})
 	case ports.FeedOtherCluster:
 		cause := ports.Cause{Kind: ports.CauseOtherCluster, Text: e.Text}

@@ -150,7 +150,7 @@ func (s *search) onCallState(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		env.Leave()
 		s.onCallState(env, now, out)
 	default:
-		s.fail(sm.Failure{Code: sm.FailRejected, Text: "a store has rejected a scan for locks"})
+		s.fail(sm.Failure{Code: sm.FailRejected, Text: "a store has rejected a scan for locks; check the stores' logs"})
 	}
 }
 

@@ -305,7 +305,7 @@ func (w *Watch) onStartFetched(now ports.Instant) {
 		w.spec.After = w.clock.TS
 		w.hand(now, Batch{Through: w.spec.After}, 0)
 	case w.AheadOfPD():
-		w.fail(sm.Failure{Code: sm.FailMisuse, Text: "PD has not reached it yet"})
+		w.fail(sm.Failure{Code: sm.FailMisuse, Text: "PD has not reached it yet; pass a timestamp that is not in the future"})
 	default:
 		w.checkStart()
 	}
