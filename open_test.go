@@ -87,7 +87,7 @@ func TestOpenRejectsIncompleteTLSConfig(t *testing.T) {
 		{tikvx.WithTLS(tikvx.TLS{CA: missing, Cert: missing}), "WithTLS", "Key"},
 		{tikvx.WithTLS(tikvx.TLS{CA: missing, Key: missing}), "WithTLS", "Cert"},
 		{tikvx.WithTLS(tikvx.TLS{CA: missing}), "WithTLS", missing},
-		{tikvx.WithTLSConfig(nil), "WithTLSConfig", "nil"},
+		{tikvx.WithTLSConfig(nil), "WithTLSConfig", "must not be nil"},
 	} {
 		_, err := tikvx.Open(t.Context(), []string{server}, c.option)
 		require.ErrorIs(t, err, tikvx.ErrMisuse)

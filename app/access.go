@@ -187,7 +187,7 @@ func (a Access) ObserveSeq(
 // Error returns the error of an operation: from the driver's error runErr if that is not nil, and otherwise from the
 // state machine's failure. An operation that was cancelled although ctx is not done fails with [ErrClosed].
 func (a Access) Error(ctx context.Context, op string, outcome Outcome, runErr error, f *sm.Failure) *Error {
-	return opError(ctx, op, outcome, closedIfCancelled(ctx, runErr, f), f)
+	return a.snapshot.client.callError(ctx, op, outcome, closedIfCancelled(ctx, runErr, f), f)
 }
 
 // Misuse returns an [ErrMisuse] for an argument.

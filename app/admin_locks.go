@@ -252,7 +252,7 @@ func (a *Admin) TxnStatus(ctx context.Context, id TxnID) (_ TxnStatus, err error
 	ttl, undecided := m.Undecided()
 	switch {
 	case runErr != nil || m.Failure().Failed():
-		return TxnStatus{Outcome: Unknown}, opError(ctx, op, Unknown, runErr, m.Failure())
+		return TxnStatus{Outcome: Unknown}, a.callError(ctx, op, Unknown, runErr, m.Failure())
 	case undecided:
 		return TxnStatus{Outcome: Unknown, TTL: ttl}, nil
 	case m.CommitTS() == 0:

@@ -87,7 +87,7 @@ func (a *Admin) sendToPD(
 		if isMutating(&r) && (failure.Code != sm.FailRejected || mayBeApplied) {
 			outcome = Unknown
 		}
-		e := opError(ctx, op, outcome, runErr, &failure)
+		e := a.callError(ctx, op, outcome, runErr, &failure)
 		if e.Code == ErrUnsupported {
 			e.Text = a.unsupportedText(r.Kind)
 		}
@@ -222,7 +222,7 @@ func (a *Admin) query(ctx context.Context, op string, q ports.Query, collect fun
 	runErr = closedIfCancelled(ctx, runErr, &failure)
 	o.Release()
 	if runErr != nil || failure.Failed() {
-		return opError(ctx, op, NotApplied, runErr, &failure)
+		return a.callError(ctx, op, NotApplied, runErr, &failure)
 	}
 	return nil
 }
@@ -284,7 +284,7 @@ func (a *Admin) sendToStores(
 	if runErr == nil && !failure.Failed() {
 		return nil
 	}
-	e := opError(ctx, op, outcome, runErr, &failure)
+	e := a.callError(ctx, op, outcome, runErr, &failure)
 	if e.Code == ErrUnavailable && runErr == nil {
 		e.Text = "not all stores have answered"
 	}
@@ -309,7 +309,7 @@ func (a *Admin) inspect(ctx context.Context, op string, spec admin.InspectSpec, 
 	runErr = closedIfCancelled(ctx, runErr, &failure)
 	o.Release()
 	if runErr != nil || failure.Failed() {
-		return opError(ctx, op, NotApplied, runErr, &failure)
+		return a.callError(ctx, op, NotApplied, runErr, &failure)
 	}
 	return nil
 }

@@ -162,7 +162,7 @@ func (c *Client) timestamp(ctx context.Context, op string, deadline ports.Instan
 	ts := o.Machine.TS()
 	var err error
 	if f := o.Machine.Failure(); run != nil || f.Failed() {
-		err = opError(ctx, op, NotApplied, run, f)
+		err = c.callError(ctx, op, NotApplied, run, f)
 	}
 	o.Release()
 	return ts, err

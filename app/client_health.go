@@ -33,7 +33,7 @@ func (c *Client) Ping(ctx context.Context) (err error) {
 	if run == nil && !f.Failed() {
 		return nil
 	}
-	e := opError(ctx, op, NotApplied, run, f)
+	e := c.callError(ctx, op, NotApplied, run, f)
 	if run == nil && f.Code != sm.FailCancelled && f.Code != sm.FailDeadline {
 		e.Text = f.Text
 	}

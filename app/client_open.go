@@ -46,7 +46,7 @@ func Open(ctx context.Context, dial Dial, opts ...ClientOption) (*Client, error)
 	}
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, s.timeout)
+		ctx, cancel = limitToDefault(ctx, s.timeout)
 		defer cancel()
 	}
 	p, err := dial(ctx, s.connection)
@@ -72,7 +72,7 @@ func New(p Ports, opts ...ClientOption) (*Client, error) {
 		return nil, misuse("open", "WithTLS",
 			"the ports are connected already; configure TLS where they are dialled, or use Open")
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), s.timeout)
+	ctx, cancel := limitToDefault(context.Background(), s.timeout)
 	defer cancel()
 	return startClient(ctx, p, s)
 }

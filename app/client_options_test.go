@@ -167,7 +167,8 @@ func TestThrottledCallFailsAtOnce(t *testing.T) {
 		err := raw.Put(ctx, b("a"), make([]byte, 100<<10))
 		require.ErrorIs(t, err, ErrThrottled)
 		require.EqualError(t, err,
-			"tikvx: raw put: throttled: the resource group gets too few request units before the deadline")
+			"tikvx: raw put: throttled: the resource group gets too few request units before the deadline; "+
+				"slow down, or raise its quota")
 		require.Less(t, time.Since(began), time.Second, "it fails at once")
 		require.Equal(t, NotApplied, OutcomeOf(err))
 		require.True(t, Retryable(err))

@@ -264,6 +264,7 @@ func (e *Error) Error() string {
 			b.WriteString(", limit " + strconv.Itoa(e.Limit))
 		}
 	}
+	b.WriteString(e.advice())
 	if e.Runs > 1 {
 		b.WriteString("; ran " + strconv.Itoa(e.Runs) + " times")
 	}
@@ -281,6 +282,23 @@ func (e *Error) Error() string {
 		b.WriteString("; outcome unknown")
 	}
 	return b.String()
+}
+
+// advice returns the suffix that says what to do, for the codes whose errors all have the same remedy.
+func (e *Error) advice() string {
+	switch {
+	case e.Code == ErrProtocol:
+		return "; check the servers' versions, and report this error"
+	case e.Code == ErrInternal && e.Text != "":
+		return "; report this as a bug of tikvx"
+	case e.Code == ErrConcurrentUse:
+		return "; use it from one goroutine at a time"
+	case e.Code == ErrTxnTooOld:
+		return "; retry it, and commit sooner"
+	case e.Code == ErrFinished && e.Outcome == NotApplied:
+		return "; it cannot be used after its commit or rollback"
+	}
+	return ""
 }
 
 func (e *Error) writeAttempts(b *strings.Builder) {

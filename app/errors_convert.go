@@ -45,14 +45,14 @@ func opError(ctx context.Context, op string, outcome Outcome, runErr error, f *s
 	case sm.FailCancelled:
 		e.setContextError(ctx)
 	case sm.FailDeadline:
-		e.Text, e.timedOut = cmp.Or(f.Text, "deadline passed"), true
+		e.Text, e.timedOut = cmp.Or(f.Text, deadlinePassed), true
 	case sm.FailLost:
 		e.Text = "no answer to a request that must not be repeated; check whether it took effect before you retry"
 	case sm.FailNone:
 		e.Text = "failed without saying why"
 	case sm.FailRejected:
 		if e.Cause == ports.CauseUnimplemented {
-			e.Code, e.Text = ErrUnsupported, "the server is too old for this"
+			e.Code, e.Text = ErrUnsupported, "the server is too old for this; upgrade it"
 		}
 	case sm.FailUnsupported:
 		if e.Fault == ports.FaultServerIsBusy {
@@ -128,7 +128,7 @@ func (e *Error) setContextError(ctx context.Context) {
 	e.Err = context.Cause(ctx)
 	e.Code, e.Text = ErrCancelled, "context cancelled"
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		e.Code, e.Text, e.timedOut = ErrUnavailable, "deadline passed", true
+		e.Code, e.Text, e.timedOut = ErrUnavailable, deadlineText(ctx), true
 	}
 }
 

@@ -78,7 +78,8 @@ func rejectionCases() []rejectionCase {
 		},
 		{
 			"raw data", abortFailure("Error(Txn(Error(Mvcc(Error(Codec(KeyPadding))))))"), ErrRejected,
-			0, 0, "rejected: the range holds data that no transaction wrote, as raw keys",
+			0, 0, "rejected: the range holds data that no transaction wrote, as raw keys; " +
+				"keep raw and transactional keys apart",
 		},
 		{
 			"flashback", region(ports.FaultFlashbackInProgress, "region 4 is in the flashback progress with start_ts 40"),

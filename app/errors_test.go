@@ -65,8 +65,12 @@ func TestErrorTextsShowTheirFields(t *testing.T) {
 			&Error{Code: ErrRejected, Op: "raw put", Outcome: NotApplied, Text: "ttl is not enabled"},
 		},
 		{
-			"tikvx: commit: internal error: failed without saying why",
+			"tikvx: commit: internal error: failed without saying why; report this as a bug of tikvx",
 			opError(t.Context(), "commit", Aborted, nil, &sm.Failure{}),
+		},
+		{
+			"tikvx: get: protocol violation: no value; check the servers' versions, and report this error",
+			newError("get", ErrProtocol, "", "no value"),
 		},
 		{"tikvx: scan: invalid code", &Error{Op: "scan", Outcome: Aborted}},
 		{"tikvx: commit: transaction has ended; outcome unknown", &Error{Code: ErrFinished, Op: "commit"}},

@@ -106,7 +106,7 @@ func (r *Raw) Get(ctx context.Context, key []byte) (_ []byte, err error) {
 	o.Machine.InitGet(key, r.settings.options, r.client.deadline(ctx))
 	runErr := o.Run(ctx)
 	value, found := o.Machine.Value()
-	err = readError(ctx, op, runErr, o.Machine.Failure(), found)
+	err = r.readError(ctx, op, runErr, o.Machine.Failure(), found)
 	o.Release()
 	if err != nil {
 		return nil, err
@@ -129,7 +129,7 @@ func (r *Raw) TTL(ctx context.Context, key []byte) (_ time.Duration, err error) 
 	o.Machine.InitTTL(key, r.settings.options, r.client.deadline(ctx))
 	runErr := o.Run(ctx)
 	seconds, found := o.Machine.TTL()
-	err = readError(ctx, op, runErr, o.Machine.Failure(), found)
+	err = r.readError(ctx, op, runErr, o.Machine.Failure(), found)
 	o.Release()
 	if err != nil {
 		return 0, err
@@ -242,7 +242,7 @@ func (r *Raw) swap(
 	o := poolsOf(r.client).rawKeyOps.Op()
 	o.Machine.InitSwap(key, s, r.settings.options, r.client.deadline(ctx))
 	runErr := o.Run(ctx)
-	err = pointError(ctx, op, runErr, &o.Machine)
+	err = r.pointError(ctx, op, runErr, &o.Machine)
 	result := Swap{Swapped: o.Machine.Swapped()}
 	if value, found := o.Machine.Value(); found {
 		result.Previous = nonNil(value)
@@ -281,7 +281,7 @@ func (r *Raw) checkTTLEnabled(ctx context.Context, op string, key []byte) error 
 			}
 		}
 		if runErr != nil || f.Failed() {
-			return opError(ctx, op, NotApplied, runErr, &f)
+			return r.client.callError(ctx, op, NotApplied, runErr, &f)
 		}
 		c.ttlEnabled.Store(true)
 		return nil
@@ -352,27 +352,27 @@ func (r *Raw) admitWrite(ctx context.Context, op string, needs ports.Features) e
 // writePoint runs an initialized single-key write, and returns the operation to its pool.
 func writePoint(ctx context.Context, op string, o *drive.Op[raw.Point]) error {
 	runErr := o.Run(ctx)
-	err := pointError(ctx, op, runErr, &o.Machine)
+	err := r.pointError(ctx, op, runErr, &o.Machine)
 	o.Release()
 	return err
 }
 
-func pointError(ctx context.Context, op string, runErr error, m *raw.Point) error {
+func (r *Raw) pointError(ctx context.Context, op string, runErr error, m *raw.Point) error {
 	f := m.Failure()
 	switch {
 	case runErr != nil:
-		return opError(ctx, op, Unknown, runErr, f)
+		return r.client.callError(ctx, op, Unknown, runErr, f)
 	case f.Failed():
-		return opError(ctx, op, rawOutcome(m.Outcome()), nil, f)
+		return r.client.callError(ctx, op, rawOutcome(m.Outcome()), nil, f)
 	}
 	return nil
 }
 
 // readError returns the error of a single-key read: its failure, ErrNotFound, or nil.
-func readError(ctx context.Context, op string, runErr error, f *sm.Failure, found bool) error {
+func (r *Raw) readError(ctx context.Context, op string, runErr error, f *sm.Failure, found bool) error {
 	switch {
 	case runErr != nil || f.Failed():
-		return opError(ctx, op, NotApplied, runErr, f)
+		return r.client.callError(ctx, op, NotApplied, runErr, f)
 	case !found:
 		return ErrNotFound
 	}

@@ -25,7 +25,7 @@ func (r *Raw) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err error) 
 	runErr := o.Run(ctx)
 	var pairs Pairs
 	if f := o.Machine.Failure(); runErr != nil || f.Failed() {
-		err = opError(ctx, op, NotApplied, runErr, f)
+		err = r.client.callError(ctx, op, NotApplied, runErr, f)
 	} else {
 		pairs = pairsOf(o.Machine.Pairs())
 	}
@@ -59,7 +59,7 @@ func (r *Raw) BatchPut(ctx context.Context, pairs []KV) (err error) {
 	}
 	o := poolsOf(r.client).rawBatches.Op()
 	o.Machine.InitPut(sorted, r.settings.options, r.client.deadline(ctx))
-	return writeBatch(ctx, op, o, func(i int) []byte { return sorted[i].Key })
+	return r.writeBatch(ctx, op, o, func(i int) []byte { return sorted[i].Key })
 }
 
 // BatchDelete removes many keys, which need not exist. It is not atomic; see [Raw.BatchPut].
@@ -75,18 +75,18 @@ func (r *Raw) BatchDelete(ctx context.Context, keys [][]byte) (err error) {
 	}
 	o := poolsOf(r.client).rawBatches.Op()
 	o.Machine.InitDelete(sorted, r.settings.options, r.client.deadline(ctx))
-	return writeBatch(ctx, op, o, func(i int) []byte { return sorted[i] })
+	return r.writeBatch(ctx, op, o, func(i int) []byte { return sorted[i] })
 }
 
 // writeBatch runs an initialized batch write, and returns the operation to its pool. key returns the i-th key.
-func writeBatch(ctx context.Context, op string, o *drive.Op[raw.Batch], key func(int) []byte) error {
+func (r *Raw) writeBatch(ctx context.Context, op string, o *drive.Op[raw.Batch], key func(int) []byte) error {
 	runErr := o.Run(ctx)
 	var err error
 	switch f := o.Machine.Failure(); {
 	case runErr != nil:
-		err = opError(ctx, op, Unknown, runErr, f)
+		err = r.client.callError(ctx, op, Unknown, runErr, f)
 	case f.Failed():
-		e := opError(ctx, op, rawOutcome(o.Machine.Outcome()), nil, f)
+		e := r.client.callError(ctx, op, rawOutcome(o.Machine.Outcome()), nil, f)
 		for i, outcome := range o.Machine.Outcomes() {
 			e.Keys = append(e.Keys, KeyOutcome{Key: bytes.Clone(key(i)), Outcome: rawOutcome(outcome)})
 		}

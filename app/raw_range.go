@@ -145,7 +145,7 @@ func (r *Raw) Checksum(ctx context.Context, rng KeyRange) (_ Checksum, err error
 	sum, failure := o.Machine.Checksum(), *o.Machine.Failure()
 	o.Release()
 	if runErr = closedIfCancelled(ctx, runErr, &failure); runErr != nil || failure.Failed() {
-		return Checksum{}, opError(ctx, op, NotApplied, runErr, &failure)
+		return Checksum{}, r.client.callError(ctx, op, NotApplied, runErr, &failure)
 	}
 	return Checksum(sum), nil
 }
@@ -180,7 +180,7 @@ func (r *Raw) Coprocessor(
 				if runErr == nil && !ran {
 					outcome = rawOutcome(o.Machine.Outcome())
 				}
-				err = opError(ctx, op, outcome, runErr, f)
+				err = r.client.callError(ctx, op, outcome, runErr, f)
 			}
 			ran = true
 			response := o.Machine.Answer()
@@ -236,7 +236,7 @@ func (r *Raw) page(ctx context.Context, s *scan, limit int) ([]ports.KV, error) 
 	var pairs []ports.KV
 	var err error
 	if f := o.Machine.Failure(); runErr != nil || f.Failed() {
-		err = opError(ctx, s.op, NotApplied, runErr, f)
+		err = r.client.callError(ctx, s.op, NotApplied, runErr, f)
 	} else {
 		pairs = o.Machine.Pairs()
 		s.pageBuf = pairs
@@ -352,9 +352,9 @@ func (r *Raw) deleteRange(ctx context.Context, op string, rng ports.KeyRange) (r
 	runErr := o.Run(ctx)
 	rest = o.Machine.Rest()
 	if f := o.Machine.Failure(); runErr != nil {
-		err = opError(ctx, op, Unknown, runErr, f)
+		err = r.client.callError(ctx, op, Unknown, runErr, f)
 	} else if f.Failed() {
-		err = opError(ctx, op, rawOutcome(o.Machine.Outcome()), nil, f)
+		err = r.client.callError(ctx, op, rawOutcome(o.Machine.Outcome()), nil, f)
 	}
 	o.Release()
 	return rest, err

@@ -277,7 +277,7 @@ func (s *Snapshot) readBatch(
 	runErr := o.Run(ctx)
 	var err error
 	if f := o.Machine.Failure(); runErr != nil || f.Failed() {
-		err = opError(ctx, op, NotApplied, runErr, f)
+		err = s.client.callError(ctx, op, NotApplied, runErr, f)
 	} else {
 		s.recordBatch(sorted, o.Machine.Pairs())
 		consume(o.Machine.Pairs(), o.Machine.CommitTS())
@@ -328,7 +328,7 @@ func (s *Snapshot) page(ctx context.Context, sc *scan, limit int) ([]ports.KV, e
 	var pairs []ports.KV
 	var err error
 	if f := o.Machine.Failure(); runErr != nil || f.Failed() {
-		err = opError(ctx, sc.op, NotApplied, runErr, f)
+		err = s.client.callError(ctx, sc.op, NotApplied, runErr, f)
 	} else {
 		pairs = o.Machine.Pairs()
 		sc.pageBuf = pairs

@@ -161,7 +161,7 @@ func (s *Snapshot) getVersion(ctx context.Context, op string, key []byte, withTS
 	v := Version{Value: value, TS: o.Machine.CommitTS()}
 	var err error
 	if f := o.Machine.Failure(); runErr != nil || f.Failed() {
-		err = opError(ctx, op, NotApplied, runErr, f)
+		err = s.client.callError(ctx, op, NotApplied, runErr, f)
 	} else if !found {
 		err = ErrNotFound
 	}

@@ -222,7 +222,7 @@ func (t *Txn) runCommit(
 	if outcome == Committed {
 		return mode, nil
 	}
-	e := opError(ctx, op, outcome, runErr, &o.Failure)
+	e := c.callError(ctx, op, outcome, runErr, &o.Failure)
 	e.StartTS, e.primary, e.keyspace = t.startTS, primary, t.snapshot.client.keyspaceName()
 	e.Range = changedRange
 	if changedKey != nil {

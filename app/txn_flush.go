@@ -391,7 +391,7 @@ func (p *flusher) waitError(ctx context.Context, op string) *Error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.withRegionError(opError(ctx, op, NotApplied, nil, &f))
+	return p.withRegionError(p.txn.snapshot.client.callError(ctx, op, NotApplied, nil, &f))
 }
 
 // flushRegionError is the last region error of a flush, not counting errors that only redirect the request.

@@ -171,7 +171,7 @@ func (c *Client) queryOutcome(ctx context.Context, q outcomeQuery) (Commit, erro
 	o.Release()
 	switch {
 	case runErr != nil || failure.Failed():
-		return Commit{}, opError(ctx, op, Unknown, runErr, &failure)
+		return Commit{}, c.callError(ctx, op, Unknown, runErr, &failure)
 	case commitTS == 0:
 		return Commit{}, newError(op, ErrTxnAborted, "", "")
 	}

@@ -272,7 +272,7 @@ func (p *flusher) bufferBatchGet(ctx context.Context, op string, keys [][]byte) 
 	failure, pairs := *o.Machine.Failure(), o.Machine.Pairs()
 	o.Release()
 	if runErr != nil || failure.Failed() {
-		return nil, opError(ctx, op, NotApplied, runErr, &failure)
+		return nil, p.txn.snapshot.client.callError(ctx, op, NotApplied, runErr, &failure)
 	}
 	return pairs, nil
 }

@@ -199,7 +199,7 @@ func (t *Txn) validateReads(
 		t.reads.succeeded(&o)
 		return nil
 	}
-	e := t.attribute(opError(ctx, op, Aborted, runErr, &o.Failure), &o.Failure)
+	e := t.attribute(t.snapshot.client.callError(ctx, op, Aborted, runErr, &o.Failure), &o.Failure)
 	if key, rng := changedRead(&operation.Machine); key != nil || rng != nil {
 		e.Key, e.Range = key, rng
 	}

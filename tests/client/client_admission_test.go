@@ -277,7 +277,9 @@ func TestCallDoesNotWaitForAHookBeyondItsDeadline(t *testing.T) {
 			began := time.Now()
 			err := raw.Put(ctx, b("k"), b("v"))
 			require.InDelta(t, []time.Duration{time.Second, app.DefaultTimeout}[i], time.Since(began), 1e6)
-			require.EqualError(t, err, "tikvx: raw put: unavailable: deadline passed; waited for a hook to admit a request")
+			advice := []string{"", " (the default timeout is 40s; set WithDefaultTimeout or a context deadline)"}[i]
+			require.EqualError(t, err,
+				"tikvx: raw put: unavailable: deadline passed"+advice+"; waited for a hook to admit a request")
 			require.Equal(t, app.NotApplied, app.OutcomeOf(err))
 		}
 		time.Sleep(2 * time.Minute)

@@ -190,7 +190,8 @@ func TestFailedValidationNamesTheRead(t *testing.T) {
 			commitPairs(w, db, "secret", value)
 			_, err := tx.Commit(ctx)
 			require.ErrorAs(w, err, &e)
-			require.EqualError(w, err, "tikvx: commit: write conflict: a read has changed")
+			require.EqualError(w, err,
+				"tikvx: commit: write conflict: another transaction has changed what this one read; retry the transaction")
 			require.True(w, tikvx.Retryable(err))
 			return e
 		}

@@ -14,8 +14,8 @@ var argumentNames = map[string]string{
 	"WithTLS": "Security", "WithKeyspace": "keyspace",
 }
 
-// tikvxAdvice matches the end of a text that refers to a call or an option of tikvx.
-var tikvxAdvice = regexp.MustCompile(`[;:] see [A-Z].*`)
+// tikvxAdvice matches the part of a text that refers to a call or an option of tikvx.
+var tikvxAdvice = regexp.MustCompile(`[;:] see [A-Z].*|; set WithDefaultTimeout[^)]*`)
 
 // keyspaceAdvice replaces tikvx's option for API v2 with client-go's.
 var keyspaceAdvice = strings.NewReplacer("WithKeyspace", "WithAPIVersion(V2)")
