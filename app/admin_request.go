@@ -145,7 +145,7 @@ func rejectionError(op string, r *ports.AdminRequest, why ports.AdminRefusal) *E
 // rejectionTexts holds the error text for each of PD's rejections.
 var rejectionTexts = [...]string{
 	ports.AdminRefusedOther:      "PD refused; check PD's log, and retry",
-	ports.AdminRefusedArgument:   "a name or TTL is invalid for PD",
+	ports.AdminRefusedArgument:   "a name or TTL is invalid for PD; check both arguments",
 	ports.AdminRefusedReserved:   "the name belongs to PD; choose another name",
 	ports.AdminRefusedDecreasing: "the safe point is already greater, and cannot decrease; pass a later timestamp",
 	ports.AdminRefusedBeyondTxn: "the GC safe point would pass the txn safe point; " +
@@ -284,9 +284,9 @@ func (a *Admin) sendToStores(
 	if runErr == nil && !failure.Failed() {
 		return nil
 	}
-	e := a.callError(ctx, op, outcome, runErr, &failure)
+	e := opError(ctx, op, outcome, runErr, &failure)
 	if e.Code == ErrUnavailable && runErr == nil {
-		e.Text = "not all stores have answered"
+		e.Text = "not all stores have answered; repeat the call when all are up"
 	}
 	return e
 }

@@ -64,7 +64,7 @@ func (h *history) add(source string, l *record.Line) error {
 		h.share = min(h.share, record.Share(l.Numbers[2]))
 		cluster := l.Numbers[1]
 		if h.cluster != 0 && cluster != 0 && cluster != h.cluster {
-			return &FormatError{source, "the record of another cluster"}
+			return &FormatError{source, "the record of another cluster; audit each cluster by itself"}
 		}
 		h.cluster = cmp.Or(h.cluster, cluster)
 	case record.Read:

@@ -160,7 +160,8 @@ func (p *pass) onLine(n int, zeros bool) error {
 	}
 	switch {
 	case l.Kind == record.Opened && l.Numbers[0] != record.Version:
-		return &FormatError{p.Name, fmt.Sprintf("a record of format %d, which this version does not know", l.Numbers[0])}
+		return &FormatError{p.Name, fmt.Sprintf("a record of format %d, which this version does not know; "+
+			"upgrade tikvx", l.Numbers[0])}
 	case l.Kind != record.Opened && !p.begun && !p.damaged:
 		return &FormatError{p.Name, fmt.Sprintf("no record of a client begins before line %d", n)}
 	}

@@ -16,7 +16,7 @@ func (f feedStream) More(_ ports.Instant, tok ports.Tok, sink ports.Sink) { f.Fe
 func (o *operation) openFeed(e *sm.Effect) {
 	feeder, ok := o.driver.cfg.Network.(ports.Feeder)
 	if !ok {
-		cause := ports.Cause{Kind: ports.CauseUnimplemented, Text: "the network has no change feeds"}
+		cause := ports.Cause{Kind: ports.CauseUnimplemented, Text: "the network has no change feeds; use a client from Open"}
 		o.Post(ports.Event{Kind: ports.EventUnsent, Tok: e.Tok, Cause: cause})
 		return
 	}

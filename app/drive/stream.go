@@ -49,7 +49,7 @@ func (o *operation) openStream(e *sm.Effect) {
 	}
 	streamer, ok := o.driver.cfg.Network.(ports.Streamer)
 	if !ok {
-		cause := ports.Cause{Kind: ports.CauseUnimplemented, Text: "the network has no streams"}
+		cause := ports.Cause{Kind: ports.CauseUnimplemented, Text: "the network has no streams; use a client from Open"}
 		o.Post(ports.Event{Kind: ports.EventUnsent, Tok: e.Tok, Cause: cause})
 		return
 	}

@@ -80,7 +80,7 @@ func (s Space) parse(key []byte, targets ...any) error {
 
 func (s Space) decode(key []byte, targets []any) error {
 	if s.prefix == "" || len(key) < len(s.prefix) || string(key[:len(s.prefix)]) != s.prefix {
-		return fmt.Errorf("%w: it is not in the space", ErrFormat)
+		return fmt.Errorf("%w: it is not in the space; parse it with the space that made it", ErrFormat)
 	}
 	rest := key[len(s.prefix):]
 	for i, target := range targets {
@@ -94,7 +94,7 @@ func (s Space) decode(key []byte, targets []any) error {
 		rest = after
 	}
 	if len(rest) > 0 {
-		return fmt.Errorf("%w: it continues after element %d", ErrFormat, len(targets))
+		return fmt.Errorf("%w: it continues after element %d; parse it with the space that made it", ErrFormat, len(targets))
 	}
 	return nil
 }

@@ -74,7 +74,10 @@ func (w *committerWait) endRound(o *Options, now ports.Instant, r *lock.Result) 
 			break
 		}
 	}
-	return sm.Failure{Code: sm.FailConflict, KeyError: e, Wait: r.By, Text: "a key that was read is being changed"}
+	return sm.Failure{
+		Code: sm.FailConflict, KeyError: e, Wait: r.By,
+		Text: "a key that was read is being changed by another transaction; retry this one",
+	}
 }
 
 func (w *committerWait) fingerprint(h *sm.Hash) {

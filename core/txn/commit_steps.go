@@ -285,7 +285,8 @@ func (c *Commit) awaitTimestamp(env *sm.Env, now ports.Instant, current, target 
 		c.abort(env, now, sm.Failure{
 			Code: sm.FailDeadline,
 			Text: "the deadline comes before PD can reach the required commit timestamp; " +
-				"allow more time", Wait: sm.Wait{PD: sm.WaitLater},
+				"allow more time",
+			Wait: sm.Wait{PD: sm.WaitLater},
 		}, out)
 		return
 	}

@@ -70,7 +70,7 @@ const LockWait = 900 * time.Millisecond
 const deadlockCheckInterval = 100 * time.Millisecond
 
 // keyInUse is the failure text of a call with Brief that has stopped waiting.
-const keyInUse = "another transaction holds a key that the commit needs"
+const keyInUse = "another transaction holds a key that the commit needs; retry this transaction"
 
 // onWorker handles the state of a worker's request, or of its lock resolution.
 func (a *Acquire) onWorker(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {

@@ -70,7 +70,8 @@ func ParseHeader(o Object) (*Header, error) {
 		return nil, errors.New("the version of the dump is not a positive number")
 	}
 	if h.Version > Version {
-		return nil, fmt.Errorf("the dump has version %d, and this release reads up to version %d", h.Version, Version)
+		return nil, fmt.Errorf("the dump has version %d, and this release reads up to version %d; "+
+			"upgrade tikvx", h.Version, Version)
 	}
 	var kind string
 	if json.Unmarshal(o["keys"], &kind) != nil || kind != KindName(true) && kind != KindName(false) {

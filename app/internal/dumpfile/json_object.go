@@ -94,7 +94,7 @@ func (r *objectReader) readMembers() (Object, error) {
 		case err != nil || !r.accept(':'):
 			return nil, errNoObject
 		case o[string(name)] != nil:
-			return nil, errors.New("a member occurs twice")
+			return nil, errors.New("a member occurs twice in the JSON object; remove one")
 		case len(o) == maxMembers:
 			return nil, fmt.Errorf("the object has more than %d members", maxMembers)
 		case holdsBytes(string(name)):

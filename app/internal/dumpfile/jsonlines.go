@@ -140,7 +140,7 @@ func (s *jsonSource) readOther() (p Pair, _ error) {
 	case o[HeaderMember] != nil:
 		err = errors.New("a dump begins within the input; load each dump by itself")
 	case o[TrailerMember] != nil && s.header == nil:
-		err = errors.New("the last line of a dump whose first line is missing")
+		err = errors.New("this is the last line of a dump whose first line is missing; load the whole dump")
 	case o[TrailerMember] != nil && s.sum == nil:
 		return Pair{}, s.checkEnd()
 	case o[TrailerMember] != nil:
