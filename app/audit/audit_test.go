@@ -203,8 +203,8 @@ func TestWrongFilesAreRejected(t *testing.T) {
 	for text, want := range map[string]string{
 		"{}":                               "x: no record of a client",
 		strings.Repeat("long", 1<<20):      "x: no record of a client",
-		"\n" + string(newer.Append(nil)):   "x: a record of format 2, which this version does not know",
-		"\n" + string(cluster.Append(nil)): "x: the record of another cluster",
+		"\n" + string(newer.Append(nil)):   "x: a record of format 2, which this version does not know; upgrade tikvx",
+		"\n" + string(cluster.Append(nil)): "x: the record of another cluster; audit each cluster by itself",
 	} {
 		_, err := audit.Check([]audit.Source{script(t, twoCommits+"end"), source("x", text)}, record.All)
 		require.EqualError(t, err, want)

@@ -234,7 +234,7 @@ func TestDefectIsReportedWithLineAndCause(t *testing.T) {
 		{lines[0] + lines[1][:9], "line 2: the dump is incomplete"},
 		{lines[0] + lines[1] + lines[3], "line 3: the dump is damaged or was edited: it has 1 keys"},
 		{lines[0] + lines[2] + lines[1] + lines[3], "line 3: the dump is damaged or was edited: the keys are not in"},
-		{lines[1] + lines[2] + lines[3], "line 3: the last line of a dump whose first line is missing"},
+		{lines[1] + lines[2] + lines[3], "line 3: this is the last line of a dump whose first line is missing"},
 		{whole + whole, "line 5: text follows the last line"},
 		{row + whole, "line 2: a dump begins within the input"},
 		{edited(`"2"`, `"3"`), "line 4: the dump is damaged or was edited: the checksum does not match"},
