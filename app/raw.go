@@ -156,7 +156,7 @@ func (r *Raw) Put(ctx context.Context, key, value []byte, opts ...PutOption) (er
 	}
 	o := poolsOf(r.client).rawKeyOps.Op()
 	o.Machine.InitPut(key, value, seconds, r.settings.options, r.client.deadline(ctx))
-	return r.writePoint(ctx, op, o)
+	return writePoint(ctx, r, op, o)
 }
 
 // Delete removes a key. It succeeds if the key does not exist.
@@ -171,7 +171,7 @@ func (r *Raw) Delete(ctx context.Context, key []byte) (err error) {
 	}
 	o := poolsOf(r.client).rawKeyOps.Op()
 	o.Machine.InitDelete(key, r.settings.options, r.client.deadline(ctx))
-	return r.writePoint(ctx, op, o)
+	return writePoint(ctx, r, op, o)
 }
 
 // ColumnFamily selects the column family of a raw view, and can crash TiKV: raw writes of some keys to "write" or
@@ -242,7 +242,7 @@ func (r *Raw) swap(
 	o := poolsOf(r.client).rawKeyOps.Op()
 	o.Machine.InitSwap(key, s, r.settings.options, r.client.deadline(ctx))
 	runErr := o.Run(ctx)
-	err = r.pointError(ctx, op, runErr, &o.Machine)
+	err = pointError(ctx, r, op, runErr, &o.Machine)
 	result := Swap{Swapped: o.Machine.Swapped()}
 	if value, found := o.Machine.Value(); found {
 		result.Previous = nonNil(value)
@@ -350,14 +350,14 @@ func (r *Raw) admitWrite(ctx context.Context, op string, needs ports.Features) e
 }
 
 // writePoint runs an initialized single-key write, and returns the operation to its pool.
-func (r *Raw) writePoint(ctx context.Context, op string, o *drive.Op[raw.Point]) error {
+func writePoint(ctx context.Context, r *Raw, op string, o *drive.Op[raw.Point]) error {
 	runErr := o.Run(ctx)
-	err := r.pointError(ctx, op, runErr, &o.Machine)
+	err := pointError(ctx, r, op, runErr, &o.Machine)
 	o.Release()
 	return err
 }
 
-func (r *Raw) pointError(ctx context.Context, op string, runErr error, m *raw.Point) error {
+func pointError(ctx context.Context, r *Raw, op string, runErr error, m *raw.Point) error {
 	f := m.Failure()
 	switch {
 	case runErr != nil:

@@ -59,7 +59,7 @@ func (r *Raw) BatchPut(ctx context.Context, pairs []KV) (err error) {
 	}
 	o := poolsOf(r.client).rawBatches.Op()
 	o.Machine.InitPut(sorted, r.settings.options, r.client.deadline(ctx))
-	return r.writeBatch(ctx, op, o, func(i int) []byte { return sorted[i].Key })
+	return writeBatch(ctx, r, op, o, func(i int) []byte { return sorted[i].Key })
 }
 
 // BatchDelete removes many keys, which need not exist. It is not atomic; see [Raw.BatchPut].
@@ -75,11 +75,11 @@ func (r *Raw) BatchDelete(ctx context.Context, keys [][]byte) (err error) {
 	}
 	o := poolsOf(r.client).rawBatches.Op()
 	o.Machine.InitDelete(sorted, r.settings.options, r.client.deadline(ctx))
-	return r.writeBatch(ctx, op, o, func(i int) []byte { return sorted[i] })
+	return writeBatch(ctx, r, op, o, func(i int) []byte { return sorted[i] })
 }
 
 // writeBatch runs an initialized batch write, and returns the operation to its pool. key returns the i-th key.
-func (r *Raw) writeBatch(ctx context.Context, op string, o *drive.Op[raw.Batch], key func(int) []byte) error {
+func writeBatch(ctx context.Context, r *Raw, op string, o *drive.Op[raw.Batch], key func(int) []byte) error {
 	runErr := o.Run(ctx)
 	var err error
 	switch f := o.Machine.Failure(); {
