@@ -221,9 +221,9 @@ func (c *Client) useKeyKind(op string, kind keyKind) error {
 		return nil
 	}
 	if kind == rawKeys {
-		return misuse(op, "client", "it serves transactional keys; open a second client for raw keys")
+		return misuse(op, "client", "it serves transactional keys; raw keys need keyspaces or a cluster of their own")
 	}
-	return misuse(op, "client", "it serves raw keys; open a second client for transactional keys")
+	return misuse(op, "client", "it serves raw keys; transactional keys need keyspaces or a cluster of their own")
 }
 
 func (c *Client) deadline(ctx context.Context) ports.Instant {

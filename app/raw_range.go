@@ -80,7 +80,7 @@ func (r *Raw) DeleteRange(ctx context.Context, start, end []byte) (err error) {
 	switch {
 	case r.settings.options.ForCAS:
 		return misuse(op, "view",
-			"a range cannot be deleted in atomic mode; delete its keys one by one, or use a view that is not atomic")
+			"a range cannot be deleted in atomic mode; delete its keys one by one")
 	case len(end) > 0 && bytes.Compare(start, end) > 0:
 		return misuse(op, "range", "end before start")
 	case rng.Empty():
