@@ -1163,6 +1163,21 @@ func Shared() LockOption { return app.Shared() }
 // stays readable until [app.Hold.Release] is called or the client is closed.
 type Snapshot = app.Snapshot
 
+// Reader has the reads that [Txn] and [Snapshot] share. A function that takes a Reader
+// works inside both [app.Client.Update] and [app.Client.View]. In a transaction, it also
+// sees that transaction's own writes.
+//
+// [app.Reader] is declared as:
+//
+//	type Reader interface {
+//		Get(ctx context.Context, key []byte) ([]byte, error)
+//		BatchGet(ctx context.Context, keys [][]byte) (Pairs, error)
+//		Exists(ctx context.Context, key []byte) (bool, error)
+//		Scan(ctx context.Context, opts ...ScanOption) iter.Seq2[KV, error]
+//		Iterator(ctx context.Context, opts ...ScanOption) *Iterator
+//	}
+type Reader = app.Reader
+
 // Hold is a GC barrier that keeps a snapshot readable: garbage collection cannot pass the
 // snapshot's timestamp. Safe for concurrent use.
 //

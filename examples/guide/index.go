@@ -32,8 +32,8 @@ func setEmail(ctx context.Context, db *tikvx.Client, id, email string) error {
 }
 
 // userByEmail returns the ID of the user who has the address, or ErrNotFound.
-func userByEmail(ctx context.Context, s *tikvx.Snapshot, email string) (string, error) {
-	id, err := s.Get(ctx, emails.Key(email))
+func userByEmail(ctx context.Context, r tikvx.Reader, email string) (string, error) {
+	id, err := r.Get(ctx, emails.Key(email))
 	return string(id), err
 }
 

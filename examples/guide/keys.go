@@ -11,8 +11,8 @@ import (
 var orders = tuple.Of2[string, uint64](tuple.New("shop").Sub("order"))
 
 // latestOrders returns a customer's last n orders, newest first.
-func latestOrders(ctx context.Context, s *tikvx.Snapshot, customer string, n int) (latest []string, err error) {
-	for kv, err := range s.Scan(ctx, tikvx.Within(orders.With(customer).Range()), tikvx.Reverse(), tikvx.Limit(n)) {
+func latestOrders(ctx context.Context, r tikvx.Reader, customer string, n int) (latest []string, err error) {
+	for kv, err := range r.Scan(ctx, tikvx.Within(orders.With(customer).Range()), tikvx.Reverse(), tikvx.Limit(n)) {
 		if err != nil {
 			return nil, err
 		}
@@ -23,9 +23,9 @@ func latestOrders(ctx context.Context, s *tikvx.Snapshot, customer string, n int
 
 // page returns up to n pairs after the cursor, and the cursor of the next page. The cursor is nil before the first
 // page and after the last. n must be positive.
-func page(ctx context.Context, s *tikvx.Snapshot, r tikvx.KeyRange, cursor []byte, n int) ([]tikvx.KV, []byte, error) {
+func page(ctx context.Context, r tikvx.Reader, keys tikvx.KeyRange, cursor []byte, n int) ([]tikvx.KV, []byte, error) {
 	var pairs []tikvx.KV
-	for kv, err := range s.Scan(ctx, tikvx.Within(r), tikvx.After(cursor), tikvx.Limit(n+1)) {
+	for kv, err := range r.Scan(ctx, tikvx.Within(keys), tikvx.After(cursor), tikvx.Limit(n+1)) {
 		if err != nil {
 			return nil, nil, err
 		}

@@ -50,8 +50,8 @@ func deleteIndexEntry(ctx context.Context, tx *tikvx.Txn, key []byte) error {
 
 // peopleIn returns up to n people of a city in the order of their names, and the cursor of the next page. The cursor
 // is nil before the first page and after the last. n must be positive.
-func peopleIn(ctx context.Context, s *tikvx.Snapshot, city string, cursor []byte, n int) ([]person, []byte, error) {
-	entries, next, err := page(ctx, s, byCity.With(city).Range(), cursor, n)
+func peopleIn(ctx context.Context, r tikvx.Reader, city string, cursor []byte, n int) ([]person, []byte, error) {
+	entries, next, err := page(ctx, r, byCity.With(city).Range(), cursor, n)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -59,7 +59,7 @@ func peopleIn(ctx context.Context, s *tikvx.Snapshot, city string, cursor []byte
 	for _, entry := range entries {
 		keys = append(keys, entry.Value)
 	}
-	records, err := s.BatchGet(ctx, keys)
+	records, err := r.BatchGet(ctx, keys)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -9,7 +9,6 @@ package jobqueue
 import (
 	"context"
 	"errors"
-	"iter"
 
 	"github.com/tikvx/tikvx"
 )
@@ -92,14 +91,8 @@ func assign(tx *tikvx.Txn, worker string, job Job) error {
 	return errors.Join(tx.Delete([]byte(pendingPrefix+job.ID)), tx.Put([]byte(claimPrefix+worker), []byte(job.ID)))
 }
 
-// reader is a transaction or a snapshot.
-type reader interface {
-	Get(ctx context.Context, key []byte) ([]byte, error)
-	Scan(ctx context.Context, opts ...tikvx.ScanOption) iter.Seq2[tikvx.KV, error]
-}
-
 // claimedJob returns the job that a worker has claimed, if any.
-func claimedJob(ctx context.Context, r reader, worker string) (Job, bool, error) {
+func claimedJob(ctx context.Context, r tikvx.Reader, worker string) (Job, bool, error) {
 	id, err := r.Get(ctx, []byte(claimPrefix+worker))
 	if errors.Is(err, tikvx.ErrNotFound) {
 		return Job{}, false, nil
@@ -111,7 +104,7 @@ func claimedJob(ctx context.Context, r reader, worker string) (Job, bool, error)
 }
 
 // firstPending returns the pending job with the smallest ID, if any.
-func firstPending(ctx context.Context, r reader) (Job, bool, error) {
+func firstPending(ctx context.Context, r tikvx.Reader) (Job, bool, error) {
 	for kv, err := range r.Scan(ctx, tikvx.Prefix([]byte(pendingPrefix)), tikvx.Limit(1)) {
 		if err != nil {
 			return Job{}, false, err
@@ -122,12 +115,12 @@ func firstPending(ctx context.Context, r reader) (Job, bool, error) {
 }
 
 // readJob reads a job by its ID. A missing job is an error.
-func readJob(ctx context.Context, r reader, id string) (Job, bool, error) {
+func readJob(ctx context.Context, r tikvx.Reader, id string) (Job, bool, error) {
 	payload, err := r.Get(ctx, []byte(jobPrefix+id))
 	return Job{ID: id, Payload: payload}, err == nil, err
 }
 
-func count(ctx context.Context, r reader, prefix string) (n int, err error) {
+func count(ctx context.Context, r tikvx.Reader, prefix string) (n int, err error) {
 	for _, err := range r.Scan(ctx, tikvx.Prefix([]byte(prefix))) {
 		if err != nil {
 			return 0, err

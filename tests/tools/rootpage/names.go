@@ -24,7 +24,7 @@ var subjects = []subject{
 	{"Pessimistic locks", `
 		Pessimistic DeferUniqueness Locked LockOption NoWait WaitUpTo ReturnValues CheckExistence OnlyIfExists Shared`},
 	{"Snapshots and replica reads", `
-		Snapshot Hold SnapshotOption ReadCommitted ReadCommittedChecked CacheReads StaleRead
+		Snapshot Reader Hold SnapshotOption ReadCommitted ReadCommittedChecked CacheReads StaleRead
 		ReadOption NotFillCache RequestSource ReplicaRead ReplicaPolicy Leader... PreferStores BusyThreshold
 		AttemptTimeout VotersOnly`},
 	{"Scans", `

@@ -1,0 +1,16 @@
+package app
+
+import (
+	"context"
+	"iter"
+)
+
+// Reader has the reads that [Txn] and [Snapshot] share. A function that takes a Reader works inside both
+// [Client.Update] and [Client.View]. In a transaction, it also sees that transaction's own writes.
+type Reader interface {
+	Get(ctx context.Context, key []byte) ([]byte, error)
+	BatchGet(ctx context.Context, keys [][]byte) (Pairs, error)
+	Exists(ctx context.Context, key []byte) (bool, error)
+	Scan(ctx context.Context, opts ...ScanOption) iter.Seq2[KV, error]
+	Iterator(ctx context.Context, opts ...ScanOption) *Iterator
+}
