@@ -1,11 +1,13 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/cmd/tikvx/internal/syntax"
@@ -14,12 +16,26 @@ import (
 // lacksFormat reports whether the command line leaves --key-format out.
 func (k *keyFlags) lacksFormat() bool { return k.cmd != nil && !k.cmd.Flags().Changed("key-format") }
 
-// warnOfTuple warns, once for each command, if no format is given and a key's bytes are the text of a tuple.
+// warnOfTuple warns, once for each command, if no format is given and a key's bytes are the text of a tuple. In a flag
+// such as --to, any text in parentheses counts, because bash turns "("event", 2)" into (event, 2).
 func (k *keyFlags) warnOfTuple(name string, key []byte) {
-	if k.tupleAsBytes == "" && k.lacksFormat() && syntax.IsTuple(key) {
-		k.tupleAsBytes = name
-		k.warn(name + " looks like a tuple, but is read as bytes; " + k.formatAdvice())
+	if k.tupleAsBytes != "" || !k.lacksFormat() {
+		return
 	}
+	advice := k.formatAdvice()
+	if !syntax.IsTuple(key) {
+		if !strings.HasPrefix(name, "--") || !isInParentheses(key) {
+			return
+		}
+		advice += "; a tuple's strings need quotes, which a shell may have removed"
+	}
+	k.tupleAsBytes = name
+	k.warn(name + " looks like a tuple, but is read as bytes; " + advice)
+}
+
+func isInParentheses(text []byte) bool {
+	text = bytes.TrimSpace(text)
+	return bytes.HasPrefix(text, []byte("(")) && bytes.HasSuffix(text, []byte(")"))
 }
 
 func (k *keyFlags) warn(text string) {

@@ -18,6 +18,7 @@ func TestTupleWithoutItsFormatCausesOneWarning(t *testing.T) {
 	for _, line := range []string{
 		`put (1) v`, `get (1)`, `del ("event",1)`, `dump --prefix ("event")`, `scan --to (2)`, `count --from (1) --to (2)`,
 		`split (1) (2)`, `delete-range --yes --prefix ("event")`, `delete-range --yes --from (1) --to (2)`,
+		`scan --to (event,2)`, `delete-range --yes --prefix (event)`, `delete-range --yes --from (a) --to (b)`,
 	} {
 		for format, warnings := range map[string]int{"": 1, " --key-format bytes": 0} {
 			status, _, stderr := call(t, strings.Fields(line+format+" --pd "+u.pd)...)
@@ -33,6 +34,7 @@ func TestTupleWithoutItsFormatChangesNoOtherKeys(t *testing.T) {
 	down, dir := porttest.Refusing(t), t.TempDir()
 	for _, bounds := range [][]string{
 		{"--to", `("event", 2)`}, {"--from", "(1)"}, {"--from", "(1)", "--to", "z"}, {"--from", "!", "--to", "()"},
+		{"--to", "(event, 2)"}, {"--from", " (event) "}, {"--to", "(“event”, 2)"},
 	} {
 		for _, command := range [][]string{
 			{"delete-range"}, {"delete-range", "--raw"}, {"delete-range", "--all-versions"}, {"destroy-range"},
@@ -54,6 +56,7 @@ func TestTupleWithoutItsFormatBeginsNoEmptyBackup(t *testing.T) {
 	const prefix = `("shop")`
 	f.expect("", "put", prefix, "v", "--key-format", "tuple")
 	f.expectBackup(statusUsage, "no backup was begun: .*--key-format tuple", "run", "--prefix", prefix, "--pd", f.pd)
+	f.expectBackup(statusUsage, "no backup was begun", "run", "--prefix", "(shop)", "--pd", f.pd)
 	require.NoDirExists(t, f.dir)
 
 	f.expect("", "put", prefix, "v", "--key-format", "bytes")

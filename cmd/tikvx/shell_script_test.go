@@ -112,6 +112,18 @@ func TestShellAcceptsQuotesAfterBracketsThatAreNoJSON(t *testing.T) {
 	}
 }
 
+func TestShellWarnsIfEscapesBreakJSON(t *testing.T) {
+	for word, warnings := range map[string]int{
+		`'{"title":"the \"big\" sale"}'`: 1, `'["a\nb"]'`: 1, `'{"dir":"C:\\x"}'`: 1, `'["it\'s \"a\""]'`: 1,
+		`'"a\tb"'`: 1, `'["\u0000"]'`: 1,
+		`'["the \\"big\\" sale"]'`: 0, `'["a\\nb"]'`: 0, `'["\u00e9"]'`: 0, `'["it\'s"]'`: 0, `'a\nb'`: 0, `"a\"b"`: 0,
+	} {
+		status, _, stderr := callWith(t, "put k "+word+"\ncommit", "shell")
+		require.Zero(t, status, stderr)
+		require.Equal(t, warnings, strings.Count(stderr, "no longer valid JSON"), "%s: %s", word, stderr)
+	}
+}
+
 func TestWordsOfShell(t *testing.T) {
 	for script, want := range map[string]string{
 		`put "a b" 'c "d"\n'`:              `a b	c "d"\n`,

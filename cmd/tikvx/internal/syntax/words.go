@@ -27,7 +27,7 @@ const SingleQuotedParen = `\050`
 // character is escaped too if it would otherwise pass for a tuple, or for a flag although it was quoted.
 //
 // Quotes that enclose only a part of a word may have been meant as data. They cause a warning, and an error if the word
-// begins like JSON.
+// begins like JSON. JSON that becomes invalid when its escapes are decoded also causes a warning.
 func SplitWords(line string) (words, warnings []string, err error) {
 	line = strings.TrimLeft(line, blanks)
 	if strings.HasPrefix(line, "#") {
@@ -44,9 +44,26 @@ func SplitWords(line string) (words, warnings []string, err error) {
 			warnings = append(warnings, fmt.Sprintf(
 				`word %d: the quotes inside it are dropped; quote the whole word, or write \" and \' to keep them`, len(words)))
 		}
+		if breaksJSON(line[len(flag) : len(line)-len(rest)]) {
+			warnings = append(warnings, fmt.Sprintf("word %d: the shell decodes its backslash escapes, "+
+				"so it is no longer valid JSON; double each backslash of the JSON", len(words)))
+		}
 		line = strings.TrimLeft(rest, blanks)
 	}
 	return words, warnings, nil
+}
+
+// breaksJSON reports whether a word is valid JSON in single quotes, but invalid once its escapes are decoded.
+func breaksJSON(typed string) bool {
+	if !strings.HasPrefix(typed, "'") || !strings.Contains(typed, `\`) {
+		return false
+	}
+	decoded, rest, err := cutQuoted(nil, typed)
+	if err != nil || rest != "" {
+		return false
+	}
+	meant := strings.ReplaceAll(typed[1:len(typed)-1], `\'`, "'")
+	return json.Valid([]byte(meant)) && !json.Valid(decoded)
 }
 
 var errBareJSON = errors.New(`the shell would drop its quotes; put JSON in single quotes, as in '{"limit":20}', ` +
