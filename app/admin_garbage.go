@@ -74,7 +74,7 @@ func (a *Admin) garbageOf(
 		read := func(i int) { versions[i], errs[i] = a.versions(ctx, "versions", batch[i], false) }
 		var others sync.WaitGroup
 		for i := 1; i < len(batch); i++ {
-			others.Go(a.client.driver.InOrder(func() { read(i) }))
+			a.client.driver.Go(&others, func() { read(i) })
 		}
 		read(0)
 		a.client.driver.AwaitTurn() // else the race detector misses that the read precedes a simulation's next turn

@@ -358,7 +358,7 @@ func (j *regionJob) run(ctx context.Context) error {
 			if j.settings.parallel == 1 {
 				j.results <- partResult{part: part, err: j.fn(ctx, part)}
 			} else {
-				go j.pager.admin.client.driver.InOrder(func() { j.call(ctx, part) })()
+				j.pager.admin.client.driver.Go(nil, func() { j.call(ctx, part) })
 			}
 		}
 		if len(j.running) == 0 {

@@ -61,7 +61,7 @@ func (r *runner) startFeeds(ctx context.Context, ranges []app.KeyRange, tasks *s
 	start := func(batches func(func(app.WatchBatch, error) bool)) {
 		f := &feed{results: make(chan feedResult), through: r.position}
 		feeds = append(feeds, f)
-		rangeread.Go(r.db, tasks, func() {
+		rangeread.AccessOf(r.db).Driver().Go(tasks, func() {
 			for batch, err := range batches {
 				select {
 				case f.results <- feedResult{batch, err}:

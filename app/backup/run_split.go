@@ -26,7 +26,7 @@ const (
 // begin with "r" stall one of these watches.
 func (r *runner) startSplitter(ctx context.Context, tasks *sync.WaitGroup) context.Context {
 	ctx, stalls := rawprefix.WithStalls(ctx)
-	rangeread.Go(r.db, tasks, func() {
+	rangeread.AccessOf(r.db).Driver().Go(tasks, func() {
 		var next time.Time
 		for {
 			select {

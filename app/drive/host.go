@@ -2,6 +2,7 @@ package drive
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/tikvx/tikvx/ports"
@@ -104,8 +105,19 @@ func YieldInTurn[T any](d *Driver, yield func(T, error) bool) func(T, error) boo
 	}
 }
 
-// InOrder returns f, prepared to run on a new goroutine that uses the client. Use it for each such goroutine, so that
-// simulated runs repeat; see Host.InOrder.
+// Go runs f on a new goroutine, which belongs to tasks unless that is nil. Use it for each goroutine that calls the
+// client: it gives the goroutine a fixed place in a simulation's order, so that runs repeat.
+func (d *Driver) Go(tasks *sync.WaitGroup, f func()) {
+	f = d.InOrder(f)
+	if tasks == nil {
+		go f()
+		return
+	}
+	tasks.Go(f)
+}
+
+// InOrder returns f, prepared to run on a new goroutine that uses the client; see Host.InOrder. [Driver.Go] and
+// [Driver.AfterFunc] call it.
 func (d *Driver) InOrder(f func()) func() {
 	if wrap := d.cfg.Host.InOrder; wrap != nil {
 		return wrap(f)

@@ -39,7 +39,7 @@ func readExpiry(
 	defer fail(nil)
 	var tasks sync.WaitGroup
 	for share := range slices.Chunk(pairs, len(pairs)/inFlight+1) {
-		rangeread.Go(db, &tasks, func() {
+		rangeread.AccessOf(db).Driver().Go(&tasks, func() {
 			for i := range share {
 				if !share[i].FitsDump() {
 					continue

@@ -49,7 +49,7 @@ func (l *loader) write(ctx context.Context, open openFunc) error {
 	chunks := make(chan []dumpfile.Pair)
 	var writers sync.WaitGroup
 	for range l.writers() {
-		rangeread.Go(l.db, &writers, func() {
+		rangeread.AccessOf(l.db).Driver().Go(&writers, func() {
 			for chunk := range chunks {
 				for batch := range l.batches(chunk) {
 					if stopped.Err() != nil {

@@ -29,16 +29,13 @@ func sleep(ctx context.Context, db *app.Client, d time.Duration) {
 func inBackground(db *app.Client, timeout time.Duration, fn func(context.Context)) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	stop := accessOf(db).OnClose(cancel)
-	spawn(db, func() {
+	accessOf(db).Driver().Go(nil, func() {
 		defer stop()
 		defer cancel()
 		defer searchOf(db).BeginOperation(ctx, "cleanup")()
 		fn(ctx)
 	})
 }
-
-// spawn calls f in a new goroutine, which has a fixed place in a simulation's order.
-func spawn(db *app.Client, f func()) { go accessOf(db).Driver().InOrder(f)() }
 
 // awaitTurn blocks until a simulation lets the caller run. A goroutine calls it before it reads or changes a lease.
 func awaitTurn(db *app.Client) { accessOf(db).Driver().AwaitTurn() }

@@ -55,11 +55,11 @@ func hold(db *app.Client, record *Holder, ttl time.Duration, acquired ports.Time
 	l.ctx, l.cancel = context.WithCancelCause(context.Background())
 	l.awaitResumption = searchOf(db).OnLease(l.ctx, l.expiry, ttl-localLifetime(ttl))
 	stop := accessOf(db).OnClose(func() { l.end(lostByClose()) })
-	spawn(db, func() {
+	accessOf(db).Driver().Go(nil, func() {
 		defer stop()
 		l.awaitEnd()
 	})
-	spawn(db, func() { l.keepRenewing(began) })
+	accessOf(db).Driver().Go(nil, func() { l.keepRenewing(began) })
 	return l
 }
 

@@ -7,6 +7,13 @@ type exception struct{ file, phrase, reason string }
 
 const pdLogger = "PD's library logs through a process-wide logger, which one filter for all clients stands in front of"
 
+// These are the reasons to start a goroutine without Driver.Go.
+const (
+	notSimulated = "a host that orders goroutines replaces this one"
+	noCalls      = "the goroutine does not call the client"
+	backupTask   = "a simulation orders a backup's tasks like the application's goroutines; Driver.Go would reorder them"
+)
+
 var exceptions = []exception{
 	{"adapters/pd/log.go", "pingcap/log.L", pdLogger},
 	{"adapters/pd/log.go", "variable libraryLogger", pdLogger},
@@ -18,6 +25,19 @@ var exceptions = []exception{
 	{"app/record/line.go", "enumeration Value", "the constants are special values of a hash, which prints as a number"},
 	{"clientgo/util/session.go", "in the path", "programs import client-go's package of this name"},
 	{"clientgo/util/codec/codec.go", "in the path", "programs import client-go's package of this name"},
+	{"app/drive/host.go", "goroutine in Go:", "this is Driver.Go"},
+	{"app/drive/driver.go", "goroutine in startLoops:", notSimulated},
+	{"app/drive/admission.go", "goroutine in spawn:", notSimulated},
+	{"app/record/log.go", "goroutine in Add:", noCalls},
+	{"app/internal/rangeread/regions.go", "goroutine in Pages:", noCalls},
+	{"app/dump/write_rows.go", "goroutine in writeRows:", noCalls},
+	{"app/dump/write_rows.go", "goroutine in encodePages:", noCalls},
+	{"app/backup/copy_download.go", "goroutine in inParallel:", noCalls},
+	{"app/backup/copy_upload.go", "goroutine in uploadVerified:", noCalls},
+	{"app/backup/copy.go", "goroutine in start:", backupTask},
+	{"app/backup/copy_start.go", "goroutine in startCopier:", backupTask},
+	{"app/backup/run.go", "goroutine in run:", backupTask},
+	{"app/backup/run_dump.go", "goroutine in startBaseIfDue:", backupTask},
 }
 
 // applyExceptions returns the violations that no exception covers, and the exceptions that cover no violation.

@@ -65,6 +65,7 @@ var rules = []rule{
 	{"state", checkState},
 	{"api", checkAPI},
 	{"quiet", checkQuiet},
+	{"goroutines", checkGoroutines},
 	{"size", checkSize},
 	{"names", checkNames},
 	{"enums", checkEnums},

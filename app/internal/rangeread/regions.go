@@ -65,7 +65,7 @@ func (r Regions) Pages(ctx context.Context) iter.Seq2[[]dumpfile.Pair, error] {
 			<-ctx.Done()
 			j.ahead.stop()
 		})
-		Go(r.Client, &j.tasks, func() {
+		AccessOf(r.Client).Driver().Go(&j.tasks, func() {
 			defer close(j.queues)
 			if err := j.plan(ctx); err != nil {
 				fail(err)
@@ -76,9 +76,6 @@ func (r Regions) Pages(ctx context.Context) iter.Seq2[[]dumpfile.Pair, error] {
 		}
 	}
 }
-
-// Go runs f, which uses db, as a goroutine of tasks. Such goroutines have a fixed order in a simulation.
-func Go(db *app.Client, tasks *sync.WaitGroup, f func()) { tasks.Go(AccessOf(db).Driver().InOrder(f)) }
 
 // Stream is [Regions.Pages] for a consumer that merges the range with other input.
 type Stream struct {
@@ -208,7 +205,7 @@ func (j *regionsJob) startReader(ctx context.Context, part app.KeyRange) error {
 		return context.Cause(ctx)
 	}
 	j.slots <- struct{}{} // the running readers end with ctx
-	Go(j.Client, &j.tasks, func() {
+	AccessOf(j.Client).Driver().Go(&j.tasks, func() {
 		defer func() { <-j.slots }()
 		push := func(pairs []dumpfile.Pair, size int) bool { return j.ahead.push(q, pairs, size) }
 		if err := j.read(ctx, newPager(j.Scan, part), push); err != nil {
