@@ -145,8 +145,10 @@ var layers = []layer{
 	{name: "clientgo", folders: []string{"clientgo"},
 		imports: []string{"root", "app", "query", "ports", "sim", "sim with client"},
 		modules: []string{clientGo, kvproto, pdClient, grpc}},
+	{name: "statecount", folders: []string{"tests/support/statecount"}, imports: []string{"sim with client"},
+		isTestSupport: true},
 	{name: "watchmodel", folders: []string{"tests/watchmodel"}, imports: []string{"ports", "core", "smtest"},
-		isTestSupport: true, tests: []string{"sim with client"}},
+		isTestSupport: true, tests: []string{"sim with client", "statecount"}},
 	// Only tests import coretest. Its fake cluster keeps its data in the simulator's storage engine.
 	{name: "coretest", folders: []string{"tests/coretest"}, imports: []string{"ports", "core", "smtest", "sim/mvcc"},
 		modules: testModules, isTestSupport: true},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/tikvx/tikvx/adapters/sim/explore/ledger"
+	"github.com/tikvx/tikvx/tests/support/statecount"
 )
 
 // counts compares the numbers of states with a table, or updates it.
@@ -24,7 +25,10 @@ func readCounts(path string, o options) (*counts, error) {
 // record takes the counts of a complete search. It prints and saves a difference at once, so that an interrupted run
 // keeps its results.
 func (c *counts) record(name string, states, ends int) {
-	wrong := c.rows.Check(name, states, ends)
+	wrong := statecount.Check(c.rows, name, states, ends)
+	if c.options.update { // an update also records a small growth
+		wrong = c.rows.Check(name, states, ends)
+	}
 	if wrong == "" {
 		return
 	}

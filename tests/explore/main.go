@@ -1,6 +1,6 @@
 // Command explore runs the model checker on the configurations of adapters/sim/explore, and compares the numbers of
 // states with that package's testdata/states.tsv. It then does the same for tests/watchmodel. QUICK=1 skips the
-// large configurations. A violation or a differing count fails the run, but does not end it.
+// large configurations. A violation, or a count that package statecount rejects, fails the run, but does not end it.
 package main
 
 import (

@@ -44,3 +44,19 @@ func TestRunReportsAndUpdatesEveryDifferingCount(t *testing.T) {
 	o.update = false
 	require.NoError(t, run(o))
 }
+
+func TestOnlyASmallGrowthOfStatesIsAccepted(t *testing.T) {
+	rows, err := ledger.Parse("calm\t100\t3\t0\t\n")
+	require.NoError(t, err)
+	for found, accepted := range map[struct{ states, ends int }]bool{
+		{100, 3}: true, {124, 3}: true, {125, 3}: false, {99, 3}: false, {100, 2}: false, {101, 4}: false,
+	} {
+		c := counts{rows: rows}
+		c.record("calm", found.states, found.ends)
+		require.Equal(t, accepted, c.err == nil, "%+v: %v", found, c.err)
+	}
+	c := counts{rows: rows, options: options{update: true, why: "a rule"}, path: filepath.Join(t.TempDir(), "states.tsv")}
+	c.record("calm", 101, 3)
+	require.NoError(t, c.err)
+	require.Equal(t, 101, rows.States("calm"))
+}

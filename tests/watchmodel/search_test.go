@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tikvx/tikvx/adapters/sim/explore/ledger"
+	"github.com/tikvx/tikvx/tests/support/statecount"
 )
 
 // maxTestStates limits the configurations that the tests search. `make explore` searches all.
@@ -20,7 +21,7 @@ func TestStateCountsMatchLedger(t *testing.T) {
 		if names = append(names, c.Name); table.States(c.Name) <= maxTestStates {
 			r := Search(c)
 			require.Empty(t, r.Violation, c.Name)
-			require.Empty(t, table.Check(c.Name, r.States, r.Ends), c.Name)
+			require.Empty(t, statecount.Check(table, c.Name, r.States, r.Ends), c.Name)
 		}
 	}
 	require.Equal(t, names, table.Names())

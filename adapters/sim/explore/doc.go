@@ -96,6 +96,7 @@
 //
 // TestDrawnPrograms searches random programs, which combine calls in more ways than the committed configurations do.
 //
-// The state counts are committed too (testdata/states.tsv), and each change needs an explanation in that file. `go run
-// ./tests/explore -update -why TEXT` writes the new counts with that explanation.
+// The state counts are committed too (testdata/states.tsv). `make explore` fails if the number of end states changes,
+// or if the number of states falls, or grows by a quarter. `go run ./tests/explore -update -why TEXT` writes the new
+// counts with an explanation.
 package explore

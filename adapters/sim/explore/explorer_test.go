@@ -14,6 +14,7 @@ import (
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/support/statecount"
 )
 
 // maxTestStates is the size of the largest committed configuration that the tests search. `make explore` searches all
@@ -60,7 +61,7 @@ func TestStateCountsMatchLedger(t *testing.T) {
 	}
 	require.ElementsMatch(t, names, table.Names())
 	for _, f := range list {
-		require.Empty(t, table.Check(f.name, f.States, f.Ends), f.name)
+		require.Empty(t, statecount.Check(table, f.name, f.States, f.Ends), f.name)
 	}
 }
 
