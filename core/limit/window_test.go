@@ -46,6 +46,24 @@ func TestWindowIsNotCreatedByAVaryingLatency(t *testing.T) {
 	require.Zero(t, created)
 }
 
+// The latency of all requests alternates between 400 and 700 ms. Each rise looks like a queue that begins to grow.
+func TestWindowIsNotCreatedByALatencyThatRisesAndFalls(t *testing.T) {
+	var w window
+	w.inFlight = 80
+	for i := range 2000 {
+		now := ports.Instant(time.Second).Add(time.Duration(i) * 5 * time.Millisecond)
+		latency := time.Duration(400+i/200%2*300) * time.Millisecond
+		r := Request{
+			Verb: ports.VerbPrewrite, Region: ports.RegionID(1 + i%9), Budget: 40 * time.Second,
+			sentAt: now.Add(-latency), inFlight: w.inFlight,
+		}
+		if w.observe(now, &r, resultServed) {
+			w.endSample(now, true)
+		}
+		require.False(t, w.active(), "request %d", i)
+	}
+}
+
 func TestWindowGrowsBackWhileTheLatencyVaries(t *testing.T) {
 	for seed := range uint64(20) {
 		w, largest := window{size: 2}, 0.0

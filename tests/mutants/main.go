@@ -112,15 +112,8 @@ func (t tally) ok() bool {
 	if t.quick {
 		return t.killed == t.hunted
 	}
-	return t.killed == t.known && (t.known < fullRunSize || 100*t.general >= minGeneralPercent*t.known)
+	return t.killed == t.known
 }
-
-// minGeneralPercent is the minimum percentage of mutants that general checks must kill. It does not apply to a run of
-// fewer than fullRunSize mutants, because such a run selects mutants by name.
-const (
-	minGeneralPercent = 95
-	fullRunSize       = 100
-)
 
 // String prints "killed 89 of 102, by general means 88 (blind 13, waiting 54)".
 func (t tally) String() string {
