@@ -92,7 +92,8 @@ func (n *Network) submit(
 	c.link.calls = append(c.link.calls, c)
 	c.refs, c.incarnation, c.sent, c.deadlineScheduled, c.silenceScheduled = 1, 0, false, false, false
 	c.Underway, c.Decided, c.delayedUntil = false, false, 0
-	c.arrived, c.withheld, client.uplink.lastCall = false, false, c
+	c.arrived, c.withheld = false, false
+	n.newestCall = c
 	n.CallNote(kernel.NoteSubmit, c, uint64(c.Verb))
 	c.submittedAt = n.Now()
 	n.Monitor.Submitted(n.attempt(c))

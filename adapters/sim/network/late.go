@@ -9,9 +9,9 @@ type Tracked struct {
 	incarnation uint64
 }
 
-// Track returns the unanswered request that was submitted with a sink, or nil if it was not sent.
+// Track returns the unanswered request that has just been submitted with a sink, or nil if it was not sent.
 func (u *Uplink) Track(sink ports.Sink) *Tracked {
-	c := u.lastCall
+	c := u.Network().newestCall
 	if c == nil || c.sink != sink || !c.sent {
 		return nil
 	}

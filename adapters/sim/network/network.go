@@ -69,6 +69,9 @@ type Network struct {
 	lastFeed uint64
 
 	lastDelayedWrite ports.Instant
+	// newestCall is the last request of any client. A pointer in each client would link closed clients through their
+	// recycled calls, and keep them all in memory.
+	newestCall *Call
 }
 
 // Server handles requests on behalf of the stores.

@@ -21,8 +21,6 @@ type Uplink struct {
 	// lateCall is the ID of the request that [CutLate] holds back, and lateArrival its postponed arrival.
 	lateCall    uint64
 	lateArrival *step
-	// lastCall is the client's last request, unless it has been recycled.
-	lastCall *Call
 }
 
 // Delivery says what happens to a request. Each value that begins with Cut includes a call of [Uplink.Cut].
