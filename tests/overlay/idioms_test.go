@@ -46,7 +46,7 @@ var idioms = []struct {
 		mux := http.NewServeMux()
 		mux.HandleFunc("POST /o/{k}", func(w http.ResponseWriter, r *http.Request) {
 			if err := s.add(r.Context(), r.PathValue("k")); err != nil {
-				http.Error(w, err.Error(), 503)
+				http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			}
 		})
 		h := http.TimeoutHandler(mux, time.Hour, "")
@@ -145,7 +145,8 @@ var idioms = []struct {
 			a <- 0
 			b <- 1
 		}
-		s.users(func(ctx context.Context, i, j int) {
+		s.users(func(ctx context.Context, _, _ int) {
+			var i int
 			select {
 			case i = <-a:
 			case i = <-b:
