@@ -208,6 +208,9 @@ func (f *folder) prepareAccepted(ctx context.Context, opts ExportOptions, verify
 	}
 	if err == nil && !opts.AcceptMismatch {
 		err = f.checkMismatch(ctx, m, opts.TempDir)
+		if errors.Is(err, ErrMismatch) {
+			err = fmt.Errorf("%w; choose another time, or set AcceptMismatch to accept data that may be wrong", err)
+		}
 	}
 	if err != nil {
 		m.changes.Close()

@@ -165,7 +165,7 @@ func explainBackup(dir string, err error) error {
 	case errors.Is(err, backup.ErrGap):
 		return usageError(text(`; "tikvx backup status" lists the times that --at accepts`))
 	case errors.Is(err, backup.ErrMismatch):
-		return errors.New(text("; choose another time, or add --accept-mismatch to accept data that may be wrong"))
+		return errors.New(strings.Replace(text(""), "set AcceptMismatch", "add --accept-mismatch", 1))
 	case file.Name == "backup.json":
 		return errors.New(text("; restore it from a copy, or write it again as the manual's dump-format.md shows"))
 	case errors.Is(err, backup.ErrDamaged):
