@@ -29,6 +29,7 @@ type Inquiry struct {
 	// once finishes after the first status check, even if the transaction may still commit.
 	once           bool
 	fetch          ts.Fetch
+	stall          clockStall
 	check          statusCheck
 	safePointCheck gc.Check
 	// gen is the generation of the awaited timer.
@@ -159,6 +160,7 @@ func (q *Inquiry) afterFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	default:
 		q.state = inquiryAsking
 		currentTS := q.fetch.TS()
+		q.stall.observe(now, currentTS)
 		if q.abort {
 			currentTS = ports.MaxTimestamp // every lock has expired at this timestamp
 		}
@@ -192,7 +194,7 @@ func (q *Inquiry) afterCheck(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		env.Leave()
 		q.afterSafePoint(false, out)
 	default:
-		q.wait(env, now, v.remainingTTL, out)
+		q.wait(env, now, q.stall.extend(v.remainingTTL), out)
 	}
 }
 
@@ -237,6 +239,7 @@ func (q *Inquiry) Fingerprint(h *sm.Hash) {
 	h.Bool(q.abort)
 	h.Bool(q.once)
 	q.fetch.Fingerprint(h)
+	q.stall.fingerprint(h)
 	q.check.Fingerprint(h)
 	q.safePointCheck.Fingerprint(h)
 	h.Uint(uint64(q.gen))

@@ -84,7 +84,7 @@ func (r *Resolver) Start(env *sm.Env, now ports.Instant, spec Spec, locks []port
 		env.Enter(hopFetch)
 		r.pool.fetch.Start(env, now, spec.Deadline, out)
 		env.Leave()
-		r.afterFetch(env, out)
+		r.afterFetch(env, now, out)
 	}
 	r.advance(env, now, out)
 }
@@ -139,10 +139,10 @@ func (r *Resolver) onFetch(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Enter(hopFetch)
 	r.pool.fetch.Step(env, ev, out)
 	env.Leave()
-	r.afterFetch(env, out)
+	r.afterFetch(env, ev.Now, out)
 }
 
-func (r *Resolver) afterFetch(env *sm.Env, out *sm.Effects) {
+func (r *Resolver) afterFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if !r.pool.fetch.Done() {
 		return
 	}
@@ -150,6 +150,7 @@ func (r *Resolver) afterFetch(env *sm.Env, out *sm.Effects) {
 		r.failFor(env, &r.pool.checks[0], f.Get(), out)
 		return
 	}
+	r.pool.stall.observe(now, r.pool.fetch.TS())
 	r.state = resolverSettling
 }
 
@@ -327,8 +328,8 @@ func (r *Resolver) txnSetForStatus(v *txnStatus) *txnSet {
 func (r *Resolver) noteAlive(j *job, v txnStatus) {
 	result := &r.pool.result
 	result.Living += len(j.keys)
-	if result.Wait == 0 || v.remainingTTL < result.Wait {
-		result.Wait = v.remainingTTL
+	if wait := r.pool.stall.extend(v.remainingTTL); result.Wait == 0 || wait < result.Wait {
+		result.Wait = wait
 	}
 	if result.By.Holder == 0 || j.startTS < result.By.Holder {
 		result.By, result.NoPrimary, result.HolderTTL = r.blocker(j), v.noPrimary, v.ttl

@@ -16,6 +16,8 @@ type workerPool struct {
 	result Result
 	// fetch gets the current timestamp for a round's status checks.
 	fetch ts.Fetch
+	// stall follows the timestamps of all rounds.
+	stall clockStall
 	// checks and removals are the FIFO queues of the two job stages. Handling an event never scans a queue.
 	checks, removals []job
 	workers          []worker
@@ -144,7 +146,7 @@ func (w *worker) failure() *sm.Failure {
 }
 
 func (w *workerPool) cloneInto(dst *workerPool) {
-	dst.spec, dst.result = w.spec, w.result
+	dst.spec, dst.result, dst.stall = w.spec, w.result, w.stall
 	dst.fetch, dst.busy, dst.limiter = w.fetch, w.busy, w.limiter
 	dst.checks, dst.removals = slices.Clone(w.checks), slices.Clone(w.removals)
 	dst.workers = make([]worker, len(w.workers))
@@ -165,6 +167,7 @@ func (w *workerPool) fingerprint(h *sm.Hash) {
 	h.Uint(w.result.HolderTTL)
 	h.Bool(w.result.NoPrimary)
 	w.fetch.Fingerprint(h)
+	w.stall.fingerprint(h)
 	hashJobs(h, w.checks)
 	hashJobs(h, w.removals)
 	w.busy.Fingerprint(h)
