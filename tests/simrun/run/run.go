@@ -147,9 +147,10 @@ type simulation struct {
 	knobs    sm.Knobs
 	// capacity applies to the reads and to the writes of each store.
 	capacity sim.Capacity
-	// observer, calls and triples monitor all clients.
+	// observer, calls, backoffs and triples monitor all clients.
 	observer *observer
 	calls    *callChecker
+	backoffs *loadBackoffs
 	triples  tripleCounter
 	tasks    []*sim.Task
 	users    map[string]*load.Task
@@ -186,6 +187,7 @@ func (r *simulation) prepare(trace io.Writer, wrap func(sim.Chooser) sim.Chooser
 	}
 	r.world, r.users, r.crashed = world, map[string]*load.Task{}, map[*sim.Task]bool{}
 	r.observer, r.calls = observe(world), newCallChecker(world.Now, app.DefaultTimeout)
+	r.backoffs = &loadBackoffs{world: world, steps: map[*sim.Task]*loadRetries{}}
 	r.observer.mustSucceed = r.profile.stepTimeout > 0
 	r.knobs = knobs(world, r.profile.stepTimeout > 0)
 	_, large := r.workload.(*load.BulkLoad)
@@ -287,7 +289,7 @@ func (r *simulation) work(db *app.Client, name string, end ports.Instant) {
 // allowed if faults are injected or the lock TTL is as short as a commit, because other transactions roll back expired
 // locks.
 func (r *simulation) step(t *load.Task, limit time.Duration) {
-	began := r.world.Now()
+	began, retries := r.world.Now(), r.backoffs.beginStep()
 	t.Patient = limit > 0
 	err := r.workload.Step(t)
 	took := r.world.Now().Sub(began)
@@ -296,7 +298,7 @@ func (r *simulation) step(t *load.Task, limit time.Duration) {
 	case limit == 0 || errors.Is(err, app.ErrTxnAborted) && (r.profile.faults != 0 || r.knobs.LockTTL < shortLockTTL):
 	case err != nil:
 		r.failf("%s failed in a run in which every step must succeed: %v", t.Name, err)
-	case took > limit+r.observer.flushWaits.since(began):
+	case took > limit+r.observer.flushWaits.since(began)+retries.longestBackoff:
 		r.failf("%s needed %v, which exceeds the step timeout", t.Name, took)
 	}
 }
@@ -327,7 +329,7 @@ func (r *simulation) setUp() bool {
 
 // open adds a client. It panics on failure, which is impossible in the worlds that this package creates.
 func (r *simulation) open(name string, seed uint64) (*app.Client, *sim.Client) {
-	opts := []app.ClientOption{app.WithKnobs(r.knobs), app.WithVisitor(&r.triples), app.WithHooks(r.calls)}
+	opts := []app.ClientOption{app.WithKnobs(r.knobs), app.WithVisitor(&r.triples), app.WithHooks(r.calls, r.backoffs)}
 	record := &bytes.Buffer{}
 	opts = append(opts, app.WithRecord(record, 1))
 	if r.report.Seed%4 == 1 {
