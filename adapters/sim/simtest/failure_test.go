@@ -136,13 +136,23 @@ func TestWaitForAPackageVariableIsNamed(t *testing.T) {
 	}
 }
 
-func TestOutsideTimerMayEndAWait(t *testing.T) {
+// The test has a process of its own, because the warning needs all other goroutines to be idle.
+func TestOutsideWaitMayEndAfterTheWarning(t *testing.T) {
 	out := outputOfFailure(t, func() {
 		ready := make(chan struct{})
-		time.AfterFunc(3500*time.Millisecond, func() { close(ready) })
-		r := Try(t, sim.Config{}, 0, func(*World, *app.Client) { <-ready })
-		t.Errorf("the run has %d failures", len(r.Failures))
+		test := func(*World, *app.Client) { <-ready }
+		alive := watchWith(hangTimeout/10, test, func(_ time.Duration, stacks string) { panic(stacks) })
+		defer alive.stop()
+		go func() {
+			warning := <-alive.suspicion
+			t.Log(warning.report())
+			close(ready)
+		}()
+		r := runInBubble(t, sim.Config{}, plan{}, alive, test)
+		alive.goRuntime().End()
+		t.Errorf("the run has %d failures", len(r.Failures)+len(alive.deadlock))
 	})
+	require.Contains(t, out, "the run fails if this wait lasts")
 	require.Contains(t, out, "the run has 0 failures")
 }
 

@@ -1,10 +1,6 @@
 package simtest
 
-import (
-	"cmp"
-	"slices"
-	"strings"
-)
+import "cmp"
 
 const outsideWaitText = "a goroutine waits here for a channel or a WaitGroup from outside the run, such as a " +
 	"package's variable. Virtual time stands still during such a wait, so no call of the client can end.\n" +
@@ -14,24 +10,14 @@ const outsideWaitText = "a goroutine waits here for a channel or a WaitGroup fro
 // the bubble. A goroutine outside that sleeps or waits for I/O may yet end the wait, and is not idle. So may a timer,
 // which no stack shows. An idle process is therefore only a reason for a warning.
 func (d *watchdog) outsideWaiter(stacks string) (waiter string, idle bool) {
-	bubble := d.bubble.Load()
-	if bubble == nil {
-		return "", false
-	}
 	idle = true
-	for stack := range strings.SplitSeq(stacks, "\n\n") {
-		header, frames, _ := strings.Cut(stack, "\n")
-		_, state, _ := strings.Cut(header, "[")
-		is := func(states ...string) bool {
-			return slices.ContainsFunc(states, func(s string) bool { return strings.HasPrefix(state, s) })
-		}
+	for g := range d.goroutines(stacks) {
 		switch {
-		case strings.Contains(frames, "simtest.watchWith"), strings.HasPrefix(frames, "os/signal."):
-		case !strings.Contains(state, *bubble+"]"):
-			idle = idle && !is("runn", "syscall", "sleep", "IO wait")
-		case strings.Contains(state, "(durable)"), is("sync.Mutex.", "sync.RWMutex."):
-		case is("chan ", "select", "sync.WaitGroup."):
-			waiter = cmp.Or(waiter, frames)
+		case !g.inBubble:
+			idle = idle && !g.is("runn", "syscall", "sleep", "IO wait")
+		case g.durable(), g.waitsForMutex():
+		case g.is("chan ", "select", "sync.WaitGroup."):
+			waiter = cmp.Or(waiter, g.frames)
 		default:
 			return "", false
 		}

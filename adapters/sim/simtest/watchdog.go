@@ -3,7 +3,6 @@ package simtest
 import (
 	"cmp"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -112,21 +111,14 @@ const outsideMutexText = "a goroutine has waited here for a minute of real time 
 // in the bubble can run. idle is set if none outside it can run either, since such a goroutine might hold the mutex.
 // Neither result depends on the machine's speed.
 func (d *watchdog) mutexWaiter(stacks string) (waiter string, idle bool) {
-	bubble := d.bubble.Load()
-	if bubble == nil {
-		return "", false
-	}
 	idle = true
-	for stack := range strings.SplitSeq(stacks, "\n\n") {
-		header, frames, _ := strings.Cut(stack, "\n")
-		_, state, _ := strings.Cut(header, "[")
+	for g := range d.goroutines(stacks) {
 		switch {
-		case strings.Contains(frames, "simtest.watchWith"), strings.HasPrefix(frames, "os/signal."):
-		case !strings.Contains(state, *bubble+"]"):
-			idle = idle && !strings.HasPrefix(state, "runn") && !strings.HasPrefix(state, "syscall")
-		case strings.HasPrefix(state, "sync.Mutex."), strings.HasPrefix(state, "sync.RWMutex."):
-			waiter = cmp.Or(waiter, frames)
-		case !strings.Contains(state, "(durable)"):
+		case !g.inBubble:
+			idle = idle && !g.is("runn", "syscall")
+		case g.waitsForMutex():
+			waiter = cmp.Or(waiter, g.frames)
+		case !g.durable():
 			return "", false
 		}
 	}
