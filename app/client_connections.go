@@ -69,13 +69,13 @@ const (
 func (o *PDOptions) check() string {
 	switch {
 	case o.Timeout != 0 && (o.Timeout < minPDInterval || o.Timeout > maxPDTimeout):
-		return "Timeout is not between 10 ms and an hour"
+		return "Timeout must be between 10 ms and an hour"
 	case o.BatchWait < 0 || o.BatchWait > maxBatchWait:
-		return "BatchWait is not between 0 and 10 ms"
+		return "BatchWait must be between 0 and 10 ms"
 	case o.ClockInterval != 0 && (o.ClockInterval < minPDInterval || o.ClockInterval > maxClockInterval):
-		return "ClockInterval is not between 10 ms and a minute"
+		return "ClockInterval must be between 10 ms and a minute"
 	case !(o.BreakAt >= 0 && o.BreakAt <= 1): // also NaN
-		return "BreakAt is not between 0 and 1"
+		return "BreakAt must be between 0 and 1"
 	}
 	return ""
 }

@@ -37,7 +37,7 @@ func (o recordOption) applyClient(s *clientSettings) { s.record = o }
 // validate returns the reason why the option is invalid, or "" if it is valid.
 func (o recordOption) validate() string {
 	if _, ok := record.ShareOf(o.share); !ok {
-		return "the share is not between 0 and 1"
+		return "the share must be between 0 and 1"
 	}
 	if o.writer == nil && o.share > 0 {
 		return "nil"

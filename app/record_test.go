@@ -13,7 +13,7 @@ func TestWithRecordValidatesShareAndWriter(t *testing.T) {
 	for _, share := range []float64{math.NaN(), -1, 2} {
 		_, err := settingsOf([]ClientOption{WithRecord(io.Discard, share)})
 		require.ErrorIs(t, err, ErrMisuse)
-		require.ErrorContains(t, err, "(WithRecord): the share is not between 0 and 1")
+		require.ErrorContains(t, err, "(WithRecord): the share must be between 0 and 1")
 	}
 	_, err := settingsOf([]ClientOption{WithRecord(nil, 1)})
 	require.ErrorIs(t, err, ErrMisuse)

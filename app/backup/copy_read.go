@@ -62,7 +62,7 @@ type Copy struct {
 func OpenCopies(ctx context.Context, store Store, opts ReadOptions) ([]*Copy, error) {
 	const op = "open copies"
 	if ctx == nil || store == nil {
-		return nil, rangeread.Misuse(op, "argument", "nil")
+		return nil, rangeread.Misuse(op, "argument", "the context and the store must not be nil")
 	}
 	list, err := listObjects(ctx, store, "")
 	if err != nil {

@@ -51,11 +51,11 @@ func (r *runner) checkCopy(ctx context.Context, f *folder) error {
 	case o == nil:
 		return nil
 	case o.Store == nil:
-		return rangeread.Misuse("backup", "Copy.Store", "nil")
+		return rangeread.Misuse("backup", "Copy.Store", "must not be nil")
 	case o.Keep < 0:
-		return rangeread.Misuse("backup", "Copy.Keep", "negative")
+		return rangeread.Misuse("backup", "Copy.Keep", "must not be negative")
 	case o.Encrypt == nil && len(o.Recipients) > 0:
-		return rangeread.Misuse("backup", "Copy.Encrypt", "nil, although there are recipients")
+		return rangeread.Misuse("backup", "Copy.Encrypt", "must be set if there are recipients")
 	}
 	switch {
 	case isRecorded && recorded == o.destination():

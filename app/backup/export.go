@@ -37,7 +37,7 @@ import (
 // output lacks its last line. Export does not close w.
 func Export(ctx context.Context, dir fs.FS, w io.Writer, opts ExportOptions) (dump.WriteReport, error) {
 	if ctx == nil || dir == nil || w == nil {
-		return dump.WriteReport{}, rangeread.Misuse("export", "argument", "nil")
+		return dump.WriteReport{}, rangeread.Misuse("export", "argument", nilExportArgument)
 	}
 	f, err := beginExport(dir, &opts)
 	if err != nil {
@@ -63,7 +63,7 @@ type ExportReport struct {
 // hold unverified rows, without a last line. ExportToFile neither syncs nor closes the file.
 func ExportToFile(ctx context.Context, dir fs.FS, file *os.File, opts ExportOptions) (ExportReport, error) {
 	if ctx == nil || dir == nil || file == nil {
-		return ExportReport{}, rangeread.Misuse("export", "argument", "nil")
+		return ExportReport{}, rangeread.Misuse("export", "argument", nilExportArgument)
 	}
 	f, err := beginExport(dir, &opts)
 	if err != nil {
@@ -129,6 +129,8 @@ func wrap(op string, err error) error {
 	}
 	return fmt.Errorf("tikvx: %s: %w", op, err)
 }
+
+const nilExportArgument = "the context, the folder and the destination must not be nil"
 
 var errNoBase = fmt.Errorf("%w: it contains no full snapshot", ErrGap)
 

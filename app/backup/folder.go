@@ -115,7 +115,7 @@ func (f *folder) selectRange(op string, r app.KeyRange) (app.KeyRange, error) {
 		return f.keys, nil
 	}
 	if dumpfile.IsReversed(r) || !dumpfile.Covers(f.keys, r) {
-		return r, rangeread.Misuse(op, "range", "not inside the range of the backup")
+		return r, rangeread.Misuse(op, "range", "not inside the range of the backup; narrow it, or omit it")
 	}
 	return r, nil
 }

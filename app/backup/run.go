@@ -59,7 +59,7 @@ const (
 // stall the feed of other keys in their region, Run splits that region at "r" and "s".
 func Run(ctx context.Context, db *app.Client, dir string, opts Options) error {
 	if ctx == nil || db == nil || dir == "" {
-		return rangeread.Misuse("backup", "argument", "nil or empty")
+		return rangeread.Misuse("backup", "argument", "the context, the client and the folder's path are required")
 	}
 	work, abort := context.WithCancel(context.WithoutCancel(ctx))
 	defer abort()

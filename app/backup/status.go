@@ -89,7 +89,7 @@ type Overlap struct {
 // unless backup.json is one of them.
 func Inspect(ctx context.Context, dir fs.FS, opts InspectOptions) (Status, error) {
 	if ctx == nil || dir == nil {
-		return Status{}, rangeread.Misuse("inspect", "argument", "nil")
+		return Status{}, rangeread.Misuse("inspect", "argument", "the context and the folder must not be nil")
 	}
 	for attempt := 1; ; attempt++ {
 		f, err := openReadable(dir)

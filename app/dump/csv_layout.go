@@ -52,7 +52,7 @@ func newLayoutSearch(opts *CSVOptions, warnings *ambiguities) (*layoutSearch, er
 	case opts.Skip < 0:
 		return nil, rangeread.Misuse("load", "CSV.Skip", "must not be negative")
 	case opts.Dialect > DialectNone:
-		return nil, rangeread.Misuse("load", "CSV.Dialect", "unknown")
+		return nil, rangeread.Misuse("load", "CSV.Dialect", "unknown; use one of the package's constants")
 	case opts.Dialect.hasEscapes() && opts.Separator == '\\':
 		return nil, rangeread.Misuse("load", "CSV.Separator",
 			"a backslash, which begins an escape in this dialect; choose another separator")
