@@ -209,7 +209,7 @@ func resolveRange(
 		if spec.Count {
 			outcome = NotApplied
 		}
-		err = opError(ctx, op, outcome, runErr, &failure)
+		err = jobError(ctx, op, outcome, runErr, &failure, spec.Patience)
 	}
 	return regions, locks, rest, err
 }

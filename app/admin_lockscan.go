@@ -62,7 +62,7 @@ func (a *Admin) readLockPages(ctx context.Context, op string, maxTS ports.Timest
 	pages := make([]lockPage, 0, len(read)+1)
 	for i := range read {
 		if f := read[i].Failure(); f.Failed() {
-			return append(pages, lockPage{err: opError(ctx, op, NotApplied, closedIfCancelled(ctx, nil, f), f)})
+			return append(pages, lockPage{err: a.client.callError(ctx, op, NotApplied, closedIfCancelled(ctx, nil, f), f)})
 		}
 		pages = append(pages, lockPageOf(&read[i], after.limit))
 	}

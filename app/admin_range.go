@@ -306,7 +306,7 @@ func (a *Admin) rollbackLocks(ctx context.Context, op string, p txn.ReleaseParam
 	case runErr != nil:
 		return driverError(ctx, op, Unknown, runErr)
 	case o.Machine.Trouble() != nil:
-		return opError(ctx, op, Unknown, nil, o.Machine.Trouble())
+		return a.client.callError(ctx, op, Unknown, nil, o.Machine.Trouble())
 	case !o.Machine.Done():
 		e := newError(op, ErrUnavailable, "", "pessimistic locks were not released in time; repeat the call")
 		if ctx.Err() != nil {

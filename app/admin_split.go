@@ -189,7 +189,10 @@ func runSplit(
 	if changed || runErr != nil {
 		outcome = Unknown
 	}
-	return regions, opError(ctx, op, outcome, runErr, &failure)
+	if a.hasTimeLimit() {
+		return regions, opError(ctx, op, outcome, runErr, &failure)
+	}
+	return regions, jobError(ctx, op, outcome, runErr, &failure, spec.Patience)
 }
 
 const (

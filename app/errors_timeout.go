@@ -17,16 +17,35 @@ func defaultTimeoutText(d time.Duration) string {
 // callError is opError for an operation that runs until [Client.deadline]. If the default timeout has ended the
 // operation, the text says so.
 func (c *Client) callError(ctx context.Context, op string, outcome Outcome, runErr error, f *sm.Failure) *Error {
-	e := opError(ctx, op, outcome, runErr, f)
+	return c.nameDefaultTimeout(ctx, opError(ctx, op, outcome, runErr, f))
+}
+
+// nameDefaultTimeout adds the default timeout to the text of e, if e is a timeout and ctx has no deadline.
+func (c *Client) nameDefaultTimeout(ctx context.Context, e *Error) *Error {
 	if _, hasDeadline := ctx.Deadline(); !hasDeadline && e.Text == deadlinePassed {
 		e.Text = defaultTimeoutText(c.settings.timeout)
 	}
 	return e
 }
 
+// jobError is opError for a range job, to which the default timeout does not apply. If ctx has no deadline, a timeout
+// means that one step of the job has failed for stepTimeout, and the text says so.
+func jobError(
+	ctx context.Context, op string, outcome Outcome, runErr error, f *sm.Failure, stepTimeout time.Duration,
+) *Error {
+	e := opError(ctx, op, outcome, runErr, f)
+	if _, hasDeadline := ctx.Deadline(); !hasDeadline && e.Text == deadlinePassed {
+		e.Text += " (no progress in a region for " + stepTimeout.String() + "; check the cluster, and repeat the call)"
+	}
+	return e
+}
+
+// hasTimeLimit reports whether the Admin has a time limit of its own.
+func (a *Admin) hasTimeLimit() bool { return a.timeout != 0 || a.deadline != 0 }
+
 // callError is [Client.callError], unless the Admin has a time limit of its own.
 func (a *Admin) callError(ctx context.Context, op string, outcome Outcome, runErr error, f *sm.Failure) *Error {
-	if a.timeout != 0 || a.deadline != 0 {
+	if a.hasTimeLimit() {
 		return opError(ctx, op, outcome, runErr, f)
 	}
 	return a.client.callError(ctx, op, outcome, runErr, f)

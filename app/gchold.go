@@ -79,7 +79,7 @@ func (h *Hold) Release(ctx context.Context) (err error) {
 	c.gcHolds.machine.Learn(&gc.Leave{ID: h.id, TS: h.ts, Awaited: true})
 	c.driver.Nap(ctx, waiter, deadline)
 	if v, decided := c.gcHolds.verdictOf(h); !decided {
-		return holdError(ctx, op, &v)
+		return c.nameDefaultTimeout(ctx, holdError(ctx, op, &v))
 	}
 	return nil
 }
@@ -117,7 +117,7 @@ func (h *Hold) acquire(ctx context.Context, op string, deadline ports.Instant) e
 	if !decided {
 		h.releaseAsync()
 	}
-	return holdError(ctx, op, &v)
+	return c.nameDefaultTimeout(ctx, holdError(ctx, op, &v))
 }
 
 // acquireAsync registers the hold without waiting for the GC barrier.
@@ -139,7 +139,7 @@ func (h *Hold) notifyBarrier() {
 
 // holdError returns the error of a call that acquires or releases a hold, if its verdict is negative or did not arrive
 // in time.
-func holdError(ctx context.Context, op string, v *gc.Verdict) error {
+func holdError(ctx context.Context, op string, v *gc.Verdict) *Error {
 	f := sm.Failure{Code: sm.FailRejected, Cause: v.Cause, Wait: sm.Wait{PD: sm.WaitAdmin}}
 	switch {
 	case v.State == gc.HolderTooOld:

@@ -145,7 +145,7 @@ func (r *Raw) Checksum(ctx context.Context, rng KeyRange) (_ Checksum, err error
 	sum, failure := o.Machine.Checksum(), *o.Machine.Failure()
 	o.Release()
 	if runErr = closedIfCancelled(ctx, runErr, &failure); runErr != nil || failure.Failed() {
-		return Checksum{}, opError(ctx, op, NotApplied, runErr, &failure)
+		return Checksum{}, jobError(ctx, op, NotApplied, runErr, &failure, jobStepTimeout)
 	}
 	return Checksum(sum), nil
 }

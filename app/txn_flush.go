@@ -44,6 +44,8 @@ type flusher struct {
 	// inFlight is the buffer that is being flushed, or nil. flushStart is the instant at which its flush began.
 	inFlight   *buffer.Buffer
 	flushStart ports.Instant
+	// flushCtx is the context from which the latest flush got its deadline.
+	flushCtx context.Context
 	// flushed counts the buffers whose keys are all locked on the stores. extent has their key range and the primary.
 	flushed uint64
 	extent  txn.Flushed
@@ -62,7 +64,7 @@ type flusher struct {
 
 // open attaches the flusher to a new transaction, which is rolled back when ctx is done.
 func (p *flusher) open(ctx context.Context, t *Txn) {
-	p.txn, p.ctx = t, ctx
+	p.txn, p.ctx, p.flushCtx = t, ctx, ctx
 	p.resetBuffer()
 	if !t.holdsGC {
 		t.gcHold.acquireWhenOld(t.began)
@@ -248,7 +250,7 @@ func (p *flusher) startFlush(callCtx context.Context, deadline ports.Instant) {
 	p.mu.Lock()
 	p.sealedCount++
 	p.keys, p.bytes = p.keys+full.Len(), p.bytes+full.Size()
-	p.inFlight, p.flushStart = &full, c.driver.Now()
+	p.inFlight, p.flushStart, p.flushCtx = &full, c.driver.Now(), callCtx
 	p.mu.Unlock()
 	g := &txn.Generation{
 		View: full.View(), Claims: t.checks.takeAssertions(), Deadline: deadline, Patient: p.extendsDeadline(callCtx),
@@ -367,7 +369,8 @@ func (p *flusher) checkCommittable(op string) error {
 	case p.failure.Failed() && p.txn.snapshot.client.closed.Load():
 		p.err = newError(op, ErrClosed, "", "")
 	case p.failure.Failed():
-		p.err = p.txn.attribute(opError(p.ctx, op, Aborted, nil, &p.failure), &p.failure)
+		e := p.txn.snapshot.client.nameDefaultTimeout(p.flushCtx, opError(p.ctx, op, Aborted, nil, &p.failure))
+		p.err = p.txn.attribute(e, &p.failure)
 		p.err.setInsertedValue(p.inFlight)
 	case p.ctx.Err() != nil:
 		p.err = newError(op, ErrCancelled, "", "")
