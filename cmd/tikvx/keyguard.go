@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io/fs"
@@ -17,25 +16,29 @@ import (
 func (k *keyFlags) lacksFormat() bool { return k.cmd != nil && !k.cmd.Flags().Changed("key-format") }
 
 // warnOfTuple warns, once for each command, if no format is given and a key's bytes are the text of a tuple. In a flag
-// such as --to, any text in parentheses counts, because bash turns "("event", 2)" into (event, 2).
+// such as --to, a mistyped tuple counts too.
 func (k *keyFlags) warnOfTuple(name string, key []byte) {
 	if k.tupleAsBytes != "" || !k.lacksFormat() {
 		return
 	}
 	advice := k.formatAdvice()
 	if !syntax.IsTuple(key) {
-		if !strings.HasPrefix(name, "--") || !isInParentheses(key) {
+		if !strings.HasPrefix(name, "--") || !resemblesTuple(key) {
 			return
 		}
-		advice += "; a tuple's strings need quotes, which a shell may have removed"
+		advice += "; a tuple's strings need quotes, which a shell may have removed, and its parentheses must enclose it"
 	}
 	k.tupleAsBytes = name
 	k.warn(name + " looks like a tuple, but is read as bytes; " + advice)
 }
 
-func isInParentheses(text []byte) bool {
-	text = bytes.TrimSpace(text)
-	return bytes.HasPrefix(text, []byte("(")) && bytes.HasSuffix(text, []byte(")"))
+// resemblesTuple reports whether a key may be a mistyped tuple: any text in parentheses, because bash turns
+// "("event", 2)" into (event, 2), or an unclosed one that has a quote or a comma. Quotes and separators around the text
+// are ignored.
+func resemblesTuple(key []byte) bool {
+	text := strings.Trim(strings.TrimSpace(string(key)), "'\"`,; ")
+	unclosed := !strings.Contains(text, ")") && strings.ContainsAny(text, `",`)
+	return strings.HasPrefix(text, "(") && (strings.HasSuffix(text, ")") || unclosed)
 }
 
 func (k *keyFlags) warn(text string) {

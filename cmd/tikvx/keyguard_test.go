@@ -35,6 +35,7 @@ func TestTupleWithoutItsFormatChangesNoOtherKeys(t *testing.T) {
 	for _, bounds := range [][]string{
 		{"--to", `("event", 2)`}, {"--from", "(1)"}, {"--from", "(1)", "--to", "z"}, {"--from", "!", "--to", "()"},
 		{"--to", "(event, 2)"}, {"--from", " (event) "}, {"--to", "(“event”, 2)"},
+		{"--to", `("event", 2`}, {"--to", "(event, 2"}, {"--to", `("event", 2),`}, {"--to", `'("event", 2)'`},
 	} {
 		for _, command := range [][]string{
 			{"delete-range"}, {"delete-range", "--raw"}, {"delete-range", "--all-versions"}, {"destroy-range"},
