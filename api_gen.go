@@ -1165,7 +1165,8 @@ type Snapshot = app.Snapshot
 
 // Reader has the reads that [Txn] and [Snapshot] share. A function that takes a Reader
 // works inside both [app.Client.Update] and [app.Client.View]. In a transaction, it also
-// sees that transaction's own writes.
+// sees that transaction's own writes. Each method has the limits of the type behind it: a
+// [Pipelined] transaction cannot scan, for example.
 //
 // [app.Reader] is declared as:
 //

@@ -209,7 +209,7 @@ func resolveRange(
 		if spec.Count {
 			outcome = NotApplied
 		}
-		err = jobError(ctx, op, outcome, runErr, &failure, spec.Patience)
+		err = c.nameStepTimeout(ctx, opError(ctx, op, outcome, runErr, &failure), spec.Deadline, spec.Patience)
 	}
 	return regions, locks, rest, err
 }

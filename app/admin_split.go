@@ -189,10 +189,8 @@ func runSplit(
 	if changed || runErr != nil {
 		outcome = Unknown
 	}
-	if a.hasTimeLimit() {
-		return regions, opError(ctx, op, outcome, runErr, &failure)
-	}
-	return regions, jobError(ctx, op, outcome, runErr, &failure, spec.Patience)
+	e := opError(ctx, op, outcome, runErr, &failure)
+	return regions, a.client.nameStepTimeout(ctx, e, spec.Deadline, spec.Patience)
 }
 
 const (

@@ -5,13 +5,16 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
 )
 
 const deadlinePassed = "deadline passed"
 
 // defaultTimeoutText is the error text of a call that has exceeded the default timeout d.
-func defaultTimeoutText(d time.Duration) string {
-	return deadlinePassed + " (the default timeout is " + d.String() + "; set WithDefaultTimeout or a context deadline)"
+func defaultTimeoutText(d time.Duration) string { return timeoutText(d, "a context deadline") }
+
+func timeoutText(d time.Duration, alternative string) string {
+	return deadlinePassed + " (the default timeout is " + d.String() + "; set WithDefaultTimeout or " + alternative + ")"
 }
 
 // callError is opError for an operation that runs until [Client.deadline]. If the default timeout has ended the
@@ -28,24 +31,28 @@ func (c *Client) nameDefaultTimeout(ctx context.Context, e *Error) *Error {
 	return e
 }
 
-// jobError is opError for a range job, to which the default timeout does not apply. If ctx has no deadline, a timeout
-// means that one step of the job has failed for stepTimeout, and the text says so.
-func jobError(
-	ctx context.Context, op string, outcome Outcome, runErr error, f *sm.Failure, stepTimeout time.Duration,
-) *Error {
-	e := opError(ctx, op, outcome, runErr, f)
-	if _, hasDeadline := ctx.Deadline(); !hasDeadline && e.Text == deadlinePassed {
-		e.Text += " (no progress in a region for " + stepTimeout.String() + "; check the cluster, and repeat the call)"
+// nameTimeout is [Client.nameDefaultTimeout] for a failed flush. Before the commit, only the transaction's context sets
+// a flush's deadline, so a deadline for the call that returns e would not help. The caller holds mu.
+func (p *flusher) nameTimeout(e *Error) *Error {
+	c := p.txn.snapshot.client
+	if _, hasDeadline := p.flushCtx.Deadline(); !hasDeadline && !p.finishing && e.Text == deadlinePassed {
+		e.Text = timeoutText(c.settings.timeout, "a deadline for Begin or Update")
+	}
+	return c.nameDefaultTimeout(p.flushCtx, e)
+}
+
+// nameStepTimeout adds the timeout of a range job's steps to the text of e, if the job has timed out before its
+// deadline. The default timeout does not apply to range jobs.
+func (c *Client) nameStepTimeout(ctx context.Context, e *Error, deadline ports.Instant, timeout time.Duration) *Error {
+	if e.Text == deadlinePassed && !c.outOfTime(ctx, deadline) {
+		e.Text += " (no progress in a region for " + timeout.String() + "; check the cluster, and repeat the call)"
 	}
 	return e
 }
 
-// hasTimeLimit reports whether the Admin has a time limit of its own.
-func (a *Admin) hasTimeLimit() bool { return a.timeout != 0 || a.deadline != 0 }
-
 // callError is [Client.callError], unless the Admin has a time limit of its own.
 func (a *Admin) callError(ctx context.Context, op string, outcome Outcome, runErr error, f *sm.Failure) *Error {
-	if a.hasTimeLimit() {
+	if a.timeout != 0 || a.deadline != 0 {
 		return opError(ctx, op, outcome, runErr, f)
 	}
 	return a.client.callError(ctx, op, outcome, runErr, f)

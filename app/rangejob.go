@@ -166,7 +166,7 @@ func runRangeStep(
 	failure := *o.Machine.Failure()
 	o.Release()
 	if runErr = closedIfCancelled(ctx, runErr, &failure); runErr != nil || failure.Failed() {
-		return jobError(ctx, op, outcome, runErr, &failure, spec.Patience)
+		return c.nameStepTimeout(ctx, opError(ctx, op, outcome, runErr, &failure), spec.Deadline, spec.Patience)
 	}
 	return a.checkSkipped(ctx, op, spec.Range, skipped, report)
 }

@@ -135,17 +135,18 @@ func (r *Raw) Checksum(ctx context.Context, rng KeyRange) (_ Checksum, err error
 	if err := settings.check(op, rng); err != nil || rng.Empty() {
 		return Checksum{}, err
 	}
+	deadline := c.jobDeadline(ctx)
 	o := poolsOf(c).checksums.Op()
 	o.Machine.Init(admin.RangeSpec{
 		Verb: ports.VerbRawChecksum, Range: rng, Workers: settings.parallel, Patience: jobStepTimeout,
-		Deadline: c.jobDeadline(ctx), Attributes: r.settings.options.Attributes,
+		Deadline: deadline, Attributes: r.settings.options.Attributes,
 	})
 	o.Endable()
 	runErr := o.Run(ctx)
 	sum, failure := o.Machine.Checksum(), *o.Machine.Failure()
 	o.Release()
 	if runErr = closedIfCancelled(ctx, runErr, &failure); runErr != nil || failure.Failed() {
-		return Checksum{}, jobError(ctx, op, NotApplied, runErr, &failure, jobStepTimeout)
+		return Checksum{}, c.nameStepTimeout(ctx, opError(ctx, op, NotApplied, runErr, &failure), deadline, jobStepTimeout)
 	}
 	return Checksum(sum), nil
 }

@@ -6,7 +6,8 @@ import (
 )
 
 // Reader has the reads that [Txn] and [Snapshot] share. A function that takes a Reader works inside both
-// [Client.Update] and [Client.View]. In a transaction, it also sees that transaction's own writes.
+// [Client.Update] and [Client.View]. In a transaction, it also sees that transaction's own writes. Each
+// method has the limits of the type behind it: a [Pipelined] transaction cannot scan, for example.
 type Reader interface {
 	Get(ctx context.Context, key []byte) ([]byte, error)
 	BatchGet(ctx context.Context, keys [][]byte) (Pairs, error)

@@ -369,8 +369,7 @@ func (p *flusher) checkCommittable(op string) error {
 	case p.failure.Failed() && p.txn.snapshot.client.closed.Load():
 		p.err = newError(op, ErrClosed, "", "")
 	case p.failure.Failed():
-		e := p.txn.snapshot.client.nameDefaultTimeout(p.flushCtx, opError(p.ctx, op, Aborted, nil, &p.failure))
-		p.err = p.txn.attribute(e, &p.failure)
+		p.err = p.txn.attribute(p.nameTimeout(opError(p.ctx, op, Aborted, nil, &p.failure)), &p.failure)
 		p.err.setInsertedValue(p.inFlight)
 	case p.ctx.Err() != nil:
 		p.err = newError(op, ErrCancelled, "", "")

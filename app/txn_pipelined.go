@@ -61,7 +61,8 @@ const defaultBufferSize = 8 << 20
 
 // Flush blocks until all writes of a [Pipelined] transaction so far are on the stores. Calling it is optional: the
 // transaction flushes automatically whenever half of its buffer is full, and when it commits. If ctx is done first, the
-// transaction stays usable and the flush continues in the background.
+// transaction stays usable and the flush continues in the background. The flush itself has the deadline of the context
+// of Begin or Update, or else the default timeout; a later deadline of ctx does not extend it.
 func (t *Txn) Flush(ctx context.Context) (err error) {
 	const op = "flush"
 	defer t.snapshot.client.observe(&ctx, &err, op, 0, t.snapshot.options.cost).end(&err)

@@ -48,6 +48,7 @@ func explain(err error, command string, simulated bool) string {
 		"ResumeFlashback", "flashback --job", "CancelFlashback", "flashback --cancel", "SkipLockScan", "--skip-lock-scan",
 		"open the client with WithKeyspace", "name a keyspace with --keyspace", "WithKeyspace", "--keyspace",
 		"the default timeout is", "--timeout is", "; set WithDefaultTimeout or a context deadline", "",
+		"; set WithDefaultTimeout or a deadline for Begin or Update", "",
 		"WatchBuffer", "--buffer", "UnusedSince(", "--unused-since ", ") when", " when").Replace(text)
 	if hint := hintFor(err, command, simulated); hint != "" {
 		text += " (" + hint + ")"

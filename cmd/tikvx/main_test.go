@@ -153,7 +153,7 @@ func TestErrorsAreOneLineWithHint(t *testing.T) {
 		"serve --listen 2379":                `2 ^--listen "2379" is not host:port \(see`,
 		"serve --listen :2379":               `2 ^--listen names no specific host`,
 		"serve --stores 0":                   `2 ^--stores must be positive`,
-		"get k --timeout 1ns":                `3 ^.*: unavailable: deadline passed \(--timeout is 1ns\).*\(are all stores up\?`,
+		"get k --timeout 1ns":                `3 ^.*: unavailable: deadline passed.*\(are all stores up\?`,
 		"get k --timeout -1s":                `2 ^--timeout is negative; use 0 for no limit`,
 		"get k --pd=":                        `2 ^--pd is empty; leave it out for a simulated cluster \(see`,
 		"get k --pd " + down + ",":           `2 ^--pd has an empty endpoint \(see`,

@@ -14,10 +14,11 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// All stores are down. A call without a deadline names the limit that has ended it, and one with a deadline does not.
+// All stores are down. A call names the limit that has ended it, unless that is its context's deadline.
 func TestTimeoutNamesItsLimit(t *testing.T) {
 	t.Parallel()
 	const byDefault, byStep = "the default timeout is 40s", "no progress in a region for 1m40s"
+	const byBegin = byDefault + "; set WithDefaultTimeout or a deadline for Begin"
 	all := keyRange("a", "z")
 	for name, test := range map[string]struct {
 		want string
@@ -30,7 +31,7 @@ func TestTimeoutNamesItsLimit(t *testing.T) {
 			c.w.SilencePD(time.Hour)
 			return errorOf(c.db.SnapshotAt(ts).Hold(ctx))
 		}},
-		"flush": {byDefault, func(ctx context.Context, c *cluster, _ ports.Timestamp) error {
+		"flush": {byBegin, func(ctx context.Context, c *cluster, _ ports.Timestamp) error {
 			return c.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
 				return errors.Join(putPairs(tx, "k=v"), tx.Flush(ctx))
 			}, app.Pipelined())
@@ -65,6 +66,14 @@ func TestTimeoutNamesItsLimit(t *testing.T) {
 			require.ErrorContains(t, unlimited, "deadline passed ("+test.want)
 			require.ErrorIs(t, limited, app.ErrUnavailable)
 			require.NotContains(t, limited.Error(), test.want)
+			if test.want == byStep {
+				c.do(func(context.Context) {
+					ctx, cancel := embed.Context(c.w, time.Hour)
+					defer cancel()
+					limited = test.call(ctx, c, ts)
+				})
+				require.ErrorContains(t, limited, byStep, "the deadline is far away")
+			}
 		})
 	}
 }
