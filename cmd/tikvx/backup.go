@@ -146,7 +146,7 @@ func explainBackup(dir string, err error) error {
 	case misuse.Code == tikvx.ErrMisuse && (misuse.Argument == "range" || misuse.Argument == "Range"):
 		return usageError("the range is " + misuse.Text)
 	case misuse.Argument == "WithoutHistory":
-		return usageError("--without-history is " + misuse.Text)
+		return usageError("--without-history " + misuse.Text)
 	case errors.Is(err, dump.ErrKind):
 		return usageError(err.Error() + "; " + noRawBackup)
 	case errors.Is(err, backup.ErrKey):

@@ -121,7 +121,7 @@ func TestBackupReadersNeedAChoiceBetweenTwoHistories(t *testing.T) {
 	for command, flag := range map[string]string{"export": "--at=", "changes": "--until="} {
 		moment := fmt.Sprint(flag, uint64(position+2))
 		f.expectBackup(statusUsage, first+".*"+second+".*--without-history", command, moment)
-		f.expectBackup(statusUsage, "--without-history is not the name", command, moment, "--without-history=noon")
+		f.expectBackup(statusUsage, "--without-history must be the file", command, moment, "--without-history=noon")
 		require.Contains(t, f.expectBackup(0, "", command, moment, "--without-history", second), "noon")
 		require.Contains(t, f.expectBackup(0, "", command, moment, "--without-history", first), "morning")
 	}
