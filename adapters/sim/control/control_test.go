@@ -235,6 +235,7 @@ func TestResetEmptiesTheClusterUnderAConnectedClient(t *testing.T) {
 	require.NoError(t, err)
 	_, err = snap.Get(ctx, []byte("z"))
 	require.ErrorIs(t, err, tikvx.ErrNotFound)
+	require.NoError(t, tx.Rollback(ctx)) // its next heartbeat would lock the lost primary again
 	require.NoError(t, put(ctx, db, "a"))
 }
 
