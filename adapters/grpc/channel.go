@@ -113,9 +113,18 @@ func (c *channel) openStream(
 	c.checkSocket()
 	stream, err := c.NewStream(ctx, desc, method, append(opts, grpc.ForceCodecV2(codec{}))...)
 	if err == nil {
-		c.used.Store(true)
+		c.markUsed(ctx)
 	}
 	return stream, err
+}
+
+// markUsed records that a stream has been opened. gRPC admits the first stream just before it reports Ready, so
+// markUsed waits for that report. Otherwise checkSocket could take the new socket for lost.
+func (c *channel) markUsed(ctx context.Context) {
+	if !c.used.Load() {
+		c.WaitForStateChange(ctx, connectivity.Connecting)
+		c.used.Store(true)
+	}
 }
 
 // checkSocket reports whether new streams still use the socket of the first. After a GOAWAY, gRPC dials again for new

@@ -85,13 +85,14 @@ func (l *link) run() {
 	client.link.Store(l)
 	l.client = client
 	stopDialTimer := dial.AfterLimit(c.network.clock, dialTimeout, func() { c.fail(l, dialTimedOut(c.address())) })
-	l.stream, err = openBatchStream(l.ctx, client.ClientConn)
+	if l.stream, err = openBatchStream(l.ctx, client.ClientConn); err == nil {
+		client.markUsed(l.ctx)
+	}
 	stopDialTimer()
 	if err != nil {
 		c.fail(l, c.network.dialCause(c.address(), err))
 		return
 	}
-	client.used.Store(true)
 	l.onStreamOpened(&client.progress)
 	var reading sync.WaitGroup
 	reading.Go(l.read)
