@@ -142,6 +142,13 @@ func attempt(t *testing.T, cfg sim.Config, p plan, test Test) *Result {
 		defer close(results)
 		results <- runInBubble(t, cfg, p, alive, test)
 	}()
+	return awaitResult(t, p.seed, alive, results)
+}
+
+// awaitResult returns the result of a run, or the deadlock that its watchdog finds. The watchdog's warnings are only
+// logged, because the wait that they describe may still end.
+func awaitResult(t testing.TB, seed uint64, alive *watchdog, results <-chan *Result) *Result {
+	t.Helper()
 	for {
 		select {
 		case r, returned := <-results:
@@ -153,7 +160,7 @@ func attempt(t *testing.T, cfg sim.Config, p plan, test Test) *Result {
 		case f := <-alive.suspicion:
 			t.Log(f.report())
 		case f := <-alive.deadlock:
-			tr := &Transcript{Seed: p.seed, Failure: f}
+			tr := &Transcript{Seed: seed, Failure: f}
 			return &Result{Transcript: tr, Failures: []Failure{f}, hung: true, log: &view.Log{}}
 		}
 	}

@@ -143,17 +143,25 @@ func TestOutsideWaitMayEndAfterTheWarning(t *testing.T) {
 		test := func(*World, *app.Client) { <-ready }
 		alive := watchWith(hangTimeout/10, test, func(_ time.Duration, stacks string) { panic(stacks) })
 		defer alive.stop()
-		go func() {
-			warning := <-alive.suspicion
-			t.Log(warning.report())
-			close(ready)
-		}()
-		r := runInBubble(t, sim.Config{}, plan{}, alive, test)
+		results := make(chan *Result, 1)
+		go func() { results <- runInBubble(t, sim.Config{}, plan{}, alive, test) }()
+		r := awaitResult(signalOnLog{t, ready}, 0, alive, results)
 		alive.goRuntime().End()
-		t.Errorf("the run has %d failures", len(r.Failures)+len(alive.deadlock))
+		t.Errorf("the run has %d failures, test failed: %t", len(r.Failures), t.Failed())
 	})
 	require.Contains(t, out, "the run fails if this wait lasts")
-	require.Contains(t, out, "the run has 0 failures")
+	require.Contains(t, out, "the run has 0 failures, test failed: false")
+}
+
+// signalOnLog closes a channel when the test logs.
+type signalOnLog struct {
+	testing.TB
+	logged chan struct{}
+}
+
+func (s signalOnLog) Log(args ...any) {
+	s.TB.Log(args...)
+	close(s.logged)
 }
 
 func TestBusyLeakDoesNotGetItsHour(t *testing.T) {
