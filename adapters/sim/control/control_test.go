@@ -220,10 +220,10 @@ func TestResetEmptiesTheClusterUnderAConnectedClient(t *testing.T) {
 	tx, err := db.Begin(ctx, tikvx.Pessimistic())
 	require.NoError(t, err)
 	defer tx.Rollback(ctx)
-	_, err = tx.Lock(ctx, [][]byte{[]byte("a")})
+	_, err = tx.Lock(ctx, [][]byte{[]byte("a"), []byte("b")})
 	require.NoError(t, err)
 	r.ok("POST /api/stores/3/crash")
-	require.Equal(t, "[{a pessimistic}]", fmt.Sprint(r.ok(`POST /api/script {"line": "busy"}`).Locks))
+	require.Equal(t, "[{a pessimistic} {b pessimistic}]", fmt.Sprint(r.ok(`POST /api/script {"line": "busy"}`).Locks))
 
 	state := r.ok("POST /api/reset")
 	require.Equal(t, "1 0 [] [] running", fmt.Sprint(len(state.Regions), state.Keys, state.Locks, state.Script, " ",
@@ -235,8 +235,7 @@ func TestResetEmptiesTheClusterUnderAConnectedClient(t *testing.T) {
 	require.NoError(t, err)
 	_, err = snap.Get(ctx, []byte("z"))
 	require.ErrorIs(t, err, tikvx.ErrNotFound)
-	require.NoError(t, tx.Rollback(ctx)) // its next heartbeat would lock the lost primary again
-	require.NoError(t, put(ctx, db, "a"))
+	require.NoError(t, put(ctx, db, "b")) // not the primary, which the transaction's next heartbeat locks again
 }
 
 func TestClassesOfRandomFaultsSwitchOnAndOff(t *testing.T) {
