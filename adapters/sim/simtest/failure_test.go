@@ -147,7 +147,7 @@ func TestOutsideWaitMayEndAfterTheWarning(t *testing.T) {
 		go func() { results <- runInBubble(t, sim.Config{}, plan{}, alive, test) }()
 		r := awaitResult(signalOnLog{t, ready}, 0, alive, results)
 		alive.goRuntime().End()
-		t.Errorf("the run has %d failures, test failed: %t", len(r.Failures), t.Failed())
+		t.Errorf("the run has %d failures, test failed: %t", len(r.Failures)+len(alive.deadlock), t.Failed())
 	})
 	require.Contains(t, out, "the run fails if this wait lasts")
 	require.Contains(t, out, "the run has 0 failures, test failed: false")
