@@ -62,6 +62,20 @@ func Exhaust(t *testing.T, cfg sim.Config, bounds sim.Bounds, test Test) {
 	s.exhaust(bounds)
 }
 
+// searchState is the part of a [session] that only [Exhaust] sets.
+type searchState struct {
+	// sequences counts the runs.
+	sequences int
+	// bounds and coverage describe a finished exhaustive search. bounds is nil if there was none.
+	bounds   *sim.Bounds
+	coverage sim.Coverage
+	unvaried []sim.Site
+	// sharesMemory is set unless the test has asked for Reduce.
+	sharesMemory bool
+	// pacing is the clock of a search.
+	pacing searchClock
+}
+
 // exhaust implements [Exhaust].
 func (s *session) exhaust(bounds sim.Bounds) {
 	s.t.Helper()

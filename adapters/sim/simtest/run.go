@@ -105,18 +105,9 @@ type session struct {
 	// sometimes collects the conditions of all runs. If oneOfBoth is set, it is shared with the other commit mode.
 	sometimes *conditions
 	oneOfBoth bool
-	// totals accumulates the fault statistics of all runs except shrinking runs. sequences counts the runs of an
-	// exhaustive search.
-	totals    faultTotals
-	sequences int
-	// bounds and coverage describe a finished exhaustive search. bounds is nil if there was none.
-	bounds   *sim.Bounds
-	coverage sim.Coverage
-	unvaried []sim.Site
-	// sharesMemory is set unless the test has asked for Reduce.
-	sharesMemory bool
-	// pacing is the clock of a search.
-	pacing searchClock
+	// totals accumulates the fault statistics of all runs except shrinking runs.
+	totals faultTotals
+	searchState
 	// last is the last run.
 	last *Result
 }
