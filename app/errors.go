@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/internal/errscope"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -203,6 +205,10 @@ type Error struct {
 	// Err is the context's cause, or the error of an adapter or an [AdmitHook], or nil. If a call has retried until its
 	// deadline and has written nothing, Err also wraps the error that caused the last retry, and Key and Range come from
 	// that error.
+	//
+	// A context's cause is often the error of another call, as in an errgroup. Err hides this module's errors in it, and
+	// the context errors that come with them, so that a cancelled read never matches ErrNotFound. The program's own
+	// errors, lease.ErrLost and lease.ErrReleased still match. [context.Cause] returns the whole cause.
 	Err error
 
 	// primary is the primary key of the transaction StartTS, if its outcome is Unknown. keyspace names its keyspace.
@@ -281,6 +287,9 @@ func (e *Error) Error() string {
 	if e.Outcome == Unknown {
 		b.WriteString("; outcome unknown")
 	}
+	if e.Outcome == Unknown && e.primary != nil && e.Code != ErrTooOld && e.Code != ErrMisuse {
+		b.WriteString("; call ResolveOutcome before a retry")
+	}
 	return b.String()
 }
 
@@ -295,8 +304,26 @@ func (e *Error) advice() string {
 		return "; use it from one goroutine at a time"
 	case e.Code == ErrTxnTooOld:
 		return "; retry it, and commit sooner"
+	case e.Code == ErrTooLarge && e.Text == "" && e.Detail == "":
+		return e.sizeAdvice()
 	case e.Code == ErrFinished && e.Outcome == NotApplied:
 		return "; it cannot be used after its commit or rollback"
+	}
+	return ""
+}
+
+// sizeAdvice returns the suffix that says what to do about one of the client's own [Limits].
+func (e *Error) sizeAdvice() string {
+	switch e.Argument {
+	case "key":
+		if e.Limit >= buffer.MaxKeySize {
+			return "; use a shorter key"
+		}
+		return "; use a shorter key, or raise WithLimits and TiKV's storage.max-key-size"
+	case "entry", "value":
+		return "; split the value, or raise WithLimits and TiKV's raftstore.raft-entry-max-size"
+	case "transaction":
+		return "; split the transaction, or use Pipelined, or raise WithLimits"
 	}
 	return ""
 }
@@ -335,10 +362,15 @@ func (e *Error) Is(target error) bool {
 		serverTooOld := e.Code == ErrUnsupported && e.Cause == ports.CauseUnimplemented
 		return e.Code == code || e.Code.Is(code) || serverTooOld && code == ErrRejected
 	}
-	if search, ok := target.(*retrySearch); ok {
-		return search.accept(e.retry)
+	switch search := target.(type) {
+	case *retrySearch:
+		return search.accept(e)
+	case *codeSearch:
+		return e.Code == search.code
 	}
 	switch target {
+	case errscope.ErrAnyCall:
+		return true
 	case context.DeadlineExceeded:
 		return e.timedOut
 	case context.Canceled:

@@ -12,6 +12,7 @@ import (
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/core/txn"
+	"github.com/tikvx/tikvx/internal/errscope"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -125,7 +126,7 @@ func stalledCloseError(op string, stalled *drive.StalledError, unfinished []stri
 // setContextError sets the error's code from a context that is done: ErrUnavailable if its deadline passed, and
 // ErrCancelled otherwise.
 func (e *Error) setContextError(ctx context.Context) {
-	e.Err = context.Cause(ctx)
+	e.Err = errscope.Cause(ctx)
 	e.Code, e.Text = ErrCancelled, "context cancelled"
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		e.Code, e.Text, e.timedOut = ErrUnavailable, deadlineText(ctx), true

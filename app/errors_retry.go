@@ -34,6 +34,15 @@ func (t *Txn) attribute(e *Error, f *sm.Failure) *Error {
 // retryCauseIn returns the first cause for a retry of the transaction that err wraps, or nil. An error with an unknown
 // outcome has none: a retry could repeat a write that Update's function has made outside the transaction.
 func (t *Txn) retryCauseIn(err error) *retryCause {
+	if e := t.retryableErrorIn(err); e != nil {
+		return e.retry
+	}
+	return nil
+}
+
+// retryableErrorIn returns the error that has the result of retryCauseIn, or nil. It also searches the causes of
+// cancelled calls.
+func (t *Txn) retryableErrorIn(err error) *Error {
 	if OutcomeOf(err) != Aborted {
 		return nil
 	}
@@ -44,24 +53,40 @@ func (t *Txn) retryCauseIn(err error) *retryCause {
 	return search.found
 }
 
+// withOwnCause makes err match the transaction's cause for a retry. Update's function may return the error of a call
+// that this cause has cancelled, which hides its code. But for Update it is the failure of its own transaction.
+func (t *Txn) withOwnCause(err error) error {
+	if own := t.retryableErrorIn(err); own != nil && !errors.Is(err, own.Code) {
+		return withRetries(err, 0, own)
+	}
+	return err
+}
+
 // retrySearch is a target of errors.Is that matches the errors with a retryCause of txn. errors.As would stop at the
 // first [Error], which may be another one.
 type retrySearch struct {
 	txn   *Txn
-	found *retryCause
+	found *Error
 }
 
 // Error implements error.
 func (*retrySearch) Error() string { return "tikvx: a cause for a retry" }
 
-// accept stores c and returns true if c belongs to the transaction. c may be nil.
-func (s *retrySearch) accept(c *retryCause) bool {
-	if c == nil || c.client != s.txn.snapshot.client || c.startTS != s.txn.startTS {
+// accept stores e and returns true if e has a retryCause of the transaction.
+func (s *retrySearch) accept(e *Error) bool {
+	if c := e.retry; c == nil || c.client != s.txn.snapshot.client || c.startTS != s.txn.startTS {
 		return false
 	}
-	s.found = c
+	s.found = e
 	return true
 }
+
+// codeSearch is a target of errors.Is that matches an [Error] with the code. Unlike the code itself, it also matches in
+// the cause of a cancelled call.
+type codeSearch struct{ code Code }
+
+// Error implements error.
+func (s *codeSearch) Error() string { return s.code.Error() }
 
 // withRuns sets [Error].Runs in the final error of a loop that has run a function several times.
 func withRuns(err error, runs int) error {

@@ -54,7 +54,26 @@ func TestErrorTextsShowTheirFields(t *testing.T) {
 		err  *Error
 	}{
 		{"tikvx: put: misuse (key): empty", misuse("put", "key", "empty")},
-		{"tikvx: put: too large (entry): 7 bytes, limit 5", tooLarge("put", "entry", 7, 5)},
+		{
+			"tikvx: put: too large (entry): 7 bytes, limit 5; " +
+				"split the value, or raise WithLimits and TiKV's raftstore.raft-entry-max-size",
+			tooLarge("put", "entry", 7, 5),
+		},
+		{
+			"tikvx: put: too large (transaction): 7 bytes, limit 5; " +
+				"split the transaction, or use Pipelined, or raise WithLimits",
+			tooLarge("put", "transaction", 7, 5),
+		},
+		{
+			"tikvx: put: too large (key): 7 bytes, limit 5; " +
+				"use a shorter key, or raise WithLimits and TiKV's storage.max-key-size",
+			tooLarge("put", "key", 7, 5),
+		},
+		{"tikvx: get: too large (key): 65536 bytes, limit 65535; use a shorter key", tooLarge("get", "key", 65536, 65535)},
+		{
+			"tikvx: commit: unavailable; outcome unknown; call ResolveOutcome before a retry",
+			&Error{Code: ErrUnavailable, Op: "commit", primary: []byte("k")},
+		},
 		{"tikvx: get: client closed", newError("get", ErrClosed, "", "")},
 		{
 			"tikvx: update: write conflict; ran 3 times",

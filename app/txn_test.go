@@ -393,7 +393,8 @@ func TestInvalidKeysAndValuesAreRejected(t *testing.T) {
 		require.NoError(t, tx.Put(b("1"), bytes.Repeat(b("v"), 7)))
 		err := tx.Put(b("2"), b("1234"))
 		require.ErrorIs(t, err, ErrTooLarge)
-		require.EqualError(t, err, "tikvx: put: too large (transaction): 13 bytes, limit 12")
+		require.EqualError(t, err, "tikvx: put: too large (transaction): 13 bytes, limit 12; "+
+			"split the transaction, or use Pipelined, or raise WithLimits")
 		_, err = tx.Get(t.Context(), b("12345"))
 		require.ErrorIs(t, err, ErrTooLarge)
 		_, err = tx.Get(t.Context(), nil)

@@ -76,6 +76,7 @@ func (c *Client) Update(
 			}
 		case cause != nil:
 			o = cause.outcome
+			err = t.withOwnCause(err)
 		case c.overtakenByGC(t.startTS, err):
 			o = txn.Outcome{Kind: txn.Aborted, Failure: sm.Failure{Code: sm.FailTooOld}}
 		case last != nil && c.outOfTime(ctx, deadline) && interrupted(err):
@@ -184,7 +185,8 @@ func (t *Txn) commitManaged(
 // start_ts. An ErrTooOld from an older snapshot that the function reads does not count, since every retry would fail in
 // the same way.
 func (c *Client) overtakenByGC(startTS ports.Timestamp, err error) bool {
-	return errors.Is(err, ErrTooOld) && OutcomeOf(err) == Aborted && startTS < c.driver.SafePoint()
+	isTooOld := errors.Is(err, ErrTooOld) || errors.Is(err, &codeSearch{ErrTooOld})
+	return isTooOld && OutcomeOf(err) == Aborted && startTS < c.driver.SafePoint()
 }
 
 // callManaged calls Update's function, and rolls the transaction back if the function fails or panics. It stores the

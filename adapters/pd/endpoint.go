@@ -9,10 +9,12 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/tikvx/tikvx/internal/errscope"
 )
 
 // ErrNoEndpoint reports an empty list of endpoints.
-var ErrNoEndpoint = errors.New("no PD endpoint given")
+var ErrNoEndpoint = errscope.New("no PD endpoint given")
 
 // EndpointError reports endpoints that are malformed, or through which PD cannot be used.
 type EndpointError struct {

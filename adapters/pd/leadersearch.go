@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tikvx/tikvx/adapters/dial"
+	"github.com/tikvx/tikvx/internal/errscope"
 )
 
 // leaderSearch finds the PD leader before PD's client library is started. It concurrently polls all endpoints and the
@@ -81,7 +82,7 @@ func (l *leaderSearch) run(ctx context.Context) ([]string, error) {
 		case <-grace:
 			waited = true
 		case <-ctx.Done():
-			return nil, l.failure(context.Cause(ctx))
+			return nil, l.failure(errscope.Cause(ctx))
 		}
 		if l.clustersDiffer() {
 			return nil, errDifferentClusters

@@ -18,6 +18,7 @@ import (
 	"github.com/tikv/pd/client/servicediscovery"
 	"google.golang.org/grpc"
 
+	"github.com/tikvx/tikvx/internal/errscope"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -108,7 +109,7 @@ func openMembers(
 	if err != nil {
 		cancel()
 		m.close()
-		return nil, &searchError{reasons: []string{"PD has stopped answering"}, ctxErr: context.Cause(ctx)}
+		return nil, &searchError{reasons: []string{"PD has stopped answering"}, ctxErr: errscope.Cause(ctx)}
 	}
 	m.cluster, m.bootstrap.endpoints = m.sd.GetClusterID(), search.endpoints
 	m.started.Store(true)

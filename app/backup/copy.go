@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tikvx/tikvx/internal/errscope"
 	"github.com/tikvx/tikvx/internal/retrylog"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -313,7 +314,7 @@ func (c *copier) uploadInOrder(ctx context.Context, local catalog) (overtaken []
 	return overtaken, nil
 }
 
-var errUnlinked = errors.New("a file is damaged or missing, so uploads resume with the next full snapshot")
+var errUnlinked = errscope.New("a file is damaged or missing, so uploads resume with the next full snapshot")
 
 func (c *copier) startBase(ctx context.Context, base entry) {
 	c.start(func() func() {

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"slices"
 
+	"github.com/tikvx/tikvx/internal/errscope"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -15,8 +16,8 @@ import (
 const minFileSize = 50
 
 var (
-	errShort    = errors.New("its object is too short")
-	errArchived = errors.New("its object is in an archive storage class")
+	errShort    = errscope.New("its object is too short")
+	errArchived = errscope.New("its object is in an archive storage class")
 )
 
 // defect returns what the listing shows to be wrong with the object that readers use for a file. size is a lower bound

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
 	"github.com/tikvx/tikvx/app/internal/rangeread"
+	"github.com/tikvx/tikvx/internal/errscope"
 )
 
 // This file checks a store at the first start with it, and starts and stops the copier.
@@ -84,7 +85,7 @@ func (r *runner) checkCopy(ctx context.Context, f *folder) error {
 
 // errTopLevel refuses a store that is itself the folder of a backup. Readers name that backup by the store alone, which
 // a job's subfolder would make ambiguous.
-var errTopLevel = errors.New("the bucket has backup files directly under this prefix; choose another prefix")
+var errTopLevel = errscope.New("the bucket has backup files directly under this prefix; choose another prefix")
 
 // checkEncryption returns [ErrEncrypted] if a job's uploads would be plain by mistake. A job that already has a plain
 // copy is not affected by other jobs.

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
+	"github.com/tikvx/tikvx/internal/errscope"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -19,7 +20,7 @@ import (
 // subfolderName is the folder's record of such a move.
 const subfolderName = "subfolder.json"
 
-var errAwaitingBase = errors.New("uploads to the new subfolder begin with the next full snapshot")
+var errAwaitingBase = errscope.New("uploads to the new subfolder begin with the next full snapshot")
 
 // subfolder is the part of the store that a job writes to.
 type subfolder struct {

@@ -16,6 +16,7 @@ import (
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
 	"github.com/tikvx/tikvx/app/internal/rangeread"
+	"github.com/tikvx/tikvx/internal/errscope"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -210,8 +211,8 @@ func (f *folder) readFirstLine(r *fileReader) error {
 }
 
 var (
-	errRenamed = errors.New("its name does not agree with its first line")
-	errForeign = errors.New("it belongs to another backup")
+	errRenamed = errscope.New("its name does not agree with its first line")
+	errForeign = errscope.New("it belongs to another backup")
 )
 
 // readHeadLine returns the first line of a file, with its newline.
@@ -275,7 +276,7 @@ func (r *fileReader) Next() (p dumpfile.Pair, err error) {
 }
 
 // errCut replaces an io.EOF in the middle of a file, because callers would take io.EOF for the regular end.
-var errCut = errors.New("it is cut off")
+var errCut = errscope.New("it is cut off")
 
 func (r *fileReader) defect(err error) error {
 	if r.file.err != nil {

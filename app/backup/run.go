@@ -13,6 +13,7 @@ import (
 	"github.com/tikvx/tikvx/app/dump"
 	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/core/backoff"
+	"github.com/tikvx/tikvx/internal/errscope"
 	"github.com/tikvx/tikvx/internal/retrylog"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -219,7 +220,7 @@ func (r *runner) repair(ctx context.Context, cause error) error {
 }
 
 // errReplaced means that the source does not have the backup's data at its position.
-var errReplaced = errors.New("the source differs from the backup, and may have been replaced")
+var errReplaced = errscope.New("the source differs from the backup, and may have been replaced")
 
 // needsRepair reports whether err shows that the changes after the position cannot be read any more, or that they may
 // be those of another source.

@@ -13,6 +13,7 @@ import (
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
 	"github.com/tikvx/tikvx/core/watch"
+	"github.com/tikvx/tikvx/internal/errscope"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -241,7 +242,7 @@ func (b *backlog) split(ctx context.Context, keys app.KeyRange, after ports.Time
 }
 
 // errStopMerge ends a merge before the last change.
-var errStopMerge = errors.New("the merge has ended")
+var errStopMerge = errscope.New("the merge has ended")
 
 // merge yields the collected changes in commit order. It stops before a commit that exceeds the watch's buffer, for
 // which the next watch then fails.

@@ -8,11 +8,12 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/errscope"
 	"github.com/tikvx/tikvx/ports"
 )
 
 // errUnproven means that the barrier is not where the backup has left it, so the source may be another one.
-var errUnproven = errors.New("the GC barrier has vanished or moved")
+var errUnproven = errscope.New("the GC barrier has vanished or moved")
 
 // ttlRounding exceeds what PD's whole seconds can add to a TTL that is read and set again, so that restarts never
 // extend a barrier.

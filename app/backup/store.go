@@ -6,6 +6,8 @@ import (
 	"io"
 	"strings"
 	"time"
+
+	"github.com/tikvx/tikvx/internal/errscope"
 )
 
 // Store is object storage for the copies of backups, such as a prefix of an S3 bucket. Each job has the objects whose
@@ -71,12 +73,12 @@ type CopyOptions struct {
 // The errors of copies, for use with errors.Is.
 var (
 	// ErrStore means that a call of the [Store], or a download to a temporary file, has failed.
-	ErrStore = errors.New("the copy is not accessible")
+	ErrStore = errscope.New("the copy is not accessible")
 	// ErrEncrypted means that [CopyOptions].Encrypt is nil, although the job's copy is encrypted. A job without a copy
 	// gets it if that of any other job in the store is encrypted.
-	ErrEncrypted = errors.New("the bucket contains an encrypted backup, so uploads must be encrypted")
+	ErrEncrypted = errscope.New("the bucket contains an encrypted backup, so uploads must be encrypted")
 	// ErrKey means that an object is encrypted, and [ReadOptions].Decrypt is nil or lacks its key.
-	ErrKey = errors.New("the key of the encrypted copy is missing")
+	ErrKey = errscope.New("the key of the encrypted copy is missing")
 )
 
 // isCopyFailure reports whether err says nothing about a file of a copy, so that a reader must not skip the file.

@@ -7,25 +7,26 @@ import (
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
+	"github.com/tikvx/tikvx/internal/errscope"
 )
 
 // The errors of this package, for use with errors.Is. Errors of the cluster are those of package app.
 var (
 	// ErrFormat means that the input cannot be loaded. Every [*FormatError] matches it.
-	ErrFormat = errors.New("invalid input")
+	ErrFormat = errscope.New("invalid input")
 	// ErrIncomplete means that a dump has no last line: the dump failed, or the file was cut off.
 	ErrIncomplete = dumpfile.ErrIncomplete
 	// ErrChecksum means that the pairs of a dump do not match the count or the checksum in its last line.
 	ErrChecksum = dumpfile.ErrChecksum
 	// ErrAmbiguous means that the pairs of a line depend on which program wrote the file. Warnings match it, and so do the
 	// errors that they become with [LoadOptions.Strict].
-	ErrAmbiguous = errors.New("the input is ambiguous")
+	ErrAmbiguous = errscope.New("the input is ambiguous")
 	// ErrKind means that raw and transactional keys would be mixed, or that one kind was mistaken for the other.
-	ErrKind = errors.New("the other kind of keys")
+	ErrKind = errscope.New("the other kind of keys")
 	// ErrNotEmpty means that the cluster has other data in the range of the input. See [NotEmptyError].
-	ErrNotEmpty = errors.New("the range is not empty")
+	ErrNotEmpty = errscope.New("the range is not empty")
 	// ErrBarrierLost means that a dump lost its GC barrier, because PD was unresponsive for minutes.
-	ErrBarrierLost = errors.New("tikvx: dump: the GC barrier was lost; repeat the dump")
+	ErrBarrierLost = errscope.New("tikvx: dump: the GC barrier was lost; repeat the dump")
 )
 
 // FormatError is a defect of the input. Its text contains no keys or values.

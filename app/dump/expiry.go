@@ -32,10 +32,10 @@ const ttlRequests = 16
 // readExpiry reads the TTLs of raw pairs, and sets each pair's time of expiry. A key that no longer exists gets the
 // time [dumpfile.Gone]. Pairs that a dump cannot hold are skipped. retry repeats a request that has failed.
 func readExpiry(
-	ctx context.Context, db *app.Client, raw *app.Raw, clock *clusterClock, pairs []dumpfile.Pair, inFlight int,
-	retry func(context.Context, func() error) error,
+	ctx context.Context, op string, db *app.Client, raw *app.Raw, clock *clusterClock, pairs []dumpfile.Pair,
+	inFlight int, retry func(context.Context, func() error) error,
 ) error {
-	ctx, fail := context.WithCancelCause(ctx)
+	ctx, fail := rangeread.WithFailure(ctx)
 	defer fail(nil)
 	var tasks sync.WaitGroup
 	for share := range slices.Chunk(pairs, len(pairs)/inFlight+1) {
@@ -62,5 +62,5 @@ func readExpiry(
 		})
 	}
 	tasks.Wait()
-	return context.Cause(ctx)
+	return rangeread.ContextError(ctx, op)
 }

@@ -141,7 +141,7 @@ func (d *differ) isEqual() (bool, error) {
 	if l.storesHaveTTLs && !d.hasExpiry {
 		d.hasExpiry = true
 		inFlight := max(l.writers(), ttlRequests)
-		if err := readExpiry(d.ctx, l.db, l.raw, &l.clock, d.stored, inFlight, retryRead); err != nil {
+		if err := readExpiry(d.ctx, "load", l.db, l.raw, &l.clock, d.stored, inFlight, retryRead); err != nil {
 			return false, err
 		}
 	}

@@ -10,12 +10,13 @@ import (
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
 	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/internal/errscope"
 )
 
 var (
 	// errUnsorted ends a survey at the first key that is not greater than its predecessor.
-	errUnsorted = errors.New("the keys are not in ascending order")
-	errChanged  = errors.New("the file changed during the load; load it again when nothing writes to it")
+	errUnsorted = errscope.New("the keys are not in ascending order")
+	errChanged  = errscope.New("the file changed during the load; load it again when nothing writes to it")
 )
 
 // verify reads the whole input, and sets l.reopen. It returns the input that it has read to the end, and the split

@@ -40,7 +40,7 @@ func (l *loader) write(ctx context.Context, open openFunc) error {
 	if l.opts.Atomic {
 		return l.writeAtomically(ctx, open)
 	}
-	stopped, stop := context.WithCancelCause(ctx)
+	stopped, stop := rangeread.WithFailure(ctx)
 	defer stop(nil)
 	src, err := open(stopped)
 	if err != nil {
@@ -70,7 +70,7 @@ func (l *loader) write(ctx context.Context, open openFunc) error {
 			case chunks <- chunk:
 			case <-stopped.Done():
 			}
-			return context.Cause(stopped)
+			return rangeread.ContextError(stopped, "load")
 		})
 		if err != nil {
 			stop(err)
@@ -79,7 +79,7 @@ func (l *loader) write(ctx context.Context, open openFunc) error {
 	if ctx.Err() != nil {
 		return rangeread.ContextError(ctx, "load")
 	}
-	return context.Cause(stopped)
+	return rangeread.ContextError(stopped, "load")
 }
 
 func (l *loader) writers() int { return cmp.Or(l.opts.Parallel, defaultWriters) }

@@ -32,7 +32,8 @@ func (d *dumper) writeRows(ctx context.Context) error {
 	}
 	if d.opts.TTLs {
 		regions.Amend = func(ctx context.Context, pairs []dumpfile.Pair) error {
-			return readExpiry(ctx, d.db, rangeread.AccessOf(d.db).ForeignRaw(), &d.clock, pairs, ttlRequests, d.retry)
+			raw := rangeread.AccessOf(d.db).ForeignRaw()
+			return readExpiry(ctx, "dump", d.db, raw, &d.clock, pairs, ttlRequests, d.retry)
 		}
 	}
 	ctx, cancel := context.WithCancel(ctx)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tikvx/tikvx/app"
 	retry "github.com/tikvx/tikvx/core/backoff"
+	"github.com/tikvx/tikvx/internal/errscope"
 	"github.com/tikvx/tikvx/internal/retrylog"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -231,7 +232,7 @@ func (c *campaign) deleteUnused(ctx context.Context) {
 func (c *campaign) interrupted(ctx context.Context, last error) error {
 	e := &app.Error{
 		Code: app.ErrCancelled, Op: acquireOp, Outcome: app.NotApplied, Text: "last attempt: " + last.Error(),
-		Err: errors.Join(ctx.Err(), context.Cause(ctx), last),
+		Err: errors.Join(ctx.Err(), errscope.Cause(ctx), last),
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		e.Code = app.ErrUnavailable

@@ -6,19 +6,21 @@ import (
 	"fmt"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/errscope"
 )
 
-// The errors of this package, for use with errors.Is. Errors of the cluster are those of package app.
+// The errors of this package, for use with errors.Is. Errors of the cluster are those of package app. ErrLost and
+// ErrReleased say why a context has ended, so the error of a call that they cancel matches them too.
 var (
 	// ErrHeld means that the lease has another holder.
-	ErrHeld = errors.New("tikvx: lease held")
+	ErrHeld = errscope.New("tikvx: lease held")
 	// ErrLost means that the lease has ended without [Lease.Release]. The error's text gives the reason. A transaction
 	// that fails with it may have committed while the lease was live: see [app.OutcomeOf].
 	ErrLost = errors.New("tikvx: lease lost")
 	// ErrReleased means that [Lease.Release] has ended the lease.
 	ErrReleased = errors.New("tikvx: lease released")
 	// ErrFormat means that a key has a value that is not the record of a lease.
-	ErrFormat = errors.New("tikvx: not a lease: the key has other data")
+	ErrFormat = errscope.New("tikvx: not a lease: the key has other data")
 )
 
 // lost returns an [ErrLost] with a reason.

@@ -64,7 +64,9 @@ func (l *Lease) Update(ctx context.Context, fn func(context.Context, *app.Txn) e
 // nil if the lease has not ended. The error's outcome is preserved.
 func withCause(err, cause error) error {
 	interrupted := errors.Is(err, context.Canceled) || errors.Is(err, app.ErrClosed)
-	if cause == nil || !interrupted || errors.Is(err, cause) {
+	// A cancelled call hides the codes in its context's cause, such as the ErrClosed that has ended a lease.
+	hidesClose := errors.Is(cause, app.ErrClosed) && !errors.Is(err, app.ErrClosed)
+	if cause == nil || !interrupted || errors.Is(err, cause) && !hidesClose {
 		return err
 	}
 	return fmt.Errorf("%w: %w", cause, err)

@@ -309,3 +309,19 @@ func passThreeTenures(w *world) {
 	require.Equal(w, 1, pruned)
 	w.release(third)
 }
+
+// Close ends the lease, which cancels the transaction before the client rejects its next call.
+func TestUpdateThatCloseHasCancelledMatchesErrClosed(t *testing.T) {
+	run(t, func(w *world) {
+		l, other := w.acquire(w.ada), w.snapshot()
+		err := l.Update(w.ctx, func(ctx context.Context, _ *app.Txn) error {
+			w.NoErr(w.ada.Close(w.ctx))
+			<-ctx.Done()
+			_, err := other.Get(ctx, []byte("k"))
+			require.NotErrorIs(w, err, app.ErrClosed, "the other client is open")
+			return err
+		})
+		require.ErrorIs(w, err, ErrLost)
+		require.ErrorIs(w, err, app.ErrClosed)
+	})
+}

@@ -2,13 +2,13 @@ package query
 
 import (
 	"context"
-	"errors"
 	"iter"
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/core/direct"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/internal/errscope"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -61,7 +61,7 @@ const maxField = 1<<29 - 1
 
 // ErrRegionChanged is in the chain of an error if a region has split or merged: locate its keys again. The error's code
 // is ErrUnavailable.
-var ErrRegionChanged = errors.New("the region has split or merged")
+var ErrRegionChanged = errscope.New("the region has split or merged")
 
 // Call sends a request to the leader of a region, and returns the response. r must come from [Direct.Locate],
 // [Direct.Region] or Admin.Regions. The client fills in the request's context. It keeps the fields that the caller has

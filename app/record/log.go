@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tikvx/tikvx/internal/errscope"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -23,7 +24,7 @@ const (
 )
 
 // ErrSlow reports that the writer did not keep up, so the record is incomplete.
-var ErrSlow = errors.New("the writer is too slow")
+var ErrSlow = errscope.New("the writer is too slow")
 
 // Config configures a [Log].
 type Config struct {

@@ -1,15 +1,15 @@
 package tuple
 
 import (
-	"errors"
 	"fmt"
 
+	"github.com/tikvx/tikvx/internal/errscope"
 	"github.com/tikvx/tikvx/internal/tuplecodec"
 	"github.com/tikvx/tikvx/ports"
 )
 
 // ErrFormat is the error of Parse for bytes that Key does not write. Its text never contains the key.
-var ErrFormat = errors.New("tuple: the key has another format")
+var ErrFormat = errscope.New("tuple: the key has another format")
 
 // Space is the set of the keys that begin with certain elements.
 //

@@ -8,55 +8,57 @@ import (
 	"time"
 
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
+
+	"github.com/tikv/client-go/v2/internal/sentinel"
 )
 
 var (
 	// ErrNotExist means that a transactional key has no value.
-	ErrNotExist = errors.New("not exist")
+	ErrNotExist = sentinel.New("not exist")
 	// ErrCannotSetNilValue rejects an empty transactional value.
-	ErrCannotSetNilValue = errors.New("can not set nil value")
+	ErrCannotSetNilValue = sentinel.New("can not set nil value")
 	// ErrInvalidTxn means that the transaction has finished.
-	ErrInvalidTxn = errors.New("invalid transaction")
+	ErrInvalidTxn = sentinel.New("invalid transaction")
 	// ErrResultUndetermined means that a write may or may not take effect. After any other error, the write has taken no
 	// effect.
-	ErrResultUndetermined = errors.New("execution result undetermined")
+	ErrResultUndetermined = sentinel.New("execution result undetermined")
 
 	// ErrLockAcquireFailAndNoWaitSet means that another transaction holds the lock, and the call was told not to wait.
-	ErrLockAcquireFailAndNoWaitSet = errors.New(noWaitText)
+	ErrLockAcquireFailAndNoWaitSet = sentinel.New(noWaitText)
 	// ErrLockWaitTimeout means that another transaction held a lock for longer than the call's wait time.
-	ErrLockWaitTimeout = errors.New("lock wait timeout")
+	ErrLockWaitTimeout = sentinel.New("lock wait timeout")
 	// ErrResolveLockTimeout means that a read or a commit timed out while it waited for the lock of a live transaction.
-	ErrResolveLockTimeout = errors.New("resolve lock timeout")
+	ErrResolveLockTimeout = sentinel.New("resolve lock timeout")
 
 	// ErrTiKVServerTimeout means that a call timed out on a store that does not respond.
-	ErrTiKVServerTimeout = errors.New("tikv server timeout")
+	ErrTiKVServerTimeout = sentinel.New("tikv server timeout")
 	// ErrTiKVServerBusy means that a call timed out on an overloaded store.
-	ErrTiKVServerBusy = errors.New("tikv server busy")
+	ErrTiKVServerBusy = sentinel.New("tikv server busy")
 	// ErrTiKVDiskFull means that a write timed out on a store whose disk is full.
-	ErrTiKVDiskFull = errors.New("tikv disk full")
+	ErrTiKVDiskFull = sentinel.New("tikv disk full")
 	// ErrRegionUnavailable means that a call timed out on a region error other than ServerIsBusy and DiskFull.
-	ErrRegionUnavailable = errors.New("region unavailable")
+	ErrRegionUnavailable = sentinel.New("region unavailable")
 
 	// A call that timed out on one of these region errors matches it with errors.Is, besides ErrRegionUnavailable.
-	ErrTiKVStaleCommand          = errors.New("tikv stale command")
-	ErrTiKVMaxTimestampNotSynced = errors.New("tikv max timestamp not synced")
-	ErrRegionDataNotReady        = errors.New("region data not ready")
-	ErrRegionNotInitialized      = errors.New("region not Initialized")
-	ErrRegionRecoveryInProgress  = errors.New("region is being online unsafe recovered")
-	ErrIsWitness                 = errors.New("peer is witness")
+	ErrTiKVStaleCommand          = sentinel.New("tikv stale command")
+	ErrTiKVMaxTimestampNotSynced = sentinel.New("tikv max timestamp not synced")
+	ErrRegionDataNotReady        = sentinel.New("region data not ready")
+	ErrRegionNotInitialized      = sentinel.New("region not Initialized")
+	ErrRegionRecoveryInProgress  = sentinel.New("region is being online unsafe recovered")
+	ErrIsWitness                 = sentinel.New("peer is witness")
 
 	// This module never returns these errors. client-go returns them only to TiDB, or not at all.
-	ErrTiDBShuttingDown           = errors.New("tidb server shutting down")
-	ErrQueryInterrupted           = errors.New(interruptedText)
-	ErrTiFlashServerTimeout       = errors.New("tiflash server timeout")
-	ErrTiFlashServerBusy          = errors.New("tiflash server busy")
-	ErrRegionFlashbackInProgress  = errors.New("region is in the flashback progress")
-	ErrRegionFlashbackNotPrepared = errors.New("region is not prepared for the flashback")
+	ErrTiDBShuttingDown           = sentinel.New("tidb server shutting down")
+	ErrQueryInterrupted           = sentinel.New(interruptedText)
+	ErrTiFlashServerTimeout       = sentinel.New("tiflash server timeout")
+	ErrTiFlashServerBusy          = sentinel.New("tiflash server busy")
+	ErrRegionFlashbackInProgress  = sentinel.New("region is in the flashback progress")
+	ErrRegionFlashbackNotPrepared = sentinel.New("region is not prepared for the flashback")
 
 	// ErrBodyMissing means that a server's response violated the protocol.
-	ErrBodyMissing = errors.New("response body is missing")
+	ErrBodyMissing = sentinel.New("response body is missing")
 	// ErrUnknown means that an invariant of the client was violated.
-	ErrUnknown = errors.New("unknown")
+	ErrUnknown = sentinel.New("unknown")
 )
 
 // IsErrNotFound reports whether err is [ErrNotExist].

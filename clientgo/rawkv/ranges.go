@@ -2,18 +2,18 @@ package rawkv
 
 import (
 	"context"
-	"errors"
 
 	"github.com/tikvx/tikvx"
 
 	"github.com/tikv/client-go/v2/internal/convert"
+	"github.com/tikv/client-go/v2/internal/sentinel"
 )
 
 var (
 	// MaxRawKVScanLimit is the greatest limit of a scan. Programs may change it before they scan.
 	MaxRawKVScanLimit = 10240
 	// ErrMaxScanLimitExceeded rejects a greater limit.
-	ErrMaxScanLimitExceeded = errors.New("limit should be less than MaxRawKVScanLimit")
+	ErrMaxScanLimitExceeded = sentinel.New("limit should be less than MaxRawKVScanLimit")
 )
 
 // Scan returns up to limit pairs of [start, end) in ascending order. An empty end means no upper bound.

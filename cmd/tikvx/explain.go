@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -33,6 +34,10 @@ var flagOf = map[string]string{
 	"endpoints": "--pd", "WithTLS": "--ca, --cert and --key", "range": "--from and --to", "key": "KEY", "value": "VALUE",
 }
 
+// libraryAdvice matches the remedies in the client's errors that need a call or an option which has no flag.
+var libraryAdvice = regexp.MustCompile(
+	`(, or use Pipelined)?, or raise WithLimits[^;]*|; call ResolveOutcome before a retry`)
+
 // explain returns an error's message with a hint on how to fix the problem. It removes the prefix "tikvx: " of the
 // client's errors, including wrapped ones. simulated is true if the command ran on its own simulated cluster.
 func explain(err error, command string, simulated bool) string {
@@ -44,6 +49,7 @@ func explain(err error, command string, simulated bool) string {
 	if errors.As(err, &clientErr) && clientErr.Code == tikvx.ErrMisuse && flagOf[clientErr.Argument] != "" {
 		text = flagOf[clientErr.Argument] + ": " + clientErr.Text
 	}
+	text = libraryAdvice.ReplaceAllString(text, "")
 	text = strings.NewReplacer("tikvx: ", "", "BesideTiDB", "--beside-tidb", "WithEmptyValues", "--allow-empty",
 		"ResumeFlashback", "flashback --job", "CancelFlashback", "flashback --cancel", "SkipLockScan", "--skip-lock-scan",
 		"open the client with WithKeyspace", "name a keyspace with --keyspace", "WithKeyspace", "--keyspace",

@@ -212,6 +212,10 @@ func TestHintsMatchErrors(t *testing.T) {
 	explained := func(err error, simulated bool) string { return explain(err, "tikvx get", simulated) }
 	unknown := &tikvx.Error{Code: tikvx.ErrUnavailable, Op: "put", Outcome: tikvx.Unknown}
 	require.Contains(t, explained(unknown, true), "put: unavailable; outcome unknown (the write may have happened")
+	large := &tikvx.Error{
+		Code: tikvx.ErrTooLarge, Op: "put", Outcome: tikvx.Aborted, Argument: "transaction", Size: 7, Limit: 5,
+	}
+	require.Equal(t, "put: too large (transaction): 7 bytes, limit 5; split the transaction", explained(large, false))
 	lock := &tikvx.Error{Code: tikvx.ErrUnsupported, Op: "get", Outcome: tikvx.Aborted}
 	require.Contains(t, explained(lock, true), "(another program left a lock")
 	old := &tikvx.Error{Code: tikvx.ErrUnsupported, Op: "get", Text: "the server is too old for this"}

@@ -147,6 +147,12 @@ func TestUpdateRunsAgainAfterAReadThatIsTooOld(t *testing.T) {
 			_, err := tx.BatchGet(ctx, [][]byte{b("k")})
 			return err
 		},
+		"get that another one cancels": func(ctx context.Context, tx *tikvx.Txn) error {
+			if _, err := tx.Get(ctx, b("k")); err != nil {
+				return errorOf(tx.Get(cancelledBy(err), b("k")))
+			}
+			return nil
+		},
 		"scan": func(ctx context.Context, tx *tikvx.Txn) error {
 			for _, err := range tx.Scan(ctx) {
 				if err != nil {

@@ -1,15 +1,16 @@
 package dumpfile
 
 import (
-	"errors"
 	"fmt"
 	"strconv"
+
+	"github.com/tikvx/tikvx/internal/errscope"
 )
 
 // Package dump exports and documents these errors.
 var (
-	ErrIncomplete = errors.New("the dump is incomplete: its last line is missing")
-	ErrChecksum   = errors.New("the dump is damaged or was edited")
+	ErrIncomplete = errscope.New("the dump is incomplete: its last line is missing")
+	ErrChecksum   = errscope.New("the dump is damaged or was edited")
 )
 
 // LineError is a defect of the input in a line, or in the whole input if Line is 0.

@@ -50,7 +50,7 @@ type Regions struct {
 // goroutines and temporary files are gone when the loop has ended.
 func (r Regions) Pages(ctx context.Context) iter.Seq2[[]dumpfile.Pair, error] {
 	return func(yield func([]dumpfile.Pair, error) bool) {
-		ctx, fail := context.WithCancelCause(ctx)
+		ctx, fail := WithFailure(ctx)
 		j := regionsJob{
 			Regions: r, fail: fail, ahead: newReadAhead(cmp.Or(r.TempDir, os.TempDir()), int64(r.Readers)*spillPerReader),
 			slots: make(chan struct{}, r.Readers), queues: make(chan *pageQueue, regionsPerReader*(r.Readers-1)),
@@ -111,7 +111,7 @@ type regionsJob struct {
 	// queues has the regions after the consumer's, in key order.
 	queues chan *pageQueue
 	tasks  sync.WaitGroup
-	fail   context.CancelCauseFunc
+	fail   func(error)
 	// hasWarned belongs to the consumer.
 	hasWarned bool
 }
@@ -202,7 +202,7 @@ func (j *regionsJob) startReader(ctx context.Context, part app.KeyRange) error {
 	select {
 	case j.queues <- q:
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return ContextError(ctx, j.Op)
 	}
 	j.slots <- struct{}{} // the running readers end with ctx
 	AccessOf(j.Client).Driver().Go(&j.tasks, func() {
@@ -240,7 +240,7 @@ func (j *regionsJob) read(ctx context.Context, pages *pager, push func([]dumpfil
 				size += pairs[n].Size() + dumpfile.PairOverhead
 			}
 			if !push(pairs[:n:n], size) {
-				return context.Cause(ctx)
+				return ContextError(ctx, j.Op)
 			}
 			pairs = pairs[n:]
 		}
