@@ -315,13 +315,19 @@ func TestCallWithACancelledContextIgnoresTheErrorsOfOtherCalls(t *testing.T) {
 	}, unaffected, "these calls succeed, or fail before they look at the context")
 }
 
+// unannouncedDeadline hides a context's deadline, so that the client's own timer does not race with the context.
+type unannouncedDeadline struct{ context.Context }
+
+func (unannouncedDeadline) Deadline() (time.Time, bool) { return time.Time{}, false }
+
 func TestCallInFlightIgnoresTheErrorsOfOtherCalls(t *testing.T) {
 	t.Parallel()
 	folder, cause := backupFolder(t), errors.Join(errorsOfOtherCalls()...)
 	targets := append(libraryErrors(), context.Canceled, context.DeadlineExceeded)
 	ends := map[string]func(time.Duration, error) (context.Context, context.CancelFunc){
 		"deadline": func(d time.Duration, cause error) (context.Context, context.CancelFunc) {
-			return context.WithTimeoutCause(context.Background(), d, cause)
+			ctx, cancel := context.WithTimeoutCause(context.Background(), d, cause)
+			return unannouncedDeadline{ctx}, cancel
 		},
 		"cancellation": func(d time.Duration, cause error) (context.Context, context.CancelFunc) {
 			ctx, cancel := context.WithCancelCause(context.Background())
