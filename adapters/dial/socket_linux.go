@@ -1,3 +1,5 @@
+//go:build !386
+
 package dial
 
 import (
@@ -15,22 +17,29 @@ const maxRaw = 64 << 10
 
 // socket is a TCP connection that reads and writes with raw system calls; see [rawCalls]. It returns the same results
 // and errors as a [net.TCPConn].
+//
+// A raw call that blocks would freeze the process at the next garbage collection. A dialer can put its socket into
+// blocking mode, for example with File().Fd(), and such a socket gets ordinary calls. The mode can also change later,
+// through any copy of the descriptor, so every call has the flag MSG_DONTWAIT. Close and deadlines work in either mode.
 type socket struct {
 	net.Conn
 	poller  syscall.RawConn
 	monitor *monitorTimer
-	in, out transfer
+	// blocking is true if the dialer returned the socket in blocking mode.
+	blocking bool
+	in, out  transfer
 }
 
 // transfer is the state of a socket's reads, or of its writes.
 type transfer struct {
 	mu sync.Mutex
-	// attempt makes one system call with data, and reports whether the transfer is finished. The closure is allocated once
-	// per socket.
+	// attempt transfers data as far as that needs no wait, and reports whether the transfer is finished. The closure is
+	// allocated once per socket.
 	attempt func(fd uintptr) bool
 	data    []byte
-	n       int
-	errno   syscall.Errno
+	// n counts the bytes transferred. errno is the result of the last system call.
+	n     int
+	errno syscall.Errno
 }
 
 func newSocket(conn *net.TCPConn, monitor *monitorTimer) net.Conn {
@@ -38,40 +47,56 @@ func newSocket(conn *net.TCPConn, monitor *monitorTimer) net.Conn {
 	if err != nil {
 		return conn
 	}
-	s := &socket{Conn: conn, poller: poller, monitor: monitor}
+	s := &socket{Conn: conn, poller: poller, monitor: monitor, blocking: !isNonblocking(poller)}
 	s.in.attempt = func(fd uintptr) bool {
-		s.call(syscall.SYS_READ, fd, &s.in)
+		s.call(syscall.SYS_RECVFROM, fd, &s.in)
 		return s.in.errno != syscall.EAGAIN
 	}
 	s.out.attempt = func(fd uintptr) bool {
-		s.call(syscall.SYS_WRITE, fd, &s.out)
-		return true
+		for {
+			s.call(syscall.SYS_SENDTO, fd, &s.out)
+			if s.out.errno != 0 || s.out.n == len(s.out.data) {
+				return s.out.errno != syscall.EAGAIN
+			}
+		}
 	}
 	return s
 }
 
-// call makes a system call, and repeats it if a signal has interrupted it.
+// isNonblocking reports whether a socket is known to be in non-blocking mode.
+func isNonblocking(poller syscall.RawConn) (nonblocking bool) {
+	_ = poller.Control(func(fd uintptr) { // fails only if the socket is closed
+		flags, _, errno := syscall.Syscall(syscall.SYS_FCNTL, fd, syscall.F_GETFL, 0)
+		nonblocking = errno == 0 && flags&syscall.O_NONBLOCK != 0
+	})
+	return nonblocking
+}
+
+// call makes a system call for the rest of t.data, and repeats it if a signal has interrupted it.
 func (s *socket) call(number, fd uintptr, t *transfer) {
 	var n uintptr
+	start, size := unsafe.Pointer(&t.data[t.n]), uintptr(len(t.data)-t.n)
 	for t.errno = syscall.EINTR; t.errno == syscall.EINTR; {
-		if s.monitor.allowsRaw() {
-			n, _, t.errno = syscall.RawSyscall(number, fd, uintptr(unsafe.Pointer(&t.data[0])), uintptr(len(t.data)))
+		if !s.blocking && size <= maxRaw && s.monitor.allowsRaw() {
+			n, _, t.errno = syscall.RawSyscall6(number, fd, uintptr(start), size, syscall.MSG_DONTWAIT, 0, 0)
 		} else {
-			n, _, t.errno = syscall.Syscall(number, fd, uintptr(unsafe.Pointer(&t.data[0])), uintptr(len(t.data)))
+			n, _, t.errno = syscall.Syscall6(number, fd, uintptr(start), size, syscall.MSG_DONTWAIT, 0, 0)
 		}
 	}
-	t.n = max(0, int(n))
+	if t.errno == 0 {
+		t.n += int(n)
+	}
 }
 
 // Read implements net.Conn.
 func (s *socket) Read(b []byte) (int, error) {
-	if len(b) == 0 || len(b) > maxRaw {
+	if len(b) == 0 {
 		return s.Conn.Read(b)
 	}
 	t := &s.in
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.data = b
+	t.data, t.n = b, 0
 	err := s.poller.Read(t.attempt)
 	t.data = nil
 	switch {
@@ -85,27 +110,24 @@ func (s *socket) Read(b []byte) (int, error) {
 	return t.n, nil
 }
 
-// Write implements net.Conn. Bytes that the kernel does not accept at once are written through the wrapped connection.
+// Write implements net.Conn.
 func (s *socket) Write(b []byte) (int, error) {
+	if len(b) == 0 {
+		return s.Conn.Write(b)
+	}
 	t := &s.out
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(b) == 0 || len(b) > maxRaw {
-		return s.Conn.Write(b)
-	}
-	t.data = b
+	t.data, t.n = b, 0
 	err := s.poller.Write(t.attempt)
 	t.data = nil
 	switch {
 	case err != nil:
-		return 0, withOp(err, "write")
-	case t.errno != 0 && t.errno != syscall.EAGAIN:
-		return 0, s.opError("write", t.errno)
-	case t.n == len(b):
-		return t.n, nil
+		return t.n, withOp(err, "write")
+	case t.errno != 0:
+		return t.n, s.opError("write", t.errno)
 	}
-	n, err := s.Conn.Write(b[t.n:])
-	return t.n + n, err
+	return t.n, nil
 }
 
 // opError wraps the errno of a system call as package net does.

@@ -1,3 +1,5 @@
+//go:build !386
+
 package dial
 
 import (
@@ -5,7 +7,9 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -108,6 +112,59 @@ func TestSocketsFailAsTCPConnections(t *testing.T) {
 		text, cause := outcome(func(c *net.TCPConn) net.Conn { return newSocket(c, newMonitorTimer()) })
 		require.Equal(t, wantText, text, name)
 		require.Equal(t, wantCause, cause, name)
+	}
+}
+
+// makeBlocking does what a dialer does that sets a socket option through File().Fd().
+func makeBlocking(t *testing.T, conn *net.TCPConn) {
+	file, err := conn.File()
+	require.NoError(t, err)
+	defer file.Close()
+	require.NoError(t, syscall.SetsockoptInt(int(file.Fd()), syscall.IPPROTO_IP, syscall.IP_TOS, 0x10))
+}
+
+func TestBlockingSocketGetsNoRawCalls(t *testing.T) {
+	for _, blocking := range []bool{false, true} {
+		near, _ := tcpPair(t)
+		if blocking {
+			makeBlocking(t, near)
+		}
+		monitor := &monitorTimer{}
+		monitor.armed.Store(true)
+		_, err := newSocket(near, monitor).Write([]byte("ping"))
+		require.NoError(t, err)
+		require.Equal(t, !blocking, monitor.calls.Load() > 0)
+	}
+}
+
+// A deadline ends only a wait in the poller, so these calls cannot have blocked in the kernel. If one does, the
+// kernel's own timeout ends it, and the test fails instead of freezing.
+func TestCallsOnABlockingSocketDoNotBlock(t *testing.T) {
+	const kernelTimeout = 20 * time.Second
+	for _, later := range []bool{false, true} {
+		near, _ := tcpPair(t)
+		require.NoError(t, near.SetWriteBuffer(4<<10))
+		if !later {
+			makeBlocking(t, near)
+		}
+		conn := newSocket(near, newMonitorTimer()).(*socket)
+		makeBlocking(t, near)
+		require.NoError(t, conn.poller.Control(func(fd uintptr) {
+			timeout := syscall.NsecToTimeval(int64(kernelTimeout))
+			require.NoError(t, syscall.SetsockoptTimeval(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVTIMEO, &timeout))
+			require.NoError(t, syscall.SetsockoptTimeval(int(fd), syscall.SOL_SOCKET, syscall.SO_SNDTIMEO, &timeout))
+		}))
+		began := time.Now()
+		for _, size := range []int{maxRaw, maxRaw + 1} {
+			for _, call := range []func([]byte) (int, error){conn.Read, conn.Write} {
+				err := conn.SetDeadline(time.Now().Add(10 * time.Millisecond))
+				for data := make([]byte, size); err == nil; {
+					_, err = call(data)
+				}
+				require.ErrorIs(t, err, os.ErrDeadlineExceeded)
+				require.Less(t, time.Since(began), kernelTimeout/2)
+			}
+		}
 	}
 }
 
