@@ -45,7 +45,7 @@ func dialOptions(transport dial.Transport, cfg *Config) []grpc.DialOption {
 	if cfg.DialOptions != nil {
 		options = slices.Concat(*cfg.DialOptions, options)
 	}
-	return options
+	return slices.Insert(options, 0, dial.AcceptGzip())
 }
 
 // gzipOptions returns the options that compress the messages of one connection. They are deprecated in favour of

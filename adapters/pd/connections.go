@@ -75,7 +75,7 @@ func newConnections(ctx context.Context, cfg *Config, watch grpc.UnaryClientInte
 		grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(), grpc.WithIdleTimeout(0),
 		grpc.WithInitialWindowSize(window), grpc.WithInitialConnWindowSize(window),
 	}
-	c.baseOptions = slices.Concat(cfg.DialOptions, c.baseOptions)
+	c.baseOptions = slices.Concat([]grpc.DialOption{dial.AcceptGzip()}, cfg.DialOptions, c.baseOptions)
 	c.options = append(slices.Clip(c.baseOptions), grpc.WithChainUnaryInterceptor(watch, c.intercept, c.relay))
 	return c
 }
