@@ -41,5 +41,8 @@ func (f *Frames) Next(b []byte) (n int, payload bool) {
 	return n, false
 }
 
+// IsGoAway reports whether the last complete frame header is that of a GOAWAY.
+func (f *Frames) IsGoAway() bool { return f.Type == goAwayFrame }
+
 // atBoundary reports whether the last frame is complete and the next frame has not started.
 func (f *Frames) atBoundary() bool { return f.headerLen == 0 && f.payloadLeft == 0 }

@@ -37,7 +37,7 @@ func (c *rewordingConn) Read(b []byte) (int, error) {
 		switch {
 		case !payload:
 			c.payloadRead = 0
-		case c.frames.Type == goAwayFrame:
+		case c.frames.IsGoAway():
 			c.reword(rest[:parsed])
 		}
 		rest = rest[parsed:]

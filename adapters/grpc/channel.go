@@ -51,9 +51,11 @@ type channel struct {
 	*grpc.ClientConn
 	key       channelKey
 	createdAt ports.Instant
-	// progress counts the data received on the first stream. link, if set, is notified of each write to the socket.
-	progress readProgress
-	link     atomic.Pointer[link]
+	// progress counts the data received on the first stream. link, if set, is notified of each write to the socket, and
+	// of a GOAWAY. gotGoAway records a GOAWAY for a link that is set later.
+	progress  readProgress
+	link      atomic.Pointer[link]
+	gotGoAway atomic.Bool
 	// steppedAt is when the last step of connecting ended: the dial, or the TLS handshake. It is 0 during the dial.
 	steppedAt atomic.Int64
 	// used is set once a stream has been opened, and lost once the socket of that stream was seen to take no more.
@@ -136,13 +138,23 @@ func (c *channel) checkSocket() bool {
 	return !c.lost.Load()
 }
 
-// track wraps a link's network connection, so that its reads update c.progress and its writes notify c.link.
+// track wraps a link's network connection, so that its reads update c.progress, and c.link learns of its writes and of
+// a GOAWAY.
 func (c *channel) track(conn net.Conn) net.Conn {
-	return &trackedConn{Conn: conn, progress: &c.progress, onWrite: func() {
-		if l := c.link.Load(); l != nil {
-			l.onWritten()
-		}
-	}}
+	return &trackedConn{Conn: conn, progress: &c.progress, onWrite: c.onWrite, onGoAway: c.onGoAway}
+}
+
+func (c *channel) onWrite() {
+	if l := c.link.Load(); l != nil {
+		l.onWritten()
+	}
+}
+
+func (c *channel) onGoAway() {
+	c.gotGoAway.Store(true)
+	if l := c.link.Load(); l != nil {
+		l.onGoAway()
+	}
 }
 
 // advancing reports whether a channel's connection attempt may be slow rather than stalled. That is the case if its
@@ -247,7 +259,7 @@ func (n *Network) forgetChannels(to ports.Endpoint) {
 	n.channels.mu.Lock()
 	delete(n.channels.quickDial, to.Address)
 	for key, c := range n.channels.parked {
-		if key.to == to || key.forwarded() && key.via == to {
+		if key.includes(to) {
 			delete(n.channels.parked, key)
 			c.unpark()
 			forgotten = append(forgotten, c)

@@ -15,6 +15,8 @@ import (
 //
 //	no link ──submit──▶ link ──error, silence, idle timeout──▶ no link
 //	   any ──close──▶ closed
+//
+// After a GOAWAY another conn replaces it; see drain.go.
 type conn struct {
 	network *Network
 	path
@@ -28,6 +30,8 @@ type conn struct {
 	urgent, queue []*call
 	link          *link
 	closed        bool
+	// replaced means that another conn takes the path's new calls.
+	replaced bool
 	// failures counts consecutive links that failed before the store responded. Until retryAt no new link is opened, and
 	// calls fail with lastCause.
 	failures  int
@@ -53,10 +57,18 @@ const (
 	maxBackoff = time.Second
 )
 
-// submit queues a call. It returns false if the connection is closed; the caller must then look up the endpoint again.
+// newConn returns a connection without a link.
+func (n *Network) newConn(p path) *conn {
+	c := &conn{network: n, path: p}
+	c.work.L = &c.mu
+	return c
+}
+
+// submit queues a call. It returns false if the connection is closed or replaced; the caller must then look up the
+// endpoint again.
 func (c *conn) submit(cl *call, now ports.Instant) bool {
 	c.mu.Lock()
-	if c.closed {
+	if c.closed || c.replaced {
 		c.mu.Unlock()
 		return false
 	}
@@ -180,7 +192,12 @@ func (c *conn) backOff(l *link, cause ports.Cause) {
 		return
 	}
 	c.failures++
-	limit := min(minBackoff<<min(c.failures, 10), maxBackoff)
-	c.retryAt = l.createdAt.Add(limit/2 + rand.N(limit/2))
+	c.retryAt = l.createdAt.Add(reconnectDelay(c.failures))
 	c.lastCause = cause
+}
+
+// reconnectDelay returns the backoff after a number of consecutive failures, with jitter.
+func reconnectDelay(failures int) time.Duration {
+	limit := min(minBackoff<<min(failures, 10), maxBackoff)
+	return limit/2 + rand.N(limit/2)
 }

@@ -26,6 +26,10 @@ const (
 	// maxWait is an effectively infinite timeout. It disables gRPC's own connect timeout, which would count process
 	// pauses.
 	maxWait = 24 * time.Hour
+	// maxStreams is the maximum number of feeds or calls on a connection whose streams can stay open indefinitely. gRPC
+	// makes streams beyond the server's limit wait. TiKV allows 1,024 (server.grpc-concurrent-stream), but a proxy may
+	// allow only the 100 that HTTP/2 recommends (RFC 9113, section 6.5.2). One is left for the health check.
+	maxStreams = 100 - 1
 )
 
 func dialOptions(transport dial.Transport, cfg *Config) []grpc.DialOption {

@@ -12,12 +12,12 @@
 // requests fail in one of these two ways. A connection ends on a stream error, when the store hangs or the stream is
 // stuck (see liveness.go), and on Forget and Close. The next request opens a new connection, after a backoff that grows
 // with the number of consecutive failures. A connection attempt continues after the requests that waited for it have
-// timed out (channel.go).
+// timed out (channel.go). After a GOAWAY, requests move to a new connection as soon as that is ready (drain.go).
 //
-// Server streams, opaque requests and plans for learners use a further connection to the store, without BatchCommands
-// (plain.go, stream.go). It has a small window for each call, and a goroutine that probes the store while it is silent.
+// Server streams, opaque requests and plans for learners use further connections to the store, without BatchCommands
+// (plain.go, stream.go). Each has a small window for a call, and a goroutine that probes the store while it is silent.
 //
-// Change feeds have connections of their own (feed.go, feedconn.go).
+// Change feeds have connections of their own (feed.go, feedconn.go). Both kinds carry at most maxStreams streams each.
 //
 // Requests that are forwarded through a proxy store use a separate connection for each pair of proxy and target
 // (forward.go).

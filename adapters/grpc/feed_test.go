@@ -31,9 +31,9 @@ import (
 type feedStore struct {
 	net.Listener
 	to ports.Endpoint
-	// connections counts the open connections, and accepted all connections so far. streams counts the open feeds, and
-	// flooded the messages sent for floodRegion.
-	connections, accepted, streams, flooded atomic.Int64
+	// connections counts the open connections, and accepted all connections so far. streams counts the open feeds,
+	// flooded the messages sent for floodRegion, and checks the health checks.
+	connections, accepted, streams, flooded, checks atomic.Int64
 }
 
 const (
@@ -49,7 +49,7 @@ const (
 func serveFeeds(t *testing.T, listener net.Listener, options ...rpc.ServerOption) *feedStore {
 	s := &feedStore{Listener: listener, to: ports.Endpoint{Store: 1, Address: listener.Addr().String()}}
 	server := rpc.NewServer(append(options, rpc.ForceServerCodecV2(bytesCodec{}), rpc.UnknownServiceHandler(s.handle),
-		rpc.WaitForHandlers(true), rpc.MaxConcurrentStreams(1024))...)
+		rpc.WaitForHandlers(true), rpc.MaxConcurrentStreams(100))...)
 	go func() { _ = server.Serve(s) }()
 	t.Cleanup(server.Stop)
 	return s
@@ -85,8 +85,11 @@ func (c acceptedConn) Close() error {
 
 func (s *feedStore) handle(_ any, stream rpc.ServerStream) error {
 	features := metadata.ValueFromIncomingContext(stream.Context(), "features")
-	if method, _ := rpc.MethodFromServerStream(stream); method != "/cdcpb.ChangeData/EventFeedV2" ||
-		len(features) != 1 || features[0] != "stream-multiplexing" {
+	method, _ := rpc.MethodFromServerStream(stream)
+	if method == healthCheck {
+		s.checks.Add(1)
+	}
+	if method != "/cdcpb.ChangeData/EventFeedV2" || len(features) != 1 || features[0] != "stream-multiplexing" {
 		return status.Error(codes.Unimplemented, "unknown method")
 	}
 	s.streams.Add(1)
@@ -207,12 +210,15 @@ func TestFeedConnectionCarriesNoOtherCallsAndClosesWhenIdle(t *testing.T) {
 	})
 }
 
+// The server allows 100 streams on a connection.
 func TestFeedsExceedTheStreamsOfOneConnection(t *testing.T) {
 	withFeedStore(t, func(t *testing.T, s *feedStore, r *fixture) {
-		for range 1100 {
+		for range 250 {
 			requireRow(t, r.register(s.to, 1, 1), 1)
 		}
 		require.EqualValues(t, 3, s.accepted.Load())
+		time.Sleep(15 * time.Second) // virtual time
+		require.EqualValues(t, 3, s.checks.Load(), "each connection has a stream for its health check")
 	})
 }
 

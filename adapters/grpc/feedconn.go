@@ -39,14 +39,9 @@ type feedConn struct {
 	lastUsed ports.Instant
 }
 
-const (
-	// maxFeeds is the maximum number of feeds on a connection. TiKV allows 1,024 streams on a connection
-	// (server.grpc-concurrent-stream), and further streams would wait.
-	maxFeeds = 500
-	// feedSilence is the time without a message after which a connection counts as silent. By default a store sends
-	// resolved timestamps every second.
-	feedSilence = 2 * ports.SilenceLimit
-)
+// feedSilence is the time without a message after which a connection counts as silent. By default a store sends
+// resolved timestamps every second.
+const feedSilence = 2 * ports.SilenceLimit
 
 var errStoreMoved = errors.New(storeMoved.Text)
 
@@ -59,7 +54,7 @@ func (n *Network) useFeedConn(to ports.Endpoint) (*feedConn, ports.Cause) {
 		return nil, networkClosed
 	}
 	for _, c := range n.feedConns {
-		if c.to == to && c.feeds < maxFeeds && !c.retired.Load() && c.ctx.Err() == nil && c.client.checkSocket() {
+		if c.to == to && c.feeds < maxStreams && !c.retired.Load() && c.ctx.Err() == nil && c.client.checkSocket() {
 			c.feeds++
 			return c, ports.Cause{}
 		}
@@ -111,7 +106,7 @@ func (c *feedConn) release() {
 func (c *feedConn) keepVerifying() {
 	n := c.network
 	var verified int64
-	for awaitVerification(c.ctx) {
+	for sleep(c.ctx, verifyInterval) {
 		sent := c.registrations.Load()
 		if !c.client.checkSocket() {
 			if sent > verified {

@@ -21,6 +21,9 @@ type path struct {
 
 func (p path) forwarded() bool { return p.via.Address != "" }
 
+// includes reports whether an endpoint is the path's target or its proxy.
+func (p path) includes(e ports.Endpoint) bool { return p.to == e || p.forwarded() && p.via == e }
+
 // address returns the address to dial: the proxy's if requests are forwarded, otherwise the target's.
 func (p path) address() string {
 	if p.forwarded() {

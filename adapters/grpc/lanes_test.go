@@ -26,12 +26,17 @@ type countingDialer struct {
 	dialed, open, written, read atomic.Int64
 	// refusing makes new connections fail.
 	refusing atomic.Bool
+	// redirect, if set, is the address that new connections lead to.
+	redirect atomic.Pointer[string]
 }
 
 func (d *countingDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	d.dialed.Add(1)
 	if d.refusing.Load() {
 		return nil, errors.New("too many connections")
+	}
+	if to := d.redirect.Load(); to != nil {
+		address = *to
 	}
 	conn, err := d.Network.DialContext(ctx, network, address)
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
@@ -23,6 +24,10 @@ type link struct {
 	// client is set before the stream is opened, and does not change after that.
 	client *channel
 	stream grpc.ClientStream
+	// draining is set by the first GOAWAY.
+	draining atomic.Bool
+	// confirmed is closed by the first response on a successor's link (drain.go). It is nil for other links.
+	confirmed chan struct{}
 
 	// conn.mu guards the fields below.
 
@@ -83,6 +88,9 @@ func (l *link) run() {
 	}
 	defer c.network.release(client, false)
 	client.link.Store(l)
+	if client.gotGoAway.Load() {
+		l.onGoAway()
+	}
 	l.client = client
 	stopDialTimer := dial.AfterLimit(c.network.clock, dialTimeout, func() { c.fail(l, dialTimedOut(c.address())) })
 	if l.stream, err = openBatchStream(l.ctx, client.ClientConn); err == nil {

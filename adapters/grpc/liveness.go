@@ -70,6 +70,9 @@ func (l *link) checkProgress(listened ports.Instant) {
 
 // onFrame records that a frame was received at now, a time on conn.listening. conn.mu must be held.
 func (l *link) onFrame(now ports.Instant) {
+	if !l.responded && l.confirmed != nil {
+		close(l.confirmed)
+	}
 	l.responded, l.seenProgress, l.pingedAt, l.silentSince = true, l.progress.Load(), 0, 0
 	if l.conn.inFlight() > 0 {
 		l.silentSince = now

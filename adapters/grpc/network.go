@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -39,7 +41,7 @@ type Config struct {
 	NoFrameEdits bool
 	// Connections is the maximum number of connections that carry requests to one store; 0 means 4.
 	Connections int
-	// Compression compresses requests with gzip, and accepts responses that are compressed with it.
+	// Compression compresses requests with gzip, and offers gzip for responses. Compressed responses are always accepted.
 	Compression bool
 	// KeepaliveInterval is the time without data after which a connection is pinged; 0 means 10 s. KeepaliveTimeout is how
 	// long the acknowledgement may take; 0 means 3 s.
@@ -76,8 +78,10 @@ type Network struct {
 
 	mu    sync.RWMutex
 	conns map[path]*conn
-	// plainConns has the connections without a BatchCommands stream.
-	plainConns map[path]*plainConn
+	// replacedConns lists the connections that have left conns after a GOAWAY, until their calls have finished.
+	replacedConns []*conn
+	// plainConns has the connections without a BatchCommands stream, oldest first.
+	plainConns map[path][]*plainConn
 	// feedConns lists the connections of change feeds.
 	feedConns []*feedConn
 	// redials has the endpoints that were forgotten recently.
@@ -144,8 +148,13 @@ func (n *Network) Submit(
 	encoder := n.encoders.Get().(*wire.Encoder)
 	c.body = encoder.Append(c.body[:0], n.clusterID, hdr, req)
 	n.encoders.Put(encoder)
+	n.enqueue(c, path{to: to, via: hdr.Via}, now)
+}
+
+// enqueue queues a call on one of a path's lanes.
+func (n *Network) enqueue(c *call, p path, now ports.Instant) {
 	for {
-		conn := n.lane(path{to: to, via: hdr.Via}, now)
+		conn := n.lane(p, now)
 		if conn == nil {
 			c.fail(ports.EventUnsent, now, networkClosed)
 			return
@@ -172,8 +181,7 @@ func (n *Network) conn(p path) *conn {
 		return nil
 	}
 	if c = n.conns[p]; c == nil {
-		c = &conn{network: n, path: p}
-		c.work.L = &c.mu
+		c = n.newConn(p)
 		n.conns[p] = c
 	}
 	return c
@@ -206,9 +214,14 @@ func (n *Network) Forget(to ports.Endpoint) {
 	n.mu.Lock()
 	n.delayRedial(to, now)
 	for p, c := range n.conns {
-		if p.to == to || p.forwarded() && p.via == to {
+		if p.includes(to) {
 			forgotten = append(forgotten, c)
 			delete(n.conns, p)
+		}
+	}
+	for _, c := range n.replacedConns {
+		if c.includes(to) {
+			forgotten = append(forgotten, c)
 		}
 	}
 	n.mu.Unlock()
@@ -220,7 +233,7 @@ func (n *Network) Forget(to ports.Endpoint) {
 // Close fails all calls in flight, closes all connections and waits until every goroutine has exited.
 func (n *Network) Close() {
 	n.mu.Lock()
-	conns := n.conns
+	conns := slices.AppendSeq(slices.Clone(n.replacedConns), maps.Values(n.conns))
 	n.conns, n.closed = nil, true
 	n.mu.Unlock()
 	for _, c := range conns {

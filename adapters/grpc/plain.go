@@ -2,6 +2,7 @@ package grpc
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -54,16 +55,18 @@ func needsPlainConn(hdr *ports.Header, verb ports.Verb) bool {
 	return verb.Opaque() || verb == ports.VerbCoprocessor && hdr.Peer.Role == ports.RoleLearner
 }
 
-// usePlainConn returns the plain connection for a path, and counts a call on it until release. It returns nil and the
-// reason if there can be no connection.
+// usePlainConn returns the oldest plain connection of a path that takes a call, or else a new one, and counts the call
+// on it until release. It returns nil and the reason if there can be no connection.
 func (n *Network) usePlainConn(p path) (*plainConn, ports.Cause) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.closed {
 		return nil, networkClosed
 	}
-	if c := n.plainConns[p]; c != nil && c.use() {
-		return c, ports.Cause{}
+	for _, c := range n.plainConns[p] {
+		if c.use() {
+			return c, ports.Cause{}
+		}
 	}
 	client, err := n.acquire(p, forPlain)
 	if err != nil {
@@ -72,9 +75,9 @@ func (n *Network) usePlainConn(p path) (*plainConn, ports.Cause) {
 	c := &plainConn{network: n, path: p, client: client, calls: 1}
 	c.ctx, c.cancel = context.WithCancel(p.context(n.ctx))
 	if n.plainConns == nil {
-		n.plainConns = map[path]*plainConn{}
+		n.plainConns = map[path][]*plainConn{}
 	}
-	n.plainConns[p] = c
+	n.plainConns[p] = append(n.plainConns[p], c)
 	n.goroutines.Go(c.run)
 	n.goroutines.Go(c.keepVerifying)
 	return c, ports.Cause{}
@@ -84,9 +87,11 @@ func (n *Network) usePlainConn(p path) (*plainConn, ports.Cause) {
 func (n *Network) forgetPlainConns(to ports.Endpoint) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
-	for p, c := range n.plainConns {
-		if p.to == to || p.forwarded() && p.via == to {
-			c.end(storeMoved)
+	for p, conns := range n.plainConns {
+		if p.includes(to) {
+			for _, c := range conns {
+				c.end(storeMoved)
+			}
 		}
 	}
 }
@@ -106,7 +111,8 @@ func (c *plainConn) run() {
 		}
 	}
 	n.mu.Lock()
-	if n.plainConns[c.path] == c {
+	n.plainConns[c.path] = slices.DeleteFunc(n.plainConns[c.path], func(other *plainConn) bool { return other == c })
+	if len(n.plainConns[c.path]) == 0 {
 		delete(n.plainConns, c.path)
 	}
 	n.mu.Unlock()
@@ -116,7 +122,7 @@ func (c *plainConn) run() {
 // keepVerifying sends health checks over the connection itself, and retires it if one gets no response. gRPC pings only
 // a connection with open streams, and a probe's own connection may lead to another server.
 func (c *plainConn) keepVerifying() {
-	for awaitVerification(c.ctx) {
+	for sleep(c.ctx, verifyInterval) {
 		if !c.client.checkSocket() || !c.network.verify(c.client) {
 			c.retire()
 			return
@@ -187,10 +193,11 @@ func (c *plainConn) use() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.retired = c.retired || !c.client.checkSocket()
-	if !c.retired {
-		c.calls++
+	if c.retired || c.calls == maxStreams {
+		return false
 	}
-	return !c.retired
+	c.calls++
+	return true
 }
 
 // release ends the count of a call.

@@ -91,16 +91,6 @@ func (n *Network) checkHealth(p path, cc *grpc.ClientConn, timeout time.Duration
 // verifyInterval is the time between two calls of [Network.verify] for a channel, and also their timeout.
 const verifyInterval = 10 * time.Second
 
-// awaitVerification waits for verifyInterval. It returns false if ctx is done first.
-func awaitVerification(ctx context.Context) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(verifyInterval):
-		return true
-	}
-}
-
 // verify reports whether a health check over a channel that is in use gets a response.
 func (n *Network) verify(c *channel) bool {
 	return probeAnswered(n.checkHealth(c.key.path, c.ClientConn, verifyInterval))

@@ -15,13 +15,14 @@ type readProgress struct{ atomic.Uint64 }
 // batchStream is the HTTP/2 stream ID of BatchCommands, which is the first stream on its connection.
 const batchStream = 1
 
-// trackedConn parses the HTTP/2 frames that are read from a connection to update progress, and calls onWrite after each
-// write. Only one goroutine may call Read.
+// trackedConn parses the HTTP/2 frames that are read from a connection to update progress and to call onGoAway. It
+// calls onWrite after each write. Only one goroutine may call Read.
 type trackedConn struct {
 	net.Conn
 	progress *readProgress
 	frames   dial.Frames
 	onWrite  func()
+	onGoAway func()
 }
 
 // Write implements net.Conn.
@@ -43,6 +44,9 @@ func (c *trackedConn) track(b []byte) {
 		n, payload := c.frames.Next(b)
 		if payload && c.frames.Type == dial.DataFrame && c.frames.Stream == batchStream {
 			c.progress.Add(1)
+		}
+		if payload && c.frames.IsGoAway() {
+			c.onGoAway()
 		}
 		b = b[n:]
 	}

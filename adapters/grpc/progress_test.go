@@ -49,7 +49,7 @@ func TestReadProgressCountsOnlyFirstStream(t *testing.T) {
 			}
 		}
 		var p readProgress
-		c := &trackedConn{progress: &p, Conn: &chunkedConn{left: all, next: func(limit int) int {
+		c := &trackedConn{progress: &p, onGoAway: func() {}, Conn: &chunkedConn{left: all, next: func(limit int) int {
 			return rapid.IntRange(1, limit).Draw(t, "piece")
 		}}}
 		for buf := make([]byte, 700); ; {

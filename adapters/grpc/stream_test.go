@@ -34,7 +34,7 @@ const floodMessage = 64 << 10
 func newStreamStore(t *testing.T) (*streamStore, *fixture) {
 	memory, s := new(dialtest.Network), &streamStore{}
 	s.server = rpc.NewServer(rpc.ForceServerCodecV2(bytesCodec{}), rpc.UnknownServiceHandler(s.handle),
-		rpc.WaitForHandlers(true))
+		rpc.WaitForHandlers(true), rpc.MaxConcurrentStreams(100))
 	listener := memory.Listen()
 	s.to = ports.Endpoint{Store: 1, Address: listener.Addr().String()}
 	go func() { _ = s.server.Serve(listener) }()
@@ -117,6 +117,27 @@ func TestStreamThatIsNotReadHoldsItsStoreBackUntilCancel(t *testing.T) {
 		stream.Cancel()
 		synctest.Wait()
 		require.EqualValues(t, 1, s.ended.Load())
+	})
+}
+
+// The server allows 100 streams on a connection.
+func TestStreamsExceedThoseOfOneConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, r := newStreamStore(t)
+		slow := &ports.OpaqueRequest{Of: ports.VerbOpaqueStore, Method: "/test.Test/Slow", Data: []byte("ab")}
+		got, streams := make(oneEvent, 1), make([]ports.Stream, 250)
+		for i := range streams {
+			streams[i] = r.network.Open(s.to, &ports.Header{}, slow)
+			streams[i].More(r.clock.Now().Add(time.Millisecond), ports.Tok{}, got)
+			ev := <-got
+			require.Equal(t, ports.EventReply, ev.Kind, "stream %d: %v", i, ev.Cause)
+			ev.Lease.Release()
+		}
+		r.network.Forget(s.to)
+		for _, stream := range streams {
+			stream.More(ports.Never, ports.Tok{}, got)
+			requireFailed(t, <-got, ports.EventLost, ports.CauseConnection)
+		}
 	})
 }
 
