@@ -12,7 +12,9 @@ import (
 	"github.com/pingcap/kvproto/pkg/metapb"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
 	"github.com/tikvx/tikvx/adapters/clock"
@@ -281,5 +283,44 @@ func TestIdleClientHasFewGoroutines(t *testing.T) {
 		r.clock.Close()
 		p.stop()
 		require.LessOrEqual(t, goroutines(), before)
+	})
+}
+
+// A proxy in front of PD may compress responses although the client has not offered gzip.
+func TestCompressedResponsesAreAccepted(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
+		listener, address := n.listen()
+		//lint:ignore SA1019 the replacement registers gzip for the whole process
+		p := startPD(t, listener, address, grpc.RPCCompressor(grpc.NewGZIPCompressor()))
+		require.Equal(t, ports.EventTimestamp, n.open(t, p).timestamp().Kind)
+	})
+}
+
+// A proxy limits the age of its connections, and so ends the timestamp stream some time after each GOAWAY.
+func TestConnectionsOfLimitedAgeDelayNoTimestamp(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
+		listener, address := n.listen()
+		age := keepalive.ServerParameters{MaxConnectionAge: time.Second, MaxConnectionAgeGrace: 500 * time.Millisecond}
+		r := n.open(t, startPD(t, listener, address, grpc.KeepaliveParams(age)))
+		for range 100 {
+			began := time.Now()
+			require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
+			require.Less(t, time.Since(began), 100*time.Millisecond)
+			time.Sleep(50 * time.Millisecond) // virtual time
+		}
+		require.Greater(t, n.connections(), 2)
+	})
+}
+
+func TestTimestampStreamStaysOnADrainingSocketWithoutASuccessor(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
+		p := n.pd(t)
+		r := n.open(t, p)
+		require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
+		go p.server.GracefulStop()
+		for range 10 {
+			time.Sleep(time.Second) // virtual time
+			require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
+		}
 	})
 }

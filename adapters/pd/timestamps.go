@@ -400,10 +400,15 @@ func (t *tsoClient) serve() bool {
 	stopTimer()
 	answered := false
 	if err == nil {
+		stopWatching := from.watchGoAway(r.conn, stop)
 		answered, err = t.receive(s)
+		stopWatching()
 	}
 	t.requeue(s)
 	if t.members.ctx.Err() != nil || err == nil || errors.Is(err, errOutdatedStream) {
+		return answered
+	}
+	if errors.Is(context.Cause(ctx), errOutdatedStream) {
 		return answered
 	}
 	if errors.Is(context.Cause(ctx), errLeaderReplaced) {

@@ -33,7 +33,7 @@ type tsoService struct {
 	probing atomic.Bool
 }
 
-// errOutdatedStream reports that a working stream must be replaced; see [tsoService.outdated].
+// errOutdatedStream reports that a working stream must be replaced; see [tsoService.outdated] and goaway.go.
 var errOutdatedStream = errors.New("timestamps are requested from another server")
 
 // routeReviewInterval is the time between two checks whether a stream should go through a follower.
