@@ -77,7 +77,7 @@ var faultKinds = []faultKind{
 	{"name leads to another kind of server", strike.leadToOtherKind, true},
 	{"name leads nowhere", func(s strike) func() { return s.lead(redirect{dropsPackets: s.flip()}) }, false},
 	{"reset", func(s strike) func() { return s.once((*podConn).reset) }, false},
-	{"GOAWAY", func(s strike) func() { return s.once((*podConn).goAway) }, false},
+	{"GOAWAY", strike.goAway, false},
 	{"silence", strike.silence, false},
 	{"stalled handshake", strike.stallHandshakes, false},
 	{"restart", strike.restart, false},
@@ -188,6 +188,26 @@ func (s strike) once(fault func(*podConn)) (end func()) {
 		fault(c)
 	}
 	return func() {}
+}
+
+// goAway sends a GOAWAY. The connections either stay open, or are closed when end is called.
+func (s strike) goAway() (end func()) {
+	conns, _ := s.victims()
+	end = drain(conns)
+	if s.flip() {
+		return func() {}
+	}
+	return end
+}
+
+// drain sends a GOAWAY on each connection, as a proxy does before it stops. end resets the connections.
+func drain(conns []*podConn) (end func()) {
+	var resets []func()
+	for _, c := range conns {
+		c.goAway()
+		resets = append(resets, c.reset)
+	}
+	return inTurn(resets)
 }
 
 // silencer returns a function that silences a connection in one direction or both. After end, these connections either

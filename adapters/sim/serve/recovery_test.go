@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -32,8 +33,9 @@ const recoveryTime = 30 * time.Second
 // maxDials limits the dials of one name in ten seconds, for all kinds of connections together.
 const maxDials = 200
 
-// Within recoveryTime after the faults end, an old client does whatever a new one does. Outcomes stay true, dials
-// back off, and Close leaves no connection. synctest fails the test if a goroutine is left.
+// Within recoveryTime after the faults end, an old client does whatever a new one does, and a graceful drain of all
+// connections then fails no write. Outcomes stay true, dials back off, and Close leaves no connection. synctest fails
+// the test if a goroutine is left.
 //
 // The seed decides the configuration and the faults, but not the order of goroutines, so a failure may take several
 // runs to recur.
@@ -85,6 +87,7 @@ func checkRecovery(t *testing.T, seed uint64) {
 		require.NoError(t, c.within(t.Context(), fresh, callLimit), "%s of a new client", c.name)
 		require.NoError(t, oldErr, "%s of the old client", c.name)
 	}
+	s.requireHarmlessDrain(t, a)
 	a.requireProgress(serviceLag)
 	a.stop()
 	a.requireTrueOutcomes(fresh)
@@ -96,6 +99,24 @@ func checkRecovery(t *testing.T, seed uint64) {
 			require.LessOrEqual(t, dials, maxDials, "%d dials of %s from %v", dials, period.name, period.start)
 		}
 	})
+}
+
+// requireHarmlessDrain drains all connections while the application writes. The last responses before the connections
+// are reset do not arrive, so a write that still uses one gets an unknown outcome.
+func (s *site) requireHarmlessDrain(t *testing.T, a *application) {
+	const grace, inTransit = time.Second, 200 * time.Millisecond
+	var conns []*podConn
+	s.do(func() { conns = slices.Clone(s.conns) })
+	time.AfterFunc(grace, drain(conns))
+	time.AfterFunc(grace-inTransit, func() {
+		for _, c := range conns {
+			c.in.silence()
+		}
+	})
+	raw := a.db.Raw(tikvx.Atomic())
+	for began := time.Now(); time.Since(began) < grace+inTransit; time.Sleep(inTransit / 2) {
+		require.NoError(t, raw.Put(t.Context(), []byte("written"), []byte("v")), "a write during a drain")
+	}
 }
 
 // spreadShards gives each shard a region, and each store some leaders.
