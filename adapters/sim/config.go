@@ -102,6 +102,9 @@ type Config struct {
 	// StrictColumnFamilies makes each raw write to the column families "write" and "lock" a [Violation]. If
 	// resolved-ts.enable is true, TiKV panics at some of these writes.
 	StrictColumnFamilies bool
+	// LongValuesInRawScans makes a raw scan outside keyspaces also return each version of a transactional value above 255
+	// bytes, as TiKV does. The key of such an entry is the encoded key followed by a timestamp.
+	LongValuesInRawScans bool
 	// TimestampService makes PD's separate timestamp service allocate timestamps (microservice mode). Clients of another
 	// keyspace group, which is 20 ms ahead, are assumed to read from all stores. The commit timestamps that stores
 	// calculate are therefore ahead of group 0. See [World.SetKeyspaceGroup].

@@ -54,6 +54,7 @@ func New(config Config) (*World, error) {
 	w := &World{config: config, kernel: kernel.New(config.Chooser, config.Faults)}
 	w.outages = map[ports.StoreID]ports.Instant{}
 	w.engine.TiKV85 = config.TiKV85
+	w.engine.LongValuesInRawScans = config.LongValuesInRawScans
 	version := store.Version
 	if config.TiKV85 {
 		version = store.Version85

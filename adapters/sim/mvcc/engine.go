@@ -9,6 +9,8 @@ import "github.com/tikvx/tikvx/ports"
 type Engine struct {
 	// TiKV85 makes the engine respond like TiKV 8.5.7 instead of TiKV's master branch.
 	TiKV85 bool
+	// LongValuesInRawScans makes raw scans of the default column family also return long transactional values.
+	LongValuesInRawScans bool
 
 	keys orderedMap[columns]
 	raw  [rawFamilies]orderedMap[rawValue]
@@ -45,7 +47,7 @@ func (e *Engine) Clear() {
 	})
 	*e = Engine{
 		TiKV85: e.TiKV85, arena: arena{separate: e.arena.separate}, observer: e.observer, writeObserver: e.writeObserver,
-		intactFrom: ports.MaxTimestamp, batch: batch{crash: e.batch.crash},
+		intactFrom: ports.MaxTimestamp, batch: batch{crash: e.batch.crash}, LongValuesInRawScans: e.LongValuesInRawScans,
 	}
 }
 

@@ -276,7 +276,7 @@ func (r Raw) Scan(req *ports.RawScanRequest, x Extent, reply *ports.RawScanReply
 	if req.Limit == 0 {
 		return
 	}
-	family = r.withWriteRecords(family, req, x)
+	family = r.withTxnRecords(family, req, x)
 	if req.Reverse {
 		scanBackward(family, req.Range, x.ContainsRaw, x.rawReachesEnd, visit)
 	} else {

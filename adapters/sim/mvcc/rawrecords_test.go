@@ -46,3 +46,36 @@ func TestRawScanSeesWriteRecords(t *testing.T) {
 	require.Equal(t, []string{b + older, b + newer}, scan(ports.RawScanRequest{CF: "write", Limit: 2, Reverse: true}))
 	require.Empty(t, scan(ports.RawScanRequest{Limit: 9}), "other families have none")
 }
+
+func TestRawScanSeesLongValuesOnRequest(t *testing.T) {
+	var e Engine
+	long := make([]byte, shortValueMaxLen+1)
+	for ts, value := range map[ports.Timestamp][]byte{10: long, 20: long[1:]} {
+		b := e.begin()
+		b.putWrite(e.entry([]byte("a")), Write{CommitTS: ts + 1, StartTS: ts, Kind: ports.KindPut, Value: value})
+		e.apply(b)
+	}
+	e.PutLock([]byte("a"), Lock{Kind: ports.KindPut, StartTS: 30, Value: long})
+	e.Raw(0).Put(&ports.RawPutRequest{Key: []byte("b"), Value: []byte("x")}, &ports.RawWriteReply{})
+	scan := func(r Raw, req ports.RawScanRequest) []ports.Pair {
+		var reply ports.RawScanReply
+		r.Scan(&req, Extent{}, &reply)
+		return reply.Pairs
+	}
+	const a = "a\x00\x00\x00\x00\x00\x00\x00\xf8\xff\xff\xff\xff\xff\xff\xff"
+	all := []ports.Pair{
+		{Key: []byte(a + "\xe1"), Value: long}, {Key: []byte(a + "\xf5"), Value: long},
+		{Key: []byte("b"), Value: []byte("x")},
+	}
+	require.Equal(t, all[2:], scan(e.Raw(0), ports.RawScanRequest{Limit: 9}))
+
+	e.LongValuesInRawScans = true
+	require.Equal(t, all, scan(e.Clone().Raw(0), ports.RawScanRequest{Limit: 9}))
+	require.Equal(t, all[:1], scan(e.Raw(0), ports.RawScanRequest{Limit: 1, CF: "default"}))
+	require.Equal(t, all[:1], scan(e.Raw(0), ports.RawScanRequest{Limit: 9, Range: ports.KeyRange{End: all[1].Key}}))
+	require.Equal(t, all[1:], scan(e.Raw(0), ports.RawScanRequest{Limit: 9, Range: ports.KeyRange{Start: all[1].Key}}))
+	require.Equal(t, all[2:], scan(e.Raw(0).Versioned(true), ports.RawScanRequest{Limit: 9}), "API v2")
+	require.Empty(t, scan(e.Raw(0), ports.RawScanRequest{Limit: 9, CF: "lock"}))
+	e.Clear()
+	require.True(t, e.LongValuesInRawScans)
+}
