@@ -87,7 +87,7 @@ func SingleKey(key []byte) KeyRange {
 //
 // Outside keyspaces, TiKV loses the changes of keys that begin with "r", so a range that can hold such keys causes
 // ErrMisuse. Also outside keyspaces, a raw write into a watched region can crash the store. The watch fails if it finds
-// raw keys in a region, but cannot prevent later raw writes.
+// raw keys in a sample of a region. It can miss some, and cannot prevent later raw writes.
 func (c *Client) Watch(
 	ctx context.Context, r KeyRange, after ports.Timestamp, opts ...WatchOption,
 ) iter.Seq2[WatchBatch, error] {

@@ -16,10 +16,17 @@ import (
 //
 //	free ──a span is queued──▶ calling ──a new feed, from a store that may be too old──▶ asking PD ──▶ free
 //	                              └──otherwise──▶ free
+//
+// While it is calling, it may read several pages in search of raw keys; see [sample].
 type locator struct {
 	busy bool
 	span int
 	call route.Call
+	// region and to are the region and the leader at which the span will be registered: where the last request was served,
+	// or the cached ones if no request is needed.
+	region *sm.Region `fp:"shared"`
+	to     ports.Endpoint
+	sample sample
 	// query is the generation of the query for the store's version, or 0.
 	query uint32
 }
@@ -34,9 +41,6 @@ const (
 	maxScans = 256
 	// maxStarts is the number of locators that one step starts, to keep it short. The next event starts more.
 	maxStarts = 1024
-	// rawProbeKeys is the number of keys that a locator reads from the start of a region, to find out whether the region
-	// holds raw keys.
-	rawProbeKeys = 16
 )
 
 // startLocators gives the queued spans to free locators.
@@ -115,42 +119,33 @@ func (w *Watch) stepLocator(env *sm.Env, ev *ports.Event, n int, out *sm.Effects
 // cancelLocator frees locator n. The caller decides what becomes of its span.
 func (w *Watch) cancelLocator(env *sm.Env, now ports.Instant, n int, out *sm.Effects) {
 	if l := &w.locators[n]; l.busy {
-		env.Enter(uint8(hopLocators + n))
-		l.call.Step(env, &ports.Event{Kind: ports.EventCancel, Now: now}, out)
-		env.Leave()
+		w.cancelCall(env, now, n, out)
 		*l = locator{}
 	}
+}
+
+// cancelCall ends locator n's call, unless it has finished.
+func (w *Watch) cancelCall(env *sm.Env, now ports.Instant, n int, out *sm.Effects) {
+	env.Enter(uint8(hopLocators + n))
+	w.locators[n].call.Step(env, &ports.Event{Kind: ports.EventCancel, Now: now}, out)
+	env.Leave()
 }
 
 // onCallState sends locator n's request, or handles its result.
 func (w *Watch) onCallState(env *sm.Env, now ports.Instant, n int, out *sm.Effects) {
 	l := &w.locators[n]
 	if l.call.State() == route.Ready {
-		// The rest of the span can be located meanwhile.
-		end := env.Codec.UserBound(nil, l.call.Region().Range.End)
-		w.spans.cut(l.span, end)
-		if w.skipsProbe(l, end) {
-			w.onLocated(env, now, n, out)
-			return
-		}
-		w.spans.all[l.span].probed = false
-		env.Enter(uint8(hopLocators + n))
-		l.call.Send(env, now, w.probeRequest(env, l), out)
-		env.Leave()
+		w.onCallReady(env, now, n, out)
 	}
-	if l.call.State() != route.Finished {
+	if l.query != 0 || l.call.State() != route.Finished {
 		return
 	}
 	result := l.call.Result()
 	switch f := &result.Failure; {
-	case result.Kind == route.Replied && hasRawKey(result.Reply):
-		w.fail(sm.Failure{
-			Code: sm.FailMisuse, Text: "a region of the range holds raw keys, and a raw write would stop a watched store",
-		})
-	case result.Kind == route.Replied && w.needsVersion(env, l.call.Endpoint()):
-		w.askVersion(env, now, n, out)
 	case result.Kind == route.Replied:
-		w.onLocated(env, now, n, out)
+		w.onProbeReply(env, now, n, result.Reply, out)
+	case l.sample.active():
+		w.onProbeEnded(env, now, n, out)
 	case f.Code == sm.FailDeadline, f.Code == sm.FailThrottled, f.Fault == ports.FaultFlashbackInProgress:
 		w.onUnavailable(n, f, f.Code != sm.FailDeadline)
 	case w.allowRetry(now, f.Cause):
@@ -158,6 +153,61 @@ func (w *Watch) onCallState(env *sm.Env, now ports.Instant, n int, out *sm.Effec
 	default:
 		w.fail(*f)
 	}
+}
+
+// onCallReady sends locator n's request, unless the span is registered without it.
+func (w *Watch) onCallReady(env *sm.Env, now ports.Instant, n int, out *sm.Effects) {
+	l := &w.locators[n]
+	region := l.call.Region()
+	// The rest of the span can be located meanwhile.
+	end := env.Codec.UserBound(nil, region.Range.End)
+	w.spans.cut(l.span, end)
+	if l.sample.active() && (region.ID != l.region.ID || region.Epoch.Version != l.region.Epoch.Version) {
+		l.sample = sample{} // after a split or a merge, the new region is sampled from its start
+	}
+	switch {
+	case w.skipsProbe(l, end):
+		l.region, l.to = region, l.call.Endpoint()
+		w.onLocated(env, now, n, out)
+	case l.sample.expired(now), l.sample.active() && !w.pages.take(now):
+		w.onProbeEnded(env, now, n, out)
+	default:
+		w.spans.all[l.span].probed = false
+		env.Enter(uint8(hopLocators + n))
+		l.call.Send(env, now, w.probeRequest(env, l), out)
+		env.Leave()
+	}
+}
+
+// onProbeReply handles the reply to locator n's request.
+func (w *Watch) onProbeReply(env *sm.Env, now ports.Instant, n int, reply ports.Reply, out *sm.Effects) {
+	l := &w.locators[n]
+	l.region, l.to = l.call.Region(), l.call.Endpoint()
+	switch {
+	case l.sample.findsRawKey(reply):
+		w.fail(sm.Failure{Code: sm.FailMisuse, Text: rawKeysFound})
+	case l.sample.advance(now, reply, l.region.Range):
+		env.Enter(uint8(hopLocators + n))
+		l.call.Again(env, now, out)
+		env.Leave()
+		w.onCallState(env, now, n, out)
+	default:
+		w.onProbeEnded(env, now, n, out)
+	}
+}
+
+// onProbeEnded registers locator n's span, or first asks for the store's version. A request has been served.
+func (w *Watch) onProbeEnded(env *sm.Env, now ports.Instant, n int, out *sm.Effects) {
+	l := &w.locators[n]
+	if !w.needsVersion(env, l.to) {
+		w.onLocated(env, now, n, out)
+		return
+	}
+	if l.sample.active() {
+		w.cancelCall(env, now, n, out)
+		l.sample = sample{}
+	}
+	w.askVersion(env, now, n, out)
 }
 
 // needsVersion reports whether PD must confirm a store's version before a registration. A change feed makes TiKV 8.5.0
@@ -178,7 +228,7 @@ func (w *Watch) askVersion(env *sm.Env, now ports.Instant, n int, out *sm.Effect
 	env.Leave()
 	l.query = tok.Gen
 	// A query that is in flight may predate the store's restart.
-	q := &ports.Query{Kind: ports.QueryStore, Store: l.call.Endpoint().Store, Fresh: true, Separate: true}
+	q := &ports.Query{Kind: ports.QueryStore, Store: l.to.Store, Fresh: true, Separate: true}
 	out.Query(tok, q, now.Add(env.Knobs.PDTimeout))
 }
 
@@ -194,10 +244,10 @@ func (w *Watch) onVersion(env *sm.Env, ev *ports.Event, n int, out *sm.Effects) 
 	}
 }
 
-// onLocated frees locator n, and registers its span where its call was routed.
+// onLocated frees locator n, and registers its span.
 func (w *Watch) onLocated(env *sm.Env, now ports.Instant, n int, out *sm.Effects) {
 	l := &w.locators[n]
-	i, region, to := l.span, l.call.Region(), l.call.Endpoint()
+	i, region, to := l.span, l.region, l.to
 	w.cancelLocator(env, now, n, out)
 	w.joinSpans(env, now, i, region, out)
 	w.register(env, i, region, to, out)
@@ -210,26 +260,18 @@ func (w *Watch) onUnavailable(n int, f *sm.Failure, overloaded bool) {
 	w.locators[n] = locator{}
 }
 
-// probeRequest returns a locator's request. Outside keyspaces it looks for raw keys in the whole region, because a raw
-// put of a short key into a watched region makes TiKV panic (delegate.rs: sink_txn_put). In a keyspace it is a ScanLock
-// of one key, whose result is ignored.
+// probeRequest returns a locator's request. Outside keyspaces it reads a page of the whole region, also beyond the
+// watched range; see [sample]. In a keyspace it is a ScanLock of one key, whose result is ignored.
 func (w *Watch) probeRequest(env *sm.Env, l *locator) ports.Request {
 	if env.Codec.Keyspace == nil {
-		return &ports.RawScanRequest{Range: l.call.Region().Range, Limit: rawProbeKeys, KeyOnly: true}
+		keys := l.call.Region().Range
+		if l.sample.active() {
+			keys.Start = l.sample.from
+		}
+		return &ports.RawScanRequest{Range: keys, Limit: pageKeys, KeyOnly: true}
 	}
 	start := w.spans.all[l.span].keys.Start
 	return &ports.ScanLockRequest{Range: ports.KeyRange{Start: start, End: key.Next(start)}, Limit: 1}
-}
-
-// hasRawKey reports whether a locator's reply has a key that the raw API has written. A raw scan also returns the long
-// values of transactions. Their keys are encoded and end with a timestamp, so a key that cannot be decoded is raw.
-func hasRawKey(reply ports.Reply) bool {
-	const timestampLen = 8
-	scan, ok := reply.(*ports.RawScanReply)
-	return ok && slices.ContainsFunc(scan.Pairs, func(p ports.Pair) bool {
-		_, err := key.AppendDecoded(nil, p.Key[:max(len(p.Key)-timestampLen, 0)])
-		return p.Err == nil && err != nil
-	})
 }
 
 // joinSpans makes span i end where its region ends, or with the watched range. It absorbs the following spans in that

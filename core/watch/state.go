@@ -19,6 +19,7 @@ func (w *Watch) CloneInto(dst *Watch) {
 		dst.locators[i].call = route.Call{}
 		w.locators[i].call.CloneInto(&dst.locators[i].call)
 	}
+	dst.pages = slices.Clone(w.pages)
 	dst.feeds = slices.Clone(w.feeds)
 	for i := range w.feeds {
 		dst.feeds[i].uses = maps.Clone(w.feeds[i].uses)
@@ -82,10 +83,11 @@ func (w *Watch) Fingerprint(h *sm.Hash) {
 	w.spans.fingerprint(h)
 	h.Int(len(w.locators))
 	for i := range w.locators {
-		h.Bool(w.locators[i].busy)
-		h.Int(w.locators[i].span)
-		w.locators[i].call.Fingerprint(h)
-		h.Gen(w.locators[i].query)
+		w.locators[i].fingerprint(h)
+	}
+	h.Int(len(w.pages))
+	for _, at := range w.pages {
+		h.Instant(at)
 	}
 	h.Int(len(w.feeds))
 	for i := range w.feeds {
@@ -107,6 +109,17 @@ func (w *Watch) Fingerprint(h *sm.Hash) {
 	h.Int(w.caller.bytes)
 	h.TS(w.caller.found)
 	w.failure.Fingerprint(h)
+}
+
+func (l *locator) fingerprint(h *sm.Hash) {
+	h.Bool(l.busy)
+	h.Int(l.span)
+	l.call.Fingerprint(h)
+	l.region.Fingerprint(h)
+	h.Endpoint(l.to)
+	h.Bytes(l.sample.from)
+	h.Instant(l.sample.deadline)
+	h.Gen(l.query)
 }
 
 func (l *spanList) fingerprint(h *sm.Hash) {

@@ -82,6 +82,7 @@ type Watch struct {
 
 	spans    spanList
 	locators []locator
+	pages    pageBudget
 	feeds    []feed
 	// timeouts counts the ticks since the last batch at which a ping or a silent registration has timed out, up to
 	// maxTimeouts. Each doubles the time that the watch waits for a silent store.
@@ -355,6 +356,7 @@ func (w *Watch) onTick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if feedTimedOut || spanTimedOut {
 		w.timeouts = min(w.timeouts+1, maxTimeouts)
 	}
+	w.tickSamples(env, now, out)
 	w.tickStall(env, now, out)
 }
 

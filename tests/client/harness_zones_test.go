@@ -47,15 +47,21 @@ func zoneKey(region int) []byte { return fmt.Appendf(nil, "k%07d", region) }
 var zoneRange = app.PrefixRange([]byte("k"))
 
 func runInZones(t *testing.T, regions int, test func(z *zones)) {
+	var cfg sim.Config
+	for i := 1; i < regions; i++ {
+		cfg.Splits = append(cfg.Splits, zoneKey(i))
+	}
+	runInZonesWith(t, cfg, test)
+}
+
+// runInZonesWith is like [runInZones] with the regions of cfg.
+func runInZonesWith(t *testing.T, cfg sim.Config, test func(z *zones)) {
+	cfg.Chooser = sim.Boring{}
 	synctest.Test(t, func(t *testing.T) {
-		cfg := sim.Config{Chooser: sim.Boring{}}
-		for i := 1; i < regions; i++ {
-			cfg.Splits = append(cfg.Splits, zoneKey(i))
-		}
 		near, wall, err := embed.Open(cfg)
 		require.NoError(t, err)
 		defer near.Close(context.Background())
-		z := &zones{T: t, wall: wall, regions: regions, near: near}
+		z := &zones{T: t, wall: wall, regions: len(cfg.Splits) + 1, near: near}
 		wall.Do(func(w *sim.World) {
 			w.DelayPD("far", 30*time.Millisecond)
 			intercept(w, "far", ports.VerbNone, func(x *sim.Exchange) {

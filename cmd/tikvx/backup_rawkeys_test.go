@@ -1,0 +1,24 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+)
+
+// The raw key is outside the range, so only the watch finds it.
+func TestCommandsExplainRawKeysInAWatchedRegion(t *testing.T) {
+	t.Parallel()
+	const reason = "in a region that has raw keys, and a raw write there can crash a watched store; use keyspaces"
+	f := newBackupFixture(t, sim.Config{})
+	f.expect("", "put", "--raw", "leader", "v")
+	status, _, stderr := call(t, "put", "config", "v", "--pd", f.pd)
+	require.Zero(t, status, stderr)
+	f.expectBackup(statusUsage, "(?m)^tikvx: the range is "+reason, "run", "--prefix", "config", "--pd", f.pd)
+
+	status, _, stderr = call(t, "watch", "--prefix", "config", "--pd", f.pd)
+	require.Equal(t, statusUsage, status)
+	require.Contains(t, stderr, "tikvx: --prefix: "+reason)
+}
