@@ -210,8 +210,10 @@ func (f *feed) receive(tok ports.Tok, sink ports.Sink) {
 	sink.Post(ports.Event{Kind: ports.EventReply, Tok: tok, Now: n.clock.Now(), Reply: reply, Lease: m})
 }
 
-// checkRole retires the connection if the responses to registrations point to a wrong server. It returns false if the
-// feed must end, because its receiver would take these responses for ordinary changes of leaders.
+// checkRole retires the connection if the responses to registrations may come from a wrong server. That leaves its
+// feeds running: a watch closes a feed that has no registration left, and its next feed dials again. checkRole returns
+// false if the feed must end at once, because the server is wrong and the receiver would take its responses for
+// ordinary changes of leaders.
 func (f *feed) checkRole(events []ports.FeedEvent) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -222,9 +224,14 @@ func (f *feed) checkRole(events []ports.FeedEvent) bool {
 		case !f.scanning[e.FeedID]:
 		case e.Kind == ports.FeedRows:
 			f.conn.denials.reset()
-		case deniesRegion(e) && f.conn.denials.record(f.network.clock.Now()):
-			f.conn.retired.Store(true)
-			return false
+		case deniesRegion(e):
+			suspect, wrong := f.conn.denials.record(f.network.clock.Now(), denial{e.Region, e.Fault.Kind})
+			if suspect {
+				f.conn.retired.Store(true)
+			}
+			if wrong {
+				return false
+			}
 		}
 	}
 	return true

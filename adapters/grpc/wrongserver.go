@@ -38,29 +38,73 @@ const (
 	denialLimit = 2 * time.Second
 	// denialGap is the time after which a denial begins a new series. It exceeds a watch's longest backoff.
 	denialGap = 10 * time.Second
+	// rawPrefixRegions is the number of regions that the right store can keep denying. A write of a key that begins with
+	// 'r' ends the registrations of its region with RegionNotFound (delegate.rs: sink_put). Such keys cannot be watched,
+	// so only the regions at the two ends of their range have registrations.
+	rawPrefixRegions = 2
 )
 
-// denials is a series of denied registrations, without an accepted one in between. Safe for concurrent use.
-type denials struct {
-	mu              sync.Mutex
-	since, lapsesAt ports.Instant
+// series is a sequence of denials that are less than denialGap apart.
+type series struct{ first, lapsesAt ports.Instant }
+
+// extended returns the series after another denial.
+func (s series) extended(now ports.Instant) series {
+	if now >= s.lapsesAt {
+		s.first = now
+	}
+	s.lapsesAt = now.Add(denialGap)
+	return s
 }
 
-// record adds a denial, and reports whether the series has lasted for denialLimit.
-func (d *denials) record(now ports.Instant) bool {
+// persists reports whether the denials have spanned denialLimit, and the series has not lapsed.
+func (s series) persists(now ports.Instant) bool {
+	return now < s.lapsesAt && s.lapsesAt.Sub(s.first) >= denialLimit+denialGap
+}
+
+// denial is a region, and the error with which its registration was denied.
+type denial struct {
+	region ports.RegionID
+	fault  ports.FaultKind
+}
+
+// denials holds a connection's denied registrations since the last accepted one. Safe for concurrent use.
+type denials struct {
+	mu   sync.Mutex
+	all  series
+	each map[denial]series
+}
+
+// record adds a denial. suspect means that denials have lasted for denialLimit, as they also can on the right store.
+// wrong means that they do not fit the right store: it does not keep denying that it leads a region that it serves, and
+// keeps reporting at most rawPrefixRegions regions as not found.
+func (d *denials) record(now ports.Instant, denied denial) (suspect, wrong bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if now >= d.lapsesAt {
-		d.since = now
+	if now >= d.all.lapsesAt {
+		d.each = map[denial]series{}
 	}
-	d.lapsesAt = now.Add(denialGap)
-	return now.Sub(d.since) >= denialLimit
+	d.all = d.all.extended(now)
+	d.each[denied] = d.each[denied].extended(now)
+	if !d.each[denied].persists(now) {
+		return d.all.persists(now), false
+	}
+	return true, denied.fault == ports.FaultNotLeader || d.persistent(now) > rawPrefixRegions
+}
+
+// persistent returns the number of series in d.each that persist. d.mu must be held.
+func (d *denials) persistent(now ports.Instant) (n int) {
+	for _, s := range d.each {
+		if s.persists(now) {
+			n++
+		}
+	}
+	return n
 }
 
 func (d *denials) reset() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.lapsesAt = 0
+	d.all, d.each = series{}, nil
 }
 
 // The store cache calls [Network.Forget] each time that a wrong store responds, and PD then names the same address
