@@ -172,6 +172,17 @@ func TestVersionIsCheckedAfterAnOverduePage(t *testing.T) {
 	require.False(t, slices.ContainsFunc(r.pending, func(e sm.Effect) bool { return e.Kind == sm.EffectQuery }))
 }
 
+func TestVersionIsCheckedAfterTheLastAllowedPage(t *testing.T) {
+	r := newRig(t, Spec{})
+	store := r.env.Stores.Store(1)
+	store.Version = "8.5.4"
+	r.serveKeys(fullPages(maxPages + 1)...)
+	r.begin()
+	require.Empty(t, r.effects())
+	r.answer(sm.EffectQuery, ports.Event{Kind: ports.EventPlaced, Stores: []ports.Store{store.Store}})
+	require.Equal(t, "open 1; register 1 [a,q) from 10", r.effects())
+}
+
 func TestChangedRegionIsSampledFromItsStart(t *testing.T) {
 	r := awaitingFirstPage(t)
 	r.layout(2, "d") // the next page would begin beyond region 1
