@@ -52,6 +52,8 @@ type Client struct {
 	recentStarts recentStartTS
 	// resolvedTS caches the resolved timestamps that stale reads use.
 	resolvedTS resolvedTS
+	// refreshWindow limits how long [Client.TimestampBefore] waits for PD.
+	refreshWindow refreshWindow
 	// features checks the stores' versions. It is nil if the stores are assumed to support all features.
 	features ports.FeatureSource
 	// cluster provides the cluster ID. It is nil if the ports do not know the ID.

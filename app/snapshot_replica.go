@@ -201,34 +201,6 @@ func (c *Client) StaleTimestamp(ctx context.Context) (_ ports.Timestamp, err err
 	return 0, err
 }
 
-// TimestampBefore returns a timestamp that is d in the past, for a [StaleRead]. Replicas serve reads at it without
-// contacting their leader if d exceeds 30 seconds, or if [Client.StaleTimestamp] has returned a newer timestamp. The
-// result is computed from the last timestamp that the client received from PD; the call contacts PD only if there is
-// none yet. d must not be negative.
-func (c *Client) TimestampBefore(ctx context.Context, d time.Duration) (_ ports.Timestamp, err error) {
-	const op = "timestamp before"
-	defer c.observe(&ctx, &err, op, 0, nil).end(&err)
-	if err := c.checkCall(ctx, op, anyKeys); err != nil {
-		return 0, err
-	}
-	if d < 0 {
-		return 0, misuse(op, "duration", "must not be negative")
-	}
-	clock, now := c.driver.Views().Clock, c.driver.Now()
-	if clock.TS == 0 {
-		clock.TS, err = c.timestamp(ctx, op, c.deadline(ctx))
-		if err != nil {
-			return 0, err
-		}
-		clock.At = now
-	}
-	past := clock.TS.Physical() + (now.Sub(clock.At) - d).Milliseconds()
-	if past <= 0 {
-		return 0, misuse(op, "duration", "it reaches back before the first timestamp; pass a shorter duration")
-	}
-	return min(ports.ComposeTimestamp(past, 0), c.driver.Reached()), nil
-}
-
 // replicaOptions returns the replica selection that the options applied so far have requested.
 func (s *readSettings) replicaOptions() ports.Replicas {
 	if s.replicas == nil {

@@ -22,11 +22,23 @@ func (o pdOracle) GetTimestamp(ctx context.Context, _ *oracle.Option) (uint64, e
 	return o.client.Timestamp(ctx)
 }
 
+// lowResolutionAge is the age beyond which the client's newest timestamp may need a refresh.
+const lowResolutionAge = 3 * time.Second
+
 func (o pdOracle) GetLowResolutionTimestamp(ctx context.Context, option *oracle.Option) (uint64, error) {
-	if ts := o.client.DB.Health().Timestamp; ts != 0 {
-		return uint64(ts), nil
+	health := o.client.DB.Health()
+	switch {
+	case health.Timestamp == 0:
+		return o.GetTimestamp(ctx, option)
+	case health.Age <= lowResolutionAge:
+		return uint64(health.Timestamp), nil
 	}
-	return o.GetTimestamp(ctx, option)
+	// TimestampBefore refreshes an overdue timestamp, as after a freeze of the process. The cached timestamp is
+	// returned even if PD is down, ctx is done or the store is closed.
+	ctx, release := o.client.UntilClose(ctx)
+	defer release()
+	_, _ = o.client.DB.TimestampBefore(ctx, 0)
+	return uint64(o.client.DB.Health().Timestamp), nil
 }
 
 func (o pdOracle) GetStaleTimestamp(ctx context.Context, _ string, seconds uint64) (uint64, error) {
