@@ -65,6 +65,10 @@ type Client struct {
 	ttlEnabled atomic.Bool
 	// warnedCF is set once the client has logged a warning about a raw write to the write or lock column family.
 	warnedCF atomic.Bool
+	// warnedNested is set once the client has logged that the function of an Update causes its own conflicts.
+	warnedNested atomic.Bool
+	// warnedRejected is set once the client has logged that a transaction has committed without a rejected write.
+	warnedRejected atomic.Bool
 	// noFastCommits is set if a store is too old for async commit and one-phase commit.
 	noFastCommits atomic.Bool
 	// noForceLock is set if a store is too old for WakeUpModeForceLock.

@@ -36,7 +36,9 @@ type Txn struct {
 	// lockLog is nil unless Update has begun the transaction as serializable and pessimistic.
 	lockLog *lockLog
 	// statement is the running Statement, or nil.
-	statement  atomic.Pointer[statement]
+	statement atomic.Pointer[statement]
+	// rejected is the write of whose rejection a successful commit warns, or nil.
+	rejected   atomic.Pointer[rejectedWrite]
 	commitOpts commitSettings
 	// engine is nil unless the transaction has an option for query engines.
 	engine *engineSettings
@@ -130,7 +132,13 @@ func (t *Txn) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err error) 
 }
 
 // Put sets a key when the transaction commits. An empty value causes [ErrMisuse] without [WithEmptyValues].
-func (t *Txn) Put(key, value []byte) error {
+//
+// If Put, Insert or Delete rejects a write, the transaction can still commit its other writes, so always check the
+// error. The client logs a warning for the first such commit (see [WithLogger]), unless the key was written again or
+// the transaction was rolled back to an earlier savepoint.
+func (t *Txn) Put(key, value []byte) error { return t.noteWrite(key, t.put(key, value)) }
+
+func (t *Txn) put(key, value []byte) error {
 	const op = "put"
 	if err := t.enterKeyWrite(op); err != nil {
 		return err
@@ -146,7 +154,9 @@ func (t *Txn) Put(key, value []byte) error {
 // has put the key, Insert fails at once. A [Pessimistic] transaction checks the key as soon as it is locked, unless
 // [DeferUniqueness] is set. A key that is inserted and then deleted is checked but not locked, so another transaction
 // can insert it concurrently.
-func (t *Txn) Insert(key, value []byte) error {
+func (t *Txn) Insert(key, value []byte) error { return t.noteWrite(key, t.insert(key, value)) }
+
+func (t *Txn) insert(key, value []byte) error {
 	const op = "insert"
 	if err := t.enterKeyWrite(op); err != nil {
 		return err
@@ -162,7 +172,9 @@ func (t *Txn) Insert(key, value []byte) error {
 }
 
 // Delete removes a key when the transaction commits. The key need not exist.
-func (t *Txn) Delete(key []byte) error {
+func (t *Txn) Delete(key []byte) error { return t.noteWrite(key, t.delete(key)) }
+
+func (t *Txn) delete(key []byte) error {
 	const op = "delete"
 	if err := t.enterKeyWrite(op); err != nil {
 		return err

@@ -205,7 +205,9 @@ type Savepoint struct {
 	point buffer.Savepoint
 	// assertions is nil unless the transaction has the option [Assertions].
 	assertions *buffer.Savepoint
-	err        error
+	// rejected is the transaction's rejected write at the savepoint, or nil.
+	rejected *rejectedWrite
+	err      error
 }
 
 // Savepoint returns a savepoint at the transaction's current state. If the transaction cannot be used now, the
@@ -219,7 +221,7 @@ func (t *Txn) Savepoint() Savepoint {
 		return Savepoint{err: err}
 	}
 	defer t.guard.leaveWrite()
-	s := Savepoint{txn: t, point: t.buffer.Savepoint()}
+	s := Savepoint{txn: t, point: t.buffer.Savepoint(), rejected: t.rejected.Load()}
 	if t.hasAssertionLevel() {
 		assertions := t.ensureChecks().assertions.Savepoint()
 		s.assertions = &assertions
@@ -231,7 +233,11 @@ func (t *Txn) Savepoint() Savepoint {
 // valid, and can be rolled back to again. Locks are kept. Assertions are undone only if the transaction has the option
 // [Assertions].
 func (s Savepoint) Rollback() error {
-	return s.apply("roll back to savepoint", (*buffer.Buffer).RollbackTo)
+	if err := s.apply("roll back to savepoint", (*buffer.Buffer).RollbackTo); err != nil {
+		return err
+	}
+	s.txn.rejected.Store(s.rejected)
+	return nil
 }
 
 // Release keeps the writes since the savepoint, and invalidates the savepoint and all later ones, whose methods then

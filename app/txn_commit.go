@@ -100,11 +100,16 @@ func (t *Txn) commit(ctx context.Context, op string, deadline ports.Instant, o *
 	if t.commitsNothing() && t.flusher.checkCommittable(op) == nil && t.checkCommittable(op) == nil {
 		o.Kind = txn.Committed
 		t.guard.finish(Committed)
+		t.warnOfRejectedWrite(ctx)
 		return t.reportResult(o, NothingToCommit), nil
 	}
 	commit, err := t.commitNonEmpty(ctx, op, deadline, o)
 	err = t.explainAssertion(ctx, op, deadline, err)
 	t.flusher.chargeCall(ctx)
+	if err == nil {
+		nestedCommitsOf(ctx).add(t)
+		t.warnOfRejectedWrite(ctx)
+	}
 	if c.hooksFor(ctx) != nil {
 		keys, bytes := t.writeTotals()
 		c.notifyCommit(ctx, CommitEnd{Outcome: OutcomeOf(err), Commit: commit, Keys: keys, Bytes: bytes, Err: err})

@@ -73,6 +73,8 @@ type statement struct {
 	deadline ports.Instant
 	// writes and assertions are savepoints taken at the start of the statement.
 	writes, assertions buffer.Savepoint
+	// rejected is the transaction's rejected write at the start of the statement, or nil.
+	rejected *rejectedWrite
 	// failure is the error that has invalidated the current attempt, or nil. previous is the failure of the previous
 	// attempt.
 	failure, previous error
@@ -92,6 +94,7 @@ func (s *statement) begin(ctx context.Context) error {
 		return err
 	}
 	s.writes, s.assertions = t.buffer.Savepoint(), t.ensureChecks().assertions.Savepoint()
+	s.rejected = t.rejected.Load()
 	t.statement.Store(s)
 	t.witnessed.BeginStatement()
 	return nil
@@ -182,4 +185,5 @@ func (s *statement) enter(ctx context.Context) error {
 func (s *statement) undo() {
 	s.txn.buffer.RollbackTo(s.writes)
 	s.txn.checks.assertions.RollbackTo(s.assertions)
+	s.txn.rejected.Store(s.rejected)
 }
