@@ -27,6 +27,10 @@ import (
 //     and its return, or at any time after its call if it is Unknown. A write that may have been applied is not
 //     retried, and is Unknown unless its response arrives. This holds among the writes of Atomic views; plain writes
 //     and range deletions of the same keys break it.
+//
+// In both views, a put or delete whose outcome is Unknown can take effect later, and undo the same caller's next write
+// of the key. If the order of a key's writes matters, use transactions, or make each write with [Raw.CompareAndSwap]
+// and a value that never repeats, such as one with a version number. A late swap then fails its comparison.
 type Raw struct {
 	client   *Client
 	settings rawSettings
@@ -137,7 +141,7 @@ func (r *Raw) TTL(ctx context.Context, key []byte) (_ time.Duration, err error) 
 	return ttlDuration(seconds), nil
 }
 
-// Put sets a key. The value may be empty.
+// Put sets a key. The value may be empty. A Put whose outcome is [Unknown] can undo later writes of the key; see [Raw].
 func (r *Raw) Put(ctx context.Context, key, value []byte, opts ...PutOption) (err error) {
 	const op = "raw put"
 	defer r.client.observe(&ctx, &err, op, 1, r.settings.cost).end(&err)
@@ -159,7 +163,8 @@ func (r *Raw) Put(ctx context.Context, key, value []byte, opts ...PutOption) (er
 	return writePoint(ctx, r, op, o)
 }
 
-// Delete removes a key. It succeeds if the key does not exist.
+// Delete removes a key. It succeeds if the key does not exist. A Delete whose outcome is [Unknown] can undo later
+// writes of the key; see [Raw].
 func (r *Raw) Delete(ctx context.Context, key []byte) (err error) {
 	const op = "raw delete"
 	defer r.client.observe(&ctx, &err, op, 1, r.settings.cost).end(&err)

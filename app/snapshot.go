@@ -18,6 +18,10 @@ import (
 
 // Snapshot is a read-only view of the cluster's transactional data at one timestamp. It stays readable until the GC
 // safe point passes that timestamp. A Snapshot is immutable and safe for concurrent use.
+//
+// The client caches the safe point, and the local clock may not count a machine's sleep. If GC passes the snapshot
+// during such a sleep, reads can miss keys for up to 30 seconds before they fail with [ErrTooOld], or up to 90 seconds
+// if PD is unreachable. This also applies to the reads of a [Txn]. [WithSafePointCheck] prevents it.
 type Snapshot struct {
 	client  *Client
 	ts      ports.Timestamp
@@ -419,6 +423,10 @@ func (s *Snapshot) exists(ctx context.Context, op string, k []byte) (bool, error
 // Get returns the newest committed value of a key, or [ErrNotFound] if the key does not exist. It sees every commit
 // that was acknowledged to any client before the call, including async and one-phase commits. Two calls are not one
 // snapshot: use [Client.View] for keys that must be consistent with each other.
+//
+// Get can read past a two-phase commit that is in flight and already has its timestamp. It can therefore miss a
+// transaction that is ordered before an acknowledged one (the read-only anomaly), even if all writers are
+// [Serializable]. View cannot.
 //
 // Get requests no timestamp, so it needs one round trip, and works while PD is down if the key's region is cached. Only
 // a lock on the key can make it ask PD, to decide whether the lock has expired. It waits for at most one transaction.

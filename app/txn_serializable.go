@@ -21,7 +21,8 @@ const MaxSerializableReads = serial.MaxReads
 // Serializable makes a transaction behave as if it had run alone, at one instant between its start and the end of its
 // commit. It prevents write skew and phantoms. A set of transactions is serializable only if every transaction in it
 // that both reads and writes uses the option: a transaction without it can still act on a stale read. [WithTxnDefaults]
-// sets the option for a client; no transaction of that client can opt out.
+// sets the option for a client; no transaction of that client can opt out. [Client.Get] is not a transaction, and can
+// still see the read-only anomaly; use [Client.View] instead.
 //
 // The commit locks the written keys, gets its timestamp, and reads everything again at that timestamp: keys, absent
 // keys, and ranges as far as the application has consumed them. If a result differs, or another transaction is

@@ -92,6 +92,35 @@ func TestOnlyPlainRawWritesAreRetried(t *testing.T) {
 	}
 }
 
+// The first write times out, and reaches the store after the second one has succeeded.
+func TestUnknownRawWriteUndoesTheNextUnlessBothAreSwaps(t *testing.T) {
+	t.Parallel()
+	for mode, want := range map[string]string{"plain": "1", "atomic": "1", "swap": "2"} {
+		run(t, sim.Config{RawKeys: true}, func(w *simtest.World, db *tikvx.Client) {
+			raw := db.Raw(tikvx.Atomic())
+			if mode == "plain" {
+				raw = db.Raw()
+			}
+			write := func(ctx context.Context, value string) error {
+				if mode == "swap" {
+					return errorOf(raw.CompareAndSwap(ctx, b("k"), b("0"), b(value)))
+				}
+				return raw.Put(ctx, b("k"), b(value))
+			}
+			w.NoErr(raw.Put(w.Context(), b("k"), b("0")))
+			w.Script("delay by=450ms key=k")
+			short, cancel := context.WithTimeout(w.Context(), 200*time.Millisecond)
+			defer cancel()
+			require.Equal(w, tikvx.Unknown, tikvx.OutcomeOf(write(short, "1")), mode)
+			w.NoErr(write(w.Context(), "2"))
+			time.Sleep(time.Second)
+			value, err := raw.Get(w.Context(), b("k"))
+			w.NoErr(err)
+			require.Equal(w, want, string(value), mode)
+		})
+	}
+}
+
 // One region never receives its part of a batch. The error reports the outcome of each key.
 func TestRawBatchIsNotAtomic(t *testing.T) {
 	t.Parallel()

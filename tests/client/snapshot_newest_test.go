@@ -63,3 +63,30 @@ func TestGetSeesOnlyCommittedTwoPhaseLocks(t *testing.T) {
 		require.Equal(t, want, c.newest("z"))
 	}
 }
+
+// A serializable transaction reads "open" and writes "order". While its commit request is delayed, a second one deletes
+// "open" and returns. The order precedes that deletion, so a later read should find it.
+func TestGetCanSeeTheReadOnlyAnomalyAndViewCannot(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.put("open=yes")
+	require.NoError(t, c.w.Script("delay by=2s verb=Commit key=order"))
+	order := c.start(func(ctx context.Context) {
+		require.NoError(t, c.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+			if _, err := tx.Get(ctx, b("open")); err != nil {
+				return err
+			}
+			return putPairs(tx, "order=1")
+		}, app.Serializable()))
+	})
+	c.w.Run(c.w.Now().Add(700*time.Millisecond), nil)
+	c.must(func(ctx context.Context) error {
+		closeShop := func(_ context.Context, tx *app.Txn) error { return tx.Delete(b("open")) }
+		return c.db.Update(ctx, closeShop, app.Serializable())
+	})
+	c.must(func(ctx context.Context) error {
+		require.ErrorIs(t, errorOf(c.db.Get(ctx, b("order"))), app.ErrNotFound)
+		return c.db.View(ctx, func(ctx context.Context, s *app.Snapshot) error { return errorOf(s.Get(ctx, b("order"))) })
+	})
+	c.await(order)
+}
