@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -142,11 +143,22 @@ func TestOverloadIsReportedUntilItEnds(t *testing.T) {
 	require.Positive(t, during.Reads.Window)
 	require.Positive(t, during.Reads.Queued)
 	require.Zero(t, during.Writes)
-	var shed uint64
+	// A window appears only after calls have missed their deadlines. The calls that are in the store's queue by then fail
+	// without being shed, so the share counts the calls that start later.
+	windowAt := l.results[slices.IndexFunc(l.results, func(r loadResult) bool { return r.err != nil })].end.
+		Add(200 * time.Millisecond)
+	var shed, laterShed, laterFailures uint64
 	for _, r := range l.results {
 		var e *app.Error
-		if errors.As(r.err, &e) && e.Awaited.Overloaded {
+		isShed := errors.As(r.err, &e) && e.Awaited.Overloaded
+		if isShed {
 			shed++
+		}
+		if r.err != nil && r.start >= windowAt {
+			laterFailures++
+		}
+		if isShed && r.start >= windowAt {
+			laterShed++
 		}
 		if r.err != nil && !sent[string(loadKey(r.n, 0))] {
 			require.ErrorIs(t, r.err, app.ErrUnavailable)
@@ -155,6 +167,7 @@ func TestOverloadIsReportedUntilItEnds(t *testing.T) {
 	}
 	require.Equal(t, app.StoreLoad{Shed: shed}, l.clients[0].Health().Stores[0].Reads)
 	require.Greater(t, int(shed), l.failures(0)/2)
+	require.InEpsilon(t, laterFailures, laterShed, 0.01)
 	require.Equal(t, 1, strings.Count(log.String(), "a store is overloaded"))
 	require.Equal(t, 1, strings.Count(log.String(), "a store is no longer overloaded"))
 }
