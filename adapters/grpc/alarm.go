@@ -33,6 +33,7 @@ func (c *conn) Post(ev ports.Event) {
 		return
 	}
 	c.listening.Read(now)
+	cause := c.link.explainUpload(deadlinePassed)
 	failed, next := c.expire(now)
 	silent, due := c.checkSilence(now)
 	if c.isIdle(now) {
@@ -41,7 +42,7 @@ func (c *conn) Post(ev ports.Event) {
 	next = max(min(next, due), now.Add(minCheckInterval))
 	arm := next < ports.Never && c.setAlarm(next)
 	c.mu.Unlock()
-	postFailures(failed, now, deadlinePassed)
+	postFailures(failed, now, cause)
 	if arm {
 		c.network.clock.Arm(next, ports.Tok{}, c)
 	}

@@ -32,6 +32,10 @@ const stuckAfter = ports.SilenceLimit + pingAfter
 // minUploadRate is the lowest rate, in bytes a second, at which requests are expected to reach a store.
 const minUploadRate = 256 << 10
 
+// slowUploadText describes the failure of large requests on a silent link.
+const slowUploadText = "no response during a large upload; unless the store hangs, the network is too slow " +
+	"(the client assumes 256 KiB a second): write less at once, or use a faster network"
+
 // checkSilence pings a silent stream, or returns the link if its store must be probed. due is the instant of the next
 // check. c.mu must be held.
 func (c *conn) checkSilence(now ports.Instant) (silent *link, due ports.Instant) {
@@ -110,6 +114,15 @@ func (l *link) uploading() bool {
 	return l.uploadTime() > pingAfter
 }
 
+// explainUpload replaces the text of a cause if a slow upload can explain the link's silence, since the store may then
+// be healthy. l may be nil. conn.mu must be held.
+func (l *link) explainUpload(cause ports.Cause) ports.Cause {
+	if l != nil && l.pingedAt != 0 && l.uploadTime() > pingAfter {
+		cause.Text = slowUploadText
+	}
+	return cause
+}
+
 // finishProbe ends a link according to the probe's result, unless its stream has received data in the meantime. If the
 // store responded to the probe and requests may still be uploading, the link is kept and checked again later.
 func (c *conn) finishProbe(l *link, cause ports.Cause, now ports.Instant) {
@@ -123,6 +136,7 @@ func (c *conn) finishProbe(l *link, cause ports.Cause, now ports.Instant) {
 	l.checkProgress(listened)
 	dead := cause == storeHung || listened >= l.pingedAt.Add(stuckAfter+l.uploadTime())
 	if l.pingedAt != 0 && dead {
+		cause = l.explainUpload(cause)
 		failed := c.drop(cause)
 		c.mu.Unlock()
 		postFailures(failed, now, cause)

@@ -169,6 +169,9 @@ func TestProbeResultEndsOrKeepsLink(t *testing.T) {
 			require.Equal(t, tt.drops, c.link == nil)
 			if tt.drops {
 				require.Equal(t, map[uint32]ports.EventKind{1: ports.EventLost}, box.kinds(t))
+				if tt.bytes > minUploadRate {
+					tt.cause.Text = slowUploadText
+				}
 				require.Equal(t, tt.cause, box.events[0].Cause)
 				return
 			}
@@ -177,5 +180,23 @@ func TestProbeResultEndsOrKeepsLink(t *testing.T) {
 				requireProbe(t, c, second(tt.at).Add(ports.SilenceLimit))
 			}
 		})
+	}
+}
+
+func TestTimeoutDuringALargeUploadNamesTheNetwork(t *testing.T) {
+	for bytes, text := range map[int]string{1: deadlinePassed.Text, 3 * minUploadRate: slowUploadText} {
+		c, l := newLinkedConn(t, nil)
+		box := &inbox{}
+		cl := c.network.testCall(1, box, bytes)
+		cl.deadline = second(0.8)
+		c.submit(cl, second(0))
+		l.nextFrame()
+		l.onFrameAccepted()
+		requirePing(t, c, second(0.5))
+		listenUntil(c, second(0.9))
+		c.Post(ports.Event{Now: second(0.9)})
+		require.Len(t, box.events, 1)
+		require.Equal(t, ports.Cause{Kind: ports.CauseTimeout, Text: text}, box.events[0].Cause)
+		require.Equal(t, text, ports.Redact(text))
 	}
 }

@@ -120,6 +120,7 @@ func hintFor(err error, command string, simulated bool) string {
 		return "is PD running there? --pd takes host:port, or a comma-separated list"
 	case errors.As(err, &clientErr) && clientErr.Op == "ping" && clientErr.Code == tikvx.ErrUnavailable:
 		return "are the stores up, and can they be reached from here?"
+	case errors.As(err, &clientErr) && strings.Contains(clientErr.Detail, "large upload"): // it names its remedy
 	case errors.Is(err, tikvx.ErrUnavailable):
 		return "are all stores up? if a leader election is in progress, a longer --timeout can help"
 	case errors.As(err, &clientErr) && clientErr.Code == tikvx.ErrUnsupported && clientErr.Text == "":
