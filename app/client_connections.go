@@ -195,18 +195,19 @@ const (
 //
 // The client begins with one connection. It opens another when each has about 4 MiB of requests and expected responses
 // in flight, or 256 small requests. A connection is closed after a minute without requests. Streams, plans for
-// TiFlash and requests that the application has encoded (package app/query) share one further connection, which does
-// not count against the maximum.
+// TiFlash and requests that the application has encoded (package app/query) use a further connection for each 99
+// calls, which does not count against the maximum.
 func WithConnections(most int) ClientOption { return connectionsOption(most) }
 
 type connectionsOption int
 
 func (o connectionsOption) applyClient(s *clientSettings) { s.connection.Connections = int(o) }
 
-// WithCompression compresses requests to stores with gzip, and accepts compressed responses. A store compresses its
+// WithCompression compresses requests to stores with gzip, and asks for compressed responses. A store compresses its
 // responses only if its server.grpc-compression-type is not "none". Compression saves traffic between zones for values
-// that compress well, and costs CPU time on both sides. It is off by default. [Cost] counts bytes before compression.
-// The option has no effect on requests to PD, or on a client from [New].
+// that compress well, and costs CPU time on both sides. It is off by default, but compressed responses are always
+// accepted. [Cost] counts bytes before compression. The option has no effect on requests to PD, or on a client from
+// [New].
 func WithCompression() ClientOption { return compressionOption{} }
 
 type compressionOption struct{}
