@@ -119,6 +119,7 @@ overlay:     ## test cmd/simtest on the oldest and the newest Go, with the race 
 	@for version in $$(go list -m -f '{{.GoVersion}}') $$(go list -m -f '{{.Version}}' go@latest); do \
 	  echo "overlay: go$$version"; GOTOOLCHAIN=go$$version $(SIMTEST) -tags overlay ./tests/overlay; \
 	done
+	@go -C tests/compat run github.com/tikvx/tikvx/cmd/simtest -vet=off -count=1 -tags guarded ./guarded
 	@$(SIMTEST) -race -short -tags overlay -skip 'Repeat|Command|Program' ./tests/overlay
 	@$(SIMTEST) -v ./tests/planted -all -seeded -sim.seeds=$(SEEDS) | grep -vE '^ *(===|--- PASS|the application)| passed; '
 	@echo "overlay: ok seeds=$(SEEDS)"
