@@ -11,6 +11,7 @@ import (
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/limit"
+	"github.com/tikvx/tikvx/internal/safelog"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -97,8 +98,8 @@ const (
 // Close shuts the client down. New calls fail with [ErrClosed]. Close waits for running calls, and for commits that
 // have returned but still commit or roll back secondaries. Transactions that are not committed by then are aborted, and
 // their locks are released. If ctx ends first, Close abandons this work, and other clients resolve the remaining locks
-// when they encounter them. No goroutine of the client outlives Close, unless the log handler blocks it. A second Close
-// returns nil at once.
+// when they encounter them. Last, Close waits up to 2 seconds for queued log records, unless ctx ends. No goroutine of
+// the client outlives Close, unless the log handler is still writing. A second Close returns nil at once.
 //
 // If ctx has no deadline, Close waits for calls until their own deadlines, and for cleanup as long as the cluster
 // serves its requests. If neither makes progress for [DefaultTimeout], or for the timeout of [WithDefaultTimeout] if
@@ -116,6 +117,7 @@ func (c *Client) Close(ctx context.Context) error {
 		return nil
 	}
 	close(c.done)
+	defer safelog.Flush(ctx, c.settings.logger)
 	c.closers.run()
 	if c.closePorts != nil {
 		defer c.closePorts() // deferred, since a hook may call runtime.Goexit

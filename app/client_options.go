@@ -100,8 +100,9 @@ func (emptyValues) applyClient(s *clientSettings) { s.emptyValues = true }
 // panics, only that record is lost.
 //
 // The client waits for the handler to write each record. If the handler writes nothing for 250 ms, or keeps a record
-// waiting behind others for 2 seconds, the client drops further records until the handler returns, and counts them in
-// [Health]. The handler's Enabled method must not block.
+// waiting behind others for 2 seconds, the client stops waiting, and queues up to 256 further records in order. It
+// drops the rest, and counts them in [Health]. [Client.Close] waits up to 2 seconds for the queue. The handler's
+// Enabled method must not block.
 //
 // Records from PD's client library keep their level, and a repeated record is logged once every ten seconds. That
 // library has one logger per process. If several clients are open, each client's logger receives the library's records.

@@ -15,6 +15,7 @@ import (
 	"github.com/tikvx/tikvx/core/backoff"
 	"github.com/tikvx/tikvx/internal/errscope"
 	"github.com/tikvx/tikvx/internal/retrylog"
+	"github.com/tikvx/tikvx/internal/safelog"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -22,6 +23,8 @@ const (
 	// stopTimeout limits an orderly stop. Half of it is for reaching the present, and half for the last segment. Run
 	// promises to return within ten seconds, which leaves one second for cleaning up.
 	stopTimeout = 9 * time.Second
+	// flushTimeout is the time after a stop at which the wait for queued log records ends, to keep that promise.
+	flushTimeout = 9900 * time.Millisecond
 	// The backoff after a failure doubles from minBackoff to maxBackoff.
 	minBackoff = 250 * time.Millisecond
 	maxBackoff = 30 * time.Second
@@ -36,7 +39,7 @@ const (
 //
 // When ctx ends, Run follows the source up to the present, writes a last segment and returns nil, within ten seconds
 // unless a call of the file system hangs. Keep the client open until then. The GC barrier stays until it expires, or
-// until [app.Admin.DeleteBarrier].
+// until [app.Admin.DeleteBarrier]. Before it returns, Run waits up to two seconds for queued log records.
 //
 // Outages, rejected requests and a full disk only delay the backup. So does a transaction that is writing in the range,
 // until it ends; [app.WatchHook] reports what the backup's watches wait for. If GC has passed the position, or the
@@ -102,6 +105,8 @@ type runner struct {
 	copySince atomic.Uint64
 	// position is the newest timestamp that is durable in the folder, or 0.
 	position ports.Timestamp
+	// stopped is when the run began to stop, or zero. It may be read only after the run's goroutines have ended.
+	stopped time.Time
 	// isComplete is set once the position has passed the time at which the backup was stopped.
 	isComplete bool
 	// background is the task that takes a base, or nil.
@@ -130,6 +135,7 @@ func (r *runner) run(ctx, work context.Context, abort func()) (err error) {
 		return err
 	}
 	r.log = rangeread.AccessOf(r.db).SafeLogger(r.opts.Logger)
+	defer r.flushLog()
 	r.inventory.turn = make(chan struct{}, 1)
 	r.published = make(chan struct{}, 1)
 	lock, err := r.open(ctx)
@@ -145,6 +151,7 @@ func (r *runner) run(ctx, work context.Context, abort func()) (err error) {
 	defer r.stopBackground()
 	tasks.Go(func() {
 		r.reportStalls(ctx, work)
+		r.stopped = time.Now()
 		_ = sleep(work, stopTimeout)
 		abort()
 	})
@@ -167,6 +174,13 @@ func (r *runner) run(ctx, work context.Context, abort func()) (err error) {
 	}
 	r.log.Info("the backup has stopped", "position", describe(r.position))
 	return nil
+}
+
+// flushLog waits for the queued log records, which a program that exits after Run would lose.
+func (r *runner) flushLog() {
+	ctx, cancel := context.WithDeadline(context.Background(), cmp.Or(r.stopped, time.Now()).Add(flushTimeout))
+	defer cancel()
+	safelog.Flush(ctx, r.log)
 }
 
 // ignoreStop returns nil for an error that the end of ctx has caused.

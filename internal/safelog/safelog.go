@@ -13,16 +13,19 @@ import (
 )
 
 const (
-	// Timeout is how long a handler may finish no record before it counts as blocked.
+	// Timeout is how long a handler may finish no record before it is overdue.
 	Timeout = 250 * time.Millisecond
 	// tick is the step in which a wait is measured. A pause of the whole process counts as only one step.
 	tick = Timeout / 5
-	// maxWait limits the wait behind other records at a handler that is slow, but not blocked.
+	// maxWait limits the wait behind other records at a handler that is not blocked, and the wait of [Flush].
 	maxWait = 2 * time.Second
+	// maxQueued is the number of records that can wait for an overdue handler.
+	maxQueued = 256
 )
 
 // New returns a logger that recovers the panics of l's handler, and waits for each record unless the handler is
-// blocked. Until an overdue handler returns, further records are dropped and counted. New returns nil for nil.
+// overdue. Further records then wait in a queue, and keep their order. If the queue is full, they are dropped and
+// counted. New returns nil for nil.
 func New(l *slog.Logger) *slog.Logger { return wrap(l, false) }
 
 // Inline is like [New], but calls the handler on the caller's goroutine, and waits without a limit. It is for
@@ -44,7 +47,7 @@ func Unwrap(l *slog.Logger) *slog.Logger {
 	return l
 }
 
-// Dropped returns the number of records that l has dropped because its handler was blocked. l may be nil.
+// Dropped returns the number of records that l has dropped because its queue was full. l may be nil.
 func Dropped(l *slog.Logger) uint64 {
 	if g := guardOf(l); g != nil {
 		return g.dropped.Load()
@@ -62,8 +65,13 @@ type guard struct {
 
 	// mu guards the remaining fields.
 	mu sync.Mutex
-	// overdue counts the handler's calls that are still running although their callers have stopped waiting.
+	// overdue counts the handler's calls that no caller waits for. While there is one, new records go into queue.
 	overdue int
+	queue   []func()
+	// drained is closed when no call is overdue and the queue is empty. It is nil from then on.
+	drained chan struct{}
+	// isSlow is set if the handler has exceeded Timeout, and has written no record in time since.
+	isSlow bool
 	// unreported counts the dropped records that no warning has covered yet.
 	unreported uint64
 }
@@ -74,29 +82,6 @@ func guardOf(l *slog.Logger) *guard {
 	}
 	h, _ := l.Handler().(handler)
 	return h.guard
-}
-
-// dropIfBlocked counts a record as dropped if the handler is overdue, and reports whether it has done so.
-func (g *guard) dropIfBlocked() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.overdue == 0 {
-		return false
-	}
-	g.dropped.Add(1)
-	g.unreported++
-	return true
-}
-
-// addOverdue changes the number of overdue calls. If none is left, it takes and returns the unreported count.
-func (g *guard) addOverdue(delta int) (unreported uint64) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.overdue += delta
-	if g.overdue == 0 {
-		unreported, g.unreported = g.unreported, 0
-	}
-	return unreported
 }
 
 // await waits for a call of the handler, and reports whether it has ended in time. Most handlers write one record at a
@@ -117,10 +102,30 @@ func (g *guard) await(done <-chan struct{}) bool {
 	return false
 }
 
-func (g *guard) reportDropped(records uint64) {
-	defer g.finished.Add(1)
-	defer g.recoverPanic()
-	g.origin.Warn("the log was blocked, and records were dropped", "records", records)
+// start calls write on a new goroutine, since a handler may call [runtime.Goexit]. It returns once that goroutine runs,
+// so that the time until it is scheduled does not count as the handler's.
+func (g *guard) start(write func()) (done <-chan struct{}) {
+	started, ended := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(ended)
+		defer g.finished.Add(1)
+		close(started)
+		write()
+	}()
+	<-started
+	return ended
+}
+
+// submit writes a record and waits for it, or queues it if earlier records are overdue.
+func (g *guard) submit(write func()) {
+	g.awaitBacklog()
+	if g.enqueue(write) {
+		return
+	}
+	if done := g.start(write); !g.await(done) {
+		g.addOverdue()
+		go g.drainAfter(done)
+	}
 }
 
 // recoverPanic logs a handler's panic through the same handler, because the handler may have failed on only one record.
@@ -139,41 +144,18 @@ type handler struct {
 
 // Handle implements [slog.Handler]. Like [slog.Logger], it ignores the error of the wrapped handler.
 func (h handler) Handle(ctx context.Context, r slog.Record) error {
-	switch g := h.guard; {
-	case g.inline:
+	if h.guard.inline {
 		h.write(ctx, r)
-	case !g.dropIfBlocked():
-		h.writeWithTimeout(ctx, r.Clone())
+		return nil
 	}
+	clone := r.Clone()
+	h.guard.submit(func() { h.write(ctx, clone) })
 	return nil
 }
 
 func (h handler) write(ctx context.Context, r slog.Record) {
 	defer h.guard.recoverPanic()
 	_ = h.next.Handle(ctx, r)
-}
-
-// writeWithTimeout writes r on a new goroutine. The time until that goroutine is scheduled does not count as the
-// handler's.
-func (h handler) writeWithTimeout(ctx context.Context, r slog.Record) {
-	started, done := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(done)
-		defer h.guard.finished.Add(1)
-		close(started)
-		h.write(ctx, r)
-	}()
-	<-started
-	if h.guard.await(done) {
-		return
-	}
-	h.guard.addOverdue(1)
-	go func() {
-		<-done
-		if records := h.guard.addOverdue(-1); records > 0 {
-			h.guard.reportDropped(records)
-		}
-	}()
 }
 
 // Enabled implements [slog.Handler].

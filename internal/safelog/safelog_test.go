@@ -51,6 +51,11 @@ func TestBlockedHandlerCostsOneTimeoutAndCountedRecords(t *testing.T) {
 			out = output{before: func() { <-drained }}
 			began := time.Now()
 			l.Info("late")
+			want := "^.*msg=late\n"
+			for n := range 256 {
+				l.Info("queued", "n", n)
+				want += fmt.Sprintf(".*msg=queued n=%d\n", n)
+			}
 			l.Info("lost")
 			l.With("a", 1).Warn("lost")
 			l.Debug("below the level")
@@ -60,7 +65,7 @@ func TestBlockedHandlerCostsOneTimeoutAndCountedRecords(t *testing.T) {
 			close(drained)
 			synctest.Wait()
 			l.Info("next")
-			require.Regexp(t, `^.*msg=late\n.*were dropped" records=2\n.*msg=next\n$`, out.String())
+			require.Regexp(t, want+`.*were dropped" records=2\n.*msg=next\n$`, out.String())
 		}
 	})
 }
@@ -152,22 +157,106 @@ func TestWaitInAQueueIsLimited(t *testing.T) {
 	})
 }
 
-// The warning about dropped records must not make the next record overdue, which would cause another warning.
+// Callers must wait for the handler again, or they would keep the queue full. The warning about dropped records must
+// not make the next record overdue.
 func TestSlowHandlerRecoversFromABlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		unblocked := time.Now().Add(time.Second)
+		unblocked := time.Now().Add(10 * time.Second)
 		out := output{before: func() { time.Sleep(max(time.Until(unblocked), Timeout*3/4)) }}
 		l := New(out.serialLogger())
 		var dropped [2]uint64
 		for i := range dropped {
-			for range 100 {
+			for range 1500 {
 				l.Info("m")
 				time.Sleep(Timeout / 10)
 			}
 			dropped[i] = Dropped(l)
 		}
 		time.Sleep(time.Second)
+		require.NotZero(t, dropped[0])
 		require.Equal(t, dropped[0], dropped[1])
 		require.Equal(t, 1, strings.Count(out.String(), "were dropped"))
 	})
+}
+
+func TestSlowHandlerCostsOneTimeoutAndNoRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const delay = Timeout + tick
+		out := output{before: func() { time.Sleep(delay) }}
+		l, began := New(out.logger()), time.Now()
+		for n := range 5 {
+			l.Info("m", "n", n)
+			time.Sleep(time.Duration(2*n) * tick)
+		}
+		require.Equal(t, Timeout+20*tick, time.Since(began))
+		Flush(t.Context(), l.With("a", 1))
+		require.Equal(t, 5*delay, time.Since(began))
+		require.Regexp(t, `^.*n=0\n.*n=1\n.*n=2\n.*n=3\n.*n=4\n$`, out.String())
+	})
+}
+
+func TestHandlerThatBlocksAgainCostsOneMoreTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		turns := make(chan struct{})
+		defer close(turns)
+		out := output{before: func() { <-turns }}
+		l := New(out.logger())
+		for range 3 {
+			l.Info("m")
+		}
+		turns <- struct{}{}
+		turns <- struct{}{}
+		synctest.Wait()
+		began := time.Now()
+		for range 10 {
+			l.Info("m")
+		}
+		require.Equal(t, Timeout, time.Since(began))
+	})
+}
+
+// messageHandler passes each record's message to a function, without a lock.
+type messageHandler struct {
+	slog.Handler
+	handle func(message string)
+}
+
+func (h messageHandler) Handle(_ context.Context, r slog.Record) error {
+	h.handle(r.Message)
+	return nil
+}
+
+func TestQueuedRecordOvertakesNoOverdueRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		delays := map[string]time.Duration{"other": 2 * Timeout, "first": 4 * Timeout}
+		written := make(chan string, 3)
+		l := New(slog.New(messageHandler{new(output).logger().Handler(), func(message string) {
+			time.Sleep(delays[message])
+			written <- message
+		}}))
+		go l.Info("other")
+		l.Info("first")
+		l.Info("second")
+		require.Equal(t, []string{"other", "first", "second"}, []string{<-written, <-written, <-written})
+	})
+}
+
+func TestQueueOutlivesAHandlerThatDoesNotReturn(t *testing.T) {
+	for _, leave := range []func(){func() { panic("broken") }, runtime.Goexit} {
+		synctest.Test(t, func(t *testing.T) {
+			var last string
+			l := New(slog.New(messageHandler{new(output).logger().Handler(), func(message string) {
+				time.Sleep(Timeout + tick)
+				if message == "lost" {
+					leave()
+				}
+				last = message
+			}}))
+			for _, message := range []string{"lost", "lost", "next"} {
+				l.Info(message)
+			}
+			Flush(t.Context(), l)
+			require.Equal(t, "next", last)
+		})
+	}
 }

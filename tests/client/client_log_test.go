@@ -3,7 +3,10 @@ package client_test
 import (
 	"context"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"runtime/debug"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -43,11 +46,11 @@ func TestBlockedLogCostsRecordsAndNoCalls(t *testing.T) {
 			require.NoError(t, err)
 			require.NoError(t, put(t.Context(), db, "k", "v"))
 			wall.Do(func(w *sim.World) { w.Crash(1) })
-			for range 60 {
-				time.Sleep(5 * time.Second)
+			for range 300 {
+				time.Sleep(time.Second)
 				require.NoError(t, put(t.Context(), db, "k", "v"))
 			}
-			require.NotZero(t, db.Health().DroppedLogRecords)
+			require.Equal(t, level == slog.LevelDebug, db.Health().DroppedLogRecords > 0, "only debug records fill the queue")
 			require.NoError(t, db.Close(t.Context()))
 		})
 	}
@@ -97,4 +100,90 @@ func TestSimulatedClientLogsOnTheCallersGoroutine(t *testing.T) {
 	db, _ := c.client("logging", app.WithLogger(slog.New(handler)))
 	c.must(func(ctx context.Context) error { return put(ctx, db, "k", "v") })
 	require.Contains(t, string(stacks), "app.(*Client).Update")
+}
+
+// The records are counted when Run returns, since a program may exit then.
+func TestBackupLosesNoRecordAtASlowLog(t *testing.T) {
+	t.Parallel()
+	logged := func(delay time.Duration) (records int64) {
+		synctest.Test(t, func(t *testing.T) {
+			db, _ := openWall(t, sim.Config{})
+			dir := t.TempDir()
+			run := func(log *slog.Logger) {
+				ctx, cancel := context.WithTimeout(t.Context(), 35*time.Second)
+				defer cancel()
+				opts := backup.Options{Range: app.PrefixRange(b("k")), Every: 5 * time.Second, Logger: log}
+				require.NoError(t, backup.Run(ctx, db, dir, opts))
+			}
+			run(nil)
+			segments, err := filepath.Glob(filepath.Join(dir, "changes-*"))
+			require.NoError(t, err)
+			for _, name := range segments[:3] {
+				require.NoError(t, os.Truncate(name, 5))
+			}
+			var written atomic.Int64
+			run(slog.New(funcHandler{slog.LevelInfo, func() {
+				time.Sleep(delay)
+				written.Add(1)
+			}}))
+			records = written.Load()
+		})
+		return records
+	}
+	quick := logged(0)
+	require.Greater(t, quick, int64(3))
+	require.Equal(t, quick, logged(300*time.Millisecond))
+}
+
+func TestBackupStopsInTenSecondsDespiteABlockedLog(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		db, _ := openWall(t, sim.Config{})
+		fullPipe := make(chan struct{})
+		defer close(fullPipe)
+		store := &failingStore{hangs: true}
+		time.AfterFunc(20*time.Second, func() { store.isDown.Store(true) })
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		require.NoError(t, backup.Run(ctx, db, t.TempDir(), backup.Options{
+			Range: app.PrefixRange(b("job/")), Logger: slog.New(funcHandler{handle: func() { <-fullPipe }}),
+			Copy: &backup.CopyOptions{Store: store},
+		}))
+		stopped, _ := ctx.Deadline()
+		require.Greater(t, time.Since(stopped), 9*time.Second)
+		require.Less(t, time.Since(stopped), 10*time.Second)
+	})
+}
+
+func TestCloseWaitsForQueuedLogRecords(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		delay, timeout, wait time.Duration
+		written              int64
+	}{
+		"slow handler":    {300 * time.Millisecond, time.Minute, 650 * time.Millisecond, 3},
+		"blocked handler": {time.Hour, time.Minute, 2 * time.Second, 0},
+		"short deadline":  {time.Hour, time.Second, time.Second, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var written atomic.Int64
+			db, _, err := embed.Open(sim.Config{}, app.WithLogger(slog.New(funcHandler{slog.LevelError, func() {
+				time.Sleep(c.delay)
+				written.Add(1)
+			}})))
+			require.NoError(t, err)
+			for range 3 {
+				app.AccessOf(db.SnapshotAt(0)).Logger().Error("m")
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), c.timeout)
+			defer cancel()
+			began := time.Now()
+			require.NoError(t, db.Close(ctx), name)
+			require.Equal(t, c.wait, time.Since(began), name)
+			require.Equal(t, c.written, written.Load(), name)
+			time.Sleep(3 * c.delay) // the handler gets the remaining records
+			synctest.Wait()
+			require.EqualValues(t, 3, written.Load(), name)
+		})
+	}
 }
