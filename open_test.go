@@ -5,9 +5,12 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net"
 	"net/netip"
+	"net/url"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -72,6 +75,34 @@ func TestOpenRejectsMalformedEndpoints(t *testing.T) {
 	require.ErrorIs(t, err, tikvx.ErrMisuse)
 	_, err = tikvx.Open(t.Context(), []string{server}, tikvx.WithDefaultTimeout(-1))
 	require.ErrorIs(t, err, tikvx.ErrMisuse)
+}
+
+func TestErrorsOmitAKeyInPlaceOfItsFile(t *testing.T) {
+	files, authority, server := certs.In(t.TempDir()), certs.New(t), unusedListener(t)
+	authority.WriteCA(files)
+	authority.WritePair(files)
+	for _, secret := range certs.KeyTexts(t) {
+		_, cause := os.ReadFile(secret)
+		for _, given := range []tikvx.TLS{
+			{CA: secret}, {CA: files.CA, Cert: secret, Key: files.Key}, {CA: files.CA, Cert: files.Cert, Key: secret},
+		} {
+			_, err := tikvx.Open(t.Context(), []string{server}, tikvx.WithTLS(given))
+			certs.RequireHiddenInError(t, secret, err)
+			require.ErrorIs(t, err, tikvx.ErrMisuse)
+			require.ErrorIs(t, err, cause.(*fs.PathError).Err)
+		}
+		_, err := tikvx.Open(t.Context(), []string{server}, tikvx.WithTLS(tikvx.TLS{Key: secret}))
+		certs.RequireHiddenInError(t, secret, err)
+		escaped := url.QueryEscape(secret)
+		for _, endpoint := range []string{secret, "tikv://" + server + "?key=" + escaped} {
+			_, err = tikvx.Open(t.Context(), []string{endpoint})
+			certs.RequireHiddenInError(t, secret, err)
+		}
+		for _, rest := range []string{escaped, server + "?" + escaped, server + "?" + escaped + "=%"} {
+			_, _, err = tikvx.ParseURL("tikv://" + rest)
+			certs.RequireHiddenInError(t, secret, err)
+		}
+	}
 }
 
 // Open fails immediately if a TLS file is not specified or does not exist. It never falls back to plain text.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/tikvx/tikvx/internal/textfile"
+	"github.com/tikvx/tikvx/ports/redact"
 )
 
 // pemFile is a file of certificates or keys.
@@ -26,7 +27,7 @@ type pemFile struct {
 func readPEM(path string) (*pemFile, error) {
 	saved, err := os.ReadFile(path)
 	if err != nil {
-		return nil, err
+		return nil, redact.PathError(err)
 	}
 	f := &pemFile{path: path, saved: saved}
 	if f.text, f.textErr = textfile.Decode(saved); f.textErr != nil {

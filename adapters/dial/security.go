@@ -31,7 +31,7 @@ type Security struct {
 func (s Security) Encrypted() bool { return s.CA != "" || s.TLS != nil }
 
 // Config returns the configuration of the next handshake, nil for plain text. An error contains the path of the file
-// that cannot be used.
+// that cannot be used, unless a key was given in its place.
 func (s Security) Config() (*tls.Config, error) {
 	switch {
 	case s.TLS != nil:

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/url"
 	"strings"
+
+	"github.com/tikvx/tikvx/ports/redact"
 )
 
 // URL describes a cluster: tikv://pd1:2379,pd2:2379?keyspace=app&ca=ca.pem&cert=client.pem&key=client.key
@@ -62,7 +64,7 @@ func (u *URL) parseQuery(query string) error {
 		name, escaped, _ := strings.Cut(pair, "=")
 		value, err := url.QueryUnescape(escaped)
 		if err != nil {
-			return fmt.Errorf("parameter %q has a malformed escape; write %% as %%25", name)
+			return fmt.Errorf("parameter %q has a malformed escape; write %% as %%25", redact.Text(name))
 		}
 		if _, repeated := given[name]; repeated {
 			return fmt.Errorf("parameter %q is repeated", name)
@@ -107,7 +109,7 @@ func (u *URL) set(name, value string) error {
 	case "keyspaceName", "cluster":
 		return nil
 	default:
-		return fmt.Errorf("parameter %q is none of keyspace, ca, cert and key", name)
+		return fmt.Errorf("parameter %q is none of keyspace, ca, cert and key", redact.Text(name))
 	}
 	if value == "" {
 		return fmt.Errorf("parameter %q is empty", name)

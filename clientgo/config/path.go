@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/url"
 	"strings"
+
+	"github.com/tikvx/tikvx/ports/redact"
 )
 
 // wrongScheme is spelled as in client-go.
@@ -14,6 +16,9 @@ const wrongScheme = "Uri scheme expected [tikv] but found [%s]"
 // "tikv://pd1:2379,pd2:2379?keyspaceName=app&disableGC=true". It ignores a path and other parameters.
 func ParsePath(path string) (pdAddrs []string, disableGC bool, keyspaceName string, err error) {
 	u, err := url.Parse(path)
+	if err != nil && redact.HasSecret(path) { // the cause may quote a part of the password
+		err = &url.Error{Op: "parse", URL: redact.Placeholder, Err: errors.New("invalid URL")}
+	}
 	if err != nil {
 		return nil, false, "", err
 	}

@@ -5,6 +5,8 @@ import (
 	"crypto/x509"
 	"fmt"
 	"os"
+
+	"github.com/tikvx/tikvx/ports/redact"
 )
 
 // Security names the PEM files for TLS. TLS is off without ClusterSSLCA.
@@ -29,7 +31,7 @@ func (s *Security) ToTLSConfig() (*tls.Config, error) {
 	}
 	pem, err := os.ReadFile(s.ClusterSSLCA)
 	if err != nil {
-		return nil, fmt.Errorf("could not read ca certificate: %w", err)
+		return nil, fmt.Errorf("could not read ca certificate: %w", redact.PathError(err))
 	}
 	authorities := x509.NewCertPool()
 	if !authorities.AppendCertsFromPEM(pem) {
@@ -50,7 +52,7 @@ func (s *Security) ToTLSConfig() (*tls.Config, error) {
 func (s *Security) keyPair() (*tls.Certificate, error) {
 	pair, err := tls.LoadX509KeyPair(s.ClusterSSLCert, s.ClusterSSLKey)
 	if err != nil {
-		return nil, fmt.Errorf("could not load client key pair: %w", err)
+		return nil, fmt.Errorf("could not load client key pair: %w", redact.PathError(err))
 	}
 	return &pair, nil
 }

@@ -5,11 +5,15 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
+	"io/fs"
+	"net/url"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/tests/support/certs"
 )
 
 // writeKeyPair writes a new self-signed certificate and its key to the files of s, and returns the certificate.
@@ -53,4 +57,28 @@ func TestToTLSConfig(t *testing.T) {
 		_, err = wrong.ToTLSConfig()
 		require.ErrorContains(t, err, reason)
 	}
+}
+
+func TestErrorsOmitSecrets(t *testing.T) {
+	cert, key := filepath.Join(t.TempDir(), "cert.pem"), filepath.Join(t.TempDir(), "key.pem")
+	s := NewSecurity(cert, cert, key, nil)
+	_, err := s.ToTLSConfig()
+	require.ErrorContains(t, err, cert)
+	writeKeyPair(t, s)
+	for _, secret := range certs.KeyTexts(t) {
+		_, cause := os.ReadFile(secret)
+		for _, wrong := range []Security{
+			NewSecurity(secret, cert, key, nil), NewSecurity(cert, secret, key, nil), NewSecurity(cert, cert, secret, nil),
+		} {
+			_, err = wrong.ToTLSConfig()
+			certs.RequireHiddenInError(t, secret, err)
+			require.ErrorIs(t, err, cause.(*fs.PathError).Err)
+		}
+		_, _, _, err = ParsePath("tikv://pd:port?key=" + url.QueryEscape(secret))
+		certs.RequireHiddenInError(t, secret, err)
+	}
+	password := rand.Text()
+	_, _, _, err = ParsePath("tikv://ada:" + password + "/@pd:2379")
+	certs.RequireHiddenInError(t, password, err)
+	require.ErrorAs(t, err, new(*url.Error))
 }

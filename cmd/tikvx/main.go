@@ -49,6 +49,7 @@ func interruptible(parent context.Context) (context.Context, func()) {
 // run executes a command line and returns the exit status.
 func run(ctx context.Context, args []string, s streams) int {
 	s.interrupted, s.out = ctx.Done(), interruptibleWriter(ctx.Done(), s.out)
+	s.stderr = withoutSecrets(s.stderr, args)
 	t := target{streams: s}
 	root := rootCommand(&t)
 	root.SetArgs(args)

@@ -15,6 +15,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/serve"
+	"github.com/tikvx/tikvx/ports/redact"
 )
 
 // serveListenFlags has the flags of the command "serve" that say where and how the servers listen.
@@ -50,6 +51,9 @@ func (f *serveListenFlags) start(t *target, world *sim.World) (*serve.Cluster, e
 	if (host == "" || net.ParseIP(host).IsUnspecified()) && f.advertise == "" {
 		return nil, usageError("--listen names no specific host, but PD must tell clients which host to connect to; " +
 			"give that host in --listen or with --advertise")
+	}
+	if redact.HasSecret(f.advertise) { // an age identity is a valid host name, which would go to standard output
+		return nil, usageError("--advertise takes a host, but got a secret")
 	}
 	security, err := f.security()
 	if err != nil {

@@ -59,7 +59,7 @@ func (s *interpreter) runTerminal(cmd *cobra.Command, opt tikvx.ClientOption) er
 		if pipe, ok := t.out.(*pipeWriter); ok {
 			se.out = pipe.w
 		}
-		se.screen = t.stderr
+		se.screen = unredacted(t.stderr)
 		if !isTerminal(t.stderr) && isTerminal(t.out) {
 			se.screen = t.out
 		}

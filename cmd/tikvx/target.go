@@ -113,8 +113,11 @@ func (t *target) resolve(cmd *cobra.Command) error {
 		t.warnIgnored(cmd, "the cluster is simulated", "ca", "cert", "key", "keyspace", "resource-group")
 		return nil
 	}
-	if list := strings.TrimSpace(strings.Join(t.pd, ",")); pd.IsURL(list) {
+	switch list := strings.TrimSpace(strings.Join(t.pd, ",")); {
+	case pd.IsURL(list):
 		return t.resolveURL(cmd, source, list)
+	case strings.Contains(list, "@"): // Open rejects it, and omits a password with commas only if it is in one piece
+		t.pd = []string{list}
 	}
 	for i := range t.pd {
 		if t.pd[i] = strings.TrimSpace(t.pd[i]); t.pd[i] == "" {
