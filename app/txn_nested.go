@@ -83,8 +83,11 @@ func (n *nestedConflicts) attemptContext(ctx context.Context) context.Context {
 
 // attemptFailed examines the error of an attempt that Update may retry, and logs the client's warning if it is due.
 func (n *nestedConflicts) attemptFailed(ctx context.Context, t *Txn, err error) {
-	var e *Error
-	if !errors.As(err, &e) || e.Code != ErrConflict || e.ConflictTS != 0 && e.ConflictTS < t.startTS {
+	e := t.retryableErrorIn(err) // the function may return the error of a call that the conflict has cancelled
+	if e == nil && !errors.As(err, &e) {
+		return
+	}
+	if e.Code != ErrConflict || e.ConflictTS != 0 && e.ConflictTS < t.startTS {
 		return
 	}
 	c := t.snapshot.client

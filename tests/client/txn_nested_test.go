@@ -81,12 +81,17 @@ func TestNestedUpdateIsNamedAfterFailedValidationsAndLockCalls(t *testing.T) {
 	scan := func(ctx context.Context, tx *app.Txn) error { return loopError(tx.Scan(ctx, app.Prefix(b("k")))) }
 	write := func(_ context.Context, tx *app.Txn) error { return putPairs(tx, "other=1") }
 	lockKey := func(ctx context.Context, tx *app.Txn) error { return fmt.Errorf("lock: %w", lock(ctx, tx, "k")) }
+	cancelledByLock := func(ctx context.Context, tx *app.Txn) error {
+		group, cancel := context.WithCancelCause(ctx)
+		cancel(lock(ctx, tx, "k"))
+		return get(group, tx)
+	}
 	for name, test := range map[string]struct {
 		before, after func(context.Context, *app.Txn) error
 		option        app.TxnOption
 	}{
 		"get": {get, write, app.Serializable()}, "scan": {scan, write, app.Serializable()},
-		"lock": {get, lockKey, app.Pessimistic()},
+		"lock": {get, lockKey, app.Pessimistic()}, "cancelled": {get, cancelledByLock, app.Pessimistic()},
 	} {
 		c := newCluster(t)
 		c.put("k=0")
