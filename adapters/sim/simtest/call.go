@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,8 @@ type call struct {
 	deadline time.Time
 	// stack identifies the place in the application that has made the call.
 	stack uint64
+	// callers is the call stack, for reports.
+	callers []uintptr
 	// runs counts the transactions of an Update.
 	runs int
 	// parts counts the pages or batches of a call that takes a step for each.
@@ -59,7 +62,8 @@ func (h callHook) OnCallStart(ctx context.Context, start app.CallStart) context.
 	if a.operation != nil {
 		c.internal, c.kind = true, internalKindOf(c.op)
 	}
-	a.call = c
+	c.callers = callerPCs()
+	a.call, a.pace.lastCall = c, c.callers
 	if a.stray && len(w.tasks) > 0 && !w.mode.thorough {
 		w.search.limits.add(limitGoroutines)
 	}
@@ -93,7 +97,7 @@ func (h callHook) OnCallEnd(ctx context.Context, end app.CallEnd) {
 	w.faults.afterCall(c, failure)
 	w.steps.beforeReturn(c)
 	a.noteUse()
-	a.call = c.outer
+	a.call, a.pace.lastCall = c.outer, cmp.Or(c.outer, c).callers
 	w.haltIfKilled(a)
 }
 

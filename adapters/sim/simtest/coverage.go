@@ -10,21 +10,31 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// mergeCoverage returns the coverage of two passes of a search.
-func mergeCoverage(first, c sim.Coverage) sim.Coverage {
-	for deviations, n := range first.Runs {
-		if deviations == len(c.Runs) {
-			c.Runs = append(c.Runs, 0)
+// coverage returns the coverage of all passes.
+func (s *session) coverage() (all sim.Coverage) {
+	for _, p := range s.allPasses {
+		c := p.chooser.Coverage()
+		for deviations, n := range c.Runs {
+			if deviations == len(all.Runs) {
+				all.Runs = append(all.Runs, 0)
+			}
+			all.Runs[deviations] += n
 		}
-		c.Runs[deviations] += n
+		all.Calls, all.CutByReorderings = max(all.Calls, c.Calls), all.CutByReorderings || c.CutByReorderings
+		all.CutByDepth = all.CutByDepth || c.CutByDepth
+		all.CutByMost = all.CutByMost || c.CutByMost
+		all.CutByKills = all.CutByKills || c.CutByKills
+		all.Depth = max(all.Depth, c.Depth)
+		all.Diverged += c.Diverged
+		if !p.complete && slices.Contains(s.passes, p) {
+			all.Untried += c.Untried + 1 // its next run is prepared
+		}
 	}
-	c.CutByDepth = c.CutByDepth || first.CutByDepth
-	c.CutByMost = c.CutByMost || first.CutByMost
-	c.CutByKills = c.CutByKills || first.CutByKills
-	c.Depth = max(c.Depth, first.Depth)
-	c.Diverged += first.Diverged
-	return c
+	return all
 }
+
+// unvaried returns the sites that the last pass has not varied.
+func (s *session) unvaried() []sim.Site { return s.passes[len(s.passes)-1].chooser.Unvaried() }
 
 // phrases collects the parts of a report.
 type phrases []string
@@ -38,11 +48,11 @@ func (p *phrases) addIf(applies bool, format string, args ...any) {
 // describeCoverage says how much a search has covered, and names all that it has not tried.
 func (s *session) describeCoverage() string {
 	var runs phrases
-	for deviations, n := range s.coverage.Runs {
+	for deviations, n := range s.coverage().Runs {
 		runs.addIf(true, "%d with %d", n, deviations)
 	}
 	var lines phrases
-	lines.addIf(!s.bounds.Reduce, "runs by number of faults, delays and reorderings: %s", strings.Join(runs, ", "))
+	lines.addIf(!s.reduced, "runs by number of faults, delays and reorderings: %s", strings.Join(runs, ", "))
 	lines.addIf(s.reorders || s.steps, "%s", s.describeOrders())
 	lines.addIf(true, "commit mode: %s", s.describeCommitModes())
 	cuts := slices.Concat(s.cutsByBounds(), s.cutsByRuns())
@@ -57,13 +67,14 @@ func (s *session) describeCoverage() string {
 
 func (s *session) describeOrders() string {
 	var parts phrases
-	b, stats := s.bounds, &s.totals.search
-	parts.addIf(s.reorders, "reorderings: up to %d in a run, at up to %s", b.Reorderings, plural(s.coverage.Calls, "call"))
+	b, c, stats := s.bounds, s.coverage(), &s.totals.search
+	parts.addIf(s.reorders, "reorderings: up to %d in a run, at up to %s", b.Reorderings, plural(c.Calls, "call"))
 	parts.addIf(s.steps, "orders: one step of one task at a time; the requests inside a step are not interleaved")
 	parts.addIf(s.thorough, "thorough, with pauses, goroutines and late writes")
 	parts.addIf(b.Expiries > 0, "Expiries is %d", b.Expiries)
-	parts.addIf(b.Reduce, "reduced, for tasks that share only the cluster and ignore times below %v", clockResolution)
-	parts.addIf(stats.irreducible != "", "not reduced, because the test uses %s", stats.irreducible)
+	parts.addIf(s.reduced, "reduced, for tasks that share only the cluster and ignore times below %v", clockResolution)
+	parts.addIf(s.steps && b.Reorderings > 0, "Reorderings is ignored, because all orders are tried")
+	parts.addIf(b.Reduce && !s.reduced, "not reduced, because the test uses %s", stats.irreducible)
 	parts.addIf(stats.limits.has(limitImpossible), "%s ignored, in which a task could not proceed without the held one",
 		plural(stats.limits[limitImpossible], "run"))
 	return strings.Join(parts, "; ")
@@ -79,7 +90,7 @@ func (s *session) describeCommitModes() string {
 
 // cutsByBounds names the fields of the bounds that have excluded runs.
 func (s *session) cutsByBounds() (cuts phrases) {
-	b, c, met := s.bounds, &s.coverage, &s.totals.search.limits
+	b, c, met := s.bounds, s.coverage(), &s.totals.search.limits
 	cuts.addIf(c.CutByDepth && b.Depth == 0, "Depth is 0, so no fault and no delay was varied")
 	cuts.addIf(c.CutByDepth && b.Depth != 0, "Depth is %d, and a run had %s", b.Depth, plural(c.Depth, "decision"))
 	cuts.addIf(c.CutByMost, "Most is %d", b.Most)
@@ -87,7 +98,7 @@ func (s *session) cutsByBounds() (cuts phrases) {
 	cuts.addIf(c.CutByReorderings, "Reorderings is %d", b.Reorderings)
 	cuts.addIf(c.CutByKills || met.has(limitProcesses) && s.totals.counts[sim.FaultKill] == 0, "Kills is %d", b.Kills)
 	cuts.addIf(met.has(limitOrder) && !s.reorders && !s.steps, "without AllOrders, the order of tasks was not varied")
-	cuts.addIf(met.has(limitEarlyChoice) || slices.Contains(s.unvaried, sim.SiteWorkload),
+	cuts.addIf(met.has(limitEarlyChoice) || slices.Contains(s.unvaried(), sim.SiteWorkload),
 		"without AllOrders, World.Choose always returned 0")
 	cuts.addIf(s.atRequests && !s.outlasts,
 		"without a Most of 1 to %d, a run's first cluster fault at a request was its last", maxLastingFaults)
@@ -112,8 +123,8 @@ func (s *session) cutsByRuns() (cuts phrases) {
 	cuts.addIf(stats.longestHold > 0,
 		"while no other stepped, a task was held for at most %v, and an Update until its default timeout", stats.longestHold)
 	cuts.addIf(stats.limits.has(limitGoroutines), "goroutines that World.Go has not started were never held back")
-	cuts.addIf(s.coverage.Diverged > 0, "%s did not repeat, so the test is not deterministic, and runs may be missing",
-		plural(s.coverage.Diverged, "run"))
+	cuts.addIf(s.coverage().Diverged > 0, "%s did not repeat, so the test is not deterministic, and runs may be missing",
+		plural(s.coverage().Diverged, "run"))
 	return cuts
 }
 
@@ -123,7 +134,7 @@ func (s *session) missed() (list phrases) {
 	list.addIf(met.has(limitLeases), "no lease has expired because its holder was held back")
 	list.addIf(true, "no TTL or deadline has expired unless a sleep, a wait or a fault took that long")
 	list.addIf(met.has(limitGoroutines), "goroutines have run in only one order")
-	list.addIf(s.steps && !s.bounds.Reduce && !s.holdsEarly && s.totals.counts[sim.FaultStall] == 0,
+	list.addIf(s.steps && !s.reduced && !s.holdsEarly && s.totals.counts[sim.FaultStall] == 0,
 		"no task has run between another's call and the code after it")
 	list.addIf(s.totals.met.unknown > 0 || s.totals.counts[sim.FaultKill] > 0,
 		"the write of a failed or killed call was not tried at each later step")
@@ -133,7 +144,7 @@ func (s *session) missed() (list phrases) {
 // untried names what the search's model leaves out, as far as the test has met it.
 func (s *session) untried() (list phrases) {
 	met := &s.totals.search.limits
-	sites := slices.DeleteFunc(slices.Clone(s.unvaried), func(site sim.Site) bool {
+	sites := slices.DeleteFunc(s.unvaried(), func(site sim.Site) bool {
 		return site == sim.SiteWorkload || site.Faults() != 0 // the cuts name these
 	})
 	list.addIf(len(sites) > 0 && s.bounds.Depth != 0, "other choices than the first at the sites %s", joinNames(sites))

@@ -1,8 +1,10 @@
 package simtest
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -34,7 +36,7 @@ import (
 //
 // # Waits under AllOrders
 //
-// If a call misses its deadline before it could begin, the search runs a second time, and holds each task before it
+// If a call misses its deadline before it could begin, a second pass of the search holds each task before it
 // sets the deadline. While a fault delays a call, the other tasks step if that call is raw, or if one of them is
 // pessimistic or near its deadline.
 //
@@ -66,12 +68,12 @@ func Exhaust(t *testing.T, cfg sim.Config, bounds sim.Bounds, test Test) {
 type searchState struct {
 	// sequences counts the runs.
 	sequences int
-	// bounds and coverage describe a finished exhaustive search. bounds is nil if there was none.
-	bounds   *sim.Bounds
-	coverage sim.Coverage
-	unvaried []sim.Site
-	// sharesMemory is set unless the test has asked for Reduce.
-	sharesMemory bool
+	// bounds are those that the test has set, or nil if there was no search.
+	bounds *sim.Bounds
+	// passes are those that the triggers in requested call for. allPasses also has those that were dropped.
+	requested triggers
+	passes    []*pass
+	allPasses map[mode]*pass
 	// pacing is the clock of a search.
 	pacing searchClock
 }
@@ -87,47 +89,71 @@ func (s *session) exhaust(bounds sim.Bounds) {
 	s.seeds, s.only = 0, false // without seeds, search runs only the transcript, if there is one
 	failed := s.search()
 	if failed == nil && s.replay == "" {
-		s.sharesMemory = !bounds.Reduce
-		if bounds.Reduce && s.hasCapacity() { // a store's queues do not belong to a state
-			bounds.Reduce = false
-			s.totals.search.irreducible = "stores with a capacity"
-		}
-		s.bounds, s.mode = &bounds, searchMode(s.cfg.Faults, &bounds)
+		s.bounds = &bounds
 		failed = s.runPasses()
 	}
-	switch {
-	case failed != nil:
+	if failed != nil {
 		s.report(failed)
-	case s.incompleteness() != "":
-		s.out.Errorf("the search is incomplete: %s\n%s", s.incompleteness(), s.describeCoverage())
-	case s.pacing.expired:
-		s.out.Errorf("the search is incomplete: the test's deadline is near, after %s\n%s\n%s", s.describeProgress(),
-			s.describeCoverage(), s.adviceOnRuns())
-	default:
+	} else if text := s.describeUnfinished(); text != "" {
+		s.out.Errorf("%s", strings.TrimSpace(text))
+	} else {
 		s.conclude()
 	}
 }
 
-// incompleteness says why a thorough search cannot pass, or returns "".
-func (s *session) incompleteness() string {
+// describeUnfinished says why a search cannot pass, how far it has come, and what helps. Otherwise it returns "".
+func (s *session) describeUnfinished() string {
+	var reason, advice string
+	long := slices.IndexFunc(s.passes, func(p *pass) bool { return p.broken || p.keepsGrowing() })
 	switch {
-	case !s.thorough:
-	case s.coverage.Diverged > 0:
-		return "its runs do not repeat; run the test with cmd/simtest, which makes maps, select and random numbers repeat, " +
-			"and keep no state from one run to the next"
-	case s.totals.search.limits.has(limitSteps):
-		return fmt.Sprintf("a run has more than %d steps; if tasks can overtake each other for ever, "+
-			"set Bounds.Expiries or limit their attempts", maxDecisions)
+	case s.thorough && s.coverage().Diverged > 0:
+		if !hasOverlay {
+			reason = "run the test with cmd/simtest, which makes maps, select and random numbers repeat, and "
+		}
+		reason, long = "its runs do not repeat; "+reason+"keep no state from one run to the next", -1
+	case s.thorough && s.totals.search.limits.has(limitSteps):
+		reason, advice = fmt.Sprintf("a run has more than %d steps", maxDecisions), "make fewer calls in a run"
+	case s.pacing.expired:
+		reason, advice = "the test's deadline is near, after "+s.describeProgress(), s.adviceOnRuns()
+	default:
+		return ""
 	}
-	return ""
+	var complete, open phrases
+	for _, p := range s.passes {
+		complete.addIf(p.complete, "%s (%s)", p.name, plural(p.runs, "run"))
+		open.addIf(!p.complete, "%s (%s)", p.name, plural(p.runs, "run"))
+	}
+	if long >= 0 {
+		advice = s.describeOvertaking(s.passes[long].longest) + "\notherwise " + advice
+	}
+	return fmt.Sprintf("the search is incomplete: %s\ncomplete passes: %s\nunfinished passes: %s\n%s\n%s", reason,
+		cmp.Or(strings.Join(complete, ", "), "none"), strings.Join(open, ", "), s.describeCoverage(), advice)
 }
 
-func (s *session) adviceOnRuns() string {
-	const advice = "raise -timeout, or make fewer runs: with lower bounds, Reduce, or a few Reorderings"
-	if s.thorough && s.expiries == 0 {
-		return advice + "; if a task starts over after an expiry, the search ends only with Bounds.Expiries"
+// describeOvertaking lists the first steps of the longest run, and says how to make such runs end.
+func (s *session) describeOvertaking(steps []takenStep) string {
+	lines := phrases{fmt.Sprintf("the longest run so far has %s, and begins with:", plural(len(steps), "step"))}
+	for _, step := range steps[:min(len(steps), maxStoryLines)] {
+		lines = append(lines, strings.TrimSuffix("  "+step.name+" at "+callSite(step.callers), " at "))
 	}
-	return advice
+	lines = append(lines, "the tasks may overtake each other for ever; if so, limit their attempts")
+	lines.addIf(s.expiries == 0 && s.totals.search.pauses > 1, "if they start over after an expiry, set Bounds.Expiries")
+	return strings.Join(lines, "\n")
+}
+
+// adviceOnRuns names only changes that would have ruled out runs that the search has made.
+func (s *session) adviceOnRuns() string {
+	var ways phrases
+	b, stats := s.bounds, &s.totals.search
+	orders := s.steps && stats.limits.has(limitOrder)
+	ways.addIf(orders && !b.Reduce && stats.irreducible == "", "set Reduce, if the tasks share only the cluster")
+	ways.addIf(orders && !b.Thorough, "set Reorderings to 1, and neither AllOrders nor Reduce")
+	ways.addIf(s.reorders && stats.reorderings > 1, "set Reorderings to 1")
+	ways.addIf(stats.pauses > 1, "set Expiries to 1")
+	ways.addIf(stats.faults > 1, "set Most to 1")
+	ways.addIf(stats.faults > 0, "vary fewer decisions, with Depth or Sites")
+	ways.addIf(s.coverage().CutByKills, "lower Kills")
+	return "raise -timeout, or make fewer runs: " + strings.Join(append(ways, "use fewer tasks, calls or choices"), "; ")
 }
 
 func (s *session) hasCapacity() bool { return s.cfg.Reads.PerSecond > 0 || s.cfg.Writes.PerSecond > 0 }
@@ -166,84 +192,118 @@ func searchMode(allowed sim.FaultSet, b *sim.Bounds) mode {
 	}
 }
 
-// runPasses searches until a run fails, and returns that run. It starts over if the test turns out to need another
-// mode.
-func (s *session) runPasses() *Result {
-	s.t.Helper()
-	for {
-		failed := s.runPass()
-		switch {
-		case failed != nil, s.pacing.expired, s.incompleteness() != "":
-			return failed
-		case s.mustStopReducing():
-			s.out.Logf("the search starts over without Reduce, which cannot compare the states of a test that uses %s",
-				s.totals.search.irreducible)
-			s.bounds.Reduce = false
-			s.mode = searchMode(s.cfg.Faults, s.bounds)
-		case s.mustSeparateReads():
-			s.mergesReads, s.holdsEarly = false, false
-		case s.mustHoldCode():
-			s.holdsCode = true
-		case s.thorough && s.sharesMemory && !s.holdsCode: // the longest jump would multiply these many runs by their steps
-			s.holdsCode, s.omitsLongestJump = true, true
-		case s.totals.search.limits.has(limitMasked) && !s.approaches:
-			s.approaches = true
-		case s.totals.search.limits.has(limitDeadline) && !s.holdsEarly && !s.thorough:
-			s.out.Logf("held calls have missed their deadlines; after %s, a second pass holds tasks before they set them",
-				plural(s.sequences, "run"))
-			s.holdsEarly = true
-		default:
-			return nil
+// pass is the progress of a search in one mode.
+type pass struct {
+	name    string
+	mode    mode
+	chooser *sim.Exhaustive
+	// complete is set once all sequences have run, and broken if the pass cannot be completed.
+	complete, broken bool
+	// longest has the steps of the longest run. records counts the runs that were the longest so far, and lastRecord is
+	// the number of the last one.
+	longest                   []takenStep
+	runs, records, lastRecord int
+}
+
+// keepsGrowing reports whether the runs of an unfinished pass have got longer several times, and lately. Each further
+// round of the tasks can multiply the runs, so only the first tenth of them is too early.
+func (p *pass) keepsGrowing() bool { return !p.complete && p.records > 4 && p.lastRecord > p.runs/10 }
+
+// requestPasses notes the passes that a run in the given mode has triggered, and plans all passes anew. A pass that
+// stays in the plan keeps its progress.
+func (s *session) requestPasses(of mode, met triggers) {
+	before, m := s.mode, searchMode(s.cfg.Faults, s.bounds)
+	s.passes = []*pass{s.passIn(m, "orders")}
+	for _, rule := range passRules() {
+		if rule.applies(of) {
+			s.requested |= met & rule.trigger
 		}
+		if s.requested&rule.trigger == 0 || !rule.applies(m) {
+			continue
+		}
+		if rule.replaces {
+			s.passes = nil
+		}
+		rule.vary(&m)
+		s.passes = append(s.passes, s.passIn(m, rule.name))
+	}
+	s.mode = m
+	switch {
+	case s.sequences == 0:
+	case before.reduced && !m.reduced:
+		s.out.Logf("the search starts over without Reduce, which cannot compare the states of a test that uses %s",
+			s.totals.search.irreducible)
+	case !before.holdsEarly && m.holdsEarly:
+		s.out.Logf("held calls have missed their deadlines; after %s, a second pass holds tasks before they set them",
+			plural(s.sequences, "run"))
 	}
 }
 
-func (s *session) mustStopReducing() bool {
-	return s.bounds.Reduce && s.totals.search.irreducible != ""
+// passIn returns the pass of a mode, which it creates if necessary.
+func (s *session) passIn(m mode, name string) *pass {
+	if s.allPasses[m] == nil {
+		s.allPasses[m] = &pass{name: name, mode: m, chooser: sim.NewExhaustive(*s.bounds)}
+	}
+	return s.allPasses[m]
 }
 
-func (s *session) mustSeparateReads() bool {
-	return s.mergesReads && s.totals.search.limits.has(limitTimedReads)
+// nextPass returns the pass of the next run, or nil. The first unfinished pass may never end, so every fourth run goes
+// to the later ones in turn. The passes before a broken one go on, since they may still find a bug.
+func (s *session) nextPass() *pass {
+	open := slices.DeleteFunc(slices.Clone(s.passes), func(p *pass) bool { return p.complete })
+	if i := slices.IndexFunc(open, func(p *pass) bool { return p.broken }); i >= 0 {
+		open = open[:i]
+	}
+	switch {
+	case len(open) == 0:
+		return nil
+	case len(open) > 1 && s.sequences%4 == 3:
+		return open[1+s.sequences/4%(len(open)-1)]
+	}
+	return open[0]
 }
 
-// mustHoldCode reports whether a thorough search has yet to try holds before a task starts a timer.
-func (s *session) mustHoldCode() bool {
-	met := &s.totals.search.limits
-	return s.thorough && !s.holdsCode && (met.has(limitDeadline) || met.has(limitOwnTimer))
-}
-
-// runPass runs every sequence of decisions in the session's mode.
-func (s *session) runPass() *Result {
+// runPasses searches until a run fails, and returns that run.
+func (s *session) runPasses() *Result {
 	s.t.Helper()
-	every, earlier := sim.NewExhaustive(*s.bounds), s.coverage
-	update := func() { s.coverage, s.unvaried = mergeCoverage(earlier, every.Coverage()), every.Unvaried() }
-	defer update()
-	for {
+	known := &s.totals.search // a stored transcript's run can also request passes, but says nothing on these bounds
+	known.faults, known.pauses, known.reorderings = 0, 0, min(known.reorderings, 1)
+	if !s.bounds.Reduce {
+		known.triggers |= onSharedMemory
+	}
+	if s.hasCapacity() { // a store's queues do not belong to a state
+		known.triggers |= onIrreducible
+		known.irreducible = "stores with a capacity"
+	}
+	s.allPasses = map[mode]*pass{}
+	s.requestPasses(searchMode(s.cfg.Faults, s.bounds), known.triggers)
+	for p := s.nextPass(); p != nil && !s.pacing.expired; {
 		s.sequences++
-		r := s.runPlan(plan{seed: s.cfg.Seed, exhaustive: every, mode: s.mode})
+		r := s.runPlan(plan{seed: s.cfg.Seed, exhaustive: p.chooser, mode: p.mode})
 		if r.Failed() || r.failedT {
 			return r
 		}
-		if !every.Next() || s.mustStopReducing() || s.mustSeparateReads() || s.mustHoldCode() {
-			return nil
+		stats, more := &r.faultStats.search, p.chooser.Next()
+		p.runs++
+		if len(stats.steps) > len(p.longest) {
+			p.longest, p.lastRecord = stats.steps, p.runs
+			p.records++
 		}
-		update()
-		if s.incompleteness() != "" {
-			return nil
-		}
-		if s.pacing.tick() {
+		p.broken = s.thorough && (stats.limits.has(limitSteps) || p.chooser.Coverage().Diverged > 0)
+		p.complete = !more && !p.broken
+		s.requestPasses(p.mode, stats.triggers)
+		p = s.nextPass()
+		if p != nil && s.pacing.tick() {
 			s.out.Logf("searching: %s", s.describeProgress())
 		}
-		if s.pacing.expired {
-			return nil
-		}
 	}
+	return nil
 }
 
 // describeProgress describes a search whose next run is prepared.
 func (s *session) describeProgress() string {
 	return fmt.Sprintf("%s in %v, with at least %s to try", plural(s.sequences, "run"),
-		s.pacing.last.Sub(s.pacing.began).Round(time.Second), plural(s.coverage.Untried+1, "alternative"))
+		s.pacing.last.Sub(s.pacing.began).Round(time.Second), plural(s.coverage().Untried, "alternative"))
 }
 
 // progressInterval is the real time between two lines on a search's progress.

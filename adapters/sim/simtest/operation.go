@@ -36,6 +36,7 @@ func (p pacer) BeginOperation(ctx context.Context, name string) (end func()) {
 		c.deadline, _ = ctx.Deadline()
 		c.internal = true
 		p.w.sched.adopt(a, p.client.process)
+		a.pace.lastCall = callerPCs()
 		a.call = c // the stepper must know the deadline while it holds the actor
 		p.s.beforeCall(c)
 		a.call = c.outer

@@ -28,10 +28,8 @@ const (
 	limitLockWait
 	// limitLockRounds: a call has asked about a lock again and again.
 	limitLockRounds
-	// limitClock: time has passed that the state omits. limitTimedReads: the test depends on that time, so it
-	// also matters when a snapshot is read.
+	// limitClock: time has passed that the state omits.
 	limitClock
-	limitTimedReads
 	// limitPolling: a task has polled. limitPolls: it has not stopped while another was held.
 	limitPolling
 	limitPolls
@@ -40,14 +38,8 @@ const (
 	// limitExpiries: Bounds.Expiries has ruled out a pause. limitJump: an expiry was beyond the reach of a pause.
 	limitExpiries
 	limitJump
-	// limitMasked: a pause could reach an expiry only by passing a timeout that had begun later.
-	limitMasked
-	// limitOwnTimer: the test measures time by itself, so it matters when the code after a call runs.
-	limitOwnTimer
 	// limitLeases: the renewals of a lease have not been held back with its holder.
 	limitLeases
-	// limitUnordered: goroutines have started in an uncertain order, so the run is made again.
-	limitUnordered
 	numLimits
 )
 
@@ -59,9 +51,11 @@ func (ls *limits) has(l limit) bool { return ls[l] > 0 }
 
 // searchStats describes one or more runs of a search.
 type searchStats struct {
-	limits limits
-	// reorderings counts the times that a task was held back.
-	reorderings int
+	limits   limits
+	triggers triggers
+	// reorderings counts the times that a task was held back, faults the decisions that Bounds.Most limits, and pauses
+	// those that Bounds.Expiries limits. For several runs, they are the highest counts.
+	reorderings, faults, pauses int
 	// commitModes has a bit for each app.CommitMode with which a task has committed.
 	commitModes uint8
 	// healedEarly is set if faults have ended while tasks ran, after turmoil.
@@ -76,18 +70,27 @@ type searchStats struct {
 	// turned out to be impossible. Only the failures until then count, whose number is kept.
 	ignored bool
 	kept    int
-	// resumable is set if the run can be made again with a [resumption].
-	resumable bool
+	steps   []takenStep
+	// resumable is set if the run can be made again with a [resumption], and unordered if it must be.
+	resumable, unordered bool
 	// outlasted is set if faults were offered after Turmoil, and lastLateFault is the time of the last that struck.
 	outlasted     bool
 	lastLateFault ports.Instant
+}
+
+// takenStep is a pause, or a step of a task with the call stack of its call. Repeated polls are omitted.
+type takenStep struct {
+	name    string
+	callers []uintptr
 }
 
 func (s *searchStats) add(run *searchStats) {
 	for l, n := range run.limits {
 		s.limits[l] += n
 	}
-	s.reorderings += run.reorderings
+	s.triggers |= run.triggers
+	s.reorderings = max(s.reorderings, run.reorderings)
+	s.faults, s.pauses = max(s.faults, run.faults), max(s.pauses, run.pauses)
 	s.commitModes |= run.commitModes
 	s.healedEarly = s.healedEarly || run.healedEarly
 	s.turmoil = max(s.turmoil, run.turmoil)
@@ -120,8 +123,9 @@ func (w *World) prepareSearch(p plan) {
 
 // chooseInSearch makes a decision of a search.
 func (w *World) chooseInSearch(site sim.Site, n int) int {
-	if w.sched.unordered && w.search.resumable {
-		w.ignoreRest(limitUnordered)
+	if w.sched.unordered && w.search.resumable && !w.search.ignored {
+		w.search.unordered = true
+		w.search.ignored, w.search.kept = true, len(w.failures)
 	}
 	switch early := !w.chooser.begun; {
 	case w.search.ignored, early && site != sim.SiteWorkload:
@@ -136,6 +140,9 @@ func (w *World) chooseInSearch(site sim.Site, n int) int {
 	w.steps.beforeChoice()
 	value := w.chooser.decide(site, n)
 	w.steps.afterChoice(site, value)
+	if value != 0 && site != sim.SiteReorder && site != sim.SiteWorkload && site != sim.SiteKill {
+		w.search.faults++
+	}
 	if value != 0 && site.Faults() != 0 && w.search.outlasted {
 		w.search.lastLateFault = w.sim.Now()
 	}
@@ -167,8 +174,12 @@ func (w *World) concludeSearch(r *Result) searchStats {
 		r.Failures, r.sometimes = r.Failures[:w.search.kept], nil
 	}
 	r.Transcript.outlasts = w.search.outlasted || w.mode.outlasts && w.mode.atRequests
-	if w.steps != nil && w.mode.reduced {
+	if w.steps != nil {
+		w.search.pauses = w.steps.pauses.count
 		w.search.irreducible = w.steps.state.obstacle()
+	}
+	if w.mode.reduced && w.search.irreducible != "" {
+		w.search.triggers |= onIrreducible
 	}
 	return w.search
 }

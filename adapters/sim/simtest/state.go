@@ -94,7 +94,7 @@ func (st *runState) clock() uint64 {
 		return ticks<<32 | st.wakes
 	case ticks == 0:
 	case st.timed, st.slept >= clockResolution, len(st.w.faults.clocks) > 0:
-		st.w.search.limits.add(limitTimedReads)
+		st.w.search.triggers |= onTimedRead
 	default:
 		st.w.search.limits.add(limitClock)
 	}
@@ -160,7 +160,7 @@ func (st *runState) onCall(c *call) {
 	st.tell(c.actor, c.op)
 	c.actor.told.since = st.w.sim.Allocated()
 	switch over := len(st.w.tasks) == 0; {
-	case st.search == nil, over && c.kind == inspectingCall:
+	case !st.w.chooser.searched, over && c.kind == inspectingCall:
 	case c.isOpaque():
 		st.cannotReduce(fmt.Sprintf("the call %q", c.op))
 	case c.actor.stray && !c.isLeaseWork() && !over:
@@ -190,7 +190,7 @@ func (st *runState) onRequest(x *exchange, to ports.StoreID, hdr *ports.Header, 
 	st.onEvent(x, uint64(to))
 	reads := x.verb == ports.VerbGet || x.verb == ports.VerbBatchGet || x.verb == ports.VerbScan
 	switch {
-	case st.search == nil:
+	case !st.w.chooser.searched: // a search without Reduce must also know whether to advise it
 	case st.w.faults.network.Interceptor != nil:
 		st.cannotReduce("an interceptor")
 	case hdr.Isolation != ports.IsolationSI:

@@ -66,6 +66,8 @@ type pace struct {
 	// slept has the task's looks before it slept while another was held. outwaits is set once it has repeated one.
 	slept    map[look]bool
 	outwaits bool
+	// lastCall is the call stack of the task's running call, or else of its last. Runs without a stepper also set it.
+	lastCall []uintptr
 }
 
 func (p *pace) held() bool { return p.next != "" }
@@ -122,6 +124,7 @@ func (s *stepper) hold(a *actor, step string) {
 	s.afterHold(a, step)
 	if inTime && s.expired(a.call) && !s.expired(a.call.outer) && !w.search.ignored {
 		w.search.limits.add(limitDeadline)
+		w.search.triggers |= onMissedDeadline
 	}
 	s.noteOwnTimers(a, s.pauses.count > pauses)
 	s.state.onStep(a, step)
@@ -294,6 +297,9 @@ func longestHeld(tasks []*actor) *actor {
 func (s *stepper) release(a *actor) {
 	s.traceSwitch(a)
 	s.noteRetry(a)
+	if !s.polling.active && !s.w.search.ignored {
+		s.w.search.steps = append(s.w.search.steps, takenStep{a.lane + ": " + a.pace.next, a.pace.lastCall})
+	}
 	a.pace.rounds.begin(s.state.data)
 	a.pace.next, a.pace.wanted, a.pace.answered = "", nil, nil
 	s.last, s.owner, s.pauses.idle = a, a, false

@@ -122,7 +122,11 @@ func (w *World) wait(turmoil, calm time.Duration, outlasts bool) {
 	operations := w.unfinished()
 	for _, a := range w.sched.all() {
 		if w.tasks[a] {
-			w.failAt(a.started, "stuck", "%s has not ended %v after the cluster was healed%s", a.name, calm, operations)
+			details := operations
+			if site := callSite(a.pace.lastCall); site != "" {
+				details = "; its last call was at " + site + operations
+			}
+			w.failAt(a.started, "stuck", "%s has not ended %v after the cluster was healed%s", a.name, calm, details)
 			operations = "" // list the operations only once
 		}
 	}

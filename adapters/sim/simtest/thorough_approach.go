@@ -59,7 +59,7 @@ func (s *stepper) noteMasked(ends []expiry) {
 		}
 		reachable := e.at <= s.w.sched.now().Add(longestJump)
 		if reachable && slices.ContainsFunc(ends, masks) {
-			s.w.search.limits.add(limitMasked)
+			s.w.search.triggers |= onMaskedExpiry
 		}
 	}
 }

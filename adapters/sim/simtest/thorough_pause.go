@@ -199,6 +199,7 @@ func (s *stepper) restClients(until ports.Instant) {
 
 func (s *stepper) countPause() {
 	s.pauses.count++
+	s.w.search.steps = append(s.w.search.steps, takenStep{name: "a pause"})
 	for _, a := range s.members {
 		a.pace.outwaits = false
 		clear(a.pace.slept)

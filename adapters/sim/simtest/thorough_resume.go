@@ -37,7 +37,7 @@ func (s *session) attemptInOrder(p plan) *Result {
 	}
 	for {
 		r := attempt(s.t, s.cfg, p, s.test)
-		if r.Failed() || !r.faultStats.search.limits.has(limitUnordered) {
+		if r.Failed() || !r.faultStats.search.unordered {
 			return r
 		}
 		p.resumption.next = 0

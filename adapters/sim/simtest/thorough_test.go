@@ -204,6 +204,8 @@ func TestThoroughFailsAsIncomplete(t *testing.T) {
 		return ""
 	}))
 	require.Contains(t, long.failure, "incomplete: a run has more than 1000 steps")
+	require.Contains(t, long.failure, "the longest run so far has 1001 steps, and begins with:\n  a: raw get at ")
+	require.NotContains(t, long.failure, "set Bounds.Expiries", "the run has no pause")
 	require.Equal(t, 1, long.runs)
 }
 

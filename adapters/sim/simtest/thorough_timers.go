@@ -12,17 +12,15 @@ func (s *stepper) noteOwnTimers(a *actor, paused bool) {
 	if !s.w.mode.thorough || s.w.search.ignored || a.killed() {
 		return
 	}
-	met := &s.w.search.limits
 	if len(s.w.faults.clocks) > 0 {
-		met.add(limitOwnTimer)
+		s.w.search.triggers |= onOwnTimer
 	}
 	c := a.call
 	if c == nil || c.ended || a.pace.inCode {
 		return
 	}
 	if paused && s.canceledByApplication(c) { // a timer may stand in for a deadline
-		met.add(limitOwnTimer)
-		met.add(limitMasked)
+		s.w.search.triggers |= onOwnTimer | onMaskedExpiry
 	}
 	if c.deadline.IsZero() || c.internal {
 		return
@@ -30,7 +28,7 @@ func (s *stepper) noteOwnTimers(a *actor, paused bool) {
 	// Between two steps under one deadline, the longest jump passes a shorter timeout only together with the deadline.
 	id := timerID{task: a, end: c.deadline.UnixNano()}
 	if slices.Contains(s.pauses.deadlines, id) {
-		met.add(limitMasked)
+		s.w.search.triggers |= onMaskedExpiry
 	} else {
 		s.pauses.deadlines = append(s.pauses.deadlines, id)
 	}

@@ -1,0 +1,55 @@
+package simtest
+
+// triggers is a set of observations that request further passes of a search. A [limit] only adds a line to the report.
+type triggers uint8
+
+const (
+	onIrreducible    triggers = 1 << iota // the test uses a feature that the states of Reduce omit
+	onTimedRead                           // the test depends on time, so it matters when a snapshot is read
+	onMissedDeadline                      // a held call has missed its deadline before it could begin
+	onOwnTimer                            // the test measures time by itself
+	onSharedMemory                        // the test has not set Reduce, so its tasks may share variables
+	onMaskedExpiry                        // a pause could reach an expiry only by passing a timeout that had begun later
+)
+
+// passRule describes a pass after the first. A pass tries every sequence of decisions in one mode.
+type passRule struct {
+	// name appears in reports. test names a test that fails without the rule.
+	name, test string
+	// A run requests the pass if it has met one of the triggers, and the rule applies to the run's mode.
+	trigger triggers
+	applies func(m mode) bool
+	// vary turns the mode of the preceding pass into that of this one.
+	vary func(m *mode)
+	// replaces is set if the preceding pass is dropped. Such rules come first in the table.
+	replaces bool
+}
+
+// passRules returns the table of passes, which docs/simulator-internals.md explains.
+func passRules() []passRule {
+	return []passRule{{
+		name: "orders without Reduce", test: "TestReduceGivesWayToATestThatReadsTimestamps",
+		trigger: onIrreducible, applies: func(m mode) bool { return m.reduced },
+		vary: func(m *mode) { m.reduced, m.mergesReads = false, false }, replaces: true,
+	}, {
+		name: "orders with separate reads", test: "TestReduceSeparatesReadsOnceTimeMatters",
+		trigger: onTimedRead, applies: func(m mode) bool { return m.mergesReads },
+		vary: func(m *mode) { m.mergesReads = false }, replaces: true,
+	}, {
+		name: "pauses after calls", test: "TestThoroughPausesBeforeADeadlineIsSet",
+		trigger: onMissedDeadline | onOwnTimer, applies: func(m mode) bool { return m.thorough && !m.holdsCode },
+		vary: func(m *mode) { m.holdsCode = true }, replaces: true,
+	}, { // the preceding pass has the longest jump, which would multiply these many runs by their steps
+		name: "switches after calls", test: "TestThoroughRunsAWriterBetweenReadAndFill",
+		trigger: onSharedMemory, applies: func(m mode) bool { return m.thorough && !m.holdsCode },
+		vary: func(m *mode) { m.holdsCode, m.omitsLongestJump = true, true },
+	}, {
+		name: "pauses near expiries", test: "TestTTLEndsWithinAShorterDeadline",
+		trigger: onMaskedExpiry, applies: func(m mode) bool { return m.thorough },
+		vary: func(m *mode) { m.approaches = true },
+	}, {
+		name: "holds before deadlines", test: "TestSleeperCanOvertakeACallWithAShortDeadline",
+		trigger: onMissedDeadline, applies: func(m mode) bool { return !m.thorough },
+		vary: func(m *mode) { m.holdsEarly = true },
+	}}
+}
