@@ -211,9 +211,9 @@ func (f *feed) receive(tok ports.Tok, sink ports.Sink) {
 }
 
 // checkRole retires the connection if the responses to registrations may come from a wrong server. That leaves its
-// feeds running: a watch closes a feed that has no registration left, and its next feed dials again. checkRole returns
-// false if the feed must end at once, because the server is wrong and the receiver would take its responses for
-// ordinary changes of leaders.
+// feeds running: a watch closes a feed that has no registration left or keeps denying a region, and its next feed dials
+// again. checkRole returns false if the feed must end at once, because the server is wrong and the receiver would take
+// its responses for ordinary changes of leaders.
 func (f *feed) checkRole(events []ports.FeedEvent) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

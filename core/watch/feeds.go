@@ -25,6 +25,8 @@ type feed struct {
 	gaps          [2]uint16
 	// spans counts the registered spans, and scans those of them that are scanning.
 	spans, scans int
+	// suspect is set if the feed may come from a wrong store; see denials.go.
+	suspect bool
 	// uses maps each region to the number of registration IDs that it has used on the feed. Pings count under region 0.
 	// ids is the sum over all other regions.
 	uses map[ports.RegionID]uint64 `fp:"-"`
@@ -124,7 +126,7 @@ func (w *Watch) tickFeeds(env *sm.Env, now ports.Instant, out *sm.Effects) (time
 		increment(&f.silent)
 		increment(&f.sinceResolved)
 		switch {
-		case f.spans == 0, f.ids > idsPerSpan*f.spans+spareIDs:
+		case f.spans == 0, f.suspect, f.ids > idsPerSpan*f.spans+spareIDs:
 			w.closeFeed(f.to.Store, out)
 		case f.pingedAt != 0 && f.silent-f.pingedAt >= pingTicks<<w.timeouts:
 			timedOut = true

@@ -163,6 +163,7 @@ func (w *Watch) silenceLimit(s *span) uint16 {
 func (w *Watch) tickSpans(out *sm.Effects) (timedOut bool) {
 	for i := range w.spans.all {
 		s := &w.spans.all[i]
+		s.denials.tick(s.state)
 		if s.state != spanScanning && s.state != spanQueued && s.state != spanUnused {
 			increment(&s.idle)
 		}
@@ -247,6 +248,9 @@ func (w *Watch) onRegistrationEnded(i int, e *ports.FeedEvent, out *sm.Effects) 
 		w.notify(Notice{Kind: NoticeCongested, Store: s.store, Region: s.id.Region})
 	case s.nearRaw && fault == ports.FaultRegionNotFound && s.failures > 0:
 		w.notifyRawPrefix(s)
+	}
+	if fault == ports.FaultRegionNotFound {
+		w.onRegionNotFound(s)
 	}
 	if e.Kind == ports.FeedDuplicate || s.hasCompanion() {
 		w.deregister(i, out)

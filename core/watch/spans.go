@@ -26,6 +26,7 @@ type span struct {
 	// failures counts the consecutive registrations that have ended or could not be located. A resolved timestamp resets
 	// it, and so does [Watch.rescan]. backoff is the number of ticks until the span is queued.
 	failures, backoff uint8
+	denials           denials
 	registration
 }
 

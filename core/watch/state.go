@@ -142,6 +142,7 @@ func (s *span) fingerprint(h *sm.Hash) {
 	h.TS(s.resolved)
 	h.TS(s.lockFree)
 	h.TS(s.scanResolves)
+	h.Uint(uint64(s.denials.ticks)<<8 | uint64(s.denials.doublings))
 	for _, id := range [...]ports.FeedID{s.id, s.companion} {
 		h.Uint(id.Request)
 		h.Uint(uint64(id.Region))
@@ -188,6 +189,7 @@ func (f *feed) fingerprint(h *sm.Hash) {
 	}
 	h.Int(f.spans)
 	h.Int(f.scans)
+	h.Bool(f.suspect)
 }
 
 func (st *stall) fingerprint(h *sm.Hash) {

@@ -106,3 +106,42 @@ func TestFeedLeavesAStoreWithoutAPeer(t *testing.T) {
 		a.requireProgress(12 * time.Second)
 	})
 }
+
+// The wrong store leads the first region of the watch, and has no peer of the second. If that region can hold keys
+// that begin with "r", the right store could send the same errors.
+func TestFeedLeavesAWrongStoreThatServesAnotherRegion(t *testing.T) {
+	for _, end := range []string{"e", "t"} {
+		t.Run("region ends at "+end, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newSite(t, sim.Config{})
+				s.Do(func(w *sim.World) {
+					w.Split([]byte("d2"))
+					w.Split([]byte(end))
+				})
+				other, err := sim.New(sim.Config{Epoch: time.Now().UnixMilli()})
+				require.NoError(t, err)
+				other.Split([]byte("d2"))
+				wrong := s.listen("wrong")
+				listeners := []net.Listener{s.listen("unused"), wrong, s.listen("unused"), s.listen("unused")}
+				t.Cleanup(serve.StartOn(other, listeners).Close)
+				db := s.open(t)
+				require.NoError(t, newApplication(t, db).commit(t.Context(), db))
+				now, err := db.Timestamp(t.Context())
+				require.NoError(t, err)
+
+				s.redirect(s.stores[0], redirect{to: wrong, dials: 1})
+				ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+				defer cancel()
+				began := time.Now()
+				for batch, err := range db.Watch(ctx, dataRange(), now) {
+					require.NoError(t, err)
+					if batch.Through > now {
+						break
+					}
+				}
+				require.Greater(t, time.Since(began), 10*time.Second, "the wrong store has served no region")
+				require.Empty(t, s.connsOf(wrong))
+			})
+		})
+	}
+}
