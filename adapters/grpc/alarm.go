@@ -33,7 +33,7 @@ func (c *conn) Post(ev ports.Event) {
 		return
 	}
 	c.listening.Read(now)
-	cause := c.link.explainUpload(deadlinePassed)
+	cause := c.link.explainUpload(deadlinePassed, now)
 	failed, next := c.expire(now)
 	silent, due := c.checkSilence(now)
 	if c.isIdle(now) {

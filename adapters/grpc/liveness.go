@@ -36,6 +36,14 @@ const minUploadRate = 256 << 10
 const slowUploadText = "no response during a large upload; unless the store hangs, the network is too slow " +
 	"(the client assumes 256 KiB a second): write less at once, or use a faster network"
 
+const (
+	// minSuspectUpload is the upload time (32 KiB) from which requests can explain a stuck stream of a healthy store.
+	minSuspectUpload = time.Second / 8
+	// slowUploadMemory is how long such a stuck stream also explains the timeouts of large requests. It exceeds the
+	// default timeout of a call, whose error reports only its last attempt.
+	slowUploadMemory = time.Minute
+)
+
 // checkSilence pings a silent stream, or returns the link if its store must be probed. due is the instant of the next
 // check. c.mu must be held.
 func (c *conn) checkSilence(now ports.Instant) (silent *link, due ports.Instant) {
@@ -115,9 +123,19 @@ func (l *link) uploading() bool {
 }
 
 // explainUpload replaces the text of a cause if a slow upload can explain the link's silence, since the store may then
-// be healthy. l may be nil. conn.mu must be held.
-func (l *link) explainUpload(cause ports.Cause) ports.Cause {
-	if l != nil && l.pingedAt != 0 && l.uploadTime() > pingAfter {
+// be healthy. It remembers a stuck stream, because a retry may time out before its own link counts as silent. l may be
+// nil. conn.mu must be held.
+func (l *link) explainUpload(cause ports.Cause, now ports.Instant) ports.Cause {
+	if l == nil {
+		return cause
+	}
+	until := &l.conn.network.slowUploadUntil
+	switch {
+	case cause == streamStuck && l.uploadTime() >= minSuspectUpload:
+		until.Store(int64(now.Add(slowUploadMemory)))
+		cause.Text = slowUploadText
+	case l.pingedAt != 0 && l.uploadTime() > pingAfter,
+		cause == deadlinePassed && now < ports.Instant(until.Load()) && l.uploadTime() >= minSuspectUpload:
 		cause.Text = slowUploadText
 	}
 	return cause
@@ -136,7 +154,7 @@ func (c *conn) finishProbe(l *link, cause ports.Cause, now ports.Instant) {
 	l.checkProgress(listened)
 	dead := cause == storeHung || listened >= l.pingedAt.Add(stuckAfter+l.uploadTime())
 	if l.pingedAt != 0 && dead {
-		cause = l.explainUpload(cause)
+		cause = l.explainUpload(cause, now)
 		failed := c.drop(cause)
 		c.mu.Unlock()
 		postFailures(failed, now, cause)

@@ -200,3 +200,42 @@ func TestTimeoutDuringALargeUploadNamesTheNetwork(t *testing.T) {
 		require.Equal(t, text, ports.Redact(text))
 	}
 }
+
+// On a very slow network, 100 KiB make a stream stuck. The last retry then times out before its link is pinged.
+func TestStuckUploadExplainsTheTimeoutOfItsRetry(t *testing.T) {
+	const large = 100 << 10
+	for name, tt := range map[string]struct {
+		first, retry int
+		retryAt      float64
+		stuck, timed string
+	}{
+		"large":       {large, large, 40, slowUploadText, slowUploadText},
+		"small retry": {large, 1, 40, slowUploadText, deadlinePassed.Text},
+		"late retry":  {large, large, 70, slowUploadText, deadlinePassed.Text},
+		"small first": {1, large, 40, streamStuck.Text, deadlinePassed.Text},
+	} {
+		box := &inbox{}
+		send := func(c *conn, bytes int, at, deadline float64) {
+			cl := c.network.testCall(1, box, bytes)
+			cl.deadline = second(deadline)
+			c.submit(cl, second(at))
+			c.link.nextFrame()
+			c.link.onFrameAccepted()
+		}
+		c, l := newLinkedConn(t, nil)
+		send(c, tt.first, 0, 100)
+		requirePing(t, c, second(0.5))
+		listenUntil(c, second(3))
+		c.finishProbe(l, streamStuck, second(3))
+
+		c.link = newLink(c, second(tt.retryAt))
+		t.Cleanup(c.link.cancel)
+		listenUntil(c, second(tt.retryAt))
+		send(c, tt.retry, tt.retryAt, tt.retryAt+0.2)
+		listenUntil(c, second(tt.retryAt+0.3))
+		c.Post(ports.Event{Now: second(tt.retryAt + 0.3)})
+		require.Len(t, box.events, 2, name)
+		require.Equal(t, tt.stuck, box.events[0].Cause.Text, name)
+		require.Equal(t, tt.timed, box.events[1].Cause.Text, name)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -66,6 +67,8 @@ type Network struct {
 	// connections is the maximum number of lanes of a path.
 	connections int
 	replySizes  replySizes
+	// slowUploadUntil is the instant until which timeouts are attributed to a slow network; see [link.explainUpload].
+	slowUploadUntil atomic.Int64
 	// transport, options and security apply to every connection.
 	transport dial.Transport
 	options   []grpc.DialOption
