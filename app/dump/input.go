@@ -139,6 +139,7 @@ func inputError(err error) error {
 	var row *dumpfile.LineError
 	switch {
 	case errors.As(err, new(*FormatError)):
+	case errors.As(err, new(*app.Error)): // the cause of a cancellation says nothing about the input
 	case errors.As(err, &row):
 		return &FormatError{Line: row.Line, Err: row.Err}
 	case errors.As(err, &text):
@@ -203,7 +204,11 @@ func (c cancellableReader) Read(p []byte) (int, error) {
 	if err := rangeread.ContextError(c.ctx, "load"); err != nil {
 		return 0, err
 	}
-	return c.r.Read(p)
+	n, err := c.r.Read(p)
+	if err != nil && errors.Is(err, context.Cause(c.ctx)) { // the body of an HTTP response fails with the cause
+		return n, rangeread.ContextError(c.ctx, "load")
+	}
+	return n, err
 }
 
 // rewinder returns a function that moves r back to its current offset, or nil if r can be read only once.

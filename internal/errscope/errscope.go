@@ -8,6 +8,7 @@ package errscope
 import (
 	"context"
 	"errors"
+	"io"
 	"reflect"
 	"slices"
 	"strings"
@@ -39,6 +40,16 @@ func Cause(ctx context.Context) error {
 	return cause
 }
 
+// CauseWithoutEOF is like [Cause], but also hides io.EOF. It is for an error that passes through readers, which would
+// take the cancellation for the end of their input.
+func CauseWithoutEOF(ctx context.Context) error {
+	cause := Cause(ctx)
+	if !errors.Is(cause, io.EOF) {
+		return cause
+	}
+	return &scoped{cause: cause, plain: ctx.Err(), hidesEOF: true}
+}
+
 // scoped is a context's cause without the library's errors.
 type scoped struct {
 	cause error
@@ -47,6 +58,8 @@ type scoped struct {
 	// fromCall is set if cause contains an error of the library. Context errors in it then describe the other call's
 	// context, and are hidden too.
 	fromCall bool
+	// hidesEOF is set if io.EOF is hidden too.
+	hidesEOF bool
 }
 
 // Error implements error.
@@ -60,7 +73,7 @@ func (s *scoped) Unwrap() error { return s.plain }
 func (s *scoped) Is(target error) bool {
 	t := reflect.TypeOf(target)
 	isInstance := t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct
-	if isLibraryType(t) && !isInstance || s.hidesContextError(target) {
+	if isLibraryType(t) && !isInstance || s.hidesContextError(target) || s.hidesEOF && target == io.EOF {
 		return false
 	}
 	return errors.Is(s.cause, target)

@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"bytes"
+	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -415,6 +417,85 @@ func TestUpdateRetriesAConflictThatHasCancelledAnotherCall(t *testing.T) {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		require.ErrorIs(w, db.Update(ctx, fn, tikvx.Pessimistic()), tikvx.ErrConflict)
+	})
+}
+
+// countdownContext is cancelled when its error has been checked a number of times.
+type countdownContext struct {
+	context.Context
+	checks *atomic.Int64
+	cancel func()
+}
+
+func (c countdownContext) Err() error {
+	if c.checks.Add(-1) == 0 {
+		c.cancel()
+	}
+	return c.Context.Err()
+}
+
+// A goroutine of an errgroup often fails with io.EOF, which a reader must not take for the end of its own input.
+func TestCauseOfACancellationIsNotTheEndOfAFile(t *testing.T) {
+	t.Parallel()
+	inScene(t, "", t.TempDir(), func(s *callScene) {
+		for i := range 20 {
+			require.NoError(s.t, put(s.t.Context(), s.db, fmt.Sprint("k", i), strings.Repeat("v", 8000)))
+		}
+		running, stop := context.WithTimeout(s.t.Context(), 10*time.Second)
+		defer stop()
+		require.NoError(s.t, backup.Run(running, s.db, s.folder, backup.Options{}))
+		var file bytes.Buffer
+		require.NoError(s.t, errorOf(dump.Write(s.t.Context(), s.db, &file, dump.WriteOptions{})))
+
+		for name, call := range map[string]func(context.Context) (keys int64, _ error){
+			"export": func(ctx context.Context) (int64, error) {
+				report, err := backup.Export(ctx, os.DirFS(s.folder), io.Discard, backup.ExportOptions{})
+				return report.Keys, err
+			},
+			"load": func(ctx context.Context) (int64, error) {
+				report, err := dump.Load(ctx, s.db, bytes.NewReader(file.Bytes()), dump.LoadOptions{})
+				return report.Keys, err
+			},
+		} {
+			cause := errors.Join(io.EOF, io.ErrUnexpectedEOF, gzip.ErrChecksum)
+			for checks := int64(1); checks <= 16; checks++ {
+				ctx, cancel := context.WithCancelCause(s.t.Context())
+				countdown := countdownContext{ctx, new(atomic.Int64), func() { cancel(cause) }}
+				countdown.checks.Store(checks)
+				keys, err := call(countdown)
+				cancel(nil)
+				if err == nil {
+					require.EqualValues(s.t, 21, keys, name)
+					continue
+				}
+				require.ErrorIs(s.t, err, app.ErrCancelled, name)
+				require.ErrorIs(s.t, err, cause, name)
+				require.NotErrorIs(s.t, err, dump.ErrFormat, name)
+			}
+		}
+	})
+}
+
+// causeReader cancels its context, and fails with the cause, as the body of an HTTP response does.
+type causeReader struct {
+	cancel context.CancelCauseFunc
+	cause  error
+}
+
+func (r causeReader) Read([]byte) (int, error) {
+	r.cancel(r.cause)
+	return 0, r.cause
+}
+
+func TestLoadIgnoresTheCauseThatItsReaderReturns(t *testing.T) {
+	t.Parallel()
+	inScene(t, "", "", func(s *callScene) {
+		for _, cause := range []error{io.EOF, errorOf(s.db.Get(s.t.Context(), b("missing")))} {
+			ctx, cancel := context.WithCancelCause(s.t.Context())
+			_, err := dump.Load(ctx, s.db, causeReader{cancel, cause}, dump.LoadOptions{})
+			require.ErrorIs(s.t, err, app.ErrCancelled)
+			require.NotErrorIs(s.t, err, app.ErrNotFound)
+		}
 	})
 }
 
