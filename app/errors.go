@@ -218,6 +218,9 @@ type Error struct {
 	timedOut bool
 	// permanent is set if repeating the call can never succeed, although Code is normally retryable.
 	permanent bool
+	// hasTxnLimits is set if the exceeded size limit is that of a transaction with [TxnLimits]. cannotPipeline is set if
+	// the transaction has an option that excludes [Pipelined].
+	hasTxnLimits, cannotPipeline bool
 	// retriedAfter is the code of the error that caused the call's last retry, or 0.
 	retriedAfter Code
 	// retry is set if Update retries the transaction whose call has failed with this error.
@@ -314,16 +317,23 @@ func (e *Error) advice() string {
 
 // sizeAdvice returns the suffix that says what to do about one of the client's own [Limits].
 func (e *Error) sizeAdvice() string {
+	raise := ", or raise WithLimits"
+	if e.hasTxnLimits {
+		raise = ", or raise TxnLimits"
+	}
 	switch e.Argument {
 	case "key":
 		if e.Limit >= buffer.MaxKeySize {
 			return "; use a shorter key"
 		}
-		return "; use a shorter key, or raise WithLimits and TiKV's storage.max-key-size"
+		return "; use a shorter key" + raise + " and TiKV's storage.max-key-size"
 	case "entry", "value":
-		return "; split the value, or raise WithLimits and TiKV's raftstore.raft-entry-max-size"
+		return "; split the value" + raise + " and TiKV's raftstore.raft-entry-max-size"
 	case "transaction":
-		return "; split the transaction, or use Pipelined, or raise WithLimits"
+		if e.cannotPipeline {
+			return "; split the transaction" + raise
+		}
+		return "; split the transaction, or use Pipelined" + raise
 	}
 	return ""
 }

@@ -302,13 +302,13 @@ func (t *Txn) bufferError(op string, key, value []byte, r buffer.Refusal) error 
 	case buffer.KeyEmpty:
 		return misuse(op, "key", "empty")
 	case buffer.KeyTooLarge:
-		return tooLarge(op, "key", len(key), limits.Key)
+		return t.tooLarge(op, "key", len(key), limits.Key)
 	case buffer.ValueEmpty:
 		return misuse(op, "value", "empty; WithEmptyValues allows it")
 	case buffer.EntryTooLarge:
-		return tooLarge(op, "entry", size, limits.Entry)
+		return t.tooLarge(op, "entry", size, limits.Entry)
 	case buffer.TxnTooLarge:
-		return tooLarge(op, "transaction", t.buffer.Size()+size, limits.Total)
+		return t.tooLarge(op, "transaction", t.buffer.Size()+size, limits.Total)
 	case buffer.KeyExists:
 		e := newError(op, ErrKeyExists, "", "the key was already put by this transaction; use Put to overwrite it")
 		e.Key, e.Value = bytes.Clone(key), bytes.Clone(value)

@@ -199,6 +199,14 @@ func (t *Txn) limits() *buffer.Limits {
 	return &t.snapshot.client.bufferLimits
 }
 
+// tooLarge returns the error for exceeding one of the transaction's limits. Its advice fits the transaction's options.
+func (t *Txn) tooLarge(op, argument string, size, limit int) *Error {
+	e := tooLarge(op, argument, size, limit)
+	e.hasTxnLimits = t.engine != nil && t.engine.limits != nil
+	e.cannotPipeline = t.isPessimistic() || t.isSerializable()
+	return e
+}
+
 // Savepoint is a point in a transaction to which its writes can be rolled back.
 type Savepoint struct {
 	txn   *Txn

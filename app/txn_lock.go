@@ -236,7 +236,7 @@ func (t *Txn) lock(ctx context.Context, op string, keys [][]byte, opts []LockOpt
 	}
 	for _, k := range sorted {
 		if limit := t.limits().Key; len(k) > limit {
-			return Locked{}, tooLarge(op, "key", len(k), limit)
+			return Locked{}, t.tooLarge(op, "key", len(k), limit)
 		}
 	}
 	if e := t.guard.enterWrite(); e != guardOK {

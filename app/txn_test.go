@@ -366,6 +366,26 @@ func TestConcurrentReadsSucceedAndExcludeWrites(t *testing.T) {
 	})
 }
 
+func TestSizeAdviceFitsTheTransactionsOptions(t *testing.T) {
+	withCluster(t, func(t *testing.T, _ *cluster, db *Client) {
+		for _, tt := range []struct {
+			option TxnOption
+			advice string
+		}{
+			{Pessimistic(), "split the transaction, or raise WithLimits"},
+			{Serializable(), "split the transaction, or raise WithLimits"},
+			{TxnLimits(Limits{Txn: 5}), "split the transaction, or use Pipelined, or raise TxnLimits"},
+			{TxnLimits(Limits{Key: 2}), "use a shorter key, or raise TxnLimits and"},
+			{TxnLimits(Limits{Entry: 5}), "split the value, or raise TxnLimits and"},
+		} {
+			tx, err := db.Begin(t.Context(), tt.option)
+			require.NoError(t, err)
+			require.ErrorContains(t, tx.Put(b("key"), b("value")), tt.advice)
+			require.NoError(t, tx.Rollback(t.Context()))
+		}
+	}, WithLimits(Limits{Txn: 6}))
+}
+
 func TestInvalidKeysAndValuesAreRejected(t *testing.T) {
 	limits := WithLimits(Limits{Key: 4, Entry: 8, Txn: 12})
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {

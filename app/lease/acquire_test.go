@@ -109,6 +109,7 @@ func TestCancelledAcquireReportsARecordThatItMayHaveLeft(t *testing.T) {
 		_, err := Acquire(ctx, w.ada, []byte(leaseKey))
 		require.ErrorIs(w, err, context.Canceled)
 		require.Equal(w, app.Unknown, app.OutcomeOf(err))
+		require.NotContains(w, err.Error(), "ResolveOutcome", "the error has no transaction ID")
 		require.Len(w, w.versions(leaseKey), 1)
 	})
 }

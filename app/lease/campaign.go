@@ -231,7 +231,7 @@ func (c *campaign) deleteUnused(ctx context.Context) {
 // interrupted returns the error of a campaign whose context has ended. last is the error of its last attempt.
 func (c *campaign) interrupted(ctx context.Context, last error) error {
 	e := &app.Error{
-		Code: app.ErrCancelled, Op: acquireOp, Outcome: app.NotApplied, Text: "last attempt: " + last.Error(),
+		Code: app.ErrCancelled, Op: acquireOp, Outcome: app.NotApplied, Text: "last attempt: " + textOf(last),
 		Err: errors.Join(ctx.Err(), errscope.Cause(ctx), last),
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/internal/errscope"
@@ -28,6 +29,12 @@ func lost(reason string) error { return fmt.Errorf("%w: %s", ErrLost, reason) }
 
 // lostByClose returns the [ErrLost] of a lease whose client is closed.
 func lostByClose() error { return fmt.Errorf("%w: %w", ErrLost, app.ErrClosed) }
+
+// textOf returns the text of an attempt's error, for use in another error. It omits the advice to call ResolveOutcome,
+// because the other error has no transaction ID.
+func textOf(err error) string {
+	return strings.Replace(err.Error(), "; call ResolveOutcome before a retry", "", 1)
+}
 
 // misuse returns the error for an invalid argument.
 func misuse(op, argument, text string) error {

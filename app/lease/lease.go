@@ -153,7 +153,7 @@ func (l *Lease) timeOut() {
 	defer l.mu.Unlock()
 	reason := "it was not renewed in time"
 	if l.renewalErr != nil {
-		reason += "; last renewal: " + l.renewalErr.Error() // not wrapped: OutcomeOf must not report the renewal
+		reason += "; last renewal: " + textOf(l.renewalErr) // not wrapped: OutcomeOf must not report the renewal
 	}
 	l.endLocked(lost(reason))
 }

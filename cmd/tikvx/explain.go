@@ -36,7 +36,7 @@ var flagOf = map[string]string{
 
 // libraryAdvice matches the remedies in the client's errors that need a call or an option which has no flag.
 var libraryAdvice = regexp.MustCompile(
-	`(, or use Pipelined)?, or raise WithLimits[^;]*|; call ResolveOutcome before a retry`)
+	`(, or use Pipelined)?, or raise (With|Txn)Limits[^;]*|; call ResolveOutcome before a retry`)
 
 // explain returns an error's message with a hint on how to fix the problem. It removes the prefix "tikvx: " of the
 // client's errors, including wrapped ones. simulated is true if the command ran on its own simulated cluster.
