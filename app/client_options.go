@@ -96,8 +96,9 @@ func (emptyValues) applyClient(s *clientSettings) { s.emptyValues = true }
 
 // WithLogger sets the client's logger. By default nothing is logged. Unknown outcomes, locks left behind, transactions
 // that were never finished, a PD that returns no safe point, and servers too old for a feature are logged as warnings.
-// Broken invariants and panics in hooks are logged as errors, and everything else at debug level. If the handler
-// panics, only that record is lost.
+// So are, once for a client, an [Client.Update] that conflicts with a transaction nested in it, and a commit after a
+// rejected write. Broken invariants and panics in hooks are logged as errors, and everything else at debug level. If
+// the handler panics, only that record is lost.
 //
 // The client waits for the handler to write each record. If the handler writes nothing for 250 ms, or keeps a record
 // waiting behind others for 2 seconds, the client stops waiting, and queues up to 256 further records in order. It
@@ -159,6 +160,9 @@ func (forwardingOption) applyClient(s *clientSettings) { s.forwarding = true }
 // Use it on a cluster where client-go runs GC (KVStore.GC). Unlike TiDB and [Admin.GC], client-go lets stores drop
 // versions without first publishing its safe point and waiting. By default the client caches the published safe point,
 // and enables this check only after it has detected such a GC run, which takes up to 30 seconds.
+//
+// Also use it on a machine that can sleep, such as a laptop. Go's clock stops during the sleep, so the cached safe
+// point seems current afterwards, and an open snapshot can miss keys until the next refresh.
 func WithSafePointCheck() ClientOption { return safePointCheck{} }
 
 type safePointCheck struct{}
