@@ -51,6 +51,9 @@ type Result struct {
 	// labels has the profiler labels that name the run. allowedLeaks has the arguments of World.AllowLeaks.
 	labels       context.Context
 	allowedLeaks []string
+	// verdicts has what earlier runs of the test have left. leftAllowed is set if all that this run has left is allowed.
+	verdicts    *leakVerdicts
+	leftAllowed bool
 	// slowExit is set if goroutines have stayed busy after the run for a noticeable real time.
 	slowExit bool
 	// failedT is set if the run has reported a failure to a testing.T in place of its World.
@@ -168,7 +171,7 @@ func awaitResult(t testing.TB, seed uint64, alive *watchdog, results <-chan *Res
 
 func runInBubble(t *testing.T, cfg sim.Config, p plan, alive *watchdog, test Test) (r *Result) {
 	showLabels(t)
-	r = &Result{plan: p, labels: p.labels(t.Name())}
+	r = &Result{plan: p, labels: p.labels(t.Name()), verdicts: verdictsOf(t)}
 	defer func() {
 		if stuck := recover(); stuck != nil { // synctest panics if the bubble cannot end because goroutines remain
 			r.Failures = append(r.Failures, r.leaks(stuck, test)...)
@@ -213,7 +216,7 @@ func (r *Result) run(cfg sim.Config, p plan, alive *watchdog, test Test) {
 		w.sim.Record(events)
 		defer events.describe(r.Transcript)
 	}
-	defer r.awaitGoroutines(w, alive, goroutinesCreated())
+	defer r.awaitGoroutines(w, alive, test, goroutinesCreated(), bubbleSize())
 	r.runTest(w, test)
 	w.cancel()
 	r.replayed = p.transcript != nil

@@ -2,7 +2,7 @@
 
 #include "textflag.h"
 
-// func goroutineAddress() uintptr
+// func goroutineAddress() unsafe.Pointer
 TEXT ·goroutineAddress(SB), NOSPLIT, $0-8
 	MOVD g, ret+0(FP)
 	RET

@@ -2,6 +2,8 @@
 
 package simtest
 
+import "unsafe"
+
 // goroutineAddress returns the address of the calling goroutine's descriptor, which no other live goroutine has. It is
-// only compared, and a thousand times cheaper than [goroutineID]. The build tag purego switches it off.
-func goroutineAddress() uintptr
+// a thousand times cheaper than [goroutineID]. The build tag purego switches it off.
+func goroutineAddress() unsafe.Pointer

@@ -2,5 +2,7 @@
 
 package simtest
 
-// goroutineAddress returns 0, so that [goroutineID] identifies every goroutine.
-func goroutineAddress() uintptr { return 0 }
+import "unsafe"
+
+// goroutineAddress returns nil, so that [goroutineID] identifies every goroutine.
+func goroutineAddress() unsafe.Pointer { return nil }

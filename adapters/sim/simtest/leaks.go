@@ -14,7 +14,8 @@ import (
 )
 
 // A synctest bubble can end only when all its goroutines have exited. Package testing/synctest reports that goroutines
-// remain, but does not identify them, so this file finds them in stack traces.
+// remain, but does not identify them, so this file finds them in stack traces. Those cover the whole process, so they
+// are taken only if the number of goroutines in the bubble does not settle the question.
 
 // bubble returns the name of the calling goroutine's bubble in stack traces, or "" if there is none.
 func bubble() string {
@@ -31,7 +32,8 @@ func bubble() string {
 // function on its stack, or of the function that started it, contains one of the given texts, such as
 // "cache.(*Cache).evict" or "github.com/ada/cache". Without arguments, all are allowed. Tasks must still end.
 //
-// An allowed goroutine stays blocked, and keeps its memory, until the process exits.
+// An allowed goroutine stays blocked, and keeps its memory, until the process exits. Once the process has more than 200
+// goroutines, the names may go unchecked in a run that leaves as many goroutines as an earlier run of its test.
 func (w *World) AllowLeaks(functions ...string) {
 	defer w.sched.publish()
 	w.sched.enter()
@@ -55,9 +57,9 @@ const exitTime, firstExitCheck = time.Hour, 100 * time.Millisecond
 const busyExitChecks = 10
 
 // awaitGoroutines lets time go on after a run, so that a goroutine that sleeps can see its cancelled context. It does
-// so only while goroutines remain, because time also fires the timers that the test has left behind. createdBefore is
-// the result of goroutinesCreated at the start of the run.
-func (r *Result) awaitGoroutines(w *World, alive *watchdog, createdBefore uint64) {
+// so only while goroutines remain, because time also fires the timers that the test has left behind. createdBefore and
+// sizeBefore are the results of goroutinesCreated and bubbleSize at the start of the run.
+func (r *Result) awaitGoroutines(w *World, alive *watchdog, test Test, createdBefore uint64, sizeBefore int) {
 	w.sched.waitUntilBlocked()
 	r.allowedLeaks = w.allowedLeaks
 	if r.ignoresLeaks() || w.sched.startedAll(goroutinesCreated()-createdBefore) {
@@ -65,7 +67,8 @@ func (r *Result) awaitGoroutines(w *World, alive *watchdog, createdBefore uint64
 	}
 	var busy int64
 	for waited := time.Duration(0); waited < exitTime && (busy < busyExitChecks || len(r.allowedLeaks) > 0); {
-		if !slices.ContainsFunc(goroutinesIn(r.bubble), r.isLeak) {
+		if !r.mayLeak(test, sizeBefore, waited) {
+			r.leftAllowed = len(r.allowedLeaks) > 0
 			return
 		}
 		step := min(max(waited/2, firstExitCheck), exitTime-waited)
@@ -78,6 +81,27 @@ func (r *Result) awaitGoroutines(w *World, alive *watchdog, createdBefore uint64
 		w.sched.progress.Add(1)
 	}
 }
+
+// mayLeak reports whether a goroutine that the test has not allowed remains, when the time waited has passed after the
+// run.
+func (r *Result) mayLeak(test Test, sizeBefore int, waited time.Duration) bool {
+	if sizeBefore == 0 {
+		return r.stacksShowLeak()
+	}
+	count := bubbleSize() - sizeBefore
+	if count == 0 || len(r.allowedLeaks) == 0 {
+		return count > 0
+	}
+	left := remainder{reflect.ValueOf(test).Pointer(), strings.Join(r.allowedLeaks, "\n"), count}
+	leaks, found := r.verdicts.reuse(left, waited)
+	if !found {
+		leaks = r.stacksShowLeak()
+		r.verdicts.record(left, waited, leaks)
+	}
+	return leaks
+}
+
+func (r *Result) stacksShowLeak() bool { return slices.ContainsFunc(goroutinesIn(r.bubble), r.isLeak) }
 
 // goroutinesCreated returns the number of goroutines that the process has ever started, or 0 before Go 1.26.
 func goroutinesCreated() uint64 {
@@ -131,7 +155,7 @@ func (r *Result) isLeak(g blockedGoroutine) bool {
 // leaks returns a failure for each call stack at which goroutines are still blocked, after synctest has panicked with
 // the value stuck.
 func (r *Result) leaks(stuck any, test Test) (list []Failure) {
-	if r.ignoresLeaks() {
+	if r.ignoresLeaks() || r.leftAllowed {
 		return nil
 	}
 	left := goroutinesIn(r.bubble)

@@ -51,7 +51,7 @@ type scheduler struct {
 	actors []*actor
 	// byAddress has the IDs of the live goroutines that runActor runs. A stray goroutine is not listed, because the
 	// runtime can reuse its address unnoticed.
-	byAddress map[uintptr]uint64
+	byAddress map[unsafe.Pointer]uint64
 	// ranks maps the ID of each running goroutine of inOrder to its rank.
 	ranks map[uint64]uint64
 	// nextOrder is the position in the start order that the next actor gets.
@@ -114,7 +114,7 @@ type actor struct {
 func newScheduler(w *sim.World, progress *atomic.Uint64) *scheduler {
 	s := &scheduler{
 		world: w, start: time.Now(), origin: w.Now(), kick: make(chan struct{}, 1), progress: progress,
-		named: map[string]int{}, goroutine: goroutineID(), byAddress: map[uintptr]uint64{},
+		named: map[string]int{}, goroutine: goroutineID(), byAddress: map[unsafe.Pointer]uint64{},
 		ancestors: map[unsafe.Pointer]*actor{}, ranks: map[uint64]uint64{},
 	}
 	s.turn.Store(1)
@@ -149,7 +149,7 @@ func (s *scheduler) runActor(a *actor, f func() error, ended func(err error, pan
 	s.mu.Lock()
 	a.goroutine = goroutineID()
 	s.ancestors[beginLineage(s.labels, a.name)] = a
-	if address := goroutineAddress(); address != 0 {
+	if address := goroutineAddress(); address != nil {
 		s.byAddress[address] = a.goroutine
 	}
 	s.mu.Unlock()

@@ -136,6 +136,43 @@ func TestSleepingLoopIsNoLeak(t *testing.T) {
 	}
 }
 
+// startSleepingLoop starts a goroutine that ends within ten seconds after the run.
+func startSleepingLoop(w *World) {
+	ctx := w.Context()
+	go func() {
+		for ctx.Err() == nil {
+			time.Sleep(10 * time.Second)
+		}
+	}()
+}
+
+// The process gains and loses goroutines during each run.
+func TestLeaksAreFoundBesideParallelTests(t *testing.T) {
+	runs := 25
+	if testing.Short() {
+		runs = 3
+	}
+	for _, leaks := range []bool{false, true, false, true} {
+		t.Run(fmt.Sprint("leaks=", leaks), func(t *testing.T) {
+			t.Parallel()
+			for seed := range uint64(runs) {
+				exit := make(chan struct{})
+				var outside sync.WaitGroup
+				outside.Go(func() { <-exit })
+				r := Try(t, sim.Config{}, seed, func(w *World, _ *app.Client) {
+					close(exit)
+					startSleepingLoop(w)
+					if leaks {
+						startWaiter()
+					}
+				})
+				outside.Wait()
+				require.Equal(t, leaks, r.Failed(), "%v", r.Failures)
+			}
+		})
+	}
+}
+
 func TestTimeGoesOnOnlyWhileGoroutinesRemain(t *testing.T) {
 	for want, start := range map[time.Duration]func(*World){
 		0:               func(*World) {},
