@@ -41,21 +41,20 @@ type watchdog struct {
 }
 
 func watch(name string, test Test) *watchdog {
-	return watchWith(hangTimeout, test, func(stalled time.Duration, stacks string) {
-		panic(fmt.Sprintf("simtest: %s has made no progress for %v of real time. Is a mutex held across a call of the "+
-			"client, or does something wait for the network?\n\n%s", name, stalled.Round(time.Second), stacks))
+	return watchWith(hangTimeout, test, func(stalled time.Duration, report string) {
+		panic(fmt.Sprintf("simtest: %s has made no progress for %v of real time. %s", name, stalled, report))
 	})
 }
 
-// watchWith starts a watchdog that calls onHang, with the stall's duration and all stacks, after timeout without
-// progress, unless a mutex explains the stall.
-func watchWith(timeout time.Duration, test Test, onHang func(stalled time.Duration, stacks string)) *watchdog {
+// watchWith starts a watchdog that calls onHang, with the stall's duration and a report of its likely cause and all
+// stacks, after timeout without progress, unless a mutex explains the stall. It measures time by counting its checks,
+// so a pause of the whole process, as at a debugger's breakpoint, counts as a single check.
+func watchWith(timeout time.Duration, test Test, onHang func(stalled time.Duration, report string)) *watchdog {
 	d := &watchdog{quit: make(chan struct{}), deadlock: make(chan Failure, 1), suspicion: make(chan Failure, 1)}
-	began := time.Now()
 	d.ended.Go(func() {
 		ticker := time.NewTicker(max(timeout/progressChecks, 1))
 		defer ticker.Stop()
-		for last, deadlocked := uint64(0), 0; ; {
+		for last, stalledChecks, deadlocked := uint64(0), 0, 0; ; {
 			select {
 			case <-d.quit:
 				return
@@ -63,10 +62,11 @@ func watchWith(timeout time.Duration, test Test, onHang func(stalled time.Durati
 				d.checks.Add(1)
 			}
 			if now := d.progress.Load(); now != last {
-				last, began, deadlocked = now, time.Now(), 0
+				last, stalledChecks, deadlocked = now, 0, 0
 				continue
 			}
-			stalled, stacks := time.Since(began), allStacks()
+			stalledChecks++
+			stalled, stacks := timeout*time.Duration(stalledChecks)/progressChecks, allStacks()
 			if stalled >= turnTimeout && d.goRuntime().RunConcurrently() {
 				d.concurrent.Store(true)
 			}
@@ -90,7 +90,7 @@ func watchWith(timeout time.Duration, test Test, onHang func(stalled time.Durati
 				d.deadlock <- Failure{Kind: "stuck", Text: text, Trace: framesOf(waiter, rootOf(test))}
 				return
 			case stalled >= timeout:
-				onHang(stalled, stacks)
+				onHang(stalled, d.explainHang(stacks, test)+"\n\n"+stacks)
 				return
 			}
 		}
@@ -106,6 +106,22 @@ const heldMutexText = "a goroutine waits here for a mutex whose holder is in a c
 
 const outsideMutexText = "a goroutine has waited here for a minute of real time for a mutex that was locked outside " +
 	"this run, for example by a parallel test. The whole run waits for such a mutex."
+
+const spinText = "A goroutine keeps running without blocking. Does it spin on an atomic or another variable? Virtual " +
+	"time stands still until every goroutine blocks, so no call of the client and no sleep can end. Wait on a channel, " +
+	"or call time.Sleep in the loop. The goroutine runs here:\n"
+
+const unknownHangText = "Is a mutex held across a call of the client, or does something wait for the network?"
+
+// explainHang returns the likely cause of a hang for which no waiting goroutine was found.
+func (d *watchdog) explainHang(stacks string, test Test) string {
+	for g := range d.goroutines(stacks) {
+		if g.inBubble && g.computes() {
+			return spinText + framesOf(g.frames, rootOf(test))
+		}
+	}
+	return unknownHangText
+}
 
 // mutexWaiter returns the frames of a goroutine in the run's bubble that waits for a mutex, provided that no goroutine
 // in the bubble can run. idle is set if none outside it can run either, since such a goroutine might hold the mutex.

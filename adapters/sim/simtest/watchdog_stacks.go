@@ -22,6 +22,9 @@ func (g goroutineStack) is(prefixes ...string) bool {
 
 func (g goroutineStack) waitsForMutex() bool { return g.is("sync.Mutex.", "sync.RWMutex.") }
 
+// computes reports whether the goroutine can run, or is only held up by the garbage collector.
+func (g goroutineStack) computes() bool { return g.is("runn", "preempted", "copystack", "GC ") }
+
 // durable reports whether synctest counts the goroutine as blocked.
 func (g goroutineStack) durable() bool { return strings.Contains(g.state, "(durable)") }
 

@@ -333,6 +333,7 @@ func TestWatchdogReportsHang(t *testing.T) {
 		d.progress.Add(1)
 		r := <-barked
 		require.Contains(t, r.stacks, "TestWatchdog")
+		require.Contains(t, r.stacks, unknownHangText)
 		require.GreaterOrEqual(t, r.still, time.Minute)
 		require.Less(t, time.Since(began), 75*time.Second)
 		d.stop()
