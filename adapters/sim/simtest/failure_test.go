@@ -28,7 +28,8 @@ func outputOfFailure(t *testing.T, fail func()) string {
 	require.NoError(t, err)
 	cmd := exec.Command(self, "-test.v", "-test.timeout=50s", "-test.run=^"+strings.ReplaceAll(t.Name(), "/", "$/^")+"$")
 	cmd.Dir = t.TempDir()
-	cmd.Env = append(os.Environ(), "TIKVX_FAILING_TEST=1", "TMPDIR="+cmd.Dir, "GODEBUG=", seedsVariable+"=")
+	cmd.Env = append(os.Environ(), "TIKVX_FAILING_TEST=1", "TMPDIR="+cmd.Dir, "GODEBUG=", seedsVariable+"=",
+		firstVariable+"=")
 	out, err := cmd.CombinedOutput()
 	require.Error(t, err, "%s", out)
 	return string(out)

@@ -2,9 +2,13 @@ package simtest
 
 import (
 	"cmp"
+	"flag"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/app"
 )
 
 func TestTheNumberOfSeeds(t *testing.T) {
@@ -50,4 +54,46 @@ func TestTheEnvironmentSetsTheSeeds(t *testing.T) {
 		want = 1
 	}
 	require.Equal(t, want, flags(t).seeds)
+}
+
+func TestTheFirstSeed(t *testing.T) {
+	for _, c := range []struct {
+		first, environment, seed string
+		want                     []uint64
+	}{
+		{"", "", "", []uint64{7, 8}},
+		{"1000", "", "", []uint64{1000, 1001}},
+		{"", "0x10", "", []uint64{16, 17}},
+		{"0", "16", "", []uint64{0, 1}},
+		{"1000", "16", "3", []uint64{3}},
+	} {
+		s := settings{seeds: 2}
+		require.NoError(t, s.complete(c.seed, ""))
+		require.NoError(t, s.chooseFirst(c.first, c.environment))
+		var ran []uint64
+		newTestSession(t, t, sim.Config{Seed: 7}, s, "", func(w *World, _ *app.Client) { ran = append(ran, w.Seed()) }).run()
+		require.Equal(t, c.want, ran, "%+v", c)
+	}
+	require.ErrorContains(t, new(settings).chooseFirst("-1", ""), "-sim.first=-1 is not a seed")
+	require.ErrorContains(t, new(settings).chooseFirst("", "today"), "TIKVX_SIM_FIRST=today is not a seed")
+}
+
+func TestCheckBeginsAtTheFirstSeed(t *testing.T) {
+	set := func(name, value string) {
+		before := flag.Lookup(name).Value.String()
+		t.Cleanup(func() { require.NoError(t, flag.Set(name, before)) })
+		require.NoError(t, flag.Set(name, value))
+	}
+	set("sim.seed", "")
+	set("sim.seeds", "2")
+	t.Setenv(firstVariable, "500")
+	for first, want := range map[string][]uint64{"": {500, 501, 500, 501}, "1000": {1000, 1001, 1000, 1001}} {
+		set("sim.first", first)
+		var ran []uint64
+		Check(t, sim.Config{}, func(w *World, db *app.Client) {
+			ran = append(ran, w.Seed())
+			inSeed2(nil)(w, db)
+		})
+		require.Equal(t, want, ran)
+	}
 }

@@ -62,10 +62,12 @@ func (s *session) describeRuns() string {
 		return fmt.Sprintf("seed %#x", s.seed)
 	}
 	with := ""
-	if s.totals.runs > s.seeds {
-		with = " and the transcript " + filepath.ToSlash(s.file)
+	if len(s.replayed) == 1 {
+		with = " and the transcript " + s.replayed[0]
+	} else if len(s.replayed) > 1 {
+		with = " and the transcripts " + strings.Join(s.replayed, ", ")
 	}
-	return fmt.Sprintf("%d seeds from %#x%s", s.seeds, s.cfg.Seed, with)
+	return fmt.Sprintf("%d seeds from %#x%s", s.seeds, s.firstSeed(), with)
 }
 
 // report prints the failures and the commands to reproduce them.
@@ -112,11 +114,12 @@ func (s *session) report(r *Result) {
 	}
 	small := Shrink(s.t, s.cfg, r.Transcript, s.shrink, s.test)
 	b.WriteString(s.drawFailure(r, small))
-	if err := small.Write(s.file); err != nil {
+	small.Failure = cmp.Or(small.Failure, r.Failures[0]) // the last replay of a run that does not repeat may pass
+	if path, err := small.store(s.file); err != nil {
 		fmt.Fprintf(&b, "no transcript:  %v\n", err)
 	} else {
 		fmt.Fprintf(&b, "or its %d of %d decisions:  %s -run '%s' -sim.replay=%s\n", small.Len(),
-			r.Transcript.Len(), testCommand(), name, filepath.ToSlash(s.file))
+			r.Transcript.Len(), testCommand(), name, filepath.ToSlash(path))
 		fmt.Fprintf(&b, "%s", small)
 	}
 	s.out.Errorf("%s", b.String())

@@ -2,8 +2,6 @@ package simtest
 
 import (
 	"cmp"
-	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"testing"
@@ -13,14 +11,15 @@ import (
 
 // Run runs a test in one simulated world per seed, starting at cfg.Seed. At the first failing seed it fails t, prints
 // the seed and the command to reproduce it, shrinks the run, and writes the transcript to testdata/sim/<name of the
-// test>.log. As long as that file exists, Run replays it first. Commit it with the fix. Run also writes a picture of
-// the shrunk run to a new HTML file in [os.TempDir], and prints its path.
+// test>.log. Commit it with the fix. A later failure replaces only a transcript with the same message, digits aside,
+// and otherwise writes <name of the test>~<hash of the message>.log. Run replays all these files before the seeds. It
+// also writes a picture of the shrunk run to a new HTML file in [os.TempDir], and prints its path.
 //
 // Each seed selects the rates of the faults that strike messages, and switches some of them off ([sim.NewSwarm]). To
 // test how an application handles errors, use [Check]. cfg.Chooser must be nil.
 //
-// The flags -sim.seed, -sim.seeds, -sim.check, -sim.replay and -sim.shrink change what is run. -sim.trace and
-// -sim.html name files for the trace and the picture.
+// The flags -sim.seed, -sim.seeds, -sim.first, -sim.check, -sim.replay and -sim.shrink change what is run. -sim.trace
+// and -sim.html name files for the trace and the picture.
 func Run(t *testing.T, cfg sim.Config, test Test) {
 	t.Helper()
 	s := session{t: t, out: t, cfg: cfg, settings: flags(t), file: transcriptFile(t), test: test}
@@ -78,7 +77,7 @@ func runBothModes(t *testing.T, both session) {
 	}
 }
 
-// transcriptFile returns the path of a test's transcript.
+// transcriptFile returns the path of a test's first transcript.
 func transcriptFile(t *testing.T) string {
 	return filepath.Join("testdata", "sim", filepath.FromSlash(t.Name())+".log")
 }
@@ -98,6 +97,8 @@ type session struct {
 	cfg  sim.Config
 	file string
 	test Test
+	// replayed has the paths of the transcripts that have run.
+	replayed []string
 	// parent is the enclosing test of a commit mode's subtest, or nil.
 	parent *testing.T
 	// mode applies to seeded runs. A transcript specifies its own.
@@ -122,45 +123,57 @@ func (s *session) run() {
 	s.conclude()
 }
 
-// search runs the transcript and the seeds until a run fails. It reports an unreadable transcript immediately.
+// search runs the transcripts and the seeds until a run fails. It reports an unreadable transcript immediately.
 func (s *session) search() *Result {
 	s.t.Helper()
-	path, given := s.replay, s.replay != ""
-	if !given && !s.only {
-		path = s.file
+	failed, err := s.replayTranscripts()
+	if err != nil {
+		s.out.Errorf("%v", err)
 	}
-	if path != "" {
-		transcript, err := ReadTranscript(path)
-		switch {
-		case err == nil && !given && !transcript.replayable():
-			s.out.Logf("%s was not replayed: %v", filepath.ToSlash(path), errNeedsOverlay)
-		case err == nil:
-			r := s.runPlan(replayPlan(transcript))
-			if given || r.Failed() || r.failedT {
-				return onlyFailed(r)
-			}
-		case given || !errors.Is(err, fs.ErrNotExist):
-			s.out.Errorf("%v", err)
-			return nil
-		}
-	}
-	first := s.cfg.Seed
-	if s.only {
-		first = s.seed
+	if failed != nil || err != nil || s.replay != "" {
+		return failed
 	}
 	for i := range s.seeds {
-		if r := s.runPlan(plan{seed: first + uint64(i), mode: s.mode}); r.Failed() || r.failedT {
+		if r := s.runPlan(plan{seed: s.firstSeed() + uint64(i), mode: s.mode}); r.Failed() || r.failedT {
 			return r
 		}
 	}
 	return nil
 }
 
-func onlyFailed(r *Result) *Result {
-	if r.Failed() || r.failedT {
-		return r
+func (s *session) firstSeed() uint64 {
+	if s.only || s.hasFirst {
+		return s.seed
 	}
-	return nil
+	return s.cfg.Seed
+}
+
+// replayTranscripts runs the transcript of -sim.replay, or else the stored ones, and returns the first run that fails.
+func (s *session) replayTranscripts() (failed *Result, err error) {
+	s.t.Helper()
+	var paths []string
+	if s.replay != "" {
+		paths = []string{s.replay}
+	} else if !s.only {
+		if paths, err = storedTranscripts(s.file); err != nil {
+			return nil, err
+		}
+	}
+	for _, path := range paths {
+		transcript, err := ReadTranscript(path)
+		if err != nil {
+			return nil, err
+		}
+		if s.replay == "" && !transcript.replayable() {
+			s.out.Logf("%s was not replayed: %v", filepath.ToSlash(path), errNeedsOverlay)
+			continue
+		}
+		s.replayed = append(s.replayed, filepath.ToSlash(path))
+		if r := s.runPlan(replayPlan(transcript)); r.Failed() || r.failedT {
+			return r, nil
+		}
+	}
+	return nil, nil
 }
 
 // runPlan makes one run. With -sim.check it makes two runs, which must be identical.

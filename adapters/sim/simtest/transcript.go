@@ -248,25 +248,39 @@ func ParseTranscript(text string) (*Transcript, error) {
 // ReadTranscript reads a transcript file, which may have a byte-order mark. A parse error includes the file name and
 // line number.
 func ReadTranscript(path string) (*Transcript, error) {
-	saved, err := os.ReadFile(path)
+	text, err := readText(path)
 	if err != nil {
 		return nil, err
 	}
-	text, err := textfile.Decode(saved)
-	if enc, _ := textfile.Detect(saved); err != nil && enc == textfile.UTF8 {
-		text = saved // only comments can have characters of another code page
-	} else if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	tr, line, err := parse(string(text))
+	tr, line, err := parse(text)
 	if err != nil {
 		return nil, fmt.Errorf("%s:%d: %w", path, line, err)
 	}
 	return tr, nil
 }
 
+// readText returns the text of a transcript file in UTF-8.
+func readText(path string) (string, error) {
+	saved, err := os.ReadFile(path)
+	if err != nil {
+		return "", err
+	}
+	text, err := textfile.Decode(saved)
+	if enc, _ := textfile.Detect(saved); err != nil && enc == textfile.UTF8 {
+		text = saved // only comments can have characters of another code page
+	} else if err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+	return string(text), nil
+}
+
 // byteOrderMark is the prefix that some editors add to a text file.
 const byteOrderMark = "\uFEFF"
+
+// plainLines returns a text without a byte-order mark, and with \n for each line ending.
+func plainLines(text string) string {
+	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(text, byteOrderMark))
+}
 
 // errSeed reports a transcript that does not have exactly one seed line.
 var errSeed = errors.New(`a transcript has one line "seed 0x…"`)
@@ -275,8 +289,7 @@ var errSeed = errors.New(`a transcript has one line "seed 0x…"`)
 func parse(text string) (tr *Transcript, n int, err error) {
 	tr = &Transcript{}
 	seeded := false
-	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(text, byteOrderMark))
-	for line := range strings.Lines(text) {
+	for line := range strings.Lines(plainLines(text)) {
 		n++
 		line = strings.TrimSpace(line)
 		seed, isSeed := strings.CutPrefix(line, "seed ")

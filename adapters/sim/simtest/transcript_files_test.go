@@ -1,0 +1,85 @@
+package simtest
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/app"
+)
+
+func TestEachBugKeepsItsTranscript(t *testing.T) {
+	dir := t.TempDir()
+	file := filepath.Join(dir, "x[1].log")
+	// hunt runs a test that fails with the message in one seed, and returns its output and the seeds that ran.
+	hunt := func(seeds int, failing uint64, message string) (out *fakeReporter, ran []uint64) {
+		out = &fakeReporter{}
+		s := settings{seeds: seeds, hasFirst: true, seed: failing}
+		newTestSession(t, out, sim.Config{}, s, file, func(w *World, _ *app.Client) {
+			ran = append(ran, w.Seed())
+			if w.Seed() == failing && message != "" {
+				w.Errorf("%s", message)
+			}
+		}).run()
+		return out, ran
+	}
+	hunt(1, 1, "9 orders are lost")
+	out, _ := hunt(1, 2, "an order is doubled")
+	second := filepath.Join(dir, "x[1]~a40267ba.log")
+	require.Contains(t, out.String(), "-sim.replay="+filepath.ToSlash(second))
+	require.NoError(t, (&Transcript{Seed: 8}).Write(filepath.Join(dir, "x[1]~other.log")), "that of another test")
+
+	out, ran := hunt(1, 9, "")
+	require.Equal(t, []uint64{1, 2, 9}, ran)
+	require.Contains(t, out.logged.String(),
+		"1 seeds from 0x9 and the transcripts "+filepath.ToSlash(file+", "+second)+" passed")
+	out, _ = hunt(0, 2, "an order is doubled")
+	require.Contains(t, out.String(), "found by:       a transcript")
+
+	hunt(1, 3, "10 orders are lost")
+	hunt(1, 4, "an order is doubled")
+	_, ran = hunt(0, 0, "")
+	require.Equal(t, []uint64{3, 4}, ran, "each bug has replaced its own transcript")
+
+	require.NoError(t, os.Remove(file))
+	hunt(1, 5, "an order is doubled")
+	_, ran = hunt(0, 0, "")
+	require.Equal(t, []uint64{5}, ran, "without the first file")
+}
+
+func TestLeakKeepsOneTranscript(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "x.log")
+	for _, test := range []Test{
+		func(*World, *app.Client) { startWaiter() },
+		func(w *World, _ *app.Client) { w.Errorf("wrong") },
+		func(*World, *app.Client) { startWaiter() },
+	} {
+		newTestSession(t, &fakeReporter{}, sim.Config{}, settings{seeds: 1}, file, test).run()
+	}
+	stored, err := storedTranscripts(file)
+	require.NoError(t, err)
+	require.Len(t, stored, 2)
+	text, err := readText(file)
+	require.NoError(t, err)
+	require.Contains(t, text, "# stuck: a goroutine still waits")
+}
+
+func TestFailureMessagesDifferInMoreThanDigits(t *testing.T) {
+	text := func(message, story string) string {
+		return (&Transcript{Failure: Failure{Kind: "check", Text: message}, Story: []string{story}}).String()
+	}
+	stored := text("9 at 0xc0a after 2s\n\nkey a", "one story")
+	for other, same := range map[string]bool{
+		text("10 at 0xff after 1.5s\n\nkey a", "another story"):  true,
+		byteOrderMark + strings.ReplaceAll(stored, "\n", "\r\n"): true,
+		text("9 at 0xc0a after 2s\n\nkey b", "one story"):        false,
+		text("9 at 0xc0a after 2s", "key a"):                     false,
+		"seed 0x1\n":                                             false,
+	} {
+		require.Equal(t, same, failureMessage(stored) == failureMessage(other), other)
+	}
+}
