@@ -6,9 +6,15 @@
 // [github.com/tikvx/tikvx/adapters/sim/simtest], goroutines may then wait for mutexes, and the seed decides the order
 // of goroutines, select, timers and maps, and the numbers of math/rand and crypto/rand.
 //
+// A module with a vendor folder must list the command as a tool:
+//
+//	go get -tool github.com/tikvx/tikvx/cmd/simtest
+//	go mod vendor
+//	go tool simtest ./...
+//
 // The command builds the tests with an overlay of the standard library. It derives the overlay from the installed Go,
 // whose files it does not change, and keeps it in the folder tikvx-simtest of [os.UserCacheDir]. A program with the
-// overlay starts only if it is a test.
+// overlay starts only if it is a test. The flag -coverpkg must leave out the standard library.
 package main
 
 import (

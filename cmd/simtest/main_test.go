@@ -89,3 +89,22 @@ func TestCacheRewritesOnlyDamagedFiles(t *testing.T) {
 	require.NoError(t, os.Truncate(filepath.Join(string(c), first.Name()), 1))
 	require.Equal(t, first.Size(), store().Size())
 }
+
+func TestCoverageMustLeaveOutTheOverlay(t *testing.T) {
+	tc, c := installed(t), cache(t.TempDir())
+	files, err := derive(os.DirFS(filepath.Join(tc.GOROOT, "src")))
+	require.NoError(t, err)
+	for args, rejected := range map[string]bool{
+		"-coverpkg=all": true, "--coverpkg std": true, "-coverpkg=./...,...": true, "-coverpkg=context/...": true,
+		"-coverpkg=sync": true, "-coverpkg=math/...": true, "-coverpkg=./... -coverpkg=all": true,
+		"-cover all": false, "-coverpkg=./...": false, "-coverpkg=strings,example.com/sync/...": false, "-coverpkg": false,
+		"-coverpkg=all -coverpkg=./sync": false, "-coverpkg= all": false, ". -args -coverpkg=all": false,
+	} {
+		require.Equal(t, rejected, checkCoverage(strings.Fields(args), files) != nil, args)
+	}
+	tc.GOFLAGS = "-coverpkg=all"
+	_, err = tc.command(c, nil, nil)
+	require.ErrorContains(t, err, "-coverpkg=all: the standard library must be left out")
+	_, err = tc.command(c, nil, []string{"-coverpkg=./..."})
+	require.NoError(t, err)
+}

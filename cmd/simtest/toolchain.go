@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -37,6 +38,9 @@ func (tc toolchain) command(c cache, chdir, args []string) (*exec.Cmd, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", tc.GOVERSION, err)
 	}
+	if err := checkCoverage(slices.Concat(strings.Fields(tc.GOFLAGS), args), files); err != nil {
+		return nil, err
+	}
 	root, program, env := tc.GOROOT, "go", os.Environ()
 	if below, err := filepath.Rel(tc.GOMODCACHE, root); err == nil && filepath.IsLocal(below) {
 		// Go accepts no overlay for a path in the module cache, so a downloaded toolchain gets a second path.
@@ -54,4 +58,18 @@ func (tc toolchain) command(c cache, chdir, args []string) (*exec.Cmd, error) {
 	cmd := exec.Command(program, slices.Concat([]string{"test"}, chdir, []string{"-overlay=" + overlay}, args)...)
 	cmd.Env = env
 	return cmd, nil
+}
+
+// checkCoverage rejects a -coverpkg that includes a package with one of the overlay's files. Go's cover tool ignores
+// overlays, so it would miss the added files and undo the edits.
+func checkCoverage(args []string, files map[string][]byte) error {
+	for _, pattern := range coverPatterns(args) {
+		for name := range files {
+			if matchesStandard(pattern, path.Dir(name)) {
+				return fmt.Errorf("-coverpkg=%s: the standard library must be left out, because Go cannot cover the "+
+					"overlay's files; name your own packages, as in -coverpkg=./...", pattern)
+			}
+		}
+	}
+	return nil
 }

@@ -70,3 +70,14 @@ func TestProgramWithTheOverlayDoesNotStart(t *testing.T) {
 	require.Error(t, err, out)
 	require.Contains(t, out, "only for tests")
 }
+
+func TestCommandInAVendoredModule(t *testing.T) {
+	out, err := userModule(t)(strings.Join([]string{
+		`go mod edit -tool github.com/tikvx/tikvx/cmd/simtest`, // go get -tool would look for a published version
+		`go mod tidy`,
+		`go mod vendor`,
+		`GOFLAGS=-vet=off go tool simtest -run Mutex ./...`,
+	}, "\n"))
+	require.NoError(t, err, out)
+	require.Regexp(t, `ok\s+example.com/shop`, out)
+}

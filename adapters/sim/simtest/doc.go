@@ -41,6 +41,8 @@
 //
 //	go run github.com/tikvx/tikvx/cmd/simtest ./...
 //
+// A module with a vendor folder adds the command with "go get -tool", and runs "go tool simtest ./...".
+//
 // # What fails a run
 //
 //   - a check: [World.NoErr], [World.Errorf], or testify with the World in place of testing.T;
