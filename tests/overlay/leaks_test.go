@@ -3,7 +3,6 @@
 package overlay
 
 import (
-	"context"
 	"runtime"
 	"sync"
 	"testing"
@@ -20,7 +19,7 @@ import (
 // too low, and the timer fires if it is too high.
 func TestLeakCheckCountsTheRunsGoroutines(t *testing.T) {
 	r := simtest.Try(t, sim.Config{}, 0, func(w *simtest.World, _ *app.Client) {
-		go sleepUntilDone(w.Context())
+		startSleepingLoop(w)
 		time.AfterFunc(time.Minute, func() { t.Error("time went on after the last goroutine had ended") })
 	})
 	require.Empty(t, r.Failures)
@@ -33,7 +32,7 @@ func TestRunCostsTheSameBesideOtherGoroutines(t *testing.T) {
 	test := func(w *simtest.World, _ *app.Client) {
 		w.AllowLeaks("evict")
 		go evict()
-		go sleepUntilDone(w.Context())
+		startSleepingLoop(w)
 	}
 	allocated := func() uint64 {
 		var before, after runtime.MemStats
@@ -55,8 +54,12 @@ func TestRunCostsTheSameBesideOtherGoroutines(t *testing.T) {
 
 func evict() { select {} }
 
-func sleepUntilDone(ctx context.Context) {
-	for ctx.Err() == nil {
-		time.Sleep(time.Second)
-	}
+func startSleepingLoop(w *simtest.World) {
+	ctx := w.Context()
+	go func() {
+		for ctx.Err() == nil {
+			time.Sleep(time.Second)
+		}
+	}()
+	time.Sleep(time.Millisecond) // lets the loop begin before the run can end
 }

@@ -144,6 +144,7 @@ func startSleepingLoop(w *World) {
 			time.Sleep(10 * time.Second)
 		}
 	}()
+	time.Sleep(time.Millisecond) // lets the loop begin before the run can end
 }
 
 // The process gains and loses goroutines during each run.
