@@ -128,7 +128,7 @@ func TestRequestOnAReplacedConnectionStillEnds(t *testing.T) {
 				c.end(r)
 				requireFailed(t, box.Next(t), ports.EventLost, c.cause)
 				<-time.After(200 * time.Millisecond)
-				require.LessOrEqual(t, r.dialer.open.Load(), int64(1))
+				require.True(t, r.dialer.first.Load().closed.Load(), "the replaced connection is closed")
 			})
 		})
 	}
@@ -153,6 +153,7 @@ func TestConnectionsOfLimitedAgeFailNoRequest(t *testing.T) {
 					<-time.After(200 * time.Millisecond) // virtual time
 					r.store.resume()
 					requireReplies(t, box)
+					synctest.Wait() // the store responds to a successor's ping before it hangs again
 				}
 				<-time.After(62 * time.Second)
 				require.Zero(t, r.dialer.open.Load(), "replacements do not keep an idle connection open")

@@ -28,6 +28,8 @@ type countingDialer struct {
 	refusing atomic.Bool
 	// redirect, if set, is the address that new connections lead to.
 	redirect atomic.Pointer[string]
+	// first is the first connection that was opened.
+	first atomic.Pointer[countedConn]
 }
 
 func (d *countingDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
@@ -43,7 +45,9 @@ func (d *countingDialer) DialContext(ctx context.Context, network, address strin
 		return nil, err
 	}
 	d.open.Add(1)
-	return &countedConn{Conn: conn, dialer: d}, nil
+	counted := &countedConn{Conn: conn, dialer: d}
+	d.first.CompareAndSwap(nil, counted)
+	return counted, nil
 }
 
 type countedConn struct {
