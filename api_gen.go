@@ -300,6 +300,10 @@ func WithTxnDefaults(opts ...TxnOption) ClientOption { return app.WithTxnDefault
 // [app.Admin.GC], client-go lets stores drop versions without first publishing its safe
 // point and waiting. By default the client caches the published safe point, and enables
 // this check only after it has detected such a GC run, which takes up to 30 seconds.
+//
+// Also use it on a machine that can sleep, such as a laptop. Go's clock stops during the
+// sleep, so the cached safe point seems current afterwards, and an open snapshot can miss
+// keys until the next refresh.
 func WithSafePointCheck() ClientOption { return app.WithSafePointCheck() }
 
 // WithTiDBOrigin makes requests declare TiDB as their origin, although they do not come
@@ -371,15 +375,16 @@ func WithoutOverloadControl() ClientOption { return app.WithoutOverloadControl()
 // The client begins with one connection. It opens another when each has about 4 MiB of
 // requests and expected responses in flight, or 256 small requests. A connection is closed
 // after a minute without requests. Streams, plans for TiFlash and requests that the
-// application has encoded (package app/query) share one further connection, which does not
-// count against the maximum.
+// application has encoded (package app/query) use a further connection for each 99 calls,
+// which does not count against the maximum.
 func WithConnections(most int) ClientOption { return app.WithConnections(most) }
 
-// WithCompression compresses requests to stores with gzip, and accepts compressed
+// WithCompression compresses requests to stores with gzip, and asks for compressed
 // responses. A store compresses its responses only if its server.grpc-compression-type is
 // not "none". Compression saves traffic between zones for values that compress well, and
-// costs CPU time on both sides. It is off by default. [Cost] counts bytes before
-// compression. The option has no effect on requests to PD, or on a client from [app.New].
+// costs CPU time on both sides. It is off by default, but compressed responses are always
+// accepted. [Cost] counts bytes before compression. The option has no effect on requests
+// to PD, or on a client from [app.New].
 func WithCompression() ClientOption { return app.WithCompression() }
 
 // WithKeepalive configures the HTTP/2 pings on connections to stores. The client sends a
@@ -778,7 +783,8 @@ type TxnOption = app.TxnOption
 // transactions is serializable only if every transaction in it that both reads and writes
 // uses the option: a transaction without it can still act on a stale read.
 // [WithTxnDefaults] sets the option for a client; no transaction of that client can opt
-// out.
+// out. [app.Client.Get] is not a transaction, and can still see the read-only anomaly; use
+// [app.Client.View] instead.
 //
 // The commit locks the written keys, gets its timestamp, and reads everything again at
 // that timestamp: keys, absent keys, and ranges as far as the application has consumed
@@ -1105,6 +1111,11 @@ func Shared() LockOption { return app.Shared() }
 // Snapshot is a read-only view of the cluster's transactional data at one timestamp. It
 // stays readable until the GC safe point passes that timestamp. A Snapshot is immutable
 // and safe for concurrent use.
+//
+// The client caches the safe point, and the local clock may not count a machine's sleep.
+// If GC passes the snapshot during such a sleep, reads can miss keys for up to 30 seconds
+// before they fail with [ErrTooOld], or up to 90 seconds if PD is unreachable. This also
+// applies to the reads of a [Txn]. [WithSafePointCheck] prevents it.
 //
 // # Snapshot methods: reads
 //
@@ -1552,6 +1563,11 @@ type WatchProgress = app.WatchProgress
 //     retried, and is Unknown unless its response arrives. This holds among the writes of Atomic views; plain writes
 //     and range deletions of the same keys break it.
 //
+// In both views, a put or delete whose outcome is Unknown can take effect later, and undo
+// the same caller's next write of the key. If the order of a key's writes matters, use
+// transactions, or make each write with [app.Raw.CompareAndSwap] and a value that never
+// repeats, such as one with a version number. A late swap then fails its comparison.
+//
 // # Raw methods: reads
 //
 //	func (*Raw) Get(ctx context.Context, key []byte) ([]byte, error)
@@ -1776,6 +1792,11 @@ type Checksum = app.Checksum
 //		// Err is the context's cause, or the error of an adapter or an AdmitHook, or nil. If a
 //		// call has retried until its deadline and has written nothing, Err also wraps the error
 //		// that caused the last retry, and Key and Range come from that error.
+//		//
+//		// A context's cause is often the error of another call, as in an errgroup. Err hides this
+//		// module's errors in it, and the context errors that come with them, so that a cancelled
+//		// read never matches ErrNotFound. The program's own errors, lease.ErrLost and
+//		// lease.ErrReleased still match. context.Cause returns the whole cause.
 //		Err error
 //	}
 //
@@ -2963,13 +2984,16 @@ const Forever = app.Forever
 
 // WithLogger sets the client's logger. By default nothing is logged. Unknown outcomes,
 // locks left behind, transactions that were never finished, a PD that returns no safe
-// point, and servers too old for a feature are logged as warnings. Broken invariants and
-// panics in hooks are logged as errors, and everything else at debug level. If the handler
-// panics, only that record is lost.
+// point, and servers too old for a feature are logged as warnings. So are, once for a
+// client, an [app.Client.Update] that conflicts with a transaction nested in it, and a
+// commit after a rejected write. Broken invariants and panics in hooks are logged as
+// errors, and everything else at debug level. If the handler panics, only that record is
+// lost.
 //
 // The client waits for the handler to write each record. If the handler writes nothing for
-// 250 ms, or keeps a record waiting behind others for 2 seconds, the client drops further
-// records until the handler returns, and counts them in [Health]. The handler's Enabled
+// 250 ms, or keeps a record waiting behind others for 2 seconds, the client stops waiting,
+// and queues up to 256 further records in order. It drops the rest, and counts them in
+// [Health]. [app.Client.Close] waits up to 2 seconds for the queue. The handler's Enabled
 // method must not block.
 //
 // Records from PD's client library keep their level, and a repeated record is logged once

@@ -9,7 +9,6 @@ import (
 	"github.com/tikvx/tikvx/adapters/grpc"
 	"github.com/tikvx/tikvx/adapters/pd"
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/ports/redact"
 )
 
 // Open connects to the cluster whose PD listens at the endpoints: host:port, or http and
@@ -126,8 +125,5 @@ func classifyOpenError(err error) error {
 
 // misuseError returns ErrMisuse. It omits a malformed endpoint that has a secret, such as a URL with a key.
 func misuseError(argument string, err error) error {
-	if endpoint := (*pd.EndpointError)(nil); errors.As(err, &endpoint) {
-		endpoint.Endpoint = redact.Text(endpoint.Endpoint)
-	}
 	return &Error{Code: ErrMisuse, Op: "open", Outcome: Aborted, Argument: argument, Text: err.Error(), Err: err}
 }

@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"github.com/tikvx/tikvx/internal/errscope"
+	"github.com/tikvx/tikvx/ports/redact"
 )
 
 // ErrNoEndpoint reports an empty list of endpoints.
@@ -50,7 +51,7 @@ func addressesOf(endpoints []string, encrypted bool) ([]string, error) {
 	var addresses []string
 	for _, element := range endpoints {
 		malformed := func(endpoint string, err error) error {
-			return &EndpointError{Endpoint: endpoint, Malformed: true, Err: err}
+			return &EndpointError{Endpoint: redact.Text(endpoint), Malformed: true, Err: err}
 		}
 		// A password may contain commas.
 		if at := strings.LastIndexByte(element, '@'); at >= 0 {

@@ -107,7 +107,7 @@ func (c *Copy) fetch(ctx context.Context, o Object, d *download) error {
 		return ErrKey
 	}
 	body, err := c.store.Open(ctx, o.Name)
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) && ctx.Err() == nil { // a store may fail with the cause of a cancellation
 		return nil
 	} else if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"io/fs"
 	"reflect"
 	"slices"
 	"strings"
@@ -40,15 +41,17 @@ func Cause(ctx context.Context) error {
 	return cause
 }
 
-// CauseWithoutEOF is like [Cause], but also hides io.EOF. It is for an error that passes through readers, which would
-// take the cancellation for the end of their input.
-func CauseWithoutEOF(ctx context.Context) error {
+// CauseForFiles is like [Cause], but also hides io.EOF, fs.ErrNotExist and fs.ErrPermission. It is for an error that
+// passes through code which would take these for the state of its own files.
+func CauseForFiles(ctx context.Context) error {
 	cause := Cause(ctx)
-	if !errors.Is(cause, io.EOF) {
+	if !slices.ContainsFunc(fileErrors(), func(target error) bool { return errors.Is(cause, target) }) {
 		return cause
 	}
-	return &scoped{cause: cause, plain: ctx.Err(), hidesEOF: true}
+	return &scoped{cause: cause, plain: ctx.Err(), hidden: fileErrors()}
 }
+
+func fileErrors() []error { return []error{io.EOF, fs.ErrNotExist, fs.ErrPermission} }
 
 // scoped is a context's cause without the library's errors.
 type scoped struct {
@@ -58,8 +61,8 @@ type scoped struct {
 	// fromCall is set if cause contains an error of the library. Context errors in it then describe the other call's
 	// context, and are hidden too.
 	fromCall bool
-	// hidesEOF is set if io.EOF is hidden too.
-	hidesEOF bool
+	// hidden lists further errors that do not match.
+	hidden []error
 }
 
 // Error implements error.
@@ -73,7 +76,7 @@ func (s *scoped) Unwrap() error { return s.plain }
 func (s *scoped) Is(target error) bool {
 	t := reflect.TypeOf(target)
 	isInstance := t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct
-	if isLibraryType(t) && !isInstance || s.hidesContextError(target) || s.hidesEOF && target == io.EOF {
+	if isLibraryType(t) && !isInstance || s.hidesContextError(target) || slices.Contains(s.hidden, target) {
 		return false
 	}
 	return errors.Is(s.cause, target)

@@ -457,7 +457,7 @@ func TestCauseOfACancellationIsNotTheEndOfAFile(t *testing.T) {
 				return report.Keys, err
 			},
 		} {
-			cause := errors.Join(io.EOF, io.ErrUnexpectedEOF, gzip.ErrChecksum)
+			cause := errors.Join(io.EOF, io.ErrUnexpectedEOF, gzip.ErrChecksum, os.ErrNotExist, os.ErrPermission)
 			for checks := int64(1); checks <= 16; checks++ {
 				ctx, cancel := context.WithCancelCause(s.t.Context())
 				countdown := countdownContext{ctx, new(atomic.Int64), func() { cancel(cause) }}
@@ -471,6 +471,7 @@ func TestCauseOfACancellationIsNotTheEndOfAFile(t *testing.T) {
 				require.ErrorIs(s.t, err, app.ErrCancelled, name)
 				require.ErrorIs(s.t, err, cause, name)
 				require.NotErrorIs(s.t, err, dump.ErrFormat, name)
+				require.NotErrorIs(s.t, err, os.ErrNotExist, name)
 			}
 		}
 	})

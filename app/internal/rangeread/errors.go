@@ -30,8 +30,8 @@ func WithFailure(parent context.Context) (_ context.Context, fail func(error)) {
 type ownFailure struct{ error }
 
 // ContextError returns nil until ctx is done. Then it returns the error that was given to the function of
-// [WithFailure], or else the error that the client returns for such a context. That error never matches io.EOF,
-// so a reader can return it.
+// [WithFailure], or else the error that the client returns for such a context. That error never matches io.EOF
+// or fs.ErrNotExist, so a reader or a file system can return it.
 func ContextError(ctx context.Context, op string) error {
 	if ctx.Err() == nil {
 		return nil
@@ -39,7 +39,7 @@ func ContextError(ctx context.Context, op string) error {
 	if own, ok := context.Cause(ctx).(*ownFailure); ok {
 		return own.error
 	}
-	e := &app.Error{Code: app.ErrCancelled, Op: op, Outcome: app.NotApplied, Err: errscope.CauseWithoutEOF(ctx)}
+	e := &app.Error{Code: app.ErrCancelled, Op: op, Outcome: app.NotApplied, Err: errscope.CauseForFiles(ctx)}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		e.Code, e.Err = app.ErrUnavailable, errors.Join(ctx.Err(), e.Err)
 	}
