@@ -116,13 +116,14 @@ func (g *guard) start(write func()) (done <-chan struct{}) {
 	return ended
 }
 
-// submit writes a record and waits for it, or queues it if earlier records are overdue.
-func (g *guard) submit(write func()) {
+// submit writes a record and waits for it, or queues it if earlier records are overdue. A queued record outlives its
+// caller, so the end of ctx must not affect it.
+func (g *guard) submit(ctx context.Context, write func(context.Context)) {
 	g.awaitBacklog()
-	if g.enqueue(write) {
+	if g.enqueue(func() { write(context.WithoutCancel(ctx)) }) {
 		return
 	}
-	if done := g.start(write); !g.await(done) {
+	if done := g.start(func() { write(ctx) }); !g.await(done) {
 		g.addOverdue()
 		go g.drainAfter(done)
 	}
@@ -149,7 +150,7 @@ func (h handler) Handle(ctx context.Context, r slog.Record) error {
 		return nil
 	}
 	clone := r.Clone()
-	h.guard.submit(func() { h.write(ctx, clone) })
+	h.guard.submit(ctx, func(ctx context.Context) { h.write(ctx, clone) })
 	return nil
 }
 

@@ -260,3 +260,33 @@ func TestQueueOutlivesAHandlerThatDoesNotReturn(t *testing.T) {
 		})
 	}
 }
+
+// contextHandler passes each record's context to a function.
+type contextHandler struct {
+	slog.Handler
+	handle func(context.Context)
+}
+
+func (h contextHandler) Handle(ctx context.Context, _ slog.Record) error {
+	h.handle(ctx)
+	return nil
+}
+
+// A handler that sends records over the network would lose one whose call has returned in the meantime.
+func TestQueuedRecordKeepsTheValuesButNotTheCancellationOfItsContext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		type traceKey struct{}
+		var last context.Context
+		l := New(slog.New(contextHandler{new(output).logger().Handler(), func(ctx context.Context) {
+			time.Sleep(Timeout + tick)
+			last = ctx
+		}}))
+		l.Info("overdue")
+		ctx, cancel := context.WithCancel(context.WithValue(t.Context(), traceKey{}, "trace"))
+		l.InfoContext(ctx, "queued")
+		cancel()
+		Flush(t.Context(), l)
+		require.NoError(t, last.Err())
+		require.Equal(t, "trace", last.Value(traceKey{}))
+	})
+}
