@@ -183,11 +183,12 @@ func scan(
 // print prints a scan's pairs. If the output is incomplete, it also prints the flags that resume the scan.
 func (s *scanFlags) print(t *target, pairs iter.Seq2[tikvx.KV, error]) error {
 	p := s.printPairs(t, pairs, s.limit)
+	hints := streams{stderr: unredacted(t.stderr)} // the last key is already in the output, and must stay exact
 	switch {
 	case p.interrupted && p.last != nil:
-		t.note("the scan ended early; to resume after the last key, add %s", s.resumeFlags(p.last))
+		hints.note("the scan ended early; to resume after the last key, add %s", s.resumeFlags(p.last))
 	case p.more && p.err == nil:
-		t.note("there are more keys; to resume, add %s; to print all keys, use --all", s.resumeFlags(p.last))
+		hints.note("there are more keys; to resume, add %s; to print all keys, use --all", s.resumeFlags(p.last))
 	}
 	return p.err
 }

@@ -22,7 +22,7 @@ func withoutSecrets(w io.Writer, args []string) io.Writer {
 	for _, variable := range os.Environ() {
 		name, value, _ := strings.Cut(variable, "=")
 		if strings.HasPrefix(name, "TIKVX_") || strings.HasPrefix(name, "AWS_") {
-			values = append(values, value)
+			values = append(values, "", value) // a variable does not continue the key before it
 		}
 	}
 	if filter := redact.NewFilter(values); filter != nil {

@@ -144,3 +144,34 @@ func TestOnlySecretsAreLeftOut(t *testing.T) {
 	_, out, _ := call(t, "get", "--pd", pd, "--", "k")
 	require.Contains(t, out, secret)
 }
+
+func TestShellDoesNotShowAKeyFileAsACommand(t *testing.T) {
+	for _, secret := range secretTexts(t) {
+		status, out, stderr := callWith(t, secret, "shell")
+		require.NotZero(t, status)
+		certs.RequireHidden(t, secret, out+stderr)
+	}
+}
+
+func TestScanResumesAfterAKeyThatLooksLikeASecret(t *testing.T) {
+	t.Setenv(endpointsVariable, cluster(t, sim.Config{}))
+	const page = "cache/https://shop.example/list?page_token="
+	for _, token := range []string{"b", "c"} {
+		status, _, _ := call(t, "put", page+token, "v")
+		require.Zero(t, status)
+	}
+	_, _, stderr := call(t, "scan", "--from", page+"b", "--limit", "1")
+	require.Contains(t, stderr, "add --after '"+page+"b';")
+}
+
+func TestValuesAfterASecretAreShown(t *testing.T) {
+	t.Setenv(endpointsVariable, cluster(t, sim.Config{}))
+	secret := secretTexts(t)["base64 of PEM"]
+	_, _, stderr := call(t, "put", "k", secret, "--keyspace", "productionshop")
+	require.Contains(t, stderr, `"productionshop"`)
+
+	t.Setenv("TIKVX_UNUSED", secret)
+	t.Setenv("AWS_UNUSED", "productionshop")
+	_, _, stderr = call(t, "ping", "--keyspace", "productionshop")
+	require.Contains(t, stderr, `"productionshop"`)
+}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/cmd/tikvx/internal/syntax"
+	"github.com/tikvx/tikvx/ports/redact"
 )
 
 // shellEntry is a command of the shell.
@@ -53,7 +54,7 @@ func (s *interpreter) command(name string) (*cobra.Command, error) {
 		for _, e := range entries {
 			all.AddCommand(e.build(s.t))
 		}
-		return nil, usageError(unknownCommand(&all, fmt.Sprintf("%.40s", name)).Error() + " (see help)")
+		return nil, usageError(unknownCommand(&all, fmt.Sprintf("%.40s", redact.Text(name))).Error() + " (see help)")
 	}
 	cmd := entries[i].build(s.t)
 	flags := cmd.Flags()

@@ -12,6 +12,7 @@ var (
 	// keyPartPattern matches the encoded parts of a key. The words of its header and comments are shorter.
 	keyPartPattern = regexp.MustCompile(`[A-Za-z0-9+/]{12,}`)
 	keyLinePattern = regexp.MustCompile(`^[\w+/=-]+$`)
+	flagPattern    = regexp.MustCompile(`^--?[a-z][a-z-]*(=|$)`)
 )
 
 // Filter removes known secrets from messages. It looks for their fragments, because a message may quote, shorten or
@@ -23,8 +24,8 @@ func NewFilter(values []string) *Filter {
 	f := &Filter{fragments: map[string]bool{}}
 	isKey := false
 	for _, value := range values {
-		// A shell passes each line of an unquoted key as an argument.
-		isKey = hasKey(value) || isKey && keyLinePattern.MatchString(value)
+		// A shell passes each line of an unquoted key as an argument. A flag or an empty value ends the key.
+		isKey = hasKey(value) || isKey && keyLinePattern.MatchString(value) && !flagPattern.MatchString(value)
 		secrets := credentialsIn(value)
 		if isKey {
 			secrets = append(secrets, keyPartPattern.FindAllString(value, -1)...)

@@ -67,11 +67,12 @@ func hasKey(text string) bool {
 }
 
 var (
-	// passwordPattern matches the password of a URL, which may contain any character, with its colon and its @.
-	passwordPattern = regexp.MustCompile(`(?s)://[^/:\[]*(:.+@)`)
-	// portPattern matches what passwordPattern finds in a URL that has a port, and an @ in its path or query.
-	portPattern      = regexp.MustCompile(`^:\d+[/?,]`)
-	parameterPattern = regexp.MustCompile(`(?i)[?&][\w-]*(?:secret|token|password|signature)[\w-]*(=[^&]+)`)
+	// passwordPattern matches the password of a URL, which may contain any character, with its colon and its @. A colon
+	// in the query, or in the text after the URL, begins no password.
+	passwordPattern = regexp.MustCompile(`(?s)://[^/:\[?"\s]*(:.+@)`)
+	// portPattern matches what passwordPattern finds in a URL that has a port, and an @ later in the text.
+	portPattern      = regexp.MustCompile(`^:\d+[/?,"\s]`)
+	parameterPattern = regexp.MustCompile(`(?i)[?&][\w-]*(?:secret|token|password|signature)[\w-]*(=[^&][^&"]*)`)
 )
 
 // credentialsIn returns the password and the secret parameters of a URL in text, with their delimiters.

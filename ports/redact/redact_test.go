@@ -52,7 +52,9 @@ func TestOrdinaryNamesAreShown(t *testing.T) {
 		"/home/Ada/Projects/MyShop2/Certificates/Production/TiKV/ClientKeyForTheSecondCluster",
 		"/var/lib/kubelet/pods/6f1c0b1e-93d2-4c57-8a41-0d5e7b2f9c33/volumes/kubernetes.io~secret/tls/tls.key",
 		"tikv://pd1:2379,pd2:2379?ca=/home/ada@example.com/ca.pem&key=secret.key", "http://[::1]:2379/a@b",
-		"s3://bucket/ada@example.com/12:00?force-path-style=true",
+		"s3://bucket/ada@example.com/12:00?force-path-style=true", "tikv://pd?ca=C:/ada@example.com/ca.pem",
+		`{"site":"https://example.com","mail":"ada@example.com"}`, `["http://example.com:80","ada@example.com"]`,
+		"see https://example.com or write to: ada@example.com",
 	} {
 		require.Equal(t, name, Text(name))
 		require.Nil(t, NewFilter([]string{name}), name)
@@ -73,4 +75,9 @@ func TestFilterKeepsTheRestOfAMessage(t *testing.T) {
 	} {
 		require.Equal(t, strings.ReplaceAll(want, "%", Placeholder), f.Apply(message))
 	}
+}
+
+func TestFilterEndsAParameterWithItsURL(t *testing.T) {
+	f := NewFilter([]string{`{"next":"https://example.com?token=abc","note":"no such keyspace"}`})
+	require.Equal(t, "token"+Placeholder+": no such keyspace", f.Apply("token=abc: no such keyspace"))
 }
