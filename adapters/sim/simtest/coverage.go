@@ -165,7 +165,7 @@ func (s *session) untried() (list phrases) {
 	list.addIf(met.has(limitLockWait), "timeouts of lock waits without a limit of their own, while the holder could step")
 	list.addIf(met.has(limitLockRounds), "faults in the later rounds of a wait for a lock")
 	list.addIf(met.has(limitPolling), "steps of other tasks between the later rounds of a task that polls")
-	list.addIf(met.has(limitDeadline) && !s.thorough,
+	list.addIf(s.totals.search.triggers&onMissedDeadline != 0 && !s.thorough,
 		"runs in which one held call misses its deadline and another sets it after its hold")
 	list.addIf(s.mergesReads && met.has(limitClock),
 		"runs that differ only in when a fault has cost time (for tasks that measure it, call World.Clock)")

@@ -13,7 +13,7 @@ import (
 
 // Exhaust runs a test with every sequence of decisions within bounds ([sim.Exhaustive]) instead of with seeds, for
 // example in every order and with every way to lose a message. Like [Run], it fails t at the first failing sequence,
-// writes a transcript and a picture, and replays an existing transcript first. The test must be small: Exhaust makes
+// writes a transcript and a picture, and replays the stored transcripts first. The test must be small: Exhaust makes
 // one run per sequence.
 //
 // With bounds.AllOrders, one task takes a step at a time. A step begins with a call of [app.CallHook], with the
@@ -86,7 +86,7 @@ func (s *session) exhaust(bounds sim.Bounds) {
 		s.out.Errorf("simtest: Bounds.%s", problem)
 		return
 	}
-	s.seeds, s.only = 0, false // without seeds, search runs only the transcript, if there is one
+	s.seeds, s.only = 0, false // without seeds, search runs only the transcripts
 	failed := s.search()
 	if failed == nil && s.replay == "" {
 		s.bounds = &bounds
@@ -309,7 +309,7 @@ func (s *session) describeProgress() string {
 // progressInterval is the real time between two lines on a search's progress.
 const progressInterval = 10 * time.Second
 
-// searchClock follows the real time of a search. The zero value stands still.
+// searchClock follows the real time of a search.
 type searchClock struct {
 	now                 func() time.Time
 	began, last, logged time.Time
@@ -330,9 +330,6 @@ func newSearchClock(now func() time.Time, deadline time.Time) searchClock {
 
 // tick notes the end of a run, and reports whether a line on the progress is due.
 func (c *searchClock) tick() bool {
-	if c.now == nil {
-		return false
-	}
 	now := c.now()
 	c.expired = !c.end.IsZero() && now.Add(now.Sub(c.last)).After(c.end)
 	c.last = now

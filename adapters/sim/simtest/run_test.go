@@ -32,7 +32,9 @@ func newTestSession(t *testing.T, out reporter, cfg sim.Config, s settings, file
 	for _, variable := range []string{"TMPDIR", "TMP"} {
 		t.Setenv(variable, pictures)
 	}
-	return &session{t: t, out: out, cfg: cfg, settings: s, file: file, test: test}
+	session := &session{t: t, out: out, cfg: cfg, settings: s, file: file, test: test}
+	session.pacing = newSearchClock(func() time.Time { return time.Unix(1, 0) }, time.Time{})
+	return session
 }
 
 // failOnLoss fails if a request was lost, so its minimal transcript has one lost request.

@@ -22,8 +22,6 @@ const (
 	limitEarlyChoice
 	// limitImpossible: a task was held for one that did not proceed.
 	limitImpossible
-	// limitDeadline: a call has missed its deadline before it could begin.
-	limitDeadline
 	// limitLockWait: a task has waited for a lock whose holder could step.
 	limitLockWait
 	// limitLockRounds: a call has asked about a lock again and again.

@@ -123,7 +123,6 @@ func (s *stepper) hold(a *actor, step string) {
 	a.pace.next = ""
 	s.afterHold(a, step)
 	if inTime && s.expired(a.call) && !s.expired(a.call.outer) && !w.search.ignored {
-		w.search.limits.add(limitDeadline)
 		w.search.triggers |= onMissedDeadline
 	}
 	s.noteOwnTimers(a, s.pauses.count > pauses)
