@@ -32,6 +32,21 @@ func (f Failure) brief() string {
 	return text
 }
 
+// panickedIn returns the function that has panicked, or "". It distinguishes panics with the same text, such as two nil
+// dereferences.
+func (f Failure) panickedIn() string {
+	i := strings.LastIndex(f.Text, "\npanic(")
+	if f.Kind != "panic" || i < 0 {
+		return ""
+	}
+	for _, line := range strings.Split(f.Text[i+1:], "\n")[1:] {
+		if root := pathRoot(line); strings.HasSuffix(line, ")") && root != "runtime" && root != "internal" {
+			return functionName(line)
+		}
+	}
+	return ""
+}
+
 // event returns the failure as an event of the trace.
 func (f Failure) event() view.Event {
 	e := view.Event{Kind: view.Failure, Text: f.brief(), Detail: f.Trace}

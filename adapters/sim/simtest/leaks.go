@@ -3,6 +3,7 @@ package simtest
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"reflect"
 	"runtime"
 	"runtime/metrics"
@@ -174,9 +175,33 @@ func (r *Result) leaks(stuck any, test Test) (list []Failure) {
 		}
 		list = append(list, Failure{Kind: "stuck", Trace: trace, Text: fmt.Sprintf("a goroutine still waits here (%s) "+
 			"after the test has ended: stop it before the test returns, or make it wait for World.Context. "+
-			"If the program cannot stop it, call World.AllowLeaks", g.state)})
+			"If the program cannot stop it, call World.AllowLeaks(%q)", g.state, functionAt(g.frames, trace))})
 	}
 	return list
+}
+
+// functionAt returns the function of a stack trace that contains the first line of trace, a result of [framesOf].
+func functionAt(stack, trace string) string {
+	place, _, _ := strings.Cut(trace, "\n")
+	function := ""
+	for line := range strings.Lines(stack) {
+		if at, _, _ := strings.Cut(strings.TrimSpace(line), " +0x"); at == place {
+			break
+		}
+		function = line
+	}
+	return functionName(function)
+}
+
+// functionName returns the function in a line of a stack trace: "b.(*T).f" for "github.com/a/b.(*T).f(0x1)".
+func functionName(line string) string {
+	name, isCreator := strings.CutPrefix(strings.TrimSpace(line), "created by ")
+	if isCreator {
+		name, _, _ = strings.Cut(name, " ")
+	} else if i := strings.LastIndex(name, "("); i >= 0 {
+		name = name[:i]
+	}
+	return path.Base(name)
 }
 
 // rootOf returns the first path element of a test's package.

@@ -11,7 +11,7 @@ import (
 
 // Run runs a test in one simulated world per seed, starting at cfg.Seed. At the first failing seed it fails t, prints
 // the seed and the command to reproduce it, shrinks the run, and writes the transcript to testdata/sim/<name of the
-// test>.log. Commit it with the fix. A later failure replaces only a transcript with the same message, digits aside,
+// test>.log. Commit it with the fix. A later failure replaces only a transcript with the same message, numbers aside,
 // and otherwise writes <name of the test>~<hash of the message>.log. Run replays all these files before the seeds. It
 // also writes a picture of the shrunk run to a new HTML file in [os.TempDir], and prints its path.
 //

@@ -192,6 +192,9 @@ func (tr *Transcript) String() string {
 		for line := range strings.Lines(tr.Failure.brief()) {
 			writeComments(&b, nil, strings.TrimSpace(line))
 		}
+		if function := tr.Failure.panickedIn(); function != "" {
+			writeComments(&b, nil, "in "+function)
+		}
 		b.WriteString("#\n")
 	}
 	writeComments(&b, tr.callSites, tr.Story...)

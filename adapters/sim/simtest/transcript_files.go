@@ -59,8 +59,11 @@ func (tr *Transcript) store(first string) (string, error) {
 	return path, tr.Write(path)
 }
 
-// numbers matches the counts, times and addresses in which the failures of one bug differ.
-var numbers = regexp.MustCompile(`0x[0-9a-f]+|[0-9]+(\.[0-9]+)?`)
+// number matches a count, an address or a duration, with its sign and its units.
+const number = `-?(0x[0-9a-f]+|([0-9]+(\.[0-9]+)?(h|m|s|ms|µs|ns))+\b|[0-9]+(\.[0-9]+)?)`
+
+// numbers matches the numbers and lists of numbers in which the failures of one bug differ.
+var numbers = regexp.MustCompile(number + `(,? ` + number + `)*`)
 
 // failureMessage returns the message with which the text of a transcript begins, without its numbers.
 func failureMessage(text string) string {

@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
@@ -68,6 +69,51 @@ func TestLeakKeepsOneTranscript(t *testing.T) {
 	require.Contains(t, text, "# stuck: a goroutine still waits")
 }
 
+func secondLeak() { select {} }
+
+func firstPanic(m map[int]int)  { m[0] = 1 }
+func secondPanic(m map[int]int) { m[0] = 1 }
+
+// A test cannot choose the message of a leak or of a panic, so the function must distinguish them.
+func TestLeaksAndPanicsOfDifferentFunctionsKeepTheirTranscripts(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "x.log")
+	inTask := func(f func(map[int]int)) Test {
+		return func(w *World, _ *app.Client) {
+			w.Go("t", func(context.Context) error { f(nil); return nil })
+		}
+	}
+	bugs := map[string]Test{
+		`AllowLeaks("simtest.waitForEver")`: func(*World, *app.Client) { startWaiter() },
+		`AllowLeaks("simtest.secondLeak")`:  func(*World, *app.Client) { go secondLeak() },
+		"\n# in simtest.firstPanic\n":       inTask(firstPanic),
+		"\n# in simtest.secondPanic\n":      inTask(secondPanic),
+	}
+	for range 2 {
+		for _, test := range bugs {
+			newTestSession(t, &fakeReporter{}, sim.Config{}, settings{seeds: 1}, file, test).run()
+		}
+	}
+	stored, err := storedTranscripts(file)
+	require.NoError(t, err)
+	require.Len(t, stored, len(bugs))
+	var all strings.Builder
+	for _, path := range stored {
+		text, err := readText(path)
+		require.NoError(t, err)
+		all.WriteString(text)
+	}
+	for want := range bugs {
+		require.Contains(t, all.String(), want)
+	}
+}
+
+func TestFunctionOfALeak(t *testing.T) {
+	const stack = "sync.(*WaitGroup).Wait(0x1)\n\t/go/wg.go:9 +0x1\n" +
+		"a.io/b.(*T).f(...)\n\t/b/t.go:12\ncreated by a.io/b.New in goroutine 7\n\t/b/t.go:1 +0x2\n"
+	require.Equal(t, "b.(*T).f", functionAt(stack, "/b/t.go:12\n/b/t.go:1"))
+	require.Equal(t, "b.New", functionAt(stack, "/b/t.go:1"))
+}
+
 func TestFailureMessagesDifferInMoreThanDigits(t *testing.T) {
 	text := func(message, story string) string {
 		return (&Transcript{Failure: Failure{Kind: "check", Text: message}, Story: []string{story}}).String()
@@ -75,6 +121,10 @@ func TestFailureMessagesDifferInMoreThanDigits(t *testing.T) {
 	stored := text("9 at 0xc0a after 2s\n\nkey a", "one story")
 	for other, same := range map[string]bool{
 		text("10 at 0xff after 1.5s\n\nkey a", "another story"):  true,
+		text("-3 at 0x1 after 300ms\n\nkey a", ""):               true,
+		text("1 2, 3 at 0x1 after 1h2m0.5s\n\nkey a", ""):        true,
+		text("9 at 0xc0a after 2µs\n\nkey a", ""):                true,
+		text("9 at 0xc0a after 2steps\n\nkey a", ""):             false,
 		byteOrderMark + strings.ReplaceAll(stored, "\n", "\r\n"): true,
 		text("9 at 0xc0a after 2s\n\nkey b", "one story"):        false,
 		text("9 at 0xc0a after 2s", "key a"):                     false,

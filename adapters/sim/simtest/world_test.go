@@ -21,7 +21,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/tikvx/tikvx/adapters/sim/simtest.waitForEver"))
+	const pkg = "github.com/tikvx/tikvx/adapters/sim/simtest."
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction(pkg+"waitForEver"), goleak.IgnoreAnyFunction(pkg+"secondLeak"))
 }
 
 func write(ctx context.Context, db *app.Client, key string) error {
