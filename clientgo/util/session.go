@@ -1,4 +1,4 @@
-// Package util has the context values of client-go's API.
+// Package util has the context values and request sources of client-go's API.
 package util
 
 import "context"

@@ -4,6 +4,7 @@ import (
 	"github.com/tikvx/tikvx"
 
 	"github.com/tikv/client-go/v2/txnkv/txnutil"
+	"github.com/tikv/client-go/v2/util"
 )
 
 // Attributes are the request settings that snapshots and transactions have in common.
@@ -31,4 +32,12 @@ func Options[O any](a Attributes) (opts []O) {
 		add(tikvx.ResourceTag([]byte(a.Tag)))
 	}
 	return opts
+}
+
+// Source returns the option for a request source, or nil if the source has no type.
+func Source(r *util.RequestSource) tikvx.ReadOption {
+	if label := r.GetRequestSource(); label != util.SourceUnknown {
+		return tikvx.RequestSource(label)
+	}
+	return nil
 }

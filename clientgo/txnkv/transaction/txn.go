@@ -15,15 +15,20 @@ import (
 	"github.com/tikv/client-go/v2/internal/connect"
 	"github.com/tikv/client-go/v2/internal/convert"
 	"github.com/tikv/client-go/v2/txnkv/txnsnapshot"
+	"github.com/tikv/client-go/v2/util"
 )
 
 // KVTxn is a transaction. It reads its own writes, and everything else at its start timestamp, even after it has locked
-// a key. It is safe for concurrent use. Lock calls run one at a time, and other calls do not wait for a lock or a
-// commit.
+// a key. It is safe for concurrent use, except for changes of the request source. Lock calls run one at a time, and
+// other calls do not wait for a lock or a commit.
 //
 // The underlying [tikvx.Txn] begins with the first write or lock. Until then a KVTxn is only a snapshot, so any number
 // of read-only transactions can share a start timestamp, and can go on reading after Commit or Rollback.
 type KVTxn struct {
+	// RequestSource is shared with the transaction's snapshot, and labels later reads. The transaction's locks and its
+	// commit carry the label that it has at the first write or lock call.
+	*util.RequestSource
+
 	client   *connect.Client
 	startTS  uint64
 	snapshot *txnsnapshot.KVSnapshot
@@ -64,8 +69,9 @@ func New(db *tikvx.Client, startTS uint64) *KVTxn { return Begin(connect.Wrap(db
 // transaction's reads and lock waits.
 func Begin(c *connect.Client, startTS uint64) *KVTxn {
 	defaults := config.GetGlobalConfig()
+	snapshot := txnsnapshot.At(c, startTS)
 	return &KVTxn{
-		client: c, startTS: startTS, snapshot: txnsnapshot.At(c, startTS), mu: newMutex(c.Simulated),
+		RequestSource: snapshot.RequestSource, client: c, startTS: startTS, snapshot: snapshot, mu: newMutex(c.Simulated),
 		onePhase: defaults.Enable1PC, async: defaults.EnableAsyncCommit,
 	}
 }
@@ -112,7 +118,7 @@ func (t *KVTxn) begin(ctx context.Context) (err error) {
 	if t.startTS == math.MaxUint64 {
 		t.tx, err = t.client.DB.Begin(ctx) // tx only buffers the writes, which cannot be committed
 	} else {
-		t.tx, err = t.client.DB.Begin(ctx, tikvx.StartAt(tikvx.Timestamp(t.startTS)))
+		t.tx, err = t.client.DB.Begin(ctx, tikvx.StartAt(tikvx.Timestamp(t.startTS)), convert.Source(t.RequestSource))
 	}
 	// KVTxn reads from its own snapshot, so tx would take every write for a blind write. Calling tx.Snapshot counts as a
 	// read. After it, tx never overwrites a newer version of an unlocked key, whatever the client's defaults are. The

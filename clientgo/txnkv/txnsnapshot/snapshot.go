@@ -16,6 +16,7 @@ import (
 	"github.com/tikv/client-go/v2/internal/convert"
 	"github.com/tikv/client-go/v2/kv"
 	"github.com/tikv/client-go/v2/txnkv/txnutil"
+	"github.com/tikv/client-go/v2/util"
 )
 
 // IsoLevel is the isolation level of reads.
@@ -29,8 +30,12 @@ const (
 )
 
 // KVSnapshot reads transactional keys at one timestamp, and caches the results of Get and BatchGet. At math.MaxUint64
-// each call reads the newest versions. A setter affects later calls. Safe for concurrent use.
+// each call reads the newest versions. A setter affects later calls. Safe for concurrent use, except for changes
+// of the request source.
 type KVSnapshot struct {
+	// RequestSource labels later reads.
+	*util.RequestSource
+
 	client *connect.Client
 
 	mu       sync.Mutex
@@ -49,6 +54,8 @@ type settings struct {
 	replicas            kv.ReplicaReadType
 	stale, notFillCache bool
 	busy, timeout       time.Duration
+	// source is the value of KVSnapshot.RequestSource at the last read.
+	source util.RequestSource
 }
 
 // New returns the snapshot of a tikvx client at ts.
@@ -57,7 +64,7 @@ func New(db *tikvx.Client, ts uint64) *KVSnapshot { return At(connect.Wrap(db), 
 // At is [New] for package tikv. It takes the client of a KVStore, so that closing that KVStore ends the snapshot's
 // reads.
 func At(c *connect.Client, ts uint64) *KVSnapshot {
-	return &KVSnapshot{client: c, settings: settings{ts: ts}}
+	return &KVSnapshot{RequestSource: new(util.RequestSource), client: c, settings: settings{ts: ts}}
 }
 
 // set changes a field of the settings.
@@ -119,6 +126,9 @@ var replicaPolicies = map[kv.ReplicaReadType]tikvx.ReplicaPolicy{
 func (s *KVSnapshot) options() []tikvx.SnapshotOption {
 	set, newest := &s.settings, s.settings.ts == math.MaxUint64
 	opts := convert.Options[tikvx.SnapshotOption](set.Attributes)
+	if source := convert.Source(&set.source); source != nil {
+		opts = append(opts, source)
+	}
 	switch {
 	case set.isolation == RC:
 		opts = append(opts, tikvx.ReadCommitted())
@@ -149,10 +159,22 @@ func (s *KVSnapshot) options() []tikvx.SnapshotOption {
 	return opts
 }
 
+// updateSource copies the request source, which programs change without mu, into the settings. The caller holds mu.
+func (s *KVSnapshot) updateSource() {
+	var source util.RequestSource
+	if s.RequestSource != nil {
+		source = *s.RequestSource
+	}
+	if source != s.settings.source {
+		s.settings.source, s.view = source, nil
+	}
+}
+
 // current returns the tikvx snapshot for a read. If the timestamp is math.MaxUint64 and the read covers several keys
 // (multiKey), current gets a new timestamp from PD, because the keys would otherwise not be read consistently.
 func (s *KVSnapshot) current(ctx context.Context, multiKey bool) (*tikvx.Snapshot, error) {
 	s.mu.Lock()
+	s.updateSource()
 	if multiKey && s.settings.ts == math.MaxUint64 {
 		opts := s.options()
 		s.mu.Unlock()

@@ -53,6 +53,10 @@ func txnMistakes(c *txnkv.Client) {
 	labelled := pessimistic(c, "y/labelled")
 	labelled.SetResourceGroupName("no such group")
 	labelled.SetResourceGroupTag([]byte("\xff"))
+	show("no request source", labelled.GetRequestSource())
+	labelled.SetRequestSourceInternal(true)
+	labelled.SetRequestSourceType("dropin")
+	show("request source", labelled.GetRequestSource())
 	if !*spare { // TiKV cannot decode an unknown priority, and client-go keeps sending it
 		labelled.SetPriority(7)
 	}
