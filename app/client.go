@@ -39,6 +39,8 @@ type Client struct {
 	// done is closed after closed is set.
 	done    chan struct{}
 	closers closers
+	// opened is the time at which the client was opened.
+	opened ports.Instant
 	// keyspace is nil without [WithKeyspace].
 	keyspace *ports.Keyspace
 	// keyKind holds the kind of keys that the client was first used for.

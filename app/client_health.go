@@ -45,6 +45,8 @@ type Health struct {
 	// Timestamp is the newest timestamp that the client has received from PD, or 0 if there is none. Age is its age.
 	Timestamp ports.Timestamp
 	Age       time.Duration
+	// Uptime is the time since the client was opened. While Timestamp is 0, the client has had none for that long.
+	Uptime time.Duration
 	// PD is the reason why region lookups in PD currently fail, or empty if they succeed.
 	PD string
 	// Stores are the stores that the client has used, ordered by ID.
@@ -75,7 +77,7 @@ type StoreLoad = limit.Load
 func (c *Client) Health() Health {
 	c.driver.AwaitTurn()
 	now, views := c.driver.Now(), c.driver.Views()
-	h := Health{Timestamp: c.driver.Reached(), PD: views.Trouble.Text}
+	h := Health{Timestamp: c.driver.Reached(), Uptime: now.Sub(c.opened), PD: views.Trouble.Text}
 	h.DroppedLogRecords = safelog.Dropped(c.settings.logger)
 	if views.Clock.At > 0 {
 		current := views.Clock.TS.Time().Add(now.Sub(views.Clock.At))

@@ -242,7 +242,7 @@ func startClient(ctx context.Context, p Ports, s clientSettings) (*Client, error
 		return nil, err
 	}
 	c := &Client{settings: s, closePorts: p.Close, oracle: p.Oracle, observer: s.buildObserver(), keyspace: keyspace}
-	c.done = make(chan struct{})
+	c.done, c.opened = make(chan struct{}), p.Timers.Now()
 	if s.recorder != nil {
 		c.recorder = newRecorder(s.recorder, p.Timers.Now)
 		s.hooks = append(slices.Clip(s.hooks), c.recorder)

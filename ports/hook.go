@@ -45,6 +45,20 @@ type RequestEnd struct {
 	Abandoned bool
 	// OtherZone is true if the store and the client are known to be in different zones.
 	OtherZone bool
+	// Replica is zero unless the request belongs to a replica read or a stale read.
+	Replica ReplicaAttempt
+}
+
+// ReplicaAttempt describes a request of a replica read or stale read of one region. Such a read has exactly one request
+// with First, and at most one with Fallback. They can be the same request.
+type ReplicaAttempt struct {
+	// Stale is true for a stale read, even if this request goes to the leader.
+	Stale bool
+	// First is true for the read's first request.
+	First bool
+	// Fallback is true if the read turns to the leader with this request: another replica has failed it or returned a
+	// lock, or no replica that the policy selects is available. It is false if the policy chose the leader at the start.
+	Fallback bool
 }
 
 // Expense is the size and the store-side time of a single request. A field is zero if the transport does not know it.
@@ -90,6 +104,24 @@ type Pause struct {
 	// Reason is one of a small number of names, such as "txnLock" and "regionMiss".
 	Reason  string
 	Elapsed time.Duration
+}
+
+// PDHook is notified of each wait for PD, including those that fail or are cancelled. The client's periodic refreshes
+// of its caches are not reported, because no call waits for them.
+type PDHook interface {
+	OnPDWait(ctx context.Context, w PDWait)
+}
+
+// PDWait describes a finished wait for PD. Each retry is a wait of its own, and the backoff before it is a [Pause].
+type PDWait struct {
+	// Kind is what was awaited: "timestamp", "region", "store", "safe point" or "admin". Calls that miss the same entry of
+	// the region cache share one request to PD, and each reports its own wait.
+	Kind    string
+	Elapsed time.Duration
+	// Cause is the reason why the wait failed. It is CauseNone if the wait succeeded or was abandoned.
+	Cause CauseKind
+	// Abandoned is true if the call was cancelled or ended before the response arrived.
+	Abandoned bool
 }
 
 // BackgroundHook is notified of background jobs, which no call waits for.

@@ -9,7 +9,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Hooks receives the events of operations. Its methods must not panic.
+// Hooks receives the events of operations. It may also implement [ports.PDHook]. Its methods must not panic.
 type Hooks interface {
 	ports.RequestHook
 	ports.LockHook
@@ -40,13 +40,13 @@ type observation struct {
 	phaseStart ports.Instant
 	// detached is set once the caller no longer waits for the operation.
 	detached bool
-	// inFlight has the requests, PD queries and backoffs that have not finished.
+	// inFlight has the requests, waits for PD and backoffs that have not finished.
 	inFlight []activity
 	// hostedAt is the time at which the operation moved to a background loop.
 	hostedAt ports.Instant
 }
 
-// activity is an unfinished request, PD query or backoff.
+// activity is an unfinished request, wait for PD or backoff.
 type activity struct {
 	gen       uint32
 	kind      activityKind
@@ -58,15 +58,16 @@ type activity struct {
 	txn    ports.Timestamp
 	// otherZone is set if the store is not in the client's zone.
 	otherZone bool
-	// deadline is the time at which the request times out.
+	replica   ports.ReplicaAttempt
+	// deadline is the time at which the request or the wait for PD times out.
 	deadline ports.Instant
 	// lockKeys is the number of keys of a pessimistic lock request. onlyIfExists is set if the request skips absent keys.
 	lockKeys     int
 	onlyIfExists bool
 	ctx          context.Context
 
-	// reason is the reason for a backoff. If the backoff waits for a lock, holder is the start_ts of the lock's
-	// transaction.
+	// reason is the reason for a backoff, or the kind of a wait for PD. If the backoff waits for a lock, holder is the
+	// start_ts of the lock's transaction.
 	reason string
 	holder ports.Timestamp
 	// admission is set if the wait is for an [Admitter].
@@ -77,7 +78,9 @@ type activityKind uint8
 
 const (
 	requestActivity activityKind = iota
+	// queryActivity is a query for regions or stores, and pdActivity any other wait for PD.
 	queryActivity
+	pdActivity
 	backoffActivity
 )
 
@@ -104,6 +107,7 @@ func (o *operation) onSend(e *sm.Effect) {
 	act := activity{
 		gen: e.Tok.Gen, verb: e.Request.Verb(), store: e.To.Store, region: e.Header.Region.ID, startedAt: o.now,
 		deadline: e.At, ctx: o.ctx, otherZone: o.otherZone(e.To.Store) || o.otherZone(e.Header.Via.Store),
+		replica: e.Replica,
 	}
 	if o.hooks != nil || o.meter != nil {
 		act.txn = ports.TxnOf(e.Request)
@@ -146,7 +150,10 @@ func (o *operation) otherZone(id ports.StoreID) bool {
 
 // onQuery records the start of a PD query.
 func (o *operation) onQuery(e *sm.Effect) {
-	o.inFlight = append(o.inFlight, activity{gen: e.Tok.Gen, kind: queryActivity, startedAt: o.now})
+	o.inFlight = append(o.inFlight, activity{gen: e.Tok.Gen, kind: queryActivity, startedAt: o.now, deadline: e.At})
+	if o.reportsPDWaits() {
+		o.inFlight[len(o.inFlight)-1].reason = pdKindOfQuery(e.Query.Kind)
+	}
 }
 
 // onBackoffStart records the start of a backoff.
@@ -176,11 +183,14 @@ func (o *operation) reportLocks() {
 	}
 }
 
-// finishActivity reports the request, PD query or backoff that ev completes. It ignores duplicate responses.
+// finishActivity reports the request, wait for PD or backoff that ev completes. It ignores duplicate responses.
 func (o *operation) finishActivity(ev *ports.Event) {
 	switch ev.Kind {
 	case ports.EventReply, ports.EventLost, ports.EventUnsent, ports.EventPlaced, ports.EventRefused, ports.EventTimer,
-		ports.EventTell:
+		ports.EventTell, ports.EventTimestamp:
+	case ports.EventCancel:
+		o.abandonPDWaits(ev.Now)
+		return
 	default: // ignore other kinds of events, whose tokens may match a request's token by coincidence
 		return
 	}
@@ -203,6 +213,9 @@ func (o *operation) finishActivity(ev *ports.Event) {
 		o.reportRequest(&act, &r)
 	case queryActivity:
 		o.reportRegionLoad(&act, ev)
+		o.finishPDWait(&act, ev)
+	case pdActivity:
+		o.finishPDWait(&act, ev)
 	case backoffActivity:
 		o.reportBackoff(&act, ev.Now)
 	}
@@ -247,7 +260,7 @@ func (o *operation) reportRequest(act *activity, r *ports.RequestEnd) {
 		}
 		cfg.Observer.OnAttempt(a)
 	}
-	r.Txn = act.txn
+	r.Txn, r.Replica = act.txn, act.replica
 	if o.hooks != nil {
 		o.hooks.OnRequestEnd(act.ctx, *r)
 	}
@@ -288,7 +301,7 @@ func (o *operation) reportBackoff(act *activity, now ports.Instant) {
 }
 
 // detach stops charging the call's meter, because the caller no longer waits for the operation. Unfinished requests and
-// backoffs are charged up to now. The remaining work finishes or cleans up after the call, so it needs no admission.
+// waits are charged up to now. The remaining work finishes or cleans up after the call, so it needs no admission.
 func (o *operation) detach() {
 	o.cancelAdmissions()
 	o.detached, o.env.Admits = true, false
@@ -302,16 +315,20 @@ func (o *operation) detach() {
 		case requestActivity:
 			o.chargeUnfinished(&ports.RequestEnd{
 				Attempt: act.attempt(now, ports.CauseNone), Txn: act.txn, Abandoned: true, OtherZone: act.otherZone,
+				Replica: act.replica,
 			})
 		case backoffActivity:
 			o.chargePause(act.reason, now.Sub(act.startedAt))
-		case queryActivity:
+		case queryActivity, pdActivity:
+			if act.reason != "" {
+				o.chargePD(max(now.Sub(act.startedAt), 0))
+			}
 		}
 	}
 	o.meter = nil
 }
 
-// reportEnd reports the requests and backoffs that are unfinished when the operation ends. For a background operation
+// reportEnd reports the requests and waits that are unfinished when the operation ends. For a background operation
 // it also calls OnHosted.
 func (o *operation) reportEnd(hosted bool) {
 	if !hosted && len(o.inFlight) == 0 && o.phase == sm.PhaseNone {
@@ -330,7 +347,8 @@ func (o *operation) reportEnd(hosted bool) {
 			o.reportRequest(a, &r)
 		case backoffActivity:
 			o.reportBackoff(a, now)
-		case queryActivity:
+		case queryActivity, pdActivity:
+			o.abandonPDWait(a, now)
 		}
 	}
 	if h := o.hooks; h != nil && hosted && o.job != "" {

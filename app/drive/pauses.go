@@ -17,7 +17,7 @@ type Pauses struct {
 	// is the backoff time for stores that were busy, full or unresponsive, plus the time spent waiting at the client's
 	// limit of requests in flight to a store.
 	Regions, Stores time.Duration
-	// PD is the backoff time before requests to PD were retried.
+	// PD is the backoff time before requests to PD were retried. The wait for their responses is not a pause.
 	PD time.Duration
 	// Txns is the backoff time before a transaction was retried after a conflict, plus the time spent waiting for other
 	// transactions of the same client.

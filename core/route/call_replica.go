@@ -88,6 +88,19 @@ func (c *Call) chooseReplica(env *sm.Env, now ports.Instant) (int, accessMode) {
 	return best, mode
 }
 
+// markReplicaAttempt describes the request that was just sent to observers.
+func (c *Call) markReplicaAttempt(r *ports.Replicas, out *sm.Effects) {
+	a := ports.ReplicaAttempt{Stale: r.Stale, First: c.attempts == 1}
+	switch {
+	case c.mode != asLeader:
+		c.leftLeader = true
+	case !c.fellBack && (c.leftLeader || !policySelects(r.Policy, &c.region.Peers[c.leader], true)):
+		c.fellBack = true
+		a.Fallback = true
+	}
+	out.MarkReplica(a)
+}
+
 // hasFallbackPeer reports whether another peer can serve the read if the target does not.
 func (c *Call) hasFallbackPeer() bool { return c.mode != asLeader || c.hasAlternatives }
 

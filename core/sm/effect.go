@@ -91,6 +91,8 @@ type Effect struct {
 	// that its caller has for it, or 0 if its latency says nothing about the store's queue.
 	Counts bool
 	Budget time.Duration
+	// Replica describes the request of an EffectSend or EffectOpen to observers, if it belongs to a replica read.
+	Replica ports.ReplicaAttempt
 }
 
 // Effects is the list to which machines append their effects. The runner owns and reuses it; a machine never reads it.
@@ -127,6 +129,9 @@ func (o *Effects) Count(budget time.Duration) {
 	e := &o.List[len(o.List)-1]
 	e.Counts, e.Budget = true, budget
 }
+
+// MarkReplica sets Effect.Replica of the request that was just added.
+func (o *Effects) MarkReplica(a ports.ReplicaAttempt) { o.List[len(o.List)-1].Replica = a }
 
 // Timestamp requests a timestamp from PD.
 func (o *Effects) Timestamp(tok ports.Tok, deadline ports.Instant) {

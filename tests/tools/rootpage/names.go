@@ -54,7 +54,7 @@ var subjects = []subject{
 	{"Observability", `
 		WithLogger WithFlightRecorder WithRecord Health StoreHealth StoreLoad CachedRegion Usage ReportCost Cost Pauses
 		WithHooks Hook CallHook CallStart CallEnd CommitHook CommitEnd RequestHook RequestStart RequestEnd Expense
-		Work Phases Locking Hooks LockHook LockMet PauseHook Pause BackgroundHook Background
+		ReplicaAttempt Work Phases Locking Hooks LockHook LockMet PauseHook Pause PDHook PDWait BackgroundHook Background
 		WithObserver ports.Observer ports.Attempt ports.Verb ports.VerbNone...`},
 }
 
