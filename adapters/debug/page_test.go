@@ -63,6 +63,21 @@ func TestPageShowsClientStateWithoutSecrets(t *testing.T) {
 	})
 }
 
+func TestPageShowsTheWaitForPD(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		page := debug.New()
+		db, wall, err := embed.Open(sim.Config{}, tikvx.WithHooks(page))
+		require.NoError(t, err)
+		defer db.Close(context.Background())
+		wall.Do(func(w *sim.World) { w.DelayPD("", 700*time.Millisecond) })
+		_, err = db.Timestamp(t.Context())
+		require.NoError(t, err)
+		text := get(db, page, "/")
+		require.Contains(t, text, `Queued<th class="n">PD`)
+		require.Regexp(t, `(<td class="n">0s){3}<td class="n">70[0-9.]+ms`, text)
+	})
+}
+
 // An hour after an incident, the page shows the slow calls of the last hour.
 func TestIncidentDoesNotHideLaterSlowCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -2,8 +2,8 @@
 //
 //	db, err := tikvx.Open(ctx, pd, tikvx.WithHooks(otel.New(otelapi.GetTracerProvider())))
 //
-// Each call is a child span of the span in its context. The call's requests are child spans of the call. Backoffs and
-// encountered locks are span events. Keys and values are not recorded.
+// Each call is a child span of the span in its context. The call's requests are child spans of the call. Backoffs,
+// encountered locks and unsuccessful waits for PD are span events. Keys and values are not recorded.
 package otel
 
 import (
@@ -66,6 +66,7 @@ func (t *Tracer) OnCallEnd(ctx context.Context, c app.CallEnd) {
 	span.SetAttributes(
 		attribute.Int("tikvx.requests", c.Cost.Requests), attribute.Int("tikvx.retries", c.Cost.Retries),
 		attribute.Int64("tikvx.paused_ms", c.Cost.Paused.Milliseconds()),
+		attribute.Int64("tikvx.pd_wait_us", c.Cost.PD.Microseconds()),
 	)
 	recordError(span, c.Err)
 }
@@ -138,6 +139,22 @@ func (t *Tracer) OnRequestEnd(ctx context.Context, r ports.RequestEnd) {
 func (*Tracer) OnPause(ctx context.Context, p ports.Pause) {
 	trace.SpanFromContext(ctx).AddEvent("pause", trace.WithAttributes(
 		attribute.String("tikvx.reason", p.Reason), attribute.Int64("tikvx.paused_ms", p.Elapsed.Milliseconds()),
+	))
+}
+
+// OnPDWait implements [ports.PDHook]. A successful wait gets no event, because nearly every call has one. The call's
+// span has the total of all waits.
+func (*Tracer) OnPDWait(ctx context.Context, w ports.PDWait) {
+	if w.Cause == ports.CauseNone && !w.Abandoned {
+		return
+	}
+	reason := "abandoned"
+	if !w.Abandoned {
+		reason = w.Cause.Text()
+	}
+	trace.SpanFromContext(ctx).AddEvent("pd wait failed", trace.WithAttributes(
+		attribute.String("tikvx.kind", w.Kind), attribute.String("tikvx.reason", reason),
+		attribute.Int64("tikvx.pd_wait_us", w.Elapsed.Microseconds()),
 	))
 }
 
