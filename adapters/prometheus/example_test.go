@@ -33,6 +33,8 @@ func Example() {
 		panic(err)
 	}
 	defer db.Close(ctx)
+	stop := metrics.Watch(db)
+	defer stop()
 
 	err = db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error { return tx.Put([]byte("k"), []byte("v")) })
 	if err != nil {

@@ -3,6 +3,7 @@ package prometheus_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -20,6 +21,7 @@ import (
 )
 
 // gather returns the value of each time series (the sample count for a histogram), keyed by metric name and labels.
+// The keys of a histogram's sum and buckets end in " sum" and " le=BOUND".
 func gather(t *testing.T, registry *prometheus.Registry) map[string]float64 {
 	families, err := registry.Gather()
 	require.NoError(t, err)
@@ -33,6 +35,10 @@ func gather(t *testing.T, registry *prometheus.Registry) map[string]float64 {
 			switch f.GetType().String() {
 			case "HISTOGRAM":
 				values[name] = float64(m.GetHistogram().GetSampleCount())
+				values[name+" sum"] = m.GetHistogram().GetSampleSum()
+				for _, b := range m.GetHistogram().GetBucket() {
+					values[fmt.Sprint(name, " le=", b.GetUpperBound())] = float64(b.GetCumulativeCount())
+				}
 			case "GAUGE":
 				values[name] = m.GetGauge().GetValue()
 			default:

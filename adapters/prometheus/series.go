@@ -11,32 +11,45 @@ import (
 )
 
 // seriesCache remembers the series of a small set of labels, which a metric vector would validate, hash and look up
-// under a mutex on each use. The series must never be deleted from their vector. Safe for concurrent use.
+// under a mutex on each use. A series that is deleted from its vector must be removed here, too. Safe for concurrent
+// use.
 type seriesCache[K comparable, S any] struct {
-	mu sync.Mutex // serializes add
+	mu sync.Mutex // serializes add and remove
 	// known points to an immutable map.
 	known atomic.Pointer[map[K]S]
 }
 
 // get returns the series for key. It calls create on the first use, so that no series appears earlier.
 func (c *seriesCache[K, S]) get(key K, create func(K) S) S {
-	if known := c.known.Load(); known != nil {
-		if series, ok := (*known)[key]; ok {
-			return series
-		}
+	if series, ok := c.all()[key]; ok {
+		return series
 	}
 	series := create(key)
 	c.add(key, series)
 	return series
 }
 
+// all returns the remembered series. The map must not be modified.
+func (c *seriesCache[K, S]) all() map[K]S {
+	if known := c.known.Load(); known != nil {
+		return *known
+	}
+	return nil
+}
+
 func (c *seriesCache[K, S]) add(key K, series S) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	next := map[K]S{key: series}
-	if known := c.known.Load(); known != nil {
-		maps.Copy(next, *known)
-	}
+	maps.Copy(next, c.all())
+	c.known.Store(&next)
+}
+
+func (c *seriesCache[K, S]) remove(key K) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	next := maps.Clone(c.all())
+	delete(next, key)
 	c.known.Store(&next)
 }
 
@@ -48,6 +61,10 @@ func (m *Metrics) newCallSeries(l callLabels) prometheus.Observer {
 }
 
 func (m *Metrics) newUnitSeries(call string) prometheus.Counter { return m.units.WithLabelValues(call) }
+
+func (m *Metrics) newPDSeries(kind string) prometheus.Observer {
+	return m.pdWaits.WithLabelValues(kind)
+}
 
 // requestSeries are the series that each request of one command type changes.
 type requestSeries struct {

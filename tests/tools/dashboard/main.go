@@ -125,10 +125,11 @@ func scrape() (map[string][]string, error) {
 	if err := registry.Register(m); err != nil {
 		return nil, err
 	}
-	if err := runWorkload(m); err != nil {
-		return nil, err
-	}
-	families, err := registry.Gather()
+	var families []*dto.MetricFamily
+	err := runWorkload(m, func() (err error) {
+		families, err = registry.Gather()
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -147,8 +148,8 @@ func scrape() (map[string][]string, error) {
 }
 
 // runWorkload exercises every metric on a simulated cluster. One client is closed with unfinished commits, and another
-// waits for its locks and resolves them.
-func runWorkload(m *metrics.Metrics) error {
+// waits for its locks and resolves them. It calls gather while the second client is open.
+func runWorkload(m *metrics.Metrics, gather func() error) error {
 	ctx := context.Background()
 	first, wall, err := embed.Open(sim.Config{})
 	if err != nil {
@@ -160,7 +161,6 @@ func runWorkload(m *metrics.Metrics) error {
 		return err
 	}
 	defer db.Close(ctx)
-	m.Watch(db) // until the scrape, since only watched clients have the metrics of their stores
 	put := func(db *app.Client) error {
 		return db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
 			return errors.Join(tx.Put([]byte("a"), []byte("1")), tx.Put([]byte("b"), []byte("2")))
@@ -196,5 +196,9 @@ func runWorkload(m *metrics.Metrics) error {
 		return err
 	}
 	defer resolver.Close(ctx)
-	return put(resolver)
+	defer m.Watch(resolver)() // only watched clients have the state of their stores and of PD
+	if err := put(resolver); err != nil {
+		return err
+	}
+	return gather()
 }

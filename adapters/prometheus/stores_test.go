@@ -39,7 +39,15 @@ func TestSeriesOfFormerStoresAreDeleted(t *testing.T) {
 		require.ElementsMatch(w, []string{"1", "4", "9"}, stores())
 		time.Sleep(30 * time.Minute)
 		require.ElementsMatch(w, []string{"1", "9"}, stores())
+		values := gather(t, registry)
+		for _, name := range []string{"tikvx_store_request_duration_seconds", "tikvx_store_state"} {
+			require.Contains(w, values, name+" store=1")
+			require.NotContains(w, values, name+" store=4")
+		}
 	})
 	require.Empty(t, result.Failures)
 	require.ElementsMatch(t, []string{"1", "9"}, stores(), "the real clock expires no series of a simulated run")
+
+	m.OnRequestEnd(t.Context(), ports.RequestEnd{Attempt: ports.Attempt{Store: 4}})
+	require.EqualValues(t, 1, gather(t, registry)["tikvx_store_request_duration_seconds store=4"], "a series can return")
 }
