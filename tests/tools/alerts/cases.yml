@@ -188,3 +188,184 @@ tests:
         exp_samples:
           - {labels: '{alertname="BackupCopyHasAGap", instance="a"}', value: 1}
           - {labels: '{alertname="BackupIsAbsent"}', value: 1}
+
+  # The cases of the client's rules have no backup, so they leave out its alerts.
+  - name: a healthy day with pessimistic transactions begins with a cold cache
+    interval: 15s
+    input_series:
+      - series: tikvx_request_duration_seconds_count{job="app", instance="a", command="Get"}
+        values: 0+1500x60
+      - series: tikvx_store_request_duration_seconds_sum{job="app", instance="a", store="1"}
+        values: 0+1x60
+      - series: tikvx_store_request_duration_seconds_count{job="app", instance="a", store="1"}
+        values: 0+500x60
+      - series: tikvx_pd_wait_seconds_sum{job="app", instance="a", kind="timestamp"}
+        values: 0+1x60
+      - series: tikvx_pd_wait_seconds_count{job="app", instance="a", kind="timestamp"}
+        values: 0+1000x60
+      - series: tikvx_replica_reads_total{job="app", instance="a", kind="stale"}
+        values: 0+300x60
+      - series: tikvx_replica_read_fallbacks_total{job="app", instance="a", kind="stale"}
+        values: 0+3x60
+      - series: tikvx_store_state{job="app", instance="a", store="1"}
+        values: 0x20 1 2 0x37
+      - series: tikvx_timestamp_age_seconds{job="app", instance="a"}
+        values: 2x60
+      - series: tikvx_pd_wait_seconds_count{job="app", instance="a", kind="region"}
+        values: 0+500x4 2000+1x55
+      - series: tikvx_request_failures_total{job="app", instance="a", store="1", reason="not leader"}
+        values: 0+2x60
+      - series: tikvx_pauses_total{job="app", instance="a", reason="txnTurn"}
+        values: 0+1000x60
+      - series: tikvx_pause_seconds_total{job="app", instance="a", reason="txnTurn"}
+        values: 0+0.01x60
+      - series: tikvx_lock_wait_seconds_total{job="app", instance="a"}
+        values: 0+0.2x60
+      - series: tikvx_locks_met_total{job="app", instance="a", result="resolved"}
+        values: 0+3x60
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[15m]))
+        eval_time: 15m
+        exp_samples: []
+
+  - name: one store is slow
+    interval: 15s
+    input_series:
+      - series: tikvx_store_request_duration_seconds_sum{job="app", instance="a", store="1"}
+        values: 0+1x60
+      - series: tikvx_store_request_duration_seconds_count{job="app", instance="a", store="1"}
+        values: 0+500x60
+      - series: tikvx_store_request_duration_seconds_sum{job="app", instance="a", store="2"}
+        values: 0+35x60
+      - series: tikvx_store_request_duration_seconds_count{job="app", instance="a", store="2"}
+        values: 0+500x60
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[15m]))
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="StoreIsSlow", store="2"}', value: 1}
+
+  - name: one store is dead
+    interval: 15s
+    input_series:
+      - series: tikvx_store_state{job="app", instance="a", store="1"}
+        values: 0x60
+      - series: tikvx_store_state{job="app", instance="a", store="2"}
+        values: 0x9 1 2x49
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[15m]))
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="StoreIsUnreachable", store="2"}', value: 1}
+
+  - name: timestamps are slow
+    interval: 15s
+    input_series:
+      - series: tikvx_pd_wait_seconds_sum{job="app", instance="a", kind="timestamp"}
+        values: 0+100x60
+      - series: tikvx_pd_wait_seconds_count{job="app", instance="a", kind="timestamp"}
+        values: 0+1000x60
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[15m]))
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="TimestampsAreSlow"}', value: 1}
+
+  - name: PD is unreachable
+    interval: 15s
+    input_series:
+      - series: tikvx_timestamp_age_seconds{job="app", instance="a"}
+        values: 2+15x60
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[15m]))
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="PDIsUnreachable"}', value: 1}
+
+  - name: an idle client fetches a timestamp only once a minute
+    interval: 15s
+    input_series:
+      - series: tikvx_timestamp_age_seconds{job="app", instance="a"}
+        values: 14 29 44 59 14 29 44 59 14 29 44 59 14 29 44 59
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[3m]))
+        eval_time: 3m
+        exp_samples: []
+
+  - name: the region cache stays cold
+    interval: 15s
+    input_series:
+      - series: tikvx_request_duration_seconds_count{job="app", instance="a", command="Get"}
+        values: 0+1500x60
+      - series: tikvx_pd_wait_seconds_count{job="app", instance="a", kind="region"}
+        values: 0+300x60
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[15m]))
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="RegionCacheMisses"}', value: 1}
+
+  - name: regions keep splitting, which causes no lookups
+    interval: 15s
+    input_series:
+      - series: tikvx_request_duration_seconds_count{job="app", instance="a", command="Get"}
+        values: 0+1500x60
+      - series: tikvx_pd_wait_seconds_count{job="app", instance="a", kind="region"}
+        values: 1x60
+      - series: tikvx_request_failures_total{job="app", instance="a", store="1", reason="epoch not match"}
+        values: 0+200x60
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[15m]))
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="RegionCacheMisses"}', value: 1}
+
+  - name: transactions of one client queue for a hot key
+    interval: 15s
+    input_series:
+      - series: tikvx_lock_wait_seconds_total{job="app", instance="a"}
+        values: 0x60
+      - series: tikvx_pause_seconds_total{job="app", instance="a", reason="txnTurn"}
+        values: 0+60x60
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[15m]))
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="KeysAreContended"}', value: 1}
+
+  - name: several clients wait for a hot key
+    interval: 15s
+    input_series:
+      - series: tikvx_lock_wait_seconds_total{job="app", instance="a"}
+        values: 0+60x60
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[15m]))
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="KeysAreContended"}', value: 1}
+
+  - name: a client keeps crashing
+    interval: 15s
+    input_series:
+      - series: tikvx_request_duration_seconds_count{job="app", instance="a", command="Get"}
+        values: 0+1500x60
+      - series: tikvx_locks_met_total{job="app", instance="a", result="resolved"}
+        values: 0+100x60
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[15m]))
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="LocksAreLeftBehind"}', value: 1}
+
+  - name: replicas lag
+    interval: 15s
+    input_series:
+      - series: tikvx_replica_reads_total{job="app", instance="a", kind="stale"}
+        values: 0+300x60
+      - series: tikvx_replica_read_fallbacks_total{job="app", instance="a", kind="stale"}
+        values: 0+150x60
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[15m]))
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="ReadsFallBack"}', value: 1}
