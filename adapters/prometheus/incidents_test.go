@@ -288,12 +288,15 @@ func TestLocksOfACrashedClientAreResolved(t *testing.T) {
 		require.NoError(s, err)
 		require.Equal(s, tikvx.Unknown, tikvx.OutcomeOf(write(s.Context(), crashed, serviceKeys...)))
 		require.NoError(s, crashed.Close(context.Background()))
-		time.Sleep(5 * time.Second)
+		time.Sleep(time.Minute)
 
-		s.read(1, tikvx.ReplicaRead(tikvx.Follower))
+		// The locks hold back the replicas' safe timestamp, so stale reads fall back, too.
+		ts, err := s.db.TimestampBefore(s.Context(), 40*time.Second)
+		require.NoError(s, err)
+		s.readAt(ts, 1, tikvx.StaleRead(), tikvx.ReplicaRead(tikvx.Follower))
 		require.EqualValues(s, 3, s.value("locks_met_total result=resolved"))
-		require.EqualValues(s, 3, s.value("replica_reads_total kind=replica"))
-		require.EqualValues(s, 3, s.value("replica_read_fallbacks_total kind=replica"))
+		require.EqualValues(s, 3, s.value("replica_reads_total kind=stale"))
+		require.EqualValues(s, 3, s.value("replica_read_fallbacks_total kind=stale"))
 	})
 }
 
