@@ -13,6 +13,7 @@ import (
 	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/internal/safelog"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -49,9 +50,17 @@ func Open(ctx context.Context, dial Dial, opts ...ClientOption) (*Client, error)
 		ctx, cancel = limitToDefault(ctx, s.timeout)
 		defer cancel()
 	}
+	c, err := dialAndStart(ctx, dial, s)
+	if err != nil {
+		safelog.Flush(ctx, s.logger) // there is no client whose Close would wait for the queue
+	}
+	return c, err
+}
+
+func dialAndStart(ctx context.Context, dial Dial, s clientSettings) (*Client, error) {
 	p, err := dial(ctx, s.connection)
 	if err != nil {
-		return nil, dialError(ctx, op, err)
+		return nil, dialError(ctx, "open", err)
 	}
 	c, err := startClient(ctx, p, s)
 	if err != nil && p.Close != nil {

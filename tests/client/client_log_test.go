@@ -187,3 +187,22 @@ func TestCloseWaitsForQueuedLogRecords(t *testing.T) {
 		})
 	}
 }
+
+func TestFailedOpenWaitsForQueuedLogRecords(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var written atomic.Int64
+		slow := slog.New(funcHandler{slog.LevelInfo, func() {
+			time.Sleep(300 * time.Millisecond)
+			written.Add(1)
+		}})
+		_, err := app.Open(t.Context(), func(_ context.Context, c app.Connection) (app.Ports, error) {
+			for range 3 {
+				c.Logger.Warn("PD does not answer")
+			}
+			return app.Ports{}, os.ErrDeadlineExceeded
+		}, app.WithLogger(slow))
+		require.ErrorIs(t, err, app.ErrUnavailable)
+		require.EqualValues(t, 3, written.Load())
+	})
+}
