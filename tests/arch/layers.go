@@ -34,7 +34,7 @@ const (
 var testModules = []string{
 	"github.com/stretchr/testify", "pgregory.net/rapid", "go.uber.org/goleak",
 	"github.com/anishathalye/porcupine", "github.com/cockroachdb/datadriven", "github.com/creack/pty",
-	"github.com/johannesboyne/gofakes3",
+	"github.com/johannesboyne/gofakes3", "golang.org/x/net",
 }
 
 // layer is one row of the layer table. A package belongs to the layer with the longest folder that contains it.
@@ -127,10 +127,11 @@ var layers = []layer{
 	{name: "sim with client", folders: []string{
 		"adapters/sim/embed", "adapters/sim/load", "adapters/sim/explore",
 	}, imports: append([]string{"ports", "core", "app", "query", "sim"}, simParts...), library: true, isTestSupport: true},
+	{name: "sim/hostnet", folders: []string{"adapters/sim/internal/hostnet"}, library: true},
 	// simtest registers flags in test binaries, so it is not a library layer.
 	{name: "simtest", folders: []string{"adapters/sim/simtest"},
 		imports: []string{"ports", "core", "app", "sim", "sim/kernel", "sim/message", "sim/mvcc", "sim/network", "sim/view",
-			"textfile", "tuplecodec"},
+			"sim/hostnet", "textfile", "tuplecodec"},
 		isTestSupport: true},
 	{name: "sim/serve", folders: []string{"adapters/sim/serve"}, imports: []string{"ports", "wire", "sim", "sim/view"},
 		modules: []string{kvproto, grpc}, library: true},

@@ -1,0 +1,308 @@
+package hostnet
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// window is the number of unread bytes at which a writer blocks. It stands for the buffers of both sockets.
+const window = 256 << 10
+
+// Fault is what happens to a write. The zero value is no fault.
+type Fault struct {
+	// Lag delays the write, and those behind it.
+	Lag time.Duration
+	// Breaks resets the connection after the write. With Lost, its data does not arrive either.
+	Breaks, Lost bool
+}
+
+// segment is data on its way, or the end of the stream.
+type segment struct {
+	arrival time.Time
+	data    []byte
+	// end is the error of all further reads, or nil.
+	end error
+}
+
+// Conn is one end of a connection.
+type Conn struct {
+	machine *Machine
+	addr    *net.TCPAddr
+	peer    *Conn
+
+	// mu is shared with the peer, and guards the remaining fields of both.
+	mu *sync.Mutex
+	// inbox has what the peer has sent, in order. unread is the size of its data.
+	inbox  []segment
+	unread int
+	// closed is set by Close, and shut by CloseWrite.
+	closed, shut bool
+	// writeErr is the error of the writes from brokenAt on, or nil.
+	writeErr error
+	brokenAt time.Time
+	// writing keeps concurrent writes from interleaving.
+	writing                     bool
+	readDeadline, writeDeadline time.Time
+	readable, writable          signal
+}
+
+func newPair(a *Machine, aAddr *net.TCPAddr, b *Machine, bAddr *net.TCPAddr) (*Conn, *Conn) {
+	mu := new(sync.Mutex)
+	x, y := &Conn{machine: a, addr: aAddr, mu: mu}, &Conn{machine: b, addr: bAddr, mu: mu}
+	x.peer, y.peer = y, x
+	return x, y
+}
+
+// Machines returns the names of the machines at this end and at the other.
+func (c *Conn) Machines() (local, remote string) { return c.machine.name, c.peer.machine.name }
+
+// LocalAddr implements [net.Conn].
+func (c *Conn) LocalAddr() net.Addr { return c.addr }
+
+// RemoteAddr implements [net.Conn].
+func (c *Conn) RemoteAddr() net.Addr { return c.peer.addr }
+
+// check returns the error of a call on a closed connection, or past its deadline.
+func (c *Conn) check(deadline time.Time) error {
+	switch {
+	case c.closed:
+		return net.ErrClosed
+	case hasPassed(deadline):
+		return os.ErrDeadlineExceeded
+	}
+	return nil
+}
+
+// Read implements [net.Conn].
+func (c *Conn) Read(p []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(p) == 0 {
+		return 0, c.check(time.Time{})
+	}
+	if err := c.awaitSegment(); err != nil {
+		return 0, err
+	}
+	return c.take(p)
+}
+
+// TryRead reads as the system call does from a non-blocking socket. It fails with [syscall.EAGAIN] instead of waiting,
+// and returns 0 and no error at the end of the stream.
+func (c *Conn) TryRead(p []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.check(c.readDeadline) != nil || !c.hasArrival() {
+		return -1, syscall.EAGAIN
+	}
+	n, err := c.take(p)
+	if errors.Is(err, io.EOF) {
+		return 0, nil
+	}
+	return n, err
+}
+
+// AwaitRead waits until TryRead has a result, or returns the error of Read.
+func (c *Conn) AwaitRead() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.awaitSegment()
+}
+
+func (c *Conn) hasArrival() bool { return len(c.inbox) > 0 && hasPassed(c.inbox[0].arrival) }
+
+func (c *Conn) awaitSegment() error {
+	for {
+		if err := c.check(c.readDeadline); err != nil || c.hasArrival() {
+			return err
+		}
+		until := c.readDeadline
+		if len(c.inbox) > 0 {
+			until = earliest(until, c.inbox[0].arrival)
+		}
+		c.readable.wait(c.mu, until)
+	}
+}
+
+// take moves data of the first segment to p. The segment must have arrived.
+func (c *Conn) take(p []byte) (int, error) {
+	s := &c.inbox[0]
+	if s.end != nil {
+		return 0, s.end
+	}
+	n := copy(p, s.data)
+	s.data = s.data[n:]
+	if len(s.data) == 0 {
+		c.inbox = c.inbox[1:]
+	}
+	c.unread -= n
+	c.peer.writable.notify()
+	return n, nil
+}
+
+// Write implements [net.Conn]. Until the peer's reset has arrived, a write to a broken connection succeeds and is lost.
+func (c *Conn) Write(p []byte) (int, error) {
+	var fault Fault
+	if onWrite := c.machine.network.OnWrite; onWrite != nil && len(p) > 0 {
+		fault = onWrite(c, p)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err := c.awaitWritable(func() bool { return !c.writing }); err != nil {
+		return 0, err
+	}
+	if fault.Lost {
+		c.reset()
+		return len(p), nil
+	}
+	if c.peer.closed {
+		c.breakAt(time.Now().Add(2*Latency), syscall.EPIPE)
+	}
+	c.writing = true
+	n, err := c.send(p, Latency+fault.Lag)
+	c.writing = false
+	c.writable.notify()
+	if fault.Breaks {
+		c.reset()
+	}
+	return n, err
+}
+
+// send passes p to the peer as its window allows.
+func (c *Conn) send(p []byte, delay time.Duration) (sent int, _ error) {
+	for sent < len(p) {
+		if err := c.awaitWritable(func() bool { return c.peer.unread < window }); err != nil {
+			return sent, err
+		}
+		part := p[sent:min(len(p), sent+window-c.peer.unread)]
+		c.peer.receive(segment{arrival: time.Now().Add(delay), data: bytes.Clone(part)})
+		sent += len(part)
+		delay = Latency
+	}
+	return sent, nil
+}
+
+// receive adds a segment behind the others. Behind the end of the stream, it only fills the window.
+func (c *Conn) receive(s segment) {
+	c.unread += len(s.data)
+	if len(c.inbox) > 0 {
+		last := c.inbox[len(c.inbox)-1]
+		if last.end != nil {
+			return
+		}
+		s.arrival = latest(s.arrival, last.arrival)
+	}
+	c.inbox = append(c.inbox, s)
+	c.readable.notify()
+}
+
+// Healthy reports whether data that is written now can still be read.
+func (c *Conn) Healthy() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.check(c.writeDeadline) == nil && !c.shut && c.writeErr == nil && !c.peer.closed
+}
+
+// awaitWritable waits until ready returns true, or the write fails.
+func (c *Conn) awaitWritable(ready func() bool) error {
+	for {
+		switch err := c.check(c.writeDeadline); {
+		case err != nil:
+			return err
+		case hasPassed(c.brokenAt):
+			return c.writeErr
+		case c.shut:
+			return syscall.EPIPE
+		case ready():
+			return nil
+		}
+		c.writable.wait(c.mu, earliest(c.writeDeadline, c.brokenAt))
+	}
+}
+
+// breakAt makes writes fail from a time on, but not before all of the inbox has arrived. After a failed write, grpc-go
+// retries its calls in a loop until a read fails too.
+func (c *Conn) breakAt(t time.Time, err error) {
+	if c.writeErr != nil {
+		return
+	}
+	if len(c.inbox) > 0 {
+		t = latest(t, c.inbox[len(c.inbox)-1].arrival)
+	}
+	c.writeErr, c.brokenAt = err, t
+	c.writable.notify()
+}
+
+// Reset breaks the connection, unless this end has closed it. This end fails at once, and the peer after the data that
+// is on its way.
+func (c *Conn) Reset() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.closed {
+		c.reset()
+	}
+}
+
+func (c *Conn) reset() {
+	now := time.Now()
+	c.inbox, c.writeErr = nil, nil
+	c.receive(segment{arrival: now, end: syscall.ECONNRESET})
+	c.breakAt(now, syscall.ECONNRESET)
+	c.peer.receive(segment{arrival: now.Add(Latency), end: syscall.ECONNRESET})
+	c.peer.breakAt(now.Add(Latency), syscall.ECONNRESET)
+}
+
+// CloseWrite ends the stream to the peer.
+func (c *Conn) CloseWrite() error {
+	return c.change(func() {
+		c.shut = true
+		c.peer.receive(segment{arrival: time.Now().Add(Latency), end: io.EOF})
+	})
+}
+
+// Close implements [net.Conn]. As in TCP, the peer's writes fail if data is still unread, or once it sends more.
+func (c *Conn) Close() error {
+	return c.change(func() {
+		arrival := time.Now().Add(Latency)
+		c.closed = true
+		c.peer.receive(segment{arrival: arrival, end: io.EOF})
+		if c.unread > 0 {
+			c.peer.breakAt(arrival, syscall.ECONNRESET)
+		}
+	})
+}
+
+func (c *Conn) isClosed() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.closed
+}
+
+// SetDeadline implements [net.Conn].
+func (c *Conn) SetDeadline(t time.Time) error {
+	return c.change(func() { c.readDeadline, c.writeDeadline = t, t })
+}
+
+// SetReadDeadline implements [net.Conn].
+func (c *Conn) SetReadDeadline(t time.Time) error { return c.change(func() { c.readDeadline = t }) }
+
+// SetWriteDeadline implements [net.Conn].
+func (c *Conn) SetWriteDeadline(t time.Time) error { return c.change(func() { c.writeDeadline = t }) }
+
+// change calls f unless the connection is closed, and lets blocked reads and writes see the result.
+func (c *Conn) change(f func()) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return net.ErrClosed
+	}
+	f()
+	c.readable.notify()
+	c.writable.notify()
+	return nil
+}
