@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -19,7 +20,10 @@ var added embed.FS
 // edit replaces each match of a regular expression in the files that some patterns name. It keeps line numbers.
 type edit struct{ files, anchor, replacement string }
 
-var edits = []edit{
+var edits = slices.Concat(repeatEdits, startEdits, networkEdits, processEdits)
+
+// repeatEdits make a run repeat.
+var repeatEdits = []edit{
 	// The goroutines of a run take turns.
 	{"runtime/runtime2.go", `\bbubble +\*synctestBubble`, `$0; sim simGoroutine`},
 	{"runtime/synctest.go", `synctestBubble struct \{`, `$0 sim *SimRun;`},
@@ -27,7 +31,7 @@ var edits = []edit{
 	{"runtime/synctest.go", `\) maybeWakeLocked\(.*\{`, `$0 bubble.sim.dispatch();`},
 	{"runtime/proc.go", `func runqput\(.*\{`, `$0 if simEnqueue(gp) { return };`},
 	{"runtime/proc.go", `func Gosched\(.*\{`, `$0 if simYield(sys.GetCallerPC()) { return };`},
-	{"runtime/proc.go", `newg\.goid = \S+`, `$0; simNumber(newg)`},
+	{"runtime/proc.go", `newg\.goid = \S+`, `$0; simNumber(newg, callergp)`},
 
 	// They queue for mutexes in virtual time.
 	{"sync/mutex.go sync/rwmutex.go", `(Mutex\) |\.w\.)(\w*[Ll]ock\()`, `${1}real$2`},

@@ -19,3 +19,9 @@ func simChildren(born map[canceler]uint64) func(func(canceler) bool) {
 		slices.Values(children)(yield)
 	}
 }
+
+// simStarter returns a function that runs f on a new goroutine of the caller's start, whichever goroutine calls it.
+func simStarter(f func()) func() {
+	start := runtime.SimCallerStart()
+	return func() { runtime.SimGo(start, f) }
+}

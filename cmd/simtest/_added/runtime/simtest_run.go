@@ -6,6 +6,8 @@ import "unsafe"
 type SimRun struct {
 	// Locks belongs to package sync.
 	Locks unsafe.Pointer
+	// Env is the SimEnv of the goroutines without a start. It is nil until the run has a host.
+	Env any
 
 	bubble *synctestBubble
 	seed   uint64
@@ -17,6 +19,8 @@ type SimRun struct {
 	busy, queued int
 	queue        guintptr
 	concurrent   bool
+	// members lists the goroutines of starts, and reaped those that Reap has ended.
+	members, reaped *simMember
 }
 
 // simGoroutine is a part of each goroutine.
@@ -25,6 +29,10 @@ type simGoroutine struct {
 	turn uint64
 	// unseeded keeps the goroutine from drawing from the seed.
 	unseeded bool
+	// start is nil unless the goroutine belongs to a host. semaphore is the last one for which it has then waited.
+	start     *SimStart
+	semaphore *uint32
+	rawReader func([]byte) (int, error)
 }
 
 // SimBegin seeds the caller's bubble. All its other goroutines must be blocked.
@@ -46,14 +54,21 @@ func simRunOf(gp *g) *SimRun {
 	return nil
 }
 
-// SimCaller returns the caller's ID and its profiler labels.
-func SimCaller() (id uint64, lineage unsafe.Pointer) { return getg().goid, getg().labels }
+// SimCaller returns the caller's ID, and its start or else its profiler labels.
+func SimCaller() (id uint64, lineage unsafe.Pointer) {
+	gp := getg()
+	if gp.sim.start != nil {
+		return gp.goid, unsafe.Pointer(gp.sim.start)
+	}
+	return gp.goid, gp.labels
+}
 
-// simNumber gives the goroutines of a run ascending IDs, whichever processor starts them.
-func simNumber(gp *g) {
+// simNumber gives the goroutines of a run ascending IDs, whichever processor starts them, and their creators' starts.
+func simNumber(gp, creator *g) {
 	gp.sim = simGoroutine{}
-	if simRunOf(gp) != nil {
+	if r := simRunOf(gp); r != nil {
 		gp.goid = sched.goidgen.Add(_GoidCacheBatch)
+		r.join(gp, creator.sim.start)
 	}
 }
 

@@ -50,14 +50,24 @@ func (r *SimRun) beginTurn(gp *g) {
 
 // simEnqueue queues a runnable goroutine if it needs a turn, and reports whether it does. The bubble's root and the
 // caller of synctest.Wait need none, since they wake only when all others are blocked.
+//
+// In a run with hosts the queue is sorted by ID, because servers wake goroutines in the order of a map of pointers.
 func simEnqueue(gp *g) bool {
 	r := simRunOf(gp)
 	if r == nil || gp.sim.turn == r.bubble.id || gp == r.bubble.root || gp == r.bubble.waiter {
 		return false
 	}
+	if gp.sim.start.Frozen() {
+		simBlock(gp)
+		return true
+	}
 	lock(&r.bubble.mu)
-	gp.schedlink = r.queue
-	r.queue.set(gp)
+	link := &r.queue
+	for r.Env != nil && *link != 0 && link.ptr().goid > gp.goid {
+		link = &link.ptr().schedlink
+	}
+	gp.schedlink = *link
+	link.set(gp)
 	r.queued++
 	r.dispatch()
 	unlock(&r.bubble.mu)

@@ -27,6 +27,7 @@ func (l simLock) address() uintptr {
 }
 
 func (l simLock) lock() {
+	simPause(2)
 	if r := simCurrent(); r != nil {
 		r.lock(l)
 	} else {

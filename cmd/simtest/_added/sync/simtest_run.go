@@ -5,7 +5,7 @@ import (
 	"unsafe"
 )
 
-// This file implements the interfaces in runtime.go of package simtest, which describes their methods. Pool carries two
+// This file implements the interfaces in runtime.go of package simtest, which describes their methods. Pool carries some
 // of them only so that simtest can find the overlay with a type assertion, and needs no build tag.
 
 func (*Pool) SimBegin(seed uint64) any {
@@ -15,6 +15,11 @@ func (*Pool) SimBegin(seed uint64) any {
 }
 
 func (*Pool) SimUnseeded(on bool) bool { return runtime.SimUnseeded(on) }
+
+func (*Pool) SimGoroutineID() uint64 {
+	id, _ := runtime.SimCaller()
+	return id
+}
 
 // simRun is a run with its claims on mutexes.
 type simRun struct {
@@ -26,6 +31,7 @@ type simRun struct {
 	pools  *simPool
 	// claimed is the number of the last claim.
 	claimed uint64
+	pause   func(skip int)
 }
 
 // simKill lists the lineages of killed processes, the latest entry first.
@@ -63,13 +69,17 @@ func (r *simRun) stopped(c *simClaim) bool {
 	return c.abandoned || k != nil && k.expired
 }
 
-// eachHeld calls f for the held claims, oldest first. The order of the lists would depend on addresses.
 func (r *simRun) eachHeld(f func(*simClaim)) {
+	r.each(func(c *simClaim) bool { return c.state == simHeld }, f)
+}
+
+// each calls f for the matching claims, oldest first. The order of the lists would depend on addresses.
+func (r *simRun) each(match func(*simClaim) bool, f func(*simClaim)) {
 	for last := uint64(0); ; {
 		var oldest *simClaim
 		for _, c := range &r.claims {
 			for ; c != nil; c = c.next {
-				if c.state == simHeld && c.number > last && (oldest == nil || c.number < oldest.number) {
+				if match(c) && c.number > last && (oldest == nil || c.number < oldest.number) {
 					oldest = c
 				}
 			}
@@ -107,4 +117,5 @@ func (r *simRun) End() {
 	r.enter()
 	defer r.leave()
 	r.eachHeld((*simClaim).revoke)
+	r.DropWaiters()
 }

@@ -1,0 +1,182 @@
+package runtime
+
+import "internal/stringslite"
+
+// SimStart is one life of a host. A goroutine inherits it from its creator, and a timer from the goroutine that makes it.
+//
+//	alive --Freeze--> frozen --Reap--> its goroutines have no stacks
+type SimStart struct {
+	// Env serves the start's calls for the network, signals and its exit.
+	Env    any
+	frozen bool
+}
+
+// Frozen reports whether the start was killed. s may be nil.
+func (s *SimStart) Frozen() bool { return s != nil && s.frozen }
+
+// simMember is an element of a run's list of the goroutines that belong to a start.
+type simMember struct {
+	gp *g
+	// goid tells the goroutine from a later one that reuses gp.
+	goid uint64
+	next *simMember
+}
+
+// SimEnv returns the Env of the caller's start, or that of the test. It returns nil unless the caller's run has a host.
+func SimEnv() any {
+	r := SimCurrent()
+	if r == nil {
+		return nil
+	}
+	if s := getg().sim.start; s != nil {
+		return s.Env
+	}
+	return r.Env
+}
+
+// SimCallerStart returns the caller's start, or nil.
+func SimCallerStart() *SimStart { return getg().sim.start }
+
+// SimGo runs f on a new goroutine of a start. s is nil for a goroutine of the test.
+func SimGo(s *SimStart, f func()) {
+	gp := getg()
+	own := gp.sim.start
+	gp.sim.start = s
+	go f()
+	gp.sim.start = own
+}
+
+// join makes a new goroutine a member of a start, which may be nil.
+func (r *SimRun) join(gp *g, s *SimStart) {
+	if s == nil {
+		return
+	}
+	gp.sim.start = s
+	m := &simMember{gp: gp, goid: gp.goid}
+	lock(&r.bubble.mu)
+	m.next = r.members
+	r.members = m
+	unlock(&r.bubble.mu)
+}
+
+// simFrozen reports whether a goroutine must not run again. One that has killed its own start keeps its turn until it
+// blocks.
+func simFrozen(gp *g) bool { return gp.sim.start.Frozen() && gp.sim.turn == 0 }
+
+// Freeze keeps the goroutines of a start from getting another turn, and its tickers from ticking.
+func (r *SimRun) Freeze(s *SimStart) {
+	var runnable gList
+	lock(&r.bubble.mu)
+	s.frozen = true
+	for link := &r.queue; *link != 0; {
+		if gp := link.ptr(); gp.sim.start == s {
+			*link = gp.schedlink
+			r.queued--
+			runnable.push(gp)
+		} else {
+			link = &gp.schedlink
+		}
+	}
+	unlock(&r.bubble.mu)
+	for gp := runnable.pop(); gp != nil; gp = runnable.pop() {
+		simBlock(gp)
+	}
+}
+
+// simBlock blocks a runnable goroutine for ever.
+func simBlock(gp *g) { casGToWaiting(gp, _Grunnable, waitReasonSelectNoCases) }
+
+// simReaped is the start of all reaped goroutines. Their own would keep the whole run in memory.
+var simReaped = SimStart{frozen: true}
+
+// Reap takes the frozen goroutines out of the bubble, and frees their stacks. All of them must be blocked.
+func (r *SimRun) Reap() {
+	for link := &r.members; *link != nil; {
+		m := *link
+		hasEnded := m.gp.goid != m.goid || m.gp.bubble != r.bubble
+		if !hasEnded && (!simFrozen(m.gp) || readgstatus(m.gp)&^_Gscan != _Gwaiting) {
+			link = &m.next
+			continue
+		}
+		*link = m.next
+		if !hasEnded {
+			systemstack(func() { simFreeStack(m.gp) })
+			m.next = r.reaped
+			r.reaped = m
+		}
+	}
+}
+
+// simFreeStack ends a blocked goroutine as gdestroy does. Its g is never reused, because a channel, a timer or a Cond
+// may still list it.
+func simFreeStack(gp *g) {
+	casgstatus(gp, _Gwaiting, _Gdead)
+	gcController.addScannableStack(getg().m.p.ptr(), -int64(gp.stack.hi-gp.stack.lo))
+	sched.ngsys.Add(1) // NumGoroutine counts each g that is neither free nor the runtime's
+	if raceenabled {
+		racectxend(gp.racectx)
+	}
+	var none sudog
+	for s := gp.waiting; s != nil && s.c != none.c; s = s.waitlink {
+		s.elem = none.elem // it points into the stack
+	}
+	gp.bubble, gp.waiting, gp.param, gp.timer, gp.labels, gp.coroarg = nil, nil, nil, nil, nil, nil
+	gp._defer, gp._panic, gp.sched.ctxt = nil, nil, nil
+	gp.sim = simGoroutine{start: &simReaped, semaphore: gp.sim.semaphore}
+	stackfree(gp.stack)
+	gp.stack = stack{}
+}
+
+// simAwait notes the semaphore for which the caller is about to wait.
+func simAwait(semaphore *uint32) {
+	if gp := getg(); gp.sim.start != nil {
+		gp.sim.semaphore = semaphore
+	}
+}
+
+// DropWaiters takes the reaped goroutines out of the process-wide table of semaphores, through which a WaitGroup or a
+// mutex would keep the objects of a start alive. It can remove any waiter of the run, so the run must be over.
+func (r *SimRun) DropWaiters() {
+	for m := r.reaped; m != nil; m = m.next {
+		if addr := m.gp.sim.semaphore; addr != nil && m.gp.waitreason == waitReasonSynctestWaitGroupWait {
+			root := semtable.rootFor(addr)
+			lockWithRank(&root.lock, lockRankRoot)
+			if s, _, _ := root.dequeue(addr); s != nil {
+				root.nwait.Add(-1)
+			}
+			unlock(&root.lock)
+		}
+		m.gp.sim.semaphore = nil
+	}
+	r.reaped = nil
+}
+
+// simPanic is called before a panic ends the process. It does not return to a goroutine of a start.
+func simPanic(value any) {
+	if s := getg().sim.start; s != nil && SimCurrent() != nil {
+		runningPanicDefers.Add(-1)
+		s.Env.(interface{ Panic(any) }).Panic(value)
+	}
+}
+
+// simOmitsFinalizer reports whether a finalizer or a cleanup is not to be set, because it would call into the run from
+// outside. Those of the standard library only release the process's resources.
+func simOmitsFinalizer() bool {
+	if SimCurrent() == nil {
+		return false
+	}
+	pc, _, _, _ := Caller(2)
+	name := FuncForPC(pc).Name()
+	for _, prefix := range [...]string{"os.", "net.", "unique.", "runtime.", "crypto/", "internal/"} {
+		if stringslite.HasPrefix(name, prefix) {
+			return false
+		}
+	}
+	return true
+}
+
+// SimSetRawReader sets the function that serves the caller's raw reads of a simulated connection, or nil.
+func SimSetRawReader(read func([]byte) (int, error)) { getg().sim.rawReader = read }
+
+// SimRawReader returns the argument of SimSetRawReader.
+func SimRawReader() func([]byte) (int, error) { return getg().sim.rawReader }
