@@ -3,6 +3,7 @@ package tikvx
 import (
 	"context"
 	"errors"
+	"sync"
 
 	"github.com/tikvx/tikvx/adapters/clock"
 	"github.com/tikvx/tikvx/adapters/dial"
@@ -24,10 +25,31 @@ import (
 // Connections to PD and to the stores go through the proxy that the environment variable
 // HTTPS_PROXY names, if any, except those to the hosts in NO_PROXY and to the local host.
 // [WithDialer] replaces this behaviour. [ParseURL] returns the arguments for a tikv:// URL.
+//
+// In a simulated test with hosts, Open returns a client of the simulated cluster instead.
 func Open(ctx context.Context, endpoints []string, opts ...ClientOption) (*Client, error) {
+	if host := simulatedHost(); host != nil {
+		return host.OpenClient(ctx, opts)
+	}
 	return app.Open(ctx, func(ctx context.Context, c app.Connection) (app.Ports, error) {
 		return connect(ctx, endpoints, c)
 	}, append([]ClientOption{app.FastCommits()}, opts...)...)
+}
+
+// clientOpener is a machine of a simulated run.
+type clientOpener interface {
+	OpenClient(context.Context, []ClientOption) (*Client, error)
+}
+
+// simulatedHost returns the caller's machine in a simulated run with hosts, or nil. Only cmd/simtest adds the method
+// SimEnv to sync.Pool, so other builds depend on nothing of the simulator.
+func simulatedHost() clientOpener {
+	overlay, ok := any((*sync.Pool)(nil)).(interface{ SimEnv() any })
+	if !ok {
+		return nil
+	}
+	host, _ := overlay.SimEnv().(clientOpener)
+	return host
 }
 
 // ParseURL returns the arguments of [Open] for a cluster that one string describes:

@@ -63,6 +63,7 @@ func (f *appFaults) active() bool { return f.classes != 0 && !f.finished && len(
 // onTasksChanged is called when a task has started or ended.
 func (f *appFaults) onTasksChanged() {
 	f.w.chooser.lasting = f.active()
+	f.w.hosts.onFaultsChanged()
 	if f.active() {
 		f.skewClocks()
 		return

@@ -39,6 +39,10 @@ type Result struct {
 	// hung is set if the run stood still on a mutex. It then has only a failure.
 	hung       bool
 	faultStats faultStats
+	// abandoned is set if the run has not waited for its goroutines to end.
+	abandoned bool
+	// rejected is set if the test cannot run at all, whatever the seed.
+	rejected bool
 	// replayed is set if the decisions came from a transcript.
 	replayed bool
 	// unordered is set if the application started goroutines in an uncertain order, so that the run may not be
@@ -221,6 +225,7 @@ func (r *Result) run(cfg sim.Config, p plan, alive *watchdog, test Test) {
 	w.cancel()
 	r.replayed = p.transcript != nil
 	r.Failures, r.Dealt, r.Searched = w.failures, chooser.description, p.exhaustive != nil
+	r.rejected = w.rejected
 	r.Counts, r.Events, r.Hash, r.unordered = w.sim.Counts(), w.sim.Events(), w.sim.Hash(), sched.unordered
 	r.faultStats = faultStats{
 		strict: w.strict, begun: chooser.begun, requests: chooser.requests, chances: chooser.chances,
@@ -324,7 +329,15 @@ func (r *Result) runTest(w *World, test Test) {
 			w.fail("stuck", "the test has not ended after %v%s", maxRunTime, w.unfinished())
 		}
 	}()
-	w.reportMutexWaiters(r.bubble, test)
+	w.hosts.reap()
+	w.reportMutexWaiters(r.bubble, test) // also those of the hosts that are still alive
+	w.hosts.end()
+	w.hosts.reap()
+	if w.hosts != nil && len(w.failures) > 0 { // a task that retries requests to the dead hosts would never end
+		w.sched.stopWaitingActors()
+		r.abandoned = true
+		return
+	}
 	for _, a := range w.sched.shutdown(w.cancel, w.search.ignored) {
 		w.failAt(a.started, "stuck", "%s cannot be ended: it waits neither for the cluster nor for its context", a.name)
 	}

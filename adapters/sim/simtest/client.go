@@ -18,7 +18,9 @@ type client struct {
 	name    string
 	driver  *drive.Driver
 	witness readWitness
-	uplink  *network.Uplink
+	// endpoint is the client's end of the simulated network, and uplink its way to the cluster.
+	endpoint *sim.Client
+	uplink   *network.Uplink
 	// process is the process that has opened the client, or nil.
 	process *process
 	// cutOff is nil unless the client is cut off. suspendedUntil is the end of its suspension.
@@ -64,8 +66,21 @@ func (w *World) Client(name string, opts ...app.ClientOption) *app.Client {
 
 // open opens the client of a process. The caller must have called [scheduler.enter].
 func (w *World) open(process *sim.Client, timers ports.Timers, opts []app.ClientOption) *app.Client {
+	db, err := w.openWith(process, timers, opts, app.New)
+	if err != nil {
+		w.fail("check", "client %s: %v", process.Name(), err)
+		w.FailNow()
+	}
+	return db
+}
+
+// openWith is like open, but starts the client with connect, and returns its error.
+func (w *World) openWith(
+	process *sim.Client, timers ports.Timers, opts []app.ClientOption,
+	connect func(app.Ports, ...app.ClientOption) (*app.Client, error),
+) (*app.Client, error) {
 	name := process.Name()
-	c := &client{name: name, uplink: network.UplinkOf(process), process: w.sched.caller().process}
+	c := &client{name: name, endpoint: process, uplink: network.UplinkOf(process), process: w.sched.caller().process}
 	host := drive.Host{
 		NewWaiter: func() drive.Waiter { return &waiter{sched: w.sched} },
 		Direct:    true,
@@ -75,6 +90,9 @@ func (w *World) open(process *sim.Client, timers ports.Timers, opts []app.Client
 		Go:        w.sched.spawn,
 		InOrder:   w.sched.inOrder,
 		Started:   func(d *drive.Driver) { c.driver = d },
+	}
+	if c.process.isStart() {
+		host.Go = func(f func()) { w.sched.spawnIn(c.process, f) }
 	}
 	c.witness.w, c.witness.client = w, c
 	own := []app.ClientOption{
@@ -94,16 +112,15 @@ func (w *World) open(process *sim.Client, timers ports.Timers, opts []app.Client
 	if w.txns != nil {
 		own = append(own, app.WithHooks(commitReporter{w, name}))
 	}
-	db, err := app.New(app.Ports{
+	db, err := connect(app.Ports{
 		Network: stores, Oracle: process, Placement: process, Timers: timers, Close: process.Close,
 	}, append(own, opts...)...)
 	if err != nil {
-		w.fail("check", "client %s: %v", name, err)
-		w.FailNow()
+		return nil, err
 	}
 	c.Client, w.clients = db, append(w.clients, c)
 	w.faults.attach(c)
-	return db
+	return db, nil
 }
 
 // codec returns the codec of the client's transactional keys.

@@ -12,6 +12,9 @@ import (
 // goroutineID returns the ID of the calling goroutine, which package runtime exposes only in stack traces. The ID
 // identifies an actor, because the driver's Enter hook receives no other identification.
 func goroutineID() uint64 {
+	if hasOverlay {
+		return overlay.SimGoroutineID()
+	}
 	var buf [64]byte
 	_, rest, _ := bytes.Cut(buf[:runtime.Stack(buf[:], false)], []byte(" "))
 	digits, _, _ := bytes.Cut(rest, []byte(" "))

@@ -12,11 +12,28 @@ import (
 const shortDowntime, longDowntime = 10 * time.Millisecond, 20 * time.Second
 
 // drawKill is draw for a kill. The second half of the variants has the long downtime, which Bounds.Kills omits.
-func drawKill[V any](f *appFaults, at opportunity, variants ...V) (V, bool) {
+func drawKill[V any](f *appFaults, p *process, at opportunity, variants ...V) (V, bool) {
 	if f.w.mode.kills {
 		variants = variants[:len(variants)/2]
 	}
-	return draw(f, at, variants...)
+	if !p.isStart() {
+		return draw(f, at, variants...)
+	}
+	// For a host, as many further variants end the start as a deployment does, and the caller goes on.
+	indexes := make([]int, 2*len(variants))
+	for i := range indexes {
+		indexes[i] = i
+	}
+	i, strikes := draw(f, at, indexes...)
+	if strikes && i < len(variants) {
+		return variants[i], true
+	}
+	if strikes {
+		f.count(sim.FaultKill, "%s gets SIGTERM", p.task.lane)
+		p.start.terminate([]time.Duration{shortDowntime, longDowntime}[i%2])
+	}
+	var none V
+	return none, false
 }
 
 // maybeKill may kill the process that makes a call.
@@ -25,7 +42,7 @@ func (f *appFaults) maybeKill(c *call, at opportunity) bool {
 	if !p.running() {
 		return false
 	}
-	downtime, strikes := drawKill(f, at, shortDowntime, longDowntime)
+	downtime, strikes := drawKill(f, p, at, shortDowntime, longDowntime)
 	if strikes {
 		f.count(sim.FaultKill, "%s is killed %s its %s", p.task.lane, at.point, c.op)
 		p.kill(downtime, nil)
@@ -47,7 +64,7 @@ func (f *appFaults) maybeKillAtRequest(sender *client, c *call, req ports.Reques
 		delivery network.Delivery
 		downtime time.Duration
 	}
-	v, strikes := drawKill(f, at, variant{network.CutApplied, shortDowntime}, variant{network.CutLost, shortDowntime},
+	v, strikes := drawKill(f, p, at, variant{network.CutApplied, shortDowntime}, variant{network.CutLost, shortDowntime},
 		variant{network.CutApplied, longDowntime}, variant{network.CutLost, longDowntime})
 	if strikes {
 		f.count(sim.FaultKill, "%v, and %s is killed", v.delivery, p.task.lane)
@@ -65,7 +82,7 @@ func (f *appFaults) maybeKillLater(c *call) {
 	if c.isWatch() {
 		at.rate = killAtCommit
 	}
-	delay, strikes := draw(f, at, 20*time.Millisecond, 300*time.Millisecond, 3*time.Second)
+	delay, strikes := drawKill(f, p, at, 20*time.Millisecond, 300*time.Millisecond, 3*time.Second)
 	if !strikes {
 		return
 	}

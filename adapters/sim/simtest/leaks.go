@@ -46,7 +46,8 @@ func (w *World) AllowLeaks(functions ...string) {
 
 // ignoresLeaks reports whether any goroutine may remain. A killed process could not stop its goroutines.
 func (r *Result) ignoresLeaks() bool {
-	return r.Counts[sim.FaultKill] > 0 || r.faultStats.search.ignored || slices.Contains(r.allowedLeaks, "")
+	return r.Counts[sim.FaultKill] > 0 || r.abandoned || r.faultStats.search.ignored ||
+		slices.Contains(r.allowedLeaks, "")
 }
 
 // exitTime is the virtual time that goroutines get to exit after a run. firstExitCheck is the first part of it.

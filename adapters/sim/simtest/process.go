@@ -24,10 +24,13 @@ func (w *World) Process(name string, main func(ctx context.Context, db *app.Clie
 	w.startProcess(name, w.beginFaults(), main)
 }
 
-// process is one start of a [World.Process]. Only the running actor and the world goroutine use its fields.
+// process is one start of a [World.Process] or a [World.Host]. Only the running actor and the world goroutine use its
+// fields.
 type process struct {
-	w    *World
-	main func(context.Context, *app.Client) error
+	w *World
+	// start is set for a host, and main for a Process.
+	start *start
+	main  func(context.Context, *app.Client) error
 	// task runs main. It counts as running until the next start replaces it.
 	task *actor
 	// ctx ends when the process is killed.
@@ -54,8 +57,16 @@ func (w *World) startProcess(name, started string, main func(context.Context, *a
 // killed reports whether the actor's process was killed.
 func (a *actor) killed() bool { return a.process != nil && a.process.killed }
 
-// running reports whether p is a process whose main function has neither returned nor been killed.
-func (p *process) running() bool { return p != nil && !p.killed && p.w.tasks[p.task] }
+// isStart reports whether p is a start of a host. p may be nil.
+func (p *process) isStart() bool { return p != nil && p.start != nil }
+
+// running reports whether p is a process whose main function has neither returned nor been killed or told to stop.
+func (p *process) running() bool {
+	if p.isStart() {
+		return !p.killed && !p.start.terminating
+	}
+	return p != nil && !p.killed && p.w.tasks[p.task]
+}
 
 // exitTimeout limits the wait for the task of a killed process, which may sleep, or wait for a stopped goroutine.
 const exitTimeout = time.Minute
@@ -63,6 +74,12 @@ const exitTimeout = time.Minute
 // kill ends the process. It does not cut off the client sending, whose request decides how that is done.
 func (p *process) kill(downtime time.Duration, sending *client) {
 	w := p.w
+	if p.isStart() {
+		p.downtime = downtime
+		w.faults.lasts(downtime)
+		p.start.kill(sending)
+		return
+	}
 	p.task.told.onlyUsed = w.diesInCall(p.task)
 	p.killed, p.downtime = true, downtime
 	w.faults.open++
@@ -147,12 +164,15 @@ func (w *World) enterOrStop() {
 
 // haltIfKilled does not return to a goroutine of a killed process, except in the deferred functions of its main
 // function. The other goroutines block until the end of the run: if they exited, a WaitGroup or an errgroup would
-// report their work as done.
+// report their work as done. All goroutines of a host block for ever.
 func (w *World) haltIfKilled(a *actor) {
 	if !a.killed() || a.spawned {
 		return
 	}
 	p := a.process
+	if p.isStart() {
+		select {}
+	}
 	for a != p.task {
 		w.sched.runtime.AbandonMutexes()
 		w.sched.suspend(a)

@@ -81,6 +81,10 @@ func (s *session) report(r *Result) {
 		s.out.Errorf("%s", r.Failures[0].Text)
 		return
 	}
+	if r.rejected {
+		s.out.Errorf("%s", r.Failures[len(r.Failures)-1].report())
+		return
+	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "the simulation failed with seed %#x\n", r.Transcript.Seed)
 	for _, f := range r.Failures {

@@ -17,6 +17,10 @@ type runtimeOverlay interface {
 	SimBegin(seed uint64) any
 	// SimUnseeded sets whether the caller's choices bypass the seed, and returns the previous setting.
 	SimUnseeded(on bool) bool
+	// SimGoroutineID returns the caller's ID.
+	SimGoroutineID() uint64
+	// SimEnv returns the environment of the caller's machine, or nil unless the caller's run has a host.
+	SimEnv() any
 }
 
 var overlay, hasOverlay = any(new(sync.Pool)).(runtimeOverlay)
@@ -70,14 +74,19 @@ func testCommand() string {
 	if !hasOverlay {
 		return "go test"
 	}
+	return overlayCommand + buildTags()
+}
+
+// buildTags returns the test binary's flag -tags after a space, or "".
+func buildTags() string {
 	if build, known := debug.ReadBuildInfo(); known {
 		for _, s := range build.Settings {
 			if s.Key == "-tags" {
-				return overlayCommand + " -tags=" + s.Value
+				return " -tags=" + s.Value
 			}
 		}
 	}
-	return overlayCommand
+	return ""
 }
 
 var errNeedsOverlay = errors.New(`simtest: the transcript has the line "runtime seeded", so replay it with ` +

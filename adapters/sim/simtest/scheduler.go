@@ -49,6 +49,8 @@ type scheduler struct {
 
 	mu     sync.Mutex
 	actors []*actor
+	// byID has the actors whose goroutines have begun, by their IDs.
+	byID map[uint64]*actor
 	// byAddress has the IDs of the live goroutines that runActor runs. A stray goroutine is not listed, because the
 	// runtime can reuse its address unnoticed.
 	byAddress map[unsafe.Pointer]uint64
@@ -115,7 +117,7 @@ func newScheduler(w *sim.World, progress *atomic.Uint64) *scheduler {
 	s := &scheduler{
 		world: w, start: time.Now(), origin: w.Now(), kick: make(chan struct{}, 1), progress: progress,
 		named: map[string]int{}, goroutine: goroutineID(), byAddress: map[unsafe.Pointer]uint64{},
-		ancestors: map[unsafe.Pointer]*actor{}, ranks: map[uint64]uint64{},
+		ancestors: map[unsafe.Pointer]*actor{}, ranks: map[uint64]uint64{}, byID: map[uint64]*actor{},
 	}
 	s.turn.Store(1)
 	return s
@@ -148,6 +150,7 @@ func (s *scheduler) newLane(name string) string {
 func (s *scheduler) runActor(a *actor, f func() error, ended func(err error, panicked any, stack []byte)) {
 	s.mu.Lock()
 	a.goroutine = goroutineID()
+	s.byID[a.goroutine] = a
 	s.ancestors[beginLineage(s.labels, a.name)] = a
 	if address := goroutineAddress(); address != nil {
 		s.byAddress[address] = a.goroutine
@@ -176,14 +179,28 @@ func (s *scheduler) spawnIn(p *process, f func()) {
 	a := s.addActor("an AdmitHook")
 	a.spawned, a.process = true, p
 	a.lane = "" // the requests that it releases belong to other tasks
-	go s.runActor(a, func() error { f(); return nil }, func(_ error, panicked any, _ []byte) {
+	ended := func(_ error, panicked any, _ []byte) {
 		if panicked != nil {
 			panic(panicked)
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
+		delete(s.byID, a.goroutine)
 		s.actors = slices.DeleteFunc(s.actors, func(other *actor) bool { return other == a })
-	})
+	}
+	s.goIn(p, func() { s.runActor(a, func() error { f(); return nil }, ended) })
+}
+
+// goIn runs f on a new goroutine that belongs to p if that is a start of a host, and otherwise to no host.
+func (s *scheduler) goIn(p *process, f func()) {
+	switch {
+	case p.isStart():
+		p.start.host.runtime.Go(p.start.handle, f)
+	case callerStart() != nil:
+		s.runtime.(hostRuntime).Go(nil, f)
+	default:
+		go f()
+	}
 }
 
 // all returns the actors in the order in which they were started.
@@ -232,19 +249,20 @@ func (s *scheduler) callerID() uint64 {
 func (s *scheduler) actorOf(id uint64) *actor {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, a := range s.actors {
-		if a.goroutine == id {
-			return a
-		}
+	if a := s.byID[id]; a != nil {
+		return a
 	}
 	a := &actor{order: noOrder, goroutine: id, stray: true, granted: make(chan struct{}, 1)}
 	a.rank = cmp.Or(s.ranks[id], noRank)
-	if ancestor := s.ancestors[lineage()]; ancestor != nil {
+	if start := callerStart(); start != nil {
+		a.process = start.process
+	} else if ancestor := s.ancestors[lineage()]; ancestor != nil && !ancestor.process.isStart() {
 		a.process = ancestor.process
 	} else {
 		a.orphan = true
 		s.labelOrphan()
 	}
+	s.byID[id] = a
 	s.actors = append(s.actors, a)
 	return a
 }
@@ -280,7 +298,7 @@ func (s *scheduler) waitUntilBlocked() {
 func (s *scheduler) adopt(a *actor, p *process) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if a.orphan && p != nil {
+	if a.orphan && p != nil && !p.isStart() { // the overlay knows the goroutines of a start
 		a.process, a.orphan = p, false
 	}
 }
@@ -450,24 +468,8 @@ func (s *scheduler) runWorld(over func() bool, limit time.Duration) bool {
 // returns the actors that remain after a month of virtual time, although all contexts were cancelled. hurry cancels
 // them at once.
 func (s *scheduler) shutdown(cancel func(), hurry bool) (left []*actor) {
-	s.mu.Lock()
-	s.closing = true
-	s.mu.Unlock()
 	for day := range 30 {
-		left = nil
-		for _, a := range s.all() {
-			s.mu.Lock()
-			wanted := a.waiting
-			a.waiting = false
-			s.mu.Unlock()
-			if wanted {
-				a.granted <- struct{}{}
-				s.waitUntilBlocked()
-			}
-			if !s.finished(a) && !a.stray && !a.killed() {
-				left = append(left, a)
-			}
-		}
+		left = s.stopWaitingActors()
 		if len(left) == 0 {
 			return nil
 		}
@@ -479,6 +481,27 @@ func (s *scheduler) shutdown(cancel func(), hurry bool) (left []*actor) {
 		s.progress.Add(1)
 		time.Sleep(24 * time.Hour)
 		s.waitUntilBlocked()
+	}
+	return left
+}
+
+// stopWaitingActors closes the scheduler, stops the actors that wait for the world, and returns the others.
+func (s *scheduler) stopWaitingActors() (left []*actor) {
+	s.mu.Lock()
+	s.closing = true
+	s.mu.Unlock()
+	for _, a := range s.all() {
+		s.mu.Lock()
+		wanted := a.waiting
+		a.waiting = false
+		s.mu.Unlock()
+		if wanted {
+			a.granted <- struct{}{}
+			s.waitUntilBlocked()
+		}
+		if !s.finished(a) && !a.stray && !a.killed() {
+			left = append(left, a)
+		}
 	}
 	return left
 }

@@ -7,10 +7,16 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
+// stallTimes returns the durations of stalls.
+func stallTimes() []time.Duration {
+	const ms = time.Millisecond
+	return []time.Duration{10 * ms, 100 * ms, 600 * ms, 2 * time.Second, 8 * time.Second, 30 * time.Second}
+}
+
 // maybeStall may let the goroutine of a call stand still. Its client keeps working.
 func (f *appFaults) maybeStall(c *call, at opportunity) {
 	const ms = time.Millisecond
-	durations := []time.Duration{10 * ms, 100 * ms, 600 * ms, 2 * time.Second, 8 * time.Second, 30 * time.Second}
+	durations := stallTimes()
 	if left := time.Until(c.deadline); !c.ended && left > 20*ms && left < 30*time.Second {
 		// A call that succeeds late shows more than one that fails, which a cut-off also brings about.
 		late := (left * 3 / 4).Truncate(ms)

@@ -45,7 +45,11 @@ func (s *scheduler) orderStrays(arrived []*actor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, a := range fresh {
-		a.order, a.lane = s.nextOrder, s.newLane("goroutine")
+		name := "goroutine"
+		if a.process.isStart() {
+			name = a.process.start.Name() + "/" + name
+		}
+		a.order, a.lane = s.nextOrder, s.newLane(name)
 		s.nextOrder++
 	}
 }

@@ -47,7 +47,7 @@ func (w *World) startTask(name, started string, p *process, f func() error) *act
 		w.steps.beforeTask(a)
 		return f()
 	}
-	go w.sched.runActor(a, run, func(err error, panicked any, stack []byte) {
+	ended := func(err error, panicked any, stack []byte) {
 		switch {
 		case a.killed():
 			p.onKilledTaskEnd(a)
@@ -62,10 +62,11 @@ func (w *World) startTask(name, started string, p *process, f func() error) *act
 			w.sim.Logf("## %s has ended", name)
 		}
 		w.removeTask(a)
-		if p != nil {
+		if p != nil && !p.isStart() {
 			p.exitIfIdle()
 		}
-	})
+	}
+	w.sched.goIn(p, func() { w.sched.runActor(a, run, ended) })
 	return a
 }
 

@@ -75,6 +75,9 @@ type World struct {
 	scripts []string
 	// allowedLeaks has the arguments of AllowLeaks.
 	allowedLeaks []string
+	// hosts is nil until the first call of Host. rejected is set if such a call was invalid.
+	hosts    *hosts
+	rejected bool
 }
 
 func newWorld(w *sim.World, sched *scheduler, chooser *runChooser, p plan) *World {
@@ -185,10 +188,14 @@ func (w *World) failAt(trace, kind, format string, args ...any) {
 // serializable transactions must match the stored data.
 func (w *World) conclude() {
 	w.Wait()
+	w.hosts.end()
 	w.cancel() // first, so that background goroutines see a cancelled context rather than a closed client
 	ctx, cancel := context.WithTimeout(context.Background(), Calm)
 	defer cancel()
 	for i, db := range w.clients {
+		if db.process.isStart() { // Close would wait for the frozen callers
+			continue
+		}
 		if err := db.Close(ctx); err != nil {
 			w.fail("stuck", "client %d was not closed %v after the cluster was healed: %v%s", i+1, Calm, err, db.unfinished())
 		}

@@ -1,0 +1,83 @@
+package simtest
+
+import (
+	"context"
+	"errors"
+	"hash/crc32"
+	"net"
+	"syscall"
+	"time"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/internal/hostnet"
+)
+
+// The probabilities of the first fault at a place that writes to a connection.
+const cutOffAtWrite, stallAtWrite = 0.1, 0.08
+
+// awaitOwnTurn waits for the caller's turn, and returns its actor. It returns nil on the world goroutine and after the
+// end of the run. Unlike enter, it never ends a goroutine, which may be one of the standard library.
+func (w *World) awaitOwnTurn() *actor {
+	w.sched.awaitTurn(0)
+	return w.sched.running()
+}
+
+// onWrite adds a write to the run's hash, and injects its faults.
+func (hs *hosts) onWrite(c *hostnet.Conn, data []byte) (fault hostnet.Fault) {
+	w, f := hs.w, hs.w.faults
+	a := w.awaitOwnTurn()
+	if a == nil {
+		return fault
+	}
+	defer w.sched.publish()
+	from, to := c.Machines()
+	ends := crc32.ChecksumIEEE([]byte(c.LocalAddr().String() + c.RemoteAddr().String()))
+	w.sim.Note(uint64(ends)<<32 | uint64(crc32.ChecksumIEEE(data)))
+	if !f.active() || !c.Healthy() {
+		return fault
+	}
+	// Package net/http writes all requests from one place, so the machines are part of an opportunity.
+	place := stackID() ^ uint64(crc32.ChecksumIEEE([]byte(from+" "+to)))
+	if callerStart() != nil {
+		f.maybeKill(&call{op: "write to " + to, actor: a}, opportunity{sim.SiteKill, place, "before", killAtCall})
+		w.haltIfKilled(a)
+	}
+	if lost, strikes := draw(f, opportunity{sim.SiteCutOff, place, "connection", cutOffAtWrite}, true, false); strikes {
+		when := map[bool]string{true: "and loses", false: "after"}[lost]
+		f.count(sim.FaultCutOff, "a connection breaks %s %d bytes from %s to %s", when, len(data), from, to)
+		f.lasts(time.Millisecond)
+		return hostnet.Fault{Breaks: true, Lost: lost}
+	}
+	if lag, strikes := draw(f, opportunity{sim.SiteStall, place, "connection", stallAtWrite}, stallTimes()...); strikes {
+		f.count(sim.FaultStall, "a connection delays %d bytes from %s to %s by %v", len(data), from, to, lag)
+		f.lasts(lag + time.Millisecond)
+		fault.Lag = lag
+	}
+	return fault
+}
+
+// testMachine is the environment of the goroutines that belong to no host.
+type testMachine struct{ environment }
+
+// Dial waits up to [Calm] for a host to listen while no task runs, since the test cannot know when a start is ready.
+// That wait outlasts the deadline of ctx, which is 30 s for http.DefaultTransport, but not its cancellation.
+func (m *testMachine) Dial(ctx context.Context, to *net.TCPAddr) (net.Conn, error) {
+	c, err := m.Stack.Dial(ctx, to)
+	isOwn := to.IP == nil || to.IP.IsUnspecified() || to.IP.IsLoopback() || to.IP.Equal(m.IP())
+	end := time.Now().Add(Calm)
+	for pause := time.Millisecond; !isOwn && errors.Is(err, syscall.ECONNREFUSED) && time.Now().Before(end); {
+		if errors.Is(ctx.Err(), context.Canceled) || !m.w.awaitsHosts() {
+			break
+		}
+		time.Sleep(pause)
+		pause = min(2*pause, 100*time.Millisecond)
+		c, err = m.Stack.Dial(context.WithoutCancel(ctx), to)
+	}
+	return c, err
+}
+
+// awaitsHosts reports whether the test's dial waits for a host to listen.
+func (w *World) awaitsHosts() bool {
+	defer w.sched.publish()
+	return w.awaitOwnTurn() != nil && len(w.tasks) == 0 && !w.hosts.ended
+}

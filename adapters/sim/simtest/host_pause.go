@@ -1,0 +1,73 @@
+package simtest
+
+import (
+	"path/filepath"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+)
+
+// stallAtLock is the probability of the first pause at a Lock or an atomic operation.
+const stallAtLock = 0.25
+
+// onFaultsChanged lets the hosts pause while stalls can strike. hs may be nil.
+func (hs *hosts) onFaultsChanged() {
+	switch {
+	case hs == nil:
+	case hs.w.faults.active() && hs.w.faults.classes.Has(sim.FaultStall):
+		hs.runtime.SetPause(hs.maybePause)
+	default:
+		hs.runtime.SetPause(nil)
+	}
+}
+
+// maybePause may let the main module's code stand still before a Lock or a method of an atomic type. It takes virtual
+// time, because a goroutine that merely yields rarely finds another one runnable.
+func (hs *hosts) maybePause(skip int) {
+	var pc [1]uintptr
+	if runtime.Callers(skip+2, pc[:]) == 0 {
+		return
+	}
+	function := runtime.FuncForPC(pc[0] - 1)
+	if !isOfModule(function.Name(), hs.module) {
+		return
+	}
+	w, f := hs.w, hs.w.faults
+	a := w.awaitOwnTurn()
+	defer w.sched.publish()
+	if a == nil || a.call != nil || a.spawned { // a hook may run while the client holds a mutex that the world needs
+		return
+	}
+	const ms = time.Millisecond
+	at := opportunity{sim.SiteStall, uint64(pc[0]), "lock", stallAtLock}
+	if d, strikes := draw(f, at, ms/5, ms, 5*ms, 20*ms, 100*ms); strikes {
+		file, line := function.FileLine(pc[0] - 1)
+		f.count(sim.FaultStall, "%s pauses for %v at %s:%d", a.lane, d, filepath.Base(file), line)
+		f.stand(a, f.lasts(d))
+	}
+}
+
+// mainModule returns the path of the main module, or "".
+func mainModule() string {
+	if build, known := debug.ReadBuildInfo(); known {
+		return build.Main.Path
+	}
+	return ""
+}
+
+// isOfModule reports whether a function belongs to a module. Of this module, only tests and examples count.
+func isOfModule(function, module string) bool {
+	rest, found := strings.CutPrefix(strings.ReplaceAll(function, "%2e", "."), module)
+	prefixes := []string{".", "/", "_test."}
+	switch module {
+	case "github.com/tikvx/tikvx":
+		prefixes = []string{"/tests/", "/examples/"}
+	case "github.com/tikv/client-go/v2":
+		prefixes = []string{"_test."}
+	}
+	return found && slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(rest, prefix) })
+}

@@ -1,0 +1,171 @@
+package simtest
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+)
+
+// start is one life of a host.
+//
+//	running ──terminate──▶ terminating ──exit, or terminationGrace──▶ dead ──downtime──▶ the next start
+//	   └─────────────────────kill, or exit─────────────────────────────▲
+//
+// Only the running actor and the world goroutine use its fields, except for signals.
+type start struct {
+	environment
+	host    *host
+	process *process
+	// handle identifies the start in the overlay.
+	handle      any
+	terminating bool
+	// signals has the channels that await SIGTERM. The environment's mutex guards it.
+	signals []chan<- os.Signal
+}
+
+const (
+	// terminationGrace is the time between SIGTERM and the kill, as in Kubernetes by default.
+	terminationGrace = 30 * time.Second
+	// exitDowntime is the downtime of a host that has ended itself.
+	exitDowntime = time.Second
+)
+
+// boot begins the host's next start.
+func (h *host) boot() {
+	w, name := h.w, h.machine.Name()
+	s := &start{environment: environment{w: w, Stack: h.machine.Boot()}, host: h}
+	s.handle = h.runtime.NewStart(s)
+	p := &process{w: w, start: s, task: w.sched.addActor(name), downtime: exitDowntime}
+	p.ctx, p.cancel = context.WithCancel(context.Background())
+	p.task.process, s.process, h.current = p, p, s
+	w.sched.goIn(p, func() {
+		w.sched.runActor(p.task, func() error { return h.main(p.ctx) }, func(err error, panicked any, stack []byte) {
+			if panicked != nil {
+				s.failWithPanic(panicked, stack)
+			} else if err != nil {
+				s.exit(fmt.Sprintf("returns the error %q", err))
+			} else {
+				s.exit("returns")
+			}
+		})
+	})
+}
+
+// exit ends a start that has ended itself. That is a failure unless a fault can explain it. The restart does not count
+// as a fault, so a host that keeps exiting does not keep the run from ending.
+func (s *start) exit(how string) {
+	w, p := s.w, s.process
+	if p.killed || w.aborted {
+		return
+	}
+	w.sim.Logf("## %s %s", p.task.lane, how)
+	if w.sim.Counts() == (sim.Counts{}) {
+		w.failAt(s.host.started, "error", "%s %s before any fault; a host must serve until it is stopped", s.Name(), how)
+		w.aborted = true
+	}
+	s.kill(nil)
+}
+
+// Exit implements os.Exit.
+func (s *start) Exit(status int) {
+	s.w.enterOrStop()
+	s.exit(fmt.Sprint("exits with status ", status))
+	select {}
+}
+
+// Panic is called after a panic that nothing has recovered. It does not return.
+func (s *start) Panic(value any) {
+	stack := callStack()
+	s.w.enterOrStop()
+	s.failWithPanic(value, stack)
+	select {}
+}
+
+func (s *start) failWithPanic(value any, stack []byte) {
+	s.w.fail("panic", "%s: %v\n%s", s.Name(), value, stack)
+	s.w.aborted = true
+}
+
+// Notify implements signal.Notify.
+func (s *start) Notify(c chan<- os.Signal, signals []os.Signal) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if (len(signals) == 0 || slices.Contains(signals, os.Signal(syscall.SIGTERM))) && !slices.Contains(s.signals, c) {
+		s.signals = append(s.signals, c)
+	}
+}
+
+// StopSignals implements signal.Stop.
+func (s *start) StopSignals(c chan<- os.Signal) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.signals = slices.DeleteFunc(s.signals, func(other chan<- os.Signal) bool { return other == c })
+}
+
+// terminate does what a deployment does to replace a start.
+func (s *start) terminate(downtime time.Duration) {
+	w := s.w
+	s.terminating, s.process.downtime = true, downtime
+	w.faults.lasts(terminationGrace + downtime)
+	s.mu.Lock()
+	for _, c := range s.signals {
+		select {
+		case c <- syscall.SIGTERM:
+		default:
+		}
+	}
+	s.mu.Unlock()
+	s.process.cancel()
+	w.sim.After(w.sim.Now().Add(terminationGrace), func() {
+		if !s.process.killed {
+			w.sim.Logf("## %s is killed %v after SIGTERM", s.process.task.lane, terminationGrace)
+			s.kill(nil)
+		}
+	})
+	w.sim.After(w.sim.Now(), w.sched.settle)
+}
+
+// kill ends the start, and begins the next one after the downtime. It does not cut off the client sending, whose request
+// decides how that is done.
+func (s *start) kill(sending *client) {
+	w, p := s.w, s.process
+	s.freeze()
+	for _, c := range w.clients {
+		if c.process != p {
+			continue
+		}
+		w.faults.endCutOff(c)
+		c.endpoint.Crash()
+		if c != sending {
+			c.uplink.Cut()
+		}
+	}
+	for _, a := range w.sched.all() {
+		if a.process == p && w.tasks[a] {
+			w.removeTask(a)
+		}
+	}
+	w.sim.After(w.sim.Now(), w.sched.settle)
+	w.sim.After(w.sim.Now().Add(p.downtime), func() {
+		if !s.host.ended {
+			w.sim.Logf("## %s starts again", s.Name())
+			s.host.boot()
+			w.sched.settle()
+		}
+	})
+}
+
+// freeze stops the start's goroutines and timers, and resets its connections.
+func (s *start) freeze() {
+	if s.process.killed {
+		return
+	}
+	s.process.killed = true
+	s.host.runtime.KillStart(s.handle)
+	s.Crash()
+}
