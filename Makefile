@@ -117,10 +117,13 @@ SIMTEST := go run ./cmd/simtest -vet=off -count=1 -timeout 30m
 
 overlay:     ## test cmd/simtest on the oldest and the newest Go, with the race detector, and on the planted bugs
 	@for version in $$(go list -m -f '{{.GoVersion}}') $$(go list -m -f '{{.Version}}' go@latest); do \
-	  echo "overlay: go$$version"; GOTOOLCHAIN=go$$version $(SIMTEST) -tags overlay ./tests/overlay; \
+	  echo "overlay: go$$version"; GOTOOLCHAIN=go$$version $(SIMTEST) -tags overlay -skip Shop ./tests/overlay; \
+	  GOTOOLCHAIN=go$$version $(SIMTEST) -tags overlay ./examples/shop; \
 	done
+	@$(SIMTEST) -tags overlay -run Shop ./tests/overlay
+	@go -C clientgo run github.com/tikvx/tikvx/cmd/simtest -vet=off -count=1 -tags overlay -run Host .
 	@go -C tests/compat run github.com/tikvx/tikvx/cmd/simtest -vet=off -count=1 -tags guarded ./guarded
-	@$(SIMTEST) -race -short -tags overlay -skip 'Repeat|Command|Program' ./tests/overlay
+	@$(SIMTEST) -race -short -tags overlay -skip 'Repeat|Command|Program|Shop.' ./tests/overlay ./examples/shop
 	@$(SIMTEST) -v ./tests/planted -all -seeded -sim.seeds=$(SEEDS) | grep -vE '^ *(===|--- PASS|the application)| passed; '
 	@echo "overlay: ok seeds=$(SEEDS)"
 

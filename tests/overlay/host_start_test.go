@@ -1,0 +1,431 @@
+//go:build overlay
+
+package overlay
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"expvar"
+	"fmt"
+	"net/http"
+	"os"
+	"os/signal"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+	"weak"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// killedOnce runs first as a start of a host, kills it, and returns during the next start, which runs second. Like a
+// deployment, first must ignore SIGTERM or honour it. The test's runs without a kill end early.
+func killedOnce(w *simtest.World, first, second func(context.Context)) (killed bool) {
+	var starts atomic.Int64
+	w.Host("shop", func(ctx context.Context) error {
+		switch starts.Add(1) {
+		case 1:
+			first(ctx)
+		case 2:
+			second(ctx)
+		}
+		return http.ListenAndServe(":80", answer("shop"))
+	})
+	keepCalling(w, "http://shop")
+	w.Wait()
+	requireGet(w, "http://shop", "shop")
+	return starts.Load() > 1
+}
+
+// checkKills runs a test under kills, and requires that it has met one.
+func checkKills(t *testing.T, test func(*simtest.World) (killed bool)) {
+	t.Helper()
+	kills := 0
+	requirePasses(t, onlyKills, 30, func(w *simtest.World) {
+		if test(w) {
+			kills++
+		}
+	})
+	require.Greater(t, kills, 1)
+}
+
+func TestKillStopsEverything(t *testing.T) {
+	checkKills(t, func(w *simtest.World) bool {
+		var shared sync.Mutex
+		var replaced atomic.Bool
+		later, cancel := context.WithCancel(w.Context())
+		defer cancel()
+		mustBeAlive := func(what string) {
+			if replaced.Load() {
+				panic(what + " of a dead start runs")
+			}
+		}
+		testsTimer := make(chan bool, 1)
+		context.AfterFunc(later, func() { testsTimer <- true })
+		killed := killedOnce(w, func(context.Context) {
+			shared.Lock()
+			go func() {
+				defer mustBeAlive("a deferred function")
+				for range time.Tick(time.Second) {
+					mustBeAlive("a goroutine")
+				}
+			}()
+			go func() { shared.Lock(); mustBeAlive("a waiter for a mutex") }()
+			time.AfterFunc(time.Hour, func() { mustBeAlive("a timer") })
+			context.AfterFunc(later, func() { mustBeAlive("a function of a context") })
+		}, func(context.Context) {
+			replaced.Store(true)
+			require.True(w, shared.TryLock())
+			shared.Unlock()
+			cancel()
+		})
+		if killed {
+			time.Sleep(2 * time.Hour)
+			<-testsTimer
+		}
+		return killed
+	})
+}
+
+func TestDeadStartTakesNoMessage(t *testing.T) {
+	checkKills(t, func(w *simtest.World) bool {
+		jobs, ended := make(chan int), make(chan struct{})
+		killed := killedOnce(w, func(context.Context) {
+			go func() { <-jobs }()
+			go func() { <-ended }()
+		}, func(context.Context) {})
+		close(ended)
+		select {
+		case jobs <- 1:
+			require.False(w, killed)
+		default:
+			require.True(w, killed)
+		}
+		return killed
+	})
+}
+
+// The ticker would otherwise cost real time for the rest of the run.
+func TestDeadStartsTickerStops(t *testing.T) {
+	checkKills(t, func(w *simtest.World) bool {
+		var ticker atomic.Pointer[time.Ticker]
+		killed := killedOnce(w, func(context.Context) { ticker.Store(time.NewTicker(time.Second)) }, func(context.Context) {})
+		ticks, end := 0, time.After(10*time.Second)
+		for {
+			select {
+			case <-ticker.Load().C:
+				ticks++
+			case <-end:
+				require.Equal(w, killed, ticks <= 1, ticks)
+				return killed
+			}
+		}
+	})
+}
+
+func TestDeadStartsMemoryIsFreed(t *testing.T) {
+	type server struct {
+		sync.WaitGroup
+		sync.Mutex
+		jobs  chan *server
+		cache [1 << 10]byte
+	}
+	var servers []weak.Pointer[server]
+	before := runtime.NumGoroutine()
+	withHost(t, func(w *simtest.World) {
+		inHost(w, "shop", func() {
+			s := &server{jobs: make(chan *server)}
+			servers = append(servers, weak.Make(s))
+			s.Go(func() { s.jobs <- s })
+			s.Lock()
+			go s.Wait()
+			go s.Lock()
+			time.Sleep(time.Second)
+		})
+	})
+	runtime.GC()
+	for _, s := range servers {
+		require.Nil(t, s.Value())
+	}
+	require.Less(t, runtime.NumGoroutine(), before+3)
+}
+
+func TestTerminationIsGraceful(t *testing.T) {
+	graceful, hard := 0, 0
+	checkKills(t, func(w *simtest.World) bool {
+		var signalled, restarted atomic.Pointer[time.Time]
+		now := func() *time.Time { t := time.Now(); return &t }
+		stopped, others := make(chan os.Signal, 1), make(chan os.Signal, 1)
+		killed := killedOnce(w, func(ctx context.Context) {
+			signal.Notify(others, os.Interrupt)
+			signal.Notify(stopped, syscall.SIGTERM)
+			signal.Stop(stopped)
+			notified, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+			go func() {
+				<-notified.Done()
+				<-ctx.Done()
+				signalled.Store(now())
+			}()
+		}, func(context.Context) { restarted.Store(now()) })
+		require.Zero(w, len(stopped)+len(others))
+		if at := signalled.Load(); at != nil {
+			graceful++
+			require.GreaterOrEqual(w, restarted.Load().Sub(*at), 30*time.Second)
+		} else if killed {
+			hard++
+		}
+		return killed
+	})
+	require.NotZero(t, graceful)
+	require.NotZero(t, hard)
+}
+
+func TestHostThatEndsBeforeAnyFaultFailsTheRun(t *testing.T) {
+	for want, main := range map[string]func(context.Context) error{
+		"error: shop returns before":                func(context.Context) error { return nil },
+		`error: shop returns the error "no" before`: func(context.Context) error { return errors.New("no") },
+		"error: shop exits with status 0 before":    func(context.Context) error { os.Exit(0); return nil },
+		"panic: shop: in main":                      func(context.Context) error { panic("in main") },
+		"panic: shop: in a goroutine":               func(context.Context) error { go panic("in a goroutine"); select {} },
+		"panic: shop: in a timer": func(context.Context) error {
+			time.AfterFunc(time.Millisecond, func() { panic("in a timer") })
+			select {}
+		},
+	} {
+		failed := trySeeds(t, sim.Config{}, 1, func(w *simtest.World) {
+			w.Host("shop", main)
+			time.Sleep(time.Second)
+		})
+		require.Len(t, failed, 1, want)
+		require.Len(t, failed[0].Failures, 1, want)
+		require.Contains(t, failed[0].Failures[0].String(), want)
+	}
+}
+
+func TestHostThatExitsAfterAFaultStartsAgain(t *testing.T) {
+	simtest.Check(t, sim.Config{}, testOf(func(w *simtest.World) {
+		starts := 0
+		w.Host("shop", func(ctx context.Context) error {
+			starts++
+			db, err := tikvx.Open(ctx, []string{"pd:2379"}, tikvx.WithTLSConfig(&tls.Config{}))
+			if err != nil {
+				os.Exit(1)
+			}
+			time.Sleep(2 * time.Second)
+			return http.ListenAndServe(":80", http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+				put := func(_ context.Context, tx *tikvx.Txn) error { return tx.Put([]byte("k"), []byte("v")) }
+				if db.Update(context.Background(), put) != nil {
+					os.Exit(1)
+				}
+			}))
+		})
+		requireGet(w, "http://shop", "")
+		keepCalling(w, "http://shop")
+		w.Wait()
+		requireGet(w, "http://shop", "")
+		w.Sometimes("the host starts again", starts > 1)
+	}))
+}
+
+func TestHostThatKeepsExitingDoesNotKeepTheRunGoing(t *testing.T) {
+	failed := trySeeds(t, onlyKills, 20, func(w *simtest.World) {
+		var starts atomic.Int64
+		w.Host("shop", func(context.Context) error {
+			if starts.Add(1) > 1 {
+				return errors.New("the stored state is invalid")
+			}
+			return http.ListenAndServe(":80", answer("shop"))
+		})
+		w.Go("buyer", func(context.Context) error {
+			for served := 0; served < 10; time.Sleep(time.Second) {
+				if errorOf(get("http://shop")) == nil {
+					served++
+				}
+			}
+			return nil
+		})
+	})
+	require.NotEmpty(t, failed)
+	require.Contains(t, failed[0].Failures[0].Text, "buyer has not ended")
+}
+
+var sharedTransport = func() *http.Transport {
+	t := &http.Transport{}
+	t.RegisterProtocol("file", http.NewFileTransport(http.Dir("testdata")))
+	return t
+}()
+
+var _ = expvar.Handler // its package registers a pattern of the default mux in init
+
+func TestEachStartHasItsOwnHTTPDefaults(t *testing.T) {
+	withHost(t, func(w *simtest.World) {
+		client := &http.Client{Transport: sharedTransport}
+		for _, name := range []string{"front", "back"} {
+			w.Host(name, func(context.Context) error {
+				http.Handle("/", answer(name))
+				http.HandleFunc("/port", func(rw http.ResponseWriter, r *http.Request) { fmt.Fprint(rw, r.RemoteAddr) })
+				http.HandleFunc("/other", func(rw http.ResponseWriter, _ *http.Request) {
+					port, _ := getWith(client, "http://back/port")
+					fmt.Fprint(rw, port)
+				})
+				return http.ListenAndServe(":80", nil)
+			})
+		}
+		requireGet(w, "http://front", "front")
+		requireGet(w, "http://back", "back")
+		vars, err := get("http://back/debug/vars")
+		w.NoErr(err)
+		require.Contains(w, vars, "memstats")
+		port := func() string {
+			address, err := getWith(client, "http://back/port")
+			w.NoErr(err)
+			return address
+		}
+		own := port()
+		requireGet(w, "http://front/other", "10.0.0.3:32768")
+		require.Equal(w, own, port())
+		client.CloseIdleConnections()
+		require.NotEqual(w, own, port())
+		w.NoErr(errorOf(getWith(client, "file:///")))
+	})
+}
+
+func TestOpenTakesTheProgramsOptions(t *testing.T) {
+	cfg := sim.Config{Keyspaces: []ports.Keyspace{{ID: 1, Name: "shop"}}}
+	requirePasses(t, cfg, 1, func(w *simtest.World) {
+		w.Do(func(c *sim.World) { c.SetResourceGroup(ports.ResourceGroup{Name: "shop"}) })
+		inHost(w, "shop", func() {
+			db, err := tikvx.Open(context.Background(), nil, tikvx.WithKeyspace("shop"), tikvx.WithResourceGroup("shop"),
+				tikvx.WithTLS(tikvx.TLS{CA: "missing.pem"}), tikvx.WithCompression(), tikvx.WithForwarding())
+			w.NoErr(err)
+			require.Equal(w, "shop", db.Keyspace())
+			require.ErrorIs(w, errorOf(tikvx.Open(context.Background(), nil, tikvx.WithDefaultTimeout(-1))), tikvx.ErrMisuse)
+		})
+		db, err := tikvx.Open(w.Context(), nil, tikvx.WithKeyspace("shop"))
+		w.NoErr(err)
+		require.ErrorIs(w, errorOf(db.Get(w.Context(), []byte("k"))), tikvx.ErrNotFound)
+	})
+	for want, option := range map[string]tikvx.ClientOption{
+		"Config.Keyspaces": tikvx.WithKeyspace("other"), "SetResourceGroup": tikvx.WithResourceGroup("other"),
+	} {
+		failed := trySeeds(t, cfg, 1, func(w *simtest.World) {
+			inHost(w, "shop", func() { _, _ = tikvx.Open(context.Background(), nil, option) })
+		})
+		require.Len(t, failed, 1, want)
+		require.Contains(t, failed[0].Failures[0].Text, want)
+	}
+}
+
+func TestPauseFindsACheckBeforeAnAct(t *testing.T) {
+	for name, newSeat := range map[string]func() (take func() bool){
+		"atomic": func() func() bool {
+			var taken atomic.Bool
+			return func() bool {
+				if taken.Load() {
+					return false
+				}
+				taken.Store(true)
+				return true
+			}
+		},
+		"mutex": func() func() bool {
+			var mu sync.Mutex
+			taken := false
+			return func() bool {
+				mu.Lock()
+				wasTaken := taken
+				mu.Unlock()
+				mu.Lock()
+				taken = true
+				mu.Unlock()
+				return !wasTaken
+			}
+		},
+	} {
+		test := func(w *simtest.World) {
+			w.Host("box-office", func(context.Context) error {
+				take := newSeat()
+				return http.ListenAndServe(":80", http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
+					fmt.Fprint(rw, take())
+				}))
+			})
+			sold := 0
+			for buyer := range time.Duration(3) {
+				w.Go("buyer", func(context.Context) error {
+					time.Sleep(buyer * 2 * time.Millisecond)
+					if body, _ := get("http://box-office"); body == "true" {
+						sold++
+					}
+					return nil
+				})
+			}
+			w.Wait()
+			require.LessOrEqual(w, sold, 1)
+		}
+		failed := trySeeds(t, onlyStalls, 40, test)
+		require.NotEmpty(t, failed, name)
+		small := simtest.Shrink(t, onlyStalls, failed[0].Transcript, 200, testOf(test))
+		require.Regexp(t, `box-office/goroutine\S* pauses for \S+ at host_start_test.go:\d+`, small.String(), name)
+	}
+}
+
+func TestLeakOfTheTestIsReportedBesideAHost(t *testing.T) {
+	failed := trySeeds(t, sim.Config{}, 1, func(w *simtest.World) {
+		inHost(w, "shop", func() { go evict() })
+		go func() { select {} }()
+	})
+	require.Len(t, failed, 1)
+	require.Len(t, failed[0].Failures, 1)
+	require.Contains(t, failed[0].Failures[0].Text, "a goroutine still waits here")
+}
+
+func TestDeadlockInAHostNamesItsLine(t *testing.T) {
+	var line string
+	failed := trySeeds(t, sim.Config{}, 1, func(w *simtest.World) {
+		var mu sync.Mutex
+		w.Host("shop", func(context.Context) error {
+			return http.ListenAndServe(":80", http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+				line = nextLine()
+				mu.Lock()
+			}))
+		})
+		keepCalling(w, "http://shop")
+	})
+	require.Len(t, failed, 1)
+	require.Contains(t, failed[0].Failures[1].Trace, line)
+}
+
+func TestSignalHandlerWithoutAHost(t *testing.T) {
+	requirePasses(t, sim.Config{}, 2, func(w *simtest.World) {
+		ctx, stop := signal.NotifyContext(w.Context(), os.Interrupt)
+		defer stop()
+		w.NoErr(ctx.Err())
+	})
+}
+
+// A finalizer that uses a channel of the run would end the test binary.
+func TestFinalizersDoNotRun(t *testing.T) {
+	type cache struct{ stop chan bool }
+	requirePasses(t, sim.Config{}, 2, func(*simtest.World) {
+		stop := make(chan bool, 2)
+		runtime.SetFinalizer(&cache{stop}, func(c *cache) { c.stop <- true })
+		runtime.AddCleanup(&cache{}, func(stop chan bool) { stop <- true }, stop)
+	})
+	for range 2 { // finalizers and cleanups that were due earlier run before these
+		done := make(chan bool, 2)
+		runtime.SetFinalizer(&cache{done}, func(c *cache) { c.stop <- true })
+		runtime.AddCleanup(&cache{}, func(done chan bool) { done <- true }, done)
+		runtime.GC()
+		<-done
+		<-done
+	}
+}
