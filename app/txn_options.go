@@ -150,8 +150,10 @@ func (allowDiskFull) applyTxn(t *Txn) { t.snapshot.options.attributes.AllowedOnA
 // request. If an option is not allowed, Configure fails with [ErrMisuse] and changes nothing.
 //
 // [TwoPhaseOnly], [CausalConsistency], [SplitLargeWrites] and [ReportCommit] are always allowed. The priorities,
-// [ResourceGroup], [Unlimited], [ResourceTag], [TxnSource] and [AllowDiskFull] are allowed unless the transaction is
-// already pessimistic. [Pessimistic] is allowed until the first assertion, or the first call of [Txn.Lock] or [Txn.ID].
+// [ResourceGroup], [Unlimited], [ResourceTag], [RequestSource], [TxnSource] and [AllowDiskFull] are allowed unless the
+// transaction is already pessimistic.
+//
+// [Pessimistic] is allowed until the first assertion, or the first call of [Txn.Lock] or [Txn.ID].
 // After Pessimistic is added, Lock treats the transaction as if it had read without a lock, and scans in progress and
 // writes with [Marks] follow the rules of pessimistic transactions. A [Pipelined] transaction allows no option.
 func (t *Txn) Configure(opts ...TxnOption) error {
@@ -176,7 +178,7 @@ func (t *Txn) Configure(opts ...TxnOption) error {
 func (t *Txn) whyNotLate(o TxnOption) string {
 	switch o.(type) {
 	case nil, twoPhaseOnly, causalConsistency, splitLargeWrites, reportCommit:
-	case priorityOption, resourceGroup, resourceTag, unlimitedOption, txnSource, allowDiskFull:
+	case priorityOption, resourceGroup, resourceTag, requestSource, unlimitedOption, txnSource, allowDiskFull:
 		if t.isPessimistic() { // heartbeats and lock releases read the attributes in the background
 			return "request options cannot change once the transaction is pessimistic; set them earlier"
 		}

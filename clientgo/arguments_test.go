@@ -96,14 +96,14 @@ func TestRequestSourceLabelsAllRequestsOfATransaction(t *testing.T) {
 	}
 }
 
-func TestRequestSourceAfterTheFirstWriteLabelsOnlyReads(t *testing.T) {
+func TestRequestSourceAfterTheFirstWriteLabelsTheCommit(t *testing.T) {
 	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
 		sent := sources(w, ports.VerbScan, ports.VerbPrewrite)
 		txn := write(w, c, "a")
 		txn.SetRequestSourceType("late")
 		must(txn.Iter(nil, nil)).Close()
 		w.NoErr(txn.Commit(w.Context()))
-		require.Equal(w, map[ports.Verb]string{ports.VerbScan: "external_late", ports.VerbPrewrite: "default"}, sent)
+		require.Equal(w, map[ports.Verb]string{ports.VerbScan: "external_late", ports.VerbPrewrite: "external_late"}, sent)
 	}, tikvx.WithTxnDefaults(tikvx.RequestSource("default")))
 }
 

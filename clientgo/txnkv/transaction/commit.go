@@ -155,9 +155,7 @@ func (t *KVTxn) lockBlindWrites(ctx context.Context) error {
 // label passes the request attributes to tx. Once tx is pessimistic, it rejects new attributes and keeps its old ones.
 // label ignores that error, which must not fail a commit or a lock call.
 func (t *KVTxn) label(a convert.Attributes) {
-	if opts := convert.Options[tikvx.TxnOption](a); len(opts) > 0 {
-		_ = t.tx.Configure(opts...)
-	}
+	_ = t.tx.Configure(append(convert.Options[tikvx.TxnOption](a), convert.Source(t.RequestSource))...)
 }
 
 // Rollback finishes the transaction, and releases its locks. It returns ErrInvalidTxn if the transaction has finished.

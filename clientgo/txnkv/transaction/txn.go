@@ -25,8 +25,8 @@ import (
 // The underlying [tikvx.Txn] begins with the first write or lock. Until then a KVTxn is only a snapshot, so any number
 // of read-only transactions can share a start timestamp, and can go on reading after Commit or Rollback.
 type KVTxn struct {
-	// RequestSource is shared with the transaction's snapshot, and labels later reads. The transaction's locks and its
-	// commit carry the label that it has at the first write or lock call.
+	// RequestSource is shared with the transaction's snapshot, and labels later reads. It also labels the transaction's
+	// locks and its commit, if it is set before the first pessimistic lock call.
 	*util.RequestSource
 
 	client   *connect.Client
