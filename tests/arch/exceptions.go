@@ -24,6 +24,7 @@ var exceptions = []exception{
 	{"ports/admin.go", "enumeration KeyspaceID", "the constants are two special IDs, and an ID prints as a number"},
 	{"app/record/line.go", "enumeration Value", "the constants are special values of a hash, which prints as a number"},
 	{"clientgo/util/session.go", "in the path", "programs import client-go's package of this name"},
+	{"clientgo/util/source.go", "in the path", "programs import client-go's package of this name"},
 	{"clientgo/util/codec/codec.go", "in the path", "programs import client-go's package of this name"},
 	{"app/drive/host.go", "goroutine in Go:", "this is Driver.Go"},
 	{"app/drive/driver.go", "goroutine in startLoops:", notSimulated},

@@ -28,8 +28,8 @@ func (e *environment) OpenClient(ctx context.Context, opts []app.ClientOption) (
 	return db, err
 }
 
-// requireResourceGroup fails the run if PD lacks a client's resource group. A server would only fail each request, which
-// a test under faults accepts.
+// requireResourceGroup fails the run if PD lacks a client's resource group. A server would only fail each request,
+// which a test under faults accepts.
 func (w *World) requireResourceGroup(machine, group string) {
 	if group == "" {
 		return

@@ -130,8 +130,8 @@ func (s *start) terminate(downtime time.Duration) {
 	w.sim.After(w.sim.Now(), w.sched.settle)
 }
 
-// kill ends the start, and begins the next one after the downtime. It does not cut off the client sending, whose request
-// decides how that is done.
+// kill ends the start, and begins the next one after the downtime. It does not cut off the client sending, whose
+// request decides how that is done.
 func (s *start) kill(sending *client) {
 	w, p := s.w, s.process
 	s.freeze()

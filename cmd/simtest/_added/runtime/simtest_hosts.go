@@ -2,7 +2,7 @@ package runtime
 
 import "internal/stringslite"
 
-// SimStart is one life of a host. A goroutine inherits it from its creator, and a timer from the goroutine that makes it.
+// SimStart is one life of a host. A goroutine inherits it from its creator, and so does a timer.
 //
 //	alive --Freeze--> frozen --Reap--> its goroutines have no stacks
 type SimStart struct {

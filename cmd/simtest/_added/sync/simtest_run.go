@@ -5,8 +5,8 @@ import (
 	"unsafe"
 )
 
-// This file implements the interfaces in runtime.go of package simtest, which describes their methods. Pool carries some
-// of them only so that simtest can find the overlay with a type assertion, and needs no build tag.
+// This file implements the interfaces in runtime.go of package simtest, which describes their methods. Pool carries
+// some of them only so that simtest can find the overlay with a type assertion, and needs no build tag.
 
 func (*Pool) SimBegin(seed uint64) any {
 	r := &simRun{guard: 1}
