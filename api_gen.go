@@ -3042,6 +3042,9 @@ func WithRecord(w io.Writer, share float64) ClientOption { return app.WithRecord
 //		// none. Age is its age.
 //		Timestamp Timestamp
 //		Age       time.Duration
+//		// Uptime is the time since the client was opened. While Timestamp is 0, the client has had
+//		// none for that long.
+//		Uptime time.Duration
 //		// PD is the reason why region lookups in PD currently fail, or empty if they succeed.
 //		PD string
 //		// Stores are the stores that the client has used, ordered by ID.
@@ -3135,6 +3138,10 @@ func ReportCost(to *Cost) RequestOption { return app.ReportCost(to) }
 //		// is the rest of their latency. TiKV reports no times for scans and raw keys, so their
 //		// whole latency counts as Network.
 //		Queued, Network, Store time.Duration
+//		// PD is the time that calls waited for PD, mainly for timestamps and for regions that were
+//		// not cached. It includes waits that failed or were cancelled, but not the backoffs
+//		// between them, which are in Pauses.PD.
+//		PD time.Duration
 //		// Paused is the time that calls spent in backoff, or waiting for another transaction of
 //		// the same client or for resource group tokens.
 //		Paused time.Duration
@@ -3187,7 +3194,8 @@ type Cost = app.Cost
 //		// unresponsive, plus the time spent waiting at the client's limit of requests in flight to
 //		// a store.
 //		Regions, Stores time.Duration
-//		// PD is the backoff time before requests to PD were retried.
+//		// PD is the backoff time before requests to PD were retried. The wait for their responses
+//		// is not a pause.
 //		PD time.Duration
 //		// Txns is the backoff time before a transaction was retried after a conflict, plus the
 //		// time spent waiting for other transactions of the same client.
@@ -3224,7 +3232,7 @@ func WithHooks(list ...Hook) ClientOption { return app.WithHooks(list...) }
 
 // Hook follows individual calls with their contexts, as tracing needs (an observer, see
 // [WithObserver], gets client-wide events without a context). It must implement at least
-// one of [CallHook], [CommitHook], [RequestHook], [LockHook], [PauseHook],
+// one of [CallHook], [CommitHook], [RequestHook], [LockHook], [PauseHook], [PDHook],
 // [BackgroundHook], [WatchHook] and [app.AdmitHook]. See [WithHooks] and [Hooks].
 //
 // [app.Hook] is declared as:
@@ -3349,6 +3357,8 @@ type RequestStart = app.RequestStart
 //		Abandoned bool
 //		// OtherZone is true if the store and the client are known to be in different zones.
 //		OtherZone bool
+//		// Replica is zero unless the request belongs to a replica read or a stale read.
+//		Replica ReplicaAttempt
 //	}
 type RequestEnd = app.RequestEnd
 
@@ -3373,6 +3383,22 @@ type RequestEnd = app.RequestEnd
 //		Work Work
 //	}
 type Expense = app.Expense
+
+// ReplicaAttempt describes a request of a replica read or stale read.
+//
+// [ports.ReplicaAttempt] is declared as:
+//
+//	type ReplicaAttempt struct {
+//		// Stale is true for a stale read, even if this request goes to the leader.
+//		Stale bool
+//		// First is true for the read's first request.
+//		First bool
+//		// Fallback is true if the read turns to the leader with this request: another replica has
+//		// failed it or returned a lock, or no replica that the policy selects is available. It is
+//		// false if the policy chose the leader at the start.
+//		Fallback bool
+//	}
+type ReplicaAttempt = app.ReplicaAttempt
 
 // Work holds the execution details that stores report, such as the versions read and the
 // stages of a write.
@@ -3510,6 +3536,33 @@ type PauseHook = app.PauseHook
 //		Elapsed time.Duration
 //	}
 type Pause = app.Pause
+
+// PDHook is notified of each wait for PD, including those that fail or are cancelled.
+//
+// [ports.PDHook] is declared as:
+//
+//	type PDHook interface {
+//		OnPDWait(ctx context.Context, w PDWait)
+//	}
+type PDHook = app.PDHook
+
+// PDWait describes a finished wait for PD.
+//
+// [ports.PDWait] is declared as:
+//
+//	type PDWait struct {
+//		// Kind is what was awaited: "timestamp", "region", "store", "safe point" or "admin". Calls
+//		// that miss the same entry of the region cache share one request to PD, and each reports
+//		// its own wait.
+//		Kind    string
+//		Elapsed time.Duration
+//		// Cause is the reason why the wait failed. It is CauseNone if the wait succeeded or was
+//		// abandoned.
+//		Cause CauseKind
+//		// Abandoned is true if the call was cancelled or ended before the response arrived.
+//		Abandoned bool
+//	}
+type PDWait = app.PDWait
 
 // BackgroundHook is notified of background work, for which no call waits.
 //
