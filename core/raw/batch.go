@@ -76,16 +76,23 @@ func (b *Batch) InitDelete(keys [][]byte, opt Options, deadline ports.Instant) {
 }
 
 func (b *Batch) init(verb ports.Verb, keys [][]byte, opt Options, deadline ports.Instant) {
-	*b = Batch{verb: verb, options: opt, deadline: deadline, fan: b.fan, results: rows.Recycle(b.results)}
-	b.keyCount = len(keys)
+	b.reset()
+	b.verb, b.options, b.deadline, b.keyCount = verb, opt, deadline, len(keys)
 	b.fan.Start(keys, hopWorkers)
+}
+
+// reset clears the machine, except for its buffers.
+func (b *Batch) reset() {
+	fan, results := b.fan, rows.Recycle(b.results)
+	*b = Batch{}
+	b.fan, b.results = fan, results
 }
 
 // Forget drops the references to the input and the result, and keeps the buffers for the next use. The machine must be
 // done or not started.
 func (b *Batch) Forget() {
 	b.fan.Forget()
-	*b = Batch{fan: b.fan, results: rows.Recycle(b.results)}
+	b.reset()
 }
 
 // Pairs returns the pairs that were read, in no particular order. Absent keys have no pair, and after a failure the

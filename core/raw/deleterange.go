@@ -31,7 +31,8 @@ type DeleteRange struct {
 
 // Init prepares the deletion of [Start, End), which must not be empty.
 func (d *DeleteRange) Init(rng ports.KeyRange, opt Options, deadline ports.Instant) {
-	*d = DeleteRange{walk: rangeWalk{remaining: rng, deadline: deadline}, options: opt}
+	*d = DeleteRange{}
+	d.walk.remaining, d.walk.deadline, d.options = rng, deadline, opt
 }
 
 // Outcome returns the outcome of the deletion. It is also Unknown if the deletion failed after succeeding in some

@@ -34,10 +34,9 @@ type Plugin struct {
 
 // Init prepares a plug-in call. rng and data are borrowed until the machine is Done.
 func (p *Plugin) Init(rng ports.KeyRange, name, version string, data []byte, opt Options, deadline ports.Instant) {
-	*p = Plugin{
-		walk:    rangeWalk{remaining: rng, deadline: deadline, atMostOnce: true},
-		options: opt, name: name, version: version, data: data,
-	}
+	*p = Plugin{}
+	p.walk.remaining, p.walk.deadline, p.walk.atMostOnce = rng, deadline, true
+	p.options, p.name, p.version, p.data = opt, name, version, data
 }
 
 // Answer returns the plug-in's response. The caller owns it.

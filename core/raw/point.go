@@ -113,7 +113,8 @@ func (p *Point) InitSwap(key []byte, s Swap, opt Options, deadline ports.Instant
 }
 
 func (p *Point) init(verb ports.Verb, key []byte, opt Options, deadline ports.Instant) {
-	*p = Point{verb: verb, key: key, options: opt, deadline: deadline}
+	*p = Point{}
+	p.verb, p.key, p.options, p.deadline = verb, key, opt, deadline
 }
 
 // Value returns the value that a get read or that a compare-and-swap found, and whether the key existed. The caller

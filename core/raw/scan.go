@@ -32,10 +32,9 @@ type ScanPage struct {
 // Init prepares a page of at most limit pairs (at least 1) of [Start, End),
 // descending when reverse is set.
 func (s *ScanPage) Init(rng ports.KeyRange, limit int, reverse, keysOnly bool, opt Options, deadline ports.Instant) {
-	*s = ScanPage{
-		walk: rangeWalk{remaining: rng, reverse: reverse, deadline: deadline}, options: opt,
-		limit: limit, keysOnly: keysOnly,
-	}
+	*s = ScanPage{}
+	s.walk.remaining, s.walk.reverse, s.walk.deadline = rng, reverse, deadline
+	s.options, s.limit, s.keysOnly = opt, limit, keysOnly
 }
 
 // Reuse makes the machine clear and refill a slice that [ScanPage.Pairs] returned for an earlier page. Call it after

@@ -67,15 +67,23 @@ var batchStates = [...]string{"idle", "working", "checking", "finished"}
 // Init prepares a read of keys, which must be sorted, distinct and non-empty. They are borrowed until the machine is
 // Done.
 func (m *BatchGet) Init(keys [][]byte, ts ports.Timestamp, opt Options, deadline ports.Instant) {
-	*m = BatchGet{keys: keys, readTS: ts, options: opt, deadline: deadline, fan: m.fan, pairs: rows.Recycle(m.pairs)}
+	m.reset()
+	m.keys, m.readTS, m.options, m.deadline = keys, ts, opt, deadline
 	m.fan.Start(keys, hopWorkers)
+}
+
+// reset clears the machine, except for its buffers.
+func (m *BatchGet) reset() {
+	fan, pairs := m.fan, rows.Recycle(m.pairs)
+	*m = BatchGet{}
+	m.fan, m.pairs = fan, pairs
 }
 
 // Forget drops the references to the input and the result, and keeps the buffers for the next Init. The machine must be
 // done or not started.
 func (m *BatchGet) Forget() {
 	m.fan.Forget()
-	*m = BatchGet{fan: m.fan, pairs: rows.Recycle(m.pairs)}
+	m.reset()
 }
 
 // Pairs returns the pairs in key order. Absent keys have no pair. The slice is valid until Forget. The keys are those

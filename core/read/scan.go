@@ -50,10 +50,9 @@ type ScanPage struct {
 // Knobs.LongPage pairs.
 func (m *ScanPage) Init(rng ports.KeyRange, ts ports.Timestamp, limit int, reverse, keysOnly bool, opt Options,
 	deadline ports.Instant) {
-	*m = ScanPage{
-		reader:    reader{readTS: ts, options: opt, deadline: deadline},
-		remaining: rng, limit: limit, reverse: reverse, keysOnly: keysOnly,
-	}
+	*m = ScanPage{}
+	m.readTS, m.options, m.deadline = ts, opt, deadline
+	m.remaining, m.limit, m.reverse, m.keysOnly = rng, limit, reverse, keysOnly
 }
 
 // Reuse makes the machine clear and refill a slice that [ScanPage.Pairs] returned for an earlier page. Call it after

@@ -157,9 +157,8 @@ type Held struct {
 
 // Init prepares the machine; EventStart begins it. Keys must not be empty; all memory is borrowed until it is Done.
 func (a *Acquire) Init(p AcquireParams) {
-	*a = Acquire{acquireData: acquireData{
-		params: p, forUpdateTS: p.ForUpdateTS, finishedTxn: p.Ended, found: make([]Held, len(p.Keys)),
-	}}
+	*a = Acquire{}
+	a.params, a.forUpdateTS, a.finishedTxn, a.found = p, p.ForUpdateTS, p.Ended, make([]Held, len(p.Keys))
 	a.escalation.init(&p)
 	a.common = commonParams{
 		startTS: p.StartTS, startedAt: p.Began, deadline: p.Deadline, callerDeadline: p.Leaves, primary: p.Primary,
