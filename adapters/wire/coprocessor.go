@@ -217,9 +217,9 @@ func decodeTaskReply(r *ports.CoprocessorTaskReply, body []byte) error {
 	return nil
 }
 
-// tasksExpense returns the sum of the processing times, the bytes read and the work of the tasks in an encoded reply.
+// addTasksExpense adds the processing times, the bytes read and the work of the tasks in an encoded reply to sum.
 // The reply's own details do not include them.
-func tasksExpense(reply []byte) (sum ports.Expense) {
+func addTasksExpense(reply []byte, sum *ports.Expense) {
 	var f field
 	for ok := true; len(reply) > 0; {
 		if reply, ok = f.next(reply); ok && f.is(fieldTaskReplies) {
@@ -229,7 +229,6 @@ func tasksExpense(reply []byte) (sum ports.Expense) {
 			sum.Work.Add(e.Work)
 		}
 	}
-	return sum
 }
 
 // addBytes returns the sum of two sizes, at most math.MaxInt32.

@@ -26,9 +26,7 @@ func StoreTimes(verb ports.Verb, reply []byte, e *ports.Expense) {
 		decodeDetails(verb, submessage(reply, detailFields[verb]), e)
 	}
 	if verb == ports.VerbCoprocessor {
-		tasks := tasksExpense(reply)
-		e.Served, e.Read = e.Served+tasks.Served, addBytes(e.Read, tasks.Read)
-		e.Work.Add(tasks.Work)
+		addTasksExpense(reply, e)
 	}
 }
 
@@ -36,8 +34,10 @@ func StoreTimes(verb ports.Verb, reply []byte, e *ports.Expense) {
 func decodeDetails(verb ports.Verb, details []byte, e *ports.Expense) {
 	// Field numbers in TimeDetailV2, WriteDetail and ScanDetailV2.
 	const fieldWait, fieldProcess, fieldTotal, fieldLockWait, fieldRead = 1, 2, 5, 17, 8
-	scan, write := detailValuesOf(details, fieldScanDetail), detailValuesOf(details, fieldWriteDetail)
-	times := detailValuesOf(details, fieldTimeDetail)
+	var scan, write, times detailValues
+	scan.decode(details, fieldScanDetail)
+	write.decode(details, fieldWriteDetail)
+	times.decode(details, fieldTimeDetail)
 	e.Locked = write.duration(fieldLockWait)
 	total := times.duration(fieldTotal) - e.Locked
 	if verb.Proposes() { // a write's process time does not include replication
@@ -54,7 +54,7 @@ func decodeDetails(verb ports.Verb, details []byte, e *ports.Expense) {
 		e.Queued = max(total-e.Served, wait)
 	}
 	e.Read = int(scan.count(fieldRead, math.MaxInt32))
-	e.Work = workOf(&scan, &write, &times)
+	setWork(&e.Work, &scan, &write, &times)
 }
 
 // batchGetTimes corrects the wait and process times of a batch get. TiKV reports both in whole milliseconds, although
@@ -79,7 +79,9 @@ func batchGetTimes(wait, process time.Duration, times, scan *detailValues) (_, _
 func AppendStoreTimes(reply []byte, verb ports.Verb, e ports.Expense) []byte {
 	e.Sent, e.Received = 0, 0
 	if verb == ports.VerbCoprocessor {
-		e.Work = e.Work.Less(tasksExpense(reply).Work) // the tasks have their own details
+		var tasks ports.Expense
+		addTasksExpense(reply, &tasks)
+		e.Work = e.Work.Less(tasks.Work) // the tasks have their own details
 	}
 	if int(verb) >= len(detailFields) || detailFields[verb] == 0 || e == (ports.Expense{}) {
 		return reply

@@ -21,15 +21,14 @@ const maxCount = 1 << 44
 // detailValues holds the varint fields of one message of execution details, by field number.
 type detailValues [18]uint64
 
-// detailValuesOf decodes the message in a field of an encoded kvrpcpb.ExecDetailsV2. It stops at a malformed field.
-func detailValuesOf(details []byte, number uint32) (v detailValues) {
+// decode reads the message in a field of an encoded kvrpcpb.ExecDetailsV2. It stops at a malformed field.
+func (v *detailValues) decode(details []byte, number uint32) {
 	var f field
 	for message, ok := submessage(details, number), true; len(message) > 0; {
 		if message, ok = f.next(message); ok && f.kind == typeVarint && f.number < uint32(len(v)) {
 			v[f.number] = f.value
 		}
 	}
-	return v
 }
 
 // duration returns a field's value as nanoseconds. It returns 0 if the value is an hour or more.
@@ -45,17 +44,15 @@ func (v *detailValues) count(number int, limit uint64) int64 {
 	return int64(v[number])
 }
 
-// workOf collects the work from the values of a ScanDetailV2, a WriteDetail and a TimeDetailV2.
-func workOf(scan, write, times *detailValues) ports.Work {
-	return ports.Work{
-		Keys: scan.count(1, maxCount), Versions: scan.count(2, maxCount),
-		Tombstones: scan.count(3, maxCount), Skipped: scan.count(4, maxCount),
-		CachedBlocks: scan.count(5, maxCount), Blocks: scan.count(6, maxCount), BlockBytes: scan.count(7, maxCount),
-		BlockRead: scan.duration(9), Snapshot: scan.duration(10), ReadIndex: scan.duration(11) + scan.duration(12),
-		PoolWait: scan.duration(13), Suspended: times.duration(3),
-		Latch: write.duration(14), Throttled: write.duration(16),
-		Persist: write.duration(3), Replicate: write.duration(7), Apply: write.duration(8) + write.duration(9),
-	}
+// setWork sets w from the values of a ScanDetailV2, a WriteDetail and a TimeDetailV2.
+func setWork(w *ports.Work, scan, write, times *detailValues) {
+	w.Keys, w.Versions = scan.count(1, maxCount), scan.count(2, maxCount)
+	w.Tombstones, w.Skipped = scan.count(3, maxCount), scan.count(4, maxCount)
+	w.CachedBlocks, w.Blocks, w.BlockBytes = scan.count(5, maxCount), scan.count(6, maxCount), scan.count(7, maxCount)
+	w.BlockRead, w.Snapshot, w.ReadIndex = scan.duration(9), scan.duration(10), scan.duration(11)+scan.duration(12)
+	w.PoolWait, w.Suspended = scan.duration(13), times.duration(3)
+	w.Latch, w.Throttled = write.duration(14), write.duration(16)
+	w.Persist, w.Replicate, w.Apply = write.duration(3), write.duration(7), write.duration(8)+write.duration(9)
 }
 
 // workToProto returns execution details with the given work. All three of their messages are set.

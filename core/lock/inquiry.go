@@ -65,7 +65,8 @@ const (
 
 // Init prepares the machine, and EventStart starts it. primary is borrowed until the machine is Done.
 func (q *Inquiry) Init(startTS ports.Timestamp, primary []byte, deadline ports.Instant) {
-	*q = Inquiry{startTS: startTS, primary: primary, deadline: deadline}
+	*q = Inquiry{}
+	q.startTS, q.primary, q.deadline = startTS, primary, deadline
 }
 
 // InitAbort is like Init, but the machine rolls back a live transaction instead of waiting for it.

@@ -115,16 +115,23 @@ func (r *reader) onCallState(a readCommand, env *sm.Env, now ports.Instant, out 
 		case route.Ready:
 			a.onReady(env, now, out)
 		case route.Finished:
-			switch r.call.ResultKind() {
-			case route.Replied:
+			if r.call.ResultKind() == route.Replied {
 				a.onResponse(env, now, r.call.Reply(), out)
-			case route.Regroup:
-				r.complete(protocolFailure("a read routed by key cannot be regrouped"), out)
-			case route.Failed:
-				r.complete(r.call.Result().Failure, out)
+			} else {
+				r.onNoReply(out)
 			}
 		}
 	}
+}
+
+// onNoReply finishes a read whose call has ended without a reply. It is a separate function, so that successful reads
+// need no stack for a failure.
+func (r *reader) onNoReply(out *sm.Effects) {
+	if r.call.ResultKind() == route.Regroup {
+		r.complete(protocolFailure("a read routed by key cannot be regrouped"), out)
+		return
+	}
+	r.complete(r.call.Result().Failure, out)
 }
 
 // route routes the next request.

@@ -224,12 +224,7 @@ func (m *ScanPage) onResponse(env *sm.Env, now ports.Instant, reply ports.Reply,
 
 func (m *ScanPage) onReply(env *sm.Env, now ports.Instant, reply *ports.ScanReply, out *sm.Effects) {
 	if reply.Err != nil {
-		// The store aborted the request, so the reply's pairs are incomplete and unusable.
-		if reply.Err.Kind != ports.KeyLocked {
-			m.complete(keyErrorFailure(reply.Err), out)
-			return
-		}
-		m.resolve(env, now, []ports.Lock{reply.Err.Lock}, false, out)
+		m.onAborted(env, now, reply.Err, out)
 		return
 	}
 	if err := firstNonLockError(reply.Pairs); err != nil {
@@ -251,6 +246,15 @@ func (m *ScanPage) onReply(env *sm.Env, now ports.Instant, reply *ports.ScanRepl
 	m.appendPairs(before, reply.Owned)
 	m.resumeAt(first)
 	m.resolve(env, now, locks, false, out)
+}
+
+// onAborted handles the error of a request that the store has aborted. The reply's pairs are incomplete and unusable.
+func (m *ScanPage) onAborted(env *sm.Env, now ports.Instant, err *ports.KeyError, out *sm.Effects) {
+	if err.Kind != ports.KeyLocked {
+		m.complete(keyErrorFailure(err), out)
+		return
+	}
+	m.resolve(env, now, []ports.Lock{err.Lock}, false, out)
 }
 
 // validPairs reports whether a reply's pairs lie in the requested range, are in scan order, and do not exceed the

@@ -28,7 +28,8 @@ var timestampStates = [...]string{"idle", "fetching", "finished"}
 
 // Init prepares the timestamp request.
 func (m *Timestamp) Init(deadline ports.Instant) {
-	*m = Timestamp{deadline: deadline}
+	*m = Timestamp{}
+	m.deadline = deadline
 }
 
 // TS returns the timestamp; 0 after a failure.

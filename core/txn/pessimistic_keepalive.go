@@ -40,7 +40,10 @@ type KeepAliveParams struct {
 const hopRelock = hopHeartbeat + 1
 
 // Init prepares the machine; EventStart begins it.
-func (k *KeepAlive) Init(p KeepAliveParams) { *k = KeepAlive{params: p} }
+func (k *KeepAlive) Init(p KeepAliveParams) {
+	*k = KeepAlive{}
+	k.params = p
+}
 
 // Done implements [sm.Machine].
 func (k *KeepAlive) Done() bool { return k.ended }

@@ -33,7 +33,10 @@ type ReleaseParams struct {
 }
 
 // Init prepares the machine; EventStart begins it.
-func (r *Release) Init(p ReleaseParams) { *r = Release{params: p} }
+func (r *Release) Init(p ReleaseParams) {
+	*r = Release{}
+	r.params = p
+}
 
 // Done implements [sm.Machine].
 func (r *Release) Done() bool { return r.finisher.Done() }

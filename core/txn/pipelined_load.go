@@ -115,7 +115,10 @@ type Handover struct{}
 type Abandon struct{}
 
 // Init prepares the machine; EventStart begins it.
-func (l *Load) Init(p LoadParams) { *l = Load{loadData: loadData{params: p}} }
+func (l *Load) Init(p LoadParams) {
+	*l = Load{}
+	l.params = p
+}
 
 // Flushed returns the number of generations whose keys are all locked.
 func (l *Load) Flushed() uint64 { return l.flushed }
