@@ -144,11 +144,7 @@ func (s *Snapshot) getVersion(ctx context.Context, op string, key []byte, withTS
 		s.client.awaitStep(op)
 	}
 	if s.cache != nil {
-		versions, err := s.cachedVersions(ctx, op, [][]byte{slices.Clone(key)}, withTS)
-		if err != nil || len(versions) > 0 {
-			return firstVersion(versions), err
-		}
-		return Version{}, ErrNotFound
+		return s.cachedVersion(ctx, op, key, withTS)
 	}
 	deadline := s.client.deadline(ctx)
 	if err := s.client.checkNotFuture(ctx, op, s.ts, deadline); err != nil {
@@ -174,6 +170,15 @@ func (s *Snapshot) getVersion(ctx context.Context, op string, key []byte, withTS
 		v.Key = slices.Clone(key)
 	}
 	return v, nil
+}
+
+// cachedVersion reads one key through the read cache.
+func (s *Snapshot) cachedVersion(ctx context.Context, op string, key []byte, withTS bool) (Version, error) {
+	versions, err := s.cachedVersions(ctx, op, [][]byte{slices.Clone(key)}, withTS)
+	if err != nil || len(versions) > 0 {
+		return firstVersion(versions), err
+	}
+	return Version{}, ErrNotFound
 }
 
 func firstVersion(versions []Version) Version {

@@ -177,9 +177,9 @@ func (o *operation) resume(ctx context.Context) error {
 	now := o.driver.cfg.Timers.Now()
 	if ctx.Err() != nil && !o.cancelled {
 		o.cancelled = true
-		o.batch = append(o.batch, ports.Event{Kind: ports.EventCancel, Now: now})
+		o.queueEvent(ports.EventCancel, now)
 	} else {
-		o.batch = append(o.batch, ports.Event{Kind: ports.EventStart, Now: now})
+		o.queueEvent(ports.EventStart, now)
 	}
 	return o.runGuarded(ctx, false)
 }
@@ -266,7 +266,7 @@ func (o *operation) stepPosted(ctx context.Context) (done bool, err error) {
 		switch posted := o.drainMailbox(); {
 		case !o.cancelled && ctx.Err() != nil:
 			o.cancelled = true
-			o.batch = append(o.batch, ports.Event{Kind: ports.EventCancel, Now: o.driver.cfg.Timers.Now()})
+			o.queueEvent(ports.EventCancel, o.driver.cfg.Timers.Now())
 		case !posted && !o.driver.aborted.Load(): // aborted is set before waiting callers are woken, so check it again
 			return false, nil
 		}
@@ -279,16 +279,23 @@ func (o *operation) begin(by runner) {
 	if !o.unseeded {
 		o.env.Rand = sm.NewRand(o.driver.Draw())
 	}
-	o.batch = slices.Grow(o.batch[:0], 1)[:1] // step clears each event, so the reused element is zero
-	o.batch[0].Kind, o.batch[0].Now = ports.EventStart, o.driver.cfg.Timers.Now()
-	o.next = 0
+	o.batch, o.next = o.batch[:0], 0
+	o.queueEvent(ports.EventStart, o.driver.cfg.Timers.Now())
 	o.mu.Lock()
 	o.runner, o.staleGen = by, o.env.Gen()
 	kept := o.kept
 	o.mu.Unlock()
 	if kept && o.driver.draining.Load() {
-		o.batch = append(o.batch, ports.Event{Kind: ports.EventCancel, Now: o.batch[0].Now})
+		o.queueEvent(ports.EventCancel, o.batch[0].Now)
 	}
+}
+
+// queueEvent appends an event to batch. It builds the event in place, so that its callers need no stack for it.
+func (o *operation) queueEvent(kind ports.EventKind, now ports.Instant) {
+	n := len(o.batch)
+	o.batch = slices.Grow(o.batch, 1)[:n+1]
+	o.batch[n] = ports.Event{}
+	o.batch[n].Kind, o.batch[n].Now = kind, now
 }
 
 // drainMailbox moves the posted events into batch, which must have been fully processed. It returns false if there are
