@@ -102,6 +102,7 @@ func (o ttlOption) applyPut(s *putSettings) { s.ttl = time.Duration(o) }
 // Get returns the value of a key, or [ErrNotFound] if the key does not exist. An empty value is not nil.
 func (r *Raw) Get(ctx context.Context, key []byte) (_ []byte, err error) {
 	const op = "raw get"
+	growStackForRawGet(false)
 	defer r.client.observe(&ctx, &err, op, 1, r.settings.cost).end(&err)
 	if err := r.checkKeyCall(ctx, op, key); err != nil {
 		return nil, err

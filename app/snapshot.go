@@ -69,6 +69,7 @@ func (c *Client) View(
 	ctx context.Context, fn func(context.Context, *Snapshot) error, opts ...SnapshotOption,
 ) (err error) {
 	const op = "view"
+	growStackForView(false)
 	defer c.observe(&ctx, &err, op, 0, callSettingsOf(nil, opts)).end(&err)
 	if fn == nil {
 		return misuse(op, "function", "must not be nil")
