@@ -32,7 +32,8 @@ type call struct {
 	received mem.Buffer
 }
 
-// maxKeptBody is the maximum capacity of a body buffer that is kept for reuse.
+// maxKeptBody is the maximum capacity of a body buffer that is always kept for reuse. A buffer of up to maxKeptFrame is
+// kept only while it is used for long requests, so that short ones do not pin its memory.
 const maxKeptBody = 64 << 10
 
 // reply decodes a response and posts it to the call's sink. body is a slice of the message in.
@@ -77,7 +78,7 @@ func (c *call) fail(kind ports.EventKind, now ports.Instant, cause ports.Cause) 
 func (c *call) recycle() {
 	c.decoder.Forget()
 	c.response, c.received, c.sink = nil, nil, nil
-	if cap(c.body) > maxKeptBody {
+	if cap(c.body) > maxKeptFrame || cap(c.body) > maxKeptBody && len(c.body) <= maxKeptBody {
 		c.body = nil
 	}
 	c.network.calls.Put(c)

@@ -27,6 +27,8 @@ type incoming struct {
 	unary bool
 	// unpooled is true if the buffer does not come from a pool, so that it is not reused after Free.
 	unpooled bool
+	// longPool, if not nil, supplies the buffers of messages that are too long for gRPC's pool.
+	longPool *framePool
 	// parts is scratch space for join.
 	parts [][]byte
 }
@@ -35,9 +37,11 @@ const (
 	// minOwned is the minimum length of a message whose replies can be marked Owned, which lets the application keep their
 	// values without a copy. For shorter messages, copying is cheaper than allocating.
 	minOwned = 4 << 10
-	// maxPooled is the maximum length of a message that gets a pooled buffer. For a longer message, gRPC's pool would
-	// supply a 1 MiB buffer and zero it first.
+	// maxPooled is the maximum length of a message that gets a buffer from gRPC's pool. For a longer message, that pool
+	// would supply a 1 MiB buffer and zero it first.
 	maxPooled = 32 << 10
+	// maxKeptFrame is the maximum capacity of a buffer that a [framePool] keeps.
+	maxKeptFrame = 2 * maxFrame
 )
 
 var errMessageType = errors.New("codec: unexpected type of message")
@@ -58,12 +62,23 @@ func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 		return errMessageType
 	}
 	length := data.Len()
-	m.unpooled = length > maxPooled ||
-		length >= minOwned && (m.unary || wire.Leads(data[0].ReadOnlyData(), length))
+	pool := m.poolFor(length)
+	m.unpooled = pool == nil || length >= minOwned && (m.unary || wire.Leads(data[0].ReadOnlyData(), length))
 	if m.unpooled {
 		m.buffer = mem.SliceBuffer(m.join(data))
 	} else {
-		m.buffer = data.MaterializeToBuffer(mem.DefaultBufferPool())
+		m.buffer = data.MaterializeToBuffer(pool)
+	}
+	return nil
+}
+
+// poolFor returns the pool for a message of the given length, or nil if the message is too long.
+func (m *incoming) poolFor(length int) mem.BufferPool {
+	switch {
+	case length <= maxPooled:
+		return mem.DefaultBufferPool()
+	case length <= maxKeptFrame && m.longPool != nil:
+		return m.longPool
 	}
 	return nil
 }
@@ -104,7 +119,7 @@ func (p *framePool) Get(length int) *[]byte {
 
 // Put implements mem.BufferPool.
 func (p *framePool) Put(data *[]byte) {
-	if cap(*data) <= 2*maxFrame {
+	if cap(*data) <= maxKeptFrame {
 		p.Pool.Put(data)
 	}
 }

@@ -250,7 +250,7 @@ func (l *link) finishFrame(kind ports.EventKind) {
 func (l *link) read() {
 	var frame wire.Frame
 	var calls []*call
-	var in incoming
+	in := incoming{longPool: &l.conn.network.longFrames}
 	for {
 		if err := l.stream.RecvMsg(&in); err != nil {
 			l.onStreamEnd(err)

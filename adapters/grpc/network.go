@@ -96,6 +96,8 @@ type Network struct {
 	encoders sync.Pool
 	calls    sync.Pool
 	frames   framePool
+	// longFrames holds the buffers of long received frames that several replies share.
+	longFrames framePool
 	// feedMessages holds values of type *feedMessage.
 	feedMessages sync.Pool
 }
@@ -120,6 +122,7 @@ func New(cfg Config) *Network {
 	n.encoders.New = func() any { return new(wire.Encoder) }
 	n.calls.New = func() any { return &call{network: n} }
 	n.frames.New = func() any { return new([]byte) }
+	n.longFrames.New = n.frames.New
 	return n
 }
 

@@ -2,6 +2,7 @@ package grpc
 
 import (
 	"bytes"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -19,7 +20,7 @@ func receive(t *testing.T, frame []byte, part int) []ports.Event {
 		n := min(part, len(frame))
 		data, frame = append(data, mem.Copy(frame[:n], pool)), frame[n:]
 	}
-	var in incoming
+	in := incoming{longPool: longFrames}
 	require.NoError(t, codec{}.Unmarshal(data, &in))
 	data.Free()
 	var parsed wire.Frame
@@ -60,8 +61,9 @@ func TestOnlyLargeRepliesAreOwned(t *testing.T) {
 		{[]int{minOwned}, []bool{true}},
 		{[]int{maxPooled * 3}, []bool{true}},
 		{[]int{5000, 3000}, []bool{true, false}},
-		{[]int{100, 8000}, []bool{false, false}},     // the frame is in a pooled buffer
-		{[]int{100, maxPooled}, []bool{false, true}}, // the frame is too long for a pooled buffer
+		{[]int{100, 8000}, []bool{false, false}},        // the frame is in a pooled buffer
+		{[]int{100, maxPooled}, []bool{false, false}},   // likewise
+		{[]int{100, maxKeptFrame}, []bool{false, true}}, // the frame is too long for a pooled buffer
 		{[]int{5000, 5000, 5000}, []bool{false, false, false}},
 		{[]int{20000, 20000, 20000}, []bool{false, false, false}},
 	} {
@@ -97,5 +99,40 @@ func TestLargeUnaryRepliesAreOwned(t *testing.T) {
 		c.reply(in.buffer.ReadOnlyData(), &in, 1)
 		require.Equal(t, length >= minOwned, got[0].Reply.(*ports.GetReply).Owned)
 		got[0].Lease.Release()
+	}
+}
+
+// longFrames is shared by all calls of receive, so that they reuse its buffers.
+var longFrames = &framePool{sync.Pool{New: func() any { return new([]byte) }}}
+
+// The replies that share a frame are copied by their readers, so the frame needs no new memory.
+func TestLongFramesOfSeveralRepliesUsePooledBuffers(t *testing.T) {
+	frame := frameOf(20000, 20000, 20000)
+	pool, supplied := new(framePool), 0
+	pool.New = func() any {
+		supplied++
+		return new([]byte)
+	}
+	in := incoming{longPool: pool}
+	parts := mem.BufferSlice{mem.SliceBuffer(frame[:1000]), mem.SliceBuffer(frame[1000:])}
+	require.NoError(t, codec{}.Unmarshal(parts, &in))
+	require.Equal(t, 1, supplied)
+	require.False(t, in.unpooled)
+	require.Equal(t, frame, in.buffer.ReadOnlyData())
+}
+
+func TestLongRequestBuffersAreKeptOnlyForLongRequests(t *testing.T) {
+	for _, c := range []struct {
+		length, capacity int
+		kept             bool
+	}{
+		{100, maxKeptBody, true},
+		{100, maxKeptBody + 1, false},
+		{maxKeptBody + 1, maxKeptFrame, true},
+		{maxKeptBody + 1, maxKeptFrame + 1, false},
+	} {
+		cl := &call{network: &Network{}, body: make([]byte, c.length, c.capacity)}
+		cl.recycle()
+		require.Equal(t, c.kept, cl.body != nil, "%+v", c)
 	}
 }
