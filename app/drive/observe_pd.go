@@ -3,6 +3,7 @@ package drive
 import (
 	"time"
 
+	"github.com/tikvx/tikvx/core/route"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -17,15 +18,19 @@ const (
 )
 
 // pdKindOfLookup returns what a lookup in a table needs from PD, or "" if it does not wait for PD.
-func pdKindOfLookup(kind ports.AskKind) string {
-	switch kind {
+func pdKindOfLookup(ask *ports.Ask) string {
+	switch ask.Kind {
 	case ports.AskRegion, ports.AskRegionByEnd:
 		return pdRegion
 	case ports.AskStore, ports.AskStoreAgain:
 		return pdStore
 	case ports.AskSafePoint:
 		return pdSafePoint
-	case ports.AskValue, ports.AskStoreBack:
+	case ports.AskValue:
+		if _, ok := ask.Value.(*route.BucketLookup); ok {
+			return pdRegion
+		}
+	case ports.AskStoreBack:
 	}
 	return ""
 }

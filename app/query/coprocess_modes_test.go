@@ -41,6 +41,19 @@ func TestBucketsAreLoadedOnceAndDivideARegion(t *testing.T) {
 	})
 }
 
+func TestCostHasTheWaitForBuckets(t *testing.T) {
+	t.Parallel()
+	withBuckets(t, func(w *planWorld, _ *int) {
+		const delay = 100 * time.Millisecond
+		w.parts(w.run()) // caches the region and its store, but not the buckets
+		var cost app.Cost
+		s := w.snapshot(app.ReportCost(&cost))
+		w.DelayPD("", delay)
+		w.parts(query.Coprocess(w.ctx, s, ascending, everything, query.ByBucket()))
+		require.InDelta(t, delay, cost.PD, float64(delay/4))
+	})
+}
+
 func TestConcurrentQueriesShareALookupOfBuckets(t *testing.T) {
 	t.Parallel()
 	withBuckets(t, func(w *planWorld, lookups *int) {
