@@ -344,16 +344,28 @@ tests:
         exp_samples:
           - {labels: '{alertname="KeysAreContended"}', value: 1}
 
-  - name: a client keeps crashing
+  - name: readers follow a writer closely, and resolve its committed secondaries
     interval: 15s
     input_series:
       - series: tikvx_request_duration_seconds_count{job="app", instance="a", command="Get"}
-        values: 0+1500x60
+        values: 0+1500x120
       - series: tikvx_locks_met_total{job="app", instance="a", result="resolved"}
-        values: 0+100x60
+        values: 0+45x120
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[30m]))
+        eval_time: 30m
+        exp_samples: []
+
+  - name: after 20 minutes, a client keeps crashing
+    interval: 15s
+    input_series:
+      - series: tikvx_request_duration_seconds_count{job="app", instance="a", command="Get"}
+        values: 0+1500x120
+      - series: tikvx_locks_met_total{job="app", instance="a", result="resolved"}
+        values: 0+3x79 240+100x40
     promql_expr_test:
       - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[15m]))
-        eval_time: 15m
+        eval_time: 30m
         exp_samples:
           - {labels: '{alertname="LocksAreLeftBehind"}', value: 1}
 
