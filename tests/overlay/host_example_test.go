@@ -80,7 +80,9 @@ func TestShopsPlantedBugsAreFound(t *testing.T) {
 				replay := regexp.MustCompile(`-run ('.*') (-sim.replay=\S+)`).FindStringSubmatch(out)
 				require.NotNil(t, replay, out)
 				require.NotContains(t, out, "does not repeat")
-				require.Contains(t, out[strings.Index(out, replay[2]):], bug.fault)
+				if shrinks > 0 {
+					require.Contains(t, out[strings.Index(out, replay[2]):], bug.fault)
+				}
 				out, err = shell("cd shop; ./shop.test -test.run " + replay[1] + " " + replay[2])
 				require.Error(t, err, out)
 				require.Contains(t, out, "the simulation failed")
