@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 )
@@ -25,10 +26,12 @@ func TestRaceDetectorFindsARaceInAHost(t *testing.T) {
 	}
 	simtest.Check(t, sim.Config{}, testOf(func(w *simtest.World) {
 		w.Host("shop", func(context.Context) error {
+			db, err := tikvx.Open(context.Background(), nil)
+			w.NoErr(err)
 			visits := 0
-			return http.ListenAndServe(":80", http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
+			return http.ListenAndServe(":80", http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 				visits++
-				fmt.Fprint(rw, visits)
+				fmt.Fprint(rw, errorOf(db.Get(r.Context(), []byte("k"))))
 			}))
 		})
 		for range 3 {

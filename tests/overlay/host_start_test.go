@@ -80,7 +80,7 @@ func TestKillStopsEverything(t *testing.T) {
 				}
 			}()
 			go func() { shared.Lock(); mustBeAlive("a waiter for a mutex") }()
-			time.AfterFunc(time.Hour, func() { mustBeAlive("a timer") })
+			time.AfterFunc(5*time.Minute, func() { mustBeAlive("a timer") })
 			context.AfterFunc(later, func() { mustBeAlive("a function of a context") })
 		}, func(context.Context) {
 			replaced.Store(true)
@@ -89,7 +89,7 @@ func TestKillStopsEverything(t *testing.T) {
 			cancel()
 		})
 		if killed {
-			time.Sleep(2 * time.Hour)
+			time.Sleep(5 * time.Minute)
 			<-testsTimer
 		}
 		return killed
@@ -358,18 +358,18 @@ func TestPauseFindsACheckBeforeAnAct(t *testing.T) {
 					fmt.Fprint(rw, take())
 				}))
 			})
-			sold := 0
+			var sold atomic.Int64
 			for buyer := range time.Duration(3) {
 				w.Go("buyer", func(context.Context) error {
 					time.Sleep(buyer * 2 * time.Millisecond)
 					if body, _ := get("http://box-office"); body == "true" {
-						sold++
+						sold.Add(1)
 					}
 					return nil
 				})
 			}
 			w.Wait()
-			require.LessOrEqual(w, sold, 1)
+			require.LessOrEqual(w, sold.Load(), int64(1))
 		}
 		failed := trySeeds(t, onlyStalls, 40, test)
 		require.NotEmpty(t, failed, name)

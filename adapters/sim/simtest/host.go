@@ -41,6 +41,7 @@ func (w *World) Host(name string, main func(ctx context.Context) error) {
 	if err != nil {
 		w.reject(fmt.Sprintf("World.Host %q: %v", name, err))
 	}
+	machine.Batches = true // not so the test's machine, whose tasks may share variables without a lock
 	h := &host{hosts: w.hosts, machine: machine, main: main, started: callers()}
 	w.hosts.all = append(w.hosts.all, h)
 	h.boot()

@@ -12,8 +12,12 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/internal/hostnet"
 )
 
-// The probabilities of the first fault at a place that writes to a connection.
-const cutOffAtWrite, stallAtWrite = 0.1, 0.08
+// The probabilities of the first fault at a place that writes to a connection. They are higher between two hosts, whose
+// states can come apart there.
+const (
+	cutOffAtWrite, stallAtWrite = 0.1, 0.08
+	betweenHostsFactor          = 3
+)
 
 // awaitOwnTurn waits for the caller's turn, and returns its actor. It returns nil on the world goroutine and after the
 // end of the run. Unlike enter, it never ends a goroutine, which may be one of the standard library.
@@ -36,19 +40,26 @@ func (hs *hosts) onWrite(c *hostnet.Conn, data []byte) (fault hostnet.Fault) {
 	if !f.active() || !c.Healthy() {
 		return fault
 	}
+	w.chooser.requests++ // a strict test whose hosts use no store can still meet faults
 	// Package net/http writes all requests from one place, so the machines are part of an opportunity.
 	place := stackID() ^ uint64(crc32.ChecksumIEEE([]byte(from+" "+to)))
 	if callerStart() != nil {
 		f.maybeKill(&call{op: "write to " + to, actor: a}, opportunity{sim.SiteKill, place, "before", killAtCall})
 		w.haltIfKilled(a)
 	}
-	if lost, strikes := draw(f, opportunity{sim.SiteCutOff, place, "connection", cutOffAtWrite}, true, false); strikes {
+	point, factor := "connection", 1.0
+	if from != testName && to != testName {
+		point, factor = "connection between hosts", betweenHostsFactor
+	}
+	at := opportunity{sim.SiteCutOff, place, point, factor * cutOffAtWrite}
+	if lost, strikes := draw(f, at, true, false); strikes {
 		when := map[bool]string{true: "and loses", false: "after"}[lost]
 		f.count(sim.FaultCutOff, "a connection breaks %s %d bytes from %s to %s", when, len(data), from, to)
 		f.lasts(time.Millisecond)
 		return hostnet.Fault{Breaks: true, Lost: lost}
 	}
-	if lag, strikes := draw(f, opportunity{sim.SiteStall, place, "connection", stallAtWrite}, stallTimes()...); strikes {
+	at.site, at.rate = sim.SiteStall, factor*stallAtWrite
+	if lag, strikes := draw(f, at, stallTimes()...); strikes {
 		f.count(sim.FaultStall, "a connection delays %d bytes from %s to %s by %v", len(data), from, to, lag)
 		f.lasts(lag + time.Millisecond)
 		fault.Lag = lag

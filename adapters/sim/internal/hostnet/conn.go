@@ -180,7 +180,7 @@ func (c *Conn) send(p []byte, delay time.Duration) (sent int, _ error) {
 			return sent, err
 		}
 		part := p[sent:min(len(p), sent+window-c.peer.unread)]
-		c.peer.receive(segment{arrival: time.Now().Add(delay), data: bytes.Clone(part)})
+		c.peer.receive(segment{arrival: c.peer.machine.arrivalAfter(delay), data: bytes.Clone(part)})
 		sent += len(part)
 		delay = Latency
 	}

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// Latency is the time that data takes to reach the other end of a healthy connection.
+// Latency is the least time that data takes to reach the other end of a healthy connection.
 const Latency = 200 * time.Microsecond
 
 // Network is a set of machines that can reach each other. The zero value has none, and no faults.
@@ -30,6 +30,10 @@ type Network struct {
 
 // Machine is a name with an address.
 type Machine struct {
+	// Batches makes data that is sent to the machine at about the same time arrive at one instant. Its readers then run
+	// concurrently, where the race detector can see them.
+	Batches bool
+
 	network   *Network
 	name      string
 	ip        net.IP
@@ -69,6 +73,14 @@ func find[T any](list []*T, match func(*T) bool) *T {
 		return list[i]
 	}
 	return nil
+}
+
+// arrivalAfter returns when data that takes delay reaches the machine.
+func (m *Machine) arrivalAfter(delay time.Duration) time.Time {
+	if m.Batches {
+		return time.Now().Add(delay + Latency - 1).Truncate(Latency)
+	}
+	return time.Now().Add(delay)
 }
 
 // Name returns the machine's name.
