@@ -84,6 +84,9 @@ var processEdits = []edit{
 	{"os/signal/signal.go", `func Notify\(.*\{`, `$0 if simNotify(c, sig) { return };`},
 	{"os/signal/signal.go", `func Stop\(.*\{`, `$0 simStop(c);`},
 
+	// Reset and Ignore leave the process's handlers alone: TestResetOfSignalsAffectsOnlyTheStart.
+	{"os/signal/signal.go", `func cancel\(.*\{`, `$0 if simCancel(sigs) { return };`},
+
 	// Finalizers and cleanups would call into any run from outside: TestFinalizersDoNotRun.
 	{"runtime/mfinal.go", `func SetFinalizer\(.*\{`, `$0 if finalizer != nil && simOmitsFinalizer() { return };`},
 	{"runtime/mcleanup.go", `func AddCleanup\[.*\{`, `$0 if simOmitsFinalizer() { return Cleanup{} };`},

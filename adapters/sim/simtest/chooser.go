@@ -15,8 +15,9 @@ type runChooser struct {
 	description string
 	world       *sim.World
 	begun       bool
-	// requests counts the requests that stores received while faults were enabled. chances counts the opportunities for a
-	// fault in that time. In an exhaustive search, searched is set and chances counts the injected faults instead.
+	// requests counts the requests that stores received, and the writes to the hosts' connections, while faults were
+	// enabled. chances counts the opportunities for a fault in that time. In an exhaustive search, searched is set and
+	// chances counts the injected faults instead.
 	requests, chances int
 	searched          bool
 	// seeded is nil unless the application's faults come from a seed.

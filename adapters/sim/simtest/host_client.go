@@ -40,3 +40,18 @@ func (w *World) requireResourceGroup(machine, group string) {
 		w.FailNow()
 	}
 }
+
+// requireOwnClients fails the run if a killed start is in a call of the test's client. That call never ends, so its
+// locks would stay alive, and the client could not be closed.
+func (s *start) requireOwnClients() {
+	w := s.w
+	for _, a := range w.sched.all() {
+		for c := a.call; c != nil && a.process == s.process && len(w.failures) == 0; c = c.outer {
+			if !c.client.process.isStart() {
+				w.failAt(s.host.started, "check",
+					"%s is killed in a call of a client that it has not opened; call tikvx.Open in its main function", s.Name())
+				w.aborted = true
+			}
+		}
+	}
+}

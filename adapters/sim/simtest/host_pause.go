@@ -33,7 +33,7 @@ func (hs *hosts) maybePause(skip int) {
 		return
 	}
 	function := runtime.FuncForPC(pc[0] - 1)
-	if !isOfModule(function.Name(), hs.module) {
+	if !isOfModule(function.Name(), hs.module) || isInLogger() {
 		return
 	}
 	w, f := hs.w, hs.w.faults
@@ -49,6 +49,23 @@ func (hs *hosts) maybePause(skip int) {
 		f.count(sim.FaultStall, "%s pauses for %v at %s:%d", a.lane, d, filepath.Base(file), line)
 		f.stand(a, f.lasts(d))
 	}
+}
+
+// isInLogger reports whether a logger has called the caller. A logger holds its mutex meanwhile, so a pause would block
+// the world goroutine for ever at a client's next line.
+func isInLogger() bool {
+	var pcs [32]uintptr
+	frames := runtime.CallersFrames(pcs[:runtime.Callers(0, pcs[:])])
+	for more := true; more; {
+		var frame runtime.Frame
+		frame, more = frames.Next()
+		for _, prefix := range [...]string{"log.", "log/slog.", "go.uber.org/zap"} {
+			if strings.HasPrefix(frame.Function, prefix) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // mainModule returns the path of the main module, or "".

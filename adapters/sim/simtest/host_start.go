@@ -95,7 +95,7 @@ func (s *start) failWithPanic(value any, stack []byte) {
 func (s *start) Notify(c chan<- os.Signal, signals []os.Signal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if (len(signals) == 0 || slices.Contains(signals, os.Signal(syscall.SIGTERM))) && !slices.Contains(s.signals, c) {
+	if coversSIGTERM(signals) && !slices.Contains(s.signals, c) {
 		s.signals = append(s.signals, c)
 	}
 }
@@ -105,6 +105,20 @@ func (s *start) StopSignals(c chan<- os.Signal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.signals = slices.DeleteFunc(s.signals, func(other chan<- os.Signal) bool { return other == c })
+}
+
+// ResetSignals implements signal.Reset and signal.Ignore.
+func (s *start) ResetSignals(signals []os.Signal) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if coversSIGTERM(signals) {
+		s.signals = nil
+	}
+}
+
+// coversSIGTERM reports whether the arguments of a function of os/signal include SIGTERM. An empty list means all.
+func coversSIGTERM(signals []os.Signal) bool {
+	return len(signals) == 0 || slices.Contains(signals, os.Signal(syscall.SIGTERM))
 }
 
 // terminate does what a deployment does to replace a start.
@@ -168,4 +182,5 @@ func (s *start) freeze() {
 	s.process.killed = true
 	s.host.runtime.KillStart(s.handle)
 	s.Crash()
+	s.requireOwnClients()
 }

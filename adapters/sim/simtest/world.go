@@ -139,7 +139,7 @@ func (w *World) Do(f func(*sim.World)) {
 // Logf writes a line to the trace, to the picture and to the transcript's Story.
 func (w *World) Logf(format string, args ...any) {
 	defer w.sched.publish()
-	if w.enterAlive() {
+	if w.enterToReport() {
 		unseeded(func() { w.sim.Logf("## "+format, args...) })
 	}
 }
@@ -155,9 +155,15 @@ func (w *World) NoErr(err error) {
 // Errorf marks the run as failed and lets it continue.
 func (w *World) Errorf(format string, args ...any) {
 	defer w.sched.publish()
-	if w.enterAlive() {
+	if w.enterToReport() {
 		w.fail("check", format, args...)
 	}
+}
+
+// enterToReport is enterAlive for a method that a client's logger or hook may call. These also run on the world
+// goroutine, which would wait for ever for a turn.
+func (w *World) enterToReport() bool {
+	return w.sched.callerID() == w.sched.goroutine || w.enterAlive()
 }
 
 // FailNow fails the run and exits the caller's goroutine. The run stops.
