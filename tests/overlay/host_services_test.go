@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -108,6 +109,25 @@ func TestHostDoesNotPauseInsideALogger(t *testing.T) {
 		}, func(logger *slog.Logger) {
 			for range time.Tick(100 * time.Millisecond) {
 				logger.Info("alive")
+			}
+		})
+	})
+}
+
+// The client writes some lines on the world goroutine, which then waits for the paused goroutine's mutex.
+func TestPauseEndsWhileAClientWaitsForItsMutex(t *testing.T) {
+	requirePasses(t, onlyStalls, 20, func(w *simtest.World) {
+		var mu sync.Mutex
+		var reads atomic.Int64
+		loggingService(w, func([]byte) {
+			mu.Lock()
+			defer mu.Unlock()
+		}, func(*slog.Logger) {
+			for range 50 {
+				time.Sleep(time.Millisecond)
+				mu.Lock()
+				reads.Add(1)
+				mu.Unlock()
 			}
 		})
 	})

@@ -47,12 +47,15 @@ func (hs *hosts) maybePause(skip int) {
 	if d, strikes := draw(f, at, ms/5, ms, 5*ms, 20*ms, 100*ms); strikes {
 		file, line := function.FileLine(pc[0] - 1)
 		f.count(sim.FaultStall, "%s pauses for %v at %s:%d", a.lane, d, filepath.Base(file), line)
-		f.stand(a, f.lasts(d))
+		f.lasts(d)
+		w.sched.publish()
+		// No event of the world ends the pause: the world goroutine may wait in a hook for a mutex that the caller holds.
+		time.Sleep(d)
 	}
 }
 
-// isInLogger reports whether a logger has called the caller. A logger holds its mutex meanwhile, so a pause would block
-// the world goroutine for ever at a client's next line.
+// isInLogger reports whether a logger has called the caller. A logger holds its mutex meanwhile, so a pause would also
+// hold up the world goroutine at a client's next line.
 func isInLogger() bool {
 	var pcs [32]uintptr
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(0, pcs[:])])
