@@ -80,8 +80,12 @@ test-long:   ## run the same tests with all their seeds and data, and more of th
 long-plain:
 	@$(GOTEST) $(SLOWEST) $(SERIAL) ./adapters/dial
 
+# The searches of simtest take nine times as long with the race detector, so only RACE_SEARCHES=1 includes them.
+SEARCHES = $(shell grep -ho '^func Test\w*' adapters/sim/simtest/{exhaust,passes,stepper,thorough}*_test.go | cut -c 6- | paste -sd '|' -)
+
 long-raced:
-	@$(GOTEST) -race $(filter-out $(SERIAL),$(PACKAGES)) ./adapters/sim/simtest
+	@$(GOTEST) -race $(filter-out $(SERIAL),$(PACKAGES))
+	@$(GOTEST) -race $(if $(RACE_SEARCHES),,-skip '^($(SEARCHES))$$') ./adapters/sim/simtest
 	@$(GOTEST) -race -run '^TestWall' ./adapters/sim
 
 props:       ## compare random API calls with a model; CHECKS=20000 cases, SEED=7 repeats a run
