@@ -67,7 +67,7 @@ func checkCoverage(args []string, files map[string][]byte) error {
 		for name := range files {
 			if matchesStandard(pattern, path.Dir(name)) {
 				return fmt.Errorf("-coverpkg=%s: the standard library must be left out, because Go cannot cover the "+
-					"overlay's files; name your own packages, as in -coverpkg=./...", pattern)
+					"overlay's files; use -coverpkg=./... to name your own packages", pattern)
 			}
 		}
 	}

@@ -136,8 +136,7 @@ func TestDeadStartsMemoryIsFreed(t *testing.T) {
 	type server struct {
 		sync.WaitGroup
 		sync.Mutex
-		jobs  chan *server
-		cache [1 << 10]byte
+		jobs chan *server
 	}
 	var servers []weak.Pointer[server]
 	before := runtime.NumGoroutine()
