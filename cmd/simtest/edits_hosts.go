@@ -73,6 +73,9 @@ var processEdits = []edit{
 	{"net/http/transport.go", `Transport\) (CloseIdleConnections|CancelRequest)\(.*\{`, `$0 t = simOwnTransport(t);`},
 	{"net/http/server.go", `ServeMux\) (register|Handler|ServeHTTP)\(.*\{`, `$0 mux = simOwnMux(mux);`},
 
+	// A package's channel in a select does not stop the clock: TestSelectWithAPackagesChannel.
+	{"runtime/select.go", `&& allSynctest`, `&& (allSynctest || simSelectsInRun(scases))`},
+
 	// Its name: TestEachHostHasItsOwnIdentity.
 	{"os/sys.go", `func Hostname\(.*\{`, `$0 if name := simHostname(); name != "" { return name, nil };`},
 

@@ -132,3 +132,29 @@ func TestPauseEndsWhileAClientWaitsForItsMutex(t *testing.T) {
 		})
 	})
 }
+
+// endlessContext is like the context of a watch in etcd's client, whose Done is a package's channel.
+type endlessContext struct{ context.Context }
+
+var neverDone = make(chan struct{})
+
+func (endlessContext) Done() <-chan struct{} { return neverDone }
+
+func TestSelectWithAPackagesChannel(t *testing.T) {
+	withHost(t, func(w *simtest.World) {
+		await := func(d time.Duration) {
+			ctx, cancel := context.WithTimeout(endlessContext{context.Background()}, d)
+			defer cancel()
+			<-ctx.Done()
+		}
+		inHost(w, "shop", func() { go await(time.Hour) })
+		began := time.Now()
+		await(time.Minute)
+		require.Equal(w, time.Minute, time.Since(began))
+	})
+	select {
+	case neverDone <- struct{}{}:
+		require.Fail(t, "a goroutine of an ended run still receives")
+	default:
+	}
+}

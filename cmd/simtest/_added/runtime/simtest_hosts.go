@@ -151,6 +151,20 @@ func (r *SimRun) DropWaiters() {
 	r.reaped = nil
 }
 
+// simSelectsInRun reports whether a select in a run with hosts has a channel of that run. Time then goes on while it
+// waits, although it also has a package's channel. Libraries, such as etcd's client, use one that is never ready.
+func simSelectsInRun(cases []scase) bool {
+	if SimEnv() == nil {
+		return false
+	}
+	for i := range cases {
+		if c := cases[i].c; c != nil && c.bubble != nil {
+			return true
+		}
+	}
+	return false
+}
+
 // simPanic is called before a panic ends the process. It does not return to a goroutine of a start.
 func simPanic(value any) {
 	if s := getg().sim.start; s != nil && SimCurrent() != nil {
