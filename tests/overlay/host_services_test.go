@@ -29,14 +29,14 @@ func TestResetOfSignalsAffectsOnlyTheStart(t *testing.T) {
 			signal.Notify(reset, syscall.SIGTERM)
 			signal.Reset()
 			signal.Notify(kept, syscall.SIGTERM)
-			signal.Ignore(os.Interrupt)
+			signal.Ignore(syscall.SIGPIPE)
 		}, func(context.Context) {})
 		require.Empty(w, reset)
 		terminated += len(kept)
 		return killed
 	})
 	require.NotZero(t, terminated)
-	require.False(t, signal.Ignored(os.Interrupt))
+	require.False(t, signal.Ignored(syscall.SIGPIPE))
 }
 
 func TestWritesToConnectionsCountAsChancesOfFaults(t *testing.T) {
