@@ -62,7 +62,7 @@ var networkEdits = []edit{
 	// Proxy variables are ignored: TestProxyVariablesAreIgnored.
 	{"net/http/transport.go", `func ProxyFromEnvironment\(.*\{`, `$0 if simHasHosts() { return nil, nil };`},
 
-	// A server closes its connections in a fixed order: TestServicesRepeat.
+	// A server closes its connections in a fixed order: TestServerClosesItsConnectionsInAFixedOrder.
 	{"net/http/server.go", `range (s\.activeConn)`, `range simInOrder($1)`},
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 )
 
@@ -109,4 +110,24 @@ func TestServicesKeepNoMemory(t *testing.T) {
 	perSeed := (inUse() - before) / int64(*serviceSeeds)
 	t.Logf("a seed keeps %d kB", perSeed>>10)
 	require.Less(t, perSeed, int64(150<<10))
+}
+
+// A server keeps its connections in a map of pointers, and closing a TLS connection writes to it.
+func TestServerClosesItsConnectionsInAFixedOrder(t *testing.T) {
+	roots := x509.NewCertPool()
+	roots.AddCert(testCertificate.Leaf)
+	test := testOf(func(w *simtest.World) {
+		server := &http.Server{TLSConfig: &tls.Config{Certificates: []tls.Certificate{testCertificate}}}
+		inHost(w, "example.com", func() { go server.ListenAndServeTLS("", "") })
+		for range 20 {
+			w.NoErr(errorOf(tls.Dial("tcp", "example.com:443", &tls.Config{RootCAs: roots})))
+		}
+		time.Sleep(time.Second)
+		w.NoErr(server.Close())
+	})
+	first := simtest.Try(t, sim.Config{}, 0, test)
+	require.Empty(t, first.Failures)
+	for range 3 {
+		require.Equal(t, first.Hash, simtest.Try(t, sim.Config{}, 0, test).Hash)
+	}
 }
