@@ -13,7 +13,8 @@ import (
 var (
 	alwaysLate     = []string{"TwoPhaseOnly", "CausalConsistency", "SplitLargeWrites", "ReportCommit"}
 	optimisticLate = []string{
-		"HighPriority", "LowPriority", "ResourceGroup", "Unlimited", "ResourceTag", "TxnSource", "AllowDiskFull",
+		"HighPriority", "LowPriority", "ResourceGroup", "Unlimited", "ResourceTag", "RequestSource", "TxnSource",
+		"AllowDiskFull",
 	}
 )
 
