@@ -27,8 +27,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// killedOnce runs first as a start of a host, kills it, and returns during the next start, which runs second. Like a
-// deployment, first must ignore SIGTERM or honour it. The test's runs without a kill end early.
+// killedOnce runs a host whose first start calls first, and whose second start calls second, beside a task whose
+// requests let kills strike. It returns after the faults have ended, and reports whether the host has started again.
 func killedOnce(w *simtest.World, first, second func(context.Context)) (killed bool) {
 	var starts atomic.Int64
 	w.Host("shop", func(ctx context.Context) error {
