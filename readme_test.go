@@ -8,17 +8,16 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/tests/tools/manual"
 )
 
 // pages returns the paths of the project's Markdown documents.
-func pages(t *testing.T) (paths []string) {
+func pages(t *testing.T) []string {
 	t.Helper()
-	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md"} {
-		found, err := filepath.Glob(pattern)
-		require.NoError(t, err)
-		require.NotEmpty(t, found, pattern)
-		paths = append(paths, found...)
-	}
+	paths, err := manual.Pages(os.DirFS("."))
+	require.NoError(t, err)
+	require.Contains(t, paths, "README.md")
 	return paths
 }
 

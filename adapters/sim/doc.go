@@ -74,8 +74,8 @@
 // assumes that leases expire before elections begin.
 //
 // The behaviour of the stores follows TiKV's source code. Each rule names the file that it was taken from.
-// docs/decisions lists the deliberate differences, and docs/simulator-internals.md has diagrams of a cluster and of
-// the life of a request.
+// docs/internals/decisions.md lists the deliberate differences, and docs/internals/simulator.md has diagrams of a
+// cluster and of the life of a request.
 //
 // # Reading a trace
 //

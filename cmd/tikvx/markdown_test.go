@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/tests/tools/manual"
 )
 
 // page is a Markdown document of the project. Its name is relative to the repository.
@@ -42,14 +44,12 @@ var (
 func readPages(t *testing.T) (pages []page) {
 	t.Helper()
 	files := os.DirFS(repository)
-	for _, pattern := range []string{"README.md", "CONTRIBUTING.md", "docs/*.md", "docs/*/*.md"} {
-		names, err := fs.Glob(files, pattern)
+	names, err := manual.Pages(files)
+	require.NoError(t, err)
+	for _, name := range names {
+		text, err := fs.ReadFile(files, name)
 		require.NoError(t, err)
-		for _, name := range names {
-			text, err := fs.ReadFile(files, name)
-			require.NoError(t, err)
-			pages = append(pages, page{name, parseBlocks(string(text))})
-		}
+		pages = append(pages, page{name, parseBlocks(string(text))})
 	}
 	return pages
 }

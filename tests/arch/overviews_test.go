@@ -53,13 +53,13 @@ func TestRootCommentNamesThePublicPackages(t *testing.T) {
 }
 
 func TestLayerDiagramNamesThePublicPackages(t *testing.T) {
-	_, section, found := strings.Cut(readText(t, "docs/DESIGN.md"), "## Layers\n\n```\n")
-	require.True(t, found, "docs/DESIGN.md has no diagram of the layers")
+	_, section, found := strings.Cut(readText(t, "docs/internals/design.md"), "## Layers\n\n```\n")
+	require.True(t, found, "docs/internals/design.md has no diagram of the layers")
 	diagram, _, _ := strings.Cut(section, "```")
 	named := namesByLayer(diagram)
 	for _, p := range publicPackages(t, "app", "core", "ports", "adapters") {
 		if !named[p] {
-			t.Errorf("the layers in docs/DESIGN.md lack %s", p)
+			t.Errorf("the layers in docs/internals/design.md lack %s", p)
 		}
 	}
 }

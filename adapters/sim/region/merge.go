@@ -91,7 +91,8 @@ func (g *Groups) continueMerge(s *Region) {
 	case !m.Prepared:
 		g.scheduleMergeStep(s)
 	// A merge is rolled back if its target is gone or has a new epoch. The simulator also rolls it back if the target is
-	// in flashback, whereas TiKV then keeps retrying (store/util.rs: check_flashback_state); see docs/decisions.
+	// in flashback, whereas TiKV then keeps retrying (store/util.rs: check_flashback_state); see
+	// docs/internals/decisions.md.
 	case g.ByID[m.target.ID] != m.target || m.target.Epoch != m.epoch || m.target.InFlashback:
 		if !hasLeader {
 			g.scheduleMergeStep(s)

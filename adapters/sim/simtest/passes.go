@@ -25,7 +25,7 @@ type passRule struct {
 	replaces bool
 }
 
-// passRules returns the table of passes, which docs/simulator-internals.md explains.
+// passRules returns the table of passes, which docs/internals/simulator.md explains.
 func passRules() []passRule {
 	return []passRule{{
 		name: "orders without Reduce", test: "TestReduceGivesWayToATestThatReadsTimestamps",

@@ -29,7 +29,7 @@ func searchUpTo(t *testing.T, runs int, cfg sim.Config, b sim.Bounds, test outco
 }
 
 func TestEachPassHasItsTestAndItsRowInTheManual(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/simulator-internals.md")
+	page, err := os.ReadFile("../../../docs/internals/simulator.md")
 	require.NoError(t, err)
 	files, err := filepath.Glob("*_test.go")
 	require.NoError(t, err)

@@ -13,10 +13,11 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/tikvx/tikvx/tests/tools/manual"
 )
 
 var (
-	pagePatterns = []string{"README.md", "CONTRIBUTING.md", "docs/*.md", "docs/*/*.md"}
 	// sourcePatterns match the Go files that documentation pages may quote.
 	sourcePatterns = []string{
 		"example*_test.go", "adapters/*/example_test.go", "adapters/sim/*/example*_test.go",
@@ -54,7 +55,7 @@ func checkCodeBlocks(root string) (packages []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	err = forEachFile(files, pagePatterns, func(page, text string) error {
+	err = forEachPage(files, func(page, text string) error {
 		var problems []error
 		for _, block := range goBlock.FindAllStringSubmatch(text, -1) {
 			file, err := findBlock(strings.TrimSpace(unindent(block[1])), sources)
@@ -83,7 +84,7 @@ func inOtherModule(files fs.FS, folder string) bool {
 
 // listNotRun returns the number of pages, and the position and reason of each block that is marked as not run.
 func listNotRun(files fs.FS) (pages int, blocks []string, err error) {
-	err = forEachFile(files, pagePatterns, func(page, text string) error {
+	err = forEachPage(files, func(page, text string) error {
 		pages++
 		for _, at := range notRunMarker.FindAllStringSubmatchIndex(text, -1) {
 			line := 1 + strings.Count(text[:at[0]], "\n")
@@ -92,6 +93,15 @@ func listNotRun(files fs.FS) (pages int, blocks []string, err error) {
 		return nil
 	})
 	return pages, blocks, err
+}
+
+// forEachPage calls f for each page of the documentation, and returns all errors.
+func forEachPage(files fs.FS, f func(name, text string) error) error {
+	pages, err := manual.Pages(files)
+	if err != nil {
+		return err
+	}
+	return forEachFile(files, pages, f)
 }
 
 // forEachFile calls f for each file that matches a pattern, and returns all errors.

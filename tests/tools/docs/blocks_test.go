@@ -61,10 +61,10 @@ func helper() { helped() }
 
 func TestBlocksThatAreNotRunAreListed(t *testing.T) {
 	pages, blocks, err := listNotRun(fstest.MapFS{
-		"README.md":     {Data: []byte("```sh\ntikvx ping\n```\n")},
-		"docs/guide.md": {Data: []byte("# Guide\n\n<!-- not run: needs TiUP -->\n```sh\ntiup playground\n```\n")},
+		"README.md":          {Data: []byte("```sh\ntikvx ping\n```\n")},
+		"docs/a/b/c/page.md": {Data: []byte("# Guide\n\n<!-- not run: needs TiUP -->\n```sh\ntiup playground\n```\n")},
 	})
 	require.NoError(t, err)
 	require.Equal(t, 2, pages)
-	require.Equal(t, []string{"docs/guide.md:3: needs TiUP"}, blocks)
+	require.Equal(t, []string{"docs/a/b/c/page.md:3: needs TiUP"}, blocks)
 }
