@@ -12,26 +12,26 @@ import (
 )
 
 const (
-	referencePage  = "../../docs/cli.md"
+	referencePage  = "../../docs/reference/cli.md"
 	regenerate     = "go test ./cmd/tikvx -run TestReference -update"
 	referenceBegin = "<!-- begin of the generated reference: " + regenerate + " -->\n"
 	referenceEnd   = "<!-- end of the generated reference -->\n"
 )
 
-var update = flag.Bool("update", false, "rewrite the reference in docs/cli.md")
+var update = flag.Bool("update", false, "rewrite the reference in docs/reference/cli.md")
 
 func TestReferenceMatchesCommands(t *testing.T) {
 	text, err := os.ReadFile(referencePage)
 	require.NoError(t, err)
 	before, rest, hasBegin := strings.Cut(strings.ReplaceAll(string(text), "\r\n", "\n"), referenceBegin)
 	stored, after, hasEnd := strings.Cut(rest, referenceEnd)
-	require.True(t, hasBegin && hasEnd, "docs/cli.md lacks the markers of the reference")
+	require.True(t, hasBegin && hasEnd, "docs/reference/cli.md lacks the markers of the reference")
 	current := reference(rootCommand(&target{}))
 	if *update {
 		require.NoError(t, os.WriteFile(referencePage, []byte(before+referenceBegin+current+referenceEnd+after), 0o600))
 		return
 	}
-	require.Equal(t, current, stored, "docs/cli.md is stale; run: "+regenerate)
+	require.Equal(t, current, stored, "docs/reference/cli.md is stale; run: "+regenerate)
 }
 
 // reference returns the list of all commands in Markdown. It does not repeat their flags, which --help describes.
