@@ -27,7 +27,8 @@ type guaranteeSection struct {
 
 var guaranteeSections = []guaranteeSection{
 	{"guarantees.md", "# Guarantees", guarantees},
-	{"query.md", "## Guarantees for engines", engineGuarantees},
+	{"reference/guarantees.md", "# Guarantees", referenceGuarantees},
+	{"reference/query.md", "## Guarantees for engines", engineGuarantees},
 	{"guide/concurrency.md", "### Cheaper recipes", recipes},
 }
 
@@ -97,14 +98,6 @@ var guarantees = []guarantee{
 		"TestRetryLeavesOutKeysWhoseWaitAContextHasLimited", "TestRetryRepeatsAPrefixOfTheLockCalls",
 		"TestRetriesKeepTheOrderOfSharedAndExclusiveLocks",
 	}},
-	{"Shared locks stay shared", []string{
-		"TestRetryLocksAHotKeyThatFollowsASharedLock", "TestRetryChangesItsUseOfASharedKey",
-		"TestRetriesFinishIfTheirLockModeDependsOnARead",
-	}},
-	{"Early locks are optional", []string{
-		"TestRetryDoesNotWaitForAKeyThatItNoLongerNeeds", "TestRetryReleasesItsEarlyLocksIfOneFails",
-		"TestRetryKeepsWaitingForAKeyThatChangesHands",
-	}},
 	{"Writers can starve a slow reader", []string{"TestSlowReaderCommitsIfItLocksTheKeysThatChange"}},
 	{"No read is left out", []string{
 		"TestSerializableCoversOrRejectsEachMethod", "TestSerializableCoversOrRejectsEachOption",
@@ -120,20 +113,6 @@ var guarantees = []guarantee{
 	{"Maximum lock time", []string{"TestExpiredLocksAreReported"}},
 	{"Uniqueness checks", []string{"TestPessimisticInsertNeverOverwritesAKey"}},
 	{"Optimistic locks", []string{"TestOptimisticLockConflictsWithWrites"}},
-	{"Locking before the first read", []string{"TestFirstLockAdvancesTheReadTimestamp", "TestBlindWritesWait"}},
-	{"Locking with values after a read", []string{"TestLockedVersionIsRead"}},
-	{"Locking without values after a read", []string{
-		"TestNewerRecordIsConflict",
-		"TestCommitAfterAReadDoesNotWaitForALaterHolder",
-	}},
-	{"Shared locks compare versions", []string{
-		"TestSharedLockComparesVersions",
-		"TestSharedLockOfWrittenKeyIsExclusive",
-	}},
-	{"Statements retry", []string{"TestStatementRetriesAfterANewerVersion", "TestStatementsLoseNoUpdate"}},
-	{"Failed calls have no effect", []string{"TestFailedLockDoesNotHideAWriteConflict"}},
-	{"Commits follow reads", []string{"TestCausalCommitFollowsStatementReads"}},
-	{"Aborts are final", []string{"TestAbortedTransactionNeverCommits", "TestCommitWaitsBrieflyForFormerPrimary"}},
 	{"Lost primary lock", []string{"TestLostPrimaryIsLockedAgain"}},
 	{"Lost secondary lock", []string{"TestLostSecondaryIsReported"}},
 	{"Shared locks block writers", []string{"TestExclusiveLockWaitsForAllSharedLocks"}},
@@ -263,6 +242,32 @@ var guarantees = []guarantee{
 		"app/audit/TestForeignKeysAreSkipped",
 	}},
 	{"No result from damaged records", []string{"app/audit/TestDamagedLineIsNeverOK"}},
+}
+
+// referenceGuarantees lists the guarantees of docs/reference/guarantees.md.
+var referenceGuarantees = []guarantee{
+	{"Shared locks stay shared", []string{
+		"TestRetryLocksAHotKeyThatFollowsASharedLock", "TestRetryChangesItsUseOfASharedKey",
+		"TestRetriesFinishIfTheirLockModeDependsOnARead",
+	}},
+	{"Early locks are optional", []string{
+		"TestRetryDoesNotWaitForAKeyThatItNoLongerNeeds", "TestRetryReleasesItsEarlyLocksIfOneFails",
+		"TestRetryKeepsWaitingForAKeyThatChangesHands",
+	}},
+	{"Locking before the first read", []string{"TestFirstLockAdvancesTheReadTimestamp", "TestBlindWritesWait"}},
+	{"Locking with values after a read", []string{"TestLockedVersionIsRead"}},
+	{"Locking without values after a read", []string{
+		"TestNewerRecordIsConflict",
+		"TestCommitAfterAReadDoesNotWaitForALaterHolder",
+	}},
+	{"Shared locks compare versions", []string{
+		"TestSharedLockComparesVersions",
+		"TestSharedLockOfWrittenKeyIsExclusive",
+	}},
+	{"Statements retry", []string{"TestStatementRetriesAfterANewerVersion", "TestStatementsLoseNoUpdate"}},
+	{"Failed calls have no effect", []string{"TestFailedLockDoesNotHideAWriteConflict"}},
+	{"Commits follow reads", []string{"TestCausalCommitFollowsStatementReads"}},
+	{"Aborts are final", []string{"TestAbortedTransactionNeverCommits", "TestCommitWaitsBrieflyForFormerPrimary"}},
 }
 
 // engineGuarantees lists the guarantees that only SQL engines meet.

@@ -1,6 +1,7 @@
 package judge
 
-// The interpreter follows docs/guarantees.md, and imports nothing. Each call is atomic, and takes no time.
+// The interpreter follows docs/guarantees.md and docs/reference/guarantees.md, and imports nothing. Each call is
+// atomic, and takes no time.
 
 // A store maps each key to its value and its version. A snapshot is a copy.
 type store [len(keys)]struct {
