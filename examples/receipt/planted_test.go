@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The exhaustive search finds the planted bug, and writes the transcript that docs/modelchecking.md shows. The search
-// runs in a subprocess, because it fails its test.
+// The exhaustive search finds the planted bug, and writes the transcript that docs/reference/modelchecking.md shows.
+// The search runs in a subprocess, because it fails its test.
 func TestPlantedMistakeIsFound(t *testing.T) {
 	self, err := os.Executable()
 	require.NoError(t, err)
@@ -23,7 +23,7 @@ func TestPlantedMistakeIsFound(t *testing.T) {
 
 	transcript, err := os.ReadFile(filepath.Join(search.Dir, "testdata", "sim", "TestDepositedOnce.log"))
 	require.NoError(t, err)
-	page, err := os.ReadFile("../../docs/modelchecking.md")
+	page, err := os.ReadFile("../../docs/reference/modelchecking.md")
 	require.NoError(t, err)
 	require.Contains(t, string(page), "```\n"+string(transcript)+"```", "the page shows another transcript")
 }

@@ -31,7 +31,7 @@ func TestManualListsEveryFaultClass(t *testing.T) {
 		want = append(want, fmt.Sprintf("| `%s` | `%s` | %s | ", f, constants[f][1], strikes))
 	}
 
-	page, err := os.ReadFile("../../../docs/serve.md")
+	page, err := os.ReadFile("../../../docs/reference/serve.md")
 	require.NoError(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## Fault classes")
 	section, _, _ = strings.Cut(section, "\n## ")

@@ -1,3 +1,5 @@
+// docs/modelchecking.md shows this file, from its imports on.
+
 package simtest_test
 
 import (
@@ -11,7 +13,6 @@ import (
 	"github.com/tikvx/tikvx/app/lease"
 )
 
-// This is the first test of docs/modelchecking.md.
 func TestSeatIsSoldOnce(t *testing.T) {
 	bounds := sim.Bounds{Thorough: true, Reduce: true, Expiries: 1}
 	simtest.Exhaust(t, sim.Config{}, bounds, func(w *simtest.World, db *tikvx.Client) {
