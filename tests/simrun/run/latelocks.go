@@ -1,10 +1,18 @@
 package run
 
-import "github.com/tikvx/tikvx/ports"
+import (
+	"slices"
 
-// lateLocks detects pessimistic lock requests that a store executes after the client has abandoned the requests and
-// released the key. PessimisticRollback leaves no record, so no client can prevent such a lock. The lock stays until
-// its TTL expires.
+	"github.com/tikvx/tikvx/adapters/sim/mvcc"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// lateLocks detects requests that lock a key after a rollback that has left no record. Such a lock stays until its TTL
+// expires. There are two kinds:
+//
+//   - A pessimistic lock request that the client has abandoned. PessimisticRollback never leaves a record.
+//   - A prewrite that its BatchRollback has overtaken, if another transaction has committed the key at exactly this
+//     transaction's start_ts. TiKV then writes no rollback record (check_txn_status.rs: make_rollback).
 type lateLocks map[lockID]lateLock
 
 // lockID identifies a transaction's lock on a key.
@@ -13,13 +21,15 @@ type lockID struct {
 	key   string
 }
 
-// lateLock is the state of an abandoned lock request.
+// lateLock is the progress of a late request.
 type lateLock uint8
 
 const (
 	lockAbandoned lateLock = 1 + iota
 	lockReleased
 	lockTakenLate
+	rollbackUnrecorded
+	prewrittenLate
 )
 
 // onUnanswered records a request whose client gets no response.
@@ -31,7 +41,10 @@ func (l lateLocks) onUnanswered(req ports.Request) {
 	}
 }
 
-func (l lateLocks) onExecuted(req ports.Request) {
+func (l lateLocks) onExecuted(req ports.Request, engine *mvcc.Engine) {
+	if q, ok := req.(*ports.BatchRollbackRequest); ok {
+		l.onRollback(q, engine)
+	}
 	if len(l) == 0 {
 		return
 	}
@@ -44,6 +57,23 @@ func (l lateLocks) onExecuted(req ports.Request) {
 		for i := range q.Mutations {
 			l.advance(q.StartTS, q.Mutations[i].Key, lockTakenLate)
 		}
+	case *ports.PrewriteRequest:
+		for i := range q.Mutations {
+			l.advance(q.StartTS, q.Mutations[i].Key, prewrittenLate)
+		}
+	}
+}
+
+// onRollback records the keys that an executed rollback has left without the transaction's lock and without a record.
+func (l lateLocks) onRollback(q *ports.BatchRollbackRequest, engine *mvcc.Engine) {
+	displacesRecord := func(w mvcc.Write) bool {
+		return w.CommitTS == q.StartTS && w.StartTS != q.StartTS && !w.OverlappedRollback
+	}
+	for _, k := range q.Keys {
+		lock := engine.Lock(k)
+		if (lock == nil || lock.StartTS != q.StartTS) && slices.ContainsFunc(engine.Writes(k), displacesRecord) {
+			l[lockID{q.StartTS, string(k)}] = rollbackUnrecorded
+		}
 	}
 }
 
@@ -54,8 +84,8 @@ func (l lateLocks) advance(start ports.Timestamp, key []byte, to lateLock) {
 	}
 }
 
-// isLate reports whether the transaction's lock on key was acquired by an abandoned request after the client had
-// released the key.
+// isLate reports whether the transaction's lock on key was acquired after the client had released the key.
 func (l lateLocks) isLate(start ports.Timestamp, key []byte) bool {
-	return l[lockID{start, string(key)}] == lockTakenLate
+	state := l[lockID{start, string(key)}]
+	return state == lockTakenLate || state == prewrittenLate
 }

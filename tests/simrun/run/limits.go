@@ -90,8 +90,13 @@ type queueTime struct {
 
 var _ sm.Inspector = (*slotChecker)(nil)
 
-// exempt reports whether a request bypasses the store limit.
-func exempt(hdr *ports.Header, verb ports.Verb) bool {
+// exempt reports whether a request bypasses the store limit. A split sends a ScanLock up to timestamp 1 only to confirm
+// a cached region. That request removes no lock, and uses the split's slot.
+func exempt(hdr *ports.Header, req ports.Request) bool {
+	if scan, ok := req.(*ports.ScanLockRequest); ok && scan.MaxTS == 1 {
+		return false
+	}
+	verb := req.Verb()
 	return hdr.Region.ID == 0 || verb.Upkeep() || verb == ports.VerbCommit || verb == ports.VerbPessimisticLock
 }
 
@@ -104,7 +109,7 @@ func (c *slotChecker) report(format string, args ...any) {
 
 // count adds n to the requests in flight to an attempt's store. It does nothing for a nil checker.
 func (c *slotChecker) count(a *sim.Attempt, n int) {
-	if c == nil || exempt(a.Header, a.Request.Verb()) {
+	if c == nil || exempt(a.Header, a.Request) {
 		return
 	}
 	lane := c.lane(a.To.Store, sm.LaneOf(a.Request.Verb()))

@@ -75,7 +75,7 @@ func (c *slotChecker) onGranted(i int, out *sm.Effects) {
 	}
 	for j := range out.List {
 		e := &out.List[j]
-		if e.Kind == sm.EffectSend && e.Tok.Addr == granted.tok.Addr && exempt(e.Header, e.Request.Verb()) {
+		if e.Kind == sm.EffectSend && e.Tok.Addr == granted.tok.Addr && exempt(e.Header, e.Request) {
 			c.report("%s has waited at the store limit", e.Request.Verb().Command().Name)
 		}
 	}

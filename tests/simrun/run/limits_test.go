@@ -16,3 +16,9 @@ func TestSeedsWithLimitsPass(t *testing.T) {
 	require.Empty(t, report.Wrong)
 	require.Positive(t, report.Triples[Triple{"route.Call", "queued", ports.EventTell}])
 }
+
+func TestOnlyTheLockScanOfASplitNeedsASlot(t *testing.T) {
+	hdr := &ports.Header{Region: ports.RegionVersion{ID: 1}}
+	require.False(t, exempt(hdr, &ports.ScanLockRequest{MaxTS: 1, Limit: 1}))
+	require.True(t, exempt(hdr, &ports.ScanLockRequest{MaxTS: 1 << 40, Limit: 1}))
+}

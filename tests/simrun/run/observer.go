@@ -144,7 +144,7 @@ func containsKey(keys [][]byte, key []byte) bool {
 // Executed implements [sim.Monitor].
 func (o *observer) Executed(hdr *ports.Header, req ports.Request, reply ports.Reply) {
 	o.invariants.Executed(hdr, req, reply)
-	o.lateLocks.onExecuted(req)
+	o.lateLocks.onExecuted(req, o.world.Engine())
 	if q, ok := req.(*ports.PessimisticLockRequest); ok && q.ForceLock {
 		o.forcedTxns[q.StartTS] = true
 	}
