@@ -55,7 +55,7 @@
 // # Transactions
 //
 // Transactions have snapshot isolation by default, which allows write skew. [Serializable]
-// prevents it. The repository's docs/guarantees.md lists all guarantees.
+// prevents it. The repository's docs/guarantees.md states the guarantees.
 //
 // [app.Client.Begin] starts a transaction that the caller commits. Transactions are
 // optimistic by default: they detect conflicts when they commit. A [Pessimistic] transaction

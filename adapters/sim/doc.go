@@ -2,7 +2,7 @@
 // exactly.
 //
 // To test an application use package simtest; for a client in real time, package embed; for clients in other languages,
-// package serve. docs/simulation.md introduces all three. This page describes the direct use of a [World].
+// package serve. docs/simulation.md is the place to start. This page describes the direct use of a [World].
 //
 // A [World] consists of stores with an MVCC engine (package mvcc), regions and their peers, PD with its timestamp
 // oracle, and the network between them. One goroutine drives it: [World.Step] takes the next event from a queue and

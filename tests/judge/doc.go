@@ -6,5 +6,5 @@
 // WaitingPrograms in place of DrawnPrograms checks Bounds.Thorough, on programs with locks, leases, TTLs, sleeps,
 // deadlines and late writes.
 //
-// The package also checks the table of anomalies in docs/guarantees.md.
+// The package also checks the table of anomalies in docs/reference/guarantees.md.
 package judge

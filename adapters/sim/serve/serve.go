@@ -1,8 +1,8 @@
 // Package serve makes a simulated cluster available over the protocols of PD and TiKV, for clients in any language and
 // for the test suites of other clients. PD and each store listen on a port of their own, by default on 127.0.0.1. The
-// command tikvx serve does the same without a program, and docs/serve.md lists the calls that are served. Each port
-// serves both gRPC and HTTP. A call that is not served fails at once with Unimplemented or 404. A cross-origin request
-// from a browser fails with 403.
+// command tikvx serve does the same without a program, and docs/reference/serve.md lists the calls that are served.
+// Each port serves both gRPC and HTTP. A call that is not served fails at once with Unimplemented or 404. A
+// cross-origin request from a browser fails with 403.
 //
 // Clients connect over the real network, and the simulated faults apply in addition. A request that the simulation
 // loses gets no response. A store crash or connection reset ends the stream. A hung store responds to nothing, not even

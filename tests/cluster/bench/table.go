@@ -78,7 +78,7 @@ func printMetrics(w io.Writer, label, name string, f metrics) {
 		label, name, f.Throughput, f.P50, f.CPU, f.Allocs, f.Bytes)
 }
 
-// printRatios prints the ratios to client-go, as a table for docs/performance.md.
+// printRatios prints the ratios to client-go, as a table for docs/reference/performance.md.
 func printRatios(w io.Writer, rows []row) {
 	fmt.Fprintln(w, "| operation | callers | in flight | throughput | median latency | CPU | allocations |"+
 		" client-go's allocations | baseline throughput | baseline CPU | target |\n|"+strings.Repeat("---|", 11))
